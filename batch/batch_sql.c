@@ -4,6 +4,8 @@
  *
  * Its arguments are the text, and a type and a value for each parameter.  The SQL is untrusted.
  */
+#include "batch/batch_sql.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,7 +14,7 @@
 #include "kiln_sql.h"
 #include "sql/sql_classify.h"
 
-enum { TIME_MS_MAX = 5000, MEMORY_BYTES_MAX = 64 << 20, DOUBLE_TEXT_MAX = 40 };
+enum { TIME_MS_MAX = 5000, DOUBLE_TEXT_MAX = 40 };
 
 struct script {
     const struct batch *batch;
@@ -58,8 +60,8 @@ sql_status(const struct script *script, kiln_status status)
     return status == KILN_OK ? FTK_OK : FTK_FAIL(status, "%s", kiln_sql_error(script->sql));
 }
 
-static ftk_status
-datum_read(struct ftk_span type, struct ftk_span value, kiln_datum *datum)
+ftk_status
+batch_sql_value_read(struct ftk_span type, struct ftk_span value, kiln_datum *datum)
 {
     char scratch[DOUBLE_TEXT_MAX * 10];
     bool is_int = batch__is_word(type, "INT");
@@ -99,7 +101,7 @@ parameters_bind(struct script *script, kiln_sql_statement *statement)
 
         if (script->next == script->batch->count)
             return FTK_FAIL(FTK_INVALID, "parameter %zu has no value", script->next / 2 + 1);
-        FTK_TRY(datum_read(arguments[script->next], arguments[script->next + 1], &datum));
+        FTK_TRY(batch_sql_value_read(arguments[script->next], arguments[script->next + 1], &datum));
         ftk_buffer_add(&script->values, &datum, sizeof(datum));
     }
     FTK_TRY(ftk_buffer_status(&script->values));
@@ -122,22 +124,27 @@ double_write(struct resp_out out, double real)
         resp_bulk(out, text, size);
 }
 
+void
+batch_sql_value_write(struct resp_out out, const kiln_datum *value)
+{
+    if (value->type == KILN_INT)
+        resp_integer(out, value->integer);
+    else if (value->type == KILN_DOUBLE)
+        double_write(out, value->real);
+    else if (value->type == KILN_BYTES)
+        resp_blob(out, (struct ftk_span){value->data, value->size});
+    else if (value->type == KILN_TEXT)
+        resp_bulk(out, value->data, value->size);
+    else
+        resp_null(out);
+}
+
 static void
 row_write(struct resp_out out, const kiln_datum *row, uint32_t width)
 {
     resp_array(out, width);
-    for (uint32_t i = 0; i < width; i++) {
-        if (row[i].type == KILN_INT)
-            resp_integer(out, row[i].integer);
-        else if (row[i].type == KILN_DOUBLE)
-            double_write(out, row[i].real);
-        else if (row[i].type == KILN_BYTES)
-            resp_blob(out, (struct ftk_span){row[i].data, row[i].size});
-        else if (row[i].type == KILN_TEXT)
-            resp_bulk(out, row[i].data, row[i].size);
-        else
-            resp_null(out);
-    }
+    for (uint32_t i = 0; i < width; i++)
+        batch_sql_value_write(out, &row[i]);
 }
 
 static ftk_status
@@ -232,7 +239,7 @@ batch__sql_run(const struct batch *batch, struct batch_step *step)
     if (strlen(text) != batch->arguments[0].size)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "the SQL contains a zero byte"));
     options.flags = KILN_SQL_UNTRUSTED | (batch->writes ? 0 : KILN_SQL_READONLY);
-    options.memory_bytes_max = MEMORY_BYTES_MAX;
+    options.memory_bytes_max = BATCH_SQL_MEMORY_MAX;
     options.result_bytes_max = 4 * (uint64_t)BATCH_REPLY_MAX; /* it counts 16 bytes a value */
     options.progress = is_late;
     options.progress_context = &script;

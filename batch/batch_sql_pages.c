@@ -13,11 +13,11 @@
 #include <string.h>
 
 #include "batch/batch_internal.h"
+#include "batch/batch_sql.h"
 #include "protocol/partitions/partition_page.h"
 #include "sql/sql_partitions.h"
 
 enum {
-    MEMORY_BYTES_MAX = 64 << 20,
     RANGE_AFTER = 'r', /* a continuation with an id, and the number of records in the next range */
     RANGE_DIVISOR = 4,
 };
@@ -55,7 +55,7 @@ session_open(struct session *session)
         return FTK_FAIL(FTK_INVALID, "a batch that writes cannot run SQL");
     FTK_TRY(batch__time_check(session->step));
     options.flags = KILN_SQL_UNTRUSTED | KILN_SQL_READONLY;
-    options.memory_bytes_max = MEMORY_BYTES_MAX;
+    options.memory_bytes_max = BATCH_SQL_MEMORY_MAX;
     options.progress = is_late;
     options.progress_context = session;
     FTK_TRY(checked(session, kiln_sql_open(session->step->db, &options, &session->sql)));

@@ -11,13 +11,13 @@ ftk_status client_schema_fetch(kiln_client *client, const kiln_client_call *opti
                                struct ftk_buffer *schema_out, uint32_t *partitions_out);
 
 /* Supplies the parameters of a statement.  They are numbered from 0, and `name` may be NULL.  They
- * are requested in order, and again if the statement has to be planned again. */
+ * are requested in order, and their bytes must last until the cursor is open. */
 struct client_binder {
     ftk_status (*parameter)(void *context, uint32_t number, const char *name, kiln_datum *out);
     void *context;
 };
 
-/* As kiln_client_sql_open, for a partitioned database. */
+/* As kiln_client_sql_open with KILN_CLIENT_WRITE. */
 ftk_status client_cursor_open(kiln_client *client, const char *text,
                               const struct client_binder *binder, const kiln_client_call *options,
                               kiln_client_cursor **cursor_out);

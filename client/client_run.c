@@ -3,13 +3,15 @@
  * client/client_run.c -- running a batch or SQL: as one request, as a schema change, or divided.
  *
  * A *round* plans and sends the batch with one map.  If that map turns out to be obsolete before
- * anything has taken effect, the call fetches a new one and starts another round.
+ * anything has taken effect, the call fetches a new one and starts another round.  It does the same
+ * once if the client itself has refused the batch, because a cached map may be the only reason.
  */
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "client/client_internal.h"
 #include "client/client_query.h"
+#include "client/client_stream.h"
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
@@ -18,7 +20,7 @@
 enum {
     ROUNDS_MAX = 8,
     ROUND_PAUSE_MS = 5, /* it doubles with each round after the second */
-    NUMBER_BYTES = 40,
+    CALL_FLAGS = KILN_CLIENT_STALE | KILN_CLIENT_PARTITION | KILN_CLIENT_WRITE,
 };
 
 struct run {
@@ -53,7 +55,7 @@ client__call_begin(kiln_client *client, const kiln_client_call *given, struct cl
     *pinned_out = options.flags & KILN_CLIENT_PARTITION ? options.partition : PARTITION_NONE;
     if (rc != FTK_OK || (rc = client__process_check(client)) != FTK_OK)
         return rc;
-    if ((options.flags & ~(uint32_t)(KILN_CLIENT_STALE | KILN_CLIENT_PARTITION)) != 0)
+    if ((options.flags & ~(uint32_t)CALL_FLAGS) != 0)
         return FTK_FAIL(FTK_INVALID, "the call has unknown flags");
     if ((options.flags & KILN_CLIENT_PARTITION) && options.partition >= PARTITIONS_MAX)
         return FTK_FAIL(FTK_INVALID, "there is no partition %" PRIu32, options.partition);
@@ -102,6 +104,7 @@ whole_send(struct run *run, enum client_command command, uint32_t partition, kil
     struct client_request request = {command, partition, run->writes, run->words, run->count, NULL};
     ftk_status rc = client_send(run->call, &request, 1);
 
+    run->doubts_map = false;
     run->effect = rc == FTK_OK || rc == FTK_IN_DOUBT;
     if (rc == FTK_OK && request.reply->count == run->operations + run->guards)
         request.reply->count = run->operations;
@@ -216,7 +219,6 @@ transaction_run(struct run *run, kiln_reply **reply_out)
         if (run->spans)
             return FTK_FAIL(rc, "CROSSPARTITION operation %zu (%s) %.100s", index + 1,
                             operation->name, ftk_error_last()->text);
-        run->doubts_map = rc != FTK_OK;
         if (rc != FTK_OK)
             return client__operation_failed(rc, index, operation);
     }
@@ -239,7 +241,7 @@ sql_gather(struct run *run, kiln_reply **reply_out)
     FTK_TRY(ftk_buffer_status(&bytes));
     rc = client_reply_parse(ftk_buffer_span(&bytes), reply_out);
 out:
-    run->doubts_map = rc == FTK_NOTFOUND || rc == FTK_INVALID;
+    run->doubts_map = client_map_may_cause(rc);
     ftk_buffer_release(&bytes);
     return rc;
 }
@@ -252,11 +254,10 @@ round_run(struct run *run, kiln_reply **reply_out)
     ftk_status rc;
 
     run->divider.view = client__view(run->call);
-    run->call->outdated = run->doubts_map = run->spans = false;
-    if (run->pinned != PARTITION_NONE && run->pinned >= map->partition_count) {
-        run->doubts_map = true;
+    run->call->outdated = run->spans = false;
+    run->doubts_map = true; /* until a node has answered */
+    if (run->pinned != PARTITION_NONE && run->pinned >= map->partition_count)
         return FTK_FAIL(FTK_INVALID, "there is no partition %" PRIu32, run->pinned);
-    }
     if (!map->partitioned || run->pinned != PARTITION_NONE)
         return whole_send(run, command, map->partitioned ? run->pinned : 0, reply_out);
     if (run->mode == CLIENT_RUN_SQL)
@@ -269,8 +270,8 @@ round_run(struct run *run, kiln_reply **reply_out)
         return transaction_run(run, reply_out);
     rc = client__split(run->call, run->words, run->count, run->divider.lenient, reply_out,
                        &run->effect);
-    run->doubts_map = (*reply_out == NULL || run->scopes[CLIENT_RANGE] > 0) &&
-                      (rc == FTK_NOTFOUND || rc == FTK_INVALID || rc == FTK_CONSTRAINT);
+    run->doubts_map =
+        (*reply_out == NULL || run->scopes[CLIENT_RANGE] > 0) && client_map_may_cause(rc);
     return rc;
 }
 
@@ -279,11 +280,12 @@ rounds_run(struct run *run, kiln_reply **reply_out)
 {
     struct client_call *call = run->call;
     bool has_range = run->mode == CLIENT_RUN_SQL || run->scopes[CLIENT_RANGE] > 0;
+    bool alters = run->scopes[CLIENT_SCHEMA] > 0; /* ALTER does not report an obsolete map */
     ftk_status rc;
 
     FTK_TRY(client__map_take(call, UINT64_MAX));
-    if (has_range && call->map->partitioned && run->pinned == PARTITION_NONE)
-        FTK_TRY(client__map_take(call, CLIENT_SCHEMA_AGE_MS));
+    if ((has_range || alters) && call->map->partitioned && run->pinned == PARTITION_NONE)
+        FTK_TRY(client__map_take(call, alters ? 0 : CLIENT_SCHEMA_AGE_MS));
     for (unsigned round = 1;; round++) {
         rc = round_run(run, reply_out);
         if (call->outdated)
@@ -378,51 +380,4 @@ kiln_client_split(kiln_client *client, const kiln_client_batch *batch, const kil
 
     return spans_run(client, call, CLIENT_RUN_SPLIT, &spans, client__batch_spans(batch, &spans),
                      reply_out);
-}
-
-/* Set a type and a value.  A number is written to `text`. */
-static ftk_status
-parameter_write(const kiln_item *item, char text[NUMBER_BYTES], struct ftk_span words[2])
-{
-    bool is_int = item->type == KILN_INT || item->type == KILN_BOOL;
-    kiln_item number = {
-        .type = is_int ? KILN_INT : KILN_DOUBLE, .integer = item->integer, .real = item->real};
-
-    words[1] = client__text("");
-    if (item->type == 0) {
-        words[0] = client__text("NULL");
-    } else if (item->type == KILN_TEXT || item->type == KILN_BYTES) {
-        words[0] = client__text(item->type == KILN_TEXT ? "TEXT" : "BYTES");
-        if (item->data.size > 0)
-            words[1] = (struct ftk_span){item->data.data, item->data.size};
-    } else if (is_int || item->type == KILN_DOUBLE) {
-        words[0] = client__text(is_int ? "INT" : "DOUBLE");
-        words[1].bytes = (const uint8_t *)text;
-        return kiln_item_to_text(&number, text, NUMBER_BYTES, &words[1].size);
-    } else {
-        return FTK_FAIL(FTK_INVALID, "a parameter must be text, bytes, a number, a bool or NULL");
-    }
-    return FTK_OK;
-}
-
-kiln_status
-kiln_client_sql(kiln_client *client, const char *text, const kiln_item *parameters, size_t count,
-                const kiln_client_call *call, kiln_reply **reply_out)
-{
-    struct ftk_buffer spans = {0};
-    struct ftk_span *words = NULL;
-    ftk_status rc = FTK_OK;
-
-    if (count > CLIENT_BATCH_BYTES_MAX / (2 * CLIENT_WORD_BYTES))
-        FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the parameters exceed 2 MiB, the limit of a transaction"));
-    words =
-        (void *)ftk_buffer_reserve(&spans, (1 + 2 * count) * sizeof(*words) + count * NUMBER_BYTES);
-    FTK_TRY(ftk_buffer_status(&spans));
-    spans.size = (1 + 2 * count) * sizeof(*words); /* the texts of numbers follow */
-    words[0] = client__text(text);
-    for (size_t i = 0; i < count; i++)
-        FTK_TRY(parameter_write(&parameters[i], (char *)spans.bytes + spans.size + i * NUMBER_BYTES,
-                                &words[1 + 2 * i]));
-out:
-    return spans_run(client, call, CLIENT_RUN_SQL, &spans, rc, reply_out);
 }

@@ -80,13 +80,21 @@ client_guard_words(const struct client_guard *guard, struct ftk_span *words_out)
     return CLIENT_GUARD_WORDS;
 }
 
-/* An error loses its "operation 2 (NAME): ", which refers to a batch that the user has not sent. */
+ftk_status
+client_error_unnumber(ftk_status status, const char *unit)
+{
+    struct ftk_error error;
+    const char *colon;
+
+    ftk_error_copy(&error, status);
+    colon = strncmp(error.text, unit, strlen(unit)) == 0 ? strstr(error.text, ": ") : NULL;
+    return colon != NULL ? FTK_FAIL(status, "%s", colon + 2) : status;
+}
+
 static ftk_status
 requests_send(struct client_reading *reading, struct client_request *requests, size_t count,
               size_t operations)
 {
-    const char *prefix, *cause;
-    struct ftk_error error;
     size_t size = 0;
     ftk_status rc;
 
@@ -104,12 +112,7 @@ requests_send(struct client_reading *reading, struct client_request *requests, s
     for (size_t i = 0; rc == FTK_OK && i < count; i++)
         if (requests[i].reply->count != operations)
             return client_answer_malformed();
-    if (rc == FTK_OK)
-        return rc;
-    ftk_error_copy(&error, rc);
-    prefix = strstr(error.text, "operation ");
-    cause = prefix != NULL ? strstr(prefix, "): ") : NULL;
-    return cause != NULL ? FTK_FAIL(rc, "%s", cause + 3) : rc;
+    return rc == FTK_OK ? rc : client_error_unnumber(rc, "operation ");
 }
 
 ftk_status

@@ -12,10 +12,17 @@
 /* What all streams of one operation or statement share. */
 struct client_reading {
     struct client_call *call; /* may be replaced between rows, by a call on the same database */
-    uint64_t requests, rows, bytes;     /* that partitions have answered and returned */
-    uint64_t held_bytes;                /* of pages in memory */
-    const struct client_binder *binder; /* of a statement's parameters; may be NULL */
+    uint64_t requests, rows, bytes; /* that partitions have answered and returned */
+    uint64_t held_bytes;            /* of pages in memory */
 };
+
+/* Might a newer map or schema avoid an error with this status? */
+static inline bool
+client_map_may_cause(ftk_status status)
+{
+    return status == FTK_NOTFOUND || status == FTK_INVALID || status == FTK_CONSTRAINT ||
+           status == FTK_READONLY || status == FTK_UNSUPPORTED;
+}
 
 /* A set of partitions. */
 struct client_partitions {
@@ -80,6 +87,9 @@ client_answer(const struct client_answers *answers, size_t index)
 }
 
 ftk_status client_answer_malformed(void); /* FTK_CORRUPT */
+/* Shorten the last error's message by a prefix such as "operation 2 (NAME): ", which refers to a
+ * batch that the user has not sent.  `unit` is its first word.  Returns `status`. */
+ftk_status client_error_unnumber(ftk_status status, const char *unit);
 
 enum { CLIENT_STREAM_WORDS_MAX = 7 };
 

@@ -13,6 +13,7 @@ SQLITE_EXTENSION_INIT3
 #include "kiln_sql.h"
 
 #define SQL_TIME_COLLATION "kiln_time"
+enum { SQL_TIME_BYTES = 48 };
 
 /* ---- sql_lexer.c: only finds keywords and names; SQLite parses ------------------------------- */
 
@@ -22,6 +23,7 @@ struct sql_token {
     const char *text;
     size_t size;
 };
+bool sql_is_word_byte(char byte);
 /* The first token at or after `at`, which is zero-terminated. */
 struct sql_token sql_token_at(const char *at);
 struct sql_token sql_token_after(struct sql_token token);
@@ -37,10 +39,23 @@ bool sql_has_conflict_clause(const char *text);
 /* The semicolon that ends the first statement, or else the terminating zero. */
 const char *sql_statement_end(const char *text);
 
+/* ---- sql_parameters.c ------------------------------------------------------------------------ */
+
+enum { SQL_PARAMETERS_MAX = 65536 };
+/*
+ * List the parameters of each of the text's statements in turn, as kiln_sql_prepare numbers them.
+ * A parameter without a name has size 0.  Free the array with sqlite3_free, also after an error.
+ *
+ * errors: KILN_TOOBIG (there are more than SQL_PARAMETERS_MAX), KILN_NOMEM.
+ */
+kiln_status sql_parameters_find(const char *text, struct sql_token **names_out, size_t *count_out);
+
 /* ---- sql_errors.c, sql_values.c, sql_text.c ---------------------------------------------------- */
 
 /* Converts the result of a call on `sqlite`.  SQLITE_ROW and SQLITE_DONE are KILN_OK. */
 kiln_status sql_sqlite(kiln_sql *sql, sqlite3 *sqlite, int code);
+/* The text that a date-time has in SQL.  Returns its size. */
+size_t sql_time_format(int64_t time, char text_out[SQL_TIME_BYTES]);
 /* The value as it is; texts are borrowed.  False if memory is short. */
 bool sql_datum_of_value(sqlite3_value *value, kiln_datum *datum_out);
 /* The same, but a text that looks like a number becomes one. */

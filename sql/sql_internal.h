@@ -29,7 +29,6 @@ enum {
     SQL_COLUMNS_MAX = 2000,
     SQL_MESSAGE_BYTES = 768,
     SQL_TRANSFORMS_MAX = 8,
-    SQL_TIME_BYTES = 48
 };
 
 struct sql_plan;
@@ -277,7 +276,6 @@ const char *sql_type_name(kiln_type type);
 /* The field type of a declared type; false if there is none. */
 bool sql_type_parse(const char *declared, kiln_type *type_out, bool *repeated_out);
 bool sql_time_parse(const char *text, size_t size, int64_t *time_out);
-size_t sql_time_format(int64_t time, char text_out[SQL_TIME_BYTES]);
 /* The first instant that sorts after a text that is no date-time. */
 int64_t sql_time_after(const char *text, size_t size);
 int sql_time_collate(void *unused, int a_size, const void *a, int b_size, const void *b);

@@ -7,8 +7,8 @@
  */
 #include "sql/sql_internal.h"
 
-static bool
-is_word_byte(char byte)
+bool
+sql_is_word_byte(char byte)
 {
     return (byte >= 'a' && byte <= 'z') || (byte >= 'A' && byte <= 'Z') ||
            (byte >= '0' && byte <= '9') || byte == '_' || byte == '$' || (byte & 0x80) != 0;
@@ -39,8 +39,8 @@ sql_token_at(const char *at)
 
     if (*first == '\0')
         return (struct sql_token){SQL_END, first, 0};
-    if (is_word_byte(*first)) {
-        while (is_word_byte(*end))
+    if (sql_is_word_byte(*first)) {
+        while (sql_is_word_byte(*end))
             end++;
         return (struct sql_token){SQL_WORD, first, (size_t)(end - first)};
     }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* client/sql/client_sql_cursor.c -- the public calls that read a statement's rows in pages. */
+/* client/sql/client_sql_cursor.c -- the public calls that run SQL.  README.md lists the sources
+ * of a cursor's rows. */
 #include "client/client_command.h"
 #include "client/client_internal.h"
 #include "client/sql/client_sql_internal.h"
@@ -12,146 +13,87 @@ struct kiln_client_cursor {
     struct client_reading reading;
     uint64_t timeout_ms;
     char *node;
-    struct client_sql *sql; /* NULL: `whole` has the rows */
-    kiln_reply *whole;
-    bool ended;
+    kiln_reply *first; /* the open reads one page, so early errors are the open's everywhere */
+    bool ended;        /* no further page can be read */
+
+    /* The source of the rows is one of these. */
+    struct client_sql *sql;
+    kiln_reply *whole; /* the reply to KILN.SQL */
+
+    const kiln_reply *columns, *rows; /* in `whole` */
+    size_t rows_taken;
+    int64_t changes, last_id;
 };
 
-static ftk_status
-values_encode(const kiln_item *items, size_t count, struct ftk_buffer *values)
+kiln_status
+kiln_client_sql(kiln_client *client, const char *text, const kiln_item *parameters, size_t count,
+                const kiln_client_call *given, kiln_reply **reply_out)
 {
-    for (const kiln_item *item = items; count > 0; item++, count--) {
-        kiln_datum datum = {item->type, .integer = item->integer};
-
-        if (item->type > KILN_BYTES)
-            return FTK_FAIL(FTK_INVALID,
-                            "a parameter must be text, bytes, a number, a bool or NULL");
-        if (item->type == KILN_DOUBLE)
-            datum.real = item->real;
-        if (item->type == KILN_TEXT || item->type == KILN_BYTES) {
-            if (values->size + item->data.size > CLIENT_BATCH_BYTES_MAX)
-                return FTK_FAIL(FTK_TOOBIG, "the parameters exceed 2 MiB");
-            datum = (kiln_datum){item->type, (uint32_t)item->data.size, .data = item->data.data};
-        }
-        partition_datum_put(values, &datum);
-    }
-    return ftk_buffer_status(values);
-}
-
-static ftk_status
-statement_open(kiln_client_cursor *cursor, const char *text, const struct ftk_buffer *values)
-{
-    struct ftk_reader reader = {.left = ftk_buffer_span(values)};
-    ftk_status rc =
-        client_sql_open(&cursor->reading, client_text_span(text), &reader, &cursor->sql);
-
-    if (rc != FTK_OK && cursor->call.outdated) {
-        cursor->call.outdated = false;
-        reader.left = ftk_buffer_span(values);
-        FTK_TRY(client__map_take(&cursor->call, 0));
-        rc = client_sql_open(&cursor->reading, client_text_span(text), &reader, &cursor->sql);
-    }
-    if (rc == FTK_OK && reader.left.size > 0)
-        rc = FTK_FAIL(FTK_INVALID, "there are more values than parameters");
-out:
-    return rc;
-}
-
-static ftk_status
-cursor_open(kiln_client *client, const char *text, const kiln_item *parameters, size_t count,
-            const struct client_binder *binder, const kiln_client_call *call,
-            kiln_client_cursor **cursor_out)
-{
-    kiln_client_cursor *cursor = NULL;
-    struct ftk_buffer values = {0};
+    struct client_sql_arguments arguments = {0};
+    kiln_reply *reply = NULL;
+    kiln_client_call options;
+    struct client_call call;
     uint32_t pinned;
     ftk_status rc;
 
-    *cursor_out = NULL;
-    FTK_TRY(client_sql_kind_check(text));
-    FTK_TRY(values_encode(parameters, count, &values));
-    FTK_TRY(FTK_NEW(&cursor));
-    FTK_TRY(client__call_begin(client, call, &cursor->call, &pinned));
-    cursor->reading.call = &cursor->call;
-    cursor->reading.binder = binder;
-    cursor->timeout_ms =
-        call != NULL && call->timeout_ms != 0 ? call->timeout_ms : client->timeout_ms;
-    if (cursor->call.node != NULL)
-        FTK_TRY(ftk_strdup(cursor->call.node, &cursor->node));
-    cursor->call.node = cursor->node;
-    FTK_TRY(client__map_take(&cursor->call, CLIENT_SCHEMA_AGE_MS));
-    if (cursor->call.map->partitioned && pinned == PARTITION_NONE)
-        FTK_TRY(statement_open(cursor, text, &values));
-    else
-        FTK_TRY(kiln_client_sql(client, text, parameters, count, call, &cursor->whole));
-    *cursor_out = cursor;
-    cursor = NULL;
+    FTK_TRY(client__call_begin(client, given, &call, &pinned));
+    FTK_TRY(client__options_copy(given, &options, sizeof(options)));
+    FTK_TRY(client_sql_arguments_build(text, parameters, count, options.names, &arguments));
+    rc = client_run(&call, CLIENT_RUN_SQL, pinned, arguments.words, arguments.count, &reply);
 out:
-    kiln_client_sql_close(cursor);
-    ftk_buffer_release(&values);
+    if (reply_out != NULL)
+        *reply_out = reply;
+    else
+        kiln_client_reply_free(reply);
+    ftk_free(arguments.words);
     return rc;
 }
 
-kiln_status
-kiln_client_sql_open(kiln_client *client, const char *text, const kiln_item *parameters,
-                     size_t count, const kiln_client_call *call, kiln_client_cursor **cursor_out)
+/* ---- pages ---- */
+
+static ftk_status
+whole_rows(kiln_client_cursor *cursor, struct resp_out out, bool *more_out)
 {
-    return cursor_open(client, text, parameters, count, NULL, call, cursor_out);
+    struct ftk_buffer rows = {0};
+    size_t first = cursor->rows_taken;
+
+    while (cursor->rows_taken < cursor->rows->count && rows.size < PAGE_BYTES)
+        client_reply_write(&cursor->rows->elements[cursor->rows_taken++],
+                           (struct resp_out){&rows, true});
+    *more_out = cursor->rows_taken < cursor->rows->count;
+    resp_text(out, "columns");
+    client_reply_write(cursor->columns, out);
+    resp_text(out, "rows");
+    resp_array(out, cursor->rows_taken - first);
+    client_sql_append(out.buffer, &rows);
+    ftk_buffer_release(&rows);
+    return ftk_buffer_status(out.buffer);
 }
 
-ftk_status
-client_cursor_open(kiln_client *client, const char *text, const struct client_binder *binder,
-                   const kiln_client_call *options, kiln_client_cursor **cursor_out)
+static void
+entry_write(struct resp_out out, const char *name, int64_t value)
 {
-    return cursor_open(client, text, NULL, 0, binder, options, cursor_out);
-}
-
-const char *
-client_cursor_type(const kiln_client_cursor *cursor, size_t column)
-{
-    return cursor->sql != NULL ? sqlite3_column_decltype(cursor->sql->original, (int)column) : NULL;
+    resp_text(out, name);
+    resp_integer(out, value);
 }
 
 static ftk_status
-whole_write(const kiln_reply *whole, struct resp_out out)
-{
-    static const char *const names[] = {"columns", "rows"};
-
-    for (size_t i = 0; i < 2; i++) {
-        const kiln_reply *value =
-            whole->count == 1 ? client_reply_find(whole->elements, names[i]) : NULL;
-
-        if (value == NULL)
-            return client_answer_malformed();
-        resp_text(out, names[i]);
-        client_reply_write(value, out);
-    }
-    return FTK_OK;
-}
-
-kiln_status
-kiln_client_sql_next(kiln_client_cursor *cursor, kiln_reply **page_out)
+page_read(kiln_client_cursor *cursor, kiln_reply **page_out)
 {
     struct ftk_buffer bytes = {0};
     struct resp_out out = {&bytes, true};
     bool more = false;
     ftk_status rc;
 
-    *page_out = NULL;
-    if (cursor->ended)
-        return FTK_FAIL(FTK_STATE, "the statement has ended");
     cursor->ended = true;
-    FTK_TRY(client__process_check(cursor->call.client));
-    cursor->call.deadline_ms = client__now_ms() + cursor->timeout_ms;
-    resp_map(out, 5);
+    resp_map(out, 7);
     FTK_TRY(cursor->sql != NULL ? client_sql_rows(cursor->sql, PAGE_BYTES, out, &more)
-                                : whole_write(cursor->whole, out));
-    resp_text(out, "more");
-    resp_integer(out, more);
-    resp_text(out, "requests");
-    resp_integer(out, (int64_t)cursor->reading.requests);
-    resp_text(out, "rows_received");
-    resp_integer(out, (int64_t)cursor->reading.rows);
+                                : whole_rows(cursor, out, &more));
+    entry_write(out, "more", more);
+    entry_write(out, "requests", (int64_t)cursor->reading.requests);
+    entry_write(out, "rows_received", (int64_t)cursor->reading.rows);
+    entry_write(out, "changes", cursor->changes);
+    entry_write(out, "last_id", cursor->changes != 0 ? cursor->last_id : 0);
     FTK_TRY(ftk_buffer_status(&bytes));
     FTK_TRY(client_reply_parse(ftk_buffer_span(&bytes), page_out));
     cursor->ended = !more;
@@ -162,6 +104,161 @@ out:
     return rc;
 }
 
+kiln_status
+kiln_client_sql_next(kiln_client_cursor *cursor, kiln_reply **page_out)
+{
+    ftk_status rc = client__process_check(cursor->call.client);
+
+    *page_out = NULL;
+    if (rc != FTK_OK)
+        return rc;
+    if (cursor->first != NULL) {
+        *page_out = cursor->first;
+        cursor->first = NULL;
+        return FTK_OK;
+    }
+    if (cursor->ended)
+        return FTK_FAIL(FTK_STATE, "the statement has ended");
+    cursor->call.deadline_ms = client__now_ms() + cursor->timeout_ms;
+    return page_read(cursor, page_out);
+}
+
+/* ---- opening ---- */
+
+/* Run the text as one request, and keep the result of its last statement. */
+static ftk_status
+whole_open(kiln_client_cursor *cursor, const struct client_sql_arguments *arguments,
+           uint32_t pinned)
+{
+    const kiln_reply *last, *changes, *last_id;
+    ftk_status rc = client_run(&cursor->call, CLIENT_RUN_SQL, pinned, arguments->words,
+                               arguments->count, &cursor->whole);
+
+    if (rc != FTK_OK)
+        return client_error_unnumber(rc, "statement ");
+    last = cursor->whole->count > 0 ? &cursor->whole->elements[cursor->whole->count - 1] : NULL;
+    cursor->columns = client_reply_find(last, "columns");
+    cursor->rows = client_reply_find(last, "rows");
+    changes = client_reply_find(last, "changes");
+    last_id = client_reply_find(last, "last_id");
+    if (cursor->columns == NULL || cursor->rows == NULL || changes == NULL || last_id == NULL)
+        return client_answer_malformed();
+    cursor->changes = changes->integer;
+    cursor->last_id = last_id->integer;
+    return page_read(cursor, &cursor->first);
+}
+
+/* Run the statements in the client's SQLite.  The rows of all but the last are discarded. */
+static ftk_status
+scans_open(kiln_client_cursor *cursor, const struct client_sql_arguments *arguments)
+{
+    const char *text = (const char *)arguments->words[0].bytes;
+    struct ftk_buffer values = {0};
+    struct ftk_reader reader;
+    size_t used, next;
+    ftk_status rc;
+
+    FTK_TRY(client_sql_values_encode(arguments->words + 1, arguments->count - 1, &values));
+    reader = (struct ftk_reader){.left = ftk_buffer_span(&values)};
+    for (; kiln_sql_classify(text, &used) != KILN_SQL_EMPTY; text += used) {
+        bool is_last = kiln_sql_classify(text + used, &next) == KILN_SQL_EMPTY;
+
+        FTK_TRY(client_sql_open(&cursor->reading, (struct ftk_span){(const uint8_t *)text, used},
+                                &reader, &cursor->sql));
+        do {
+            kiln_client_reply_free(cursor->first);
+            cursor->first = NULL;
+            FTK_TRY(page_read(cursor, &cursor->first));
+        } while (!is_last && !cursor->ended);
+        if (is_last)
+            break;
+        client_sql_close(cursor->sql);
+        cursor->sql = NULL;
+    }
+out:
+    if (rc != FTK_OK) {
+        client_sql_close(cursor->sql);
+        cursor->sql = NULL;
+    }
+    ftk_buffer_release(&values);
+    return rc;
+}
+
+/* The text only reads. */
+static ftk_status
+reading_open(kiln_client_cursor *cursor, const struct client_sql_arguments *arguments)
+{
+    struct client_call *call = &cursor->call;
+    ftk_status rc;
+
+    FTK_TRY(client__map_take(call, UINT64_MAX));
+    for (uint64_t age_ms = CLIENT_SCHEMA_AGE_MS;; age_ms = 0) {
+        if (call->map->partitioned)
+            FTK_TRY(client__map_take(call, age_ms));
+        call->outdated = false;
+        if (!call->map->partitioned)
+            return whole_open(cursor, arguments, PARTITION_NONE);
+        rc = scans_open(cursor, arguments);
+        if (rc == FTK_OK || age_ms == 0 || !(call->outdated || client_map_may_cause(rc)))
+            break;
+    }
+out:
+    return rc;
+}
+
+static ftk_status
+statements_check(const char *text, const kiln_client_call *options, size_t count)
+{
+    bool may_write = (options->flags & KILN_CLIENT_WRITE) != 0;
+    size_t used;
+    kiln_sql_kind kind = kiln_sql_classify(text, &used);
+    bool is_alone = kiln_sql_classify(text + used, &used) == KILN_SQL_EMPTY;
+
+    if (kind == KILN_SQL_EMPTY)
+        return FTK_FAIL(FTK_INVALID, "the text contains no SQL statement");
+    if (!may_write && kind == KILN_SQL_WRITES)
+        return FTK_FAIL(FTK_READONLY,
+                        "a client's SQL only reads, unless the call has KILN_CLIENT_WRITE");
+    if (!may_write && !is_alone)
+        return FTK_FAIL(FTK_INVALID, "the text must have exactly one statement");
+    if (count > 0 && !is_alone)
+        return FTK_FAIL(FTK_INVALID, "a text with parameters must be one statement");
+    return FTK_OK;
+}
+
+kiln_status
+kiln_client_sql_open(kiln_client *client, const char *text, const kiln_item *parameters,
+                     size_t count, const kiln_client_call *given, kiln_client_cursor **cursor_out)
+{
+    struct client_sql_arguments arguments = {0};
+    kiln_client_cursor *cursor = NULL;
+    kiln_client_call options;
+    uint32_t pinned;
+    ftk_status rc;
+
+    *cursor_out = NULL;
+    FTK_TRY(FTK_NEW(&cursor));
+    FTK_TRY(client__call_begin(client, given, &cursor->call, &pinned));
+    FTK_TRY(client__options_copy(given, &options, sizeof(options)));
+    FTK_TRY(client_sql_text_check(text));
+    FTK_TRY(statements_check(text, &options, count));
+    FTK_TRY(client_sql_arguments_build(text, parameters, count, options.names, &arguments));
+    cursor->reading.call = &cursor->call;
+    cursor->timeout_ms = options.timeout_ms != 0 ? options.timeout_ms : client->timeout_ms;
+    if (cursor->call.node != NULL)
+        FTK_TRY(ftk_strdup(cursor->call.node, &cursor->node));
+    cursor->call.node = cursor->node;
+    FTK_TRY(pinned != PARTITION_NONE || kiln_sql_text_writes(text)
+                ? whole_open(cursor, &arguments, pinned)
+                : reading_open(cursor, &arguments));
+    *cursor_out = cursor;
+    cursor = NULL;
+out:
+    kiln_client_sql_close(cursor);
+    ftk_free(arguments.words);
+    return rc;
+}
+
 void
 kiln_client_sql_close(kiln_client_cursor *cursor)
 {
@@ -169,7 +266,14 @@ kiln_client_sql_close(kiln_client_cursor *cursor)
         return;
     client_sql_close(cursor->sql);
     client__map_release(&cursor->call);
+    kiln_client_reply_free(cursor->first);
     kiln_client_reply_free(cursor->whole);
     ftk_free(cursor->node);
     ftk_free(cursor);
+}
+
+const char *
+client_cursor_type(const kiln_client_cursor *cursor, size_t column)
+{
+    return cursor->sql != NULL ? sqlite3_column_decltype(cursor->sql->original, (int)column) : NULL;
 }

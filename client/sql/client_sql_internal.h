@@ -83,10 +83,30 @@ struct client_sql {
     bool returned;            /* a row */
 };
 
+/* ---- client_sql_arguments.c, client_sql_reply.c ---- */
+
+/* The arguments of KILN.SQL: the text, then a type and a value for each parameter. */
+struct client_sql_arguments {
+    struct ftk_span *words; /* free it with ftk_free, also after an error */
+    size_t count;
+};
+
+/* Check a call's text, and put its parameters in the statements' order.  The words borrow from
+ * `text` and `items`. */
+ftk_status client_sql_arguments_build(const char *text, const kiln_item *items, size_t count,
+                                      const char *const *names,
+                                      struct client_sql_arguments *arguments_out);
+/* As sql_parameters_find, with a message. */
+ftk_status client_sql_parameters_find(const char *text, struct sql_token **names_out,
+                                      size_t *count_out);
+/* errors: FTK_STATE (a statement begins or ends a transaction), FTK_TOOBIG. */
+ftk_status client_sql_text_check(const char *text);
+/* Append pairs of a type and a value as partition_datum_put writes them. */
+ftk_status client_sql_values_encode(const struct ftk_span *words, size_t count,
+                                    struct ftk_buffer *values);
+
 /* ---- client_sql_statement.c ---- */
 
-/* Is the text one statement that only reads? */
-ftk_status client_sql_kind_check(const char *text);
 /* Plan one statement.  It takes the values of its parameters from the front of `values`, which has
  * them as partition_datum_put writes them. */
 ftk_status client_sql_open(struct client_reading *reading, struct ftk_span text,

@@ -1,44 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_reply.c -- KILN.SQL on a partitioned database: all rows in one reply. */
-#include <strings.h>
-
+#include "batch/batch_sql.h"
 #include "client/client_query.h"
 #include "client/sql/client_sql_internal.h"
 
-enum { NUMBER_BYTES_MAX = 400 };
-
-static bool
-is_type(struct ftk_span text, const char *name)
+ftk_status
+client_sql_values_encode(const struct ftk_span *words, size_t count, struct ftk_buffer *values)
 {
-    return text.size == strlen(name) && strncasecmp((const char *)text.bytes, name, text.size) == 0;
-}
+    for (size_t i = 0; i < count; i += 2) {
+        kiln_datum datum;
+        ftk_status rc = batch_sql_value_read(words[i], words[i + 1], &datum);
 
-static ftk_status
-value_encode(struct ftk_span type, struct ftk_span text, struct ftk_buffer *values)
-{
-    kiln_datum datum = {0, (uint32_t)text.size, .data = text.bytes};
-    char scratch[NUMBER_BYTES_MAX];
-    kiln_item item;
-    ftk_status rc;
-
-    if (is_type(type, "TEXT") || is_type(type, "BYTES")) {
-        datum.type = is_type(type, "TEXT") ? KILN_TEXT : KILN_BYTES;
-    } else if (is_type(type, "INT") || is_type(type, "DOUBLE")) {
-        datum.type = is_type(type, "INT") ? KILN_INT : KILN_DOUBLE;
-        if (text.size >= sizeof(scratch))
-            return FTK_FAIL(FTK_INVALID, "a number must be shorter than %zu bytes",
-                            sizeof(scratch));
-        FTK_TRY(kiln_item_from_text((kiln_type)datum.type, (const char *)text.bytes, text.size,
-                                    scratch, &item));
-        datum = datum.type == KILN_INT ? (kiln_datum){KILN_INT, .integer = item.integer}
-                                       : (kiln_datum){KILN_DOUBLE, .real = item.real};
-    } else if (!is_type(type, "NULL")) {
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "a type must be TEXT, INT, DOUBLE, BYTES or NULL"));
+        if (rc != FTK_OK)
+            return rc;
+        partition_datum_put(values, &datum);
     }
-    partition_datum_put(values, &datum);
-    rc = ftk_buffer_status(values);
-out:
-    return rc;
+    return ftk_buffer_status(values);
 }
 
 static ftk_status
@@ -103,8 +80,7 @@ client_query_sql(struct client_call *call, const struct ftk_span *arguments, siz
     FTK_TRY(ftk_buffer_status(&text));
     if (strlen((char *)text.bytes) != arguments[0].size)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "the SQL contains a zero byte"));
-    for (size_t i = 1; i < count; i += 2)
-        FTK_TRY(value_encode(arguments[i], arguments[i + 1], &values));
+    FTK_TRY(client_sql_values_encode(arguments + 1, count - 1, &values));
     rc = statements_run(call, (char *)text.bytes,
                         (struct ftk_reader){.left = ftk_buffer_span(&values)}, out);
 out:

@@ -1,11 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_statement.c -- compiles and runs one statement in the client's SQLite. */
-#include "client/client_command.h"
+#include "batch/batch_sql.h"
 #include "client/sql/client_sql_internal.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
-
-enum { MEMORY_BYTES_MAX = 64 << 20, DOUBLE_TEXT_MAX = 40 }; /* the first is that of KILN.SQL */
 
 static int
 is_late(void *context, uint64_t done, uint64_t total)
@@ -203,19 +201,9 @@ static ftk_status
 values_take(struct client_sql *sql, struct ftk_reader *values)
 {
     int count = sqlite3_bind_parameter_count(sql->original);
-    const struct client_binder *binder = sql->reading->binder;
     struct ftk_span first = values->left;
 
-    for (int i = 0; i < count && binder != NULL; i++) {
-        const char *name = sqlite3_bind_parameter_name(sql->original, i + 1);
-        kiln_datum datum;
-        ftk_status rc = binder->parameter(binder->context, (uint32_t)i, name, &datum);
-
-        if (rc != FTK_OK)
-            return rc;
-        partition_datum_put(&sql->values, &datum);
-    }
-    for (int i = 0; i < count && binder == NULL; i++) {
+    for (int i = 0; i < count; i++) {
         if (values->left.size == 0)
             return FTK_FAIL(FTK_INVALID, "its parameter %d has no value", i + 1);
         (void)partition_datum_get(values);
@@ -272,38 +260,21 @@ partitions_asked(const struct client_sql *sql)
     return NULL;
 }
 
-ftk_status
-client_sql_kind_check(const char *text)
-{
-    size_t size;
-    kiln_sql_kind kind = kiln_sql_classify(text, &size);
-
-    if (kind == KILN_SQL_WRITES)
-        return FTK_FAIL(
-            FTK_READONLY,
-            "a client's SQL only reads, and so does all SQL on a partitioned database; use the "
-            "operations of KILN.TXN in a batch, such as ADD, PATCH, DELETE, CONTAINER and INDEX");
-    if (kind != KILN_SQL_READS && kind != KILN_SQL_EMPTY)
-        return FTK_FAIL(FTK_STATE, "BEGIN, COMMIT and ROLLBACK are not available, because no "
-                                   "transaction spans partitions");
-    if (kind == KILN_SQL_EMPTY || kiln_sql_classify(text + size, &size) != KILN_SQL_EMPTY)
-        return FTK_FAIL(FTK_INVALID, "the text must have exactly one statement");
-    return FTK_OK;
-}
-
 static ftk_status
 connection_open(struct client_sql *sql, struct ftk_span text)
 {
     kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
     ftk_status rc;
 
-    if (text.size > KILN_SQL_UNTRUSTED_TEXT_MAX)
-        return FTK_FAIL(FTK_TOOBIG, "the statement exceeds the limit of %d bytes",
-                        KILN_SQL_UNTRUSTED_TEXT_MAX);
     FTK_TRY(ftk_zalloc(text.size + 1, (void **)&sql->text));
     memcpy(sql->text, text.bytes, text.size);
-    FTK_TRY(client_sql_kind_check(sql->text));
-    options.memory_bytes_max = MEMORY_BYTES_MAX;
+    FTK_TRY(client_sql_text_check(sql->text));
+    if (kiln_sql_text_writes(sql->text))
+        return FTK_FAIL(
+            FTK_READONLY,
+            "a client's SQL only reads a partitioned database; use the operations of KILN.TXN in a "
+            "batch, such as ADD, PATCH, DELETE, CONTAINER and INDEX");
+    options.memory_bytes_max = BATCH_SQL_MEMORY_MAX;
     options.progress = is_late;
     options.progress_context = sql;
     if (sql_bare_connect(":memory:", &sql->sqlite) != KILN_OK ||
@@ -384,25 +355,11 @@ row_write(sqlite3_stmt *statement, struct resp_out out)
 
     resp_array(out, (uint64_t)count);
     for (int i = 0; i < count; i++) {
-        char text[DOUBLE_TEXT_MAX];
         kiln_datum value;
-        size_t size = 0;
 
         if (!sql_datum_of_value(sqlite3_column_value(statement, i), &value))
             return FTK_FAIL(FTK_NOMEM, "out of memory for a value");
-        if (value.type == KILN_DOUBLE) {
-            (void)kiln_item_to_text(&(kiln_item){.type = KILN_DOUBLE, .real = value.real}, text,
-                                    sizeof(text), &size); /* any double fits */
-            ftk_buffer_printf(out.buffer, ",%.*s\r\n", (int)size, text);
-        } else if (value.type == KILN_INT) {
-            resp_integer(out, value.integer);
-        } else if (value.type == KILN_BYTES) {
-            resp_blob(out, (struct ftk_span){value.data, value.size});
-        } else if (value.type != KILN_DATUM_NULL) {
-            resp_bulk(out, value.data, value.size);
-        } else {
-            resp_null(out);
-        }
+        batch_sql_value_write(out, &value);
         if (out.buffer->size > CLIENT_SQL_REPLY_MAX)
             return client_sql_too_big();
     }
