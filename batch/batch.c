@@ -233,6 +233,7 @@ operations_run_all(const struct batch *batch, struct batch_step *step)
 static ftk_status
 operations_run(const struct batch *batch, struct batch_step *step)
 {
+    step->unreplicated = batch->unreplicated;
     batch__stop_begin(step, batch);
     return batch__stop_end(step, batch->is_sql ? batch__sql_run(batch, step)
                                                : operations_run_all(batch, step));
@@ -346,6 +347,7 @@ static ftk_status
 writers_try(struct batch *first, kiln_db *db, bool savepoints, struct batch_step *step,
             struct batch **rest_out)
 {
+    kiln_txn_options options = KILN_TXN_OPTIONS_INIT;
     struct batch *batch = first;
     ftk_status rc;
 
@@ -354,7 +356,12 @@ writers_try(struct batch *first, kiln_db *db, bool savepoints, struct batch_step
         ftk_buffer_release(each->out.buffer);
         each->failed = false;
     }
-    FTK_TRY(kiln_txn_begin(db, KILN_WRITE, &step->txn));
+    options.kind = KILN_WRITE;
+    if (first->deadline_ms != 0) {
+        options.durability = KILN_FULL;
+        options.timeout_ms = batch_ms_left(first);
+    }
+    FTK_TRY(kiln_txn_begin_with(db, &options, &step->txn));
     turn_announce(first->turn, true);
     for (size_t bytes = 0; batch != NULL && bytes <= BATCH_REPLY_MAX && !run_yields(first, step);
          batch = batch->next) {
@@ -410,6 +417,9 @@ batch_run_together(struct batch *first, kiln_db *db)
         goto out;
     rc = kiln_txn_commit(step.txn);
     step.txn = NULL;
+    if (rc == FTK_FAILED && first->unreplicated && !first->failed)
+        rc = FTK_FAIL(FTK_IN_DOUBT, "the write may or may not have taken effect: %.200s",
+                      ftk_error_last()->text);
 out:
     deposed = rc == FTK_NOT_LEADER || rc == FTK_IN_DOUBT;
     for (struct batch *batch = first; rc != FTK_OK && batch != rest; batch = batch->next) {

@@ -9,6 +9,7 @@
 
 #include <stdatomic.h>
 
+#include "ftk/interrupt.h"
 #include "kiln.h"
 #include "protocol/resp/resp_write.h"
 
@@ -41,6 +42,11 @@ struct batch {
     bool adds;               /* likewise: an operation may add data */
     uint64_t after;          /* likewise: the highest token of an AFTER */
 
+    /* For a caller that is not a server.  With a deadline, in ftk_clock_ns() / 1000000, the batch
+     * times out, and its commit is durable whatever the database's default. */
+    uint64_t deadline_ms;
+    bool unreplicated; /* the database has one copy, whose readers see every commit */
+
     /* Another thread may set these flags, to stop the batch.  Each may be NULL. */
     const atomic_bool *canceled; /* no client waits for the reply; a short write still commits */
     const atomic_bool *revoked;  /* it must have no effect */
@@ -57,6 +63,7 @@ struct batch {
 bool batch_check(struct batch *batch, struct resp_out out);
 /* Does the text of a KILN.SQL need a write transaction? */
 bool batch_sql_writes(struct ftk_span text);
+uint32_t batch_ms_left(const struct batch *batch); /* until its deadline; below UINT32_MAX */
 /* Run a checked batch, and write its one reply to an empty buffer.  It waits for the commit. */
 void batch_run(const struct batch *batch, kiln_db *db, struct resp_out out);
 /*
@@ -97,7 +104,9 @@ struct batch_stop {
     const atomic_bool *canceled, *revoked, *full;
     bool adds;       /* the running operation or statement may add data */
     uint32_t checks; /* since it was canceled */
-    enum { BATCH_RUNS, BATCH_CANCELED, BATCH_FULL } cause;
+    enum { BATCH_RUNS, BATCH_CANCELED, BATCH_FULL, BATCH_LATE } cause;
+    uint64_t deadline_ms;       /* 0: none */
+    struct ftk_interrupt outer; /* the thread's callback before the batch */
 };
 
 struct batch_step {
@@ -117,7 +126,7 @@ struct batch_step {
     struct batch_stop stop;
     const struct batch *spoiler; /* it has ended the first attempt of the run, with this error: */
     struct ftk_error spoiled;
-    bool writer;
+    bool writer, unreplicated;
     bool changed; /* the batch has begun an operation that writes */
 };
 

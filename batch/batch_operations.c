@@ -575,14 +575,15 @@ run_entries(struct batch_step *step)
 
 /* ---- commit tokens ---- */
 
-/* A token is the sequence number of a commit.  A writer's commit will have the next one. */
+/* A token is the sequence number of a commit.  A writer's commit will have the next one.
+ * Without replicas, the transaction's id serves as the token, and AFTER always holds. */
 static ftk_status
 run_token(struct batch_step *step)
 {
     uint64_t sequence = 0;
     ftk_status rc = kiln_txn_applied(step->txn, &sequence);
 
-    sequence += step->writer;
+    sequence = step->unreplicated ? kiln_txn_id(step->txn) : sequence + step->writer;
     return batch__number_reply(step, rc, &sequence);
 }
 
@@ -596,7 +597,7 @@ run_after(struct batch_step *step)
     if (step->arguments[0].size == 0 || !resp_number(step->arguments[0], &token) || token < 0)
         return FTK_FAIL(FTK_INVALID, "a token is a number that TOKEN has returned");
     FTK_TRY(kiln_txn_applied(step->txn, &sequence));
-    if (sequence < (uint64_t)token)
+    if (sequence < (uint64_t)token && !step->unreplicated)
         FTK_TRY(
             FTK_FAIL(FTK_NOT_LEADER, "this replica has only reached commit %" PRIu64, sequence));
     rc = batch__ok_reply(step, FTK_OK);

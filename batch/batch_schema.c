@@ -30,11 +30,22 @@ run_drop_container(struct batch_step *step)
     return batch__ok_reply(step, kiln_container_drop(step->txn, step->container));
 }
 
+/* It has no effect without partitions, so that one program fits every database. */
 static ftk_status
 run_partition_key(struct batch_step *step)
 {
-    (void)step;
-    return FTK_FAIL(FTK_STATE, "the database is not partitioned");
+    char name[KILN_NAME_MAX + 1];
+    kiln_field field;
+    kiln_type type;
+    ftk_status rc;
+
+    FTK_TRY(batch__name(step->arguments[1], name));
+    FTK_TRY(kiln_container_field_find(step->txn, step->container, name, &field, &type));
+    if (type != KILN_TEXT && type != KILN_INT && type != KILN_BYTES)
+        rc = FTK_FAIL(FTK_INVALID, "a partition key has type text, int or bytes; '%.80s' has %s",
+                      name, partition_type_name((enum partition_type)type));
+out:
+    return batch__ok_reply(step, rc);
 }
 
 /* The arguments are the name and the type.  Container 0: the field is shared. */

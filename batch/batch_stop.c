@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* batch/batch_stop.c -- stops a batch for a lost client or right, or a full disk. */
+/* batch/batch_stop.c -- stops a batch for a lost client or right, a full disk or its deadline. */
 #include "batch/batch_internal.h"
-#include "ftk/interrupt.h"
+#include "ftk/clock.h"
 
 /* A client may send a write and leave at once, so a canceled writer passes so many checks.  There
  * is one for each operation, and one for some thousand steps of a query. */
@@ -23,12 +23,25 @@ batch__stop_check(struct batch_step *step)
         stop->cause = BATCH_CANCELED;
     else if (stop->adds && is_set(stop->full))
         stop->cause = BATCH_FULL;
+    else if (stop->deadline_ms != 0 && ftk_clock_coarse_ns() / 1000000 > stop->deadline_ms)
+        stop->cause = BATCH_LATE;
+    if (stop->cause == BATCH_LATE)
+        return FTK_ANSWER(FTK_TIMEOUT, "the batch did not end within the call's timeout");
     if (stop->cause == BATCH_FULL)
         return FTK_ANSWER(FTK_NOSPACE, BATCH_NO_ROOM);
     if (stop->cause == BATCH_CANCELED)
         return FTK_ANSWER(FTK_CANCELED,
                           "the batch was canceled, because its connection is closing");
     return FTK_OK;
+}
+
+uint32_t
+batch_ms_left(const struct batch *batch)
+{
+    uint64_t now_ms = ftk_clock_ns() / 1000000;
+    uint64_t left_ms = batch->deadline_ms > now_ms ? batch->deadline_ms - now_ms : 0;
+
+    return left_ms < UINT32_MAX ? (uint32_t)left_ms : UINT32_MAX - 1;
 }
 
 static int
@@ -40,15 +53,15 @@ is_stopped(void *step)
 void
 batch__stop_begin(struct batch_step *step, const struct batch *batch)
 {
-    step->stop =
-        (struct batch_stop){batch->canceled, batch->revoked, step->stop.full, .cause = BATCH_RUNS};
-    ftk_interrupt_set(is_stopped, step);
+    step->stop = (struct batch_stop){batch->canceled, batch->revoked, step->stop.full,
+                                     .deadline_ms = batch->deadline_ms,
+                                     .outer = ftk_interrupt_set(is_stopped, step)};
 }
 
 ftk_status
 batch__stop_end(struct batch_step *step, ftk_status status)
 {
-    ftk_interrupt_set(NULL, NULL);
+    ftk_interrupt_set(step->stop.outer.interrupted, step->stop.outer.context);
     if (status == FTK_OK ? !is_set(step->stop.revoked) : step->stop.cause == BATCH_RUNS)
         return status;
     status = batch__stop_check(step);

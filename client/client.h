@@ -75,7 +75,8 @@ ftk_status client_send(struct client_call *call, struct client_request *requests
 
 /* ---- for the gateway ---- */
 
-/* As kiln_client_open, but with these credentials.  They are copied, and `tls` gets a reference. */
+/* As kiln_client_open, but with these credentials.  They are copied, and `tls` gets a reference.
+ * It is for kiln's own programs: from now on, ftk_error_last also has the errors of public calls. */
 struct net_credentials;
 ftk_status client_open(const char *url, const kiln_client_options *options,
                        const struct net_credentials *credentials, kiln_client **client_out);

@@ -36,6 +36,8 @@ client__exchange_add(struct client_exchange *exchange, struct client_job *job)
     if (rc != FTK_OK)
         client__job_end(exchange, job,
                         client__reply_error("%s %s", ftk_status_name(rc), ftk_error_last()->text));
+    else if (client__is_local(client))
+        client__job_end(exchange, job, client__local_job_run(exchange->call, job));
 }
 
 /* ---- attempts ---- */
@@ -487,6 +489,12 @@ client_send(struct client_call *call, struct client_request *requests, size_t co
     struct client_job *jobs = NULL;
     ftk_status rc;
 
+    if (count == 1 && client__is_local(call->client)) { /* it needs no encoding */
+        requests->reply = client__local_run(call, requests, call->deadline_ms);
+        if (requests->reply != NULL || requests->writes)
+            client__reply_worst(&worst, requests->reply);
+        return client_reply_status(worst != NULL ? worst : requests->reply);
+    }
     for (size_t i = 0; i < count; i++)
         requests[i].reply = NULL;
     FTK_TRY(FTK_NEW_ARRAY(&jobs, count + 1));

@@ -69,10 +69,14 @@ struct kiln_client {
     char local[NET_ADDRESS_MAX]; /* see client_seed_redirect; or empty */
     struct net_credentials credentials;
     uint32_t timeout_ms, hedge_ms, connections_max, seed_count;
-    pid_t process;
+    unsigned forks; /* ftk_forks() at the open */
     atomic_bool interrupted;
+    /* A database in this process has one of these. */
+    kiln_db *attached;
+    char *path; /* absolute */
 
     struct ftk_mutex mutex; /* guards the rest, and the references of views */
+    struct client_directory *directory; /* of `path`; a change also needs the table's mutex */
     struct ftk_random random;
     uint32_t spread; /* the partition of the next records without a key or id */
     uint32_t node_count;
@@ -94,6 +98,12 @@ struct kiln_client {
     uint32_t tables_stored;
     struct client_silence silences[PARTITIONS_MAX][2]; /* the second is for stale reads */
 };
+
+static inline bool
+client__is_local(const kiln_client *client)
+{
+    return client->attached != NULL || client->path != NULL;
+}
 
 uint64_t client__now_ms(void);
 ftk_status client__process_check(const kiln_client *client); /* errors: FTK_STATE, after a fork */
@@ -234,6 +244,7 @@ void client__part_words(struct client_part *part, const struct ftk_span *words, 
 /* Consecutive LOADs with the same container and tag become one.  Returns false for such a merge. */
 bool client__part_add(struct client_part *part, const struct client_operation *operation,
                       const struct ftk_span *words, size_t tag);
+ftk_status client__cost_check(size_t cost); /* errors: FTK_TOOBIG */
 /* errors: FTK_NOMEM, FTK_TOOBIG. */
 ftk_status client__part_end(struct client_part *part);
 void client__part_release(struct client_part *part);
@@ -316,6 +327,32 @@ void client__attempt_end(struct client_exchange *exchange, struct client_job *jo
                          bool keep);
 /* Build KILN.DB MAP. */
 void client__fetch_init(const kiln_client *client, struct client_job *job, uint64_t deadline_ms);
+
+/* ---- a database in this process: client_local.c, client_directory.c ---- */
+
+/* These run on the calling thread, and return the outcome.  NULL: out of memory. */
+kiln_reply *client__local_run(const struct client_call *call, const struct client_request *request,
+                              uint64_t deadline_ms);
+kiln_reply *client__local_job_run(const struct client_call *call, const struct client_job *job);
+
+/* Open or create the database at client->path, or share it with the clients that have it open. */
+ftk_status client__directory_open(kiln_client *client, bool creates, uint64_t deadline_ms);
+ftk_status client__directory_drop(kiln_client *client, uint64_t deadline_ms);
+void client__directory_close(kiln_client *client);
+/* Open the database if necessary.  A drop waits until *entry_out is released; NULL is fine. */
+ftk_status client__directory_use(kiln_client *client, uint64_t deadline_ms,
+                                 struct client_directory **entry_out, kiln_db **db_out);
+void client__directory_release(struct client_directory *entry);
+
+/* ---- the errors of public calls: client_error.c ---- */
+
+/* Every public call that may set the thread's last error begins with the first, and returns through
+ * the second.  Such calls may nest, and then only the outermost restores that error. */
+void client__enter(void);
+kiln_status client__leave(ftk_status status);
+const struct ftk_error *client__error_last(void);
+/* From now on, public calls also leave their errors in ftk_error_last. */
+void client__errors_share(void);
 
 /* ---- calls that give up their thread: client_stall.c ---- */
 

@@ -181,11 +181,33 @@ view_take(struct client_call *call, uint64_t age_ms)
     return call->map != NULL;
 }
 
+/* The map of every database in this process: one partition, on no node. */
+static struct partition_map_copies local_copies;
+static const struct client_view local_view = {
+    .map = {.partition_count = 1, .partitions = &local_copies}};
+
+/* A request finds out by itself that the database is missing, so an old map needs no check. */
+static ftk_status
+local_take(struct client_call *call, uint64_t age_ms)
+{
+    struct client_directory *directory = NULL;
+    ftk_status rc = FTK_OK;
+    kiln_db *db;
+
+    if (call->client->path != NULL && age_ms != UINT64_MAX)
+        rc = client__directory_use(call->client, call->deadline_ms, &directory, &db);
+    client__directory_release(directory);
+    call->map = rc == FTK_OK ? &local_view.map : NULL;
+    return rc;
+}
+
 ftk_status
 client__map_take(struct client_call *call, uint64_t age_ms)
 {
     ftk_status rc = FTK_OK;
 
+    if (client__is_local(call->client))
+        return local_take(call, age_ms);
     client__map_release(call);
     while (rc == FTK_OK && !view_take(call, age_ms)) {
         rc = map_fetch(call);
@@ -197,6 +219,8 @@ client__map_take(struct client_call *call, uint64_t age_ms)
 void
 client__map_release(struct client_call *call)
 {
+    if (call->map == &local_view.map)
+        call->map = NULL;
     if (call->map == NULL)
         return;
     ftk_mutex_lock(&call->client->mutex);

@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/client_open.c -- opening a client, and the calls about its database as a whole. */
+#include <errno.h>
 #include <inttypes.h>
 #include <openssl/ssl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "client/client_internal.h"
 #include "ftk/clock.h"
+#include "ftk/fork.h"
 #include "ftk/mem.h"
 
 enum {
@@ -29,7 +32,7 @@ client__now_ms(void)
 ftk_status
 client__process_check(const kiln_client *client)
 {
-    if (client->process != getpid())
+    if (client->forks != ftk_forks())
         return FTK_FAIL(FTK_STATE, "a forked child must open a client of its own");
     return FTK_OK;
 }
@@ -95,12 +98,43 @@ identity_choose(kiln_client *client)
     ftk_random_system(&seed, sizeof(seed));
     ftk_random_seed(&client->random, seed);
     client->spread = (uint32_t)ftk_random_below(&client->random, PARTITIONS_MAX);
-    client->process = getpid();
+    client->forks = ftk_forks();
 }
 
-ftk_status
-client_open(const char *url, const kiln_client_options *options,
-            const struct net_credentials *credentials, kiln_client **client_out)
+/* As for git and scp, a colon before the first slash makes a target an address. */
+static ftk_status
+directory_find(kiln_client *client, const char *target)
+{
+    struct ftk_buffer path = {0};
+    char *current = NULL;
+    ftk_status rc;
+
+    if (target[0] == 0)
+        return FTK_FAIL(FTK_INVALID, "the target is empty; it must be a directory or an address");
+    if (strncmp(target, "./", 2) != 0 &&
+        (target[strcspn(target, ":/")] == ':' || strstr(target, "://") != NULL ||
+         strncmp(target, "kiln//", 6) == 0))
+        return FTK_FAIL(FTK_INVALID,
+                        "\"%.100s\" is not an address such as " SCHEME "127.0.0.1:7379/shop; if it "
+                        "is a directory, begin it with \"./\"",
+                        target);
+    if (target[0] != '/' && (current = getcwd(NULL, 0)) == NULL)
+        return FTK_FAIL_OS(FTK_IO, errno, "cannot find the working directory, for %.200s", target);
+    ftk_buffer_printf(&path, "%s%s%s", current != NULL ? current : "", current != NULL ? "/" : "",
+                      target);
+    free(current);
+    client->path = (char *)path.bytes;
+    FTK_TRY(ftk_buffer_status(&path));
+    snprintf(client->database, sizeof(client->database), "%s", target);
+    rc = client__directory_open(client, false, client__now_ms() + client->timeout_ms);
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* The client is for `db`, for the address `target` with `credentials`, or else for a directory. */
+static ftk_status
+client_new(const char *target, kiln_db *db, const kiln_client_options *options,
+           const struct net_credentials *credentials, kiln_client **client_out)
 {
     kiln_client *client = NULL;
     ftk_status rc;
@@ -115,13 +149,18 @@ client_open(const char *url, const kiln_client_options *options,
     client->hedge_ms = options->hedge_ms != 0 ? options->hedge_ms : HEDGE_MS;
     client->connections_max =
         options->connections_max != 0 ? options->connections_max : CONNECTIONS;
-    client->credentials = *credentials;
-    if (credentials->tls != NULL)
-        SSL_CTX_up_ref(credentials->tls);
-    if (credentials->user != NULL)
-        FTK_TRY(ftk_strdup(credentials->user, &client->user));
-    client->credentials.user = client->user;
-    FTK_TRY(url_parse(client, url));
+    client->attached = db;
+    if (credentials != NULL) {
+        client->credentials = *credentials;
+        if (credentials->tls != NULL)
+            SSL_CTX_up_ref(credentials->tls);
+        if (credentials->user != NULL)
+            FTK_TRY(ftk_strdup(credentials->user, &client->user));
+        client->credentials.user = client->user;
+        FTK_TRY(url_parse(client, target));
+    } else if (db == NULL) {
+        FTK_TRY(directory_find(client, target));
+    }
     *client_out = client;
     client = NULL;
 out:
@@ -129,33 +168,62 @@ out:
     return rc;
 }
 
-kiln_status
-kiln_client_open(const char *url, const kiln_client_options *given, kiln_client **client_out)
+ftk_status
+client_open(const char *url, const kiln_client_options *options,
+            const struct net_credentials *credentials, kiln_client **client_out)
 {
+    client__errors_share();
+    return client_new(url, NULL, options, credentials, client_out);
+}
+
+static kiln_status
+public_open(const char *target, kiln_db *db, const kiln_client_options *given,
+            kiln_client **client_out)
+{
+    bool is_remote = target != NULL && strncmp(target, SCHEME, strlen(SCHEME)) == 0;
     struct net_credentials credentials = {0};
     kiln_client_options options;
     ftk_status rc;
 
+    client__enter();
     *client_out = NULL;
+    if (target == NULL && db == NULL)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "a client needs a target or a database, not NULL"));
     FTK_TRY(client__options_copy(given, &options, sizeof(options)));
-    FTK_TRY(net_credentials_load(
-        &(struct net_client_options){.tls = {options.tls_ca, options.tls_cert, options.tls_key},
-                                     .user = options.user,
-                                     .password_file = options.password_file,
-                                     .password = options.password},
-        &credentials));
-    rc = client_open(url, &options, &credentials, client_out);
+    if (is_remote)
+        FTK_TRY(net_credentials_load(
+            &(struct net_client_options){.tls = {options.tls_ca, options.tls_cert, options.tls_key},
+                                         .user = options.user,
+                                         .password_file = options.password_file,
+                                         .password = options.password},
+            &credentials));
+    rc = client_new(target, db, &options, is_remote ? &credentials : NULL, client_out);
 out:
     net_credentials_release(&credentials);
-    return rc;
+    return client__leave(rc);
+}
+
+kiln_status
+kiln_client_open(const char *target, const kiln_client_options *options, kiln_client **client_out)
+{
+    return public_open(target, NULL, options, client_out);
+}
+
+kiln_status
+kiln_client_attach(kiln_db *db, const kiln_client_options *options, kiln_client **client_out)
+{
+    return public_open(NULL, db, options, client_out);
 }
 
 /* In a forked child, another thread of the parent may have held the mutex. */
 void
 kiln_client_close(kiln_client *client)
 {
-    if (client == NULL || client->process != getpid())
+    if (client == NULL || client->forks != ftk_forks())
         return;
+    client__enter();
+    if (client->path != NULL)
+        client__directory_close(client);
     client__connections_close(client);
     (void)client__map_offer(client, NULL);
     net_credentials_release(&client->credentials);
@@ -167,7 +235,9 @@ kiln_client_close(kiln_client *client)
     ftk_free(client->suspect_ms);
     ftk_free(client->members);
     ftk_free(client->groups);
+    ftk_free(client->path);
     ftk_free(client);
+    (void)client__leave(FTK_OK);
 }
 
 void
@@ -184,6 +254,19 @@ client_interrupt(kiln_client *client)
 
 /* ---- the database ---- */
 
+static ftk_status
+local_change(const struct client_call *call, bool creates, bool has_partitions)
+{
+    if (call->client->attached != NULL)
+        return creates ? FTK_FAIL(FTK_EXISTS, "an attached database already exists")
+                       : FTK_FAIL(FTK_STATE, "a client cannot drop an attached database");
+    if (has_partitions)
+        return FTK_FAIL(FTK_INVALID, "a directory cannot have partitions; create it with 0 "
+                                     "partitions, or use the address of a cluster");
+    return creates ? client__directory_open(call->client, true, call->deadline_ms)
+                   : client__directory_drop(call->client, call->deadline_ms);
+}
+
 /* Send KILN.DB `verb` with `count` further words.  After an error, other calls continue. */
 static kiln_status
 database_change(kiln_client *client, const char *verb, const char *const *options, size_t count)
@@ -199,6 +282,8 @@ database_change(kiln_client *client, const char *verb, const char *const *option
     for (size_t i = 0; i < count; i++)
         words[3 + i] = client__text(options[i]);
     FTK_TRY(client__call_begin(client, NULL, &call, &pinned));
+    if (client__is_local(client))
+        return local_change(&call, strcmp(verb, "CREATE") == 0, count > 0);
     rc = client_send(&call, &request, 1);
     if (rc == FTK_OK)
         (void)client__map_offer(client, NULL);
@@ -215,17 +300,21 @@ kiln_client_create(kiln_client *client, uint32_t partitions, uint32_t copies)
     char numbers[2][NUMBER_BYTES];
     const char *const options[] = {"PARTITIONS", numbers[0], "COPIES", numbers[1]};
 
+    client__enter();
     if (partitions == 0 && copies != 0)
-        return FTK_FAIL(FTK_INVALID, "only a partitioned database has a number of copies");
+        return client__leave(
+            FTK_FAIL(FTK_INVALID, "only a partitioned database has a number of copies"));
     snprintf(numbers[0], NUMBER_BYTES, "%" PRIu32, partitions);
     snprintf(numbers[1], NUMBER_BYTES, "%" PRIu32, copies);
-    return database_change(client, "CREATE", options, copies != 0 ? 4 : partitions != 0 ? 2 : 0);
+    return client__leave(
+        database_change(client, "CREATE", options, 2 * (partitions != 0) + 2 * (copies != 0)));
 }
 
 kiln_status
 kiln_client_drop(kiln_client *client)
 {
-    return database_change(client, "DROP", NULL, 0);
+    client__enter();
+    return client__leave(database_change(client, "DROP", NULL, 0));
 }
 
 kiln_status
@@ -235,13 +324,14 @@ kiln_client_partitions(kiln_client *client, uint32_t *count_out)
     uint32_t pinned;
     ftk_status rc;
 
+    client__enter();
     *count_out = 0;
     FTK_TRY(client__call_begin(client, NULL, &call, &pinned));
     FTK_TRY(client__map_take(&call, 0));
     *count_out = call.map->partitioned ? call.map->partition_count : 0;
     client__map_release(&call);
 out:
-    return rc;
+    return client__leave(rc);
 }
 
 /* With the mutex held. */
@@ -270,21 +360,25 @@ kiln_client_where(kiln_client *client, const void *key, size_t key_size, uint64_
     uint32_t partition;
     ftk_status rc;
 
+    client__enter();
     *reply_out = NULL;
     FTK_TRY(client__call_begin(client, NULL, &call, &partition));
-    FTK_TRY(client__map_take(&call, UINT64_MAX));
+    FTK_TRY(client__map_take(&call, client__is_local(client) ? 0 : UINT64_MAX));
     partition = key != NULL
                     ? partition_of_key((struct ftk_span){key, key_size}, call.map->partition_count)
                     : partition_of_id(id, call.map->partition_count);
     resp_array(out, 2);
     resp_integer(out, partition);
     ftk_mutex_lock(&client->mutex);
-    copies_write(client, client__view(&call), partition, out);
+    if (client__is_local(client))
+        resp_array(out, 0);
+    else
+        copies_write(client, client__view(&call), partition, out);
     ftk_mutex_unlock(&client->mutex);
     client__map_release(&call);
     FTK_TRY(ftk_buffer_status(&bytes));
     rc = client_reply_parse(ftk_buffer_span(&bytes), reply_out);
 out:
     ftk_buffer_release(&bytes);
-    return rc;
+    return client__leave(rc);
 }

@@ -234,15 +234,23 @@ client__part_add(struct client_part *part, const struct client_operation *operat
 }
 
 ftk_status
-client__part_end(struct client_part *part)
+client__cost_check(size_t cost)
 {
-    load_end(part);
-    words_write(part, NULL, 0);
-    if (part->cost > CLIENT_BATCH_BYTES_MAX)
+    if (cost > CLIENT_BATCH_BYTES_MAX)
         return FTK_FAIL(FTK_TOOBIG,
                         "a transaction has %zu bytes, with %d for each word; the limit is 2 MiB",
-                        part->cost, CLIENT_WORD_BYTES);
-    return ftk_buffer_status(&part->bytes);
+                        cost, CLIENT_WORD_BYTES);
+    return FTK_OK;
+}
+
+ftk_status
+client__part_end(struct client_part *part)
+{
+    ftk_status rc = client__cost_check(part->cost);
+
+    load_end(part);
+    words_write(part, NULL, 0);
+    return rc != FTK_OK ? rc : ftk_buffer_status(&part->bytes);
 }
 
 void

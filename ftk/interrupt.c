@@ -17,12 +17,15 @@ static _Thread_local struct {
     bool running;
 } hook;
 
-void
+struct ftk_interrupt
 ftk_interrupt_set(int (*interrupted)(void *context), void *context)
 {
+    struct ftk_interrupt previous = {hook.interrupted, hook.context};
+
     hook.interrupted = interrupted;
     hook.context = context;
     hook.due_ns = 0;
+    return previous;
 }
 
 bool

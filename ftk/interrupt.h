@@ -10,7 +10,13 @@
 
 enum { FTK_INTERRUPT_POLL_NS = 100000000 }; /* a wait that can be interrupted wakes this often */
 
-void ftk_interrupt_set(int (*interrupted)(void *context), void *context);
+struct ftk_interrupt {
+    int (*interrupted)(void *context);
+    void *context;
+};
+
+/* Returns the thread's previous callback. */
+struct ftk_interrupt ftk_interrupt_set(int (*interrupted)(void *context), void *context);
 /* The thread has a callback and is not running it. */
 bool ftk_interrupt_is_set(void);
 /* Poll the thread's callback, at most twice per FTK_INTERRUPT_POLL_NS.  The caller holds no lock,

@@ -1,0 +1,286 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/client_directory.c -- the directories that the clients of this process have open.
+ *
+ * The engine opens a directory only once, so its clients share an *entry* of one table.  An entry
+ * is *busy* while one thread opens, closes or drops its database without the table's mutex.  Other
+ * threads that need this directory wait.  A closed or dropped entry leaves the table, stays busy,
+ * and is freed by its last client.
+ */
+#include <errno.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "client/client_internal.h"
+#include "engine/api/api_unbound.h"
+#include "ftk/clock.h"
+#include "ftk/fork.h"
+#include "ftk/mem.h"
+
+enum { PAUSE_NS = 1000000 };
+
+struct client_directory {
+    struct client_directory *next;
+    dev_t device;
+    ino_t inode; /* 0: the directory is being created, so it may be any */
+    kiln_db *db;
+    uint32_t clients;
+    /* A call counts itself and then reads `busy`; a drop sets `busy` and then reads the count. */
+    atomic_uint calls;
+    atomic_bool busy;
+};
+
+static struct {
+    struct ftk_mutex mutex;
+    struct ftk_cond changed; /* an entry is no longer busy, or has left */
+    struct client_directory *first;
+} table;
+
+/* A forked child cannot use its parent's databases. */
+static void
+table_reset(void)
+{
+    ftk_mutex_init(&table.mutex);
+    ftk_cond_init(&table.changed);
+    table.first = NULL;
+}
+
+FTK_AT_LOAD
+table_load(void)
+{
+    table_reset();
+    ftk_fork_in_child(table_reset);
+}
+
+/* ---- entries; these need the table's mutex ---- */
+
+/* Find the entry of `path` once it is not busy, or add a busy one without a database. */
+static ftk_status
+entry_take(const char *path, bool creates, uint64_t deadline_ms, struct client_directory **out)
+{
+    struct stat found;
+    ftk_status rc;
+
+    do {
+        if (stat(path, &found) != 0) {
+            if (errno == ENOENT && !creates)
+                return FTK_FAIL(FTK_NOTFOUND, "there is no database %.200s", path);
+            found = (struct stat){0}; /* the engine reports any other error */
+        }
+        for (*out = table.first; *out != NULL; *out = (*out)->next)
+            if ((*out)->inode == 0 ||
+                ((*out)->inode == found.st_ino && (*out)->device == found.st_dev))
+                break;
+        if (*out != NULL && !(*out)->busy)
+            return FTK_OK;
+        if (*out != NULL &&
+            !ftk_cond_wait_until(&table.changed, &table.mutex, deadline_ms * 1000000))
+            return FTK_FAIL(FTK_TIMEOUT, "another thread is still opening, closing or dropping %s",
+                            path);
+    } while (*out != NULL);
+    FTK_TRY(FTK_NEW(out));
+    **out = (struct client_directory){table.first, found.st_dev, found.st_ino, .busy = true};
+    table.first = *out;
+out:
+    return rc;
+}
+
+/* End the busy state.  An entry without a database leaves the table instead. */
+static void
+entry_settle(struct client_directory *entry)
+{
+    struct client_directory **link = &table.first;
+
+    FTK_ASSERT(entry->busy);
+    ftk_cond_broadcast(&table.changed);
+    if (entry->db != NULL) {
+        entry->busy = false;
+        return;
+    }
+    while (*link != entry)
+        link = &(*link)->next;
+    *link = entry->next;
+    if (entry->clients == 0)
+        ftk_free(entry);
+}
+
+/* The last client closes the database.  What a failed close has not written is in the log. */
+static void
+entry_leave(struct client_directory *entry)
+{
+    const struct client_directory *listed = table.first;
+
+    if (entry == NULL)
+        return;
+    FTK_ASSERT(entry->clients > 0);
+    if (--entry->clients > 0)
+        return;
+    while (listed != NULL && listed != entry)
+        listed = listed->next;
+    if (listed == NULL) {
+        ftk_free(entry);
+        return;
+    }
+    FTK_ASSERT(!entry->busy); /* a drop counts as a client */
+    entry->busy = true;
+    ftk_mutex_unlock(&table.mutex);
+    while (entry->calls > 0) /* of a client that has just created another database at its path */
+        ftk_clock_sleep_ns(PAUSE_NS);
+    (void)kiln_close(entry->db);
+    ftk_mutex_lock(&table.mutex);
+    entry->db = NULL;
+    entry_settle(entry);
+}
+
+/* Give the client another entry, or none. */
+static void
+entry_assign(kiln_client *client, struct client_directory *entry)
+{
+    struct client_directory *old = client->directory;
+
+    if (entry != NULL)
+        entry->clients++;
+    ftk_mutex_lock(&client->mutex);
+    client->directory = entry;
+    ftk_mutex_unlock(&client->mutex);
+    entry_leave(old);
+}
+
+/* ---- opening and dropping ---- */
+
+static ftk_status
+failure_explain(const char *path, ftk_status status, bool creates)
+{
+    if (status == FTK_NOTFOUND && !creates)
+        return FTK_FAIL(status, "there is no database %.200s", path);
+    if (status == FTK_INUSE)
+        return FTK_FAIL(status, "%.170s; if this program has it open, use kiln_client_attach",
+                        ftk_error_last()->text);
+    return status;
+}
+
+ftk_status
+client__directory_open(kiln_client *client, bool creates, uint64_t deadline_ms)
+{
+    kiln_options options = KILN_OPTIONS_INIT;
+    struct client_directory *entry;
+    struct stat created;
+    ftk_status rc;
+
+    options.flags = creates ? KILN_CREATE | KILN_EXCLUSIVE : 0;
+    ftk_mutex_lock(&table.mutex);
+    FTK_TRY(entry_take(client->path, creates, deadline_ms, &entry));
+    if (entry->busy) {
+        ftk_mutex_unlock(&table.mutex);
+        rc = api_open_unbound(client->path, &options, &entry->db);
+        ftk_mutex_lock(&table.mutex);
+        if (rc == FTK_OK && entry->inode == 0) {
+            bool found = stat(client->path, &created) == 0; /* unless it was moved at once */
+
+            entry->device = found ? created.st_dev : 0;
+            entry->inode = found ? created.st_ino : (ino_t)-1;
+        }
+        entry_settle(entry);
+        FTK_TRY(failure_explain(client->path, rc, creates));
+    } else if (creates) {
+        FTK_TRY(FTK_ANSWER(FTK_EXISTS, "it is open"));
+    }
+    entry_assign(client, entry);
+out:
+    ftk_mutex_unlock(&table.mutex);
+    if (rc == FTK_EXISTS && creates)
+        return FTK_FAIL(rc, "database %.200s already exists", client->path);
+    return rc;
+}
+
+/* With the entry busy.  Directories that hold other files stay. */
+static ftk_status
+database_remove(const char *path, struct client_directory *entry, uint64_t deadline_ms)
+{
+    struct ftk_buffer log = {0};
+    ftk_status rc;
+
+    for (; entry->calls > 0; ftk_clock_sleep_ns(PAUSE_NS))
+        if (client__now_ms() >= deadline_ms)
+            return FTK_FAIL(FTK_TIMEOUT, "cannot drop %.200s: other calls still use it", path);
+    (void)kiln_close(entry->db);
+    entry->db = NULL;
+    FTK_TRY(failure_explain(path, kiln_remove(path, NULL), false));
+    ftk_buffer_printf(&log, "%s/rfl", path);
+    if (!log.failed)
+        (void)rmdir((const char *)log.bytes);
+    (void)rmdir(path);
+out:
+    ftk_buffer_release(&log);
+    return rc;
+}
+
+ftk_status
+client__directory_drop(kiln_client *client, uint64_t deadline_ms)
+{
+    struct client_directory *entry, *own;
+    ftk_status rc;
+
+    ftk_mutex_lock(&table.mutex);
+    FTK_TRY(entry_take(client->path, false, deadline_ms, &entry));
+    if ((own = client->directory) != NULL && own != entry && !own->busy) {
+        if (entry->busy)
+            entry_settle(entry);
+        FTK_TRY(FTK_FAIL(FTK_STATE, "cannot drop %.170s: it was replaced since the client opened it",
+                         client->path));
+    }
+    entry->busy = true;
+    entry->clients++;
+    ftk_mutex_unlock(&table.mutex);
+    rc = database_remove(client->path, entry, deadline_ms);
+    ftk_mutex_lock(&table.mutex);
+    entry_settle(entry);
+    entry_leave(entry);
+out:
+    ftk_mutex_unlock(&table.mutex);
+    return rc;
+}
+
+void
+client__directory_close(kiln_client *client)
+{
+    ftk_mutex_lock(&table.mutex);
+    entry_assign(client, NULL);
+    ftk_mutex_unlock(&table.mutex);
+}
+
+/* ---- calls ---- */
+
+ftk_status
+client__directory_use(kiln_client *client, uint64_t deadline_ms,
+                      struct client_directory **entry_out, kiln_db **db_out)
+{
+    ftk_status rc;
+
+    do {
+        struct client_directory *entry;
+
+        ftk_mutex_lock(&client->mutex);
+        if ((entry = client->directory) != NULL) {
+            entry->calls++;
+            if (entry->busy) {
+                entry->calls--;
+                entry = NULL;
+            }
+        }
+        ftk_mutex_unlock(&client->mutex);
+        if ((*entry_out = entry) != NULL) {
+            *db_out = entry->db;
+            return FTK_OK;
+        }
+    } while ((rc = client__directory_open(client, false, deadline_ms)) == FTK_OK);
+    return rc;
+}
+
+void
+client__directory_release(struct client_directory *entry)
+{
+    if (entry != NULL)
+        entry->calls--;
+}

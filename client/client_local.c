@@ -1,0 +1,113 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client/client_local.c -- the in-process transport: it runs a request as a node would. */
+#include "batch/batch.h"
+#include "client/client_internal.h"
+#include "engine/api/api_replica.h"
+#include "ftk/mem.h"
+
+/* Wait until the replica has the commits that a read must see. */
+static ftk_status
+replica_await(const struct client_call *call, const struct batch *batch, kiln_db *db,
+              const struct api_replica_readers *readers)
+{
+    kiln_txn *txn = NULL;
+    ftk_status rc = FTK_OK;
+
+    if (!call->stale)
+        FTK_TRY(readers->linearizable(db, &txn));
+    kiln_txn_abort(txn);
+    txn = NULL;
+    if (batch->after > 0)
+        rc = readers->after(db, (kiln_token){0, batch->after}, batch_ms_left(batch), &txn);
+out:
+    kiln_txn_abort(txn);
+    return rc;
+}
+
+/* An error reply of the batch is not an error of this function. */
+static ftk_status
+request_run(const struct client_call *call, struct batch *batch, struct resp_out out)
+{
+    kiln_client *client = call->client;
+    const struct api_replica_readers *readers;
+    struct client_directory *directory = NULL;
+    kiln_db *db = client->attached;
+    ftk_status rc = FTK_OK;
+
+    if (db == NULL)
+        FTK_TRY(client__directory_use(client, batch->deadline_ms, &directory, &db));
+    readers = api_replica_readers(db);
+    batch->unreplicated = readers == NULL;
+    if (!batch_check(batch, out))
+        goto out;
+    if (!batch->writes && call->node != NULL)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "a database in this process has no node to read from"));
+    if (!batch->writes && readers != NULL)
+        FTK_TRY(replica_await(call, batch, db, readers));
+    batch_run(batch, db, out);
+out:
+    client__directory_release(directory);
+    return rc;
+}
+
+kiln_reply *
+client__local_run(const struct client_call *call, const struct client_request *request,
+                  uint64_t deadline_ms)
+{
+    struct batch batch = {.arguments = request->arguments,
+                          .count = request->count,
+                          .is_sql = request->command == CLIENT_SQL,
+                          .canceled = call->canceled,
+                          .deadline_ms = deadline_ms};
+    struct ftk_buffer bytes = {0};
+    struct resp_out out = {&bytes, true};
+    kiln_reply *reply = NULL;
+    size_t cost = 0;
+    ftk_status rc;
+
+    FTK_ASSERT(client__is_local(call->client) && deadline_ms != 0);
+    for (size_t i = 0; i < request->count; i++)
+        cost += CLIENT_WORD_BYTES + request->arguments[i].size;
+    if (request->command != CLIENT_TXN && request->command != CLIENT_SQL)
+        rc = FTK_FAIL(FTK_INVALID, "a database in this process takes no commands for a cluster");
+    else if ((rc = client__cost_check(cost)) == FTK_OK)
+        rc = request_run(call, &batch, out);
+    if (rc != FTK_OK)
+        client_error_write(rc, out);
+    if (!bytes.failed)
+        (void)client_reply_parse(ftk_buffer_span(&bytes), &reply);
+    ftk_buffer_release(&bytes);
+    if (client__reply_begins(reply, "TRYAGAIN ")) { /* there is no other node to try */
+        kiln_reply *refusal = client__reply_error("NOT_LEADER%s", strchr(reply->data, ' '));
+
+        kiln_client_reply_free(reply);
+        reply = refusal;
+    }
+    return reply;
+}
+
+/* A job's words are RESP bulk strings that this client has written. */
+kiln_reply *
+client__local_job_run(const struct client_call *call, const struct client_job *job)
+{
+    const uint8_t *at = job->part.bytes.bytes + CLIENT_HEAD_BYTES;
+    struct ftk_span *words;
+    kiln_reply *reply;
+
+    if (FTK_NEW_ARRAY(&words, job->part.words + 1) != FTK_OK)
+        return NULL;
+    for (size_t n = 0; n < job->part.words; n++) {
+        while (*++at != '\r')
+            words[n].size = 10 * words[n].size + (size_t)(*at - '0');
+        words[n].bytes = at + 2;
+        at += words[n].size + 4;
+    }
+    FTK_ASSERT(at == job->part.bytes.bytes + job->part.bytes.size);
+    reply = client__local_run(call,
+                              &(struct client_request){.command = job->command,
+                                                       .arguments = words,
+                                                       .count = job->part.words},
+                              job->deadline_ms);
+    ftk_free(words);
+    return reply;
+}

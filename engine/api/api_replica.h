@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/api/api_replica.h -- reads of an embedded node's replica, for code that does not link the
+ * cluster library. */
+#ifndef ENGINE_API_REPLICA_H
+#define ENGINE_API_REPLICA_H
+
+#include "kiln_cluster.h"
+
+/* kiln_txn_begin_linearizable and kiln_txn_begin_after. */
+struct api_replica_readers {
+    kiln_status (*linearizable)(kiln_db *db, kiln_txn **txn_out);
+    kiln_status (*after)(kiln_db *db, kiln_token token, uint32_t timeout_ms, kiln_txn **txn_out);
+};
+
+/* The cluster library calls it before it returns a database.  `readers` is static. */
+void api_replica_readers_set(const struct api_replica_readers *readers);
+/* NULL: the database is not a replica of an embedded node. */
+const struct api_replica_readers *api_replica_readers(const kiln_db *db);
+
+#endif
