@@ -34,6 +34,7 @@ SOVERSION := $(firstword $(subst ., ,$(VERSION)))
 include mk/flags.mk
 include mk/sources.mk
 include mk/build.mk
+include mk/engine.mk
 include mk/test.mk
 include mk/campaigns.mk
 include mk/bench.mk

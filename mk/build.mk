@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# mk/build.mk -- objects, libraries and programs.
+# mk/build.mk -- objects, internal archives and programs.
 
 LIB_STATIC   := $(BUILD)/lib/libkiln.a
 LIB_SHARED   := $(BUILD)/lib/libkiln.so.$(VERSION)
@@ -115,26 +115,6 @@ $(BUILD)/internal/lib%.a: $(BUILD)/sources
 	@rm -f $@
 	$(call say,AR,$@)
 	$(Q)$(AR) rcs $@ $(filter %.o,$^)
-
-# kiln_* only: one relocatable object with every hidden symbol made local.
-$(LIB_STATIC): $(LIB_OBJ) $(BUILD)/sources
-	@mkdir -p $(@D)
-	@rm -f $@
-	$(call say,AR,$@)
-	$(Q)$(LD) -r -o $(@D)/kiln.o $(LIB_OBJ)
-	$(Q)objcopy --localize-hidden $(@D)/kiln.o
-	$(Q)$(AR) rcs $@ $(@D)/kiln.o
-	@rm -f $(@D)/kiln.o
-
-$(LIB_SHARED): $(LIB_OBJ) packaging/kiln.map $(BUILD)/sources
-	@mkdir -p $(@D)
-	$(call say,LD,$@)
-	$(Q)$(CC) -shared -Wl,-soname,$(LIB_SONAME) -Wl,--version-script=packaging/kiln.map $(if $(SANITIZE),,-Wl,-z,defs) \
-	    -o $@ $(LIB_OBJ) $(LIB_LINK) $(LDFLAGS_ALL) $(LIBS)
-
-$(BUILD)/lib/libkiln.so: $(LIB_SHARED)
-	$(Q)ln -sf $(<F) $(@D)/$(LIB_SONAME)
-	$(Q)ln -sf $(LIB_SONAME) $@
 
 $(BUILD)/bin/kiln: $(UTILS_OBJ) $(CLIENT) $(OFFLINE) $(INTERNAL)
 $(BUILD)/bin/gigatest: $(GIGA_OBJ) $(CLIENT) $(OFFLINE) $(INTERNAL)

@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-# mk/client.mk -- libkiln-client.  It takes what it needs from the internal archives, and exports
-# only kiln_client_*, so a program can link it together with libkiln or libkiln-cluster.
+# mk/client.mk -- libkiln-client.  It takes what it needs from the internal archives, except the
+# engine, and exports only kiln_client_*.
 
-CLIENT_PARTS  := $(CLIENT_OBJ) $(INTERNAL)
 CLIENT_LIBS   := $(LIBS) -lsqlite3 -ljansson -lssl -lcrypto
 CLIENT_STATIC := $(BUILD)/lib/libkiln-client.a
 CLIENT_SHARED := $(BUILD)/lib/libkiln-client.so.$(VERSION)
@@ -13,24 +12,15 @@ all build-tests: client
 client: $(CLIENT_STATIC) $(BUILD)/lib/libkiln-client.so
 	@:
 
-$(BUILD)/lib/kiln-client.o: $(CLIENT_PARTS)
-	@mkdir -p $(@D)
-	$(Q)$(LD) -r -o $@ $(CLIENT_OBJ) --start-group $(filter %.a,$^) --end-group
-	$(Q)objcopy --wildcard --keep-global-symbol='kiln_client_*' $@
+$(BUILD)/internal/kiln-client.o: $(CLIENT_OBJ) $(filter-out %/libkiln.a,$(INTERNAL)) $(ENGINE).o
+	$(call link_part,kiln_client_*)
 
-$(CLIENT_STATIC): $(BUILD)/lib/kiln-client.o
-	@rm -f $@
-	$(call say,AR,$@)
-	$(Q)$(AR) rcs $@ $<
+$(CLIENT_STATIC): $(BUILD)/internal/kiln-client.o $(ENGINE).o
 
-$(CLIENT_SHARED): $(BUILD)/lib/kiln-client.o packaging/kiln.map
+$(CLIENT_SHARED): $(BUILD)/internal/kiln-client.o $(BUILD)/lib/libkiln.so
 	$(call say,LD,$@)
-	$(Q)$(CC) -shared -Wl,-soname,$(CLIENT_SONAME) -Wl,--version-script=packaging/kiln.map \
-	    $(if $(SANITIZE),,-Wl,-z,defs) -o $@ $< $(LIB_LINK) $(LDFLAGS_ALL) -Wl,--as-needed $(CLIENT_LIBS)
-
-$(BUILD)/lib/libkiln-client.so: $(CLIENT_SHARED)
-	$(Q)ln -sf $(<F) $(@D)/$(CLIENT_SONAME)
-	$(Q)ln -sf $(CLIENT_SONAME) $@
+	$(Q)$(LINK_SHARED) -Wl,-soname,$(CLIENT_SONAME) -Wl,--version-script=packaging/kiln.map $< $(LIB_LINK) \
+	    $(USE_ENGINE) -Wl,--as-needed $(CLIENT_LIBS)
 
 # tests/cluster/test_cluster_client.c runs it.
 APPLICATIONS += $(BUILD)/examples/orders

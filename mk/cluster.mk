@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-# mk/cluster.mk -- libkiln-cluster: all of libkiln, the node without its Redis server, and libraft.
+# mk/cluster.mk -- libkiln-cluster: the node without its Redis server, and libraft.
 
-CLUSTER_LIB_OBJ := $(LIB_OBJ) $(PROTOCOL_OBJ) $(BUILD)/obj/net/net_tls.o $(filter-out $(BUILD)/obj/replication/server/% $(BUILD)/obj/replication/offline/%,$(REPL_OBJ))
+CLUSTER_LIB_OBJ := $(PROTOCOL_OBJ) $(BUILD)/obj/net/net_tls.o $(filter-out $(BUILD)/obj/replication/server/% $(BUILD)/obj/replication/offline/%,$(REPL_OBJ))
 CLUSTER_LIBS    := $(LIBS) -luv -lssl -lcrypto
 CLUSTER_STATIC  := $(BUILD)/lib/libkiln-cluster.a
 CLUSTER_SHARED  := $(BUILD)/lib/libkiln-cluster.so.$(VERSION)
@@ -10,24 +10,21 @@ CLUSTER_SONAME  := libkiln-cluster.so.$(SOVERSION)
 # Like kilnd, it is built where libraft can be had.
 kilnd: $(CLUSTER_STATIC) $(BUILD)/lib/libkiln-cluster.so
 
-$(CLUSTER_STATIC): $(CLUSTER_LIB_OBJ) $(RAFT) $(BUILD)/sources
-	@mkdir -p $(@D)
-	@rm -f $@
-	$(call say,AR,$@)
-	$(Q)$(LD) -r -o $(@D)/kiln-cluster.o $(CLUSTER_LIB_OBJ) $(RAFT)
-	$(Q)objcopy --wildcard --keep-global-symbol='kiln_*' $(@D)/kiln-cluster.o
-	$(Q)$(AR) rcs $@ $(@D)/kiln-cluster.o
-	@rm -f $(@D)/kiln-cluster.o
+$(BUILD)/internal/kiln-cluster.o: $(CLUSTER_LIB_OBJ) $(RAFT) $(ENGINE).o
+	$(call link_part,kiln_*)
 
-$(CLUSTER_SHARED): $(CLUSTER_LIB_OBJ) $(RAFT) packaging/kiln.map $(BUILD)/sources
-	@mkdir -p $(@D)
+$(CLUSTER_STATIC): $(BUILD)/internal/kiln-cluster.o $(ENGINE).o
+
+# -lkiln-cluster alone must link, so the library also defines the functions of kiln.h.  It is an ELF
+# filter: glibc binds them directly to libkiln.  Other loaders run the definitions, which -O2 turns
+# into plain jumps that preserve the arguments.
+$(ENGINE).forward.o: $(ENGINE).o
+	$(Q)$(CC) $(CFLAGS) -O2 -fPIC -fno-plt -fno-stack-protector -c -o $@ $(ENGINE).forward.c
+
+$(CLUSTER_SHARED): $(BUILD)/internal/kiln-cluster.o $(ENGINE).forward.o $(BUILD)/lib/libkiln.so
 	$(call say,LD,$@)
-	$(Q)$(CC) -shared -Wl,-soname,$(CLUSTER_SONAME) -Wl,--version-script=packaging/kiln.map \
-	    $(if $(SANITIZE),,-Wl,-z,defs) -o $@ $(CLUSTER_LIB_OBJ) $(RAFT) $(LIB_LINK) $(LDFLAGS_ALL) $(CLUSTER_LIBS)
-
-$(BUILD)/lib/libkiln-cluster.so: $(CLUSTER_SHARED)
-	$(Q)ln -sf $(<F) $(@D)/$(CLUSTER_SONAME)
-	$(Q)ln -sf $(CLUSTER_SONAME) $@
+	$(Q)$(LINK_SHARED) -Wl,-soname,$(CLUSTER_SONAME) -Wl,--version-script=packaging/kiln.map -Wl,-z,nodelete \
+	    -Wl,--filter=$(LIB_SONAME) $(filter %.o,$^) $(USE_ENGINE) -Wl,--as-needed $(CLUSTER_LIBS)
 
 # tests/cluster/test_cluster_example.sh runs it.
 APPLICATIONS += $(BUILD)/examples/replicated

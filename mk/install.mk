@@ -57,8 +57,7 @@ install: all
 	    chmod 644 '$(DESTDIR)$(UNITDIR)/kilnd.service'; fi
 	install -d '$(DESTDIR)$(PYTHONDIR)/kiln'
 	install -m 644 $(PYTHON_FILES) '$(DESTDIR)$(PYTHONDIR)/kiln/'
-	soname='$(LIB_SONAME)'; [ ! -f '$(CLUSTER_SHARED)' ] || soname='$(CLUSTER_SONAME)'; \
-	ln -sfr '$(DESTDIR)$(LIBDIR)'/$$soname '$(DESTDIR)$(PYTHONDIR)/kiln/libkiln.so'
+	ln -sfr '$(DESTDIR)$(LIBDIR)/$(LIB_SONAME)' '$(DESTDIR)$(PYTHONDIR)/kiln/$(LIB_SONAME)'
 	sh docs/man/install_pages.sh install '$(DESTDIR)$(MANDIR)' $(MAN_PAGES)
 	if [ -z '$(DESTDIR)' ] && [ "$$(id -u)" -eq 0 ]; then $(LDCONFIG) || true; fi
 	@if [ -z '$(DESTDIR)' ] && [ "$$(pkg-config --variable=libdir kiln 2>/dev/null)" != '$(LIBDIR)' ]; then \
@@ -75,7 +74,7 @@ uninstall:
 	    '$(DESTDIR)$(BASHDIR)/kiln' '$(DESTDIR)$(ZSHDIR)/_kiln' \
 	    '$(DESTDIR)$(DOCDIR)/LICENSE' '$(DESTDIR)$(DOCDIR)/kilnd.conf' '$(DESTDIR)$(UNITDIR)/kilnd.service'
 	rm -f $(PYTHON_FILES:bindings/python/%='$(DESTDIR)$(PYTHONDIR)/%') \
-	    '$(DESTDIR)$(PYTHONDIR)/kiln/libkiln.so' '$(DESTDIR)$(PYTHONDIR)'/kiln/__pycache__/*.pyc
+	    '$(DESTDIR)$(PYTHONDIR)'/kiln/libkiln.so* '$(DESTDIR)$(PYTHONDIR)'/kiln/__pycache__/*.pyc
 	rmdir '$(DESTDIR)$(PYTHONDIR)/kiln/__pycache__' '$(DESTDIR)$(PYTHONDIR)/kiln' 2>/dev/null || true
 	rm -f $(CMAKE_FILES:%='$(DESTDIR)$(LIBDIR)/cmake/kiln/%')
 	rmdir '$(DESTDIR)$(LIBDIR)/cmake/kiln' 2>/dev/null || true

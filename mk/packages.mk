@@ -12,19 +12,16 @@ print-%:
 	@printf '%s\n' '$(subst ','\'',$(strip $($*)))'
 
 # What a wheel or an npm package contains, copied to BUNDLE_DIR: see packaging/bundle.sh.
-# The library is libkiln-cluster where libraft can be had.
+# Each library is named by its SONAME, under which the others look for it.
 .PHONY: bundle
-bundle: client $(LIB_SHARED) $(PROGRAMS) $(SQL_LOCAL)
+bundle: $(patsubst %,$(BUILD)/lib/%.so,libkiln libkiln-sql libkiln-client) $(PROGRAMS)
 	$(if $(BUNDLE_DIR),,$(error make bundle needs BUNDLE_DIR))
 	$(Q)install -d '$(BUNDLE_DIR)'
-	$(Q)library='$(CLUSTER_SHARED)' sql='$(SQL_CLUSTER)'; if $(MAKE) --no-print-directory -s '$(RAFT)'; then \
-	    $(MAKE) --no-print-directory -s "$$sql" || exit 1; \
-	else library='$(LIB_SHARED)' sql='$(SQL_LOCAL)'; \
-	    echo 'This package has no replication: it needs libraft.' >&2; fi; \
-	install -s -m 755 "$$library" '$(BUNDLE_DIR)/libkiln.so' && \
-	install -s -m 755 "$$sql" '$(BUILD)/lib/$(SQL_SONAME)' '$(BUNDLE_DIR)/'
-	$(Q)install -s -m 755 '$(CLIENT_SHARED)' '$(BUNDLE_DIR)/$(CLIENT_SONAME)'
-	$(Q)install -s -m 755 $(PROGRAMS) '$(BUNDLE_DIR)/'
+	$(Q)install -s -m 755 $(^:.so=.so.$(SOVERSION)) '$(BUNDLE_DIR)/'
+	$(Q)if $(MAKE) --no-print-directory -s '$(RAFT)'; then \
+	    $(MAKE) --no-print-directory -s '$(BUILD)/lib/libkiln-cluster.so' && \
+	    install -s -m 755 '$(BUILD)/lib/$(CLUSTER_SONAME)' '$(BUNDLE_DIR)/'; \
+	else echo 'This package has no replication: it needs libraft.' >&2; fi
 
 .PHONY: wheel npm deb test-packages
 wheel: deps

@@ -13,14 +13,13 @@ SQL_STATIC    := $(BUILD)/lib/libkiln-sql.a
 SQL_SHARED    := $(BUILD)/lib/libkiln-sql.so.$(VERSION)
 SQL_SONAME    := libkiln-sql.so.$(SOVERSION)
 SQL_EXTENSION := $(BUILD)/lib/kiln_sqlite.so
-# For Python and Node: empty libraries that depend on libkiln-sql and on one engine.  Loading one
-# connects the two without making the engine's dependencies global in the interpreter.
-SQL_LOCAL     := $(BUILD)/lib/libkiln-sql-local.so.$(SOVERSION)
-SQL_CLUSTER   := $(BUILD)/lib/libkiln-sql-cluster.so.$(SOVERSION)
+# Empty libraries that depend on libkiln-sql: the first release of the bindings loads them by name.
+# Symbolic links would not do, because ldconfig lists a library only under its SONAME.
+SQL_OLD_NAMES := $(patsubst %,$(BUILD)/lib/libkiln-sql-%.so.$(SOVERSION),local cluster)
 
 .PHONY: sql
 all build-tests: sql
-sql: $(SQL_STATIC) $(BUILD)/lib/libkiln-sql.so $(SQL_EXTENSION) $(SQL_LOCAL)
+sql: $(SQL_STATIC) $(BUILD)/lib/libkiln-sql.so $(SQL_EXTENSION) $(SQL_OLD_NAMES)
 	@:
 
 $(BUILD)/obj/extension/%.o: %.c $(BUILD)/flags
@@ -30,46 +29,33 @@ $(BUILD)/obj/extension/%.o: %.c $(BUILD)/flags
 
 $(BUILD)/internal/libsql.a: $(SQL_OBJ)
 
-$(SQL_STATIC): $(SQL_OBJ)
+# SQL calls only the engine's public functions, so it needs no private names.
+$(BUILD)/internal/kiln-sql.o: $(SQL_OBJ)
 	@mkdir -p $(@D)
-	@rm -f $@
-	$(call say,AR,$@)
-	$(Q)$(LD) -r -o $(@D)/kiln-sql.o $(SQL_OBJ)
-	$(Q)objcopy --localize-hidden $(@D)/kiln-sql.o
-	$(Q)$(AR) rcs $@ $(@D)/kiln-sql.o
-	@rm -f $(@D)/kiln-sql.o
+	$(Q)$(LD) -r -o $@ $^
+	$(Q)objcopy --localize-hidden $@
 
-# It does not name libkiln, so that it uses whichever of libkiln and libkiln-cluster the program has.
-$(SQL_SHARED): $(SQL_OBJ) packaging/kiln.map
-	@mkdir -p $(@D)
+$(SQL_STATIC): $(BUILD)/internal/kiln-sql.o
+
+$(SQL_SHARED): $(BUILD)/internal/kiln-sql.o $(BUILD)/lib/libkiln.so
 	$(call say,LD,$@)
-	$(Q)$(CC) -shared -Wl,-soname,$(SQL_SONAME) -Wl,--version-script=packaging/kiln.map -o $@ \
-	    $(SQL_OBJ) -Wl,-Bsymbolic-functions $(LDFLAGS_ALL) $(SQL_LIBS)
+	$(Q)$(LINK_SHARED) -Wl,-soname,$(SQL_SONAME) -Wl,--version-script=packaging/kiln.map $< $(LIB_LINK) \
+	    $(USE_ENGINE) $(SQL_LIBS)
 
-$(BUILD)/lib/libkiln-sql.so: $(SQL_SHARED)
-	$(Q)ln -sf $(<F) $(@D)/$(SQL_SONAME)
-	$(Q)ln -sf $(SQL_SONAME) $@
-
-kilnd: $(SQL_CLUSTER)
-$(SQL_LOCAL): $(BUILD)/lib/libkiln-sql.so $(BUILD)/lib/libkiln.so
-$(SQL_CLUSTER): $(BUILD)/lib/libkiln-sql.so $(BUILD)/lib/libkiln-cluster.so
-$(SQL_LOCAL) $(SQL_CLUSTER):
+$(SQL_OLD_NAMES): $(BUILD)/lib/libkiln-sql.so
 	$(call say,LD,$@)
-	$(Q)$(CC) -shared -Wl,-soname,$(@F) -Wl,-rpath,'$$ORIGIN' -o $@ $(LDFLAGS_ALL) -Wl,--no-as-needed $^
+	$(Q)$(LINK_SHARED) -Wl,-soname,$(@F) -Wl,-rpath,'$$ORIGIN' -Wl,--no-as-needed $<
 
 $(SQL_EXTENSION): $(SQL_EXTENSION_OBJ) $(BUILD)/lib/libkiln.so
 	$(call say,LD,$@)
-	$(Q)$(CC) -shared $(if $(SANITIZE),,-Wl,-z,defs) -Wl,-z,nodelete -Wl,-soname,$(@F) -o $@ \
-	    -Wl,-rpath,'$$ORIGIN' \
-	    $(SQL_EXTENSION_OBJ) $(LDFLAGS_ALL) -L$(@D) -lkiln
+	$(Q)$(LINK_SHARED) -Wl,-z,nodelete -Wl,-soname,$(@F) $(SQL_EXTENSION_OBJ) $(USE_ENGINE)
 
 .PHONY: install-sql uninstall-sql
 install: install-sql
 install-sql: all
 	install -d '$(DESTDIR)$(LIBDIR)/pkgconfig'
 	install -m 644 $(SQL_STATIC) '$(DESTDIR)$(LIBDIR)/'
-	install -m 755 $(SQL_SHARED) $(SQL_EXTENSION) $(SQL_LOCAL) '$(DESTDIR)$(LIBDIR)/'
-	[ ! -f '$(SQL_CLUSTER)' ] || install -m 755 $(SQL_CLUSTER) '$(DESTDIR)$(LIBDIR)/'
+	install -m 755 $(SQL_SHARED) $(SQL_EXTENSION) $(SQL_OLD_NAMES) '$(DESTDIR)$(LIBDIR)/'
 	ln -sf $(notdir $(SQL_SHARED)) '$(DESTDIR)$(LIBDIR)/$(SQL_SONAME)'
 	ln -sf $(SQL_SONAME) '$(DESTDIR)$(LIBDIR)/libkiln-sql.so'
 	sed -e 's|@LIBS@|$(SQL_LIBS)|' -e 's|-lkiln$$|&-sql|' -e 's|^Name: .*|&-sql|' \
@@ -80,4 +66,4 @@ install-sql: all
 uninstall: uninstall-sql
 uninstall-sql:
 	rm -f $(foreach file,libkiln-sql.a libkiln-sql.so $(SQL_SONAME) $(notdir $(SQL_SHARED)) \
-	    $(notdir $(SQL_EXTENSION) $(SQL_LOCAL) $(SQL_CLUSTER)) pkgconfig/kiln-sql.pc,'$(DESTDIR)$(LIBDIR)/$(file)')
+	    $(notdir $(SQL_EXTENSION) $(SQL_OLD_NAMES)) pkgconfig/kiln-sql.pc,'$(DESTDIR)$(LIBDIR)/$(file)')

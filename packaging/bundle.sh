@@ -1,6 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
-# packaging/bundle.sh DIR -- build libkiln.so, the SQL library, kiln and gigatest into DIR.
+# packaging/bundle.sh DIR -- build the shared libraries, kiln and gigatest into DIR.
 #
 # pip and npm run this script.  It installs nothing: if a tool or a library is missing, it names
 # them and the Debian packages to install.  Environment: CC, OPT, JOBS, BUILD.

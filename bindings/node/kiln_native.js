@@ -24,30 +24,30 @@ try {
     // Another module has loaded a library already, and the settings are fixed.
 }
 
-// The npm package contains the library.  A copy of this folder alone uses the system's, and prefers
-// libkiln-cluster, which contains all of libkiln.  `deep` binds it to the libuv and OpenSSL that it
-// was linked with, rather than to Node's own.  It would also bypass a preloaded allocator.
+// The npm package contains the libraries.  A copy of this folder alone uses the system's.  `deep`
+// binds them to the libuv and OpenSSL that they were linked with, rather than to Node's own.  It
+// would also bypass a preloaded allocator.
 const LOAD_OPTIONS = {deep: !process.env.LD_PRELOAD};
-const bundled = join(__dirname, 'native', 'libkiln.so');
+const bundled = join(__dirname, 'native', SONAME);
 const libraryName = process.env.KILN_LIBRARY || (existsSync(bundled) ? bundled : SONAME);
 
+// Links are resolved, because a library finds the others in its own folder.  They all use the first
+// libkiln that the process has loaded, which is also the one that its SONAME selects.
 function load() {
     try {
-        if (libraryName === SONAME)
-            return koffi.load(SONAME.replace('libkiln', 'libkiln-cluster'), LOAD_OPTIONS);
-    } catch {
-        // libkiln may be installed alone.
-    }
-    try {
-        return koffi.load(libraryName, LOAD_OPTIONS);
+        const file = libraryName.includes('/') ? realpathSync(libraryName) : libraryName;
+        koffi.load(file, LOAD_OPTIONS);
+        return {
+            library: koffi.load(SONAME, LOAD_OPTIONS),
+            folder: file.includes('/') ? dirname(file) : '',
+        };
     } catch (cause) {
         throw new Error(`cannot load ${libraryName}: ${cause.message}. Install the missing library, ` +
             'or set KILN_LIBRARY to the path of libkiln.so', {cause});
     }
 }
 
-const library = load();
-const folder = libraryName.includes('/') ? dirname(realpathSync(libraryName)) : '';
+const {library, folder} = load();
 const slice = koffi.struct({data: 'uintptr_t', size: 'size_t'});
 const TYPES = {
     u8: 'uint8_t', u32: 'uint32_t', i32: 'int32_t', u64: 'uint64_t', i64: 'int64_t', f64: 'double',
@@ -58,48 +58,26 @@ const declare = (table, from = library) => mapValues(table, ([result, ...paramet
     from.func(`kiln_${call}`, TYPES[result], parameters.map((type) => TYPES[type])));
 const c = declare(functions);
 
-// Adds the functions of kiln_cluster.h to `c`.
-function declareCluster() {
+const siblings = new Set();
+
+// Adds to `c` the functions of a library such as 'libkiln-sql', from the folder of libkiln.
+function loadSibling(sibling, table) {
+    if (siblings.has(sibling))
+        return;
+    const file = SONAME.replace('libkiln', sibling), beside = join(folder, file);
     try {
-        if (c.node_open === undefined)
-            Object.assign(c, declare(clusterFunctions));
-    } catch {
-        throw new KilnError(K.UNSUPPORTED, 'the loaded library has no replication: install ' +
-            'libkiln-cluster, or set KILN_LIBRARY to the path of libkiln-cluster.so');
+        const from = koffi.load(existsSync(beside) ? beside : file, LOAD_OPTIONS);
+        Object.assign(c, declare(table, from));
+    } catch (cause) {
+        throw new KilnError(K.UNSUPPORTED, `cannot load ${sibling}, which must come from the ` +
+            `same build as libkiln: ${cause.message}`);
     }
+    siblings.add(sibling);
 }
 
-// Adds the functions of kiln_sql.h to `c`.  The file depends on libkiln-sql and on the engine that
-// is already loaded (mk/sql.mk).
-function declareSql() {
-    if (c.sql_open !== undefined)
-        return;
-    let kind = 'cluster';
-    try {
-        declareCluster();
-    } catch {
-        kind = 'local';
-    }
-    try {
-        const file = join(folder, SONAME.replace('libkiln', `libkiln-sql-${kind}`));
-        Object.assign(c, declare(sqlFunctions, koffi.load(file, LOAD_OPTIONS)));
-    } catch (cause) {
-        throw new KilnError(K.UNSUPPORTED, `SQL is not available: ${cause.message}`);
-    }
-}
-
-// Adds the functions of kiln_client.h to `c`.
-function declareClient() {
-    if (c.client_open !== undefined)
-        return;
-    const name = SONAME.replace('libkiln', 'libkiln-client'), beside = join(folder, name);
-    try {
-        const from = koffi.load(folder && existsSync(beside) ? beside : name, LOAD_OPTIONS);
-        Object.assign(c, declare(clientFunctions, from));
-    } catch (cause) {
-        throw new KilnError(K.UNSUPPORTED, `the client is not available: ${cause.message}`);
-    }
-}
+const declareCluster = () => loadSibling('libkiln-cluster', clusterFunctions);
+const declareSql = () => loadSibling('libkiln-sql', sqlFunctions);
+const declareClient = () => loadSibling('libkiln-client', clientFunctions);
 
 // The C library is among those that libkiln needs.  memmove returns its first argument.
 const memmove = library.func('memmove', 'uintptr_t', ['void *', 'uintptr_t', 'size_t']);

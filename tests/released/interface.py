@@ -51,10 +51,14 @@ def output(command: List[str], text: str = "") -> str:
 
 
 def exported(build: str, library: str) -> Set[str]:
-    """The library's functions, each as NAME@VERSION. Empty if there is no such library."""
+    """The library's functions, each as NAME@VERSION. Empty if there is no such library.
+
+    The private names by which kiln's libraries call each other are no part of the interface.
+    """
     path = f"{build}/lib/{library}"
     lines = output(["nm", "-D", "--defined-only", path]) if os.path.exists(path) else ""
-    return {line.split()[-1].replace("@@", "@") for line in lines.splitlines() if " A " not in line}
+    return {line.split()[-1].replace("@@", "@") for line in lines.splitlines()
+            if " A " not in line and "@KILN_PRIVATE_" not in line}
 
 
 def includes(headers: List[str]) -> str:

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# The library shows only kiln_*, prints nothing and ends no process; and the check can fail.
+# The libraries show only kiln_*.  The engine prints nothing and ends no process; and the check can fail.
 #
 # One object of ftk, the one that holds the assertion, may write to stderr and abort.
 set -u
@@ -26,21 +26,28 @@ cd - >/dev/null || exit 1
 if [ -n "$sources" ]; then
     shared=$KILN_BUILD/lib/libkiln.so
     [ -f "$shared" ] || { echo "$shared is not there"; exit 1; }
-    for name in $(foreign_names "$shared"); do
-        echo "libkiln.so shows $name"
-        faults=1
+    for library in "$KILN_BUILD"/lib/libkiln*.so; do
+        for name in $(foreign_names "$library"); do
+            echo "$library shows $name"
+            faults=1
+        done
     done
+    if nm -D --defined-only "$shared" | grep ' kiln_internal_' | grep -v '@KILN_PRIVATE_'; then
+        echo "these internal names have a public version"
+        faults=1
+    fi
     # kiln_options_init writes the size of the first release, the only one that calls it.
-    if nm -D --defined-only "$shared" | grep -v ' kiln_options_init@' | grep -E ' kiln_[a-z_]*_init(@|$)'; then
+    if nm -D --defined-only "$shared" | grep -v -e ' kiln_options_init@' -e @KILN_PRIVATE_ |
+        grep -E ' kiln_[a-z_]*_init(@|$)'; then
         echo "these would write the library's size of a struct into the shorter one of an older program"
         faults=1
     fi
     # A sanitizer's own calls are not ours; KILN_SANITIZE builds check the names above only.
     if [ -z "${KILN_SANITIZE:-}" ]; then
-        for name in $(nm --defined-only --extern-only "$KILN_BUILD/lib/libkiln.a" | awk 'NF == 3 { print $3 }'); do
+        for name in $(nm --defined-only --extern-only "$KILN_BUILD/lib"/libkiln*.a | awk 'NF == 3 { print $3 }'); do
             case $name in
             kiln_*) ;;
-            *) echo "libkiln.a shows $name"; faults=1 ;;
+            *) echo "an archive shows $name"; faults=1 ;;
             esac
         done
     fi

@@ -16,14 +16,14 @@ echo '#define RAFT_VERSION_NUMBER 1500' >old/raft.h
 bare() { env -u MAKEFLAGS -u MAKELEVEL PATH="$PWD/bin:$PATH" CPATH="$PWD/old" "$@"; }
 
 # The plan for all else needs nothing of it.
-bare make -C "$KILN_SRC" -n BUILD="$PWD/plan" "$PWD"/plan/{lib/libkiln.a,lib/libkiln.so,bin/kiln,bin/gigatest} \
+bare make -C "$KILN_SRC" -n BUILD="$PWD/plan" "$PWD"/plan/{lib/libkiln{,-client,-sql}.{a,so},bin/{kiln,gigatest}} \
     >plan.txt 2>&1 || fault "no plan for the library and its programs"
 grep -q 'bin/gigatest' plan.txt || fault "the plan builds nothing"
 grep -e 'libraft' -e '-c .* replication/consensus' <(grep -v '^printf' plan.txt | sed "s|$PWD||g") && fault "all else needs libraft"
 
 # So it need not be compiled once more to see how `make all` ends.
 make_all() {
-    bare make -C "$KILN_SRC" --no-print-directory BUILD="$PWD/build" LIBRARIES= PROGRAMS= -o sql -o icu "$@"
+    bare make -C "$KILN_SRC" --no-print-directory BUILD="$PWD/build" LIBRARIES= PROGRAMS= -o sql -o icu -o client "$@"
 }
 make_all all >out.txt 2>&1 || fault "make all fails"
 for words in 'this system has no libraft 0.22' 'SHA-256' 'kilnd is not built'; do

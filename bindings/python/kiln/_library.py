@@ -1,12 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """The shared library, its errors, and the conversion of arguments."""
-import contextlib
 import ctypes as ct
 import math
 import operator
 import os
 import threading
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterable
 from datetime import datetime, timedelta, timezone
 from typing import Any, ClassVar, TypeVar
 
@@ -19,35 +18,65 @@ Struct = TypeVar("Struct", bound=ct.Structure)
 
 FOREVER = 0xFFFFFFFF  # milliseconds
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_SONAME = f"libkiln.so.{c.KILN_VERSION_MAJOR}"
+
+
+class Library(ct.CDLL):
+    """libkiln.  The functions of kiln's other libraries are added at their first use."""
+
+    def __getattr__(self, name: str) -> Any:
+        if name not in c.OPTIONAL:
+            return super().__getattr__(name)
+        self.load_sibling(_sibling_of(name))
+        return vars(self)[name]
+
+    def declare(self, source: ct.CDLL, names: Iterable[str]) -> None:
+        for name in names:
+            function = source[name]
+            function.restype, function.argtypes = c.PROTOTYPES[name]
+            setattr(self, name, function)
+
+    def load_sibling(self, sibling: str) -> None:
+        """Add the functions of a library such as "libkiln-sql", from the folder of libkiln."""
+        file = _SONAME.replace("libkiln", sibling)
+        beside = os.path.join(library_folder, file)
+        try:
+            self.declare(ct.CDLL(beside if os.path.exists(beside) else file),
+                         (name for name in c.OPTIONAL if _sibling_of(name) == sibling))
+        except (OSError, AttributeError) as error:
+            raise UnsupportedError(f"cannot load {sibling}, which must come from the same build "
+                                   f"as libkiln: {error}") from error
+
+
+def _sibling_of(function: str) -> str:
+    area = function.split("_")[1]
+    return f"libkiln-{area if area in ('client', 'sql') else 'cluster'}"
 
 
 def _library_name() -> str:
-    """libkiln-cluster contains all of libkiln, and a process can use only one of the two."""
-    beside = os.path.join(os.path.dirname(__file__), "libkiln.so")  # in a wheel; or a link
-    if os.path.exists(beside):
-        return beside
-    with contextlib.suppress(OSError):
-        return str(ct.CDLL(f"libkiln-cluster.so.{c.KILN_VERSION_MAJOR}")._name)
-    return f"libkiln.so.{c.KILN_VERSION_MAJOR}"
+    """A path has its links resolved, because a library finds the others in its own folder."""
+    beside = os.path.join(os.path.dirname(__file__), _SONAME)  # in a wheel; or a link
+    name = os.environ.get("KILN_LIBRARY") or (beside if os.path.exists(beside) else _SONAME)
+    return os.path.realpath(name) if os.sep in name else name
 
 
-def _load(name: str) -> ct.CDLL:
+def _load(name: str) -> Library:
+    """If the process already has an engine, the other libraries will use it, and so must we."""
     try:
-        library = ct.CDLL(name)
-        for function, (result, parameters) in c.PROTOTYPES.items():
-            if function in c.OPTIONAL and not hasattr(library, function):
-                continue
-            getattr(library, function).restype = result
-            getattr(library, function).argtypes = parameters
+        try:
+            library = Library(_SONAME, os.RTLD_NOLOAD)
+        except OSError:
+            library = Library(name)
+        library.declare(library, c.PROTOTYPES.keys() - c.OPTIONAL)
     except (OSError, AttributeError) as error:
         raise ImportError(f"cannot load {name}: {error}. Install the missing library, "
                           "or set KILN_LIBRARY to the path of libkiln.so") from error
     return library
 
 
-_name = os.environ.get("KILN_LIBRARY") or _library_name()
+_name = _library_name()
+library_folder = os.path.dirname(_name)
 lib = _load(_name)
-library_folder = os.path.dirname(os.path.realpath(_name)) if os.sep in _name else ""
 
 
 class Error(Exception):
@@ -333,7 +362,7 @@ class Callbacks:
 class Interrupts:
     """Runs the main thread's signal handlers inside the library's long calls (kiln_runtime(3)).
 
-    The interrupt callback does nothing itself.  Entering Python runs the pending handlers, and an
+    The interrupt callback only calls `poll`.  Entering Python runs the pending handlers, and an
     exception in one, such as KeyboardInterrupt, cancels the call.
     """
 
@@ -341,6 +370,7 @@ class Interrupts:
         self._thread = 0  # the native id of the thread that has the callback
         self._callbacks = Callbacks()
         self._function: Any = None
+        self.poll: Callable[[], None] = lambda: None  # may raise, to cancel the call
 
     def start(self) -> None:
         """Called before a long call; it does nothing on other threads than the main one."""
@@ -352,7 +382,7 @@ class Interrupts:
 
     def _install(self) -> None:
         callbacks = Callbacks()
-        function = callbacks.wrap(c.kiln_interrupt_set_interrupted, lambda: None)
+        function = callbacks.wrap(c.kiln_interrupt_set_interrupted, lambda: self.poll())
         # The old callback must live until the library has the new one, whenever a signal raises.
         self._replaced = self._function, function
         lib.kiln_interrupt_set(function, None)
