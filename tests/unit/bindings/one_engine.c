@@ -33,8 +33,8 @@ main(void)
     kiln_options options = KILN_OPTIONS_INIT;
     kiln_db *db;
 
-    options.flags = KILN_CREATE;
-    REQUIRE(kiln_open("db", &options, &db) == KILN_OK);
+    options.flags = KILN_MEMORY;
+    REQUIRE(kiln_open(NULL, &options, &db) == KILN_OK);
 #endif
 #ifdef SQL
     kiln_sql *session;
@@ -53,6 +53,10 @@ main(void)
     kiln_client *client;
 
     REQUIRE(kiln_client_open("kiln://", NULL, &client) == KILN_INVALID);
+#ifdef ENGINE
+    REQUIRE(kiln_client_attach(db, NULL, &client) == KILN_OK);
+    kiln_client_close(client);
+#endif
 #endif
 #ifdef ENGINE
     REQUIRE(kiln_close(db) == KILN_OK);
