@@ -288,7 +288,7 @@ const kiln_error *
 kiln_client_error(void)
 {
     static _Thread_local kiln_error error;
-    const struct ftk_error *last = ftk_error_last();
+    const struct ftk_error *last = client__error_last();
 
     error = (kiln_error){last->status, last->os_errno, last->file, last->line, last->text};
     return &error;

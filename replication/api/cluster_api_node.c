@@ -6,6 +6,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "engine/api/api_replica.h"
 #include "engine/db/extension.h"
 #include "replication/api/cluster_api_internal.h"
 #include "replication/host/kilnd_address.h"
@@ -355,11 +356,14 @@ node_free(kiln_node *owner)
 kiln_status
 kiln_node_open(const char *path, const kiln_node_options *options, kiln_node **node_out)
 {
+    static const struct api_replica_readers readers = {kiln_txn_begin_linearizable,
+                                                       kiln_txn_begin_after};
     kiln_node *owner = NULL;
     struct ftk_error error;
     ftk_status rc;
 
     *node_out = NULL;
+    api_replica_readers_set(&readers);
     if (path == NULL || *path == '\0')
         return FTK_ANSWER(FTK_INVALID, "no path");
     FTK_TRY(FTK_NEW(&owner));
@@ -369,7 +373,8 @@ kiln_node_open(const char *path, const kiln_node_options *options, kiln_node **n
     owner->log =
         (struct ftk_log){log_write, &owner->options, (enum ftk_log_level)owner->options.log_level};
     if (kiln_status_text(KILN_OK) != ftk_status_text(FTK_OK)) { /* two copies of the engine */
-        rc = FTK_ANSWER(FTK_STATE, "link with -lkiln-cluster instead of -lkiln, not with both");
+        rc = FTK_ANSWER(FTK_STATE, "the program contains a second copy of the engine: link all of "
+                                   "kiln's libraries statically, or all dynamically");
         ftk_log(&owner->log, FTK_LOG_ERROR, "%s", ftk_error_last()->text);
         goto out;
     }
