@@ -83,13 +83,21 @@ struct batch_list {
     bool resumes; /* the page begins after the sort key `after` */
     struct ftk_span after;
     struct ftk_buffer rows, index, next, head; /* the parts of a page */
-    size_t indexed_bytes;                      /* of `rows` */
+    size_t indexed_bytes;                      /* of `rows`, up to the last row that was added */
 };
 
 ftk_status batch__page_run(struct batch_step *step);
 /* A page has the limits of PAGE instead of `limit`. */
 void batch__list_open(struct batch_step *step, uint64_t limit, struct batch_list *list);
 bool batch__list_is_full(const struct batch_list *list);
+/*
+ * A list with a position ends before a row that the reply cannot hold.  While the first function
+ * returns true, the operation stores its position in list->next before it reads a row.  The second
+ * takes the status of writing that row.  If it returns true, it has removed the row, and the list
+ * ends with the stored position.
+ */
+bool batch__list_is_long(const struct batch_list *list);
+bool batch__list_overflows(struct batch_list *list, ftk_status status);
 /* Count the row that has just been written to list->out. */
 void batch__list_add(struct batch_list *list, struct ftk_span key);
 void batch__list_clear(struct batch_list *list); /* removes the rows */

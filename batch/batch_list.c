@@ -6,6 +6,8 @@
 #include "batch/batch_internal.h"
 #include "protocol/partitions/partition_page.h"
 
+enum { LONG_BYTES = 128 << 10 }; /* shorter lists save the cost of a position for each row */
+
 ftk_status
 batch__page_run(struct batch_step *step)
 {
@@ -42,15 +44,37 @@ batch__list_is_full(const struct batch_list *list)
            (list->paged && list->rows.size + list->index.size >= list->step->page.bytes);
 }
 
+bool
+batch__list_is_long(const struct batch_list *list)
+{
+    return !list->paged && list->rows.size >= LONG_BYTES;
+}
+
+bool
+batch__list_overflows(struct batch_list *list, ftk_status status)
+{
+    size_t size = list->step->out.buffer->size + list->rows.size + list->next.size;
+    bool overflows = status == FTK_TOOBIG ||
+                     (status == FTK_OK && size > BATCH_REPLY_MAX - PARTITION_PAGE_MARGIN_BYTES);
+
+    if (!overflows || list->paged || list->next.size == 0 || list->next.failed)
+        return false;
+    FTK_ASSERT(list->count > 0 && list->indexed_bytes <= list->rows.size);
+    list->rows.size = list->indexed_bytes;
+    return true;
+}
+
 void
 batch__list_add(struct batch_list *list, struct ftk_span key)
 {
+    size_t size = list->rows.size - list->indexed_bytes;
+
     list->count++;
+    list->indexed_bytes = list->rows.size;
     if (!list->paged)
         return;
     partition_span_put(&list->index, key);
-    ftk_buffer_varint(&list->index, list->rows.size - list->indexed_bytes);
-    list->indexed_bytes = list->rows.size;
+    ftk_buffer_varint(&list->index, size);
     if (batch__list_is_full(list)) {
         ftk_buffer_clear(&list->next);
         ftk_buffer_u8(&list->next, PARTITION_PAGE_AFTER);

@@ -456,6 +456,34 @@ out:
     return rc;
 }
 
+/* The position is borrowed from the query or the list.  errors: FTK_NOTFOUND (the rows end). */
+static ftk_status
+rows_list(const struct spec *spec, kiln_query *query, struct batch_list *list,
+          kiln_slice *position_out)
+{
+    kiln_slice position;
+    kiln_rows row;
+    ftk_status rc;
+
+    while (!batch__list_is_full(list)) {
+        if (batch__list_is_long(list) && kiln_query_position(query, &position) == KILN_OK) {
+            ftk_buffer_clear(&list->next);
+            ftk_buffer_add(&list->next, position.data, position.size);
+        }
+        FTK_TRY(kiln_query_next(query, spec->step->txn, 1, &row));
+        rc = row_write(spec, &row, list);
+        if (batch__list_overflows(list, rc)) {
+            *position_out = (kiln_slice){list->next.bytes, list->next.size};
+            return FTK_OK;
+        }
+        FTK_TRY(rc == FTK_NOTFOUND ? FTK_FAIL(FTK_CORRUPT, "a row of the query has no record") : rc);
+        batch__list_add(list, query_merging_row_key(query));
+    }
+    rc = kiln_query_position(query, position_out);
+out:
+    return rc;
+}
+
 ftk_status
 batch__query_run(struct batch_step *step)
 {
@@ -463,7 +491,6 @@ batch__query_run(struct batch_step *step)
     struct batch_list list = {0};
     kiln_slice position = {0};
     kiln_query *query = NULL;
-    kiln_rows row;
     uint64_t limit;
     ftk_status rc;
 
@@ -473,13 +500,7 @@ batch__query_run(struct batch_step *step)
     FTK_TRY(spec_read(&spec, step->arguments[1]));
     FTK_TRY(query_compile(&spec, &list, &query));
     FTK_TRY(query_start(&spec, &list, query));
-    while (!batch__list_is_full(&list) &&
-           (rc = kiln_query_next(query, step->txn, 1, &row)) == FTK_OK) {
-        FTK_TRY(row_write(&spec, &row, &list));
-        batch__list_add(&list, query_merging_row_key(query));
-    }
-    if (rc == FTK_OK)
-        FTK_TRY(kiln_query_position(query, &position));
+    rc = rows_list(&spec, query, &list, &position);
     if (!list.paged) {
         resp_array(step->out, 2);
         resp_bulk(step->out, position.data, position.size);

@@ -243,7 +243,8 @@ kept_list(struct groups *groups)
     ftk_status rc = FTK_OK;
 
     kept_trim(groups, groups->list->offset + groups->list->limit);
-    for (size_t i = 0; i < groups->kept.size / sizeof(void *); i++) {
+    for (size_t i = 0;
+         i < groups->kept.size / sizeof(void *) && groups->list->count < groups->list->limit; i++) {
         const struct kept *kept = ((struct kept **)(void *)groups->kept.bytes)[i];
 
         FTK_TRY(client_list_add(

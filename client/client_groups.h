@@ -13,10 +13,11 @@ enum {
 struct client_list {
     uint64_t limit, offset;
     struct ftk_span after; /* the caller's position, without its checksum */
+    bool shortens;         /* a row that does not fit lowers `limit`, instead of failing */
 
     uint64_t count;
     struct ftk_buffer rows;     /* as RESP */
-    struct ftk_buffer position; /* after the last row; it is set once `count` reaches `limit` */
+    struct ftk_buffer position; /* after the last row */
 };
 
 /* Skip the row, or add it.  Its position is `kind` and then `key`.  errors: FTK_TOOBIG, FTK_NOMEM. */

@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "client/client_groups.h"
+#include "client/client_internal.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 #include "protocol/partitions/partition_schema.h"
@@ -147,14 +148,20 @@ client_list_add(struct client_list *list, struct ftk_span row, uint8_t kind, str
         list->offset--;
         return FTK_OK;
     }
+    if (list->shortens && list->count > 0 &&
+        list->rows.size + row.size + key.size >
+            CLIENT_LIST_BYTES_MAX - PARTITION_PAGE_MARGIN_BYTES) {
+        list->limit = list->count;
+        return FTK_OK;
+    }
     if (list->rows.size + row.size > CLIENT_LIST_BYTES_MAX)
         return FTK_FAIL(FTK_TOOBIG, "the reply of a batch is limited to %d bytes",
                         CLIENT_LIST_BYTES_MAX);
+    list->count++;
     ftk_buffer_add(&list->rows, row.bytes, row.size);
-    if (++list->count == list->limit) {
-        ftk_buffer_u8(&list->position, kind);
-        ftk_buffer_add(&list->position, key.bytes, key.size);
-    }
+    ftk_buffer_clear(&list->position);
+    ftk_buffer_u8(&list->position, kind);
+    ftk_buffer_add(&list->position, key.bytes, key.size);
     list->rows.failed |= list->position.failed;
     return ftk_buffer_status(&list->rows);
 }
@@ -164,11 +171,38 @@ static const struct list_operation {
     size_t limit;    /* its place among the words */
     size_t position; /* likewise; 0: the operation has none */
     size_t scope;    /* a position is valid only with the same words from 1 to here */
+    bool shortens;   /* only an empty position marks the end, so a page may have fewer rows */
 } list_operations[] = {
-    {"SCAN", 3, 0, 0},   {"KEYRANGE", 4, 0, 0}, {"KEYREVRANGE", 4, 0, 0},
-    {"SEARCH", 5, 6, 1}, {"ENTRIES", 5, 6, 1},  {"QUERY", 3, 4, 2},
-    {"FIND", 3, 4, 1},   {"REVFIND", 3, 4, 1},  {NULL, 0, 0, 0},
+    {"SCAN", 3, 0, 0, false},  {"KEYRANGE", 4, 0, 0, false}, {"KEYREVRANGE", 4, 0, 0, false},
+    {"SEARCH", 5, 6, 1, true}, {"ENTRIES", 5, 6, 1, true},   {"QUERY", 3, 4, 2, true},
+    {"FIND", 3, 4, 1, false},  {"REVFIND", 3, 4, 1, false},  {NULL, 0, 0, 0, false},
 };
+
+bool
+client_query_shorten(struct ftk_span *words, size_t count)
+{
+    static const char *const limits[] = {"16384", "4096", "1024", "256", "64", "16", "4", "1"};
+    const struct client_operation *operation;
+    bool shortened = false;
+
+    for (size_t n = 0; n < count && client__operation(words + n, count - n, &operation) == FTK_OK;
+         n += 1 + operation->arity) {
+        const struct list_operation *row = list_operations;
+        int64_t limit = 0, lower = 16384;
+        size_t step = 0;
+
+        while (row->name != NULL && !is_word(words[n], row->name))
+            row++;
+        if (!row->shortens || words[n + row->limit].size == 0 ||
+            !resp_number(words[n + row->limit], &limit) || limit < 2)
+            continue;
+        for (; lower > limit / 2; lower /= 4)
+            step++;
+        words[n + row->limit] = client_text_span(limits[step]);
+        shortened = true;
+    }
+    return shortened;
+}
 
 /* A position is a checksum and the contents of client_list.position. */
 static uint32_t
@@ -248,7 +282,7 @@ list_merge(struct client_reading *reading, const struct list_operation *operatio
     struct ftk_span sent[CLIENT_STREAM_WORDS_MAX];
     struct client_stream_options options = {.words = sent, .count = count};
     struct client_stream *stream = NULL;
-    struct client_list list = {0};
+    struct client_list list = {.shortens = operation->shortens};
     ftk_status rc;
 
     FTK_TRY(arguments_read(operation, words, &list));
@@ -265,7 +299,8 @@ list_merge(struct client_reading *reading, const struct list_operation *operatio
     FTK_TRY(client_stream_open(reading, &options, &stream));
     FTK_TRY(list_fill(stream, &list));
     if (operation->position != 0) {
-        struct ftk_span position = ftk_buffer_span(&list.position);
+        struct ftk_span position = {list.position.bytes,
+                                    list.count == list.limit ? list.position.size : 0};
 
         resp_array(out, 2);
         resp_bulk_begin(out, position.size > 0 ? CHECKSUM_BYTES + position.size : 0);

@@ -23,6 +23,10 @@ struct partition_schema;
 void client_query_guard(const struct partition_schema *schema, const struct ftk_span *words,
                         struct client_guard *guard_out);
 
+/* After FTK_TOOBIG: lower the limits of a batch's operations whose pages may be shorter.  Returns
+ * false if there is nothing to lower. */
+bool client_query_shorten(struct ftk_span *words, size_t count);
+
 /* Run a reading operation on all partitions, and write the reply that one database would give. */
 ftk_status client_query_operation(struct client_call *call, const struct ftk_span *words,
                                   size_t count, struct resp_out out);

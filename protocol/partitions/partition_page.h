@@ -16,6 +16,7 @@ enum {
     PARTITION_PAGE_ROWS_MAX = 100000,
     PARTITION_PAGE_BYTES_MAX = 2 << 20, /* that a client may ask for; the last row can exceed it */
     PARTITION_PAGE_AFTER = 'k',         /* a continuation that is followed by a sort key */
+    PARTITION_PAGE_MARGIN_BYTES = 16 << 10, /* of the reply, that a shortened list leaves free */
 };
 
 /* The spans are borrowed. */

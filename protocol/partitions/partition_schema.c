@@ -5,6 +5,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "ftk/checksum.h"
 #include "ftk/mem.h"
 
 enum { STATE_VERSION = 1, INDEX_UNIQUE = 1, INDEX_BACKGROUND = 2, INDEX_BYTES_MIN = 10 };
@@ -195,6 +196,12 @@ partition_schema_write(const struct partition_schema *schema, struct ftk_buffer 
     }
     for (uint32_t i = 0; i < schema->index_count; i++)
         index_write(&schema->indexes[i], bytes);
+}
+
+uint64_t
+partition_schema_request(struct ftk_span client, uint64_t sequence)
+{
+    return ftk_checksum(client.bytes, client.size, sequence) | 1;
 }
 
 void

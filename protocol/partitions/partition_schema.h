@@ -122,6 +122,9 @@ struct partition_outcome {
     const char *message; /* of a failure; otherwise "" */
 };
 
+/* The `request` of a change that has this request id. */
+uint64_t partition_schema_request(struct ftk_span client, uint64_t sequence);
+
 /* Spans and messages are borrowed.  Empty bytes decode as all zero. */
 struct partition_schema_state {
     uint64_t revision; /* grows by one with each new state */
