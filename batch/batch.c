@@ -259,11 +259,12 @@ out:
     return rc;
 }
 
-/* A batch that has used up its time in the first attempt does not get it again. */
+/* A batch that has timed out or was canceled in the first attempt does not run again. */
 static ftk_status
 changes_try(const struct batch *batch, struct batch_step *step)
 {
-    if (batch != step->spoiler || step->spoiled.status != FTK_TIMEOUT)
+    if (batch != step->spoiler ||
+        (step->spoiled.status != FTK_TIMEOUT && step->spoiled.status != FTK_CANCELED))
         return changes_make(batch, step);
     ftk_error_set(&step->spoiled);
     return step->spoiled.status;
@@ -332,7 +333,8 @@ turn_announce(struct batch_turn *turn, bool executes)
         turn->executes = executes;
 }
 
-/* A second attempt goes at least as far as the first, so that no slow work is done in vain. */
+/* The first attempt may yield between any two batches.  The second must first reach step->spoiler,
+ * the batch that ended the first, or that batch would run and fail again in the next run. */
 static bool
 run_yields(const struct batch *first, const struct batch_step *step)
 {

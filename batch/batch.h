@@ -104,9 +104,10 @@ struct batch_stop {
     const atomic_bool *canceled, *revoked, *full;
     bool adds;       /* the running operation or statement may add data */
     uint32_t checks; /* since it was canceled */
-    enum { BATCH_RUNS, BATCH_CANCELED, BATCH_FULL, BATCH_LATE } cause;
+    enum { BATCH_RUNS, BATCH_CANCELED, BATCH_FULL, BATCH_LATE, BATCH_INTERRUPTED } cause;
     uint64_t deadline_ms;       /* 0: none */
     struct ftk_interrupt outer; /* the thread's callback before the batch */
+    uint64_t poll_ms;           /* when a batch with a deadline calls it next; 0: not set yet */
 };
 
 struct batch_step {

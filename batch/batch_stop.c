@@ -13,6 +13,22 @@ is_set(const atomic_bool *flag)
     return flag != NULL && *flag;
 }
 
+/* The batch runs on its caller's thread, whose interrupt callback it has replaced. */
+static void
+caller_check(struct batch_stop *stop)
+{
+    uint64_t now_ms = ftk_clock_coarse_ns() / 1000000;
+    bool polls = stop->poll_ms != 0 && now_ms >= stop->poll_ms;
+
+    if (polls || stop->poll_ms == 0)
+        stop->poll_ms = now_ms + FTK_INTERRUPT_POLL_NS / 2000000;
+    if (now_ms > stop->deadline_ms)
+        stop->cause = BATCH_LATE;
+    else if (polls && stop->outer.interrupted != NULL &&
+             stop->outer.interrupted(stop->outer.context) != 0)
+        stop->cause = BATCH_INTERRUPTED;
+}
+
 ftk_status
 batch__stop_check(struct batch_step *step)
 {
@@ -23,8 +39,10 @@ batch__stop_check(struct batch_step *step)
         stop->cause = BATCH_CANCELED;
     else if (stop->adds && is_set(stop->full))
         stop->cause = BATCH_FULL;
-    else if (stop->deadline_ms != 0 && ftk_clock_coarse_ns() / 1000000 > stop->deadline_ms)
-        stop->cause = BATCH_LATE;
+    else if (stop->deadline_ms != 0 && stop->cause == BATCH_RUNS)
+        caller_check(stop);
+    if (stop->cause == BATCH_INTERRUPTED)
+        return FTK_ANSWER(FTK_CANCELED, "the call was interrupted");
     if (stop->cause == BATCH_LATE)
         return FTK_ANSWER(FTK_TIMEOUT, "the batch did not end within the call's timeout");
     if (stop->cause == BATCH_FULL)

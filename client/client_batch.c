@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/client_batch.c -- building batches. */
-#include <inttypes.h>
-#include <stdio.h>
-
 #include "client/client_internal.h"
 #include "ftk/mem.h"
 
@@ -10,7 +7,7 @@ enum { ITEM_HEAD_BYTES_MAX = 2 * FTK_VARINT_MAX + 2, NUMBER_BYTES = 24 };
 
 struct kiln_client_batch {
     struct ftk_buffer bytes; /* of all words */
-    struct ftk_buffer ends;  /* size_t: where each word ends */
+    struct ftk_buffer words; /* struct ftk_span, into `bytes` */
     bool loading;            /* the last three words are a LOAD of kiln_client_batch_load */
     struct ftk_error error;
 };
@@ -18,14 +15,15 @@ struct kiln_client_batch {
 kiln_status
 kiln_client_batch_new(kiln_client_batch **batch_out)
 {
-    return FTK_NEW(batch_out);
+    client__enter();
+    return client__leave(FTK_NEW(batch_out));
 }
 
 void
 kiln_client_batch_clear(kiln_client_batch *batch)
 {
     ftk_buffer_clear(&batch->bytes);
-    ftk_buffer_clear(&batch->ends);
+    ftk_buffer_clear(&batch->words);
     batch->loading = false;
     batch->error.status = FTK_OK;
 }
@@ -36,7 +34,7 @@ kiln_client_batch_free(kiln_client_batch *batch)
     if (batch == NULL)
         return;
     ftk_buffer_release(&batch->bytes);
-    ftk_buffer_release(&batch->ends);
+    ftk_buffer_release(&batch->words);
     ftk_free(batch);
 }
 
@@ -48,56 +46,64 @@ kept_error(const kiln_client_batch *batch)
     return batch->error.status;
 }
 
-/* End the addition of an operation. */
+/* End a public call that adds operations. */
 static kiln_status
 added(kiln_client_batch *batch, ftk_status status)
 {
-    if (status == FTK_OK && (batch->bytes.failed || batch->ends.failed))
+    if (status == FTK_OK && (batch->bytes.failed || batch->words.failed))
         status = FTK_FAIL(FTK_NOMEM, "out of memory for a batch");
     if (status != FTK_OK && batch->error.status == FTK_OK)
         ftk_error_copy(&batch->error, status);
-    return kept_error(batch);
+    return client__leave(kept_error(batch));
+}
+
+static struct ftk_span *
+words_of(const kiln_client_batch *batch, size_t *count_out)
+{
+    *count_out = batch->words.size / sizeof(struct ftk_span);
+    return (void *)batch->words.bytes;
+}
+
+/* As ftk_buffer_reserve.  The words follow the bytes when those move. */
+static uint8_t *
+bytes_reserve(kiln_client_batch *batch, size_t size)
+{
+    size_t capacity = batch->bytes.capacity, count;
+    uint8_t *end = ftk_buffer_reserve(&batch->bytes, size);
+    struct ftk_span *words = words_of(batch, &count);
+
+    for (size_t n = 0; batch->bytes.capacity != capacity && n < count; n++)
+        words[n].bytes = n > 0 ? words[n - 1].bytes + words[n - 1].size : batch->bytes.bytes;
+    return end;
 }
 
 static void
 word_add(kiln_client_batch *batch, const void *bytes, size_t size)
 {
-    (void)ftk_buffer_reserve(&batch->bytes, size); /* so even an empty word has an address */
-    ftk_buffer_add(&batch->bytes, bytes, size);
-    ftk_buffer_add(&batch->ends, &batch->bytes.size, sizeof(size_t));
+    uint8_t *at = bytes_reserve(batch, size);
+    struct ftk_span *word = (void *)ftk_buffer_reserve(&batch->words, sizeof(*word));
+
     batch->loading = false;
+    if (at == NULL || word == NULL)
+        return;
+    *word = (struct ftk_span){size > 0 ? memcpy(at, bytes, size) : at, size};
+    batch->bytes.size += size;
+    batch->words.size += sizeof(*word);
 }
 
-static size_t
-word_count(const kiln_client_batch *batch)
+ftk_status
+client__batch_words(const kiln_client_batch *batch, const struct ftk_span **words_out,
+                    size_t *count_out)
 {
-    return batch->ends.size / sizeof(size_t);
-}
-
-static struct ftk_span
-word_at(const kiln_client_batch *batch, size_t n)
-{
-    const size_t *ends = (const void *)batch->ends.bytes;
-    size_t start = n > 0 ? ends[n - 1] : 0;
-
-    return (struct ftk_span){batch->bytes.bytes + start, ends[n] - start};
+    *words_out = words_of(batch, count_out);
+    return kept_error(batch);
 }
 
 ftk_status
 client__batch_spans(const kiln_client_batch *batch, struct ftk_buffer *spans)
 {
-    size_t count = word_count(batch);
-    struct ftk_span *words;
-
-    if (kept_error(batch) != FTK_OK)
-        return batch->error.status;
-    ftk_buffer_clear(spans);
-    if ((words = (void *)ftk_buffer_reserve(spans, count * sizeof(*words))) == NULL)
-        return ftk_buffer_status(spans);
-    for (size_t n = 0; n < count; n++)
-        words[n] = word_at(batch, n);
-    spans->size = count * sizeof(*words);
-    return FTK_OK;
+    ftk_buffer_add(spans, batch->words.bytes, batch->words.size);
+    return kept_error(batch) != FTK_OK ? batch->error.status : ftk_buffer_status(spans);
 }
 
 kiln_status
@@ -106,6 +112,7 @@ kiln_client_batch_words(kiln_client_batch *batch, size_t count, const char *cons
 {
     ftk_status rc = FTK_OK;
 
+    client__enter();
     for (size_t n = 0, next = 0; n < count; n++) {
         struct ftk_span word = {(const uint8_t *)words[n],
                                 sizes != NULL ? sizes[n] : strlen(words[n])};
@@ -121,11 +128,23 @@ out:
     return added(batch, rc);
 }
 
+static kiln_slice
+number_word(uint64_t number, char text[NUMBER_BYTES])
+{
+    size_t start = NUMBER_BYTES;
+
+    do
+        text[--start] = (char)('0' + number % 10);
+    while ((number /= 10) > 0);
+    return (kiln_slice){text + start, NUMBER_BYTES - start};
+}
+
 /* Add an operation's name, a container or collection, and `count` further words. */
 static kiln_status
 operation_add(kiln_client_batch *batch, const char *name, const char *target,
               const kiln_slice *words, size_t count)
 {
+    client__enter();
     word_add(batch, name, strlen(name));
     word_add(batch, target, strlen(target));
     for (size_t i = 0; i < count; i++)
@@ -147,9 +166,8 @@ kiln_client_batch_query(kiln_client_batch *batch, const char *container, const c
                         uint32_t limit, const void *position, size_t position_size)
 {
     char text[NUMBER_BYTES];
-    const kiln_slice words[] = {{json, strlen(json)},
-                                {text, (size_t)snprintf(text, sizeof(text), "%" PRIu32, limit)},
-                                {position, position_size}};
+    const kiln_slice words[] = {
+        {json, strlen(json)}, number_word(limit, text), {position, position_size}};
 
     return operation_add(batch, "QUERY", container, words, 3);
 }
@@ -179,8 +197,7 @@ by_id_add(kiln_client_batch *batch, const char *name, const char *container, uin
           const char *json)
 {
     char text[NUMBER_BYTES];
-    const kiln_slice words[] = {{text, (size_t)snprintf(text, sizeof(text), "%" PRIu64, id)},
-                                {json, json != NULL ? strlen(json) : 0}};
+    const kiln_slice words[] = {number_word(id, text), {json, json != NULL ? strlen(json) : 0}};
 
     return operation_add(batch, name, container, words, json != NULL ? 2 : 1);
 }
@@ -207,8 +224,9 @@ kiln_client_batch_delete(kiln_client_batch *batch, const char *container, uint64
 /* ---- LOAD: docs/commands.md has its bytes ---- */
 
 static ftk_status
-item_write(struct ftk_buffer *bytes, const kiln_item *item)
+item_write(kiln_client_batch *batch, const kiln_item *item)
 {
+    struct ftk_buffer *bytes = &batch->bytes;
     bool sized = item->type == KILN_TEXT || item->type == KILN_BYTES;
     uint8_t *at;
     uint64_t bits;
@@ -217,8 +235,7 @@ item_write(struct ftk_buffer *bytes, const kiln_item *item)
         return FTK_FAIL(FTK_INVALID, "an item has an invalid type or depth");
     if (sized && item->data.size > CLIENT_BATCH_BYTES_MAX)
         return FTK_FAIL(FTK_TOOBIG, "a value exceeds 2 MiB, the limit of a transaction");
-    if ((at = ftk_buffer_reserve(bytes, ITEM_HEAD_BYTES_MAX + (sized ? item->data.size : 0))) ==
-        NULL)
+    if ((at = bytes_reserve(batch, ITEM_HEAD_BYTES_MAX + (sized ? item->data.size : 0))) == NULL)
         return ftk_buffer_status(bytes);
     at = ftk_varint_put(at, item->field);
     *at++ = (uint8_t)item->type;
@@ -243,20 +260,22 @@ kiln_status
 kiln_client_batch_load(kiln_client_batch *batch, const char *container, uint64_t id,
                        const kiln_item *items, size_t count)
 {
-    struct ftk_span name =
-        batch->loading ? word_at(batch, word_count(batch) - 2) : (struct ftk_span){0};
+    size_t last;
+    struct ftk_span *words = words_of(batch, &last);
     ftk_status rc = FTK_OK;
 
-    if (!batch->loading || name.size != strlen(container) ||
-        memcmp(name.bytes, container, name.size) != 0)
+    client__enter();
+    if (!batch->loading || words[last - 2].size != strlen(container) ||
+        memcmp(words[last - 2].bytes, container, words[last - 2].size) != 0)
         FTK_TRY(operation_add(batch, "LOAD", container, &(kiln_slice){"", 0}, 1));
     batch->loading = true;
+    (void)bytes_reserve(batch, 2 * FTK_VARINT_MAX);
     ftk_buffer_varint(&batch->bytes, id);
     ftk_buffer_varint(&batch->bytes, count);
     for (size_t i = 0; i < count; i++)
-        FTK_TRY(item_write(&batch->bytes, &items[i]));
-    memcpy(batch->ends.bytes + batch->ends.size - sizeof(size_t), &batch->bytes.size,
-           sizeof(size_t));
+        FTK_TRY(item_write(batch, &items[i]));
+    words = words_of(batch, &last);
+    words[last - 1].size = (size_t)(batch->bytes.bytes + batch->bytes.size - words[last - 1].bytes);
 out:
     return added(batch, rc);
 }

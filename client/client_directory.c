@@ -16,9 +16,10 @@
 #include "engine/api/api_unbound.h"
 #include "ftk/clock.h"
 #include "ftk/fork.h"
+#include "ftk/interrupt.h"
 #include "ftk/mem.h"
 
-enum { PAUSE_NS = 1000000 };
+enum { PAUSE_NS = 1000000 }; /* between checks of a wait */
 
 struct client_directory {
     struct client_directory *next;
@@ -33,17 +34,18 @@ struct client_directory {
 
 static struct {
     struct ftk_mutex mutex;
-    struct ftk_cond changed; /* an entry is no longer busy, or has left */
     struct client_directory *first;
 } table;
+
+unsigned client__forks;
 
 /* A forked child cannot use its parent's databases. */
 static void
 table_reset(void)
 {
     ftk_mutex_init(&table.mutex);
-    ftk_cond_init(&table.changed);
     table.first = NULL;
+    client__forks++;
 }
 
 FTK_AT_LOAD
@@ -51,6 +53,16 @@ table_load(void)
 {
     table_reset();
     ftk_fork_in_child(table_reset);
+}
+
+/* Waits are rare, and must poll the thread's interrupt callback anyway. */
+static ftk_status
+pause_take(const char *path, uint64_t deadline_ms, const char *cause)
+{
+    if (client__now_ms() >= deadline_ms)
+        return FTK_FAIL(FTK_TIMEOUT, "timed out waiting for %.150s: %s", path, cause);
+    ftk_clock_sleep_ns(PAUSE_NS);
+    return ftk_interrupt_check();
 }
 
 /* ---- entries; these need the table's mutex ---- */
@@ -74,10 +86,12 @@ entry_take(const char *path, bool creates, uint64_t deadline_ms, struct client_d
                 break;
         if (*out != NULL && !(*out)->busy)
             return FTK_OK;
-        if (*out != NULL &&
-            !ftk_cond_wait_until(&table.changed, &table.mutex, deadline_ms * 1000000))
-            return FTK_FAIL(FTK_TIMEOUT, "another thread is still opening, closing or dropping %s",
-                            path);
+        if (*out != NULL) {
+            ftk_mutex_unlock(&table.mutex);
+            rc = pause_take(path, deadline_ms, "another thread is opening, closing or dropping it");
+            ftk_mutex_lock(&table.mutex);
+            FTK_TRY(rc);
+        }
     } while (*out != NULL);
     FTK_TRY(FTK_NEW(out));
     **out = (struct client_directory){table.first, found.st_dev, found.st_ino, .busy = true};
@@ -93,7 +107,6 @@ entry_settle(struct client_directory *entry)
     struct client_directory **link = &table.first;
 
     FTK_ASSERT(entry->busy);
-    ftk_cond_broadcast(&table.changed);
     if (entry->db != NULL) {
         entry->busy = false;
         return;
@@ -201,9 +214,8 @@ database_remove(const char *path, struct client_directory *entry, uint64_t deadl
     struct ftk_buffer log = {0};
     ftk_status rc;
 
-    for (; entry->calls > 0; ftk_clock_sleep_ns(PAUSE_NS))
-        if (client__now_ms() >= deadline_ms)
-            return FTK_FAIL(FTK_TIMEOUT, "cannot drop %.200s: other calls still use it", path);
+    while (entry->calls > 0)
+        FTK_TRY(pause_take(path, deadline_ms, "other calls still use it"));
     (void)kiln_close(entry->db);
     entry->db = NULL;
     FTK_TRY(failure_explain(path, kiln_remove(path, NULL), false));

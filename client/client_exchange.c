@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "client/client_internal.h"
+#include "ftk/interrupt.h"
 #include "ftk/mem.h"
 
 enum {
@@ -133,7 +134,7 @@ reply_classify(const struct client_job *job, const struct client_connection *con
         return connection->message.size > 0 ? ROUTE_UNSENT : ROUTE_LOST;
     if (reply->type != KILN_REPLY_ERROR)
         return ROUTE_RESULT;
-    if (client__reply_begins(reply, "NOAUTH ")) /* it was signed out, so a new connection is due */
+    if (client__reply_is(reply, "NOAUTH")) /* it was signed out, so a new connection is due */
         return ROUTE_UNSENT;
     kind = route_classify(client_reply_span(reply), address_out);
     if (job->single.count == 0)
@@ -171,6 +172,11 @@ attempt_report(struct client_exchange *exchange, struct client_job *job,
             !is_probe && job->part.writes && (kind == ROUTE_LOST || kind == ROUTE_UNKNOWN);
         verdict = ROUTE_CONTINUE;
     }
+    job->rejections += status == FTK_INVALID;
+    if (job->rejections == REJECTIONS_MAX && view.group != NULL) {
+        view.group->rejected_ms = view.now_ms;
+        memcpy(client->rejection, job->cause, sizeof(job->cause));
+    }
     ftk_mutex_unlock(&client->mutex);
     if (verdict == ROUTE_DONE || verdict == ROUTE_FENCE) {
         client__stall_end(exchange->call, job);
@@ -178,7 +184,6 @@ attempt_report(struct client_exchange *exchange, struct client_job *job,
         return;
     }
     kiln_client_reply_free(reply);
-    job->rejections += status == FTK_INVALID;
     if (verdict == ROUTE_IN_DOUBT || job->rejections == REJECTIONS_MAX)
         client__job_fail(exchange, job, client__reply_error("INVALID %s", job->cause));
 }
@@ -294,6 +299,7 @@ job_advance(struct client_exchange *exchange, struct client_job *job)
     while (!job->done && !job->defining && step.action != ROUTE_WAIT) {
         struct client_connection *connection = NULL;
         struct route_view view;
+        bool rejected;
         ftk_status rc;
 
         ftk_mutex_lock(&client->mutex);
@@ -305,8 +311,16 @@ job_advance(struct client_exchange *exchange, struct client_job *job)
         else if (view.group != NULL && step.action != ROUTE_WAIT &&
                  (connection = attempt_begin(exchange, job, &view, step)) == NULL)
             step = (struct route_step){ROUTE_WAIT, 0, view.now_ms + BUSY_MS};
+        /* Jobs take turns to probe, so each would otherwise wait for rejections of its own. */
+        rejected = view.group != NULL && step.action == ROUTE_WAIT && job->route.count == 0 &&
+                   view.group->leader == ROUTE_NO_NODE &&
+                   view.group->rejected_ms > job->route.start_ms;
+        if (rejected)
+            memcpy(job->cause, client->rejection, sizeof(job->cause));
         ftk_mutex_unlock(&client->mutex);
-        if (view.group == NULL) {
+        if (rejected) {
+            client__job_fail(exchange, job, client__reply_error("INVALID %s", job->cause));
+        } else if (view.group == NULL) {
             exchange->call->outdated = true;
             client__job_fail(
                 exchange, job,
@@ -435,9 +449,14 @@ client__exchange_turn(struct client_exchange *exchange, bool waits)
     /* The caller of a turn that does not wait may have been away, and replies precede timers. */
     if (!waits)
         events_take(exchange, 0);
+    if (exchange->pending > 0 && !exchange->canceled)
+        exchange->canceled = ftk_interrupt_check() != FTK_OK;
     for (struct client_job *job = exchange->first; job != NULL; job = job->next) {
-        uint64_t due_ms = job_advance(exchange, job);
+        uint64_t due_ms;
 
+        if (exchange->canceled && !job->done)
+            client__job_fail(exchange, job, client__reply_error("CANCELED the call was interrupted"));
+        due_ms = job_advance(exchange, job);
         until_ms = due_ms < until_ms ? due_ms : until_ms;
     }
     if (!jobs_collect(exchange) && waits) {

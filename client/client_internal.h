@@ -11,6 +11,7 @@
 #include "net/net_stream.h"
 #include "protocol/partitions/partition_route.h"
 #include "protocol/partitions/partition_schema.h"
+#include "protocol/resp/resp_code.h"
 #include "protocol/resp/resp_scan.h"
 
 enum {
@@ -67,9 +68,8 @@ struct kiln_client {
     char id[2 * CLIENT_ID_BYTES + 1];
     char *user;
     char local[NET_ADDRESS_MAX]; /* see client_seed_redirect; or empty */
-    struct net_credentials credentials;
     uint32_t timeout_ms, hedge_ms, connections_max, seed_count;
-    unsigned forks; /* ftk_forks() at the open */
+    unsigned forks; /* client__forks at the open */
     atomic_bool interrupted;
     /* A database in this process has one of these. */
     kiln_db *attached;
@@ -77,6 +77,8 @@ struct kiln_client {
 
     struct ftk_mutex mutex; /* guards the rest, and the references of views */
     struct client_directory *directory; /* of `path`; a change also needs the table's mutex */
+    struct net_credentials credentials;
+    char rejection[FTK_ERROR_TEXT_MAX]; /* the cause of the last route_group.rejected_ms */
     struct ftk_random random;
     uint32_t spread; /* the partition of the next records without a key or id */
     uint32_t node_count;
@@ -251,7 +253,9 @@ void client__part_release(struct client_part *part);
 
 /* ---- batches: client_batch.c ---- */
 
-/* Fill `spans` with the batch's words, or return the error that the batch keeps. */
+/* The batch's words, which are borrowed until it changes, or the error that it keeps. */
+ftk_status client__batch_words(const kiln_client_batch *batch, const struct ftk_span **words_out,
+                               size_t *count_out);
 ftk_status client__batch_spans(const kiln_client_batch *batch, struct ftk_buffer *spans);
 
 /* ---- jobs: client_job.c, client_exchange.c ---- */
@@ -290,6 +294,7 @@ struct client_job {
 struct client_exchange {
     struct client_call *call;
     struct client_job *first, *last;
+    bool canceled;                     /* by the thread's interrupt callback */
     size_t pending;                    /* of the caller's jobs */
     uint32_t connections;              /* with requests */
     struct ftk_buffer node_loads;      /* a byte for each node: its share of those */
@@ -335,6 +340,8 @@ kiln_reply *client__local_run(const struct client_call *call, const struct clien
                               uint64_t deadline_ms);
 kiln_reply *client__local_job_run(const struct client_call *call, const struct client_job *job);
 
+extern unsigned client__forks; /* how often this process is the child of a fork */
+
 /* Open or create the database at client->path, or share it with the clients that have it open. */
 ftk_status client__directory_open(kiln_client *client, bool creates, uint64_t deadline_ms);
 ftk_status client__directory_drop(kiln_client *client, uint64_t deadline_ms);
@@ -370,6 +377,13 @@ kiln_reply *client__reply_error(const char *format, ...) __attribute__((format(p
 /* The error of replies that exceed `limit`. */
 kiln_reply *client__reply_too_big(size_t limit);
 bool client__reply_begins(const kiln_reply *reply, const char *start); /* an error's text */
+/* Is it an error with this code? */
+static inline bool
+client__reply_is(const kiln_reply *reply, const char *code)
+{
+    return reply != NULL && reply->type == KILN_REPLY_ERROR &&
+           resp_code_is(client_reply_span(reply), code);
+}
 /* Keep the worse of *worst and `reply`: a doubt, or else the first error. */
 void client__reply_worst(const kiln_reply **worst, const kiln_reply *reply);
 

@@ -38,7 +38,6 @@ struct kiln_client_loader {
     struct lane *lanes;
     uint32_t lane_count;
     size_t filling_bytes, queued_bytes, turn_bytes;
-    struct ftk_buffer spans;
     struct ftk_error error;
 };
 
@@ -180,6 +179,7 @@ kiln_client_loader_open(kiln_client *client, const kiln_client_call *options,
     uint32_t pinned;
     ftk_status rc;
 
+    client__enter();
     *loader_out = NULL;
     FTK_TRY(FTK_NEW(&loader));
     loader->exchange.call = &loader->call;
@@ -198,7 +198,7 @@ kiln_client_loader_open(kiln_client *client, const kiln_client_call *options,
     loader = NULL;
 out:
     kiln_client_loader_close(loader);
-    return rc;
+    return client__leave(rc);
 }
 
 /* The time that the program spends elsewhere does not count against the requests. */
@@ -207,6 +207,7 @@ loader_enter(kiln_client_loader *loader)
 {
     uint64_t away_ms = client__now_ms() - loader->left_ms;
 
+    client__enter();
     for (struct client_job *job = loader->exchange.first; away_ms > 0 && job != NULL;
          job = job->next)
         job->deadline_ms += away_ms;
@@ -224,7 +225,7 @@ loader_leave(kiln_client_loader *loader, ftk_status status)
     loader->left_ms = client__now_ms();
     if (loader->error.status != FTK_OK)
         ftk_error_set(&loader->error);
-    return loader->error.status;
+    return client__leave(loader->error.status);
 }
 
 /* The container may be newer than the loader's map. */
@@ -269,11 +270,9 @@ kiln_client_loader_add(kiln_client_loader *loader, const kiln_client_batch *batc
     ftk_status rc = loader_enter(loader);
 
     if (rc != FTK_OK)
-        return rc;
+        return client__leave(rc);
     FTK_TRY(loader->error.status);
-    FTK_TRY(client__batch_spans(batch, &loader->spans));
-    words = (const void *)loader->spans.bytes;
-    count = loader->spans.size / sizeof(*words);
+    FTK_TRY(client__batch_words(batch, &words, &count));
     for (size_t n = 0, index = 0; n < count; n += 1 + operation->arity, index++) {
         (void)client__operation(words + n, count - n, &operation);
         if ((rc = operation_add(loader, operation, words + n)) != FTK_OK)
@@ -289,7 +288,7 @@ kiln_client_loader_flush(kiln_client_loader *loader)
     ftk_status rc = loader_enter(loader);
 
     if (rc != FTK_OK)
-        return rc;
+        return client__leave(rc);
     for (uint32_t p = 0; p < loader->lane_count; p++)
         lane_seal(loader, &loader->lanes[p]);
     loader_turn(loader, false);
@@ -301,9 +300,9 @@ kiln_client_loader_flush(kiln_client_loader *loader)
 void
 kiln_client_loader_close(kiln_client_loader *loader)
 {
-    if (loader == NULL ||
-        (loader->call.map != NULL && client__process_check(loader->call.client) != FTK_OK))
+    if (loader == NULL || (loader->call.map != NULL && loader->call.client->forks != client__forks))
         return;
+    client__enter();
     client__exchange_release(&loader->exchange);
     for (uint32_t p = 0; p < loader->lane_count; p++) {
         lane_seal(loader, &loader->lanes[p]);
@@ -314,7 +313,7 @@ kiln_client_loader_close(kiln_client_loader *loader)
     }
     client__map_release(&loader->call);
     ftk_buffer_release(&loader->divider.scratch);
-    ftk_buffer_release(&loader->spans);
     ftk_free(loader->lanes);
     ftk_free(loader);
+    (void)client__leave(FTK_OK);
 }

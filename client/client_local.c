@@ -77,7 +77,7 @@ client__local_run(const struct client_call *call, const struct client_request *r
     if (!bytes.failed)
         (void)client_reply_parse(ftk_buffer_span(&bytes), &reply);
     ftk_buffer_release(&bytes);
-    if (client__reply_begins(reply, "TRYAGAIN ")) { /* there is no other node to try */
+    if (client__reply_is(reply, "TRYAGAIN")) { /* there is no other node to try */
         kiln_reply *refusal = client__reply_error("NOT_LEADER%s", strchr(reply->data, ' '));
 
         kiln_client_reply_free(reply);

@@ -9,7 +9,6 @@
 
 #include "client/client_internal.h"
 #include "ftk/clock.h"
-#include "ftk/fork.h"
 #include "ftk/mem.h"
 
 enum {
@@ -32,7 +31,7 @@ client__now_ms(void)
 ftk_status
 client__process_check(const kiln_client *client)
 {
-    if (client->forks != ftk_forks())
+    if (client->forks != client__forks)
         return FTK_FAIL(FTK_STATE, "a forked child must open a client of its own");
     return FTK_OK;
 }
@@ -98,7 +97,7 @@ identity_choose(kiln_client *client)
     ftk_random_system(&seed, sizeof(seed));
     ftk_random_seed(&client->random, seed);
     client->spread = (uint32_t)ftk_random_below(&client->random, PARTITIONS_MAX);
-    client->forks = ftk_forks();
+    client->forks = client__forks;
 }
 
 /* As for git and scp, a colon before the first slash makes a target an address. */
@@ -189,6 +188,10 @@ public_open(const char *target, kiln_db *db, const kiln_client_options *given,
     *client_out = NULL;
     if (target == NULL && db == NULL)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "a client needs a target or a database, not NULL"));
+    /* kiln_status_text is the one function that binds to the program's engine. */
+    if (db != NULL && kiln_status_text(KILN_OK) != ftk_status_text(FTK_OK))
+        FTK_TRY(FTK_FAIL(FTK_STATE, "the program contains a second copy of the engine: link all of "
+                                    "kiln's libraries statically, or all dynamically"));
     FTK_TRY(client__options_copy(given, &options, sizeof(options)));
     if (is_remote)
         FTK_TRY(net_credentials_load(
@@ -219,7 +222,7 @@ kiln_client_attach(kiln_db *db, const kiln_client_options *options, kiln_client 
 void
 kiln_client_close(kiln_client *client)
 {
-    if (client == NULL || client->forks != ftk_forks())
+    if (client == NULL || client->forks != client__forks)
         return;
     client__enter();
     if (client->path != NULL)
