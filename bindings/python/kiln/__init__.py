@@ -8,8 +8,11 @@
 ...     dict(colours)
 {b'sky': b'blue'}
 
+kiln.connect() returns a client, which also works with a cluster; kiln.aio has it for asyncio.
 README.md is a tutorial; kiln(3) has the contracts of the library below.
 """
+from typing import TYPE_CHECKING
+
 from . import _library
 from ._backup import BackupInfo, RestoreReport, backup_info, prune_archive, restore, verify_backup
 from ._batch import Batch
@@ -45,3 +48,13 @@ __all__ = [
     "rescue", "restore", "verify_backup",
 ]
 __version__ = _library.decode(_library.lib.kiln_version())
+
+if TYPE_CHECKING:
+    from . import aio as aio
+else:
+    def __getattr__(name: str) -> object:
+        """kiln.aio is imported at its first use, because importing asyncio is slow."""
+        if name != "aio":
+            raise AttributeError(f"module 'kiln' has no attribute {name!r}")
+        import importlib
+        return importlib.import_module(".aio", __name__)

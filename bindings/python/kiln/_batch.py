@@ -9,6 +9,9 @@ from ._library import Bytes, as_bytes, unsigned
 
 Word = str | int | Bytes
 
+_WRITES = frozenset(b"ADD PUT PATCH UNSET DELETE KEYPUT KEYDELETE CONTAINER FIELD INDEX UNIQUE"
+                    .split())
+
 
 def as_word(word: Word) -> bytes:
     if isinstance(word, int):
@@ -37,6 +40,10 @@ class Batch:
     def __len__(self) -> int:
         return len(self._operations)
 
+    def _writes(self) -> bool:
+        """It knows only the operations that have methods here."""
+        return any(operation[0] in _WRITES for operation in self._operations)
+
     def _add(self, reader: Callable[[Any], Any], *words: Word) -> "Batch":
         self._operations.append([as_word(word) for word in words])
         self._readers.append(reader)
@@ -48,7 +55,7 @@ class Batch:
 
     def add(self, container: str, record: Values, id: int | None = None) -> "Batch":
         """The new record's id."""
-        text = to_json(record) if id is None else to_json(record, id=unsigned(id))
+        text = to_json(record, id=unsigned(id)) if id else to_json(record)
         return self._add(int, "ADD", container, text)
 
     def put(self, container: str, id: int, record: Values) -> "Batch":
@@ -56,8 +63,12 @@ class Batch:
         return self._add(bool, "PUT", container, id, to_json(record))
 
     def patch(self, container: str, id: int, fields: Values) -> "Batch":
-        """Replace some top-level fields: the new version, or 0 if none are kept."""
+        """The new version, or 0 if none are kept.  It replaces the fields that have a value."""
         return self._add(int, "PATCH", container, id, to_json(fields))
+
+    def unset(self, container: str, id: int, field: str) -> "Batch":
+        """As patch().  It removes a top-level field."""
+        return self._add(int, "UNSET", container, id, field)
 
     def get(self, container: str, id: int) -> "Batch":
         """The Record, or None."""

@@ -1,123 +1,29 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A client of one database of a cluster, with or without partitions (kiln_client(3))."""
+"""The client of a database in a directory, in this process or in a cluster (kiln_client(3))."""
 import contextlib
 import ctypes as ct
-import functools
 import os
 import threading
-import weakref
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import Any, NamedTuple
 
 from . import _native as c
 from ._batch import Batch, Word, as_word
+from ._client_calls import ask, check, native_batch
+from ._client_handles import Handle, Owner
+from ._client_sql import run_sql
+from ._collections import Pair, _bounds
+from ._database import Database
 from ._dictionary import Record, Values
+from ._exit import watch_forked_child
 from ._json import from_json, to_json
-from ._library import (Bytes, Error, InvalidError, Path, Slice, StateError, UnsupportedError,
-                       as_name, as_path, decode, error_of, library_folder, milliseconds, signed,
-                       sized, unsigned)
-from ._sql import Row, _row
+from ._library import (Bytes, Error, ExistsError, InvalidError, Path, TooBigError, as_name, as_path,
+                       lib, milliseconds, sized, unsigned)
+from ._sql import Parameters, Rows
 
 _PAGE = 1000  # rows
-
-
-@functools.cache
-def _library() -> ct.CDLL:
-    name = f"libkiln-client.so.{c.KILN_VERSION_MAJOR}"
-    beside = os.path.join(library_folder, name)
-    try:
-        library = ct.CDLL(beside if os.path.exists(beside) else name)
-    except OSError as error:
-        raise UnsupportedError(f"the client is not available: {error}") from None
-    for function, (result, parameters) in c.PROTOTYPES.items():
-        if function.startswith("kiln_client_"):
-            getattr(library, function).restype = result
-            getattr(library, function).argtypes = parameters
-    return library
-
-
-def _failure(status: int) -> Error:
-    lib = _library()
-    text = c.kiln_error.from_address(lib.kiln_client_error()).text or b""
-    return error_of(status)(text.decode(errors="replace"))
-
-
-def _check(status: int) -> None:
-    if status != c.KILN_OK:
-        raise _failure(status)
-
-
-class _Blob(bytes):
-    """A SQL value that is not text."""
-
-
-def _sql_value(value: Any) -> Any:
-    if isinstance(value, _Blob):
-        return bytes(value)
-    return decode(value) if isinstance(value, bytes) else value
-
-
-def _value(address: int) -> Any:
-    reply = c.kiln_reply.from_address(address)
-    if reply.type in (c.KILN_REPLY_ARRAY, c.KILN_REPLY_MAP):
-        items = [_value(reply.elements + n * ct.sizeof(reply)) for n in range(reply.count)]
-        return items if reply.type == c.KILN_REPLY_ARRAY else {
-            name.decode(): item for name, item in zip(items[::2], items[1::2])}
-    if reply.type == c.KILN_REPLY_NULL:
-        return None
-    if reply.type in (c.KILN_REPLY_INT, c.KILN_REPLY_DOUBLE):
-        return reply.integer if reply.type == c.KILN_REPLY_INT else reply.real
-    data = ct.string_at(ct.c_void_p.from_address(address + c.kiln_reply.data.offset), reply.size)
-    if reply.type == c.KILN_REPLY_BLOB:
-        return _Blob(data)
-    if reply.type == c.KILN_REPLY_ERROR:
-        return error_of(reply.status)(data.decode(errors="replace"))
-    return data
-
-
-def _ask(function: Any, *arguments: object) -> tuple[Any, Error | None]:
-    """Call a function whose last parameter receives a reply."""
-    lib, out = _library(), ct.c_void_p()
-    try:
-        status = function(*arguments, ct.byref(out))
-        error = None if status == c.KILN_OK else _failure(status)
-        return (_value(out.value) if out.value else None), error
-    finally:
-        lib.kiln_client_reply_free(out)
-
-
-def _reply(function: Any, *arguments: object) -> Any:
-    reply, error = _ask(function, *arguments)
-    if error is not None:
-        raise error
-    return reply
-
-
-@contextlib.contextmanager
-def _native_batch(batch: Batch) -> Iterator[ct.c_void_p]:
-    lib, native = _library(), ct.c_void_p()
-    try:
-        _check(lib.kiln_client_batch_new(ct.byref(native)))
-        words = [word for operation in batch._operations for word in operation]
-        _check(lib.kiln_client_batch_words(native, len(words), (ct.c_char_p * len(words))(*words),
-                                           (ct.c_size_t * len(words))(*map(len, words))))
-        yield native
-    finally:
-        lib.kiln_client_batch_free(native)
-
-
-def _item(value: Any, kept: list[Slice]) -> c.kiln_item:
-    if value is None:
-        return c.kiln_item()
-    if isinstance(value, float):
-        return c.kiln_item(type=c.KILN_DOUBLE, real=value)
-    if isinstance(value, (str, bytes, bytearray, memoryview)):
-        kept.append(Slice(as_word(value)))
-        return c.kiln_item(type=c.KILN_TEXT if isinstance(value, str) else c.KILN_BYTES,
-                           data=kept[-1])
-    if not hasattr(value, "__index__"):
-        raise TypeError(f"cannot bind a {type(value).__name__} to a SQL parameter")
-    return c.kiln_item(type=c.KILN_INT, integer=signed(value))
+_SMALL_PAGE_BYTES = 1 << 20
 
 
 class Place(NamedTuple):
@@ -126,60 +32,39 @@ class Place(NamedTuple):
     nodes: list[str]
 
 
-class _Handle:
-    """A native object.  It is closed once close() has been called and nothing uses it."""
-
-    def __init__(self, what: str, address: ct.c_void_p, close: Callable[[], object]) -> None:
-        self._what, self._address, self._lock = what, address, threading.RLock()
-        self._users, self._closed = 0, False
-        self._free = weakref.finalize(self, close)
-        self._free.atexit = False  # a daemon thread may still be in a call
-
-    def acquire(self) -> ct.c_void_p:
-        with self._lock:
-            if self._closed:
-                raise StateError(f"the {self._what} is closed")
-            self._users += 1
-        return self._address
-
-    def release(self, closing: bool = False) -> None:
-        with self._lock:
-            self._users -= not closing
-            self._closed |= closing
-            if self._closed and self._users == 0:
-                self._free()
-
-    @contextlib.contextmanager
-    def use(self) -> Iterator[ct.c_void_p]:
-        address = self.acquire()
-        try:
-            yield address
-        finally:
-            self.release()
-
-
 class Loader:
     """Buffers writes by partition, and keeps large requests in flight.  It is not atomic.
 
     Leaving a `with` block flushes it, unless the block raises.
     """
 
-    def __init__(self, client: _Handle, call: c.kiln_client_call) -> None:
-        lib, native = _library(), ct.c_void_p()
+    def __init__(self, client: Owner, call: c.kiln_client_call) -> None:
+        def start(native: ct.c_void_p) -> Owner:
+            owner = Owner(Handle("loader", lib.kiln_client_loader_close, client.handle), client)
+            try:
+                owner.handle.call(lambda loader: check(
+                    lib.kiln_client_loader_open(native, ct.byref(call), ct.byref(loader))))
+            except BaseException:
+                owner.handle.close()
+                raise
+            return owner
 
-        def close() -> None:
-            lib.kiln_client_loader_close(native)
-            client.release()
+        self._owner, self._lock = client.handle.call(start), threading.Lock()
 
-        address = client.acquire()
-        self._handle, self._lock = _Handle("loader", native, close), threading.Lock()
-        _check(lib.kiln_client_loader_open(address, ct.byref(call), ct.byref(native)))
+    def _call(self, function: Any, *arguments: object) -> None:
+        def locked(loader: ct.c_void_p) -> None:
+            with self._lock:
+                check(function(loader, *arguments))
+
+        handle = self._owner.handle
+        if handle.database is not None:
+            handle.database.prepare_to_write()
+        handle.call(locked)
 
     def write(self, batch: Batch) -> None:
         """Blocks while the buffers are full."""
-        lib = _library()
-        with self._lock, self._handle.use() as loader, _native_batch(batch) as native:
-            _check(lib.kiln_client_loader_add(loader, native))
+        with native_batch(batch) as native:
+            self._call(lib.kiln_client_loader_add, native)
 
     def add(self, container: str, record: Values) -> None:
         """Write one new record."""
@@ -187,13 +72,11 @@ class Loader:
 
     def flush(self) -> None:
         """Wait until everything has committed."""
-        lib = _library()
-        with self._lock, self._handle.use() as loader:
-            _check(lib.kiln_client_loader_flush(loader))
+        self._call(lib.kiln_client_loader_flush)
 
     def close(self) -> None:
         """Discard what has not been sent."""
-        self._handle.release(closing=True)
+        self._owner.handle.close()
 
     def __enter__(self) -> "Loader":
         return self
@@ -210,8 +93,8 @@ class Client:
     After any error except InDoubtError, a transaction has had no effect.
     """
 
-    def __init__(self, handle: _Handle, call: c.kiln_client_call) -> None:
-        self._handle, self._call = handle, call
+    def __init__(self, owner: Owner, call: c.kiln_client_call) -> None:
+        self._owner, self._handle, self._call = owner, owner.handle, call
 
     def options(self, *, stale: bool = False, timeout: float | None = None,
                 partition: int | None = None, node: str | None = None) -> "Client":
@@ -221,14 +104,14 @@ class Client:
         With both, `node` selects the copy at that address.
         """
         flags = c.KILN_CLIENT_STALE if stale else 0
-        return Client(self._handle, sized(
+        return Client(self._owner, sized(
             c.kiln_client_call, flags=flags | c.KILN_CLIENT_PARTITION * (partition is not None),
             timeout_ms=0 if timeout is None else max(1, milliseconds(timeout)),
             partition=unsigned(partition or 0, 32), node=None if node is None else as_name(node)))
 
     def close(self) -> None:
-        """Calls in progress, loaders and SQL iterators finish first."""
-        self._handle.release(closing=True)
+        """Calls in progress, loaders and SQL iterators finish first.  A Database stays open."""
+        self._handle.close()
 
     def __enter__(self) -> "Client":
         return self
@@ -236,49 +119,50 @@ class Client:
     def __exit__(self, *rest: object) -> None:
         self.close()
 
-    def create(self, partitions: int = 0, copies: int = 0) -> None:
-        """Create the database.  Without partitions, every node has a copy."""
-        lib = _library()
-        with self._handle.use() as client:
-            _check(lib.kiln_client_create(client, unsigned(partitions, 32), unsigned(copies, 32)))
+    def create(self, partitions: int = 0, copies: int = 0, *, exist_ok: bool = False) -> None:
+        """Create the database.  Without partitions, every node has a copy.
+
+        With `exist_ok`, a database that exists is left as it is, whatever its partitions.
+        """
+        numbers = unsigned(partitions, 32), unsigned(copies, 32)
+        try:
+            self._handle.call(lambda client: check(lib.kiln_client_create(client, *numbers)))
+        except ExistsError:
+            if not exist_ok:
+                raise
 
     def drop(self) -> None:
-        """Drop the database and its data on all nodes."""
-        lib = _library()
-        with self._handle.use() as client:
-            _check(lib.kiln_client_drop(client))
+        """Drop the database and its data: on all nodes, or in its directory."""
+        self._handle.call(lambda client: check(lib.kiln_client_drop(client)))
 
     def partitions(self) -> int:
         """Their number; 0 if the database is not partitioned."""
-        lib, count = _library(), ct.c_uint32()
-        with self._handle.use() as client:
-            _check(lib.kiln_client_partitions(client, ct.byref(count)))
+        count = ct.c_uint32()
+        self._handle.call(lambda client: check(lib.kiln_client_partitions(client, ct.byref(count))))
         return count.value
 
     def where(self, key: Word | None = None, *, id: int = 0) -> Place:
         """Locate a key, a value of a partition key, or a record id."""
         if (key is None) == (id == 0):
             raise InvalidError("where() takes either a key or an id")
-        lib = _library()
         data = None if key is None else as_word(str(key) if isinstance(key, int) else key)
-        with self._handle.use() as client:
-            partition, nodes = _reply(lib.kiln_client_where, client, data, len(data or b""),
-                                      unsigned(id))
-        return Place(partition, [node.decode() for node in nodes])
+        partition, nodes = self._handle.call(partial(ask, lib.kiln_client_where, texts=True),
+                                             data, len(data or b""), unsigned(id))
+        return Place(partition, nodes)
 
     def _run(self, function: Any, batch: Batch, return_errors: bool) -> list[Any]:
         if not batch:
             return []
-        with self._handle.use() as client, _native_batch(batch) as native:
-            replies, error = _ask(function, client, native, ct.byref(self._call))
-        if error is not None and (replies is None or not return_errors):
-            raise error
+        if self._handle.database is not None and batch._writes():
+            self._handle.database.prepare_to_write()
+        with native_batch(batch) as native:
+            replies = self._handle.call(partial(ask, function, partly=return_errors), native,
+                                        ct.byref(self._call))
         return [reply if isinstance(reply, Error) else read(reply)
                 for read, reply in zip(batch._readers, replies)]
 
     def transact(self, batch: Batch) -> list[Any]:
         """Run operations of one partition, or a schema change, as one transaction."""
-        lib = _library()
         return self._run(lib.kiln_client_transact, batch, False)
 
     def split(self, batch: Batch, *, return_errors: bool = False) -> list[Any]:
@@ -287,12 +171,11 @@ class Client:
         If a part fails, the others still take effect.  With `return_errors`, the operations of such
         a part have its Error as their result, and nothing is raised.
         """
-        lib = _library()
         return self._run(lib.kiln_client_split, batch, return_errors)
 
     def loader(self) -> Loader:
         """Begin a bulk load."""
-        return Loader(self._handle, self._call)
+        return Loader(self._owner, self._call)
 
     def add(self, container: str, record: Values, id: int | None = None) -> int:
         """Add a record, and return its id."""
@@ -301,6 +184,17 @@ class Client:
     def put(self, container: str, id: int, record: Values) -> bool:
         """Add a record (True), or replace it (False)."""
         return bool(self.transact(Batch().put(container, id, record))[0])
+
+    def patch(self, container: str, id: int, fields: Values) -> int:
+        """Replace some top-level fields, and remove those whose value is None or [].
+
+        It returns the record's new version, or 0 if the container keeps none.
+        """
+        batch = Batch().patch(container, id, fields)
+        for name, value in fields.items():
+            if value is None or (isinstance(value, (list, tuple)) and not value):
+                batch.unset(container, id, name)
+        return int(self.transact(batch)[-1])
 
     def get(self, container: str, id: int) -> Record | None:
         """The record with this id, or None."""
@@ -324,11 +218,40 @@ class Client:
         value: bytes | None = self.transact(Batch().key_get(collection, key))[0]
         return value
 
+    def key_delete(self, collection: str, key: Bytes) -> bool:
+        """Delete a key, and return whether it existed."""
+        return bool(self.transact(Batch().key_delete(collection, key))[0])
+
+    def key_scan(self, collection: str, start: Bytes | None = None, stop: Bytes | None = None, *,
+                 prefix: Bytes | None = None, reverse: bool = False) -> Iterator[Pair]:
+        """The (key, value) pairs from `start` up to but without `stop` that begin with `prefix`."""
+        low, high = _bounds(start, stop, prefix)
+        return self._pairs(collection, [b"-" if low is None else b"[" + low,
+                                        b"+" if high is None else b"(" + high], reverse)
+
+    def _pairs(self, collection: str, bounds: list[bytes], reverse: bool) -> Iterator[Pair]:
+        """These operations return no position, so only an empty page ends the scan."""
+        name, limit = "KEYREVRANGE" if reverse else "KEYRANGE", _PAGE
+        while True:
+            try:
+                pairs = self.split(Batch().operation(name, collection, *bounds, limit))[0]
+            except TooBigError:
+                if limit == 1:
+                    raise
+                limit = max(limit // 8, 1)
+                continue
+            if not pairs:
+                return
+            yield from ((key, value) for key, value in pairs)
+            bounds[bool(reverse)] = b"(" + pairs[-1][0]
+            if sum(len(value) for _, value in pairs) < _SMALL_PAGE_BYTES:
+                limit = min(2 * limit, _PAGE)
+
     def _pages(self, name: str, *arguments: Word) -> Iterator[Any]:
         position = b""
         while True:
             position, rows = self.split(Batch().operation(name, *arguments, _PAGE, position))[0]
-            yield from map(from_json, rows)
+            yield from (from_json(row) for row in rows)
             if not position:
                 return
 
@@ -348,45 +271,40 @@ class Client:
         return self._pages("QUERY", container,
                            to_json({name: value for name, value in members.items() if value}))
 
-    def sql(self, text: str, parameters: Sequence[Any] = ()) -> Iterator[Row]:
-        """The rows of one statement that only reads."""
-        lib, cursor, kept = _library(), ct.c_void_p(), list[Slice]()
-        items = (c.kiln_item * len(parameters))(*(_item(value, kept) for value in parameters))
-        owner = self._handle
+    def sql(self, text: str, parameters: Parameters = ()) -> Rows:
+        """Run SQL in a transaction of its own, as Database.sql() does.
 
-        def close() -> None:
-            lib.kiln_client_sql_close(cursor)
-            owner.release()
-
-        client = owner.acquire()
-        handle = _Handle("cursor", cursor, close)
-        _check(lib.kiln_client_sql_open(client, as_name(text), items, len(items),
-                                        ct.byref(self._call), ct.byref(cursor)))
-
-        def rows(page: dict[str, Any]) -> Iterator[Row]:
-            columns = tuple(name.decode() for name in page["columns"])
-            while True:
-                yield from (_row(columns, tuple(map(_sql_value, row))) for row in page["rows"])
-                if not page["more"]:
-                    handle.release(closing=True)
-                    return
-                page = _reply(lib.kiln_client_sql_next, cursor)
-
-        return rows(_reply(lib.kiln_client_sql_next, cursor))
+        `parameters` is a sequence for `?`, or a mapping for `:name`.  A write has committed when
+        this returns.  On a partitioned database, SQL can only read.
+        """
+        return run_sql(self._owner, self._call, text, parameters)
 
 
-def connect(url: str, *, timeout: float = 30, user: str | None = None, password: str | None = None,
-            tls_ca: Path | None = None, tls_cert: Path | None = None,
+def connect(url: Path | Database, *, timeout: float = 30, user: str | None = None,
+            password: str | None = None, tls_ca: Path | None = None, tls_cert: Path | None = None,
             tls_key: Path | None = None) -> Client:
-    """A client for "kiln://host:port,host:port/database".  The first request connects.
+    """A client for a directory, an open Database, or "kiln://host:port,host:port/database".
 
+    The database need not exist before Client.create().  `timeout` applies to each call.
     Credentials that are None come from KILN_USER, KILN_PASSWORD, KILN_TLS_CA and so on.
     """
-    lib, native = _library(), ct.c_void_p()
     options = sized(c.kiln_client_options, timeout_ms=max(1, milliseconds(timeout)),
                     user=None if user is None else as_name(user),
                     password=None if password is None else as_name(password),
                     tls_ca=as_path(tls_ca), tls_cert=as_path(tls_cert), tls_key=as_path(tls_key))
-    handle = _Handle("client", native, lambda: lib.kiln_client_close(native))
-    _check(lib.kiln_client_open(as_name(url), ct.byref(options), ct.byref(native)))
-    return Client(handle, sized(c.kiln_client_call))
+    target: object
+    if isinstance(url, Database):
+        function, target = lib.kiln_client_attach, url._handle.pointer
+        handle = Handle("client", lib.kiln_client_close, database=url._handle, in_process=True)
+    else:
+        function, target = lib.kiln_client_open, as_path(os.fspath(url))
+        handle = Handle("client", lib.kiln_client_close,
+                        in_process=not os.fsencode(url).startswith(b"kiln://"))
+    owner = Owner(handle, url)
+    watch_forked_child()
+    try:
+        handle.call(lambda client: check(function(target, ct.byref(options), ct.byref(client))))
+    except BaseException:
+        handle.close()
+        raise
+    return Client(owner, sized(c.kiln_client_call))

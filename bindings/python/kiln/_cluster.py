@@ -15,8 +15,8 @@ from ._database import Database, Transaction, tune
 from ._events import Event, Inbox
 from ._exit import watch_forked_child
 from ._handles import DbHandle, TxnHandle, databases
-from ._library import (InDoubtError, InvalidError, Path, Progress, UnsupportedError, as_name,
-                       as_path, check, decode, found, lib, milliseconds, number, sized, unsigned)
+from ._library import (InDoubtError, InvalidError, Path, Progress, as_name, as_path, check,
+                       decode, found, lib, milliseconds, number, sized, unsigned)
 
 _SLICE_MS = 200  # a wait checks this often for signals and for the close
 
@@ -321,9 +321,6 @@ def open_node(path: Path, listen: str, *, found: bool = False, announce: str | N
     on_event: gets the events of all databases, including EventKind.LEADER.
     tuning: for all databases, as in open().  The other arguments are in kiln_cluster(3).
     """
-    if not hasattr(lib, "kiln_node_open"):
-        raise UnsupportedError("the loaded library has no replication: install libkiln-cluster, "
-                               "or set KILN_LIBRARY to the path of libkiln-cluster.so")
     database = tune(sized(c.kiln_options), tuning, "open_node")
     options = sized(
         c.kiln_node_options, flags=c.KILN_NODE_FOUND if found else 0, listen=as_name(listen),

@@ -24,7 +24,7 @@ from ._library import (Callbacks, CanceledError, CorruptError, NotFoundError, Pa
                        StateError, address, as_name, as_path, check, decode, found, interrupts, lib,
                        milliseconds, number, sized, unsigned)
 from ._records import Container
-from ._sql import Parameters, Rows, writes
+from ._sql import Parameters, Rows, run_sql, writes
 
 _SLICE_MS = 200  # a wait looks so often for signals and for the close
 
@@ -190,9 +190,9 @@ class Database:
         exhausted, closed or collected.
         """
         if not writes(text):
-            return Rows(self.read(), text, parameters, owns=True)
+            return run_sql(self.read(), text, parameters, owns=True)
         with self.write() as transaction:
-            return Rows(transaction, text, parameters, owns=False)
+            return run_sql(transaction, text, parameters, owns=False)
 
     def _begin(self, options: c.kiln_txn_options, timeout: float | None,
                label: str | None) -> "Transaction":
@@ -422,7 +422,7 @@ class Transaction:
         several = changes and ";" in text.rstrip("; \t\n")
         try:
             with self.savepoint() if several else contextlib.nullcontext():
-                return Rows(self, text, parameters, owns=False)
+                return run_sql(self, text, parameters, owns=False)
         finally:
             if changes:
                 self._jump()

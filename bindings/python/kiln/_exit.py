@@ -6,6 +6,7 @@ import os
 import sys
 import threading
 
+from ._client_handles import close_directories
 from ._handles import databases
 from ._library import interrupts
 
@@ -16,6 +17,7 @@ _watched_process = 0  # the multiprocessing child in which the finalizer is regi
 def _close_all() -> None:
     with contextlib.ExitStack() as stack:  # the error of one does not keep the others open
         stack.callback(interrupts.stop)
+        stack.callback(close_directories, _PATIENCE)
         for db in list(databases):
             if db.pointer:  # else a daemon thread is still opening it, with its inbox
                 stack.callback(db.close, _PATIENCE)

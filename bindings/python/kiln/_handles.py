@@ -151,6 +151,7 @@ class DbHandle:
         self.transactions: set[TxnHandle] = set()
         self.greenlets: deque[object] = deque()  # waiting for the writer lock (rule 8)
         self.sql_sessions: list[Any] = []  # idle ones (_sql.py)
+        self.end_clients: Callable[[DbHandle], bool] = lambda db: True  # _client_handles.py
         self.place: tuple[int, bytes, bool] | None = None  # native thread, path, read-only
         self.archive_dir: bytes | None = None  # the library reads it until the close
         self.close_pointer = lib.kiln_close
@@ -242,7 +243,7 @@ class DbHandle:
             txn.ended, txn.is_taken = self.ended, True
             if not txn.busy:
                 txn.end()
-        return not self.calls and not self.transactions
+        return self.end_clients(self) and not self.calls and not self.transactions
 
 
 def _forget_all() -> None:

@@ -1,31 +1,43 @@
 # SPDX-License-Identifier: Apache-2.0
 """Records as JSON, in the mapping of kiln_json(3)."""
+import ctypes as ct
 import json
 import math
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
+from . import _native as c
 from ._dictionary import Group, Record
-from ._library import microseconds, signed
+from ._library import TooBigError, as_datetime, check, lib, microseconds, signed
 
 _SPECIAL = {"id", "version", "int", "double", "bytes", "datetime", "items"}
+_DEPTH_MAX = 256  # more than a record or a query may have; it stops a value that contains itself
 
 
 def _is_special(name: str) -> bool:
-    return name.startswith("$") and name.lstrip("$") in _SPECIAL
+    return str.startswith(name, "$") and name.lstrip("$") in _SPECIAL
 
 
-def _plain(value: Any) -> Any:
+def _datetime_text(moment: datetime) -> str:
+    item = c.kiln_item(type=c.KILN_DATETIME, integer=microseconds(moment))
+    text, size = ct.create_string_buffer(64), ct.c_size_t()
+    check(lib.kiln_item_to_text(ct.byref(item), text, len(text), ct.byref(size)))
+    return text.value.decode()
+
+
+def _plain(value: Any, depth: int = 0) -> Any:
+    if depth > _DEPTH_MAX:
+        raise TooBigError(f"values are nested more than {_DEPTH_MAX} deep")
     if isinstance(value, Mapping):
-        return {"$" * _is_special(name) + name: _plain(item) for name, item in value.items()}
+        return {"$" * _is_special(name) + name: _plain(item, depth + 1)
+                for name, item in value.items()}
     if isinstance(value, (list, tuple)):
-        return [_plain(item) for item in value]
+        return [_plain(item, depth + 1) for item in value]
     if isinstance(value, (bytes, bytearray, memoryview)):
         return {"$bytes": value.hex()}
     if isinstance(value, datetime):
-        microseconds(value)  # refuses one without a time zone
-        return {"$datetime": value.isoformat()}
+        return {"$datetime": _datetime_text(value)}
     if isinstance(value, float):
         return value if math.isfinite(value) else {"$double": json.dumps(value)}
     if value is None or isinstance(value, (str, bool)):
@@ -42,11 +54,11 @@ def to_json(value: Any, **special: int) -> bytes:
     return json.dumps(plain, ensure_ascii=False, separators=(",", ":")).encode()
 
 
-def _datetime(text: str) -> datetime | str:
-    try:
-        return datetime.fromisoformat(text.replace("Z", "+00:00"))
-    except ValueError:  # outside the years 1 to 9999
-        return text
+def _datetime(text: str) -> datetime | int:
+    item, scratch = c.kiln_item(), ct.create_string_buffer(len(text) + 1)
+    check(lib.kiln_item_from_text(c.KILN_DATETIME, text.encode(), len(text), scratch,
+                                  ct.byref(item)))
+    return as_datetime(item.integer)
 
 
 def _merged(pieces: list[Group]) -> Group:

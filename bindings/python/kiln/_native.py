@@ -13,6 +13,7 @@ KILN_CANCELED = 16
 KILN_CHECK_PAGES = 1
 KILN_CLIENT_PARTITION = 2
 KILN_CLIENT_STALE = 1
+KILN_CLIENT_WRITE = 4
 KILN_COLLECTION_NAME_MAX = 255
 KILN_COLL_CREATE = 1
 KILN_CONFLICT = 21
@@ -193,6 +194,7 @@ class kiln_client_call(ct.Structure):
         ("partition", ct.c_uint32),
         ("reserved", ct.c_uint32),
         ("node", ct.c_char_p),
+        ("names", ct.c_void_p),
     ]
 
 
@@ -797,6 +799,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_cache_limit": (ct.c_int, [ct.c_uint64]),
     "kiln_check": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_checkpoint": (ct.c_int, [ct.c_void_p]),
+    "kiln_client_attach": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
     "kiln_client_batch_free": (None, [ct.c_void_p]),
     "kiln_client_batch_new": (ct.c_int, [ct.c_void_p]),
     "kiln_client_batch_words": (ct.c_int, [ct.c_void_p, ct.c_size_t, ct.c_void_p, ct.c_void_p]),
@@ -902,6 +905,9 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_index_wait": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, kiln_index_wait_progress,
         ct.c_void_p]),
     "kiln_interrupt_set": (None, [kiln_interrupt_set_interrupted, ct.c_void_p]),
+    "kiln_item_from_text": (ct.c_int, [ct.c_int, ct.c_char_p, ct.c_size_t, ct.c_void_p,
+        ct.c_void_p]),
+    "kiln_item_to_text": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t, ct.c_void_p]),
     "kiln_key_bool": (ct.c_int, [ct.c_void_p, ct.c_bool, ct.c_uint32]),
     "kiln_key_bytes": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t, ct.c_uint32]),
     "kiln_key_datetime": (ct.c_int, [ct.c_void_p, ct.c_int64, ct.c_uint32]),
@@ -1029,18 +1035,19 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
 }
 
 # Only libkiln-client, libkiln-cluster or libkiln-sql has these.
-OPTIONAL = {"kiln_client_batch_free", "kiln_client_batch_new", "kiln_client_batch_words",
-    "kiln_client_close", "kiln_client_create", "kiln_client_drop", "kiln_client_error",
-    "kiln_client_loader_add", "kiln_client_loader_close", "kiln_client_loader_flush",
-    "kiln_client_loader_open", "kiln_client_open", "kiln_client_partitions",
-    "kiln_client_reply_free", "kiln_client_split", "kiln_client_sql_close", "kiln_client_sql_next",
-    "kiln_client_sql_open", "kiln_client_transact", "kiln_client_where", "kiln_node_add",
-    "kiln_node_add_read_replica", "kiln_node_close", "kiln_node_db", "kiln_node_db_drop",
-    "kiln_node_db_import", "kiln_node_db_next", "kiln_node_db_restore", "kiln_node_demote",
-    "kiln_node_info", "kiln_node_lead", "kiln_node_members", "kiln_node_open", "kiln_node_promote",
-    "kiln_node_reload", "kiln_node_remove", "kiln_sql_changes", "kiln_sql_classify",
-    "kiln_sql_close", "kiln_sql_column_count", "kiln_sql_column_name", "kiln_sql_error",
-    "kiln_sql_exec", "kiln_sql_finalize", "kiln_sql_last_id", "kiln_sql_next", "kiln_sql_open",
+OPTIONAL = {"kiln_client_attach", "kiln_client_batch_free", "kiln_client_batch_new",
+    "kiln_client_batch_words", "kiln_client_close", "kiln_client_create", "kiln_client_drop",
+    "kiln_client_error", "kiln_client_loader_add", "kiln_client_loader_close",
+    "kiln_client_loader_flush", "kiln_client_loader_open", "kiln_client_open",
+    "kiln_client_partitions", "kiln_client_reply_free", "kiln_client_split",
+    "kiln_client_sql_close", "kiln_client_sql_next", "kiln_client_sql_open", "kiln_client_transact",
+    "kiln_client_where", "kiln_node_add", "kiln_node_add_read_replica", "kiln_node_close",
+    "kiln_node_db", "kiln_node_db_drop", "kiln_node_db_import", "kiln_node_db_next",
+    "kiln_node_db_restore", "kiln_node_demote", "kiln_node_info", "kiln_node_lead",
+    "kiln_node_members", "kiln_node_open", "kiln_node_promote", "kiln_node_reload",
+    "kiln_node_remove", "kiln_sql_changes", "kiln_sql_classify", "kiln_sql_close",
+    "kiln_sql_column_count", "kiln_sql_column_name", "kiln_sql_error", "kiln_sql_exec",
+    "kiln_sql_finalize", "kiln_sql_last_id", "kiln_sql_next", "kiln_sql_open",
     "kiln_sql_parameter_count", "kiln_sql_parameter_name", "kiln_sql_prepare", "kiln_sql_start",
     "kiln_sql_text_writes", "kiln_sql_use", "kiln_token_wait", "kiln_txn_begin_after",
     "kiln_txn_begin_linearizable", "kiln_txn_commit_token"}

@@ -7,38 +7,21 @@ database keeps a few idle ones.  A *lease* lends one to a transaction for one st
 import ctypes as ct
 import functools
 import operator
-import os
 import struct
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from datetime import date, datetime
-from typing import Any, ClassVar, Self
+from typing import Any, ClassVar, Protocol, Self
 
 from . import _library
 from . import _native as c
 from ._handles import Child, DbHandle, TxnHandle, reading
-from ._library import (Callbacks, CanceledError, InvalidError, StateError, UnsupportedError,
-                       address, as_bytes, decode, error_of, interrupts, microseconds, signed, sized)
+from ._library import (Callbacks, CanceledError, InvalidError, StateError, address, as_bytes,
+                       decode, error_of, interrupts, lib, microseconds, signed, sized)
 
 Parameters = Sequence[object] | Mapping[str, object]
 
 _DATUM, _REAL_DATUM = struct.Struct("IIq"), struct.Struct("IId")  # kiln_datum
 _IDLE_SESSIONS_MAX = 4
-
-
-@functools.cache
-def _sql_library() -> ct.CDLL:
-    """The file depends on libkiln-sql and on the engine that is already loaded (mk/sql.mk)."""
-    kind = "cluster" if hasattr(_library.lib, "kiln_node_open") else "local"
-    name = f"libkiln-sql-{kind}.so.{c.KILN_VERSION_MAJOR}"
-    try:
-        library = ct.CDLL(os.path.join(_library.library_folder, name))
-    except OSError as error:
-        raise UnsupportedError(f"SQL is not available: {error}") from error
-    for function, (result, parameters) in c.PROTOTYPES.items():
-        if function.startswith("kiln_sql_"):
-            getattr(library, function).restype = result
-            getattr(library, function).argtypes = parameters
-    return library
 
 
 def encode(text: str) -> bytes:
@@ -49,7 +32,6 @@ def encode(text: str) -> bytes:
 
 
 def writes(text: str) -> bool:
-    lib = _sql_library()
     return bool(lib.kiln_sql_text_writes(encode(text)))
 
 
@@ -88,22 +70,33 @@ def _row(columns: tuple[str, ...], values: tuple[Any, ...]) -> Row:
     return _row_class(columns)(values)
 
 
-def _datum(value: Any, kept: list[bytes]) -> bytes:
+def check_parameters(parameters: Parameters) -> None:
+    if isinstance(parameters, (str, bytes)):
+        raise TypeError("parameters must be a sequence or a mapping, not a string")
+
+
+def parameter(value: Any) -> tuple[int, Any]:
+    """The kiln_type of a parameter (0 for NULL), and its value as an int, a float or bytes."""
     if value is None:
-        return _DATUM.pack(0, 0, 0)
+        return 0, 0
     if isinstance(value, float):
-        return _REAL_DATUM.pack(c.KILN_DOUBLE, 0, value)
+        return c.KILN_DOUBLE, value
     if isinstance(value, datetime):
-        return _DATUM.pack(c.KILN_DATETIME, 0, microseconds(value))
-    if isinstance(value, date):
-        value = value.isoformat()
-    if isinstance(value, (str, bytes, bytearray, memoryview)):
-        kept.append(str.encode(value) if isinstance(value, str) else as_bytes(value))
-        return _DATUM.pack(c.KILN_TEXT if isinstance(value, str) else c.KILN_BYTES,
-                           _library.unsigned(len(kept[-1]), 32), address(kept[-1]))
+        return c.KILN_DATETIME, microseconds(value)
+    if isinstance(value, (str, date)):
+        return c.KILN_TEXT, str.encode(value if isinstance(value, str) else value.isoformat())
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return c.KILN_BYTES, as_bytes(value)
     if not hasattr(value, "__index__"):
         raise TypeError(f"cannot bind a {type(value).__name__} to a SQL parameter")
-    return _DATUM.pack(c.KILN_INT, 0, signed(value))
+    return c.KILN_INT, signed(value)
+
+
+def _datum(kind: int, value: Any) -> bytes:
+    """It borrows the bytes of `value`."""
+    if isinstance(value, bytes):
+        return _DATUM.pack(kind, _library.unsigned(len(value), 32), address(value))
+    return (_REAL_DATUM if kind == c.KILN_DOUBLE else _DATUM).pack(kind, 0, value)
 
 
 def _values(data: bytes) -> list[Any]:
@@ -129,7 +122,6 @@ class _Session:
     def check(self, status: int) -> None:
         if status == c.KILN_OK:
             return
-        lib = _sql_library()
         if self.callbacks.error is not None or status == c.KILN_CANCELED:
             self.spent = True  # its callback cancels everything from now on
             self.callbacks.check(c.KILN_OK)
@@ -137,7 +129,6 @@ class _Session:
         raise error_of(status)(lib.kiln_sql_error(self.pointer).decode(errors="replace"))
 
     def close(self) -> None:
-        lib = _sql_library()
         pointer, self.pointer.value = self.pointer.value, None
         lib.kiln_sql_close(pointer)
 
@@ -146,7 +137,6 @@ class _Lease(Child):
     """Its pointer is the statement.  It ends before its transaction does."""
 
     def __init__(self, txn: TxnHandle) -> None:
-        lib = _sql_library()
         self.session: _Session | None = None
         super().__init__(txn, lib.kiln_sql_finalize)
         txn.leases.add(self)
@@ -159,7 +149,6 @@ class _Lease(Child):
         session.check(lib.kiln_sql_use(session.pointer, txn.pointer))
 
     def close(self, txn: TxnHandle) -> None:
-        lib = _sql_library()
         super().close(txn)
         session = self.session
         if session is not None and session.pointer and txn.pointer:
@@ -189,9 +178,8 @@ class _Run:
 
     @reading
     def start(self, text: bytes, parameters: Parameters) -> None:
-        lib, used = _sql_library(), ct.c_size_t()
-        if isinstance(parameters, (str, bytes)):
-            raise TypeError("parameters must be a sequence or a mapping, not a string")
+        used = ct.c_size_t()
+        check_parameters(parameters)
         start = end = 0  # of the last statement
         while lib.kiln_sql_classify(ct.c_char_p(address(text) + end), ct.byref(used)):
             start, end = end, end + used.value
@@ -212,13 +200,13 @@ class _Run:
             if missing := [name for name in names if name[1:] not in parameters]:
                 raise InvalidError(f"the parameter {missing[0]} has no value")
             parameters = [parameters[name[1:]] for name in names]
-        kept: list[bytes] = []
-        data = [_datum(value, kept) for value in parameters]
+        kept = [parameter(value) for value in parameters]
+        data = [_datum(kind, value) for kind, value in kept]
         session.check(lib.kiln_sql_start(lease.pointer, b"".join(data), len(data)))
 
     @reading
     def batch(self) -> list[Row]:
-        lib, lease, rows = _sql_library(), self._lease, c.kiln_rows()
+        lease, rows = self._lease, c.kiln_rows()
         if lease is None or lease.session is None:
             raise StateError("the statement has ended: it was closed, or its reader was renewed")
         status = lib.kiln_sql_next(lease.pointer, 0, ct.byref(rows))
@@ -263,7 +251,18 @@ class _Run:
         return rows
 
 
-def _rows(run: _Run, batch: list[Row]) -> Generator[Row, None, None]:
+class Statement(Protocol):
+    """A statement that has started, in a transaction or through a client."""
+    columns: tuple[str, ...]
+    changes: int
+    last_id: int
+    done: bool
+
+    def next(self) -> list[Row]: ...
+    def close(self) -> None: ...
+
+
+def _rows(run: Statement, batch: list[Row]) -> Generator[Row, None, None]:
     yield from batch
     while not run.done:
         yield from run.next()
@@ -276,16 +275,8 @@ class Rows:
     after an INSERT `last_id` is the key of the last one.
     """
 
-    def __init__(self, transaction: Any, text: str, parameters: Parameters, owns: bool) -> None:
-        run = self._run = _Run(transaction, owns)
-        try:
-            run.start(encode(text), parameters)
-            batch = run.next()
-            while transaction._handle.write and not run.done:  # the caller may write between rows
-                batch += run.next()
-        except BaseException:
-            run.close()
-            raise
+    def __init__(self, run: Statement, batch: list[Row]) -> None:
+        self._run = run
         self.columns, self.changes, self.last_id = list(run.columns), run.changes, run.last_id
         self._rows = _rows(run, batch)
 
@@ -296,7 +287,7 @@ class Rows:
         return next(self._rows)
 
     def close(self) -> None:
-        """Discard the remaining rows, and release the snapshot of Database.sql()."""
+        """Discard the remaining rows, and release the snapshot that they hold."""
         self._rows.close()
         self._run.close()
 
@@ -305,3 +296,16 @@ class Rows:
 
     def __exit__(self, *exception: object) -> None:
         self.close()
+
+
+def run_sql(transaction: Any, text: str, parameters: Parameters, owns: bool) -> Rows:
+    run = _Run(transaction, owns)
+    try:
+        run.start(encode(text), parameters)
+        batch = run.next()
+        while transaction._handle.write and not run.done:  # the caller may write between rows
+            batch += run.next()
+    except BaseException:
+        run.close()
+        raise
+    return Rows(run, batch)

@@ -147,10 +147,3 @@ unfinished = db.write()"""], check=True, timeout=120)
             node.lead("shop")
             with node.database("shop").read() as txn:
                 self.assertEqual(dict(txn.collection("c")), {b"k": b"v"})
-
-    def test_a_library_without_replication_is_named(self):
-        library = os.environ["KILN_LIBRARY"].replace("libkiln-cluster", "libkiln")
-        result = subprocess.run([sys.executable, "-c", "import kiln; kiln.open_node('n', 'a:1')"],
-                                env=os.environ | {"KILN_LIBRARY": library}, text=True,
-                                capture_output=True, timeout=120, check=False)
-        self.assertIn("UnsupportedError: the loaded library has no replication", result.stderr)

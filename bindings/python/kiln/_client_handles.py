@@ -1,0 +1,175 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The lifetimes of native clients, and of their SQL cursors and loaders.
+
+1. A handle is freed once it is closed, no call uses it, and its children have been freed.  So an
+   iterator or a loader keeps working after Client.close().
+2. end() does not wait for the children.  It closes them too, and cancels the calls in progress.  A
+   database ends its attached clients before it closes, and the exit ends those of directories.
+3. The handles take no lock, so a finalizer, a signal handler or a fork may occur at any point.  A
+   call registers itself and then checks `ended`; a close sets `ended` and then checks the calls.
+4. A forked child forgets all pointers without using them.
+"""
+import contextlib
+import ctypes as ct
+import os
+import threading
+import time
+from collections.abc import Callable, Iterator
+from typing import TypeVar
+
+from . import _native as c
+from ._handles import DbHandle
+from ._library import CanceledError, StateError, interrupts, lib
+
+Result = TypeVar("Result")
+
+_FORKED = "cannot use a client that was opened before a fork; connect in the child instead"
+_clients: "set[Handle]" = set()
+_cancellations: dict[int, threading.Event] = {}  # by thread
+
+
+class Handle:
+    """A native client or, with a `parent`, one of its cursors or loaders."""
+
+    def __init__(self, what: str, free: Callable[[ct.c_void_p], object],
+                 parent: "Handle | None" = None, *, database: DbHandle | None = None,
+                 in_process: bool = False) -> None:
+        self.what, self.parent, self.pointer = what, parent, ct.c_void_p()
+        self.database: DbHandle | None = parent.database if parent else database
+        self.in_process: bool = parent.in_process if parent else in_process
+        self.ended = ""  # why calls are refused
+        self.canceled = False
+        self._free: Callable[[ct.c_void_p], object] | None = free
+        self._calls: dict[object, int] = {}  # the thread of each
+        self._children: set[Handle] = set()
+        self._siblings: set[Handle] = parent._children if parent else _clients
+        self._siblings.add(self)
+        if database is not None:
+            database.end_clients = _end_clients
+
+    def check(self) -> None:
+        if self.ended:
+            raise StateError(self.ended)
+
+    def call(self, function: Callable[..., Result], *arguments: object) -> Result:
+        """function(pointer, *arguments), during which the handle is not freed."""
+        token, me = object(), threading.get_ident()
+        interrupts.start()
+        # The main thread always has a callback.  A daemon thread that waits for a node gets none,
+        # because it could still be called after the interpreter has shut down.
+        polls = ((self.in_process or me in _cancellations)
+                 and interrupts._thread != threading.get_native_id())
+        try:
+            self._calls[token] = me
+            self.check()
+            if polls:
+                lib.kiln_interrupt_set(_POLL, None)
+            if self.database is None:
+                return function(self.pointer, *arguments)
+            return self.database.call(lambda _: function(self.pointer, *arguments))
+        finally:
+            self._calls.pop(token, None)
+            if polls:
+                lib.kiln_interrupt_set(_NO_POLL, None)
+            if self.ended:
+                self._settle()
+
+    def close(self) -> None:
+        self.ended = self.ended or f"the {self.what} is closed"
+        self._settle()
+
+    def end(self, reason: str) -> None:
+        """Close it with its children, and cancel their calls.  The last of those frees it."""
+        self.ended, self.canceled = self.ended or reason, True
+        for child in list(self._children):
+            child.end(reason)
+        self._settle()
+
+    def _settle(self) -> None:
+        if not self.ended or self._calls or self._children:
+            return
+        token, me = object(), threading.get_ident()
+        calls = self.database.calls if self.database else {}  # its close must not wait for itself
+        free, self._free = self._free, None
+        if free is None:
+            return
+        try:
+            calls[token] = me
+            free(self.pointer)
+        finally:
+            try:
+                self._siblings.discard(self)
+            finally:
+                calls.pop(token, None)
+        if self.parent is not None:
+            self.parent._settle()
+
+    def _family(self) -> list["Handle"]:
+        return [self, *self._children]
+
+
+class Owner:
+    """Closes a handle when the last public object that uses it is collected."""
+
+    def __init__(self, handle: Handle, kept: object) -> None:
+        self.handle, self._kept = handle, kept  # the Database, or the parent's Owner
+
+    def __del__(self) -> None:
+        self.handle.close()
+
+
+def _is_canceled(context: object = None) -> bool:
+    me = threading.get_ident()
+    return (me in _cancellations and _cancellations[me].is_set()) or any(
+        handle.canceled and me in list(handle._calls.values())
+        for client in list(_clients) if client.canceled for handle in client._family())
+
+
+def _poll_main_thread() -> None:
+    if _is_canceled():
+        raise CanceledError("the database is being closed")
+
+
+_POLL = c.kiln_interrupt_set_interrupted(_is_canceled)
+_NO_POLL = c.kiln_interrupt_set_interrupted(0)
+interrupts.poll = _poll_main_thread
+
+
+@contextlib.contextmanager
+def canceled_by(event: threading.Event) -> Iterator[None]:
+    """Within the block, setting `event` cancels this thread's calls of clients."""
+    try:
+        _cancellations[threading.get_ident()] = event
+        yield
+    finally:
+        del _cancellations[threading.get_ident()]
+
+
+def _end_clients(database: DbHandle) -> bool:
+    """End the clients that are attached to a database, and return whether all have been freed."""
+    for client in list(_clients):
+        if client.database is database:
+            client.end(database.ended)
+    return all(client.database is not database for client in list(_clients))
+
+
+def close_directories(patience: float) -> None:
+    """At the exit, so that the next open has no log to replay."""
+    deadline = time.monotonic() + patience
+    while clients := [each for each in list(_clients) if each.in_process and not each.database]:
+        for client in clients:
+            client.end("the process is exiting")
+        if time.monotonic() > deadline:
+            return
+        time.sleep(0.001)
+
+
+def _forget_all() -> None:
+    for client in list(_clients):
+        for handle in client._family():
+            handle.ended, handle._free = _FORKED, None
+    _clients.clear()
+    _cancellations.clear()
+
+
+os.register_at_fork(after_in_child=_forget_all)

@@ -1,0 +1,329 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The client for asyncio.  Its methods take the arguments of kiln.Client's.
+
+    async with kiln.aio.connect("shop.db") as shop:
+        await shop.add("orders", {"item": "tea"})
+        async for row in await shop.sql("SELECT item FROM orders"):
+            print(row.item)
+
+Each client runs its calls on up to 16 threads of its own, and further calls wait in order.
+Canceling a call that waits removes it.  Canceling one that runs interrupts it in the background, so
+a write may still commit; it commits completely or not at all.
+"""
+import asyncio
+import contextlib
+import functools
+import threading
+import time
+from collections import deque
+from collections.abc import AsyncIterator, Callable, Coroutine, Generator, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
+
+from . import _client, _sql
+from ._client_handles import Handle, canceled_by
+from ._library import StateError
+
+__all__ = ["Client", "Loader", "Results", "Rows", "connect"]
+
+_P = ParamSpec("_P")
+_T = TypeVar("_T")
+_R = TypeVar("_R", bound="_Resource")
+
+_THREADS_MAX = 16
+_AHEAD_ROWS, _AHEAD_SECONDS = 1000, 0.01  # an iterator reads ahead until it reaches either
+_CLOSED = "the client is closed"
+
+
+class _Workers:
+    """The threads of one client."""
+
+    def __init__(self) -> None:
+        self._pool = ThreadPoolExecutor(_THREADS_MAX, thread_name_prefix="kiln-aio")
+        self._closed: Future[None] | None = None
+        self.handle: Handle | None = None
+
+    async def run(self, function: Callable[[], _T],
+                  abandon: Callable[[], object] = lambda: None) -> _T:
+        """Run a function on a thread.  After a cancellation, `abandon` runs once it has ended."""
+        def job() -> _T:
+            with canceled_by(canceled):
+                return function()
+
+        if self._closed is not None:
+            raise StateError(_CLOSED)
+        if self.handle is not None:
+            self.handle.check()  # a forked child has none of the threads
+        canceled = threading.Event()
+        future = self._pool.submit(job)
+        try:
+            return await asyncio.wrap_future(future)
+        except asyncio.CancelledError:
+            canceled.set()
+            future.cancel()
+            future.add_done_callback(lambda _: abandon())
+            raise
+        finally:
+            del future  # it refers to the exception, whose traceback refers to this frame
+
+    def close(self) -> Future[None]:
+        """Start to close the client, after the calls that have been made."""
+        def finish() -> None:
+            try:
+                self._pool.shutdown()
+                if self.handle is not None:
+                    self.handle.end(_CLOSED)
+            finally:
+                closed.set_result(None)
+
+        if self._closed is None:
+            closed = self._closed = Future[None]()
+            closed.set_running_or_notify_cancel()  # so that a canceled task cannot cancel it
+            threading.Thread(target=finish, name="kiln-aio-close").start()
+        return self._closed
+
+
+class _Resource:
+    """Leaving an `async with` block closes it."""
+
+    async def close(self) -> None:
+        raise NotImplementedError
+
+    async def aclose(self) -> None:
+        """The same as close(), for contextlib.aclosing()."""
+        await self.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, kind: object, *rest: object) -> None:
+        await self.close()
+
+
+class _Opening(Coroutine[Any, Any, _R]):
+    """A coroutine whose result `async with` can enter without an `await`."""
+
+    def __init__(self, coroutine: Coroutine[Any, Any, _R]) -> None:
+        self._coroutine = coroutine
+
+    def __await__(self) -> Generator[Any, None, _R]:
+        return self._coroutine.__await__()
+
+    def send(self, value: Any) -> Any:
+        return self._coroutine.send(value)
+
+    def throw(self, *exception: Any) -> Any:
+        return self._coroutine.throw(*exception)
+
+    def close(self) -> None:
+        self._coroutine.close()
+
+    async def __aenter__(self) -> _R:
+        self._resource = await self._coroutine
+        return self._resource
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self._resource.__aexit__(*exception)
+
+
+class _Query(_Opening["Rows"]):
+    async def __aiter__(self) -> AsyncIterator[_sql.Row]:
+        async with self as rows:
+            async for row in rows:
+                yield row
+
+
+def _awaitable(method: Callable[Concatenate[Any, _P], _T]
+               ) -> Callable[Concatenate[Any, _P], Coroutine[Any, Any, _T]]:
+    @functools.wraps(method)
+    async def call(self: Any, /, *arguments: _P.args, **keywords: _P.kwargs) -> _T:
+        result: _T = await self._run(lambda: method(self._sync, *arguments, **keywords))
+        return result
+    return call
+
+
+def _iterable(method: Callable[Concatenate[Any, _P], Iterator[_T]]
+              ) -> "Callable[Concatenate[Any, _P], Results[_T]]":
+    @functools.wraps(method, assigned=("__name__", "__doc__"))
+    def call(self: Any, /, *arguments: _P.args, **keywords: _P.kwargs) -> Results[_T]:
+        return Results(self._workers, method(self._sync, *arguments, **keywords))  # it is lazy
+    return call
+
+
+class Results(_Resource, Generic[_T]):
+    """An asynchronous iterator.  Canceling a task while it fetches results closes the iterator."""
+
+    def __init__(self, workers: _Workers, source: Iterator[_T] = iter(())) -> None:
+        self._workers, self._source, self._lock = workers, source, asyncio.Lock()
+        self._ready: deque[_T] = deque()
+        self._end: Exception | None = None  # raised after the results that are ready
+        self._interrupted = False
+
+    def _read_ahead(self) -> None:
+        deadline = time.monotonic() + _AHEAD_SECONDS
+        try:
+            for _ in range(_AHEAD_ROWS):
+                self._ready.append(next(self._source))
+                if time.monotonic() > deadline:
+                    return
+        except StopIteration:
+            self._end = StopAsyncIteration()
+        except Exception as error:
+            self._end = error
+
+    def _release(self) -> None:
+        """It does not block.  No thread may be reading ahead."""
+        source, self._source = self._source, iter(())
+        self._ready.clear()
+        self._end = StopAsyncIteration()
+        if hasattr(source, "close"):
+            source.close()
+
+    async def _fetch(self, function: Callable[[], None]) -> None:
+        try:
+            await self._workers.run(function, self._release)
+        except asyncio.CancelledError:
+            self._interrupted = True
+            raise
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> _T:
+        async with self._lock:
+            if self._interrupted:
+                raise StateError("the iterator is closed, because a read from it was canceled")
+            if not self._ready and self._end is None:
+                await self._fetch(self._read_ahead)
+            if self._ready:
+                return self._ready.popleft()
+            try:
+                raise self._end or StopAsyncIteration
+            finally:
+                self._release()
+
+    async def close(self) -> None:
+        """Discard the remaining results."""
+        async with self._lock:
+            if not self._interrupted:
+                self._release()
+
+
+class Rows(Results[_sql.Row]):
+    """The result of sql(), with the `columns`, `changes` and `last_id` of kiln.Rows."""
+    columns: list[str]
+    changes: int
+    last_id: int
+
+    async def _start(self, run: Callable[[], _sql.Rows]) -> "Rows":
+        def start() -> None:
+            rows = self._source = run()
+            self.columns, self.changes, self.last_id = rows.columns, rows.changes, rows.last_id
+            self._read_ahead()
+
+        await self._fetch(start)
+        return self
+
+
+class Loader(_Resource):
+    """As kiln.Loader.  Leaving an `async with` block flushes it, unless the block raises."""
+    _sync: _client.Loader
+
+    def __init__(self, workers: _Workers) -> None:
+        self._workers, self._lock = workers, asyncio.Lock()
+
+    async def _start(self, client: _client.Client) -> "Loader":
+        def start() -> None:
+            self._sync = client.loader()
+
+        def abandon() -> None:
+            if hasattr(self, "_sync"):
+                self._sync.close()
+
+        await self._workers.run(start, abandon)
+        return self
+
+    async def _run(self, function: Callable[[], _T]) -> _T:
+        async with self._lock:  # it keeps the order, and uses one thread
+            return await self._workers.run(function)
+
+    write = _awaitable(_client.Loader.write)
+    add = _awaitable(_client.Loader.add)
+    flush = _awaitable(_client.Loader.flush)
+
+    async def close(self) -> None:
+        """Discard what has not been sent."""
+        self._sync.close()
+
+    async def __aexit__(self, kind: object, *rest: object) -> None:
+        with contextlib.closing(self._sync):
+            if kind is None:
+                await self.flush()
+
+
+class Client(_Resource):
+    """The result of connect().  Any number of tasks may share it."""
+
+    def __init__(self, workers: _Workers, client: _client.Client) -> None:
+        self._workers, self._sync, self._run = workers, client, workers.run
+
+    create = _awaitable(_client.Client.create)
+    drop = _awaitable(_client.Client.drop)
+    partitions = _awaitable(_client.Client.partitions)
+    where = _awaitable(_client.Client.where)
+    transact = _awaitable(_client.Client.transact)
+    split = _awaitable(_client.Client.split)
+    add = _awaitable(_client.Client.add)
+    put = _awaitable(_client.Client.put)
+    patch = _awaitable(_client.Client.patch)
+    get = _awaitable(_client.Client.get)
+    delete = _awaitable(_client.Client.delete)
+    count = _awaitable(_client.Client.count)
+    key_put = _awaitable(_client.Client.key_put)
+    key_get = _awaitable(_client.Client.key_get)
+    key_delete = _awaitable(_client.Client.key_delete)
+    key_scan = _iterable(_client.Client.key_scan)
+    search = _iterable(_client.Client.search)
+    query = _iterable(_client.Client.query)
+
+    def options(self, *, stale: bool = False, timeout: float | None = None,
+                partition: int | None = None, node: str | None = None) -> "Client":
+        """As kiln.Client.options().  The result shares this client's threads."""
+        return Client(self._workers, self._sync.options(stale=stale, timeout=timeout,
+                                                        partition=partition, node=node))
+
+    def sql(self, text: str, parameters: _sql.Parameters = ()) -> _Query:
+        """As kiln.Client.sql().  `await`, `async with` or `async for` runs the statement."""
+        return _Query(Rows(self._workers)._start(lambda: self._sync.sql(text, parameters)))
+
+    def loader(self) -> _Opening[Loader]:
+        """Begin a bulk load, with `await` or `async with`."""
+        return _Opening(Loader(self._workers)._start(self._sync))
+
+    async def close(self) -> None:
+        """Wait for the calls that have been made, then close all iterators, loaders and threads."""
+        await asyncio.wrap_future(self._workers.close())
+
+
+def _opener(open_client: Callable[_P, _client.Client]) -> Callable[_P, _Opening[Client]]:
+    async def start(function: Callable[[], _client.Client]) -> Client:
+        def job() -> Client:
+            client = function()
+            workers.handle = client._handle
+            return Client(workers, client)
+
+        workers = _Workers()
+        try:
+            return await workers.run(job)
+        except BaseException:
+            workers.close()
+            raise
+
+    @functools.wraps(open_client, assigned=("__name__", "__qualname__"))
+    def connect(*arguments: _P.args, **keywords: _P.kwargs) -> _Opening[Client]:
+        """As kiln.connect(), with `await` or `async with`."""
+        return _Opening(start(lambda: open_client(*arguments, **keywords)))
+    return connect
+
+
+connect = _opener(_client.connect)
