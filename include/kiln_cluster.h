@@ -2,7 +2,7 @@
 /*
  * kiln_cluster.h -- replicated databases: a node of a cluster inside a program.
  *
- * Link with -lkiln-cluster instead of -lkiln: that library contains all of kiln.h too.  The
+ * Link with -lkiln-cluster, which also provides kiln.h; adding -lkiln does no harm.  The
  * conventions are those of kiln.h, and the guide is docs/cluster.md.
  *
  * A *node* is one directory and one network address.  Every node of a cluster holds a *replica* of

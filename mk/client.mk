@@ -40,7 +40,7 @@ install-client: all
 	ln -sf $(notdir $(CLIENT_SHARED)) '$(DESTDIR)$(LIBDIR)/$(CLIENT_SONAME)'
 	ln -sf $(CLIENT_SONAME) '$(DESTDIR)$(LIBDIR)/libkiln-client.so'
 	sed -e 's|@LIBS@|$(CLIENT_LIBS)|' -e 's|-lkiln$$|&-client|' -e 's|^Name: .*|&-client|' \
-	    -e 's|^Description: .*|Description: Client of a replicated or partitioned kiln database|' \
+	    -e 's|^Description: .*|Description: Client of a kiln database: a directory, replicated or partitioned|' \
 	    packaging/kiln.pc.in | $(CONFIGURE) >'$(DESTDIR)$(LIBDIR)/pkgconfig/kiln-client.pc'
 	chmod 644 '$(DESTDIR)$(LIBDIR)/pkgconfig/kiln-client.pc'
 

@@ -41,6 +41,8 @@ python_runs() {
         with kiln.open("python.db") as db, db.read() as txn:
             assert txn.container("people")[1] == {"name": "Ada"}
             assert list(txn.sql("SELECT name FROM people")) == [("Ada",)]
+        with kiln.connect("python.db") as client:
+            assert list(client.sql("SELECT name FROM people")) == [("Ada",)]
         assert sys.prefix in kiln._library.lib._name
         assert importlib.metadata.version("kiln") == kiln.__version__'
 }

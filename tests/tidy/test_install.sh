@@ -67,7 +67,8 @@ END
 }
 
 if [ -z "${KILN_SANITIZE:-}${CFLAGS:-}" ]; then
-    PYTHONPATH=$stage/usr/lib/python3/dist-packages /usr/bin/python3 -c 'import kiln; kiln.open()' ||
+    PYTHONPATH=$stage/usr/lib/python3/dist-packages /usr/bin/python3 -c \
+        'import kiln; kiln.connect(kiln.open()).sql("SELECT 1"); kiln._library.lib.kiln_node_open' ||
         { echo "the Python package cannot be used"; faults=1; }
     cat >user.c <<'END'
 #include <kiln.h>

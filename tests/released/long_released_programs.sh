@@ -1,0 +1,140 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# The command and the client of release b76a61b9 work with today's kilnd, and the reverse.  The
+# release's binaries and bindings run with today's libraries.
+#
+# The release is built from the git history, unless KILN_RELEASE_TREE names a built checkout of it.
+# Arguments select some of the parts: libraries, old_clients, new_clients.
+set -u
+# shellcheck source=/dev/null
+. "$KILN_SRC/tests/cluster/support/nodes.sh"
+# shellcheck source=tests/released/features.sh
+. "$KILN_SRC/tests/released/features.sh"
+export PYTHONDONTWRITEBYTECODE=1 NODE_PATH=${NODE_PATH:-$KILN_BUILD/node/node_modules}
+cc=${KILN_CC:-gcc}
+[ -z "${KILN_SANITIZE:-}" ] || { echo "NOT RUN: the release is not built for a sanitizer"; exit 0; }
+
+release=b76a61b9
+old=${KILN_RELEASE_TREE:-$PWD/release}
+if [ -z "${KILN_RELEASE_TREE:-}" ]; then
+    if ! git -C "$KILN_SRC" cat-file -e "$release^{commit}" 2>/dev/null; then
+        echo "NOT RUN: the git history does not have $release"
+        exit 0
+    fi
+    mkdir -p release/build
+    git -C "$KILN_SRC" archive $release | tar -x -C release || exit 1
+    cp -r "$KILN_BUILD/libraft" release/build/ 2>/dev/null # saves the download
+    env -u MAKEFLAGS make -s -j2 -C release BUILD=build OPT=-O1 >build.log 2>&1 ||
+        fail "cannot build $release"
+fi
+
+must() { "$@" >>output.log 2>&1 || fail "$*"; }
+refused() { ! "$@" >>output.log 2>&1 || fail "not refused: $*"; }
+
+# old_binary SOURCE LIBRARY... -- ./binary, as the release linked it; it has no run path
+old_binary() { must "$cc" -I"$old/include" -o binary "$1" -L"$old/build/lib" "${@:2}" -pthread; }
+
+libraries() {
+    local library free
+    export LD_LIBRARY_PATH=$KILN_BUILD/lib
+    # shellcheck disable=SC2016 # the backquotes are Markdown's
+    sed -n '/^```c$/,/^```$/{/^```/!p}' "$old/docs/sql.md" >sql.c
+    for library in -lkiln -lkiln-cluster -l:libkiln.a; do
+        rm -rf shop.db
+        old_binary sql.c -lkiln-sql $library -laio -lxxhash -lutf8proc -lz -lm
+        must grep -x 'Rome 8' <(./binary)
+    done
+    old_binary "$old/examples/replicated.c" -lkiln-cluster
+    node_start 0 --new && free=$(address 0) && nodes_kill # finds a free port
+    must grep Ann <(printf 'sign Ann\nlist\n' | timeout 120 ./binary book "$free" new)
+
+    # With the libraries found by name, and by path.
+    for library in '' "$KILN_BUILD"/lib/libkiln{,-cluster}.so; do
+        must env KILN_LIBRARY="$library" PYTHONPATH="$old/bindings/python" python3 -c 'if True:
+            import kiln
+            assert list(kiln.open().sql("CREATE TABLE t(a INT); SELECT count(*) FROM t")) == [(0,)]'
+        node -e 'require("koffi")' 2>/dev/null || continue
+        must env KILN_LIBRARY="$library" node -e "
+            const db = require('$old/bindings/node/kiln.js').open('node.db', {create: true});
+            require('assert').deepEqual(db.sql('SELECT 7 AS n'), [{n: 7}]);"
+    done
+    must env KILN_LIBRARY="$KILN_BUILD/lib/libkiln-cluster.so" \
+        PYTHONPATH="$old/bindings/python:$old/bindings/python/tests" \
+        python3 -m unittest test_sql test_cluster test_client
+}
+
+# client_checks TREE BUILD ADDRESS -- the client library, through the Python binding and an example
+client_checks() {
+    must env KILN_LIBRARY="$2/lib/libkiln-cluster.so" PYTHONPATH="$1/bindings/python" python3 -c 'if True:
+        import kiln, sys
+        for name in "whole", "split":
+            with kiln.connect(f"kiln://{sys.argv[1]}/{name}") as db:
+                rows = db.sql("SELECT title FROM films WHERE year = ? ORDER BY title", [1948])
+                assert list(rows) == [("Red River",), ("The Red Shoes",)], name
+                db.put("pairs", name.encode(), b"value")
+                assert db.get("pairs", name.encode()) == b"value"' "$3"
+    must "$cc" -I"$1/include" -o orders "$1/examples/orders.c" -L"$2/lib" -Wl,-rpath,"$2/lib" -lkiln-client
+    must ./orders "kiln://$3/shop"
+}
+
+# backup_checks ADDRESS NAME -- a restored backup reads as its source does
+backup_checks() {
+    must "$kiln" backup "kiln://$1/$2" "$2.backup"
+    must "$kiln" backup verify "$2.backup"
+    must "$kiln" restore "kiln://$1/$2-copy" "$2.backup"
+    must diff <(films_read "kiln://$1/$2") <(films_read "kiln://$1/$2-copy")
+    must "$kiln" cluster drop "$1" "$2-copy"
+}
+
+user_checks() {
+    must "$kiln" cluster user add "$1" root @all=admin <<<root-password
+    export KILN_USER=root KILN_PASSWORD=root-password
+    must "$kiln" cluster user add "$1" ada whole=read split=write <<<ada-password
+    must grep ada <("$kiln" cluster user list "$1")
+    export KILN_USER=ada KILN_PASSWORD=ada-password
+    soon "$kiln" put "kiln://$1/split" pairs ada yes
+    soon "$kiln" sql "kiln://$1/whole" 'SELECT count(*) FROM parts' >>output.log
+    refused "$kiln" put "kiln://$1/whole" pairs ada no
+    KILN_PASSWORD=wrong refused "$kiln" get "kiln://$1/whole" pairs key1
+}
+
+# mixed CLIENT_TREE CLIENT_BUILD SERVER_BUILD -- three nodes; the client knows only the last
+mixed() {
+    local at name
+    kiln=$2/bin/kiln kilnd=$3/bin/kilnd
+    node_start 0 --new && node_start 1 && node_start 2
+    soon replies OK 0 set key value
+    must "$kiln" cluster add "$(address 0)" "$(address 1)" "$(address 2)" --timeout 120s
+    at=$(address 2)
+    must "$kiln" cluster create "$at" whole
+    must "$kiln" cluster create "$at" split --partitions 3
+    must "$kiln" cluster status "$at"
+    must grep split <("$kiln" cluster list "$at")
+    for name in whole split; do
+        must films_write "kiln://$at/$name"
+        must keys_write "kiln://$at/$name"
+    done
+    must tables_write "kiln://$at/whole"
+    must orders_write "kiln://$at/split"
+    cluster_read "$at" >read.txt || fail "the other release's command cannot read"
+    must diff read.txt <(kiln=$3/bin/kiln cluster_read "$at")
+    must tables_change "kiln://$at/whole"
+    client_checks "$1" "$2" "$at"
+    for name in whole split; do
+        backup_checks "$at" $name
+        must films_change "kiln://$at/$name"
+    done
+    must "$kiln" cluster transfer "$at" 2
+    user_checks "$at"
+}
+
+old_clients() { mixed "$old" "$old/build" "$KILN_BUILD"; }
+new_clients() { mixed "$KILN_SRC" "$KILN_BUILD" "$old/build"; }
+
+[ $# -gt 0 ] || set -- libraries old_clients new_clients
+faults=0
+for part; do
+    mkdir "$part"
+    (trap nodes_kill EXIT && cd "$part" && "$part") || { echo "FAULT in $part"; faults=1; }
+done
+exit $faults
