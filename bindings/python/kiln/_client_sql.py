@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """SQL through a client.  Parameters and rows are those of _sql.py."""
 import ctypes as ct
-import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -9,17 +8,13 @@ from . import _native as c
 from ._client_calls import ask, check
 from ._client_handles import Handle, Owner, Result
 from ._library import address, as_name, lib
-from ._sql import Parameters, Row, Rows, _row_class, check_parameters, encode, parameter, writes
-
-# A string, a quoted name, a comment, a parameter with its name, or a word.
-_TOKEN = re.compile(r"""'[^']*'|"[^"]*"|`[^`]*`|\[[^]]*]|--[^\n]*|/\*.*?(?:\*/|\Z)
-                        |\?([0-9]+)|[:@$#]((?:[\w$]|[^\0-\x7f]|::)+)|(?:[\w$]|[^\0-\x7f])+""",
-                    re.DOTALL | re.VERBOSE)
+from ._sql import (TOKEN, Parameters, Row, Rows, _row_class, check_parameters, encode, parameter,
+                   writes)
 
 
 def _names(text: str, parameters: Mapping[str, object]) -> list[str]:
     """The keys that the text uses.  The values of the other keys may have any type."""
-    used = dict.fromkeys(number or name for number, name in _TOKEN.findall(text))
+    used = dict.fromkeys(number or name for number, name in TOKEN.findall(text))
     return [name for name in used if name and name in parameters]
 
 

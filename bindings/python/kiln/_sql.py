@@ -7,6 +7,7 @@ database keeps a few idle ones.  A *lease* lends one to a transaction for one st
 import ctypes as ct
 import functools
 import operator
+import re
 import struct
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from datetime import date, datetime
@@ -22,6 +23,10 @@ Parameters = Sequence[object] | Mapping[str, object]
 
 _DATUM, _REAL_DATUM = struct.Struct("IIq"), struct.Struct("IId")  # kiln_datum
 _IDLE_SESSIONS_MAX = 4
+# A string, a quoted name, a comment, a parameter with its name, or a word.
+TOKEN = re.compile(r"""'[^']*'|"[^"]*"|`[^`]*`|\[[^]]*]|--[^\n]*|/\*.*?(?:\*/|\Z)
+                        |\?([0-9]+)|[:@$#]((?:[\w$]|[^\0-\x7f]|::)+)|(?:[\w$]|[^\0-\x7f])+""",
+                   re.DOTALL | re.VERBOSE)
 
 
 def encode(text: str) -> bytes:
@@ -308,4 +313,6 @@ def run_sql(transaction: Any, text: str, parameters: Parameters, owns: bool) -> 
     except BaseException:
         run.close()
         raise
+    if run.last_id and not any(token[0].upper() == "INTO" for token in TOKEN.finditer(text)):
+        run.last_id = 0  # the session remembers the insert of an earlier text
     return Rows(run, batch)
