@@ -54,6 +54,18 @@ bench-patterns:
 	@mkdir -p '$(BUILD)/tmp'
 	@TMPDIR='$(abspath $(BUILD))/tmp' '$(PATTERNS)' $(BENCH_ARGS)
 
+# A get through the client on a directory, and through kiln.h.  BENCH_ARGS: gets, rounds.
+CLIENTBENCH := $(BUILD)/tests/bench/client/clientbench
+$(CLIENTBENCH): $(call obj,tests/bench/client/clientbench.c) $(BUILD)/lib/libkiln-client.so $(BUILD)/lib/libkiln.so
+	@mkdir -p $(@D)
+	$(call say,LD,$@)
+	$(Q)$(CC) -o $@ $< $(LDFLAGS_ALL) -L$(BUILD)/lib -Wl,-rpath,'$(abspath $(BUILD))/lib' -lkiln-client -lkiln
+build-tests: $(CLIENTBENCH)
+.PHONY: bench-client
+bench-client: $(CLIENTBENCH)
+	@directory=$$(mktemp -d '$(abspath $(BUILD))/clientbench.XXXXXX') || exit; \
+	'$(CLIENTBENCH)' "$$directory" $(BENCH_ARGS); rc=$$?; rm -rf "$$directory"; exit $$rc
+
 # Three kilnd beside three etcd and three Redis: tests/bench/cluster/README.md.
 CLUSTERBENCH_LOAD := $(BUILD)/tests/bench/cluster/clusterbench_load
 build-tests: $(CLUSTERBENCH_LOAD)
