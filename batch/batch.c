@@ -27,27 +27,23 @@ batch_check(struct batch *batch, struct resp_out out)
     if (batch->is_sql)
         return batch->count % 2 == 1;
     for (size_t n = 0; n < batch->count;) {
-        struct ftk_span name = batch->arguments[n++];
-        const struct batch_operation *operation = batch_operation_find(name);
+        const struct batch_operation *operation;
         int64_t token;
 
-        if (operation == NULL) {
-            resp_error(out, "ERR unknown operation '%.*s'", name.size < 64 ? (int)name.size : 64,
-                       name.size > 0 ? (const char *)name.bytes : "");
+        if (batch_operation_take(batch->arguments + n, batch->count - n, true, &operation) !=
+            FTK_OK) {
+            resp_error(out, "%s", ftk_error_last()->text);
             return false;
         }
-        if (batch->count - n < operation->arity) {
-            resp_error(out, "ERR %s needs %zu arguments", operation->name, operation->arity);
-            return false;
-        }
-        if ((operation->flags & BATCH_SCHEMA) && batch->partition_count > 0) {
+        n++;
+        if (operation->scope == BATCH_BY_SCHEMA && batch->partition_count > 0) {
             resp_error(out, "INVALID %s cannot be sent to one partition; use KILN.DB ALTER",
                        operation->name);
             return false;
         }
-        batch->writes |= (operation->flags & BATCH_WRITES) != 0;
+        batch->writes |= operation->writes;
         batch->adds |= batch_operation_adds(operation);
-        if ((operation->flags & BATCH_AFTER) && batch->arguments[n].size > 0 &&
+        if (operation->id == BATCH_OP_AFTER && batch->arguments[n].size > 0 &&
             resp_number(batch->arguments[n], &token) && token > (int64_t)batch->after)
             batch->after = (uint64_t)token;
         n += operation->arity;
@@ -219,7 +215,7 @@ operations_run_all(const struct batch *batch, struct batch_step *step)
         step->stop.adds = batch_operation_adds(operation);
         if ((rc = batch__stop_check(step)) != FTK_OK)
             return rc;
-        step->changed |= (operation->flags & BATCH_WRITES) != 0;
+        step->changed |= operation->writes;
         rc = batch_operation_run(operation, step);
         if (rc != FTK_OK) {
             ftk_error_copy(&cause, rc);

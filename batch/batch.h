@@ -11,6 +11,7 @@
 
 #include "ftk/interrupt.h"
 #include "kiln.h"
+#include "protocol/operations.h"
 #include "protocol/resp/resp_write.h"
 
 enum {
@@ -131,31 +132,11 @@ struct batch_step {
     bool changed; /* the batch has begun an operation that writes */
 };
 
-enum { /* batch_operation.flags */
-       BATCH_WRITES = 1,
-       BATCH_CONTAINER = 2, /* the first argument names a container */
-       BATCH_ID = 4,        /* the second is the id of a record */
-       BATCH_AFTER = 8,     /* its argument is a token */
-       BATCH_OWN_ID = 16,   /* in a partition, that id must be the partition's */
-       BATCH_OWN_KEY = 32,  /* likewise the second argument, which is a key */
-       BATCH_SCHEMA = 64,   /* it changes the schema */
-       BATCH_FREES = 128,   /* it writes, but adds no data */
-};
+/* The code of each operation of protocol/operations.h is in one of these, or in batch_operations.c. */
+typedef ftk_status (*batch_runner)(struct batch_step *step);
+extern const batch_runner batch__key_runners[BATCH_OPS], batch__schema_runners[BATCH_OPS],
+    batch__find_runners[BATCH_OPS];
 
-struct batch_operation {
-    const char *name;
-    size_t arity; /* without the name */
-    unsigned flags;
-    ftk_status (*run)(struct batch_step *step);
-};
-
-static inline bool
-batch_operation_adds(const struct batch_operation *operation)
-{
-    return (operation->flags & (BATCH_WRITES | BATCH_FREES)) == BATCH_WRITES;
-}
-
-const struct batch_operation *batch_operation_find(struct ftk_span name); /* NULL: unknown */
 ftk_status batch_operation_run(const struct batch_operation *operation, struct batch_step *step);
 
 #endif

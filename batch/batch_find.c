@@ -249,9 +249,8 @@ out:
     return rc;
 }
 
-const struct batch_operation batch__find_operations[] = {
-    {"FIND", 4, 0, run_find},
-    {"REVFIND", 4, 0, run_reverse_find},
-    {"FINDCOUNT", 2, 0, run_count},
-    {NULL, 0, 0, NULL},
+const batch_runner batch__find_runners[BATCH_OPS] = {
+    [BATCH_OP_FIND] = run_find,
+    [BATCH_OP_REVFIND] = run_reverse_find,
+    [BATCH_OP_FINDCOUNT] = run_count,
 };

@@ -306,16 +306,15 @@ run_drop(struct batch_step *step)
     return batch__number_reply(step, rc, &existed);
 }
 
-const struct batch_operation batch__key_operations[] = {
-    {"KEYGET", 2, BATCH_OWN_KEY, run_get},
-    {"KEYPUT", 3, BATCH_WRITES | BATCH_OWN_KEY, run_put},
-    {"KEYDELETE", 2, BATCH_WRITES | BATCH_FREES | BATCH_OWN_KEY, run_delete},
-    {"KEYEXPECT", 3, BATCH_OWN_KEY, run_expect},
-    {"KEYEQUALS", 3, BATCH_OWN_KEY, run_equals},
-    {"KEYRANGE", 4, 0, run_range},
-    {"KEYREVRANGE", 4, 0, run_reverse_range},
-    {"KEYCOUNT", 3, 0, run_count},
-    {"KEYDELETERANGE", 3, BATCH_WRITES | BATCH_FREES, run_delete_range},
-    {"DROPCOLLECTION", 1, BATCH_WRITES | BATCH_FREES, run_drop},
-    {NULL, 0, 0, NULL},
+const batch_runner batch__key_runners[BATCH_OPS] = {
+    [BATCH_OP_KEYGET] = run_get,
+    [BATCH_OP_KEYPUT] = run_put,
+    [BATCH_OP_KEYDELETE] = run_delete,
+    [BATCH_OP_KEYEXPECT] = run_expect,
+    [BATCH_OP_KEYEQUALS] = run_equals,
+    [BATCH_OP_KEYRANGE] = run_range,
+    [BATCH_OP_KEYREVRANGE] = run_reverse_range,
+    [BATCH_OP_KEYCOUNT] = run_count,
+    [BATCH_OP_KEYDELETERANGE] = run_delete_range,
+    [BATCH_OP_DROPCOLLECTION] = run_drop,
 };

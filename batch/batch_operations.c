@@ -538,17 +538,29 @@ search(struct batch_step *step, bool entries)
     while (!batch__list_is_full(&list)) {
         struct ftk_span key;
 
+        if (batch__list_is_long(&list)) {
+            FTK_TRY(kiln_index_cursor_position(cursor, position, sizeof(position), &position_size));
+            ftk_buffer_clear(&list.next);
+            ftk_buffer_add(&list.next, position, position_size);
+        }
         rc = kiln_index_cursor_next(cursor, &id, &container, values, entries ? parts : 0);
         if (rc != FTK_OK)
             break;
         if (!entries)
             FTK_TRY(kiln_record_get(step->txn, container, id, step->records[0]));
-        FTK_TRY(entries ? entry_reply(step, id, values, parts, list.out)
-                        : batch__record_reply(step, id, list.out));
+        rc = entries ? entry_reply(step, id, values, parts, list.out)
+                     : batch__record_reply(step, id, list.out);
+        if (batch__list_overflows(&list, rc)) {
+            rc = FTK_OK;
+            break;
+        }
+        FTK_TRY(rc);
         FTK_TRY(query_merging_entry_key(cursor, &key));
         batch__list_add(&list, key);
     }
-    if (rc == FTK_OK)
+    if (rc != FTK_OK)
+        position_size = 0;
+    else if (batch__list_is_full(&list)) /* otherwise it has overflowed, and has its position */
         FTK_TRY(kiln_index_cursor_position(cursor, position, sizeof(position), &position_size));
     if (!list.paged) {
         resp_array(step->out, 2);
@@ -605,44 +617,40 @@ out:
     return rc;
 }
 
-/* ---- the table ---- */
+/* ---- running an operation ---- */
 
-enum { RECORD = BATCH_CONTAINER | BATCH_ID | BATCH_OWN_ID };
-
-static const struct batch_operation operations[] = {
-    {"GET", 2, RECORD, run_get},
-    {"ADD", 2, BATCH_WRITES | BATCH_CONTAINER, run_add},
-    {"PUT", 3, BATCH_WRITES | RECORD, run_put},
-    {"PATCH", 3, BATCH_WRITES | RECORD, run_patch},
-    {"UNSET", 3, BATCH_WRITES | BATCH_FREES | RECORD, run_unset},
-    {"DELETE", 2, BATCH_WRITES | BATCH_FREES | RECORD, run_delete},
-    {"LOAD", 2, BATCH_WRITES | BATCH_CONTAINER, run_load},
-    {"EXPECT", 3, RECORD, run_expect},
-    {"COUNT", 1, BATCH_CONTAINER, run_count},
-    {"SCAN", 3, BATCH_CONTAINER | BATCH_ID, run_scan},
-    {"SEARCH", 6, 0, run_search},
-    {"ENTRIES", 6, 0, run_entries},
-    {"QUERY", 4, BATCH_CONTAINER, batch__query_run},
-    {"PAGE", 3, 0, batch__page_run},
-    {"ROUTED", 4, 0, batch__routed_run},
-    {"SQLTABLE", 3, 0, batch__sql_table_run},
-    {"SQLPAGE", 6, 0, batch__sql_page_run},
-    {"TOKEN", 0, 0, run_token},
-    {"AFTER", 1, BATCH_AFTER, run_after},
-    {NULL, 0, 0, NULL},
+static const batch_runner record_runners[BATCH_OPS] = {
+    [BATCH_OP_GET] = run_get,
+    [BATCH_OP_ADD] = run_add,
+    [BATCH_OP_PUT] = run_put,
+    [BATCH_OP_PATCH] = run_patch,
+    [BATCH_OP_UNSET] = run_unset,
+    [BATCH_OP_DELETE] = run_delete,
+    [BATCH_OP_LOAD] = run_load,
+    [BATCH_OP_EXPECT] = run_expect,
+    [BATCH_OP_COUNT] = run_count,
+    [BATCH_OP_SCAN] = run_scan,
+    [BATCH_OP_SEARCH] = run_search,
+    [BATCH_OP_ENTRIES] = run_entries,
+    [BATCH_OP_QUERY] = batch__query_run,
+    [BATCH_OP_PAGE] = batch__page_run,
+    [BATCH_OP_ROUTED] = batch__routed_run,
+    [BATCH_OP_SQLTABLE] = batch__sql_table_run,
+    [BATCH_OP_SQLPAGE] = batch__sql_page_run,
+    [BATCH_OP_TOKEN] = run_token,
+    [BATCH_OP_AFTER] = run_after,
 };
 
-const struct batch_operation *
-batch_operation_find(struct ftk_span name)
+static batch_runner
+runner_of(enum batch_operation_id id)
 {
-    static const struct batch_operation *const tables[] = {
-        operations, batch__key_operations, batch__schema_operations, batch__find_operations};
+    batch_runner runner = record_runners[id] != NULL        ? record_runners[id]
+                          : batch__key_runners[id] != NULL  ? batch__key_runners[id]
+                          : batch__find_runners[id] != NULL ? batch__find_runners[id]
+                                                            : batch__schema_runners[id];
 
-    for (size_t i = 0; i < sizeof(tables) / sizeof(tables[0]); i++)
-        for (const struct batch_operation *row = tables[i]; row->name != NULL; row++)
-            if (batch__is_word(name, row->name))
-                return row;
-    return NULL;
+    FTK_ASSERT(runner != NULL);
+    return runner;
 }
 
 ftk_status
@@ -659,7 +667,7 @@ batch_operation_run(const struct batch_operation *operation, struct batch_step *
         FTK_TRY(batch__number(step->arguments[1], "an id", INT64_MAX, &step->id));
     if (step->rules.count > 0)
         FTK_TRY(batch__rules_check(operation, step));
-    FTK_TRY(operation->run(step));
+    FTK_TRY(runner_of(operation->id)(step));
     if (step->out.buffer->size > BATCH_REPLY_MAX)
         rc = batch__too_big();
 out:

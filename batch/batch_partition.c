@@ -105,9 +105,9 @@ batch__rules_check(const struct batch_operation *operation, struct batch_step *s
     step->rules.key = rule.key;
     if (rule.frozen && (operation->flags & BATCH_WRITES))
         return FTK_ANSWER(FTK_NOT_LEADER, "a schema change of the container is in progress");
-    if (operation->flags & BATCH_OWN_ID)
+    if (operation->scope == BATCH_BY_ID)
         return owner_check(step, "id", partition_of_id(step->id, step->rules.count));
-    if (operation->flags & BATCH_OWN_KEY)
+    if (operation->scope == BATCH_BY_KEY)
         return owner_check(step, "key", partition_of_key(step->arguments[1], step->rules.count));
     return FTK_OK;
 }

@@ -396,20 +396,17 @@ out:
     return rc;
 }
 
-enum { DEFINITION = BATCH_WRITES | BATCH_SCHEMA, CHANGE = DEFINITION | BATCH_CONTAINER };
-
-const struct batch_operation batch__schema_operations[] = {
-    {"CONTAINER", 1, DEFINITION, run_container},
-    {"VERSIONS", 1, CHANGE, run_versions},
-    {"PARTITIONKEY", 2, CHANGE, run_partition_key},
-    {"FIELD", 2, DEFINITION, run_field},
-    {"LOCALFIELD", 3, CHANGE, run_local_field},
-    {"INDEX", 3, CHANGE, run_index},
-    {"UNIQUE", 3, CHANGE, run_unique},
-    {"BUILDINDEX", 3, CHANGE, run_build_index},
-    {"BUILDUNIQUE", 3, CHANGE, run_build_unique},
-    {"DROPCONTAINER", 1, CHANGE | BATCH_FREES, run_drop_container},
-    {"DROPINDEX", 1, DEFINITION | BATCH_FREES, run_drop_index},
-    {"SCHEMA", 0, 0, run_schema},
-    {NULL, 0, 0, NULL},
+const batch_runner batch__schema_runners[BATCH_OPS] = {
+    [BATCH_OP_CONTAINER] = run_container,
+    [BATCH_OP_VERSIONS] = run_versions,
+    [BATCH_OP_PARTITIONKEY] = run_partition_key,
+    [BATCH_OP_FIELD] = run_field,
+    [BATCH_OP_LOCALFIELD] = run_local_field,
+    [BATCH_OP_INDEX] = run_index,
+    [BATCH_OP_UNIQUE] = run_unique,
+    [BATCH_OP_BUILDINDEX] = run_build_index,
+    [BATCH_OP_BUILDUNIQUE] = run_build_unique,
+    [BATCH_OP_DROPCONTAINER] = run_drop_container,
+    [BATCH_OP_DROPINDEX] = run_drop_index,
+    [BATCH_OP_SCHEMA] = run_schema,
 };

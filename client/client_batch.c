@@ -116,7 +116,7 @@ kiln_client_batch_words(kiln_client_batch *batch, size_t count, const char *cons
     for (size_t n = 0, next = 0; n < count; n++) {
         struct ftk_span word = {(const uint8_t *)words[n],
                                 sizes != NULL ? sizes[n] : strlen(words[n])};
-        const struct client_operation *operation;
+        const struct batch_operation *operation;
 
         if (n == next) {
             FTK_TRY(client__operation(&word, count - n, &operation));

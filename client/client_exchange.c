@@ -521,7 +521,7 @@ client_send(struct client_call *call, struct client_request *requests, size_t co
         const struct client_request *request = &requests[i];
         bool has_operations =
             request->writes && (request->command == CLIENT_TXN || request->command == CLIENT_ALTER);
-        const struct client_operation *operation;
+        const struct batch_operation *operation;
 
         jobs[i] = (struct client_job){.command = request->command,
                                       .partition = request->partition,
@@ -533,8 +533,7 @@ client_send(struct client_call *call, struct client_request *requests, size_t co
              client__operation(request->arguments + n, request->count - n, &operation) == FTK_OK;
              n += 1 + operation->arity) {
             jobs[i].part.operations++;
-            jobs[i].drops |=
-                request->command == CLIENT_ALTER && strncmp(operation->name, "DROP", 4) == 0;
+            jobs[i].drops |= request->command == CLIENT_ALTER && (operation->flags & BATCH_FREES);
         }
         client__exchange_add(&exchange, &jobs[i]);
     }

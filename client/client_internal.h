@@ -9,6 +9,7 @@
 #include "ftk/random.h"
 #include "ftk/thread.h"
 #include "net/net_stream.h"
+#include "protocol/operations.h"
 #include "protocol/partitions/partition_route.h"
 #include "protocol/partitions/partition_schema.h"
 #include "protocol/resp/resp_code.h"
@@ -189,26 +190,21 @@ ftk_status client__path_watch(struct client_connection *connection);
 
 /* ---- operations: client_operations.c ---- */
 
-enum client_scope {
-    CLIENT_BY_KEY,     /* the second argument is a key */
-    CLIENT_BY_ID,      /* or an id */
-    CLIENT_BY_JSON,    /* or a new record */
-    CLIENT_BY_RECORDS, /* or binary records, each with its own partition */
-    CLIENT_BY_OTHERS,  /* it goes with the other operations of its transaction */
-    CLIENT_RANGE,      /* all partitions, unless client_query_partition finds one */
-    CLIENT_SCHEMA,
-};
+#define client_operation batch_operation
+#define CLIENT_BY_OTHERS BATCH_BY_OTHERS
+#define CLIENT_BY_KEY BATCH_BY_KEY
+#define CLIENT_BY_ID BATCH_BY_ID
+#define CLIENT_BY_JSON BATCH_BY_JSON
+#define CLIENT_BY_RECORDS BATCH_BY_RECORDS
+#define CLIENT_RANGE BATCH_BY_RANGE
+#define CLIENT_SCHEMA BATCH_BY_SCHEMA
 
-struct client_operation {
-    const char *name;
-    uint32_t arity;
-    enum client_scope scope;
-    bool writes;
-};
-
-/* The operation that begins at words[0].  errors: FTK_INVALID (unknown, or too few arguments). */
-ftk_status client__operation(const struct ftk_span *words, size_t count,
-                             const struct client_operation **operation_out);
+static inline ftk_status
+client__operation(const struct ftk_span *words, size_t count,
+                  const struct batch_operation **operation_out)
+{
+    return batch_operation_take(words, count, false, operation_out);
+}
 
 #define CLIENT_ANY PARTITION_NONE
 #define CLIENT_ALL (PARTITION_NONE - 1)
@@ -221,12 +217,12 @@ struct client_divider {
     struct ftk_buffer scratch;
     /* `partition` may be CLIENT_ANY or CLIENT_ALL. */
     ftk_status (*piece)(struct client_divider *divider, uint32_t partition,
-                        const struct client_operation *operation, const struct ftk_span *words);
+                        const struct batch_operation *operation, const struct ftk_span *words);
     uint32_t spread, spread_left;
 };
 
 /* errors: FTK_NOTFOUND (the container), those of partition_record.h, and those of `piece`. */
-ftk_status client__divide(struct client_divider *divider, const struct client_operation *operation,
+ftk_status client__divide(struct client_divider *divider, const struct batch_operation *operation,
                           const struct ftk_span *words);
 /* The partition for the next record that may go anywhere. */
 uint32_t client__spread(struct client_divider *divider, kiln_client *client);
@@ -244,7 +240,7 @@ struct client_part {
 
 void client__part_words(struct client_part *part, const struct ftk_span *words, size_t count);
 /* Consecutive LOADs with the same container and tag become one.  Returns false for such a merge. */
-bool client__part_add(struct client_part *part, const struct client_operation *operation,
+bool client__part_add(struct client_part *part, const struct batch_operation *operation,
                       const struct ftk_span *words, size_t tag);
 ftk_status client__cost_check(size_t cost); /* errors: FTK_TOOBIG */
 /* errors: FTK_NOMEM, FTK_TOOBIG. */
@@ -399,7 +395,7 @@ ftk_status client__split(struct client_call *call, const struct ftk_span *words,
                          bool lenient, kiln_reply **reply_out, bool *effect_out);
 /* Prefix the thread's last error with the operation.  `index` starts at 0. */
 ftk_status client__operation_failed(ftk_status status, size_t index,
-                                    const struct client_operation *operation);
+                                    const struct batch_operation *operation);
 
 static inline struct ftk_span
 client__text(const char *text)

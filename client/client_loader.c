@@ -139,7 +139,7 @@ memory_limit(kiln_client_loader *loader)
 
 static ftk_status
 piece_take(struct client_divider *divider, uint32_t partition,
-           const struct client_operation *operation, const struct ftk_span *words)
+           const struct batch_operation *operation, const struct ftk_span *words)
 {
     kiln_client_loader *loader = (kiln_client_loader *)(void *)divider;
     size_t size = 0, cost;
@@ -159,7 +159,7 @@ piece_take(struct client_divider *divider, uint32_t partition,
     cost = lane->filling->job.part.cost;
     (void)client__part_add(&lane->filling->job.part, operation, words, 0);
     lane->filling->job.partition = partition;
-    lane->filling->ordered |= operation->scope == CLIENT_BY_KEY || operation->scope == CLIENT_BY_ID;
+    lane->filling->ordered |= operation->scope == BATCH_BY_KEY || operation->scope == BATCH_BY_ID;
     loader->filling_bytes += lane->filling->job.part.cost - cost;
     loader->turn_bytes += lane->filling->job.part.cost - cost;
     memory_limit(loader);
@@ -248,12 +248,12 @@ map_renew(kiln_client_loader *loader)
 }
 
 static ftk_status
-operation_add(kiln_client_loader *loader, const struct client_operation *operation,
+operation_add(kiln_client_loader *loader, const struct batch_operation *operation,
               const struct ftk_span *words)
 {
     ftk_status rc;
 
-    if (!operation->writes || operation->scope > CLIENT_BY_RECORDS)
+    if (!operation->writes || operation->scope > BATCH_BY_RECORDS)
         return FTK_FAIL(FTK_INVALID, "a loader takes only writes of keys and records");
     rc = client__divide(&loader->divider, operation, words);
     if (rc == FTK_NOTFOUND && loader->error.status == FTK_OK && (rc = map_renew(loader)) == FTK_OK)
@@ -264,7 +264,7 @@ operation_add(kiln_client_loader *loader, const struct client_operation *operati
 kiln_status
 kiln_client_loader_add(kiln_client_loader *loader, const kiln_client_batch *batch)
 {
-    const struct client_operation *operation;
+    const struct batch_operation *operation;
     const struct ftk_span *words;
     size_t count;
     ftk_status rc = loader_enter(loader);

@@ -1,65 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/client_operations.c -- the partitions of each operation, and the encoding of parts. */
 #include <inttypes.h>
-#include <strings.h>
 
 #include "client/client_internal.h"
 #include "client/client_query.h"
 #include "protocol/partitions/partition_record.h"
 #include "protocol/resp/resp_parse.h"
 
-/* ---- the table ---- */
-
-static const struct client_operation operations[] = {
-    {"LOAD", 2, CLIENT_BY_RECORDS, true},      {"KEYPUT", 3, CLIENT_BY_KEY, true},
-    {"KEYGET", 2, CLIENT_BY_KEY, false},       {"GET", 2, CLIENT_BY_ID, false},
-    {"ADD", 2, CLIENT_BY_JSON, true},          {"PUT", 3, CLIENT_BY_ID, true},
-    {"PATCH", 3, CLIENT_BY_ID, true},          {"UNSET", 3, CLIENT_BY_ID, true},
-    {"DELETE", 2, CLIENT_BY_ID, true},         {"EXPECT", 3, CLIENT_BY_ID, false},
-    {"KEYDELETE", 2, CLIENT_BY_KEY, true},     {"KEYEXPECT", 3, CLIENT_BY_KEY, false},
-    {"KEYEQUALS", 3, CLIENT_BY_KEY, false},    {"TOKEN", 0, CLIENT_BY_OTHERS, false},
-    {"AFTER", 1, CLIENT_BY_OTHERS, false},     {"COUNT", 1, CLIENT_RANGE, false},
-    {"SCAN", 3, CLIENT_RANGE, false},          {"SEARCH", 6, CLIENT_RANGE, false},
-    {"ENTRIES", 6, CLIENT_RANGE, false},       {"QUERY", 4, CLIENT_RANGE, false},
-    {"KEYRANGE", 4, CLIENT_RANGE, false},      {"KEYREVRANGE", 4, CLIENT_RANGE, false},
-    {"KEYCOUNT", 3, CLIENT_RANGE, false},      {"SCHEMA", 0, CLIENT_RANGE, false},
-    {"KEYDELETERANGE", 3, CLIENT_RANGE, true}, {"DROPCOLLECTION", 1, CLIENT_RANGE, true},
-    {"CONTAINER", 1, CLIENT_SCHEMA, true},     {"VERSIONS", 1, CLIENT_SCHEMA, true},
-    {"FIELD", 2, CLIENT_SCHEMA, true},         {"LOCALFIELD", 3, CLIENT_SCHEMA, true},
-    {"INDEX", 3, CLIENT_SCHEMA, true},         {"UNIQUE", 3, CLIENT_SCHEMA, true},
-    {"BUILDINDEX", 3, CLIENT_SCHEMA, true},    {"BUILDUNIQUE", 3, CLIENT_SCHEMA, true},
-    {"DROPCONTAINER", 1, CLIENT_SCHEMA, true}, {"DROPINDEX", 1, CLIENT_SCHEMA, true},
-    {"PARTITIONKEY", 2, CLIENT_SCHEMA, true},  {"FIND", 4, CLIENT_RANGE, false},
-    {"REVFIND", 4, CLIENT_RANGE, false},       {"FINDCOUNT", 2, CLIENT_RANGE, false},
-    {"ROUTED", 4, CLIENT_BY_OTHERS, false},
-};
-
 ftk_status
-client__operation(const struct ftk_span *words, size_t count,
-                  const struct client_operation **operation_out)
-{
-    struct ftk_span name = words[0];
-
-    for (size_t i = 0; i < sizeof(operations) / sizeof(operations[0]); i++) {
-        const struct client_operation *row = &operations[i];
-
-        if (strlen(row->name) != name.size ||
-            strncasecmp(row->name, (const char *)name.bytes, name.size) != 0)
-            continue;
-        *operation_out = row;
-        if (count <= row->arity)
-            return FTK_FAIL(FTK_INVALID, "ERR %s needs %" PRIu32 " arguments", row->name,
-                            row->arity);
-        return FTK_OK;
-    }
-    *operation_out = NULL;
-    return FTK_FAIL(FTK_INVALID, "ERR unknown operation '%.*s'",
-                    name.size < 64 ? (int)name.size : 64,
-                    name.size > 0 ? (const char *)name.bytes : "");
-}
-
-ftk_status
-client__operation_failed(ftk_status status, size_t index, const struct client_operation *operation)
+client__operation_failed(ftk_status status, size_t index, const struct batch_operation *operation)
 {
     return FTK_FAIL(status, "operation %zu (%s): %.200s", index + 1, operation->name,
                     ftk_error_last()->text);
@@ -84,7 +33,7 @@ key_find(const struct client_divider *divider, struct ftk_span name,
 }
 
 static ftk_status
-records_divide(struct client_divider *divider, const struct client_operation *operation,
+records_divide(struct client_divider *divider, const struct batch_operation *operation,
                const struct ftk_span *words)
 {
     struct ftk_span piece[] = {words[0], words[1], words[2]};
@@ -110,7 +59,7 @@ out:
 }
 
 ftk_status
-client__divide(struct client_divider *divider, const struct client_operation *operation,
+client__divide(struct client_divider *divider, const struct batch_operation *operation,
                const struct ftk_span *words)
 {
     const struct partition_map *map = &divider->view->map;
@@ -119,21 +68,21 @@ client__divide(struct client_divider *divider, const struct client_operation *op
     int64_t id;
     ftk_status rc;
 
-    if (operation->scope == CLIENT_BY_RECORDS)
+    if (operation->scope == BATCH_BY_RECORDS)
         return records_divide(divider, operation, words);
     if (divider->pinned != PARTITION_NONE) {
         partition = divider->pinned;
-    } else if (operation->scope == CLIENT_BY_KEY) {
+    } else if (operation->scope == BATCH_BY_KEY) {
         partition = partition_of_key(words[2], map->partition_count);
-    } else if (operation->scope == CLIENT_BY_ID) {
+    } else if (operation->scope == BATCH_BY_ID) {
         if (words[2].size == 0 || !resp_number(words[2], &id) || id < 1)
             return FTK_FAIL(FTK_INVALID, "an id is a number from 1 to %" PRId64, INT64_MAX);
         partition = partition_of_id((uint64_t)id, map->partition_count);
-    } else if (operation->scope == CLIENT_BY_JSON) {
+    } else if (operation->scope == BATCH_BY_JSON) {
         FTK_TRY(key_find(divider, words[1], &key));
         FTK_TRY(
             partition_of_json(words[2], key, map->partition_count, &divider->scratch, &partition));
-    } else if (operation->scope == CLIENT_RANGE) {
+    } else if (operation->scope == BATCH_BY_RANGE) {
         partition = client_query_partition(map, words, 1 + operation->arity);
         partition = partition != PARTITION_NONE ? partition : CLIENT_ALL;
     }
@@ -205,16 +154,16 @@ client__part_words(struct client_part *part, const struct ftk_span *words, size_
 }
 
 bool
-client__part_add(struct client_part *part, const struct client_operation *operation,
+client__part_add(struct client_part *part, const struct batch_operation *operation,
                  const struct ftk_span *words, size_t tag)
 {
-    bool merges = operation->scope == CLIENT_BY_RECORDS && part->loading && !part->load.failed &&
+    bool merges = operation->scope == BATCH_BY_RECORDS && part->loading && !part->load.failed &&
                   part->load_tag == tag && part->load_name_size == words[1].size &&
                   memcmp(part->load.bytes, words[1].bytes, words[1].size) == 0;
 
     part->writes |= operation->writes;
     part->operations += !merges;
-    if (operation->scope != CLIENT_BY_RECORDS) {
+    if (operation->scope != BATCH_BY_RECORDS) {
         client__part_words(part, words, 1 + operation->arity);
         return true;
     }

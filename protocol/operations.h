@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* protocol/operations.h -- the operations of a batch, for clients and nodes.  docs/commands.md
+ * describes them. */
+#ifndef PROTOCOL_OPERATIONS_H
+#define PROTOCOL_OPERATIONS_H
+
+#include "ftk/buffer.h"
+
+/* What decides an operation's partition. */
+enum batch_scope {
+    BATCH_BY_KEY,     /* the second argument is a key */
+    BATCH_BY_ID,      /* or an id */
+    BATCH_BY_JSON,    /* or a new record */
+    BATCH_BY_RECORDS, /* or binary records, each with its own partition */
+    BATCH_BY_OTHERS,  /* it goes with the other operations of its transaction */
+    BATCH_BY_RANGE,   /* it concerns all partitions, unless its arguments select one */
+    BATCH_BY_SCHEMA,  /* it changes the schema of all partitions */
+    BATCH_BY_CLIENT,  /* the client library sends it to a partition; a program cannot add it */
+};
+
+enum { /* batch_operation.flags */
+       BATCH_WRITES = 1,
+       BATCH_FREES = 2,     /* it writes, but adds no data */
+       BATCH_CONTAINER = 4, /* the first argument names a container */
+       BATCH_ID = 8,        /* the second is the id of a record */
+       BATCH_SCHEMA = 16,
+       BATCH_REMOVES = BATCH_WRITES | BATCH_FREES,
+       BATCH_RECORD = BATCH_CONTAINER | BATCH_ID,
+};
+
+/* Name, arity, scope and flags.  The most frequent come first. */
+#define BATCH_OPERATIONS(X)                                                                        \
+    X(GET, 2, ID, BATCH_RECORD)                                                                    \
+    X(KEYGET, 2, KEY, 0)                                                                           \
+    X(KEYPUT, 3, KEY, BATCH_WRITES)                                                                \
+    X(ADD, 2, JSON, BATCH_WRITES | BATCH_CONTAINER)                                                \
+    X(PUT, 3, ID, BATCH_WRITES | BATCH_RECORD)                                                     \
+    X(LOAD, 2, RECORDS, BATCH_WRITES | BATCH_CONTAINER)                                            \
+    X(PATCH, 3, ID, BATCH_WRITES | BATCH_RECORD)                                                   \
+    X(UNSET, 3, ID, BATCH_REMOVES | BATCH_RECORD)                                                  \
+    X(DELETE, 2, ID, BATCH_REMOVES | BATCH_RECORD)                                                 \
+    X(EXPECT, 3, ID, BATCH_RECORD)                                                                 \
+    X(KEYDELETE, 2, KEY, BATCH_REMOVES)                                                            \
+    X(KEYEXPECT, 3, KEY, 0)                                                                        \
+    X(KEYEQUALS, 3, KEY, 0)                                                                        \
+    X(TOKEN, 0, OTHERS, 0)                                                                         \
+    X(AFTER, 1, OTHERS, 0)                                                                         \
+    X(ROUTED, 4, OTHERS, 0)                                                                        \
+    X(COUNT, 1, RANGE, BATCH_CONTAINER)                                                            \
+    X(SCAN, 3, RANGE, BATCH_RECORD)                                                                \
+    X(SEARCH, 6, RANGE, 0)                                                                         \
+    X(ENTRIES, 6, RANGE, 0)                                                                        \
+    X(QUERY, 4, RANGE, BATCH_CONTAINER)                                                            \
+    X(FIND, 4, RANGE, 0)                                                                           \
+    X(REVFIND, 4, RANGE, 0)                                                                        \
+    X(FINDCOUNT, 2, RANGE, 0)                                                                      \
+    X(KEYRANGE, 4, RANGE, 0)                                                                       \
+    X(KEYREVRANGE, 4, RANGE, 0)                                                                    \
+    X(KEYCOUNT, 3, RANGE, 0)                                                                       \
+    X(KEYDELETERANGE, 3, RANGE, BATCH_REMOVES)                                                     \
+    X(DROPCOLLECTION, 1, RANGE, BATCH_REMOVES)                                                     \
+    X(SCHEMA, 0, RANGE, 0)                                                                         \
+    X(CONTAINER, 1, SCHEMA, BATCH_WRITES)                                                          \
+    X(VERSIONS, 1, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                         \
+    X(PARTITIONKEY, 2, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                     \
+    X(FIELD, 2, SCHEMA, BATCH_WRITES)                                                              \
+    X(LOCALFIELD, 3, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                       \
+    X(INDEX, 3, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                            \
+    X(UNIQUE, 3, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                           \
+    X(BUILDINDEX, 3, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                       \
+    X(BUILDUNIQUE, 3, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                      \
+    X(DROPCONTAINER, 1, SCHEMA, BATCH_REMOVES | BATCH_CONTAINER)                                   \
+    X(DROPINDEX, 1, SCHEMA, BATCH_REMOVES)                                                         \
+    X(PAGE, 3, CLIENT, 0)                                                                          \
+    X(SQLTABLE, 3, CLIENT, 0)                                                                      \
+    X(SQLPAGE, 6, CLIENT, 0)
+
+#define BATCH_OPERATION_ID(name, arity, scope, flags) BATCH_OP_##name,
+enum batch_operation_id { BATCH_OPERATIONS(BATCH_OPERATION_ID) BATCH_OPS };
+#undef BATCH_OPERATION_ID
+
+struct batch_operation {
+    const char *name;
+    size_t name_size;
+    size_t arity; /* without the name */
+    enum batch_operation_id id;
+    enum batch_scope scope;
+    unsigned flags;
+    bool writes; /* it has BATCH_WRITES */
+};
+
+static inline bool
+batch_operation_adds(const struct batch_operation *operation)
+{
+    return (operation->flags & BATCH_REMOVES) == BATCH_WRITES;
+}
+
+const struct batch_operation *batch_operation_find(struct ftk_span name); /* NULL: unknown */
+
+/* The operation that begins at words[0], of `count` words.  Only a `node` knows BATCH_BY_CLIENT.
+ * errors: FTK_INVALID (unknown, or too few arguments); the message begins with the code ERR. */
+ftk_status batch_operation_take(const struct ftk_span *words, size_t count, bool node,
+                                const struct batch_operation **operation_out);
+
+#endif
