@@ -71,8 +71,8 @@ client_checks() {
             with kiln.connect(f"kiln://{sys.argv[1]}/{name}") as db:
                 rows = db.sql("SELECT title FROM films WHERE year = ? ORDER BY title", [1948])
                 assert list(rows) == [("Red River",), ("The Red Shoes",)], name
-                db.put("pairs", name.encode(), b"value")
-                assert db.get("pairs", name.encode()) == b"value"' "$3"
+                db.key_put("pairs", name.encode(), b"value")
+                assert db.key_get("pairs", name.encode()) == b"value"' "$3"
     must "$cc" -I"$1/include" -o orders "$1/examples/orders.c" -L"$2/lib" -Wl,-rpath,"$2/lib" -lkiln-client
     must ./orders "kiln://$3/shop"
 }
