@@ -12,12 +12,12 @@ all build-tests: client
 client: $(CLIENT_STATIC) $(BUILD)/lib/libkiln-client.so
 	@:
 
-$(BUILD)/internal/kiln-client.o: $(CLIENT_OBJ) $(filter-out %/libkiln.a,$(INTERNAL)) $(ENGINE).o
+$(BUILD)/internal/kiln-client.o: $(CLIENT_OBJ) $(filter-out %/libkiln.a,$(INTERNAL)) $(ENGINE).check.o
 	$(call link_part,kiln_client_*)
 
 $(CLIENT_STATIC): $(BUILD)/internal/kiln-client.o $(ENGINE).o
 
-$(CLIENT_SHARED): $(BUILD)/internal/kiln-client.o $(BUILD)/lib/libkiln.so
+$(CLIENT_SHARED): $(BUILD)/internal/kiln-client.o $(ENGINE).link.so
 	$(call say,LD,$@)
 	$(Q)$(LINK_SHARED) -Wl,-soname,$(CLIENT_SONAME) -Wl,--version-script=packaging/kiln.map $< $(LIB_LINK) \
 	    $(USE_ENGINE) -Wl,--as-needed $(CLIENT_LIBS)

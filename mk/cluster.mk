@@ -10,18 +10,14 @@ CLUSTER_SONAME  := libkiln-cluster.so.$(SOVERSION)
 # Like kilnd, it is built where libraft can be had.
 kilnd: $(CLUSTER_STATIC) $(BUILD)/lib/libkiln-cluster.so
 
-$(BUILD)/internal/kiln-cluster.o: $(CLUSTER_LIB_OBJ) $(RAFT) $(ENGINE).o
+$(BUILD)/internal/kiln-cluster.o: $(CLUSTER_LIB_OBJ) $(RAFT) $(ENGINE).check.o
 	$(call link_part,kiln_*)
 
 $(CLUSTER_STATIC): $(BUILD)/internal/kiln-cluster.o $(ENGINE).o
 
 # -lkiln-cluster alone must link, so the library also defines the functions of kiln.h.  It is an ELF
-# filter: glibc binds them directly to libkiln.  Other loaders run the definitions, which -O2 turns
-# into plain jumps that preserve the arguments.
-$(ENGINE).forward.o: $(ENGINE).o
-	$(Q)$(CC) $(CFLAGS) -O2 -fPIC -fno-plt -fno-stack-protector -c -o $@ $(ENGINE).forward.c
-
-$(CLUSTER_SHARED): $(BUILD)/internal/kiln-cluster.o $(ENGINE).forward.o $(BUILD)/lib/libkiln.so
+# filter: glibc binds them directly to libkiln.  Other loaders run the forwarding functions.
+$(CLUSTER_SHARED): $(BUILD)/internal/kiln-cluster.o $(ENGINE).forward.o $(ENGINE).link.so
 	$(call say,LD,$@)
 	$(Q)$(LINK_SHARED) -Wl,-soname,$(CLUSTER_SONAME) -Wl,--version-script=packaging/kiln.map -Wl,-z,nodelete \
 	    -Wl,--filter=$(LIB_SONAME) $(filter %.o,$^) $(USE_ENGINE) -Wl,--as-needed $(CLUSTER_LIBS)

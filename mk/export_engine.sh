@@ -10,6 +10,8 @@
 #
 #   STEM.aliases     lines "NAME ALIAS", for objcopy --redefine-syms
 #   STEM.map         the version script of libkiln.so
+#   STEM.link.map    that of the copy that the other libraries are linked against
+#   STEM.check.c     a reference that only this build of libkiln satisfies
 #   STEM.forward.c   a definition of each public function that jumps to its alias
 set -eu
 stem=$1
@@ -41,6 +43,11 @@ grep -v '^kiln_status_text ' "$stem.symbols" | each "\1 $prefix\1" >"$stem.alias
     each "$prefix\1;" <"$stem.symbols"
     echo '};'
 } >"$stem.map"
+
+# One reference with a version makes the loader check the build.  The function has no state.
+echo "KILN_PRIVATE_BUILD_$build { global: ${prefix}kiln_version; };" >"$stem.link.map"
+echo "void ${prefix}kiln_version(void);
+void (*const check_build)(void) = ${prefix}kiln_version;" >"$stem.check.c"
 
 grep '^kiln_' "$stem.symbols" |
     each "void $prefix\1(void); void \1(void) { $prefix\1(); }" >"$stem.forward.c"

@@ -37,7 +37,7 @@ $(BUILD)/internal/kiln-sql.o: $(SQL_OBJ)
 
 $(SQL_STATIC): $(BUILD)/internal/kiln-sql.o
 
-$(SQL_SHARED): $(BUILD)/internal/kiln-sql.o $(BUILD)/lib/libkiln.so
+$(SQL_SHARED): $(BUILD)/internal/kiln-sql.o $(ENGINE).link.so
 	$(call say,LD,$@)
 	$(Q)$(LINK_SHARED) -Wl,-soname,$(SQL_SONAME) -Wl,--version-script=packaging/kiln.map $< $(LIB_LINK) \
 	    $(USE_ENGINE) $(SQL_LIBS)
@@ -46,7 +46,7 @@ $(SQL_OLD_NAMES): $(BUILD)/lib/libkiln-sql.so
 	$(call say,LD,$@)
 	$(Q)$(LINK_SHARED) -Wl,-soname,$(@F) -Wl,-rpath,'$$ORIGIN' -Wl,--no-as-needed $<
 
-$(SQL_EXTENSION): $(SQL_EXTENSION_OBJ) $(BUILD)/lib/libkiln.so
+$(SQL_EXTENSION): $(SQL_EXTENSION_OBJ) $(ENGINE).link.so
 	$(call say,LD,$@)
 	$(Q)$(LINK_SHARED) -Wl,-z,nodelete -Wl,-soname,$(@F) $(SQL_EXTENSION_OBJ) $(USE_ENGINE)
 

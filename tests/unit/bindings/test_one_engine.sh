@@ -32,16 +32,21 @@ link() {
     "${cc[@]}" -o program "$object" -Wl,-S,--export-dynamic-symbol='ftk_*' -L"$lib" -Wl,-rpath,"$lib" "$@" "${needs[@]}"
 }
 
+# kiln_version may bind elsewhere: see mk/export_engine.sh.
+nm -Dj --defined-only --without-symbol-versions "$lib/libkiln.so" | grep ^kiln_ |
+    grep -v kiln_version >engine_symbols.txt
+
 # engines -- run the program, and list each copy of the engine that it contains or binds a call to
 engines() {
     LD_BIND_NOW=1 LD_DEBUG=bindings ./program 2>bindings.txt >&2 || echo "the program fails: $(grep false: bindings.txt)"
     nm program | sed -n 's|.* t ftk_free$|./program|p'
-    grep -F ' symbol `kiln_' bindings.txt | grep -vE 'symbol .kiln_(client|node|sql)_' |
+    grep -F ' symbol `kiln_' bindings.txt | grep -wFf engine_symbols.txt |
         sed 's/.* to \([^ ]*\) .*/\1/' | grep -vx ./program | sort -u
 }
 
 while read -ra libraries; do
     [[ ${libraries[*]} != *cluster* || -f $lib/libkiln-cluster.so ]] || continue
+    [[ ${libraries[0]} != -fuse-ld=* ]] || command -v "ld.${libraries[0]#*=}" >/dev/null || continue
     link "${libraries[@]}" || { fault "${libraries[*]} does not link"; continue; }
     found=$(engines)
     [[ $found == ./program || $found == "$lib/libkiln.so.0" ]] || fault "${libraries[*]} uses: $found"
@@ -69,10 +74,13 @@ done <<'END'
 -lkiln-client -l:libkiln.a
 -l:libkiln.a -lkiln-client
 -lkiln-sql -lkiln-client -l:libkiln-cluster.a
+-fuse-ld=lld -lkiln-sql -lkiln-client -l:libkiln.a
+-fuse-ld=gold -lkiln-sql -lkiln-client -l:libkiln.a
+-fuse-ld=lld -l:libkiln-client.a -lkiln-cluster
 END
 
 # Canary: a program that hides its own engine from the shared client has two.
-link -l:libkiln.a -lkiln-client -Wl,--exclude-libs=ALL && [ "$(engines | grep -c /)" = 2 ] ||
+link -l:libkiln.a -lkiln-client -Wl,--exclude-libs=ALL && [ "$(engines | grep -cE '^(./program|/)')" = 2 ] ||
     fault "canary: a second engine is not noticed"
 
 # Another build: the same files, with another checksum in the private names.
@@ -81,9 +89,12 @@ build=$(nm -D "$lib/libkiln.so" | sed -n 's/.* A KILN_PRIVATE_BUILD_//p')
 for file in libkiln.so.0 libkiln.a; do
     sed "s/_$build/_00000000/g" "$lib/$file" >"other/$file"
 done
-link -lkiln-client
-LD_LIBRARY_PATH=other ./program 2>said.txt && fault "the client runs on the engine of another build"
-grep -q "KILN_PRIVATE_BUILD_$build. not found" said.txt || fault "the loader says: $(cat said.txt)"
+for library in client cluster; do
+    [ -f "$lib/libkiln-$library.so" ] || continue
+    link -lkiln-$library
+    LD_LIBRARY_PATH=other ./program 2>said.txt && fault "libkiln-$library runs on another build"
+    grep -q "KILN_PRIVATE_BUILD_$build. not found" said.txt || fault "the loader says: $(cat said.txt)"
+done
 link other/libkiln.a -l:libkiln-client.a 2>/dev/null && fault "archives of different builds link"
 
 # Without the filter, as under a loader that ignores it, the cluster library forwards the calls.
