@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "batch/batch_internal.h"
+#include "ftk/checksum.h"
 #include "ftk/mem.h"
 #include "ftk/text.h"
 
@@ -583,6 +584,26 @@ schema_change_outcome(const struct partition_schema_state *state, uint64_t reque
         if (state->outcomes[i].request == request)
             return &state->outcomes[i];
     return NULL;
+}
+
+uint64_t
+schema_change_losses(const struct partition_schema_state *state)
+{
+    struct partition_schema schema;
+    uint64_t checksum;
+
+    if (partition_schema_read(state->current, &schema) != FTK_OK)
+        return 0;
+    checksum = schema.id_last - schema.container_count - schema.index_count; /* unused ids */
+    for (uint32_t i = 0; i < schema.container_count; i++) {
+        uint8_t bytes[8];
+
+        ftk_put_le64(bytes, (uint64_t)schema.containers[i].id << 32 | schema.containers[i].key);
+        if (schema.containers[i].key != 0)
+            checksum = ftk_checksum(bytes, sizeof(bytes), checksum);
+    }
+    partition_schema_release(&schema);
+    return checksum << 1 | 1;
 }
 
 /* Returns 0 for a local field whose container has been dropped since. */

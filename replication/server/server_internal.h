@@ -117,6 +117,7 @@ struct progress {
     bool killed_itself;
     bool admitted;            /* its rights were checked, once for all its steps */
     bool slow_done, proposed; /* its slow job has ended; it has proposed a table of users */
+    uint8_t mark;             /* of KILN.DB ALTER: see server_schema.c */
     union {                   /* by kind of command, to keep a session small */
         struct {
             size_t added, offset; /* arguments that are in the request, and bytes of the next */
@@ -126,6 +127,7 @@ struct progress {
             uint64_t database; /* the nonce of KILN.DB CREATE, or the id of DROP; 0: not begun */
             uint64_t ask_ms;   /* when that change is proposed again */
             uint64_t change, revision; /* of KILN.DB ALTER: its request; see server_schema.c */
+            uint64_t losses;           /* likewise */
         };
     };
 };

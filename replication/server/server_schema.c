@@ -3,13 +3,26 @@
  * replication/server/server_schema.c -- KILN.DB ALTER: proposes a schema change of a partitioned
  * database, and waits for its outcome.  Once the catalog has the change, schema_driver.h completes
  * it without this command.
+ *
+ * The catalog keeps the outcomes of only the last few changes.  So a change with a request id first
+ * stores a *mark* in the first shard's reply table, which remembers far more requests, and returns
+ * the first mark to every repetition.  The mark describes the schema at that time.  If the outcomes
+ * no longer reach back to it, the change may have run.  It is then refused, unless the schema has
+ * only grown since: in that case it has dropped nothing, and its definitions are still there.
  */
+#include <inttypes.h>
+#include <stdio.h>
+
 #include "batch/schema_change.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 #include "replication/server/server_partitions.h"
 
 enum { CHANGE_MS = 30000, ASK_MS = 50, FIRST_OPERATION = 3 };
+enum { MARK_BYTES = 18 }; /* ':', a revision, the losses, and 1 if the change has nothing to do */
+enum { MARK_NONE, MARK_STORED, MARK_FAILED, MARK_TOO_OLD }; /* progress.mark */
+
+#define TOO_OLD "STATE the request id is too old: its change may have run, and did not run now"
 
 struct alter {
     struct command *command;
@@ -83,6 +96,69 @@ database_find(struct alter *alter)
     return rc == FTK_OK && !alter->state.restoring;
 }
 
+static void
+mark_done(struct node_request *request)
+{
+    struct call *call = (struct call *)(void *)request;
+    struct progress *progress = &call->session->progress;
+    struct ftk_span mark = ftk_buffer_span(&request->reply.bytes);
+
+    if (request->outcome == NODE_DONE && mark.size == MARK_BYTES && mark.bytes[0] == ':') {
+        progress->mark = MARK_STORED;
+        progress->revision = ftk_get_le64(mark.bytes + 1);
+        progress->losses = ftk_get_le64(mark.bytes + 9);
+        progress->accepted = progress->confirmed = mark.bytes[MARK_BYTES - 1] != 0;
+    } else {
+        progress->mark =
+            request->outcome == NODE_DONE && !server__is_refusal(mark) ? MARK_TOO_OLD : MARK_FAILED;
+    }
+    server__own_call_end(call);
+}
+
+/* The mark is a request without commands, whose reply is known in advance. */
+static void
+mark_store(struct alter *alter)
+{
+    struct command *command = alter->command;
+    struct request_head head = {.sequence = command->head.sequence};
+    struct ftk_buffer next = {0}, bytes = {0};
+    char name[REQUEST_CLIENT_MAX];
+    uint8_t mark[MARK_BYTES] = {':'};
+    struct call *call;
+
+    if (!batch_build(alter))
+        return;
+    mark[MARK_BYTES - 1] = schema_change_begin(&alter->state, &alter->batch,
+                                               alter->progress->change, &next) == FTK_OK &&
+                           next.size == 0;
+    ftk_buffer_release(&next);
+    /* A change with nothing to do only waits until the partitions have the current version. */
+    ftk_put_le64(mark + 1, mark[MARK_BYTES - 1] ? alter->state.version : alter->state.revision);
+    ftk_put_le64(mark + 9, schema_change_losses(&alter->state));
+    snprintf(name, sizeof(name), "kiln.alter:%" PRIu32 ":%016" PRIx64, alter->database->id,
+             ftk_checksum(command->head.client.bytes, command->head.client.size, 0));
+    head.client = users_span(name);
+    request_begin(&bytes, &head);
+    request_add_reply(&bytes, (struct ftk_span){mark, sizeof(mark)});
+    if ((call = server__own_call_begin(command, bytes)) == NULL) {
+        ftk_buffer_release(&bytes);
+        return;
+    }
+    alter->progress->mark = MARK_FAILED;
+    command->again = call->silent = true;
+    call->request = (struct node_request){.kind = NODE_WRITE,
+                                          .group = 1,
+                                          .bytes = ftk_buffer_span(&bytes),
+                                          .work = request_work_bound(ftk_buffer_span(&bytes)),
+                                          .done = mark_done};
+    if (!bytes.failed && node_submit(command->server->options.node, &call->request)) {
+        command->server->submitted = true;
+    } else {
+        server__own_call_end(call);
+        command->stepping = true;
+    }
+}
+
 /* Returns true if the schema needs no change. */
 static bool
 propose(struct alter *alter)
@@ -131,15 +207,21 @@ outcome_await(struct alter *alter)
     const struct partition_outcome *outcome = schema_change_outcome(state, progress->change);
     struct command *command = alter->command;
     bool moved = state->revision != progress->revision;
+    bool forgets = state->outcome_count == PARTITION_SCHEMA_OUTCOMES_MAX &&
+                   state->revision - progress->revision > PARTITION_SCHEMA_OUTCOMES_MAX;
 
     if (outcome != NULL) {
         progress->confirmed = progress->proposed = outcome->status == FTK_OK;
         progress->revision = progress->confirmed ? state->version : state->revision;
         return true;
     }
-    if (progress->proposed &&
-        state->revision - progress->revision > PARTITION_SCHEMA_OUTCOMES_MAX) {
+    if (progress->proposed && forgets) {
         resp_error(command->out, "UNKNOWN Later changes have replaced the outcome of this one");
+        return false;
+    }
+    if (progress->mark == MARK_STORED && forgets &&
+        (progress->losses == 0 || progress->losses != schema_change_losses(state))) {
+        resp_error(command->out, TOO_OLD);
         return false;
     }
     progress->proposed = state->request == progress->change || (progress->proposed && !moved);
@@ -204,15 +286,22 @@ server__db_alter(struct command *command)
         return;
     if (progress->database == 0) {
         progress->database = alter.database->id;
-        progress->change =
-            1 | (client.size > 0 ? ftk_checksum(client.bytes, client.size, command->head.sequence)
-                                 : ftk_random_next(&command->server->random));
+        progress->change = client.size > 0
+                               ? partition_schema_request(client, command->head.sequence)
+                               : ftk_random_next(&command->server->random) | 1;
         session->wait_ms = command->server->now_ms;
     }
-    progress->accepted = progress->accepted || outcome_await(&alter);
-    if (progress->accepted)
-        partitions_await(&alter);
-    session->waiting = command->again;
+    if (client.size > 0 && progress->mark == MARK_NONE) {
+        mark_store(&alter);
+    } else if (progress->mark > MARK_STORED) {
+        resp_error(command->out,
+                   progress->mark == MARK_TOO_OLD ? TOO_OLD : "TRYAGAIN The leader is changing");
+    } else {
+        progress->accepted = progress->accepted || outcome_await(&alter);
+        if (progress->accepted)
+            partitions_await(&alter);
+        session->waiting = command->again;
+    }
     ftk_free(alter.arguments);
 }
 
