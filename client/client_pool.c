@@ -164,14 +164,24 @@ mode_write(struct client_connection *connection, bool read_only)
     connection->read_only = read_only;
 }
 
-/* The message waits for these replies, because after a failed AUTH it would run as another user. */
-static void
-greeting_write(const kiln_client *client, struct client_connection *connection, bool read_only)
+static uint32_t
+greetings_count(const struct client_connection *connection, bool has_password)
 {
-    const struct net_credentials *credentials = &client->credentials;
+    return (has_password ? 3U : 1U) + !connection->path.relays + connection->path.asks;
+}
+
+/*
+ * The message waits for these replies, because after a failed AUTH it would run as another user.
+ * Every node accepts the first greeting, so an ERR for it means that the node takes no connection.
+ */
+static void
+greeting_write(const struct net_credentials *credentials, struct client_connection *connection,
+               bool read_only)
+{
     struct resp_out out = {&connection->output, false};
 
     if (credentials->has_password) {
+        ftk_buffer_printf(&connection->output, "PING\r\n");
         resp_array(out, credentials->user != NULL ? 3 : 2);
         resp_text(out, "AUTH");
         if (credentials->user != NULL)
@@ -183,28 +193,48 @@ greeting_write(const kiln_client *client, struct client_connection *connection, 
         mode_write(connection, read_only);
     if (connection->path.asks)
         ftk_buffer_printf(&connection->output, "KILN.NODE\r\n");
-    connection->greetings =
-        1 + credentials->has_password + !connection->path.relays + connection->path.asks;
+    connection->greetings = greetings_count(connection, credentials->has_password);
     connection->is_new = true;
 }
 
 static ftk_status
 greeting_check(kiln_client *client, struct client_connection *connection, const kiln_reply *reply)
 {
-    const char *error = reply->type == KILN_REPLY_ERROR ? reply->data : NULL;
-    ftk_status rc;
+    const char *address = connection->address;
+    bool has_password, has_user;
+    uint32_t number;
 
-    if (client__reply_begins(reply, "NOAUTH") && !client->credentials.has_password)
-        return FTK_FAIL(FTK_INVALID, "%s requires a password (NOAUTH)", connection->address);
-    if (client__reply_begins(reply, "NOTMEMBER"))
-        return FTK_FAIL(FTK_IO, "%s: %s", connection->address, error);
-    connection->greetings--;
-    if (connection->greetings == 0 && connection->path.asks)
-        rc = client__path_check(client, connection, reply);
-    else
-        rc = net_auth_check(connection->address, client->credentials.user, error);
-    connection->is_new = connection->greetings > 0 || rc != FTK_OK;
-    return rc;
+    ftk_mutex_lock(&client->mutex);
+    has_password = client->credentials.has_password;
+    has_user = client->credentials.user != NULL;
+    ftk_mutex_unlock(&client->mutex);
+    number = greetings_count(connection, has_password) - connection->greetings;
+    if (client__reply_is(reply, "NOAUTH") && !has_password)
+        return FTK_FAIL(FTK_INVALID,
+                        "%s requires a password: see --user and --password-file, or KILN_PASSWORD "
+                        "(NOAUTH)",
+                        address);
+    if (client__reply_is(reply, "NOTMEMBER"))
+        return FTK_FAIL(FTK_IO, "%s: %s", address, reply->data);
+    if (--connection->greetings == 0 && connection->path.asks)
+        return client__path_check(client, connection, reply);
+    if (reply->type != KILN_REPLY_ERROR || (number == 0 && client__reply_is(reply, "NOAUTH")))
+        return FTK_OK;
+    if (number == 0 || client__reply_is(reply, "TRYAGAIN") ||
+        client__reply_is(reply, "CLUSTERDOWN"))
+        return FTK_FAIL(FTK_IO, "%s: %s", address, reply->data);
+    if (client__reply_is(reply, "WRONGPASS"))
+        return FTK_FAIL(FTK_INVALID, "%s rejected the %spassword", address,
+                        has_user ? "user or the " : "");
+    if (!client__reply_is(reply, "ERR"))
+        return FTK_FAIL(FTK_INVALID, "%s: %s", address, reply->data);
+    if (number == 1 && has_password && !has_user)
+        return FTK_FAIL(FTK_INVALID,
+                        "%s has no default password: give --user or KILN_USER, or no password if "
+                        "the cluster has no users",
+                        address);
+    return FTK_FAIL(FTK_INVALID, "%s is not the client address of a kilnd: %.100s", address,
+                    reply->data);
 }
 
 /* ---- an attempt ---- */
@@ -254,21 +284,45 @@ path_prepare(kiln_client *client, struct client_connection *connection, bool may
         net_stream_close(&connection->stream);
 }
 
+/* Each connection uses the current contents of the files.  They are read into a copy of the
+ * credentials, so that other threads need not wait. */
+static ftk_status
+connection_open(kiln_client *client, struct client_connection *connection, bool read_only)
+{
+    struct net_credentials *credentials = NULL;
+    union net_endpoint endpoint;
+    ftk_status rc;
+
+    FTK_TRY(FTK_NEW(&credentials));
+    ftk_mutex_lock(&client->mutex);
+    net_credentials_copy(credentials, &client->credentials);
+    ftk_mutex_unlock(&client->mutex);
+    if (net_credentials_refresh(credentials)) {
+        ftk_mutex_lock(&client->mutex);
+        net_credentials_copy(&client->credentials, credentials);
+        ftk_mutex_unlock(&client->mutex);
+    }
+    greeting_write(credentials, connection, read_only);
+    FTK_TRY(endpoint_find(client, connection, &endpoint));
+    rc = net_stream_open(&connection->stream, &endpoint, credentials->tls, connection->address);
+out:
+    if (credentials != NULL)
+        net_credentials_release(credentials);
+    ftk_free(credentials);
+    return rc;
+}
+
 ftk_status
 client__connection_begin(kiln_client *client, struct client_connection *connection, bool read_only,
                          bool may_relay, struct ftk_span message)
 {
-    union net_endpoint endpoint;
     ftk_status rc;
 
     ftk_buffer_clear(&connection->output);
     connection->message = message;
     path_prepare(client, connection, may_relay);
     if (connection->stream.fd < 0) {
-        greeting_write(client, connection, read_only);
-        FTK_TRY(failed(connection, endpoint_find(client, connection, &endpoint)));
-        FTK_TRY(failed(connection, net_stream_open(&connection->stream, &endpoint,
-                                                   client->credentials.tls, connection->address)));
+        FTK_TRY(failed(connection, connection_open(client, connection, read_only)));
     } else if (connection->read_only != read_only && !connection->path.relays) {
         mode_write(connection, read_only);
         connection->skips = 1;
@@ -329,12 +383,14 @@ client__connection_step(kiln_client *client, struct client_connection *connectio
         FTK_TRY(reply_take(connection, &reply));
         if (reply == NULL)
             break;
-        if (connection->greetings > 0)
+        if (connection->greetings > 0) {
             rc = greeting_check(client, connection, reply);
-        else if (connection->skips > 0)
+            connection->is_new = connection->greetings > 0 || rc != FTK_OK;
+        } else if (connection->skips > 0) {
             connection->skips--;
-        else
+        } else {
             *reply_out = reply;
+        }
         if (*reply_out == NULL)
             kiln_client_reply_free(reply);
         FTK_TRY(rc);
