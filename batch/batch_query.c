@@ -476,7 +476,8 @@ rows_list(const struct spec *spec, kiln_query *query, struct batch_list *list,
             *position_out = (kiln_slice){list->next.bytes, list->next.size};
             return FTK_OK;
         }
-        FTK_TRY(rc == FTK_NOTFOUND ? FTK_FAIL(FTK_CORRUPT, "a row of the query has no record") : rc);
+        FTK_TRY(rc == FTK_NOTFOUND ? FTK_FAIL(FTK_CORRUPT, "a row of the query has no record")
+                                   : rc);
         batch__list_add(list, query_merging_row_key(query));
     }
     rc = kiln_query_position(query, position_out);

@@ -18,8 +18,6 @@ enum {
     DEFINING_MS = 1000, /* until a job tries again, because ALTER also waits for other partitions */
 };
 
-#define KEPT_REPLY_TOO_BIG "TOOBIG the reply of a batch with a request id"
-
 /* ---- the message ---- */
 
 static uint64_t *
@@ -36,7 +34,7 @@ client__job_begin(struct client_exchange *exchange, struct client_job *job)
     bool in_partition = job->command == CLIENT_TXN || job->command == CLIENT_SQL;
     enum route_kind kind = ROUTE_READ;
 
-    /* The cluster remembers few schema changes, and a drop that ran twice could lose records. */
+    /* Older nodes remember few schema changes, and a drop that ran twice could lose records. */
     if (job->part.writes)
         kind = job->command == CLIENT_CLUSTER || (job->drops && call->id_client.size == 0)
                    ? ROUTE_BARE_WRITE
@@ -60,6 +58,13 @@ client__job_begin(struct client_exchange *exchange, struct client_job *job)
     }
 }
 
+static struct ftk_span
+slot_name(const kiln_client *client, const struct client_job *job, char text[PARTITION_NAME_BYTES])
+{
+    snprintf(text, PARTITION_NAME_BYTES, "%s-%" PRIu32, client->id, job->slot);
+    return client__text(text);
+}
+
 static size_t
 head_words(const struct client_call *call, const struct client_job *job, struct resp_out out)
 {
@@ -68,12 +73,10 @@ head_words(const struct client_call *call, const struct client_job *job, struct 
     size_t count = 0;
 
     if (job->route.kind == ROUTE_WRITE) {
+        struct ftk_span id = job->slot != 0 ? slot_name(call->client, job, text) : call->id_client;
+
         resp_text(out, "KILN.ONCE");
-        snprintf(text, sizeof(text), "%s-%" PRIu32, call->client->id, job->slot);
-        if (job->slot != 0)
-            resp_text(out, text);
-        else
-            resp_bulk(out, call->id_client.bytes, call->id_client.size);
+        resp_bulk(out, id.bytes, id.size);
         snprintf(text, sizeof(text), "%" PRIu64,
                  job->slot != 0 ? job->sequence : call->id_sequence);
         resp_text(out, text);
@@ -254,25 +257,54 @@ fence_end(struct client_exchange *exchange, struct client_job *job, kiln_reply *
     client__job_end(exchange, job, reply);
 }
 
-/* Does the error of a batch show that the call's map is obsolete? */
+/* Give `fresh` the current map, which may explain an error.  Release it also after a failure. */
 static bool
-contradicts_map(const struct client_call *call, const kiln_reply *reply)
+map_consult(struct client_exchange *exchange, struct client_job *job, struct client_call *fresh)
 {
-    if (client__reply_begins(reply, "WRONGPARTITION ") ||
-        client__reply_begins(reply, "NOTFOUND there is no database"))
-        return true;
-    return !call->map->partitioned && (client__reply_begins(reply, "CROSSPARTITION ") ||
-                                       (client__reply_begins(reply, "INVALID database ") &&
-                                        strstr(reply->data, " is partitioned") != NULL));
+    *fresh = (struct client_call){.client = exchange->call->client,
+                                  .deadline_ms = job->deadline_ms,
+                                  .canceled = exchange->call->canceled};
+    job_stop(exchange, job);
+    return client__map_take(fresh, 0) == FTK_OK;
 }
 
-/* The cluster stores this error with the request id, so it is the outcome of every attempt. */
+/* Does the error of a batch show that the call's map is obsolete?  A node without a gateway refuses
+ * a database that has become partitioned with INVALID, which has other causes too. */
 static bool
-is_undone(const kiln_reply *error)
+contradicts_map(struct client_exchange *exchange, struct client_job *job, const kiln_reply *reply)
 {
-    static const char text[] = " the change was undone: ";
+    struct client_call fresh;
+    bool partitioned;
 
-    return strncmp(error->data + strcspn(error->data, " "), text, strlen(text)) == 0;
+    if (client__reply_is(reply, "WRONGPARTITION"))
+        return true;
+    if (exchange->call->map->partitioned || !client__reply_is(reply, "INVALID"))
+        return !exchange->call->map->partitioned && client__reply_is(reply, "CROSSPARTITION");
+    partitioned = map_consult(exchange, job, &fresh) && fresh.map->partitioned;
+    client__map_release(&fresh);
+    return partitioned;
+}
+
+/* Has the cluster stored this error as the outcome of the schema change, and so of all attempts? */
+static bool
+is_undone(struct client_exchange *exchange, struct client_job *job, const kiln_reply *error)
+{
+    const struct client_call *call = exchange->call;
+    struct partition_schema_state state = {0};
+    char name[PARTITION_NAME_BYTES];
+    uint64_t request =
+        job->slot != 0 ? partition_schema_request(slot_name(call->client, job, name), job->sequence)
+                       : partition_schema_request(call->id_client, call->id_sequence);
+    struct client_call fresh;
+    bool undone = false;
+
+    if (map_consult(exchange, job, &fresh))
+        (void)partition_schema_state_decode(ftk_buffer_span(&fresh.map->schema), &state);
+    for (uint32_t i = 0; i < state.outcome_count; i++)
+        undone |= state.outcomes[i].request == request &&
+                  state.outcomes[i].status == (ftk_status)error->status;
+    client__map_release(&fresh);
+    return undone;
 }
 
 void
@@ -281,21 +313,28 @@ client__job_outcome(struct client_exchange *exchange, struct client_job *job,
 {
     bool is_batch = job->command == CLIENT_TXN || job->command == CLIENT_SQL;
 
-    exchange->call->outdated |= is_batch && contradicts_map(exchange->call, reply);
+    exchange->call->outdated |= is_batch && contradicts_map(exchange, job, reply);
     if (job->fenced != NULL) {
         fence_end(exchange, job, reply);
-    } else if (is_batch && client__reply_begins(reply, "NOFIELD ") &&
+    } else if (is_batch && client__reply_is(reply, "NOFIELD") &&
                fields_define(exchange, job, reply)) {
         kiln_client_reply_free(reply);
     } else if (verdict == ROUTE_FENCE && is_batch && job->slot != 0) {
         fence_begin(exchange, job, reply);
-    } else if (verdict == ROUTE_FENCE && (is_batch || !is_undone(reply))) {
+    } else if (verdict == ROUTE_FENCE && (is_batch || !is_undone(exchange, job, reply))) {
         /* A fence would use up the program's own id, and a schema change has none. */
         client__job_fail(exchange, job, reply);
-    } else if (job->slot != 0 && client__reply_begins(reply, KEPT_REPLY_TOO_BIG)) {
+    } else if (is_batch && job->slot != 0 && job->route.kind == ROUTE_WRITE &&
+               client__reply_is(reply, "TOOBIG")) {
+        /* Without a request id, the reply may be larger. */
         job_stop(exchange, job);
         job->route.kind = ROUTE_BARE_WRITE;
         job->message = (struct ftk_span){0};
+        kiln_client_reply_free(reply);
+    } else if (client__reply_is(reply, "ERR") &&
+               job->part.cost > CLIENT_BATCH_BYTES_MAX - CLIENT_HEAD_BYTES) {
+        /* The node's limit also counts the head. */
+        client__job_end(exchange, job, client__reply_error("TOOBIG %s", reply->data));
         kiln_client_reply_free(reply);
     } else {
         client__job_end(exchange, job, reply);

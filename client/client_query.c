@@ -182,7 +182,7 @@ bool
 client_query_shorten(struct ftk_span *words, size_t count)
 {
     static const char *const limits[] = {"16384", "4096", "1024", "256", "64", "16", "4", "1"};
-    const struct client_operation *operation;
+    const struct batch_operation *operation;
     bool shortened = false;
 
     for (size_t n = 0; n < count && client__operation(words + n, count - n, &operation) == FTK_OK;

@@ -13,31 +13,24 @@ enum { DEPTH_MAX = 32, ERROR_BYTES = 512, DOUBLE_BYTES_MAX = 400 };
 
 /* Codes that are not names of statuses.  A message keeps such a code. */
 static const struct {
-    const char *start;
+    const char *code;
     ftk_status status;
 } codes[] = {
-    {"ERR request is too large", FTK_TOOBIG},
-    {"ERR ", FTK_INVALID},
-    {"CROSSPARTITION ", FTK_INVALID},
-    {"WRONGPARTITION ", FTK_INVALID},
-    {"NOPERM ", FTK_INVALID},
-    {"NOAUTH ", FTK_INVALID},
-    {"NOFIELD ", FTK_NOTFOUND},
-    {"STALEMAP ", FTK_STATE},
-    {"OOM ", FTK_NOSPACE},
+    {"ERR", FTK_INVALID},
+    {"CROSSPARTITION", FTK_INVALID},
+    {"WRONGPARTITION", FTK_INVALID},
+    {"NOPERM", FTK_INVALID},
+    {"NOAUTH", FTK_INVALID},
+    {"NOFIELD", FTK_NOTFOUND},
+    {"STALEMAP", FTK_STATE},
+    {"OOM", FTK_NOSPACE},
 };
-
-static bool
-begins(const char *text, const char *start)
-{
-    return strncmp(text, start, strlen(start)) == 0;
-}
 
 static ftk_status
 code_status(const char *text)
 {
     for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++)
-        if (begins(text, codes[i].start))
+        if (resp_code_is(client__text(text), codes[i].code))
             return codes[i].status;
     return FTK_OK;
 }
@@ -55,7 +48,7 @@ error_status(const char *text, const char **message_out)
     for (ftk_status status = FTK_NOTFOUND; status <= FTK_IN_DOUBT; status++) {
         size_t size = strlen(code_of(status));
 
-        if (begins(text, code_of(status)) && text[size] == ' ') {
+        if (resp_code_is(client__text(text), code_of(status)) && text[size] == ' ') {
             *message_out = text + size + 1;
             return status;
         }
@@ -110,12 +103,6 @@ kiln_reply *
 client__reply_too_big(size_t limit)
 {
     return client__reply_error("TOOBIG the reply of a batch is limited to %zu bytes", limit);
-}
-
-bool
-client__reply_begins(const kiln_reply *reply, const char *start)
-{
-    return reply != NULL && reply->type == KILN_REPLY_ERROR && begins(reply->data, start);
 }
 
 void

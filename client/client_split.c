@@ -28,7 +28,7 @@ struct split {
 };
 
 static ftk_status
-piece_add(struct split *split, uint32_t partition, const struct client_operation *operation,
+piece_add(struct split *split, uint32_t partition, const struct batch_operation *operation,
           const struct ftk_span *words)
 {
     struct client_job **job = &split->jobs[partition];
@@ -66,7 +66,7 @@ guard_add(struct split *split, uint32_t partition, const struct ftk_span *words)
 
 static ftk_status
 piece_take(struct client_divider *divider, uint32_t partition,
-           const struct client_operation *operation, const struct ftk_span *words)
+           const struct batch_operation *operation, const struct ftk_span *words)
 {
     struct split *split = (struct split *)(void *)divider;
     ftk_status rc = FTK_OK;
@@ -77,7 +77,7 @@ piece_take(struct client_divider *divider, uint32_t partition,
         partition = client__spread(divider, split->call->client);
     if (partition != CLIENT_ALL) {
         FTK_TRY(piece_add(split, partition, operation, words));
-        if (operation->scope == CLIENT_RANGE)
+        if (operation->scope == BATCH_BY_RANGE)
             guard_add(split, partition, words);
         return FTK_OK;
     }
@@ -90,7 +90,7 @@ out:
 static ftk_status
 parts_build(struct split *split, const struct ftk_span *words, size_t count)
 {
-    const struct client_operation *operation;
+    const struct batch_operation *operation;
     uint32_t partitions = split->call->map->partition_count;
     ftk_status rc;
 
@@ -170,7 +170,7 @@ errors_renumber(struct split *split)
 /* Write the reply of the operation whose pieces begin at `first`.  Returns their end. */
 static const struct piece *
 pieces_combine(const struct split *split, const struct piece *first,
-               const struct client_operation *operation, struct resp_out out)
+               const struct batch_operation *operation, struct resp_out out)
 {
     const struct piece *end = (const void *)(split->pieces.bytes + split->pieces.size), *at = first;
     const kiln_reply *worst = NULL, *element = NULL;
@@ -199,7 +199,7 @@ replies_write(struct split *split, const struct ftk_span *words, size_t count, s
     const struct piece *at = (const void *)split->pieces.bytes;
     size_t limit = split->writes ? 0 : split->call->reply_bytes_max;
     size_t left = split->pieces.size / sizeof(*at);
-    const struct client_operation *operation;
+    const struct batch_operation *operation;
 
     resp_array(out, split->operation);
     for (size_t n = 0, index = 0; n < count; n += 1 + operation->arity, index++) {

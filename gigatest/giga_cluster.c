@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "ftk/clock.h"
+#include "ftk/status.h"
 #include "gigatest/giga_cluster_internal.h"
 #include "gigatest/giga_database.h"
 
@@ -469,6 +470,7 @@ client_connect(struct giga_cluster *cluster)
                                          .tls_cert = text[GIGA_OPT_TLS_CERT],
                                          .tls_key = text[GIGA_OPT_TLS_KEY]};
     struct ftk_buffer url = {0};
+    char cause[FTK_ERROR_TEXT_MAX];
     kiln_status status;
 
     ftk_buffer_printf(&url, "kiln://%s/%s", text[GIGA_OPT_CLUSTER], cluster->name);
@@ -477,8 +479,10 @@ client_connect(struct giga_cluster *cluster)
     ftk_buffer_release(&url);
     if (status == KILN_OK)
         return 0;
-    if (strstr(kiln_client_error()->text, "is not an address") == NULL)
-        return !giga_cluster__fail("cannot start", NULL);
+    /* The addresses are the cause if another one is accepted.  Opening connects to nothing. */
+    snprintf(cause, sizeof(cause), "%s", kiln_client_error()->text);
+    if (kiln_client_open("kiln://127.0.0.1:1/gigatest", &options, &cluster->client) != KILN_OK)
+        return !giga_cluster__fail("cannot start", cause);
     (void)giga_cluster__fail("--cluster", "expected a list of HOST:PORT, separated by commas");
     return 2;
 }

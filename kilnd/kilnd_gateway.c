@@ -30,6 +30,7 @@ struct gateway_client {
     uint32_t generation; /* an unpartitioned map of the name would send requests back here */
     SSL_CTX *tls;        /* the client holds a reference, so the address identifies it */
     kiln_client *client;
+    atomic_bool interrupted;
     size_t requests;
     uint64_t used_ms;
 };
@@ -47,7 +48,7 @@ is_long(const struct gateway_request *request)
 {
     const struct batch_operation *first = batch_operation_find(request->arguments[0]);
 
-    return request->is_sql || (first != NULL && (first->flags & BATCH_SCHEMA) != 0);
+    return request->is_sql || (first != NULL && first->scope == BATCH_BY_SCHEMA);
 }
 
 struct gateway_call {
@@ -61,15 +62,19 @@ call_stall(struct client_call *call)
     kilnd_workers_stall(((struct gateway_call *)(void *)call)->workers, true);
 }
 
+/* A timeout before the call's own end is a partition's, such as that of a slow query. */
 static void
-reply_write(const struct gateway_request *request, ftk_status status, const kiln_reply *reply)
+reply_write(const struct gateway_request *request, const struct client_call *call,
+            ftk_status status, const kiln_reply *reply)
 {
-    const char *text = ftk_error_last()->text;
+    const struct gateway_client *owner = request->owner;
+    bool is_over =
+        now_ms() >= call->deadline_ms || client_call_is_canceled(call) || owner->interrupted;
 
     if (status == FTK_OK)
         client_reply_write(reply, request->out);
-    else if (status == FTK_TIMEOUT && strncmp(text, CLIENT_UNSERVED, strlen(CLIENT_UNSERVED)) == 0)
-        resp_error(request->out, "CLUSTERDOWN %s", text);
+    else if (status == FTK_TIMEOUT && is_over)
+        resp_error(request->out, "CLUSTERDOWN %s", ftk_error_last()->text);
     else
         client_error_write(status, request->out);
 }
@@ -98,7 +103,7 @@ request_run(struct node_job *job)
     request->deferred = own.call.deferred && rc != FTK_OK && rc != FTK_IN_DOUBT &&
                         !request->task.canceled && now_ms() < own.call.deadline_ms;
     if (!request->deferred)
-        reply_write(request, rc, reply);
+        reply_write(request, &own.call, rc, reply);
     if (own.call.stalled)
         kilnd_workers_stall(workers, false);
     kiln_client_reply_free(reply);
@@ -274,8 +279,10 @@ kilnd_gateway_turn(struct kilnd_gateway *gateway)
 void
 kilnd_gateway_close(struct kilnd_gateway *gateway)
 {
-    for (const struct gateway_client *entry = gateway->clients; entry != NULL; entry = entry->next)
+    for (struct gateway_client *entry = gateway->clients; entry != NULL; entry = entry->next) {
+        entry->interrupted = true;
         client_interrupt(entry->client);
+    }
     kilnd_workers_close(&gateway->workers);
     for (struct gateway_client *next; gateway->clients != NULL; gateway->clients = next) {
         next = gateway->clients->next;

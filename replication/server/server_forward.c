@@ -428,7 +428,7 @@ hint_take(struct session *session, struct ftk_span line)
 
     session->forward->hint = 0;
     if (session->forward->answering->request.group != 1 || line.size < sizeof(code) + 2 ||
-        memcmp(line.bytes, code, strlen(code)) != 0)
+        !resp_code_is(line, "-NOTLEADER"))
         return;
     node_group_status(session->server->options.node, 1, &status);
     for (size_t i = 0; i < status.members->count; i++) {

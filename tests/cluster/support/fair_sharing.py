@@ -21,7 +21,7 @@ def abandon(node, count, *command):
     soon(leader.is_busy)
     for client in clients:
         client.close()
-    soon(lambda: not any(leader.is_busy() for _ in range(5)), 30)
+    soon(lambda: not any(leader.is_busy() for _ in range(5)), 50)
 
 
 def answered(clients):

@@ -6,20 +6,23 @@
 #include <arpa/inet.h>
 #include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "client/client.h"
 #include "ftk/clock.h"
 #include "ftk/thread.h"
+#include "protocol/partitions/partition_schema.h"
 #include "protocol/resp/resp_parse.h"
 #include "tests/support/test.h"
 
 enum { NODES = 3, LINKS_MAX = 64, SCRIPT_MAX = 4, LOG_MAX = 4096, LINE_BYTES = 200 };
 
 /* Besides RESP, a node's script may say: */
-#define CLOSE "close"   /* close the connection without a reply */
-#define SILENT "silent" /* never reply */
+#define CLOSE "close"               /* close the connection without a reply */
+#define SILENT "silent"             /* never reply */
+#define UNDONE "-EXISTS undone\r\n" /* the map gets this as the outcome of the change */
 #define ONE "*1\r\n:1\r\n"
 #define TWO "*2\r\n:0\r\n:0\r\n"
 
@@ -46,6 +49,20 @@ static kiln_client *client;
 static kiln_reply *reply;
 
 /* ---- the nodes ---- */
+
+/* `line` begins with KILN.ONCE, the client and the sequence. */
+static void
+undone_store(const char *line)
+{
+    const char *name = strchr(line, ' ') + 1, *end = strchr(name, ' ');
+    struct ftk_span id = {(const uint8_t *)name, (size_t)(end - name)};
+    struct partition_schema_state state = {
+        .outcome_count = 1,
+        .outcomes = {{partition_schema_request(id, strtoull(end, NULL, 10)), FTK_EXISTS, "no"}}};
+
+    ftk_buffer_clear(&mock.map.schema);
+    partition_schema_state_encode(&state, &mock.map.schema);
+}
 
 static const char *
 answer(int node, const char *line, struct ftk_buffer *scratch)
@@ -74,6 +91,8 @@ answer(int node, const char *line, struct ftk_buffer *scratch)
         return mock.probes[node];
     if (mock.count < LOG_MAX)
         snprintf(mock.log[mock.count++], LINE_BYTES, "%d %.190s", node, line);
+    if (next != NULL && strcmp(next, UNDONE) == 0)
+        undone_store(line);
     if (script[1] != NULL)
         memmove((void *)script, (void *)(script + 1), SCRIPT_MAX * sizeof(*script));
     return next != NULL ? next : SILENT;
@@ -320,7 +339,7 @@ timeout_says_whether_a_write_may_have_run(void)
 static void
 large_reply_is_requested_without_an_id(void)
 {
-    static const char too_big[] = "-TOOBIG the reply of a batch with a request id is limited\r\n";
+    static const char too_big[] = "-TOOBIG no\r\n";
 
     begin();
     mock.probes[0] = ONE;
@@ -330,6 +349,27 @@ large_reply_is_requested_without_an_id(void)
     SCRIPT(0, too_big, CLOSE, ONE);
     CHECK_STATUS(RUN("DELETE person 3"), FTK_IN_DOUBT);
     CHECK_EQ(mock.count, 2);
+    SCRIPT(0, too_big);
+    CHECK_STATUS(RUN("DELETE person 3"), FTK_TOOBIG);
+    CHECK_EQ(mock.count, 2);
+    end();
+}
+
+/* Older nodes do not shorten a page themselves. */
+static void
+large_page_is_requested_with_fewer_rows(void)
+{
+    static const char too_big[] = "-TOOBIG no\r\n";
+
+    begin();
+    SCRIPT(0, too_big, too_big, ONE);
+    CHECK_OK(run(false, KILN_CLIENT_PARTITION, 0, "QUERY p {} 1000 x"));
+    CHECK_HAS(mock.log[2], "QUERY p {} 64 x");
+    SCRIPT(0, too_big);
+    CHECK_STATUS(run(false, KILN_CLIENT_PARTITION, 0, "QUERY p {} 3 x"), FTK_TOOBIG);
+    CHECK(mock.count == 2 && strstr(mock.log[1], "{} 1 x") != NULL);
+    CHECK_STATUS(run(false, KILN_CLIENT_PARTITION, 0, "SCAN p 1 1000"), FTK_TOOBIG);
+    CHECK_EQ(mock.count, 1);
     end();
 }
 
@@ -435,8 +475,10 @@ error_of_a_repeated_schema_change_is_in_doubt(void)
     mock.probes[0] = ONE;
     SCRIPT(0, CLOSE, "-NOPERM no\r\n");
     CHECK_STATUS(RUN("CONTAINER c"), FTK_IN_DOUBT);
-    SCRIPT(0, "-UNKNOWN in progress\r\n", "-EXISTS the change was undone: partition 1: no\r\n");
+    SCRIPT(0, "-UNKNOWN in progress\r\n", UNDONE);
     CHECK_STATUS(RUN("UNIQUE c u f"), FTK_EXISTS);
+    SCRIPT(0, CLOSE, "-EXISTS the change was undone: but the map does not say so\r\n");
+    CHECK_STATUS(RUN("UNIQUE c u f"), FTK_IN_DOUBT);
     SCRIPT(0, CLOSE, ONE);
     CHECK_OK(RUN("CONTAINER c"));
     end();
@@ -482,9 +524,7 @@ refused_drop_does_not_disturb_other_calls(void)
 static void
 database_that_has_become_partitioned_is_noticed(void)
 {
-    static const char *const errors[] = {
-        "-CROSSPARTITION operation 2\r\n",
-        "-INVALID database shop is partitioned, and this command takes one partition\r\n"};
+    static const char *const errors[] = {"-CROSSPARTITION operation 2\r\n", "-INVALID no\r\n"};
     uint32_t partitions;
 
     for (size_t i = 0; i < 2; i++) {
@@ -738,9 +778,9 @@ TEST_MAIN("client_retries", TEST(redirect_is_followed_and_remembered),
           TEST(error_after_a_loss_is_confirmed_by_a_fence),
           TEST(timeout_says_whether_a_write_may_have_run),
           TEST(large_reply_is_requested_without_an_id), TEST(only_newer_maps_are_taken),
-          TEST(map_of_a_rebuilt_cluster_is_taken), TEST(stale_read_passes_silent_and_closed_copies),
-          TEST(split_batch_reports_each_part), TEST(missing_fields_are_defined),
-          TEST(only_a_write_without_effect_is_deferred),
+          TEST(large_page_is_requested_with_fewer_rows), TEST(map_of_a_rebuilt_cluster_is_taken),
+          TEST(stale_read_passes_silent_and_closed_copies), TEST(split_batch_reports_each_part),
+          TEST(missing_fields_are_defined), TEST(only_a_write_without_effect_is_deferred),
           TEST(error_of_a_repeated_schema_change_is_in_doubt), TEST(lost_drop_is_not_repeated),
           TEST(refused_drop_does_not_disturb_other_calls),
           TEST(database_that_has_become_partitioned_is_noticed),
