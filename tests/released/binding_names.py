@@ -38,10 +38,17 @@ def members(node: ast.ClassDef, definitions: Dict[str, ast.stmt]) -> Iterator[as
 
 
 def python_names(source: str) -> Names:
+    """The names of the package, and those of kiln.aio, whose classes have the same names."""
+    package = f"{source}/bindings/python/kiln"
+    aio = module_names(f"{package}/aio.py")
+    return {**module_names(f"{package}/_*.py"), **{f"aio.{name}": aio[name] for name in aio}}
+
+
+def module_names(pattern: str) -> Names:
     """The names of __all__ and the members of its classes, each with its parameters."""
     definitions: Dict[str, ast.stmt] = {}
     names: Names = {}
-    for path in sorted(glob.glob(f"{source}/bindings/python/kiln/*.py")):
+    for path in sorted(glob.glob(pattern)):
         for node in ast.parse(read(path)).body:
             if isinstance(node, (ast.ClassDef, ast.FunctionDef)):
                 definitions[node.name] = node
