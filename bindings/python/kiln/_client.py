@@ -18,8 +18,8 @@ from ._database import Database
 from ._dictionary import Record, Values
 from ._exit import watch_forked_child
 from ._json import from_json, to_json
-from ._library import (Bytes, Error, ExistsError, InvalidError, Path, TooBigError, as_name, as_path,
-                       lib, milliseconds, sized, unsigned)
+from ._library import (Bytes, Error, ExistsError, InvalidError, NotFoundError, Path, TooBigError,
+                       as_name, as_path, lib, milliseconds, sized, unsigned)
 from ._sql import Parameters, Rows
 
 _PAGE = 1000  # rows
@@ -190,11 +190,23 @@ class Client:
 
         It returns the record's new version, or 0 if the container keeps none.
         """
-        batch = Batch().patch(container, id, fields)
-        for name, value in fields.items():
-            if value is None or (isinstance(value, (list, tuple)) and not value):
+        def run(removed: list[str]) -> int:
+            batch = Batch().patch(container, id, fields)
+            for name in removed:
                 batch.unset(container, id, name)
-        return int(self.transact(batch)[-1])
+            return int(self.transact(batch)[-1])
+
+        names = [name for name, value in fields.items()
+                 if value is None or (isinstance(value, (list, tuple)) and not value)]
+        try:
+            return run(names)
+        except NotFoundError:
+            if not names:
+                raise
+        # UNSET refuses a field that is not defined, and no record has such a field.
+        defined = {field["name"] for field in self.split(Batch().operation("SCHEMA"))[0]["fields"]
+                   if field["container"] in (None, container.encode())}
+        return run([name for name in names if name.encode() in defined])
 
     def get(self, container: str, id: int) -> Record | None:
         """The record with this id, or None."""
