@@ -7,13 +7,14 @@
  *
  * A get through kiln.h begins a reader, gets and ends the reader.  A get through the client builds a
  * batch, runs it and frees the reply.  Each side has its own database, with the same contents.
+ * The rows fit the processor's cache, so that cache misses do not hide the cost of the client.
  */
 #include <kiln_client.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
 
-enum { ROWS = 100000, KEY_BYTES = 16, VALUE_BYTES = 100, PATH_BYTES = 4096, JSON_BYTES = 128 };
+enum { ROWS = 1000, KEY_BYTES = 16, VALUE_BYTES = 100, PATH_BYTES = 4096, JSON_BYTES = 128 };
 
 static kiln_db *db;
 static kiln_coll coll;
