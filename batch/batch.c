@@ -300,25 +300,42 @@ failure_reply(const struct batch *batch, struct batch_step *step, ftk_status sta
     }
 }
 
+void
+batch_scratch_release(struct batch_scratch *scratch)
+{
+    for (size_t i = 0; i < sizeof(scratch->records) / sizeof(scratch->records[0]); i++)
+        kiln_record_free(scratch->records[i]);
+    ftk_buffer_release(&scratch->text);
+}
+
+/* `kept` may be NULL. */
 static ftk_status
-step_open(struct batch_step *step)
+step_open(struct batch_step *step, const struct batch_scratch *kept)
 {
     ftk_status rc = FTK_OK;
 
+    if (kept != NULL) {
+        memcpy(step->records, kept->records, sizeof(step->records));
+        step->text = kept->text;
+    }
     for (size_t i = 0; rc == FTK_OK && i < sizeof(step->records) / sizeof(step->records[0]); i++)
-        rc = kiln_record_new(&step->records[i]);
+        if (step->records[i] == NULL)
+            rc = kiln_record_new(&step->records[i]);
     return rc;
 }
 
 static void
-step_close(struct batch_step *step)
+step_close(struct batch_step *step, struct batch_scratch *kept)
 {
-    if (step->txn != NULL)
-        kiln_txn_abort(step->txn);
-    for (size_t i = 0; i < sizeof(step->records) / sizeof(step->records[0]); i++)
-        kiln_record_free(step->records[i]);
+    struct batch_scratch scratch = {{step->records[0], step->records[1], step->records[2]},
+                                    step->text};
+
+    kiln_txn_abort(step->txn);
+    if (kept != NULL)
+        *kept = scratch;
+    else
+        batch_scratch_release(&scratch);
     ftk_buffer_release(&step->items);
-    ftk_buffer_release(&step->text);
     ftk_buffer_release(&step->rules.containers);
 }
 
@@ -404,7 +421,7 @@ batch_run_together(struct batch *first, kiln_db *db)
     bool deposed;
     ftk_status rc;
 
-    FTK_TRY(step_open(&step));
+    FTK_TRY(step_open(&step, NULL));
     rc = writers_try(first, db, false, &step, &rest);
     if (rc != FTK_OK && step.changed) {
         kiln_txn_abort(step.txn);
@@ -428,7 +445,7 @@ out:
             resp_error(batch->out, "TRYAGAIN the state that the batch has read was not committed");
         }
     }
-    step_close(&step);
+    step_close(&step, NULL);
     return rest;
 }
 
@@ -446,7 +463,7 @@ batch_run(const struct batch *batch, kiln_db *db, struct resp_out out)
         (void)batch_run_together(&alone, db);
         return;
     }
-    FTK_TRY(step_open(&step));
+    FTK_TRY(step_open(&step, batch->scratch));
     FTK_TRY(kiln_txn_begin(db, KILN_READ, &step.txn));
     if (batch->partition_count > 0)
         FTK_TRY(batch__rules_load(batch, &step));
@@ -454,5 +471,5 @@ batch_run(const struct batch *batch, kiln_db *db, struct resp_out out)
 out:
     if (rc != FTK_OK)
         failure_reply(batch, &step, rc);
-    step_close(&step);
+    step_close(&step, batch->scratch);
 }

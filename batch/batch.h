@@ -30,6 +30,14 @@ struct batch_turn {
     atomic_bool yields;   /* the starter sets it: the run is to begin no further batch */
 };
 
+/* Memory that one batch can leave to the next.  All zero is empty. */
+struct batch_scratch {
+    kiln_record *records[3];
+    struct ftk_buffer text;
+};
+
+void batch_scratch_release(struct batch_scratch *scratch);
+
 /* All spans are borrowed. */
 struct batch {
     const struct ftk_span *arguments; /* each operation's name, then its arguments */
@@ -47,6 +55,7 @@ struct batch {
      * times out, and its commit is durable whatever the database's default. */
     uint64_t deadline_ms;
     bool unreplicated; /* the database has one copy, whose readers see every commit */
+    struct batch_scratch *scratch; /* for batch_run of a reading batch; may be NULL */
 
     /* Another thread may set these flags, to stop the batch.  Each may be NULL. */
     const atomic_bool *canceled; /* no client waits for the reply; a short write still commits */

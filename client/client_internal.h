@@ -75,6 +75,7 @@ struct kiln_client {
     /* A database in this process has one of these. */
     kiln_db *attached;
     char *path; /* absolute */
+    struct client_spare *_Atomic spare;
 
     struct ftk_mutex mutex; /* guards the rest, and the references of views */
     struct client_directory *directory; /* of `path`; a change also needs the table's mutex */
@@ -335,6 +336,7 @@ void client__fetch_init(const kiln_client *client, struct client_job *job, uint6
 kiln_reply *client__local_run(const struct client_call *call, const struct client_request *request,
                               uint64_t deadline_ms);
 kiln_reply *client__local_job_run(const struct client_call *call, const struct client_job *job);
+void client__spare_free(struct client_spare *spare); /* NULL is fine */
 
 extern unsigned client__forks; /* how often this process is the child of a fork */
 

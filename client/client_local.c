@@ -5,6 +5,24 @@
 #include "engine/api/api_replica.h"
 #include "ftk/mem.h"
 
+enum { SPARE_BYTES_MAX = 64 << 10 };
+
+/* A client keeps the memory of one request for the next, because allocations would dominate a get. */
+struct client_spare {
+    struct batch_scratch scratch;
+    struct ftk_buffer reply;
+};
+
+void
+client__spare_free(struct client_spare *spare)
+{
+    if (spare == NULL)
+        return;
+    batch_scratch_release(&spare->scratch);
+    ftk_buffer_release(&spare->reply);
+    ftk_free(spare);
+}
+
 /* Wait until the replica has the commits that a read must see. */
 static ftk_status
 replica_await(const struct client_call *call, const struct batch *batch, kiln_db *db,
@@ -59,13 +77,17 @@ client__local_run(const struct client_call *call, const struct client_request *r
                           .is_sql = request->command == CLIENT_SQL,
                           .canceled = call->canceled,
                           .deadline_ms = deadline_ms};
-    struct ftk_buffer bytes = {0};
-    struct resp_out out = {&bytes, true};
+    struct client_spare *spare = atomic_exchange(&call->client->spare, NULL);
+    struct resp_out out;
     kiln_reply *reply = NULL;
     size_t cost = 0;
     ftk_status rc;
 
     FTK_ASSERT(client__is_local(call->client) && deadline_ms != 0);
+    if (spare == NULL && FTK_NEW(&spare) != FTK_OK)
+        return NULL;
+    batch.scratch = &spare->scratch;
+    out = (struct resp_out){&spare->reply, true};
     for (size_t i = 0; i < request->count; i++)
         cost += CLIENT_WORD_BYTES + request->arguments[i].size;
     if (request->command != CLIENT_TXN && request->command != CLIENT_SQL)
@@ -74,9 +96,13 @@ client__local_run(const struct client_call *call, const struct client_request *r
         rc = request_run(call, &batch, out);
     if (rc != FTK_OK)
         client_error_write(rc, out);
-    if (!bytes.failed)
-        (void)client_reply_parse(ftk_buffer_span(&bytes), &reply);
-    ftk_buffer_release(&bytes);
+    if (!spare->reply.failed)
+        (void)client_reply_parse(ftk_buffer_span(&spare->reply), &reply);
+    ftk_buffer_clear(&spare->reply);
+    ftk_buffer_clear(&spare->scratch.text);
+    if (spare->reply.capacity + spare->scratch.text.capacity <= SPARE_BYTES_MAX)
+        spare = atomic_exchange(&call->client->spare, spare);
+    client__spare_free(spare);
     if (client__reply_is(reply, "TRYAGAIN")) { /* there is no other node to try */
         kiln_reply *refusal = client__reply_error("NOT_LEADER%s", strchr(reply->data, ' '));
 

@@ -238,6 +238,7 @@ kiln_client_close(kiln_client *client)
     ftk_free(client->suspect_ms);
     ftk_free(client->members);
     ftk_free(client->groups);
+    client__spare_free(client->spare);
     ftk_free(client->path);
     ftk_free(client);
     (void)client__leave(FTK_OK);
