@@ -54,7 +54,7 @@ struct batch {
     /* For a caller that is not a server.  With a deadline, in ftk_clock_ns() / 1000000, the batch
      * times out, and its commit is durable whatever the database's default. */
     uint64_t deadline_ms;
-    bool unreplicated; /* the database has one copy, whose readers see every commit */
+    bool unreplicated;             /* the database has one copy, whose readers see every commit */
     struct batch_scratch *scratch; /* for batch_run of a reading batch; may be NULL */
 
     /* Another thread may set these flags, to stop the batch.  Each may be NULL. */
@@ -140,11 +140,6 @@ struct batch_step {
     bool writer, unreplicated;
     bool changed; /* the batch has begun an operation that writes */
 };
-
-/* The code of each operation of protocol/operations.h is in one of these, or in batch_operations.c. */
-typedef ftk_status (*batch_runner)(struct batch_step *step);
-extern const batch_runner batch__key_runners[BATCH_OPS], batch__schema_runners[BATCH_OPS],
-    batch__find_runners[BATCH_OPS];
 
 ftk_status batch_operation_run(const struct batch_operation *operation, struct batch_step *step);
 

@@ -10,9 +10,10 @@
 
 enum { BATCH_LIMIT_MAX = 100000 };
 
-/* Each ends with a row without a name. */
-extern const struct batch_operation batch__key_operations[], batch__schema_operations[],
-    batch__find_operations[];
+/* The code of each operation is in one of these, or in batch_operations.c. */
+typedef ftk_status (*batch_runner)(struct batch_step *step);
+extern const batch_runner batch__key_runners[BATCH_OPS], batch__schema_runners[BATCH_OPS],
+    batch__find_runners[BATCH_OPS];
 
 bool batch__is_word(struct ftk_span text, const char *word); /* in any case */
 ftk_status batch__name(struct ftk_span text, char name[KILN_NAME_MAX + 1]);

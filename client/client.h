@@ -70,9 +70,6 @@ struct client_request {
  */
 ftk_status client_send(struct client_call *call, struct client_request *requests, size_t count);
 
-/* How the message of FTK_TIMEOUT begins when no node has served a request in time. */
-#define CLIENT_UNSERVED "no node served "
-
 /* ---- for the gateway ---- */
 
 /* As kiln_client_open, but with these credentials.  They are copied, and `tls` gets a reference.

@@ -239,7 +239,8 @@ client__directory_drop(kiln_client *client, uint64_t deadline_ms)
     if ((own = client->directory) != NULL && own != entry && !own->busy) {
         if (entry->busy)
             entry_settle(entry);
-        FTK_TRY(FTK_FAIL(FTK_STATE, "cannot drop %.170s: it was replaced since the client opened it",
+        FTK_TRY(FTK_FAIL(FTK_STATE,
+                         "cannot drop %.170s: it was replaced since the client opened it",
                          client->path));
     }
     entry->busy = true;

@@ -260,7 +260,7 @@ job_expire(struct client_exchange *exchange, struct client_job *job)
     else
         snprintf(name, sizeof(name), "database %s", call->client->database);
     client__job_fail(exchange, job,
-                     client__reply_error("TIMEOUT " CLIENT_UNSERVED "%s in time%s%s", name,
+                     client__reply_error("TIMEOUT no node served %s in time%s%s", name,
                                          job->cause[0] != 0 ? ": " : "", job->cause));
 }
 
@@ -455,7 +455,8 @@ client__exchange_turn(struct client_exchange *exchange, bool waits)
         uint64_t due_ms;
 
         if (exchange->canceled && !job->done)
-            client__job_fail(exchange, job, client__reply_error("CANCELED the call was interrupted"));
+            client__job_fail(exchange, job,
+                             client__reply_error("CANCELED the call was interrupted"));
         due_ms = job_advance(exchange, job);
         until_ms = due_ms < until_ms ? due_ms : until_ms;
     }

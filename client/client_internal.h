@@ -77,7 +77,7 @@ struct kiln_client {
     char *path; /* absolute */
     struct client_spare *_Atomic spare;
 
-    struct ftk_mutex mutex; /* guards the rest, and the references of views */
+    struct ftk_mutex mutex;             /* guards the rest, and the references of views */
     struct client_directory *directory; /* of `path`; a change also needs the table's mutex */
     struct net_credentials credentials;
     char rejection[FTK_ERROR_TEXT_MAX]; /* the cause of the last route_group.rejected_ms */
@@ -374,7 +374,6 @@ void client__stall_end(struct client_call *call, const struct client_job *job);
 kiln_reply *client__reply_error(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* The error of replies that exceed `limit`. */
 kiln_reply *client__reply_too_big(size_t limit);
-bool client__reply_begins(const kiln_reply *reply, const char *start); /* an error's text */
 /* Is it an error with this code? */
 static inline bool
 client__reply_is(const kiln_reply *reply, const char *code)

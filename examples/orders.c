@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * orders.c -- an application: a client of a partitioned database.
+ * orders.c -- an application: one client program for a directory and for a cluster.
  *
- *     cc orders.c -lkiln-client && ./a.out kiln://127.0.0.1:7379/shop
+ *     cc orders.c -lkiln-client
+ *     ./a.out shop.db                          a directory
+ *     ./a.out kiln://127.0.0.1:7379/shop       a replicated database
+ *     ./a.out kiln://127.0.0.1:7379/shop 8     a database with 8 partitions
  *
- * It creates the database, loads orders, and reads them back.  All orders of a customer are in one
- * partition, because `customer` is the partition key.
+ * It creates the database, loads orders, and reads them back.  With partitions, all orders of a
+ * customer are in one, because `customer` is the partition key.
  */
 #include <inttypes.h>
 #include <kiln_client.h>
@@ -27,7 +30,6 @@ define(kiln_client *client, kiln_client_batch *batch)
     static const char *const words[] = {"CONTAINER", "orders",       "FIELD",  "customer",
                                         "text",      "PARTITIONKEY", "orders", "customer"};
 
-    check(kiln_client_create(client, 8, 0));
     kiln_client_batch_words(batch, sizeof(words) / sizeof(words[0]), words, NULL);
     check(kiln_client_transact(client, batch, NULL, NULL));
 }
@@ -57,11 +59,12 @@ main(int argc, char **argv)
     kiln_client *client;
     kiln_reply *reply;
 
-    if (argc != 2) {
-        fprintf(stderr, "usage: orders kiln://HOST:PORT/DATABASE\n");
+    if (argc != 2 && argc != 3) {
+        fprintf(stderr, "usage: orders DIRECTORY | kiln://HOST:PORT/DATABASE [PARTITIONS]\n");
         return 2;
     }
     check(kiln_client_open(argv[1], NULL, &client));
+    check(kiln_client_create(client, argc == 3 ? (uint32_t)strtoul(argv[2], NULL, 10) : 0, 0));
     check(kiln_client_batch_new(&batch));
     define(client, batch);
     load(client, batch);

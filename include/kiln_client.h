@@ -1,23 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * kiln_client.h -- a client of one database of a cluster, with or without partitions.
+ * kiln_client.h -- a client of one database: in a directory, open in this process, or of a cluster.
  *
- * Link with -lkiln-client.  The library needs neither libkiln nor libkiln-cluster, and a program
- * may use it together with either.  The conventions are those of kiln.h, except that the message of
- * a failure comes from kiln_client_error.  The guide is docs/partitions.md.
+ * Link with -lkiln-client.  Add -lkiln or -lkiln-cluster if the program calls their functions; all
+ * of them share one engine.  The conventions are those of kiln.h, except that the message of a
+ * failure comes from kiln_client_error.  The guide is docs/client.md.
  *
- * The client caches the database's map, sends each request to a node that can serve it, and retries
- * until the call's timeout.  A write carries a request id, so a retry never applies it twice.
- * A call that contacts the cluster returns the status of the node's reply, or one of these:
+ * On a cluster, the client sends each request to a node that can serve it, and retries until the
+ * call's timeout.  A retry never applies a write twice.  A database in the process behaves as one
+ * without partitions, with the same limits.  A write is on stable storage when it returns.
+ * A call returns the status of the request, or one of these:
  *
- *   KILN_TIMEOUT   no node served the request in time; it had no effect
- *   KILN_IN_DOUBT  the client could not learn the outcome of a write; it may still take effect
- *   KILN_NOTFOUND  the database does not exist
- *   KILN_INVALID   a node rejected the certificate or the password, or the user lacks the right
+ *   KILN_TIMEOUT     the request was not served in time; it had no effect
+ *   KILN_CANCELED    the callback of kiln_interrupt_set ended the call; it had no effect
+ *   KILN_IN_DOUBT    the client could not learn the outcome of a write; it may still take effect
+ *   KILN_NOTFOUND    the database does not exist
+ *   KILN_INVALID     a node rejected the certificate or the password, or the user lacks the right
+ *   KILN_NOT_LEADER  the client is attached to a follower, and the request is not a stale read
  *
  * Threads may share a client.  A batch, a reply or a loader is for one thread at a time.  The
- * library starts no thread and changes no signal disposition.  In a forked child, calls on the
- * parent's client return KILN_STATE.
+ * library changes no signal disposition, and only an open directory starts threads.  In a forked
+ * child, calls on the parent's client return KILN_STATE.
  */
 #ifndef KILN_CLIENT_H
 #define KILN_CLIENT_H
@@ -34,7 +37,8 @@ typedef struct kiln_client_batch kiln_client_batch;
 typedef struct kiln_client_cursor kiln_client_cursor;
 typedef struct kiln_client_loader kiln_client_loader;
 
-/* The failure of this thread's last call.  It is borrowed until the thread's next call. */
+/* This thread's last failure of a kiln_client call.  It is borrowed until the thread's next such
+ * call.  These calls do not change kiln_error_last, and those of kiln.h do not change this. */
 KILN_API const kiln_error *kiln_client_error(void);
 KILN_API const char *kiln_client_status_name(kiln_status status); /* static, such as "TIMEOUT" */
 
@@ -83,23 +87,34 @@ typedef struct kiln_client_options {
 static inline void kiln_client_options_init(kiln_client_options *options) { KILN_SIZED(options); }
 
 /*
- * Create a client for `url`, which is "kiln://host:port,host:port/database".  One reachable node is
- * enough.  The first request connects, so the database need not exist yet.  `options` may be NULL,
- * and is copied.
+ * Create a client.  The database need not exist yet.  `options` may be NULL, and is copied.
  *
- * errors: KILN_INVALID (the address, or a TLS file), KILN_NOTFOUND (the password file), KILN_NOMEM.
+ * `target` is "kiln://host:port,host:port/database" or a directory.  One reachable node is enough,
+ * and the first request connects.  A directory is resolved now, and opened if it has a database.
+ * Its clients in this process share that database, and the last one closes it.  A directory must
+ * begin with "./" if it has "://", or a colon before its first slash.
+ *
+ * errors: KILN_INVALID (the target, or a TLS file), KILN_NOTFOUND (the password file), KILN_NOMEM;
+ * KILN_INUSE (another process or kiln_open has the directory), and the other errors of kiln_open.
  */
-KILN_API kiln_status kiln_client_open(const char *url, const kiln_client_options *options,
+KILN_API kiln_status kiln_client_open(const char *target, const kiln_client_options *options,
                                       kiln_client **client_out);
-/* Create a client for a database that is open in this process.  Close the client first. */
+/*
+ * Create a client for a database from kiln_open or kiln_node_db.  The client never creates, drops or
+ * closes it.  Close the client first.
+ *
+ * errors: KILN_STATE (the program has a second copy of the engine), KILN_INVALID, KILN_NOMEM.
+ */
 KILN_API kiln_status kiln_client_attach(kiln_db *db, const kiln_client_options *options,
                                         kiln_client **client_out);
 /* Close its loaders first.  No other call may be in progress.  NULL is fine. */
 KILN_API void kiln_client_close(kiln_client *client);
 
 /* Create the database.  With 0 partitions it has none, and every member holds a copy.  0 copies
- * selects the cluster's default.  errors: KILN_EXISTS, KILN_INVALID. */
+ * selects the cluster's default.  errors: KILN_EXISTS, KILN_INVALID (partitions in a directory). */
 KILN_API kiln_status kiln_client_create(kiln_client *client, uint32_t partitions, uint32_t copies);
+/* Drop the database.  In a directory it waits for the calls in progress, and keeps other files.
+ * errors: KILN_NOTFOUND, KILN_STATE (it is attached, or the directory was replaced). */
 KILN_API kiln_status kiln_client_drop(kiln_client *client);
 
 /* Fetch the map, and return the number of partitions; 0 if the database has none. */
@@ -108,7 +123,8 @@ KILN_API kiln_status kiln_client_partitions(kiln_client *client, uint32_t *count
 /*
  * Find a key or, if `key` is NULL, the record `id`.  Partition n holds the ids that equal n modulo
  * the number of partitions.  The reply is an array of the partition's number and an array of the
- * addresses of its copies, with the presumed leader first.  It comes from the cached map.
+ * addresses of its copies, with the presumed leader first.  It comes from the cached map.  A
+ * database in the process has no addresses.
  */
 KILN_API kiln_status kiln_client_where(kiln_client *client, const void *key, size_t key_size,
                                        uint64_t id, kiln_reply **reply_out);
@@ -150,7 +166,7 @@ KILN_API kiln_status kiln_client_batch_delete(kiln_client_batch *batch, const ch
 
 /* QUERY: filter, order, select and group, as docs/commands.md describes.  Its reply is a position
  * and up to `limit` rows.  Pass the position back for the next page; it is empty at the start and
- * at the end. */
+ * at the end.  A page has fewer rows if they are large, so only an empty position marks the end. */
 KILN_API kiln_status kiln_client_batch_query(kiln_client_batch *batch, const char *container,
                                              const char *json, uint32_t limit, const void *position,
                                              size_t position_size);

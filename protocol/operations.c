@@ -3,8 +3,8 @@
 #include "protocol/operations.h"
 
 #define ROW(name, arity, scope, flags)                                                             \
-    {#name, sizeof(#name) - 1, arity, BATCH_OP_##name, BATCH_BY_##scope, (flags) | (BATCH_BY_##scope == BATCH_BY_SCHEMA ? BATCH_SCHEMA : 0),                    \
-     ((flags)&BATCH_WRITES) != 0},
+    {#name, sizeof(#name) - 1,          arity, BATCH_OP_##name, BATCH_BY_##scope,                  \
+     flags, ((flags)&BATCH_WRITES) != 0},
 static const struct batch_operation operations[BATCH_OPS] = {BATCH_OPERATIONS(ROW)};
 
 /* Names have only capital letters, and match in any case. */

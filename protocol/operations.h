@@ -23,7 +23,6 @@ enum { /* batch_operation.flags */
        BATCH_FREES = 2,     /* it writes, but adds no data */
        BATCH_CONTAINER = 4, /* the first argument names a container */
        BATCH_ID = 8,        /* the second is the id of a record */
-       BATCH_SCHEMA = 16,
        BATCH_REMOVES = BATCH_WRITES | BATCH_FREES,
        BATCH_RECORD = BATCH_CONTAINER | BATCH_ID,
 };

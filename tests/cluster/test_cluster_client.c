@@ -356,7 +356,9 @@ programs_check(void)
 {
     const char *build = getenv("KILN_BUILD");
 
-    RIG_SHELL(0, "%s/examples/orders kiln://%s/example", build, ADDRESS(0));
+    RIG_SHELL(0, "%s/examples/orders example.db", build);
+    CHECK_HAS(rig_shell_output(), "\"cents\":250} is one of 1002 orders");
+    RIG_SHELL(0, "%s/examples/orders kiln://%s/example 8", build, ADDRESS(0));
     CHECK_HAS(rig_shell_output(), "\"cents\":250} is one of 1002 orders");
     RIG_SHELL(0, "%s/bin/gigatest 3001 --cluster %s --partitions 3 --copies 2 --ids scattered",
               build, ADDRESS(0));

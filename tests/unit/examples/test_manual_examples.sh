@@ -23,7 +23,7 @@ run() {
     blocks c "$2" >example.c
     ${KILN_CC:-gcc} -std=c11 -Wall -Wextra -pedantic -Werror ${KILN_SANITIZE:+"-fsanitize=$KILN_SANITIZE"} \
         -I"$KILN_SRC/include" -o example example.c -L"$KILN_BUILD/lib" -Wl,-rpath,"$KILN_BUILD/lib" \
-        -lkiln && ./example
+        -lkiln-client -lkiln && ./example
 }
 
 # check LANGUAGE PAGE -- succeed if the program and the commands print what the page says
@@ -48,6 +48,7 @@ expect() {
 
 expect c README.md
 expect c docs/queries.md
+expect c docs/client.md
 for page in docs/guide.md docs/records.md; do
     expect c $page
     # A sanitized library cannot be loaded by a plain interpreter.
