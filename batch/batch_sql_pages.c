@@ -17,10 +17,7 @@
 #include "protocol/partitions/partition_page.h"
 #include "sql/sql_partitions.h"
 
-enum {
-    RANGE_AFTER = 'r', /* a continuation with an id, and the number of records in the next range */
-    RANGE_DIVISOR = 4,
-};
+enum { RANGE_DIVISOR = 4 };
 enum { SURVEYS, TABLE, BEFORE, CONDITION, AFTER, VALUES }; /* the arguments of SQLPAGE */
 
 struct session {
@@ -180,8 +177,10 @@ batch__sql_table_run(struct batch_step *step)
         rc = survey_reply(&session, SQL_SURVEY_SAMPLE);
     else if (batch__is_word(action, "ALL"))
         rc = survey_reply(&session, SQL_SURVEY_ALL);
+    else if (batch__is_word(action, "NUMBER"))
+        resp_integer(step->out, session.container);
     else
-        rc = FTK_FAIL(FTK_INVALID, "the action is FEW, SAMPLE, ALL or COLUMNS");
+        rc = FTK_FAIL(FTK_INVALID, "the action is FEW, SAMPLE, ALL, COLUMNS or NUMBER");
 out:
     kiln_sql_close(session.sql);
     return rc;
@@ -289,7 +288,7 @@ range_list(struct session *session, struct batch_list *list)
 {
     const struct batch_page *page = &session->step->page;
     struct ftk_reader continuation = {.left = page->continuation};
-    bool resumes = ftk_reader_u8(&continuation) == RANGE_AFTER;
+    bool resumes = ftk_reader_u8(&continuation) == BATCH_SQL_RANGE_AFTER;
     int64_t after = resumes ? (int64_t)(ftk_reader_u64(&continuation) & INT64_MAX) : 0;
     uint64_t records = resumes ? ftk_reader_u64(&continuation) : 0; /* 0: all */
     int64_t last = INT64_MAX;
@@ -312,7 +311,7 @@ range_list(struct session *session, struct batch_list *list)
     if (last < INT64_MAX) {
         bool sparse = list->rows.size + list->index.size < page->bytes / 3;
 
-        ftk_buffer_u8(&list->next, RANGE_AFTER);
+        ftk_buffer_u8(&list->next, BATCH_SQL_RANGE_AFTER);
         ftk_buffer_u64(&list->next, (uint64_t)last);
         ftk_buffer_u64(&list->next, sparse ? 2 * records : records);
     }

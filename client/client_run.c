@@ -30,8 +30,8 @@ struct run {
     uint32_t pinned;
     const struct ftk_span *words;
     size_t count, operations;
-    size_t scopes[CLIENT_SCHEMA + 1]; /* operations of each */
-    size_t guards;                    /* that follow the operations in `words` */
+    size_t scopes[BATCH_BY_SCHEMA + 1]; /* operations of each */
+    size_t guards;                      /* that follow the operations in `words` */
     bool writes;
     uint32_t partition; /* of the transaction so far */
     bool spans;         /* it has operations of several */
@@ -67,7 +67,7 @@ client__call_begin(kiln_client *client, const kiln_client_call *given, struct cl
 static ftk_status
 operations_check(struct run *run)
 {
-    const struct client_operation *operation;
+    const struct batch_operation *operation;
     ftk_status rc = FTK_OK;
 
     for (size_t n = 0; n < run->count; n += 1 + operation->arity) {
@@ -126,7 +126,7 @@ schema_change(struct run *run, kiln_reply **reply_out)
 {
     ftk_status rc;
 
-    if (run->scopes[CLIENT_SCHEMA] != run->operations)
+    if (run->scopes[BATCH_BY_SCHEMA] != run->operations)
         return FTK_FAIL(FTK_INVALID, "CROSSPARTITION a schema change concerns all partitions, so "
                                      "its batch cannot have other operations");
     rc = whole_send(run, CLIENT_ALTER, 0, reply_out);
@@ -136,7 +136,7 @@ schema_change(struct run *run, kiln_reply **reply_out)
 
 static ftk_status
 partition_join(struct client_divider *divider, uint32_t partition,
-               const struct client_operation *operation, const struct ftk_span *words)
+               const struct batch_operation *operation, const struct ftk_span *words)
 {
     struct run *run = (struct run *)(void *)divider;
 
@@ -174,8 +174,8 @@ static ftk_status
 guarded_send(struct run *run, uint32_t partition, kiln_reply **reply_out)
 {
     const struct ftk_span *given = run->words;
-    size_t count = run->count, ranges = run->scopes[CLIENT_RANGE];
-    const struct client_operation *operation;
+    size_t count = run->count, ranges = run->scopes[BATCH_BY_RANGE];
+    const struct batch_operation *operation;
     struct client_guard *guards = NULL;
     struct ftk_span *words = NULL;
     ftk_status rc;
@@ -187,7 +187,7 @@ guarded_send(struct run *run, uint32_t partition, kiln_reply **reply_out)
     run->words = memcpy(words, given, count * sizeof(*words));
     for (size_t n = 0; n < count; n += 1 + operation->arity) {
         (void)client__operation(given + n, count - n, &operation);
-        if (operation->scope != CLIENT_RANGE)
+        if (operation->scope != BATCH_BY_RANGE)
             continue;
         client_query_guard(&run->divider.view->schema, given + n, &guards[run->guards]);
         if (client_guard_words(&guards[run->guards], words + run->count) > 0) {
@@ -208,7 +208,7 @@ out:
 static ftk_status
 transaction_run(struct run *run, kiln_reply **reply_out)
 {
-    const struct client_operation *operation;
+    const struct batch_operation *operation;
 
     run->partition = CLIENT_ANY;
     for (size_t n = 0, index = 0; n < run->count; n += 1 + operation->arity, index++) {
@@ -222,7 +222,7 @@ transaction_run(struct run *run, kiln_reply **reply_out)
         if (rc != FTK_OK)
             return client__operation_failed(rc, index, operation);
     }
-    if (run->scopes[CLIENT_BY_OTHERS] == run->operations)
+    if (run->scopes[BATCH_BY_OTHERS] == run->operations)
         return FTK_FAIL(FTK_INVALID, "CROSSPARTITION each partition has its own tokens, so TOKEN "
                                      "and AFTER need an operation on a key or record");
     return guarded_send(run, run->partition != CLIENT_ANY ? run->partition : partition_choose(run),
@@ -262,16 +262,16 @@ round_run(struct run *run, kiln_reply **reply_out)
         return whole_send(run, command, map->partitioned ? run->pinned : 0, reply_out);
     if (run->mode == CLIENT_RUN_SQL)
         return sql_gather(run, reply_out);
-    if (run->scopes[CLIENT_SCHEMA] > 0)
+    if (run->scopes[BATCH_BY_SCHEMA] > 0)
         return schema_change(run, reply_out);
     if (map->partition_count == 1)
         return whole_send(run, command, 0, reply_out);
-    if (run->mode == CLIENT_RUN_TRANSACT || run->scopes[CLIENT_BY_OTHERS] > 0)
+    if (run->mode == CLIENT_RUN_TRANSACT || run->scopes[BATCH_BY_OTHERS] > 0)
         return transaction_run(run, reply_out);
     rc = client__split(run->call, run->words, run->count, run->divider.lenient, reply_out,
                        &run->effect);
     run->doubts_map =
-        (*reply_out == NULL || run->scopes[CLIENT_RANGE] > 0) && client_map_may_cause(rc);
+        (*reply_out == NULL || run->scopes[BATCH_BY_RANGE] > 0) && client_map_may_cause(rc);
     return rc;
 }
 
@@ -279,8 +279,8 @@ static ftk_status
 rounds_run(struct run *run, kiln_reply **reply_out)
 {
     struct client_call *call = run->call;
-    bool has_range = run->mode == CLIENT_RUN_SQL || run->scopes[CLIENT_RANGE] > 0;
-    bool alters = run->scopes[CLIENT_SCHEMA] > 0; /* ALTER does not report an obsolete map */
+    bool has_range = run->mode == CLIENT_RUN_SQL || run->scopes[BATCH_BY_RANGE] > 0;
+    bool alters = run->scopes[BATCH_BY_SCHEMA] > 0; /* ALTER does not report an obsolete map */
     ftk_status rc;
 
     FTK_TRY(client__map_take(call, UINT64_MAX));
@@ -302,6 +302,26 @@ rounds_run(struct run *run, kiln_reply **reply_out)
     }
 out:
     client__map_release(call);
+    return rc;
+}
+
+/* A node shortens a page only for its own operation, and older nodes never do. */
+static ftk_status
+pages_run(struct run *run, kiln_reply **reply_out)
+{
+    ftk_status rc = rounds_run(run, reply_out);
+    struct ftk_span *words;
+
+    if (rc != FTK_TOOBIG || run->writes || run->scopes[BATCH_BY_RANGE] == 0 ||
+        FTK_NEW_ARRAY(&words, run->count) != FTK_OK)
+        return rc;
+    run->words = memcpy(words, run->words, run->count * sizeof(*words));
+    while (rc == FTK_TOOBIG && client_query_shorten(words, run->count)) {
+        kiln_client_reply_free(*reply_out);
+        *reply_out = NULL;
+        rc = rounds_run(run, reply_out);
+    }
+    ftk_free(words);
     return rc;
 }
 
@@ -331,7 +351,7 @@ client_run(struct client_call *call, enum client_mode mode, uint32_t pinned,
     }
     if (mode == CLIENT_RUN_GATEWAY)
         run.mode = run.writes ? CLIENT_RUN_TRANSACT : CLIENT_RUN_SPLIT;
-    rc = rounds_run(&run, reply_out);
+    rc = pages_run(&run, reply_out);
 out:
     ftk_buffer_release(scratch);
     return rc;
@@ -339,45 +359,39 @@ out:
 
 /* ---- the public calls ---- */
 
-/* It releases `spans`.  `status` is that of filling it. */
 static kiln_status
-spans_run(kiln_client *client, const kiln_client_call *options, enum client_mode mode,
-          struct ftk_buffer *spans, ftk_status status, kiln_reply **reply_out)
+batch_submit(kiln_client *client, const kiln_client_batch *batch, const kiln_client_call *options,
+             enum client_mode mode, kiln_reply **reply_out)
 {
+    const struct ftk_span *words;
     kiln_reply *reply = NULL;
     struct client_call call;
     uint32_t pinned;
+    size_t count;
     ftk_status rc;
 
-    FTK_TRY(status);
+    client__enter();
+    FTK_TRY(client__batch_words(batch, &words, &count));
     FTK_TRY(client__call_begin(client, options, &call, &pinned));
-    rc = client_run(&call, mode, pinned, (void *)spans->bytes,
-                    spans->size / sizeof(struct ftk_span), &reply);
+    rc = client_run(&call, mode, pinned, words, count, &reply);
 out:
     if (reply_out != NULL)
         *reply_out = reply;
     else
         kiln_client_reply_free(reply);
-    ftk_buffer_release(spans);
-    return rc;
+    return client__leave(rc);
 }
 
 kiln_status
 kiln_client_transact(kiln_client *client, const kiln_client_batch *batch,
                      const kiln_client_call *call, kiln_reply **reply_out)
 {
-    struct ftk_buffer spans = {0};
-
-    return spans_run(client, call, CLIENT_RUN_TRANSACT, &spans, client__batch_spans(batch, &spans),
-                     reply_out);
+    return batch_submit(client, batch, call, CLIENT_RUN_TRANSACT, reply_out);
 }
 
 kiln_status
 kiln_client_split(kiln_client *client, const kiln_client_batch *batch, const kiln_client_call *call,
                   kiln_reply **reply_out)
 {
-    struct ftk_buffer spans = {0};
-
-    return spans_run(client, call, CLIENT_RUN_SPLIT, &spans, client__batch_spans(batch, &spans),
-                     reply_out);
+    return batch_submit(client, batch, call, CLIENT_RUN_SPLIT, reply_out);
 }

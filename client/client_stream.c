@@ -10,6 +10,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "batch/batch_sql.h"
+#include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "protocol/partitions/partition_schema.h"
 
@@ -20,6 +22,7 @@ enum {
     ROWS_GROWTH = 4,
     PAGE_WORDS = 4,
     NUMBER_BYTES = 24,
+    RANGE_DIVISOR = 4,
 };
 
 struct fetched {
@@ -34,6 +37,8 @@ struct source {
     struct ftk_span key, row;
     uint64_t rows; /* to ask for next */
     char rows_text[NUMBER_BYTES];
+    uint64_t range_max; /* records of a page, once one has taken too long; 0: any number */
+    uint8_t range[17];  /* the continuation then */
     struct ftk_span words[PAGE_WORDS + CLIENT_STREAM_WORDS_MAX + CLIENT_GUARD_WORDS];
 };
 
@@ -45,6 +50,8 @@ struct client_stream {
     uint32_t source_count, heap_count;
     size_t word_count, operations; /* of a request */
     struct client_guard guard;
+    struct ftk_span table;
+    uint64_t records;
     bool descending;
     bool taken; /* the caller has had the row at the top of the heap */
     char bytes_text[NUMBER_BYTES];
@@ -55,6 +62,13 @@ ftk_status
 client_answer_malformed(void)
 {
     return FTK_FAIL(FTK_CORRUPT, "a partition's reply does not have the expected form");
+}
+
+bool
+client_request_expired(const struct client_call *call, ftk_status status)
+{
+    return status == FTK_TIMEOUT && !call->deferred && !client_call_is_canceled(call) &&
+           ftk_clock_ns() / 1000000 < call->deadline_ms;
 }
 
 void
@@ -192,8 +206,37 @@ out:
     return rc;
 }
 
+/* Make the source's next page cover at most range_max records. */
+static void
+range_limit(const struct client_stream *stream, struct source *source)
+{
+    struct ftk_reader next = {.left = source->words[3]};
+    bool is_range = ftk_reader_u8(&next) == BATCH_SQL_RANGE_AFTER;
+    uint64_t after = is_range ? ftk_reader_u64(&next) : partition_key_id(next.left);
+    uint64_t records = is_range ? ftk_reader_u64(&next) : UINT64_MAX;
+
+    source->range[0] = BATCH_SQL_RANGE_AFTER;
+    ftk_put_le64(source->range + 1, after);
+    ftk_put_le64(source->range + 9, records < source->range_max ? records : source->range_max);
+    source->words[3] = (struct ftk_span){source->range, sizeof(source->range)};
+    source->words[PAGE_WORDS + 2] = stream->table;
+}
+
+/* Reduce the range of a source whose request has timed out.  False if it cannot be reduced. */
+static bool
+range_reduce(const struct client_stream *stream, struct source *source)
+{
+    uint64_t records = source->range_max != 0 ? source->range_max : stream->records;
+
+    if (records <= 1)
+        return false;
+    source->range_max = (records + RANGE_DIVISOR - 1) / RANGE_DIVISOR;
+    return true;
+}
+
+/* *again_out: some requests have failed, but smaller ones may succeed. */
 static ftk_status
-spares_fetch(struct client_stream *stream)
+spares_request(struct client_stream *stream, bool *again_out)
 {
     size_t count = 0;
     ftk_status rc;
@@ -203,21 +246,42 @@ spares_fetch(struct client_stream *stream)
             continue;
         (void)snprintf(at->rows_text, sizeof(at->rows_text), "%" PRIu64, at->rows);
         at->words[1] = client_text_span(at->rows_text);
+        if (at->range_max != 0)
+            range_limit(stream, at);
         stream->requests[count++] = (struct client_request){.command = CLIENT_TXN,
                                                             .partition = at->partition,
                                                             .arguments = at->words,
                                                             .count = stream->word_count};
     }
     rc = requests_send(stream->reading, stream->requests, count, stream->operations);
+    *again_out = false;
     for (size_t i = 0, n = 0; n < count; i++) {
         struct source *source = &stream->sources[i];
+        kiln_reply *reply = stream->requests[n].reply;
 
         if (source->partition != stream->requests[n].partition)
             continue;
-        source->spare.reply = stream->requests[n++].reply;
-        if (rc == FTK_OK)
+        n++;
+        if (rc == FTK_OK) {
+            source->spare.reply = reply;
             rc = spare_take(stream, source);
+            continue;
+        }
+        if (rc == FTK_TIMEOUT && reply != NULL &&
+            client_request_expired(stream->reading->call, reply->status))
+            *again_out |= range_reduce(stream, source);
+        kiln_client_reply_free(reply);
     }
+    return rc;
+}
+
+static ftk_status
+spares_fetch(struct client_stream *stream)
+{
+    ftk_status rc = FTK_OK;
+
+    for (bool again = true; again;)
+        rc = spares_request(stream, &again);
     return rc;
 }
 
@@ -312,6 +376,8 @@ client_stream_open(struct client_reading *reading, const struct client_stream_op
     if (options->guard != NULL)
         stream->guard = *options->guard;
     stream->descending = options->descending;
+    stream->table = options->table;
+    stream->records = options->records;
     FTK_TRY(FTK_NEW_ARRAY(&stream->sources, count + 1));
     FTK_TRY(FTK_NEW_ARRAY(&stream->requests, count + 1));
     FTK_TRY(FTK_NEW_ARRAY(&stream->heap, count + 1));

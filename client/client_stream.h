@@ -14,6 +14,7 @@ struct client_reading {
     struct client_call *call; /* may be replaced between rows, by a call on the same database */
     uint64_t requests, rows, bytes; /* that partitions have answered and returned */
     uint64_t held_bytes;            /* of pages in memory */
+    bool interrupted;               /* by the callback of kiln_interrupt_set */
 };
 
 /* Might a newer map or schema avoid an error with this status? */
@@ -23,6 +24,9 @@ client_map_may_cause(ftk_status status)
     return status == FTK_NOTFOUND || status == FTK_INVALID || status == FTK_CONSTRAINT ||
            status == FTK_READONLY || status == FTK_UNSUPPORTED;
 }
+
+/* Has a request exceeded a node's time limit, while its call could continue? */
+bool client_request_expired(const struct client_call *call, ftk_status status);
 
 /* A set of partitions. */
 struct client_partitions {
@@ -101,6 +105,10 @@ struct client_stream_options {
     struct ftk_span continuation;               /* for the first pages */
     uint64_t rows_expected;                     /* how many the caller will read; 0: all */
     bool descending;
+    /* For SQLPAGE, if it may read this table in ranges of ids: a page that takes too long is then
+     * requested again for fewer records.  `records` is an estimate; 0: it may not. */
+    struct ftk_span table;
+    uint64_t records;
 };
 
 /* The spans are borrowed until the stream's next call. */

@@ -38,6 +38,13 @@ bool sql_has_keyword(const char *text, const char *word);
 bool sql_has_conflict_clause(const char *text);
 /* The semicolon that ends the first statement, or else the terminating zero. */
 const char *sql_statement_end(const char *text);
+/*
+ * Visit the names that may be the unknown column of an invalid statement.  `offset` is that of
+ * sqlite3_error_offset.  `field` is the last part of a nested name.  Returns true if any visit has.
+ */
+bool sql_blamed_each(const char *text, int offset,
+                     bool (*visit)(void *context, const char *column, const char *field),
+                     void *context);
 
 /* ---- sql_parameters.c ------------------------------------------------------------------------ */
 

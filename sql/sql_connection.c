@@ -74,6 +74,7 @@ static void
 function_end(sqlite3_context *context, kiln_sql *sql, kiln_status rc)
 {
     if (rc != KILN_OK) {
+        sql->reported = true;
         sqlite3_result_error(context, sql->message, -1);
         sqlite3_result_error_code(context, sql_code(rc));
     }

@@ -346,6 +346,7 @@ table_connect(sqlite3 *sqlite, void *registered, int argc, const char *const *ar
     (void)argv;
     sql_idle(table->sql);
     if (rc != KILN_OK) {
+        table->sql->reported = true;
         *error_out = sqlite3_mprintf("%s", table->sql->message);
         return sql_code(rc);
     }

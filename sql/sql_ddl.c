@@ -435,8 +435,8 @@ ddl_run(const struct ddl *ddl)
     SQL_TRY(sql_refresh(sql));
     sql->defined = true;
     rc = dictionary_change(ddl);
-    if (rc == KILN_INVALID && sql_look_harder(sql, ddl->text) && sql_sync(sql, NULL) == KILN_OK &&
-        ddl->action != CREATE_TABLE)
+    if (rc == KILN_INVALID && sql_look_harder(sql, ddl->text, -1) &&
+        sql_sync(sql, NULL) == KILN_OK && ddl->action != CREATE_TABLE)
         rc = dictionary_change(ddl);
     if (rc == KILN_INVALID)
         sql_suggest(sql, ddl->text);

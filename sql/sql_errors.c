@@ -21,9 +21,11 @@ sql_message(kiln_sql *sql, const char *format, ...)
         text[size > 0 ? size - 1 : 0] = '\0';
     }
     memcpy(sql->message, text, strlen(text) + 1);
+    sql->reported = false;
 }
 
-/* SQLite reports its limits on a statement as ordinary errors. */
+/* SQLite reports its limits on a statement as plain SQLITE_ERROR, with no extended code or callback.
+ * So this is the one place where the text of an error selects a status. */
 static bool
 is_about_limit(const char *message)
 {
@@ -63,12 +65,13 @@ sql_sqlite(kiln_sql *sql, sqlite3 *sqlite, int code)
         return KILN_OK;
     const char *message =
         sqlite3_errcode(sqlite) == SQLITE_OK ? sqlite3_errstr(code) : sqlite3_errmsg(sqlite);
-    /* An error of this library comes back from SQLite with its message, and keeps its status. */
+    /* An error of a callback keeps its status, unless OR IGNORE has discarded it. */
     bool stopped = sql->status == KILN_CANCELED || sql->status == KILN_TIMEOUT;
-    bool refused = sql->status == KILN_INVALID &&
-                   (code == SQLITE_AUTH || strstr(message, "not authorized") != NULL);
-    if (sql->status != KILN_OK &&
-        (strcmp(message, sql->message) == 0 || (code == SQLITE_INTERRUPT && stopped) || refused))
+    bool ignored = (sql_code(sql->status) & 0xff) == SQLITE_CONSTRAINT &&
+                   (code & 0xff) != SQLITE_CONSTRAINT && code != SQLITE_MISMATCH;
+    bool reported = sql->reported && sqlite == sql->sqlite && !ignored;
+    sql->reported = false;
+    if (sql->status != KILN_OK && (reported || (code == SQLITE_INTERRUPT && stopped)))
         return sql->status;
     if ((code & 0xff) == SQLITE_FULL)
         return sql_fail(sql, KILN_NOSPACE, "%s: the statement's temporary files do not fit",
@@ -113,6 +116,7 @@ sql_report(sqlite3_vtab *vtab, kiln_status status)
 {
     if (status == KILN_OK)
         return SQLITE_OK;
+    ((struct sql_vtab *)vtab)->sql->reported = true;
     sqlite3_free(vtab->zErrMsg);
     vtab->zErrMsg = sqlite3_mprintf("%s", ((struct sql_vtab *)vtab)->sql->message);
     return sql_code(status);

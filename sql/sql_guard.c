@@ -64,6 +64,7 @@ authorize(void *session, int action, const char *first, const char *second, cons
         return SQLITE_OK;
     (void)sql_fail((kiln_sql *)session, KILN_INVALID, "%s is not allowed in untrusted SQL",
                    refused);
+    ((kiln_sql *)session)->reported = true;
     return SQLITE_DENY;
 }
 

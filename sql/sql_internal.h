@@ -130,6 +130,7 @@ struct kiln_sql {
     atomic_bool interrupted;
 
     kiln_status status;
+    bool reported; /* a callback has returned this error to SQLite */
     char message[SQL_MESSAGE_BYTES];
 };
 
@@ -170,9 +171,9 @@ kiln_status sql_copy(kiln_sql *sql, const char *text, char **copy_out);
 void sql_suggest(kiln_sql *sql, const char *text);
 /* Adds the value to the message about a unique index that could not be built. */
 void sql_duplicate_explain(const struct sql_table *table, const kiln_index_options *index);
-/* If the unknown column may be in records that a sample has missed, arranges for all records to be
- * read, and returns true. */
-bool sql_look_harder(kiln_sql *sql, const char *text);
+/* If an invalid statement names a field that a table's sample may have missed, arranges for all
+ * records to be read, and returns true.  `offset` is that of sqlite3_error_offset, or -1. */
+bool sql_look_harder(kiln_sql *sql, const char *text, int offset);
 
 /* ---- sql_connection.c ------------------------------------------------------------------------ */
 

@@ -130,3 +130,28 @@ sql_statement_end(const char *text)
     }
     return at.text;
 }
+
+/* SQLite gives no offset for a column in the list of an INSERT, a SET or a USING. */
+bool
+sql_blamed_each(const char *text, int offset,
+                bool (*visit)(void *context, const char *column, const char *field), void *context)
+{
+    struct sql_token at = sql_token_at(offset >= 0 ? text + offset : text);
+    bool listed = offset >= 0 || sql_token_defines(at), found = false;
+    char name[SQL_NAME_BYTES];
+
+    for (; at.kind != SQL_END; at = sql_token_after(at)) {
+        if (sql_token_is(sql_token_after(at), ".") || sql_token_is(at, "."))
+            continue;
+        if (listed && sql_token_name(at, name)) {
+            const char *dot = strrchr(name, '.');
+
+            found |= visit(context, name, dot != NULL ? dot + 1 : name);
+        }
+        if (offset >= 0)
+            break;
+        listed |= sql_token_is(at, "INTO") || sql_token_is(at, "SET") || sql_token_is(at, "USING");
+        listed &= !sql_token_is(at, "VALUES");
+    }
+    return found;
+}

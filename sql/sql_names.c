@@ -149,23 +149,27 @@ field_match(void *name, const kiln_field_info *info)
     return sqlite3_stricmp(*(const char **)name, info->name) == 0;
 }
 
-bool
-sql_look_harder(kiln_sql *sql, const char *text)
+static bool
+may_be_missed(void *context, const char *column, const char *field)
 {
-    const char *name = unknown_column(sql->message);
+    const struct sql_table *table = context;
+
+    return sql_column_find(table, column) < 0 &&
+           kiln_field_each(table->sql->txn, field_match, (void *)&field) == KILN_CANCELED;
+}
+
+bool
+sql_look_harder(kiln_sql *sql, const char *text, int offset)
+{
     bool again = false;
 
-    if (name == NULL || sql->txn == NULL)
-        return false;
-    name = last_component(name);
-    if (kiln_field_each(sql->txn, field_match, (void *)&name) != KILN_CANCELED)
-        return false;
-    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
-        struct sql_table *table = sql_table_of_token(sql, at);
-        if (table != NULL && table->loaded) {
-            table->thorough = true;
-            again = true;
-        }
+    for (size_t i = 0; i < sql->table_count && sql->txn != NULL; i++) {
+        struct sql_table *table = sql->tables[i];
+        struct sql_token at = sql_token_at(table->loaded ? text : "");
+        while (at.kind != SQL_END && sql_table_of_token(sql, at) != table)
+            at = sql_token_after(at);
+        if (at.kind != SQL_END && sql_blamed_each(text, offset, may_be_missed, table))
+            again = table->thorough = true;
     }
     sql->stamp_known &= !again;
     return again;

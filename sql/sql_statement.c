@@ -96,8 +96,8 @@ kind_of(const char *text)
 }
 
 /* SQLite would answer these about its own empty database, which would pass for kiln's answer. */
-static kiln_status
-pragma_check(kiln_sql *sql, const char *text)
+kiln_status
+sql_pragma_check(kiln_sql *sql, const char *text)
 {
     struct sql_token first = sql_token_at(text);
 
@@ -129,7 +129,8 @@ statement_compile(kiln_sql_statement *statement)
         rc = sql_sqlite(
             sql, sql->sqlite,
             sqlite3_prepare_v2(sql->sqlite, statement->text, -1, &statement->compiled, NULL));
-        again = first && rc == KILN_INVALID && sql_look_harder(sql, statement->text);
+        again = first && rc == KILN_INVALID &&
+                sql_look_harder(sql, statement->text, sqlite3_error_offset(sql->sqlite));
     }
     if (rc == KILN_INVALID)
         sql_suggest(sql, statement->text);
@@ -181,7 +182,7 @@ kiln_sql_prepare(kiln_sql *sql, const char *text, size_t text_size, size_t *used
         SQL_TRY(only_statement_check(sql, text + used, text_size - used));
     if (sql_token_at(statement->text).kind == SQL_END)
         goto out;
-    SQL_TRY(pragma_check(sql, statement->text));
+    SQL_TRY(sql_pragma_check(sql, statement->text));
     statement->kind = kind_of(statement->text);
     if (statement->kind != DDL)
         SQL_TRY(statement_compile(statement));

@@ -18,6 +18,7 @@ struct kiln_client_cursor {
 
     /* The source of the rows is one of these. */
     struct client_sql *sql;
+    struct client_sql_local *local;
     kiln_reply *whole; /* the reply to KILN.SQL */
 
     const kiln_reply *columns, *rows; /* in `whole` */
@@ -36,6 +37,7 @@ kiln_client_sql(kiln_client *client, const char *text, const kiln_item *paramete
     uint32_t pinned;
     ftk_status rc;
 
+    client__enter();
     FTK_TRY(client__call_begin(client, given, &call, &pinned));
     FTK_TRY(client__options_copy(given, &options, sizeof(options)));
     FTK_TRY(client_sql_arguments_build(text, parameters, count, options.names, &arguments));
@@ -46,7 +48,7 @@ out:
     else
         kiln_client_reply_free(reply);
     ftk_free(arguments.words);
-    return rc;
+    return client__leave(rc);
 }
 
 /* ---- pages ---- */
@@ -56,6 +58,7 @@ whole_rows(kiln_client_cursor *cursor, struct resp_out out, bool *more_out)
 {
     struct ftk_buffer rows = {0};
     size_t first = cursor->rows_taken;
+    ftk_status rc;
 
     while (cursor->rows_taken < cursor->rows->count && rows.size < PAGE_BYTES)
         client_reply_write(&cursor->rows->elements[cursor->rows_taken++],
@@ -63,11 +66,9 @@ whole_rows(kiln_client_cursor *cursor, struct resp_out out, bool *more_out)
     *more_out = cursor->rows_taken < cursor->rows->count;
     resp_text(out, "columns");
     client_reply_write(cursor->columns, out);
-    resp_text(out, "rows");
-    resp_array(out, cursor->rows_taken - first);
-    client_sql_append(out.buffer, &rows);
+    rc = client_sql_rows_end(out, &rows, cursor->rows_taken - first);
     ftk_buffer_release(&rows);
-    return ftk_buffer_status(out.buffer);
+    return rc;
 }
 
 static void
@@ -87,8 +88,9 @@ page_read(kiln_client_cursor *cursor, kiln_reply **page_out)
 
     cursor->ended = true;
     resp_map(out, 7);
-    FTK_TRY(cursor->sql != NULL ? client_sql_rows(cursor->sql, PAGE_BYTES, out, &more)
-                                : whole_rows(cursor, out, &more));
+    FTK_TRY(cursor->sql != NULL     ? client_sql_rows(cursor->sql, PAGE_BYTES, out, &more)
+            : cursor->local != NULL ? client_sql_local_rows(cursor->local, PAGE_BYTES, out, &more)
+                                    : whole_rows(cursor, out, &more));
     entry_write(out, "more", more);
     entry_write(out, "requests", (int64_t)cursor->reading.requests);
     entry_write(out, "rows_received", (int64_t)cursor->reading.rows);
@@ -104,23 +106,35 @@ out:
     return rc;
 }
 
+/* A cursor that has ended holds no snapshot, and does not delay a drop of its directory. */
+static void
+snapshot_release(kiln_client_cursor *cursor)
+{
+    if (!cursor->ended)
+        return;
+    client_sql_local_close(cursor->local);
+    cursor->local = NULL;
+}
+
 kiln_status
 kiln_client_sql_next(kiln_client_cursor *cursor, kiln_reply **page_out)
 {
-    ftk_status rc = client__process_check(cursor->call.client);
+    ftk_status rc;
 
+    client__enter();
     *page_out = NULL;
-    if (rc != FTK_OK)
-        return rc;
-    if (cursor->first != NULL) {
-        *page_out = cursor->first;
-        cursor->first = NULL;
-        return FTK_OK;
-    }
-    if (cursor->ended)
-        return FTK_FAIL(FTK_STATE, "the statement has ended");
+    FTK_TRY(client__process_check(cursor->call.client));
     cursor->call.deadline_ms = client__now_ms() + cursor->timeout_ms;
-    return page_read(cursor, page_out);
+    if (cursor->first != NULL)
+        *page_out = cursor->first;
+    else if (cursor->ended)
+        rc = FTK_FAIL(FTK_STATE, "the statement has ended");
+    else
+        rc = page_read(cursor, page_out);
+    cursor->first = NULL;
+    snapshot_release(cursor);
+out:
+    return client__leave(rc);
 }
 
 /* ---- opening ---- */
@@ -148,9 +162,9 @@ whole_open(kiln_client_cursor *cursor, const struct client_sql_arguments *argume
     return page_read(cursor, &cursor->first);
 }
 
-/* Run the statements in the client's SQLite.  The rows of all but the last are discarded. */
+/* Run the statements in this process, one by one.  The rows of all but the last are discarded. */
 static ftk_status
-scans_open(kiln_client_cursor *cursor, const struct client_sql_arguments *arguments)
+steps_open(kiln_client_cursor *cursor, const struct client_sql_arguments *arguments)
 {
     const char *text = (const char *)arguments->words[0].bytes;
     struct ftk_buffer values = {0};
@@ -162,46 +176,72 @@ scans_open(kiln_client_cursor *cursor, const struct client_sql_arguments *argume
     reader = (struct ftk_reader){.left = ftk_buffer_span(&values)};
     for (; kiln_sql_classify(text, &used) != KILN_SQL_EMPTY; text += used) {
         bool is_last = kiln_sql_classify(text + used, &next) == KILN_SQL_EMPTY;
+        struct ftk_span statement = {(const uint8_t *)text, used};
 
-        FTK_TRY(client_sql_open(&cursor->reading, (struct ftk_span){(const uint8_t *)text, used},
-                                &reader, &cursor->sql));
+        client_sql_close(cursor->sql);
+        cursor->sql = NULL;
+        FTK_TRY(cursor->local != NULL
+                    ? client_sql_local_start(cursor->local, statement, &reader)
+                    : client_sql_open(&cursor->reading, statement, &reader, &cursor->sql));
         do {
             kiln_client_reply_free(cursor->first);
             cursor->first = NULL;
             FTK_TRY(page_read(cursor, &cursor->first));
         } while (!is_last && !cursor->ended);
-        if (is_last)
-            break;
-        client_sql_close(cursor->sql);
-        cursor->sql = NULL;
     }
 out:
     if (rc != FTK_OK) {
         client_sql_close(cursor->sql);
+        kiln_client_reply_free(cursor->first);
         cursor->sql = NULL;
+        cursor->first = NULL;
     }
     ftk_buffer_release(&values);
     return rc;
 }
 
-/* The text only reads. */
+/* The text only reads.  An error that an old map may have caused is checked with a fresh one. */
 static ftk_status
-reading_open(kiln_client_cursor *cursor, const struct client_sql_arguments *arguments)
+remote_open(kiln_client_cursor *cursor, const struct client_sql_arguments *arguments)
 {
     struct client_call *call = &cursor->call;
     ftk_status rc;
 
     FTK_TRY(client__map_take(call, UINT64_MAX));
     for (uint64_t age_ms = CLIENT_SCHEMA_AGE_MS;; age_ms = 0) {
-        if (call->map->partitioned)
+        if (call->map->partitioned || age_ms == 0)
             FTK_TRY(client__map_take(call, age_ms));
+        if (!call->map->partitioned) {
+            rc = whole_open(cursor, arguments, PARTITION_NONE);
+            if (rc != FTK_TOOBIG && !client_request_expired(call, rc))
+                break;
+            FTK_TRY(client__map_take(call, UINT64_MAX));
+        }
         call->outdated = false;
-        if (!call->map->partitioned)
-            return whole_open(cursor, arguments, PARTITION_NONE);
-        rc = scans_open(cursor, arguments);
-        if (rc == FTK_OK || age_ms == 0 || !(call->outdated || client_map_may_cause(rc)))
+        rc = steps_open(cursor, arguments);
+        if (rc == FTK_OK || age_ms == 0 ||
+            !(call->outdated || (call->map->partitioned && client_map_may_cause(rc))))
             break;
     }
+out:
+    return rc;
+}
+
+static ftk_status
+source_open(kiln_client_cursor *cursor, const char *text,
+            const struct client_sql_arguments *arguments, uint32_t pinned)
+{
+    bool is_local = client__is_local(cursor->call.client);
+    ftk_status rc;
+
+    if (pinned != PARTITION_NONE || kiln_sql_text_writes(text) ||
+        (is_local && cursor->node != NULL))
+        return whole_open(cursor, arguments, pinned);
+    if (!is_local)
+        return remote_open(cursor, arguments);
+    FTK_TRY(client_sql_local_open(&cursor->reading, &cursor->local));
+    FTK_TRY(steps_open(cursor, arguments));
+    snapshot_release(cursor);
 out:
     return rc;
 }
@@ -236,6 +276,7 @@ kiln_client_sql_open(kiln_client *client, const char *text, const kiln_item *par
     uint32_t pinned;
     ftk_status rc;
 
+    client__enter();
     *cursor_out = NULL;
     FTK_TRY(FTK_NEW(&cursor));
     FTK_TRY(client__call_begin(client, given, &cursor->call, &pinned));
@@ -248,28 +289,32 @@ kiln_client_sql_open(kiln_client *client, const char *text, const kiln_item *par
     if (cursor->call.node != NULL)
         FTK_TRY(ftk_strdup(cursor->call.node, &cursor->node));
     cursor->call.node = cursor->node;
-    FTK_TRY(pinned != PARTITION_NONE || kiln_sql_text_writes(text)
-                ? whole_open(cursor, &arguments, pinned)
-                : reading_open(cursor, &arguments));
+    FTK_TRY(source_open(cursor, text, &arguments, pinned));
+    FTK_ASSERT(cursor->first != NULL);
     *cursor_out = cursor;
     cursor = NULL;
 out:
     kiln_client_sql_close(cursor);
     ftk_free(arguments.words);
-    return rc;
+    return client__leave(rc);
 }
 
+/* In a forked child, the snapshot is the parent's. */
 void
 kiln_client_sql_close(kiln_client_cursor *cursor)
 {
     if (cursor == NULL)
         return;
+    client__enter();
+    if (cursor->local != NULL && client__process_check(cursor->call.client) == FTK_OK)
+        client_sql_local_close(cursor->local);
     client_sql_close(cursor->sql);
     client__map_release(&cursor->call);
     kiln_client_reply_free(cursor->first);
     kiln_client_reply_free(cursor->whole);
     ftk_free(cursor->node);
     ftk_free(cursor);
+    (void)client__leave(FTK_OK);
 }
 
 const char *

@@ -7,6 +7,7 @@
 #define CLIENT_SQL_INTERNAL_H
 
 #include "client/client_stream.h"
+#include "protocol/partitions/partition_schema.h"
 #include "sql/sql_partitions.h"
 
 enum { CLIENT_SQL_REPLY_MAX = 8 << 20 }; /* as for one database */
@@ -71,9 +72,12 @@ struct client_sql {
     kiln_sql *session;
     sqlite3 *scratch; /* for the rows of inner loops; opened on demand */
     char *text;
-    struct ftk_buffer values; /* of the parameters, encoded */
-    sqlite3_stmt *original;   /* it gives the names of the columns and parameters */
-    sqlite3_stmt *running;    /* the same, or the split's final statement */
+    struct ftk_buffer values;       /* of the parameters, encoded */
+    sqlite3_stmt *original;         /* it gives the names of the columns and parameters */
+    sqlite3_stmt *running;          /* the same, or the split's final statement */
+    struct partition_schema schema; /* without partitions, it has only names */
+    kiln_reply *listing;            /* the reply to SCHEMA, which then owns those */
+    char wanted[SQL_NAME_BYTES];    /* a table that SQLite has asked for; or empty */
     struct remote_table *tables;
     struct split split;
     struct client_partitions *probe; /* if set, scans only add the partitions that they need */
@@ -105,6 +109,35 @@ ftk_status client_sql_text_check(const char *text);
 ftk_status client_sql_values_encode(const struct ftk_span *words, size_t count,
                                     struct ftk_buffer *values);
 
+/* ---- client_sql_rows.c: what all sources of rows share ---- */
+
+/* Those of KILN.SQL for reads, with client_sql_is_late as the progress callback. */
+kiln_sql_options client_sql_options(struct client_reading *reading);
+/* Has the call timed out, or has the thread's interrupt callback stopped it? */
+int client_sql_is_late(void *reading, uint64_t done, uint64_t total);
+/* Make the result of a call on `session` the thread's last error. */
+ftk_status client_sql_status(const struct client_reading *reading, const kiln_sql *session,
+                             kiln_status status);
+/* errors: FTK_TOOBIG (`rows` exceeds CLIENT_SQL_REPLY_MAX), FTK_NOMEM. */
+ftk_status client_sql_value_write(struct ftk_buffer *rows, const kiln_datum *value);
+void client_sql_column_write(struct resp_out out, const char *name); /* NULL: out of memory */
+/* Write the entry `rows` of a result's map. */
+ftk_status client_sql_rows_end(struct resp_out out, const struct ftk_buffer *rows, uint64_t count);
+ftk_status client_sql_too_big(void);
+
+/* ---- client_sql_local.c ---- */
+
+struct client_sql_local;
+/* Take a snapshot.  Close *local_out also after an error. */
+ftk_status client_sql_local_open(struct client_reading *reading,
+                                 struct client_sql_local **local_out);
+/* These two are as client_sql_open and client_sql_rows.  A statement replaces the previous one. */
+ftk_status client_sql_local_start(struct client_sql_local *local, struct ftk_span text,
+                                  struct ftk_reader *values);
+ftk_status client_sql_local_rows(struct client_sql_local *local, size_t bytes, struct resp_out out,
+                                 bool *more_out);
+void client_sql_local_close(struct client_sql_local *local); /* NULL is fine */
+
 /* ---- client_sql_statement.c ---- */
 
 /* Plan one statement.  It takes the values of its parameters from the front of `values`, which has
@@ -116,7 +149,6 @@ ftk_status client_sql_open(struct client_reading *reading, struct ftk_span text,
 ftk_status client_sql_rows(struct client_sql *sql, size_t bytes, struct resp_out out,
                            bool *more_out);
 void client_sql_close(struct client_sql *sql); /* NULL is fine */
-ftk_status client_sql_too_big(void);
 
 /* Compile a text and bind the statement's parameters.  NULL: it is invalid, or memory is short. */
 sqlite3_stmt *client_sql_try(struct client_sql *sql, const struct ftk_buffer *text);
@@ -125,6 +157,8 @@ int client_sql_bind(sqlite3_stmt *statement, struct ftk_span values);
 
 /* ---- client_sql_tables.c ---- */
 
+/* Set sql->schema, from the map or else from the database. */
+ftk_status client_sql_schema_load(struct client_sql *sql);
 /* Make a table known to SQLite, with cached columns if there are any. */
 ftk_status client_sql_table_add(struct client_sql *sql, const char *name);
 /* The same for every container that is not known yet. */

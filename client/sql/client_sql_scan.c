@@ -549,6 +549,10 @@ stream_open(struct cursor *cursor, uint32_t mask, uint64_t rows_expected)
         words[i == 0 ? 1 : i + 2] = ftk_buffer_span(buffers[i]);
     }
     words[2] = client_text_span(request.aggregates ? table->name : "");
+    if (table->kind == REMOTE_RECORDS && split->kind != SPLIT_TOP) {
+        options.table = client_text_span(table->name);
+        options.records = table->records;
+    }
     if (table->kind == REMOTE_EACH) {
         struct ftk_reader argument = operand_reader(cursor, 0);
         kiln_datum name = partition_datum_get(&argument);

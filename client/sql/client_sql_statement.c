@@ -1,19 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_statement.c -- compiles and runs one statement in the client's SQLite. */
-#include "batch/batch_sql.h"
 #include "client/sql/client_sql_internal.h"
-#include "ftk/clock.h"
 #include "ftk/mem.h"
-
-static int
-is_late(void *context, uint64_t done, uint64_t total)
-{
-    const struct client_sql *sql = context;
-
-    (void)done, (void)total;
-    return client_call_is_canceled(sql->reading->call) ||
-           ftk_clock_ns() / 1000000 >= sql->reading->call->deadline_ms;
-}
 
 static ftk_status
 checked(struct client_sql *sql, int code)
@@ -26,9 +14,7 @@ checked(struct client_sql *sql, int code)
         return FTK_OK;
     if (failure.status != FTK_OK)
         return FTK_FAIL(failure.status, "%s", failure.text);
-    if (status == KILN_CANCELED)
-        return FTK_FAIL(FTK_TIMEOUT, "the statement exceeds the time limit of its call");
-    return FTK_FAIL(status, "%s", kiln_sql_error(sql->session));
+    return client_sql_status(sql->reading, sql->session, status);
 }
 
 int
@@ -50,7 +36,7 @@ client_sql_try(struct client_sql *sql, const struct ftk_buffer *text)
 {
     sqlite3_stmt *statement = NULL;
 
-    if (text->failed || is_late(sql, 0, 0) ||
+    if (text->failed || client_sql_is_late(sql->reading, 0, 0) ||
         sqlite3_prepare_v2(sql->sqlite, (char *)text->bytes, (int)text->size, &statement, NULL) !=
             SQLITE_OK ||
         client_sql_bind(statement, ftk_buffer_span(&sql->values)) != SQLITE_OK) {
@@ -71,18 +57,9 @@ statements_drop(struct client_sql *sql)
     sql->running = sql->original = NULL;
 }
 
-/* What follows `start` in the last error; NULL if it begins otherwise. */
-static const char *
-error_subject(const char *start)
-{
-    const char *text = ftk_error_last()->text;
-
-    return strncmp(text, start, strlen(start)) == 0 ? text + strlen(start) : NULL;
-}
-
-/* A partition's error also has the nearest name. */
+/* A node's message for the same error may continue with the nearest name. */
 static ftk_status
-error_explain(struct client_sql *sql, ftk_status status)
+error_explain(struct client_sql *sql, const struct ftk_error *error)
 {
     struct ftk_span words[CLIENT_STREAM_WORDS_MAX] = {client_text_span("SQLPAGE")};
     struct client_partitions first = {{1}};
@@ -90,72 +67,98 @@ error_explain(struct client_sql *sql, ftk_status status)
         .words = words, .count = CLIENT_STREAM_WORDS_MAX, .partitions = &first, .rows_expected = 1};
     struct client_stream *stream = NULL;
     struct ftk_buffer surveys = {0};
-    struct ftk_error local;
 
-    ftk_error_copy(&local, status);
     client_sql_surveys_write(sql, NULL, &surveys);
     words[1] = ftk_buffer_span(&surveys);
-    words[3] = client_text_span(sql->text);
-    if (client_stream_open(sql->reading, &options, &stream) != status ||
-        error_subject(local.text) == NULL)
-        ftk_error_set(&local);
+    words[3] = client_text_span(sql_token_is(sql_token_at(sql->text), "EXPLAIN") ? "" : "EXPLAIN ");
+    words[5] = client_text_span(sql->text);
+    if (client_stream_open(sql->reading, &options, &stream) != error->status ||
+        strncmp(ftk_error_last()->text, error->text, strlen(error->text)) != 0)
+        ftk_error_set(error);
     client_stream_close(stream);
     ftk_buffer_release(&surveys);
-    return status;
+    return error->status;
 }
 
-/* SQLite reports a missing table with its qualifier, as in "main.t", but a container's name can
- * have dots too.  Any qualifier is valid for a kiln table. */
-static const char *
-qualifier_skip(const struct client_sql *sql, const char *name)
+/* Is this name a field that the sample of a table may have missed? */
+static bool
+may_be_missed(void *context, const char *column, const char *field)
 {
-    const char *dot = strchr(name, '.');
+    const struct client_sql *sql = context;
 
-    if (dot == NULL || client_sql_schema_has(sql, name, false))
-        return name;
-    return strncmp(name, "main.", 5) == 0 || client_sql_schema_has(sql, dot + 1, false) ? dot + 1
-                                                                                        : name;
+    for (const struct remote_table *table = sql->tables; table != NULL; table = table->next) {
+        uint32_t i = 0;
+
+        while (i < table->column_count && sqlite3_stricmp(table->columns[i].name, column) != 0)
+            i++;
+        if (i == table->column_count && table->kind == REMOTE_RECORDS)
+            return client_sql_schema_has(sql, field, true);
+    }
+    return false;
 }
 
-/* Returns FTK_OK if another attempt may succeed. */
+/* The statement is invalid.  Returns FTK_OK if another attempt may succeed. */
 static ftk_status
-error_resolve(struct client_sql *sql, ftk_status status)
+error_resolve(struct client_sql *sql)
 {
-    const char *table = error_subject("no such table: "),
-               *column = error_subject("no such column: ");
-    const char *field = column != NULL ? strrchr(column, '.') : NULL;
-    bool thorough =
-        column != NULL && client_sql_schema_has(sql, field != NULL ? field + 1 : column, true);
+    int offset = sqlite3_error_offset(sql->sqlite);
     bool changed = false;
     struct ftk_error error;
     ftk_status rc;
 
-    table = table != NULL ? qualifier_skip(sql, table) : NULL;
-    if (table != NULL && client_sql_table_find(sql, table) == NULL)
-        return client_sql_table_add(sql, table);
-    ftk_error_copy(&error, status);
+    ftk_error_copy(&error, FTK_INVALID);
     FTK_TRY(client_sql_tables_survey(sql, SURVEY_SAMPLE, NULL, &changed));
-    if (!changed && thorough)
+    if (!changed && sql_blamed_each(sql->text, offset, may_be_missed, sql))
         FTK_TRY(client_sql_tables_survey(sql, SURVEY_THOROUGH, NULL, &changed));
-    if (changed)
-        goto out;
-    ftk_error_set(&error);
-    rc = column != NULL ? error_explain(sql, status) : status;
+    if (!changed)
+        rc = error_explain(sql, &error);
 out:
     return rc;
 }
 
-/* Tables are added as SQLite misses them. */
+/* Tables are added as SQLite asks for them. */
 static ftk_status
 original_compile(struct client_sql *sql)
 {
     for (;;) {
-        ftk_status rc =
-            checked(sql, sqlite3_prepare_v2(sql->sqlite, sql->text, -1, &sql->original, NULL));
+        ftk_status rc;
 
-        if (rc != FTK_INVALID || (rc = error_resolve(sql, rc)) != FTK_OK)
+        sql->wanted[0] = 0;
+        rc = checked(sql, sqlite3_prepare_v2(sql->sqlite, sql->text, -1, &sql->original, NULL));
+        if (rc != FTK_INVALID)
+            return rc;
+        rc = sql->wanted[0] != 0 ? client_sql_table_add(sql, sql->wanted) : error_resolve(sql);
+        if (rc != FTK_OK)
             return rc;
     }
+}
+
+/* A placeholder stands for a name that may be a table.  It only reports that SQLite needs it, so a
+ * column with the name of a container costs no request. */
+static int
+placeholder_connect(sqlite3 *sqlite, void *context, int argc, const char *const *argv,
+                    sqlite3_vtab **vtab_out, char **error_out)
+{
+    struct client_sql *sql = context;
+
+    (void)sqlite, (void)argc, (void)vtab_out, (void)error_out;
+    sqlite3_snprintf(sizeof(sql->wanted), sql->wanted, "%s", argv[0]);
+    return SQLITE_ERROR;
+}
+
+/* A container whose name is taken has a colon and its number appended. */
+static bool
+may_be_table(const struct client_sql *sql, const char *name)
+{
+    const char *colon = strrchr(name, ':');
+    char container[SQL_NAME_BYTES];
+
+    if (sqlite3_stricmp(name, "kiln_each") == 0 || sqlite3_stricmp(name, "kiln_schema") == 0 ||
+        client_sql_schema_has(sql, name, false))
+        return true;
+    if (colon != NULL)
+        sqlite3_snprintf(sizeof(container), container, "%.*s", (int)(colon - name), name);
+    return colon != NULL && client_sql_schema_has(sql, container, false);
 }
 
 /* Does a list of one literal text follow? */
@@ -168,32 +171,33 @@ has_literal_argument(struct sql_token function)
            sql_token_is(sql_token_after(argument), ")");
 }
 
-/*
- * Add the tables that SQLite would not report as missing:
- *   - the argument of table_info or table_xinfo, as a PRAGMA or as a function;
- *   - a container with the name of a built-in table.
- */
+/* Give each possible table a placeholder.  The functions pragma_table_info and pragma_table_xinfo
+ * look for their table only when they run, so it is added now. */
 static ftk_status
 tables_prepare(struct client_sql *sql)
 {
+    static const sqlite3_module placeholder = {.xConnect = placeholder_connect};
     struct sql_token at = sql_token_at(sql->text);
     char name[SQL_NAME_BYTES];
     bool describes = false;
     ftk_status rc = FTK_OK;
 
-    for (; at.kind != SQL_END && rc == FTK_OK; at = sql_token_after(at)) {
+    for (; at.kind != SQL_END; at = sql_token_after(at)) {
         if (!sql_token_name(at, name))
             continue;
         bool is_function = sqlite3_strlike("pragma_table_%info", name, 0) == 0;
 
         if (is_function && !has_literal_argument(at))
-            return client_sql_tables_add_all(sql);
+            FTK_TRY(client_sql_tables_add_all(sql));
         describes |= is_function || sql_token_is(at, "PRAGMA");
-        if ((describes || sqlite3_stricmp(name, "json_each") == 0 ||
-             sqlite3_stricmp(name, "json_tree") == 0) &&
-            client_sql_schema_has(sql, name, false) && client_sql_table_find(sql, name) == NULL)
-            rc = client_sql_table_add(sql, name);
+        if (!may_be_table(sql, name) || client_sql_table_find(sql, name) != NULL)
+            continue;
+        if (describes && client_sql_schema_has(sql, name, false))
+            FTK_TRY(client_sql_table_add(sql, name));
+        else if (sqlite3_create_module(sql->sqlite, name, &placeholder, sql) != SQLITE_OK)
+            return FTK_FAIL(FTK_NOMEM, "out of memory for a table");
     }
+out:
     return rc;
 }
 
@@ -263,7 +267,7 @@ partitions_asked(const struct client_sql *sql)
 static ftk_status
 connection_open(struct client_sql *sql, struct ftk_span text)
 {
-    kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
+    kiln_sql_options options = client_sql_options(sql->reading);
     ftk_status rc;
 
     FTK_TRY(ftk_zalloc(text.size + 1, (void **)&sql->text));
@@ -274,12 +278,10 @@ connection_open(struct client_sql *sql, struct ftk_span text)
             FTK_READONLY,
             "a client's SQL only reads a partitioned database; use the operations of KILN.TXN in a "
             "batch, such as ADD, PATCH, DELETE, CONTAINER and INDEX");
-    options.memory_bytes_max = BATCH_SQL_MEMORY_MAX;
-    options.progress = is_late;
-    options.progress_context = sql;
     if (sql_bare_connect(":memory:", &sql->sqlite) != KILN_OK ||
         sql_bare_guard(sql->sqlite, &options, &sql->session) != KILN_OK)
-        rc = FTK_FAIL(FTK_NOMEM, "out of memory for a statement");
+        return FTK_FAIL(FTK_NOMEM, "out of memory for a statement");
+    rc = client_sql_status(sql->reading, sql->session, sql_pragma_check(sql->session, sql->text));
 out:
     return rc;
 }
@@ -296,6 +298,7 @@ client_sql_open(struct client_reading *reading, struct ftk_span text, struct ftk
     FTK_TRY(FTK_NEW(&sql));
     sql->reading = reading;
     FTK_TRY(connection_open(sql, text));
+    FTK_TRY(client_sql_schema_load(sql));
     FTK_TRY(tables_prepare(sql));
     FTK_TRY(original_compile(sql));
     FTK_TRY(values_take(sql, values));
@@ -328,16 +331,30 @@ client_sql_close(struct client_sql *sql)
 
 /* ---- running ---- */
 
-/* SQLite's sum fails if it overflows at any point, which depends on the order of the rows.  So a
- * partial sum that overflows is computed again from the rows, in the order of their ids. */
+/*
+ * Two splits can fail where the plain rows would not, so the client then reads those:
+ *   - SQLite's sum fails if it overflows at any point, which depends on the order of the rows;
+ *   - an ORDER BY with LIMIT must be one request, which has a time limit.
+ */
+static bool
+needs_rows(const struct client_sql *sql, ftk_status status)
+{
+    const struct client_call *call = sql->reading->call;
+
+    if (sql->returned || call->outdated)
+        return false;
+    return sql->split.kind == SPLIT_GROUPS
+               ? status == FTK_INVALID
+               : sql->split.kind == SPLIT_TOP && client_request_expired(call, status);
+}
+
 static ftk_status
 step(struct client_sql *sql, bool *more_out)
 {
     int code = sqlite3_step(sql->running);
     ftk_status rc = checked(sql, code);
 
-    if (rc == FTK_INVALID && sql->split.kind == SPLIT_GROUPS && !sql->returned &&
-        error_subject("integer overflow") != NULL) {
+    if (needs_rows(sql, rc)) {
         FTK_TRY(compile_again(sql, false));
         code = sqlite3_step(sql->running);
         rc = checked(sql, code);
@@ -349,30 +366,20 @@ out:
 }
 
 static ftk_status
-row_write(sqlite3_stmt *statement, struct resp_out out)
+row_write(sqlite3_stmt *statement, struct ftk_buffer *rows)
 {
     int count = sqlite3_column_count(statement);
+    ftk_status rc = FTK_OK;
 
-    resp_array(out, (uint64_t)count);
-    for (int i = 0; i < count; i++) {
+    resp_array((struct resp_out){rows, true}, (uint64_t)count);
+    for (int i = 0; i < count && rc == FTK_OK; i++) {
         kiln_datum value;
 
-        if (!sql_datum_of_value(sqlite3_column_value(statement, i), &value))
-            return FTK_FAIL(FTK_NOMEM, "out of memory for a value");
-        batch_sql_value_write(out, &value);
-        if (out.buffer->size > CLIENT_SQL_REPLY_MAX)
-            return client_sql_too_big();
+        rc = sql_datum_of_value(sqlite3_column_value(statement, i), &value)
+                 ? client_sql_value_write(rows, &value)
+                 : FTK_FAIL(FTK_NOMEM, "out of memory for a value");
     }
-    return ftk_buffer_status(out.buffer);
-}
-
-ftk_status
-client_sql_too_big(void)
-{
-    return FTK_FAIL(FTK_TOOBIG,
-                    "a reply is limited to %d bytes; use LIMIT, or read the rows in "
-                    "pages with kiln_client_sql_open",
-                    CLIENT_SQL_REPLY_MAX);
+    return rc;
 }
 
 ftk_status
@@ -385,21 +392,14 @@ client_sql_rows(struct client_sql *sql, size_t bytes, struct resp_out out, bool 
     do {
         FTK_TRY(step(sql, more_out));
         if (*more_out)
-            FTK_TRY(row_write(sql->running, (struct resp_out){&rows, true}));
+            FTK_TRY(row_write(sql->running, &rows));
         count += *more_out;
     } while (*more_out && rows.size < bytes);
     resp_text(out, "columns");
     resp_array(out, (uint64_t)sqlite3_column_count(sql->original));
-    for (int i = 0; i < sqlite3_column_count(sql->original); i++) {
-        const char *name = sqlite3_column_name(sql->original, i);
-
-        out.buffer->failed |= name == NULL;
-        resp_text(out, name != NULL ? name : "");
-    }
-    resp_text(out, "rows");
-    resp_array(out, count);
-    client_sql_append(out.buffer, &rows);
-    rc = ftk_buffer_status(out.buffer);
+    for (int i = 0; i < sqlite3_column_count(sql->original); i++)
+        client_sql_column_write(out, sqlite3_column_name(sql->original, i));
+    rc = client_sql_rows_end(out, &rows, count);
 out:
     ftk_buffer_release(&rows);
     return rc;

@@ -142,7 +142,6 @@ columns_take(struct remote_table *table, struct ftk_span bytes)
 {
     const struct partition_container *container;
     const kiln_reply *list;
-    struct partition_schema schema = {0};
     ftk_status rc;
 
     kiln_client_reply_free(table->described);
@@ -151,16 +150,13 @@ columns_take(struct remote_table *table, struct ftk_span bytes)
     table->columns = NULL;
     table->column_count = 0;
     table->key_column = -1;
-    table->guard = (struct client_guard){0};
     FTK_TRY(client_reply_parse(bytes, &table->described));
     if (table->described->count != 3)
         FTK_TRY(client_answer_malformed());
     table->declaration = table->described->elements[1].data;
     list = &table->described->elements[2];
-    FTK_TRY(
-        partition_schema_decode(ftk_buffer_span(&table->sql->reading->call->map->schema), &schema));
-    container =
-        partition_container_find(&schema, client_reply_span(&table->described->elements[0]));
+    container = partition_container_find(&table->sql->schema,
+                                         client_reply_span(&table->described->elements[0]));
     FTK_TRY(FTK_NEW_ARRAY(&table->columns, list->count + 1));
     for (; table->column_count < list->count; table->column_count++) {
         const kiln_reply *column = list->elements[table->column_count].elements;
@@ -172,7 +168,7 @@ columns_take(struct remote_table *table, struct ftk_span bytes)
         if (container != NULL && container->key != 0 && container->key == column[2].integer)
             table->key_column = (int)table->column_count;
     }
-    if (container != NULL)
+    if (container != NULL && container->id != 0)
         client_guard_init(&table->guard, container, NULL);
     table->rowid = rowid_name(table);
     if (table->rowid == NULL)
@@ -182,7 +178,6 @@ columns_take(struct remote_table *table, struct ftk_span bytes)
                          table->name));
     rc = client_sql_table_register(table);
 out:
-    partition_schema_release(&schema);
     return rc;
 }
 
@@ -357,7 +352,8 @@ table_survey(struct remote_table *table, enum remote_survey level, bool *changed
         *changed_out = true;
         FTK_TRY(columns_ask(table));
     }
-    cache_store(table);
+    if (table->sql->reading->call->map->partitioned)
+        cache_store(table);
 out:
     ftk_buffer_release(&survey);
     ftk_buffer_release(&merger.nodes);
@@ -431,6 +427,25 @@ out:
     return rc;
 }
 
+/* Only the map of a partitioned database has the numbers that a guard needs.  A node of an older
+ * release refuses this request, and the table then has no guard. */
+static ftk_status
+guard_ask(struct remote_table *table)
+{
+    struct ftk_span words[] = {client_text_span("SQLTABLE"), client_text_span(table->name),
+                               client_text_span("NUMBER"), client_text_span("")};
+    struct client_answers answers;
+    ftk_status rc = client_ask(table->sql->reading, NULL, words, 4, NULL, &answers);
+
+    if (rc == FTK_OK)
+        client_guard_init(
+            &table->guard,
+            &(struct partition_container){.id = (uint32_t)client_answer(&answers, 0)->integer},
+            NULL);
+    client_answers_release(&answers);
+    return rc == FTK_INVALID ? FTK_OK : rc;
+}
+
 static ftk_status
 table_add(struct client_sql *sql, const char *name)
 {
@@ -446,7 +461,9 @@ table_add(struct client_sql *sql, const char *name)
     table->kind = sqlite3_stricmp(name, "kiln_each") == 0     ? REMOTE_EACH
                   : sqlite3_stricmp(name, "kiln_schema") == 0 ? REMOTE_SCHEMA
                                                               : REMOTE_RECORDS;
-    FTK_TRY(table->kind != REMOTE_RECORDS ? builtin_load(table) : cache_load(table));
+    FTK_TRY(table->kind != REMOTE_RECORDS          ? builtin_load(table)
+            : sql->reading->call->map->partitioned ? cache_load(table)
+                                                   : guard_ask(table));
     if (table->declaration == NULL)
         rc = table_survey(table, SURVEY_SAMPLE, &changed);
 out:
@@ -456,15 +473,11 @@ out:
 ftk_status
 client_sql_tables_add_all(struct client_sql *sql)
 {
-    struct partition_schema schema = {0};
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
-    FTK_TRY(partition_schema_decode(ftk_buffer_span(&sql->reading->call->map->schema), &schema));
-    for (uint32_t i = 0; i < schema.container_count; i++)
-        if (client_sql_table_find(sql, schema.containers[i].name) == NULL)
-            FTK_TRY(table_add(sql, schema.containers[i].name));
-out:
-    partition_schema_release(&schema);
+    for (uint32_t i = 0; i < sql->schema.container_count && rc == FTK_OK; i++)
+        if (client_sql_table_find(sql, sql->schema.containers[i].name) == NULL)
+            rc = table_add(sql, sql->schema.containers[i].name);
     return rc;
 }
 
@@ -477,18 +490,54 @@ client_sql_table_add(struct client_sql *sql, const char *name)
     return rc == FTK_OK && sql->tables->kind == REMOTE_SCHEMA ? client_sql_tables_add_all(sql) : rc;
 }
 
+static const char *
+entry_name(const kiln_reply *list, uint32_t index)
+{
+    const kiln_reply *name = client_reply_find(&list->elements[index], "name");
+
+    return name != NULL ? name->data : "";
+}
+
+ftk_status
+client_sql_schema_load(struct client_sql *sql)
+{
+    const struct partition_map *map = sql->reading->call->map;
+    const struct ftk_span word = client_text_span("SCHEMA");
+    struct partition_schema *schema = &sql->schema;
+    const kiln_reply *containers, *fields;
+    struct client_answers answers;
+    ftk_status rc;
+
+    if (map->partitioned)
+        return partition_schema_decode(ftk_buffer_span(&map->schema), schema);
+    FTK_TRY(client_ask(sql->reading, NULL, &word, 1, NULL, &answers));
+    containers = client_reply_find(client_answer(&answers, 0), "containers");
+    fields = client_reply_find(client_answer(&answers, 0), "fields");
+    sql->listing = answers.requests->reply;
+    answers.requests->reply = NULL;
+    if (containers == NULL || fields == NULL)
+        FTK_TRY(client_answer_malformed());
+    FTK_TRY(FTK_NEW_ARRAY(&schema->containers, containers->count + 1));
+    FTK_TRY(FTK_NEW_ARRAY(&schema->fields, fields->count + 1));
+    for (; schema->container_count < containers->count; schema->container_count++)
+        schema->containers[schema->container_count].name =
+            entry_name(containers, schema->container_count);
+    for (; schema->field_count < fields->count; schema->field_count++)
+        schema->fields[schema->field_count].name = entry_name(fields, schema->field_count);
+out:
+    client_answers_release(&answers);
+    return rc;
+}
+
 bool
 client_sql_schema_has(const struct client_sql *sql, const char *name, bool field)
 {
-    struct partition_schema schema;
-    bool found = false;
+    const struct partition_schema *schema = &sql->schema;
 
-    (void)partition_schema_decode(ftk_buffer_span(&sql->reading->call->map->schema), &schema);
-    for (uint32_t i = 0; i < (field ? schema.field_count : schema.container_count); i++)
-        found |=
-            sqlite3_stricmp(name, field ? schema.fields[i].name : schema.containers[i].name) == 0;
-    partition_schema_release(&schema);
-    return found;
+    for (uint32_t i = 0; i < (field ? schema->field_count : schema->container_count); i++)
+        if (sqlite3_stricmp(name, field ? schema->fields[i].name : schema->containers[i].name) == 0)
+            return true;
+    return false;
 }
 
 void
@@ -515,4 +564,6 @@ client_sql_tables_free(struct client_sql *sql)
         ftk_free(table->columns);
         ftk_free(table);
     }
+    partition_schema_release(&sql->schema);
+    kiln_client_reply_free(sql->listing);
 }

@@ -32,6 +32,8 @@ static struct world {
     const char *page_bytes;   /* NULL: as the client asks */
     const char *interruption; /* a change of all partitions, before the first continued page */
     const char *zone;         /* of the partitions; NULL: that of the client */
+    uint64_t records_max;     /* a SQLPAGE that may read more records times out; 0: none does */
+    unsigned records_free;    /* ... except for so many requests */
     int down;
     uint64_t rows, requests; /* of pages; of all kinds */
     unsigned asked;          /* a bit for each partition */
@@ -123,6 +125,19 @@ zone_set(const char *zone)
     tzset();
 }
 
+static bool
+takes_too_long(const struct client_request *request)
+{
+    const struct ftk_span *words = request->arguments;
+
+    if (world.records_max == 0 || words[4].size != 7 || memcmp(words[4].bytes, "SQLPAGE", 7) != 0)
+        return false;
+    if (world.records_free > 0)
+        return world.records_free--, false;
+    return words[3].size != 17 || words[6].size == 0 ||
+           ftk_get_le64(words[3].bytes + 9) > world.records_max;
+}
+
 static kiln_reply *
 partition_run(const struct client_request *request)
 {
@@ -136,6 +151,8 @@ partition_run(const struct client_request *request)
     world.asked |= 1U << request->partition;
     if ((int)request->partition == world.down)
         return client__reply_error("TIMEOUT " CLIENT_UNSERVED "partition %d", world.down);
+    if (paged && takes_too_long(request))
+        return client__reply_error("TIMEOUT the request exceeds the time limit");
     memcpy(words.at, request->arguments, request->count * sizeof(*words.at));
     if (paged && world.page_bytes != NULL)
         words.at[2] = client__text(world.page_bytes);

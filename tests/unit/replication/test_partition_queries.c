@@ -540,6 +540,29 @@ an_unreachable_partition_fails_the_read(void)
 }
 
 static void
+a_slow_page_is_read_in_ranges(void)
+{
+    static const char *const statements[] = {
+        "SELECT rowid, n FROM items WHERE x > 1 ORDER BY rowid",
+        "SELECT count(*), sum(n), min(name) FROM items",
+        "SELECT shop, count(*), max(x) FROM items GROUP BY shop ORDER BY shop",
+        "SELECT DISTINCT n FROM items ORDER BY n",
+        "SELECT rowid, n FROM items ORDER BY n DESC, rowid LIMIT 7",
+        "SELECT count(*) FROM items a JOIN items b ON a.n = b.n"};
+
+    world_open(1, 100);
+    world.records_max = 5;
+    for (unsigned free = 0; free <= 8; free += 8) { /* also after the first pages */
+        world.page_bytes = free > 0 ? "30" : NULL;
+        for (size_t i = 0; i < sizeof(statements) / sizeof(*statements); i++) {
+            world.records_free = free;
+            sql_valid(statements[i], true);
+        }
+    }
+    world_close();
+}
+
+static void
 a_table_that_is_replaced_fails_the_read(void)
 {
     world_open(1, 60);
@@ -590,6 +613,6 @@ TEST_MAIN("partition_queries", TEST(searches_equal_one_database),
           TEST(a_rare_column_of_a_large_table_is_found),
           TEST(a_new_column_reaches_a_client_with_cached_columns),
           TEST(only_partial_results_travel), TEST(an_unreachable_partition_fails_the_read),
-          TEST(a_container_may_have_a_name_that_sqlite_uses),
+          TEST(a_container_may_have_a_name_that_sqlite_uses), TEST(a_slow_page_is_read_in_ranges),
           TEST(local_time_is_that_of_the_client), TEST(a_table_that_is_replaced_fails_the_read),
           TEST(bad_input_is_refused_with_its_reason))
