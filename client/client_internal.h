@@ -37,6 +37,7 @@ struct client_node {
     uint64_t resolve_ms;  /* the earliest time of the next lookup */
     bool resolved;        /* no connection has failed since the last lookup */
     uint32_t connections; /* idle or not */
+    uint64_t refused_ms;  /* when it first answered a new connection with ERR; 0: it has not */
 
     /* client_paths.c */
     bool announced; /* a node announces this address */
