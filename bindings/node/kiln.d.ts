@@ -32,8 +32,17 @@ export class KilnError extends Error {
     readonly token?: Token;
 }
 
+export interface IntegerOptions {
+    /**
+     * How stored integers are returned.  With 'number', a safe integer is a number and any other is a
+     * BigInt, so none is rounded.  The default is that of the database or client, or else 'bigint'.
+     * `lastId` and `counterAdd` follow it too, although they are declared for the default.
+     */
+    integers?: 'bigint' | 'number';
+}
+
 /** As kiln_options. */
-export interface OpenOptions {
+export interface OpenOptions extends IntegerOptions {
     create?: boolean;
     exclusive?: boolean;
     readOnly?: boolean;
@@ -88,13 +97,35 @@ export interface SqlResult<R = SqlRow> extends Array<R> {
     readonly columns: string[];
     /** The rows that were inserted, updated or deleted. */
     readonly changes: Integer;
-    /** After an INSERT, the key of the last row. */
+    /** After an INSERT, the key of the last row; otherwise 0. */
     readonly lastId: bigint;
 }
 
-export interface SqlOptions {
+export interface SqlOptions extends IntegerOptions {
     /** For each statement; then KILN_TIMEOUT. */
     timeoutMs?: number;
+}
+
+/** Values or arrays of values for `?`, and at most one object for `:name`. */
+export type StatementArguments = (Scalar | null | SqlParameters)[];
+
+export interface RunResult {
+    changes: number;
+    /** As SqlResult.lastId. */
+    lastInsertRowid: Integer;
+}
+
+/**
+ * One compiled statement.  It is compiled again after a schema change, and needs no close.  Once its
+ * database is closed, each method is KILN_STATE.
+ */
+export interface Statement<R = SqlRow> {
+    run(...parameters: StatementArguments): RunResult;
+    /** The first row. */
+    get(...parameters: StatementArguments): R | undefined;
+    all(...parameters: StatementArguments): SqlResult<R>;
+    /** Outside a transaction it holds a snapshot until the loop ends. */
+    iterate(...parameters: StatementArguments): IterableIterator<R>;
 }
 
 export interface Database {
@@ -102,10 +133,15 @@ export interface Database {
     sql<R = SqlRow>(text: string, parameters?: SqlParameters, options?: SqlOptions): SqlResult<R>;
     /**
      * A read, which must be one statement, runs in the thread pool, and `signal` cancels it.  A
-     * write is Transaction.sql inside writeAsync, and can be aborted only until it starts.
+     * write also runs there, inside writeAsync, and can be aborted only until it starts.
      */
     sqlAsync<R = SqlRow>(text: string, parameters?: SqlParameters,
         options?: SqlOptions & {signal?: AbortSignal}): Promise<SqlResult<R>>;
+    /**
+     * Inside a callback of read, write, readAsync or writeAsync, the statement runs in that
+     * transaction.  Elsewhere each run is a transaction.  After beginWrite, use Transaction.prepare.
+     */
+    prepare<R = SqlRow>(text: string, options?: SqlOptions): Statement<R>;
 
     /** Calls the function with a snapshot, which ends when it returns.  It must not be async. */
     read<T>(work: (txn: Transaction) => T): T;
@@ -178,6 +214,8 @@ export interface Transaction {
     /** The same, but a read transaction fetches the rows in batches while they are iterated. */
     sqlRows<R = SqlRow>(text: string, parameters?: SqlParameters, options?: SqlOptions):
         IterableIterator<R>;
+    /** A statement that runs in this transaction.  A text that was prepared before is not compiled. */
+    prepare<R = SqlRow>(text: string, options?: SqlOptions): Statement<R>;
 
     /** These three are KILN_NOTFOUND for what is not there and not to be made. */
     collection(name: string, options?: {create?: boolean}): Collection;
@@ -355,7 +393,7 @@ export interface NodeOptions {
     tlsCert?: string;
     tlsKey?: string;
     /** For all databases of the node. */
-    database?: Pick<OpenOptions, 'cacheBytes' | 'pageBytes'>;
+    database?: Pick<OpenOptions, 'cacheBytes' | 'pageBytes' | 'integers'>;
 }
 
 export interface Member {
@@ -381,7 +419,8 @@ export interface GroupInfo {
 /** A member of a cluster.  It keeps the process alive until it is closed. */
 export interface ClusterNode extends EventEmitter {
     /** This node's replica.  A writer on a follower is KILN_NOT_LEADER. */
-    database(name: string, options?: {create?: boolean; exclusive?: boolean}): Promise<Database>;
+    database(name: string, options?: IntegerOptions & {create?: boolean; exclusive?: boolean}):
+        Promise<Database>;
     importDatabase(name: string, source: Database): Promise<Database>;
     /** From a full backup, followed by any incremental ones. */
     restoreDatabase(name: string, ...backups: string[]): Promise<Database>;
@@ -458,10 +497,25 @@ export interface CallOptions {
 
 export type ClientValue = null | string | bigint | number | Uint8Array;
 
+/**
+ * The result of a statement that is already running.  Await it for all rows, or iterate over it to
+ * fetch them in pages.  If nobody does either, a failed write is an unhandled rejection, and another
+ * failure is a warning of the process.
+ */
+export type ClientRows<R = Record<string, ClientValue>> = Promise<SqlResult<R>> & AsyncGenerator<R>;
+
+/** As Statement.  Each run is a transaction.  The database compiles and checks the text in each run. */
+export interface ClientStatement<R = SqlRow> {
+    run(...parameters: StatementArguments): Promise<RunResult>;
+    get(...parameters: StatementArguments): Promise<R | undefined>;
+    all(...parameters: StatementArguments): Promise<SqlResult<R>>;
+    iterate(...parameters: StatementArguments): AsyncGenerator<R>;
+}
+
 /** After any error except KILN_IN_DOUBT, a transaction has had no effect. */
 export interface Client {
-    /** Without partitions, every node has a copy. */
-    create(options?: {partitions?: number; copies?: number}): Promise<void>;
+    /** Without partitions, every node has a copy.  With `existOk`, a database that exists stays as it is. */
+    create(options?: {partitions?: number; copies?: number; existOk?: boolean}): Promise<void>;
     drop(): Promise<void>;
     /** 0 if the database is not partitioned. */
     partitions(): Promise<number>;
@@ -485,16 +539,21 @@ export interface Client {
     /** As QUERY in docs/commands.md.  With `select`, each row is an array. */
     query(container: string, query?: {where?: unknown[]; select?: string[]; order?: string[]; group?: string[]},
         options?: CallOptions): AsyncGenerator<Found | unknown[]>;
-    /** One statement that only reads. */
-    sql(text: string, parameters?: (ClientValue | boolean)[],
-        options?: CallOptions): AsyncGenerator<Record<string, ClientValue>>;
+    /** As Database.sql.  On a partitioned database it can only read. */
+    sql<R = Record<string, ClientValue>>(text: string, parameters?: SqlParameters,
+        options?: CallOptions & IntegerOptions): ClientRows<R>;
+    prepare<R = SqlRow>(text: string, options?: CallOptions & IntegerOptions): ClientStatement<R>;
     /** Waits for the calls in progress. */
     close(): Promise<void>;
 }
 
-/** A client for "kiln://host:port,host:port/database".  The first request connects.  It runs up to
- * `threads` calls at once (default 8).  Missing credentials come from KILN_USER and so on. */
-export function connect(url: string, options?: {
+/**
+ * A client for "kiln://host:port,host:port/database", a directory or an open database.  The first
+ * request connects, or opens the directory.  Once an open database is closed, requests are KILN_STATE.
+ * It runs up to `threads` calls at once (default 8), and writes leave one thread to reads.  Missing
+ * credentials come from KILN_USER and so on.
+ */
+export function connect(target: string | Database, options?: IntegerOptions & {
     timeoutMs?: number; threads?: number; user?: string; password?: string;
     tlsCa?: string; tlsCert?: string; tlsKey?: string;
 }): Client;

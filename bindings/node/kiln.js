@@ -9,12 +9,15 @@ const {c, K, Memory, KilnError, scope, textAt, check, found, integer, known} =
 const {bindThread} = require('./kiln_exit.js');
 const {Connection, commitMustBlock} = require('./kiln_connection.js');
 const {ClusterNode} = require('./kiln_cluster.js');
-const {runWriter, guardNesting} = require('./kiln_nesting.js');
+const {runScope, runAsyncScope, enclosingTransaction, guardNesting} = require('./kiln_nesting.js');
 const {Collection} = require('./kiln_collections.js');
 const {Fields, Container, Index} = require('./kiln_records.js');
-const {sqlWrites, sqlAll, sqlEach, sqlReadAsync} = require('./kiln_sql.js');
-const {KeyFormat, typeNamed} = require('./kiln_values.js');
-const {Batch, connect} = require('./kiln_client.js');
+const {sqlWrites, sqlSettings, sqlAll, sqlEach, sqlReadAsync, sqlWriteAsync} =
+    require('./kiln_sql.js');
+const {SqlText, plainParameters} = require('./kiln_sql_shared.js');
+const {Statement} = require('./kiln_statement.js');
+const {KeyFormat, typeNamed, integersOf} = require('./kiln_values.js');
+const {Batch, Client} = require('./kiln_client.js');
 
 const OPEN_FLAGS = {
     create: K.CREATE, exclusive: K.EXCLUSIVE, readOnly: K.OPEN_READONLY, secondary: K.SECONDARY,
@@ -99,6 +102,7 @@ class Access {
         this.database = database;
         this.session = session;
         this.writes = session.writes;
+        this.int = session.connection.int;
         this.fields = new Fields(this);
     }
 
@@ -137,9 +141,18 @@ function synchronous(result, instead) {
     return result;
 }
 
+const sqlRequest = (connection, text, parameters, options, ...others) =>
+    [new SqlText(text), plainParameters(parameters), sqlSettings(connection, options, ...others)];
+
+let accessOf; // of a Transaction
+
 class Transaction {
     #access;
     #session;
+
+    static {
+        accessOf = (txn) => txn?.#access;
+    }
 
     constructor(access) {
         this.#access = access;
@@ -187,7 +200,8 @@ class Transaction {
     }
 
     sql(text, parameters = [], options = {}) {
-        const run = () => sqlAll(this.#access, text, parameters, options);
+        const request = sqlRequest(this.#session.connection, text, parameters, options);
+        const run = () => sqlAll(this.#access, ...request);
         if (!this.#session.writes || !sqlWrites(text))
             return run();
         this.#access.fields.forget();
@@ -197,7 +211,15 @@ class Transaction {
     // A writer fetches all rows first, because the program may write between them.
     sqlRows(text, parameters = [], options = {}) {
         return this.#session.writes ? this.sql(text, parameters, options).values()
-            : sqlEach(this.#access, text, parameters, options);
+            : this.#sqlEach(text, parameters, options);
+    }
+
+    *#sqlEach(...request) {
+        yield* sqlEach(this.#access, ...sqlRequest(this.#session.connection, ...request));
+    }
+
+    prepare(text, options = {}) {
+        return new Statement({current: () => this.#access}, this.#session.connection, text, options);
     }
 
     collection(name, options = {}) {
@@ -237,8 +259,9 @@ class Transaction {
 }
 
 function nativeOptions(memory, options) {
-    known(options,
-        [...Object.keys(OPEN_FLAGS), ...Object.keys(OPEN_NUMBERS), 'durability', 'rflDir']);
+    known(options, [...Object.keys(OPEN_FLAGS), ...Object.keys(OPEN_NUMBERS), 'durability',
+        'rflDir', 'integers']);
+    integersOf(options.integers);
     const values = {flags: 0, durability: durabilityOf(options.durability)};
     for (const [name, flag] of Object.entries(OPEN_FLAGS))
         values.flags |= options[name] ? flag : 0;
@@ -288,6 +311,8 @@ class Database {
             const db = this.#connection.handle(), txn = memory.word();
             if (writes && !scoped && this.#connection.closers !== 0)
                 throw new KilnError(K.STATE, 'the database is being closed');
+            if (writes)
+                this.#connection.finishWriter?.();
             if (writes && writer.free === 0)
                 throw new KilnError(K.STATE, 'another write transaction is open; use writeAsync');
             const options =
@@ -324,6 +349,10 @@ class Database {
         return durabilityOf(known(options, ['durability']).durability);
     }
 
+    #scope(txn, queued = false) {
+        return {connection: this.#connection, txn, queued};
+    }
+
     beginRead() {
         return this.#begin(K.READ, 0, false);
     }
@@ -335,7 +364,7 @@ class Database {
     read(work) {
         const txn = this.#begin(K.READ, 0, true);
         try {
-            return synchronous(work(txn), 'use readAsync');
+            return synchronous(runScope(this.#scope(txn), work), 'use readAsync');
         } finally {
             txn.abort();
         }
@@ -347,7 +376,7 @@ class Database {
             ? await this.#replica().beginRead(options, (address) => this.#adopt(address, false, true))
             : this.#begin(K.READ, 0, true);
         try {
-            return await work(txn);
+            return await runAsyncScope(this.#scope(txn), work);
         } finally {
             txn.abort();
         }
@@ -356,7 +385,7 @@ class Database {
     write(work, options = {}) {
         const txn = this.#begin(K.WRITE, Database.#durability(options), true);
         try {
-            const result = synchronous(work(txn), 'use writeAsync');
+            const result = synchronous(runScope(this.#scope(txn), work), 'use writeAsync');
             if (txn.isOpen)
                 txn.commit();
             else
@@ -372,7 +401,7 @@ class Database {
             const txn = await this.#beginWriteAsync(Database.#durability(options));
             try {
                 verify();
-                const result = await runWriter(this.#connection, txn, work);
+                const result = await runAsyncScope(this.#scope(txn, true), work);
                 if (txn.isOpen)
                     await txn.commitAsync();
                 return result;
@@ -389,14 +418,25 @@ class Database {
     }
 
     async sqlAsync(text, parameters = [], options = {}) {
-        const {signal, timeoutMs} = known(options, ['signal', 'timeoutMs']);
         const connection = this.#connection;
+        const request = sqlRequest(connection, text, parameters, options, 'signal');
+        const {signal} = options;
         if (!sqlWrites(text))
-            return connection.track(sqlReadAsync(connection, text, parameters, options));
+            return connection.track(sqlReadAsync(connection, ...request, signal));
         return this.writeAsync((txn) => {
             signal?.throwIfAborted();
-            return txn.sql(text, parameters, {timeoutMs});
+            return sqlWriteAsync(accessOf(txn), ...request);
         });
+    }
+
+    prepare(text, options = {}) {
+        const connection = this.#connection;
+        connection.hasStatements = true;
+        return new Statement({
+            current: () => accessOf(enclosingTransaction(connection)),
+            transact: (writes, work) => this[writes ? 'write' : 'read']((txn) => work(accessOf(txn))),
+            beginRead: () => accessOf(this.beginRead()),
+        }, connection, text, options);
     }
 
     #replica() {
@@ -472,9 +512,18 @@ if (Symbol.dispose) {
 }
 
 const open = (path, options = {}) =>
-    new Database(new Connection(scope((memory) => openNative(memory, path, options))));
+    new Database(new Connection(scope((memory) => openNative(memory, path, options)),
+        integersOf(options.integers)));
 const openMemory = (options = {}) => open('memory', {...options, memory: true});
 const openNode = (path, options) => new ClusterNode(path, options, {Database, nativeOptions});
 const version = c.version();
+
+function connect(target, options = {}) {
+    if (target instanceof Database)
+        return new Client(Database.connectionOf(target), options, target);
+    if (typeof target !== 'string')
+        throw new TypeError('the target must be an address, a directory or an open Database');
+    return new Client(target, options);
+}
 
 module.exports = {open, openMemory, openNode, connect, version, Batch, KeyFormat, KilnError};

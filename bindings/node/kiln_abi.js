@@ -28,7 +28,7 @@ const constants = {
     CALL_BEGIN: 1, CALL_COMMIT: 2, CALL_CHECKPOINT: 3, CALL_COMPACT: 4, CALL_INDEX_WAIT: 5,
     CALL_BACKUP: 6, CALL_SETTLE: 7,
     NODE_FOUND: 1, LEAD_ASK: 1, LEADER: 1, DB_NAME_MAX: 63, EVENT_LEADER: 11,
-    SQL_EMPTY: 0, CLIENT_STALE: 1,
+    SQL_EMPTY: 0, CLIENT_STALE: 1, CLIENT_WRITE: 4,
     REPLY_NULL: 0, REPLY_INT: 1, REPLY_DOUBLE: 2, REPLY_ARRAY: 5, REPLY_MAP: 6, REPLY_ERROR: 7,
     REPLY_BLOB: 8,
     LOG_ERROR: 0, LOG_WARNING: 1, LOG_INFO: 2,
@@ -51,7 +51,7 @@ const declarations = {
     kiln_key: 'u64 size u8 data[1024]',
     kiln_item: `u32 field type depth i64 integer f64 real ptr data.data u64 data.size reserved[2]`,
     kiln_reply: 'i32 type status i64 integer f64 real ptr data u64 size ptr elements u64 count',
-    kiln_client_call: 'u64 size u32 flags timeout_ms partition reserved ptr node',
+    kiln_client_call: 'u64 size u32 flags timeout_ms partition reserved ptr node names',
     kiln_client_options: `u64 size u32 timeout_ms hedge_ms connections_max reserved
         ptr user password password_file tls_ca tls_cert tls_key`,
     kiln_step: 'u32 field nth',
@@ -169,7 +169,7 @@ const sqlPrototypes = {
     sql_open: 'u32 ptr ptr ptr', sql_close: 'void ptr', sql_use: 'u32 ptr ptr',
     sql_error: 'ptr ptr', sql_in_transaction: 'u8 ptr', sql_last_id: 'i64 ptr',
     sql_interrupt: 'void ptr', sql_classify: 'u32 ptr ptr', sql_text_writes: 'u8 ptr',
-    sql_exec: 'u32 ptr ptr',
+    sql_exec: 'u32 ptr ptr', sql_step: 'u32 ptr ptr', sql_reset: 'u32 ptr',
     sql_prepare: 'u32 ptr ptr u64 ptr ptr', sql_finalize: 'void ptr', sql_changes: 'u64 ptr',
     sql_parameter_count: 'u32 ptr', sql_parameter_name: 'ptr ptr u32', sql_start: 'u32 ptr ptr u32',
     sql_column_count: 'u32 ptr', sql_column_name: 'ptr ptr u32', sql_next: 'u32 ptr u32 ptr',
@@ -178,6 +178,7 @@ const sqlPrototypes = {
 // Those of libkiln-client.
 const clientPrototypes = {
     client_error: 'ptr', client_reply_free: 'void ptr', client_open: 'u32 ptr ptr ptr',
+    client_attach: 'u32 ptr ptr ptr',
     client_close: 'void ptr', client_create: 'u32 ptr u32 u32', client_drop: 'u32 ptr',
     client_partitions: 'u32 ptr ptr', client_where: 'u32 ptr ptr u64 u64 ptr',
     client_batch_new: 'u32 ptr', client_batch_free: 'void ptr',

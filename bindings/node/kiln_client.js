@@ -1,71 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
-// A client of one database of a cluster.  The contracts are in kiln.d.ts.
+// A client of one database: in a cluster, in a directory, or open in this thread.
+// The contracts are in kiln.d.ts.
 'use strict';
 
-const {Worker} = require('node:worker_threads');
 const {K, KilnError, integer, known, isUint8Array, wellFormed} = require('./kiln_native.js');
-const {callHere} = require('./kiln_client_worker.js');
-const {toJson, conditionToJson, recordFromJson, rowFromJson, asBuffer, asText, exact} =
+const {exact, integersOf} = require('./kiln_values.js');
+const {SqlText, plainParameters} = require('./kiln_sql_shared.js');
+const {Link, errorFrom} = require('./kiln_client_link.js');
+const {Rows, ClientStatement} = require('./kiln_client_sql.js');
+const {toJson, conditionToJson, recordFromJson, rowFromJson, asBuffer, asText} =
     require('./kiln_client_values.js');
 
-const WORKER = require.resolve('./kiln_client_worker.js');
 const PAGE_ROWS = 1000;
-const errorFrom = ({status, message}) => new KilnError(status, message);
+// The operations that never wait for the writer lock.  This only selects a queue of the pool.
+const READS = /^((KEY)?(GET|COUNT|EXPECT)|KEY(REV)?RANGE|KEYEQUALS|SCAN|SEARCH|ENTRIES|QUERY|SCHEMA|TOKEN|AFTER)$/i;
 
 function count32(value, what) {
     if (integer(value, what) > 0xffffffff)
         throw new RangeError(`${what} is out of range: ${value}`);
     return Number(value);
-}
-
-// Worker threads that each make one blocking call at a time.  Idle ones do not keep the process alive.
-class Pool {
-    #idle = [];
-    #waiting = [];
-    #spare;
-
-    constructor(threads) {
-        this.#spare = threads;
-    }
-
-    call(...request) {
-        return new Promise((resolve, reject) => {
-            this.#waiting.push({request, resolve, reject});
-            this.#next();
-        });
-    }
-
-    #next() {
-        if (this.#waiting.length === 0 || (this.#idle.length === 0 && this.#spare === 0))
-            return;
-        const thread = this.#idle.pop() ?? this.#start();
-        thread.job = this.#waiting.shift();
-        thread.worker.ref();
-        thread.worker.postMessage(thread.job.request);
-    }
-
-    #start() {
-        const thread = {worker: new Worker(WORKER, {workerData: WORKER, execArgv: []})};
-        this.#spare--;
-        thread.worker.on('message', ({result, failure, error}) => {
-            if (failure ?? error)
-                thread.job.reject(error ?? errorFrom(failure));
-            else
-                thread.job.resolve(result);
-            thread.worker.unref();
-            this.#idle.push(thread);
-            this.#next();
-        }).on('error', (error) => {
-            thread.job.reject(error);
-            this.#spare++;
-            this.#next();
-        });
-        return thread;
-    }
-
-    close() {
-        return Promise.all(this.#idle.splice(0).map(({worker}) => worker.terminate()));
-    }
 }
 
 function word(value) {
@@ -75,25 +28,28 @@ function word(value) {
 }
 
 // A reply with Buffers, and with objects in place of maps.
-function plain(reply) {
+function plain(reply, int) {
     if (reply instanceof Map)
-        return Object.fromEntries([...reply].map(([name, value]) => [name, plain(value)]));
-    return Array.isArray(reply) ? reply.map(plain) : isUint8Array(reply) ? asBuffer(reply) : reply;
+        return Object.fromEntries([...reply].map(([name, value]) => [name, plain(value, int)]));
+    if (Array.isArray(reply))
+        return reply.map((element) => plain(element, int));
+    return isUint8Array(reply) ? asBuffer(reply) : typeof reply === 'bigint' ? int(reply) : reply;
 }
 
 const nothing = () => undefined;
-const orUndefined = (read) => (reply) => reply === null ? undefined : read(reply);
-const contents = new WeakMap(); // Batch -> {words, readers}
+const orUndefined = (read) => (reply, int) => reply === null ? undefined : read(reply, int);
+const contents = new WeakMap(); // Batch -> {words, readers, writes}
 
 function append(batch, reader, ...words) {
     contents.get(batch).words.push(...words.map(word));
     contents.get(batch).readers.push(reader);
+    contents.get(batch).writes ||= !READS.test(words[0]);
     return batch;
 }
 
 class Batch {
     constructor() {
-        contents.set(this, {words: [], readers: []});
+        contents.set(this, {words: [], readers: [], writes: false});
     }
 
     get length() { return contents.get(this).readers.length; }
@@ -125,7 +81,8 @@ class Batch {
 function snapshot(batch) {
     if (!contents.has(batch))
         throw new TypeError('expected a Batch');
-    return {words: [...contents.get(batch).words], readers: [...contents.get(batch).readers]};
+    const {words, readers, writes} = contents.get(batch);
+    return {words: [...words], readers: [...readers], writes};
 }
 
 function callOptions(options, others = []) {
@@ -133,73 +90,39 @@ function callOptions(options, others = []) {
     return {stale: Boolean(stale), timeoutMs: count32(timeoutMs, 'timeoutMs')};
 }
 
-function sqlParameter(value) {
-    if (typeof value === 'bigint')
-        return integer(value, 'a parameter', true);
-    if (typeof value === 'boolean' || (Number.isSafeInteger(value) && !Object.is(value, -0)))
-        return BigInt(value);
-    if (typeof value === 'string' || isUint8Array(value))
-        return word(value);
-    if (value !== null && typeof value !== 'number')
-        throw new TypeError('a parameter must be null, a number, a BigInt, a boolean, a string or bytes');
-    return value;
-}
-
-const sqlValue = (value) => isUint8Array(value) ? asText(value) : value?.blob ? asBuffer(value.blob) : value;
+const attachedTo = new WeakMap(); // Client -> its Database, which must not be collected before it
 
 class Client {
-    #address;
-    #pool;
-    #pending = new Set(); // promises of calls
-    #children = new Map(); // the address of a cursor or loader -> the call that closes it
-    #closing;
+    #link;
+    #int;
 
-    constructor(url, options = {}) {
-        const {timeoutMs = 0, threads = 8, user, password, tlsCa, tlsCert, tlsKey} =
-            known(options, ['timeoutMs', 'threads', 'user', 'password', 'tlsCa', 'tlsCert', 'tlsKey']);
-        this.#pool = new Pool(Math.max(1, count32(threads, 'threads')));
-        this.#address = callHere('open', url, count32(timeoutMs, 'timeoutMs'),
+    // `target` is a string, or the Connection of `database`.
+    constructor(target, options, database) {
+        const {timeoutMs = 0, threads = 8, integers, user, password, tlsCa, tlsCert, tlsKey} = known(options,
+            ['timeoutMs', 'threads', 'integers', 'user', 'password', 'tlsCa', 'tlsCert', 'tlsKey']);
+        this.#int = integersOf(integers, target.int);
+        this.#link = new Link(target, Math.max(1, count32(threads, 'threads')), count32(timeoutMs, 'timeoutMs'),
             {user, password, tls_ca: tlsCa, tls_cert: tlsCert, tls_key: tlsKey});
-    }
-
-    // `then` runs before the client can close.
-    async #call(request, then = (result) => result) {
-        if (this.#closing)
-            throw new KilnError(K.STATE, 'the client is closed');
-        const promise = this.#pool.call(...request).then(then);
-        this.#pending.add(promise);
-        return promise.finally(() => this.#pending.delete(promise));
-    }
-
-    #openChild(closer, name, ...parameters) {
-        return this.#call([name, this.#address, ...parameters], (child) => {
-            this.#children.set(child, closer);
-            return child;
-        });
-    }
-
-    #closeChild(child) {
-        if (this.#children.has(child))
-            callHere(this.#children.get(child), child);
-        this.#children.delete(child);
+        attachedTo.set(this, database);
     }
 
     close() {
-        return this.#closing ??= Promise.allSettled(this.#pending).then(async () => {
-            for (const child of this.#children.keys())
-                this.#closeChild(child);
-            callHere('close', this.#address);
-            await this.#pool.close();
-        });
+        return this.#link.close();
     }
 
     async create(options = {}) {
-        const {partitions = 0, copies = 0} = known(options, ['partitions', 'copies']);
-        await this.#call(['create', this.#address, count32(partitions, 'partitions'), count32(copies, 'copies')]);
+        const {partitions = 0, copies = 0, existOk} = known(options, ['partitions', 'copies', 'existOk']);
+        try {
+            await this.#link.call('create', [count32(partitions, 'partitions'), count32(copies, 'copies')],
+                {writes: true});
+        } catch (error) {
+            if (!existOk || error.status !== K.EXISTS)
+                throw error;
+        }
     }
 
-    drop() { return this.#call(['drop', this.#address]); }
-    partitions() { return this.#call(['partitions', this.#address]); }
+    drop() { return this.#link.call('drop', [], {writes: true}); }
+    partitions() { return this.#link.call('partitions'); }
 
     async where(target) {
         const {key, id} = known(target, ['key', 'id']);
@@ -207,14 +130,14 @@ class Client {
             throw new TypeError('where takes either a key or an id');
         const text = typeof key === 'bigint' || typeof key === 'number' ? String(integer(key, 'a key', true)) : key;
         const [partition, nodes] =
-            await this.#call(['where', this.#address, text === undefined ? text : word(text), integer(id ?? 0, 'an id')]);
+            await this.#link.call('where', [text === undefined ? text : word(text), integer(id ?? 0, 'an id')]);
         return {partition: Number(partition), nodes: nodes.map(asText)};
     }
 
     async #run(name, batch, options) {
-        const {words, readers} = snapshot(batch);
-        const replies = readers.length === 0 ? [] : await this.#call([name, this.#address, options, words]);
-        return replies.map((reply, n) => reply?.status ? errorFrom(reply) : readers[n](reply));
+        const {words, readers, writes} = snapshot(batch);
+        const replies = readers.length === 0 ? [] : await this.#link.call(name, [options, words], {writes});
+        return replies.map((reply, n) => reply?.status ? errorFrom(reply) : readers[n](reply, this.#int));
     }
 
     async transact(batch, options = {}) {
@@ -239,7 +162,7 @@ class Client {
         let position = '';
         do {
             const [[next, rows]] = await this.split(new Batch().operation(...words, PAGE_ROWS, position), options);
-            yield* rows.map(read);
+            yield* rows.map((row) => read(row, this.#int));
             position = next;
         } while (position.length > 0);
     }
@@ -255,30 +178,30 @@ class Client {
         return this.#pages(read, options, 'QUERY', container, conditionToJson(Object.fromEntries(given)));
     }
 
-    async* sql(text, parameters = [], options = {}) {
-        const cursor = await this.#openChild('sqlClose', 'sqlOpen', callOptions(options), String(text),
-            parameters.map(sqlParameter));
-        try {
-            for (let page; page?.get('more') !== 0n;) {
-                page = await this.#call(['sqlNext', cursor]);
-                const columns = page.get('columns').map(asText);
-                yield* page.get('rows').map((row) => Object.fromEntries(row.map((value, n) => [columns[n], sqlValue(value)])));
-            }
-        } finally {
-            this.#closeChild(cursor);
-        }
+    #sqlSettings(options) {
+        return {...callOptions(options, ['integers']), int: integersOf(options.integers, this.#int)};
+    }
+
+    sql(text, parameters = [], options = {}) {
+        return new Rows(this.#link, () => new SqlText(String(text)), () => plainParameters(parameters),
+            () => this.#sqlSettings(options));
+    }
+
+    prepare(text, options = {}) {
+        return new ClientStatement(this.#link, new SqlText(text), this.#sqlSettings(options));
     }
 
     async load(batches, options = {}) {
-        const loader = await this.#openChild('loaderClose', 'loaderOpen', callOptions(options));
+        const link = this.#link, then = (address) => link.own('client_loader_close', address);
+        const handle = await link.call('loaderOpen', [callOptions(options)], {then});
         try {
             for await (const batch of batches)
-                await this.#call(['loaderAdd', loader, snapshot(batch).words]);
-            await this.#call(['loaderFlush', loader]);
+                await link.call('loaderAdd', [snapshot(batch).words], {handle, writes: true});
+            await link.call('loaderFlush', [], {handle, writes: true});
         } finally {
-            this.#closeChild(loader);
+            handle.close();
         }
     }
 }
 
-module.exports = {Batch, connect: (url, options) => new Client(url, options)};
+module.exports = {Batch, Client};

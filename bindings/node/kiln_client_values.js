@@ -3,11 +3,11 @@
 'use strict';
 
 const {integer, isUint8Array} = require('./kiln_native.js');
+const {exact} = require('./kiln_values.js');
 
 const isSpecial = (name) => /^\$+(id|version|int|double|bytes|datetime|items)$/.test(name);
 const asBuffer = (bytes) => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 const asText = (bytes) => asBuffer(bytes).toString();
-const exact = (big) => Number.isSafeInteger(Number(big)) ? Number(big) : big;
 
 // A number gets a decimal point, so that it defines a new field as a double.  An int field takes it.
 function toJson(value) {
@@ -45,13 +45,13 @@ function merged(pieces) {
     return Object.fromEntries(fields);
 }
 
-function valueOf(json) {
+function valueOf(json, int) {
     if (json === null || typeof json !== 'object')
         return json;
     if (Array.isArray(json))
-        return json.map(valueOf);
+        return json.map((element) => valueOf(element, int));
     if (json.$int !== undefined)
-        return BigInt(json.$int);
+        return int(BigInt(json.$int));
     if (json.$double !== undefined)
         return Number(json.$double);
     if (json.$bytes !== undefined)
@@ -59,22 +59,21 @@ function valueOf(json) {
     if (json.$datetime !== undefined)
         return new Date(json.$datetime);
     if (json.$items !== undefined)
-        return merged(json.$items.map(valueOf));
+        return merged(valueOf(json.$items, int));
     return Object.fromEntries(Object.entries(json).map(([name, member]) =>
-        [isSpecial(name) ? name.slice(1) : name, valueOf(member)]));
+        [isSpecial(name) ? name.slice(1) : name, valueOf(member, int)]));
 }
 
 // JSON.parse cannot tell 1 from 1.0, so integers outside strings are tagged first.
 const parse = (bytes) => JSON.parse(asText(bytes).replace(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g,
     (token) => /^-?\d+$/.test(token) ? `{"$int":"${token}"}` : token));
 
-function recordFromJson(bytes) {
+function recordFromJson(bytes, int) {
     const {$id, $version = 0, ...fields} = parse(bytes);
-    return {
-        id: exact(BigInt(valueOf($id))), version: exact(BigInt(valueOf($version))), record: valueOf(fields),
-    };
+    const number = (json) => exact(BigInt(valueOf(json, BigInt)));
+    return {id: number($id), version: number($version), record: valueOf(fields, int)};
 }
 
-const rowFromJson = (bytes) => valueOf(parse(bytes));
+const rowFromJson = (bytes, int) => valueOf(parse(bytes), int);
 
-module.exports = {toJson, conditionToJson, recordFromJson, rowFromJson, asBuffer, asText, exact};
+module.exports = {toJson, conditionToJson, recordFromJson, rowFromJson, asBuffer, asText};

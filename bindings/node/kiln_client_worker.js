@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The calls of libkiln-client.  They block, so kiln_client.js runs most of them in worker threads.
+// The calls of libkiln-client.  They block, so kiln_client_link.js runs most of them in worker threads.
 // Each takes and returns plain data, in which a handle is an address.
 'use strict';
 
@@ -7,6 +7,9 @@ const {parentPort, workerData} = require('node:worker_threads');
 const {c, K, Block, KilnError, scope, copyOf, textAt, errorOf, declareClient} =
     require('./kiln_native.js');
 const {structs} = require('./kiln_abi.js');
+const {interruptOn} = require('./kiln_client_hooks.js');
+const {asText} = require('./kiln_client_values.js');
+const {parameterItem} = require('./kiln_sql_shared.js');
 
 function check(status) {
     if (status !== K.OK)
@@ -68,26 +71,37 @@ function withBatch(memory, words, work) {
     }
 }
 
-const callOptions = (memory, {stale, timeoutMs = 0}) =>
-    memory.sized('kiln_client_call', {flags: stale ? K.CLIENT_STALE : 0, timeout_ms: timeoutMs}).address;
+const callOptions = (memory, {stale, timeoutMs = 0}, flags = 0, names = 0) =>
+    memory.sized('kiln_client_call',
+        {flags: flags | (stale ? K.CLIENT_STALE : 0), timeout_ms: timeoutMs, names}).address;
 
-function item(memory, value) {
-    if (value === null)
-        return {};
-    if (typeof value === 'bigint' || typeof value === 'number')
-        return typeof value === 'bigint' ? {type: K.INT, integer: value} : {type: K.DOUBLE, real: value};
-    const {address, size} = memory.bytes(value, 'a parameter');
-    return {type: typeof value === 'string' ? K.TEXT : K.BYTES, 'data.data': address, 'data.size': size};
+function nameArray(memory, names) {
+    const array = memory.block(8 * (names.length + 1));
+    names.forEach((name, n) => array.write('ptr', memory.name(name), 8 * n));
+    return array.address;
+}
+
+// Texts are decoded here, which spares the event loop.
+function sqlPage(memory, cursor) {
+    const page = reply(memory, (out) => c.client_sql_next(cursor, out));
+    const valueOf = (value) => value instanceof Uint8Array ? asText(value) : value?.blob ?? value;
+    return {
+        columns: page.get('columns').map(asText), rows: page.get('rows').map((row) => row.map(valueOf)),
+        more: page.get('more') !== 0n, changes: page.get('changes'), lastId: page.get('last_id'),
+    };
 }
 
 const calls = {
-    open(memory, url, timeoutMs, texts) {
+    // `target` is an address, a directory, or the handle of a database.
+    open(memory, target, timeoutMs, texts) {
         const options = memory.sized('kiln_client_options', {timeout_ms: timeoutMs});
         for (const [name, text] of Object.entries(texts).filter(([, value]) => value !== undefined))
             options.set({[name]: memory.name(text, name)});
-        return handle(memory, (out) => c.client_open(memory.name(url, 'the address'), options.address, out));
+        return handle(memory, (out) => typeof target === 'string'
+            ? c.client_open(memory.name(target, 'the address'), options.address, out)
+            : c.client_attach(target, options.address, out));
     },
-    close: (_, client) => c.client_close(client),
+    free: (_, close, address) => c[close](address),
     create: (_, client, partitions, copies) => check(c.client_create(client, partitions, copies)),
     drop: (_, client) => check(c.client_drop(client)),
     partitions: (memory, client) => handle(memory, (out) => c.client_partitions(client, out)),
@@ -99,20 +113,28 @@ const calls = {
         reply(memory, (out) => c.client_transact(client, batch, callOptions(memory, options), out))),
     split: (memory, client, options, words) => withBatch(memory, words, (batch) =>
         reply(memory, (out) => c.client_split(client, batch, callOptions(memory, options), out), true)),
-    sqlOpen(memory, client, options, text, parameters) {
-        const items = memory.array('kiln_item', parameters.length);
-        parameters.forEach((value, n) => items.set(item(memory, value), n));
-        return handle(memory, (out) => c.client_sql_open(client, memory.name(text, 'the SQL text'),
-            items.address, parameters.length, callOptions(memory, options), out));
+    // Returns the first page, and the cursor if there are more.
+    sqlOpen(memory, client, options, text, values, names) {
+        const items = memory.array('kiln_item', values.length);
+        values.forEach((value, n) => items.set(parameterItem(memory, value, `parameter ${n + 1}`), n));
+        const call = callOptions(memory, options, K.CLIENT_WRITE, names && nameArray(memory, names));
+        const cursor = handle(memory, (out) =>
+            c.client_sql_open(client, memory.name(text), items.address, values.length, call, out));
+        let page;
+        try {
+            page = sqlPage(memory, cursor);
+            return page.more ? {page, cursor} : {page};
+        } finally {
+            if (!page?.more)
+                c.client_sql_close(cursor);
+        }
     },
-    sqlNext: (memory, cursor) => reply(memory, (out) => c.client_sql_next(cursor, out)),
-    sqlClose: (_, cursor) => c.client_sql_close(cursor),
+    sqlNext: sqlPage,
     loaderOpen: (memory, client, options) =>
         handle(memory, (out) => c.client_loader_open(client, callOptions(memory, options), out)),
     loaderAdd: (memory, loader, words) =>
         withBatch(memory, words, (batch) => check(c.client_loader_add(loader, batch))),
     loaderFlush: (_, loader) => check(c.client_loader_flush(loader)),
-    loaderClose: (_, loader) => c.client_loader_close(loader),
 };
 
 function callHere(name, ...parameters) {
@@ -120,7 +142,8 @@ function callHere(name, ...parameters) {
     return scope((memory) => calls[name](memory, ...parameters));
 }
 
-if (workerData === __filename) {
+if (workerData?.file === __filename) {
+    interruptOn(workerData.exiting);
     parentPort.on('message', (request) => {
         try {
             parentPort.postMessage({result: callHere(...request)});

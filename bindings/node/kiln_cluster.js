@@ -12,6 +12,7 @@ const {
 const {structs} = require('./kiln_abi.js');
 const {bindThread} = require('./kiln_exit.js');
 const {Connection} = require('./kiln_connection.js');
+const {integersOf} = require('./kiln_values.js');
 
 const TEXTS = {
     listen: 'listen', announce: 'announce', clientAddress: 'client_address',
@@ -50,8 +51,8 @@ const structAt = (name, address) =>
 class ReplicaConnection extends Connection {
     isReplica = true;
 
-    constructor(address, node) {
-        super(address);
+    constructor(address, node, int) {
+        super(address, int);
         this.node = node;
         node.replicas.add(this);
     }
@@ -72,7 +73,7 @@ class ReplicaConnection extends Connection {
         };
         try {
             const promise =
-                this.runCommit(offload, memory, c.txn_commit_token, address, token.address);
+                this.runNow(offload, memory, c.txn_commit_token, address, token.address);
             return promise ? promise.then(keep, fail) : keep();
         } catch (error) {
             return fail(error);
@@ -102,7 +103,7 @@ class ReplicaConnection extends Connection {
     }
 
     closeAtExit() {
-        this.abortAll(); // its node closes it
+        this.stopWork(); // its node closes it
     }
 }
 
@@ -170,7 +171,7 @@ class ClusterNode extends EventEmitter {
         bindThread();
         const {address, inbox} =
             scope((memory) => openNative(memory, path, options, nativeOptions));
-        this.#connection = new NodeConnection(address);
+        this.#connection = new NodeConnection(address, integersOf(options.database?.integers));
         this.#Database = Database;
         this.#inbox = inbox;
         this.#timer = setInterval(() => this.#deliver(), POLL_MS);
@@ -206,24 +207,23 @@ class ClusterNode extends EventEmitter {
     }
 
     // Makes a call whose parameters are the node, a name, `parameters` and a kiln_db **.
-    #replica(memory, call, name, ...parameters) {
+    #replica(memory, int, call, name, ...parameters) {
         const node = this.#open(), db = memory.word();
         const done = node.offloadLong(memory, call, memory.name(name), ...parameters, db.address);
-        return node.track(
-            done.then(() => new this.#Database(new ReplicaConnection(db.read('ptr'), node))));
+        return node.track(done.then(() =>
+            new this.#Database(new ReplicaConnection(db.read('ptr'), node, int ?? node.int))));
     }
 
     async database(name, options = {}) {
-        const {create, exclusive} = known(options, ['create', 'exclusive']);
+        const {create, exclusive, integers} = known(options, ['create', 'exclusive', 'integers']);
         const flags = (create ? K.CREATE : 0) | (exclusive ? K.EXCLUSIVE : 0);
-        return this.#replica(new Memory(), c.node_db, name, flags);
+        return this.#replica(new Memory(), integersOf(integers, null), c.node_db, name, flags);
     }
 
     async importDatabase(name, source) {
         const from = this.#Database.connectionOf(source);
-        const done = this.#replica(new Memory(), c.node_db_import, name, from.handle());
-        from.inPool++;
-        return from.track(done.finally(() => from.inPool--));
+        const done = this.#replica(new Memory(), null, c.node_db_import, name, from.handle());
+        return from.share(done);
     }
 
     async restoreDatabase(name, ...backups) {
@@ -231,7 +231,7 @@ class ClusterNode extends EventEmitter {
         backups.forEach((path, i) => paths.write('ptr', memory.name(path, 'a path'), 8 * i));
         const options = memory.sized('kiln_restore_options',
             {paths: paths.address, count: backups.length, descriptor: -1});
-        return this.#replica(memory, c.node_db_restore, name, options.address);
+        return this.#replica(memory, null, c.node_db_restore, name, options.address);
     }
 
     async dropDatabase(name) {

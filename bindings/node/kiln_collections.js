@@ -142,7 +142,8 @@ class Collection {
         return scope((memory) => {
             const {address, size} = memory.bytes(key, 'a key');
             integer(delta, 'the delta', true);
-            return this.#ask(memory, c.counter_add, address, size, delta).read('i64');
+            const sum = this.#ask(memory, c.counter_add, address, size, delta).read('i64');
+            return this.#session.int(sum);
         });
     }
 

@@ -47,9 +47,14 @@ class Connection {
     sqlSessions = []; // idle ones (kiln_sql.js)
     sqlRuns = new Set(); // statements of sqlAsync
     closers = 0; // calls of closeAsync that wait
+    clients = new Set(); // the Links of attached clients
+    finishWriter; // set while sqlAsync writes (rule 6)
+    hasStatements = false; // the program has called `prepare`
 
-    constructor(address) {
+    // `int` converts the BigInt of a stored integer for the program.
+    constructor(address, int) {
         this.#address = address;
+        this.int = int;
         Connection.open.add(this);
     }
 
@@ -66,6 +71,12 @@ class Connection {
         return tracked;
     }
 
+    // Tracks a call in which a thread of another owner uses the handle.
+    share(promise) {
+        this.inPool++;
+        return this.track(promise.finally(() => this.inPool--));
+    }
+
     // Makes a call on a thread of the pool.  `memory` holds what its parameters point to.
     async offload(memory, call, ...parameters) {
         let promise;
@@ -76,11 +87,11 @@ class Connection {
 
     // Commits on the event loop, or with `offload` in the pool.
     commit(address, offload) {
-        return this.runCommit(offload, null, c.txn_commit, address);
+        return this.runNow(offload, null, c.txn_commit, address);
     }
 
     // A commit cannot wait for a free thread: the next writer may block the event loop (rule 3).
-    runCommit(offload, memory, call, ...parameters) {
+    runNow(offload, memory, call, ...parameters) {
         const promise = offload && startCall(call, parameters);
         return promise ? this.track(this.#await(promise, memory)) : check(call(...parameters));
     }
@@ -134,6 +145,8 @@ class Connection {
         if (this.#address === 0)
             return;
         this.abortAll();
+        for (const link of this.clients)
+            link.release();
         for (const session of this.sqlSessions.splice(0))
             session.close();
         const status = this.closeHandle(this.#address);
@@ -156,11 +169,16 @@ class Connection {
         this.close();
     }
 
-    // A call in the pool keeps its database open (rule 5), so a checkpoint saves the lazy commits.
-    closeAtExit() {
+    // Ends the work that the exit would wait for.
+    stopWork() {
         this.abortAll();
         for (const run of this.sqlRuns)
             run.interrupt();
+    }
+
+    // A call in the pool keeps its database open (rule 5), so a checkpoint saves the lazy commits.
+    closeAtExit() {
+        this.stopWork();
         if (this.inPool === 0 && this.sqlRuns.size === 0) {
             this.pending.clear();
             this.closeUnasked();

@@ -18,6 +18,7 @@ const CALLS = new Map([
 ]);
 const REPLY_BYTES = 8;
 const running = new Map(); // tag -> resolve
+const finishers = [];
 let lastTag = 0;
 let cancel; // {fd, socket}, from the first open on; only a worker has the socket
 
@@ -54,16 +55,20 @@ function startCall(call, parameters) {
     return new Promise((resolve) => running.set(tag, resolve));
 }
 
-// Calls `finish` after all listeners of the 'exit' event, which may still use a database.  Then it
-// cancels the long calls, because the exit waits for the pool.
+// Calls `finish` after all listeners of the 'exit' event, which may still use a database.  The newest
+// runs first.  Then the long calls are canceled, because the exit waits for the pool.
 function onThreadExit(finish) {
+    if (finishers.unshift(finish) > 1)
+        return;
     const {emit, reallyExit} = process;
+    let hasEnded = false;
     const end = () => {
-        if (cancel === undefined || cancel.sent)
+        if (hasEnded)
             return;
-        cancel.sent = true;
-        finish();
-        writeSync(cancel.fd, '!');
+        hasEnded = true;
+        finishers.forEach((each) => each());
+        if (cancel !== undefined)
+            writeSync(cancel.fd, '!');
     };
     process.emit = function (event, ...parameters) {
         try {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Detects a writeAsync that is awaited inside another one of the same database.
+// Tracks the transactions whose callbacks enclose the running code.  A prepared statement joins the
+// innermost one.  A writeAsync that is awaited inside another one of the same database is detected.
 //
 // The inner call waits for the writer lock, which the outer one holds until its callback is done.
 // Starting the inner call there is legal, and JavaScript cannot see who awaits a promise.  So it is
@@ -14,24 +15,36 @@ const DEADLOCK_MS = 2000;
 // The storage slows all promises of the process, so it is on only while async callbacks run.
 const storage = new AsyncLocalStorage();
 let storageUsers = 0;
-let calling; // the writers of a plain callback that is on the stack
+let calling; // the scopes of a callback that is on the stack, and does not use the storage
 
+// A scope is {connection, txn, queued}.  `queued`: it is a writeAsync.
 const enclosing = () => calling ?? storage.getStore() ?? [];
+const nested = (scope) => [...enclosing().filter((outer) => outer.txn.isOpen), scope];
 
-// Runs the callback of a writeAsync.
-async function runWriter(connection, txn, work) {
-    const writers = [...enclosing().filter((outer) => outer.txn.isOpen), {connection, txn}];
-    if (!isAsyncFunction(work)) {
-        calling = writers;
-        try {
-            return work(txn);
-        } finally {
-            calling = undefined;
-        }
+const enclosingTransaction = (connection) =>
+    enclosing().findLast((each) => each.connection === connection && each.txn.isOpen)?.txn;
+
+function callWith(scopes, work, txn) {
+    const outer = calling;
+    calling = scopes;
+    try {
+        return work(txn);
+    } finally {
+        calling = outer;
     }
+}
+
+// Runs the callback of `read` or `write`.
+const runScope = (scope, work) => callWith(nested(scope), work, scope.txn);
+
+// Runs the callback of readAsync or writeAsync.  A plain function may return a promise whose
+// continuations run prepared statements.
+async function runAsyncScope(scope, work) {
+    if (!isAsyncFunction(work) && !scope.connection.hasStatements)
+        return runScope(scope, work);
     storageUsers++;
     try {
-        return await storage.run(writers, work, txn);
+        return await storage.run(nested(scope), callWith, undefined, work, scope.txn);
     } finally {
         if (--storageUsers === 0)
             storage.disable();
@@ -40,7 +53,8 @@ async function runWriter(connection, txn, work) {
 
 // start(verify) begins a writeAsync, and calls verify() once it has the writer lock.
 function guardNesting(connection, start) {
-    const outer = enclosing().find((each) => each.connection === connection && each.txn.isOpen);
+    const outer = enclosing()
+        .find((each) => each.queued && each.connection === connection && each.txn.isOpen);
     if (outer === undefined)
         return start(() => {});
 
@@ -68,4 +82,4 @@ function guardNesting(connection, start) {
     });
 }
 
-module.exports = {runWriter, guardNesting};
+module.exports = {runScope, runAsyncScope, enclosingTransaction, guardNesting};

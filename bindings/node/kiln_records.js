@@ -151,7 +151,7 @@ class Fields {
     }
 
     // What the record holds, as an object.
-    decode(memory, {arrays, microseconds}) {
+    decode(memory, shape) {
         const record = this.record(), count = memory.word(ITEMS_FIRST);
         let items, capacity;
         do {
@@ -164,11 +164,11 @@ class Fields {
         for (let i = 0, end = count.read('u64'); i < end; i++) {
             const {name, type} = this.numbered(items.get('field', i));
             const depth = items.get('depth', i), group = groups[depth];
-            const value = valueOf(items, i, microseconds);
+            const value = valueOf(items, i, shape);
             if (type === K.GROUP)
                 groups[depth + 1] = value;
             if (!Object.hasOwn(group, name))
-                addProperty(group, name, arrays.has(name) ? [value] : value);
+                addProperty(group, name, shape.arrays.has(name) ? [value] : value);
             else if (Array.isArray(group[name]))
                 group[name].push(value);
             else
@@ -239,8 +239,8 @@ function editOf(memory, fields, edit) {
 }
 
 // How records are turned into objects.
-const shapeOf = ({arrays = [], microseconds = false}) =>
-    ({arrays: new Set(listOf(arrays, 'arrays')), microseconds});
+const shapeOf = (session, {arrays = [], microseconds = false}) =>
+    ({arrays: new Set(listOf(arrays, 'arrays')), microseconds, int: session.int});
 
 class Container {
     #session;
@@ -252,7 +252,7 @@ class Container {
         this.#session = session;
         this.#fields = session.fields.of(number);
         this.#number = number;
-        this.#shape = shapeOf(options);
+        this.#shape = shapeOf(session, options);
     }
 
     #call(call, ...parameters) {
@@ -428,7 +428,7 @@ class Index {
     constructor(session, number, options) {
         this.#session = session;
         this.#number = number;
-        this.#shape = shapeOf(options);
+        this.#shape = shapeOf(session, options);
         scope((memory) => {
             const info = memory.sized('kiln_index_info');
             check(c.index_describe(session.handle(), number, info.address));
@@ -514,7 +514,7 @@ class Index {
             const items = memory.array('kiln_item', count);
             if (!found(move(cursor.handle(), id.address, container.address, items.address, count)))
                 return undefined;
-            const values = this.#parts.map((_, i) => valueOf(items, i, this.#shape.microseconds));
+            const values = this.#parts.map((_, i) => valueOf(items, i, this.#shape));
             const entry = {id: id.read('u64'), values};
             if (records) {
                 check(c.record_get(session.handle(), container.read('u32'), entry.id,

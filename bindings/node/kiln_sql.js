@@ -1,19 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 // SQL, through libkiln-sql, which is loaded at its first use.
 //
-// A statement runs in a session of the library.  A session remembers the columns of the tables, so
-// a connection keeps a few idle ones.
+// A statement runs in a session of the library.  A session remembers the columns of the tables, and
+// keeps prepared statements compiled, so a connection keeps a few idle ones.
 'use strict';
 
 const {setImmediate: yieldToLoop} = require('node:timers/promises');
 const {isMainThread} = require('node:worker_threads');
-const {c, K, Block, Memory, KilnError, scope, copyOf, textAt, integer, known, declareSql} =
+const {c, K, Block, Memory, KilnError, scope, copyOf, textAt, check, integer, known, declareSql} =
     require('./kiln_native.js');
 const {structs} = require('./kiln_abi.js');
-const {typeOf, itemOf} = require('./kiln_values.js');
+const {commitMustBlock} = require('./kiln_connection.js');
+const {integersOf} = require('./kiln_values.js');
+const {namedValue, parameterCopy, parameterItem, distinctNames, sqlResult} =
+    require('./kiln_sql_shared.js');
 
 const IDLE_SESSIONS_MAX = 4;
+const COMPILED_MAX = 1024; // statements in one session; the least recently used one is freed
 const INTERRUPT_MS = 10; // it is repeated, because it does not affect a run that starts later
+const STEPPING = 1; // kiln_sql_step replaces this with an address or NULL as its last action
 const DATUM_BYTES = structs.kiln_datum.bytes, VALUE_AT = structs.kiln_datum.members.integer.offset;
 
 function sqlWrites(text) {
@@ -21,62 +26,76 @@ function sqlWrites(text) {
     return scope((memory) => c.sql_text_writes(memory.name(text, 'the SQL')) !== 0);
 }
 
+function sqlSettings(connection, options, ...others) {
+    const {timeoutMs, integers} = known(options, ['timeoutMs', 'integers', ...others]);
+    declareSql();
+    return {
+        timeoutMs: integer(timeoutMs ?? 0, 'timeoutMs'), int: integersOf(integers, connection.int),
+    };
+}
+
 function datumArray(memory, values) {
     const array = memory.array('kiln_datum', values.length);
     values.forEach((value, i) => {
         const what = `parameter ${i + 1}`, at = i * DATUM_BYTES + VALUE_AT;
-        if (value === null)
-            return;
-        const type = Number.isSafeInteger(value) ? K.INT : typeOf(value, what);
-        if (type === K.GROUP)
-            throw new TypeError(`${what} is an object; pass JSON as a string`);
-        const item = itemOf(memory, type, value, what);
-        array.set({type, size: item['data.size'] ?? 0}, i);
-        if (type === K.DOUBLE)
+        const item = parameterItem(memory, parameterCopy(value, what), what);
+        array.set({type: item.type, size: item['data.size'] ?? 0}, i);
+        if (item.type === K.DOUBLE)
             array.write('f64', item.real, at);
         else
-            array.write('i64', item.integer ?? item['data.data'], at);
+            array.write('i64', item.integer ?? item['data.data'] ?? 0, at);
     });
     return array;
 }
 
-function valueAt(data, i) {
+function valueAt(data, i, int) {
     const type = data.get('type', i), at = i * DATUM_BYTES + VALUE_AT;
+    if (type === K.INT)
+        return int(data.read('i64', at));
     if (type !== K.TEXT && type !== K.BYTES)
-        return type === 0 ? null : data.read(type === K.INT ? 'i64' : 'f64', at);
+        return type === 0 ? null : data.read('f64', at);
     const bytes = copyOf(data.read('ptr', at), data.get('size', i));
     return type === K.TEXT ? bytes.toString() : bytes;
 }
 
-// Runs the program's getters now, before any handle is fetched (rule 2).
-function plainParameters(parameters) {
-    if (Array.isArray(parameters))
-        return [...parameters];
-    if (Object.prototype.toString.call(parameters) !== '[object Object]')
-        throw new TypeError('parameters must be an array or an object');
-    return new Map(Object.entries(parameters));
+// The statements of a text.  Only one without parameters may have several.
+function statementsOf(text, mayBeSeveral) {
+    const statements = scope((memory) => {
+        const used = memory.word(), list = [];
+        let at = memory.name(text.source);
+        for (; c.sql_classify(at, used.address) !== K.SQL_EMPTY; at += used.read('u64'))
+            list.push(copyOf(at, used.read('u64')).toString());
+        return list;
+    });
+    if (statements.length === 0 || (statements.length > 1 && !mayBeSeveral))
+        throw new KilnError(K.INVALID, 'the text must be one statement');
+    return statements;
 }
 
-// One statement, and the session that it has borrowed.
+// The run of a text, and the session that it has borrowed.
 class Run {
     #connection;
+    #settings;
     #session;
     #statement = 0;
-    memory = new Memory(64);
-    rows = this.memory.array('kiln_rows', 1);
-    columns;
+    #source;
+    #columns;
     done = false;
 
-    constructor(connection, timeoutMs) {
-        const idle = connection.sqlSessions;
+    constructor(connection, settings) {
+        const idle = connection.sqlSessions, {timeoutMs} = settings;
         const at = idle.findLastIndex((session) => session.timeoutMs === timeoutMs);
         this.#connection = connection;
+        this.#settings = settings;
         this.#session = at >= 0 ? idle.splice(at, 1)[0] : scope((memory) => {
             const options = memory.sized('kiln_sql_options', {time_ms_max: timeoutMs});
-            const out = memory.word();
+            const out = memory.word(), own = new Memory(64);
             this.#check(c.sql_open(connection.handle(), options.address, out.address));
             const address = out.read('ptr');
-            return {address, timeoutMs, close: () => c.sql_close(address)};
+            return {
+                address, timeoutMs, compiled: new Map(), close: () => c.sql_close(address),
+                memory: own, rows: own.array('kiln_rows', 1), row: own.word(),
+            };
         });
     }
 
@@ -89,88 +108,123 @@ class Run {
         this.#check(c.sql_use(this.#session.address, txn));
     }
 
-    // Runs all statements except the last, and prepares that.
-    start(text, parameters, mayBeSeveral) {
-        const sql = this.#session.address;
-        scope((memory) => {
-            const first = memory.name(text, 'the SQL'), word = memory.word();
-            let start = 0, end = 0;
-            while (c.sql_classify(first + end, word.address) !== K.SQL_EMPTY)
-                [start, end] = [end, end + word.read('u64')];
-            if (end === 0 || (start > 0 && !mayBeSeveral))
-                throw new KilnError(K.INVALID, 'the text must be one statement');
-            const earlier = copyOf(first, start).toString();
-            this.#check(c.sql_exec(sql, memory.name(earlier)));
-            this.#check(c.sql_prepare(sql, first + start, end - start, 0, word.address));
-            this.#statement = word.read('ptr');
-            const values = Array.isArray(parameters) ? parameters : this.#named(parameters);
-            this.#check(
-                c.sql_start(this.#statement, datumArray(memory, values).address, values.length));
+    // A kept statement leaves the session's map while it runs, and returns as the newest.
+    prepare(source) {
+        const {address, compiled} = this.#session, {keep} = this.#settings;
+        this.#release();
+        this.#source = source;
+        this.#statement = (keep && compiled.get(source)) || scope((memory) => {
+            const bytes = memory.bytes(source), out = memory.word();
+            this.#check(c.sql_prepare(address, bytes.address, bytes.size, 0, out.address));
+            return out.read('ptr');
         });
+        if (keep)
+            compiled.delete(source);
+        this.#columns = undefined;
+        this.done = false;
+    }
+
+    #release() {
+        const {compiled} = this.#session, statement = this.#statement;
+        this.#statement = 0;
+        if (statement === 0)
+            return;
+        if (!this.#settings.keep || c.sql_reset(statement) !== K.OK) {
+            c.sql_finalize(statement);
+        } else if (compiled.set(this.#source, statement).size > COMPILED_MAX) {
+            const [[source, oldest]] = compiled;
+            compiled.delete(source);
+            c.sql_finalize(oldest);
+        }
+    }
+
+    bind(parameters) {
+        const values = Array.isArray(parameters) ? parameters : this.#named(parameters);
+        scope((memory) => this.#check(
+            c.sql_start(this.#statement, datumArray(memory, values).address, values.length)));
     }
 
     #named(parameters) {
         return Array.from({length: c.sql_parameter_count(this.#statement)}, (_, i) => {
             const address = c.sql_parameter_name(this.#statement, i);
-            const name = address === 0 ? '?' : textAt(address);
-            if (!parameters.has(name.slice(1)))
-                throw new KilnError(K.INVALID, `the parameter ${name} has no value`);
-            return parameters.get(name.slice(1));
+            return namedValue(parameters, address === 0 ? '?' : textAt(address));
         });
     }
 
-    // A repeated name gets its column's number, so that no value is lost in an object.
-    #columnNames() {
-        const names = new Set();
-        for (let i = 0; i < c.sql_column_count(this.#statement); i++) {
-            let name = textAt(c.sql_column_name(this.#statement, i));
-            while (names.has(name))
-                name += `:${i + 1}`;
-            names.add(name);
-        }
-        return [...names];
+    // Runs all statements except the last, and starts that.
+    start(text, parameters, mayBeSeveral) {
+        const statements = this.#settings.keep ? [text.source] : statementsOf(text, mayBeSeveral);
+        const last = statements.pop(), earlier = statements.join('');
+        if (earlier !== '')
+            scope((memory) => this.#check(c.sql_exec(this.#session.address, memory.name(earlier))));
+        this.prepare(last);
+        this.bind(parameters);
     }
 
-    // The batch that kiln_sql_next has just returned with this status.
-    #batch(status) {
+    // The `count` rows at `address`, which the library has just returned with this status.
+    #rows(status, address, count) {
         if (status !== K.NOTFOUND)
             this.#check(status);
-        this.done = status === K.NOTFOUND || this.rows.get('last') !== 0;
-        const columns = this.columns ??= this.#columnNames(), count = this.rows.get('count');
-        const buffer = copyOf(this.rows.get('values'), count * columns.length * DATUM_BYTES);
+        this.done = status === K.NOTFOUND;
+        const columns = this.#columns ??= distinctNames(Array.from(
+            {length: c.sql_column_count(this.#statement)},
+            (_, i) => textAt(c.sql_column_name(this.#statement, i))));
+        const buffer = copyOf(address, count * columns.length * DATUM_BYTES), {int} = this.#settings;
         const data = new Block({buffer, address: 0}, 0, buffer.length, structs.kiln_datum);
         return Array.from({length: count}, (_, row) => Object.fromEntries(
-            columns.map((name, i) => [name, valueAt(data, row * columns.length + i)])));
+            columns.map((name, i) => [name, valueAt(data, row * columns.length + i, int)])));
     }
 
-    next() {
-        return this.#batch(c.sql_next(this.#statement, 0, this.rows.address));
+    #batch(status) {
+        const {rows} = this.#session, batch = this.#rows(status, rows.get('values'), rows.get('count'));
+        this.done ||= rows.get('last') !== 0;
+        return batch;
+    }
+
+    next(rowsMax = 0) {
+        return this.#batch(c.sql_next(this.#statement, rowsMax, this.#session.rows.address));
     }
 
     // A worker cannot use the pool (kiln_exit.js), so it only yields between batches.
     async nextAsync() {
         if (!isMainThread)
             return yieldToLoop().then(() => this.next());
-        const work = () => this.#connection
-            .offload(this.memory, c.sql_next, this.#statement, 0, this.rows.address);
-        return this.#batch(await this.#connection.long(work)
-            .then(() => K.OK, (error) => error.status ?? Promise.reject(error)));
+        const {memory, rows} = this.#session;
+        const work = () =>
+            this.#connection.offload(memory, c.sql_next, this.#statement, 0, rows.address);
+        return this.#batch(await statusOf(() => this.#connection.long(work)));
+    }
+
+    // A statement makes all its changes in its first step.  Like a commit, that step holds the writer
+    // lock, so it cannot wait for a free thread (rule 4).  Returns nothing if the run was closed.
+    async firstAsync() {
+        const {memory, row} = this.#session, offload = isMainThread && !commitMustBlock();
+        row.write('ptr', STEPPING);
+        const status = await statusOf(() =>
+            this.#connection.runNow(offload, memory, c.sql_step, this.#statement, row.address));
+        if (this.#statement === 0)
+            return undefined;
+        return this.#rows(status, row.read('ptr'), Number(status === K.OK));
     }
 
     interrupt() {
         c.sql_interrupt(this.#session.address);
     }
 
-    result(rows) {
+    result(text, rows) {
         const changes = c.sql_changes(this.#statement);
-        const lastId = BigInt(changes === 0 ? 0 : c.sql_last_id(this.#session.address));
-        return Object.defineProperties(rows,
-            {columns: {value: this.columns}, changes: {value: changes}, lastId: {value: lastId}});
+        return sqlResult(rows, text, this.#settings.int, {
+            columns: this.#columns, changes, lastId: changes && c.sql_last_id(this.#session.address),
+        });
     }
 
     close() {
         const session = this.#session, idle = this.#connection.sqlSessions;
-        c.sql_finalize(this.#statement);
+        while (session.row.read('ptr') === STEPPING) { // at the exit, and for rule 6
+            this.interrupt();
+            Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1);
+        }
+        this.#release();
         if (c.sql_use(session.address, 0) !== K.OK || c.sql_in_transaction(session.address))
             session.close();
         else if (idle.push(session) > IDLE_SESSIONS_MAX)
@@ -178,19 +232,23 @@ class Run {
     }
 }
 
-const timeoutOf = (options, ...others) =>
-    integer(known(options, ['timeoutMs', ...others]).timeoutMs ?? 0, 'timeoutMs');
+async function statusOf(work) {
+    try {
+        await work();
+        return K.OK;
+    } catch (error) {
+        return error.status ?? Promise.reject(error);
+    }
+}
+
 const isEmpty = (parameters) => (parameters.length ?? parameters.size) === 0;
 
-// Returns a started run, and the owner that ends it with the transaction at the latest.
-function startIn(access, text, parameters, options) {
-    declareSql();
-    const values = plainParameters(parameters), timeoutMs = timeoutOf(options);
-    const txn = access.handle(), run = new Run(access.session.connection, timeoutMs);
+// Returns a run, and the owner that ends it with the transaction at the latest.
+function runIn(access, settings) {
+    const txn = access.handle(), run = new Run(access.session.connection, settings);
     const owned = access.own(txn, () => run.close());
     try {
         run.use(txn);
-        run.start(text, values, isEmpty(values));
     } catch (error) {
         owned.close();
         throw error;
@@ -198,20 +256,35 @@ function startIn(access, text, parameters, options) {
     return {run, owned};
 }
 
-function sqlAll(access, text, parameters, options) {
-    const {run, owned} = startIn(access, text, parameters, options), rows = [];
+function sqlCompile(access, text, settings) {
+    const {run, owned} = runIn(access, settings);
     try {
-        while (!run.done)
-            rows.push(...run.next());
-        return run.result(rows);
+        run.prepare(text.source);
     } finally {
         owned.close();
     }
 }
 
-function* sqlEach(access, text, parameters, options) {
-    const {run, owned} = startIn(access, text, parameters, options);
+function sqlAll(access, text, parameters, settings, firstOnly = false) {
+    const {run, owned} = runIn(access, settings);
     try {
+        run.start(text, parameters, isEmpty(parameters));
+        const rows = run.next(Number(firstOnly));
+        while (!run.done && !firstOnly)
+            rows.push(...run.next());
+        return run.result(text, rows);
+    } finally {
+        owned.close();
+    }
+}
+
+// With `pause` it yields once, without a row, when the parameters are bound.
+function* sqlEach(access, text, parameters, settings, pause = false) {
+    const {run, owned} = runIn(access, settings);
+    try {
+        run.start(text, parameters, isEmpty(parameters));
+        if (pause)
+            yield;
         while (!run.done) {
             access.handle();
             yield* run.next();
@@ -222,17 +295,16 @@ function* sqlEach(access, text, parameters, options) {
 }
 
 // The statement has a snapshot of its own, which no other thread can end.
-async function sqlReadAsync(connection, text, parameters, options) {
-    const values = plainParameters(parameters), timeoutMs = timeoutOf(options, 'signal');
-    const {signal} = options, run = new Run(connection, timeoutMs), rows = [];
+async function sqlReadAsync(connection, text, parameters, settings, signal) {
+    const run = new Run(connection, settings), rows = [];
     const timer = signal && setInterval(() => signal.aborted && run.interrupt(), INTERRUPT_MS);
     connection.sqlRuns.add(run);
     try {
-        run.start(text, values, false);
+        run.start(text, parameters, false);
         while (!run.done && !signal?.aborted)
             rows.push(...await run.nextAsync());
         signal?.throwIfAborted();
-        return run.result(rows);
+        return run.result(text, rows);
     } catch (error) {
         throw signal?.aborted ? signal.reason : error;
     } finally {
@@ -242,4 +314,54 @@ async function sqlReadAsync(connection, text, parameters, options) {
     }
 }
 
-module.exports = {sqlWrites, sqlAll, sqlEach, sqlReadAsync};
+// Ends a writer on the event loop: undoes its work since the savepoint, does `work`, and commits.
+// Returns a function that returns or throws the outcome.
+function redo(access, work) {
+    try {
+        check(c.savepoint_rollback(access.handle()));
+        const result = work();
+        access.session.commit(false);
+        return () => result;
+    } catch (error) {
+        access.session.abort();
+        return () => { throw error; };
+    }
+}
+
+// Runs a text in the pool, in a writer that the program cannot reach.  The caller commits or aborts.
+// A synchronous writer cannot wait for the event loop, so it calls `finishWriter` instead (rule 6).
+async function sqlWriteAsync(access, text, parameters, settings) {
+    const {connection} = access.session, statements = statementsOf(text, isEmpty(parameters));
+    check(c.savepoint(access.handle()));
+    const {run, owned} = runIn(access, settings);
+    let rows, outcome;
+    connection.finishWriter = () => {
+        connection.finishWriter = undefined;
+        owned.close();
+        outcome = redo(access, () => sqlAll(access, text, parameters, settings));
+    };
+    try {
+        for (const source of statements) {
+            run.prepare(source);
+            run.bind(parameters);
+            rows = await run.firstAsync();
+            if (outcome)
+                return outcome();
+            while (!run.done)
+                rows.push(...run.next());
+        }
+        rows = run.result(text, rows);
+    } catch (error) {
+        if (outcome)
+            return outcome();
+        throw error;
+    } finally {
+        if (!outcome)
+            connection.finishWriter = undefined;
+        owned.close();
+    }
+    check(c.savepoint_release(access.handle()));
+    return rows;
+}
+
+module.exports = {sqlWrites, sqlSettings, sqlCompile, sqlAll, sqlEach, sqlReadAsync, sqlWriteAsync};

@@ -62,11 +62,21 @@ function dateOf(microseconds) {
     return Number.isNaN(date.getTime()) ? microseconds : date;
 }
 
+const exact = (big) => Number.isSafeInteger(Number(big)) ? Number(big) : big;
+const INTEGERS = new Map([['bigint', (big) => big], ['number', exact]]);
+
+// The function that converts the BigInt of a stored integer, as the option `integers` selects.
+function integersOf(name, inherited = INTEGERS.get('bigint')) {
+    if (name !== undefined && !INTEGERS.has(name))
+        throw new TypeError(`the option integers must be 'bigint' or 'number', not ${String(name)}`);
+    return INTEGERS.get(name) ?? inherited;
+}
+
 // The value of one of an array of kiln_item: of a group an empty object, without a type null.
-function valueOf(items, i, microseconds) {
+function valueOf(items, i, {microseconds, int}) {
     const type = items.get('type', i);
     switch (type) {
-    case K.INT: return items.get('integer', i);
+    case K.INT: return int(items.get('integer', i));
     case K.DOUBLE: return items.get('real', i);
     case K.BOOL: return items.get('integer', i) !== 0n;
     case K.GROUP: return {};
@@ -143,4 +153,4 @@ class KeyFormat {
     }
 }
 
-module.exports = {KeyFormat, typeNamed, typeOf, itemOf, valueOf, itemArray};
+module.exports = {KeyFormat, typeNamed, typeOf, itemOf, valueOf, itemArray, exact, integersOf};

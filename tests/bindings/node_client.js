@@ -3,40 +3,16 @@
 'use strict';
 
 const assert = require('node:assert/strict');
-const {spawn} = require('node:child_process');
-const {once} = require('node:events');
-const {mkdtempSync, rmSync} = require('node:fs');
-const {createServer} = require('node:net');
-const {tmpdir} = require('node:os');
-const {dirname, join} = require('node:path');
 const test = require('node:test');
 const {connect, Batch} = require('kiln');
-
-async function freeAddress() {
-    const server = createServer().listen(0, '127.0.0.1');
-    await once(server, 'listening');
-    const {port} = server.address();
-    await once(server.close(), 'close');
-    return `127.0.0.1:${port}`;
-}
-
-async function all(rows) {
-    const list = [];
-    for await (const row of rows)
-        list.push(row);
-    return list;
-}
+const {startKilnd, all} = require('./node_support.js');
 
 test('a partitioned database', async (context) => {
-    const folder = mkdtempSync(join(tmpdir(), 'kiln-')), address = await freeAddress();
-    const kilnd = spawn(join(dirname(process.env.KILN_LIBRARY), '../bin/kilnd'),
-        ['--new', '--dir', folder, '--listen', address, '--peer-listen', await freeAddress()], {stdio: 'ignore'});
+    const {address, stop} = await startKilnd();
     const client = connect(`kiln://${address}/shop`, {timeoutMs: 120000, threads: 3});
     context.after(async () => {
         await client.close();
-        kilnd.kill('SIGKILL');
-        await once(kilnd, 'exit');
-        rmSync(folder, {recursive: true});
+        await stop();
     });
     await client.create({partitions: 4, copies: 1});
     await assert.rejects(client.create(), {code: 'KILN_EXISTS', message: /shop already exists/});

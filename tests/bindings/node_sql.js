@@ -75,6 +75,114 @@ test('a timeout or a signal cancels', filled(async (db) => {
     assert.equal((await db.sqlAsync('SELECT * FROM t')).length, 2999);
 }));
 
+test('a prepared statement is compiled once, and follows the schema', filled((db) => {
+    const {c} = require(join(require.resolve('kiln'), '../kiln_native.js')), compile = c.sql_prepare;
+    const select = db.prepare('SELECT * FROM t WHERE id = ?');
+    const insert = db.prepare('INSERT INTO t(v) VALUES (:v)');
+    c.sql_prepare = () => assert.fail('compiled again');
+    try {
+        for (let id = 3001n; id < 3004n; id++) {
+            assert.deepEqual(insert.run({v: 'new'}), {changes: 1, lastInsertRowid: id});
+            assert.deepEqual(db.write(() => select.get(id)), {id, v: 'new'});
+            refused('INVALID', () => select.get());
+        }
+    } finally {
+        c.sql_prepare = compile;
+    }
+    db.sql('ALTER TABLE t ADD COLUMN w INT DEFAULT 7');
+    assert.deepEqual(select.all(1), [{id: 1n, v: 'v1', w: 7n}]);
+    db.sql('DROP TABLE t');
+    refused('INVALID', () => select.get(1));
+    refused('INVALID', () => db.prepare('SELECT * FROM t'));
+    db.sql('CREATE TABLE t(v TEXT, id INT DEFAULT 1)');
+    insert.run({v: 'again'});
+    assert.deepEqual(select.get(1), {v: 'again', id: 1n});
+    const create = db.prepare('CREATE TABLE IF NOT EXISTS u(a INT)');
+    assert.deepEqual([create.run().changes, create.run().changes], [0, 0]);
+    for (let n = 0n; n < 1100n; n++)
+        assert.deepEqual(db.prepare(`SELECT ${n} n`).get(), {n});
+    assert.equal(select.all(1).length, 1);
+}));
+
+test('a prepared statement joins the enclosing transaction', filled(async (db) => {
+    const remove = db.prepare('DELETE FROM t WHERE id = ?');
+    const total = db.prepare('SELECT count(*) n FROM t'), undo = new Error('undo');
+    assert.throws(() => db.write(() => {
+        remove.run(1);
+        assert.equal(total.get().n, 2999n);
+        throw undo;
+    }), undo);
+    let outside;
+    const elsewhere = new Promise(setImmediate).then(() => outside = total.get().n);
+    await assert.rejects(db.writeAsync(() => Promise.resolve().then(async () => {
+        remove.run(1);
+        await elsewhere;
+        assert.deepEqual([outside, total.get().n], [3000n, 2999n]);
+        throw undo;
+    })), undo);
+    await db.readAsync(async () => {
+        await db.writeAsync(() => remove.run(1));
+        assert.equal(total.get().n, 3000n);
+        refused('READONLY', () => remove.run(2));
+    });
+    const txn = db.beginWrite(), own = txn.prepare('DELETE FROM t WHERE id = ?');
+    refused('STATE', () => remove.run(2));
+    own.run(2);
+    txn.commit();
+    refused('STATE', () => own.run(3));
+    assert.equal(total.get().n, 2998n);
+}));
+
+test('a prepared statement is iterated on a snapshot, and outlives its database', filled((db) => {
+    const from = db.prepare('SELECT id FROM t WHERE id >= ?'), {readers} = db.stat();
+    const rows = from.iterate(1);
+    db.sql('DELETE FROM t WHERE id < 2000');
+    assert.deepEqual([rows.next().value, from.get(1)], [{id: 1n}, {id: 2000n}]);
+    assert.equal([...rows].length, 2999);
+    from.iterate(1).return();
+    assert.equal(db.stat().readers, readers);
+    const endless = db.prepare(`${COUNTING} SELECT i FROM n`), open = endless.iterate();
+    assert.deepEqual([endless.get(), open.next().value], [{i: 1n}, {i: 1n}]);
+    db.close();
+    for (const use of [() => [...open], () => from.get(1), () => from.iterate(1), () => db.prepare('SELECT 1')])
+        refused('STATE', use);
+}));
+
+test('safe integers come as numbers if asked', () => {
+    const db = kiln.openMemory({integers: 'number'}), safe = Number.MAX_SAFE_INTEGER, big = 2n ** 53n;
+    db.write((txn) => {
+        const things = txn.container('things', {create: true});
+        const id = things.add({n: [BigInt(safe), big, -big], home: {floor: -1n}});
+        assert.deepEqual(things.get(id), {n: [safe, big, -big], home: {floor: -1}});
+        assert.deepEqual([...things.defineIndex('by_n', ['n'])].flatMap(({values}) => values), [-big, safe, big]);
+        assert.equal(txn.collection('counters', {create: true}).counterAdd('a', 2), 2);
+    });
+    assert.equal(JSON.stringify(db.sql('SELECT count(*) n FROM things')), '[{"n":1}]');
+    assert.deepEqual(db.prepare('SELECT ? a, ? b').get(-safe, big + 1n), {a: -safe, b: big + 1n});
+    assert.deepEqual(db.prepare('SELECT 1 a', {integers: 'bigint'}).get(), {a: 1n});
+    assert.equal(db.sql('CREATE TABLE t(a INT); INSERT INTO t VALUES (1)').lastId, 1);
+    assert.throws(() => kiln.openMemory({integers: true}), TypeError);
+    db.close();
+});
+
+// The immediate was queued first, so it runs during the statement unless that blocks the event loop.
+test('sqlAsync writes off the event loop, and a synchronous writer follows it', filled(async (db) => {
+    const seen = new Promise(setImmediate).then(() => {
+        const before = count(db);
+        db.sql('DELETE FROM t WHERE id > 3010');
+        return before;
+    });
+    const write = db.sqlAsync(`${'INSERT INTO t(v) VALUES (1);'.repeat(199)} INSERT INTO t(v) VALUES (2)`);
+    assert.deepEqual([await seen, (await write).lastId, count(db)], [3000n, 3200n, 3010n]);
+
+    const failing = db.sqlAsync(`${'DELETE FROM t;'.repeat(200)} INSERT INTO t VALUES ('text', 1)`);
+    setImmediate(() => db.sql('DELETE FROM t WHERE id = 1'));
+    await assert.rejects(failing, {code: 'KILN_CONSTRAINT'});
+    await assert.rejects(db.sqlAsync('DELETE FROM t; SELECT missing'), {code: 'KILN_INVALID'});
+    assert.equal(count(db), 3009n);
+    assert.equal((await db.sqlAsync('INSERT INTO t(v) SELECT v FROM t RETURNING v')).length, 3009);
+}));
+
 test('a replicated database', async (context) => {
     const folder = mkdtempSync(join(tmpdir(), 'kiln-')), probe = createServer();
     await once(probe.listen(0, '127.0.0.1'), 'listening');
@@ -94,7 +202,8 @@ test('a replicated database', async (context) => {
 
 test('an exit cancels; a worker can use it', async () => {
     execFileSync(process.execPath,
-        ['-e', script(`db.sqlAsync('${ENDLESS}'); setTimeout(process.exit, 500);`)],
+        ['-e', script(`db.sql('CREATE TABLE t(a INT)'); db.sqlAsync('INSERT INTO t ${ENDLESS}');
+            db.sqlAsync('${ENDLESS}'); setTimeout(process.exit, 500);`)],
         {timeout: 60000});
     const worker = new Worker(script(`db.sqlAsync('SELECT 7 n').then((rows) =>
         require('node:worker_threads').parentPort.postMessage(rows[0].n));`), {eval: true});

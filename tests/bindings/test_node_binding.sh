@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# The package in bindings/node, as npm packs it: its cases, its model test, and the types of the
-# README's program. The first run installs koffi and TypeScript from npm in $KILN_BUILD/node.
+# The package in bindings/node, as npm packs it: its cases, its model test, and the
+# README's examples. The first run installs koffi and TypeScript from npm in $KILN_BUILD/node.
 set -u
 package=$KILN_SRC/bindings/node
 here=$KILN_SRC/tests/bindings
@@ -58,6 +58,8 @@ cases node_exits.js
 cases node_sql.js
 cases node_cluster.js
 cases node_client.js
+cases node_targets.js
+cases node_attached.js
 one_case node "$here/node_model.js"
 
 # shellcheck disable=SC2016 # Markdown's backquotes
@@ -65,6 +67,14 @@ sed -n '/^```js/,/^```$/{/^```/!p}' node_modules/kiln/README.md |
     sed 's/^const kiln = require/import kiln = require/' >readme.ts
 one_case "$tools/node_modules/.bin/tsc" --strict --noEmit --target es2022 --module node16 \
     --typeRoots "$tools/node_modules/@types" readme.ts
+
+# The examples, except the one that needs a second machine.
+examples_run() {
+    { sed 's/^import kiln/const kiln/; /^main();/d' readme.ts &&
+        echo 'main().then(query).then(prepared).then(() => orders());'; } >readme.js &&
+        node readme.js >readme.txt && grep -qxF '[{"visits":2}]' readme.txt && grep -qx 'tea 1' readme.txt
+}
+one_case examples_run
 
 # The row of a CUnit summary, from which mk/run_tests.sh counts: total, run, passed, failed, inactive.
 echo "tests $((passed + failed)) $((passed + failed)) $passed $failed 0"
