@@ -2,14 +2,15 @@
 # mk/deps.mk -- the Debian packages that the build and the tests need.
 
 DEPS_BUILD := gcc g++ make binutils libc6-dev pkg-config libaio-dev libjemalloc-dev libxxhash-dev \
-              zlib1g-dev libncurses-dev libcunit1-dev libbenchmark-dev libuv1-dev libhiredis-dev \
+              zlib1g-dev libncurses-dev libcunit1-dev libbenchmark-dev libuv1-dev \
               libjansson-dev libutf8proc-dev libicu-dev libedit-dev libssl-dev libsqlite3-dev \
               libmicrohttpd-dev
 # Debian packages npm separately.  Other builds of nodejs include it, and conflict with that package.
 DEPS_NODE  := nodejs $(if $(wildcard $(addsuffix /npm,$(subst :, ,$(PATH)))),,npm)
 # What only tests use: the languages that load the library, ip for partitions, redis-cli.
 DEPS_TEST  := wamerican unicode-data iso-codes tzdata python3 $(DEPS_NODE) iproute2 redis-tools python3-redis \
-              zsh mypy cmake man-db python3-gevent sqlite3 chromium python3-prometheus-client openssl
+              zsh mypy cmake man-db python3-gevent sqlite3 chromium python3-prometheus-client openssl \
+              libhiredis-dev
 DEPS_PEERS := liblmdb-dev librocksdb-dev libleveldb-dev libwiredtiger-dev wiredtiger libdb5.3-dev \
               libsqlite3-dev lmdb-utils fio python3
 # clang's sanitizer runtimes are a package of their own where a clang version wants it so.

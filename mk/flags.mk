@@ -43,4 +43,6 @@ CXXFLAGS_ALL := -std=c++17 $(OPT) -fPIC -pthread $(WARN_BOTH) $(SAN) $(CXXFLAGS)
 LDFLAGS_ALL  := -pthread $(SAN) $(LDFLAGS)
 LIBS         := -laio -lxxhash -lutf8proc -lz -lpthread -lm
 LIBS_PROGRAM := $(PROGRAM_ALLOC) $(LIBS)
-LIBS_AS_NEEDED := -Wl,--as-needed -lncursesw -ltinfo -luv -lmicrohttpd -lhiredis -ljansson -ledit -lssl -lcrypto
+LIBS_AS_NEEDED := -Wl,--as-needed -lncursesw -ltinfo -luv -lmicrohttpd -ljansson -ledit -lssl -lcrypto
+# Only tests use hiredis, as an independent Redis client.
+$(BUILD)/tests/%: private LIBS_AS_NEEDED += -lhiredis

@@ -2,6 +2,7 @@
 /* utils/kiln_serve.c -- see kiln_serve.h. */
 #include "utils/kiln_serve.h"
 
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -373,15 +374,24 @@ run_whole(struct run *run)
     return FTK_OK;
 }
 
+/* The address stands in for the shell's directory, so it must not lead to a file of the node. */
+static bool
+address_is_plain(const char *address)
+{
+    for (const char *at = address; *at != 0; at++)
+        if (*at <= ' ' || *at > '~' || (at[0] == '/' && at[1] == '.'))
+            return false;
+    return utils_is_url(address) && strlen(address) < PATH_MAX;
+}
+
 static ftk_status
 head_take(struct run *run, struct utils_thread *thread)
 {
     static const struct ftk_number_rule line = {FTK_NUMBER_COUNT, 0, INT64_MAX};
     char *const *words = run->request->words;
     char error[FTK_NUMBER_ERROR_MAX];
-    struct utils_url url;
 
-    if (run->request->count < 3 || utils_url_parse_partition(words[0], &url) != FTK_OK)
+    if (run->request->count < 3 || !address_is_plain(words[0]))
         return FTK_FAIL(FTK_INVALID, "the address must have the form kiln://HOST:PORT/DATABASE");
     run->shell->dir = words[0];
     run->shell->line = 0;

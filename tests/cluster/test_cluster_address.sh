@@ -130,7 +130,7 @@ says 'needs a directory, not an address' compact "$db"
 says '--cache needs a directory' list "$db" --cache 8M
 says 'there is no database absent' list "$nodes/absent"
 says 'must end with /DATABASE' list "$nodes"
-says 'is not HOST:PORT' list kiln://host/shop
+says 'is not an address' list kiln://host/shop
 
 leader() { # [DATABASE] -- prints the node that leads it, or else shop
     local node

@@ -83,7 +83,7 @@ link_open(const struct attack *attack)
     char host[UTILS_ADDRESS_MAX];
     int port, link = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
-    RIG_REQUIRE_OK(utils_address_split(attack->view.peer_address, host, &port));
+    RIG_REQUIRE_OK(net_address_split(attack->view.peer_address, host, &port));
     name.sin_port = htons((uint16_t)port);
     setsockopt(link, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof(patience));
     setsockopt(link, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof(patience));

@@ -152,15 +152,15 @@ follower_without_room_for_a_snapshot_says_so_and_waits(void)
 static bool
 value_set(int place, unsigned key, size_t size)
 {
-    static const struct utils_access access = {.wait_ms = RIG_PATIENCE_MS};
+    static const uint64_t wait_ms = RIG_PATIENCE_MS;
     static const char value[1 << 20];
     redisReply *reply;
     bool done, refused;
 
     RIG_REQUIRE_OK(
-        utils_ask(&access, rig_node(place)->address, &reply, "SET key%u %b", key, value, size));
+        redis_ask(wait_ms, rig_node(place)->address, &reply, "SET key%u %b", key, value, size));
     done = reply->type == REDIS_REPLY_STATUS;
-    refused = utils_reply_is(reply, "OOM");
+    refused = redis_reply_is(reply, "OOM");
     freeReplyObject(reply);
     RIG_REQUIRE(done || refused, "key%u is neither set nor refused for lack of room", key);
     return done;

@@ -68,7 +68,7 @@ files_limit(int place)
 static bool
 round_write(unsigned round)
 {
-    static const struct utils_access access = {.wait_ms = RIG_PATIENCE_MS};
+    static const uint64_t wait_ms = RIG_PATIENCE_MS;
     char name[32] = "shop", tag[16] = "";
     bool done = false;
 
@@ -80,7 +80,7 @@ round_write(unsigned round)
     for (int place = 0; place < disk_count && !done; place++) {
         redisReply *reply;
 
-        RIG_REQUIRE_OK(utils_ask(&access, rig_node(place)->address, &reply,
+        RIG_REQUIRE_OK(redis_ask(wait_ms, rig_node(place)->address, &reply,
                                  "KILN.TXN %s KEYPUT c %sk%u %b KEYPUT c %sround %u", name, tag,
                                  round % KEYS, value, sizeof(value), tag, round));
         done = reply->type == REDIS_REPLY_ARRAY;

@@ -79,7 +79,7 @@ all_nodes_killed_at_once_lose_nothing(void)
 static void
 woken_leader_answers_no_stale_read(void)
 {
-    const struct utils_access access = {.wait_ms = RIG_PATIENCE_MS};
+    const uint64_t wait_ms = RIG_PATIENCE_MS;
 
     rig_open(NULL);
     rig_form();
@@ -91,7 +91,7 @@ woken_leader_answers_no_stale_read(void)
 
         rig_write("SET news old");
         leader = rig_leader();
-        RIG_REQUIRE_OK(utils_connect(&access, rig_node(leader)->address, &connection));
+        RIG_REQUIRE_OK(redis_connect(wait_ms, rig_node(leader)->address, &connection));
         freeReplyObject(redisCommand(connection, "GET news"));
         rig_freeze(leader);
         rig_write("SET news new");
@@ -100,7 +100,7 @@ woken_leader_answers_no_stale_read(void)
         RIG_REQUIRE(redisBufferWrite(connection, &sent) == REDIS_OK && sent, "GET is not sent");
         rig_thaw(leader);
         RIG_REQUIRE(redisGetReply(connection, (void **)&reply) == REDIS_OK, "no answer to GET");
-        RIG_REQUIRE(reply->str != NULL && (utils_reply_defers(reply) || !strcmp(reply->str, "new")),
+        RIG_REQUIRE(reply->str != NULL && (redis_reply_defers(reply) || !strcmp(reply->str, "new")),
                     "the woken leader answers \"%s\"", reply->str != NULL ? reply->str : "nil");
         freeReplyObject(reply);
         redisFree(connection);

@@ -21,7 +21,7 @@ cluster_begin(void)
 static void
 leader_is_cut_off(bool outward, bool inward)
 {
-    const struct utils_access access = {.wait_ms = RIG_PATIENCE_MS};
+    const uint64_t wait_ms = RIG_PATIENCE_MS;
     struct utils_view view;
     redisReply *reply;
     int leader = rig_leader();
@@ -30,8 +30,8 @@ leader_is_cut_off(bool outward, bool inward)
     rig_leader_but(leader);
     traffic_advance(100);
     RIG_UNTIL(rig_view(leader, &view) && !utils_view_leads(&view));
-    RIG_REQUIRE_OK(utils_ask(&access, rig_node(leader)->address, &reply, "GET level"));
-    CHECK_MSG(utils_reply_defers(reply), "a node that is cut off answers a read");
+    RIG_REQUIRE_OK(redis_ask(wait_ms, rig_node(leader)->address, &reply, "GET level"));
+    CHECK_MSG(redis_reply_defers(reply), "a node that is cut off answers a read");
     freeReplyObject(reply);
     rig_ways_around("del", leader, outward, inward);
     rig_level(leader);

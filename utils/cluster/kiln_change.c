@@ -19,7 +19,7 @@ enum {
 enum stage { TO_BE_ASKED, UNDER_WAY, THROUGH, IMPOSSIBLE };
 
 struct run {
-    struct utils_route *route;
+    struct utils_remote *remote;
     const struct utils_change *change;
     struct utils_view leader, joiner;
     uint64_t leader_first; /* who led at the first look */
@@ -47,7 +47,7 @@ is_outrun(struct run *run, const struct utils_member *member)
         const struct utils_member *other = &run->leader.members[i], *seen = NULL;
 
         if (other->voter && other->connected && other->id != run->leader.id &&
-            utils_view_ask(&run->route->access, other->client, &view) == FTK_OK)
+            utils_view_ask(run->remote, other->client, false, &view) == FTK_OK)
             seen = utils_view_member(&view, member->id);
         run->outrun |= seen != NULL && seen->outrun != 0;
     }
@@ -68,7 +68,8 @@ learner_describe(struct run *run, const struct utils_member *member)
     const char *address = run->change->address != NULL ? run->change->address : member->client;
     struct utils_view own;
     bool answers =
-        member->connected && utils_view_ask(&run->route->access, address, &own) == FTK_OK;
+        member->connected &&
+        utils_view_ask(run->remote, address, run->change->address != NULL, &own) == FTK_OK;
     char bytes[FTK_NUMBER_TEXT_MAX];
 
     if (!member->connected)
@@ -159,13 +160,12 @@ transfer_stage(struct run *run)
 {
     uint64_t wanted = run->change->id;
     struct utils_view old;
-    redisReply *reply;
 
     run->id = run->leader.leader;
     if (wanted != 0 ? run->id != wanted : run->id == run->leader_first)
         return TO_BE_ASKED;
     if (run->id != run->leader_first &&
-        utils_view_ask(&run->route->access, run->address_first, &old) == FTK_OK &&
+        utils_view_ask(run->remote, run->address_first, false, &old) == FTK_OK &&
         old.yielding[0] != 0) {
         WAITS(run, "node %" PRIu64 " still leads %s", old.id, old.yielding);
         return UNDER_WAY;
@@ -173,9 +173,9 @@ transfer_stage(struct run *run)
     if (!utils_view_leads(&run->leader) || run->leader.unled[0] == 0)
         return THROUGH;
     WAITS(run, "node %" PRIu64 " does not lead database %s yet", run->id, run->leader.unled);
-    if (utils_ask(&run->route->access, run->leader.address, &reply, "KILN.CLUSTER TRANSFER %llu",
-                  (unsigned long long)run->id) == FTK_OK)
-        freeReplyObject(reply);
+    (void)client_node_ask(&run->remote->channel, run->leader.address,
+                          CLIENT_WORDS("KILN.CLUSTER", "TRANSFER", UTILS_WORD(run->id)),
+                          KILN_REPLY_INT);
     return UNDER_WAY;
 }
 
@@ -206,31 +206,30 @@ heir_choose(const struct run *run, const struct utils_member **heir_out)
 }
 
 static ftk_status
-request_send(struct run *run, const struct utils_member *heir, redisReply **reply_out)
+request_send(struct run *run, const struct utils_member *heir)
 {
-    const struct utils_access *access = &run->route->access;
+    const struct utils_change *change = run->change;
     const struct utils_view *node = &run->joiner;
-    const char *to = run->leader.address;
-    unsigned long long id = run->change->id;
+    const char *to =
+        heir == NULL || heir->id == run->leader.id ? run->leader.address : heir->client;
+    const char *id = UTILS_WORD(heir != NULL ? heir->id : change->id);
+    const char *words[8] = {"KILN.CLUSTER", "TRANSFER",
+                            heir != NULL || change->id != 0 ? id : NULL};
 
-    if (heir != NULL)
-        return utils_ask(access, heir->id == run->leader.id ? to : heir->client, reply_out,
-                         "KILN.CLUSTER TRANSFER %llu", (unsigned long long)heir->id);
-    if (run->change->kind == UTILS_REMOVE)
-        return utils_ask(access, to, reply_out, "KILN.CLUSTER REMOVE %llu", id);
-    if (run->change->kind == UTILS_ROLE)
-        return utils_ask(access, to, reply_out, "KILN.CLUSTER %s %llu",
-                         run->change->read_replica ? "DEMOTE" : "PROMOTE", id);
-    if (run->change->read_replica)
-        return utils_ask(access, to, reply_out, "KILN.CLUSTER JOIN %s %s %s READREPLICA",
-                         node->uuid, node->peer_address, node->client_address);
-    if (run->change->kind == UTILS_TRANSFER)
-        return utils_ask(access, to, reply_out,
-                         id != 0 ? "KILN.CLUSTER TRANSFER %llu" : "KILN.CLUSTER TRANSFER", id);
-    return utils_ask(access, to, reply_out,
-                     id != 0 ? "KILN.CLUSTER JOIN %s %s %s REPLACES %llu"
-                             : "KILN.CLUSTER JOIN %s %s %s",
-                     node->uuid, node->peer_address, node->client_address, id);
+    if (change->kind == UTILS_REMOVE) {
+        words[1] = "REMOVE";
+    } else if (change->kind == UTILS_ROLE) {
+        words[1] = change->read_replica ? "DEMOTE" : "PROMOTE";
+    } else if (change->kind == UTILS_JOIN) {
+        words[1] = "JOIN";
+        words[2] = node->uuid;
+        words[3] = node->peer_address;
+        words[4] = node->client_address;
+        words[5] = change->read_replica ? "READREPLICA" : change->id != 0 ? "REPLACES" : NULL;
+        words[6] = change->read_replica ? NULL : id;
+    }
+    return client_node_ask(&run->remote->channel, to, (struct client_words){.texts = words},
+                           KILN_REPLY_INT);
 }
 
 /* errors: FTK_STATE.  Whatever else goes wrong is tried again at the next look. */
@@ -238,30 +237,27 @@ static ftk_status
 request(struct run *run)
 {
     const struct utils_member *heir = NULL;
-    redisReply *reply;
+    const struct client_channel *channel = &run->remote->channel;
     ftk_status rc = utils_view_leads(&run->leader) ? FTK_OK : heir_choose(run, &heir);
 
     if (rc != FTK_OK)
         return rc;
-    if (request_send(run, heir, &reply) != FTK_OK) {
-        WAITS(run, "%s", ftk_error_last()->text);
-        return FTK_OK;
-    }
-    if (reply->type == REDIS_REPLY_INTEGER) {
-        run->id = (uint64_t)reply->integer;
+    if (request_send(run, heir) == FTK_OK) {
+        run->id = (uint64_t)channel->reply->integer;
         WAITS(run, "node %" PRIu64 ", the leader, has started the change", run->leader.leader);
-    } else if (utils_reply_moved(reply) != NULL) {
-        utils_route_prefer(run->route, utils_reply_moved(reply));
+    } else if (channel->reply == NULL) {
+        WAITS(run, "%s", ftk_error_last()->text);
+    } else if (channel->outcome == ROUTE_NOTLEADER) {
         WAITS(run, "the leader has changed");
-    } else if (utils_reply_defers(reply) || utils_reply_is(reply, "UNKNOWN")) {
-        WAITS(run, "%s", reply->str + strcspn(reply->str, " ") + (strchr(reply->str, ' ') != NULL));
+    } else if (client_channel_may_retry(channel)) {
+        WAITS(run, "%s", utils_reply_message(channel->reply));
     } else {
         WAITS(run, "the cluster refused the change: %s",
-              utils_reply_is(reply, "ERR ") ? reply->str + 4 : "its reply is not a member id");
+              channel->outcome == ROUTE_ERROR ? utils_reply_message(channel->reply)
+                                              : "its reply is not a member id");
         if (++run->refusals == REFUSALS_MAX || ftk_clock_ns() >= run->change->deadline_ns)
             rc = FTK_FAIL(FTK_STATE, "%s", run->words);
     }
-    freeReplyObject(reply);
     return rc;
 }
 
@@ -308,11 +304,11 @@ static ftk_status
 joiner_ask(struct run *run)
 {
     const char *address = run->change->address;
-    ftk_status rc = utils_view_ask(&run->route->access, address, &run->joiner);
+    ftk_status rc = utils_view_ask(run->remote, address, true, &run->joiner);
 
     if (rc != FTK_OK || run->joiner.id == 0)
         return rc;
-    if (strcmp(run->joiner.cluster, run->route->cluster) != 0)
+    if (strcmp(run->joiner.cluster, run->remote->cluster) != 0)
         return FTK_FAIL(FTK_STATE,
                         "%s is a member of another cluster; start a new node with an empty "
                         "directory and without --new",
@@ -323,18 +319,18 @@ joiner_ask(struct run *run)
 }
 
 ftk_status
-utils_change_run(struct utils_route *route, const struct utils_change *change, uint64_t *id_out)
+utils_change_run(struct utils_remote *remote, const struct utils_change *change, uint64_t *id_out)
 {
-    struct run run = {.route = route, .change = change, .deadline_ns = change->deadline_ns};
+    struct run run = {.remote = remote, .change = change, .deadline_ns = change->deadline_ns};
     bool through = false;
-    ftk_status rc = utils_route_leader(route, &run.leader);
+    ftk_status rc = utils_leader_view(remote, &run.leader);
 
     *id_out = 0;
     if (rc != FTK_OK && rc != FTK_NOTFOUND)
         return rc;
     rc = change->kind == UTILS_JOIN ? joiner_ask(&run) : FTK_OK;
     while (rc == FTK_OK) {
-        ftk_status found = utils_route_leader(route, &run.leader);
+        ftk_status found = utils_leader_view(remote, &run.leader);
 
         if (found == FTK_OK || (found == FTK_NOTFOUND && change->kind == UTILS_TRANSFER &&
                                 utils_view_follows_embedded(&run.leader)))

@@ -32,7 +32,7 @@ struct utils_change {
  * errors: FTK_TIMEOUT (the change may still go through), FTK_STATE (the cluster refuses it), and
  * those of utils/cluster/kiln_remote.h when no member, or the new node, answers at the beginning.
  */
-ftk_status utils_change_run(struct utils_route *route, const struct utils_change *change,
+ftk_status utils_change_run(struct utils_remote *remote, const struct utils_change *change,
                             uint64_t *id_out);
 
 #endif

@@ -26,7 +26,7 @@ utils_address_check(const struct utils_call *call, const char *address)
     char host[UTILS_ADDRESS_MAX];
     int port;
 
-    if (utils_address_split(address, host, &port) == FTK_OK)
+    if (net_address_split(address, host, &port) == FTK_OK)
         return true;
     utils_complain(call, "%s", ftk_error_last()->text);
     return false;
@@ -46,37 +46,34 @@ utils_id_take(const struct utils_call *call, const char *text, uint64_t *id_out)
 }
 
 int
-utils_job_begin(const struct utils_call *call, char *addresses, struct utils_job *job)
+utils_job_begin(const struct utils_call *call, const char *addresses, struct utils_job *job)
 {
     uint64_t timeout_ms = utils_given(call, UTILS_TIMEOUT) ? call->timeout_ms : CHANGE_MS;
-    char *rest = addresses;
 
     memset(job, 0, sizeof(*job));
     job->call = call;
-    job->route.access.wait_ms = timeout_ms < ANSWER_MS ? timeout_ms : ANSWER_MS;
     job->begun_ns = job->shown_ns = ftk_clock_ns();
     job->deadline_ns = job->shown_ns + timeout_ms * 1000000;
     signal(SIGPIPE, SIG_IGN);
-    while (rest != NULL) {
-        const char *address = strsep(&rest, ",");
+    return utils_remote_open(call, addresses, timeout_ms < ANSWER_MS ? timeout_ms : ANSWER_MS,
+                             &job->remote);
+}
 
-        if (!utils_address_check(call, address))
-            return UTILS_USAGE;
-        utils_route_prefer(&job->route, address);
-    }
-    job->route.current = 0;
-    return utils_access_take(call, &job->route.access);
+int
+utils_job_end(struct utils_job *job, int result)
+{
+    utils_remote_close(&job->remote);
+    return result;
 }
 
 int
 utils_job_begin_optional(const struct utils_call *call, int count, struct utils_job *job)
 {
-    char local[] = "127.0.0.1:7379";
-
+    memset(job, 0, sizeof(*job));
     if (call->argument_count > count)
         return utils_job_begin(call, call->arguments[0], job);
     if (strchr(call->arguments[0], ':') == NULL)
-        return utils_job_begin(call, local, job);
+        return utils_job_begin(call, "127.0.0.1:7379", job);
     utils_complain(call, "usage: kiln %s %s", call->command->name, call->command->synopsis);
     return UTILS_USAGE;
 }
@@ -113,7 +110,7 @@ role_of(struct utils_job *job, uint64_t id, const char *asked)
     const struct utils_member *member = NULL;
     struct utils_view leader;
 
-    if (utils_route_leader(&job->route, &leader) == FTK_OK)
+    if (utils_leader_view(&job->remote, &leader) == FTK_OK)
         member = utils_view_member(&leader, id);
     if (member == NULL)
         return asked;
@@ -132,7 +129,7 @@ utils_job_change(struct utils_job *job, struct utils_change change, uint64_t *id
     change.context = job;
     change.patience_ns =
         utils_given(job->call, UTILS_TIMEOUT) ? 0 : job->deadline_ns - job->begun_ns;
-    rc = utils_change_run(&job->route, &change, &id);
+    rc = utils_change_run(&job->remote, &change, &id);
     *id_out = id;
     if (rc == FTK_TIMEOUT)
         return utils_job_unfinished(job);
@@ -170,7 +167,7 @@ utils_cluster_join(const struct utils_call *call)
         change.address = call->arguments[i];
         result = utils_job_change(&job, change, &(uint64_t){0});
     }
-    return result;
+    return utils_job_end(&job, result);
 }
 
 /* The second argument, where there is one, is the id that the change is about. */
@@ -185,7 +182,9 @@ change_of_id(const struct utils_call *call, struct utils_change change)
     if (call->argument_count > 1 && !utils_id_take(call, call->arguments[1], &change.id))
         return UTILS_USAGE;
     result = utils_job_begin(call, call->arguments[0], &job);
-    return result == UTILS_OK ? utils_job_change(&job, change, &(uint64_t){0}) : result;
+    if (result == UTILS_OK)
+        result = utils_job_change(&job, change, &(uint64_t){0});
+    return utils_job_end(&job, result);
 }
 
 int
@@ -224,83 +223,62 @@ utils_cluster_transfer(const struct utils_call *call)
 
 /* ---- databases ------------------------------------------------------------------------------ */
 
-/* One attempt.  Without a reply or an error, the last error says why another is needed. */
-static int
-leader_ask(struct utils_job *job, bool repeatable, int count, const char **words,
-           redisReply **reply_out)
+static bool
+wait_show(void *context)
 {
-    struct utils_access access = job->route.access;
-    struct utils_view leader;
-    ftk_status rc = utils_route_leader(&job->route, &leader);
-    int result = UTILS_OK;
-    redisReply *reply;
-
-    if (rc == FTK_NOTFOUND && job->reads && leader.leader != 0)
-        rc = FTK_OK; /* an embedded leader has no client port */
-    access.wait_ms = utils_given(job->call, UTILS_TIMEOUT) ? job->call->timeout_ms : CHANGE_MS;
-    if (rc == FTK_OK &&
-        (rc = utils_ask_words(&access, leader.address, &reply, count, words)) == FTK_IO &&
-        repeatable)
-        return UTILS_OK;
-    if (rc != FTK_OK)
-        return rc == FTK_NOTFOUND ? UTILS_OK
-                                  : utils_complain(job->call, "%s", ftk_error_last()->text);
-    if (reply->type != REDIS_REPLY_ERROR) {
-        *reply_out = reply;
-        return UTILS_OK;
-    }
-    if (utils_reply_defers(reply) || utils_reply_is(reply, "NOTLEADER") ||
-        (repeatable && utils_reply_is(reply, "UNKNOWN")))
-        FTK_FAIL(FTK_NOTFOUND, "%s", reply->str);
-    else
-        result = utils_complain(job->call, "%s", reply->str);
-    freeReplyObject(reply);
-    return result;
+    utils_job_progress(context, ftk_error_last()->text);
+    return true;
 }
 
 int
-utils_job_ask(struct utils_job *job, bool repeatable, int count, const char **words,
-              redisReply **reply_out)
+utils_job_ask(struct utils_job *job, bool repeatable, const char *const *texts)
 {
-    int result;
+    const struct client_words words = {.texts = texts};
+    struct client_channel *channel = &job->remote.channel;
+    struct utils_view leader;
+    ftk_status rc = utils_leader_view(&job->remote, &leader);
+    uint64_t now_ns = ftk_clock_ns();
 
-    *reply_out = NULL;
-    while ((result = leader_ask(job, repeatable, count, words, reply_out)) == UTILS_OK &&
-           *reply_out == NULL) {
-        if (ftk_clock_ns() >= job->deadline_ns) {
-            utils_complain(job->call, "timed out waiting for a leader (%s)%s",
-                           ftk_error_last()->text, repeatable ? "" : "; nothing was changed");
-            return UTILS_LEADERLESS;
-        }
-        if (repeatable)
-            utils_job_progress(job, ftk_error_last()->text);
-        ftk_clock_sleep_ns(UTILS_LOOK_EVERY_NS);
-    }
-    return result;
+    if (rc != FTK_OK && rc != FTK_NOTFOUND)
+        return utils_complain(job->call, "%s", ftk_error_last()->text);
+    /* An embedded leader has no client port. */
+    if (rc == FTK_NOTFOUND && job->reads && leader.leader != 0 &&
+        client_node_ask(channel, leader.address, words, KILN_REPLY_NULL) == FTK_OK)
+        return UTILS_OK;
+    channel->reply_ms = utils_given(job->call, UTILS_TIMEOUT) ? job->call->timeout_ms : CHANGE_MS;
+    channel->continues = repeatable ? wait_show : NULL;
+    channel->context = job;
+    rc = client_leader_ask(channel, words, KILN_REPLY_NULL, repeatable,
+                           job->deadline_ns > now_ns ? (job->deadline_ns - now_ns) / 1000000 : 0);
+    channel->reply_ms = 0;
+    if (rc == FTK_OK)
+        return UTILS_OK;
+    if (!client_channel_may_retry(channel))
+        return utils_complain(job->call, "%s",
+                              channel->reply != NULL ? channel->reply->data
+                                                     : ftk_error_last()->text);
+    utils_leaderless_explain(&job->remote);
+    utils_complain(job->call, "timed out waiting for a leader (%s)%s", ftk_error_last()->text,
+                   repeatable ? "" : "; nothing was changed");
+    return UTILS_LEADERLESS;
 }
 
 static int
 database_change(const struct utils_call *call, const char *verb, const char *done)
 {
     const char *name = call->arguments[call->argument_count - 1];
-    const char *words[] = {"KILN.DB",
-                           verb,
-                           name,
-                           "PARTITIONS",
-                           call->values[UTILS_PARTITIONS],
-                           "COPIES",
-                           call->values[UTILS_COPIES]};
-    int count = 3 + 2 * utils_given(call, UTILS_PARTITIONS) + 2 * utils_given(call, UTILS_COPIES);
-    redisReply *reply = NULL;
+    const char *const *words = CLIENT_TEXTS(
+        "KILN.DB", verb, name, utils_given(call, UTILS_PARTITIONS) ? "PARTITIONS" : NULL,
+        call->values[UTILS_PARTITIONS], utils_given(call, UTILS_COPIES) ? "COPIES" : NULL,
+        call->values[UTILS_COPIES]);
     struct utils_job job;
     int result = utils_job_begin_optional(call, 1, &job);
 
     if (result == UTILS_OK)
-        result = utils_job_ask(&job, false, count, words, &reply);
+        result = utils_job_ask(&job, false, words);
     if (result == UTILS_OK)
         printf("database %s is %s\n", name, done);
-    freeReplyObject(reply);
-    return result;
+    return utils_job_end(&job, result);
 }
 
 int
@@ -323,51 +301,49 @@ utils_cluster_drop(const struct utils_call *call)
 int
 utils_cluster_list(const struct utils_call *call)
 {
-    redisReply *reply = NULL;
-    const char *words[] = {"KILN.DB", "LIST"};
     struct utils_job job;
     int result = utils_job_begin(call, call->arguments[0], &job);
 
     job.reads = true;
     if (result == UTILS_OK)
-        result = utils_job_ask(&job, false, 2, words, &reply);
-    for (size_t i = 0; result == UTILS_OK && reply != NULL && i < reply->elements; i++) {
-        const redisReply *row = reply->element[i];
+        result = utils_job_ask(&job, false, CLIENT_TEXTS("KILN.DB", "LIST"));
+    for (size_t i = 0; result == UTILS_OK && i < job.remote.channel.reply->count; i++) {
+        const kiln_reply *row = &job.remote.channel.reply->elements[i];
 
-        if (row->elements < 2 || row->element[0]->str == NULL)
+        if (row->count < 2 || row->elements[0].type != KILN_REPLY_BYTES)
             result = utils_complain(call, "the reply is not a list of databases");
         else
-            printf("%s\t%s\n", row->element[0]->str,
-                   row->element[1]->str != NULL ? row->element[1]->str : "-");
+            printf("%s\t%s\n", row->elements[0].data,
+                   row->elements[1].type != KILN_REPLY_NULL ? row->elements[1].data : "-");
     }
-    freeReplyObject(reply);
-    return result;
+    return utils_job_end(&job, result);
 }
 
 /* ---- locate --------------------------------------------------------------------------------- */
 
 /* A node that has missed a member's joining says that it knows none; that member dials it. */
 static ftk_status
-moved_tell(const struct utils_job *job, const struct utils_view *views, size_t count)
+moved_tell(struct utils_job *job, const struct utils_view *views, size_t count)
 {
-    ftk_status rc = FTK_OK;
+    struct client_channel *channel = &job->remote.channel;
 
     for (const struct utils_view *to = views; to < views + count; to++) {
         for (const struct utils_view *of = views; of < views + count; of++) {
             const struct utils_member *member = utils_view_member(to, of->id);
-            redisReply *reply;
+            ftk_status rc;
 
             /* In a large cluster the others dial a voter, which then records their addresses. */
             if (to->count > UTILS_MEMBERS_FEW && (member == NULL || !member->voter))
                 continue;
-            FTK_TRY(utils_ask(&job->route.access, to->address, &reply,
-                              "KILN.CLUSTER LOCATE %llu %s", (unsigned long long)of->id,
-                              of->peer_address));
-            freeReplyObject(reply);
+            rc = client_node_ask(
+                channel, to->address,
+                CLIENT_WORDS("KILN.CLUSTER", "LOCATE", UTILS_WORD(of->id), of->peer_address),
+                KILN_REPLY_NULL);
+            if (rc != FTK_OK && channel->reply == NULL)
+                return rc;
         }
     }
-out:
-    return rc;
+    return FTK_OK;
 }
 
 /* errors: FTK_NOTFOUND, with what it waits for. */
@@ -376,7 +352,7 @@ moved_are_known(struct utils_job *job, const struct utils_view *views, size_t co
 {
     struct utils_view leader;
 
-    if (utils_route_leader(&job->route, &leader) != FTK_OK)
+    if (utils_leader_view(&job->remote, &leader) != FTK_OK)
         return FTK_ANSWER(FTK_NOTFOUND, "there is no leader");
     for (const struct utils_view *view = views; view < views + count; view++) {
         const struct utils_member *member = utils_view_member(&leader, view->id);
@@ -392,9 +368,10 @@ static int
 locate_run(struct utils_job *job, struct utils_view *views, size_t count)
 {
     const struct utils_call *call = job->call;
+    char address[UTILS_ADDRESS_MAX];
 
-    for (size_t i = 0; i < count; i++) {
-        if (utils_view_ask(&job->route.access, job->route.addresses[i], &views[i]) != FTK_OK)
+    for (size_t i = 0; i < count && client_member(job->remote.channel.client, i, address); i++) {
+        if (utils_view_ask(&job->remote, address, false, &views[i]) != FTK_OK)
             return utils_complain(call, "%s", ftk_error_last()->text);
         if (views[i].id == 0)
             return utils_complain(call, "%s is not a member of a cluster", views[i].address);
@@ -418,20 +395,19 @@ locate_run(struct utils_job *job, struct utils_view *views, size_t count)
 int
 utils_cluster_locate(const struct utils_call *call)
 {
-    struct utils_view *views;
+    struct utils_view *views = NULL;
     struct utils_job job;
     int result = utils_job_begin(call, call->arguments[0], &job);
-    size_t count = job.route.count;
+    size_t count = job.remote.seed_count;
 
-    if (result != UTILS_OK)
-        return result;
-    if (count < 2 || count > UTILS_MEMBERS_MAX) {
+    if (result == UTILS_OK && (count < 2 || count > UTILS_MEMBERS_MAX)) {
         utils_complain(call, "specify 2 to %d members, separated by commas", UTILS_MEMBERS_MAX);
-        return UTILS_USAGE;
+        result = UTILS_USAGE;
+    } else if (result == UTILS_OK) {
+        result = FTK_NEW_ARRAY(&views, count) == FTK_OK
+                     ? locate_run(&job, views, count)
+                     : utils_complain(call, "%s", ftk_error_last()->text);
     }
-    if (FTK_NEW_ARRAY(&views, count) != FTK_OK)
-        return utils_complain(call, "%s", ftk_error_last()->text);
-    result = locate_run(&job, views, count);
     ftk_free(views);
-    return result;
+    return utils_job_end(&job, result);
 }

@@ -13,7 +13,7 @@
 
 struct utils_job {
     const struct utils_call *call;
-    struct utils_route route;
+    struct utils_remote remote;
     uint64_t begun_ns, deadline_ns;
     char shown[FTK_ERROR_TEXT_MAX]; /* the last line of progress */
     uint64_t shown_ns;
@@ -23,8 +23,11 @@ struct utils_job {
 bool utils_address_check(const struct utils_call *call, const char *address);
 bool utils_id_take(const struct utils_call *call, const char *text, uint64_t *id_out);
 
-/* `addresses` is one address, or several with commas between them.  It is modified. */
-int utils_job_begin(const struct utils_call *call, char *addresses, struct utils_job *job_out);
+/* `addresses` is one address, or several with commas between them.  End the job after an error
+ * too. */
+int utils_job_begin(const struct utils_call *call, const char *addresses,
+                    struct utils_job *job_out);
+int utils_job_end(struct utils_job *job, int result); /* returns `result` */
 /* For a command whose address, before its `count` other arguments, defaults to that of kilnd. */
 int utils_job_begin_optional(const struct utils_call *call, int count, struct utils_job *job_out);
 /* Print what the job (`context`) waits for, if that has changed, and at most once a second. */
@@ -33,8 +36,7 @@ int utils_job_unfinished(const struct utils_job *job); /* the last error says wh
 /* Run a change of members, and print its result. */
 int utils_job_change(struct utils_job *job, struct utils_change change, uint64_t *id_out);
 /* Send a command to the cluster's leader, and again while it has had no effect.  With `repeatable`,
- * also when its outcome is unknown.  owner: free the reply, which is not an error. */
-int utils_job_ask(struct utils_job *job, bool repeatable, int count, const char **words,
-                  redisReply **reply_out);
+ * also when its outcome is unknown.  The reply is that of the remote's channel. */
+int utils_job_ask(struct utils_job *job, bool repeatable, const char *const *words);
 
 #endif

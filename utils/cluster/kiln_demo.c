@@ -37,14 +37,13 @@ enum {
 
 #define MS 1000000ull
 
-static const struct utils_access access_patient = {.wait_ms = PATIENCE_MS};
-
 enum fate { REFUSED, ACKNOWLEDGED, IN_DOUBT };
 
 struct client {
     struct demo *demo;
     unsigned number;
     struct ftk_thread thread;
+    struct client_channel channel;
     struct ftk_buffer fates; /* enum fate, a byte for each key that it has sent */
 };
 
@@ -53,7 +52,7 @@ struct demo {
     struct utils_local nodes[NODES]; /* node i has the id i + 1 */
     size_t node_count, client_count;
     struct client clients[CLIENTS];
-    struct utils_route route;
+    struct utils_remote remote;
     sigset_t signals;
     int signal;        /* that has interrupted it */
     uint64_t began_ns; /* the load */
@@ -82,33 +81,35 @@ value_make(char value[VALUE_BYTES], const char *key)
         value[i] = key[i % size];
 }
 
-/* One pipeline of writes.  false: all were not acknowledged; `address` is set if one was MOVED. */
-static bool
-client_write(struct client *client, redisContext *connection, char address[UTILS_ADDRESS_MAX])
+/* One pipeline of writes.  It succeeds if the last one is acknowledged. */
+static ftk_status
+client_write(void *context)
 {
+    struct client *client = context;
+    struct client_channel *channel = &client->channel;
     struct demo *demo = client->demo;
     bool after_death = demo->dead_ns != 0;
     uint64_t counts[3] = {0}, never = 0;
     char key[KEY_MAX], value[VALUE_BYTES];
+    ftk_status rc = FTK_OK;
 
+    /* Writes to a node that is down would count as in doubt. */
+    if (channel->connection == NULL)
+        FTK_TRY(client_channel_call(channel, CLIENT_WORDS("PING"), KILN_REPLY_STATUS));
     for (size_t i = 0; i < PIPELINE; i++) {
         key_make(key, client->number, client->fates.size + i);
         value_make(value, key);
-        redisAppendCommand(connection, "SET %s %b", key, value, sizeof(value));
+        client_channel_add(channel, (struct client_words){CLIENT_TEXTS("SET", key),
+                                                          {(uint8_t *)value, sizeof(value)}});
     }
     for (size_t i = 0; i < PIPELINE; i++) {
-        enum fate fate = IN_DOUBT;
-        redisReply *reply = NULL;
+        enum fate fate;
 
-        if (connection->err == 0 && redisGetReply(connection, (void **)&reply) == REDIS_OK) {
-            if (reply->type == REDIS_REPLY_STATUS)
-                fate = ACKNOWLEDGED;
-            else if (utils_reply_defers(reply))
-                fate = REFUSED;
-            if (utils_reply_moved(reply) != NULL)
-                snprintf(address, UTILS_ADDRESS_MAX, "%s", utils_reply_moved(reply));
-            freeReplyObject(reply);
-        }
+        if (channel->in_flight > 0)
+            rc = client_channel_receive(channel, KILN_REPLY_STATUS);
+        fate = rc == FTK_OK                          ? ACKNOWLEDGED
+               : client_channel_is_in_doubt(channel) ? IN_DOUBT
+                                                     : REFUSED;
         counts[fate]++;
         ftk_buffer_u8(&client->fates, (uint8_t)fate);
     }
@@ -116,33 +117,32 @@ client_write(struct client *client, redisContext *connection, char address[UTILS
         atomic_compare_exchange_strong(&demo->resumed_ns, &never, ftk_clock_ns());
     demo->acknowledged += counts[ACKNOWLEDGED];
     demo->in_doubt += counts[IN_DOUBT];
-    return counts[ACKNOWLEDGED] == PIPELINE;
+out:
+    return rc;
 }
 
-/* As any client of a Redis Cluster: follow MOVED, and try the next node after any other trouble. */
+static bool
+client_continues(void *context)
+{
+    const struct client *client = context;
+
+    return !client->demo->stopping && !client->fates.failed;
+}
+
 static void
-client_run(void *context)
+client_load(void *context)
 {
     struct client *client = context;
-    struct demo *demo = client->demo;
-    char address[UTILS_ADDRESS_MAX] = "";
-    size_t next = 0;
+    struct client_channel *channel = &client->channel;
 
-    while (!demo->stopping && !client->fates.failed) {
-        redisContext *connection;
-
-        if (address[0] == 0)
-            memcpy(address, demo->nodes[next++ % NODES].address, sizeof(address));
-        (void)utils_connect(&access_patient, address, &connection);
-        address[0] = 0;
-        if (connection != NULL) /* so that a follower answers MOVED */
-            freeReplyObject(redisCommand(connection, "READWRITE"));
-        while (connection != NULL && !demo->stopping && client_write(client, connection, address))
-            continue;
-        redisFree(connection);
-        if (address[0] == 0)
+    *channel = utils_channel(&client->demo->remote);
+    channel->reply_ms = PATIENCE_MS;
+    channel->continues = client_continues;
+    channel->context = client;
+    while (client_continues(client))
+        if (client_channel_run(channel, PARTITION_NONE, PATIENCE_MS, client_write) != FTK_OK)
             ftk_clock_sleep_ns(2 * MS);
-    }
+    client_channel_close(channel);
 }
 
 static void
@@ -206,7 +206,7 @@ watch(struct demo *demo, int ticks)
         FTK_TRY(pause_for(demo, TICK_MS));
         count = (demo->acknowledged - count) * 1000 * MS / (ftk_clock_ns() - since_ns);
         for (size_t i = 0; i < NODES; i++) {
-            if (utils_view_ask(&demo->route.access, demo->nodes[i].address, &views[i]) != FTK_OK)
+            if (utils_view_ask(&demo->remote, demo->nodes[i].address, false, &views[i]) != FTK_OK)
                 strcpy(views[i].role, "down");
         }
         tell(demo, "%9s writes/s    1: %-9s  2: %-9s  3: %s", ftk_count_text(rate, count),
@@ -244,14 +244,12 @@ node_start(struct demo *demo, size_t i, bool founds)
 static bool
 leader_serves(struct demo *demo, struct utils_view *view_out)
 {
-    redisReply *reply = NULL;
-    bool serves = utils_route_leader(&demo->route, view_out) == FTK_OK &&
-                  utils_ask(&demo->route.access, view_out->address, &reply, "DBSIZE") == FTK_OK &&
-                  reply->type == REDIS_REPLY_INTEGER;
+    bool serves = utils_leader_view(&demo->remote, view_out) == FTK_OK &&
+                  client_node_ask(&demo->remote.channel, view_out->address, CLIENT_WORDS("DBSIZE"),
+                                  KILN_REPLY_INT) == FTK_OK;
     uint64_t term = serves ? view_out->term : 0;
 
-    freeReplyObject(reply);
-    return serves && utils_route_leader(&demo->route, view_out) == FTK_OK && view_out->term == term;
+    return serves && utils_leader_view(&demo->remote, view_out) == FTK_OK && view_out->term == term;
 }
 
 static ftk_status
@@ -278,7 +276,7 @@ node_await(struct demo *demo, size_t i, uint64_t *commit_out)
 
     *commit_out = rc == FTK_OK ? view.commit : 0;
     while (rc == FTK_OK &&
-           (utils_view_ask(&demo->route.access, demo->nodes[i].address, &view) != FTK_OK ||
+           (utils_view_ask(&demo->remote, demo->nodes[i].address, false, &view) != FTK_OK ||
             view.applied < *commit_out))
         rc = pause_until(demo, since_ns, "a node has not caught up");
     return rc;
@@ -300,9 +298,9 @@ cluster_form(struct demo *demo)
         FTK_TRY(node_start(demo, i, i == 0));
         join.deadline_ns = ftk_clock_ns() + PATIENCE_MS * MS;
         if (i == 0)
-            utils_route_prefer(&demo->route, node->address);
+            FTK_TRY(utils_remote_open_plain(node->address, 2000, &demo->remote));
         else
-            FTK_TRY(utils_change_run(&demo->route, &join, &id));
+            FTK_TRY(utils_change_run(&demo->remote, &join, &id));
         printf("  node %" PRIu64 "  %s  process %d  %s\n", id, node->address, (int)node->pid,
                i == 0 ? "created the cluster" : "joined");
         FTK_TRY(pause_for(demo, 0));
@@ -316,7 +314,7 @@ load_begin(struct demo *demo)
 {
     ftk_status rc = FTK_OK;
 
-    printf("\n%d clients (hiredis) send SET of %d bytes, %d at a time.  A write is acknowledged\n"
+    printf("\n%d clients send SET of %d bytes, %d at a time.  A write is acknowledged\n"
            "when a majority has it synced to disk.\n\n",
            CLIENTS, VALUE_BYTES, PIPELINE);
     demo->began_ns = ftk_clock_ns();
@@ -325,7 +323,7 @@ load_begin(struct demo *demo)
 
         client->demo = demo;
         client->number = i;
-        rc = ftk_thread_start(&client->thread, "client", client_run, client);
+        rc = ftk_thread_start(&client->thread, "client", client_load, client);
     }
     return rc;
 }
@@ -375,12 +373,12 @@ out:
 /* Of the client's keys from `first` on, as many as one MGET takes: count those that were
  * acknowledged and have their value. */
 static ftk_status
-keys_read_back(redisContext *connection, const struct client *client, size_t first, uint64_t *found)
+keys_read_back(struct client_channel *channel, const struct client *client, size_t first,
+               uint64_t *found)
 {
     char keys[READ_BACK_KEYS][KEY_MAX], value[VALUE_BYTES];
-    const char *arguments[1 + READ_BACK_KEYS] = {"MGET"};
+    const char *arguments[2 + READ_BACK_KEYS] = {"MGET"};
     size_t count = 0;
-    redisReply *reply;
     ftk_status rc = FTK_OK;
 
     for (size_t n = first; n < client->fates.size && n < first + READ_BACK_KEYS; n++) {
@@ -392,42 +390,36 @@ keys_read_back(redisContext *connection, const struct client *client, size_t fir
     }
     if (count == 0)
         return FTK_OK;
-    reply = redisCommandArgv(connection, (int)count + 1, arguments, NULL);
-    if (reply == NULL)
-        return FTK_FAIL(FTK_IO, "MGET: %s", connection->errstr);
-    if (reply->type != REDIS_REPLY_ARRAY || reply->elements != count)
-        rc = FTK_FAIL(FTK_IO, "MGET: %s", reply->str != NULL ? reply->str : "unexpected reply");
-    for (size_t i = 0; i < count && rc == FTK_OK; i++) {
-        const redisReply *got = reply->element[i];
+    rc = client_channel_call(channel, (struct client_words){.texts = arguments}, KILN_REPLY_ARRAY);
+    for (size_t i = 0; rc == FTK_OK && i < count && i < channel->reply->count; i++) {
+        const kiln_reply *got = &channel->reply->elements[i];
 
         value_make(value, keys[i]);
-        *found += got->type == REDIS_REPLY_STRING && (size_t)got->len == sizeof(value) &&
-                  memcmp(got->str, value, sizeof(value)) == 0;
+        *found += got->size == sizeof(value) && memcmp(got->data, value, sizeof(value)) == 0;
     }
-    freeReplyObject(reply);
     return rc;
 }
 
 static ftk_status
 node_read_back(struct demo *demo, size_t i, uint64_t *found_out, struct utils_digest *digest_out)
 {
-    redisContext *connection = NULL;
+    struct client_channel channel = {
+        .client = demo->remote.channel.client, .wait_ms = PATIENCE_MS, .stale = true};
     uint64_t commit;
     ftk_status rc;
 
     *found_out = 0;
     FTK_TRY(node_await(demo, i, &commit));
-    FTK_TRY(utils_connect(&access_patient, demo->nodes[i].address, &connection));
-    freeReplyObject(redisCommand(connection, "READONLY"));
+    FTK_TRY(client_channel_aim(&channel, demo->nodes[i].address));
     for (const struct client *client = demo->clients; client < demo->clients + CLIENTS; client++) {
         FTK_TRY(ftk_buffer_status(&client->fates));
         for (size_t first = 0; first < client->fates.size; first += READ_BACK_KEYS)
-            FTK_TRY(keys_read_back(connection, client, first, found_out));
+            FTK_TRY(keys_read_back(&channel, client, first, found_out));
         FTK_TRY(pause_for(demo, 0));
     }
-    FTK_TRY(utils_digest_ask(&access_patient, demo->nodes[i].address, digest_out));
+    FTK_TRY(utils_digest_ask(&demo->remote, demo->nodes[i].address, digest_out));
 out:
-    redisFree(connection);
+    client_channel_close(&channel);
     return rc;
 }
 
@@ -477,6 +469,7 @@ play(struct demo *demo)
     FTK_TRY(victim_restart(demo, victim));
     FTK_TRY(watch(demo, 3));
     clients_stop(demo);
+    demo->remote.channel.wait_ms = PATIENCE_MS;
     FTK_TRY(prove(demo, gap_ms));
 out:
     return rc;
@@ -488,6 +481,7 @@ stage_clear(const struct utils_call *call, struct demo *demo)
     for (size_t i = 0; i < demo->node_count; i++)
         utils_local_release(&demo->nodes[i]);
     clients_stop(demo);
+    utils_remote_close(&demo->remote);
     for (size_t i = 0; i < demo->client_count; i++)
         ftk_buffer_release(&demo->clients[i].fates);
     if (utils_tree_remove(demo->dir) != FTK_OK)
@@ -510,7 +504,6 @@ utils_cluster_demo(const struct utils_call *call)
     sigaddset(&demo->signals, SIGTERM);
     sigaddset(&demo->signals, SIGHUP);
     sigprocmask(SIG_BLOCK, &demo->signals, NULL);
-    demo->route.access.wait_ms = 2000;
     program_find(demo->program);
     if (parent == NULL || parent[0] == 0)
         parent = "/var/tmp"; /* /tmp is often memory, where a sync costs nothing */

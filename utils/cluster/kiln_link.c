@@ -5,7 +5,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -13,10 +12,7 @@
 
 #include "ftk/buffer.h"
 #include "ftk/checksum.h"
-#include "ftk/clock.h"
 #include "ftk/random.h"
-#include "kiln_client.h"
-#include "utils/base/kiln_address.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_remote.h"
 #include "utils/mirror/kiln_mirror.h"
@@ -24,31 +20,16 @@
 enum {
     REPLY_MS = 10000, /* a node that works replies every second */
     RETRY_MS = 30000, /* without --timeout */
-    PAUSE_NS = 20 * 1000 * 1000,
-    RESTARTS_MAX = 20, /* of a command that has begun to run */
     PIECE_BYTES = 1 << 20,
 };
 
-/*
- * Functions that talk to a node return:
- *   FTK_IO          no effect; try again, on a new connection
- *   FTK_IN_DOUBT    the same, but the request may have had an effect
- *   FTK_NOT_LEADER  no effect; try again at the node that is now the route's current one
- *   FTK_NOTFOUND    the database does not exist
- *   other errors    final, or the link has learnt that the database is partitioned
- */
-
 struct utils_link {
-    char database[UTILS_URL_DATABASE_BYTES + sizeof(".1023")]; /* or one of its partitions */
-    struct utils_route route;
-    redisContext *connection; /* NULL: there is none */
-    bool reached;             /* some node has accepted a connection */
-    bool stale;               /* any member may serve reads */
-    char client[24];          /* with `sequence`, the request id */
+    struct utils_remote remote;
+    char database[PARTITION_NAME_BYTES]; /* or one of its partitions */
+    char client[24];                     /* with `sequence`, the request id */
     uint64_t sequence;
     enum utils_link_txn txn;
     bool partitioned;
-    kiln_client *router; /* of a partitioned database, from its first command on */
 };
 
 /* One command, over all its attempts. */
@@ -56,122 +37,17 @@ struct errand {
     const struct utils_call *call;
     struct utils_link *link;
     bool writes, creates;
-    bool probes;             /* it has no command, and a missing database is no error */
+    bool probes;             /* it only gets the map, and a missing database is no error */
     struct ftk_buffer words; /* each ends with a zero byte */
     int word_count;
     int input; /* a file that can be read again; -1: there is no input */
     off_t input_start;
     uint64_t input_sum;
-    bool in_doubt; /* an attempt may have changed the database */
-    bool printed;  /* to standard output, so the command cannot start again */
+    bool has_begun; /* the current attempt's command runs on the node */
+    bool in_doubt;  /* an attempt may have changed the database */
+    bool printed;   /* to standard output, so the command cannot start again */
     int result;
 };
-
-/* ---- connections ---- */
-
-static void
-disconnect(struct utils_link *link)
-{
-    redisFree(link->connection);
-    link->connection = NULL;
-    if (link->txn != UTILS_LINK_IDLE)
-        link->txn = UTILS_LINK_LOST;
-}
-
-/* A closed connection must not raise SIGPIPE, but a closed standard output must. */
-static redisReply *
-exchange(struct utils_link *link, int count, const char **words, const size_t *sizes)
-{
-    void (*before)(int) = signal(SIGPIPE, SIG_IGN);
-    redisReply *reply = redisCommandArgv(link->connection, count, words, sizes);
-
-    signal(SIGPIPE, before);
-    return reply;
-}
-
-static ftk_status
-connection_fail(const struct utils_link *link, const char *node)
-{
-    struct ftk_error cause;
-    ftk_status rc = net_failure(link->connection, node);
-
-    ftk_error_copy(&cause, rc);
-    return rc == FTK_IO ? FTK_FAIL(FTK_IN_DOUBT, "%.250s", cause.text) : rc;
-}
-
-/* An error reply becomes a status.  The caller frees the reply, also after an error. */
-static ftk_status
-ask(struct utils_link *link, int count, const char **words, const size_t *sizes,
-    redisReply **reply_inout)
-{
-    const char *node = link->route.addresses[link->route.current];
-    const redisReply *reply;
-    const char *text;
-
-    freeReplyObject(*reply_inout);
-    reply = *reply_inout = exchange(link, count, words, sizes);
-    if (reply == NULL)
-        return connection_fail(link, node);
-    if (reply->type != REDIS_REPLY_ERROR)
-        return FTK_OK;
-    text = reply->str + strcspn(reply->str, " ");
-    text += *text == ' ';
-    if (utils_reply_is(reply, "NOTLEADER ")) {
-        utils_route_prefer(&link->route, text);
-        return FTK_FAIL(FTK_NOT_LEADER, "%s is not the leader", node);
-    }
-    if (utils_reply_is(reply, "UNKNOWN"))
-        return FTK_FAIL(FTK_IN_DOUBT, "%s: %s", node, text);
-    link->partitioned |=
-        utils_reply_is(reply, "INVALID database ") && strstr(text, " is partitioned") != NULL;
-    if (utils_reply_is(reply, "STALEMAP"))
-        return FTK_FAIL(FTK_IO, "%s has no copy of %s", node, link->database);
-    if (utils_reply_defers(reply) || utils_reply_is(reply, "ERR max number of clients"))
-        return FTK_FAIL(FTK_IO, "%s: %s", node, text);
-    if (utils_reply_is(reply, "NOAUTH"))
-        return FTK_FAIL(FTK_INVALID, "%s requires a password: see --user and --password-file",
-                        node);
-    if (utils_reply_is(reply, "ERR unknown command"))
-        return FTK_FAIL(FTK_INVALID, "%s is not a kilnd that runs commands: upgrade it", node);
-    return FTK_FAIL(utils_reply_is(reply, "NOTFOUND") ? FTK_NOTFOUND
-                    : utils_reply_is(reply, "EXISTS") ? FTK_EXISTS
-                                                      : FTK_INVALID,
-                    "%s", text);
-}
-
-/* With the other members' addresses, a command survives the loss of the only node it was given. */
-static void
-members_learn(struct utils_link *link, char *status)
-{
-    size_t current = link->route.current;
-    char *rest;
-
-    for (char *word = strtok_r(status, " \n", &rest); word; word = strtok_r(NULL, " \n", &rest))
-        if (strncmp(word, "client=", 7) == 0)
-            utils_route_prefer(&link->route, word + 7);
-    link->route.current = current;
-}
-
-static ftk_status
-connect_current(struct utils_link *link)
-{
-    const char *mode[] = {link->stale ? "READONLY" : "READWRITE"};
-    const char *status[] = {"KILN.CLUSTER", "STATUS"};
-    void (*before)(int) = signal(SIGPIPE, SIG_IGN);
-    redisReply *reply = NULL;
-    ftk_status rc = utils_connect(&link->route.access, link->route.addresses[link->route.current],
-                                  &link->connection);
-
-    signal(SIGPIPE, before);
-    FTK_TRY(rc);
-    link->reached = true;
-    FTK_TRY(ask(link, 1, mode, NULL, &reply));
-    if (ask(link, 2, status, NULL, &reply) == FTK_OK && reply->type == REDIS_REPLY_STRING)
-        members_learn(link, reply->str);
-out:
-    freeReplyObject(reply);
-    return rc;
-}
 
 /* ---- input ---- */
 
@@ -239,65 +115,64 @@ input_open(struct errand *errand)
 
 /* A reply is the exit status or -1, the state of the transaction, and pairs of stream and bytes. */
 static bool
-reply_is_valid(const redisReply *reply)
+reply_is_valid(const kiln_reply *reply)
 {
-    if (reply->type != REDIS_REPLY_ARRAY || reply->elements < 2 || reply->elements % 2 != 0)
+    const kiln_reply *parts = reply->elements;
+
+    if (reply->count < 2 || reply->count % 2 != 0)
         return false;
-    for (size_t i = 0; i < reply->elements; i++)
-        if (reply->element[i]->type !=
-            (i > 1 && i % 2 == 1 ? REDIS_REPLY_STRING : REDIS_REPLY_INTEGER))
+    for (size_t i = 0; i < reply->count; i++)
+        if (parts[i].type != (i > 1 && i % 2 == 1 ? KILN_REPLY_BYTES : KILN_REPLY_INT))
             return false;
-    return reply->element[0]->integer >= -1 && reply->element[0]->integer <= 255 &&
-           reply->element[1]->integer >= 0 && reply->element[1]->integer <= UTILS_LINK_WRITING;
+    return parts[0].integer >= -1 && parts[0].integer <= 255 && parts[1].integer >= 0 &&
+           parts[1].integer <= UTILS_LINK_WRITING;
 }
 
 static void
-reply_print(struct errand *errand, const redisReply *reply)
+reply_print(struct errand *errand, const kiln_reply *reply)
 {
-    for (size_t i = 2; i < reply->elements && !ferror(stdout); i += 2) {
-        bool output = reply->element[i]->integer == STDOUT_FILENO;
+    for (size_t i = 2; i < reply->count && !ferror(stdout); i += 2) {
+        bool output = reply->elements[i].integer == STDOUT_FILENO;
 
         if (!output)
             fflush(stdout);
-        fwrite(reply->element[i + 1]->str, 1, reply->element[i + 1]->len, output ? stdout : stderr);
+        fwrite(reply->elements[i + 1].data, 1, reply->elements[i + 1].size,
+               output ? stdout : stderr);
         errand->printed |= output;
     }
 }
 
 /* Send a request, and print its output until it has finished. */
 static ftk_status
-converse(struct errand *errand, int count, const char **words, const size_t *sizes)
+converse(struct errand *errand, struct client_words words)
 {
-    struct utils_link *link = errand->link;
-    redisReply *reply = NULL;
-    ftk_status rc = ask(link, count, words, sizes, &reply);
+    struct client_channel *channel = &errand->link->remote.channel;
+    ftk_status rc = client_channel_call(channel, words, KILN_REPLY_ARRAY);
 
     while (rc == FTK_OK) {
-        const char *more[] = {"KILN.SHELL", "MORE"};
-
-        if (!reply_is_valid(reply))
-            FTK_TRY(FTK_FAIL(FTK_INVALID, "the node's reply is malformed"));
-        reply_print(errand, reply);
-        errand->result = (int)reply->element[0]->integer;
+        if (!reply_is_valid(channel->reply))
+            return FTK_FAIL(FTK_INVALID, "the node's reply is malformed");
+        reply_print(errand, channel->reply);
+        errand->result = (int)channel->reply->elements[0].integer;
         if (errand->result >= 0) {
-            link->txn = (enum utils_link_txn)reply->element[1]->integer;
+            errand->link->txn = (enum utils_link_txn)channel->reply->elements[1].integer;
             break;
         }
-        if (utils_interrupted() || ferror(stdout))
-            more[1] = "CANCEL";
-        rc = ask(link, 2, more, NULL, &reply);
+        errand->has_begun = true;
+        rc = client_channel_call(
+            channel,
+            CLIENT_WORDS("KILN.SHELL", utils_interrupted() || ferror(stdout) ? "CANCEL" : "MORE"),
+            KILN_REPLY_ARRAY);
     }
-out:
-    freeReplyObject(reply);
     return rc;
 }
 
 static ftk_status
 input_send(struct errand *errand)
 {
-    char *piece = malloc(PIECE_BYTES);
-    const char *words[] = {"KILN.SHELL", "INPUT", errand->link->database, piece};
-    size_t sizes[] = {strlen(words[0]), strlen(words[1]), strlen(words[2]), 0};
+    uint8_t *piece = malloc(PIECE_BYTES);
+    struct client_words words = {CLIENT_TEXTS("KILN.SHELL", "INPUT", errand->link->database),
+                                 {piece, 0}};
     off_t offset = errand->input_start;
     uint64_t sum = 0;
     ssize_t size;
@@ -306,11 +181,11 @@ input_send(struct errand *errand)
     if (piece == NULL)
         return FTK_FAIL(FTK_NOMEM, "out of memory for the input");
     while ((size = pread(errand->input, piece, PIECE_BYTES, offset)) > 0) {
-        sizes[3] = (size_t)size;
+        words.tail.size = (size_t)size;
         offset += size;
         sum = ftk_checksum(piece, (size_t)size, sum);
         FTK_TRY(utils_interrupt_status());
-        FTK_TRY(converse(errand, 4, words, sizes));
+        FTK_TRY(converse(errand, words));
     }
     if (size < 0)
         rc = FTK_FAIL(FTK_INVALID, "cannot read the input: %s", strerror(errno));
@@ -325,7 +200,8 @@ out:
 static ftk_status
 command_send(struct errand *errand)
 {
-    const char **words = malloc((size_t)errand->word_count * sizeof(*words));
+    const struct client_channel *channel = &errand->link->remote.channel;
+    const char **words = calloc((size_t)errand->word_count + 1, sizeof(*words));
     const char *word = (const char *)errand->words.bytes;
     ftk_status rc;
 
@@ -333,70 +209,103 @@ command_send(struct errand *errand)
         return FTK_FAIL(FTK_NOMEM, "out of memory for the command");
     for (int i = 0; i < errand->word_count; i++, word += strlen(word) + 1)
         words[i] = word;
-    rc = converse(errand, errand->word_count, words, NULL);
-    errand->in_doubt |= rc == FTK_IN_DOUBT && errand->writes;
+    errand->has_begun = false;
+    rc = converse(errand, (struct client_words){.texts = words});
+    errand->in_doubt |= errand->writes && (client_channel_is_in_doubt(channel) ||
+                                           (errand->has_begun && channel->outcome == ROUTE_UNSENT));
     free(words);
     return rc;
 }
 
+/* The map also has the members, so a command survives the loss of the only node it was given. */
 static ftk_status
-attempt(struct errand *errand)
+map_learn(struct utils_link *link)
 {
-    struct utils_link *link = errand->link;
-    const char *create[] = {"KILN.DB", "CREATE", link->database};
-    redisReply *reply = NULL;
+    struct utils_remote *remote = &link->remote;
+    struct partition_map map = {0};
     ftk_status rc;
 
-    if (link->connection == NULL)
-        FTK_TRY(connect_current(link));
-    rc = errand->input >= 0 ? input_send(errand) : FTK_OK;
+    FTK_TRY(client_channel_call(
+        &remote->channel, CLIENT_WORDS("KILN.DB", "MAP", remote->name.database), KILN_REPLY_BYTES));
+    FTK_TRY(partition_map_decode(client_reply_span(remote->channel.reply), &map));
+    link->partitioned = map.partitioned && remote->name.partition == PARTITION_NONE;
+    for (uint32_t i = 0; i < map.node_count; i++)
+        (void)client_member_add(remote->channel.client, map.nodes[i].address);
+out:
+    partition_map_release(&map);
+    return rc;
+}
+
+static ftk_status
+database_create(struct utils_link *link)
+{
+    struct client_channel *channel = &link->remote.channel;
+    ftk_status rc = client_channel_call(channel, CLIENT_WORDS("KILN.DB", "CREATE", link->database),
+                                        KILN_REPLY_NULL);
+
+    if (rc != FTK_OK && rc != FTK_EXISTS)
+        return rc;
+    channel->outcome = ROUTE_TRYAGAIN;
+    return FTK_FAIL(FTK_NOT_LEADER, "the new database has no leader yet");
+}
+
+/* A failed attempt loses its connection, and with it any transaction. */
+static ftk_status
+attempt(void *context)
+{
+    struct errand *errand = context;
+    struct utils_link *link = errand->link;
+    struct client_channel *channel = &link->remote.channel;
+    bool is_new = channel->connection == NULL;
+    ftk_status rc = is_new ? map_learn(link) : FTK_OK;
+
+    if (rc == FTK_OK && (link->partitioned || errand->probes))
+        return rc;
+    if (rc == FTK_OK && errand->input >= 0)
+        rc = input_send(errand);
     if (rc == FTK_OK)
         rc = command_send(errand);
-    if (rc != FTK_NOTFOUND || !errand->creates)
-        goto out;
-    rc = ask(link, 3, create, NULL, &reply);
-    if (rc == FTK_OK || rc == FTK_EXISTS)
-        rc = FTK_FAIL(FTK_NOT_LEADER, "the new database has no leader yet");
-out:
-    freeReplyObject(reply);
+    if (rc == FTK_NOTFOUND && errand->creates)
+        rc = database_create(link);
+    if (rc == FTK_OK)
+        return rc;
+    if (!is_new && utils_reply_is(channel->reply, "INVALID"))
+        channel->outcome = ROUTE_STALEMAP; /* the database may have been replaced */
+    if (link->txn != UTILS_LINK_IDLE)
+        link->txn =
+            errand->call->command->run == utils_shell_commit ? UTILS_LINK_IDLE : UTILS_LINK_LOST;
     return rc;
+}
+
+static bool
+may_repeat(void *context)
+{
+    const struct errand *errand = context;
+
+    return !errand->printed && !utils_interrupted() && errand->link->txn != UTILS_LINK_LOST;
 }
 
 /* ---- all attempts ---- */
 
-/* An attempt that worked for over a second uses only 1 / RESTARTS_MAX of the time limit. */
 static ftk_status
 attempts(struct errand *errand)
 {
     const struct utils_call *call = errand->call;
-    struct utils_link *link = errand->link;
-    uint64_t limit_ms = utils_given(call, UTILS_TIMEOUT) ? call->timeout_ms : RETRY_MS;
-    uint64_t waited_ns = 0;
+    struct client_channel *channel = &errand->link->remote.channel;
+    ftk_status rc;
 
-    for (size_t failures = 1;; failures++) {
-        uint64_t start_ns = ftk_clock_ns();
-        ftk_status rc = attempt(errand);
-        bool connected = link->connection != NULL;
-
-        if (rc == FTK_OK)
-            return rc;
-        disconnect(link);
-        if (call->command->run == utils_shell_commit)
-            link->txn = UTILS_LINK_IDLE;
-        if ((rc != FTK_IO && rc != FTK_IN_DOUBT && rc != FTK_NOT_LEADER) || errand->printed ||
-            utils_interrupted() || link->txn == UTILS_LINK_LOST ||
-            (!link->reached && failures >= link->route.count))
-            return rc;
-        if (rc != FTK_NOT_LEADER)
-            link->route.current = (link->route.current + 1) % link->route.count;
-        if (connected && ftk_clock_ns() - start_ns > UINT64_C(1000000000))
-            start_ns = ftk_clock_ns() - (uint64_t)limit_ms * 1000000 / RESTARTS_MAX;
-        if (failures > 1)
-            ftk_clock_sleep_ns(PAUSE_NS);
-        waited_ns += ftk_clock_ns() - start_ns;
-        if (waited_ns / 1000000 >= limit_ms)
-            return rc;
-    }
+    channel->continues = may_repeat;
+    channel->context = errand;
+    rc =
+        client_channel_run(channel, PARTITION_NONE,
+                           utils_given(call, UTILS_TIMEOUT) ? call->timeout_ms : RETRY_MS, attempt);
+    if (rc == FTK_OK || channel->reply == NULL || channel->reply->type != KILN_REPLY_ERROR)
+        return rc;
+    if (channel->outcome == ROUTE_NOTLEADER)
+        return FTK_FAIL(rc, "%s is not the leader", channel->address);
+    if (client_channel_may_retry(channel))
+        return FTK_FAIL(rc, "%s: %s", channel->address, utils_reply_message(channel->reply));
+    return FTK_FAIL(rc, "%s", utils_reply_message(channel->reply));
 }
 
 __attribute__((format(printf, 2, 3))) static void
@@ -464,7 +373,7 @@ errand_run(struct errand *errand, const char *address)
     if (rc == FTK_OK)
         rc = attempts(errand);
     ftk_buffer_release(&errand->words);
-    if (errand->link->partitioned || (rc == FTK_NOTFOUND && errand->probes))
+    if (errand->link->partitioned || (errand->probes && (rc == FTK_OK || rc == FTK_NOTFOUND)))
         return UTILS_OK;
     if (rc == FTK_OK && errand->writes && errand->result == UTILS_OK &&
         (fflush(stdout) != 0 || ferror(stdout)))
@@ -482,28 +391,13 @@ errand_run(struct errand *errand, const char *address)
 
 /* ---- links ---- */
 
-static ftk_status
-address_take(struct utils_link *link, const char *address)
-{
-    struct utils_url url;
-    ftk_status rc;
-
-    FTK_TRY(utils_url_parse_partition(address, &url));
-    if (url.database[0] == 0)
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "the address must end with /DATABASE"));
-    snprintf(link->database, sizeof(link->database), "%s%s", url.database, url.partition);
-    for (size_t i = 0; i < url.count; i++)
-        utils_route_prefer(&link->route, url.nodes[i]);
-out:
-    return rc;
-}
-
 static int
 link_new(const struct utils_call *call, struct utils_link **link_out)
 {
     static const enum utils_option local[] = {UTILS_CACHE, UTILS_RFL_DIR, UTILS_WAIT};
     struct utils_link *link = *link_out = calloc(1, sizeof(*link));
     uint64_t random;
+    int result;
 
     if (link == NULL)
         return utils_complain(call, "out of memory for a connection");
@@ -514,16 +408,18 @@ link_new(const struct utils_call *call, struct utils_link **link_out)
             return UTILS_USAGE;
         }
     }
-    if (address_take(link, call->arguments[0]) != FTK_OK) {
-        utils_complain(call, "%s: %s", call->arguments[0], ftk_error_last()->text);
+    result = utils_remote_open_url(call, call->arguments[0], REPLY_MS, &link->remote);
+    if (result != UTILS_OK)
+        return result;
+    if (link->remote.name.database[0] == 0) {
+        utils_complain(call, "%s: the address must end with /DATABASE", call->arguments[0]);
         return UTILS_USAGE;
     }
-    link->route.current = 0;
-    link->route.access.wait_ms = REPLY_MS;
-    link->stale = utils_given(call, UTILS_STALE);
+    partition_name_format(&link->remote.name, link->database);
+    link->remote.channel.stale = utils_given(call, UTILS_STALE);
     ftk_random_system(&random, sizeof(random));
     snprintf(link->client, sizeof(link->client), "kiln-%016" PRIx64, random);
-    return utils_access_take(call, &link->route.access);
+    return UTILS_OK;
 }
 
 int
@@ -549,8 +445,7 @@ utils_link_close(struct utils_link *link)
 {
     if (link == NULL)
         return;
-    redisFree(link->connection);
-    kiln_client_close(link->router);
+    utils_remote_close(&link->remote);
     free(link);
 }
 
@@ -593,8 +488,7 @@ served_run(const struct utils_call *call, struct utils_link *link, const char *a
     return result;
 }
 
-/* A node's refusal shows that the database is partitioned.  That must be known before any input is
- * consumed.  A shell knows it from the start. */
+/* The map must be known before any input is consumed.  A shell knows it from the start. */
 static int
 command_run(const struct utils_call *call, struct utils_link *link)
 {
@@ -602,14 +496,12 @@ command_run(const struct utils_call *call, struct utils_link *link)
     struct errand probe = {.call = call, .link = link, .probes = true, .input = -1};
     int result = UTILS_OK;
 
-    if (call->shell == NULL && input_name(call) != NULL) {
-        head_add(&probe, address);
+    if (call->shell == NULL && input_name(call) != NULL)
         result = errand_run(&probe, address);
-    }
     if (result == UTILS_OK && !link->partitioned)
         result = served_run(call, link, address);
     if (result == UTILS_OK && link->partitioned)
-        result = utils_mirror_run(call, link->route.access.credentials, &link->router);
+        result = utils_mirror_run(call, link->remote.channel.client);
     return result;
 }
 

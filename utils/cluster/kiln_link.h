@@ -4,7 +4,7 @@
  *
  * The database's leader executes the command (utils/kiln_serve.h).  A *link* sends it the words and
  * the input, and prints the output.  It follows the leader, and repeats a command under the same
- * request id until the outcome is known.  If the database turns out to be partitioned, the link
+ * request id until the outcome is known.  If the database's map has partitions, the link
  * runs the command in this process instead (utils/mirror).
  */
 #ifndef UTILS_KILN_LINK_H

@@ -173,22 +173,25 @@ last_words(const struct utils_local *node)
     return FTK_FAIL(FTK_FAILED, "kilnd exited with status %d: %s", node->ended, line);
 }
 
+/* A node that refuses a client without credentials is running too. */
 ftk_status
 utils_local_await(struct utils_local *node, uint64_t wait_ms)
 {
-    const struct utils_access access = {.wait_ms = 1000};
+    const struct client_words ping = CLIENT_WORDS("PING");
     uint64_t deadline_ns = ftk_clock_ns() + wait_ms * 1000000;
-    redisReply *reply;
+    struct utils_remote remote;
+    ftk_status rc = utils_remote_open_plain(node->address, 1000, &remote);
 
-    while (utils_ask(&access, node->address, &reply, "PING") != FTK_OK) {
+    while (rc == FTK_OK &&
+           client_node_ask(&remote.channel, node->address, ping, KILN_REPLY_NULL) == FTK_IO) {
         if (!utils_local_runs(node))
-            return last_words(node);
-        if (ftk_clock_ns() > deadline_ns)
-            return FTK_FAIL(FTK_TIMEOUT, "kilnd does not respond at %s", node->address);
+            rc = last_words(node);
+        else if (ftk_clock_ns() > deadline_ns)
+            rc = FTK_FAIL(FTK_TIMEOUT, "kilnd does not respond at %s", node->address);
         ftk_clock_sleep_ns(5000000);
     }
-    freeReplyObject(reply);
-    return FTK_OK;
+    utils_remote_close(&remote);
+    return rc;
 }
 
 static int

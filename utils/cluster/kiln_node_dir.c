@@ -211,7 +211,7 @@ resembles_address(const char *path)
     int port;
 
     snprintf(first, sizeof(first), "%.*s", (int)strcspn(path, "/"), path);
-    return access(first, F_OK) != 0 && utils_address_split(first, host, &port) == FTK_OK;
+    return access(first, F_OK) != 0 && net_address_split(first, host, &port) == FTK_OK;
 }
 
 int

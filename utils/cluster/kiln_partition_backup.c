@@ -16,113 +16,69 @@
 
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
-#include "ftk/descriptor.h"
 #include "ftk/mem.h"
 #include "protocol/partitions/partition_schema.h"
 #include "utils/cluster/kiln_backup_set.h"
 #include "utils/cluster/kiln_partition_jobs.h"
 #include "utils/cluster/kiln_remote_backup.h"
 
-enum { WINDOW = 4, BASE_ATTEMPTS = 3, PAUSE_NS = 20 * 1000 * 1000 };
+enum { BASE_ATTEMPTS = 3 };
 
 struct backup {
     struct utils_jobs jobs;
     struct utils_set set, base; /* base.parts NULL: a full backup */
-    uint64_t level, rate, begun_ns;
-    uint64_t bytes; /* only with a rate, which uses one thread */
+    uint64_t level, rate;
     char partial[PATH_MAX];
 };
 
 /* ---- one partition ---- */
 
-/* The node that has the copy of this partition; NULL if it has none now. */
+/* The node with this address, or if it is NULL with this id; or NULL. */
 static const struct partition_map_node *
-copy_find(const struct utils_job *job, uint32_t id, const char *address)
+node_find(const struct partition_map *map, uint32_t id, const char *address)
 {
-    const struct partition_map_copies *copies = &job->map->partitions[job->partition];
-
-    for (uint32_t i = 0; i < copies->count; i++) {
-        const struct partition_map_node *node = &job->map->nodes[copies->at[i]];
-
+    for (const struct partition_map_node *node = map->nodes; node < map->nodes + map->node_count;
+         node++)
         if (address != NULL ? strcmp(node->address, address) == 0 : node->id == id)
             return node;
-    }
     return NULL;
 }
 
-/* Connect to `node`, or if it is NULL to the leader, once it has every acknowledged write. */
+/* Turn to `node`, or if it is NULL stay with the leader, once it has every acknowledged write. */
 static ftk_status
-source_connect(struct utils_job *job, const struct partition_map_node *node)
+source_await(struct utils_job *job, const struct partition_map_node *node)
 {
-    redisReply *reply = NULL;
+    struct client_channel *channel = &job->channel;
+    uint64_t token;
     ftk_status rc;
 
-    FTK_TRY(utils_job_connect(job, job->leader));
-    FTK_TRY(utils_job_send(job, "KILN.TXN %s TOKEN", job->name));
-    FTK_TRY(utils_job_reply(job, REDIS_REPLY_ARRAY, &reply));
-    if (node == NULL || reply->elements != 1)
+    FTK_TRY(client_channel_call(channel, CLIENT_WORDS("KILN.TXN", job->name, "TOKEN"),
+                                KILN_REPLY_ARRAY));
+    if (node == NULL || channel->reply->count != 1)
         goto out;
-    FTK_TRY(utils_job_connect(job, node->address));
-    FTK_TRY(utils_job_send(job, "READONLY"));
-    FTK_TRY(utils_job_send(job, "KILN.TXN %s AFTER %lld", job->name, reply->element[0]->integer));
-    FTK_TRY(utils_job_reply(job, REDIS_REPLY_STATUS, NULL));
-    rc = utils_job_reply(job, REDIS_REPLY_ARRAY, NULL);
-out:
-    freeReplyObject(reply);
-    return rc;
-}
-
-static ftk_status
-stream_begin(struct utils_job *job, const uint8_t *since)
-{
-    const struct backup *backup = job->jobs->context;
-    char format[80];
-    ftk_status rc;
-
-    snprintf(format, sizeof(format), "KILN.BACKUP DATABASE %%s LEVEL %d%s%s", (int)backup->level,
-             utils_given(job->jobs->call, UTILS_URGENT) ? " URGENT" : "",
-             since != NULL ? " SINCE %b" : "");
-    FTK_TRY(utils_job_send(job, format, job->name, since, (size_t)KILN_BACKUP_MANIFEST_BYTES));
-    FTK_TRY(utils_job_reply(job, REDIS_REPLY_INTEGER, NULL));
-    utils_job_stream(job);
+    token = (uint64_t)channel->reply->elements[0].integer;
+    FTK_TRY(client_channel_aim(channel, node->address));
+    channel->stale = true;
+    rc = client_channel_call(
+        channel, CLIENT_WORDS("KILN.TXN", job->name, "AFTER", UTILS_WORD(token)), KILN_REPLY_ARRAY);
+    channel->stale = false;
 out:
     return rc;
 }
 
-static void
-rate_keep(struct backup *backup, size_t bytes)
-{
-    double due_ns = (double)(backup->bytes += bytes) * 1e9 / (double)backup->rate;
-
-    while ((double)(ftk_clock_ns() - backup->begun_ns) < due_ns && !backup->jobs.failed)
-        ftk_clock_sleep_ns(PAUSE_NS);
-}
-
 static ftk_status
-stream_receive(struct utils_job *job, int descriptor, struct utils_set_part *part)
+chunk_note(struct utils_stream *stream, struct ftk_span chunk)
 {
+    struct utils_job *job = stream->context;
     struct backup *backup = job->jobs->context;
-    redisReply *chunk = NULL;
-    ftk_status rc;
+    struct utils_set_part *part = &backup->set.parts[job->partition];
 
-    do {
-        freeReplyObject(chunk);
-        chunk = NULL;
-        while (job->in_flight < (backup->rate > 0 ? 1 : WINDOW))
-            FTK_TRY(utils_job_send(job, "KILN.BACKUP NEXT"));
-        FTK_TRY(utils_job_reply(job, REDIS_REPLY_STRING, &chunk));
-        if (part->bytes == 0 && chunk->len < KILN_BACKUP_MANIFEST_BYTES)
-            FTK_TRY(FTK_FAIL(FTK_CORRUPT, "%s has sent a truncated backup", job->address));
-        if (part->bytes == 0)
-            part->head = ftk_checksum(chunk->str, KILN_BACKUP_MANIFEST_BYTES, 0);
-        FTK_TRY(ftk_descriptor_write(descriptor, chunk->str, chunk->len));
-        part->bytes += chunk->len;
-        if (backup->rate > 0)
-            rate_keep(backup, chunk->len);
-    } while (chunk->len > 0);
-out:
-    freeReplyObject(chunk);
-    return rc;
+    if (part->bytes == 0 && chunk.size < KILN_BACKUP_MANIFEST_BYTES)
+        return FTK_FAIL(FTK_CORRUPT, "%s has sent a truncated backup", job->channel.address);
+    if (part->bytes == 0)
+        part->head = ftk_checksum(chunk.bytes, KILN_BACKUP_MANIFEST_BYTES, 0);
+    part->bytes += chunk.size;
+    return utils_job_moved(stream, chunk);
 }
 
 /* If the copy cannot continue the base, as after a move, the leader gives a full backup. */
@@ -138,26 +94,32 @@ partition_attempt(struct utils_job *job)
     ftk_status rc;
 
     if (backup->base.parts != NULL && job->failures < BASE_ATTEMPTS)
-        node = copy_find(job, backup->base.parts[job->partition].node, NULL);
+        node = node_find(job->jobs->map, backup->base.parts[job->partition].node, NULL);
     *part = (struct utils_set_part){.incremental = node != NULL};
     if (part->incremental)
         FTK_TRY(utils_set_head(&backup->base, job->partition, since));
-    FTK_TRY(source_connect(job, node));
-    node = copy_find(job, 0, job->address);
+    FTK_TRY(source_await(job, node));
+    node = node_find(job->jobs->map, 0, job->channel.address);
     part->node = node != NULL ? node->id : 0;
-    FTK_TRY(stream_begin(job, part->incremental ? since : NULL));
+    job->stream.level = backup->level;
+    job->stream.rate = backup->rate;
+    job->stream.moved = chunk_note;
+    FTK_TRY(utils_stream_backup_begin(
+        &job->stream, job->name,
+        (struct ftk_span){part->incremental ? since : NULL, sizeof(since)}));
+    utils_job_stream(job);
     FTK_TRY(utils_set_path(&backup->set, job->partition, path));
     descriptor = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
-    FTK_TRY(descriptor >= 0 ? stream_receive(job, descriptor, part) : utils_file_fail(path));
+    FTK_TRY(descriptor >= 0 ? utils_stream_receive(&job->stream, descriptor)
+                            : utils_file_fail(path));
     if (fsync(descriptor) != 0)
         rc = utils_file_fail(path);
 out:
     if (descriptor >= 0)
         close(descriptor);
-    if (rc == FTK_STATE && part->incremental &&
-        strstr(ftk_error_last()->text, ": FOREIGN") != NULL) {
+    if (part->incremental && utils_reply_is(job->channel.reply, "FOREIGN")) {
         job->failures = BASE_ATTEMPTS;
-        rc = FTK_ANSWER(FTK_INUSE, "the copy does not descend from the base");
+        job->channel.outcome = ROUTE_TRYAGAIN;
     }
     return rc;
 }
@@ -189,14 +151,14 @@ schema_take(struct backup *backup, const struct partition_schema_state *before)
     struct utils_view leader;
     uint64_t newest = 0;
     ftk_status rc = FTK_OK;
-    bool led = utils_route_leader(&jobs->route, &leader) == FTK_OK, taken = false;
+    bool led = utils_leader_view(jobs->remote, &leader) == FTK_OK, taken = false;
 
-    for (uint32_t i = 0; i < jobs->map.node_count; i++) {
-        const struct partition_map_node *node = &jobs->map.nodes[i];
+    for (uint32_t i = 0; i < jobs->map->node_count; i++) {
+        const struct partition_map_node *node = &jobs->map->nodes[i];
 
         if ((!node_has_served(backup, node->id) && !(led && node->id == leader.id)) ||
-            utils_map_ask(jobs, node->address, &map) != FTK_OK ||
-            map.generation != jobs->map.generation)
+            utils_map_ask(jobs->remote, node->address, &map) != FTK_OK ||
+            map.generation != jobs->map->generation)
             continue;
         FTK_TRY(state_of(&map, &state));
         if (state.prepared > before->prepared)
@@ -211,7 +173,7 @@ schema_take(struct backup *backup, const struct partition_schema_state *before)
         ftk_buffer_add(&backup->set.schema, map.schema.bytes, map.schema.size);
     }
     rc = taken ? ftk_buffer_status(&backup->set.schema)
-               : FTK_FAIL(FTK_IO, "no node has returned the schema of %s", jobs->url.database);
+               : FTK_FAIL(FTK_IO, "no node has returned the schema of %s", backup->set.database);
 out:
     partition_map_release(&map);
     return rc;
@@ -236,7 +198,7 @@ contents_write(struct backup *backup)
     struct partition_schema_state before;
     ftk_status rc;
 
-    FTK_TRY(state_of(&backup->jobs.map, &before));
+    FTK_TRY(state_of(backup->jobs.map, &before));
     if (before.pending.size > 0 || before.restoring)
         FTK_TRY(FTK_FAIL(FTK_INUSE, "a %s of %s is in progress; run the backup when it has ended",
                          before.restoring ? "restore" : "schema change", backup->set.database));
@@ -294,7 +256,7 @@ static ftk_status
 backup_run(struct backup *backup)
 {
     const struct utils_call *call = backup->jobs.call;
-    const struct partition_map *map = &backup->jobs.map;
+    const struct partition_map *map = backup->jobs.map;
     struct utils_set *set = &backup->set;
     ftk_status rc;
 
@@ -302,7 +264,7 @@ backup_run(struct backup *backup)
                               .count = map->partition_count,
                               .copies = PARTITION_COPIES_MAX,
                               .begun_ns = ftk_clock_wall_ns()};
-    snprintf(set->database, sizeof(set->database), "%.63s", backup->jobs.url.database);
+    snprintf(set->database, sizeof(set->database), "%.63s", backup->jobs.remote->name.database);
     for (uint32_t n = 0; n < set->count; n++) /* a partition that is moving has one more */
         set->copies =
             map->partitions[n].count < set->copies ? map->partitions[n].count : set->copies;
@@ -313,48 +275,27 @@ backup_run(struct backup *backup)
                              backup->base.path));
         set->since = backup->base.id;
     }
-    backup->begun_ns = ftk_clock_ns();
     rc = set_create(backup, call->arguments[1]);
 out:
     return rc;
 }
 
-/* Only the cluster's leader knows that a name does not exist. */
-static bool
-is_partitioned(struct utils_jobs *jobs)
+int
+utils_partitions_backup(struct utils_remote *remote, const struct partition_map *map,
+                        const struct utils_stream *stream)
 {
-    struct utils_view leader;
-    ftk_status rc = FTK_IO;
+    const struct utils_call *call = stream->call;
+    struct backup backup = {.jobs = {.call = call, .remote = remote, .map = map},
+                            .level = stream->level,
+                            .rate = stream->rate};
+    int result;
 
-    if (jobs->url.database[0] == 0)
-        return false;
-    for (size_t i = 0; i < jobs->url.count && rc == FTK_IO; i++)
-        rc = utils_map_ask(jobs, jobs->url.nodes[i], &jobs->map);
-    if ((rc == FTK_INUSE || (rc == FTK_OK && jobs->map.partitioned)) &&
-        utils_route_leader(&jobs->route, &leader) == FTK_OK)
-        (void)utils_map_ask(jobs, leader.address, &jobs->map);
-    return jobs->map.partitioned;
-}
-
-bool
-utils_partitions_backup(const struct utils_call *call, const struct utils_route *route,
-                        uint64_t level, uint64_t rate, int *result_out)
-{
-    struct backup backup = {.level = level, .rate = rate};
-    bool handled;
-
-    utils_jobs_open(call, route, &backup.jobs);
-    if ((handled = is_partitioned(&backup.jobs))) {
-        if (strcmp(call->arguments[1], "-") == 0)
-            *result_out = utils_usage_fault(call, "the backup of a partitioned database is a "
-                                                  "directory, and cannot go to standard output");
-        else if (backup_run(&backup) != FTK_OK)
-            *result_out = utils_complain(call, "%s", ftk_error_last()->text);
-        else
-            *result_out = utils_set_show(call, &backup.set);
-    }
+    if (strcmp(call->arguments[1], "-") == 0)
+        return utils_usage_fault(call, "the backup of a partitioned database is a directory, and "
+                                       "cannot go to standard output");
+    result = backup_run(&backup) == FTK_OK ? utils_set_show(call, &backup.set)
+                                           : utils_complain(call, "%s", ftk_error_last()->text);
     utils_set_release(&backup.set);
     utils_set_release(&backup.base);
-    utils_jobs_release(&backup.jobs);
-    return handled;
+    return result;
 }

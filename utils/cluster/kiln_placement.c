@@ -18,7 +18,7 @@ enum { WORDS_MAX = 16, NUMBER_BYTES = 24, WATCH_LOOKS = 4 };
 
 struct request {
     int count;
-    const char *words[WORDS_MAX];
+    const char *words[WORDS_MAX + 1]; /* they end with NULL */
 };
 
 static void
@@ -62,13 +62,11 @@ node_request(const struct utils_call *call, bool dry_run, const char *id)
 static int
 plan_ask(struct utils_job *job, struct request request, struct utils_plan *plan)
 {
-    redisReply *reply = NULL;
-    int result = utils_job_ask(job, true, request.count, request.words, &reply);
+    int result = utils_job_ask(job, true, request.words);
 
     utils_plan_release(plan);
-    if (result == UTILS_OK && utils_plan_parse(reply, plan) != FTK_OK)
+    if (result == UTILS_OK && utils_plan_parse(job->remote.channel.reply, plan) != FTK_OK)
         result = utils_complain(job->call, "%s", ftk_error_last()->text);
-    freeReplyObject(reply);
     return result;
 }
 
@@ -139,7 +137,7 @@ command_run(const struct utils_call *call, struct request request)
     struct utils_job job;
     int result = utils_job_begin(call, call->arguments[0], &job);
 
-    return result == UTILS_OK ? plan_run(&job, request) : result;
+    return utils_job_end(&job, result == UTILS_OK ? plan_run(&job, request) : result);
 }
 
 /* ---- the commands ---- */
@@ -272,29 +270,27 @@ utils_cluster_add(const struct utils_call *call)
     if (result == UTILS_OK && utils_plan_is_used(&plan))
         result = plan_run(&job, request_begin(false, "REBALANCE"));
     utils_plan_release(&plan);
-    return result;
+    return utils_job_end(&job, result);
 }
 
 /* ---- where ---- */
 
 static bool
-place_print(const char *name, const redisReply *reply)
+place_print(const char *name, const kiln_reply *reply)
 {
-    const redisReply *copies = reply->elements == 2 ? reply->element[1] : NULL;
-
-    if (copies == NULL)
+    if (reply->count != 2)
         return false;
-    if (reply->element[0]->type == REDIS_REPLY_INTEGER)
-        printf("partition %s.%lld\n", name, reply->element[0]->integer);
+    if (reply->elements[0].type == KILN_REPLY_INT)
+        printf("partition %s.%" PRId64 "\n", name, reply->elements[0].integer);
     else
         printf("database %s is not partitioned\n", name);
-    for (size_t i = 0; i < copies->elements; i++) {
-        redisReply **copy = copies->element[i]->element;
+    for (size_t i = 0; i < reply->elements[1].count; i++) {
+        const kiln_reply *row = &reply->elements[1].elements[i], *copy = row->elements;
 
-        if (copies->element[i]->elements < 3 || copy[1]->str == NULL || copy[2]->str == NULL)
+        if (row->count < 3)
             return false;
-        printf("node %lld at %s%s%s%s\n", copy[0]->integer, copy[1]->str,
-               copy[2]->len > 0 ? " in zone " : "", copy[2]->str, i == 0 ? ", the leader" : "");
+        printf("node %" PRId64 " at %s%s%s%s\n", copy[0].integer, copy[1].data,
+               copy[2].size > 0 ? " in zone " : "", copy[2].data, i == 0 ? ", the leader" : "");
     }
     return true;
 }
@@ -303,17 +299,14 @@ int
 utils_cluster_where(const struct utils_call *call)
 {
     char **last = call->arguments + call->argument_count - 2;
-    const char *words[] = {"KILN.DB", "WHERE", last[0], utils_given(call, UTILS_ID) ? "ID" : "KEY",
-                           last[1]};
-    redisReply *reply = NULL;
+    const char *by = utils_given(call, UTILS_ID) ? "ID" : "KEY";
     struct utils_job job;
     int result = utils_job_begin_optional(call, 2, &job);
 
     job.reads = true;
     if (result == UTILS_OK)
-        result = utils_job_ask(&job, true, 5, words, &reply);
-    if (result == UTILS_OK && !place_print(last[0], reply))
+        result = utils_job_ask(&job, true, CLIENT_TEXTS("KILN.DB", "WHERE", last[0], by, last[1]));
+    if (result == UTILS_OK && !place_print(last[0], job.remote.channel.reply))
         result = utils_complain(call, "the reply is not a list of nodes");
-    freeReplyObject(reply);
-    return result;
+    return utils_job_end(&job, result);
 }

@@ -51,18 +51,18 @@ lines_count(const char *text, const char *word)
 }
 
 ftk_status
-utils_plan_parse(redisReply *reply, struct utils_plan *plan)
+utils_plan_parse(kiln_reply *reply, struct utils_plan *plan)
 {
-    char *rest, *line;
+    char *text = utils_reply_text(reply), *rest, *line;
     ftk_status rc;
 
     *plan = (struct utils_plan){0};
-    if (reply->type != REDIS_REPLY_STRING || !begins(reply->str, "plan "))
+    if (reply->type != KILN_REPLY_BYTES || !begins(text, "plan "))
         return FTK_OK;
-    FTK_TRY(FTK_NEW_ARRAY(&plan->nodes, lines_count(reply->str, "node ") + 1));
-    FTK_TRY(FTK_NEW_ARRAY(&plan->databases, lines_count(reply->str, "database ") + 1));
-    FTK_TRY(FTK_NEW_ARRAY(&plan->moves, lines_count(reply->str, "move ") + 1));
-    for (line = strtok_r(reply->str, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest)) {
+    FTK_TRY(FTK_NEW_ARRAY(&plan->nodes, lines_count(text, "node ") + 1));
+    FTK_TRY(FTK_NEW_ARRAY(&plan->databases, lines_count(text, "database ") + 1));
+    FTK_TRY(FTK_NEW_ARRAY(&plan->moves, lines_count(text, "move ") + 1));
+    for (line = strtok_r(text, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest)) {
         if (begins(line, "node "))
             utils_fields_take(line, '=', node_fields, &plan->nodes[plan->node_count++]);
         else if (begins(line, "database "))

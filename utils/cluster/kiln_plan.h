@@ -34,7 +34,7 @@ struct utils_plan {
 };
 
 /* Any other reply gives an empty plan.  The reply's text is modified.  errors: FTK_NOMEM. */
-ftk_status utils_plan_parse(redisReply *reply, struct utils_plan *plan_out);
+ftk_status utils_plan_parse(kiln_reply *reply, struct utils_plan *plan_out);
 void utils_plan_release(struct utils_plan *plan);
 
 bool utils_plan_is_used(const struct utils_plan *plan); /* there are partitions or zones */

@@ -1,138 +1,138 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/cluster/kiln_remote.c -- the client's side of a cluster. */
+/* utils/cluster/kiln_remote.c -- see kiln_remote.h. */
 #include "utils/cluster/kiln_remote.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/resp/resp_code.h"
+#include "utils/base/kiln_address.h"
 #include "utils/base/kiln_command.h"
-#include "utils/cluster/kiln_aliases.h"
 
-/* ---- connections ---------------------------------------------------------------------------- */
+enum { ASKED_MAX = 4 * UTILS_MEMBERS_MAX };
 
-int
-utils_access_take(const struct utils_call *call, struct utils_access *access)
+/* ---- the client ---- */
+
+/* The addresses end at `end`.  Commands about the cluster use no database, so any name will do. */
+static ftk_status
+client_create(const char *addresses, const char *end, const struct net_credentials *credentials,
+              struct utils_remote *remote)
 {
-    static struct net_credentials credentials;
+    const kiln_client_options options = KILN_CLIENT_OPTIONS_INIT;
+    struct ftk_buffer url = {0};
+    char address[UTILS_ADDRESS_MAX];
+    ftk_status rc;
+
+    ftk_buffer_printf(&url, UTILS_SCHEME "%.*s/%s%c", (int)(end - addresses), addresses,
+                      remote->name.database[0] != 0 ? remote->name.database : "cluster", 0);
+    FTK_TRY(ftk_buffer_status(&url));
+    FTK_TRY(client_open((const char *)url.bytes, &options, credentials, &remote->channel.client));
+    while (client_member(remote->channel.client, remote->seed_count, address))
+        remote->seed_count++;
+out:
+    ftk_buffer_release(&url);
+    return rc;
+}
+
+/* A malformed address is a usage error, and a bad password file or certificate is not. */
+static int
+remote_open(const struct utils_call *call, const char *addresses, const char *end,
+            struct utils_remote *remote)
+{
     const struct net_client_options options = {.tls = {call->values[UTILS_TLS_CA],
                                                        call->values[UTILS_TLS_CERT],
                                                        call->values[UTILS_TLS_KEY]},
                                                .user = call->values[UTILS_USER],
                                                .password_file = call->values[UTILS_PASSWORD_FILE]};
+    struct net_credentials credentials;
+    int result = UTILS_OK;
 
-    net_credentials_release(&credentials);
-    if (net_credentials_load(&options, &credentials) != FTK_OK)
-        return utils_complain(call, "%s", ftk_error_last()->text);
-    access->credentials = &credentials;
-    if (call->argument_count > 0)
-        utils_aliases_add(call->arguments[0]);
-    return UTILS_OK;
-}
+    for (const char *at = addresses; at <= end; at += strcspn(at, ",") + 1) {
+        char address[UTILS_ADDRESS_MAX + 1], host[UTILS_ADDRESS_MAX];
 
-ftk_status
-utils_address_split(const char *address, char host[UTILS_ADDRESS_MAX], int *port_out)
-{
-    return net_address_split(address, host, port_out);
-}
-
-static ftk_status
-call_with(redisContext *connection, const char *address, redisReply **reply_out, const char *format,
-          va_list arguments)
-{
-    *reply_out = redisvCommand(connection, format, arguments);
-    return *reply_out != NULL ? FTK_OK : net_failure(connection, address);
-}
-
-/* The reply must be of this type. */
-static ftk_status
-call(redisContext *connection, const char *address, int type, redisReply **reply_out,
-     const char *format, ...)
-{
-    redisReply *reply = NULL;
-    va_list arguments;
-    ftk_status rc;
-
-    *reply_out = NULL;
-    va_start(arguments, format);
-    rc = call_with(connection, address, &reply, format, arguments);
-    va_end(arguments);
-    if (rc != FTK_OK || reply->type == type) {
-        *reply_out = reply;
-        return rc;
+        snprintf(address, sizeof(address), "%.*s", (int)(end - at), at);
+        address[strcspn(address, ",")] = 0;
+        if (net_address_split(address, host, &(int){0}) != FTK_OK) {
+            utils_complain(call, "%s", ftk_error_last()->text);
+            return UTILS_USAGE;
+        }
     }
-    if (utils_reply_is(reply, "NOAUTH"))
-        rc = FTK_FAIL(FTK_INVALID, "%s requires a password: see --user and --password-file",
-                      address);
-    else if (utils_reply_defers(reply) || utils_reply_is(reply, "ERR max number of clients"))
-        rc = FTK_FAIL(FTK_IO, "%s: %s", address, reply->str);
-    else if (reply->type != REDIS_REPLY_ERROR || utils_reply_is(reply, "ERR unknown command"))
-        rc = FTK_FAIL(FTK_INVALID, "%s is not the client address of a kilnd", address);
-    else
-        rc = FTK_FAIL(FTK_INVALID, "%s: %s", address, reply->str);
-    freeReplyObject(reply);
-    return rc;
+    if (net_credentials_load(&options, &credentials) != FTK_OK ||
+        client_create(addresses, end, &credentials, remote) != FTK_OK)
+        result = utils_complain(call, "%s", ftk_error_last()->text);
+    net_credentials_release(&credentials);
+    return result;
+}
+
+int
+utils_remote_open(const struct utils_call *call, const char *addresses, uint64_t wait_ms,
+                  struct utils_remote *remote)
+{
+    *remote = (struct utils_remote){.channel.wait_ms = wait_ms};
+    return remote_open(call, addresses, strchr(addresses, 0), remote);
+}
+
+int
+utils_remote_open_url(const struct utils_call *call, const char *url, uint64_t wait_ms,
+                      struct utils_remote *remote)
+{
+    const char *addresses = url + strlen(UTILS_SCHEME), *end = strchrnul(addresses, '/');
+    const char *name = end + (*end == '/');
+
+    FTK_ASSERT(utils_is_url(url));
+    *remote = (struct utils_remote){.channel.wait_ms = wait_ms, .name.partition = PARTITION_NONE};
+    if (*name == 0 || partition_name_parse((struct ftk_span){(const uint8_t *)name, strlen(name)},
+                                           &remote->name) == FTK_OK)
+        return remote_open(call, addresses, end, remote);
+    utils_complain(call, "%s: %s", url, ftk_error_last()->text);
+    return UTILS_USAGE;
 }
 
 ftk_status
-utils_connect(const struct utils_access *access, const char *address, redisContext **connection_out)
+utils_remote_open_plain(const char *address, uint64_t wait_ms, struct utils_remote *remote)
 {
-    return utils_aliases_connect(access, address, connection_out);
+    static const struct net_credentials none;
+
+    *remote = (struct utils_remote){.channel.wait_ms = wait_ms};
+    return client_create(address, strchr(address, 0), &none, remote);
 }
 
-ftk_status
-utils_ask(const struct utils_access *access, const char *address, redisReply **reply_out,
-          const char *format, ...)
+void
+utils_remote_close(struct utils_remote *remote)
 {
-    redisContext *connection;
-    va_list arguments;
-    ftk_status rc = utils_connect(access, address, &connection);
-
-    *reply_out = NULL;
-    if (rc != FTK_OK)
-        return rc;
-    va_start(arguments, format);
-    rc = call_with(connection, address, reply_out, format, arguments);
-    va_end(arguments);
-    redisFree(connection);
-    return rc;
-}
-
-ftk_status
-utils_ask_words(const struct utils_access *access, const char *address, redisReply **reply_out,
-                int count, const char **words)
-{
-    redisContext *connection;
-    ftk_status rc = utils_connect(access, address, &connection);
-
-    *reply_out = NULL;
-    if (rc != FTK_OK)
-        return rc;
-    *reply_out = redisCommandArgv(connection, count, words, NULL);
-    rc = *reply_out != NULL ? FTK_OK : net_failure(connection, address);
-    redisFree(connection);
-    return rc;
-}
-
-bool
-utils_reply_is(const redisReply *reply, const char *word)
-{
-    return reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, word, strlen(word)) == 0;
-}
-
-bool
-utils_reply_defers(const redisReply *reply)
-{
-    return utils_reply_is(reply, "MOVED") || utils_reply_is(reply, "CLUSTERDOWN") ||
-           utils_reply_is(reply, "TRYAGAIN");
+    client_channel_close(&remote->channel);
+    kiln_client_close(remote->channel.client);
+    remote->channel.client = NULL;
 }
 
 const char *
-utils_reply_moved(const redisReply *reply)
+utils_word(char text[24], uint64_t number)
 {
-    return utils_reply_is(reply, "MOVED ") ? strrchr(reply->str, ' ') + 1 : NULL;
+    snprintf(text, 24, "%" PRIu64, number);
+    return text;
+}
+
+bool
+utils_reply_is(const kiln_reply *reply, const char *code)
+{
+    return reply != NULL && reply->type == KILN_REPLY_ERROR &&
+           resp_code_is(client_reply_span(reply), code);
+}
+
+const char *
+utils_reply_message(const kiln_reply *error)
+{
+    const char *space = strchr(error->data, ' ');
+
+    return space != NULL ? space + 1 : error->data;
+}
+
+char *
+utils_reply_text(kiln_reply *reply)
+{
+    return (char *)(uintptr_t)reply->data; /* NOLINT(performance-no-int-to-ptr) */
 }
 
 /* ---- what a node tells ---------------------------------------------------------------------- */
@@ -212,22 +212,24 @@ utils_fields_take(char *text, char sign, const struct utils_field *fields, void 
 }
 
 ftk_status
-utils_view_ask(const struct utils_access *access, const char *address, struct utils_view *view)
+utils_view_ask(const struct utils_remote *remote, const char *address, bool newcomer,
+               struct utils_view *view)
 {
-    redisContext *connection = NULL;
-    redisReply *node = NULL, *status = NULL;
+    struct client_channel channel = utils_channel(remote);
     char *rest, *line;
     ftk_status rc;
 
+    channel.newcomer = newcomer;
     memset(view, 0, offsetof(struct utils_view, members));
     snprintf(view->address, sizeof(view->address), "%s", address);
-    FTK_TRY(utils_connect(access, address, &connection));
-    FTK_TRY(call(connection, address, REDIS_REPLY_STRING, &node, "KILN.NODE"));
-    utils_fields_take(node->str, ':', view_fields, view);
+    FTK_TRY(client_node_ask(&channel, address, CLIENT_WORDS("KILN.NODE"), KILN_REPLY_BYTES));
+    utils_fields_take(utils_reply_text(channel.reply), ':', view_fields, view);
     if (view->id == 0)
         goto out;
-    FTK_TRY(call(connection, address, REDIS_REPLY_STRING, &status, "KILN.CLUSTER STATUS"));
-    for (line = strtok_r(status->str, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest)) {
+    FTK_TRY(client_node_ask(&channel, address, CLIENT_WORDS("KILN.CLUSTER", "STATUS"),
+                            KILN_REPLY_BYTES));
+    for (line = strtok_r(utils_reply_text(channel.reply), "\n", &rest); line != NULL;
+         line = strtok_r(NULL, "\n", &rest)) {
         if (strncmp(line, "node ", 5) == 0) {
             utils_fields_take(line, '=', view_fields, view);
         } else if (strncmp(line, "member ", 7) == 0 && view->count < UTILS_MEMBERS_MAX) {
@@ -236,9 +238,7 @@ utils_view_ask(const struct utils_access *access, const char *address, struct ut
         }
     }
 out:
-    freeReplyObject(node);
-    freeReplyObject(status);
-    redisFree(connection);
+    client_channel_close(&channel);
     return rc;
 }
 
@@ -267,101 +267,95 @@ utils_view_follows_embedded(const struct utils_view *view)
 }
 
 ftk_status
-utils_digest_ask(const struct utils_access *access, const char *address,
-                 struct utils_digest *digest)
+utils_map_ask(struct utils_remote *remote, const char *address, struct partition_map *map_inout)
 {
-    redisContext *connection = NULL;
-    redisReply *mode = NULL, *reply = NULL;
+    struct partition_map map;
     ftk_status rc;
 
-    memset(digest, 0, sizeof(*digest));
-    FTK_TRY(utils_connect(access, address, &connection));
-    FTK_TRY(call(connection, address, REDIS_REPLY_STATUS, &mode, "READONLY"));
-    FTK_TRY(call(connection, address, REDIS_REPLY_ARRAY, &reply, "KILN.DIGEST"));
-    if (reply->elements < 3 || reply->element[2]->type != REDIS_REPLY_STRING)
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "%s: the reply to KILN.DIGEST is not a digest", address));
-    digest->applied = (uint64_t)reply->element[0]->integer;
-    digest->keys = (uint64_t)reply->element[1]->integer;
-    snprintf(digest->hash, sizeof(digest->hash), "%s", reply->element[2]->str);
+    FTK_TRY(client_node_ask(&remote->channel, address,
+                            CLIENT_WORDS("KILN.DB", "MAP", remote->name.database),
+                            KILN_REPLY_BYTES));
+    FTK_TRY(partition_map_decode(client_reply_span(remote->channel.reply), &map));
+    partition_map_release(map_inout);
+    *map_inout = map;
 out:
-    freeReplyObject(mode);
-    freeReplyObject(reply);
-    redisFree(connection);
     return rc;
 }
 
-/* ---- the way to the leader ------------------------------------------------------------------ */
-
-enum { ROUTE_CAPACITY = sizeof(((struct utils_route *)0)->addresses) / UTILS_ADDRESS_MAX };
-
-/* Returns its place; that of the current one when there is no room for it. */
-static size_t
-route_learn(struct utils_route *route, const char *address)
+ftk_status
+utils_digest_ask(const struct utils_remote *remote, const char *address,
+                 struct utils_digest *digest)
 {
-    for (size_t i = 0; i < route->count; i++) {
-        if (strcmp(route->addresses[i], address) == 0)
-            return i;
-    }
-    if (route->count == ROUTE_CAPACITY)
-        return route->current;
-    snprintf(route->addresses[route->count], UTILS_ADDRESS_MAX, "%s", address);
-    return route->count++;
+    struct client_channel channel = utils_channel(remote);
+    const kiln_reply *parts;
+    ftk_status rc;
+
+    channel.stale = true;
+    memset(digest, 0, sizeof(*digest));
+    FTK_TRY(client_node_ask(&channel, address, CLIENT_WORDS("KILN.DIGEST"), KILN_REPLY_ARRAY));
+    parts = channel.reply->elements;
+    if (channel.reply->count < 3 || parts[2].type != KILN_REPLY_BYTES)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "%s: the reply to KILN.DIGEST is not a digest", address));
+    digest->applied = (uint64_t)parts[0].integer;
+    digest->keys = (uint64_t)parts[1].integer;
+    snprintf(digest->hash, sizeof(digest->hash), "%s", parts[2].data);
+out:
+    client_channel_close(&channel);
+    return rc;
 }
 
-void
-utils_route_prefer(struct utils_route *route, const char *address)
-{
-    route->current = route_learn(route, address);
-}
+/* ---- the leader's view ---- */
 
-/* Ask the current address; the leader that it names becomes the current one. */
+/* The leader that this member names becomes the current one. */
 static ftk_status
-route_ask(struct utils_route *route, struct utils_view *view)
+member_ask(struct utils_remote *remote, const char *address, struct utils_view *view)
 {
-    const char *address = route->addresses[route->current];
-    ftk_status rc = utils_view_ask(&route->access, address, view);
+    ftk_status rc = utils_view_ask(remote, address, false, view);
 
     if (rc != FTK_OK)
         return rc;
     if (view->id == 0)
         return FTK_FAIL(FTK_INVALID, "%s is not in a cluster yet: add it with kiln cluster join",
                         address);
-    if (route->cluster[0] == 0)
-        memcpy(route->cluster, view->cluster, sizeof(route->cluster));
-    if (strcmp(route->cluster, view->cluster) != 0)
+    if (remote->cluster[0] == 0)
+        memcpy(remote->cluster, view->cluster, sizeof(remote->cluster));
+    if (strcmp(remote->cluster, view->cluster) != 0)
         return FTK_FAIL(FTK_IO, "%s is a member of another cluster", address);
     for (size_t i = 0; i < view->count; i++) {
-        size_t place;
+        size_t index = view->count <= UTILS_MEMBERS_FEW || view->members[i].voter
+                           ? client_member_add(remote->channel.client, view->members[i].client)
+                           : SIZE_MAX;
 
-        if (view->count > UTILS_MEMBERS_FEW && !view->members[i].voter)
-            continue;
-        place = route_learn(route, view->members[i].client);
-        if (view->members[i].id == view->leader && !utils_view_leads(view))
-            route->current = place;
+        if (index < ASKED_MAX && view->members[i].id == view->leader && !utils_view_leads(view))
+            remote->current = index;
     }
     return FTK_OK;
 }
 
 ftk_status
-utils_route_leader(struct utils_route *route, struct utils_view *view_out)
+utils_leader_view(struct utils_remote *remote, struct utils_view *view_out)
 {
-    bool asked[ROUTE_CAPACITY] = {false}, answered = false;
+    bool asked[ASKED_MAX] = {false}, answered = false;
+    char address[UTILS_ADDRESS_MAX];
     struct utils_view view;
     ftk_status rc = FTK_OK;
 
-    FTK_ASSERT(route->count > 0);
-    for (size_t round = 0; round < route->count; round++) {
-        while (asked[route->current])
-            route->current = (route->current + 1) % route->count;
-        asked[route->current] = true;
-        rc = route_ask(route, &view);
-        if (rc != FTK_OK)
+    for (size_t next = 0; next < ASKED_MAX;) {
+        size_t index = asked[remote->current] ? next++ : remote->current;
+
+        if (asked[index])
+            continue;
+        asked[index] = true;
+        if (!client_member(remote->channel.client, index, address))
+            continue;
+        remote->current = index;
+        if ((rc = member_ask(remote, address, &view)) != FTK_OK)
             continue;
         if (!answered || utils_view_leads(&view) || view.commit > view_out->commit)
             *view_out = view;
-        answered = true;
+        answered = remote->channel.reached = true;
         if (utils_view_leads(&view))
-            return FTK_OK;
+            return client_channel_aim(&remote->channel, address);
     }
     if (answered && utils_view_follows_embedded(view_out))
         return FTK_FAIL(FTK_NOTFOUND,
@@ -369,4 +363,14 @@ utils_route_leader(struct utils_route *route, struct utils_view *view_out)
                         "use kiln cluster transfer",
                         view_out->leader);
     return answered ? FTK_FAIL(FTK_NOTFOUND, "the cluster has no leader") : rc;
+}
+
+void
+utils_leaderless_explain(struct utils_remote *remote)
+{
+    struct ftk_error cause = *ftk_error_last();
+    struct utils_view view;
+
+    if (utils_leader_view(remote, &view) != FTK_NOTFOUND)
+        ftk_error_set(&cause);
 }

@@ -1,16 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/cluster/kiln_remote.h -- the client's side of a cluster: connections through hiredis, what
- * a node tells of itself, and the search for the leader.
- *
- * errors, of all functions: FTK_IO (no answer; one may come later), FTK_INVALID (asking again is of
- * no use: a wrong address or password, or what answers is no kilnd), FTK_NOMEM.
- * The program must ignore SIGPIPE, as hiredis writes to its sockets with write().
+ * utils/cluster/kiln_remote.h -- a command's client of a cluster, and what the nodes report about
+ * themselves.  The errors are those of client/client_channel.h.
  */
 #ifndef UTILS_KILN_REMOTE_H
 #define UTILS_KILN_REMOTE_H
 
-#include "net/net_client.h"
+#include "client/client_channel.h"
 
 #define UTILS_ADDRESS_MAX NET_ADDRESS_MAX
 #define UTILS_UUID_MAX 33 /* 32 hexadecimal digits and the zero */
@@ -18,38 +14,43 @@
 #define UTILS_MEMBERS_MAX 256
 #define UTILS_MEMBERS_FEW 16 /* up to so many are all asked for the leader; of more, the voters */
 
-struct utils_access {
-    uint64_t wait_ms;                          /* for a connection, and for each answer */
-    const struct net_credentials *credentials; /* NULL: none */
+struct utils_remote {
+    struct client_channel channel; /* of the calling thread */
+    struct partition_name name;    /* its database is empty if the address names none */
+    size_t seed_count;             /* addresses that the user gave: the client's first members */
+    size_t current;                /* the member that utils_leader_view asks first */
+    char cluster[UTILS_UUID_MAX];  /* of the first member that has answered; others are ignored */
 };
 
+/* Open a client with the command's credentials.  These two report errors, and return an exit
+ * status.  Close the remote after an error too. */
 struct utils_call;
-/* Set the credentials from the command's options and the environment.  They are valid until the
- * next call.  Reports errors, and returns an exit status. */
-int utils_access_take(const struct utils_call *call, struct utils_access *access_inout);
+int utils_remote_open(const struct utils_call *call, const char *addresses, uint64_t wait_ms,
+                      struct utils_remote *remote_out); /* HOST:PORT[,HOST:PORT...] */
+int utils_remote_open_url(const struct utils_call *call, const char *url, uint64_t wait_ms,
+                          struct utils_remote *remote_out);
+/* For one node, without any password or certificate. */
+ftk_status utils_remote_open_plain(const char *address, uint64_t wait_ms,
+                                   struct utils_remote *remote_out);
+void utils_remote_close(struct utils_remote *remote);
 
-/* "host:port" or "[host]:port".  errors: FTK_INVALID. */
-ftk_status utils_address_split(const char *address, char host_out[UTILS_ADDRESS_MAX],
-                               int *port_out);
+/* A further channel, for another thread or another node.  Close it with client_channel_close. */
+static inline struct client_channel
+utils_channel(const struct utils_remote *remote)
+{
+    return (struct client_channel){.client = remote->channel.client,
+                                   .wait_ms = remote->channel.wait_ms};
+}
 
-/* owner: free the connection with redisFree. */
-ftk_status utils_connect(const struct utils_access *access, const char *address,
-                         redisContext **connection_out);
+/* A number as a word of a command.  It lasts until the end of the block. */
+#define UTILS_WORD(number) utils_word((char[24]){0}, number)
+const char *utils_word(char text[24], uint64_t number);
 
-/* One command, in hiredis's format, on a connection of its own.  A reply that is an error is a
- * reply.  owner: free it with freeReplyObject. */
-ftk_status utils_ask(const struct utils_access *access, const char *address, redisReply **reply_out,
-                     const char *format, ...);
-
-ftk_status utils_ask_words(const struct utils_access *access, const char *address,
-                           redisReply **reply_out, int count, const char **words);
-
-/* The reply is an error that begins with this word. */
-bool utils_reply_is(const redisReply *reply, const char *word);
-/* The reply is MOVED, CLUSTERDOWN or TRYAGAIN: the command has had no effect; send it again. */
-bool utils_reply_defers(const redisReply *reply);
-/* The address that a MOVED names, borrowed from it; NULL for any other reply. */
-const char *utils_reply_moved(const redisReply *reply);
+/* The reply is an error with this code, such as "NOAUTH".  `reply` may be NULL. */
+bool utils_reply_is(const kiln_reply *reply, const char *code);
+const char *utils_reply_message(const kiln_reply *error); /* what follows the code */
+/* The bytes of a reply that the caller owns, and so may modify. */
+char *utils_reply_text(kiln_reply *reply);
 
 /* ---- what a node tells ---- */
 
@@ -88,38 +89,34 @@ struct utils_view {
     struct utils_member members[UTILS_MEMBERS_MAX]; /* only `count` are set */
 };
 
-ftk_status utils_view_ask(const struct utils_access *access, const char *address,
+/* Any thread may call it.  A `newcomer` is a node that may still wait to join. */
+ftk_status utils_view_ask(const struct utils_remote *remote, const char *address, bool newcomer,
                           struct utils_view *view_out);
 bool utils_view_leads(const struct utils_view *view);
 bool utils_view_follows_embedded(const struct utils_view *view); /* that has no client port */
 const struct utils_member *utils_view_member(const struct utils_view *view, uint64_t id); /* NULL */
+
+/* Replace *map_inout with that node's map of the database.  It uses the remote's channel. */
+ftk_status utils_map_ask(struct utils_remote *remote, const char *address,
+                         struct partition_map *map_inout);
 
 /* KILN.DIGEST of the node's own copy. */
 struct utils_digest {
     uint64_t applied, keys;
     char hash[17];
 };
-ftk_status utils_digest_ask(const struct utils_access *access, const char *address,
+ftk_status utils_digest_ask(const struct utils_remote *remote, const char *address,
                             struct utils_digest *digest_out);
 
-/* ---- the way to the leader ---- */
-
-/* The addresses at which one cluster has been seen.  Begin with zeros and `access`. */
-struct utils_route {
-    struct utils_access access;
-    char cluster[UTILS_UUID_MAX]; /* of the first member that has answered; others are ignored */
-    size_t count, current;
-    char addresses[UTILS_MEMBERS_MAX + 4 * UTILS_MEMBERS_FEW][UTILS_ADDRESS_MAX];
-};
-
-/* It is the next to be asked. */
-void utils_route_prefer(struct utils_route *route, const char *address);
-
 /*
- * Ask each known address at most once, and learn the members' addresses on the way, until one says
- * that it leads.  errors: FTK_NOTFOUND (members answer, but none leads; *view_out is that of the
- * one that knows most), and the usual ones when no member answers.
+ * Get the leader's view, and aim the remote's channel at it.  It asks each member at most once, and
+ * the client learns the members on the way.
+ *
+ * errors: FTK_NOTFOUND (members answer, but none leads; *view_out is that of the one that
+ * knows most), and the usual ones when no member answers.
  */
-ftk_status utils_route_leader(struct utils_route *route, struct utils_view *view_out);
+ftk_status utils_leader_view(struct utils_remote *remote, struct utils_view *view_out);
+/* After a wait for a leader has failed: replace the last error, if the members know the reason. */
+void utils_leaderless_explain(struct utils_remote *remote);
 
 #endif

@@ -9,12 +9,14 @@ int utils_remote_backup(const struct utils_call *call);  /* kiln backup ADDRESS 
 int utils_remote_restore(const struct utils_call *call); /* kiln restore ADDRESS FILE */
 int utils_remote_copy(const struct utils_call *call);    /* kiln copy DIR ADDRESS */
 
-struct utils_route;
+struct partition_map;
+struct utils_remote;
+struct utils_stream;
 
-/* Back up a partitioned database.  Returns false if the address names none. */
-bool utils_partitions_backup(const struct utils_call *call, const struct utils_route *route,
-                             uint64_t level, uint64_t rate, int *result_out);
-int utils_partitions_restore(const struct utils_call *call, const struct utils_route *route);
+/* Of a partitioned database.  The stream has only the call, the level and the rate. */
+int utils_partitions_backup(struct utils_remote *remote, const struct partition_map *map,
+                            const struct utils_stream *stream);
+int utils_partitions_restore(const struct utils_call *call, struct utils_remote *remote);
 
 ftk_status utils_name_sync(const char *path); /* sync the directory that holds it */
 

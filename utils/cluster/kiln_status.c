@@ -46,7 +46,7 @@ row_ask(const struct utils_job *job, const struct utils_view *view, struct row *
         row->own = *view;
     else if (member->embedded)
         snprintf(row->error, sizeof(row->error), "an embedded node without a connection");
-    else if (utils_view_ask(&job->route.access, address, &row->own) != FTK_OK)
+    else if (utils_view_ask(&job->remote, address, false, &row->own) != FTK_OK)
         snprintf(row->error, sizeof(row->error), "%s", ftk_error_last()->text);
     else if (strcmp(row->own.uuid, member->uuid) != 0)
         snprintf(row->error, sizeof(row->error), "%s: a different node responds at this address",
@@ -334,14 +334,12 @@ json_print(const struct utils_view *view, const struct row *rows, uint64_t leade
 
 /* The plan stays empty if the node is too old to have one. */
 static void
-plan_ask(const struct utils_job *job, const struct utils_view *view, struct utils_plan *plan_out)
+plan_ask(struct utils_job *job, const struct utils_view *view, struct utils_plan *plan_out)
 {
-    redisReply *reply;
-
     *plan_out = (struct utils_plan){0};
-    if (utils_ask(&job->route.access, view->address, &reply, "KILN.CLUSTER PLAN") == FTK_OK)
-        (void)utils_plan_parse(reply, plan_out);
-    freeReplyObject(reply);
+    if (client_node_ask(&job->remote.channel, view->address, CLIENT_WORDS("KILN.CLUSTER", "PLAN"),
+                        KILN_REPLY_BYTES) == FTK_OK)
+        (void)utils_plan_parse(job->remote.channel.reply, plan_out);
 }
 
 /* Ask all members, and return the exit status.  *settles_out: it may be 0 in a moment. */
@@ -375,18 +373,18 @@ utils_cluster_status(const struct utils_call *call)
     int result = utils_job_begin(call, call->arguments[0], &job);
 
     if (result != UTILS_OK)
-        return result;
+        return utils_job_end(&job, result);
     if (utils_given(call, UTILS_TIMEOUT))
-        job.route.access.wait_ms = call->timeout_ms;
+        job.remote.channel.wait_ms = call->timeout_ms;
     for (int round = 0; settles && round < SETTLE_ROUNDS; round++) {
         ftk_status rc;
 
         if (round > 0)
             ftk_clock_sleep_ns(SETTLE_NS);
         ftk_free(rows);
-        rc = utils_route_leader(&job.route, &view);
+        rc = utils_leader_view(&job.remote, &view);
         if ((rc != FTK_OK && rc != FTK_NOTFOUND) || FTK_NEW_ARRAY(&rows, view.count + 1) != FTK_OK)
-            return utils_complain(call, "%s", ftk_error_last()->text);
+            return utils_job_end(&job, utils_complain(call, "%s", ftk_error_last()->text));
         result = members_survey(&job, &view, rows, &leader, &settles);
     }
     plan_ask(&job, &view, &plan);
@@ -398,5 +396,5 @@ utils_cluster_status(const struct utils_call *call)
         result = utils_complain(call, "out of memory for JSON");
     utils_plan_release(&plan);
     ftk_free(rows);
-    return result;
+    return utils_job_end(&job, result);
 }

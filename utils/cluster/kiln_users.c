@@ -39,34 +39,24 @@ static const struct verb verbs[] = {
 
 struct request {
     const struct utils_call *call;
-    struct utils_route route;
+    struct utils_remote remote;
     struct utils_view leader;
-    uint64_t wait_ms; /* for the reply to the request itself */
-    const char *words[WORDS_MAX];
+    uint64_t wait_ms;                 /* for a leader, and for its reply */
+    const char *words[WORDS_MAX + 1]; /* they end with NULL */
     int count;
     char password[PASSWORD_BYTES + 2];
 };
 
 /* `addresses` is a list with commas.  Returns an exit status. */
 static int
-request_begin(const struct utils_call *call, char *addresses, struct request *request)
+request_begin(const struct utils_call *call, const char *addresses, struct request *request)
 {
-    char host[UTILS_ADDRESS_MAX];
-    int port;
-
     request->call = call;
     request->wait_ms = utils_given(call, UTILS_TIMEOUT) ? call->timeout_ms : CHANGE_MS;
-    request->route.access.wait_ms = request->wait_ms < ANSWER_MS ? request->wait_ms : ANSWER_MS;
     (void)signal(SIGPIPE, SIG_IGN);
-    while (addresses != NULL) {
-        const char *address = strsep(&addresses, ",");
-
-        if (utils_address_split(address, host, &port) != FTK_OK)
-            return utils_usage_fault(call, ftk_error_last()->text);
-        utils_route_prefer(&request->route, address);
-    }
-    request->route.current = 0;
-    return utils_access_take(call, &request->route.access);
+    return utils_remote_open(call, addresses,
+                             request->wait_ms < ANSWER_MS ? request->wait_ms : ANSWER_MS,
+                             &request->remote);
 }
 
 /* ---- kiln cluster user ---- */
@@ -118,60 +108,34 @@ words_take(struct request *request, const struct verb *verb)
     return result;
 }
 
-/* errors: FTK_NOTFOUND if it had no effect and may be sent again. */
-static ftk_status
-leader_try(struct request *request, redisReply **reply_out)
-{
-    struct utils_access access = request->route.access;
-    redisContext *connection = NULL;
-    redisReply *reply = NULL;
-    ftk_status rc;
-
-    access.wait_ms = request->wait_ms;
-    FTK_TRY(utils_route_leader(&request->route, &request->leader));
-    FTK_TRY(utils_connect(&access, request->leader.address, &connection));
-    reply = redisCommandArgv(connection, request->count, request->words, NULL);
-    if (reply == NULL)
-        FTK_TRY(net_failure(connection, request->leader.address));
-    if (reply->type == REDIS_REPLY_ERROR)
-        FTK_TRY(FTK_FAIL(utils_reply_defers(reply) || utils_reply_is(reply, "NOTLEADER")
-                             ? FTK_NOTFOUND
-                             : FTK_INVALID,
-                         "%s", reply->str));
-    *reply_out = reply;
-    reply = NULL;
-out:
-    freeReplyObject(reply);
-    redisFree(connection);
-    return rc;
-}
-
 /* A member that now rejects our password has the change too. */
 static bool
-member_has(const struct request *request, const char *address, long long revision)
+member_has(const struct request *request, const char *address, int64_t revision)
 {
-    for (uint64_t end_ns = ftk_clock_ns() + SPREAD_MS * UINT64_C(1000000); ftk_clock_ns() < end_ns;
-         ftk_clock_sleep_ns(POLL_NS)) {
-        redisReply *reply = NULL;
-        ftk_status rc = utils_ask(&request->route.access, address, &reply, "KILN.USER REVISION");
-        bool has = rc == FTK_OK && (utils_reply_is(reply, "NOAUTH") || reply->integer >= revision);
+    struct client_channel channel = utils_channel(&request->remote);
+    uint64_t end_ns = ftk_clock_ns() + SPREAD_MS * UINT64_C(1000000);
+    bool has;
 
-        freeReplyObject(reply);
-        if (has || rc == FTK_INVALID)
-            return true;
-        if (rc != FTK_OK && strstr(ftk_error_last()->text, "TRYAGAIN") == NULL)
+    for (;; ftk_clock_sleep_ns(POLL_NS)) {
+        ftk_status rc = client_node_ask(&channel, address, CLIENT_WORDS("KILN.USER", "REVISION"),
+                                        KILN_REPLY_INT);
+
+        has = rc == FTK_OK ? channel.reply->integer >= revision
+                           : rc == FTK_INVALID && !client_channel_may_retry(&channel);
+        if (has || !channel.reached || ftk_clock_ns() >= end_ns)
             break;
     }
-    return false;
+    client_channel_close(&channel);
+    return has;
 }
 
 static void
-change_report(const struct request *request, const struct verb *verb, long long revision)
+change_report(const struct request *request, const struct verb *verb, int64_t revision)
 {
     for (size_t i = 0; i < request->leader.count; i++) {
         const struct utils_member *member = &request->leader.members[i];
 
-        if (member->id != request->leader.id && !member_has(request, member->client, revision))
+        if (member->id != request->leader.leader && !member_has(request, member->client, revision))
             utils_complain(request->call,
                            "node %" PRIu64 " at %s has not confirmed the change; it applies the "
                            "change when it catches up",
@@ -181,19 +145,16 @@ change_report(const struct request *request, const struct verb *verb, long long 
 }
 
 static int
-list_print(const struct utils_call *call, const redisReply *reply)
+list_print(const struct utils_call *call, const kiln_reply *reply)
 {
-    for (size_t i = 0; i < reply->elements; i++) {
-        const redisReply *row = reply->element[i];
+    for (size_t i = 0; i < reply->count; i++) {
+        const kiln_reply *user = reply->elements[i].elements;
 
-        if (row->elements < 2 || row->element[0]->str == NULL)
+        if (reply->elements[i].count < 2 || user[0].type != KILN_REPLY_BYTES)
             return utils_complain(call, "the reply is not a list of users");
-        printf("%s", row->element[0]->str);
-        for (size_t n = 0; n < row->element[1]->elements; n++) {
-            const char *word = row->element[1]->element[n]->str;
-
-            printf("%c%s", n == 0 ? '\t' : n % 2 != 0 ? '=' : ' ', word != NULL ? word : "");
-        }
+        printf("%s", user[0].data);
+        for (size_t n = 0; n < user[1].count; n++)
+            printf("%c%s", n == 0 ? '\t' : n % 2 != 0 ? '=' : ' ', user[1].elements[n].data);
         putchar('\n');
     }
     return UTILS_OK;
@@ -202,23 +163,27 @@ list_print(const struct utils_call *call, const redisReply *reply)
 static int
 request_run(struct request *request, const struct verb *verb)
 {
-    uint64_t end_ns = ftk_clock_ns() + request->wait_ms * 1000000;
-    redisReply *reply = NULL;
-    int result = UTILS_OK;
-    ftk_status rc;
+    struct client_channel *channel = &request->remote.channel;
+    ftk_status rc = utils_leader_view(&request->remote, &request->leader);
 
-    while ((rc = leader_try(request, &reply)) == FTK_NOTFOUND && ftk_clock_ns() < end_ns)
-        ftk_clock_sleep_ns(POLL_NS);
-    if (rc != FTK_OK) {
+    if (rc != FTK_OK && rc != FTK_NOTFOUND)
+        return utils_complain(request->call, "%s", ftk_error_last()->text);
+    channel->reply_ms = request->wait_ms;
+    rc = client_leader_ask(channel, (struct client_words){.texts = request->words}, KILN_REPLY_NULL,
+                           false, request->wait_ms);
+    if (rc != FTK_OK && client_channel_may_retry(channel)) {
+        utils_leaderless_explain(&request->remote);
         utils_complain(request->call, "%s", ftk_error_last()->text);
-        return rc == FTK_NOTFOUND ? UTILS_LEADERLESS : UTILS_FAILED;
+        return UTILS_LEADERLESS;
     }
-    if (verb->done != NULL)
-        change_report(request, verb, reply->integer);
-    else
-        result = list_print(request->call, reply);
-    freeReplyObject(reply);
-    return result;
+    if (rc != FTK_OK)
+        return utils_complain(request->call, "%s",
+                              channel->reply != NULL ? channel->reply->data
+                                                     : ftk_error_last()->text);
+    if (verb->done == NULL)
+        return list_print(request->call, channel->reply);
+    change_report(request, verb, channel->reply->integer);
+    return UTILS_OK;
 }
 
 int
@@ -241,24 +206,22 @@ utils_cluster_user(const struct utils_call *call)
     if (result == UTILS_OK)
         result = request_run(&request, verb);
     OPENSSL_cleanse(request.password, sizeof(request.password));
+    utils_remote_close(&request.remote);
     return result;
 }
 
 /* ---- kiln cluster reload ---- */
 
 static bool
-member_reload(const struct request *request, const struct utils_member *member)
+member_reload(struct request *request, const struct utils_member *member)
 {
-    redisReply *reply = NULL;
-    ftk_status rc = utils_ask(&request->route.access, member->client, &reply, "KILN.RELOAD");
+    ftk_status rc = client_node_ask(&request->remote.channel, member->client,
+                                    CLIENT_WORDS("KILN.RELOAD"), KILN_REPLY_NULL);
 
-    if (rc == FTK_OK && reply->type == REDIS_REPLY_ERROR)
-        rc = FTK_FAIL(FTK_INVALID, "%s: %s", member->client, reply->str);
     if (rc == FTK_OK)
         printf("node %" PRIu64 " has reloaded its certificates\n", member->id);
     else
         utils_complain(request->call, "node %" PRIu64 ": %s", member->id, ftk_error_last()->text);
-    freeReplyObject(reply);
     return rc == FTK_OK;
 }
 
@@ -268,16 +231,15 @@ utils_cluster_reload(const struct utils_call *call)
 {
     struct request request = {0};
     int result = request_begin(call, call->arguments[0], &request);
-    ftk_status rc;
+    ftk_status rc =
+        result == UTILS_OK ? utils_leader_view(&request.remote, &request.leader) : FTK_OK;
 
-    if (result != UTILS_OK)
-        return result;
-    rc = utils_route_leader(&request.route, &request.leader);
     if (rc != FTK_OK && rc != FTK_NOTFOUND)
-        return utils_complain(call, "%s", ftk_error_last()->text);
+        result = utils_complain(call, "%s", ftk_error_last()->text);
     for (size_t i = 0; i < request.leader.count; i++) {
         if (!member_reload(&request, &request.leader.members[i]))
             result = UTILS_FAILED;
     }
+    utils_remote_close(&request.remote);
     return result;
 }

@@ -17,12 +17,9 @@
 #include "utils/formats/kiln_spans.h"
 
 struct kiln_client;
-struct net_credentials;
 
-/* *client_inout is NULL, or the client of an earlier command with the same address.  The caller
- * closes it.  Reports errors, and returns an exit status. */
-int utils_mirror_run(const struct utils_call *call, const struct net_credentials *credentials,
-                     struct kiln_client **client_inout);
+/* Reports errors, and returns an exit status. */
+int utils_mirror_run(const struct utils_call *call, struct kiln_client *client);
 
 /* Returns FTK_TOOBIG if a value or record of this size does not fit a request. */
 ftk_status utils_mirror_size_check(uint64_t size);

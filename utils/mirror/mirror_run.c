@@ -265,13 +265,10 @@ on_disk_run(const struct utils_call *call, const struct plan *plan, kiln_client 
 }
 
 int
-utils_mirror_run(const struct utils_call *call, const struct net_credentials *credentials,
-                 struct kiln_client **client_inout)
+utils_mirror_run(const struct utils_call *call, struct kiln_client *client)
 {
-    const kiln_client_options options = KILN_CLIENT_OPTIONS_INIT;
     const struct plan *plan = NULL;
     const char *refusal = refusal_of(call);
-    ftk_status rc = FTK_OK;
 
     for (size_t i = 0; i < sizeof(plans) / sizeof(plans[0]); i++)
         if (strcmp(plans[i].command, call->command->name) == 0)
@@ -280,10 +277,6 @@ utils_mirror_run(const struct utils_call *call, const struct net_credentials *cr
         utils_complain(call, "%s", refusal != NULL ? refusal : "the database is partitioned");
         return UTILS_USAGE;
     }
-    if (*client_inout == NULL)
-        rc = client_open(call->arguments[0], &options, credentials, client_inout);
-    if (rc != FTK_OK)
-        return utils_fail(call, rc, call->arguments[0]);
-    return plan->flags & ON_DISK ? on_disk_run(call, plan, *client_inout)
-                                 : attempts(call, plan, *client_inout, NULL);
+    return plan->flags & ON_DISK ? on_disk_run(call, plan, client)
+                                 : attempts(call, plan, client, NULL);
 }

@@ -85,7 +85,8 @@ state_of(const kiln_reply *row)
     return KILN_INDEX_READY;
 }
 
-/* The listing has the reason of a failure, but not its status. */
+/* The listing has the reason of a failure, but not its status.  A unique index is presumed to have
+ * met a duplicate. */
 void
 utils_mirror_index_state(const struct utils_mirror *base, kiln_index_info *info)
 {
@@ -99,7 +100,7 @@ utils_mirror_index_state(const struct utils_mirror *base, kiln_index_info *info)
     info->records_total = (uint64_t)member_of(row, "records_total")->integer;
     snprintf(info->reason, sizeof(info->reason), "%s", member_of(row, "reason")->data);
     if (info->state == KILN_INDEX_FAILED)
-        info->failure = strstr(info->reason, "unique") != NULL ? KILN_EXISTS : KILN_FAILED;
+        info->failure = (info->flags & KILN_UNIQUE) != 0 ? KILN_EXISTS : KILN_FAILED;
 }
 
 /* Returns FTK_TIMEOUT while the index `name`, or with NULL any index, is being built. */

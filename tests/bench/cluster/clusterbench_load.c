@@ -20,7 +20,7 @@
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "ftk/random.h"
-#include "utils/cluster/kiln_remote.h"
+#include "tests/cluster/support/redis_client.h"
 
 enum { VALUE_BYTES = 128, KEYS_OF_A_TAG = 1024, EVENTS_MAX = 256, REPORT_MS = 50 };
 
@@ -167,7 +167,7 @@ load_run(struct load *load, int poller)
 int
 main(int argc, char **argv)
 {
-    const struct utils_access access = {.wait_ms = 60000};
+    const uint64_t wait_ms = 60000;
     struct connection *connections;
     struct load load = {.mode = SET};
     int poller = epoll_create1(0);
@@ -190,7 +190,7 @@ main(int argc, char **argv)
     for (uint64_t i = 0; i < count; i++) {
         struct epoll_event event = {.events = EPOLLIN, .data.ptr = &connections[i]};
 
-        if (utils_connect(&access, argv[1], &connections[i].redis) != FTK_OK)
+        if (redis_connect(wait_ms, argv[1], &connections[i].redis) != FTK_OK)
             die(ftk_error_last()->text);
         if (epoll_ctl(poller, EPOLL_CTL_ADD, connections[i].redis->fd, &event) != 0)
             die("a connection cannot be polled");

@@ -125,7 +125,7 @@ batch_send(redisContext *connection, uint64_t number)
         (size_t)(large != 0 ? LARGE_BYTES : 1), id + 2, n, id + 3, n);
     enum outcome outcome = REFUSED;
 
-    if (reply == NULL || utils_reply_is(reply, "UNKNOWN"))
+    if (reply == NULL || redis_reply_is(reply, "UNKNOWN"))
         outcome = UNKNOWN;
     else if (reply->type == REDIS_REPLY_ARRAY)
         outcome = ACKNOWLEDGED;
@@ -134,7 +134,7 @@ batch_send(redisContext *connection, uint64_t number)
 }
 
 static void
-client_run(void)
+client_loop(void)
 {
     const struct timeval patience = {.tv_sec = 2};
 
@@ -417,7 +417,7 @@ ledger_start(void)
     for (int i = 0; i < WRITERS; i++) {
         clients[i] = child_fork();
         if (clients[i] == 0)
-            client_run();
+            client_loop();
     }
     ledger_advance(10);
 }

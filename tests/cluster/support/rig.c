@@ -17,7 +17,7 @@
 
 enum { OPTIONS_MAX = 24, SHOWN_BYTES = 2500, BALLAST_BYTES = 64 << 10 };
 
-static const struct utils_access brief = {.wait_ms = 1000};
+static const uint64_t brief_ms = 1000;
 
 static struct {
     struct utils_local nodes[RIG_NODES];
@@ -123,7 +123,7 @@ node_show(int place)
         return;
     printf("\n---- place %d, %s\n%s", place, rig.nodes[place].address,
            text + (size > SHOWN_BYTES ? size - SHOWN_BYTES : 0));
-    if (utils_ask(&brief, rig.nodes[place].address, &reply, "KILN.CLUSTER STATUS") == FTK_OK)
+    if (redis_ask(brief_ms, rig.nodes[place].address, &reply, "KILN.CLUSTER STATUS") == FTK_OK)
         printf("%s\n", reply->str);
     freeReplyObject(reply);
 }
@@ -293,8 +293,26 @@ rig_resident_bytes(int place)
 bool
 rig_view(int place, struct utils_view *view_out)
 {
-    return rig_node(place)->pid != 0 && !rig.frozen[place] &&
-           utils_view_ask(&brief, rig.nodes[place].address, view_out) == FTK_OK;
+    const char *address = rig_node(place)->address;
+    struct utils_remote remote = {0};
+    bool answers = rig_node(place)->pid != 0 && !rig.frozen[place] &&
+                   utils_remote_open_plain(address, brief_ms, &remote) == FTK_OK &&
+                   utils_view_ask(&remote, address, false, view_out) == FTK_OK;
+
+    utils_remote_close(&remote);
+    return answers;
+}
+
+bool
+rig_digest(int place, struct utils_digest *digest_out)
+{
+    const char *address = rig_node(place)->address;
+    struct utils_remote remote;
+    bool answers = utils_remote_open_plain(address, RIG_PATIENCE_MS, &remote) == FTK_OK &&
+                   utils_digest_ask(&remote, address, digest_out) == FTK_OK;
+
+    utils_remote_close(&remote);
+    return answers;
 }
 
 struct utils_view
@@ -360,7 +378,7 @@ rig_info(int place, const char *name)
     uint64_t number;
 
     snprintf(start, sizeof(start), "\n%s:", name);
-    RIG_UNTIL(utils_ask(&brief, rig_node(place)->address, &reply, "INFO all") == FTK_OK);
+    RIG_UNTIL(redis_ask(brief_ms, rig_node(place)->address, &reply, "INFO all") == FTK_OK);
     line = reply->str != NULL ? strstr(reply->str, start) : NULL;
     number = line != NULL ? strtoull(line + strlen(start), NULL, 10) : 0;
     freeReplyObject(reply);
@@ -375,7 +393,7 @@ write_try(const char *command, size_t size)
     redisReply *reply = NULL;
     bool done;
 
-    if (utils_connect(&brief, rig.nodes[rig_leader()].address, &connection) != FTK_OK)
+    if (redis_connect(brief_ms, rig.nodes[rig_leader()].address, &connection) != FTK_OK)
         return false;
     redisAppendFormattedCommand(connection, command, size);
     done =

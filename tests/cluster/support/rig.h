@@ -10,6 +10,7 @@
 #define TESTS_CLUSTER_SUPPORT_RIG_H
 
 #include "ftk/clock.h"
+#include "tests/cluster/support/redis_client.h"
 #include "tests/support/test.h"
 #include "utils/cluster/kiln_local.h"
 
@@ -57,6 +58,7 @@ uint64_t rig_resident_bytes(int place);
 /* ---- the cluster ---- */
 
 bool rig_view(int place, struct utils_view *view_out); /* false: it does not answer */
+bool rig_digest(int place, struct utils_digest *digest_out);
 struct utils_view rig_view_of(int place);              /* waits for an answer */
 /* The place of a node that leads and has committed all its configuration, but `other` (or -1). */
 int rig_leader_but(int other);

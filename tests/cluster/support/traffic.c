@@ -39,14 +39,14 @@ struct client {
 
 static struct {
     struct client clients[CLIENTS];
-    struct utils_access access;
+    uint64_t wait_ms;
     _Atomic bool stopping;
     _Atomic uint64_t register_writes;
     struct ftk_mutex mutex; /* of the three below */
     uint64_t mark_ns, since_mark, first_ns;
 } load = {.mutex = FTK_MUTEX_INIT};
 
-static const struct utils_access patient = {.wait_ms = RIG_PATIENCE_MS};
+static const uint64_t patient_ms = RIG_PATIENCE_MS;
 
 /* ---- the clients ---------------------------------------------------------------------------- */
 
@@ -97,15 +97,15 @@ answer_await(struct client *client, bool writes, redisReply **reply_out)
         *reply_out = reply;
         return ACKNOWLEDGED;
     }
-    fate = utils_reply_defers(reply) ? REFUSED : UNKNOWN;
-    if (writes && utils_reply_is(reply, "UNKNOWN"))
+    fate = redis_reply_defers(reply) ? REFUSED : UNKNOWN;
+    if (writes && redis_reply_is(reply, "UNKNOWN"))
         client->unknown++;
     else if (fate == UNKNOWN)
         strange(client, reply);
     if (fate == REFUSED && client->number >= ROAMING)
         ftk_clock_sleep_ns(2000000);
     else
-        client_leave(client, utils_reply_moved(reply));
+        client_leave(client, redis_reply_moved(reply));
     freeReplyObject(reply);
     return fate;
 }
@@ -185,7 +185,7 @@ register_use(struct client *client)
 }
 
 static void
-client_run(void *context)
+client_loop(void *context)
 {
     struct client *client = context;
 
@@ -193,7 +193,7 @@ client_run(void *context)
         const char *address = rig_node(client->place)->address;
 
         if (client->connection == NULL &&
-            utils_connect(&load.access, address, &client->connection) != FTK_OK)
+            redis_connect(load.wait_ms, address, &client->connection) != FTK_OK)
             client_leave(client, NULL);
         else if (client->number < ROAMING && ftk_random_below(&client->random, 2) == 0)
             ledger_write(client);
@@ -227,7 +227,7 @@ void
 traffic_start(uint64_t wait_ms)
 {
     memset(load.clients, 0, sizeof(load.clients));
-    load.access.wait_ms = wait_ms;
+    load.wait_ms = wait_ms;
     load.stopping = false;
     load.register_writes = 0;
     rig_at_close(true, traffic_release);
@@ -237,7 +237,7 @@ traffic_start(uint64_t wait_ms)
         client->number = i;
         client->place = (int)i % 3; /* the pinned ones are three in a row */
         client->random = test_random();
-        RIG_REQUIRE_OK(ftk_thread_start(&client->thread, "client", client_run, client));
+        RIG_REQUIRE_OK(ftk_thread_start(&client->thread, "client", client_loop, client));
     }
     traffic_advance(100);
 }
@@ -333,7 +333,7 @@ member_judge(int place, struct traffic_findings *findings)
 {
     redisContext *connection;
 
-    RIG_REQUIRE_OK(utils_connect(&patient, rig_node(place)->address, &connection));
+    RIG_REQUIRE_OK(redis_connect(patient_ms, rig_node(place)->address, &connection));
     freeReplyObject(redisCommand(connection, "READONLY"));
     findings->unanswered_done = 0;
     for (const struct client *client = load.clients; client < load.clients + ROAMING; client++) {
@@ -351,7 +351,7 @@ digests_compare(const int *places, size_t count, uint64_t *unequal_out)
 
     *unequal_out = 0;
     for (size_t i = 0; i < count; i++) {
-        if (utils_digest_ask(&patient, rig_node(places[i])->address, &digests[i]) != FTK_OK)
+        if (!rig_digest(places[i], &digests[i]))
             return false;
         if (strcmp(digests[i].hash, digests[0].hash) == 0 && digests[i].keys == digests[0].keys)
             continue;

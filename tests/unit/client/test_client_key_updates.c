@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* TLS key updates of both kinds of client connection, against a server that echoes. */
+/* TLS key updates of a client's connection, against a server that echoes. */
 #include <arpa/inet.h>
 #include <netinet/tcp.h>
 #include <openssl/ssl.h>
@@ -11,7 +11,6 @@
 
 #include "ftk/thread.h"
 #include "net/net_certificates.h"
-#include "net/net_client.h"
 #include "net/net_stream.h"
 #include "tests/support/test.h"
 
@@ -101,26 +100,6 @@ end(void)
 }
 
 static void
-blocking_connection_updates_keys(void)
-{
-    for (int server_updates = 0; server_updates < 2; server_updates++) {
-        redisContext *connection;
-
-        begin(server_updates);
-        REQUIRE_OK(net_connect(&server.credentials, server.address, WAIT_MS, &connection));
-        for (int round = 0; round < ROUNDS; round++) {
-            redisReply *reply = redisCommand(connection, "ECHO");
-
-            CHECK(reply != NULL && reply->elements == 1 &&
-                  strcmp(reply->element[0]->str, "ECHO") == 0);
-            freeReplyObject(reply);
-        }
-        redisFree(connection);
-        end();
-    }
-}
-
-static void
 stream_send(struct net_stream *stream, struct ftk_span bytes)
 {
     for (;;) {
@@ -161,4 +140,4 @@ stream_updates_keys(void)
     }
 }
 
-TEST_MAIN("client_key_updates", TEST(blocking_connection_updates_keys), TEST(stream_updates_keys))
+TEST_MAIN("client_key_updates", TEST(stream_updates_keys))

@@ -1,0 +1,447 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client/client_channel.c -- see client_channel.h. */
+#include "client/client_channel.h"
+
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <stdio.h>
+
+#include "client/client_internal.h"
+#include "ftk/clock.h"
+#include "ftk/mem.h"
+
+enum {
+    POLL_MS = 50,      /* between checks of a path's time limit */
+    SOCKET_MS = 15000, /* of net_stream.h */
+    WORKING_MS = 1000, /* after which an attempt counts as one that has worked */
+    RESTARTS_MAX = 20, /* of such attempts */
+};
+
+/* ---- members ---- */
+
+bool
+client_member(kiln_client *client, size_t index, char address[NET_ADDRESS_MAX])
+{
+    bool exists;
+
+    ftk_mutex_lock(&client->mutex);
+    if ((exists = index < client->cluster.count))
+        memcpy(address, client->nodes[client->members[index]].address, NET_ADDRESS_MAX);
+    ftk_mutex_unlock(&client->mutex);
+    return exists;
+}
+
+size_t
+client_member_add(kiln_client *client, const char *address)
+{
+    uint32_t node, index = 0, count;
+
+    ftk_mutex_lock(&client->mutex);
+    node = client__node(client, client__text(address));
+    count = client->cluster.count;
+    while (index < count && client->members[index] != node)
+        index++;
+    if (node != ROUTE_NO_NODE && index == count &&
+        ftk_realloc((void **)&client->members, (count + 1) * sizeof(node)) == FTK_OK) {
+        client->members[count++] = node;
+        route_group_update(&client->cluster, client->members, count);
+    }
+    if (index < count)
+        client->nodes[node].announced = true;
+    ftk_mutex_unlock(&client->mutex);
+    return index < count ? index : SIZE_MAX;
+}
+
+/* ---- the connection ---- */
+
+/* `keep` returns it to the pool. */
+static void
+disconnect(struct client_channel *channel, bool keep)
+{
+    FTK_ASSERT(!keep || channel->in_flight == 0);
+    if (channel->connection == NULL)
+        return;
+    ftk_mutex_lock(&channel->client->mutex);
+    client__connection_return(channel->client, channel->connection, keep);
+    ftk_mutex_unlock(&channel->client->mutex);
+    channel->connection = NULL;
+}
+
+static void
+abandon(struct client_channel *channel)
+{
+    disconnect(channel, false);
+    ftk_buffer_release(&channel->output);
+    channel->in_flight = 0;
+}
+
+void
+client_channel_close(struct client_channel *channel)
+{
+    abandon(channel);
+    kiln_client_reply_free(channel->reply);
+    channel->reply = NULL;
+}
+
+ftk_status
+client_channel_aim(struct client_channel *channel, const char *address)
+{
+    kiln_client *client = channel->client;
+    char copy[NET_ADDRESS_MAX], host[NET_ADDRESS_MAX];
+    ftk_status rc = net_address_split(address, host, &(int){0});
+
+    snprintf(copy, sizeof(copy), "%s", address); /* it may be part of the channel or its reply */
+    client_channel_close(channel);
+    channel->outcome = ROUTE_ERROR;
+    if (rc != FTK_OK)
+        return rc;
+    memcpy(channel->address, copy, sizeof(copy));
+    ftk_mutex_lock(&client->mutex);
+    channel->node = client__node(client, client__text(copy));
+    if (channel->node != ROUTE_NO_NODE)
+        client->nodes[channel->node].reached |= channel->newcomer; /* so it has no other path */
+    ftk_mutex_unlock(&client->mutex);
+    if (channel->node == ROUTE_NO_NODE)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for the address %s", copy);
+    channel->outcome = ROUTE_RESULT;
+    return FTK_OK;
+}
+
+static uint64_t
+reply_ms(const struct client_channel *channel)
+{
+    return channel->reply_ms != 0 ? channel->reply_ms : channel->wait_ms;
+}
+
+/* A node with a slow disk may read nothing for longer than the socket's usual limit. */
+void
+client_channel_wait(struct client_channel *channel, uint64_t wait_ms)
+{
+    channel->reply_ms = wait_ms;
+    if (channel->connection != NULL && wait_ms > SOCKET_MS)
+        (void)setsockopt(channel->connection->stream.fd, IPPROTO_TCP, TCP_USER_TIMEOUT,
+                         &(int){wait_ms < INT32_MAX ? (int)wait_ms : 0}, sizeof(int));
+}
+
+/* Drive the connection until its message is sent, or with `receives` until a reply has arrived. */
+static ftk_status
+drive(struct client_channel *channel, bool receives)
+{
+    struct client_connection *connection = channel->connection;
+    uint64_t since_ms = client__now_ms();
+    ftk_status rc = FTK_OK;
+
+    while (rc == FTK_OK && (receives ? channel->reply == NULL : connection->message.size > 0)) {
+        size_t left = connection->message.size, got = connection->input.size;
+        struct pollfd event = {.fd = connection->stream.fd};
+
+        FTK_TRY(client__connection_step(channel->client, connection, &channel->reply));
+        if (channel->reply != NULL && !receives)
+            FTK_TRY(FTK_FAIL(FTK_IO, "%s has sent an unexpected reply", channel->address));
+        if (channel->reply != NULL || connection->message.size != left ||
+            connection->input.size != got) {
+            since_ms = connection->greetings > 0 ? since_ms : client__now_ms();
+            continue;
+        }
+        event.events = connection->stream.events;
+        if (poll(&event, 1, POLL_MS) > 0)
+            continue;
+        rc = client__path_watch(connection);
+        if (client__now_ms() - since_ms >=
+            (connection->greetings > 0 ? channel->wait_ms : reply_ms(channel)))
+            rc = FTK_FAIL(FTK_IO, "%s: timed out waiting for a reply", connection->address);
+    }
+out:
+    return rc;
+}
+
+/* Send the output on a connection from the pool, or on the node's next path. */
+static ftk_status
+dial(struct client_channel *channel)
+{
+    kiln_client *client = channel->client;
+    struct client_connection *connection;
+    ftk_status rc;
+
+    ftk_mutex_lock(&client->mutex);
+    connection = channel->connection = client__connection_take(client, channel->node, false);
+    ftk_mutex_unlock(&client->mutex);
+    if (connection == NULL)
+        return FTK_FAIL(FTK_NOMEM, "%s: no connection is free", channel->address);
+    FTK_TRY(client__connection_begin(client, connection, channel->stale, false,
+                                     ftk_buffer_span(&channel->output)));
+    if (channel->newcomer) { /* it has no users yet, and gives its identity to anyone */
+        connection->skips += connection->greetings;
+        connection->greetings = 0;
+    }
+    FTK_TRY(drive(channel, false));
+    ftk_mutex_lock(&client->mutex);
+    client__path_end(client, connection, true);
+    ftk_mutex_unlock(&client->mutex);
+    client_channel_wait(channel, channel->reply_ms);
+out:
+    channel->reached |= net_stream_is_connected(&connection->stream);
+    return rc;
+}
+
+/* Try each path to the node once.  The error is that of its own address, if that was tried. */
+static ftk_status
+paths_try(struct client_channel *channel)
+{
+    kiln_client *client = channel->client;
+    uint64_t until_ms = client__now_ms() + channel->wait_ms;
+    uint32_t first = UINT32_MAX, paths = 2 + 2 * client->seed_count;
+    struct ftk_error error = {0};
+    ftk_status rc;
+
+    while ((rc = dial(channel)) != FTK_OK && channel->connection != NULL) {
+        struct client_path path = channel->connection->path;
+        bool is_unsent = channel->connection->message.size == channel->output.size;
+
+        if (error.status == FTK_OK || path.dialed == channel->node)
+            ftk_error_copy(&error, rc);
+        disconnect(channel, false);
+        first = path.number < first ? path.number : first;
+        if (!is_unsent || path.until_ms == 0 || client__now_ms() >= until_ms ||
+            (path.number != UINT32_MAX && path.number - first >= paths)) {
+            ftk_error_set(&error);
+            return error.status;
+        }
+    }
+    return rc;
+}
+
+/* ---- commands ---- */
+
+void
+client_channel_add(struct client_channel *channel, struct client_words words)
+{
+    struct resp_out out = {&channel->output, false};
+    size_t count = 0;
+
+    while (words.texts[count] != NULL)
+        count++;
+    resp_array(out, count + (words.tail.bytes != NULL));
+    for (size_t i = 0; i < count; i++)
+        resp_text(out, words.texts[i]);
+    if (words.tail.bytes != NULL)
+        resp_bulk(out, words.tail.bytes, words.tail.size);
+    channel->in_flight++;
+}
+
+static ftk_status
+connection_end(struct client_channel *channel, ftk_status status, enum route_reply outcome)
+{
+    channel->outcome = status == FTK_IO || outcome == ROUTE_LOST ? outcome : ROUTE_ERROR;
+    client_channel_close(channel);
+    return status;
+}
+
+ftk_status
+client_channel_flush(struct client_channel *channel)
+{
+    ftk_status rc = ftk_buffer_status(&channel->output);
+
+    FTK_ASSERT(channel->address[0] != 0 && channel->node != ROUTE_NO_NODE);
+    kiln_client_reply_free(channel->reply);
+    channel->reply = NULL;
+    if (rc == FTK_OK && channel->connection == NULL) {
+        rc = paths_try(channel);
+    } else if (rc == FTK_OK) {
+        channel->connection->message = ftk_buffer_span(&channel->output);
+        rc = drive(channel, false);
+    }
+    ftk_buffer_clear(&channel->output);
+    /* Of several commands, the first may have arrived. */
+    return rc == FTK_OK
+               ? rc
+               : connection_end(channel, rc, channel->in_flight > 1 ? ROUTE_LOST : ROUTE_UNSENT);
+}
+
+ftk_status
+client_channel_receive(struct client_channel *channel, kiln_reply_type type)
+{
+    const kiln_reply *reply;
+    struct ftk_span named;
+    ftk_status rc;
+
+    FTK_ASSERT(channel->in_flight > 0);
+    if ((rc = client_channel_flush(channel)) != FTK_OK)
+        return rc;
+    if ((rc = drive(channel, true)) != FTK_OK)
+        return connection_end(channel, rc, ROUTE_LOST);
+    channel->in_flight--;
+    channel->outcome = ROUTE_RESULT;
+    reply = channel->reply;
+    if (reply->type != KILN_REPLY_ERROR)
+        return type == KILN_REPLY_NULL || reply->type == type
+                   ? FTK_OK
+                   : FTK_FAIL(FTK_INVALID, "%s has sent an unexpected reply", channel->address);
+    channel->outcome = route_classify(client_reply_span(reply), &named);
+    ftk_mutex_lock(&channel->client->mutex);
+    channel->named = client__node(channel->client, named);
+    ftk_mutex_unlock(&channel->client->mutex);
+    return FTK_FAIL(reply->status, "%s: %s", channel->address, reply->data);
+}
+
+ftk_status
+client_channel_call(struct client_channel *channel, struct client_words words, kiln_reply_type type)
+{
+    FTK_ASSERT(channel->in_flight == 0);
+    client_channel_add(channel, words);
+    return client_channel_receive(channel, type);
+}
+
+ftk_status
+client_node_ask(struct client_channel *channel, const char *address, struct client_words words,
+                kiln_reply_type type)
+{
+    ftk_status rc = client_channel_aim(channel, address);
+
+    if (rc == FTK_OK)
+        rc = client_channel_call(channel, words, type);
+    disconnect(channel, rc == FTK_OK && !channel->newcomer);
+    return rc;
+}
+
+/* ---- following the leader ---- */
+
+/* With the mutex held, because the client's arrays move.  A dropped database has no copies. */
+static struct route_view
+view_of(const kiln_client *client, uint32_t partition, struct route_group *group)
+{
+    bool has_copies = client->view != NULL && partition < client->view->map.partition_count;
+    const struct route_group *own = has_copies ? &client->groups[partition] : &client->cluster;
+
+    if (group->count == 0 && group->leader == ROUTE_NO_NODE)
+        group->leader = own->nodes[0];
+    group->nodes = own->nodes;
+    group->count = own->count;
+    return (struct route_view){group, client->suspect_ms, client__now_ms(), client->hedge_ms};
+}
+
+static void
+map_renew(const struct client_channel *channel, uint64_t age_ms)
+{
+    struct client_call call = {.client = channel->client,
+                               .deadline_ms = client__now_ms() + channel->wait_ms};
+
+    (void)client__map_take(&call, age_ms); /* without it, the known nodes are tried */
+    client__map_release(&call);
+}
+
+/* Wait for the route's next attempt, and aim the channel at its node. */
+static uint32_t
+node_choose(struct client_channel *channel, uint32_t partition, struct route_state *route,
+            struct route_group *group)
+{
+    kiln_client *client = channel->client;
+
+    for (;;) {
+        struct route_view view;
+        struct route_step step;
+
+        ftk_mutex_lock(&client->mutex);
+        view = view_of(client, partition, group);
+        step = route_next(route, &view);
+        route_take(route, &view, step);
+        if (step.action != ROUTE_WAIT)
+            memcpy(channel->address, client->nodes[step.node].address, NET_ADDRESS_MAX);
+        ftk_mutex_unlock(&client->mutex);
+        if (step.action != ROUTE_WAIT) {
+            FTK_ASSERT(channel->connection == NULL || step.node == channel->node);
+            return channel->node = step.node;
+        }
+        ftk_clock_sleep_ns((step.until_ms - view.now_ms) * 1000000);
+    }
+}
+
+struct question {
+    struct client_channel *channel;
+    struct client_words words;
+    kiln_reply_type type;
+    bool repeatable;
+};
+
+/* Only the leader answers the probe.  A node that does not know it gets the command anyway. */
+static ftk_status
+question_put(void *context)
+{
+    const struct question *question = context;
+    struct client_channel *channel = question->channel;
+    uint64_t long_ms = channel->reply_ms;
+    ftk_status rc;
+
+    channel->reply_ms = 0;
+    rc = client_channel_call(channel, CLIENT_WORDS("KILN.WATCH"), KILN_REPLY_NULL);
+    channel->reply_ms = long_ms;
+    if (rc != FTK_OK && (channel->reply == NULL || client_channel_may_retry(channel)))
+        return rc;
+    rc = client_channel_call(channel, question->words, question->type);
+    if (client_channel_is_in_doubt(channel) && !question->repeatable)
+        channel->outcome = ROUTE_ERROR;
+    return rc;
+}
+
+static ftk_status
+follow(struct client_channel *channel, uint32_t partition, uint64_t patience_ms,
+       ftk_status (*attempt)(void *context), void *context)
+{
+    kiln_client *client = channel->client;
+    struct route_group group = {.leader = channel->address[0] != 0 ? channel->node : ROUTE_NO_NODE};
+    uint64_t since_ms = client__now_ms();
+    struct route_state route;
+
+    channel->waited_ms = 0;
+    route_begin(&route, ROUTE_READ, since_ms, 0);
+    for (;;) {
+        struct route_view view;
+        uint64_t start_ms;
+        bool has_worked;
+        uint32_t node;
+        ftk_status rc;
+
+        if (partition != PARTITION_NONE)
+            map_renew(channel, route.wants_map ? 0 : UINT64_MAX);
+        route.wants_map = false;
+        node = node_choose(channel, partition, &route, &group);
+        start_ms = client__now_ms();
+        channel->waited_ms += start_ms - since_ms;
+        channel->outcome = ROUTE_RESULT;
+        if ((rc = attempt(context)) == FTK_OK)
+            return rc;
+        abandon(channel);
+        if (!client_channel_may_retry(channel))
+            return rc;
+        ftk_mutex_lock(&client->mutex);
+        view = view_of(client, partition, &group);
+        (void)route_reply(&route, &view, node, channel->outcome, channel->named);
+        ftk_mutex_unlock(&client->mutex);
+        since_ms = view.now_ms;
+        has_worked = attempt != question_put && channel->outcome != ROUTE_UNSENT &&
+                     since_ms - start_ms > WORKING_MS;
+        channel->waited_ms += has_worked ? patience_ms / RESTARTS_MAX : since_ms - start_ms;
+        if (channel->waited_ms >= patience_ms ||
+            (!channel->reached && route.failures >= group.count) ||
+            (channel->continues != NULL && !channel->continues(channel->context)))
+            return rc;
+    }
+}
+
+ftk_status
+client_channel_run(struct client_channel *channel, uint32_t partition, uint64_t patience_ms,
+                   ftk_status (*attempt)(void *context))
+{
+    return follow(channel, partition, patience_ms, attempt, channel->context);
+}
+
+ftk_status
+client_leader_ask(struct client_channel *channel, struct client_words words, kiln_reply_type type,
+                  bool repeatable, uint64_t patience_ms)
+{
+    struct question question = {channel, words, type, repeatable};
+    ftk_status rc = follow(channel, PARTITION_NONE, patience_ms, question_put, &question);
+
+    disconnect(channel, rc == FTK_OK);
+    return rc;
+}

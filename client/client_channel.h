@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/client_channel.h -- any command of kilnd, to a given node or to a leader.
+ *
+ * A *channel* sends commands on one connection of the client's pool, and blocks for their replies.
+ * It belongs to one thread.  Several channels may share a client, which must have a kiln:// URL.
+ *
+ * The `ask` calls return the connection to the pool.  The other calls reserve it until the channel
+ * is closed or aimed again, because a shell, a backup or a restore has state in its connection.
+ *
+ * errors, of all calls: FTK_IO (no reply), FTK_INVALID (a wrong address, certificate or password),
+ * FTK_NOMEM, and the status of an error reply.  `outcome` says whether a retry may succeed.
+ */
+#ifndef CLIENT_CHANNEL_H
+#define CLIENT_CHANNEL_H
+
+#include "client/client.h"
+#include "net/net_credentials.h"
+#include "protocol/partitions/partition_route.h"
+
+struct client_words {
+    const char *const *texts; /* they end with NULL */
+    struct ftk_span tail;     /* a last, binary word, unless its bytes are NULL */
+};
+
+#define CLIENT_TEXTS(...) ((const char *const[]){__VA_ARGS__, NULL})
+#define CLIENT_WORDS(...) ((struct client_words){.texts = CLIENT_TEXTS(__VA_ARGS__)})
+
+/* Set the first members; the others start as zero. */
+struct client_channel {
+    kiln_client *client;
+    uint64_t wait_ms;  /* for a connection, and for the reply to a probe */
+    uint64_t reply_ms; /* for any other reply; 0: wait_ms */
+    bool stale;        /* any member may serve reads */
+    bool newcomer;     /* the node may be no member yet, so it is dialed directly */
+    /* Called before each retry, with the cause as the last error.  false stops.  May be NULL. */
+    bool (*continues)(void *context);
+    void *context;
+
+    char address[NET_ADDRESS_MAX]; /* of the node */
+    kiln_reply *reply;             /* the last one, until the next call; or NULL */
+    enum route_reply outcome;      /* of the last command */
+    size_t in_flight;              /* commands whose replies are still to be received */
+    bool reached;                  /* some node has accepted a connection */
+    uint64_t waited_ms;            /* of client_channel_run's patience; an attempt may reset it */
+
+    struct client_connection *connection; /* NULL: there is none */
+    uint32_t node, named;                 /* its node; the leader that the last reply names */
+    struct ftk_buffer output;
+};
+
+/* ---- one command ---- */
+
+/* The reply must have this type.  KILN_REPLY_NULL accepts any but an error. */
+ftk_status client_node_ask(struct client_channel *channel, const char *address,
+                           struct client_words words, kiln_reply_type type);
+/* To the cluster's leader, beginning at the channel's last node.  A command that may have run is
+ * sent again only if it is `repeatable`.  Otherwise its outcome is ROUTE_ERROR. */
+ftk_status client_leader_ask(struct client_channel *channel, struct client_words words,
+                             kiln_reply_type type, bool repeatable, uint64_t patience_ms);
+
+/* ---- a reserved connection ---- */
+
+/* Close the connection.  The next command opens one to this node. */
+ftk_status client_channel_aim(struct client_channel *channel, const char *address);
+/* Set reply_ms while the channel has a connection. */
+void client_channel_wait(struct client_channel *channel, uint64_t wait_ms);
+/* Queue a command.  It is sent by the next flush or receive. */
+void client_channel_add(struct client_channel *channel, struct client_words words);
+ftk_status client_channel_flush(struct client_channel *channel);
+ftk_status client_channel_receive(struct client_channel *channel, kiln_reply_type type);
+/* Add, and receive. */
+ftk_status client_channel_call(struct client_channel *channel, struct client_words words,
+                               kiln_reply_type type);
+/* Free the connection and the reply.  The channel can be used again. */
+void client_channel_close(struct client_channel *channel);
+
+/*
+ * Run `attempt` with the channel's context, until it succeeds or no retry can.  Each failure closes
+ * the connection, and aims the channel at the likely leader among the copies of `partition`, or
+ * with PARTITION_NONE among the members.  An attempt prevents a retry by setting the outcome to
+ * ROUTE_ERROR.
+ *
+ * It gives up after `patience_ms`, or at once if no member has ever been reachable.  An attempt
+ * that has worked for over a second uses only a twentieth of the patience.
+ */
+ftk_status client_channel_run(struct client_channel *channel, uint32_t partition,
+                              uint64_t patience_ms, ftk_status (*attempt)(void *context));
+
+/* The last command has failed, but another node or a later attempt may succeed. */
+static inline bool
+client_channel_may_retry(const struct client_channel *channel)
+{
+    return channel->outcome != ROUTE_RESULT && channel->outcome != ROUTE_ERROR;
+}
+
+/* The last command may have run, although it has failed. */
+static inline bool
+client_channel_is_in_doubt(const struct client_channel *channel)
+{
+    return channel->outcome == ROUTE_LOST || channel->outcome == ROUTE_UNKNOWN;
+}
+
+/* ---- the members that a client knows: the URL's addresses first ---- */
+
+/* Returns false if there are only `index` members. */
+bool client_member(kiln_client *client, size_t index, char address_out[NET_ADDRESS_MAX]);
+/* Learn an address that a member announces.  Returns its index, or SIZE_MAX if it is invalid. */
+size_t client_member_add(kiln_client *client, const char *address);
+
+#endif

@@ -1,0 +1,126 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Two fronts pass commands to one real node, except where a case scripts the reply."""
+import socket
+import socketserver
+import subprocess
+import threading
+
+from hosted_databases import BIN, NODES, expect, start
+
+DIE = b""  # run the command, and close the connection instead of replying
+SCRIPT: dict[bytes, list[bytes]] = {}  # the next replies to the commands that contain the key
+SEEN: list[tuple[str, bytes]] = []
+
+
+def message_read(stream):
+    line = stream.readline()
+    if line[:1] in (b"$", b"=") and line[1:2] != b"-":
+        return line + stream.read(int(line[1:]) + 2)
+    count = int(line[1:]) * (2 if line[:1] == b"%" else 1) if line[:1] in (b"*", b"%") else 0
+    return line + b"".join(message_read(stream) for _ in range(count))
+
+
+class Front(socketserver.StreamRequestHandler):
+    disable_nagle_algorithm = True
+
+    def handle(self):
+        with socket.create_connection(("127.0.0.1", REAL[10:])) as far, far.makefile("rb") as back:
+            try:
+                while (request := message_read(self.rfile)) and self.serve(request, far, back):
+                    pass
+            except ConnectionError:
+                pass
+
+    def serve(self, request, far, back):
+        words = b" ".join(request.split(b"\r\n")[2::2])
+        SEEN.append(("127.0.0.1:%d" % self.server.server_address[1], words))
+        reply = next((left.pop(0) for key, left in SCRIPT.items() if key in words and left), None)
+        if not reply:
+            far.sendall(request)
+            real = message_read(back)
+            reply = real if reply is None else reply
+        self.wfile.write(reply)
+        return reply
+
+
+def front():
+    server = socketserver.ThreadingTCPServer(("127.0.0.1", 0), Front)
+    server.daemon_threads = True
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    return "127.0.0.1:%d" % server.server_address[1]
+
+
+def kiln(status, key, replies, *words, stdin=""):
+    """Returns the output, and the fronts that have received a command with the key."""
+    SEEN.clear()
+    SCRIPT.clear()
+    SCRIPT[key] = list(replies)
+    done = subprocess.run([BIN + "/kiln", *words], input=stdin, capture_output=True, text=True,
+                          timeout=120)
+    assert done.returncode == status, (words, done.returncode, done.stdout, done.stderr)
+    return done.stdout + done.stderr, [address for address, words in SEEN if key in words]
+
+
+def check_leader_commands():
+    redirect = b"-NOTLEADER %s\r\n" % OTHER.encode()
+    refusals = [b"-TRYAGAIN later\r\n", redirect]
+    expect(kiln(0, b"CREATE", refusals, "cluster", "create", FIRST, "a")[1], [FIRST, FIRST, OTHER])
+    for lost in b"-UNKNOWN maybe\r\n", DIE:
+        expect(kiln(1, b"DROP", [lost], "cluster", "drop", FIRST, "a")[1], [FIRST])
+        expect(len(kiln(0, b"REBALANCE", [lost], "cluster", "rebalance", FIRST)[1]), 2)
+        expect(kiln(1, b"KILN.USER", [lost], "cluster", "user", "list", FIRST)[1], [FIRST])
+    # Only the code of an error counts.
+    expect(kiln(1, b"CREATE", [b"-STATE no TRYAGAIN\r\n"], "cluster", "create", FIRST, "a")[1],
+           [FIRST])
+    said, _ = kiln(5, b"CREATE", [b"-CLUSTERDOWN none\r\n"] * 9999, "cluster", "create", FIRST, "a",
+                   "--timeout", "2s")
+    assert "nothing was changed" in said, said
+
+
+def check_shells():
+    url = f"kiln://{FIRST}/shop"
+    kiln(0, b"WRITE", [], "record", "put", url, "p", "{}", "--create")
+    expect(len(kiln(0, b"WRITE", [DIE], "record", "put", url, "p", "{}")[1]), 2)
+    expect(kiln(0, b"READ", [], "count", url, "p")[0], "2\n")
+    said, sent = kiln(1, b" put ", [DIE], "shell", url, "--keep-going",
+                      stdin="begin\nrecord put p {}\nrecord put p {}\ncommit\n")
+    expect((said.count("transaction is lost"), len(sent)), (3, 1))
+    # The map says whether a database is partitioned, and a message does not.
+    said, _ = kiln(1, b"READ", [b"-INVALID database shop is partitioned\r\n"], "count", url, "p")
+    assert "database shop is partitioned" in said, said
+    # The shell's connection outlives its database.
+    with subprocess.Popen([BIN + "/kiln", "shell", f"kiln://{FIRST}/moved", "--create"], text=True,
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as shell:
+        print("put c k old --create\nget c k", file=shell.stdin, flush=True)
+        expect(shell.stdout.readline(), "old\n")
+        kiln(0, b"DROP", [], "cluster", "drop", FIRST, "moved")
+        kiln(0, b"CREATE", [], "cluster", "create", FIRST, "moved", "--partitions", "2", "--copies",
+             "1")
+        expect(shell.communicate("put c k new --create\nget c k\n", 120)[0], "new\n")
+
+
+def check_streams():
+    url, busy = f"kiln://{FIRST}/shop", b"-TRYAGAIN busy\r\n"
+    expect(kiln(0, b"BACKUP DATABASE", [busy], "backup", f"kiln://{OTHER},{FIRST}/shop", "one")[1],
+           [OTHER, FIRST])
+    expect(len(kiln(0, b"BEGIN", [busy], "restore", url + "2", "one")[1]), 2)
+    said, sent = kiln(3, b"RESTORE END", [DIE], "restore", url + "3", "one")
+    assert "may still be created" in said and len(sent) == 1, (said, sent)
+    # A partition's stream starts again, but not for ever.
+    url = f"kiln://{FIRST}/moved"
+    assert len(kiln(0, b"BACKUP NEXT", [DIE], "backup", url, "set")[1]) > 2
+    kiln(1, b"BACKUP NEXT", [DIE] * 99, "backup", url, "never")
+    assert len(SCRIPT[b"BACKUP NEXT"]) >= 99 - 2 * 5
+    kiln(0, b"RESTORE DATA", [DIE], "restore", url + "2", "set")
+    expect(kiln(0, b"GET", [], "get", url + "2", "c", "k")[0].strip(), "new")
+
+
+FIRST, OTHER = front(), front()
+try:
+    REAL = start("--new", "--announce", FIRST)
+    check_leader_commands()
+    check_shells()
+    check_streams()
+finally:
+    for process in NODES.values():
+        process.kill()
