@@ -2,7 +2,7 @@
 /*
  * replication/store/store.h -- where a state machine keeps its state: named collections of ordered
  * keys, changed in transactions that are durable from the next checkpoint on.  The words and limits
- * are those of kiln.h.  Two backends fill the table: a kiln database, and memory.
+ * are those of kiln.h.  The backend is a kiln database; tests have one in memory.
  *
  * Threads: one write transaction at a time.  Read transactions, any number, and one checkpoint go
  * on beside it; each transaction is used by one thread at a time.  After a crash the store is as
@@ -87,10 +87,5 @@ struct store_ops {
 /* On a database opened with KILN_EXTERNAL_LOG, which stays the caller's and outlives the store. */
 struct kiln_db;
 ftk_status store_kiln_open(struct kiln_db *db, struct store **store_out);
-
-ftk_status store_memory_open(struct store **store_out);
-/* As a crash does, when no transaction is open: back to the last checkpoint, or with `lucky` to the
- * last commit. */
-void store_memory_crash(struct store *store, bool lucky);
 
 #endif

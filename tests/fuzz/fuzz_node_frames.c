@@ -13,6 +13,7 @@
 #include "replication/node/frame_format.h"
 #include "replication/store/store.h"
 #include "rfl/streams.h"
+#include "tests/sim/cluster/store_memory.h"
 #include "tests/support/simdisk.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

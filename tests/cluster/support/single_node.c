@@ -4,6 +4,7 @@
 
 #include "replication/store/store.h"
 #include "rfl/streams.h"
+#include "tests/sim/cluster/store_memory.h"
 #include "tests/support/simdisk.h"
 
 static uint64_t

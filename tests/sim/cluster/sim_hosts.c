@@ -6,6 +6,7 @@
 
 #include "rfl/streams.h"
 #include "tests/sim/cluster/simulator.h"
+#include "tests/sim/cluster/store_memory.h"
 
 #define NEVER UINT64_MAX
 #define WALL_START_MS UINT64_C(1800000000000)

@@ -6,6 +6,7 @@
  */
 #include "engine/open/open.h"
 #include "tests/sim/cluster/simulator.h"
+#include "tests/sim/cluster/store_memory.h"
 
 static void
 may_rest(struct sim_store *store)

@@ -14,6 +14,7 @@
 #include "ftk/random.h"
 #include "kiln.h"
 #include "replication/machine/machine_internal.h"
+#include "tests/sim/cluster/store_memory.h"
 
 #define MUST(call) FTK_ASSERT_SOUND((ftk_status)(call) == FTK_OK ? NULL : ftk_error_last()->text)
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))

@@ -7,6 +7,7 @@
 #include "kiln.h"
 #include "replication/store/store.h"
 #include "replication/store/store_format.h"
+#include "tests/sim/cluster/store_memory.h"
 #include "tests/support/test.h"
 
 enum { KEYS = 120, COLLS = 7, READERS = 3, BATCH_MAX = 80, ON_KILN = 0, IN_MEMORY = 1 };

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/store/treap_internal.h -- an ordered map of byte strings whose versions share their
+ * tests/sim/cluster/treap_internal.h -- an ordered map of byte strings whose versions share their
  * nodes: a treap (Seidel and Aragon, Randomized Search Trees, 1996) with path copying.
  *
  * A version is a counted reference to a root; NULL is the empty one.  A change copies the nodes on

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/store/store_memory.c -- a store in memory.
+ * tests/sim/cluster/store_memory.c -- a store in memory.
  *
  * A *state* is the list of all collections, each with a version of its tree.  One that has been
  * committed never changes: a reader or a checkpoint is a reference to it.  A writer works on a copy
@@ -10,7 +10,8 @@
 #include "ftk/random.h"
 #include "ftk/thread.h"
 #include "replication/store/store_internal.h"
-#include "replication/store/treap_internal.h"
+#include "tests/sim/cluster/store_memory.h"
+#include "tests/sim/cluster/treap_internal.h"
 
 #define COLLS_SPARE 4 /* room that a copy of the list has for new collections */
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/store/treap.c -- the tree of the memory backend.
+ * tests/sim/cluster/treap.c -- the tree of the memory backend.
  *
  * 1. A node is changed only by who reaches it over nodes with one reference each (`own`).
  * 2. Items never change, and copies of a node share theirs, so a large value is not copied.
@@ -14,7 +14,7 @@
 
 #include "ftk/mem.h"
 #include "replication/store/store_internal.h"
-#include "replication/store/treap_internal.h"
+#include "tests/sim/cluster/treap_internal.h"
 
 struct item {
     _Atomic uint32_t references;
