@@ -11,6 +11,7 @@
 
 enum {
     RESOLVE_MS = 1000,          /* between lookups of one host name */
+    REFUSAL_MS = 3000,          /* see refusal_may_pass */
     REPLY_BYTES_MAX = 16 << 20, /* twice a node's limit */
     IDLE_BYTES_MAX = 64 << 10,  /* of input buffer that an idle connection keeps */
     NODE_PROBES_MAX = 2,        /* connections to a node beyond its limit for requests */
@@ -197,6 +198,24 @@ greeting_write(const struct net_credentials *credentials, struct client_connecti
     connection->is_new = true;
 }
 
+/* A node that has too many clients and one that requires TLS both refuse with ERR.  The second is
+ * possible only for a client without TLS that no node has served yet, which soon gives up. */
+static bool
+refusal_may_pass(kiln_client *client, const struct client_connection *connection)
+{
+    struct client_node *node;
+    bool may_pass;
+
+    ftk_mutex_lock(&client->mutex);
+    node = &client->nodes[connection->path.dialed];
+    if (node->refused_ms == 0)
+        node->refused_ms = client__now_ms();
+    may_pass = client->credentials.tls != NULL || client->view_ms != 0 || client->reaches_nodes ||
+               client__now_ms() < node->refused_ms + REFUSAL_MS;
+    ftk_mutex_unlock(&client->mutex);
+    return may_pass;
+}
+
 static ftk_status
 greeting_check(kiln_client *client, struct client_connection *connection, const kiln_reply *reply)
 {
@@ -220,8 +239,10 @@ greeting_check(kiln_client *client, struct client_connection *connection, const 
         return client__path_check(client, connection, reply);
     if (reply->type != KILN_REPLY_ERROR || (number == 0 && client__reply_is(reply, "NOAUTH")))
         return FTK_OK;
-    if (number == 0 || client__reply_is(reply, "TRYAGAIN") ||
-        client__reply_is(reply, "CLUSTERDOWN"))
+    if (number == 0)
+        return FTK_FAIL(refusal_may_pass(client, connection) ? FTK_IO : FTK_INVALID, "%s: %s",
+                        address, reply->data);
+    if (client__reply_is(reply, "TRYAGAIN") || client__reply_is(reply, "CLUSTERDOWN"))
         return FTK_FAIL(FTK_IO, "%s: %s", address, reply->data);
     if (client__reply_is(reply, "WRONGPASS"))
         return FTK_FAIL(FTK_INVALID, "%s rejected the %spassword", address,

@@ -4,6 +4,7 @@
  * order they may go (rules 3 to 7), stages (rule 8), and their replies in order (rule 2).
  */
 #include "ftk/mem.h"
+#include "protocol/resp/resp_code.h"
 #include "replication/server/server_internal.h"
 
 enum {
@@ -502,10 +503,7 @@ server__call_conclude(struct call *call, bool refused)
 static bool
 reply_says_try_again(const struct call *call)
 {
-    static const char code[] = "-TRYAGAIN";
-    const struct ftk_buffer *reply = &call->request.reply.bytes;
-
-    return reply->size >= sizeof(code) && memcmp(reply->bytes, code, sizeof(code) - 1) == 0;
+    return resp_code_is(ftk_buffer_span(&call->request.reply.bytes), "-TRYAGAIN");
 }
 
 static void

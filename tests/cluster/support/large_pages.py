@@ -56,7 +56,7 @@ def a_list_without_a_position_is_never_short():
 def the_command_lists_everything():
     url = f"kiln://{node.address}/parts"
     for words, marker, count in ((("scan", url, "k"), "key", 5),
-                                 (("record", "scan", url, "c"), "unindexed", len(SIZES)),
+                                 (("record", "dump", url, "c"), "unindexed", len(SIZES)),
                                  (("index", "search", url, "by_n"), "unindexed", len(SIZES))):
         status, output = kiln(*words)
         assert (status, output.count(marker)) == (0, count), (words, output[:200])

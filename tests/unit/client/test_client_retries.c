@@ -743,6 +743,25 @@ only_a_write_without_effect_is_deferred(void)
     end();
 }
 
+/* It may require TLS, which waiting does not change. */
+static void
+node_that_refuses_every_connection_is_given_up(void)
+{
+    uint32_t partitions;
+    char url[100];
+
+    begin();
+    mock.greeting = "-ERR no\r\n";
+    kiln_client_close(client);
+    snprintf(url, sizeof(url), "kiln://%s/shop", mock.addresses[0]);
+    ftk_mutex_unlock(&mock.mutex);
+    REQUIRE_OK(kiln_client_open(url, NULL, &client));
+    CHECK_STATUS(kiln_client_partitions(client, &partitions), FTK_INVALID);
+    CHECK_HAS(kiln_client_error()->text, "ERR no");
+    ftk_mutex_lock(&mock.mutex);
+    end();
+}
+
 static void
 bad_input_and_bad_servers_are_errors(void)
 {
@@ -789,4 +808,5 @@ TEST_MAIN("client_retries", TEST(redirect_is_followed_and_remembered),
           TEST(nothing_changes_after_a_loader_has_failed),
           TEST(batch_with_an_effect_is_not_planned_again),
           TEST(abandoned_attempt_closes_its_connection), TEST(alias_serves_only_its_own_node),
+          TEST(node_that_refuses_every_connection_is_given_up),
           TEST(bad_input_and_bad_servers_are_errors))
