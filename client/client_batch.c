@@ -99,13 +99,6 @@ client__batch_words(const kiln_client_batch *batch, const struct ftk_span **word
     return kept_error(batch);
 }
 
-ftk_status
-client__batch_spans(const kiln_client_batch *batch, struct ftk_buffer *spans)
-{
-    ftk_buffer_add(spans, batch->words.bytes, batch->words.size);
-    return kept_error(batch) != FTK_OK ? batch->error.status : ftk_buffer_status(spans);
-}
-
 kiln_status
 kiln_client_batch_words(kiln_client_batch *batch, size_t count, const char *const *words,
                         const size_t *sizes)

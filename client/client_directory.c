@@ -136,10 +136,11 @@ entry_leave(struct client_directory *entry)
         return;
     }
     FTK_ASSERT(!entry->busy); /* a drop counts as a client */
+    /* The client has created another database at its path, while a call or cursor uses this one. */
+    if (entry->calls > 0)
+        return;
     entry->busy = true;
     ftk_mutex_unlock(&table.mutex);
-    while (entry->calls > 0) /* of a client that has just created another database at its path */
-        ftk_clock_sleep_ns(PAUSE_NS);
     (void)kiln_close(entry->db);
     ftk_mutex_lock(&table.mutex);
     entry->db = NULL;
@@ -215,7 +216,7 @@ database_remove(const char *path, struct client_directory *entry, uint64_t deadl
     ftk_status rc;
 
     while (entry->calls > 0)
-        FTK_TRY(pause_take(path, deadline_ms, "other calls still use it"));
+        FTK_TRY(pause_take(path, deadline_ms, "other calls or open cursors still use it"));
     (void)kiln_close(entry->db);
     entry->db = NULL;
     FTK_TRY(failure_explain(path, kiln_remove(path, NULL), false));

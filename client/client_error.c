@@ -12,7 +12,7 @@ static _Thread_local struct {
     struct ftk_error saved, last;
 } errors;
 
-static atomic_bool shared = true;
+static atomic_bool shared;
 
 void
 client__errors_share(void)

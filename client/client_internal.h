@@ -192,15 +192,7 @@ ftk_status client__path_watch(struct client_connection *connection);
 
 /* ---- operations: client_operations.c ---- */
 
-#define client_operation batch_operation
-#define CLIENT_BY_OTHERS BATCH_BY_OTHERS
-#define CLIENT_BY_KEY BATCH_BY_KEY
-#define CLIENT_BY_ID BATCH_BY_ID
-#define CLIENT_BY_JSON BATCH_BY_JSON
-#define CLIENT_BY_RECORDS BATCH_BY_RECORDS
-#define CLIENT_RANGE BATCH_BY_RANGE
-#define CLIENT_SCHEMA BATCH_BY_SCHEMA
-
+/* The operation that begins at words[0].  errors: FTK_INVALID (unknown, or too few arguments). */
 static inline ftk_status
 client__operation(const struct ftk_span *words, size_t count,
                   const struct batch_operation **operation_out)
@@ -254,7 +246,6 @@ void client__part_release(struct client_part *part);
 /* The batch's words, which are borrowed until it changes, or the error that it keeps. */
 ftk_status client__batch_words(const kiln_client_batch *batch, const struct ftk_span **words_out,
                                size_t *count_out);
-ftk_status client__batch_spans(const kiln_client_batch *batch, struct ftk_buffer *spans);
 
 /* ---- jobs: client_job.c, client_exchange.c ---- */
 

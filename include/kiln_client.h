@@ -113,7 +113,7 @@ KILN_API void kiln_client_close(kiln_client *client);
 /* Create the database.  With 0 partitions it has none, and every member holds a copy.  0 copies
  * selects the cluster's default.  errors: KILN_EXISTS, KILN_INVALID (partitions in a directory). */
 KILN_API kiln_status kiln_client_create(kiln_client *client, uint32_t partitions, uint32_t copies);
-/* Drop the database.  In a directory it waits for the calls in progress, and keeps other files.
+/* Drop the database.  In a directory it waits for other calls and cursors, and keeps other files.
  * errors: KILN_NOTFOUND, KILN_STATE (it is attached, or the directory was replaced). */
 KILN_API kiln_status kiln_client_drop(kiln_client *client);
 
@@ -237,7 +237,8 @@ KILN_API kiln_status kiln_client_sql(kiln_client *client, const char *text,
 /*
  * Read the rows of one SQL statement in pages.  The result may have any size.  The arguments are
  * those of kiln_client_sql, and are copied.  The timeout applies to the open and to each page.  A
- * cursor is for one thread at a time, and holds nothing on the nodes.  Close it before its client.
+ * cursor is for one thread at a time, and holds nothing on the nodes.  In the process it holds a
+ * reader.  Close it before its client.
  *
  * With KILN_CLIENT_WRITE the statement may write, and has committed when the call returns.  A text
  * without parameters may then have several statements.  They are one transaction, and the rows are

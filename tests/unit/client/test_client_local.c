@@ -1,0 +1,370 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The rules of clients whose database is in the process. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "ftk/thread.h"
+#include "kiln_client.h"
+#include "kiln_runtime.h"
+#include "tests/support/test.h"
+
+enum { THREADS = 4, ROUNDS = 12 };
+
+#define MUST(call) REQUIRE_MSG((call) == KILN_OK, "%s", kiln_client_error()->text)
+#define ENDLESS                                                                                    \
+    "WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n) SELECT max(x) FROM n"
+
+static const kiln_client_call brief = {.size = sizeof(brief), .timeout_ms = 30};
+
+/* Put the key "k" or, without a value, require it. */
+static kiln_status
+key_use(kiln_client *client, const char *value, const kiln_client_call *call)
+{
+    const char *const words[] = {value != NULL ? "KEYPUT" : "KEYEXPECT", "keys", "k",
+                                 value != NULL ? value : "PRESENT"};
+    kiln_client_batch *batch;
+    kiln_status status = kiln_client_batch_new(&batch);
+
+    if (status != KILN_OK)
+        return status;
+    (void)kiln_client_batch_words(batch, 4, words, NULL);
+    status = kiln_client_transact(client, batch, call, NULL);
+    kiln_client_batch_free(batch);
+    return status;
+}
+
+static kiln_client *
+client_of(const char *target)
+{
+    kiln_client *client;
+
+    MUST(kiln_client_open(target, NULL, &client));
+    return client;
+}
+
+static kiln_client *
+created(const char *name)
+{
+    kiln_client *client = client_of(test_path(name));
+
+    MUST(kiln_client_create(client, 0, 0));
+    return client;
+}
+
+static kiln_client *
+attached(kiln_durability durability, kiln_db **db_out)
+{
+    const kiln_options options = {
+        .size = sizeof(options), .flags = KILN_CREATE, .durability = durability, .lazy_ms = 600000};
+    kiln_client *client;
+
+    REQUIRE_OK(kiln_open(test_path("db"), &options, db_out));
+    MUST(kiln_client_attach(*db_out, NULL, &client));
+    return client;
+}
+
+static void
+a_mistyped_address_is_no_directory(void)
+{
+    static const char *const targets[] = {"kiln:/x",     "host:7379/shop", "KILN://h:1/x",
+                                          "http://h/x",  "kiln//h:1/x",    "h:1,g:2/x",
+                                          "/a/kiln://x", "kiln:"};
+    kiln_client *client;
+
+    for (size_t i = 0; i < sizeof(targets) / sizeof(targets[0]); i++) {
+        CHECK_STATUS(kiln_client_open(targets[i], NULL, &client), KILN_INVALID);
+        CHECK_HAS(kiln_client_error()->text, "\"./\"");
+    }
+    CHECK_STATUS(kiln_client_open("", NULL, &client), KILN_INVALID);
+    CHECK_STATUS(kiln_client_open(NULL, NULL, &client), KILN_INVALID);
+    CHECK_STATUS(kiln_client_attach(NULL, NULL, &client), KILN_INVALID);
+}
+
+static void
+only_create_makes_the_directory_of_the_open(void)
+{
+    char *before = getcwd(NULL, 0);
+    kiln_client *client;
+
+    REQUIRE(chdir(test_dir()) == 0);
+    client = client_of("./host:1");
+    REQUIRE(chdir(before) == 0);
+    free(before);
+    CHECK_STATUS(key_use(client, "1", NULL), KILN_NOTFOUND);
+    CHECK_STATUS(kiln_client_create(client, 2, 0), KILN_INVALID);
+    CHECK(access(test_path("host:1"), F_OK) != 0);
+    MUST(kiln_client_create(client, 0, 0));
+    CHECK(access(test_path("host:1/data.kdb"), F_OK) == 0);
+    MUST(kiln_client_drop(client));
+    CHECK(access(test_path("host:1"), F_OK) != 0);
+    kiln_client_close(client);
+}
+
+static void
+clients_share_a_directory_under_any_name(void)
+{
+    kiln_client *early = client_of(test_path("db")), *first = created("db"), *linked;
+    kiln_db *db;
+
+    REQUIRE(symlink(test_path("db"), test_path("link")) == 0);
+    linked = client_of(test_path("link/"));
+    MUST(key_use(first, "1", NULL));
+    kiln_client_close(first);
+    MUST(key_use(linked, NULL, NULL));
+    MUST(key_use(early, NULL, NULL));
+    MUST(kiln_client_drop(early));
+    CHECK_STATUS(key_use(linked, NULL, NULL), KILN_NOTFOUND);
+    MUST(kiln_client_create(early, 0, 0));
+    CHECK_STATUS(key_use(linked, NULL, NULL), KILN_CONFLICT);
+    kiln_client_close(early);
+    CHECK_STATUS(kiln_open(test_path("db"), NULL, &db), KILN_INUSE);
+    kiln_client_close(linked);
+
+    REQUIRE_OK(kiln_open(test_path("db"), NULL, &db));
+    CHECK_STATUS(kiln_client_open(test_path("db"), NULL, &first), KILN_INUSE);
+    CHECK_HAS(kiln_client_error()->text, "kiln_client_attach");
+    CHECK_OK(kiln_close(db));
+}
+
+static void
+a_drop_removes_only_its_own_database(void)
+{
+    kiln_client *moved = created("db"), *other;
+
+    REQUIRE(rename(test_path("db"), test_path("old")) == 0);
+    other = created("db");
+    REQUIRE(mkdir(test_path("db/notes"), 0700) == 0);
+    CHECK_STATUS(kiln_client_drop(moved), KILN_STATE);
+    MUST(key_use(other, "1", NULL));
+    MUST(kiln_client_drop(other));
+    CHECK(access(test_path("db/notes"), F_OK) == 0 && access(test_path("db/data.kdb"), F_OK) != 0);
+    MUST(key_use(moved, "1", NULL));
+    kiln_client_close(moved);
+    kiln_client_close(other);
+}
+
+static void
+an_open_cursor_keeps_its_database(void)
+{
+    const kiln_client_options options = {.size = sizeof(options), .timeout_ms = 20};
+    kiln_client *client = created("db"), *dropper;
+    kiln_client_cursor *cursor;
+    kiln_reply *page;
+
+    MUST(kiln_client_open(test_path("db"), &options, &dropper));
+    MUST(kiln_client_sql_open(client, "SELECT zeroblob(600000) FROM (VALUES (1), (2), (3), (4))",
+                              NULL, 0, NULL, &cursor));
+    CHECK_STATUS(kiln_client_drop(dropper), KILN_TIMEOUT);
+    MUST(kiln_client_sql_next(cursor, &page));
+    kiln_client_reply_free(page);
+    kiln_client_sql_close(cursor);
+    MUST(kiln_client_drop(dropper));
+    kiln_client_close(dropper);
+    kiln_client_close(client);
+}
+
+struct racer {
+    struct ftk_thread thread;
+    kiln_client *shared;
+    const char *path;
+    kiln_status wrong;
+};
+
+static void
+racer_expect(struct racer *racer, kiln_status status, kiln_status also)
+{
+    if (status != KILN_OK && status != also)
+        racer->wrong = status;
+}
+
+static void
+racer_run(void *context)
+{
+    struct racer *racer = context;
+
+    for (int round = 0; round < ROUNDS; round++) {
+        kiln_client *own;
+
+        racer_expect(racer, kiln_client_open(racer->path, NULL, &own), KILN_OK);
+        if (own == NULL)
+            return;
+        racer_expect(racer, kiln_client_create(own, 0, 0), KILN_EXISTS);
+        racer_expect(racer, key_use(own, "1", NULL), KILN_NOTFOUND);
+        if (racer->shared != NULL)
+            racer_expect(racer, key_use(racer->shared, "2", NULL), KILN_NOTFOUND);
+        if (round % 4 == 3)
+            racer_expect(racer, kiln_client_drop(racer->shared != NULL ? racer->shared : own),
+                         KILN_NOTFOUND);
+        kiln_client_close(own);
+    }
+}
+
+static void
+threads_open_create_drop_and_close_together(void)
+{
+    kiln_client *shared = client_of(test_path("db"));
+    struct racer racers[THREADS];
+
+    for (int n = 0; n < THREADS; n++) {
+        racers[n] = (struct racer){.shared = n % 2 ? shared : NULL, .path = test_path("db")};
+        REQUIRE_OK(ftk_thread_start(&racers[n].thread, "racer", racer_run, &racers[n]));
+    }
+    for (int n = 0; n < THREADS; n++) {
+        ftk_thread_join(&racers[n].thread);
+        CHECK_OK(racers[n].wrong);
+    }
+    kiln_client_close(shared);
+}
+
+/* The callback runs during a call, which the drop must wait for. */
+static int
+drop_and_interrupt(void *client)
+{
+    CHECK_STATUS(kiln_client_drop(client), KILN_TIMEOUT);
+    return 1;
+}
+
+static int
+interrupt(void *count)
+{
+    return ++*(int *)count;
+}
+
+static void
+a_call_can_be_interrupted_and_delays_a_drop(void)
+{
+    const kiln_client_options options = {.size = sizeof(options), .timeout_ms = 20};
+    kiln_client *client = created("db"), *dropper;
+    int count = 0;
+
+    MUST(kiln_client_open(test_path("db"), &options, &dropper));
+    kiln_interrupt_set(drop_and_interrupt, dropper);
+    CHECK_STATUS(kiln_client_sql(client, ENDLESS, NULL, 0, NULL, NULL), KILN_CANCELED);
+    kiln_interrupt_set(interrupt, &count);
+    for (int n = 1; n <= 2; n++) { /* the first call must have restored the callback */
+        CHECK_STATUS(kiln_client_sql(client, ENDLESS, NULL, 0, NULL, NULL), KILN_CANCELED);
+        CHECK_EQ(count, n);
+    }
+    kiln_interrupt_set(NULL, NULL);
+    MUST(key_use(dropper, "1", &(kiln_client_call){.size = sizeof(brief), .timeout_ms = 60000}));
+    kiln_client_close(dropper);
+    kiln_client_close(client);
+}
+
+static void
+the_timeout_ends_waits_and_work(void)
+{
+    kiln_db *db;
+    kiln_client *client = attached(KILN_FULL, &db);
+    kiln_txn *txn;
+
+    REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+    CHECK_STATUS(key_use(client, "1", &brief), KILN_TIMEOUT);
+    CHECK_STATUS(key_use(client, NULL, NULL), KILN_CONFLICT);
+    kiln_txn_abort(txn);
+    CHECK_STATUS(kiln_client_sql(client, ENDLESS, NULL, 0, &brief, NULL), KILN_TIMEOUT);
+    CHECK_HAS(kiln_client_error()->text, "the call's timeout");
+    CHECK_STATUS(key_use(client, NULL,
+                         &(kiln_client_call){
+                             .size = sizeof(brief), .flags = KILN_CLIENT_STALE, .node = "a:1"}),
+                 KILN_INVALID);
+    kiln_client_close(client);
+    CHECK_OK(kiln_close(db));
+}
+
+/* The database's own commits would not wait for the sync that fails here. */
+static void
+a_write_is_synced_or_in_doubt(void)
+{
+    kiln_db *db;
+    kiln_client *client = attached(KILN_LAZY, &db);
+
+    MUST(key_use(client, "1", NULL));
+    ftk_fault_arm(FTK_FAULT_SYNC, 1, UINT32_MAX);
+    CHECK_STATUS(key_use(client, "2", NULL), KILN_IN_DOUBT);
+    ftk_fault_disarm();
+    CHECK_STATUS(key_use(client, "3", NULL), KILN_FAILED);
+    kiln_client_close(client);
+    (void)kiln_close(db);
+}
+
+static void
+the_two_last_errors_stay_apart(void)
+{
+    kiln_client *client = created("db");
+    kiln_client_cursor *cursor;
+    kiln_db *db;
+
+    CHECK_STATUS(kiln_open(test_path("none"), NULL, &db), KILN_NOTFOUND);
+    CHECK_STATUS(kiln_client_sql(client, "SELEKT", NULL, 0, NULL, NULL), KILN_INVALID);
+    CHECK_STATUS(kiln_client_sql_open(client, "SELEKT", NULL, 0, NULL, &cursor), KILN_INVALID);
+    CHECK_STATUS(kiln_client_create(client, 0, 0), KILN_EXISTS);
+    CHECK_STATUS(key_use(client, NULL, NULL), KILN_CONFLICT);
+    kiln_client_close(client);
+    CHECK_EQ(kiln_error_last()->status, KILN_NOTFOUND);
+    CHECK_HAS(kiln_error_last()->text, "none");
+    CHECK_STATUS(kiln_cache_limit(1), KILN_INVALID);
+    CHECK_EQ(kiln_client_error()->status, KILN_CONFLICT);
+    CHECK_HAS(kiln_client_error()->text, "KEYEXPECT");
+}
+
+static void
+a_forked_child_cannot_use_the_parents_database(void)
+{
+    kiln_client *client = created("db"), *own;
+    const char *path = test_path("db");
+    int status = -1;
+    pid_t child = fork();
+
+    if (child == 0) {
+        bool refused = key_use(client, "1", NULL) == KILN_STATE &&
+                       kiln_client_drop(client) == KILN_STATE &&
+                       kiln_client_open(path, NULL, &own) == KILN_INUSE;
+
+        kiln_client_close(client);
+        _exit(!refused);
+    }
+    CHECK(waitpid(child, &status, 0) == child && status == 0);
+    MUST(key_use(client, "1", NULL));
+    kiln_client_close(client);
+}
+
+/* A read never fails with a doubt, and leaks nothing. */
+static ftk_status
+read_try(void *path)
+{
+    kiln_client *client;
+    kiln_status status = kiln_client_open(path, NULL, &client);
+
+    if (status == KILN_OK)
+        status = key_use(client, NULL, NULL);
+    CHECK(status == KILN_OK || status == KILN_NOMEM);
+    kiln_client_close(client);
+    return status;
+}
+
+static void
+a_read_survives_each_failed_allocation(void)
+{
+    kiln_client *client = created("db");
+    char *path = strdup(test_path("db"));
+
+    MUST(key_use(client, "1", NULL));
+    test_each_fault(FTK_FAULT_ALLOC, read_try, path);
+    kiln_client_close(client);
+    free(path);
+}
+
+TEST_MAIN("client_local", TEST(a_mistyped_address_is_no_directory),
+          TEST(only_create_makes_the_directory_of_the_open),
+          TEST(clients_share_a_directory_under_any_name),
+          TEST(a_drop_removes_only_its_own_database), TEST(an_open_cursor_keeps_its_database),
+          TEST(threads_open_create_drop_and_close_together),
+          TEST(a_call_can_be_interrupted_and_delays_a_drop), TEST(the_timeout_ends_waits_and_work),
+          TEST(a_write_is_synced_or_in_doubt), TEST(the_two_last_errors_stay_apart),
+          TEST(a_forked_child_cannot_use_the_parents_database),
+          TEST(a_read_survives_each_failed_allocation))
