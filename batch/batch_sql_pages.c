@@ -25,6 +25,7 @@ struct session {
     kiln_sql *sql;
     char table[SQL_NAME_BYTES];
     kiln_container container;
+    bool declared; /* see struct sql_survey */
 };
 
 static int
@@ -78,7 +79,7 @@ survey_impose(struct session *session, struct ftk_span bytes)
 {
     struct ftk_buffer *nodes = &session->step->items;
     struct ftk_reader reader = {.left = bytes};
-    struct sql_survey survey = {0};
+    struct sql_survey survey = {.declared = session->declared};
     ftk_status rc;
 
     ftk_buffer_clear(nodes);
@@ -145,7 +146,7 @@ columns_reply(struct session *session)
         FTK_TRY(FTK_FAIL(FTK_NOMEM, "out of memory for the columns of a table"));
     while (sql_table_column(session->sql, session->table, count, &column))
         count++;
-    resp_array(out, 3);
+    resp_array(out, 3 + session->declared);
     resp_text(out, container);
     resp_text(out, declaration);
     resp_array(out, count);
@@ -155,6 +156,8 @@ columns_reply(struct session *session)
         resp_integer(out, column.repeated ? KILN_GROUP : column.type);
         resp_integer(out, column.field);
     }
+    if (session->declared)
+        resp_integer(out, session->container);
 out:
     sqlite3_free(declaration);
     return rc;
@@ -169,7 +172,8 @@ batch__sql_table_run(struct batch_step *step)
 
     FTK_TRY(session_open(&session));
     FTK_TRY(table_take(&session, step->arguments[0]));
-    if (batch__is_word(action, "COLUMNS"))
+    session.declared = batch__is_word(action, "DECLARED");
+    if (session.declared || batch__is_word(action, "COLUMNS"))
         rc = columns_reply(&session);
     else if (batch__is_word(action, "FEW"))
         rc = survey_reply(&session, SQL_SURVEY_FEW);
@@ -177,10 +181,8 @@ batch__sql_table_run(struct batch_step *step)
         rc = survey_reply(&session, SQL_SURVEY_SAMPLE);
     else if (batch__is_word(action, "ALL"))
         rc = survey_reply(&session, SQL_SURVEY_ALL);
-    else if (batch__is_word(action, "NUMBER"))
-        resp_integer(step->out, session.container);
     else
-        rc = FTK_FAIL(FTK_INVALID, "the action is FEW, SAMPLE, ALL, COLUMNS or NUMBER");
+        rc = FTK_FAIL(FTK_INVALID, "the action is FEW, SAMPLE, ALL, COLUMNS or DECLARED");
 out:
     kiln_sql_close(session.sql);
     return rc;
@@ -331,6 +333,8 @@ batch__sql_page_run(struct batch_step *step)
     if (!list.paged)
         return FTK_FAIL(FTK_INVALID, "PAGE must precede this operation");
     FTK_TRY(session_open(&session));
+    session.declared = surveys.left.size > 0 && surveys.left.bytes[0] == 0;
+    (void)ftk_reader_span(&surveys, session.declared);
     while (surveys.left.size > 0) {
         FTK_TRY(table_take(&session, partition_span_get(&surveys)));
         FTK_TRY(survey_impose(&session, partition_span_get(&surveys)));

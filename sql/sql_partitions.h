@@ -33,6 +33,7 @@ struct sql_survey_node {
 struct sql_survey {
     struct sql_survey_node *nodes;
     uint32_t count;
+    bool declared; /* a CREATE TABLE takes precedence, as in a database without partitions */
 };
 
 /* Strings are borrowed from the session. */

@@ -223,7 +223,7 @@ sql_table_load_from(struct sql_table *table, const struct sql_survey *survey)
         return KILN_OK;
     table->key_column = -1;
     SQL_TRY(sql_read(sql));
-    if (survey == NULL)
+    if (survey == NULL || survey->declared)
         SQL_TRY(declared_load(table));
     table->inferred = table->declaration == NULL;
     for (uint32_t i = 0; i < table->column_count; i++)

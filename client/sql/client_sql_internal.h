@@ -38,6 +38,7 @@ struct remote_table {
     const char *declaration;
     struct remote_column *columns;
     uint32_t column_count;
+    bool collated;             /* CREATE TABLE has given a column a collation */
     const char *rowid;         /* a name of the record id that no column hides */
     int key_column;            /* the partition key; -1: none */
     struct client_guard guard; /* empty if the map lacks the container */

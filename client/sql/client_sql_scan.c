@@ -293,7 +293,8 @@ condition_add(struct scan *scan, sqlite3_index_info *info, int number)
     type = type_of(scan, condition->column);
     if ((type != 0 && type != KILN_TEXT && type != KILN_DATETIME) || !has_operand(offered->op) ||
         is_search(offered->op) ||
-        sqlite3_stricmp(collation, type == KILN_DATETIME ? SQL_TIME_COLLATION : "BINARY") == 0)
+        (!scan->table->collated &&
+         sqlite3_stricmp(collation, type == KILN_DATETIME ? SQL_TIME_COLLATION : "BINARY") == 0))
         return FTK_OK;
     return ftk_strdup(collation, &condition->collation);
 }

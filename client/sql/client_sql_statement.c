@@ -222,7 +222,8 @@ running_compile(struct client_sql *sql, bool fully)
 {
     ftk_status rc;
 
-    FTK_TRY(client_sql_split(sql, fully));
+    /* A partial aggregate would lose the collation of its column. */
+    FTK_TRY(client_sql_split(sql, fully && (sql->tables == NULL || !sql->tables->collated)));
     if (sql->split.partial_count > 0)
         FTK_TRY(client_sql_table_register(sql->tables));
     if (sql->split.kind != SPLIT_NONE)

@@ -136,11 +136,24 @@ rowid_name(const struct remote_table *table)
     return NULL;
 }
 
-/* Take the reply to SQLTABLE ... COLUMNS. */
+static bool
+has_collation(const char *declaration)
+{
+    for (struct sql_token at = sql_token_at(declaration); at.kind != SQL_END;
+         at = sql_token_after(at))
+        if (sql_token_is(at, "COLLATE") &&
+            !sql_token_is(sql_token_after(at), "\"" SQL_TIME_COLLATION "\""))
+            return true;
+    return false;
+}
+
+/* Take the reply to SQLTABLE ... COLUMNS or DECLARED. */
 static ftk_status
 columns_take(struct remote_table *table, struct ftk_span bytes)
 {
+    bool partitioned = table->sql->reading->call->map->partitioned;
     const struct partition_container *container;
+    struct partition_container numbered = {0};
     const kiln_reply *list;
     ftk_status rc;
 
@@ -151,12 +164,17 @@ columns_take(struct remote_table *table, struct ftk_span bytes)
     table->column_count = 0;
     table->key_column = -1;
     FTK_TRY(client_reply_parse(bytes, &table->described));
-    if (table->described->count != 3)
+    if (table->described->count != (partitioned ? 3 : 4))
         FTK_TRY(client_answer_malformed());
     table->declaration = table->described->elements[1].data;
+    table->collated = has_collation(table->declaration);
     list = &table->described->elements[2];
     container = partition_container_find(&table->sql->schema,
                                          client_reply_span(&table->described->elements[0]));
+    if (!partitioned) {
+        numbered.id = (uint32_t)table->described->elements[3].integer;
+        container = &numbered;
+    }
     FTK_TRY(FTK_NEW_ARRAY(&table->columns, list->count + 1));
     for (; table->column_count < list->count; table->column_count++) {
         const kiln_reply *column = list->elements[table->column_count].elements;
@@ -168,7 +186,7 @@ columns_take(struct remote_table *table, struct ftk_span bytes)
         if (container != NULL && container->key != 0 && container->key == column[2].integer)
             table->key_column = (int)table->column_count;
     }
-    if (container != NULL && container->id != 0)
+    if (container != NULL)
         client_guard_init(&table->guard, container, NULL);
     table->rowid = rowid_name(table);
     if (table->rowid == NULL)
@@ -282,15 +300,22 @@ out:
 static ftk_status
 columns_ask(struct remote_table *table)
 {
+    bool partitioned = table->sql->reading->call->map->partitioned;
     struct ftk_span words[] = {client_text_span("SQLTABLE"), client_text_span(table->name),
-                               client_text_span("COLUMNS"), ftk_buffer_span(&table->survey)};
+                               client_text_span(partitioned ? "COLUMNS" : "DECLARED"),
+                               ftk_buffer_span(&table->survey)};
     struct client_partitions first = {{1}};
     struct ftk_span guard[CLIENT_GUARD_WORDS];
     struct client_answers answers;
     struct ftk_buffer bytes = {0};
     ftk_status rc;
 
-    FTK_TRY(client_ask(table->sql->reading, &first, words, 4, NULL, &answers));
+    rc = client_ask(table->sql->reading, &first, words, 4, NULL, &answers);
+    if (rc == FTK_INVALID && !partitioned)
+        rc = FTK_FAIL(FTK_TOOBIG,
+                      "the statement exceeds the 8 MiB or 5 seconds of one request, and "
+                      "the node cannot read it in pages; use LIMIT, or upgrade the node");
+    FTK_TRY(rc);
     client_reply_write(client_answer(&answers, 0), (struct resp_out){&bytes, true});
     FTK_TRY(ftk_buffer_status(&bytes));
     FTK_TRY(columns_take(table, ftk_buffer_span(&bytes)));
@@ -427,25 +452,6 @@ out:
     return rc;
 }
 
-/* Only the map of a partitioned database has the numbers that a guard needs.  A node of an older
- * release refuses this request, and the table then has no guard. */
-static ftk_status
-guard_ask(struct remote_table *table)
-{
-    struct ftk_span words[] = {client_text_span("SQLTABLE"), client_text_span(table->name),
-                               client_text_span("NUMBER"), client_text_span("")};
-    struct client_answers answers;
-    ftk_status rc = client_ask(table->sql->reading, NULL, words, 4, NULL, &answers);
-
-    if (rc == FTK_OK)
-        client_guard_init(
-            &table->guard,
-            &(struct partition_container){.id = (uint32_t)client_answer(&answers, 0)->integer},
-            NULL);
-    client_answers_release(&answers);
-    return rc == FTK_INVALID ? FTK_OK : rc;
-}
-
 static ftk_status
 table_add(struct client_sql *sql, const char *name)
 {
@@ -461,9 +467,10 @@ table_add(struct client_sql *sql, const char *name)
     table->kind = sqlite3_stricmp(name, "kiln_each") == 0     ? REMOTE_EACH
                   : sqlite3_stricmp(name, "kiln_schema") == 0 ? REMOTE_SCHEMA
                                                               : REMOTE_RECORDS;
-    FTK_TRY(table->kind != REMOTE_RECORDS          ? builtin_load(table)
-            : sql->reading->call->map->partitioned ? cache_load(table)
-                                                   : guard_ask(table));
+    if (table->kind != REMOTE_RECORDS)
+        FTK_TRY(builtin_load(table));
+    else if (sql->reading->call->map->partitioned)
+        FTK_TRY(cache_load(table));
     if (table->declaration == NULL)
         rc = table_survey(table, SURVEY_SAMPLE, &changed);
 out:
@@ -544,6 +551,8 @@ void
 client_sql_surveys_write(const struct client_sql *sql, const struct remote_table *only,
                          struct ftk_buffer *bytes)
 {
+    if (!sql->reading->call->map->partitioned)
+        ftk_buffer_u8(bytes, 0); /* as DECLARED; a node that would ignore this refuses it */
     for (const struct remote_table *table = sql->tables; table != NULL; table = table->next) {
         if (table->kind != REMOTE_RECORDS || (only != NULL && table != only))
             continue;

@@ -402,7 +402,7 @@ values_check(void)
 static void
 names_check(void)
 {
-    static const char *const names[] = {"unused", "b",    "a",    "ab",      "1",
+    static const char *const names[] = {"unused", "b",    "ab",   "a",       "1",
                                         "2",      "a::b", "a(x)", "\xc3\xa9"};
     static const char *const statements[] = {
         "SELECT :a, :b, :a, :ab",
@@ -426,7 +426,7 @@ names_check(void)
     outcome_check("SELECT :a, :a", values, 2, NULL, NULL);
     outcome_check("SELECT :a", NULL, 0, names, "INVALID the parameter :a has no value");
     outcome_check("SELECT :A", values, 3, names, "INVALID the parameter :A has no value");
-    outcome_check("SELECT :a, ?", values, 3, names,
+    outcome_check("SELECT :b, ?", values, 3, names,
                   "INVALID the parameter ? has no value: parameter 2 has no name, but the values "
                   "are given by name");
     outcome_check(
@@ -503,6 +503,34 @@ writes_check(void)
     }
 }
 
+/* The first statement exceeds one reply, so a replicated database serves the second in pages. */
+static void
+declarations_check(void)
+{
+    static const char *const statements[] = {
+        "SELECT * FROM d",
+        "SELECT min(s), max(s), count(DISTINCT s) FROM d",
+        "SELECT id FROM d WHERE s = 'ADA' ORDER BY id",
+        "SELECT a.id, b.id FROM d a JOIN d b ON a.s > b.s COLLATE BINARY ORDER BY 1, 2",
+        "SELECT id FROM d WHERE \"j.k\" = 1 AND day > '2024' ORDER BY s DESC, id LIMIT 2",
+        "SELECT * FROM kiln_schema ORDER BY name",
+        "SELECT nevr FROM d"};
+    struct ftk_buffer wanted = {0};
+
+    same_check("CREATE TABLE d(never INT, s TEXT COLLATE NOCASE, id INTEGER PRIMARY KEY, j JSON, "
+               "day DATE, tags TEXT ARRAY)");
+    same_check(
+        "INSERT INTO d(id, s, j, day, tags) VALUES (9, 'ada', '{\"k\":1}', '2024-02-01', '[\"a\"]'), "
+        "(3, 'Bob', NULL, NULL, NULL), (5, 'Ada', '{\"k\":1}', '2025-01-01', NULL), (6, 'Zed', NULL, NULL, NULL)");
+    for (size_t i = 0; i < COUNT(statements); i++) {
+        ftk_buffer_clear(&wanted);
+        reference_print(statements[i], NULL, 0, NULL, &wanted);
+        outcome_check(text("SELECT zeroblob(3000000) FROM t LIMIT 3; %s", statements[i]), NULL, 0,
+                      NULL, (const char *)wanted.bytes);
+    }
+    ftk_buffer_release(&wanted);
+}
+
 static void
 every_target_equals_an_embedded_session(void)
 {
@@ -512,6 +540,7 @@ every_target_equals_an_embedded_session(void)
     values_check();
     names_check();
     writes_check();
+    declarations_check();
     targets_close();
 }
 

@@ -150,7 +150,7 @@ partition_run(const struct client_request *request)
     world.requests++;
     world.asked |= 1U << request->partition;
     if ((int)request->partition == world.down)
-        return client__reply_error("TIMEOUT " CLIENT_UNSERVED "partition %d", world.down);
+        return client__reply_error("TIMEOUT no node served partition %d", world.down);
     if (paged && takes_too_long(request))
         return client__reply_error("TIMEOUT the request exceeds the time limit");
     memcpy(words.at, request->arguments, request->count * sizeof(*words.at));
