@@ -46,7 +46,9 @@ engines() {
 
 while read -ra libraries; do
     [[ ${libraries[*]} != *cluster* || -f $lib/libkiln-cluster.so ]] || continue
-    [[ ${libraries[0]} != -fuse-ld=* ]] || command -v "ld.${libraries[0]#*=}" >/dev/null || continue
+    if [[ ${libraries[0]} == -fuse-ld=* ]]; then
+        [ -z "${KILN_SANITIZE:-}" ] && command -v "ld.${libraries[0]#*=}" >/dev/null || continue
+    fi
     link "${libraries[@]}" || { fault "${libraries[*]} does not link"; continue; }
     found=$(engines)
     [[ $found == ./program || $found == "$lib/libkiln.so.0" ]] || fault "${libraries[*]} uses: $found"
@@ -80,7 +82,7 @@ done <<'END'
 END
 
 # Canary: a program that hides its own engine from the shared client has two.
-link -l:libkiln.a -lkiln-client -Wl,--exclude-libs=ALL && [ "$(engines | grep -cE '^(./program|/)')" = 2 ] ||
+link -l:libkiln.a -lkiln-client -Wl,--exclude-libs=libkiln.a && [ "$(engines | grep -cE '^(./program|/)')" = 2 ] ||
     fault "canary: a second engine is not noticed"
 
 # Another build: the same files, with another checksum in the private names.

@@ -36,9 +36,10 @@ for source in "$KILN_SRC"/examples/*.c "$KILN_SRC"/examples/*.cc; do
     [ "$name" = first ] && [ "$(cat first.out)" != Oslo ] && fault "first does not print Oslo"
 done
 
-# The client exports only its own functions, so it links together with libkiln.
+# The client exports only its own functions, so it links together with libkiln.  Its archive also
+# has the engine, as the member kiln.o.
 for library in "$KILN_BUILD"/lib/libkiln-client.{a,so}; do
-    nm -g --defined-only "$library" | awk 'NF == 3 && $2 != "A" && $3 !~ /^kiln_client_/' | grep . &&
+    nm -Ag --defined-only "$library" | grep -v -e ':kiln\.o:' -e ' A ' -e ' kiln_client_' &&
         fault "$library exports other symbols"
 done
 ${KILN_CC:-gcc} $sanitize -I"$KILN_SRC/include" -o both "$KILN_SRC/examples/orders.c" -u kiln_open \
