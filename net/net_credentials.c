@@ -179,31 +179,3 @@ net_address_split(const char *address, char host[NET_ADDRESS_MAX], int *port_out
     *port_out = (int)port;
     return FTK_OK;
 }
-
-static bool
-begins(const char *text, const char *start)
-{
-    return strncmp(text, start, strlen(start)) == 0;
-}
-
-ftk_status
-net_auth_check(const char *address, const char *user, const char *error)
-{
-    /* A node that waits to join has no users yet, and gives its identity to anyone. */
-    if (error == NULL || begins(error, "NOTMEMBER"))
-        return FTK_OK;
-    if (begins(error, "WRONGPASS"))
-        return FTK_FAIL(FTK_INVALID, "%s rejected the %spassword", address,
-                        user != NULL ? "user or the " : "");
-    if (user == NULL && begins(error, "ERR AUTH <password> called without"))
-        return FTK_FAIL(FTK_INVALID,
-                        "%s has no default password: give --user or KILN_USER, or no password if "
-                        "the cluster has no users",
-                        address);
-    if (begins(error, "TRYAGAIN") || begins(error, "CLUSTERDOWN") ||
-        begins(error, "ERR max number of clients"))
-        return FTK_FAIL(FTK_IO, "%s: %s", address, error);
-    if (begins(error, "ERR unknown command"))
-        return FTK_FAIL(FTK_INVALID, "%s is not the client address of a kilnd", address);
-    return FTK_FAIL(FTK_INVALID, "%s: %s", address, error);
-}

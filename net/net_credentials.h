@@ -45,8 +45,4 @@ void net_credentials_release(struct net_credentials *credentials);
 /* "host:port" or "[host]:port".  errors: FTK_INVALID. */
 ftk_status net_address_split(const char *address, char host_out[NET_ADDRESS_MAX], int *port_out);
 
-/* Check the reply to AUTH.  `error` is its text if it is an error, and otherwise NULL.
- * errors: FTK_IO (a retry may succeed), FTK_INVALID. */
-ftk_status net_auth_check(const char *address, const char *user, const char *error);
-
 #endif

@@ -101,7 +101,7 @@ os_failure(int os_errno)
 {
     if (os_errno == 0)
         return FTK_FAIL(FTK_IO, "the node closed the connection");
-    return FTK_FAIL_OS(FTK_IO, os_errno, "the connection failed");
+    return FTK_FAIL_OS(FTK_IO, os_errno, "%s", strerror(os_errno));
 }
 
 static void

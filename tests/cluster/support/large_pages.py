@@ -12,7 +12,7 @@ DATABASES = {"whole": (), "parts": ("PARTITIONS", 3, "COPIES", 1)}
 def rows_of(database, *words, after=()):
     rows, position, pages = [], b"", 0
     while pages == 0 or position:
-        reply = client.ask("KILN.TXN", database, *words, 1000, position, *after)
+        reply = client.ask("KILN.TXN", database, *words, len(SIZES), position, *after)
         assert isinstance(reply, list), (database, words, reply)
         position, page = reply[0]
         rows += map(json.loads, page)
