@@ -397,7 +397,7 @@ follow(struct client_channel *channel, uint32_t partition, uint64_t patience_ms,
     for (;;) {
         struct route_view view;
         uint64_t start_ms;
-        bool has_worked;
+        bool was_reached = channel->reached, was_connected;
         uint32_t node;
         ftk_status rc;
 
@@ -408,7 +408,11 @@ follow(struct client_channel *channel, uint32_t partition, uint64_t patience_ms,
         start_ms = client__now_ms();
         channel->waited_ms += start_ms - since_ms;
         channel->outcome = ROUTE_RESULT;
-        if ((rc = attempt(context)) == FTK_OK)
+        channel->reached = channel->connection != NULL;
+        rc = attempt(context);
+        was_connected = channel->reached;
+        channel->reached |= was_reached;
+        if (rc == FTK_OK)
             return rc;
         abandon(channel);
         if (!client_channel_may_retry(channel))
@@ -418,9 +422,10 @@ follow(struct client_channel *channel, uint32_t partition, uint64_t patience_ms,
         (void)route_reply(&route, &view, node, channel->outcome, channel->named);
         ftk_mutex_unlock(&client->mutex);
         since_ms = view.now_ms;
-        has_worked = attempt != question_put && channel->outcome != ROUTE_UNSENT &&
-                     since_ms - start_ms > WORKING_MS;
-        channel->waited_ms += has_worked ? patience_ms / RESTARTS_MAX : since_ms - start_ms;
+        if (attempt != question_put && was_connected && since_ms - start_ms > WORKING_MS)
+            channel->waited_ms += patience_ms / RESTARTS_MAX;
+        else
+            channel->waited_ms += since_ms - start_ms;
         if (channel->waited_ms >= patience_ms ||
             (!channel->reached && route.failures >= group.count) ||
             (channel->continues != NULL && !channel->continues(channel->context)))

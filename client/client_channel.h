@@ -82,7 +82,7 @@ void client_channel_close(struct client_channel *channel);
  * ROUTE_ERROR.
  *
  * It gives up after `patience_ms`, or at once if no member has ever been reachable.  An attempt
- * that has worked for over a second uses only a twentieth of the patience.
+ * that was connected for over a second uses only a twentieth of the patience.
  */
 ftk_status client_channel_run(struct client_channel *channel, uint32_t partition,
                               uint64_t patience_ms, ftk_status (*attempt)(void *context));

@@ -4,10 +4,12 @@ import socket
 import socketserver
 import subprocess
 import threading
+import time
 
 from hosted_databases import BIN, NODES, expect, start
 
 DIE = b""  # run the command, and close the connection instead of replying
+SLOW = b"-TRYAGAIN after two seconds\r\n"
 SCRIPT: dict[bytes, list[bytes]] = {}  # the next replies to the commands that contain the key
 SEEN: list[tuple[str, bytes]] = []
 
@@ -39,6 +41,7 @@ class Front(socketserver.StreamRequestHandler):
             far.sendall(request)
             real = message_read(back)
             reply = real if reply is None else reply
+        time.sleep(2 if reply is SLOW else 0)
         self.wfile.write(reply)
         return reply
 
@@ -82,6 +85,8 @@ def check_shells():
     kiln(0, b"WRITE", [], "record", "put", url, "p", "{}", "--create")
     expect(len(kiln(0, b"WRITE", [DIE], "record", "put", url, "p", "{}")[1]), 2)
     expect(kiln(0, b"READ", [], "count", url, "p")[0], "2\n")
+    # An attempt that runs for longer than the timeout is still repeated.
+    expect(kiln(0, b"READ", [SLOW], "count", url, "p", "--timeout", "1s")[0], "2\n")
     said, sent = kiln(1, b" put ", [DIE], "shell", url, "--keep-going",
                       stdin="begin\nrecord put p {}\nrecord put p {}\ncommit\n")
     expect((said.count("transaction is lost"), len(sent)), (3, 1))

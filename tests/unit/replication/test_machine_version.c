@@ -4,6 +4,7 @@
 #include "replication/machine/machine.h"
 #include "replication/machine/machine_format.h"
 #include "replication/store/store.h"
+#include "tests/sim/cluster/store_memory.h"
 #include "tests/support/test.h"
 
 static ftk_status
