@@ -7,6 +7,7 @@
  * flight alone, which keeps the order of changes to one key or record.
  */
 #include "client/client_internal.h"
+#include "client/client_stream.h"
 #include "ftk/mem.h"
 
 enum {
@@ -228,7 +229,7 @@ loader_leave(kiln_client_loader *loader, ftk_status status)
     return client__leave(loader->error.status);
 }
 
-/* The container may be newer than the loader's map. */
+/* The container or its partition key may be newer than the loader's map. */
 static ftk_status
 map_renew(kiln_client_loader *loader)
 {
@@ -256,7 +257,9 @@ operation_add(kiln_client_loader *loader, const struct batch_operation *operatio
     if (!operation->writes || operation->scope > BATCH_BY_RECORDS)
         return FTK_FAIL(FTK_INVALID, "a loader takes only writes of keys and records");
     rc = client__divide(&loader->divider, operation, words);
-    if (rc == FTK_NOTFOUND && loader->error.status == FTK_OK && (rc = map_renew(loader)) == FTK_OK)
+    /* After any other error of a LOAD, some of its records may have been taken. */
+    if ((rc == FTK_NOTFOUND || (operation->scope == BATCH_BY_JSON && client_map_may_cause(rc))) &&
+        loader->error.status == FTK_OK && (rc = map_renew(loader)) == FTK_OK)
         rc = client__divide(&loader->divider, operation, words);
     return rc;
 }

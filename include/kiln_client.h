@@ -100,8 +100,8 @@ static inline void kiln_client_options_init(kiln_client_options *options) { KILN
 KILN_API kiln_status kiln_client_open(const char *target, const kiln_client_options *options,
                                       kiln_client **client_out);
 /*
- * Create a client for a database from kiln_open or kiln_node_db.  The client never creates, drops or
- * closes it.  Close the client first.
+ * Create a client for a database from kiln_open or kiln_node_db.  The client never creates, drops
+ * or closes it.  Close the client first.
  *
  * errors: KILN_STATE (the program has a second copy of the engine), KILN_INVALID, KILN_NOMEM.
  */
@@ -227,8 +227,9 @@ KILN_API kiln_status kiln_client_split(kiln_client *client, const kiln_client_ba
 
 /*
  * Run SQL statements, as KILN.SQL does.  On a partitioned database they can only read.  A parameter
- * has type KILN_TEXT, KILN_BYTES, KILN_INT, KILN_BOOL or KILN_DOUBLE; type 0 is NULL.  The reply
- * has a map of `columns`, `rows`, `changes` and `last_id` for each statement.
+ * has type KILN_TEXT, KILN_BYTES, KILN_INT, KILN_BOOL, KILN_DOUBLE or KILN_DATETIME, which is bound
+ * as text; type 0 is NULL.  The reply has a map of `columns`, `rows`, `changes` and `last_id` for
+ * each statement.
  */
 KILN_API kiln_status kiln_client_sql(kiln_client *client, const char *text,
                                      const kiln_item *parameters, size_t count,
@@ -237,14 +238,19 @@ KILN_API kiln_status kiln_client_sql(kiln_client *client, const char *text,
 /*
  * Read the rows of one SQL statement in pages.  The result may have any size.  The arguments are
  * those of kiln_client_sql, and are copied.  The timeout applies to the open and to each page.  A
- * cursor is for one thread at a time, and holds nothing on the nodes.  In the process it holds a
- * reader.  Close it before its client.
+ * cursor is for one thread at a time.  It holds nothing on the nodes, and one snapshot of a database
+ * in this process.  docs/sql.md says what a long result sees.  Close it before its client.
+ *
+ * The open reads the first page, so it returns most errors.  A text that writes, or a call with
+ * KILN_CLIENT_PARTITION, is one request: it may take 5 seconds and return 8 MiB.
  *
  * With KILN_CLIENT_WRITE the statement may write, and has committed when the call returns.  A text
  * without parameters may then have several statements.  They are one transaction, and the rows are
  * those of the last.
  *
- * errors: KILN_READONLY (the statement writes), KILN_INVALID (it is malformed, or not alone).
+ * errors: KILN_READONLY (it writes without KILN_CLIENT_WRITE, or the database is partitioned),
+ * KILN_INVALID (it is malformed, empty or not alone; a value is missing or extra), KILN_STATE
+ * (BEGIN, COMMIT or ROLLBACK), KILN_TOOBIG.
  */
 KILN_API kiln_status kiln_client_sql_open(kiln_client *client, const char *text,
                                           const kiln_item *parameters, size_t count,
@@ -253,6 +259,7 @@ KILN_API kiln_status kiln_client_sql_open(kiln_client *client, const char *text,
 /*
  * The next page, of about 1 MiB.  It is a map of `columns`, `rows`, `more` (0 in the last page),
  * `changes`, `last_id`, and the totals so far of `requests` to partitions and `rows_received`.
+ * `last_id` is 0 if `changes` is 0.  The last page may have no rows.
  *
  * errors: those of the statement, which end it; KILN_STATE (it has ended).
  */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One program on every kind of target.  Each step has one expected outcome, so all targets must give
- * the same replies, statuses and messages.
+ * One program on every kind of target.  Each step has one expected outcome, so all targets must
+ * give the same replies, statuses and messages.
  */
 #include <inttypes.h>
 #include <stdio.h>

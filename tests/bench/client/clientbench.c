@@ -5,8 +5,8 @@
  *
  *     clientbench DIRECTORY [GETS [ROUNDS]]
  *
- * A get through kiln.h begins a reader, gets and ends the reader.  A get through the client builds a
- * batch, runs it and frees the reply.  Each side has its own database, with the same contents.
+ * A get through kiln.h begins a reader, gets and ends the reader.  A get through the client builds
+ * a batch, runs it and frees the reply.  Each side has its own database, with the same contents.
  * The rows fit the processor's cache, so that cache misses do not hide the cost of the client.
  */
 #include <kiln_client.h>

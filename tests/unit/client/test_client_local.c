@@ -258,6 +258,8 @@ a_call_can_be_interrupted_and_delays_a_drop(void)
 static void
 the_timeout_ends_waits_and_work(void)
 {
+    const kiln_client_call at_node = {
+        .size = sizeof(at_node), .flags = KILN_CLIENT_STALE, .node = "a:1"};
     kiln_db *db;
     kiln_client *client = attached(KILN_FULL, &db);
     kiln_txn *txn;
@@ -268,10 +270,7 @@ the_timeout_ends_waits_and_work(void)
     kiln_txn_abort(txn);
     CHECK_STATUS(kiln_client_sql(client, ENDLESS, NULL, 0, &brief, NULL), KILN_TIMEOUT);
     CHECK_HAS(kiln_client_error()->text, "the call's timeout");
-    CHECK_STATUS(key_use(client, NULL,
-                         &(kiln_client_call){
-                             .size = sizeof(brief), .flags = KILN_CLIENT_STALE, .node = "a:1"}),
-                 KILN_INVALID);
+    CHECK_STATUS(key_use(client, NULL, &at_node), KILN_INVALID);
     kiln_client_close(client);
     CHECK_OK(kiln_close(db));
 }
