@@ -2,7 +2,6 @@
 """Three nodes in one process."""
 import contextlib
 import io
-import os
 import queue
 import socket
 import subprocess

@@ -1,0 +1,303 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The same cases for every kind of database, through kiln.connect() and kiln.aio.connect().
+
+The oracle is a Database in memory: its sql() and its Container.
+"""
+import asyncio
+import inspect
+import math
+import os
+import pathlib
+import subprocess
+import tempfile
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from datetime import date, datetime, timedelta, timezone
+
+import kiln
+from kiln import Batch
+from test_cluster import free_addresses
+
+TIMEOUT = 120
+COUNTING = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) "
+MOMENT = datetime(2024, 2, 29, 13, 5, 0, 250001, timezone(timedelta(hours=2, seconds=1)))
+shared = {}
+
+
+def setUpModule():
+    shared["work"] = work = pathlib.Path(unittest.enterModuleContext(tempfile.TemporaryDirectory()))
+    shared["address"], peer, embedded = free_addresses(3)
+    program = os.path.dirname(os.environ["KILN_LIBRARY"]) + "/../bin/kilnd"
+    server = unittest.enterModuleContext(subprocess.Popen(
+        [program, "--new", "--dir", work / "kilnd", "--listen", shared["address"],
+         "--peer-listen", peer], stderr=subprocess.DEVNULL))
+    unittest.addModuleCleanup(server.kill)
+    shared["node"] = unittest.enterModuleContext(
+        kiln.open_node(work / "node", embedded, found=True, timeout=TIMEOUT))
+
+
+class Blocking:
+    """Presents an object of kiln.aio with the interface of its synchronous counterpart."""
+
+    def __init__(self, runner, target):
+        self.runner, self.target = runner, target
+
+    def wrap(self, result):
+        if asyncio.iscoroutine(result):
+            result = self.runner.get_loop().run_until_complete(result)
+        return Blocking(self.runner, result) if type(result).__module__ == "kiln.aio" else result
+
+    def __getattr__(self, name):
+        member = getattr(self.target, name)
+        return (lambda *a, **k: self.wrap(member(*a, **k))) if callable(member) else member
+
+    def __iter__(self):
+        async def collect():
+            return [each async for each in self.target]
+        return iter(self.wrap(collect()))
+
+    def __next__(self):
+        return self.wrap(anext(self.target))
+
+    def __enter__(self):
+        return self.wrap(self.target.__aenter__())
+
+    def __exit__(self, *exception):
+        return self.wrap(self.target.__aexit__(*exception))
+
+
+def outcome(database, text, parameters):
+    try:
+        with database.sql(text, parameters) as rows:
+            return (rows.columns, rows.changes, rows.last_id,
+                    [(row._fields, repr(row)) for row in rows])
+    except (kiln.Error, TypeError, OverflowError) as error:
+        return type(error)
+
+
+class Cases:
+    partitions = 0
+    large = 9_000_000  # bytes; a reply has at most 8 MiB
+
+    @classmethod
+    def connect(cls):
+        return kiln.connect(cls.target, timeout=TIMEOUT)
+
+    @classmethod
+    def setUpClass(cls):
+        cls.target = cls.make_target(cls.__name__.lower())
+        cls.client = cls.enterClassContext(cls.connect())
+        cls.client.create(cls.partitions, min(cls.partitions, 1), exist_ok=True)
+
+    def setUp(self):
+        self.oracle = self.enterContext(kiln.open())
+
+    def compare(self, *statements):
+        for text, parameters in statements:
+            with self.subTest(text):
+                self.assertEqual(outcome(self.client, text, parameters),
+                                 outcome(self.oracle, text, parameters))
+
+    def test_an_application_starts_twice(self):
+        for count in 1, 2:
+            self.client.create(exist_ok=True)
+            self.client.transact(
+                Batch().define_container("orders").define_field("customer", int)
+                .partition_key("orders", "customer").define_index("orders", "mine", "customer"))
+            self.client.add("orders", {"customer": 7, "item": "tea"})
+            rows = self.client.sql("SELECT item FROM orders WHERE customer = :c", {"c": 7})
+            self.assertEqual([row.item for row in rows], ["tea"] * count)
+        self.assertRaises(kiln.ExistsError, self.client.create)
+        self.assertEqual(self.client.partitions(), self.partitions)
+
+    def test_parameters_and_errors(self):
+        values = (None, True, -2**63, 2**63 - 1, 0.1, -0.0, 2.0, 1e300, math.inf, math.nan, "",
+                  "é\0'; --", b"", b"\0\xff", bytearray(b"a"), memoryview(b"abc")[::2], MOMENT,
+                  MOMENT.replace(microsecond=0), date(2024, 3, 1))
+        self.compare(
+            *(("SELECT ?1 AS v, typeof(?1)", [value]) for value in values),
+            ("SELECT :a + :a, @b AS 'a b', $é, ':c' -- :c",
+             {"é": 1, "b": "x", "a": 2, "c": [], 3: 4}),
+            ("SELECT :a, ?2", {"a": 1, "2": 2}), ("SELECT :a, :b", (1, 2)), ("SELECT 1", {}),
+            ("SELECT CAST(x'ff' AS TEXT), 1 AS count, 2 AS count", ()),
+            ("SELECT 1 AS a WHERE 0", ()),
+            ("SELECT ?", iter(())), ("SELECT ?", (1, 2)), ("SELECT ?", {"a": 1}), ("SELECT ?", "a"),
+            ("SELECT :a", {"b": 1}), ("SELECT :a", {"a": [1]}), ("SELECT ?", [2**63]),
+            ("SELECT ?", [datetime(2024, 1, 1)]), ("", ()), ("SELECT 1\0", ()), ("SELEC 1", ()),
+            ("SELECT * FROM missing", ()), ("SELECT 1; SELECT ?", [1]), ("SELECT 1; SELECT 2", ()),
+            ("SELECT abs(-9223372036854775807 - 1)", ()))
+
+    def test_sql_that_writes(self):
+        if self.partitions:
+            self.assertRaisesRegex(kiln.ReadOnlyError, "partitioned", self.client.sql,
+                                   "CREATE TABLE t(id INTEGER PRIMARY KEY)")
+            return
+        for database in self.client, self.oracle:  # nothing reads the rows
+            database.sql("CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT, t_at DATETIME)")
+        self.compare(
+            ("INSERT INTO t(v, t_at) VALUES (:v, :at)", {"v": "a", "at": MOMENT}),
+            ("INSERT INTO t(v) VALUES ('b'), ('c') RETURNING v", ()),
+            ("UPDATE t SET v = upper(v) WHERE id > ?", [1]), ("DELETE FROM t WHERE 0", ()),
+            ("DELETE FROM t WHERE id > 1; INSERT INTO t(id) VALUES (1)", ()), ("BEGIN", ()),
+            ("DELETE FROM t; SELECT ?", [1]), ("DELETE FROM t WHERE id = 3; SELECT * FROM t", ()),
+            ("SELECT * FROM t WHERE t_at = ?", [MOMENT]))
+
+    def test_rows_of_several_pages(self):
+        text = f"{COUNTING} SELECT i, zeroblob({self.large // 500}) FROM n LIMIT 500"
+        self.assertEqual([row.i for row in self.client.sql(text)], list(range(1, 501)))
+        with self.client.sql(text) as rows:
+            self.assertEqual(next(rows).i, 1)
+        self.assertEqual(list(rows), [])
+
+    def test_records_are_those_of_a_container(self):
+        self.client.transact(Batch().define_container("things").define_field("far", datetime))
+        txn = self.enterContext(self.oracle.write())
+        things = txn.container("things", create=True)
+        txn.define_field("far", datetime)
+        for values in (
+                {"text": 'a "1" \\ é\0', "big": [2**63 - 1, -2**63, 2**53], "yes": True, "no": None,
+                 "real": [2.0, -0.0, 0.1, 1e300, 5e-324, -math.inf, math.nan], "none": [],
+                 "bytes": [b"\0\xff", b"", bytearray(b"a"), memoryview(b"b")], "one": ("x",)},
+                {"at": [MOMENT, datetime.min.replace(tzinfo=timezone.utc)], "far": 2**60},
+                {"home": {"$id": "x", "$$int": "y", "empty": {}, "room": [{"m": 1}, {"m": 2}]}},
+                {"real": 3}, {}):
+            with self.subTest(values):
+                id, expected = self.client.add("things", values), things[things.add(values)]
+                queried, = self.client.query("things", where=["=", "$id", id])
+                for record in self.client.get("things", id), queried:
+                    self.assertEqual((type(record), record.id, repr(record)),
+                                     (kiln.Record, id, repr(expected)))
+        for values in {"text": object()}, {1: 2}, {"big": 2**63}, {"at": datetime(2024, 1, 1)}:
+            with self.assertRaises(Exception) as expected:
+                things.add(values)
+            self.assertRaises(type(expected.exception), self.client.add, "things", values)
+
+    def test_changes_of_records(self):
+        client = self.client
+        client.transact(Batch().define_container("people"))
+        self.assertEqual([client.put("people", 5, {"name": "Ada", "age": age, "town": "Oslo"})
+                          for age in (1, 2)], [True, False])
+        client.patch("people", 5, {"age": 3, "town": None, "undefined": []})
+        self.assertRaises(kiln.ConflictError, client.transact,
+                          Batch().delete("people", 5).expect("people", 5, "PRESENT"))
+        self.assertRaises(kiln.ExistsError, client.add, "people", {}, id=5)
+        self.assertRaises(kiln.NotFoundError, client.patch, "people", 6, {"age": 1})
+        self.assertRaises(kiln.NotFoundError, client.add, "missing", {})
+        self.assertEqual(client.options(stale=False).get("people", 5), {"name": "Ada", "age": 3})
+        self.assertEqual([client.delete("people", 5), client.delete("people", 5),
+                          client.get("people", 5), client.count("people")], [True, False, None, 0])
+
+    def test_keys(self):
+        client, pairs = self.client, [(b"k%04d" % n, b"%d" % n) for n in range(1100)]
+        batch = Batch()
+        for key, value in pairs:
+            batch.key_put("keys", key, value)
+        client.split(batch)
+        self.assertEqual(list(client.key_scan("keys")), pairs)
+        self.assertEqual(list(client.key_scan("keys", b"k0003", b"k1050", reverse=True)),
+                         pairs[1049:2:-1])
+        self.assertEqual(list(client.key_scan("keys", prefix=b"k001")), pairs[10:20])
+        client.key_put("keys", b"\0", b"")
+        self.assertEqual([client.key_get("keys", b"\0"), client.key_delete("keys", b"\0"),
+                          client.key_delete("keys", b"\0"), client.key_get("keys", b"\0")],
+                         [b"", True, False, None])
+
+    def test_results_beyond_the_size_of_a_reply(self):
+        client, body = self.client, "x" * (self.large // 10)
+        client.transact(Batch().define_container("pages").define_field("n", int)
+                        .define_index("pages", "by_n", "-n"))
+        with client.loader() as loader:
+            for n in range(10):
+                loader.add("pages", {"n": n, "body": body})
+                loader.write(Batch().key_put("large", b"%d" % n, body.encode()))
+        self.assertEqual([page["n"] for page in client.search("by_n")], list(range(9, -1, -1)))
+        self.assertEqual(sorted(page["n"] for page in client.query("pages")), list(range(10)))
+        self.assertEqual([int(key) for key, _ in client.key_scan("large")], list(range(10)))
+
+    def test_concurrent_calls(self):
+        self.client.transact(Batch().define_container("counted"))
+        ids = self.concurrently([("counted", {"n": n}) for n in range(40)])
+        self.assertEqual([self.client.get("counted", id)["n"] for id in ids], list(range(40)))
+
+    def concurrently(self, additions):
+        with ThreadPoolExecutor(4) as pool:
+            return list(pool.map(lambda each: self.client.add(*each), additions))
+
+    def test_a_second_client(self):
+        self.client.key_put("seen", b"k", b"v")
+        with self.connect() as second:
+            self.assertEqual(second.key_get("seen", b"k"), b"v")
+        self.assertRaisesRegex(kiln.StateError, "closed", second.key_get, "seen", b"k")
+        self.assertEqual(self.client.key_get("seen", b"k"), b"v")
+
+
+class Asyncio:
+    large = 1_200_000  # to save time; the synchronous client does the paging
+
+    @classmethod
+    def setUpClass(cls):
+        cls.runner = cls.enterClassContext(asyncio.Runner())
+        super().setUpClass()
+
+    @classmethod
+    def connect(cls):
+        return Blocking(cls.runner, None).wrap(kiln.aio.connect(cls.target, timeout=TIMEOUT))
+
+    def concurrently(self, additions):
+        async def add_all():
+            return await asyncio.gather(*(self.client.target.add(*each) for each in additions))
+        return self.client.wrap(add_all())
+
+
+class Directory(Cases, unittest.TestCase):
+    @classmethod
+    def make_target(cls, name):
+        return shared["work"] / name
+
+
+class Attached(Cases, unittest.TestCase):
+    @classmethod
+    def make_target(cls, name):
+        return cls.enterClassContext(kiln.open())
+
+
+class Embedded(Cases, unittest.TestCase):
+    @classmethod
+    def make_target(cls, name):
+        database = shared["node"].database(name, create=True)
+        shared["node"].lead(name, timeout=TIMEOUT)
+        return cls.enterClassContext(database)
+
+
+class Replicated(Cases, unittest.TestCase):
+    @classmethod
+    def make_target(cls, name):
+        return f"kiln://{shared['address']}/{name}"
+
+
+class Partitioned(Replicated):
+    partitions = 3
+
+
+class AsyncioDirectory(Asyncio, Directory):
+    def test_it_has_every_method(self):
+        for sync, other in (kiln.Client, kiln.aio.Client), (kiln.Loader, kiln.aio.Loader):
+            for name in (name for name in vars(sync) if not name.startswith("_")):
+                self.assertEqual(*(list(inspect.signature(getattr(kind, name)).parameters.values())
+                                   for kind in (sync, other)))
+
+
+class AsyncioAttached(Asyncio, Attached):
+    pass
+
+
+class AsyncioEmbedded(Asyncio, Embedded):
+    pass
+
+
+class AsyncioReplicated(Asyncio, Replicated):
+    pass
+
+
+class AsyncioPartitioned(Asyncio, Partitioned):
+    pass
