@@ -474,7 +474,8 @@ rows_list(const struct spec *spec, kiln_query *query, struct batch_list *list,
         rc = row_write(spec, &row, list);
         if (batch__list_overflows(list, rc)) {
             *position_out = (kiln_slice){list->next.bytes, list->next.size};
-            return FTK_OK;
+            rc = FTK_OK;
+            goto out;
         }
         FTK_TRY(rc == FTK_NOTFOUND ? FTK_FAIL(FTK_CORRUPT, "a row of the query has no record")
                                    : rc);

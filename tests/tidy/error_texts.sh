@@ -6,6 +6,6 @@
 # Exit code 0: none; 1: some, one line each on stdout.
 message='([^;(),]|\(\))*(error|cause|reason|message|errstr)'
 search="\\b(strstr|strcasestr|memmem|strncmp|strncasecmp|[a-z_]*begins|[a-z_]*starts_with)\\($message"
-equals="\\b(strcmp|strcasecmp|memcmp)\\($message[^;]*, \""
+equals="\\b(strcmp|strcasecmp|memcmp)\\(${message}[^;]*, \""
 past_code='\b(str[a-z]*(cmp|str)|memcmp|[a-z_]*(begins|reply_is|code_is))\([^;]*, "-?[A-Z]{3,} +[A-Z]?[a-z<]'
 ! find "$@" -name '*.[ch]' -exec grep -nHE "$search|$equals|$past_code" {} +
