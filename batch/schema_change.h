@@ -38,8 +38,8 @@ ftk_status schema_change_end(const struct partition_schema_state *state, ftk_sta
 /* NULL: the change is pending, or not among the last PARTITION_SCHEMA_OUTCOMES_MAX. */
 const struct partition_outcome *schema_change_outcome(const struct partition_schema_state *state,
                                                       uint64_t request);
-/* A checksum that changes when a container or index is dropped, a change that defined one is undone,
- * or a partition key is set.  Other definitions leave it as it is.  0: it cannot be computed. */
+/* A checksum that changes when a container or index is dropped or undone, or a partition key is
+ * set.  Other definitions leave it as it is.  0: it cannot be computed. */
 uint64_t schema_change_losses(const struct partition_schema_state *state);
 /* Write the reply of a committed change, as KILN.TXN would. */
 ftk_status schema_change_reply(const struct partition_schema_state *state,

@@ -36,7 +36,7 @@ struct net_credentials {
 ftk_status net_credentials_load(const struct net_client_options *options,
                                 struct net_credentials *credentials_out);
 /* Read the files again, and return true if the credentials have changed.  A file that is missing or
- * unusable changes nothing.  It replaces `tls`, so no other thread may use this struct meanwhile. */
+ * unusable changes nothing.  It replaces `tls`, so no other thread may use the struct. */
 bool net_credentials_refresh(struct net_credentials *credentials);
 /* Release `to`, and give it the same contents as `from`, with a reference to `tls`. */
 void net_credentials_copy(struct net_credentials *to, const struct net_credentials *from);
