@@ -192,8 +192,8 @@ class Client {
     }
 
     async load(batches, options = {}) {
-        const link = this.#link, then = (address) => link.own('client_loader_close', address);
-        const handle = await link.call('loaderOpen', [callOptions(options)], {then});
+        const link = this.#link, adopt = (address) => link.own('client_loader_close', address);
+        const handle = await link.call('loaderOpen', [callOptions(options)], {adopt});
         try {
             for await (const batch of batches)
                 await link.call('loaderAdd', [snapshot(batch).words], {handle, writes: true});

@@ -21,20 +21,22 @@ function interruptOn(flag) {
 }
 
 /**
- * Has Node close a handle if this worker is terminated, so that a directory does not stay locked.
- * Node first joins the worker's own workers, and then runs the newest hook first.
- * @param {string} close  a function of libkiln-client
+ * Has Node close a client if this worker is terminated, so that its directory does not stay locked.
+ * Node first joins the worker's own workers, so no call is in flight then.
  * @param {number} address
  * @returns {() => void} a function that removes the hook
  */
-function closeAtCleanup(close, address) {
+function closeAtCleanup(address) {
     if (isMainThread || !koffi.node?.env)
         return () => {};
-    hooks ??= Object.fromEntries(['add', 'remove'].map((verb) => [verb, koffi.load(null)
-        .func(`napi_${verb}_env_cleanup_hook`, 'int', ['void *', 'void *', 'uintptr_t'])]));
-    const hook = [koffi.node.env, loaded('libkiln-client').symbol(`kiln_${close}`, 'void *'), address];
-    hooks.add(...hook);
-    return () => hooks.remove(...hook);
+    const declare = (verb) =>
+        koffi.load(null).func(`napi_${verb}_env_cleanup_hook`, 'int', ['void *', 'void *', 'uintptr_t']);
+    const {add, remove, close} = hooks ??= {
+        add: declare('add'), remove: declare('remove'),
+        close: loaded('libkiln-client').symbol('kiln_client_close', 'void *'),
+    };
+    add(koffi.node.env, close, address);
+    return () => remove(koffi.node.env, close, address);
 }
 
 module.exports = {interruptOn, closeAtCleanup};

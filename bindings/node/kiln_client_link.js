@@ -12,6 +12,8 @@ const {callHere} = require('./kiln_client_worker.js');
 
 const WORKER = require.resolve('./kiln_client_worker.js');
 const exiting = new Memory(8).word(); // not 0: the calls of all pools are interrupted
+const loading = new Set(); // for each new thread, a flag that it sets once it has loaded the libraries
+const LOAD_WAIT_MS = 30000;
 const errorFrom = ({status, message}) => new KilnError(status, message);
 
 // Worker threads that each make one blocking call at a time.  Idle ones do not keep the process alive.
@@ -55,9 +57,11 @@ class Pool {
     }
 
     #start() {
-        const workerData = {file: WORKER, exiting: exiting.address};
+        const loaded = new Int32Array(new SharedArrayBuffer(4));
+        const workerData = {file: WORKER, exiting: exiting.address, loaded};
         const thread = {worker: new Worker(WORKER, {workerData, execArgv: []})};
         const finish = (error, result) => {
+            loading.delete(loaded);
             this.#writesFree += Number(thread.job.writes);
             if (error)
                 thread.job.reject(error);
@@ -66,6 +70,7 @@ class Pool {
             this.#next();
         };
         this.#spare--;
+        loading.add(loaded);
         thread.worker.on('message', ({result, failure, error}) => {
             thread.worker.unref();
             this.#idle.push(thread);
@@ -90,6 +95,8 @@ class Link {
     #self; // the client's handle
     #openRequest; // of a directory, which the first call opens
     #opening;
+    #childrenOpening = 0; // calls in flight that may return a cursor or loader
+    #unhook;
     #handles = new Set(); // the client's, followed by those of its cursors and loaders
     #pending = new Set(); // promises of calls
     #closing;
@@ -102,8 +109,7 @@ class Link {
             const path = isAbsolute(target) ? target : `${process.cwd()}/${target}`;
             this.#openRequest = ['open', path, timeoutMs, {}];
         } else {
-            this.#self = this.own('client_close',
-                callHere('open', this.#connection?.handle() ?? target, timeoutMs, texts));
+            this.#adopt(callHere('open', this.#connection?.handle() ?? target, timeoutMs, texts));
         }
         this.#connection?.clients.add(this);
         Link.open.add(this);
@@ -113,29 +119,50 @@ class Link {
     // tries again.
     #open() {
         return this.#opening ??= this.#pool.call(this.#openRequest, false)
-            .then((address) => { this.#self = this.own('client_close', address); })
+            .then((address) => this.#adopt(address))
             .finally(() => { this.#opening = undefined; });
+    }
+
+    #adopt(address) {
+        this.#self = this.own('client_close', address);
+        this.#updateHook();
+    }
+
+    // A client must be closed after its cursors, and a terminated worker cannot close those.  So the
+    // hook is set only while there can be none.
+    #updateHook() {
+        if (this.#childrenOpening === 0 && this.#handles.size === 1 && this.#handles.has(this.#self)) {
+            this.#unhook ??= closeAtCleanup(this.#self.address);
+        } else {
+            this.#unhook?.();
+            this.#unhook = undefined;
+        }
     }
 
     /** @param {string} close  the function that frees the handle  @param {number} address */
     own(close, address) {
-        const unhook = closeAtCleanup(close, address);
         const handle = {
             address,
-            disown: () => this.#handles.delete(handle) && (unhook(), true),
-            close: () => handle.disown() && callHere('free', close, address),
+            close: () => {
+                if (!this.#handles.delete(handle))
+                    return;
+                if (handle === this.#self)
+                    this.#updateHook();
+                callHere('free', close, address);
+                this.#updateHook();
+            },
         };
         this.#handles.add(handle);
         return handle;
     }
 
     /**
-     * Makes a call of kiln_client_worker.js on `handle`, or else on the client.  `then` gets its result
-     * before the client can close.
+     * Makes a call of kiln_client_worker.js on `handle`, or else on the client.  A call that may
+     * return a handle has `adopt`, which gets the result before the client can close.
      * @param {string} name
      * @param {unknown[]} parameters
      */
-    async call(name, parameters = [], {handle, writes = false, then} = {}) {
+    async call(name, parameters = [], {handle, writes = false, adopt} = {}) {
         const connection = this.#connection;
         if (this.#closing)
             throw new KilnError(K.STATE, 'the client is closed');
@@ -144,9 +171,14 @@ class Link {
         if (!Link.open.has(this))
             throw new KilnError(K.STATE, 'the client is closed');
         const send = () => this.#pool.call([name, (handle ?? this.#self).address, ...parameters], writes);
-        const started = (this.#self ? send() : this.#open().then(send)).then(then);
-        const promise = (connection?.share(started) ?? started)
-            .finally(() => this.#pending.delete(promise));
+        this.#childrenOpening += Number(Boolean(adopt));
+        this.#updateHook();
+        const started = (this.#self ? send() : this.#open().then(send)).then(adopt);
+        const promise = (connection?.share(started) ?? started).finally(() => {
+            this.#pending.delete(promise);
+            this.#childrenOpening -= Number(Boolean(adopt));
+            this.#updateHook();
+        });
         this.#pending.add(promise);
         return promise;
     }
@@ -163,7 +195,8 @@ class Link {
     // Closing a directory writes a checkpoint, so a thread does it.  Without one it was never opened.
     async #close() {
         await Promise.allSettled(this.#pending);
-        if (!this.#connection && this.#pool.hasIdleThread && this.#self?.disown()) {
+        if (!this.#connection && this.#pool.hasIdleThread && this.#handles.delete(this.#self)) {
+            this.#updateHook();
             for (const handle of this.#handles)
                 handle.close();
             await this.#pool.call(['free', 'client_close', this.#self.address], false);
@@ -181,8 +214,11 @@ class Link {
     }
 }
 
+// The exit terminates all threads, and koffi aborts the process if it is still loading in one of them.
 onThreadExit(() => {
     exiting.write('u32', 1);
+    for (const loaded of loading)
+        Atomics.wait(loaded, 0, 0, LOAD_WAIT_MS);
     for (const link of Link.open)
         link.closeAtExit();
 });

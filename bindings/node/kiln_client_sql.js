@@ -29,7 +29,7 @@ class Execution {
     /** @param {Link} link  @param {SqlText} text */
     static start(link, text, parameters, {int, ...options}) {
         return link.call('sqlOpen', [options, text.source, ...argumentsOf(text, parameters)],
-            {writes: text.mayWrite, then: (first) => new Execution(link, text, int, first)});
+            {writes: text.mayWrite, adopt: (first) => new Execution(link, text, int, first)});
     }
 
     constructor(link, text, int, {page, cursor}) {

@@ -143,7 +143,10 @@ function callHere(name, ...parameters) {
 }
 
 if (workerData?.file === __filename) {
+    declareClient();
     interruptOn(workerData.exiting);
+    Atomics.store(workerData.loaded, 0, 1);
+    Atomics.notify(workerData.loaded, 0);
     parentPort.on('message', (request) => {
         try {
             parentPort.postMessage({result: callHere(...request)});

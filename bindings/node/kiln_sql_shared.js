@@ -10,7 +10,7 @@ const {typeOf, itemOf} = require('./kiln_values.js');
 
 const TOKEN = new RegExp([
     /(--[^\n]*|\/\*[^]*?(?:\*\/|$))/, /'[^']*'?|"[^"]*"?|`[^`]*`?|\[[^\]]*\]?/,
-    /\?\d*|[:@]?[\w$\x80-\uffff]+|\S/,
+    /\?\d*|[:@$](?:[\w$\x80-\uffff]|::)+(?:\([^\s)]*\))?/, /[\w$\x80-\uffff]+|\S/,
 ].map((part) => part.source).join('|'), 'g');
 const PREFIX = /^[:@$]/;
 const WRITING = /^(INSERT|REPLACE|UPDATE|DELETE|CREATE|DROP|ALTER)$/i;

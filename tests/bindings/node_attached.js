@@ -70,6 +70,18 @@ test('a database closes before its client', async () => {
     kiln.open(pathOf('early')).close();
 });
 
+test('a directory is opened by the first call, and released by the close', async () => {
+    const db = table('shared'), client = kiln.connect(pathOf('shared'), {...PATIENT, threads: 1});
+    await assert.rejects(client.count('t'), {code: 'KILN_INUSE'});
+    db.close();
+    assert.equal(await client.count('t'), 0);
+    await client.sql(PAGES).next();
+    await client.close();
+    kiln.open(pathOf('shared')).close();
+    assert.throws(() => kiln.connect('localhost:7379/shop'), {code: 'KILN_INVALID'});
+    assert.throws(() => kiln.connect(Promise.resolve(db)), TypeError);
+});
+
 test('a node closes before a client that keeps writing', async () => {
     const node = kiln.openNode(pathOf('node'), {listen: await freeAddress(), found: true, ...PATIENT});
     await node.lead();
@@ -102,21 +114,32 @@ test('an exit ends calls in flight, and keeps lazy commits', () => {
     db.close();
 });
 
-test('a terminated worker releases the directories of its clients', async () => {
-    const [own, attached] = ['own', 'attached'].map((name) => (table(name).close(), pathOf(name)));
+test('an exit waits for threads that are loading the libraries', () => {
+    const {status, stderr} = run(`
+        const client = kiln.connect(kiln.openMemory());
+        client.partitions().then(() => process.exit(3));
+        for (let n = 0; n < 3; n++)
+            client.partitions();`);
+    assert.equal(status, 3, stderr);
+});
+
+test('a terminated worker releases its directories, or leaves them to other clients', async () => {
+    const [idle, busy, attached] = ['idle', 'busy', 'attached'].map((name) => (table(name).close(), pathOf(name)));
     const worker = new Worker(program(`
-        const clients = [${JSON.stringify(own)}, kiln.open(${JSON.stringify(attached)})]
+        const clients = [...${JSON.stringify([idle, busy])}, kiln.open(${JSON.stringify(attached)})]
             .map((target) => kiln.connect(target, {threads: 1}));
-        Promise.all(clients.map(async (client) => {
-            await client.add('t', {a: 1});
-            await client.sql('${PAGES}').next();
-            client.sql('${PAGES}');
-        })).then(() => require('node:worker_threads').parentPort.postMessage(''));
-        setInterval(() => {}, 1000);`), {eval: true});
+        Promise.all(clients.map((client) => client.sql('INSERT INTO t VALUES (1)'))).then(() => {
+            clients.slice(1).forEach((client) => client.sql('${PAGES}'));
+            require('node:worker_threads').parentPort.postMessage('');
+            for (;;) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
+        });`), {eval: true});
     await once(worker, 'message');
     await worker.terminate();
-    for (const db of [own, attached].map((path) => kiln.open(path))) {
+    for (const db of [idle, attached].map((path) => kiln.open(path))) {
         assert.equal(count(db), 1n);
         db.close();
     }
+    const client = kiln.connect(busy, PATIENT);
+    assert.equal(await client.count('t'), 1);
+    await client.close();
 });

@@ -14,12 +14,12 @@ const RECORD = {
     text: 'a "1" \\ é', big: BIG, safe: BigInt(-SAFE), real: 2, odd: [-0, NaN, 1e300], yes: true,
     bytes: Buffer.from([0, 255]), at: new Date(-1709211900250), home: {floor: 3n, $id: 'x'},
 };
-const PAGE_OF_TEXT = 'x'.repeat(20000);
+const PAGE_OF_TEXT = 'x'.repeat(100000);
 
 const READS = [
     ['SELECT n, name FROM items WHERE n > ? ORDER BY n', [1]],
     ['SELECT n FROM items WHERE n = :n OR n = @m OR n = $n ORDER BY 1', {m: 3, n: 1, unused: {}}],
-    ['SELECT :a a, $b b', {':a': 1, $b: 2}],
+    ['SELECT :a a, $b b, $c::é c', {':a': 1, $b: 2, 'c::é': 3}],
     ['SELECT ?2 a, ?1 b', ['one', 'two']],
     ['SELECT ? a, ? b, ? c, ? d, ? e, ? f, ? g, ? h, ? i, ? j, ? k', [null, -(2n ** 63n), 1.5,
         'é\0\'; --', Buffer.from([0, 255]), '', Buffer.alloc(0), true, new Date(1500), -0, -Infinity]],
@@ -159,10 +159,9 @@ function cases(kind) {
         assert.deepEqual([await use(client), await use(model)], [expected, expected]);
     });
 
-    it('reads results of many pages', async () => {
-        const numbers = Array.from({length: 350}, (_, n) => BigInt(n));
-        await client.load(numbers.filter((n) => n % 50n === 0n).map((first) => numbers.slice(0, 50).reduce(
-            (batch, n) => batch.add('pages', {n: first + n, text: PAGE_OF_TEXT}), new Batch())));
+    it('reads results that exceed one reply', async () => {
+        const numbers = Array.from({length: 90}, (_, n) => BigInt(n));
+        await client.load(numbers.map((n) => new Batch().add('pages', {n, text: PAGE_OF_TEXT})));
         const select = 'SELECT n, text FROM pages ORDER BY n';
         assert.deepEqual((await client.sql(select)).map(({n}) => n), numbers);
         assert.deepEqual((await all(client.search('by_n'))).map(({record}) => record.n), numbers);
