@@ -58,12 +58,6 @@ struct client_stream {
     struct ftk_buffer head;
 };
 
-ftk_status
-client_answer_malformed(void)
-{
-    return FTK_FAIL(FTK_CORRUPT, "a partition's reply does not have the expected form");
-}
-
 bool
 client_request_expired(const struct client_call *call, ftk_status status)
 {

@@ -90,7 +90,12 @@ client_answer(const struct client_answers *answers, size_t index)
     return &answers->requests[index].reply->elements[0];
 }
 
-ftk_status client_answer_malformed(void); /* FTK_CORRUPT */
+static inline ftk_status
+client_answer_malformed(void)
+{
+    return FTK_FAIL(FTK_CORRUPT, "a partition's reply does not have the expected form");
+}
+
 /* Shorten the last error's message by a prefix such as "operation 2 (NAME): ", which refers to a
  * batch that the user has not sent.  `unit` is its first word.  Returns `status`. */
 ftk_status client_error_unnumber(ftk_status status, const char *unit);

@@ -156,10 +156,14 @@ whole_open(kiln_client_cursor *cursor, const struct client_sql_arguments *argume
     changes = client_reply_find(last, "changes");
     last_id = client_reply_find(last, "last_id");
     if (cursor->columns == NULL || cursor->rows == NULL || changes == NULL || last_id == NULL)
-        return client_answer_malformed();
+        FTK_TRY(client_answer_malformed());
     cursor->changes = changes->integer;
     cursor->last_id = last_id->integer;
-    return page_read(cursor, &cursor->first);
+    rc = page_read(cursor, &cursor->first);
+out:
+    if (rc != FTK_OK && kiln_sql_text_writes((const char *)arguments->words[0].bytes))
+        return FTK_FAIL(FTK_IN_DOUBT, "the text has run, but its result cannot be read");
+    return rc;
 }
 
 /* Run the statements in this process, one by one.  The rows of all but the last are discarded. */

@@ -519,9 +519,9 @@ declarations_check(void)
 
     same_check("CREATE TABLE d(never INT, s TEXT COLLATE NOCASE, id INTEGER PRIMARY KEY, j JSON, "
                "day DATE, tags TEXT ARRAY)");
-    same_check(
-        "INSERT INTO d(id, s, j, day, tags) VALUES (9, 'ada', '{\"k\":1}', '2024-02-01', '[\"a\"]'), "
-        "(3, 'Bob', NULL, NULL, NULL), (5, 'Ada', '{\"k\":1}', '2025-01-01', NULL), (6, 'Zed', NULL, NULL, NULL)");
+    same_check("INSERT INTO d(id, s, j, day, tags) VALUES "
+               "(9, 'ada', '{\"k\":1}', '2024-02-01', '[\"a\"]'), (3, 'Bob', NULL, NULL, NULL), "
+               "(5, 'Ada', '{\"k\":1}', '2025-01-01', NULL), (6, 'Zed', NULL, NULL, NULL)");
     for (size_t i = 0; i < COUNT(statements); i++) {
         ftk_buffer_clear(&wanted);
         reference_print(statements[i], NULL, 0, NULL, &wanted);
