@@ -262,7 +262,7 @@ kiln_client_batch_load(kiln_client_batch *batch, const char *container, uint64_t
         memcmp(words[last - 2].bytes, container, words[last - 2].size) != 0)
         FTK_TRY(operation_add(batch, "LOAD", container, &(kiln_slice){"", 0}, 1));
     batch->loading = true;
-    (void)bytes_reserve(batch, 2 * FTK_VARINT_MAX);
+    (void)bytes_reserve(batch, (size_t)2 * FTK_VARINT_MAX);
     ftk_buffer_varint(&batch->bytes, id);
     ftk_buffer_varint(&batch->bytes, count);
     for (size_t i = 0; i < count; i++)

@@ -238,8 +238,8 @@ KILN_API kiln_status kiln_client_sql(kiln_client *client, const char *text,
 /*
  * Read the rows of one SQL statement in pages.  The result may have any size.  The arguments are
  * those of kiln_client_sql, and are copied.  The timeout applies to the open and to each page.  A
- * cursor is for one thread at a time.  It holds nothing on the nodes, and one snapshot of a database
- * in this process.  docs/sql.md says what a long result sees.  Close it before its client.
+ * cursor is for one thread at a time.  It holds nothing on the nodes, and one snapshot of a
+ * database in this process.  docs/sql.md says what a long result sees.  Close it before its client.
  *
  * The open reads the first page, so it returns most errors.  A text that writes, or a call with
  * KILN_CLIENT_PARTITION, is one request: it may take 5 seconds and return 8 MiB.
