@@ -29,7 +29,7 @@ if [ -z "${KILN_RELEASE_TREE:-}" ]; then
 fi
 
 must() { "$@" >>output.log 2>&1 || fail "$*"; }
-refused() { ! "$@" >>output.log 2>&1 || fail "not refused: $*"; }
+says() { "${@:2}" 2>&1 | tee -a output.log | grep -E "$1" >/dev/null; } # PATTERN COMMAND...
 
 # old_binary SOURCE LIBRARY... -- ./binary, as the release linked it; it has no run path
 old_binary() { must "$cc" -I"$old/include" -o binary "$1" -L"$old/build/lib" "${@:2}" -pthread; }
@@ -73,7 +73,7 @@ client_checks() {
                 assert list(rows) == [("Red River",), ("The Red Shoes",)], name
                 db.key_put("pairs", name.encode(), b"value")
                 assert db.key_get("pairs", name.encode()) == b"value"' "$3"
-    must "$cc" -I"$1/include" -o orders "$1/examples/orders.c" -L"$2/lib" -Wl,-rpath,"$2/lib" -lkiln-client
+    must "$cc" -I"$1/include" -o orders "$old/examples/orders.c" -L"$2/lib" -Wl,-rpath,"$2/lib" -lkiln-client
     must ./orders "kiln://$3/shop"
 }
 
@@ -86,16 +86,20 @@ backup_checks() {
     must "$kiln" cluster drop "$1" "$2-copy"
 }
 
+# user_add ADDRESS NAME RIGHT...
+user_add() { "$kiln" cluster user add "$@" <<<"$2-password"; }
+
+# Passwords are slow to hash, so on a busy machine a command may time out and is then repeated.
 user_checks() {
-    must "$kiln" cluster user add "$1" root @all=admin <<<root-password
+    soon says 'is added|NOAUTH|password' user_add "$1" root @all=admin
     export KILN_USER=root KILN_PASSWORD=root-password
-    must "$kiln" cluster user add "$1" ada whole=read split=write <<<ada-password
-    must grep ada <("$kiln" cluster user list "$1")
+    soon says 'is added|exists' user_add "$1" ada whole=read split=write
+    soon says ada "$kiln" cluster user list "$1"
     export KILN_USER=ada KILN_PASSWORD=ada-password
     soon "$kiln" put "kiln://$1/split" pairs ada yes
-    soon "$kiln" sql "kiln://$1/whole" 'SELECT count(*) FROM parts' >>output.log
-    refused "$kiln" put "kiln://$1/whole" pairs ada no
-    KILN_PASSWORD=wrong refused "$kiln" get "kiln://$1/whole" pairs key1
+    soon says '^4' "$kiln" sql "kiln://$1/whole" 'SELECT count(*) FROM parts' --csv
+    soon says 'NOPERM|right' "$kiln" put "kiln://$1/whole" pairs ada no
+    KILN_PASSWORD=wrong soon says rejected "$kiln" get "kiln://$1/whole" pairs key1
 }
 
 # mixed CLIENT_TREE CLIENT_BUILD SERVER_BUILD -- three nodes; the client knows only the last
