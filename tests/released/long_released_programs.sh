@@ -5,6 +5,7 @@
 #
 # The release is built from the git history, unless KILN_RELEASE_TREE names a built checkout of it.
 # Arguments select some of the parts: libraries, old_clients, new_clients.
+# shellcheck disable=SC2317,SC2034 # parts are called by name, and nodes.sh reads $kilnd
 set -u
 # shellcheck source=/dev/null
 . "$KILN_SRC/tests/cluster/support/nodes.sh"
@@ -41,7 +42,7 @@ libraries() {
     sed -n '/^```c$/,/^```$/{/^```/!p}' "$old/docs/sql.md" >sql.c
     for library in -lkiln -lkiln-cluster -l:libkiln.a; do
         rm -rf shop.db
-        old_binary sql.c -lkiln-sql $library -laio -lxxhash -lutf8proc -lz -lm
+        old_binary sql.c -lkiln-sql "$library" -laio -lxxhash -lutf8proc -lz -lm
         must grep -x 'Rome 8' <(./binary)
     done
     old_binary "$old/examples/replicated.c" -lkiln-cluster
@@ -125,7 +126,7 @@ mixed() {
     must tables_change "kiln://$at/whole"
     client_checks "$1" "$2" "$at"
     for name in whole split; do
-        backup_checks "$at" $name
+        backup_checks "$at" "$name"
         must films_change "kiln://$at/$name"
     done
     must "$kiln" cluster transfer "$at" 2

@@ -24,7 +24,7 @@ link() {
         *sql*) uses+=(-DSQL) ;;
         *kiln*) uses+=(-DENGINE) ;;
         esac
-        [[ $word != *.a ]] || needs=(-Wl,--as-needed "${system[@]}")
+        [[ $word != *.a ]] || needs=('-Wl,--as-needed' "${system[@]}")
     done
     object=$(printf '%s\n' "${uses[@]}" | sort -u | tr -d '\n-').o
     [ -f "$object" ] ||
@@ -47,7 +47,7 @@ engines() {
 while read -ra libraries; do
     [[ ${libraries[*]} != *cluster* || -f $lib/libkiln-cluster.so ]] || continue
     if [[ ${libraries[0]} == -fuse-ld=* ]]; then
-        [ -z "${KILN_SANITIZE:-}" ] && command -v "ld.${libraries[0]#*=}" >/dev/null || continue
+        [[ -z ${KILN_SANITIZE:-} && -n $(command -v "ld.${libraries[0]#*=}") ]] || continue
     fi
     link "${libraries[@]}" || { fault "${libraries[*]} does not link"; continue; }
     found=$(engines)
@@ -82,8 +82,8 @@ done <<'END'
 END
 
 # Canary: a program that hides its own engine from the shared client has two.
-link -l:libkiln.a -lkiln-client -Wl,--exclude-libs=libkiln.a && [ "$(engines | grep -cE '^(./program|/)')" = 2 ] ||
-    fault "canary: a second engine is not noticed"
+link -l:libkiln.a -lkiln-client -Wl,--exclude-libs=libkiln.a || fault "canary: no program"
+[ "$(engines | grep -cE '^(./program|/)')" = 2 ] || fault "canary: a second engine is not noticed"
 
 # Another build: the same files, with another checksum in the private names.
 mkdir other
@@ -112,6 +112,7 @@ open(sys.argv[2], "wb").write(data[:start] + tag + data[start + len(tag):])
 END
     link -lkiln-cluster
     LD_LIBRARY_PATH=plain:$lib engines >found.txt
-    grep -q '^plain/' found.txt && ! grep fails found.txt || fault "the forwarding functions do not work"
+    grep -q '^plain/' found.txt || fault "canary: the forwarding functions are not used"
+    grep fails found.txt && fault "the forwarding functions do not work"
 fi
 exit $faults
