@@ -399,8 +399,10 @@ link_new(const struct utils_call *call, struct utils_link **link_out)
     uint64_t random;
     int result;
 
-    if (link == NULL)
-        return utils_complain(call, "out of memory for a connection");
+    if (link == NULL) {
+        utils_complain(call, "out of memory for a connection");
+        return UTILS_FAILED;
+    }
     for (size_t i = 0; i < sizeof(local) / sizeof(local[0]); i++) {
         if (utils_given(call, local[i])) {
             utils_complain(call, "--%s needs a directory, not an address",
