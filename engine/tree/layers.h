@@ -63,6 +63,16 @@ layer_puts(const struct layer *layer)
     return layer->trees[LAYER_PUTS].keys + layer->unsorted;
 }
 
+static inline uint64_t
+layers_puts(const struct layers *layers)
+{
+    uint64_t puts = 0;
+
+    for (uint32_t i = 0; i < layers->count; i++)
+        puts += layer_puts(&layers->items[i]);
+    return puts;
+}
+
 /* Puts and deleted keys. */
 static inline uint64_t
 layer_entries(const struct layer *layer)

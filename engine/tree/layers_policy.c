@@ -144,13 +144,10 @@ static uint64_t
 hidden_percent(const struct layers *layers)
 {
     const bool has_values = (layers->items[0].trees[LAYER_PUTS].flags & CATALOG_KEYS_ONLY) == 0;
-    uint64_t puts = 0, deletes = 0, entries;
+    const uint64_t puts = layers_puts(layers);
+    const uint64_t deletes = layers_entries(layers, 0, layers->count) - puts;
+    const uint64_t entries = puts + (has_values ? deletes / DELETE_PART : deletes);
 
-    for (uint32_t i = 0; i < layers->count; i++) {
-        puts += layer_puts(&layers->items[i]);
-        deletes += layers->items[i].trees[LAYER_DELETES].keys;
-    }
-    entries = puts + (has_values ? deletes / DELETE_PART : deletes);
     return entries > layers->keys ? (entries - layers->keys) * 100 / (layers->keys + 1) : 0;
 }
 
@@ -338,13 +335,10 @@ tiers_plan(kiln_txn *txn, struct tree *tree)
 static void
 estimate_clamp(struct layers *layers)
 {
-    uint64_t puts = 0, deletes = 0, largest = layers_largest(layers)->keys;
+    const uint64_t puts = layers_puts(layers), largest = layers_largest(layers)->keys;
+    const uint64_t deletes = layers_entries(layers, 0, layers->count) - puts;
 
     FTK_ASSERT(!layers->exact);
-    for (uint32_t i = 0; i < layers->count; i++) {
-        puts += layer_puts(&layers->items[i]);
-        deletes += layers->items[i].trees[LAYER_DELETES].keys;
-    }
     if (layers->keys > puts)
         layers->keys = puts;
     if (layers->keys + deletes < largest)

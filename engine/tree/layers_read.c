@@ -300,11 +300,7 @@ out:
 static bool
 hides_nothing(const struct layers *layers)
 {
-    uint64_t puts = 0;
-
-    for (uint32_t i = 0; i < layers->count; i++)
-        puts += layer_puts(&layers->items[i]);
-    return layers->exact && puts == layers->keys;
+    return layers->exact && layers_puts(layers) == layers->keys;
 }
 
 /* Add the counts of the layers, which read little more than the headers of leaves. */

@@ -6,30 +6,40 @@
 #include "engine/tree/layers_sample.h"
 #include "engine/tree/layers_testing.h"
 
+/* A constant named X_PART is a divisor: 8 means an eighth. */
 enum {
-    AMPLIFICATION_MIN = 4, /* writes are wasteful if they rewrite so many times what they put */
-    SHARED_WRITES = 8,     /* writes for each leaf from which they count as sequential */
+    /* When layers start. */
+    AMPLIFICATION_MIN = 4, /* wasteful writes rewrite at least this many times their bytes */
+    SHARED_WRITES = 8,     /* writes are sequential if this many share each copied leaf */
     BASE_CACHE_PART = 8,   /* a smaller collection gets layers only if its writes miss the cache */
-    BASE_PAGES_MIN = 16,
-    WASTED_PAGES_MAX = 2048,     /* layers start after half the collection's pages, or so many */
+    BASE_PAGES_MIN = 16,   /* and only if it has this many pages */
+    WASTED_PAGES_MAX = 2048,     /* the waste needed is half the collection's pages, up to this */
     INDEX_BASE_BYTES = 16 << 20, /* an index of this size may get layers in any cache */
-    INDEX_RESHAPED_PART = 8,
+    INDEX_RESHAPED_PART = 8,     /* if its reshaped leaves exceed this part of the written bytes */
     DB_LAYERS_MAX = 1024, /* no further collection gets any: the merge thread visits them all */
-    SAVING_NS_MIN = 1000,
-    PROBE_PART = 16,             /* of the collection is written between two looks at the front, */
-    PROBE_BYTES_MIN = 256 << 10, /* or at least so much */
-    PROBE_KEYS = 4,
-    DENSE_SPREAD = 2, /* writes with fewer keys between them would cost one tree no more */
-    DENSE_NS = 300,   /* what each then loses, because it is written again by merges */
+    SAVING_NS_MIN = 1000, /* the least saving that is assumed for a write */
+
+    /* The front is sampled to see whether the writes are dense, that is, nearly in key order. */
+    PROBE_PART = 16,             /* this part of the collection is written between two samples, */
+    PROBE_BYTES_MIN = 256 << 10, /* plus these bytes */
+    PROBE_KEYS = 4,              /* in a sample */
+    DENSE_SPREAD = 2,            /* dense writes have at most this many old keys between them */
+    DENSE_NS = 300,              /* the excess of a dense write, which merges write again */
+
+    /* Draining begins when the excess exceeds the savings by the slack. */
     SLACK_NS_MIN = 200000,
-    SLACK_PART = 4,              /* of the cost of settling */
-    DRAIN_TICK_NS = 5000000,     /* of excess between two runs of the policy */
-    DRAIN_BYTES_MIN = 128 << 10, /* that a writer merges at a time */
-    DRAIN_BYTE_NS = 4,           /* to merge one */
-    LOSS_TIMES = 4,              /* one tree must waste so many times an episode's loss */
-    HOLD_NS_MAX = 2000000000,    /* that is carried over from earlier episodes */
-    COUNTED_PART = 4096,         /* a count takes as long as page reads for this part of the keys */
-    COUNTED_MIN = 2048,
+    SLACK_PART = 4,              /* of the cost of settling, in addition to the minimum */
+    DRAIN_TICK_NS = 5000000,     /* the excess between two runs of the policy while draining */
+    DRAIN_BYTES_MIN = 128 << 10, /* the least that a writer merges at a time */
+    DRAIN_BYTE_NS = 4,           /* the cost of merging one byte */
+
+    /* After an episode that cost more than it saved, the next one needs more waste. */
+    LOSS_TIMES = 4,           /* that is this many times the loss, */
+    HOLD_NS_MAX = 2000000000, /* plus up to this much from earlier episodes */
+
+    /* After a count, some writes look up their keys, so that the next count need not scan. */
+    COUNTED_MIN = 2048,  /* their number is this, */
+    COUNTED_PART = 4096, /* plus this part of the keys: their page reads cost about one scan */
 };
 
 /* What the writes since the last tick have done. */
