@@ -160,7 +160,11 @@ engine_check(kiln_db *db)
 
     options.finding = engine_finding;
     OK(kiln_check(db, &options));
+    /* Keep merges out.  If this fails, the test itself holds the writer lock. */
+    const bool locked = db_writer_lock(db, 0) == FTK_OK;
     const char *fault = space_check(db->space);
+    if (locked)
+        db_writer_unlock(db);
     CHECK_MSG(fault == NULL, "space map: %s", fault);
 }
 
