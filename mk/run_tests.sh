@@ -60,6 +60,10 @@ run_one() {
     mkdir -p "$dir/tmp"
     start=$SECONDS
     size_of "$test"
+    # Most simulations have one thread and nothing to race, so TSan runs a tenth of their rounds.
+    case ${KILN_SANITIZE:-}:$name in
+    *thread*:tests/crash/* | *thread*:tests/fuzz/* | *thread*:tests/sim/test_cluster_*) divisor=$((divisor * 10)) ;;
+    esac
     export KILN_TEST_DIVISOR=$divisor KILN_TEST_SKIP=$skip
     unset KILN_TEST_SIZES
     if [ ! -f "$test" ]; then
