@@ -56,6 +56,7 @@ for page in docs/guide.md docs/records.md; do
 done
 
 [ -n "${KILN_SANITIZE:-}" ] || expect python docs/text.md
+[ -n "${KILN_SANITIZE:-}" ] || expect python docs/choosing.md
 
 # The check can fail: a page that shows the wrong output is noticed.
 sed 's/^Oslo$/Bergen/' "$KILN_SRC/README.md" >wrong.md
