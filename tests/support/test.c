@@ -22,6 +22,7 @@
 #include <unistd.h>
 
 #include "engine/tree/layers_testing.h"
+#include "tests/support/alone.h"
 
 #define PATHS_MAX 64
 
@@ -421,6 +422,7 @@ test_main(const char *suite_name, const struct test_case *cases, size_t count, i
             printf("%s\n", cases[i].name);
         return 0;
     }
+    alone_begin();
     signal(SIGALRM, timed_out);
     if (env_number("KILN_TEST_WATCHED", 0) == 0) /* else mk/watch_test.sh ends a test that hangs */
         alarm((unsigned)env_number("KILN_TEST_TIMEOUT", 300));
