@@ -329,6 +329,8 @@ close_storage(kiln_db *db)
     db->checkpointer = NULL;
     for (size_t i = 0; i < DB_IDLE_TXNS; i++)
         txn_free(atomic_exchange(&db->idle[i], NULL));
+    if (db->space != NULL)
+        space_grower_end(db->space);
     if (db->cache != NULL)
         cache_close(db->cache); /* its threads ask which pages are in use */
     db->cache = NULL;

@@ -648,7 +648,7 @@ space_close(struct space *space)
 {
     if (space == NULL)
         return;
-    space__grower_end(space);
+    space_grower_end(space);
     ftk_free(space->live);
     ftk_free(space->avail);
     ftk_free(space->word_lanes);
@@ -683,7 +683,7 @@ space_trim(struct space *space)
         space->group_count == 0 ? 0 : space__map_page(space, space->group_count - 1, 1) + 1;
     uint64_t pages;
 
-    space__grower_end(space);
+    space_grower_end(space);
     if (space->marks.count > 0) /* pages that are not live are read by others */
         return FTK_OK;
     if (last < space->pages_end) /* groups are begun before the first of their pages is used */

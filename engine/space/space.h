@@ -126,6 +126,9 @@ void space_grown(struct space *space, uint64_t bytes);
 /* From now on another thread grows the file before the writer has to. */
 void space_grow_ahead(struct space *space);
 
+/* Ends that thread, which uses the cache.  It may be called again. */
+void space_grower_end(struct space *space);
+
 /*
  * A transaction commits: its new pages come alive (but for `dropped`, which it made and no longer
  * needs; the caller gives them back), its dead ones go into limbo.  Runs `publish` (which makes the

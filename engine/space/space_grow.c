@@ -230,7 +230,7 @@ space__grower_init(struct space *space)
 }
 
 void
-space__grower_end(struct space *space)
+space_grower_end(struct space *space)
 {
     struct space_grower *grower = &space->grower;
 

@@ -164,7 +164,6 @@ void space__grow_soon(struct space *space);
 void space__grower_wait(struct space *space);
 uint64_t space__grower_added(struct space *space); /* bytes that are not taken over yet */
 void space__grower_init(struct space *space);
-void space__grower_end(struct space *space); /* the thread; it may be called again */
 void space__grower_release(struct space *space);
 /* Let the cache address a file of so many pages, and the rest of its last group. */
 ftk_status space__cache_cover(struct space *space, uint64_t pages);
