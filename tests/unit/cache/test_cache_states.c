@@ -4,6 +4,8 @@
  * nobody waits inside an epoch, no write of a former life harms the next one, and nobody sees a
  * page that was not verified.  The disk holds asynchronous I/O until the test lets it go.
  */
+#include <unistd.h>
+
 #include "cache/cache_internal.h"
 #include "tests/support/io_parts.h"
 #include "tests/unit/cache/test_cache_fixture.h"
@@ -872,14 +874,16 @@ a_next_life_sleeps_beside_a_seal(void)
     f.cache->seal = seal_until_asleep;
     REQUIRE_OK(cache_reserve(f.cache, 8));
     fixture_make(&f, 1, 1, 1);
+    ftk_clock_use(&sleeps_alone, NULL); /* before the thread that reads it starts */
     start(&pass, write_pass);
-    UNTIL(atomic_load(&off.sealing));
+    for (int ms = 0; ms < 60000 && !atomic_load(&off.sealing); ms++)
+        usleep(1000);
+    CHECK(atomic_load(&off.sealing) && atomic_load(&off.sleeps) == 0);
     cache_free(f.cache, 1);
-    ftk_clock_use(&sleeps_alone, NULL);
     live_again(&f, 1, 2);
-    ftk_clock_use(NULL, NULL);
     CHECK(atomic_load(&off.sleeps) > 0);
     ftk_thread_join(&pass.thread);
+    ftk_clock_use(NULL, NULL);
     CHECK_OK(pass.status);
     REQUIRE_OK(cache_write_dirty(f.cache, 1, NULL));
     expect_version(&f, 1, 2);

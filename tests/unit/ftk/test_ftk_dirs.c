@@ -217,7 +217,8 @@ child_that_stays(int pipe_fds[2], bool by_system_call)
 
     if (child == 0) {
         close(pipe_fds[1]);
-        _exit(read(pipe_fds[0], &byte, 1) == 0 ? 0 : 1);
+        /* Not _exit: TSan's checks at the end fail in a child that it did not see begin. */
+        syscall(SYS_exit_group, read(pipe_fds[0], &byte, 1) == 0 ? 0 : 1);
     }
     close(pipe_fds[0]);
     return child;

@@ -397,8 +397,11 @@ readers_and_checkpoints_at_any_moment(void)
     REQUIRE_OK(ftk_thread_start(&threads[1], "reader", reader_main, &shared));
     REQUIRE_OK(ftk_thread_start(&threads[2], "checkpoint", checkpoint_main, &shared));
     until = ftk_clock_ns() + test_rounds(2) * UINT64_C(1000000000);
-    while (ftk_clock_ns() < until && atomic_load(&shared.failures) == 0) {
+    while (atomic_load(&shared.failures) == 0) {
         unsigned first = (unsigned)ftk_random_below(&random, 16);
+        bool met_reader = changes_of(shared.db, &returns) > 0 && returns > 0;
+        if (ftk_clock_ns() >= until + (met_reader ? 0 : UINT64_C(60000000000)))
+            break;
         atomic_store(&shared.db->window.rest, 0); /* always try */
         txn = engine_begin(shared.db, KILN_WRITE);
         fill(txn, shared.coll, first, 16, 1 + (unsigned)ftk_random_below(&random, 200));
