@@ -201,7 +201,6 @@ operations_run_all(const struct batch *batch, struct batch_step *step)
 {
     size_t count = 0;
 
-    step->deadline_ns = 0;
     for (size_t n = 0; n < batch->count; count++)
         n += 1 + batch_operation_find(batch->arguments[n])->arity;
     resp_array(step->out, count);
@@ -230,6 +229,7 @@ static ftk_status
 operations_run(const struct batch *batch, struct batch_step *step)
 {
     step->unreplicated = batch->unreplicated;
+    step->deadline_ns = 0;
     batch__stop_begin(step, batch);
     return batch__stop_end(step, batch->is_sql ? batch__sql_run(batch, step)
                                                : operations_run_all(batch, step));

@@ -3,7 +3,7 @@
 #ifndef REPLICATION_BATCH_INTERNAL_H
 #define REPLICATION_BATCH_INTERNAL_H
 
-#include "batch/batch.h"
+#include "batch/batch_sql.h"
 
 #define BATCH_REQUESTS "kiln.requests" /* the collection of request ids */
 #define BATCH_RULES "kiln.partition"   /* the collection with a partition's schema and rules */
@@ -53,6 +53,11 @@ ftk_status batch__fields_lacking(struct batch_step *step);
 
 ftk_status batch__routed_run(struct batch_step *step); /* also for any other database */
 ftk_status batch__sql_run(const struct batch *batch, struct batch_step *step);
+/* Open an untrusted session in the step's transaction.  Close *sql_out also after an error. */
+ftk_status batch__sql_open(struct batch_step *step, bool writes, uint64_t result_bytes_max,
+                           kiln_sql **sql_out);
+/* Make the result of a call on that session the thread's last error. */
+ftk_status batch__sql_status(struct batch_step *step, const kiln_sql *sql, kiln_status status);
 
 ftk_status batch__too_big(void);
 /* These return `status`.  After an error the caller discards the whole reply. */

@@ -364,6 +364,9 @@ run_expect(struct batch_step *step)
     uint64_t version = 0;
     ftk_status rc;
 
+    if (batch__is_word(step->arguments[2], "0"))
+        return FTK_FAIL(FTK_INVALID, "version 0 means that a record has no version; define the "
+                                     "container's versions with VERSIONS");
     if (!absent && !is_json && !batch__is_word(step->arguments[2], "present"))
         FTK_TRY(batch__number(step->arguments[2], "a condition other than PRESENT or ABSENT",
                               INT64_MAX, &version));

@@ -319,6 +319,8 @@ out:
 ftk_status
 batch__time_check(struct batch_step *step)
 {
+    if (step->stop.deadline_ms != 0) /* the caller's timeout replaces a node's limit */
+        return batch__stop_check(step);
     if (step->deadline_ns == 0)
         step->deadline_ns = ftk_clock_ns() + TIME_MS_MAX * UINT64_C(1000000);
     if (ftk_clock_ns() >= step->deadline_ns)

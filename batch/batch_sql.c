@@ -10,19 +10,17 @@
 #include <string.h>
 
 #include "batch/batch_internal.h"
-#include "ftk/clock.h"
-#include "kiln_sql.h"
+#include "ftk/mem.h"
+#include "protocol/partitions/partition_page.h"
 #include "sql/sql_classify.h"
 
-enum { TIME_MS_MAX = 5000, DOUBLE_TEXT_MAX = 40 };
+enum { DOUBLE_TEXT_MAX = 40 };
 
 struct script {
     const struct batch *batch;
     struct batch_step *step;
-    struct resp_out out;
     kiln_sql *sql;
     size_t next; /* the argument with the type of the next parameter */
-    uint64_t deadline_ns;
     struct ftk_buffer rows, values;
 };
 
@@ -43,21 +41,71 @@ batch_sql_writes(struct ftk_span text)
     return writes;
 }
 
-static int
-is_late(void *context, uint64_t done, uint64_t total)
+ftk_status
+batch_sql_too_big(void)
 {
-    const struct script *script = context;
+    return FTK_FAIL(FTK_TOOBIG,
+                    "a reply is limited to %d bytes; select less, or read many rows in pages with "
+                    "kiln_client_sql_open",
+                    BATCH_REPLY_MAX);
+}
 
+static int
+is_late(void *step, uint64_t done, uint64_t total)
+{
     (void)done, (void)total;
-    return ftk_clock_ns() >= script->deadline_ns || batch__stop_check(script->step) != FTK_OK;
+    return batch__time_check(step) != FTK_OK;
+}
+
+ftk_status
+batch__sql_status(struct batch_step *step, const kiln_sql *sql, kiln_status status)
+{
+    if (status == KILN_CANCELED && is_late(step, 0, 0))
+        return batch__time_check(step);
+    return status == KILN_OK ? FTK_OK : FTK_FAIL(status, "%s", kiln_sql_error(sql));
+}
+
+ftk_status
+batch__sql_open(struct batch_step *step, bool writes, uint64_t result_bytes_max, kiln_sql **sql_out)
+{
+    kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
+    kiln_status status = batch__time_check(step);
+
+    if (status != KILN_OK)
+        return status;
+    options.flags = KILN_SQL_UNTRUSTED | (writes ? 0 : KILN_SQL_READONLY);
+    options.memory_bytes_max = BATCH_SQL_MEMORY_MAX;
+    options.result_bytes_max = result_bytes_max;
+    options.progress = is_late;
+    options.progress_context = step;
+    if ((status = kiln_sql_open(step->db, &options, sql_out)) == KILN_OK)
+        status = kiln_sql_use(*sql_out, step->txn);
+    return batch__sql_status(step, *sql_out, status);
 }
 
 static ftk_status
 sql_status(const struct script *script, kiln_status status)
 {
-    if (status == KILN_CANCELED && ftk_clock_ns() >= script->deadline_ns)
-        return FTK_FAIL(FTK_TIMEOUT, "the request exceeds the time limit of %d ms", TIME_MS_MAX);
-    return status == KILN_OK ? FTK_OK : FTK_FAIL(status, "%s", kiln_sql_error(script->sql));
+    return batch__sql_status(script->step, script->sql, status);
+}
+
+ftk_status
+batch_sql_start(kiln_sql *sql, kiln_sql_statement *statement, struct ftk_reader *values)
+{
+    uint32_t count = kiln_sql_parameter_count(statement);
+    kiln_datum *datums = NULL;
+    ftk_status rc;
+
+    FTK_TRY(FTK_NEW_ARRAY(&datums, count + 1));
+    for (uint32_t i = 0; i < count; i++)
+        datums[i] = partition_datum_get(values);
+    if (values->failed)
+        rc = FTK_FAIL(FTK_INVALID, "the values of the parameters are truncated");
+    else if ((rc = kiln_sql_start(statement, datums, count)) != KILN_OK)
+        rc = FTK_FAIL(rc, "%s", kiln_sql_error(sql));
+out:
+    ftk_free(datums);
+    return rc;
 }
 
 ftk_status
@@ -148,9 +196,8 @@ row_write(struct resp_out out, const kiln_datum *row, uint32_t width)
 }
 
 static ftk_status
-result_write(struct script *script, kiln_sql_statement *statement)
+result_write(struct script *script, kiln_sql_statement *statement, struct resp_out out)
 {
-    struct resp_out out = script->out;
     const kiln_datum *row;
     uint64_t count = 0;
     kiln_status status;
@@ -160,7 +207,7 @@ result_write(struct script *script, kiln_sql_statement *statement)
         row_write((struct resp_out){&script->rows, out.resp3}, row,
                   kiln_sql_column_count(statement));
         if (out.buffer->size + script->rows.size > BATCH_REPLY_MAX)
-            return batch__too_big();
+            return batch_sql_too_big();
     }
     if (status != KILN_NOTFOUND)
         return sql_status(script, status);
@@ -176,81 +223,78 @@ result_write(struct script *script, kiln_sql_statement *statement)
     resp_integer(out, (int64_t)kiln_sql_changes(statement));
     resp_text(out, "last_id");
     resp_integer(out, kiln_sql_last_id(script->sql));
-    return out.buffer->size > BATCH_REPLY_MAX ? batch__too_big() : ftk_buffer_status(&script->rows);
+    return out.buffer->size > BATCH_REPLY_MAX ? batch_sql_too_big()
+                                              : ftk_buffer_status(&script->rows);
 }
 
 static ftk_status
-statement_run(struct script *script, const char *text, size_t size)
+statement_run(void *context, struct ftk_span span, struct resp_out out)
 {
+    struct script *script = context;
+    const char *text = (const char *)span.bytes;
     kiln_sql_statement *statement = NULL;
     ftk_status rc;
 
     script->step->stop.adds = script->batch->writes && sql_statement_adds(text);
-    FTK_TRY(batch__stop_check(script->step));
-    if (ftk_clock_ns() >= script->deadline_ns)
-        FTK_TRY(sql_status(script, KILN_CANCELED));
+    FTK_TRY(batch__time_check(script->step));
     script->step->changed |= script->batch->writes;
-    FTK_TRY(sql_status(script, kiln_sql_prepare(script->sql, text, size, NULL, &statement)));
+    FTK_TRY(sql_status(script, kiln_sql_prepare(script->sql, text, span.size, NULL, &statement)));
     FTK_TRY(parameters_bind(script, statement));
-    rc = result_write(script, statement);
+    rc = result_write(script, statement, out);
 out:
     kiln_sql_finalize(statement);
     return rc;
 }
 
-static ftk_status
-statements_run(struct script *script, const char *text)
+ftk_status
+batch_sql_each(struct ftk_span text,
+               ftk_status (*run)(void *context, struct ftk_span statement, struct resp_out out),
+               void *context, struct resp_out out)
 {
+    char *copy = text_copy(text);
+    const char *at;
     size_t count = 0, used;
+    ftk_status rc = FTK_OK;
 
-    for (const char *at = text; kiln_sql_classify(at, &used) != KILN_SQL_EMPTY; at += used)
+    if (copy == NULL)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for the SQL");
+    if (strlen(copy) != text.size)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "the SQL contains a zero byte"));
+    for (at = copy; kiln_sql_classify(at, &used) != KILN_SQL_EMPTY; at += used)
         count++;
-    resp_array(script->out, count);
-    for (size_t number = 1; number <= count; number++, text += used) {
+    resp_array(out, count);
+    at = copy;
+    for (size_t number = 1; number <= count; number++, at += used) {
         struct ftk_error cause;
-        ftk_status rc;
 
-        (void)kiln_sql_classify(text, &used);
-        if ((rc = statement_run(script, text, used)) != FTK_OK) {
+        (void)kiln_sql_classify(at, &used);
+        if ((rc = run(context, (struct ftk_span){(const uint8_t *)at, used}, out)) != FTK_OK) {
             ftk_error_copy(&cause, rc);
-            return FTK_FAIL(rc, "statement %zu: %.220s", number, cause.text);
+            FTK_TRY(FTK_FAIL(rc, "statement %zu: %.220s", number, cause.text));
         }
     }
-    if (script->next < script->batch->count)
-        return FTK_FAIL(FTK_INVALID, "there are %zu parameters, but %zu values", script->next / 2,
-                        script->batch->count / 2);
-    return ftk_buffer_status(script->out.buffer);
+    rc = ftk_buffer_status(out.buffer);
+out:
+    free(copy);
+    return rc;
 }
 
 ftk_status
 batch__sql_run(const struct batch *batch, struct batch_step *step)
 {
-    struct script script = {.batch = batch,
-                            .step = step,
-                            .out = step->out,
-                            .next = 1,
-                            .deadline_ns = ftk_clock_ns() + TIME_MS_MAX * UINT64_C(1000000)};
-    kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
-    char *text = text_copy(batch->arguments[0]);
+    struct script script = {.batch = batch, .step = step, .next = 1};
     ftk_status rc;
 
-    if (text == NULL)
-        return FTK_FAIL(FTK_NOMEM, "out of memory for the SQL");
-    if (strlen(text) != batch->arguments[0].size)
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "the SQL contains a zero byte"));
-    options.flags = KILN_SQL_UNTRUSTED | (batch->writes ? 0 : KILN_SQL_READONLY);
-    options.memory_bytes_max = BATCH_SQL_MEMORY_MAX;
-    options.result_bytes_max = 4 * (uint64_t)BATCH_REPLY_MAX; /* it counts 16 bytes a value */
-    options.progress = is_late;
-    options.progress_context = &script;
-    FTK_TRY(sql_status(&script, kiln_sql_open(step->db, &options, &script.sql)));
-    FTK_TRY(sql_status(&script, kiln_sql_use(script.sql, step->txn)));
-    FTK_TRY(statements_run(&script, text));
+    /* A session counts 16 bytes for each value of a result. */
+    FTK_TRY(batch__sql_open(step, batch->writes, 4 * (uint64_t)BATCH_REPLY_MAX, &script.sql));
+    FTK_TRY(batch_sql_each(batch->arguments[0], statement_run, &script, step->out));
+    if (script.next < batch->count)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "there are %zu parameters, but %zu values", script.next / 2,
+                         batch->count / 2));
     rc = sql_status(&script, kiln_sql_use(script.sql, NULL));
 out:
     kiln_sql_close(script.sql);
     ftk_buffer_release(&script.rows);
     ftk_buffer_release(&script.values);
-    free(text);
     return rc;
 }

@@ -28,38 +28,18 @@ struct session {
     bool declared; /* see struct sql_survey */
 };
 
-static int
-is_late(void *context, uint64_t done, uint64_t total)
-{
-    (void)done, (void)total;
-    return batch__time_check(((struct session *)context)->step) != FTK_OK;
-}
-
 static ftk_status
 checked(struct session *session, kiln_status status)
 {
-    if (status == KILN_CANCELED && is_late(session, 0, 0))
-        return batch__time_check(session->step);
-    return status == KILN_OK ? FTK_OK : FTK_FAIL(status, "%s", kiln_sql_error(session->sql));
+    return batch__sql_status(session->step, session->sql, status);
 }
 
 static ftk_status
 session_open(struct session *session)
 {
-    kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
-    ftk_status rc;
-
     if (session->step->writer)
         return FTK_FAIL(FTK_INVALID, "a batch that writes cannot run SQL");
-    FTK_TRY(batch__time_check(session->step));
-    options.flags = KILN_SQL_UNTRUSTED | KILN_SQL_READONLY;
-    options.memory_bytes_max = BATCH_SQL_MEMORY_MAX;
-    options.progress = is_late;
-    options.progress_context = session;
-    FTK_TRY(checked(session, kiln_sql_open(session->step->db, &options, &session->sql)));
-    rc = checked(session, kiln_sql_use(session->sql, session->step->txn));
-out:
-    return rc;
+    return batch__sql_open(session->step, false, 0, &session->sql);
 }
 
 static ftk_status
@@ -190,35 +170,13 @@ out:
 
 /* ---- SQLPAGE ---- */
 
-/* Values that the statement does not use are ignored. */
-static ftk_status
-values_bind(struct session *session, kiln_sql_statement *statement)
-{
-    struct ftk_reader reader = {.left = session->step->arguments[VALUES]};
-    struct ftk_buffer *values = &session->step->items;
-    uint32_t count = kiln_sql_parameter_count(statement);
-    ftk_status rc;
-
-    ftk_buffer_clear(values);
-    for (uint32_t i = 0; i < count; i++) {
-        kiln_datum value = partition_datum_get(&reader);
-
-        ftk_buffer_add(values, &value, sizeof(value));
-    }
-    if (reader.failed)
-        return FTK_FAIL(FTK_INVALID, "the values of the parameters are truncated");
-    FTK_TRY(ftk_buffer_status(values));
-    rc = checked(session, kiln_sql_start(statement, (void *)values->bytes, count));
-out:
-    return rc;
-}
-
 /* Run the statement for the keys or ids in (after, last], until the list is full or, with `whole`,
  * to its end.  Returns FTK_NOTFOUND at the end. */
 static ftk_status
 rows_list(struct session *session, int64_t after, int64_t last, bool whole, struct batch_list *list)
 {
     const struct ftk_span *arguments = session->step->arguments;
+    struct ftk_reader values = {.left = arguments[VALUES]}; /* it may have unused ones */
     struct ftk_buffer *text = &session->step->text;
     kiln_sql_statement *statement = NULL;
     const kiln_datum *row;
@@ -237,7 +195,7 @@ rows_list(struct session *session, int64_t after, int64_t last, bool whole, stru
                                               &statement)));
     if (statement == NULL || kiln_sql_column_count(statement) == 0)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "the statement returns no rows"));
-    FTK_TRY(values_bind(session, statement));
+    FTK_TRY(batch_sql_start(session->sql, statement, &values));
     while ((whole || !batch__list_is_full(list)) &&
            (rc = kiln_sql_step(statement, &row)) == FTK_OK) {
         if (row[0].type != KILN_INT) /* an aggregate of no records */

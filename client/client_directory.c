@@ -5,7 +5,8 @@
  * The engine opens a directory only once, so its clients share an *entry* of one table.  An entry
  * is *busy* while one thread opens, closes or drops its database without the table's mutex.  Other
  * threads that need this directory wait.  A closed or dropped entry leaves the table, stays busy,
- * and is freed by its last client.
+ * and is freed by its last client.  The hold of a cursor counts as a client, and as a call only while
+ * the cursor reads.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -27,6 +28,7 @@ struct client_directory {
     ino_t inode; /* 0: the directory is being created, so it may be any */
     kiln_db *db;
     uint32_t clients;
+    struct client_hold *holds; /* that have not ended */
     /* A call counts itself and then reads `busy`; a drop sets `busy` and then reads the count. */
     atomic_uint calls;
     atomic_bool busy;
@@ -136,7 +138,7 @@ entry_leave(struct client_directory *entry)
         return;
     }
     FTK_ASSERT(!entry->busy); /* a drop counts as a client */
-    /* The client has created another database at its path, while a call or cursor uses this one. */
+    /* The client has created another database at its path, while a call uses this one. */
     if (entry->calls > 0)
         return;
     entry->busy = true;
@@ -159,6 +161,22 @@ entry_assign(kiln_client *client, struct client_directory *entry)
     client->directory = entry;
     ftk_mutex_unlock(&client->mutex);
     entry_leave(old);
+}
+
+/* The interrupt callback may call the client, so it must not run under the mutex. */
+static void
+hold_end(struct client_hold *hold)
+{
+    struct client_hold **link = &hold->entry->holds;
+    struct ftk_interrupt outer = ftk_interrupt_set(NULL, NULL);
+
+    FTK_ASSERT(!hold->ended && hold->entry->db != NULL);
+    while (*link != hold)
+        link = &(*link)->next;
+    *link = hold->next;
+    hold->ended = true;
+    hold->end(hold);
+    ftk_interrupt_set(outer.interrupted, outer.context);
 }
 
 /* ---- opening and dropping ---- */
@@ -216,7 +234,11 @@ database_remove(const char *path, struct client_directory *entry, uint64_t deadl
     ftk_status rc;
 
     while (entry->calls > 0)
-        FTK_TRY(pause_take(path, deadline_ms, "other calls or open cursors still use it"));
+        FTK_TRY(pause_take(path, deadline_ms, "other calls still use it"));
+    ftk_mutex_lock(&table.mutex);
+    while (entry->holds != NULL)
+        hold_end(entry->holds);
+    ftk_mutex_unlock(&table.mutex);
     (void)kiln_close(entry->db);
     entry->db = NULL;
     FTK_TRY(failure_explain(path, kiln_remove(path, NULL), false));
@@ -266,6 +288,16 @@ client__directory_close(kiln_client *client)
 
 /* ---- calls ---- */
 
+static bool
+entry_enter(struct client_directory *entry)
+{
+    entry->calls++;
+    if (!entry->busy)
+        return true;
+    entry->calls--;
+    return false;
+}
+
 ftk_status
 client__directory_use(kiln_client *client, uint64_t deadline_ms,
                       struct client_directory **entry_out, kiln_db **db_out)
@@ -276,13 +308,8 @@ client__directory_use(kiln_client *client, uint64_t deadline_ms,
         struct client_directory *entry;
 
         ftk_mutex_lock(&client->mutex);
-        if ((entry = client->directory) != NULL) {
-            entry->calls++;
-            if (entry->busy) {
-                entry->calls--;
-                entry = NULL;
-            }
-        }
+        if ((entry = client->directory) != NULL && !entry_enter(entry))
+            entry = NULL;
         ftk_mutex_unlock(&client->mutex);
         if ((*entry_out = entry) != NULL) {
             *db_out = entry->db;
@@ -297,4 +324,48 @@ client__directory_release(struct client_directory *entry)
 {
     if (entry != NULL)
         entry->calls--;
+}
+
+/* ---- holds ---- */
+
+void
+client__hold_add(struct client_hold *hold)
+{
+    ftk_mutex_lock(&table.mutex);
+    FTK_ASSERT(hold->entry->calls > 0);
+    hold->entry->clients++;
+    hold->next = hold->entry->holds;
+    hold->entry->holds = hold;
+    ftk_mutex_unlock(&table.mutex);
+}
+
+ftk_status
+client__hold_use(struct client_hold *hold, const char *path, uint64_t deadline_ms)
+{
+    ftk_status rc = FTK_OK;
+
+    while (rc == FTK_OK && hold->entry != NULL && !entry_enter(hold->entry)) {
+        bool ended;
+
+        ftk_mutex_lock(&table.mutex);
+        ended = hold->ended;
+        ftk_mutex_unlock(&table.mutex);
+        rc = ended ? FTK_FAIL(FTK_NOTFOUND, "database %.200s has been dropped", path)
+                   : pause_take(path, deadline_ms, "another thread is dropping it");
+    }
+    return rc;
+}
+
+void
+client__hold_remove(struct client_hold *hold)
+{
+    if (hold->entry == NULL) {
+        hold->end(hold);
+        return;
+    }
+    ftk_mutex_lock(&table.mutex);
+    if (!hold->ended)
+        hold_end(hold);
+    entry_leave(hold->entry);
+    ftk_mutex_unlock(&table.mutex);
 }

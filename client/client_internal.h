@@ -73,6 +73,7 @@ struct kiln_client {
     uint32_t timeout_ms, hedge_ms, connections_max, seed_count;
     unsigned forks; /* client__forks at the open */
     atomic_bool interrupted;
+    atomic_uint references; /* the program's, and one for each cursor */
     /* A database in this process has one of these. */
     kiln_db *attached;
     char *path; /* absolute */
@@ -340,6 +341,21 @@ void client__directory_close(kiln_client *client);
 ftk_status client__directory_use(kiln_client *client, uint64_t deadline_ms,
                                  struct client_directory **entry_out, kiln_db **db_out);
 void client__directory_release(struct client_directory *entry);
+
+/* A snapshot that outlives its call.  It keeps its directory open, but a drop ends it. */
+struct client_hold {
+    struct client_hold *next;
+    struct client_directory *entry;        /* NULL: it is not in a directory */
+    void (*end)(struct client_hold *hold); /* releases the snapshot; called once, on any thread */
+    bool ended;
+};
+
+/* The caller is using hold->entry. */
+void client__hold_add(struct client_hold *hold);
+/* As client__directory_use, for hold->entry.  errors: FTK_NOTFOUND (dropped), FTK_TIMEOUT. */
+ftk_status client__hold_use(struct client_hold *hold, const char *path, uint64_t deadline_ms);
+/* End the hold, unless a drop has. */
+void client__hold_remove(struct client_hold *hold);
 
 /* ---- the errors of public calls: client_error.c ---- */
 

@@ -143,6 +143,7 @@ client_new(const char *target, kiln_db *db, const kiln_client_options *options,
         return FTK_FAIL(FTK_INVALID, "connections_max must be at least %d", CONNECTIONS_MIN);
     FTK_TRY(FTK_NEW(&client));
     ftk_mutex_init(&client->mutex);
+    client->references = 1;
     identity_choose(client);
     client->timeout_ms = options->timeout_ms != 0 ? options->timeout_ms : TIMEOUT_MS;
     client->hedge_ms = options->hedge_ms != 0 ? options->hedge_ms : HEDGE_MS;
@@ -218,11 +219,12 @@ kiln_client_attach(kiln_db *db, const kiln_client_options *options, kiln_client 
     return public_open(NULL, db, options, client_out);
 }
 
-/* In a forked child, another thread of the parent may have held the mutex. */
+/* The last cursor may be the one that frees the client.  In a forked child, another thread of the
+ * parent may have held the mutex. */
 void
 kiln_client_close(kiln_client *client)
 {
-    if (client == NULL || client->forks != client__forks)
+    if (client == NULL || client->forks != client__forks || --client->references > 0)
         return;
     client__enter();
     if (client->path != NULL)

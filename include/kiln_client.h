@@ -8,7 +8,8 @@
  *
  * On a cluster, the client sends each request to a node that can serve it, and retries until the
  * call's timeout.  A retry never applies a write twice.  A database in the process behaves as one
- * without partitions, with the same limits.  A write is on stable storage when it returns.
+ * without partitions, with the same limits on size; only the call's timeout limits its time.  A
+ * write is on stable storage when it returns.
  * A call returns the status of the request, or one of these:
  *
  *   KILN_TIMEOUT     the request was not served in time; it had no effect
@@ -107,13 +108,14 @@ KILN_API kiln_status kiln_client_open(const char *target, const kiln_client_opti
  */
 KILN_API kiln_status kiln_client_attach(kiln_db *db, const kiln_client_options *options,
                                         kiln_client **client_out);
-/* Close its loaders first.  No other call may be in progress.  NULL is fine. */
+/* Close its loaders first.  No other call may be in progress.  Open cursors keep the client, and
+ * its directory, until they are closed.  NULL is fine. */
 KILN_API void kiln_client_close(kiln_client *client);
 
 /* Create the database.  With 0 partitions it has none, and every member holds a copy.  0 copies
  * selects the cluster's default.  errors: KILN_EXISTS, KILN_INVALID (partitions in a directory). */
 KILN_API kiln_status kiln_client_create(kiln_client *client, uint32_t partitions, uint32_t copies);
-/* Drop the database.  In a directory it waits for other calls and cursors, and keeps other files.
+/* Drop the database.  In a directory it waits for calls, ends open cursors, and keeps other files.
  * errors: KILN_NOTFOUND, KILN_STATE (it is attached, or the directory was replaced). */
 KILN_API kiln_status kiln_client_drop(kiln_client *client);
 
@@ -239,10 +241,10 @@ KILN_API kiln_status kiln_client_sql(kiln_client *client, const char *text,
  * Read the rows of one SQL statement in pages.  The result may have any size.  The arguments are
  * those of kiln_client_sql, and are copied.  The timeout applies to the open and to each page.  A
  * cursor is for one thread at a time.  It holds nothing on the nodes, and one snapshot of a
- * database in this process.  docs/sql.md says what a long result sees.  Close it before its client.
+ * database in this process.  docs/sql.md says what a long result sees.
  *
  * The open reads the first page, so it returns most errors.  A text that writes, or a call with
- * KILN_CLIENT_PARTITION, is one request: it may take 5 seconds and return 8 MiB.
+ * KILN_CLIENT_PARTITION, is one request: it may return 8 MiB, and take 5 seconds on a node.
  *
  * With KILN_CLIENT_WRITE the statement may write, and has committed when the call returns.  A text
  * without parameters may then have several statements.  They are one transaction, and the rows are
@@ -257,11 +259,15 @@ KILN_API kiln_status kiln_client_sql_open(kiln_client *client, const char *text,
                                           const kiln_client_call *call,
                                           kiln_client_cursor **cursor_out);
 /*
- * The next page, of about 1 MiB.  It is a map of `columns`, `rows`, `more` (0 in the last page),
+ * The next page, of about 1 MiB.  The result of one request is one page, as is a result of up to
+ * 8 MiB from a replicated database.
+ *
+ * A page is a map of `columns`, `rows`, `more` (0 in the last page),
  * `changes`, `last_id`, and the totals so far of `requests` to partitions and `rows_received`.
  * `last_id` is 0 if `changes` is 0.  The last page may have no rows.
  *
- * errors: those of the statement, which end it; KILN_STATE (it has ended).
+ * errors: those of the statement, which end it; KILN_STATE (it has ended); KILN_NOTFOUND (the
+ * directory has been dropped).
  */
 KILN_API kiln_status kiln_client_sql_next(kiln_client_cursor *cursor, kiln_reply **page_out);
 KILN_API void kiln_client_sql_close(kiln_client_cursor *cursor); /* NULL is fine */

@@ -22,7 +22,6 @@ struct kiln_client_cursor {
     kiln_reply *whole; /* the reply to KILN.SQL */
 
     const kiln_reply *columns, *rows; /* in `whole` */
-    size_t rows_taken;
     int64_t changes, last_id;
 };
 
@@ -53,22 +52,15 @@ out:
 
 /* ---- pages ---- */
 
+/* Programs may rely on one page for all that a replicated database returns in one request. */
 static ftk_status
-whole_rows(kiln_client_cursor *cursor, struct resp_out out, bool *more_out)
+whole_rows(const kiln_client_cursor *cursor, struct resp_out out)
 {
-    struct ftk_buffer rows = {0};
-    size_t first = cursor->rows_taken;
-    ftk_status rc;
-
-    while (cursor->rows_taken < cursor->rows->count && rows.size < PAGE_BYTES)
-        client_reply_write(&cursor->rows->elements[cursor->rows_taken++],
-                           (struct resp_out){&rows, true});
-    *more_out = cursor->rows_taken < cursor->rows->count;
     resp_text(out, "columns");
     client_reply_write(cursor->columns, out);
-    rc = client_sql_rows_end(out, &rows, cursor->rows_taken - first);
-    ftk_buffer_release(&rows);
-    return rc;
+    resp_text(out, "rows");
+    client_reply_write(cursor->rows, out);
+    return ftk_buffer_status(out.buffer);
 }
 
 static void
@@ -90,7 +82,7 @@ page_read(kiln_client_cursor *cursor, kiln_reply **page_out)
     resp_map(out, 7);
     FTK_TRY(cursor->sql != NULL     ? client_sql_rows(cursor->sql, PAGE_BYTES, out, &more)
             : cursor->local != NULL ? client_sql_local_rows(cursor->local, PAGE_BYTES, out, &more)
-                                    : whole_rows(cursor, out, &more));
+                                    : whole_rows(cursor, out));
     entry_write(out, "more", more);
     entry_write(out, "requests", (int64_t)cursor->reading.requests);
     entry_write(out, "rows_received", (int64_t)cursor->reading.rows);
@@ -106,7 +98,7 @@ out:
     return rc;
 }
 
-/* A cursor that has ended holds no snapshot, and does not delay a drop of its directory. */
+/* A cursor that has ended holds no snapshot. */
 static void
 snapshot_release(kiln_client_cursor *cursor)
 {
@@ -114,6 +106,19 @@ snapshot_release(kiln_client_cursor *cursor)
         return;
     client_sql_local_close(cursor->local);
     cursor->local = NULL;
+}
+
+static ftk_status
+local_page_read(kiln_client_cursor *cursor, kiln_reply **page_out)
+{
+    ftk_status rc;
+
+    cursor->ended = true;
+    FTK_TRY(client_sql_local_resume(cursor->local));
+    rc = page_read(cursor, page_out);
+    client_sql_local_pause(cursor->local);
+out:
+    return rc;
 }
 
 kiln_status
@@ -129,8 +134,10 @@ kiln_client_sql_next(kiln_client_cursor *cursor, kiln_reply **page_out)
         *page_out = cursor->first;
     else if (cursor->ended)
         rc = FTK_FAIL(FTK_STATE, "the statement has ended");
-    else
+    else if (cursor->local == NULL)
         rc = page_read(cursor, page_out);
+    else
+        rc = local_page_read(cursor, page_out);
     cursor->first = NULL;
     snapshot_release(cursor);
 out:
@@ -244,9 +251,10 @@ source_open(kiln_client_cursor *cursor, const char *text,
     if (!is_local)
         return remote_open(cursor, arguments);
     FTK_TRY(client_sql_local_open(&cursor->reading, &cursor->local));
-    FTK_TRY(steps_open(cursor, arguments));
-    snapshot_release(cursor);
+    rc = steps_open(cursor, arguments);
 out:
+    client_sql_local_pause(cursor->local);
+    snapshot_release(cursor);
     return rc;
 }
 
@@ -282,7 +290,9 @@ kiln_client_sql_open(kiln_client *client, const char *text, const kiln_item *par
 
     client__enter();
     *cursor_out = NULL;
+    FTK_TRY(client__process_check(client));
     FTK_TRY(FTK_NEW(&cursor));
+    client->references++;
     FTK_TRY(client__call_begin(client, given, &cursor->call, &pinned));
     FTK_TRY(client__options_copy(given, &options, sizeof(options)));
     FTK_TRY(client_sql_text_check(text));
@@ -303,19 +313,19 @@ out:
     return client__leave(rc);
 }
 
-/* In a forked child, the snapshot is the parent's. */
+/* In a forked child, the snapshot and the client's mutex are the parent's. */
 void
 kiln_client_sql_close(kiln_client_cursor *cursor)
 {
-    if (cursor == NULL)
+    if (cursor == NULL || cursor->call.client->forks != client__forks)
         return;
     client__enter();
-    if (cursor->local != NULL && client__process_check(cursor->call.client) == FTK_OK)
-        client_sql_local_close(cursor->local);
+    client_sql_local_close(cursor->local);
     client_sql_close(cursor->sql);
     client__map_release(&cursor->call);
     kiln_client_reply_free(cursor->first);
     kiln_client_reply_free(cursor->whole);
+    kiln_client_close(cursor->call.client);
     ftk_free(cursor->node);
     ftk_free(cursor);
     (void)client__leave(FTK_OK);

@@ -6,11 +6,10 @@
 #ifndef CLIENT_SQL_INTERNAL_H
 #define CLIENT_SQL_INTERNAL_H
 
+#include "batch/batch_sql.h"
 #include "client/client_stream.h"
 #include "protocol/partitions/partition_schema.h"
 #include "sql/sql_partitions.h"
-
-enum { CLIENT_SQL_REPLY_MAX = 8 << 20 }; /* as for one database */
 
 enum remote_kind { REMOTE_RECORDS, REMOTE_EACH, REMOTE_SCHEMA };
 
@@ -119,25 +118,27 @@ int client_sql_is_late(void *reading, uint64_t done, uint64_t total);
 /* Make the result of a call on `session` the thread's last error. */
 ftk_status client_sql_status(const struct client_reading *reading, const kiln_sql *session,
                              kiln_status status);
-/* errors: FTK_TOOBIG (`rows` exceeds CLIENT_SQL_REPLY_MAX), FTK_NOMEM. */
-ftk_status client_sql_value_write(struct ftk_buffer *rows, const kiln_datum *value);
+/* Add a value to the row that begins at offset `start`.  errors: FTK_TOOBIG (the row), FTK_NOMEM. */
+ftk_status client_sql_value_write(struct ftk_buffer *rows, size_t start, const kiln_datum *value);
 void client_sql_column_write(struct resp_out out, const char *name); /* NULL: out of memory */
 /* Write the entry `rows` of a result's map. */
 ftk_status client_sql_rows_end(struct resp_out out, const struct ftk_buffer *rows, uint64_t count);
-ftk_status client_sql_too_big(void);
 
 /* ---- client_sql_local.c ---- */
 
 struct client_sql_local;
-/* Take a snapshot.  Close *local_out also after an error. */
+/* Take a snapshot.  Pause and close *local_out also after an error. */
 ftk_status client_sql_local_open(struct client_reading *reading,
                                  struct client_sql_local **local_out);
+/* While it is paused, a drop may end the snapshot.  NULL is fine. */
+void client_sql_local_pause(struct client_sql_local *local);
+ftk_status client_sql_local_resume(struct client_sql_local *local); /* it stays paused on error */
 /* These two are as client_sql_open and client_sql_rows.  A statement replaces the previous one. */
 ftk_status client_sql_local_start(struct client_sql_local *local, struct ftk_span text,
                                   struct ftk_reader *values);
 ftk_status client_sql_local_rows(struct client_sql_local *local, size_t bytes, struct resp_out out,
                                  bool *more_out);
-void client_sql_local_close(struct client_sql_local *local); /* NULL is fine */
+void client_sql_local_close(struct client_sql_local *local); /* a paused one, or NULL */
 
 /* ---- client_sql_statement.c ---- */
 

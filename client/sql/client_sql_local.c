@@ -10,8 +10,8 @@
 #include "ftk/mem.h"
 
 struct client_sql_local {
+    struct client_hold hold; /* first */
     struct client_reading *reading;
-    struct client_directory *directory;
     kiln_txn *txn;
     kiln_sql *session;
     kiln_sql_statement *statement;
@@ -21,6 +21,15 @@ static ftk_status
 checked(const struct client_sql_local *local, kiln_status status)
 {
     return client_sql_status(local->reading, local->session, status);
+}
+
+static void
+snapshot_end(struct client_hold *hold)
+{
+    struct client_sql_local *local = (struct client_sql_local *)(void *)hold;
+
+    kiln_sql_close(local->session);
+    kiln_txn_abort(local->txn);
 }
 
 ftk_status
@@ -36,8 +45,11 @@ client_sql_local_open(struct client_reading *reading, struct client_sql_local **
     FTK_TRY(FTK_NEW(&local));
     *local_out = local;
     local->reading = reading;
-    if (db == NULL)
-        FTK_TRY(client__directory_use(call->client, call->deadline_ms, &local->directory, &db));
+    local->hold.end = snapshot_end;
+    if (db == NULL) {
+        FTK_TRY(client__directory_use(call->client, call->deadline_ms, &local->hold.entry, &db));
+        client__hold_add(&local->hold);
+    }
     readers = call->stale ? NULL : api_replica_readers(db);
     FTK_TRY(readers != NULL ? readers->linearizable(db, &local->txn)
                             : kiln_txn_begin(db, KILN_READ, &local->txn));
@@ -48,25 +60,32 @@ out:
 }
 
 ftk_status
+client_sql_local_resume(struct client_sql_local *local)
+{
+    const struct client_call *call = local->reading->call;
+
+    return client__hold_use(&local->hold, call->client->path, call->deadline_ms);
+}
+
+void
+client_sql_local_pause(struct client_sql_local *local)
+{
+    if (local != NULL)
+        client__directory_release(local->hold.entry);
+}
+
+ftk_status
 client_sql_local_start(struct client_sql_local *local, struct ftk_span text,
                        struct ftk_reader *values)
 {
-    kiln_datum *datums = NULL;
-    uint32_t count;
     ftk_status rc;
 
     kiln_sql_finalize(local->statement);
     FTK_TRY(checked(local, kiln_sql_prepare(local->session, (const char *)text.bytes, text.size,
                                             NULL, &local->statement)));
     FTK_ASSERT(local->statement != NULL);
-    count = kiln_sql_parameter_count(local->statement);
-    FTK_TRY(FTK_NEW_ARRAY(&datums, count + 1));
-    for (uint32_t i = 0; i < count; i++)
-        datums[i] = partition_datum_get(values);
-    rc = values->failed ? FTK_FAIL(FTK_INVALID, "a parameter has no value")
-                        : checked(local, kiln_sql_start(local->statement, datums, count));
+    rc = batch_sql_start(local->session, local->statement, values);
 out:
-    ftk_free(datums);
     return rc;
 }
 
@@ -81,9 +100,11 @@ client_sql_local_rows(struct client_sql_local *local, size_t bytes, struct resp_
     ftk_status rc = FTK_OK;
 
     for (; rows.size < bytes && (rc = kiln_sql_step(statement, &row)) == KILN_OK; count++) {
+        size_t start = rows.size;
+
         resp_array((struct resp_out){&rows, true}, kiln_sql_column_count(statement));
         for (uint32_t i = 0; i < kiln_sql_column_count(statement); i++)
-            FTK_TRY(client_sql_value_write(&rows, &row[i]));
+            FTK_TRY(client_sql_value_write(&rows, start, &row[i]));
     }
     *more_out = rc == KILN_OK;
     FTK_TRY(rc == KILN_NOTFOUND ? FTK_OK : checked(local, rc));
@@ -102,8 +123,6 @@ client_sql_local_close(struct client_sql_local *local)
 {
     if (local == NULL)
         return;
-    kiln_sql_close(local->session);
-    kiln_txn_abort(local->txn);
-    client__directory_release(local->directory);
+    client__hold_remove(&local->hold);
     ftk_free(local);
 }

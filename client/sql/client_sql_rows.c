@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_rows.c -- the limits, errors and form of rows, whatever their source. */
-#include "batch/batch_sql.h"
 #include "client/client_internal.h"
 #include "client/sql/client_sql_internal.h"
 #include "ftk/interrupt.h"
@@ -38,19 +37,12 @@ client_sql_status(const struct client_reading *reading, const kiln_sql *session,
 }
 
 ftk_status
-client_sql_too_big(void)
-{
-    return FTK_FAIL(FTK_TOOBIG,
-                    "a reply or a page is limited to %d bytes; select less, or read many rows in "
-                    "pages with kiln_client_sql_open",
-                    CLIENT_SQL_REPLY_MAX);
-}
-
-ftk_status
-client_sql_value_write(struct ftk_buffer *rows, const kiln_datum *value)
+client_sql_value_write(struct ftk_buffer *rows, size_t start, const kiln_datum *value)
 {
     batch_sql_value_write((struct resp_out){rows, true}, value);
-    return rows->size > CLIENT_SQL_REPLY_MAX ? client_sql_too_big() : ftk_buffer_status(rows);
+    if (rows->size - start > BATCH_REPLY_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "a row is limited to %d bytes; select less", BATCH_REPLY_MAX);
+    return ftk_buffer_status(rows);
 }
 
 void

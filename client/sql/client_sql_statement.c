@@ -370,6 +370,7 @@ static ftk_status
 row_write(sqlite3_stmt *statement, struct ftk_buffer *rows)
 {
     int count = sqlite3_column_count(statement);
+    size_t start = rows->size;
     ftk_status rc = FTK_OK;
 
     resp_array((struct resp_out){rows, true}, (uint64_t)count);
@@ -377,7 +378,7 @@ row_write(sqlite3_stmt *statement, struct ftk_buffer *rows)
         kiln_datum value;
 
         rc = sql_datum_of_value(sqlite3_column_value(statement, i), &value)
-                 ? client_sql_value_write(rows, &value)
+                 ? client_sql_value_write(rows, start, &value)
                  : FTK_FAIL(FTK_NOMEM, "out of memory for a value");
     }
     return rc;

@@ -123,6 +123,8 @@ static const char *const steps[][2] = {
     {"PARTITIONKEY orders none", "NOTFOUND operation 1 (PARTITIONKEY): there is no field 'none'"},
     {"PUT p 4 {\"age\":36,\"name\":\"Ada\"} PUT p 8 {\"age\":41,\"name\":\"Bob\"}", "(1 1)"},
     {"PUT p 5 {\"age\":29,\"name\":\"Cy\",\"w\":0.5}", "(1)"},
+    {"EXPECT p 8 0", "INVALID operation 1 (EXPECT): version 0 means that a record has no version; "
+                     "define the container's versions with VERSIONS"},
     {"EXPECT p 8 7", "CONFLICT operation 1 (EXPECT): record 8 has version 1"},
     {"PATCH p 8 {\"age\":42} DELETE p 12", "(2 0)"},
     {"GET p 8 GET p 9 COUNT p", "({\"$id\":8,\"$version\":2,\"age\":42,\"name\":\"Bob\"} null 3)"},

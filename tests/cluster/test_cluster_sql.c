@@ -561,10 +561,11 @@ pages_read(kiln_client *client, const char *sql_text, const char *change, int64_
         MUST(operations_run(client, change));
     for (bool more = true; more && (status = kiln_client_sql_next(cursor, &page)) == KILN_OK;) {
         const kiln_reply *rows = entry(page, "rows");
+        bool is_whole = client == clients[REPLICATED] && entry(page, "requests")->integer == 0;
 
         for (size_t i = 0; i < rows->count; i++, ++*rows_out) {
             CHECK(rows->elements[i].elements[0].integer > last);
-            CHECK(i * rows->elements[i].elements[1].size <= PAGE_BYTES);
+            CHECK(is_whole || i * rows->elements[i].elements[1].size <= PAGE_BYTES);
             last = rows->elements[i].elements[0].integer;
         }
         more = entry(page, "more")->integer != 0;
@@ -589,9 +590,17 @@ a_result_may_have_any_size(void)
     const kiln_client_call brief = {.size = sizeof(brief), .timeout_ms = 100};
     static char json[TEXT_BYTES + 300000];
     kiln_client_cursor *cursor;
+    kiln_reply *page;
     int64_t rows;
 
     targets_open();
+    /* Earlier releases promise that a replicated database returns up to 8 MiB as one page. */
+    MUST(kiln_client_sql_open(clients[REPLICATED], "SELECT zeroblob(100000) FROM t", NULL, 0, NULL,
+                              &cursor));
+    MUST(kiln_client_sql_next(cursor, &page));
+    CHECK(entry(page, "rows")->count == 35 && entry(page, "more")->integer == 0);
+    kiln_client_reply_free(page);
+    kiln_client_sql_close(cursor);
     for (int i = 0; i < TARGETS; i++) {
         MUST(pages_read(clients[i], "SELECT n, zeroblob(100000) FROM t", NULL, &rows));
         CHECK_EQ(rows, 35);

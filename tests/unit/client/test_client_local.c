@@ -7,6 +7,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "client/client.h"
+#include "ftk/clock.h"
 #include "ftk/thread.h"
 #include "kiln_client.h"
 #include "kiln_runtime.h"
@@ -147,24 +149,62 @@ a_drop_removes_only_its_own_database(void)
     kiln_client_close(other);
 }
 
-static void
-an_open_cursor_keeps_its_database(void)
+/* Its result has three pages. */
+static kiln_client_cursor *
+long_cursor(kiln_client *client)
 {
-    const kiln_client_options options = {.size = sizeof(options), .timeout_ms = 20};
-    kiln_client *client = created("db"), *dropper;
     kiln_client_cursor *cursor;
-    kiln_reply *page;
 
-    MUST(kiln_client_open(test_path("db"), &options, &dropper));
     MUST(kiln_client_sql_open(client, "SELECT zeroblob(600000) FROM (VALUES (1), (2), (3), (4))",
                               NULL, 0, NULL, &cursor));
-    CHECK_STATUS(kiln_client_drop(dropper), KILN_TIMEOUT);
-    MUST(kiln_client_sql_next(cursor, &page));
+    return cursor;
+}
+
+static kiln_status
+page_skip(kiln_client_cursor *cursor)
+{
+    kiln_reply *page;
+    kiln_status status = kiln_client_sql_next(cursor, &page);
+
     kiln_client_reply_free(page);
-    kiln_client_sql_close(cursor);
+    return status;
+}
+
+static void
+a_drop_ends_the_open_cursors(void)
+{
+    const kiln_client_options options = {.size = sizeof(options), .timeout_ms = 2000};
+    kiln_client *client = created("db"), *dropper;
+    kiln_client_cursor *cursor = long_cursor(client), *unread = long_cursor(client);
+
+    MUST(kiln_client_open(test_path("db"), &options, &dropper));
+    MUST(kiln_client_sql(client, "CREATE TABLE t(a INT); DROP TABLE t", NULL, 0, NULL, NULL));
+    MUST(page_skip(cursor));
+    MUST(page_skip(cursor));
     MUST(kiln_client_drop(dropper));
+    MUST(kiln_client_create(dropper, 0, 0));
+    CHECK_STATUS(page_skip(cursor), KILN_NOTFOUND);
+    CHECK_HAS(kiln_client_error()->text, "dropped");
+    CHECK_STATUS(page_skip(cursor), KILN_STATE);
+    kiln_client_sql_close(cursor);
+    kiln_client_sql_close(unread);
     kiln_client_close(dropper);
     kiln_client_close(client);
+}
+
+static void
+a_closed_client_lives_until_its_last_cursor_closes(void)
+{
+    kiln_client *client = created("db");
+    kiln_client_cursor *cursor = long_cursor(client);
+    kiln_db *db;
+
+    kiln_client_close(client);
+    for (int n = 0; n < 2; n++)
+        MUST(page_skip(cursor));
+    kiln_client_sql_close(cursor);
+    REQUIRE_OK(kiln_open(test_path("db"), NULL, &db));
+    CHECK_OK(kiln_close(db));
 }
 
 struct racer {
@@ -187,6 +227,7 @@ racer_run(void *context)
     struct racer *racer = context;
 
     for (int round = 0; round < ROUNDS; round++) {
+        kiln_client_cursor *cursor;
         kiln_client *own;
 
         racer_expect(racer, kiln_client_open(racer->path, NULL, &own), KILN_OK);
@@ -196,9 +237,15 @@ racer_run(void *context)
         racer_expect(racer, key_use(own, "1", NULL), KILN_NOTFOUND);
         if (racer->shared != NULL)
             racer_expect(racer, key_use(racer->shared, "2", NULL), KILN_NOTFOUND);
+        if (kiln_client_sql_open(own, "SELECT zeroblob(1100000) FROM (VALUES (1), (2))", NULL, 0,
+                                 NULL, &cursor) == KILN_OK) {
+            racer_expect(racer, page_skip(cursor), KILN_OK);
+            racer_expect(racer, page_skip(cursor), KILN_NOTFOUND);
+        }
         if (round % 4 == 3)
             racer_expect(racer, kiln_client_drop(racer->shared != NULL ? racer->shared : own),
                          KILN_NOTFOUND);
+        kiln_client_sql_close(cursor);
         kiln_client_close(own);
     }
 }
@@ -252,6 +299,66 @@ a_call_can_be_interrupted_and_delays_a_drop(void)
     kiln_interrupt_set(NULL, NULL);
     MUST(key_use(dropper, "1", &(kiln_client_call){.size = sizeof(brief), .timeout_ms = 60000}));
     kiln_client_close(dropper);
+    kiln_client_close(client);
+}
+
+/* The limit of a row does not depend on the rows before it. */
+static void
+a_large_row_may_follow_others_in_a_page(void)
+{
+    const char *text = "SELECT zeroblob(column1), zeroblob(column1), zeroblob(column1) "
+                       "FROM (VALUES (300000), (2700000), (2900000))";
+    kiln_client *client = created("db");
+    kiln_client_cursor *cursor;
+
+    MUST(kiln_client_sql_open(client, text, NULL, 0, NULL, &cursor));
+    MUST(page_skip(cursor));
+    CHECK_STATUS(page_skip(cursor), KILN_TOOBIG);
+    kiln_client_sql_close(cursor);
+    CHECK_STATUS(kiln_client_sql(client, text, NULL, 0, NULL, NULL), KILN_TOOBIG);
+    CHECK_HAS(kiln_client_error()->text, "kiln_client_sql_open");
+    kiln_client_close(client);
+}
+
+/* It outlasts a node's limit for a request, and stops the call when it is polled again. */
+static int
+dawdle(void *calls)
+{
+    if (++*(int *)calls == 1)
+        ftk_clock_sleep_ns(UINT64_C(5050000000));
+    return *(int *)calls > 1;
+}
+
+static void
+only_the_timeout_limits_a_call(void)
+{
+    kiln_client *client = created("db");
+    int calls = 0;
+
+    kiln_interrupt_set(dawdle, &calls);
+    CHECK_STATUS(kiln_client_sql(client, ENDLESS, NULL, 0, NULL, NULL), KILN_CANCELED);
+    kiln_interrupt_set(NULL, NULL);
+    kiln_client_close(client);
+}
+
+/* Also: each statement takes its own values, and a replaced row reports its id. */
+static void
+a_late_write_has_no_effect(void)
+{
+    const kiln_item values[] = {{.type = KILN_INT, .integer = 7}, {.type = KILN_INT, .integer = 3}};
+    kiln_client *client = created("db");
+    kiln_reply *reply;
+
+    MUST(kiln_client_sql(client, "CREATE TABLE t(id INTEGER PRIMARY KEY)", NULL, 0, NULL, NULL));
+    MUST(kiln_client_sql(client, "INSERT INTO t VALUES (?); INSERT INTO t VALUES (?)", values, 2,
+                         NULL, NULL));
+    CHECK_STATUS(kiln_client_sql(client, "DELETE FROM t; " ENDLESS, NULL, 0, &brief, NULL),
+                 KILN_TIMEOUT);
+    MUST(kiln_client_sql(client, "REPLACE INTO t VALUES (?); SELECT sum(id) * ? FROM t", values, 2,
+                         NULL, &reply));
+    CHECK_EQ(client_reply_find(&reply->elements[0], "last_id")->integer, 7);
+    CHECK_EQ(client_reply_find(&reply->elements[1], "rows")->elements[0].elements[0].integer, 30);
+    kiln_client_reply_free(reply);
     kiln_client_close(client);
 }
 
@@ -315,19 +422,24 @@ static void
 a_forked_child_cannot_use_the_parents_database(void)
 {
     kiln_client *client = created("db"), *own;
+    kiln_client_cursor *cursor = long_cursor(client);
     const char *path = test_path("db");
     int status = -1;
     pid_t child = fork();
 
     if (child == 0) {
         bool refused = key_use(client, "1", NULL) == KILN_STATE &&
-                       kiln_client_drop(client) == KILN_STATE &&
+                       kiln_client_drop(client) == KILN_STATE && page_skip(cursor) == KILN_STATE &&
                        kiln_client_open(path, NULL, &own) == KILN_INUSE;
 
+        kiln_client_sql_close(cursor);
         kiln_client_close(client);
         _exit(!refused);
     }
     CHECK(waitpid(child, &status, 0) == child && status == 0);
+    MUST(page_skip(cursor));
+    MUST(page_skip(cursor));
+    kiln_client_sql_close(cursor);
     MUST(key_use(client, "1", NULL));
     kiln_client_close(client);
 }
@@ -361,8 +473,10 @@ a_read_survives_each_failed_allocation(void)
 TEST_MAIN("client_local", TEST(a_mistyped_address_is_no_directory),
           TEST(only_create_makes_the_directory_of_the_open),
           TEST(clients_share_a_directory_under_any_name),
-          TEST(a_drop_removes_only_its_own_database), TEST(an_open_cursor_keeps_its_database),
-          TEST(threads_open_create_drop_and_close_together),
+          TEST(a_drop_removes_only_its_own_database), TEST(a_drop_ends_the_open_cursors),
+          TEST(a_closed_client_lives_until_its_last_cursor_closes),
+          TEST(a_large_row_may_follow_others_in_a_page), TEST(only_the_timeout_limits_a_call),
+          TEST(a_late_write_has_no_effect), TEST(threads_open_create_drop_and_close_together),
           TEST(a_call_can_be_interrupted_and_delays_a_drop), TEST(the_timeout_ends_waits_and_work),
           TEST(a_write_is_synced_or_in_doubt), TEST(the_two_last_errors_stay_apart),
           TEST(a_forked_child_cannot_use_the_parents_database),
