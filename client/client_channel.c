@@ -155,6 +155,30 @@ out:
     return rc;
 }
 
+/* A newcomer has no users yet and gives its identity to anyone, so it may reject the greetings.
+ * Only an ERR for the first one counts: it gives the reason why the node takes no connection. */
+static ftk_status
+newcomer_greet(struct client_channel *channel)
+{
+    struct client_connection *connection = channel->connection;
+    const struct ftk_span message = connection->message;
+    const uint32_t greetings = connection->greetings;
+    ftk_status rc;
+
+    connection->message.size = connection->greetings = 0;
+    rc = drive(channel, true);
+    if (rc == FTK_OK && client__reply_is(channel->reply, "ERR"))
+        rc = FTK_FAIL(FTK_IO, "%s: %s", channel->address, channel->reply->data);
+    kiln_client_reply_free(channel->reply);
+    channel->reply = NULL;
+    connection->message = message;
+    if (rc == FTK_OK)
+        connection->skips += greetings - 1;
+    else
+        connection->greetings = greetings;
+    return rc;
+}
+
 /* Send the output on a connection from the pool, or on the node's next path. */
 static ftk_status
 dial(struct client_channel *channel)
@@ -170,10 +194,8 @@ dial(struct client_channel *channel)
         return FTK_FAIL(FTK_NOMEM, "%s: no connection is free", channel->address);
     FTK_TRY(client__connection_begin(client, connection, channel->stale, false,
                                      ftk_buffer_span(&channel->output)));
-    if (channel->newcomer) { /* it has no users yet, and gives its identity to anyone */
-        connection->skips += connection->greetings;
-        connection->greetings = 0;
-    }
+    if (channel->newcomer && connection->greetings > 0)
+        FTK_TRY(newcomer_greet(channel));
     FTK_TRY(drive(channel, false));
     ftk_mutex_lock(&client->mutex);
     client__path_end(client, connection, true);

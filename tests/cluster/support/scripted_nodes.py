@@ -46,8 +46,14 @@ class Front(socketserver.StreamRequestHandler):
         return reply
 
 
-def front():
-    server = socketserver.ThreadingTCPServer(("127.0.0.1", 0), Front)
+class Refuser(socketserver.StreamRequestHandler):
+    def handle(self):
+        self.rfile.readline()
+        self.wfile.write(b"-ERR this port requires TLS\r\n")
+
+
+def front(handler=Front):
+    server = socketserver.ThreadingTCPServer(("127.0.0.1", 0), handler)
     server.daemon_threads = True
     threading.Thread(target=server.serve_forever, daemon=True).start()
     return "127.0.0.1:%d" % server.server_address[1]
@@ -78,6 +84,9 @@ def check_leader_commands():
     said, _ = kiln(5, b"CREATE", [b"-CLUSTERDOWN none\r\n"] * 9999, "cluster", "create", FIRST, "a",
                    "--timeout", "2s")
     assert "nothing was changed" in said, said
+    # A node that is to join may refuse the connection, and says why.
+    said, _ = kiln(1, b"JOIN", [], "cluster", "join", FIRST, front(Refuser))
+    assert "requires TLS" in said, said
 
 
 def check_shells():
