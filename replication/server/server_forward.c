@@ -478,18 +478,27 @@ last_reply_end(struct session *session, struct ftk_span line)
     forward->ended |= call->last;
 }
 
+/* ERR means that the leader takes no connection, as when it has too many clients.  No call has been
+ * sent yet, so that counts as a refusal. */
 static void
 greeting_end(struct session *session, struct ftk_span line)
 {
     struct forward *forward = session->forward;
+    bool is_busy = resp_code_is(line, "-ERR");
 
     forward->greetings--;
     if (line.size == 0 || line.bytes[0] != '-')
         return;
     forward->ended = true;
-    for (struct call *call = forward->first; call != NULL; call = call->next_forwarded)
-        reply_replace(call, line);
-    if (!server__is_refusal(line))
+    for (struct call *call = forward->first; call != NULL; call = call->next_forwarded) {
+        struct ftk_buffer *reply = &call->request.reply.bytes;
+
+        ftk_buffer_clear(reply);
+        if (is_busy)
+            ftk_buffer_printf(reply, "-TRYAGAIN The leader refuses the connection: ");
+        ftk_buffer_add(reply, line.bytes + is_busy, line.size - is_busy);
+    }
+    if (!is_busy && !server__is_refusal(line))
         all_refuse(session);
 }
 

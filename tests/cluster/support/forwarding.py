@@ -10,6 +10,7 @@ import redis
 from hosted_databases import NODES, Client, expect, kiln, start
 
 TXN = ("KILN.TXN", "shop")
+CLIENTS_MAX = 64
 
 
 def plain(address: str) -> "redis.Redis[bytes]":
@@ -70,6 +71,24 @@ def check_direct(follower: str, leader: str) -> None:
     assert int(writer.ask("KILN.TOKEN")) > token > 0
 
 
+def check_full_leader(follower: str, leader: str) -> None:
+    """A leader with too many clients has run nothing, so the follower tries again."""
+    admin, wire, crowd = plain(leader), Client(follower), []
+    admin.ping()
+    try:
+        while len(crowd) <= CLIENTS_MAX:
+            crowd.append(Client(leader))
+            if crowd[-1].ask("PING") != "PONG":
+                break
+    except ConnectionError:
+        pass
+    refused = admin.info()["rejected_connections"]
+    wire.send("INCR", "crowded")
+    soon(lambda: admin.info()["rejected_connections"] > refused or admin.exists("crowded"))
+    crowd.clear()
+    expect(wire.read(), 1)
+
+
 def check_handovers() -> None:
     """On each node, a connection of each kind sees no error, no gap and no repetition."""
     stop = threading.Event()
@@ -121,12 +140,13 @@ def check_crash(follower: str, leader: str, third: str) -> None:
 
 
 def main() -> None:
-    first = start("--new")
+    first = start("--new", "--clients-max", str(CLIENTS_MAX))
     second, third = start(), start()
     expect(kiln("join", second, third).returncode, 0)
     check_commands(second)
     check_watch(second)
     check_direct(second, first)
+    check_full_leader(second, first)
     check_handovers()
     check_crash(first, second, third)
 
