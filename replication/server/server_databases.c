@@ -627,15 +627,6 @@ barrier_done(struct node_request *request)
     }
 }
 
-static struct ftk_span
-span_copy(struct ftk_buffer *buffer, struct ftk_span span)
-{
-    struct ftk_span copy = {buffer->bytes + buffer->size, span.size};
-
-    ftk_buffer_add(buffer, span.bytes, span.size);
-    return copy;
-}
-
 static bool
 is_sql(const struct command *command)
 {
@@ -662,14 +653,14 @@ hosted_build(const struct command *command, const struct target *target, struct 
     hosted->batch = (struct batch){.arguments = hosted->arguments,
                                    .count = count,
                                    .is_sql = is_sql(command),
-                                   .client = span_copy(bytes, command->head.client),
+                                   .client = server__span_copy(bytes, command->head.client),
                                    .sequence = command->head.sequence};
     if (target->layout != NULL) {
         hosted->batch.partition = target->name.partition;
         hosted->batch.partition_count = target->layout->partition_count;
     }
     for (size_t n = 0; n < count; n++)
-        hosted->arguments[n] = span_copy(bytes, command->arguments[2 + n].bytes);
+        hosted->arguments[n] = server__span_copy(bytes, command->arguments[2 + n].bytes);
     return hosted;
 }
 

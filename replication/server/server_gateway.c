@@ -7,15 +7,6 @@
 
 #include "replication/server/server_partitions.h"
 
-static struct ftk_span
-span_copy(struct ftk_buffer *buffer, struct ftk_span span)
-{
-    struct ftk_span copy = {buffer->bytes + buffer->size, span.size};
-
-    ftk_buffer_add(buffer, span.bytes, span.size);
-    return copy;
-}
-
 static void
 request_end(struct gateway_request *request)
 {
@@ -49,12 +40,12 @@ request_build(const struct command *command, const char *address, struct ftk_buf
     request->task.owner = server__owner(command->session, request->generation, false);
     snprintf(request->task.database, sizeof(request->task.database), "%.*s",
              SERVER_QUOTE(database));
-    request->address = span_copy(bytes, users_span(address));
-    request->database = span_copy(bytes, database);
-    request->login = span_copy(bytes, login);
-    request->client = span_copy(bytes, command->head.client);
+    request->address = server__span_copy(bytes, users_span(address));
+    request->database = server__span_copy(bytes, database);
+    request->login = server__span_copy(bytes, login);
+    request->client = server__span_copy(bytes, command->head.client);
     for (size_t n = 0; n < count; n++)
-        request->arguments[n] = span_copy(bytes, command->arguments[2 + n].bytes);
+        request->arguments[n] = server__span_copy(bytes, command->arguments[2 + n].bytes);
     return request;
 }
 

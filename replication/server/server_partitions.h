@@ -71,4 +71,14 @@ bool server__change_may_ask(struct command *command); /* it is time to propose i
 void server__change_wait(struct command *command, ftk_status status);
 void server__database_missing(struct command *command, const char *name); /* writes the error */
 
+/* Append `span` to a buffer that has already reserved the space, and return the copy. */
+static inline struct ftk_span
+server__span_copy(struct ftk_buffer *buffer, struct ftk_span span)
+{
+    struct ftk_span copy = {buffer->bytes + buffer->size, span.size};
+
+    ftk_buffer_add(buffer, span.bytes, span.size);
+    return copy;
+}
+
 #endif

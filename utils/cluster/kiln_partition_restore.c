@@ -6,7 +6,6 @@
  * database if this command aborts the restore, or stops renewing it.
  */
 #include <fcntl.h>
-#include <ftw.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,6 +15,7 @@
 #include "ftk/mem.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_backup_set.h"
+#include "utils/cluster/kiln_local.h"
 #include "utils/cluster/kiln_partition_jobs.h"
 #include "utils/cluster/kiln_remote_backup.h"
 
@@ -66,13 +66,6 @@ struct merged {
     kiln_db *db;
 };
 
-static int
-entry_remove(const char *path, const struct stat *status, int kind, struct FTW *place)
-{
-    (void)status, (void)kind, (void)place;
-    return remove(path);
-}
-
 static void
 merged_remove(struct utils_job *job)
 {
@@ -82,7 +75,7 @@ merged_remove(struct utils_job *job)
         return;
     (void)kiln_close(merged->db); /* it has written nothing */
     if (merged->dir[0] != 0)
-        (void)nftw(merged->dir, entry_remove, 4, FTW_DEPTH | FTW_PHYS);
+        (void)utils_tree_remove(merged->dir);
     ftk_free(merged);
     job->kept = NULL;
 }
