@@ -179,7 +179,8 @@ export interface Database {
     close(): void;
     /**
      * Waits until no writeAsync, commit or long call is under way, then closes.  A transaction of
-     * beginWrite is aborted at once, and no other begins.
+     * beginWrite is aborted at once, and no other begins.  The directory is free once the promise
+     * resolves.
      */
     closeAsync(): Promise<void>;
 }

@@ -57,9 +57,9 @@ class ReplicaConnection extends Connection {
         node.replicas.add(this);
     }
 
-    closeHandle(address) {
+    prepareClose() {
         this.node.replicas.delete(this);
-        return super.closeHandle(address);
+        return super.prepareClose();
     }
 
     commit(address, offload, session) {
@@ -114,10 +114,10 @@ class NodeConnection extends Connection {
         return c.node_error(this.handle());
     }
 
-    closeHandle(address) {
+    prepareClose() {
         for (const replica of this.replicas)
             replica.close();
-        return c.node_close(address);
+        return c.node_close;
     }
 
     // Every acknowledged commit is durable, so a node with calls in the pool is left as it is.

@@ -4,6 +4,7 @@
 'use strict';
 
 const {setTimeout: pause} = require('node:timers/promises');
+const {isMainThread} = require('node:worker_threads');
 const {c, K, KilnError, check, errorOf} = require('./kiln_native.js');
 const {startCall, onThreadExit} = require('./kiln_exit.js');
 
@@ -101,8 +102,14 @@ class Connection {
         return c.db_error(this.handle());
     }
 
-    closeHandle(address) {
-        return c.close(address);
+    // Releases what depends on the handle, and returns the function that closes it.
+    prepareClose() {
+        this.abortAll();
+        for (const link of this.clients)
+            link.release();
+        for (const session of this.sqlSessions.splice(0))
+            session.close();
+        return c.close;
     }
 
     async #await(promise, memory) {
@@ -140,21 +147,38 @@ class Connection {
     }
 
     close() {
-        if (this.pending.size !== 0)
-            throw new KilnError(K.STATE, 'cannot close during asynchronous calls; use closeAsync');
         if (this.#address === 0)
             return;
-        this.abortAll();
-        for (const link of this.clients)
-            link.release();
-        for (const session of this.sqlSessions.splice(0))
-            session.close();
-        const status = this.closeHandle(this.#address);
-        if (status !== K.STATE) {
-            this.#address = 0;
-            Connection.open.delete(this);
-        }
+        if (this.pending.size !== 0)
+            throw new KilnError(K.STATE, 'cannot close during asynchronous calls; use closeAsync');
+        const status = this.prepareClose()(this.#address);
+        if (status !== K.STATE)
+            this.#forget();
         check(status);
+    }
+
+    #forget() {
+        this.#address = 0;
+        Connection.open.delete(this);
+    }
+
+    // A close writes a checkpoint and may compact the file, and a node hands over its leadership.
+    // Returns nothing if the pool cannot take the call.  The exit waits for a close in the pool.
+    #closeInPool() {
+        if (this.#address === 0 || this.isReplica || !isMainThread || commitMustBlock())
+            return undefined;
+        const address = this.#address, promise = startCall(this.prepareClose(), [address]);
+        if (!promise)
+            return undefined;
+        this.#forget();
+        return this.track(promise.then((status) => {
+            if (status === K.STATE) { // the handle is still open
+                this.#address = address;
+                Connection.open.add(this);
+            }
+            if (status !== K.OK)
+                throw new KilnError(status); // the library's message stays with the pool's thread
+        }));
     }
 
     async closeAsync() {
@@ -166,7 +190,7 @@ class Connection {
         while (this.pending.size !== 0)
             await Promise.allSettled(this.pending);
         this.closers--;
-        this.close();
+        await (this.#closeInPool() ?? this.close());
     }
 
     // Ends the work that the exit would wait for.

@@ -133,3 +133,27 @@ test('a writeAsync may start inside another, but not be awaited there', LIMIT, a
     assert.equal(first.read((txn) => [...txn.collection('c').keys()].join()), 'a');
     await Promise.all([first.closeAsync(), second.closeAsync()]);
 });
+
+test('closeAsync closes in the pool, and an exit meanwhile loses no commit', LIMIT, () => {
+    // All threads of the pool wait for a FIFO, so the close is still queued at the check.
+    const fifo = join(root, 'fifo');
+    assert.equal(spawnSync('mkfifo', [fifo]).status, 0);
+    assert.equal(run(`process.env.UV_THREADPOOL_SIZE = '4';
+        ${program('closing', `const assert = require('assert'), fs = require('fs');
+        const fifo = ${JSON.stringify(fifo)};
+        put('a');
+        for (let i = 0; i < 4; i++)
+            fs.open(fifo, 'r', () => {});
+        const first = db.closeAsync(), second = db.closeAsync();
+        try {
+            assert.throws(() => put('b'), {code: 'KILN_STATE'});
+            assert.throws(() => kiln.open(path), {code: 'KILN_INUSE'});
+            db.close();
+        } finally {
+            fs.openSync(fifo, 'r+');
+        }
+        second.then(() => kiln.open(path).close());`)}`), 0);
+    assert.equal(keysOf('closing'), 'a');
+    assert.equal(run(program('leaving', 'put("a"); db.closeAsync(); process.exit(0);')), 0);
+    assert.equal(keysOf('leaving'), 'a');
+});
