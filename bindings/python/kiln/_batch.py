@@ -9,8 +9,9 @@ from ._library import Bytes, as_bytes, unsigned
 
 Word = str | int | Bytes
 
-_WRITES = frozenset(b"ADD PUT PATCH UNSET DELETE KEYPUT KEYDELETE CONTAINER FIELD INDEX UNIQUE"
-                    .split())
+_WRITES = frozenset(b"ADD PUT PATCH UNSET DELETE KEYPUT KEYDELETE CONTAINER FIELD INDEX UNIQUE "
+                    b"LOAD KEYDELETERANGE VERSIONS PARTITIONKEY LOCALFIELD BUILDINDEX BUILDUNIQUE "
+                    b"DROPCONTAINER DROPINDEX DROPCOLLECTION".split())
 
 
 def as_word(word: Word) -> bytes:
@@ -41,8 +42,7 @@ class Batch:
         return len(self._operations)
 
     def _writes(self) -> bool:
-        """It knows only the operations that have methods here."""
-        return any(operation[0] in _WRITES for operation in self._operations)
+        return any(operation[0].upper() in _WRITES for operation in self._operations)
 
     def _add(self, reader: Callable[[Any], Any], *words: Word) -> "Batch":
         self._operations.append([as_word(word) for word in words])

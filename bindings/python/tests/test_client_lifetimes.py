@@ -50,6 +50,18 @@ class Lifetimes(Case):
         with kiln.open("shop") as db, db.read() as txn:
             self.assertEqual(dict(txn.collection("c")), {b"k": b"v"})
 
+    def test_every_write_under_the_threads_own_writer_is_refused(self):
+        client = kiln.connect(self.db, timeout=1)
+        with self.db.write():
+            for words in (("KEYDELETERANGE", "c", "-", "+"), ("keyput", "c", "k", "v"),
+                          ("DROPCOLLECTION", "c")):
+                with self.assertRaisesRegex(kiln.StateError, "deadlock"):
+                    client.transact(kiln.Batch().operation(*words))
+            read = kiln.Batch().operation("keycount", "c", "-", "+")
+            self.assertEqual(client.transact(read), [0])
+            with self.assertRaises(kiln.InvalidError):
+                client.transact(kiln.Batch().operation("UNKNOWN"))
+
     def test_the_database_or_node_closes_first(self):
         node = self.enterContext(kiln.open_node("node", free_addresses(1)[0], found=True))
         replica = node.database("shop", create=True)
