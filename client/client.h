@@ -111,6 +111,12 @@ ftk_status client_reply_status(const kiln_reply *reply);
 void client_error_write(ftk_status status, struct resp_out out);
 
 static inline struct ftk_span
+client__text(const char *text)
+{
+    return (struct ftk_span){(const uint8_t *)text, strlen(text)};
+}
+
+static inline struct ftk_span
 client_reply_span(const kiln_reply *reply)
 {
     return (struct ftk_span){(const uint8_t *)reply->data, reply->size};

@@ -406,10 +406,4 @@ ftk_status client__split(struct client_call *call, const struct ftk_span *words,
 ftk_status client__operation_failed(ftk_status status, size_t index,
                                     const struct batch_operation *operation);
 
-static inline struct ftk_span
-client__text(const char *text)
-{
-    return (struct ftk_span){(const uint8_t *)text, strlen(text)};
-}
-
 #endif

@@ -198,7 +198,7 @@ client_query_shorten(struct ftk_span *words, size_t count)
             continue;
         for (; lower > limit / 2; lower /= 4)
             step++;
-        words[n + row->limit] = client_text_span(limits[step]);
+        words[n + row->limit] = client__text(limits[step]);
         shortened = true;
     }
     return shortened;
@@ -288,7 +288,7 @@ list_merge(struct client_reading *reading, const struct list_operation *operatio
     FTK_TRY(arguments_read(operation, words, &list));
     memcpy(sent, words, count * sizeof(*words));
     if (operation->position != 0)
-        sent[operation->position] = client_text_span("");
+        sent[operation->position] = client__text("");
     if (list.after.size > 0 && list.after.bytes[0] == PARTITION_PAGE_AFTER)
         options.continuation = list.after;
     options.descending = is_word(words[0], "KEYREVRANGE") || is_word(words[0], "REVFIND");

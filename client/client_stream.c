@@ -81,10 +81,10 @@ client_guard_words(const struct client_guard *guard, struct ftk_span *words_out)
 {
     if (guard == NULL || guard->numbers[0][0] == 0)
         return 0;
-    words_out[0] = client_text_span("ROUTED");
-    words_out[1] = client_text_span(guard->index != NULL ? guard->index : "");
+    words_out[0] = client__text("ROUTED");
+    words_out[1] = client__text(guard->index != NULL ? guard->index : "");
     for (size_t i = 0; i < 3; i++)
-        words_out[2 + i] = client_text_span(guard->numbers[i]);
+        words_out[2 + i] = client__text(guard->numbers[i]);
     return CLIENT_GUARD_WORDS;
 }
 
@@ -239,7 +239,7 @@ spares_request(struct client_stream *stream, bool *again_out)
         if (!wants_spare(at))
             continue;
         (void)snprintf(at->rows_text, sizeof(at->rows_text), "%" PRIu64, at->rows);
-        at->words[1] = client_text_span(at->rows_text);
+        at->words[1] = client__text(at->rows_text);
         if (at->range_max != 0)
             range_limit(stream, at);
         stream->requests[count++] = (struct client_request){.command = CLIENT_TXN,
@@ -342,10 +342,9 @@ sources_prepare(struct client_stream *stream, const struct client_stream_options
                    bytes < PARTITION_PAGE_BYTES_MAX ? bytes : PARTITION_PAGE_BYTES_MAX);
     for (struct source *at = stream->sources; at < stream->sources + stream->source_count; at++) {
         at->rows = rows;
-        at->words[0] = client_text_span("PAGE");
-        at->words[2] = client_text_span(stream->bytes_text);
-        at->words[3] =
-            options->continuation.size > 0 ? options->continuation : client_text_span("");
+        at->words[0] = client__text("PAGE");
+        at->words[2] = client__text(stream->bytes_text);
+        at->words[3] = options->continuation.size > 0 ? options->continuation : client__text("");
         memcpy(at->words + PAGE_WORDS, options->words, options->count * sizeof(*options->words));
         added = client_guard_words(&stream->guard, at->words + PAGE_WORDS + options->count);
         stream->word_count = PAGE_WORDS + options->count + added;

@@ -45,12 +45,6 @@ client_partitions_have(const struct client_partitions *set, uint32_t partition)
     return set == NULL || (set->bits[partition / 8] >> partition % 8 & 1) != 0;
 }
 
-static inline struct ftk_span
-client_text_span(const char *text)
-{
-    return (struct ftk_span){(const uint8_t *)text, strlen(text)};
-}
-
 /*
  * A *guard* is the operation ROUTED.  It follows a read that a partition key has sent to only some
  * partitions, and fails with WRONGPARTITION if the partition has another key or index than the map.

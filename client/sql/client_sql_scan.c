@@ -528,7 +528,7 @@ stream_open(struct cursor *cursor, uint32_t mask, uint64_t rows_expected)
     struct ftk_buffer *buffers[] = {&cursor->surveys, &cursor->before, &cursor->condition,
                                     &cursor->after, &cursor->values};
     struct client_partitions partitions = split->partitions;
-    struct ftk_span words[CLIENT_STREAM_WORDS_MAX] = {client_text_span("SQLPAGE")};
+    struct ftk_span words[CLIENT_STREAM_WORDS_MAX] = {client__text("SQLPAGE")};
     struct client_stream_options options = {.words = words,
                                             .count = CLIENT_STREAM_WORDS_MAX,
                                             .partitions = &partitions,
@@ -549,9 +549,9 @@ stream_open(struct cursor *cursor, uint32_t mask, uint64_t rows_expected)
         FTK_TRY(ftk_buffer_status(buffers[i]));
         words[i == 0 ? 1 : i + 2] = ftk_buffer_span(buffers[i]);
     }
-    words[2] = client_text_span(request.aggregates ? table->name : "");
+    words[2] = client__text(request.aggregates ? table->name : "");
     if (table->kind == REMOTE_RECORDS && split->kind != SPLIT_TOP) {
-        options.table = client_text_span(table->name);
+        options.table = client__text(table->name);
         options.records = table->records;
     }
     if (table->kind == REMOTE_EACH) {

@@ -61,7 +61,7 @@ statements_drop(struct client_sql *sql)
 static ftk_status
 error_explain(struct client_sql *sql, const struct ftk_error *error)
 {
-    struct ftk_span words[CLIENT_STREAM_WORDS_MAX] = {client_text_span("SQLPAGE")};
+    struct ftk_span words[CLIENT_STREAM_WORDS_MAX] = {client__text("SQLPAGE")};
     struct client_partitions first = {{1}};
     struct client_stream_options options = {
         .words = words, .count = CLIENT_STREAM_WORDS_MAX, .partitions = &first, .rows_expected = 1};
@@ -70,8 +70,8 @@ error_explain(struct client_sql *sql, const struct ftk_error *error)
 
     client_sql_surveys_write(sql, NULL, &surveys);
     words[1] = ftk_buffer_span(&surveys);
-    words[3] = client_text_span(sql_token_is(sql_token_at(sql->text), "EXPLAIN") ? "" : "EXPLAIN ");
-    words[5] = client_text_span(sql->text);
+    words[3] = client__text(sql_token_is(sql_token_at(sql->text), "EXPLAIN") ? "" : "EXPLAIN ");
+    words[5] = client__text(sql->text);
     if (client_stream_open(sql->reading, &options, &stream) != error->status ||
         strncmp(ftk_error_last()->text, error->text, strlen(error->text)) != 0)
         ftk_error_set(error);

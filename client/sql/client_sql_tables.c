@@ -277,8 +277,8 @@ surveys_merge(struct remote_table *table, const char *action,
               const struct client_partitions *partitions, struct merger *merger,
               uint64_t *records_out)
 {
-    struct ftk_span words[] = {client_text_span("SQLTABLE"), client_text_span(table->name),
-                               client_text_span(action), client_text_span("")};
+    struct ftk_span words[] = {client__text("SQLTABLE"), client__text(table->name),
+                               client__text(action), client__text("")};
     struct client_answers answers;
     ftk_status rc;
 
@@ -301,8 +301,8 @@ static ftk_status
 columns_ask(struct remote_table *table)
 {
     bool partitioned = table->sql->reading->call->map->partitioned;
-    struct ftk_span words[] = {client_text_span("SQLTABLE"), client_text_span(table->name),
-                               client_text_span(partitioned ? "COLUMNS" : "DECLARED"),
+    struct ftk_span words[] = {client__text("SQLTABLE"), client__text(table->name),
+                               client__text(partitioned ? "COLUMNS" : "DECLARED"),
                                ftk_buffer_span(&table->survey)};
     struct client_partitions first = {{1}};
     struct ftk_span guard[CLIENT_GUARD_WORDS];
@@ -509,7 +509,7 @@ ftk_status
 client_sql_schema_load(struct client_sql *sql)
 {
     const struct partition_map *map = sql->reading->call->map;
-    const struct ftk_span word = client_text_span("SCHEMA");
+    const struct ftk_span word = client__text("SCHEMA");
     struct partition_schema *schema = &sql->schema;
     const kiln_reply *containers, *fields;
     struct client_answers answers;
@@ -556,7 +556,7 @@ client_sql_surveys_write(const struct client_sql *sql, const struct remote_table
     for (const struct remote_table *table = sql->tables; table != NULL; table = table->next) {
         if (table->kind != REMOTE_RECORDS || (only != NULL && table != only))
             continue;
-        partition_span_put(bytes, client_text_span(table->name));
+        partition_span_put(bytes, client__text(table->name));
         partition_span_put(bytes, ftk_buffer_span(&table->survey));
     }
 }

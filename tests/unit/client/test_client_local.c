@@ -237,11 +237,10 @@ racer_run(void *context)
         racer_expect(racer, key_use(own, "1", NULL), KILN_NOTFOUND);
         if (racer->shared != NULL)
             racer_expect(racer, key_use(racer->shared, "2", NULL), KILN_NOTFOUND);
-        if (kiln_client_sql_open(own, "SELECT zeroblob(1100000) FROM (VALUES (1), (2))", NULL, 0,
-                                 NULL, &cursor) == KILN_OK) {
-            racer_expect(racer, page_skip(cursor), KILN_OK);
-            racer_expect(racer, page_skip(cursor), KILN_NOTFOUND);
-        }
+        (void)kiln_client_sql_open(own, "SELECT zeroblob(1100000) FROM (VALUES (1), (2))", NULL, 0,
+                                   NULL, &cursor);
+        for (int page = 0; cursor != NULL && page < 2; page++)
+            racer_expect(racer, page_skip(cursor), page == 0 ? KILN_OK : KILN_NOTFOUND);
         if (round % 4 == 3)
             racer_expect(racer, kiln_client_drop(racer->shared != NULL ? racer->shared : own),
                          KILN_NOTFOUND);
