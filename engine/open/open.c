@@ -3,8 +3,10 @@
 #include "engine/open/open.h"
 #include "engine/open/history.h"
 #include "engine/open/log_place.h"
+
 #include <stdlib.h>
 #include <string.h>
+
 #include "engine/db/extension.h"
 #include "engine/db/recovery_time.h"
 #include "engine/db/txn.h"
