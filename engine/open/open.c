@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/open/open.c -- open, create, close. */
+/* engine/open/open.c -- open and close. */
 #include "engine/open/open.h"
 #include "engine/open/history.h"
 #include "engine/open/log_place.h"
@@ -15,6 +15,7 @@
 #include "engine/maintain/worker.h"
 #include "engine/open/durable_pin.h"
 #include "engine/open/monitor_door.h"
+#include "engine/open/open_internal.h"
 #include "engine/open/secondary.h"
 #include "engine/open/upgrade.h"
 #include "engine/page/node.h"
@@ -245,8 +246,8 @@ open_checkpointer(kiln_db *db)
 }
 
 /* Cache, space map and checkpointer over the open data file. */
-static ftk_status
-open_storage(kiln_db *db, const struct header *header)
+ftk_status
+db_storage_open(kiln_db *db, const struct header *header)
 {
     struct space_options space = {.file = db->data,
                                   .page_bytes = db->page_bytes,
@@ -269,19 +270,19 @@ out:
     return rc;
 }
 
-static void
-identity_set(kiln_db *db, const uint8_t identity[16])
+void
+db_identity_set(kiln_db *db, const uint8_t identity[16])
 {
     memcpy(db->identity, identity, 16);
     db->salt = ftk_checksum(identity, 16, 0);
 }
 
-static void
-adopt_header(kiln_db *db, const struct header *header)
+void
+db_header_adopt(kiln_db *db, const struct header *header)
 {
     db->page_bytes = header->page_bytes;
     db->inline_max = db->page_bytes / 4 < KILN_KEY_MAX ? KILN_KEY_MAX : db->page_bytes / 4;
-    identity_set(db, header->identity);
+    db_identity_set(db, header->identity);
     db->checkpoint = header->checkpoint;
     atomic_store(&db->checkpoint_wall_ns, header->wall_ns);
     atomic_store(&db->commit_wall_ns, header->wall_ns);
@@ -313,15 +314,15 @@ births_skip(kiln_db *db)
     db->birth_next += db->birth_skip;
 }
 
-static unsigned
-data_flags(const kiln_db *db)
+unsigned
+db_data_flags(const kiln_db *db)
 {
     return FTK_OPEN_LOCKABLE | (db->options.flags & KILN_NO_DIRECT_IO ? 0 : FTK_OPEN_DIRECT) |
            (db->read_only ? FTK_OPEN_READ_ONLY : 0);
 }
 
-static void
-close_storage(kiln_db *db)
+void
+db_storage_close(kiln_db *db)
 {
     secondary_close(db);
     warm_end(db);
@@ -339,8 +340,8 @@ close_storage(kiln_db *db)
 }
 
 /* The directory's own name and those in it are durable, whoever made them, even if he has died. */
-static ftk_status
-names_sync(kiln_db *db)
+ftk_status
+db_names_sync(kiln_db *db)
 {
     ftk_status rc = ftk_dir_sync_name(db->dir);
 
@@ -348,8 +349,8 @@ names_sync(kiln_db *db)
 }
 
 /* Archiving that was asked for once holds for every later open, until it is given up. */
-static void
-archiving_resolve(kiln_db *db, uint32_t header_flags)
+void
+db_archiving_resolve(kiln_db *db, uint32_t header_flags)
 {
     bool before = (header_flags & HEADER_ARCHIVING) != 0;
 
@@ -364,8 +365,8 @@ archiving_resolve(kiln_db *db, uint32_t header_flags)
                 db->path);
 }
 
-static ftk_status
-cache_check(const kiln_db *db, uint32_t page_bytes)
+ftk_status
+db_cache_check(const kiln_db *db, uint32_t page_bytes)
 {
     if (cache_limit() / page_bytes >= CACHE_PAGES_MIN)
         return FTK_OK;
@@ -373,191 +374,6 @@ cache_check(const kiln_db *db, uint32_t page_bytes)
         FTK_INVALID,
         "%s has pages of %u bytes: a cache of %llu bytes is too small; the minimum is %u", db->path,
         page_bytes, (unsigned long long)cache_limit(), CACHE_PAGES_MIN * page_bytes);
-}
-
-/*
- * The file "lock" may have been removed, and somebody else be creating here, too.  Who has
- * data.kdb.new locked under its name is the only one who renames it, and he keeps it locked.
- */
-static ftk_status
-creation_claim(kiln_db *db)
-{
-    struct ftk_identity named;
-    ftk_status rc;
-
-    FTK_TRY(ftk_file_open_in(db->dir, DATA_FILE_NEW, data_flags(db) | FTK_OPEN_CREATE, &db->data));
-    FTK_TRY(ftk_file_lock(db->data, true));
-    rc = ftk_dir_identify(db->dir, DATA_FILE_NEW, &named);
-    if (rc == FTK_NOTFOUND || (rc == FTK_OK && !ftk_identity_same(&named, &db->data->identity)))
-        rc = FTK_FAIL(FTK_INUSE, "%s was created concurrently by another caller", db->path);
-out:
-    return rc;
-}
-
-/* The new file gets its name; one that has it already keeps it. */
-static ftk_status
-creation_end(kiln_db *db)
-{
-    size_t shown = strlen(db->data->path) - (strlen(DATA_FILE_NEW) - strlen(DATA_FILE));
-    ftk_status rc = ftk_dir_rename(db->dir, DATA_FILE_NEW, DATA_FILE);
-
-    if (rc == FTK_EXISTS)
-        return FTK_FAIL(FTK_INUSE, "%s: another caller has just created a " DATA_FILE " there",
-                        db->path);
-    if (rc == FTK_OK)
-        db->data->path[shown] = '\0'; /* messages name it as it is called now */
-    return rc;
-}
-
-/*
- * Who the new database is: who it was to be, if a creation was interrupted here.  Only then is a
- * data.kdb.new that has anything in it one's own: each open for writing strikes the note out.
- */
-static ftk_status
-creation_take_up(kiln_db *db)
-{
-    uint8_t identity[sizeof(db->identity)];
-    struct header left;
-    uint64_t size;
-    bool again, whole;
-    ftk_status rc;
-
-    FTK_TRY(creation_note_read(db, identity, &again));
-    FTK_TRY(ftk_file_size(db->data, &size));
-    if (!again && size > 0) {
-        rc = FTK_FAIL(FTK_FOREIGN,
-                      "%s is not left over from an interrupted creation: move it away, or "
-                      "rename it to " DATA_FILE,
-                      db->data->path);
-        goto out;
-    }
-    if (!again)
-        ftk_random_system(identity, sizeof(identity));
-    identity_set(db, identity);
-    if (size == 0)
-        goto out;
-    rc = header_read(db->data, &left, &whole);
-    if (rc == FTK_OK)
-        rc = log_unmake(db, &left);
-    if (rc == FTK_FOREIGN || rc == FTK_CORRUPT) /* cut by a crash: it had no log yet */
-        rc = FTK_OK;
-out:
-    return rc;
-}
-
-/* The new file gets its first checkpoint. */
-static ftk_status
-creation_begin(kiln_db *db, struct header *header)
-{
-    ftk_status rc;
-
-    memcpy(header->identity, db->identity, sizeof(header->identity));
-    archiving_resolve(db, 0);
-    history_begin(db, header);
-    FTK_TRY(creation_note_write(db));
-    FTK_TRY(ftk_dir_sync(db->dir)); /* create_undo may have given the file this name just now */
-    FTK_TRY(ftk_file_truncate(db->data, 0));
-    FTK_TRY(ftk_file_sync(db->data)); /* an old header is gone before a page is another one */
-    FTK_TRY(ftk_file_allocate(db->data, 0, HEADER_REGION_BYTES + 2u * header->page_bytes));
-    if (db->filling != NULL) {
-        db->filling->begun = true;
-        FTK_TRY(db->filling->pages(db->filling->context, db, header));
-    }
-    adopt_header(db, header);
-    FTK_TRY(open_storage(db, header));
-    if (db->filling != NULL)
-        FTK_TRY(db->filling->replay(db->filling->context, db));
-    FTK_TRY(checkpointer_run(db->checkpointer, true));
-    close_storage(db);
-    if (db->filling != NULL)
-        rc = db->filling->end(db->filling->context, db);
-out:
-    return rc;
-}
-
-/*
- * Make a new database.  data.kdb.new gets its first checkpoint, then the log is made, then the file
- * is renamed: who is interrupted begins anew, with the same identity, which the log may have.  A
- * place for the log that will not do is refused before there is a file.
- */
-static ftk_status
-create(kiln_db *db)
-{
-    struct header header = {.page_bytes = db->options.page_bytes, .snapshot = {.coll_next = 1}};
-    struct ftk_identity before;
-    ftk_status rc;
-
-    rc = cache_check(db, header.page_bytes);
-    if (rc == FTK_OK)
-        rc = db_removal_check(db);
-    if (rc != FTK_OK)
-        return rc;
-    rc = ftk_dir_identify(db->dir, DATA_FILE_NEW, &before);
-    if (rc == FTK_NOTFOUND)
-        rc = log_place_is_free(db);
-    if (rc == FTK_OK)
-        rc = log_place_make(db, &header);
-    if (rc != FTK_OK)
-        return rc;
-    FTK_TRY(creation_claim(db));
-    FTK_TRY(creation_take_up(db));
-    db->claimed = true;
-    ftk_file_rights_take(db->data, db->model, FTK_RIGHTS_NO_MORE);
-    FTK_TRY(creation_begin(db, &header));
-    /* The log carries the identity: it must not outlive the file that has it, nor, where it lies
-     * elsewhere, the directory that has the file. */
-    FTK_TRY(names_sync(db));
-    if (db_has_log(db))
-        FTK_TRY(log_make(db));
-    if (!db->unnamed)
-        FTK_TRY(creation_end(db));
-    db->made = true;
-    ftk_log(&db->log_to, FTK_LOG_INFO, "%s: created with pages of %u bytes", db->path,
-            db->options.page_bytes);
-out:
-    return rc;
-}
-
-/* The words of what failed stay. */
-static void
-create_undo(kiln_db *db)
-{
-    struct ftk_error why = *ftk_error_last();
-    struct ftk_identity named;
-
-    if (ftk_dir_identify(db->dir, DATA_FILE, &named) == FTK_OK &&
-        ftk_identity_same(&named, &db->data->identity) && creation_note_write(db) == FTK_OK)
-        (void)ftk_dir_rename(db->dir, DATA_FILE, DATA_FILE_NEW);
-    ftk_error_set(&why);
-}
-
-/* What a restore leaves is large, so it goes at once.  The words of what failed stay. */
-static void
-filling_undo(kiln_db *db)
-{
-    struct ftk_error why = *ftk_error_last();
-
-    close_storage(db);
-    (void)rfl_abandon(db->log);
-    db->log = NULL;
-    ftk_file_close(db->data);
-    db->data = NULL;
-    db->replay_short = false; /* its backups cannot be read again */
-    (void)db_remove_unmade(db);
-    ftk_error_set(&why);
-}
-
-/* A creation was interrupted, and then somebody put a data.kdb there: it is not gone on with. */
-static ftk_status
-creation_forget(kiln_db *db)
-{
-    uint8_t identity[sizeof(db->identity)];
-    bool unmade;
-    ftk_status rc = creation_note_read(db, identity, &unmade);
-
-    if (rc == FTK_OK && unmade)
-        rc = ftk_dir_remove(db->dir, DATA_FILE_NEW);
-    return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
 /* The database's directory, made if that was asked for: the one use of its path. */
@@ -590,11 +406,11 @@ data_lock(kiln_db *db)
 static ftk_status
 open_data(kiln_db *db)
 {
-    ftk_status rc = ftk_file_open_in(db->dir, DATA_FILE, data_flags(db), &db->data);
+    ftk_status rc = ftk_file_open_in(db->dir, DATA_FILE, db_data_flags(db), &db->data);
 
     if (rc == FTK_NOTFOUND && (db->options.flags & KILN_CREATE)) {
         db->options.flags &= ~(uint32_t)(KILN_LOG_MOVED | KILN_WITHOUT_LOG | KILN_ACCEPT_LOSS);
-        rc = create(db);
+        rc = db_create(db);
     } else if (rc == FTK_OK) {
         rc = db->options.flags & KILN_EXCLUSIVE
                  ? FTK_FAIL(FTK_EXISTS, "a database already exists in %s", db->path)
@@ -603,7 +419,7 @@ open_data(kiln_db *db)
             rc = creation_forget(db);
     }
     if (rc == FTK_OK && !db->read_only)
-        rc = names_sync(db);
+        rc = db_names_sync(db);
     return rc;
 }
 
@@ -675,8 +491,8 @@ out:
     return rc;
 }
 
-static ftk_status
-open_buffers(kiln_db *db)
+ftk_status
+db_buffers_open(kiln_db *db)
 {
     struct ftk_iobufs_options bufs = FTK_IOBUFS_OPTIONS_INIT;
 
@@ -709,37 +525,20 @@ open_secondary(kiln_db *db)
     struct header header;
     ftk_status rc;
 
-    FTK_TRY(open_buffers(db));
-    FTK_TRY(ftk_file_open_in(db->dir, DATA_FILE, data_flags(db) | FTK_OPEN_DIRECT, &db->data));
+    FTK_TRY(db_buffers_open(db));
+    FTK_TRY(ftk_file_open_in(db->dir, DATA_FILE, db_data_flags(db) | FTK_OPEN_DIRECT, &db->data));
     FTK_TRY(durable_header_read(db->data, &header));
     db->page_bytes = header.page_bytes;
-    identity_set(db, header.identity);
-    FTK_TRY(cache_check(db, db->page_bytes));
+    db_identity_set(db, header.identity);
+    FTK_TRY(db_cache_check(db, db->page_bytes));
     FTK_TRY(open_cache(db));
     FTK_TRY(secondary_open(db, &header));
     db->options.flags &= ~(uint32_t)KILN_EXTERNAL_LOG;
     db->options.flags |= header.flags & HEADER_EXTERNAL_LOG ? KILN_EXTERNAL_LOG : 0;
-    adopt_header(db, &header);
+    db_header_adopt(db, &header);
     secondary_note_read(db);
     FTK_TRY(open_checkpointer(db));
     FTK_TRY(secondary_follow(db));
-out:
-    return rc;
-}
-
-ftk_status
-db_create_data(kiln_db *db)
-{
-    struct header header = {.page_bytes = db->options.page_bytes};
-    ftk_status rc;
-
-    FTK_TRY(cache_check(db, header.page_bytes));
-    FTK_TRY(open_buffers(db));
-    FTK_TRY(log_place_make(db, &header));
-    FTK_TRY(creation_claim(db));
-    FTK_TRY(creation_take_up(db));
-    FTK_TRY(creation_begin(db, &header));
-    rc = names_sync(db);
 out:
     return rc;
 }
@@ -755,22 +554,22 @@ open_primary(kiln_db *db)
         FTK_TRY(upgrade_data_exists(db));
     FTK_TRY(db_lock(db));
     FTK_TRY(upgrade_resume(db, &upgrading));
-    FTK_TRY(open_buffers(db));
+    FTK_TRY(db_buffers_open(db));
     FTK_TRY(open_data(db));
     rc = header_read(db->data, &header, &whole);
     if (rc == FTK_VERSION) {
         FTK_TRY(upgrade_begin(db, &upgrading));
-        FTK_TRY(open_buffers(db));
+        FTK_TRY(db_buffers_open(db));
         FTK_TRY(open_data(db));
         rc = header_read(db->data, &header, &whole);
     }
     FTK_TRY(rc);
     FTK_TRY(db_log_kind_check(db, &header));
-    archiving_resolve(db, header.flags);
-    adopt_header(db, &header);
-    FTK_TRY(cache_check(db, db->page_bytes));
+    db_archiving_resolve(db, header.flags);
+    db_header_adopt(db, &header);
+    FTK_TRY(db_cache_check(db, db->page_bytes));
     FTK_TRY(header_secure(db, &header, whole));
-    FTK_TRY(open_storage(db, &header));
+    FTK_TRY(db_storage_open(db, &header));
     if (!db->read_only)
         births_skip(db);
     history_begin(db, &header);
@@ -815,7 +614,7 @@ db_free(kiln_db *db)
     /* A checkpoint needs the log, and the log's archive function may ask for statistics of all. */
     checkpointer_stop(db->checkpointer);
     (void)rfl_abandon(db->log); /* only a database that has not failed closes its log */
-    close_storage(db);
+    db_storage_close(db);
     ftk_error_set(&first);
     ftk_file_close(db->data);
     ftk_iobufs_close(db->bufs);
@@ -974,29 +773,5 @@ db_close(kiln_db *db)
 void
 db_abandon(kiln_db *db)
 {
-    db_free(db);
-}
-
-/* Nothing has been logged, so the note of the creation may stay: the next open strikes it out. */
-ftk_status
-db_name(kiln_db *db)
-{
-    ftk_status rc;
-
-    FTK_ASSERT(db->unnamed && atomic_load(&db->open_txns) == 0);
-    FTK_TRY(creation_end(db));
-    FTK_TRY(ftk_dir_sync(db->dir));
-    db->unnamed = false;
-out:
-    if (rc != FTK_OK)
-        create_undo(db);
-    return rc;
-}
-
-void
-db_unmake(kiln_db *db)
-{
-    FTK_ASSERT(db->unnamed && atomic_load(&db->open_txns) == 0);
-    filling_undo(db);
     db_free(db);
 }
