@@ -178,8 +178,9 @@ says 'needs a partitioned database' container define orders-db x --partition-key
 says 'write NAME:TYPE' container define "$db" orders --partition-key customer
 prints '' container define "$db" orders --partition-key customer:int
 [[ $("$kiln" list "$db") = *'partition key customer'* ]] || fail "list lacks the partition key"
-says '--new-ids' import "$db" <orders.export
-prints 40 import "$db" --new-ids <orders.export
+says '--new-ids renumbers the records, which breaks references' import "$db" <orders.export
+[[ $("$kiln" import "$db" --new-ids <orders.export 2>renumbered.txt) = 40 ]] || fail "no import"
+grep -q 'warning: the records of orders get new ids' renumbered.txt || fail "no warning about ids"
 prints '' index define "$db" once orders customer --unique
 id=$("$kiln" record put "$db" orders '{"customer":99,"age":0}')
 says "is unique" record put "$db" orders '{"customer":99}'

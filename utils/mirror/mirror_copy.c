@@ -149,6 +149,11 @@ container_send(struct copy *copy, kiln_container container)
     FTK_TRY(kiln_container_describe(copy->session.txn, container, &info));
     renumbers =
         utils_given(mirror->call, UTILS_NEW_IDS) && mirror__awaits_import(mirror, info.name);
+    if (renumbers && copy->checks)
+        fprintf(stderr,
+                "warning: the records of %s get new ids, so fields that hold their old ids "
+                "will refer to other records\n",
+                info.name);
     FTK_TRY(kiln_record_cursor_open(copy->session.txn, container, 0, &cursor));
     while ((rc = kiln_record_cursor_next(cursor, &id, copy->record)) == FTK_OK) {
         FTK_TRY(utils_interrupt_status());

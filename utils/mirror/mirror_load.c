@@ -171,7 +171,7 @@ key_check(const struct mirror *mirror, const kiln_item *key, size_t count, uint6
                     id, utils_mirror_key_name(&mirror->base, mirror->loading_name),
                     mirror->call->command->run == utils_record_put
                         ? "omit \"$id\""
-                        : "--new-ids lets the partitions choose ids");
+                        : "--new-ids renumbers the records, which breaks references to them");
 }
 
 ftk_status
