@@ -1,17 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/db/txn.c -- begin, commit, abort.
+ * engine/db/txn.c -- begin, renew and abort; engine/db/commit.c has the commit.
  *
  *     begin --> active --commit--> logged --(writer lock released)--> durable --> published
  *                 |                  +--(with an open window: durable, published, lock released)
  *                 |
  *                 +--abort / any error that leaves it `ended`--> gone
- *
- * Invariants
- * 1. Commit order = log order = visibility order: the record is appended and the snapshot becomes
- *    the newest under the writer lock; it is published after its bytes are as durable as promised,
- *    and those of all commits before as durable as they promised.
- * 2. A page dead in transaction T is looked at for reuse only when T is published.
  */
 #include "engine/db/txn.h"
 
@@ -19,17 +13,14 @@
 #include <string.h>
 
 #include "engine/db/early_hooks.h"
-#include "engine/db/recovery_time.h"
 #include "engine/db/trees.h"
+#include "engine/db/txn_internal.h"
 #include "engine/tree/cursor_handle.h"
 #include "engine/tree/prefix_filter.h"
 #include "engine/txn/db_sink.h"
 #include "ftk/mem.h"
 
 enum {
-    APPENDS_MANY = 16,
-    SHORT_OPS = 32,
-    BULK_BYTES = 4 << 20,  /* of log from transactions with so many: a bulk load */
     RECLAIM_EXTENTS = 128, /* of dead pages that a begin looks at, above its share */
     BATCH_KEPT = 2 << 20,  /* bytes of memory for batches that stay with an idle object */
 };
@@ -107,7 +98,7 @@ early_forget(kiln_txn *txn)
 
 /* Give the object back for the next transaction.  This one counts as open until txn_gone: a commit
  * that waits for the device needs the database. */
-static void
+void
 txn_idle(kiln_txn *txn)
 {
     kiln_db *db = txn->db;
@@ -130,15 +121,6 @@ txn_idle(kiln_txn *txn)
             return;
     }
     txn_free(txn);
-}
-
-/* The last that the call does with the database: from here on it may be closed. */
-static void
-txn_gone(kiln_db *db)
-{
-    uint64_t before = atomic_fetch_sub(&db->open_txns, 1);
-
-    FTK_ASSERT(before > 0);
 }
 
 static void
@@ -545,8 +527,8 @@ txn_renew(kiln_txn *txn)
 
 /* ---- end ------------------------------------------------------------------------------------- */
 
-static void
-end_common(kiln_txn *txn)
+void
+txn_end_common(kiln_txn *txn)
 {
     txn_unhold(txn);
     lent_end(&txn->reader.lent, txn->cache, txn->fast);
@@ -564,35 +546,6 @@ end_common(kiln_txn *txn)
         layers_end(txn);
     if (txn->write && !txn_is_early(txn) && FTK_UNLIKELY(txn->db->merger.filters != NULL))
         prefix_filters_txn_end(txn->db);
-}
-
-struct publish {
-    kiln_db *db;
-    const struct db_snapshot *snapshot;
-    const struct txn_writer *writer; /* NULL: no transaction has made it */
-};
-
-static void
-become_newest(void *context)
-{
-    struct publish *publish = context;
-
-    publish->db->newest = *publish->snapshot;
-    recovery_time_add(publish->db, publish->writer);
-}
-
-void
-txn_log_pass(kiln_db *db, uint64_t lsn)
-{
-    struct db_snapshot snapshot = db->newest;
-    struct publish publish = {db, &snapshot, NULL};
-    struct space_extents none = {0}, dead = {0};
-
-    FTK_ASSERT(db->coll_next >= snapshot.coll_next && lsn >= snapshot.lsn);
-    snapshot.coll_next = db->coll_next;
-    snapshot.lsn = lsn;
-    space_commit(db->space, &none, &none, &dead, snapshot.id, become_newest, &publish);
-    recovery_time_act(db); /* only a checkpoint makes the log shorter, whoever has made it long */
 }
 
 /*
@@ -613,13 +566,13 @@ abort_note(kiln_txn *txn)
 }
 
 /* All of it is dropped; it still counts as open. */
-static void
+void
 txn_drop(kiln_txn *txn)
 {
     kiln_db *db = txn->db;
 
     FTK_DEBUG_ASSERT((txn_check(txn), true));
-    end_common(txn);
+    txn_end_common(txn);
     if (txn->write && !txn_is_early(txn)) {
         FTK_DEBUG_ASSERT_SOUND(txn_pages_check(txn));
         txn->writer.savepoint_count = 0;
@@ -635,19 +588,6 @@ txn_drop(kiln_txn *txn)
     txn_idle(txn);
 }
 
-/* The object may be another transaction's before this one has ended.  False: it is not timed. */
-static inline bool
-timing_take(kiln_txn *txn, struct txn_timing *timing_out)
-{
-    if (FTK_LIKELY(!txn->write || txn->timing.begin_ns == 0))
-        return false;
-    *timing_out = txn->timing;
-    timing_out->id = txn_is_early(txn) ? 0 : txn->writer.birth;
-    holder_label_get(txn->slot, timing_out->label);
-    txn->timing.begin_ns = 0;
-    return true;
-}
-
 void
 txn_abort(kiln_txn *txn)
 {
@@ -661,336 +601,4 @@ txn_abort(kiln_txn *txn)
     if (FTK_UNLIKELY(timed))
         txn_timing_end(db, &timing, FTK_CANCELED);
     txn_gone(db);
-}
-
-/* The pages of a bulk load are no more bytes than its log, and a checkpoint has them soon: the log
- * need not reach the device before. */
-static void
-appends_note(const kiln_txn *txn)
-{
-    kiln_db *db = txn->db;
-
-    if (db->upkeep && !txn->writer.logs) /* a merge or a compaction does not end the load */
-        return;
-    db->appends_many = txn->writer.appends >= APPENDS_MANY;
-    if (!db->appends_many || !txn->writer.logs || txn->writer.durability != KILN_OS) {
-        db->appended_bytes = 0;
-        return;
-    }
-    db->appended_bytes += txn->snapshot.lsn - db->newest.lsn;
-    if (db->appended_bytes >= BULK_BYTES) {
-        db->appended_bytes = 0;
-        rfl_defer(db->log);
-    }
-}
-
-/* Pages change hands and the snapshot becomes the newest; the log has the transaction. */
-static void
-commit_pages(kiln_txn *txn, uint64_t id)
-{
-    struct publish publish = {txn->db, &txn->snapshot, &txn->writer};
-
-    FTK_ASSERT(id >= txn->writer.birth && id > txn->db->newest.id);
-    FTK_ASSERT(txn->snapshot.lsn >= txn->db->newest.lsn);
-    FTK_ASSERT(page_ref_is_none(txn->catalog.root) == (txn->catalog.height == 0));
-    txn->snapshot.id = id;
-    txn->snapshot.coll_next = txn->db->coll_next;
-    txn->snapshot.catalog_root = txn->catalog.root;
-    txn->snapshot.catalog_height = txn->catalog.height;
-    txn->snapshot.catalog_keys = txn->catalog.keys;
-    if (db_births(txn->db) <= id)
-        db_births_raise(txn->db, id + 1);
-    if (!txn->db->upkeep)
-        txn->db->changed_id = id;
-    trees_commit(txn);
-    appends_note(txn);
-    if (txn->writer.logs && txn->writer.op_count <= SHORT_OPS)
-        cache_short_txn(txn->cache);
-    txn->db->replay.records |= txn->extension != NULL;
-    snapshots_note_deaths(txn->db, &txn->writer.dead);
-    space_commit(txn->db->space, &txn->writer.born.list, &txn->writer.retired_own,
-                 &txn->writer.dead, id, become_newest, &publish);
-    txn_pages_give_back(txn, &txn->writer.retired_own, 0);
-    cache_unreserve(txn->cache);
-    atomic_fetch_add(&txn->db->commits, 1);
-    if (txn->writer.durability == KILN_FULL)
-        atomic_fetch_add(&txn->db->commits_full, 1);
-}
-
-/*
- * Everything that can fail before the commit record.  With an open window its mutex is held from
- * here on; one that has returned leaves meanwhile has changed trees whose entries were written.
- */
-static ftk_status
-commit_prepare(kiln_txn *txn)
-{
-    bool decided;
-    ftk_status rc;
-
-    FTK_TRY(tree_gather_apply(txn));
-    while (txn->writer.savepoint_count > 0)
-        FTK_TRY(txn_savepoint_release(txn));
-    if (txn->extension != NULL)
-        FTK_TRY(db_extension_records.before_commit(txn));
-    FTK_TRY(txn_check_ended(txn));
-    do {
-        FTK_TRY(coll_write_entries(txn));
-        FTK_TRY(window_commit_begin(txn, &decided));
-    } while (!decided || coll_entries_due(txn));
-    FTK_TRY(space_commit_prepare(txn->db->space));
-    FTK_DEBUG_ASSERT_SOUND(txn_pages_check(txn));
-    rc = txn_check_ended(txn);
-out:
-    FTK_ASSERT(rc != FTK_OK || txn->writer.savepoint_count == 0);
-    return rc;
-}
-
-static enum rfl_durability
-rfl_durability_of(kiln_durability durability)
-{
-    return durability == KILN_OS ? RFL_OS : durability == KILN_LAZY ? RFL_LAZY : RFL_FULL;
-}
-
-/* Under the writer's turn: what a commit that ends at lsn has to wait for, its own promise too. */
-static struct db_promise
-promise_add(kiln_db *db, uint64_t lsn, kiln_durability durability)
-{
-    if (durability == KILN_FULL)
-        db->promise.lsn_full = lsn;
-    else if (durability == KILN_OS)
-        db->promise.lsn_os = lsn;
-    return db->promise;
-}
-
-/*
- * Rule 6: the promises of all commits before hold, too, before readers see this one.  A full one is
- * waited for by joining its sync; where nothing is under way these are two comparisons.
- */
-static ftk_status
-promises_wait(kiln_db *db, const struct db_promise *promise, kiln_durability durability)
-{
-    ftk_status rc = rfl_commit(db->log, promise->lsn_full, RFL_FULL);
-
-    if (rc == FTK_OK && durability == KILN_LAZY)
-        rc = rfl_commit(db->log, promise->lsn_os, RFL_OS);
-    return rc;
-}
-
-/* A record is in the log and its promise does not hold: whether it is there shows when the database
- * is opened again.  No other error of a commit leaves that open. */
-static ftk_status
-promise_failed(kiln_db *db, ftk_status rc)
-{
-    struct ftk_error cause = *ftk_error_last();
-
-    (void)db_fail(db, rc);
-    return FTK_FAIL_OS(FTK_FAILED, cause.os_errno,
-                       "the commit's outcome is unknown until the database is reopened: %.180s",
-                       cause.text);
-}
-
-/* Wait until the promise holds, let readers see it, and be slowed if pages pile up.  The promise is
- * about the log up to `lsn_end`.  That is 0 for a lazy commit that has logged nothing. */
-static ftk_status
-commit_wait(kiln_db *db, const struct db_snapshot *snapshot, const struct db_promise *promise,
-            uint64_t lsn_end, kiln_durability durability)
-{
-    ftk_status rc = FTK_OK;
-
-    if (db->log != NULL) {
-        if (durability == KILN_FULL)
-            cache_device_wanted(db->cache);
-        rc = rfl_commit(db->log, lsn_end, rfl_durability_of(durability));
-        if (rc == FTK_OK && durability != KILN_FULL)
-            rc = promises_wait(db, promise, durability);
-        if (rc != FTK_OK)
-            return promise_failed(db, rc);
-        recovery_time_act(db);
-    }
-    db_publish(db, snapshot);
-    /* This transaction is safe.  What is final of a checkpoint's errors has failed the database at
-     * its end; what passes must not. */
-    (void)checkpointer_throttle(db->checkpointer);
-    return FTK_OK;
-}
-
-/*
- * Nothing changed, so nothing is logged.  But a writer begins with the newest snapshot, whose
- * promise may not hold yet: what this one says of it counts when readers could have seen it, too.
- */
-static ftk_status
-commit_nothing(kiln_txn *txn)
-{
-    kiln_db *db = txn->db;
-    struct db_promise promise = db->promise; /* nobody adds to it before the turn is given up */
-    ftk_status rc = FTK_OK;
-
-    txn_drop(txn);
-    if (db->log != NULL)
-        rc = promises_wait(db, &promise, KILN_LAZY);
-    return rc == FTK_OK ? FTK_OK : promise_failed(db, rc);
-}
-
-/* The commit record into the log; with an open window as durable as it is to be. */
-static ftk_status
-commit_log(kiln_txn *txn, uint64_t *lsn_end_out)
-{
-    ftk_status rc = txn_log_commit(txn, lsn_end_out);
-
-    if (!txn_holds_window(txn))
-        return rc;
-    if (rc == FTK_OK) {
-        rc = rfl_commit(txn->db->log, *lsn_end_out, rfl_durability_of(txn->writer.durability));
-        return rc == FTK_OK ? FTK_OK : promise_failed(txn->db, rc);
-    }
-    if (rc != FTK_NOSPACE)
-        return rc;
-    window_commit_cancel(txn); /* a checkpoint may give log space back: without a window */
-    FTK_TRY(in_place_end(txn));
-    FTK_TRY(commit_prepare(txn));
-    rc = txn_log_commit(txn, lsn_end_out);
-out:
-    return rc;
-}
-
-/*
- * What was changed in place is what the snapshot before had: nobody may begin with that one now.
- * No promise is waited for here: a window opens only when the newest snapshot is published, so all
- * promises before hold, and the writer's turn has let nobody make another since.
- */
-static void
-commit_window(kiln_txn *txn)
-{
-    if (!txn_holds_window(txn))
-        return;
-    db_publish(txn->db, &txn->snapshot);
-    window_commit_end(txn);
-}
-
-/*
- * Commit through the sink.  A transaction without changes has a commit record too, which proves
- * that it has read the latest state.  A lazy one, such as an idle step of a task, has none: it only
- * waits until the state that it has read is published.
- */
-static ftk_status
-commit_replicated(kiln_txn *txn)
-{
-    kiln_db *db = txn->db;
-    const struct db_sink_ops *sink = db->sink->ops;
-    struct txn_writer *writer = &txn->writer;
-    bool logged = writer->logs && (writer->ops_size > 0 || writer->fragments > 0 ||
-                                   writer->durability != KILN_LAZY);
-    struct db_commit *commit;
-    ftk_status rc = sink->prepare(txn, logged, &commit);
-
-    if (rc != FTK_OK) {
-        txn_drop(txn);
-        return rc;
-    }
-    if (txn->catalog.dirty || txn->snapshot.applied != db->newest.applied) {
-        commit_pages(txn, writer->birth);
-        sink->submit(db, commit, &writer->born.list);
-        commit_window(txn);
-        end_common(txn);
-        db_writer_unlock(db);
-        txn_idle(txn);
-    } else {
-        sink->submit(db, commit, NULL);
-        txn_drop(txn);
-    }
-    rc = sink->wait(db, commit);
-    if (rc == FTK_OK)
-        (void)checkpointer_throttle(db->checkpointer);
-    return rc;
-}
-
-/* The transaction is dropped or durable then, and still counts as open. */
-static ftk_status
-commit(kiln_txn *txn)
-{
-    kiln_db *db = txn->db;
-    struct db_snapshot snapshot;
-    struct db_promise promise;
-    kiln_durability durability = txn->writer.durability;
-    uint64_t lsn_end = txn->snapshot.lsn;
-    const bool asks_sync = txn->writer.logs || durability != KILN_LAZY;
-    bool indebted;
-    ftk_status rc = FTK_OK;
-
-    if (!txn->write || txn_is_early(txn)) { /* what an early one has read is durable */
-        txn_drop(txn);
-        return FTK_OK;
-    }
-    rc = txn_check_ended(txn);
-    if (rc == FTK_OK && txn->writer.bulks != NULL)
-        rc = FTK_FAIL(FTK_STATE, "a bulk builder is still active: the transaction was aborted");
-    if (rc == FTK_OK)
-        rc = commit_prepare(txn);
-    if (rc == FTK_OK && FTK_UNLIKELY(db->sink != NULL))
-        return commit_replicated(txn);
-    if (rc == FTK_OK && !txn->catalog.dirty && txn->writer.ops_size == 0 &&
-        txn->writer.fragments == 0 && txn->snapshot.applied == db->newest.applied)
-        return commit_nothing(txn);
-    if (rc == FTK_OK && txn->writer.logs)
-        rc = commit_log(txn, &lsn_end);
-    if (rc != FTK_OK) {
-        txn_drop(txn);
-        return rc;
-    }
-    txn->snapshot.lsn = lsn_end;
-    commit_pages(txn, txn->writer.birth);
-    snapshot = txn->snapshot;
-    promise = promise_add(db, lsn_end, durability);
-    commit_window(txn);
-    end_common(txn);
-    indebted = db->merger.indebted;
-    db_writer_unlock(db);
-    txn_idle(txn);
-    rc = commit_wait(db, &snapshot, &promise, asks_sync ? lsn_end : 0, durability);
-    if (FTK_UNLIKELY(indebted) && rc == FTK_OK)
-        db->merger.pace(db);
-    return rc;
-}
-
-ftk_status
-txn_commit(kiln_txn *txn)
-{
-    kiln_db *db = txn->db;
-    struct txn_timing timing;
-    ftk_status rc = db_check_process(db);
-
-    if (rc != FTK_OK)
-        return rc; /* nothing of the parent's, or of its memory, is touched */
-    rc = txn_check_idle(txn);
-    if (rc != FTK_OK)
-        return txn_answer(txn, rc); /* it is still there */
-    bool timed = timing_take(txn, &timing);
-    rc = db_answer(db, commit(txn)); /* before the database may be closed */
-    if (FTK_UNLIKELY(timed))
-        txn_timing_end(db, &timing, rc);
-    txn_gone(db);
-    return rc;
-}
-
-ftk_status
-txn_commit_replay(kiln_txn *txn, uint64_t id, uint64_t lsn)
-{
-    kiln_db *db = txn->db;
-    struct db_snapshot snapshot;
-    ftk_status rc = commit_prepare(txn);
-
-    if (rc != FTK_OK) {
-        txn_abort(txn);
-        return rc;
-    }
-    txn->snapshot.lsn = lsn;
-    commit_pages(txn, id > txn->writer.birth ? id : txn->writer.birth);
-    snapshot = txn->snapshot;
-    commit_window(txn);
-    end_common(txn);
-    txn_idle(txn);
-    db_publish(db, &snapshot);
-    rc = db->read_only ? FTK_OK : checkpointer_throttle(db->checkpointer);
-    txn_gone(db);
-    return rc;
 }

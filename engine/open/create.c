@@ -8,8 +8,8 @@
 #include "ftk/random.h"
 
 /*
- * The file "lock" may have been removed, so another process may be creating here too.  Only the
- * process that has data.kdb.new locked under that name renames it, and it keeps the lock.
+ * The file "lock" may have been removed, and somebody else be creating here, too.  Who has
+ * data.kdb.new locked under its name is the only one who renames it, and he keeps it locked.
  */
 static ftk_status
 creation_claim(kiln_db *db)
@@ -17,8 +17,7 @@ creation_claim(kiln_db *db)
     struct ftk_identity named;
     ftk_status rc;
 
-    FTK_TRY(
-        ftk_file_open_in(db->dir, DATA_FILE_NEW, db_data_flags(db) | FTK_OPEN_CREATE, &db->data));
+    FTK_TRY(ftk_file_open_in(db->dir, DATA_FILE_NEW, db_data_flags(db) | FTK_OPEN_CREATE, &db->data));
     FTK_TRY(ftk_file_lock(db->data, true));
     rc = ftk_dir_identify(db->dir, DATA_FILE_NEW, &named);
     if (rc == FTK_NOTFOUND || (rc == FTK_OK && !ftk_identity_same(&named, &db->data->identity)))

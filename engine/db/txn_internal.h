@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/db/txn_internal.h -- the steps that end a transaction, for txn.c and commit.c. */
+#ifndef ENGINE_TXN_INTERNAL_H
+#define ENGINE_TXN_INTERNAL_H
+
+#include "engine/db/txn.h"
+
+void txn_idle(kiln_txn *txn);
+void txn_end_common(kiln_txn *txn);
+void txn_drop(kiln_txn *txn);
+
+/* The last that the call does with the database: from here on it may be closed. */
+static inline void
+txn_gone(kiln_db *db)
+{
+    uint64_t before = atomic_fetch_sub(&db->open_txns, 1);
+
+    FTK_ASSERT(before > 0);
+}
+
+/* The object may be another transaction's before this one has ended.  False: it is not timed. */
+static inline bool
+timing_take(kiln_txn *txn, struct txn_timing *timing_out)
+{
+    if (FTK_LIKELY(!txn->write || txn->timing.begin_ns == 0))
+        return false;
+    *timing_out = txn->timing;
+    timing_out->id = txn_is_early(txn) ? 0 : txn->writer.birth;
+    holder_label_get(txn->slot, timing_out->label);
+    txn->timing.begin_ns = 0;
+    return true;
+}
+
+#endif
