@@ -188,6 +188,13 @@ cache_state(const struct cache_fast *fast, uint64_t page_id)
 ftk_status cache_open(const struct cache_options *options, struct cache **cache_out);
 /* Raise pages_max to at least `pages`.  Any thread.  errors: FTK_NOMEM. */
 ftk_status cache_grow(struct cache *cache, uint64_t pages);
+/*
+ * Before the first page is used: pages from `first` on, the start of a zone, belong to a second
+ * file.  `file_open` gets the options' context, and creates that file before the first write pass.
+ * The cache closes it.
+ */
+void cache_spill_from(struct cache *cache, uint64_t first,
+                      ftk_status (*file_open)(void *context, struct ftk_file **file_out));
 /* Nothing may be pinned or under way; dirty pages are dropped.  NULL is fine. */
 void cache_close(struct cache *cache);
 const struct cache_fast *cache_fast(struct cache *cache);

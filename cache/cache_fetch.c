@@ -100,7 +100,7 @@ read_failed(struct cache *cache, uint64_t page_id, ftk_status status)
 
     if (status != FTK_IO)
         return status;
-    if (ftk_file_size(cache->file, &size) != FTK_OK || size >= end) {
+    if (ftk_file_size(cache__file(cache, page_id), &size) != FTK_OK || size >= end) {
         ftk_error_set(&first);
         return status;
     }
@@ -115,8 +115,8 @@ read_one(const struct cache__read *read, uint64_t page_id)
     struct cache *cache = read->cache;
     uint8_t *page = read_memory(read, page_id);
     uint64_t since_ns = ftk_clock_ns();
-    ftk_status rc =
-        ftk_file_read(cache->file, page, cache->page_bytes, page_id << cache->fast.page_shift);
+    ftk_status rc = ftk_file_read(cache__file(cache, page_id), page, cache->page_bytes,
+                                  page_id << cache->fast.page_shift);
 
     ftk_stall_end(cache->stalls, FTK_STALL_READ, since_ns);
     if (rc != FTK_OK)
@@ -371,7 +371,7 @@ static size_t
 run_length(struct cache *cache, const uint64_t *ids, size_t count)
 {
     size_t n = 1;
-    while (n < count && n < cache->run_pages && ids[n] == ids[0] + n)
+    while (n < count && n < cache->run_pages && ids[n] == ids[0] + n && ids[n] != cache->spill_from)
         n++;
     FTK_ASSERT(ids[n - 1] == ids[0] + n - 1);
     return n;
@@ -387,8 +387,9 @@ submit_run(struct cache *cache, struct ftk_iobuf *buf, uint64_t first, size_t co
         atomic_fetch_add(&cache->loose_pending, 1);
     for (size_t i = 0; i < count; i++)
         ftk_iobuf_add(buf, read_memory(read, first + i), cache->page_bytes);
-    ftk_iobuf_submit(buf, cache->file, FTK_IO_READ, NULL, count << cache->fast.page_shift,
-                     first << cache->fast.page_shift, group, read_done, read);
+    ftk_iobuf_submit(buf, cache__file(cache, first), FTK_IO_READ, NULL,
+                     count << cache->fast.page_shift, first << cache->fast.page_shift, group,
+                     read_done, read);
 }
 
 /* How many pages to charge at once: all of a batch, but no great part of a small cache. */

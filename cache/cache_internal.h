@@ -178,6 +178,10 @@ struct cache {
     bool polled;        /* completions may need us (see cache__wait_page) */
     uint32_t sharing;   /* pages in one system page; at least 1 */
 
+    uint64_t spill_from; /* cache_spill_from; UINT64_MAX: all pages are in `file` */
+    ftk_status (*spill_open)(void *context, struct ftk_file **file_out);
+    _Atomic(struct ftk_file *) spill_file; /* set under `pass` */
+
     struct cache__tables tables;
     struct cache__zones zones;
 
@@ -230,6 +234,15 @@ struct cache {
     void *pressure_context;
     void (*pressure_engine)(void *context);
 };
+
+/* The file that has this page.  No I/O crosses from one file to the other. */
+static inline struct ftk_file *
+cache__file(struct cache *cache, uint64_t page_id)
+{
+    struct ftk_file *spill = page_id >= cache->spill_from ? atomic_load(&cache->spill_file) : NULL;
+
+    return spill != NULL ? spill : cache->file;
+}
 
 /* In a table of one bit per page: the word of pages word * 64 and up. */
 static inline _Atomic uint64_t *

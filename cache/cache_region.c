@@ -105,6 +105,7 @@ static void
 fields_init(struct cache *cache, const struct cache_options *options)
 {
     cache->file = options->file;
+    cache->spill_from = UINT64_MAX;
     cache->bufs = options->bufs;
     cache->log = options->log;
     cache->stalls = options->stalls;
@@ -143,6 +144,7 @@ cache_release(struct cache *cache)
     cache__extents_release(cache);
     cache__tables_release(cache);
     cache__slots_release(cache);
+    ftk_file_close(atomic_load(&cache->spill_file));
     for (int i = 0; i < CACHE__WAIT_BUCKETS; i++)
         bucket_release(&cache->buckets[i]);
     bucket_release(&cache->freed_read);
@@ -174,6 +176,15 @@ out:
         cache_release(cache);
     }
     return rc;
+}
+
+void
+cache_spill_from(struct cache *cache, uint64_t first,
+                 ftk_status (*file_open)(void *context, struct ftk_file **file_out))
+{
+    FTK_ASSERT(first % cache_zone_pages(&cache->fast) == 0);
+    cache->spill_from = first;
+    cache->spill_open = file_open;
 }
 
 void

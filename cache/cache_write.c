@@ -157,8 +157,9 @@ submit_run(struct pass *pass)
     if (pass->count == 0)
         return;
     FTK_ASSERT(pass->buf != NULL && bytes <= CACHE__RUN_BYTES);
-    ftk_iobuf_submit(pass->buf, cache->file, FTK_IO_WRITE, NULL, bytes, pass->first << shift,
-                     &pass->group, write_done, pass);
+    FTK_ASSERT(cache->spill_open == NULL || pass->first >= cache->spill_from);
+    ftk_iobuf_submit(pass->buf, cache__file(cache, pass->first), FTK_IO_WRITE, NULL, bytes,
+                     pass->first << shift, &pass->group, write_done, pass);
     pass->buf = NULL; /* moved */
     pass->stats.pages += pass->count;
     pass->stats.bytes += bytes;
@@ -266,6 +267,19 @@ scan(struct pass *pass)
     pass->buf = NULL;
 }
 
+static ftk_status
+spill_file_ensure(struct cache *cache)
+{
+    struct ftk_file *file = NULL;
+    ftk_status rc;
+
+    if (cache->spill_open == NULL || atomic_load(&cache->spill_file) != NULL)
+        return FTK_OK;
+    rc = cache->spill_open(cache->context, &file);
+    atomic_store(&cache->spill_file, file);
+    return rc;
+}
+
 ftk_status
 cache_write_dirty(struct cache *cache, uint64_t limit, struct cache_write_stats *stats_out)
 {
@@ -275,9 +289,12 @@ cache_write_dirty(struct cache *cache, uint64_t limit, struct cache_write_stats 
     ftk_mutex_lock(&cache->pass);
     pass.short_txns = atomic_load_explicit(&cache->short_txns, memory_order_relaxed);
     ftk_iogroup_init(&pass.group, cache->bufs);
-    scan(&pass);
-    FTK_ASSERT(pass.count == 0 && pass.buf == NULL);
-    ftk_status rc = ftk_iogroup_wait(&pass.group);
+    ftk_status rc = spill_file_ensure(cache);
+    if (rc == FTK_OK) {
+        scan(&pass);
+        FTK_ASSERT(pass.count == 0 && pass.buf == NULL);
+        rc = ftk_iogroup_wait(&pass.group);
+    }
     atomic_store(&cache->write_left, 0);
     ftk_mutex_unlock(&cache->pass);
 

@@ -90,6 +90,7 @@ enum ftk_hint {
     FTK_HINT_WRITEBACK, /* begin to write cached changes out, do not wait */
     FTK_HINT_DONTNEED,  /* these bytes will not be used again soon */
     FTK_HINT_WILLNEED,  /* they will be read soon */
+    FTK_HINT_RANDOM,    /* read nothing ahead for this open of the file */
 };
 
 /* What a new file takes from the file whose contents it gets. */

@@ -476,6 +476,7 @@ native_hint(struct ftk_file *file, enum ftk_hint hint, uint64_t offset, uint64_t
     case FTK_HINT_WILLNEED:
         (void)posix_fadvise(fd, (off_t)offset, (off_t)size, POSIX_FADV_WILLNEED);
         break;
+    case FTK_HINT_RANDOM: (void)posix_fadvise(fd, 0, 0, POSIX_FADV_RANDOM); break;
     }
 }
 

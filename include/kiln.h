@@ -72,7 +72,7 @@ typedef enum kiln_status {
     KILN_IO = 5,           /* the operating system reported an error */
     KILN_NOSPACE = 6,      /* disk full, or a limit of the file reached */
     KILN_CORRUPT = 7,      /* bytes on disk are not what was written */
-    KILN_INUSE = 8,        /* another process has the database open */
+    KILN_INUSE = 8,        /* another process has the database open; see KILN_SHARED */
     KILN_FOREIGN = 9,      /* not a kiln file, or of another database */
     KILN_VERSION = 10,     /* written by a version this one cannot read */
     KILN_READONLY = 11,    /* the database or transaction is read-only */
@@ -162,7 +162,8 @@ enum { /* kiln_options.flags */
     KILN_SECONDARY = 4096,    /* read-only, beside the open that writes: see kiln_refresh */
     KILN_MEMORY = 8192,       /* a new database in this process's memory: see kiln_open */
     KILN_NO_MONITOR = 16384,  /* no status page and no socket: see kiln_report */
-    KILN_MANUAL_TASKS = 32768 /* no thread builds indexes: the program calls kiln_tasks_step */
+    KILN_MANUAL_TASKS = 32768, /* no thread builds indexes: the program calls kiln_tasks_step */
+    KILN_SHARED = 65536 /* other processes may have it open too: see kiln_open */
 };
 
 struct kiln_event; /* kiln_monitor.h */
@@ -275,6 +276,12 @@ static inline void kiln_options_init(kiln_options *options) { KILN_SIZED(options
  * nothing, whatever their durability.  Its pages are in the cache like any others; those that the
  * cache cleans or evicts go to memory beside it.  Beyond options.memory_bytes_max changes are
  * KILN_NOSPACE, as on a full disk.  All else works as with any database.
+ *
+ * With KILN_SHARED any number of processes of one host read and write the database.  Each sees
+ * every commit that has returned in another, and any of them may exit or be killed at any time.
+ * Without the flag, the open returns KILN_INUSE if another process is writing the files.  Add
+ * KILN_OPEN_READONLY for a process that only reads; it needs only read permission.  Open the
+ * database after a fork, not before.  docs/sharing.md has the details.
  *
  * A database of data format 1 is converted: permanently by an open for writing, which needs space
  * for a second copy, and in memory by KILN_OPEN_READONLY.  KILN_SECONDARY returns KILN_VERSION.
@@ -489,12 +496,24 @@ KILN_API const kiln_error *kiln_db_error(kiln_db *db);
 KILN_API void kiln_txn_abort(kiln_txn *txn);
 /* Move a read transaction to the newest commit (cheaper than begin and abort, and next to nothing
  * while there is no newer one); its cursors go on from where they were, and what they have lent is
- * gone.  Fails only for KILN_WRITE and KILN_READ_NOWAIT (KILN_STATE). */
+ * gone.  errors: KILN_STATE (KILN_WRITE, KILN_READ_NOWAIT); with KILN_SHARED also those of a begin,
+ * after which it keeps its snapshot. */
 KILN_API kiln_status kiln_txn_renew(kiln_txn *txn);
 /* A number that grows with every commit; of the snapshot that a read transaction reads.  That of a
  * write transaction is higher, and may grow until its commit.  A recovery gives its result a number
  * above those of all commits, which may be another one each time. */
 KILN_API uint64_t kiln_txn_id(const kiln_txn *txn);
+
+/*
+ * Wait until the database has changed since the read transaction whose kiln_txn_id was `seen_id`.
+ * The commit may come from any thread, process or replica.  timeout_ms 0xffffffff: forever.
+ *
+ * If descriptor_out is not NULL, the call does not wait.  It returns a descriptor that becomes
+ * readable for poll(2) at that change, or when the database is closed.  The caller closes it.
+ * errors: KILN_TIMEOUT, KILN_CANCELED, KILN_NOMEM.
+ */
+KILN_API kiln_status kiln_commit_wait(kiln_db *db, uint64_t seen_id, uint32_t timeout_ms,
+                                      int *descriptor_out);
 
 /*
  * Savepoints: nested transactions inside a write transaction, up to 524,288 deep (KILN_TOOBIG), as

@@ -33,6 +33,12 @@ rfl__failed(struct rfl_log *log)
     return FTK_FAIL(FTK_FAILED, "%s: the log has failed: %.150s", log->dir, log->error.text);
 }
 
+uint64_t
+rfl_lsn_written(struct rfl_log *log)
+{
+    return atomic_load_explicit(&log->lsn_written, memory_order_acquire);
+}
+
 bool
 rfl_has_failed(struct rfl_log *log)
 {

@@ -8,6 +8,7 @@
 #include "engine/open/monitor_door.h"
 #include "engine/open/open.h"
 #include "engine/recovery/early.h"
+#include "engine/share/share.h"
 #include "engine/txn/db_sink.h"
 #include "ftk/clock.h"
 #include "ftk/dir_queue.h"
@@ -29,7 +30,7 @@ open_waiting(const char *path, const kiln_options *options, kiln_db **db_out)
     ftk_status rc;
 
     if (options->wait_ms == 0)
-        return db_open(path, options, NULL, db_out);
+        return share_open(path, options, db_out);
     if (options->wait_ms != UINT32_MAX)
         deadline_ns = ftk_clock_ns() + options->wait_ms * UINT64_C(1000000);
     do {
@@ -38,7 +39,7 @@ open_waiting(const char *path, const kiln_options *options, kiln_db **db_out)
         if (queue == NULL && queues)
             queue = ftk_dir_queue_join(path);
         if (now_ns >= deadline_ns || ftk_dir_queue_is_first(queue)) {
-            rc = db_open(path, options, NULL, db_out);
+            rc = share_open(path, options, db_out);
             if (rc != FTK_INUSE || now_ns >= deadline_ns)
                 break;
             pause_ns = retry_ns;
@@ -65,7 +66,8 @@ open_as(const char *path, const kiln_options *options, bool may_bind, kiln_db **
                       : open_waiting(path, &known, db_out);
     if (rc == FTK_OK) {
         (*db_out)->caller_layout = (uint8_t)api_caller_layout(options);
-        db_monitor.begin(*db_out);
+        if ((*db_out)->guest == NULL)
+            db_monitor.begin(*db_out);
     }
     FTK_ASSERT((rc == FTK_OK) == (*db_out != NULL));
     return rc;
@@ -110,11 +112,8 @@ kiln_close(kiln_db *db)
         db->sink->ops->release(db);
         return KILN_OK;
     }
-    db_monitor.pause(db);
-    rc = db_close(db);
-    if (rc == FTK_STATE)
-        db_monitor.resume(db);
-    else
+    rc = share_close(db);
+    if (rc != FTK_STATE)
         binding_free(binding);
     return rc == FTK_STATE ? db_answer(db, rc) : rc; /* only then it is still there */
 }

@@ -217,7 +217,7 @@ binding_free(struct db_binding *binding)
 ftk_status
 binding_txn_add(kiln_txn *txn)
 {
-    struct db_binding *binding = atomic_load(&txn->db->binding);
+    struct db_binding *binding = atomic_load(&txn->db->handle->binding);
     ftk_status rc = FTK_OK;
 
     if (ftk_stall_is_own_thread()) /* kiln's threads end their transactions themselves */
@@ -236,7 +236,7 @@ out:
 void
 binding_txn_remove(kiln_txn *txn)
 {
-    struct db_binding *binding = atomic_load(&txn->db->binding);
+    struct db_binding *binding = atomic_load(&txn->db->handle->binding);
     kiln_txn **txns;
 
     if (txn->refusal == TXN_BUSY || binding->group->forks != ftk_forks()) /* it will not end */

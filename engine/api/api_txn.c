@@ -9,7 +9,7 @@
 static inline bool
 is_bound(kiln_db *db)
 {
-    return FTK_UNLIKELY(atomic_load_explicit(&db->binding, memory_order_relaxed) != NULL);
+    return FTK_UNLIKELY(atomic_load_explicit(&db->handle->binding, memory_order_relaxed) != NULL);
 }
 
 static kiln_status
@@ -92,6 +92,8 @@ kiln_txn_id(const kiln_txn *txn)
     if (txn_catch_up((kiln_txn *)(uintptr_t)txn) != FTK_OK) /* what it sees does not change */
         return 0;
     FTK_ASSERT(!txn->write || txn->writer.birth > txn->snapshot.id); /* it grows with commits */
+    if (txn->snapshot.sequence != 0)
+        return txn->snapshot.sequence + txn->write;
     return txn->write ? txn->writer.birth : txn->snapshot.id;
 }
 
@@ -102,7 +104,7 @@ kiln_txn_continues(kiln_txn *txn, uint64_t reader_id)
 
     FTK_TRY(txn_check_write(txn));
     FTK_TRY(txn_catch_up(txn));
-    if (reader_id < txn->db->changed_id || reader_id > txn->snapshot.id)
+    if (reader_id < txn->db->changed_id || reader_id > snapshot_number(&txn->snapshot))
         rc = FTK_FAIL(FTK_CONFLICT, "another writer has committed since the first read");
 out:
     return txn_answer(txn, rc);
@@ -146,7 +148,7 @@ kiln_txn_set_applied(kiln_txn *txn, uint64_t index)
 {
     ftk_status rc = txn_check_write(txn);
 
-    if (rc == FTK_OK && txn->db->sink != NULL)
+    if (rc == FTK_OK && txn->db->sink != NULL && !txn->db->overlay)
         rc = FTK_FAIL(FTK_STATE, "the applied index of a replicated database cannot be set");
     if (rc == FTK_OK && (txn->db->options.flags & KILN_EXTERNAL_LOG) == 0)
         rc = FTK_FAIL(FTK_STATE,

@@ -11,6 +11,7 @@
 #include "engine/db/recovery_time.h"
 #include "engine/db/trees.h"
 #include "engine/db/txn_internal.h"
+#include "engine/txn/db_share.h"
 #include "engine/txn/db_sink.h"
 
 enum {
@@ -46,6 +47,18 @@ txn_log_pass(kiln_db *db, uint64_t lsn)
     snapshot.lsn = lsn;
     space_commit(db->space, &none, &none, &dead, snapshot.id, become_newest, &publish);
     recovery_time_act(db); /* only a checkpoint makes the log shorter, whoever has made it long */
+}
+
+void
+txn_sequence_pass(kiln_db *db, uint64_t sequence)
+{
+    struct db_snapshot snapshot = db->newest;
+    struct publish publish = {db, &snapshot, NULL};
+    struct space_extents none = {0}, dead = {0};
+
+    FTK_ASSERT(sequence >= snapshot.sequence);
+    snapshot.sequence = sequence;
+    space_commit(db->space, &none, &none, &dead, snapshot.id, become_newest, &publish);
 }
 
 /* The pages of a bulk load are no more bytes than its log, and a checkpoint has them soon: the log
@@ -86,7 +99,7 @@ commit_pages(kiln_txn *txn, uint64_t id)
     if (db_births(txn->db) <= id)
         db_births_raise(txn->db, id + 1);
     if (!txn->db->upkeep)
-        txn->db->changed_id = id;
+        txn->db->changed_id = snapshot_number(&txn->snapshot);
     trees_commit(txn);
     appends_note(txn);
     if (txn->writer.logs && txn->writer.op_count <= SHORT_OPS)
@@ -174,6 +187,19 @@ promise_failed(kiln_db *db, ftk_status rc)
                        cause.text);
 }
 
+ftk_status
+txn_newest_publish(kiln_db *db)
+{
+    ftk_status rc = rfl_commit(db->log, db->newest.lsn, RFL_OS);
+
+    if (rc == FTK_OK)
+        rc = promises_wait(db, &db->promise, KILN_OS);
+    if (rc != FTK_OK)
+        return db_fail(db, rc);
+    db_publish(db, &db->newest);
+    return FTK_OK;
+}
+
 /* Wait until the promise holds, let readers see it, and be slowed if pages pile up.  The promise is
  * about the log up to `lsn_end`.  That is 0 for a lazy commit that has logged nothing. */
 static ftk_status
@@ -238,6 +264,38 @@ out:
     return rc;
 }
 
+static ftk_status
+commit_log_shared(kiln_txn *txn, uint64_t *lsn_end_out)
+{
+    ftk_status rc = db_host.announce(txn);
+
+    if (rc != FTK_OK)
+        return rc;
+    rc = commit_log(txn, lsn_end_out);
+    db_host.logged(txn, rc, *lsn_end_out);
+    return rc;
+}
+
+static bool
+changes_snapshot(const kiln_txn *txn)
+{
+    const struct db_snapshot *newest = &txn->db->newest;
+
+    return txn->catalog.dirty || txn->snapshot.applied != newest->applied ||
+           txn->snapshot.sequence != newest->sequence;
+}
+
+/* Another process or replica may commit a different dictionary under the version that this
+ * transaction has cached. */
+static ftk_status
+commit_failed(kiln_txn *txn, ftk_status rc)
+{
+    if (txn->extension != NULL)
+        db_extension_records.db_forget(__atomic_load_n(&txn->db->extension, __ATOMIC_ACQUIRE));
+    txn_drop(txn);
+    return rc;
+}
+
 /*
  * What was changed in place is what the snapshot before had: nobody may begin with that one now.
  * No promise is waited for here: a window opens only when the newest snapshot is published, so all
@@ -268,11 +326,9 @@ commit_replicated(kiln_txn *txn)
     struct db_commit *commit;
     ftk_status rc = sink->prepare(txn, logged, &commit);
 
-    if (rc != FTK_OK) {
-        txn_drop(txn);
-        return rc;
-    }
-    if (txn->catalog.dirty || txn->snapshot.applied != db->newest.applied) {
+    if (rc != FTK_OK)
+        return commit_failed(txn, rc);
+    if (changes_snapshot(txn)) {
         commit_pages(txn, writer->birth);
         sink->submit(db, commit, &writer->born.list);
         commit_window(txn);
@@ -289,18 +345,50 @@ commit_replicated(kiln_txn *txn)
     return rc;
 }
 
+/* Log a prepared transaction, make its snapshot the newest, and release the writer lock. */
+static inline ftk_status
+commit_submit(kiln_txn *txn, struct txn_receipt *receipt)
+{
+    kiln_db *db = txn->db;
+    uint64_t lsn_end = txn->snapshot.lsn;
+    ftk_status rc = FTK_OK;
+
+    if (txn->writer.logs)
+        rc = db_has_host(db) ? commit_log_shared(txn, &lsn_end) : commit_log(txn, &lsn_end);
+    if (rc != FTK_OK)
+        return commit_failed(txn, rc);
+    txn->snapshot.lsn = lsn_end;
+    commit_pages(txn, txn->writer.birth);
+    receipt->snapshot = txn->snapshot;
+    receipt->durability = txn->writer.durability;
+    receipt->promise = promise_add(db, lsn_end, receipt->durability);
+    receipt->lsn_end = txn->writer.logs || receipt->durability != KILN_LAZY ? lsn_end : 0;
+    commit_window(txn);
+    txn_end_common(txn);
+    receipt->indebted = db->merger.indebted;
+    db_writer_unlock(db);
+    txn_idle(txn);
+    return FTK_OK;
+}
+
+ftk_status
+txn_receipt_wait(kiln_db *db, const struct txn_receipt *receipt)
+{
+    ftk_status rc = commit_wait(db, &receipt->snapshot, &receipt->promise, receipt->lsn_end,
+                                receipt->durability);
+
+    if (FTK_UNLIKELY(receipt->indebted) && rc == FTK_OK)
+        db->merger.pace(db);
+    return rc;
+}
+
 /* The transaction is dropped or durable then, and still counts as open. */
 static ftk_status
 commit(kiln_txn *txn)
 {
     kiln_db *db = txn->db;
-    struct db_snapshot snapshot;
-    struct db_promise promise;
-    kiln_durability durability = txn->writer.durability;
-    uint64_t lsn_end = txn->snapshot.lsn;
-    const bool asks_sync = txn->writer.logs || durability != KILN_LAZY;
-    bool indebted;
-    ftk_status rc = FTK_OK;
+    struct txn_receipt receipt;
+    ftk_status rc;
 
     if (!txn->write || txn_is_early(txn)) { /* what an early one has read is durable */
         txn_drop(txn);
@@ -311,29 +399,26 @@ commit(kiln_txn *txn)
         rc = FTK_FAIL(FTK_STATE, "a bulk builder is still active: the transaction was aborted");
     if (rc == FTK_OK)
         rc = commit_prepare(txn);
-    if (rc == FTK_OK && FTK_UNLIKELY(db->sink != NULL))
+    if (rc != FTK_OK)
+        return commit_failed(txn, rc);
+    if (FTK_UNLIKELY(db->sink != NULL))
         return commit_replicated(txn);
-    if (rc == FTK_OK && !txn->catalog.dirty && txn->writer.ops_size == 0 &&
-        txn->writer.fragments == 0 && txn->snapshot.applied == db->newest.applied)
+    if (!changes_snapshot(txn) && txn->writer.ops_size == 0 && txn->writer.fragments == 0)
         return commit_nothing(txn);
-    if (rc == FTK_OK && txn->writer.logs)
-        rc = commit_log(txn, &lsn_end);
-    if (rc != FTK_OK) {
-        txn_drop(txn);
-        return rc;
-    }
-    txn->snapshot.lsn = lsn_end;
-    commit_pages(txn, txn->writer.birth);
-    snapshot = txn->snapshot;
-    promise = promise_add(db, lsn_end, durability);
-    commit_window(txn);
-    txn_end_common(txn);
-    indebted = db->merger.indebted;
-    db_writer_unlock(db);
-    txn_idle(txn);
-    rc = commit_wait(db, &snapshot, &promise, asks_sync ? lsn_end : 0, durability);
-    if (FTK_UNLIKELY(indebted) && rc == FTK_OK)
-        db->merger.pace(db);
+    rc = commit_submit(txn, &receipt);
+    return rc != FTK_OK ? rc : txn_receipt_wait(db, &receipt);
+}
+
+ftk_status
+txn_commit_submit(kiln_txn *txn, struct txn_receipt *receipt_out)
+{
+    kiln_db *db = txn->db;
+    ftk_status rc;
+
+    FTK_ASSERT(txn->writer.logs && db->sink == NULL);
+    rc = commit_prepare(txn);
+    rc = rc == FTK_OK ? commit_submit(txn, receipt_out) : commit_failed(txn, rc);
+    txn_gone(db);
     return rc;
 }
 
@@ -375,7 +460,7 @@ txn_commit_replay(kiln_txn *txn, uint64_t id, uint64_t lsn)
     txn_end_common(txn);
     txn_idle(txn);
     db_publish(db, &snapshot);
-    rc = db->read_only ? FTK_OK : checkpointer_throttle(db->checkpointer);
+    rc = db_writes_pages(db) ? checkpointer_throttle(db->checkpointer) : FTK_OK;
     txn_gone(db);
     return rc;
 }

@@ -105,7 +105,7 @@ extension_statement(kiln_txn *txn, ftk_status (*change)(kiln_txn *txn, void *con
 enum caller_layout
 extension_layout(const kiln_txn *txn)
 {
-    return (enum caller_layout)txn->db->caller_layout;
+    return (enum caller_layout)txn->db->handle->caller_layout;
 }
 
 void

@@ -17,6 +17,7 @@
 #include "engine/db/txn_internal.h"
 #include "engine/tree/cursor_handle.h"
 #include "engine/tree/prefix_filter.h"
+#include "engine/txn/db_share.h"
 #include "engine/txn/db_sink.h"
 #include "ftk/mem.h"
 
@@ -275,7 +276,7 @@ newest_take(kiln_txn *txn, bool replays)
     FTK_DEBUG_ASSERT((txn_check(txn), true));
     txn->writer.reserve = replays;
     if (FTK_UNLIKELY(db->sink != NULL)) { /* no window: a commit is published after the lock */
-        txn->writer.logs = true;
+        txn->writer.logs = !replays;
         return;
     }
     txn->writer.logs = !replays && db->log != NULL;
@@ -349,9 +350,8 @@ begin_nowait(kiln_db *db, kiln_txn **txn_out)
     return FTK_OK;
 }
 
-/* Begin a transaction that is logged, under the writer lock.  After an error the lock is free. */
-static ftk_status
-begin_locked(kiln_db *db, kiln_durability durability, kiln_txn **txn_out)
+ftk_status
+txn_begin_locked(kiln_db *db, kiln_durability durability, kiln_txn **txn_out)
 {
     ftk_status rc = begin(db, true, durability, txn_out);
 
@@ -371,6 +371,26 @@ check_leader(kiln_db *db)
     return FTK_LIKELY(db->sink == NULL) ? FTK_OK : db->sink->ops->admit(db, NULL);
 }
 
+/* `ending` is NULL for a thread of the program. */
+static ftk_status
+begin_logged(kiln_db *db, kiln_durability durability, uint32_t timeout_ms,
+             const _Atomic bool *ending, kiln_txn **txn_out)
+{
+    if (FTK_UNLIKELY(db->guest != NULL))
+        return db_guest.begin_write(db, durability, timeout_ms, txn_out);
+    if (!db_has_host(db)) {
+        ftk_status rc =
+            ending != NULL ? db_writer_lock_background(db, ending) : db_writer_lock(db, timeout_ms);
+
+        if (rc != FTK_OK)
+            return rc;
+        if (!db_has_host(db))
+            return txn_begin_locked(db, durability, txn_out);
+        db_writer_unlock(db); /* it was shared during the wait */
+    }
+    return db_host.begin_write(db, durability, timeout_ms, ending, txn_out);
+}
+
 static ftk_status
 begin_write(kiln_db *db, kiln_durability durability, uint32_t timeout_ms, kiln_txn **txn_out)
 {
@@ -380,12 +400,33 @@ begin_write(kiln_db *db, kiln_durability durability, uint32_t timeout_ms, kiln_t
 
     if (FTK_UNLIKELY(timed))
         txn_timing_begin(&timing);
-    rc = db_writer_lock(db, timeout_ms == UINT32_MAX ? db->options.txn_timeout_ms : timeout_ms);
-    if (rc != FTK_OK)
-        return rc;
-    rc = begin_locked(db, durability, txn_out);
+    if (timeout_ms == UINT32_MAX)
+        timeout_ms = db->options.txn_timeout_ms;
+    rc = begin_logged(db, durability, timeout_ms, NULL, txn_out);
     if (rc == FTK_OK && FTK_UNLIKELY(timed))
         (*txn_out)->timing = timing;
+    return rc;
+}
+
+static inline ftk_status
+begin_read(kiln_db *db, uint32_t kind, kiln_txn **txn_out)
+{
+    return kind == KILN_READ ? begin(db, false, KILN_DURABILITY_DEFAULT, txn_out)
+                             : begin_nowait(db, txn_out);
+}
+
+static ftk_status
+begin_read_as_guest(kiln_db *handle, uint32_t kind, kiln_txn **txn_out)
+{
+    kiln_db *db;
+    ftk_status rc = db_guest.enter(handle, kind == KILN_READ_NOWAIT, &db);
+
+    if (rc != FTK_OK)
+        return rc;
+    rc = db_check_caller(db);
+    if (rc == FTK_OK)
+        rc = begin_read(db, kind, txn_out);
+    db_guest.leave(db);
     return rc;
 }
 
@@ -419,10 +460,9 @@ txn_begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeo
 
     if (rc != FTK_OK)
         return rc;
-    if (kind == KILN_READ)
-        return begin(db, false, durability, txn_out);
-    if (kind == KILN_READ_NOWAIT)
-        return begin_nowait(db, txn_out);
+    if (kind == KILN_READ || kind == KILN_READ_NOWAIT)
+        return FTK_LIKELY(db->guest == NULL) ? begin_read(db, kind, txn_out)
+                                             : begin_read_as_guest(db, kind, txn_out);
     if (kind != KILN_WRITE)
         return FTK_FAIL(FTK_INVALID,
                         "the transaction kind must be KILN_READ, KILN_WRITE or "
@@ -443,9 +483,7 @@ txn_begin_worker(kiln_db *db, kiln_durability durability, kiln_txn **txn_out)
 
     if (rc == FTK_OK)
         rc = check_leader(db);
-    if (rc == FTK_OK)
-        rc = db_writer_lock_worker(db);
-    return rc != FTK_OK ? rc : begin_locked(db, durability, txn_out);
+    return rc != FTK_OK ? rc : begin_logged(db, durability, UINT32_MAX, &db->worker.ending, txn_out);
 }
 
 ftk_status
@@ -481,7 +519,7 @@ txn_begin_replay(kiln_db *db, kiln_txn **txn_out)
 }
 
 /*
- * Nothing here can fail: trees are read again when they are used.  While nothing was published
+ * Only a guest can fail here: trees are read again when they are used.  While nothing was published
  * since, all stays: the pin was never given back, so it protects what it did, and trees are as they
  * were.
  */
@@ -512,9 +550,12 @@ txn_renew(kiln_txn *txn)
         atomic_store(&txn->slot->snapshot, 0);
         early_forget(txn);
     }
+    if (FTK_UNLIKELY(txn->db->handle != txn->db) && (rc = txn_follow_guest(txn)) != FTK_OK)
+        return rc;
     uint64_t before = txn->snapshot.id;
     FTK_ASSERT(atomic_load_explicit(&txn->slot->snapshot, memory_order_relaxed) == before);
-    if (db_published_id(txn->db) == before)
+    if (db_published_id(txn->db) == before &&
+        db_published_sequence(txn->db) == txn->snapshot.sequence)
         return FTK_OK;
     db_pin(txn->db, txn->slot, &txn->snapshot, &txn->reader.beside);
     FTK_ASSERT(txn->snapshot.id >= before);

@@ -5,7 +5,7 @@
 
 #include "engine/db/coll.h"
 
-/* ---- engine/db/txn.c ---- */
+/* ---- engine/db/txn.c, engine/db/commit.c ---- */
 
 /*
  * May this thread begin, checkpoint or close?  Its archive function runs where the log changes
@@ -27,12 +27,28 @@ ftk_status txn_begin_twin(const kiln_txn *reader, kiln_txn **txn_out);
 /* The error is noted (db_answer): when it returns the database may be closed. */
 /* A writer for the thread of engine/maintain/worker.h.  errors: FTK_CANCELED too. */
 ftk_status txn_begin_worker(kiln_db *db, kiln_durability durability, kiln_txn **txn_out);
+/* A logged writer, for a caller that has the writer lock.  After an error the lock is free. */
+ftk_status txn_begin_locked(kiln_db *db, kiln_durability durability, kiln_txn **txn_out);
 /* A writer whose changes are not logged: a compaction, or replicated commits that are applied.
  * timeout_ms is as for db_writer_lock. */
 ftk_status txn_begin_unlogged(kiln_db *db, uint32_t timeout_ms, kiln_txn **txn_out);
 /* The same for a caller that has the writer lock.  After an error the lock is free. */
 ftk_status txn_begin_unlogged_locked(kiln_db *db, kiln_txn **txn_out);
 ftk_status txn_commit(kiln_txn *txn);
+/* The two halves of a commit that is logged.  Waiting for one receipt covers all earlier ones. */
+struct txn_receipt {
+    struct db_snapshot snapshot;
+    struct db_promise promise;
+    uint64_t lsn_end;
+    kiln_durability durability;
+    bool indebted; /* it must wait for merges too */
+};
+ftk_status txn_commit_submit(kiln_txn *txn, struct txn_receipt *receipt_out);
+ftk_status txn_receipt_wait(kiln_db *db, const struct txn_receipt *receipt);
+/* Under the writer lock: write the log, wait for all promises, and publish the newest snapshot. */
+ftk_status txn_newest_publish(kiln_db *db);
+/* Under the writer lock: give the newest snapshot a later sequence. */
+void txn_sequence_pass(kiln_db *db, uint64_t sequence);
 void txn_abort(kiln_txn *txn);
 /* recovery: a write transaction that is not logged; commit gives it id and LSN.  It takes no turn,
  * for nobody else writes before the replay is done. */

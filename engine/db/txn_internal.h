@@ -8,6 +8,8 @@
 void txn_idle(kiln_txn *txn);
 void txn_end_common(kiln_txn *txn);
 void txn_drop(kiln_txn *txn);
+/* txn_move.c: part of a renewal.  If the reader has moved, it has no snapshot. */
+ftk_status txn_follow_guest(kiln_txn *txn);
 
 /* The last that the call does with the database: from here on it may be closed. */
 static inline void

@@ -2,6 +2,7 @@
 /* engine/monitor/monitor_client.c -- other processes read the page and ask the owner. */
 #include <string.h>
 
+#include "engine/monitor/monitor_client.h"
 #include "engine/monitor/monitor_internal.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
@@ -173,6 +174,17 @@ ask(kiln_owner *owner, uint32_t code, uint8_t *request, size_t body_size)
     while ((rc = ask_once(owner, request, CONTROL_BODY + body_size)) == FTK_WOULDBLOCK &&
            (rc = time_left(owner, &left_ns)) == FTK_OK)
         ftk_clock_sleep_ns(left_ns < PAUSE_NS ? left_ns : PAUSE_NS);
+    return rc;
+}
+
+ftk_status
+monitor_ask(struct ftk_dir *dir, uint32_t code, uint32_t timeout_ms)
+{
+    kiln_owner owner = {.dir = dir, .timeout_ms = timeout_ms};
+    uint8_t request[CONTROL_BODY];
+    ftk_status rc = ask(&owner, code, request, 0);
+
+    ftk_buffer_release(&owner.body);
     return rc;
 }
 

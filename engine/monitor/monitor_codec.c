@@ -225,7 +225,7 @@ monitor__request_decode(const uint8_t *bytes, size_t size, struct monitor_reques
     rc = monitor__head_decode(bytes, CONTROL_REQUEST_MAX, &code, &whole);
     if (rc != FTK_OK || size < whole)
         return rc;
-    if (code < CONTROL_REPORT || code > CONTROL_GET)
+    if (code < CONTROL_REPORT || code > CONTROL_LAST)
         return FTK_FAIL(FTK_UNSUPPORTED, "the owner does not support request %u", code);
     if (size > whole || (code != CONTROL_GET && whole > CONTROL_BODY))
         return FTK_FAIL(FTK_INVALID, "request %u has trailing bytes", code);

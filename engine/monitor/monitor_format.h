@@ -61,6 +61,8 @@ enum {
     CONTROL_COMPACT = 3,    /* likewise */
     CONTROL_GET = 4, /* the collection's name, a zero byte, the key; the answer is a byte 1 and the
                         value, or empty when there is no such key */
+    CONTROL_SHARE = 5, /* create data.kdb.ring; the answer is empty */
+    CONTROL_LAST = CONTROL_SHARE,
 };
 
 #endif

@@ -59,7 +59,7 @@ struct monitor_jobs {
     struct ftk_socket *bell; /* is rung when a job is done; may be NULL */
     struct ftk_mutex mutex;  /* guards what follows */
     struct ftk_cond fewer;
-    uint32_t running[CONTROL_GET + 1]; /* by request */
+    uint32_t running[CONTROL_LAST + 1]; /* by request */
     uint32_t compacting_thread;        /* 0: none, or it has not begun */
     _Atomic uint32_t pauses;           /* read without the mutex, too */
 };

@@ -16,6 +16,7 @@
 #include "engine/maintain/compact.h"
 #include "engine/monitor/monitor_internal.h"
 #include "engine/recovery/early.h"
+#include "engine/txn/db_share.h"
 #include "ftk/process.h"
 
 /* ---- the work -------------------------------------------------------------------------------- */
@@ -131,6 +132,8 @@ job_run(void *context)
     monitor__answer_begin(&job->answer);
     if (code == CONTROL_GET)
         rc = get_run(job);
+    else if (code == CONTROL_SHARE)
+        rc = db_host.invite(jobs->db);
     else
         rc = code == CONTROL_COMPACT ? compaction_run(job) : checkpoint_run(jobs->db);
     monitor__answer_end(&job->answer, rc);
@@ -146,7 +149,7 @@ monitor__job_start(struct monitor_jobs *jobs, struct monitor_job *job)
     uint32_t code = job->request.code;
     ftk_status rc = FTK_OK;
 
-    FTK_ASSERT(code == CONTROL_CHECKPOINT || code == CONTROL_COMPACT || code == CONTROL_GET);
+    FTK_ASSERT(code > CONTROL_REPORT && code <= CONTROL_LAST);
     ftk_mutex_lock(&jobs->mutex);
     if (atomic_load(&jobs->pauses) > 0)
         rc = FTK_FAIL(FTK_WOULDBLOCK, "the owner is closing the database");

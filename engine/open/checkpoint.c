@@ -16,6 +16,7 @@
 #include "engine/maintain/warm.h"
 #include "engine/open/log_place.h"
 #include "engine/open/open.h"
+#include "engine/txn/db_share.h"
 #include "engine/txn/db_sink.h"
 #include "engine/txn/db_state.h"
 #include "engine/txn/events.h"
@@ -38,7 +39,7 @@ is_mid_replay(kiln_db *db)
 static bool
 only_flushes(const kiln_db *db)
 {
-    return db->replay.snapshot != db->checkpoint_of.id;
+    return db->overlay || db->replay.snapshot != db->checkpoint_of.id;
 }
 
 static uint64_t
@@ -215,7 +216,7 @@ end(void *context, ftk_status status)
     db->durable_id = db->checkpoint_of.id;
     db->durable_coll_next = db->checkpoint_of.coll_next;
     atomic_store(&db->durable_lsn, db->checkpoint_of.lsn);
-    if (db->log != NULL) {
+    if (db->log != NULL && (!db_has_host(db) || db_host.checkpointed(db))) {
         ftk_status rc = rfl_release(db->log, db->checkpoint_of.lsn);
         if (rc != FTK_OK) /* segments stay; the next checkpoint tries again */
             ftk_log(&db->log_to, FTK_LOG_WARNING, "log not released: %s", ftk_error_last()->text);

@@ -6,6 +6,7 @@
 
 #include "engine/open/marked_pages.h"
 #include "engine/open/open.h"
+#include "engine/txn/db_share.h"
 #include "ftk/mem.h"
 
 enum {
@@ -154,7 +155,12 @@ durable_marks_heed(kiln_db *db)
     uint64_t durable = db->durable_id, newest, *pages;
     ftk_status rc;
 
-    if (ftk_file_is_marked(db->data, durable + 1, INT64_MAX))
+    if (!db->may_share && ftk_file_is_marked(db->data, SHARE_MARK, SHARE_MARK))
+        return FTK_FAIL(FTK_INUSE,
+                        "%s is shared by other processes, and this open cannot serve them: close "
+                        "them first",
+                        db->path);
+    if (ftk_file_is_marked(db->data, durable + 1, SHARE_MARK - 1))
         return FTK_FAIL(FTK_INUSE,
                         "%s: a reader is using a later checkpoint than the file contains",
                         db->data->path);

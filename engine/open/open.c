@@ -22,6 +22,7 @@
 #include "engine/page/page_checksum.h"
 #include "engine/recovery/early.h"
 #include "engine/recovery/recovery.h"
+#include "engine/txn/db_share.h"
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
 #include "ftk/disk_memory.h"
@@ -139,8 +140,12 @@ options_check(const kiln_options *o)
         ~(uint32_t)(KILN_CREATE | KILN_EXCLUSIVE | KILN_OPEN_READONLY | KILN_NO_DIRECT_IO |
                     KILN_EXTERNAL_LOG | KILN_NO_ARCHIVE | KILN_LOG_MOVED | KILN_WITHOUT_LOG |
                     KILN_ACCEPT_LOSS | KILN_NO_WARM | KILN_NO_COMPACT | KILN_MANUAL_TASKS |
-                    KILN_REPLAY_FIRST | KILN_MEMORY | KILN_SECONDARY | KILN_NO_MONITOR))
+                    KILN_REPLAY_FIRST | KILN_MEMORY | KILN_SECONDARY | KILN_NO_MONITOR |
+                    KILN_SHARED))
         return FTK_FAIL(FTK_INVALID, "unknown flags %#x", o->flags);
+    if ((o->flags & KILN_SHARED) && (o->flags & (KILN_SECONDARY | KILN_NO_MONITOR)))
+        return FTK_FAIL(FTK_INVALID,
+                        "KILN_SHARED cannot be combined with KILN_SECONDARY or KILN_NO_MONITOR");
     if ((o->flags & KILN_MEMORY) &&
         ((o->flags & (KILN_OPEN_READONLY | KILN_SECONDARY | KILN_WITHOUT_LOG)) != 0 ||
          o->rfl_dir != NULL || o->archive != NULL))
@@ -183,6 +188,8 @@ db_lock(kiln_db *db)
         rc = ftk_file_open_in(db->dir, "lock", flags, &db->lock_file);
         if (rc == FTK_NOTFOUND && db->read_only) /* nobody ever wrote here */
             return FTK_OK;
+        if (rc == FTK_OK && db->may_share) /* others then wait for it, instead of giving up */
+            (void)ftk_file_mark(db->lock_file, SHARE_MARK, true);
         if (rc == FTK_OK)
             rc = ftk_file_lock(db->lock_file, !db->read_only);
         if (rc != FTK_OK)
@@ -203,13 +210,13 @@ pages_in_use(void *context, uint64_t first)
 {
     kiln_db *db = context;
 
-    return db->space == NULL ? 0 : space_live_bits(db->space, first);
+    return db->space == NULL || first >= db->private_from ? 0 : space_live_bits(db->space, first);
 }
 
-static ftk_status
-open_cache(kiln_db *db)
+ftk_status
+db_cache_open(kiln_db *db)
 {
-    struct cache_options cache = {.file = db->data,
+    struct cache_options cache = {.file = db->overlay ? db->data_cached : db->data,
                                   .bufs = db->bufs,
                                   .log = &db->log_to,
                                   .stalls = &db->stalls,
@@ -230,8 +237,8 @@ out:
     return rc;
 }
 
-static ftk_status
-open_checkpointer(kiln_db *db)
+ftk_status
+db_checkpointer_open(kiln_db *db)
 {
     struct checkpointer_options checkpointer = {
         .cache = db->cache,
@@ -239,7 +246,7 @@ open_checkpointer(kiln_db *db)
         .log = &db->log_to,
         .dirty_bytes_max = db->options.dirty_bytes_max,
         .interval_ms = db->options.checkpoint_ms == UINT32_MAX ? 0 : db->options.checkpoint_ms,
-        .thread = !db->manual && !db->read_only};
+        .thread = !db->manual && db_writes_pages(db)};
 
     checkpoint_hooks_init(db);
     return checkpointer_open(&checkpointer, &db->checkpointer);
@@ -259,13 +266,13 @@ db_storage_open(kiln_db *db, const struct header *header)
                                   .small_steps = db->small_steps};
     ftk_status rc;
 
-    FTK_TRY(open_cache(db));
+    FTK_TRY(db_cache_open(db));
     space.cache = db->cache;
     FTK_TRY(space_open(&space, &db->space));
     space_set_durable(db->space, header->snapshot.id);
     if (!db->read_only)
         FTK_TRY(durable_marks_heed(db));
-    FTK_TRY(open_checkpointer(db));
+    FTK_TRY(db_checkpointer_open(db));
 out:
     return rc;
 }
@@ -377,15 +384,28 @@ db_cache_check(const kiln_db *db, uint32_t page_bytes)
 }
 
 /* The database's directory, made if that was asked for: the one use of its path. */
-static ftk_status
-open_dir(kiln_db *db)
+ftk_status
+db_dir_open(kiln_db *db)
 {
+    if (db->handle != db) { /* the working directory may have changed since the guest's open */
+        ftk_status rc = ftk_dir_open_in(db->handle->dir, ".", &db->dir);
+        if (rc == FTK_OK) /* messages name it without the "/." */
+            db->dir->path[strlen(db->handle->dir->path)] = '\0';
+        return rc;
+    }
     if (db->options.flags & KILN_CREATE) {
         ftk_status rc = db->disk->ops->mkdir(db->disk, NULL, db->path);
         if (rc != FTK_OK && rc != FTK_EXISTS)
             return rc;
     }
     return ftk_dir_open(db->disk, db->path, &db->dir);
+}
+
+ftk_status
+db_replaced(const kiln_db *db)
+{
+    return FTK_FAIL(FTK_FOREIGN, "%.150s was removed or replaced: close it and open it again",
+                    db->path);
 }
 
 /* Somebody may have removed it before it was locked. */
@@ -412,6 +432,8 @@ open_data(kiln_db *db)
         db->options.flags &= ~(uint32_t)(KILN_LOG_MOVED | KILN_WITHOUT_LOG | KILN_ACCEPT_LOSS);
         rc = db_create(db);
     } else if (rc == FTK_OK) {
+        if (db->handle != db && !ftk_identity_same(&db->data->identity, &db->handle->data->identity))
+            return db_replaced(db);
         rc = db->options.flags & KILN_EXCLUSIVE
                  ? FTK_FAIL(FTK_EXISTS, "a database already exists in %s", db->path)
                  : data_lock(db);
@@ -476,8 +498,12 @@ open_log(kiln_db *db, struct header *header)
     ftk_status rc;
 
     FTK_TRY(log_place_find(db, header));
+    if (db->may_share)
+        FTK_TRY(db_host.find(db));
     if (db_has_log(db))
         FTK_TRY(log_open(db, header));
+    if (db_has_host(db))
+        FTK_TRY(db_host.match(db));
     if (db->checkpoint == checkpoint)
         FTK_TRY(header_update(db, header));
     if (!db->read_only && !db->unnamed)
@@ -486,6 +512,8 @@ open_log(kiln_db *db, struct header *header)
         goto out;
     if (db->log != NULL)
         FTK_TRY(recovery_run(db));
+    if (db->may_share)
+        FTK_TRY(db_host.begin(db));
     db_open_end(db);
 out:
     return rc;
@@ -531,13 +559,13 @@ open_secondary(kiln_db *db)
     db->page_bytes = header.page_bytes;
     db_identity_set(db, header.identity);
     FTK_TRY(db_cache_check(db, db->page_bytes));
-    FTK_TRY(open_cache(db));
+    FTK_TRY(db_cache_open(db));
     FTK_TRY(secondary_open(db, &header));
     db->options.flags &= ~(uint32_t)KILN_EXTERNAL_LOG;
     db->options.flags |= header.flags & HEADER_EXTERNAL_LOG ? KILN_EXTERNAL_LOG : 0;
     db_header_adopt(db, &header);
     secondary_note_read(db);
-    FTK_TRY(open_checkpointer(db));
+    FTK_TRY(db_checkpointer_open(db));
     FTK_TRY(secondary_follow(db));
 out:
     return rc;
@@ -595,7 +623,7 @@ open_all(kiln_db *db)
         FTK_TRY(ftk_disk_memory_open(db->options.memory_bytes_max, &db->memory_disk));
         db->disk = db->memory_disk;
     }
-    FTK_TRY(open_dir(db));
+    FTK_TRY(db_dir_open(db));
     rc = db->options.flags & KILN_SECONDARY ? open_secondary(db) : open_primary(db);
 out:
     return rc;
@@ -609,14 +637,17 @@ db_free(kiln_db *db)
     if (db == NULL)
         return;
     db_monitor.end(db);
+    db_host.pause(db);
     worker_stop(db);
     early_end(db);
     /* A checkpoint needs the log, and the log's archive function may ask for statistics of all. */
     checkpointer_stop(db->checkpointer);
     (void)rfl_abandon(db->log); /* only a database that has not failed closes its log */
     db_storage_close(db);
+    db_host.end(db);
     ftk_error_set(&first);
     ftk_file_close(db->data);
+    ftk_file_close(db->data_cached);
     ftk_iobufs_close(db->bufs);
     ftk_file_close(db->lock_file);
     ftk_dir_close(db->dir);
@@ -676,6 +707,8 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
     window_init(db, in_place_copy);
     worker_init(db);
     db->forks = ftk_forks();
+    db->handle = environment != NULL && environment->handle != NULL ? environment->handle : db;
+    db->private_from = UINT64_MAX;
     db->disk = ftk_disk_native();
     if (environment != NULL) {
         db->disk = environment->disk != NULL ? environment->disk : db->disk;
@@ -687,6 +720,7 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
         db->small_steps = environment->small_steps;
         db->filling = environment->filling;
         db->early_bytes_min = environment->early_bytes_min;
+        db->may_share = environment->shares;
     }
     if (db->early_bytes_min == 0)
         db->early_bytes_min = EARLY_BYTES_MIN;
@@ -740,20 +774,24 @@ db_close(kiln_db *db)
         return FTK_FAIL(FTK_STATE, "transactions are still active");
     rc = early_wait(db); /* the replay's transactions count as open, too */
     worker_stop(db);     /* and so do those of tasks */
+    db_host.pause(db);
     uint64_t open_txns = atomic_load(&db->open_txns);
     if (open_txns > 0) {
+        db_host.resume(db);
         worker_resume(db);
         return FTK_FAIL(FTK_STATE, "%llu transactions or checkpoints are still active",
                         (unsigned long long)open_txns);
     }
-    worker_catch_up(db);
+    const bool has_guests = db_host.leave(db); /* their writers wait for this close */
+    if (!has_guests)
+        worker_catch_up(db);
     db_monitor.end(db);
     warm_end(db);
     if (!db->read_only && db->memory_disk == NULL && atomic_load(&db->failed) == FTK_OK) {
         rc = checkpointer_run(db->checkpointer, false);
-        if (rc == FTK_OK)
+        if (rc == FTK_OK && !has_guests)
             rc = compact_at_close(db);
-        if (rc == FTK_OK)
+        if (rc == FTK_OK && !has_guests)
             rc = log_shrink(db);
         if (rc == FTK_OK)
             warm_file_write(db);

@@ -30,6 +30,8 @@ struct db_environment {
     struct db_filling *filling; /* NULL: a new database is empty */
     bool unnamed; /* one that is made stays a creation that was interrupted, until db_name */
     struct ftk_file *model; /* a new one gives nobody more rights than this; may be NULL */
+    bool shares;            /* other processes may become its guests */
+    kiln_db *handle;        /* the guest that it works for, whose directory it uses; may be NULL */
     bool external_log;      /* as KILN_EXTERNAL_LOG, whatever the options say */
     struct db_sink *sink;   /* with external_log: it is replicated; may be NULL */
 };
@@ -41,6 +43,7 @@ extern kiln_status (*const db_archive_to_dir)(void *dir, const char *path);
  * (FTK_INUSE); and whatever it has freed, but the words of what failed before. */
 ftk_status db_new(const char *path, const kiln_options *options,
                   const struct db_environment *environment, kiln_db **db_out);
+ftk_status db_dir_open(kiln_db *db);
 ftk_status db_lock(kiln_db *db);
 void db_free(kiln_db *db);
 ftk_status db_close(kiln_db *db);
@@ -54,6 +57,7 @@ void db_unmake(kiln_db *db);
 /* Of a locked database without a data file: write data.kdb.new with db->filling, durably, and
  * create no log.  The filling sets header->snapshot. */
 ftk_status db_create_data(kiln_db *db);
+ftk_status db_replaced(const kiln_db *db); /* FTK_FOREIGN: data.kdb is not the file it was */
 /* Has a page that was read from this place the right checksum? */
 bool db_page_is_sealed(const kiln_db *db, uint64_t page_id, const void *page);
 

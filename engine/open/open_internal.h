@@ -12,6 +12,8 @@ void db_header_adopt(kiln_db *db, const struct header *header);
 void db_archiving_resolve(kiln_db *db, uint32_t header_flags);
 ftk_status db_cache_check(const kiln_db *db, uint32_t page_bytes);
 ftk_status db_buffers_open(kiln_db *db);
+ftk_status db_cache_open(kiln_db *db);
+ftk_status db_checkpointer_open(kiln_db *db);
 ftk_status db_storage_open(kiln_db *db, const struct header *header);
 void db_storage_close(kiln_db *db);
 ftk_status db_names_sync(kiln_db *db);

@@ -21,6 +21,7 @@
 #include "engine/open/monitor_door.h"
 #include "engine/open/open.h"
 #include "engine/open/upgrade.h"
+#include "engine/txn/db_share.h"
 #include "ftk/mem.h"
 #include "rfl/rfl.h"
 
@@ -73,7 +74,8 @@ is_nothing(ftk_status rc)
 static ftk_status
 hints_remove(const kiln_db *db)
 {
-    static const char *const names[] = {WARM_FILE, HISTORY_FILE, STATUS_FILE, CONTROL_FILE};
+    static const char *const names[] = {WARM_FILE,    HISTORY_FILE, STATUS_FILE,
+                                        CONTROL_FILE, RING_FILE,    SPOOL_FILE};
 
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         ftk_status rc = ftk_dir_remove(db->dir, names[i]);

@@ -15,6 +15,7 @@ struct db_snapshot {
     uint32_t coll_next;
     uint64_t lsn; /* end of its commit record */
     uint64_t applied;
+    uint64_t sequence; /* the same in all processes that share the database; else 0.  Not stored */
 };
 
 /* A transaction of one history: engine/open/history.h. */

@@ -11,7 +11,7 @@
 #include "engine/query/query_internal.h"
 #include "ftk/disk.h"
 #include "ftk/mem.h"
-#include "ftk/random.h"
+#include "ftk/temp_file.h"
 #include "ftk/temp_space.h"
 
 enum {
@@ -54,26 +54,15 @@ directory_of(const struct kiln_query *query)
     const char *directory = query->options.temp_dir;
 
     if (directory == NULL)
-        directory = secure_getenv("TMPDIR");
-    return directory == NULL || *directory == '\0' ? "/var/tmp" : directory;
+        return ftk_temp_dir();
+    return *directory == '\0' ? "/var/tmp" : directory;
 }
 
 static ftk_status
 file_create(const char *directory, struct ftk_file **file_out)
 {
-    struct ftk_dir *dir = NULL;
-    unsigned long long random;
-    char name[40];
-    ftk_status rc;
+    ftk_status rc = ftk_temp_file_open(NULL, directory, file_out);
 
-    ftk_random_system(&random, sizeof(random));
-    (void)snprintf(name, sizeof(name), "kiln-spill-%016llx", random);
-    FTK_TRY(ftk_dir_open(ftk_disk_native(), directory, &dir));
-    FTK_TRY(ftk_file_open_in(dir, name, FTK_OPEN_CREATE | FTK_OPEN_EXCLUSIVE | FTK_OPEN_PRIVATE,
-                             file_out));
-    rc = ftk_dir_remove(dir, name);
-out:
-    ftk_dir_close(dir);
     if (rc != FTK_OK && rc != FTK_NOMEM && rc != FTK_NOSPACE) {
         struct ftk_error cause = *ftk_error_last();
         rc = FTK_FAIL_OS(FTK_IO, cause.os_errno, "query: cannot create a spill file: %.200s",

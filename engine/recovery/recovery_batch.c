@@ -327,7 +327,7 @@ recovery_batch_open(kiln_db *db, uint64_t log_bytes, struct recovery_batch **bat
     batch->bytes_max = (size_t)bytes;
     batch->ops_max = batch->bytes_max / OP_BYTES + 1;
     /* Read-only, the values that wait to be replaced cannot leave the cache. */
-    batch->large_bytes_max = db->read_only ? cache_limit() / LARGE_CACHE_PART : bytes;
+    batch->large_bytes_max = db_writes_pages(db) ? bytes : cache_limit() / LARGE_CACHE_PART;
     batch->may_thread = !db->manual && !db->replay_spares;
     batch->filled = &batch->sets[0];
     FTK_TRY(set_memory(batch, batch->filled));

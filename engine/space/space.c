@@ -643,6 +643,27 @@ out:
     return rc;
 }
 
+ftk_status
+space_detach(struct space *space, uint64_t *first_out)
+{
+    const uint64_t first = (uint64_t)space->group_count << space->group_shift;
+    ftk_status rc;
+
+    FTK_ASSERT(space->read_only && space->hot_count == 0 && space->limbo.count == 0);
+    memset(space->avail, 0, first / 8);
+    for (size_t group = 0; group < space->group_count; group++)
+        space->groups[group] = (struct space_group){0};
+    space->pages_avail = 0;
+    space->pages_end = space->pages_file = first + 2;
+    FTK_TRY(space__cache_cover(space, space->pages_file));
+    FTK_TRY(groups_reserve(space, 0));
+    space__groups_extend(space, space->pages_end);
+    space__stats_show(space);
+    *first_out = first;
+out:
+    return rc;
+}
+
 void
 space_close(struct space *space)
 {

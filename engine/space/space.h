@@ -82,6 +82,9 @@ struct space_options {
 /* errors: FTK_CORRUPT (a map page is damaged, or the maps are not those of the header). */
 ftk_status space_open(const struct space_options *options, struct space **space_out);
 void space_close(struct space *space);
+/* Of a read-only map that has given out nothing: give out only ids from *first_out on, which lie
+ * beyond all groups of the checkpoint.  errors: FTK_NOMEM. */
+ftk_status space_detach(struct space *space, uint64_t *first_out);
 /* Write the map of a new file, for options->checkpoint; neither the cache nor map_hash is used.
  * shapes: live has a bit for each page below pages_end, which the file has.  It is not synced. */
 ftk_status space_map_make(const struct space_options *options, const uint64_t *live,

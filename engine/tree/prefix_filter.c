@@ -302,6 +302,8 @@ prefix_filter_prepare(kiln_txn *txn, const struct tree *tree, uint64_t count,
     FTK_ASSERT(txn->write && txn->writer.checks_unique && tree_is_index(tree));
     if (atomic_load(&merger->filters_stale) && atomic_exchange(&merger->filters_stale, false))
         prefix_filters_drop(txn->db, 0);
+    if (txn->db->overlay) /* each commit of another process would drop it */
+        return FTK_OK;
     if (tree->layers == NULL) { /* an abort may have taken the layers away */
         prefix_filters_drop(txn->db, tree->id);
         return FTK_OK;

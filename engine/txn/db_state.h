@@ -29,7 +29,7 @@ enum { DB_IDLE_WRITERS = 8, DB_IDLE_TXNS = 64 };
 
 struct db_published {
     _Atomic uint64_t sequence; /* odd while it changes */
-    _Atomic uint64_t words[6];
+    _Atomic uint64_t words[7];
 };
 
 /* Ends of the last commits that promised so much: whoever follows is visible after them. */
@@ -176,18 +176,27 @@ struct kiln_db {
     _Atomic(struct db_binding *) binding; /* of kiln_thread_bind; NULL: not bound */
     _Atomic int cancel_socket;            /* its end of the cancel socket; 0: none */
 
+    /* Sharing among processes: engine/txn/db_share.h. */
+    kiln_db *handle;             /* that the program has; itself, unless it works for a guest */
+    struct guest *guest;         /* of a guest's handle */
+    _Atomic(struct host *) host; /* set under the writer lock, and kept until the close */
+    bool may_share;              /* it was opened by kiln_open, and may get a host */
+    bool overlay;                /* engine/open/overlay.h; it is `read_only` too */
+
     struct db_events events;
     struct monitor *monitor; /* engine/open/monitor_door.h; NULL: it has none */
 
     struct ftk_file *lock_file;
     struct ftk_file *data;
+    struct ftk_file *data_cached; /* of an overlay: the same without direct I/O */
+    uint64_t private_from;        /* of an overlay: the first id of its own pages; else UINT64_MAX */
     struct ftk_iobufs *bufs;
     struct cache *cache;
     const struct cache_fast *fast;
     struct space *space;
     struct rfl_log *log;
     struct db_sink *sink; /* in place of the log, if it is replicated: engine/txn/db_sink.h */
-    struct rfl_log *restored_log; /* another database's, while a restore replays it; borrowed */
+    struct rfl_log *restored_log; /* borrowed, while a restore or an overlay replays it */
     struct db_filling *filling;   /* of a restore: engine/open/open.h */
     struct checkpointer *checkpointer;
     struct checkpointer_hooks hooks;
@@ -208,7 +217,8 @@ struct kiln_db {
 
     /* under the writer lock */
     struct db_snapshot newest;
-    uint64_t changed_id; /* the last snapshot that a commit other than upkeep created */
+    void (*unlocked)(kiln_db *db); /* db_writer_unlock clears this, and calls it at its end */
+    uint64_t changed_id; /* snapshot_number of the last commit other than upkeep */
     bool upkeep;         /* the write transaction is a step of a task, a merge or a compaction */
     _Atomic uint64_t birth_next; /* changed by the holder of the turn, read by any (db_births) */
     uint64_t clock_offset_ns;    /* wall minus monotonic clock at the last timed commit; 0: none */
@@ -274,6 +284,20 @@ db_has_log(const kiln_db *db)
     return (db->options.flags & (KILN_EXTERNAL_LOG | KILN_MEMORY)) == 0;
 }
 
+/* It has a file for its dirty pages. */
+static inline bool
+db_writes_pages(const kiln_db *db)
+{
+    return !db->read_only || db->overlay;
+}
+
+/* What kiln_txn_id says of a snapshot. */
+static inline uint64_t
+snapshot_number(const struct db_snapshot *snapshot)
+{
+    return snapshot->sequence != 0 ? snapshot->sequence : snapshot->id;
+}
+
 /* Otherwise the writers merge layers themselves. */
 static inline bool
 db_merges_in_background(const kiln_db *db)
@@ -319,6 +343,11 @@ ftk_status db_check_process(const kiln_db *db);
 void db_publish(kiln_db *db, const struct db_snapshot *snapshot);
 void db_published_get(kiln_db *db, struct db_snapshot *snapshot_out);
 uint64_t db_published_id(kiln_db *db);
+static inline uint64_t
+db_published_sequence(kiln_db *db)
+{
+    return atomic_load(&db->published.words[6]);
+}
 
 /* Free dead pages that no pinned snapshot reaches.  By the holder of the writer's turn. */
 void snapshots_reclaim(kiln_db *db, size_t most); /* extents of dead pages */
@@ -358,9 +387,9 @@ ftk_status db_checkpoint_interruptible(kiln_db *db, bool forced);
  * nothing before him but the thread for tasks and the guest; FTK_CANCELED (dismissed, or
  * db_check_interrupted). */
 ftk_status db_writer_lock(kiln_db *db, uint32_t timeout_ms);
-/* For that thread.  errors: FTK_CANCELED, when worker.ending is set and then it is woken. */
-ftk_status db_writer_lock_worker(kiln_db *db);
-/* The same for any thread of kiln's own, which `ending` stops. */
+/* The same without a timeout and without the interrupt callback, for a caller that holds locks. */
+ftk_status db_writer_lock_inside(kiln_db *db);
+/* For a thread of kiln's own.  errors: FTK_CANCELED, when `ending` is set and then it is woken. */
 ftk_status db_writer_lock_background(kiln_db *db, const _Atomic bool *ending);
 void db_writer_wake_worker(kiln_db *db);
 uint64_t db_writer_asked(kiln_db *db); /* grows with each db_writer_lock */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/txn/failure.c -- the first final error, after which the database refuses writes. */
+#include "engine/txn/db_share.h"
 #include "engine/txn/db_sink.h"
 #include "engine/txn/db_state.h"
 #include "engine/txn/events.h"
@@ -20,6 +21,8 @@ db_fail(kiln_db *db, ftk_status status)
     ftk_mutex_unlock(&db->error_mutex);
     if (db->sink != NULL)
         db->sink->ops->failed(db);
+    if (db_has_host(db))
+        db_host.failed(db);
     return status;
 }
 
@@ -43,6 +46,7 @@ db_answer(kiln_db *db, ftk_status status)
 {
     /* In the child of a fork a thread that is not there may have the mutex for ever. */
     if (status != FTK_OK && FTK_LIKELY(db->forks == ftk_forks())) {
+        db = db->handle;
         ftk_mutex_lock(&db->error_mutex);
         ftk_error_copy(&db->call_error, status);
         ftk_mutex_unlock(&db->error_mutex);

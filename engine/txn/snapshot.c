@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/txn/db_share.h"
 #include "engine/txn/txn_state.h"
 #include "ftk/mem.h"
 #include "ftk/spin.h"
@@ -21,7 +22,10 @@ db_publish(kiln_db *db, const struct db_snapshot *snapshot)
     uint64_t both = (uint64_t)snapshot->catalog_height << 32 | snapshot->coll_next;
 
     ftk_mutex_lock(&db->publish_mutex);
-    if (snapshot->id > atomic_load_explicit(&p->words[0], memory_order_relaxed)) {
+    uint64_t id = atomic_load_explicit(&p->words[0], memory_order_relaxed);
+    if (snapshot->id > id || (snapshot->id == id && snapshot->sequence > db_published_sequence(db))) {
+        const bool shared = db_has_host(db);
+
         atomic_fetch_add(&p->sequence, 1);
         atomic_store(&p->words[0], snapshot->id);
         atomic_store_explicit(&p->words[1], snapshot->catalog_root.bits, memory_order_release);
@@ -29,7 +33,12 @@ db_publish(kiln_db *db, const struct db_snapshot *snapshot)
         atomic_store_explicit(&p->words[3], both, memory_order_release);
         atomic_store_explicit(&p->words[4], snapshot->lsn, memory_order_release);
         atomic_store_explicit(&p->words[5], snapshot->applied, memory_order_release);
+        atomic_store_explicit(&p->words[6], snapshot->sequence, memory_order_release);
+        if (shared)
+            db_host.publishing(db, snapshot);
         atomic_fetch_add(&p->sequence, 1);
+        if (shared)
+            db_host.published(db, snapshot);
     }
     FTK_ASSERT((atomic_load(&p->sequence) & 1) == 0);
     ftk_mutex_unlock(&db->publish_mutex);
@@ -53,6 +62,7 @@ db_published_get(kiln_db *db, struct db_snapshot *snapshot)
         snapshot->coll_next = (uint32_t)both;
         snapshot->lsn = atomic_load(&p->words[4]);
         snapshot->applied = atomic_load(&p->words[5]);
+        snapshot->sequence = atomic_load(&p->words[6]);
     } while (atomic_load(&p->sequence) != before);
 }
 

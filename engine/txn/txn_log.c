@@ -287,6 +287,24 @@ txn_log_time(kiln_txn *txn)
 }
 
 ftk_status
+txn_log_adopt(kiln_txn *txn, const void *ops, size_t size)
+{
+    struct txn_writer *writer = &txn->writer;
+    ftk_status rc;
+
+    FTK_ASSERT(writer->mark == NULL && writer->savepoint_count == 0);
+    if (size > OPS_BYTES_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "a log record of %zu bytes is too large", size);
+    writer->logs = true;
+    rc = txn_log_reserve(txn, size);
+    if (rc == FTK_OK && size > 0) {
+        memcpy(writer->ops + writer->ops_size, ops, size);
+        writer->ops_size += size;
+    }
+    return rc;
+}
+
+ftk_status
 txn_log_commit(kiln_txn *txn, uint64_t *lsn_end_out)
 {
     return ops_append(txn, LOG_COMMIT, lsn_end_out);

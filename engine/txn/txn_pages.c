@@ -73,7 +73,7 @@ spill(kiln_txn *txn)
 static ftk_status
 spill_if_large(kiln_txn *txn, uint32_t pages)
 {
-    bool read_only = txn->db->read_only;
+    bool read_only = !db_writes_pages(txn->db);
     uint64_t part = read_only ? cache_limit() / 16 : cache_share(txn->cache), due;
     ftk_status rc;
 
@@ -99,7 +99,7 @@ spill_if_large(kiln_txn *txn, uint32_t pages)
 static bool
 may_spill(const kiln_txn *txn)
 {
-    return !txn->db->read_only && (txn->writer.spill_left || spill_pages(&txn->writer) > 0);
+    return db_writes_pages(txn->db) && (txn->writer.spill_left || spill_pages(&txn->writer) > 0);
 }
 
 /* Memory for `pages`, after this transaction's unfinished pages were written out if there is none.
@@ -342,7 +342,7 @@ txn_prepare_slow(kiln_txn *txn, uint32_t pages, bool reserve)
     FTK_TRY(spill_if_large(txn, pages));
     many = pages_at_a_time(txn);
     want = pages < many ? many : pages;
-    if (spill_pages(&txn->writer) > 0 && !txn->db->read_only)
+    if (spill_pages(&txn->writer) > 0 && db_writes_pages(txn->db))
         FTK_TRY(checkpointer_throttle(txn->db->checkpointer));
     window = txn->window;
     if (window != NULL && window_state(window) != WINDOW_UNTRIED) {
@@ -595,7 +595,7 @@ txn_run_pages(kiln_txn *txn, uint64_t first, uint32_t count)
     prepared = atomic_load_explicit(&txn->writer.prepared, memory_order_relaxed);
     FTK_TRY(reserve_or_spill(txn, prepared + count));
     rc = cache_new_run(txn->cache, first, count);
-    if (rc == FTK_NOMEM && !txn->db->read_only) { /* dirty values may keep the address space */
+    if (rc == FTK_NOMEM && db_writes_pages(txn->db)) { /* dirty values may keep the address space */
         FTK_TRY(spill(txn));
         rc = cache_new_run(txn->cache, first, count);
     }

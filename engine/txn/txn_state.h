@@ -468,6 +468,9 @@ void txn_log_large(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_si
 void txn_log_splice(kiln_txn *txn, const struct log_operation *splice, uint64_t value_size);
 void txn_log_time(kiln_txn *txn); /* for a commit that changes nothing, and is to be logged */
 void txn_log_chunk(kiln_txn *txn, const void *data, size_t size);
+/* Log operations that were applied while `logs` was false, and set it.  Call it once for each
+ * record of the transaction's author.  errors: FTK_TOOBIG, and those of txn_log_reserve. */
+ftk_status txn_log_adopt(kiln_txn *txn, const void *ops, size_t size);
 ftk_status txn_log_commit(kiln_txn *txn, uint64_t *lsn_end_out);
 /*
  * Operations from here on can be taken back, whether they are still in memory or not; the mark

@@ -8,7 +8,7 @@
 ftk_status
 db_check_canceled(kiln_db *db)
 {
-    int polled = atomic_load_explicit(&db->cancel_socket, memory_order_relaxed);
+    int polled = atomic_load_explicit(&db->handle->cancel_socket, memory_order_relaxed);
 
     return polled != 0 ? ftk_cancel_check(polled) : FTK_OK;
 }
@@ -29,7 +29,7 @@ db_check_interrupted(kiln_db *db)
 static bool
 is_interruptible(kiln_db *db)
 {
-    return ftk_interrupt_is_set() || atomic_load(&db->cancel_socket) != 0;
+    return ftk_interrupt_is_set() || atomic_load(&db->handle->cancel_socket) != 0;
 }
 
 static ftk_status
@@ -171,9 +171,13 @@ db_writer_lock(kiln_db *db, uint32_t timeout_ms)
 }
 
 ftk_status
-db_writer_lock_worker(kiln_db *db)
+db_writer_lock_inside(kiln_db *db)
 {
-    return db_writer_lock_background(db, &db->worker.ending);
+    const struct ftk_interrupt before = ftk_interrupt_set(NULL, NULL);
+    ftk_status rc = db_writer_lock(db, UINT32_MAX);
+
+    (void)ftk_interrupt_set(before.interrupted, before.context);
+    return rc;
 }
 
 ftk_status
@@ -221,6 +225,9 @@ db_writer_asked(kiln_db *db)
 void
 db_writer_unlock(kiln_db *db)
 {
+    void (*unlocked)(kiln_db *db) = db->unlocked;
+
+    db->unlocked = NULL;
     ftk_mutex_lock(&db->queue_mutex);
     struct writer_wait *first = db->queue_first;
     FTK_ASSERT(db->queue_busy && (first == NULL) == (db->queue_last == NULL));
@@ -236,6 +243,8 @@ db_writer_unlock(kiln_db *db)
         db->queue_busy = false;
     }
     ftk_mutex_unlock(&db->queue_mutex);
+    if (FTK_UNLIKELY(unlocked != NULL))
+        unlocked(db);
 }
 
 bool

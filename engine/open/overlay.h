@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/open/overlay.h -- a checkpoint of another process's database, with private changes on top.
+ *
+ * An overlay keeps its checkpoint marked (durable_pin.h), and never writes to data.kdb.  Its own
+ * pages have ids beyond the checkpoint's last group.  When they fill the cache, they go to a
+ * temporary file.  It has no log, and does no merges or tasks.
+ *
+ * It reads through the kernel's page cache, so that the next overlay and other processes find the
+ * pages there.  The kernel drops a cached page when the owner writes it, and a marked page is not
+ * written.  Headers and map pages can be read during a write, so they are read directly.
+ */
+#ifndef ENGINE_OVERLAY_H
+#define ENGINE_OVERLAY_H
+
+#include "engine/txn/db_state.h"
+
+struct overlay_options {
+    kiln_db *handle; /* gives the directory, the options and the identity of data.kdb */
+    struct db_sink *sink;
+    uint64_t births; /* its snapshots get ids far above this */
+    bool alone;      /* replay the whole log, under a shared lock; FTK_INUSE if there is an owner */
+};
+
+/* errors: those of kiln_open; FTK_FOREIGN (data.kdb is not the handle's any more). */
+ftk_status overlay_open(const struct overlay_options *options, kiln_db **db_out);
+/* Apply the log in [lsn_start, lsn_end).  The caller has the writer lock.  After an error some of
+ * the commits may have been applied. */
+ftk_status overlay_replay(kiln_db *db, uint64_t lsn_start, uint64_t lsn_end);
+
+#endif

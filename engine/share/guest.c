@@ -1,0 +1,310 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/share/guest.c -- a guest's open and close, its thread kiln-guest, and the takeover. */
+#include "engine/share/guest.h"
+
+#include "engine/db/extension.h"
+#include "engine/open/monitor_door.h"
+#include "engine/open/open.h"
+#include "ftk/clock.h"
+#include "ftk/interrupt.h"
+#include "ftk/mem.h"
+
+enum {
+    LONG_LOG_BYTES = 128 << 10, /* an open that has replayed more asks for a checkpoint */
+    /* A new view refills its cache at about 1 ns a byte, which should take a twentieth of the time. */
+    VIEW_NS_PER_BYTE = 20,
+};
+#define KEEPER_NS (250 * RING_MS)
+#define VIEW_AGE_NS_MAX (10000 * RING_MS)
+
+/* ---- the takeover ---- */
+
+static bool
+has_owner(const struct guest *guest)
+{
+    return ring_is_alive(&guest->ring, atomic_load(&guest->ring.shared->owner));
+}
+
+/* The caller may be waiting for a commit's outcome, which an interrupt must not hide. */
+static ftk_status
+take_over(struct guest *guest)
+{
+    const struct ftk_interrupt before = ftk_interrupt_set(NULL, NULL);
+    kiln_db *handle = guest->handle, *owner;
+    ftk_status rc = share_owner_open(handle->path, &handle->options, handle, &owner);
+
+    (void)ftk_interrupt_set(before.interrupted, before.context);
+    if (rc == FTK_OK) {
+        db_monitor.begin(owner);
+        atomic_store(&guest->owner, owner);
+    }
+    return rc == FTK_NOTFOUND ? db_replaced(handle) : rc;
+}
+
+ftk_status
+guest_owner_ensure(struct guest *guest)
+{
+    char reason[FTK_ERROR_TEXT_MAX];
+    ftk_status rc = FTK_OK;
+
+    FTK_ASSERT(guest->ring.writable);
+    if (!has_owner(guest) && ftk_mutex_try_lock(&guest->takeover)) {
+        if (atomic_load(&guest->owner) == NULL)
+            rc = take_over(guest);
+        ftk_mutex_unlock(&guest->takeover);
+    }
+    if (rc != FTK_OK)
+        return rc == FTK_INUSE ? FTK_OK : rc;
+    if (atomic_load(&guest->ring.shared->failed) == 0 || !has_owner(guest))
+        return FTK_OK;
+    ring_reason(&guest->ring, reason);
+    return FTK_FAIL(FTK_FAILED, "the process that writes the files has failed: %.200s", reason);
+}
+
+/* ---- the keeper ---- */
+
+static bool
+is_worth_replacing(const struct view *view)
+{
+    const uint64_t age_ns = ftk_clock_ns() - view->built_ns;
+    struct cache_stats cache;
+
+    cache_stats(view->db->cache, &cache);
+    return age_ns >= VIEW_AGE_NS_MAX || age_ns >= cache.used_bytes * VIEW_NS_PER_BYTE;
+}
+
+/* The owner cannot reuse the pages of a view's checkpoint.  The mutex is held. */
+static void
+checkpoint_follow(struct guest *guest)
+{
+    const bool used = atomic_exchange(&guest->used, false);
+    struct view *view = atomic_load(&guest->current);
+
+    if (view == NULL)
+        return;
+    if (atomic_load(&guest->owner) != NULL || (!used && !atomic_load(&guest->attached) &&
+                                               guest_view_is_outdated(guest, view))) {
+        atomic_store(&guest->current, NULL);
+    } else if (atomic_load(&guest->attached) && atomic_load(&guest->ring.shared->checkpoint) >
+                                                    atomic_load(&view->db->events.checkpoint_id)) {
+        if (!used || (is_worth_replacing(view) && guest_view_replace(guest, true) != FTK_OK))
+            atomic_store(&guest->current, NULL);
+    }
+}
+
+/* The mutex is held.  Without tasks a guest takes over only when it writes. */
+static bool
+tasks_lack_owner(struct guest *guest)
+{
+    struct view *view = atomic_load(&guest->current);
+    kiln_txn *txn;
+    bool some;
+
+    if (guest->handle->read_only || (guest->handle->options.flags & KILN_MANUAL_TASKS) ||
+        view == NULL || has_owner(guest) || txn_begin_published(view->db, &txn) != FTK_OK)
+        return false;
+    some = db_extension_records.may_have_tasks(txn);
+    txn_abort(txn);
+    return some;
+}
+
+static bool
+rest(struct guest *guest)
+{
+    const uint64_t deadline_ns = ftk_clock_ns() + KEEPER_NS;
+    bool ending;
+
+    ftk_mutex_lock(&guest->rest_mutex);
+    while (!guest->ending && ftk_cond_wait_until(&guest->ended, &guest->rest_mutex, deadline_ns))
+        continue;
+    ending = guest->ending;
+    ftk_mutex_unlock(&guest->rest_mutex);
+    return !ending;
+}
+
+static void
+keeper_run(void *context)
+{
+    struct guest *guest = context;
+
+    while (rest(guest)) {
+        bool takes_over;
+
+        ftk_mutex_lock(&guest->mutex);
+        takes_over = tasks_lack_owner(guest);
+        checkpoint_follow(guest);
+        (void)guest_views_reap(guest);
+        ftk_mutex_unlock(&guest->mutex);
+        if (takes_over)
+            (void)guest_owner_ensure(guest);
+    }
+}
+
+static ftk_status
+keeper_start(struct guest *guest)
+{
+    guest->ending = false;
+    return ftk_thread_start(&guest->keeper, "kiln-guest", keeper_run, guest);
+}
+
+static void
+keeper_stop(struct guest *guest)
+{
+    ftk_mutex_lock(&guest->rest_mutex);
+    guest->ending = true;
+    ftk_cond_signal(&guest->ended);
+    ftk_mutex_unlock(&guest->rest_mutex);
+    ftk_thread_join(&guest->keeper);
+}
+
+/* ---- open and close ---- */
+
+static void
+guest_free(kiln_db *handle)
+{
+    struct guest *guest = handle != NULL ? handle->guest : NULL;
+
+    if (guest != NULL) {
+        const struct ftk_error before = *ftk_error_last();
+
+        guest_views_free(guest);
+        ring_detach(&guest->ring);
+        ftk_cond_release(&guest->ended);
+        ftk_mutex_release(&guest->rest_mutex);
+        ftk_mutex_release(&guest->mutex);
+        ftk_mutex_release(&guest->takeover);
+        ftk_free(guest);
+        ftk_error_set(&before);
+    }
+    db_free(handle);
+}
+
+static ftk_status
+guest_new(kiln_db *handle)
+{
+    ftk_status rc = FTK_NEW(&handle->guest);
+    struct guest *guest = handle->guest;
+
+    if (rc != FTK_OK)
+        return rc;
+    guest->handle = handle;
+    ftk_mutex_init(&guest->takeover);
+    ftk_mutex_init(&guest->mutex);
+    ftk_mutex_init(&guest->rest_mutex);
+    ftk_cond_init(&guest->ended);
+    return FTK_OK;
+}
+
+/* The mark comes first: from then on every new owner has a ring. */
+static ftk_status
+guest_attach(kiln_db *handle)
+{
+    const unsigned flags = FTK_OPEN_LOCKABLE | (handle->read_only ? FTK_OPEN_READ_ONLY : 0);
+    struct ftk_identity named;
+    ftk_status rc;
+
+    FTK_TRY(ftk_dir_open(handle->disk, handle->path, &handle->dir));
+    if (!handle->read_only)
+        FTK_TRY(ftk_dir_identify(handle->dir, RING_FILE, &named));
+    FTK_TRY(ftk_file_open_in(handle->dir, DATA_FILE, flags, &handle->data));
+    FTK_TRY(ftk_file_mark(handle->data, SHARE_MARK, true));
+    FTK_TRY(guest_new(handle));
+    rc = ring_attach(&handle->guest->ring, handle);
+    atomic_store(&handle->guest->attached, rc == FTK_OK);
+    if (rc == FTK_NOTFOUND && handle->read_only)
+        rc = FTK_OK;
+    else if (rc == FTK_OK && (handle->options.flags & KILN_EXCLUSIVE))
+        rc = FTK_FAIL(FTK_EXISTS, "a database already exists in %s", handle->path);
+out:
+    return rc;
+}
+
+/* Later views and the takeover use the options again, when the program's pointers may be gone. */
+static ftk_status
+first_view_build(struct guest *guest)
+{
+    kiln_db *handle = guest->handle;
+    struct view *view;
+    ftk_status rc = FTK_OK;
+
+    if (handle->options.cache_bytes != 0)
+        FTK_TRY(cache_limit_set(handle->options.cache_bytes));
+    handle->options.flags &= ~(uint32_t)(KILN_CREATE | KILN_EXCLUSIVE);
+    ftk_mutex_lock(&guest->mutex);
+    rc = guest_view_replace(guest, false);
+    ftk_mutex_unlock(&guest->mutex);
+    FTK_TRY(rc);
+    handle->options.cache_bytes = 0;
+    handle->options.rfl_dir = NULL;
+    handle->options.progress = NULL;
+    view = atomic_load(&guest->current);
+    if (handle->rfl_path == NULL)
+        FTK_TRY(ftk_strdup(view->db->rfl_path, &handle->rfl_path));
+    if (guest->ring.writable && view->replayed_bytes > LONG_LOG_BYTES) {
+        atomic_store(&guest->ring.shared->checkpoint_wanted, 1);
+        ring_call_owner(&guest->ring);
+    }
+out:
+    return rc;
+}
+
+ftk_status
+guest_open(const char *path, const kiln_options *options, kiln_db **handle_out)
+{
+    kiln_db *handle = NULL;
+    ftk_status rc;
+
+    FTK_TRY(db_new(path, options, NULL, &handle));
+    FTK_TRY(guest_attach(handle));
+    FTK_TRY(first_view_build(handle->guest));
+    FTK_TRY(keeper_start(handle->guest));
+    *handle_out = handle;
+    handle = NULL;
+out:
+    guest_free(handle);
+    return rc;
+}
+
+static uint64_t
+views_in_use(struct guest *guest)
+{
+    struct view *current = atomic_load(&guest->current);
+    uint64_t count;
+
+    ftk_mutex_lock(&guest->mutex);
+    count = guest_views_reap(guest);
+    if (current != NULL && current == atomic_load(&guest->current))
+        count += atomic_load(&current->users) + atomic_load(&current->db->open_txns);
+    ftk_mutex_unlock(&guest->mutex);
+    return count;
+}
+
+/* Its own marks go first, so that the owner's close can tell whether other guests remain. */
+static ftk_status
+owner_close(struct guest *guest, kiln_db *owner)
+{
+    guest_views_free(guest);
+    ring_detach(&guest->ring);
+    return share_owner_close(owner);
+}
+
+ftk_status
+guest_close(struct guest *guest)
+{
+    kiln_db *owner;
+    ftk_status rc = FTK_OK;
+
+    keeper_stop(guest);
+    if (views_in_use(guest) + atomic_load(&guest->handle->open_txns) > 0) {
+        (void)keeper_start(guest); /* without it the guest only keeps its checkpoint for longer */
+        return FTK_FAIL(FTK_STATE, "transactions are still active");
+    }
+    if (atomic_load(&guest->owner) == NULL)
+        rc = guest_sync(guest);
+    owner = atomic_load(&guest->owner);
+    if (owner != NULL)
+        rc = owner_close(guest, owner);
+    if (rc != FTK_STATE)
+        guest_free(guest->handle);
+    return rc;
+}

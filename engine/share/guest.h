@@ -1,0 +1,134 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/share/guest.h -- a guest and its views; db_guest_ops is their interface. */
+#ifndef ENGINE_GUEST_H
+#define ENGINE_GUEST_H
+
+#include "engine/db/txn.h"
+#include "engine/share/ring.h"
+#include "engine/share/spool.h"
+#include "engine/txn/db_sink.h"
+
+/* A commit of a view that its readers may not see yet. */
+struct view_commit {
+    struct view_commit *next;
+    struct db_snapshot snapshot;
+};
+
+/* An overlay (engine/open/overlay.h) that follows the ring.  The struct outlives its database and
+ * is used again, so a reader may count itself in `users` without a lock. */
+struct view {
+    struct db_sink sink; /* first: view_of */
+    struct view *next;
+    struct guest *guest;
+    _Atomic uint64_t users;
+    bool taken;  /* it is being built, or is `ready`; both are guarded by guest->mutex */
+    bool ready;
+    kiln_db *db; /* set before the view becomes current */
+    uint64_t built_ns;
+    uint64_t replayed_bytes; /* of log, to build it */
+    uint64_t fence;          /* without a ring: the token of the last open for writing */
+
+    _Atomic uint64_t generation; /* of the ring, in which its newest snapshot is valid */
+    _Atomic uint64_t applied;    /* db->newest.sequence */
+    _Atomic bool writing;        /* a transaction of the program is open */
+
+    /* Guarded by the writer lock of `db`. */
+    struct replay *replay;
+    struct ftk_buffer ops;
+    struct spool spool;
+
+    struct ftk_mutex mutex; /* a leaf but for publish_mutex; guards the rest */
+    struct view_commit *pending, *pending_last;
+    struct {
+        uint64_t sequence, lsn, owner;
+    } noted; /* where it can continue in the log after the ring has overtaken it */
+};
+
+struct guest {
+    kiln_db *handle;
+    struct ring ring;
+    _Atomic bool attached;            /* only a read-only guest can be without a ring */
+    _Atomic(kiln_db *) owner;         /* this process has taken over; kept until the close */
+    _Atomic(struct view *) current;   /* NULL: the next transaction builds one */
+    _Atomic bool used;                /* since the keeper last looked */
+    _Atomic uint64_t unsynced;        /* its last commit below KILN_FULL */
+    struct ftk_mutex takeover;
+
+    struct ftk_mutex mutex; /* held while `current` changes or catches up; guards the next three */
+    struct view *views;
+    uint64_t births;        /* of the last view, when it was built */
+    uint32_t log_readers;   /* builds that are under way */
+
+    struct ftk_thread keeper;
+    struct ftk_mutex rest_mutex; /* guards `ending` */
+    struct ftk_cond ended;
+    bool ending;
+};
+
+static inline struct view *
+view_of(const kiln_db *db)
+{
+    return (struct view *)db->sink;
+}
+
+/* ---- share.c ---- */
+
+ftk_status share_owner_open(const char *path, const kiln_options *options, kiln_db *handle,
+                            kiln_db **db_out);
+ftk_status share_owner_close(kiln_db *db);
+
+struct share_patience {
+    uint64_t since_ns; /* all zero at first */
+    uint32_t refusals;
+    bool asked;
+};
+/* After FTK_INUSE: wait until the holder of the lock may have a ring or have gone.  Returns FTK_OK
+ * if the caller should try again. */
+ftk_status share_owner_await(struct ftk_dir *dir, const kiln_options *options,
+                             struct share_patience *patience);
+
+/* ---- guest.c ---- */
+
+/* errors: FTK_NOTFOUND (a writer finds no ring), FTK_INUSE (a reader finds an owner without one),
+ * and those of kiln_open. */
+ftk_status guest_open(const char *path, const kiln_options *options, kiln_db **handle_out);
+ftk_status guest_close(struct guest *guest);
+/* Become the owner if there is none, or return at once if another process is opening.
+ * errors: FTK_FAILED (the owner refuses writes), and those of kiln_open. */
+ftk_status guest_owner_ensure(struct guest *guest);
+
+/* ---- guest_views.c: the caller holds guest->mutex, except for the first two ---- */
+
+ftk_status guest_enter(kiln_db *handle, bool nowait, kiln_db **db_out);
+void guest_leave(kiln_db *db);
+/* Have a current view that has applied `target`; for a reader, also published it.
+ * errors: FTK_WOULDBLOCK (try again when *awaited_out is published), and those of an open. */
+ftk_status guest_advance(struct guest *guest, uint64_t target, bool writes, uint64_t *awaited_out);
+/* Build a view and make it current.  With `unlocks`, others use the old one meanwhile. */
+ftk_status guest_view_replace(struct guest *guest, bool unlocks);
+/* Close the views that are neither current nor in use.  Returns the number of those in use. */
+uint64_t guest_views_reap(struct guest *guest);
+/* For a guest without a ring: has the database been opened for writing since the view was built? */
+bool guest_view_is_outdated(struct guest *guest, const struct view *view);
+ftk_status guest_fence_read(struct guest *guest, uint64_t *fence_out);
+void guest_views_free(struct guest *guest);
+
+/* ---- view.c ---- */
+
+/* Open view->db at the last commit that the log file has. */
+ftk_status view_open(struct view *view, uint64_t births);
+void view_close(struct view *view);
+/* As guest_advance.  errors: also FTK_CONFLICT (the view cannot follow, and must be replaced). */
+ftk_status view_advance(struct view *view, uint64_t target, bool writes, uint64_t *awaited_out);
+/* Let readers see the pending commits that the owner has published. */
+void view_publish(struct view *view);
+
+/* ---- guest_write.c ---- */
+
+extern const struct db_sink_ops view_sink_ops;
+ftk_status guest_begin_write(kiln_db *handle, kiln_durability durability, uint32_t timeout_ms,
+                             kiln_txn **txn_out);
+/* Wait until the device has all commits of this guest. */
+ftk_status guest_sync(struct guest *guest);
+
+#endif

@@ -1,0 +1,250 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/share/guest_views.c -- finds the view for a transaction; replaces and closes views. */
+#include "engine/open/log_place.h"
+#include "engine/share/guest.h"
+#include "ftk/clock.h"
+#include "ftk/mem.h"
+
+enum { BUILDS_MAX = 32 }; /* each is overtaken by checkpoints or by a rejected commit */
+/* A reader waits this long for the pending commits of its view, and then builds another view. */
+#define READER_PATIENCE_NS (100 * RING_MS)
+
+/* ---- building and closing ---- */
+
+static ftk_status
+view_take(struct guest *guest, struct view **view_out)
+{
+    struct view *view = guest->views;
+
+    while (view != NULL && view->taken)
+        view = view->next;
+    if (view == NULL) {
+        ftk_status rc = FTK_NEW(&view);
+
+        if (rc != FTK_OK)
+            return rc;
+        view->sink.ops = &view_sink_ops;
+        view->guest = guest;
+        ftk_mutex_init(&view->mutex);
+        view->next = guest->views;
+        guest->views = view;
+    }
+    view->taken = true;
+    *view_out = view;
+    return FTK_OK;
+}
+
+/* The mark asks the owner to keep its log.  It is advice, so a failure is ignored. */
+static void
+log_hold(struct guest *guest, bool holds)
+{
+    const struct ftk_error before = *ftk_error_last();
+
+    guest->log_readers += holds ? 1 : UINT32_MAX;
+    if (atomic_load(&guest->attached))
+        (void)ftk_file_mark(guest->ring.file, RING_MARK_READS_LOG, guest->log_readers > 0);
+    ftk_error_set(&before);
+}
+
+ftk_status
+guest_view_replace(struct guest *guest, bool unlocks)
+{
+    const uint64_t births = guest->births;
+    struct view *view;
+    ftk_status rc = view_take(guest, &view);
+
+    if (rc != FTK_OK)
+        return rc;
+    log_hold(guest, true);
+    if (unlocks)
+        ftk_mutex_unlock(&guest->mutex);
+    rc = FTK_CONFLICT;
+    for (unsigned i = 0; i < BUILDS_MAX && rc == FTK_CONFLICT; i++)
+        rc = view_open(view, births);
+    if (unlocks)
+        ftk_mutex_lock(&guest->mutex);
+    log_hold(guest, false);
+    if (rc != FTK_OK) {
+        view->taken = false;
+        return rc == FTK_CONFLICT ? FTK_TIMEOUT : rc;
+    }
+    if (guest->births != births) {
+        view_close(view); /* another thread has built one meanwhile, with the same ids */
+        view->taken = false;
+        return FTK_OK;
+    }
+    guest->births = db_births(view->db);
+    view->ready = true;
+    atomic_store(&guest->current, view);
+    return FTK_OK;
+}
+
+/* A reader counts itself in `users` and then checks `current`, so one of the two sees the other. */
+uint64_t
+guest_views_reap(struct guest *guest)
+{
+    uint64_t in_use = 0;
+
+    for (struct view *view = guest->views; view != NULL; view = view->next) {
+        if (!view->ready || view == atomic_load(&guest->current))
+            continue;
+        if (atomic_load(&view->users) > 0 || atomic_load(&view->db->open_txns) > 0) {
+            in_use++;
+            continue;
+        }
+        view_close(view);
+        view->taken = view->ready = false;
+    }
+    return in_use;
+}
+
+void
+guest_views_free(struct guest *guest)
+{
+    atomic_store(&guest->current, NULL);
+    while (guest->views != NULL) {
+        struct view *view = guest->views;
+
+        guest->views = view->next;
+        view_close(view);
+        ftk_mutex_release(&view->mutex);
+        ftk_free(view);
+    }
+}
+
+/* ---- catching up ---- */
+
+ftk_status
+guest_advance(struct guest *guest, uint64_t target, bool writes, uint64_t *awaited_out)
+{
+    ftk_status rc = FTK_CONFLICT;
+
+    for (unsigned i = 0; i < BUILDS_MAX && rc == FTK_CONFLICT; i++) {
+        if (atomic_load(&guest->current) == NULL) {
+            (void)guest_views_reap(guest);
+            FTK_TRY(guest_view_replace(guest, false));
+        }
+        rc = view_advance(atomic_load(&guest->current), target, writes, awaited_out);
+        if (rc == FTK_CONFLICT)
+            atomic_store(&guest->current, NULL);
+    }
+out:
+    return rc == FTK_CONFLICT ? ring_broken(&guest->ring) : rc;
+}
+
+/* Every open for writing stores a new fencing token before its first commit. */
+bool
+guest_view_is_outdated(struct guest *guest, const struct view *view)
+{
+    uint64_t fence;
+
+    return guest_fence_read(guest, &fence) != FTK_OK || fence != view->fence;
+}
+
+ftk_status
+guest_fence_read(struct guest *guest, uint64_t *fence_out)
+{
+    kiln_db *handle = guest->handle;
+    uint64_t fences[2];
+    ftk_status rc = FTK_OK;
+
+    if (handle->lock_file == NULL)
+        rc = ftk_file_open_in(handle->dir, "lock", FTK_OPEN_READ_ONLY, &handle->lock_file);
+    if (rc == FTK_OK || rc == FTK_NOTFOUND)
+        rc = log_fences_read(handle, fences);
+    *fence_out = rc == FTK_OK ? fences[1] : 0;
+    return rc;
+}
+
+/* The mutex is held.  The guest had no ring, and somebody may have opened for writing since. */
+static ftk_status
+rejoin(struct guest *guest)
+{
+    const struct view *view = atomic_load(&guest->current);
+    kiln_db *handle = guest->handle;
+    struct share_patience patience = {0};
+    ftk_status rc;
+
+    if (view != NULL && !guest_view_is_outdated(guest, view))
+        return FTK_OK;
+    atomic_store(&guest->current, NULL);
+    (void)guest_views_reap(guest);
+    do {
+        rc = ring_attach(&guest->ring, handle);
+        atomic_store(&guest->attached, rc == FTK_OK);
+        if (rc != FTK_NOTFOUND)
+            return rc;
+        rc = guest_view_replace(guest, false);
+    } while (rc == FTK_INUSE &&
+             (rc = share_owner_await(handle->dir, &handle->options, &patience)) == FTK_OK);
+    return rc;
+}
+
+/* The mutex is held.  Returns with a current view that a reader may use. */
+static ftk_status
+reader_catch_up(struct guest *guest)
+{
+    uint64_t target, awaited, since_ns = 0;
+    ftk_status rc;
+
+    if (!atomic_load(&guest->attached) && (rc = rejoin(guest)) != FTK_OK)
+        return rc;
+    if (!atomic_load(&guest->attached))
+        return FTK_OK;
+    target = atomic_load(&guest->ring.shared->published);
+    while ((rc = guest_advance(guest, target, false, &awaited)) == FTK_WOULDBLOCK) {
+        since_ns = since_ns != 0 ? since_ns : ftk_clock_ns();
+        if (ftk_clock_ns() - since_ns > READER_PATIENCE_NS) { /* the owner is stopped or dead */
+            atomic_store(&guest->current, NULL);
+            rc = guest_advance(guest, target, false, &awaited);
+            return rc == FTK_WOULDBLOCK ? ring_broken(&guest->ring) : rc;
+        }
+        ftk_mutex_unlock(&guest->mutex);
+        ring_await(&guest->ring, awaited, RING_POLL_NS);
+        ftk_mutex_lock(&guest->mutex);
+    }
+    return rc;
+}
+
+/* The usual case takes no lock: the view has the commit that the ring calls published. */
+ftk_status
+guest_enter(kiln_db *handle, bool nowait, kiln_db **db_out)
+{
+    struct guest *guest = handle->guest;
+    struct view *view = atomic_load(&guest->current);
+    ftk_status rc;
+
+    *db_out = atomic_load(&guest->owner);
+    if (*db_out != NULL)
+        return FTK_OK;
+    if (FTK_UNLIKELY(!atomic_load_explicit(&guest->used, memory_order_relaxed)))
+        atomic_store_explicit(&guest->used, true, memory_order_relaxed);
+    if (FTK_LIKELY(view != NULL && atomic_load(&guest->attached))) {
+        atomic_fetch_add(&view->users, 1);
+        if (FTK_LIKELY(atomic_load(&guest->current) == view &&
+                       atomic_load(&guest->ring.shared->published) <=
+                           db_published_sequence(view->db))) {
+            *db_out = view->db;
+            return FTK_OK;
+        }
+        atomic_fetch_sub(&view->users, 1);
+    }
+    if (nowait)
+        return txn_would_block();
+    ftk_mutex_lock(&guest->mutex);
+    rc = reader_catch_up(guest);
+    if (rc == FTK_OK) {
+        view = atomic_load(&guest->current);
+        atomic_fetch_add(&view->users, 1);
+        *db_out = view->db;
+    }
+    ftk_mutex_unlock(&guest->mutex);
+    return rc;
+}
+
+void
+guest_leave(kiln_db *db)
+{
+    if (db->overlay)
+        atomic_fetch_sub(&view_of(db)->users, 1);
+}

@@ -1,0 +1,336 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/share/guest_write.c -- a guest's write transaction.
+ *
+ * It takes the ring's lock, applies all earlier commits to its view, and runs there.  Its commit
+ * appends its log operations to the ring, releases the lock, and waits for the owner's verdict.
+ */
+#include "engine/share/guest.h"
+#include "ftk/clock.h"
+#include "ftk/mem.h"
+
+enum { FAR_BEHIND = 64 }; /* so many commits are applied before the wait for the lock */
+
+/* Stands for a db_commit.  `pending` belongs to the view from the submit on. */
+struct guest_commit {
+    struct view_commit *pending;
+    uint64_t generation, sequence;
+    bool waits;
+};
+
+/* One round of a wait for the owner. */
+static ftk_status
+owner_await(struct guest *guest, uint64_t sequence)
+{
+    struct ring_shared *shared = guest->ring.shared;
+
+    ring_call_owner(&guest->ring);
+    if (atomic_load(&shared->owner) == 0) {
+        ftk_status rc = guest_owner_ensure(guest);
+
+        if (rc != FTK_OK)
+            return rc;
+    }
+    ring_await(&guest->ring, sequence, RING_POLL_NS);
+    return atomic_load(&shared->published) >= sequence ? FTK_OK : guest_owner_ensure(guest);
+}
+
+/* ---- begin ---- */
+
+static void
+ring_release(kiln_db *db)
+{
+    struct view *view = view_of(db);
+
+    atomic_store(&view->writing, false);
+    ring_unlock(&view->guest->ring);
+}
+
+/* The ring's lock is held.  On success the transaction has it. */
+static ftk_status
+begin_on_view(struct guest *guest, kiln_durability durability, uint64_t *awaited_out,
+              kiln_txn **txn_out)
+{
+    struct view *view;
+    ftk_status rc;
+
+    ftk_mutex_lock(&guest->mutex);
+    FTK_TRY(guest_advance(guest, atomic_load(&guest->ring.shared->head), true, awaited_out));
+    view = atomic_load(&guest->current);
+    FTK_TRY(db_writer_lock_inside(view->db));
+    FTK_TRY(txn_begin_locked(view->db, durability, txn_out));
+    atomic_store(&view->writing, true);
+    view->db->unlocked = ring_release;
+out:
+    ftk_mutex_unlock(&guest->mutex);
+    return rc;
+}
+
+/* Other writers wait while the holder of the lock catches up. */
+static ftk_status
+catch_up_early(struct guest *guest)
+{
+    const uint64_t published = atomic_load(&guest->ring.shared->published);
+    struct view *view = atomic_load(&guest->current);
+    uint64_t awaited;
+    ftk_status rc;
+
+    if (view != NULL && atomic_load(&view->applied) + FAR_BEHIND > published)
+        return FTK_OK;
+    ftk_mutex_lock(&guest->mutex);
+    rc = guest_advance(guest, published, true, &awaited);
+    ftk_mutex_unlock(&guest->mutex);
+    return rc == FTK_WOULDBLOCK ? FTK_OK : rc;
+}
+
+static uint32_t
+ms_left(uint64_t since_ns, uint32_t timeout_ms)
+{
+    const uint64_t spent_ms = timeout_ms == UINT32_MAX ? 0 : (ftk_clock_ns() - since_ns) / RING_MS;
+
+    return spent_ms < timeout_ms ? (uint32_t)(timeout_ms - spent_ms) : 0;
+}
+
+ftk_status
+guest_begin_write(kiln_db *handle, kiln_durability durability, uint32_t timeout_ms,
+                  kiln_txn **txn_out)
+{
+    struct guest *guest = handle->guest;
+    struct ring_shared *shared = guest->ring.shared;
+    const uint64_t since_ns = ftk_clock_ns();
+    uint64_t awaited = 0;
+    ftk_status rc = FTK_OK;
+
+    atomic_store_explicit(&guest->used, true, memory_order_relaxed);
+    if (atomic_load(&guest->owner) == NULL &&
+        (atomic_load(&shared->owner) == 0 || atomic_load(&shared->failed) != 0))
+        FTK_TRY(guest_owner_ensure(guest));
+    while (atomic_load(&guest->owner) == NULL) {
+        FTK_TRY(catch_up_early(guest));
+        FTK_TRY(ring_lock(&guest->ring, handle, ms_left(since_ns, timeout_ms), NULL));
+        while ((rc = begin_on_view(guest, durability, &awaited, txn_out)) == FTK_WOULDBLOCK &&
+               atomic_load(&guest->owner) == NULL) {
+            if (ms_left(since_ns, timeout_ms) == 0)
+                rc = FTK_FAIL(FTK_TIMEOUT, "timed out waiting for another process's commit");
+            else if ((rc = owner_await(guest, awaited)) == FTK_OK)
+                rc = db_check_canceled(handle);
+            if (rc != FTK_OK)
+                break;
+        }
+        if (rc != FTK_OK)
+            ring_unlock(&guest->ring);
+        if (rc != FTK_WOULDBLOCK)
+            return rc;
+    }
+    rc = txn_begin(atomic_load(&guest->owner), KILN_WRITE, durability, ms_left(since_ns, timeout_ms),
+                   txn_out);
+out:
+    return rc;
+}
+
+/* ---- the sink ---- */
+
+static ftk_status
+sink_admit(kiln_db *db, kiln_txn *txn)
+{
+    (void)db;
+    (void)txn;
+    return FTK_OK;
+}
+
+static ftk_status
+sink_fragment(kiln_txn *txn)
+{
+    struct txn_writer *writer = &txn->writer;
+    struct spool *spool = &view_of(txn->db)->spool;
+    ftk_status rc = spool_add(spool, txn->db, (struct ftk_span){writer->ops, writer->ops_size});
+
+    if (rc == FTK_OK)
+        writer->ops_size = 0;
+    else if (writer->fragments == 0)
+        spool_remove(spool, txn->db);
+    return rc;
+}
+
+static void
+sink_abort(kiln_txn *txn)
+{
+    spool_remove(&view_of(txn->db)->spool, txn->db);
+}
+
+static uint32_t
+commit_flags(kiln_txn *txn)
+{
+    struct db_worker *worker = &txn->db->worker;
+    uint32_t flags = (uint32_t)txn->writer.durability | (txn->writer.grows ? RING_GROWS : 0u) |
+                     (txn->db->upkeep ? RING_UPKEEP : 0u);
+
+    ftk_mutex_lock(&worker->mutex);
+    flags |= worker->wanted ? RING_TASKS : 0u;
+    worker->wanted = false;
+    ftk_mutex_unlock(&worker->mutex);
+    return flags;
+}
+
+static ftk_status
+commit_append(kiln_txn *txn, uint64_t generation)
+{
+    struct view *view = view_of(txn->db);
+    struct guest *guest = view->guest;
+    struct ring_commit commit = {.sequence = txn->snapshot.sequence + 1,
+                                 .generation = generation,
+                                 .ops = {txn->writer.ops, txn->writer.ops_size}};
+    ftk_status rc = FTK_OK;
+
+    if (txn->writer.fragments > 0) {
+        FTK_TRY(sink_fragment(txn));
+        commit.flags = RING_LARGE;
+        commit.ops = (struct ftk_span){(uint8_t *)&view->spool.label, sizeof(view->spool.label)};
+    }
+    while (atomic_load(&guest->ring.shared->head) + 1 == commit.sequence &&
+           !ring_has_room(&guest->ring, commit.sequence, commit.ops.size)) {
+        ring_call_owner(&guest->ring);
+        FTK_TRY(guest_owner_ensure(guest));
+        ftk_clock_sleep_ns(RING_MS / 10);
+    }
+    if (atomic_load(&guest->ring.shared->head) + 1 != commit.sequence)
+        return FTK_ANSWER(FTK_CONFLICT, "nothing was committed: " RING_FILE " was damaged");
+    commit.flags |= commit_flags(txn);
+    ring_append(&guest->ring, &commit);
+    spool_close(&view->spool);
+    txn->snapshot.sequence = commit.sequence;
+    if (txn->writer.durability != KILN_FULL)
+        atomic_store(&guest->unsynced, commit.sequence);
+out:
+    return rc;
+}
+
+/* A commit without changes only waits for the commits that it has read. */
+static ftk_status
+sink_prepare(kiln_txn *txn, bool logged, struct db_commit **commit_out)
+{
+    struct guest_commit *commit = NULL;
+    ftk_status rc;
+
+    (void)logged;
+    FTK_TRY(FTK_NEW(&commit));
+    FTK_TRY(FTK_NEW(&commit->pending));
+    commit->generation = atomic_load(&view_of(txn->db)->generation);
+    commit->waits = txn->writer.logs;
+    if (txn->writer.logs && (txn->writer.ops_size > 0 || txn->writer.fragments > 0))
+        FTK_TRY(commit_append(txn, commit->generation));
+    commit->sequence = txn->snapshot.sequence;
+    *commit_out = (struct db_commit *)commit;
+    return FTK_OK;
+out:
+    if (commit != NULL)
+        ftk_free(commit->pending);
+    ftk_free(commit);
+    return rc;
+}
+
+static void
+sink_submit(kiln_db *db, struct db_commit *opaque, const struct space_extents *born)
+{
+    struct guest_commit *commit = (struct guest_commit *)opaque;
+    struct view *view = view_of(db);
+
+    if (born == NULL)
+        return;
+    commit->pending->snapshot = db->newest;
+    ftk_mutex_lock(&view->mutex);
+    *(view->pending != NULL ? &view->pending_last->next : &view->pending) = commit->pending;
+    view->pending_last = commit->pending;
+    atomic_store(&view->applied, db->newest.sequence);
+    ftk_mutex_unlock(&view->mutex);
+    commit->pending = NULL;
+}
+
+static ftk_status
+outcome_await(struct guest *guest, uint64_t generation, uint64_t sequence)
+{
+    ftk_status rc;
+
+    while ((rc = ring_outcome(&guest->ring, generation, sequence)) == FTK_WOULDBLOCK) {
+        struct ftk_error cause;
+
+        if (owner_await(guest, sequence) == FTK_OK)
+            continue;
+        cause = *ftk_error_last();
+        rc = ring_outcome(&guest->ring, generation, sequence);
+        if (rc != FTK_WOULDBLOCK)
+            return rc;
+        return FTK_FAIL_OS(FTK_FAILED, cause.os_errno,
+                           "the commit's outcome is unknown until the database is reopened: %.180s",
+                           cause.text);
+    }
+    return rc;
+}
+
+static ftk_status
+sink_wait(kiln_db *db, struct db_commit *opaque)
+{
+    struct guest_commit *commit = (struct guest_commit *)opaque;
+    struct view *view = view_of(db);
+    ftk_status rc = FTK_OK;
+
+    if (commit->waits) {
+        rc = outcome_await(view->guest, commit->generation, commit->sequence);
+        view_publish(view);
+    }
+    ftk_free(commit->pending);
+    ftk_free(commit);
+    return rc;
+}
+
+static ftk_status
+sink_checkpoint(kiln_db *db, bool pinned)
+{
+    (void)db;
+    (void)pinned;
+    return FTK_OK;
+}
+
+/* A view that has failed is replaced by the next transaction, and no program has its handle. */
+static void
+sink_ignore(kiln_db *db)
+{
+    (void)db;
+}
+
+const struct db_sink_ops view_sink_ops = {.admit = sink_admit,
+                                          .fragment = sink_fragment,
+                                          .abort = sink_abort,
+                                          .prepare = sink_prepare,
+                                          .submit = sink_submit,
+                                          .wait = sink_wait,
+                                          .checkpoint = sink_checkpoint,
+                                          .failed = sink_ignore,
+                                          .release = sink_ignore};
+
+/* ---- the close ---- */
+
+/* A commit that has failed may have a sequence that is not published yet. */
+ftk_status
+guest_sync(struct guest *guest)
+{
+    struct ring_shared *shared = guest->ring.shared;
+    uint64_t sequence = atomic_load(&guest->unsynced);
+    ftk_status rc = FTK_OK;
+
+    if (sequence == 0)
+        return FTK_OK;
+    if (sequence > atomic_load(&shared->published))
+        sequence = atomic_load(&shared->published);
+    while (rc == FTK_OK && atomic_load(&shared->durable) < sequence &&
+           atomic_load(&guest->owner) == NULL) {
+        if (atomic_load(&shared->published) == RING_RETIRED)
+            return ring_broken(&guest->ring);
+        if (atomic_load(&shared->durable_wanted) < sequence)
+            atomic_store(&shared->durable_wanted, sequence);
+        ring_call_owner(&guest->ring);
+        ftk_clock_sleep_ns(RING_MS / 4);
+        rc = guest_owner_ensure(guest);
+    }
+    return rc;
+}

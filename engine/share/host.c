@@ -1,0 +1,331 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/share/host.c -- an owner starts to share its database, takes over a ring, and leaves. */
+#include "engine/share/host.h"
+
+#include "engine/recovery/early.h"
+#include "engine/recovery/recovery.h"
+#include "ftk/mem.h"
+
+enum {
+    INVITE_WAIT_MS = 200, /* the thread that closes the database may hold the writer lock */
+    LOG_HOLDS_MAX = 4,    /* so that a stopped guest cannot fill the disk */
+};
+
+static ftk_status
+host_new(kiln_db *db, struct host **host_out)
+{
+    ftk_status rc = FTK_NEW(host_out);
+
+    if (rc == FTK_OK) {
+        (*host_out)->db = db;
+        ftk_mutex_init(&(*host_out)->mutex);
+    }
+    return rc;
+}
+
+static void
+host_free(struct host *host)
+{
+    if (host == NULL)
+        return;
+    if (host->ring.shared != NULL) {
+        uint64_t token = host->ring.token;
+
+        host_thread_stop(host);
+        if (host->retires)
+            ring_retire(&host->ring, host->db);
+        (void)atomic_compare_exchange_strong(&host->ring.shared->owner, &token, 0);
+        ring_wake_all(&host->ring);
+    }
+    ring_detach(&host->ring);
+    recovery_stream_close(host->replay);
+    ftk_buffer_release(&host->ops);
+    ftk_mutex_release(&host->mutex);
+    ftk_free(host);
+}
+
+static void
+checkpoint_announce(struct host *host)
+{
+    struct ring_shared *shared = host->ring.shared;
+
+    atomic_store(&shared->checkpoint_lsn, atomic_load(&host->db->durable_lsn));
+    atomic_store(&shared->checkpoint, atomic_load(&host->db->events.checkpoint_id));
+}
+
+/* ---- a new ring ---- */
+
+/* The writer lock is held, or the open has not ended. */
+static ftk_status
+host_create(kiln_db *db)
+{
+    const uint64_t sequence = db->newest.id > 0 ? db->newest.id : 1;
+    struct host *host = NULL;
+    ftk_status rc;
+
+    FTK_TRY(db_check_failed(db));
+    FTK_TRY(txn_newest_publish(db));
+    FTK_TRY(host_new(db, &host));
+    FTK_TRY(ring_create(&host->ring, db, sequence, db->newest.lsn));
+    host->retires = true;
+    host->inherited = host->woken = sequence;
+    atomic_store(&host->applied, sequence);
+    checkpoint_announce(host);
+    atomic_store(&host->ring.shared->owner, host->ring.token);
+    FTK_TRY(host_thread_start(host));
+    FTK_TRY(ring_admit(&host->ring));
+    host->retires = false;
+    txn_sequence_pass(db, sequence);
+    db->host = host;
+    db_publish(db, &db->newest);
+    host = NULL;
+out:
+    host_free(host);
+    return rc;
+}
+
+static ftk_status
+host_invite(kiln_db *db)
+{
+    ftk_status rc = early_wait(db);
+
+    if (rc != FTK_OK || db_has_host(db))
+        return rc;
+    if (!db->may_share)
+        return FTK_FAIL(FTK_INUSE, "%s has no log of its own, so processes cannot share it",
+                        db->path);
+    if (db_writer_lock(db, INVITE_WAIT_MS) != FTK_OK)
+        return FTK_ANSWER(FTK_WOULDBLOCK, "the owner has a write transaction open");
+    rc = db_has_host(db) ? FTK_OK : host_create(db);
+    db_writer_unlock(db);
+    return rc;
+}
+
+/* ---- the ring of an earlier owner ---- */
+
+static bool
+wants_ring(const kiln_db *db)
+{
+    return (db->options.flags & KILN_SHARED) || ftk_file_is_marked(db->data, SHARE_MARK, SHARE_MARK);
+}
+
+static ftk_status
+host_find(kiln_db *db)
+{
+    struct host *host = NULL;
+    ftk_status rc;
+
+    if (wants_ring(db))
+        db->options.flags |= KILN_SHARED | KILN_REPLAY_FIRST;
+    FTK_TRY(host_new(db, &host));
+    FTK_TRY(ring_inherit(&host->ring, db));
+    if (db->options.flags & (KILN_WITHOUT_LOG | KILN_ACCEPT_LOSS | KILN_LOG_MOVED))
+        FTK_TRY(FTK_FAIL(FTK_INUSE, "%s is open in other processes: close it there first", db->path));
+    db->options.flags |= KILN_REPLAY_FIRST;
+    atomic_store(&host->ring.shared->owner, 0); /* the positions that guests have noted expire */
+    host->inherited = host->woken = atomic_load(&host->ring.shared->published);
+    host->generation = atomic_load(&host->ring.shared->generation);
+    db->host = host;
+    host = NULL;
+out:
+    host_free(host);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* The log has one more commit: it is the next in the ring that was not rejected. */
+static ftk_status
+commit_match(struct host *host, uint64_t lsn_before, uint64_t lsn_end)
+{
+    struct ring_commit commit;
+    ftk_status rc;
+
+    do {
+        if (host->resume >= atomic_load(&host->ring.shared->head))
+            return FTK_NOTFOUND;
+        rc = ring_read(&host->ring, ++host->resume, &host->ops, &commit);
+        if (rc != FTK_OK)
+            return rc;
+        ring_lsn_set(&host->ring, host->resume,
+                     commit.generation == host->generation ? lsn_end : lsn_before);
+    } while (commit.generation != host->generation);
+    return FTK_OK;
+}
+
+/*
+ * Find the last commit of the ring that the log has.  Those up to the checkpoint have their LSN in
+ * the ring.  Later ones may lack it, or have one that the log has lost, so they are counted.
+ */
+static ftk_status
+host_match(kiln_db *db)
+{
+    struct host *host = db->host;
+    struct ring *ring = &host->ring;
+    struct rfl_reader *reader = NULL;
+    struct rfl_record record;
+    uint64_t lsn = 0, head;
+    ftk_status rc;
+
+    host->resume = atomic_load(&ring->shared->written);
+    head = atomic_load(&ring->shared->head);
+    if (!ring_lsn(ring, host->resume, &lsn) || lsn > rfl_lsn_end(db->log) ||
+        head - host->resume >= RING_ENTRIES || host->inherited - host->resume > head - host->resume)
+        return ring_broken(ring);
+    for (uint64_t next; host->resume < head && ring_lsn(ring, host->resume + 1, &next) &&
+                        next <= db->newest.lsn;)
+        host->resume++;
+    lsn = lsn > db->newest.lsn ? lsn : db->newest.lsn;
+    FTK_TRY(rfl_reader_open(db->log, lsn, &reader));
+    while ((rc = rfl_reader_next(reader, &record)) == FTK_OK) {
+        if (record.stream != 0 || record.kind != LOG_COMMIT)
+            continue;
+        rc = commit_match(host, lsn, record.lsn_end);
+        FTK_TRY(rc == FTK_NOTFOUND ? ring_broken(ring) : rc);
+        lsn = record.lsn_end;
+    }
+    if (rc != FTK_NOTFOUND)
+        goto out;
+    for (uint64_t sequence = host->resume + 1; sequence <= head; sequence++)
+        ring_lsn_clear(ring, sequence);
+    rc = FTK_OK;
+out:
+    rfl_reader_close(reader);
+    return rc;
+}
+
+/* Commit what the earlier owner has left in the ring. */
+static ftk_status
+host_take_over(struct host *host)
+{
+    kiln_db *db = host->db;
+    ftk_status rc;
+
+    FTK_TRY(ring_admit(&host->ring));
+    atomic_store(&host->ring.shared->failed, 0);
+    txn_sequence_pass(db, host->resume);
+    db->changed_id = host->resume;
+    atomic_store(&host->applied, host->resume);
+    db_publish(db, &db->newest);
+    checkpoint_announce(host);
+    ftk_mutex_lock(&host->mutex);
+    rc = host_drain(host, NULL);
+    ftk_mutex_unlock(&host->mutex);
+    FTK_TRY(rc);
+    FTK_TRY(host_settle(host));
+    FTK_TRY(host_thread_start(host));
+    atomic_store(&host->ring.shared->owner, host->ring.token);
+out:
+    return rc;
+}
+
+/* Without a ring the database still works, for example to delete from a full disk. */
+static ftk_status
+host_begin(kiln_db *db)
+{
+    if (db_has_host(db))
+        return host_take_over(db->host);
+    if ((db->options.flags & KILN_SHARED) && host_create(db) != FTK_OK)
+        ftk_log(&db->log_to, FTK_LOG_INFO, "%s is not shared yet: %s", db->path,
+                ftk_error_last()->text);
+    return FTK_OK;
+}
+
+/* ---- events ---- */
+
+/* Local readers wait meanwhile, so all processes see the commit from the same instant on. */
+static void
+host_publishing(kiln_db *db, const struct db_snapshot *snapshot)
+{
+    struct host *host = db->host;
+
+    if (snapshot->sequence > host->inherited)
+        atomic_store(&host->ring.shared->published, snapshot->sequence);
+}
+
+static void
+host_published(kiln_db *db, const struct db_snapshot *snapshot)
+{
+    struct host *host = db->host;
+
+    if (snapshot->sequence != 0 && rfl_lsn_written(db->log) >= snapshot->lsn)
+        host_written_raise(host, snapshot->sequence);
+    if (snapshot->sequence > host->woken) {
+        ring_wake(&host->ring, host->woken, snapshot->sequence);
+        host->woken = snapshot->sequence;
+    }
+}
+
+static void
+host_failed(kiln_db *db)
+{
+    ring_fail(&db->host->ring, &db->error);
+}
+
+static bool
+host_checkpointed(kiln_db *db)
+{
+    struct host *host = db->host;
+    struct ring_shared *shared = host->ring.shared;
+
+    atomic_store(&shared->checkpoint_lsn, db->checkpoint_of.lsn);
+    atomic_store(&shared->checkpoint, db->checkpoint_of.id);
+    atomic_store(&shared->checkpoint_wanted, 0);
+    if (!ftk_file_is_marked(host->ring.file, RING_MARK_READS_LOG, RING_MARK_READS_LOG) ||
+        host->log_holds++ == LOG_HOLDS_MAX)
+        host->log_holds = 0;
+    return host->log_holds == 0;
+}
+
+/* ---- the close ---- */
+
+static void
+host_pause(kiln_db *db)
+{
+    if (db_has_host(db))
+        host_thread_stop(db->host);
+}
+
+static void
+host_resume(kiln_db *db)
+{
+    ftk_status rc = db_has_host(db) ? host_thread_start(db->host) : FTK_OK;
+
+    if (rc != FTK_OK) /* the guests would wait for ever */
+        (void)db_fail(db, rc);
+}
+
+/* Commits that are still in the ring wait for the next owner. */
+static bool
+host_leave(kiln_db *db)
+{
+    struct host *host = db->host;
+
+    if (host == NULL)
+        return false;
+    host->retires = !ring_has_others(&host->ring);
+    if (!host->retires && db_check_failed(db) == FTK_OK && host_settle(host) == FTK_OK)
+        (void)host_flush(host, RFL_FULL);
+    return !host->retires;
+}
+
+static void
+host_end(kiln_db *db)
+{
+    host_free(db->host);
+    db->host = NULL;
+}
+
+const struct db_host_ops db_host = {.find = host_find,
+                                    .match = host_match,
+                                    .begin = host_begin,
+                                    .invite = host_invite,
+                                    .begin_write = host_begin_write,
+                                    .announce = host_announce,
+                                    .logged = host_logged,
+                                    .publishing = host_publishing,
+                                    .published = host_published,
+                                    .failed = host_failed,
+                                    .checkpointed = host_checkpointed,
+                                    .pause = host_pause,
+                                    .resume = host_resume,
+                                    .leave = host_leave,
+                                    .end = host_end};

@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/share/host.h -- the owner's side of sharing; db_host_ops is its interface. */
+#ifndef ENGINE_HOST_H
+#define ENGINE_HOST_H
+
+#include "engine/db/txn.h"
+#include "engine/share/ring.h"
+
+struct host {
+    kiln_db *db;
+    struct ring ring;
+    uint64_t inherited; /* an earlier owner has published this sequence */
+    uint64_t resume;    /* the log had this sequence at the open */
+    bool retires;       /* the close removes the ring */
+
+    _Atomic uint64_t applied; /* db->newest.sequence */
+    uint64_t woken;           /* guarded by publish_mutex */
+    uint32_t log_holds;       /* checkpoints in a row that have kept the log; the checkpointer's */
+
+    /* Guarded by the writer lock. */
+    uint64_t generation;
+    struct replay *replay;
+    struct ftk_buffer ops;
+
+    /* Held while guests' commits are applied, and until a local writer has the writer lock. */
+    struct ftk_mutex mutex;
+    struct txn_receipt receipt; /* of the last of those commits, */
+    _Atomic uint32_t unsettled; /* so many of which wait for their durability */
+    bool syncs;                 /* one of them is KILN_FULL */
+
+    struct ftk_thread thread;
+    _Atomic bool ending;
+};
+
+/* ---- host_apply.c ---- */
+
+/* Apply and log all commits in the ring, or reject them.  The caller holds host->mutex.  `ending`
+ * is as for ring_lock.  errors: FTK_FAILED, FTK_CANCELED. */
+ftk_status host_drain(struct host *host, const _Atomic bool *ending);
+/* Wait until those commits are as durable as they asked, and publish them. */
+ftk_status host_settle(struct host *host);
+/* Hand the published commits to the operating system, or sync them. */
+ftk_status host_flush(struct host *host, enum rfl_durability durability);
+void host_written_raise(struct host *host, uint64_t sequence);
+ftk_status host_begin_write(kiln_db *db, kiln_durability durability, uint32_t timeout_ms,
+                            const _Atomic bool *ending, kiln_txn **txn_out);
+ftk_status host_announce(kiln_txn *txn);
+void host_logged(kiln_txn *txn, ftk_status status, uint64_t lsn_end);
+
+/* ---- host_thread.c ---- */
+
+ftk_status host_thread_start(struct host *host);
+void host_thread_stop(struct host *host);
+
+#endif

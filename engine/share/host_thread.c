@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/share/host_thread.c -- kiln-host: commits for the guests, in groups that share a sync. */
+#include "engine/share/host.h"
+#include "ftk/clock.h"
+#include "ftk/shared_map.h"
+
+enum {
+    GATHER_PATIENCE_NS = 30000, /* between two commits, while nobody has the writer lock */
+    CHECKPOINT_SHARE = 10,      /* checkpoints that guests ask for take a tenth of the time */
+};
+#define REST_NS (1000 * RING_MS)
+
+struct pace {
+    uint32_t committers; /* so many commits were waiting around the last sync */
+    uint64_t sync_ns;    /* a moving average */
+    uint64_t checkpoint_ns; /* when it last started one for a guest */
+};
+
+static uint64_t
+unapplied(struct host *host)
+{
+    return atomic_load(&host->ring.shared->head) - atomic_load(&host->applied);
+}
+
+/* Returns true if an applied commit needs a sync. */
+static bool
+drain(struct host *host)
+{
+    bool syncs;
+
+    ftk_mutex_lock(&host->mutex);
+    (void)host_drain(host, &host->ending);
+    syncs = host->syncs;
+    ftk_mutex_unlock(&host->mutex);
+    return syncs;
+}
+
+/* The guests of the last sync are on their way back.  Without this wait two groups alternate. */
+static void
+gather(struct host *host, const struct pace *pace)
+{
+    const uint64_t limit_ns = ftk_clock_ns() + pace->sync_ns;
+    uint64_t now_ns = 0, patience_ns = ftk_clock_ns() + GATHER_PATIENCE_NS;
+
+    while (atomic_load(&host->unsettled) < pace->committers && now_ns < patience_ns &&
+           now_ns < limit_ns) {
+        bool active;
+
+        ftk_thread_yield();
+        active = unapplied(host) > 0 || atomic_load(&host->ring.shared->holder) != 0;
+        if (unapplied(host) > 0)
+            (void)drain(host);
+        now_ns = ftk_clock_ns();
+        if (active)
+            patience_ns = now_ns + GATHER_PATIENCE_NS;
+    }
+}
+
+static void
+commits_serve(struct host *host, struct pace *pace)
+{
+    uint64_t since_ns;
+    uint32_t group;
+
+    if (!drain(host)) {
+        (void)host_settle(host);
+        return;
+    }
+    gather(host, pace);
+    group = atomic_load(&host->unsettled);
+    since_ns = ftk_clock_ns();
+    (void)host_settle(host);
+    pace->sync_ns = (7 * pace->sync_ns + ftk_clock_ns() - since_ns) / 8;
+    pace->committers = group + (uint32_t)(unapplied(host) % RING_ENTRIES);
+}
+
+/* A guest's open replays the log since the last checkpoint, so a long log makes opens slow. */
+static void
+checkpoint_serve(struct host *host, struct pace *pace)
+{
+    struct checkpointer_stats stats;
+    uint64_t pause_ns;
+
+    if (atomic_load(&host->ring.shared->checkpoint_wanted) == 0)
+        return;
+    checkpointer_stats(host->db->checkpointer, &stats);
+    pause_ns = CHECKPOINT_SHARE * stats.last_total_ns;
+    if (pace->checkpoint_ns != 0 &&
+        ftk_clock_ns() - pace->checkpoint_ns < (pause_ns > REST_NS ? pause_ns : REST_NS))
+        return;
+    pace->checkpoint_ns = ftk_clock_ns();
+    checkpointer_kick(host->db->checkpointer);
+    atomic_store(&host->ring.shared->checkpoint_wanted, 0);
+}
+
+static bool
+sync_is_wanted(struct host *host)
+{
+    struct ring_shared *shared = host->ring.shared;
+    const uint64_t wanted = atomic_load(&shared->durable_wanted);
+
+    return wanted > atomic_load(&shared->durable) && wanted <= db_published_sequence(host->db);
+}
+
+static bool
+has_work(struct host *host)
+{
+    return atomic_load(&host->db->failed) == FTK_OK &&
+           (unapplied(host) > 0 || atomic_load(&host->unsettled) > 0 || sync_is_wanted(host));
+}
+
+static void
+run(void *context)
+{
+    struct host *host = context;
+    struct ring_shared *shared = host->ring.shared;
+    struct pace pace = {0};
+
+    while (!atomic_load(&host->ending)) {
+        const uint32_t bell = atomic_load(&shared->work_bell);
+
+        if (!has_work(host)) {
+            atomic_store(&shared->host_sleeps, 1);
+            if (!has_work(host) && !atomic_load(&host->ending))
+                ftk_shared_wait(&shared->work_bell, bell, UINT32_MAX, REST_NS);
+            atomic_store(&shared->host_sleeps, 0);
+        }
+        if (atomic_load(&host->db->failed) != FTK_OK)
+            continue;
+        commits_serve(host, &pace);
+        (void)host_flush(host, sync_is_wanted(host) ? RFL_FULL : RFL_OS);
+        checkpoint_serve(host, &pace);
+    }
+}
+
+ftk_status
+host_thread_start(struct host *host)
+{
+    atomic_store(&host->ending, false);
+    return ftk_thread_start(&host->thread, "kiln-host", run, host);
+}
+
+void
+host_thread_stop(struct host *host)
+{
+    atomic_store(&host->ending, true);
+    ftk_shared_wake(&host->ring.shared->work_bell, UINT32_MAX);
+    db_writer_wake_worker(host->db);
+    ftk_thread_join(&host->thread);
+}

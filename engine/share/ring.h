@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/share/ring.h -- one process's use of data.kdb.ring: its commits and its writer lock.
+ *
+ * Any process with write permission can change the file, and may die between any two stores.  So
+ * nothing that is read from it is trusted, and no call waits for another process to finish a store.
+ */
+#ifndef ENGINE_RING_H
+#define ENGINE_RING_H
+
+#include "engine/share/ring_format.h"
+#include "engine/txn/db_share.h"
+#include "ftk/buffer.h"
+
+#define RING_MS UINT64_C(1000000)
+#define RING_POLL_NS (10 * RING_MS) /* a waiter checks this often that the other process lives */
+
+/* Marks on the file.  Each attached process has a random token from RING_TOKEN_MIN on. */
+enum { RING_MARK_READS_LOG = 1, RING_TOKEN_MIN = 2 };
+
+struct ring {
+    struct ring_shared *shared; /* NULL: not attached */
+    struct ftk_file *file;
+    const char *path; /* of the database, for messages; borrowed */
+    uint64_t token;
+    bool writable;
+};
+
+/* ---- ring_file.c: each call needs db->dir and db->data ---- */
+
+/* By the owner.  The new ring begins after `sequence`, and admits nobody before ring_admit. */
+ftk_status ring_create(struct ring *ring, kiln_db *db, uint64_t sequence, uint64_t lsn);
+/* By a new owner: continue the ring that others still use.  errors: FTK_NOTFOUND (there is none; a
+ * stale file has been removed), FTK_VERSION. */
+ftk_status ring_inherit(struct ring *ring, kiln_db *db);
+ftk_status ring_admit(struct ring *ring);
+/* By a guest.  errors: FTK_NOTFOUND (no ring is in use), FTK_VERSION, and those of an open. */
+ftk_status ring_attach(struct ring *ring, kiln_db *db);
+/* By the owner: stop admitting, unless another process is attached.  Returns true if one is. */
+bool ring_has_others(struct ring *ring);
+/* By the owner: remove the file.  Processes that still use it get an error. */
+void ring_retire(struct ring *ring, kiln_db *db);
+void ring_detach(struct ring *ring); /* also if it is not attached */
+bool ring_is_alive(const struct ring *ring, uint64_t token);
+ftk_status ring_broken(const struct ring *ring); /* FTK_FAILED: it is retired or damaged */
+
+/* ---- ring_commits.c ---- */
+
+struct ring_commit {
+    uint64_t sequence, generation;
+    uint32_t flags; /* enum ring_flags */
+    struct ftk_span ops;
+};
+
+/* By the holder of the lock, for the commit after `head`. */
+bool ring_has_room(const struct ring *ring, uint64_t sequence, size_t size);
+void ring_append(struct ring *ring, const struct ring_commit *commit);
+/* Copy a commit; its operations are borrowed from `buffer`.
+ * errors: FTK_NOTFOUND (it was overwritten, or is damaged), FTK_NOMEM. */
+ftk_status ring_read(const struct ring *ring, uint64_t sequence, struct ftk_buffer *buffer,
+                     struct ring_commit *commit_out);
+
+void ring_lsn_set(struct ring *ring, uint64_t sequence, uint64_t lsn);
+void ring_lsn_clear(struct ring *ring, uint64_t sequence);
+/* false: the commit is not in the log yet, or was overwritten. */
+bool ring_lsn(const struct ring *ring, uint64_t sequence, uint64_t *lsn_out);
+
+/* By the owner, with the cause as the thread's last error.  The first ends `generation`. */
+void ring_reject(struct ring *ring, uint64_t generation, uint64_t first, ftk_status status);
+void ring_fail(struct ring *ring, const struct ftk_error *error);
+void ring_reason(const struct ring *ring, char text_out[FTK_ERROR_TEXT_MAX]);
+/* The first rejected sequence of an ended generation; 0 if that has been forgotten. */
+uint64_t ring_first_rejected(const struct ring *ring, uint64_t generation);
+/* FTK_OK: the commit is published.  FTK_WOULDBLOCK: not yet.  FTK_IN_DOUBT and FTK_FAILED: its
+ * outcome cannot be known.  Any other error: it was rejected. */
+ftk_status ring_outcome(const struct ring *ring, uint64_t generation, uint64_t sequence);
+
+/* Sleep until `sequence` is published, for at most wait_ns.  It may return early. */
+void ring_await(struct ring *ring, uint64_t sequence, uint64_t wait_ns);
+/* Wake those who await a sequence in (after, last]. */
+void ring_wake(struct ring *ring, uint64_t after, uint64_t last);
+void ring_wake_all(struct ring *ring);
+void ring_call_owner(struct ring *ring); /* there is work for it */
+
+/* ---- ring_lock.c ---- */
+
+/* Take the writer lock of all processes, in order of arrival.  `ending` is NULL for a thread of the
+ * program, which polls db for interrupts.  errors: FTK_TIMEOUT, FTK_CANCELED. */
+ftk_status ring_lock(struct ring *ring, kiln_db *db, uint32_t timeout_ms,
+                     const _Atomic bool *ending);
+void ring_unlock(struct ring *ring);
+
+#endif

@@ -1,0 +1,267 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/share/ring_commits.c -- the commits in the ring, their outcomes, and waiting for them.
+ *
+ * A reader takes no lock, and may be overtaken.  It copies a commit and then verifies the copy's
+ * checksum, which also covers the sequence.
+ */
+#include <string.h>
+
+#include "engine/share/ring.h"
+#include "ftk/checksum.h"
+#include "ftk/shared_map.h"
+
+#define LOAD(word) atomic_load_explicit(word, memory_order_relaxed)
+#define STORE(word, value) atomic_store_explicit(word, value, memory_order_relaxed)
+
+/* ---- commits ---- */
+
+static struct ring_entry *
+entry_at(const struct ring *ring, uint64_t sequence)
+{
+    return &ring->shared->entries[sequence % RING_ENTRIES];
+}
+
+static uint64_t
+entry_end(const struct ring *ring, uint64_t sequence)
+{
+    struct ring_entry *entry = entry_at(ring, sequence);
+
+    return LOAD(&entry->offset) + LOAD(&entry->size);
+}
+
+static uint64_t
+offset_choose(const struct ring *ring, uint64_t sequence, size_t size)
+{
+    const uint64_t offset = entry_end(ring, sequence - 1), left = RING_BYTES - offset % RING_BYTES;
+
+    return size <= left ? offset : offset + left;
+}
+
+static uint64_t
+commit_checksum(const struct ring_commit *commit)
+{
+    const uint64_t fields[] = {commit->sequence, commit->generation, commit->flags};
+
+    return ftk_checksum(commit->ops.bytes, commit->ops.size,
+                        ftk_checksum(fields, sizeof(fields), 0));
+}
+
+bool
+ring_has_room(const struct ring *ring, uint64_t sequence, size_t size)
+{
+    const uint64_t written = atomic_load(&ring->shared->written);
+
+    return sequence - written < RING_ENTRIES &&
+           offset_choose(ring, sequence, size) + size - entry_end(ring, written) <= RING_BYTES;
+}
+
+void
+ring_append(struct ring *ring, const struct ring_commit *commit)
+{
+    const uint64_t offset = offset_choose(ring, commit->sequence, commit->ops.size);
+    struct ring_entry *entry = entry_at(ring, commit->sequence);
+
+    FTK_ASSERT(ring->writable && commit->ops.size <= RING_COMMIT_BYTES_MAX);
+    ring_lsn_clear(ring, commit->sequence);
+    if (commit->ops.size > 0)
+        memcpy(ring->shared->bytes + offset % RING_BYTES, commit->ops.bytes, commit->ops.size);
+    STORE(&entry->generation, commit->generation);
+    STORE(&entry->offset, offset);
+    STORE(&entry->size, (uint32_t)commit->ops.size);
+    STORE(&entry->flags, commit->flags);
+    STORE(&entry->checksum, commit_checksum(commit));
+    atomic_store(&ring->shared->head, commit->sequence);
+}
+
+ftk_status
+ring_read(const struct ring *ring, uint64_t sequence, struct ftk_buffer *buffer,
+          struct ring_commit *commit_out)
+{
+    struct ring_entry *entry = entry_at(ring, sequence);
+    const uint64_t offset = LOAD(&entry->offset) % RING_BYTES, size = LOAD(&entry->size);
+
+    if (size <= RING_COMMIT_BYTES_MAX && offset + size <= RING_BYTES) {
+        ftk_buffer_clear(buffer);
+        ftk_buffer_add(buffer, ring->shared->bytes + offset, size);
+        if (buffer->failed)
+            return ftk_buffer_status(buffer);
+        *commit_out = (struct ring_commit){sequence, LOAD(&entry->generation), LOAD(&entry->flags),
+                                           ftk_buffer_span(buffer)};
+        if (commit_checksum(commit_out) == LOAD(&entry->checksum))
+            return FTK_OK;
+    }
+    return FTK_ANSWER(FTK_NOTFOUND, "a commit in " RING_FILE " fails its checksum");
+}
+
+/* ---- log positions ---- */
+
+static uint64_t
+lsn_check(uint64_t sequence, uint64_t lsn)
+{
+    const uint64_t fields[] = {sequence, lsn};
+
+    return ftk_checksum(fields, sizeof(fields), 0) | 1;
+}
+
+void
+ring_lsn_set(struct ring *ring, uint64_t sequence, uint64_t lsn)
+{
+    struct ring_entry *entry = entry_at(ring, sequence);
+
+    STORE(&entry->lsn, lsn);
+    atomic_store_explicit(&entry->lsn_check, lsn_check(sequence, lsn), memory_order_release);
+}
+
+void
+ring_lsn_clear(struct ring *ring, uint64_t sequence)
+{
+    atomic_store_explicit(&entry_at(ring, sequence)->lsn_check, 0, memory_order_release);
+}
+
+bool
+ring_lsn(const struct ring *ring, uint64_t sequence, uint64_t *lsn_out)
+{
+    struct ring_entry *entry = entry_at(ring, sequence);
+    const uint64_t check = atomic_load(&entry->lsn_check), lsn = LOAD(&entry->lsn);
+
+    if (check != lsn_check(sequence, lsn))
+        return false;
+    *lsn_out = lsn;
+    return true;
+}
+
+/* ---- outcomes ---- */
+
+static void
+reason_set(struct ring *ring, const char text[FTK_ERROR_TEXT_MAX])
+{
+    const size_t size = strnlen(text, FTK_ERROR_TEXT_MAX);
+
+    for (size_t i = 0; i < FTK_ERROR_TEXT_MAX; i++)
+        STORE(&ring->shared->reason[i], i < size ? text[i] : '\0');
+}
+
+void
+ring_reason(const struct ring *ring, char text_out[FTK_ERROR_TEXT_MAX])
+{
+    for (size_t i = 0; i < FTK_ERROR_TEXT_MAX; i++)
+        text_out[i] = LOAD(&ring->shared->reason[i]);
+    text_out[FTK_ERROR_TEXT_MAX - 1] = '\0';
+}
+
+void
+ring_reject(struct ring *ring, uint64_t generation, uint64_t first, ftk_status status)
+{
+    struct ring_verdict *verdict = &ring->shared->verdicts[generation % RING_ENTRIES];
+
+    reason_set(ring, ftk_error_last()->text);
+    atomic_store(&verdict->successor, 0);
+    atomic_store(&verdict->first, first);
+    atomic_store(&verdict->status, (uint64_t)status);
+    atomic_store(&verdict->successor, generation + 1);
+    atomic_store(&ring->shared->generation, generation + 1);
+    ring_wake_all(ring);
+}
+
+void
+ring_fail(struct ring *ring, const struct ftk_error *error)
+{
+    reason_set(ring, error->text);
+    atomic_store(&ring->shared->failed, 1);
+    ring_wake_all(ring);
+}
+
+uint64_t
+ring_first_rejected(const struct ring *ring, uint64_t generation)
+{
+    struct ring_verdict *verdict = &ring->shared->verdicts[generation % RING_ENTRIES];
+    const uint64_t first = atomic_load(&verdict->first);
+
+    return atomic_load(&verdict->successor) == generation + 1 ? first : 0;
+}
+
+/* Later commits were built on the rejected one.  A shortage would have stopped them too. */
+static ftk_status
+rejection(const struct ring *ring, uint64_t generation, bool is_first)
+{
+    const uint64_t status = atomic_load(&ring->shared->verdicts[generation % RING_ENTRIES].status);
+    const bool passes_on = status == FTK_NOSPACE || status == FTK_NOMEM || status == FTK_IO;
+    char reason[FTK_ERROR_TEXT_MAX];
+
+    ring_reason(ring, reason);
+    if (is_first)
+        return FTK_FAIL(passes_on || status == FTK_CORRUPT ? (ftk_status)status : FTK_CONFLICT,
+                        "nothing was committed: %.220s", reason);
+    return FTK_FAIL(passes_on ? (ftk_status)status : FTK_CONFLICT,
+                    "nothing was committed, because an earlier commit failed: %.180s", reason);
+}
+
+/* Rejected sequences are published too, but only after their generation has ended. */
+ftk_status
+ring_outcome(const struct ring *ring, uint64_t generation, uint64_t sequence)
+{
+    const uint64_t published = atomic_load(&ring->shared->published);
+    uint64_t first;
+
+    if (published == RING_RETIRED)
+        return ring_broken(ring);
+    if (atomic_load(&ring->shared->generation) == generation)
+        return published >= sequence ? FTK_OK : FTK_WOULDBLOCK;
+    first = ring_first_rejected(ring, generation);
+    if (first == 0)
+        return FTK_FAIL(FTK_IN_DOUBT,
+                        "the commit's outcome is unknown: %d others have failed since",
+                        RING_ENTRIES);
+    return sequence < first ? FTK_OK : rejection(ring, generation, sequence == first);
+}
+
+/* ---- waiting ---- */
+
+static uint32_t
+sequence_bit(uint64_t sequence)
+{
+    return UINT32_C(1) << sequence % 32;
+}
+
+/* A process without write permission cannot ask to be woken, so it sleeps for the whole time. */
+void
+ring_await(struct ring *ring, uint64_t sequence, uint64_t wait_ns)
+{
+    struct ring_shared *shared = ring->shared;
+    const uint32_t bell = atomic_load(&shared->published_bell);
+
+    if (ring->writable)
+        atomic_fetch_or(&shared->sleepers, sequence_bit(sequence));
+    if (atomic_load(&shared->published) < sequence)
+        ftk_shared_wait(&shared->published_bell, bell, sequence_bit(sequence), wait_ns);
+}
+
+void
+ring_wake(struct ring *ring, uint64_t after, uint64_t last)
+{
+    struct ring_shared *shared = ring->shared;
+    uint32_t mask = 0;
+
+    for (uint64_t i = 0; i < 32 && i < last - after; i++)
+        mask |= sequence_bit(last - i);
+    if ((atomic_load(&shared->sleepers) & mask) == 0)
+        return;
+    atomic_fetch_and(&shared->sleepers, ~mask);
+    ftk_shared_wake(&shared->published_bell, mask);
+}
+
+void
+ring_wake_all(struct ring *ring)
+{
+    ftk_shared_wake(&ring->shared->published_bell, UINT32_MAX);
+}
+
+void
+ring_call_owner(struct ring *ring)
+{
+    struct ring_shared *shared = ring->shared;
+
+    if (atomic_load(&shared->host_sleeps) != 0 && atomic_exchange(&shared->host_sleeps, 0) != 0)
+        ftk_shared_wake(&shared->work_bell, UINT32_MAX);
+}

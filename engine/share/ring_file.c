@@ -1,0 +1,231 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/share/ring_file.c -- creates data.kdb.ring, attaches to it, and removes it.
+ *
+ * A file that nobody has marked may be left from before a reboot.  So a guest marks it only after
+ * it has seen another process's mark.  It then checks `admits`, while an owner that wants to remove
+ * the file clears `admits` and then checks the marks.  One of the two sees the other.
+ */
+#include <string.h>
+
+#include "engine/share/ring.h"
+#include "ftk/random.h"
+#include "ftk/shared_map.h"
+
+static struct ring_label
+label_make(const kiln_db *db)
+{
+    struct ring_label label = {
+        .release = {KILN_VERSION_MAJOR, KILN_VERSION_MINOR, KILN_VERSION_PATCH},
+        .layout = RING_LAYOUT,
+        .data_inode = db->data->identity.inode};
+
+    memcpy(label.magic, RING_MAGIC, sizeof(label.magic));
+    return label;
+}
+
+static ftk_status
+label_check(const struct ring *ring, const kiln_db *db)
+{
+    const struct ring_label own = label_make(db);
+    struct ring_label label = {0};
+    uint64_t size;
+    ftk_status rc;
+
+    FTK_TRY(ftk_file_size(ring->file, &size));
+    if (size >= sizeof(label))
+        FTK_TRY(ftk_file_read(ring->file, &label, sizeof(label), 0));
+    if (memcmp(label.magic, own.magic, sizeof(own.magic)) != 0 || label.data_inode != own.data_inode)
+        return FTK_FAIL(FTK_NOTFOUND, "%s does not belong to this database", ring->file->path);
+    if (memcmp(&label, &own, sizeof(own)) != 0)
+        return FTK_FAIL(FTK_VERSION,
+                        "%.100s is shared by kiln %u.%u.%u (layout %u), but this is kiln %u.%u.%u "
+                        "(layout %u): all its processes must use one release",
+                        db->path, label.release[0], label.release[1], label.release[2],
+                        label.layout, own.release[0], own.release[1], own.release[2], own.layout);
+    if (size < sizeof(struct ring_shared))
+        return FTK_FAIL(FTK_NOTFOUND, "%s is truncated", ring->file->path);
+out:
+    return rc;
+}
+
+static ftk_status
+file_open(struct ring *ring, const kiln_db *db)
+{
+    uint64_t random;
+
+    ftk_random_system(&random, sizeof(random));
+    *ring = (struct ring){
+        .path = db->path, .token = RING_TOKEN_MIN + (random >> 2), .writable = !db->read_only};
+    return ftk_file_open_in(db->dir, RING_FILE,
+                            FTK_OPEN_LOCKABLE | (ring->writable ? 0 : FTK_OPEN_READ_ONLY),
+                            &ring->file);
+}
+
+static ftk_status
+file_map(struct ring *ring, const kiln_db *db)
+{
+    return ftk_shared_map(db->dir, RING_FILE, ring->file, sizeof(*ring->shared), ring->writable,
+                          (void **)&ring->shared);
+}
+
+static bool
+others_are_attached(const struct ring *ring)
+{
+    return ftk_file_is_marked(ring->file, RING_TOKEN_MIN, INT64_MAX);
+}
+
+static void
+files_remove(const kiln_db *db)
+{
+    const struct ftk_error before = *ftk_error_last();
+
+    (void)ftk_dir_remove(db->dir, SPOOL_FILE);
+    (void)ftk_dir_remove(db->dir, RING_FILE);
+    ftk_error_set(&before);
+}
+
+static ftk_status
+locality_check(const kiln_db *db)
+{
+    const char *kind = ftk_dir_network_kind(db->dir);
+
+    if (kind == NULL)
+        return FTK_OK;
+    return FTK_FAIL(FTK_UNSUPPORTED,
+                    "%.150s is on a network file system (%s), so processes cannot share it",
+                    db->path, kind);
+}
+
+/* Its space is allocated, so that no store into the mapping meets a full disk. */
+ftk_status
+ring_create(struct ring *ring, kiln_db *db, uint64_t sequence, uint64_t lsn)
+{
+    struct ftk_file *file = NULL;
+    struct ring_shared *shared;
+    ftk_status rc;
+
+    FTK_TRY(locality_check(db));
+    files_remove(db);
+    FTK_TRY(ftk_file_open_in(db->dir, RING_FILE,
+                             FTK_OPEN_CREATE | FTK_OPEN_EXCLUSIVE | FTK_OPEN_PRIVATE, &file));
+    ftk_file_rights_take(file, db->data, FTK_RIGHTS_SAME);
+    FTK_TRY(ftk_file_allocate(file, 0, sizeof(*shared)));
+    FTK_TRY(file_open(ring, db));
+    FTK_TRY(file_map(ring, db));
+    shared = ring->shared;
+    shared->label = label_make(db);
+    ring_lsn_set(ring, sequence, lsn);
+    atomic_store(&shared->head, sequence);
+    atomic_store(&shared->published, sequence);
+    atomic_store(&shared->written, sequence);
+out:
+    if (rc != FTK_OK && file != NULL) {
+        ring_detach(ring);
+        files_remove(db);
+    }
+    ftk_file_close(file);
+    return rc;
+}
+
+ftk_status
+ring_inherit(struct ring *ring, kiln_db *db)
+{
+    ftk_status rc = file_open(ring, db);
+
+    if (rc != FTK_OK)
+        return rc;
+    rc = label_check(ring, db);
+    if (rc == FTK_VERSION && !others_are_attached(ring))
+        rc = FTK_NOTFOUND;
+    if (rc == FTK_OK)
+        rc = file_map(ring, db);
+    if (rc == FTK_OK &&
+        (!ring_has_others(ring) || atomic_load(&ring->shared->published) == RING_RETIRED))
+        rc = FTK_NOTFOUND;
+    if (rc == FTK_NOTFOUND) {
+        /* Guests of an unusable ring would not see the commits of this owner. */
+        if (ring->shared == NULL && others_are_attached(ring) &&
+            ftk_file_is_marked(db->data, SHARE_MARK, SHARE_MARK))
+            rc = ring_broken(ring);
+        else
+            ring_retire(ring, db);
+    }
+    if (rc != FTK_OK)
+        ring_detach(ring);
+    return rc;
+}
+
+ftk_status
+ring_admit(struct ring *ring)
+{
+    atomic_store(&ring->shared->admits, 1);
+    return ftk_file_mark(ring->file, ring->token, true);
+}
+
+ftk_status
+ring_attach(struct ring *ring, kiln_db *db)
+{
+    ftk_status rc;
+
+    FTK_TRY(file_open(ring, db));
+    if (!others_are_attached(ring))
+        FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "%s is not in use", ring->file->path));
+    FTK_TRY(locality_check(db));
+    FTK_TRY(label_check(ring, db));
+    FTK_TRY(file_map(ring, db));
+    FTK_TRY(ftk_file_mark(ring->file, ring->token, true));
+    if (atomic_load(&ring->shared->admits) != 1)
+        rc = FTK_FAIL(FTK_NOTFOUND, "%s is being removed", ring->file->path);
+out:
+    if (rc != FTK_OK)
+        ring_detach(ring);
+    return rc;
+}
+
+bool
+ring_has_others(struct ring *ring)
+{
+    atomic_store(&ring->shared->admits, 0);
+    if (!others_are_attached(ring))
+        return false;
+    atomic_store(&ring->shared->admits, 1);
+    return true;
+}
+
+void
+ring_retire(struct ring *ring, kiln_db *db)
+{
+    if (ring->shared != NULL) {
+        atomic_store(&ring->shared->admits, 0);
+        atomic_store(&ring->shared->published, RING_RETIRED);
+        ring_wake_all(ring);
+    }
+    files_remove(db);
+}
+
+void
+ring_detach(struct ring *ring)
+{
+    ftk_shared_unmap(ring->shared, sizeof(*ring->shared));
+    ftk_file_close(ring->file);
+    ring->shared = NULL;
+    ring->file = NULL;
+}
+
+bool
+ring_is_alive(const struct ring *ring, uint64_t token)
+{
+    return token == ring->token ||
+           (token >= RING_TOKEN_MIN && token <= INT64_MAX &&
+            ftk_file_is_marked(ring->file, token, token));
+}
+
+ftk_status
+ring_broken(const struct ring *ring)
+{
+    return FTK_FAIL(FTK_FAILED,
+                    "%.130s: " RING_FILE " was damaged or withdrawn; close the database in every "
+                    "process, and open it again",
+                    ring->path);
+}

@@ -1,0 +1,98 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/share/ring_format.h -- the layout of data.kdb.ring, which all sharing processes map.
+ *
+ * The file has meaning only while a process has it marked.  It is never synced, and only processes
+ * of one release use it together, so it is in the host's byte order and is not a stored format.
+ * Every later layout begins with the same ring_label.
+ */
+#ifndef ENGINE_RING_FORMAT_H
+#define ENGINE_RING_FORMAT_H
+
+#include <stdatomic.h>
+#include <stdint.h>
+
+#include "ftk/status.h"
+
+#define RING_MAGIC "kilnring"
+#define RING_RETIRED UINT64_MAX /* in `published`: the file is no longer in use */
+
+enum {
+    RING_LAYOUT = 1,
+    RING_ENTRIES = 8192,
+    RING_BYTES = 4 << 20,
+    RING_COMMIT_BYTES_MAX = 1 << 20,
+    RING_WAITERS = 1024, /* further waiters for the lock poll, and are not served in order */
+};
+
+struct ring_label {
+    char magic[8];
+    uint32_t release[3]; /* major, minor, patch */
+    uint32_t layout;
+    uint64_t data_inode;
+};
+
+enum ring_flags {
+    RING_DURABILITY = 3, /* a kiln_durability */
+    RING_GROWS = 4,      /* it adds data, so it may not use the reserve of a full disk */
+    RING_UPKEEP = 8,     /* a step of a task */
+    RING_TASKS = 16,     /* it may have created a task */
+    RING_LARGE = 32,     /* its operations are in the log, and a guest's first in the spool file */
+};
+
+/* One commit, at its sequence modulo RING_ENTRIES. */
+struct ring_entry {
+    _Alignas(64) _Atomic uint64_t checksum; /* of the sequence, the next four fields and the bytes */
+    _Atomic uint64_t generation;
+    _Atomic uint64_t offset; /* of its operations, modulo RING_BYTES; they do not wrap */
+    _Atomic uint32_t size;
+    _Atomic uint32_t flags;
+    _Atomic uint64_t lsn;       /* the end of its log record, set by the owner */
+    _Atomic uint64_t lsn_check; /* ties `lsn` to the sequence; 0: it is not in the log */
+};
+
+/* How a generation ended, at its number modulo RING_ENTRIES. */
+struct ring_verdict {
+    _Atomic uint64_t successor; /* the generation plus 1 */
+    _Atomic uint64_t first;     /* its commits from this sequence on were rejected */
+    _Atomic uint64_t status;
+};
+
+struct ring_shared {
+    struct ring_label label;
+    _Atomic uint32_t admits;         /* 1: a process may attach */
+    _Atomic uint32_t failed;         /* the owner refuses writes */
+    _Atomic uint64_t owner;          /* its token; 0: it has closed, or is still opening */
+    _Atomic uint64_t checkpoint;     /* the snapshot of the last one, */
+    _Atomic uint64_t checkpoint_lsn; /* and its LSN */
+
+    /* Sequences that the owner advances: durable <= written <= published <= head. */
+    _Alignas(64) _Atomic uint64_t published; /* readers see it */
+    _Atomic uint64_t written;                /* the log file has it too */
+    _Atomic uint64_t durable;                /* the device has it; updated only on request */
+    _Atomic uint64_t generation;
+
+    _Alignas(64) _Atomic uint32_t published_bell;
+    _Atomic uint32_t sleepers; /* a bit for each awaited sequence, modulo 32 */
+
+    /* Requests to the owner. */
+    _Alignas(64) _Atomic uint32_t work_bell;
+    _Atomic uint32_t host_sleeps;
+    _Atomic uint32_t checkpoint_wanted;
+    _Atomic uint64_t durable_wanted;
+
+    /* The writer lock: ring_lock.c.  Its holder advances `head`. */
+    _Alignas(64) _Atomic uint64_t holder;
+    _Atomic uint64_t head;
+    _Atomic uint64_t tickets;
+    _Atomic uint32_t lock_bell;
+    _Atomic uint32_t waiters_used; /* no later element of `waiters` has ever been used */
+    _Alignas(64) _Atomic uint64_t waiters[RING_WAITERS]; /* tickets; 0: free */
+
+    _Atomic char reason[FTK_ERROR_TEXT_MAX]; /* of the last verdict or of the failure */
+    struct ring_verdict verdicts[RING_ENTRIES];
+    struct ring_entry entries[RING_ENTRIES];
+    uint8_t bytes[RING_BYTES];
+};
+
+#endif

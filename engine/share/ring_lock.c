@@ -1,0 +1,209 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/share/ring_lock.c -- the writer lock of all processes.
+ *
+ * Only the compare-and-swap of `holder` excludes writers.  The tickets in `waiters` merely order
+ * them, so a waiter that dies or is stopped does no harm: it loses its place when it leaves a free
+ * lock untaken.  The lock of a dead holder is released by a waiter.  Nothing needs repair then,
+ * because a commit enters the ring with a single store.
+ */
+#include "engine/share/ring.h"
+#include "ftk/clock.h"
+#include "ftk/shared_map.h"
+
+enum {
+    NOWHERE = RING_WAITERS,
+    SPIN_NS = 50000, /* a short transaction ends sooner than a sleeping waiter would wake */
+    WATCHERS = 3,    /* so many waiters at the front look for dead processes often */
+};
+#define REST_NS (100 * RING_MS)
+#define TASK_STEP_NS (1000 * RING_MS) /* a waiter does not time out behind a step this short */
+
+struct waiter {
+    struct ring *ring;
+    uint64_t name; /* for `holder`: twice the token, plus 1 for a step of a task */
+    uint64_t ticket;
+    uint32_t place;
+};
+
+struct front {
+    uint32_t place; /* of the first waiter */
+    uint32_t ahead; /* the waiters with a lower ticket than the one asked about */
+    uint64_t ticket;
+};
+
+static uint32_t
+place_bit(uint32_t place)
+{
+    return UINT32_C(1) << place % 32;
+}
+
+static struct front
+front_find(struct ring_shared *shared, uint64_t ticket)
+{
+    const uint32_t used = atomic_load(&shared->waiters_used);
+    struct front front = {.place = NOWHERE};
+
+    for (uint32_t i = 0; i < used && i < RING_WAITERS; i++) {
+        const uint64_t other = atomic_load(&shared->waiters[i]);
+
+        if (other == 0)
+            continue;
+        front.ahead += other < ticket;
+        if (front.place == NOWHERE || other < front.ticket) {
+            front.place = i;
+            front.ticket = other;
+        }
+    }
+    return front;
+}
+
+static void
+front_wake(struct ring_shared *shared)
+{
+    const struct front front = front_find(shared, 0);
+
+    if (front.place != NOWHERE)
+        ftk_shared_wake(&shared->lock_bell, place_bit(front.place));
+}
+
+static bool
+word_swap(_Atomic uint64_t *word, uint64_t from, uint64_t to)
+{
+    return atomic_load(word) == from && atomic_compare_exchange_strong(word, &from, to);
+}
+
+/* Also after the waiter has lost its place; it keeps its ticket. */
+static void
+queue_join(struct waiter *waiter)
+{
+    struct ring_shared *shared = waiter->ring->shared;
+    uint32_t place = waiter->place, used;
+
+    if (place != NOWHERE && atomic_load(&shared->waiters[place]) == waiter->ticket)
+        return;
+    for (place = 0; place < RING_WAITERS; place++) {
+        if (word_swap(&shared->waiters[place], 0, waiter->ticket))
+            break;
+    }
+    waiter->place = place;
+    used = atomic_load(&shared->waiters_used);
+    while (place != NOWHERE && used <= place &&
+           !atomic_compare_exchange_weak(&shared->waiters_used, &used, place + 1))
+        continue;
+}
+
+static bool
+lock_try(const struct waiter *waiter, uint64_t until_ns)
+{
+    _Atomic uint64_t *holder = &waiter->ring->shared->holder;
+
+    while (!word_swap(holder, 0, waiter->name)) {
+        if (until_ns == 0 || ftk_clock_ns() >= until_ns)
+            return false;
+        ftk_cpu_relax();
+    }
+    return true;
+}
+
+static void
+dead_holder_release(struct ring *ring)
+{
+    const uint64_t holder = atomic_load(&ring->shared->holder);
+
+    if (holder != 0 && !ring_is_alive(ring, holder / 2) &&
+        word_swap(&ring->shared->holder, holder, 0))
+        front_wake(ring->shared);
+}
+
+/* Nobody has released the lock for a while. */
+static void
+stall_review(const struct waiter *waiter)
+{
+    struct ring_shared *shared = waiter->ring->shared;
+    const struct front front = front_find(shared, waiter->ticket);
+
+    if (atomic_load(&shared->holder) != 0)
+        dead_holder_release(waiter->ring);
+    else if (front.ahead > 0 && word_swap(&shared->waiters[front.place], front.ticket, 0))
+        front_wake(shared);
+}
+
+static ftk_status
+give_up(const struct waiter *waiter, uint32_t timeout_ms)
+{
+    dead_holder_release(waiter->ring);
+    if (lock_try(waiter, 0))
+        return FTK_OK;
+    if (timeout_ms == 0)
+        return FTK_FAIL(FTK_TIMEOUT, "another write transaction is active");
+    return FTK_FAIL(FTK_TIMEOUT, "timed out after %u ms waiting for the writer lock", timeout_ms);
+}
+
+static ftk_status
+queue_wait(struct waiter *waiter, kiln_db *db, uint32_t timeout_ms, const _Atomic bool *ending)
+{
+    struct ring_shared *shared = waiter->ring->shared;
+    const uint64_t since_ns = ftk_clock_ns();
+    ftk_status rc = FTK_OK;
+
+    for (uint64_t now_ns = since_ns; rc == FTK_OK;) {
+        uint64_t limit_ns = timeout_ms == UINT32_MAX ? UINT64_MAX : timeout_ms * RING_MS;
+        uint64_t wait_ns, slept_ns;
+        uint32_t bell, ahead;
+
+        queue_join(waiter);
+        bell = atomic_load(&shared->lock_bell);
+        ahead = front_find(shared, waiter->ticket).ahead;
+        if (ahead == 0 && lock_try(waiter, now_ns == since_ns ? now_ns + SPIN_NS : 0))
+            break;
+        if (ahead == 0 && atomic_load(&shared->holder) % 2 == 1 && limit_ns < TASK_STEP_NS)
+            limit_ns = TASK_STEP_NS;
+        if (now_ns - since_ns >= limit_ns)
+            return give_up(waiter, timeout_ms);
+        wait_ns = ahead < WATCHERS ? RING_POLL_NS : REST_NS;
+        if (wait_ns > limit_ns - (now_ns - since_ns))
+            wait_ns = limit_ns - (now_ns - since_ns);
+        ftk_shared_wait(&shared->lock_bell, bell, place_bit(waiter->place), wait_ns);
+        slept_ns = ftk_clock_ns() - now_ns;
+        now_ns += slept_ns;
+        if (slept_ns < RING_POLL_NS)
+            continue;
+        if (atomic_load(&shared->lock_bell) == bell)
+            stall_review(waiter);
+        if (ending == NULL)
+            rc = db_check_interrupted(db);
+        else if (*ending)
+            rc = FTK_ANSWER(FTK_CANCELED, "the database is being closed");
+    }
+    return rc;
+}
+
+ftk_status
+ring_lock(struct ring *ring, kiln_db *db, uint32_t timeout_ms, const _Atomic bool *ending)
+{
+    struct waiter waiter = {ring, 2 * ring->token + (ending != NULL), 0, NOWHERE};
+    struct ring_shared *shared = ring->shared;
+    uint64_t since_ns;
+    ftk_status rc;
+
+    FTK_ASSERT(ring->writable);
+    if (front_find(shared, 0).place == NOWHERE && lock_try(&waiter, 0))
+        return FTK_OK;
+    since_ns = ftk_clock_ns();
+    waiter.ticket = atomic_fetch_add(&shared->tickets, 1) + 1;
+    rc = queue_wait(&waiter, db, timeout_ms, ending);
+    if (waiter.place != NOWHERE)
+        (void)word_swap(&shared->waiters[waiter.place], waiter.ticket, 0);
+    if (rc != FTK_OK)
+        front_wake(shared);
+    ftk_stall_end(&db->stalls, FTK_STALL_WRITER, since_ns);
+    return rc;
+}
+
+void
+ring_unlock(struct ring *ring)
+{
+    atomic_store(&ring->shared->holder, 0);
+    front_wake(ring->shared);
+}

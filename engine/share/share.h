@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/share/share.h -- opens and closes a database that other processes may have open. */
+#ifndef ENGINE_SHARE_H
+#define ENGINE_SHARE_H
+
+#include "engine/txn/db_share.h"
+
+/* Open it as its owner; or, with KILN_SHARED, as a guest if others have it open.  It starts no
+ * monitor.  errors: those of kiln_open. */
+ftk_status share_open(const char *path, const kiln_options *options, kiln_db **db_out);
+/* As kiln_close, of either kind. */
+ftk_status share_close(kiln_db *db);
+
+#endif

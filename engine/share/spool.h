@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/share/spool.h -- the log records of a guest's transaction that is too large for the ring.
+ *
+ * The holder of the writer lock writes them to data.kdb.spool, and the owner reads them after the
+ * commit.  So the owner never holds a transaction open while it waits for a guest.  The next holder
+ * of the lock cannot begin before the owner is done with the file.
+ */
+#ifndef ENGINE_SPOOL_H
+#define ENGINE_SPOOL_H
+
+#include "engine/share/ring.h"
+
+/* What the commit has in the ring in place of its operations. */
+struct spool_label {
+    uint64_t seed; /* of the checksums */
+    uint64_t bytes;
+};
+
+struct spool {
+    struct ftk_file *file; /* NULL: none */
+    struct spool_label label;
+    uint64_t offset; /* of the next record to read */
+};
+
+/* The first call creates the file.  `db` gives the directory, and the permissions of data.kdb. */
+ftk_status spool_add(struct spool *spool, const kiln_db *db, struct ftk_span ops);
+/* errors: FTK_CONFLICT (the file is gone), FTK_CORRUPT, FTK_NOMEM, FTK_IO. */
+ftk_status spool_open(struct spool *spool, const kiln_db *db, struct ftk_span label);
+/* Read the next record into `buffer`, while offset < label.bytes.  errors: as spool_open. */
+ftk_status spool_next(struct spool *spool, struct ftk_buffer *buffer);
+void spool_close(struct spool *spool);
+void spool_remove(struct spool *spool, const kiln_db *db); /* and close it */
+
+#endif

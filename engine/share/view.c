@@ -1,0 +1,314 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/share/view.c -- a view applies the commits of all processes, from the ring or the log. */
+#include "engine/open/open.h"
+#include "engine/open/overlay.h"
+#include "engine/recovery/recovery.h"
+#include "engine/share/guest.h"
+#include "ftk/clock.h"
+#include "ftk/mem.h"
+
+enum { SKIP_BYTES = 8 << 20 }; /* of log that a newer checkpoint saves: then a new view is faster */
+
+static ftk_status
+stale(void)
+{
+    return FTK_ANSWER(FTK_CONFLICT, "the database changes faster than this process can follow it");
+}
+
+/* The writer lock is held, and nothing is pending. */
+static void
+sequence_set(struct view *view, uint64_t sequence)
+{
+    kiln_db *db = view->db;
+
+    txn_sequence_pass(db, sequence);
+    db->changed_id = sequence;
+    db_publish(db, &db->newest);
+    atomic_store(&view->applied, sequence);
+}
+
+/* ---- open and close ---- */
+
+/* The token is read first, so a later open for writing cannot be missed. */
+static ftk_status
+open_alone(struct view *view, struct overlay_options *options)
+{
+    kiln_db *db;
+    ftk_status rc;
+
+    options->alone = true;
+    FTK_TRY(guest_fence_read(view->guest, &view->fence));
+    FTK_TRY(overlay_open(options, &view->db));
+    db = view->db;
+    sequence_set(view, db->events.checkpoint_id + db->recovered_txns + (db->events.checkpoint_id == 0));
+out:
+    return rc;
+}
+
+/* The checkpoint may be ahead of `written`, because it does not update the ring. */
+static ftk_status
+open_attached(struct view *view, const struct overlay_options *options)
+{
+    struct ring *ring = &view->guest->ring;
+    uint64_t checkpoint = atomic_load(&ring->shared->checkpoint);
+    uint64_t start, written, sequence, lsn, next;
+    ftk_status rc = overlay_open(options, &view->db);
+
+    if (rc != FTK_OK)
+        return rc;
+    start = view->db->newest.lsn;
+    atomic_store(&view->generation, atomic_load(&ring->shared->generation));
+    sequence = written = atomic_load(&ring->shared->written);
+    while (ring_lsn(ring, sequence + 1, &next) && next <= start)
+        sequence++;
+    if (!ring_lsn(ring, written, &lsn))
+        return stale();
+    view->replayed_bytes = lsn > start ? lsn - start : 0;
+    rc = overlay_replay(view->db, start, lsn);
+    if (rc == FTK_CORRUPT && atomic_load(&ring->shared->checkpoint) != checkpoint)
+        return stale();
+    if (rc == FTK_OK)
+        sequence_set(view, sequence);
+    return rc;
+}
+
+ftk_status
+view_open(struct view *view, uint64_t births)
+{
+    struct overlay_options options = {
+        .handle = view->guest->handle, .sink = &view->sink, .births = births};
+    ftk_status rc = atomic_load(&view->guest->attached) ? open_attached(view, &options)
+                                                        : open_alone(view, &options);
+
+    view->built_ns = ftk_clock_ns();
+    view->noted.sequence = 0;
+    if (rc != FTK_OK)
+        view_close(view);
+    else if (atomic_load(&view->guest->attached))
+        view_publish(view);
+    return rc;
+}
+
+void
+view_close(struct view *view)
+{
+    while (view->pending != NULL) {
+        struct view_commit *commit = view->pending;
+
+        view->pending = commit->next;
+        ftk_free(commit);
+    }
+    FTK_ASSERT(view->spool.file == NULL);
+    recovery_stream_close(view->replay);
+    view->replay = NULL;
+    ftk_buffer_release(&view->ops);
+    db_free(view->db);
+    view->db = NULL;
+}
+
+/* ---- publishing ---- */
+
+/* A new owner may log a commit at another LSN, so a note is valid only under its owner. */
+static void
+position_note(struct view *view, uint64_t published)
+{
+    struct ring *ring = &view->guest->ring;
+    const uint64_t owner = atomic_load(&ring->shared->owner), applied = atomic_load(&view->applied);
+
+    if (owner != 0 && applied <= published && ring_lsn(ring, applied, &view->noted.lsn)) {
+        view->noted.sequence = applied;
+        view->noted.owner = owner;
+    }
+}
+
+void
+view_publish(struct view *view)
+{
+    struct ring *ring = &view->guest->ring;
+    const uint64_t published = atomic_load(&ring->shared->published);
+
+    if (published == RING_RETIRED ||
+        atomic_load(&ring->shared->generation) != atomic_load(&view->generation))
+        return;
+    ftk_mutex_lock(&view->mutex);
+    while (view->pending != NULL && view->pending->snapshot.sequence <= published) {
+        struct view_commit *commit = view->pending;
+
+        view->pending = commit->next;
+        db_publish(view->db, &commit->snapshot);
+        ftk_free(commit);
+    }
+    position_note(view, published);
+    ftk_mutex_unlock(&view->mutex);
+}
+
+/* Move on to the ring's generation, unless the view may have applied a rejected commit. */
+static ftk_status
+generation_follow(struct view *view)
+{
+    struct ring *ring = &view->guest->ring;
+    const uint64_t generation = atomic_load(&ring->shared->generation);
+
+    while (atomic_load(&view->generation) != generation) {
+        /* A writer's own commit is in the ring before it counts in `applied`. */
+        if (atomic_load(&view->writing) ||
+            atomic_load(&view->applied) >= ring_first_rejected(ring, atomic_load(&view->generation)))
+            return stale();
+        atomic_fetch_add(&view->generation, 1);
+    }
+    return FTK_OK;
+}
+
+/* ---- the ring ---- */
+
+/* errors: FTK_NOTFOUND (only the log can have it), FTK_CONFLICT, FTK_NOMEM. */
+static ftk_status
+commit_read(struct view *view, uint64_t sequence, struct ring_commit *commit_out)
+{
+    struct ring *ring = &view->guest->ring;
+    const uint64_t generation = atomic_load(&view->generation);
+    ftk_status rc = ring_read(ring, sequence, &view->ops, commit_out);
+
+    if (rc != FTK_OK)
+        return rc;
+    if (commit_out->generation > generation)
+        return stale();
+    if (commit_out->generation < generation) {
+        const uint64_t first = ring_first_rejected(ring, commit_out->generation);
+
+        if (first == 0)
+            return FTK_NOTFOUND;
+        if (sequence >= first)
+            *commit_out = (struct ring_commit){.flags = RING_UPKEEP};
+    }
+    return commit_out->flags & RING_LARGE ? FTK_NOTFOUND : FTK_OK;
+}
+
+/*
+ * Apply the commits up to `end` in one transaction, as far as the ring has them.  The writer lock
+ * is held, and this releases it.  If they are all published, leaves may change in place.
+ */
+static ftk_status
+ring_apply(struct view *view, struct ring_commit commit, uint64_t end, bool published)
+{
+    kiln_db *db = view->db;
+    uint64_t sequence = db->newest.sequence;
+    bool upkeep = true;
+    kiln_txn *txn;
+    ftk_status rc = txn_begin_unlogged_locked(db, &txn);
+
+    if (rc != FTK_OK)
+        return rc;
+    if (published && db_published_id(db) == db->newest.id)
+        window_begin(txn, true);
+    if (view->replay == NULL)
+        FTK_TRY(recovery_stream_open(db, &view->replay));
+    do {
+        FTK_TRY(recovery_stream_apply(view->replay, txn, commit.ops, ++sequence, true));
+        upkeep = upkeep && (commit.flags & RING_UPKEEP);
+    } while (sequence < end && commit_read(view, sequence + 1, &commit) == FTK_OK);
+    FTK_TRY(recovery_stream_flush(view->replay));
+    db->upkeep = upkeep;
+    txn->snapshot.sequence = sequence;
+    return txn_commit(txn);
+out:
+    if (view->replay != NULL)
+        recovery_stream_forget(view->replay);
+    txn_abort(txn);
+    return rc;
+}
+
+/* ---- the log ---- */
+
+static bool
+position_find(struct view *view, uint64_t sequence, uint64_t *lsn_out)
+{
+    struct ring *ring = &view->guest->ring;
+    bool noted;
+
+    if (ring_lsn(ring, sequence, lsn_out))
+        return true;
+    ftk_mutex_lock(&view->mutex);
+    noted = view->noted.sequence == sequence &&
+            view->noted.owner == atomic_load(&ring->shared->owner);
+    *lsn_out = view->noted.lsn;
+    ftk_mutex_unlock(&view->mutex);
+    return noted;
+}
+
+/* The writer lock is held.  Apply all commits that the log file has. */
+static ftk_status
+log_apply(struct view *view)
+{
+    struct ring *ring = &view->guest->ring;
+    const uint64_t written = atomic_load(&ring->shared->written);
+    const uint64_t applied = view->db->newest.sequence;
+    uint64_t start, end;
+
+    if (written <= applied)
+        return FTK_WOULDBLOCK;
+    view_publish(view);
+    if (atomic_load(&ring->shared->generation) != atomic_load(&view->generation) ||
+        !ring_lsn(ring, written, &end) || !position_find(view, applied, &start) ||
+        db_published_id(view->db) != view->db->newest.id ||
+        atomic_load(&ring->shared->checkpoint_lsn) > start + SKIP_BYTES ||
+        overlay_replay(view->db, start, end) != FTK_OK)
+        return stale();
+    sequence_set(view, written);
+    return FTK_OK;
+}
+
+/* ---- catching up ---- */
+
+static ftk_status
+step(struct view *view, uint64_t end, uint64_t published, uint64_t *awaited_out)
+{
+    kiln_db *db = view->db;
+    struct ring_commit commit;
+    ftk_status rc = db_writer_lock_inside(db);
+
+    if (rc != FTK_OK)
+        return rc;
+    *awaited_out = db->newest.sequence + 1;
+    if (db->newest.sequence < end)
+        rc = commit_read(view, db->newest.sequence + 1, &commit);
+    if (rc == FTK_OK && db->newest.sequence < end) {
+        rc = ring_apply(view, commit, end, end <= published);
+        if (rc != FTK_CORRUPT)
+            return rc;
+        *awaited_out = end; /* the owner rejects a malformed commit */
+        return end <= published ? stale() : FTK_WOULDBLOCK;
+    }
+    if (rc == FTK_NOTFOUND)
+        rc = log_apply(view);
+    db_writer_unlock(db);
+    return rc;
+}
+
+ftk_status
+view_advance(struct view *view, uint64_t target, bool writes, uint64_t *awaited_out)
+{
+    struct ring_shared *shared = view->guest->ring.shared;
+    ftk_status rc = FTK_OK;
+
+    while (rc == FTK_OK) {
+        const uint64_t published = atomic_load(&shared->published);
+
+        if (published > atomic_load(&shared->head) || target > atomic_load(&shared->head))
+            return ring_broken(&view->guest->ring);
+        if (atomic_load(&view->db->failed) != FTK_OK)
+            return stale();
+        FTK_TRY(generation_follow(view));
+        view_publish(view);
+        *awaited_out = atomic_load(&view->applied);
+        if (db_published_sequence(view->db) >= target || (writes && *awaited_out >= target))
+            break;
+        if (*awaited_out >= target) { /* it has no snapshot between the target and `published` */
+            view_publish(view);
+            return db_published_sequence(view->db) >= target ? FTK_OK : FTK_WOULDBLOCK;
+        }
+        rc = step(view, writes || target > published ? target : published, published, awaited_out);
+    }
+out:
+    return rc;
+}

@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/txn/db_share.h -- calls from the engine up to engine/share.
+ *
+ * An owner that shares its database has a *host* (db->host).  The handle of a *guest* (db->guest)
+ * has no storage: its transactions belong to other databases, whose `handle` points to it.
+ */
+#ifndef ENGINE_DB_SHARE_H
+#define ENGINE_DB_SHARE_H
+
+#include "engine/txn/db_state.h"
+
+#define RING_FILE "data.kdb.ring"
+#define SPOOL_FILE "data.kdb.spool"
+
+/* Guests set this mark on data.kdb.  Earlier releases take it for a reader of a later checkpoint,
+ * and so refuse to open for writing.  On the file "lock" it says that the holder will share. */
+#define SHARE_MARK ((uint64_t)INT64_MAX)
+
+struct db_host_ops {
+    /* The steps of an open.  `find` looks for the guests of an earlier owner, `match` compares
+     * their commits with the log before it is replayed, and `begin` starts to serve them. */
+    ftk_status (*find)(kiln_db *db);
+    ftk_status (*match)(kiln_db *db);
+    ftk_status (*begin)(kiln_db *db);
+    /* Start to share an open database, unless it is shared.  The caller holds no lock. */
+    ftk_status (*invite)(kiln_db *db);
+
+    /* `ending` is NULL for a thread of the program; else see db_writer_lock_background. */
+    ftk_status (*begin_write)(kiln_db *db, kiln_durability durability, uint32_t timeout_ms,
+                              const _Atomic bool *ending, kiln_txn **txn_out);
+    /* Before and after the commit record is appended to the log. */
+    ftk_status (*announce)(kiln_txn *txn);
+    void (*logged)(kiln_txn *txn, ftk_status status, uint64_t lsn_end);
+    /* While readers wait for the snapshot, and afterwards.  Both run under publish_mutex. */
+    void (*publishing)(kiln_db *db, const struct db_snapshot *snapshot);
+    void (*published)(kiln_db *db, const struct db_snapshot *snapshot);
+    void (*failed)(kiln_db *db);
+    /* A checkpoint is durable.  Returns false if the log before it must stay for now. */
+    bool (*checkpointed)(kiln_db *db);
+
+    /* The steps of a close; each does nothing without a host.  Between `pause` and `resume` it has
+     * no transaction open.  `leave` follows `pause`, and returns true if guests remain. */
+    void (*pause)(kiln_db *db);
+    void (*resume)(kiln_db *db);
+    bool (*leave)(kiln_db *db);
+    void (*end)(kiln_db *db);
+};
+extern const struct db_host_ops db_host;
+
+struct db_guest_ops {
+    /* Get the database that has every commit which has returned in any process.  It stays open
+     * until `leave`, or while it has a transaction.  errors: FTK_WOULDBLOCK (only with `nowait`),
+     * and those of an open. */
+    ftk_status (*enter)(kiln_db *handle, bool nowait, kiln_db **db_out);
+    void (*leave)(kiln_db *db);
+    ftk_status (*begin_write)(kiln_db *handle, kiln_durability durability, uint32_t timeout_ms,
+                              kiln_txn **txn_out);
+};
+extern const struct db_guest_ops db_guest;
+
+static inline bool
+db_has_host(const kiln_db *db)
+{
+    return FTK_UNLIKELY(db->host != NULL);
+}
+
+#endif

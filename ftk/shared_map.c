@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* ftk/shared_map.c -- see ftk/shared_map.h. */
+#include "ftk/shared_map.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <linux/futex.h>
+#include <sys/mman.h>
+#include <sys/syscall.h>
+#include <sys/vfs.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "ftk/disk_internal.h"
+
+ftk_status
+ftk_shared_map(const struct ftk_dir *dir, const char *name, const struct ftk_file *file,
+               size_t bytes, bool writable, void **memory_out)
+{
+    struct ftk_file *again = NULL;
+    void *memory;
+    ftk_status rc;
+
+    FTK_ASSERT(dir->disk == ftk_disk_native());
+    FTK_TRY(ftk_file_open_in(dir, name, writable ? 0 : FTK_OPEN_READ_ONLY, &again));
+    if (!ftk_identity_same(&again->identity, &file->identity))
+        FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "%s was replaced", file->path));
+    memory = mmap(NULL, bytes, writable ? PROT_READ | PROT_WRITE : PROT_READ, MAP_SHARED,
+                  ftk__native_file(again)->fd, 0);
+    if (memory == MAP_FAILED)
+        FTK_TRY(FTK_FAIL_OS(errno == ENOMEM ? FTK_NOMEM : FTK_UNSUPPORTED, errno,
+                            "cannot map %s: %s", file->path, ftk__errno_text(errno)));
+    (void)madvise(memory, bytes, MADV_RANDOM); /* a fault would read megabytes ahead */
+    *memory_out = memory;
+out:
+    ftk_file_close(again);
+    return rc;
+}
+
+void
+ftk_shared_unmap(void *memory, size_t bytes)
+{
+    if (memory != NULL)
+        (void)munmap(memory, bytes);
+}
+
+void
+ftk_shared_wait(_Atomic uint32_t *word, uint32_t seen, uint32_t mask, uint64_t wait_ns)
+{
+    struct timespec until;
+
+    (void)clock_gettime(CLOCK_MONOTONIC, &until);
+    wait_ns += (uint64_t)until.tv_nsec;
+    until.tv_sec += (time_t)(wait_ns / 1000000000);
+    until.tv_nsec = (long)(wait_ns % 1000000000);
+    (void)syscall(SYS_futex, word, FUTEX_WAIT_BITSET, seen, &until, NULL, mask);
+}
+
+void
+ftk_shared_wake(_Atomic uint32_t *word, uint32_t mask)
+{
+    atomic_fetch_add(word, 1);
+    (void)syscall(SYS_futex, word, FUTEX_WAKE_BITSET, INT_MAX, NULL, NULL, mask);
+}
+
+const char *
+ftk_dir_network_kind(const struct ftk_dir *dir)
+{
+    static const struct {
+        uint32_t magic;
+        const char *name;
+    } kinds[] = {{0x6969, "NFS"},       {0x517b, "SMB"},       {0xfe534d42, "SMB"},
+                 {0xff534d42, "SMB"},   {0x01021997, "9P"},    {0x00c36400, "Ceph"},
+                 {0x5346414f, "AFS"},   {0x6b414653, "AFS"},   {0x73757245, "Coda"},
+                 {0x0bd00bd0, "Lustre"}, {0x47504653, "GPFS"}, {0x01161970, "GFS2"},
+                 {0x7461636f, "OCFS2"}};
+    struct statfs about;
+
+    FTK_ASSERT(dir->disk == ftk_disk_native());
+    if (fstatfs(((const struct native_dir *)dir)->fd, &about) != 0)
+        return NULL;
+    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+        if ((uint32_t)about.f_type == kinds[i].magic)
+            return kinds[i].name;
+    }
+    return NULL;
+}

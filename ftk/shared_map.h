@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* ftk/shared_map.h -- a file of the native disk that processes map, and wait on with futexes. */
+#ifndef FTK_SHARED_MAP_H
+#define FTK_SHARED_MAP_H
+
+#include <stdatomic.h>
+
+#include "ftk/disk.h"
+
+/*
+ * Map the first `bytes` of `file`, which has this name in `dir`.  The mapping uses its own open of
+ * the file.  Otherwise a forked child's copy would keep the marks of `file` after this process died.
+ * errors: FTK_NOTFOUND (the name now stands for another file), FTK_NOMEM, and those of an open.
+ */
+ftk_status ftk_shared_map(const struct ftk_dir *dir, const char *name, const struct ftk_file *file,
+                          size_t bytes, bool writable, void **memory_out);
+void ftk_shared_unmap(void *memory, size_t bytes); /* NULL is fine */
+
+/* Sleep while *word is `seen`, until a wake whose mask overlaps this one.  It may return early. */
+void ftk_shared_wait(_Atomic uint32_t *word, uint32_t seen, uint32_t mask, uint64_t wait_ns);
+/* Change the word, and wake those waiters in all processes. */
+void ftk_shared_wake(_Atomic uint32_t *word, uint32_t mask);
+
+/* The name of the directory's network file system, or NULL if it is local.  Other hosts do not see
+ * this host's mappings. */
+const char *ftk_dir_network_kind(const struct ftk_dir *dir);
+
+#endif

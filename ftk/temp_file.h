@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* ftk/temp_file.h -- files without a name, which disappear when they are closed. */
+#ifndef FTK_TEMP_FILE_H
+#define FTK_TEMP_FILE_H
+
+#include "ftk/disk.h"
+
+const char *ftk_temp_dir(void); /* $TMPDIR, or /var/tmp */
+/* `path` is relative to `parent`, which may be NULL.  Only this user can open the file. */
+ftk_status ftk_temp_file_open(const struct ftk_dir *parent, const char *path,
+                              struct ftk_file **file_out);
+
+#endif

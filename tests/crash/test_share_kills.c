@@ -1,0 +1,374 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tests/crash/test_share_kills.c -- processes transfer money while they are killed and stopped.
+ *
+ * Each transfer increments a counter, and stores its author under the new count.  The balances are
+ * a function of the count.  So a history is strictly serializable if every transaction reads the
+ * balances of its count, no count is committed twice, and no transaction reads a lower count than
+ * one that had ended before it began.  The processes record what they were told in shared memory.
+ */
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "ftk/bytes.h"
+#include "ftk/clock.h"
+#include "kiln.h"
+#include "kiln_monitor.h"
+#include "tests/support/test.h"
+
+enum {
+    WRITERS = 8,
+    READERS = 2, /* the first is never killed, so the ring and its lazy commits always survive */
+    PROCESSES = WRITERS + READERS,
+    ACCOUNTS = 8,
+    COUNTS_MAX = 1 << 22,
+    LARGE_BYTES = 1300 << 10, /* more than one log record */
+    PATIENCE_MS = 120000,
+};
+
+struct history {
+    _Atomic uint64_t ended;   /* the highest count that a finished transaction has seen */
+    _Atomic uint64_t authors; /* each attempt gets a number */
+    _Atomic uint64_t refused_count;
+    _Atomic uint32_t opened; /* the first reader has */
+    _Atomic bool stop;
+    _Atomic uint64_t acknowledged[COUNTS_MAX]; /* by count: the author */
+    _Atomic uint64_t refused[COUNTS_MAX];      /* authors whose commit returned an error */
+};
+
+struct process {
+    kiln_db *db;
+    kiln_coll bank;
+    struct ftk_random random;
+    uint64_t count; /* up to which `balances` are computed */
+    int64_t balances[ACCOUNTS];
+};
+
+static struct history *history;
+static const char *path;
+
+#define INSIST(x) ((x) ? (void)0 : fail(#x, __LINE__))
+#define MUST(call) INSIST((call) == KILN_OK)
+
+static void
+fail(const char *what, int line)
+{
+    (void)fprintf(stderr, "process %d, line %d: %s: %s\n", (int)getpid(), line, what,
+                  kiln_error_last()->text);
+    _exit(1);
+}
+
+/* ---- the bank ---- */
+
+static unsigned
+account_of(uint64_t count, unsigned side)
+{
+    return (unsigned)(ftk_random_at(side, count) % ACCOUNTS);
+}
+
+static void
+model_advance(struct process *p, uint64_t count)
+{
+    INSIST(count >= p->count);
+    while (p->count < count) {
+        p->count++;
+        p->balances[account_of(p->count, 0)] -= (int64_t)(p->count % 100);
+        p->balances[account_of(p->count, 1)] += (int64_t)(p->count % 100);
+    }
+}
+
+static uint64_t
+number_get(const struct process *p, kiln_txn *txn, char kind, uint64_t index)
+{
+    uint8_t key[9] = {(uint8_t)kind};
+    kiln_slice value;
+    kiln_status status;
+
+    ftk_put_be64(key + 1, index);
+    status = kiln_get(txn, p->bank, key, sizeof(key), &value);
+    if (status == KILN_NOTFOUND)
+        return 0;
+    INSIST(status == KILN_OK && value.size >= 8);
+    return ftk_get_le64(value.data);
+}
+
+static void
+number_put(const struct process *p, kiln_txn *txn, char kind, uint64_t index, uint64_t number)
+{
+    static uint8_t value[LARGE_BYTES];
+    uint8_t key[9] = {(uint8_t)kind};
+    size_t size = kind == 'l' ? LARGE_BYTES : kind == 'm' ? 200 << 10 : 8;
+
+    ftk_put_be64(key + 1, index);
+    ftk_put_le64(value, number);
+    MUST(kiln_put(txn, p->bank, key, sizeof(key), value, size, 0));
+}
+
+static uint64_t
+state_check(struct process *p, kiln_txn *txn, uint64_t ended)
+{
+    const uint64_t count = number_get(p, txn, 'c', 0);
+    struct process model;
+
+    INSIST(count >= ended && count + 1 < COUNTS_MAX);
+    model_advance(p, ended > p->count ? ended : p->count);
+    model = *p;
+    model_advance(&model, count);
+    for (unsigned i = 0; i < ACCOUNTS; i++)
+        INSIST((int64_t)number_get(p, txn, 'a', i) == model.balances[i]);
+    return count;
+}
+
+static void
+ended_raise(uint64_t count)
+{
+    uint64_t before = atomic_load(&history->ended);
+
+    while (before < count && !atomic_compare_exchange_weak(&history->ended, &before, count))
+        continue;
+}
+
+static void
+transfer(struct process *p)
+{
+    const uint64_t ended = atomic_load(&history->ended), draw = ftk_random_below(&p->random, 400);
+    const uint64_t author = atomic_fetch_add(&history->authors, 1) + 1;
+    kiln_txn_options options = KILN_TXN_OPTIONS_INIT;
+    uint64_t count;
+    kiln_status status;
+    kiln_txn *txn;
+
+    options.kind = KILN_WRITE;
+    options.durability = (kiln_durability)(1 + ftk_random_below(&p->random, 3));
+    MUST(kiln_txn_begin_with(p->db, &options, &txn));
+    count = state_check(p, txn, ended) + 1;
+    if (draw % 8 == 0) {
+        MUST(kiln_savepoint(txn));
+        number_put(p, txn, draw == 0 ? 'l' : 'a', 0, 12345);
+        MUST(kiln_savepoint_rollback(txn));
+    }
+    for (unsigned side = 0; side < 2; side++) {
+        const unsigned account = account_of(count, side);
+        const uint64_t balance = number_get(p, txn, 'a', account);
+
+        number_put(p, txn, 'a', account, side == 0 ? balance - count % 100 : balance + count % 100);
+    }
+    number_put(p, txn, 'c', 0, count);
+    number_put(p, txn, 'j', count, author);
+    if (draw < 12)
+        number_put(p, txn, draw < 4 ? 'l' : 'm', 0, count);
+    if (draw % 50 == 1) {
+        kiln_txn_abort(txn);
+        return;
+    }
+    status = kiln_txn_commit(txn);
+    if (status == KILN_CONFLICT) { /* the owner has died while it logged a large transaction */
+        atomic_store(&history->refused[atomic_fetch_add(&history->refused_count, 1)], author);
+        return;
+    }
+    MUST(status);
+    INSIST(atomic_exchange(&history->acknowledged[count], author) == 0);
+    ended_raise(count);
+}
+
+/* A reader keeps its snapshot across other transactions, and is then renewed with its cursor. */
+static void
+audit(struct process *p, bool writes)
+{
+    uint64_t ended = atomic_load(&history->ended), count;
+    kiln_cursor *cursor;
+    kiln_txn *txn;
+
+    MUST(kiln_txn_begin(p->db, KILN_READ, &txn));
+    count = state_check(p, txn, ended);
+    ended_raise(count);
+    MUST(kiln_cursor_open(txn, p->bank, 0, &cursor));
+    MUST(kiln_cursor_first(cursor));
+    if (writes)
+        transfer(p);
+    usleep((useconds_t)ftk_random_below(&p->random, writes ? 500 : 20000));
+    INSIST(number_get(p, txn, 'c', 0) == count);
+    ended = atomic_load(&history->ended);
+    MUST(kiln_txn_renew(txn));
+    MUST(kiln_cursor_next(cursor));
+    ended_raise(state_check(p, txn, ended));
+    kiln_txn_abort(txn);
+}
+
+static void
+process_open(struct process *p, uint32_t flags)
+{
+    kiln_options options = KILN_OPTIONS_INIT;
+    kiln_txn *txn;
+
+    options.flags = KILN_SHARED | KILN_NO_WARM | flags;
+    options.cache_bytes = 8 << 20;
+    options.checkpoint_ms = 300;
+    options.rfl_segment_bytes = 4 << 20;
+    options.wait_ms = PATIENCE_MS;
+    MUST(kiln_open(path, &options, &p->db));
+    MUST(kiln_txn_begin(p->db, flags & KILN_CREATE ? KILN_WRITE : KILN_READ, &txn));
+    MUST(kiln_coll_open(txn, "bank", flags & KILN_CREATE ? KILN_COLL_CREATE : 0, &p->bank));
+    for (unsigned i = 0; i < ACCOUNTS && (flags & KILN_CREATE); i++)
+        number_put(p, txn, 'a', i, 0);
+    MUST(kiln_txn_commit(txn));
+}
+
+static pid_t
+process_start(unsigned number, uint64_t seed)
+{
+    const bool writes = number < WRITERS;
+    struct process p = {0};
+    pid_t child = fork();
+
+    if (child != 0)
+        return child;
+    (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+    ftk_random_seed(&p.random, seed);
+    process_open(&p, writes ? 0 : KILN_OPEN_READONLY);
+    if (number == WRITERS)
+        atomic_store(&history->opened, 1);
+    while (!atomic_load(&history->stop)) {
+        if (number != WRITERS && ftk_random_below(&p.random, 200) == 0) {
+            MUST(kiln_close(p.db));
+            process_open(&p, writes ? 0 : KILN_OPEN_READONLY);
+        }
+        if (writes && ftk_random_below(&p.random, 4) != 0)
+            transfer(&p);
+        else
+            audit(&p, writes);
+    }
+    MUST(kiln_close(p.db));
+    _exit(0);
+}
+
+/* ---- the supervisor ---- */
+
+static bool
+all_are_running(const pid_t children[PROCESSES])
+{
+    for (unsigned i = 0; i < PROCESSES; i++) {
+        if (waitpid(children[i], NULL, WNOHANG) != 0)
+            return false;
+    }
+    return true;
+}
+
+static bool
+progress_await(const pid_t children[PROCESSES], uint64_t commits)
+{
+    const uint64_t wanted = atomic_load(&history->ended) + commits;
+
+    for (unsigned ms = 0; ms < PATIENCE_MS && all_are_running(children); ms++) {
+        if (atomic_load(&history->ended) >= wanted && atomic_load(&history->opened) != 0)
+            return true;
+        usleep(1000);
+    }
+    return false;
+}
+
+static unsigned
+victim_choose(const pid_t children[PROCESSES], struct ftk_random *random, uint64_t *owners_inout)
+{
+    kiln_report report = {.size = sizeof(report)};
+    unsigned victim = (unsigned)ftk_random_below(random, PROCESSES - 1);
+
+    if (ftk_random_below(random, 2) == 0 && kiln_report_read(path, &report, NULL) == KILN_OK) {
+        for (unsigned i = 0; i < WRITERS; i++) {
+            if (children[i] == (pid_t)report.pid) {
+                ++*owners_inout;
+                return i;
+            }
+        }
+    }
+    return victim < WRITERS ? victim : victim + 1;
+}
+
+static void
+history_check(void)
+{
+    struct process p = {0};
+    uint64_t count;
+    kiln_txn *txn;
+
+    process_open(&p, 0);
+    REQUIRE_OK(kiln_txn_begin(p.db, KILN_READ, &txn));
+    count = state_check(&p, txn, atomic_load(&history->ended));
+    for (uint64_t i = 1; i <= count; i++) {
+        const uint64_t author = number_get(&p, txn, 'j', i), told = history->acknowledged[i];
+
+        REQUIRE(author != 0 && (told == 0 || told == author));
+        for (uint64_t k = 0; k < history->refused_count; k++)
+            REQUIRE(history->refused[k] != author);
+    }
+    kiln_txn_abort(txn);
+    CHECK_OK(kiln_check(p.db, NULL));
+    CHECK_OK(kiln_close(p.db));
+}
+
+static void
+transfers_survive_kills_and_stops(void)
+{
+    const uint64_t rounds = test_rounds(100);
+    struct ftk_random random = test_random();
+    struct process first = {0};
+    pid_t children[PROCESSES];
+    uint64_t owners = 0;
+    bool healthy = true;
+
+    history = mmap(NULL, sizeof(*history), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    REQUIRE(history != MAP_FAILED);
+    path = test_path("db");
+    process_open(&first, KILN_CREATE);
+    REQUIRE_OK(kiln_close(first.db));
+    (void)fflush(NULL);
+    for (unsigned i = 0; i < PROCESSES; i++)
+        children[i] = process_start(i, ftk_random_next(&random));
+    healthy = progress_await(children, 300);
+    for (uint64_t round = 0; round < rounds && healthy; round++) {
+        const unsigned victim = victim_choose(children, &random, &owners);
+        const bool stops = ftk_random_below(&random, 3) == 0;
+
+        if (stops) {
+            CHECK_EQ(kill(children[victim], SIGSTOP), 0);
+            usleep((useconds_t)ftk_random_below(&random, 150000));
+        }
+        if (stops && ftk_random_below(&random, 2) == 0) {
+            CHECK_EQ(kill(children[victim], SIGCONT), 0);
+        } else {
+            int status;
+
+            CHECK_EQ(kill(children[victim], SIGKILL), 0);
+            CHECK(waitpid(children[victim], &status, 0) > 0 && WIFSIGNALED(status) &&
+                  WTERMSIG(status) == SIGKILL);
+            children[victim] = process_start(victim, ftk_random_next(&random));
+        }
+        if (ftk_random_below(&random, 4) == 0) /* the next blow may hit a takeover */
+            usleep((useconds_t)ftk_random_below(&random, 30000));
+        else
+            healthy = progress_await(children, 1 + ftk_random_below(&random, 60));
+    }
+    CHECK(healthy && progress_await(children, 10));
+    atomic_store(&history->stop, true);
+    for (unsigned i = 0; i < PROCESSES; i++) {
+        int status = 1;
+
+        if (!healthy && waitpid(children[i], &status, WNOHANG) == 0)
+            (void)kill(children[i], SIGKILL);
+        CHECK(waitpid(children[i], &status, 0) > 0 && status == 0);
+    }
+    printf("%llu kills and stops, %llu of the owner; %llu commits, %llu refused\n",
+           (unsigned long long)rounds, (unsigned long long)owners,
+           (unsigned long long)history->ended, (unsigned long long)history->refused_count);
+    history_check();
+    CHECK_EQ(munmap(history, sizeof(*history)), 0);
+}
+
+TEST_MAIN("share_kills", TEST(transfers_survive_kills_and_stops))
