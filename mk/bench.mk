@@ -66,6 +66,21 @@ bench-client: $(CLIENTBENCH)
 	@directory=$$(mktemp -d '$(abspath $(BUILD))/clientbench.XXXXXX') || exit; \
 	'$(CLIENTBENCH)' "$$directory" $(BENCH_ARGS); rc=$$?; rm -rf "$$directory"; exit $$rc
 
+# Several processes on one database, beside SQLite and LMDB: tests/bench/sharing/README.md.
+SHAREBENCH := $(BUILD)/tests/bench/sharing/sharebench
+$(SHAREBENCH): $(call obj,$(wildcard tests/bench/sharing/*.c)) $(BUILD)/lib/libkiln.so
+	@mkdir -p $(@D)
+	$(call say,LD,$@)
+	$(Q)$(CC) -o $@ $(filter %.o,$^) $(LDFLAGS_ALL) -L$(BUILD)/lib -Wl,-rpath,'$(abspath $(BUILD))/lib' -lkiln -lsqlite3 -llmdb
+build-tests: $(SHAREBENCH)
+.PHONY: bench-sharing
+bench-sharing:
+	@$(MAKE) --no-print-directory deps
+	@sh mk/deps.sh liblmdb-dev
+	@$(MAKE) --no-print-directory $(PAR) $(SHAREBENCH)
+	@directory=$$(mktemp -d '$(abspath $(BUILD))/sharebench.XXXXXX') || exit; \
+	'$(SHAREBENCH)' "$$directory" $(BENCH_ARGS); rc=$$?; rm -rf "$$directory"; exit $$rc
+
 # Three kilnd beside three etcd and three Redis: tests/bench/cluster/README.md.
 CLUSTERBENCH_LOAD := $(BUILD)/tests/bench/cluster/clusterbench_load
 build-tests: $(CLUSTERBENCH_LOAD)

@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tests/bench/sharing/sharebench_engines.c -- kiln, SQLite and LMDB, with the settings of peers. */
+#include <lmdb.h>
+#include <sqlite3.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "tests/bench/sharing/sharebench.h"
+
+void
+bench_check(int status, const char *call)
+{
+    if (status == 0)
+        return;
+    (void)fprintf(stderr, "sharebench: %s returned %d (kiln's last error: %s)\n", call, status,
+                  kiln_error_last()->text);
+    _exit(1);
+}
+
+/* ---- kiln ---- */
+
+uint32_t bench_flags = KILN_SHARED;
+kiln_db *bench_db;
+kiln_coll bench_coll;
+static kiln_txn *kiln_writer;
+
+static void
+open_kiln(const char *path, bool durable)
+{
+    kiln_options options = KILN_OPTIONS_INIT;
+
+    options.flags = KILN_CREATE | bench_flags;
+    options.durability = durable ? KILN_FULL : KILN_OS;
+    options.cache_bytes = CACHE_BYTES;
+    MUST(kiln_open(path, &options, &bench_db));
+}
+
+static void
+begin_kiln(void)
+{
+    MUST(kiln_txn_begin(bench_db, KILN_WRITE, &kiln_writer));
+    if (bench_coll == 0)
+        MUST(kiln_coll_open(kiln_writer, "t", KILN_COLL_CREATE, &bench_coll));
+}
+
+static void
+put_kiln(const uint8_t *key, const uint8_t *value)
+{
+    MUST(kiln_put(kiln_writer, bench_coll, key, KEY_BYTES, value, VALUE_BYTES, 0));
+}
+
+static void
+commit_kiln(void)
+{
+    MUST(kiln_txn_commit(kiln_writer));
+}
+
+static void
+close_kiln(void)
+{
+    MUST(kiln_close(bench_db));
+}
+
+const struct engine engine_kiln = {"kiln", open_kiln, begin_kiln, put_kiln, commit_kiln, close_kiln};
+
+/* ---- SQLite ---- */
+
+static sqlite3 *sqlite;
+static sqlite3_stmt *sql_begin, *sql_put, *sql_commit;
+
+static void
+statement_run(sqlite3_stmt *statement)
+{
+    MUST(sqlite3_step(statement) != SQLITE_DONE);
+    MUST(sqlite3_reset(statement));
+}
+
+static void
+open_sqlite(const char *path, bool durable)
+{
+    MUST(sqlite3_open(path, &sqlite));
+    MUST(sqlite3_busy_timeout(sqlite, 60000));
+    MUST(sqlite3_exec(sqlite,
+                      "PRAGMA journal_mode=WAL; PRAGMA cache_size=-65536;"
+                      "PRAGMA mmap_size=2147483648;"
+                      "CREATE TABLE IF NOT EXISTS t(k BLOB PRIMARY KEY, v BLOB) WITHOUT ROWID",
+                      NULL, NULL, NULL));
+    MUST(sqlite3_exec(sqlite, durable ? "PRAGMA synchronous=FULL" : "PRAGMA synchronous=OFF", NULL,
+                      NULL, NULL));
+    MUST(sqlite3_prepare_v2(sqlite, "BEGIN IMMEDIATE", -1, &sql_begin, NULL));
+    MUST(sqlite3_prepare_v2(sqlite, "INSERT OR REPLACE INTO t VALUES (?, ?)", -1, &sql_put, NULL));
+    MUST(sqlite3_prepare_v2(sqlite, "COMMIT", -1, &sql_commit, NULL));
+}
+
+static void
+begin_sqlite(void)
+{
+    statement_run(sql_begin);
+}
+
+static void
+put_sqlite(const uint8_t *key, const uint8_t *value)
+{
+    MUST(sqlite3_bind_blob(sql_put, 1, key, KEY_BYTES, SQLITE_STATIC));
+    MUST(sqlite3_bind_blob(sql_put, 2, value, VALUE_BYTES, SQLITE_STATIC));
+    statement_run(sql_put);
+}
+
+static void
+commit_sqlite(void)
+{
+    statement_run(sql_commit);
+}
+
+static void
+close_sqlite(void)
+{
+    MUST(sqlite3_finalize(sql_begin) | sqlite3_finalize(sql_put) | sqlite3_finalize(sql_commit));
+    MUST(sqlite3_close(sqlite));
+}
+
+const struct engine engine_sqlite = {"SQLite",   open_sqlite,   begin_sqlite,
+                                     put_sqlite, commit_sqlite, close_sqlite};
+
+/* ---- LMDB ---- */
+
+static MDB_env *lmdb;
+static MDB_txn *lmdb_writer;
+static MDB_dbi lmdb_table;
+
+static void
+open_lmdb(const char *path, bool durable)
+{
+    (void)mkdir(path, 0777);
+    MUST(mdb_env_create(&lmdb));
+    MUST(mdb_env_set_mapsize(lmdb, (size_t)1 << 30));
+    MUST(mdb_env_open(lmdb, path, durable ? 0 : MDB_NOSYNC | MDB_WRITEMAP, 0666));
+}
+
+static void
+begin_lmdb(void)
+{
+    MUST(mdb_txn_begin(lmdb, NULL, 0, &lmdb_writer));
+    MUST(mdb_dbi_open(lmdb_writer, NULL, 0, &lmdb_table));
+}
+
+static void
+put_lmdb(const uint8_t *key, const uint8_t *value)
+{
+    MDB_val k = {KEY_BYTES, (void *)(uintptr_t)key}, v = {VALUE_BYTES, (void *)(uintptr_t)value};
+
+    MUST(mdb_put(lmdb_writer, lmdb_table, &k, &v, 0));
+}
+
+static void
+commit_lmdb(void)
+{
+    MUST(mdb_txn_commit(lmdb_writer));
+}
+
+static void
+close_lmdb(void)
+{
+    MUST(mdb_env_sync(lmdb, 1)); /* or its write-back would slow the next engine */
+    mdb_env_close(lmdb);
+}
+
+const struct engine engine_lmdb = {"LMDB", open_lmdb, begin_lmdb, put_lmdb, commit_lmdb, close_lmdb};
