@@ -4,8 +4,9 @@
  *
  * 1. I/Os are started in the order of their submission and end in any.
  * 2. under_way counts what was let in and whose callback has not returned; it never passes depth.
- * 3. Callbacks run on the pool's threads, never with the mutex held.
+ * 3. Callbacks run on the pool's threads, except as in 5, and never with the mutex held.
  * 4. The pool starts with one thread, and gets another when more I/Os are in flight than it has.
+ * 5. If the kernel has cached a read of a read-only file, the submitting thread completes it.
  */
 #include <stdio.h>
 
@@ -105,11 +106,25 @@ pool_grow(struct aio_threads *aio)
         ftk_error_set(&before);
 }
 
-static void
-aio_threads_submit(struct ftk_aio *base, struct ftk_io **ios, size_t count)
+/* Rule 5.  Two thread switches would cost more than the copy. */
+static bool
+cached_read_try(struct ftk_io *io)
 {
-    struct aio_threads *aio = (struct aio_threads *)base;
+    const struct native_file *file = ftk__native_file(io->file);
+    ftk_status rc;
 
+    if (io->op != FTK_IO_READ || io->file->direct || !file->read_only || io->offset > INT64_MAX ||
+        preadv2(file->fd, io->parts, (int)io->part_count, (off_t)io->offset, RWF_NOWAIT) !=
+            (ssize_t)io->size)
+        return false;
+    rc = ftk__io_check(io);
+    ftk__io_complete(io, rc);
+    return true;
+}
+
+static void
+queue_add(struct aio_threads *aio, struct ftk_io **ios, size_t count)
+{
     ftk_mutex_lock(&aio->mutex);
     for (size_t i = 0; i < count; i++) {
         while (aio->under_way == aio->depth) {
@@ -128,6 +143,17 @@ aio_threads_submit(struct ftk_aio *base, struct ftk_io **ios, size_t count)
         ftk_cond_signal(&aio->work);
     }
     ftk_mutex_unlock(&aio->mutex);
+}
+
+static void
+aio_threads_submit(struct ftk_aio *base, struct ftk_io **ios, size_t count)
+{
+    size_t done = 0;
+
+    while (done < count && cached_read_try(ios[done]))
+        done++;
+    if (done < count)
+        queue_add((struct aio_threads *)base, ios + done, count - done);
 }
 
 static void

@@ -44,11 +44,12 @@ overtaken(const struct ftk_file *file)
                     file->path);
 }
 
-/* The last header, its snapshot marked. */
+/* The last header, its snapshot marked.  The first read is only a guess if nothing is held. */
 static ftk_status
-durable_mark(struct ftk_file *file, uint64_t held, struct header *header_out)
+durable_mark(const kiln_db *db, struct ftk_file *file, uint64_t held, struct header *header_out)
 {
-    ftk_status rc = durable_header_read(file, header_out);
+    const bool guesses = db->overlay && held == UINT64_MAX;
+    ftk_status rc = durable_header_read(guesses ? db->data_cached : file, header_out);
 
     for (unsigned i = 0; rc == FTK_OK && i < TRIES_MAX; i++) {
         uint64_t snapshot = header_out->snapshot.id;
@@ -98,7 +99,7 @@ durable_mark_with_map(kiln_db *db, struct ftk_file *file, uint64_t held, struct 
 {
     *space_out = NULL;
     for (unsigned i = 0; i < TRIES_MAX; i++) {
-        ftk_status rc = durable_mark(file, held, header_out);
+        ftk_status rc = durable_mark(db, file, held, header_out);
         if (rc != FTK_OK)
             return rc;
         if (header_out->page_bytes != db->page_bytes ||

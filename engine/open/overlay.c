@@ -14,6 +14,7 @@
 
 /* Caches are keyed by snapshot id, and a reader may move from one overlay to the next. */
 #define ID_GAP (UINT64_C(1) << 32)
+enum { IO_DEPTH = 16 }; /* twice the threads of its pool */
 
 static ftk_status
 spill_open(void *context, struct ftk_file **file_out)
@@ -59,7 +60,7 @@ storage_open(kiln_db *db, uint64_t births, struct header *header)
 
     FTK_TRY(db_buffers_open(db));
     FTK_TRY(files_open(db));
-    FTK_TRY(durable_header_read(db->data, header));
+    FTK_TRY(durable_header_read(db->data_cached, header));
     FTK_TRY(db_log_kind_check(db, header));
     db->page_bytes = header->page_bytes;
     db_identity_set(db, header->identity);
@@ -110,6 +111,7 @@ overlay_open(const struct overlay_options *options, kiln_db **db_out)
     settings.flags |= KILN_OPEN_READONLY | KILN_REPLAY_FIRST;
     settings.checkpoint_ms = UINT32_MAX;
     settings.archive = NULL;
+    settings.io_depth = IO_DEPTH;
     FTK_TRY(db_new(options->handle->path, &settings, &environment, &db));
     db->overlay = true;
     db->sink = options->sink;

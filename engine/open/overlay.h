@@ -8,7 +8,7 @@
  *
  * It reads through the kernel's page cache, so that the next overlay and other processes find the
  * pages there.  The kernel drops a cached page when the owner writes it, and a marked page is not
- * written.  Headers and map pages can be read during a write, so they are read directly.
+ * written.  Headers and map pages can be read during a write, so only direct reads of them count.
  */
 #ifndef ENGINE_OVERLAY_H
 #define ENGINE_OVERLAY_H

@@ -10,7 +10,7 @@
 #include "ftk/mem.h"
 
 enum {
-    LONG_LOG_BYTES = 128 << 10, /* an open that has replayed more asks for a checkpoint */
+    LONG_LOG_BYTES = 16 << 10, /* an open that has replayed more asks for a checkpoint */
     /* A new view refills its cache at about 1 ns a byte, which should take a twentieth of the time. */
     VIEW_NS_PER_BYTE = 20,
 };

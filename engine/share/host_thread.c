@@ -5,14 +5,16 @@
 #include "ftk/shared_map.h"
 
 enum {
-    GATHER_PATIENCE_NS = 30000, /* between two commits, while nobody has the writer lock */
-    CHECKPOINT_SHARE = 10,      /* checkpoints that guests ask for take a tenth of the time */
+    GATHER_FAILURES_MAX = 6, /* then 1 sync of 64 gathers */
+    CHECKPOINT_SHARE = 10,   /* checkpoints that guests ask for take a tenth of the time */
 };
 #define REST_NS (1000 * RING_MS)
 
 struct pace {
     uint32_t committers; /* so many commits were waiting around the last sync */
     uint64_t sync_ns;    /* a moving average */
+    uint32_t failures;   /* gatherings in a row that took too long */
+    uint32_t skips;      /* so many syncs do without one */
     uint64_t checkpoint_ns; /* when it last started one for a guest */
 };
 
@@ -35,25 +37,34 @@ drain(struct host *host)
     return syncs;
 }
 
-/* The guests of the last sync are on their way back.  Without this wait two groups alternate. */
+/*
+ * The guests of the last sync are on their way back.  Without this wait two groups alternate.  That
+ * is better only if they need longer than a sync, because one then runs during the other's sync.
+ */
 static void
-gather(struct host *host, const struct pace *pace)
+gather(struct host *host, struct pace *pace)
 {
-    const uint64_t limit_ns = ftk_clock_ns() + pace->sync_ns;
-    uint64_t now_ns = 0, patience_ns = ftk_clock_ns() + GATHER_PATIENCE_NS;
+    struct ring_shared *shared = host->ring.shared;
+    const uint32_t unsettled = atomic_load(&host->unsettled);
+    const uint64_t wanted = atomic_load(&host->applied) + pace->committers - unsettled;
+    const uint32_t bell = atomic_load(&shared->work_bell);
 
-    while (atomic_load(&host->unsettled) < pace->committers && now_ns < patience_ns &&
-           now_ns < limit_ns) {
-        bool active;
-
-        ftk_thread_yield();
-        active = unapplied(host) > 0 || atomic_load(&host->ring.shared->holder) != 0;
-        if (unapplied(host) > 0)
-            (void)drain(host);
-        now_ns = ftk_clock_ns();
-        if (active)
-            patience_ns = now_ns + GATHER_PATIENCE_NS;
+    if (unsettled >= pace->committers)
+        return;
+    if (pace->skips > 0) {
+        pace->skips--;
+        return;
     }
+    atomic_store(&shared->wake_at, wanted);
+    if (atomic_load(&shared->head) < wanted)
+        ftk_shared_wait(&shared->work_bell, bell, UINT32_MAX, pace->sync_ns);
+    atomic_store(&shared->wake_at, 0);
+    if (atomic_load(&shared->head) >= wanted)
+        pace->failures = 0;
+    else if (pace->failures < GATHER_FAILURES_MAX)
+        pace->failures++;
+    pace->skips = pace->failures > 1 ? (1u << pace->failures) - 1 : 0;
+    (void)drain(host);
 }
 
 static void
@@ -120,10 +131,10 @@ run(void *context)
         const uint32_t bell = atomic_load(&shared->work_bell);
 
         if (!has_work(host)) {
-            atomic_store(&shared->host_sleeps, 1);
+            atomic_store(&shared->wake_at, 1);
             if (!has_work(host) && !atomic_load(&host->ending))
                 ftk_shared_wait(&shared->work_bell, bell, UINT32_MAX, REST_NS);
-            atomic_store(&shared->host_sleeps, 0);
+            atomic_store(&shared->wake_at, 0);
         }
         if (atomic_load(&host->db->failed) != FTK_OK)
             continue;

@@ -261,7 +261,9 @@ void
 ring_call_owner(struct ring *ring)
 {
     struct ring_shared *shared = ring->shared;
+    const uint64_t wake_at = atomic_load(&shared->wake_at);
 
-    if (atomic_load(&shared->host_sleeps) != 0 && atomic_exchange(&shared->host_sleeps, 0) != 0)
+    if (wake_at != 0 && atomic_load(&shared->head) >= wake_at &&
+        atomic_exchange(&shared->wake_at, 0) != 0)
         ftk_shared_wake(&shared->work_bell, UINT32_MAX);
 }

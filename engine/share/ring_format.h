@@ -77,8 +77,8 @@ struct ring_shared {
 
     /* Requests to the owner. */
     _Alignas(64) _Atomic uint32_t work_bell;
-    _Atomic uint32_t host_sleeps;
     _Atomic uint32_t checkpoint_wanted;
+    _Atomic uint64_t wake_at; /* its thread sleeps until `head` is this; 0: it is awake */
     _Atomic uint64_t durable_wanted;
 
     /* The writer lock: ring_lock.c.  Its holder advances `head`. */
