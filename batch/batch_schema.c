@@ -333,7 +333,7 @@ index_row(void *context, const kiln_index_info *info)
     static const char *const states[] = {"ready", "building", "suspended", "failed"};
     struct listing *listing = context;
 
-    row_begin(listing, info->name, 7);
+    row_begin(listing, info->name, 7 + (info->state == KILN_INDEX_FAILED));
     container_member(listing, info->container);
     parts_member(listing, info);
     number_member(listing, "unique", (info->flags & KILN_UNIQUE) != 0);
@@ -341,6 +341,8 @@ index_row(void *context, const kiln_index_info *info)
     number_member(listing, "records_done", info->records_done);
     number_member(listing, "records_total", info->records_total);
     text_member(listing, "reason", info->state == KILN_INDEX_FAILED ? info->reason : NULL);
+    if (info->state == KILN_INDEX_FAILED)
+        text_member(listing, "failure", kiln_status_name(info->failure));
     return row_end(listing);
 }
 

@@ -209,6 +209,15 @@ prints "$("$kiln" record dump "$db" twins)" record get "$db" twins "$first" "$se
 "$kiln" record delete "$db" twins "$first" "$second" >delete.log 2>&1 || fail "delete duplicates"
 prints 0 count "$db" twins
 
+# A unique index may also fail for another reason than a duplicate.
+prints '' container define "$db" wordy --partition-key word:text
+prints '' field define "$db" essay:text
+"$kiln" record put "$db" wordy "{\"word\":\"a\",\"essay\":\"$(seq -s ' ' 3000)\"}" >put.log || fail put
+prints '' index define "$db" long wordy word essay --unique --background
+says 'build has failed' index wait "$db" long
+"$kiln" index status "$db" long --json | grep -q '"failure":"TOOBIG"' || fail "the cause of a failure"
+prints '' container drop "$db" wordy
+
 # ---- loads that fail ----
 
 printf '{"customer":101}\n{"customer":102}\n{"age":1}\n' >keyless.json
