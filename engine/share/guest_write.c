@@ -9,8 +9,6 @@
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 
-enum { FAR_BEHIND = 64 }; /* so many commits are applied before the wait for the lock */
-
 /* Stands for a db_commit.  `pending` belongs to the view from the submit on. */
 struct guest_commit {
     struct view_commit *pending;
@@ -75,7 +73,7 @@ catch_up_early(struct guest *guest)
     uint64_t awaited;
     ftk_status rc;
 
-    if (view != NULL && atomic_load(&view->applied) + FAR_BEHIND > published)
+    if (view != NULL && !ring_is_much(&guest->ring, atomic_load(&view->applied), published))
         return FTK_OK;
     ftk_mutex_lock(&guest->mutex);
     rc = guest_advance(guest, published, true, &awaited);

@@ -55,6 +55,8 @@ struct ring_commit {
 /* By the holder of the lock, for the commit after `head`. */
 bool ring_has_room(const struct ring *ring, uint64_t sequence, size_t size);
 void ring_append(struct ring *ring, const struct ring_commit *commit);
+/* Are the commits in (after, last] worth a transaction of their own?  It is only an estimate. */
+bool ring_is_much(const struct ring *ring, uint64_t after, uint64_t last);
 /* Copy a commit; its operations are borrowed from `buffer`.
  * errors: FTK_NOTFOUND (it was overwritten, or is damaged), FTK_NOMEM. */
 ftk_status ring_read(const struct ring *ring, uint64_t sequence, struct ftk_buffer *buffer,

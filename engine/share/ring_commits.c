@@ -56,6 +56,15 @@ ring_has_room(const struct ring *ring, uint64_t sequence, size_t size)
            offset_choose(ring, sequence, size) + size - entry_end(ring, written) <= RING_BYTES;
 }
 
+bool
+ring_is_much(const struct ring *ring, uint64_t after, uint64_t last)
+{
+    enum { MUCH_BYTES = 8 << 10 };
+
+    return after < last && (last - after >= RING_ENTRIES ||
+                            entry_end(ring, last) - entry_end(ring, after) >= MUCH_BYTES);
+}
+
 void
 ring_append(struct ring *ring, const struct ring_commit *commit)
 {

@@ -307,7 +307,11 @@ view_advance(struct view *view, uint64_t target, bool writes, uint64_t *awaited_
             view_publish(view);
             return db_published_sequence(view->db) >= target ? FTK_OK : FTK_WOULDBLOCK;
         }
-        rc = step(view, writes || target > published ? target : published, published, awaited_out);
+        /* A step that ends at a published commit can change leaves in place. */
+        if (target > published && !ring_is_much(&view->guest->ring, *awaited_out, published))
+            rc = step(view, target, published, awaited_out);
+        else
+            rc = step(view, published, published, awaited_out);
     }
 out:
     return rc;
