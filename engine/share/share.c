@@ -15,6 +15,7 @@
 enum {
     REFUSALS_MAX = 8,    /* a holder may have left just before its mark was looked for */
     PATIENCE_MS = 30000, /* for an owner that is recovering, closing or in a long transaction */
+    PATIENCE_MS_MIN = 500, /* if options.wait_ms is set */
     ASK_MS = 100,
     PAUSE_NS = 2000000,
     UNSHARED_FLAGS = KILN_MEMORY | KILN_EXTERNAL_LOG | KILN_SECONDARY | KILN_NO_MONITOR,
@@ -68,7 +69,8 @@ ftk_status
 share_owner_await(struct ftk_dir *dir, const kiln_options *options, struct share_patience *patience)
 {
     const struct ftk_error in_use = *ftk_error_last();
-    const uint64_t patience_ms = options->wait_ms > PATIENCE_MS ? options->wait_ms : PATIENCE_MS;
+    const uint64_t asked_ms = options->wait_ms != 0 ? options->wait_ms : PATIENCE_MS;
+    const uint64_t patience_ms = asked_ms > PATIENCE_MS_MIN ? asked_ms : PATIENCE_MS_MIN;
     ftk_status rc = monitor_ask(dir, CONTROL_SHARE, ASK_MS);
     const struct ftk_error answer = *ftk_error_last();
 
