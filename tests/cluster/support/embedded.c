@@ -88,7 +88,8 @@ pair_forward(int at, int from)
     static uint8_t bytes[256 << 10];
     ssize_t size = read(proxy.polls[at + from].fd, bytes, sizeof(bytes));
 
-    if (from == 0 && proxy.node[at] < 0 && size > HELLO_ID_AT && bytes[5] == FRAME_HELLO)
+    if (from == 0 && proxy.node[at] < 0 && size > HELLO_ID_AT && bytes[5] == FRAME_HELLO &&
+        bytes[HELLO_ID_AT] <= EMBEDDED_MAX) /* a TLS record can look like a hello */
         proxy.node[at] = bytes[HELLO_ID_AT] - 1;
     return size > 0 && !pair_is_cut(at) &&
            send(proxy.polls[at + !from].fd, bytes, (size_t)size, MSG_NOSIGNAL) == size;
