@@ -151,6 +151,14 @@ durable_pin_release(struct durable_pin *pin)
 }
 
 ftk_status
+durable_guests_heed(kiln_db *db)
+{
+    if (!ftk_file_is_marked(db->data, ATTACHED_MARK, ATTACHED_MARK))
+        return FTK_OK;
+    return FTK_FAIL(FTK_INUSE, "%s is in use by other processes", db->path);
+}
+
+ftk_status
 durable_marks_heed(kiln_db *db)
 {
     uint64_t durable = db->durable_id, newest, *pages;
@@ -161,7 +169,7 @@ durable_marks_heed(kiln_db *db)
                         "%s is shared by other processes, and this open cannot serve them: close "
                         "them first",
                         db->path);
-    if (ftk_file_is_marked(db->data, durable + 1, SHARE_MARK - 1))
+    if (ftk_file_is_marked(db->data, durable + 1, ATTACHED_MARK - 1))
         return FTK_FAIL(FTK_INUSE,
                         "%s: a reader is using a later checkpoint than the file contains",
                         db->data->path);

@@ -43,6 +43,11 @@ ftk_status durable_header_read(struct ftk_file *file, struct header *header_out)
 ftk_status durable_mark_with_map(kiln_db *db, struct ftk_file *file, uint64_t held,
                                  struct header *header_out, struct space **space_out);
 
+/* A guest sets this mark on data.kdb while it uses a ring; see also SHARE_MARK. */
+#define ATTACHED_MARK ((uint64_t)INT64_MAX - 1)
+/* For a read-only open, which would keep the guests from taking over.  errors: FTK_INUSE. */
+ftk_status durable_guests_heed(kiln_db *db);
+
 /* The writer's half at its open.  errors: FTK_NOMEM; FTK_INUSE: somebody reads a checkpoint whose
  * header a failed write has lost again. */
 ftk_status durable_marks_heed(kiln_db *db);

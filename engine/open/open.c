@@ -270,8 +270,7 @@ db_storage_open(kiln_db *db, const struct header *header)
     space.cache = db->cache;
     FTK_TRY(space_open(&space, &db->space));
     space_set_durable(db->space, header->snapshot.id);
-    if (!db->read_only)
-        FTK_TRY(durable_marks_heed(db));
+    FTK_TRY(db->read_only ? durable_guests_heed(db) : durable_marks_heed(db));
     FTK_TRY(db_checkpointer_open(db));
 out:
     return rc;

@@ -3,6 +3,7 @@
 #include "engine/share/guest.h"
 
 #include "engine/db/extension.h"
+#include "engine/open/durable_pin.h"
 #include "engine/open/monitor_door.h"
 #include "engine/open/open.h"
 #include "ftk/clock.h"
@@ -11,6 +12,7 @@
 
 enum {
     LONG_LOG_BYTES = 16 << 10, /* an open that has replayed more asks for a checkpoint */
+    OLD_VIEWS_MAX = 8,         /* that long readers keep open; each has threads and files */
     /* A new view refills its cache at about 1 ns a byte, which should take a twentieth of the time. */
     VIEW_NS_PER_BYTE = 20,
 };
@@ -19,8 +21,8 @@ enum {
 
 /* ---- the takeover ---- */
 
-static bool
-has_owner(const struct guest *guest)
+bool
+guest_has_owner(const struct guest *guest)
 {
     return ring_is_alive(&guest->ring, atomic_load(&guest->ring.shared->owner));
 }
@@ -48,14 +50,15 @@ guest_owner_ensure(struct guest *guest)
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(guest->ring.writable);
-    if (!has_owner(guest) && ftk_mutex_try_lock(&guest->takeover)) {
+    if (!guest_has_owner(guest) && ftk_mutex_try_lock(&guest->takeover)) {
         if (atomic_load(&guest->owner) == NULL)
-            rc = take_over(guest);
+            rc = ring_is_named(&guest->ring, guest->handle) ? take_over(guest)
+                                                            : ring_broken(&guest->ring);
         ftk_mutex_unlock(&guest->takeover);
     }
     if (rc != FTK_OK)
         return rc == FTK_INUSE ? FTK_OK : rc;
-    if (atomic_load(&guest->ring.shared->failed) == 0 || !has_owner(guest))
+    if (atomic_load(&guest->ring.shared->failed) == 0 || !guest_has_owner(guest))
         return FTK_OK;
     ring_reason(&guest->ring, reason);
     return FTK_FAIL(FTK_FAILED, "the process that writes the files has failed: %.200s", reason);
@@ -101,7 +104,7 @@ tasks_lack_owner(struct guest *guest)
     bool some;
 
     if (guest->handle->read_only || (guest->handle->options.flags & KILN_MANUAL_TASKS) ||
-        view == NULL || has_owner(guest) || txn_begin_published(view->db, &txn) != FTK_OK)
+        view == NULL || guest_has_owner(guest) || txn_begin_published(view->db, &txn) != FTK_OK)
         return false;
     some = db_extension_records.may_have_tasks(txn);
     txn_abort(txn);
@@ -132,7 +135,8 @@ keeper_run(void *context)
 
         ftk_mutex_lock(&guest->mutex);
         takes_over = tasks_lack_owner(guest);
-        checkpoint_follow(guest);
+        if (guest_views_reap(guest) < OLD_VIEWS_MAX || atomic_load(&guest->owner) != NULL)
+            checkpoint_follow(guest);
         (void)guest_views_reap(guest);
         ftk_mutex_unlock(&guest->mutex);
         if (takes_over)
@@ -160,6 +164,15 @@ keeper_stop(struct guest *guest)
 /* ---- open and close ---- */
 
 static void
+guest_detach(struct guest *guest)
+{
+    guest_views_free(guest);
+    if (guest->ring.shared != NULL)
+        (void)ftk_file_mark(guest->handle->data, ATTACHED_MARK, false);
+    ring_detach(&guest->ring);
+}
+
+static void
 guest_free(kiln_db *handle)
 {
     struct guest *guest = handle != NULL ? handle->guest : NULL;
@@ -167,8 +180,7 @@ guest_free(kiln_db *handle)
     if (guest != NULL) {
         const struct ftk_error before = *ftk_error_last();
 
-        guest_views_free(guest);
-        ring_detach(&guest->ring);
+        guest_detach(guest);
         ftk_cond_release(&guest->ended);
         ftk_mutex_release(&guest->rest_mutex);
         ftk_mutex_release(&guest->mutex);
@@ -283,8 +295,7 @@ views_in_use(struct guest *guest)
 static ftk_status
 owner_close(struct guest *guest, kiln_db *owner)
 {
-    guest_views_free(guest);
-    ring_detach(&guest->ring);
+    guest_detach(guest);
     return share_owner_close(owner);
 }
 

@@ -93,6 +93,7 @@ ftk_status share_owner_await(struct ftk_dir *dir, const kiln_options *options,
  * and those of kiln_open. */
 ftk_status guest_open(const char *path, const kiln_options *options, kiln_db **handle_out);
 ftk_status guest_close(struct guest *guest);
+bool guest_has_owner(const struct guest *guest);
 /* Become the owner if there is none, or return at once if another process is opening.
  * errors: FTK_FAILED (the owner refuses writes), and those of kiln_open. */
 ftk_status guest_owner_ensure(struct guest *guest);

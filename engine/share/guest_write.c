@@ -89,20 +89,38 @@ ms_left(uint64_t since_ns, uint32_t timeout_ms)
     return spent_ms < timeout_ms ? (uint32_t)(timeout_ms - spent_ms) : 0;
 }
 
+/* A commit cannot give up its wait for an owner, so the begin waits for one if there is none. */
+static ftk_status
+owner_find(struct guest *guest, uint64_t since_ns, uint32_t timeout_ms)
+{
+    struct ring_shared *shared = guest->ring.shared;
+    ftk_status rc = FTK_OK;
+
+    while (rc == FTK_OK && atomic_load(&guest->owner) == NULL &&
+           (atomic_load(&shared->owner) == 0 || atomic_load(&shared->failed) != 0)) {
+        rc = guest_owner_ensure(guest);
+        if (rc != FTK_OK || guest_has_owner(guest))
+            break;
+        if (ms_left(since_ns, timeout_ms) == 0)
+            return FTK_FAIL(FTK_TIMEOUT, "timed out while another process was opening or closing %s",
+                            guest->handle->path);
+        ftk_clock_sleep_ns(RING_POLL_NS / 4);
+        rc = db_check_interrupted(guest->handle);
+    }
+    return rc;
+}
+
 ftk_status
 guest_begin_write(kiln_db *handle, kiln_durability durability, uint32_t timeout_ms,
                   kiln_txn **txn_out)
 {
     struct guest *guest = handle->guest;
-    struct ring_shared *shared = guest->ring.shared;
     const uint64_t since_ns = ftk_clock_ns();
     uint64_t awaited = 0;
     ftk_status rc = FTK_OK;
 
     atomic_store_explicit(&guest->used, true, memory_order_relaxed);
-    if (atomic_load(&guest->owner) == NULL &&
-        (atomic_load(&shared->owner) == 0 || atomic_load(&shared->failed) != 0))
-        FTK_TRY(guest_owner_ensure(guest));
+    FTK_TRY(owner_find(guest, since_ns, timeout_ms));
     while (atomic_load(&guest->owner) == NULL) {
         FTK_TRY(catch_up_early(guest));
         FTK_TRY(ring_lock(&guest->ring, handle, ms_left(since_ns, timeout_ms), NULL));
@@ -187,6 +205,8 @@ commit_append(kiln_txn *txn, uint64_t generation)
     }
     while (atomic_load(&guest->ring.shared->head) + 1 == commit.sequence &&
            !ring_has_room(&guest->ring, commit.sequence, commit.ops.size)) {
+        if (atomic_load(&guest->ring.shared->written) >= commit.sequence)
+            return FTK_ANSWER(FTK_CONFLICT, "nothing was committed: " RING_FILE " was damaged");
         ring_call_owner(&guest->ring);
         FTK_TRY(guest_owner_ensure(guest));
         ftk_clock_sleep_ns(RING_MS / 10);

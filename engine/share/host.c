@@ -2,6 +2,7 @@
 /* engine/share/host.c -- an owner starts to share its database, takes over a ring, and leaves. */
 #include "engine/share/host.h"
 
+#include "engine/open/log_place.h"
 #include "engine/recovery/early.h"
 #include "engine/recovery/recovery.h"
 #include "ftk/mem.h"
@@ -89,8 +90,10 @@ host_invite(kiln_db *db)
 {
     ftk_status rc = early_wait(db);
 
-    if (rc != FTK_OK || db_has_host(db))
+    if (rc != FTK_OK)
         return rc;
+    if (db_has_host(db))
+        return ring_is_named(&db->host->ring, db) ? FTK_OK : ring_broken(&db->host->ring);
     if (!db->may_share)
         return FTK_FAIL(FTK_INUSE, "%s has no log of its own, so processes cannot share it",
                         db->path);
@@ -261,6 +264,18 @@ host_failed(kiln_db *db)
 }
 
 static bool
+log_has_room(kiln_db *db)
+{
+    uint64_t free_bytes = 0, total_bytes;
+    struct ftk_dir *dir = NULL;
+
+    if (log_place_open(db, &dir) == FTK_OK)
+        (void)ftk_dir_space(dir, &free_bytes, &total_bytes);
+    ftk_dir_close(dir);
+    return free_bytes / LOG_HOLDS_MAX > db->options.rfl_segment_bytes;
+}
+
+static bool
 host_checkpointed(kiln_db *db)
 {
     struct host *host = db->host;
@@ -270,7 +285,7 @@ host_checkpointed(kiln_db *db)
     atomic_store(&shared->checkpoint, db->checkpoint_of.id);
     atomic_store(&shared->checkpoint_wanted, 0);
     if (!ftk_file_is_marked(host->ring.file, RING_MARK_READS_LOG, RING_MARK_READS_LOG) ||
-        host->log_holds++ == LOG_HOLDS_MAX)
+        !log_has_room(db) || host->log_holds++ == LOG_HOLDS_MAX)
         host->log_holds = 0;
     return host->log_holds == 0;
 }

@@ -9,6 +9,7 @@
 #include "engine/recovery/recovery.h"
 #include "engine/share/host.h"
 #include "engine/share/spool.h"
+#include "ftk/clock.h"
 
 static ftk_status
 writer_lock(kiln_db *db, const _Atomic bool *ending)
@@ -22,7 +23,8 @@ host_written_raise(struct host *host, uint64_t sequence)
     _Atomic uint64_t *written = &host->ring.shared->written;
     uint64_t before = atomic_load(written);
 
-    while (before < sequence && !atomic_compare_exchange_weak(written, &before, sequence))
+    while ((before < sequence || before > atomic_load(&host->applied)) && /* the latter is damage */
+           !atomic_compare_exchange_weak(written, &before, sequence))
         continue;
 }
 
@@ -263,15 +265,41 @@ ring_release(kiln_db *db)
     ring_unlock(&db->host->ring);
 }
 
+/* A large commit takes long, so kiln-host applies it while this thread can still give up. */
+static ftk_status
+large_commit_await(struct host *host, uint64_t since_ns, uint32_t timeout_ms)
+{
+    const uint64_t head = atomic_load(&host->ring.shared->head);
+    ftk_status rc = FTK_OK;
+
+    while (rc == FTK_OK && atomic_load(&host->applied) < head &&
+           atomic_load(&host->ring.shared->head) == head &&
+           ring_is_large(&host->ring, head) && !atomic_load(&host->ending)) {
+        if (timeout_ms != UINT32_MAX && ftk_clock_ns() - since_ns >= timeout_ms * RING_MS)
+            return FTK_FAIL(FTK_TIMEOUT, "timed out waiting for another process's commit");
+        ring_call_owner(&host->ring);
+        ring_await(&host->ring, head, RING_POLL_NS);
+        rc = db_check_failed(host->db);
+        if (rc == FTK_OK)
+            rc = db_check_canceled(host->db);
+    }
+    return rc;
+}
+
 ftk_status
 host_begin_write(kiln_db *db, kiln_durability durability, uint32_t timeout_ms,
                  const _Atomic bool *ending, kiln_txn **txn_out)
 {
+    const uint64_t since_ns = timeout_ms != UINT32_MAX ? ftk_clock_ns() : 0;
     struct host *host = db->host;
     ftk_status rc = ring_lock(&host->ring, db, timeout_ms, ending);
 
     if (rc != FTK_OK)
         return rc;
+    if (ending == NULL && (rc = large_commit_await(host, since_ns, timeout_ms)) != FTK_OK) {
+        ring_unlock(&host->ring);
+        return rc;
+    }
     ftk_mutex_lock(&host->mutex);
     rc = host_drain(host, ending);
     if (rc == FTK_OK)

@@ -16,6 +16,7 @@ struct pace {
     uint32_t failures;   /* gatherings in a row that took too long */
     uint32_t skips;      /* so many syncs do without one */
     uint64_t checkpoint_ns; /* when it last started one for a guest */
+    uint64_t swept_ns;
 };
 
 static uint64_t
@@ -104,6 +105,24 @@ checkpoint_serve(struct host *host, struct pace *pace)
     atomic_store(&host->ring.shared->checkpoint_wanted, 0);
 }
 
+/* A spool stays behind if its guest was killed, or its commit was skipped. */
+static void
+spool_sweep(struct host *host, struct pace *pace)
+{
+    const uint64_t now_ns = ftk_clock_coarse_ns();
+    struct ftk_identity named;
+
+    if (now_ns - pace->swept_ns < REST_NS / 2)
+        return;
+    pace->swept_ns = now_ns;
+    if (ftk_dir_identify(host->db->dir, SPOOL_FILE, &named) != FTK_OK ||
+        !ring_lock_try(&host->ring))
+        return;
+    if (unapplied(host) == 0)
+        (void)ftk_dir_remove(host->db->dir, SPOOL_FILE);
+    ring_unlock(&host->ring);
+}
+
 static bool
 sync_is_wanted(struct host *host)
 {
@@ -141,6 +160,7 @@ run(void *context)
         commits_serve(host, &pace);
         (void)host_flush(host, sync_is_wanted(host) ? RFL_FULL : RFL_OS);
         checkpoint_serve(host, &pace);
+        spool_sweep(host, &pace);
     }
 }
 

@@ -42,6 +42,7 @@ bool ring_has_others(struct ring *ring);
 void ring_retire(struct ring *ring, kiln_db *db);
 void ring_detach(struct ring *ring); /* also if it is not attached */
 bool ring_is_alive(const struct ring *ring, uint64_t token);
+bool ring_is_named(const struct ring *ring, const kiln_db *db); /* it has not been removed */
 ftk_status ring_broken(const struct ring *ring); /* FTK_FAILED: it is retired or damaged */
 
 /* ---- ring_commits.c ---- */
@@ -57,6 +58,7 @@ bool ring_has_room(const struct ring *ring, uint64_t sequence, size_t size);
 void ring_append(struct ring *ring, const struct ring_commit *commit);
 /* Are the commits in (after, last] worth a transaction of their own?  It is only an estimate. */
 bool ring_is_much(const struct ring *ring, uint64_t after, uint64_t last);
+bool ring_is_large(const struct ring *ring, uint64_t sequence); /* it must still be there */
 /* Copy a commit; its operations are borrowed from `buffer`.
  * errors: FTK_NOTFOUND (it was overwritten, or is damaged), FTK_NOMEM. */
 ftk_status ring_read(const struct ring *ring, uint64_t sequence, struct ftk_buffer *buffer,
@@ -90,6 +92,7 @@ void ring_call_owner(struct ring *ring); /* there is work for it */
  * program, which polls db for interrupts.  errors: FTK_TIMEOUT, FTK_CANCELED. */
 ftk_status ring_lock(struct ring *ring, kiln_db *db, uint32_t timeout_ms,
                      const _Atomic bool *ending);
+bool ring_lock_try(struct ring *ring); /* out of turn, for a moment */
 void ring_unlock(struct ring *ring);
 
 #endif

@@ -65,6 +65,12 @@ ring_is_much(const struct ring *ring, uint64_t after, uint64_t last)
                             entry_end(ring, last) - entry_end(ring, after) >= MUCH_BYTES);
 }
 
+bool
+ring_is_large(const struct ring *ring, uint64_t sequence)
+{
+    return (LOAD(&entry_at(ring, sequence)->flags) & RING_LARGE) != 0;
+}
+
 void
 ring_append(struct ring *ring, const struct ring_commit *commit)
 {
@@ -213,7 +219,7 @@ ring_outcome(const struct ring *ring, uint64_t generation, uint64_t sequence)
     const uint64_t published = atomic_load(&ring->shared->published);
     uint64_t first;
 
-    if (published == RING_RETIRED)
+    if (published > atomic_load(&ring->shared->head)) /* also if it is retired */
         return ring_broken(ring);
     if (atomic_load(&ring->shared->generation) == generation)
         return published >= sequence ? FTK_OK : FTK_WOULDBLOCK;

@@ -9,6 +9,8 @@
 #include <string.h>
 
 #include "engine/share/ring.h"
+#include "engine/open/durable_pin.h"
+#include "ftk/clock.h"
 #include "ftk/random.h"
 #include "ftk/shared_map.h"
 
@@ -128,14 +130,25 @@ out:
     return rc;
 }
 
+/* The kernel clears the marks of a dying process one after the other. */
+static bool
+guests_are_stranded(const kiln_db *db)
+{
+    for (unsigned i = 0; i < 10; i++) {
+        if (!ftk_file_is_marked(db->data, ATTACHED_MARK, ATTACHED_MARK))
+            return false;
+        ftk_clock_sleep_ns(RING_POLL_NS);
+    }
+    return true;
+}
+
 ftk_status
 ring_inherit(struct ring *ring, kiln_db *db)
 {
     ftk_status rc = file_open(ring, db);
 
-    if (rc != FTK_OK)
-        return rc;
-    rc = label_check(ring, db);
+    if (rc == FTK_OK)
+        rc = label_check(ring, db);
     if (rc == FTK_VERSION && !others_are_attached(ring))
         rc = FTK_NOTFOUND;
     if (rc == FTK_OK)
@@ -143,14 +156,10 @@ ring_inherit(struct ring *ring, kiln_db *db)
     if (rc == FTK_OK &&
         (!ring_has_others(ring) || atomic_load(&ring->shared->published) == RING_RETIRED))
         rc = FTK_NOTFOUND;
-    if (rc == FTK_NOTFOUND) {
-        /* Guests of an unusable ring would not see the commits of this owner. */
-        if (ring->shared == NULL && others_are_attached(ring) &&
-            ftk_file_is_marked(db->data, SHARE_MARK, SHARE_MARK))
-            rc = ring_broken(ring);
-        else
-            ring_retire(ring, db);
-    }
+    if (rc == FTK_NOTFOUND && guests_are_stranded(db)) /* they would miss this owner's commits */
+        rc = ring_broken(ring);
+    if (rc == FTK_NOTFOUND && ring->file != NULL)
+        ring_retire(ring, db);
     if (rc != FTK_OK)
         ring_detach(ring);
     return rc;
@@ -176,7 +185,8 @@ ring_attach(struct ring *ring, kiln_db *db)
     FTK_TRY(file_map(ring, db));
     FTK_TRY(ftk_file_mark(ring->file, ring->token, true));
     if (atomic_load(&ring->shared->admits) != 1)
-        rc = FTK_FAIL(FTK_NOTFOUND, "%s is being removed", ring->file->path);
+        FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "%s is being removed", ring->file->path));
+    rc = ftk_file_mark(db->data, ATTACHED_MARK, true);
 out:
     if (rc != FTK_OK)
         ring_detach(ring);
@@ -221,11 +231,20 @@ ring_is_alive(const struct ring *ring, uint64_t token)
             ftk_file_is_marked(ring->file, token, token));
 }
 
+bool
+ring_is_named(const struct ring *ring, const kiln_db *db)
+{
+    struct ftk_identity named;
+    ftk_status rc = ftk_dir_identify(db->dir, RING_FILE, &named);
+
+    return rc == FTK_OK ? ftk_identity_same(&named, &ring->file->identity) : rc != FTK_NOTFOUND;
+}
+
 ftk_status
 ring_broken(const struct ring *ring)
 {
     return FTK_FAIL(FTK_FAILED,
-                    "%.130s: " RING_FILE " was damaged or withdrawn; close the database in every "
+                    "%.130s: " RING_FILE " was damaged or removed; close the database in every "
                     "process, and open it again",
                     ring->path);
 }

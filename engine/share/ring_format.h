@@ -87,7 +87,9 @@ struct ring_shared {
     _Atomic uint64_t tickets;
     _Atomic uint32_t lock_bell;
     _Atomic uint32_t waiters_used; /* no later element of `waiters` has ever been used */
+    _Atomic uint64_t offered_ns;   /* when the first waiter was last told that the lock is free */
     _Alignas(64) _Atomic uint64_t waiters[RING_WAITERS]; /* tickets; 0: free */
+    _Atomic uint64_t waiter_tokens[RING_WAITERS];
 
     _Atomic char reason[FTK_ERROR_TEXT_MAX]; /* of the last verdict or of the failure */
     struct ring_verdict verdicts[RING_ENTRIES];

@@ -63,8 +63,10 @@ front_wake(struct ring_shared *shared)
 {
     const struct front front = front_find(shared, 0);
 
-    if (front.place != NOWHERE)
-        ftk_shared_wake(&shared->lock_bell, place_bit(front.place));
+    if (front.place == NOWHERE)
+        return;
+    atomic_store(&shared->offered_ns, ftk_clock_ns());
+    ftk_shared_wake(&shared->lock_bell, place_bit(front.place));
 }
 
 static bool
@@ -87,6 +89,8 @@ queue_join(struct waiter *waiter)
             break;
     }
     waiter->place = place;
+    if (place != NOWHERE)
+        atomic_store(&shared->waiter_tokens[place], waiter->ring->token);
     used = atomic_load(&shared->waiters_used);
     while (place != NOWHERE && used <= place &&
            !atomic_compare_exchange_weak(&shared->waiters_used, &used, place + 1))
@@ -116,24 +120,31 @@ dead_holder_release(struct ring *ring)
         front_wake(ring->shared);
 }
 
-/* Nobody has released the lock for a while. */
+/* Remove a dead holder, and the waiters at the front that are dead or leave the lock untaken. */
 static void
 stall_review(const struct waiter *waiter)
 {
     struct ring_shared *shared = waiter->ring->shared;
-    const struct front front = front_find(shared, waiter->ticket);
+    struct front front;
 
-    if (atomic_load(&shared->holder) != 0)
-        dead_holder_release(waiter->ring);
-    else if (front.ahead > 0 && word_swap(&shared->waiters[front.place], front.ticket, 0))
-        front_wake(shared);
+    dead_holder_release(waiter->ring);
+    while (atomic_load(&shared->holder) == 0 &&
+           (front = front_find(shared, waiter->ticket)).ahead > 0) {
+        const uint64_t offered_ns = atomic_load(&shared->offered_ns);
+
+        if (ftk_clock_ns() - offered_ns < RING_POLL_NS &&
+            ring_is_alive(waiter->ring, atomic_load(&shared->waiter_tokens[front.place])))
+            break;
+        if (word_swap(&shared->waiters[front.place], front.ticket, 0))
+            front_wake(shared);
+    }
 }
 
 static ftk_status
 give_up(const struct waiter *waiter, uint32_t timeout_ms)
 {
-    dead_holder_release(waiter->ring);
-    if (lock_try(waiter, 0))
+    stall_review(waiter);
+    if (front_find(waiter->ring->shared, waiter->ticket).ahead == 0 && lock_try(waiter, 0))
         return FTK_OK;
     if (timeout_ms == 0)
         return FTK_FAIL(FTK_TIMEOUT, "another write transaction is active");
@@ -161,7 +172,7 @@ queue_wait(struct waiter *waiter, kiln_db *db, uint32_t timeout_ms, const _Atomi
             limit_ns = TASK_STEP_NS;
         if (now_ns - since_ns >= limit_ns)
             return give_up(waiter, timeout_ms);
-        wait_ns = ahead < WATCHERS ? RING_POLL_NS : REST_NS;
+        wait_ns = ahead < WATCHERS || atomic_load(&shared->holder) == 0 ? RING_POLL_NS : REST_NS;
         if (wait_ns > limit_ns - (now_ns - since_ns))
             wait_ns = limit_ns - (now_ns - since_ns);
         ftk_shared_wait(&shared->lock_bell, bell, place_bit(waiter->place), wait_ns);
@@ -169,8 +180,7 @@ queue_wait(struct waiter *waiter, kiln_db *db, uint32_t timeout_ms, const _Atomi
         now_ns += slept_ns;
         if (slept_ns < RING_POLL_NS)
             continue;
-        if (atomic_load(&shared->lock_bell) == bell)
-            stall_review(waiter);
+        stall_review(waiter);
         if (ending == NULL)
             rc = db_check_interrupted(db);
         else if (*ending)
@@ -195,10 +205,18 @@ ring_lock(struct ring *ring, kiln_db *db, uint32_t timeout_ms, const _Atomic boo
     rc = queue_wait(&waiter, db, timeout_ms, ending);
     if (waiter.place != NOWHERE)
         (void)word_swap(&shared->waiters[waiter.place], waiter.ticket, 0);
-    if (rc != FTK_OK)
+    if (rc != FTK_OK && atomic_load(&shared->holder) == 0 &&
+        front_find(shared, waiter.ticket).ahead == 0) /* the offer may have been for this waiter */
         front_wake(shared);
     ftk_stall_end(&db->stalls, FTK_STALL_WRITER, since_ns);
     return rc;
+}
+
+bool
+ring_lock_try(struct ring *ring)
+{
+    dead_holder_release(ring);
+    return word_swap(&ring->shared->holder, 0, 2 * ring->token + 1);
 }
 
 void

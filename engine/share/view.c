@@ -65,7 +65,7 @@ open_attached(struct view *view, const struct overlay_options *options)
         return stale();
     view->replayed_bytes = lsn > start ? lsn - start : 0;
     rc = overlay_replay(view->db, start, lsn);
-    if (rc == FTK_CORRUPT && atomic_load(&ring->shared->checkpoint) != checkpoint)
+    if (rc != FTK_OK && atomic_load(&ring->shared->checkpoint) != checkpoint)
         return stale();
     if (rc == FTK_OK)
         sequence_set(view, sequence);
@@ -241,10 +241,13 @@ static ftk_status
 log_apply(struct view *view)
 {
     struct ring *ring = &view->guest->ring;
-    const uint64_t written = atomic_load(&ring->shared->written);
     const uint64_t applied = view->db->newest.sequence;
-    uint64_t start, end;
+    uint64_t written = atomic_load(&ring->shared->written), start, end;
 
+    /* A large commit is written before it is published, but `written` follows later. */
+    if (written <= applied && atomic_load(&ring->shared->published) > applied &&
+        ring_is_large(ring, applied + 1))
+        written = applied + 1;
     if (written <= applied)
         return FTK_WOULDBLOCK;
     view_publish(view);
