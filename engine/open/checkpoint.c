@@ -162,6 +162,12 @@ sync_all(void *context)
         rc = rfl_anchor(db->log, db->checkpoint_of.lsn);
     if (rc == FTK_OK)
         rc = ftk_file_sync(db->data);
+    /* A guest's new view begins at the header, and must show no more than the older views. */
+    if (rc == FTK_OK && db_published_sequence(db) < db->checkpoint_of.sequence) {
+        rc = rfl_commit(db->log, db->checkpoint_of.lsn, RFL_FULL);
+        if (rc == FTK_OK)
+            db_publish(db, &db->checkpoint_of);
+    }
     return rc;
 }
 
