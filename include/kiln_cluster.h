@@ -6,7 +6,7 @@
  * conventions are those of kiln.h, and the guide is docs/cluster.md.
  *
  * A *node* is one directory and one network address.  Every node of a cluster holds a *replica* of
- * each database.  Each database has its own *leader*, the only node that accepts writers.  A commit
+ * each database.  Each database has its own *leader*, which orders its write transactions.  A commit
  * returns when a quorum (a majority of the voters) has synced it, whatever its kiln_durability.
  *
  * A *database* here has no partitions.  For a partitioned one, see kiln_client.h.
@@ -22,6 +22,15 @@
  *   - A reader sees a consistent snapshot of the local replica, which may lag behind the leader.
  *   - kiln_txn_applied returns the sequence of the last commit that the transaction sees.
  *   - kiln_close releases the handle; the replica stays open until kiln_node_close.
+ *
+ * With KILN_SHARED in kiln_node_options.database->flags, this node writes as a follower or a read
+ * replica too.  Its writers borrow the leader's writer lock, and run on the local replica:
+ *   - A begin waits for a leader and for the lock.  Its timeout counts as at least 50 ms.
+ *   - A commit returns when this replica's readers see it.
+ *   - KILN_NOT_LEADER from a change or a commit means that an election or a broken connection has
+ *     interrupted the transaction.  Nothing was committed, so run it again.
+ *   - A commit is KILN_IN_DOUBT only if this node reaches no leader for 20 election times.
+ *   - A begin is KILN_NOT_LEADER if the leader runs an earlier release, or the database is dropped.
  *
  * All calls may be made from any thread.  The library starts threads of its own, and changes no
  * signal disposition, resource limit or allocator setting.
@@ -45,7 +54,7 @@ typedef struct kiln_node kiln_node;
 
 typedef enum kiln_role {
     KILN_FOLLOWER = 0, /* also while there is no leader */
-    KILN_LEADER = 1    /* writers are accepted */
+    KILN_LEADER = 1    /* writers are accepted, even without KILN_SHARED */
 } kiln_role;
 
 /* ---- nodes ----------------------------------------------------------------------------------- */
@@ -67,7 +76,7 @@ typedef struct kiln_node_options {
     uint64_t log_bytes_max;     /* of log kept for each database's lagging members; default 1 GiB */
     uint64_t snapshot_bytes_per_second; /* sent to other nodes; default 64 MiB */
     /* For all databases; may be NULL.  Options about creation, the log and the timing of
-     * checkpoints are ignored. */
+     * checkpoints are ignored.  The flag KILN_SHARED lets this node write as a follower. */
     const kiln_options *database;
     /* The callbacks may be NULL.  They run on the node's threads, so they must return quickly and
      * must not call kiln.  `role` is called when the leader of a database changes; `leader` is its
@@ -238,7 +247,7 @@ KILN_API kiln_status kiln_txn_commit_token(kiln_txn *txn, kiln_token *token_out)
  *   KILN_OK        it took effect, and new readers of this replica see it
  *   KILN_NOTFOUND  it did not take effect, and never will
  *   KILN_TIMEOUT   this replica does not know yet; ask again
- *   KILN_IN_DOUBT  more than 256 leaders have committed since, or its log entry was lost
+ *   KILN_IN_DOUBT  its log entry was lost, or it is too old (docs/limits.md)
  *   KILN_INVALID   the database is not replicated, or the token is zero
  */
 KILN_API kiln_status kiln_token_wait(kiln_db *db, kiln_token token, uint32_t timeout_ms);
@@ -254,7 +263,8 @@ KILN_API kiln_status kiln_txn_begin_after(kiln_db *db, kiln_token token, uint32_
 
 /*
  * Begin a reader that sees every commit that returned before this call, on any node.  It works on
- * the leader, and costs one round trip to a quorum, which concurrent readers share.
+ * the leader, and costs one round trip to a quorum, which concurrent readers share.  With
+ * KILN_SHARED it works on a follower too, for a further round trip to the leader.
  *
  * errors: KILN_NOT_LEADER, KILN_NOTFOUND (dropped), KILN_INVALID (not replicated), KILN_FAILED, and
  * those of kiln_txn_begin.

@@ -39,6 +39,14 @@ soak-sim:
 	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/tests/sim/test_cluster_soak
 	@$(RUN_ENV) KILN_TEST_TIMEOUT=$$(($(SOAK_SECONDS) * 10 + 300)) KILN_SOAK_SECONDS=$(SOAK_SECONDS) \
 	    $(BUILD)/tests/sim/test_cluster_soak seeds_
+# Writers on all replicas of a simulated cluster.
+FOLLOWER_SEEDS ?= 1-5000
+.PHONY: soak-followers
+soak-followers:
+	@$(MAKE) --no-print-directory deps
+	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/tests/sim/test_cluster_follower_seeds
+	@$(RUN_ENV) KILN_TEST_TIMEOUT=86400 KILN_SIM_SEEDS=$(FOLLOWER_SEEDS) \
+	    $(BUILD)/tests/sim/test_cluster_follower_seeds seeds_
 soak-real:
 	@$(MAKE) --no-print-directory deps
 	@$(MAKE) --no-print-directory $(PAR) $(SOAK_REAL)

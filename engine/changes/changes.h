@@ -13,6 +13,7 @@
 #ifndef ENGINE_CHANGES_H
 #define ENGINE_CHANGES_H
 
+#include "engine/changes/changes_loan.h"
 #include "ftk/buffer.h"
 #include "ftk/disk.h"
 #include "kiln.h"
@@ -36,7 +37,11 @@ struct changes_options {
     kiln_options database; /* KILN_EXTERNAL_LOG is implied */
     struct ftk_aio *aio;   /* an I/O queue that outlives the database; NULL: it opens its own */
     uint32_t doubt_ms;     /* how long a commit waits for its outcome after leadership is lost */
+    bool borrows;          /* as a follower it accepts writers too: changes_loan.h */
     void *context;
+    /* With `borrows`: wait until this replica knows whether a commit took effect, and with the term
+     * 0 until it has the sequence.  errors: FTK_NOTFOUND (it did not), FTK_TIMEOUT, FTK_IN_DOUBT. */
+    ftk_status (*outcome)(void *context, uint64_t term, uint64_t sequence, uint32_t timeout_ms);
     void (*wake)(void *context);    /* from any thread: changes_take or changes_health has news */
     void (*release)(void *context); /* the program has called kiln_close */
     /* With place.manual, in place of a wait: run the simulation a little, or return false to give
@@ -67,6 +72,8 @@ ftk_status changes_health(struct changes *changes);
 void changes_lead(struct changes *changes, uint64_t term);
 /* Refuse writers with this message, and discard what changes_take has not returned. */
 void changes_follow(struct changes *changes, const char *refusal);
+/* The same for good: no writer waits for a leader any more. */
+void changes_stop(struct changes *changes, const char *refusal);
 /* The disk is nearly full.  A transaction fails with FTK_NOSPACE once its log records exceed
  * `transaction_bytes_max`, unless that is 0.  With `refuses_data`, so does any that puts data.
  * Index builds pause while there is a limit. */
@@ -108,6 +115,7 @@ struct changes_cursor {
  */
 ftk_status changes_apply(struct changes *changes, struct changes_cursor *cursor, uint64_t term,
                          struct ftk_span entry);
+bool changes_entry_is_void(struct ftk_span entry); /* changes_format.h */
 /* Publish all complete transactions that were applied.  errors: as changes_apply. */
 ftk_status changes_apply_end(struct changes *changes);
 void changes_rewind(struct changes *changes); /* drop what is applied and not published */

@@ -17,6 +17,10 @@
 #define PIECE_BYTES_MAX (256u << 10)
 #define CHANGES_RECORD_MAX (1u << 20) /* bytes of a log record, all pieces together */
 
+/* A *void commit* takes a sequence that a follower may have tried to use, and changes nothing.  It
+ * is one piece with these operations, alone in its entry.  Every release can apply it. */
+#define CHANGES_VOID_OPS OP_NUMBER, 0
+
 enum {
     PIECE_FIRST = 1,  /* of its transaction; an unfinished transaction before it is aborted */
     PIECE_RECORD = 2, /* the last piece of a log record */

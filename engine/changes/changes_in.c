@@ -44,7 +44,7 @@ changes__disown(struct changes *changes, enum commit_state outcome)
     rc = changes__fall_back(changes, outcome);
     if (rc == FTK_OK) {
         db_extension_records.db_forget(__atomic_load_n(&db->extension, __ATOMIC_ACQUIRE));
-        db->worker.job_stale = true;
+        changes->sink.job_lost = true;
         changes->own_term = 0;
     }
     db_writer_unlock(db);
@@ -123,6 +123,26 @@ struct piece_view {
     uint64_t sequence;
     struct ftk_span bytes;
 };
+
+bool
+changes__piece_is_void(struct ftk_span piece)
+{
+    static const uint8_t rest[] = {2, CHANGES_VOID_OPS}; /* the size, and the operations */
+    struct ftk_reader reader = {.left = piece};
+
+    if (ftk_reader_u8(&reader) != (PIECE_FIRST | PIECE_RECORD | PIECE_COMMIT))
+        return false;
+    (void)ftk_reader_varint(&reader);
+    return !reader.failed && reader.left.size == sizeof(rest) &&
+           memcmp(reader.left.bytes, rest, sizeof(rest)) == 0;
+}
+
+bool
+changes_entry_is_void(struct ftk_span entry)
+{
+    return entry.size > 0 &&
+           changes__piece_is_void((struct ftk_span){entry.bytes + 1, entry.size - 1});
+}
 
 static void
 unfinished_abort(struct changes *changes, struct changes_cursor *cursor)

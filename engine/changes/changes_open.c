@@ -17,6 +17,10 @@ changes_free(struct changes *changes)
     changes__pending_end(changes, COMMIT_UNKNOWN);
     recovery_stream_close(changes->replay);
     ftk_buffer_release(&changes->record);
+    loan_records_release(&changes->borrower.outbox);
+    ftk_free(changes->lender.peers);
+    ftk_cond_release(&changes->borrower.changed);
+    ftk_cond_release(&changes->lender.changed);
     ftk_cond_release(&changes->changed);
     ftk_mutex_release(&changes->mutex);
     ftk_free(changes);
@@ -39,6 +43,9 @@ changes_open(const char *path, const struct changes_options *options, struct cha
     changes->options = *options;
     ftk_mutex_init(&changes->mutex);
     ftk_cond_init(&changes->changed);
+    ftk_cond_init(&changes->borrower.changed);
+    ftk_cond_init(&changes->lender.changed);
+    changes->sink.borrows = options->borrows;
     snprintf(changes->refusal, sizeof(changes->refusal), "the database has no leader yet");
     environment.sink = &changes->sink;
     FTK_TRY(db_open(path, &options->database, &environment, &changes->db));
@@ -61,8 +68,9 @@ changes_close(struct changes *changes, bool checkpoint)
     if (changes == NULL)
         return FTK_OK;
     db = changes->db;
-    changes_follow(changes, "the node is closed");
+    changes_stop(changes, "the node is closed");
     changes_rewind(changes);
+    lender__stop(changes);
     db_monitor.pause(db);
     worker_stop(db);
     if (atomic_load(&db->open_txns) > 0)

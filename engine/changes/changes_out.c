@@ -25,9 +25,8 @@ changes_of(const kiln_db *db)
     return (struct changes *)db->sink;
 }
 
-/* The mutex is held.  Returns false if the deadline has passed; 0 is no deadline. */
-static bool
-await(struct changes *changes, struct ftk_cond *cond, uint64_t deadline_ns)
+bool
+changes__await(struct changes *changes, struct ftk_cond *cond, uint64_t deadline_ns)
 {
     const struct changes_options *options = &changes->options;
     bool more = true;
@@ -99,11 +98,17 @@ piece_add(struct pieces *pieces, uint8_t flags, uint64_t sequence, struct ftk_sp
     return FTK_OK;
 }
 
-/* Cut the buffered operations into pieces.  `end` is the flags of the last piece. */
-static ftk_status
-record_cut(const kiln_txn *txn, uint8_t end, struct pieces *pieces)
+static struct ftk_span
+ops_of(const kiln_txn *txn)
 {
-    struct ftk_reader ops = {.left = {txn->writer.ops, txn->writer.ops_size}};
+    return (struct ftk_span){txn->writer.ops, txn->writer.ops_size};
+}
+
+/* Cut a record into pieces.  `end` is the flags of the last piece. */
+static ftk_status
+record_cut(const kiln_txn *txn, struct ftk_span record, uint8_t end, struct pieces *pieces)
+{
+    struct ftk_reader ops = {.left = record};
     uint8_t flags = txn->writer.fragments == 0 ? PIECE_FIRST : 0;
     ftk_status rc;
 
@@ -140,7 +145,7 @@ queue_await(struct changes *changes)
 
     ftk_mutex_lock(&changes->mutex);
     while (changes->lead_term == changes->writer_term && changes->queue.bytes >= QUEUE_BYTES_MAX &&
-           await(changes, &changes->changed, 0))
+           changes__await(changes, &changes->changed, 0))
         continue;
     rc = changes->lead_term == changes->writer_term ? FTK_OK : refuse(changes);
     ftk_mutex_unlock(&changes->mutex);
@@ -172,11 +177,17 @@ changes_queued(struct changes *changes)
     return bytes;
 }
 
+static bool
+piece_is_void(const struct piece *piece)
+{
+    return changes__piece_is_void((struct ftk_span){piece->bytes, piece->size});
+}
+
 /* A transaction of several pieces starts an entry, so that the owner can resume before it. */
 static bool
 piece_fits(const struct piece *piece, size_t bytes)
 {
-    return bytes == 0 || (bytes + piece->size <= ENTRY_BYTES_AIM &&
+    return bytes == 0 || (bytes + piece->size <= ENTRY_BYTES_AIM && !piece_is_void(piece) &&
                           (piece->bytes[0] & (PIECE_FIRST | PIECE_COMMIT)) != PIECE_FIRST);
 }
 
@@ -192,7 +203,8 @@ changes_take(struct changes *changes, struct ftk_buffer *entry)
     ftk_mutex_lock(&changes->mutex);
     if (queue->bytes >= QUEUE_BYTES_MAX)
         ftk_cond_broadcast(&changes->changed);
-    while (queue->first != NULL && piece_fits(queue->first, bytes)) {
+    for (bool ends = false; !ends && queue->first != NULL && piece_fits(queue->first, bytes);) {
+        ends = piece_is_void(queue->first);
         bytes += queue->first->size;
         ftk_buffer_add(entry, queue->first->bytes, queue->first->size);
         pieces_drop_first(queue);
@@ -210,20 +222,38 @@ changes_lead(struct changes *changes, uint64_t term)
     changes->own_term = term;
     ftk_mutex_lock(&changes->mutex);
     changes->lead_term = term;
+    ftk_cond_broadcast(&changes->borrower.changed);
     ftk_mutex_unlock(&changes->mutex);
     worker_wake(changes->db);
 }
 
 void
-changes_follow(struct changes *changes, const char *refusal)
+changes__follow(struct changes *changes, const char *refusal)
 {
-    ftk_mutex_lock(&changes->mutex);
     changes->lead_term = 0;
     snprintf(changes->refusal, sizeof(changes->refusal), "%s", refusal);
     pieces_release(&changes->queue);
     for (struct db_commit *commit = changes->pending; commit != NULL; commit = commit->next)
         ftk_cond_signal(&commit->changed);
     ftk_cond_broadcast(&changes->changed);
+    lender__follow(changes);
+}
+
+void
+changes_follow(struct changes *changes, const char *refusal)
+{
+    ftk_mutex_lock(&changes->mutex);
+    changes__follow(changes, refusal);
+    ftk_mutex_unlock(&changes->mutex);
+}
+
+void
+changes_stop(struct changes *changes, const char *refusal)
+{
+    ftk_mutex_lock(&changes->mutex);
+    changes__follow(changes, refusal);
+    changes->stopped = true;
+    ftk_cond_broadcast(&changes->borrower.changed);
     ftk_mutex_unlock(&changes->mutex);
 }
 
@@ -238,9 +268,8 @@ changes_limit(struct changes *changes, uint64_t transaction_bytes_max, bool refu
     atomic_store(&changes->sink.cramped, transaction_bytes_max != 0);
 }
 
-/* May the transaction's buffered operations enter the stream? */
-static ftk_status
-limits_check(struct changes *changes, const kiln_txn *txn)
+ftk_status
+changes__limits_check(struct changes *changes, const kiln_txn *txn)
 {
     uint64_t bytes_max = atomic_load(&changes->transaction_bytes_max);
 
@@ -264,6 +293,8 @@ sink_admit(kiln_db *db, kiln_txn *txn)
 
     ftk_mutex_lock(&changes->mutex);
     rc = changes->lead_term != 0 ? FTK_OK : refuse(changes);
+    if (rc == FTK_OK && txn != NULL && changes->lender.reserved_term == changes->lead_term)
+        rc = FTK_ANSWER(FTK_NOT_LEADER, "the leader is undoing a follower's write; try again");
     if (rc == FTK_OK && txn != NULL) {
         changes->writer_term = changes->lead_term;
         changes->writer_bytes = 0;
@@ -274,36 +305,50 @@ sink_admit(kiln_db *db, kiln_txn *txn)
     return rc;
 }
 
-static ftk_status
-sink_fragment(kiln_txn *txn)
+ftk_status
+changes__fragment(struct changes *changes, const kiln_txn *txn, struct ftk_span ops)
 {
-    struct changes *changes = changes_of(txn->db);
     struct pieces pieces = {0};
     ftk_status rc;
 
     FTK_TRY(queue_await(changes));
-    FTK_TRY(limits_check(changes, txn));
-    FTK_TRY(record_cut(txn, PIECE_RECORD, &pieces));
+    FTK_TRY(changes__limits_check(changes, txn));
+    FTK_TRY(record_cut(txn, ops, PIECE_RECORD, &pieces));
+    if (txn->writer.fragments == 0)
+        FTK_TRY(piece_add(&changes->abort, PIECE_ABORT, txn->snapshot.applied + 1,
+                          (struct ftk_span){0}));
     changes->writer_bytes += pieces.bytes;
     ftk_mutex_lock(&changes->mutex);
     queue_add_and_unlock(changes, &pieces);
-    txn->writer.ops_size = 0;
 out:
+    pieces_release(&pieces);
     return rc;
 }
 
-/* Without memory for the piece, followers learn of the abort from the next transaction. */
+static ftk_status
+sink_fragment(kiln_txn *txn)
+{
+    struct changes *changes = changes_of(txn->db);
+    ftk_status rc = changes->sink.forwards ? borrower__fragment(changes, txn)
+                                           : changes__fragment(changes, txn, ops_of(txn));
+
+    if (rc == FTK_OK)
+        txn->writer.ops_size = 0;
+    return rc;
+}
+
+/* A follower that has applied fragments keeps its writer lock until it learns of the abort. */
 static void
 sink_abort(kiln_txn *txn)
 {
     struct changes *changes = changes_of(txn->db);
-    struct ftk_error error = *ftk_error_last();
-    struct pieces pieces = {0};
 
-    (void)piece_add(&pieces, PIECE_ABORT, txn->snapshot.applied + 1, (struct ftk_span){0});
+    if (changes->sink.forwards) {
+        borrower__end(changes);
+        return;
+    }
     ftk_mutex_lock(&changes->mutex);
-    queue_add_and_unlock(changes, &pieces);
-    ftk_error_set(&error);
+    queue_add_and_unlock(changes, &changes->abort);
 }
 
 /* ---- commits ---- */
@@ -315,6 +360,7 @@ commit_free(struct db_commit *commit)
         return;
     space_extents_release(&commit->born);
     ftk_cond_release(&commit->changed);
+    ftk_free(commit->refusal);
     ftk_free(commit);
 }
 
@@ -359,6 +405,7 @@ static ftk_status
 sink_prepare(kiln_txn *txn, bool logged, struct db_commit **commit_out)
 {
     struct changes *changes = changes_of(txn->db);
+    const struct ftk_span *lent_ops = txn->writer.logs ? NULL : lender__last_record(changes, txn);
     struct db_commit *commit = NULL;
     ftk_status rc;
 
@@ -366,11 +413,18 @@ sink_prepare(kiln_txn *txn, bool logged, struct db_commit **commit_out)
     FTK_TRY(FTK_NEW(&commit));
     ftk_cond_init(&commit->changed);
     commit->term = changes->writer_term;
-    FTK_TRY(space_extents_ensure(&commit->born, txn->writer.born.list.count));
-    if (logged) {
+    commit->lent = lent_ops != NULL;
+    commit->logged = logged || commit->lent;
+    if (!changes->sink.forwards)
+        FTK_TRY(space_extents_ensure(&commit->born, txn->writer.born.list.count));
+    if (changes->sink.forwards && logged) {
+        FTK_TRY(borrower__commit(changes, txn, commit));
+    } else if (commit->logged) {
         FTK_TRY(queue_await(changes));
-        FTK_TRY(limits_check(changes, txn));
-        FTK_TRY(record_cut(txn, PIECE_RECORD | PIECE_COMMIT, &commit->record));
+        FTK_TRY(changes__limits_check(changes, txn));
+        FTK_TRY(record_cut(txn, commit->lent ? *lent_ops : ops_of(txn), PIECE_RECORD | PIECE_COMMIT,
+                           &commit->record));
+        pieces_release(&changes->abort);
         txn->snapshot.applied++;
     }
     *commit_out = commit;
@@ -386,6 +440,10 @@ sink_submit(kiln_db *db, struct db_commit *commit, const struct space_extents *b
 {
     struct changes *changes = changes_of(db);
 
+    if (changes->sink.forwards) { /* without changes, it has read only what is published */
+        commit->state = commit->logged ? COMMIT_PENDING : COMMIT_PUBLISHED;
+        return;
+    }
     commit->snapshot = db->newest;
     for (size_t i = 0; born != NULL && i < born->count; i++) {
         if (space_is_live(db->space, space_extent_page(born->items[i])))
@@ -395,30 +453,50 @@ sink_submit(kiln_db *db, struct db_commit *commit, const struct space_extents *b
     *(changes->pending != NULL ? &changes->pending_last->next : &changes->pending) = commit;
     changes->pending_last = commit;
     pending_publish(changes);
+    if (commit->lent)
+        lender__submitted(changes);
     queue_add_and_unlock(changes, &commit->record);
+}
+
+/* The mutex is held. */
+static ftk_status
+pending_await(struct changes *changes, struct db_commit *commit)
+{
+    const kiln_db *db = changes->db;
+    uint64_t deadline_ns = 0;
+    ftk_status rc = FTK_OK;
+
+    do {
+        if (commit->state != COMMIT_PENDING)
+            break;
+        if (deadline_ns == 0 && changes->lead_term != commit->term && !db->manual)
+            deadline_ns = doubt_deadline_ns(changes);
+    } while (changes__await(changes, &commit->changed, deadline_ns));
+    if (commit->state == COMMIT_LOST)
+        rc = refuse(changes);
+    else if (commit->state != COMMIT_PUBLISHED && commit->logged && changes->sink.borrows)
+        rc = borrower__outcome(changes, commit->term, commit->snapshot.applied, NULL);
+    else if (commit->state != COMMIT_PUBLISHED)
+        rc = FTK_FAIL(FTK_IN_DOUBT,
+                      "leadership was lost before commit %" PRIu64 " of term %" PRIu64
+                      " was confirmed; it may or may not take effect (see kiln_token_wait)",
+                      commit->snapshot.applied, commit->term);
+    return rc;
 }
 
 static ftk_status
 sink_wait(kiln_db *db, struct db_commit *commit)
 {
     struct changes *changes = changes_of(db);
-    uint64_t deadline_ns = 0;
-    ftk_status rc = FTK_OK;
+    ftk_status rc;
 
+    if (commit->loan != 0) {
+        rc = borrower__wait(changes, commit);
+        commit_free(commit);
+        return rc;
+    }
     ftk_mutex_lock(&changes->mutex);
-    do {
-        if (commit->state != COMMIT_PENDING)
-            break;
-        if (deadline_ns == 0 && changes->lead_term != commit->term && !db->manual)
-            deadline_ns = doubt_deadline_ns(changes);
-    } while (await(changes, &commit->changed, deadline_ns));
-    if (commit->state == COMMIT_LOST)
-        rc = refuse(changes);
-    else if (commit->state != COMMIT_PUBLISHED)
-        rc = FTK_FAIL(FTK_IN_DOUBT,
-                      "leadership was lost before commit %" PRIu64 " of term %" PRIu64
-                      " was confirmed; it may or may not take effect (see kiln_token_wait)",
-                      commit->snapshot.applied, commit->term);
+    rc = commit->lent ? FTK_OK : pending_await(changes, commit);
     commit->abandoned = true;
     if (commit->state != COMMIT_PENDING)
         commit_free(commit);
@@ -564,7 +642,8 @@ sink_failed(kiln_db *db)
     options->wake(options->context);
 }
 
-const struct db_sink_ops changes__sink_ops = {.admit = sink_admit,
+const struct db_sink_ops changes__sink_ops = {.begin = borrower__begin,
+                                              .admit = sink_admit,
                                               .fragment = sink_fragment,
                                               .abort = sink_abort,
                                               .prepare = sink_prepare,

@@ -328,7 +328,7 @@ commit_replicated(kiln_txn *txn)
 
     if (rc != FTK_OK)
         return commit_failed(txn, rc);
-    if (changes_snapshot(txn)) {
+    if (changes_snapshot(txn) && !db->sink->forwards) {
         commit_pages(txn, writer->birth);
         sink->submit(db, commit, &writer->born.list);
         commit_window(txn);

@@ -132,6 +132,11 @@ ftk_status extension_tasks_await(kiln_db *db, uint32_t timeout_ms,
 /* The one write transaction of a step: lazy, or as durable as the database's are.
  * errors: FTK_CANCELED too. */
 ftk_status extension_step_write(struct extension_step *step, bool durable, kiln_txn **txn_out);
+/* In that transaction: commits have been applied from log records since the last call.  They have
+ * not passed through the extension, so its job has not heard of their changes. */
+bool extension_step_missed_commits(struct extension_step *step);
+/* The commit takes place on a leader, and this replica applies it later like any other. */
+bool extension_commit_is_forwarded(const kiln_txn *txn);
 /* How many items the step may do next in its turn, `piece` at most; 0: it is to commit.  The first
  * answer is not 0.  The thread goes by the clock, a caller's step by its work. */
 uint32_t extension_step_more(struct extension_step *step, uint32_t piece);

@@ -453,6 +453,19 @@ db_check_caller(const kiln_db *db)
 }
 
 ftk_status
+txn_begin_here(kiln_db *db, kiln_durability durability, uint32_t timeout_ms, kiln_txn **txn_out)
+{
+    ftk_status rc;
+
+    if (db->read_only)
+        return FTK_FAIL(FTK_READONLY, "the database is open read-only");
+    rc = early_is_done(db) ? db_check_failed(db) : FTK_OK; /* else the replay's error is told */
+    if (rc == FTK_OK)
+        rc = check_leader(db);
+    return rc != FTK_OK ? rc : begin_write(db, durability, timeout_ms, txn_out);
+}
+
+ftk_status
 txn_begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeout_ms,
           kiln_txn **txn_out)
 {
@@ -468,12 +481,9 @@ txn_begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeo
                         "the transaction kind must be KILN_READ, KILN_WRITE or "
                         "KILN_READ_NOWAIT, not %u",
                         kind);
-    if (db->read_only)
-        return FTK_FAIL(FTK_READONLY, "the database is open read-only");
-    rc = early_is_done(db) ? db_check_failed(db) : FTK_OK; /* else the replay's error is told */
-    if (rc == FTK_OK)
-        rc = check_leader(db);
-    return rc != FTK_OK ? rc : begin_write(db, durability, timeout_ms, txn_out);
+    if (FTK_UNLIKELY(db->sink != NULL) && db->sink->borrows)
+        return db->sink->ops->begin(db, durability, timeout_ms, txn_out);
+    return txn_begin_here(db, durability, timeout_ms, txn_out);
 }
 
 ftk_status
@@ -483,7 +493,8 @@ txn_begin_worker(kiln_db *db, kiln_durability durability, kiln_txn **txn_out)
 
     if (rc == FTK_OK)
         rc = check_leader(db);
-    return rc != FTK_OK ? rc : begin_logged(db, durability, UINT32_MAX, &db->worker.ending, txn_out);
+    return rc != FTK_OK ? rc
+                        : begin_logged(db, durability, UINT32_MAX, &db->worker.ending, txn_out);
 }
 
 ftk_status
@@ -598,7 +609,7 @@ abort_note(kiln_txn *txn)
 {
     kiln_db *db = txn->db;
 
-    if (txn->writer.fragments > 0 && db->sink != NULL)
+    if (db->sink != NULL && (txn->writer.fragments > 0 || db->sink->forwards))
         db->sink->ops->abort(txn);
     if (txn->writer.fragments > 0 && db->log != NULL)
         txn_log_pass(db, rfl_lsn_end(db->log));
@@ -606,9 +617,8 @@ abort_note(kiln_txn *txn)
         txn_log_pass(db, db->newest.lsn);
 }
 
-/* All of it is dropped; it still counts as open. */
-void
-txn_drop(kiln_txn *txn)
+static inline void
+drop(kiln_txn *txn, bool unlocks)
 {
     kiln_db *db = txn->db;
 
@@ -624,9 +634,26 @@ txn_drop(kiln_txn *txn)
         abort_note(txn);
         atomic_fetch_add(&db->aborts, 1);
     }
-    if (txn->write && (txn_is_early(txn) || !txn->writer.reserve)) /* a replay has no turn */
+    if (unlocks)
         db_writer_unlock(db);
     txn_idle(txn);
+}
+
+/* All of it is dropped; it still counts as open.  A replay does not hold the writer lock. */
+void
+txn_drop(kiln_txn *txn)
+{
+    drop(txn, txn->write && (txn_is_early(txn) || !txn->writer.reserve));
+}
+
+void
+txn_abort_keeping_lock(kiln_txn *txn)
+{
+    kiln_db *db = txn->db;
+
+    FTK_ASSERT(txn->write && txn->timing.begin_ns == 0);
+    drop(txn, false);
+    txn_gone(db);
 }
 
 void

@@ -17,6 +17,9 @@ const kiln_db *db_archiving_swap(const kiln_db *db);
 
 ftk_status txn_begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeout_ms,
                      kiln_txn **txn_out);
+/* A writer that never borrows the lock of a leader.  errors: FTK_NOT_LEADER too. */
+ftk_status txn_begin_here(kiln_db *db, kiln_durability durability, uint32_t timeout_ms,
+                          kiln_txn **txn_out);
 /* A reader that is never early: for the replay itself (engine/recovery/early.h). */
 ftk_status txn_begin_published(kiln_db *db, kiln_txn **txn_out);
 /* A reader that has read nothing sees the empty snapshot until it is renewed. */
@@ -50,6 +53,7 @@ ftk_status txn_newest_publish(kiln_db *db);
 /* Under the writer lock: give the newest snapshot a later sequence. */
 void txn_sequence_pass(kiln_db *db, uint64_t sequence);
 void txn_abort(kiln_txn *txn);
+void txn_abort_keeping_lock(kiln_txn *txn); /* of a writer that is not logged */
 /* recovery: a write transaction that is not logged; commit gives it id and LSN.  It takes no turn,
  * for nobody else writes before the replay is done. */
 ftk_status txn_begin_replay(kiln_db *db, kiln_txn **txn_out);

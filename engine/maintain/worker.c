@@ -52,6 +52,8 @@ step_begin(struct extension_step *step, bool durable, kiln_txn **txn_out)
     ftk_status rc;
 
     *txn_out = NULL;
+    if (!step->paced && step->db->sink != NULL && step->db->sink->borrows) /* only a leader steps */
+        return txn_begin_here(step->db, durability, step->timeout_ms, txn_out);
     if (!step->paced)
         return txn_begin(step->db, KILN_WRITE, durability, step->timeout_ms, txn_out);
     since_ns = ftk_clock_ns();
@@ -63,22 +65,38 @@ step_begin(struct extension_step *step, bool durable, kiln_txn **txn_out)
     return rc;
 }
 
-/* A job has not seen what other leaders have deleted, so it starts again after they have led. */
+/* A change of leader may undo steps of a job, so it starts again. */
 ftk_status
 extension_step_write(struct extension_step *step, bool durable, kiln_txn **txn_out)
 {
     struct db_worker *worker = &step->db->worker;
+    struct db_sink *sink = step->db->sink;
     ftk_status rc = step_begin(step, durable, txn_out);
 
     if (rc == FTK_OK)
         step->db->upkeep = true;
-    if (rc == FTK_OK && worker->job_stale) {
+    if (rc == FTK_OK && sink != NULL && sink->job_lost) {
         if (worker->job != NULL)
             db_extension_records.job_end(worker->job);
         worker->job = NULL;
-        worker->job_stale = false;
+        sink->job_lost = false;
     }
     return rc;
+}
+
+bool
+extension_step_missed_commits(struct extension_step *step)
+{
+    bool missed = step->db->worker.job_stale;
+
+    step->db->worker.job_stale = false;
+    return missed;
+}
+
+bool
+extension_commit_is_forwarded(const kiln_txn *txn)
+{
+    return txn->write && txn->db->sink != NULL && txn->db->sink->forwards;
 }
 
 uint32_t
@@ -222,6 +240,10 @@ extension_tasks_wake(kiln_txn *txn)
     ftk_status rc;
 
     FTK_ASSERT(txn->write);
+    if (extension_commit_is_forwarded(txn)) {
+        txn->db->sink->has_task = true;
+        return FTK_OK;
+    }
     ftk_mutex_lock(&worker->mutex);
     rc = wake(txn->db);
     ftk_mutex_unlock(&worker->mutex);

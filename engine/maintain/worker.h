@@ -30,7 +30,7 @@ void worker_init(kiln_db *db);
 bool worker_has_thread(const kiln_db *db);
 /* The database is open and its log replayed: tasks of an earlier open go on. */
 void worker_begin(kiln_db *db);
-/* Look for tasks: this replica has become the leader. */
+/* Look for tasks: this replica has become the leader, or another writer has created one. */
 void worker_wake(kiln_db *db);
 /* Returns when there is no thread; none is started until worker_resume. */
 void worker_stop(kiln_db *db);

@@ -13,12 +13,15 @@
 struct db_commit; /* a commit that is not published yet */
 
 struct db_sink_ops {
+    /* With `borrows`, in place of txn_begin_here: begin a writer on a leader or a follower. */
+    ftk_status (*begin)(kiln_db *db, kiln_durability durability, uint32_t timeout_ms,
+                        kiln_txn **txn_out);
     /* Check that this replica accepts writers.  `txn` is NULL before the writer lock is taken, and
      * the new transaction afterwards.  errors: FTK_NOT_LEADER. */
     ftk_status (*admit)(kiln_db *db, kiln_txn *txn);
     /* Send the buffered operations as a fragment.  errors: FTK_NOT_LEADER, FTK_NOMEM. */
     ftk_status (*fragment)(kiln_txn *txn);
-    /* A transaction that has sent fragments is aborted. */
+    /* A transaction that has sent fragments, or that is forwarded, is dropped. */
     void (*abort)(kiln_txn *txn);
 
     /* The three steps of a commit.  `prepare` is the last that can fail without effect; with
@@ -41,6 +44,12 @@ struct db_sink_ops {
 struct db_sink {
     const struct db_sink_ops *ops;
     _Atomic bool cramped; /* this replica or a quorum is short of disk space, so builds wait */
+    bool borrows;         /* it accepts writers as a follower too */
+
+    /* Guarded by the writer lock. */
+    bool forwards; /* the open transaction commits on the leader, so its pages here are dropped */
+    bool has_task; /* that transaction has created a task, which the leader must start */
+    bool job_lost; /* commits of the worker's job may have been undone */
 };
 
 #define DB_REPLICA_FILE "position" /* CHANGES_REPLICA_FILE */

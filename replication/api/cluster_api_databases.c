@@ -278,6 +278,7 @@ kiln_txn_begin_linearizable(kiln_db *db, kiln_txn **txn_out)
     ftk_status rc = database_identify(db, &barrier.request.group, &host);
 
     *txn_out = NULL;
+    barrier.request.relays = database_borrows(db);
     if (rc == FTK_OK)
         rc = call_run(((struct host *)host)->options.owner.context, &barrier.call, UINT32_MAX);
     return rc != FTK_OK ? (kiln_status)rc : kiln_txn_begin(db, KILN_READ, txn_out);

@@ -19,7 +19,8 @@ struct position {
 };
 
 /* The last terms that had commits, oldest first, each with its first sequence.  The term 0 stands
- * for commits whose log entries were lost. */
+ * for commits whose log entries were lost, and HISTORY_VOID for void commits. */
+enum { HISTORY_VOID = 1 }; /* no writer has the term 1, which ends with the first election */
 struct history {
     uint32_t count;
     struct {
@@ -80,10 +81,14 @@ ftk_status position_load(struct database *database);
 /* The engine has a checkpoint at or after this position.  An older one than `saved` is ignored. */
 ftk_status position_save(struct database *database, const struct position *position);
 /* An entry of `term` has advanced the sequence to `first` or beyond, skipping up to `skipped`. */
-void history_add(struct history *history, uint64_t term, uint64_t first, uint64_t skipped);
+void history_add(struct history *history, uint64_t term, bool is_void, uint64_t first,
+                 uint64_t skipped);
 
 /* database_machine.c */
 extern const struct node_machine_ops database__machine;
+/* As database_outcome. */
+ftk_status database__outcome(struct database *database, uint64_t term, uint64_t sequence,
+                             uint32_t timeout_ms);
 
 /* databases.c */
 ftk_status database__engine_open(struct database *database, bool create);

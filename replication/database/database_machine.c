@@ -70,7 +70,8 @@ entry_apply(struct database *database, const struct machine_entry *entry, struct
     }
     if (at->cursor.sequence > before) {
         ftk_mutex_lock(&database->mutex);
-        history_add(&database->history, entry->term, before + 1, at->cursor.skipped);
+        history_add(&database->history, entry->term, changes_entry_is_void(changes), before + 1,
+                    at->cursor.skipped);
         ftk_mutex_unlock(&database->mutex);
     }
 out:
@@ -286,7 +287,9 @@ lead(void *state, const struct node_leadership *now)
 
     ftk_mutex_lock(&database->mutex);
     refusal_write(database, now);
-    if (now->term == 0 && database->changes != NULL) {
+    if (now->dropped && database->changes != NULL) {
+        changes_stop(database->changes, database->refusal);
+    } else if (now->term == 0 && database->changes != NULL) {
         changes_follow(database->changes, database->refusal);
     } else if (now->term != 0 && now->term != database->writer_term) {
         database->lead_sequence = changes_published(database->changes);
@@ -343,6 +346,12 @@ trim(void *state)
     changes_trim(((struct database *)state)->changes);
 }
 
+static struct changes *
+loans(void *state)
+{
+    return ((struct database *)state)->changes;
+}
+
 /* 48 chunks of 256 KiB in flight are 120 MiB/s over a round trip of 100 ms. */
 const struct node_machine_ops database__machine = {.snapshot_window = NODE_SNAPSHOT_WINDOW_MAX,
                                                    .position = position_get,
@@ -362,7 +371,8 @@ const struct node_machine_ops database__machine = {.snapshot_window = NODE_SNAPS
                                                    .health = health,
                                                    .limit = limit,
                                                    .revert = revert,
-                                                   .trim = trim};
+                                                   .trim = trim,
+                                                   .loans = loans};
 
 /* ---- the outcome of a commit ---- */
 
@@ -400,16 +410,16 @@ outcome_of(const struct database *database, uint64_t term, uint64_t sequence)
                         sequence, DATABASE_TERMS_MAX);
     if (count > 0 && sequence <= at->sequence && history->at[count - 1].term == 0)
         return outcome_lost(sequence);
-    if (count > 0 && sequence <= at->sequence && history->at[count - 1].term == term)
+    if (count > 0 && sequence <= at->sequence && history->at[count - 1].term == term &&
+        term != HISTORY_VOID)
         return FTK_OK;
     return FTK_FAIL(FTK_NOTFOUND, "commit %" PRIu64 " of term %" PRIu64 " did not take effect",
                     sequence, term);
 }
 
 ftk_status
-database_outcome(kiln_db *db, uint64_t term, uint64_t sequence, uint32_t timeout_ms)
+database__outcome(struct database *database, uint64_t term, uint64_t sequence, uint32_t timeout_ms)
 {
-    struct database *database = changes_context(db);
     bool waits = !database->set->options.place.manual && timeout_ms > 0;
     uint64_t deadline_ns = waits ? ftk_clock_ns() + timeout_ms * UINT64_C(1000000) : 0;
     ftk_status rc;
@@ -419,4 +429,10 @@ database_outcome(kiln_db *db, uint64_t term, uint64_t sequence, uint32_t timeout
         waits = ftk_cond_wait_until(&database->applied, &database->mutex, deadline_ns);
     ftk_mutex_unlock(&database->mutex);
     return rc;
+}
+
+ftk_status
+database_outcome(kiln_db *db, uint64_t term, uint64_t sequence, uint32_t timeout_ms)
+{
+    return database__outcome(changes_context(db), term, sequence, timeout_ms);
 }

@@ -29,16 +29,31 @@ history_push(struct history *history, uint64_t term, uint64_t first)
     history->at[history->count++].first = first;
 }
 
-void
-history_add(struct history *history, uint64_t term, uint64_t first, uint64_t skipped)
+/* Entries are applied again after a restart or an error, and the history may have them already. */
+static bool
+history_has(const struct history *history, uint64_t term, bool is_void, uint64_t first)
 {
-    if (history->count > 0 && history->at[history->count - 1].term >= term)
+    uint32_t count = history->count;
+    bool was_void = count > 0 && history->at[count - 1].term == HISTORY_VOID;
+    uint64_t last_term = count > was_void ? history->at[count - 1 - was_void].term : 0;
+
+    if (is_void && was_void)
+        return true;
+    if (last_term != term)
+        return last_term > term;
+    return is_void == was_void || first <= history->at[count - 1].first;
+}
+
+void
+history_add(struct history *history, uint64_t term, bool is_void, uint64_t first, uint64_t skipped)
+{
+    if (history_has(history, term, is_void, first))
         return;
     if (skipped >= first) {
         history_push(history, 0, first);
         first = skipped + 1;
     }
-    history_push(history, term, first);
+    history_push(history, is_void ? HISTORY_VOID : term, first);
 }
 
 void

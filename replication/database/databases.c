@@ -346,6 +346,12 @@ engine_pump(void *context)
     return options->pump != NULL && options->pump(options->context);
 }
 
+static ftk_status
+engine_outcome(void *context, uint64_t term, uint64_t sequence, uint32_t timeout_ms)
+{
+    return database__outcome(context, term, sequence, timeout_ms);
+}
+
 ftk_status
 database__engine_open(struct database *database, bool create)
 {
@@ -354,7 +360,9 @@ database__engine_open(struct database *database, bool create)
                                       .database = given->database,
                                       .aio = given->aio,
                                       .doubt_ms = given->doubt_ms,
+                                      .borrows = (given->database.flags & KILN_SHARED) != 0,
                                       .context = database,
+                                      .outcome = engine_outcome,
                                       .wake = engine_wake,
                                       .release = engine_release,
                                       .pump = engine_pump};
@@ -366,6 +374,7 @@ database__engine_open(struct database *database, bool create)
     options.database.flags |= create ? KILN_CREATE : 0;
     /* The cluster reports on partitions, and a monitor costs a thread that wakes every second. */
     options.database.flags |= strchr(database->name, '.') != NULL ? KILN_NO_MONITOR : 0;
+    options.borrows &= strchr(database->name, '.') == NULL;
     options.database.checkpoint_ms = UINT32_MAX; /* the node decides */
     options.database.recovery_ms = UINT64_MAX;
     options.database.rfl_dir = NULL;
@@ -513,7 +522,7 @@ databases_stop(struct databases *set, const char *reason)
     ftk_mutex_lock(&set->mutex);
     for (struct database *database = set->first; database != NULL; database = database->next) {
         if (!database->dropped && database->changes != NULL)
-            changes_follow(database->changes, reason);
+            changes_stop(database->changes, reason);
     }
     ftk_mutex_unlock(&set->mutex);
 }
@@ -566,6 +575,14 @@ databases_handles(struct databases *set)
         handles += database->handles;
     ftk_mutex_unlock(&set->mutex);
     return handles;
+}
+
+bool
+database_borrows(const kiln_db *db)
+{
+    const struct database *database = changes_context(db);
+
+    return database != NULL && (database->set->options.database.flags & KILN_SHARED) != 0;
 }
 
 ftk_status

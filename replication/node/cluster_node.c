@@ -258,6 +258,8 @@ group_abandon(struct group *group)
     node__finish_all(node, &group->reads_confirmed, NODE_NOT_LEADER);
     node__finish_all(node, &group->reads_asking, NODE_NOT_LEADER);
     node__finish_all(node, &group->reads, NODE_NOT_LEADER);
+    node__finish_all(node, &group->relay.asking, NODE_NOT_LEADER);
+    node__finish_all(node, &group->relay.waiting, NODE_NOT_LEADER);
     node__finish_all(node, &group->reads_local, NODE_STALE);
     group->proposal_bytes = 0;
     if (group_is_database(group))

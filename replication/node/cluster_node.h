@@ -171,6 +171,7 @@ struct node_request {
     struct ftk_span bytes; /* machine/request.h; of a write at most REQUEST_BYTES_MAX */
     uint64_t index_min;    /* NODE_READ_LOCAL: an `index` that the client has been told; or 0 */
     uint32_t stale_ms_max; /* NODE_READ_LOCAL: of node_group_status.stale_ms; 0: any */
+    bool relays;           /* NODE_READ of a database: a follower asks its leader for the index */
     void (*done)(struct node_request *request); /* may call node_submit */
     const void *client; /* of a read: it tells whose it is, and is only compared */
     uint64_t work;      /* of a write: its request_work_bound */
@@ -235,8 +236,6 @@ struct node_member_status {
      * NULL if there is none.  Borrowed like node_catalog. */
     const char *lagging;
 };
-#define NODE_OUTRUN_ADVICE                                                                         \
-    "its snapshots are outrun by new writes: raise --log-max or --snapshot-rate, or write less"
 struct node_member_status node_member_status(const struct node *node, uint32_t id);
 
 /*

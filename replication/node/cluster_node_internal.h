@@ -146,7 +146,9 @@ struct feed {
     uint64_t entries_ms; /* when it was last sent entries */
     uint64_t wall_ms; /* its clock as heard at heard_ms, or the leader's then if that was behind */
     struct lag_watch lag;
-    uint64_t round; /* the last round of reads that it has confirmed */
+    uint64_t round;                     /* the last round of reads that it has confirmed */
+    uint64_t index_asked, index_served; /* its reads that wait for a round, and that are in one */
+    uint64_t borrows_ms; /* until then it counts as a writer, and gets all news at once */
     bool loading;
     uint64_t load_ms; /* not before */
     uint64_t loaded_first;
@@ -232,10 +234,19 @@ struct group_database {
     bool dropped;
     uint64_t commit_told, entry_ms; /* of the last empty frames; of the last proposal */
     uint64_t retry_ms, moved_ms, checkpoint_ms, save_retry_ms, apply_ms;
-    uint64_t health_ms; /* of the next check; 0 once the engine has woken the node */
-    uint64_t saved_at;  /* node.appended when a checkpoint last had all that is applied */
-    uint64_t trimmed;   /* the sum of the applied and checkpointed indexes at the last trim */
-    uint64_t full_ms;   /* until then it counts as full, because a writer has lacked space */
+    uint64_t health_ms;       /* of the next check; 0 once the engine has woken the node */
+    uint64_t saved_at;        /* node.appended when a checkpoint last had all that is applied */
+    uint64_t trimmed;         /* the sum of the applied and checkpointed indexes at the last trim */
+    uint64_t full_ms;         /* until then it counts as full, because a writer has lacked space */
+    struct loan_report loans; /* of the last turn */
+};
+
+/* Linearizable reads on followers (group_relay.c). */
+struct group_relay {
+    struct queue waiting, asking; /* on a follower; `asking` share the question `number` */
+    uint64_t number, ask_ms;
+    struct node_request barrier; /* on the leader: it serves the questions of all followers */
+    bool submitted;
 };
 
 struct group_quiet {
@@ -302,6 +313,7 @@ struct group {
 
     struct queue reads, reads_asking, reads_confirmed, reads_local;
     uint64_t round, round_ms;
+    struct group_relay relay;
     struct freshness fresh, fresh_next, fresh_newest;
     struct lag_watch lag;
 
@@ -731,6 +743,18 @@ bool partition_has_work(const struct group *group); /* it must not go quiet */
 bool partition_is_departing(const struct group *group, uint32_t id);
 uint32_t partition_preferred(struct group *group); /* that should take over now; 0: none */
 void partition_turn(struct group *group);
+
+/* group_loans.c */
+ftk_status loans_receive(struct group *group, uint32_t peer, const struct frame *frame);
+void loans_disconnect(struct group *group, uint32_t peer);
+void loans_turn(struct group *group);
+bool feed_borrows(const struct group *group, const struct feed *feed);
+/* Higher than every number that the node has chosen in an earlier run. */
+uint64_t node__first_number(const struct node *node);
+
+/* group_relay.c */
+void relay_receive(struct group *group, uint32_t peer, const struct frame *frame);
+void relay_turn(struct group *group);
 
 /* group_database.c */
 void database_turn(struct group *group);

@@ -91,6 +91,7 @@ frame_decode(struct ftk_span bytes, struct frame *frame_out)
     if (!ftk_reader_ended(&reader) || (frame_out->flags & ~shape->flags) != 0 ||
         (frame_out->group != 0) != (kind >= FRAME_APPEND) ||
         (frame_out->version != 0) != (kind > FRAME_REFUSE) ||
+        (kind >= FRAME_LOAN && frame_out->version < FRAME_VERSION_LOANS) ||
         frame_out->version > FRAME_VERSION_MAX)
         return FTK_FAIL(FTK_CORRUPT, "a frame of kind %u is malformed", kind);
     return FTK_OK;

@@ -21,8 +21,10 @@
 
 #define FRAME_VERSION_MIN 1
 /* Version 2 adds the groups of databases and the kinds ASK_*.  Version 3 adds users.  Version 4
- * adds partitions, zones and clusters of more than 16 nodes. */
-#define FRAME_VERSION_MAX 4
+ * adds partitions, zones and clusters of more than 16 nodes.  Version 5 adds the kinds from LOAN on;
+ * it is not a cluster version, because it changes nothing that is stored. */
+#define FRAME_VERSION_MAX 5
+#define FRAME_VERSION_LOANS 5
 #define FRAME_GROUP_WIDE 255u
 #define FRAME_HEADER_BYTES 16u
 #define FRAME_BYTES_MAX ((1u << 20) + 4096) /* a chunk of a snapshot and its numbers */
@@ -44,6 +46,8 @@ enum {
     FRAME_EMBEDDED = 1, /* REPORT: the sender serves no clients */
     FRAME_NO_SPACE = 2, /* REPORT: its disk is full, or too full for a copy that it awaits */
     FRAME_SEEDED = 1,   /* ASK_CREATE: the sender has the first contents */
+    FRAME_GROWS = 1,    /* LOAN: the transaction has added data */
+    FRAME_HAS_TASK = 2, /* LOAN: the transaction has created a background task */
 };
 
 /* Name, number, flags, has bytes, and its numbers as fields of struct frame. */
@@ -69,7 +73,10 @@ enum {
     X(ASK_OVERVIEW, 19, 0, false, F(number))                                                       \
     X(OVERVIEW, 20, 0, true, F(number))                                                            \
     X(PULSE, 21, 1, false, F(position), F(number))                                                 \
-    X(ASK_SCHEMA, 22, 0, true, F(index), F(number))
+    X(ASK_SCHEMA, 22, 0, true, F(index), F(number))                                                \
+    X(LOAN, 23, 3, true, F(reason), F(term), F(number), F(commit), F(index))                       \
+    X(ASK_INDEX, 24, 0, false, F(number))                                                          \
+    X(INDEX, 25, 0, false, F(number), F(index))
 
 #define FRAME_KIND_ENUM(name, number, ...) FRAME_##name = number,
 enum frame_kind { FRAME_KINDS(FRAME_KIND_ENUM, unused) FRAME_KIND_END };
@@ -93,7 +100,6 @@ struct frame {
  * id of the sender's catalog, so that a late frame has no effect. */
     struct ftk_span bytes;
 };
-#define FRAME_ENTRY_HEADER_BYTES 5u
 
 enum frame_reason {
     FRAME_REFUSED = 1,  /* for a reason that only the words tell */

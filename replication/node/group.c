@@ -100,13 +100,15 @@ message_send(struct group *group, const struct consensus_message *message)
     /* A leader gives no partition back to a preferred node that is behind. */
     bool yields = group_is_partition(group) && node->now_ms < node->yield.return_ms &&
                   group->partition.layout->leader == node->identity.id;
+    /* A borrower applies its own entries after its commit, which may need it for the quorum. */
+    bool is_full = unapplied_weight(group) > node->log_budget && !group->database.loans.writes;
 
     switch (message->kind) {
     case CONSENSUS_APPENDED:
         frame.kind = FRAME_APPENDED;
         frame.wall_ms = node->options.host.wall_ms(node->options.host.context);
         frame.position = *identity_position(node);
-        frame.flags = (unapplied_weight(group) > node->log_budget ? FRAME_FULL : 0) |
+        frame.flags = (is_full ? FRAME_FULL : 0) |
                       (unapplied_weight(group) > BEHIND_BYTES || yields ? FRAME_BEHIND : 0) |
                       (node__is_stalled(node) || node->retiring ? FRAME_STALLED : 0) |
                       (group_is_cramped(group) ? FRAME_CRAMPED : 0);
@@ -172,10 +174,11 @@ group_lead_end(struct group *group)
         return;
     ftk_log(group->node->options.log, FTK_LOG_INFO, "no longer leads %s: %s",
             group_name(group).text,
-            group->transfer.asked                                 ? "leadership was transferred"
-            : consensus_term(group->consensus) > group->lead_term ? "there is a later term"
-            : group->database.spent_term == group->lead_term      ? "its log was full"
-                                                                  : "no quorum responds");
+            group->transfer.asked                                  ? "leadership was transferred"
+            : consensus_term(group->consensus) > group->lead_term  ? "there is a later term"
+            : group->database.loans.spent_term == group->lead_term ? "a follower's write was lost"
+            : group->database.spent_term == group->lead_term       ? "its log was full"
+                                                                   : "no quorum responds");
     group->lead_term = 0;
     feeds_close(group);
     writes_lead_ended(group);
@@ -456,6 +459,9 @@ group_receive(struct group *group, struct peer *from, const struct frame *frame)
     case FRAME_ASK_OVERVIEW:
     case FRAME_OVERVIEW:
     case FRAME_ASK_SCHEMA: return reports_receive(group->node, from->id, frame);
+    case FRAME_LOAN: return loans_receive(group, from->id, frame);
+    case FRAME_ASK_INDEX:
+    case FRAME_INDEX: relay_receive(group, from->id, frame); break;
     case FRAME_FETCH: serving_asked(group, from->id, frame); break;
     default: fetch_receive(group, from->id, frame);
     }
@@ -496,6 +502,8 @@ group_link_changed(struct group *group, uint32_t peer, bool up)
         group_wake(group);
     if (feed != NULL && up)
         feed->probing = feed->beat = true;
+    if (feed != NULL && !up)
+        loans_disconnect(group, peer);
     if (!up && group_leader(group) == peer)
         leader_suspect(group, peer);
 }
@@ -591,6 +599,7 @@ group_turn(struct group *group)
     if (group_is_database(group) && !group->node->stopped)
         database_turn(group);
     writes_turn(group);
+    relay_turn(group);
     reads_turn(group);
     if (group->consensus == NULL || group->node->stopped)
         return;

@@ -234,7 +234,10 @@ apply_waits(struct group *group)
 {
     const uint64_t wait_ms = group_is_partition(group) ? PARTITION_APPLY_MS : APPLY_MS;
 
+    if (group->database.loans.writes)
+        return true;
     return group->lead_term == 0 && group->fetch.state == FETCH_NONE &&
+           !group->database.loans.waits && group->reads_confirmed.head == NULL &&
            group_log_weight(&group->log, group->applied.index, group->commit) < ENTRY_AIM &&
            !node__due(group->node, group->database.apply_ms + wait_ms);
 }
@@ -478,6 +481,7 @@ database_turn(struct group *group)
     if (group->consensus == NULL)
         return;
     health_turn(group);
+    loans_turn(group);
     database_role_turn(group);
     if (group->node->stopped)
         return;

@@ -390,10 +390,13 @@ append_send(struct group *group, struct feed *feed, struct node_link *link, uint
     frame_end(&link->out, place);
 }
 
-/* Partitions order their members in both ways, so that no node is in the quorum of all. */
+/* Partitions order their members in both ways, so that no node is in the quorum of all.  A borrower
+ * syncs every entry at once anyway. */
 static bool
 feed_precedes(const struct group *group, const struct feed *a, const struct feed *b)
 {
+    if (feed_borrows(group, a) != feed_borrows(group, b))
+        return feed_borrows(group, a);
     return group_is_partition(group) && group->id % 2 == 1 ? a > b : a < b;
 }
 
@@ -426,7 +429,7 @@ feed_waits(struct group *group, const struct feed *feed)
     struct node *node = group->node;
 
     if (group_log_weight(&group->log, feed->sent, group->log.last) >= FRAME_AIM ||
-        group->transfer.to == feed->id)
+        group->transfer.to == feed->id || feed_borrows(group, feed))
         return false;
     if (feed->distant)
         return !node__due(node, feed->entries_ms + node->options.heartbeat_ms);
@@ -483,6 +486,7 @@ feeds_turn(struct group *group)
     for (struct feed *feed = group->feeds; feed < end && group_may_send(group); feed++) {
         struct peer *peer;
 
+        feed->beat |= feed->told < group->commit && feed_borrows(group, feed);
         if (!feed->beat && feed->sent == group->log.last)
             continue;
         peer = peer_find(group->node, feed->id);

@@ -46,7 +46,9 @@ static bool
 has_requests(const struct group *group)
 {
     return group->reads.head != NULL || group->reads_asking.head != NULL ||
-           group->reads_confirmed.head != NULL || group->reads_local.head != NULL;
+           group->reads_confirmed.head != NULL || group->reads_local.head != NULL ||
+           group->relay.waiting.head != NULL || group->relay.asking.head != NULL ||
+           group->database.loans.wake_ms != NEVER;
 }
 
 static bool

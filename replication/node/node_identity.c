@@ -78,7 +78,7 @@ identity_decode(struct node *node, struct ftk_span record)
     uint8_t format = ftk_reader_u8(&reader), flags = ftk_reader_u8(&reader);
     uint32_t groups = ftk_reader_u8(&reader);
 
-    if (format == 0 || format > FRAME_VERSION_MAX)
+    if (format == 0 || format > CATALOG_VERSION)
         return FTK_FAIL(FTK_VERSION, "the node's record has the unsupported format %u", format);
     self->version = format;
     self->founder = flags & IS_FOUNDER;

@@ -9,6 +9,7 @@
 #ifndef REPLICATION_NODE_MACHINE_H
 #define REPLICATION_NODE_MACHINE_H
 
+#include "engine/changes/changes_loan.h"
 #include "replication/catalog.h"
 #include "replication/machine/machine.h"
 
@@ -58,6 +59,8 @@ struct node_machine_ops {
     /* changes_revert, in a job in place of apply.  The position goes back by `unfinished`. */
     ftk_status (*revert)(void *state);
     void (*trim)(void *state); /* changes_trim; a job calls it, in place of apply.  May be NULL */
+    /* For the calls of changes_loan.h; it returns NULL while there is no state.  May be NULL. */
+    struct changes *(*loans)(void *state);
 };
 
 struct node_machine {

@@ -81,7 +81,8 @@ job_fail(struct job *job, ftk_status rc, const struct dict_container *container,
     return FTK_OK;
 }
 
-/* Is the task still what the job takes it for?  If not, the job chooses anew. */
+/* Is the task still what the job takes it for?  If not, the job chooses anew.  A job in another
+ * process may have advanced it. */
 static ftk_status
 job_holds(const struct stride *stride, bool *holds_out)
 {
@@ -90,7 +91,8 @@ job_holds(const struct stride *stride, bool *holds_out)
     ftk_status rc = task_get(stride->state->txn, job->task.kind, job->task.number, &stored);
 
     *holds_out = false;
-    if (rc == FTK_OK && stored.round == job->task.round)
+    if (rc == FTK_OK && stored.round == job->task.round && stored.done == job->task.done &&
+        stored.failure == job->task.failure)
         rc = task_is_due(stride->state, &stored, holds_out);
     if (!*holds_out)
         job_clear(job);
@@ -455,6 +457,7 @@ write_step(kiln_txn *txn, struct stride *stride, bool *more_out)
     bool commit = true;
     ftk_status rc;
 
+    stride->job->missed |= extension_step_missed_commits(stride->step);
     FTK_TRY(records_enter_write(txn, &stride->state));
     if (stride->job->phase == JOB_CHOOSE)
         FTK_TRY(choose(stride, more_out));

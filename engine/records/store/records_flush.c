@@ -135,7 +135,7 @@ records_before_commit(kiln_txn *txn)
     }
     if (state != NULL && state->write && state->dict != NULL)
         records_remember(state);
-    if (state != NULL && state->dict_changed)
+    if (state != NULL && state->dict_changed && !extension_commit_is_forwarded(txn))
         records_dict_keep(state);
     FTK_ASSERT(state == NULL || (state->pending_bytes == 0 && state->suspect_count == 0));
 out:

@@ -115,6 +115,7 @@ struct job {
     kiln_index watched;
     uint64_t *deleted;
     uint32_t deleted_bits; /* a power of two */
+    bool missed;           /* other processes or replicas have committed since, and set no bits */
 
     struct job_place *places; /* of the sweep: task_sweep.c */
     uint32_t place_capacity;

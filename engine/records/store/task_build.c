@@ -5,7 +5,8 @@
  * A key that was read in a snapshot is wrong by now only if a writer has deleted it since.  Writers
  * set a bit by the key's hash for each key that they delete, and a key whose bit is set is compared
  * with its record as it is now.  A bit too many, of another key or of a transaction that was rolled
- * back, costs only that comparison.
+ * back, costs only that comparison.  Writers in other processes and on other replicas set no bits.
+ * After one of their commits, every remaining key of the run is compared.
  *
  * An upgrade (index_upgrade.c) also deletes the keys that only the former rules give.  A writer may
  * have put such a key since, so each is compared with its record.
@@ -35,6 +36,7 @@ build_watch(struct job *job)
     ftk_status rc;
 
     FTK_ASSERT(job->watched == 0 && job->deleted == NULL);
+    job->missed = false;
     job->deleted_bits = job->run_records * BITS_A_RECORD;
     FTK_ASSERT(job->deleted_bits >= 64 && (job->deleted_bits & (job->deleted_bits - 1)) == 0);
     rc = FTK_NEW_ARRAY(&job->deleted, job->deleted_bits / 64);
@@ -142,7 +144,7 @@ build_apply(struct job *job, struct records_txn *state, uint32_t first, uint32_t
             __builtin_prefetch(job->keys.keys + job->keys.changes[job->order[i + 8].change].offset);
         }
         bit = bit_of(job, job->keys.keys + change->offset, change->key_bytes);
-        if (deletes || (job->deleted[bit / 64] >> bit % 64 & 1) != 0)
+        if (deletes || job->missed || (job->deleted[bit / 64] >> bit % 64 & 1) != 0)
             FTK_TRY(key_holds(job, state, index, change, &holds));
         if (holds != deletes)
             FTK_TRY(index_batch_copy(&job->slice, &job->keys, change, 0));

@@ -75,16 +75,26 @@ def row_commits(options: Options, table: Table) -> None:
                             "etcd", others[0] if others else (), asked)
 
 
+def embedded_rates(options: Options, mode: str, records: int, seconds: float) -> list[float]:
+    with tempfile.TemporaryDirectory(dir=options.dir) as top:
+        nodes = [Node(top, number) for number in range(3)]
+        return [float(word) for word in run([
+            "env", "-C", top, options.build + PROGRAMS + "replicabench_node", mode, records,
+            seconds, *(node.peer_address for node in nodes)]).split()]
+
+
 def row_reads(options: Options, table: Table) -> None:
-    def once() -> list[float]:
-        with tempfile.TemporaryDirectory(dir=options.dir) as top:
-            nodes = [Node(top, number) for number in range(3)]
-            return [float(word) for word in run([
-                "env", "-C", top, options.build + PROGRAMS + "replicabench_node", "reads",
-                scaled(options, 1e6), options.seconds / 2,
-                *(node.peer_address for node in nodes)]).split()]
-    follower, embedded = zip(*(once() for _ in range(options.rounds)))
+    follower, embedded = zip(*(
+        embedded_rates(options, "reads", scaled(options, 1e6), options.seconds / 2)
+        for _ in range(options.rounds)))
     table.add_rates("random gets on a follower", follower, "embedded database", embedded, 0.9)
+
+
+def row_follower(options: Options, table: Table) -> None:
+    follower, leader = zip(*(embedded_rates(options, "writes", 1, options.seconds)
+                             for _ in range(options.rounds)))
+    table.add_rates("single-record commits on a follower, 1 writer", follower, "on the leader",
+                    leader, 0.6)
 
 
 def row_failover(options: Options, table: Table) -> None:
@@ -180,8 +190,9 @@ class Embedding(Replicated):
             self.start(node)
 
 
-ROWS = {"load": row_load, "commits": row_commits, "reads": row_reads, "failover": row_failover,
-        "join": row_join, "delay": row_delay, "memory": row_memory, "tls": row_tls}
+ROWS = {"load": row_load, "commits": row_commits, "follower": row_follower, "reads": row_reads,
+        "failover": row_failover, "join": row_join, "delay": row_delay, "memory": row_memory,
+        "tls": row_tls}
 
 
 def options_parse() -> Options:

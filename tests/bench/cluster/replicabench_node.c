@@ -3,11 +3,12 @@
  * tests/bench/cluster/replicabench_node.c -- the embedded nodes of replicabench.py.
  *
  *     replicabench_node reads RECORDS SECONDS ADDRESS ADDRESS ADDRESS
+ *     replicabench_node writes RECORDS SECONDS ADDRESS ADDRESS ADDRESS
  *     replicabench_node large BYTES CACHE_BYTES ADDRESS PEER PEER
  *
  * `reads` runs three nodes and an embedded database with the same records.  It prints the random
- * gets per second of a follower and of the embedded database.  `large` adds two waiting nodes,
- * commits one transaction, prints its number of records, and runs until it is killed.
+ * gets per second of a follower and of the embedded database.  `writes` prints the commits per
+ * second of one writer on a follower and on the leader.  `large` adds two waiting nodes, commits one transaction, prints its number of records, and runs until it is killed.
  * Files go to the working directory.
  */
 #include <inttypes.h>
@@ -37,8 +38,11 @@ static kiln_node *
 node_open(const char *path, const char *address, uint32_t flags)
 {
     kiln_node_options options = KILN_NODE_OPTIONS_INIT;
+    kiln_options database = KILN_OPTIONS_INIT;
     kiln_node *node;
 
+    database.flags = KILN_SHARED;
+    options.database = &database;
     options.listen = address;
     options.flags = flags;
     CHECK(kiln_node_open(path, &options, &node));
@@ -137,6 +141,40 @@ reads(uint64_t count, double seconds, char **addresses, struct ftk_random *rando
     printf("%.0f %.0f\n", rates[0], rates[1]);
 }
 
+/* Commits per second, of `count` records each. */
+static double
+records_commit(kiln_db *db, uint64_t count, double seconds, struct ftk_random *random)
+{
+    uint64_t begin_ns = ftk_clock_ns(), now_ns, commits = 0;
+
+    do {
+        (void)records_add(db, count, SMALL_BYTES, random);
+        commits++;
+        now_ns = ftk_clock_ns();
+    } while ((double)(now_ns - begin_ns) < seconds * 1e9);
+    return (double)commits * 1e9 / (double)(now_ns - begin_ns);
+}
+
+/* The turns are long, because the leader treats a recent writer's node as a writer for a while. */
+static void
+writes(uint64_t count, double seconds, char **addresses, struct ftk_random *random)
+{
+    enum { WRITE_TURNS = 4, PAUSE_NS = 400000000 };
+    kiln_node *follower = node_open("follower", addresses[1], 0);
+    double rates[2] = {0};
+    kiln_db *dbs[2];
+
+    (void)node_open("third", addresses[2], 0);
+    dbs[1] = leader_open(addresses);
+    CHECK(kiln_node_db(follower, "bench", 0, &dbs[0]));
+    for (int turn = 0; turn < 2 * WRITE_TURNS; turn++) {
+        ftk_clock_sleep_ns(PAUSE_NS);
+        rates[turn % 2] +=
+            records_commit(dbs[turn % 2], count, seconds / WRITE_TURNS, random) / WRITE_TURNS;
+    }
+    printf("%.0f %.0f\n", rates[0], rates[1]);
+}
+
 int
 main(int argc, char **argv)
 {
@@ -148,8 +186,9 @@ main(int argc, char **argv)
         return 2;
     }
     ftk_random_seed(&random, 1);
-    if (strcmp(argv[1], "reads") == 0) {
-        reads(size, strtod(argv[3], NULL), argv + 4, &random);
+    if (strcmp(argv[1], "large") != 0) {
+        (strcmp(argv[1], "reads") == 0 ? reads : writes)(size, strtod(argv[3], NULL), argv + 4,
+                                                         &random);
         _exit(fflush(stdout) != 0); /* the nodes are still running */
     }
     CHECK(kiln_cache_limit(strtoull(argv[3], NULL, 10)));

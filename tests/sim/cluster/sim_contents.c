@@ -61,6 +61,58 @@ out:
     return rc;
 }
 
+uint32_t
+sim_contents_logged_version(struct ftk_span ops)
+{
+    static const char put[] = "\7\4version"; /* the sizes of key and value, and the key */
+    const uint8_t *at = memmem(ops.bytes, ops.size, put, sizeof(put) - 1);
+    uint32_t number = 0;
+
+    if (at != NULL)
+        memcpy(&number, at + sizeof(put) - 1, sizeof(number));
+    return number;
+}
+
+static ftk_status
+balance_get(kiln_txn *txn, uint32_t n, int32_t *balance_out)
+{
+    kiln_slice value;
+    kiln_coll coll;
+    ftk_status rc;
+
+    *balance_out = 0;
+    FTK_TRY(kiln_coll_open(txn, "money", 0, &coll));
+    FTK_TRY(kiln_get(txn, coll, &n, sizeof(n), &value));
+    memcpy(balance_out, value.data, sizeof(*balance_out));
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+static ftk_status
+balance_add(kiln_txn *txn, struct sim_contents *contents, uint32_t n, int32_t amount)
+{
+    int32_t balance;
+    kiln_coll coll;
+    ftk_status rc;
+
+    contents->balances[n] += amount;
+    FTK_TRY(balance_get(txn, n, &balance));
+    balance += amount;
+    FTK_TRY(kiln_coll_open(txn, "money", KILN_COLL_CREATE, &coll));
+    rc = kiln_put(txn, coll, &n, sizeof(n), &balance, sizeof(balance), 0);
+out:
+    return rc;
+}
+
+ftk_status
+sim_contents_transfer(struct sim *sim, kiln_txn *txn, struct sim_contents *contents)
+{
+    int32_t amount = 1 + (int32_t)sim_below(sim, 100);
+    ftk_status rc = balance_add(txn, contents, sim_below(sim, SIM_BALANCES), -amount);
+
+    return rc != FTK_OK ? rc : balance_add(txn, contents, sim_below(sim, SIM_BALANCES), amount);
+}
+
 ftk_status
 sim_contents_value_put(kiln_txn *txn, struct sim_contents *contents, uint32_t n, uint32_t size,
                        uint32_t seed)
@@ -348,6 +400,12 @@ sim_contents_compare(kiln_txn *txn, const struct sim_contents *contents)
     FTK_TRY(expect(fields, contents->fields, "the set of fields"));
     for (uint32_t n = 0; n < SIM_VALUES; n++)
         FTK_TRY(value_compare(txn, contents, n));
+    for (uint32_t n = 0; n < SIM_BALANCES; n++) {
+        int32_t balance;
+
+        FTK_TRY(balance_get(txn, n, &balance));
+        FTK_TRY(expect((uint32_t)balance, (uint32_t)contents->balances[n], "a balance"));
+    }
     FTK_TRY(index_compare(txn, contents));
     if (version == 0)
         return FTK_OK;

@@ -64,8 +64,10 @@ sim_database_attach(struct sim_host *host, struct node_databases *table_out)
                                         .wake = sim_database_wake,
                                         .pump = owner != NULL ? owner->pump : sim_program_pump,
                                         .lead = on_lead};
-    ftk_status rc = databases_open(&options, &host->databases);
+    ftk_status rc;
 
+    options.database.flags |= host->sim->plan.database.shared ? KILN_SHARED : 0;
+    rc = databases_open(&options, &host->databases);
     if (rc == FTK_OK)
         *table_out = databases_table(host->databases);
     return rc;
@@ -106,6 +108,20 @@ sim_database_check(struct sim_host *host, ftk_status status, const char *what)
     return status == FTK_OK;
 }
 
+void
+sim_database_refusal_check(struct sim *sim, ftk_status status)
+{
+    const char *text = ftk_error_last()->text;
+    bool explained = false;
+
+    for (struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++)
+        explained |= (status == FTK_NOSPACE && host->was_full) ||
+                     (status == FTK_NOMEM && host->short_until != 0);
+    /* A disk error leaves no trace once its host has restarted. */
+    if (!explained && (status != FTK_STATE || strstr(text, "log ") != NULL))
+        sim_fail(sim, "%s: %s", kiln_status_name((kiln_status)status), text);
+}
+
 static ftk_status
 digest_check(struct sim *sim, kiln_txn *txn)
 {
@@ -143,9 +159,42 @@ out:
     kiln_txn_abort(txn);
 }
 
+static void lender_schedule(struct sim_host *host);
+
+/* In place of the lender's thread. */
+static void
+on_lend(struct sim *sim, void *subject, uint64_t life)
+{
+    struct sim_host *host = subject;
+
+    if (host->life != life || host->node == NULL || sim_host_puts_off(host, on_lend, host, life))
+        return;
+    sim->database->lends[host->number] = 0;
+    if (host->short_until > sim->now && !sim->calm && sim_chance(sim, 3))
+        ftk_fault_arm(FTK_FAULT_ALLOC, sim_spread(&sim->random, 1, 16), 1 + sim_below(sim, 3));
+    changes_lender_step((struct changes *)host->replica->sink);
+    ftk_fault_disarm();
+    if (!sim_host_ends_torn(host))
+        lender_schedule(host);
+}
+
+static void
+lender_schedule(struct sim_host *host)
+{
+    struct sim *sim = host->sim;
+
+    if (!sim->plan.database.shared || sim->database->lends[host->number] == host->life + 1 ||
+        sim_database_replica(host) == NULL ||
+        !changes_lender_is_due((struct changes *)host->replica->sink))
+        return;
+    sim->database->lends[host->number] = host->life + 1;
+    sim_after(sim, 1 + sim_below(sim, SIM_MS + sim->plan.disk_delay), on_lend, host, host->life);
+}
+
 void
 sim_database_turned(struct sim_host *host)
 {
+    lender_schedule(host);
     if (host->writer_term != 0 && host->replica != NULL && host->replica->failed != FTK_OK)
         sim_fail(host->sim, "h%u still leads, although its replica refuses writes", host->number);
 }
@@ -279,6 +328,16 @@ has_no_tasks(struct sim *sim)
     return program_has_succeeded(sim, true);
 }
 
+static bool
+nothing_is_lent(struct sim *sim)
+{
+    for (struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++) {
+        if (host->writer_term != 0 && host->replica != NULL && host->replica->queue_busy)
+            return false;
+    }
+    return true;
+}
+
 void
 sim_database_stop(struct sim *sim)
 {
@@ -293,6 +352,8 @@ sim_database_serve(struct sim *sim)
     sim_await(sim, has_committed, "the database accepts no transaction");
     sim->database->programs[0].status = FTK_TIMEOUT;
     sim_await(sim, has_no_tasks, "an index build never ends");
+    if (sim->plan.database.shared) /* kiln_check needs the writer lock */
+        sim_await(sim, nothing_is_lent, "a loan never ends");
 }
 
 static void

@@ -11,7 +11,7 @@
 #include "kiln_cluster.h"
 #include "tests/sim/cluster/simulator.h"
 
-enum { SIM_RECORDS = 40, SIM_VALUES = 3, SIM_FIELDS = 12, SIM_PROGRAMS = 6 };
+enum { SIM_RECORDS = 40, SIM_VALUES = 3, SIM_FIELDS = 12, SIM_PROGRAMS = 6, SIM_BALANCES = 4 };
 
 struct sim_contents {
     uint32_t version;              /* 0: the database is empty */
@@ -19,7 +19,8 @@ struct sim_contents {
     struct {
         uint32_t size, seed; /* size 0: there is none */
     } values[SIM_VALUES];
-    uint32_t fields; /* a bit for each that is defined */
+    int32_t balances[SIM_BALANCES]; /* transfers keep their sum at 0 */
+    uint32_t fields;                /* a bit for each that is defined */
     bool indexed;
     uint64_t notes, note_last; /* records whose ids kiln chose: their number, and the highest id */
 };
@@ -56,9 +57,11 @@ struct sim_database {
     struct ftk_buffer commits;  /* by sequence */
     uint64_t committed;         /* the last sequence */
     uint64_t open_term;         /* of a transaction whose entries are partly committed; or 0 */
-    uint32_t large_left;        /* large transactions that the run may still make */
-    uint32_t full_tries;        /* of the last transaction, which met a full disk */
-    bool running;               /* programs begin new actions */
+    uint32_t open_version;      /* of that transaction, in a shared database; 0: a task's step */
+    uint64_t lends[SIM_HOSTS]; /* the host's life plus 1, while a step of its lender is scheduled */
+    uint32_t large_left;       /* large transactions that the run may still make */
+    uint32_t full_tries;       /* of the last transaction, which met a full disk */
+    bool running;              /* programs begin new actions */
     struct sim_program programs[SIM_PROGRAMS];
 };
 
@@ -70,6 +73,10 @@ ftk_status sim_contents_value_put(kiln_txn *txn, struct sim_contents *contents, 
                                   uint32_t size, uint32_t seed);
 /* Begin the version `number`, and with the first one define the schema. */
 ftk_status sim_contents_begin(kiln_txn *txn, struct sim_contents *contents, uint32_t number);
+/* Move money between two balances. */
+ftk_status sim_contents_transfer(struct sim *sim, kiln_txn *txn, struct sim_contents *contents);
+/* The version that these log operations begin; 0: none. */
+uint32_t sim_contents_logged_version(struct ftk_span ops);
 ftk_status sim_contents_version(kiln_txn *txn, uint32_t *version_out);
 /* errors: FTK_CORRUPT (they differ), and those of reading. */
 ftk_status sim_contents_compare(kiln_txn *txn, const struct sim_contents *contents);
@@ -80,7 +87,7 @@ ftk_status sim_contents_digest(kiln_txn *txn, uint64_t *digest_out); /* of every
 struct sim_version *sim_version_at(struct sim *sim, uint32_t number); /* until one is added */
 uint32_t sim_version_count(struct sim *sim);
 struct sim_commit *sim_commit_at(struct sim *sim, uint64_t sequence);
-bool sim_token_is_committed(struct sim *sim, kiln_token token);
+bool sim_version_is_committed(struct sim *sim, uint32_t number, kiln_token token);
 /* The reader must see a committed state, at `sequence_min` or later. */
 ftk_status sim_reader_check(struct sim *sim, kiln_txn *txn, uint64_t sequence_min);
 /* Look up the outcome of a version's commit, and check it.  errors: also FTK_TIMEOUT. */
@@ -97,5 +104,7 @@ void sim_program_do(struct sim *sim, bool steps);
 
 /* Fail the run unless a fault of this host explains the status.  Returns whether it is FTK_OK. */
 bool sim_database_check(struct sim_host *host, ftk_status status, const char *what);
+/* The same for a leader's refusal of a follower's transaction, and the faults of any host. */
+void sim_database_refusal_check(struct sim *sim, ftk_status status);
 
 #endif

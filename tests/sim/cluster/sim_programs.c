@@ -7,7 +7,7 @@
  */
 #include <inttypes.h>
 
-#include "engine/txn/db_state.h"
+#include "engine/changes/changes_internal.h"
 #include "tests/sim/cluster/sim_database.h"
 
 enum {
@@ -49,7 +49,8 @@ maybe_pause(struct sim_program *program, uint32_t rarity)
     return sim_chance(sim, rarity) ? pause_for(program, round_trip(sim)) : FTK_OK;
 }
 
-/* As in a real node, a commit waits until some time after leadership is lost. */
+/* As in a real node, a commit waits until some time after leadership is lost.  In a shared database
+ * every wait is limited. */
 bool
 sim_program_pump(void *context)
 {
@@ -61,6 +62,10 @@ sim_program_pump(void *context)
         return false;
     ftk_fault_disarm();
     program->polls++;
+    if (program->doubt_at == 0 && sim->plan.database.shared)
+        program->doubt_at = sim->now + (sim->calm ? 40 * election_time(sim)
+                                                  : sim_spread(&sim->random, election_time(sim) / 4,
+                                                               20 * election_time(sim)));
     if (program->doubt_at == 0 && host->writer_term != program->term)
         program->doubt_at = sim->now + sim_spread(&sim->random, 1, 4 * election_time(sim));
     if (program->doubt_at != 0 && sim->now >= program->doubt_at)
@@ -69,6 +74,12 @@ sim_program_pump(void *context)
 }
 
 /* ---- writers ---- */
+
+static struct changes *
+changes_of(const struct sim_program *program)
+{
+    return (struct changes *)program->host->replica->sink;
+}
 
 /* While its host is short of memory, allocations of the next call may fail.  Then disarm. */
 static void
@@ -140,18 +151,20 @@ version_commit(struct sim_program *program, kiln_txn *txn, const struct sim_vers
 {
     uint32_t number = version->contents.version;
     struct sim *sim = program->sim;
+    const bool borrows = extension_commit_is_forwarded(txn), is_large = txn->writer.fragments > 0;
     kiln_token token, expected = version->token;
     ftk_status rc;
 
     *sim_version_at(sim, number) = *version;
     if (sim_chance(sim, sim->plan.database.aim * 2))
         sim_aim_now(program->host);
+    program->doubt_at = program->polls = 0;
     shortage_arm(program);
     rc = kiln_txn_commit_token(txn, &token);
     ftk_fault_disarm();
     SIM_TRACE(sim, program->host, "version %u, transaction %" PRIu64 " of term %" PRIu64 ": %s",
               number, expected.sequence, expected.term, kiln_status_name((kiln_status)rc));
-    if (rc != FTK_IN_DOUBT && (rc == FTK_OK) != sim_token_is_committed(sim, expected))
+    if (rc != FTK_IN_DOUBT && (rc == FTK_OK) != sim_version_is_committed(sim, number, expected))
         sim_fail(sim, "h%u: the commit of version %u returns %s, against the committed entries",
                  program->host->number, number, kiln_status_name((kiln_status)rc));
     if (rc != FTK_OK && rc != FTK_IN_DOUBT)
@@ -160,6 +173,13 @@ version_commit(struct sim_program *program, kiln_txn *txn, const struct sim_vers
         sim_fail(sim, "h%u: version %u has a wrong token", program->host->number, number);
     sim_version_at(sim, number)->token = token;
     sim_version_at(sim, number)->in_doubt = rc == FTK_IN_DOUBT;
+    sim_version_at(sim, number)->denied |= rc != FTK_OK && rc != FTK_IN_DOUBT;
+    if (rc == FTK_OK && changes_published(changes_of(program)) < token.sequence)
+        sim_fail(sim, "h%u: its readers do not see version %u", program->host->number, number);
+    sim->counters[SIM_LOAN_COMMITS] += borrows && rc == FTK_OK;
+    sim->counters[SIM_LOAN_LARGE] += borrows && rc == FTK_OK && is_large;
+    sim->counters[SIM_LOAN_LOST] += borrows && rc == FTK_NOT_LEADER && program->polls > 0;
+    sim->counters[SIM_LOAN_DOUBTS] += borrows && rc == FTK_IN_DOUBT;
     sim->counters[SIM_DB_COMMITS] += rc == FTK_OK;
     sim->counters[SIM_DB_REFUSED] += rc == FTK_NOT_LEADER;
     return rc;
@@ -170,12 +190,15 @@ act_write(struct sim_program *program)
 {
     kiln_txn_options options = {.size = sizeof(options), .kind = KILN_WRITE, .timeout_ms = 0};
     struct sim *sim = program->sim;
-    uint32_t number = sim_version_count(sim);
-    struct sim_version version = {.token.term = program->term};
+    struct sim_version version = {0};
     kiln_txn *txn = NULL;
+    uint32_t number;
     ftk_status rc;
 
     FTK_TRY(kiln_txn_begin_with(program->host->replica, &options, &txn));
+    number = sim_version_count(sim);
+    version.token.term =
+        sim->plan.database.shared ? changes_of(program)->writer_term : program->term;
     FTK_TRY(kiln_txn_applied(txn, &version.token.sequence));
     FTK_TRY(sim_contents_version(txn, &version.parent));
     version.token.sequence++;
@@ -186,6 +209,8 @@ act_write(struct sim_program *program)
     if (sim_chance(sim, 4))
         FTK_TRY(sim_contents_compare(txn, &version.contents));
     FTK_TRY(sim_contents_begin(txn, &version.contents, number));
+    if (sim->plan.database.shared)
+        FTK_TRY(sim_contents_transfer(sim, txn, &version.contents));
     FTK_TRY(changes_make(program, txn, &version.contents));
     if (program->host->full && (!sim->database->running || sim_chance(sim, 4)))
         FTK_TRY(sim_contents_value_put(txn, &version.contents, 0, GROWTH_BYTES, number));
@@ -278,8 +303,10 @@ act_read_linearizable(struct sim_program *program)
     ftk_status rc = FTK_OK;
 
     program->answered = false;
-    program->barrier =
-        (struct node_request){.kind = NODE_READ, .group = SIM_DATABASE, .done = barrier_done};
+    program->barrier = (struct node_request){.kind = NODE_READ,
+                                             .group = SIM_DATABASE,
+                                             .relays = sim->plan.database.shared,
+                                             .done = barrier_done};
     if (!node_submit(program->host->node, &program->barrier))
         return FTK_ANSWER(FTK_TIMEOUT, "the node is busy");
     sim_database_wake(program->host);
@@ -289,6 +316,7 @@ act_read_linearizable(struct sim_program *program)
         return FTK_ANSWER(FTK_NOT_LEADER, "the read barrier has failed");
     FTK_TRY(kiln_txn_begin(program->host->replica, KILN_READ, &txn));
     sim->counters[SIM_DB_LINEARIZABLE]++;
+    sim->counters[SIM_LOAN_READS] += program->barrier.relays && program->host->writer_term == 0;
     rc = reader_run(program, txn, committed);
 out:
     return rc;
@@ -330,12 +358,17 @@ program_run(struct node_job *job)
 {
     struct sim_program *program = (struct sim_program *)job;
     ftk_status rc = program->status = program->act(program);
+    const bool is_leaders = program->sim->plan.database.shared && rc != FTK_OK &&
+                            rc != FTK_CORRUPT &&
+                            strstr(ftk_error_last()->text, "the leader refused") != NULL;
 
     program->sim->counters[SIM_DB_NOSPACE] += rc == FTK_NOSPACE;
     if (rc == FTK_IN_DOUBT && program->act == act_write && program->polls == 0)
         sim_fail(program->sim, "h%u: a writer is in doubt, but has submitted no commit",
                  program->host->number);
-    if (rc != FTK_NOT_LEADER && rc != FTK_IN_DOUBT && rc != FTK_TIMEOUT)
+    if (is_leaders && rc != FTK_NOT_LEADER)
+        sim_database_refusal_check(program->sim, rc);
+    else if (rc != FTK_NOT_LEADER && rc != FTK_IN_DOUBT && rc != FTK_TIMEOUT)
         (void)sim_database_check(program->host, rc, "a program");
     program->host = NULL;
 }
@@ -347,6 +380,7 @@ program_begin(struct sim_program *program, ftk_status (*act)(struct sim_program 
     struct sim *sim = program->sim;
     uint32_t seen = 0;
 
+    leads &= !sim->plan.database.shared || act == act_step || act == act_maintain;
     for (struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++) {
         if (sim_host_runs(host) && (!leads || host->writer_term != 0) &&
             sim_database_replica(host) != NULL && sim_chance(sim, ++seen))

@@ -145,6 +145,16 @@ sim_plan_draw_database(uint64_t seed)
     return plan;
 }
 
+static struct sim_plan
+plan_draw_shared(uint64_t seed)
+{
+    struct sim_plan plan = sim_plan_draw_database(seed);
+
+    plan.nodes = 3;
+    plan.database.shared = true;
+    return plan;
+}
+
 /* ---- the end of a run ---- */
 
 static bool
@@ -450,9 +460,9 @@ sim_run(const struct sim_plan *plan, struct sim_totals *totals)
 }
 
 #define SIM_COUNTER_TEXT(name, text) text,
-static const char *const counter_texts[] = {SIM_COUNTER_MAP(SIM_COUNTER_TEXT)
-                                                SIM_DATABASE_COUNTER_MAP(SIM_COUNTER_TEXT)
-                                                    SIM_PARTITIONED_COUNTER_MAP(SIM_COUNTER_TEXT)};
+static const char *const counter_texts[] = {
+    SIM_COUNTER_MAP(SIM_COUNTER_TEXT) SIM_DATABASE_COUNTER_MAP(SIM_COUNTER_TEXT)
+        SIM_SHARED_COUNTER_MAP(SIM_COUNTER_TEXT) SIM_PARTITIONED_COUNTER_MAP(SIM_COUNTER_TEXT)};
 
 void
 sim_totals_print(const struct sim_totals *totals)
@@ -509,7 +519,13 @@ sim_campaign(uint64_t first, uint64_t last)
 bool
 sim_database_campaign(uint64_t first, uint64_t last)
 {
-    return campaign(first, last, sim_plan_draw_database, SIM_DB_COMMITS, SIM_PART_WRITES);
+    return campaign(first, last, sim_plan_draw_database, SIM_DB_COMMITS, SIM_LOAN_COMMITS);
+}
+
+bool
+sim_shared_campaign(uint64_t first, uint64_t last)
+{
+    return campaign(first, last, plan_draw_shared, SIM_LOAN_COMMITS, SIM_PART_WRITES);
 }
 
 bool

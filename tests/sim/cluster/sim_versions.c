@@ -11,6 +11,7 @@
  */
 #include <inttypes.h>
 
+#include "engine/changes/changes.h"
 #include "engine/changes/changes_format.h"
 #include "tests/sim/cluster/sim_database.h"
 
@@ -33,10 +34,11 @@ sim_commit_at(struct sim *sim, uint64_t sequence)
 }
 
 bool
-sim_token_is_committed(struct sim *sim, kiln_token token)
+sim_version_is_committed(struct sim *sim, uint32_t number, kiln_token token)
 {
     return token.sequence <= sim->database->committed &&
-           sim_commit_at(sim, token.sequence)->term == token.term;
+           sim_commit_at(sim, token.sequence)->term == token.term &&
+           sim_commit_at(sim, token.sequence)->version == number;
 }
 
 static void
@@ -49,6 +51,10 @@ commit_add(struct sim *sim, uint64_t term, uint64_t sequence)
     do
         version = sim_version_at(sim, --number);
     while (number > 0 && (version->token.term != term || version->token.sequence != sequence));
+    if (sim->plan.database.shared) { /* several writers may have tried to commit with this token */
+        number = sim->database->open_version;
+        version = sim_version_at(sim, number);
+    }
     SIM_TRACE(sim, NULL, "transaction %" PRIu64 " of term %" PRIu64 " is committed: version %u",
               sequence, term, number);
     if (sequence != ++sim->database->committed)
@@ -73,13 +79,16 @@ sim_versions_commit(struct sim *sim, uint64_t term, struct ftk_span entry)
         sim->counters[SIM_DB_INTERRUPTED]++;
         database->open_term = 0;
     }
+    sim->counters[SIM_LOAN_VOIDS] += changes_entry_is_void(entry);
     if (entry.size > 0)
         (void)ftk_reader_u8(&reader);
     while (reader.left.size > 0 && !reader.failed) {
         uint8_t flags = ftk_reader_u8(&reader);
         uint64_t sequence = ftk_reader_varint(&reader);
+        struct ftk_span ops = ftk_reader_span(&reader, ftk_reader_varint(&reader));
 
-        (void)ftk_reader_span(&reader, ftk_reader_varint(&reader));
+        if ((flags & PIECE_FIRST) && sim->plan.database.shared)
+            database->open_version = sim_contents_logged_version(ops);
         sim->counters[SIM_DB_LARGE] += (flags & (PIECE_FIRST | PIECE_COMMIT)) == PIECE_COMMIT;
         database->open_term = flags & (PIECE_COMMIT | PIECE_ABORT) ? 0 : term;
         if (flags & PIECE_COMMIT)
@@ -113,7 +122,7 @@ sim_outcome_check(struct sim *sim, kiln_db *db, uint32_t number)
 
     if (rc != FTK_OK && rc != FTK_NOTFOUND)
         return rc;
-    if ((rc == FTK_OK) != sim_token_is_committed(sim, version->token))
+    if ((rc == FTK_OK) != sim_version_is_committed(sim, number, version->token))
         return FTK_FAIL(FTK_CORRUPT, "the commit of version %u is wrongly reported as %s", number,
                         rc == FTK_OK ? "done" : "lost");
     version->denied = rc == FTK_NOTFOUND;

@@ -111,6 +111,15 @@ enum {
     X(DB_QUIET, "times that a replica became quiet")                                               \
     X(DB_STATES, "replicas compared with the model")
 
+/* The same for campaigns in which followers write. */
+#define SIM_SHARED_COUNTER_MAP(X)                                                                  \
+    X(LOAN_COMMITS, "commits on followers")                                                        \
+    X(LOAN_LARGE, "commits of several records on followers")                                       \
+    X(LOAN_LOST, "commits on followers that were sent, and known to be lost")                      \
+    X(LOAN_DOUBTS, "commits on followers that were in doubt")                                      \
+    X(LOAN_VOIDS, "void commits")                                                                  \
+    X(LOAN_READS, "linearizable reads on followers")
+
 /* The same for campaigns with a partitioned database. */
 #define SIM_PARTITIONED_COUNTER_MAP(X)                                                             \
     X(PART_WRITES, "acknowledged writes to partitions")                                            \
@@ -136,7 +145,8 @@ enum {
 #define SIM_COUNTER_ENUM(name, text) SIM_##name,
 enum sim_counter {
     SIM_COUNTER_MAP(SIM_COUNTER_ENUM) SIM_DATABASE_COUNTER_MAP(SIM_COUNTER_ENUM)
-        SIM_PARTITIONED_COUNTER_MAP(SIM_COUNTER_ENUM) SIM_COUNTERS
+        SIM_SHARED_COUNTER_MAP(SIM_COUNTER_ENUM) SIM_PARTITIONED_COUNTER_MAP(SIM_COUNTER_ENUM)
+            SIM_COUNTERS
 };
 #undef SIM_COUNTER_ENUM
 
@@ -220,6 +230,7 @@ struct sim_plan {
         uint32_t aim;      /* chance of a fault inside a transaction or an index build */
         uint64_t think;
         bool seeded;
+        bool shared; /* the nodes have KILN_SHARED, and programs write on any of them */
     } database;
     struct {
         uint32_t zones, partitions, copies, keys;
@@ -588,6 +599,7 @@ void sim_totals_print(const struct sim_totals *totals);
 /* The seeds first..last, up to one that fails.  false also if something was never reached. */
 bool sim_campaign(uint64_t first, uint64_t last);
 bool sim_database_campaign(uint64_t first, uint64_t last);
+bool sim_shared_campaign(uint64_t first, uint64_t last);
 bool sim_partitioned_campaign(struct sim_plan (*draw)(uint64_t seed), uint64_t first,
                               uint64_t last);
 double sim_thread_seconds(void);
