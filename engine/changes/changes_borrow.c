@@ -257,6 +257,12 @@ wait_check(struct changes *changes, struct borrow_wait *wait)
     return db_check_interrupted(changes->db);
 }
 
+static ftk_status
+not_yet(void)
+{
+    return FTK_ANSWER(FTK_WOULDBLOCK, "the writer has no usable loan yet");
+}
+
 /* The mutex is held. */
 static ftk_status
 wait_timed_out(const struct changes *changes, const struct borrow_wait *wait)
@@ -287,7 +293,7 @@ loan_use(struct changes *changes, struct borrow_wait *wait, kiln_txn **txn_out)
         rc = txn_begin_unlogged(changes->db, slice_ms, &txn);
     ftk_mutex_lock(&changes->mutex);
     if (rc != FTK_OK)
-        return rc == FTK_TIMEOUT ? FTK_WOULDBLOCK : rc;
+        return rc == FTK_TIMEOUT ? not_yet() : rc;
     if (borrower->state == BORROW_GRANTED && borrower->loan == loan) {
         /* A former leader may still have commits that are lost. */
         if (txn->snapshot.applied == sequence && changes->pending == NULL) {
@@ -305,7 +311,7 @@ loan_use(struct changes *changes, struct borrow_wait *wait, kiln_txn **txn_out)
     txn_abort(txn);
     loop_wake(changes);
     ftk_mutex_lock(&changes->mutex);
-    return FTK_WOULDBLOCK;
+    return not_yet();
 }
 
 /* The mutex is held, and is released meanwhile.  errors: FTK_WOULDBLOCK (call it again). */
@@ -327,7 +333,7 @@ borrow_try(struct changes *changes, struct borrow_wait *wait, kiln_txn **txn_out
     if (!changes->options.place.manual)
         (void)ftk_cond_wait_until(&borrower->changed, &changes->mutex,
                                   ftk_clock_ns() + wait_slice_ms(changes, wait) * MS);
-    return FTK_WOULDBLOCK;
+    return not_yet();
 }
 
 /* Wait in the queue.  It returns FTK_OK without a transaction if this replica is the leader. */
