@@ -506,11 +506,15 @@ KILN_API uint64_t kiln_txn_id(const kiln_txn *txn);
 
 /*
  * Wait until the database has changed since the read transaction whose kiln_txn_id was `seen_id`.
- * The commit may come from any thread, process or replica.  timeout_ms 0xffffffff: forever.
+ * The commit may come from any thread, process or replica; a secondary changes when it refreshes.
+ * Merges and compactions are not changes, but a return does not prove that any key differs.  An id
+ * above the newest means the newest.  timeout_ms 0: only check; 0xffffffff: forever.  While a
+ * thread waits, kiln_close returns KILN_STATE.
  *
  * If descriptor_out is not NULL, the call does not wait.  It returns a descriptor that becomes
- * readable for poll(2) at that change, or when the database is closed.  The caller closes it.
- * errors: KILN_TIMEOUT, KILN_CANCELED, KILN_NOMEM.
+ * readable for poll(2) at that change, or when the database fails or is closed, and stays so.  It
+ * has no data.  The caller closes it, at any time, and gets a new one for the next change.
+ * errors: KILN_TIMEOUT, KILN_CANCELED, KILN_NOMEM, KILN_FAILED, and those of a read's begin.
  */
 KILN_API kiln_status kiln_commit_wait(kiln_db *db, uint64_t seen_id, uint32_t timeout_ms,
                                       int *descriptor_out);

@@ -8,7 +8,9 @@
 #include "engine/open/monitor_door.h"
 #include "engine/open/open.h"
 #include "engine/recovery/early.h"
+#include "engine/share/guest_watch.h"
 #include "engine/share/share.h"
+#include "engine/txn/db_share.h"
 #include "engine/txn/db_sink.h"
 #include "ftk/clock.h"
 #include "ftk/dir_queue.h"
@@ -112,9 +114,13 @@ kiln_close(kiln_db *db)
         db->sink->ops->release(db);
         return KILN_OK;
     }
+    if (db->guest != NULL)
+        guest_watch_pause(db);
     rc = share_close(db);
     if (rc != FTK_STATE)
         binding_free(binding);
+    else if (db->guest != NULL)
+        guest_watch_resume(db);
     return rc == FTK_STATE ? db_answer(db, rc) : rc; /* only then it is still there */
 }
 
@@ -123,6 +129,8 @@ kiln_checkpoint(kiln_db *db)
 {
     ftk_status rc;
 
+    if (db->guest != NULL)
+        return db_guest_call.job(db, &(struct db_job){.kind = DB_JOB_CHECKPOINT});
     if (db->read_only)
         return db_answer(db, FTK_FAIL(FTK_READONLY, "the database is open read-only"));
     rc = db_check_caller(db);

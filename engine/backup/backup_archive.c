@@ -6,6 +6,7 @@
 #include "engine/db/txn.h"
 #include "engine/open/log_place.h"
 #include "engine/recovery/early.h"
+#include "engine/txn/db_share.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 
@@ -265,6 +266,8 @@ kiln_archive_now(kiln_db *db)
 {
     ftk_status rc = db_check_caller(db);
 
+    if (db->guest != NULL)
+        return db_guest_call.job(db, &(struct db_job){.kind = DB_JOB_ARCHIVE});
     if (rc == FTK_OK && db->read_only)
         rc = FTK_FAIL(FTK_READONLY, "the database is open read-only");
     if (rc == FTK_OK && (db->options.archive == NULL || db->log == NULL))

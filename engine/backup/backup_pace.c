@@ -77,7 +77,8 @@ void
 backup__gauge_init(struct backup_gauge *gauge, kiln_db *db)
 {
     *gauge = (struct backup_gauge){.db = db};
-    if ((db->options.flags & KILN_SECONDARY) && ftk_dir_locate(db->dir, &gauge->path) == FTK_OK)
+    if (((db->options.flags & KILN_SECONDARY) || db->overlay) &&
+        ftk_dir_locate(db->dir, &gauge->path) == FTK_OK)
         (void)kiln_owner_open(gauge->path, OWNER_TIMEOUT_MS, &gauge->owner);
 }
 

@@ -8,6 +8,7 @@
 #include "engine/open/durable_pin.h"
 #include "engine/open/history.h"
 #include "engine/open/log_place.h"
+#include "engine/txn/db_share.h"
 #include "engine/txn/db_sink.h"
 #include "ftk/clock.h"
 #include "ftk/descriptor.h"
@@ -64,7 +65,8 @@ static ftk_status
 pin_take(struct take *take)
 {
     kiln_db *db = take->db;
-    bool all = !(take->options.flags & KILN_BACKUP_NO_CHECKPOINT);
+    /* A guest has got its checkpoint before it chose this database. */
+    bool all = !(take->options.flags & KILN_BACKUP_NO_CHECKPOINT) && db->handle == db;
     ftk_status rc;
 
     if (all && !db->read_only)
@@ -321,6 +323,28 @@ out:
     return rc;
 }
 
+static ftk_status
+take_run_on(kiln_db *db, void *context)
+{
+    struct take *take = context;
+    ftk_status rc;
+
+    take->db = db;
+    rc = take_run(take);
+    durable_pin_release(&take->pin); /* its space map refers to the cache of `db` */
+    return rc;
+}
+
+static ftk_status
+take_run_as_guest(struct take *take)
+{
+    ftk_status rc = FTK_OK;
+
+    if (!(take->options.flags & KILN_BACKUP_NO_CHECKPOINT))
+        rc = db_guest_call.checkpoint_ensure(take->db);
+    return rc != FTK_OK ? rc : db_guest_call.run(take->db, take_run_on, take);
+}
+
 kiln_status
 kiln_backup(kiln_db *db, const kiln_backup_options *options, kiln_backup_info *info_inout)
 {
@@ -335,7 +359,7 @@ kiln_backup(kiln_db *db, const kiln_backup_options *options, kiln_backup_info *i
     if (rc != FTK_OK)
         return db_answer(db, rc);
     atomic_fetch_add(&db->open_txns, 1);
-    rc = take_run(&take);
+    rc = db->guest == NULL ? take_run(&take) : take_run_as_guest(&take);
     if (rc == FTK_OK) {
         backup__manifest_show(&take.manifest, &info);
         info.saved_bytes = take.saved_bytes;

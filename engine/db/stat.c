@@ -5,6 +5,7 @@
 #include "engine/db/recovery_time.h"
 #include "engine/db/txn.h"
 #include "engine/tree/layers.h"
+#include "engine/txn/db_share.h"
 #include "ftk/mem.h"
 
 static void
@@ -125,33 +126,46 @@ stat_stalls(const kiln_db *db, kiln_stat *stat)
     }
 }
 
+static void
+stat_all(kiln_db *db, kiln_stat *stat)
+{
+    struct space_stats space;
+
+    stat->page_bytes = db->page_bytes;
+    space_stats(db->space, &space);
+    stat->file_bytes = (space.pages_file + space.pages_ahead) * db->page_bytes;
+    stat->file_pages_free = space.pages_avail + space.pages_ahead;
+    if (space.pages_file > space.pages_end) /* the file grows ahead of its pages */
+        stat->file_pages_free += space.pages_file - space.pages_end;
+    stat->pages_pending = space.pages_pending;
+    stat->checkpoints_held = space.marks;
+    stat->checkpoint_held_txn_id = space.mark_oldest;
+    stat->checkpoint_wall_ns = atomic_load(&db->checkpoint_wall_ns);
+    stat->checkpoint_has_all = atomic_load(&db->checkpoint_has_all);
+    stat_cache(db, stat);
+    stat_io(db, stat);
+    stat_log(db, stat);
+    stat_txns(db, stat);
+    stat_stalls(db, stat);
+    stat_layers(db, stat);
+    stat->heap_bytes = ftk_mem_bytes();
+}
+
 kiln_status
 kiln_stat_get(kiln_db *db, kiln_stat *stat_inout)
 {
     size_t size = stat_inout->size;
     kiln_stat stat = {.size = sizeof(stat)};
-    struct space_stats space;
+    ftk_status rc;
 
     if (!struct_size_is_set(size))
         return db_answer(db, FTK_FAIL(FTK_INVALID, "kiln_stat.size is not set"));
-    stat.page_bytes = db->page_bytes;
-    space_stats(db->space, &space);
-    stat.file_bytes = (space.pages_file + space.pages_ahead) * db->page_bytes;
-    stat.file_pages_free = space.pages_avail + space.pages_ahead;
-    if (space.pages_file > space.pages_end) /* the file grows ahead of its pages */
-        stat.file_pages_free += space.pages_file - space.pages_end;
-    stat.pages_pending = space.pages_pending;
-    stat.checkpoints_held = space.marks;
-    stat.checkpoint_held_txn_id = space.mark_oldest;
-    stat.checkpoint_wall_ns = atomic_load(&db->checkpoint_wall_ns);
-    stat.checkpoint_has_all = atomic_load(&db->checkpoint_has_all);
-    stat_cache(db, &stat);
-    stat_io(db, &stat);
-    stat_log(db, &stat);
-    stat_txns(db, &stat);
-    stat_stalls(db, &stat);
-    stat_layers(db, &stat);
-    stat.heap_bytes = ftk_mem_bytes();
+    if (db_has_host(db) && (rc = db_check_process(db)) != FTK_OK)
+        return rc;
+    if (db->guest == NULL)
+        stat_all(db, &stat);
+    else if ((rc = db_guest_call.report(db, NULL, &stat)) != FTK_OK)
+        return rc;
     stat.size = size < sizeof(stat) ? size : sizeof(stat);
     memcpy(stat_inout, &stat, stat.size);
     stat_inout->size = size;

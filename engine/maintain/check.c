@@ -336,7 +336,7 @@ kiln_status
 kiln_check(kiln_db *db, const kiln_check_options *options)
 {
     kiln_check_options known = KILN_CHECK_OPTIONS_INIT;
-    struct check check = {.db = db, .options = &known};
+    struct check check = {.options = &known};
     struct extension_check_calls calls = {extension_finding, check_progress, check_more, &check};
     struct space_stats space;
     ftk_status rc;
@@ -348,7 +348,8 @@ kiln_check(kiln_db *db, const kiln_check_options *options)
     FTK_TRY(txn_begin(db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &check.txn));
     FTK_TRY(txn_catch_up(check.txn));
     FTK_TRY(window_settle_all(check.txn));
-    space_stats(db->space, &space);
+    check.db = check.txn->db; /* a guest's handle has no storage */
+    space_stats(check.db->space, &space);
     check.pages_end = space.pages_end;
     if ((known.flags & KILN_CHECK_PAGES) != 0 ||
         db_extension_records.count(check.txn, &check.total) != FTK_OK)

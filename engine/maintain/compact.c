@@ -11,6 +11,7 @@
 #include "engine/page/node_pack.h"
 #include "engine/tree/layers.h"
 #include "engine/tree/tree_move.h"
+#include "engine/txn/db_share.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 
@@ -572,6 +573,9 @@ kiln_compact(kiln_db *db, int (*progress)(void *context, uint64_t done, uint64_t
     struct compact_options options = {UINT64_MAX, UINT64_MAX, progress, context, true};
     ftk_status rc = db_check_caller(db);
 
+    if (db->guest != NULL)
+        return db_guest_call.job(
+            db, &(struct db_job){.kind = DB_JOB_COMPACT, .progress = progress, .context = context});
     if (rc == FTK_OK && db->read_only)
         rc = FTK_FAIL(FTK_READONLY, "the database is open read-only");
     if (rc != FTK_OK)

@@ -8,6 +8,7 @@
 #include "engine/maintain/merge_pool.h"
 #include "engine/tree/layers_usage.h"
 #include "engine/tree/prefix_filter.h"
+#include "engine/txn/db_share.h"
 #include "ftk/clock.h"
 
 #define MS UINT64_C(1000000)
@@ -274,6 +275,9 @@ kiln_settle(kiln_db *db, int (*progress)(void *context, uint64_t done, uint64_t 
 {
     ftk_status rc = db_check_caller(db);
 
+    if (db->guest != NULL)
+        return db_guest_call.job(
+            db, &(struct db_job){.kind = DB_JOB_SETTLE, .progress = progress, .context = context});
     if (rc == FTK_OK && db->read_only)
         rc = FTK_FAIL(FTK_READONLY, "the database is open read-only");
     if (rc != FTK_OK)

@@ -5,6 +5,7 @@
 #include "engine/db/early_hooks.h"
 #include "engine/db/txn.h"
 #include "engine/tree/layers.h"
+#include "engine/txn/db_share.h"
 #include "ftk/mem.h"
 
 enum { STEP = 256 }; /* pages asked for together */
@@ -256,21 +257,34 @@ out:
     return rc;
 }
 
+struct warm_call {
+    uint64_t bytes;
+    struct warm_options options;
+};
+
+static ftk_status
+warm_call_run(kiln_db *db, void *context)
+{
+    struct warm_call *call = context;
+    ftk_status rc = early_wait(db);
+
+    call->options.pages = call->bytes == 0 ? UINT64_MAX : call->bytes / db->page_bytes;
+    return rc != FTK_OK ? rc : warm_trees(db, &call->options);
+}
+
 kiln_status
 kiln_warm(kiln_db *db, uint64_t bytes,
           int (*progress)(void *context, uint64_t done, uint64_t total), void *context)
 {
-    struct warm_options options = {.pages = bytes == 0 ? UINT64_MAX : bytes / db->page_bytes,
-                                   .before = true,
-                                   .progress = progress,
-                                   .context = context};
+    struct warm_call call = {bytes, {.before = true, .progress = progress, .context = context}};
     ftk_status rc = db_check_caller(db);
 
     if (rc != FTK_OK)
         return db_answer(db, rc);
+    if (db->guest != NULL)
+        return db_guest_call.run(db, warm_call_run, &call);
     atomic_fetch_add(&db->open_txns, 1);
-    rc = early_wait(db);
-    rc = db_answer(db, rc != FTK_OK ? rc : warm_trees(db, &options));
+    rc = db_answer(db, warm_call_run(db, &call));
     atomic_fetch_sub(&db->open_txns, 1);
     return rc;
 }

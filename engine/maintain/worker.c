@@ -10,6 +10,7 @@
 #include "engine/db/txn.h"
 #include "engine/maintain/merger.h"
 #include "engine/tree/layers_unsorted.h"
+#include "engine/txn/db_share.h"
 #include "engine/txn/db_sink.h"
 #include "ftk/clock.h"
 
@@ -289,6 +290,17 @@ caller_step(kiln_db *db, uint32_t work, uint32_t timeout_ms, bool *more_out)
     return rc;
 }
 
+/* The tasks of a guest are done by the owner.  `work` 0 only gives them some time. */
+static ftk_status
+guest_step(kiln_db *handle, uint32_t work, uint64_t deadline_ns, bool *more_out)
+{
+    const struct db_job job = {.kind = DB_JOB_TASKS, .work = work, .deadline_ns = deadline_ns};
+    ftk_status rc = db_guest_call.job(handle, &job);
+
+    *more_out = rc != FTK_OK;
+    return rc == FTK_TIMEOUT ? FTK_OK : rc;
+}
+
 ftk_status
 extension_tasks_step(kiln_db *db, uint32_t work, bool *more_out)
 {
@@ -299,8 +311,11 @@ extension_tasks_step(kiln_db *db, uint32_t work, bool *more_out)
                                  "KILN_MANUAL_TASKS");
     if (rc != FTK_OK)
         return db_answer(db, rc);
+    work = work == 0 ? WORK_DEFAULT : work;
+    if (db->guest != NULL)
+        return guest_step(db, work, 0, more_out);
     atomic_fetch_add(&db->open_txns, 1);
-    rc = caller_step(db, work == 0 ? WORK_DEFAULT : work, UINT32_MAX, more_out);
+    rc = caller_step(db, work, UINT32_MAX, more_out);
     if (rc == FTK_WOULDBLOCK)
         rc = FTK_FAIL(FTK_STATE, "another task step is in progress");
     rc = db_answer(db, rc);
@@ -344,6 +359,8 @@ advance(kiln_db *db, uint64_t deadline_ns, uint64_t errors)
         return FTK_FAIL(FTK_READONLY, "the database is open read-only: its tasks are paused");
     if (now_ns >= deadline_ns)
         return FTK_FAIL(FTK_TIMEOUT, "timed out waiting for the task");
+    if (db->guest != NULL)
+        return guest_step(db, 0, deadline_ns, &more);
     if (!db->manual && !extension_tasks_run_here(db)) {
         ftk_clock_sleep_ns(SLICE_NS_MIN); /* the leader does the work */
         return FTK_OK;

@@ -7,7 +7,12 @@
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 
-enum { PAGE_TRIES = 50, PAUSE_NS = 2000000 };
+enum {
+    PAGE_TRIES = 50,
+    PAUSE_NS = 2000000,
+    POLL_NS = 100000000,
+    CANCEL_NS = 2000000000, /* for a canceled job to end; the owner may be stopped */
+};
 
 static ftk_status
 dir_open(const char *path, struct ftk_dir **dir_out)
@@ -53,26 +58,35 @@ owner_probe(struct ftk_dir *dir, struct ftk_file *file, uint32_t *alive_out)
     return rc;
 }
 
+static ftk_status
+page_load(struct ftk_dir *dir, struct monitor_page *page)
+{
+    struct ftk_file *file = NULL;
+    ftk_status rc;
+
+    FTK_TRY(ftk_file_open_in(dir, STATUS_FILE, FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE, &file));
+    /* A read beside a write may get parts of two pages. */
+    for (unsigned i = 0; (rc = page_read(file, page)) == FTK_CORRUPT && i < PAGE_TRIES; i++)
+        ftk_clock_sleep_ns(PAUSE_NS);
+    if (rc == FTK_OK)
+        rc = owner_probe(dir, file, &page->report.alive);
+out:
+    ftk_file_close(file);
+    return rc;
+}
+
 kiln_status
 kiln_report_read(const char *path, kiln_report *report_inout, kiln_stat *stat_inout)
 {
     struct ftk_dir *dir = NULL;
-    struct ftk_file *file = NULL;
     struct monitor_page page;
     ftk_status rc;
 
     FTK_TRY(monitor__page_give(NULL, report_inout, stat_inout));
     FTK_TRY(dir_open(path, &dir));
-    FTK_TRY(ftk_file_open_in(dir, STATUS_FILE, FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE, &file));
-    /* A read beside a write may get parts of two pages. */
-    for (unsigned i = 0; (rc = page_read(file, &page)) == FTK_CORRUPT && i < PAGE_TRIES; i++)
-        ftk_clock_sleep_ns(PAUSE_NS);
-    if (rc != FTK_OK)
-        goto out;
-    FTK_TRY(owner_probe(dir, file, &page.report.alive));
+    FTK_TRY(page_load(dir, &page));
     rc = monitor__page_give(&page, report_inout, stat_inout);
 out:
-    ftk_file_close(file);
     ftk_dir_close(dir);
     return rc;
 }
@@ -84,6 +98,11 @@ struct kiln_owner {
     uint32_t timeout_ms;
     uint64_t deadline_ns;   /* of the call under way */
     struct ftk_buffer body; /* of the last answer */
+
+    monitor_poll poll; /* of monitor_job_ask; else NULL */
+    void *poll_context;
+    uint64_t done, total;
+    struct ftk_error poll_error; /* it has canceled the job, unless this is FTK_OK */
 };
 
 static ftk_status
@@ -96,6 +115,24 @@ time_left(const kiln_owner *owner, uint64_t *left_ns_out)
         return FTK_OK;
     return FTK_FAIL(FTK_TIMEOUT, "the owner of %s did not answer within %u ms", owner->dir->path,
                     owner->timeout_ms);
+}
+
+/* The answer to a canceled job is still awaited, so that the caller can start the next at once. */
+static void
+job_poll(kiln_owner *owner, struct ftk_socket *socket)
+{
+    size_t count;
+    ftk_status rc;
+
+    if (owner->poll == NULL || owner->poll_error.status != FTK_OK)
+        return;
+    rc = owner->poll(owner->poll_context, owner->done, owner->total);
+    if (rc == FTK_OK)
+        return;
+    ftk_error_copy(&owner->poll_error, rc);
+    (void)ftk_socket_send(socket, "", 1, &count);
+    if (owner->deadline_ns > ftk_clock_ns() + CANCEL_NS)
+        owner->deadline_ns = ftk_clock_ns() + CANCEL_NS;
 }
 
 /* All of the bytes, in the direction of FTK_SOCKET_READ or FTK_SOCKET_WRITE. */
@@ -115,7 +152,9 @@ transfer(kiln_owner *owner, struct ftk_socket *socket, unsigned way, uint8_t *by
         if (count > 0)
             continue;
         FTK_TRY(time_left(owner, &left_ns));
-        ftk_socket_wait(&watch, 1, left_ns);
+        ftk_socket_wait(&watch, 1, owner->poll != NULL && left_ns > POLL_NS ? POLL_NS : left_ns);
+        if (watch.ready == 0)
+            job_poll(owner, socket);
     }
 out:
     if (rc == FTK_NOTFOUND) /* it closes, or has made room for others: the next try tells */
@@ -137,27 +176,53 @@ answer_status(const kiln_owner *owner, uint32_t code)
 }
 
 static ftk_status
+message_receive(kiln_owner *owner, struct ftk_socket *socket, uint32_t *code_out)
+{
+    uint8_t head[CONTROL_BODY], *body;
+    size_t size;
+    ftk_status rc;
+
+    ftk_buffer_clear(&owner->body);
+    FTK_TRY(transfer(owner, socket, FTK_SOCKET_READ, head, sizeof(head)));
+    FTK_TRY(monitor__head_decode(head, CONTROL_ANSWER_MAX, code_out, &size));
+    body = ftk_buffer_reserve(&owner->body, size);
+    FTK_TRY(ftk_buffer_status(&owner->body));
+    FTK_TRY(transfer(owner, socket, FTK_SOCKET_READ, body, size - CONTROL_BODY));
+    owner->body.size = size - CONTROL_BODY;
+out:
+    return rc;
+}
+
+static ftk_status
 ask_once(kiln_owner *owner, uint8_t *request, size_t request_size)
 {
     struct ftk_socket *socket = NULL;
-    uint8_t head[CONTROL_BODY], *body;
     uint32_t code;
-    size_t size;
     ftk_status rc;
 
     ftk_buffer_clear(&owner->body);
     FTK_TRY(ftk_socket_connect(owner->dir, CONTROL_FILE, &socket));
     FTK_TRY(transfer(owner, socket, FTK_SOCKET_WRITE, request, request_size));
-    FTK_TRY(transfer(owner, socket, FTK_SOCKET_READ, head, sizeof(head)));
-    FTK_TRY(monitor__head_decode(head, CONTROL_ANSWER_MAX, &code, &size));
-    body = ftk_buffer_reserve(&owner->body, size);
-    FTK_TRY(ftk_buffer_status(&owner->body));
-    FTK_TRY(transfer(owner, socket, FTK_SOCKET_READ, body, size - CONTROL_BODY));
-    owner->body.size = size - CONTROL_BODY;
+    FTK_TRY(message_receive(owner, socket, &code));
+    while (owner->poll != NULL && code == CONTROL_PROGRESS && owner->body.size == PROGRESS_BYTES) {
+        owner->total = ftk_get_le64(owner->body.bytes + PROGRESS_TOTAL);
+        owner->done = ftk_get_le64(owner->body.bytes + PROGRESS_DONE);
+        owner->done = owner->done < owner->total ? owner->done : owner->total;
+        job_poll(owner, socket);
+        FTK_TRY(message_receive(owner, socket, &code));
+    }
     rc = answer_status(owner, code);
 out:
     ftk_socket_close(socket);
     return rc;
+}
+
+static void
+deadline_set(kiln_owner *owner)
+{
+    owner->deadline_ns = UINT64_MAX;
+    if (owner->timeout_ms != UINT32_MAX)
+        owner->deadline_ns = ftk_clock_ns() + owner->timeout_ms * UINT64_C(1000000);
 }
 
 /* `request` has room for the head in front of its body.  Every request may be made twice. */
@@ -167,9 +232,7 @@ ask(kiln_owner *owner, uint32_t code, uint8_t *request, size_t body_size)
     uint64_t left_ns;
     ftk_status rc;
 
-    owner->deadline_ns = UINT64_MAX;
-    if (owner->timeout_ms != UINT32_MAX)
-        owner->deadline_ns = ftk_clock_ns() + owner->timeout_ms * UINT64_C(1000000);
+    deadline_set(owner);
     monitor__head_encode(request, code, body_size);
     while ((rc = ask_once(owner, request, CONTROL_BODY + body_size)) == FTK_WOULDBLOCK &&
            (rc = time_left(owner, &left_ns)) == FTK_OK)
@@ -186,6 +249,45 @@ monitor_ask(struct ftk_dir *dir, uint32_t code, uint32_t timeout_ms)
 
     ftk_buffer_release(&owner.body);
     return rc;
+}
+
+ftk_status
+monitor_page_ask(struct ftk_dir *dir, uint32_t timeout_ms, struct monitor_page *page_out)
+{
+    kiln_owner owner = {.dir = dir, .timeout_ms = timeout_ms};
+    struct monitor_page page;
+    ftk_status rc = kiln_owner_report(&owner, &page_out->report, &page_out->stat);
+
+    ftk_buffer_release(&owner.body);
+    if (rc == FTK_OK)
+        return rc;
+    FTK_TRY(page_load(dir, &page));
+    if (!page.report.alive)
+        return FTK_ANSWER(FTK_NOTFOUND, "the owner has died");
+    rc = monitor__page_give(&page, &page_out->report, &page_out->stat);
+out:
+    return rc;
+}
+
+ftk_status
+monitor_job_ask(struct ftk_dir *dir, const struct db_job *job, uint32_t timeout_ms,
+                monitor_poll poll, void *context)
+{
+    kiln_owner owner = {
+        .dir = dir, .timeout_ms = timeout_ms, .poll = poll, .poll_context = context};
+    uint8_t request[CONTROL_BODY + JOB_BYTES];
+    ftk_status rc;
+
+    monitor__head_encode(request, CONTROL_JOB, JOB_BYTES);
+    ftk_put_le32(request + CONTROL_BODY + JOB_KIND, (uint32_t)job->kind);
+    ftk_put_le32(request + CONTROL_BODY + JOB_WORK, job->work);
+    deadline_set(&owner);
+    rc = ask_once(&owner, request, sizeof(request));
+    ftk_buffer_release(&owner.body);
+    if (owner.poll_error.status == FTK_OK)
+        return rc;
+    ftk_error_set(&owner.poll_error);
+    return owner.poll_error.status;
 }
 
 /* ---- kiln_monitor.h -------------------------------------------------------------------------- */

@@ -212,6 +212,17 @@ get_decode(const uint8_t *body, size_t size, struct monitor_request *request)
     return FTK_OK;
 }
 
+static ftk_status
+job_decode(const uint8_t *body, size_t size, struct monitor_request *request)
+{
+    if (size != JOB_BYTES || ftk_get_le32(body + JOB_KIND) > DB_JOB_TASKS)
+        return FTK_FAIL(FTK_INVALID, "the request for a job is malformed");
+    request->code = CONTROL_JOB;
+    request->job = (struct db_job){.kind = (enum db_job_kind)ftk_get_le32(body + JOB_KIND),
+                                   .work = ftk_get_le32(body + JOB_WORK)};
+    return FTK_OK;
+}
+
 ftk_status
 monitor__request_decode(const uint8_t *bytes, size_t size, struct monitor_request *request)
 {
@@ -227,6 +238,8 @@ monitor__request_decode(const uint8_t *bytes, size_t size, struct monitor_reques
         return rc;
     if (code < CONTROL_REPORT || code > CONTROL_LAST)
         return FTK_FAIL(FTK_UNSUPPORTED, "the owner does not support request %u", code);
+    if (size == whole && code == CONTROL_JOB)
+        return job_decode(bytes + CONTROL_BODY, whole - CONTROL_BODY, request);
     if (size > whole || (code != CONTROL_GET && whole > CONTROL_BODY))
         return FTK_FAIL(FTK_INVALID, "request %u has trailing bytes", code);
     if (code == CONTROL_GET)

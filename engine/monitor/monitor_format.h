@@ -62,7 +62,23 @@ enum {
     CONTROL_GET = 4, /* the collection's name, a zero byte, the key; the answer is a byte 1 and the
                         value, or empty when there is no such key */
     CONTROL_SHARE = 5, /* create data.kdb.ring; the answer is empty */
-    CONTROL_LAST = CONTROL_SHARE,
+    CONTROL_JOB = 6,   /* of a guest: JOB_* below.  The answer is empty, and may follow progress */
+    CONTROL_LAST = CONTROL_JOB,
+};
+
+/* Offsets in the body of CONTROL_JOB.  Any later byte from the client cancels the job. */
+enum {
+    JOB_KIND = 0, /* 4: an enum db_job_kind */
+    JOB_WORK = 4, /* 4 */
+    JOB_BYTES = 8,
+};
+
+/* A message before the answer to CONTROL_JOB, and the offsets in its body. */
+enum {
+    CONTROL_PROGRESS = 0xffff,
+    PROGRESS_DONE = 0, /* 8 each */
+    PROGRESS_TOTAL = 8,
+    PROGRESS_BYTES = 16,
 };
 
 #endif

@@ -3,7 +3,7 @@
 #ifndef ENGINE_MONITOR_INTERNAL_H
 #define ENGINE_MONITOR_INTERNAL_H
 
-#include "engine/monitor/monitor_format.h"
+#include "engine/monitor/monitor_client.h"
 #include "engine/open/monitor_door.h"
 #include "ftk/buffer.h"
 #include "ftk/socket.h"
@@ -11,19 +11,14 @@
 enum {
     CONTROL_REQUEST_MAX = CONTROL_BODY + KILN_COLLECTION_NAME_MAX + 1 + KILN_KEY_MAX,
     CONTROL_ANSWER_MAX = CONTROL_BODY + 1 + KILN_OWNER_VALUE_MAX,
-    /* Rule 4.  Jobs leave room for clients that need none: 2 x 12 + 1 < 32.  Answers that are not
-     * fetched take 32 x 4 MiB at most. */
+    /* Rule 4.  Jobs leave room for clients that need none: 2 x 12 + 6 + 1 < 32.  Answers that are
+     * not fetched take 32 x 4 MiB at most. */
     MONITOR_CLIENTS = 32,
     MONITOR_JOBS_OF_A_KIND = 12,
+    MONITOR_JOBS_OF_GUESTS = 6,
 };
 
 /* ---- monitor_codec.c: bytes ---- */
-
-/* All that a status page says. */
-struct monitor_page {
-    kiln_report report;
-    kiln_stat stat;
-};
 
 void monitor__page_encode(const struct monitor_page *page, uint8_t bytes_out[STATUS_BYTES]);
 /* report.alive is 1.  errors: FTK_FOREIGN, FTK_VERSION, FTK_CORRUPT. */
@@ -42,6 +37,7 @@ struct monitor_request {
     uint32_t code;          /* 0: more bytes must come */
     const char *collection; /* of CONTROL_GET; both are borrowed from the bytes */
     kiln_slice key;
+    struct db_job job; /* of CONTROL_JOB */
 };
 /* From the bytes that have come so far.  errors: those of a head, FTK_UNSUPPORTED, FTK_INVALID. */
 ftk_status monitor__request_decode(const uint8_t *bytes, size_t size,
@@ -60,8 +56,8 @@ struct monitor_jobs {
     struct ftk_mutex mutex;  /* guards what follows */
     struct ftk_cond fewer;
     uint32_t running[CONTROL_LAST + 1]; /* by request */
-    uint32_t compacting_thread;        /* 0: none, or it has not begun */
-    _Atomic uint32_t pauses;           /* read without the mutex, too */
+    uint32_t compacting_thread;         /* 0: none, or it has not begun */
+    _Atomic uint32_t pauses;            /* read without the mutex, too */
 };
 
 struct monitor_job {
@@ -70,6 +66,10 @@ struct monitor_job {
     struct ftk_buffer answer; /* the job's until it is done */
     struct ftk_thread thread; /* to be joined by who has started it */
     _Atomic bool canceled, done;
+    /* The progress of CONTROL_JOB, and whether the client has yet to be sent it. */
+    _Atomic uint64_t progress_done, progress_total;
+    _Atomic bool progress_due;
+    uint64_t progress_ns; /* when it was last due */
 };
 
 void monitor__jobs_init(struct monitor_jobs *jobs, kiln_db *db, struct ftk_socket *bell);

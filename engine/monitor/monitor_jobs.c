@@ -8,16 +8,22 @@
  * 2. A pause ends in bounded time whatever the program holds.  A get and a checkpoint wait for
  *    nothing that it can hold.  A compaction looks at the pauses between its steps; it may also
  *    wait for the writer's turn, which who pauses may have, and is dismissed from there.  It says
- *    who it is under the mutex, and does not begin during a pause.
+ *    who it is under the mutex, and does not begin during a pause.  The job of a guest sees
+ *    the pause in its thread's interrupt callback, which all of its waits for a lock poll.
  *
  * Attacked by tests/schedules/world_monitor.c.
  */
 #include "engine/db/txn.h"
 #include "engine/maintain/compact.h"
+#include "engine/maintain/worker.h"
 #include "engine/monitor/monitor_internal.h"
 #include "engine/recovery/early.h"
 #include "engine/txn/db_share.h"
+#include "ftk/clock.h"
+#include "ftk/interrupt.h"
 #include "ftk/process.h"
+
+enum { TASKS_WAIT_MS = 50, PROGRESS_NS = 20000000 };
 
 /* ---- the work -------------------------------------------------------------------------------- */
 
@@ -104,6 +110,67 @@ compaction_run(struct monitor_job *job)
     return rc != FTK_OK ? rc : compact_run(jobs->db, &options);
 }
 
+static ftk_status
+tasks_advance(kiln_db *db, uint32_t work)
+{
+    bool more;
+    ftk_status rc;
+
+    if (work == 0 || worker_has_thread(db))
+        return kiln_tasks_wait(db, TASKS_WAIT_MS);
+    rc = kiln_tasks_step(db, work, &more);
+    if (rc == FTK_STATE) /* another process is in a step */
+        return kiln_tasks_wait(db, TASKS_WAIT_MS);
+    return rc == FTK_OK && more ? FTK_ANSWER(FTK_TIMEOUT, "there may be more tasks") : rc;
+}
+
+ftk_status
+monitor_job_do(kiln_db *db, const struct db_job *job)
+{
+    FTK_ASSERT(db->guest == NULL && !db->overlay && job->kind <= DB_JOB_TASKS);
+    switch (job->kind) {
+    case DB_JOB_CHECKPOINT: return kiln_checkpoint(db);
+    case DB_JOB_COMPACT: return kiln_compact(db, job->progress, job->context);
+    case DB_JOB_SETTLE: return kiln_settle(db, job->progress, job->context);
+    case DB_JOB_ARCHIVE: return kiln_archive_now(db);
+    default: return tasks_advance(db, job->work);
+    }
+}
+
+static int
+is_interrupted(void *context)
+{
+    return is_canceled(context, 0, 0);
+}
+
+static int
+progress_note(void *context, uint64_t done, uint64_t total)
+{
+    struct monitor_job *job = context;
+    const uint64_t now_ns = ftk_clock_ns();
+
+    atomic_store(&job->progress_total, total);
+    atomic_store(&job->progress_done, done);
+    if (now_ns - job->progress_ns >= PROGRESS_NS && job->jobs->bell != NULL) {
+        job->progress_ns = now_ns;
+        atomic_store(&job->progress_due, true);
+        ftk_bell_ring(job->jobs->bell);
+    }
+    return is_interrupted(job);
+}
+
+static ftk_status
+guest_job_run(struct monitor_job *job)
+{
+    struct db_job wanted = job->request.job;
+
+    wanted.progress = progress_note;
+    wanted.context = job;
+    db_answers_mute();
+    (void)ftk_interrupt_set(is_interrupted, job);
+    return monitor_job_do(job->jobs->db, &wanted);
+}
+
 /* ---- jobs against the close ------------------------------------------------------------------ */
 
 static void
@@ -132,6 +199,8 @@ job_run(void *context)
     monitor__answer_begin(&job->answer);
     if (code == CONTROL_GET)
         rc = get_run(job);
+    else if (code == CONTROL_JOB)
+        rc = guest_job_run(job);
     else if (code == CONTROL_SHARE)
         rc = db_host.invite(jobs->db);
     else
@@ -155,7 +224,8 @@ monitor__job_start(struct monitor_jobs *jobs, struct monitor_job *job)
         rc = FTK_FAIL(FTK_WOULDBLOCK, "the owner is closing the database");
     else if (code == CONTROL_COMPACT && jobs->running[code] > 0)
         rc = FTK_FAIL(FTK_STATE, "%s is already being compacted", jobs->db->path);
-    else if (jobs->running[code] == MONITOR_JOBS_OF_A_KIND)
+    else if (jobs->running[code] ==
+             (code == CONTROL_JOB ? MONITOR_JOBS_OF_GUESTS : MONITOR_JOBS_OF_A_KIND))
         rc = FTK_FAIL(FTK_WOULDBLOCK, "the owner is busy with too many requests of this kind");
     else
         jobs->running[code]++;

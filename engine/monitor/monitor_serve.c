@@ -102,13 +102,39 @@ answer_send(struct monitor_client *client)
     return client->sent < answer->size;
 }
 
+/* A client that has no room for the message only misses it. */
+static bool
+progress_send(struct monitor_client *client)
+{
+    struct monitor_job *job = &client->job;
+    uint8_t message[CONTROL_BODY + PROGRESS_BYTES];
+    size_t count;
+
+    if (!atomic_exchange(&job->progress_due, false) || client->socket == NULL)
+        return true;
+    monitor__head_encode(message, CONTROL_PROGRESS, PROGRESS_BYTES);
+    ftk_put_le64(message + CONTROL_BODY + PROGRESS_DONE, atomic_load(&job->progress_done));
+    ftk_put_le64(message + CONTROL_BODY + PROGRESS_TOTAL, atomic_load(&job->progress_total));
+    return ftk_socket_send(client->socket, message, sizeof(message), &count) == FTK_OK &&
+           (count == 0 || count == sizeof(message));
+}
+
+static bool
+may_cancel(const struct monitor_client *client)
+{
+    return client->state == CLIENT_WAITING && client->job.request.code == CONTROL_JOB &&
+           !atomic_load(&client->job.canceled);
+}
+
 static bool
 client_step(struct monitor *monitor, struct monitor_client *client, unsigned ready)
 {
+    if (may_cancel(client) && (ready & FTK_SOCKET_READ))
+        atomic_store(&client->job.canceled, true);
     if (client->state == CLIENT_ASKING && ready != 0 && !request_take(monitor, client))
         return false;
     if (client->state == CLIENT_WAITING) {
-        if (ready & FTK_SOCKET_CLOSED) {
+        if ((ready & FTK_SOCKET_CLOSED) || !progress_send(client)) {
             atomic_store(&client->job.canceled, true);
             ftk_socket_close(client->socket);
             client->socket = NULL;
@@ -197,6 +223,8 @@ monitor__serve(struct monitor *monitor, uint64_t wait_ns)
 
         if (client != NULL)
             watches[i] = (struct ftk_socket_watch){client->socket, wanted[client->state], 0};
+        if (client != NULL && may_cancel(client))
+            watches[i].wanted = FTK_SOCKET_READ;
     }
     if (ftk_clock_ns() >= monitor->accept_ns)
         watches[LISTENER] = (struct ftk_socket_watch){monitor->listener, FTK_SOCKET_READ, 0};

@@ -5,6 +5,7 @@
 
 #include "engine/monitor/monitor_internal.h"
 #include "engine/open/log_place.h"
+#include "engine/txn/db_share.h"
 #include "engine/txn/events.h"
 #include "ftk/number.h"
 
@@ -103,8 +104,14 @@ kiln_report_get(kiln_db *db, kiln_report *report_inout, kiln_stat *stat_inout)
 {
     struct monitor_page page;
     uint64_t since_ns;
+    ftk_status rc;
 
-    monitor__page_make(db, &page, &since_ns);
+    if (db_has_host(db) && (rc = db_check_process(db)) != FTK_OK)
+        return rc;
+    if (db->guest == NULL)
+        monitor__page_make(db, &page, &since_ns);
+    else if ((rc = db_guest_call.report(db, &page.report, &page.stat)) != FTK_OK)
+        return rc;
     return db_answer(db, monitor__page_give(&page, report_inout, stat_inout));
 }
 

@@ -22,6 +22,7 @@
 #include "engine/page/page_checksum.h"
 #include "engine/recovery/early.h"
 #include "engine/recovery/recovery.h"
+#include "engine/txn/commit_watch.h"
 #include "engine/txn/db_share.h"
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
@@ -136,12 +137,11 @@ options_check(const kiln_options *o)
                         o->page_bytes, PAGE_BYTES_MIN, PAGE_BYTES_MAX);
     if (o->durability > KILN_LAZY)
         return FTK_FAIL(FTK_INVALID, "durability %d", (int)o->durability);
-    if (o->flags &
-        ~(uint32_t)(KILN_CREATE | KILN_EXCLUSIVE | KILN_OPEN_READONLY | KILN_NO_DIRECT_IO |
-                    KILN_EXTERNAL_LOG | KILN_NO_ARCHIVE | KILN_LOG_MOVED | KILN_WITHOUT_LOG |
-                    KILN_ACCEPT_LOSS | KILN_NO_WARM | KILN_NO_COMPACT | KILN_MANUAL_TASKS |
-                    KILN_REPLAY_FIRST | KILN_MEMORY | KILN_SECONDARY | KILN_NO_MONITOR |
-                    KILN_SHARED))
+    if (o->flags & ~(uint32_t)(KILN_CREATE | KILN_EXCLUSIVE | KILN_OPEN_READONLY |
+                               KILN_NO_DIRECT_IO | KILN_EXTERNAL_LOG | KILN_NO_ARCHIVE |
+                               KILN_LOG_MOVED | KILN_WITHOUT_LOG | KILN_ACCEPT_LOSS | KILN_NO_WARM |
+                               KILN_NO_COMPACT | KILN_MANUAL_TASKS | KILN_REPLAY_FIRST |
+                               KILN_MEMORY | KILN_SECONDARY | KILN_NO_MONITOR | KILN_SHARED))
         return FTK_FAIL(FTK_INVALID, "unknown flags %#x", o->flags);
     if ((o->flags & KILN_SHARED) && (o->flags & (KILN_SECONDARY | KILN_NO_MONITOR)))
         return FTK_FAIL(FTK_INVALID,
@@ -301,6 +301,7 @@ db_header_adopt(kiln_db *db, const struct header *header)
     db->birth_next = header->snapshot.id + 1;
     atomic_store(&db->durable_lsn, header->snapshot.lsn);
     atomic_store(&db->events.checkpoint_id, header->snapshot.id);
+    db->changed_id = header->snapshot.id;
     db_publish(db, &header->snapshot);
 }
 
@@ -431,7 +432,8 @@ open_data(kiln_db *db)
         db->options.flags &= ~(uint32_t)(KILN_LOG_MOVED | KILN_WITHOUT_LOG | KILN_ACCEPT_LOSS);
         rc = db_create(db);
     } else if (rc == FTK_OK) {
-        if (db->handle != db && !ftk_identity_same(&db->data->identity, &db->handle->data->identity))
+        if (db->handle != db &&
+            !ftk_identity_same(&db->data->identity, &db->handle->data->identity))
             return db_replaced(db);
         rc = db->options.flags & KILN_EXCLUSIVE
                  ? FTK_FAIL(FTK_EXISTS, "a database already exists in %s", db->path)
@@ -661,6 +663,7 @@ db_free(kiln_db *db)
     ftk_mutex_release(&db->early.mutex);
     ftk_cond_release(&db->early.changed);
     window_release(db);
+    commit_watch_release(&db->watch);
     ftk_free(db->path);
     ftk_free(db->rfl_path);
     ftk_free(db);
@@ -705,6 +708,7 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
     ftk_cond_init(&db->early.changed);
     window_init(db, in_place_copy);
     worker_init(db);
+    commit_watch_init(&db->watch);
     db->forks = ftk_forks();
     db->handle = environment != NULL && environment->handle != NULL ? environment->handle : db;
     db->private_from = UINT64_MAX;

@@ -210,6 +210,8 @@ step_take(kiln_db *db)
     }
     secondary->marked[secondary->count++] = step.header.snapshot.id;
     db_births_raise(db, step.header.snapshot.id + 1);
+    if (!db_has_log(db) || step.header.snapshot.lsn != db->newest.lsn) /* merges are not logged */
+        db->changed_id = step.header.snapshot.id;
     space_follow(db->space, newer, become_newest, &step);
     atomic_store(&db->checkpoint_wall_ns, step.header.wall_ns);
     atomic_store(&db->checkpoint_has_all, false);

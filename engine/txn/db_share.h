@@ -59,6 +59,40 @@ struct db_guest_ops {
 };
 extern const struct db_guest_ops db_guest;
 
+/* Work that only the owner can do. */
+enum db_job_kind {
+    DB_JOB_CHECKPOINT,
+    DB_JOB_COMPACT,
+    DB_JOB_SETTLE,
+    DB_JOB_ARCHIVE,
+    DB_JOB_TASKS, /* let the tasks advance briefly.  FTK_TIMEOUT: there may be more to do */
+};
+struct db_job {
+    enum db_job_kind kind;
+    uint32_t work;        /* of DB_JOB_TASKS: one kiln_tasks_step of this size; 0: a short wait */
+    uint64_t deadline_ns; /* for the owner's reply; 0: none */
+    int (*progress)(void *context, uint64_t done, uint64_t total); /* may be NULL */
+    void *context;
+};
+
+/* Each of these checks the caller, keeps the handle from being closed, and records its error. */
+struct db_guest_call_ops {
+    /* Call `run` on the database of db_guest_ops.enter. */
+    ftk_status (*run)(kiln_db *handle, ftk_status (*run)(kiln_db *db, void *context),
+                      void *context);
+    /* Have the owner do a job, and take over if there is none.  errors: also FTK_READONLY. */
+    ftk_status (*job)(kiln_db *handle, const struct db_job *job);
+    /* Have every commit that has returned in data.kdb.  errors: also FTK_STATE (a read-only guest
+     * cannot get the checkpoint that it needs). */
+    ftk_status (*checkpoint_ensure)(kiln_db *handle);
+    /* The owner's figures, with the cache and heap of this process.  report_out may be NULL. */
+    ftk_status (*report)(kiln_db *handle, kiln_report *report_out, kiln_stat *stat_out);
+};
+extern const struct db_guest_call_ops db_guest_call;
+
+/* The calling thread works for another process, so kiln_db_error is not to show its errors. */
+void db_answers_mute(void);
+
 static inline bool
 db_has_host(const kiln_db *db)
 {

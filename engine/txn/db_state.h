@@ -127,6 +127,18 @@ struct db_replay {
     _Atomic uint32_t due;
 };
 
+/* The waiters of kiln_commit_wait: engine/txn/commit_watch.h. */
+struct db_watch {
+    _Atomic uint32_t waiters; /* threads and descriptors */
+    struct ftk_mutex mutex;   /* guards the next five */
+    struct ftk_cond changed;
+    uint64_t reached; /* the last change that a waiter was checked against */
+    struct watch_socket *sockets;
+    size_t socket_count, prune_count;
+    struct ftk_thread thread; /* of a guest: engine/share/guest_watch.h */
+    _Atomic bool serving, paused;
+};
+
 enum early_state { EARLY_DONE, EARLY_SERVING, EARLY_ENDING, EARLY_FAILED };
 
 /* A replay behind the open: engine/recovery/early.h. */
@@ -218,8 +230,8 @@ struct kiln_db {
     /* under the writer lock */
     struct db_snapshot newest;
     void (*unlocked)(kiln_db *db); /* db_writer_unlock clears this, and calls it at its end */
-    uint64_t changed_id; /* snapshot_number of the last commit other than upkeep */
-    bool upkeep;         /* the write transaction is a step of a task, a merge or a compaction */
+    _Atomic uint64_t changed_id; /* snapshot_number of the last commit other than upkeep */
+    bool upkeep;                 /* the write transaction is a task step, merge or compaction */
     _Atomic uint64_t birth_next; /* changed by the holder of the turn, read by any (db_births) */
     uint64_t clock_offset_ns;    /* wall minus monotonic clock at the last timed commit; 0: none */
     uint64_t birth_skip;         /* from what an earlier process left to births of this one */
@@ -264,6 +276,7 @@ struct kiln_db {
                                DB_IDLE_WRITERS with a writer's memory, the others without */
 
     struct db_early early;
+    struct db_watch watch;
     struct db_warm warm;
     struct db_worker worker;
     struct db_merger merger;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/txn/failure.c -- the first final error, after which the database refuses writes. */
+#include "engine/txn/commit_watch.h"
 #include "engine/txn/db_share.h"
 #include "engine/txn/db_sink.h"
 #include "engine/txn/db_state.h"
@@ -23,6 +24,7 @@ db_fail(kiln_db *db, ftk_status status)
         db->sink->ops->failed(db);
     if (db_has_host(db))
         db_host.failed(db);
+    commit_watch_wake_all(&db->watch);
     return status;
 }
 
@@ -41,11 +43,19 @@ db_check_failed(kiln_db *db)
                     db->error.file, db->error.line);
 }
 
+static _Thread_local bool muted;
+
+void
+db_answers_mute(void)
+{
+    muted = true;
+}
+
 ftk_status
 db_answer(kiln_db *db, ftk_status status)
 {
     /* In the child of a fork a thread that is not there may have the mutex for ever. */
-    if (status != FTK_OK && FTK_LIKELY(db->forks == ftk_forks())) {
+    if (status != FTK_OK && !muted && FTK_LIKELY(db->forks == ftk_forks())) {
         db = db->handle;
         ftk_mutex_lock(&db->error_mutex);
         ftk_error_copy(&db->call_error, status);
@@ -57,6 +67,10 @@ db_answer(kiln_db *db, ftk_status status)
 void
 db_answer_last(kiln_db *db, struct ftk_error *error)
 {
+    if (db_check_process(db) != FTK_OK) {
+        *error = *ftk_error_last();
+        return;
+    }
     ftk_mutex_lock(&db->error_mutex);
     *error = db->call_error;
     ftk_mutex_unlock(&db->error_mutex);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/txn/commit_watch.h"
 #include "engine/txn/db_share.h"
 #include "engine/txn/txn_state.h"
 #include "ftk/mem.h"
@@ -23,7 +24,8 @@ db_publish(kiln_db *db, const struct db_snapshot *snapshot)
 
     ftk_mutex_lock(&db->publish_mutex);
     uint64_t id = atomic_load_explicit(&p->words[0], memory_order_relaxed);
-    if (snapshot->id > id || (snapshot->id == id && snapshot->sequence > db_published_sequence(db))) {
+    if (snapshot->id > id ||
+        (snapshot->id == id && snapshot->sequence > db_published_sequence(db))) {
         const bool shared = db_has_host(db);
 
         atomic_fetch_add(&p->sequence, 1);
@@ -42,6 +44,8 @@ db_publish(kiln_db *db, const struct db_snapshot *snapshot)
     }
     FTK_ASSERT((atomic_load(&p->sequence) & 1) == 0);
     ftk_mutex_unlock(&db->publish_mutex);
+    if (FTK_UNLIKELY(atomic_load(&db->watch.waiters) != 0))
+        commit_watch_update(db);
 }
 
 void

@@ -1,0 +1,270 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/share/guest_calls.c -- a guest's calls other than transactions: db_guest_call_ops.
+ *
+ * Work on the files is a job of the owner.  A guest sends it over the monitor's socket, and does it
+ * itself after a takeover.  Every job may be repeated, so it is sent again if the owner leaves.
+ */
+#include <stdio.h>
+
+#include "engine/monitor/monitor_client.h"
+#include "engine/open/durable_pin.h"
+#include "engine/share/guest.h"
+#include "ftk/clock.h"
+#include "ftk/mem.h"
+
+enum {
+    REPORT_MS = 250,     /* then the status page is used, because the owner may be stopped */
+    UNHEARD_MS = 120000, /* an owner has no socket while it opens or closes */
+};
+#define RETRY_NS (2 * RING_MS)
+
+/* ---- calls that any view can serve ---- */
+
+static ftk_status
+guest_run(kiln_db *handle, ftk_status (*run)(kiln_db *db, void *context), void *context)
+{
+    kiln_db *db;
+    ftk_status rc = db_check_caller(handle);
+
+    if (rc != FTK_OK)
+        return db_answer(handle, rc);
+    atomic_fetch_add(&handle->open_txns, 1);
+    rc = guest_enter(handle, false, &db);
+    if (rc == FTK_OK) {
+        rc = run(db, context);
+        guest_leave(db);
+    }
+    rc = db_answer(handle, rc);
+    atomic_fetch_sub(&handle->open_txns, 1);
+    return rc;
+}
+
+/* ---- jobs of the owner ---- */
+
+struct asking {
+    kiln_db *handle;
+    const struct db_job *job;
+    bool canceled; /* by the caller; the owner also cancels jobs, when it closes */
+    uint64_t total;
+};
+
+static ftk_status
+asking_poll(void *context, uint64_t done, uint64_t total)
+{
+    struct asking *asking = context;
+    const struct db_job *job = asking->job;
+    ftk_status rc = db_check_interrupted(asking->handle);
+
+    asking->total = total;
+    if (rc == FTK_OK && job->progress != NULL && job->progress(job->context, done, total) != 0)
+        rc = FTK_FAIL(FTK_CANCELED, "the call was canceled by its progress callback");
+    asking->canceled = rc != FTK_OK;
+    return rc;
+}
+
+static uint32_t
+ms_until(uint64_t deadline_ns)
+{
+    const uint64_t now_ns = ftk_clock_ns();
+
+    if (deadline_ns == UINT64_MAX)
+        return UINT32_MAX;
+    return now_ns < deadline_ns ? (uint32_t)((deadline_ns - now_ns) / RING_MS) + 1 : 0;
+}
+
+static ftk_status
+owner_ask(struct asking *asking, uint64_t deadline_ns)
+{
+    const struct db_job *job = asking->job;
+    ftk_status rc =
+        monitor_job_ask(asking->handle->dir, job, ms_until(deadline_ns), asking_poll, asking);
+
+    if (rc == FTK_OK && job->progress != NULL)
+        (void)job->progress(job->context, asking->total, asking->total);
+    return rc;
+}
+
+static ftk_status
+job_place(kiln_db *handle, const struct db_job *job)
+{
+    struct guest *guest = handle->guest;
+    struct asking asking = {.handle = handle, .job = job};
+    const uint64_t deadline_ns = job->deadline_ns != 0 ? job->deadline_ns : UINT64_MAX;
+    uint64_t heard_ns = ftk_clock_ns();
+    ftk_status rc;
+
+    for (;;) {
+        if (atomic_load(&guest->ring.shared->published) == RING_RETIRED)
+            return ring_broken(&guest->ring);
+        FTK_TRY(guest_owner_ensure(guest));
+        if (atomic_load(&guest->owner) != NULL)
+            return monitor_job_do(atomic_load(&guest->owner), job);
+        rc = owner_ask(&asking, deadline_ns);
+        if (asking.canceled || (rc != FTK_NOTFOUND && rc != FTK_WOULDBLOCK && rc != FTK_CANCELED))
+            return rc;
+        if (rc != FTK_NOTFOUND)
+            heard_ns = ftk_clock_ns();
+        if (ms_until(deadline_ns) == 0 || ftk_clock_ns() - heard_ns > UNHEARD_MS * RING_MS)
+            return FTK_FAIL(FTK_TIMEOUT, "the process that writes %.150s does not accept requests",
+                            handle->path);
+        FTK_TRY(db_check_interrupted(handle));
+        ftk_clock_sleep_ns(RETRY_NS);
+    }
+out:
+    return rc;
+}
+
+static ftk_status
+guest_job(kiln_db *handle, const struct db_job *job)
+{
+    ftk_status rc = db_check_caller(handle);
+
+    if (rc == FTK_OK && handle->read_only)
+        rc = FTK_FAIL(FTK_READONLY, "the database is open read-only");
+    if (rc != FTK_OK)
+        return db_answer(handle, rc);
+    atomic_fetch_add(&handle->open_txns, 1);
+    rc = db_answer(handle, job_place(handle, job));
+    atomic_fetch_sub(&handle->open_txns, 1);
+    return rc;
+}
+
+/* ---- the checkpoint for a backup ---- */
+
+static bool
+checkpoint_has(struct guest *guest, uint64_t sequence)
+{
+    uint64_t lsn;
+
+    return ring_lsn(&guest->ring, sequence, &lsn) &&
+           lsn <= atomic_load(&guest->ring.shared->checkpoint_lsn);
+}
+
+/* A read-only guest cannot take over, but may ask an owner if its user may write. */
+static ftk_status
+checkpoint_as_reader(kiln_db *view, void *context)
+{
+    struct guest *guest = view->handle->guest;
+    struct asking asking = {.handle = view->handle, .job = context};
+    const uint64_t sequence = db_published_sequence(view);
+    const bool attached = atomic_load(&guest->attached);
+    ftk_status rc;
+
+    if (attached ? checkpoint_has(guest, sequence) : view->recovered_txns == 0)
+        return FTK_OK;
+    while ((rc = owner_ask(&asking, UINT64_MAX)) == FTK_WOULDBLOCK &&
+           (rc = asking_poll(&asking, 0, 0)) == FTK_OK)
+        ftk_clock_sleep_ns(RETRY_NS);
+    if (rc == FTK_OK || asking.canceled)
+        return rc;
+    if (attached && checkpoint_has(guest, sequence))
+        return FTK_OK;
+    const struct ftk_error cause = *ftk_error_last();
+    return FTK_FAIL(FTK_STATE,
+                    "recent commits are only in the log, and a read-only open cannot get a "
+                    "checkpoint (%.90s): open it for writing, or pass KILN_BACKUP_NO_CHECKPOINT",
+                    cause.text);
+}
+
+static ftk_status
+guest_checkpoint_ensure(kiln_db *handle)
+{
+    struct db_job job = {.kind = DB_JOB_CHECKPOINT};
+
+    return handle->read_only ? guest_run(handle, checkpoint_as_reader, &job)
+                             : guest_job(handle, &job);
+}
+
+/* ---- reports ---- */
+
+/* A report must not build a view, so an idle guest has an empty cache. */
+static void
+own_figures_set(struct guest *guest, kiln_stat *stat)
+{
+    struct view *view = atomic_load(&guest->current);
+    kiln_stat own = {.size = sizeof(own), .cache_limit_bytes = cache_limit()};
+
+    if (view != NULL) {
+        atomic_fetch_add(&view->users, 1);
+        if (atomic_load(&guest->current) == view)
+            (void)kiln_stat_get(view->db, &own);
+        atomic_fetch_sub(&view->users, 1);
+    }
+    stat->cache_limit_bytes = own.cache_limit_bytes;
+    stat->cache_used_bytes = own.cache_used_bytes;
+    stat->cache_process_bytes = own.cache_process_bytes;
+    stat->cache_hits = own.cache_hits;
+    stat->cache_misses = own.cache_misses;
+    stat->cache_evictions = own.cache_evictions;
+    stat->cache_ahead = own.cache_ahead;
+    stat->cache_ahead_used = own.cache_ahead_used;
+    stat->readers += own.readers;
+    stat->heap_bytes = ftk_mem_bytes();
+}
+
+/* There is no owner.  A view's space map also has its private pages, which are in no file. */
+static ftk_status
+report_from_files(kiln_db *db, void *context)
+{
+    struct monitor_page *page = context;
+    kiln_stat *stat = &page->stat;
+    struct durable_pin pin;
+    struct space_stats space;
+    ftk_status rc;
+
+    FTK_TRY(kiln_report_get(db, &page->report, stat));
+    if (!db->overlay)
+        return FTK_OK;
+    FTK_TRY(ftk_file_size(db->data, &stat->file_bytes));
+    FTK_TRY(durable_pin_take(db, &pin));
+    space_stats(pin.space, &space);
+    stat->file_pages_free = space.pages_avail;
+    if (stat->file_bytes / db->page_bytes > space.pages_end)
+        stat->file_pages_free += stat->file_bytes / db->page_bytes - space.pages_end;
+    stat->txn_id = db_published_sequence(db);
+    stat->pages_pending = stat->oldest_reader_txn_id = stat->commits = stat->commits_full = 0;
+    stat->cache_dirty_bytes = 0;
+    durable_pin_release(&pin);
+out:
+    return rc;
+}
+
+static ftk_status
+page_get(kiln_db *handle, struct monitor_page *page)
+{
+    struct guest *guest = handle->guest;
+
+    if (!handle->read_only)
+        (void)guest_owner_ensure(guest);
+    if (atomic_load(&guest->owner) != NULL)
+        return kiln_report_get(atomic_load(&guest->owner), &page->report, &page->stat);
+    if (monitor_page_ask(handle->dir, REPORT_MS, page) != FTK_OK)
+        return guest_run(handle, report_from_files, page);
+    own_figures_set(guest, &page->stat);
+    return FTK_OK;
+}
+
+static ftk_status
+guest_report(kiln_db *handle, kiln_report *report_out, kiln_stat *stat_out)
+{
+    struct monitor_page page = {.report.size = sizeof(page.report), .stat.size = sizeof(page.stat)};
+    ftk_status rc = db_check_process(handle);
+
+    if (rc != FTK_OK)
+        return rc;
+    atomic_fetch_add(&handle->open_txns, 1);
+    rc = db_answer(handle, page_get(handle, &page));
+    if (rc == FTK_OK && report_out != NULL) {
+        *report_out = page.report;
+        snprintf(report_out->rfl_dir, sizeof(report_out->rfl_dir), "%s", handle->rfl_path);
+    }
+    *stat_out = page.stat;
+    atomic_fetch_sub(&handle->open_txns, 1);
+    return rc;
+}
+
+const struct db_guest_call_ops db_guest_call = {.run = guest_run,
+                                                .job = guest_job,
+                                                .checkpoint_ensure = guest_checkpoint_ensure,
+                                                .report = guest_report};
