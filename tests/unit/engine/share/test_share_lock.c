@@ -123,6 +123,44 @@ only_the_death_of_the_holder_frees_the_lock(void)
 }
 
 static void
+the_spool_of_a_killed_guest_is_removed(void)
+{
+    pid_t owner, holder;
+
+    case_begin();
+    owner = owner_start();
+    holder = child_start(holder_body);
+    AWAIT(*stage == 2);
+    CHECK(file_exists(SPOOL_FILE));
+    child_kill(holder);
+    AWAIT(!file_exists(SPOOL_FILE));
+    child_kill(owner);
+    files_check(1, 1);
+}
+
+/* The test holds the owner's own writer lock, so the owner cannot finish applying the commit. */
+static void
+the_owner_times_out_behind_a_large_commit(void)
+{
+    kiln_db *owner, *guest;
+    struct job job;
+    kiln_txn *txn;
+
+    case_begin();
+    owner = open_owner();
+    guest = open_guest(0);
+    MUST(db_writer_lock(owner, PATIENCE_MS));
+    job_start(&job, guest, 1, 1, LARGE_BYTES);
+    AWAIT(ring_of(guest)->head > ring_of(guest)->published && ring_of(guest)->holder == 0);
+    GIVES(write_try(owner, KILN_OS, 30, &txn), KILN_TIMEOUT);
+    db_writer_unlock(owner);
+    MUST(job_join(&job));
+    CHECK_EQ(load(owner, 1), 1);
+    MUST(kiln_close(guest));
+    MUST(kiln_close(owner));
+}
+
+static void
 waiter_body(void)
 {
     AWAIT(*stage == 1);
@@ -192,5 +230,7 @@ a_polling_writer_does_not_starve_the_queue(void)
 TEST_MAIN("share_lock", TEST(a_second_writer_times_out),
           TEST(writers_are_served_in_order_of_arrival),
           TEST(only_the_death_of_the_holder_frees_the_lock),
+          TEST(the_spool_of_a_killed_guest_is_removed),
+          TEST(the_owner_times_out_behind_a_large_commit),
           TEST(a_stopped_waiter_is_passed_and_served_later),
           TEST(a_polling_writer_does_not_starve_the_queue))

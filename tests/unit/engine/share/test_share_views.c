@@ -172,7 +172,7 @@ directory_bytes(const char *name)
 static bool
 checkpoints_are_marked(kiln_db *owner)
 {
-    return ftk_file_is_marked(owner->data, 0, owner->durable_id);
+    return ftk_file_is_marked(owner->data, 0, owner->events.checkpoint_id);
 }
 
 static void
@@ -189,7 +189,7 @@ an_idle_guest_pins_neither_pages_nor_log(void)
     CHECK(checkpoints_are_marked(owner));
     churn(owner, 3);
     /* A guest that was just used moves to the newest checkpoint, and leaves it at the next one. */
-    AWAIT(!ftk_file_is_marked(owner->data, 0, owner->durable_id - 1));
+    AWAIT(!ftk_file_is_marked(owner->data, 0, owner->events.checkpoint_id - 1));
     churn(owner, 3);
     AWAIT(!checkpoints_are_marked(owner));
     for (unsigned i = 0; i < 3; i++)
