@@ -122,18 +122,16 @@ tree_ready(kiln_txn *txn, struct tree *tree)
 ftk_status
 txn_tree_slow(kiln_txn *txn, kiln_coll coll, struct tree **tree_out)
 {
-    struct tree *open = trees_find(txn, coll);
-    struct tree tree;
-    ftk_status rc = tree_gather_apply(txn); /* before anything else is done, with any tree */
+    struct tree tree, *open;
+    /* Before anything else is done, with any tree.  Catching up may open trees. */
+    ftk_status rc = txn_is_early(txn) ? txn_catch_up(txn) : tree_gather_apply(txn);
 
     if (rc != FTK_OK)
         return rc;
+    open = trees_find(txn, coll);
     if (open != NULL) {
         rc = tree_ready(txn, open);
     } else {
-        rc = txn_catch_up(txn);
-        if (rc != FTK_OK)
-            return rc;
         rc = trees_reserve(txn);
         if (rc == FTK_OK && !trees_recall(txn, coll, &tree))
             rc = tree_read(txn, coll, &tree);
@@ -233,6 +231,8 @@ name_find(kiln_txn *txn, const void *name, size_t name_size, kiln_coll *coll_out
     uint32_t size = 0;
     ftk_status rc;
 
+    if (txn->early.catalog != NULL)
+        txn = txn->early.catalog;
     if (txn_is_early(txn) && early_coll(txn, (kiln_slice){name, name_size}, coll_out))
         return FTK_OK;
     *coll_out = 0;

@@ -48,6 +48,9 @@ put(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice value, uint32_t fl
 
     if (FTK_UNLIKELY(tree != NULL) && goes_with_gathered(txn, coll, key, value, flags))
         return write_answer(txn, tree_gather_put(txn, tree, key, value));
+    if (txn_is_deferred(txn) && flags == KILN_PUT_REPLACE &&
+        txn_deferred_put(txn, coll, (kiln_slice[]){key}, (kiln_slice[]){value}, 1))
+        return KILN_OK;
     rc = write_begin(txn, coll, writer, &tree);
     if (rc == FTK_OK)
         rc = check_key(key.data, key.size);
@@ -173,6 +176,12 @@ kiln_put_many(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, const kiln_
 {
     struct logged_batch batch = {keys, values, count, flags};
 
+    if (txn_is_deferred(txn) && flags == KILN_PUT_REPLACE &&
+        txn_deferred_put(txn, coll, keys, values, count)) {
+        if (done_out != NULL)
+            *done_out = count;
+        return KILN_OK;
+    }
     return put_many(txn, coll, &batch, PROGRAM, done_out);
 }
 

@@ -390,6 +390,8 @@ commit(kiln_txn *txn)
     struct txn_receipt receipt;
     ftk_status rc;
 
+    if (txn_is_deferred(txn))
+        return db_guest.commit(txn);
     if (!txn->write || txn_is_early(txn)) { /* what an early one has read is durable */
         txn_drop(txn);
         return FTK_OK;

@@ -128,7 +128,7 @@ static void
 writer_start(struct txn_writer *writer, uint64_t birth)
 {
     FTK_ASSERT(writer->bulks == NULL);
-    writer->logs = writer->grows = writer->reserve = false;
+    writer->logs = writer->grows = writer->reserve = writer->alters = false;
     writer->birth = writer->birth_first = writer->birth_floor = birth;
     atomic_store_explicit(&writer->prepared, 0, memory_order_relaxed);
     atomic_store_explicit(&writer->spill_pages, 0, memory_order_relaxed);
@@ -326,6 +326,22 @@ begin(kiln_db *db, bool write, kiln_durability durability, kiln_txn **txn_out)
     else
         newest_take(*txn_out, false);
     return FTK_OK;
+}
+
+ftk_status
+txn_begin_blank_writer(kiln_db *db, kiln_txn **txn_out)
+{
+    ftk_status rc = begin_blank(db, true, txn_out);
+
+    if (rc == FTK_OK)
+        writer_start(&(*txn_out)->writer, 0);
+    return rc;
+}
+
+void
+txn_newest_take(kiln_txn *txn)
+{
+    newest_take(txn, false);
 }
 
 static ftk_status
@@ -618,7 +634,7 @@ abort_note(kiln_txn *txn)
 }
 
 static inline void
-drop(kiln_txn *txn, bool unlocks)
+undo(kiln_txn *txn)
 {
     kiln_db *db = txn->db;
 
@@ -634,8 +650,24 @@ drop(kiln_txn *txn, bool unlocks)
         abort_note(txn);
         atomic_fetch_add(&db->aborts, 1);
     }
-    if (unlocks)
-        db_writer_unlock(db);
+}
+
+void
+txn_undo(kiln_txn *txn)
+{
+    undo(txn);
+    trees_start(txn);
+    writer_start(&txn->writer, 0);
+}
+
+static inline void
+drop(kiln_txn *txn, bool unlocks)
+{
+    undo(txn);
+    if (txn_is_deferred(txn))
+        txn_deferred_end(txn);
+    else if (unlocks)
+        db_writer_unlock(txn->db);
     txn_idle(txn);
 }
 

@@ -4,6 +4,7 @@
 #define ENGINE_TXN_H
 
 #include "engine/db/coll.h"
+#include "ftk/buffer.h"
 
 /* ---- engine/db/txn.c, engine/db/commit.c ---- */
 
@@ -53,6 +54,7 @@ ftk_status txn_newest_publish(kiln_db *db);
 /* Under the writer lock: give the newest snapshot a later sequence. */
 void txn_sequence_pass(kiln_db *db, uint64_t sequence);
 void txn_abort(kiln_txn *txn);
+void txn_drop(kiln_txn *txn); /* the first half of an abort, for a commit that has other steps */
 void txn_abort_keeping_lock(kiln_txn *txn); /* of a writer that is not logged */
 /* recovery: a write transaction that is not logged; commit gives it id and LSN.  It takes no turn,
  * for nobody else writes before the replay is done. */
@@ -63,6 +65,23 @@ void txn_free(kiln_txn *txn); /* an idle object: for good */
  * The caller has the writer's turn. */
 void txn_log_pass(kiln_db *db, uint64_t lsn);
 ftk_status txn_renew(kiln_txn *txn);
+
+/* ---- engine/db/txn_deferred.c ---- */
+
+/* The caller has the lock of all processes, which the transaction takes over on success.  The
+ * published snapshot of `view` has the same collections as the newest commit of any process. */
+ftk_status txn_begin_deferred(kiln_db *view, kiln_durability durability, kiln_txn **txn_out);
+/* Log replacing puts without applying them.  false: nothing was done; take the usual way. */
+bool txn_deferred_put(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys,
+                      const kiln_slice *values, size_t count);
+/* The first step of catching up: the catalog's reader would keep the view's leaves from changing in
+ * place. */
+void txn_deferred_unpin(kiln_txn *txn);
+/* txn_move.c: the second step, if the view has been replaced.  It also serves a renewed reader. */
+ftk_status txn_move(kiln_txn *txn, kiln_db *db);
+/* The last step, under the view's writer lock: take the newest snapshot, and let `apply` replay
+ * the puts.  After an error the transaction is still deferred, and has them. */
+ftk_status txn_deferred_resume(kiln_txn *txn, ftk_status (*apply)(kiln_txn *, struct ftk_span));
 
 /* ---- engine/db/savepoint.c ---- */
 

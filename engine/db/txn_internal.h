@@ -7,7 +7,11 @@
 
 void txn_idle(kiln_txn *txn);
 void txn_end_common(kiln_txn *txn);
-void txn_drop(kiln_txn *txn);
+/* For txn_deferred.c: a writer without a snapshot; it gets one; it loses that and its changes. */
+ftk_status txn_begin_blank_writer(kiln_db *db, kiln_txn **txn_out);
+void txn_newest_take(kiln_txn *txn);
+void txn_undo(kiln_txn *txn);
+void txn_deferred_end(kiln_txn *txn);
 /* txn_move.c: part of a renewal.  If the reader has moved, it has no snapshot. */
 ftk_status txn_follow_guest(kiln_txn *txn);
 

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/db/txn_move.c -- a guest's reader moves to the database that has the newest commit. */
+/* engine/db/txn_move.c -- a guest's transaction moves to the view with the newest commit. */
 #include "engine/db/trees.h"
 #include "engine/db/txn_internal.h"
 #include "engine/tree/layers_unsorted.h"
 #include "engine/tree/layers_usage.h"
 #include "engine/txn/db_share.h"
 
-static ftk_status
+ftk_status
 txn_move(kiln_txn *txn, kiln_db *db)
 {
     char label[KILN_LABEL_MAX + 1];
@@ -16,7 +16,8 @@ txn_move(kiln_txn *txn, kiln_db *db)
 
     if (rc != FTK_OK)
         return rc;
-    FTK_ASSERT(!txn->write && txn->extension == NULL && txn->reader.lent.newest == 0);
+    FTK_ASSERT(!txn->write || (txn_is_deferred(txn) && txn->early.catalog == NULL));
+    FTK_ASSERT(txn->extension == NULL && txn->reader.lent.newest == 0);
     usage_flush(txn);
     sorted_txn_end(txn);
     layers_forget(txn);

@@ -52,6 +52,7 @@ struct guest {
     _Atomic(struct view *) current;   /* NULL: the next transaction builds one */
     _Atomic bool used;                /* since the keeper last looked */
     _Atomic uint64_t unsynced;        /* its last commit below KILN_FULL */
+    _Atomic bool blind;               /* its last writer was deferred to the end */
     struct ftk_mutex takeover;
 
     struct ftk_mutex mutex; /* held while `current` changes or catches up; guards the next three */
@@ -121,6 +122,8 @@ ftk_status view_open(struct view *view, uint64_t births);
 void view_close(struct view *view);
 /* As guest_advance.  errors: also FTK_CONFLICT (the view cannot follow, and must be replaced). */
 ftk_status view_advance(struct view *view, uint64_t target, bool writes, uint64_t *awaited_out);
+/* Apply the puts of a deferred writer to it. */
+ftk_status view_replay(struct view *view, kiln_txn *txn, struct ftk_span ops);
 /* Let readers see the pending commits that the owner has published. */
 void view_publish(struct view *view);
 
@@ -129,6 +132,9 @@ void view_publish(struct view *view);
 extern const struct db_sink_ops view_sink_ops;
 ftk_status guest_begin_write(kiln_db *handle, kiln_durability durability, uint32_t timeout_ms,
                              kiln_txn **txn_out);
+ftk_status guest_catch_up(kiln_txn *txn);
+ftk_status guest_commit_deferred(kiln_txn *txn);
+void guest_unlock(kiln_db *db);
 /* Wait until the device has all commits of this guest. */
 ftk_status guest_sync(struct guest *guest);
 

@@ -4,6 +4,7 @@
  *
  * It takes the ring's lock, applies all earlier commits to its view, and runs there.  Its commit
  * appends its log operations to the ring, releases the lock, and waits for the owner's verdict.
+ * Catching up is deferred until the transaction needs it: see engine/db/txn_deferred.c.
  */
 #include "engine/share/guest.h"
 #include "ftk/clock.h"
@@ -35,13 +36,30 @@ owner_await(struct guest *guest, uint64_t sequence)
 
 /* ---- begin ---- */
 
-static void
-ring_release(kiln_db *db)
+void
+guest_unlock(kiln_db *db)
 {
     struct view *view = view_of(db);
 
     atomic_store(&view->writing, false);
     ring_unlock(&view->guest->ring);
+}
+
+/* The writer lock of the view is held, and is released with the ring's from now on. */
+static void
+locks_join(struct view *view)
+{
+    atomic_store(&view->writing, true);
+    view->db->unlocked = guest_unlock;
+}
+
+/* The view must know the collections, and no later commit may make catching up wait. */
+static bool
+can_defer(struct ring *ring, struct view *view)
+{
+    return view != NULL && atomic_load(&view->db->failed) == FTK_OK &&
+           atomic_load(&ring->shared->published) <= atomic_load(&ring->shared->head) &&
+           atomic_load(&ring->shared->barrier) <= db_published_sequence(view->db);
 }
 
 /* The ring's lock is held.  On success the transaction has it. */
@@ -53,12 +71,16 @@ begin_on_view(struct guest *guest, kiln_durability durability, uint64_t *awaited
     ftk_status rc;
 
     ftk_mutex_lock(&guest->mutex);
+    view = atomic_load(&guest->current);
+    if (can_defer(&guest->ring, view)) {
+        rc = txn_begin_deferred(view->db, durability, txn_out);
+        goto out;
+    }
     FTK_TRY(guest_advance(guest, atomic_load(&guest->ring.shared->head), true, awaited_out));
     view = atomic_load(&guest->current);
     FTK_TRY(db_writer_lock_inside(view->db));
     FTK_TRY(txn_begin_locked(view->db, durability, txn_out));
-    atomic_store(&view->writing, true);
-    view->db->unlocked = ring_release;
+    locks_join(view);
 out:
     ftk_mutex_unlock(&guest->mutex);
     return rc;
@@ -73,7 +95,8 @@ catch_up_early(struct guest *guest)
     uint64_t awaited;
     ftk_status rc;
 
-    if (view != NULL && !ring_is_much(&guest->ring, atomic_load(&view->applied), published))
+    if (view != NULL && (atomic_load(&guest->blind) ||
+                         !ring_is_much(&guest->ring, atomic_load(&view->applied), published)))
         return FTK_OK;
     ftk_mutex_lock(&guest->mutex);
     rc = guest_advance(guest, published, true, &awaited);
@@ -144,6 +167,45 @@ out:
     return rc;
 }
 
+static ftk_status
+puts_apply(kiln_txn *txn, struct ftk_span ops)
+{
+    return view_replay(view_of(txn->db), txn, ops);
+}
+
+/* The transaction moves to the current view, which may be a new one. */
+ftk_status
+guest_catch_up(kiln_txn *txn)
+{
+    struct guest *guest = view_of(txn->db)->guest;
+    struct view *view;
+    uint64_t awaited;
+    ftk_status rc = db_check_process(txn->db);
+
+    if (rc != FTK_OK)
+        return rc;
+    atomic_store(&guest->blind, false);
+    txn_deferred_unpin(txn);
+    ftk_mutex_lock(&guest->mutex);
+    rc = guest_advance(guest, atomic_load(&guest->ring.shared->head), true, &awaited);
+    if (rc == FTK_WOULDBLOCK) /* the owner will reject that commit, and all that build on it */
+        rc = FTK_FAIL(FTK_CONFLICT, "an earlier commit of another process is malformed: abort "
+                                    "this transaction, and run it again");
+    FTK_TRY(rc);
+    view = atomic_load(&guest->current);
+    if (view->db != txn->db)
+        FTK_TRY(txn_move(txn, view->db));
+    FTK_TRY(db_writer_lock_inside(view->db));
+    rc = txn_deferred_resume(txn, puts_apply);
+    if (rc == FTK_OK)
+        locks_join(view);
+    else
+        db_writer_unlock(view->db);
+out:
+    ftk_mutex_unlock(&guest->mutex);
+    return rc;
+}
+
 /* ---- the sink ---- */
 
 static ftk_status
@@ -178,9 +240,11 @@ static uint32_t
 commit_flags(kiln_txn *txn)
 {
     struct db_worker *worker = &txn->db->worker;
-    uint32_t flags = (uint32_t)txn->writer.durability | (txn->writer.grows ? RING_GROWS : 0u) |
-                     (txn->db->upkeep ? RING_UPKEEP : 0u);
+    uint32_t flags = (uint32_t)txn->writer.durability | (txn->writer.grows ? RING_GROWS : 0u);
 
+    if (txn_is_deferred(txn))
+        return flags;
+    flags |= (txn->db->upkeep ? RING_UPKEEP : 0u) | (txn->writer.alters ? RING_ALTERS : 0u);
     ftk_mutex_lock(&worker->mutex);
     flags |= worker->wanted ? RING_TASKS : 0u;
     worker->wanted = false;
@@ -299,6 +363,24 @@ sink_wait(kiln_db *db, struct db_commit *opaque)
     ftk_free(commit->pending);
     ftk_free(commit);
     return rc;
+}
+
+/* Its puts depend on no commit that the owner may still reject, so any generation will do. */
+ftk_status
+guest_commit_deferred(kiln_txn *txn)
+{
+    struct guest *guest = view_of(txn->db)->guest;
+    const uint64_t generation = atomic_load(&guest->ring.shared->generation);
+    const uint64_t head = atomic_load(&guest->ring.shared->head);
+    const bool changes = txn->writer.ops_size > 0;
+    ftk_status rc = FTK_OK;
+
+    txn->snapshot.sequence = head;
+    if (changes)
+        rc = commit_append(txn, generation);
+    atomic_store(&guest->blind, changes);
+    txn_drop(txn);
+    return rc == FTK_OK && changes ? outcome_await(guest, generation, head + 1) : rc;
 }
 
 static ftk_status

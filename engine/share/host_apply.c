@@ -338,7 +338,7 @@ host_announce(kiln_txn *txn)
             writer->durability = KILN_OS;
     }
     commit.flags |= (uint32_t)writer->durability | (writer->grows ? RING_GROWS : 0u) |
-                    (db->upkeep ? RING_UPKEEP : 0u);
+                    (db->upkeep ? RING_UPKEEP : 0u) | (writer->alters ? RING_ALTERS : 0u);
     if (!ring_has_room(&host->ring, commit.sequence, commit.ops.size))
         FTK_TRY(newest_publish(host));
     ring_append(&host->ring, &commit);

@@ -86,6 +86,8 @@ ring_append(struct ring *ring, const struct ring_commit *commit)
     STORE(&entry->size, (uint32_t)commit->ops.size);
     STORE(&entry->flags, commit->flags);
     STORE(&entry->checksum, commit_checksum(commit));
+    if (commit->flags & (RING_LARGE | RING_ALTERS))
+        atomic_store(&ring->shared->barrier, commit->sequence);
     atomic_store(&ring->shared->head, commit->sequence);
 }
 

@@ -38,6 +38,7 @@ enum ring_flags {
     RING_UPKEEP = 8,     /* a step of a task */
     RING_TASKS = 16,     /* it may have created a task */
     RING_LARGE = 32,     /* its operations are in the log, and a guest's first in the spool file */
+    RING_ALTERS = 64,    /* it creates, renames or drops a collection */
 };
 
 /* One commit, at its sequence modulo RING_ENTRIES. */
@@ -84,6 +85,7 @@ struct ring_shared {
     /* The writer lock: ring_lock.c.  Its holder advances `head`. */
     _Alignas(64) _Atomic uint64_t holder;
     _Atomic uint64_t head;
+    _Atomic uint64_t barrier; /* the last commit that is RING_LARGE or RING_ALTERS */
     _Atomic uint64_t tickets;
     _Atomic uint32_t lock_bell;
     _Atomic uint32_t waiters_used; /* no later element of `waiters` has ever been used */

@@ -147,4 +147,5 @@ share_close(kiln_db *db)
 }
 
 const struct db_guest_ops db_guest = {
-    .enter = guest_enter, .leave = guest_leave, .begin_write = guest_begin_write};
+    .enter = guest_enter, .leave = guest_leave, .begin_write = guest_begin_write,
+    .catch_up = guest_catch_up, .commit = guest_commit_deferred, .unlock = guest_unlock};

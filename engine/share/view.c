@@ -218,6 +218,21 @@ out:
     return rc;
 }
 
+ftk_status
+view_replay(struct view *view, kiln_txn *txn, struct ftk_span ops)
+{
+    ftk_status rc = view->replay != NULL ? FTK_OK : recovery_stream_open(view->db, &view->replay);
+
+    if (rc != FTK_OK)
+        return rc;
+    rc = recovery_stream_apply(view->replay, txn, ops, txn->snapshot.sequence + 1, true);
+    if (rc == FTK_OK)
+        rc = recovery_stream_flush(view->replay);
+    if (rc != FTK_OK)
+        recovery_stream_forget(view->replay);
+    return rc;
+}
+
 /* ---- the log ---- */
 
 static bool

@@ -56,6 +56,10 @@ struct db_guest_ops {
     void (*leave)(kiln_db *db);
     ftk_status (*begin_write)(kiln_db *handle, kiln_durability durability, uint32_t timeout_ms,
                               kiln_txn **txn_out);
+    /* For a deferred writer.  `commit` drops it, and dropping it calls `unlock`. */
+    ftk_status (*catch_up)(kiln_txn *txn);
+    ftk_status (*commit)(kiln_txn *txn);
+    void (*unlock)(kiln_db *view);
 };
 extern const struct db_guest_ops db_guest;
 

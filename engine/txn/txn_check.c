@@ -113,7 +113,8 @@ txn_check(const kiln_txn *txn)
     FTK_INVARIANT_COUNT("transaction");
     FTK_ASSERT((txn->writer.held_page == 0) <= !txn->writer.held_run);
     if (txn_is_early(txn)) {
-        FTK_ASSERT(txn->early.counted && txn->tree_count == 0 && txn->extension == NULL);
+        FTK_ASSERT(txn->early.counted || (txn->write && txn->writer.fragments == 0));
+        FTK_ASSERT(txn->tree_count == 0 && txn->extension == NULL);
         return;
     }
     if (txn->write)

@@ -224,6 +224,7 @@ void
 txn_log_coll_create(kiln_txn *txn, kiln_coll coll, uint8_t flags, const void *name,
                     size_t name_size)
 {
+    txn->writer.alters = true;
     op_add(&txn->writer, &(struct log_operation){.op = OP_COLL_CREATE,
                                                  .coll = coll,
                                                  .flags = flags,
@@ -234,6 +235,7 @@ txn_log_coll_create(kiln_txn *txn, kiln_coll coll, uint8_t flags, const void *na
 void
 txn_log_coll_rename(kiln_txn *txn, kiln_coll coll, const void *name, size_t name_size)
 {
+    txn->writer.alters = true;
     op_add(&txn->writer,
            &(struct log_operation){
                .op = OP_COLL_RENAME, .coll = coll, .key = name, .key_size = name_size});
@@ -243,6 +245,7 @@ void
 txn_log_coll(kiln_txn *txn, enum log_op op, kiln_coll coll)
 {
     FTK_ASSERT(log_op_parts(op) == LOG_PART_COLL);
+    txn->writer.alters = txn->writer.alters || op == OP_COLL_DROP;
     op_add(&txn->writer, &(struct log_operation){.op = op, .coll = coll});
 }
 

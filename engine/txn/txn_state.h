@@ -113,6 +113,7 @@ struct txn_writer {
     bool grows; /* it puts something: the last pages and log bytes of a full disk are not for it */
     bool reserve; /* the last pages are for it all the same: a replay */
     bool removes; /* so are they for the puts of a call that removes something */
+    bool alters;  /* it creates, renames or drops a collection */
     kiln_durability durability;
     uint64_t birth;       /* of pages made now */
     uint64_t birth_floor; /* pages born at or after this are changed in place */
@@ -164,10 +165,12 @@ struct txn_writer {
     int64_t layers_added; /* and changed their number by this */
 };
 
-/* Of a transaction that began while a replay ran behind the open: engine/recovery/early.h. */
+/* Of a transaction that began while a replay ran behind the open (engine/recovery/early.h), and of
+ * a guest's deferred writer (engine/db/txn_deferred.c). */
 struct txn_early {
     ftk_status (*catch_up)(kiln_txn *txn); /* gives it its snapshot; NULL: it has that */
     struct early_value *values;            /* that it has lent, newest first */
+    kiln_txn *catalog;                     /* a deferred writer's: it has the same collections */
     bool counted;                          /* by early_enter */
 };
 
@@ -231,6 +234,11 @@ static inline bool
 txn_is_early(const kiln_txn *txn)
 {
     return FTK_UNLIKELY(txn->early.catch_up != NULL);
+}
+static inline bool
+txn_is_deferred(const kiln_txn *txn)
+{
+    return txn_is_early(txn) && !txn->early.counted;
 }
 /* Before its snapshot is looked at.  errors: those of the replay; it stays early then. */
 static inline ftk_status

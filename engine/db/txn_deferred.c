@@ -1,0 +1,115 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/db/txn_deferred.c -- a guest's writer that has read nothing yet.
+ *
+ * It has the lock of all processes, but neither a snapshot nor its view's writer lock.  A put that
+ * replaces does not depend on the data, so it is only logged.  Any other call makes the transaction
+ * catch up: the view applies the commits of the others, and the transaction applies its puts.  A
+ * writer of nothing but such puts thus leaves all work on trees to the owner.
+ */
+#include "engine/db/txn_internal.h"
+#include "engine/txn/db_share.h"
+
+enum { DEFERRED_BYTES_MAX = 192 << 10 }; /* so that txn_log_reserve never sends a fragment */
+
+ftk_status
+txn_begin_deferred(kiln_db *view, kiln_durability durability, kiln_txn **txn_out)
+{
+    kiln_txn *catalog = NULL, *txn;
+    ftk_status rc;
+
+    FTK_TRY(txn_begin_published(view, &catalog));
+    FTK_TRY(txn_begin_blank_writer(view, &txn));
+    txn->early = (struct txn_early){.catch_up = db_guest.catch_up, .catalog = catalog};
+    txn->writer.logs = true;
+    txn->writer.durability =
+        durability == KILN_DURABILITY_DEFAULT ? view->options.durability : durability;
+    *txn_out = txn;
+    return FTK_OK;
+out:
+    if (catalog != NULL)
+        txn_abort(catalog);
+    return rc;
+}
+
+/* Returns 0 if one of the puts could fail, or if they are too many. */
+static size_t
+puts_bytes(const kiln_txn *txn, const kiln_slice *keys, const kiln_slice *values, size_t count)
+{
+    size_t bytes = 0;
+
+    if (keys == NULL || values == NULL)
+        return 0;
+    for (size_t i = 0; i < count; i++) {
+        const kiln_slice key = keys[i], value = values[i];
+
+        if (key.data == NULL || key.size == 0 || key.size > KILN_KEY_MAX ||
+            (value.data == NULL && value.size > 0) || value_is_large(txn->db, key.size, value.size))
+            return 0;
+        bytes += log_op_bytes(OP_PUT, key.size, value.size);
+        if (txn->writer.ops_size + bytes > DEFERRED_BYTES_MAX)
+            return 0;
+    }
+    return bytes;
+}
+
+bool
+txn_deferred_put(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, const kiln_slice *values,
+                 size_t count)
+{
+    const size_t bytes = puts_bytes(txn, keys, values, count);
+    struct tree *tree;
+
+    FTK_ASSERT(txn_is_deferred(txn));
+    if (bytes == 0 || txn->early.catalog == NULL ||
+        txn_tree(txn->early.catalog, coll, &tree) != FTK_OK || tree->reserved ||
+        (tree->flags & (CATALOG_KEYS_ONLY | CATALOG_U64_KEYS)) != 0 ||
+        txn_log_reserve(txn, bytes) != FTK_OK)
+        return false;
+    txn_log_puts(txn, coll, keys, values, count);
+    FTK_ASSERT(txn->writer.fragments == 0);
+    return true;
+}
+
+void
+txn_deferred_unpin(kiln_txn *txn)
+{
+    if (txn->early.catalog != NULL)
+        txn_abort(txn->early.catalog);
+    txn->early.catalog = NULL;
+}
+
+ftk_status
+txn_deferred_resume(kiln_txn *txn, ftk_status (*apply)(kiln_txn *, struct ftk_span))
+{
+    struct txn_writer *writer = &txn->writer;
+    const struct ftk_span ops = {writer->ops, writer->ops_size};
+    const uint64_t op_count = writer->op_count;
+    ftk_status rc = FTK_OK;
+
+    FTK_ASSERT(txn_is_deferred(txn) && txn->early.catalog == NULL);
+    txn->early.catch_up = NULL;
+    txn_newest_take(txn);
+    writer->logs = false;
+    if (ops.size > 0 && (rc = apply(txn, ops)) == FTK_OK)
+        rc = tree_gather_apply(txn);
+    if (rc != FTK_OK) {
+        txn_undo(txn);
+        txn->refusal = TXN_FIT;
+        txn->early.catch_up = db_guest.catch_up;
+    }
+    FTK_ASSERT(writer->ops == ops.bytes && writer->ops_size == 0);
+    writer->logs = true;
+    writer->grows = ops.size > 0;
+    writer->ops_size = ops.size;
+    writer->op_count = op_count;
+    return rc;
+}
+
+void
+txn_deferred_end(kiln_txn *txn)
+{
+    txn_deferred_unpin(txn);
+    txn->early.catch_up = NULL;
+    db_guest.unlock(txn->db);
+}
