@@ -5,6 +5,7 @@
 #include "engine/backup/backup_internal.h"
 #include "engine/db/txn.h"
 #include "engine/open/log_place.h"
+#include "engine/open/monitor_door.h"
 #include "engine/recovery/early.h"
 #include "engine/txn/db_share.h"
 #include "ftk/checksum.h"
@@ -279,3 +280,5 @@ kiln_archive_now(kiln_db *db)
     atomic_fetch_sub(&db->open_txns, 1);
     return rc;
 }
+
+const struct db_archive_ops db_archive = {.now = kiln_archive_now};

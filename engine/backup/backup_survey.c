@@ -259,6 +259,36 @@ early_check(const struct survey *survey, ftk_status status)
                     last->name);
 }
 
+static ftk_status
+first_commit_look(void *context, const struct rfl_record *record)
+{
+    uint64_t *backup_id = context, id = 0, ns, expected_ns;
+    ftk_status rc;
+
+    if (record->stream != 0 || record->kind != LOG_COMMIT)
+        return FTK_OK;
+    rc = commit_decode(record, &id, &ns, &expected_ns);
+    if (rc != FTK_OK)
+        return rc;
+    if (id > 0 && id <= *backup_id)
+        *backup_id = id - 1;
+    return FTK_ANSWER(FTK_NOTFOUND, "the first commit was found");
+}
+
+/* The kiln_txn_id of the backup's state.  In a shared database it may be lower than the number in
+ * the header, and is one below that of the next commit.  The survey reports the log's errors. */
+static uint64_t
+backup_id_find(const struct backup_chain *chain, struct rfl_view *view, size_t branches)
+{
+    uint64_t id = backup__chain_header(chain)->snapshot.id;
+
+    for (size_t i = 0; i < branches && chain->options->target == KILN_RESTORE_TXN; i++) {
+        rfl_view_select(view, i);
+        (void)rfl_view_follow(view, first_commit_look, &id);
+    }
+    return id;
+}
+
 ftk_status
 backup__survey(const struct backup_chain *chain, struct rfl_view *view, bool to_end,
                kiln_restore_report *report_inout, uint64_t *lsn_out)
@@ -267,10 +297,10 @@ backup__survey(const struct backup_chain *chain, struct rfl_view *view, bool to_
     const struct header *header = backup__chain_header(chain);
     const bool timed = options->target == KILN_RESTORE_TIME;
     const uint64_t start = header->snapshot.lsn;
-    const uint64_t first = timed ? header->wall_ns : header->snapshot.id;
-    const bool early = options->target != KILN_RESTORE_LATEST && options->target_value < first;
     const struct rfl_view_info log =
         view != NULL ? rfl_view_describe(view) : (struct rfl_view_info){0};
+    const uint64_t first = timed ? header->wall_ns : backup_id_find(chain, view, log.branches);
+    const bool early = options->target != KILN_RESTORE_LATEST && options->target_value < first;
     struct survey survey = {.chain = chain,
                             .report = *report_inout,
                             .to_end = to_end || timed, /* the clock may pass the time again */
@@ -279,6 +309,8 @@ backup__survey(const struct backup_chain *chain, struct rfl_view *view, bool to_
                             .lsn_told = start};
     ftk_status rc;
 
+    if (options->target == KILN_RESTORE_TXN)
+        survey.report.first_txn_id = survey.report.last_txn_id = survey.report.txn_id = first;
     survey.passed = options->target == KILN_RESTORE_TXN && options->target_value == first;
     rc = early && !timed ? FTK_OK : branch_choose(&survey, view, log.branches);
     if (early)

@@ -240,7 +240,7 @@ ask(kiln_owner *owner, uint32_t code, uint8_t *request, size_t body_size)
     return rc;
 }
 
-ftk_status
+static ftk_status
 monitor_ask(struct ftk_dir *dir, uint32_t code, uint32_t timeout_ms)
 {
     kiln_owner owner = {.dir = dir, .timeout_ms = timeout_ms};
@@ -251,7 +251,7 @@ monitor_ask(struct ftk_dir *dir, uint32_t code, uint32_t timeout_ms)
     return rc;
 }
 
-ftk_status
+static ftk_status
 monitor_page_ask(struct ftk_dir *dir, uint32_t timeout_ms, struct monitor_page *page_out)
 {
     kiln_owner owner = {.dir = dir, .timeout_ms = timeout_ms};
@@ -263,13 +263,13 @@ monitor_page_ask(struct ftk_dir *dir, uint32_t timeout_ms, struct monitor_page *
         return rc;
     FTK_TRY(page_load(dir, &page));
     if (!page.report.alive)
-        return FTK_ANSWER(FTK_NOTFOUND, "the owner has died");
+        FTK_TRY(FTK_ANSWER(FTK_NOTFOUND, "the owner has died"));
     rc = monitor__page_give(&page, &page_out->report, &page_out->stat);
 out:
     return rc;
 }
 
-ftk_status
+static ftk_status
 monitor_job_ask(struct ftk_dir *dir, const struct db_job *job, uint32_t timeout_ms,
                 monitor_poll poll, void *context)
 {
@@ -289,6 +289,12 @@ monitor_job_ask(struct ftk_dir *dir, const struct db_job *job, uint32_t timeout_
     ftk_error_set(&owner.poll_error);
     return owner.poll_error.status;
 }
+
+const struct monitor_call_ops monitor_call = {.ask = monitor_ask,
+                                              .page_ask = monitor_page_ask,
+                                              .job_ask = monitor_job_ask,
+                                              .job_do = monitor__job_do,
+                                              .report_get = kiln_report_get};
 
 /* ---- kiln_monitor.h -------------------------------------------------------------------------- */
 

@@ -63,7 +63,6 @@ enum {
                         value, or empty when there is no such key */
     CONTROL_SHARE = 5, /* create data.kdb.ring; the answer is empty */
     CONTROL_JOB = 6,   /* of a guest: JOB_* below.  The answer is empty, and may follow progress */
-    CONTROL_LAST = CONTROL_JOB,
 };
 
 /* Offsets in the body of CONTROL_JOB.  Any later byte from the client cancels the job. */

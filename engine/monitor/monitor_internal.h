@@ -9,6 +9,7 @@
 #include "ftk/socket.h"
 
 enum {
+    CONTROL_LAST = CONTROL_JOB,
     CONTROL_REQUEST_MAX = CONTROL_BODY + KILN_COLLECTION_NAME_MAX + 1 + KILN_KEY_MAX,
     CONTROL_ANSWER_MAX = CONTROL_BODY + 1 + KILN_OWNER_VALUE_MAX,
     /* Rule 4.  Jobs leave room for clients that need none: 2 x 12 + 6 + 1 < 32.  Answers that are
@@ -72,6 +73,7 @@ struct monitor_job {
     uint64_t progress_ns; /* when it was last due */
 };
 
+ftk_status monitor__job_do(kiln_db *db, const struct db_job *job); /* on the calling thread */
 void monitor__jobs_init(struct monitor_jobs *jobs, kiln_db *db, struct ftk_socket *bell);
 void monitor__jobs_release(struct monitor_jobs *jobs);
 /* As db_monitor.pause and .resume; they nest. */

@@ -125,14 +125,14 @@ tasks_advance(kiln_db *db, uint32_t work)
 }
 
 ftk_status
-monitor_job_do(kiln_db *db, const struct db_job *job)
+monitor__job_do(kiln_db *db, const struct db_job *job)
 {
     FTK_ASSERT(db->guest == NULL && !db->overlay && job->kind <= DB_JOB_TASKS);
     switch (job->kind) {
     case DB_JOB_CHECKPOINT: return kiln_checkpoint(db);
     case DB_JOB_COMPACT: return kiln_compact(db, job->progress, job->context);
     case DB_JOB_SETTLE: return kiln_settle(db, job->progress, job->context);
-    case DB_JOB_ARCHIVE: return kiln_archive_now(db);
+    case DB_JOB_ARCHIVE: return db_archive.now(db);
     default: return tasks_advance(db, job->work);
     }
 }
@@ -168,7 +168,7 @@ guest_job_run(struct monitor_job *job)
     wanted.context = job;
     db_answers_mute();
     (void)ftk_interrupt_set(is_interrupted, job);
-    return monitor_job_do(job->jobs->db, &wanted);
+    return monitor__job_do(job->jobs->db, &wanted);
 }
 
 /* ---- jobs against the close ------------------------------------------------------------------ */

@@ -26,4 +26,10 @@ struct db_monitor_ops {
 };
 extern const struct db_monitor_ops db_monitor;
 
+/* The monitor reaches kiln_archive_now through this, because engine/backup calls the monitor. */
+struct db_archive_ops {
+    kiln_status (*now)(kiln_db *db);
+};
+extern const struct db_archive_ops db_archive;
+
 #endif

@@ -78,7 +78,7 @@ owner_ask(struct asking *asking, uint64_t deadline_ns)
 {
     const struct db_job *job = asking->job;
     ftk_status rc =
-        monitor_job_ask(asking->handle->dir, job, ms_until(deadline_ns), asking_poll, asking);
+        monitor_call.job_ask(asking->handle->dir, job, ms_until(deadline_ns), asking_poll, asking);
 
     if (rc == FTK_OK && job->progress != NULL)
         (void)job->progress(job->context, asking->total, asking->total);
@@ -97,9 +97,10 @@ job_place(kiln_db *handle, const struct db_job *job)
     for (;;) {
         if (atomic_load(&guest->ring.shared->published) == RING_RETIRED)
             return ring_broken(&guest->ring);
-        FTK_TRY(guest_owner_ensure(guest));
+        if ((rc = guest_owner_ensure(guest)) != FTK_OK)
+            return rc;
         if (atomic_load(&guest->owner) != NULL)
-            return monitor_job_do(atomic_load(&guest->owner), job);
+            return monitor_call.job_do(atomic_load(&guest->owner), job);
         rc = owner_ask(&asking, deadline_ns);
         if (asking.canceled || (rc != FTK_NOTFOUND && rc != FTK_WOULDBLOCK && rc != FTK_CANCELED))
             return rc;
@@ -108,11 +109,10 @@ job_place(kiln_db *handle, const struct db_job *job)
         if (ms_until(deadline_ns) == 0 || ftk_clock_ns() - heard_ns > UNHEARD_MS * RING_MS)
             return FTK_FAIL(FTK_TIMEOUT, "the process that writes %.150s does not accept requests",
                             handle->path);
-        FTK_TRY(db_check_interrupted(handle));
+        if ((rc = db_check_interrupted(handle)) != FTK_OK)
+            return rc;
         ftk_clock_sleep_ns(RETRY_NS);
     }
-out:
-    return rc;
 }
 
 static ftk_status
@@ -213,9 +213,9 @@ report_from_files(kiln_db *db, void *context)
     struct space_stats space;
     ftk_status rc;
 
-    FTK_TRY(kiln_report_get(db, &page->report, stat));
+    FTK_TRY(monitor_call.report_get(db, &page->report, stat));
     if (!db->overlay)
-        return FTK_OK;
+        goto out;
     FTK_TRY(ftk_file_size(db->data, &stat->file_bytes));
     FTK_TRY(durable_pin_take(db, &pin));
     space_stats(pin.space, &space);
@@ -238,8 +238,8 @@ page_get(kiln_db *handle, struct monitor_page *page)
     if (!handle->read_only)
         (void)guest_owner_ensure(guest);
     if (atomic_load(&guest->owner) != NULL)
-        return kiln_report_get(atomic_load(&guest->owner), &page->report, &page->stat);
-    if (monitor_page_ask(handle->dir, REPORT_MS, page) != FTK_OK)
+        return monitor_call.report_get(atomic_load(&guest->owner), &page->report, &page->stat);
+    if (monitor_call.page_ask(handle->dir, REPORT_MS, page) != FTK_OK)
         return guest_run(handle, report_from_files, page);
     own_figures_set(guest, &page->stat);
     return FTK_OK;

@@ -71,7 +71,7 @@ share_owner_await(struct ftk_dir *dir, const kiln_options *options, struct share
     const struct ftk_error in_use = *ftk_error_last();
     const uint64_t asked_ms = options->wait_ms != 0 ? options->wait_ms : PATIENCE_MS;
     const uint64_t patience_ms = asked_ms > PATIENCE_MS_MIN ? asked_ms : PATIENCE_MS_MIN;
-    ftk_status rc = monitor_ask(dir, CONTROL_SHARE, ASK_MS);
+    ftk_status rc = monitor_call.ask(dir, CONTROL_SHARE, ASK_MS);
     const struct ftk_error answer = *ftk_error_last();
 
     if (patience->since_ns == 0)

@@ -48,19 +48,23 @@ append_somehow(kiln_txn *txn, enum log_kind kind, const struct rfl_part *parts, 
     return rc;
 }
 
-/* What a restore needs to stop at a commit.  Only a log that is archived pays for it. */
+/* What a restore needs to stop at a commit.  Only a log that is archived pays for the time. */
 static size_t
-stamp_put(kiln_db *db, const struct txn_writer *writer, uint64_t wall_ns,
-          uint8_t stamp[STAMP_BYTES])
+stamp_put(kiln_txn *txn, uint64_t wall_ns, uint8_t stamp[STAMP_BYTES])
 {
+    kiln_db *db = txn->db;
+    const uint64_t id = txn->snapshot.sequence != 0 ? txn->snapshot.sequence : txn->writer.birth;
+    uint8_t *to = stamp;
+
+    if (id != txn->writer.birth_first) /* the kiln_txn_id of its readers */
+        to = log_op_encode(to, &(struct log_operation){.op = OP_NUMBER, .value_size = id});
+    if (!db->archiving)
+        return (size_t)(to - stamp);
+
     const uint64_t steady_ns = ftk_clock_ns();
     const uint64_t expected_ns = steady_ns + db->clock_offset_ns;
     const uint64_t step_ns = wall_ns > expected_ns ? wall_ns - expected_ns : expected_ns - wall_ns;
-    uint8_t *to = stamp;
 
-    if (writer->birth != writer->birth_first)
-        to = log_op_encode(to,
-                           &(struct log_operation){.op = OP_NUMBER, .value_size = writer->birth});
     if (db->clock_offset_ns != 0 && step_ns >= LOG_CLOCK_STEP_NS)
         to = log_op_encode(to, &(struct log_operation){.op = OP_TIME, .value_size = expected_ns});
     db->clock_offset_ns = wall_ns - steady_ns;
@@ -81,8 +85,10 @@ ops_append(kiln_txn *txn, enum log_kind kind, uint64_t *lsn_end_out)
 
     if (wall_ns > atomic_load_explicit(&txn->db->commit_wall_ns, memory_order_relaxed))
         atomic_store_explicit(&txn->db->commit_wall_ns, wall_ns, memory_order_release);
-    if (txn->db->archiving && kind == LOG_COMMIT)
-        parts[count++] = (struct rfl_part){stamp, stamp_put(txn->db, writer, wall_ns, stamp)};
+    if (kind == LOG_COMMIT && (txn->db->archiving || txn->snapshot.sequence != 0)) {
+        parts[count] = (struct rfl_part){stamp, stamp_put(txn, wall_ns, stamp)};
+        count += parts[count].size > 0;
+    }
     rc = append_somehow(txn, kind, parts, count, lsn_end_out);
     if (rc == FTK_OK)
         writer->ops_size = 0;

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/cluster/test_cluster_followers.c -- write transactions on followers, with real nodes. */
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "engine/db/txn.h"
 #include "ftk/clock.h"
@@ -373,6 +375,63 @@ dropped_database_refuses_writers_at_once(void)
     embedded_close();
 }
 
+static void
+commit_wakes_a_waiter_on_every_replica(void)
+{
+    cluster_open(3, 0);
+    for (int writer = 0; writer < 3; writer++) {
+        struct pollfd events[3];
+        uint64_t seen[3];
+        kiln_txn *txn;
+
+        for (int n = 0; n < 3; n++) {
+            REQUIRE_OK(kiln_txn_begin_linearizable(embedded[n].db, &txn));
+            seen[n] = kiln_txn_id(txn);
+            kiln_txn_abort(txn);
+            events[n].events = POLLIN;
+            REQUIRE_OK(kiln_commit_wait(embedded[n].db, seen[n], 0, &events[n].fd));
+        }
+        REQUIRE_OK(transact(embedded[writer].db, counter_add, 1));
+        for (int n = 0; n < 3; n++) {
+            CHECK_EQ(poll(&events[n], 1, EMBEDDED_WAIT_MS), 1);
+            CHECK_EQ(close(events[n].fd), 0);
+            for (int count = writer; count == writer;) { /* an election may wake it earlier */
+                REQUIRE_OK(kiln_commit_wait(embedded[n].db, seen[n], EMBEDDED_WAIT_MS, NULL));
+                REQUIRE_OK(kiln_txn_begin(embedded[n].db, KILN_READ, &txn));
+                REQUIRE(kiln_txn_id(txn) > seen[n]);
+                seen[n] = kiln_txn_id(txn);
+                count = counter_read(txn);
+                kiln_txn_abort(txn);
+            }
+        }
+    }
+    embedded_close();
+}
+
+static void
+guest_is_no_replica_but_can_be_imported(void)
+{
+    kiln_options options = KILN_OPTIONS_INIT;
+    kiln_db *owner, *guest, *imported;
+    kiln_txn *txn;
+
+    cluster_open(1, 0);
+    options.flags = KILN_CREATE | KILN_SHARED;
+    REQUIRE_OK(kiln_open(test_path("local"), &options, &owner));
+    REQUIRE_OK(kiln_open(test_path("local"), &options, &guest));
+    REQUIRE_OK(transact(guest, counter_add, 7));
+    CHECK_STATUS(kiln_txn_begin_linearizable(guest, &txn), KILN_INVALID);
+    CHECK_STATUS(kiln_txn_begin_after(guest, (kiln_token){1, 1}, 0, &txn), KILN_INVALID);
+    CHECK_STATUS(kiln_token_wait(guest, (kiln_token){1, 1}, 0), KILN_INVALID);
+    CHECK_HAS(kiln_error_last()->text, "not replicated");
+    REQUIRE_OK(kiln_node_db_import(embedded[0].node, "imported", guest, &imported));
+    CHECK_EQ(counter_of(imported, true), 7);
+    CHECK_OK(kiln_close(imported));
+    CHECK_OK(kiln_close(guest));
+    CHECK_OK(kiln_close(owner));
+    embedded_close();
+}
+
 TEST_MAIN("cluster_followers", TEST(every_kind_of_change_commits_on_a_follower_and_a_read_replica),
           TEST(writers_on_all_replicas_are_counted_exactly_through_changes_of_leader),
           TEST(isolated_follower_blocks_nobody_and_learns_that_its_commit_is_lost),
@@ -380,4 +439,6 @@ TEST_MAIN("cluster_followers", TEST(every_kind_of_change_commits_on_a_follower_a
           TEST(malformed_records_are_refused_and_harm_nothing),
           TEST(index_build_finishes_although_a_follower_commits_after_every_step),
           TEST(attached_client_writes_and_reads_sql_on_a_follower),
-          TEST(dropped_database_refuses_writers_at_once))
+          TEST(dropped_database_refuses_writers_at_once),
+          TEST(commit_wakes_a_waiter_on_every_replica),
+          TEST(guest_is_no_replica_but_can_be_imported))
