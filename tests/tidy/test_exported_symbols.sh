@@ -8,9 +8,10 @@ faults=0
 assert_object=none
 cc=${KILN_CC:-gcc}
 
-# foreign_names SHARED -- names that a shared library defines and kiln does not own
+# foreign_names SHARED -- names that a shared library defines and kiln does not own.
+# AddressSanitizer adds a symbol __odr_asan.NAME for each exported variable.
 foreign_names() {
-    nm -D --defined-only "$1" | awk '$2 != "A" && $3 !~ /^kiln_/ { print $3 }'
+    nm -D --defined-only "$1" | awk '$2 != "A" && $3 !~ /^(kiln_|__odr_asan\.)/ { print $3 }'
 }
 
 loud_pattern='_*(v?f?printf|v?dprintf)(_chk)?|puts|putchar|fputs|fputc|putc|_IO_putc|fwrite|perror|psignal|stdout|stderr|exit|_exit|_Exit|quick_exit|abort|__assert_fail|err|errx|warn|warnx|syslog'
@@ -74,7 +75,7 @@ fi
 # Canary.
 printf '%s\n' '#include <stdio.h>' '#include <stdlib.h>' 'int ftk_leak(void);' 'int kiln_good(void);' \
     'int ftk_leak(void) { printf("%d\n", rand()); fprintf(stderr, "x %d", rand()); puts("a"); exit(1); }' \
-    'int kiln_good(void) { return 1; }' >leak.c
+    'char indicator __asm__("__odr_asan.kiln_table");' 'int kiln_good(void) { return 1; }' >leak.c
 "$cc" -O2 -fPIC -c leak.c -o leak.o && "$cc" -shared -o leak.so leak.o || faults=1
 [ "$(foreign_names leak.so)" = ftk_leak ] || { echo "canary: a foreign name is not noticed"; faults=1; }
 for name in printf stderr exit; do
