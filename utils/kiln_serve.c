@@ -425,7 +425,7 @@ utils_serve(struct utils_shell *shell, const struct utils_request *request, int 
         setvbuf(thread.streams[i], NULL, i == STDOUT_FILENO ? _IOFBF : _IONBF, OUTPUT_BUFFER_BYTES);
     }
     shell->call = &no_options;
-    shell->owns = true;
+    shell->writable = true;
     shell->service = &run.service;
     utils_thread = &thread;
     rc = run_whole(&run);

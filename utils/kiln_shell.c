@@ -31,7 +31,7 @@ txn_forget(struct utils_shell *shell)
 {
     shell->txn = NULL;
     shell->savepoints = 0;
-    if (shell->owns || shell->db == NULL)
+    if (shell->writable || shell->db == NULL)
         return;
     (void)kiln_close(shell->db); /* it has written nothing */
     shell->db = NULL;
@@ -50,14 +50,14 @@ utils_shell_begin(const struct utils_call *call)
     struct utils_call opening = *call;
     int result = UTILS_OK;
 
-    shell->txn_writes = shell->owns && !utils_given(call, UTILS_READ_ONLY);
+    shell->txn_writes = shell->writable && !utils_given(call, UTILS_READ_ONLY);
     opening.arguments = &shell->dir;
-    if (!shell->owns)
+    if (!shell->writable)
         result = utils_open_reading(&opening, &shell->db);
     if (result == UTILS_OK)
-        result =
-            txn_result(call, kiln_txn_begin(shell->db, shell->txn_writes ? KILN_WRITE : KILN_READ,
-                                            &shell->txn));
+        result = txn_result(call, shell->txn_writes
+                                      ? utils_writer_begin(call, shell->db, &shell->txn)
+                                      : kiln_txn_begin(shell->db, KILN_READ, &shell->txn));
     if (result != UTILS_OK)
         txn_forget(shell);
     return result;
@@ -405,10 +405,11 @@ static int
 database_open(struct utils_shell *shell)
 {
     const struct utils_call *call = shell->call;
-    uint32_t flags = utils_given(call, UTILS_MEMORY) ? KILN_MEMORY : 0;
+    uint32_t flags = utils_given(call, UTILS_MEMORY) ? KILN_MEMORY : KILN_SHARED;
     kiln_options options =
         utils_open_options(call, flags | (utils_given(call, UTILS_CREATE) ? KILN_CREATE : 0));
     kiln_status status = KILN_INUSE;
+    struct ftk_error refusal;
     bool forbidden;
     kiln_db *db;
 
@@ -416,17 +417,18 @@ database_open(struct utils_shell *shell)
     options.checkpoint_ms = 0;
     if (!utils_given(call, UTILS_READ_ONLY))
         status = utils_open(shell->dir, &options, &shell->db);
-    shell->owns = status == KILN_OK;
+    shell->writable = status == KILN_OK;
     forbidden = status == KILN_IO && (options.flags & KILN_CREATE) == 0 &&
                 (kiln_error_last()->os_errno == EACCES || kiln_error_last()->os_errno == EROFS);
     if (status != KILN_INUSE && !forbidden)
-        return shell->owns ? UTILS_OK : utils_fail(call, status, shell->dir);
+        return shell->writable ? UTILS_OK : utils_fail(call, status, shell->dir);
+    refusal = *ftk_error_last();
     if (utils_open_reading(call, &db) != UTILS_OK)
         return UTILS_FAILED;
     (void)kiln_close(db); /* it has written nothing */
     if (!utils_given(call, UTILS_READ_ONLY))
         utils_complain(call, "%s: %s, so this shell is read-only", shell->dir,
-                       forbidden ? "no permission to write it" : "another process has it open");
+                       forbidden ? "no permission to write it" : refusal.text);
     return UTILS_OK;
 }
 
@@ -462,6 +464,6 @@ utils_shell(const struct utils_call *call)
     utils_link_close(shell.link);
     kiln_txn_abort(shell.txn);
     txn_forget(&shell);
-    status = shell.owns ? kiln_close(shell.db) : KILN_OK;
+    status = shell.writable ? kiln_close(shell.db) : KILN_OK;
     return status != KILN_OK && result == UTILS_OK ? utils_fail(call, status, "close") : result;
 }

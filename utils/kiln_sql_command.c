@@ -346,12 +346,12 @@ interrupted(void *context, uint64_t done, uint64_t total)
     return utils_interrupted();
 }
 
-/* A shell that owns its database keeps one SQL session, and with it the temporary tables. */
+/* A writable shell keeps one SQL session, and with it the temporary tables. */
 static int
 session_run(struct script *script, const struct utils_session *session)
 {
     const struct utils_call *call = script->call;
-    bool kept = call->shell != NULL && call->shell->owns && !utils_is_served(call);
+    bool kept = call->shell != NULL && call->shell->writable && !utils_is_served(call);
     kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
     kiln_status status;
     int result;

@@ -1,19 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/base/kiln_beside.c -- opens for reading, and requests to the owner: see
+ * utils/base/kiln_beside.c -- opens, the wait for the writer lock, and requests to the owner: see
  * utils/base/kiln_beside.h.
  */
 #include "utils/base/kiln_beside.h"
 
 #include "ftk/clock.h"
+#include "ftk/interrupt.h"
 #include "ftk/status.h"
-#include "utils/base/kiln_text.h"
+#include "utils/base/kiln_terminal.h"
 
 enum {
     ANSWER_MS = 5000,      /* for what an owner that runs answers at once */
     CHECKPOINT_MS = 60000, /* for the checkpoint that a reading command asks for */
     SETTLE_MS = 500,       /* for an owner that is opening or closing, and has no socket */
     SETTLE_PAUSE_NS = 10000000,
+    BRIEFLY_MS = 1, /* with a wait_ms of 0, a shared open waits 30 seconds for a busy owner */
 };
 
 char *
@@ -86,6 +88,8 @@ utils_open_options(const struct utils_call *call, uint32_t flags)
     options.rfl_dir = call->values[UTILS_RFL_DIR];
     options.checkpoint_ms = UINT32_MAX; /* the close makes one; a secondary stays with its own */
     options.wait_ms = (uint32_t)call->wait_ms;
+    if ((flags & KILN_SHARED) && utils_given(call, UTILS_WAIT) && call->wait_ms == 0)
+        options.wait_ms = BRIEFLY_MS;
     return options;
 }
 
@@ -98,8 +102,8 @@ utils_open(const char *path, const kiln_options *options, kiln_db **db_out)
 
     if (status != KILN_INVALID)
         return status;
-    external.flags =
-        (options->flags & ~(uint32_t)KILN_CREATE) | KILN_EXTERNAL_LOG | KILN_OPEN_READONLY;
+    external.flags &= ~(uint32_t)(KILN_CREATE | KILN_SHARED);
+    external.flags |= KILN_EXTERNAL_LOG | KILN_OPEN_READONLY;
     status = kiln_open(path, &external, db_out);
     if (status == KILN_INVALID || status == KILN_NOTFOUND) {
         ftk_error_set(&error);
@@ -120,25 +124,26 @@ utils_open_at_once(const struct utils_call *call, uint32_t flags, kiln_db **db_o
 {
     kiln_options options = utils_open_options(call, flags);
 
-    options.wait_ms = 0;
+    options.wait_ms = flags & KILN_SHARED ? BRIEFLY_MS : 0;
     return utils_open(call->arguments[0], &options, db_out);
 }
 
 /*
- * A read-only open has looked at the log, and keeps writers out.  Where the checkpoint has every
- * commit, a secondary sees the same and keeps nobody out, so it takes the other's place.
+ * A shared open keeps out programs that cannot share, such as those of earlier releases.  If the
+ * database was closed cleanly, a secondary sees the same commits and keeps no program out, so it
+ * replaces that open.  The refresh finds the checkpoint of a close that overlapped its open.
  */
 static void
-lock_give_up(const struct utils_call *call, kiln_db **db_inout)
+secondary_prefer(const struct utils_call *call, kiln_db **db_inout)
 {
-    kiln_stat locked = {.size = sizeof(locked)}, beside = {.size = sizeof(beside)};
+    kiln_stat stat = {.size = sizeof(stat)};
     kiln_db *secondary = NULL, *spare;
 
-    if (kiln_stat_get(*db_inout, &locked) != KILN_OK || locked.recovered_txns > 0 ||
-        utils_open_at_once(call, KILN_SECONDARY, &secondary) != KILN_OK)
+    if (utils_open_at_once(call, KILN_SECONDARY, &secondary) != KILN_OK)
         return;
     spare = secondary;
-    if (kiln_stat_get(secondary, &beside) == KILN_OK && beside.checkpoint_has_all) {
+    if (kiln_stat_get(secondary, &stat) == KILN_OK && stat.checkpoint_has_all &&
+        kiln_refresh(secondary) == KILN_OK) {
         spare = *db_inout;
         *db_inout = secondary;
     }
@@ -176,6 +181,21 @@ open_beside(const struct utils_call *call, kiln_status asked, kiln_db **db_out)
     return status;
 }
 
+/* Data format 1 and some file systems allow no shared open. */
+static kiln_status
+reader_open(const struct utils_call *call, kiln_db **db_out)
+{
+    kiln_status status = KILN_UNSUPPORTED;
+
+    if (!utils_given(call, UTILS_STALE))
+        status = utils_open_at_once(call, KILN_SHARED | KILN_OPEN_READONLY, db_out);
+    if (status != KILN_OK && status != KILN_INUSE)
+        status = utils_open_at_once(call, KILN_OPEN_READONLY, db_out);
+    if (status == KILN_OK)
+        secondary_prefer(call, db_out);
+    return status;
+}
+
 int
 utils_open_reading(const struct utils_call *call, kiln_db **db_out)
 {
@@ -183,13 +203,10 @@ utils_open_reading(const struct utils_call *call, kiln_db **db_out)
     uint64_t deadline_ns = ftk_clock_ns() + settle_ms * 1000000;
     kiln_status status, asked = KILN_OK;
 
-    while ((status = utils_open_at_once(call, KILN_OPEN_READONLY, db_out)) == KILN_INUSE &&
-           !utils_given(call, UTILS_STALE) && (asked = checkpoint_ask(call)) == KILN_NOTFOUND &&
-           ftk_clock_ns() < deadline_ns)
+    while ((status = reader_open(call, db_out)) == KILN_INUSE && !utils_given(call, UTILS_STALE) &&
+           (asked = checkpoint_ask(call)) == KILN_NOTFOUND && ftk_clock_ns() < deadline_ns)
         ftk_clock_sleep_ns(SETTLE_PAUSE_NS);
-    if (status == KILN_OK)
-        lock_give_up(call, db_out);
-    else if (status == KILN_INUSE)
+    if (status == KILN_INUSE)
         status = open_beside(call, asked, db_out);
     return status == KILN_OK ? UTILS_OK : utils_fail(call, status, call->arguments[0]);
 }
@@ -205,6 +222,34 @@ utils_open_reading_again(const struct utils_call *call, kiln_db **db_out)
     return utils_open_reading(&stale, db_out);
 }
 
+/* ---- the writer lock ------------------------------------------------------------------------- */
+
+static int
+interrupted(void *context)
+{
+    (void)context;
+    return utils_interrupted();
+}
+
+kiln_status
+utils_writer_begin(const struct utils_call *call, kiln_db *db, kiln_txn **txn_out)
+{
+    const struct ftk_interrupt outer = ftk_interrupt_set(interrupted, NULL);
+    kiln_txn_options options = KILN_TXN_OPTIONS_INIT;
+    kiln_status status;
+
+    options.kind = KILN_WRITE;
+    if (call != NULL && utils_given(call, UTILS_WAIT))
+        options.timeout_ms = (uint32_t)call->wait_ms;
+    status = kiln_txn_begin_with(db, &options, txn_out);
+    (void)ftk_interrupt_set(outer.interrupted, outer.context);
+    if (status == KILN_TIMEOUT)
+        return FTK_FAIL(FTK_TIMEOUT,
+                        "another writer has held the writer lock for %u ms; raise or omit --wait",
+                        options.timeout_ms);
+    return status;
+}
+
 /* ---- commands -------------------------------------------------------------------------------- */
 
 /* A shell that has the database open, or a transaction in it, asks nobody. */
@@ -214,31 +259,6 @@ is_at_hand(const struct utils_call *call)
     if (call->mirror != NULL)
         return true;
     return call->shell != NULL && call->shell->db != NULL;
-}
-
-bool
-utils_get_by_owner(const struct utils_call *call, kiln_slice key, int *result_out)
-{
-    kiln_owner *owner = NULL;
-    kiln_slice value;
-    bool answered =
-        !is_at_hand(call) && !utils_given(call, UTILS_STALE) &&
-        owner_open(call, ANSWER_MS, &owner) == KILN_OK &&
-        kiln_owner_get(owner, call->arguments[1], key.data, key.size, &value) == KILN_OK;
-
-    *result_out = UTILS_OK;
-    if (answered && value.data == NULL) {
-        *result_out = utils_complain(call, "no such key");
-    } else if (answered) {
-        if (utils_given(call, UTILS_HEX))
-            utils_write_hex(stdout, value.data, value.size);
-        else
-            fwrite(value.data, 1, value.size, stdout);
-        if (!utils_given(call, UTILS_RAW))
-            putchar('\n');
-    }
-    kiln_owner_close(owner);
-    return answered;
 }
 
 kiln_status
@@ -267,6 +287,9 @@ utils_checkpoint(const struct utils_call *call)
 
     if (status != KILN_NOTFOUND)
         return status == KILN_OK ? UTILS_OK : utils_fail(call, status, call->arguments[0]);
-    result = utils_begin_database(call, KILN_WRITE, &session); /* its close writes one */
-    return result != UTILS_OK ? result : utils_end(call, &session, UTILS_OK);
+    result = utils_begin_database(call, KILN_WRITE, &session);
+    if (result != UTILS_OK)
+        return result;
+    utils_txn_abort(&session);
+    return utils_end_with(call, &session, kiln_checkpoint(session.db));
 }

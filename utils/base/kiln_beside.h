@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/base/kiln_beside.h -- the kiln command beside the owner, the process that writes a
- * database.
+ * utils/base/kiln_beside.h -- how the kiln command shares a database with other processes.  The
+ * owner is the process that writes the files.
  */
 #ifndef UTILS_KILN_BESIDE_H
 #define UTILS_KILN_BESIDE_H
@@ -14,9 +14,9 @@ kiln_options utils_open_options(const struct utils_call *call, uint32_t flags);
 kiln_status utils_open(const char *path, const kiln_options *options, kiln_db **db_out);
 
 /*
- * Open for reading, with every commit made before the call.  Beside an owner that is a checkpoint,
- * which it is asked for; where none can be had, standard error says how old the state is.  Reports
- * errors.
+ * Open for reading, with every commit made before the call.  An owner that does not share the
+ * database is asked for a checkpoint instead.  If it takes none, standard error says how old the
+ * state is.  Reports errors.
  */
 int utils_open_reading(const struct utils_call *call, kiln_db **db_out);
 
@@ -24,6 +24,10 @@ int utils_open_reading(const struct utils_call *call, kiln_db **db_out);
 kiln_status utils_open_at_once(const struct utils_call *call, uint32_t flags, kiln_db **db_out);
 /* As utils_open_reading, for a command that has been told by it already when its state is old. */
 int utils_open_reading_again(const struct utils_call *call, kiln_db **db_out);
+
+/* Begin a write transaction.  Ctrl-C ends the wait, and so does the call's --wait.  `call` may be
+ * NULL.  Errors are not reported. */
+kiln_status utils_writer_begin(const struct utils_call *call, kiln_db *db, kiln_txn **txn_out);
 
 /* What an owner says of itself. */
 struct utils_sample {
@@ -34,8 +38,6 @@ struct utils_sample {
 /* errors, not reported: those of kiln_report_read. */
 kiln_status utils_sample_take(const struct utils_call *call, struct utils_sample *sample_out);
 
-/* Ask the owner and write its answer.  False: none has answered, and nothing was written. */
-bool utils_get_by_owner(const struct utils_call *call, kiln_slice key, int *result_out);
 /* errors, not reported: KILN_NOTFOUND (there is none to ask), and those of the owner. */
 kiln_status utils_compact_by_owner(const struct utils_call *call, kiln_stat *before_out,
                                    kiln_stat *after_out);

@@ -247,6 +247,10 @@ utils_fail(const struct utils_call *call, kiln_status status, const char *what)
 
     if (call->mirror != NULL && call->mirror->repeats)
         return UTILS_FAILED;
+    if (status == KILN_INUSE && call->command != NULL &&
+        utils_command_takes(call->command, UTILS_WAIT, false))
+        return utils_complain(call, "%s: %s; stop that process, or wait for it with --wait (%s)",
+                              what, words, kiln_status_name(status));
     return utils_complain(call, "%s: %s (%s)", what, words, kiln_status_name(status));
 }
 
@@ -337,7 +341,7 @@ utils_call_parse(struct utils_call *call, int argc, char **argv)
 
     call->batch = 10000;
     for (int i = 0; call->shell != NULL && i < UTILS_OPTION_COUNT; i++)
-        if (is_of_opening(i) || (i == UTILS_TIMEOUT && !call->shell->owns))
+        if (is_of_opening(i) || (i == UTILS_TIMEOUT && !call->shell->writable))
             call->values[i] = call->shell->call->values[i];
     opterr = 0;
     optind = 0; /* not 1: getopt forgets what it knew of an earlier line */
@@ -396,7 +400,7 @@ open_database(const struct utils_call *call, struct utils_session *session)
 {
     struct utils_shell *shell = call->shell;
     kiln_options options =
-        utils_open_options(call, utils_given(call, UTILS_CREATE) ? KILN_CREATE : 0);
+        utils_open_options(call, KILN_SHARED | (utils_given(call, UTILS_CREATE) ? KILN_CREATE : 0));
     kiln_status status;
 
     if (call->mirror != NULL) {
@@ -408,7 +412,7 @@ open_database(const struct utils_call *call, struct utils_session *session)
         session->db_lent = true;
         return UTILS_OK;
     }
-    if (shell != NULL && session->kind == KILN_WRITE && !shell->owns)
+    if (shell != NULL && session->kind == KILN_WRITE && !shell->writable)
         return utils_complain(call, "this shell is read-only");
     if (shell != NULL && session->kind == KILN_WRITE && shell->txn != NULL && !shell->txn_writes)
         return utils_complain(call, "this transaction is read-only");
@@ -433,19 +437,27 @@ open_database(const struct utils_call *call, struct utils_session *session)
     return status == KILN_OK ? UTILS_OK : utils_fail(call, status, call->arguments[0]);
 }
 
-kiln_status
-utils_txn_begin(struct utils_session *session)
+/* `call` is NULL after the first transaction, because --wait must not end a load halfway. */
+static kiln_status
+session_txn_begin(const struct utils_call *call, struct utils_session *session)
 {
     kiln_status status;
 
     FTK_ASSERT(session->txn == NULL);
+    if (session->lent == NULL && (session->mirror != NULL || session->kind == KILN_WRITE))
+        return utils_writer_begin(call, session->db, &session->txn);
     if (session->lent == NULL)
-        return kiln_txn_begin(session->db, session->mirror != NULL ? KILN_WRITE : session->kind,
-                              &session->txn);
+        return kiln_txn_begin(session->db, KILN_READ, &session->txn);
     status = session->kind == KILN_WRITE ? kiln_savepoint(session->lent) : KILN_OK;
     if (status == KILN_OK)
         session->txn = session->lent;
     return status;
+}
+
+kiln_status
+utils_txn_begin(struct utils_session *session)
+{
+    return session_txn_begin(NULL, session);
 }
 
 void
@@ -524,7 +536,7 @@ utils_begin_database(const struct utils_call *call, uint32_t kind, struct utils_
     result = open_database(call, session);
     if (result != UTILS_OK)
         return result;
-    status = utils_txn_begin(session);
+    status = session_txn_begin(call, session);
     return status == KILN_OK ? UTILS_OK : utils_end_with(call, session, status);
 }
 

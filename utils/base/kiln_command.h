@@ -99,7 +99,7 @@ struct utils_link;
 struct utils_shell {
     const struct utils_call *call; /* the command line that has begun it */
     char *dir;
-    bool owns;     /* it has the database open for writing, from its first line to its last */
+    bool writable; /* it has the database open for writing, from its first line to its last */
     kiln_db *db;   /* else there is one only while there is a transaction */
     kiln_txn *txn; /* between begin and commit or abort */
     bool txn_writes;

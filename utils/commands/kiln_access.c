@@ -6,7 +6,6 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/base/kiln_text.h"
 #include "utils/mirror/kiln_mirror.h"
@@ -80,7 +79,7 @@ utils_get(const struct utils_call *call)
 
     if (json && utils_given(call, UTILS_RAW))
         return utils_usage_fault(call, "--raw and --json cannot be combined");
-    if (result != UTILS_OK || (!json && utils_get_by_owner(call, key, &result)))
+    if (result != UTILS_OK)
         return result;
     result = utils_begin(call, KILN_READ, &session);
     if (result != UTILS_OK)

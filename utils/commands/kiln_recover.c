@@ -5,11 +5,12 @@
 #include "ftk/json.h"
 #include "utils/base/kiln_beside.h"
 
+/* KILN_NO_MONITOR keeps other processes out, and fails if any has the database open. */
 static kiln_status
 recover_open(const struct utils_call *call, uint32_t flags, kiln_db **db_out)
 {
-    kiln_options options =
-        utils_open_options(call, flags | (utils_given(call, UTILS_LOG_MOVED) ? KILN_LOG_MOVED : 0));
+    kiln_options options = utils_open_options(
+        call, flags | KILN_NO_MONITOR | (utils_given(call, UTILS_LOG_MOVED) ? KILN_LOG_MOVED : 0));
 
     return kiln_open(call->arguments[0], &options, db_out);
 }

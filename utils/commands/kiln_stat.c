@@ -5,6 +5,7 @@
  */
 #include <jansson.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "ftk/status.h"
 #include "ftk/text.h"
@@ -219,17 +220,12 @@ utils_sample_write_json(const struct utils_call *call, const struct utils_sample
 static kiln_status
 sample_by_open(const struct utils_call *call, uint32_t flags, struct utils_sample *sample)
 {
-    kiln_options options = utils_open_options(call, flags);
     kiln_status status;
     kiln_db *db;
 
     kiln_report_init(&sample->report);
     kiln_stat_init(&sample->stat);
-    if (call->shell != NULL && call->shell->owns)
-        return kiln_report_get(call->shell->db, &sample->report, &sample->stat);
-    if (flags & KILN_OPEN_READONLY) /* who has it open is asked instead */
-        options.wait_ms = 0;
-    status = utils_open(call->arguments[0], &options, &db);
+    status = utils_open_at_once(call, flags, &db);
     if (status != KILN_OK)
         return status;
     status = kiln_report_get(db, &sample->report, &sample->stat);
@@ -237,25 +233,49 @@ sample_by_open(const struct utils_call *call, uint32_t flags, struct utils_sampl
     return status;
 }
 
+/* The database is in use: by guests whose owner has gone, or by an owner without a monitor. */
+static kiln_status
+sample_without_page(const struct utils_call *call, struct utils_sample *sample)
+{
+    kiln_status status = sample_by_open(call, KILN_SHARED | KILN_OPEN_READONLY, sample);
+
+    if (status != KILN_OK && (status = sample_by_open(call, KILN_SECONDARY, sample)) == KILN_OK)
+        utils_complain(call,
+                       "%s: the writing process has no status page; showing the last checkpoint",
+                       call->arguments[0]);
+    return status;
+}
+
+/* errors: KILN_INUSE (another process is the owner), and those of kiln_report_get. */
+static kiln_status
+sample_of_shell(const struct utils_call *call, struct utils_sample *sample)
+{
+    const struct utils_shell *shell = call->shell;
+
+    if (!utils_is_served(call) && !utils_given(shell->call, UTILS_MEMORY) &&
+        utils_sample_take(call, sample) == KILN_OK && sample->report.alive &&
+        sample->report.pid != (uint32_t)getpid())
+        return KILN_INUSE;
+    kiln_report_init(&sample->report);
+    kiln_stat_init(&sample->stat);
+    return kiln_report_get(shell->db, &sample->report, &sample->stat);
+}
+
 static int
 stat_database(const struct utils_call *call)
 {
     struct utils_sample sample;
     struct sheet sheet;
-    kiln_status status = sample_by_open(call, KILN_OPEN_READONLY, &sample);
+    kiln_status status = call->shell != NULL && call->shell->writable
+                             ? sample_of_shell(call, &sample)
+                             : sample_by_open(call, KILN_OPEN_READONLY, &sample);
     bool of_owner = false;
 
     if (status == KILN_INUSE) {
         status = utils_sample_take(call, &sample);
         of_owner = status == KILN_OK && sample.report.alive;
-        if (status == KILN_NOTFOUND || (status == KILN_OK && !of_owner)) {
-            status = sample_by_open(call, KILN_SECONDARY, &sample);
-            if (status == KILN_OK)
-                utils_complain(call,
-                               "%s: the writing process has no status page; showing the last "
-                               "checkpoint",
-                               call->arguments[0]);
-        }
+        if (status == KILN_NOTFOUND || (status == KILN_OK && !of_owner))
+            status = sample_without_page(call, &sample);
     }
     if (status != KILN_OK)
         return utils_fail(call, status, call->arguments[0]);

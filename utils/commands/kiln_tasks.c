@@ -4,7 +4,7 @@
  *
  * No single command has a thread for tasks, which its close would stop at once.  They go on in
  * `kiln index wait`, behind a drop, in a shell, and in the next program that opens the database.
- * While another process has it, `kiln index wait` watches that one's checkpoints.
+ * If the owner does not share the database, `kiln index wait` watches its checkpoints.
  */
 #include <string.h>
 
@@ -165,20 +165,20 @@ wait_in(struct wait *wait, struct utils_session *session)
                            &wait->progress);
 }
 
-/* For writing if nobody has the database, else beside who has it.  Reports errors. */
+/* For writing, unless the owner does not share the database.  Reports errors. */
 static int
 wait_open(const struct utils_call *call, bool again, struct utils_session *session)
 {
     kiln_status status = KILN_INUSE; /* a shell that only reads leaves the work to others */
 
     *session = (struct utils_session){.kind = KILN_READ};
-    if (call->mirror != NULL || (call->shell != NULL && call->shell->owns)) {
+    if (call->mirror != NULL || (call->shell != NULL && call->shell->writable)) {
         session->db = call->mirror != NULL ? call->mirror->db : call->shell->db;
         session->db_lent = true;
         return UTILS_OK;
     }
     if (call->shell == NULL)
-        status = utils_open_at_once(call, 0, &session->db);
+        status = utils_open_at_once(call, KILN_SHARED, &session->db);
     if (status == KILN_INUSE)
         return (again ? utils_open_reading_again : utils_open_reading)(call, &session->db);
     return status == KILN_OK ? UTILS_OK : utils_fail(call, status, call->arguments[0]);

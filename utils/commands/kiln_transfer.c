@@ -262,6 +262,22 @@ load_end_mark(struct load *load, const char *line, size_t size, bool whole)
     return UTILS_OK;
 }
 
+/* A load begins a transaction only when it has a line, so idle input blocks no other writer. */
+static kiln_status
+load_begin(struct load *load)
+{
+    struct utils_session *session = load->session;
+    uint32_t flags = utils_given(load->call, UTILS_CREATE) ? KILN_COLL_CREATE : 0;
+    kiln_status status;
+
+    if (session->txn != NULL)
+        return KILN_OK;
+    status = utils_txn_begin(session);
+    if (status == KILN_OK && load->committed == 0)
+        status = kiln_coll_open(session->txn, load->call->arguments[1], flags, &session->coll);
+    return status;
+}
+
 /* KEY tab VALUE, decoded in place. */
 static int
 load_item(struct load *load, char *line, size_t size, char *tab)
@@ -285,6 +301,8 @@ load_item(struct load *load, char *line, size_t size, char *tab)
         load->committed = load->contents.count;
         return UTILS_OK;
     }
+    if ((status = load_begin(load)) != KILN_OK)
+        return load_status(load, status);
     if (load->session->mirror != NULL)
         status =
             utils_mirror_key_load(load->session->mirror, load->call->arguments[1],
@@ -317,17 +335,16 @@ load_line(struct load *load, char *line, size_t size, bool whole)
     return load_fail(load, "there is no tab between key and value");
 }
 
-/* End the transaction and begin the next. */
 static int
 load_commit(struct load *load)
 {
-    kiln_status status = utils_batch_commit(load->session, load->contents.count);
+    kiln_status status = load_begin(load);
 
+    if (status == KILN_OK)
+        status = utils_batch_commit(load->session, load->contents.count);
     load->in_doubt = status == KILN_FAILED ? load->contents.count - load->committed : 0;
-    if (status == KILN_OK) {
+    if (status == KILN_OK)
         load->committed = load->contents.count;
-        status = utils_txn_begin(load->session);
-    }
     return status == KILN_OK ? UTILS_OK : load_status(load, status);
 }
 
@@ -369,9 +386,11 @@ load_room_check(const struct load *load)
 {
     struct utils_need need = {.measure = dump_measure,
                               .batches = utils_given(load->call, UTILS_BATCH)};
-    uint64_t count;
-    kiln_status status = kiln_coll_count(load->session->txn, load->session->coll, &count);
+    uint64_t count = 0;
+    kiln_status status = KILN_OK;
 
+    if (load->session->coll != 0)
+        status = kiln_coll_count(load->session->txn, load->session->coll, &count);
     need.replaces = count > 0;
     if (status == KILN_OK && load->session->mirror == NULL)
         status = utils_room_check(load->call, load->session->db, need);
@@ -453,15 +472,25 @@ utils_load(const struct utils_call *call)
     static const struct ftk_number_rule line_rule = {FTK_NUMBER_SIZE, 1, 1ull << 36};
     struct utils_session session;
     struct load load = {.call = call, .session = &session, .line_bytes_max = LINE_BYTES_DEFAULT};
+    const bool creates = utils_given(call, UTILS_CREATE);
+    kiln_status status;
+    bool deferred; /* load_begin opens the collection again, and creates it */
     int result;
 
     if (!utils_number(call, UTILS_MAX_RECORD, line_rule, &load.line_bytes_max))
         return UTILS_USAGE;
-    result = utils_begin(call, KILN_WRITE, &session);
+    result = utils_begin_database(call, KILN_WRITE, &session);
     if (result != UTILS_OK)
         return result;
+    deferred = session.lent == NULL && session.mirror == NULL;
+    status = kiln_coll_open(session.txn, call->arguments[1],
+                            creates && !deferred ? KILN_COLL_CREATE : 0, &session.coll);
+    if (status != KILN_OK && !(status == KILN_NOTFOUND && creates && deferred))
+        return utils_end_with(call, &session, status);
     load.hex = utils_given(call, UTILS_HEX);
     result = load_room_check(&load);
+    if (deferred)
+        utils_txn_abort(&session);
     if (result == UTILS_OK)
         result = load_all(&load);
     if (result == UTILS_OK)

@@ -63,11 +63,11 @@ run 0 get db c one
 says out.txt '^1$'
 run 1 get db c none
 says err.txt 'no such key'
-run 0 dump db c --stale # neither of those has needed a checkpoint
-lacks out.txt one
 run 0 dump db c
 says out.txt one
 lacks err.txt .
+run 0 dump db c --stale # none of those has needed a checkpoint
+lacks out.txt one
 commit two 2
 run 0 list db
 says out.txt '^3'
@@ -90,18 +90,20 @@ if command -v script >/dev/null; then
     TERM=xterm script -qec "'$kiln' top db --samples 2 --interval 10ms" /dev/null </dev/null >out.txt 2>&1
     says out.txt "process $owner"
 fi
-run 1 put db c four 4 --wait 50ms
+run 1 recover db --wait 50ms
 says err.txt INUSE
 
-# ---- who may read and not write gets the page and the last checkpoint, and is told so
+# ---- a user with only read permission gets the status page, and reads every commit
 commit four 4
 if [ "$(id -u)" -eq 0 ] && setpriv --reuid 65534 --regid 65534 --clear-groups "$kiln" list --stale db >/dev/null 2>&1; then
     as=(setpriv --reuid 65534 --regid 65534 --clear-groups)
     run 0 stat db
     says out.txt '^owner.source  *page'
     run 0 dump db c
-    lacks out.txt four
-    says err.txt 'checkpoint from .* ago.*Permission denied'
+    says out.txt four
+    lacks err.txt .
+    run 1 put db c five 5
+    says err.txt 'Permission denied'
     run 1 checkpoint db
     run 1 compact db
     as=()
@@ -113,8 +115,8 @@ soon grep -q '^State:.T' /proc/$owner/status
 run 0 stat db --timeout 50ms
 says out.txt '^owner.source  *page'
 run 0 dump db c --timeout 50ms
-says out.txt three
-says err.txt 'checkpoint from .* ago.*did not answer'
+says out.txt four
+lacks err.txt .
 run 1 checkpoint db --timeout 50ms
 says err.txt TIMEOUT
 kill -CONT $owner

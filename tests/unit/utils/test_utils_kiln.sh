@@ -365,7 +365,7 @@ for _ in $(seq 300); do
     sleep 0.1
 done
 [ $found -eq 1 ] || fault "three lines are not committed in 30 seconds"
-run 1 put kdb c one 1
+run 1 recover kdb
 says err.txt INUSE
 kill -9 $pid
 wait $pid 2>/dev/null
@@ -379,7 +379,7 @@ cat kdb/data.kdb kdb/rfl/* | cksum | cmp -s - before.txt || fault "a reading com
 run 0 put kdb c four 4
 run 0 check kdb
 
-# ---- a replay that does not fit into the cache says so, and fits into a larger one
+# ---- a replay may exceed the cache; with --stale it must fit, and says so
 exec 9<>pipe
 "$kiln" load big c --create --batch 2000 <pipe 9<&- &
 pid=$!
@@ -392,7 +392,8 @@ done
 kill -9 $pid
 wait $pid 2>/dev/null
 exec 9>&-
-run 1 check big --cache 4M
+run 0 check big --cache 4M
+run 1 check big --cache 4M --stale
 says err.txt 'do not fit in a cache'
 run 0 check big
 

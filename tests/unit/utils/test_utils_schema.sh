@@ -57,6 +57,8 @@ owner_begin import watched
 run 0 index wait watched by_n
 run 1 index wait watched absent
 run 3 index wait watched late --timeout 300ms
+says err.txt "timed out"
+echo "index wait late --timeout 100ms" | "$kiln" shell watched --read-only 2>err.txt 9>&-
 says err.txt "continues the work"
 run 3 index wait watched --timeout 100ms
 "$kiln" index wait watched late --progress 2>watch.txt 9>&- &

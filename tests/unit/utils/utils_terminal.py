@@ -157,7 +157,8 @@ def interrupt_stops_the_command_alone():
 
 
 def a_second_shell_reads_beside_the_first():
-    writer, reader = Terminal("kiln", "shell", "db"), Terminal("kiln", "shell", "db")
+    writer = Terminal("kiln", "shell", "db")
+    reader = Terminal("kiln", "shell", "db", "--read-only")
     writer.ask("put capitals Chad one")
     reader.ask("scan cap\t--prefix Chad", b"one")
     reader.ask("begin", prompt=b"kiln*> ")
@@ -167,6 +168,20 @@ def a_second_shell_reads_beside_the_first():
     reader.ask("get capitals Chad", b"two")
     reader.ask("put capitals Chad three", b"is read-only")
     assert (writer.end(), reader.end()) == (0, 0)
+
+
+def ctrl_c_ends_the_wait_for_the_writer_lock():
+    first, second = Terminal("kiln", "shell", "db"), Terminal("kiln", "shell", "db")
+    first.ask("begin", prompt=b"kiln*> ")
+    second.type("put capitals Chad never\r")
+    second.until(b"never")
+    second.wait_asleep()
+    os.write(second.fd, b"\x03")
+    second.until(b"kiln> ")
+    first.ask("commit")
+    second.ask("put capitals Chad four")
+    first.ask("get capitals Chad", b"four")
+    assert (first.end(), second.end()) == (0, 0)
 
 
 def completion_of(shell):
@@ -199,6 +214,6 @@ def zsh_completes():
 prepare()
 for case in (stored_bytes_do_nothing_to_a_terminal, completion_and_history,
              interrupt_stops_the_command_alone, a_second_shell_reads_beside_the_first,
-             bash_completes, zsh_completes):
+             ctrl_c_ends_the_wait_for_the_writer_lock, bash_completes, zsh_completes):
     print(case.__name__, flush=True)
     case()
