@@ -266,6 +266,34 @@ out:
     return rc;
 }
 
+/*
+ * Other sessions reload their tables only when the dictionary changes.  An ALTER on shared fields
+ * may have changed just the declaration, so the container is renamed, and then gets its name back.
+ */
+static kiln_status
+dictionary_touch(kiln_sql *sql, kiln_container container, uint64_t stamp_before)
+{
+    kiln_container_info info = {.size = sizeof(info)};
+    char spare[32];
+    uint32_t attempt = 0;
+    uint64_t stamp;
+    kiln_status rc;
+
+    SQL_KILN(sql, kiln_dictionary_stamp(sql->txn, &stamp));
+    if (stamp != stamp_before)
+        goto out;
+    SQL_KILN(sql, kiln_container_describe(sql->txn, container, &info));
+    do {
+        sqlite3_snprintf(sizeof(spare), spare, "altered_%u", attempt++);
+        rc = strcmp(spare, info.name) == 0 ? KILN_EXISTS
+                                           : kiln_container_rename(sql->txn, container, spare);
+    } while (rc == KILN_EXISTS);
+    SQL_KILN(sql, rc);
+    SQL_KILN(sql, kiln_container_rename(sql->txn, container, info.name));
+out:
+    return rc;
+}
+
 /* The placeholder column of an empty container must not become part of its declaration. */
 static kiln_status
 placeholder_drop(struct sql_table *table, sqlite3 *shadow)
@@ -285,6 +313,7 @@ sql_alter(struct sql_table *current, const char *text, struct sql_token action)
     struct sql_table after = {.sql = sql};
     bool adds = sql_token_is(action, "ADD");
     sqlite3 *shadow = NULL;
+    uint64_t stamp;
     kiln_status rc;
 
     SQL_TRY(sql_table_load(current)); /* for the nearest name */
@@ -300,7 +329,9 @@ sql_alter(struct sql_table *current, const char *text, struct sql_token action)
     if (adds && table.columns[0].path_count == 0)
         SQL_TRY(placeholder_drop(&table, shadow));
     SQL_TRY(sql_shadow_describe(shadow, &after));
-    rc = difference_apply(&table, &after);
+    SQL_KILN(sql, kiln_dictionary_stamp(sql->txn, &stamp));
+    SQL_TRY(difference_apply(&table, &after));
+    rc = dictionary_touch(sql, table.container, stamp);
 out:
     sqlite3_close(shadow);
     sql_table_unload(&table);
