@@ -2,8 +2,8 @@
 /*
  * sql/sql_extension.c -- the entry point of the loadable extension, kiln_sqlite.so.
  *
- * It adds kiln_attach(path [, mode]).  A process can open a database for writing only once, so all
- * connections to one directory share a kiln_db.
+ * It adds kiln_attach(path [, mode]).  All connections of a process to one directory share a
+ * kiln_db, and with it the cached pages.  Other processes join through KILN_SHARED.
  */
 #include <pthread.h>
 #include <stdlib.h>
@@ -23,7 +23,7 @@ struct shared {
     pid_t process; /* the child of a fork cannot use its parent's databases */
     dev_t device;
     ino_t inode;
-    bool secondary;
+    bool read_only;
     uint32_t references;
 };
 
@@ -46,30 +46,44 @@ shared_release(kiln_db *db)
     pthread_mutex_unlock(&shared_mutex);
 }
 
+/* A reader follows the checkpoints of an owner that does not share the database in time. */
+static kiln_status
+database_open(const char *path, uint32_t flags, kiln_db **db_out)
+{
+    kiln_options options = {.size = sizeof(options), .flags = flags | KILN_SHARED};
+    kiln_status rc;
+
+    if ((flags & KILN_OPEN_READONLY) == 0)
+        return kiln_open(path, &options, db_out);
+    options.wait_ms = 1; /* 0 would wait 30 seconds for a busy owner */
+    rc = kiln_open(path, &options, db_out);
+    options.flags = KILN_SECONDARY;
+    return rc == KILN_OK ? rc : kiln_open(path, &options, db_out);
+}
+
 /* The caller holds shared_mutex. */
 static kiln_status
 shared_open(const char *path, uint32_t flags, kiln_db **db_out)
 {
-    kiln_options options = {.size = sizeof(options), .flags = flags};
-    bool secondary = (flags & KILN_SECONDARY) != 0;
+    bool read_only = (flags & KILN_OPEN_READONLY) != 0;
     struct stat found = {0};
     struct shared *shared = stat(path, &found) == 0 ? shared_list : NULL;
 
     while (shared != NULL && (shared->process != getpid() || shared->device != found.st_dev ||
-                              shared->inode != found.st_ino || (shared->secondary && !secondary)))
+                              shared->inode != found.st_ino || (shared->read_only && !read_only)))
         shared = shared->next;
     if (shared == NULL) {
         shared = calloc(1, sizeof(*shared));
         if (shared == NULL)
             return sql_open_fail(KILN_NOMEM, "out of memory");
-        kiln_status rc = kiln_open(path, &options, &shared->db);
+        kiln_status rc = database_open(path, flags, &shared->db);
         if (rc != KILN_OK) {
             free(shared);
             return sql_open_fail(rc, kiln_error_last()->text);
         }
         (void)stat(path, &found);
         *shared = (struct shared){shared_list,  shared->db, getpid(), found.st_dev,
-                                  found.st_ino, secondary,  0};
+                                  found.st_ino, read_only,  0};
         shared_list = shared;
     }
     shared->references++;
@@ -103,8 +117,9 @@ attach(sqlite3 *sqlite, const char *path, const char *mode, kiln_sql **sql_out)
         return sql_open_fail(KILN_INVALID, "kiln_attach takes a path, and 'rwc', 'rw' or 'ro'");
     if (integer_ask(sqlite, "SELECT 1 FROM kiln_schema WHERE 0") >= 0)
         return sql_open_fail(KILN_STATE, "the connection already has a kiln database");
-    flags = strcmp(mode, "rwc") == 0 ? KILN_CREATE : strcmp(mode, "ro") == 0 ? KILN_SECONDARY : 0;
-    options.flags = flags == KILN_SECONDARY ? KILN_SQL_READONLY : 0;
+    flags = strcmp(mode, "rwc") == 0 ? KILN_CREATE : 0;
+    flags |= strcmp(mode, "ro") == 0 ? KILN_OPEN_READONLY : 0;
+    options.flags = flags == KILN_OPEN_READONLY ? KILN_SQL_READONLY : 0;
     options.wait_ms = wait_ms > 0 ? (uint32_t)wait_ms : 0;
     pthread_mutex_lock(&shared_mutex);
     kiln_status rc = shared_open(path, flags, &db);

@@ -100,10 +100,10 @@ first.execute("DELETE FROM t")
 first.commit()
 assert second.execute("SELECT count(*) FROM t").fetchall() == [(2,)]
 refused(second, "INSERT INTO t VALUES (5)", "another writer has committed")
-for mode, code in ("ro", 0), ("rw", 1):
+for mode in "ro", "rw":
     other = subprocess.run(["sqlite3", ":memory:", ".load kiln_sqlite",
                             f"SELECT kiln_attach('two.db', '{mode}')"], capture_output=True)
-    assert min(other.returncode, 1) == code, other
+    assert other.returncode == 0, other
 first.close()
 second.close()
 END
