@@ -196,6 +196,8 @@ out:
 
 /* ---- the transaction ---- */
 
+enum { COMMITS_MAX = 16 };
+
 static ftk_status
 operations_run_all(const struct batch *batch, struct batch_step *step)
 {
@@ -407,8 +409,24 @@ out:
     return rc;
 }
 
+/* A savepoint copies pages on every replica, so the first attempt sets none. */
+static ftk_status
+writers_run(struct batch *first, kiln_db *db, struct batch_step *step, struct batch **rest_out)
+{
+    ftk_status rc;
+
+    step->changed = false;
+    rc = writers_try(first, db, false, step, rest_out);
+    if (rc == FTK_OK || !step->changed)
+        return rc;
+    kiln_txn_abort(step->txn);
+    step->txn = NULL;
+    return writers_try(first, db, true, step, rest_out);
+}
+
 /*
- * A savepoint copies pages on every replica, so the first attempt sets none.
+ * A commit that returns FTK_CONFLICT was rejected because of another process, and has changed
+ * nothing.  The batches then run again, so that FTK_CONFLICT only ever reports a failed condition.
  *
  * A writer may read commits that no quorum has confirmed.  The transaction therefore commits even
  * if all batches have failed, which confirms the state that caused their errors.
@@ -422,16 +440,16 @@ batch_run_together(struct batch *first, kiln_db *db)
     ftk_status rc;
 
     FTK_TRY(step_open(&step, NULL));
-    rc = writers_try(first, db, false, &step, &rest);
-    if (rc != FTK_OK && step.changed) {
-        kiln_txn_abort(step.txn);
+    for (unsigned commits = 0; commits == 0 || rc == FTK_CONFLICT; commits++) {
+        if (commits == COMMITS_MAX)
+            FTK_TRY(FTK_FAIL(FTK_TIMEOUT, "the commit was rejected %d times: %.200s", COMMITS_MAX,
+                             ftk_error_last()->text));
+        rc = writers_run(first, db, &step, &rest);
+        if (rc != FTK_OK || rest == first)
+            goto out;
+        rc = kiln_txn_commit(step.txn);
         step.txn = NULL;
-        rc = writers_try(first, db, true, &step, &rest);
     }
-    if (rc != FTK_OK || rest == first)
-        goto out;
-    rc = kiln_txn_commit(step.txn);
-    step.txn = NULL;
     if (rc == FTK_FAILED && first->unreplicated && !first->failed)
         rc = FTK_FAIL(FTK_IN_DOUBT, "the write may or may not have taken effect: %.200s",
                       ftk_error_last()->text);

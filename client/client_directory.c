@@ -2,7 +2,7 @@
 /*
  * client/client_directory.c -- the directories that the clients of this process have open.
  *
- * The engine opens a directory only once, so its clients share an *entry* of one table.  An entry
+ * The clients of one directory share an *entry* of one table, and so one kiln_db.  An entry
  * is *busy* while one thread opens, closes or drops its database without the table's mutex.  Other
  * threads that need this directory wait.  A closed or dropped entry leaves the table, stays busy,
  * and is freed by its last client.  The hold of a cursor counts as a client, and as a call only while
@@ -10,6 +10,7 @@
  */
 #include <errno.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -181,15 +182,22 @@ hold_end(struct client_hold *hold)
 
 /* ---- opening and dropping ---- */
 
+/* `remedy` is for FTK_INUSE.  It replaces the start of a long path, not the end of the cause. */
 static ftk_status
-failure_explain(const char *path, ftk_status status, bool creates)
+failure_explain(const char *path, ftk_status status, bool creates, const char *remedy)
 {
+    const size_t size_max = FTK_ERROR_TEXT_MAX - strlen(remedy) - sizeof("...; ");
+    struct ftk_error cause;
+    size_t size;
+
     if (status == FTK_NOTFOUND && !creates)
         return FTK_FAIL(status, "there is no database %.200s", path);
-    if (status == FTK_INUSE)
-        return FTK_FAIL(status, "%.170s; if this program has it open, use kiln_client_attach",
-                        ftk_error_last()->text);
-    return status;
+    if (status != FTK_INUSE)
+        return status;
+    ftk_error_copy(&cause, status);
+    size = strlen(cause.text);
+    return FTK_FAIL(status, "%s%s; %s", size > size_max ? "..." : "",
+                    cause.text + (size > size_max ? size - size_max : 0), remedy);
 }
 
 ftk_status
@@ -200,7 +208,7 @@ client__directory_open(kiln_client *client, bool creates, uint64_t deadline_ms)
     struct stat created;
     ftk_status rc;
 
-    options.flags = creates ? KILN_CREATE | KILN_EXCLUSIVE : 0;
+    options.flags = KILN_SHARED | (creates ? KILN_CREATE | KILN_EXCLUSIVE : 0);
     ftk_mutex_lock(&table.mutex);
     FTK_TRY(entry_take(client->path, creates, deadline_ms, &entry));
     if (entry->busy) {
@@ -214,7 +222,8 @@ client__directory_open(kiln_client *client, bool creates, uint64_t deadline_ms)
             entry->inode = found ? created.st_ino : (ino_t)-1;
         }
         entry_settle(entry);
-        FTK_TRY(failure_explain(client->path, rc, creates));
+        FTK_TRY(failure_explain(client->path, rc, creates,
+                                "close it there, or use kiln_client_attach"));
     } else if (creates) {
         FTK_TRY(FTK_ANSWER(FTK_EXISTS, "it is open"));
     }
@@ -241,7 +250,8 @@ database_remove(const char *path, struct client_directory *entry, uint64_t deadl
     ftk_mutex_unlock(&table.mutex);
     (void)kiln_close(entry->db);
     entry->db = NULL;
-    FTK_TRY(failure_explain(path, kiln_remove(path, NULL), false));
+    FTK_TRY(failure_explain(path, kiln_remove(path, NULL), false,
+                            "close the database in every other process before the drop"));
     ftk_buffer_printf(&log, "%s/rfl", path);
     if (!log.failed)
         (void)rmdir((const char *)log.bytes);

@@ -17,7 +17,8 @@
  *   KILN_IN_DOUBT    the client could not learn the outcome of a write; it may still take effect
  *   KILN_NOTFOUND    the database does not exist
  *   KILN_INVALID     a node rejected the certificate or the password, or the user lacks the right
- *   KILN_NOT_LEADER  the client is attached to a follower, and the request is not a stale read
+ *   KILN_NOT_LEADER  the client is attached to a follower without KILN_SHARED, and the request is
+ *                    not a stale read; or an election interrupted a write, which had no effect
  *
  * Threads may share a client.  A batch, a reply or a loader is for one thread at a time.  The
  * library changes no signal disposition, and only an open directory starts threads.  In a forked
@@ -92,11 +93,12 @@ static inline void kiln_client_options_init(kiln_client_options *options) { KILN
  *
  * `target` is "kiln://host:port,host:port/database" or a directory.  One reachable node is enough,
  * and the first request connects.  A directory is resolved now, and opened if it has a database.
- * Its clients in this process share that database, and the last one closes it.  A directory must
- * begin with "./" if it has "://", or a colon before its first slash.
+ * Its clients in this process share that database, and the last one closes it.  It is opened with
+ * KILN_SHARED, so other processes can use it too.  A directory must begin with "./" if it has
+ * "://", or a colon before its first slash.
  *
  * errors: KILN_INVALID (the target, or a TLS file), KILN_NOTFOUND (the password file), KILN_NOMEM;
- * KILN_INUSE (another process or kiln_open has the directory), and the other errors of kiln_open.
+ * KILN_INUSE (another open does not share the directory), and the other errors of kiln_open.
  */
 KILN_API kiln_status kiln_client_open(const char *target, const kiln_client_options *options,
                                       kiln_client **client_out);
@@ -116,7 +118,8 @@ KILN_API void kiln_client_close(kiln_client *client);
  * selects the cluster's default.  errors: KILN_EXISTS, KILN_INVALID (partitions in a directory). */
 KILN_API kiln_status kiln_client_create(kiln_client *client, uint32_t partitions, uint32_t copies);
 /* Drop the database.  In a directory it waits for calls, ends open cursors, and keeps other files.
- * errors: KILN_NOTFOUND, KILN_STATE (it is attached, or the directory was replaced). */
+ * errors: KILN_NOTFOUND, KILN_STATE (it is attached, or the directory was replaced), KILN_INUSE
+ * (another process has the directory open; only the cursors have ended). */
 KILN_API kiln_status kiln_client_drop(kiln_client *client);
 
 /* Fetch the map, and return the number of partitions; 0 if the database has none. */

@@ -110,6 +110,7 @@ static void
 clients_share_a_directory_under_any_name(void)
 {
     kiln_client *early = client_of(test_path("db")), *first = created("db"), *linked;
+    kiln_options alone = KILN_OPTIONS_INIT;
     kiln_db *db;
 
     REQUIRE(symlink(test_path("db"), test_path("link")) == 0);
@@ -127,6 +128,13 @@ clients_share_a_directory_under_any_name(void)
     kiln_client_close(linked);
 
     REQUIRE_OK(kiln_open(test_path("db"), NULL, &db));
+    first = client_of(test_path("db"));
+    MUST(key_use(first, "2", NULL));
+    kiln_client_close(first);
+    CHECK_OK(kiln_close(db));
+
+    alone.flags = KILN_NO_MONITOR;
+    REQUIRE_OK(kiln_open(test_path("db"), &alone, &db));
     CHECK_STATUS(kiln_client_open(test_path("db"), NULL, &first), KILN_INUSE);
     CHECK_HAS(kiln_client_error()->text, "kiln_client_attach");
     CHECK_OK(kiln_close(db));
@@ -428,12 +436,14 @@ a_forked_child_cannot_use_the_parents_database(void)
 
     if (child == 0) {
         bool refused = key_use(client, "1", NULL) == KILN_STATE &&
-                       kiln_client_drop(client) == KILN_STATE && page_skip(cursor) == KILN_STATE &&
-                       kiln_client_open(path, NULL, &own) == KILN_INUSE;
+                       kiln_client_drop(client) == KILN_STATE && page_skip(cursor) == KILN_STATE;
+        bool joined =
+            kiln_client_open(path, NULL, &own) == KILN_OK && key_use(own, "2", NULL) == KILN_OK;
 
+        kiln_client_close(own);
         kiln_client_sql_close(cursor);
         kiln_client_close(client);
-        _exit(!refused);
+        _exit(!refused || !joined);
     }
     CHECK(waitpid(child, &status, 0) == child && status == 0);
     MUST(page_skip(cursor));
