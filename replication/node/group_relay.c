@@ -27,19 +27,21 @@ relay_receive(struct group *group, uint32_t peer, const struct frame *frame)
 
 /* ---- the leader ---- */
 
+/* The index leaves out the entries of an unfinished transaction.  They contain no commit, and its
+ * borrower cannot apply them before it ends. */
 static void
 barrier_done(struct node_request *barrier)
 {
     struct group *group = (struct group *)((char *)barrier - offsetof(struct group, relay.barrier));
+    const uint64_t index = group->applied.index - group->applied.unfinished;
 
     group->relay.submitted = false;
     group->jobs--;
     for (struct feed *feed = group->feeds; feed < group->feeds + group->feed_count; feed++) {
         if (feed->index_served != 0 && barrier->outcome == NODE_DONE)
-            group_send(group, feed->id,
-                       (struct frame){.kind = FRAME_INDEX,
-                                      .number = feed->index_served,
-                                      .index = barrier->index});
+            group_send(
+                group, feed->id,
+                (struct frame){.kind = FRAME_INDEX, .number = feed->index_served, .index = index});
         feed->index_served = 0;
     }
 }
