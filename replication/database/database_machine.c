@@ -332,10 +332,23 @@ limit(void *state, uint64_t transaction_bytes_max, bool refuses_data)
     changes_limit(((struct database *)state)->changes, transaction_bytes_max, refuses_data);
 }
 
+/* NULL until the replica has a state.  The job that imports its first snapshot sets it. */
+static struct changes *
+changes_get(void *state)
+{
+    struct database *database = state;
+    struct changes *changes;
+
+    ftk_mutex_lock(&database->mutex);
+    changes = database->changes;
+    ftk_mutex_unlock(&database->mutex);
+    return changes;
+}
+
 static ftk_status
 health(void *state)
 {
-    struct changes *changes = ((struct database *)state)->changes;
+    struct changes *changes = changes_get(state);
 
     return changes != NULL ? changes_health(changes) : FTK_OK;
 }
@@ -344,12 +357,6 @@ static void
 trim(void *state)
 {
     changes_trim(((struct database *)state)->changes);
-}
-
-static struct changes *
-loans(void *state)
-{
-    return ((struct database *)state)->changes;
 }
 
 /* 48 chunks of 256 KiB in flight are 120 MiB/s over a round trip of 100 ms. */
@@ -372,7 +379,7 @@ const struct node_machine_ops database__machine = {.snapshot_window = NODE_SNAPS
                                                    .limit = limit,
                                                    .revert = revert,
                                                    .trim = trim,
-                                                   .loans = loans};
+                                                   .loans = changes_get};
 
 /* ---- the outcome of a commit ---- */
 
