@@ -93,6 +93,7 @@ bench-cluster:
 
 # Replicated databases compared with PostgreSQL, Berkeley DB HA and etcd: the same README.
 REPLICABENCH := $(addprefix $(BUILD)/tests/bench/cluster/replicabench_,node peer)
+NO_PEERS = $(filter --no-peers,$(BENCH_ARGS))
 build-tests: $(if $(KILN_TEST_LONG),$(filter %_node,$(REPLICABENCH)))
 $(BUILD)/tests/bench/cluster/replicabench_node: $(REPLICATION)
 $(BUILD)/tests/bench/cluster/replicabench_peer: TEST_LDFLAGS += -lpq -ldb
@@ -101,8 +102,9 @@ $(BUILD)/tests/bench/cluster/replicabench_peer: \
 .PHONY: bench-replicated
 bench-replicated:
 	@$(MAKE) --no-print-directory deps
-	@sh tests/bench/cluster/clusterbench_peers.sh
-	@$(MAKE) --no-print-directory $(PAR) all $(CLUSTERBENCH_LOAD) $(REPLICABENCH)
+	@$(if $(NO_PEERS),,sh tests/bench/cluster/clusterbench_peers.sh)
+	@$(MAKE) --no-print-directory $(PAR) all $(CLUSTERBENCH_LOAD) \
+	    $(if $(NO_PEERS),$(filter %_node,$(REPLICABENCH)),$(REPLICABENCH))
 	@python3 -B tests/bench/cluster/replicabench.py --build '$(BUILD)' $(BENCH_ARGS)
 
 # Partitioned databases on up to 13 real nodes: the same README.
