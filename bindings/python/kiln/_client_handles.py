@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterator
 from typing import TypeVar
 
 from . import _native as c
-from ._handles import DbHandle
+from ._handles import NO_POLL, DbHandle, call_is_canceled
 from ._library import CanceledError, StateError, interrupts, lib
 
 Result = TypeVar("Result")
@@ -70,7 +70,7 @@ class Handle:
         finally:
             self._calls.pop(token, None)
             if polls:
-                lib.kiln_interrupt_set(_NO_POLL, None)
+                lib.kiln_interrupt_set(NO_POLL, None)
             if self.ended:
                 self._settle()
 
@@ -126,12 +126,11 @@ def _is_canceled(context: object = None) -> bool:
 
 
 def _poll_main_thread() -> None:
-    if _is_canceled():
+    if _is_canceled() or call_is_canceled():
         raise CanceledError("the database is being closed")
 
 
 _POLL = c.kiln_interrupt_set_interrupted(_is_canceled)
-_NO_POLL = c.kiln_interrupt_set_interrupted(0)
 interrupts.poll = _poll_main_thread
 
 

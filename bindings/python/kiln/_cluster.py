@@ -113,8 +113,9 @@ class ReplicatedTransaction(Transaction):
 class ReplicatedDatabase(Database):
     """This node's replica of a database, from Node.database().
 
-    A writer raises NotLeaderError on a follower, or when leadership is lost; nothing was committed
-    then.  A commit returns when a quorum has synced it, or raises InDoubtError.
+    A writer raises NotLeaderError when an election interrupts it, and on a follower whose node was
+    opened without `shared`; nothing was committed then.  A commit returns when a quorum has synced
+    it, or raises InDoubtError.
     """
 
     def __init__(self, handle: DbHandle, node: "Node", name: str) -> None:
@@ -137,7 +138,8 @@ class ReplicatedDatabase(Database):
              after: tuple[int, int] | None = None, timeout: float | None = 30) -> Transaction:
         """Begin a reader of the local replica, which may lag behind the leader.
 
-        linearizable: it sees every commit that has returned on any node; only on the leader.
+        linearizable: it sees every commit that has returned on any node.  On a follower this needs
+            `shared` in open_node().
         after: it sees the commit of this token, and waits at most `timeout` seconds for that.
         """
         if linearizable and after is not None:
@@ -204,6 +206,7 @@ class Node:
                  ) -> ReplicatedDatabase:
         handle, replicas = DbHandle(), self._handle.replicas
         database = ReplicatedDatabase(handle, self, name)
+        handle.shared = self._handle.shared
         handle.after_close = lambda: replicas.discard(handle)
         replicas.add(handle)
         try:
@@ -306,8 +309,9 @@ def _optional(text: str | None) -> bytes | None:
     return None if text is None else as_name(text)
 
 
-def open_node(path: Path, listen: str, *, found: bool = False, announce: str | None = None,
-              client_address: str | None = None, timeout: float = 30, heartbeat_ms: int = 0,
+def open_node(path: Path, listen: str, *, found: bool = False, shared: bool = False,
+              announce: str | None = None, client_address: str | None = None,
+              timeout: float = 30, heartbeat_ms: int = 0,
               election_ms: int = 0, log_bytes_max: int = 0, snapshot_bytes_per_second: int = 0,
               tls_ca: Path | None = None, tls_cert: Path | None = None, tls_key: Path | None = None,
               logger: logging.Logger | None = None,
@@ -316,12 +320,14 @@ def open_node(path: Path, listen: str, *, found: bool = False, announce: str | N
 
     listen: "host:port" for the other nodes.  announce: the address at which they reach it.
     found: found a new cluster.  Otherwise a new node waits until a cluster adds it.
+    shared: this node also writes while it is a follower or a read replica.
     client_address: of the program's own service; other nodes report it when this one leads.
     tls_ca, tls_cert, tls_key: PEM files, for TLS between the nodes.
     on_event: gets the events of all databases, including EventKind.LEADER.
     tuning: for all databases, as in open().  The other arguments are in kiln_cluster(3).
     """
     database = tune(sized(c.kiln_options), tuning, "open_node")
+    database.flags = c.KILN_SHARED if shared else 0
     options = sized(
         c.kiln_node_options, flags=c.KILN_NODE_FOUND if found else 0, listen=as_name(listen),
         announce=_optional(announce), client_address=_optional(client_address),
@@ -333,6 +339,7 @@ def open_node(path: Path, listen: str, *, found: bool = False, announce: str | N
         database=ct.addressof(database))
     watch_forked_child()
     handle = _NodeHandle()
+    handle.shared = shared
     node = Node(handle, path, Inbox(database, logger or logging.getLogger("kiln"), on_event))
     options.log = ct.cast(database.log, c.kiln_node_options_log)
     options.context, options.log_level = database.log_context, database.log_level

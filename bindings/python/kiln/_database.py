@@ -15,6 +15,7 @@ from typing import Any, BinaryIO, Self
 from . import _native as c
 from ._backup import BackupInfo, write_backup
 from ._collections import Collection, members
+from ._commit_wait import wait_for_commit
 from ._dictionary import Dictionary, Type, as_type, by_name
 from ._events import Event, Inbox
 from ._exit import watch_forked_child
@@ -63,13 +64,15 @@ def _await_greenlet_close(place: tuple[int, bytes, bool], wait: float | None) ->
 
 
 def open(path: Path | None = None, *, create: bool = True, exclusive: bool = False,
-         readonly: bool = False, secondary: bool = False, durability: Durability = Durability.FULL,
+         shared: bool = False, readonly: bool = False, secondary: bool = False,
+         durability: Durability = Durability.FULL,
          wait: float | None = 0, rfl_dir: Path | None = None, archive_dir: Path | None = None,
          logger: logging.Logger | None = None, on_event: Callable[[Event], object] | None = None,
          flags: int = 0, **tuning: int) -> "Database":
     """Open the database in a directory, or without a path a new one in memory.
 
     create, exclusive: make it if it is missing; ExistsError if it is not.
+    shared: other processes may read and write it too.  Each opens it after its fork.
     readonly: write nothing.  secondary: read the last checkpoint beside a process that writes.
     wait: seconds to wait while others have it open (None: forever), before InUseError.  Opens
         that wait are served in order.
@@ -84,10 +87,11 @@ def open(path: Path | None = None, *, create: bool = True, exclusive: bool = Fal
     options = sized(c.kiln_options, durability=Durability(durability), rfl_dir=as_path(rfl_dir))
     tune(options, tuning, "open")
     options.flags = unsigned(flags, 32) | sum(flag for flag, is_set in (
-        (c.KILN_MEMORY, path is None), (c.KILN_EXCLUSIVE, exclusive),
+        (c.KILN_MEMORY, path is None), (c.KILN_EXCLUSIVE, exclusive), (c.KILN_SHARED, shared),
         (c.KILN_CREATE, create and not (readonly or secondary)),
         (c.KILN_OPEN_READONLY, readonly), (c.KILN_SECONDARY, secondary)) if is_set)
     handle = DbHandle()
+    handle.shared = bool(options.flags & c.KILN_SHARED)
     if archive_dir is not None:
         handle.archive_dir = os.path.abspath(as_path(archive_dir) or b"")
         options.archive = ct.cast(lib.kiln_archive_to_dir, c.kiln_options_archive)
@@ -96,7 +100,8 @@ def open(path: Path | None = None, *, create: bool = True, exclusive: bool = Fal
     options.wait_ms, place = milliseconds(wait), None
     if path is not None and not secondary:
         place = threading.get_native_id(), os.path.realpath(as_path(path) or b""), readonly
-        options.wait_ms = milliseconds(_await_greenlet_close(place, wait))
+        if not handle.shared:
+            options.wait_ms = milliseconds(_await_greenlet_close(place, wait))
 
     watch_forked_child()
     interrupts.start()
@@ -104,6 +109,8 @@ def open(path: Path | None = None, *, create: bool = True, exclusive: bool = Fal
     try:
         check(lib.kiln_open(as_path(path), ct.byref(options), ct.byref(handle.pointer)))
         handle.place = place
+        if place is not None and not readonly:
+            handle.join_writers(place[1])
     except BaseException:
         database.close()
         raise
@@ -221,6 +228,8 @@ class Database:
             finally:
                 if handle.pointer:
                     self._handle.transactions.add(handle)
+                    if write:
+                        self._handle.writers.open.add(handle)
 
         try:
             check(run(attempt))
@@ -320,6 +329,14 @@ class Database:
         options = sized(c.kiln_copy_options, page_bytes=unsigned(page_bytes, 32),
                         progress=self._progress(callbacks, progress, c.kiln_copy_options_progress))
         callbacks.check(self._handle.call(lib.kiln_copy, as_path(path) or b"", ct.byref(options)))
+
+    def wait_for_commit(self, seen: int, *, timeout: float | None = None) -> None:
+        """Wait until the database has changed since the reader whose `id` was `seen`.
+
+        The commit may come from any thread, process or replica.  It raises TimedOutError after
+        `timeout` seconds, and StateError when the database is closed.
+        """
+        wait_for_commit(self._handle, seen, timeout)
 
     def wait_for_index(self, name: str, *, timeout: float | None = None,
                        progress: Progress | None = None) -> None:

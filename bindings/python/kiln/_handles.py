@@ -20,6 +20,7 @@
    given to map(), which takes a StopIteration in them for the end and leaves a list too short.
 8. A wait in the library blocks every greenlet of its thread.  So a greenlet that needs what another
    greenlet holds waits in Python, where the patched time.sleep() lets the holder run.
+9. Shared opens of one directory have one writer lock, so they also have one `Writers`.
 """
 import ctypes as ct
 import functools
@@ -27,6 +28,7 @@ import gc
 import os
 import threading
 import time
+import weakref
 from collections import deque
 from collections.abc import Callable
 from typing import Any, TypeVar, cast
@@ -41,6 +43,17 @@ _BUSY = "cannot use a transaction from inside one of its own calls"
 _FORKED = "cannot use a database that was opened before a fork; open it in the child instead"
 GREENLET_POLL = 0.001  # seconds
 databases: "set[DbHandle]" = set()
+
+
+class Writers:
+    """This process's open write transactions on a database, and the waiting greenlets."""
+
+    def __init__(self) -> None:
+        self.open: set[TxnHandle] = set()
+        self.greenlets: deque[object] = deque()  # rule 8
+
+
+_writers = weakref.WeakValueDictionary[tuple[int, int], Writers]()  # by device and inode (rule 9)
 
 
 class Child:
@@ -108,6 +121,7 @@ class TxnHandle:
                         lib.kiln_txn_abort(pointer)
                     for child in list(self.children):
                         child.close(self)
+                    self.db.writers.open.discard(self)
                     self.db.transactions.discard(self)
                 finally:
                     self.busy = 0
@@ -141,6 +155,16 @@ def writing(method: Method) -> Method:
     return _guard(method, 1)
 
 
+def call_is_canceled(context: object = None) -> bool:
+    """Whether this thread is in a call of a shared database that is being closed."""
+    me = threading.get_ident()
+    return any(db.closing and db.shared and me in list(db.calls.values()) for db in list(databases))
+
+
+_POLL = c.kiln_interrupt_set_interrupted(call_is_canceled)
+NO_POLL = c.kiln_interrupt_set_interrupted(0)
+
+
 class DbHandle:
     def __init__(self) -> None:
         self.pointer = ct.c_void_p()
@@ -149,13 +173,19 @@ class DbHandle:
         self.ended = "the database is closed"
         self.calls: dict[object, int] = {}  # the thread of each
         self.transactions: set[TxnHandle] = set()
-        self.greenlets: deque[object] = deque()  # waiting for the writer lock (rule 8)
+        self.writers = Writers()
+        self.shared = False  # its calls may wait for another process or node
+        self.wakers: set[Callable[[], None]] = set()  # the close calls them (_commit_wait.py)
         self.sql_sessions: list[Any] = []  # idle ones (_sql.py)
         self.end_clients: Callable[[DbHandle], bool] = lambda db: True  # _client_handles.py
         self.place: tuple[int, bytes, bool] | None = None  # native thread, path, read-only
         self.archive_dir: bytes | None = None  # the library reads it until the close
         self.close_pointer = lib.kiln_close
         self.after_close: Callable[[], None] = lambda: None
+
+    def join_writers(self, directory: bytes) -> None:
+        status = os.stat(directory)
+        self.writers = _writers.setdefault((status.st_dev, status.st_ino), self.writers)
 
     def call(self, function: Callable[..., Result], *arguments: object) -> Result:
         """function(pointer, *arguments), while the database cannot be closed (rule 4)."""
@@ -169,16 +199,25 @@ class DbHandle:
             self.calls.pop(token, None)
 
     def long_call(self, function: Callable[..., Result], *arguments: object) -> Result:
-        """call(), during which the main thread's signal handlers run."""
+        """call(), during which the main thread's signal handlers run.
+
+        A close cannot end another process's transaction, so it cancels a wait for one.
+        """
         interrupts.start()
-        return self.call(function, *arguments)
+        if not self.shared or interrupts._thread == threading.get_native_id():
+            return self.call(function, *arguments)
+        try:
+            lib.kiln_interrupt_set(_POLL, None)
+            return self.call(function, *arguments)
+        finally:
+            lib.kiln_interrupt_set(NO_POLL, None)
 
     def _thread_writes(self) -> bool:
-        return any(txn.write and txn.pointer and txn.thread is threading.current_thread()
-                   for txn in list(self.transactions))
+        return any(txn.pointer and txn.thread is threading.current_thread()
+                   for txn in list(self.writers.open))
 
     def refuse_own_writer(self, may_wait: bool = False) -> None:
-        if not self.transactions or not self._thread_writes():
+        if not self.writers.open or not self._thread_writes():
             return
         gc.collect()  # Ctrl-C at the end of a `with` block can leave its transaction in a cycle
         if not may_wait and self._thread_writes():
@@ -186,24 +225,25 @@ class DbHandle:
                              "holds; commit or abort its write transaction first")
 
     def _greenlet_writes(self) -> bool:
-        return any(txn.write and txn.pointer and txn.thread is not threading.current_thread()
+        return any(txn.pointer and txn.thread is not threading.current_thread()
                    and txn.native_thread == threading.get_native_id() and txn.thread.is_alive()
-                   for txn in list(self.transactions))
+                   for txn in list(self.writers.open))
 
     def await_greenlets(self, timeout: float | None = None) -> float | None:
         """Wait, in order, until no other greenlet of this thread writes; return the time left."""
-        if not self.greenlets and not (self.transactions and self._greenlet_writes()):
+        greenlets = self.writers.greenlets
+        if not greenlets and not (self.writers.open and self._greenlet_writes()):
             return timeout
         token, begun = object(), time.monotonic()
         try:
-            self.greenlets.append(token)
-            while self.greenlets[0] is not token or self._greenlet_writes():
+            greenlets.append(token)
+            while greenlets[0] is not token or self._greenlet_writes():
                 if timeout is not None and time.monotonic() - begun >= timeout:
                     raise TimedOutError(f"the writer lock was not free within {timeout} s")
                 time.sleep(GREENLET_POLL)
         finally:
-            if token in self.greenlets:
-                self.greenlets.remove(token)
+            if token in greenlets:
+                greenlets.remove(token)
         return None if timeout is None else max(timeout - (time.monotonic() - begun), 0)
 
     def prepare_to_write(self) -> None:
@@ -236,6 +276,8 @@ class DbHandle:
                 self.closing = False
                 if not self.pointer and self in databases:
                     databases.discard(self)
+                    for wake in list(self.wakers):
+                        wake()
                     self.after_close()
 
     def _quiet(self) -> bool:
@@ -256,6 +298,7 @@ def _forget_all() -> None:
         db.sql_sessions.clear()
         db.pointer.value, db.lock, db.ended = None, threading.RLock(), _FORKED
     databases.clear()
+    _writers.clear()
 
 
 os.register_at_fork(after_in_child=_forget_all)

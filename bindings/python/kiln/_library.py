@@ -130,7 +130,7 @@ class CorruptError(Error):
 
 
 class InUseError(Error):
-    """The database is already open, in this process or another."""
+    """The database is already open, in this process or another; see `shared` of open()."""
     status = c.KILN_INUSE
 
 
@@ -220,7 +220,10 @@ def check(status: int) -> None:
     kind = error_of(status)
     if last.status != status:  # a finalizer or a signal handler has called kiln since
         raise kind(decode(lib.kiln_status_text(status)))
-    error = kind((last.text or b"").decode(errors="replace"))
+    text = (last.text or b"").decode(errors="replace")
+    if status == c.KILN_INUSE:
+        text = text.replace("with KILN_SHARED", "with shared=True")
+    error = kind(text)
     error.os_errno = last.os_errno
     raise error
 

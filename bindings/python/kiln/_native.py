@@ -114,6 +114,7 @@ KILN_RESTORE_TIME = 1
 KILN_RESTORE_TXN = 2
 KILN_SECONDARY = 4096
 KILN_SEEK_BEFORE = 0
+KILN_SHARED = 65536
 KILN_STATE = 14
 KILN_TEXT = 1
 KILN_TIMEOUT = 12
@@ -830,6 +831,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_coll_open": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_uint32, ct.c_void_p]),
     "kiln_coll_rename": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_char_p]),
     "kiln_coll_stat_get": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_commit_wait": (ct.c_int, [ct.c_void_p, ct.c_uint64, ct.c_uint32, ct.c_void_p]),
     "kiln_compact": (ct.c_int, [ct.c_void_p, kiln_compact_progress, ct.c_void_p]),
     "kiln_compare_swap": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
         ct.c_void_p, ct.c_void_p]),

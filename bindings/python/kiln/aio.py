@@ -22,12 +22,16 @@ from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
 from . import _client, _sql
 from ._client_handles import Handle, canceled_by
-from ._library import StateError
+from ._commit_wait import has_changed, timed_out, watch
+from ._database import Database
+from ._handles import DbHandle
+from ._library import StateError, milliseconds
 
-__all__ = ["Client", "Loader", "Results", "Rows", "connect"]
+__all__ = ["Client", "Loader", "Results", "Rows", "connect", "wait_for_commit"]
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
+_WatchKey = tuple[asyncio.AbstractEventLoop, DbHandle, int]
 _R = TypeVar("_R", bound="_Resource")
 
 _THREADS_MAX = 16
@@ -327,3 +331,49 @@ def _opener(open_client: Callable[_P, _client.Client]) -> Callable[_P, _Opening[
 
 
 connect = _opener(_client.connect)
+
+
+class _CommitWatch:
+    """The tasks of a loop that have seen the same commit share descriptors, as in long polls."""
+
+    def __init__(self, key: _WatchKey) -> None:
+        loop, db, seen = self._key = key
+        self._ready, self._waiters = asyncio.Event(), 0
+        with contextlib.ExitStack() as stack:
+            for descriptor in stack.enter_context(watch(db, seen)):
+                loop.add_reader(descriptor, self._end)
+                stack.callback(loop.remove_reader, descriptor)
+            self._resources = stack.pop_all()
+        _watches[key] = self
+
+    def _end(self) -> None:
+        if not self._ready.is_set():
+            del _watches[self._key]
+            self._ready.set()
+            self._resources.close()
+
+    async def wait(self) -> None:
+        try:
+            self._waiters += 1
+            await self._ready.wait()
+        finally:
+            self._waiters -= 1
+            if not self._waiters:
+                self._end()
+
+
+_watches: dict[_WatchKey, _CommitWatch] = {}
+
+
+async def wait_for_commit(database: Database, seen: int, *, timeout: float | None = None) -> None:
+    """As Database.wait_for_commit().  The event loop waits, so it needs no thread."""
+    milliseconds(timeout)  # validates it
+    if has_changed(database._handle, seen):
+        return
+    key = asyncio.get_running_loop(), database._handle, seen
+    try:
+        async with asyncio.timeout(timeout):
+            await (_watches.get(key) or _CommitWatch(key)).wait()
+    except TimeoutError:
+        raise timed_out(timeout) from None
+    has_changed(database._handle, seen)  # for its errors

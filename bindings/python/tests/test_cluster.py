@@ -6,6 +6,8 @@ import queue
 import socket
 import subprocess
 import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 import kiln
 from support import Case
@@ -92,6 +94,32 @@ class Cluster(Case):
                                                           self.addresses[1]):
                 break
         self.assertEqual(event.name, "shop")
+
+    def test_shared_followers_write(self):
+        nodes = self.start(2, shared=True, election_ms=2000)
+        dbs = [node.database("shop", create=True) for node in nodes]
+        for name, writer, reader in ("Ada", *dbs), ("Bob", *reversed(dbs)):
+            with reader.read() as txn:
+                seen = txn.id
+            with writer.write() as txn:
+                txn.container("people", create=True).add({"name": name})
+                txn.define_index("by_name", "people", ["name"], unique=True)
+            reader.wait_for_commit(seen, timeout=120)
+            self.assertIn(name, self.names(reader.read(linearizable=True)))
+        for db in dbs:
+            self.assertEqual(db.sql("UPDATE people SET name = name").changes, 2)
+
+        self.leading(nodes[0], "shop", lambda: None)
+        self.leading(nodes[0], None, lambda: nodes[0].demote(2))
+        nodes[0].close()
+        self.assertRaises(kiln.TimedOutError, dbs[1].write, timeout=0.01)
+        with ThreadPoolExecutor(2) as pool:  # the close ends waits that nothing else would
+            writer = pool.submit(dbs[1].write)
+            watcher = pool.submit(dbs[1].wait_for_commit, dbs[1].read().id)
+            time.sleep(0.05)
+            dbs[1].close()
+            self.assertRaises((kiln.CanceledError, kiln.StateError), writer.result, 120)
+            self.assertRaises(kiln.StateError, watcher.result, 120)
 
     def test_a_commit_without_a_quorum_is_in_doubt(self):
         nodes = self.start(2, election_ms=1000)
