@@ -45,6 +45,8 @@ export interface IntegerOptions {
 export interface OpenOptions extends IntegerOptions {
     create?: boolean;
     exclusive?: boolean;
+    /** Other processes and workers may read and write it too. */
+    shared?: boolean;
     readOnly?: boolean;
     /** Read-only, beside the process that writes; it sees that one's last checkpoint. */
     secondary?: boolean;
@@ -167,6 +169,14 @@ export interface Database {
     backup(path: string, options?: BackupOptions): Promise<Figures>;
     /** Waits for the build of an index that was defined with `background`. */
     indexReady(name: string): Promise<void>;
+
+    /**
+     * Resolves once the database has changed since the reader whose `id` was `seen`.  The commit
+     * may come from any thread, process or replica.  The wait keeps the process alive, and needs no
+     * thread.  KILN_TIMEOUT after `timeoutMs`; KILN_STATE when the database is closed.
+     */
+    waitForCommit(seen: Integer, options?: {timeoutMs?: number; signal?: AbortSignal}):
+        Promise<void>;
 
     /** Finds the outcome of a replicated commit, on any member.  False: it never will. */
     tookEffect(token: Token, options?: {timeoutMs?: number}): Promise<boolean>;
@@ -382,6 +392,8 @@ export interface NodeOptions {
     listen: string;
     /** Found a new cluster.  Otherwise a new node waits until a cluster adds it. */
     found?: boolean;
+    /** This node also writes while it is a follower or a read replica. */
+    shared?: boolean;
     announce?: string;
     clientAddress?: string;
     timeoutMs?: number;
@@ -419,7 +431,7 @@ export interface GroupInfo {
 
 /** A member of a cluster.  It keeps the process alive until it is closed. */
 export interface ClusterNode extends EventEmitter {
-    /** This node's replica.  A writer on a follower is KILN_NOT_LEADER. */
+    /** This node's replica.  Without `shared`, a writer on a follower is KILN_NOT_LEADER. */
     database(name: string, options?: IntegerOptions & {create?: boolean; exclusive?: boolean}):
         Promise<Database>;
     importDatabase(name: string, source: Database): Promise<Database>;

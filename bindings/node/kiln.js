@@ -7,7 +7,8 @@ const {isPromise} = require('node:util').types;
 const {c, K, Memory, KilnError, scope, textAt, check, found, integer, known} =
     require('./kiln_native.js');
 const {bindThread} = require('./kiln_exit.js');
-const {Connection, commitMustBlock} = require('./kiln_connection.js');
+const {Connection, commitMustBlock, FOREVER} = require('./kiln_connection.js');
+const {waitForCommit} = require('./kiln_commit_wait.js');
 const {ClusterNode} = require('./kiln_cluster.js');
 const {runScope, runAsyncScope, enclosingTransaction, guardNesting} = require('./kiln_nesting.js');
 const {Collection} = require('./kiln_collections.js');
@@ -21,7 +22,7 @@ const {Batch, Client} = require('./kiln_client.js');
 
 const OPEN_FLAGS = {
     create: K.CREATE, exclusive: K.EXCLUSIVE, readOnly: K.OPEN_READONLY, secondary: K.SECONDARY,
-    memory: K.MEMORY,
+    memory: K.MEMORY, shared: K.SHARED,
 };
 const OPEN_NUMBERS = {
     pageBytes: 'page_bytes', cacheBytes: 'cache_bytes', lazyMs: 'lazy_ms', waitMs: 'wait_ms',
@@ -30,7 +31,6 @@ const OPEN_NUMBERS = {
 };
 const DURABILITIES = new Map([[undefined, 0], ['full', K.FULL], ['os', K.OS], ['lazy', K.LAZY]]);
 const SHAPE = ['arrays', 'microseconds'];
-const FOREVER = 0xffffffff;
 const WAIT_MS = 100; // for an index; then other long calls get their turn
 
 function durabilityOf(name) {
@@ -325,19 +325,15 @@ class Database {
         return this.#adopt(address, writes, scoped);
     }
 
-    // Rule 3.  The lock is tried here first, which spares most writers the way through the pool.
+    // Rule 3.
     async #beginWriteAsync(durability) {
         const connection = this.#connection, memory = new Memory(64), txn = memory.word();
         const options = memory.sized('kiln_txn_options', {kind: K.WRITE, durability});
         await connection.writer.take();
         try {
-            const parameters = [connection.handle(), options.address, txn.address];
-            const status = c.txn_begin_with(...parameters);
-            options.set({timeout_ms: FOREVER});
-            if (status === K.TIMEOUT)
-                await connection.offload(memory, c.txn_begin_with, ...parameters);
-            else
-                check(status);
+            const waiting = connection.beginWrite(memory, options, txn);
+            if (waiting)
+                await waiting;
         } catch (error) {
             connection.writer.give();
             throw error;
@@ -449,6 +445,11 @@ class Database {
         return this.#replica().tookEffect(token, known(options, ['timeoutMs']).timeoutMs);
     }
 
+    async waitForCommit(seen, options = {}) {
+        await waitForCommit(this.#connection, seen, known(options, ['timeoutMs', 'signal']));
+        this.#connection.handle(); // using `this` keeps the database from the garbage collector
+    }
+
     checkpoint() {
         return this.#connection.offloadLong(null, c.checkpoint);
     }
@@ -511,9 +512,15 @@ if (Symbol.dispose) {
     Database.prototype[Symbol.dispose] = Database.prototype.close;
 }
 
-const open = (path, options = {}) =>
-    new Database(new Connection(scope((memory) => openNative(memory, path, options)),
-        integersOf(options.integers)));
+function open(path, options = {}) {
+    const address = scope((memory) => openNative(memory, path, options));
+    const connection = new Connection(address, integersOf(options.integers));
+    const database = new Database(connection);
+    if (!(options.memory || options.readOnly || options.secondary))
+        connection.joinWriters(path, Boolean(options.shared));
+    return database;
+}
+
 const openMemory = (options = {}) => open('memory', {...options, memory: true});
 const openNode = (path, options) => new ClusterNode(path, options, {Database, nativeOptions});
 const version = c.version();

@@ -13,10 +13,10 @@ const SONAME = 'libkiln.so.0';
 
 // Without their KILN_ prefix.
 const constants = {
-    OK: 0, NOTFOUND: 1, EXISTS: 2, INVALID: 3, TIMEOUT: 12, TOOBIG: 13, STATE: 14, TRUNCATED: 18,
-    CONSTRAINT: 19, CONFLICT: 21, UNSUPPORTED: 17, IN_DOUBT: 23,
+    OK: 0, NOTFOUND: 1, EXISTS: 2, INVALID: 3, INUSE: 8, TIMEOUT: 12, TOOBIG: 13, STATE: 14,
+    TRUNCATED: 18, CONSTRAINT: 19, CONFLICT: 21, UNSUPPORTED: 17, IN_DOUBT: 23,
     FULL: 1, OS: 2, LAZY: 3, NODES_MAX: 256,
-    CREATE: 1, EXCLUSIVE: 2, OPEN_READONLY: 4, SECONDARY: 4096, MEMORY: 8192,
+    CREATE: 1, EXCLUSIVE: 2, OPEN_READONLY: 4, SECONDARY: 4096, MEMORY: 8192, SHARED: 65536,
     READ: 0, WRITE: 1, COLL_CREATE: 1, PUT_REPLACE: 0, PUT_INSERT: 1, ENTRIES_KEYS: 1,
     TEXT: 1, INT: 2, DOUBLE: 3, BOOL: 4, BYTES: 5, DATETIME: 6, GROUP: 7,
     FIELD_LOCAL: 1, FIELD_INFERRED: 2,
@@ -106,7 +106,7 @@ const prototypes = {
     compact: 'u32 ptr ptr ptr', stat_get: 'u32 ptr ptr', backup: 'u32 ptr ptr ptr',
     backup_info_read: 'u32 ptr ptr', index_wait: 'u32 ptr u32 u32 ptr ptr',
     txn_begin_with: 'u32 ptr ptr ptr', txn_commit: 'u32 ptr', txn_abort: 'void ptr',
-    txn_id: 'u64 ptr',
+    txn_id: 'u64 ptr', commit_wait: 'u32 ptr u64 u32 ptr',
     savepoint: 'u32 ptr', savepoint_release: 'u32 ptr', savepoint_rollback: 'u32 ptr',
     coll_open: 'u32 ptr ptr u32 ptr', coll_drop: 'u32 ptr u32', coll_clear: 'u32 ptr u32',
     coll_next: 'u32 ptr u32 ptr u64 ptr', coll_count: 'u32 ptr u32 ptr',

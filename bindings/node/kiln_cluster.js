@@ -24,6 +24,7 @@ const NUMBERS = {
 };
 const LEVELS = {[K.LOG_ERROR]: 'error', [K.LOG_WARNING]: 'warning', [K.LOG_INFO]: 'info'};
 const TIMEOUT_MS = 30000;
+const LOCK_WAIT_MS = 2000; // then a writer checks for a close, and waits again
 const POLL_MS = 20; // the longest pause between two checks for an event or a result
 
 // Repeats a call that returns KILN_TIMEOUT instead of waiting, so that no pool thread is occupied.
@@ -60,6 +61,25 @@ class ReplicaConnection extends Connection {
     prepareClose() {
         this.node.replicas.delete(this);
         return super.prepareClose();
+    }
+
+    // On a shared node even a free lock costs a round trip to the leader, and there may be none.
+    beginWrite(memory, options, txn) {
+        return this.node.shared ? this.#borrowLock(memory, options, txn)
+            : super.beginWrite(memory, options, txn);
+    }
+
+    async #borrowLock(memory, options, txn) {
+        options.set({timeout_ms: LOCK_WAIT_MS});
+        for (;;) {
+            try {
+                return await this.offload(memory, c.txn_begin_with, this.handle(), options.address,
+                    txn.address);
+            } catch (error) {
+                if (error.status !== K.TIMEOUT || this.closers !== 0)
+                    throw error;
+            }
+        }
     }
 
     commit(address, offload, session) {
@@ -109,6 +129,7 @@ class ReplicaConnection extends Connection {
 
 class NodeConnection extends Connection {
     replicas = new Set();
+    shared = false; // its replicas write as followers too
 
     lastError() {
         return c.node_error(this.handle());
@@ -132,8 +153,9 @@ class NodeConnection extends Connection {
 
 // Opens the node, with its messages and events going to a new kiln_inbox.
 function openNative(memory, path, options, nativeOptions) {
-    known(options, [...Object.keys(TEXTS), ...Object.keys(NUMBERS), 'found', 'database']);
+    known(options, [...Object.keys(TEXTS), ...Object.keys(NUMBERS), 'found', 'shared', 'database']);
     const database = nativeOptions(memory, options.database ?? {}), out = memory.word();
+    database.set({flags: database.get('flags') | (options.shared ? K.SHARED : 0)});
     const native = memory.sized('kiln_node_options', {
         flags: options.found ? K.NODE_FOUND : 0, database: database.address, log_level: K.LOG_INFO,
     });
@@ -153,7 +175,7 @@ function openNative(memory, path, options, nativeOptions) {
         c.inbox_free(inbox);
         throw error;
     }
-    return {address: out.read('ptr'), inbox};
+    return {address: out.read('ptr'), inbox, shared: (database.get('flags') & K.SHARED) !== 0};
 }
 
 class ClusterNode extends EventEmitter {
@@ -169,9 +191,10 @@ class ClusterNode extends EventEmitter {
             throw new KilnError(K.UNSUPPORTED, 'a node can only be opened on the main thread');
         declareCluster();
         bindThread();
-        const {address, inbox} =
+        const {address, inbox, shared} =
             scope((memory) => openNative(memory, path, options, nativeOptions));
         this.#connection = new NodeConnection(address, integersOf(options.database?.integers));
+        this.#connection.shared = shared;
         this.#Database = Database;
         this.#inbox = inbox;
         this.#timer = setInterval(() => this.#deliver(), POLL_MS);

@@ -3,17 +3,25 @@
 // in README.md.
 'use strict';
 
+const {statSync} = require('node:fs');
 const {setTimeout: pause} = require('node:timers/promises');
 const {isMainThread} = require('node:worker_threads');
-const {c, K, KilnError, check, errorOf} = require('./kiln_native.js');
+const {c, K, KilnError, check, unless, errorOf} = require('./kiln_native.js');
 const {startCall, onThreadExit} = require('./kiln_exit.js');
+
+const FOREVER = 0xffffffff;
+const EXIT_PATIENCE_MS = 1000; // for a writer that waits for the lock in the pool
 
 // A semaphore that serves its waiters in order.
 class Turn {
     #waiting = [];
 
     constructor(free) {
-        this.free = free;
+        this.free = this.size = free;
+    }
+
+    get taken() {
+        return this.size - this.free;
     }
 
     take() {
@@ -35,12 +43,17 @@ class Turn {
 const {UV_THREADPOOL_SIZE = '4'} = process.env;
 const POOL_THREADS = Math.max(1, parseInt(UV_THREADPOOL_SIZE, 10) || 1);
 const longWork = new Turn(Math.max(1, POOL_THREADS >> 1));
+// A quarter at most wait for another process, which may be waiting for a commit in this pool.
+const lockWaits = new Turn(Math.max(1, POOL_THREADS >> 2));
 
 // The native side of a database (rule 1).
 class Connection {
     static open = new Set();
     static #jobs = new Set(); // keeps the memory of calls in the pool from the garbage collector
     #address;
+    #directory; // its device and inode
+    #isShared = false;
+    #beginning; // the word that receives the kiln_txn of a writer that waits in the pool
     sessions = new Set();
     pending = new Set(); // promises of asynchronous work
     inPool = 0; // calls that other threads are making
@@ -49,6 +62,7 @@ class Connection {
     sqlRuns = new Set(); // statements of sqlAsync
     closers = 0; // calls of closeAsync that wait
     clients = new Set(); // the Links of attached clients
+    commitWatches = new Map(); // kiln_commit_wait.js
     finishWriter; // set while sqlAsync writes (rule 6)
     hasStatements = false; // the program has called `prepare`
 
@@ -63,6 +77,45 @@ class Connection {
         if (this.#address === 0)
             throw new KilnError(K.STATE, 'the database is closed');
         return this.#address;
+    }
+
+    // Shared opens of one directory have one writer lock, so this thread gives them one Turn.
+    joinWriters(path, isShared) {
+        const {dev, ino} = statSync(path, {bigint: true}), directory = `${dev} ${ino}`;
+        const other = [...Connection.open].find((each) => each.#directory === directory);
+        this.#directory = directory;
+        this.#isShared = isShared;
+        this.writer = other?.writer ?? this.writer;
+    }
+
+    // Takes the writer lock, and puts the kiln_txn in the word `txn`.  Returns nothing if the lock
+    // was free, which spares most writers the way through the pool.  Otherwise returns a promise.
+    beginWrite(memory, options, txn) {
+        return this.#tryLock(options, txn) ? undefined : this.#awaitLock(memory, options, txn);
+    }
+
+    #tryLock(options, txn) {
+        return unless(K.TIMEOUT, c.txn_begin_with(this.handle(), options.address, txn.address));
+    }
+
+    // Rule 4.  Only the main thread uses libuv's pool for this call.
+    async #awaitLock(memory, options, txn) {
+        const turn = this.#isShared && isMainThread ? lockWaits : undefined;
+        while (turn?.free === 0) {
+            await pause(1);
+            if (turn.free === 0 && this.#tryLock(options, txn))
+                return;
+        }
+        turn?.take();
+        this.#beginning = txn;
+        try {
+            options.set({timeout_ms: FOREVER});
+            await this.offload(memory, c.txn_begin_with, this.handle(), options.address,
+                txn.address);
+        } finally {
+            this.#beginning = undefined;
+            turn?.give();
+        }
     }
 
     // The database does not close before this promise is settled.
@@ -105,6 +158,8 @@ class Connection {
     // Releases what depends on the handle, and returns the function that closes it.
     prepareClose() {
         this.abortAll();
+        for (const watch of this.commitWatches.values())
+            watch.wake();
         for (const link of this.clients)
             link.release();
         for (const session of this.sqlSessions.splice(0))
@@ -200,13 +255,26 @@ class Connection {
             run.interrupt();
     }
 
+    // The event loop has stopped, so a writer that gets the lock in the pool would keep it, and
+    // block a checkpoint for ever.  False if it still waits, as it may for another process.
+    #abortBeginning() {
+        const sleeper = new Int32Array(new SharedArrayBuffer(4));
+        for (let ms = 0; this.#beginning.read('ptr') === 0; ms++) {
+            if (ms === EXIT_PATIENCE_MS)
+                return false;
+            Atomics.wait(sleeper, 0, 0, 1);
+        }
+        c.txn_abort(this.#beginning.read('ptr'));
+        return true;
+    }
+
     // A call in the pool keeps its database open (rule 5), so a checkpoint saves the lazy commits.
     closeAtExit() {
         this.stopWork();
         if (this.inPool === 0 && this.sqlRuns.size === 0) {
             this.pending.clear();
             this.closeUnasked();
-        } else {
+        } else if (this.#beginning === undefined || this.#abortBeginning()) {
             c.checkpoint(this.handle());
         }
     }
@@ -226,7 +294,7 @@ onThreadExit(() => {
         connection.closeAtExit();
 });
 
-// Rule 4: with one thread in the pool, a long call there may be waiting for this commit.
-const commitMustBlock = () => POOL_THREADS === 1 && longWork.free === 0;
+// Rule 4: every thread of a small pool may be waiting for this commit.
+const commitMustBlock = () => longWork.taken + lockWaits.taken >= POOL_THREADS;
 
-module.exports = {Connection, commitMustBlock};
+module.exports = {Connection, commitMustBlock, FOREVER};

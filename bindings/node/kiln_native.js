@@ -306,7 +306,7 @@ const scope = (work) => scratch.scope(work);
 
 class KilnError extends Error {
     constructor(status, text = c.status_text(status), errno = 0) {
-        super(text);
+        super(status === K.INUSE ? text.replace('with KILN_SHARED', 'with {shared: true}') : text);
         this.status = status;
         this.code = `KILN_${c.status_name(status)}`;
         this.errno = errno;

@@ -53,8 +53,8 @@ async function runAsyncScope(scope, work) {
 
 // start(verify) begins a writeAsync, and calls verify() once it has the writer lock.
 function guardNesting(connection, start) {
-    const outer = enclosing()
-        .find((each) => each.queued && each.connection === connection && each.txn.isOpen);
+    const outer = enclosing().find((each) =>
+        each.queued && each.connection.writer === connection.writer && each.txn.isOpen);
     if (outer === undefined)
         return start(() => {});
 

@@ -22,10 +22,10 @@ async function freeAddresses(count) {
     return addresses;
 }
 
-async function cluster(context, count, electionMs = 2000) {
+async function cluster(context, count, electionMs = 2000, shared = false) {
     const folder = mkdtempSync(join(tmpdir(), 'kiln-')), addresses = await freeAddresses(count);
     const start = (i, found = false) => kiln.openNode(join(folder, `node${i}`),
-        {listen: addresses[i], found, timeoutMs, electionMs}).on('log', () => {});
+        {listen: addresses[i], found, timeoutMs, electionMs, shared}).on('log', () => {});
     const nodes = addresses.map((_, i) => start(i, i === 0));
     context.after(async () => {
         for (const node of nodes)
@@ -52,6 +52,32 @@ test('a read replica changes its role', async (context) => {
     assert.equal(await first.addReadReplica(addresses[1]), 2);
     await first.promote(2);
     assert.deepEqual(roles(), [[true, false], [true, false]]);
+});
+
+test('shared followers write, and wait for commits', async (context) => {
+    const {nodes} = await cluster(context, 3, 2000, true);
+    const dbs = [await nodes[0].database('shop', {create: true})];
+    dbs.push(await nodes[1].database('shop'), await nodes[2].database('shop'));
+    const count = (db) => db.readAsync((txn) => names(txn).length, {linearizable: true});
+    dbs[1].write(addPerson('Ada'));
+    assert.equal(await count(dbs[2]), 1);
+    const waits = dbs.map((db) => db.waitForCommit(db.read((txn) => txn.id), {timeoutMs}));
+    await Promise.all([...dbs, ...dbs].map((db) => db.writeAsync(addPerson('Bob'))));
+    await Promise.all(waits);
+    await dbs[2].sqlAsync('INSERT INTO people(name) VALUES (?)', ['Cleo']);
+    assert.deepEqual(await Promise.all(dbs.map(count)), [8, 8, 8]);
+});
+
+test('a close ends the wait of a writer that has no leader', async (context) => {
+    const {nodes} = await cluster(context, 2, 2000, true);
+    await nodes[0].database('shop', {create: true});
+    const db = await nodes[1].database('shop');
+    await nodes[0].lead('shop', {timeoutMs});
+    await nodes[0].demote(2);
+    await nodes[0].close();
+    const refused = assert.rejects(db.writeAsync(addPerson('Ada')), {code: 'KILN_TIMEOUT'});
+    await nodes[1].close();
+    await refused;
 });
 
 test('replicas follow and take over', async (context) => {

@@ -60,6 +60,7 @@ cases node_cluster.js
 cases node_client.js
 cases node_targets.js
 cases node_attached.js
+cases node_sharing.js
 one_case node "$here/node_model.js"
 
 # shellcheck disable=SC2016 # Markdown's backquotes
@@ -71,7 +72,7 @@ one_case "$tools/node_modules/.bin/tsc" --strict --noEmit --target es2022 --modu
 # The examples, except the one that needs a second machine.
 examples_run() {
     { sed 's/^import kiln/const kiln/; /^main();/d' readme.ts &&
-        echo 'main().then(query).then(prepared).then(() => orders());'; } >readme.js &&
+        echo 'main().then(query).then(prepared).then(watch).then(() => orders());'; } >readme.js &&
         node readme.js >readme.txt && grep -qxF '[{"visits":2}]' readme.txt && grep -qx 'tea 1' readme.txt
 }
 one_case examples_run
