@@ -70,9 +70,9 @@ test('a database closes before its client', async () => {
     kiln.open(pathOf('early')).close();
 });
 
-test('a directory is opened by the first call, and released by the close', async () => {
+test('a client shares an open directory, and releases it at its close', async () => {
     const db = table('shared'), client = kiln.connect(pathOf('shared'), {...PATIENT, threads: 1});
-    await assert.rejects(client.count('t'), {code: 'KILN_INUSE'});
+    assert.equal(await client.count('t'), 0);
     db.close();
     assert.equal(await client.count('t'), 0);
     await client.sql(PAGES).next();

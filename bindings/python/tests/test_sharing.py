@@ -108,7 +108,7 @@ class AsOwner(Case):
         self.assertRaisesRegex(kiln.InUseError, "with shared=True", kiln.open, "db")
 
     def test_names_follow_the_other_process(self):
-        client = self.enterContext(kiln.connect(self.db))  # a second one
+        client = self.enterContext(kiln.connect("db"))
         attached = self.enterContext(kiln.connect(self.db))
         with self.db.write() as txn:
             txn.container("t", create=True).add({"a": 1, "b": "x"})

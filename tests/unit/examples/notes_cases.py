@@ -159,6 +159,11 @@ class Directory(Case):
         self.check_the_interface(server, server)
         self.clients([server], "calm", 20)
 
+        kiln("sql", "notes.db", "INSERT INTO notes(text) VALUES ('note from the shell')")
+        self.assertEqual(list(server.notes("shell").values()), ["note from the shell"])
+        counted = kiln("sql", "notes.db", "SELECT count(*) AS n FROM notes")
+        self.assertEqual(json.loads(counted), {"n": 121})
+
         def kill_the_owner():
             owner, = until(lambda: list(filter(is_the_owner, set(server.workers))),
                            "an owner")
