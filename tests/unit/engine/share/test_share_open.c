@@ -321,7 +321,7 @@ forked_workers_create_one_database(void)
     case_begin();
     for (uint64_t round = 0; round < test_rounds(5); round++) {
         workers_run(worker_body);
-        files_check(1, WORKERS * INCREMENTS);
+        files_check(1, (uint64_t)WORKERS * INCREMENTS);
         MUST(kiln_remove(path, NULL));
     }
 }

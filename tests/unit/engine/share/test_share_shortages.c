@@ -19,7 +19,7 @@ full_disk_body(void)
     while (status == KILN_OK && ++count < VALUES_MAX)
         status = store_try(guest, count, count, VALUE_BYTES, KILN_FULL);
     GIVES(status, KILN_NOSPACE);
-    GIVES(store_try(guest, count, count, 8 * LARGE_BYTES, KILN_FULL), KILN_NOSPACE);
+    GIVES(store_try(guest, count, count, (size_t)8 * LARGE_BYTES, KILN_FULL), KILN_NOSPACE);
     INSIST(count > 20 && load(guest, count) == 0 && load(owner, count) == 0);
     INSIST(!file_exists(SPOOL_FILE));
     for (uint64_t i = 1; i < count; i++)
