@@ -117,7 +117,7 @@ void guest_views_free(struct guest *guest);
 
 /* ---- view.c ---- */
 
-/* Open view->db at the last commit that the log file has. */
+/* Open view->db at the last commit that the log file has; the first view may be a little behind. */
 ftk_status view_open(struct view *view, uint64_t births);
 void view_close(struct view *view);
 /* As guest_advance.  errors: also FTK_CONFLICT (the view cannot follow, and must be replaced). */

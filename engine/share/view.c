@@ -7,7 +7,10 @@
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 
-enum { SKIP_BYTES = 8 << 20 }; /* of log that a newer checkpoint saves: then a new view is faster */
+enum {
+    SKIP_BYTES = 8 << 20, /* of log that a newer checkpoint saves: then a new view is faster */
+    RECENT = 1024,        /* a guest's first view leaves so many commits to its first reader */
+};
 
 static ftk_status
 stale(void)
@@ -45,9 +48,22 @@ out:
     return rc;
 }
 
+/* Go back from a commit and its LSN over recent commits, but not to before `start`. */
+static void
+recent_leave(const struct ring *ring, uint64_t start, uint64_t *sequence, uint64_t *lsn)
+{
+    uint64_t earlier;
+
+    for (unsigned i = 0; i < RECENT && ring_lsn(ring, *sequence - 1, &earlier) && earlier >= start;
+         i++) {
+        --*sequence;
+        *lsn = earlier;
+    }
+}
+
 /* The checkpoint may be ahead of `written`, because it does not update the ring. */
 static ftk_status
-open_attached(struct view *view, const struct overlay_options *options)
+open_attached(struct view *view, const struct overlay_options *options, bool defers)
 {
     struct ring *ring = &view->guest->ring;
     uint64_t checkpoint = atomic_load(&ring->shared->checkpoint);
@@ -64,6 +80,8 @@ open_attached(struct view *view, const struct overlay_options *options)
     if (!ring_lsn(ring, written, &lsn))
         return stale();
     view->replayed_bytes = lsn > start ? lsn - start : 0;
+    if (defers && lsn > start)
+        recent_leave(ring, start, &sequence, &lsn);
     rc = overlay_replay(view->db, start, lsn);
     if (rc != FTK_OK && atomic_load(&ring->shared->checkpoint) != checkpoint)
         return stale();
@@ -77,7 +95,7 @@ view_open(struct view *view, uint64_t births)
 {
     struct overlay_options options = {
         .handle = view->guest->handle, .sink = &view->sink, .births = births};
-    ftk_status rc = atomic_load(&view->guest->attached) ? open_attached(view, &options)
+    ftk_status rc = atomic_load(&view->guest->attached) ? open_attached(view, &options, births == 0)
                                                         : open_alone(view, &options);
 
     view->built_ns = ftk_clock_ns();
