@@ -9,7 +9,7 @@
 
 /*
  * Map the first `bytes` of `file`, which has this name in `dir`.  The mapping uses its own open of
- * the file.  Otherwise a forked child's copy would keep the marks of `file` after this process died.
+ * the file.  Otherwise a forked child's copy would keep the marks of `file` after its parent died.
  * errors: FTK_NOTFOUND (the name now stands for another file), FTK_NOMEM, and those of an open.
  */
 ftk_status ftk_shared_map(const struct ftk_dir *dir, const char *name, const struct ftk_file *file,

@@ -25,7 +25,7 @@ txn_begin_deferred(kiln_db *view, kiln_durability durability, kiln_txn **txn_out
     txn->writer.durability =
         durability == KILN_DURABILITY_DEFAULT ? view->options.durability : durability;
     *txn_out = txn;
-    return FTK_OK;
+    catalog = NULL;
 out:
     if (catalog != NULL)
         txn_abort(catalog);

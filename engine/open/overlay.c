@@ -38,7 +38,7 @@ files_open(kiln_db *db)
     ftk_file_hint(db->data_cached, FTK_HINT_RANDOM, 0, 0);
     if (!ftk_identity_same(&db->data->identity, wanted) ||
         !ftk_identity_same(&db->data_cached->identity, wanted))
-        rc = FTK_NOTFOUND;
+        rc = db_replaced(db);
 out:
     return rc == FTK_NOTFOUND ? db_replaced(db) : rc;
 }

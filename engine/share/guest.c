@@ -13,7 +13,7 @@
 enum {
     LONG_LOG_BYTES = 16 << 10, /* an open that has replayed more asks for a checkpoint */
     OLD_VIEWS_MAX = 8,         /* that long readers keep open; each has threads and files */
-    /* A new view refills its cache at about 1 ns a byte, which should take a twentieth of the time. */
+    /* A new view refills its cache at about 1 ns a byte.  That may take a twentieth of the time. */
     VIEW_NS_PER_BYTE = 20,
 };
 #define KEEPER_NS (250 * RING_MS)
@@ -82,17 +82,20 @@ checkpoint_follow(struct guest *guest)
 {
     const bool used = atomic_exchange(&guest->used, false);
     struct view *view = atomic_load(&guest->current);
+    bool drops;
 
     if (view == NULL)
         return;
-    if (atomic_load(&guest->owner) != NULL || (!used && !atomic_load(&guest->attached) &&
-                                               guest_view_is_outdated(guest, view))) {
+    if (atomic_load(&guest->owner) != NULL)
+        drops = true;
+    else if (!atomic_load(&guest->attached))
+        drops = !used && guest_view_is_outdated(guest, view);
+    else if (atomic_load(&guest->ring.shared->checkpoint) <= view->db->events.checkpoint_id)
+        drops = false;
+    else
+        drops = !used || (is_worth_replacing(view) && guest_view_replace(guest, true) != FTK_OK);
+    if (drops)
         atomic_store(&guest->current, NULL);
-    } else if (atomic_load(&guest->attached) && atomic_load(&guest->ring.shared->checkpoint) >
-                                                    atomic_load(&view->db->events.checkpoint_id)) {
-        if (!used || (is_worth_replacing(view) && guest_view_replace(guest, true) != FTK_OK))
-            atomic_store(&guest->current, NULL);
-    }
 }
 
 /* The mutex is held.  Without tasks a guest takes over only when it writes. */

@@ -58,15 +58,17 @@ guest_view_replace(struct guest *guest, bool unlocks)
     log_hold(guest, true);
     if (unlocks)
         ftk_mutex_unlock(&guest->mutex);
-    rc = FTK_CONFLICT;
-    for (unsigned i = 0; i < BUILDS_MAX && rc == FTK_CONFLICT; i++)
+    rc = view_open(view, births);
+    for (unsigned i = 1; i < BUILDS_MAX && rc == FTK_CONFLICT; i++)
         rc = view_open(view, births);
     if (unlocks)
         ftk_mutex_lock(&guest->mutex);
     log_hold(guest, false);
     if (rc != FTK_OK) {
         view->taken = false;
-        return rc == FTK_CONFLICT ? FTK_TIMEOUT : rc;
+        if (rc == FTK_CONFLICT)
+            rc = FTK_FAIL(FTK_TIMEOUT, "the database changes faster than this process can follow");
+        return rc;
     }
     if (guest->births != births) {
         view_close(view); /* another thread has built one meanwhile, with the same ids */
@@ -117,9 +119,9 @@ guest_views_free(struct guest *guest)
 ftk_status
 guest_advance(struct guest *guest, uint64_t target, bool writes, uint64_t *awaited_out)
 {
-    ftk_status rc = FTK_CONFLICT;
+    ftk_status rc = FTK_OK;
 
-    for (unsigned i = 0; i < BUILDS_MAX && rc == FTK_CONFLICT; i++) {
+    for (unsigned i = 0; i == 0 || (i < BUILDS_MAX && rc == FTK_CONFLICT); i++) {
         if (atomic_load(&guest->current) == NULL) {
             (void)guest_views_reap(guest);
             FTK_TRY(guest_view_replace(guest, false));
@@ -206,6 +208,12 @@ reader_catch_up(struct guest *guest)
     return rc;
 }
 
+static bool
+has_all_published(const struct view *view)
+{
+    return atomic_load(&view->guest->ring.shared->published) <= db_published_sequence(view->db);
+}
+
 /* The usual case takes no lock: the view has the commit that the ring calls published. */
 ftk_status
 guest_enter(kiln_db *handle, bool nowait, kiln_db **db_out)
@@ -221,9 +229,7 @@ guest_enter(kiln_db *handle, bool nowait, kiln_db **db_out)
         atomic_store_explicit(&guest->used, true, memory_order_relaxed);
     if (FTK_LIKELY(view != NULL && atomic_load(&guest->attached))) {
         atomic_fetch_add(&view->users, 1);
-        if (FTK_LIKELY(atomic_load(&guest->current) == view &&
-                       atomic_load(&guest->ring.shared->published) <=
-                           db_published_sequence(view->db))) {
+        if (FTK_LIKELY(atomic_load(&guest->current) == view && has_all_published(view))) {
             *db_out = view->db;
             return FTK_OK;
         }

@@ -159,7 +159,7 @@ guest_begin_write(kiln_db *handle, kiln_durability durability, uint32_t timeout_
         if (rc != FTK_OK)
             ring_unlock(&guest->ring);
         if (rc != FTK_WOULDBLOCK)
-            return rc;
+            goto out;
     }
     rc = txn_begin(atomic_load(&guest->owner), KILN_WRITE, durability, ms_left(since_ns, timeout_ms),
                    txn_out);
@@ -253,6 +253,12 @@ commit_flags(kiln_txn *txn)
 }
 
 static ftk_status
+head_damaged(void)
+{
+    return FTK_ANSWER(FTK_CONFLICT, "nothing was committed: " RING_FILE " was damaged");
+}
+
+static ftk_status
 commit_append(kiln_txn *txn, uint64_t generation)
 {
     struct view *view = view_of(txn->db);
@@ -270,13 +276,13 @@ commit_append(kiln_txn *txn, uint64_t generation)
     while (atomic_load(&guest->ring.shared->head) + 1 == commit.sequence &&
            !ring_has_room(&guest->ring, commit.sequence, commit.ops.size)) {
         if (atomic_load(&guest->ring.shared->written) >= commit.sequence)
-            return FTK_ANSWER(FTK_CONFLICT, "nothing was committed: " RING_FILE " was damaged");
+            FTK_TRY(head_damaged());
         ring_call_owner(&guest->ring);
         FTK_TRY(guest_owner_ensure(guest));
         ftk_clock_sleep_ns(RING_MS / 10);
     }
     if (atomic_load(&guest->ring.shared->head) + 1 != commit.sequence)
-        return FTK_ANSWER(FTK_CONFLICT, "nothing was committed: " RING_FILE " was damaged");
+        FTK_TRY(head_damaged());
     commit.flags |= commit_flags(txn);
     ring_append(&guest->ring, &commit);
     spool_close(&view->spool);
@@ -303,7 +309,7 @@ sink_prepare(kiln_txn *txn, bool logged, struct db_commit **commit_out)
         FTK_TRY(commit_append(txn, commit->generation));
     commit->sequence = txn->snapshot.sequence;
     *commit_out = (struct db_commit *)commit;
-    return FTK_OK;
+    commit = NULL;
 out:
     if (commit != NULL)
         ftk_free(commit->pending);

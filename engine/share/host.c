@@ -144,7 +144,7 @@ commit_match(struct host *host, uint64_t lsn_before, uint64_t lsn_end)
 
     do {
         if (host->resume >= atomic_load(&host->ring.shared->head))
-            return FTK_NOTFOUND;
+            return FTK_ANSWER(FTK_NOTFOUND, "the log has more commits than " RING_FILE);
         rc = ring_read(&host->ring, ++host->resume, &host->ops, &commit);
         if (rc != FTK_OK)
             return rc;

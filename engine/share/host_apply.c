@@ -103,7 +103,7 @@ commit_apply(struct host *host, const struct ring_commit *commit)
     rc = ops_apply(host, txn, commit);
     if (rc != FTK_OK) {
         txn_abort(txn);
-        return rc;
+        goto out;
     }
     db->upkeep = (commit->flags & RING_UPKEEP) != 0;
     db->worker.job_stale = true; /* the job has not seen these changes */
@@ -178,6 +178,8 @@ commit_examine(struct host *host, struct ring_commit *commit_out, bool *applies_
         return generation_end(host, FTK_ANSWER(FTK_CORRUPT, RING_FILE " is damaged"));
     }
     rc = ring_read(&host->ring, applied + 1, &host->ops, commit_out);
+    if (rc == FTK_NOTFOUND)
+        rc = FTK_ANSWER(FTK_CORRUPT, "a commit in " RING_FILE " fails its checksum");
     if (rc == FTK_OK && commit_out->generation < host->generation)
         return commit_skip(host, applied + 1);
     if (rc == FTK_OK && commit_out->generation > host->generation)
@@ -185,7 +187,7 @@ commit_examine(struct host *host, struct ring_commit *commit_out, bool *applies_
     if (rc == FTK_OK && host->replay == NULL)
         rc = recovery_stream_open(host->db, &host->replay);
     *applies_out = rc == FTK_OK;
-    return rc == FTK_OK ? rc : commit_reject(host, rc == FTK_NOTFOUND ? FTK_CORRUPT : rc);
+    return rc == FTK_OK ? rc : commit_reject(host, rc);
 }
 
 static ftk_status
@@ -204,7 +206,7 @@ commit_take(struct host *host, const _Atomic bool *ending)
     if (applies) {
         rc = commit_apply(host, &commit);
         if (rc == FTK_OK)
-            return rc;
+            goto out;
         ftk_error_copy(&cause, rc);
         (void)db_writer_lock_background(db, &never); /* only a merge can be in the way */
         ftk_error_set(&cause);

@@ -75,6 +75,11 @@ void ring_fail(struct ring *ring, const struct ftk_error *error);
 void ring_reason(const struct ring *ring, char text_out[FTK_ERROR_TEXT_MAX]);
 /* The first rejected sequence of an ended generation; 0 if that has been forgotten. */
 uint64_t ring_first_rejected(const struct ring *ring, uint64_t generation);
+static inline ftk_status
+ring_pending(void)
+{
+    return FTK_ANSWER(FTK_WOULDBLOCK, "the commit is not published yet");
+}
 /* FTK_OK: the commit is published.  FTK_WOULDBLOCK: not yet.  FTK_IN_DOUBT and FTK_FAILED: its
  * outcome cannot be known.  Any other error: it was rejected. */
 ftk_status ring_outcome(const struct ring *ring, uint64_t generation, uint64_t sequence);

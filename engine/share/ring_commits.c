@@ -224,7 +224,7 @@ ring_outcome(const struct ring *ring, uint64_t generation, uint64_t sequence)
     if (published > atomic_load(&ring->shared->head)) /* also if it is retired */
         return ring_broken(ring);
     if (atomic_load(&ring->shared->generation) == generation)
-        return published >= sequence ? FTK_OK : FTK_WOULDBLOCK;
+        return published >= sequence ? FTK_OK : ring_pending();
     first = ring_first_rejected(ring, generation);
     if (first == 0)
         return FTK_FAIL(FTK_IN_DOUBT,

@@ -38,15 +38,15 @@ label_check(const struct ring *ring, const kiln_db *db)
     if (size >= sizeof(label))
         FTK_TRY(ftk_file_read(ring->file, &label, sizeof(label), 0));
     if (memcmp(label.magic, own.magic, sizeof(own.magic)) != 0 || label.data_inode != own.data_inode)
-        return FTK_FAIL(FTK_NOTFOUND, "%s does not belong to this database", ring->file->path);
-    if (memcmp(&label, &own, sizeof(own)) != 0)
-        return FTK_FAIL(FTK_VERSION,
+        rc = FTK_FAIL(FTK_NOTFOUND, "%s does not belong to this database", ring->file->path);
+    else if (memcmp(&label, &own, sizeof(own)) != 0)
+        rc = FTK_FAIL(FTK_VERSION,
                         "%.100s is shared by kiln %u.%u.%u (layout %u), but this is kiln %u.%u.%u "
                         "(layout %u): all its processes must use one release",
                         db->path, label.release[0], label.release[1], label.release[2],
                         label.layout, own.release[0], own.release[1], own.release[2], own.layout);
-    if (size < sizeof(struct ring_shared))
-        return FTK_FAIL(FTK_NOTFOUND, "%s is truncated", ring->file->path);
+    else if (size < sizeof(struct ring_shared))
+        rc = FTK_FAIL(FTK_NOTFOUND, "%s is truncated", ring->file->path);
 out:
     return rc;
 }
@@ -150,12 +150,12 @@ ring_inherit(struct ring *ring, kiln_db *db)
     if (rc == FTK_OK)
         rc = label_check(ring, db);
     if (rc == FTK_VERSION && !others_are_attached(ring))
-        rc = FTK_NOTFOUND;
+        rc = FTK_ANSWER(FTK_NOTFOUND, "no other process uses " RING_FILE);
     if (rc == FTK_OK)
         rc = file_map(ring, db);
     if (rc == FTK_OK &&
         (!ring_has_others(ring) || atomic_load(&ring->shared->published) == RING_RETIRED))
-        rc = FTK_NOTFOUND;
+        rc = FTK_ANSWER(FTK_NOTFOUND, "no other process uses " RING_FILE);
     if (rc == FTK_NOTFOUND && guests_are_stranded(db)) /* they would miss this owner's commits */
         rc = ring_broken(ring);
     if (rc == FTK_NOTFOUND && ring->file != NULL)

@@ -43,7 +43,7 @@ enum ring_flags {
 
 /* One commit, at its sequence modulo RING_ENTRIES. */
 struct ring_entry {
-    _Alignas(64) _Atomic uint64_t checksum; /* of the sequence, the next four fields and the bytes */
+    _Alignas(64) _Atomic uint64_t checksum; /* of the sequence, generation, flags and bytes */
     _Atomic uint64_t generation;
     _Atomic uint64_t offset; /* of its operations, modulo RING_BYTES; they do not wrap */
     _Atomic uint32_t size;

@@ -45,14 +45,15 @@ out:
 ftk_status
 spool_open(struct spool *spool, const kiln_db *db, struct ftk_span label)
 {
-    ftk_status rc = FTK_NOTFOUND;
+    const bool labeled = label.size == sizeof(spool->label); /* an owner's own commit is not */
+    ftk_status rc = FTK_OK;
 
     *spool = (struct spool){0};
-    if (label.size == sizeof(spool->label)) { /* an owner's own commit has no label */
+    if (labeled) {
         memcpy(&spool->label, label.bytes, label.size);
         rc = ftk_file_open_in(db->dir, SPOOL_FILE, FTK_OPEN_READ_ONLY, &spool->file);
     }
-    if (rc == FTK_NOTFOUND)
+    if (!labeled || rc == FTK_NOTFOUND)
         return FTK_ANSWER(FTK_CONFLICT, "the process that was logging it has died");
     return rc == FTK_OK && spool->label.bytes == 0 ? damaged() : rc;
 }
@@ -66,14 +67,14 @@ spool_next(struct spool *spool, struct ftk_buffer *buffer)
 
     FTK_TRY(ftk_file_read(spool->file, &head, sizeof(head), offset));
     if (head.size > RING_COMMIT_BYTES_MAX)
-        return damaged();
+        FTK_TRY(damaged());
     ftk_buffer_clear(buffer);
     if (ftk_buffer_reserve(buffer, head.size + 1) == NULL)
-        return ftk_buffer_status(buffer);
+        FTK_TRY(ftk_buffer_status(buffer));
     if (head.size > 0)
         FTK_TRY(ftk_file_read(spool->file, buffer->bytes, head.size, offset + sizeof(head)));
     if (head.checksum != ftk_checksum(buffer->bytes, head.size, spool->label.seed + offset))
-        return damaged();
+        FTK_TRY(damaged());
     buffer->size = head.size;
     spool->offset += sizeof(head) + head.size;
 out:

@@ -179,6 +179,12 @@ generation_follow(struct view *view)
 
 /* ---- the ring ---- */
 
+static ftk_status
+only_in_log(void)
+{
+    return FTK_ANSWER(FTK_NOTFOUND, "the commit is not in " RING_FILE);
+}
+
 /* errors: FTK_NOTFOUND (only the log can have it), FTK_CONFLICT, FTK_NOMEM. */
 static ftk_status
 commit_read(struct view *view, uint64_t sequence, struct ring_commit *commit_out)
@@ -195,11 +201,11 @@ commit_read(struct view *view, uint64_t sequence, struct ring_commit *commit_out
         const uint64_t first = ring_first_rejected(ring, commit_out->generation);
 
         if (first == 0)
-            return FTK_NOTFOUND;
+            return only_in_log();
         if (sequence >= first)
             *commit_out = (struct ring_commit){.flags = RING_UPKEEP};
     }
-    return commit_out->flags & RING_LARGE ? FTK_NOTFOUND : FTK_OK;
+    return commit_out->flags & RING_LARGE ? only_in_log() : FTK_OK;
 }
 
 /*
@@ -228,8 +234,9 @@ ring_apply(struct view *view, struct ring_commit commit, uint64_t end, bool publ
     FTK_TRY(recovery_stream_flush(view->replay));
     db->upkeep = upkeep;
     txn->snapshot.sequence = sequence;
-    return txn_commit(txn);
 out:
+    if (rc == FTK_OK)
+        return txn_commit(txn);
     if (view->replay != NULL)
         recovery_stream_forget(view->replay);
     txn_abort(txn);
@@ -282,7 +289,7 @@ log_apply(struct view *view)
         ring_is_large(ring, applied + 1))
         written = applied + 1;
     if (written <= applied)
-        return FTK_WOULDBLOCK;
+        return ring_pending();
     view_publish(view);
     if (atomic_load(&ring->shared->generation) != atomic_load(&view->generation) ||
         !ring_lsn(ring, written, &end) || !position_find(view, applied, &start) ||
@@ -313,7 +320,7 @@ step(struct view *view, uint64_t end, uint64_t published, uint64_t *awaited_out)
         if (rc != FTK_CORRUPT)
             return rc;
         *awaited_out = end; /* the owner rejects a malformed commit */
-        return end <= published ? stale() : FTK_WOULDBLOCK;
+        return end <= published ? stale() : ring_pending();
     }
     if (rc == FTK_NOTFOUND)
         rc = log_apply(view);
@@ -341,7 +348,8 @@ view_advance(struct view *view, uint64_t target, bool writes, uint64_t *awaited_
             break;
         if (*awaited_out >= target) { /* it has no snapshot between the target and `published` */
             view_publish(view);
-            return db_published_sequence(view->db) >= target ? FTK_OK : FTK_WOULDBLOCK;
+            rc = db_published_sequence(view->db) >= target ? FTK_OK : ring_pending();
+            break;
         }
         /* A step that ends at a published commit can change leaves in place. */
         if (target > published && !ring_is_much(&view->guest->ring, *awaited_out, published))

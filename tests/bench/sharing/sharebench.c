@@ -28,6 +28,7 @@ static struct board {
 static struct {
     const struct engine *engine;
     bool durable;
+    bool reads;     /* a get precedes each put of a random key */
     unsigned puts;  /* in a commit */
     unsigned pause; /* microseconds between the commits of a paced writer; 0: it makes none */
 } job;
@@ -73,6 +74,8 @@ commit_make(unsigned puts, int first)
 
         key_make(key, first < 0 ? number % KEYS : (uint64_t)first + i);
         memcpy(value, &number, sizeof(number));
+        if (job.reads && first < 0)
+            job.engine->get(key);
         job.engine->put(key, value);
     }
     job.engine->commit();
@@ -224,6 +227,35 @@ static double
 unsynced_4(void)
 {
     return commits_compare(4, false, 100);
+}
+
+static double
+with_reads(double (*measure)(void))
+{
+    double figure;
+
+    job.reads = true;
+    figure = measure();
+    job.reads = false;
+    return figure;
+}
+
+static double
+update_4(void)
+{
+    return with_reads(durable_4);
+}
+
+static double
+update_16(void)
+{
+    return with_reads(durable_16);
+}
+
+static double
+update_100(void)
+{
+    return with_reads(unsynced_4);
 }
 
 static double
@@ -511,6 +543,9 @@ static const struct row {
     {"durable4", "durable commits, 4 processes, to the better peer", durable_4, true, ">= 2"},
     {"durable16", "durable commits, 16 processes, to the better peer", durable_16, true, ">= 4"},
     {"unsynced", "100 records without a sync, 4 processes, likewise", unsynced_4, true, "> 1"},
+    {"update4", "as durable4, with a get before each put", update_4, true, "none"},
+    {"update16", "as durable16, with a get before each put", update_16, true, "none"},
+    {"update100", "as unsynced, with a get before each put", update_100, true, "none"},
     {"gets", "gets of a guest to the owner's, no writer", gets_quiet, true, ">= 0.9"},
     {"busy", "the same beside 1,000 commits a second", gets_busy, true, ">= 0.7"},
     {"alone", "commits of one process with the flag, to without", alone, true, "none"},

@@ -15,6 +15,7 @@ struct engine {
     const char *name;
     void (*open)(const char *path, bool durable);
     void (*begin)(void);
+    void (*get)(const uint8_t *key); /* it must exist */
     void (*put)(const uint8_t *key, const uint8_t *value);
     void (*commit)(void);
     void (*close)(void);

@@ -45,6 +45,14 @@ begin_kiln(void)
 }
 
 static void
+get_kiln(const uint8_t *key)
+{
+    kiln_slice value;
+
+    MUST(kiln_get(kiln_writer, bench_coll, key, KEY_BYTES, &value));
+}
+
+static void
 put_kiln(const uint8_t *key, const uint8_t *value)
 {
     MUST(kiln_put(kiln_writer, bench_coll, key, KEY_BYTES, value, VALUE_BYTES, 0));
@@ -62,12 +70,12 @@ close_kiln(void)
     MUST(kiln_close(bench_db));
 }
 
-const struct engine engine_kiln = {"kiln", open_kiln, begin_kiln, put_kiln, commit_kiln, close_kiln};
+const struct engine engine_kiln = {"kiln", open_kiln, begin_kiln, get_kiln, put_kiln, commit_kiln, close_kiln};
 
 /* ---- SQLite ---- */
 
 static sqlite3 *sqlite;
-static sqlite3_stmt *sql_begin, *sql_put, *sql_commit;
+static sqlite3_stmt *sql_begin, *sql_get, *sql_put, *sql_commit;
 
 static void
 statement_run(sqlite3_stmt *statement)
@@ -90,6 +98,7 @@ open_sqlite(const char *path, bool durable)
                       NULL, NULL));
     MUST(sqlite3_prepare_v2(sqlite, "BEGIN IMMEDIATE", -1, &sql_begin, NULL));
     MUST(sqlite3_prepare_v2(sqlite, "INSERT OR REPLACE INTO t VALUES (?, ?)", -1, &sql_put, NULL));
+    MUST(sqlite3_prepare_v2(sqlite, "SELECT v FROM t WHERE k = ?", -1, &sql_get, NULL));
     MUST(sqlite3_prepare_v2(sqlite, "COMMIT", -1, &sql_commit, NULL));
 }
 
@@ -97,6 +106,14 @@ static void
 begin_sqlite(void)
 {
     statement_run(sql_begin);
+}
+
+static void
+get_sqlite(const uint8_t *key)
+{
+    MUST(sqlite3_bind_blob(sql_get, 1, key, KEY_BYTES, SQLITE_STATIC));
+    MUST(sqlite3_step(sql_get) != SQLITE_ROW);
+    MUST(sqlite3_reset(sql_get));
 }
 
 static void
@@ -117,11 +134,12 @@ static void
 close_sqlite(void)
 {
     MUST(sqlite3_finalize(sql_begin) | sqlite3_finalize(sql_put) | sqlite3_finalize(sql_commit));
+    MUST(sqlite3_finalize(sql_get));
     MUST(sqlite3_close(sqlite));
 }
 
 const struct engine engine_sqlite = {"SQLite",   open_sqlite,   begin_sqlite,
-                                     put_sqlite, commit_sqlite, close_sqlite};
+                                     get_sqlite, put_sqlite, commit_sqlite, close_sqlite};
 
 /* ---- LMDB ---- */
 
@@ -146,6 +164,14 @@ begin_lmdb(void)
 }
 
 static void
+get_lmdb(const uint8_t *key)
+{
+    MDB_val k = {KEY_BYTES, (void *)(uintptr_t)key}, v;
+
+    MUST(mdb_get(lmdb_writer, lmdb_table, &k, &v));
+}
+
+static void
 put_lmdb(const uint8_t *key, const uint8_t *value)
 {
     MDB_val k = {KEY_BYTES, (void *)(uintptr_t)key}, v = {VALUE_BYTES, (void *)(uintptr_t)value};
@@ -166,4 +192,4 @@ close_lmdb(void)
     mdb_env_close(lmdb);
 }
 
-const struct engine engine_lmdb = {"LMDB", open_lmdb, begin_lmdb, put_lmdb, commit_lmdb, close_lmdb};
+const struct engine engine_lmdb = {"LMDB", open_lmdb, begin_lmdb, get_lmdb, put_lmdb, commit_lmdb, close_lmdb};
