@@ -69,9 +69,9 @@ ftk_dir_network_kind(const struct ftk_dir *dir)
     static const struct {
         uint32_t magic;
         const char *name;
-    } kinds[] = {{0x6969, "NFS"},       {0x517b, "SMB"},       {0xfe534d42, "SMB"},
-                 {0xff534d42, "SMB"},   {0x01021997, "9P"},    {0x00c36400, "Ceph"},
-                 {0x5346414f, "AFS"},   {0x6b414653, "AFS"},   {0x73757245, "Coda"},
+    } kinds[] = {{0x6969, "NFS"},        {0x517b, "SMB"},      {0xfe534d42, "SMB"},
+                 {0xff534d42, "SMB"},    {0x01021997, "9P"},   {0x00c36400, "Ceph"},
+                 {0x5346414f, "AFS"},    {0x6b414653, "AFS"},  {0x73757245, "Coda"},
                  {0x0bd00bd0, "Lustre"}, {0x47504653, "GPFS"}, {0x01161970, "GFS2"},
                  {0x7461636f, "OCFS2"}};
     struct statfs about;

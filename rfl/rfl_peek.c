@@ -75,8 +75,8 @@ rfl_peek_open(struct ftk_dir *dir, const uint8_t identity[16], uint64_t lsn_star
         peek.log->last = s;
     }
     if (reached < lsn_end)
-        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "%s has no log segment with LSN %" PRIu64, dir->path,
-                         reached));
+        FTK_TRY(
+            FTK_FAIL(FTK_CORRUPT, "%s has no log segment with LSN %" PRIu64, dir->path, reached));
     peek.log->lsn_end = lsn_end;
     peek.log->lsn_written = lsn_end;
     *log_out = peek.log;

@@ -17,7 +17,8 @@ creation_claim(kiln_db *db)
     struct ftk_identity named;
     ftk_status rc;
 
-    FTK_TRY(ftk_file_open_in(db->dir, DATA_FILE_NEW, db_data_flags(db) | FTK_OPEN_CREATE, &db->data));
+    FTK_TRY(
+        ftk_file_open_in(db->dir, DATA_FILE_NEW, db_data_flags(db) | FTK_OPEN_CREATE, &db->data));
     FTK_TRY(ftk_file_lock(db->data, true));
     rc = ftk_dir_identify(db->dir, DATA_FILE_NEW, &named);
     if (rc == FTK_NOTFOUND || (rc == FTK_OK && !ftk_identity_same(&named, &db->data->identity)))

@@ -21,7 +21,7 @@ struct view {
     struct view *next;
     struct guest *guest;
     _Atomic uint64_t users;
-    bool taken;  /* it is being built, or is `ready`; both are guarded by guest->mutex */
+    bool taken; /* it is being built, or is `ready`; both are guarded by guest->mutex */
     bool ready;
     kiln_db *db; /* set before the view becomes current */
     uint64_t built_ns;
@@ -47,18 +47,18 @@ struct view {
 struct guest {
     kiln_db *handle;
     struct ring ring;
-    _Atomic bool attached;            /* only a read-only guest can be without a ring */
-    _Atomic(kiln_db *) owner;         /* this process has taken over; kept until the close */
-    _Atomic(struct view *) current;   /* NULL: the next transaction builds one */
-    _Atomic bool used;                /* since the keeper last looked */
-    _Atomic uint64_t unsynced;        /* its last commit below KILN_FULL */
-    _Atomic bool blind;               /* its last writer was deferred to the end */
+    _Atomic bool attached;          /* only a read-only guest can be without a ring */
+    _Atomic(kiln_db *) owner;       /* this process has taken over; kept until the close */
+    _Atomic(struct view *) current; /* NULL: the next transaction builds one */
+    _Atomic bool used;              /* since the keeper last looked */
+    _Atomic uint64_t unsynced;      /* its last commit below KILN_FULL */
+    _Atomic bool blind;             /* its last writer was deferred to the end */
     struct ftk_mutex takeover;
 
     struct ftk_mutex mutex; /* held while `current` changes or catches up; guards the next three */
     struct view *views;
-    uint64_t births;        /* of the last view, when it was built */
-    uint32_t log_readers;   /* builds that are under way */
+    uint64_t births;      /* of the last view, when it was built */
+    uint32_t log_readers; /* builds that are under way */
 
     struct ftk_thread keeper;
     struct ftk_mutex rest_mutex; /* guards `ending` */

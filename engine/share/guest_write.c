@@ -125,7 +125,8 @@ owner_find(struct guest *guest, uint64_t since_ns, uint32_t timeout_ms)
         if (rc != FTK_OK || guest_has_owner(guest))
             break;
         if (ms_left(since_ns, timeout_ms) == 0)
-            return FTK_FAIL(FTK_TIMEOUT, "timed out while another process was opening or closing %s",
+            return FTK_FAIL(FTK_TIMEOUT,
+                            "timed out while another process was opening or closing %s",
                             guest->handle->path);
         ftk_clock_sleep_ns(RING_POLL_NS / 4);
         rc = db_check_interrupted(guest->handle);
@@ -161,8 +162,8 @@ guest_begin_write(kiln_db *handle, kiln_durability durability, uint32_t timeout_
         if (rc != FTK_WOULDBLOCK)
             goto out;
     }
-    rc = txn_begin(atomic_load(&guest->owner), KILN_WRITE, durability, ms_left(since_ns, timeout_ms),
-                   txn_out);
+    rc = txn_begin(atomic_load(&guest->owner), KILN_WRITE, durability,
+                   ms_left(since_ns, timeout_ms), txn_out);
 out:
     return rc;
 }

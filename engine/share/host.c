@@ -109,7 +109,8 @@ host_invite(kiln_db *db)
 static bool
 wants_ring(const kiln_db *db)
 {
-    return (db->options.flags & KILN_SHARED) || ftk_file_is_marked(db->data, SHARE_MARK, SHARE_MARK);
+    return (db->options.flags & KILN_SHARED) ||
+           ftk_file_is_marked(db->data, SHARE_MARK, SHARE_MARK);
 }
 
 static ftk_status
@@ -123,7 +124,8 @@ host_find(kiln_db *db)
     FTK_TRY(host_new(db, &host));
     FTK_TRY(ring_inherit(&host->ring, db));
     if (db->options.flags & (KILN_WITHOUT_LOG | KILN_ACCEPT_LOSS | KILN_LOG_MOVED))
-        FTK_TRY(FTK_FAIL(FTK_INUSE, "%s is open in other processes: close it there first", db->path));
+        FTK_TRY(
+            FTK_FAIL(FTK_INUSE, "%s is open in other processes: close it there first", db->path));
     db->options.flags |= KILN_REPLAY_FIRST;
     atomic_store(&host->ring.shared->owner, 0); /* the positions that guests have noted expire */
     host->inherited = host->woken = atomic_load(&host->ring.shared->published);
@@ -173,8 +175,8 @@ host_match(kiln_db *db)
     if (!ring_lsn(ring, host->resume, &lsn) || lsn > rfl_lsn_end(db->log) ||
         head - host->resume >= RING_ENTRIES || host->inherited - host->resume > head - host->resume)
         return ring_broken(ring);
-    for (uint64_t next; host->resume < head && ring_lsn(ring, host->resume + 1, &next) &&
-                        next <= db->newest.lsn;)
+    for (uint64_t next;
+         host->resume < head && ring_lsn(ring, host->resume + 1, &next) && next <= db->newest.lsn;)
         host->resume++;
     lsn = lsn > db->newest.lsn ? lsn : db->newest.lsn;
     FTK_TRY(rfl_reader_open(db->log, lsn, &reader));

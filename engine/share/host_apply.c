@@ -275,8 +275,8 @@ large_commit_await(struct host *host, uint64_t since_ns, uint32_t timeout_ms)
     ftk_status rc = FTK_OK;
 
     while (rc == FTK_OK && atomic_load(&host->applied) < head &&
-           atomic_load(&host->ring.shared->head) == head &&
-           ring_is_large(&host->ring, head) && !atomic_load(&host->ending)) {
+           atomic_load(&host->ring.shared->head) == head && ring_is_large(&host->ring, head) &&
+           !atomic_load(&host->ending)) {
         if (timeout_ms != UINT32_MAX && ftk_clock_ns() - since_ns >= timeout_ms * RING_MS)
             return FTK_FAIL(FTK_TIMEOUT, "timed out waiting for another process's commit");
         ring_call_owner(&host->ring);

@@ -11,10 +11,10 @@ enum {
 #define REST_NS (1000 * RING_MS)
 
 struct pace {
-    uint32_t committers; /* so many commits were waiting around the last sync */
-    uint64_t sync_ns;    /* a moving average */
-    uint32_t failures;   /* gatherings in a row that took too long */
-    uint32_t skips;      /* so many syncs do without one */
+    uint32_t committers;    /* so many commits were waiting around the last sync */
+    uint64_t sync_ns;       /* a moving average */
+    uint32_t failures;      /* gatherings in a row that took too long */
+    uint32_t skips;         /* so many syncs do without one */
     uint64_t checkpoint_ns; /* when it last started one for a guest */
     uint64_t swept_ns;
 };

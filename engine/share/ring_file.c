@@ -8,8 +8,8 @@
  */
 #include <string.h>
 
-#include "engine/share/ring.h"
 #include "engine/open/durable_pin.h"
+#include "engine/share/ring.h"
 #include "ftk/clock.h"
 #include "ftk/random.h"
 #include "ftk/shared_map.h"
@@ -37,14 +37,15 @@ label_check(const struct ring *ring, const kiln_db *db)
     FTK_TRY(ftk_file_size(ring->file, &size));
     if (size >= sizeof(label))
         FTK_TRY(ftk_file_read(ring->file, &label, sizeof(label), 0));
-    if (memcmp(label.magic, own.magic, sizeof(own.magic)) != 0 || label.data_inode != own.data_inode)
+    if (memcmp(label.magic, own.magic, sizeof(own.magic)) != 0 ||
+        label.data_inode != own.data_inode)
         rc = FTK_FAIL(FTK_NOTFOUND, "%s does not belong to this database", ring->file->path);
     else if (memcmp(&label, &own, sizeof(own)) != 0)
         rc = FTK_FAIL(FTK_VERSION,
-                        "%.100s is shared by kiln %u.%u.%u (layout %u), but this is kiln %u.%u.%u "
-                        "(layout %u): all its processes must use one release",
-                        db->path, label.release[0], label.release[1], label.release[2],
-                        label.layout, own.release[0], own.release[1], own.release[2], own.layout);
+                      "%.100s is shared by kiln %u.%u.%u (layout %u), but this is kiln %u.%u.%u "
+                      "(layout %u): all its processes must use one release",
+                      db->path, label.release[0], label.release[1], label.release[2], label.layout,
+                      own.release[0], own.release[1], own.release[2], own.layout);
     else if (size < sizeof(struct ring_shared))
         rc = FTK_FAIL(FTK_NOTFOUND, "%s is truncated", ring->file->path);
 out:
@@ -226,9 +227,8 @@ ring_detach(struct ring *ring)
 bool
 ring_is_alive(const struct ring *ring, uint64_t token)
 {
-    return token == ring->token ||
-           (token >= RING_TOKEN_MIN && token <= INT64_MAX &&
-            ftk_file_is_marked(ring->file, token, token));
+    return token == ring->token || (token >= RING_TOKEN_MIN && token <= INT64_MAX &&
+                                    ftk_file_is_marked(ring->file, token, token));
 }
 
 bool

@@ -13,8 +13,8 @@
 #include "ftk/interrupt.h"
 
 enum {
-    REFUSALS_MAX = 8,    /* a holder may have left just before its mark was looked for */
-    PATIENCE_MS = 30000, /* for an owner that is recovering, closing or in a long transaction */
+    REFUSALS_MAX = 8,      /* a holder may have left just before its mark was looked for */
+    PATIENCE_MS = 30000,   /* for an owner that is recovering, closing or in a long transaction */
     PATIENCE_MS_MIN = 500, /* if options.wait_ms is set */
     ASK_MS = 100,
     PAUSE_NS = 2000000,
@@ -146,6 +146,9 @@ share_close(kiln_db *db)
     return db->guest != NULL ? guest_close(db->guest) : share_owner_close(db);
 }
 
-const struct db_guest_ops db_guest = {
-    .enter = guest_enter, .leave = guest_leave, .begin_write = guest_begin_write,
-    .catch_up = guest_catch_up, .commit = guest_commit_deferred, .unlock = guest_unlock};
+const struct db_guest_ops db_guest = {.enter = guest_enter,
+                                      .leave = guest_leave,
+                                      .begin_write = guest_begin_write,
+                                      .catch_up = guest_catch_up,
+                                      .commit = guest_commit_deferred,
+                                      .unlock = guest_unlock};

@@ -43,7 +43,8 @@ open_alone(struct view *view, struct overlay_options *options)
     FTK_TRY(guest_fence_read(view->guest, &view->fence));
     FTK_TRY(overlay_open(options, &view->db));
     db = view->db;
-    sequence_set(view, db->events.checkpoint_id + db->recovered_txns + (db->events.checkpoint_id == 0));
+    sequence_set(view,
+                 db->events.checkpoint_id + db->recovered_txns + (db->events.checkpoint_id == 0));
 out:
     return rc;
 }
@@ -170,7 +171,8 @@ generation_follow(struct view *view)
     while (atomic_load(&view->generation) != generation) {
         /* A writer's own commit is in the ring before it counts in `applied`. */
         if (atomic_load(&view->writing) ||
-            atomic_load(&view->applied) >= ring_first_rejected(ring, atomic_load(&view->generation)))
+            atomic_load(&view->applied) >=
+                ring_first_rejected(ring, atomic_load(&view->generation)))
             return stale();
         atomic_fetch_add(&view->generation, 1);
     }
@@ -269,8 +271,8 @@ position_find(struct view *view, uint64_t sequence, uint64_t *lsn_out)
     if (ring_lsn(ring, sequence, lsn_out))
         return true;
     ftk_mutex_lock(&view->mutex);
-    noted = view->noted.sequence == sequence &&
-            view->noted.owner == atomic_load(&ring->shared->owner);
+    noted =
+        view->noted.sequence == sequence && view->noted.owner == atomic_load(&ring->shared->owner);
     *lsn_out = view->noted.lsn;
     ftk_mutex_unlock(&view->mutex);
     return noted;

@@ -201,7 +201,7 @@ struct kiln_db {
     struct ftk_file *lock_file;
     struct ftk_file *data;
     struct ftk_file *data_cached; /* of an overlay: the same without direct I/O */
-    uint64_t private_from;        /* of an overlay: the first id of its own pages; else UINT64_MAX */
+    uint64_t private_from;        /* an overlay's first id of its own pages; else UINT64_MAX */
     struct ftk_iobufs *bufs;
     struct cache *cache;
     const struct cache_fast *fast;

@@ -323,7 +323,8 @@ transfers_survive_kills_and_stops(void)
     uint64_t owners = 0;
     bool healthy = true;
 
-    history = mmap(NULL, sizeof(*history), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    history =
+        mmap(NULL, sizeof(*history), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     REQUIRE(history != MAP_FAILED);
     path = test_path("db");
     process_open(&first, KILN_CREATE);

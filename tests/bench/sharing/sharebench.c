@@ -23,7 +23,7 @@ static struct board {
     _Atomic unsigned ready, stage;
     _Atomic uint64_t count;
     _Atomic double figures[FIGURES];
-} *board;
+} * board;
 
 static struct {
     const struct engine *engine;
@@ -515,7 +515,8 @@ static double
 guest_memory(void)
 {
     churn(1);
-    printf("    peak resident MiB: %.1f, with a cache of %d\n", board->figures[0], CACHE_BYTES >> 20);
+    printf("    peak resident MiB: %.1f, with a cache of %d\n", board->figures[0],
+           CACHE_BYTES >> 20);
     return board->figures[0] - (CACHE_BYTES >> 20);
 }
 

@@ -70,7 +70,8 @@ close_kiln(void)
     MUST(kiln_close(bench_db));
 }
 
-const struct engine engine_kiln = {"kiln", open_kiln, begin_kiln, get_kiln, put_kiln, commit_kiln, close_kiln};
+const struct engine engine_kiln = {"kiln",   open_kiln,   begin_kiln, get_kiln,
+                                   put_kiln, commit_kiln, close_kiln};
 
 /* ---- SQLite ---- */
 
@@ -138,8 +139,8 @@ close_sqlite(void)
     MUST(sqlite3_close(sqlite));
 }
 
-const struct engine engine_sqlite = {"SQLite",   open_sqlite,   begin_sqlite,
-                                     get_sqlite, put_sqlite, commit_sqlite, close_sqlite};
+const struct engine engine_sqlite = {"SQLite",   open_sqlite,   begin_sqlite, get_sqlite,
+                                     put_sqlite, commit_sqlite, close_sqlite};
 
 /* ---- LMDB ---- */
 
@@ -192,4 +193,5 @@ close_lmdb(void)
     mdb_env_close(lmdb);
 }
 
-const struct engine engine_lmdb = {"LMDB", open_lmdb, begin_lmdb, get_lmdb, put_lmdb, commit_lmdb, close_lmdb};
+const struct engine engine_lmdb = {"LMDB",   open_lmdb,   begin_lmdb, get_lmdb,
+                                   put_lmdb, commit_lmdb, close_lmdb};
