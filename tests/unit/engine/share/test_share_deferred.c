@@ -14,6 +14,7 @@ deferred_begin(void)
     owner = open_owner();
     STORE(owner, 1, 1);
     guest = open_guest(0);
+    CHECK_EQ(load(guest, 1), 1);
     STORE(owner, 1, 2);
     txn = begin(guest, KILN_WRITE);
     MUST(put_try(txn, 2, 7, 8));
