@@ -299,6 +299,59 @@ commit_gets_a_definite_result_when_the_leader_is_lost(void)
     embedded_close();
 }
 
+/* A follower applies nothing while its writer is open, and that writer's records are in the log. */
+static void
+linearizable_reader_does_not_wait_for_a_large_writer_on_its_follower(void)
+{
+    kiln_txn *txn;
+
+    cluster_open(3, 0);
+    REQUIRE_OK(transact(embedded[1].db, counter_add, 1));
+    REQUIRE_OK(kiln_txn_begin(embedded[1].db, KILN_WRITE, &txn));
+    REQUIRE_OK(counter_add(txn, 1));
+    if (fill(txn, 8) == KILN_OK) { /* else an election has ended the loan */
+        kiln_txn *reader;
+        kiln_status status = kiln_txn_begin_linearizable(embedded[1].db, &reader);
+
+        if (status == KILN_OK) {
+            CHECK_EQ(counter_read(reader), 1);
+            kiln_txn_abort(reader);
+        }
+        CHECK(kiln_txn_commit(txn) == KILN_NOT_LEADER || status == KILN_OK);
+    } else {
+        kiln_txn_abort(txn);
+    }
+    embedded_check_equal(0);
+    embedded_close();
+}
+
+static void
+leader_closes_and_a_database_is_dropped_during_a_loan(void)
+{
+    kiln_status status;
+    kiln_txn *txn;
+
+    cluster_open(3, 0);
+    REQUIRE_OK(kiln_txn_begin(embedded[1].db, KILN_WRITE, &txn));
+    REQUIRE_OK(counter_add(txn, 100));
+    (void)fill(txn, 2);
+    embedded_stop(0);
+    status = kiln_txn_commit(txn);
+    CHECK(status == KILN_NOT_LEADER || status == KILN_OK);
+    embedded_restart(0);
+    REQUIRE_OK(transact(embedded[1].db, counter_add, 1));
+    CHECK_EQ(counter_of(embedded[1].db, false), status == KILN_OK ? 101 : 1);
+    embedded_check_equal(0);
+
+    REQUIRE_OK(kiln_txn_begin(embedded[1].db, KILN_WRITE, &txn));
+    (void)fill(txn, 3);
+    CHECK_OK(kiln_close(embedded[0].db));
+    embedded[0].db = NULL;
+    REQUIRE_OK(kiln_node_db_drop(embedded[1].node, "shop"));
+    CHECK_STATUS(kiln_txn_commit(txn), KILN_NOT_LEADER);
+    embedded_close();
+}
+
 static void
 malformed_records_are_refused_and_harm_nothing(void)
 {
@@ -436,6 +489,8 @@ TEST_MAIN("cluster_followers", TEST(every_kind_of_change_commits_on_a_follower_a
           TEST(writers_on_all_replicas_are_counted_exactly_through_changes_of_leader),
           TEST(isolated_follower_blocks_nobody_and_learns_that_its_commit_is_lost),
           TEST(commit_gets_a_definite_result_when_the_leader_is_lost),
+          TEST(linearizable_reader_does_not_wait_for_a_large_writer_on_its_follower),
+          TEST(leader_closes_and_a_database_is_dropped_during_a_loan),
           TEST(malformed_records_are_refused_and_harm_nothing),
           TEST(index_build_finishes_although_a_follower_commits_after_every_step),
           TEST(attached_client_writes_and_reads_sql_on_a_follower),

@@ -8,7 +8,8 @@
  *
  * `reads` runs three nodes and an embedded database with the same records.  It prints the random
  * gets per second of a follower and of the embedded database.  `writes` prints the commits per
- * second of one writer on a follower and on the leader.  `large` adds two waiting nodes, commits one transaction, prints its number of records, and runs until it is killed.
+ * second of one writer on a follower and on the leader.  `large` adds two waiting nodes, commits
+ * one transaction, prints its number of records, and runs until it is killed.
  * Files go to the working directory.
  */
 #include <inttypes.h>
