@@ -7,7 +7,7 @@
  */
 #include "engine/maintain/worker.h"
 #include "engine/recovery/recovery.h"
-#include "engine/share/host.h"
+#include "engine/share/hosting.h"
 #include "engine/share/spool.h"
 #include "ftk/clock.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/share/host_thread.c -- kiln-host: commits for the guests, in groups that share a sync. */
-#include "engine/share/host.h"
+#include "engine/share/hosting.h"
 #include "ftk/clock.h"
 #include "ftk/shared_map.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/share/host.c -- an owner starts to share its database, takes over a ring, and leaves. */
-#include "engine/share/host.h"
+/* engine/share/hosting.c -- an owner starts to share its database, takes over a ring, and leaves. */
+#include "engine/share/hosting.h"
 
 #include "engine/open/log_place.h"
 #include "engine/recovery/early.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/share/host.h -- the owner's side of sharing; db_host_ops is its interface. */
-#ifndef ENGINE_HOST_H
-#define ENGINE_HOST_H
+/* engine/share/hosting.h -- the owner's side of sharing; db_host_ops is its interface. */
+#ifndef ENGINE_HOSTING_H
+#define ENGINE_HOSTING_H
 
 #include "engine/db/txn.h"
 #include "engine/share/ring.h"
