@@ -6,8 +6,9 @@
  * conventions are those of kiln.h, and the guide is docs/cluster.md.
  *
  * A *node* is one directory and one network address.  Every node of a cluster holds a *replica* of
- * each database.  Each database has its own *leader*, which orders its write transactions.  A commit
- * returns when a quorum (a majority of the voters) has synced it, whatever its kiln_durability.
+ * each database.  Each database has its own *leader*, which orders its write transactions.  A
+ * commit returns when a quorum (a majority of the voters) has synced it, whatever its
+ * kiln_durability.
  *
  * A *database* here has no partitions.  For a partitioned one, see kiln_client.h.
  *

@@ -40,7 +40,7 @@ struct changes_options {
     bool borrows;          /* as a follower it accepts writers too: changes_loan.h */
     void *context;
     /* With `borrows`: wait until this replica knows whether a commit took effect, and with the term
-     * 0 until it has the sequence.  errors: FTK_NOTFOUND (it did not), FTK_TIMEOUT, FTK_IN_DOUBT. */
+     * 0 until it has the sequence.  errors: FTK_NOTFOUND (no), FTK_TIMEOUT, FTK_IN_DOUBT. */
     ftk_status (*outcome)(void *context, uint64_t term, uint64_t sequence, uint32_t timeout_ms);
     void (*wake)(void *context);    /* from any thread: changes_take or changes_health has news */
     void (*release)(void *context); /* the program has called kiln_close */

@@ -271,8 +271,10 @@ record_apply(struct changes *changes, const struct loan_message *record)
     FTK_TRY(recovery_stream_flush(lender->replay));
     txn->writer.removes = false;
     txn->writer.grows = record->grows;
-    if (commits)
-        return changes__limits_check(changes, txn);
+    if (commits) {
+        rc = changes__limits_check(changes, txn);
+        goto out;
+    }
     FTK_TRY(changes__fragment(changes, txn, record->bytes));
     txn->writer.fragments++;
 out:

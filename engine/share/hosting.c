@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/share/hosting.c -- an owner starts to share its database, takes over a ring, and leaves. */
+/* engine/share/hosting.c -- an owner starts to share, takes over a ring, and leaves. */
 #include "engine/share/hosting.h"
 
 #include "engine/open/log_place.h"
