@@ -36,6 +36,7 @@ struct view {
     struct replay *replay;
     struct ftk_buffer ops;
     struct spool spool;
+    uint64_t spooled; /* the sequence of its last commit with a spool */
 
     struct ftk_mutex mutex; /* a leaf but for publish_mutex; guards the rest */
     struct view_commit *pending, *pending_last;

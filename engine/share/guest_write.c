@@ -217,13 +217,28 @@ sink_admit(kiln_db *db, kiln_txn *txn)
     return FTK_OK;
 }
 
+/* There is one spool file, and the owner may not have read that of another thread's commit yet. */
+static ftk_status
+spool_await(struct view *view)
+{
+    struct ring_shared *shared = view->guest->ring.shared;
+    ftk_status rc = FTK_OK;
+
+    while (rc == FTK_OK && atomic_load(&shared->published) < view->spooled &&
+           view->spooled <= atomic_load(&shared->head))
+        rc = owner_await(view->guest, view->spooled);
+    return rc;
+}
+
 static ftk_status
 sink_fragment(kiln_txn *txn)
 {
     struct txn_writer *writer = &txn->writer;
     struct spool *spool = &view_of(txn->db)->spool;
-    ftk_status rc = spool_add(spool, txn->db, (struct ftk_span){writer->ops, writer->ops_size});
+    ftk_status rc = spool_await(view_of(txn->db));
 
+    if (rc == FTK_OK)
+        rc = spool_add(spool, txn->db, (struct ftk_span){writer->ops, writer->ops_size});
     if (rc == FTK_OK)
         writer->ops_size = 0;
     else if (writer->fragments == 0)
@@ -287,6 +302,8 @@ commit_append(kiln_txn *txn, uint64_t generation)
     commit.flags |= commit_flags(txn);
     ring_append(&guest->ring, &commit);
     spool_close(&view->spool);
+    if (commit.flags & RING_LARGE)
+        view->spooled = commit.sequence;
     txn->snapshot.sequence = commit.sequence;
     if (txn->writer.durability != KILN_FULL)
         atomic_store(&guest->unsynced, commit.sequence);

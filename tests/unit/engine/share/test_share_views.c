@@ -274,6 +274,33 @@ an_owner_may_die_just_after_it_publishes_a_large_commit(void)
     files_check(2, 2);
 }
 
+/* The second thread starts its spool before the owner has read the first one's. */
+static void
+large_commits_of_two_threads_do_not_share_a_spool(void)
+{
+    struct job jobs[2];
+    kiln_db *guest;
+    uint64_t head;
+    pid_t owner;
+
+    case_begin();
+    owner = owner_start();
+    guest = open_guest(0);
+    child_stop(owner);
+    head = ring_of(guest)->head;
+    job_start(&jobs[0], guest, 2, 2, LARGE_BYTES);
+    AWAIT(ring_of(guest)->head == head + 1 && ring_of(guest)->holder == 0);
+    job_start(&jobs[1], guest, 3, 3, LARGE_BYTES);
+    for (unsigned ms = 0; ms < 300 && ring_of(guest)->head == head + 1; ms++)
+        usleep(1000); /* it may rightly wait for the owner */
+    INSIST(kill(owner, SIGCONT) == 0);
+    CHECK_OK(job_join(&jobs[0]));
+    CHECK_OK(job_join(&jobs[1]));
+    CHECK(load(guest, 2) == 2 && load(guest, 3) == 3);
+    MUST(kiln_close(guest));
+    child_kill(owner);
+}
+
 static void
 lazy_owner_body(void)
 {
@@ -395,6 +422,7 @@ TEST_MAIN("share_views", TEST(a_cursor_outlives_checkpoints_and_its_view),
           TEST(an_idle_guest_pins_neither_pages_nor_log),
           TEST(a_reader_that_cannot_wait_is_never_stale), TEST(a_stopped_owner_blocks_no_reader),
           TEST(an_owner_may_die_just_after_it_publishes_a_large_commit),
+          TEST(large_commits_of_two_threads_do_not_share_a_spool),
           TEST(lazy_commits_survive_the_death_of_the_owner),
           TEST(the_close_of_a_guest_syncs_its_commits),
           TEST(commits_in_flight_survive_the_death_of_the_owner),
