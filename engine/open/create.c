@@ -8,8 +8,8 @@
 #include "ftk/random.h"
 
 /*
- * The file "lock" may have been removed, and somebody else be creating here, too.  Who has
- * data.kdb.new locked under its name is the only one who renames it, and he keeps it locked.
+ * The file "lock" may have been removed, so another process may be creating here too.  Only the
+ * process that has data.kdb.new locked under that name renames it, and it keeps the lock.
  */
 static ftk_status
 creation_claim(kiln_db *db)
