@@ -123,3 +123,8 @@ $(BUILD)/bin/kiln $(BUILD)/bin/gigatest $(BUILD)/bin/kilnd:
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
 	$(Q)$(CC) -o $@ $^ $(LDFLAGS_ALL) $(LIBS_PROGRAM) $(LIBS_AS_NEEDED)
+
+# Code that is rarely run, or that mostly waits for a disk or a network, is compiled for a small size.
+SMALL_SRC := $(wildcard $(patsubst %,engine/%/*.c,backup monitor open records/check records/schema rescue)) \
+             $(REPL_SRC) $(CLUSTER_SRC)
+$(call obj,$(SMALL_SRC)): CFLAGS_ALL += $(if $(filter -O3,$(OPT)),-O2)

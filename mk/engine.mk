@@ -3,7 +3,7 @@
 # See "One engine in a process" in packaging/README.md.
 
 ENGINE      := $(BUILD)/internal/kiln
-LINK_SHARED  = $(CC) -shared $(if $(SANITIZE),,-Wl,-z,defs) $(LDFLAGS_ALL) -o $@
+LINK_SHARED  = $(CC) -shared -Wl,--gc-sections $(if $(SANITIZE),,-Wl,-z,defs) $(LDFLAGS_ALL) -o $@
 USE_ENGINE  := -Wl,-rpath,'$$ORIGIN' $(ENGINE).link.so
 
 # The words in the sources of the other libraries, and in the macros and inline functions of ftk.
