@@ -366,7 +366,7 @@ server__stages_drop(struct session *session)
     ftk_buffer_release(&session->stages);
     session->staged_bytes = 0;
     session->stage.number = 0;
-    session->incomplete = false;
+    session->incomplete = session->starved = false;
 }
 
 static void

@@ -242,7 +242,7 @@ accept_routed(struct command *command, const struct request_command *found)
         return false;
     }
     if ((found->flags & REQUEST_GROWS) &&
-        node_is_full(command->server->options.node, route.group)) {
+        (session->starved || node_is_full(command->server->options.node, route.group))) {
         reject(command, "OOM", "command not allowed when the disks are nearly full");
         server__note_refusal(session);
         return false;
@@ -543,8 +543,10 @@ parse(struct session *session)
     case RESP_LARGE: begin_large(session); return true;
     case RESP_PIECE:
         if (session->stage.number != 0 &&
-            node_is_full(session->server->options.node, session->stage.group))
+            node_is_full(session->server->options.node, session->stage.group)) {
             session->stage.number = 0;
+            session->starved = true;
+        }
         server__stage_piece(session, ftk_buffer_span(&session->parser.piece));
         return true;
     case RESP_ERROR: protocol_error(session); return false;

@@ -188,6 +188,7 @@ struct session {
     uint64_t staged_bytes;
     struct stage stage; /* the one that is being filled; number 0: its pieces are thrown away */
     uint64_t stage_offset;
+    bool starved; /* pieces were thrown away for lack of room, which may have returned since */
 
     /* Calls. */
     struct call *first, *last; /* in the order of their replies */

@@ -161,8 +161,9 @@ value_set(int place, unsigned key, size_t size)
         redis_ask(wait_ms, rig_node(place)->address, &reply, "SET key%u %b", key, value, size));
     done = reply->type == REDIS_REPLY_STATUS;
     refused = redis_reply_is(reply, "OOM");
+    RIG_REQUIRE(done || refused, "key%u is neither set nor refused for lack of room: %s", key,
+                reply->str);
     freeReplyObject(reply);
-    RIG_REQUIRE(done || refused, "key%u is neither set nor refused for lack of room", key);
     return done;
 }
 
