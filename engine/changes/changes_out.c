@@ -422,8 +422,8 @@ sink_prepare(kiln_txn *txn, bool logged, struct db_commit **commit_out)
     } else if (commit->logged) {
         FTK_TRY(queue_await(changes));
         FTK_TRY(changes__limits_check(changes, txn));
-        FTK_TRY(record_cut(txn, commit->lent ? *lent_ops : ops_of(txn), PIECE_RECORD | PIECE_COMMIT,
-                           &commit->record));
+        FTK_TRY(record_cut(txn, lent_ops != NULL ? *lent_ops : ops_of(txn),
+                           PIECE_RECORD | PIECE_COMMIT, &commit->record));
         pieces_release(&changes->abort);
         txn->snapshot.applied++;
     }
@@ -511,7 +511,7 @@ changes_commit(kiln_txn *txn, uint64_t *term_out, uint64_t *sequence_out)
     ftk_status rc;
 
     *term_out = *sequence_out = 0;
-    if (txn->db->sink == NULL || !txn->write)
+    if (txn->db->sink == NULL || txn->db->overlay || !txn->write)
         return kiln_txn_commit(txn); /* the database may be bound to a thread */
     term = changes_of(txn->db)->writer_term;
     txn->writer.durability = KILN_FULL; /* so that it has a commit record, even with no changes */

@@ -102,15 +102,22 @@ checkpoint_follow(struct guest *guest)
 static bool
 tasks_lack_owner(struct guest *guest)
 {
-    struct view *view = atomic_load(&guest->current);
+    uint64_t published, awaited;
     kiln_txn *txn;
     bool some;
 
     if (guest->handle->read_only || (guest->handle->options.flags & KILN_MANUAL_TASKS) ||
-        view == NULL || guest_has_owner(guest) || txn_begin_published(view->db, &txn) != FTK_OK)
+        guest_has_owner(guest))
+        return false;
+    published = atomic_load(&guest->ring.shared->published);
+    if (published == guest->taskless || published == RING_RETIRED ||
+        guest_advance(guest, published, false, &awaited) != FTK_OK ||
+        txn_begin_published(atomic_load(&guest->current)->db, &txn) != FTK_OK)
         return false;
     some = db_extension_records.may_have_tasks(txn);
     txn_abort(txn);
+    if (!some)
+        guest->taskless = published;
     return some;
 }
 
@@ -166,7 +173,7 @@ keeper_stop(struct guest *guest)
 
 /* ---- open and close ---- */
 
-static void
+void
 guest_detach(struct guest *guest)
 {
     guest_views_free(guest);
@@ -283,23 +290,16 @@ out:
 static uint64_t
 views_in_use(struct guest *guest)
 {
-    struct view *current = atomic_load(&guest->current);
+    struct view *current;
     uint64_t count;
 
     ftk_mutex_lock(&guest->mutex);
     count = guest_views_reap(guest);
-    if (current != NULL && current == atomic_load(&guest->current))
+    current = atomic_load(&guest->current);
+    if (current != NULL)
         count += atomic_load(&current->users) + atomic_load(&current->db->open_txns);
     ftk_mutex_unlock(&guest->mutex);
     return count;
-}
-
-/* Its own marks go first, so that the owner's close can tell whether other guests remain. */
-static ftk_status
-owner_close(struct guest *guest, kiln_db *owner)
-{
-    guest_detach(guest);
-    return share_owner_close(owner);
 }
 
 ftk_status
@@ -317,8 +317,10 @@ guest_close(struct guest *guest)
         rc = guest_sync(guest);
     owner = atomic_load(&guest->owner);
     if (owner != NULL)
-        rc = owner_close(guest, owner);
-    if (rc != FTK_STATE)
+        rc = share_owner_close(owner);
+    if (rc == FTK_STATE)
+        (void)keeper_start(guest);
+    else
         guest_free(guest->handle);
     return rc;
 }

@@ -62,6 +62,7 @@ struct guest {
     uint32_t log_readers; /* builds that are under way */
 
     struct ftk_thread keeper;
+    uint64_t taskless;           /* the last commit in which the keeper has found no task */
     struct ftk_mutex rest_mutex; /* guards `ending` */
     struct ftk_cond ended;
     bool ending;
@@ -95,6 +96,8 @@ ftk_status share_owner_await(struct ftk_dir *dir, const kiln_options *options,
  * and those of kiln_open. */
 ftk_status guest_open(const char *path, const kiln_options *options, kiln_db **handle_out);
 ftk_status guest_close(struct guest *guest);
+/* Give up the views and the ring.  Only the close may follow. */
+void guest_detach(struct guest *guest);
 bool guest_has_owner(const struct guest *guest);
 /* Become the owner if there is none, or return at once if another process is opening.
  * errors: FTK_FAILED (the owner refuses writes), and those of kiln_open. */

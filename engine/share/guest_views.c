@@ -186,7 +186,7 @@ rejoin(struct guest *guest)
 static ftk_status
 reader_catch_up(struct guest *guest)
 {
-    uint64_t target, awaited, since_ns = 0;
+    uint64_t target, awaited = 0, since_ns = 0;
     ftk_status rc;
 
     if (!atomic_load(&guest->attached) && (rc = rejoin(guest)) != FTK_OK)

@@ -5,6 +5,7 @@
 #include "engine/open/log_place.h"
 #include "engine/recovery/early.h"
 #include "engine/recovery/recovery.h"
+#include "engine/share/guest.h"
 #include "ftk/mem.h"
 
 enum {
@@ -316,6 +317,8 @@ host_leave(kiln_db *db)
 {
     struct host *host = db->host;
 
+    if (db->handle->guest != NULL) /* it has taken over, and must not count itself as a guest */
+        guest_detach(db->handle->guest);
     if (host == NULL)
         return false;
     host->retires = !ring_has_others(&host->ring);

@@ -10,6 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "engine/changes/changes.h"
 #include "kiln_backup.h"
 #include "kiln_monitor.h"
 #include "kiln_rescue.h"
@@ -564,7 +565,41 @@ restore_reaches_the_id_that_a_reader_saw(void)
     }
 }
 
-TEST_MAIN("guest_calls", TEST(calls_work_in_a_guest),
+static void
+idle_guest_runs_the_tasks_that_an_owner_has_left(void)
+{
+    struct scene scene = {0};
+    kiln_db *owner = owner_create(&scene, KILN_MANUAL_TASKS);
+
+    scene.db = archiving_open(0);
+    work_leave(&scene, owner);
+    OK(kiln_close(owner));
+    for (unsigned ms = 0; ms < PATIENCE_MS && atomic_load(&scene.db->guest->owner) == NULL; ms++)
+        (void)usleep(1000);
+    REQUIRE(atomic_load(&scene.db->guest->owner) != NULL);
+    CHECK_OK(call_index_wait(&scene));
+    records_close(scene.db);
+}
+
+static void
+commit_of_a_guest_has_no_token(void)
+{
+    kiln_db *owner = db_open_with(test_path("db"), KILN_SHARED | KILN_CREATE);
+    kiln_db *guest = guest_open_with(0);
+    kiln_txn *txn = records_begin(guest, KILN_WRITE);
+    uint64_t term, sequence;
+    kiln_coll coll;
+
+    OK(kiln_coll_open(txn, "c", KILN_COLL_CREATE, &coll));
+    OK(changes_commit(txn, &term, &sequence));
+    CHECK_EQ(term, 0);
+    CHECK_EQ(sequence, 0);
+    OK(kiln_close(guest));
+    OK(kiln_close(owner));
+}
+
+TEST_MAIN("guest_calls", TEST(idle_guest_runs_the_tasks_that_an_owner_has_left),
+          TEST(commit_of_a_guest_has_no_token), TEST(calls_work_in_a_guest),
           TEST(calls_work_if_the_owner_has_no_thread_for_tasks),
           TEST(calls_read_in_a_read_only_guest),
           TEST(calls_work_without_an_owner_and_after_a_takeover),

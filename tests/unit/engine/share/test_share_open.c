@@ -406,7 +406,30 @@ a_child_cannot_use_the_handles_of_its_parent(void)
     MUST(kiln_close(inherited[1]));
 }
 
-TEST_MAIN("share_open", TEST(an_open_without_the_flag_names_the_remedy),
+static void
+a_refused_close_after_a_takeover_changes_nothing(void)
+{
+    kiln_db *owner, *guest, *other;
+    kiln_txn *txn;
+
+    case_begin();
+    owner = open_owner();
+    guest = open_guest(0);
+    MUST(kiln_close(owner));
+    STORE(guest, 1, 1);
+    txn = begin(guest, KILN_READ);
+    GIVES(kiln_close(guest), KILN_STATE);
+    kiln_txn_abort(txn);
+    MUST(kiln_checkpoint(guest));
+    other = open_guest(0);
+    both_write(guest, other);
+    MUST(kiln_close(other));
+    MUST(kiln_close(guest));
+    files_check(1, 1);
+}
+
+TEST_MAIN("share_open", TEST(a_refused_close_after_a_takeover_changes_nothing),
+          TEST(an_open_without_the_flag_names_the_remedy),
           TEST(an_owner_without_the_flag_shares_on_request),
           TEST(an_owner_without_a_monitor_keeps_others_out),
           TEST(guests_keep_out_an_owner_that_would_not_serve_them),
