@@ -46,7 +46,8 @@ place_look(const char *path, uint64_t used_bytes, struct place *place_out)
         return false;
     before = free_bytes_of(dir);
     while ((entry = readdir(dir)) != NULL)
-        if (fstatat(dirfd(dir), entry->d_name, &info, 0) == 0 && S_ISREG(info.st_mode))
+        if (strcmp(entry->d_name, "data.kdb.ring") != 0 && /* its space is never reused */
+            fstatat(dirfd(dir), entry->d_name, &info, 0) == 0 && S_ISREG(info.st_mode))
             bytes += (uint64_t)info.st_blocks * 512;
     after = free_bytes_of(dir);
     known = before != UINT64_MAX && after != UINT64_MAX && fstat(dirfd(dir), &info) == 0;

@@ -14,7 +14,8 @@ if [ "${1:-}" != inside ]; then
 fi
 . "$KILN_SRC/tests/unit/utils/utils_testing.sh"
 mkdir disk
-if ! mount -t tmpfs -o size=16m none disk 2>/dev/null; then
+# 16 MiB, and 4.7 MiB for data.kdb.ring
+if ! mount -t tmpfs -o size=21200k none disk 2>/dev/null; then
     echo "skipped: cannot mount a small file system"
     exit 0
 fi
@@ -69,5 +70,17 @@ mv out.txt in.txt
 rm -rf disk/db log
 run 0 import disk/db --create --rfl-dir "$PWD/log"
 prints out.txt 17000
+
+# ---- a disk without space for data.kdb.ring still allows the commands that free some
+rm -rf disk/db log
+run 0 put disk/db c key value --create
+fallocate -l $(($(df -k --output=avail disk | tail -1) - 3000))K disk/filler
+run 0 get disk/db c key
+run 0 delete disk/db c key
+run 0 compact disk/db
+echo "put c key again" >in.txt
+run 0 shell disk/db
+run 0 get disk/db c key
+prints out.txt again
 
 [ "$faults" -eq 0 ]
