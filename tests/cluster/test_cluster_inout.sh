@@ -120,6 +120,17 @@ survivor() {
     run copy 1/databases/shop from_copy
     run put from_backup notes k v --create
     run put from_copy notes k v --create
+    # A database that a program has created by mistake must not hide the node's own.
+    cp -a 1 mistaken
+    for replica in mistaken/databases/shop*; do
+        mv "$replica" mistaken/replica
+    done
+    mv mistaken/replica mistaken/databases/shop.0123456789abcdef
+    run put mistaken/databases/shop notes k v --create
+    expect 4000 count mistaken/databases/shop orders
+    run put mistaken notes k v --create
+    refuses "is a node's directory" backup mistaken empty
+    rm -rf mistaken
     run cluster recover 1 2
     has_logged out 'May be lost' || fail "no report"
     refuses 'already exists' cluster recover 1 2

@@ -224,17 +224,10 @@ utils_open_reading_again(const struct utils_call *call, kiln_db **db_out)
 
 /* ---- the writer lock ------------------------------------------------------------------------- */
 
-static int
-interrupted(void *context)
-{
-    (void)context;
-    return utils_interrupted();
-}
-
 kiln_status
 utils_writer_begin(const struct utils_call *call, kiln_db *db, kiln_txn **txn_out)
 {
-    const struct ftk_interrupt outer = ftk_interrupt_set(interrupted, NULL);
+    const struct ftk_interrupt outer = ftk_interrupt_set(utils_interrupt_poll, NULL);
     kiln_txn_options options = KILN_TXN_OPTIONS_INIT;
     kiln_status status;
 

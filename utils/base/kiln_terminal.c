@@ -128,6 +128,13 @@ utils_interrupted(void)
     return utils_thread != NULL ? *utils_thread->interrupted : interrupted;
 }
 
+int
+utils_interrupt_poll(void *context)
+{
+    (void)context;
+    return utils_interrupted();
+}
+
 ftk_status
 utils_interrupt_status(void)
 {

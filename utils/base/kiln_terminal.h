@@ -36,6 +36,8 @@ void utils_endings_catch(void); /* SIGINT, SIGTERM and SIGHUP, each once */
 bool utils_interrupted(void);
 /* For loops.  errors: FTK_CANCELED. */
 ftk_status utils_interrupt_status(void);
+/* The same, as a callback for ftk_interrupt_set. */
+int utils_interrupt_poll(void *context);
 void utils_interrupt_forget(void);
 
 #endif

@@ -34,6 +34,12 @@ has(const char *dir, const char *name)
     return join(path, dir, name) && access(path, F_OK) == 0;
 }
 
+static bool
+has_node_files(const char *dir)
+{
+    return has(dir, OFFLINE_REDIS_DIR "/data.kdb") && has(dir, OFFLINE_LOG_FILE);
+}
+
 /* A recovered directory has no log yet. */
 static bool
 is_node(const char *dir)
@@ -188,12 +194,17 @@ dir_run(const struct utils_call *call)
         return command_run(call);
     if (is_node(call->arguments[0]))
         return node_run(call, call->arguments[0]);
-    if (access(call->arguments[0], F_OK) == 0)
+    if (has(call->arguments[0], "data.kdb") && has_node_files(call->arguments[0]))
+        return utils_complain(call,
+                              "%s is a node's directory, in which a program has also created a "
+                              "database: name %s/" OFFLINE_REDIS_DIR ", or move data.kdb away",
+                              call->arguments[0], call->arguments[0]);
+    if (has(call->arguments[0], "position"))
         return run_on(call, call->arguments[0]);
     memcpy(parent, call->arguments[0], strlen(call->arguments[0]) + 1);
     memcpy(name, call->arguments[0], strlen(call->arguments[0]) + 1);
     databases = dirname(parent);
-    if (join(path, databases, "..") && is_node(path))
+    if (join(path, databases, "..") && (is_node(path) || has_node_files(path)))
         count = replica_find(databases, basename(name), path);
     if (count > 1)
         return utils_complain(call,

@@ -13,6 +13,7 @@
 
 #include "ftk/datetime.h"
 #include "ftk/descriptor.h"
+#include "ftk/interrupt.h"
 #include "ftk/json.h"
 #include "ftk/mem.h"
 #include "utils/base/kiln_beside.h"
@@ -266,33 +267,59 @@ archive_warn(const struct utils_call *call, kiln_db *db)
                        sample.stat.archive_waiting);
 }
 
-int
-utils_backup(const struct utils_call *call)
+/* `*unsettled_out`: recent commits are only in the log, and only a writer can take a checkpoint. */
+static int
+backup_take(const struct utils_call *call, uint32_t kind, kiln_backup_options *options,
+            bool *unsettled_out)
 {
-    kiln_backup_info since = {.size = sizeof(since)}, info = {.size = sizeof(info)};
-    kiln_backup_options options = KILN_BACKUP_OPTIONS_INIT;
+    kiln_backup_info info = {.size = sizeof(info)};
     struct utils_session session;
+    struct ftk_interrupt outer;
     kiln_status status;
     struct run run;
-    int result = backup_options(call, &options, &since);
+    int result = utils_begin_database(call, kind, &session);
 
-    if (result == UTILS_OK)
-        result = utils_begin_database(call, KILN_READ, &session);
+    *unsettled_out = false;
     if (result != UTILS_OK)
         return result;
     utils_txn_abort(&session); /* the backup has a pin of its own */
     run = run_begin(call);
-    options.progress = run_progress;
-    options.context = &run;
-    status = kiln_backup(session.db, &options, &info);
+    options->progress = run_progress;
+    options->context = &run;
+    outer = ftk_interrupt_set(utils_interrupt_poll, NULL);
+    status = kiln_backup(session.db, options, &info);
+    (void)ftk_interrupt_set(outer.interrupted, outer.context);
+    options->context = NULL;
     utils_progress_end(&run.progress);
-    if (status != KILN_OK)
+    *unsettled_out = status == KILN_STATE && kind == KILN_READ && !session.db_lent &&
+                     !utils_given(call, UTILS_STALE);
+    if (status != KILN_OK && !*unsettled_out)
         result = utils_fail(call, status, call->arguments[0]);
-    else if (options.path != NULL)
-        result = info_show(call, options.path, &info);
+    else if (status == KILN_OK && options->path != NULL)
+        result = info_show(call, options->path, &info);
     if (status == KILN_OK)
         archive_warn(call, session.db);
     return utils_end(call, &session, result);
+}
+
+int
+utils_backup(const struct utils_call *call)
+{
+    kiln_backup_info since = {.size = sizeof(since)};
+    kiln_backup_options options = KILN_BACKUP_OPTIONS_INIT;
+    int result = backup_options(call, &options, &since);
+    bool unsettled = false;
+
+    if (result == UTILS_OK)
+        result = backup_take(call, KILN_READ, &options, &unsettled);
+    if (result != UTILS_OK || !unsettled)
+        return result;
+    if (faccessat(AT_FDCWD, call->arguments[0], W_OK, AT_EACCESS) != 0)
+        return utils_complain(call,
+                              "%s: recent commits are only in the log; run kiln checkpoint as a "
+                              "user who may write, or add --stale to save the last checkpoint",
+                              call->arguments[0]);
+    return backup_take(call, KILN_WRITE, &options, &unsettled);
 }
 
 /* ---- backup prune ---------------------------------------------------------------------------- */

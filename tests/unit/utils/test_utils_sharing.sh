@@ -216,7 +216,21 @@ run 0 stat db # a guest remains, but no owner
 shell_prints $'put c key last\nget c key' last
 shell_stop
 
-# ---- nor does a load that waits for input
+# ---- a backup has the commits of an owner that was killed, with and without a guest
+for guests in 0 1; do
+    app_start shared
+    [ $guests = 0 ] || { shell_start && shell_prints 'get c key' last; }
+    app begin "killed$guests" commit
+    { kill -KILL "$application" && wait "$application"; } 2>/dev/null
+    exec 3>&- 4<&-
+    run 0 backup db "killed$guests.backup"
+    run 0 restore "killed$guests" "killed$guests.backup"
+    run 0 get "killed$guests" c app
+    prints out.txt "killed$guests"
+    [ $guests = 0 ] || shell_stop
+done
+
+# ---- a load that waits for input blocks no writer
 mkfifo input
 "$kiln" load db new --create --batch 1 <input >/dev/null &
 load=$!
