@@ -211,9 +211,10 @@ prints 0 count "$db" twins
 
 # A unique index may also fail for another reason than a duplicate.
 prints '' container define "$db" wordy --partition-key word:text
-prints '' field define "$db" essay:text
-"$kiln" record put "$db" wordy "{\"word\":\"a\",\"essay\":\"$(seq -s ' ' 3000)\"}" >put.log || fail put
-prints '' index define "$db" long wordy word essay --unique --background
+prints '' field define "$db" xs:int ys:int
+many=[$(seq -s , 400)]
+"$kiln" record put "$db" wordy "{\"word\":\"a\",\"xs\":$many,\"ys\":$many}" >put.log || fail put
+prints '' index define "$db" long wordy word xs ys --unique --background
 says 'build has failed' index wait "$db" long
 "$kiln" index status "$db" long --json | grep -q '"failure":"TOOBIG"' || fail "the cause of a failure"
 prints '' container drop "$db" wordy

@@ -40,8 +40,8 @@ peer_serve(int socket)
         if (client == NULL)
             status = kiln_client_open(test_path("db"), NULL, &client);
         if (status == KILN_OK)
-            status = strcmp(text, "create") == 0 ? kiln_client_create(client, 0, 0)
-                                                 : sql(client, text);
+            status =
+                strcmp(text, "create") == 0 ? kiln_client_create(client, 0, 0) : sql(client, text);
         if (write(socket, &status, sizeof(status)) < 0)
             break;
     }
