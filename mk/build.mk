@@ -126,5 +126,5 @@ $(BUILD)/bin/kiln $(BUILD)/bin/gigatest $(BUILD)/bin/kilnd:
 
 # Code that is rarely run, or that mostly waits for a disk or a network, is compiled for a small size.
 SMALL_SRC := $(wildcard $(patsubst %,engine/%/*.c,backup monitor open records/check records/schema rescue)) \
-             $(REPL_SRC) $(CLUSTER_SRC)
+             $(REPL_SRC)
 $(call obj,$(SMALL_SRC)): CFLAGS_ALL += $(if $(filter -O3,$(OPT)),-O2)
