@@ -115,8 +115,8 @@ sim_database_refusal_check(struct sim *sim, ftk_status status)
     bool explained = false;
 
     for (struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++)
-        explained |= (status == FTK_NOSPACE && host->was_full) ||
-                     (status == FTK_NOMEM && host->short_until != 0);
+        explained |=
+            (status == FTK_NOSPACE && host->was_full) || (status == FTK_NOMEM && host->ever_short);
     /* A disk error leaves no trace once its host has restarted. */
     if (!explained && (status != FTK_STATE || strstr(text, "log ") != NULL))
         sim_fail(sim, "%s: %s", kiln_status_name((kiln_status)status), text);

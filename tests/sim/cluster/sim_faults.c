@@ -148,6 +148,7 @@ strike(struct sim *sim, struct sim_host *host, enum sim_fault fault)
     case SIM_FAULT_NO_MEMORY:
         SIM_TRACE(sim, host, "is short of memory");
         host->short_until = sim->now + a_while(sim);
+        host->ever_short = true;
         break;
     case SIM_FAULT_TRANSFER:
         sim_operator_transfer(sim, some_group(sim), some & 1 ? 0 : some_host(sim)->id);

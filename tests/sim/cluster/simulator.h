@@ -298,6 +298,7 @@ struct sim_host {
     uint64_t turn_at, timer_at, paused_until;
     uint32_t jobs[NODE_LANES];
     struct sim_thread *threads; /* of the jobs that rest in their middle */
+    bool ever_short;            /* of memory, also in an earlier life */
     uint64_t short_until;       /* so long its jobs may be refused memory; 0: they never were */
     bool ending, retiring, stalled;
     uint64_t tear_in;     /* the power fails after so many more steps of its disk; 0: it does not */
