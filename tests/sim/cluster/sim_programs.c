@@ -382,7 +382,7 @@ program_begin(struct sim_program *program, ftk_status (*act)(struct sim_program 
 
     leads &= !sim->plan.database.shared || act == act_step || act == act_maintain;
     for (struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++) {
-        if (sim_host_runs(host) && (!leads || host->writer_term != 0) &&
+        if (sim_host_runs(host) && (leads ? host->writer_term != 0 : !host->lost) &&
             sim_database_replica(host) != NULL && sim_chance(sim, ++seen))
             program->host = host;
     }
