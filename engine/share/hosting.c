@@ -57,7 +57,7 @@ checkpoint_announce(struct host *host)
 
 /* ---- a new ring ---- */
 
-/* The writer lock is held, or the open has not ended. */
+/* The writer lock is held, because a guest may commit as soon as the ring admits it. */
 static ftk_status
 host_create(kiln_db *db)
 {
@@ -227,9 +227,18 @@ out:
 static ftk_status
 host_begin(kiln_db *db)
 {
+    ftk_status rc;
+
     if (db_has_host(db))
         return host_take_over(db->host);
-    if ((db->options.flags & KILN_SHARED) && host_create(db) != FTK_OK)
+    if (!(db->options.flags & KILN_SHARED))
+        return FTK_OK;
+    rc = db_writer_lock_inside(db);
+    if (rc == FTK_OK) {
+        rc = host_create(db);
+        db_writer_unlock(db);
+    }
+    if (rc != FTK_OK)
         ftk_log(&db->log_to, FTK_LOG_INFO, "%s is not shared yet: %s", db->path,
                 ftk_error_last()->text);
     return FTK_OK;
