@@ -162,7 +162,7 @@ promise_add(kiln_db *db, uint64_t lsn, kiln_durability durability)
 
 /*
  * Rule 6: the promises of all commits before hold, too, before readers see this one.  A full one is
- * waited for by joining its sync; where nothing is under way these are two comparisons.
+ * waited for by joining its sync; where nothing is in flight these are two comparisons.
  */
 static ftk_status
 promises_wait(kiln_db *db, const struct db_promise *promise, kiln_durability durability)

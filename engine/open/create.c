@@ -109,9 +109,9 @@ out:
 }
 
 /*
- * Make a new database.  data.kdb.new gets its first checkpoint, then the log is made, then the file
- * is renamed: who is interrupted begins anew, with the same identity, which the log may have.  A
- * place for the log that will not do is refused before there is a file.
+ * data.kdb.new gets its first checkpoint, then the log is created, and then the file is renamed.
+ * An interrupted creation starts again with the same identity, which the log may already have.  An
+ * unsuitable log directory is refused before any file exists.
  */
 ftk_status
 db_create(kiln_db *db)

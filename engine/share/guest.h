@@ -38,7 +38,7 @@ struct view {
     struct spool spool;
     uint64_t spooled; /* the sequence of its last commit with a spool */
 
-    struct ftk_mutex mutex; /* a leaf but for publish_mutex; guards the rest */
+    struct ftk_mutex mutex; /* only publish_mutex is taken after it; guards the rest */
     struct view_commit *pending, *pending_last;
     struct {
         uint64_t sequence, lsn, owner;
@@ -59,7 +59,7 @@ struct guest {
     struct ftk_mutex mutex; /* held while `current` changes or catches up; guards the next three */
     struct view *views;
     uint64_t births;      /* of the last view, when it was built */
-    uint32_t log_readers; /* builds that are under way */
+    uint32_t log_readers; /* views that are being built */
 
     struct ftk_thread keeper;
     uint64_t taskless;           /* the last commit in which the keeper has found no task */

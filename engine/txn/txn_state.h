@@ -165,8 +165,8 @@ struct txn_writer {
     int64_t layers_added; /* and changed their number by this */
 };
 
-/* Of a transaction that began while a replay ran behind the open (engine/recovery/early.h), and of
- * a guest's deferred writer (engine/db/txn_deferred.c). */
+/* For a transaction that began during a background replay (engine/recovery/early.h), and for a
+ * guest's deferred writer (engine/db/txn_deferred.c). */
 struct txn_early {
     ftk_status (*catch_up)(kiln_txn *txn); /* gives it its snapshot; NULL: it has that */
     struct early_value *values;            /* that it has lent, newest first */

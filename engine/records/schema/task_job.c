@@ -81,7 +81,7 @@ job_fail(struct job *job, ftk_status rc, const struct dict_container *container,
     return FTK_OK;
 }
 
-/* Is the task still what the job takes it for?  If not, the job chooses anew.  A job in another
+/* Is the task unchanged since the job read it?  If not, the job chooses again.  A job in another
  * process may have advanced it. */
 static ftk_status
 job_holds(const struct stride *stride, bool *holds_out)
