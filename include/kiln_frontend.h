@@ -29,6 +29,18 @@ KILN_API kiln_status kiln_txn_continues(kiln_txn *txn, uint64_t reader_id);
  */
 KILN_API kiln_status kiln_dictionary_stamp(kiln_txn *txn, uint64_t *stamp_out);
 
+/* The format of the dictionary: 2 once the database has had a KILN_ANY field, a computed field or a
+ * record with marks (kiln_json.h), and else 1. */
+KILN_API kiln_status kiln_dictionary_format(kiln_txn *txn, uint32_t *format_out);
+
+/*
+ * Declare whether the records that the transaction writes from now on have the right values in
+ * their computed fields (KILN_FIELD_COMPUTED).  A transaction begins with false.  While it is
+ * false, adding, updating or patching a record of a container with such a field returns
+ * KILN_CONSTRAINT.  Deleting is always allowed.
+ */
+KILN_API void kiln_txn_computes(kiln_txn *txn, bool computes);
+
 /*
  * Check whether storing a record would violate a unique index.  Nothing is stored.  The check sees
  * the transaction's buffered changes and normally leaves them buffered, so it is much cheaper than

@@ -48,6 +48,10 @@ enum { /* kiln_datum.type, in addition to the values of kiln_type */
  * A parameter has the type of the field that it is compared with, with one exception: integers and
  * doubles are compared with each other, exactly.  Texts and bytes compare bytewise.  As in indexes,
  * -0.0 equals 0.0, and NaN equals itself and is greater than infinity.
+ *
+ * A KILN_ANY field is compared with a parameter of any type, in the order of kiln_records.h, so
+ * every text is greater than every number.  PREFIX and the text searches are false for a value of
+ * another type than their parameter's.  A result has the type of the stored value.
  */
 typedef struct kiln_datum {
     uint32_t type; /* a kiln_type or KILN_DATUM_* */
@@ -116,7 +120,8 @@ typedef enum kiln_select {
     KILN_SELECT_ALL = 1,   /* the same, but a list if the field occurs more than once */
     /* Aggregates use every occurrence.  SUM, MIN and MAX of no values are null. */
     KILN_SELECT_COUNT = 2, /* of the record id: the number of records */
-    KILN_SELECT_SUM = 3,   /* of integers or doubles; in the type of the field */
+    KILN_SELECT_SUM = 3,   /* of integers or doubles; in the type of the field.  Of a KILN_ANY
+                              field: a double if a value is one; KILN_INVALID for a non-number */
     KILN_SELECT_MIN = 4,
     KILN_SELECT_MAX = 5
 } kiln_select;

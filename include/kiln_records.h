@@ -33,8 +33,18 @@ typedef enum kiln_type {
     KILN_BOOL = 4,
     KILN_BYTES = 5,
     KILN_DATETIME = 6, /* signed microseconds since 1970-01-01 UTC */
-    KILN_GROUP = 7
+    KILN_GROUP = 7,
+    KILN_ANY = 8, /* of a field, never of a value: each occurrence has its own type */
+    KILN_MARK = 9 /* of an item from kiln_record_items_marked (kiln_json.h), never of a field */
 } kiln_type;
+
+/*
+ * Indexes and queries order the values of a KILN_ANY field like this: numbers, texts, bytes,
+ * booleans, date-times, groups.  Integers and doubles compare by their exact values, so 1 equals
+ * 1.0, also in a unique index.  All groups sort alike, and none conflicts in a unique index.  A
+ * path may lead through such a field, and a transform applies only to its texts.  An index cursor
+ * returns a whole double as an integer; records and queries return the stored type.
+ */
 
 #define KILN_NAME_MAX 255          /* bytes of a field, container or index name */
 #define KILN_RECORD_DEPTH_MAX 32   /* nesting of groups */

@@ -94,8 +94,11 @@ KILN_API kiln_status kiln_index_wait(kiln_db *db, kiln_index index, uint32_t tim
  */
 enum {
     KILN_FIELD_LOCAL = 1,   /* never use or create a shared field, as for a column of a table */
-    KILN_FIELD_INFERRED = 2 /* the type is a guess from a value: a shared field that no container
-                               uses yet counts as a declaration, and is not hidden */
+    KILN_FIELD_INFERRED = 2, /* the type is a guess from a value: a shared field that no container
+                                uses yet counts as a declaration, and is not hidden */
+    KILN_FIELD_COMPUTED = 4, /* a local field whose values SQL computes: see kiln_txn_computes
+                                (kiln_frontend.h) */
+    KILN_FIELD_WIDEN = 8    /* change a field of another type to KILN_ANY instead of failing */
 };
 /*
  * Return the field of this name and type for a container's records, and define it if necessary:
@@ -104,6 +107,11 @@ enum {
  * - if it sees a shared field of another type, define a local one.  This reads the container's
  *   records to verify that none has the shared field.
  * With container 0 and no flags this is kiln_field_define.
+ *
+ * KILN_FIELD_WIDEN accepts a KILN_ANY field for every type.  Widening keeps the field's number and
+ * rewrites no record.  It rebuilds the indexes on the field, and ends their cursors and queries.
+ * Together with KILN_FIELD_INFERRED it widens only a field that was defined with
+ * KILN_FIELD_INFERRED, and never since without it.
  *
  * Returns:
  *   KILN_EXISTS    the container has a local field of another type, or uses the shared field in a

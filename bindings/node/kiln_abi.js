@@ -18,8 +18,9 @@ const constants = {
     FULL: 1, OS: 2, LAZY: 3, NODES_MAX: 256,
     CREATE: 1, EXCLUSIVE: 2, OPEN_READONLY: 4, SECONDARY: 4096, MEMORY: 8192, SHARED: 65536,
     READ: 0, WRITE: 1, COLL_CREATE: 1, PUT_REPLACE: 0, PUT_INSERT: 1, ENTRIES_KEYS: 1,
-    TEXT: 1, INT: 2, DOUBLE: 3, BOOL: 4, BYTES: 5, DATETIME: 6, GROUP: 7,
-    FIELD_LOCAL: 1, FIELD_INFERRED: 2,
+    TEXT: 1, INT: 2, DOUBLE: 3, BOOL: 4, BYTES: 5, DATETIME: 6, GROUP: 7, ANY: 8, MARK: 9,
+    MARK_OPEN: 1, MARK_CLOSE: 2, MARK_NULL: 3, MARK_KEY: 4, MARK_LITERAL: 5, JSON_DEPTH_MAX: 256,
+    FIELD_LOCAL: 1, FIELD_INFERRED: 2, FIELD_WIDEN: 8,
     DESCENDING: 1, REQUIRED: 2, UNIQUE: 1, BACKGROUND: 2, LOW_EXCLUSIVE: 1, HIGH_EXCLUSIVE: 2,
     SEEK_BEFORE: 0, SEEK_BEHIND: 1, LAST: 0xffffffff, EVERY: 0xfffffffe,
     EDIT_SET: 1, EDIT_REMOVE: 2, EDIT_INSERT: 3, EDIT_APPEND: 4, EDIT_INCREMENT: 5,
@@ -60,7 +61,7 @@ const declarations = {
     kiln_index_options: 'u64 size ptr name u32 container ptr parts u32 part_count flags',
     kiln_index_range: `u64 size ptr equal low high u32 equal_count low_count high_count flags
         ptr prefix.data u64 prefix.size`,
-    kiln_field_info: 'u64 size u32 field type u8 name[256] u32 container reserved',
+    kiln_field_info: 'u64 size u32 field type u8 name[256] u32 container reserved u64 flags',
     kiln_index_info: `u64 size u32 index coll u8 name[256] u32 container flags part_count state
         u8 parts[768] paths[2048] u64 records_done records_total u32 failure reserved
         u8 reason[256]`,

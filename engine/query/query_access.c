@@ -434,8 +434,9 @@ key_visit(struct kiln_query *query, const struct query_index *index, struct ftk_
         if (index->slots[p] == 0 || part->transform != NULL)
             continue;
         size =
-            query_type_is_text(part->type) ? (uint32_t)value.text_bytes : number_store(&value, to);
-        query->cells[index->slots[p]] = (struct query_cell){to, size, value.type != 0};
+            query_type_is_text(value.type) ? (uint32_t)value.text_bytes : number_store(&value, to);
+        query->cells[index->slots[p]] = (struct query_cell){
+            to, size, value.type != 0, value.type != 0 ? value.type : part->type};
         to += size;
     }
     return entry_visit(query, id);

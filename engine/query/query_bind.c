@@ -103,7 +103,11 @@ is_numeric(uint32_t type)
 static ftk_status
 value_check(const struct kiln_query *query, const struct query_cond *cond, const kiln_datum *value)
 {
-    if (value->type != cond->type && !(is_numeric(value->type) && is_numeric(cond->type)))
+    bool fits = cond->type == KILN_ANY ? value->type < KILN_GROUP
+                                       : value->type == cond->type ||
+                                             (is_numeric(value->type) && is_numeric(cond->type));
+
+    if (!fits)
         return FTK_FAIL(FTK_INVALID, "query: '%.80s' is of type %s, but parameter %u is of type %s",
                         query_slot_name(query, cond->slot), query_type_name(cond->type),
                         cond->parameter, query_type_name(value->type));
@@ -176,7 +180,8 @@ text_bind(struct binding *binding, struct query_cond *cond, const kiln_datum *va
     ftk_status rc;
 
     FTK_TRY(QUERY_NEW(&binding->query->run, &text, 1));
-    FTK_TRY(text_copy(binding, has_pattern ? NULL : cond->transform, value, text));
+    FTK_TRY(text_copy(binding, has_pattern || value->type != KILN_TEXT ? NULL : cond->transform,
+                      value, text));
     cond->texts = text;
     cond->test = TEST_TEXT;
     if (has_pattern)
@@ -207,10 +212,57 @@ distinct_sort(void *array, uint32_t count, size_t size, int (*order)(const void 
     return kept;
 }
 
+static int
+value_order(const void *a, const void *b)
+{
+    return keycode_any_compare(a, b);
+}
+
+/* A parameter for a KILN_ANY field, copied into the run.  A text becomes its key. */
+static ftk_status
+any_copy(struct binding *binding, const struct query_cond *cond, const kiln_datum *value,
+         kiln_datum *copy_out)
+{
+    struct ftk_span text = {0};
+    ftk_status rc = FTK_OK;
+
+    *copy_out = *value;
+    copy_out->size = 0;
+    if (value->type == KILN_BOOL)
+        copy_out->integer = value->integer != 0;
+    if (query_type_is_text(value->type)) {
+        rc = text_copy(binding, value->type == KILN_TEXT ? cond->transform : NULL, value, &text);
+        copy_out->data = text.bytes;
+        copy_out->size = (uint32_t)text.size;
+    }
+    return rc;
+}
+
+static ftk_status
+any_bind(struct binding *binding, struct query_cond *cond, const kiln_datum *value)
+{
+    kiln_datum *copy;
+    ftk_status rc;
+
+    FTK_TRY(QUERY_NEW(&binding->query->run, &copy, 1));
+    cond->values = copy;
+    cond->test = TEST_VALUES;
+    cond->text_type = (uint8_t)value->type;
+    if (cond->op < KILN_OP_PREFIX)
+        rc = any_copy(binding, cond, value, copy);
+    else if (value->type == KILN_TEXT || (value->type == KILN_BYTES && cond->op < KILN_OP_WORDS))
+        rc = text_bind(binding, cond, value);
+    else
+        cond->test = TEST_NEVER;
+out:
+    return rc;
+}
+
 static ftk_status
 list_bind(struct binding *binding, struct query_cond *cond, const kiln_datum *list, uint32_t size)
 {
-    bool is_text = query_type_is_text(cond->type);
+    bool is_text = query_type_is_text(cond->type), is_any = cond->type == KILN_ANY;
+    kiln_datum *values;
     struct ftk_span *texts;
     uint64_t *ranks;
     uint32_t count = 0;
@@ -223,13 +275,16 @@ list_bind(struct binding *binding, struct query_cond *cond, const kiln_datum *li
     if (size > 0 && list == NULL)
         return FTK_FAIL(FTK_INVALID, "query: the list of parameter %u is NULL", cond->parameter);
     FTK_TRY(QUERY_NEW(&binding->query->run, &texts, is_text ? size : 0));
-    FTK_TRY(QUERY_NEW(&binding->query->run, &ranks, is_text ? 0 : size));
+    FTK_TRY(QUERY_NEW(&binding->query->run, &ranks, is_text || is_any ? 0 : size));
+    FTK_TRY(QUERY_NEW(&binding->query->run, &values, is_any ? size : 0));
     for (const kiln_datum *value = list; size > 0 && value < list + size; value++) {
         cond->list_has_null |= value->type == KILN_DATUM_NULL;
         if (value->type == KILN_DATUM_NULL)
             continue;
         FTK_TRY(value_check(binding->query, cond, value));
-        if (is_text) {
+        if (is_any) {
+            FTK_TRY(any_copy(binding, cond, value, &values[count++]));
+        } else if (is_text) {
             FTK_TRY(text_copy(binding, cond->transform, value, &texts[count++]));
         } else {
             struct nearest near = nearest_of(cond->type, value);
@@ -239,12 +294,14 @@ list_bind(struct binding *binding, struct query_cond *cond, const kiln_datum *li
     }
     cond->texts = texts;
     cond->ranks = ranks;
-    cond->count = is_text ? distinct_sort(texts, count, sizeof(*texts), text_order)
-                          : distinct_sort(ranks, count, sizeof(*ranks), ftk_u64_order);
+    cond->values = values;
+    cond->count = is_any    ? distinct_sort(values, count, sizeof(*values), value_order)
+                  : is_text ? distinct_sort(texts, count, sizeof(*texts), text_order)
+                            : distinct_sort(ranks, count, sizeof(*ranks), ftk_u64_order);
     if (count == 0)
         cond->test = size == 0 ? TEST_FALSE : TEST_NEVER;
     else
-        cond->test = is_text ? TEST_TEXTS : TEST_RANKS;
+        cond->test = is_any ? TEST_VALUES : is_text ? TEST_TEXTS : TEST_RANKS;
 out:
     return rc;
 }
@@ -261,7 +318,9 @@ cond_bind(struct binding *binding, struct query_cond *cond, const kiln_datum *va
         rc = list_bind(binding, cond, many ? value->list : value, many ? value->size : 1);
     } else {
         FTK_TRY(value_check(binding->query, cond, value));
-        if (query_type_is_text(cond->type))
+        if (cond->type == KILN_ANY)
+            rc = any_bind(binding, cond, value);
+        else if (query_type_is_text(cond->type))
             rc = text_bind(binding, cond, value);
         else
             number_bind(cond, value);

@@ -14,13 +14,15 @@ void
 query_key_put(struct ftk_buffer *key, const struct query_column *column, const kiln_datum *value)
 {
     size_t limit = 2 * (size_t)value->size + KEYCODE_TEXT_LIMIT_MIN;
-    uint8_t *first = ftk_buffer_reserve(key, limit), *end;
+    uint8_t *first = ftk_buffer_reserve(key, 1 + limit), *end;
     bool truncated = false;
 
     if (first == NULL)
         return;
     if (column->type == KILN_DATUM_ID) /* no id is 0, so that can stand for null */
         end = keycode_number_put(first, value->type == 0 ? 0 : (uint64_t)value->integer);
+    else if (column->type == KILN_ANY)
+        end = keycode_any_put(first, value, limit, &truncated);
     else if (value->type == KILN_DATUM_NULL)
         end = keycode_missing_put(first, (kiln_type)column->type);
     else if (query_type_is_text(value->type))
@@ -74,6 +76,9 @@ query_key_take(struct ftk_span *key_inout, const struct query_column *column,
         return false;
     if (query_type_is_text(column->type))
         after = text_end(at, end, flip);
+    else if (column->type == KILN_ANY &&
+             ((*at ^ flip) == KEYCODE_ANY_TEXT || (*at ^ flip) == KEYCODE_ANY_BYTES))
+        after = at + 1 < end ? text_end(at + 1, end, flip) : NULL;
     else if (column->type == KILN_DATUM_ID)
         after = id_end(at, end, flip);
     else

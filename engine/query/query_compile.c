@@ -25,7 +25,7 @@ query_type_name(uint32_t type)
         return "list";
     if (type == KILN_DATUM_ID)
         return "record id";
-    return type >= KILN_TEXT && type <= KILN_GROUP ? dict_type_name((uint8_t)type) : "unknown";
+    return type >= KILN_TEXT && type <= KILN_ANY ? dict_type_name((uint8_t)type) : "unknown";
 }
 
 const char *
@@ -63,6 +63,7 @@ slot_add(struct kiln_query *query, uint32_t parent, kiln_field field, uint8_t ty
         .field = field,
         .parent = parent,
         .type = type,
+        .base = type == KILN_ANY ? query->dict->types.bases[field] : 0,
         .size_max = query_type_is_text(type) ? RECORD_BYTES_MAX : 8,
     };
     if (query->slot_count != QUERY_SLOT_ID) {
@@ -85,7 +86,7 @@ slot_descend(struct kiln_query *query, kiln_field field, uint32_t *slot_inout)
 
     if (field >= types->count || types->types[field] == 0)
         return FTK_FAIL(FTK_NOTFOUND, "query: there is no field %u", field);
-    if (parent != QUERY_SLOT_ID && query->slots[parent].type != KILN_GROUP)
+    if (parent != QUERY_SLOT_ID && query->slots[parent].type < KILN_GROUP)
         return FTK_FAIL(FTK_INVALID, "query: a path continues below field '%.80s' of type %s",
                         query_slot_name(query, parent), query_type_name(query->slots[parent].type));
     while (slot != 0 && query->slots[slot].field != field)
@@ -115,6 +116,12 @@ path_compile(struct kiln_query *query, const kiln_path *path, uint32_t *slot_out
     return rc;
 }
 
+static bool
+may_be_text(uint32_t type)
+{
+    return type == KILN_TEXT || type == KILN_ANY;
+}
+
 static ftk_status
 type_fail(const struct kiln_query *query, const char *operation, uint32_t slot, const char *needed)
 {
@@ -128,7 +135,7 @@ collation_compile(const struct kiln_query *query, uint32_t collation, uint32_t s
 {
     ftk_status rc = text_collation_of(collation, transform_out);
 
-    if (rc == FTK_OK && collation != 0 && query->slots[slot].type != KILN_TEXT)
+    if (rc == FTK_OK && collation != 0 && !may_be_text(query->slots[slot].type))
         rc = type_fail(query, "a collation", slot, "a text");
     return rc;
 }
@@ -142,12 +149,12 @@ leaf_check(struct kiln_query *query, const struct query_cond *cond)
 
     if (cond->op == KILN_OP_EXISTS)
         return FTK_OK;
-    if (cond->op >= KILN_OP_WORDS && cond->type != KILN_TEXT)
+    if (cond->op >= KILN_OP_WORDS && !may_be_text(cond->type))
         return type_fail(query, name, cond->slot, "a text");
     if (cond->op >= KILN_OP_PREFIX && text_has_sort_keys(cond->transform))
         return FTK_FAIL(FTK_INVALID, "query: %s cannot use the language collation '%s'; use 'fold'",
                         name, cond->transform->name);
-    if (cond->op >= KILN_OP_PREFIX && !query_type_is_text(cond->type))
+    if (cond->op >= KILN_OP_PREFIX && !may_be_text(cond->type) && cond->type != KILN_BYTES)
         return type_fail(query, name, cond->slot, "a text or bytes");
     if (cond->type == KILN_GROUP)
         return type_fail(query, name, cond->slot, "a value");
@@ -235,9 +242,9 @@ term_compile(struct kiln_query *query, const kiln_term *term, struct query_cond 
                               ? KILN_FOLD
                               : term->path.collation;
         cond->folded = &query->folded;
-        if (cond->type == KILN_TEXT && (term->op == KILN_OP_WORDS || term->op == KILN_OP_MATCH))
+        if (may_be_text(cond->type) && (term->op == KILN_OP_WORDS || term->op == KILN_OP_MATCH))
             FTK_TRY(text_transform_of(KILN_WORDS, &cond->transform));
-        else if (cond->type == KILN_TEXT || term->path.collation != 0)
+        else if (may_be_text(cond->type) || term->path.collation != 0)
             FTK_TRY(collation_compile(query, cond->collation, cond->slot, &cond->transform));
         cond->parameter = term->parameter;
     }
@@ -300,7 +307,7 @@ item_assign(struct kiln_query *query, struct query_column *column)
         return FTK_OK;
     }
     if (column->select == KILN_SELECT_SUM && column->type != KILN_INT &&
-        column->type != KILN_DOUBLE)
+        column->type != KILN_DOUBLE && column->type != KILN_ANY)
         return type_fail(query, "SUM", column->slot, "an int or a double");
     if (column->select != KILN_SELECT_COUNT && column->type == KILN_GROUP)
         return type_fail(query, "MIN or MAX", column->slot, "a value");
@@ -376,10 +383,14 @@ columns_compile(struct kiln_query *query, const kiln_query_options *options)
     FTK_TRY(QUERY_NEW(arena, &query->group.at, options->group_count));
     FTK_TRY(QUERY_NEW(arena, &query->columns.at, options->column_count));
     FTK_TRY(QUERY_NEW(arena, &query->order.at, options->order_count + options->group_count + 1));
-    FTK_TRY(QUERY_NEW(arena, &query->aggregates.at,
-                      query->grouped ? options->column_count + options->order_count : 0));
+    FTK_TRY(QUERY_NEW(
+        arena, &query->aggregates.at,
+        query->grouped ? options->column_count + options->order_count + options->group_count : 0));
     for (uint32_t i = 0; i < options->group_count; i++)
         FTK_TRY(column_compile(query, &(kiln_column){.path = options->group[i]}, &query->group));
+    for (uint32_t i = 0; i < options->group_count; i++)
+        if (query->group.at[i].type == KILN_ANY) /* see query_group.c */
+            query->aggregates.at[query->aggregates.count++] = query->group.at[i];
     for (uint32_t i = 0; i < options->column_count; i++)
         FTK_TRY(column_compile(query, &options->columns[i], &query->columns));
     for (uint32_t i = 0; i < options->order_count; i++)
@@ -450,7 +461,9 @@ cells_prepare(struct kiln_query *query)
     for (uint32_t slot = slots[QUERY_SLOT_ID].child; slot != 0; slot = slots[slot].sibling)
         query->roots[slots[slot].field] = slot;
     query->roots_needed = reads_repeats(query) ? UINT32_MAX : query->slot_count - 1;
-    query->cells[QUERY_SLOT_ID] = (struct query_cell){query->id, sizeof(query->id), 1};
+    query->cells[QUERY_SLOT_ID] = (struct query_cell){query->id, sizeof(query->id), 1, 0};
+    for (uint32_t slot = 0; slot < query->slot_count; slot++)
+        query->cells[slot].type = slots[slot].type;
 out:
     return rc;
 }
@@ -472,6 +485,8 @@ signature_of(const struct kiln_query *query)
     for (uint32_t i = 0; i < query->order.count; i++) {
         const struct query_column *key = &query->order.at[i];
         signature = signature_add(signature, (uint64_t)key->select << 1 | key->descending);
+        if (key->type == KILN_ANY) /* it may have been widened, which changes its sort keys */
+            signature = signature_add(signature, KILN_ANY);
         if (key->transform != NULL) /* its number is valid in this process only */
             signature = signature_add(signature, key->transform->digest);
         for (uint32_t slot = key->slot; slot != QUERY_SLOT_ID; slot = query->slots[slot].parent)

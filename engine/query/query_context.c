@@ -123,8 +123,9 @@ dictionary_check(const struct kiln_query *query, bool starts)
     for (uint32_t slot = 1; slot < query->slot_count; slot++) {
         kiln_field field = query->slots[slot].field;
         if (field >= dict->types.count || dict->types.types[field] != query->slots[slot].type)
-            return FTK_FAIL(FTK_STATE, "query: field '%.80s' has been dropped",
-                            query_slot_name(query, slot));
+            return FTK_FAIL(FTK_STATE, "query: field '%.80s' has been %s",
+                            query_slot_name(query, slot),
+                            dict_field_name(dict, field) != NULL ? "widened" : "dropped");
     }
     for (uint32_t i = 0; i < query->index_count && !starts; i++) {
         const struct dict_index *then = query->indexes[i].index;

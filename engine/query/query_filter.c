@@ -4,13 +4,27 @@
  *
  * With false < unknown < true, AND is the minimum, OR the maximum, and NOT the mirror image.
  */
+#include <stdlib.h>
+
 #include "engine/query/query_record.h"
 
 /* The occurrence that a WITHIN is trying. */
 struct scope {
     uint32_t slot;
+    uint32_t type; /* of the occurrence */
     struct ftk_span payload;
 };
+
+static void
+scope_walk_begin(struct query_occurrences *walk, const struct kiln_query *query, uint32_t slot,
+                 const struct scope *scope)
+{
+    query_occurrences_begin(walk, query, slot, scope->slot, scope->payload);
+    if (slot == scope->slot && walk->base != 0)
+        walk->type = scope->type;
+    else if (slot != scope->slot && scope->type != KILN_GROUP)
+        walk->open = 0;
+}
 
 static bool
 ranks_have(const struct query_cond *cond, uint64_t rank)
@@ -60,12 +74,37 @@ text_satisfies(uint32_t op, struct ftk_span text, struct ftk_span other)
     return (order < 0) == (op == KILN_OP_LT || op == KILN_OP_LE);
 }
 
+static int
+value_order(const void *a, const void *b)
+{
+    return keycode_any_compare(a, b);
+}
+
 static bool
-value_satisfies(const struct query_cond *cond, struct ftk_span payload)
+any_satisfies(const struct query_cond *cond, uint32_t type, struct ftk_span payload)
+{
+    kiln_datum value;
+    int order;
+
+    query_payload_value(type, payload.bytes, (uint32_t)payload.size, &value);
+    if (cond->op == KILN_OP_IN)
+        return bsearch(&value, cond->values, cond->count, sizeof(value), value_order) != NULL;
+    order = keycode_any_compare(&value, cond->values);
+    if (order == 0)
+        return cond->op == KILN_OP_EQ || cond->op == KILN_OP_LE || cond->op == KILN_OP_GE;
+    return cond->op == KILN_OP_NE ||
+           (cond->op != KILN_OP_EQ &&
+            (order < 0) == (cond->op == KILN_OP_LT || cond->op == KILN_OP_LE));
+}
+
+static bool
+value_satisfies(const struct query_cond *cond, uint32_t type, struct ftk_span payload)
 {
     uint64_t rank;
 
-    if (FTK_UNLIKELY(cond->transform != NULL)) {
+    if (cond->type == KILN_ANY && cond->test != TEST_VALUES && type != cond->text_type)
+        return false;
+    if (FTK_UNLIKELY(cond->transform != NULL) && type == KILN_TEXT) {
         cond->folded->size = 0;
         text_key_append(cond->transform, payload, cond->folded);
         if (cond->folded->failed)
@@ -77,6 +116,7 @@ value_satisfies(const struct query_cond *cond, struct ftk_span payload)
     case TEST_TEXT: return text_satisfies(cond->op, payload, cond->texts[0]);
     case TEST_TEXTS: return texts_have(cond, payload);
     case TEST_WORDS: return text_pattern_matches(cond->pattern, payload);
+    case TEST_VALUES: return any_satisfies(cond, type, payload);
     default: break;
     }
     rank = query_rank(cond->type,
@@ -102,7 +142,7 @@ leaf_truth(const struct kiln_query *query, const struct query_cond *cond, const 
     if (cond->test == TEST_UNKNOWN || cond->test == TEST_FALSE)
         return cond->test == TEST_UNKNOWN ? TRUTH_UNKNOWN : TRUTH_FALSE;
     if (walks) {
-        query_occurrences_begin(&walk, query, cond->slot, scope->slot, scope->payload);
+        scope_walk_begin(&walk, query, cond->slot, scope);
         found = query_occurrences_next(&walk, &payload);
     }
     if (cond->op == KILN_OP_EXISTS)
@@ -110,7 +150,7 @@ leaf_truth(const struct kiln_query *query, const struct query_cond *cond, const 
     if (!found)
         return TRUTH_UNKNOWN;
     do {
-        if (value_satisfies(cond, payload))
+        if (value_satisfies(cond, walks ? walk.type : cell->type, payload))
             return TRUTH_TRUE;
     } while (walks && !first_only && query_occurrences_next(&walk, &payload));
     return otherwise;
@@ -129,11 +169,14 @@ within_truth(const struct kiln_query *query, const struct query_cond *cond,
 
     if (query->cells[cond->slot].count == 0)
         return TRUTH_UNKNOWN;
-    query_occurrences_begin(&walk, query, cond->slot, outer->slot, outer->payload);
+    scope_walk_begin(&walk, query, cond->slot, outer);
     if (!query_occurrences_next(&walk, &inner.payload))
         return TRUTH_UNKNOWN;
     do {
-        enum query_truth truth = truth_of(query, cond->child, &inner);
+        enum query_truth truth;
+
+        inner.type = walk.type;
+        truth = truth_of(query, cond->child, &inner);
         best = truth > best ? truth : best;
     } while (best != TRUTH_TRUE && query_occurrences_next(&walk, &inner.payload));
     return best;
@@ -165,7 +208,7 @@ truth_of(const struct kiln_query *query, const struct query_cond *cond, const st
 enum query_truth
 query_cond_truth(const struct kiln_query *query, const struct query_cond *cond)
 {
-    const struct scope record = {QUERY_SLOT_ID, query->body};
+    const struct scope record = {QUERY_SLOT_ID, KILN_GROUP, query->body};
 
     return truth_of(query, cond, &record);
 }

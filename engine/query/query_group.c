@@ -4,6 +4,10 @@
  *
  * The key of a group has, for each group key, a varint (0: missing; else the size plus 1) and the
  * stored payload.  Equal values have equal payloads, except for the doubles that key_build unifies.
+ *
+ * For a KILN_ANY key it has the sort key instead of the payload, so that 1 and 1.0 are one group.
+ * The group's value is then that of its first record, which an aggregate with KILN_SELECT_FIRST
+ * keeps.  These aggregates precede all others, in the order of their keys.
  */
 #include "engine/query/query_record.h"
 #include "ftk/checksum.h"
@@ -13,6 +17,8 @@ enum { TABLE_CAPACITY_MIN = 64 };
 
 struct aggregate {
     uint64_t count; /* of values */
+    uint32_t
+        type; /* over a KILN_ANY field: of the result, whose payload MIN and MAX keep as text */
     union {
         struct {
             uint64_t low;
@@ -51,14 +57,23 @@ sum_add(struct aggregate *aggregate, uint64_t low, int64_t high)
 
 static ftk_status
 text_offer(struct query_groups *groups, const struct query_column *column,
-           struct aggregate *aggregate, struct ftk_span text)
+           struct aggregate *aggregate, uint32_t type, struct ftk_span text)
 {
-    int order =
-        ftk_bytes_compare(text.bytes, text.size, aggregate->text.bytes, aggregate->text.size);
+    kiln_datum offered, kept;
     ftk_status rc = FTK_OK;
 
-    if (aggregate->count > 0 && (column->select == KILN_SELECT_MIN ? order >= 0 : order <= 0))
-        return rc;
+    if (aggregate->count > 0) {
+        int order;
+
+        if (column->select == KILN_SELECT_FIRST)
+            return rc;
+        query_payload_value(type, text.bytes, (uint32_t)text.size, &offered);
+        query_payload_value(aggregate->type, aggregate->text.bytes, aggregate->text.size, &kept);
+        order = keycode_any_compare(&offered, &kept);
+        if (column->select == KILN_SELECT_MIN ? order >= 0 : order <= 0)
+            return rc;
+    }
+    aggregate->type = type;
     if (text.size >= aggregate->text.capacity) { /* doubling bounds the abandoned copies */
         size_t capacity = text.size + 1 + aggregate->text.capacity;
         FTK_TRY(query_arena_alloc(&groups->arena, capacity, (void **)&aggregate->text.bytes));
@@ -79,16 +94,57 @@ number_offer(const struct query_column *column, struct aggregate *aggregate, uin
         aggregate->number = number;
 }
 
-/* One value for SUM, MIN or MAX. */
+/* The sum of a KILN_ANY field stays an integer until it meets a double. */
+static void
+sum_to_double(struct aggregate *aggregate)
+{
+    const int64_t low = (int64_t)aggregate->sum.low;
+
+    if (aggregate->type != KILN_DOUBLE)
+        aggregate->real = (double)(aggregate->sum.high + (low < 0)) * 0x1p64 + (double)low;
+    aggregate->type = KILN_DOUBLE;
+}
+
+static void
+any_sum_add(struct aggregate *aggregate, struct aggregate part)
+{
+    if (aggregate->type != KILN_DOUBLE && part.type != KILN_DOUBLE) {
+        aggregate->type = KILN_INT;
+        sum_add(aggregate, part.sum.low, part.sum.high);
+        return;
+    }
+    sum_to_double(aggregate);
+    sum_to_double(&part);
+    aggregate->real += part.real;
+}
+
+FTK_NOINLINE ftk_status
+any_add(struct kiln_query *query, const struct query_column *column, struct aggregate *aggregate,
+        uint32_t type, struct ftk_span payload)
+{
+    struct aggregate part = {.type = type};
+
+    if (column->select != KILN_SELECT_SUM)
+        return text_offer(&query->groups, column, aggregate, type, payload);
+    if (type != KILN_INT && type != KILN_DOUBLE)
+        return FTK_FAIL(FTK_INVALID, "query: SUM needs numbers, but '%.80s' has a value of type %s",
+                        query_slot_name(query, column->slot), query_type_name(type));
+    part.sum.low = query_payload_number(type, payload.bytes, (uint32_t)payload.size);
+    part.sum.high = -((int64_t)part.sum.low < 0);
+    any_sum_add(aggregate, part);
+    return FTK_OK;
+}
+
+/* One value for SUM, MIN, MAX or FIRST. */
 FTK_INLINE ftk_status
-value_add(struct query_groups *groups, const struct query_column *column,
-          struct aggregate *aggregate, struct ftk_span payload)
+value_add(struct kiln_query *query, const struct query_column *column, struct aggregate *aggregate,
+          uint32_t type, struct ftk_span payload)
 {
     ftk_status rc = FTK_OK;
     kiln_datum value;
 
-    if (query_type_is_text(column->type)) {
-        rc = text_offer(groups, column, aggregate, payload);
+    if (query_type_is_text(column->type) || column->type == KILN_ANY) {
+        rc = any_add(query, column, aggregate, type, payload);
     } else {
         value.integer =
             (int64_t)query_payload_number(column->type, payload.bytes, (uint32_t)payload.size);
@@ -112,14 +168,15 @@ values_add(struct kiln_query *query, const struct query_column *column, struct a
 
     query_occurrences_begin(&walk, query, column->slot, QUERY_SLOT_ID, query->body);
     while (rc == FTK_OK && query_occurrences_next(&walk, &payload))
-        rc = value_add(&query->groups, column, aggregate, payload);
+        rc = value_add(query, column, aggregate, walk.type, payload);
     return rc;
 }
 
 static bool
 keeps_text(const struct query_column *column)
 {
-    return column->select != KILN_SELECT_COUNT && query_type_is_text(column->type);
+    return column->select != KILN_SELECT_COUNT && column->select != KILN_SELECT_SUM &&
+           (query_type_is_text(column->type) || column->type == KILN_ANY);
 }
 
 /* Combine an aggregate with a partial one from the sorter. */
@@ -138,9 +195,11 @@ partial_add(struct query_groups *groups, const struct query_column *column,
     if (part.count == 0)
         return rc;
     if (keeps_text(column))
-        rc = text_offer(groups, column, aggregate, text);
+        rc = text_offer(groups, column, aggregate, part.type, text);
     else if (column->select >= KILN_SELECT_MIN)
         number_offer(column, aggregate, part.number);
+    else if (column->select == KILN_SELECT_SUM && column->type == KILN_ANY)
+        any_sum_add(aggregate, part);
     else if (column->select == KILN_SELECT_SUM && column->type == KILN_DOUBLE)
         aggregate->real += part.real;
     else if (column->select == KILN_SELECT_SUM)
@@ -153,17 +212,18 @@ static ftk_status
 aggregate_value(const struct kiln_query *query, const struct query_column *column,
                 const struct aggregate *aggregate, kiln_datum *value_out)
 {
-    *value_out = (kiln_datum){.type = column->type == KILN_DATUM_ID ? KILN_INT : column->type};
+    const uint32_t type = column->type == KILN_ANY ? aggregate->type : column->type;
+
+    *value_out = (kiln_datum){.type = type == KILN_DATUM_ID ? KILN_INT : type};
     if (column->select == KILN_SELECT_COUNT) {
         *value_out = (kiln_datum){.type = KILN_INT, .integer = (int64_t)aggregate->count};
     } else if (aggregate->count == 0) {
         value_out->type = KILN_DATUM_NULL;
     } else if (keeps_text(column)) {
-        value_out->data = aggregate->text.bytes;
-        value_out->size = aggregate->text.size;
+        query_payload_value(type, aggregate->text.bytes, aggregate->text.size, value_out);
     } else {
         value_out->integer = (int64_t)aggregate->number; /* also sum.low, and the bits of real */
-        if (column->select != KILN_SELECT_SUM || column->type != KILN_INT ||
+        if (column->select != KILN_SELECT_SUM || type != KILN_INT ||
             aggregate->sum.high == -(value_out->integer < 0))
             return FTK_OK;
         if (!query->wide_sums)
@@ -274,6 +334,19 @@ double_unified(struct ftk_span payload)
     return rank == QUERY_SIGN ? (struct ftk_span){nan, 0} : payload;
 }
 
+/* The sort key of the current record's value, borrowed from groups->row. */
+FTK_NOINLINE struct ftk_span
+any_unified(struct kiln_query *query, const struct query_column *column)
+{
+    struct query_groups *groups = &query->groups;
+    kiln_datum value;
+
+    query_first_value(query, column, &value);
+    ftk_buffer_clear(&groups->row);
+    query_key_put(&groups->row, column, &value);
+    return ftk_buffer_span(&groups->row);
+}
+
 static inline ftk_status
 key_build(struct kiln_query *query)
 {
@@ -287,6 +360,11 @@ key_build(struct kiln_query *query)
 
         if (query->group.at[i].type == KILN_DOUBLE)
             payload = double_unified(payload);
+        if (FTK_UNLIKELY(query->group.at[i].type == KILN_ANY) && cell->count > 0) {
+            payload = any_unified(query, &query->group.at[i]);
+            if (query->groups.row.failed)
+                return ftk_buffer_status(&query->groups.row);
+        }
         if (FTK_UNLIKELY(key->capacity - key->size < FTK_VARINT_MAX + payload.size) &&
             ftk_buffer_reserve(key, FTK_VARINT_MAX + payload.size) == NULL)
             return ftk_buffer_status(key);
@@ -305,8 +383,8 @@ key_is_short(const struct kiln_query *query)
 {
     const struct query_cell *cell = &query->cells[query->group.at[0].slot];
 
-    return query->group.count == 1 && query->group.at[0].type != KILN_DOUBLE && cell->count > 0 &&
-           cell->size <= sizeof(uint64_t);
+    return query->group.count == 1 && query->group.at[0].type != KILN_DOUBLE &&
+           query->group.at[0].type != KILN_ANY && cell->count > 0 && cell->size <= sizeof(uint64_t);
 }
 
 /* For one size and seed this is a bijection (the finalizer of SplitMix64), so equal hashes mean
@@ -417,7 +495,7 @@ query_groups_add(struct kiln_query *query)
         if (column->select == KILN_SELECT_COUNT)
             group->aggregates[i].count += cell->count;
         else if (FTK_LIKELY(cell->count == 1))
-            FTK_TRY(value_add(&query->groups, column, &group->aggregates[i],
+            FTK_TRY(value_add(query, column, &group->aggregates[i], cell->type,
                               (struct ftk_span){cell->at, cell->size}));
         else if (cell->count > 1)
             FTK_TRY(values_add(query, column, &group->aggregates[i]));
@@ -491,6 +569,7 @@ query_groups_next(struct kiln_query *query)
     kiln_datum *value = groups->values;
     struct query_group *group;
     struct ftk_reader key = {0};
+    uint32_t firsts = 0;
     ftk_status rc = FTK_OK;
 
     if (groups->has_pending)
@@ -505,9 +584,14 @@ query_groups_next(struct kiln_query *query)
         struct ftk_span payload = ftk_reader_span(&key, size > 0 ? size - 1 : 0);
 
         *value = (kiln_datum){0};
-        if (size > 0 && payload.size <= query->slots[query->group.at[i].slot].size_max)
+        if (query->group.at[i].type == KILN_ANY) {
+            FTK_TRY(aggregate_value(query, &query->aggregates.at[firsts],
+                                    &group->aggregates[firsts], value));
+            firsts++;
+        } else if (size > 0 && payload.size <= query->slots[query->group.at[i].slot].size_max) {
             query_payload_value(query->group.at[i].type, payload.bytes, (uint32_t)payload.size,
                                 value);
+        }
     }
     for (uint32_t i = 0; i < query->aggregates.count; i++, value++)
         FTK_TRY(aggregate_value(query, &query->aggregates.at[i], &group->aggregates[i], value));

@@ -30,6 +30,7 @@ struct query_slot {
     uint32_t depth;                  /* fields in its path */
     uint32_t size_max;               /* of a well-formed payload */
     uint8_t type;
+    uint8_t base; /* of a KILN_ANY field: its base type (records_format.h, 3) */
     bool output; /* a column, order key or group key reads it */
 };
 
@@ -37,6 +38,7 @@ struct query_cell {
     const uint8_t *at; /* the stored payload (records_format.h, 3) */
     uint32_t size;
     uint32_t count;
+    uint32_t type; /* that of the slot, or of the occurrence if that is KILN_ANY */
 };
 
 /* What a comparison does with the parameters of this run. */
@@ -51,7 +53,8 @@ enum query_test {
     TEST_RANKS, /* the rank is one of `ranks` */
     TEST_TEXT,  /* `op` applied to texts[0] */
     TEST_TEXTS, /* the text is one of `texts` */
-    TEST_WORDS  /* the text matches `pattern` */
+    TEST_WORDS, /* the text matches `pattern` */
+    TEST_VALUES /* of a KILN_ANY field: `op` applied to values[0], or the value is one of them */
 };
 
 struct query_cond {
@@ -59,13 +62,15 @@ struct query_cond {
     uint8_t type; /* of the slot */
     uint8_t test; /* enum query_test */
     bool list_has_null;
+    uint8_t text_type; /* of texts[0], if the field is KILN_ANY */
     uint32_t slot, parameter, collation;
     struct query_cond *child, *child_last, *next;
     uint32_t depth;
-    uint32_t count; /* of ranks or texts; lists are ascending and distinct */
+    uint32_t count; /* of ranks, texts or values; lists are ascending and distinct */
     uint64_t low, high;
     const uint64_t *ranks;
     const struct ftk_span *texts; /* as keys of the collation */
+    const kiln_datum *values;     /* likewise */
     const struct text_pattern *pattern;
     const struct text_transform *transform; /* applied to a text before its test; may be NULL */
     struct ftk_buffer *folded;              /* for the result: that of the query */

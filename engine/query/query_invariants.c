@@ -20,7 +20,7 @@ slots_check(const struct kiln_query *query)
 
         FTK_ASSERT(slot->parent < i && slot->depth == query->slots[slot->parent].depth + 1);
         FTK_ASSERT(slot->parent == QUERY_SLOT_ID ? query->roots[slot->field] == i
-                                                 : query->slots[slot->parent].type == KILN_GROUP);
+                                                 : query->slots[slot->parent].type >= KILN_GROUP);
     }
 }
 
@@ -45,6 +45,8 @@ list_check(const struct query_cond *cond)
     for (uint32_t i = 1; i < cond->count && cond->test == TEST_TEXTS; i++)
         FTK_ASSERT(ftk_bytes_compare(cond->texts[i - 1].bytes, cond->texts[i - 1].size,
                                      cond->texts[i].bytes, cond->texts[i].size) < 0);
+    for (uint32_t i = 1; i < cond->count && cond->test == TEST_VALUES; i++)
+        FTK_ASSERT(keycode_any_compare(&cond->values[i - 1], &cond->values[i]) < 0);
 }
 
 static void
@@ -54,7 +56,8 @@ cond_check(const struct kiln_query *query, const struct query_cond *cond)
     FTK_ASSERT((cond->test != TEST_NONE) == query_op_compares(cond->op));
     FTK_ASSERT(cond->test == TEST_NONE || cond->parameter < query->parameter_count);
     FTK_ASSERT(cond->test != TEST_INSIDE || cond->low <= cond->high);
-    if (cond->test == TEST_RANKS || cond->test == TEST_TEXTS)
+    if (cond->test == TEST_RANKS || cond->test == TEST_TEXTS ||
+        (cond->test == TEST_VALUES && cond->op == KILN_OP_IN))
         list_check(cond);
 }
 

@@ -88,7 +88,8 @@ value_append(const struct dict_index *index, uint32_t part, const struct query_c
 {
     uint8_t *to = key->data + key->size;
 
-    if (query_type_is_text(column->type) && value.size + KEYCODE_CUT_BYTES > index->text_limit)
+    if ((query_type_is_text(column->type) || column->type == KILN_ANY) &&
+        value.size + KEYCODE_CUT_BYTES > index->text_limit)
         return false;
     memcpy(to, value.bytes, value.size);
     if (column->descending != part_is_descending(index, part))

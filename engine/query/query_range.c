@@ -69,14 +69,32 @@ rank_append(const struct builder *builder, uint32_t part, uint64_t rank, kiln_ke
     appended(builder, part, key, to);
 }
 
+/* Are the parameters of the condition texts or values of any type, and not ranks? */
 static bool
-text_append(struct builder *builder, uint32_t part, struct ftk_span text, kiln_key *key)
+has_values(const struct query_cond *cond)
 {
+    return query_type_is_text(cond->type) || cond->type == KILN_ANY;
+}
+
+/* Append the nth of these.  True: it is a text that was truncated. */
+static bool
+value_append(struct builder *builder, uint32_t part, const struct query_cond *cond, uint32_t nth,
+             kiln_key *key)
+{
+    const size_t limit = builder->index->text_limit;
+    uint8_t *to = key->data + key->size;
+    kiln_datum value;
     bool cut = false;
 
+    if (cond->test == TEST_VALUES)
+        value = cond->values[nth];
+    else
+        value = (kiln_datum){cond->type == KILN_ANY ? cond->text_type : cond->type,
+                             (uint32_t)cond->texts[nth].size, .data = cond->texts[nth].bytes};
     appended(builder, part, key,
-             keycode_text_put(key->data + key->size, text.bytes, text.size,
-                              builder->index->text_limit, &cut));
+             builder->index->parts[part].type == KILN_ANY
+                 ? keycode_any_put(to, &value, limit, &cut)
+                 : keycode_text_put(to, value.data, value.size, limit, &cut));
     builder->cut |= cut;
     return cut;
 }
@@ -90,8 +108,8 @@ point_append(struct builder *builder, uint32_t part, uint32_t nth, kiln_key *key
     FTK_ASSERT(nth < cond->count && (cond->test != TEST_INSIDE || cond->low == cond->high));
     if (is_descending(builder->index, part))
         nth = cond->count - 1 - nth;
-    if (query_type_is_text(cond->type))
-        text_append(builder, part, cond->texts[nth], key);
+    if (has_values(cond))
+        value_append(builder, part, cond, nth, key);
     else
         rank_append(builder, part, cond->test == TEST_RANKS ? cond->ranks[nth] : cond->low, key);
 }
@@ -152,12 +170,14 @@ points_are_cut(struct builder *builder, uint32_t part)
     const struct query_cond *cond = builder->points[part];
     kiln_key key;
 
-    if (!query_type_is_text(cond->type) || cond->test == TEST_TYPICAL)
+    if (!has_values(cond) || cond->test == TEST_TYPICAL)
         return false;
     for (uint32_t i = 0; i < cond->count; i++) {
+        size_t size = cond->test == TEST_VALUES ? cond->values[i].size : cond->texts[i].size;
+
         key.size = 0;
-        if (2 * cond->texts[i].size + KEYCODE_CUT_BYTES > builder->index->text_limit &&
-            text_append(builder, part, cond->texts[i], &key))
+        if (2 * size + KEYCODE_CUT_BYTES > builder->index->text_limit &&
+            value_append(builder, part, cond, i, &key))
             return true;
     }
     return false;
@@ -209,7 +229,7 @@ narrow(struct builder *builder, const kiln_key *key, bool below, bool keeps)
 static void
 text_narrow(struct builder *builder, const struct query_cond *cond, kiln_key *key)
 {
-    bool cut = text_append(builder, builder->range->fixed, cond->texts[0], key);
+    bool cut = value_append(builder, builder->range->fixed, cond, 0, key);
 
     key->size -= cut ? HASH_BYTES : cond->op == KILN_OP_PREFIX;
     if (cond->op != KILN_OP_LT && cond->op != KILN_OP_LE)
@@ -232,7 +252,7 @@ atom_narrow(struct builder *builder, const struct query_cond *cond)
         narrow(builder, &key, true, false);
         key.size = 1;
     }
-    if (cond->test == TEST_TEXT)
+    if (cond->test == TEST_TEXT || cond->test == TEST_VALUES)
         text_narrow(builder, cond, &key);
     if (cond->test == TEST_INSIDE && cond->low > 0) {
         rank_append(builder, part, cond->low, &key);

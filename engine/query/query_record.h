@@ -106,13 +106,15 @@ query_first_value(const struct kiln_query *query, const struct query_column *col
     if (cell->count == 0)
         *value_out = (kiln_datum){0};
     else
-        query_payload_value(column->type, cell->at, cell->size, value_out);
+        query_payload_value(cell->type, cell->at, cell->size, value_out);
 }
 
 /* The occurrences of a slot within one occurrence of an ancestor, or of the slot itself. */
 struct query_occurrences {
     uint32_t levels; /* fields between the two */
     uint32_t open;   /* entries of `left` in use */
+    uint32_t type;   /* of the last occurrence */
+    uint32_t base;   /* of a KILN_ANY slot; else 0 */
     kiln_field fields[KILN_RECORD_DEPTH_MAX + 1];
     struct ftk_span left[KILN_RECORD_DEPTH_MAX + 1];
 };
@@ -123,6 +125,10 @@ bool query_occurrences_next(struct query_occurrences *walk, struct ftk_span *pay
 
 /* Fill the cells of the slots below a group.  False: an item is malformed. */
 bool query_group_split(struct kiln_query *query, uint32_t group, const uint8_t *at, uint32_t size);
+
+/* The same for an item of a KILN_ANY slot, which query_cell_add has counted. */
+bool query_any_split(struct kiln_query *query, uint32_t slot, const uint8_t *at,
+                     const struct query_item *item);
 
 /* An item of this slot occurs.  False: it is malformed. */
 FTK_INLINE bool
@@ -135,8 +141,11 @@ query_cell_add(struct kiln_query *query, uint32_t slot, const uint8_t *at,
         cell->at = at;
         cell->size = item->size;
     }
-    if (FTK_UNLIKELY(item->group || query->slots[slot].type == KILN_GROUP))
+    if (FTK_UNLIKELY(item->group || query->slots[slot].type >= KILN_GROUP)) {
+        if (query->slots[slot].type == KILN_ANY)
+            return query_any_split(query, slot, at, item);
         return item->group && query_group_split(query, slot, at, item->size);
+    }
     return item->size <= query->slots[slot].size_max;
 }
 

@@ -110,7 +110,7 @@ list_value(const struct kiln_query *query, const struct query_column *column,
     FTK_TRY(QUERY_NEW(arena, &list, count));
     query_occurrences_begin(&walk, query, column->slot, QUERY_SLOT_ID, query->body);
     for (uint32_t i = 0; i < count && query_occurrences_next(&walk, &payload); i++)
-        query_payload_value(column->type, payload.bytes, (uint32_t)payload.size, &list[i]);
+        query_payload_value(walk.type, payload.bytes, (uint32_t)payload.size, &list[i]);
     *value_out = (kiln_datum){.type = KILN_DATUM_LIST, .size = count, .list = list};
 out:
     return rc;

@@ -232,6 +232,8 @@ query_text_stream(struct kiln_query *query, const struct query_atoms *atoms,
     ftk_status rc = FTK_OK;
 
     *stream_out = NULL;
+    if (atom->cond->test == TEST_TEXT && atom->cond->text_type == KILN_BYTES)
+        return rc; /* the bytes of a KILN_ANY field have no trigrams */
     search.probe = (struct query_cond){
         .type = KILN_TEXT, .slot = atom->cond->slot, .collation = transform, .count = 1};
     search.atoms.count -= search.atoms.count == QUERY_ATOMS_MAX;

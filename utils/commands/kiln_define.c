@@ -102,7 +102,7 @@ utils_field_define(const struct utils_call *call)
             continue;
         utils_complain(call,
                        "\"%s\" is not NAME:TYPE, with text, int, double, bool, bytes, "
-                       "datetime or group",
+                       "datetime, group or any",
                        call->arguments[i]);
         return UTILS_USAGE;
     }

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "ftk/mem.h"
+#include "kiln_frontend.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_names.h"
 #include "utils/formats/kiln_export_format.h"
@@ -30,6 +31,7 @@ struct export
     bool versions;          /* of the container in hand */
     uint64_t *field_order;  /* container << 32 | field, ascending: the order of the stream */
     uint64_t *field_places; /* parallel to numbers.fields */
+    bool *field_is_any;     /* by place */
     size_t field_count, fields_written;
 };
 
@@ -90,6 +92,7 @@ fields_arrange(struct export *export)
 
     FTK_TRY(FTK_NEW_ARRAY(&export->field_order, count + 1));
     FTK_TRY(FTK_NEW_ARRAY(&export->field_places, count + 1));
+    FTK_TRY(FTK_NEW_ARRAY(&export->field_is_any, count + 1));
     for (size_t i = 0; i < count; i++) {
         FTK_TRY(kiln_field_describe(export->txn, (kiln_field)all[i], &info));
         export->field_order[i] = (uint64_t)info.container << 32 | info.field;
@@ -123,7 +126,13 @@ fields_write(struct export *export, kiln_container container)
         if (container == 0)
             number_write(export, EXPORT_FIELD);
         utils_frames_write_string(&export->frames, info.name, strlen(info.name));
-        number_write(export, info.type);
+        export->field_is_any[export->fields_written] = info.type == KILN_ANY;
+        if (export->frames.version < EXPORT_VERSION_ANY)
+            info.flags = 0;
+        number_write(export,
+                     info.type |
+                         ((info.flags & KILN_FIELD_COMPUTED) != 0 ? EXPORT_FIELD_COMPUTED : 0) |
+                         ((info.flags & KILN_FIELD_INFERRED) != 0 ? EXPORT_FIELD_INFERRED : 0));
     }
     rc = export->frames.status;
 out:
@@ -224,15 +233,21 @@ out:
 static void
 item_write(const struct export *export, const kiln_item *item, struct ftk_buffer *out)
 {
-    bool string = item->type == KILN_TEXT || item->type == KILN_BYTES;
+    const bool mark = item->type == KILN_MARK;
+    const bool string = item->type == KILN_TEXT || item->type == KILN_BYTES || mark;
+    const uint64_t place = item->field != 0 ? field_place(export, item->field) : 0;
     uint8_t *to =
-        ftk_buffer_reserve(out, (size_t)2 * FTK_VARINT_MAX + (string ? item->data.size : 0));
+        ftk_buffer_reserve(out, (size_t)3 * FTK_VARINT_MAX + (string ? item->data.size : 0));
     uint64_t bits = (uint64_t)item->integer;
 
     if (to == NULL)
         return;
-    to = ftk_varint_put(to, field_place(export, item->field));
+    FTK_ASSERT(!mark || export->frames.version >= EXPORT_VERSION_ANY);
+    to = ftk_varint_put(to, export->frames.version < EXPORT_VERSION_ANY ? place : 2 * place + mark);
+    if (mark || export->field_is_any[place])
+        *to++ = (uint8_t)(mark ? item->integer : item->type);
     switch (item->type) {
+    case KILN_MARK:
     case KILN_TEXT:
     case KILN_BYTES:
         to = ftk_varint_put(to, item->data.size);
@@ -256,21 +271,29 @@ item_write(const struct export *export, const kiln_item *item, struct ftk_buffer
 static ftk_status
 items_write(const struct export *export, const kiln_record *record, struct ftk_buffer *out)
 {
+    kiln_item few[64], *many = NULL, *items = few;
     uint32_t open = 0; /* groups */
-    kiln_walk walk;
-    kiln_item item;
-    ftk_status rc;
+    size_t count;
+    ftk_status rc = kiln_record_items_marked(record, few, sizeof(few) / sizeof(few[0]), &count);
 
-    kiln_walk_begin(&walk, record);
-    while ((rc = kiln_walk_next(&walk, &item)) == FTK_OK) {
-        for (; open > item.depth; open--)
+    if (rc == FTK_TRUNCATED) {
+        FTK_TRY(ftk_alloc(count * sizeof(*many), (void **)&many));
+        items = many;
+        rc = kiln_record_items_marked(record, items, count, &count);
+    }
+    FTK_TRY(rc);
+    for (const kiln_item *item = items; item < items + count; item++) {
+        for (; open > item->depth; open--)
             ftk_buffer_u8(out, 0);
-        item_write(export, &item, out);
-        open += item.type == KILN_GROUP;
+        item_write(export, item, out);
+        open += item->type == KILN_GROUP;
     }
     for (uint32_t i = 0; i <= open; i++)
         ftk_buffer_u8(out, 0);
-    return rc == FTK_NOTFOUND ? ftk_buffer_status(out) : rc;
+    rc = ftk_buffer_status(out);
+out:
+    ftk_free(many);
+    return rc;
 }
 
 static ftk_status
@@ -401,7 +424,7 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
                    size_t threads)
 {
     struct export export = {.txn = txn, .progress = progress};
-    uint32_t version;
+    uint32_t version, format;
     bool has_local;
     ftk_status rc;
 
@@ -414,6 +437,8 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
     has_local = export.field_count > 0 && export.field_order[export.field_count - 1] >> 32 != 0;
     version = has_local ? EXPORT_VERSION_LOCAL_FIELDS : EXPORT_VERSION_FIRST;
     FTK_TRY(kiln_index_each(txn, transforms_note, &version));
+    FTK_TRY(kiln_dictionary_format(txn, &format));
+    version = format > 1 ? EXPORT_VERSION_ANY : version;
     utils_frames_write_begin(&export.frames, out, version);
     number_write(&export, export.total);
     FTK_TRY(export.frames.status);
@@ -432,6 +457,7 @@ out:
     utils_numbers_release(&export.numbers);
     ftk_free(export.field_order);
     ftk_free(export.field_places);
+    ftk_free(export.field_is_any);
     return rc;
 }
 

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "kiln_frontend.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_room.h"
 #include "utils/base/kiln_streams.h"
@@ -82,17 +83,31 @@ name_read(struct import *import, char name[KILN_NAME_MAX + 1])
 
 /* ---- fields ---------------------------------------------------------------------------------- */
 
+/* flags_out: KILN_FIELD_* */
+static kiln_type
+type_read(struct import *import, uint32_t *flags_out)
+{
+    const uint64_t flags = EXPORT_FIELD_COMPUTED | EXPORT_FIELD_INFERRED;
+    uint64_t type = number_read(
+        import, import->frames.version < EXPORT_VERSION_ANY ? KILN_GROUP : KILN_ANY | flags);
+
+    *flags_out = ((type & EXPORT_FIELD_COMPUTED) != 0 ? KILN_FIELD_COMPUTED : 0) |
+                 ((type & EXPORT_FIELD_INFERRED) != 0 ? KILN_FIELD_INFERRED : 0);
+    return (kiln_type)(type & ~flags);
+}
+
 /* Read the type, and define the field; container 0: a shared one. */
 static ftk_status
 field_define(struct import *import, kiln_container container, const char *name)
 {
-    kiln_type type = (kiln_type)number_read(import, KILN_GROUP);
+    uint32_t flags;
+    kiln_type type = type_read(import, &flags);
     kiln_field field;
     ftk_status rc;
 
     FTK_TRY(import->frames.status);
     FTK_TRY(kiln_container_field_define(import->txn, container, name, type,
-                                        container != 0 ? KILN_FIELD_LOCAL : 0, &field));
+                                        flags | (container != 0 ? KILN_FIELD_LOCAL : 0), &field));
     FTK_TRY(known_add(&import->fields, field, type));
 out:
     return rc;
@@ -181,14 +196,36 @@ out:
 
 /* ---- records --------------------------------------------------------------------------------- */
 
+/* The field of the next item, with the type of that item; type 0 ends the items. */
+static struct known
+item_head_read(struct import *import)
+{
+    const struct known *all = (const void *)import->fields.bytes;
+    struct known field = {0, 0};
+    uint64_t head;
+
+    if (import->frames.version < EXPORT_VERSION_ANY)
+        return known_read(import, &import->fields);
+    head = number_read(import, 2 * (import->fields.size / sizeof(*all)) + 1);
+    if (head > 1)
+        field = all[head / 2 - 1];
+    if (head % 2 != 0)
+        field.type = KILN_MARK;
+    else if (field.type == KILN_ANY && (field.type = number_read(import, KILN_GROUP)) == 0)
+        (void)utils_frames_malformed(&import->frames, "a value has no type");
+    return field;
+}
+
 static ftk_status
 item_read(struct import *import, struct known field)
 {
-    kiln_item item = {.type = field.type};
+    kiln_item item = {.field = field.number, .type = field.type};
     uint8_t bytes[8];
     uint64_t bits;
 
-    if (field.type == KILN_TEXT || field.type == KILN_BYTES) {
+    if (field.type == KILN_MARK)
+        item.integer = (int64_t)number_read(import, KILN_MARK_LITERAL);
+    if (field.type == KILN_TEXT || field.type == KILN_BYTES || field.type == KILN_MARK) {
         item.data =
             utils_frames_read_slice(&import->frames, (size_t)number_read(import, INT32_MAX));
     } else if (field.type == KILN_DOUBLE) {
@@ -213,13 +250,13 @@ items_read(struct import *import)
 
     kiln_record_clear(import->record);
     for (uint32_t open = 1; open > 0;) { /* the record and its groups */
-        struct known field = known_read(import, &import->fields);
+        struct known field = item_head_read(import);
 
         FTK_TRY(import->frames.status);
         open += field.type == KILN_GROUP;
         if (field.type == KILN_GROUP)
             FTK_TRY(kiln_record_group_begin(import->record, field.number));
-        else if (field.number != 0)
+        else if (field.type != 0)
             FTK_TRY(item_read(import, field));
         else if (--open > 0)
             FTK_TRY(kiln_record_group_end(import->record));
@@ -257,6 +294,7 @@ container_read(struct import *import, const char *name)
     FTK_TRY(kiln_container_define(import->txn, name, &container));
     FTK_TRY(known_add(&import->containers, container, 0));
     FTK_TRY(local_fields_read(import, container));
+    kiln_txn_computes(import->txn, true); /* the stream has the computed values */
     id_last = number_read(import, UINT64_MAX);
     FTK_TRY(settings_read(import, container, &versions));
     while ((distance = number_read(import, id_last - id)) != 0) {
@@ -270,6 +308,7 @@ container_read(struct import *import, const char *name)
     FTK_TRY(import->frames.status);
     FTK_TRY(kiln_container_id_reserve(import->txn, container, id_last));
 out:
+    kiln_txn_computes(import->txn, false);
     return rc;
 }
 
@@ -368,14 +407,16 @@ items_measure(struct import *import)
     uint64_t bytes = 0;
 
     for (uint64_t open = 1; open > 0 && import->frames.status == FTK_OK;) {
-        kiln_type type = known_read(import, &import->fields).type;
+        kiln_type type = item_head_read(import).type;
 
+        if (type == KILN_MARK)
+            number_read(import, UINT64_MAX);
         bytes += type != 0;
         if (type == 0)
             open--;
         else if (type == KILN_GROUP)
             open++;
-        else if (type == KILN_TEXT || type == KILN_BYTES)
+        else if (type == KILN_TEXT || type == KILN_BYTES || type == KILN_MARK)
             bytes += string_measure(import);
         else if (type == KILN_DOUBLE)
             utils_frames_skip(&import->frames, sizeof(double));
@@ -389,11 +430,12 @@ static uint64_t
 container_measure(struct import *import)
 {
     uint64_t bytes = 0;
+    uint32_t flags;
     bool versions;
 
     for (uint64_t n = local_count_read(import); n > 0 && import->frames.status == FTK_OK; n--) {
         string_measure(import);
-        (void)known_add(&import->fields, 0, (kiln_type)number_read(import, KILN_GROUP));
+        (void)known_add(&import->fields, 0, type_read(import, &flags));
     }
     number_read(import, UINT64_MAX); /* the highest id */
     versions = number_read(import, 1) != 0;
@@ -411,6 +453,7 @@ stream_measure(FILE *in)
 {
     struct import import = {.txn = NULL};
     uint64_t bytes = 0, kind;
+    uint32_t flags;
 
     utils_frames_read_begin(&import.frames, in);
     number_read(&import, UINT64_MAX);
@@ -420,8 +463,7 @@ stream_measure(FILE *in)
             bytes += collection_measure(&import);
         else if (kind == EXPORT_CONTAINER)
             bytes += container_measure(&import);
-        else if (known_add(&import.fields, 0, (kiln_type)number_read(&import, KILN_GROUP)) !=
-                 FTK_OK)
+        else if (known_add(&import.fields, 0, type_read(&import, &flags)) != FTK_OK)
             break;
     }
     utils_frames_release(&import.frames);

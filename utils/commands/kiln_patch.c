@@ -65,7 +65,7 @@ value_read(kiln_txn *txn, kiln_container container, kiln_field field, const char
     FTK_TRY(kiln_field_describe(txn, field, &info));
     FTK_TRY(kiln_record_new(value_out));
     reader.record = *value_out;
-    if (info.type == KILN_GROUP) {
+    if (info.type == KILN_GROUP || (info.type == KILN_ANY && text[0] == '{')) {
         FTK_TRY(kiln_record_group_begin(reader.record, field));
         FTK_TRY(utils_group_from_json(&reader, text, strlen(text)));
         FTK_TRY(kiln_record_group_end(reader.record));

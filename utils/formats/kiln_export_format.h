@@ -9,7 +9,7 @@
  *
  *      OFFSET SIZE FIELD      MEANING
  *      0      8    magic      "kilnexpt"
- *      8      4    version    1, or 2 if the stream has local fields
+ *      8      4    version    1; 2 with local fields, 3 with transforms, 4 for dictionary format 2
  *      12     4    reserved   zero
  *
  *    A frame:
@@ -49,6 +49,11 @@
  *      double           8 bytes, IEEE 754 binary64
  *      bool             varint 0 or 1
  *      group            items
+ *      any              varint type, and such a value
+ *
+ * 4. From version 4 on, 16 is added to the type of a computed field, and 32 to that of an inferred
+ *    one.  An item begins with twice its field, plus 1 for a mark (kiln_json.h).  The value of a
+ *    mark is varint kind and string text.
  */
 #ifndef UTILS_KILN_EXPORT_FORMAT_H
 #define UTILS_KILN_EXPORT_FORMAT_H
@@ -61,7 +66,8 @@
 #define EXPORT_VERSION_FIRST 1u
 #define EXPORT_VERSION_LOCAL_FIELDS 2u
 #define EXPORT_VERSION_TRANSFORMS 3u
-#define EXPORT_VERSION 3u /* the newest; a writer uses the lowest that holds the database */
+#define EXPORT_VERSION_ANY 4u
+#define EXPORT_VERSION 4u /* the newest; a writer uses the lowest that holds the database */
 /* Small enough to be summed and copied while it is in the processor's cache. */
 #define EXPORT_FRAME_BYTES_MAX (256u << 10)
 
@@ -87,6 +93,7 @@ enum { /* frozen */
        EXPORT_CONTAINER = 3,
        EXPORT_INDEX = 4
 };
+enum { EXPORT_FIELD_COMPUTED = 16, EXPORT_FIELD_INFERRED = 32 };      /* frozen */
 enum { EXPORT_PART_TRANSFORMED = 4 };                                 /* frozen */
 enum { EXPORT_READY = 0, EXPORT_BUILDING = 1, EXPORT_SUSPENDED = 2 }; /* frozen */
 

@@ -11,20 +11,20 @@
 static const char *const type_names[] = {
     [KILN_TEXT] = "text",   [KILN_INT] = "int",     [KILN_DOUBLE] = "double",
     [KILN_BOOL] = "bool",   [KILN_BYTES] = "bytes", [KILN_DATETIME] = "datetime",
-    [KILN_GROUP] = "group",
+    [KILN_GROUP] = "group", [KILN_ANY] = "any",
 };
 
 const char *
 utils_type_name(kiln_type type)
 {
-    FTK_ASSERT(type >= KILN_TEXT && type <= KILN_GROUP);
+    FTK_ASSERT(type >= KILN_TEXT && type <= KILN_ANY);
     return type_names[type];
 }
 
 kiln_type
 utils_type_find(const char *name, size_t name_size)
 {
-    for (kiln_type type = KILN_TEXT; type <= KILN_GROUP; type++)
+    for (kiln_type type = KILN_TEXT; type <= KILN_ANY; type++)
         if (strlen(type_names[type]) == name_size && memcmp(type_names[type], name, name_size) == 0)
             return type;
     return 0;
@@ -96,7 +96,7 @@ utils_value_read(kiln_type type, const char *text, size_t size, struct ftk_buffe
 {
     void *own = NULL;
 
-    FTK_ASSERT(type >= KILN_TEXT && type < KILN_GROUP);
+    FTK_ASSERT(type >= KILN_TEXT && type <= KILN_ANY && type != KILN_GROUP);
     ftk_buffer_clear(scratch);
     if (type != KILN_TEXT && (own = ftk_buffer_reserve(scratch, size + 1)) == NULL)
         return ftk_buffer_status(scratch);
@@ -124,6 +124,9 @@ utils_value_append(kiln_record *record, kiln_field field, const kiln_item *item)
     case KILN_DOUBLE: return kiln_record_double(record, field, item->real);
     case KILN_BOOL: return kiln_record_bool(record, field, item->integer != 0);
     case KILN_BYTES: return kiln_record_bytes(record, field, item->data.data, item->data.size);
+    case KILN_MARK:
+        FTK_ASSERT(item->field == field && item->depth == 0);
+        return kiln_record_append(record, item, 1);
     default:
         FTK_ASSERT(item->type == KILN_DATETIME);
         return kiln_record_datetime(record, field, item->integer);

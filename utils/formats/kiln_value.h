@@ -12,7 +12,7 @@
 #include "ftk/buffer.h"
 #include "kiln.h"
 
-/* "text", "int", "double", "bool", "bytes", "datetime", "group". */
+/* "text", "int", "double", "bool", "bytes", "datetime", "group", "any". */
 const char *utils_type_name(kiln_type type);
 /* 0: no type has this name. */
 kiln_type utils_type_find(const char *name, size_t name_size);

@@ -316,6 +316,7 @@ class kiln_field_info(ct.Structure):
         ("name", ct.c_char * 256),
         ("container", ct.c_uint32),
         ("reserved", ct.c_uint32),
+        ("flags", ct.c_uint64),
     ]
 
 

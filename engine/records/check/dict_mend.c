@@ -21,6 +21,7 @@
 
 /* No row is made up for a field with a higher number: its record is given up as malformed. */
 enum { FIELD_MADE_UP_MAX = 1 << 24 };
+enum { FIELD_UNKNOWN = 0, FIELD_KNOWN = UINT8_MAX };
 
 struct mend {
     kiln_txn *txn;
@@ -31,7 +32,8 @@ struct mend {
     uint32_t field_next, container_next, index_next;
     uint32_t field_gaps;                                         /* as the header says */
     uint32_t fields;                                             /* that have a row */
-    enum { FIELD_UNKNOWN, FIELD_KNOWN, FIELD_MADE_UP } * states; /* by number */
+    uint8_t *types; /* by number: FIELD_UNKNOWN, FIELD_KNOWN, or the type that was made up */
+    bool unusual;   /* something needs DICT_FORMAT */
     uint32_t state_count;
     uint32_t versioned; /* the container that was last seen to keep versions */
     struct kiln_record record;
@@ -86,25 +88,25 @@ row_make_up(const struct mend *mend, int kind, uint32_t number, kiln_slice head,
     memcpy(row + head.size, name_out, size);
     dict_key_put(key, kind, number);
     return extension_put(mend->txn, mend->coll, (kiln_slice){key, sizeof(key)},
-                         (kiln_slice){row, head.size + size}, KILN_PUT_INSERT);
+                         (kiln_slice){row, head.size + size}, KILN_PUT_REPLACE);
 }
 
 /* ---- fields ---------------------------------------------------------------------------------- */
 
 static ftk_status
-field_note(struct mend *mend, uint32_t field, bool made_up)
+field_note(struct mend *mend, uint32_t field, uint8_t type)
 {
     if (field >= mend->state_count) {
         uint32_t count = field + field / 2 + 64;
-        ftk_status rc = ftk_realloc((void **)&mend->states, count * sizeof(*mend->states));
+        ftk_status rc = ftk_realloc((void **)&mend->types, count * sizeof(*mend->types));
         if (rc != FTK_OK)
             return rc;
-        memset(mend->states + mend->state_count, 0,
-               (count - mend->state_count) * sizeof(*mend->states));
+        memset(mend->types + mend->state_count, 0,
+               (count - mend->state_count) * sizeof(*mend->types));
         mend->state_count = count;
     }
-    mend->states[field] = made_up ? FIELD_MADE_UP : FIELD_KNOWN;
-    mend->fields++;
+    mend->fields += mend->types[field] == FIELD_UNKNOWN;
+    mend->types[field] = type;
     next_raise(&mend->field_next, field);
     return FTK_OK;
 }
@@ -113,7 +115,7 @@ static bool
 field_lacks_row(const struct mend *mend, uint32_t field)
 {
     return field <= FIELD_MADE_UP_MAX &&
-           (field >= mend->state_count || mend->states[field] == FIELD_UNKNOWN);
+           (field >= mend->state_count || mend->types[field] == FIELD_UNKNOWN);
 }
 
 static ftk_status
@@ -123,11 +125,16 @@ field_make_up(struct mend *mend, uint32_t field, kiln_type type)
     char name[64];
     ftk_status rc;
 
+    if (type == KILN_ANY)
+        row.type |= KILN_BYTES << DICT_FIELD_BASE_SHIFT;
+    mend->unusual |= type == KILN_ANY;
     FTK_TRY(row_make_up(mend, DICT_KIND_FIELD, field, (kiln_slice){&row, sizeof(row)}, name));
-    FTK_TRY(field_note(mend, field, true));
+    FTK_TRY(field_note(mend, field, (uint8_t)type));
     tell(mend, (kiln_loss){.kind = KILN_LOSS_DEFINITION},
          "the definition of field %u is lost: it is now '%s', of %s", field, name,
-         type == KILN_GROUP ? "a group" : "bytes as they are stored");
+         type == KILN_GROUP ? "a group"
+         : type == KILN_ANY ? "any type"
+                            : "bytes as they are stored");
 out:
     return rc;
 }
@@ -150,6 +157,26 @@ versions_keep(struct mend *mend, uint32_t container)
         tell(mend, (kiln_loss){.kind = KILN_LOSS_DEFINITION, .container = container},
              "its settings are lost: it keeps versions, and has no defaults");
     return rc == FTK_EXISTS ? FTK_OK : rc;
+}
+
+/* A made-up field gets the type KILN_ANY if its items do not all fit bytes, or all a group. */
+static ftk_status
+item_look(struct mend *mend, uint32_t number)
+{
+    const struct record_item *item = &mend->record.items[number];
+    const kiln_field field = record_item_owner(&mend->record, number);
+    const bool unusual = item->boxed || item->field == 0;
+    const kiln_type type = unusual ? KILN_ANY : item->type == KILN_GROUP ? KILN_GROUP : KILN_BYTES;
+
+    mend->unusual |= unusual;
+    if (field == 0 || field > FIELD_MADE_UP_MAX)
+        return FTK_OK;
+    if (field_lacks_row(mend, field))
+        return field_make_up(mend, field, type);
+    if (mend->types[field] == FIELD_KNOWN || mend->types[field] == type ||
+        mend->types[field] == KILN_ANY || item->field == 0)
+        return FTK_OK;
+    return field_make_up(mend, field, KILN_ANY);
 }
 
 /* The items of a record, or of a part.  One that is malformed is left to who reads the records. */
@@ -179,9 +206,7 @@ value_look(struct mend *mend, uint32_t container, kiln_coll coll, kiln_slice key
     memmove(record->body, body.data, body.size);
     FTK_TRY(record_decode_in_place(record, NULL, body.size));
     for (uint32_t i = 0; i < record->item_count; i++)
-        if (field_lacks_row(mend, record->items[i].field))
-            FTK_TRY(field_make_up(mend, record->items[i].field,
-                                  record->items[i].type == KILN_GROUP ? KILN_GROUP : KILN_BYTES));
+        FTK_TRY(item_look(mend, i));
 out:
     return rc == FTK_CORRUPT || rc == FTK_TOOBIG ? FTK_OK : rc;
 }
@@ -280,7 +305,7 @@ row_look(struct mend *mend, int kind, uint32_t number)
     ftk_status rc;
 
     if (kind == DICT_KIND_FIELD)
-        return number < UINT32_MAX / 2 ? field_note(mend, number, false) : FTK_OK;
+        return number < UINT32_MAX / 2 ? field_note(mend, number, FIELD_KNOWN) : FTK_OK;
     if (number == 0 || (kind != DICT_KIND_INDEX && kind != DICT_KIND_CONTAINER))
         return FTK_OK;
     next_raise(kind == DICT_KIND_INDEX ? &mend->index_next : &mend->container_next, number);
@@ -300,7 +325,7 @@ field_owner(kiln_slice value)
 {
     const struct dict_field_row *row = value.data;
 
-    if (value.size < sizeof(*row) + DICT_FIELD_OWNER_BYTES || row->flags != DICT_FIELD_LOCAL)
+    if (value.size < sizeof(*row) + DICT_FIELD_OWNER_BYTES || (row->flags & DICT_FIELD_LOCAL) == 0)
         return 0;
     return ftk_get_le32((const uint8_t *)value.data + value.size - DICT_FIELD_OWNER_BYTES);
 }
@@ -319,7 +344,11 @@ rows_look(struct mend *mend)
         const struct dict_header_row *row = value.data;
         if (key.size == 5) {
             uint32_t owner = bytes[0] == DICT_KIND_FIELD ? field_owner(value) : 0;
+            const struct dict_field_row *field = value.data;
 
+            mend->unusual |=
+                bytes[0] == DICT_KIND_FIELD && value.size >= sizeof(*field) &&
+                (field->type > KILN_GROUP || (field->flags & DICT_FIELD_COMPUTED) != 0);
             FTK_TRY(row_look(mend, bytes[0], ftk_get_be32(bytes + 1)));
             if (owner != 0)
                 FTK_TRY(container_adopt(mend, owner));
@@ -354,7 +383,9 @@ header_write(struct mend *mend)
     header.field_next = mend->field_next;
     header.field_gaps = mend->field_next - 1 - mend->fields;
     if (mend->changed || mend->version == 0 || header.field_gaps != mend->field_gaps)
-        rc = dict_header_write(mend->txn, mend->coll, &header);
+        FTK_TRY(dict_header_write(mend->txn, mend->coll, &header));
+    if (mend->unusual)
+        rc = dict_format_raise(mend->txn, mend->coll);
 out:
     return rc;
 }
@@ -392,7 +423,7 @@ has_made_up_field(const struct mend *mend, const struct dict_index *index)
 {
     for (uint32_t i = 0; i < index->part_count; i++)
         if (index->parts[i].field < mend->state_count &&
-            mend->states[index->parts[i].field] == FIELD_MADE_UP)
+            mend->types[index->parts[i].field] != FIELD_KNOWN)
             return true;
     return false;
 }
@@ -440,6 +471,6 @@ dict_mend(kiln_txn *txn, const struct extension_mend_calls *calls)
     rc = indexes_sift(&mend);
 out:
     record_release(&mend.record);
-    ftk_free(mend.states);
+    ftk_free(mend.types);
     return rc;
 }

@@ -311,6 +311,118 @@ keycode_text_get(const uint8_t *from, const uint8_t *end, uint8_t flip, uint8_t 
     return NULL;
 }
 
+/* ---- values of any type ---------------------------------------------------------------------- */
+
+/* The floor of a double, from its bits alone.  False: it is NaN, or beyond an int64_t. */
+static bool
+double_floor(double value, int64_t *floor_out, bool *whole_out)
+{
+    uint64_t bits, mantissa, magnitude;
+    bool negative;
+    int shift;
+
+    memcpy(&bits, &value, sizeof(bits));
+    negative = bits >> 63;
+    shift = 1075 - (int)(bits >> 52 & 0x7ff); /* the value is mantissa / 2^shift */
+    mantissa = (bits & ((UINT64_C(1) << 52) - 1)) | (uint64_t)(shift != 1075) << 52;
+    if (shift < -10 && bits != UINT64_C(0xc3e0000000000000)) /* that is -2^63 */
+        return false;
+    magnitude = shift <= 0 ? mantissa << -shift : shift < 64 ? mantissa >> shift : 0;
+    *whole_out = shift <= 0 || (shift < 64 ? magnitude << shift : 0) == mantissa;
+    *floor_out = (int64_t)(negative ? 0 - magnitude - !*whole_out : magnitude);
+    return true;
+}
+
+bool
+keycode_double_is_int(double value, int64_t *value_out)
+{
+    bool whole;
+
+    return double_floor(value, value_out, &whole) && whole;
+}
+
+static uint8_t *
+any_number_put(uint8_t *to, const kiln_datum *value)
+{
+    int64_t floor = value->integer;
+    bool whole = true;
+
+    if (value->type == KILN_DOUBLE && !double_floor(value->real, &floor, &whole)) {
+        uint8_t *end = keycode_double_put(to + 1, value->real);
+
+        to[0] = to[1] < 0x80 ? KEYCODE_ANY_LOW : KEYCODE_ANY_HIGH;
+        return end;
+    }
+    to = keycode_int_put(to, floor);
+    *to++ = !whole;
+    return whole ? to : keycode_double_put(to, value->real);
+}
+
+uint8_t *
+keycode_any_put(uint8_t *to, const kiln_datum *value, size_t limit, bool *truncated_inout)
+{
+    switch (value->type) {
+    case KILN_DATUM_NULL: return keycode_missing_put(to, KILN_ANY);
+    case KILN_TEXT:
+    case KILN_BYTES:
+        *to = value->type == KILN_TEXT ? KEYCODE_ANY_TEXT : KEYCODE_ANY_BYTES;
+        return keycode_text_put(to + 1, value->data, value->size, limit, truncated_inout);
+    case KILN_BOOL: *to = KEYCODE_ANY_BOOL; return keycode_bool_put(to + 1, value->integer != 0);
+    case KILN_DATETIME: *to = KEYCODE_ANY_DATETIME; return keycode_int_put(to + 1, value->integer);
+    case KILN_GROUP: *to = KEYCODE_ANY_GROUP; return to + 1;
+    default: FTK_ASSERT(value->type == KILN_INT || value->type == KILN_DOUBLE);
+    }
+    return any_number_put(to, value);
+}
+
+int
+keycode_any_compare(const kiln_datum *a, const kiln_datum *b)
+{
+    const kiln_datum *values[2] = {a, b};
+    uint8_t keys[2][1 + KEYCODE_TEXT_LIMIT_MIN];
+    size_t sizes[2];
+    bool truncated;
+
+    if (a->type == b->type && (a->type == KILN_TEXT || a->type == KILN_BYTES))
+        return ftk_bytes_compare(a->data, a->size, b->data, b->size);
+    if (a->type == KILN_INT && b->type == KILN_INT)
+        return (a->integer > b->integer) - (a->integer < b->integer);
+    for (size_t i = 0; i < 2; i++) {
+        kiln_datum value = *values[i];
+
+        value.size = 0; /* the type of a text decides */
+        sizes[i] = (size_t)(keycode_any_put(keys[i], &value, KEYCODE_TEXT_LIMIT_MIN, &truncated) -
+                            keys[i]);
+    }
+    return ftk_bytes_compare(keys[0], sizes[0], keys[1], sizes[1]);
+}
+
+FTK_NOINLINE const uint8_t *
+any_get(const uint8_t *from, const uint8_t *end, bool descending, uint8_t *buffer,
+        struct keycode_part *part_out)
+{
+    static const uint8_t types[] = {KILN_DOUBLE, KILN_TEXT, KILN_BYTES, KILN_BOOL, KILN_DATETIME};
+    const uint8_t flip = descending ? 0xff : 0, first = *from ^ flip;
+    kiln_type type = KILN_DOUBLE;
+
+    if (first >= KEYCODE_ANY_GROUP) {
+        part_out->type = KILN_GROUP;
+        return first == KEYCODE_ANY_GROUP ? from + 1 : NULL;
+    }
+    if (first >= KEYCODE_ANY_HIGH) {
+        type = (kiln_type)types[first - KEYCODE_ANY_HIGH];
+    } else if (first != KEYCODE_ANY_LOW) {
+        part_out->type = KILN_INT;
+        from = keycode_int_get(from, end, flip, &part_out->integer);
+        if (from == NULL || from == end || (*from ^ flip) > 1)
+            return NULL;
+        if (*from == flip)
+            return from + 1;
+    }
+    from = keycode_part_get(from + 1, end, type, descending, buffer, part_out);
+    return part_out->type != 0 ? from : NULL;
+}
+
 /* ---- any part -------------------------------------------------------------------------------- */
 
 uint8_t *
@@ -351,6 +463,7 @@ keycode_part_get(const uint8_t *from, const uint8_t *end, kiln_type type, bool d
         }
         return keycode_double_get(from, end, flip, &part_out->real);
     case KILN_BOOL: part_out->integer = byte - 1; return byte <= 2 ? from + 1 : NULL;
+    case KILN_ANY: return any_get(from, end, descending, buffer, part_out);
     default: return NULL;
     }
 }

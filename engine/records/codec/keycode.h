@@ -63,6 +63,23 @@ keycode_plain_put(uint8_t *to, const void *text, size_t text_bytes, size_t limit
 const uint8_t *keycode_text_get(const uint8_t *from, const uint8_t *end, uint8_t flip,
                                 uint8_t *buffer, size_t *text_bytes_out, bool *truncated_out);
 
+/* A value of a KILN_ANY field: at most 1 + limit bytes.  The rest is as for keycode_text_put. */
+uint8_t *keycode_any_put(uint8_t *to, const kiln_datum *value, size_t limit, bool *truncated_inout);
+/* The order of these keys, were no text truncated.  Null is the least. */
+int keycode_any_compare(const kiln_datum *a, const kiln_datum *b);
+/* Is the double a whole number that an int64_t holds?  -0.0 is. */
+bool keycode_double_is_int(double value, int64_t *value_out);
+
+static inline kiln_datum
+keycode_datum_of(const kiln_item *item)
+{
+    if (item->type == KILN_TEXT || item->type == KILN_BYTES)
+        return (kiln_datum){item->type, (uint32_t)item->data.size, .data = item->data.data};
+    if (item->type == KILN_DOUBLE)
+        return (kiln_datum){KILN_DOUBLE, .real = item->real};
+    return (kiln_datum){item->type, .integer = item->integer};
+}
+
 /* A missing value of the type. */
 uint8_t *keycode_missing_put(uint8_t *to, kiln_type type);
 
@@ -94,6 +111,7 @@ keycode_bytes_max(kiln_type type, size_t limit)
     switch (type) {
     case KILN_TEXT:
     case KILN_BYTES: return limit;
+    case KILN_ANY: return 1 + limit;
     case KILN_DOUBLE: return KEYCODE_DOUBLE_BYTES;
     case KILN_BOOL: return 1;
     default: return KEYCODE_INT_BYTES_MAX;

@@ -76,6 +76,7 @@ kiln_record_clear(kiln_record *record)
         record->body_bytes = 0;
         record->item_count = 0;
         record->depth = 0;
+        record->marked = false;
         record->stored = (struct record_stored){0};
     }
 }
@@ -193,12 +194,41 @@ append(struct kiln_record *record, kiln_field field, kiln_type type, const void 
     item->field = field;
     item->type = (uint8_t)type;
     item->depth = (uint8_t)record->depth;
-    item->reserved = 0;
+    item->boxed = item->reserved = 0;
     item->offset = (uint32_t)(to - record->body);
     item->bytes = (uint32_t)data_bytes;
     ftk_short_copy(to, data, data_bytes);
     record->body_bytes = item->offset + data_bytes;
     return FTK_OK;
+}
+
+ftk_status
+record_append_stored(struct kiln_record *record, struct record_item item, struct ftk_span prefix,
+                     struct ftk_span data)
+{
+    const size_t bytes = prefix.size + data.size;
+    const unsigned code = item.boxed                         ? RECORD_LENGTH_GROUP
+                          : bytes > RECORD_LENGTH_DIRECT_MAX ? RECORD_LENGTH_FOLLOWS
+                                                             : (unsigned)bytes;
+    uint8_t *to;
+    ftk_status rc;
+
+    if (data.size > RECORD_BYTES_MAX)
+        return append_refuse(record, UINT32_MAX, data.bytes, data.size);
+    FTK_TRY(record_body_room(record, record->body_bytes + RECORD_ITEM_HEAD_MAX + bytes));
+    FTK_TRY(record_items_room(record, (size_t)record->item_count + 1));
+    to = head_put(record->body + record->body_bytes, item.field, code);
+    if (code >= RECORD_LENGTH_FOLLOWS)
+        to = ftk_varint_put(to, bytes);
+    ftk_short_copy(to, prefix.bytes, prefix.size);
+    ftk_short_copy(to + prefix.size, data.bytes, data.size);
+    record->body_bytes = (size_t)(to - record->body) + bytes;
+    item.depth = (uint8_t)record->depth;
+    item.bytes = (uint32_t)(item.boxed ? data.size : bytes);
+    item.offset = (uint32_t)record->body_bytes - item.bytes;
+    record->items[record->item_count++] = item;
+out:
+    return rc;
 }
 
 /* The usual item has a head of one byte, and the record has space for it. */
@@ -427,6 +457,14 @@ record_item_value(const struct kiln_record *record, const struct record_item *it
                   kiln_item *item_out)
 {
     item_fill(record, item, item_out);
+    if (FTK_UNLIKELY(item->field == 0)) {
+        uint32_t number = (uint32_t)(item - record->items);
+        struct ftk_span text = record_mark_text(record, number);
+
+        item_out->field = record_item_owner(record, number);
+        item_out->integer = record_item_mark(record, number);
+        item_out->data = (kiln_slice){text.bytes, text.size};
+    }
     memset(item_out->reserved, 0, sizeof(item_out->reserved));
 }
 
@@ -445,13 +483,18 @@ kiln_walk_begin(kiln_walk *walk, const kiln_record *record)
 kiln_status
 kiln_walk_next(kiln_walk *walk, kiln_item *item_out)
 {
+    const struct record_item *item;
+
     if (item_out != NULL)
         memset(item_out, 0, FIRST_ITEM_BYTES);
     if (walk == NULL || item_out == NULL || walk->record == NULL)
         return FTK_FAIL(FTK_INVALID, "walk, its record or item_out is NULL");
-    if (walk->position >= walk->record->item_count)
-        return FTK_ANSWER(FTK_NOTFOUND, "no further item");
-    item_fill(walk->record, &walk->record->items[walk->position++], item_out);
+    do {
+        if (walk->position >= walk->record->item_count)
+            return FTK_ANSWER(FTK_NOTFOUND, "no further item");
+        item = &walk->record->items[walk->position++];
+    } while (FTK_UNLIKELY(item->field == 0));
+    item_fill(walk->record, item, item_out);
     walk->depth = item_out->depth;
     return KILN_OK;
 }
@@ -465,7 +508,7 @@ kiln_record_find(const kiln_record *record, kiln_field field, uint32_t nth, kiln
         memset(item_out, 0, FIRST_ITEM_BYTES);
     if (record == NULL || item_out == NULL)
         return FTK_FAIL(FTK_INVALID, "record or item_out is NULL");
-    for (uint32_t i = 0; i < record->item_count; i++) {
+    for (uint32_t i = 0; i < record->item_count && field != 0; i++) {
         item = &record->items[i];
         if (item->field == field && item->depth == 0 && nth-- == 0) {
             item_fill(record, item, item_out);
@@ -501,7 +544,8 @@ head_get(const uint8_t *from, const uint8_t *end, struct record_item *item, bool
 
     from++;
     item->field = field_code;
-    if (field_code == 0)
+    if (field_code == 0 &&
+        (length_code < RECORD_MARK_HEAD_BYTES || length_code == RECORD_LENGTH_GROUP))
         return NULL;
     if (field_code == RECORD_FIELD_FOLLOWS)
         from = number_get(from, end, RECORD_FIELD_FOLLOWS, &item->field);
@@ -573,8 +617,10 @@ items_prune(uint8_t *items, size_t bytes, const struct record_types *types)
         FTK_ASSERT(behind != NULL && to <= from);
         head_bytes = (size_t)(behind - from);
         payload = from + head_bytes;
-        if (record_field_is_dropped(types, item.field))
+        if (record_field_is_dropped(types,
+                                    item.field != 0 ? item.field : ftk_get_le32(payload + 1)))
             continue;
+        group = group && !record_is_box(payload, item.bytes);
         left = group ? items_prune(payload, item.bytes, types) : item.bytes;
         memmove(to, from, head_bytes);
         to += head_bytes;
@@ -584,6 +630,45 @@ items_prune(uint8_t *items, size_t bytes, const struct record_types *types)
         to += left;
     }
     return (size_t)(to - items);
+}
+
+/*
+ * Complete an item whose type is not that of its field: a mark, an occurrence of a KILN_ANY field,
+ * or any item if there is no dictionary.  item->offset is that of its content.
+ *
+ * errors: FTK_NOTFOUND (its field is dropped), FTK_CORRUPT.
+ */
+FTK_NOINLINE ftk_status
+unusual_decode(struct kiln_record *record, const struct record_types *types,
+               struct record_item *item, bool group)
+{
+    const uint8_t *content = record->body + item->offset;
+    const uint32_t field = item->field != 0 ? item->field : ftk_get_le32(content + 1);
+    const unsigned type = types != NULL && field < types->count ? types->types[field] : 0;
+    bool good;
+
+    if (types != NULL && field != 0 && type == 0)
+        return record_field_is_dropped(types, field)
+                   ? FTK_ANSWER(FTK_NOTFOUND, "a dropped field")
+                   : decode_fail(record, item->offset, "not in the dictionary", field);
+    if (item->field == 0) {
+        item->type = KILN_MARK;
+        record->marked = true;
+        good = content[0] >= KILN_MARK_OPEN && content[0] <= KILN_MARK_LITERAL;
+    } else if (types != NULL && type != KILN_ANY) {
+        good = false;
+    } else if (group && record_is_box(content, item->bytes)) {
+        item->type = content[1];
+        item->boxed = 1;
+        item->offset += RECORD_BOX_BYTES;
+        item->bytes -= RECORD_BOX_BYTES;
+        good = payload_is_good(content + RECORD_BOX_BYTES, item->bytes, item->type, false);
+    } else {
+        item->type = group ? KILN_GROUP : types != NULL ? types->bases[field] : 0;
+        good = types == NULL || payload_is_good(content, item->bytes, item->type, group);
+    }
+    return good ? FTK_OK
+                : decode_fail(record, item->offset, "payload does not match the type", field);
 }
 
 /* The answer "not found" says that it has an item of a dropped field. */
@@ -618,26 +703,20 @@ items_decode(struct kiln_record *record, const struct record_types *types, size_
         }
         item = &record->items[record->item_count];
         item->depth = (uint8_t)depth;
-        item->reserved = 0;
-        item->type = 0;
+        item->boxed = item->reserved = 0;
         item->offset = (uint32_t)(from - body);
         from = head_get(from, end, item, &group);
         if (from == NULL)
             return decode_fail(record, item->offset, "malformed item", item->field);
-        if (types != NULL) {
-            item->type = item->field < types->count ? types->types[item->field] : 0;
-            if (item->type == 0)
-                return record_field_is_dropped(types, item->field)
-                           ? FTK_ANSWER(FTK_NOTFOUND, "a dropped field")
-                           : decode_fail(record, item->offset, "not in the dictionary",
-                                         item->field);
-            if (!payload_is_good(from, item->bytes, item->type, group))
-                return decode_fail(record, item->offset, "payload does not match the type",
-                                   item->field);
-        } else if (group) {
-            item->type = KILN_GROUP;
-        }
         item->offset = (uint32_t)(from - body);
+        item->type = types != NULL && item->field < types->count ? types->types[item->field] : 0;
+        if (FTK_UNLIKELY(!payload_is_good(from, item->bytes, item->type, group))) {
+            rc = unusual_decode(record, types, item, group);
+            if (rc != FTK_OK)
+                return rc;
+            from = body + item->offset;
+            group = item->type == KILN_GROUP;
+        }
         record->item_count++;
         if (group) {
             if (depth == KILN_RECORD_DEPTH_MAX)
@@ -690,10 +769,12 @@ record_check_texts(const struct kiln_record *record)
     size_t good;
 
     for (uint32_t i = 0; i < record->item_count; i++) {
+        size_t head = record->items[i].field == 0 ? RECORD_MARK_HEAD_BYTES : 0;
+
         item = &record->items[i];
-        if (item->type != KILN_TEXT)
+        if (item->type != KILN_TEXT && item->type != KILN_MARK)
             continue;
-        good = record_utf8_check(record->body + item->offset, item->bytes);
+        good = head + record_utf8_check(record->body + item->offset + head, item->bytes - head);
         if (good != item->bytes)
             return FTK_FAIL(FTK_CORRUPT, "record body, byte %zu: invalid UTF-8 (field %u)",
                             item->offset + good, item->field);

@@ -17,13 +17,16 @@
 #include <stdint.h>
 
 #include "engine/records/codec/records_format.h"
+#include "ftk/buffer.h"
+#include "ftk/bytes.h"
 #include "ftk/status.h"
 
 struct record_item {
     uint32_t field;
     uint8_t type;  /* kiln_type; 0: not known (decoded without a dictionary) */
     uint8_t depth; /* groups around it */
-    uint16_t reserved;
+    uint8_t boxed; /* 1: the body has its type (records_format.h, 3) */
+    uint8_t reserved;
     uint32_t offset; /* of the payload in the body; of a group: of its first item */
     uint32_t bytes;  /* of the payload */
 };
@@ -43,6 +46,7 @@ struct kiln_record {
     size_t body_bytes, body_capacity;
     uint32_t item_count, item_capacity;
     struct record_stored stored;
+    bool marked;                          /* it may have marks, which are the items of field 0 */
     uint32_t depth;                       /* open groups */
     uint32_t open[KILN_RECORD_DEPTH_MAX]; /* their items */
 };
@@ -57,6 +61,7 @@ struct record_types {
     uint32_t count;
     const uint32_t *dropped; /* fields of type 0 that records may have all the same; ascending */
     uint32_t dropped_count;
+    const uint8_t *bases; /* by field: the base type of one of type KILN_ANY */
 };
 bool record_field_is_dropped(const struct record_types *types, uint32_t field);
 
@@ -89,5 +94,52 @@ int64_t record_item_int(const struct kiln_record *record, const struct record_it
 double record_item_double(const struct kiln_record *record, const struct record_item *item);
 void record_item_value(const struct kiln_record *record, const struct record_item *item,
                        kiln_item *item_out);
+
+/* ---- marks and boxes (record_marks.c) -------------------------------------------------------- */
+
+/* KILN_MARK_*, or 0 for an occurrence. */
+static inline unsigned
+record_item_mark(const struct kiln_record *record, uint32_t item)
+{
+    return record->items[item].field == 0 ? record->body[record->items[item].offset] : 0;
+}
+
+/* The field of an occurrence or of a mark. */
+static inline kiln_field
+record_item_owner(const struct kiln_record *record, uint32_t item)
+{
+    const struct record_item *at = &record->items[item];
+
+    return at->field != 0 ? at->field : ftk_get_le32(record->body + at->offset + 1);
+}
+
+static inline struct ftk_span
+record_mark_text(const struct kiln_record *record, uint32_t item)
+{
+    const struct record_item *at = &record->items[item];
+
+    return (struct ftk_span){record->body + at->offset + RECORD_MARK_HEAD_BYTES,
+                             at->bytes - RECORD_MARK_HEAD_BYTES};
+}
+
+/* Is the content of an item with the header of a group a boxed value? */
+static inline bool
+record_is_box(const uint8_t *content, size_t bytes)
+{
+    return bytes >= RECORD_BOX_BYTES && content[0] == 0;
+}
+
+/* Append an item whose payload is `prefix` and then `data`, which does not lie in the record.  Of a
+ * boxed item only `data` counts as the payload.  errors: FTK_NOMEM, FTK_TOOBIG. */
+ftk_status record_append_stored(struct kiln_record *record, struct record_item item,
+                                struct ftk_span prefix, struct ftk_span data);
+/* errors: FTK_INVALID (the kind, or the text is not UTF-8), and as above. */
+ftk_status record_mark_append(struct kiln_record *record, int64_t kind, kiln_field field,
+                              kiln_slice text);
+/* Is the item boxed exactly if the dictionary requires it? */
+bool record_item_is_storable(const struct record_types *types, const struct record_item *item);
+/* Copy a record, with the boxes that the dictionary requires.  It has all of the fields. */
+ftk_status record_storable_copy(struct kiln_record *to, const struct kiln_record *from,
+                                const struct record_types *types);
 
 #endif

@@ -37,7 +37,9 @@ record_item_start(const struct kiln_record *record, uint32_t number)
     item = &record->items[number];
     if (item->field > RECORD_FIELD_DIRECT_MAX)
         head_bytes += ftk_varint_size(item->field);
-    if (item->type == KILN_GROUP || item->bytes > RECORD_LENGTH_DIRECT_MAX)
+    if (item->boxed)
+        head_bytes += ftk_varint_size(item->bytes + RECORD_BOX_BYTES) + RECORD_BOX_BYTES;
+    else if (item->type == KILN_GROUP || item->bytes > RECORD_LENGTH_DIRECT_MAX)
         head_bytes += ftk_varint_size(item->bytes);
     FTK_ASSERT(head_bytes <= item->offset);
     return item->offset - head_bytes;
@@ -102,26 +104,44 @@ record_append_range(struct kiln_record *to, const struct kiln_record *from, uint
         to->items[to->item_count++] = item;
     }
     to->body_bytes += bytes;
+    to->marked |= from->marked;
 out:
     return rc;
 }
 
 /* ---- whole records --------------------------------------------------------------------------- */
 
-kiln_status
-kiln_record_items(const kiln_record *record, kiln_item *items_out, size_t capacity,
-                  size_t *count_out)
+static ftk_status
+items_list(const struct kiln_record *record, bool marks, kiln_item *items_out, size_t capacity,
+           size_t *count_out)
 {
     if (count_out != NULL)
         *count_out = 0;
     if (record == NULL || count_out == NULL || (items_out == NULL && capacity > 0))
         return FTK_FAIL(FTK_INVALID, "record, items_out or count_out is NULL");
     *count_out = record->item_count;
-    if (capacity < record->item_count)
-        return FTK_FAIL(FTK_TRUNCATED, "the record has %u items", record->item_count);
+    for (uint32_t i = 0; record->marked && !marks && i < record->item_count; i++)
+        *count_out -= record->items[i].field == 0;
+    if (capacity < *count_out)
+        return FTK_FAIL(FTK_TRUNCATED, "the record has %zu items", *count_out);
     for (uint32_t i = 0; i < record->item_count; i++)
-        record_item_value(record, &record->items[i], &items_out[i]);
+        if (marks || record->items[i].field != 0)
+            record_item_value(record, &record->items[i], items_out++);
     return KILN_OK;
+}
+
+kiln_status
+kiln_record_items(const kiln_record *record, kiln_item *items_out, size_t capacity,
+                  size_t *count_out)
+{
+    return items_list(record, false, items_out, capacity, count_out);
+}
+
+kiln_status
+kiln_record_items_marked(const kiln_record *record, kiln_item *items_out, size_t capacity,
+                         size_t *count_out)
+{
+    return items_list(record, true, items_out, capacity, count_out);
 }
 
 static ftk_status
@@ -135,6 +155,7 @@ item_append(struct kiln_record *record, kiln_field field, const kiln_item *item)
     case KILN_BOOL: return kiln_record_bool(record, field, item->integer != 0);
     case KILN_DOUBLE: return kiln_record_double(record, field, item->real);
     case KILN_GROUP: return kiln_record_group_begin(record, field);
+    case KILN_MARK: return record_mark_append(record, item->integer, item->field, item->data);
     default: return FTK_FAIL(FTK_INVALID, "field %u: there is no type %d", field, (int)item->type);
     }
 }
@@ -174,7 +195,7 @@ static bool
 items_lie_in(const struct kiln_record *record, const kiln_item *items, size_t count)
 {
     for (size_t i = 0; i < count; i++)
-        if ((items[i].type == KILN_TEXT || items[i].type == KILN_BYTES) &&
+        if (record_type_has_data(items[i].type) &&
             (uintptr_t)items[i].data.data - (uintptr_t)record->body < record->body_capacity)
             return true;
     return false;
@@ -230,6 +251,7 @@ kiln_record_copy(kiln_record *to, const kiln_record *from)
     to->item_count = from->item_count;
     to->depth = from->depth;
     to->stored = from->stored;
+    to->marked = from->marked;
 out:
     return rc;
 }
@@ -279,7 +301,8 @@ place_enter(const struct kiln_record *record, struct place *place)
 }
 
 /* Follow the path.  Where a step names the occurrence behind the last one, the place is the end of
- * that step's group and place->steps is less than count; KILN_EVERY leads to the first. */
+ * that step's group and place->steps is less than count; KILN_EVERY leads to the first, or to
+ * an earlier mark of the field.  The place of an occurrence includes its literal. */
 static ftk_status
 place_find(const struct kiln_record *record, const kiln_step *path, uint32_t count,
            struct place *place)
@@ -294,7 +317,10 @@ place_find(const struct kiln_record *record, const kiln_step *path, uint32_t cou
         if (place->steps > 0)
             FTK_TRY(place_enter(record, place));
         for (uint32_t i = place->first; i < place->end && met <= nth; i++) {
-            if (record->items[i].field == step->field && record->items[i].depth == place->depth) {
+            kiln_field field =
+                step->nth == KILN_EVERY ? record_item_owner(record, i) : record->items[i].field;
+
+            if (field == step->field && record->items[i].depth == place->depth) {
                 last = i;
                 met++;
             }
@@ -307,6 +333,9 @@ place_find(const struct kiln_record *record, const kiln_step *path, uint32_t cou
         }
         place->first = last;
         place->end = record_item_after(record, last);
+        if (place->end < record->item_count && record->items[last].type != KILN_GROUP &&
+            record_item_mark(record, place->end) == KILN_MARK_LITERAL)
+            place->end++;
     }
 out:
     return rc;
@@ -400,6 +429,7 @@ splice(struct kiln_record *record, const struct place *place, const struct kiln_
     memmove(record->items + place->first + values->item_count, record->items + place->end,
             behind * sizeof(*record->items));
     record->item_count = place->first + values->item_count + behind;
+    record->marked |= values->marked;
     if (values->body_bytes > 0)
         memcpy(record->body + start, values->body, values->body_bytes);
     for (uint32_t i = 0; i < values->item_count; i++) {
@@ -421,7 +451,7 @@ rest_remove(struct kiln_record *record, const struct place *place, kiln_field fi
     while (item < record->item_count && record->items[item].depth == place->depth) {
         uint32_t after = record_item_after(record, item);
         size_t bytes = record->items[item].offset + record->items[item].bytes - from;
-        if (record->items[item].field != field) {
+        if (record_item_owner(record, item) != field) {
             memmove(record->body + to, record->body + from, bytes);
             for (; item < after; item++, kept++) {
                 record->items[kept] = record->items[item];
@@ -500,10 +530,10 @@ values_build(const kiln_edit *edit, const struct place *place, struct kiln_recor
     else
         FTK_TRY(items_append(values, edit->items, edit->item_count, field));
     for (uint32_t i = depth; i < values->item_count && field != 0; i++)
-        if (values->items[i].depth == depth && values->items[i].field != field)
+        if (values->items[i].depth == depth && record_item_owner(values, i) != field)
             FTK_TRY(FTK_FAIL(FTK_INVALID,
                              "the path ends in field %u, but a value belongs to field %u", field,
-                             values->items[i].field));
+                             record_item_owner(values, i)));
     rc = groups_end(values, 0);
 out:
     return rc;
@@ -548,12 +578,37 @@ out:
     return rc;
 }
 
+/* New values of one field go to the end of their group.  If the field is a marked array they go to
+ * the end of that instead, and if it is null they replace the null. */
+static void
+place_join(const struct kiln_record *record, const struct kiln_record *values, struct place *place)
+{
+    const kiln_field field = record_item_owner(values, 0);
+    const uint32_t first = place->depth > 0 ? place->groups[place->depth - 1] + 1 : 0;
+
+    for (uint32_t i = 0; i < values->item_count; i++)
+        if (field == 0 || (values->items[i].depth == 0 && record_item_owner(values, i) != field))
+            return;
+    for (uint32_t i = place->first; i-- > first;) {
+        unsigned mark = record_item_mark(record, i);
+
+        if (record->items[i].depth != place->depth || record_item_owner(record, i) != field)
+            continue;
+        if (mark == KILN_MARK_CLOSE || mark == KILN_MARK_NULL) {
+            place->first = i;
+            place->end = i + (mark == KILN_MARK_NULL);
+        }
+        return;
+    }
+}
+
 ftk_status
 record_edit_apply(struct kiln_record *record, const kiln_edit *edit)
 {
     struct kiln_record values;
     struct place place;
     size_t old_bytes, new_bytes;
+    bool replaces;
     ftk_status rc;
 
     FTK_ASSERT(record->depth == 0);
@@ -561,15 +616,18 @@ record_edit_apply(struct kiln_record *record, const kiln_edit *edit)
     FTK_TRY(edit_place(record, edit, &place));
     if (edit->kind != KILN_EDIT_REMOVE)
         FTK_TRY(values_build(edit, &place, &values));
-    if (edit->kind == KILN_EDIT_INCREMENT && place.first < place.end)
+    replaces = place.first < place.end;
+    if (edit->kind == KILN_EDIT_INCREMENT && replaces)
         FTK_TRY(sum_build(record, &record->items[place.first], &values));
+    if (record->marked && !replaces && edit->kind != KILN_EDIT_INSERT && values.item_count > 0)
+        place_join(record, &values, &place);
     old_bytes = record_item_start(record, place.end) - record_item_start(record, place.first);
     new_bytes = values.body_bytes + (size_t)place.depth * LENGTH_GROWTH_MAX;
     if (values.item_count > 0)
         FTK_TRY(range_room(record, place.depth, &values, 0, values.item_count,
                            new_bytes > old_bytes ? new_bytes - old_bytes : 0));
     splice(record, &place, &values);
-    if (place.first < place.end && edit->path[place.depth].nth == KILN_EVERY)
+    if (replaces && edit->path[place.depth].nth == KILN_EVERY)
         rest_remove(record, &place, edit->path[place.depth].field, place.first + values.item_count);
 out:
     record_release(&values);

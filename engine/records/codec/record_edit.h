@@ -19,6 +19,13 @@ record_closed_check(const struct kiln_record *record)
     return FTK_OK;
 }
 
+/* Does a kiln_item of this type use its `data`? */
+static inline bool
+record_type_has_data(kiln_type type)
+{
+    return type == KILN_TEXT || type == KILN_BYTES || type == KILN_MARK;
+}
+
 /* Are the edits well-formed, as far as no record is needed to tell?  errors: FTK_INVALID,
  * FTK_STATE. */
 ftk_status record_edits_check(const kiln_edit *edits, size_t count);

@@ -24,10 +24,13 @@
  *      'I'   5         index
  *      'S'   5         settings of the container with this number; none: no versions, no defaults
  *      'T'   5         traits of the index with this number (from data format 6 on); none: all
+ *      'T'   5         with DICT_INFERRED_BIT in the number: the type of the field with the other
+ *                      bits as its number is inferred.  The row is a traits row with all bits set.
  *
  *    Header row, 32 bytes:
  *      OFFSET SIZE FIELD            MEANING
- *      0      4    format           DICT_FORMAT
+ *      0      4    format           DICT_FORMAT_FIRST; DICT_FORMAT from the first field of type
+ *                                   any, computed field or mark (3) on
  *      4      4    field_gaps       so many numbers below field_next that no field has
  *      8      8    version          grows by one with every change of the dictionary
  *      16     4    field_next       the next number of a field ...
@@ -44,9 +47,10 @@
  *    Field row:
  *      0      1    form             DICT_ROW_FORM
  *      1      1    flags            1 dropped: it has no name, and readers skip its items;
- *                                   2 local to a container (from data format 5 on); never both
+ *                                   2 local to a container (from data format 5 on); never both;
+ *                                   4 computed, only with 2
  *      2      1    type             kiln_type (frozen: 1 text, 2 int, 3 double, 4 bool, 5 bytes,
- *                                   6 date-time, 7 group)
+ *                                   6 date-time, 7 group), or 8 any plus 16 times its base type
  *      3      1    name_bytes
  *      4      n    name
  *      4+n    4    container        of a local field only
@@ -103,7 +107,7 @@
  *      payload
  *
  *      FIELD CODE    MEANING
- *      0             the marks 01 and 02 at the beginning of a value; corrupt in a body
+ *      0             the marks 01 and 02 at the beginning of a value; in a body, a mark (below)
  *      1..14         the field's number
  *      15            the number follows
  *      LENGTH CODE
@@ -121,7 +125,13 @@
  *      double        IEEE 754 binary64, BE, no zero bytes at the end: 0.0 has no payload, 1.0 is 3f
  *      f0 group         items
  *
- *    A field's type is in the dictionary and never changes, so an item does not repeat it.
+ *    A field's type is in the dictionary, so an item does not repeat it.  A field of type any has a
+ *    *base type*: the one that it had before it was widened, or else text.  Groups and values of
+ *    the base type are stored as above.  Every other value is *boxed*: it has the header of a
+ *    group, and then the byte 00, its type, and its payload.
+ *
+ *    A mark (kiln_json.h) has field code 0.  Its payload is its kind (1 byte), its field (4 bytes)
+ *    and its text.  A body with marks is never stored in parts.
  *
  *    Parts.  A large body is cut between top-level items.  Key of a part: the record id and the
  *    part's number, BE 64 each, 1 or more; value: its items.  The body is the parts one after the
@@ -157,6 +167,10 @@
  *                    sign alone; -0.0 counts as 0.0; every NaN is ff f8 00 00 00 00 00 00, above
  *                    infinity. missing: 00 00
  *      bool          01 false, 02 true; missing: 00
+ *      any           a number from -2^63 to below 2^63: its floor as an int, then 00 if it is
+ *                    whole, or else 01 and the double.  Below these: 01 and the double.  Above
+ *                    them, and NaN: f8 and the double.  f9 and a text, fa and bytes, fb and a bool,
+ *                    fc and a date-time; fd for a group.  missing: 00
  *
  *    Number (of containers and record ids), the least class that holds it:
  *      FIRST BYTE    BYTES AFTER    NUMBERS FROM
@@ -176,7 +190,8 @@
  *
  * 6. Position of a cursor of an index, which programs keep (kiln_index_cursor_position).
  *      OFFSET SIZE FIELD            MEANING
- *      0      4    checksum         the low 32 bits of XXH3 64 of all that follows, seed 0
+ *      0      4    checksum         the low 32 bits of XXH3 64 of all that follows; bit n of
+ *                                   the seed says that part n is of type any
  *      4      1    form             INDEX_POSITION_FORM
  *      5      1    side             0 no place (and no key), 1 before the key, 2 at it, 3 behind it
  *      6      4    index            its number
@@ -221,7 +236,9 @@
 #define DICT_COLLECTION_BYTES 5
 
 /* 2. */
-#define DICT_FORMAT 1u
+#define DICT_FORMAT_FIRST 1u
+#define DICT_FORMAT 2u
+#define DICT_INFERRED_BIT 0x80000000u
 #define DICT_ROW_FORM 1u
 #define DICT_INDEX_FORM_TEXT 2u
 #define DICT_INDEX_REBUILDING 2u
@@ -243,7 +260,8 @@ enum {
 static_assert(KILN_INDEX_READY == 0 && KILN_INDEX_BUILDING == 1 && KILN_INDEX_SUSPENDED == 2 &&
                   KILN_INDEX_FAILED == 3,
               "frozen");
-enum { DICT_FIELD_DROPPED = 1, DICT_FIELD_LOCAL = 2 };
+enum { DICT_FIELD_DROPPED = 1, DICT_FIELD_LOCAL = 2, DICT_FIELD_COMPUTED = 4 };
+enum { DICT_FIELD_BASE_SHIFT = 4 };
 enum { DICT_FIELD_OWNER_BYTES = 4 };
 
 /* More numbers than these are not left out: they are given again then. */
@@ -302,7 +320,7 @@ struct dict_settings_row {
 static_assert(sizeof(struct dict_settings_row) == 2, "frozen");
 
 static_assert(KILN_TEXT == 1 && KILN_INT == 2 && KILN_DOUBLE == 3 && KILN_BOOL == 4 &&
-                  KILN_BYTES == 5 && KILN_DATETIME == 6 && KILN_GROUP == 7,
+                  KILN_BYTES == 5 && KILN_DATETIME == 6 && KILN_GROUP == 7 && KILN_ANY == 8,
               "frozen");
 static_assert(KILN_DESCENDING == 1 && KILN_REQUIRED == 2 && KILN_UNIQUE == 1, "frozen");
 
@@ -330,6 +348,8 @@ static_assert(sizeof(struct dict_settings_row) + KILN_DEFAULTS_BYTES_MAX <= DICT
 #define RECORD_LENGTH_DIRECT_MAX 13u
 #define RECORD_LENGTH_FOLLOWS 14u
 #define RECORD_LENGTH_GROUP 15u
+#define RECORD_BOX_BYTES 2u         /* before the payload of a boxed value */
+#define RECORD_MARK_HEAD_BYTES 5u   /* before the text of a mark */
 #define RECORD_BYTES_MAX (1u << 30) /* of a body: offsets are 32 bits in memory, with room to add */
 #define RECORD_ITEMS_MAX (1u << 24) /* 16 bytes of memory each: 256 MiB */
 #define RECORD_ITEM_HEAD_MAX 11     /* header 1, field 5, length 5 */
@@ -343,6 +363,15 @@ static_assert(sizeof(struct dict_settings_row) + KILN_DEFAULTS_BYTES_MAX <= DICT
 #define KEYCODE_INT_DIRECT_HIGH 191
 #define KEYCODE_INT_ABOVE 0xf0u
 #define KEYCODE_DOUBLE_NAN 0xfff8000000000000u
+enum { /* the first byte of a value of type any, unless it is that of an int */
+       KEYCODE_ANY_LOW = 0x01,
+       KEYCODE_ANY_HIGH = 0xf8,
+       KEYCODE_ANY_TEXT = 0xf9,
+       KEYCODE_ANY_BYTES = 0xfa,
+       KEYCODE_ANY_BOOL = 0xfb,
+       KEYCODE_ANY_DATETIME = 0xfc,
+       KEYCODE_ANY_GROUP = 0xfd
+};
 
 /* First numbers of the classes; each is the one before plus what that class holds. */
 #define KEYCODE_BASE_1 UINT64_C(16)
@@ -361,6 +390,9 @@ static_assert(KEYCODE_BASE_4 == 950013968, "frozen");
 #define KEYCODE_INT_BYTES_MAX 9
 #define KEYCODE_DOUBLE_BYTES 8
 #define KEYCODE_TEXT_LIMIT_MIN 16
+/* The floor of a fraction has at most 52 bits: 1 + 7 bytes, then 01 and the double. */
+#define KEYCODE_ANY_NUMBER_BYTES_MAX 17
+static_assert(KEYCODE_ANY_NUMBER_BYTES_MAX <= 1 + KEYCODE_TEXT_LIMIT_MIN, "as long as a text");
 /* 16 text parts at their least, all containers: 16 * 16 + 5 + 9 = 270 <= 1024. */
 static_assert(KILN_INDEX_PARTS_MAX * KEYCODE_TEXT_LIMIT_MIN + KEYCODE_CONTAINER_BYTES_MAX +
                       KEYCODE_NUMBER_BYTES_MAX <=

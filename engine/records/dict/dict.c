@@ -64,7 +64,7 @@ dict_copy(const struct dict *dict, struct dict **dict_out)
     memcpy(&copy->version, &dict->version, sizeof(*dict) - offsetof(struct dict, version));
     atomic_init(&copy->references, 1);
     copy->stamp = stamp_take();
-    copy->types_own = NULL;
+    copy->types_own = copy->bases_own = NULL;
     copy->dropped_own = NULL;
     copy->indexes = NULL;
     dict_entry_retain(&copy->plan->entry);
@@ -75,10 +75,14 @@ dict_copy(const struct dict *dict, struct dict **dict_out)
     copy->field_capacity = dict->types.count + FIELDS_MORE;
     copy->index_capacity = dict->index_count + INDEXES_MORE;
     FTK_TRY(ftk_alloc(copy->field_capacity, (void **)&copy->types_own));
+    FTK_TRY(ftk_alloc(copy->field_capacity, (void **)&copy->bases_own));
     FTK_TRY(FTK_NEW_ARRAY(&copy->indexes, copy->index_capacity));
     copy->types.types = copy->types_own;
-    if (dict->types.count > 0)
+    copy->types.bases = copy->bases_own;
+    if (dict->types.count > 0) {
         memcpy(copy->types_own, dict->types_own, dict->types.count);
+        memcpy(copy->bases_own, dict->bases_own, dict->types.count);
+    }
     if (dict->types.dropped_count > 0) {
         FTK_TRY(FTK_NEW_ARRAY(&copy->dropped_own, dict->types.dropped_count));
         memcpy(copy->dropped_own, dict->dropped_own, dict->types.dropped_count * sizeof(uint32_t));
@@ -119,6 +123,7 @@ dict_release(struct dict *dict)
     if (dict->plan != NULL)
         dict_entry_release(&dict->plan->entry);
     ftk_free(dict->types_own);
+    ftk_free(dict->bases_own);
     ftk_free(dict->dropped_own);
     ftk_free(dict->indexes);
     ftk_free(dict);
@@ -297,13 +302,21 @@ dict_field_container(const struct dict *dict, uint32_t number)
     return name == NULL ? 0 : name->container;
 }
 
+bool
+dict_field_is_computed(const struct dict *dict, uint32_t number)
+{
+    const struct dict_name *name = dict_map_get(&dict->fields, number);
+
+    return name != NULL && name->computed;
+}
+
 const char *
 dict_type_name(uint8_t type)
 {
-    static const char *const names[] = {"?",    "text",  "int",       "double",
-                                        "bool", "bytes", "date-time", "group"};
+    static const char *const names[] = {"?",     "text",      "int",   "double", "bool",
+                                        "bytes", "date-time", "group", "any"};
 
-    return names[type & 7];
+    return names[type <= KILN_ANY ? type : 0];
 }
 
 const struct dict_container *
@@ -342,11 +355,15 @@ types_grow(struct dict *dict, uint32_t number)
     FTK_ASSERT(number >= dict->types.count &&
                number - dict->types.count <= DICT_FIELD_GAPS_MAX + 1);
     for (uint32_t n = dict->types.count; n <= number; n++) { /* there is no field 0, and gaps */
+        uint32_t capacity = dict->field_capacity;
+
+        FTK_TRY(array_grow((void **)&dict->bases_own, n, &capacity, 1));
         FTK_TRY(array_grow((void **)&dict->types_own, n, &dict->field_capacity, 1));
-        dict->types_own[n] = 0;
+        dict->types_own[n] = dict->bases_own[n] = 0;
     }
 out:
     dict->types.types = dict->types_own;
+    dict->types.bases = dict->bases_own;
     return rc;
 }
 
@@ -385,6 +402,7 @@ dict_drop_field(struct dict *dict, uint32_t number)
 
     FTK_ASSERT(number < dict->types.count && dict->types_own[number] != 0);
     dict->local_count -= dict_field_container(dict, number) != 0;
+    dict->computed_count -= dict_field_is_computed(dict, number);
     FTK_TRY(name_remove(dict, dict_map_get(&dict->fields, number)));
     FTK_TRY(dict_map_remove(&dict->fields, number));
     FTK_TRY(dropped_insert(dict, number));
@@ -396,6 +414,7 @@ out:
 ftk_status
 dict_rename_field(struct dict *dict, uint32_t number, const char *text)
 {
+    const bool computed = dict_field_is_computed(dict, number);
     struct dict_name *name;
     ftk_status rc;
 
@@ -403,6 +422,7 @@ dict_rename_field(struct dict *dict, uint32_t number, const char *text)
     FTK_TRY(name_add(
         dict, name_key(DICT_KIND_FIELD, dict_field_container(dict, number), text, strlen(text)),
         text, number, &name));
+    name->computed = computed;
     FTK_TRY(dict_map_put(&dict->fields, number, &name->entry));
     dict_entry_retain(&name->entry);
 out:
@@ -422,11 +442,28 @@ dict_add_field(struct dict *dict, uint32_t number, kiln_type type, uint32_t cont
     FTK_TRY(dict_map_put(&dict->fields, number, &name->entry));
     dict_entry_retain(&name->entry);
     FTK_ASSERT(number < dict->field_capacity && type >= KILN_TEXT && type <= KILN_GROUP);
-    dict->types_own[number] = (uint8_t)type;
+    dict->types_own[number] = dict->bases_own[number] = (uint8_t)type;
     dict->local_count += container != 0;
     dict->types.count = number + 1;
 out:
     return rc;
+}
+
+void
+dict_field_computed_set(struct dict *dict, uint32_t number)
+{
+    struct dict_name *name = dict_map_get(&dict->fields, number);
+
+    FTK_ASSERT(number + 1 == dict->types.count && name->container != 0 && !name->computed);
+    name->computed = true;
+    dict->computed_count++;
+}
+
+void
+dict_field_widen(struct dict *dict, uint32_t number)
+{
+    FTK_ASSERT(number < dict->types.count && dict->types_own[number] == dict->bases_own[number]);
+    dict->types_own[number] = KILN_ANY;
 }
 
 static void

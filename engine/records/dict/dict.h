@@ -58,6 +58,7 @@ struct dict_name {
     uint32_t container; /* of a local field; else 0 */
     uint32_t hash;      /* of kind and name */
     uint32_t name_bytes;
+    bool computed;          /* of a field */
     struct dict_name *next; /* another one with the same hash */
     char name[];
 };
@@ -106,8 +107,10 @@ struct dict {
     uint32_t field_gaps;       /* numbers below field_next that no field has */
     struct record_types types; /* by field number */
     uint8_t *types_own;        /* what types.types points to */
+    uint8_t *bases_own;        /* ... types.bases */
     uint32_t *dropped_own;     /* ... and types.dropped */
     uint32_t field_capacity;
+    uint32_t computed_count;
     uint32_t local_count;         /* fields that are local to a container */
     struct dict_map fields;       /* by number: struct dict_name */
     struct dict_map containers;   /* by number */
@@ -148,6 +151,7 @@ bool dict_field_is_hidden(const struct dict *dict, uint32_t container,
                           const struct dict_name *shared);
 /* The container that a field is local to; 0: it is shared, or there is no such field. */
 uint32_t dict_field_container(const struct dict *dict, uint32_t number);
+bool dict_field_is_computed(const struct dict *dict, uint32_t number);
 /* dict_scope.c.  The field that a name means in a container (0: the shared field); 0: none. */
 uint32_t dict_field_resolve(const struct dict *dict, uint32_t container, const char *name,
                             size_t name_bytes);
@@ -155,6 +159,8 @@ uint32_t dict_field_resolve(const struct dict *dict, uint32_t container, const c
 ftk_status dict_field_scope_check(const struct dict *dict, uint32_t container, uint32_t field);
 ftk_status dict_record_scope_check(const struct dict *dict, uint32_t container,
                                    const struct kiln_record *record);
+/* FTK_CONSTRAINT if the container has a computed field. */
+ftk_status dict_computed_refuse(const struct dict *dict, uint32_t container);
 /* For error messages. */
 const char *dict_type_name(uint8_t type);
 /* NULL: no such number. */
@@ -173,6 +179,10 @@ dict_plan_of(const struct dict *dict, const struct dict_container *container)
  * caller. */
 ftk_status dict_add_field(struct dict *dict, uint32_t number, kiln_type type, uint32_t container,
                           const char *name, size_t name_bytes);
+/* Make the field that was just added a computed one. */
+void dict_field_computed_set(struct dict *dict, uint32_t number);
+/* Give a field the type KILN_ANY, with its present type as the base type. */
+void dict_field_widen(struct dict *dict, uint32_t number);
 ftk_status dict_add_container(struct dict *dict, uint32_t number, kiln_coll coll, const char *name,
                               size_t name_bytes);
 /* model's number, coll and what describes the index; model->name and paths are copied. */
@@ -233,6 +243,16 @@ dict_index_is_outdated(const struct dict_index *index)
 {
     return index != NULL && index->state != DICT_INDEX_FAILED && index->keys == DICT_KEYS_OUTDATED;
 }
+/* Bit n: part n has the type KILN_ANY.  It changes when a field is widened, and so do the keys. */
+static inline uint32_t
+dict_index_any_parts(const struct dict_index *index)
+{
+    uint32_t parts = 0;
+
+    for (uint32_t p = 0; p < index->part_count; p++)
+        parts |= (uint32_t)(index->parts[p].type == KILN_ANY) << p;
+    return parts;
+}
 /* Is the field one of its parts, or on the path to one?  index may be NULL. */
 bool dict_index_uses(const struct dict_index *index, uint32_t field);
 /* Make the plan of a container anew, 0: of all (after an index of it was added or removed). */
@@ -256,6 +276,10 @@ uint16_t dict_text_limit(const struct dict_index *index);
 
 /* Write the header row; dict->version grows by one. */
 ftk_status dict_header_write(kiln_txn *txn, kiln_coll coll, struct dict *dict);
+/* The format of the stored header, and its change to DICT_FORMAT, which is never taken back.
+ * errors: FTK_NOTFOUND (there is no header). */
+ftk_status dict_format_read(kiln_txn *txn, kiln_coll coll, uint32_t *format_out);
+ftk_status dict_format_raise(kiln_txn *txn, kiln_coll coll);
 /* Key of a row: into 5 bytes. */
 void dict_key_put(uint8_t key[5], int kind, uint32_t number);
 /* The row of an index; room for DICT_ROW_BYTES_MAX.  Returns its size. */

@@ -8,7 +8,7 @@
 static uint32_t
 fields_check(const struct dict *dict)
 {
-    uint32_t named = 0, local = 0;
+    uint32_t named = 0, local = 0, computed = 0;
 
     FTK_ASSERT(dict->types.count <= dict->field_capacity && dict->types.count <= dict->field_next);
     for (uint32_t n = 0; n < dict->types.count; n++) {
@@ -17,13 +17,16 @@ fields_check(const struct dict *dict)
         FTK_ASSERT(n > 0 || name == NULL); /* there is no field 0 */
         if (name == NULL)
             continue;
-        FTK_ASSERT(dict->types.types[n] <= KILN_GROUP);
+        FTK_ASSERT(dict->types.bases[n] >= KILN_TEXT && dict->types.bases[n] <= KILN_GROUP);
+        FTK_ASSERT(dict->types.types[n] == dict->types.bases[n] ||
+                   dict->types.types[n] == KILN_ANY);
+        computed += name->computed;
         FTK_ASSERT(dict_field_resolve(dict, name->container, name->name, name->name_bytes) == n);
         FTK_ASSERT(name->container == 0 || dict_container_of(dict, name->container) != NULL);
         local += name->container != 0;
         named++;
     }
-    FTK_ASSERT(local == dict->local_count);
+    FTK_ASSERT(local == dict->local_count && computed == dict->computed_count);
     for (uint32_t i = 0; i < dict->types.dropped_count; i++) {
         FTK_ASSERT(i == 0 || dict->types.dropped[i - 1] < dict->types.dropped[i]);
         FTK_ASSERT(dict->types.types[dict->types.dropped[i]] == 0);

@@ -46,9 +46,9 @@ header_row_check(const struct dict_header_row *row, size_t row_bytes)
         return FTK_FAIL(FTK_CORRUPT, "dictionary: header of %zu bytes instead of %zu", row_bytes,
                         sizeof(*row));
     format = ftk_get_le32(row->format);
-    if (format != DICT_FORMAT)
-        return FTK_FAIL(FTK_VERSION, "dictionary: format %u; this version reads %u", format,
-                        DICT_FORMAT);
+    if (format < DICT_FORMAT_FIRST || format > DICT_FORMAT)
+        return FTK_FAIL(FTK_VERSION, "dictionary: format %u; this version reads %u to %u", format,
+                        DICT_FORMAT_FIRST, DICT_FORMAT);
     if (ftk_get_le32(row->field_gaps) > DICT_FIELD_GAPS_MAX ||
         ftk_get_le32(row->field_gaps) >= ftk_get_le32(row->field_next) ||
         ftk_get_le32(row->reserved_28) != 0 || ftk_get_le64(row->version) == 0 ||
@@ -87,15 +87,43 @@ dict_version_read(kiln_txn *txn, kiln_coll coll, uint64_t *version_out)
 }
 
 ftk_status
+dict_format_read(kiln_txn *txn, kiln_coll coll, uint32_t *format_out)
+{
+    struct dict_header_row row;
+    ftk_status rc = header_row_read(txn, coll, &row);
+
+    *format_out = rc == FTK_OK ? ftk_get_le32(row.format) : DICT_FORMAT_FIRST;
+    return rc;
+}
+
+/* The version stays, because struct dict does not hold the format. */
+ftk_status
+dict_format_raise(kiln_txn *txn, kiln_coll coll)
+{
+    static const uint8_t key[1] = {DICT_KIND_HEADER};
+    struct dict_header_row row;
+    ftk_status rc = header_row_read(txn, coll, &row);
+
+    if (rc != FTK_OK || ftk_get_le32(row.format) == DICT_FORMAT)
+        return rc;
+    ftk_put_le32(row.format, DICT_FORMAT);
+    return extension_put(txn, coll, (kiln_slice){key, sizeof(key)}, (kiln_slice){&row, sizeof(row)},
+                         KILN_PUT_REPLACE);
+}
+
+ftk_status
 dict_header_write(kiln_txn *txn, kiln_coll coll, struct dict *dict)
 {
     static const uint8_t key[1] = {DICT_KIND_HEADER};
     struct dict_header_row row = {{0}, {0}, {0}, {0}, {0}, {0}, {0}};
-    ftk_status rc;
+    uint32_t format;
+    ftk_status rc = dict_format_read(txn, coll, &format);
 
     FTK_ASSERT(dict->field_gaps < dict->field_next);
     FTK_ASSERT(dict->container_next > 0 && dict->index_next > 0);
-    ftk_put_le32(row.format, DICT_FORMAT);
+    if (rc != FTK_OK && rc != FTK_NOTFOUND && rc != FTK_CORRUPT) /* a rescue replaces a bad row */
+        return rc;
+    ftk_put_le32(row.format, format);
     ftk_put_le64(row.version, dict->version + 1);
     ftk_put_le32(row.field_gaps, dict->field_gaps);
     ftk_put_le32(row.field_next, dict->field_next);
@@ -173,6 +201,19 @@ owner_take(struct row_reader *reader, uint32_t *container_out)
     return FTK_OK;
 }
 
+/* The type of a field's row, or the base type if that is KILN_ANY; 0: the row is malformed. */
+static kiln_type
+field_row_base(const struct dict_field_row *row)
+{
+    unsigned base = row->type % 16 == KILN_ANY ? row->type >> DICT_FIELD_BASE_SHIFT : row->type;
+
+    if (row->form != DICT_ROW_FORM || base > KILN_GROUP ||
+        (row->flags != 0 && (row->flags & ~DICT_FIELD_COMPUTED) != DICT_FIELD_LOCAL &&
+         (row->flags != DICT_FIELD_DROPPED || row->name_bytes != 0)))
+        return 0;
+    return (kiln_type)base;
+}
+
 static ftk_status
 field_row(struct row_reader *reader)
 {
@@ -182,15 +223,12 @@ field_row(struct row_reader *reader)
     uint32_t container = 0;
     ftk_status rc;
 
-    if (reader->end - reader->at < (ptrdiff_t)sizeof(*row) || row->form != DICT_ROW_FORM ||
-        (row->flags != 0 && row->flags != DICT_FIELD_LOCAL &&
-         (row->flags != DICT_FIELD_DROPPED || row->name_bytes != 0)) ||
-        row->type < KILN_TEXT || row->type > KILN_GROUP)
+    if (reader->end - reader->at < (ptrdiff_t)sizeof(*row) || field_row_base(row) == 0)
         return row_fail(reader, "field", "malformed row");
     reader->at += sizeof(*row);
     if (row->flags != DICT_FIELD_DROPPED)
         FTK_TRY(name_take(reader, "field", row->name_bytes, &name));
-    if (row->flags == DICT_FIELD_LOCAL)
+    if ((row->flags & DICT_FIELD_LOCAL) != 0)
         FTK_TRY(owner_take(reader, &container));
     if (reader->at != reader->end || reader->number < least ||
         reader->number - least > reader->gaps || reader->number >= reader->dict->field_next) {
@@ -198,11 +236,16 @@ field_row(struct row_reader *reader)
         goto out;
     }
     reader->gaps -= reader->number - least;
-    if (row->flags == DICT_FIELD_DROPPED)
+    if (row->flags == DICT_FIELD_DROPPED) {
         rc = dict_add_dropped(reader->dict, reader->number);
-    else
-        rc = dict_add_field(reader->dict, reader->number, (kiln_type)row->type, container, name,
-                            row->name_bytes);
+        goto out;
+    }
+    FTK_TRY(dict_add_field(reader->dict, reader->number, field_row_base(row), container, name,
+                           row->name_bytes));
+    if (row->type > KILN_GROUP)
+        dict_field_widen(reader->dict, reader->number);
+    if ((row->flags & DICT_FIELD_COMPUTED) != 0)
+        dict_field_computed_set(reader->dict, reader->number);
 out:
     return rc;
 }
@@ -237,7 +280,7 @@ part_take(struct row_reader *reader, struct dict_part *part, uint32_t *path)
     part->path = path;
     reader->at += 3;
     for (uint32_t i = 0; i < part->path_count; i++) {
-        if (!number_take(reader, &path[i]) || types->types[path[i]] != KILN_GROUP)
+        if (!number_take(reader, &path[i]) || types->types[path[i]] < KILN_GROUP)
             return false;
     }
     if (!number_take(reader, &part->field))
@@ -257,7 +300,8 @@ transform_take(struct row_reader *reader, struct dict_part *part)
     part->digest = ftk_reader_u64(&bytes);
     for (size_t i = 0; i < version.size; i++)
         bytes.failed |= version.bytes[i] < ' ' || version.bytes[i] > '~';
-    if (bytes.failed || part->type != KILN_TEXT || version.size >= sizeof(part->version))
+    if (bytes.failed || (part->type != KILN_TEXT && part->type != KILN_ANY) ||
+        version.size >= sizeof(part->version))
         return row_fail(reader, "index", "malformed transform");
     memcpy(part->version, version.bytes, version.size);
     reader->at = bytes.left.bytes;
@@ -423,10 +467,10 @@ dict_text_limit(const struct dict_index *index)
     size_t texts = 0;
 
     for (uint32_t i = 0; i < index->part_count; i++) {
-        if (index->parts[i].type == KILN_TEXT || index->parts[i].type == KILN_BYTES)
-            texts++;
-        else
-            fixed += keycode_bytes_max((kiln_type)index->parts[i].type, 0);
+        kiln_type type = (kiln_type)index->parts[i].type;
+
+        texts += type == KILN_TEXT || type == KILN_BYTES || type == KILN_ANY;
+        fixed += keycode_bytes_max(type, 0);
     }
     FTK_ASSERT(fixed + texts * KEYCODE_TEXT_LIMIT_MIN <= KILN_KEY_MAX);
     return (uint16_t)((KILN_KEY_MAX - fixed) / (texts == 0 ? 1 : texts));

@@ -40,7 +40,27 @@ dict_record_scope_check(const struct dict *dict, uint32_t container,
 
     if (dict->local_count == 0)
         return rc;
-    for (uint32_t i = 0; i < record->item_count && rc == FTK_OK; i++)
-        rc = dict_field_scope_check(dict, container, record->items[i].field);
+    for (uint32_t i = 0; i < record->item_count && rc == FTK_OK; i++) {
+        uint32_t field = record_item_owner(record, i);
+
+        /* A null does not count as a use of a shared field, which may have been hidden since. */
+        if (record->items[i].field != 0 || dict_field_container(dict, field) != 0)
+            rc = dict_field_scope_check(dict, container, field);
+    }
     return rc;
+}
+
+ftk_status
+dict_computed_refuse(const struct dict *dict, uint32_t container)
+{
+    struct dict_walk walk = dict_walk_begin(&dict->fields);
+    const struct dict_name *name;
+
+    while ((name = dict_walk_next(&walk)) != NULL)
+        if (name->computed && name->container == container)
+            return FTK_FAIL(FTK_CONSTRAINT,
+                            "container '%.60s' has the computed field '%.60s', for a generated "
+                            "column or an index on an expression; write its records through SQL",
+                            dict_container_of(dict, container)->name, name->name);
+    return FTK_OK;
 }

@@ -9,6 +9,7 @@
 
 #include "engine/records/json/json_internal.h"
 #include "ftk/datetime.h"
+#include "ftk/decimal.h"
 
 #define DIGITS "0123456789"
 #define HEX_DIGITS DIGITS "abcdef"
@@ -20,18 +21,18 @@
 
 /* ---- names ----------------------------------------------------------------------------------- */
 
-static const char *const tags[KILN_GROUP + 1] = {[KILN_INT] = "$int",
-                                                 [KILN_DOUBLE] = "$double",
-                                                 [KILN_BYTES] = "$bytes",
-                                                 [KILN_DATETIME] = "$datetime"};
+static const char *const tags[KILN_ANY + 1] = {[KILN_INT] = "$int",
+                                               [KILN_DOUBLE] = "$double",
+                                               [KILN_BYTES] = "$bytes",
+                                               [KILN_DATETIME] = "$datetime"};
 
 const char *
 json__type_name(kiln_type type)
 {
-    static const char *const names[] = {"none", "text",  "int",      "double",
-                                        "bool", "bytes", "datetime", "group"};
+    static const char *const names[] = {"none",  "text",     "int",   "double", "bool",
+                                        "bytes", "datetime", "group", "any"};
 
-    return names[type & 7];
+    return names[type <= KILN_ANY ? type : 0];
 }
 
 const char *
@@ -305,6 +306,23 @@ value_refuse(kiln_type type, const char *text, size_t size)
                     wanted[type]);
 }
 
+/* The type that the text form of a KILN_ANY value stands for.  Only JSON's spellings count, so 007
+ * and +1 stay texts. */
+static kiln_type
+any_type(const char *text, size_t size)
+{
+    struct ftk_decimal number;
+    int64_t integer;
+
+    if ((size == 4 && memcmp(text, "true", 4) == 0) || (size == 5 && memcmp(text, "false", 5) == 0))
+        return KILN_BOOL;
+    if (size == 0 || text[0] == '+' ||
+        !ftk_decimal_scan((struct ftk_text){text, size}, FTK_DECIMAL_PLAIN, &number) ||
+        number.padded)
+        return KILN_TEXT;
+    return number.whole && ftk_decimal_to_int(&number, 0, &integer) ? KILN_INT : KILN_DOUBLE;
+}
+
 kiln_status
 kiln_item_from_text(kiln_type type, const char *text, size_t text_size, void *scratch,
                     kiln_item *item_out)
@@ -313,6 +331,11 @@ kiln_item_from_text(kiln_type type, const char *text, size_t text_size, void *sc
     locale_t before;
     bool good;
 
+    if (type == KILN_ANY && text != NULL && text_size > 1 && text[0] == '"' &&
+        text[text_size - 1] == '"')
+        return kiln_item_from_text(KILN_TEXT, text + 1, text_size - 2, scratch, item_out);
+    if (type == KILN_ANY)
+        type = any_type(text, text != NULL ? text_size : 0);
     if (type < KILN_TEXT || type >= KILN_GROUP)
         return FTK_FAIL(FTK_INVALID, "type %d has no text form", (int)type);
     if (item_out == NULL || (text == NULL && text_size > 0) || (own == NULL && type != KILN_TEXT))

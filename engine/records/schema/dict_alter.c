@@ -67,8 +67,7 @@ name_alter(kiln_txn *txn, void *context)
     FTK_TRY(records_dict_change(state));
     if (wanted->kind == DICT_KIND_FIELD) {
         FTK_TRY(dict_rename_field(state->dict, number, wanted->name));
-        rc = dict_field_row_write(state, number, state->dict->types.types[number],
-                                  dict_field_container(state->dict, number), wanted->name);
+        rc = dict_field_row_write(state, number, false);
     } else {
         FTK_TRY(dict_rename_container(state->dict, number, wanted->name));
         rc = dict_container_row_write(state, number, wanted->name);
@@ -147,8 +146,7 @@ field_drop(kiln_txn *txn, void *context)
     FTK_TRY(task_plan(state, TASK_KIND_SWEEP, 0, 0, &task));
     if (task.total > 0)
         FTK_TRY(task_add(state, &task));
-    FTK_TRY(dict_field_row_write(state, wanted->number, state->dict->types.types[wanted->number], 0,
-                                 NULL));
+    FTK_TRY(dict_field_row_write(state, wanted->number, true));
     rc = records_dict_changed(state, dict_drop_field(state->dict, wanted->number));
 out:
     return rc;

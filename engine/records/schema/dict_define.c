@@ -49,23 +49,29 @@ dict_row_put(struct records_txn *state, int kind, uint32_t number, const void *r
 }
 
 ftk_status
-dict_field_row_write(struct records_txn *state, uint32_t number, uint8_t type, uint32_t container,
-                     const char *name)
+dict_field_row_write(struct records_txn *state, uint32_t number, bool dropped)
 {
     uint8_t bytes[sizeof(struct dict_field_row) + KILN_NAME_MAX + DICT_FIELD_OWNER_BYTES];
+    const struct dict_name *name = dict_map_get(&state->dict->fields, number);
+    const struct record_types *types = &state->dict->types;
     struct dict_field_row *row = (void *)bytes;
-    size_t name_bytes = name == NULL ? 0 : strlen(name);
-    size_t row_bytes = sizeof(*row) + name_bytes;
+    size_t row_bytes = sizeof(*row);
 
-    row->form = DICT_ROW_FORM;
-    row->flags = name == NULL ? DICT_FIELD_DROPPED : 0;
-    row->type = type;
-    row->name_bytes = (uint8_t)name_bytes;
-    if (name != NULL)
-        memcpy(row + 1, name, name_bytes);
-    if (name != NULL && container != 0) {
-        row->flags = DICT_FIELD_LOCAL;
-        ftk_put_le32(bytes + row_bytes, container);
+    *row = (struct dict_field_row){DICT_ROW_FORM, DICT_FIELD_DROPPED, types->bases[number], 0};
+    if (dropped) {
+        ftk_status rc = dict_field_inferred_set(state, number, false);
+
+        return rc != FTK_OK ? rc : dict_row_put(state, DICT_KIND_FIELD, number, row, row_bytes);
+    }
+    row->flags = name->computed ? DICT_FIELD_COMPUTED : 0;
+    if (types->types[number] == KILN_ANY)
+        row->type = (uint8_t)(KILN_ANY | row->type << DICT_FIELD_BASE_SHIFT);
+    row->name_bytes = (uint8_t)name->name_bytes;
+    memcpy(row + 1, name->name, name->name_bytes);
+    row_bytes += name->name_bytes;
+    if (name->container != 0) {
+        row->flags |= DICT_FIELD_LOCAL;
+        ftk_put_le32(bytes + row_bytes, name->container);
         row_bytes += DICT_FIELD_OWNER_BYTES;
     }
     return dict_row_put(state, DICT_KIND_FIELD, number, bytes, row_bytes);
@@ -114,6 +120,7 @@ struct definition {
     struct records_txn *state;
     const char *name;
     kiln_type type;                                   /* of a field */
+    uint32_t flags;                                   /* of a field: KILN_FIELD_* */
     uint32_t container;                               /* of a local field */
     uint32_t number;                                  /* out; of what is dropped, in */
     ftk_status (*drop)(kiln_txn *txn, void *context); /* of what is dropped */
@@ -124,6 +131,7 @@ field_define(kiln_txn *txn, void *context)
 {
     struct definition *wanted = context;
     struct records_txn *state = wanted->state;
+    const bool any = wanted->type == KILN_ANY, computed = wanted->flags & KILN_FIELD_COMPUTED;
     size_t name_bytes = strlen(wanted->name);
     uint32_t number;
     ftk_status rc;
@@ -131,17 +139,20 @@ field_define(kiln_txn *txn, void *context)
     FTK_ASSERT(state->txn == txn);
     FTK_TRY(records_dict_change(state));
     FTK_TRY(number_take(state, DICT_KIND_FIELD, "field", &number));
-    rc =
-        dict_field_row_write(state, number, (uint8_t)wanted->type, wanted->container, wanted->name);
-    if (rc == FTK_OK)
-        rc = dict_add_field(state->dict, number, wanted->type, wanted->container, wanted->name,
-                            name_bytes);
-    if (rc == FTK_OK) {
-        FTK_ASSERT(number >= state->dict->field_next);
-        state->dict->field_gaps += number - state->dict->field_next;
-        state->dict->field_next = number + 1;
-    }
-    FTK_TRY(records_dict_changed(state, rc));
+    FTK_TRY(dict_add_field(state->dict, number, any ? KILN_TEXT : wanted->type, wanted->container,
+                           wanted->name, name_bytes));
+    if (any)
+        dict_field_widen(state->dict, number);
+    if (computed)
+        dict_field_computed_set(state->dict, number);
+    FTK_ASSERT(number >= state->dict->field_next);
+    state->dict->field_gaps += number - state->dict->field_next;
+    state->dict->field_next = number + 1;
+    FTK_TRY(records_dict_changed(state, dict_field_row_write(state, number, false)));
+    if (any || computed)
+        FTK_TRY(dict_format_raise(txn, state->dict_coll));
+    if (!any && (wanted->flags & KILN_FIELD_INFERRED) != 0)
+        FTK_TRY(dict_field_inferred_set(state, number, true));
     wanted->number = number;
 out:
     return rc;
@@ -149,9 +160,10 @@ out:
 
 ftk_status
 dict_field_define(struct records_txn *state, uint32_t container, const char *name, kiln_type type,
-                  kiln_field *field_out)
+                  uint32_t flags, kiln_field *field_out)
 {
-    struct definition wanted = {.state = state, .name = name, .type = type, .container = container};
+    struct definition wanted = {
+        .state = state, .name = name, .type = type, .flags = flags, .container = container};
     ftk_status rc = records_define(state, field_define, &wanted);
 
     *field_out = rc == FTK_OK ? wanted.number : 0;

@@ -82,12 +82,17 @@ kiln_field_describe(kiln_txn *txn, kiln_field field, kiln_field_info *info_inout
 {
     kiln_field_info info = {.size = sizeof(info), .field = field};
     struct records_txn *state;
+    bool inferred;
     ftk_status rc;
 
     FTK_TRY(records_enter(txn, &state));
     FTK_TRY(kiln_field_name(txn, field, info.name, sizeof(info.name)));
     info.type = (kiln_type)state->dict->types.types[field];
     info.container = dict_field_container(state->dict, field);
+    extension_enter(txn); /* the public call has left the records layer */
+    FTK_TRY(dict_field_inferred_get(state, field, &inferred));
+    info.flags = (inferred ? KILN_FIELD_INFERRED : 0) |
+                 (dict_field_is_computed(state->dict, field) ? KILN_FIELD_COMPUTED : 0);
     FTK_TRY(info_give(&info, END_OF(kiln_field_info, name), info_inout));
 out:
     return extension_answer(txn, rc);
@@ -324,5 +329,21 @@ kiln_dictionary_stamp(kiln_txn *txn, uint64_t *stamp_out)
     ftk_status rc = records_enter(txn, &state);
 
     *stamp_out = rc == FTK_OK && state->dict->version > 0 ? state->dict->stamp : 0;
+    return extension_answer(txn, rc);
+}
+
+kiln_status
+kiln_dictionary_format(kiln_txn *txn, uint32_t *format_out)
+{
+    struct records_txn *state;
+    ftk_status rc;
+
+    if (format_out == NULL)
+        return extension_answer(txn, FTK_FAIL(FTK_INVALID, "format_out is NULL"));
+    *format_out = DICT_FORMAT_FIRST;
+    FTK_TRY(records_enter(txn, &state));
+    if (state->dict->version > 0)
+        rc = dict_format_read(txn, state->dict_coll, format_out);
+out:
     return extension_answer(txn, rc);
 }

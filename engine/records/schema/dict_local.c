@@ -127,29 +127,67 @@ declaration_check(struct records_txn *state, uint32_t shared)
                     dict_type_name(state->dict->types.types[shared]));
 }
 
+/* FTK_EXISTS unless a new local field may take the place of the one that the container sees. */
+static ftk_status
+replacement_check(struct records_txn *state, uint32_t container, uint32_t seen, uint32_t flags)
+{
+    ftk_status rc;
+
+    if (container == 0 || dict_field_container(state->dict, seen) != 0)
+        return FTK_FAIL(FTK_EXISTS, "field '%.80s' already exists with type %s",
+                        dict_field_name(state->dict, seen),
+                        dict_type_name(state->dict->types.types[seen]));
+    FTK_TRY(hiding_check(state, container, seen));
+    if ((flags & (KILN_FIELD_INFERRED | KILN_FIELD_LOCAL)) == KILN_FIELD_INFERRED)
+        rc = declaration_check(state, seen);
+out:
+    return rc;
+}
+
+/* Widen the field if the flags allow it.  Otherwise return the FTK_EXISTS that has just been set. */
+static ftk_status
+widening_try(struct records_txn *state, uint32_t field, uint32_t flags)
+{
+    struct ftk_error refusal;
+    bool allowed = true;
+    ftk_status rc = FTK_OK;
+
+    ftk_error_copy(&refusal, FTK_EXISTS);
+    if ((flags & KILN_FIELD_INFERRED) != 0)
+        FTK_TRY(dict_field_inferred_get(state, field, &allowed));
+    if (allowed)
+        return dict_field_type_widen(state, field);
+    ftk_error_set(&refusal);
+    rc = FTK_EXISTS;
+out:
+    return rc;
+}
+
 static ftk_status
 field_ensure(struct records_txn *state, uint32_t container, const char *name, kiln_type type,
              uint32_t flags, kiln_field *field_out)
 {
     uint32_t seen = dict_field_resolve(state->dict, container, name, strlen(name));
     bool local = seen != 0 && dict_field_container(state->dict, seen) != 0;
-    bool may_share = (flags & KILN_FIELD_LOCAL) == 0;
-    ftk_status rc;
+    bool may_share = (flags & (KILN_FIELD_LOCAL | KILN_FIELD_COMPUTED)) == 0;
+    bool widens = (flags & KILN_FIELD_WIDEN) != 0 && (local || may_share);
+    ftk_status rc = FTK_OK;
 
     if (seen == 0)
-        return dict_field_define(state, may_share ? 0 : container, name, type, field_out);
+        return dict_field_define(state, may_share ? 0 : container, name, type, flags, field_out);
+    if (local && (flags & KILN_FIELD_COMPUTED) != 0 && !dict_field_is_computed(state->dict, seen))
+        return FTK_FAIL(FTK_EXISTS, "field '%.80s' already exists, and is not computed", name);
     if (state->dict->types.types[seen] == type && (local || may_share)) {
-        *field_out = seen;
-        return FTK_OK;
+        if ((flags & KILN_FIELD_INFERRED) == 0)
+            rc = dict_field_inferred_set(state, seen, false);
+    } else if (!widens || state->dict->types.types[seen] != KILN_ANY) {
+        rc = replacement_check(state, container, seen, flags);
+        if (rc == FTK_OK)
+            return dict_field_define(state, container, name, type, flags, field_out);
+        if (rc == FTK_EXISTS && widens)
+            rc = widening_try(state, seen, flags);
     }
-    if (local || container == 0)
-        return FTK_FAIL(FTK_EXISTS, "field '%.80s' already exists with type %s", name,
-                        dict_type_name(state->dict->types.types[seen]));
-    FTK_TRY(hiding_check(state, container, seen));
-    if ((flags & KILN_FIELD_INFERRED) != 0)
-        FTK_TRY(declaration_check(state, seen));
-    FTK_TRY(dict_field_define(state, container, name, type, field_out));
-out:
+    *field_out = rc == FTK_OK ? seen : 0;
     return rc;
 }
 
@@ -165,11 +203,12 @@ kiln_container_field_define(kiln_txn *txn, kiln_container container, const char 
     if (field_out == NULL)
         return extension_answer(txn, FTK_FAIL(FTK_INVALID, "field_out is NULL"));
     *field_out = 0;
-    if (type < KILN_TEXT || type > KILN_GROUP)
+    if (type < KILN_TEXT || type > KILN_ANY)
         return extension_answer(txn, FTK_FAIL(FTK_INVALID, "there is no type %d", (int)type));
-    if ((flags & ~(uint32_t)(KILN_FIELD_LOCAL | KILN_FIELD_INFERRED)) != 0)
+    if ((flags & ~(uint32_t)(KILN_FIELD_LOCAL | KILN_FIELD_INFERRED | KILN_FIELD_COMPUTED |
+                             KILN_FIELD_WIDEN)) != 0)
         return extension_answer(txn, FTK_FAIL(FTK_INVALID, "unknown flags 0x%x", flags));
-    if (container == 0 && (flags & KILN_FIELD_LOCAL) != 0)
+    if (container == 0 && (flags & (KILN_FIELD_LOCAL | KILN_FIELD_COMPUTED)) != 0)
         return extension_answer(txn, FTK_FAIL(FTK_INVALID, "a local field needs a container"));
     FTK_TRY(dict_name_take("field", name, own));
     FTK_TRY(records_enter_write(txn, &state));
@@ -218,7 +257,7 @@ dict_local_fields_drop(struct records_txn *state, uint32_t container)
     for (uint32_t field = 1; field < dict->types.count && dict->local_count > 0; field++) {
         if (dict_field_container(dict, field) != container)
             continue;
-        FTK_TRY(dict_field_row_write(state, field, dict->types.types[field], 0, NULL));
+        FTK_TRY(dict_field_row_write(state, field, true));
         FTK_TRY(dict_drop_field(dict, field));
     }
 out:

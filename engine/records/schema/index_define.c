@@ -15,7 +15,7 @@ transform_check(const struct dict *dict, uint32_t flags, struct dict_part *part)
     ftk_status rc;
 
     FTK_TRY(text_transform_of(flags & KILN_TRANSFORM_MASK, &transform));
-    if (transform != NULL && part->type != KILN_TEXT)
+    if (transform != NULL && part->type != KILN_TEXT && part->type != KILN_ANY)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "'%s' needs a text, but field '%.80s' is of type %s",
                          transform->name, dict_field_name(dict, part->field),
                          dict_type_name(part->type)));
@@ -60,7 +60,8 @@ part_check(const struct dict *dict, uint32_t container, const kiln_index_part *p
         field = i < part->path_count ? part->path[i] : part->field;
         if (field >= types->count || types->types[field] == 0)
             return FTK_FAIL(FTK_NOTFOUND, "part %u: there is no field %u", number, field);
-        if ((types->types[field] == KILN_GROUP) != (i < part->path_count))
+        if (types->types[field] != KILN_ANY &&
+            (types->types[field] == KILN_GROUP) != (i < part->path_count))
             return FTK_FAIL(FTK_INVALID, "part %u: field %u is %s group", number, field,
                             i < part->path_count ? "no" : "a");
         ftk_status rc = dict_field_scope_check(dict, container, field);

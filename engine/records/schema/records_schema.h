@@ -17,15 +17,14 @@ ftk_status records_each(struct records_txn *state, const struct dict_container *
 ftk_status dict_name_take(const char *what, const char *name, char copy[KILN_NAME_MAX + 1]);
 /* Into the buffer of a kiln_*_name call.  errors: FTK_INVALID, FTK_TRUNCATED. */
 ftk_status dict_name_give(const char *name, char *buffer, size_t buffer_bytes);
-/* Rows, inside of a definition.  A field without a name (NULL) is a dropped one. */
+/* Rows, inside of a definition.  That of a field is made from state->dict. */
 ftk_status dict_row_put(struct records_txn *state, int kind, uint32_t number, const void *row,
                         size_t row_bytes);
-ftk_status dict_field_row_write(struct records_txn *state, uint32_t number, uint8_t type,
-                                uint32_t container, const char *name);
+ftk_status dict_field_row_write(struct records_txn *state, uint32_t number, bool dropped);
 ftk_status dict_container_row_write(struct records_txn *state, uint32_t number, const char *name);
 /* Define a field whose name is free in this container (0: a shared field). */
 ftk_status dict_field_define(struct records_txn *state, uint32_t container, const char *name,
-                             kiln_type type, kiln_field *field_out);
+                             kiln_type type, uint32_t flags, kiln_field *field_out);
 /* Write the row of a new index and make its collection; model gets its number and coll. */
 ftk_status dict_index_define(struct records_txn *state, struct dict_index *model);
 ftk_status dict_index_drop(struct records_txn *state, kiln_index number);
@@ -35,6 +34,13 @@ ftk_status dict_index_drop(struct records_txn *state, kiln_index number);
 ftk_status dict_field_rename_check(struct records_txn *state, uint32_t field, const char *name);
 /* Inside the definition that drops the container. */
 ftk_status dict_local_fields_drop(struct records_txn *state, uint32_t container);
+
+/* dict_widen.c.  Whether a field's type was inferred is stored in a row of its own, which is not
+ * part of struct dict. */
+ftk_status dict_field_inferred_get(struct records_txn *state, uint32_t field, bool *inferred_out);
+ftk_status dict_field_inferred_set(struct records_txn *state, uint32_t field, bool inferred);
+/* Change a field's type to KILN_ANY, and rebuild its indexes.  A definition. */
+ftk_status dict_field_type_widen(struct records_txn *state, uint32_t field);
 
 /* dict_alter.c: a definition of its own. */
 ftk_status dict_index_state_set(struct records_txn *state, kiln_index number, uint8_t index_state);

@@ -109,6 +109,7 @@ index_cursor_open(kiln_txn *txn, kiln_index index, const kiln_index_range *range
     cursor->txn = txn;
     cursor->index = index;
     FTK_TRY(aim(cursor, range, &found));
+    cursor->any_parts = dict_index_any_parts(found);
     FTK_TRY(kiln_cursor_open(txn, found->coll, 0, &cursor->below));
     extension_cursor_own(cursor->below, cursor, cursor_free);
     *cursor_out = cursor;
@@ -281,7 +282,7 @@ whole_read(kiln_index_cursor *cursor, struct index_move *move, kiln_slice key)
                                   &values[i]);
             values[i].field = index->parts[i].field;
         }
-        if (!index_range_has(cursor->range, values))
+        if (!index_range_has(cursor->range, index, values))
             continue;
         for (uint32_t i = 0; i < move->value_count; i++)
             move->values[i] = values[i];
@@ -330,7 +331,7 @@ entry_read(kiln_index_cursor *cursor, struct index_move *move, kiln_slice key)
     if (FTK_UNLIKELY(truncated) && rc == FTK_OK)
         rc = whole_read(cursor, move, (kiln_slice){first, (size_t)(from - first)});
     for (uint32_t i = 0; FTK_UNLIKELY(index->transformed) && i < move->value_count; i++)
-        if (text_has_sort_keys(index->parts[i].transform) && move->values[i].type != 0)
+        if (text_has_sort_keys(index->parts[i].transform) && move->values[i].type == KILN_TEXT)
             move->values[i].type = KILN_BYTES;
     return rc;
 }
@@ -343,6 +344,11 @@ index_cursor_move(kiln_index_cursor *cursor, struct index_move *move)
     ftk_status rc;
 
     cursor->in_step = false;
+    if (!steps && cursor->any_parts != dict_index_any_parts(move->index))
+        return FTK_FAIL(FTK_STATE,
+                        "index '%.80s' was rebuilt for a widened field; open the cursor "
+                        "again",
+                        move->index->name);
     for (;; steps = true) {
         rc = steps ? extension_cursor_step(cursor->below, move->backward, &key)
                    : key_search(cursor, move, &key);

@@ -29,6 +29,7 @@ struct index_texts; /* index_many.c */
 struct kiln_index_cursor {
     kiln_txn *txn;
     kiln_index index;
+    uint32_t any_parts; /* dict_index_any_parts at the open */
     kiln_cursor *below;
     bool in_step;
     bool scans;            /* below has KILN_CURSOR_SCAN */

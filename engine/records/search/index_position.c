@@ -13,11 +13,11 @@ static_assert(sizeof(struct index_position_head) + KILN_KEY_MAX <= KILN_INDEX_PO
 static_assert(PLACE_NONE == 0 && PLACE_BEFORE == 1 && PLACE_AT == 2 && PLACE_BEHIND == 3, "frozen");
 
 static uint32_t
-position_checksum(const uint8_t *position, size_t size)
+position_checksum(const kiln_index_cursor *cursor, const uint8_t *position, size_t size)
 {
     const size_t from = offsetof(struct index_position_head, form);
 
-    return (uint32_t)ftk_checksum(position + from, size - from, 0);
+    return (uint32_t)ftk_checksum(position + from, size - from, cursor->any_parts);
 }
 
 kiln_status
@@ -40,18 +40,21 @@ kiln_index_cursor_position(kiln_index_cursor *cursor, void *buffer, size_t buffe
     head->side = (uint8_t)cursor->place.side;
     ftk_put_le32(head->index, cursor->index);
     memcpy(head + 1, cursor->place.key.data, cursor->place.key.size);
-    ftk_put_le32(head->checksum, position_checksum(buffer, *size_out));
+    ftk_put_le32(head->checksum, position_checksum(cursor, buffer, *size_out));
     return KILN_OK;
 }
 
 static ftk_status
-position_check(const struct index_position_head *head, size_t size, kiln_index index)
+position_check(const struct index_position_head *head, size_t size, const kiln_index_cursor *cursor)
 {
+    const kiln_index index = cursor->index;
+
     if (head == NULL || size < sizeof(*head) || size > sizeof(*head) + KILN_KEY_MAX)
         return FTK_FAIL(FTK_INVALID, "the position is NULL or has an invalid size of %zu bytes",
                         size);
-    if (ftk_get_le32(head->checksum) != position_checksum((const uint8_t *)head, size))
-        return FTK_FAIL(FTK_INVALID, "the position is damaged: its checksum is wrong");
+    if (ftk_get_le32(head->checksum) != position_checksum(cursor, (const uint8_t *)head, size))
+        return FTK_FAIL(FTK_INVALID, "the position is damaged: its checksum is wrong%s",
+                        cursor->any_parts != 0 ? ", or a field has been widened since" : "");
     if (head->form != INDEX_POSITION_FORM || head->side > PLACE_BEHIND ||
         (head->side == PLACE_NONE && size > sizeof(*head)))
         return FTK_FAIL(FTK_INVALID, "unknown position format %u or side %u", head->form,
@@ -70,7 +73,7 @@ kiln_index_cursor_resume(kiln_index_cursor *cursor, const void *position, size_t
 
     if (rc != FTK_OK)
         return rc;
-    rc = position_check(head, position_size, cursor->index);
+    rc = position_check(head, position_size, cursor);
     if (rc == FTK_OK)
         index_cursor_place(cursor, (enum place_side)head->side, head + 1,
                            position_size - sizeof(*head));

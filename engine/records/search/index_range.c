@@ -132,7 +132,11 @@ values_check(const struct dict_index *index, uint32_t first, const kiln_item *va
                         index->name, index->part_count, first + count);
     for (uint32_t i = 0, part = first; i < count; i++, part++) {
         bool is_key = values[i].type == KILN_BYTES && index->parts[part].transform != NULL;
-        if (values[i].type != 0 && values[i].type != (kiln_type)index->parts[part].type && !is_key)
+        bool fits = index->parts[part].type == KILN_ANY
+                        ? (uint32_t)values[i].type <= KILN_GROUP
+                        : values[i].type == (kiln_type)index->parts[part].type;
+
+        if (values[i].type != 0 && !fits && !is_key)
             return FTK_FAIL(FTK_INVALID,
                             "index '%s': value %u has type %d, but the field has type %d",
                             index->name, part, (int)values[i].type, index->parts[part].type);
@@ -155,7 +159,8 @@ asked_check(const kiln_index_range *asked, const struct dict_index *index)
     FTK_TRY(values_check(index, part, asked->low, asked->low_count, true));
     FTK_TRY(values_check(index, part, asked->high, asked->high_count, true));
     if (asked->prefix.data != NULL &&
-        (part == index->part_count || !index_type_has_text((kiln_type)index->parts[part].type)))
+        (part == index->part_count || (!index_type_has_text((kiln_type)index->parts[part].type) &&
+                                       index->parts[part].type != KILN_ANY)))
         rc = FTK_FAIL(FTK_INVALID,
                       "index '%s': a prefix search needs a part %u of type text or bytes",
                       index->name, part);
@@ -207,7 +212,7 @@ out:
     return rc;
 }
 
-/* Replace the texts of the copy by their keys, of type KILN_BYTES. */
+/* Replace the texts of the copy by their keys, of type KILN_BYTES unless the part is KILN_ANY. */
 static ftk_status
 range_transform(struct index_range *range, const struct dict_index *index)
 {
@@ -228,7 +233,7 @@ range_transform(struct index_range *range, const struct dict_index *index)
             rc = upgrade_check(index, part, item->data);
         if (index_type_has_text(item->type))
             text_convert(rules, &item->data, &keys);
-        if (rules != NULL)
+        if (rules != NULL && index->parts[part].type != KILN_ANY)
             item->type = KILN_BYTES;
     }
     if (asked->prefix.data != NULL && rc == FTK_OK) {
@@ -271,6 +276,14 @@ scalar_put(uint8_t *to, const kiln_item *value)
     }
 }
 
+static uint8_t *
+any_put(uint8_t *to, const kiln_item *value, size_t text_limit, bool *truncated_inout)
+{
+    const kiln_datum datum = keycode_datum_of(value);
+
+    return keycode_any_put(to, &datum, text_limit, truncated_inout);
+}
+
 /* Append the value of a part.  True: it is a text that was truncated. */
 static bool
 value_append(kiln_key *key, const struct dict_index *index, uint32_t part, const kiln_item *value)
@@ -280,6 +293,8 @@ value_append(kiln_key *key, const struct dict_index *index, uint32_t part, const
 
     if (value->type == 0)
         end = keycode_missing_put(first, (kiln_type)index->parts[part].type);
+    else if (index->parts[part].type == KILN_ANY)
+        end = any_put(first, value, index->text_limit, &truncated);
     else if (index_type_has_text(value->type))
         end = keycode_text_put(first, value->data.data, value->data.size, index->text_limit,
                                &truncated);
@@ -338,7 +353,7 @@ narrow_bound(struct narrowing *n, const kiln_item *values, uint32_t count, bool 
 static void
 narrow_prefix(struct narrowing *n, kiln_slice prefix)
 {
-    const kiln_item value = {.type = KILN_BYTES, .data = prefix};
+    const kiln_item value = {.type = KILN_TEXT, .data = prefix};
     bool truncated;
 
     n->key.size = n->equal_bytes;
@@ -374,7 +389,8 @@ span_make(const kiln_index_range *asked, const struct dict_index *index, bool su
         narrow_bound(&n, asked->low, asked->low_count, true, asked->flags & KILN_LOW_EXCLUSIVE);
     if (asked->high_count > 0)
         narrow_bound(&n, asked->high, asked->high_count, false, asked->flags & KILN_HIGH_EXCLUSIVE);
-    if (asked->prefix.size > 0)
+    if (asked->prefix.size > 0 ||
+        (asked->prefix.data != NULL && index->parts[n.part].type == KILN_ANY))
         narrow_prefix(&n, asked->prefix);
     else if (asked->prefix.data != NULL || (asked->high_count > 0 && asked->low_count == 0))
         narrow_bound(&n, &missing, 1, true, true);
@@ -406,54 +422,48 @@ index_range_sure(const struct index_range *range, const struct dict_index *index
 
 /* ---- whole values ---------------------------------------------------------------------------- */
 
+/* Values for the parts from `part` on.  A part of a fixed type takes bytes as the key of a text. */
 static int
-value_compare(const kiln_item *a, const kiln_item *b)
-{
-    uint8_t a_key[KEYCODE_INT_BYTES_MAX], b_key[KEYCODE_INT_BYTES_MAX];
-    size_t a_bytes, b_bytes;
-
-    if (a->type == 0 || b->type == 0)
-        return (a->type != 0) - (b->type != 0);
-    FTK_ASSERT(a->type == b->type ||
-               (index_type_has_text(a->type) && index_type_has_text(b->type)));
-    if (index_type_has_text(a->type))
-        return ftk_bytes_compare(a->data.data, a->data.size, b->data.data, b->data.size);
-    a_bytes = (size_t)(scalar_put(a_key, a) - a_key);
-    b_bytes = (size_t)(scalar_put(b_key, b) - b_key);
-    return ftk_bytes_compare(a_key, a_bytes, b_key, b_bytes);
-}
-
-static int
-values_compare(const kiln_item *a, const kiln_item *b, uint32_t count)
+values_compare(const struct dict_part *part, const kiln_item *a, const kiln_item *b, uint32_t count)
 {
     int order = 0;
 
-    for (uint32_t i = 0; i < count && order == 0; i++)
-        order = value_compare(&a[i], &b[i]);
+    for (uint32_t i = 0; i < count && order == 0; i++) {
+        kiln_datum left = keycode_datum_of(&a[i]), right = keycode_datum_of(&b[i]);
+
+        if (part[i].type != KILN_ANY && left.type != 0 && right.type != 0)
+            right.type = left.type;
+        order = keycode_any_compare(&left, &right);
+    }
     return order;
 }
 
 /* Is `below` below `above`, or equal where that is allowed?  Without values it is. */
 static bool
-in_order(const kiln_item *below, const kiln_item *above, uint32_t count, bool exclusive)
+in_order(const struct dict_part *part, const kiln_item *below, const kiln_item *above,
+         uint32_t count, bool exclusive)
 {
-    int order = values_compare(below, above, count);
+    int order = values_compare(part, below, above, count);
 
     return count == 0 || order < 0 || (order == 0 && !exclusive);
 }
 
 bool
-index_range_has(const struct index_range *range, const kiln_item *values)
+index_range_has(const struct index_range *range, const struct dict_index *index,
+                const kiln_item *values)
 {
+    const struct dict_part *part = index->parts + range->asked.equal_count;
     const kiln_index_range *asked = &range->asked;
     const kiln_item *bounded = values + asked->equal_count;
 
-    if (values_compare(values, asked->equal, asked->equal_count) != 0)
+    if (values_compare(index->parts, values, asked->equal, asked->equal_count) != 0)
         return false;
     if (asked->prefix.size > 0 &&
         (bounded->data.size < asked->prefix.size ||
          memcmp(bounded->data.data, asked->prefix.data, asked->prefix.size) != 0))
         return false;
-    return in_order(asked->low, bounded, asked->low_count, asked->flags & KILN_LOW_EXCLUSIVE) &&
-           in_order(bounded, asked->high, asked->high_count, asked->flags & KILN_HIGH_EXCLUSIVE);
+    return in_order(part, asked->low, bounded, asked->low_count,
+                    asked->flags & KILN_LOW_EXCLUSIVE) &&
+           in_order(part, bounded, asked->high, asked->high_count,
+                    asked->flags & KILN_HIGH_EXCLUSIVE);
 }

@@ -65,7 +65,8 @@ ftk_status index_range_bind(struct index_range *range, const struct dict_index *
 void index_range_sure(const struct index_range *range, const struct dict_index *index,
                       struct index_span *span_out);
 /* Is an entry of the span with these whole values, one for each part, in the range? */
-bool index_range_has(const struct index_range *range, const kiln_item *values);
+bool index_range_has(const struct index_range *range, const struct dict_index *index,
+                     const kiln_item *values);
 
 /* An index that is going to be read: what is gathered for it is applied.  errors: those of
  * records_enter, records_index and records_flush_index. */

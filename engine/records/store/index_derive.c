@@ -36,6 +36,8 @@ item_order(const void *left, const void *right, void *bytes)
 {
     const struct record_item *a = left, *b = right;
 
+    if (a->type != b->type)
+        return a->type - b->type;
     return ftk_bytes_compare((uint8_t *)bytes + a->offset, a->bytes, (uint8_t *)bytes + b->offset,
                              b->bytes);
 }
@@ -90,17 +92,18 @@ values_add(struct index_scan *scan, struct index_slot source,
     for (uint32_t i = 0; i < source.count; i++) {
         const struct record_item *item = &scan->record->items[at];
         struct ftk_span value = {scan->record->body + item->offset, item->bytes};
+        bool transforms = derived != NULL && item->type == KILN_TEXT;
         size_t offset = bytes->size;
 
-        if (derived != NULL)
+        if (transforms)
             text_key_append(derived->transform, value, bytes);
-        else
+        else if (item->type != KILN_GROUP)
             ftk_buffer_add(bytes, value.bytes, value.size);
         FTK_TRY(ftk_buffer_status(bytes));
         if (bytes->size > UINT32_MAX)
             FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the text keys of one record exceed the limit of 4 GiB"));
-        FTK_TRY(many ? pieces_add(scan, derived, *item, offset, first)
-                     : item_add(scan, *item, offset, bytes->size - offset));
+        FTK_TRY(many && transforms ? pieces_add(scan, derived, *item, offset, first)
+                                   : item_add(scan, *item, offset, bytes->size - offset));
         at = i + 1 < source.count ? scan->next[at] : at;
     }
     if (many && scan->view.item_count - first > DISTINCT_FROM)

@@ -63,13 +63,20 @@ slot_repeat(struct index_scan *scan, struct index_slot *slot, uint32_t item)
     return FTK_OK;
 }
 
-static ftk_status
-type_fail(const struct dict *dict, const struct record_item *item)
+/* An item that is boxed, or whose type is not that of its field. */
+FTK_NOINLINE ftk_status
+unusual_check(struct index_scan *scan, const struct dict *dict, uint32_t number)
 {
-    const char *name = dict_field_name(dict, item->field);
+    const struct record_item *item = &scan->record->items[number];
+    const kiln_field field = record_item_owner(scan->record, number);
+    const char *name = dict_field_name(dict, field);
 
-    if (name == NULL)
-        return FTK_FAIL(FTK_CONSTRAINT, "field %u is not in the dictionary", item->field);
+    scan->unusual = true;
+    if (name == NULL && field != 0)
+        return FTK_FAIL(FTK_CONSTRAINT, "field %u is not in the dictionary", field);
+    if (item->field == 0 || dict->types.types[field] == KILN_ANY ||
+        dict->types.types[field] == item->type)
+        return FTK_OK;
     return FTK_FAIL(FTK_CONSTRAINT, "field '%.80s' is of type %s, but the record has %s", name,
                     dict_type_name(dict->types.types[item->field]), dict_type_name(item->type));
 }
@@ -102,7 +109,7 @@ index_scan_values(struct index_scan *scan, const struct dict *dict, const struct
     ftk_status rc;
 
     scan->record = record;
-    scan->repeats = false;
+    scan->repeats = scan->unusual = false;
     rc = scan_room(scan, plan);
     if (rc != FTK_OK)
         return rc;
@@ -110,8 +117,12 @@ index_scan_values(struct index_scan *scan, const struct dict *dict, const struct
     if (plan->slot_count >= SLOTS_CLEARED)
         memset(scan->slots, 0, (plan->slot_count + 1) * sizeof(*scan->slots));
     for (uint32_t i = 0, count = record->item_count; i < count; i++, item++) {
-        if (FTK_UNLIKELY(item->field >= types.count || types.types[item->field] != item->type))
-            return type_fail(dict, item);
+        if (FTK_UNLIKELY(item->field >= types.count || types.types[item->field] != item->type ||
+                         item->boxed)) {
+            rc = unusual_check(scan, dict, i);
+            if (rc != FTK_OK)
+                return rc;
+        }
         if (item->depth == 0)
             found = item->field < plan->root_count ? plan->root[item->field] : 0;
         else
@@ -123,7 +134,6 @@ index_scan_values(struct index_scan *scan, const struct dict *dict, const struct
         if (item->type == KILN_GROUP) {
             FTK_ASSERT(item->depth < KILN_RECORD_DEPTH_MAX);
             nodes[item->depth + 1] = found == 0 ? 0 : edge->child;
-            continue;
         }
         if (found == 0 || edge->slot == 0)
             continue;
@@ -219,6 +229,18 @@ part_put(uint8_t *to, const struct kiln_record *record, const struct record_item
     }
 }
 
+FTK_NOINLINE uint8_t *
+any_put(uint8_t *to, const struct kiln_record *record, const struct record_item *item,
+        size_t text_limit, bool *truncated)
+{
+    kiln_item value;
+    kiln_datum datum;
+
+    record_item_value(record, item, &value);
+    datum = keycode_datum_of(&value);
+    return keycode_any_put(to, &datum, text_limit, truncated);
+}
+
 static inline uint8_t *
 value_put(uint8_t *to, const struct kiln_record *record, const struct dict_index *index,
           uint32_t part_number, uint32_t item, unsigned *flags_inout)
@@ -230,6 +252,10 @@ value_put(uint8_t *to, const struct kiln_record *record, const struct dict_index
     if (item == INDEX_NO_ITEM) {
         to = keycode_missing_put(to, (kiln_type)part->type);
         *flags_inout |= INDEX_CHANGE_MISSING;
+    } else if (FTK_UNLIKELY(part->type == KILN_ANY)) {
+        to = any_put(to, record, &record->items[item], index->text_limit, &truncated);
+        if (record->items[item].type == KILN_GROUP) /* it conflicts with nothing */
+            *flags_inout |= INDEX_CHANGE_MISSING;
     } else {
         to = part_put(to, record, &record->items[item], index->text_limit, &truncated);
     }
@@ -285,7 +311,7 @@ index_values_get(const struct dict_index *index, const uint8_t *key, size_t key_
                                 (index->parts[i].flags & KILN_DESCENDING) != 0, text, &part);
         if (from == NULL)
             return FTK_FAIL(FTK_CORRUPT, "index '%s': malformed key", index->name);
-        if (part.type == 0)
+        if (part.type == 0 || part.type == KILN_GROUP)
             *flags |= INDEX_CHANGE_MISSING;
         if (part.truncated)
             *flags |= INDEX_CHANGE_TRUNCATED;
@@ -396,11 +422,22 @@ double_is_altered(const struct kiln_record *record, const struct record_item *it
     return (ftk_get_be16(bytes) & 0x7ff0) == 0x7ff0 && (item->bytes > 2 || (bytes[1] & 15) != 0);
 }
 
+/* Does the key of this value stand for another one too?  A whole double has the key of an int. */
+static inline bool
+value_is_altered(const struct kiln_record *record, const struct record_item *item, uint8_t type)
+{
+    int64_t whole;
+
+    return item->type == KILN_DOUBLE &&
+           (double_is_altered(record, item) ||
+            (type == KILN_ANY && keycode_double_is_int(record_item_double(record, item), &whole)));
+}
+
 static inline bool
 has_double(const struct dict_index *index)
 {
     for (uint32_t p = 0; p < index->part_count; p++)
-        if (index->parts[p].type == KILN_DOUBLE)
+        if (index->parts[p].type == KILN_DOUBLE || index->parts[p].type == KILN_ANY)
             return true;
     return false;
 }
@@ -419,8 +456,8 @@ traits_see(struct index_traits *traits, const struct index_scan *scan,
 
         if (FTK_UNLIKELY(scan->repeats) && scan->slots[use->sources[p]].count > 1)
             traits->repeated |= bit;
-        if (index->parts[p].type == KILN_DOUBLE && item != INDEX_NO_ITEM &&
-            double_is_altered(scan->record, &scan->record->items[item]))
+        if (item != INDEX_NO_ITEM &&
+            value_is_altered(scan->record, &scan->record->items[item], index->parts[p].type))
             traits->altered |= bit;
         if (FTK_UNLIKELY((key_flags & INDEX_CHANGE_TRUNCATED) != 0) &&
             (traits->truncated & bit) == 0) {
@@ -478,7 +515,8 @@ usual_values_put(uint8_t *to, const struct index_scan *scan, const struct index_
         const struct record_item *item;
         size_t bytes;
 
-        if (slot->count == 0 || (index->parts[p].flags & KILN_DESCENDING) != 0)
+        if (slot->count == 0 || (index->parts[p].flags & KILN_DESCENDING) != 0 ||
+            index->parts[p].type == KILN_ANY)
             return NULL;
         item = &scan->record->items[slot->first];
         bytes = item->bytes;

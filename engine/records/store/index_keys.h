@@ -28,6 +28,7 @@ struct index_scan {
     uint32_t slot_capacity;
     uint32_t filled; /* slots that have a value of the record itself */
     bool repeats;    /* some slot may have more than one value */
+    bool unusual;    /* the record has a mark, a box or a KILN_ANY field */
     uint32_t *next;  /* by item: the next value of its slot; valid where count > 1 */
     uint32_t next_capacity;
     struct kiln_record view;      /* if the plan has transforms (index_derive.c) */

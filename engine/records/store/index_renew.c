@@ -54,7 +54,28 @@ struct restart {
     kiln_index number;
 };
 
-/* The old entries are of no use, so the index gets a new collection. */
+ftk_status
+index_entries_discard(struct records_txn *state, struct dict_index *model, bool builds)
+{
+    struct task task;
+    ftk_status rc;
+
+    for (uint32_t p = 0; p < model->part_count; p++)
+        dict_part_transform_set(&model->parts[p], model->parts[p].transform);
+    FTK_TRY(task_plan(state, TASK_KIND_BUILD, model->number, model->container, &task));
+    FTK_TRY(extension_coll_drop(state->txn, model->coll));
+    FTK_TRY(dict_coll_open(state->txn, 'i', model->number, KILN_COLL_CREATE, &model->coll));
+    builds &= task.total > 0;
+    model->rebuilding = builds && (model->rebuilding || model->state == DICT_INDEX_READY);
+    if (!builds)
+        model->state = DICT_INDEX_READY;
+    else if (model->state != DICT_INDEX_SUSPENDED)
+        model->state = DICT_INDEX_BUILDING;
+    rc = builds ? task_add(state, &task) : task_remove(state->txn, task.kind, task.number);
+out:
+    return rc;
+}
+
 static ftk_status
 restart(kiln_txn *txn, void *context)
 {
@@ -62,23 +83,13 @@ restart(kiln_txn *txn, void *context)
     struct records_txn *state = wanted->state;
     const struct dict_index *index;
     struct dict_index model;
-    struct task task;
     ftk_status rc;
 
+    FTK_ASSERT(state->txn == txn);
     FTK_TRY(records_dict_change(state));
     FTK_TRY(records_index_any(state, wanted->number, &index));
     dict_index_model(index, &model);
-    for (uint32_t p = 0; p < model.part_count; p++)
-        dict_part_transform_set(&model.parts[p], model.parts[p].transform);
-    FTK_TRY(task_plan(state, TASK_KIND_BUILD, model.number, model.container, &task));
-    FTK_TRY(extension_coll_drop(txn, model.coll));
-    FTK_TRY(dict_coll_open(txn, 'i', model.number, KILN_COLL_CREATE, &model.coll));
-    model.rebuilding = task.total > 0 && (model.rebuilding || model.state == DICT_INDEX_READY);
-    if (task.total == 0)
-        model.state = DICT_INDEX_READY;
-    else if (model.state != DICT_INDEX_SUSPENDED)
-        model.state = DICT_INDEX_BUILDING;
-    FTK_TRY(task.total == 0 ? task_remove(txn, task.kind, task.number) : task_add(state, &task));
+    FTK_TRY(index_entries_discard(state, &model, true));
     rc = dict_index_replace(state, &model);
 out:
     return rc;

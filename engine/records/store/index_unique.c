@@ -40,14 +40,14 @@ wholes_release(struct wholes *wholes)
 
 /* The text of a part; NULL: it has no text, and the key says all of it. */
 static const struct record_item *
-text_of(const struct index_whole *whole, const struct dict_index *index,
-        const struct index_combination *combination, uint32_t part)
+text_of(const struct index_whole *whole, const struct index_combination *combination, uint32_t part)
 {
-    uint8_t type = index->parts[part].type;
+    const struct record_item *item;
 
-    if ((type != KILN_TEXT && type != KILN_BYTES) || combination->items[part] == INDEX_NO_ITEM)
+    if (combination->items[part] == INDEX_NO_ITEM)
         return NULL;
-    return &whole->scan.record->items[combination->items[part]];
+    item = &whole->scan.record->items[combination->items[part]];
+    return item->type == KILN_TEXT || item->type == KILN_BYTES ? item : NULL;
 }
 
 static uint64_t
@@ -57,7 +57,7 @@ texts_sum(const struct index_whole *whole, const struct dict_index *index,
     uint64_t sum = 0;
 
     for (uint32_t p = 0; p < index->part_count; p++) {
-        const struct record_item *item = text_of(whole, index, combination, p);
+        const struct record_item *item = text_of(whole, combination, p);
         if (item != NULL)
             sum = ftk_checksum(whole->scan.record->body + item->offset, item->bytes, sum + 1);
     }
@@ -71,7 +71,7 @@ texts_equal(const struct index_whole *left, const struct index_combination *a,
             const struct dict_index *index)
 {
     for (uint32_t p = 0; p < index->part_count; p++) {
-        const struct record_item *x = text_of(left, index, a, p), *y = text_of(right, index, b, p);
+        const struct record_item *x = text_of(left, a, p), *y = text_of(right, b, p);
         FTK_ASSERT((x == NULL) == (y == NULL)); /* the key tells a missing value */
         if (x != NULL && ftk_bytes_compare(left->scan.record->body + x->offset, x->bytes,
                                            right->scan.record->body + y->offset, y->bytes) != 0)

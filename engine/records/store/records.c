@@ -322,6 +322,24 @@ records_indexes_end(struct records_txn *state, const struct dict_container *cont
 
 /* ---- add ------------------------------------------------------------------------------------- */
 
+/* Check a record that is to be written, and find its values for the indexes in state->scan.
+ * *record_inout becomes the form that is stored. */
+FTK_INLINE ftk_status
+record_scan(struct records_txn *state, const struct dict_container *container,
+            const struct kiln_record **record_inout)
+{
+    const struct dict *dict = state->dict;
+    ftk_status rc = FTK_OK;
+
+    if (FTK_UNLIKELY(dict->computed_count > 0))
+        FTK_TRY(records_computed_check(state, container->number));
+    FTK_TRY(index_scan(&state->scan, dict, dict_plan_of(dict, container), *record_inout));
+    if (FTK_UNLIKELY(state->scan.unusual))
+        rc = records_storable(state, record_inout);
+out:
+    return rc;
+}
+
 /* The record itself: gathered when it goes to the end. */
 static ftk_status
 add_body(struct records_txn *state, const struct dict_container *container,
@@ -360,7 +378,7 @@ records_add(struct records_txn *state, const struct dict_container *container,
         FTK_TRY(records_defaults_add(state, container, &record));
     if (FTK_UNLIKELY(state->dict->local_count > 0))
         FTK_TRY(dict_record_scope_check(state->dict, container->number, record));
-    FTK_TRY(index_scan(&state->scan, state->dict, plan, record));
+    FTK_TRY(record_scan(state, container, &record));
     if (!gather->known)
         FTK_TRY(gather_learn(state, container, gather));
     if (id == 0) {
@@ -444,7 +462,7 @@ old_scan(struct records_txn *state, const struct dict_container *container, uint
     const struct index_plan *plan = dict_plan_of(state->dict, container);
     ftk_status rc = FTK_OK;
 
-    if (FTK_UNLIKELY(state->record_old.stored.in_parts) && plan->use_count > 0)
+    if (FTK_UNLIKELY(state->record_old.stored.directory_bytes > 0) && plan->use_count > 0)
         FTK_TRY(records_parts_read(state, container, id, &state->record_old));
     rc = index_scan_stored(&state->scan_old, state->dict, plan, &state->record_old);
 out:
@@ -455,11 +473,10 @@ ftk_status
 records_replace(struct records_txn *state, const struct dict_container *container, uint64_t id,
                 const struct kiln_record *record, uint64_t version)
 {
-    const struct index_plan *plan = dict_plan_of(state->dict, container);
     ftk_status rc;
 
     FTK_TRY(dict_record_scope_check(state->dict, container->number, record));
-    FTK_TRY(index_scan(&state->scan, state->dict, plan, record));
+    FTK_TRY(record_scan(state, container, &record));
     FTK_TRY(old_scan(state, container, id));
     rc = records_indexes_begin(state, container, id, NULL);
     if (rc == FTK_OK)

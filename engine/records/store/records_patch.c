@@ -504,14 +504,17 @@ out:
     return rc;
 }
 
-/* state->record_old has the record. */
+/* state->record_old has the record, or its head. */
 static ftk_status
 whole_patch(const struct patch *patch, uint64_t version)
 {
     struct records_txn *state = patch->state;
     ftk_status rc;
 
+    if (state->record_old.stored.in_parts)
+        FTK_TRY(records_parts_read(state, patch->container, patch->id, &state->record_old));
     FTK_TRY(kiln_record_copy(&state->record_new, &state->record_old));
+    records_marks_bind(state->dict, patch->container->number, &state->record_new);
     for (size_t e = 0; e < patch->edits.count; e++)
         FTK_TRY(edit_apply(state->dict, &state->record_new, &patch->edits.edits[e]));
     rc = records_replace(state, patch->container, patch->id, &state->record_new, version);
@@ -519,14 +522,39 @@ out:
     return rc;
 }
 
+/* May the edits bring marks, or values that need a box?  Pieces cannot take these. */
+static bool
+edits_are_unusual(const struct patch *patch)
+{
+    const struct record_types *types = &patch->state->dict->types;
+    bool unusual = false;
+
+    for (const kiln_edit *edit = patch->edits.edits; edit < patch->edits.edits + patch->edits.count;
+         edit++) {
+        const struct kiln_record *record = edit->record;
+
+        for (size_t i = 0; i < edit->item_count; i++) {
+            const kiln_item *given = &edit->items[i];
+            struct record_item item = {.field = given->field, .type = (uint8_t)given->type};
+
+            if (item.field == 0 && edit->path_count > 0)
+                item.field = edit->path[edit->path_count - 1].field;
+            unusual |= item.type == KILN_MARK || item.field >= types->count ||
+                       !record_item_is_storable(types, &item);
+        }
+        for (uint32_t i = 0; record != NULL && i < record->item_count; i++)
+            unusual |= record->items[i].field == 0 || record->items[i].field >= types->count ||
+                       !record_item_is_storable(types, &record->items[i]);
+    }
+    return unusual;
+}
+
 /* ---- the call -------------------------------------------------------------------------------- */
 
 static size_t
 data_bytes(const kiln_item *item)
 {
-    return (item->type == KILN_TEXT || item->type == KILN_BYTES) && item->data.data != NULL
-               ? item->data.size
-               : 0;
+    return record_type_has_data(item->type) && item->data.data != NULL ? item->data.size : 0;
 }
 
 /* Values that the transaction has lent are copied, with their items and edits, before it is asked
@@ -612,7 +640,9 @@ kiln_record_patch(kiln_txn *txn, kiln_container container, uint64_t id, const ki
     version = old->version;
     if (count > 0) {
         FTK_TRY(records_version_next(patch.container, old->version, &version));
-        FTK_TRY(old->in_parts ? parts_patch(&patch, version) : whole_patch(&patch, version));
+        FTK_TRY(records_computed_check(patch.state, container));
+        FTK_TRY(old->in_parts && !edits_are_unusual(&patch) ? parts_patch(&patch, version)
+                                                            : whole_patch(&patch, version));
     }
     if (version_inout != NULL)
         *version_inout = version;

@@ -103,6 +103,7 @@ records_memory_release(struct records_txn *state)
     index_scan_release(&state->scan_old);
     record_release(&state->record_old);
     record_release(&state->record_new);
+    record_release(&state->record_boxed);
     ftk_buffer_release(&state->value);
     index_batch_release(&state->keys_old);
     index_batch_release(&state->keys_new);
@@ -174,8 +175,8 @@ records_memory(const struct records_txn *state)
     size_t bytes = state->idle_bytes + batch_memory(&state->keys_old) +
                    batch_memory(&state->keys_new) + scan_memory(&state->scan) +
                    scan_memory(&state->scan_old) + record_memory(&state->record_old) +
-                   record_memory(&state->record_new) + state->value.capacity +
-                   state->slice_capacity * 2 * sizeof(kiln_slice) +
+                   record_memory(&state->record_new) + record_memory(&state->record_boxed) +
+                   state->value.capacity + state->slice_capacity * 2 * sizeof(kiln_slice) +
                    (size_t)state->sorter.capacity * 2 * sizeof(*state->sorter.entries);
 
     for (uint32_t i = 0; i < state->used_count; i++)
@@ -324,7 +325,7 @@ records_forget(struct records_txn *state)
     state->dict = NULL;
     state->dict_own = false;
     state->container_last = NULL;
-    state->parts_of = 0;
+    state->parts_of = state->plain_container = 0;
 }
 
 /* ---- highest ids ----------------------------------------------------------------------------- */
@@ -619,6 +620,7 @@ records_state_new(kiln_txn *txn, void **slot)
     state->db = db;
     state->write = extension_txn_writes(txn);
     state->recalls = true;
+    state->computes = false;
     state->dict_changed = false;
     state->coll_known = false;
     *slot = state;

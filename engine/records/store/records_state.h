@@ -99,6 +99,8 @@ struct records_txn {
     bool dict_own;     /* a definition is under way: dict is being made */
     bool dict_changed; /* this transaction has written to the dictionary */
     bool coll_known;
+    bool computes;                  /* kiln_txn_computes */
+    kiln_container plain_container; /* of dict: one that has no computed field, or 0 */
     bool recalls; /* what the last commit knew of highest ids and of the dictionary holds still */
     kiln_coll dict_coll;
     struct dict *dict_first;      /* what a transaction that writes began with */
@@ -117,6 +119,7 @@ struct records_txn {
     uint32_t suspect_count, suspect_capacity;
     struct index_scan scan, scan_old;
     struct kiln_record record_old, record_new;
+    struct kiln_record record_boxed;       /* records_storable */
     struct ftk_buffer value;               /* of a record that is written with marks */
     kiln_container parts_of;               /* whose collection of parts is known; 0: nobody's */
     kiln_coll parts_coll;                  /* 0: it has none */
@@ -268,6 +271,16 @@ ftk_status records_indexes_end(struct records_txn *state, const struct dict_cont
 /* records_patch.c: false when they cannot change the index's entries, nor offend it. */
 bool records_edits_touch(const struct records_edits *edits, const struct dict_index *index);
 
+/* records_any.c */
+/* Before a record of the container is added or changed.  errors: FTK_CONSTRAINT. */
+ftk_status records_computed_check(struct records_txn *state, kiln_container container);
+/* After state->scan has found the record unusual.  *record_inout becomes state->record_boxed if its
+ * boxes are not those that the dictionary requires.  A mark raises the dictionary's format. */
+ftk_status records_storable(struct records_txn *state, const struct kiln_record **record_inout);
+/* Give the members without a field those that have been defined for their keys since. */
+void records_marks_bind(const struct dict *dict, kiln_container container,
+                        struct kiln_record *record);
+
 /* records_versions.c */
 /* errors: FTK_STATE (the version is not 0, and the container keeps none). */
 ftk_status records_version_allowed(const struct dict_container *container, uint64_t version);
@@ -350,6 +363,9 @@ ftk_status index_flush_tallied(struct records_txn *state, const struct dict_inde
 /* index_renew.c */
 /* Inside of a definition, which it ends: change the row of an index. */
 ftk_status dict_index_replace(struct records_txn *state, const struct dict_index *model);
+/* Inside of a definition: give the model an empty collection and the transforms of this process.
+ * If `builds`, a task fills it; otherwise the model is ready, and the caller fills it. */
+ftk_status index_entries_discard(struct records_txn *state, struct dict_index *model, bool builds);
 /* Discard the entries and build it again, with the transforms of this process.  A definition. */
 ftk_status index_restart(struct records_txn *state, const struct dict_index *index);
 /* Restart all outdated indexes. */

@@ -188,21 +188,24 @@ kiln_container_set_defaults(kiln_txn *txn, kiln_container container, const kiln_
 {
     struct settings_change change = {.number = container};
     const struct dict_container *found;
+    uint8_t body[KILN_DEFAULTS_BYTES_MAX];
     struct records_txn *state;
     ftk_status rc;
 
     FTK_TRY(record_closed_check(defaults));
-    if (defaults->body_bytes > KILN_DEFAULTS_BYTES_MAX)
-        FTK_TRY(FTK_FAIL(FTK_TOOBIG, "defaults of %zu bytes; the limit is %d", defaults->body_bytes,
-                         KILN_DEFAULTS_BYTES_MAX));
     FTK_TRY(records_enter_write(txn, &state));
     FTK_TRY(records_container(state, container, &found));
     FTK_TRY(
         index_scan_values(&state->scan, state->dict, dict_plan_of(state->dict, found), defaults));
     FTK_TRY(dict_record_scope_check(state->dict, container, defaults));
+    FTK_TRY(records_storable(state, &defaults));
+    if (defaults->body_bytes > KILN_DEFAULTS_BYTES_MAX)
+        FTK_TRY(FTK_FAIL(FTK_TOOBIG, "defaults of %zu bytes; the limit is %d", defaults->body_bytes,
+                         KILN_DEFAULTS_BYTES_MAX));
+    if (defaults->body_bytes > 0) /* a definition may release state->record_boxed */
+        memcpy(body, defaults->body, defaults->body_bytes);
     change.state = state;
-    change.settings =
-        (struct dict_settings){found->versions, {defaults->body, defaults->body_bytes}};
+    change.settings = (struct dict_settings){found->versions, {body, defaults->body_bytes}};
     if (found->defaults.size != defaults->body_bytes ||
         (defaults->body_bytes > 0 &&
          memcmp(found->defaults.data, defaults->body, defaults->body_bytes) != 0))
@@ -242,7 +245,8 @@ records_defaults_add(struct records_txn *state, const struct dict_container *con
                           container->defaults.size));
     for (uint32_t first = 0, end; first < defaults->item_count; first = end) {
         end = record_item_after(defaults, first);
-        if (record_occurrences(given, defaults->items[first].field) > 0)
+        if (record_item_owner(defaults, first) == 0 ||
+            record_occurrences(given, record_item_owner(defaults, first)) > 0)
             continue;
         if (!copied)
             FTK_TRY(kiln_record_copy(full, given));

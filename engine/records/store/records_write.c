@@ -84,6 +84,9 @@ records_go_in_parts(const struct records_txn *state, const struct dict_container
     if (FTK_LIKELY(record->body_bytes <= RECORDS_WHOLE_BYTES_MAX) ||
         record->body_bytes <= WHOLE_PAGES_MAX * extension_page_bytes(state->txn))
         return false;
+    for (uint32_t i = 0; record->marked && i < record->item_count; i++)
+        if (record->items[i].field == 0) /* a directory cannot list a mark */
+            return false;
     /* One item gains nothing from a directory, but that it need not be copied behind a version. */
     return container->versions || record_item_after(record, 0) < record->item_count;
 }
