@@ -41,7 +41,7 @@ enum { /* kiln_sql_options.flags */
     KILN_SQL_READONLY = 1, /* a statement that would change the database is KILN_READONLY */
     KILN_SQL_UNTRUSTED = 2 /* the SQL may be hostile.  Refuse ATTACH, VACUUM, ANALYZE, temporary
                               objects, extensions, SQLite's own virtual tables except json_each and
-                              json_tree, and all pragmas except table_info and table_xinfo.  Lower
+                              json_tree, and pragmas that tune SQLite.  Lower
                               SQLite's limits on the size of a statement.  Set the three limits
                               below as well, and kiln_sql_heap_limit */
 };
@@ -99,12 +99,22 @@ KILN_API kiln_status kiln_sql_attach(struct sqlite3 *sqlite, kiln_db *db,
  * releases the savepoints that SQL has left open.
  *
  * Returns KILN_STATE if SQL's own transaction is open, or a statement that writes is running.
+ * The call with NULL checks the deferred foreign keys.  If one fails, it undoes the statements and
+ * returns KILN_CONSTRAINT.
  */
 KILN_API kiln_status kiln_sql_use(kiln_sql *sql, kiln_txn *txn);
 
 /* The message of the last failed call on the session or its statements.  It is borrowed until the
  * next such call.  With NULL: of the calling thread's last failed open or attach. */
 KILN_API const char *kiln_sql_error(const kiln_sql *sql);
+
+/* SQLite's extended result code for that call, such as SQLITE_CONSTRAINT_FOREIGNKEY.  Ask before the
+ * next call on the session. */
+KILN_API int kiln_sql_error_code(const kiln_sql *sql);
+
+/* The session's connection, for registering functions and collations and for setting limits.  Do not
+ * run statements on it, close it, or replace its authorizer or progress handler. */
+KILN_API struct sqlite3 *kiln_sql_sqlite(kiln_sql *sql);
 
 /* Is a transaction open that BEGIN or SAVEPOINT has started? */
 KILN_API bool kiln_sql_in_transaction(const kiln_sql *sql);
@@ -129,7 +139,8 @@ KILN_API bool kiln_sql_complete(const char *text);
 typedef enum kiln_sql_kind {
     KILN_SQL_EMPTY,   /* the text has only blanks, comments and semicolons */
     KILN_SQL_READS,   /* any statement that is none of the following */
-    KILN_SQL_WRITES,  /* INSERT, REPLACE, UPDATE, DELETE, DROP, ALTER, or CREATE without TEMP */
+    KILN_SQL_WRITES,  /* INSERT, REPLACE, UPDATE, DELETE, DROP, ALTER, CREATE without TEMP, or a
+                         PRAGMA that sets user_version or application_id */
     KILN_SQL_BEGIN,
     KILN_SQL_COMMIT,
     KILN_SQL_ROLLBACK /* without TO */
@@ -195,7 +206,8 @@ KILN_API kiln_status kiln_sql_start(kiln_sql_statement *statement, const kiln_da
  * Returns:
  *   KILN_NOTFOUND    the statement is done; this repeats until the next start or reset
  *   KILN_EXISTS      a unique index would be violated; the message has its name and the value
- *   KILN_CONSTRAINT  a value has the wrong type, or NOT NULL or CHECK fails
+ *   KILN_CONSTRAINT  a value has the wrong type; NOT NULL, CHECK or a foreign key fails; or a
+ *                    trigger raises an error
  *   KILN_CONFLICT    the transaction has read a snapshot and wants to write, but another writer has
  *                    committed since.  Roll back and repeat it, or use BEGIN IMMEDIATE
  *   KILN_INVALID     any other error in the statement
@@ -209,8 +221,8 @@ KILN_API kiln_status kiln_sql_step(kiln_sql_statement *statement, const kiln_dat
 KILN_API kiln_status kiln_sql_next(kiln_sql_statement *statement, uint32_t row_max,
                                    kiln_rows *rows_out);
 
-/* End the current run, which releases its snapshot.  The parameters stay bound.  For an unfinished
- * INSERT ... RETURNING this commits, and returns the status of the commit. */
+/* End the current run, which releases its snapshot.  The parameters stay bound.  A statement with
+ * RETURNING has made all its changes in its first step. */
 KILN_API kiln_status kiln_sql_reset(kiln_sql_statement *statement);
 
 /* The rows that the last finished run inserted, updated or deleted. */

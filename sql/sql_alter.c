@@ -27,20 +27,21 @@ record_move(const struct move *move)
     struct sql_items *list = &sql->found;
     bool inside = false;
     size_t kept = 0;
-    kiln_item first;
+    bool found = false;
     kiln_status rc;
 
-    if (kiln_record_find(sql->record, move->from, 0, &first) != KILN_OK)
-        return KILN_NOTFOUND;
     SQL_TRY(sql_items_get(sql, sql->record, list));
     for (size_t i = 0; i < list->count; i++) {
         kiln_item item = list->items[i];
         inside = item.depth == 0 ? item.field == move->from : inside;
+        found |= inside;
         if (inside && item.depth == 0)
             item.field = move->to;
         if (!inside || move->to != 0)
             list->items[kept++] = item;
     }
+    if (!found)
+        return KILN_NOTFOUND;
     kiln_record_clear(sql->row);
     rc = sql_kiln(sql, kiln_record_append(sql->row, list->items, kept));
 out:
@@ -153,10 +154,11 @@ field_define(const struct sql_table *table, const struct sql_column *column, kil
     kiln_txn *txn = table->sql->txn;
     kiln_status rc = KILN_EXISTS;
 
-    if (table->declaration != NULL)
-        rc = kiln_container_field_define(txn, table->container, column->name, column->type,
-                                         KILN_FIELD_LOCAL, field_out);
-    if (rc == KILN_EXISTS)
+    if (table->declaration != NULL || column->expression != NULL)
+        rc = kiln_container_field_define(
+            txn, table->container, column->name, column->type,
+            KILN_FIELD_LOCAL | (column->expression != NULL ? KILN_FIELD_COMPUTED : 0), field_out);
+    if (rc == KILN_EXISTS && column->expression == NULL)
         rc = kiln_container_field_define(txn, table->container, column->name, column->type, 0,
                                          field_out);
     return sql_kiln(table->sql, rc == KILN_EXISTS ? KILN_INVALID : rc);
@@ -172,11 +174,20 @@ column_change(struct sql_table *table, const struct sql_column *column,
     struct move move = {.table = table, .from = column->path[0]};
     kiln_status rc;
 
+    for (uint32_t i = 0; i < table->column_count; i++)
+        if (table->columns[i].json_of == column - table->columns + 1 &&
+            table->columns[i].expression != NULL)
+            return sql_fail(sql, KILN_INVALID, "an index uses \"%s\"; drop the index first",
+                            table->columns[i].name);
     SQL_KILN(sql, kiln_field_describe(sql->txn, move.from, &field));
-    if (field.container == 0 || table->inferred) {
+    if (field.container == 0 || (table->inferred && column->expression == NULL)) {
         if (renamed != NULL)
-            SQL_TRY(field_define(table, renamed, &move.to));
+            SQL_TRY(field_define(table,
+                                 &(struct sql_column){.name = renamed->name, .type = column->type},
+                                 &move.to));
+        kiln_txn_computes(sql->txn, true); /* the values stay the same */
         rc = field_move(&move);
+        kiln_txn_computes(sql->txn, false);
     } else if (renamed != NULL) {
         rc = sql_kiln(sql, kiln_field_rename(sql->txn, move.from, renamed->name));
     } else {
@@ -187,35 +198,26 @@ out:
     return rc;
 }
 
-/* An UPDATE gives the existing rows the default, and checks the new constraints. */
+/* Gives the existing rows the new column's value, and checks them against the new constraints. */
 static kiln_status
-column_fill(kiln_sql *sql, const struct sql_table *after, const struct sql_column *column)
+rows_conform(struct sql_table *table, const struct sql_table *after, int added)
 {
-    struct sql_table *table;
-    sqlite3_stmt *update = NULL;
-    sqlite3_value *value;
-    char *text = NULL;
-    kiln_status rc = KILN_OK;
+    kiln_sql *sql = table->sql;
+    const struct sql_column *column = &after->columns[added >= 0 ? added : 0];
+    struct sql_span check;
+    struct sql_token name;
+    uint32_t checks = 0;
+    kiln_status rc;
 
-    if (column->default_text == NULL && !column->not_null && !after->has_check)
+    while (table->declaration != NULL && sql_check_find(table->declaration, checks, &check, &name))
+        checks++;
+    if (added >= 0 && column->default_text == NULL && !column->not_null &&
+        column->expression == NULL && !sql_check_find(after->declaration, checks, &check, &name))
         return KILN_OK;
     sql->stamp_known = false;
     SQL_TRY(sql_sync(sql, NULL));
-    table = sql_table_find(sql, after->name);
-    SQL_TRY(sql_table_load(table));
-    text = sqlite3_mprintf("UPDATE main.\"%w\" SET \"%w\" = ? WHERE \"%w\" IS NULL", table->name,
-                           column->name, column->name);
-    SQL_TRY(text != NULL ? sql_shadow_ask(sql, sql->sqlite, text, NULL, &update)
-                         : sql_no_memory(sql));
-    int number = sql_column_find(table, column->name);
-    if (number >= 0 && table->columns[number].default_text != NULL) {
-        SQL_TRY(sql_default_value(table, &table->columns[number], &value));
-        SQL_TRY(sql_sqlite(sql, sql->sqlite, sqlite3_bind_value(update, 1, value)));
-    }
-    rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(update));
+    rc = sql_records_rewrite(sql_table_of_container(sql, table->container), added, true);
 out:
-    sqlite3_finalize(update);
-    sqlite3_free(text);
     return rc;
 }
 
@@ -223,19 +225,100 @@ static kiln_status
 table_rename(const struct sql_table *table, const struct sql_table *after)
 {
     kiln_sql *sql = table->sql;
+    const struct sql_object *mark = sql_object_find(sql, SQL_TABLE, table->name);
+    int64_t sequence;
+    bool found;
     kiln_status rc;
 
-    if (sql_table_find(sql, after->name) != NULL || sql_name_is_reserved(after->name))
-        return sql_fail(sql, KILN_INVALID, "table %s already exists", after->name);
+    SQL_TRY(sql_name_check(sql, after->name));
+    SQL_TRY(sql_constraints_rename(table, after->name));
     SQL_KILN(sql, kiln_container_rename(sql->txn, table->container, after->name));
+    SQL_TRY(sql_objects_purge(sql, after->name));
+    SQL_TRY(sql_number_get(sql, "sequence", table->name, &sequence, &found));
+    SQL_TRY(sql_number_put(sql, "sequence", table->name, NULL));
+    SQL_TRY(sql_number_put(sql, "sequence", after->name, found ? &sequence : NULL));
+    if (mark != NULL) {
+        SQL_TRY(sql_object_delete(sql, SQL_TABLE, table->name));
+        SQL_TRY(sql_object_put(
+            sql, (struct sql_object){SQL_TABLE, mark->order, after->name, after->name, ""}));
+    }
     rc = sql_declaration_put(sql, table->name, NULL);
 out:
     return rc;
 }
 
+/* ---- other objects that name the table ------------------------------------------------------- */
+
+static kiln_status
+dependents_add(kiln_sql *sql, sqlite3 *shadow, const char *name)
+{
+    char *text = NULL;
+    kiln_status rc = KILN_OK;
+
+    for (size_t i = 0; i < sql->table_count; i++) {
+        sqlite3_free(text);
+        SQL_TRY(sql_declaration_get(sql->tables[i], &text));
+        if (text != NULL && sql_has_keyword(text, "REFERENCES") && sql_mentions(text, name))
+            SQL_TRY(sql_shadow_add(sql, shadow, sql->tables[i]->name));
+    }
+    for (uint32_t i = 0; i < sql->object_count; i++) {
+        const struct sql_object *object = sql->objects[i];
+        bool orphaned = sql_table_find(sql, object->table) == NULL &&
+                        sql_object_find(sql, SQL_VIEW, object->table) == NULL;
+        if (object->type < SQL_TRIGGER || orphaned || !sql_mentions(object->text, name))
+            continue;
+        SQL_TRY(sql_shadow_add_named(sql, shadow, object->text));
+        if (object->type == SQL_TRIGGER)
+            SQL_TRY(sql_shadow_run(sql, shadow, object->text));
+    }
+out:
+    sqlite3_free(text);
+    return rc;
+}
+
+/* SQLite has rewritten their texts in the shadow.  Its first row is the altered table. */
+static kiln_status
+dependents_store(kiln_sql *sql, sqlite3 *shadow)
+{
+    sqlite3_stmt *rows = NULL;
+    kiln_status rc;
+    int code;
+
+    SQL_TRY(
+        sql_shadow_ask(sql, shadow,
+                       "SELECT CASE type WHEN 'index' THEN 0 WHEN 'table' THEN 1 WHEN 'trigger' "
+                       "THEN 2 ELSE 3 END, name, tbl_name, sql "
+                       "FROM sqlite_master WHERE rowid > 1 AND sql NOT NULL",
+                       NULL, &rows));
+    while ((code = sqlite3_step(rows)) == SQLITE_ROW) {
+        struct sql_object now = {(enum sql_object_type)sqlite3_column_int(rows, 0), 0,
+                                 (const char *)sqlite3_column_text(rows, 1),
+                                 (const char *)sqlite3_column_text(rows, 2),
+                                 (const char *)sqlite3_column_text(rows, 3)};
+        if (now.name == NULL || now.table == NULL || now.text == NULL)
+            SQL_TRY(sql_no_memory(sql));
+        const struct sql_object *old = sql_object_find(sql, now.type, now.name);
+        const struct sql_table *table = sql_table_find(sql, now.name);
+        if (now.type == SQL_TABLE) {
+            if (table != NULL && table->declaration != NULL &&
+                strcmp(table->declaration, now.text) != 0)
+                SQL_TRY(sql_declaration_put(sql, table->name, now.text));
+        } else if (old != NULL && strcmp(old->text, now.text) != 0) {
+            now.order = old->order;
+            SQL_TRY(sql_object_put(sql, now));
+        }
+    }
+    rc = sql_sqlite(sql, shadow, code);
+out:
+    sqlite3_finalize(rows);
+    return rc;
+}
+
+/* ---- the statement --------------------------------------------------------------------------- */
+
 /* Adding a column to an inferred table declares the table, because no record has the column yet. */
 static kiln_status
-difference_apply(struct sql_table *table, const struct sql_table *after)
+difference_apply(struct sql_table *table, const struct sql_table *after, sqlite3 *shadow)
 {
     kiln_sql *sql = table->sql;
     uint32_t count = 0, same = 0;
@@ -247,8 +330,8 @@ difference_apply(struct sql_table *table, const struct sql_table *after)
     while (same < count && same < after->column_count &&
            strcmp(table->columns[same].name, after->columns[same].name) == 0)
         same++;
-    bool adds = after->column_count > count;
-    if (strcmp(table->name, after->name) != 0)
+    bool adds = after->column_count > count, renames = strcmp(table->name, after->name) != 0;
+    if (renames)
         SQL_TRY(table_rename(table, after));
     else if (adds)
         SQL_TRY(field_define(table, &after->columns[count], &field));
@@ -256,40 +339,13 @@ difference_apply(struct sql_table *table, const struct sql_table *after)
         SQL_TRY(column_change(table, &table->columns[same],
                               after->column_count == count ? &after->columns[same] : NULL));
     SQL_TRY(sql_columns_keep(sql, table->name, NULL));
-    if (table->declaration != NULL || adds)
+    if (table->declaration != NULL || adds || (!renames && same == count))
         SQL_TRY(sql_declaration_put(sql, after->name, after->declaration));
     else
         SQL_TRY(sql_columns_keep(sql, after->name, after));
-    if (adds)
-        rc = column_fill(sql, after, &after->columns[count]);
-out:
-    return rc;
-}
-
-/*
- * Other sessions reload their tables only when the dictionary changes.  An ALTER on shared fields
- * may have changed just the declaration, so the container is renamed, and then gets its name back.
- */
-static kiln_status
-dictionary_touch(kiln_sql *sql, kiln_container container, uint64_t stamp_before)
-{
-    kiln_container_info info = {.size = sizeof(info)};
-    char spare[32];
-    uint32_t attempt = 0;
-    uint64_t stamp;
-    kiln_status rc;
-
-    SQL_KILN(sql, kiln_dictionary_stamp(sql->txn, &stamp));
-    if (stamp != stamp_before)
-        goto out;
-    SQL_KILN(sql, kiln_container_describe(sql->txn, container, &info));
-    do {
-        sqlite3_snprintf(sizeof(spare), spare, "altered_%u", attempt++);
-        rc = strcmp(spare, info.name) == 0 ? KILN_EXISTS
-                                           : kiln_container_rename(sql->txn, container, spare);
-    } while (rc == KILN_EXISTS);
-    SQL_KILN(sql, rc);
-    SQL_KILN(sql, kiln_container_rename(sql->txn, container, info.name));
+    SQL_TRY(dependents_store(sql, shadow));
+    if (adds || (!renames && same == count)) /* a newer SQLite can add constraints */
+        rc = rows_conform(table, after, adds ? (int)count : -1);
 out:
     return rc;
 }
@@ -313,25 +369,33 @@ sql_alter(struct sql_table *current, const char *text, struct sql_token action)
     struct sql_table after = {.sql = sql};
     bool adds = sql_token_is(action, "ADD");
     sqlite3 *shadow = NULL;
-    uint64_t stamp;
     kiln_status rc;
 
     SQL_TRY(sql_table_load(current)); /* for the nearest name */
     table.thorough = current->thorough || (adds && current->declaration == NULL);
     SQL_TRY(sql_copy(sql, current->name, &table.name));
     SQL_TRY(sql_table_load(&table));
+    if (table.refusal != NULL)
+        SQL_TRY(sql_fail(sql, KILN_INVALID, "table %s cannot be altered: %s", table.name,
+                         table.refusal));
     SQL_TRY(sql_shadow_open(sql, &shadow));
+    if (sql_ask(sql, "PRAGMA legacy_alter_table") > 0) {
+        sqlite3_db_config(shadow, SQLITE_DBCONFIG_LEGACY_ALTER_TABLE, 1, NULL);
+        sqlite3_db_config(shadow, SQLITE_DBCONFIG_ENABLE_FKEY, sql_enforces_references(sql), NULL);
+    }
     if (table.declaration != NULL)
         SQL_TRY(sql_shadow_run(sql, shadow, table.declaration));
     else
         SQL_TRY(sql_run_owned(sql, shadow, sql_table_text(&table, SQL_FORM_VISIBLE)));
+    if (table.declaration != NULL)
+        SQL_TRY(sql_shadow_add_indexes(&table, shadow));
+    if (!adds)
+        SQL_TRY(dependents_add(sql, shadow, table.name));
     SQL_TRY(sql_shadow_run(sql, shadow, text));
     if (adds && table.columns[0].path_count == 0)
         SQL_TRY(placeholder_drop(&table, shadow));
     SQL_TRY(sql_shadow_describe(shadow, &after));
-    SQL_KILN(sql, kiln_dictionary_stamp(sql->txn, &stamp));
-    SQL_TRY(difference_apply(&table, &after));
-    rc = dictionary_touch(sql, table.container, stamp);
+    rc = difference_apply(&table, &after, shadow);
 out:
     sqlite3_close(shadow);
     sql_table_unload(&table);

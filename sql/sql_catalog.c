@@ -19,7 +19,26 @@ struct listing {
 bool
 sql_name_is_reserved(const char *name)
 {
-    return sqlite3_stricmp(name, "kiln_schema") == 0 || sqlite3_stricmp(name, "kiln_each") == 0;
+    return sqlite3_stricmp(name, "kiln_schema") == 0 || sqlite3_stricmp(name, "kiln_each") == 0 ||
+           sql_name_is_listing(name) || sqlite3_strnicmp(name, "kiln$", 5) == 0;
+}
+
+bool
+sql_name_is_native(kiln_sql *sql, const char *name)
+{
+    if (sql->owns_sqlite && !sql->has_native_names)
+        return false;
+    if (sqlite3_table_column_metadata(sql->sqlite, NULL, name, NULL, NULL, NULL, NULL, NULL,
+                                      NULL) == SQLITE_OK)
+        return true;
+    if (!sql->owns_sqlite && sql_object_find(sql, SQL_VIEW, name) != NULL)
+        return false;
+    char *text = sqlite3_mprintf("SELECT 1 FROM sqlite_temp_master WHERE type = 'view' AND "
+                                 "name = %Q COLLATE NOCASE",
+                                 name);
+    bool found = sql_ask(sql, text) > 0;
+    sqlite3_free(text);
+    return found;
 }
 
 static int
@@ -102,6 +121,15 @@ sql_table_find(const kiln_sql *sql, const char *name)
 }
 
 struct sql_table *
+sql_table_of_container(const kiln_sql *sql, kiln_container container)
+{
+    for (size_t i = 0; i < sql->table_count; i++)
+        if (sql->tables[i]->container == container)
+            return sql->tables[i];
+    return NULL;
+}
+
+struct sql_table *
 sql_table_of_token(const kiln_sql *sql, struct sql_token token)
 {
     char name[SQL_NAME_BYTES];
@@ -133,8 +161,15 @@ tables_retire(kiln_sql *sql, struct listing *listing)
             *slot = old;
             continue;
         }
-        if (same)
+        if (same) {
             (*slot)->thorough = old->thorough;
+            (*slot)->paths = old->paths;
+            old->paths = NULL;
+        }
+        if (old->has_row_module) {
+            char name[SQL_ROW_NAME_BYTES];
+            sqlite3_create_module(sql->sqlite, sql_row_name(old, name), NULL, NULL);
+        }
         sqlite3_create_module(sql->sqlite, old->name, NULL, NULL);
     }
     sqlite3_free((void *)sql->tables);
@@ -180,10 +215,15 @@ sql_sync(kiln_sql *sql, bool *changed_out)
     uint64_t stamp;
     kiln_status rc;
 
+    if (sql->depth > 0) /* a write keeps its tables, although a document may define fields */
+        return KILN_OK;
     SQL_KILN(sql, kiln_dictionary_stamp(sql->txn, &stamp));
     if (sql->stamp_known && stamp == sql->stamp)
         goto out;
-    sql->stamp_known = false;
+    sql->stamp_known = sql->views_known = false;
+    SQL_TRY(sql_sequence_save(sql));
+    sql_rules_drop(sql);
+    SQL_TRY(sql_objects_load(sql));
     SQL_TRY(tables_replace(sql));
     sql->stamp = stamp;
     sql->stamp_known = true;
@@ -206,7 +246,9 @@ sql_refresh(kiln_sql *sql)
             count > 2 * table->record_count)
             sql->stamp_known = false;
     }
-    return rc == KILN_OK ? sql_sync(sql, NULL) : rc;
+    if (rc == KILN_OK)
+        rc = sql_sync(sql, NULL);
+    return rc == KILN_OK ? sql_views_install(sql) : rc;
 }
 
 /* ---- instances ------------------------------------------------------------------------------- */

@@ -11,21 +11,6 @@ changes_rows(struct sql_token token)
            sql_token_is(token, "UPDATE") || sql_token_is(token, "DELETE");
 }
 
-/* The keyword that follows the common table expressions of a WITH. */
-static struct sql_token
-verb_after_with(struct sql_token at, const char *end)
-{
-    size_t depth = 0;
-
-    for (bool closed = false; at.text < end; at = sql_token_after(at)) {
-        if (closed && at.kind == SQL_WORD && !sql_token_is(at, "AS"))
-            break;
-        depth += sql_token_is(at, "(");
-        closed = depth > 0 && sql_token_is(at, ")") && --depth == 0;
-    }
-    return at;
-}
-
 kiln_sql_kind
 kiln_sql_classify(const char *text, size_t *used_out)
 {
@@ -46,8 +31,9 @@ kiln_sql_classify(const char *text, size_t *used_out)
             first = sql_token_after(first);
         return first.text < end ? KILN_SQL_READS : KILN_SQL_ROLLBACK;
     }
-    if (sql_token_is(first, "WITH"))
-        first = verb_after_with(first, end);
+    if (sql_pragma_writes(first.text))
+        return KILN_SQL_WRITES;
+    first = sql_token_verb(first.text);
     struct sql_token second = sql_token_after(first);
     bool temporary = sql_token_is(first, "CREATE") &&
                      (sql_token_is(second, "TEMP") || sql_token_is(second, "TEMPORARY"));
@@ -83,9 +69,8 @@ sql_statement_adds(const char *text)
         return false;
     while (sql_token_is(verb, ";"))
         verb = sql_token_after(verb);
-    if (sql_token_is(verb, "WITH"))
-        verb = verb_after_with(verb, text + used);
-    else if (sql_token_is(verb, "ALTER"))
+    verb = sql_token_verb(verb.text);
+    if (sql_token_is(verb, "ALTER"))
         verb = verb_after_alter(verb);
     return !sql_token_is(verb, "DELETE") && !sql_token_is(verb, "DROP");
 }

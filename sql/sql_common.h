@@ -34,6 +34,13 @@ bool sql_token_defines(struct sql_token token);
 /* The name without quotes.  False if the token is no name, or is too long for kiln. */
 enum { SQL_NAME_BYTES = KILN_NAME_MAX + 16 };
 bool sql_token_name(struct sql_token token, char name_out[SQL_NAME_BYTES]);
+/* Is it this name, bare or quoted, in any case?  A text in single quotes counts. */
+bool sql_token_names(struct sql_token token, const char *name);
+bool sql_mentions(const char *text, const char *name);
+/* The next token; after an opening parenthesis, the one that follows its partner. */
+struct sql_token sql_token_skip(struct sql_token token);
+/* The first keyword of a statement that is not part of a WITH clause. */
+struct sql_token sql_token_verb(const char *text);
 bool sql_has_keyword(const char *text, const char *word);
 bool sql_has_conflict_clause(const char *text);
 /* The semicolon that ends the first statement, or else the terminating zero. */
@@ -46,6 +53,27 @@ bool sql_blamed_each(const char *text, int offset,
                      bool (*visit)(void *context, const char *column, const char *field),
                      void *context);
 
+/* ---- sql_clauses.c: finds the parts of statements that SQLite compiles as a whole too -------- */
+
+struct sql_span {
+    const char *text, *end;
+};
+#define SQL_SPAN(span) (int)((span).end - (span).text), (span).text /* for "%.*s" */
+/* The item that follows the "(" or "," at *at_inout, which moves to its end.  False at any other. */
+bool sql_list_next(struct sql_token *at_inout, struct sql_span *item_out);
+/* Removes ASC, DESC and COLLATE from a key.  Returns the collation, or a token of size 0. */
+struct sql_token sql_key_trim(struct sql_span *key_inout);
+/* Do they have the same tokens, apart from quotes, case, qualifiers and outer parentheses? */
+bool sql_spans_equal(struct sql_span a, struct sql_span b);
+/* Key `number` of a CREATE INDEX statement, trimmed; or with -1 its condition.  False: none. */
+bool sql_index_part(const char *text, int number, struct sql_span *part_out);
+/* The expression of generated column `number` of a CREATE TABLE statement. */
+bool sql_generated_find(const char *declaration, uint32_t number, struct sql_span *expression_out);
+/* CHECK constraint `number`, and its name, which has size 0 if there is none. */
+bool sql_check_find(const char *declaration, uint32_t number, struct sql_span *expression_out,
+                    struct sql_token *name_out);
+bool sql_reference_is_deferred(const char *declaration, uint32_t number);
+
 /* ---- sql_parameters.c ------------------------------------------------------------------------ */
 
 enum { SQL_PARAMETERS_MAX = 65536 };
@@ -56,6 +84,8 @@ enum { SQL_PARAMETERS_MAX = 65536 };
  * errors: KILN_TOOBIG (there are more than SQL_PARAMETERS_MAX), KILN_NOMEM.
  */
 kiln_status sql_parameters_find(const char *text, struct sql_token **names_out, size_t *count_out);
+/* Appends a part of one statement, with each parameter written as its number. */
+kiln_status sql_parameters_copy(const char *text, struct sql_span part, sqlite3_str *copy);
 
 /* ---- sql_errors.c, sql_values.c, sql_text.c ---------------------------------------------------- */
 

@@ -33,6 +33,8 @@ sql_release(void *session)
         kiln_txn_abort(sql->txn);
     if (sql->db_release != NULL)
         sql->db_release(sql->db);
+    sql_writing_free(sql);
+    sql_objects_free(sql);
     kiln_record_free(sql->record);
     kiln_record_free(sql->part);
     kiln_record_free(sql->row);
@@ -70,13 +72,13 @@ sql_poll(kiln_sql *sql, uint64_t done, uint64_t total)
 
 /* ---- SQL functions --------------------------------------------------------------------------- */
 
-static void
-function_end(sqlite3_context *context, kiln_sql *sql, kiln_status rc)
+void
+sql_function_end(sqlite3_context *context, kiln_sql *sql, kiln_status rc)
 {
     if (rc != KILN_OK) {
         sql->reported = true;
         sqlite3_result_error(context, sql->message, -1);
-        sqlite3_result_error_code(context, sql_code(rc));
+        sqlite3_result_error_code(context, sql->code != 0 ? sql->code : sql_code(rc));
     }
 }
 
@@ -97,7 +99,7 @@ ddl_function(sqlite3_context *context, int argc, sqlite3_value **argv)
         at = next;
     }
     sqlite3_free(text);
-    function_end(context, sql, rc);
+    sql_function_end(context, sql, rc);
 }
 
 static void
@@ -108,16 +110,18 @@ refresh_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 
     (void)argc;
     (void)argv;
+    if (sql->depth > 0)
+        SQL_TRY(sql_fail(sql, KILN_INVALID, "kiln_refresh() cannot be called during a write"));
     SQL_KILN(sql, kiln_refresh(sql->db));
     SQL_TRY(sql_refresh(sql));
     for (size_t i = 0; i < sql->table_count; i++)
         sql->tables[i]->thorough = true;
     sql->stamp_known = false;
-    SQL_TRY(sql_sync(sql, NULL));
+    SQL_TRY(sql_refresh(sql));
     sqlite3_result_int64(context, (int64_t)sql->table_count);
 out:
     sql_idle(sql);
-    function_end(context, sql, rc);
+    sql_function_end(context, sql, rc);
 }
 
 /* ---- attaching ------------------------------------------------------------------------------- */
@@ -142,31 +146,33 @@ options_read(const kiln_sql_options *given, kiln_sql_options *options_out)
     return KILN_OK;
 }
 
-/* Each registration holds a reference, which SQLite also releases when the call fails. */
-static kiln_status
-module_register(kiln_sql *sql, const char *name, const sqlite3_module *module)
+/* SQLite also releases the reference when the call fails. */
+kiln_status
+sql_module_register(kiln_sql *sql, const char *name, const sqlite3_module *module)
 {
     sql->references++;
     return sql_sqlite(sql, sql->sqlite,
                       sqlite3_create_module_v2(sql->sqlite, name, module, sql, sql_release));
 }
 
-static kiln_status
-function_register(kiln_sql *sql, const char *name, int argc,
-                  void (*function)(sqlite3_context *, int, sqlite3_value **))
+kiln_status
+sql_function_register(kiln_sql *sql, const char *name, int argc, int flags,
+                      void (*function)(sqlite3_context *, int, sqlite3_value **))
 {
     sql->references++;
     return sql_sqlite(sql, sql->sqlite,
-                      sqlite3_create_function_v2(sql->sqlite, name, argc,
-                                                 SQLITE_UTF8 | SQLITE_DIRECTONLY, sql, function,
-                                                 NULL, NULL, sql_release));
+                      sqlite3_create_function_v2(sql->sqlite, name, argc, SQLITE_UTF8 | flags, sql,
+                                                 function, NULL, NULL, sql_release));
 }
 
 static kiln_status
 register_all(kiln_sql *sql)
 {
+    static const char *harmless[] = {"json_each", "json_tree", NULL};
     kiln_status rc;
 
+    if (sql->owns_sqlite && (sql->options.flags & KILN_SQL_UNTRUSTED) != 0)
+        sqlite3_drop_modules(sql->sqlite, harmless);
     SQL_KILN(sql, kiln_record_new(&sql->record));
     SQL_KILN(sql, kiln_record_new(&sql->part));
     SQL_KILN(sql, kiln_record_new(&sql->row));
@@ -174,11 +180,12 @@ register_all(kiln_sql *sql)
                        sqlite3_create_collation(sql->sqlite, SQL_TIME_COLLATION, SQLITE_UTF8, NULL,
                                                 sql_time_collate)));
     sql_collations_offer(sql->sqlite, SQL_COLLATIONS_SESSION);
-    SQL_TRY(module_register(sql, "kiln_schema", &sql_schema_module));
-    SQL_TRY(module_register(sql, "kiln_each", &sql_each_module));
-    SQL_TRY(function_register(sql, "kiln_refresh", 0, refresh_function));
+    SQL_TRY(sql_listings_register(sql));
+    SQL_TRY(sql_writing_register(sql));
+    SQL_TRY(sql_module_register(sql, "kiln_each", &sql_each_module));
+    SQL_TRY(sql_function_register(sql, "kiln_refresh", 0, SQLITE_DIRECTONLY, refresh_function));
     if (!sql->owns_sqlite)
-        SQL_TRY(function_register(sql, "kiln_ddl", 1, ddl_function));
+        SQL_TRY(sql_function_register(sql, "kiln_ddl", 1, SQLITE_DIRECTONLY, ddl_function));
 out:
     return rc;
 }

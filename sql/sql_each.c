@@ -26,6 +26,7 @@ struct cursor {
     uint32_t row; /* the next one */
     uint64_t id;
     kiln_record *record;
+    kiln_field key; /* the field that is the table's rowid; 0: the record id is */
     struct sql_items found;
     size_t at, end; /* the items of the current occurrence */
     int64_t position;
@@ -208,7 +209,7 @@ arguments_resolve(struct cursor *cursor, sqlite3_value **argv)
     if (cursor->path_name != NULL && strcmp(name, cursor->table_name) == 0 &&
         strcmp(path, cursor->path_name) == 0)
         return KILN_OK;
-    const struct sql_table *table = sql_table_find(sql, name);
+    struct sql_table *table = sql_table_find(sql, name);
     if (table == NULL) {
         (void)sql_fail(sql, KILN_INVALID, "no such table: %s", name);
         sql_suggest(sql, "");
@@ -219,6 +220,10 @@ arguments_resolve(struct cursor *cursor, sqlite3_value **argv)
     cursor->table_name = cursor->path_name = NULL;
     cursor->code = NULL;
     cursor->container = table->container;
+    if (sql_object_find(sql, SQL_TABLE, table->name) != NULL)
+        SQL_TRY(sql_table_load(table));
+    cursor->key =
+        table->exact_rowid && table->key_column >= 0 ? table->columns[table->key_column].path[0] : 0;
     SQL_KILN(sql, kiln_container_id_last(sql->txn, table->container, &cursor->id_last));
     SQL_TRY(path_resolve(cursor, name, path));
     SQL_TRY(sql_copy(sql, name, &cursor->table_name));
@@ -233,13 +238,14 @@ query_compile(struct cursor *cursor, const char *code, const uint8_t *ops)
     kiln_query_options options = sql_query_options(cursor->sql, cursor->container);
     kiln_term terms[2 * CONDITIONS_MAX + 3];
     uint32_t count = 0;
+    kiln_path rowid = {.fields = &cursor->key, .count = cursor->key != 0};
     bool valued = false;
 
     if (cursor->code == code && memcmp(ops, cursor->compiled.ops, CONDITIONS_MAX) == 0)
         return KILN_OK;
     for (size_t i = 0; code[2 * i] != '\0'; i++) {
         bool value = code[2 * i] == 'v';
-        uint32_t added = sql_condition_terms(ops[i], value ? cursor->path : (kiln_path){0},
+        uint32_t added = sql_condition_terms(ops[i], value ? cursor->path : rowid,
                                              (uint32_t)i, terms + count);
         valued |= value && added > 0;
         count += added;
@@ -353,6 +359,12 @@ each_column(sqlite3_vtab_cursor *base, sqlite3_context *context, int column)
     char *json = NULL;
     kiln_status rc = KILN_OK;
 
+    if (column == RECORD && cursor->key != 0) {
+        kiln_item key;
+        if (kiln_record_find(cursor->record, cursor->key, 0, &key) == KILN_OK)
+            sqlite3_result_int64(context, key.integer);
+        return SQLITE_OK;
+    }
     if (column == RECORD || column == POSITION) {
         sqlite3_result_int64(context, column == RECORD ? (int64_t)cursor->id : cursor->position);
     } else if (column != VALUE) {

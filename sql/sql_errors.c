@@ -22,6 +22,16 @@ sql_message(kiln_sql *sql, const char *format, ...)
     }
     memcpy(sql->message, text, strlen(text) + 1);
     sql->reported = false;
+    sql->code = sql->action = 0;
+}
+
+kiln_status
+sql_status_of_violation(int code)
+{
+    return code == SQLITE_CONSTRAINT_UNIQUE || code == SQLITE_CONSTRAINT_PRIMARYKEY ||
+                   code == SQLITE_CONSTRAINT_ROWID
+               ? KILN_EXISTS
+               : KILN_CONSTRAINT;
 }
 
 /* SQLite reports its limits on a statement as plain SQLITE_ERROR, with no extended code or callback.
@@ -65,18 +75,53 @@ sql_sqlite(kiln_sql *sql, sqlite3 *sqlite, int code)
         return KILN_OK;
     const char *message =
         sqlite3_errcode(sqlite) == SQLITE_OK ? sqlite3_errstr(code) : sqlite3_errmsg(sqlite);
-    /* An error of a callback keeps its status, unless OR IGNORE has discarded it. */
+    /* An error of a callback keeps its status. */
     bool stopped = sql->status == KILN_CANCELED || sql->status == KILN_TIMEOUT;
-    bool ignored = (sql_code(sql->status) & 0xff) == SQLITE_CONSTRAINT &&
-                   (code & 0xff) != SQLITE_CONSTRAINT && code != SQLITE_MISMATCH;
-    bool reported = sql->reported && sqlite == sql->sqlite && !ignored;
+    bool reported = sql->reported && sqlite == sql->sqlite;
     sql->reported = false;
     if (sql->status != KILN_OK && (reported || (code == SQLITE_INTERRUPT && stopped)))
         return sql->status;
     if ((code & 0xff) == SQLITE_FULL)
         return sql_fail(sql, KILN_NOSPACE, "%s: the statement's temporary files do not fit",
                         message);
-    return sql_fail(sql, status_of_code(code, message), "%s", message);
+    (void)sql_fail(sql, status_of_code(code, message), "%s", message);
+    sql->code = code;
+    return sql->status;
+}
+
+kiln_status
+sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
+{
+    const char *outer = sql->compiling;
+
+    sql->compiling = text;
+    int code = sqlite3_prepare_v2(sql->sqlite, text, -1, statement_out, NULL);
+    sql->compiling = outer;
+    return sql_sqlite(sql, sql->sqlite, code);
+}
+
+kiln_status
+sql_prepare_owned(kiln_sql *sql, char *text, sqlite3_stmt **statement_out)
+{
+    kiln_status rc = text != NULL ? sql_prepare(sql, text, statement_out) : sql_no_memory(sql);
+
+    sqlite3_free(text);
+    return rc;
+}
+
+int
+sql_ask(kiln_sql *sql, const char *text)
+{
+    sqlite3_stmt *statement = NULL;
+    bool internal = sql->internal;
+    int value = -1;
+
+    sql->internal = true;
+    if (text != NULL && sqlite3_prepare_v2(sql->sqlite, text, -1, &statement, NULL) == SQLITE_OK)
+        value = sqlite3_step(statement) == SQLITE_ROW ? sqlite3_column_int(statement, 0) : 0;
+    sqlite3_finalize(statement);
+    sql->internal = internal;
+    return value;
 }
 
 kiln_status

@@ -32,7 +32,11 @@ is_among(const char *name, const char *const *names)
 static const char *
 refusal(int action, const char *first, const char *second, const char *schema)
 {
-    static const char *const pragmas[] = {"table_info", "table_xinfo", NULL};
+    static const char *const pragmas[] = {"table_info",         "table_xinfo",
+                                          "foreign_keys",       "defer_foreign_keys",
+                                          "recursive_triggers", "legacy_alter_table",
+                                          "read_uncommitted",   "database_list",
+                                          "writable_schema",    NULL};
     static const char *const functions[] = {"load_extension", "fts3_tokenizer", "sqlite_log", NULL};
 
     switch (action) {
@@ -60,7 +64,7 @@ authorize(void *session, int action, const char *first, const char *second, cons
     const char *refused = refusal(action, first, second, schema);
 
     (void)view;
-    if (refused == NULL)
+    if (refused == NULL || ((kiln_sql *)session)->internal)
         return SQLITE_OK;
     (void)sql_fail((kiln_sql *)session, KILN_INVALID, "%s is not allowed in untrusted SQL",
                    refused);
@@ -74,13 +78,23 @@ untrusted_set(kiln_sql *sql)
     static const char *modules[] = {"kiln_schema", "kiln_each", "json_each", "json_tree", NULL};
     sqlite3 *sqlite = sql->sqlite;
 
-    sqlite3_drop_modules(sqlite, modules);
+    if (sql->db == NULL) /* sql_connect has done it */
+        sqlite3_drop_modules(sqlite, modules);
     sqlite3_limit(sqlite, SQLITE_LIMIT_ATTACHED, 0);
     sqlite3_limit(sqlite, SQLITE_LIMIT_LENGTH, UNTRUSTED_VALUE_BYTES_MAX);
     sqlite3_limit(sqlite, SQLITE_LIMIT_VDBE_OP, UNTRUSTED_INSTRUCTIONS_MAX);
     sqlite3_limit(sqlite, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, UNTRUSTED_PATTERN_BYTES_MAX);
     sqlite3_db_config(sqlite, SQLITE_DBCONFIG_ENABLE_FTS3_TOKENIZER, 0, NULL);
     sqlite3_set_authorizer(sqlite, authorize, sql);
+}
+
+/* SQLite's own counts include rows that an upsert or a trigger has skipped. */
+static void
+changes_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    (void)argc;
+    (void)argv;
+    sqlite3_result_int64(context, *(const int64_t *)sqlite3_user_data(context));
 }
 
 kiln_status
@@ -92,6 +106,10 @@ sql_guard(kiln_sql *sql)
     kiln_status rc = sql_run(sql, sqlite, "PRAGMA temp_store = FILE");
 
     sqlite3_extended_result_codes(sqlite, 1);
+    sqlite3_create_function(sqlite, "changes", 0, SQLITE_UTF8 | SQLITE_INNOCUOUS, &sql->changes,
+                            changes_function, NULL, NULL);
+    sqlite3_create_function(sqlite, "total_changes", 0, SQLITE_UTF8 | SQLITE_INNOCUOUS,
+                            &sql->total_changes, changes_function, NULL, NULL);
     sqlite3_db_config(sqlite, SQLITE_DBCONFIG_DEFENSIVE, 1, NULL);
     sqlite3_db_config(sqlite, SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 0, NULL);
     /* A misspelled name in double quotes must be an error, not a string. */

@@ -23,6 +23,8 @@
 #define SQL_KILN(sql, call) SQL_TRY(sql_kiln((sql), (call)))
 
 #define SQL_DECLARATIONS "kiln.sql" /* the collection: table name -> CREATE TABLE statement */
+#define SQL_OBJECTS "kiln.schema"   /* the collection with the rest of the schema */
+#define SQL_JOIN_TABLE "kiln$join"  /* a temporary instance of kiln_schema: sql_join */
 
 enum {
     SQL_PATH_MAX = KILN_RECORD_DEPTH_MAX + 1,
@@ -32,9 +34,19 @@ enum {
 };
 
 struct sql_plan;
+struct sql_rules;
+struct sql_write;
+
+enum sql_affinity { SQL_AFFINITY_NONE, SQL_AFFINITY_NUMERIC };
 
 struct sql_column {
     char *name;
+    char *declared;                       /* its type as written; NULL: use that of its field */
+    enum sql_affinity affinity;           /* of a KILN_ANY column */
+    char *expression;                     /* not NULL: SQL computes its field */
+    uint32_t json_of;                     /* it is a path in this JSON column, counted from 1 */
+    char *json_path;                      /* that path, if it has no field of its own */
+    uint32_t primary;                     /* its place in the PRIMARY KEY, from 1 */
     char *collation;                      /* NULL: the order of kiln's own comparisons */
     uint32_t transform;                   /* of the collation; 0: kiln does not have it */
     uint32_t indexed[SQL_TRANSFORMS_MAX]; /* the transforms of its index parts, then zeros */
@@ -44,9 +56,11 @@ struct sql_column {
     uint32_t path_count;
     kiln_type type;
     bool repeated; /* its value is a JSON array */
-    bool hidden;   /* a nested path */
+    bool hidden;   /* a nested path, an alias, or a computed key of an index */
+    bool alias;    /* rowid, oid or _rowid_, for the INTEGER PRIMARY KEY */
     bool not_null;
-    bool unique; /* it is the only part of a unique index */
+    bool unique;    /* it is the only part of a unique index */
+    bool in_unique; /* it is any part of one */
 };
 
 /* One version of a container as a table.  A change of the dictionary replaces it. */
@@ -63,14 +77,21 @@ struct sql_table {
     uint32_t column_count, column_capacity;
     bool inferred;         /* some columns come from the records */
     uint64_t record_count; /* at that time */
-    bool has_unique, has_check, autoincrement;
-    int key_column;  /* the INTEGER PRIMARY KEY; -1: none */
-    int64_t key_max; /* its highest value, while key_epoch is the session's epoch */
+    char *refusal;         /* why it is read-only; NULL: it is not */
+    char *paths;           /* JSON paths that statements have named, each ended by a newline */
+    bool exact_rowid;      /* rowid is chosen as in SQLite; false for tables of earlier releases */
+    bool has_unique, autoincrement, without_rowid;
+    uint64_t autoindexes; /* bit n: SQLite would have sqlite_autoindex_TABLE_n */
+    int key_column;       /* the INTEGER PRIMARY KEY; -1: none */
+    int64_t key_max;      /* the highest key or else record id, while key_epoch is the session's */
     uint64_t key_epoch;
-    uint64_t kept_epoch; /* the session's epoch when sql_columns_keep last ran */
-    uint64_t changes;    /* grows with each row that SQL writes */
-    sqlite3 *shadow;     /* evaluates DEFAULT and CHECK; opened on demand */
-    sqlite3_stmt *check_insert;
+    int64_t sequence; /* of AUTOINCREMENT, likewise */
+    uint64_t sequence_epoch;
+    uint64_t kept_epoch;     /* the session's epoch when sql_columns_keep last ran */
+    uint64_t changes;        /* grows with each row that SQL writes */
+    sqlite3 *shadow;         /* evaluates DEFAULT; opened on demand */
+    struct sql_rules *rules; /* built by the first write */
+    bool has_row_module;
     struct sql_plan *plans; /* the idle ones, most recently used first */
 };
 
@@ -78,6 +99,15 @@ struct sql_vtab {
     sqlite3_vtab base;
     kiln_sql *sql;
     struct sql_table *table; /* NULL for kiln_schema and kiln_each */
+};
+
+enum sql_object_type { SQL_INDEX, SQL_TABLE, SQL_TRIGGER, SQL_VIEW };
+
+/* A row of the collection SQL_OBJECTS.  For a table it says only that it has an exact rowid. */
+struct sql_object {
+    enum sql_object_type type;
+    uint64_t order; /* of creation */
+    const char *name, *table, *text;
 };
 
 struct sql_items {
@@ -107,13 +137,29 @@ struct kiln_sql {
     uint32_t level_count, levels_covered;
     uint32_t *marks; /* for each kiln savepoint, the first level that it covers */
     uint32_t mark_count, mark_capacity;
+    bool guarded;              /* a further savepoint covers the running row or statement */
+    struct sql_table *unsaved; /* its sequence has not been stored yet */
 
     /* sql_catalog.c */
     struct sql_table **tables; /* by name, ignoring case */
     size_t table_count;
     uint64_t stamp;
     bool stamp_known;
-    bool has_native_names; /* a temporary or attached object may hide a table */
+    bool has_native_names;       /* a temporary or attached object may hide a table */
+    uint64_t generation;         /* grows when the tables are replaced */
+    struct sql_object **objects; /* in the order of creation */
+    uint32_t object_count, object_capacity;
+    bool redefined;   /* the running DDL has changed the schema */
+    bool has_views;   /* the connection has had a stored view, or needs one */
+    bool views_known; /* it has the right ones, and no rollback can remove them */
+    bool internal;    /* kiln itself is the author of the statement that is compiled */
+    bool recompiles;  /* the running statement has found a newer schema before it did anything */
+
+    /* sql_write_internal.h */
+    struct sql_writing *writing; /* NULL before the first write */
+    uint32_t depth;              /* of nested writes */
+    int64_t changes, total_changes;
+    const char *compiling; /* the text that SQLite is compiling; NULL: unknown */
 
     uint64_t statement_epoch; /* grows when the last cursor closes */
     struct sql_plan *joins;   /* idle plans that hold a hash table */
@@ -130,6 +176,8 @@ struct kiln_sql {
     atomic_bool interrupted;
 
     kiln_status status;
+    int code;      /* SQLite's extended code; 0: it follows from the status */
+    int action;    /* of a violated constraint: SQLITE_FAIL and so on; 0: abort the statement */
     bool reported; /* a callback has returned this error to SQLite */
     char message[SQL_MESSAGE_BYTES];
 };
@@ -137,13 +185,17 @@ struct kiln_sql {
 static inline bool
 sql_column_is_json(const struct sql_column *column)
 {
-    return column->repeated || column->type == KILN_GROUP;
+    return column->repeated || column->type == KILN_GROUP || column->json_path != NULL;
 }
 
 /* ---- sql_errors.c ---------------------------------------------------------------------------- */
 
 __attribute__((format(printf, 2, 3))) void sql_message(kiln_sql *sql, const char *format, ...);
 #define sql_fail(sql, code, ...) (sql_message((sql), __VA_ARGS__), (sql)->status = (code))
+/* A violated constraint, with its extended code and the conflict action. */
+#define sql_violation(sql, extended, act, ...)                                                     \
+    (sql_message((sql), __VA_ARGS__), (sql)->code = (extended), (sql)->action = (act),             \
+     (sql)->status = sql_status_of_violation(extended))
 #define sql_no_memory(sql) sql_fail((sql), KILN_NOMEM, "out of memory")
 
 static inline kiln_status
@@ -152,6 +204,13 @@ sql_kiln(kiln_sql *sql, kiln_status status)
     return status == KILN_OK ? KILN_OK : sql_fail(sql, status, "%s", kiln_error_last()->text);
 }
 
+kiln_status sql_status_of_violation(int code);
+/* Compiles a text for the session's connection. */
+kiln_status sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out);
+/* The same with a text from sqlite3_mprintf, which is freed; NULL is KILN_NOMEM. */
+kiln_status sql_prepare_owned(kiln_sql *sql, char *text, sqlite3_stmt **statement_out);
+/* The first value of a query on the session's connection; 0 if it has no row, -1 if it fails. */
+int sql_ask(kiln_sql *sql, const char *text);
 kiln_status sql_run(kiln_sql *sql, sqlite3 *sqlite, const char *text);
 /* The same with a text from sqlite3_mprintf, which is freed; NULL is KILN_NOMEM. */
 kiln_status sql_run_owned(kiln_sql *sql, sqlite3 *sqlite, char *text);
@@ -198,20 +257,28 @@ kiln_status sql_join(kiln_sql *sql);
 kiln_status sql_writer_begin(kiln_sql *sql);
 /* Before each change: sets the savepoint that SQLite has asked for since the last one. */
 kiln_status sql_before_write(kiln_sql *sql);
+/* A savepoint of kiln's own, on top of those that SQLite has asked for.  There is at most one. */
+kiln_status sql_guard_begin(kiln_sql *sql);
+void sql_guard_end(kiln_sql *sql, bool keeps);
+/* Takes the writer lock within SQLite's transaction, and brings the tables up to date. */
+kiln_status sql_writer_join(kiln_sql *sql);
+bool sql_enforces_references(const kiln_sql *sql);
 /* For xOpen and xClose.  The first returns a SQLite code. */
 int sql_cursor_begin(sqlite3_vtab *vtab);
 void sql_cursor_end(kiln_sql *sql);
 int sql_vtab_begin(sqlite3_vtab *vtab);
+int sql_vtab_begin_writer(sqlite3_vtab *vtab); /* for a table that is no container */
 int sql_vtab_sync(sqlite3_vtab *vtab);
 int sql_vtab_commit(sqlite3_vtab *vtab);
 int sql_vtab_rollback(sqlite3_vtab *vtab);
 int sql_vtab_savepoint(sqlite3_vtab *vtab, int savepoint);
 int sql_vtab_release(sqlite3_vtab *vtab, int savepoint);
 int sql_vtab_rollback_to(sqlite3_vtab *vtab, int savepoint);
-#define SQL_TRANSACTION_METHODS                                                                    \
-    .iVersion = 2, .xBegin = sql_vtab_begin, .xSync = sql_vtab_sync, .xCommit = sql_vtab_commit,   \
+#define SQL_METHODS_AFTER_BEGIN                                                                    \
+    .iVersion = 2, .xSync = sql_vtab_sync, .xCommit = sql_vtab_commit,                             \
     .xRollback = sql_vtab_rollback, .xSavepoint = sql_vtab_savepoint,                              \
     .xRelease = sql_vtab_release, .xRollbackTo = sql_vtab_rollback_to
+#define SQL_TRANSACTION_METHODS .xBegin = sql_vtab_begin, SQL_METHODS_AFTER_BEGIN
 
 /* ---- sql_catalog.c --------------------------------------------------------------------------- */
 
@@ -220,13 +287,64 @@ kiln_status sql_sync(kiln_sql *sql, bool *changed_out);
 /* The same outside of a statement; it also notices tables that have outgrown their sample. */
 kiln_status sql_refresh(kiln_sql *sql);
 bool sql_name_is_reserved(const char *name);
+/* Does SQLite itself store a table or a temporary view of this name, which hides kiln's? */
+bool sql_name_is_native(kiln_sql *sql, const char *name);
 struct sql_table *sql_table_find(const kiln_sql *sql, const char *name);
+struct sql_table *sql_table_of_container(const kiln_sql *sql, kiln_container container);
 struct sql_table *sql_table_of_token(const kiln_sql *sql, struct sql_token token);
 /* xConnect and xDisconnect of all modules. */
 int sql_vtab_new(kiln_sql *sql, struct sql_table *table, const char *declaration,
                  sqlite3_vtab **vtab_out);
 int sql_vtab_free(sqlite3_vtab *vtab);
-extern const sqlite3_module sql_table_module, sql_schema_module, sql_each_module;
+extern const sqlite3_module sql_table_module, sql_each_module;
+/* Each registration holds a reference to the session. */
+kiln_status sql_module_register(kiln_sql *sql, const char *name, const sqlite3_module *module);
+kiln_status sql_function_register(kiln_sql *sql, const char *name, int argc, int flags,
+                                  void (*function)(sqlite3_context *, int, sqlite3_value **));
+void sql_function_end(sqlite3_context *context, kiln_sql *sql, kiln_status rc);
+
+/* ---- sql_objects.c --------------------------------------------------------------------------- */
+
+/* sql->objects changes only here, not with the following calls. */
+kiln_status sql_objects_load(kiln_sql *sql);
+void sql_objects_free(kiln_sql *sql);
+const struct sql_object *sql_object_find(const kiln_sql *sql, enum sql_object_type type,
+                                         const char *name);
+/* An order of 0 puts it last. */
+kiln_status sql_object_put(kiln_sql *sql, struct sql_object object);
+kiln_status sql_object_delete(kiln_sql *sql, enum sql_object_type type, const char *name);
+/* Deletes all that is stored for a table or view of this name. */
+kiln_status sql_objects_purge(kiln_sql *sql, const char *table);
+/* Stored numbers.  `kind` is "sequence" or "pragma".  An absent one is 0.  found_out may be NULL. */
+kiln_status sql_number_get(kiln_sql *sql, const char *kind, const char *name, int64_t *number_out,
+                           bool *found_out);
+/* NULL deletes it. */
+kiln_status sql_number_put(kiln_sql *sql, const char *kind, const char *name,
+                           const int64_t *number);
+
+/* ---- sql_sequence.c, sql_views.c, sql_paths.c ------------------------------------------------ */
+
+kiln_status sql_sequence_get(struct sql_table *table, int64_t *sequence_out);
+kiln_status sql_sequence_raise(struct sql_table *table, int64_t key);
+kiln_status sql_sequence_save(kiln_sql *sql);
+void sql_sequence_forget(kiln_sql *sql);
+/* Gives the connection the stored views.  It must not be called from a method of a table. */
+kiln_status sql_views_install(kiln_sql *sql);
+/* For a program's own connection: would sql_views_install change anything? */
+bool sql_views_differ(kiln_sql *sql);
+/* Refuses a stored text that would reach beyond kiln's tables in a program's own connection. */
+kiln_status sql_stored_text_check(kiln_sql *sql, const char *text);
+/* The JSON column that a name such as "doc.a.b" begins with; -1: none. */
+int sql_path_owner(const struct sql_table *table, const char *name);
+/* Adds the hidden column of such a name.  With a field, that holds its value. */
+kiln_status sql_path_add(struct sql_table *table, const char *name, kiln_field field);
+/* Adds the paths that statements have named; in a program's own connection, those of a sample. */
+kiln_status sql_paths_add(struct sql_table *table);
+kiln_status sql_path_result(struct sql_table *table, int column, const kiln_record *record,
+                            sqlite3_context *context);
+/* The document of a record with the path set to a value.  Free it with sqlite3_value_free. */
+kiln_status sql_path_assign(struct sql_table *table, int column, const kiln_record *record,
+                            sqlite3_value *value, sqlite3_value **document_out);
 
 /* ---- sql_table.c, sql_infer.c ---------------------------------------------------------------- */
 
@@ -245,6 +363,8 @@ enum sql_form {
 };
 /* A CREATE TABLE statement without constraints; NULL if memory is short. */
 char *sql_table_text(const struct sql_table *table, enum sql_form form);
+/* *text_out is NULL if the table has no declaration. */
+kiln_status sql_declaration_get(const struct sql_table *table, char **text_out);
 /* Stores a table's CREATE TABLE statement; NULL deletes it. */
 kiln_status sql_declaration_put(kiln_sql *sql, const char *name, const char *text);
 /* Adds the columns that the records have: all, or for a declared table the nested ones. */
@@ -264,18 +384,54 @@ kiln_status sql_shadow_run(kiln_sql *sql, sqlite3 *shadow, const char *text);
 kiln_status sql_shadow_ask(kiln_sql *sql, sqlite3 *shadow, const char *query, const char *name,
                            sqlite3_stmt **rows_out);
 /* Sets the name, declaration, columns (without fields) and constraints of a zeroed table from the
- * only table of a shadow database. */
+ * first table of a shadow database. */
 kiln_status sql_shadow_describe(sqlite3 *shadow, struct sql_table *table);
 /* The value is borrowed until the next call for this column. */
 kiln_status sql_default_value(struct sql_table *table, struct sql_column *column,
                               sqlite3_value **value_out);
-kiln_status sql_check(struct sql_table *table, const kiln_record *record);
+/* Creates the table or view of this name in a shadow, with its indexes or all that it reads. */
+kiln_status sql_shadow_add(kiln_sql *sql, sqlite3 *shadow, const char *name);
+kiln_status sql_shadow_add_indexes(const struct sql_table *table, sqlite3 *shadow);
+/* sql_shadow_add for each name in a text. */
+kiln_status sql_shadow_add_named(kiln_sql *sql, sqlite3 *shadow, const char *text);
+
+/* ---- sql_indexes.c --------------------------------------------------------------------------- */
+
+/* Finds an index whatever the case of its name; info_out->index is 0 if there is none.  The paths
+ * of *info_out are not valid. */
+kiln_status sql_index_find(kiln_sql *sql, const char *name, kiln_index_info *info_out);
+/* Visits the indexes of a table, or with NULL all.  The visitor may change the dictionary. */
+kiln_status sql_indexes_visit(kiln_sql *sql, const struct sql_table *table,
+                              kiln_status (*visit)(void *context, const kiln_index_info *index),
+                              void *context);
+/* The CREATE INDEX statement that was given for it; NULL: none is stored. */
+const char *sql_index_stored(const struct sql_table *table, const char *name);
+/* That statement, or one that describes the index.  Free it with sqlite3_free. */
+kiln_status sql_index_text(const struct sql_table *table, const kiln_index_info *index,
+                           char **text_out);
+/* Does it serve a PRIMARY KEY ('p') or a UNIQUE constraint ('u') of a loaded table?  Else 0. */
+int sql_index_constraint(const struct sql_table *table, const kiln_index_info *index);
+/* Defines the indexes of the constraints of a new table. */
+kiln_status sql_constraints_define(const struct sql_table *table, sqlite3 *shadow);
+kiln_status sql_constraints_rename(const struct sql_table *table, const char *name);
+kiln_status sql_index_name_free(kiln_sql *sql, const char *name);
+kiln_status sql_index_create(struct sql_table *table, const char *name, const char *text);
+kiln_status sql_index_drop(kiln_sql *sql, const kiln_index_info *index);
+/* Adds the hidden columns that hold the computed keys of an index. */
+kiln_status sql_index_columns_add(void *table, const kiln_index_info *index);
+
+/* ---- sql_index_use.c ------------------------------------------------------------------------- */
+
+/* Lets a query on one table use its expression indexes.  *text_out is NULL if nothing changes. */
+kiln_status sql_index_keys_substitute(kiln_sql *sql, const char *text, char **text_out);
 
 /* ---- sql_values.c ---------------------------------------------------------------------------- */
 
 const char *sql_type_name(kiln_type type);
-/* The field type of a declared type; false if there is none. */
-bool sql_type_parse(const char *declared, kiln_type *type_out, bool *repeated_out);
+/* Sets the type, affinity and repetition of a new column from column->declared. */
+void sql_type_choose(struct sql_column *column, bool strict);
+/* The type that earlier releases gave such a column, and that an array's elements have; or 0. */
+kiln_type sql_type_fixed(const char *declared);
 bool sql_time_parse(const char *text, size_t size, int64_t *time_out);
 /* The first instant that sorts after a text that is no date-time. */
 int64_t sql_time_after(const char *text, size_t size);
@@ -316,9 +472,46 @@ kiln_status sql_json_of_column(kiln_sql *sql, const struct sql_column *column,
 kiln_status sql_json_read(const struct sql_table *table, const struct sql_column *column,
                           sqlite3_value *value, uint32_t flags);
 
-/* ---- sql_write.c, sql_ddl.c, sql_alter.c, sql_guard.c, sql_session.c ------------------------- */
+/* ---- writes; sql_write_internal.h has the rest ----------------------------------------------- */
 
 int sql_vtab_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int64 *rowid_out);
+/* The name of the table that has only the row that is being written. */
+enum { SQL_ROW_NAME_BYTES = 24 };
+const char *sql_row_name(const struct sql_table *table, char name_out[SQL_ROW_NAME_BYTES]);
+kiln_status sql_writing_register(kiln_sql *sql);
+/* Frees the rules of all tables, with their statements. */
+void sql_rules_drop(kiln_sql *sql);
+void sql_writing_free(kiln_sql *sql);
+/* Is a statement of the session's own writing? */
+bool sql_is_writing(const kiln_sql *sql);
+/* Checks the foreign keys that are in doubt: those of the statement, or also the deferred ones. */
+kiln_status sql_doubts_settle(kiln_sql *sql, bool all);
+void sql_doubts_forget(kiln_sql *sql, bool all);
+/* With foreign keys on, deletes the rows of a table that is about to be dropped. */
+kiln_status sql_references_release(struct sql_table *table);
+/* Computes the fields of all records again.  `added` gets its default; -1: no column does.
+ * With `checks`, each must satisfy NOT NULL and CHECK. */
+kiln_status sql_records_rewrite(struct sql_table *table, int added, bool checks);
+
+/* ---- sql_schema.c, sql_pragma.c -------------------------------------------------------------- */
+
+kiln_status sql_listings_register(kiln_sql *sql);
+bool sql_name_is_listing(const char *name);
+/* Makes a text name kiln's sqlite_master instead of the connection's.  Its size stays. */
+void sql_master_redirect(char *text);
+/* Translates a PRAGMA about kiln's tables.  It may replace *text_inout with a query.
+ * *sets_out: sql_pragma_set must run it. */
+kiln_status sql_pragma_route(kiln_sql *sql, char **text_inout, bool *sets_out);
+kiln_status sql_pragma_set(kiln_sql *sql, const char *text);
+/* Does the statement store a value in the database? */
+bool sql_pragma_writes(const char *text);
+
+/* ---- sql_ddl.c, sql_alter.c, sql_guard.c, sql_session.c -------------------------------------- */
+
+/* Runs `change` atomically in a writer, as a statement of its own. */
+kiln_status sql_atomically(kiln_sql *sql, kiln_status (*change)(void *context), void *context);
+/* errors: KILN_INVALID (a table, view or index has this name, or it is reserved). */
+kiln_status sql_name_check(kiln_sql *sql, const char *name);
 /* Runs one CREATE, DROP or ALTER statement, atomically. */
 kiln_status sql_ddl(kiln_sql *sql, const char *text);
 /* `action` is the token after the table's name. */

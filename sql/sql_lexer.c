@@ -86,6 +86,49 @@ sql_token_name(struct sql_token token, char name_out[SQL_NAME_BYTES])
 }
 
 bool
+sql_token_names(struct sql_token token, const char *name)
+{
+    char own[SQL_NAME_BYTES];
+
+    return sql_token_name(token, own) && sqlite3_stricmp(own, name) == 0;
+}
+
+bool
+sql_mentions(const char *text, const char *name)
+{
+    struct sql_token token = sql_token_at(text);
+
+    while (token.kind != SQL_END && !sql_token_names(token, name))
+        token = sql_token_after(token);
+    return token.kind != SQL_END;
+}
+
+struct sql_token
+sql_token_skip(struct sql_token token)
+{
+    for (size_t depth = token.text[0] == '('; depth > 0 && token.kind != SQL_END;) {
+        token = sql_token_after(token);
+        depth += token.text[0] == '(';
+        depth -= token.text[0] == ')';
+    }
+    return sql_token_after(token);
+}
+
+struct sql_token
+sql_token_verb(const char *text)
+{
+    struct sql_token at = sql_token_at(text);
+    bool closed = !sql_token_is(at, "WITH");
+
+    while (at.kind != SQL_END && at.text[0] != ';' &&
+           (!closed || at.text[0] == ',' || sql_token_is(at, "AS"))) {
+        closed = at.text[0] == '(';
+        at = sql_token_skip(at);
+    }
+    return at;
+}
+
+bool
 sql_has_keyword(const char *text, const char *word)
 {
     struct sql_token token = sql_token_at(text);

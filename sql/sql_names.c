@@ -5,6 +5,7 @@
 #include "sql/sql_internal.h"
 
 enum { NAME_BYTES_MAX = 128 }; /* longer names get no suggestion */
+enum { PATHS_BYTES_MAX = 4096 };
 
 struct nearest {
     const char *unknown;
@@ -125,8 +126,6 @@ sql_suggest(kiln_sql *sql, const char *text)
         nearest.unknown = strncmp(table, "main.", 5) == 0 ? table + 5 : table;
         for (size_t i = 0; i < sql->table_count; i++)
             consider(&nearest, sql->tables[i]->name);
-        if (strcmp(nearest.unknown, "sqlite_master") == 0)
-            consider(&nearest, "kiln_schema");
     } else if (column != NULL) {
         columns_consider(sql, text, column, &nearest);
         if (nearest.distance > strlen(column) / 2 && is_double_quoted(text, column)) {
@@ -158,6 +157,25 @@ may_be_missed(void *context, const char *column, const char *field)
            kiln_field_each(table->sql->txn, field_match, (void *)&field) == KILN_CANCELED;
 }
 
+/* Has the table's next version get all paths in JSON columns that a text names. */
+static bool
+paths_note(struct sql_table *table, const char *text)
+{
+    char name[SQL_NAME_BYTES];
+    bool found = false;
+
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
+        if (at.text[0] == '\'' || !sql_token_name(at, name) || sql_path_owner(table, name) < 0 ||
+            sql_column_find(table, name) >= 0)
+            continue;
+        if (table->paths != NULL && strlen(table->paths) > PATHS_BYTES_MAX && !found)
+            table->paths[0] = '\0';
+        table->paths = sqlite3_mprintf("%z%s\n", table->paths, name);
+        found = true;
+    }
+    return found;
+}
+
 bool
 sql_look_harder(kiln_sql *sql, const char *text, int offset)
 {
@@ -170,6 +188,7 @@ sql_look_harder(kiln_sql *sql, const char *text, int offset)
             at = sql_token_after(at);
         if (at.kind != SQL_END && sql_blamed_each(text, offset, may_be_missed, table))
             again = table->thorough = true;
+        again |= at.kind != SQL_END && paths_note(table, text);
     }
     sql->stamp_known &= !again;
     return again;

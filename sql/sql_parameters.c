@@ -52,10 +52,21 @@ number_of(const struct list *list, struct sql_token name)
     return at - list->first + 1;
 }
 
-static kiln_status
-parameter_add(struct list *list, struct sql_token name)
+/* Extends a token to the whole parameter that it begins.  False if it begins none. */
+static bool
+parameter_take(struct sql_token *at)
 {
-    size_t number = number_of(list, name), end = list->first + number;
+    if (strchr("?:@$#", at->text[0]) == NULL)
+        return false;
+    at->size = at->text[0] == '?' ? 1 + strspn(at->text + 1, "0123456789")
+                                  : (size_t)(name_end(at->text) - at->text);
+    return true;
+}
+
+static kiln_status
+parameter_add(struct list *list, struct sql_token name, size_t number)
+{
+    size_t end = list->first + number;
 
     if (number > SQL_PARAMETERS_MAX - list->first)
         return KILN_TOOBIG;
@@ -86,15 +97,35 @@ sql_parameters_find(const char *text, struct sql_token **names_out, size_t *coun
 
         list.first = list.count;
         for (; at.text < end; at = sql_token_after(at)) {
-            if (defines || strchr("?:@$#", at.text[0]) == NULL)
-                continue;
-            at.size = at.text[0] == '?' ? 1 + strspn(at.text + 1, "0123456789")
-                                        : (size_t)(name_end(at.text) - at.text);
-            SQL_TRY(parameter_add(&list, at));
+            if (!defines && parameter_take(&at))
+                SQL_TRY(parameter_add(&list, at, number_of(&list, at)));
         }
     }
 out:
     *names_out = list.names;
     *count_out = list.count;
+    return rc;
+}
+
+kiln_status
+sql_parameters_copy(const char *text, struct sql_span part, sqlite3_str *copy)
+{
+    struct list list = {0};
+    kiln_status rc = KILN_OK;
+
+    for (struct sql_token at = sql_token_at(text); at.text < part.end; at = sql_token_after(at)) {
+        if (!parameter_take(&at))
+            continue;
+        size_t number = number_of(&list, at);
+        SQL_TRY(parameter_add(&list, at, number));
+        if (at.text >= part.text) {
+            sqlite3_str_appendf(copy, "%.*s?%d ", (int)(at.text - part.text), part.text,
+                                (int)number);
+            part.text = at.text + at.size;
+        }
+    }
+    sqlite3_str_appendf(copy, "%.*s\n", SQL_SPAN(part));
+out:
+    sqlite3_free(list.names);
     return rc;
 }

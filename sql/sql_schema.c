@@ -1,212 +1,180 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sql/sql_schema.c -- kiln_schema, the counterpart of sqlite_schema.
+ * sql/sql_schema.c -- the rows of sqlite_master and of kiln_schema.
  *
- * It cannot be changed.  It has xUpdate so that an empty DELETE joins SQLite's transaction
- * (sql_transaction.c).
+ * SQLite resolves the name sqlite_master before it looks for a module, so statements are made to
+ * name sqlite$master instead.  kiln_schema shows the indexes of constraints under their own names.
  */
-#include "sql/sql_internal.h"
+#include <stdlib.h>
 
-enum { TYPE, NAME, TABLE_NAME, TEXT };
+#include "sql/sql_rows.h"
 
-struct cursor {
-    sqlite3_vtab_cursor base;
-    kiln_sql *sql;
-    size_t row; /* the tables come first, then the indexes */
-    kiln_index *indexes;
-    uint32_t index_count, index_capacity;
-};
+enum { MASTER_WIDTH = 5 };
 
-static int
-schema_connect(sqlite3 *sqlite, void *sql, int argc, const char *const *argv,
-               sqlite3_vtab **vtab_out, char **error_out)
+static bool
+is_master(const struct sql_scan *scan)
 {
-    (void)sqlite;
-    (void)argc;
-    (void)argv;
-    (void)error_out;
-    return sql_vtab_new(sql, NULL, SQL_SCHEMA_DECLARATION, vtab_out);
+    return scan->listing->width == MASTER_WIDTH;
 }
 
-static int
-schema_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
+static kiln_status
+row_add(struct sql_scan *scan, const char *type, const char *name, const char *table, int64_t page,
+        const char *text)
 {
-    info->estimatedRows = (int64_t)((struct sql_vtab *)vtab)->sql->table_count + 1;
-    info->estimatedCost = (double)info->estimatedRows;
-    return SQLITE_OK;
+    kiln_datum row[] = {sql_text_datum(type), sql_text_datum(name), sql_text_datum(table),
+                        sql_integer_datum(page), sql_text_datum(text)};
+
+    row[scan->listing->width - 1] = row[MASTER_WIDTH - 1];
+    return sql_rows_add(scan->sql, scan->rows, row, scan->listing->width);
 }
 
-static int
-schema_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **cursor_out)
+/* A table without a declaration is sampled only if its text is wanted. */
+static kiln_status
+table_add(struct sql_scan *scan, struct sql_table *table)
 {
-    struct cursor *cursor = sql_alloc(sizeof(*cursor));
-    int code = cursor != NULL ? sql_cursor_begin(vtab) : SQLITE_NOMEM;
-
-    if (code != SQLITE_OK) {
-        sqlite3_free(cursor);
-        return code;
-    }
-    cursor->sql = ((struct sql_vtab *)vtab)->sql;
-    *cursor_out = &cursor->base;
-    return SQLITE_OK;
-}
-
-static int
-schema_close(sqlite3_vtab_cursor *base)
-{
-    struct cursor *cursor = (struct cursor *)base;
-
-    sql_cursor_end(cursor->sql);
-    sqlite3_free(cursor->indexes);
-    sqlite3_free(cursor);
-    return SQLITE_OK;
-}
-
-static int
-index_list(void *context, const kiln_index_info *info)
-{
-    struct cursor *cursor = context;
-
-    if (sql_grow(cursor->sql, (void *)&cursor->indexes, sizeof(*cursor->indexes),
-                 cursor->index_count, &cursor->index_capacity) != KILN_OK)
-        return 1;
-    cursor->indexes[cursor->index_count++] = info->index;
-    return 0;
-}
-
-static int
-schema_filter(sqlite3_vtab_cursor *base, int unused, const char *code, int argc,
-              sqlite3_value **argv)
-{
-    struct cursor *cursor = (struct cursor *)base;
+    bool wants_text = (scan->used >> (scan->listing->width - 1) & 1) != 0;
+    char name[2 * SQL_NAME_BYTES], *text = NULL;
     kiln_status rc;
 
-    (void)unused;
-    (void)code;
-    (void)argc;
-    (void)argv;
-    cursor->row = cursor->index_count = 0;
-    SQL_TRY(sql_read(cursor->sql));
-    rc = kiln_index_each(cursor->sql->txn, index_list, cursor);
-    rc = rc == KILN_CANCELED ? KILN_NOMEM : sql_kiln(cursor->sql, rc);
-out:
-    return sql_report(base->pVtab, rc);
-}
-
-static int
-schema_next(sqlite3_vtab_cursor *base)
-{
-    ((struct cursor *)base)->row++;
-    return SQLITE_OK;
-}
-
-static int
-schema_eof(sqlite3_vtab_cursor *base)
-{
-    const struct cursor *cursor = (struct cursor *)base;
-
-    return cursor->row >= cursor->sql->table_count + cursor->index_count;
-}
-
-static kiln_status
-table_column(struct sql_table *table, sqlite3_context *context, int column)
-{
-    kiln_status rc = column == TEXT ? sql_table_load(table) : KILN_OK;
-
-    if (column != TEXT)
-        sqlite3_result_text(context, column == TYPE ? "table" : table->name, -1, SQLITE_TRANSIENT);
-    else if (rc == KILN_OK && table->declaration != NULL)
-        sqlite3_result_text(context, table->declaration, -1, SQLITE_TRANSIENT);
-    else if (rc == KILN_OK)
-        sqlite3_result_text(context, sql_table_text(table, SQL_FORM_VISIBLE), -1, sqlite3_free);
-    return rc;
-}
-
-static kiln_status
-index_text(kiln_sql *sql, const kiln_index_info *index, const char *table, sqlite3_str *text)
-{
-    char name[KILN_NAME_MAX + 1];
-    kiln_status rc = KILN_OK;
-
-    sqlite3_str_appendf(text, "CREATE %sINDEX \"%w\" ON \"%w\"(",
-                        (index->flags & KILN_UNIQUE) != 0 ? "UNIQUE " : "", index->name, table);
-    for (uint32_t p = 0; p < index->part_count; p++) {
-        const kiln_index_part *part = &index->parts[p];
-        sqlite3_str_appendall(text, p > 0 ? ", \"" : "\"");
-        for (uint32_t i = 0; i <= part->path_count; i++) {
-            kiln_field field = i < part->path_count ? part->path[i] : part->field;
-            SQL_KILN(sql, kiln_field_name(sql->txn, field, name, sizeof(name)));
-            sqlite3_str_appendf(text, "%s%w", i > 0 ? "." : "", name);
-        }
-        if ((part->flags & KILN_TRANSFORM_MASK) != 0)
-            sqlite3_str_appendf(text, "\" COLLATE \"%w",
-                                kiln_transform_name(part->flags & KILN_TRANSFORM_MASK));
-        sqlite3_str_appendall(text, (part->flags & KILN_DESCENDING) != 0 ? "\" DESC" : "\"");
+    SQL_TRY(sql_declaration_get(table, &text));
+    if (wants_text || (text != NULL && is_master(scan)))
+        SQL_TRY(sql_table_load(table));
+    if (wants_text && table->declaration == NULL && table->refusal == NULL) {
+        sqlite3_free(text);
+        text = sql_table_text(table, SQL_FORM_VISIBLE);
     }
-    sqlite3_str_appendall(text, ")");
+    SQL_TRY(row_add(scan, "table", table->name, table->name, table->container, text));
+    for (int n = 1; n < 64 && is_master(scan); n++) {
+        if ((table->autoindexes >> n & 1) == 0)
+            continue;
+        sqlite3_snprintf(sizeof(name), name, "sqlite_autoindex_%s_%d", table->name, n);
+        SQL_TRY(row_add(scan, "index", name, table->name, table->container, NULL));
+    }
 out:
+    sqlite3_free(text);
     return rc;
 }
 
 /* An index over all containers has no table and no SQL. */
 static kiln_status
-index_column(kiln_sql *sql, kiln_index number, sqlite3_context *context, int column)
+index_add(void *context, const kiln_index_info *index)
 {
-    kiln_index_info index = {.size = sizeof(index)};
-    char table[KILN_NAME_MAX + 1];
+    struct sql_scan *scan = context;
+    const struct sql_table *table = sql_table_of_container(scan->sql, index->container);
+    char *text = NULL;
+    kiln_status rc = KILN_OK;
+
+    if (is_master(scan) && (table == NULL || sql_index_constraint(table, index) != 0))
+        return KILN_OK;
+    if (table != NULL)
+        SQL_TRY(sql_index_text(table, index, &text));
+    rc =
+        row_add(scan, "index", index->name, table != NULL ? table->name : NULL, index->index, text);
+out:
+    sqlite3_free(text);
+    return rc;
+}
+
+static int
+creation_order(const void *left, const void *right)
+{
+    kiln_container a = (*(struct sql_table *const *)left)->container;
+    kiln_container b = (*(struct sql_table *const *)right)->container;
+
+    return (a > b) - (a < b);
+}
+
+static kiln_status
+tables_add(struct sql_scan *scan)
+{
+    kiln_sql *sql = scan->sql;
+    struct sql_table **tables = sql_alloc(sql->table_count * sizeof(void *));
+    bool has_sequence = !is_master(scan);
+    kiln_status rc = KILN_OK;
+
+    if (tables == NULL)
+        return sql_no_memory(sql);
+    for (size_t i = 0; i < sql->table_count; i++)
+        tables[i] = sql->tables[i];
+    if (is_master(scan))
+        qsort((void *)tables, sql->table_count, sizeof(void *), creation_order);
+    for (size_t i = 0; i < sql->table_count; i++) {
+        SQL_TRY(table_add(scan, tables[i]));
+        if (tables[i]->autoincrement && !has_sequence)
+            SQL_TRY(row_add(scan, "table", "sqlite_sequence", "sqlite_sequence",
+                            tables[i]->container, "CREATE TABLE sqlite_sequence(name,seq)"));
+        has_sequence |= tables[i]->autoincrement;
+    }
+out:
+    sqlite3_free((void *)tables);
+    return rc;
+}
+
+static kiln_status
+schema_fill(struct sql_scan *scan)
+{
+    kiln_sql *sql = scan->sql;
     kiln_status rc;
 
-    SQL_KILN(sql, kiln_index_describe(sql->txn, number, &index));
-    if (column == TYPE || column == NAME)
-        sqlite3_result_text(context, column == TYPE ? "index" : index.name, -1, SQLITE_TRANSIENT);
-    if (column == TYPE || column == NAME || index.container == 0)
-        goto out;
-    SQL_KILN(sql, kiln_container_name(sql->txn, index.container, table, sizeof(table)));
-    if (column == TABLE_NAME) {
-        sqlite3_result_text(context, table, -1, SQLITE_TRANSIENT);
-    } else {
-        sqlite3_str *text = sqlite3_str_new(NULL);
-        rc = index_text(sql, &index, table, text);
-        sqlite3_result_text(context, sqlite3_str_finish(text), -1, sqlite3_free);
+    SQL_TRY(tables_add(scan));
+    SQL_TRY(sql_indexes_visit(sql, NULL, index_add, scan));
+    for (uint32_t i = 0; i < sql->object_count; i++) {
+        const struct sql_object *object = sql->objects[i];
+        bool is_view = sql_object_find(sql, SQL_VIEW, object->table) != NULL;
+        if (object->type == SQL_VIEW ? is_view
+                                     : object->type == SQL_TRIGGER &&
+                                           (is_view || sql_table_find(sql, object->table) != NULL))
+            SQL_TRY(row_add(scan, object->type == SQL_VIEW ? "view" : "trigger", object->name,
+                            object->table, 0, object->text));
     }
 out:
     return rc;
 }
 
-static int
-schema_column(sqlite3_vtab_cursor *base, sqlite3_context *context, int column)
+/* A dump of a SQLite database has its statistics, which kiln does not need. */
+static kiln_status
+nothing_fill(struct sql_scan *scan)
 {
-    const struct cursor *cursor = (struct cursor *)base;
-    kiln_sql *sql = cursor->sql;
-    kiln_status rc = sql_read(sql);
-
-    if (rc == KILN_OK && cursor->row < sql->table_count)
-        rc = table_column(sql->tables[cursor->row], context, column);
-    else if (rc == KILN_OK && !schema_eof(base))
-        rc = index_column(sql, cursor->indexes[cursor->row - sql->table_count], context, column);
-    return sql_report(base->pVtab, rc);
+    (void)scan;
+    return KILN_OK;
 }
 
-static int
-schema_rowid(sqlite3_vtab_cursor *base, sqlite3_int64 *rowid_out)
+static kiln_status
+nothing_change(kiln_sql *sql, const kiln_datum *old, sqlite3_value **values)
 {
-    *rowid_out = (int64_t)((struct cursor *)base)->row + 1;
-    return SQLITE_OK;
+    (void)sql;
+    (void)old;
+    (void)values;
+    return KILN_OK;
 }
 
-static int
-schema_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int64 *rowid_out)
-{
-    (void)argc;
-    (void)argv;
-    *rowid_out = 0;
-    return sql_report(vtab, sql_fail(((struct sql_vtab *)vtab)->sql, KILN_INVALID,
-                                     "table kiln_schema may not be modified"));
-}
+#define MASTER_COLUMNS "type TEXT, name TEXT, tbl_name TEXT, rootpage INT, sql TEXT"
+#define SCHEMA_COLUMNS "type TEXT, name TEXT, tbl_name TEXT, sql TEXT"
 
-const sqlite3_module sql_schema_module = {
-    SQL_TRANSACTION_METHODS,      .xConnect = schema_connect, .xBestIndex = schema_best_index,
-    .xDisconnect = sql_vtab_free, .xOpen = schema_open,       .xClose = schema_close,
-    .xFilter = schema_filter,     .xNext = schema_next,       .xEof = schema_eof,
-    .xColumn = schema_column,     .xRowid = schema_rowid,     .xUpdate = schema_update,
+const struct sql_listing sql_schema_listings[] = {
+    {"kiln_schema", SCHEMA_COLUMNS, 4, false, schema_fill, NULL},
+    {"kiln$anchor", SCHEMA_COLUMNS, 4, false, schema_fill, NULL},
+    {"sqlite$master", MASTER_COLUMNS, MASTER_WIDTH, false, schema_fill, NULL},
+    {"sqlite$schema", MASTER_COLUMNS, MASTER_WIDTH, false, schema_fill, NULL},
+    {"sqlite_stat1", "tbl, idx, stat", 3, false, nothing_fill, nothing_change},
+    {"sqlite_stat4", "tbl, idx, neq, nlt, ndlt, sample", 6, false, nothing_fill, nothing_change},
+    {0},
 };
+
+void
+sql_master_redirect(char *text)
+{
+    struct sql_token at = sql_token_at(text), previous = at, qualifier = at;
+
+    if (sql_token_is(at, "ANALYZE"))
+        return;
+    for (; at.kind != SQL_END; qualifier = previous, previous = at, at = sql_token_after(at)) {
+        size_t quotes = at.kind == SQL_QUOTED;
+        if (at.size != strlen("sqlite_master") + 2 * quotes ||
+            (at.text[0] == '\'' && !sql_token_is(previous, "FROM")) ||
+            (previous.text[0] == '.' && !sql_token_names(qualifier, "main")))
+            continue;
+        if (sql_token_names(at, "sqlite_master") || sql_token_names(at, "sqlite_schema"))
+            text[(size_t)(at.text - text) + quotes + strlen("sqlite")] = '$';
+    }
+}

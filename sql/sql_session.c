@@ -68,9 +68,12 @@ kiln_sql_use(kiln_sql *sql, kiln_txn *txn)
     sql->status = KILN_OK;
     if (sql->external) {
         if (!sqlite3_get_autocommit(sql->sqlite))
-            SQL_TRY(sql_run(sql, sql->sqlite, "COMMIT"));
+            rc = sql_run(sql, sql->sqlite, "COMMIT");
+        if (!sqlite3_get_autocommit(sql->sqlite))
+            return rc;
         sql->external = sql->no_base = false;
         sql->txn = NULL;
+        SQL_TRY(rc); /* a deferred foreign key has failed, and the statements are undone */
     } else if (txn != NULL && (sql->joined || !sqlite3_get_autocommit(sql->sqlite))) {
         SQL_TRY(sql_fail(sql, KILN_STATE, "the session has a transaction of its own"));
     }
@@ -80,8 +83,8 @@ kiln_sql_use(kiln_sql *sql, kiln_txn *txn)
     kiln_txn_abort(sql->txn); /* the reader of an open statement */
     sql->txn = txn;
     sql->external = true;
-    SQL_TRY(sql_external_begin(sql));
-    rc = sql_refresh(sql);
+    SQL_TRY(sql_refresh(sql));
+    rc = sql_external_begin(sql);
 out:
     return rc;
 }
@@ -90,6 +93,28 @@ const char *
 kiln_sql_error(const kiln_sql *sql)
 {
     return sql != NULL ? sql->message : sql_open_message();
+}
+
+int
+kiln_sql_error_code(const kiln_sql *sql)
+{
+    if (sql->code != 0)
+        return sql->code;
+    switch (sql->status) {
+    case KILN_NOMEM: return SQLITE_NOMEM;
+    case KILN_NOSPACE: return SQLITE_FULL;
+    case KILN_IO: return SQLITE_IOERR;
+    case KILN_CORRUPT: return SQLITE_CORRUPT;
+    case KILN_CANCELED: return SQLITE_INTERRUPT;
+    case KILN_TIMEOUT: return SQLITE_BUSY;
+    default: return sql_code(sql->status);
+    }
+}
+
+struct sqlite3 *
+kiln_sql_sqlite(kiln_sql *sql)
+{
+    return sql->sqlite;
 }
 
 bool

@@ -2,8 +2,8 @@
 /*
  * sql/sql_shadow.c -- private SQLite databases that interpret definitions.
  *
- * A *shadow* is an in-memory database with one empty native table.  DDL runs there first, and
- * pragmas then reveal what it meant.  A shadow also evaluates DEFAULT and CHECK, which SQLite
+ * A *shadow* is an in-memory database with empty native copies of some tables.  DDL runs there
+ * first, and pragmas then reveal what it meant.  A shadow also evaluates DEFAULT, which SQLite
  * ignores for virtual tables.
  */
 #include "sql/sql_internal.h"
@@ -36,7 +36,8 @@ sql_shadow_open(kiln_sql *sql, sqlite3 **shadow_out)
     sqlite3_db_config(*shadow_out, SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 0, NULL);
     sqlite3_db_config(*shadow_out, SQLITE_DBCONFIG_ENABLE_FTS3_TOKENIZER, 0, NULL);
     sql_collations_offer(*shadow_out, SQL_COLLATIONS_SHADOW);
-    sqlite3_progress_handler(*shadow_out, PROGRESS_STEPS, shadow_progress, sql);
+    if (sql->owns_sqlite) /* a program's own SQLite may be built without this call */
+        sqlite3_progress_handler(*shadow_out, PROGRESS_STEPS, shadow_progress, sql);
     return KILN_OK;
 }
 
@@ -46,7 +47,9 @@ is_definition(const char *text)
 {
     struct sql_token first = sql_token_at(text), second = sql_token_after(first);
 
-    if (sql_token_is(first, "ALTER"))
+    if (sql_token_is(first, "ALTER") ||
+        (sql_token_is(first, "CREATE") &&
+         (sql_token_is(second, "VIEW") || sql_token_is(second, "TRIGGER"))))
         return true;
     return sql_token_is(first, "CREATE") && !sql_has_keyword(text, "SELECT") &&
            !sql_has_keyword(text, "VALUES") &&
@@ -54,13 +57,49 @@ is_definition(const char *text)
             sql_token_is(second, "UNIQUE"));
 }
 
+static void
+stub_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    (void)argc;
+    (void)argv;
+    sqlite3_result_error(context, "a DEFAULT cannot call a function of the program", -1);
+}
+
+/* Declares the program's functions that a text names.  They run on the session's connection. */
+static void
+stubs_add(kiln_sql *sql, sqlite3 *shadow, const char *text)
+{
+    sqlite3_stmt *rows = NULL;
+
+    if ((sql->options.flags & KILN_SQL_UNTRUSTED) == 0)
+        (void)sqlite3_prepare_v2(sql->sqlite,
+                                 "SELECT name, narg, flags FROM pragma_function_list "
+                                 "WHERE NOT builtin AND type = 's'",
+                                 -1, &rows, NULL);
+    while (rows != NULL && sqlite3_step(rows) == SQLITE_ROW) {
+        const char *name = (const char *)sqlite3_column_text(rows, 0);
+        int flags = sqlite3_column_int(rows, 2);
+        if (name != NULL && (flags & SQLITE_DIRECTONLY) == 0 && sql_mentions(text, name))
+            sqlite3_create_function(shadow, name, sqlite3_column_int(rows, 1),
+                                    SQLITE_UTF8 | (flags & SQLITE_DETERMINISTIC), NULL,
+                                    stub_function, NULL, NULL);
+    }
+    sqlite3_finalize(rows);
+}
+
 kiln_status
 sql_shadow_run(kiln_sql *sql, sqlite3 *shadow, const char *text)
 {
     sqlite3_stmt *statement = NULL;
+    int code = sqlite3_prepare_v2(shadow, text, -1, &statement, NULL);
     kiln_status rc;
 
-    SQL_TRY(sql_sqlite(sql, shadow, sqlite3_prepare_v2(shadow, text, -1, &statement, NULL)));
+    if (code == SQLITE_ERROR || (code == SQLITE_OK && sql_token_is(sql_token_at(text), "ALTER"))) {
+        sqlite3_finalize(statement);
+        stubs_add(sql, shadow, text);
+        code = sqlite3_prepare_v2(shadow, text, -1, &statement, NULL);
+    }
+    SQL_TRY(sql_sqlite(sql, shadow, code));
     if (!is_definition(text))
         SQL_TRY(sql_fail(sql, KILN_INVALID, "a definition cannot contain a query"));
     rc = sql_sqlite(sql, shadow, sqlite3_step(statement));
@@ -80,9 +119,98 @@ sql_shadow_ask(kiln_sql *sql, sqlite3 *shadow, const char *query, const char *na
     return sql_sqlite(sql, shadow, code);
 }
 
+/* ---- copying a part of the schema ------------------------------------------------------------ */
+
+struct copy {
+    const struct sql_table *table;
+    sqlite3 *shadow;
+};
+
+/* SQLite cannot express an index on a nested field or on words, so those are left out. */
+static kiln_status
+index_copy(void *context, const kiln_index_info *index)
+{
+    const struct copy *copy = context;
+    char *text = NULL;
+    kiln_status rc = KILN_OK;
+
+    if (sql_index_constraint(copy->table, index) != 0)
+        return KILN_OK;
+    SQL_TRY(sql_index_text(copy->table, index, &text));
+    sqlite3_db_config(copy->shadow, SQLITE_DBCONFIG_DQS_DDL, 0, NULL);
+    rc = sql_shadow_run(copy->table->sql, copy->shadow, text);
+    sqlite3_db_config(copy->shadow, SQLITE_DBCONFIG_DQS_DDL, 1, NULL);
+    if (rc == KILN_INVALID && sql_index_stored(copy->table, index->name) == NULL)
+        rc = KILN_OK;
+out:
+    sqlite3_free(text);
+    return rc;
+}
+
+kiln_status
+sql_shadow_add_indexes(const struct sql_table *table, sqlite3 *shadow)
+{
+    return sql_indexes_visit(table->sql, table, index_copy, &(struct copy){table, shadow});
+}
+
+/* NOLINTBEGIN(misc-no-recursion): each level adds another view */
+kiln_status
+sql_shadow_add(kiln_sql *sql, sqlite3 *shadow, const char *name)
+{
+    struct sql_table *table = sql_table_find(sql, name);
+    const struct sql_object *view = sql_object_find(sql, SQL_VIEW, name);
+    sqlite3_stmt *rows = NULL;
+    kiln_status rc;
+
+    if (table == NULL && view == NULL)
+        return KILN_OK;
+    SQL_TRY(sql_shadow_ask(sql, shadow,
+                           "SELECT 1 FROM sqlite_master WHERE type <> 'trigger' AND "
+                           "name = ?1 COLLATE NOCASE",
+                           name, &rows));
+    bool present = sqlite3_step(rows) == SQLITE_ROW;
+    sqlite3_finalize(rows);
+    if (present)
+        return KILN_OK;
+    if (table == NULL) {
+        SQL_TRY(sql_shadow_run(sql, shadow, view->text));
+        return sql_shadow_add_named(sql, shadow, view->text);
+    }
+    SQL_TRY(sql_table_load(table));
+    if (table->declaration != NULL)
+        SQL_TRY(sql_shadow_run(sql, shadow, table->declaration));
+    else
+        SQL_TRY(sql_run_owned(sql, shadow, sql_table_text(table, SQL_FORM_VISIBLE)));
+    rc = sql_shadow_add_indexes(table, shadow);
+out:
+    return rc;
+}
+
+kiln_status
+sql_shadow_add_named(kiln_sql *sql, sqlite3 *shadow, const char *text)
+{
+    char name[SQL_NAME_BYTES];
+    kiln_status rc = KILN_OK;
+
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END && rc == KILN_OK;
+         at = sql_token_after(at))
+        if (sql_token_name(at, name))
+            rc = sql_shadow_add(sql, shadow, name);
+    return rc;
+}
+/* NOLINTEND(misc-no-recursion) */
+
 /* ---- describing a table ---------------------------------------------------------------------- */
 
-enum { INFO_NAME, INFO_TYPE, INFO_NOT_NULL, INFO_DEFAULT, INFO_IS_KEY, INFO_GENERATED };
+enum {
+    INFO_NAME,
+    INFO_TYPE,
+    INFO_NOT_NULL,
+    INFO_DEFAULT,
+    INFO_IS_KEY,
+    INFO_GENERATED,
+    INFO_PRIMARY
+};
 
 static const char *
 text_at(sqlite3_stmt *row, int column)
@@ -91,26 +219,29 @@ text_at(sqlite3_stmt *row, int column)
 }
 
 static kiln_status
-column_describe(sqlite3 *shadow, const char *name, sqlite3_stmt *row, struct sql_table *table)
+column_describe(sqlite3 *shadow, bool strict, sqlite3_stmt *row, struct sql_table *table)
 {
     kiln_sql *sql = table->sql;
-    const char *type = text_at(row, INFO_TYPE), *collation = NULL;
+    const char *name = table->name, *collation = NULL;
+    struct sql_span expression;
     struct sql_column *column;
     int autoincrement = 0;
     kiln_status rc;
 
     SQL_TRY(sql_column_add(table, &column));
     SQL_TRY(sql_copy(sql, text_at(row, INFO_NAME), &column->name));
-    if (type == NULL)
-        SQL_TRY(sql_no_memory(sql));
-    if (!sql_type_parse(type, &column->type, &column->repeated))
-        SQL_TRY(sql_fail(sql, KILN_INVALID,
-                         "column %s.%s needs one of the types INTEGER, REAL, TEXT, BLOB, BOOLEAN, "
-                         "DATETIME or JSON%s%s",
-                         name, column->name, type[0] != '\0' ? ", not " : "", type));
-    if (sqlite3_column_int(row, INFO_GENERATED) != 0)
-        SQL_TRY(sql_fail(sql, KILN_INVALID, "column %s.%s: generated columns are not supported",
-                         name, column->name));
+    SQL_TRY(sql_copy(sql, text_at(row, INFO_TYPE), &column->declared));
+    sql_type_choose(column, strict);
+    if (sqlite3_column_int(row, INFO_GENERATED) != 0) {
+        if (!sql_generated_find(table->declaration, table->column_count - 1, &expression) ||
+            sql_column_is_json(column))
+            SQL_TRY(sql_fail(sql, KILN_INVALID, "column %s.%s cannot be generated", name,
+                             column->name));
+        column->expression = sqlite3_mprintf("%.*s", SQL_SPAN(expression));
+        if (column->expression == NULL)
+            SQL_TRY(sql_no_memory(sql));
+    }
+    column->primary = (uint32_t)sqlite3_column_int(row, INFO_PRIMARY);
     column->not_null = sqlite3_column_int(row, INFO_NOT_NULL) != 0;
     if (sqlite3_column_type(row, INFO_DEFAULT) != SQLITE_NULL)
         SQL_TRY(sql_copy(sql, text_at(row, INFO_DEFAULT), &column->default_text));
@@ -120,11 +251,27 @@ column_describe(sqlite3 *shadow, const char *name, sqlite3_stmt *row, struct sql
                        sqlite3_table_column_metadata(shadow, NULL, name, column->name, NULL,
                                                      &collation, NULL, NULL, &autoincrement)));
     table->autoincrement |= autoincrement != 0;
-    if (column->type == KILN_TEXT && sqlite3_stricmp(collation, "BINARY") != 0) {
+    if ((column->type == KILN_TEXT || column->type == KILN_ANY) &&
+        sqlite3_stricmp(collation, "BINARY") != 0) {
         SQL_TRY(sql_transform_find(sql, collation, &column->transform));
         rc = sql_copy(sql, collation, &column->collation);
     }
 out:
+    return rc;
+}
+
+static kiln_status
+autoindexes_describe(sqlite3 *shadow, struct sql_table *table)
+{
+    sqlite3_stmt *rows = NULL;
+    kiln_status rc = sql_shadow_ask(table->sql, shadow,
+                                    "SELECT substr(name, length(?1) + 19) FROM sqlite_master "
+                                    "WHERE sql IS NULL AND tbl_name = ?1",
+                                    table->name, &rows);
+
+    while (rc == KILN_OK && sqlite3_step(rows) == SQLITE_ROW)
+        table->autoindexes |= UINT64_C(1) << (sqlite3_column_int(rows, 0) & 63);
+    sqlite3_finalize(rows);
     return rc;
 }
 
@@ -134,56 +281,52 @@ sql_shadow_describe(sqlite3 *shadow, struct sql_table *table)
     /* An INTEGER PRIMARY KEY is the primary key without an index. */
     static const char columns_query[] =
         "SELECT name, type, \"notnull\", dflt_value, pk AND NOT EXISTS (SELECT 1 FROM "
-        "pragma_index_list(?1) WHERE origin = 'pk'), hidden FROM pragma_table_xinfo(?1)";
+        "pragma_index_list(?1) WHERE origin = 'pk'), hidden, pk FROM pragma_table_xinfo(?1)";
     kiln_sql *sql = table->sql;
     sqlite3_stmt *tables = NULL, *columns = NULL;
     kiln_status rc;
     int code;
 
     table->key_column = -1;
-    SQL_TRY(sql_shadow_ask(sql, shadow,
-                           "SELECT name, sql FROM sqlite_master "
-                           "WHERE type = 'table' AND name <> 'sqlite_sequence'",
-                           NULL, &tables));
+    SQL_TRY(
+        sql_shadow_ask(sql, shadow,
+                       "SELECT name, sql, (SELECT strict + 2 * wr FROM pragma_table_list(m.name)"
+                       ") FROM sqlite_master m WHERE type = 'table' ORDER BY rowid",
+                       NULL, &tables));
     SQL_TRY(sql_sqlite(sql, shadow, code = sqlite3_step(tables)));
     if (code != SQLITE_ROW)
         SQL_TRY(sql_fail(sql, KILN_INVALID, "the statement creates no table"));
     if (table->name == NULL)
         SQL_TRY(sql_copy(sql, text_at(tables, 0), &table->name));
     SQL_TRY(sql_copy(sql, text_at(tables, 1), &table->declaration));
-    table->has_check = sql_has_keyword(table->declaration, "CHECK");
+    bool strict = (sqlite3_column_int(tables, 2) & 1) != 0;
+    table->without_rowid = (sqlite3_column_int(tables, 2) & 2) != 0;
     SQL_TRY(sql_shadow_ask(sql, shadow, columns_query, table->name, &columns));
     while ((code = sqlite3_step(columns)) == SQLITE_ROW)
-        SQL_TRY(column_describe(shadow, table->name, columns, table));
+        SQL_TRY(column_describe(shadow, strict, columns, table));
     SQL_TRY(sql_sqlite(sql, shadow, code));
     if (table->column_count == 0)
-        rc = sql_fail(sql, KILN_INVALID, "the statement creates another table");
+        SQL_TRY(sql_fail(sql, KILN_INVALID, "the statement creates another table"));
+    rc = autoindexes_describe(shadow, table);
 out:
     sqlite3_finalize(columns);
     sqlite3_finalize(tables);
     return rc;
 }
 
-/* ---- DEFAULT and CHECK ----------------------------------------------------------------------- */
+/* ---- DEFAULT --------------------------------------------------------------------------------- */
 
 /* Takes over `text`, which is from sqlite3_mprintf. */
 static kiln_status
 rule_prepare(struct sql_table *table, char *text, sqlite3_stmt **statement_out)
 {
     kiln_sql *sql = table->sql;
-    sqlite3 *shadow = NULL;
     kiln_status rc = text != NULL ? KILN_OK : sql_no_memory(sql);
 
-    if (rc == KILN_OK && table->shadow == NULL) {
-        SQL_TRY(sql_shadow_open(sql, &shadow));
-        SQL_TRY(sql_shadow_run(sql, shadow, table->declaration));
-        table->shadow = shadow;
-        shadow = NULL;
-    }
+    if (rc == KILN_OK && table->shadow == NULL)
+        rc = sql_shadow_open(sql, &table->shadow);
     if (rc == KILN_OK)
         rc = sql_shadow_ask(sql, table->shadow, text, NULL, statement_out);
-out:
-    sqlite3_close(shadow);
     sqlite3_free(text);
     return rc;
 }
@@ -204,56 +347,5 @@ sql_default_value(struct sql_table *table, struct sql_column *column, sqlite3_va
     sqlite3_reset(column->default_value);
     rc = sql_sqlite(table->sql, table->shadow, sqlite3_step(column->default_value));
     *value_out = sqlite3_column_value(column->default_value, 0);
-    return rc;
-}
-
-static kiln_status
-check_bind(struct sql_table *table, uint32_t number, const kiln_record *record)
-{
-    const struct sql_column *column = &table->columns[number];
-    kiln_datum datum = {0};
-    char *json = NULL;
-    kiln_item item;
-    kiln_status rc = KILN_OK;
-
-    if (sql_column_is_json(column))
-        SQL_TRY(sql_json_of_column(table->sql, column, record, &json));
-    else if (kiln_record_find(record, column->path[0], 0, &item) == KILN_OK)
-        datum = sql_datum_of_item(&item);
-    if (json != NULL)
-        datum = (kiln_datum){.type = KILN_TEXT, .size = (uint32_t)strlen(json), .data = json};
-    rc = sql_sqlite(table->sql, table->shadow,
-                    sql_bind(table->check_insert, (int)number + 1, &datum, SQLITE_TRANSIENT));
-out:
-    sqlite3_free(json);
-    return rc;
-}
-
-/* The row is inserted into the shadow table, and the insert is rolled back. */
-kiln_status
-sql_check(struct sql_table *table, const kiln_record *record)
-{
-    uint32_t count = 0;
-    kiln_status rc = KILN_OK;
-
-    while (count < table->column_count && !table->columns[count].hidden)
-        count++;
-    if (table->check_insert == NULL) {
-        sqlite3_str *text = sqlite3_str_new(NULL);
-        sqlite3_str_appendf(text, "INSERT INTO \"%w\" VALUES(?", table->name);
-        for (uint32_t i = 1; i < count; i++)
-            sqlite3_str_appendall(text, ",?");
-        sqlite3_str_appendall(text, ")");
-        SQL_TRY(rule_prepare(table, sqlite3_str_finish(text), &table->check_insert));
-    }
-    for (uint32_t i = 0; i < count; i++)
-        SQL_TRY(check_bind(table, i, record));
-    if (!sqlite3_get_autocommit(table->shadow)) /* the last rollback has failed */
-        SQL_TRY(sql_run(table->sql, table->shadow, "ROLLBACK"));
-    SQL_TRY(sql_run(table->sql, table->shadow, "BEGIN"));
-    rc = sql_sqlite(table->sql, table->shadow, sqlite3_step(table->check_insert));
-    sqlite3_reset(table->check_insert);
-    (void)sqlite3_exec(table->shadow, "ROLLBACK", NULL, NULL, NULL);
-out:
     return rc;
 }

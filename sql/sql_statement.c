@@ -1,21 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/sql_statement.c -- the public calls on a statement. */
-#include "sql/sql_read_internal.h"
+#include "sql/sql_write_internal.h"
 
 enum kind {
     PLAIN,
-    DDL, /* sql_ddl runs it; SQLite has not compiled it */
+    DDL,     /* sql_ddl runs it; SQLite has not compiled it */
+    SETTING, /* likewise, sql_pragma_set */
     BEGIN,
     BEGIN_IMMEDIATE, /* or EXCLUSIVE */
     END              /* COMMIT, or ROLLBACK without TO */
 };
-enum state { READY, RUNNING, RUNNING_DIRECT, FINISHED };
-enum { BATCH_ROWS_DEFAULT = 1024, BATCH_BYTES_MAX = 1 << 20, WINDOW_BYTES_MIN = 4096 };
+enum state { READY, RUNNING, RUNNING_DIRECT, RETURNING, FINISHED };
+enum {
+    BATCH_ROWS_DEFAULT = 1024,
+    BATCH_BYTES_MAX = 1 << 20,
+    WINDOW_BYTES_MIN = 4096,
+    COMPILES_MAX = 50
+};
 
 struct kiln_sql_statement {
     kiln_sql *sql;
     kiln_sql_statement *next, **link;
     sqlite3_stmt *compiled;
+    struct sql_write *write;   /* of an INSERT, UPDATE or DELETE; it owns `compiled` */
+    uint32_t returned;         /* the values of write->rows up to the end of the current row */
+    char **names;              /* of the parameters, if `write` has several parts */
     struct sql_direct *direct; /* NULL: SQLite does every run */
     char *text;
     enum kind kind;
@@ -24,7 +33,7 @@ struct kiln_sql_statement {
     uint32_t parameter_count;
     uint64_t deadline_ns, result_bytes, changes;
     struct sql_arena parameters, batch;
-    kiln_datum *arguments; /* for `direct`; in `parameters` */
+    kiln_datum *arguments; /* for `direct` and `write`; in `parameters` */
     kiln_datum *values;    /* the current row or batch */
     uint32_t value_capacity;
 };
@@ -95,24 +104,57 @@ kind_of(const char *text)
     return PLAIN;
 }
 
-/* SQLite would answer these about its own empty database, which would pass for kiln's answer. */
-kiln_status
-sql_pragma_check(kiln_sql *sql, const char *text)
+static kiln_status
+text_compile(kiln_sql_statement *statement)
 {
-    struct sql_token first = sql_token_at(text);
+    kiln_sql *sql = statement->sql;
+    struct sql_write *write = NULL;
+    struct sql_head head;
+    char *text = NULL;
+    kiln_status rc;
 
-    if (!sql_token_is(first, "PRAGMA"))
-        return KILN_OK;
-    struct sql_token name = sql_token_after(first);
-    if (sql_token_is(name, "main") && sql_token_is(sql_token_after(name), "."))
-        name = sql_token_after(sql_token_after(name));
-    if (sql_token_is(name, "integrity_check") || sql_token_is(name, "quick_check"))
-        return sql_fail(sql, KILN_INVALID,
-                        "this PRAGMA does not see kiln's tables; use kiln check or kiln_check()");
-    if (sql_token_is(name, "index_list") || sql_token_is(name, "table_list"))
-        return sql_fail(sql, KILN_INVALID,
-                        "this PRAGMA does not see kiln's tables; query the table kiln_schema");
-    return KILN_OK;
+    SQL_TRY(sql_index_keys_substitute(sql, statement->text, &text));
+    if (!sql_head_read(statement->text, &head)) {
+        SQL_TRY(sql_prepare(sql, text != NULL ? text : statement->text, &statement->compiled));
+        statement->parameter_count = (uint32_t)sqlite3_bind_parameter_count(statement->compiled);
+        goto out;
+    }
+    SQL_TRY(sql_write_compile(sql, text != NULL ? text : statement->text, &write));
+    sql_write_free(statement->write);
+    statement->write = write;
+    statement->compiled = write->main;
+    statement->parameter_count = write->parameter_count;
+out:
+    sqlite3_free(text);
+    return rc;
+}
+
+/* No single part of the statement has all the names. */
+static kiln_status
+names_keep(kiln_sql_statement *statement)
+{
+    struct sql_token *names = NULL;
+    size_t count = 0;
+    kiln_status rc = sql_parameters_find(statement->text, &names, &count);
+
+    statement->names = sql_alloc(count * (sizeof(char *) + 1) + strlen(statement->text));
+    if (rc != KILN_OK || statement->names == NULL)
+        SQL_TRY(sql_no_memory(statement->sql));
+    char *at = (char *)(statement->names + count);
+    for (size_t i = 0; i < count; at += names[i++].size + 1)
+        statement->names[i] = names[i].size > 0 ? memcpy(at, names[i].text, names[i].size) : NULL;
+out:
+    sqlite3_free(names);
+    return rc;
+}
+
+/* The offset of the unknown name in an error; -1 if it is not known. */
+static int
+blamed(const kiln_sql_statement *statement)
+{
+    int offset = sqlite3_error_offset(statement->sql->sqlite);
+
+    return offset < (int)strlen(statement->text) ? offset : -1;
 }
 
 /* The reader is held like a cursor's, so that the whole statement is planned on one snapshot. */
@@ -126,20 +168,20 @@ statement_compile(kiln_sql_statement *statement)
     for (bool again = true, first = true; again; first = false) {
         if (statement->kind == PLAIN)
             SQL_TRY(sql_refresh(sql));
-        rc = sql_sqlite(
-            sql, sql->sqlite,
-            sqlite3_prepare_v2(sql->sqlite, statement->text, -1, &statement->compiled, NULL));
-        again = first && rc == KILN_INVALID &&
-                sql_look_harder(sql, statement->text, sqlite3_error_offset(sql->sqlite));
+        rc = text_compile(statement);
+        again =
+            first && rc == KILN_INVALID && sql_look_harder(sql, statement->text, blamed(statement));
     }
     if (rc == KILN_INVALID)
         sql_suggest(sql, statement->text);
     SQL_TRY(rc);
-    statement->parameter_count = (uint32_t)sqlite3_bind_parameter_count(statement->compiled);
+    if (statement->write != NULL && statement->write->is_split && statement->names == NULL)
+        SQL_TRY(names_keep(statement));
     statement->changes_rows = statement->kind == PLAIN &&
                               !sqlite3_stmt_readonly(statement->compiled) &&
                               !sqlite3_stmt_isexplain(statement->compiled);
     sql->has_native_names |= sql_token_is(sql_token_at(statement->text), "ATTACH");
+    sql->has_native_names |= sql_token_is(sql_token_at(statement->text), "ANALYZE");
     statement->direct = sql_direct_new(sql, statement->text, kiln_sql_column_count(statement));
 out:
     sql_cursor_end(sql);
@@ -182,10 +224,13 @@ kiln_sql_prepare(kiln_sql *sql, const char *text, size_t text_size, size_t *used
         SQL_TRY(only_statement_check(sql, text + used, text_size - used));
     if (sql_token_at(statement->text).kind == SQL_END)
         goto out;
-    SQL_TRY(sql_pragma_check(sql, statement->text));
-    statement->kind = kind_of(statement->text);
-    if (statement->kind != DDL)
+    bool sets;
+    SQL_TRY(sql_pragma_route(sql, &statement->text, &sets));
+    statement->kind = sets ? SETTING : kind_of(statement->text);
+    if (statement->kind != DDL && !sets) {
+        sql_master_redirect(statement->text);
         SQL_TRY(statement_compile(statement));
+    }
     statement->bound = statement->parameter_count == 0;
     *statement_out = statement;
     statement = NULL;
@@ -207,7 +252,10 @@ kiln_sql_finalize(kiln_sql_statement *statement)
     if (statement->state == RUNNING_DIRECT)
         sql_direct_end(statement->direct);
     sql_direct_free(statement->direct);
-    sqlite3_finalize(statement->compiled);
+    if (statement->write == NULL)
+        sqlite3_finalize(statement->compiled);
+    sql_write_free(statement->write);
+    sqlite3_free((void *)statement->names);
     sql_arena_free(&statement->parameters);
     sql_arena_free(&statement->batch);
     sqlite3_free(statement->values);
@@ -218,7 +266,9 @@ kiln_sql_finalize(kiln_sql_statement *statement)
 bool
 kiln_sql_writes(const kiln_sql_statement *statement)
 {
-    return statement->changes_rows || statement->kind == DDL || statement->kind == BEGIN_IMMEDIATE;
+    return statement->changes_rows || statement->kind == DDL ||
+           statement->kind == BEGIN_IMMEDIATE ||
+           (statement->kind == SETTING && sql_pragma_writes(statement->text));
 }
 
 uint32_t
@@ -232,13 +282,23 @@ kiln_sql_parameter_name(const kiln_sql_statement *statement, uint32_t index)
 {
     if (index >= statement->parameter_count)
         return NULL;
+    if (statement->names != NULL)
+        return statement->names[index];
     return sqlite3_bind_parameter_name(statement->compiled, (int)index + 1);
+}
+
+static sqlite3_stmt *
+result_of(const kiln_sql_statement *statement)
+{
+    const struct sql_write *write = statement->write;
+
+    return write != NULL && write->returning != NULL ? write->returning : statement->compiled;
 }
 
 uint32_t
 kiln_sql_column_count(const kiln_sql_statement *statement)
 {
-    return (uint32_t)sqlite3_column_count(statement->compiled);
+    return (uint32_t)sqlite3_column_count(result_of(statement));
 }
 
 const char *
@@ -246,7 +306,7 @@ kiln_sql_column_name(const kiln_sql_statement *statement, uint32_t index)
 {
     if (index >= kiln_sql_column_count(statement))
         return NULL;
-    return sqlite3_column_name(statement->compiled, (int)index);
+    return sqlite3_column_name(result_of(statement), (int)index);
 }
 
 const char *
@@ -254,7 +314,7 @@ kiln_sql_column_type(const kiln_sql_statement *statement, uint32_t index)
 {
     if (index >= kiln_sql_column_count(statement))
         return NULL;
-    return sqlite3_column_decltype(statement->compiled, (int)index);
+    return sqlite3_column_decltype(result_of(statement), (int)index);
 }
 
 uint64_t
@@ -291,7 +351,8 @@ kiln_sql_start(kiln_sql_statement *statement, const kiln_datum *values, uint32_t
     SQL_TRY(kiln_sql_reset(statement));
     statement->bound = false;
     sql_arena_reset(arena);
-    if (statement->direct != NULL) {
+    bool keeps = statement->direct != NULL || statement->write != NULL;
+    if (keeps) {
         statement->arguments = sql_arena_take(arena, value_count * sizeof(*values));
         if (statement->arguments == NULL)
             SQL_TRY(sql_no_memory(sql));
@@ -303,8 +364,10 @@ kiln_sql_start(kiln_sql_statement *statement, const kiln_datum *values, uint32_t
                              value.type));
         if (!sql_arena_keep(arena, &value))
             SQL_TRY(sql_no_memory(sql));
-        if (statement->direct != NULL)
+        if (keeps)
             statement->arguments[i] = value;
+        if (statement->write != NULL)
+            continue;
         int code = sql_bind(statement->compiled, (int)i + 1, &value, SQLITE_STATIC);
         if (code != SQLITE_OK)
             SQL_TRY(sql_sqlite(sql, sql->sqlite, code));
@@ -324,7 +387,7 @@ run_begin(kiln_sql_statement *statement)
     if (!statement->bound)
         return sql_fail(sql, KILN_INVALID, "the statement has %u parameters, but none were given",
                         statement->parameter_count);
-    if (sql->external && statement->kind != PLAIN && statement->kind != DDL)
+    if (sql->external && statement->kind > SETTING)
         return sql_fail(sql, KILN_STATE,
                         "the program's own transaction is in use; BEGIN, COMMIT "
                         "and ROLLBACK are not available, but SAVEPOINT is");
@@ -339,8 +402,15 @@ run_begin(kiln_sql_statement *statement)
     if (sql->external) { /* the program may have changed anything */
         sql->epoch++;
         SQL_TRY(sql_external_begin(sql));
-        rc = sql_sync(sql, NULL);
     }
+    /* No method of a table may be called before a rolled back definition or a view is used. */
+    if (statement->kind == PLAIN && (sql->external || sql->defined || sql->has_views)) {
+        SQL_TRY(sql_read(sql));
+        SQL_TRY(sql_sync(sql, NULL));
+        SQL_TRY(sql_views_install(sql));
+    }
+    if (statement->kind == END && !sql_token_is(sql_token_at(statement->text), "ROLLBACK"))
+        rc = sql_doubts_settle(sql, true); /* as in SQLite, a failure leaves the transaction open */
 out:
     return rc;
 }
@@ -394,13 +464,59 @@ run_end(kiln_sql_statement *statement, int code)
     kiln_status rc = code == SQLITE_DONE ? KILN_OK : sql_sqlite(sql, sql->sqlite, code);
 
     sqlite3_reset(statement->compiled);
-    if (rc == KILN_OK && statement->changes_rows)
-        statement->changes = (uint64_t)sqlite3_changes64(sql->sqlite);
     if (rc == KILN_OK && (statement->kind == BEGIN || statement->kind == BEGIN_IMMEDIATE))
         rc = begin_finish(statement);
     if (rc == KILN_INVALID) /* it may have been compiled again */
         sql_suggest(sql, statement->text);
     return rc;
+}
+
+static kiln_status
+write_run(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+    kiln_status rc = KILN_OK;
+
+    sql->recompiles = true;
+    for (int i = 0; i < COMPILES_MAX && sql->recompiles; i++) {
+        sql->recompiles = false;
+        if (statement->write->generation != sql->generation) {
+            sql->stepped = NULL;
+            SQL_TRY(statement_compile(statement));
+        }
+        statement->write->arguments = statement->arguments;
+        rc = sql_write_execute(statement->write);
+    }
+    statement->changes = rc == KILN_OK ? statement->write->changes : 0;
+    statement->returned = 0;
+    if (rc == KILN_INVALID)
+        sql_suggest(sql, statement->text);
+out:
+    return rc;
+}
+
+static bool
+returned_next(kiln_sql_statement *statement)
+{
+    statement->state = RETURNING;
+    statement->returned += kiln_sql_column_count(statement);
+    return statement->returned > 0 && statement->returned <= statement->write->rows.count;
+}
+
+/* The first step may find that the views have changed. */
+static int
+compiled_step(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+
+    for (int i = 1;; i++) {
+        sql->recompiles = false;
+        int code = sqlite3_step(statement->compiled);
+        if (!sql->recompiles || i == COMPILES_MAX || sql_refresh(sql) != KILN_OK)
+            return code;
+        sqlite3_reset(statement->compiled);
+        sql->reported = false;
+    }
 }
 
 static kiln_status
@@ -438,7 +554,11 @@ row_next(kiln_sql_statement *statement)
 
     if (statement->state == FINISHED)
         return KILN_NOTFOUND;
+    if (statement->state == RETURNING && returned_next(statement))
+        return KILN_OK;
     sql->status = KILN_OK;
+    if (statement->state == RETURNING)
+        goto out;
     if (first) {
         SQL_TRY(run_begin(statement));
         bool direct =
@@ -453,32 +573,36 @@ row_next(kiln_sql_statement *statement)
         return direct_step(statement);
     if (statement->kind == DDL) {
         rc = ddl_step(statement);
-    } else if ((code = sqlite3_step(statement->compiled)) != SQLITE_ROW) {
+    } else if (statement->kind == SETTING) {
+        rc = sql_pragma_set(sql, statement->text);
+    } else if (statement->write != NULL) {
+        rc = write_run(statement);
+        code = rc == KILN_OK && returned_next(statement) ? SQLITE_ROW : SQLITE_DONE;
+    } else if ((code = compiled_step(statement)) != SQLITE_ROW) {
         rc = run_end(statement, code);
     }
     sql->running = false;
+    if (first)
+        sql_idle(sql);
     if (first && rc == KILN_OK)
         direct_renew(statement);
     if (code == SQLITE_ROW)
         return KILN_OK;
 out:
     statement->state = FINISHED;
+    if (rc != KILN_OK)
+        sql_idle(sql);
     sql->no_base &= !sqlite3_get_autocommit(sql->sqlite);
     if (rc == KILN_NOTFOUND) /* something that the statement needs has been dropped */
         return KILN_INVALID;
     return rc == KILN_OK ? KILN_NOTFOUND : rc;
 }
 
-/* A reset would commit the rows of an INSERT ... RETURNING, whereas an interrupt undoes them. */
 static void
 run_abort(kiln_sql_statement *statement)
 {
     if (statement->state == RUNNING_DIRECT)
         sql_direct_end(statement->direct);
-    if (statement->changes_rows) {
-        sqlite3_interrupt(statement->sql->sqlite);
-        (void)sqlite3_step(statement->compiled);
-    }
     sqlite3_reset(statement->compiled);
     statement->state = FINISHED;
 }
@@ -494,6 +618,12 @@ row_read(kiln_sql_statement *statement, uint32_t count, uint32_t width, bool kee
 
     SQL_TRY(sql_grow(sql, (void *)&statement->values, sizeof(kiln_datum), count + width,
                      &statement->value_capacity));
+    if (statement->state == RETURNING) { /* the write has checked the limit */
+        memcpy(statement->values + count,
+               statement->write->rows.values + statement->returned - width,
+               width * sizeof(kiln_datum));
+        return KILN_OK;
+    }
     if (direct && !keep)
         sql_arena_reset(&statement->batch);
     if (direct)

@@ -29,13 +29,16 @@ sql_table_unload(struct sql_table *table)
     for (uint32_t i = 0; i < table->column_count; i++) {
         struct sql_column *column = &table->columns[i];
         sqlite3_free(column->name);
+        sqlite3_free(column->declared);
+        sqlite3_free(column->expression);
+        sqlite3_free(column->json_path);
         sqlite3_free(column->collation);
         sqlite3_free(column->default_text);
         sqlite3_finalize(column->default_value);
     }
     sqlite3_free(table->columns);
     sqlite3_free(table->declaration);
-    sqlite3_finalize(table->check_insert);
+    sqlite3_free(table->refusal);
     sqlite3_close(table->shadow);
     *table = (struct sql_table){.sql = table->sql,
                                 .references = table->references,
@@ -43,6 +46,7 @@ sql_table_unload(struct sql_table *table)
                                 .name = table->name,
                                 .registered = table->registered,
                                 .thorough = table->thorough,
+                                .paths = table->paths,
                                 .key_column = -1};
 }
 
@@ -55,6 +59,7 @@ sql_table_release(void *released)
         return;
     sql_table_unload(table);
     sql_release(table->sql);
+    sqlite3_free(table->paths);
     sqlite3_free(table->name);
     sqlite3_free(table);
 }
@@ -71,11 +76,16 @@ sql_table_text(const struct sql_table *table, enum sql_form form)
         bool time = is_virtual && column->type == KILN_DATETIME && !column->repeated;
         if (column->hidden && form == SQL_FORM_VISIBLE)
             continue;
-        /* The word TEXT gives a date-time the affinity of a text. */
-        sqlite3_str_appendf(text, "%s\"%w\" %s%s%s%s", i > 0 ? ", " : "", column->name,
-                            sql_type_name(column->type), time ? " TEXT" : "",
-                            column->repeated ? " ARRAY" : "",
-                            is_virtual && column->hidden ? " HIDDEN" : "");
+        sqlite3_str_appendf(text, "%s\"%w\"", i > 0 ? ", " : "", column->name);
+        const char *hidden = is_virtual && column->hidden ? " HIDDEN" : "";
+        if (column->declared != NULL && column->declared[0] != '\0')
+            sqlite3_str_appendf(text, " \"%w%s\"", column->declared, hidden);
+        else /* the word TEXT gives a date-time the affinity of a text */
+            sqlite3_str_appendf(text, " %s%s%s%s",
+                                column->type == KILN_ANY && hidden[0] != '\0'
+                                    ? "BLOB" /* HIDDEN alone would have numeric affinity */
+                                    : sql_type_name(column->type),
+                                time ? " TEXT" : "", column->repeated ? " ARRAY" : "", hidden);
         if (time || column->collation != NULL)
             sqlite3_str_appendf(text, " COLLATE \"%w\"",
                                 time ? SQL_TIME_COLLATION : column->collation);
@@ -100,9 +110,8 @@ sql_declaration_put(kiln_sql *sql, const char *name, const char *text)
     return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
 }
 
-/* *text_out is NULL if the table has no declaration. */
-static kiln_status
-declaration_get(const struct sql_table *table, char **text_out)
+kiln_status
+sql_declaration_get(const struct sql_table *table, char **text_out)
 {
     kiln_sql *sql = table->sql;
     kiln_slice value;
@@ -129,15 +138,29 @@ fields_find(struct sql_table *table)
         kiln_type type;
         SQL_KILN(sql, kiln_container_field_find(sql->txn, table->container, column->name,
                                                 &column->path[0], &type));
-        if (type != column->type)
+        if (type != column->type && type != sql_type_fixed(column->declared))
             SQL_TRY(sql_fail(sql, KILN_NOTFOUND, "field '%s' has another type", column->name));
+        column->type = type;
         column->path_count = 1;
+        if (type == KILN_ANY)
+            continue;
+        column->affinity = SQL_AFFINITY_NONE;
+        if (type != KILN_TEXT) {
+            sqlite3_free(column->collation);
+            column->collation = NULL;
+            column->transform = 0;
+        }
+        if (!table->exact_rowid || type == KILN_DATETIME || sql_column_is_json(column)) {
+            sqlite3_free(column->declared);
+            column->declared = NULL;
+        }
     }
 out:
     return rc;
 }
 
-/* A declaration that is malformed, or that the dictionary no longer matches, is ignored. */
+/* A declaration that the dictionary no longer matches is ignored.  One that this SQLite cannot
+ * compile makes the table read-only. */
 static kiln_status
 declared_load(struct sql_table *table)
 {
@@ -145,7 +168,7 @@ declared_load(struct sql_table *table)
     char *text = NULL;
     kiln_status rc;
 
-    SQL_TRY(declaration_get(table, &text));
+    SQL_TRY(sql_declaration_get(table, &text));
     if (text == NULL)
         goto out;
     SQL_TRY(sql_shadow_open(table->sql, &shadow));
@@ -153,15 +176,39 @@ declared_load(struct sql_table *table)
     rc = sql_shadow_run(table->sql, shadow, text);
     if (rc == KILN_OK)
         rc = sql_shadow_describe(shadow, table);
+    table->exact_rowid = sql_object_find(table->sql, SQL_TABLE, table->name) != NULL;
     if (rc == KILN_OK)
         rc = fields_find(table);
     if (rc == KILN_INVALID || rc == KILN_NOTFOUND) {
         sql_table_unload(table);
-        rc = KILN_OK;
+        rc = rc == KILN_INVALID ? sql_copy(table->sql, table->sql->message, &table->refusal)
+                                : KILN_OK;
     }
 out:
     sqlite3_close(shadow);
     sqlite3_free(text);
+    return rc;
+}
+
+/* A key of 0 or below is no record id, so these names must be columns.  A client that reads in
+ * pages needs one name for the record id. */
+static kiln_status
+aliases_add(struct sql_table *table, bool paged)
+{
+    static const char *const names[] = {"rowid", "_rowid_", "oid"};
+    struct sql_column *column;
+    kiln_status rc = KILN_OK;
+
+    for (size_t i = 0; i < sizeof(names) / sizeof(*names) - paged; i++) {
+        if (sql_column_find(table, names[i]) >= 0 || table->column_count >= SQL_COLUMNS_MAX)
+            continue;
+        SQL_TRY(sql_column_add(table, &column));
+        column->type = KILN_INT;
+        column->hidden = column->alias = true;
+        column->path[column->path_count++] = table->columns[table->key_column].path[0];
+        SQL_TRY(sql_copy(table->sql, names[i], &column->name));
+    }
+out:
     return rc;
 }
 
@@ -199,10 +246,12 @@ index_note(void *context, const kiln_index_info *index)
     if ((index->flags & KILN_UNIQUE) == 0)
         return 0;
     table->has_unique = true;
-    for (uint32_t i = 0; i < table->column_count && index->part_count == 1; i++) {
+    for (uint32_t i = 0; i < table->column_count; i++) {
         struct sql_column *column = &table->columns[i];
-        column->unique |=
-            part->path_count == 0 && column->path_count == 1 && column->path[0] == part->field;
+        column->unique |= index->part_count == 1 && part->path_count == 0 &&
+                          column->path_count == 1 && column->path[0] == part->field;
+        for (const kiln_index_part *at = part; at < part + index->part_count; at++)
+            column->in_unique |= column->path[0] == (at->path_count > 0 ? at->path[0] : at->field);
     }
     return 0;
 }
@@ -231,6 +280,12 @@ sql_table_load_from(struct sql_table *table, const struct sql_survey *survey)
     if (table->inferred)
         SQL_TRY(sql_infer(table, survey));
     table->inferred &= survey == NULL;
+    if (table->declaration != NULL) {
+        SQL_TRY(sql_indexes_visit(sql, table, sql_index_columns_add, table));
+        SQL_TRY(sql_paths_add(table));
+    }
+    if (table->exact_rowid && table->key_column >= 0)
+        SQL_TRY(aliases_add(table, survey != NULL));
     SQL_KILN(sql, kiln_index_each(sql->txn, index_note, table));
     table->loaded = true;
 out:

@@ -4,12 +4,14 @@
  *
  * SQLite calls the methods below once for each table that has been written to, so every method
  * tolerates being repeated.  It calls none of them for a transaction that only reads.  Therefore
- * the first read inside BEGIN *joins* the transaction, by an empty DELETE on kiln_schema.
+ * the first read inside BEGIN *joins* the transaction, by a write to kiln_schema that does nothing.
  *
  * SQLite's savepoint n is *level* n + 1, and level 0 is the start of the transaction.  A kiln
  * savepoint flushes buffered records, so it is set only when a write follows.  It then *covers* all
  * levels that have been opened since the previous write.
  */
+#include <assert.h>
+
 #include "sql/sql_internal.h"
 
 static kiln_sql *
@@ -50,10 +52,23 @@ sql_idle(kiln_sql *sql)
     txn_set(sql, NULL, false);
 }
 
+/* A DELETE resets sqlite3_changes, which a program's own connection would notice.  A DROP does not.
+ * It fails, but only after xBegin. */
 kiln_status
 sql_join(kiln_sql *sql)
 {
+    if (!sql->joined && !sql->owns_sqlite && sqlite3_changes(sql->sqlite) != 0)
+        (void)sqlite3_exec(sql->sqlite, "DROP TABLE temp." SQL_JOIN_TABLE, NULL, NULL, NULL);
     return sql->joined ? KILN_OK : sql_run(sql, sql->sqlite, "DELETE FROM kiln_schema WHERE 0");
+}
+
+bool
+sql_enforces_references(const kiln_sql *sql)
+{
+    int enabled = 0;
+
+    sqlite3_db_config(sql->sqlite, SQLITE_DBCONFIG_ENABLE_FKEY, -1, &enabled);
+    return enabled != 0;
 }
 
 /* The wait for the writer lock, within the statement's time limit. */
@@ -98,17 +113,40 @@ sql_writer_begin(kiln_sql *sql)
     return KILN_OK;
 }
 
+kiln_status
+sql_writer_join(kiln_sql *sql)
+{
+    kiln_status rc;
+
+    SQL_TRY(sql_join(sql));
+    SQL_TRY(sql_writer_begin(sql));
+    SQL_TRY(sql_sync(sql, NULL));
+    rc = sql_views_install(sql);
+out:
+    return rc;
+}
+
 /* ---- cursors --------------------------------------------------------------------------------- */
 
-/* SQLITE_SCHEMA makes sqlite3_step compile the statement again and repeat it. */
+/* SQLITE_SCHEMA makes sqlite3_step compile the statement again and repeat it.  That is not enough
+ * for a write with its parts, or for views, which cannot be replaced from here. */
 static int
-schema_check(sqlite3_vtab *vtab)
+schema_check(sqlite3_vtab *vtab, bool depends)
 {
-    struct sql_vtab *own = (struct sql_vtab *)vtab;
+    kiln_sql *sql = session_of(vtab);
     bool changed = false;
-    int code = sql_report(vtab, sql_sync(own->sql, &changed));
+    int code = sql_report(vtab, sql_sync(sql, &changed));
 
-    return code == SQLITE_OK && changed && own->table != NULL ? SQLITE_SCHEMA : code;
+    if (code != SQLITE_OK || !depends)
+        return code;
+    if (!sql->owns_sqlite && sql->depth == 0 && sql_views_differ(sql))
+        return sql_report(
+            vtab, sql_fail(sql, KILN_STATE, "the stored views have changed; call kiln_refresh()"));
+    if (changed && sql->owns_sqlite && (sql->has_views || sql_is_writing(sql))) {
+        sql->recompiles = true;
+        return sql_report(vtab, sql_fail(sql, KILN_STATE, "the schema has changed"));
+    }
+    return changed ? SQLITE_SCHEMA : SQLITE_OK;
 }
 
 int
@@ -122,7 +160,7 @@ sql_cursor_begin(sqlite3_vtab *vtab)
         (void)sql_join(sql);
     int code = sql_report(vtab, sql_read(sql));
     if (code == SQLITE_OK && sql->cursor_count == 0)
-        code = schema_check(vtab);
+        code = schema_check(vtab, ((struct sql_vtab *)vtab)->table != NULL);
     if (code != SQLITE_OK) {
         sql_idle(sql);
         return code;
@@ -152,14 +190,47 @@ sql_before_write(kiln_sql *sql)
 
     if (!sql->writes && !sql->external)
         return sql_fail(sql, KILN_STATE, "the transaction has already ended");
-    if (sql->levels_covered >= sql->level_count)
+    /* The failure of a nested or guarded statement is undone with the row or statement around it. */
+    if (sql->levels_covered >= sql->level_count || sql->depth > 0 || sql->guarded)
         return KILN_OK;
+    SQL_TRY(sql_sequence_save(sql));
     SQL_TRY(sql_grow(sql, &sql->marks, sizeof(*sql->marks), sql->mark_count, &sql->mark_capacity));
     SQL_KILN(sql, kiln_savepoint(sql->txn));
     sql->marks[sql->mark_count++] = sql->levels_covered;
     sql->levels_covered = sql->level_count;
 out:
     return rc;
+}
+
+kiln_status
+sql_guard_begin(kiln_sql *sql)
+{
+    kiln_status rc = sql_sequence_save(sql);
+
+    assert(!sql->guarded);
+    if (rc == KILN_OK)
+        rc = sql_kiln(sql, kiln_savepoint(sql->txn));
+    sql->guarded = rc == KILN_OK;
+    return rc;
+}
+
+static void
+savepoint_rollback(kiln_sql *sql)
+{
+    (void)kiln_savepoint_rollback(sql->txn);
+    sql_sequence_forget(sql);
+    sql->epoch++;
+}
+
+/* A rollback of the whole transaction may have ended it already. */
+void
+sql_guard_end(kiln_sql *sql, bool keeps)
+{
+    if (sql->guarded && keeps)
+        (void)kiln_savepoint_release(sql->txn);
+    else if (sql->guarded)
+        savepoint_rollback(sql);
+    sql->guarded = false;
 }
 
 /* Releasing a savepoint and rolling back to one need no resources, and cannot fail here. */
@@ -178,9 +249,9 @@ static void
 levels_rollback(kiln_sql *sql, uint32_t level)
 {
     while (sql->mark_count > 0 && sql->levels_covered > level) {
-        (void)kiln_savepoint_rollback(sql->txn);
+        assert(!sql->guarded);
+        savepoint_rollback(sql);
         sql->levels_covered = sql->marks[--sql->mark_count];
-        sql->epoch++;
     }
     sql->level_count = level + 1;
 }
@@ -220,18 +291,18 @@ sql_vtab_rollback_to(sqlite3_vtab *vtab, int savepoint)
 
 /* ---- begin and end --------------------------------------------------------------------------- */
 
-int
-sql_vtab_begin(sqlite3_vtab *vtab)
+static int
+begin(sqlite3_vtab *vtab, bool writes)
 {
     kiln_sql *sql = session_of(vtab);
 
-    if (((struct sql_vtab *)vtab)->table != NULL) {
+    if (writes) {
         kiln_status rc = sql_writer_begin(sql);
         int code = sql_report(vtab, rc);
         if (rc == KILN_TIMEOUT)
             code = SQLITE_BUSY;
         if (code == SQLITE_OK)
-            code = schema_check(vtab);
+            code = schema_check(vtab, true);
         if (code != SQLITE_OK) {
             if (sql->writes && !sql->joined) { /* SQLite will not report a rollback */
                 kiln_txn_abort(sql->txn);
@@ -245,8 +316,22 @@ sql_vtab_begin(sqlite3_vtab *vtab)
         sql->joined = true;
         sql->level_count = 1;
         sql->levels_covered = autocommit ? !sql->external : sql->no_base;
+        if (sql->external && sql_enforces_references(sql)) /* a deferred key may fail at the end */
+            sql->levels_covered = 0;
     }
     return SQLITE_OK;
+}
+
+int
+sql_vtab_begin(sqlite3_vtab *vtab)
+{
+    return begin(vtab, ((struct sql_vtab *)vtab)->table != NULL);
+}
+
+int
+sql_vtab_begin_writer(sqlite3_vtab *vtab)
+{
+    return begin(vtab, true);
 }
 
 /* The commit is here, because xCommit cannot fail. */
@@ -258,10 +343,15 @@ sql_vtab_sync(sqlite3_vtab *vtab)
     if (sql->doomed)
         return sql_report(
             vtab, sql_fail(sql, KILN_STATE, "an earlier error has rolled the transaction back"));
+    kiln_status rc = sql_doubts_settle(sql, true);
+    if (rc == KILN_OK)
+        rc = sql_sequence_save(sql);
+    if (rc != KILN_OK)
+        return sql_report(vtab, rc);
     levels_release(sql, 0);
     if (!sql->writes)
         return SQLITE_OK;
-    kiln_status rc = sql_kiln(sql, kiln_txn_commit(sql->txn));
+    rc = sql_kiln(sql, kiln_txn_commit(sql->txn));
     txn_set(sql, NULL, false);
     int code = sql_report(vtab, rc);
     return (code & 0xff) == SQLITE_BUSY ? SQLITE_ERROR : code; /* BUSY would invite a retry */
@@ -274,6 +364,7 @@ sql_vtab_commit(sqlite3_vtab *vtab)
 
     sql->joined = sql->pinned = sql->no_base = sql->defined = sql->doomed = false;
     sql->level_count = sql->levels_covered = sql->mark_count = 0;
+    sql_doubts_forget(sql, true);
     sql_idle(sql);
     return SQLITE_OK;
 }
@@ -283,6 +374,8 @@ sql_vtab_rollback(sqlite3_vtab *vtab)
 {
     kiln_sql *sql = session_of(vtab);
 
+    sql_guard_end(sql, false);
+    sql_sequence_forget(sql);
     if (sql->external) {
         levels_rollback(sql, 0);
     } else if (sql->writes) {

@@ -17,32 +17,59 @@ sql_type_name(kiln_type type)
     case KILN_BOOL: return "BOOLEAN";
     case KILN_BYTES: return "BLOB";
     case KILN_DATETIME: return "DATETIME";
+    case KILN_ANY: return "";
     default: return "JSON";
     }
 }
 
 /* The first pattern that matches decides, as with SQLite's affinities. */
-bool
-sql_type_parse(const char *declared, kiln_type *type_out, bool *repeated_out)
+kiln_type
+sql_type_fixed(const char *declared)
 {
     static const struct {
         const char *pattern;
         kiln_type type;
-    } types[] = {{"DATE%", KILN_DATETIME}, {"TIMESTAMP%", KILN_DATETIME}, {"BOOL%", KILN_BOOL},
-                 {"JSON%", KILN_GROUP},    {"%INT%", KILN_INT},           {"%CHAR%", KILN_TEXT},
-                 {"%CLOB%", KILN_TEXT},    {"%TEXT%", KILN_TEXT},         {"%BLOB%", KILN_BYTES},
-                 {"%BINARY%", KILN_BYTES}, {"BYTE%", KILN_BYTES},         {"%REAL%", KILN_DOUBLE},
-                 {"%FLOA%", KILN_DOUBLE},  {"%DOUB%", KILN_DOUBLE},       {"NUM%", KILN_DOUBLE},
-                 {"DEC%", KILN_DOUBLE}};
+    } types[] = {
+        {"DATE%", KILN_DATETIME}, {"TIMESTAMP%", KILN_DATETIME}, {"BOOL%", KILN_BOOL},
+        {"JSON%", KILN_GROUP},    {"%INT%", KILN_INT},           {"%CHAR%", KILN_TEXT},
+        {"%CLOB%", KILN_TEXT},    {"%TEXT%", KILN_TEXT},         {"%BLOB%", KILN_BYTES},
+        {"%BINARY%", KILN_BYTES}, {"BYTE%", KILN_BYTES},         {"%REAL%", KILN_DOUBLE},
+        {"%FLOA%", KILN_DOUBLE},  {"%DOUB%", KILN_DOUBLE},       {"NUM%", KILN_DOUBLE},
+        {"DEC%", KILN_DOUBLE},    {"INSTANT%", KILN_DATETIME},   {"DOCUMENT%", KILN_GROUP}};
 
-    *repeated_out =
-        sqlite3_strlike("% ARRAY", declared, 0) == 0 || sqlite3_strlike("%[]", declared, 0) == 0;
-    for (size_t i = 0; i < sizeof(types) / sizeof(*types); i++) {
-        *type_out = types[i].type;
+    for (size_t i = 0; i < sizeof(types) / sizeof(*types); i++)
         if (sqlite3_strlike(types[i].pattern, declared, 0) == 0)
-            return true;
+            return types[i].type;
+    return 0;
+}
+
+/* The names that have NUMERIC affinity in SQLite get a field of any type. */
+void
+sql_type_choose(struct sql_column *column, bool strict)
+{
+    static const struct {
+        const char *pattern;
+        kiln_type type;
+    } types[] = {{"%INT%", KILN_INT},     {"%CHAR%", KILN_TEXT},      {"%CLOB%", KILN_TEXT},
+                 {"%TEXT%", KILN_TEXT},   {"%BLOB%", KILN_BYTES},     {"%REAL%", KILN_DOUBLE},
+                 {"%FLOA%", KILN_DOUBLE}, {"%DOUB%", KILN_DOUBLE},    {"BOOL%", KILN_BOOL},
+                 {"BYTEA", KILN_BYTES},   {"INSTANT", KILN_DATETIME}, {"DOCUMENT", KILN_GROUP}};
+    char *declared = column->declared;
+
+    column->type = sql_type_fixed(declared);
+    column->repeated = column->type != 0 && (sqlite3_strlike("% ARRAY", declared, 0) == 0 ||
+                                             sqlite3_strlike("%[]", declared, 0) == 0);
+    if (column->repeated)
+        return;
+    for (size_t i = 0; i < sizeof(types) / sizeof(*types); i++) {
+        column->type = types[i].type;
+        if (sqlite3_strlike(types[i].pattern, declared, 0) == 0)
+            return;
     }
-    return false;
+    column->type = KILN_ANY;
+    if (strict) /* its type is ANY, which converts nothing there */
+        declared[0] = '\0';
+    column->affinity = declared[0] != '\0' ? SQL_AFFINITY_NUMERIC : SQL_AFFINITY_NONE;
 }
 
 /* ---- date-times ------------------------------------------------------------------------------ */
@@ -202,9 +229,11 @@ mismatch_fail(const struct sql_table *table, const struct sql_column *column, sq
     if (type != KILN_BYTES)
         sqlite3_snprintf(sizeof(shown), shown, type == KILN_TEXT ? " '%!.*s'" : " %!.*s",
                          SHOWN_CHARACTERS_MAX, sqlite3_value_text(value));
-    return sql_fail(table->sql, KILN_CONSTRAINT, "cannot store %s value%s in %s column %s.%s",
-                    sql_type_name(type), shown, sql_type_name(column->type), table->name,
-                    column->name);
+    return sql_violation(table->sql,
+                         column - table->columns == table->key_column ? SQLITE_MISMATCH
+                                                                      : SQLITE_CONSTRAINT_DATATYPE,
+                         0, "cannot store %s value%s in %s column %s.%s", sql_type_name(type),
+                         shown, sql_type_name(column->type), table->name, column->name);
 }
 
 static bool
@@ -227,6 +256,34 @@ number_convert(kiln_type type, const kiln_datum *datum, kiln_item *item)
     return type == KILN_INT || item->integer == 0 || item->integer == 1;
 }
 
+static void
+any_convert(const struct sql_column *column, const kiln_datum *datum, kiln_item *item)
+{
+    item->type = (kiln_type)datum->type;
+    if (datum->type == KILN_INT)
+        item->integer = datum->integer;
+    else if (datum->type != KILN_DOUBLE)
+        item->data = (kiln_slice){datum->data, datum->size};
+    else if (column->affinity == SQL_AFFINITY_NUMERIC &&
+             sql_double_is_integer(datum->real, &item->integer) && item->integer != INT64_MIN)
+        item->type = KILN_INT;
+    else
+        item->real = datum->real;
+}
+
+/* It converts a copy, because SQLite may use the value again. */
+static bool
+number_write(kiln_sql *sql, sqlite3_value *value, kiln_item *item)
+{
+    sqlite3_value *copy = sqlite3_value_dup(value);
+    const unsigned char *text = copy != NULL ? sqlite3_value_text(copy) : NULL;
+
+    sqlite3_snprintf(sizeof(sql->number), sql->number, "%s", text);
+    item->data = (kiln_slice){sql->number, strlen(sql->number)};
+    sqlite3_value_free(copy);
+    return text != NULL;
+}
+
 /* The conversions are those of SQLite's STRICT tables. */
 kiln_status
 sql_item_of_value(const struct sql_table *table, const struct sql_column *column,
@@ -236,22 +293,23 @@ sql_item_of_value(const struct sql_table *table, const struct sql_column *column
     bool numeric = type == KILN_INT || type == KILN_DOUBLE || type == KILN_BOOL, fits;
     kiln_datum datum;
 
-    if (!(numeric ? sql_number_of_value(value, &datum) : sql_datum_of_value(value, &datum)))
+    if (!(numeric || column->affinity == SQL_AFFINITY_NUMERIC ? sql_number_of_value(value, &datum)
+                                                              : sql_datum_of_value(value, &datum)))
         return sql_no_memory(table->sql);
     item_out->field = column->path[column->path_count - 1];
     item_out->type = type;
     item_out->depth = 0;
     if (numeric) {
         fits = number_convert(type, &datum, item_out);
+    } else if (type == KILN_ANY) {
+        any_convert(column, &datum, item_out);
+        fits = true;
     } else if (type == KILN_DATETIME) {
         fits =
             datum.type == KILN_TEXT && sql_time_parse(datum.data, datum.size, &item_out->integer);
     } else if (type == KILN_TEXT && (datum.type == KILN_INT || datum.type == KILN_DOUBLE)) {
-        /* A copy, because the conversion would make a shared register a text. */
-        sqlite3_snprintf(sizeof(table->sql->number), table->sql->number, "%lld", datum.integer);
-        if (datum.type == KILN_DOUBLE)
-            sqlite3_snprintf(sizeof(table->sql->number), table->sql->number, "%!.15g", datum.real);
-        item_out->data = (kiln_slice){table->sql->number, strlen(table->sql->number)};
+        if (!number_write(table->sql, value, item_out))
+            return sql_no_memory(table->sql);
         fits = true;
     } else {
         item_out->data = (kiln_slice){datum.data, datum.size};

@@ -1,418 +1,437 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sql/sql_write.c -- inserts, updates and deletes one row.
+ * sql/sql_write.c -- inserts, updates and deletes one row, in the order of SQLite's steps.
  *
  * SQLite sets no savepoint for a statement that writes a single row, so writing a row must be
- * atomic by itself.  All checks therefore come first, followed by one call of kiln.  The few cases
- * that need several calls are *guarded* by a kiln savepoint.
+ * atomic by itself.  All checks therefore come first, followed by one call of kiln.  A row that
+ * needs more, such as triggers, is *guarded* by a kiln savepoint.
  */
-#include "sql/sql_internal.h"
+#include <assert.h>
 
-struct row {
-    struct sql_table *table;
-    kiln_sql *sql;
-    kiln_record *record;
-    uint64_t old_id; /* 0: an insert */
-    uint64_t id;     /* 0: kiln chooses */
-    int64_t key;     /* the INTEGER PRIMARY KEY, if it was set */
-    bool guarded;
-    bool mismatch; /* the error is about a type, which OR IGNORE does not cover */
-};
+#include "sql/sql_write_internal.h"
 
-static kiln_status
-guard(struct row *row)
+enum { POLL_RECORDS = 1024 };
+
+kiln_status
+sql_row_guard(struct sql_row *row)
 {
-    kiln_status rc = row->guarded ? KILN_OK : sql_kiln(row->sql, kiln_savepoint(row->sql->txn));
+    kiln_sql *sql = row->sql;
 
-    row->guarded = rc == KILN_OK;
+    if (sql->guarded || (!sql->external && sqlite3_get_autocommit(sql->sqlite)))
+        return KILN_OK;
+    sql->writing->row_guarded = true;
+    return sql_guard_begin(sql);
+}
+
+/* ---- storing --------------------------------------------------------------------------------- */
+
+/* A positive key is the record's id too, unless another record has that.  Tables of earlier
+ * releases never reuse an id, and keep it when the key changes. */
+static kiln_status
+id_choose(struct sql_row *row)
+{
+    const struct sql_table *table = row->table;
+    kiln_sql *sql = row->sql;
+    uint64_t last, key = (uint64_t)row->key;
+    bool chooses = row->id == 0 || (table->exact_rowid && row->key != row->old_key);
+    kiln_status rc = KILN_OK;
+
+    if (row->id == 0 && row->replaced != 0 && (!table->exact_rowid || row->replaced == key))
+        row->id = row->replaced;
+    else if (chooses && row->key > 0 && row->key < INT64_MAX / 2) {
+        SQL_KILN(sql, kiln_container_id_last(sql->txn, table->container, &last));
+        rc = key > last           ? KILN_NOTFOUND
+             : table->exact_rowid ? kiln_record_get(sql->txn, table->container, key, sql->record)
+                                  : KILN_OK;
+        row->id = rc == KILN_NOTFOUND ? key : row->id;
+        SQL_KILN(sql, rc == KILN_NOTFOUND ? KILN_OK : rc);
+    }
+    if (row->id == 0 && row->write != NULL && row->write->returning != NULL) {
+        SQL_KILN(sql, kiln_container_id_last(sql->txn, table->container, &last));
+        row->id = last + 1;
+    }
+out:
     return rc;
 }
 
-/* ---- values that the statement does not give ------------------------------------------------- */
-
-/* The token after the table's name in an INSERT into it; else the end. */
-static struct sql_token
-insert_target(const struct sql_table *table, const char *text)
-{
-    struct sql_token at = sql_token_at(text);
-    char name[SQL_NAME_BYTES];
-
-    while (at.kind != SQL_END && !sql_token_is(at, "INTO"))
-        at = sql_token_after(at);
-    at = sql_token_after(at);
-    if (sql_token_is(sql_token_after(at), "."))
-        at = sql_token_after(sql_token_after(at));
-    if (!sql_token_name(at, name) || sqlite3_stricmp(name, table->name) != 0)
-        return sql_token_at("");
-    at = sql_token_after(at);
-    return sql_token_is(at, "AS") ? sql_token_after(sql_token_after(at)) : at;
-}
-
-/* SQLite passes null for a column that an INSERT omits, so only the text of the running statement
- * shows the difference.  In an INSERT inside a trigger, null counts as omitted. */
-static bool
-column_is_omitted(const struct sql_table *table, const struct sql_column *column)
-{
-    sqlite3 *sqlite = table->sql->sqlite;
-    char name[SQL_NAME_BYTES];
-
-    for (sqlite3_stmt *statement = sqlite3_next_stmt(sqlite, NULL); statement != NULL;
-         statement = sqlite3_next_stmt(sqlite, statement)) {
-        if (!sqlite3_stmt_busy(statement) || sqlite3_stmt_readonly(statement) ||
-            sqlite3_sql(statement) == NULL)
-            continue;
-        struct sql_token at = insert_target(table, sqlite3_sql(statement));
-        if (at.kind == SQL_END)
-            continue;
-        if (!sql_token_is(at, "("))
-            return sql_token_is(at, "DEFAULT");
-        for (; at.kind != SQL_END && !sql_token_is(at, ")"); at = sql_token_after(at))
-            if (sql_token_name(at, name) && sqlite3_stricmp(name, column->name) == 0)
-                return false;
-        return true;
-    }
-    return true;
-}
-
-/* Reads the highest INTEGER PRIMARY KEY, which is 0 in an empty table. */
+/* If the delete fails after the add, two records have one key, and the commit fails too. */
 static kiln_status
-key_max_read(struct sql_table *table, bool *any_out)
+record_store(struct sql_row *row)
 {
-    kiln_sql *sql = table->sql;
-    kiln_path path = {.fields = table->columns[table->key_column].path, .count = 1};
-    kiln_term exists = {.op = KILN_OP_EXISTS, .path = path};
-    kiln_column key = {.path = path}, order = {.flags = KILN_DESCENDING, .path = path};
-    kiln_query_options options = {.size = sizeof(options),
-                                  .container = table->container,
-                                  .where = &exists,
-                                  .where_count = 1,
-                                  .columns = &key,
-                                  .column_count = 1,
-                                  .order = &order,
-                                  .order_count = 1};
-    kiln_query_args args = {.size = sizeof(args), .limit = 1};
-    kiln_query *query = NULL;
-    kiln_rows rows;
+    struct sql_table *table = row->table;
+    kiln_txn *txn = row->sql->txn;
+    uint64_t previous = row->old_id != 0 ? row->old_id : row->replaced;
     kiln_status rc;
 
-    SQL_KILN(sql, kiln_query_new(sql->txn, &options, &query));
-    SQL_KILN(sql, kiln_query_start(query, sql->txn, &args));
-    rc = kiln_query_next(query, sql->txn, 1, &rows);
-    *any_out = rc == KILN_OK;
-    table->key_max = rc == KILN_OK ? rows.values[0].integer : 0;
-    rc = rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
-out:
-    kiln_query_free(query);
-    return rc;
+    kiln_txn_computes(txn, true);
+    if (previous != 0 && previous == row->id)
+        rc = kiln_record_update(txn, table->container, row->id, row->record);
+    else if ((rc = kiln_record_add(txn, table->container, row->record, &row->id)) == KILN_OK &&
+             previous != 0)
+        rc = kiln_record_delete(txn, table->container, previous);
+    kiln_txn_computes(txn, false);
+    int64_t key = table->key_column >= 0 ? row->key : (int64_t)row->id;
+    if (previous != 0 && (previous != row->id || row->key != row->old_key))
+        table->key_epoch = 0;
+    if (rc == KILN_OK && key > table->key_max)
+        table->key_max = key;
+    return sql_kiln(row->sql, rc);
 }
 
 static kiln_status
-key_choose(struct row *row)
+row_return(struct sql_row *row)
 {
-    struct sql_table *table = row->table;
-    kiln_sql *sql = row->sql;
-    uint64_t id_last = 0;
-    kiln_status rc = KILN_OK;
+    sqlite3_stmt *returning = row->write->returning;
+    bool deletes = row->verb == SQL_DELETE;
+    kiln_status rc = sql_one_row_step(row->sql, returning, deletes ? row->old : row->record,
+                                      deletes ? row->old_id : row->id);
 
-    if (table->key_epoch != sql->epoch) {
-        bool any = false;
-        SQL_TRY(key_max_read(table, &any));
-        table->key_epoch = any ? sql->epoch : 0;
-    }
-    row->key = table->key_max;
-    /* A positive key is at most the highest record id, so this gives no key twice. */
-    if (table->autoincrement) {
-        SQL_KILN(sql, kiln_container_id_last(sql->txn, table->container, &id_last));
-        if (row->key < 0 || (uint64_t)row->key < id_last)
-            row->key = id_last < INT64_MAX ? (int64_t)id_last : INT64_MAX;
-    }
-    if (row->key == INT64_MAX)
-        SQL_TRY(sql_fail(sql, KILN_TOOBIG, "table %s: the INTEGER PRIMARY KEY has no next value",
-                         table->name));
-    row->key++;
-    rc = sql_kiln(
-        sql, kiln_record_int(row->record, table->columns[table->key_column].path[0], row->key));
-out:
-    return rc;
-}
-
-/* ---- building the record --------------------------------------------------------------------- */
-
-static kiln_status
-item_append(kiln_record *record, const kiln_item *item)
-{
-    switch (item->type) {
-    case KILN_INT: return kiln_record_int(record, item->field, item->integer);
-    case KILN_DOUBLE: return kiln_record_double(record, item->field, item->real);
-    case KILN_TEXT: return kiln_record_text(record, item->field, item->data.data, item->data.size);
-    default: return kiln_record_append(record, item, 1);
-    }
-}
-
-/* Replaces all occurrences of the column with an item or with the fields of `values`.  With
- * neither, it removes them. */
-static kiln_status
-column_replace(struct row *row, const struct sql_column *column, const kiln_item *item,
-               const kiln_record *values)
-{
-    kiln_step steps[SQL_PATH_MAX];
-    kiln_edit edit = {.kind = item != NULL || values != NULL ? KILN_EDIT_SET : KILN_EDIT_REMOVE,
-                      .path = steps,
-                      .path_count = column->path_count,
-                      .items = item,
-                      .item_count = item != NULL,
-                      .record = values};
-
-    for (uint32_t i = 0; i < column->path_count; i++)
-        steps[i] = (kiln_step){column->path[i], i + 1 == column->path_count ? KILN_EVERY : 0};
-    kiln_status rc = kiln_record_edit(row->record, &edit, 1);
-    return rc == KILN_NOTFOUND && edit.kind == KILN_EDIT_REMOVE ? KILN_OK : sql_kiln(row->sql, rc);
-}
-
-static kiln_status
-json_set(struct row *row, const struct sql_column *column, sqlite3_value *value)
-{
-    kiln_item first;
-    kiln_status rc = sql_json_read(row->table, column, value, 0);
-
-    if (rc == KILN_NOTFOUND) {
-        SQL_TRY(guard(row));
-        rc = sql_json_read(row->table, column, value, KILN_JSON_DEFINE);
-    }
-    row->mismatch = rc == KILN_CONSTRAINT;
-    SQL_TRY(rc);
-    rc = kiln_record_find(row->sql->part, column->path[column->path_count - 1], 0, &first);
-    if (rc != KILN_OK && column->not_null)
-        SQL_TRY(sql_fail(row->sql, KILN_CONSTRAINT, "NOT NULL constraint failed: %s.%s",
-                         row->table->name, column->name));
-    rc = column_replace(row, column, NULL, rc == KILN_OK ? row->sql->part : NULL);
-out:
-    return rc;
-}
-
-static kiln_status
-value_set(struct row *row, const struct sql_column *column, sqlite3_value *value)
-{
-    struct sql_table *table = row->table;
-    kiln_item item;
-
-    if (column->path_count == 0 || (column->hidden && column->repeated))
-        return sql_fail(row->sql, KILN_INVALID, "column %s.%s is read-only", table->name,
-                        column->name);
-    if (sql_column_is_json(column))
-        return json_set(row, column, value);
-    kiln_status rc = sql_item_of_value(table, column, value, &item);
-    row->mismatch = rc == KILN_CONSTRAINT;
-    if (rc != KILN_OK)
-        return rc;
-    if (column - table->columns == table->key_column)
-        row->key = item.integer;
-    if (row->old_id != 0 || column->hidden)
-        return column_replace(row, column, &item, NULL);
-    return sql_kiln(row->sql, item_append(row->record, &item));
-}
-
-static kiln_status
-null_set(struct row *row, struct sql_column *column)
-{
-    struct sql_table *table = row->table;
-    bool inserts = row->old_id == 0, is_key = column - table->columns == table->key_column;
-    sqlite3_value *value;
-
-    if (is_key && inserts)
-        return key_choose(row);
-    if (column->default_text != NULL &&
-        ((column->not_null && sqlite3_vtab_on_conflict(row->sql->sqlite) == SQLITE_REPLACE) ||
-         (inserts && column_is_omitted(table, column)))) {
-        kiln_status rc = sql_default_value(table, column, &value);
-        if (rc != KILN_OK || sqlite3_value_type(value) != SQLITE_NULL)
-            return rc != KILN_OK ? rc : value_set(row, column, value);
-    }
-    row->mismatch = is_key;
-    if (column->not_null || is_key)
-        return sql_fail(row->sql, KILN_CONSTRAINT, "NOT NULL constraint failed: %s.%s", table->name,
-                        column->name);
-    if (inserts || column->path_count == 0)
-        return KILN_OK;
-    if (column->hidden && column->repeated)
-        return sql_fail(row->sql, KILN_INVALID, "column %s.%s is read-only", table->name,
-                        column->name);
-    return column_replace(row, column, NULL, NULL);
-}
-
-/* UPDATE ... FROM passes the old values instead of marking columns as unchanged.  Writing them back
- * would drop further occurrences of a field, and let a nested column undo a change of its group. */
-static kiln_status
-value_is_old(struct row *row, const struct sql_column *column, sqlite3_value *value, bool *old_out)
-{
-    kiln_sql *sql = row->sql;
-    kiln_path path = {.fields = column->path, .count = column->path_count};
-    kiln_datum old = {0}, now;
-    char *json = NULL;
-    kiln_status rc = KILN_OK;
-
-    *old_out = column->path_count == 0;
-    if (*old_out)
-        return KILN_OK;
-    if (!sql_datum_of_value(value, &now))
-        return sql_no_memory(sql);
-    if (sql_column_is_json(column)) {
-        SQL_TRY(sql_json_of_column(sql, column, sql->record, &json));
-        if (json != NULL)
-            old = (kiln_datum){.type = KILN_TEXT, .size = (uint32_t)strlen(json), .data = json};
-    } else {
-        SQL_TRY(sql_occurrences(sql, sql->record, path, &sql->found));
-        if (sql->found.count > 0)
-            old = sql_datum_of_item(&sql->found.items[0]);
-    }
-    if (old.type == KILN_BOOL)
-        old.type = KILN_INT;
-    if (old.type == KILN_DATETIME && now.type == KILN_TEXT &&
-        sql_time_parse(now.data, now.size, &now.integer))
-        now.type = KILN_DATETIME;
-    *old_out = old.type == now.type && sql_datum_compare(&old, &now) == 0 &&
-               (now.type != KILN_DATUM_NULL || !column->not_null);
-out:
-    sqlite3_free(json);
-    return rc;
-}
-
-static kiln_status
-record_build(struct row *row, sqlite3_value **values)
-{
-    struct sql_table *table = row->table;
-    kiln_sql *sql = row->sql;
-    kiln_status rc = KILN_OK;
-
-    kiln_record_clear(row->record);
-    if (row->old_id != 0) {
-        SQL_KILN(sql, kiln_record_get(sql->txn, table->container, row->old_id, row->record));
-        if (table->inferred)
-            SQL_KILN(sql, kiln_record_copy(sql->record, row->record));
-    }
-    for (uint32_t i = 0; i < table->column_count; i++) {
-        bool old = row->old_id != 0 && sqlite3_value_nochange(values[i]);
-        if (row->old_id != 0 && !old && table->inferred)
-            SQL_TRY(value_is_old(row, &table->columns[i], values[i], &old));
-        if (old)
-            continue;
-        if (row->old_id != 0 && (int)i == table->key_column)
-            table->key_epoch = 0;
-        if (sqlite3_value_type(values[i]) == SQLITE_NULL)
-            SQL_TRY(null_set(row, &table->columns[i]));
-        else
-            SQL_TRY(value_set(row, &table->columns[i], values[i]));
-    }
-out:
-    return rc;
-}
-
-/* ---- storing it ------------------------------------------------------------------------------ */
-
-static kiln_status
-other_delete(struct row *row, uint64_t id)
-{
-    kiln_status rc = guard(row);
-
-    row->table->key_epoch = 0;
     if (rc == KILN_OK)
-        rc = sql_kiln(row->sql, kiln_record_delete(row->sql->txn, row->table->container, id));
+        rc = sql_write_return(row->write, returning);
+    sqlite3_reset(returning);
     return rc;
 }
 
-/* With OR REPLACE a new row takes the place of the first record that it conflicts with, which
- * needs no savepoint.  Any further ones are deleted. */
+/* All that follows the checks.  RETURNING comes first if it can, so that its failure needs no undo. */
 static kiln_status
-conflicts_resolve(struct row *row)
-{
-    kiln_sql *sql = row->sql;
-    uint64_t other;
-
-    for (;;) {
-        kiln_status rc = sql_kiln(sql, kiln_record_check_unique(sql->txn, row->table->container,
-                                                                row->old_id, row->record, &other));
-        if (rc != KILN_EXISTS)
-            return rc;
-        if (other == 0 || sqlite3_vtab_on_conflict(sql->sqlite) != SQLITE_REPLACE)
-            return sql_fail(sql, rc, "UNIQUE constraint failed in table %s: %s", row->table->name,
-                            sql->message);
-        row->table->key_epoch = 0;
-        if (row->old_id == 0 && row->id == 0)
-            row->old_id = row->id = other;
-        else if ((rc = other_delete(row, other)) != KILN_OK)
-            return rc;
-    }
-}
-
-/* The statement has set a rowid that the row did not have. */
-static kiln_status
-rowid_claim(struct row *row)
-{
-    kiln_sql *sql = row->sql;
-    kiln_status rc = kiln_record_get(sql->txn, row->table->container, row->id, sql->record);
-
-    if (rc != KILN_OK)
-        return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
-    if (sqlite3_vtab_on_conflict(sql->sqlite) == SQLITE_REPLACE)
-        return other_delete(row, row->id);
-    return sql_fail(sql, KILN_EXISTS, "UNIQUE constraint failed in table %s: rowid %llu exists",
-                    row->table->name, (unsigned long long)row->id);
-}
-
-static kiln_status
-record_store(struct row *row)
+row_apply(struct sql_row *row, bool fires)
 {
     struct sql_table *table = row->table;
+    struct sql_write *write = row->write;
     kiln_sql *sql = row->sql;
-    uint64_t id_last = UINT64_MAX;
+    bool returns = write != NULL && write->returning != NULL;
     kiln_status rc = KILN_OK;
 
-    if (row->id != row->old_id)
-        SQL_TRY(rowid_claim(row));
-    if (table->has_unique)
-        SQL_TRY(conflicts_resolve(row));
-    /* Where keys ascend they are the record ids too, so that rowid means what it does in SQLite. */
-    if (row->key > 0 && (table->autoincrement || (row->id == 0 && row->key < INT64_MAX / 2)))
-        SQL_KILN(sql, kiln_container_id_last(sql->txn, table->container, &id_last));
-    if ((uint64_t)row->key > id_last && row->id == 0) {
-        row->id = (uint64_t)row->key;
-    } else if ((uint64_t)row->key > id_last) {
-        SQL_TRY(guard(row));
-        SQL_KILN(sql, kiln_container_id_reserve(sql->txn, table->container, (uint64_t)row->key));
-    }
-    if (row->old_id != 0 && row->old_id == row->id) {
-        SQL_KILN(sql, kiln_record_update(sql->txn, table->container, row->id, row->record));
+    fires = fires && sql_triggers_exist(row, SQL_AFTER);
+    if (row->references)
+        SQL_TRY(sql_references_before(row));
+    if (returns && !write->returning_reads)
+        SQL_TRY(row_return(row));
+    if (fires || (returns && write->returning_reads) ||
+        (row->old_id != 0 && row->id != 0 && row->id != row->old_id))
+        SQL_TRY(sql_row_guard(row));
+    if (row->verb == SQL_DELETE) {
+        table->key_epoch = 0;
+        SQL_KILN(sql, kiln_record_delete(sql->txn, table->container, row->old_id));
     } else {
-        if (row->old_id != 0)
-            SQL_TRY(other_delete(row, row->old_id));
-        SQL_KILN(sql, kiln_record_add(sql->txn, table->container, row->record, &row->id));
+        SQL_TRY(record_store(row));
     }
-    if (row->old_id == 0 && row->key > table->key_max)
-        table->key_max = row->key;
+    table->changes++;
+    sql->writing->row_writes++;
+    if (write != NULL) {
+        write->row_writes++;
+        write->changes++;
+    }
+    if (row->verb == SQL_INSERT && !table->without_rowid)
+        sqlite3_set_last_insert_rowid(sql->sqlite,
+                                      table->key_column >= 0 ? row->key : (int64_t)row->id);
+    if (row->has_children)
+        SQL_TRY(sql_references_after(row));
+    if (returns && write->returning_reads)
+        SQL_TRY(row_return(row));
+    if (fires)
+        rc = sql_triggers_fire(row, SQL_AFTER);
+    row->skipped = false;
 out:
     return rc;
 }
 
 static kiln_status
-row_write(struct row *row, sqlite3_value **argv)
+row_store(struct sql_row *row)
+{
+    kiln_status rc = sql_row_validate(row);
+
+    if (rc == KILN_OK && !row->skipped)
+        rc = sql_conflicts_resolve(row);
+    if (rc != KILN_OK || row->skipped)
+        return rc;
+    rc = id_choose(row);
+    return rc == KILN_OK ? row_apply(row, true) : rc;
+}
+
+/* A trigger, a cascade or OR REPLACE may have deleted the row, which is then skipped. */
+static kiln_status
+record_read(struct sql_row *row, kiln_record *record)
+{
+    kiln_status rc = kiln_record_get(row->sql->txn, row->table->container, row->old_id, record);
+
+    row->skipped |= rc == KILN_NOTFOUND;
+    return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(row->sql, rc);
+}
+
+/* ---- the three verbs ------------------------------------------------------------------------- */
+
+static kiln_status
+rowid_read(struct sql_row *row, sqlite3_value *value)
 {
     kiln_datum rowid;
-    kiln_status rc = KILN_OK;
 
-    row->old_id = (uint64_t)sqlite3_value_int64(argv[0]);
-    if (!sql_number_of_value(argv[1], &rowid))
+    if (!sql_number_of_value(value, &rowid))
         return sql_no_memory(row->sql);
     row->id = rowid.type == KILN_INT ? (uint64_t)rowid.integer : 0;
+    row->claims_id = row->id != row->old_id;
     if ((rowid.type != KILN_DATUM_NULL || row->old_id != 0) &&
-        (row->id == 0 || (rowid.integer < 0 && row->id != row->old_id))) {
-        row->mismatch = true;
-        return sql_fail(row->sql, KILN_CONSTRAINT, "table %s: a rowid must be a positive integer",
-                        row->table->name);
+        (row->id == 0 || (rowid.integer < 0 && row->id != row->old_id)))
+        return sql_violation(row->sql, SQLITE_MISMATCH, 0,
+                             "table %s: a rowid must be a positive integer", row->table->name);
+    return KILN_OK;
+}
+
+static kiln_status
+row_insert(struct sql_row *row, sqlite3_value **argv)
+{
+    struct sql_table *table = row->table;
+    kiln_status rc;
+
+    row->values = argv + 2;
+    SQL_TRY(rowid_read(row, argv[1]));
+    SQL_TRY(sql_record_take(row->sql, &row->record));
+    SQL_TRY(sql_record_build(row));
+    if (sql_triggers_exist(row, SQL_BEFORE)) {
+        SQL_TRY(sql_row_compute(row));
+        SQL_TRY(sql_triggers_fire(row, SQL_BEFORE));
+        if (row->skipped)
+            goto out;
     }
-    SQL_TRY(record_build(row, argv + 2));
-    if (row->table->has_check)
-        SQL_TRY(sql_check(row->table, row->record));
-    rc = record_store(row);
+    if (row->lacks_key || (table->key_column < 0 && table->exact_rowid && row->id == 0))
+        SQL_TRY(sql_key_choose(row));
+    /* The rows of its triggers must see the new counter, but a plain failure has no undo. */
+    if (table->autoincrement && row->rules->triggers != NULL) {
+        SQL_TRY(sql_row_guard(row));
+        SQL_TRY(sql_sequence_raise(table, row->key));
+    }
+    SQL_TRY(row_store(row));
+    if (table->autoincrement)
+        SQL_TRY(sql_sequence_raise(table, row->key));
+    if (row->skipped)
+        rc = sql_foreign_returning_check(row, NULL);
+out:
+    return rc;
+}
+
+/* row->old has been read. */
+kiln_status
+sql_row_update(struct sql_row *row, sqlite3_value **argv)
+{
+    kiln_sql *sql = row->sql;
+    kiln_status rc;
+
+    row->values = argv + 2;
+    SQL_TRY(rowid_read(row, argv[1]));
+    SQL_TRY(sql_record_take(sql, &row->record));
+    SQL_KILN(sql, kiln_record_copy(row->record, row->old));
+    SQL_TRY(sql_record_build(row));
+    if (sql_triggers_exist(row, SQL_BEFORE)) {
+        SQL_TRY(sql_row_compute(row));
+        SQL_TRY(sql_triggers_fire(row, SQL_BEFORE));
+        SQL_TRY(record_read(row, row->record)); /* it keeps what they have changed */
+        if (row->skipped)
+            goto out;
+        SQL_TRY(sql_record_build(row));
+    }
+    rc = row_store(row);
+out:
+    return rc;
+}
+
+kiln_status
+sql_row_assign(struct sql_row *row, struct sql_assignment *assignment, uint64_t id,
+               kiln_record *record)
+{
+    kiln_sql *sql = row->sql;
+    struct sql_row target = {.sql = sql,
+                             .table = row->table,
+                             .rules = row->rules,
+                             .write = row->write,
+                             .verb = SQL_UPDATE,
+                             .mode = row->verb == SQL_INSERT ? SQLITE_ABORT : row->mode,
+                             .given = assignment->given,
+                             .old = record,
+                             .old_id = id,
+                             .references = row->references};
+    struct sql_arena arena = {0};
+    kiln_status rc = KILN_OK;
+
+    if (record == NULL) {
+        SQL_TRY(sql_record_take(sql, &target.old));
+        SQL_KILN(sql, kiln_record_get(sql->txn, row->table->container, id, target.old));
+    }
+    if (assignment->statement == NULL)
+        SQL_TRY(sql_prepare(sql, assignment->text, &assignment->statement));
+    SQL_TRY(sql_write_bind(row->write, assignment->statement));
+    for (uint32_t i = 0; i < assignment->excluded_count; i++) {
+        int number = (int)(row->write->parameter_count + i + 1);
+        kiln_datum value;
+        SQL_TRY(sql_record_value(row->table, row->record, assignment->excluded[i], &arena, &value));
+        SQL_TRY(sql_sqlite(sql, sql->sqlite,
+                           sql_bind(assignment->statement, number, &value, SQLITE_STATIC)));
+    }
+    sql->writing->assigned = &target;
+    rc = sql_one_row_step(sql, assignment->statement, target.old, id);
+    sql->writing->assigned = NULL;
+    sqlite3_reset(assignment->statement);
+out:
+    sql_arena_free(&arena);
+    return rc;
+}
+
+static kiln_status
+row_delete(struct sql_row *row, bool fires)
+{
+    kiln_status rc;
+
+    if (fires && sql_triggers_exist(row, SQL_BEFORE)) {
+        SQL_TRY(sql_triggers_fire(row, SQL_BEFORE));
+        SQL_TRY(record_read(row, row->sql->record));
+        if (row->skipped)
+            goto out;
+    }
+    rc = row_apply(row, fires);
+out:
+    return rc;
+}
+
+kiln_status
+sql_row_remove(struct sql_row *row, uint64_t id, bool fires)
+{
+    struct sql_row other = {.sql = row->sql,
+                            .table = row->table,
+                            .rules = row->rules,
+                            .verb = SQL_DELETE,
+                            .mode = row->mode,
+                            .old_id = id,
+                            .references = row->references};
+    uint32_t used = row->sql->writing->records_used;
+    kiln_status rc;
+
+    SQL_TRY(sql_record_take(row->sql, &other.old));
+    SQL_TRY(record_read(&other, other.old));
+    if (!other.skipped)
+        rc = row_delete(&other, fires);
+out:
+    row->sql->writing->records_used = used;
+    return rc;
+}
+
+static kiln_status
+row_change(struct sql_row *row, sqlite3_value **argv)
+{
+    struct sql_write *write = row->write;
+    kiln_sql *sql = row->sql;
+    kiln_status rc;
+
+    row->old_id = (uint64_t)sqlite3_value_int64(argv[0]);
+    if (row->verb == SQL_DELETE && !row->references && row->rules->triggers == NULL &&
+        (write == NULL || write->returning == NULL)) {
+        rc = row_apply(row, false);
+        row->skipped = rc == KILN_NOTFOUND;
+        return row->skipped ? KILN_OK : rc;
+    }
+    SQL_TRY(sql_record_take(sql, &row->old));
+    SQL_TRY(record_read(row, row->old));
+    if (row->skipped)
+        goto out;
+    if (row->verb == SQL_DELETE)
+        rc = row_delete(row, true);
+    else if (write != NULL && write->again.text != NULL &&
+             (write->row_writes != sql->writing->row_writes ||
+              (write->again_always && write->changes > 0)))
+        rc = sql_row_assign(row, &write->again, row->old_id, row->old);
+    else
+        rc = sql_row_update(row, argv);
+out:
+    return rc;
+}
+
+/* ---- xUpdate --------------------------------------------------------------------------------- */
+
+kiln_status
+sql_row_enter(struct sql_row *row)
+{
+    kiln_sql *sql = row->sql;
+    kiln_status rc = sql_before_write(sql);
+
+    if (rc == KILN_OK && sql->depth >= SQL_DEPTH_MAX)
+        rc = sql_fail(sql, KILN_TOOBIG, "too many levels of trigger recursion; the limit is %d",
+                      SQL_DEPTH_MAX);
+    sql->depth++;
+    row->records_used = sql->writing->records_used;
+    row->references = sql_enforces_references(sql);
+    return rc;
+}
+
+/* The outermost row checks its foreign keys itself, unless its statement or commit will. */
+kiln_status
+sql_row_leave(struct sql_row *row, kiln_status rc)
+{
+    kiln_sql *sql = row->sql;
+    struct sql_writing *writing = sql->writing;
+
+    writing->records_used = row->records_used;
+    if (--sql->depth > 0 || !writing->row_guarded)
+        return rc;
+    if (rc == KILN_OK || sql->action == SQLITE_FAIL) {
+        kiln_status settled = sql_doubts_settle(sql, false);
+        rc = settled != KILN_OK ? settled : rc;
+    }
+    sql_doubts_forget(sql, false);
+    sql_guard_end(sql, rc == KILN_OK || sql->action == SQLITE_FAIL);
+    writing->row_guarded = false;
+    return rc;
+}
+
+kiln_status
+sql_row_halt(kiln_sql *sql, kiln_status rc)
+{
+    struct sql_writing *writing = sql->writing;
+
+    if (rc == KILN_OK || sql->action != SQLITE_FAIL || writing->running == NULL)
+        return rc;
+    writing->halt_status = rc;
+    writing->halt_code = sql->code;
+    memcpy(writing->halt_message, sql->message, sizeof(sql->message));
+    return KILN_OK;
+}
+
+/* SQLite applies its statement's OR to any violated constraint, so other failures need a code that
+ * is not one.  In a program's own connection, only a doomed transaction can stand for a ROLLBACK. */
+static int
+outcome_report(sqlite3_vtab *vtab, const struct sql_row *row, int native, kiln_status rc)
+{
+    kiln_sql *sql = row->sql;
+    int code = sql_report(vtab, rc);
+
+    if (rc == KILN_OK)
+        return row->skipped && native == SQLITE_IGNORE ? SQLITE_CONSTRAINT : SQLITE_OK;
+    if (sql->action == SQLITE_ROLLBACK && !sql_is_writing(sql))
+        sql->doomed = true;
+    if ((code & 0xff) != SQLITE_CONSTRAINT)
+        return code;
+    if (native == SQLITE_ABORT || native == SQLITE_REPLACE ||
+        (native == sql->action && !sql_is_writing(sql)))
+        return sql->code != 0 ? sql->code : code;
+    return SQLITE_MISMATCH;
+}
+
+static kiln_status
+row_write(struct sql_row *row, sqlite3_value **argv)
+{
+    struct sql_table *table = row->table;
+    kiln_sql *sql = row->sql;
+    kiln_status rc;
+
+    if (table->refusal != NULL)
+        return sql_fail(sql, KILN_READONLY,
+                        "table %s is read-only, because this SQLite cannot compile its "
+                        "declaration: %s",
+                        table->name, table->refusal);
+    SQL_TRY(sql_rules_load(table));
+    row->rules = table->rules;
+    if (table->declaration == NULL && table->kept_epoch != sql->epoch) {
+        SQL_TRY(sql_columns_keep(sql, table->name, table));
+        table->kept_epoch = sql->epoch;
+    }
+    rc = row->verb == SQL_INSERT ? row_insert(row, argv) : row_change(row, argv);
 out:
     return rc;
 }
@@ -422,28 +441,81 @@ sql_vtab_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int6
 {
     struct sql_table *table = ((struct sql_vtab *)vtab)->table;
     kiln_sql *sql = table->sql;
-    struct row row = {.table = table, .sql = sql, .record = sql->row};
-    kiln_status rc = sql_before_write(sql);
+    int native = sqlite3_vtab_on_conflict(sql->sqlite);
+    struct sql_row row = {.sql = sql, .table = table, .mode = native != SQLITE_ABORT ? native : 0};
+    kiln_status rc = sql_writing_begin(sql);
 
-    table->changes++;
-    if (rc == KILN_OK && table->declaration == NULL && table->kept_epoch != sql->epoch) {
-        rc = sql_columns_keep(sql, table->name, table);
-        table->kept_epoch = rc == KILN_OK ? sql->epoch : 0;
+    row.verb = argc == 1                                    ? SQL_DELETE
+               : sqlite3_value_type(argv[0]) == SQLITE_NULL ? SQL_INSERT
+                                                            : SQL_UPDATE;
+    if (rc == KILN_OK && sql->writing->halt_status == KILN_OK) {
+        struct sql_write *write = sql->writing->running;
+        if (write != NULL && write->table == table) {
+            assert(write->verb == row.verb);
+            row.write = write;
+            row.mode = write->mode;
+            row.given = write->given;
+        }
+        if ((rc = sql_row_enter(&row)) == KILN_OK)
+            rc = row_write(&row, argv);
+        if (rc != KILN_OK && sql->action == SQLITE_FAIL && native != SQLITE_FAIL && write == NULL)
+            sql->action = 0;
+        rc = sql_row_halt(sql, sql_row_leave(&row, rc));
     }
-    if (rc == KILN_OK && argc == 1) {
-        table->key_epoch = 0;
-        rc = sql_kiln(sql, kiln_record_delete(sql->txn, table->container,
-                                              (uint64_t)sqlite3_value_int64(argv[0])));
-    } else if (rc == KILN_OK) {
-        rc = row_write(&row, argv);
-        *rowid_out = table->key_column >= 0 ? row.key : (int64_t)row.id;
+    *rowid_out = sqlite3_last_insert_rowid(sql->sqlite);
+    return outcome_report(vtab, &row, native, rc);
+}
+
+/* ---- after a change of the schema ------------------------------------------------------------ */
+
+static kiln_status
+record_rewrite(struct sql_row *row, struct sql_column *added, bool checks)
+{
+    kiln_sql *sql = row->sql;
+    kiln_status rc = KILN_OK;
+
+    row->id = row->old_id;
+    row->has_null = true;
+    if (added != NULL && added->default_text != NULL)
+        SQL_TRY(sql_default_set(row, added));
+    SQL_TRY(checks ? sql_row_validate(row) : sql_row_compute(row));
+    if (added == NULL && checks)
+        goto out;
+    SQL_TRY(sql_conflicts_resolve(row));
+    SQL_TRY(record_store(row));
+    if (added != NULL && sql_enforces_references(sql)) {
+        row->verb = SQL_INSERT; /* all its foreign keys count as new */
+        rc = sql_references_before(row);
+        row->verb = SQL_UPDATE;
     }
-    if (row.guarded)
-        (void)(rc == KILN_OK ? kiln_savepoint_release(sql->txn)
-                             : kiln_savepoint_rollback(sql->txn));
-    /* OR REPLACE on an earlier row of the statement may have deleted this one. */
-    if (rc == KILN_NOTFOUND && sqlite3_value_type(argv[0]) != SQLITE_NULL)
-        return SQLITE_OK;
-    int code = sql_report(vtab, rc);
-    return rc == KILN_CONSTRAINT && row.mismatch ? SQLITE_MISMATCH : code;
+out:
+    return rc;
+}
+
+kiln_status
+sql_records_rewrite(struct sql_table *table, int added, bool checks)
+{
+    kiln_sql *sql = table->sql;
+    struct sql_row row = {.sql = sql, .table = table, .verb = SQL_UPDATE};
+    kiln_record_cursor *cursor = NULL;
+    uint64_t count = 0;
+    kiln_status rc = sql_rules_load(table);
+
+    if (rc != KILN_OK)
+        return rc;
+    row.rules = table->rules;
+    SQL_TRY(sql_row_enter(&row));
+    SQL_TRY(sql_record_take(sql, &row.record));
+    SQL_KILN(sql, kiln_container_count(sql->txn, table->container, &count));
+    SQL_KILN(sql, kiln_record_cursor_open(sql->txn, table->container, 0, &cursor));
+    for (uint64_t n = 1; (rc = kiln_record_cursor_next(cursor, &row.old_id, row.record)) == KILN_OK;
+         n++) {
+        if (n % POLL_RECORDS == 0)
+            SQL_TRY(sql_poll(sql, n, count));
+        SQL_TRY(record_rewrite(&row, added >= 0 ? &table->columns[added] : NULL, checks));
+    }
+    rc = rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
+out:
+    kiln_record_cursor_close(cursor);
+    return sql_row_leave(&row, rc);
 }

@@ -113,6 +113,7 @@ scripts_give_their_results(void)
 {
     scripts_run("scripts.txt", 100);
     scripts_run("edge_cases.txt", 15);
+    scripts_run("schemas.txt", 70);
 }
 
 static kiln_sql_statement *
@@ -134,7 +135,7 @@ parameters_and_batches(void)
     kiln_rows rows;
 
     start(NULL);
-    CHECK_EQ(kiln_sql_exec(sql, "CREATE TABLE t(s TEXT, d DATE); ; -- end"), KILN_OK);
+    CHECK_EQ(kiln_sql_exec(sql, "CREATE TABLE t(s TEXT, d INSTANT); ; -- end"), KILN_OK);
     statement = prepare(sql, NUMBERS(5) "INSERT INTO t SELECT :s || i, ? FROM n; ");
     CHECK(kiln_sql_writes(statement));
     CHECK_STR(kiln_sql_parameter_name(statement, 0), ":s");

@@ -1,0 +1,388 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/sql_pragma.c -- pragmas about kiln's tables.
+ *
+ * SQLite would answer them about its own empty database.  So listings take the place of its
+ * table-valued pragma functions, and a PRAGMA statement becomes a query on one of them.
+ */
+#include <stdlib.h>
+
+#include "sql/sql_rows.h"
+
+#define PREFIX "pragma_"
+
+static const char *
+pragma_of(const struct sql_scan *scan)
+{
+    return scan->listing->name + strlen(PREFIX);
+}
+
+static bool
+is_other_schema(const char *schema)
+{
+    return schema != NULL && sqlite3_stricmp(schema, "main") != 0;
+}
+
+/* Takes over `text`, which is from sqlite3_mprintf. */
+static kiln_status
+rows_ask(struct sql_scan *scan, sqlite3 *sqlite, char *text)
+{
+    kiln_sql *sql = scan->sql;
+    sqlite3_stmt *statement = NULL;
+    kiln_status rc;
+
+    sql->internal = true;
+    rc = text != NULL ? sql_shadow_ask(sql, sqlite, text, NULL, &statement) : sql_no_memory(sql);
+    if (rc == KILN_OK)
+        rc = sql_rows_collect(sql, scan->rows, statement);
+    sql->internal = false;
+    sqlite3_finalize(statement);
+    sqlite3_free(text);
+    return rc;
+}
+
+static kiln_status
+pragma_ask(struct sql_scan *scan, sqlite3 *sqlite, const char *schema)
+{
+    sqlite3_str *text = sqlite3_str_new(NULL);
+
+    sqlite3_str_appendf(text, schema != NULL ? "PRAGMA \"%w\"." : "PRAGMA ", schema);
+    sqlite3_str_appendf(text, scan->argument != NULL ? "%s(%Q)" : "%s", pragma_of(scan),
+                        scan->argument);
+    return rows_ask(scan, sqlite, sqlite3_str_finish(text));
+}
+
+/* Answers from a shadow that has the table or view `name`. */
+static kiln_status
+shadow_fill(struct sql_scan *scan, const char *name)
+{
+    sqlite3 *shadow = NULL;
+    kiln_status rc;
+
+    SQL_TRY(sql_shadow_open(scan->sql, &shadow));
+    sql_collations_offer(shadow, SQL_COLLATIONS_STORED);
+    SQL_TRY(sql_shadow_add(scan->sql, shadow, name));
+    rc = pragma_ask(scan, shadow, NULL);
+out:
+    sqlite3_close(shadow);
+    return rc;
+}
+
+static bool
+is_native(struct sql_scan *scan, const char *name)
+{
+    if (is_other_schema(scan->schema) || name == NULL || sql_table_find(scan->sql, name) == NULL)
+        return true;
+    return (scan->schema == NULL || !scan->sql->owns_sqlite) && sql_name_is_native(scan->sql, name);
+}
+
+static kiln_status
+table_fill(struct sql_scan *scan)
+{
+    if (is_native(scan, scan->argument))
+        return pragma_ask(scan, scan->sql->sqlite, scan->schema);
+    return shadow_fill(scan, scan->argument);
+}
+
+/* The virtual table also shows the nested fields of a table without a declaration. */
+static kiln_status
+columns_fill(struct sql_scan *scan)
+{
+    struct sql_table *table =
+        is_native(scan, scan->argument) ? NULL : sql_table_find(scan->sql, scan->argument);
+    kiln_status rc = table != NULL ? sql_table_load(table) : KILN_OK;
+
+    if (rc != KILN_OK)
+        return rc;
+    /* SQLite finds a module's table in any schema. */
+    if (is_other_schema(scan->schema) && scan->argument != NULL &&
+        sql_table_find(scan->sql, scan->argument) != NULL &&
+        !sql_name_is_native(scan->sql, scan->argument))
+        return KILN_OK;
+    if (table == NULL || table->declaration == NULL)
+        return pragma_ask(scan, scan->sql->sqlite, scan->schema);
+    return shadow_fill(scan, scan->argument);
+}
+
+static kiln_status
+index_fill(struct sql_scan *scan)
+{
+    static const char automatic[] = "sqlite_autoindex_";
+    const char *name = scan->argument != NULL ? scan->argument : "";
+    const struct sql_table *owner;
+    char table[SQL_NAME_BYTES];
+    kiln_index_info index;
+    kiln_status rc = sql_index_find(scan->sql, name, &index);
+
+    if (rc != KILN_OK)
+        return rc;
+    owner = index.index != 0 ? sql_table_of_container(scan->sql, index.container) : NULL;
+    sqlite3_snprintf(sizeof(table), table, "%s", owner != NULL ? owner->name : name);
+    if (sqlite3_strnicmp(name, automatic, sizeof(automatic) - 1) == 0) {
+        const char *first = name + sizeof(automatic) - 1, *end = strrchr(first, '_');
+        sqlite3_snprintf(sizeof(table), table, "%.*s", end != NULL ? (int)(end - first) : 0, first);
+    }
+    if (is_native(scan, table))
+        return pragma_ask(scan, scan->sql->sqlite, scan->schema);
+    return shadow_fill(scan, table);
+}
+
+static kiln_status
+tables_fill(struct sql_scan *scan)
+{
+    kiln_sql *sql = scan->sql;
+    sqlite3 *shadow = NULL;
+    kiln_status rc = KILN_OK;
+
+    if (!is_other_schema(scan->schema)) {
+        SQL_TRY(sql_shadow_open(sql, &shadow));
+        for (size_t i = 0; i < sql->table_count; i++)
+            if (scan->argument == NULL ||
+                sqlite3_stricmp(scan->argument, sql->tables[i]->name) == 0)
+                SQL_TRY(sql_shadow_add(sql, shadow, sql->tables[i]->name));
+        SQL_TRY(rows_ask(scan, shadow,
+                         sqlite3_mprintf("SELECT * FROM pragma_table_list WHERE name <> "
+                                         "'sqlite_schema' AND schema = 'main' AND "
+                                         "name = coalesce(%Q, name) COLLATE NOCASE",
+                                         scan->argument)));
+    }
+    uint32_t kept = scan->rows->count, first = kept;
+    SQL_TRY(pragma_ask(scan, sql->sqlite, scan->schema));
+    for (uint32_t at = first; at < scan->rows->count; at += scan->listing->width) {
+        kiln_datum *row = scan->rows->values + at;
+        if (row[1].size >= 5 && memcmp(row[1].data, "kiln$", 5) == 0)
+            continue;
+        memmove(scan->rows->values + kept, row, scan->listing->width * sizeof(*row));
+        kept += scan->listing->width;
+    }
+    scan->rows->count = kept;
+out:
+    sqlite3_close(shadow);
+    return rc;
+}
+
+static kiln_status
+orphans_fill(struct sql_scan *scan)
+{
+    kiln_sql *sql = scan->sql;
+    kiln_status rc = KILN_OK;
+
+    if (!is_native(scan, scan->argument))
+        return sql_orphans_list(sql_table_find(sql, scan->argument), scan->rows);
+    if (scan->argument == NULL && !is_other_schema(scan->schema))
+        for (size_t i = 0; i < sql->table_count && rc == KILN_OK; i++)
+            rc = sql_orphans_list(sql->tables[i], scan->rows);
+    return rc == KILN_OK ? pragma_ask(scan, sql->sqlite, scan->schema) : rc;
+}
+
+/* In a program's own connection these numbers stay those of its own database. */
+static kiln_status
+number_fill(struct sql_scan *scan)
+{
+    kiln_datum number = sql_integer_datum(0);
+
+    if (!scan->sql->owns_sqlite)
+        return pragma_ask(scan, scan->sql->sqlite, NULL);
+    kiln_status rc = sql_number_get(scan->sql, "pragma", pragma_of(scan), &number.integer, NULL);
+    return rc == KILN_OK ? sql_rows_add(scan->sql, scan->rows, &number, 1) : rc;
+}
+
+#define TABLE_INFO "cid, name, type, \"notnull\", dflt_value, pk"
+
+const struct sql_listing sql_pragma_listings[] = {
+    {PREFIX "table_info", TABLE_INFO, 6, true, columns_fill, NULL},
+    {PREFIX "table_xinfo", TABLE_INFO ", hidden", 7, true, columns_fill, NULL},
+    {PREFIX "index_list", "seq, name, \"unique\", origin, partial", 5, true, table_fill, NULL},
+    {PREFIX "index_info", "seqno, cid, name", 3, true, index_fill, NULL},
+    {PREFIX "index_xinfo", "seqno, cid, name, desc, coll, key", 6, true, index_fill, NULL},
+    {PREFIX "foreign_key_list", "id, seq, \"table\", \"from\", \"to\", on_update, on_delete, match",
+     8, true, table_fill, NULL},
+    {PREFIX "foreign_key_check", "\"table\", rowid, parent, fkid", 4, true, orphans_fill, NULL},
+    {PREFIX "table_list", "schema, name, type, ncol, wr, strict, arg HIDDEN", 6, false, tables_fill,
+     NULL},
+    {PREFIX "user_version", "user_version", 1, false, number_fill, NULL},
+    {PREFIX "application_id", "application_id", 1, false, number_fill, NULL},
+    {0},
+};
+
+/* ---- statements ------------------------------------------------------------------------------ */
+
+struct pragma {
+    kiln_sql *sql;
+    char schema[SQL_NAME_BYTES], name[SQL_NAME_BYTES], value[SQL_NAME_BYTES];
+    bool has_value, well_formed;
+};
+
+/* False if the text is no PRAGMA. */
+static bool
+pragma_read(const char *text, struct pragma *pragma)
+{
+    struct sql_token at = sql_token_at(text);
+
+    if (!sql_token_is(at, "PRAGMA"))
+        return false;
+    at = sql_token_after(at);
+    pragma->schema[0] = pragma->value[0] = '\0';
+    if (sql_token_is(sql_token_after(at), ".")) {
+        (void)sql_token_name(at, pragma->schema);
+        at = sql_token_after(sql_token_after(at));
+    }
+    pragma->well_formed = sql_token_name(at, pragma->name);
+    at = sql_token_after(at);
+    bool enclosed = sql_token_is(at, "(");
+    pragma->has_value = enclosed || sql_token_is(at, "=");
+    if (pragma->has_value) {
+        char word[SQL_NAME_BYTES];
+        at = sql_token_after(at);
+        bool negative = sql_token_is(at, "-");
+        at = negative || sql_token_is(at, "+") ? sql_token_after(at) : at;
+        pragma->well_formed &= sql_token_name(at, word);
+        sqlite3_snprintf(SQL_NAME_BYTES, pragma->value, "%s%s", negative ? "-" : "", word);
+        at = sql_token_after(at);
+        pragma->well_formed &= !enclosed || sql_token_is(at, ")");
+        at = enclosed ? sql_token_after(at) : at;
+    }
+    pragma->well_formed &= at.kind == SQL_END;
+    return true;
+}
+
+static bool
+is_named(const struct pragma *pragma, const char *name)
+{
+    return sqlite3_stricmp(pragma->name, name) == 0;
+}
+
+static bool
+is_about_kiln(const struct pragma *pragma)
+{
+    return pragma->schema[0] == '\0' || !is_other_schema(pragma->schema);
+}
+
+static bool
+is_stored(const struct pragma *pragma)
+{
+    return is_about_kiln(pragma) &&
+           (is_named(pragma, "user_version") || is_named(pragma, "application_id"));
+}
+
+bool
+sql_pragma_writes(const char *text)
+{
+    struct pragma pragma;
+
+    return pragma_read(text, &pragma) && pragma.has_value && is_stored(&pragma);
+}
+
+static const struct sql_listing *
+listing_of(const struct pragma *pragma)
+{
+    char name[SQL_NAME_BYTES + sizeof(PREFIX)];
+
+    return sql_listing_find(sqlite3_snprintf(sizeof(name), name, PREFIX "%s", pragma->name));
+}
+
+static kiln_status
+effect_check(kiln_sql *sql, const struct pragma *pragma)
+{
+    static const char *const idle[] = {
+        "page_count",   "freelist_count", "max_page_count", "schema_version",
+        "data_version", "secure_delete",  "count_changes",  "reverse_unordered_selects"};
+
+    if (!is_about_kiln(pragma))
+        return KILN_OK;
+    if (is_named(pragma, "integrity_check") || is_named(pragma, "quick_check"))
+        return sql_fail(sql, KILN_INVALID,
+                        "this PRAGMA does not see kiln's tables; use kiln check or kiln_check()");
+    for (size_t i = 0; i < sizeof(idle) / sizeof(*idle); i++)
+        if (is_named(pragma, idle[i]))
+            return sql_fail(sql, KILN_INVALID, "PRAGMA %s does not apply to kiln's tables",
+                            idle[i]);
+    return KILN_OK;
+}
+
+kiln_status
+sql_pragma_check(kiln_sql *sql, const char *text)
+{
+    struct pragma pragma;
+    char *copy = NULL;
+    kiln_status rc = KILN_OK;
+
+    bool is_pragma = pragma_read(text, &pragma);
+    if (is_pragma)
+        SQL_TRY(effect_check(sql, &pragma));
+    SQL_TRY(sql_copy(sql, text, &copy));
+    sql_master_redirect(copy);
+    if (strcmp(copy, text) != 0 ||
+        (is_pragma && listing_of(&pragma) != NULL && listing_of(&pragma)->fill != columns_fill))
+        rc = sql_fail(sql, KILN_INVALID,
+                      "this statement does not see the tables here; query the table kiln_schema");
+out:
+    sqlite3_free(copy);
+    return rc;
+}
+
+kiln_status
+sql_pragma_route(kiln_sql *sql, char **text_inout, bool *sets_out)
+{
+    struct sql_token first = sql_token_at(*text_inout), second = sql_token_after(first);
+    struct pragma pragma;
+
+    *sets_out = false;
+    if (sql_token_is(first, "VACUUM") &&
+        sql_token_is(sql_token_names(second, "main") ? sql_token_after(second) : second, "INTO"))
+        return sql_fail(sql, KILN_INVALID, "VACUUM INTO is not allowed; use kiln backup or copy");
+    if (sql_token_is(first, "ANALYZE") && (sql->options.flags & KILN_SQL_UNTRUSTED) != 0) {
+        sqlite3_free(*text_inout); /* kiln keeps no statistics, and there is no other table */
+        return sql_copy(sql, "PRAGMA writable_schema = OFF", text_inout);
+    }
+    if (!pragma_read(*text_inout, &pragma))
+        return KILN_OK;
+    const struct sql_listing *listing = listing_of(&pragma);
+    if (listing != NULL && !pragma.well_formed)
+        return sql_fail(sql, KILN_INVALID, "PRAGMA %s: syntax error", pragma.name);
+    *sets_out = pragma.has_value && (is_stored(&pragma) || is_named(&pragma, "foreign_keys"));
+    if (pragma.has_value && is_named(&pragma, "busy_timeout") &&
+        (sql->options.flags & KILN_SQL_UNTRUSTED) == 0)
+        sql->options.wait_ms =
+            pragma.value[0] != '-' ? (uint32_t)strtoul(pragma.value, NULL, 0) : 0;
+    if (listing == NULL || *sets_out || (listing->fill == number_fill && !is_stored(&pragma)))
+        return effect_check(sql, &pragma);
+    sqlite3_str *query = sqlite3_str_new(NULL);
+    sqlite3_str_appendf(query, "SELECT * FROM %s WHERE 1", listing->name);
+    if (pragma.has_value)
+        sqlite3_str_appendf(query, " AND arg = %Q", pragma.value);
+    if (pragma.schema[0] != '\0' && listing->fill != number_fill)
+        sqlite3_str_appendf(query, " AND schema = %Q", pragma.schema);
+    sqlite3_free(*text_inout);
+    *text_inout = sqlite3_str_finish(query);
+    return *text_inout != NULL ? KILN_OK : sql_no_memory(sql);
+}
+
+/* As in SQLite, a value that is no integer of 32 bits is 0. */
+static kiln_status
+number_store(void *context)
+{
+    const struct pragma *pragma = context;
+    bool hexadecimal = sqlite3_strnicmp(pragma->value, "0x", 2) == 0;
+    int64_t number = strtoll(pragma->value, NULL, hexadecimal ? 16 : 10);
+
+    number = number >= INT32_MIN && number <= INT32_MAX ? number : 0;
+    return sql_number_put(pragma->sql, "pragma", pragma->name, &number);
+}
+
+/* SQLite ignores PRAGMA foreign_keys inside BEGIN.  The BEGIN of kiln_sql_use is not the user's. */
+kiln_status
+sql_pragma_set(kiln_sql *sql, const char *text)
+{
+    struct pragma pragma = {.sql = sql};
+    kiln_status rc;
+
+    if (pragma_read(text, &pragma) && is_stored(&pragma))
+        return sql_atomically(sql, number_store, &pragma);
+    if (sql->external && sql->level_count <= 1)
+        SQL_TRY(sql_run(sql, sql->sqlite, "COMMIT"));
+    SQL_TRY(sql_run(sql, sql->sqlite, text));
+    rc = sql_external_begin(sql);
+out:
+    return rc;
+}

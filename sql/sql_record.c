@@ -1,0 +1,406 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/sql_record.c -- builds the record of a row from a statement's values, keys and defaults. */
+#include "sql/sql_write_internal.h"
+
+/* ---- statements of a program's own connection ------------------------------------------------ */
+
+/* The running statement that writes to the row's table; NULL if a native trigger does. */
+static sqlite3_stmt *
+foreign_statement(const struct sql_row *row, struct sql_head *head_out)
+{
+    sqlite3 *sqlite = row->sql->sqlite;
+
+    for (sqlite3_stmt *at = sqlite3_next_stmt(sqlite, NULL); at != NULL;
+         at = sqlite3_next_stmt(sqlite, at))
+        if (sqlite3_stmt_busy(at) && !sqlite3_stmt_readonly(at) && sqlite3_sql(at) != NULL &&
+            sql_head_read(sqlite3_sql(at), head_out) &&
+            sql_token_names(head_out->table, row->table->name))
+            return at;
+    return NULL;
+}
+
+/* SQLite passes null for a column that an INSERT omits, so only the statement's text shows the
+ * difference.  In a native trigger, null counts as omitted. */
+bool
+sql_row_names(const struct sql_row *row, int column)
+{
+    struct sql_head head;
+
+    if (row->given != NULL)
+        return row->given[column];
+    if (foreign_statement(row, &head) != NULL)
+        return sql_head_names(&head, row->table, column);
+    return row->old_id != 0 && !sqlite3_value_nochange(row->values[column]);
+}
+
+/* On a virtual table, SQLite's own RETURNING gives the values as the statement has them. */
+kiln_status
+sql_foreign_returning_check(const struct sql_row *row, const struct sql_column *column)
+{
+    struct sql_head head;
+    sqlite3_stmt *statement =
+        row->write == NULL && row->verb == SQL_INSERT && !row->sql->owns_sqlite
+            ? foreign_statement(row, &head)
+            : NULL;
+
+    if (statement == NULL || sqlite3_column_count(statement) == 0)
+        return KILN_OK;
+    const char *list = sql_keyword_find(head.rest, "RETURNING").text;
+    if (column != NULL && !sql_has_keyword(list, "*") && !sql_mentions(list, column->name) &&
+        !sql_mentions(list, "rowid") && !sql_mentions(list, "_rowid_") &&
+        !sql_mentions(list, "oid"))
+        return KILN_OK;
+    return sql_fail(row->sql, KILN_INVALID,
+                    "in the extension, RETURNING cannot report generated values or skipped rows; "
+                    "use last_insert_rowid(), or libkiln-sql");
+}
+
+/* ---- keys ------------------------------------------------------------------------------------ */
+
+/* Reads the highest INTEGER PRIMARY KEY, which is 0 in an empty table. */
+static kiln_status
+key_max_read(struct sql_table *table, bool *any_out)
+{
+    kiln_sql *sql = table->sql;
+    kiln_path path = {.fields = table->columns[table->key_column].path, .count = 1};
+    kiln_term exists = {.op = KILN_OP_EXISTS, .path = path};
+    kiln_column key = {.path = path}, order = {.flags = KILN_DESCENDING, .path = path};
+    kiln_query_options options = {.size = sizeof(options),
+                                  .container = table->container,
+                                  .where = &exists,
+                                  .where_count = 1,
+                                  .columns = &key,
+                                  .column_count = 1,
+                                  .order = &order,
+                                  .order_count = 1};
+    kiln_query_args args = {.size = sizeof(args), .limit = 1};
+    kiln_query *query = NULL;
+    kiln_rows rows;
+    kiln_status rc;
+
+    SQL_KILN(sql, kiln_query_new(sql->txn, &options, &query));
+    SQL_KILN(sql, kiln_query_start(query, sql->txn, &args));
+    rc = kiln_query_next(query, sql->txn, 1, &rows);
+    *any_out = rc == KILN_OK;
+    table->key_max = rc == KILN_OK ? rows.values[0].integer : 0;
+    rc = rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
+out:
+    kiln_query_free(query);
+    return rc;
+}
+
+/* Reads the highest record id, which is 0 in an empty table. */
+static kiln_status
+id_max_read(struct sql_table *table)
+{
+    kiln_sql *sql = table->sql;
+    kiln_record_cursor *cursor = NULL;
+    uint64_t id, count;
+    kiln_status rc;
+
+    SQL_KILN(sql, kiln_container_id_last(sql->txn, table->container, &id));
+    SQL_KILN(sql, kiln_container_count(sql->txn, table->container, &count));
+    if (count == 0) {
+        id = 0;
+    } else if (count != id) {
+        SQL_KILN(sql, kiln_record_cursor_open(sql->txn, table->container, 0, &cursor));
+        SQL_KILN(sql, kiln_record_cursor_last(cursor, &id, sql->record));
+    }
+    table->key_max = id < INT64_MAX ? (int64_t)id : INT64_MAX;
+out:
+    kiln_record_cursor_close(cursor);
+    return rc;
+}
+
+kiln_status
+sql_key_choose(struct sql_row *row)
+{
+    struct sql_table *table = row->table;
+    kiln_sql *sql = row->sql;
+    int64_t key, sequence = INT64_MIN;
+    kiln_status rc = KILN_OK;
+
+    if (table->key_epoch != sql->epoch) {
+        bool any = true;
+        SQL_TRY(table->key_column >= 0 ? key_max_read(table, &any) : id_max_read(table));
+        table->key_epoch = any ? sql->epoch : 0;
+    }
+    if (table->autoincrement)
+        SQL_TRY(sql_sequence_get(table, &sequence));
+    key = sequence > table->key_max ? sequence : table->key_max;
+    if (table->key_column < 0) {
+        row->id = key < INT64_MAX ? (uint64_t)key + 1 : 0;
+        goto out;
+    }
+    if (key == INT64_MAX)
+        SQL_TRY(sql_fail(sql, KILN_TOOBIG, "table %s: the INTEGER PRIMARY KEY has no next value",
+                         table->name));
+    row->key = key + 1;
+    row->lacks_key = false;
+    SQL_TRY(sql_foreign_returning_check(row, &table->columns[table->key_column]));
+    SQL_KILN(sql,
+             kiln_record_int(row->record, table->columns[table->key_column].path[0], row->key));
+out:
+    return rc;
+}
+
+/* ---- setting a column ------------------------------------------------------------------------ */
+
+static kiln_status
+item_append(kiln_record *record, const kiln_item *item)
+{
+    switch (item->type) {
+    case KILN_INT: return kiln_record_int(record, item->field, item->integer);
+    case KILN_DOUBLE: return kiln_record_double(record, item->field, item->real);
+    case KILN_TEXT: return kiln_record_text(record, item->field, item->data.data, item->data.size);
+    default: return kiln_record_append(record, item, 1);
+    }
+}
+
+/* Replaces all occurrences of the column with an item or with the fields of `values`.  With
+ * neither, it removes them. */
+static kiln_status
+column_replace(struct sql_row *row, const struct sql_column *column, const kiln_item *item,
+               const kiln_record *values)
+{
+    kiln_step steps[SQL_PATH_MAX];
+    kiln_edit edit = {.kind = item != NULL || values != NULL ? KILN_EDIT_SET : KILN_EDIT_REMOVE,
+                      .path = steps,
+                      .path_count = column->path_count,
+                      .items = item,
+                      .item_count = item != NULL,
+                      .record = values};
+
+    for (uint32_t i = 0; i < column->path_count; i++)
+        steps[i] = (kiln_step){column->path[i], i + 1 == column->path_count ? KILN_EVERY : 0};
+    kiln_status rc = kiln_record_edit(row->record, &edit, 1);
+    return rc == KILN_NOTFOUND && edit.kind == KILN_EDIT_REMOVE ? KILN_OK : sql_kiln(row->sql, rc);
+}
+
+static kiln_status
+json_set(struct sql_row *row, const struct sql_column *column, sqlite3_value *value)
+{
+    size_t count = 0;
+    kiln_item first;
+    kiln_status rc = sql_json_read(row->table, column, value, 0);
+
+    if (rc == KILN_NOTFOUND) {
+        SQL_TRY(sql_row_guard(row));
+        rc = sql_json_read(row->table, column, value, KILN_JSON_DEFINE);
+    }
+    SQL_TRY(rc);
+    rc = kiln_record_find(row->sql->part, column->path[column->path_count - 1], 0, &first);
+    row->has_null |= rc != KILN_OK;
+    (void)kiln_record_items_marked(row->sql->part, NULL, 0, &count); /* [] has only marks */
+    rc = column_replace(row, column, NULL, count > 0 ? row->sql->part : NULL);
+out:
+    return rc;
+}
+
+/* `appends`: the record does not have the column yet. */
+static kiln_status
+value_set(struct sql_row *row, const struct sql_column *column, sqlite3_value *value, bool appends)
+{
+    struct sql_table *table = row->table;
+    bool is_key = column - table->columns == table->key_column;
+    kiln_item item;
+
+    if (column->path_count == 0 || (column->hidden && column->repeated))
+        return sql_fail(row->sql, KILN_INVALID, "column %s.%s is read-only", table->name,
+                        column->name);
+    row->checks_unique |= column->in_unique;
+    if (sqlite3_value_type(value) == SQLITE_NULL && !is_key) {
+        row->has_null |= column->not_null;
+        return appends ? KILN_OK : column_replace(row, column, NULL, NULL);
+    }
+    if (sqlite3_value_type(value) == SQLITE_NULL)
+        return sql_violation(row->sql, SQLITE_MISMATCH, 0, "NOT NULL constraint failed: %s.%s",
+                             table->name, column->name);
+    if (sql_column_is_json(column))
+        return json_set(row, column, value);
+    kiln_status rc = sql_item_of_value(table, column, value, &item);
+    if (rc != KILN_OK)
+        return rc;
+    if (is_key)
+        row->key = item.integer;
+    return appends ? sql_kiln(row->sql, item_append(row->record, &item))
+                   : column_replace(row, column, &item, NULL);
+}
+
+kiln_status
+sql_column_set(struct sql_row *row, const struct sql_column *column, sqlite3_value *value)
+{
+    return value_set(row, column, value, false);
+}
+
+kiln_status
+sql_default_set(struct sql_row *row, struct sql_column *column)
+{
+    sqlite3_value *value;
+    kiln_status rc = sql_default_value(row->table, column, &value);
+
+    return rc == KILN_OK ? value_set(row, column, value, row->appends) : rc;
+}
+
+static kiln_status
+path_set(struct sql_row *row, int column, sqlite3_value *value)
+{
+    struct sql_table *table = row->table;
+    sqlite3_value *document = NULL;
+    kiln_status rc = sql_path_assign(table, column, row->record, value, &document);
+
+    if (document != NULL)
+        rc = sql_column_set(row, &table->columns[table->columns[column].json_of - 1], document);
+    sqlite3_value_free(document);
+    return rc;
+}
+
+/* ---- building the record --------------------------------------------------------------------- */
+
+static kiln_status
+column_insert(struct sql_row *row, int number)
+{
+    struct sql_table *table = row->table;
+    struct sql_column *column = &table->columns[number];
+    sqlite3_value *value = row->values[number];
+    bool is_null = sqlite3_value_type(value) == SQLITE_NULL;
+    kiln_status rc;
+
+    if (column->alias || (is_null && (column->hidden || column->path_count == 0)))
+        return KILN_OK;
+    if (column->json_of != 0)
+        return path_set(row, number, value);
+    if (column->expression != NULL && is_null && !sql_row_names(row, number))
+        return sql_foreign_returning_check(row, column);
+    if (column->expression != NULL)
+        return sql_fail(row->sql, KILN_INVALID, "cannot INSERT into generated column \"%s\"",
+                        column->name);
+    if (number == table->key_column) {
+        for (uint32_t i = table->column_count - 1; is_null && table->columns[i].alias; i--)
+            is_null = sqlite3_value_type(value = row->values[i]) == SQLITE_NULL;
+        row->lacks_key = is_null;
+        row->checks_unique |= !is_null;
+        if (is_null) /* a BEFORE trigger may add rows first */
+            return sql_triggers_exist(row, SQL_BEFORE) ? KILN_OK : sql_key_choose(row);
+    }
+    if (!is_null || column->default_text == NULL || sql_row_names(row, number))
+        return value_set(row, column, value, !column->hidden);
+    SQL_TRY(sql_foreign_returning_check(row, column));
+    rc = sql_default_set(row, column);
+out:
+    return rc;
+}
+
+/* UPDATE ... FROM passes the old values instead of marking columns as unchanged.  Writing them back
+ * would drop further occurrences of a field, and let a nested column undo a change of its group. */
+static kiln_status
+value_is_old(struct sql_row *row, const struct sql_column *column, sqlite3_value *value,
+             bool *old_out)
+{
+    kiln_sql *sql = row->sql;
+    kiln_path path = {.fields = column->path, .count = column->path_count};
+    kiln_datum old = {0}, now;
+    char *json = NULL;
+    kiln_status rc = KILN_OK;
+
+    *old_out = column->path_count == 0;
+    if (*old_out)
+        return KILN_OK;
+    if (!sql_datum_of_value(value, &now))
+        return sql_no_memory(sql);
+    if (sql_column_is_json(column)) {
+        SQL_TRY(sql_json_of_column(sql, column, row->old, &json));
+        if (json != NULL)
+            old = (kiln_datum){.type = KILN_TEXT, .size = (uint32_t)strlen(json), .data = json};
+    } else {
+        SQL_TRY(sql_occurrences(sql, row->old, path, &sql->found));
+        if (sql->found.count > 0)
+            old = sql_datum_of_item(&sql->found.items[0]);
+    }
+    if (old.type == KILN_BOOL)
+        old.type = KILN_INT;
+    if (old.type == KILN_DATETIME && now.type == KILN_TEXT &&
+        sql_time_parse(now.data, now.size, &now.integer))
+        now.type = KILN_DATETIME;
+    *old_out = old.type == now.type && sql_datum_compare(&old, &now) == 0 &&
+               (now.type != KILN_DATUM_NULL || !column->not_null);
+out:
+    sqlite3_free(json);
+    return rc;
+}
+
+static kiln_status
+column_update(struct sql_row *row, int number)
+{
+    struct sql_table *table = row->table;
+    const struct sql_column *column = &table->columns[number];
+    sqlite3_value *value = row->values[number];
+    bool old = row->given != NULL ? !row->given[number] : sqlite3_value_nochange(value);
+    kiln_status rc = KILN_OK;
+
+    if (!old && row->given == NULL && (column->hidden || column->expression != NULL))
+        old = !sql_row_names(row, number);
+    if (!old && table->inferred && column->json_of == 0)
+        rc = value_is_old(row, column, value, &old);
+    if (old || rc != KILN_OK)
+        return rc;
+    if (column->json_of != 0)
+        return path_set(row, number, value);
+    if (column->expression != NULL)
+        return sql_fail(row->sql, KILN_INVALID, "cannot UPDATE generated column \"%s\"",
+                        column->name);
+    return sql_column_set(row, column->alias ? &table->columns[table->key_column] : column, value);
+}
+
+kiln_status
+sql_record_build(struct sql_row *row)
+{
+    struct sql_table *table = row->table;
+    kiln_item key;
+    kiln_status rc = KILN_OK;
+
+    row->checks_unique = table->inferred;
+    row->appends = row->verb == SQL_INSERT;
+    if (row->appends) {
+        kiln_record_clear(row->record);
+    } else if (table->key_column >= 0 &&
+               kiln_record_find(row->record, table->columns[table->key_column].path[0], 0, &key) ==
+                   KILN_OK) {
+        row->key = row->old_key = key.integer;
+    }
+    for (int i = 0; i < (int)table->column_count && rc == KILN_OK; i++)
+        rc = row->appends ? column_insert(row, i) : column_update(row, i);
+    row->appends = false;
+    return rc;
+}
+
+kiln_status
+sql_record_value(const struct sql_table *table, const kiln_record *record, int number,
+                 struct sql_arena *arena, kiln_datum *value_out)
+{
+    const struct sql_column *column = &table->columns[number];
+    kiln_sql *sql = table->sql;
+    char *json = NULL;
+    kiln_item item;
+    kiln_status rc = KILN_OK;
+
+    *value_out = (kiln_datum){0};
+    if (column->path_count == 0 || kiln_record_find(record, column->path[0], 0, &item) != KILN_OK)
+        return KILN_OK;
+    if (column->path_count > 1 && !sql_column_is_json(column)) {
+        rc = sql_occurrences(sql, record, sql_path_of(table, number), &sql->found);
+        if (rc != KILN_OK || sql->found.count == 0)
+            return rc;
+        item = sql->found.items[0];
+    }
+    if (!sql_column_is_json(column) && item.type != KILN_GROUP) {
+        *value_out = sql_datum_of_item(&item);
+        return KILN_OK;
+    }
+    rc = sql_json_of_column(sql, column, record, &json);
+    *value_out = sql_text_datum(json);
+    if (!sql_arena_keep(arena, value_out))
+        rc = sql_no_memory(sql);
+    sqlite3_free(json);
+    return rc;
+}

@@ -1,0 +1,394 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/sql_rules.c -- collects the rules of a table, and applies those that concern one row alone. */
+#include "sql/sql_write_internal.h"
+
+/* ---- the session's state --------------------------------------------------------------------- */
+
+kiln_status
+sql_writing_begin(kiln_sql *sql)
+{
+    if (sql->writing != NULL)
+        return KILN_OK;
+    if (sql_ask(sql, "SELECT 1 FROM kiln$anchor WHERE 0") == 0) /* see listing_disconnect */
+        sql->writing = sql_alloc(sizeof(*sql->writing));
+    return sql->writing != NULL ? KILN_OK : sql_no_memory(sql);
+}
+
+kiln_status
+sql_record_take(kiln_sql *sql, kiln_record **record_out)
+{
+    struct sql_writing *writing = sql->writing;
+    kiln_status rc = KILN_OK;
+
+    if (writing->records_used == writing->record_count) {
+        SQL_TRY(sql_grow(sql, (void *)&writing->records, sizeof(void *), writing->record_count,
+                         &writing->record_capacity));
+        SQL_KILN(sql, kiln_record_new(&writing->records[writing->record_count]));
+        writing->record_count++;
+    }
+    *record_out = writing->records[writing->records_used++];
+out:
+    return rc;
+}
+
+static void
+rules_free(struct sql_rules *rules)
+{
+    sql_references_free(rules);
+    sql_routines_free(rules->triggers);
+    sqlite3_finalize(rules->check);
+    while (rules->computed_count > 0)
+        sqlite3_finalize(rules->computed[--rules->computed_count].statement);
+    sqlite3_free(rules->computed);
+    sqlite3_free(rules->uniques);
+    rules->table->rules = NULL;
+    sql_table_release(rules->table);
+    sqlite3_free(rules);
+}
+
+void
+sql_rules_drop(kiln_sql *sql)
+{
+    struct sql_writing *writing = sql->writing;
+
+    sql->generation++;
+    if (writing == NULL)
+        return;
+    while (writing->rules != NULL) {
+        struct sql_rules *rules = writing->rules;
+        writing->rules = rules->next;
+        rules_free(rules);
+    }
+    sql_routines_free(writing->view_triggers);
+    writing->view_triggers = NULL;
+}
+
+void
+sql_writing_free(kiln_sql *sql)
+{
+    struct sql_writing *writing = sql->writing;
+
+    if (writing == NULL)
+        return;
+    while (writing->record_count > 0)
+        kiln_record_free(writing->records[--writing->record_count]);
+    for (size_t i = 0; i < 2; i++) {
+        sql_rows_free(&writing->doubts[i].keys);
+        sql_rows_free(&writing->doubts[i].whole);
+    }
+    sqlite3_free((void *)writing->records);
+    sqlite3_free(writing);
+}
+
+/* ---- loading --------------------------------------------------------------------------------- */
+
+static int
+column_of_part(const struct sql_table *table, const kiln_index_part *part)
+{
+    for (uint32_t i = 0; i < table->column_count && part->path_count == 0; i++) {
+        const struct sql_column *column = &table->columns[i];
+        if (column->path_count == 1 && column->path[0] == part->field && !column->repeated)
+            return (int)i;
+    }
+    return -1;
+}
+
+/* SQLite checks the INTEGER PRIMARY KEY, and then the newest index first. */
+static kiln_status
+unique_add(void *context, const kiln_index_info *index)
+{
+    struct sql_rules *rules = context;
+    const struct sql_table *table = rules->table;
+    struct sql_unique unique = {.text = sql_index_stored(table, index->name),
+                                .primary = sql_index_constraint(table, index) == 'p',
+                                .count = index->part_count};
+
+    if ((index->flags & KILN_UNIQUE) == 0 || index->state != KILN_INDEX_READY)
+        return KILN_OK;
+    for (uint32_t p = 0; p < index->part_count; p++) {
+        unique.columns[p] = column_of_part(table, &index->parts[p]);
+        unique.transforms[p] = index->parts[p].flags & KILN_TRANSFORM_MASK;
+        if (unique.columns[p] < 0)
+            return KILN_OK;
+    }
+    memcpy(unique.name, index->name, sizeof(unique.name));
+    kiln_status rc = sql_grow(table->sql, (void *)&rules->uniques, sizeof(unique),
+                              rules->unique_count, &rules->unique_capacity);
+    if (rc != KILN_OK)
+        return rc;
+    uint32_t at = rules->unique_count > 0 && rules->uniques[0].primary && table->key_column >= 0;
+    memmove(rules->uniques + at + 1, rules->uniques + at,
+            (rules->unique_count++ - at) * sizeof(unique));
+    rules->uniques[at] = unique;
+    return KILN_OK;
+}
+
+/* In a definition, a name in double quotes that is no column is a text.  In a query it is an error. */
+static void
+expression_append(const struct sql_table *table, struct sql_span expression, sqlite3_str *text)
+{
+    struct sql_token previous = {SQL_END, "", 0};
+    char name[SQL_NAME_BYTES];
+
+    sqlite3_str_appendall(text, "(");
+    for (struct sql_token at = sql_token_at(expression.text); at.text < expression.end;
+         previous = at, at = sql_token_after(at)) {
+        if (at.text[0] != '"' || !sql_token_name(at, name) || sql_column_find(table, name) >= 0 ||
+            sql_token_is(sql_token_after(at), ".") || sql_token_is(sql_token_after(at), "(") ||
+            sql_token_is(previous, "COLLATE") || sql_token_is(previous, "AS"))
+            continue;
+        sqlite3_str_appendf(text, "%.*s%Q", (int)(at.text - expression.text), expression.text,
+                            name);
+        expression.text = at.text + at.size;
+    }
+    sqlite3_str_appendf(text, "%.*s\n)", SQL_SPAN(expression));
+}
+
+static kiln_status
+select_finish(struct sql_table *table, sqlite3_str *text, sqlite3_stmt **statement_out)
+{
+    char row[SQL_ROW_NAME_BYTES];
+    kiln_status rc = sql_one_row_register(table);
+
+    sqlite3_str_appendf(text, " FROM %s AS \"%w\"", sql_row_name(table, row), table->name);
+    char *query = sqlite3_str_finish(text);
+    if (rc == KILN_OK)
+        return sql_prepare_owned(table->sql, query, statement_out);
+    sqlite3_free(query);
+    return rc;
+}
+
+/* The statement gives the number of the first CHECK that fails. */
+static kiln_status
+check_load(struct sql_rules *rules)
+{
+    struct sql_table *table = rules->table;
+    struct sql_span expression;
+    struct sql_token name;
+
+    if (table->declaration == NULL || !sql_check_find(table->declaration, 0, &expression, &name))
+        return KILN_OK;
+    sqlite3_str *text = sqlite3_str_new(NULL);
+    sqlite3_str_appendall(text, "SELECT CASE");
+    for (uint32_t i = 0; sql_check_find(table->declaration, i, &expression, &name); i++) {
+        sqlite3_str_appendall(text, " WHEN NOT ");
+        expression_append(table, expression, text);
+        sqlite3_str_appendf(text, " THEN %u", i);
+    }
+    sqlite3_str_appendall(text, " END");
+    return select_finish(table, text, &rules->check);
+}
+
+static bool
+is_pending(const struct sql_rules *rules, uint32_t column)
+{
+    for (uint32_t i = 0; i < rules->computed_count; i++)
+        if (rules->computed[i].column == (int)column)
+            return false;
+    return rules->table->columns[column].expression != NULL;
+}
+
+static bool
+uses_pending(const struct sql_rules *rules, const char *expression)
+{
+    char name[SQL_NAME_BYTES];
+
+    for (struct sql_token at = sql_token_at(expression); at.kind != SQL_END;
+         at = sql_token_after(at)) {
+        int column =
+            at.text[0] != '\'' && sql_token_after(at).text[0] != '(' && sql_token_name(at, name)
+                ? sql_column_find(rules->table, name)
+                : -1;
+        if (column >= 0 && is_pending(rules, (uint32_t)column))
+            return true;
+    }
+    return false;
+}
+
+static kiln_status
+computed_load(struct sql_rules *rules)
+{
+    struct sql_table *table = rules->table;
+    uint32_t total = 0;
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t i = 0; i < table->column_count; i++)
+        total += table->columns[i].expression != NULL;
+    if (total > 0 && (rules->computed = sql_alloc(total * sizeof(*rules->computed))) == NULL)
+        return sql_no_memory(table->sql);
+    while (rules->computed_count < total) {
+        uint32_t before = rules->computed_count;
+        for (uint32_t i = 0; i < table->column_count; i++) {
+            const char *expression = table->columns[i].expression;
+            if (!is_pending(rules, i) || uses_pending(rules, expression))
+                continue;
+            SQL_TRY(sql_stored_text_check(table->sql, expression));
+            struct sql_computed *computed = &rules->computed[rules->computed_count++];
+            sqlite3_str *text = sqlite3_str_new(NULL);
+            computed->column = (int)i;
+            sqlite3_str_appendall(text, "SELECT ");
+            expression_append(table, (struct sql_span){expression, strchr(expression, 0)}, text);
+            SQL_TRY(select_finish(table, text, &computed->statement));
+        }
+        if (rules->computed_count == before)
+            return sql_fail(table->sql, KILN_INVALID, "generated column loop in %s", table->name);
+    }
+out:
+    return rc;
+}
+
+static kiln_status
+triggers_load(struct sql_rules *rules)
+{
+    kiln_sql *sql = rules->table->sql;
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t i = 0; i < sql->object_count; i++) {
+        const struct sql_object *object = sql->objects[i];
+        struct sql_routine *trigger;
+        if (object->type != SQL_TRIGGER || sqlite3_stricmp(object->table, rules->table->name) != 0)
+            continue;
+        SQL_TRY(sql_routine_new(sql, object->name, object->text, &trigger));
+        trigger->next = rules->triggers;
+        rules->triggers = trigger;
+    }
+out:
+    return rc;
+}
+
+kiln_status
+sql_rules_load(struct sql_table *table)
+{
+    kiln_sql *sql = table->sql;
+    struct sql_rules *rules = NULL;
+    kiln_status rc;
+
+    if (table->rules != NULL)
+        return KILN_OK;
+    SQL_TRY(sql_writing_begin(sql));
+    SQL_TRY(sql_table_load(table));
+    rules = sql_alloc(sizeof(*rules));
+    if (rules == NULL)
+        return sql_no_memory(sql);
+    rules->table = table;
+    table->references++;
+    sql->cursor_count++; /* a compilation must not end the transaction */
+    rc = sql_indexes_visit(sql, table, unique_add, rules);
+    rc = rc == KILN_OK ? check_load(rules) : rc;
+    rc = rc == KILN_OK ? computed_load(rules) : rc;
+    rc = rc == KILN_OK ? triggers_load(rules) : rc;
+    sql->cursor_count--;
+    SQL_TRY(rc);
+    rules->next = sql->writing->rules;
+    sql->writing->rules = table->rules = rules;
+    rules = NULL;
+out:
+    if (rules != NULL)
+        rules_free(rules);
+    return rc;
+}
+
+/* ---- applying -------------------------------------------------------------------------------- */
+
+kiln_status
+sql_row_violates(struct sql_row *row)
+{
+    kiln_sql *sql = row->sql;
+
+    if (row->mode == SQLITE_FAIL || row->mode == SQLITE_ROLLBACK)
+        sql->action = row->mode;
+    if (row->mode == SQLITE_IGNORE) {
+        row->skipped = true;
+        sql->status = KILN_OK;
+    }
+    return sql->status;
+}
+
+kiln_status
+sql_row_compute(struct sql_row *row)
+{
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t i = 0; i < row->rules->computed_count && rc == KILN_OK; i++) {
+        const struct sql_computed *computed = &row->rules->computed[i];
+        rc = sql_one_row_step(row->sql, computed->statement, row->record, row->id);
+        if (rc == KILN_OK)
+            rc = sql_column_set(row, &row->table->columns[computed->column],
+                                sqlite3_column_value(computed->statement, 0));
+        sqlite3_reset(computed->statement);
+    }
+    return rc;
+}
+
+static bool
+is_null(const struct sql_row *row, const struct sql_column *column)
+{
+    kiln_item item;
+
+    return kiln_record_find(row->record, column->path[0], 0, &item) != KILN_OK;
+}
+
+static kiln_status
+nulls_check(struct sql_row *row, bool computed)
+{
+    struct sql_table *table = row->table;
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t i = 0; i < table->column_count && row->has_null; i++) {
+        struct sql_column *column = &table->columns[i];
+        if (!column->not_null || (column->expression != NULL) != computed ||
+            !is_null(row, column) ||
+            (row->verb == SQL_UPDATE && row->values != NULL && !computed &&
+             !sql_row_names(row, (int)i)))
+            continue;
+        if (row->mode == SQLITE_REPLACE && column->default_text != NULL)
+            SQL_TRY(sql_default_set(row, column));
+        if (!is_null(row, column))
+            continue;
+        (void)sql_violation(row->sql, SQLITE_CONSTRAINT_NOTNULL, 0,
+                            "NOT NULL constraint failed: %s.%s", table->name, column->name);
+        return sql_row_violates(row);
+    }
+out:
+    return rc;
+}
+
+static kiln_status
+check_apply(struct sql_row *row)
+{
+    kiln_sql *sql = row->sql;
+    sqlite3_stmt *check = row->rules->check;
+    kiln_status rc = sql_one_row_step(sql, check, row->record, row->id);
+    bool holds = rc != KILN_OK || sqlite3_column_type(check, 0) == SQLITE_NULL;
+    uint32_t number = holds ? 0 : (uint32_t)sqlite3_column_int(check, 0);
+    char name[SQL_NAME_BYTES];
+    struct sql_span expression;
+    struct sql_token token;
+
+    sqlite3_reset(check);
+    if (holds || sql_ask(sql, "PRAGMA ignore_check_constraints") > 0)
+        return rc;
+    (void)sql_check_find(row->table->declaration, number, &expression, &token);
+    if (token.size > 0 && sql_token_name(token, name))
+        expression = (struct sql_span){name, strchr(name, 0)};
+    while (expression.end > expression.text && strchr(" \t\r\n", expression.end[-1]) != NULL)
+        expression.end--;
+    (void)sql_violation(sql, SQLITE_CONSTRAINT_CHECK, 0, "CHECK constraint failed: %.*s",
+                        SQL_SPAN(expression));
+    return sql_row_violates(row);
+}
+
+kiln_status
+sql_row_validate(struct sql_row *row)
+{
+    kiln_status rc = nulls_check(row, false);
+
+    if (rc == KILN_OK && !row->skipped && row->rules->computed_count > 0) {
+        SQL_TRY(sql_row_compute(row));
+        SQL_TRY(nulls_check(row, true));
+    }
+    if (rc == KILN_OK && !row->skipped && row->rules->check != NULL)
+        rc = check_apply(row);
+out:
+    return rc;
+}

@@ -1,0 +1,251 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/sql_views.c -- copies the stored views into a connection's own schema.
+ *
+ * They go into main, or in a program's own connection into temp.  A rollback may remove them or
+ * bring old ones back.  So a further view, the *marker*, says which are there and how to drop them.
+ */
+#include "sql/sql_write_internal.h"
+
+enum { RESERVED_NAMES_MAX = 1000 };
+
+static const char *
+schema_of(const kiln_sql *sql)
+{
+    return sql->owns_sqlite ? "main" : "temp";
+}
+
+/* Takes over a text from sqlite3_mprintf, and ignores errors. */
+static void
+attempt(kiln_sql *sql, char *text)
+{
+    sqlite3_stmt *statement = NULL;
+
+    if (text != NULL && sqlite3_prepare_v2(sql->sqlite, text, -1, &statement, NULL) == SQLITE_OK)
+        (void)sqlite3_step(statement);
+    sqlite3_finalize(statement);
+    sqlite3_free(text);
+}
+
+/* ---- what a stored text may name ------------------------------------------------------------- */
+
+static bool
+is_foreign(kiln_sql *sql, const char *name, bool is_call)
+{
+    bool own = sql_table_find(sql, name) != NULL || sql_object_find(sql, SQL_VIEW, name) != NULL;
+
+    if (!is_call && (own || !sql->owns_sqlite) && sql_name_is_native(sql, name))
+        return true;
+    if (own || sql->owns_sqlite || sql_name_is_reserved(name) ||
+        sqlite3_strnicmp(name, "json", 4) == 0)
+        return false;
+    char *text = sqlite3_mprintf(
+        "SELECT 1 FROM pragma_module_list WHERE name = %Q COLLATE NOCASE UNION ALL SELECT 1 FROM "
+        "pragma_function_list WHERE %d AND name = %Q COLLATE NOCASE AND flags & %d",
+        name, is_call, name, SQLITE_DIRECTONLY);
+    bool found = sql_ask(sql, text) != 0;
+    sqlite3_free(text);
+    return found;
+}
+
+/* SQLite keeps a stored text from the program's other tables and from functions such as writefile.
+ * It cannot do so here, where that text is a statement or a temporary view. */
+kiln_status
+sql_stored_text_check(kiln_sql *sql, const char *text)
+{
+    char name[SQL_NAME_BYTES];
+
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
+        if (sql_token_name(at, name) && is_foreign(sql, name, sql_token_after(at).text[0] == '(') &&
+            !(at.kind == SQL_WORD && sqlite3_keyword_check(at.text, (int)at.size)))
+            return sql_fail(sql, KILN_INVALID,
+                            "a stored view, trigger or expression names %s, which in this "
+                            "connection is not a table of kiln or a safe function",
+                            name);
+    return KILN_OK;
+}
+
+/* ---- views ----------------------------------------------------------------------------------- */
+
+static bool
+is_installed(const kiln_sql *sql, const struct sql_object *object)
+{
+    return object->type >= SQL_TRIGGER && sql_object_find(sql, SQL_VIEW, object->table) != NULL;
+}
+
+/* FNV-1a of the texts. */
+static long long
+signature_of(const kiln_sql *sql)
+{
+    uint64_t hash = UINT64_C(0xcbf29ce484222325);
+
+    for (uint32_t i = 0; i < sql->object_count; i++)
+        for (const char *at = is_installed(sql, sql->objects[i]) ? sql->objects[i]->text : "";
+             *at != '\0'; at++)
+            hash = (hash ^ (uint8_t)*at) * UINT64_C(0x100000001b3);
+    return (long long)(hash >> 1);
+}
+
+/* 1 if the connection has the right views, 0 if it has others, and -1 if it has none. */
+static int
+marker_ask(kiln_sql *sql)
+{
+    char text[96];
+
+    return sql_ask(sql, sqlite3_snprintf(sizeof(text), text,
+                                         "SELECT signature = %lld FROM %s.kiln$views",
+                                         signature_of(sql), schema_of(sql)));
+}
+
+bool
+sql_views_differ(kiln_sql *sql)
+{
+    if (!sql->has_views || sql->views_known)
+        return false;
+    int state = marker_ask(sql);
+    sql->views_known = state == 1 && sqlite3_get_autocommit(sql->sqlite);
+    return state == 0;
+}
+
+static kiln_status
+views_drop(kiln_sql *sql)
+{
+    sqlite3_stmt *marker = NULL;
+    char *script = NULL;
+    kiln_status rc;
+
+    SQL_TRY(sql_prepare_owned(
+        sql, sqlite3_mprintf("SELECT script FROM %s.kiln$views", schema_of(sql)), &marker));
+    SQL_TRY(sql_sqlite(sql, sql->sqlite, sqlite3_step(marker)));
+    SQL_TRY(sql_copy(sql, (const char *)sqlite3_column_text(marker, 0), &script));
+    sqlite3_reset(marker);
+    rc = sql_run(sql, sql->sqlite, script);
+out:
+    sqlite3_finalize(marker);
+    sqlite3_free(script);
+    return rc;
+}
+
+/* A view that this connection cannot have is left out, so a statement that needs it fails. */
+static kiln_status
+view_create(kiln_sql *sql, const struct sql_object *view)
+{
+    static const char start[] = "CREATE VIEW ";
+
+    if (strncmp(view->text, start, strlen(start)) != 0 ||
+        (!sql->owns_sqlite && sql_stored_text_check(sql, view->text) != KILN_OK))
+        return KILN_INVALID;
+    char *text = sqlite3_mprintf("CREATE %sVIEW %s", sql->owns_sqlite ? "" : "TEMP ",
+                                 view->text + strlen(start));
+    sqlite3_stmt *statement = NULL;
+    if (text != NULL && sql->owns_sqlite)
+        sql_master_redirect(text);
+    kiln_status rc = sql_prepare_owned(sql, text, &statement);
+    if (rc == KILN_OK)
+        rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(statement));
+    sqlite3_finalize(statement);
+    return rc;
+}
+
+static kiln_status
+triggers_create(kiln_sql *sql, const char *view)
+{
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t i = 0; i < sql->object_count && rc == KILN_OK; i++) {
+        char *text = NULL;
+        if (sql->objects[i]->type != SQL_TRIGGER ||
+            sqlite3_stricmp(sql->objects[i]->table, view) != 0)
+            continue;
+        rc = sql_trigger_stub(sql, sql->objects[i], &text);
+        if (rc == KILN_OK)
+            rc = sql_run(sql, sql->sqlite, text);
+        sqlite3_free(text);
+    }
+    return rc;
+}
+
+/* After a failure the marker has no signature, so the next attempt starts again. */
+static kiln_status
+views_create(kiln_sql *sql)
+{
+    sqlite3_str *drops = sqlite3_str_new(NULL);
+    const char *schema = schema_of(sql);
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t i = 0; i < sql->object_count && rc == KILN_OK; i++) {
+        const struct sql_object *view = sql->objects[i];
+        if (view->type != SQL_VIEW || !is_installed(sql, view))
+            continue;
+        rc = view_create(sql, view);
+        if (rc == KILN_OK) {
+            sqlite3_str_appendf(drops, "DROP VIEW IF EXISTS %s.\"%w\";", schema, view->name);
+            rc = triggers_create(sql, view->name);
+        } else if (rc == KILN_INVALID) {
+            rc = sql->status = KILN_OK;
+        }
+    }
+    sqlite3_str_appendf(drops, "DROP VIEW %s.kiln$views", schema);
+    char *script = sqlite3_str_finish(drops);
+    attempt(sql, sqlite3_mprintf("CREATE VIEW %s.kiln$views(signature, script) AS SELECT %lld, %Q",
+                                 schema, rc == KILN_OK ? signature_of(sql) : 0, script));
+    sqlite3_free(script);
+    return rc;
+}
+
+/* In a database in memory, a plain CREATE TABLE would hide kiln's table and lose the rows.  An index
+ * of the same name makes it fail. */
+static void
+names_reserve(kiln_sql *sql)
+{
+    const char *file = sqlite3_db_filename(sql->sqlite, "main");
+    struct sql_rows names = {0};
+    sqlite3_stmt *query = NULL;
+
+    if ((file != NULL && file[0] != '\0') || sql->table_count == 0)
+        return;
+    attempt(sql, sqlite3_mprintf("CREATE TABLE IF NOT EXISTS main.kiln$names(x)"));
+    if (sql_prepare(sql,
+                    "SELECT name FROM main.sqlite_master WHERE tbl_name = 'kiln$names' AND "
+                    "type = 'index'",
+                    &query) == KILN_OK)
+        (void)sql_rows_collect(sql, &names, query);
+    sqlite3_finalize(query);
+    for (uint32_t i = 0; i < names.count; i++) {
+        char name[SQL_NAME_BYTES];
+        sqlite3_snprintf(sizeof(name), name, "%.*s", (int)names.values[i].size,
+                         (const char *)names.values[i].data);
+        if (sql_table_find(sql, name) == NULL)
+            attempt(sql, sqlite3_mprintf("DROP INDEX main.\"%w\"", name));
+    }
+    for (size_t i = 0; i < sql->table_count && i < RESERVED_NAMES_MAX; i++)
+        attempt(sql, sqlite3_mprintf("CREATE INDEX IF NOT EXISTS main.\"%w\" ON kiln$names(x)",
+                                     sql->tables[i]->name));
+    sql_rows_free(&names);
+}
+
+kiln_status
+sql_views_install(kiln_sql *sql)
+{
+    sqlite3_stmt *stepped = sql->stepped;
+    kiln_status rc = KILN_OK;
+
+    if (sql->views_known || sql->depth > 0)
+        return KILN_OK;
+    if (!sql->owns_sqlite) {
+        attempt(sql, sqlite3_mprintf("CREATE VIRTUAL TABLE IF NOT EXISTS temp." SQL_JOIN_TABLE
+                                     " USING kiln_schema"));
+        names_reserve(sql);
+    }
+    int state = sql->has_views ? marker_ask(sql) : 1;
+    sql->internal = true;
+    sql->stepped = NULL;
+    if (state == 0)
+        rc = views_drop(sql);
+    if (state != 1 && rc == KILN_OK)
+        rc = views_create(sql);
+    sql->internal = false;
+    sql->stepped = stepped;
+    sql->views_known = rc == KILN_OK && (!sql->has_views || sqlite3_get_autocommit(sql->sqlite));
+    return rc;
+}

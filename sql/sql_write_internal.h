@@ -1,0 +1,287 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/sql_write_internal.h -- statements that write, their rows, and the rules of a table.
+ *
+ * SQLite finds the rows and computes their values.  Everything else that it does for a native table
+ * happens in xUpdate, row by row, with nested statements: see README.md.
+ */
+#ifndef BINDINGS_SQL_WRITE_INTERNAL_H
+#define BINDINGS_SQL_WRITE_INTERNAL_H
+
+#include "sql/sql_rows.h"
+
+enum {
+    SQL_DEPTH_MAX = 200
+}; /* of triggers and cascades; each level takes some kilobytes of stack */
+enum sql_verb { SQL_INSERT, SQL_UPDATE, SQL_DELETE };
+enum sql_timing { SQL_BEFORE, SQL_AFTER, SQL_INSTEAD };
+
+/* ---- sql_dml.c ------------------------------------------------------------------------------- */
+
+/* The beginning of an INSERT, UPDATE or DELETE. */
+struct sql_head {
+    enum sql_verb verb;
+    int conflict;                          /* SQLITE_REPLACE and so on; 0: it has no OR */
+    const char *start;                     /* after the WITH clause */
+    struct sql_token schema, table, alias; /* size 0: absent */
+    struct sql_token rest;
+};
+/* SQLITE_ABORT and so on; 0 for any other token. */
+int sql_conflict_of(struct sql_token token);
+/* False for any other statement. */
+bool sql_head_read(const char *text, struct sql_head *head_out);
+/* Does the list of an INSERT or a SET have this column? */
+bool sql_head_names(const struct sql_head *head, const struct sql_table *table, int column);
+/* The first such keyword outside parentheses, from `at` on; else the end. */
+struct sql_token sql_keyword_find(struct sql_token at, const char *word);
+
+/* The SET of a DO UPDATE or an UPDATE, as a statement on the table of one row. */
+struct sql_assignment {
+    char *text; /* NULL: DO NOTHING */
+    sqlite3_stmt *statement;
+    bool *given;   /* by column */
+    int *excluded; /* the columns whose proposed values follow the parameters */
+    uint32_t excluded_count, excluded_capacity;
+    int target; /* in sql_rules.uniques; -1: any */
+};
+
+/* A compiled statement.  It is valid while `generation` is the session's. */
+struct sql_write {
+    kiln_sql *sql;
+    uint64_t generation;
+    struct sql_table *table; /* NULL: it writes to no table of kiln directly */
+    bool writes, to_view;
+    enum sql_verb verb;
+    int conflict;
+    bool single;   /* it inserts one row */
+    bool is_split; /* `main` lacks some clauses */
+    sqlite3_stmt *main, *returning;
+    bool returning_reads; /* it has a subquery */
+    bool *given;
+    struct sql_assignment *upserts, again; /* the second: the SET of an UPDATE */
+    uint32_t upsert_count, upsert_capacity;
+    bool again_always; /* the SET may read the rows that it has changed */
+    uint32_t parameter_count;
+
+    /* of a run */
+    const kiln_datum *arguments;
+    struct sql_write *outer;
+    int mode;            /* the conflict action of the outermost statement that has one */
+    uint64_t row_writes; /* the session's count, unless triggers or cascades have written */
+    uint64_t changes;
+    struct sql_rows rows;
+};
+/* Any statement is accepted. */
+kiln_status sql_write_compile(kiln_sql *sql, const char *text, struct sql_write **write_out);
+void sql_write_free(struct sql_write *write);
+
+/* ---- sql_run.c ------------------------------------------------------------------------------- */
+
+/* Binds as many arguments as the part has parameters. */
+kiln_status sql_write_bind(const struct sql_write *write, sqlite3_stmt *part);
+/* Runs a nested statement to its end.  `mode` overrides its OR unless it is 0. */
+kiln_status sql_write_run(struct sql_write *write, int mode);
+/* Runs an outermost statement, atomically.  It may set sql->recompiles instead. */
+kiln_status sql_write_execute(struct sql_write *write);
+/* Appends the current row of a statement to write->rows, within the session's limits. */
+kiln_status sql_write_return(struct sql_write *write, sqlite3_stmt *statement);
+
+/* ---- sql_rules.c ----------------------------------------------------------------------------- */
+
+struct sql_unique {
+    char name[KILN_NAME_MAX + 1];
+    const char *text; /* its CREATE INDEX; NULL: none is stored */
+    bool primary;
+    uint32_t count;
+    int columns[KILN_INDEX_PARTS_MAX];
+    uint32_t transforms[KILN_INDEX_PARTS_MAX];
+};
+
+struct sql_computed {
+    int column;
+    sqlite3_stmt *statement;
+};
+
+/* What a write to a table must obey.  All rules are dropped together when the schema changes. */
+struct sql_rules {
+    struct sql_rules *next;
+    struct sql_table *table;
+    struct sql_unique *uniques; /* in the order in which SQLite checks them */
+    uint32_t unique_count, unique_capacity;
+    struct sql_computed *computed; /* each after those that it uses */
+    uint32_t computed_count;
+    sqlite3_stmt *check;
+    struct sql_routine *triggers;   /* the newest first */
+    bool has_parents, has_children; /* the lists below are loaded */
+    struct sql_reference *parents;  /* the table's own foreign keys */
+    uint32_t parent_count, parent_capacity;
+    struct sql_reference **children; /* those that refer to it, the newest first */
+    uint32_t child_count, child_capacity;
+};
+
+/* A row that is being inserted, updated or deleted. */
+struct sql_row {
+    kiln_sql *sql;
+    struct sql_table *table;
+    struct sql_rules *rules;
+    struct sql_write *write; /* NULL: the statement is not the session's own */
+    enum sql_verb verb;
+    int mode;               /* as in sql_write */
+    sqlite3_value **values; /* by column */
+    const bool *given;      /* by column; NULL: unknown */
+    kiln_record *record, *old;
+    uint64_t id, old_id; /* 0: kiln chooses; an insert */
+    uint64_t replaced;   /* the one record that OR REPLACE removes; 0: none */
+    int64_t key, old_key;
+    bool lacks_key, appends, has_null, checks_unique;
+    bool references;   /* foreign keys are on */
+    bool has_children; /* rows refer to its old key */
+    bool claims_id;    /* the statement gives it a rowid that it did not have */
+    bool skipped;
+    uint32_t records_used; /* before it began */
+};
+
+/* The foreign keys of some rows that may have no parent. */
+struct sql_doubts {
+    struct sql_rows keys; /* for each: the container, the key's number, the count, and the values */
+    struct sql_rows whole; /* those of which all rows are in doubt; their count is 0 */
+};
+
+struct sql_writing {
+    struct sql_write *running; /* the innermost */
+    struct sql_rules *rules;
+    struct sql_routine *view_triggers;
+    const kiln_record *shown; /* by the tables of one row */
+    uint64_t shown_id;
+    struct sql_row *assigned; /* the row that an UPDATE of such a table changes */
+    kiln_record **records;    /* a stack */
+    uint32_t record_count, record_capacity, records_used;
+    uint64_t row_writes;
+    bool row_guarded;            /* the session's guard ends with the outermost row */
+    struct sql_doubts doubts[2]; /* immediate, deferred */
+    /* After FAIL the statement skips its other rows, and then reports this. */
+    kiln_status halt_status;
+    int halt_code;
+    char halt_message[SQL_MESSAGE_BYTES];
+};
+
+/* Sets sql->writing. */
+kiln_status sql_writing_begin(kiln_sql *sql);
+/* Sets table->rules. */
+kiln_status sql_rules_load(struct sql_table *table);
+/* The record is the caller's until it resets records_used. */
+kiln_status sql_record_take(kiln_sql *sql, kiln_record **record_out);
+/* Sets the generated columns and the computed keys of indexes. */
+kiln_status sql_row_compute(struct sql_row *row);
+/* Applies NOT NULL and CHECK, and computes. */
+kiln_status sql_row_validate(struct sql_row *row);
+/* What the row's conflict action makes of the violation in the session: it may be skipped. */
+kiln_status sql_row_violates(struct sql_row *row);
+
+/* ---- sql_one_row.c --------------------------------------------------------------------------- */
+
+kiln_status sql_one_row_register(struct sql_table *table);
+/* Steps a statement on the table of one row, which shows this record.  The caller resets it. */
+kiln_status sql_one_row_step(kiln_sql *sql, sqlite3_stmt *statement, const kiln_record *record,
+                             uint64_t id);
+
+/* ---- sql_record.c ---------------------------------------------------------------------------- */
+
+/* Applies row->values.  For an update, row->record must be the current record. */
+kiln_status sql_record_build(struct sql_row *row);
+/* Sets the next INTEGER PRIMARY KEY, or else record id. */
+kiln_status sql_key_choose(struct sql_row *row);
+kiln_status sql_column_set(struct sql_row *row, const struct sql_column *column,
+                           sqlite3_value *value);
+kiln_status sql_default_set(struct sql_row *row, struct sql_column *column);
+/* Does the statement give or assign this column? */
+bool sql_row_names(const struct sql_row *row, int column);
+/* Refuses a foreign RETURNING of a value that kiln supplies, or with NULL of a skipped row. */
+kiln_status sql_foreign_returning_check(const struct sql_row *row, const struct sql_column *column);
+/* A text is borrowed from the record, or is in the arena. */
+kiln_status sql_record_value(const struct sql_table *table, const kiln_record *record, int column,
+                             struct sql_arena *arena, kiln_datum *value_out);
+
+/* ---- sql_write.c, sql_conflicts.c ------------------------------------------------------------ */
+
+/* Call it before a change that a later failure of the row must undo. */
+kiln_status sql_row_guard(struct sql_row *row);
+/* Deletes another record of the row's table, with its foreign keys' actions. */
+kiln_status sql_row_remove(struct sql_row *row, uint64_t id, bool fires);
+/* Updates the row with the values of xUpdate. */
+kiln_status sql_row_update(struct sql_row *row, sqlite3_value **argv);
+/* Updates a record by an assignment.  `row` has the proposed values.  `record` may be NULL. */
+kiln_status sql_row_assign(struct sql_row *row, struct sql_assignment *assignment, uint64_t id,
+                           kiln_record *record);
+/* For xUpdate and its like.  The first counts the depth and sets a savepoint that is due. */
+kiln_status sql_row_enter(struct sql_row *row);
+kiln_status sql_row_leave(struct sql_row *row, kiln_status rc);
+/* Turns a FAIL into KILN_OK, if a statement of the session's own will report it at its end. */
+kiln_status sql_row_halt(kiln_sql *sql, kiln_status rc);
+/* Skips the row, replaces others, runs its upsert, or fails. */
+kiln_status sql_conflicts_resolve(struct sql_row *row);
+/* Do both records have this column, with equal values? */
+bool sql_values_equal(const kiln_record *a, const kiln_record *b, kiln_field field,
+                      uint32_t transform);
+
+/* ---- sql_triggers.c -------------------------------------------------------------------------- */
+
+/* A trigger, or the action of a foreign key. */
+struct sql_routine {
+    struct sql_routine *next;
+    const char *name; /* NULL: an action */
+    enum sql_timing timing;
+    enum sql_verb verb;
+    struct sql_span event; /* the verb with its OF */
+    struct sql_span when, body;
+    struct sql_program *programs; /* compiled copies; a recursion needs several */
+    uint32_t running;
+    char text[];
+};
+kiln_status sql_routine_new(kiln_sql *sql, const char *name, const char *text,
+                            struct sql_routine **routine_out);
+/* Frees a list. */
+void sql_routines_free(struct sql_routine *routine);
+kiln_status sql_routine_run(struct sql_routine *routine, struct sql_row *row, int mode);
+bool sql_triggers_exist(const struct sql_row *row, enum sql_timing timing);
+kiln_status sql_triggers_fire(struct sql_row *row, enum sql_timing timing);
+/* A native trigger that makes a view call a stored one.  Free it with sqlite3_free. */
+kiln_status sql_trigger_stub(kiln_sql *sql, const struct sql_object *trigger, char **text_out);
+
+/* ---- sql_references.c, sql_actions.c --------------------------------------------------------- */
+
+enum sql_action { SQL_NO_ACTION, SQL_RESTRICT, SQL_SET_NULL, SQL_SET_DEFAULT, SQL_CASCADE };
+
+/* A foreign key. */
+struct sql_reference {
+    struct sql_table *child, *parent; /* the second may be NULL */
+    char parent_name[SQL_NAME_BYTES];
+    uint32_t number; /* in the order of the declaration */
+    uint32_t count;
+    int from[KILN_INDEX_PARTS_MAX], to[KILN_INDEX_PARTS_MAX];
+    bool deferred, mismatched;
+    enum sql_action actions[3]; /* by verb */
+    struct sql_routine *routines[3];
+    sqlite3_stmt *parent_query, *child_query;
+};
+/* These set rules->parents and rules->children. */
+kiln_status sql_parents_load(struct sql_table *table);
+kiln_status sql_children_load(struct sql_table *table);
+void sql_references_free(struct sql_rules *rules);
+/* errors: KILN_INVALID (the parent table or its unique key does not exist). */
+kiln_status sql_reference_check(const struct sql_reference *reference);
+/* Appends "c1 = x AND c2 = y" for the child.  The values are parameters, or with `old` the row's. */
+void sql_reference_match(const struct sql_reference *reference, bool old, sqlite3_str *text);
+kiln_status sql_parent_exists(struct sql_reference *reference, const kiln_datum *key,
+                              bool *exists_out);
+kiln_status sql_child_exists(struct sql_reference *reference, const kiln_datum *key,
+                             bool *exists_out);
+/* A query for the rowids of the rows without a parent. */
+kiln_status sql_orphans_query(const struct sql_reference *reference, sqlite3_stmt **query_out);
+/* Before and after a row is stored or deleted. */
+kiln_status sql_references_before(struct sql_row *row);
+kiln_status sql_references_after(struct sql_row *row);
+/* Might the statement need a check at its end, or cascade? */
+kiln_status sql_references_involve(const struct sql_write *write, bool *involved_out);
+
+#endif
