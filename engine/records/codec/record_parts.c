@@ -208,7 +208,7 @@ record_part_fits(const struct record_part *part, const uint8_t *bytes, size_t si
             sum += field_mix(item.field);
             top_end = from + item.bytes;
         }
-        from += group ? 0 : item.bytes;
+        from += group && !record_is_box(from, item.bytes) ? 0 : item.bytes;
     }
     while (items == part->items && fields.size > 0 && run_next(&fields, &run))
         for (uint64_t field = run.first; field <= run.last; field++)

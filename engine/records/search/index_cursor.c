@@ -344,11 +344,6 @@ index_cursor_move(kiln_index_cursor *cursor, struct index_move *move)
     ftk_status rc;
 
     cursor->in_step = false;
-    if (!steps && cursor->any_parts != dict_index_any_parts(move->index))
-        return FTK_FAIL(FTK_STATE,
-                        "index '%.80s' was rebuilt for a widened field; open the cursor "
-                        "again",
-                        move->index->name);
     for (;; steps = true) {
         rc = steps ? extension_cursor_step(cursor->below, move->backward, &key)
                    : key_search(cursor, move, &key);
@@ -367,6 +362,9 @@ index_cursor_move(kiln_index_cursor *cursor, struct index_move *move)
         cursor->place.side = PLACE_AT;
         index_key_set(&cursor->place.key, key.data, key.size);
         cursor->in_step = true;
+    } else if (cursor->any_parts != dict_index_any_parts(move->index)) { /* its entries are gone */
+        rc = FTK_FAIL(FTK_STATE, "index '%.80s' was rebuilt for a widened field; open a new cursor",
+                      move->index->name);
     } else if (rc == FTK_NOTFOUND && move->from_end) {
         index_cursor_place(cursor, PLACE_NONE, "", 0);
     } else if (rc == FTK_NOTFOUND) {
