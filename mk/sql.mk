@@ -7,7 +7,7 @@ SQL_OBJ       := $(call obj,$(SQL_SRC))
 # The extension calls the SQLite that loads it through a table of functions, so it is compiled apart.
 SQL_EXTENSION_OBJ := $(patsubst %.c,$(BUILD)/obj/extension/%.o, \
                      $(filter-out %/sql_classify.c %/sql_direct.c %/sql_guard.c %/sql_partitions.c %/sql_session.c %/sql_statement.c,$(SQL_ALL_SRC)))
-SQL_LIBS      := -lsqlite3
+SQL_LIBS      := -lsqlite3 -lm
 LIBS_AS_NEEDED += $(SQL_LIBS)
 SQL_STATIC    := $(BUILD)/lib/libkiln-sql.a
 SQL_SHARED    := $(BUILD)/lib/libkiln-sql.so.$(VERSION)
@@ -48,7 +48,7 @@ $(SQL_OLD_NAMES): $(BUILD)/lib/libkiln-sql.so
 
 $(SQL_EXTENSION): $(SQL_EXTENSION_OBJ) $(ENGINE).link.so
 	$(call say,LD,$@)
-	$(Q)$(LINK_SHARED) -Wl,-z,nodelete -Wl,-soname,$(@F) $(SQL_EXTENSION_OBJ) $(USE_ENGINE)
+	$(Q)$(LINK_SHARED) -Wl,-z,nodelete -Wl,-soname,$(@F) $(SQL_EXTENSION_OBJ) $(USE_ENGINE) -lm
 
 .PHONY: install-sql uninstall-sql
 install: install-sql

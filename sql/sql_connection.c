@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "sql/sql_internal.h"
+#include "sql/sql_rank.h"
 
 enum { SQLITE_VERSION_MIN = 3038000, MEMORY_BYTES_MIN = 1 << 20 };
 
@@ -183,6 +184,7 @@ register_all(kiln_sql *sql)
     SQL_TRY(sql_listings_register(sql));
     SQL_TRY(sql_writing_register(sql));
     SQL_TRY(sql_module_register(sql, "kiln_each", &sql_each_module));
+    SQL_TRY(sql_module_register(sql, SQL_SEARCH_NAME, &sql_search_module));
     SQL_TRY(sql_function_register(sql, "kiln_refresh", 0, SQLITE_DIRECTONLY, refresh_function));
     if (!sql->owns_sqlite)
         SQL_TRY(sql_function_register(sql, "kiln_ddl", 1, SQLITE_DIRECTONLY, ddl_function));

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "engine/text/text_unicode.h"
+#include "kiln_phrases.h"
 
 /* ---- parsing --------------------------------------------------------------------------------- */
 
@@ -105,6 +106,7 @@ ftk_status
 text_pattern_parse(struct ftk_span text, bool plain, struct ftk_buffer *folded,
                    struct text_word words[KILN_QUERY_WORDS_MAX], struct text_pattern *pattern_out)
 {
+    const uint8_t *start = text.bytes;
     bool after_or = false;
     ftk_status rc = FTK_OK;
 
@@ -120,6 +122,8 @@ text_pattern_parse(struct ftk_span text, bool plain, struct ftk_buffer *folded,
             FTK_TRY(term_add(term, folded, words, pattern_out));
         if (pattern_out->count > first) {
             words[first].alternative = after_or;
+            words[first].term_offset = (size_t)(term.bytes - start);
+            words[first].term_size = term.size;
             after_or = false;
         }
     }
@@ -173,26 +177,43 @@ word_matches(const struct text_pattern *pattern, uint32_t number, struct ftk_spa
     return word->prefix ? token.size >= word->size : token.size == word->size;
 }
 
-/* The words from `first` to before `end`. */
-static bool
-phrase_occurs(const struct text_pattern *pattern, uint32_t first, uint32_t end,
-              struct ftk_span text)
+/* The occurrences of the words from `first` to before `end`, up to `most`.  No token has a space,
+ * so the tokens are read only from the last space before each copy of the first word. */
+static uint64_t
+phrase_count(const struct text_pattern *pattern, uint32_t first, uint32_t end, struct ftk_span text,
+             uint64_t most)
 {
-    struct ftk_span token = text_pattern_word(pattern, first);
+    struct ftk_span word = text_pattern_word(pattern, first), token;
+    const uint8_t *copy;
+    uint64_t count = 0;
 
-    if (memmem(text.bytes, text.size, token.bytes, token.size) == NULL)
-        return false;
-    while (text_token_next(&text, &token) != TEXT_TOKEN_NONE) {
-        struct ftk_span rest = text;
-        uint32_t at = first;
+    while (count < most && (copy = memmem(text.bytes, text.size, word.bytes, word.size)) != NULL) {
+        const uint8_t *space = memrchr(text.bytes, ' ', (size_t)(copy - text.bytes));
 
-        while (word_matches(pattern, at, token, &rest) && ++at < end &&
-               text_token_next(&rest, &token) != TEXT_TOKEN_NONE)
-            continue;
-        if (at == end)
-            return true;
+        if (space != NULL)
+            text = (struct ftk_span){space, text.size - (size_t)(space - text.bytes)};
+        while (text.bytes <= copy && text_token_next(&text, &token) != TEXT_TOKEN_NONE) {
+            struct ftk_span rest = text;
+            uint32_t at = first;
+
+            while (word_matches(pattern, at, token, &rest) && ++at < end &&
+                   text_token_next(&rest, &token) != TEXT_TOKEN_NONE)
+                continue;
+            count += at == end;
+        }
+        FTK_ASSERT(text.bytes > copy);
     }
-    return false;
+    return count;
+}
+
+static uint32_t
+phrase_end(const struct text_pattern *pattern, uint32_t first)
+{
+    uint32_t end = first + 1;
+
+    while (end < pattern->count && pattern->words[end].follows)
+        end++;
+    return end;
 }
 
 bool
@@ -203,10 +224,9 @@ text_pattern_matches(const struct text_pattern *pattern, struct ftk_span text)
     for (uint32_t first = 0, end; first < pattern->count; first = end) {
         if (pattern->words[first].alternative && all)
             return true;
-        for (end = first + 1; end < pattern->count && pattern->words[end].follows;)
-            end++;
-        all =
-            (all || pattern->words[first].alternative) && phrase_occurs(pattern, first, end, text);
+        end = phrase_end(pattern, first);
+        all = (all || pattern->words[first].alternative) &&
+              phrase_count(pattern, first, end, text, 1) > 0;
     }
     return all;
 }
@@ -228,6 +248,42 @@ kiln_text_match(kiln_slice pattern, kiln_slice text, bool *matches_out)
     text_words_fold((struct ftk_span){text.data, text.size}, &folded);
     FTK_TRY(ftk_buffer_status(&folded));
     *matches_out = text_pattern_matches(&parsed, ftk_buffer_span(&folded));
+out:
+    ftk_buffer_release(&pattern_text);
+    ftk_buffer_release(&folded);
+    return rc;
+}
+
+kiln_status
+kiln_text_phrases(kiln_slice pattern, kiln_slice text, kiln_phrase *phrases_out,
+                  uint32_t *phrase_count_out, uint64_t *word_count_out)
+{
+    struct text_word words[KILN_QUERY_WORDS_MAX];
+    struct ftk_buffer pattern_text = {0}, folded = {0};
+    struct ftk_span body = {text.data, text.size};
+    struct text_pattern parsed;
+    uint32_t alternative = 0;
+    ftk_status rc;
+
+    if (phrases_out == NULL || phrase_count_out == NULL || word_count_out == NULL ||
+        (pattern.data == NULL && pattern.size > 0) || (text.data == NULL && text.size > 0))
+        return FTK_FAIL(FTK_INVALID, "the pattern, the text or an output is NULL");
+    *word_count_out = *phrase_count_out = 0;
+    FTK_TRY(text_pattern_parse((struct ftk_span){pattern.data, pattern.size}, false, &pattern_text,
+                               words, &parsed));
+    text_words_fold(body, &folded);
+    FTK_TRY(ftk_buffer_status(&folded));
+    body = ftk_buffer_span(&folded);
+    *word_count_out = text_token_count(body);
+    for (uint32_t first = 0, end; first < parsed.count; first = end) {
+        end = phrase_end(&parsed, first);
+        alternative += words[first].alternative;
+        phrases_out[(*phrase_count_out)++] =
+            (kiln_phrase){.pattern = {(const char *)pattern.data + words[first].term_offset,
+                                      words[first].term_size},
+                          .occurrences = phrase_count(&parsed, first, end, body, UINT64_MAX),
+                          .alternative = alternative};
+    }
 out:
     ftk_buffer_release(&pattern_text);
     ftk_buffer_release(&folded);

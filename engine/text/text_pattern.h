@@ -14,10 +14,12 @@
 
 struct text_word {
     size_t offset, size; /* in the pattern's folded text */
-    bool prefix;         /* it matches any word that begins with it */
-    bool follows;        /* it continues the phrase of the word before it */
-    bool alternative;    /* it is the first word after an OR */
-    bool unspaced;       /* it is a run of clusters, and may lie inside a longer run */
+    /* Of the first word of a phrase: the phrase in the text that was parsed. */
+    size_t term_offset, term_size;
+    bool prefix;      /* it matches any word that begins with it */
+    bool follows;     /* it continues the phrase of the word before it */
+    bool alternative; /* it is the first word after an OR */
+    bool unspaced;    /* it is a run of clusters, and may lie inside a longer run */
 };
 
 struct text_pattern {

@@ -235,14 +235,19 @@ unicode_classify(const uint8_t *at, const uint8_t *end, int revision)
     return read;
 }
 
+/* Digits count as letters. */
+static inline bool
+is_ascii_letter(uint8_t folded)
+{
+    return ((uint8_t)(folded - 'a') < 26) + ((uint8_t)(folded - '0') < 10) != 0;
+}
+
 static inline struct character
 classify(const uint8_t *at, const uint8_t *end, int revision)
 {
     if (FTK_UNLIKELY(*at >= 0x80))
         return unicode_classify(at, end, revision);
-    return (struct character){
-        (uint8_t)(*at - 'a') < 26 || (uint8_t)(*at - '0') < 10 ? ROLE_LETTER : ROLE_SEPARATOR, *at,
-        1};
+    return (struct character){is_ascii_letter(*at) ? ROLE_LETTER : ROLE_SEPARATOR, *at, 1};
 }
 
 /* No word ends with a leading vowel of Thai or Lao, or with the sign that stacks the next letter in
@@ -296,6 +301,26 @@ enum text_token
 text_token_next(struct ftk_span *text_inout, struct ftk_span *token_out)
 {
     return token_take(text_inout, TEXT_WORDS_REVISION, token_out);
+}
+
+uint64_t
+text_token_count(struct ftk_span text)
+{
+    struct ftk_span token;
+    uint64_t count = 0;
+
+    if (text_ascii_count(text.bytes, text.bytes + text.size) < text.size) {
+        while (text_token_next(&text, &token) != TEXT_TOKEN_NONE)
+            count++;
+        return count;
+    }
+    for (size_t i = 0, inside = 0; i < text.size; i++) { /* no branch depends on the text */
+        size_t letter = is_ascii_letter(text.bytes[i]);
+
+        count += letter & ~inside;
+        inside = letter;
+    }
+    return count;
 }
 
 bool

@@ -29,6 +29,7 @@ enum text_token { TEXT_TOKEN_NONE, TEXT_TOKEN_WORD, TEXT_TOKEN_CLUSTER };
 
 /* Take the next token off a folded text. */
 enum text_token text_token_next(struct ftk_span *text_inout, struct ftk_span *token_out);
+uint64_t text_token_count(struct ftk_span text);
 /* If the text begins with a cluster, move that to the end of `run`, which it directly follows. */
 bool text_cluster_join(struct ftk_span *text_inout, struct ftk_span *run_inout);
 

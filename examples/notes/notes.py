@@ -2,7 +2,8 @@
 """A web service for notes, with text search.  README.md shows how to run it.
 
     POST /notes        add {"text": "..."}
-    GET /notes         list them, 100 at a time; ?after=ID continues, and ?q=WORDS searches
+    GET /notes         list them, 100 at a time; ?after=ID continues
+    GET /notes?q=WORDS the best matches, 100 at a time; &skip=COUNT continues
     GET /notes/ID      read one
     DELETE /notes/ID   delete one
 """
@@ -23,6 +24,7 @@ PAGE_NOTES = 100
 BODY_BYTES_MAX = 65536
 WRITE_SECONDS = 20  # the longest wait for other writers
 ID = "[0-9]{1,18}"
+SEARCH = "SELECT record FROM kiln_search('notes', 'text', ?) ORDER BY score DESC LIMIT ? OFFSET ?"
 
 Reply = tuple[HTTPStatus, object]
 Result = TypeVar("Result")
@@ -76,14 +78,14 @@ def add_note(environ: WSGIEnvironment) -> Reply:
 
 def list_notes(environ: WSGIEnvironment) -> Reply:
     query = dict(parse_qsl(environ.get("QUERY_STRING", "").encode("latin-1").decode()))
-    if not re.fullmatch(ID, query.setdefault("after", "0")):
-        raise ValueError("after must be the id of a note")
-    after = int(query["after"])
+    if not all(re.fullmatch(ID, query.setdefault(name, "0")) for name in ("after", "skip")):
+        raise ValueError("after must be the id of a note, and skip a count")
+    after, skip = int(query["after"]), int(query["skip"])
     with read() as txn:
         notes = txn.container("notes")
         if "q" in query:  # no pattern is malformed, so the user's words need no escaping
-            ids = txn.index("words").search(query["q"], after=after, limit=PAGE_NOTES)
-            return HTTPStatus.OK, [as_json(notes[each]) for each in ids]
+            rows = txn.sql(SEARCH, (query["q"], PAGE_NOTES, skip))
+            return HTTPStatus.OK, [as_json(notes[row[0]]) for row in rows]
         return HTTPStatus.OK, [as_json(note) for note in islice(notes.scan(after + 1), PAGE_NOTES)]
 
 

@@ -59,7 +59,8 @@ class Server:
     def notes(self, query=""):
         found = {}
         while True:
-            status, page = self.ask("GET", f"/notes?after={max(found, default=0)}&q={quote(query)}")
+            place = f"skip={len(found)}" if query else f"after={max(found, default=0)}"
+            status, page = self.ask("GET", f"/notes?{place}&q={quote(query)}")
             assert status == 200, page
             if not page:
                 return found
@@ -161,6 +162,9 @@ class Directory(Case):
 
         kiln("sql", "notes.db", "INSERT INTO notes(text) VALUES ('note from the shell')")
         self.assertEqual(list(server.notes("shell").values()), ["note from the shell"])
+        kiln("sql", "notes.db", "INSERT INTO notes(text) VALUES ('shell')")
+        self.assertEqual(list(server.notes("shell").values()), ["shell", "note from the shell"])
+        kiln("sql", "notes.db", "DELETE FROM notes WHERE text = 'shell'")
         counted = kiln("sql", "notes.db", "SELECT count(*) AS n FROM notes")
         self.assertEqual(json.loads(counted), {"n": 121})
 
