@@ -64,6 +64,7 @@ struct split {
     uint32_t partial_count;
     uint64_t rows_expected; /* 0: all */
     bool has_where, uses_rowid;
+    bool versioned; /* the partitions must have the client's version of SQLite */
 };
 
 struct client_sql {
@@ -85,6 +86,8 @@ struct client_sql {
     uint32_t cache_count;
     struct ftk_error failure; /* of a callback from SQLite; status 0: none */
     bool returned;            /* a row */
+    bool mixed;               /* a partition may have another version of SQLite */
+    struct ftk_buffer views;  /* their CREATE statements, each with a zero byte */
 };
 
 /* ---- client_sql_arguments.c, client_sql_reply.c ---- */
@@ -184,6 +187,18 @@ void client_sql_tables_free(struct client_sql *sql);
 /* Fill sql->split for sql->original.  Unless `fully`, it is at most SPLIT_FILTER. */
 ftk_status client_sql_split(struct client_sql *sql, bool fully);
 void client_sql_split_clear(struct split *split);
+
+/* ---- client_sql_views.c ---- */
+
+/* Give the connection the database's stored views.  It must not be guarded yet. */
+ftk_status client_sql_views_create(struct client_sql *sql);
+
+/* ---- client_sql_versions.c ---- */
+
+/* Could the partitions' part of the split give another result with another version of SQLite? */
+bool client_sql_depends_on_version(const struct client_sql *sql);
+/* Append a condition that is true with the client's version, and an error with any other. */
+void client_sql_version_check_write(struct ftk_buffer *text);
 
 /* ---- client_sql_scan.c ---- */
 

@@ -227,7 +227,7 @@ struct request {
  * GROUP BY, and any expression outside of an aggregate, as the statement has them.
  */
 static void
-split_write(const struct scan *scan, struct request *request)
+split_write(const struct scan *scan, bool checks_version, struct request *request)
 {
     const struct split *split = &scan->table->sql->split;
     const char *rowid = scan->table->rowid;
@@ -240,12 +240,17 @@ split_write(const struct scan *scan, struct request *request)
     columns_write(scan, ", ", request->before);
     client_sql_append(request->before, &split->partials);
     client_sql_append(request->before, &split->source);
+    if (checks_version) {
+        ftk_buffer_printf(request->before, split->has_where ? " AND " : " WHERE ");
+        client_sql_version_check_write(request->before);
+    }
     client_sql_append(split->kind == SPLIT_TOP ? request->before : request->after, &split->tail);
     if (split->kind == SPLIT_TOP) {
         ftk_buffer_u8(request->before, ')');
         ftk_buffer_printf(request->condition, " WHERE \"kiln:id\"");
     } else {
-        ftk_buffer_printf(request->condition, " %s %s", split->has_where ? "AND" : "WHERE", rowid);
+        ftk_buffer_printf(request->condition, " %s %s",
+                          split->has_where || checks_version ? "AND" : "WHERE", rowid);
     }
     request->aggregates =
         split->kind == SPLIT_GROUPS || (split->kind == SPLIT_DISTINCT && uses_columns(scan));
@@ -261,7 +266,7 @@ request_write(const struct scan *scan, struct cursor *cursor, uint32_t mask,
     const struct remote_table *table = scan->table;
 
     if (table->sql->split.kind != SPLIT_NONE) {
-        split_write(scan, request);
+        split_write(scan, cursor != NULL && table->sql->split.versioned, request);
         return;
     }
     ftk_buffer_printf(request->before, "SELECT %s", table->rowid);

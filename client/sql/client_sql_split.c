@@ -697,6 +697,8 @@ client_sql_split(struct client_sql *sql, bool fully)
         statements_clear(&sql->split);
         kind = statements_write(&select, rows, false);
     }
+    sql->split.versioned = client_sql_depends_on_version(sql);
+    kind = sql->split.versioned && sql->mixed ? SPLIT_NONE : kind;
 out:
     if (kind == SPLIT_NONE)
         client_sql_split_clear(&sql->split);

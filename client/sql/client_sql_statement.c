@@ -116,6 +116,17 @@ out:
     return rc;
 }
 
+static ftk_status
+search_refuse(const struct client_sql *sql)
+{
+    if (sql->reading->call->map->partitioned)
+        return FTK_FAIL(FTK_UNSUPPORTED,
+                        "kiln_search cannot rank the records of several partitions; use MATCH");
+    return FTK_FAIL(FTK_TOOBIG,
+                    "a statement with kiln_search is limited to the 8 MiB and 5 seconds "
+                    "of one request; use LIMIT, and index the words of each column");
+}
+
 /* Tables are added as SQLite asks for them. */
 static ftk_status
 original_compile(struct client_sql *sql)
@@ -127,6 +138,9 @@ original_compile(struct client_sql *sql)
         rc = checked(sql, sqlite3_prepare_v2(sql->sqlite, sql->text, -1, &sql->original, NULL));
         if (rc != FTK_INVALID)
             return rc;
+        if (sqlite3_stricmp(sql->wanted, "kiln_search") == 0 &&
+            !client_sql_schema_has(sql, "kiln_search", false))
+            return search_refuse(sql);
         rc = sql->wanted[0] != 0 ? client_sql_table_add(sql, sql->wanted) : error_resolve(sql);
         if (rc != FTK_OK)
             return rc;
@@ -154,7 +168,7 @@ may_be_table(const struct client_sql *sql, const char *name)
     char container[SQL_NAME_BYTES];
 
     if (sqlite3_stricmp(name, "kiln_each") == 0 || sqlite3_stricmp(name, "kiln_schema") == 0 ||
-        client_sql_schema_has(sql, name, false))
+        sqlite3_stricmp(name, "kiln_search") == 0 || client_sql_schema_has(sql, name, false))
         return true;
     if (colon != NULL)
         sqlite3_snprintf(sizeof(container), container, "%.*s", (int)(colon - name), name);
@@ -174,10 +188,10 @@ has_literal_argument(struct sql_token function)
 /* Give each possible table a placeholder.  The functions pragma_table_info and pragma_table_xinfo
  * look for their table only when they run, so it is added now. */
 static ftk_status
-tables_prepare(struct client_sql *sql)
+tables_prepare(struct client_sql *sql, const char *text)
 {
     static const sqlite3_module placeholder = {.xConnect = placeholder_connect};
-    struct sql_token at = sql_token_at(sql->text);
+    struct sql_token at = sql_token_at(text);
     char name[SQL_NAME_BYTES];
     bool describes = false;
     ftk_status rc = FTK_OK;
@@ -279,8 +293,10 @@ connection_open(struct client_sql *sql, struct ftk_span text)
             FTK_READONLY,
             "a client's SQL only reads a partitioned database; use the operations of KILN.TXN in a "
             "batch, such as ADD, PATCH, DELETE, CONTAINER and INDEX");
-    if (sql_bare_connect(":memory:", &sql->sqlite) != KILN_OK ||
-        sql_bare_guard(sql->sqlite, &options, &sql->session) != KILN_OK)
+    if (sql_bare_connect(":memory:", &sql->sqlite) != KILN_OK)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for a statement");
+    FTK_TRY(client_sql_views_create(sql));
+    if (sql_bare_guard(sql->sqlite, &options, &sql->session) != KILN_OK)
         return FTK_FAIL(FTK_NOMEM, "out of memory for a statement");
     rc = client_sql_status(sql->reading, sql->session, sql_pragma_check(sql->session, sql->text));
 out:
@@ -300,7 +316,9 @@ client_sql_open(struct client_reading *reading, struct ftk_span text, struct ftk
     sql->reading = reading;
     FTK_TRY(connection_open(sql, text));
     FTK_TRY(client_sql_schema_load(sql));
-    FTK_TRY(tables_prepare(sql));
+    for (size_t at = 0; at < sql->views.size; at += strlen((char *)sql->views.bytes + at) + 1)
+        FTK_TRY(tables_prepare(sql, (char *)sql->views.bytes + at));
+    FTK_TRY(tables_prepare(sql, sql->text));
     FTK_TRY(original_compile(sql));
     FTK_TRY(values_take(sql, values));
     FTK_TRY(running_compile(sql, true));
@@ -326,6 +344,7 @@ client_sql_close(struct client_sql *sql)
     client_sql_tables_free(sql);
     client_sql_split_clear(&sql->split);
     ftk_buffer_release(&sql->values);
+    ftk_buffer_release(&sql->views);
     ftk_free(sql->text);
     ftk_free(sql);
 }
@@ -355,6 +374,13 @@ step(struct client_sql *sql, bool *more_out)
     int code = sqlite3_step(sql->running);
     ftk_status rc = checked(sql, code);
 
+    if (rc == FTK_INVALID && sql->split.versioned && !sql->returned &&
+        !sql->reading->call->outdated) { /* any other error recurs in the client */
+        sql->mixed = true;
+        FTK_TRY(compile_again(sql, true));
+        code = sqlite3_step(sql->running);
+        rc = checked(sql, code);
+    }
     if (needs_rows(sql, rc)) {
         FTK_TRY(compile_again(sql, false));
         code = sqlite3_step(sql->running);
