@@ -290,7 +290,7 @@ adds_data(const struct utils_call *call)
         utils_given(call, UTILS_DRY_RUN))
         return false;
     if (call->command->run == utils_sql)
-        return call->argument_count > 1 && sql_text_adds(call->arguments[1]);
+        return call->argument_count == 1 || sql_text_adds(call->arguments[1]);
     for (size_t i = 0; i < sizeof(harmless) / sizeof(harmless[0]); i++)
         if (call->command->run == harmless[i])
             return false;

@@ -10,6 +10,7 @@
 #include "kiln_sql.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_beside.h"
+#include "utils/base/kiln_diversion.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_link.h"
 #include "utils/kiln_editor.h"
@@ -55,9 +56,9 @@ utils_shell_begin(const struct utils_call *call)
     if (!shell->writable)
         result = utils_open_reading(&opening, &shell->db);
     if (result == UTILS_OK)
-        result = txn_result(call, shell->txn_writes
-                                      ? utils_writer_begin(call, shell->db, &shell->txn)
-                                      : kiln_txn_begin(shell->db, KILN_READ, &shell->txn));
+        result =
+            txn_result(call, shell->txn_writes ? utils_writer_begin(call, shell->db, &shell->txn)
+                                               : kiln_txn_begin(shell->db, KILN_READ, &shell->txn));
     if (result != UTILS_OK)
         txn_forget(shell);
     return result;
@@ -124,55 +125,6 @@ utils_shell_quit(const struct utils_call *call)
 
 /* ---- a line ---------------------------------------------------------------------------------- */
 
-/* A file in the place of standard input or output, as a stream and as a descriptor. */
-struct diversion {
-    FILE **stream;
-    int descriptor;
-    const char *path; /* NULL: it stays what it is */
-    FILE *before;     /* NULL: it is not diverted */
-    int descriptor_before;
-};
-
-static int
-diversion_begin(const struct utils_call *call, struct diversion *diversion, const char *mode)
-{
-    FILE *file;
-    int result;
-
-    if (diversion->path == NULL)
-        return UTILS_OK;
-    file = fopen(diversion->path, mode);
-    diversion->descriptor_before =
-        file != NULL ? fcntl(diversion->descriptor, F_DUPFD_CLOEXEC, 3) : -1;
-    if (diversion->descriptor_before >= 0 && dup2(fileno(file), diversion->descriptor) >= 0) {
-        diversion->before = *diversion->stream;
-        *diversion->stream = file;
-        return UTILS_OK;
-    }
-    result = utils_complain(call, "%s: %s", diversion->path, strerror(errno));
-    if (diversion->descriptor_before >= 0)
-        close(diversion->descriptor_before);
-    if (file != NULL)
-        fclose(file);
-    return result;
-}
-
-static int
-diversion_end(const struct utils_call *call, struct diversion *diversion, int result)
-{
-    int reason;
-
-    if (diversion->before == NULL)
-        return result;
-    reason = fclose(*diversion->stream) != 0 ? errno : 0;
-    *diversion->stream = diversion->before;
-    dup2(diversion->descriptor_before, diversion->descriptor);
-    close(diversion->descriptor_before);
-    if (reason != 0 && result == UTILS_OK)
-        return utils_complain(call, "%s: %s", diversion->path, strerror(reason));
-    return result;
-}
-
 /* The shell may have it open, and a slip of the completion would be the end of it. */
 static bool
 is_of_a_database(const char *path)
@@ -214,8 +166,8 @@ obstacle(const struct utils_call *call, const struct utils_words *words)
 static int
 words_run(struct utils_shell *shell, const struct utils_words *words)
 {
-    struct diversion in = {.stream = &stdin, .descriptor = STDIN_FILENO, .path = words->input};
-    struct diversion out = {.stream = &stdout, .descriptor = STDOUT_FILENO, .path = words->output};
+    struct utils_diversion in = {&stdin, STDIN_FILENO, .path = words->input};
+    struct utils_diversion out = {&stdout, STDOUT_FILENO, .path = words->output};
     struct utils_call call;
     int result = utils_words_parse(shell, words->count, words->words, &call);
 
@@ -228,12 +180,12 @@ words_run(struct utils_shell *shell, const struct utils_words *words)
     if (in.path == NULL)
         in.path = "/dev/null";
     fflush(stdout);
-    result = diversion_begin(&call, &in, "re");
-    if (result == UTILS_OK)
-        result = diversion_begin(&call, &out, words->appends ? "ae" : "we");
+    result = utils_diversion_begin(&call, &in, fopen(in.path, "re"));
+    if (result == UTILS_OK && out.path != NULL)
+        result = utils_diversion_begin(&call, &out, fopen(out.path, words->appends ? "ae" : "we"));
     if (result == UTILS_OK)
         result = utils_call_run(&call);
-    return diversion_end(&call, &in, diversion_end(&call, &out, result));
+    return utils_diversion_end(&call, &in, utils_diversion_end(&call, &out, result));
 }
 
 static int

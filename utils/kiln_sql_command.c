@@ -4,38 +4,48 @@
  *
  * Like any command, it is one transaction, or one savepoint of the shell's transaction.  BEGIN,
  * COMMIT and ROLLBACK in its text therefore act on a savepoint.  In kilnd the SQL is untrusted.
+ *
+ * Standard input is read through a *window*.  A script that fits in the first one is checked for
+ * writes in advance.  A longer one is taken to write, and runs while it is read.
  */
+#include <assert.h>
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "ftk/text_decode.h"
-#include "kiln_sql.h"
+#include "sql/sql_common.h"
 #include "utils/base/kiln_address.h"
-#include "utils/base/kiln_terminal.h"
+#include "utils/base/kiln_diversion.h"
+#include "utils/base/kiln_sql_options.h"
 #include "utils/cluster/kiln_link.h"
 #include "utils/formats/kiln_output.h"
 #include "utils/mirror/kiln_mirror.h"
 
 enum {
     FLUSH_BYTES = 64 << 10,
-    SCRIPT_BYTES_MAX = 1 << 30,
-    SERVED_TIME_MS = 5 * 60 * 1000,
-    SERVED_MEMORY_BYTES = 64 << 20,
+    PRAGMA_VALUE_BYTES_MAX = 20,
+    WINDOW_BYTES = 16 << 20,
+    SERVED_WINDOW_BYTES = 1 << 20,
+    ARGUMENT_BYTES_MAX = (2 << 20) - (16 << 10), /* a request has 2 MiB */
 };
-#define BLOCK "kiln_begin" /* the savepoint that stands for BEGIN */
+#define BLOCK "kiln_begin"   /* the savepoint that stands for BEGIN */
+#define REPEATED "/*shell*/" /* begins a statement that the user has not typed with this text */
 
 struct script {
     const struct utils_call *call;
-    const char *text;
+    const char *text;    /* the statements that have not run */
+    bool continues;      /* standard input has more of them */
     json_t *parameters;  /* an array, an object, or NULL: the arguments are the values */
     size_t taken;        /* positional values */
     size_t taken_before; /* by earlier statements */
     bool begun;          /* a mirror's statement has printed its header */
     kiln_sql *sql;
+    kiln_txn *txn;
     bool in_block;
+    bool saves; /* the script has set a savepoint outside BEGIN */
     struct utils_output output;
-    struct ftk_buffer values, out;
+    struct ftk_buffer input, values, out;
 };
 
 static ftk_status
@@ -275,6 +285,60 @@ out:
     return rc;
 }
 
+/* ---- standard input ---- */
+
+/* Keep the text that has not run, and append a window, or as much again if that is more. */
+static ftk_status
+input_read(struct script *script)
+{
+    bool served = utils_is_served(script->call);
+    size_t kept = strlen(script->text), size;
+    size_t wanted = kept + (served ? SERVED_WINDOW_BYTES : WINDOW_BYTES);
+    int limit = served ? KILN_SQL_UNTRUSTED_TEXT_MAX : KILN_SQL_TEXT_MAX;
+    uint8_t *to;
+
+    if (kept > (size_t)limit)
+        return FTK_FAIL(FTK_TOOBIG, "the statement exceeds the limit of %d bytes", limit);
+    if (kept > 0)
+        memmove(script->input.bytes, script->text, kept);
+    script->input.size = kept;
+    if ((to = ftk_buffer_reserve(&script->input, wanted + 1)) == NULL)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for the SQL");
+    size = fread(to, 1, wanted, stdin);
+    to[size] = 0;
+    script->text = (const char *)script->input.bytes;
+    script->continues = size == wanted;
+    if (memchr(to, 0, size) != NULL)
+        return FTK_FAIL(FTK_INVALID, "standard input contains a zero byte; SQL must be UTF-8");
+    return ferror(stdin) ? FTK_FAIL(FTK_IO, "standard input: %s", strerror(errno)) : FTK_OK;
+}
+
+/* As kiln_sql_classify, for the next statement.  One that reaches the window's end may continue. */
+static ftk_status
+statement_find(struct script *script, kiln_sql_kind *kind_out, size_t *size_out)
+{
+    for (;;) {
+        ftk_status rc;
+
+        *kind_out = kiln_sql_classify(script->text, size_out);
+        if (script->text[*size_out] != 0 || !script->continues)
+            return FTK_OK;
+        if ((rc = input_read(script)) != FTK_OK)
+            return rc;
+    }
+}
+
+/* Is the first statement that writes a CREATE, as in a dump? */
+static bool
+begins_by_creating(const char *text)
+{
+    size_t used;
+
+    while (*text != 0 && kiln_sql_classify(text, &used) != KILN_SQL_WRITES)
+        text += used;
+    return sql_token_is(sql_token_at(text), "CREATE");
+}
+
 /* ---- statements ---- */
 
 static ftk_status
@@ -289,7 +353,12 @@ block_run(struct script *script, kiln_sql_kind kind)
                         script->in_block ? "BEGIN cannot be nested; use SAVEPOINT"
                                          : "there is no BEGIN before this statement");
     script->in_block = !script->in_block;
-    return sql_status(script, kiln_sql_exec(script->sql, text));
+    kiln_status status = kiln_sql_exec(script->sql, text);
+    bool ends = !script->in_block && !script->saves;
+
+    if (status == KILN_OK && ends) /* as a commit does, this checks the deferred foreign keys */
+        status = kiln_sql_use(script->sql, script->txn);
+    return sql_status(script, status);
 }
 
 static ftk_status
@@ -304,6 +373,7 @@ statement_run(struct script *script, kiln_sql_kind kind, const char *text, size_
         return mirror_statement_run(script, (kiln_slice){text, size});
     if (kind != KILN_SQL_READS && kind != KILN_SQL_WRITES)
         return block_run(script, kind);
+    script->saves |= !script->in_block && sql_token_is(sql_token_at(text), "SAVEPOINT");
     FTK_TRY(utils_interrupt_status());
     FTK_TRY(sql_status(script, kiln_sql_prepare(script->sql, text, size, NULL, &statement)));
     FTK_TRY(parameters_bind(script, statement));
@@ -316,13 +386,14 @@ out:
 static int
 statements_run(struct script *script)
 {
-    const char *text = script->text;
-
-    for (size_t number = 1, used; *text != 0; number++, text += used) {
-        kiln_sql_kind kind = kiln_sql_classify(text, &used);
-        ftk_status rc = statement_run(script, kind, text, used);
+    for (size_t number = 0, used; *script->text != 0; script->text += used) {
+        kiln_sql_kind kind;
+        ftk_status rc = statement_find(script, &kind, &used);
         char what[40];
 
+        number += strncmp(script->text, REPEATED, strlen(REPEATED)) != 0;
+        if (rc == FTK_OK)
+            rc = statement_run(script, kind, script->text, used);
         if (rc == FTK_OK)
             continue;
         snprintf(what, sizeof(what), "statement %zu", number);
@@ -339,29 +410,17 @@ statements_run(struct script *script)
     return UTILS_OK;
 }
 
-static int
-interrupted(void *context, uint64_t done, uint64_t total)
-{
-    (void)context, (void)done, (void)total;
-    return utils_interrupted();
-}
-
 /* A writable shell keeps one SQL session, and with it the temporary tables. */
 static int
 session_run(struct script *script, const struct utils_session *session)
 {
     const struct utils_call *call = script->call;
     bool kept = call->shell != NULL && call->shell->writable && !utils_is_served(call);
-    kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
+    kiln_sql_options options = utils_sql_options();
     kiln_status status;
     int result;
 
-    options.progress = interrupted;
-    if (utils_is_served(call)) {
-        options.flags = KILN_SQL_UNTRUSTED;
-        options.time_ms_max = SERVED_TIME_MS;
-        options.memory_bytes_max = SERVED_MEMORY_BYTES;
-    }
+    script->txn = session->txn;
     script->sql = kept ? call->shell->sql : NULL;
     status = script->sql != NULL ? KILN_OK : kiln_sql_open(session->db, &options, &script->sql);
     if (status == KILN_OK)
@@ -388,44 +447,112 @@ local_run(struct script *script, bool writes)
                               : utils_end(script->call, &session, session_run(script, &session));
 }
 
-/* The text travels as an argument, also if it came from standard input. */
+/* ---- on a node ---- */
+
+/* A node opens a session for each command, and the leader may change.  So the shell keeps the last
+ * statement of a text that sets each of these pragmas. */
+static void
+pragmas_note(struct utils_shell *shell, const char *text)
+{
+    static const char *const names[] = {"foreign_keys", "recursive_triggers", "legacy_alter_table"};
+    static_assert(sizeof(names) / sizeof(*names) ==
+                      sizeof(shell->pragmas) / sizeof(*shell->pragmas),
+                  "one statement for each name");
+    char name[SQL_NAME_BYTES];
+
+    for (size_t used; kiln_sql_classify(text, &used) != KILN_SQL_EMPTY; text += used) {
+        struct sql_token first = sql_token_at(text), at = sql_token_after(first), value;
+
+        if (sql_token_is(sql_token_after(at), "."))
+            at = sql_token_after(sql_token_after(at));
+        if (!sql_token_is(first, "PRAGMA") || !sql_token_name(at, name))
+            continue;
+        at = sql_token_after(at);
+        value = sql_token_after(at);
+        if (!sql_token_is(at, "=") && !sql_token_is(at, "("))
+            continue;
+        if (sql_token_is(value, "+"))
+            value = sql_token_after(value);
+        if (value.kind == SQL_OTHER || value.size > PRAGMA_VALUE_BYTES_MAX)
+            value = sql_token_at("0"); /* as SQLite reads a negative number or an unknown word */
+        for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++)
+            if (strcasecmp(name, names[i]) == 0)
+                snprintf(shell->pragmas[i], sizeof(shell->pragmas[i]), REPEATED "PRAGMA %s=%.*s;",
+                         names[i], (int)value.size, value.text);
+    }
+}
+
+/* Send the whole script as the command's input. */
+static int
+spool_run(struct utils_call *call, const char *start)
+{
+    FILE *spool = utils_temporary_file();
+    char piece[FLUSH_BYTES];
+    bool good = spool != NULL && fputs(start, spool) >= 0;
+    int result;
+
+    for (size_t size; good && (size = fread(piece, 1, sizeof(piece), stdin)) > 0;)
+        good = fwrite(piece, 1, size, spool) == size;
+    call->values[UTILS_FILE] = "-";
+    if (good && !ferror(stdin) && fflush(spool) == 0 && fseek(spool, 0, SEEK_SET) == 0)
+        return utils_run_with_input(call, utils_link_run, spool, utils_temporary_dir());
+    result = utils_complain(call, "cannot copy standard input to a temporary file in %s: %s",
+                            utils_temporary_dir(), strerror(errno));
+    if (spool != NULL)
+        (void)fclose(spool);
+    return result;
+}
+
+/* A short text travels as an argument, which nodes of every release accept. */
 static int
 remote_run(const struct script *script, bool writes)
 {
     struct utils_call call = *script->call;
-    char *arguments[] = {call.arguments[0], (char *)(uintptr_t)script->text};
+    struct utils_shell *shell = call.shell;
+    struct ftk_buffer text = {0}, arguments = {0};
+    int result;
 
-    if (call.argument_count == 1) {
-        call.arguments = arguments;
-        call.argument_count = 2;
-    }
+    for (size_t i = 0; shell != NULL && i < sizeof(shell->pragmas) / sizeof(*shell->pragmas); i++)
+        ftk_buffer_printf(&text, "%s", shell->pragmas[i]);
+    ftk_buffer_add(&text, script->text, strlen(script->text) + 1);
+    for (int i = 0; i < call.argument_count || i < 2; i++)
+        ftk_buffer_add(&arguments, i == 1 ? (void *)&text.bytes : (void *)&call.arguments[i],
+                       sizeof(char *));
     if (!writes)
         call.values[UTILS_READ_ONLY] = "";
-    return utils_link_run(&call);
+    if (text.failed || arguments.failed) {
+        result = utils_complain(&call, "out of memory for the SQL");
+    } else if (call.argument_count == 1 && text.size > ARGUMENT_BYTES_MAX) {
+        result = spool_run(&call, (const char *)text.bytes);
+    } else {
+        call.arguments = (char **)(void *)arguments.bytes;
+        call.argument_count += call.argument_count == 1;
+        result = utils_link_run(&call);
+    }
+    if (result == UTILS_OK && shell != NULL)
+        pragmas_note(shell, script->text);
+    ftk_buffer_release(&text);
+    ftk_buffer_release(&arguments);
+    return result;
 }
 
+/* ---- the command ---- */
+
 static int
-input_read(const struct utils_call *call, struct ftk_buffer *text)
+text_take(struct script *script)
 {
-    uint8_t *to;
+    const struct utils_call *call = script->call;
 
-    while (text->size <= SCRIPT_BYTES_MAX && (to = ftk_buffer_reserve(text, FLUSH_BYTES)) != NULL) {
-        size_t size = fread(to, 1, FLUSH_BYTES, stdin);
-
-        if (memchr(to, 0, size) != NULL)
-            return utils_complain(call, "standard input contains a zero byte; SQL must be UTF-8");
-        text->size += size;
-        if (size < FLUSH_BYTES)
-            break;
-    }
-    if (ferror(stdin))
-        return utils_complain(call, "standard input: %s", strerror(errno));
-    if (text->size > SCRIPT_BYTES_MAX)
-        return utils_complain(call, "standard input exceeds the limit of 1 GiB");
-    if (text->size == 0 && call->shell != NULL)
-        return utils_usage_fault(call, "specify TEXT, or redirect the input with < FILE");
-    ftk_buffer_u8(text, 0);
-    return text->failed ? utils_complain(call, "out of memory for the SQL") : UTILS_OK;
+    script->text = call->argument_count > 1 ? call->arguments[1] : "";
+    if (call->argument_count > 1)
+        return UTILS_OK;
+    if (input_read(script) != FTK_OK)
+        return utils_complain(call, "%s", ftk_error_last()->text);
+    if (*script->text == 0 && call->shell != NULL)
+        return utils_usage_fault(call, utils_is_served(call)
+                                           ? "TEXT is missing"
+                                           : "specify TEXT, or redirect the input with < FILE");
+    return UTILS_OK;
 }
 
 static int
@@ -450,20 +577,22 @@ options_take(struct script *script)
 int
 utils_sql(const struct utils_call *call)
 {
-    struct script script = {.call = call};
-    struct ftk_buffer input = {0};
+    struct utils_call own = *call;
+    struct script script = {.call = &own};
     bool remote =
         call->shell != NULL ? call->shell->link != NULL : utils_is_url(call->arguments[0]);
     int result = options_take(&script);
 
-    if (result == UTILS_OK && call->argument_count == 1)
-        result = utils_is_served(call) ? utils_usage_fault(call, "TEXT is missing")
-                                       : input_read(call, &input);
+    if (result == UTILS_OK)
+        result = text_take(&script);
     if (result == UTILS_OK) {
-        script.text = input.bytes != NULL ? (const char *)input.bytes : call->arguments[1];
-        bool writes = kiln_sql_text_writes(script.text) || utils_given(call, UTILS_CREATE);
+        bool read_only = utils_given(call, UTILS_READ_ONLY);
+        bool writes = kiln_sql_text_writes(script.text) || utils_given(call, UTILS_CREATE) ||
+                      (script.continues && !read_only);
 
-        if (writes && utils_given(call, UTILS_READ_ONLY))
+        if (call->argument_count == 1 && begins_by_creating(script.text))
+            own.values[UTILS_CREATE] = "";
+        if (writes && read_only)
             result = utils_complain(call, "the SQL would write, but access is read-only");
         else if (call->mirror != NULL)
             result = statements_run(&script);
@@ -474,6 +603,6 @@ utils_sql(const struct utils_call *call)
     utils_output_release(&script.output);
     ftk_buffer_release(&script.values);
     ftk_buffer_release(&script.out);
-    ftk_buffer_release(&input);
+    ftk_buffer_release(&script.input);
     return result;
 }

@@ -27,5 +27,7 @@ ftk_status utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *p
  */
 ftk_status utils_export_read(kiln_txn *txn, FILE *in, struct utils_progress *progress,
                              uint64_t *count_out);
+/* kiln import, for an export on standard input. */
+int utils_export_import(const struct utils_call *call);
 
 #endif

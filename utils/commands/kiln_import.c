@@ -15,6 +15,7 @@
 #include "utils/base/kiln_streams.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/commands/kiln_export.h"
+#include "utils/commands/kiln_sql_merge.h"
 #include "utils/formats/kiln_export_format.h"
 #include "utils/formats/kiln_frames.h"
 #include "utils/formats/kiln_value.h"
@@ -170,14 +171,27 @@ value_put(struct import *import, kiln_coll coll, kiln_slice key)
 }
 
 static ftk_status
+sql_pair_merge(struct import *import, const char *collection, kiln_coll coll, kiln_slice key)
+{
+    size_t size = (size_t)number_read(import, INT32_MAX);
+    kiln_slice value = utils_frames_read_slice(&import->frames, size);
+
+    return import->frames.status != FTK_OK
+               ? import->frames.status
+               : utils_sql_pair_merge(import->txn, collection, coll, key, value);
+}
+
+static ftk_status
 collection_read(struct import *import, const char *name)
 {
     uint8_t keys[2][KILN_KEY_MAX];
     kiln_slice key, before = {NULL, 0};
     kiln_coll coll = 0; /* another database's request ids are read, and not stored */
+    bool merges =
+        utils_coll_is_of_sql(name) && kiln_coll_open(import->txn, name, 0, &coll) == KILN_OK;
     ftk_status rc;
 
-    if (!utils_coll_is_reserved(name))
+    if (!utils_coll_is_reserved(name) && !merges)
         FTK_TRY(kiln_coll_open(import->txn, name, KILN_COLL_CREATE | KILN_COLL_EXCLUSIVE, &coll));
     for (; (key.size = (size_t)number_read(import, KILN_KEY_MAX)) != 0; before = key) {
         uint8_t *own = keys[before.data == keys[0]];
@@ -186,7 +200,7 @@ collection_read(struct import *import, const char *name)
         key.data = own;
         if (ftk_bytes_compare(before.data, before.size, key.data, key.size) >= 0)
             FTK_TRY(utils_frames_malformed(&import->frames, "keys are not in ascending order"));
-        FTK_TRY(value_put(import, coll, key));
+        FTK_TRY(merges ? sql_pair_merge(import, name, coll, key) : value_put(import, coll, key));
         step(import);
     }
     rc = import->frames.status;
@@ -505,13 +519,16 @@ ftk_status
 utils_export_read(kiln_txn *txn, FILE *in, struct utils_progress *progress, uint64_t *count_out)
 {
     struct import import = {.txn = txn, .progress = progress};
+    struct utils_sql_merge merge;
     ftk_status rc;
 
     *count_out = 0;
     FTK_TRY(kiln_record_new(&import.record));
     utils_frames_read_begin(&import.frames, in);
     import.total = number_read(&import, UINT64_MAX);
+    FTK_TRY(utils_sql_merge_begin(txn, &merge));
     FTK_TRY(entries_read(&import));
+    FTK_TRY(utils_sql_merge_end(txn, &merge));
     *count_out = import.done - import.indexes;
 out:
     utils_frames_release(&import.frames);
@@ -522,7 +539,7 @@ out:
 }
 
 int
-utils_import(const struct utils_call *call)
+utils_export_import(const struct utils_call *call)
 {
     struct utils_progress progress = utils_progress_begin(call, UTILS_EXPORT_UNIT);
     struct utils_session session;

@@ -14,6 +14,7 @@
 #include "utils/base/kiln_streams.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/formats/kiln_value.h"
+#include "utils/input/input_table.h"
 #include "utils/input/kiln_input.h"
 #include "utils/mirror/kiln_mirror.h"
 
@@ -25,6 +26,7 @@ struct load {
     struct utils_input *input;
     struct utils_session session;
     kiln_container container;
+    struct input_table *table; /* NULL unless CREATE TABLE has declared the container */
     struct utils_progress progress;
     bool dry_run, loading;
     uint64_t done, committed; /* records */
@@ -180,15 +182,18 @@ options_take(struct load *load, const char *path)
 static ftk_status
 batch_commit(struct load *load)
 {
-    ftk_status rc = utils_batch_commit(&load->session, load->done);
+    ftk_status rc = input_table_use(load->table, NULL);
 
+    if (rc == FTK_OK)
+        rc = utils_batch_commit(&load->session, load->done);
     if (rc == FTK_FAILED)
         return utils_error_at(rc, "the next %" PRIu64 " are either all committed or all absent",
                               load->done - load->committed);
     if (rc != FTK_OK)
         return rc;
     load->committed = load->done;
-    return utils_txn_begin(&load->session);
+    rc = utils_txn_begin(&load->session);
+    return rc == FTK_OK ? input_table_use(load->table, load->session.txn) : rc;
 }
 
 static ftk_status
@@ -198,6 +203,8 @@ record_store(const struct load *load, const kiln_record *record, uint64_t id)
 
     if (load->session.mirror != NULL)
         return utils_mirror_record_load(&load->session, load->container, record, id, insert);
+    if (load->table != NULL)
+        return input_table_store(load->table, record, id, !insert);
     if (id == 0 || insert)
         return kiln_record_add(load->session.txn, load->container, record, &id);
     return kiln_record_upsert(load->session.txn, load->container, id, record, NULL);
@@ -247,9 +254,11 @@ records_load(struct load *load)
         utils_input_report(load->input, load->dry_run ? stdout : stderr);
     load->progress = utils_progress_begin(&load->call, "bytes");
     load->loading = true;
+    FTK_TRY(input_table_open(load->session.db, txn, load->call.arguments[1], &load->table));
     rc = records_store(load);
     utils_progress_end(&load->progress);
 out:
+    input_table_close(load->table);
     return rc;
 }
 

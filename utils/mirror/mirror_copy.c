@@ -121,7 +121,7 @@ collection_send(struct copy *copy, const char *name)
     if (mirror__row(copy->mirror, "collections", name) != NULL)
         return FTK_OK;
     if (strcmp(name, "kiln.requests") == 0 || strcmp(name, "kiln.partition") == 0 ||
-        strcmp(name, "kiln.sql") == 0) {
+        strcmp(name, "kiln.sql") == 0 || strcmp(name, "kiln.schema") == 0) {
         if (!copy->checks)
             fprintf(stderr, "note: the collection %s is not imported\n", name);
         return FTK_OK;

@@ -1,0 +1,89 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# SQLite files, dumps and schemas on replicated and partitioned databases.
+set -u
+# shellcheck source=/dev/null
+. "$KILN_SRC/tests/cluster/support/nodes.sh"
+# shellcheck source=/dev/null
+. "$KILN_SRC/tests/unit/utils/utils_testing.sh"
+# shellcheck source=/dev/null
+. "$KILN_SRC/tests/unit/utils/sqlite_cases.sh"
+kiln=$KILN_BUILD/bin/kiln
+
+node_start 0 --new
+node_start 1
+nodes_join 0 1
+at=kiln://$(address 1)
+export TMPDIR=$PWD/tmp
+mkdir tmp
+
+moves_check "$at/imported" "$at/dumped"
+statements_check "$at/imported"
+loads_check "$at/imported"
+long_script_check "$at/long" 3
+[ -z "$(ls tmp)" ] || fault "temporary files remain"
+
+run 0 sql "$at/long" "CREATE VIEW wide(n, t) AS SELECT id, t FROM numbers, big WHERE big.rowid <= 4;
+    CREATE TABLE numbers(id INTEGER PRIMARY KEY, day DATE, doc JSON, twice AS (2 * id), x);
+    INSERT INTO numbers(id, day, doc, x) SELECT rowid - 3, '2024-03-01', '[\"a\"]', 1.5 FROM big"
+run 0 cluster create "$(address 0)" parts --partitions 4 --copies 1
+PYTHONPATH=$KILN_SRC/bindings/python KILN_LIBRARY=$KILN_BUILD/lib/libkiln.so \
+    /usr/bin/python3 -B - "$at" <<'END' || fault "the client"
+import sys
+import kiln
+
+
+def rows(client, text):
+    return [tuple(row) for row in client.sql(text)]
+
+
+def refusal(client, text):
+    try:
+        return f"no error: {len(rows(client, text))}"
+    except kiln.Error as error:
+        return str(error)
+
+
+with kiln.connect(sys.argv[1] + "/imported") as client:
+    orphan = 'INSERT INTO "the ""book"(author, price) VALUES (78, 4) RETURNING twice'
+    assert "FOREIGN KEY" in refusal(client, "PRAGMA foreign_keys = ON; " + orphan)
+    assert rows(client, orphan) == [(8,)]
+    assert rows(client, "INSERT INTO author(name) VALUES ('Ada') ON CONFLICT DO UPDATE "
+                        "SET born = 1 RETURNING id, born") == [(1, 1)]
+    rows(client, "PRAGMA user_version = 12")
+    assert rows(client, "PRAGMA user_version") == [(12,)]
+    assert rows(client, "SELECT record FROM kiln_search('author', 'name', 'cy')") == [(4,)]
+
+with kiln.connect(sys.argv[1] + "/long") as client:  # each result exceeds one request
+    found = rows(client, "SELECT n, t FROM wide")
+    assert sorted(n for n, _ in found) == sorted(4 * list(range(-2, 28))), len(found)
+    found = rows(client, "SELECT rowid, *, zeroblob(400000) FROM numbers ORDER BY id")
+    assert [row[:-1] for row in found] == [
+        (n, n, "2024-03-01", '["a"]', 2 * n, 1.5) for n in range(-2, 28)], found[0][:-1]
+    assert "use LIMIT" in refusal(
+        client, "SELECT zeroblob(400000) FROM kiln_search('big', 't', '0000001')")
+END
+
+# ---- partitions get only the rows ----
+
+sqlite3 types.db "CREATE TABLE t(n REAL, note TEXT); INSERT INTO t VALUES (1.5, 'red'), (2, 'fox')"
+run 0 import "$at/parts" types.db
+says err.txt 'kiln.sql is not imported'
+rows "$at/parts" 'SELECT note FROM t ORDER BY n' 'red fox'
+run 1 sql "$at/parts" "SELECT * FROM kiln_search('t', 'note', 'red')"
+says err.txt 'cannot rank the records of several partitions'
+run 2 sql "$at/parts" 'PRAGMA user_version = 1'
+
+# ---- a client with another version of SQLite evaluates expressions itself ----
+
+cat >version.c <<'END'
+const char *sqlite3_libversion(void) { return "3.999.0"; }
+END
+${CC:-cc} -shared -fPIC -o version.so version.c || fault "cannot compile version.c"
+expression="SELECT count(*) FROM t WHERE sqlite_version() <> '3.999.0' AND CAST(n AS TEXT) = '1.5'"
+rows "$at/parts" "$expression" 1
+ASAN_OPTIONS=${ASAN_OPTIONS:-}:verify_asan_link_order=0 LD_PRELOAD=$PWD/version.so \
+    rows "$at/parts" "$expression" 0
+
+# shellcheck disable=SC2154 # of utils_testing.sh
+[ "$faults" -eq 0 ]

@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utils/kiln_import_command.c -- kiln import: tells an export from a SQLite file, and routes it.
+ *
+ * A SQLite file is always read in this process, by its path, because its latest commits may be in
+ * its write-ahead log.  For an address it is first converted to an export, through a temporary
+ * database.  So a node never parses a SQLite file.
+ */
+#include <errno.h>
+#include <ftw.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "utils/base/kiln_address.h"
+#include "utils/base/kiln_diversion.h"
+#include "utils/base/kiln_terminal.h"
+#include "utils/cluster/kiln_link.h"
+#include "utils/commands/kiln_export.h"
+#include "utils/commands/kiln_sqlite_file.h"
+
+enum { OPEN_FILES_MAX = 8 };
+#define UNCHANGED "nothing was imported"
+
+static bool
+is_remote(const struct utils_call *call)
+{
+    return call->shell != NULL ? call->shell->link != NULL : utils_is_url(call->arguments[0]);
+}
+
+static int
+local_copy(const struct utils_call *call, sqlite3 *file)
+{
+    struct utils_progress progress = utils_progress_begin(call, "rows");
+    struct utils_session session;
+    uint64_t rows;
+    ftk_status status;
+    int result = utils_begin_database(call, KILN_WRITE, &session);
+
+    if (result != UTILS_OK)
+        return result;
+    status = utils_sqlite_file_copy(file, session.db, session.txn, &progress, &rows);
+    utils_progress_end(&progress);
+    result = utils_end(call, &session,
+                       status == FTK_OK ? UTILS_OK : utils_fail(call, status, UNCHANGED));
+    return result != UTILS_OK ? result : utils_change_answer(call, "count", rows);
+}
+
+static ftk_status
+file_convert(const struct utils_call *call, sqlite3 *file, const char *dir, FILE *export)
+{
+    struct utils_progress progress = utils_progress_begin(call, "rows");
+    kiln_options options = KILN_OPTIONS_INIT;
+    kiln_db *db = NULL;
+    kiln_txn *txn = NULL;
+    uint64_t rows;
+    ftk_status rc;
+
+    options.flags = KILN_CREATE | KILN_MANUAL_TASKS;
+    options.durability = KILN_LAZY;
+    progress.stage = "converting ";
+    FTK_TRY(kiln_open(dir, &options, &db));
+    FTK_TRY(kiln_txn_begin(db, KILN_WRITE, &txn));
+    FTK_TRY(utils_sqlite_file_copy(file, db, txn, &progress, &rows));
+    FTK_TRY(kiln_records_flush(txn));
+    FTK_TRY(utils_export_write(txn, export, NULL, NULL, 1));
+    if (fflush(export) != 0 || fseek(export, 0, SEEK_SET) != 0)
+        rc = FTK_FAIL(FTK_IO, "cannot write a temporary file: %s", strerror(errno));
+out:
+    utils_progress_end(&progress);
+    kiln_txn_abort(txn);
+    if (db != NULL)
+        (void)kiln_close(db); /* it is discarded */
+    return rc;
+}
+
+static int
+entry_remove(const char *path, const struct stat *info, int type, struct FTW *place)
+{
+    (void)info, (void)type, (void)place;
+    return remove(path);
+}
+
+/* Signals are caught, so that the directory is removed. */
+static int
+remote_copy(const struct utils_call *call, sqlite3 *file)
+{
+    FILE *export = utils_temporary_file();
+    char dir[PATH_MAX];
+    ftk_status status;
+
+    (void)snprintf(dir, sizeof(dir), "%s/kiln-import-XXXXXX", utils_temporary_dir());
+    if (call->shell == NULL)
+        utils_endings_catch();
+    if (export == NULL || mkdtemp(dir) == NULL) {
+        status = FTK_FAIL(FTK_IO, "cannot create temporary files in %s: %s; set TMPDIR",
+                          utils_temporary_dir(), strerror(errno));
+    } else {
+        status = file_convert(call, file, dir, export);
+        if (nftw(dir, entry_remove, OPEN_FILES_MAX, FTW_DEPTH | FTW_PHYS) != 0)
+            utils_complain(call, "warning: cannot remove %s: %s", dir, strerror(errno));
+    }
+    if (status == FTK_OK)
+        return utils_run_with_input(call, utils_link_run, export, utils_temporary_dir());
+    if (export != NULL)
+        (void)fclose(export);
+    return utils_fail(call, status, UNCHANGED);
+}
+
+static int
+input_import(const struct utils_call *call)
+{
+    char path[PATH_MAX];
+    sqlite3 *file = NULL;
+    ftk_status status;
+    int result;
+
+    if (!utils_is_sqlite_file(STDIN_FILENO))
+        return is_remote(call) ? utils_link_run(call) : utils_export_import(call);
+    if (utils_given(call, UTILS_NEW_IDS) && !is_remote(call))
+        return utils_export_import(call); /* it refuses the option */
+    if (realpath("/proc/self/fd/0", path) == NULL)
+        return utils_complain(call, "cannot find the path of the SQLite file: %s", strerror(errno));
+    status = utils_sqlite_file_open(path, &file);
+    result = status != FTK_OK  ? utils_fail(call, status, UNCHANGED)
+             : is_remote(call) ? remote_copy(call, file)
+                               : local_copy(call, file);
+    sqlite3_close(file);
+    return result;
+}
+
+int
+utils_import(const struct utils_call *call)
+{
+    const char *path = call->argument_count > 1 ? call->arguments[1] : NULL;
+    struct utils_call own = *call;
+
+    own.argument_count = 1;
+    if (utils_is_served(call) || call->mirror != NULL)
+        return utils_export_import(&own);
+    if (path != NULL)
+        own.values[UTILS_CREATE] = "";
+    if (path == NULL || strcmp(path, "-") == 0)
+        return input_import(&own);
+    return utils_run_with_input(&own, input_import, fopen(path, "re"), path);
+}
