@@ -116,6 +116,20 @@ text_ascii_count(const uint8_t *at, const uint8_t *end)
     return count;
 }
 
+static void
+ascii_lower_copy(uint8_t *to, const uint8_t *from, size_t size)
+{
+    size_t done = 0;
+
+    for (; size - done >= 8; done += 8) {
+        uint64_t bytes = ftk_get_le64(from + done);
+
+        ftk_put_le64(to + done, bytes | bytes_between(bytes, 'A', 'Z') >> 2);
+    }
+    for (; done < size; done++)
+        to[done] = ascii_lower(from[done]);
+}
+
 /* The bytes from `at` on that need no Unicode tables. */
 static size_t
 plain_count(uint32_t transform, const uint8_t *at, const uint8_t *end)
@@ -150,8 +164,10 @@ text_fold(uint32_t transform, struct ftk_span text, struct ftk_buffer *folded)
         if (pending.count > 0)
             pending_flush(&pending, folded);
         to = ftk_buffer_reserve(folded, size);
-        for (size_t i = 0; to != NULL && i < size; i++)
-            to[i] = transform == KILN_UNACCENT ? at[i] : ascii_lower(at[i]);
+        if (to != NULL && transform == KILN_UNACCENT)
+            memcpy(to, at, size);
+        else if (to != NULL)
+            ascii_lower_copy(to, at, size);
         folded->size += to != NULL ? size : 0;
     }
     if (pending.count > 0)

@@ -53,4 +53,16 @@ is_quote(int32_t point)
            point == 0xff63;
 }
 
+#define EACH_BYTE UINT64_C(0x0101010101010101)
+
+/* For eight bytes at once: 0x80 in each byte that is from `first` to `last`, which are ASCII. */
+static inline uint64_t
+bytes_between(uint64_t bytes, unsigned first, unsigned last)
+{
+    uint64_t low = bytes & EACH_BYTE * 0x7f;
+
+    return (low + EACH_BYTE * (0x80 - first)) & ~(low + EACH_BYTE * (0x7f - last)) & ~bytes &
+           EACH_BYTE * 0x80;
+}
+
 #endif

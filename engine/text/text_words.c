@@ -235,19 +235,14 @@ unicode_classify(const uint8_t *at, const uint8_t *end, int revision)
     return read;
 }
 
-/* Digits count as letters. */
-static inline bool
-is_ascii_letter(uint8_t folded)
-{
-    return ((uint8_t)(folded - 'a') < 26) + ((uint8_t)(folded - '0') < 10) != 0;
-}
-
 static inline struct character
 classify(const uint8_t *at, const uint8_t *end, int revision)
 {
     if (FTK_UNLIKELY(*at >= 0x80))
         return unicode_classify(at, end, revision);
-    return (struct character){is_ascii_letter(*at) ? ROLE_LETTER : ROLE_SEPARATOR, *at, 1};
+    return (struct character){
+        (uint8_t)(*at - 'a') < 26 || (uint8_t)(*at - '0') < 10 ? ROLE_LETTER : ROLE_SEPARATOR, *at,
+        1};
 }
 
 /* No word ends with a leading vowel of Thai or Lao, or with the sign that stacks the next letter in
@@ -307,18 +302,23 @@ uint64_t
 text_token_count(struct ftk_span text)
 {
     struct ftk_span token;
-    uint64_t count = 0;
+    uint64_t count = 0, before = 0;
 
     if (text_ascii_count(text.bytes, text.bytes + text.size) < text.size) {
         while (text_token_next(&text, &token) != TEXT_TOKEN_NONE)
             count++;
         return count;
     }
-    for (size_t i = 0, inside = 0; i < text.size; i++) { /* no branch depends on the text */
-        size_t letter = is_ascii_letter(text.bytes[i]);
+    for (size_t at = 0; at < text.size; at += 8) { /* count the letters that follow no letter */
+        uint64_t bytes, letters;
+        uint8_t tail[8] = {0};
 
-        count += letter & ~inside;
-        inside = letter;
+        if (text.size - at < 8)
+            memcpy(tail, text.bytes + at, text.size - at);
+        bytes = ftk_get_le64(text.size - at < 8 ? tail : text.bytes + at);
+        letters = (bytes_between(bytes, 'a', 'z') | bytes_between(bytes, '0', '9')) >> 7;
+        count += (letters & ~(letters << 8 | before)) * EACH_BYTE >> 56;
+        before = letters >> 56;
     }
     return count;
 }
