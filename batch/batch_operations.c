@@ -92,7 +92,7 @@ static ftk_status
 items_of(struct batch_step *step, const kiln_record *record, kiln_item **items_out,
          size_t *count_out)
 {
-    ftk_status rc = kiln_record_items(record, NULL, 0, count_out);
+    ftk_status rc = kiln_record_items_marked(record, NULL, 0, count_out);
 
     if (rc != FTK_OK && rc != FTK_TRUNCATED)
         return rc;
@@ -100,7 +100,7 @@ items_of(struct batch_step *step, const kiln_record *record, kiln_item **items_o
     *items_out = (void *)ftk_buffer_reserve(&step->items, (*count_out + 1) * sizeof(kiln_item));
     if (*items_out == NULL)
         return FTK_FAIL(FTK_NOMEM, "out of memory for a record");
-    return kiln_record_items(record, *items_out, *count_out, count_out);
+    return kiln_record_items_marked(record, *items_out, *count_out, count_out);
 }
 
 ftk_status
@@ -225,6 +225,24 @@ patch(struct batch_step *step, const kiln_edit *edits, size_t count)
     return batch__number_reply(step, rc, &version);
 }
 
+/* Drop the top-level members that have no value, which a patch ignores.  Returns the new count. */
+static size_t
+valueless_drop(kiln_item *items, size_t count)
+{
+    size_t kept = 0;
+
+    for (size_t first = 0, end; first < count; first = end) {
+        bool has_value = false;
+
+        for (end = first;
+             end < count && (items[end].depth > 0 || items[end].field == items[first].field); end++)
+            has_value |= items[end].type != KILN_MARK;
+        memmove(items + kept, items + first, (end - first) * sizeof(*items));
+        kept += has_value ? end - first : 0;
+    }
+    return kept;
+}
+
 /* One edit for each top-level field replaces all its occurrences. */
 static ftk_status
 run_patch(struct batch_step *step)
@@ -238,6 +256,7 @@ run_patch(struct batch_step *step)
 
     FTK_TRY(record_take(step, step->arguments[2], NULL));
     FTK_TRY(items_of(step, step->records[0], &items, &count));
+    count = valueless_drop(items, count);
     if (step->rules.count > 0)
         FTK_TRY(batch__key_keep(step, items, count));
     for (size_t i = 0; i < count; i++) {

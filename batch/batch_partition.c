@@ -175,7 +175,8 @@ key_find(const struct batch_step *step, const kiln_item *items, size_t count,
     size_t found = 0;
 
     for (size_t i = 0; i < count; i++) {
-        if (items[i].field == step->rules.key && items[i].depth == 0) {
+        if (items[i].field == step->rules.key && items[i].depth == 0 &&
+            items[i].type != KILN_MARK) {
             *key_out = &items[i];
             found++;
         }

@@ -148,6 +148,17 @@ out:
 
 /* ---- filters ---- */
 
+/* The type of an object such as {"$bytes": "00ff"}; 0: it is another object. */
+static kiln_type
+tag_type(const json_t *json)
+{
+    return json_object_get(json, "$bytes") != NULL      ? KILN_BYTES
+           : json_object_get(json, "$datetime") != NULL ? KILN_DATETIME
+           : json_object_get(json, "$double") != NULL   ? KILN_DOUBLE
+           : json_object_get(json, "$int") != NULL      ? KILN_INT
+                                                        : 0;
+}
+
 /* A value that JSON lacks is a string, or an object such as {"$bytes": "00ff"}. */
 static ftk_status
 scalar_read(struct spec *spec, json_t *json, kiln_type type, kiln_datum *datum)
@@ -158,6 +169,8 @@ scalar_read(struct spec *spec, json_t *json, kiln_type type, kiln_datum *datum)
     void *scratch;
     ftk_status rc = FTK_OK;
 
+    if (tagged && type == KILN_ANY)
+        type = tag_type(json);
     if (json_is_null(json)) {
         *datum = (kiln_datum){0};
     } else if (json_is_integer(json)) {
@@ -166,9 +179,10 @@ scalar_read(struct spec *spec, json_t *json, kiln_type type, kiln_datum *datum)
         *datum = (kiln_datum){KILN_DOUBLE, .real = json_real_value(json)};
     } else if (json_is_boolean(json)) {
         *datum = (kiln_datum){KILN_BOOL, .integer = json_is_true(json)};
-    } else if (text.bytes == NULL) {
+    } else if (text.bytes == NULL || type == 0) {
         rc = FTK_FAIL(FTK_INVALID, "a value is a string, a number, a boolean or null");
-    } else if (type != KILN_BYTES && type != KILN_DATETIME && type != KILN_DOUBLE) {
+    } else if (type != KILN_BYTES && type != KILN_DATETIME && type != KILN_DOUBLE &&
+               !(tagged && type == KILN_INT)) {
         *datum = (kiln_datum){KILN_TEXT, (uint32_t)text.size, .data = text.bytes};
     } else {
         FTK_TRY(spec_alloc(spec, text.size, &scratch));

@@ -58,7 +58,8 @@ field_define(struct batch_step *step, kiln_container container, const struct ftk
     ftk_status rc;
 
     if (type == 0)
-        return FTK_FAIL(FTK_INVALID, "a type is text, int, double, bool, bytes, datetime or group");
+        return FTK_FAIL(FTK_INVALID,
+                        "a type is text, int, double, bool, bytes, datetime, group or any");
     FTK_TRY(batch__name(arguments[0], name));
     FTK_TRY(kiln_container_field_define(step->txn, container, name, (kiln_type)type,
                                         container != 0 ? KILN_FIELD_LOCAL : 0, &field));

@@ -19,7 +19,7 @@
 _Static_assert(PARTITION_SCHEMA_NAME_MAX == KILN_NAME_MAX &&
                    PARTITION_SCHEMA_PARTS_MAX == KILN_INDEX_PARTS_MAX &&
                    PARTITION_SCHEMA_DEPTH_MAX == KILN_RECORD_DEPTH_MAX &&
-                   (int)PARTITION_GROUP == (int)KILN_GROUP,
+                   (int)PARTITION_ANY == (int)KILN_ANY,
                "partition_schema.h repeats the limits of kiln.h");
 
 enum { OPERATIONS_MAX = 1024 }; /* of one change; it is validated on the loop */
@@ -177,7 +177,8 @@ field_define(struct edit *edit, uint32_t container, const struct ftk_span *argum
     ftk_status rc;
 
     if (field.type == 0)
-        return FTK_FAIL(FTK_INVALID, "a type is text, int, double, bool, bytes, datetime or group");
+        return FTK_FAIL(FTK_INVALID,
+                        "a type is text, int, double, bool, bytes, datetime, group or any");
     if (seen != NULL && seen->container == container)
         return seen->type == field.type
                    ? FTK_OK
@@ -549,6 +550,29 @@ out:
     ftk_buffer_release(&edit.names);
     ftk_buffer_release(&bytes);
     return rc;
+}
+
+/* A schema that cannot be read counts as `otherwise`. */
+static bool
+has_any_field(struct ftk_span bytes, bool otherwise)
+{
+    struct partition_schema schema = {0};
+    bool found = partition_schema_read(bytes, &schema) != FTK_OK && otherwise;
+
+    for (uint32_t i = 0; i < schema.field_count; i++)
+        found |= schema.fields[i].type == PARTITION_ANY;
+    partition_schema_release(&schema);
+    return found;
+}
+
+bool
+schema_change_brings_any(const struct partition_schema_state *state, struct ftk_span next)
+{
+    struct partition_schema_state following;
+
+    return !has_any_field(state->current, false) &&
+           (partition_schema_state_decode(next, &following) != FTK_OK ||
+            has_any_field(following.current, true) || has_any_field(following.pending, true));
 }
 
 /* An undone change keeps its ids, because partitions may have built its indexes. */

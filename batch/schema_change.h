@@ -41,6 +41,8 @@ const struct partition_outcome *schema_change_outcome(const struct partition_sch
 /* A checksum that changes when a container or index is dropped or undone, or a partition key is
  * set.  Other definitions leave it as it is.  0: it cannot be computed. */
 uint64_t schema_change_losses(const struct partition_schema_state *state);
+/* Does the encoded state `next` bring the database's first field of type any? */
+bool schema_change_brings_any(const struct partition_schema_state *state, struct ftk_span next);
 /* Write the reply of a committed change, as KILN.TXN would. */
 ftk_status schema_change_reply(const struct partition_schema_state *state,
                                const struct batch *batch, struct resp_out out);

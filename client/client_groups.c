@@ -56,16 +56,40 @@ out:
     return rc;
 }
 
-/* As the engine does: null is least, and NaN greatest. */
+static bool
+is_number(const kiln_datum *value)
+{
+    return value->type == KILN_INT || value->type == KILN_DOUBLE;
+}
+
+static int
+numbers_compare(const kiln_datum *a, const kiln_datum *b)
+{
+    const double x = a->type == KILN_DOUBLE ? a->real : (double)a->integer;
+    const double y = b->type == KILN_DOUBLE ? b->real : (double)b->integer;
+    __extension__ __int128 left, right;
+
+    if (isnan(x) || isnan(y))
+        return (isnan(x) != 0) - (isnan(y) != 0);
+    if (x != y || (a->type == KILN_DOUBLE && b->type == KILN_DOUBLE))
+        return (x > y) - (x < y);
+    left = a->type == KILN_DOUBLE ? (__typeof__(left))x : a->integer;
+    right = b->type == KILN_DOUBLE ? (__typeof__(right))y : b->integer;
+    return (left > right) - (left < right);
+}
+
+/* As the engine does (kiln_records.h).  Null is least, and NaN is the greatest number. */
 static int
 values_compare(const kiln_datum *a, const kiln_datum *b)
 {
+    static const uint8_t ranks[] = {
+        [KILN_INT] = 1,  [KILN_DOUBLE] = 1,   [KILN_TEXT] = 2, [KILN_BYTES] = 3,
+        [KILN_BOOL] = 4, [KILN_DATETIME] = 5, [KILN_GROUP] = 6};
+
+    if (is_number(a) && is_number(b))
+        return numbers_compare(a, b);
     if (a->type != b->type)
-        return a->type < b->type ? -1 : 1;
-    if (a->type == KILN_DOUBLE && (isnan(a->real) || isnan(b->real)))
-        return (isnan(a->real) != 0) - (isnan(b->real) != 0);
-    if (a->type == KILN_DOUBLE)
-        return (a->real > b->real) - (a->real < b->real);
+        return ranks[a->type] < ranks[b->type] ? -1 : 1;
     if (a->type != KILN_TEXT && a->type != KILN_BYTES)
         return (a->integer > b->integer) - (a->integer < b->integer);
     return ftk_bytes_compare(a->data, a->size, b->data, b->size);
@@ -84,6 +108,16 @@ value_get(struct ftk_reader *row, const struct column *column, uint64_t *high_ou
     return value;
 }
 
+/* Over a KILN_ANY field, one partition's sum may be an integer and another's a double. */
+static void
+sum_to_double(kiln_datum *sum, uint64_t high)
+{
+    if (sum->type == KILN_INT)
+        *sum = (kiln_datum){KILN_DOUBLE,
+                            .real = (double)(int64_t)(high + (sum->integer < 0)) * 0x1p64 +
+                                    (double)sum->integer};
+}
+
 static ftk_status
 part_add(struct groups *groups, struct ftk_span part)
 {
@@ -98,6 +132,10 @@ part_add(struct groups *groups, struct ftk_span part)
         kiln_datum other = value_get(&added, column, &other_high);
         bool adds = column->select == KILN_SELECT_COUNT || column->select == KILN_SELECT_SUM;
 
+        if (adds && is_number(&value) && is_number(&other) && value.type != other.type) {
+            sum_to_double(&value, high);
+            sum_to_double(&other, other_high);
+        }
         high += other_high;
         if (value.type == KILN_DATUM_NULL) {
             value = other;

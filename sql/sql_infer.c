@@ -13,7 +13,6 @@ enum { SAMPLE_RUNS = 64, FEW_DIVISOR = 16, NODES_MAX = SQL_SURVEY_NODES_MAX };
 /* Node 0 is the record itself, so as a link 0 means none. */
 struct node {
     kiln_field field;
-    kiln_type type;
     uint32_t parent, child, sibling;
     uint32_t previous; /* its earlier sibling in the first record that has it ... */
     uint64_t id;       /* ... and that record */
@@ -33,13 +32,13 @@ struct tree {
 /* A new node goes after `previous`, the sibling before it in this record, which keeps the columns
  * in the order of the records.  *node_out is 0 if the tree is full. */
 static kiln_status
-node_find(struct tree *tree, uint32_t parent, uint32_t previous, const kiln_item *item,
+node_find(struct tree *tree, uint32_t parent, uint32_t previous, kiln_field field,
           uint32_t *node_out)
 {
     uint32_t at = previous != 0 ? tree->nodes[previous].sibling : 0;
 
-    if (at == 0 || tree->nodes[at].field != item->field)
-        for (at = tree->nodes[parent].child; at != 0 && tree->nodes[at].field != item->field;)
+    if (at == 0 || tree->nodes[at].field != field)
+        for (at = tree->nodes[parent].child; at != 0 && tree->nodes[at].field != field;)
             at = tree->nodes[at].sibling;
     *node_out = at;
     if (at != 0 || tree->count == NODES_MAX)
@@ -49,12 +48,8 @@ node_find(struct tree *tree, uint32_t parent, uint32_t previous, const kiln_item
     if (rc != KILN_OK)
         return rc;
     uint32_t *link = previous != 0 ? &tree->nodes[previous].sibling : &tree->nodes[parent].child;
-    tree->nodes[tree->count] = (struct node){.field = item->field,
-                                             .type = item->type,
-                                             .parent = parent,
-                                             .sibling = *link,
-                                             .previous = previous,
-                                             .id = tree->id};
+    tree->nodes[tree->count] = (struct node){
+        .field = field, .parent = parent, .sibling = *link, .previous = previous, .id = tree->id};
     *link = *node_out = tree->count++;
     return KILN_OK;
 }
@@ -66,22 +61,26 @@ record_learn(struct tree *tree, const kiln_record *record)
         uint32_t node, previous;
         uint64_t visit;
     } groups[SQL_PATH_MAX + 1];
-    kiln_status rc = KILN_OK;
-    kiln_walk walk;
-    kiln_item item;
+    struct sql_items *list = &tree->table->sql->found;
+    kiln_status rc;
 
     groups[0].node = groups[0].previous = 0;
     groups[0].visit = ++tree->visits;
-    kiln_walk_begin(&walk, record);
-    while (kiln_walk_next(&walk, &item) == KILN_OK) {
-        uint32_t depth = item.depth, at = 0;
+    SQL_TRY(sql_items_get(tree->table->sql, record, list));
+    for (const kiln_item *item = list->items; item < list->items + list->count; item++) {
+        bool opens = item->type == KILN_MARK && item->integer == KILN_MARK_OPEN && item->field != 0;
+        uint32_t depth = item->depth, at = 0;
+        if (item->type == KILN_MARK && !opens)
+            continue;
         if (depth == 0 || groups[depth].node != 0)
-            SQL_TRY(node_find(tree, groups[depth].node, groups[depth].previous, &item, &at));
+            SQL_TRY(node_find(tree, groups[depth].node, groups[depth].previous, item->field, &at));
         if (at != 0) {
-            tree->nodes[at].repeated |= tree->nodes[at].visit == groups[depth].visit;
+            tree->nodes[at].repeated |= opens || tree->nodes[at].visit == groups[depth].visit;
             tree->nodes[at].visit = groups[depth].visit;
             groups[depth].previous = at;
         }
+        if (item->type != KILN_GROUP)
+            continue;
         groups[depth + 1].node = at;
         groups[depth + 1].previous = 0;
         groups[depth + 1].visit = ++tree->visits;
@@ -139,17 +138,13 @@ static int
 index_learn(void *context, const kiln_index_info *index)
 {
     struct tree *tree = context;
-    kiln_sql *sql = tree->table->sql;
     kiln_status rc = KILN_OK;
 
     for (uint32_t p = 0; p < index->part_count && index->container == tree->table->container; p++) {
         const kiln_index_part *part = &index->parts[p];
         for (uint32_t depth = 0, at = 0; depth <= part->path_count; depth++) {
-            kiln_field_info info = {.size = sizeof(info)};
             kiln_field field = depth < part->path_count ? part->path[depth] : part->field;
-            SQL_KILN(sql, kiln_field_describe(sql->txn, field, &info));
-            SQL_TRY(node_find(tree, at, last_child(tree, at),
-                              &(kiln_item){.field = field, .type = info.type}, &at));
+            SQL_TRY(node_find(tree, at, last_child(tree, at), field, &at));
             if (at == 0)
                 break;
         }
@@ -224,12 +219,12 @@ kept_learn(struct tree *tree)
         return sql_no_memory(sql);
     memcpy(copy, kept.data, kept.size);
     for (const char *at = copy; at < copy + kept.size && *at != '\0'; at += strlen(at) + 1) {
-        kiln_item item = {0};
-        rc = kiln_container_field_find(sql->txn, table->container, at + 1, &item.field, &item.type);
+        kiln_field field;
+        rc = kiln_container_field_find(sql->txn, table->container, at + 1, &field, NULL);
         if (rc == KILN_NOTFOUND || rc == KILN_INVALID)
             continue;
         SQL_KILN(sql, rc);
-        SQL_TRY(node_find(tree, 0, node, &item, &node));
+        SQL_TRY(node_find(tree, 0, node, field, &node));
         tree->nodes[node].repeated |= node != 0 && *at == '*';
     }
     rc = KILN_OK;
@@ -291,8 +286,7 @@ survey_learn(struct tree *tree, const struct sql_survey *survey)
         while (previous != 0 && tree->nodes[previous].field != given->previous)
             previous = tree->nodes[previous].sibling;
         SQL_KILN(sql, kiln_field_describe(sql->txn, given->field, &info));
-        SQL_TRY(node_find(tree, given->parent, previous,
-                          &(kiln_item){.field = given->field, .type = info.type}, &node));
+        SQL_TRY(node_find(tree, given->parent, previous, given->field, &node));
         if (node != i + 1 || depth >= SQL_PATH_MAX)
             return sql_fail(sql, KILN_INVALID, "the survey repeats a path, or is too large");
         tree->nodes[node].repeated = given->repeated;
@@ -308,12 +302,14 @@ column_of_node(struct tree *tree, uint32_t node)
 {
     struct sql_table *table = tree->table;
     kiln_sql *sql = table->sql;
+    kiln_field_info info = {.size = sizeof(info)};
     char part[KILN_NAME_MAX + 1];
     struct sql_column *column;
     kiln_status rc;
 
     SQL_TRY(sql_column_add(table, &column));
-    column->type = tree->nodes[node].type;
+    SQL_KILN(sql, kiln_field_describe(sql->txn, tree->nodes[node].field, &info));
+    column->type = info.type;
     column->hidden = tree->nodes[node].parent != 0;
     for (uint32_t at = node; at != 0; at = tree->nodes[at].parent)
         column->path_count++;
@@ -330,6 +326,30 @@ column_of_node(struct tree *tree, uint32_t node)
         column->name = sqlite3_mprintf("%z:%u", column->name, tree->nodes[node].field);
     if (column->name == NULL)
         rc = sql_no_memory(sql);
+out:
+    return rc;
+}
+
+/* If there are too many fields, the last column stands for the rest.  Reading it is an error, so
+ * SELECT * omits nothing silently. */
+static kiln_status
+top_columns_add(struct tree *tree)
+{
+    struct sql_table *table = tree->table;
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t at = tree->nodes[0].child; at != 0; at = tree->nodes[at].sibling) {
+        SQL_TRY(column_of_node(tree, at));
+        if (table->column_count == SQL_COLUMNS_MAX && tree->nodes[at].sibling != 0) {
+            struct sql_column *rest = &table->columns[SQL_COLUMNS_MAX - 1];
+
+            rest->type = KILN_GROUP; /* so that sql_json.c gets every access */
+            rest->path[0] = 0;
+            sqlite3_free(rest->name);
+            rest->name = NULL;
+            return sql_copy(table->sql, "(more fields)", &rest->name);
+        }
+    }
 out:
     return rc;
 }
@@ -369,9 +389,8 @@ sql_infer(struct sql_table *table, const struct sql_survey *survey)
     SQL_TRY(record_learn(&tree, sql->record));
     rc = kiln_index_each(sql->txn, index_learn, &tree);
     SQL_TRY(rc == KILN_CANCELED ? tree.status : sql_kiln(sql, rc));
-    for (uint32_t at = tree.nodes[0].child; at != 0; at = tree.nodes[at].sibling)
-        if (table->declaration == NULL && table->column_count < SQL_COLUMNS_MAX)
-            SQL_TRY(column_of_node(&tree, at));
+    if (table->declaration == NULL)
+        SQL_TRY(top_columns_add(&tree));
     for (uint32_t at = 1; at < tree.count && table->column_count < SQL_COLUMNS_MAX; at++)
         if (tree.nodes[at].parent != 0 && node_is_reachable(&tree, at))
             SQL_TRY(column_of_node(&tree, at));

@@ -8,7 +8,7 @@ kiln_status
 sql_items_get(kiln_sql *sql, const kiln_record *record, struct sql_items *list)
 {
     size_t count = 0;
-    kiln_status rc = kiln_record_items(record, list->items, list->capacity, &count);
+    kiln_status rc = kiln_record_items_marked(record, list->items, list->capacity, &count);
 
     list->count = 0;
     if (rc == KILN_TRUNCATED) {
@@ -17,15 +17,18 @@ sql_items_get(kiln_sql *sql, const kiln_record *record, struct sql_items *list)
             return sql_no_memory(sql);
         list->items = items;
         list->capacity = count + 16;
-        rc = kiln_record_items(record, list->items, list->capacity, &count);
+        rc = kiln_record_items_marked(record, list->items, list->capacity, &count);
     }
     list->count = rc == KILN_OK ? count : 0;
     return sql_kiln(sql, rc);
 }
 
-kiln_status
-sql_occurrences(kiln_sql *sql, const kiln_record *record, kiln_path path, struct sql_items *found)
+/* With `marks`, the result also has those of the field itself, except for its keys. */
+static kiln_status
+path_items(kiln_sql *sql, const kiln_record *record, kiln_path path, bool marks,
+           struct sql_items *found)
 {
+    bool after_key = false;
     uint32_t matched = 0; /* so many fields of the path lead to the current item */
     kiln_status rc = sql_items_get(sql, record, found);
     size_t count = found->count;
@@ -37,12 +40,32 @@ sql_occurrences(kiln_sql *sql, const kiln_record *record, kiln_path path, struct
             matched = item.depth;
         if (matched == item.depth && matched < path.count && path.fields[matched] == item.field)
             matched++;
-        if (matched == path.count) {
+        bool own_mark = item.type == KILN_MARK && item.depth == path.count - 1;
+        bool is_key = own_mark && (item.integer == KILN_MARK_KEY ||
+                                   (after_key && item.integer == KILN_MARK_LITERAL));
+        after_key = is_key;
+        if (matched == path.count && (!own_mark || (marks && !is_key))) {
             item.depth -= path.count - 1;
             found->items[found->count++] = item;
         }
     }
     return rc;
+}
+
+kiln_status
+sql_occurrences(kiln_sql *sql, const kiln_record *record, kiln_path path, struct sql_items *found)
+{
+    return path_items(sql, record, path, false, found);
+}
+
+/* Is there an occurrence or an array?  Nulls alone are SQL's NULL. */
+static bool
+has_value(const struct sql_items *list)
+{
+    for (size_t i = 0; i < list->count; i++)
+        if (list->items[i].type != KILN_MARK || list->items[i].integer == KILN_MARK_OPEN)
+            return true;
+    return false;
 }
 
 /* The items are written as a record, {"name":VALUE}, from which the value is then cut. */
@@ -83,31 +106,69 @@ out:
     return rc;
 }
 
+/* The column for the fields that exceed the limit has field 0 (sql_infer.c). */
+static kiln_status
+overflow_check(kiln_sql *sql, const struct sql_column *column)
+{
+    if (column->path_count == 0 || column->path[0] != 0)
+        return KILN_OK;
+    return sql_fail(sql, KILN_TOOBIG,
+                    "the container has more fields than SQL's limit of %d columns; name the "
+                    "columns, or use kiln record dump",
+                    SQL_COLUMNS_MAX);
+}
+
 kiln_status
 sql_json_of_column(kiln_sql *sql, const struct sql_column *column, const kiln_record *record,
                    char **json_out)
 {
     kiln_path path = {.fields = column->path, .count = column->path_count};
-    kiln_status rc = sql_occurrences(sql, record, path, &sql->found);
+    kiln_status rc = path_items(sql, record, path, true, &sql->found);
 
     *json_out = NULL;
-    if (rc != KILN_OK)
+    if (rc == KILN_OK)
+        rc = overflow_check(sql, column);
+    if (rc != KILN_OK || !has_value(&sql->found))
         return rc;
     return sql_json_write(sql, sql->found.items, sql->found.count, column->repeated, json_out);
 }
 
-/* A text such as `1, "other": 2` would otherwise write another field. */
-static bool
-has_only_field(const kiln_record *record, kiln_field field)
+/*
+ * Check that sql->part has only the field: a text such as `1, "other": 2` would otherwise write
+ * another one.  A declared array needs no brackets, and cannot hold a null or an array.
+ */
+static kiln_status
+part_settle(kiln_sql *sql, kiln_field field, bool declared)
 {
-    kiln_walk walk;
-    kiln_item item;
+    struct sql_items *list = &sql->found;
+    uint32_t arrays = 0;
+    size_t kept = 0;
+    kiln_status rc;
 
-    kiln_walk_begin(&walk, record);
-    while (kiln_walk_next(&walk, &item) == KILN_OK)
-        if (item.depth == 0 && item.field != field)
-            return false;
-    return true;
+    SQL_TRY(sql_items_get(sql, sql->part, list));
+    for (size_t i = 0; i < list->count; i++) {
+        const kiln_item *item = &list->items[i];
+        bool own_mark = item->depth == 0 && item->type == KILN_MARK;
+
+        if (item->depth == 0 && item->field != field)
+            SQL_TRY(sql_fail(sql, KILN_INVALID, "it is not one JSON value"));
+        if (own_mark && declared && arrays > 0 && item->integer == KILN_MARK_NULL)
+            SQL_TRY(sql_fail(sql, KILN_INVALID, "an array cannot hold null"));
+        if (own_mark && item->integer == KILN_MARK_OPEN && arrays++ > 0 && declared)
+            SQL_TRY(sql_fail(sql, KILN_INVALID, "an array cannot hold an array"));
+        if (!own_mark || (!declared && arrays > 0))
+            list->items[kept++] = *item;
+    }
+    if (kept < list->count) {
+        kiln_record *settled = NULL;
+
+        rc = kiln_record_new(&settled);
+        rc = rc != KILN_OK ? rc : kiln_record_append(settled, list->items, kept);
+        rc = sql_kiln(sql, rc != KILN_OK ? rc : kiln_record_copy(sql->part, settled));
+        kiln_record_free(settled);
+    }
+out:
+    return rc;
 }
 
 kiln_status
@@ -124,6 +185,7 @@ sql_json_read(const struct sql_table *table, const struct sql_column *column, sq
     size_t size;
     kiln_status rc;
 
+    SQL_TRY(overflow_check(sql, column));
     SQL_KILN(sql, kiln_field_name(sql->txn, field, name, sizeof(name)));
     SQL_KILN(sql, kiln_item_to_json(&(kiln_item){.type = KILN_TEXT, .data = {name, strlen(name)}},
                                     key, sizeof(key), &size));
@@ -132,11 +194,11 @@ sql_json_read(const struct sql_table *table, const struct sql_column *column, sq
         SQL_TRY(sql_no_memory(sql));
     kiln_record_clear(sql->part);
     rc = sql_kiln(sql, kiln_record_from_json(sql->txn, json, strlen(json), &reading, sql->part));
-    if (rc == KILN_OK && (!has_only_field(sql->part, field) || reading.id != 0 || text == NULL ||
-                          strlen(text) != (size_t)sqlite3_value_bytes(value)))
+    if (rc == KILN_OK &&
+        (reading.id != 0 || text == NULL || strlen(text) != (size_t)sqlite3_value_bytes(value)))
         rc = sql_fail(sql, KILN_INVALID, "it is not one JSON value");
-    if (rc == KILN_OK && reading.array_nulls > 0)
-        rc = sql_fail(sql, KILN_INVALID, "an array cannot hold null");
+    if (rc == KILN_OK)
+        rc = part_settle(sql, field, table->declaration != NULL && !column->hidden);
     if (rc == KILN_INVALID || rc == KILN_EXISTS)
         rc = sql_fail(sql, KILN_CONSTRAINT, "cannot store this JSON in %s%s column %s.%s: %s",
                       sql_type_name(column->type), column->repeated ? " ARRAY" : "", table->name,

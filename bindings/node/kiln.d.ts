@@ -8,13 +8,15 @@ export type Bytes = string | Uint8Array;
 /** A safe integer or a BigInt.  Ids, versions and counts come as numbers wherever that is exact. */
 export type Integer = number | bigint;
 export type Durability = 'full' | 'os' | 'lazy';
-export type FieldType = 'text' | 'int' | 'double' | 'bool' | 'bytes' | 'datetime' | 'group';
+export type FieldType = 'text' | 'int' | 'double' | 'bool' | 'bytes' | 'datetime' | 'group' |
+    'any';
 
 export type Scalar = string | bigint | number | boolean | Uint8Array | Date;
 export type Value = Scalar | Fields;
+export type Element = Value | null | readonly Element[];
 /** A record or a group.  An array is a field that occurs several times, null one that does not. */
 export interface Fields {
-    [name: string]: Value | readonly Value[] | null | undefined;
+    [name: string]: Element | undefined;
 }
 
 /** Of the shared library, such as "0.1.0". */
@@ -284,7 +286,7 @@ export type Path = string | readonly (string | number)[];
 
 /** Where a path ends without an occurrence, set and remove mean all, the others the first. */
 export type Edit =
-    | {set: Path; value: Value | readonly Value[] | null}
+    | {set: Path; value: Element}
     | {remove: Path}
     | {increment: Path; value: Integer}
     | {insert: Path; value: Fields}
@@ -361,7 +363,7 @@ export interface Index<R extends object = Fields> extends Iterable<IndexEntry<R>
     drop(): void;
 }
 
-export type PartType = Exclude<FieldType, 'group'> | 'uint';
+export type PartType = Exclude<FieldType, 'group' | 'any'> | 'uint';
 
 /** Keys that sort as tuples of these types (kiln_keys.h); "-int" is a descending part. */
 export class KeyFormat {

@@ -134,7 +134,7 @@ const prototypes = {
     container_drop: 'u32 ptr u32', container_count: 'u32 ptr u32 ptr',
     container_keep_versions: 'u32 ptr u32 u64',
     record_new: 'u32 ptr', record_free: 'void ptr', record_clear: 'void ptr',
-    record_append: 'u32 ptr ptr u64', record_items: 'u32 ptr ptr u64 ptr',
+    record_append: 'u32 ptr ptr u64', record_items_marked: 'u32 ptr ptr u64 ptr',
     record_version: 'u64 ptr', record_add: 'u32 ptr u32 ptr ptr',
     record_get: 'u32 ptr u32 u64 ptr', record_update_if: 'u32 ptr u32 u64 ptr ptr',
     record_upsert: 'u32 ptr u32 u64 ptr ptr', record_delete_if: 'u32 ptr u32 u64 u64',

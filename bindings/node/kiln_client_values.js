@@ -2,7 +2,7 @@
 // Records as JSON, in the mapping of kiln_json(3), with the types of the rest of the binding.
 'use strict';
 
-const {integer, isUint8Array} = require('./kiln_native.js');
+const {isUint8Array} = require('./kiln_native.js');
 const {exact} = require('./kiln_values.js');
 
 const isSpecial = (name) => /^\$+(id|version|int|double|bytes|datetime|items)$/.test(name);
@@ -14,7 +14,7 @@ function toJson(value) {
     if (value == null || typeof value === 'string' || typeof value === 'boolean')
         return JSON.stringify(value ?? null);
     if (typeof value === 'bigint')
-        return String(integer(value, 'an int', true));
+        return String(value);
     if (typeof value === 'number') {
         return !Number.isFinite(value) || Object.is(value, -0)
             ? `{"$double":"${value === 0 ? '-0' : value}"}` : String(value).replace(/^-?\d+$/, '$&.0');
@@ -61,7 +61,7 @@ function valueOf(json, int) {
     if (json.$items !== undefined)
         return merged(valueOf(json.$items, int));
     return Object.fromEntries(Object.entries(json).map(([name, member]) =>
-        [isSpecial(name) ? name.slice(1) : name, valueOf(member, int)]));
+        [isSpecial(name) && name[1] === '$' ? name.slice(1) : name, valueOf(member, int)]));
 }
 
 // JSON.parse cannot tell 1 from 1.0, so integers outside strings are tagged first.

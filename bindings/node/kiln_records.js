@@ -15,9 +15,23 @@ const EDITS = new Map([
     ['append', K.EDIT_APPEND], ['increment', K.EDIT_INCREMENT],
 ]);
 const CONDITIONS = ['equal', 'gt', 'gte', 'lt', 'lte', 'prefix'];
+const OTHER = '(other)'; // the field of every key that cannot be a name
 
 const arrayOf = (value) => Array.isArray(value) ? value : [value];
 const limitOf = (limit) => limit === undefined ? Infinity : Number(integer(limit, 'the limit'));
+
+// eslint-disable-next-line no-control-regex
+const isName = (key) => /^[^\0-\x1f\x7f]+$/.test(key) && Buffer.byteLength(key) <= 255;
+const isPlain = (values) =>
+    values.length > 1 && !values.some((each) => each === null || Array.isArray(each));
+const hasValue = (given, nesting = 0) => Array.isArray(given) && nesting <= K.JSON_DEPTH_MAX
+    ? given.some((each) => hasValue(each, nesting + 1)) : given != null;
+
+// The members of the kiln_item of a mark (kiln_json.h).
+function markOf(memory, kind, depth, text = '') {
+    const {address, size} = memory.bytes(text, 'a key');
+    return {field: 0, type: K.MARK, depth, integer: kind, 'data.data': address, 'data.size': size};
+}
 
 // The dictionary as one transaction sees it, and the conversions that need it.
 class Fields {
@@ -26,7 +40,7 @@ class Fields {
     #cache;
 
     // Names are those that the container sees; 0: the shared fields.
-    constructor(session, container = 0, cache = {byName: new Map(), byNumber: new Map()}) {
+    constructor(session, container = 0, cache = {byName: new Map(), byNumber: new Map(), hidden: 0}) {
         this.#session = session;
         this.#container = container;
         this.#cache = cache;
@@ -69,15 +83,20 @@ class Fields {
         return this.#remember({name, type, number: this.#session.named(call, name, type, flags)});
     }
 
-    // The field for a value: a local one, if the shared one has the type of other containers.
+    // The field for a value.  One that the value does not fit is widened if its type is inferred,
+    // or replaced with a local one if it belongs to other containers.
     #fieldFor(name, value, what, items) {
         const type = typeOf(value, what), field = this.need(name, type);
-        const fits = field.type === type || (field.type === K.DATETIME && type === K.INT) ||
-            (field.type === K.INT && Number.isInteger(value));
-        if (fits || items.some((item) => item.field === field.number))
+        if (field.type === type || field.type === K.ANY ||
+            (field.type === K.DATETIME && type === K.INT) ||
+            (field.type === K.INT && Number.isSafeInteger(value)))
             return field;
         try {
-            return this.define(name, type, K.FIELD_INFERRED);
+            const used = items.some((item) => item.field === field.number && item.type !== K.MARK);
+            const {number} = this.define(name, used ? K.ANY : type, K.FIELD_INFERRED | K.FIELD_WIDEN);
+            this.#cache.hidden += number === field.number ? 0 : 1;
+            this.#cache.byNumber.delete(number);
+            return this.#remember(this.numbered(number));
         } catch (error) {
             if (error.code !== 'KILN_EXISTS')
                 throw error;
@@ -87,7 +106,7 @@ class Fields {
 
     // The field of this name; one that is not there is defined, if a type is given.
     need(name, type) {
-        const field = this.find(name) ?? (type && this.define(name, type));
+        const field = this.find(name) ?? (type && this.define(name, type, K.FIELD_INFERRED));
         if (!field)
             throw new KilnError(K.NOTFOUND, `no such field: ${name}`);
         return field;
@@ -97,7 +116,8 @@ class Fields {
         return this.#cache.byNumber.get(number) ?? scope((memory) => {
             const info = memory.sized('kiln_field_info');
             check(c.field_describe(this.#session.handle(), number, info.address));
-            const field = {name: textAt(info.addressOf('name')), number, type: info.get('type')};
+            const field = {name: textAt(info.addressOf('name')), number, type: info.get('type'),
+                inferred: (Number(info.get('flags')) & K.FIELD_INFERRED) !== 0};
             this.#cache.byNumber.set(number, field);
             return field;
         });
@@ -114,28 +134,92 @@ class Fields {
         return this.#cache.record.handle();
     }
 
-    // Appends the items of one property to a list.
-    flattenField(memory, name, values, depth, items) {
-        for (const value of values == null ? [] : arrayOf(values)) {
-            const what = `field ${name}`, field = this.#fieldFor(name, value, what, items);
-            const item = itemOf(memory, field.type, value, what);
-            item.field = field.number;
-            item.depth = depth;
-            items.push(item);
-            if (field.type === K.GROUP)
-                this.flatten(memory, value, depth + 1, items);
+    // An integer beyond 64 bits is a double with its literal, unless the field's type is declared.
+    #isHuge(name, value) {
+        if (typeof value !== 'bigint' || BigInt.asIntN(64, value) === value)
+            return false;
+        const field = this.find(name);
+        return Number.isFinite(Number(value)) &&
+            (!field || field.type === K.ANY || this.numbered(field.number).inferred);
+    }
+
+    // `place` has the list of items, the depth of groups, and the nesting of arrays and objects.
+    #flattenValue(memory, name, given, {items, depth, nesting}) {
+        const huge = this.#isHuge(name, given), value = huge ? Number(given) : given;
+        const what = `field ${name}`, field = this.#fieldFor(name, huge ? 0.5 : value, what, items);
+        const item = itemOf(memory, field.type, value, what);
+        items.push({...item, field: field.number, depth});
+        if (huge)
+            items.push({...markOf(memory, K.MARK_LITERAL, depth, String(given)), field: field.number});
+        if (item.type === K.GROUP)
+            this.#flattenObject(memory, value, {items, depth: depth + 1, nesting: nesting + 1});
+    }
+
+    #flattenMarked(memory, name, given, place) {
+        const {items, depth, nesting} = place;
+        if (given === null) {
+            items.push(markOf(memory, K.MARK_NULL, depth));
+        } else if (!Array.isArray(given)) {
+            this.#flattenValue(memory, name, given, place);
+        } else if (nesting >= K.JSON_DEPTH_MAX) {
+            throw new KilnError(K.TOOBIG,
+                `arrays and objects are nested more than ${K.JSON_DEPTH_MAX} deep`);
+        } else {
+            items.push(markOf(memory, K.MARK_OPEN, depth));
+            for (const each of given)
+                this.#flattenMarked(memory, name, each, {items, depth, nesting: nesting + 1});
+            items.push(markOf(memory, K.MARK_CLOSE, depth));
         }
+    }
+
+    #flattenMember(memory, key, given, place) {
+        const {items, depth, nesting} = place, named = this.#named().has(key) || isName(key);
+        if (named && given !== null && !Array.isArray(given))
+            return this.#flattenValue(memory, key, given, place);
+        if (named && given !== null && isPlain(given)) {
+            for (const each of given)
+                this.#flattenValue(memory, key, each, {items, depth, nesting: nesting + 1});
+            return undefined;
+        }
+        const name = named ? key : OTHER, first = items.length;
+        const hasField = hasValue(given) || (named && this.find(key));
+        if (!named || !hasField)
+            items.push(markOf(memory, K.MARK_KEY, depth, key));
+        this.#flattenMarked(memory, name, given, place);
+        for (let i = first; hasField && i < items.length; i++) {
+            if (items[i].type === K.MARK && items[i].depth === depth)
+                items[i].field = this.need(name).number;
+        }
+        return undefined;
+    }
+
+    #flattenObject(memory, object, place) {
+        if (typeOf(object, 'a record') !== K.GROUP)
+            throw new TypeError('a record must be an object');
+        if (place.depth > K.RECORD_DEPTH_MAX)
+            throw new KilnError(K.TOOBIG, `groups are nested more than ${K.RECORD_DEPTH_MAX} deep`);
+        for (const [key, given] of Object.entries(object)) {
+            if (given !== undefined)
+                this.#flattenMember(memory, key, given, place);
+        }
+    }
+
+    // The items of a value or of several, without the marks of an array around them.
+    occurrences(memory, name, values) {
+        const items = [];
+        for (const value of values == null ? [] : arrayOf(values))
+            this.#flattenValue(memory, name, value, {items, depth: 0, nesting: 1});
         return items;
     }
 
-    flatten(memory, object, depth = 0, items = []) {
-        if (typeOf(object, 'a record') !== K.GROUP)
-            throw new TypeError('a record must be an object');
-        if (depth > K.RECORD_DEPTH_MAX)
-            throw new KilnError(K.TOOBIG, `groups are nested more than ${K.RECORD_DEPTH_MAX} deep`);
-        for (const [name, values] of Object.entries(object))
-            this.flattenField(memory, name, values, depth, items);
-        return items;
+    // It starts again if a value has hidden a field that an earlier one may have used.
+    flatten(memory, object) {
+        for (;;) {
+            const {hidden} = this.#cache, items = [];
+            this.#flattenObject(memory, object, {items, depth: 0, nesting: 1});
+            if (this.#cache.hidden === hidden)
+                return items;
+        }
     }
 
     // Fills the record, and returns it.
@@ -158,23 +242,64 @@ class Fields {
             capacity = count.read('u64');
             items = memory.block(capacity * structs.kiln_item.bytes, structs.kiln_item);
         } while (!unless(K.TRUNCATED,
-            c.record_items(record, items.address, capacity, count.address)));
+            c.record_items_marked(record, items.address, capacity, count.address)));
 
-        const groups = [{}];
+        const members = [new Member({}, shape)];
         for (let i = 0, end = count.read('u64'); i < end; i++) {
-            const {name, type} = this.numbered(items.get('field', i));
-            const depth = items.get('depth', i), group = groups[depth];
-            const value = valueOf(items, i, shape);
+            const field = items.get('field', i), depth = items.get('depth', i);
+            const name = field === 0 ? '' : this.numbered(field).name, type = items.get('type', i);
+            if (type === K.MARK) {
+                members[depth].mark(name, Number(items.get('integer', i)), markText(items, i));
+                continue;
+            }
+            const digits = type === K.DOUBLE && i + 1 < end && literalAt(items, i + 1);
+            const value = /^-?\d+$/.test(digits) ? BigInt(digits) : valueOf(items, i, shape);
+            members[depth].take(name, value);
             if (type === K.GROUP)
-                groups[depth + 1] = value;
-            if (!Object.hasOwn(group, name))
-                addProperty(group, name, shape.arrays.has(name) ? [value] : value);
-            else if (Array.isArray(group[name]))
-                group[name].push(value);
-            else
-                group[name] = [group[name], value];
+                members[depth + 1] = new Member(value, shape);
         }
-        return groups[0];
+        return members[0].group;
+    }
+}
+
+const markText = (items, i) => items.get('integer', i) < K.MARK_KEY ? ''
+    : copyOf(items.get('data.data', i), items.get('data.size', i)).toString();
+const literalAt = (items, i) => items.get('type', i) === K.MARK &&
+    Number(items.get('integer', i)) === K.MARK_LITERAL && markText(items, i);
+
+// Where the next item of a group goes.
+class Member {
+    #key;
+    #arrays = []; // the open ones
+    #shape;
+
+    constructor(group, shape) {
+        this.group = group;
+        this.#shape = shape;
+    }
+
+    mark(name, kind, text) {
+        if (kind === K.MARK_KEY)
+            this.#key = text;
+        else if (kind === K.MARK_CLOSE)
+            this.#arrays.pop();
+        else if (kind !== K.MARK_LITERAL)
+            this.take(name, kind === K.MARK_NULL ? null : []);
+    }
+
+    take(fieldName, value) {
+        const {group} = this, name = this.#key ?? fieldName, opens = Array.isArray(value);
+        const inner = this.#arrays.at(-1);
+        this.#key = undefined;
+        if (inner)
+            inner.push(value);
+        else if (!Object.hasOwn(group, name) || group[name] === null)
+            addProperty(group, name,
+                this.#shape.arrays.has(name) && value !== null && !opens ? [value] : value);
+        else if (value !== null)
+            (group[name] = arrayOf(group[name])).push(...opens ? [] : [value]);
+        if (opens)
+            this.#arrays.push(inner ? value : group[name]);
     }
 }
 
@@ -215,8 +340,10 @@ function editOf(memory, fields, edit) {
         throw new TypeError(`${verb} needs a value`);
 
     let kind = EDITS.get(verb), items = [];
-    if (verb === 'set')
-        fields.flattenField(memory, last.name, value, 0, items);
+    if (verb === 'set' && last.nth === undefined && hasValue(value))
+        items = fields.flatten(memory, {[last.name]: value});
+    else if (verb === 'set')
+        items = fields.occurrences(memory, last.name, hasValue(value) ? value : null);
     else if (verb === 'increment')
         items = [itemOf(memory, fields.need(last.name, K.INT).type, value, `field ${last.name}`)];
     else if (verb !== 'remove')

@@ -7,7 +7,7 @@ const {c, K, KilnError, scope, copyOf, check, integer, isUint8Array} = require('
 
 const TYPES = new Map([
     ['text', K.TEXT], ['int', K.INT], ['double', K.DOUBLE], ['bool', K.BOOL], ['bytes', K.BYTES],
-    ['datetime', K.DATETIME], ['group', K.GROUP],
+    ['datetime', K.DATETIME], ['group', K.GROUP], ['any', K.ANY],
 ]);
 const typeName = (type) => [...TYPES.keys()].find((name) => TYPES.get(name) === type);
 
@@ -37,6 +37,8 @@ function typeOf(value, what) {
 // The members of the kiln_item that holds a value as this type.
 function itemOf(memory, type, value, what) {
     const given = typeOf(value, what);
+    if (type === K.ANY)
+        return itemOf(memory, given, value, what);
     if (type === K.INT && (given === K.INT || given === K.DOUBLE))
         return {type, integer: integer(value, what, true)};
     if (type === K.DATETIME && given === K.INT)

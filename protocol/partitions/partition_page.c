@@ -71,7 +71,7 @@ partition_datum_get(struct ftk_reader *reader)
 
         datum.integer = (int64_t)(zigzag >> 1 ^ -(zigzag & 1));
     }
-    reader->failed |= datum.type > KILN_DATETIME;
+    reader->failed |= datum.type > KILN_GROUP;
     return reader->failed ? (kiln_datum){0} : datum;
 }
 
@@ -83,6 +83,9 @@ scalar_json(struct ftk_buffer *text, const kiln_datum *datum)
     char *end = (char *)ftk_buffer_reserve(text, size);
     ftk_status rc;
 
+    if (datum->type == KILN_GROUP)
+        return FTK_FAIL(FTK_INVALID,
+                        "a selected value is a group; name its members, or omit \"select\"");
     if (datum->type == KILN_TEXT || datum->type == KILN_BYTES)
         item.data = (kiln_slice){datum->data, datum->size};
     else if (datum->type == KILN_DOUBLE)

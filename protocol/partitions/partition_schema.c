@@ -10,19 +10,19 @@
 
 enum { STATE_VERSION = 1, INDEX_UNIQUE = 1, INDEX_BACKGROUND = 2, INDEX_BYTES_MIN = 10 };
 
-static const char *const type_names[] = {"",     "text",  "int",      "double",
-                                         "bool", "bytes", "datetime", "group"};
+static const char *const type_names[] = {"",      "text",     "int",   "double", "bool",
+                                         "bytes", "datetime", "group", "any"};
 
 const char *
 partition_type_name(enum partition_type type)
 {
-    return type_names[type <= PARTITION_GROUP ? type : 0];
+    return type_names[type <= PARTITION_ANY ? type : 0];
 }
 
 enum partition_type
 partition_type_find(struct ftk_span name)
 {
-    for (enum partition_type type = PARTITION_TEXT; type <= PARTITION_GROUP; type++)
+    for (enum partition_type type = PARTITION_TEXT; type <= PARTITION_ANY; type++)
         if (name.size == strlen(type_names[type]) &&
             strncasecmp((const char *)name.bytes, type_names[type], name.size) == 0)
             return type;
@@ -307,7 +307,7 @@ definitions_read(struct ftk_reader *reader, struct partition_schema *schema)
         field->name = text_read(reader, 1);
         field->number = number_read(reader, i > 0 ? field[-1].number + 1 : 1, schema->field_last);
         field->container = number_read(reader, 0, schema->id_last);
-        field->type = number_read(reader, PARTITION_TEXT, PARTITION_GROUP);
+        field->type = number_read(reader, PARTITION_TEXT, PARTITION_ANY);
         reader->failed |=
             field->container != 0 && partition_container_of(schema, field->container) == NULL;
     }

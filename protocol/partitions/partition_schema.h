@@ -28,6 +28,7 @@ enum partition_type { /* the numbers of kiln_type */
                       PARTITION_BYTES,
                       PARTITION_DATETIME,
                       PARTITION_GROUP,
+                      PARTITION_ANY,
 };
 
 const char *partition_type_name(enum partition_type type);     /* "text", "int", ... */

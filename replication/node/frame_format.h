@@ -22,8 +22,10 @@
 #define FRAME_VERSION_MIN 1
 /* Version 2 adds the groups of databases and the kinds ASK_*.  Version 3 adds users.  Version 4
  * adds partitions, zones and clusters of more than 16 nodes.  Version 5 adds the kinds from LOAN
- * on; it is not a cluster version, because it changes nothing that is stored. */
-#define FRAME_VERSION_MAX 5
+ * on; it is not a cluster version, because it changes nothing that is stored.  Version 6 has
+ * the frames of version 5, and shows that a node reads a schema with a field of type any. */
+#define FRAME_VERSION_MAX 6
+#define FRAME_VERSION_ANY 6
 #define FRAME_VERSION_LOANS 5
 #define FRAME_GROUP_WIDE 255u
 #define FRAME_HEADER_BYTES 16u

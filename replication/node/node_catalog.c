@@ -538,9 +538,10 @@ ftk_status
 catalog_support_check(struct node *node, uint32_t version)
 {
     const struct members *members = group_members(node->groups);
-    const char *what = version == CATALOG_VERSION_PARTITIONS ? "partitions and zones"
-                       : version == CATALOG_VERSION_USERS    ? "users"
-                                                             : "databases and read replicas";
+    const char *what = version == FRAME_VERSION_ANY            ? "fields of type any in partitions"
+                       : version == CATALOG_VERSION_PARTITIONS ? "partitions and zones"
+                       : version == CATALOG_VERSION_USERS      ? "users"
+                                                               : "databases and read replicas";
 
     for (uint32_t i = 0; catalog_version(node_catalog(node)) < version && i < members->count; i++) {
         const struct member *member = &members->at[i];
@@ -559,6 +560,12 @@ catalog_support_check(struct node *node, uint32_t version)
                         what, version, member->id, member->peer_address, peer->version);
     }
     return FTK_OK;
+}
+
+ftk_status
+node_any_fields_check(struct node *node)
+{
+    return catalog_support_check(node, FRAME_VERSION_ANY);
 }
 
 bool

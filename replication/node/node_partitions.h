@@ -30,6 +30,10 @@ ftk_status node_partitions_create(struct node *node, const struct layout_databas
 ftk_status node_schema_swap(struct node *node, uint32_t id, uint64_t version,
                             struct ftk_span schema);
 
+/* May a schema have a field of type any?  errors: FTK_VERSION (a member is too old), FTK_INUSE (one
+ * has not responded). */
+ftk_status node_any_fields_check(struct node *node);
+
 enum node_plan_kind {
     NODE_PLAN_REBALANCE, /* give every node its fair share */
     NODE_PLAN_NODE,      /* change a node's zone, weight or draining state */

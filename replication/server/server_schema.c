@@ -174,6 +174,9 @@ propose(struct alter *alter)
         return false;
     rc = schema_change_begin(&alter->state, &alter->batch, progress->change, &next);
     unchanged = rc == FTK_OK && next.size == 0;
+    if (rc == FTK_OK && !unchanged &&
+        schema_change_brings_any(&alter->state, ftk_buffer_span(&next)))
+        rc = node_any_fields_check(command->server->options.node);
     if (rc == FTK_OK && !unchanged && !progress->proposed && alter->batch.adds &&
         !server__may_add(command, 1)) {
         ftk_buffer_release(&next);

@@ -201,6 +201,7 @@ id_column_ensure(struct utils_output *output)
 ftk_status
 utils_output_measure(struct utils_output *output, kiln_txn *txn, const kiln_record *record)
 {
+    kiln_field_info info = {.size = sizeof(info)};
     char key[KILN_NAME_MAX + 2];
     kiln_walk walk;
     kiln_item item;
@@ -217,7 +218,8 @@ utils_output_measure(struct utils_output *output, kiln_txn *txn, const kiln_reco
         if (column_take(output, first) != 0)
             continue;
         FTK_TRY(utils_field_key(txn, item.field, key));
-        FTK_TRY(column_add(output, key, item.type));
+        FTK_TRY(kiln_field_describe(txn, item.field, &info));
+        FTK_TRY(column_add(output, key, info.type));
     }
 out:
     return rc;
@@ -310,14 +312,15 @@ out:
 static ftk_status
 items_take(struct utils_output *output, const kiln_record *record, size_t *count_out)
 {
-    ftk_status rc = kiln_record_items(record, ARRAY_OF(output->items, kiln_item),
-                                      output->items.capacity / sizeof(kiln_item), count_out);
+    ftk_status rc = kiln_record_items_marked(record, ARRAY_OF(output->items, kiln_item),
+                                             output->items.capacity / sizeof(kiln_item), count_out);
 
     if (rc != FTK_TRUNCATED)
         return rc;
     if (ftk_buffer_reserve(&output->items, *count_out * sizeof(kiln_item)) == NULL)
         return ftk_buffer_status(&output->items);
-    return kiln_record_items(record, ARRAY_OF(output->items, kiln_item), *count_out, count_out);
+    return kiln_record_items_marked(record, ARRAY_OF(output->items, kiln_item), *count_out,
+                                    count_out);
 }
 
 /* The top-level item after items[at]. */
@@ -411,6 +414,8 @@ cells_fill(struct utils_output *output, kiln_txn *txn, const kiln_record *record
     }
     for (size_t at = 0, next; at < count; at = next) {
         next = item_after(items, count, at);
+        if (items[at].type == KILN_MARK)
+            continue;
         FTK_TRY(column_of(output, txn, items[at].field, &column));
         if ((column = column_take(output, column)) == 0)
             continue;
@@ -418,7 +423,11 @@ cells_fill(struct utils_output *output, kiln_txn *txn, const kiln_record *record
             ARRAY_OF(output->cells, struct cell)[column - 1].size > 8 * (size_t)TABLE_WIDTH_MAX)
             continue;
         cell = cell_begin(output, column, items[at].type == KILN_TEXT);
-        FTK_TRY(value_write(output, txn, items + at, next - at));
+        if (output->types && column_at(output, column)->type == KILN_ANY &&
+            items[at].type != KILN_GROUP)
+            utils_value_json(&output->text, &items[at]);
+        else
+            FTK_TRY(value_write(output, txn, items + at, next - at));
         cell_end(output, cell);
     }
     rc = ftk_buffer_status(&output->text);
@@ -547,13 +556,25 @@ table_row_add(struct utils_output *output, struct ftk_buffer *out)
 
 /* ---- JSON ------------------------------------------------------------------------------------ */
 
+/* The column of a member that has no field; 0: none. */
+static size_t
+column_keyed(const struct utils_output *output, kiln_slice key)
+{
+    char name[KILN_NAME_MAX + 1];
+
+    if (key.size >= sizeof(name) || memchr(key.data, 0, key.size) != NULL)
+        return 0;
+    snprintf(name, sizeof(name), "%.*s", (int)key.size, (const char *)key.data);
+    return strcmp(name, UTILS_KEY_ID) != 0 ? column_named(output, name) : 0;
+}
+
 /* The listed fields, in the order of the list. */
 static ftk_status
 json_listed_write(struct utils_output *output, kiln_txn *txn, const kiln_record *record,
                   uint64_t id, struct ftk_buffer *out)
 {
     const kiln_item *items;
-    size_t count, column;
+    size_t count, column = 0;
     ftk_status rc;
 
     FTK_TRY(part_clear(output));
@@ -562,7 +583,10 @@ json_listed_write(struct utils_output *output, kiln_txn *txn, const kiln_record 
     for (size_t number = 1; number <= column_count(output); number++) {
         for (size_t at = 0, next; at < count; at = next) {
             next = item_after(items, count, at);
-            FTK_TRY(column_of(output, txn, items[at].field, &column));
+            if (items[at].field != 0)
+                FTK_TRY(column_of(output, txn, items[at].field, &column));
+            else if (items[at].integer == KILN_MARK_KEY)
+                column = column_keyed(output, items[at].data);
             if (column == number)
                 FTK_TRY(kiln_record_append(output->part, items + at, next - at));
         }

@@ -525,20 +525,26 @@ chunk_bind(struct utils_input *input, struct input_chunk *chunk, kiln_txn *txn)
     uint64_t records = chunk->records;
     ftk_status rc;
 
-    do {
-        FTK_TRY(input__fields_copy(&chunk->fields, &input->fields));
-        chunk->at = at;
-        records_parse(chunk, true);
-        if (chunk->records == records)
-            FTK_TRY(chunk_status(input, chunk));
-        chunk->records = records;
-        FTK_TRY(input__evidence_merge(input, chunk));
-    } while (input__json_fields_mark(input));
+    FTK_TRY(input__fields_copy(&chunk->fields, &input->fields));
+    records_parse(chunk, true);
+    if (chunk->records == records)
+        FTK_TRY(chunk_status(input, chunk));
+    chunk->records = records;
+    FTK_TRY(input__evidence_merge(input, chunk));
     FTK_TRY(input__fields_bind(input, txn));
     FTK_TRY(input__fields_copy(&chunk->fields, &input->fields));
     chunk->at = at;
 out:
     return rc;
+}
+
+static bool
+has_misfit(const struct input_fields *fields)
+{
+    for (uint32_t i = 0; i < input__field_count(fields); i++)
+        if ((input__field(fields, i)->evidence.saw & INPUT_SAW_MISFIT) != 0)
+            return true;
+    return false;
 }
 
 /* Make more rows available, after all of the current ones were returned. */
@@ -557,7 +563,8 @@ rows_advance(struct utils_input *input, kiln_txn *txn)
             FTK_TRY(chunk_bind(input, chunk, txn));
         chunk->row_count = chunk->rows_given = 0;
         records_parse(chunk, false);
-        if (unbound && chunk->error.status == FTK_WOULDBLOCK && chunk->at == at)
+        if (unbound && chunk->error.status == FTK_WOULDBLOCK && chunk->at == at &&
+            !has_misfit(&chunk->fields))
             rc = chunk_status(input, chunk);
         goto out;
     }

@@ -304,6 +304,9 @@ cell_read(struct input_chunk *chunk, uint32_t index, const struct input_cell *ce
     if (FTK_UNLIKELY(cell->quoted || !input->dialect.trim) &&
         (chunk->record == NULL || field->type != KILN_TEXT))
         value = blanks_trim(value);
+    /* A typed dump writes the texts and groups of such a column as JSON. */
+    if (FTK_UNLIKELY(field->type == KILN_ANY) && input->dumped && field->declared && value.size > 0)
+        return input__json_group(chunk, index, value);
     if (FTK_UNLIKELY(field->type == KILN_GROUP))
         return value.size > 0 ? input__json_group(chunk, index, value) : FTK_OK;
     if (chunk->record == NULL) {

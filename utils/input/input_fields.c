@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* utils/input/input_fields.c -- the table of fields, their evidence, and their values. */
-#include <inttypes.h>
 #include <string.h>
 
 #include "ftk/checksum.h"
@@ -87,36 +86,6 @@ slots_grow(struct input_fields *fields)
     for (uint32_t i = 0; i < count; i++)
         *slot_find(fields, input__field_key(fields, input__field(fields, i))) = i + 1;
     return FTK_OK;
-}
-
-struct ftk_text
-input__name_fit(struct ftk_text name, char fitted[KILN_NAME_MAX + 1])
-{
-    enum { START_BYTES = 150, END_BYTES = 80 }; /* questions of a survey differ at either end */
-    size_t start = name.size, end = 0;
-    bool good = name.size > 0 && name.size <= KILN_NAME_MAX;
-    int size;
-
-    for (size_t i = 0; good && i < name.size; i++)
-        good = (uint8_t)name.bytes[i] >= ' ' && name.bytes[i] != 0x7f;
-    if (good)
-        return name;
-    if (name.size == 0)
-        return (struct ftk_text){"(empty)", 7};
-    if (name.size > START_BYTES + END_BYTES) {
-        for (start = START_BYTES; start > 0 && (name.bytes[start] & 0xc0) == 0x80;)
-            start--;
-        for (end = END_BYTES; end > 0 && (name.bytes[name.size - end] & 0xc0) == 0x80;)
-            end--;
-    }
-    size = snprintf(fitted, KILN_NAME_MAX + 1, "%.*s%s%.*s ~%08" PRIx32, (int)start, name.bytes,
-                    start < name.size ? "..." : "", (int)end, name.bytes + name.size - end,
-                    (uint32_t)ftk_checksum(name.bytes, name.size, 0));
-    FTK_ASSERT(size > 0 && size <= KILN_NAME_MAX);
-    for (int i = 0; i < size; i++)
-        if ((uint8_t)fitted[i] < ' ' || fitted[i] == 0x7f)
-            fitted[i] = ' ';
-    return (struct ftk_text){fitted, (size_t)size};
 }
 
 ftk_status

@@ -57,7 +57,7 @@ name_shorten(struct input_head *head, size_t column)
 
     if (name.size <= KILN_NAME_MAX)
         return;
-    name = input__name_fit(name, fitted);
+    name = ftk_json_key_fit(name, fitted);
     ftk_buffer_clear(&head->name);
     ftk_buffer_add(&head->name, name.bytes, name.size);
     ftk_buffer_printf(&head->input->notes,

@@ -7,7 +7,7 @@
 
 #include "ftk/datetime.h"
 #include "ftk/decimal.h"
-#include "ftk/json_scan.h"
+#include "ftk/json_shape.h"
 #include "ftk/text_decode.h"
 #include "ftk/thread.h"
 #include "utils/input/kiln_input.h"
@@ -76,8 +76,8 @@ enum {
     INPUT_SAW_LITERAL = 1 << 1,
     INPUT_SAW_GROUP = 1 << 2,
     INPUT_SAW_NESTED_ARRAY = 1 << 3,
-    INPUT_SAW_CODE = 1 << 4, /* digits that a number would change, such as 007 */
-    INPUT_SAW_NULL_ELEMENT = 1 << 5,
+    INPUT_SAW_CODE = 1 << 4,   /* digits that a number would change, such as 007 */
+    INPUT_SAW_MISFIT = 1 << 5, /* in the conversion: the field must be widened */
     INPUT_SAW_DIGITS = 1 << 6, /* a number other than NaN and infinity */
     INPUT_SAW_FRACTION = 1 << 7,
     INPUT_SAW_EMPTY = 1 << 8, /* a quoted empty cell */
@@ -85,12 +85,14 @@ enum {
     INPUT_SAW_LONG_DECIMAL = 1 << 10,
     INPUT_SAW_TOTAL = 1 << 11,       /* the word, at the start of the last row */
     INPUT_SAW_QUOTED_ROWS = 1 << 12, /* a quoted cell of TSV with a tab and a line end */
-    INPUT_SAW_SHORT_ARRAY = 1 << 13, /* of one element or none */
     INPUT_SAW_TRIMMED = 1 << 14,
     INPUT_SAW_SHAPES = 1 << 15,     /* dates or booleans that are written in several ways */
     INPUT_SAW_OWN_WORD = 1 << 16,   /* one of evidence.words is no usual marker for no value */
     INPUT_SAW_MORE_WORDS = 1 << 17, /* evidence.words is incomplete */
 };
+/* A JSON value of this kiln_type.  Every number counts as KILN_INT. */
+#define INPUT_SAW_KIND(type) (1u << (20 + ((type) == KILN_DOUBLE ? KILN_INT : (type))))
+enum { INPUT_SAW_KINDS = 0xff << 20 };
 
 struct input_example {
     char text[INPUT_EXAMPLE_MAX];
@@ -128,6 +130,9 @@ struct input_field {
     kiln_type type;   /* once it is bound or declared; of a tag, the type that it stands for */
     bool declared;    /* by --type or by the header */
     bool json;        /* arrays and objects are stored as their JSON text */
+    bool widens;      /* its type is inferred, so it converts no JSON value to another type */
+    bool dates;       /* it was a datetime when this load widened it, and still reads dates */
+    bool text_cells;  /* a local field of type any, as in SQL, whose affinity converts a cell */
     bool column;      /* of CSV */
     bool required;    /* bind it even if it has no value */
     bool defined;     /* by this load */
@@ -211,9 +216,6 @@ const char *input__field_name(const struct input_fields *fields, const struct in
 bool input__field_find(const struct input_fields *fields, struct ftk_text key, uint32_t *index_out);
 /* Find a key or add it.  Returns FTK_INVALID or FTK_TOOBIG if no field can have it. */
 ftk_status input__field_add(struct input_fields *fields, struct ftk_text key, uint32_t *index_out);
-/* A name that the dictionary accepts, for one that is empty, too long or has control characters.
- * It is in `fitted`, and depends on all of `name`.  Any other name is returned as it is. */
-struct ftk_text input__name_fit(struct ftk_text name, char fitted[KILN_NAME_MAX + 1]);
 ftk_status input__fields_copy(struct input_fields *to, const struct input_fields *from);
 void input__evidence_clear(struct input_fields *fields);
 void input__fields_release(struct input_fields *fields);
@@ -466,8 +468,6 @@ kiln_type input__type_infer(const struct utils_input *input, const struct input_
 /* Whether numbers such as 1.234 could also have a point that groups digits. */
 bool input__point_is_doubtful(const struct utils_input *input, const struct input_field *field);
 ftk_status input__types_declare(struct utils_input *input);
-/* Mark the fields whose values fit only JSON text.  Returns whether there are new ones. */
-bool input__json_fields_mark(struct utils_input *input);
 /* Bind every field that has a value and is not bound yet. */
 ftk_status input__fields_bind(struct utils_input *input, kiln_txn *txn);
 

@@ -15,6 +15,8 @@ struct parser {
     struct input_chunk *chunk;
     const char *key;   /* of the member in hand: the place of an error that is not about syntax */
     uint32_t depth;    /* of groups */
+    uint32_t nesting;  /* of objects and arrays */
+    bool key_fitted;   /* no field can have the last key, so its field has another name */
     uint32_t previous; /* the last key, from 1 */
     bool in_cell;
 };
@@ -28,6 +30,7 @@ struct shadowed {
 };
 
 static ftk_status object_read(struct parser *parser, enum object_kind kind);
+static ftk_status elements_read(struct parser *parser, uint32_t index, bool marked);
 
 static inline struct input_field *
 field_at(const struct parser *parser, uint32_t index)
@@ -44,17 +47,37 @@ at_key(struct parser *parser, ftk_status status)
     return status;
 }
 
+/* The field has no type yet, or must be widened.  The caller's thread does either. */
 static ftk_status
-shape_refuse(struct parser *parser, const struct input_field *field, const char *shape)
+field_await(struct input_field *field)
+{
+    field->evidence.saw |= field->field != 0 ? INPUT_SAW_MISFIT : 0;
+    return FTK_ANSWER(FTK_WOULDBLOCK, "the field is not bound");
+}
+
+static ftk_status
+shape_refuse(struct parser *parser, struct input_field *field, const char *shape)
 {
     const char *name = input__field_name(&parser->chunk->fields, field);
 
-    if (field->field == 0)
-        return FTK_ANSWER(FTK_WOULDBLOCK, "the field is not bound");
+    if (field->field == 0 || field->widens)
+        return field_await(field);
     return at_key(parser, FTK_FAIL(FTK_INVALID,
                                    "field '%.40s' is of type %s, which cannot hold %s; --type "
-                                   "'%.40s:json' stores the JSON as text",
+                                   "'%.40s:any' lets it hold every value",
                                    name, utils_type_name(field->type), shape, name));
+}
+
+static ftk_status
+mark_append(struct parser *parser, uint32_t index, int kind, struct ftk_text text)
+{
+    const kiln_item mark = {.field = field_at(parser, index)->field,
+                            .type = KILN_MARK,
+                            .integer = kind,
+                            .data = {text.bytes, text.size}};
+
+    return parser->chunk->record != NULL ? kiln_record_append(parser->chunk->record, &mark, 1)
+                                         : FTK_OK;
 }
 
 /* ---- keys ------------------------------------------------------------------------------------ */
@@ -112,8 +135,9 @@ key_look_up(struct parser *parser, uint32_t *index_out)
 
     FTK_TRY(ftk_json_string(&parser->json, &chunk->unescaped, &key));
     if (!input__field_find(&chunk->fields, key, index_out)) {
-        name = chunk->input->options.infer ? input__name_fit(key, fitted) : key;
-        if (name.bytes != key.bytes)
+        name = ftk_json_key_fit(key, fitted);
+        parser->key_fitted = name.bytes != key.bytes;
+        if (parser->key_fitted)
             input__event(chunk, INPUT_EVENT_KEY_CHANGED, chunk->start);
         FTK_TRY(at_key(parser, input__field_add(&chunk->fields, name, index_out)));
     }
@@ -135,12 +159,33 @@ key_read(struct parser *parser, uint32_t *index_out)
         return *parser->json.at == '}' ? FTK_FAIL(FTK_INVALID, INPUT_TRAILING_COMMA)
                                        : ftk_json_expected(&parser->json, "a key in double quotes");
     parser->key = parser->json.at;
+    parser->key_fitted = false;
     if (!key_predict(parser, index_out))
         FTK_TRY(key_look_up(parser, index_out));
     parser->previous = *index_out + 1;
     if (ftk_json_peek(&parser->json) != ':')
         FTK_TRY(ftk_json_expected(&parser->json, "':'"));
     parser->json.at++;
+out:
+    return rc;
+}
+
+/* Keep the key of a member if its field will not show it.  The member's value is next. */
+static ftk_status
+key_mark(struct parser *parser, uint32_t index, bool verbatim)
+{
+    const char *name = input__field_name(&parser->chunk->fields, field_at(parser, index));
+    struct ftk_json_scan key = {parser->key, parser->json.end};
+    struct ftk_text text = {name, strlen(name)};
+    ftk_status rc = FTK_OK;
+
+    if (parser->key_fitted)
+        FTK_TRY(ftk_json_string(&key, &parser->chunk->unescaped, &text));
+    else if (!verbatim && ftk_json_has_value(parser->json))
+        goto out;
+    FTK_TRY(mark_append(parser, index, KILN_MARK_KEY, text));
+    if (verbatim)
+        rc = mark_append(parser, index, KILN_MARK_LITERAL, (struct ftk_text){0});
 out:
     return rc;
 }
@@ -154,6 +199,13 @@ token_read(struct parser *parser, char first, struct ftk_text *text_out)
                         : ftk_json_literal(&parser->json, text_out);
 }
 
+/* Of a literal. */
+static inline bool
+is_truth(struct ftk_text text)
+{
+    return text.bytes[0] == 't' || text.bytes[0] == 'f';
+}
+
 /* A string is never inferred to be a number, and in a dump, which has "$id", not a date either. */
 static inline void
 scalar_observe(struct input_chunk *chunk, struct input_field *field, struct ftk_text text,
@@ -162,6 +214,9 @@ scalar_observe(struct input_chunk *chunk, struct input_field *field, struct ftk_
     bool dates = chunk->input->options.infer && chunk->id == 0;
     struct ftk_decimal number;
 
+    field->evidence.saw |= INPUT_SAW_KIND(string           ? KILN_TEXT
+                                          : is_truth(text) ? KILN_BOOL
+                                                           : KILN_INT);
     if (string && text.size == 0 && dates) {
         field->evidence.saw |= INPUT_SAW_EMPTY;
         return;
@@ -183,8 +238,67 @@ scalar_observe(struct input_chunk *chunk, struct input_field *field, struct ftk_
                            : 0);
 }
 
+/* Convert a value for a field that keeps the types of JSON.  False: the field must be widened. */
+static bool
+exact_convert(struct parser *parser, const struct input_field *field, struct ftk_text text,
+              bool string, kiln_item *item_out)
+{
+    struct input_chunk *chunk = parser->chunk;
+    const bool any = field->type == KILN_ANY, dates = field->type == KILN_DATETIME || field->dates;
+    struct input_field own = {.type = field->type, .order = field->order};
+    struct ftk_decimal number;
+
+    if (string) {
+        own.type = KILN_DATETIME;
+        if (dates && input__convert(chunk->input, &own, text, &chunk->scratch, item_out))
+            return true;
+        *item_out = (kiln_item){.type = KILN_TEXT, .data = {text.bytes, text.size}};
+        return any || field->type == KILN_TEXT;
+    }
+    if (is_truth(text)) {
+        *item_out = (kiln_item){.type = KILN_BOOL, .integer = text.size == 4};
+        return any || field->type == KILN_BOOL;
+    }
+    if (any)
+        own.type = ftk_decimal_scan(text, FTK_DECIMAL_PLAIN, &number) && number.whole &&
+                           ftk_decimal_to_int(&number, 0, &item_out->integer)
+                       ? KILN_INT
+                       : KILN_DOUBLE;
+    if (any && own.type == KILN_DOUBLE) /* it may round an integer, whose literal is kept */
+        return utils_value_read(own.type, text.bytes, text.size, &chunk->scratch, item_out) ==
+               FTK_OK;
+    return (own.type == KILN_INT || own.type == KILN_DOUBLE) &&
+           input__convert(chunk->input, &own, text, &chunk->scratch, item_out);
+}
+
+static ftk_status
+exact_append(struct parser *parser, uint32_t index, struct ftk_text text, bool string)
+{
+    struct input_field *field = field_at(parser, index);
+    kiln_item item = {.type = 0};
+    bool literal;
+    ftk_status rc;
+
+    if (string && text.size == 0 && field->type == KILN_DATETIME) { /* no value, but kept */
+        FTK_TRY(mark_append(parser, index, KILN_MARK_NULL, text));
+        literal = true;
+    } else if (exact_convert(parser, field, text, string, &item)) {
+        FTK_TRY(utils_value_append(parser->chunk->record, field->field, &item));
+        literal = string ? item.type == KILN_DATETIME : ftk_json_number_needs_literal(text);
+    } else if (field->type == KILN_ANY) {
+        return at_key(parser, utils_error_at(FTK_INVALID, "field '%.40s'",
+                                             input__field_name(&parser->chunk->fields, field)));
+    } else {
+        return field_await(field);
+    }
+    if (literal)
+        rc = mark_append(parser, index, KILN_MARK_LITERAL, text);
+out:
+    return rc;
+}
+
 static inline ftk_status
-scalar_read(struct parser *parser, uint32_t index, char first, bool element)
+scalar_read(struct parser *parser, uint32_t index, char first)
 {
     struct input_chunk *chunk = parser->chunk;
     struct input_field *field = field_at(parser, index), plain;
@@ -193,15 +307,18 @@ scalar_read(struct parser *parser, uint32_t index, char first, bool element)
 
     if (rc != FTK_OK)
         return rc;
-    if (first == 'n' ||
-        (chunk->input->options.nulls != NULL && input__is_null(chunk->input, text))) {
-        field->evidence.saw |= element ? INPUT_SAW_NULL_ELEMENT : 0;
+    if (first == 'n')
+        return mark_append(parser, index, KILN_MARK_NULL, text);
+    if (chunk->input->options.nulls != NULL && input__is_null(chunk->input, text))
         return FTK_OK;
-    }
     if (chunk->record == NULL) {
         scalar_observe(chunk, field, text, first == '"');
         return FTK_OK;
     }
+    if (first == '"' && field->type == KILN_TEXT && field->field != 0)
+        return kiln_record_text(chunk->record, field->field, text.bytes, text.size);
+    if (field->widens || (field->type == KILN_ANY && field->field != 0))
+        return exact_append(parser, index, text, first == '"');
     if (text.size == 0 && field->type == KILN_DATETIME)
         return FTK_OK;
     if (first != '"' && FTK_UNLIKELY(field->type == KILN_BYTES))
@@ -212,7 +329,11 @@ scalar_read(struct parser *parser, uint32_t index, char first, bool element)
         plain.style = FTK_DECIMAL_PLAIN;
         field = &plain;
     }
-    return at_key(parser, input__append(chunk, field, text));
+    rc = at_key(parser, input__append(chunk, field, text));
+    if (rc == FTK_OK && first != '"' && (field->type == KILN_INT || field->type == KILN_DOUBLE) &&
+        ftk_json_number_needs_literal(text))
+        rc = mark_append(parser, index, KILN_MARK_LITERAL, text);
+    return rc;
 }
 
 /* The rest of {"$bytes": "00ff"}, after the colon. */
@@ -230,13 +351,13 @@ tagged_read(struct parser *parser, uint32_t index, kiln_type tag)
         FTK_TRY(ftk_json_expected(&parser->json, "'}' after a typed value"));
     parser->json.at++;
     if (chunk->record == NULL) {
-        field->evidence.saw |= INPUT_SAW_LITERAL;
+        field->evidence.saw |= INPUT_SAW_LITERAL | INPUT_SAW_KIND(tag);
         field->evidence.tag = field->evidence.tag != 0 ? field->evidence.tag : tag;
         goto out;
     }
-    if (field->field == 0 || field->type != tag)
+    if (field->field == 0 || (field->type != tag && field->type != KILN_ANY))
         FTK_TRY(shape_refuse(parser, field, "this value"));
-    if (tag == KILN_DATETIME) { /* --date-format applies */
+    if (field->type == KILN_DATETIME) { /* --date-format applies */
         rc = at_key(parser, input__append(chunk, field, text));
         goto out;
     }
@@ -260,13 +381,15 @@ group_read(struct parser *parser, uint32_t index)
                         "objects nest deeper than the limit of %d; --type NAME:json "
                         "stores an outer one as text",
                         KILN_RECORD_DEPTH_MAX);
-    if (record != NULL && (field->field == 0 || field->type != KILN_GROUP))
+    if (record != NULL && (field->field == 0 || field->type < KILN_GROUP))
         return shape_refuse(parser, field, "an object");
-    field->evidence.saw |= INPUT_SAW_GROUP;
+    field->evidence.saw |= INPUT_SAW_GROUP | INPUT_SAW_KIND(KILN_GROUP);
     if (record != NULL)
         FTK_TRY(kiln_record_group_begin(record, field->field));
     parser->depth++;
+    parser->nesting++;
     FTK_TRY(object_read(parser, OBJECT_GROUP));
+    parser->nesting--;
     parser->depth--;
     if (record != NULL)
         FTK_TRY(kiln_record_group_end(record));
@@ -298,7 +421,7 @@ text_read(struct parser *parser, uint32_t index)
     ftk_status rc;
 
     FTK_TRY(input__json_skip(&parser->json, &chunk->unescaped));
-    field_at(parser, index)->evidence.saw |= INPUT_SAW_NESTED_ARRAY;
+    field_at(parser, index)->evidence.saw |= INPUT_SAW_TEXT;
     if (chunk->record == NULL)
         goto out;
     text.size = (size_t)(parser->json.at - text.bytes);
@@ -316,12 +439,12 @@ element_read(struct parser *parser, uint32_t index)
 
     if (first == ']')
         return FTK_FAIL(FTK_INVALID, INPUT_TRAILING_COMMA);
-    if (first == '[')
-        return parser->chunk->record == NULL
-                   ? text_read(parser, index)
-                   : shape_refuse(parser, field_at(parser, index), "an array in an array");
+    if (first == '[') {
+        field_at(parser, index)->evidence.saw |= INPUT_SAW_NESTED_ARRAY;
+        return elements_read(parser, index, true);
+    }
     if (first != '{')
-        return scalar_read(parser, index, first, true);
+        return scalar_read(parser, index, first);
     return braces_read(parser, index);
 }
 
@@ -339,21 +462,60 @@ array_read(struct parser *parser, uint32_t index, ftk_status (*read)(struct pars
 {
     struct ftk_json_scan *json = &parser->json;
     ftk_status rc = FTK_OK;
-    size_t count = 0;
 
     json->at++;
     for (bool more = ftk_json_peek(json) != ']'; more; json->at += more) {
-        count++;
         FTK_TRY(read(parser, index));
         more = ftk_json_peek(json) == ',';
     }
     if (*json->at != ']')
         FTK_TRY(ftk_json_expected(json, "',' or ']'"));
     json->at++;
-    if (count < 2 && read == element_read)
-        field_at(parser, index)->evidence.saw |= INPUT_SAW_SHORT_ARRAY;
 out:
     return rc;
+}
+
+static ftk_status
+elements_read(struct parser *parser, uint32_t index, bool marked)
+{
+    ftk_status rc = FTK_OK;
+
+    if (parser->nesting + 1 >= KILN_JSON_DEPTH_MAX)
+        return FTK_FAIL(FTK_TOOBIG,
+                        "arrays and objects nest deeper than the limit of %d; --type NAME:json "
+                        "stores an outer one as text",
+                        KILN_JSON_DEPTH_MAX);
+    parser->nesting++;
+    if (marked)
+        FTK_TRY(mark_append(parser, index, KILN_MARK_OPEN, (struct ftk_text){0}));
+    FTK_TRY(array_read(parser, index, element_read));
+    if (marked)
+        FTK_TRY(mark_append(parser, index, KILN_MARK_CLOSE, (struct ftk_text){0}));
+    parser->nesting--;
+out:
+    return rc;
+}
+
+/* The value of a member whose key is no reserved one.  `verbatim`: it is "$id" or "$version". */
+static inline ftk_status
+value_read(struct parser *parser, uint32_t index, char first, bool verbatim)
+{
+    const bool converts = parser->chunk->record != NULL, keyed = parser->key_fitted || verbatim;
+
+    if (FTK_UNLIKELY(converts && (keyed || field_at(parser, index)->field == 0))) {
+        ftk_status rc = key_mark(parser, index, verbatim);
+
+        if (rc != FTK_OK)
+            return rc;
+    }
+    if (first != '{' && first != '[')
+        return scalar_read(parser, index, first);
+    if (field_at(parser, index)->json)
+        return text_read(parser, index);
+    if (first == '{')
+        return braces_read(parser, index);
+    return elements_read(parser, index,
+                         converts && (keyed || !ftk_json_array_is_plain(parser->json)));
 }
 
 /* A member such as "$id". */
@@ -390,6 +552,7 @@ member_read(struct parser *parser, uint64_t object, enum object_kind kind)
     struct input_field *field;
     uint32_t index;
     ftk_status rc = key_read(parser, &index);
+    bool verbatim = false;
     char first;
 
     if (rc != FTK_OK)
@@ -397,7 +560,8 @@ member_read(struct parser *parser, uint64_t object, enum object_kind kind)
     field = field_at(parser, index);
     /* A nested object has no id of its own.  MongoDB writes a reference with the key "$id". */
     if (FTK_UNLIKELY(field->kind == INPUT_KEY_ID || field->kind == INPUT_KEY_VERSION) &&
-        (kind == OBJECT_GROUP || parser->chunk->input->plain_ids)) {
+        (parser->depth > 0 || parser->chunk->input->plain_ids)) {
+        verbatim = parser->depth > 0;
         rc = key_demote(parser, &index);
         if (rc != FTK_OK)
             return rc;
@@ -415,11 +579,7 @@ member_read(struct parser *parser, uint64_t object, enum object_kind kind)
     first = ftk_json_peek(&parser->json);
     if (FTK_UNLIKELY(field->kind != INPUT_KEY_FIELD))
         return special_read(parser, index, kind, first);
-    if (first != '{' && first != '[')
-        return scalar_read(parser, index, first, false);
-    if (field->json)
-        return text_read(parser, index);
-    return first == '{' ? braces_read(parser, index) : array_read(parser, index, element_read);
+    return value_read(parser, index, first, verbatim);
 }
 
 static ftk_status
@@ -513,6 +673,7 @@ input__json_group(struct input_chunk *chunk, uint32_t index, struct ftk_text tex
 {
     static const char padding[INPUT_PADDING];
     struct parser parser = {.chunk = chunk, .in_cell = true};
+    const bool any = field_at(&parser, index)->type == KILN_ANY;
     ftk_status rc;
 
     ftk_buffer_clear(&chunk->group);
@@ -521,11 +682,11 @@ input__json_group(struct input_chunk *chunk, uint32_t index, struct ftk_text tex
     FTK_TRY(ftk_buffer_status(&chunk->group));
     parser.key = (const char *)chunk->group.bytes;
     parser.json = (struct ftk_json_scan){parser.key, parser.key + text.size};
-    if (ftk_json_peek(&parser.json) != '{')
+    if (ftk_json_peek(&parser.json) != '{' && !any)
         FTK_TRY(FTK_FAIL(FTK_INVALID,
                          "field '%.60s' is of type group, and a group is a JSON object",
                          input__field_name(&chunk->fields, field_at(&parser, index))));
-    FTK_TRY(group_read(&parser, index));
+    FTK_TRY(any ? element_read(&parser, index) : group_read(&parser, index));
     ftk_json_peek(&parser.json);
     if (parser.json.at != parser.json.end)
         rc = ftk_json_expected(&parser.json, "the end of the cell");

@@ -152,7 +152,7 @@ text_note(const struct utils_input *input, const struct input_field *field, cons
                    (!input->dumped && resembles_number(&evidence->odd));
     uint32_t strings = ~evidence->strings_excluded & INPUT_AS_NUMBER(FTK_DECIMAL_PLAIN);
 
-    if (inferred != KILN_TEXT) {
+    if (inferred != KILN_TEXT && !field->json) {
         if (field->defined)
             fprintf(out,
                     "note: '%s' is loaded as text; --type %s, or naming the file instead "
@@ -164,9 +164,7 @@ text_note(const struct utils_input *input, const struct input_field *field, cons
                     "in a container\n",
                     name, utils_type_name(inferred));
     } else if (field->json) {
-        fprintf(out,
-                "note: '%s' is stored as JSON text, because it has arrays in arrays, or both "
-                "objects and other values\n",
+        fprintf(out, "note: '%s' is stored as JSON text, because the field is declared as text\n",
                 name);
     } else if (evidence->judged == 0 || !field->defined) {
         return;
@@ -180,9 +178,6 @@ text_note(const struct utils_input *input, const struct input_field *field, cons
         marks_note(evidence, name, out);
     } else if (mixture_note(input, field, name, out)) {
         return;
-    } else if ((evidence->saw & INPUT_SAW_LITERAL) != 0 &&
-               (evidence->saw & (INPUT_SAW_TEXT | INPUT_SAW_EMPTY)) != 0) {
-        fprintf(out, "note: '%s' is text, because it has both strings and other values\n", name);
     } else if (!field->column && (evidence->saw & (INPUT_SAW_LITERAL | INPUT_SAW_EMPTY)) == 0 &&
                strings != 0) {
         fprintf(
@@ -226,28 +221,6 @@ loss_notes(const struct utils_input *input, const struct input_field *field, con
 }
 
 static void
-array_notes(const struct utils_input *input, const struct input_field *field, const char *name,
-            FILE *out)
-{
-    uint32_t saw = field->evidence.saw;
-    char quoted[INPUT_QUOTED_MAX];
-
-    if ((saw & INPUT_SAW_NULL_ELEMENT) != 0)
-        fprintf(out,
-                "note: an array in '%s' has a null, which is dropped, so later elements move up",
-                name);
-    else if ((saw & INPUT_SAW_SHORT_ARRAY) != 0 && !field->json)
-        fprintf(out,
-                "note: in '%s', an array of one is stored as its element, and an empty array "
-                "as no value",
-                name);
-    else
-        return;
-    fprintf(out, "; --type %s stores the arrays as text\n",
-            type_quote(quoted, input, field, "json"));
-}
-
-static void
 field_notes(const struct utils_input *input, const struct input_field *field, FILE *out)
 {
     const char *name = input__field_name(&input->fields, field);
@@ -257,7 +230,6 @@ field_notes(const struct utils_input *input, const struct input_field *field, FI
 
     if (field->declared && field->field == 0 && !field->column)
         fprintf(out, "note: --type names '%s', which has no value in the input\n", name);
-    array_notes(input, field, name, out);
     if (field->field == 0)
         return;
     if ((evidence->saw & INPUT_SAW_TOTAL) != 0 && !input->dumped)
@@ -346,7 +318,7 @@ event_notes(const struct utils_input *input, FILE *out)
         [INPUT_EVENT_LONG_ROW] = "is the first with more cells than there are columns",
         [INPUT_EVENT_NEXT_ARRAY] = "starts another array, and the records of all arrays are loaded",
         [INPUT_EVENT_KEY_CHANGED] = "has a key that is empty, too long or has control characters, "
-                                    "and its field gets a changed name"};
+                                    "and queries know its field by a changed name"};
 
     for (size_t i = 0; i < INPUT_EVENT_COUNT; i++)
         if (input->event_lines[i] != 0 && texts[i] != NULL &&

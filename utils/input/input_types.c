@@ -7,7 +7,7 @@
 
 enum {
     SAW_SCALAR = INPUT_SAW_TEXT | INPUT_SAW_LITERAL,
-    SAW_VALUE = SAW_SCALAR | INPUT_SAW_GROUP | INPUT_SAW_NESTED_ARRAY | INPUT_SAW_EMPTY,
+    SAW_VALUE = SAW_SCALAR | INPUT_SAW_GROUP | INPUT_SAW_EMPTY,
 };
 
 /* ---- declarations ---------------------------------------------------------------------------- */
@@ -26,13 +26,13 @@ type_declare(struct utils_input *input, struct ftk_text name, struct ftk_text ty
     if (type == 0)
         return FTK_FAIL(FTK_INVALID,
                         "\"%s\" is not text, int, double, bool, bytes, datetime, "
-                        "group or json",
+                        "group, any or json",
                         input__show(shown, type_name));
     if (name.size == 1 && name.bytes[0] == '*') {
         input->default_type = type;
         return FTK_OK;
     }
-    name = input__name_fit(name, fitted);
+    name = ftk_json_key_fit(name, fitted);
     if (input->format == INPUT_CSV && !input__field_find(&input->fields, name, &index))
         return FTK_FAIL(FTK_INVALID, "there is no column \"%s\"", input__show(shown, name));
     FTK_TRY(input__field_add(&input->fields, name, &index));
@@ -68,23 +68,6 @@ input__types_declare(struct utils_input *input)
     }
 out:
     return utils_error_at(rc, "--type");
-}
-
-bool
-input__json_fields_mark(struct utils_input *input)
-{
-    bool marked = false;
-
-    for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
-        struct input_field *field = input__field(&input->fields, i);
-        uint32_t saw = field->evidence.saw;
-
-        if (!field->json && field->field == 0 && (!field->declared || field->type == KILN_TEXT) &&
-            ((saw & INPUT_SAW_NESTED_ARRAY) != 0 ||
-             ((saw & INPUT_SAW_GROUP) != 0 && (saw & (SAW_SCALAR | INPUT_SAW_EMPTY)) != 0)))
-            marked = field->json = input->options.infer;
-    }
-    return marked;
 }
 
 /* ---- inference ------------------------------------------------------------------------------- */
@@ -133,10 +116,12 @@ input__type_infer(const struct utils_input *input, const struct input_field *fie
 {
     const struct input_evidence *evidence = &field->evidence;
     enum ftk_decimal_style style = style_infer(input, field);
-    uint32_t readings = evidence->readings;
+    uint32_t readings = evidence->readings, kinds = evidence->saw & INPUT_SAW_KINDS;
 
     if (field->json)
         return KILN_TEXT;
+    if ((kinds & (kinds - 1)) != 0)
+        return KILN_ANY;
     if ((evidence->saw & INPUT_SAW_GROUP) != 0)
         return KILN_GROUP;
     if (evidence->tag != 0)
@@ -157,7 +142,7 @@ input__type_infer(const struct utils_input *input, const struct input_field *fie
     if ((readings & INPUT_AS_DATE) != 0 ||
         ((readings & INPUT_AS_ANY_DATE) != 0 && order_infer(input, field) != FTK_DATE_UNAMBIGUOUS))
         return KILN_DATETIME;
-    return KILN_TEXT;
+    return kinds == INPUT_SAW_KIND(KILN_INT) ? KILN_ANY : KILN_TEXT; /* no one type is exact */
 }
 
 /* ---- binding --------------------------------------------------------------------------------- */
@@ -174,6 +159,8 @@ type_suits(const struct utils_input *input, const struct input_field *field, kil
     bool suits = true;
     kiln_item item;
 
+    if (type == KILN_ANY || inferred == KILN_ANY)
+        return type == KILN_ANY && input->format != INPUT_CSV;
     if (type == KILN_GROUP)
         return input->format == INPUT_CSV && field->evidence.readings != INPUT_AS_ANYTHING
                    ? examples[0]->text[0] == '{'
@@ -217,8 +204,11 @@ field_resolve(struct utils_input *input, kiln_txn *txn, struct input_field *fiel
     if (rc == FTK_OK && type != wanted && create)
         unsuited = field->declared || !type_suits(input, field, type, wanted);
     if (rc == FTK_NOTFOUND || unsuited) {
-        rc = kiln_container_field_define(txn, input->container, name, wanted,
-                                         field->declared ? 0 : KILN_FIELD_INFERRED, &field->field);
+        uint32_t flags = !field->declared     ? KILN_FIELD_INFERRED
+                         : wanted == KILN_ANY ? KILN_FIELD_WIDEN
+                                              : 0;
+
+        rc = kiln_container_field_define(txn, input->container, name, wanted, flags, &field->field);
         field->defined = rc == FTK_OK;
         rc = rc == FTK_EXISTS && found != 0 ? FTK_OK : rc;
     }
@@ -231,6 +221,43 @@ field_resolve(struct utils_input *input, kiln_txn *txn, struct input_field *fiel
     field->type = field->defined ? wanted : type;
     field->json &= field->type == KILN_TEXT;
     return FTK_OK;
+}
+
+/* Decide how a bound field takes JSON values.  A text field that cannot be widened takes objects
+ * and nested arrays as their JSON text. */
+static ftk_status
+field_adapt(const struct utils_input *input, kiln_txn *txn, struct input_field *field)
+{
+    const uint32_t saw = field->evidence.saw;
+    kiln_field_info info = {.size = sizeof(info)};
+    ftk_status rc = kiln_field_describe(txn, field->field, &info);
+
+    field->widens = (info.flags & KILN_FIELD_INFERRED) != 0 && input->options.create &&
+                    !field->declared && !field->column &&
+                    (field->type != KILN_DATETIME || input->options.date_format == NULL) &&
+                    input->options.decimal == 0;
+    field->text_cells = field->type == KILN_ANY && info.container != 0 && !field->declared;
+    field->json |= field->type == KILN_TEXT && !field->widens && input->options.infer &&
+                   ((saw & INPUT_SAW_NESTED_ARRAY) != 0 ||
+                    ((saw & INPUT_SAW_GROUP) != 0 && (saw & (SAW_SCALAR | INPUT_SAW_EMPTY)) != 0));
+    return rc;
+}
+
+/* Records that wait in other chunks have this field, so it is widened and never replaced. */
+static ftk_status
+field_widen(kiln_txn *txn, struct input_field *field)
+{
+    kiln_field_info info = {.size = sizeof(info)};
+    ftk_status rc = kiln_field_describe(txn, field->field, &info);
+
+    if (rc == FTK_OK)
+        rc = kiln_container_field_define(txn, info.container, info.name, KILN_ANY, KILN_FIELD_WIDEN,
+                                         &info.field);
+    FTK_ASSERT(rc != FTK_OK || info.field == field->field);
+    field->dates = field->type == KILN_DATETIME;
+    field->type = KILN_ANY;
+    field->widens = false;
+    return input__fail_at(rc, field->place);
 }
 
 /* On standard input the first JSON value sets the type if it holds the others: 1 and 2.0. */
@@ -265,6 +292,8 @@ field_bind(struct utils_input *input, kiln_txn *txn, struct input_field *field)
     else if (wanted == KILN_DOUBLE && !input->options.infer && starts_as_int(input, field))
         wanted = KILN_INT;
     rc = field_resolve(input, txn, field, wanted);
+    if (rc == FTK_OK)
+        rc = field_adapt(input, txn, field);
     if (rc == FTK_INVALID && !field->declared)
         rc = utils_error_at(rc, "\"%s\"",
                             input__show(shown, input__field_key(&input->fields, field)));
@@ -283,6 +312,8 @@ input__fields_bind(struct utils_input *input, kiln_txn *txn)
         if (field->field == 0 && field->kind == INPUT_KEY_FIELD &&
             (field->required || (field->evidence.saw & values) != 0))
             rc = field_bind(input, txn, field);
+        else if (field->widens && (field->evidence.saw & INPUT_SAW_MISFIT) != 0)
+            rc = field_widen(txn, field);
     }
     return rc;
 }

@@ -342,6 +342,14 @@ input__convert(const struct utils_input *input, struct input_field *field, struc
     struct ftk_decimal number;
 
     item_out->type = field->type;
+    if (field->type == KILN_ANY) { /* a cell: a number, or else a text as it is */
+        if (!field->text_cells && ftk_decimal_scan(value, FTK_DECIMAL_PLAIN, &number) &&
+            utils_value_read(KILN_ANY, value.bytes, value.size, scratch, item_out) == FTK_OK &&
+            (item_out->type != KILN_DOUBLE || !double_would_round(&number)))
+            return true;
+        *item_out = (kiln_item){.type = KILN_TEXT, .data = {value.bytes, value.size}};
+        return true;
+    }
     if (field->type == KILN_DATETIME)
         return date_read(&input->dates, field, value, &item_out->integer);
     if (field->type == KILN_BOOL && is_bool(value)) {

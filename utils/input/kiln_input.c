@@ -213,11 +213,6 @@ input__attempt(struct utils_input *input, const struct input_attempt *attempt)
     FTK_TRY(input__types_declare(input));
     FTK_TRY(input__survey(input));
     FTK_TRY(input__rewind(input));
-    if (input__json_fields_mark(input)) { /* the keys inside these fields are no fields */
-        input__evidence_clear(&input->fields);
-        FTK_TRY(input__survey(input));
-        FTK_TRY(input__rewind(input));
-    }
 out:
     return rc;
 }

@@ -117,14 +117,14 @@ items_take(struct mirror *mirror, const kiln_record *record)
 {
     struct ftk_buffer *items = &mirror->items;
     size_t count = 0;
-    ftk_status rc = kiln_record_items(record, (void *)items->bytes,
-                                      items->capacity / sizeof(kiln_item), &count);
+    ftk_status rc = kiln_record_items_marked(record, (void *)items->bytes,
+                                             items->capacity / sizeof(kiln_item), &count);
 
     ftk_buffer_clear(items);
     if (rc == FTK_TRUNCATED) {
         (void)ftk_buffer_reserve(items, count * sizeof(kiln_item));
         FTK_TRY(ftk_buffer_status(items));
-        rc = kiln_record_items(record, (void *)items->bytes, count, &count);
+        rc = kiln_record_items_marked(record, (void *)items->bytes, count, &count);
     }
     items->size = rc == FTK_OK ? count * sizeof(kiln_item) : 0;
 out:
@@ -191,10 +191,9 @@ mirror__record_check(struct mirror *mirror, kiln_txn *txn, kiln_container contai
     FTK_TRY(items_take(mirror, record));
     items = (const void *)mirror->items.bytes;
     for (size_t i = 0; i < mirror->items.size / sizeof(*items); i++) {
-        bool sized = items[i].type == KILN_TEXT || items[i].type == KILN_BYTES;
-
-        size += ITEM_HEAD_BYTES + (sized ? items[i].data.size : 0);
-        if (items[i].depth == 0 && items[i].field == mirror->loading_key) {
+        size += ITEM_HEAD_BYTES + items[i].data.size;
+        if (items[i].depth == 0 && items[i].type != KILN_MARK &&
+            items[i].field == mirror->loading_key) {
             key = &items[i];
             keys++;
         }
@@ -206,12 +205,41 @@ out:
     return rc;
 }
 
+/* Write the record in mirror->items as JSON into mirror->text.  A partition's field reads only the
+ * standard form of a date-time, so their literals are left out. */
+static ftk_status
+json_write(struct mirror *mirror, kiln_txn *txn, uint64_t id)
+{
+    kiln_item *items = (void *)mirror->items.bytes;
+    kiln_record *record = NULL;
+    size_t kept = 0;
+    ftk_status rc;
+
+    for (size_t i = 0; i < mirror->items.size / sizeof(*items); i++) {
+        const bool literal = items[i].type == KILN_MARK && items[i].integer == KILN_MARK_LITERAL;
+        const kiln_item *last = literal && kept > 0 ? &items[kept - 1] : NULL;
+
+        if (last == NULL || (last->type != KILN_DATETIME &&
+                             (last->type != KILN_MARK || last->integer != KILN_MARK_NULL)))
+            items[kept++] = items[i];
+    }
+    ftk_buffer_clear(&mirror->text);
+    FTK_TRY(kiln_record_new(&record));
+    FTK_TRY(kiln_record_append(record, items, kept));
+    FTK_TRY(utils_record_json(&mirror->text, txn, record, id));
+    rc = utils_mirror_size_check(mirror->text.size);
+out:
+    kiln_record_free(record);
+    return rc;
+}
+
 ftk_status
 utils_mirror_record_load(const struct utils_session *session, kiln_container container,
                          const kiln_record *record, uint64_t id, bool insert)
 {
     struct mirror *mirror = mirror__of(session->mirror);
     char number[MIRROR_NUMBER_BYTES];
+    bool marked = false;
     kiln_item *items;
     size_t count;
     ftk_status rc;
@@ -222,18 +250,22 @@ utils_mirror_record_load(const struct utils_session *session, kiln_container con
     items = (void *)mirror->items.bytes;
     count = mirror->items.size / sizeof(*items);
     for (size_t i = 0; i < count; i++) {
-        if (mirror__field_number(mirror, items[i].field) == 0)
+        marked |= items[i].type == KILN_MARK;
+        if (items[i].field != 0 && mirror__field_number(mirror, items[i].field) == 0)
             FTK_TRY(mirror__schema_send(mirror, session->txn));
-        items[i].field = mirror__field_number(mirror, items[i].field);
     }
-    if (id == 0 || insert) {
-        (void)kiln_client_batch_load(mirror->batch, mirror->loading_name, id, items, count);
-    } else {
-        ftk_buffer_clear(&mirror->text);
-        FTK_TRY(utils_record_json(&mirror->text, session->txn, record, 0));
-        FTK_TRY(utils_mirror_size_check(mirror->text.size));
+    if (id != 0 && !insert) {
+        FTK_TRY(json_write(mirror, session->txn, 0));
         MIRROR_ADD(mirror, mirror__text("PUT"), mirror__text(mirror->loading_name),
                    mirror__number(number, id), ftk_buffer_span(&mirror->text));
+    } else if (marked) { /* LOAD takes no marks */
+        FTK_TRY(json_write(mirror, session->txn, id));
+        MIRROR_ADD(mirror, mirror__text("ADD"), mirror__text(mirror->loading_name),
+                   ftk_buffer_span(&mirror->text));
+    } else {
+        for (size_t i = 0; i < count; i++)
+            items[i].field = mirror__field_number(mirror, items[i].field);
+        (void)kiln_client_batch_load(mirror->batch, mirror->loading_name, id, items, count);
     }
     rc = item_queue(mirror);
 out:

@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Fields, and the way between dicts and the library's records."""
-import contextlib
 import copy
 import ctypes as ct
 import enum
+import re
 import struct
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
-from typing import Any
+from typing import Any, NamedTuple
 
 from . import _native as c
 from ._handles import Child, TxnHandle
@@ -17,10 +17,16 @@ from ._library import (ConstraintError, ExistsError, TooBigError, address, as_by
 Values = Mapping[str, Any]
 
 _ITEM = struct.Struct("IIIqdPN16x")  # kiln_item
+_CONTROL = re.compile("[\0-\x1f\x7f]")
+_OTHER = "(other)"  # the field of every key that cannot be a name
+_LISTS = list, tuple
 
 
 class Type(enum.IntEnum):
-    """The type of a field: str, int, float, bool, bytes, datetime or a dict of further fields."""
+    """The type of a field: str, int, float, bool, bytes, datetime or a dict of further fields.
+
+    A field of type ANY takes all of these, and returns each value as it was given.
+    """
     TEXT = c.KILN_TEXT
     INT = c.KILN_INT
     DOUBLE = c.KILN_DOUBLE
@@ -28,6 +34,7 @@ class Type(enum.IntEnum):
     BYTES = c.KILN_BYTES
     DATETIME = c.KILN_DATETIME
     GROUP = c.KILN_GROUP
+    ANY = c.KILN_ANY
 
 
 _TYPES: dict[type, Type] = {
@@ -51,18 +58,24 @@ def as_type(kind: Type | type) -> Type:
 
 
 class Group(dict[str, Any]):
-    """Fields by name.  One that occurs once is its value, one that is repeated a list."""
+    """Fields by name, each with a value, a list or None."""
 
     def all(self, name: str) -> list[Any]:
         """The values of a field as a list, however many there are."""
-        value = self.get(name, [])
-        return value if isinstance(value, list) else [value]
+        value = self.get(name)
+        return [] if value is None else value if isinstance(value, list) else [value]
 
 
 class Record(Group):
     """A record as it was read, with its `id` and its `version` (0 where none are kept)."""
     id = 0
     version = 0
+
+
+class Mark(NamedTuple):
+    """A bracket, a null or a key of a document (kiln_json.h)."""
+    kind: int
+    text: str = ""
 
 
 class Items:
@@ -76,8 +89,13 @@ class Items:
     def __len__(self) -> int:
         return len(self._rows)
 
+    def bind(self, first: int, depth: int, field: int) -> None:
+        """Give a member's marks their field.  The member begins at item `first`."""
+        self._rows[first:] = [(field, *row[1:]) if row[1:3] == (c.KILN_MARK, depth) else row
+                              for row in self._rows[first:]]
+
     def has(self, field: int) -> bool:
-        return any(row[0] == field for row in self._rows)
+        return any(row[0] == field and row[1] != c.KILN_MARK for row in self._rows)
 
     def add(self, field: int, kind: int, depth: int, value: Any) -> None:
         integer, real, data = 0, 0.0, b""
@@ -91,6 +109,8 @@ class Items:
             data = as_bytes(value)
         elif kind == c.KILN_DATETIME:
             integer = microseconds(value)
+        elif kind == c.KILN_MARK:
+            integer, data = value.kind, value.text.encode()
         self._rows.append((field, kind, depth, integer, real, self._size, len(data)))
         self._strings.append(data)
         self._size += len(data)
@@ -107,6 +127,8 @@ class Items:
 def fitting(name: str, wanted: int, value: Any) -> int:
     """The type of a field if it takes the value: an int also passes for a double or a time."""
     kind = type_of(type(value))
+    if wanted == Type.ANY:
+        return kind
     if kind != wanted and not (kind == Type.INT and wanted in (Type.DOUBLE, Type.DATETIME)):
         raise ConstraintError(f"field {name!r} has type {Type(wanted).name}, not {kind.name}")
     if kind == Type.INT and wanted == Type.DOUBLE and float(value) != value:
@@ -115,8 +137,11 @@ def fitting(name: str, wanted: int, value: Any) -> int:
 
 
 def read_items(items: "ct.Array[c.kiln_item]", count: int) -> list[tuple[int, int, Any]]:
-    """The field, the depth and the value of each; a group is empty, and no value is None."""
-    result = []
+    """The field, the depth and the value of each; a group is empty, and no value is None.
+
+    A mark is a Mark.  The literal of an integer beyond 64 bits takes the place of its double.
+    """
+    result: list[tuple[int, int, Any]] = []
     value: Any
     array = memoryview(items).cast("B")[:count * _ITEM.size]
     for field, kind, depth, integer, real, data, size in _ITEM.iter_unpack(array):
@@ -132,10 +157,66 @@ def read_items(items: "ct.Array[c.kiln_item]", count: int) -> list[tuple[int, in
             value = ct.string_at(data, size)
         elif kind == c.KILN_DATETIME:
             value = as_datetime(integer)
+        elif kind == c.KILN_MARK:
+            value = Mark(integer, ct.string_at(data, size).decode())
+            if integer == c.KILN_MARK_LITERAL:
+                if result and type(result[-1][2]) is float and value.text.lstrip("-").isdecimal():
+                    result[-1] = field, depth, int(value.text)
+                continue
         else:
             value = Group() if kind == c.KILN_GROUP else None
         result.append((field, depth, value))
     return result
+
+
+def _is_name(key: Any) -> bool:
+    """Whether a field can have the key as its name.  What is no text is refused later."""
+    return not isinstance(key, str) or (
+        0 < len(key.encode()) <= c.KILN_NAME_MAX and not _CONTROL.search(key))
+
+
+def _is_plain(values: Sequence[Any]) -> bool:
+    return len(values) > 1 and not any(each is None or isinstance(each, _LISTS) for each in values)
+
+
+def has_value(given: Any, nesting: int = 0) -> bool:
+    """Whether it has anything but lists and None."""
+    if not isinstance(given, _LISTS) or nesting > c.KILN_JSON_DEPTH_MAX:
+        return given is not None
+    for each in given:
+        if has_value(each, nesting + 1):
+            return True
+    return False
+
+
+class _Member:
+    """Where the next item of a group goes."""
+
+    def __init__(self, group: Group) -> None:
+        self.group = group
+        self.key: str | None = None
+        self.lists: list[list[Any]] = []  # the open ones
+
+    def take(self, name: str, value: Any) -> None:
+        if type(value) is Mark:
+            if value.kind == c.KILN_MARK_KEY:
+                self.key = value.text
+            elif value.kind == c.KILN_MARK_CLOSE:
+                del self.lists[-1:]
+            else:
+                self.take(name, None if value.kind == c.KILN_MARK_NULL else [])
+        elif self.lists:
+            self.lists[-1].append(value)
+            self.lists += [value] * (type(value) is list)
+        else:
+            name, self.key = name if self.key is None else self.key, None
+            known = self.group.get(name)
+            if known is None:
+                self.group[name] = value
+            elif value is not None:
+                self.group[name] = self.group.all(name)
+                self.group[name] += [] if type(value) is list else [value]
+            self.lists += [self.group[name]] * (type(value) is list)
 
 
 class Dictionary:
@@ -151,6 +232,7 @@ class Dictionary:
         self._names: dict[int, str] = {}
         self._records: list[Child] = []
         self._items = (c.kiln_item * 32)()
+        self._hidden: list[int] = []  # shared fields that a value has replaced with a local one
 
     def forget(self) -> None:
         self._fields.clear()
@@ -170,7 +252,7 @@ class Dictionary:
             status = lib.kiln_container_field_find(self._txn, self._container, as_name(name),
                                                    ct.byref(field), ct.byref(kind))
             if status == c.KILN_NOTFOUND and like is not None:
-                return self.define(name, type_of(type(like)))
+                return self.define(name, type_of(type(like)), c.KILN_FIELD_INFERRED)
             check(status)
             known = self._fields[self._container, name] = field.value, kind.value
         return known
@@ -178,6 +260,8 @@ class Dictionary:
     def define(self, name: str, kind: Type, flags: int = 0) -> tuple[int, int]:
         field = number(lib.kiln_container_field_define, self._txn, self._container, as_name(name),
                        kind, flags, kind=ct.c_uint32)
+        if flags & c.KILN_FIELD_WIDEN:
+            kind = Type(self.describe(field).type)
         self._fields[self._container, name] = field, kind
         return field, kind
 
@@ -191,15 +275,23 @@ class Dictionary:
         return info
 
     def _field_for(self, name: str, value: Any, items: Items) -> tuple[int, int]:
-        """The field for a value: a local one, if the shared one has other containers' type."""
+        """The field for a value, and the type of its item.
+
+        A field that the value does not fit is widened if its type is inferred, or replaced with a
+        local one if it belongs to other containers.
+        """
         field, kind = self.find(name, value)
         try:
             return field, fitting(name, kind, value)
-        except ConstraintError:
-            if not items.has(field):
-                with contextlib.suppress(ExistsError):
-                    return self.define(name, type_of(type(value)), c.KILN_FIELD_INFERRED)
-            raise
+        except ConstraintError as error:
+            try:
+                new, kind = self.define(name, Type.ANY if items.has(field) else type_of(type(value)),
+                                        c.KILN_FIELD_INFERRED | c.KILN_FIELD_WIDEN)
+            except ExistsError:
+                raise error from None
+        if new != field:
+            self._hidden.append(field)
+        return new, fitting(name, kind, value)
 
     def name(self, field: int) -> str:
         if field not in self._names:
@@ -214,20 +306,75 @@ class Dictionary:
             self._records.append(child)
         return [child.pointer for child in self._records[:count]]
 
-    def flatten(self, values: Iterable[tuple[str, Any]], items: Items, depth: int = 0) -> Items:
-        if depth > c.KILN_RECORD_DEPTH_MAX:
-            raise TooBigError(f"groups are nested more than {c.KILN_RECORD_DEPTH_MAX} deep")
-        for name, given in values:
-            for value in given if isinstance(given, (list, tuple)) else (given,):
-                if value is not None:
-                    field, kind = self._field_for(name, value, items)
-                    items.add(field, kind, depth, value)
-                    if kind == c.KILN_GROUP:
-                        self.flatten(value.items(), items, depth + 1)
+    def _value(self, name: str, value: Any, items: Items, depth: int, nesting: int) -> None:
+        huge = type(value) is int and not -1 << 63 <= value < 1 << 63
+        if huge and self.knows(name):  # a declared type takes it as it is, or not at all
+            info = self.describe(self.find(name)[0])
+            huge = info.type == Type.ANY or bool(info.flags & c.KILN_FIELD_INFERRED)
+        field, kind = self._field_for(name, float(value) if huge else value, items)
+        items.add(field, kind, depth, value)
+        if huge:
+            items.add(field, c.KILN_MARK, depth, Mark(c.KILN_MARK_LITERAL, str(value)))
+        if kind == c.KILN_GROUP:
+            if depth >= c.KILN_RECORD_DEPTH_MAX:
+                raise TooBigError(f"groups are nested more than {c.KILN_RECORD_DEPTH_MAX} deep")
+            for key, given in value.items():
+                self._member(key, given, items, depth + 1, nesting + 1)
+
+    def _marked(self, name: str, given: Any, items: Items, depth: int, nesting: int) -> bool:
+        """Add a value or a list with its marks, and return whether there was an occurrence."""
+        if given is None:
+            items.add(0, c.KILN_MARK, depth, Mark(c.KILN_MARK_NULL))
+            return False
+        if not isinstance(given, _LISTS):
+            self._value(name, given, items, depth, nesting)
+            return True
+        if nesting >= c.KILN_JSON_DEPTH_MAX:
+            raise TooBigError(f"lists and dicts are nested more than {c.KILN_JSON_DEPTH_MAX} deep")
+        items.add(0, c.KILN_MARK, depth, Mark(c.KILN_MARK_OPEN))
+        occurs = False
+        for each in given:
+            occurs |= self._marked(name, each, items, depth, nesting + 1)
+        items.add(0, c.KILN_MARK, depth, Mark(c.KILN_MARK_CLOSE))
+        return occurs
+
+    def _member(self, key: str, given: Any, items: Items, depth: int, nesting: int) -> None:
+        named = (self._container, key) in self._fields or _is_name(key)
+        if named and given is not None and not isinstance(given, _LISTS):
+            self._value(key, given, items, depth, nesting)
+        elif named and given is not None and _is_plain(given):
+            for each in given:
+                self._value(key, each, items, depth, nesting + 1)
+        else:
+            name, first = key if named else _OTHER, len(items)
+            if not named or not (self.knows(key) or has_value(given)):
+                items.add(0, c.KILN_MARK, depth, Mark(c.KILN_MARK_KEY, key))
+            if self._marked(name, given, items, depth, nesting) or (named and self.knows(key)):
+                items.bind(first, depth, self.find(name)[0])
+
+    def flatten_all(self, records: Sequence[Values]) -> list[Items]:
+        """The items of each record.  A value may hide a field that an earlier one has used."""
+        while True:
+            hidden, result = len(self._hidden), [Items() for _ in records]
+            for values, items in zip(records, result):
+                for key, given in values.items():
+                    self._member(key, given, items, 0, 1)
+            if len(self._hidden) == hidden:
+                return result
+
+    def flatten(self, values: Values) -> Items:
+        return self.flatten_all([values])[0]
+
+    def occurrences(self, name: str, given: Any) -> Items:
+        """The items of a value or of several, without the marks of a list around them."""
+        items = Items()
+        for value in given if isinstance(given, _LISTS) else (given,):
+            if value is not None:
+                self._value(name, value, items, 0, 1)
         return items
 
     def encode(self, values: Values, record: ct.c_void_p | None = None) -> ct.c_void_p:
-        return self.fill(self.flatten(values.items(), Items()), record)
+        return self.fill(self.flatten(values), record)
 
     def fill(self, items: Items, record: ct.c_void_p | None = None) -> ct.c_void_p:
         record = record or self.records(1)[0]
@@ -237,23 +384,22 @@ class Dictionary:
 
     def decode(self, record: ct.c_void_p, record_id: int) -> Record:
         count = ct.c_size_t()
-        while (status := lib.kiln_record_items(record, self._items, len(self._items),
-                                               ct.byref(count))) == c.KILN_TRUNCATED:
+        while (status := lib.kiln_record_items_marked(record, self._items, len(self._items),
+                                                      ct.byref(count))) == c.KILN_TRUNCATED:
             self._items = (c.kiln_item * count.value)()
         check(status)
         result = Record()
         result.id, result.version = record_id, lib.kiln_record_version(record)
-        groups: list[Group] = [result]
+        members = [_Member(result)]
         for field, depth, value in read_items(self._items, count.value):
-            group, name = groups[depth], self._names.get(field) or self.name(field)
-            if name not in group:
-                group[name] = value
-            elif type(group[name]) is list:
-                group[name].append(value)
+            member = members[depth]
+            name = self._names.get(field) or (self.name(field) if field else "")
+            if member.lists or member.key is not None or name in member.group or type(value) is Mark:
+                member.take(name, value)
             else:
-                group[name] = [group[name], value]
+                member.group[name] = value
             if type(value) is Group:
-                groups[depth + 1:] = [value]
+                members[depth + 1:] = [_Member(value)]
         return result
 
 

@@ -3,16 +3,17 @@
 import ctypes as ct
 import json
 import math
+import operator
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
 from . import _native as c
 from ._dictionary import Group, Record
-from ._library import TooBigError, as_datetime, check, lib, microseconds, signed
+from ._library import TooBigError, as_datetime, check, lib, microseconds
 
 _SPECIAL = {"id", "version", "int", "double", "bytes", "datetime", "items"}
-_DEPTH_MAX = 256  # more than a record or a query may have; it stops a value that contains itself
+_DEPTH_MAX = 260  # more than a record or a query may have; it stops a value that contains itself
 
 
 def _is_special(name: str) -> bool:
@@ -44,7 +45,7 @@ def _plain(value: Any, depth: int = 0) -> Any:
         return value
     if not hasattr(value, "__index__"):
         raise TypeError(f"cannot store a value of type {type(value).__name__} in a field")
-    return signed(value)
+    return operator.index(value)
 
 
 def to_json(value: Any, **special: int) -> bytes:
@@ -73,17 +74,23 @@ _READERS: dict[str, Any] = {"$int": int, "$double": float, "$bytes": bytes.fromh
                             "$datetime": _datetime, "$items": _merged}
 
 
-def _object(members: dict[str, Any]) -> Any:
-    id, version = members.pop("$id", None), members.pop("$version", 0)
-    special = next(iter(members), "")
-    value = (_READERS[special](members[special]) if special in _READERS
-             else Group((name[_is_special(name):], item) for name, item in members.items()))
-    if id is None:
-        return value
-    record = Record(value)
-    record.id, record.version = int(id), int(version)
-    return record
+def _value(json_value: Any) -> Any:
+    if isinstance(json_value, list):
+        return [_value(each) for each in json_value]
+    if not isinstance(json_value, dict):
+        return json_value
+    special = next(iter(json_value), "")
+    if special in _READERS:
+        return _READERS[special](_value(json_value[special]))
+    return Group((name[name.startswith("$$") and _is_special(name):], _value(item))
+                 for name, item in json_value.items())
 
 
 def from_json(text: bytes | None) -> Any:
-    return None if text is None else json.loads(text, object_hook=_object)
+    members = None if text is None else json.loads(text)
+    if not isinstance(members, dict) or "$id" not in members:
+        return _value(members)
+    id, version = members.pop("$id"), members.pop("$version", 0)
+    record = Record(_value(members))
+    record.id, record.version = int(id), int(version)
+    return record

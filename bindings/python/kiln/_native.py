@@ -3,6 +3,7 @@
 import ctypes as ct
 from typing import Any
 
+KILN_ANY = 8
 KILN_BACKGROUND = 2
 KILN_BACKUP_COMPRESSED = 2
 KILN_BACKUP_INCREMENTAL = 1
@@ -50,6 +51,7 @@ KILN_EXISTS = 2
 KILN_FAILED = 15
 KILN_FIELD_INFERRED = 2
 KILN_FIELD_LOCAL = 1
+KILN_FIELD_WIDEN = 8
 KILN_FOREIGN = 9
 KILN_FULL = 1
 KILN_GROUP = 7
@@ -64,6 +66,7 @@ KILN_INUSE = 8
 KILN_INVALID = 3
 KILN_IN_DOUBT = 23
 KILN_IO = 5
+KILN_JSON_DEPTH_MAX = 256
 KILN_LAST = 0xffffffff
 KILN_LAZY = 3
 KILN_LEADER = 1
@@ -82,6 +85,12 @@ KILN_LOSS_RECORDS = 7
 KILN_LOSS_UNPLACED = 4
 KILN_LOSS_VALUE = 2
 KILN_LOW_EXCLUSIVE = 1
+KILN_MARK = 9
+KILN_MARK_CLOSE = 2
+KILN_MARK_KEY = 4
+KILN_MARK_LITERAL = 5
+KILN_MARK_NULL = 3
+KILN_MARK_OPEN = 1
 KILN_MEMORY = 8192
 KILN_NAME_MAX = 255
 KILN_NODES_MAX = 256
@@ -970,7 +979,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_record_get": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint64, ct.c_void_p]),
     "kiln_record_get_many": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
         ct.c_void_p, ct.c_void_p]),
-    "kiln_record_items": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t, ct.c_void_p]),
+    "kiln_record_items_marked": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t, ct.c_void_p]),
     "kiln_record_new": (ct.c_int, [ct.c_void_p]),
     "kiln_record_patch": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint64, ct.c_void_p,
         ct.c_size_t, ct.c_void_p]),

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Self, TypeVar, overload
 
 from . import _native as c
 from ._collections import batches
-from ._dictionary import Items, Record, Values
+from ._dictionary import Items, Record, Values, fitting, has_value
 from ._handles import Child, reading, writing
 from ._library import InvalidError, TooBigError, as_name, check, found, lib, number, sized, unsigned
 
@@ -42,8 +42,8 @@ def _steps(path: FieldPath) -> Steps:
 
 
 def _copy(value: Any, depth: int = 0) -> Any:
-    if depth > 2 * (c.KILN_RECORD_DEPTH_MAX + 1):  # each group may be in a list
-        raise TooBigError(f"groups are nested more than {c.KILN_RECORD_DEPTH_MAX} deep")
+    if depth > c.KILN_JSON_DEPTH_MAX:
+        raise TooBigError(f"lists and dicts are nested more than {c.KILN_JSON_DEPTH_MAX} deep")
     if isinstance(value, (bytearray, memoryview)):
         return bytes(value)
     if isinstance(value, (list, tuple)):
@@ -72,7 +72,7 @@ class Patch:
 
     def set(self, path: FieldPath, value: Any) -> Self:
         """Replace a field, or add it with the groups on its way.  None or [] removes it."""
-        if value is None or (isinstance(value, (list, tuple)) and not value):
+        if not has_value(value):
             return self.remove(path)
         return self._add(c.KILN_EDIT_SET, path, value)
 
@@ -97,9 +97,10 @@ class Container(MutableMapping[int, Record]):
     """A container as one transaction sees it: a mapping of ids to records, in the order of ids.
 
     A record is given as a mapping of names to str, int, float, bool, bytes, datetime with a time
-    zone, a further mapping (a group), or a list of these (a repeated field); None is no value.
-    A name that the database does not know becomes a field with the type of its value, also if the
-    record is then refused.  Iterators see what the transaction changes while they run.
+    zone, a further mapping (a group), None, or a list of these; it is read back as it was given.
+    A name that the database does not know becomes a field with the type of its value, and a later
+    value of another type widens that field, also if the record is then refused.
+    Iterators see what the transaction changes while they run.
     """
 
     def __init__(self, transaction: "Transaction", container: int, name: str) -> None:
@@ -181,7 +182,7 @@ class Container(MutableMapping[int, Record]):
 
     @writing
     def _flatten(self, values: Values) -> Items:
-        return self._dictionary.flatten(values.items(), Items())
+        return self._dictionary.flatten(values)
 
     @writing
     def _add_items(self, items: Items) -> int:
@@ -189,8 +190,8 @@ class Container(MutableMapping[int, Record]):
 
     @writing
     def _add_many(self, batch: list[Values]) -> list[int]:
-        records = [self._dictionary.encode(values, record)
-                   for values, record in zip(batch, self._dictionary.records(len(batch)))]
+        records = [self._dictionary.fill(items, record) for items, record in
+                   zip(self._dictionary.flatten_all(batch), self._dictionary.records(len(batch)))]
         ids = (ct.c_uint64 * len(batch))()
         check(lib.kiln_record_add_many(self._txn, self._number, pointers(records), len(batch), ids,
                                        None))
@@ -259,7 +260,10 @@ class Container(MutableMapping[int, Record]):
         dictionary, (name, nth), makes = self._dictionary, steps[-1], kind != c.KILN_EDIT_REMOVE
         if not makes and nth is None and not dictionary.knows(name):
             return None
-        items = dictionary.flatten([(name, value)], Items())
+        whole = kind == c.KILN_EDIT_SET and nth is None
+        if kind == c.KILN_EDIT_INCREMENT:  # it widens no field
+            fitting(name, dictionary.find(name, value)[1], value)
+        items = dictionary.flatten({name: value}) if whole else dictionary.occurrences(name, value)
         path = [(dictionary.find(group, {} if makes else None)[0], at or 0)
                 for group, at in steps[:-1]]
         if nth is None and kind in (c.KILN_EDIT_SET, c.KILN_EDIT_REMOVE):

@@ -100,7 +100,7 @@ class Loops(Case):
             patch.append("piece", buffer).append("group", group)
         people.patch(people.add({}), patch)
         self.assertEqual(people[1]["piece"], [b"\1", b"\2"])
-        self.assertEqual(people[1]["group"], [{"n": b"\1"}, {"n": b"\2"}])
+        self.assertEqual(people[1]["group"], [{"n": [b"\1"]}, {"n": [b"\2"]}])
         group.update(left=group, right=group)
         self.assertRaises(kiln.TooBigError, patch.set, "group", group)
 

@@ -167,7 +167,7 @@ class Cases:
                 for record in self.client.get("things", id), queried:
                     self.assertEqual((type(record), record.id, repr(record)),
                                      (kiln.Record, id, repr(expected)))
-        for values in {"text": object()}, {1: 2}, {"big": 2**63}, {"at": datetime(2024, 1, 1)}:
+        for values in {"text": object()}, {1: 2}, {"at": datetime(2024, 1, 1)}:
             with self.assertRaises(Exception) as expected:
                 things.add(values)
             self.assertRaises(type(expected.exception), self.client.add, "things", values)

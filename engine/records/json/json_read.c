@@ -2,7 +2,10 @@
 /*
  * engine/records/json/json_read.c -- a record from JSON, in one pass and without a tree in between.
  *
- * The recursion is bounded: every object but a run of "$items" opens a group of the record.
+ * The recursion is bounded by KILN_JSON_DEPTH_MAX.
+ *
+ * A value that does not fit its field may give the container a local field of that name.  If the
+ * record already uses the shared one, the reader starts again.  That happens once for each name.
  */
 #include <stdlib.h>
 
@@ -11,7 +14,9 @@
 #include "engine/records/store/records_state.h"
 #include "ftk/checksum.h"
 #include "ftk/decimal.h"
-#include "ftk/json_scan.h"
+#include "ftk/json_shape.h"
+
+static_assert(FTK_JSON_NAME_MAX == KILN_NAME_MAX, "a fitted key is a name");
 
 enum json_kind { JSON_IS_NULL, JSON_IS_BOOL, JSON_IS_WHOLE, JSON_IS_REAL, JSON_IS_STRING };
 
@@ -22,9 +27,11 @@ struct json_scalar {
 };
 
 struct key {
-    char text[KILN_NAME_MAX + 2]; /* a name, perhaps after one more dollar sign */
+    char text[KILN_NAME_MAX + 1]; /* a name, perhaps after one more dollar sign */
     const char *name;             /* of the field; NULL: the key is reserved */
     const char *place;            /* in the input */
+    bool fitted;                  /* no field can have the key, so `name` differs from it */
+    bool verbatim;                /* it is "$id" or "$version", in a group */
 };
 
 struct key_seen {
@@ -39,6 +46,8 @@ struct reader {
     struct records_txn *state;
     struct kiln_record *record;
     kiln_json_reading reading;
+    uint32_t depth;         /* open objects and arrays */
+    bool restarts;          /* the record has a field that a local one now hides */
     struct ftk_buffer seen; /* struct key_seen: the keys of the open objects */
     struct ftk_buffer text; /* the input, with padding */
     struct ftk_buffer unescaped, scratch;
@@ -49,6 +58,7 @@ struct value {
     struct json_scalar scalar;
     kiln_type type;
     bool tagged;
+    bool rounds; /* a double may approximate it, because its literal is kept */
 };
 
 /* An error of meaning is reported at the member's key. */
@@ -125,7 +135,7 @@ mismatch(const char *name, kiln_type type, const char *what)
 {
     return FTK_FAIL(
         FTK_INVALID,
-        "field '%s' is of type %s, which cannot hold this %s; a name has one type in a container",
+        "field '%s' is of type %s, which cannot hold this %s; a field of type any holds every value",
         name, json__type_name(type), what);
 }
 
@@ -169,7 +179,7 @@ value_convert(struct reader *reader, const char *name, const struct value *value
         ftk_error_copy(&error, rc);
         return FTK_FAIL(rc, "field '%s': %s", name, error.text);
     }
-    if ((type == KILN_INT || type == KILN_DOUBLE) && !value->tagged &&
+    if ((type == KILN_INT || type == KILN_DOUBLE) && !value->tagged && !value->rounds &&
         !number_is_faithful(scalar, item_out)) {
         return FTK_FAIL(FTK_INVALID, "field '%s' is of type %s, which cannot hold %.*s unchanged",
                         name, json__type_name(type), scalar->size < 40 ? (int)scalar->size : 40,
@@ -185,9 +195,20 @@ field_define(struct reader *reader, const char *name, kiln_type type, kiln_field
 {
     kiln_txn *txn = reader->state->txn;
     ftk_status rc = kiln_container_field_define(txn, reader->reading.container, name, type,
-                                                KILN_FIELD_INFERRED, field_out);
+                                                KILN_FIELD_INFERRED | KILN_FIELD_WIDEN, field_out);
 
     extension_enter(txn);
+    return rc;
+}
+
+static ftk_status
+field_is_inferred(struct reader *reader, kiln_field field, bool *inferred_out)
+{
+    kiln_field_info info = {.size = sizeof(info)};
+    ftk_status rc = kiln_field_describe(reader->state->txn, field, &info);
+
+    extension_enter(reader->state->txn);
+    *inferred_out = (info.flags & KILN_FIELD_INFERRED) != 0;
     return rc;
 }
 
@@ -204,22 +225,27 @@ field_find(struct reader *reader, const char *name, kiln_type type, kiln_field *
     return field_define(reader, name, type, field_out);
 }
 
-/* A value does not fit *field_inout.  If that field belongs to other containers, replace it with a
- * local one; otherwise return the error that has just been set. */
+/* A value does not fit *field_inout.  Widen that field if its type is inferred, or replace it with
+ * a local one if it belongs to other containers.  Otherwise return the error that has just been
+ * set. */
 static ftk_status
 field_replace(struct reader *reader, const char *name, kiln_type type, kiln_field *field_inout)
 {
+    const kiln_field old = *field_inout;
     struct ftk_error error;
+    bool used = false;
     ftk_status rc;
 
     ftk_error_copy(&error, FTK_INVALID);
     if ((reader->reading.flags & KILN_JSON_DEFINE) == 0)
         return error.status;
-    for (uint32_t i = 0; i < reader->record->item_count; i++)
-        if (reader->record->items[i].field == *field_inout)
-            return error.status;
+    for (uint32_t i = 0; i < reader->record->item_count; i++) {
+        used |= record_item_owner(reader->record, i) == old;
+        type = reader->record->items[i].field == old ? KILN_ANY : type;
+    }
     rc = field_define(reader, name, type, field_inout);
-    if (rc != FTK_EXISTS)
+    reader->restarts = rc == FTK_OK && used && *field_inout != old;
+    if (rc != FTK_EXISTS && !reader->restarts)
         return rc;
     ftk_error_set(&error);
     return error.status;
@@ -231,22 +257,59 @@ type_of(const struct reader *reader, kiln_field field)
     return (kiln_type)reader->state->dict->types.types[field];
 }
 
+/*
+ * The value as an item of the field.  A declared type converts a string.  An inferred type does
+ * not, except to a date-time, whose literal is then kept.
+ *
+ * *literal_out: the item needs its literal.  errors: FTK_INVALID (the value does not fit).
+ */
+static ftk_status
+value_fit(struct reader *reader, const char *name, struct value value, kiln_item *item_inout,
+          bool *literal_out)
+{
+    const struct json_scalar *scalar = &value.scalar;
+    const bool string = scalar->kind == JSON_IS_STRING;
+    const kiln_field field = item_inout->field;
+    kiln_type type = type_of(reader, field);
+    bool inferred = type == KILN_ANY;
+    ftk_status rc = FTK_OK;
+
+    *literal_out = !value.tagged && !string &&
+                   ftk_json_number_needs_literal((struct ftk_text){scalar->text, scalar->size});
+    type = inferred ? value.type : type;
+    if (!inferred && (*literal_out || (string && !value.tagged && type != KILN_TEXT)))
+        FTK_TRY(field_is_inferred(reader, field, &inferred));
+    if (inferred && string && type != value.type) {
+        *literal_out = type == KILN_DATETIME;
+        if (!*literal_out && (reader->reading.flags & KILN_JSON_DEFINE) != 0)
+            FTK_TRY(mismatch(name, type, json__type_name(value.type)));
+    }
+    *literal_out &= string || type != KILN_DATETIME;
+    value.rounds = inferred && value.type == KILN_DOUBLE && !string;
+    rc = value_convert(reader, name, &value, type, item_inout);
+out:
+    item_inout->field = field;
+    return rc;
+}
+
 static ftk_status
 value_append(struct reader *reader, const char *name, const struct value *value)
 {
-    kiln_field field;
     kiln_item item = {.type = 0};
+    bool literal;
     ftk_status rc;
 
-    FTK_TRY(field_find(reader, name, value->type, &field));
-    rc = value_convert(reader, name, value, type_of(reader, field), &item);
-    if (rc == FTK_INVALID) {
-        FTK_TRY(field_replace(reader, name, value->type, &field));
-        rc = value_convert(reader, name, value, value->type, &item);
+    FTK_TRY(field_find(reader, name, value->type, &item.field));
+    rc = value_fit(reader, name, *value, &item, &literal);
+    if (rc == FTK_INVALID && type_of(reader, item.field) != KILN_ANY) {
+        FTK_TRY(field_replace(reader, name, value->type, &item.field));
+        rc = value_fit(reader, name, *value, &item, &literal);
     }
-    item.field = field;
-    if (rc == FTK_OK)
-        rc = kiln_record_append(reader->record, &item, 1);
+    FTK_TRY(rc);
+    FTK_TRY(kiln_record_append(reader->record, &item, 1));
+    if (literal)
+        rc = record_mark_append(reader->record, KILN_MARK_LITERAL, item.field,
+                                (kiln_slice){value->scalar.text, value->scalar.size});
 out:
     return rc;
 }
@@ -258,13 +321,61 @@ group_begin(struct reader *reader, const char *name)
     ftk_status rc;
 
     FTK_TRY(field_find(reader, name, KILN_GROUP, &field));
-    if (type_of(reader, field) != KILN_GROUP) {
+    if (type_of(reader, field) < KILN_GROUP) {
         (void)mismatch(name, type_of(reader, field), "group");
         FTK_TRY(field_replace(reader, name, KILN_GROUP, &field));
     }
     FTK_TRY(kiln_record_group_begin(reader->record, field));
 out:
     return rc;
+}
+
+/* ---- marks ----------------------------------------------------------------------------------- */
+
+static kiln_field
+field_known(const struct reader *reader, const struct key *key)
+{
+    return dict_field_resolve(reader->state->dict, reader->reading.container, key->name,
+                              strlen(key->name));
+}
+
+static ftk_status
+mark_append(struct reader *reader, const struct key *key, int kind)
+{
+    return record_mark_append(reader->record, kind, field_known(reader, key), (kiln_slice){0});
+}
+
+/* The key of a member, if its field will not show it.  The member's value is next. */
+static ftk_status
+key_mark(struct reader *reader, const struct key *key)
+{
+    struct ftk_json_scan ahead = reader->scan;
+    struct ftk_text text = {key->name, strlen(key->name)};
+    ftk_status rc = FTK_OK;
+
+    if (key->fitted) {
+        ahead.at = key->place;
+        FTK_TRY(ftk_json_string(&ahead, &reader->unescaped, &text));
+    } else if (!key->verbatim) {
+        if (ftk_json_has_value(ahead) || field_known(reader, key) != 0)
+            return rc;
+    }
+    FTK_TRY(record_mark_append(reader->record, KILN_MARK_KEY, field_known(reader, key),
+                               (kiln_slice){text.bytes, text.size}));
+    if (key->verbatim)
+        rc = mark_append(reader, key, KILN_MARK_LITERAL);
+out:
+    return rc;
+}
+
+/* The member began at item `first`.  Its earliest marks lack their field if its value defined it. */
+static void
+marks_bind(struct reader *reader, const struct key *key, uint32_t first)
+{
+    struct kiln_record *record = reader->record;
+
+    for (uint32_t i = first; i < record->item_count && record_item_owner(record, i) == 0; i++)
+        ftk_put_le32(record->body + record->items[i].offset + 1, field_known(reader, key));
 }
 
 /* ---- keys ------------------------------------------------------------------------------------ */
@@ -275,6 +386,7 @@ key_read(struct reader *reader, struct key *key, uint64_t *hash_out)
 {
     struct ftk_json_scan *scan = &reader->scan;
     struct json_scalar string;
+    struct ftk_text name;
     ftk_status rc;
 
     FTK_TRY(ftk_json_peek(scan) == '"' ? FTK_OK
@@ -282,12 +394,14 @@ key_read(struct reader *reader, struct key *key, uint64_t *hash_out)
     key->place = scan->at;
     FTK_TRY(scalar_read(reader, &string));
     *hash_out = ftk_checksum(string.text, string.size, 0);
-    if (string.size >= sizeof(key->text) || memchr(string.text, 0, string.size) != NULL)
-        string.size = 0; /* no field has such a name, nor the empty one */
-    memcpy(key->text, string.text, string.size);
-    key->text[string.size] = 0;
+    name = (struct ftk_text){string.text, string.size};
+    name = ftk_json_key_fit(name, key->text);
+    key->fitted = name.bytes != string.text;
+    key->verbatim = false;
+    memmove(key->text, name.bytes, name.size);
+    key->text[name.size] = 0;
     key->name = key->text;
-    if (string.size > 0 && json__key_is_special(key->text))
+    if (json__key_is_special(key->text))
         key->name = key->text[1] == '$' ? key->text + 1 : NULL;
     FTK_TRY(mark_accept(scan, ':') ? FTK_OK : ftk_json_expected(scan, "':'"));
 out:
@@ -332,6 +446,7 @@ keys_check(struct reader *reader, size_t offset)
 /* ---- objects --------------------------------------------------------------------------------- */
 
 static ftk_status members_read(struct reader *reader, enum object_kind kind);
+static ftk_status array_read(struct reader *reader, const struct key *key, bool marked);
 
 /* After an opening brace: read the rest of a value such as {"$bytes": "00ff"}.  If the object is a
  * group, nothing is consumed. */
@@ -382,8 +497,7 @@ occurrence_read(struct reader *reader, const struct key *key, bool in_array)
     ftk_status rc;
 
     if (ftk_json_peek(&reader->scan) == '[')
-        return fail_at(reader, key,
-                       FTK_FAIL(FTK_INVALID, "an array in an array cannot be stored in a record"));
+        return array_read(reader, key, true);
     if (mark_accept(&reader->scan, '{')) {
         FTK_TRY(tagged_read(reader, &value));
         if (!value.tagged) {
@@ -396,10 +510,12 @@ occurrence_read(struct reader *reader, const struct key *key, bool in_array)
         FTK_TRY(scalar_read(reader, &value.scalar));
         value.type = scalar_type(&value.scalar);
     }
-    if (value.scalar.kind == JSON_IS_NULL && !value.tagged)
+    if (value.scalar.kind == JSON_IS_NULL && !value.tagged) {
         reader->reading.array_nulls += in_array;
-    else
+        rc = mark_append(reader, key, KILN_MARK_NULL);
+    } else {
         rc = fail_at(reader, key, value_append(reader, key->name, &value));
+    }
 out:
     return rc;
 }
@@ -432,6 +548,46 @@ out:
     return rc;
 }
 
+/* At an opening bracket. */
+static ftk_status
+array_read(struct reader *reader, const struct key *key, bool marked)
+{
+    ftk_status rc = FTK_OK;
+
+    if (reader->depth >= KILN_JSON_DEPTH_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "arrays and objects nest deeper than the limit of %d",
+                        KILN_JSON_DEPTH_MAX);
+    reader->scan.at++;
+    reader->depth++;
+    if (marked)
+        FTK_TRY(mark_append(reader, key, KILN_MARK_OPEN));
+    FTK_TRY(elements_read(reader, key));
+    if (marked)
+        FTK_TRY(mark_append(reader, key, KILN_MARK_CLOSE));
+    reader->depth--;
+out:
+    return rc;
+}
+
+/* The value of a member that is not reserved. */
+static ftk_status
+field_read(struct reader *reader, const struct key *key)
+{
+    const uint32_t first = reader->record->item_count;
+    const bool is_array = ftk_json_peek(&reader->scan) == '[';
+    ftk_status rc;
+
+    FTK_TRY(key_mark(reader, key));
+    if (is_array)
+        FTK_TRY(array_read(reader, key,
+                           key->fitted || key->verbatim || !ftk_json_array_is_plain(reader->scan)));
+    else
+        FTK_TRY(occurrence_read(reader, key, false));
+    marks_bind(reader, key, first);
+out:
+    return rc;
+}
+
 /* An id or a version: digits, as a number or a string. */
 static ftk_status
 count_read(struct reader *reader, const struct key *key, uint64_t *count_out)
@@ -455,11 +611,15 @@ count_read(struct reader *reader, const struct key *key, uint64_t *count_out)
 }
 
 static ftk_status
-member_read(struct reader *reader, const struct key *key, enum object_kind kind)
+member_read(struct reader *reader, struct key *key, enum object_kind kind)
 {
+    if (key->name == NULL && reader->record->depth > 0 &&
+        (strcmp(key->text, JSON_KEY_ID) == 0 || strcmp(key->text, JSON_KEY_VERSION) == 0)) {
+        key->name = key->text;
+        key->verbatim = true;
+    }
     if (key->name != NULL)
-        return mark_accept(&reader->scan, '[') ? elements_read(reader, key)
-                                               : occurrence_read(reader, key, false);
+        return field_read(reader, key);
     if (kind == OBJECT_RECORD && strcmp(key->text, JSON_KEY_ID) == 0)
         return count_read(reader, key, &reader->reading.id);
     if (kind == OBJECT_RECORD && strcmp(key->text, JSON_KEY_VERSION) == 0)
@@ -485,6 +645,7 @@ members_read(struct reader *reader, enum object_kind kind)
 
     if (mark_accept(scan, '}'))
         return rc;
+    reader->depth += kind != OBJECT_RUN;
     do {
         FTK_TRY(key_read(reader, &key, &seen.hash));
         seen.place = key.place;
@@ -493,6 +654,7 @@ members_read(struct reader *reader, enum object_kind kind)
     } while (mark_accept(scan, ','));
     FTK_TRY(mark_accept(scan, '}') ? FTK_OK : ftk_json_expected(scan, "',' or '}'"));
     FTK_TRY(keys_check(reader, offset));
+    reader->depth -= kind != OBJECT_RUN;
 out:
     return rc;
 }
@@ -526,8 +688,6 @@ document_read(struct reader *reader)
     struct json_scalar scalar;
     ftk_status rc;
 
-    if (!append)
-        kiln_record_clear(reader->record);
     if (!mark_accept(scan, '{')) {
         const char *start = scan->at;
 
@@ -541,6 +701,31 @@ document_read(struct reader *reader)
     if (scan->at != scan->end)
         rc = ftk_json_expected(scan, "nothing after the object");
 out:
+    return rc;
+}
+
+static ftk_status
+document_take(struct reader *reader)
+{
+    struct kiln_record *record = reader->record;
+    size_t body_bytes;
+    uint32_t item_count, depth;
+    ftk_status rc;
+
+    if ((reader->reading.flags & KILN_JSON_APPEND) == 0)
+        kiln_record_clear(record);
+    body_bytes = record->body_bytes;
+    item_count = record->item_count;
+    depth = record->depth;
+    while ((rc = document_read(reader)) != FTK_OK && reader->restarts) {
+        record->body_bytes = body_bytes;
+        record->item_count = item_count;
+        record->depth = depth;
+        reader->scan.at = (const char *)reader->text.bytes;
+        reader->seen.size = 0;
+        reader->reading.array_nulls = reader->depth = 0;
+        reader->restarts = false;
+    }
     return rc;
 }
 
@@ -582,7 +767,7 @@ kiln_record_from_json(kiln_txn *txn, const char *json, size_t json_size,
     if (reader.reading.container != 0)
         FTK_TRY(records_container(reader.state, reader.reading.container, &container));
     FTK_TRY(text_take(&reader, text, json_size));
-    FTK_TRY(document_read(&reader));
+    FTK_TRY(document_take(&reader));
 out:
     if (reading_inout != NULL)
         reading_give(&reader, rc, reading_inout);

@@ -4,19 +4,45 @@
  *
  * Adjacent occurrences of a field become an array.  An object has each key once, so a field that
  * recurs after another one starts a new run; several runs become {"$items": [{...}, {...}]}.
+ *
+ * A *member* is the adjacent occurrences and marks of one field, or a KEY mark and one value or
+ * array.  Edits and defaults may leave marks in any arrangement, and the result is still JSON:
+ *   - a member without an occurrence is left out if one with an occurrence, or an earlier one,
+ *     has its key;
+ *   - several values or arrays of one member become one array, without their lone nulls;
+ *   - brackets that do not match are dropped or added.
  */
 #include <math.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "engine/records/codec/record_edit.h"
 #include "engine/records/json/json_internal.h"
 #include "engine/records/store/records_state.h"
+#include "ftk/checksum.h"
+#include "ftk/json_shape.h"
 #include "ftk/mem.h"
 
 struct writer {
     struct json_out out;
     const struct dict *dict;
     const struct kiln_record *record;
+    struct ftk_buffer keys; /* for each open object, its sorted struct key_use */
+};
+
+struct key_use {
+    uint64_t hash;
+    uint64_t rank; /* 0: the member has an occurrence; else its end */
+};
+
+struct member {
+    uint32_t first, end; /* its items, after the KEY mark and its literal */
+    kiln_field field;
+    struct ftk_span key; /* bytes NULL: its field is not in the dictionary */
+    bool keyed;          /* the key is not the name of the field */
+    bool verbatim;       /* a reserved key gets no further dollar sign */
+    bool has_value;      /* an occurrence */
+    uint32_t values;     /* and arrays, outside of brackets; lone nulls do not count */
 };
 
 /* ---- values ---------------------------------------------------------------------------------- */
@@ -115,6 +141,107 @@ sibling(const struct kiln_record *record, uint32_t at)
     return next;
 }
 
+static unsigned
+mark_at(const struct kiln_record *record, uint32_t at, uint32_t end)
+{
+    return at < end ? record_item_mark(record, at) : 0;
+}
+
+/* The member that begins at item `at`; the group ends at `end`. */
+static void
+member_find(const struct writer *writer, uint32_t at, uint32_t end, struct member *member)
+{
+    const struct kiln_record *record = writer->record;
+    const kiln_field field = record_item_owner(record, at);
+    const char *name = dict_field_name(writer->dict, field);
+    uint32_t depth = 0, begun = 0;
+
+    *member = (struct member){.field = field,
+                              .key = {(const uint8_t *)name, name != NULL ? strlen(name) : 0}};
+    if (record_item_mark(record, at) == KILN_MARK_KEY) {
+        struct ftk_span key = record_mark_text(record, at++);
+
+        member->keyed =
+            name == NULL || ftk_bytes_compare(key.bytes, key.size, name, member->key.size) != 0;
+        member->key = key;
+        member->verbatim = mark_at(record, at, end) == KILN_MARK_LITERAL;
+        at += member->verbatim;
+    }
+    for (member->first = at; at < end && record_item_owner(record, at) == field;
+         at = sibling(record, at)) {
+        const unsigned mark = record_item_mark(record, at);
+        const bool starts = depth == 0 && mark != KILN_MARK_LITERAL && mark != KILN_MARK_CLOSE;
+
+        if (mark == KILN_MARK_KEY || (starts && member->keyed && begun > 0))
+            break;
+        begun += starts;
+        member->values +=
+            starts && (mark != KILN_MARK_NULL || mark_at(record, at + 1, end) == KILN_MARK_LITERAL);
+        member->has_value |= mark == 0;
+        depth = depth + (mark == KILN_MARK_OPEN) - (mark == KILN_MARK_CLOSE && depth > 0);
+    }
+    member->end = at;
+}
+
+static struct key_use
+key_use_of(const struct member *member)
+{
+    return (struct key_use){ftk_checksum(member->key.bytes, member->key.size, member->verbatim),
+                            member->has_value ? 0 : member->end};
+}
+
+static int
+key_use_order(const void *left, const void *right)
+{
+    const struct key_use *a = left, *b = right;
+
+    return a->hash != b->hash ? ftk_u64_order(&a->hash, &b->hash)
+                              : ftk_u64_order(&a->rank, &b->rank);
+}
+
+/* Add the members of items [at, end) to writer->keys, if one of them has no occurrence. */
+static ftk_status
+keys_note(struct writer *writer, uint32_t at, uint32_t end)
+{
+    const size_t offset = writer->keys.size;
+    bool needed = false;
+    struct member member;
+
+    for (; writer->record->marked && at < end; at = member.end) {
+        struct key_use use;
+
+        member_find(writer, at, end, &member);
+        use = key_use_of(&member);
+        needed |= !member.has_value;
+        ftk_buffer_add(&writer->keys, &use, sizeof(use));
+    }
+    if (!needed)
+        writer->keys.size = offset;
+    else if (!writer->keys.failed)
+        qsort(writer->keys.bytes + offset, (writer->keys.size - offset) / sizeof(struct key_use),
+              sizeof(struct key_use), key_use_order);
+    return ftk_buffer_status(&writer->keys);
+}
+
+/* The members of its object are in writer->keys from `offset` on. */
+static bool
+is_left_out(const struct writer *writer, const struct member *member, size_t offset)
+{
+    const struct key_use *uses, *own;
+    struct key_use use;
+
+    if (member->has_value)
+        return false;
+    if (member->first == member->end || member->key.bytes == NULL)
+        return true;
+    use = key_use_of(member);
+    uses = (const void *)(writer->keys.bytes + offset);
+    own =
+        bsearch(&use, uses, (writer->keys.size - offset) / sizeof(use), sizeof(use), key_use_order);
+    FTK_ASSERT(own != NULL);
+    return own > uses && own[-1].hash == use.hash;
+}
+
 /* A hash set of the fields in one run.  A slot that an earlier run has filled counts as free. */
 struct run_set {
     struct run_slot {
@@ -137,14 +264,26 @@ run_set_begin(struct run_set *set, uint32_t field_count)
 
 /* Where the run ends that starts at item `at`; the group ends at `end`. */
 static uint32_t
-run_end(struct run_set *set, const struct kiln_record *record, uint32_t at, uint32_t end)
+run_end(const struct writer *writer, struct run_set *set, uint32_t at, uint32_t end)
 {
-    set->run++;
-    for (uint32_t last = 0; at < end; at = sibling(record, at)) {
-        uint32_t field = record->items[at].field, slot = (field * 0x9e3779b1u >> 7) & set->mask;
+    const struct kiln_record *record = writer->record;
 
+    set->run++;
+    for (uint32_t last = 0, next; at < end; at = next) {
+        uint32_t field = record->items[at].field, slot;
+
+        next = sibling(record, at);
+        if (FTK_UNLIKELY(record->marked)) {
+            struct member member;
+
+            member_find(writer, at, end, &member);
+            field = member.has_value && !member.keyed && !member.verbatim ? member.field : 0;
+            next = member.end;
+            last = 0;
+        }
         if (field == last)
             continue;
+        slot = (field * 0x9e3779b1u >> 7) & set->mask;
         for (; set->slots[slot].run == set->run; slot = (slot + 1) & set->mask)
             if (set->slots[slot].field == field)
                 return at;
@@ -158,46 +297,107 @@ run_end(struct run_set *set, const struct kiln_record *record, uint32_t at, uint
 
 static ftk_status object_put(struct writer *writer, uint32_t at, uint32_t end, uint64_t id);
 
-static ftk_status
-key_put(struct writer *writer, uint32_t field)
+static void
+key_put(struct json_out *out, const struct member *member)
 {
-    const char *name = dict_field_name(writer->dict, field);
+    const struct ftk_span key = member->key;
+    char name[KILN_NAME_MAX + 1];
+    bool special = false;
 
-    if (name == NULL)
-        return FTK_FAIL(FTK_NOTFOUND, "there is no field %u", field);
-    json__puts(&writer->out, json__key_is_special(name) ? "\"$" : "\"");
-    escaped_put(&writer->out, name, strlen(name));
-    json__puts(&writer->out, "\":");
+    if (key.size > 0 && key.size < sizeof(name) && key.bytes[0] == '$' && !member->verbatim) {
+        memcpy(name, key.bytes, key.size);
+        name[key.size] = 0;
+        special = strlen(name) == key.size && json__key_is_special(name);
+    }
+    json__puts(out, special ? "\"$" : "\"");
+    escaped_put(out, (const char *)key.bytes, key.size);
+    json__puts(out, "\":");
+}
+
+/* An occurrence or a null, as its literal if one follows. */
+static ftk_status
+value_put(struct writer *writer, uint32_t at, uint32_t end)
+{
+    const struct kiln_record *record = writer->record;
+    kiln_item value = {.type = 0};
+
+    if (record->items[at].type == KILN_GROUP)
+        return object_put(writer, at + 1, sibling(record, at), 0);
+    if (record->items[at].field != 0)
+        record_item_value(record, &record->items[at], &value);
+    if (FTK_UNLIKELY(mark_at(record, at + 1, end) == KILN_MARK_LITERAL)) {
+        const struct ftk_span span = record_mark_text(record, at + 1);
+        const struct ftk_text text = {(const char *)span.bytes, span.size};
+
+        if (value.type == 0 || value.type == KILN_DATETIME) {
+            value = (kiln_item){.type = KILN_TEXT, .data = {text.bytes, text.size}};
+        } else if (ftk_json_number_needs_literal(text)) {
+            escaped_put(&writer->out, text.bytes, text.size);
+            return FTK_OK;
+        }
+    }
+    item_put(&writer->out, &value);
     return FTK_OK;
 }
 
-/* The members of one run, without braces. */
 static ftk_status
-run_put(struct writer *writer, uint32_t first, uint32_t end)
+member_put(struct writer *writer, const struct member *member)
 {
     const struct kiln_record *record = writer->record;
-    bool in_array = false;
+    struct json_out *out = &writer->out;
+    const bool joins = member->values > 1;
+    bool comma = false, any = false;
+    uint32_t depth = 0;
     ftk_status rc = FTK_OK;
-    kiln_item value;
 
-    for (uint32_t at = first, next; at < end; at = next) {
-        const struct record_item *item = &record->items[at];
-        bool repeats;
+    key_put(out, member);
+    json__put(out, "[", joins);
+    for (uint32_t at = member->first; at < member->end; at = sibling(record, at)) {
+        const unsigned mark = record_item_mark(record, at);
 
-        next = sibling(record, at);
-        repeats = next < end && record->items[next].field == item->field;
-        json__put(&writer->out, ",", at > first);
-        if (!in_array)
-            FTK_TRY(key_put(writer, item->field));
-        json__put(&writer->out, "[", repeats && !in_array);
-        if (item->type == KILN_GROUP) {
-            FTK_TRY(object_put(writer, at + 1, next, 0));
-        } else {
-            record_item_value(record, item, &value);
-            item_put(&writer->out, &value);
+        if (mark == KILN_MARK_LITERAL || (mark == KILN_MARK_CLOSE && depth == 0) ||
+            (mark == KILN_MARK_NULL && depth == 0 &&
+             mark_at(record, at + 1, member->end) != KILN_MARK_LITERAL))
+            continue;
+        any = true;
+        depth -= mark == KILN_MARK_CLOSE;
+        if (mark == KILN_MARK_CLOSE && (depth > 0 || !joins)) {
+            json__puts(out, "]");
+            comma = true;
+        } else if (mark == KILN_MARK_OPEN && (depth > 0 || !joins)) {
+            json__puts(out, comma ? ",[" : "[");
+            comma = false;
+        } else if (mark != KILN_MARK_OPEN && mark != KILN_MARK_CLOSE) {
+            json__put(out, ",", comma);
+            FTK_TRY(value_put(writer, at, member->end));
+            comma = true;
         }
-        json__put(&writer->out, "]", in_array && !repeats);
-        in_array = repeats;
+        depth += mark == KILN_MARK_OPEN;
+    }
+    for (depth = depth == 0 ? joins : depth; depth > 0; depth--)
+        json__puts(out, "]");
+    if (!any)
+        json__puts(out, "null");
+out:
+    return rc;
+}
+
+/* The members of one run, without braces.  `comma`: one is needed before the first. */
+static ftk_status
+run_put(struct writer *writer, uint32_t at, uint32_t end, size_t keys_offset, bool comma)
+{
+    struct member member;
+    ftk_status rc = FTK_OK;
+
+    for (; at < end; at = member.end) {
+        member_find(writer, at, end, &member);
+        if (is_left_out(writer, &member, keys_offset))
+            continue;
+        if (member.key.bytes == NULL)
+            FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "there is no field %u", member.field));
+        json__put(&writer->out, ",", comma);
+        FTK_TRY(member_put(writer, &member));
+        comma = true;
     }
 out:
     return rc;
@@ -220,30 +420,33 @@ object_put(struct writer *writer, uint32_t at, uint32_t end, uint64_t id)
     const struct kiln_record *record = writer->record;
     uint32_t fields = end - at < writer->dict->types.count ? end - at : writer->dict->types.count;
     struct json_out *out = &writer->out;
+    const size_t keys_offset = writer->keys.size;
     struct run_set set;
     uint32_t stop;
     ftk_status rc;
 
     set.slots = NULL;
     FTK_TRY(run_set_begin(&set, fields));
+    FTK_TRY(keys_note(writer, at, end));
     json__puts(out, "{");
     if (id != 0)
         count_put(out, "\"" JSON_KEY_ID "\":", id);
     if (id != 0 && record->stored.version != 0)
         count_put(out, ",\"" JSON_KEY_VERSION "\":", record->stored.version);
-    json__put(out, ",", id != 0 && at < end);
-    stop = run_end(&set, record, at, end);
+    stop = run_end(writer, &set, at, end);
     if (stop == end) {
-        FTK_TRY(run_put(writer, at, end));
+        FTK_TRY(run_put(writer, at, end, keys_offset, id != 0));
     } else {
+        json__put(out, ",", id != 0);
         json__puts(out, "\"" JSON_KEY_ITEMS "\":[{");
-        for (; at < end; at = stop, stop = run_end(&set, record, at, end)) {
-            FTK_TRY(run_put(writer, at, stop));
+        for (; at < end; at = stop, stop = run_end(writer, &set, at, end)) {
+            FTK_TRY(run_put(writer, at, stop, keys_offset, false));
             json__puts(out, stop < end ? "},{" : "}]");
         }
     }
     json__puts(out, "}");
 out:
+    writer->keys.size = keys_offset;
     if (set.slots != set.small)
         ftk_free(set.slots);
     return rc;
@@ -262,10 +465,11 @@ kiln_record_to_json(kiln_txn *txn, const kiln_record *record, uint64_t id, char 
     FTK_TRY(records_enter(txn, &state));
     writer.dict = state->dict;
     for (uint32_t i = 0; i < record->item_count; i++) /* bounds the size of a run_set */
-        if (record->items[i].field >= state->dict->types.count)
+        if (record->items[i].field != 0 && record->items[i].field >= state->dict->types.count)
             FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "there is no field %u", record->items[i].field));
     FTK_TRY(object_put(&writer, 0, record->item_count, id));
     FTK_TRY(json__out_end(&writer.out, size_out));
 out:
+    ftk_buffer_release(&writer.keys);
     return extension_answer(txn, rc);
 }

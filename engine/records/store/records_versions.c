@@ -246,6 +246,8 @@ records_defaults_add(struct records_txn *state, const struct dict_container *con
     for (uint32_t first = 0, end; first < defaults->item_count; first = end) {
         end = record_item_after(defaults, first);
         if (record_item_owner(defaults, first) == 0 ||
+            (record_item_mark(defaults, first) == KILN_MARK_NULL &&
+             record_occurrences(defaults, record_item_owner(defaults, first)) == 0) ||
             record_occurrences(given, record_item_owner(defaults, first)) > 0)
             continue;
         if (!copied)

@@ -46,7 +46,7 @@ printf 'item,n\r\ntea,1\r\nKöln,2\r\n' | iconv -f UTF-8 -t UTF-16 | gzip >f
 file_gives "$two"
 says notes.txt 'CSV, gzip'
 gives '{"by":[1],"rows":[{"item":"tea","n":1},{"item":"Köln","n":2}],"z":1}' "$two" --member rows
-gives '{"rows":[{"n":1}]}' '{"rows":{"n":1}}'
+gives '{"rows":[{"n":1}]}' '{"rows":[{"n":1}]}'
 says notes.txt "--member 'rows'"
 gives 'Item,N\ntea,1\nKöln,2\n' "$two" --fields item,n
 says notes.txt 'skipped as a header'
@@ -81,10 +81,9 @@ gives 'a,b,c,d\n1,01234,1,TRUE\n1.5,2,x,false\n' \
     '{"a":1.0,"b":"01234","c":"1","d":true}{"a":1.5,"b":"2","c":"x","d":false}'
 gives 'a,b,c\n9007199254740993,99999999999999999999,+4712\n0.5,1,1\n' \
     '{"a":"9007199254740993","b":"99999999999999999999","c":"+4712"}{"a":"0.5","b":"1","c":"1"}'
-gives '{"a":1,"b":"7"}\n{"a":"007","b":"8"}' '{"a":"1","b":"7"}{"a":"007","b":"8"}'
-gives '{"a":[[1, 2]],"b":{"x":1}}{"b":"s"}' '{"a":"[[1,2]]","b":"{\"x\":1}"}{"b":"s"}'
-gives '{"a":[1,null,3]}' '{"a":[1,3]}'
-says notes.txt 'has a null'
+gives '{"a":1,"b":"7"}\n{"a":"007","b":"8"}' '{"a":1,"b":"7"}{"a":"007","b":"8"}'
+gives '{"a":[[1, 2]],"b":{"x":1}}{"b":"s"}' '{"a":"[[1,2]]","b":"{\"x\":1}"}{"b":"s"}' --type a:json,b:text
+gives '{"a":[1,null,3]}' '{"a":[1,null,3]}'
 gives 'a,b\n1,x\nNA,y\n' '{"a":"1","b":"x"}{"a":"NA","b":"y"}'
 says notes.txt '"NA" in line 3'
 gives 'a,b\n1,x\nNA,y\n' '{"a":1,"b":"x"}{"b":"y"}' --null NA,-
@@ -93,8 +92,8 @@ gives 'a;b\n1,234;1.234\n' '{"a":"1,234","b":"1.234"}'
 says notes.txt --decimal
 gives 'a;b\n1,234;1.234\n' '{"a":1.234,"b":1234}' --decimal comma
 gives 'a,b\n007,1\n' '{"a":7,"b":"1"}' --type 'a:int,*:text'
-gives '{"a":"20240229","b":18446744073709551615}' '{"a":"20240229","b":"18446744073709551615"}'
-says notes.txt "'b' is text"
+gives '{"a":"20240229","b":18446744073709551615}' '{"a":"20240229","b":18446744073709551615}'
+says notes.txt 'b: any'
 gives 'a\tb\n"x\t1\ny"\t2\n' '{"a":"x\t1\ny","b":2}'
 says notes.txt '--quote none'
 refused '["x"]' 'holds other values'

@@ -78,11 +78,11 @@ static void
 values_are_converted_when_they_stay_the_same(void)
 {
     static const char *const pairs[][2] = {
-        {"{\"d\":100000000000000000000}", "{\"d\":1e20}"},
-        {"{\"d\":-123456789012345680000}", "{\"d\":-1.2345678901234568e20}"},
-        {"{\"new\":18446744073709551616}", "{\"new\":1.8446744073709552e19}"},
+        {"{\"d\":100000000000000000000}", "{\"d\":100000000000000000000}"},
+        {"{\"d\":1.0e20}", "{\"d\":1e20}"},
+        {"{\"new\":18446744073709551617}", "{\"new\":18446744073709551617}"},
         {" {\n\"i\" : [ 2.0, \"-3\", null ], \"d\": -0, \"n\": null } ",
-         "{\"i\":[2,-3],\"d\":0.0}"},
+         "{\"i\":[2,-3,null],\"d\":0.0,\"n\":null}"},
         {"{\"t\":\"2024-02-29\"}", "{\"t\":{\"$datetime\":\"2024-02-29T00:00:00Z\"}}"},
         {"{\"\\u0073\":\"\\ud83d\\ude00\\/\"}", "{\"s\":\"\xf0\x9f\x98\x80/\"}"},
     };
@@ -111,7 +111,6 @@ errors_name_their_cause_and_column(void)
         {"{\"s\":\"\xc3\xa9\xff\"}", "not UTF-8", 8},
         {"{\"s\":\"\\ud800\"}", "surrogate", 7},
         {"{\"n\":null,\"n\":1}", "duplicate object key", 11},
-        {"{\"i\":[[1]]}", "array in an array", 2},
         {"{\"i\":\"007\"}", "cannot hold 007", 2},
         {"{\"i\":1.5}", "cannot hold this double", 2},
         {"{\"i\":1.0000000000000000001}", "cannot hold this double", 2},
@@ -124,7 +123,6 @@ errors_name_their_cause_and_column(void)
         {"{\"g\":{\"$int\":\"1\",\"i\":1}}", "$int is not allowed here", 7},
         {"{\"$id\":0}", "from 1", 2},
         {"{\"$items\":[1]}", "array of objects", 2},
-        {"{\"\":1}", "name", 2},
     };
     struct world w;
 
@@ -168,11 +166,15 @@ a_second_container_learns_its_own_type(void)
     uint64_t id = 0;
 
     world_open(&w);
+    OK(kiln_field_define(w.txn, "id", KILN_INT, &(kiln_field){0}));
     OK(read_json(&w, "{\"id\":1}"));
     OK(kiln_record_add(w.txn, w.reading.container, w.record, &id));
     STATUS(read_json(&w, "{\"id\":\"a\"}"), KILN_INVALID);
     OK(kiln_container_define(w.txn, "other", &w.reading.container));
-    STATUS(read_json(&w, "{\"id\":[1,\"a\"]}"), KILN_INVALID);
+    OK(kiln_savepoint(w.txn));
+    CHECK_STR(rewritten(&w, "{\"id\":[1,\"a\"]}"), "{\"id\":[1,\"a\"]}");
+    OK(kiln_record_add(w.txn, w.reading.container, w.record, NULL));
+    OK(kiln_savepoint_rollback(w.txn));
     CHECK_STR(rewritten(&w, "{\"id\":\"007\"}"), "{\"id\":\"007\"}");
     OK(kiln_record_add(w.txn, w.reading.container, w.record, &id));
     world_close(&w);

@@ -1,0 +1,101 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# Documents and fields of type any in the kiln command, and the samples of their formats.
+# shellcheck disable=SC2016
+set -u
+# shellcheck source=tests/unit/utils/utils_testing.sh
+. "$KILN_SRC/tests/unit/utils/utils_testing.sh"
+
+# load JSON [OPTION...]
+load() {
+    printf '%s\n' "$1" >f.jsonl
+    run 0 record load db c f.jsonl --orient records "${@:2}"
+}
+
+# finds VALUE IDS -- the index by_n has the value for these records
+finds() {
+    run 0 index search db by_n "$1" --fields '$id'
+    [ "$(tr -dc '0-9\n' <out.txt | paste -sd ' ')" = "$2" ] || fault "$1 does not find $2"
+}
+
+# ---- an inferred type is widened, and a declared one only on request
+load '{"n":1}'
+run 0 index define db by_n c n
+run 0 field define db d:int
+run 0 export db
+[ "$(od -An -tu1 -j8 -N1 out.txt)" -eq 1 ] || fault "plain documents need a new export format"
+load '{"n":"1"}{"n":[1.0]}{"n":[[true],null]}{"n":{"n":1},"d":"7"}'
+finds 1 '1 3'
+finds '"1"' 2
+finds true 4
+echo '{"d":"x"}' >in.txt
+run 1 record load db c --create
+: >in.txt
+says err.txt "field 'd' is of type int"
+load '{"d":"x"}' --type d:any
+run 0 record dump db c
+prints out.txt '{"$id":1,"n":1}
+{"$id":2,"n":"1"}
+{"$id":3,"n":[1.0]}
+{"$id":4,"n":[[true],null]}
+{"$id":5,"n":{"n":1},"d":7}
+{"$id":6,"d":"x"}'
+run 0 record dump db c --fields n --limit 4
+says out.txt '{"n":[[true],null]}'
+run 0 check db
+
+# ---- SQL shows arrays and objects as JSON, and names its limit of columns
+echo '{"one":["a"],"g":{"x":null,"y":[]}}{"one":[]}{"one":null}' >f.jsonl
+run 0 record load shown c f.jsonl
+run 0 sql shown "SELECT quote(one) || quote(g) AS v FROM c" --csv
+says out.txt "'[\"\"a\"\"]''{\"\"x\"\":null,\"\"y\"\":[]}'"
+says out.txt "'[]'NULL"
+says out.txt NULLNULL
+{ seq -s, -f 'c%g' 2001 && seq -s, 2001; } >wide.csv
+run 0 record load shown wide wide.csv
+run 0 sql shown 'SELECT c1999 FROM wide'
+run 1 sql shown 'SELECT * FROM wide'
+says err.txt 'limit of 2000 columns'
+
+# ---- a typed CSV dump keeps the types of the values
+run 0 record dump db c --csv --types
+mv out.txt typed.csv
+run 0 record load copy c typed.csv
+run 0 record dump copy c
+for record in '1,"n":1}' '2,"n":"1"}' '3,"n":1.0}' '4,"n":true}' '5,"n":{"n":1},"d":7}'; do
+    says out.txt "$record"
+done
+
+# ---- a pipe has another type after its sample
+{ yes '{"p":1}' | head -n 20 && echo '{"p":"x"}'; } >in.txt
+run 0 record load piped c - --batch 2
+: >in.txt
+run 0 record get piped c 21
+prints out.txt '{"$id":21,"p":"x"}'
+
+# ---- dictionary format 2 and export format 4
+golden=$KILN_SRC/tests/golden
+mkdir -p sample/rfl
+zcat "$golden/dict2/data.kdb.gz" >sample/data.kdb
+for file in "$golden"/dict2/*.rfl.gz; do
+    zcat "$file" >"sample/rfl/$(basename "$file" .gz)"
+done
+cp "$golden/exports/version4" in.txt
+run 0 import imported --create
+: >in.txt
+run 0 rescue sample rescued
+run 0 copy sample copied
+for db in sample imported rescued copied; do
+    run 0 check $db
+    run 0 record dump $db c
+    cmp -s out.txt "$golden/dict2/records.jsonl" || fault "$db has other records"
+    run 0 index search $db by_n 1 --fields '$id'
+    prints out.txt '{"$id":1}
+{"$id":3}'
+    run 0 export $db
+    cmp -s out.txt "$golden/exports/version4" || fault "$db: the bytes of export format 4 have changed"
+    run 1 record put $db computed '{}'
+    says err.txt "computed field 'twice'"
+done
+
+exit $((faults > 0))
