@@ -81,6 +81,18 @@ sql_arena_reset(struct sql_arena *arena)
 
 /* ---- buckets --------------------------------------------------------------------------------- */
 
+int
+sql_value_order(const kiln_datum *a, const kiln_datum *b)
+{
+    static const uint8_t ranks[KILN_DATUM_ID + 1] = {[KILN_TEXT] = 1, [KILN_BYTES] = 2};
+
+    if (a->type == KILN_INT && b->type == KILN_INT)
+        return (a->integer > b->integer) - (a->integer < b->integer);
+    if (ranks[a->type] != ranks[b->type])
+        return ranks[a->type] - ranks[b->type];
+    return sql_datum_compare(a, b);
+}
+
 /* Equal numbers have equal bits, whatever their types. */
 static uint64_t
 number_bits(const kiln_datum *datum)
@@ -121,7 +133,7 @@ slot_find(const struct sql_buckets *buckets, uint64_t hash, const kiln_datum *ke
         if ((*slot)->hash != hash)
             continue;
         while (equal < buckets->key_count &&
-               sql_datum_compare(&(*slot)->key[equal], &key[equal]) == 0)
+               sql_value_order(&(*slot)->key[equal], &key[equal]) == 0)
             equal++;
         if (equal == buckets->key_count)
             return slot;
@@ -230,7 +242,7 @@ bucket_order(const void *left, const void *right, void *context)
     const struct key_order *keys = context;
 
     for (uint32_t i = 0; i < keys->count; i++) {
-        int order = sql_datum_compare(&a->key[i], &b->key[i]);
+        int order = sql_value_order(&a->key[i], &b->key[i]);
         if (order != 0)
             return (order > 0) == ((keys->descending >> i & 1) == 0) ? 1 : -1;
     }

@@ -7,8 +7,13 @@
  * - Otherwise numbers are less than texts, and texts are less than blobs.
  * - For a text column and a number, the result depends on the affinity of the other operand, which
  *   xFilter cannot see.  Such a condition is left to SQLite.
+ * - An operand with numeric affinity also converts the texts of a text or untyped column that look
+ *   like numbers.  They all sort below DIGITS_END, so such a condition is widened to those texts,
+ *   and SQLite checks it again.  A bound parameter has no affinity.
  */
 #include "sql/sql_read_internal.h"
+
+#define DIGITS_END ":"
 
 enum side {
     SAME,    /* the operand is comparable with the column's values */
@@ -20,17 +25,47 @@ enum side {
     NO_MEMORY
 };
 
+bool
+sql_may_be_number(const kiln_datum *text)
+{
+    const char *bytes = text->data;
+
+    return text->size > 0 && (uint8_t)bytes[0] < DIGITS_END[0] &&
+           !(text->size > 4 && bytes[4] == '-' && bytes[3] >= '0' && bytes[3] <= '9');
+}
+
+/* May it be what SQL shows for a boolean, a date-time or a group? */
+static bool
+is_ambiguous(const kiln_datum *value)
+{
+    const char *text = value->data;
+    int64_t time;
+
+    if (value->type == KILN_TEXT)
+        return value->size > 0 && (text[0] == '{' || text[0] == '[' ||
+                                   (value->size > 10 && sql_time_parse(text, value->size, &time)));
+    if (value->type == KILN_DOUBLE)
+        return value->real == 0 || value->real == 1;
+    return value->type == KILN_INT && (value->integer == 0 || value->integer == 1);
+}
+
 static enum side
 operand_convert(kiln_type type, sqlite3_value *value, kiln_datum *datum)
 {
     bool numeric = type == KILN_INT || type == KILN_DOUBLE || type == KILN_BOOL;
     char text[32];
 
-    if (!(numeric ? sql_number_of_value(value, datum) : sql_datum_of_value(value, datum)))
+    if (!sql_datum_of_value(value, datum) ||
+        (datum->type == KILN_TEXT && (numeric || type == SQL_NUMERIC) && sql_may_be_number(datum) &&
+         !sql_number_of_value(value, datum)))
         return NO_MEMORY;
     bool number = datum->type == KILN_INT || datum->type == KILN_DOUBLE;
     if (datum->type == KILN_DATUM_NULL)
         return IS_NULL;
+    if (type == SQL_INFERRED && is_ambiguous(datum))
+        return UNKNOWN;
+    if (type >= SQL_NUMERIC)
+        return SAME;
     if (numeric)
         return number ? SAME : ABOVE;
     if (type == KILN_BYTES)
@@ -74,7 +109,7 @@ sql_condition_holds(uint8_t op, const kiln_datum *value, const kiln_datum *opera
         return op == SQL_ALWAYS;
     if (op == SQL_MISSING || value->type == KILN_DATUM_NULL)
         return op == SQL_MISSING && value->type == KILN_DATUM_NULL;
-    return op == KILN_OP_EXISTS || order_satisfies(op, sql_datum_compare(value, operand));
+    return op == KILN_OP_EXISTS || order_satisfies(op, sql_value_order(value, operand));
 }
 
 /* A boolean has two values, so any comparison with a number selects both, one or none. */
@@ -180,11 +215,117 @@ sql_condition_bind(const struct sql_binding *binding, kiln_type type, int relati
     return KILN_OK;
 }
 
+/* ---- operands whose affinity is unknown ------------------------------------------------------ */
+
+static bool
+is_number(const kiln_datum *datum)
+{
+    return datum->type == KILN_INT || datum->type == KILN_DOUBLE;
+}
+
+bool
+sql_has_row_in(const char *text, const char *column)
+{
+    uint64_t lists = 0, named = 0; /* a bit for each open parenthesis; the innermost is bit 0 */
+    char name[SQL_NAME_BYTES];
+
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
+        if (sql_token_is(at, "(")) {
+            lists <<= 1;
+            named <<= 1;
+        } else if (sql_token_is(at, ")")) {
+            struct sql_token next = sql_token_after(at), inside = sql_token_after(next);
+            if ((lists & named & 1) != 0 && sql_token_is(next, "IN") &&
+                !sql_token_is(sql_token_after(inside), "VALUES") &&
+                !sql_token_is(sql_token_after(inside), "("))
+                return true;
+            uint64_t outward = sql_token_is(next, ")") || (lists & 1) == 0;
+            lists = lists >> 1 | (lists & outward);
+            named = named >> 1 | (named & outward);
+        } else {
+            lists |= sql_token_is(at, ",");
+            named |= sql_token_name(at, name) && sqlite3_stricmp(name, column) == 0;
+        }
+    }
+    return false;
+}
+
+/* SQLite checks a part of a row value with the column's affinity alone, and so loses rows.  Where
+ * xBestIndex sees the statement, it leaves such a part to SQLite. */
+kiln_status
+sql_row_in_check(kiln_sql *sql, const char *column)
+{
+    sqlite3_stmt *statement = NULL;
+
+    while (!sql->owns_sqlite && (statement = sqlite3_next_stmt(sql->sqlite, statement)) != NULL)
+        if (sqlite3_stmt_busy(statement) && sqlite3_sql(statement) != NULL &&
+            sql_has_row_in(sqlite3_sql(statement), column))
+            return sql_fail(sql, KILN_UNSUPPORTED,
+                            "cannot compare column %s with a number in a row value before IN; "
+                            "use EXISTS",
+                            column);
+    return KILN_OK;
+}
+
+void
+sql_digits_bind(kiln_datum *values)
+{
+    values[SQL_CONDITIONS_MAX] = (kiln_datum){.type = KILN_TEXT, .data = ""};
+    values[SQL_CONDITIONS_MAX + 1] = (kiln_datum){.type = KILN_TEXT, .size = 1, .data = DIGITS_END};
+}
+
+kiln_status
+sql_operand_bind(const struct sql_binding *binding, const struct sql_table *table,
+                 const struct sql_condition *condition, sqlite3_value *value, uint8_t *op_out,
+                 kiln_datum *datum_out)
+{
+    kiln_type type = sql_type_of(table, condition->column);
+    kiln_sql *sql = binding->sql;
+    kiln_status rc =
+        sql_condition_bind(binding, type, condition->relation, value, op_out, datum_out);
+    bool below = *op_out == KILN_OP_LT || *op_out == KILN_OP_LE;
+
+    if (rc != KILN_OK || (condition->exact && type != KILN_DATETIME))
+        return rc;
+    if (condition->relation == SQL_IN) {
+        for (uint32_t i = 0; type >= SQL_UNTYPED && *op_out == KILN_OP_IN && i < datum_out->size;
+             i++)
+            *op_out |= is_number(&datum_out->list[i]) ? SQL_OR_DIGITS : 0;
+        return rc;
+    }
+    if (value == NULL || sqlite3_value_frombind(value))
+        return rc;
+    if (type == KILN_DATETIME && !condition->literal && sqlite3_value_type(value) <= SQLITE_FLOAT &&
+        (sql->cursor_count > 1 || sql->has_native_names || !sql->owns_sqlite))
+        return sql_fail(sql, KILN_UNSUPPORTED,
+                        "cannot compare date-time column %s.%s with a number that may come from "
+                        "a column; use CAST(... AS TEXT)",
+                        table->name, table->columns[condition->column].name);
+    if (type >= SQL_UNTYPED && is_number(datum_out) && (below || *op_out == KILN_OP_EQ))
+        *op_out |= SQL_OR_DIGITS;
+    if (below && condition->guarded && datum_out->type == KILN_TEXT) {
+        const kiln_datum end = {.type = KILN_TEXT, .size = 1, .data = DIGITS_END};
+        if (condition->collation != 0)
+            *op_out = SQL_ALWAYS;
+        else if (sql_value_order(datum_out, &end) < 0)
+            *datum_out = end;
+    }
+    return rc;
+}
+
 uint32_t
 sql_condition_terms(uint8_t op, kiln_path path, uint32_t parameter, kiln_term *terms)
 {
     if (op == SQL_ALWAYS || op == SQL_NEVER)
         return 0;
+    if (op >= SQL_OR_DIGITS) {
+        terms[0] = (kiln_term){.op = op - SQL_OR_DIGITS, .parameter = parameter, .path = path};
+        terms[1] = (kiln_term){.op = KILN_OP_GE, .parameter = SQL_CONDITIONS_MAX, .path = path};
+        terms[2] = (kiln_term){.op = KILN_OP_LT, .parameter = SQL_CONDITIONS_MAX + 1, .path = path};
+        terms[3] = (kiln_term){.op = KILN_OP_AND, .operands = 2};
+        terms[4] = (kiln_term){.op = KILN_OP_OR, .operands = 2};
+        return 5;
+    }
     if (op != SQL_MISSING && op != KILN_OP_EXISTS) {
         terms[0] = (kiln_term){.op = op, .parameter = parameter, .path = path};
         return 1;

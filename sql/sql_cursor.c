@@ -16,7 +16,9 @@ enum {
     BLANK_AFTER_ROWS = 64,
     FIRST_BATCH_ROWS_MAX = 1024,
     INNER_LIST_MAX = 64,
-    GROUPS_BYTES_DEFAULT = 128 << 20
+    SHORT_RUN_READS = 256,
+    PORTION_GROWTH = 32,
+    PORTION_ROWS_MAX = 1 << 17
 };
 
 struct cursor {
@@ -35,8 +37,9 @@ struct cursor {
     const char *code;
     kiln_query *query;  /* of the current run; NULL: it uses none */
     bool last;          /* the query has no further batch */
-    uint64_t delivered; /* rows that the query has returned */
+    uint64_t delivered; /* rows that the query has returned since its start */
     uint64_t wanted;    /* LIMIT plus OFFSET; 0: unknown */
+    uint64_t portion;   /* the limit of a query that sorts; 0: none */
     uint64_t blank_count;
     struct sql_chunk *chunk; /* the next one */
     uint32_t chunk_row;
@@ -54,17 +57,15 @@ batch_set(struct cursor *cursor, const kiln_datum *values, const uint64_t *ids, 
 /* ---- QUERY and BLANK ------------------------------------------------------------------------- */
 
 static kiln_status
-query_start(struct cursor *cursor, enum sql_purpose purpose, uint64_t limit, uint64_t offset,
+query_start(struct cursor *cursor, enum sql_purpose purpose, kiln_slice after,
             kiln_query **query_out)
 {
     struct sql_plan *plan = cursor->plan;
-    kiln_query_args args = {.size = sizeof(args),
-                            .values = plan->values,
-                            .value_count = plan->choice.condition_count,
-                            .limit = limit,
-                            .offset = offset};
+    kiln_query_args args = sql_plan_args(plan);
     kiln_status rc = sql_plan_query(plan, purpose, query_out);
 
+    args.limit = cursor->portion;
+    args.after = after;
     if (rc != KILN_OK)
         return rc;
     kiln_query_expect(
@@ -96,7 +97,7 @@ blank_begin(struct cursor *cursor)
     kiln_rows rows;
     kiln_status rc;
 
-    SQL_TRY(query_start(cursor, SQL_FOR_COUNT, 0, 0, &counter));
+    SQL_TRY(query_start(cursor, SQL_FOR_COUNT, (kiln_slice){0}, &counter));
     SQL_TRY(sql_query_status(cursor->sql, kiln_query_next(counter, cursor->sql->txn, 1, &rows)));
     uint64_t total = (uint64_t)rows.values[0].integer;
     cursor->blank_count = total > cursor->delivered ? total - cursor->delivered : 0;
@@ -127,8 +128,8 @@ static kiln_status
 query_refill(struct cursor *cursor)
 {
     const struct sql_choice *choice = &cursor->plan->choice;
-    bool past_limit = (choice->flags & SQL_PLAN_SORTS) != 0 && cursor->wanted != 0 &&
-                      cursor->delivered == cursor->wanted;
+    bool past_limit = cursor->portion != 0 && cursor->delivered == cursor->portion;
+    kiln_slice position;
     kiln_status rc = KILN_OK;
 
     cursor->left = 0;
@@ -136,8 +137,10 @@ query_refill(struct cursor *cursor)
         return KILN_OK;
     SQL_TRY(sql_read(cursor->sql));
     if (past_limit) {
-        SQL_TRY(query_start(cursor, SQL_FOR_ROWS, 0, cursor->delivered, &cursor->query));
-        cursor->wanted = 0;
+        cursor->portion *= cursor->portion < PORTION_ROWS_MAX / PORTION_GROWTH ? PORTION_GROWTH : 0;
+        SQL_KILN(cursor->sql, kiln_query_position(cursor->query, &position));
+        SQL_TRY(query_start(cursor, SQL_FOR_ROWS, position, &cursor->query));
+        cursor->delivered = 0;
         cursor->last = false;
     }
     if (!cursor->touched && cursor->delivered >= BLANK_AFTER_ROWS && cursor->wanted == 0 &&
@@ -152,16 +155,18 @@ out:
 static kiln_status
 query_begin(struct cursor *cursor, enum sql_purpose purpose)
 {
-    bool sorts = (cursor->plan->choice.flags & SQL_PLAN_SORTS) != 0;
-    kiln_status rc = query_start(cursor, purpose, sorts ? cursor->wanted : 0, 0, &cursor->query);
+    const struct sql_choice *choice = &cursor->plan->choice;
+    uint64_t first_rows = cursor->wanted != 0 ? cursor->wanted : cursor->plan->first_rows;
+    bool sorts = (choice->flags & SQL_PLAN_SORTS) != 0;
 
+    cursor->portion = sorts ? sql_rows_expected(choice, cursor->wanted) : 0;
+    kiln_status rc = query_start(cursor, purpose, (kiln_slice){0}, &cursor->query);
     cursor->source = QUERY;
     cursor->last = false;
     cursor->delivered = 0;
     if (rc != KILN_OK)
         return rc;
-    return query_next(cursor,
-                      cursor->wanted <= FIRST_BATCH_ROWS_MAX ? (uint32_t)cursor->wanted : 0);
+    return query_next(cursor, first_rows <= FIRST_BATCH_ROWS_MAX ? (uint32_t)first_rows : 0);
 }
 
 /* ---- GROUPS and JOIN ------------------------------------------------------------------------- */
@@ -200,7 +205,7 @@ groups_begin(struct cursor *cursor)
     while (cursor->left > 0) {
         const kiln_datum *row = cursor->row;
         bool fits =
-            sql_buckets_bytes(buckets) <= (bytes_max != 0 ? bytes_max : GROUPS_BYTES_DEFAULT);
+            sql_buckets_bytes(buckets) <= (bytes_max != 0 ? bytes_max : SQL_BUCKETS_BYTES_DEFAULT);
         for (uint64_t i = 0; i < cursor->left && fits; i++, row += plan->width)
             fits = sql_buckets_add(buckets, row, cursor->id[i], row + key_count);
         if (!fits) {
@@ -251,14 +256,25 @@ join_begin(struct cursor *cursor)
 
 /* ---- starting a run -------------------------------------------------------------------------- */
 
-static void
+/* If SQLite has left a lookup at its first row, as for EXISTS, the next one begins with one row.
+ * Returns whether the run was short. */
+static bool
 run_end(struct cursor *cursor)
 {
-    if (cursor->query != NULL && (cursor->plan->choice.flags & SQL_PLAN_JOINS) != 0)
-        sql_join_account(cursor->plan, cursor->query);
+    struct sql_plan *plan = cursor->plan;
+    bool is_short = cursor->source == QUERY && cursor->last && cursor->delivered < BLANK_AFTER_ROWS;
+
+    if (cursor->query != NULL && (plan->choice.flags & SQL_PLAN_JOINS) != 0) {
+        bool few =
+            sql_join_account(plan, cursor->query) < SHORT_RUN_READS && cursor->source == QUERY;
+        plan->first_rows = few && cursor->left > 0 && cursor->delivered == cursor->left;
+        is_short |= few;
+    }
+    is_short |= cursor->source == JOIN;
     cursor->query = NULL;
     cursor->source = DONE;
     cursor->left = 0;
+    return is_short;
 }
 
 /* The values are copied, because a later query of the run needs them too. */
@@ -275,8 +291,10 @@ conditions_bind(struct sql_plan *plan, sqlite3_value **argv, bool *never_out)
         kiln_datum *value = &plan->values[i];
         binding.list_max =
             plan->runs > 0 ? INNER_LIST_MAX : KILN_QUERY_LIST_MAX / plan->choice.condition_count;
-        SQL_TRY(sql_condition_bind(&binding, sql_type_of(plan->table, condition->column),
-                                   condition->relation, argv[i], &plan->ops[i], value));
+        SQL_TRY(sql_operand_bind(&binding, plan->table, condition, argv[i], &plan->ops[i], value));
+        if (plan->runs == 0 && sql_condition_is_key(condition) && !condition->exact &&
+            !sqlite3_value_frombind(argv[i]) && sqlite3_value_type(argv[i]) <= SQLITE_FLOAT)
+            SQL_TRY(sql_row_in_check(binding.sql, plan->table->columns[condition->column].name));
         if (!sql_arena_keep(&plan->lists, value))
             SQL_TRY(sql_no_memory(binding.sql));
         if (condition->folded && plan->ops[i] == KILN_OP_EQ)
@@ -314,6 +332,11 @@ run_begin(struct cursor *cursor, sqlite3_value **argv)
     cursor->key_count = 0;
     cursor->touched = false;
     cursor->wanted = rows_wanted(&plan->choice, argv);
+    if ((plan->choice.flags & SQL_PLAN_REFUSED) != 0)
+        SQL_TRY(sql_fail(cursor->sql, KILN_UNSUPPORTED,
+                         "cannot compare a text with a date-time column of table %s in this join; "
+                         "write the date-time column on the left",
+                         plan->table->name));
     SQL_TRY(sql_read(cursor->sql));
     if (joins)
         sql_join_validate(plan);
@@ -381,11 +404,10 @@ static void
 plan_leave(struct cursor *cursor)
 {
     if (cursor->plan != NULL) {
-        /* Inside BEGIN, a short lookup is likely to be repeated on the same snapshot. */
-        bool again = cursor->sql->pinned && !cursor->sql->writes && cursor->source == QUERY &&
-                     cursor->last && cursor->delivered < BLANK_AFTER_ROWS &&
-                     cursor->plan->choice.order_count == 0;
-        run_end(cursor);
+        /* Inside BEGIN or a subquery, a short lookup is likely to be repeated on this snapshot. */
+        const kiln_sql *sql = cursor->sql;
+        bool again = run_end(cursor) && !sql->writes && cursor->plan->choice.order_count == 0 &&
+                     (sql->pinned || (sql->cursor_count > 1 && !sql->external));
         sql_plan_return(cursor->plan, !again);
     }
     cursor->plan = NULL;
@@ -415,7 +437,7 @@ cursor_filter(sqlite3_vtab_cursor *base, int code_offset, const char *text, int 
 
     (void)argc;
     if (cursor->code == code) {
-        run_end(cursor);
+        (void)run_end(cursor);
     } else {
         plan_leave(cursor);
         SQL_TRY(sql_plan_take(((struct sql_vtab *)base->pVtab)->table, code, &cursor->plan));
@@ -472,11 +494,11 @@ first_touch(struct cursor *cursor)
     return sql_report(cursor->base.pVtab, rc);
 }
 
-/* A column that the query does not select: JSON, or the text of a MATCH. */
+/* A value that the query does not have: JSON, or the text of a MATCH. */
 static int
 record_column(struct cursor *cursor, sqlite3_context *context, int column)
 {
-    const struct sql_table *table = cursor->plan->table;
+    struct sql_table *table = cursor->plan->table;
     kiln_sql *sql = cursor->sql;
     char *json;
     kiln_status rc;
@@ -486,12 +508,17 @@ record_column(struct cursor *cursor, sqlite3_context *context, int column)
     if (rc == KILN_NOTFOUND)
         return SQLITE_OK; /* it was deleted while the statement was open */
     SQL_KILN(sql, rc);
+    if (table->columns[column].json_path != NULL) {
+        rc = sql_path_result(table, column, sql->record, context);
+        goto out;
+    }
     if (!sql_column_is_json(&table->columns[column])) {
         SQL_TRY(sql_occurrences(sql, sql->record, sql_path_of(table, column), &sql->found));
-        kiln_datum text =
+        kiln_datum first =
             sql->found.count > 0 ? sql_datum_of_item(sql->found.items) : (kiln_datum){0};
-        sql_result(context, &text);
-        goto out;
+        sql_result(context, &first);
+        if (first.type != KILN_GROUP)
+            goto out;
     }
     SQL_TRY(sql_json_of_column(sql, &table->columns[column], sql->record, &json));
     if (json != NULL)
@@ -515,10 +542,12 @@ cursor_column(sqlite3_vtab_cursor *base, sqlite3_context *context, int column)
         return SQLITE_OK; /* an UPDATE keeps the column */
     if (slot < 0)
         return record_column(cursor, context, column);
-    if ((uint32_t)slot < cursor->key_count)
-        sql_result(context, &cursor->key[slot]);
-    else
-        sql_result(context, &cursor->row[(uint32_t)slot - cursor->key_count]);
+    const kiln_datum *value = (uint32_t)slot < cursor->key_count
+                                  ? &cursor->key[slot]
+                                  : &cursor->row[(uint32_t)slot - cursor->key_count];
+    if (value->type == KILN_GROUP)
+        return record_column(cursor, context, column);
+    sql_result(context, value);
     return SQLITE_OK;
 }
 

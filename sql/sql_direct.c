@@ -4,9 +4,12 @@
  *
  * A statement that SQLite has compiled is *direct* if its tokens match this pattern:
  *
- *     SELECT {* | count(*) | column, ...} FROM table
+ *     SELECT {* | count(*) | min(column) | column, ...} FROM table
  *     [WHERE column {= | < | <= | > | >=} operand [AND ...]]
  *     [[ORDER BY column [ASC | DESC], ...] LIMIT operand]
+ *
+ * A column may be qualified, and count() and min() may have an alias.  SQLite offers a virtual table
+ * no order for min(), so only a direct run takes it from an index.
  *
  * An operand is a ?, an integer or a short text.  Such a statement is exactly one kiln_query.
  * SQLite still does any run in which an operand needs a conversion, or the table has changed.
@@ -28,11 +31,12 @@ struct sql_direct {
     struct sql_vtab vtab; /* it holds a reference to the table */
     struct sql_arena arena;
     kiln_query_options options;
-    kiln_term terms[SQL_CONDITIONS_MAX + 1];
+    kiln_term terms[SQL_CONDITIONS_MAX + 2];
     kiln_column order[SQL_ORDER_MAX];
     struct operand operands[SQL_CONDITIONS_MAX + 1]; /* that of LIMIT is the last */
     uint32_t operand_count, value_bytes_max;
     bool limited;
+    bool minimum;      /* the query has the values in order, and the result is the first or null */
     kiln_query *query; /* compiled by the first run */
 
     /* The run. */
@@ -70,9 +74,10 @@ is_identifier(struct sql_token token)
 }
 
 static bool
-is_scalar(const struct sql_column *column)
+is_scalar(const struct sql_table *table, int column)
 {
-    return column->path_count > 0 && !sql_column_is_json(column);
+    return table->columns[column].path_count > 0 && !sql_column_is_json(&table->columns[column]) &&
+           sql_type_of(table, column) != SQL_INFERRED;
 }
 
 /* Returns the number of a scalar column, or -1. */
@@ -80,11 +85,14 @@ static int
 column_take(struct match *match, bool compared)
 {
     char name[SQL_NAME_BYTES];
+
+    if (is_identifier(match->at) && sql_token_is(sql_token_after(match->at), "."))
+        match->at = sql_token_after(sql_token_after(match->at));
     int column = is_identifier(match->at) && sql_token_name(match->at, name)
                      ? sql_column_find(match->table, name)
                      : -1;
 
-    if (column < 0 || !is_scalar(&match->table->columns[column]) ||
+    if (column < 0 || !is_scalar(match->table, column) ||
         (compared && match->table->columns[column].collation != NULL))
         return -1;
     match->at = sql_token_after(match->at);
@@ -116,6 +124,31 @@ operand_take(struct match *match, kiln_type type)
 }
 
 static bool
+aggregate_end(struct match *match)
+{
+    bool closed = take(match, ")");
+
+    if (take(match, "AS"))
+        match->at = sql_token_after(match->at);
+    return closed;
+}
+
+static bool
+minimum_take(struct match *match, kiln_column *selected)
+{
+    struct sql_direct *direct = match->direct;
+    int column = take(match, "min") && take(match, "(") ? column_take(match, true) : -1;
+
+    if (column < 0)
+        return false;
+    *selected = direct->order[0] = (kiln_column){.path = sql_path_of(match->table, column)};
+    direct->terms[0] = (kiln_term){.op = KILN_OP_EXISTS, .path = selected->path};
+    direct->options.where_count = direct->options.order_count = 1;
+    direct->minimum = true;
+    return aggregate_end(match);
+}
+
+static bool
 columns_take(struct match *match, kiln_column *columns, uint32_t width)
 {
     const struct sql_table *table = match->table;
@@ -123,13 +156,15 @@ columns_take(struct match *match, kiln_column *columns, uint32_t width)
 
     if (sql_token_is(match->at, "count") && sql_token_is(sql_token_after(match->at), "(")) {
         columns[0] = (kiln_column){.select = KILN_SELECT_COUNT};
-        return take(match, "count") && take(match, "(") && take(match, "*") && take(match, ")");
+        return take(match, "count") && take(match, "(") && take(match, "*") && aggregate_end(match);
     }
+    if (sql_token_is(match->at, "min") && sql_token_is(sql_token_after(match->at), "("))
+        return minimum_take(match, columns);
     if (take(match, "*")) {
         for (uint32_t i = 0; i < table->column_count; i++) {
             if (table->columns[i].hidden)
                 continue;
-            if (!is_scalar(&table->columns[i]) || count == width)
+            if (!is_scalar(table, (int)i) || count == width)
                 return false;
             columns[count++] = (kiln_column){.path = sql_path_of(table, (int)i)};
         }
@@ -148,14 +183,15 @@ static bool
 conditions_take(struct match *match)
 {
     struct sql_direct *direct = match->direct;
-    uint32_t count = 0;
+    uint32_t count = direct->options.where_count;
 
     do {
         int column = column_take(match, true);
-        if (column < 0 || count == SQL_CONDITIONS_MAX)
+        if (column < 0 || direct->operand_count == SQL_CONDITIONS_MAX)
             return false;
-        kiln_term *term = &direct->terms[count];
-        *term = (kiln_term){.path = sql_path_of(match->table, column), .parameter = count++};
+        kiln_term *term = &direct->terms[count++];
+        *term = (kiln_term){.path = sql_path_of(match->table, column),
+                            .parameter = direct->operand_count};
         if (take(match, "<"))
             term->op = take(match, "=") ? KILN_OP_LE : KILN_OP_LT;
         else if (take(match, ">"))
@@ -202,6 +238,8 @@ select_take(struct match *match, uint32_t width)
     match->at = sql_token_after(match->at);
     if (take(match, "WHERE") && !conditions_take(match))
         return false;
+    if (direct->minimum)
+        return match->at.kind == SQL_END;
     if (take(match, "ORDER") && (columns[0].select == KILN_SELECT_COUNT || !take(match, "BY") ||
                                  !order_take(match) || !sql_token_is(match->at, "LIMIT")))
         return false;
@@ -261,9 +299,13 @@ sql_direct_is_stale(const struct sql_direct *direct)
 static bool
 is_comparable(kiln_type type, const kiln_datum *value)
 {
-    if (type == KILN_INT || type == KILN_DOUBLE)
+    if (value->type == KILN_TEXT && type == SQL_NUMERIC)
+        return !sql_may_be_number(value);
+    if (value->type == KILN_TEXT || value->type == KILN_BYTES)
+        return value->type == type || type == SQL_NUMERIC || type == SQL_UNTYPED;
+    if (type == KILN_INT || type == KILN_DOUBLE || type == SQL_NUMERIC || type == SQL_UNTYPED)
         return value->type == KILN_INT || (value->type == KILN_DOUBLE && !isnan(value->real));
-    return (type == KILN_TEXT || type == KILN_BYTES) && value->type == type;
+    return false;
 }
 
 bool
@@ -271,7 +313,7 @@ sql_direct_begin(struct sql_direct *direct, const kiln_datum *parameters)
 {
     kiln_sql *sql = direct->vtab.sql;
     kiln_datum values[SQL_CONDITIONS_MAX + 1];
-    kiln_query_args args = {.size = sizeof(args), .values = values};
+    kiln_query_args args = {.size = sizeof(args), .values = values, .limit = direct->minimum};
 
     for (uint32_t i = 0; i < direct->operand_count; i++) {
         const struct operand *operand = &direct->operands[i];
@@ -289,10 +331,12 @@ sql_direct_begin(struct sql_direct *direct, const kiln_datum *parameters)
     }
     if (sql->has_native_names || sql_cursor_begin(&direct->vtab.base) != SQLITE_OK)
         return false;
-    if (sql_direct_is_stale(direct) ||
-        (direct->query == NULL &&
-         kiln_query_new(sql->txn, &direct->options, &direct->query) != KILN_OK) ||
-        kiln_query_start(direct->query, sql->txn, &args) != KILN_OK) {
+    bool ready = !sql_direct_is_stale(direct) &&
+                 (direct->query != NULL ||
+                  kiln_query_new(sql->txn, &direct->options, &direct->query) == KILN_OK);
+    if (ready)
+        kiln_query_expect(direct->query, args.limit);
+    if (!ready || kiln_query_start(direct->query, sql->txn, &args) != KILN_OK) {
         sql_cursor_end(sql);
         return false;
     }
@@ -316,6 +360,11 @@ sql_direct_next(struct sql_direct *direct)
     if (rc != KILN_OK)
         return rc;
     rc = kiln_query_next(direct->query, sql->txn, direct->row_max, &direct->rows);
+    if (rc == KILN_NOTFOUND && direct->minimum && direct->delivered == 0) {
+        static const kiln_datum null;
+        direct->rows = (kiln_rows){.values = &null, .count = 1, .last = 1};
+        rc = KILN_OK;
+    }
     direct->delivered += direct->rows.count;
     return rc == KILN_NOTFOUND ? rc : sql_query_status(sql, rc);
 }

@@ -9,7 +9,7 @@
 
 #include "sql/sql_read_internal.h"
 
-enum { IDLE_PLANS_MAX = 32, LAST_USED_BIT = 63, FOLDED_ROWS = 10, ORDERED_ROWS = 100 };
+enum { IDLE_PLANS_MAX = 32, LAST_USED_BIT = 63, FOLDED_ROWS = 10 };
 
 /* ---- compiling ------------------------------------------------------------------------------- */
 
@@ -43,7 +43,8 @@ sql_rows_expected(const struct sql_choice *choice, uint64_t wanted)
 {
     if (wanted != 0)
         return wanted;
-    return choice->order_count > 0 && (choice->flags & SQL_PLAN_GROUP_BY) == 0 ? ORDERED_ROWS : 0;
+    return choice->order_count > 0 && (choice->flags & SQL_PLAN_GROUP_BY) == 0 ? SQL_ORDERED_ROWS
+                                                                               : 0;
 }
 
 static kiln_status
@@ -52,7 +53,7 @@ query_compile(const struct sql_plan *plan, enum sql_purpose purpose, kiln_query 
     const struct sql_table *table = plan->table;
     const struct sql_choice *choice = &plan->choice;
     kiln_query_options options = sql_query_options(table->sql, table->container);
-    kiln_term terms[2 * SQL_CONDITIONS_MAX + 1];
+    kiln_term terms[5 * SQL_CONDITIONS_MAX + 1];
     kiln_column order[SQL_ORDER_MAX], count = {.select = KILN_SELECT_COUNT};
     uint32_t operands = 0;
 
@@ -79,8 +80,12 @@ query_compile(const struct sql_plan *plan, enum sql_purpose purpose, kiln_query 
     if (purpose == SQL_FOR_ORDERED ||
         (purpose == SQL_FOR_ROWS && (choice->flags & SQL_PLAN_GROUPS) == 0))
         options.order_count = choice->order_count;
+    if (choice->used == UINT64_MAX && choice->order_count == 0 && purpose == SQL_FOR_ROWS) {
+        order[0] = (kiln_column){0}; /* an UPDATE visits its rows by id, as in SQLite */
+        options.order_count = 1;
+    }
     if ((choice->flags & SQL_PLAN_SORTS) != 0 && purpose == SQL_FOR_ROWS)
-        options.flags |= KILN_QUERY_PAGED; /* a second run must order ties the same way */
+        options.flags |= KILN_QUERY_PAGED; /* the next portion begins at the position */
     return sql_kiln(table->sql, kiln_query_new(table->sql->txn, &options, query_out));
 }
 
@@ -109,6 +114,7 @@ plan_clear(struct sql_plan *plan)
     for (int purpose = 0; purpose < SQL_PURPOSES; purpose++)
         kiln_query_free(plan->compiled[purpose].query);
     sql_arena_free(&plan->lists);
+    sql_arena_free(&plan->firsts);
     sqlite3_free(plan->code);
     sqlite3_free(plan->slots);
     sqlite3_free(plan->columns);
@@ -168,8 +174,12 @@ columns_select(struct sql_plan *plan)
     if (plan->slots == NULL || plan->columns == NULL)
         return sql_no_memory(table->sql);
     memset(plan->slots, 0xff, table->column_count * sizeof(*plan->slots));
-    for (uint32_t i = 0; i < choice->order_count && (choice->flags & SQL_PLAN_GROUPS) != 0; i++)
+    sql_digits_bind(plan->values);
+    for (uint32_t i = 0; i < choice->order_count && (choice->flags & SQL_PLAN_GROUPS) != 0; i++) {
         column_select(plan, choice->order[i]);
+        if (sql_type_of(table, choice->order[i]) == SQL_UNTYPED) /* a group may have 1 and 1.0 */
+            plan->slots[choice->order[i]] = -1;
+    }
     if (uses_only_searched(choice))
         return KILN_OK;
     for (uint32_t i = 0; i < table->column_count; i++)
@@ -179,6 +189,13 @@ columns_select(struct sql_plan *plan)
     return KILN_OK;
 }
 
+static uint32_t
+kind_of(const struct sql_condition *condition)
+{
+    return (condition->exact ? 1u : 0) | (condition->folded ? 2u : 0) |
+           (condition->literal ? 4u : 0) | (condition->guarded ? 8u : 0) | condition->collation;
+}
+
 static void
 choice_write(const struct sql_choice *choice, sqlite3_str *text)
 {
@@ -186,9 +203,7 @@ choice_write(const struct sql_choice *choice, sqlite3_str *text)
                         choice->condition_count, choice->order_count, choice->descending);
     for (uint32_t i = 0; i < choice->condition_count; i++)
         sqlite3_str_appendf(text, " %x.%x.%x", choice->conditions[i].column + 1,
-                            choice->conditions[i].relation,
-                            choice->conditions[i].exact + 2 * choice->conditions[i].folded +
-                                choice->conditions[i].collation);
+                            choice->conditions[i].relation, kind_of(&choice->conditions[i]));
     for (uint32_t i = 0; i < choice->order_count; i++)
         sqlite3_str_appendf(text, " %x", choice->order[i] + 1);
     sqlite3_str_appendall(text, "]");
@@ -214,7 +229,9 @@ choice_read(char *at, struct sql_choice *choice)
         uint64_t kind = number_read(&at);
         choice->conditions[i].exact = (kind & 1) != 0;
         choice->conditions[i].collation = (uint32_t)kind & KILN_TRANSFORM_MASK;
-        choice->conditions[i].folded = kind == 2;
+        choice->conditions[i].folded = (kind & 2) != 0;
+        choice->conditions[i].literal = (kind & 4) != 0;
+        choice->conditions[i].guarded = (kind & 8) != 0;
     }
     for (uint32_t i = 0; i < choice->order_count; i++)
         choice->order[i] = (int)number_read(&at) - 1;
@@ -277,6 +294,7 @@ struct offer {
     struct sql_choice choice;
     sqlite3_value *literals[SQL_CONDITIONS_MAX]; /* NULL: the value is not known yet */
     int constraints[SQL_CONDITIONS_MAX];
+    double share; /* of the rows that pass the constraints that only SQLite evaluates */
     double rows, cost;
     bool sorts;
     char *text;
@@ -285,54 +303,114 @@ struct offer {
 static bool
 column_is_comparable(const struct sql_table *table, int column)
 {
-    return column == SQL_ROWID || (!sql_column_is_json(&table->columns[column]) &&
-                                   table->columns[column].collation == NULL);
+    return column == SQL_ROWID ||
+           (!sql_column_is_json(&table->columns[column]) &&
+            table->columns[column].collation == NULL && sql_type_of(table, column) != SQL_INFERRED);
 }
 
 static bool
-constraint_fits(const struct offer *offer, int number)
+op_compares(int op)
 {
-    const struct sqlite3_index_constraint *constraint = &offer->info->aConstraint[number];
-    int column = constraint->iColumn < 0 ? SQL_ROWID : constraint->iColumn;
+    return op == SQLITE_INDEX_CONSTRAINT_EQ || op == SQLITE_INDEX_CONSTRAINT_IS ||
+           op == SQLITE_INDEX_CONSTRAINT_LT || op == SQLITE_INDEX_CONSTRAINT_LE ||
+           op == SQLITE_INDEX_CONSTRAINT_GT || op == SQLITE_INDEX_CONSTRAINT_GE;
+}
 
-    switch (constraint->usable ? constraint->op : 0) {
-    case SQLITE_INDEX_CONSTRAINT_ISNULL:
-    case SQLITE_INDEX_CONSTRAINT_ISNOTNULL:
-        return column != SQL_ROWID && column_is_comparable(offer->table, column);
-    case SQLITE_INDEX_CONSTRAINT_NE: /* SQLite 3.40 does not report its collation */
-        return column_is_comparable(offer->table, column) &&
-               sql_type_of(offer->table, column) != KILN_TEXT &&
-               sql_type_of(offer->table, column) != KILN_DATETIME;
-    case SQLITE_INDEX_CONSTRAINT_EQ:
-    case SQLITE_INDEX_CONSTRAINT_IS:
-    case SQLITE_INDEX_CONSTRAINT_LT:
-    case SQLITE_INDEX_CONSTRAINT_LE:
-    case SQLITE_INDEX_CONSTRAINT_GT:
-    case SQLITE_INDEX_CONSTRAINT_GE: break;
-    default: return false;
+static bool
+collation_folds(const char *collation)
+{
+    return sqlite3_stricmp(collation, "NOCASE") == 0 || sqlite3_stricmp(collation, "RTRIM") == 0;
+}
+
+/* Is the column in a row value before IN, in the statement that is being compiled? */
+static bool
+column_is_in_row(const kiln_sql *sql, const struct sql_column *column)
+{
+    const char *text = sql->compiling;
+
+    if (text == NULL && sql->running && sql->stepped != NULL)
+        text = sqlite3_sql(sql->stepped);
+    return text != NULL && strchr(text, '(') != NULL && sql_has_row_in(text, column->name);
+}
+
+/*
+ * A constraint on a column with texts.  SQLite presents each part of `(a, b) IN (...)` as an
+ * equality, with the collation of `a`.  So an equality whose value is unknown may have either the
+ * reported collation or that of its column.
+ */
+static bool
+texts_constraint_fits(const struct offer *offer, int number, struct sql_condition *condition)
+{
+    const struct sql_column *column = &offer->table->columns[condition->column];
+    kiln_type type = sql_type_of(offer->table, condition->column);
+    const char *collation = sqlite3_vtab_collation(offer->info, number), *own = collation;
+    bool binary = sqlite3_stricmp(collation, "BINARY") == 0;
+
+    if (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ && !condition->literal) {
+        if (type != SQL_NUMERIC && column_is_in_row(offer->table->sql, column))
+            return false;
+        own = column->collation != NULL ? column->collation : collation;
     }
-    if (column != SQL_ROWID && sql_column_is_json(&offer->table->columns[column]))
-        return false;
-    kiln_type type = sql_type_of(offer->table, column);
-    if (type != KILN_TEXT && type != KILN_DATETIME)
+    bool agreed = sqlite3_stricmp(own, collation) == 0;
+    if (agreed && sql_text_constraint(offer->table, offer->info, number, &condition->collation))
         return true;
-    return sqlite3_stricmp(sqlite3_vtab_collation(offer->info, number),
-                           type == KILN_TEXT ? "BINARY" : SQL_TIME_COLLATION) == 0;
+    if (agreed && binary)
+        return op_compares(offer->info->aConstraint[number].op);
+    condition->folded = type == KILN_TEXT && sql_condition_is_key(condition) &&
+                        collation_folds(own) && (binary || collation_folds(collation));
+    return condition->folded;
 }
 
+/* A date-time column compares as instants, whichever operand it is. */
 static bool
-constraint_is_folded(const struct offer *offer, int number)
+constraint_fits(struct offer *offer, int number, struct sql_condition *condition)
 {
     const struct sqlite3_index_constraint *constraint = &offer->info->aConstraint[number];
-    const char *collation = sqlite3_vtab_collation(offer->info, number);
+    kiln_type type = sql_type_of(offer->table, condition->column);
 
-    return constraint->usable && constraint->iColumn >= 0 &&
-           (constraint->op == SQLITE_INDEX_CONSTRAINT_EQ ||
-            constraint->op == SQLITE_INDEX_CONSTRAINT_IS) &&
-           !sqlite3_vtab_in(offer->info, number, -1) &&
-           offer->table->columns[constraint->iColumn].type == KILN_TEXT &&
-           !offer->table->columns[constraint->iColumn].repeated &&
-           (sqlite3_stricmp(collation, "NOCASE") == 0 || sqlite3_stricmp(collation, "RTRIM") == 0);
+    if (condition->column != SQL_ROWID &&
+        sql_column_is_json(&offer->table->columns[condition->column]))
+        return false;
+    if (!constraint->usable) {
+        if (type == KILN_DATETIME && op_compares(constraint->op) &&
+            sqlite3_stricmp(sqlite3_vtab_collation(offer->info, number), SQL_TIME_COLLATION) != 0)
+            offer->choice.flags |= SQL_PLAN_REFUSED;
+        return false;
+    }
+    if (constraint->op == SQLITE_INDEX_CONSTRAINT_ISNULL ||
+        constraint->op == SQLITE_INDEX_CONSTRAINT_ISNOTNULL)
+        return condition->column != SQL_ROWID;
+    if (type == SQL_INFERRED && constraint->op != SQLITE_INDEX_CONSTRAINT_EQ)
+        return false;
+    if (sql_type_has_texts(type))
+        return texts_constraint_fits(offer, number, condition);
+    if (constraint->op ==
+        SQLITE_INDEX_CONSTRAINT_NE) /* SQLite 3.40 does not report its collation */
+        return type != KILN_DATETIME;
+    return op_compares(constraint->op) &&
+           (type != KILN_DATETIME || !(condition->literal || condition->relation == SQL_IN) ||
+            sqlite3_stricmp(sqlite3_vtab_collation(offer->info, number), SQL_TIME_COLLATION) == 0);
+}
+
+/* Can the session's statements read a text from a column with numeric affinity? */
+static bool
+has_numeric_texts(const kiln_sql *sql)
+{
+    for (size_t t = 0; t < sql->table_count; t++)
+        for (uint32_t i = 0; i < sql->tables[t]->column_count; i++)
+            if (sql_type_of(sql->tables[t], (int)i) == SQL_NUMERIC)
+                return true;
+    return sql->has_native_names || !sql->owns_sqlite;
+}
+
+/* A guess at the share of the rows that pass a constraint. */
+static double
+constraint_share(int op)
+{
+    if (op == SQLITE_INDEX_CONSTRAINT_EQ || op == SQLITE_INDEX_CONSTRAINT_IS ||
+        (op >= SQLITE_INDEX_CONSTRAINT_MATCH && op <= SQLITE_INDEX_CONSTRAINT_REGEXP))
+        return 0.05;
+    return op_compares(op) ? 0.3 : 1;
 }
 
 static bool
@@ -349,31 +427,38 @@ conditions_choose(struct offer *offer)
     struct sql_choice *choice = &offer->choice;
 
     for (int i = 0; i < info->nConstraint && choice->condition_count < SQL_CONDITIONS_MAX; i++) {
-        uint32_t collation;
-        bool transformed = sql_text_constraint(offer->table, info, i, &collation);
-        bool folded = !transformed && constraint_is_folded(offer, i);
-        if (!transformed && !folded && !constraint_fits(offer, i))
+        const struct sqlite3_index_constraint *constraint = &info->aConstraint[i];
+        struct sql_condition *condition = &choice->conditions[choice->condition_count];
+        sqlite3_value **literal = &offer->literals[choice->condition_count];
+        if (constraint->op == SQLITE_INDEX_CONSTRAINT_LIMIT ||
+            constraint->op == SQLITE_INDEX_CONSTRAINT_OFFSET)
             continue;
-        uint32_t number = choice->condition_count++;
-        struct sql_condition *condition = &choice->conditions[number];
-        sqlite3_value **literal = &offer->literals[number];
-        offer->constraints[number] = i;
-        condition->column =
-            info->aConstraint[i].iColumn < 0 ? SQL_ROWID : info->aConstraint[i].iColumn;
-        condition->relation = info->aConstraint[i].op;
-        if (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ && sqlite3_vtab_in(info, i, 1))
-            condition->relation = SQL_IN;
-        else if (sqlite3_vtab_rhs_value(info, i, literal) != SQLITE_OK)
+        *condition = (struct sql_condition){
+            .column = constraint->iColumn < 0 ? SQL_ROWID : constraint->iColumn,
+            .relation = sqlite3_vtab_in(info, i, -1) ? SQL_IN : constraint->op};
+        if (!constraint->usable || condition->relation == SQL_IN ||
+            sqlite3_vtab_rhs_value(info, i, literal) != SQLITE_OK)
             *literal = NULL;
-        condition->exact = sql_type_of(offer->table, condition->column) != KILN_TEXT ||
+        condition->literal = *literal != NULL;
+        if (!constraint_fits(offer, i, condition)) {
+            offer->share *= constraint->usable ? constraint_share(constraint->op) : 1;
+            continue;
+        }
+        offer->constraints[choice->condition_count++] = i;
+        (void)sqlite3_vtab_in(info, i, 1);
+        kiln_type type = sql_type_of(offer->table, condition->column);
+        condition->exact = (type != KILN_TEXT && type < SQL_UNTYPED) ||
                            !relation_has_value(condition->relation) ||
                            (*literal != NULL && sqlite3_value_type(*literal) == SQLITE_TEXT);
-        condition->folded = folded;
-        condition->exact &= !folded;
-        condition->collation = collation;
-        if (transformed)
+        condition->exact &= !condition->folded &&
+                            (type != SQL_INFERRED || !relation_has_value(condition->relation));
+        if (condition->collation != 0)
             condition->exact = condition->relation == SQLITE_INDEX_CONSTRAINT_MATCH;
-        if (sql_condition_is_key(condition) && *literal == NULL)
+        condition->guarded = !condition->exact && !condition->literal &&
+                             (condition->relation == SQLITE_INDEX_CONSTRAINT_LT ||
+                              condition->relation == SQLITE_INDEX_CONSTRAINT_LE) &&
+                             has_numeric_texts(offer->table->sql);
+        if (sql_condition_is_key(condition))
             choice->flags |= SQL_PLAN_JOINS;
     }
     for (uint32_t i = 0; i < choice->condition_count; i++) {
@@ -464,10 +549,9 @@ estimate(struct offer *offer)
     kiln_query *query;
     kiln_status rc;
 
-    if (literals_bind(offer, &plan)) {
-        args.values = plan.values;
-        args.value_count = plan.choice.condition_count;
-    }
+    if (literals_bind(offer, &plan))
+        args = sql_plan_args(&plan);
+    args.limit = (plan.choice.flags & SQL_PLAN_SORTS) != 0 ? SQL_ORDERED_ROWS : 0;
     SQL_TRY(columns_select(&plan));
     SQL_TRY(sql_plan_query(&plan, SQL_FOR_ROWS, &query));
     kiln_query_expect(query, sql_rows_expected(&plan.choice, 0));
@@ -485,8 +569,36 @@ out:
     return rc;
 }
 
+/* Keeps an order that needs a sort only if its first rows cost much less than all rows unsorted. */
+static kiln_status
+portions_try(struct offer *offer)
+{
+    struct offer sorted = *offer;
+    kiln_status rc;
+
+    sorted.text = NULL;
+    sorted.choice.flags |= SQL_PLAN_SORTS;
+    offer->choice.order_count = 0;
+    SQL_TRY(estimate(offer));
+    if (offer->rows <= 2 * SQL_ORDERED_ROWS)
+        goto out;
+    SQL_TRY(estimate(&sorted));
+    if (sorted.cost - sorted.rows < (offer->cost - offer->rows) / 2) {
+        char *unsorted = offer->text;
+        offer->choice = sorted.choice;
+        offer->text = sorted.text;
+        sorted.text = unsorted;
+    }
+out:
+    sqlite3_free(sorted.text);
+    return rc;
+}
+
 /*
- * The order is consumed if an index gives it, if it is that of a GROUP BY, or if there is a LIMIT.
+ * The order is consumed in these cases:
+ * - An index gives it, or gives its leading keys, so that the first rows are cheap.
+ * - It is that of a GROUP BY.
+ * - There is a LIMIT.
  * SQLite does any other sort, because in a join it sorts only once.
  */
 static kiln_status
@@ -511,7 +623,8 @@ order_decide(struct offer *offer)
         choice->flags |= SQL_PLAN_SORTS;
         goto out;
     } else {
-        choice->order_count = 0;
+        rc = portions_try(offer);
+        goto out;
     }
     rc = estimate(offer);
 out:
@@ -522,7 +635,8 @@ int
 sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
 {
     struct sql_table *table = ((struct sql_vtab *)vtab)->table;
-    struct offer offer = {.table = table, .info = info, .choice = {.used = info->colUsed}};
+    struct offer offer = {
+        .table = table, .info = info, .share = 1, .choice = {.used = info->colUsed}};
     sqlite3_str *text;
     kiln_status rc;
 
@@ -537,8 +651,11 @@ sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
         rc = KILN_OK;
     }
     SQL_TRY(rc);
-    if ((info->idxFlags & SQLITE_INDEX_SCAN_UNIQUE) != 0)
+    offer.rows *= offer.share;
+    if ((info->idxFlags & SQLITE_INDEX_SCAN_UNIQUE) != 0 || offer.rows < 1)
         offer.rows = 1;
+    if ((offer.choice.flags & SQL_PLAN_REFUSED) != 0) /* any other order of the tables is better */
+        offer.cost = 1e30;
     info->orderByConsumed = offer.choice.order_count > 0;
     info->estimatedRows = offer.rows < 1e18 ? (int64_t)offer.rows : INT64_MAX;
     /* A join on equality becomes a hash join at worst, so it must beat the plain scan. */

@@ -6,6 +6,8 @@
 #include "sql/sql_internal.h"
 
 enum { SQL_CONDITIONS_MAX = 16, SQL_ORDER_MAX = 16, SQL_ROWID = -1 };
+enum { SQL_ORDERED_ROWS = 100 }; /* that an ORDER BY without a known LIMIT is expected to read */
+enum { SQL_BUCKETS_BYTES_DEFAULT = 128 << 20 }; /* for hash tables that are optional */
 
 /* ---- sql_buckets.c --------------------------------------------------------------------------- */
 
@@ -50,6 +52,8 @@ sql_chunk_values(struct sql_chunk *chunk)
     return (kiln_datum *)(void *)(chunk->ids + chunk->capacity);
 }
 
+/* SQLite's order: null, numbers, texts, bytes. */
+int sql_value_order(const kiln_datum *a, const kiln_datum *b);
 /* Copies a key of key_count values and a row of `width`.  False if memory is short. */
 bool sql_buckets_add(struct sql_buckets *buckets, const kiln_datum *key, uint64_t id,
                      const kiln_datum *values);
@@ -64,8 +68,15 @@ void sql_buckets_free(struct sql_buckets *buckets);
 enum {                   /* a bound condition is a kiln_op or one of these */
        SQL_ALWAYS = 100, /* it cannot be pushed down; SQLite checks it */
        SQL_NEVER,
-       SQL_MISSING
+       SQL_MISSING,
+       SQL_OR_DIGITS = 128 /* added to a kiln_op: texts that may look like numbers also match */
 };
+enum { SQL_VALUES = SQL_CONDITIONS_MAX + 2 }; /* of a query; the last two bound those texts */
+/* The kinds of KILN_ANY columns, in addition to kiln_type.  An inferred one may also hold booleans,
+ * date-times and groups, which SQL shows as numbers and texts. */
+#define SQL_NUMERIC ((kiln_type)32) /* with numeric affinity */
+#define SQL_UNTYPED ((kiln_type)33) /* without affinity */
+#define SQL_INFERRED ((kiln_type)34)
 enum { SQL_IN = 1 }; /* in addition to SQLITE_INDEX_CONSTRAINT_*, which start at 2 */
 
 /* One term of the WHERE clause: column RELATION value. */
@@ -74,15 +85,18 @@ struct sql_condition {
     int relation;       /* SQLITE_INDEX_CONSTRAINT_* or SQL_IN */
     bool exact;         /* SQLite does not check it again */
     bool folded;        /* an equality by NOCASE or RTRIM, which only a hash join can use */
+    bool literal;       /* the value is a constant of the statement */
+    bool guarded;       /* the value may be a text from a column with numeric affinity */
     uint32_t collation; /* not 0: a text search, or a comparison that an index with it serves */
 };
 
-/* Can it be part of the key of a hash join? */
+/* Is it part of the key of a hash join? */
 static inline bool
 sql_condition_is_key(const struct sql_condition *condition)
 {
-    return condition->collation == 0 && (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ ||
-                                         condition->relation == SQLITE_INDEX_CONSTRAINT_IS);
+    return condition->collation == 0 && !condition->literal &&
+           (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ ||
+            condition->relation == SQLITE_INDEX_CONSTRAINT_IS);
 }
 
 struct sql_binding {
@@ -90,14 +104,26 @@ struct sql_binding {
     struct sql_arena *arena; /* for lists */
     uint32_t list_max;       /* a longer list gives SQL_ALWAYS */
 };
+/* False if SQLite certainly does not convert the text to a number, as for most dates and words. */
+bool sql_may_be_number(const kiln_datum *text);
 /* The operation for a value of the column's own type. */
 uint8_t sql_op_of(int relation);
 /* Converts SQLite's comparison with a value to one of kiln.  A text is borrowed from the value. */
 kiln_status sql_condition_bind(const struct sql_binding *binding, kiln_type type, int relation,
                                sqlite3_value *value, uint8_t *op_out, kiln_datum *datum_out);
+/* The same for a column of a table.  It allows for the affinity that the value may have. */
+kiln_status sql_operand_bind(const struct sql_binding *binding, const struct sql_table *table,
+                             const struct sql_condition *condition, sqlite3_value *value,
+                             uint8_t *op_out, kiln_datum *datum_out);
+/* Sets the last two of SQL_VALUES values. */
+void sql_digits_bind(kiln_datum *values);
+/* Does the statement have `(..., column, ...) IN` before a subquery or a table? */
+bool sql_has_row_in(const char *text, const char *column);
+/* In a connection of the program: refuses a running statement for which that is true. */
+kiln_status sql_row_in_check(kiln_sql *sql, const char *column);
 /* Does a value satisfy a bound condition other than IN? */
 bool sql_condition_holds(uint8_t op, const kiln_datum *value, const kiln_datum *operand);
-/* Appends the terms of a bound condition; at most two. */
+/* Appends the terms of a bound condition; at most two, or five with SQL_OR_DIGITS. */
 uint32_t sql_condition_terms(uint8_t op, kiln_path path, uint32_t parameter, kiln_term *terms);
 
 /* ---- sql_text.c ------------------------------------------------------------------------------ */
@@ -112,12 +138,14 @@ kiln_status sql_search_bind(kiln_sql *sql, int relation, sqlite3_value *value, u
 /* ---- sql_plan.c ------------------------------------------------------------------------------ */
 
 enum {
-    SQL_PLAN_GROUPS = 1,   /* the order comes from hashing */
-    SQL_PLAN_SORTS = 2,    /* the order needs a sort, which keeps only the rows up to the limit */
-    SQL_PLAN_LIMIT = 4,    /* LIMIT follows the conditions in the arguments of xFilter ... */
-    SQL_PLAN_OFFSET = 8,   /* ... and then OFFSET */
-    SQL_PLAN_JOINS = 16,   /* it may be the inner loop of a join on equality */
-    SQL_PLAN_GROUP_BY = 32 /* the order is that of a GROUP BY, whatever provides it */
+    SQL_PLAN_GROUPS = 1, /* the order comes from hashing */
+    SQL_PLAN_SORTS =
+        2, /* the order needs a sort, which is done for a portion of the rows at a time */
+    SQL_PLAN_LIMIT = 4,     /* LIMIT follows the conditions in the arguments of xFilter ... */
+    SQL_PLAN_OFFSET = 8,    /* ... and then OFFSET */
+    SQL_PLAN_JOINS = 16,    /* it may be the inner loop of a join on equality */
+    SQL_PLAN_GROUP_BY = 32, /* the order is that of a GROUP BY, whatever provides it */
+    SQL_PLAN_REFUSED = 64   /* SQLite would compare a date-time column as a plain text */
 };
 
 /* What xBestIndex has decided. */
@@ -154,13 +182,21 @@ struct sql_plan {
     uint32_t width;
     struct sql_compiled compiled[SQL_PURPOSES];
     uint8_t ops[SQL_CONDITIONS_MAX]; /* of the current run */
-    kiln_datum values[SQL_CONDITIONS_MAX];
+    kiln_datum values[SQL_VALUES];
+    uint32_t first_rows; /* the size of a run's first batch; 0: the default */
     struct sql_arena lists;
     struct sql_buckets buckets; /* the groups of a run, or the hash table of a join */
 
     /* sql_join.c.  These are valid while the three numbers are those of the session and table. */
     uint64_t statement_epoch, epoch, changes;
-    uint64_t runs, wasted, record_count;
+    uint64_t runs, record_count;
+    uint64_t wasted; /* reads of the runs that gave no row */
+    uint64_t spent;  /* the cost of the runs, in the unit of kiln_plan.cost */
+    uint64_t due;    /* at this cost a hash table is considered */
+    uint32_t fixed;  /* the conditions, as bits, that have had one value in all runs */
+    uint8_t first_ops[SQL_CONDITIONS_MAX];
+    kiln_datum first_values[SQL_CONDITIONS_MAX];
+    struct sql_arena firsts;
     bool hashed, loose;
     struct sql_plan *next_join;
 };
@@ -168,7 +204,21 @@ struct sql_plan {
 static inline kiln_type
 sql_type_of(const struct sql_table *table, int column)
 {
-    return column == SQL_ROWID ? KILN_INT : table->columns[column].type;
+    if (column == SQL_ROWID)
+        return KILN_INT;
+    const struct sql_column *own = &table->columns[column];
+    if (own->type != KILN_ANY)
+        return own->type;
+    if (own->declared == NULL && own->expression == NULL)
+        return SQL_INFERRED;
+    return own->affinity == SQL_AFFINITY_NUMERIC ? SQL_NUMERIC : SQL_UNTYPED;
+}
+
+/* Can the column hold a text that SQLite compares with a collation? */
+static inline bool
+sql_type_has_texts(kiln_type type)
+{
+    return type == KILN_TEXT || type >= SQL_NUMERIC;
 }
 
 static inline kiln_path
@@ -191,6 +241,12 @@ kiln_status sql_query_status(kiln_sql *sql, kiln_status status);
 /* For kiln_query_expect.  `wanted` is LIMIT plus OFFSET, or 0.  SQLite reveals no LIMIT in a join, so
  * any ORDER BY counts as one that may stop early. */
 uint64_t sql_rows_expected(const struct sql_choice *choice, uint64_t wanted);
+static inline kiln_query_args
+sql_plan_args(const struct sql_plan *plan)
+{
+    return (kiln_query_args){
+        .size = sizeof(kiln_query_args), .values = plan->values, .value_count = SQL_VALUES};
+}
 /* The query for plan->ops, compiled if necessary. */
 kiln_status sql_plan_query(struct sql_plan *plan, enum sql_purpose purpose, kiln_query **query_out);
 
@@ -216,8 +272,8 @@ void sql_direct_end(struct sql_direct *direct);
 kiln_status sql_join_prepare(struct sql_plan *plan);
 /* Forgets the earlier runs if they belong to another statement or to other data. */
 void sql_join_validate(struct sql_plan *plan);
-/* After a run that did not use the hash table. */
-void sql_join_account(struct sql_plan *plan, const kiln_query *query);
+/* After a run that did not use the hash table.  Returns its reads. */
+uint64_t sql_join_account(struct sql_plan *plan, const kiln_query *query);
 /* The rows that may match; NULL: none. */
 struct sql_bucket *sql_join_find(struct sql_plan *plan);
 /* Does such a row satisfy the remaining conditions? */
