@@ -88,6 +88,7 @@ help:
 	@echo '  bench-usable        ranges, patches, backups, compaction; USABLE, BENCH_ARGS=--small'
 	@echo '  bench-patterns      compare layers with one B+tree; BENCH_ARGS=--help'
 	@echo '  bench-client        a get through the client on a directory, and through kiln.h'
+	@echo '  bench-sql           queries in the shape of TPC-H and short statements, against SQLite'
 	@echo '  bench-sharing       several processes on one database, beside SQLite and LMDB'
 	@echo '  bench-cluster       compare a cluster with etcd and Redis; BENCH_ARGS=--help'
 	@echo '  big                 load COUNT ($(COUNT)) records and write a report'

@@ -66,6 +66,14 @@ bench-client: $(CLIENTBENCH)
 	@directory=$$(mktemp -d '$(abspath $(BUILD))/clientbench.XXXXXX') || exit; \
 	'$(CLIENTBENCH)' "$$directory" $(BENCH_ARGS); rc=$$?; rm -rf "$$directory"; exit $$rc
 
+# SQL against native SQLite tables: tests/bench/sql/README.md.
+SQLBENCH := $(BUILD)/tests/bench/sql/sqlbench
+build-tests: $(SQLBENCH)
+.PHONY: bench-sql
+bench-sql: $(SQLBENCH)
+	@directory=$$(mktemp -d '$(abspath $(BUILD))/sqlbench.XXXXXX') || exit; \
+	'$(SQLBENCH)' tests/bench/sql "$$directory" $(BENCH_ARGS); rc=$$?; rm -rf "$$directory"; exit $$rc
+
 # Several processes on one database, beside SQLite and LMDB: tests/bench/sharing/README.md.
 SHAREBENCH := $(BUILD)/tests/bench/sharing/sharebench
 $(SHAREBENCH): $(call obj,$(wildcard tests/bench/sharing/*.c)) $(BUILD)/lib/libkiln.so

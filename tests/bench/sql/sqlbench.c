@@ -1,0 +1,532 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tests/bench/sql/sqlbench.c -- SQL on kiln against native SQLite tables; see README.md. */
+#include <math.h>
+#include <sqlite3.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "kiln_sql.h"
+
+enum side { NATIVE, KILN, SIDES };
+enum { WIDTH_MAX = 16, SECTIONS_MAX = 32, FILE_BYTES_MAX = 1 << 16, PATH_BYTES = 1024 };
+
+static double scale = 0.1;
+static long index_sets = 1, rounds = 3;
+static bool explains, kiln_only;
+static const char *source, *directory, *only;
+static sqlite3 *native;
+static kiln_db *db;
+static kiln_sql *sql;
+
+static void
+require(bool held, const char *what)
+{
+    if (held)
+        return;
+    (void)fprintf(stderr, "sqlbench: %s (%s; %s; %s)\n", what, kiln_error_last()->text,
+                  kiln_sql_error(sql), native != NULL ? sqlite3_errmsg(native) : "");
+    exit(1);
+}
+#define OK(call) require((call) == 0, #call)
+
+static double
+cpu_seconds(void)
+{
+    struct timespec time;
+
+    clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &time);
+    return (double)time.tv_sec + (double)time.tv_nsec * 1e-9;
+}
+
+static bool
+is_wanted(const char *name)
+{
+    char list[256], item[64];
+
+    (void)snprintf(list, sizeof(list), ",%s,", only != NULL ? only : "");
+    (void)snprintf(item, sizeof(item), ",%.*s,", (int)strcspn(name, " "), name);
+    return only == NULL || strstr(list, item) != NULL;
+}
+
+/* Splits a file at its empty lines, and drops its header.  Valid until the next call. */
+static char **
+sections_read(const char *name)
+{
+    static char text[FILE_BYTES_MAX], *sections[SECTIONS_MAX + 1];
+    char path[PATH_BYTES];
+    size_t count = 0;
+
+    (void)snprintf(path, sizeof(path), "%s/sqlbench_%s.sql", source, name);
+    FILE *file = fopen(path, "re");
+    require(file != NULL, path);
+    text[fread(text, 1, sizeof(text) - 1, file)] = '\0';
+    OK(fclose(file));
+    for (char *at = text; count < SECTIONS_MAX && (at = strstr(at, "\n\n")) != NULL; at += 2) {
+        *at = '\0';
+        sections[count++] = at + 2;
+    }
+    sections[count] = NULL;
+    return sections;
+}
+
+/* ---- one interface to both sides ------------------------------------------------------------- */
+
+struct statement {
+    sqlite3_stmt *native;
+    kiln_sql_statement *kiln;
+    uint32_t width;
+    kiln_datum row[WIDTH_MAX];
+};
+
+static void
+execute(enum side side, const char *text)
+{
+    if (side == NATIVE)
+        OK(sqlite3_exec(native, text, NULL, NULL, NULL));
+    else
+        OK(kiln_sql_exec(sql, text));
+}
+
+static void
+both_execute(const char *text)
+{
+    execute(NATIVE, text);
+    execute(KILN, text);
+}
+
+static struct statement
+prepare(enum side side, const char *text)
+{
+    struct statement statement = {0};
+
+    if (side == NATIVE)
+        OK(sqlite3_prepare_v2(native, text, -1, &statement.native, NULL));
+    else
+        OK(kiln_sql_prepare(sql, text, strlen(text), NULL, &statement.kiln));
+    statement.width = side == NATIVE ? (uint32_t)sqlite3_column_count(statement.native)
+                                     : kiln_sql_column_count(statement.kiln);
+    require(statement.width <= WIDTH_MAX, "too many columns");
+    return statement;
+}
+
+static void
+finalize(struct statement *statement)
+{
+    sqlite3_finalize(statement->native);
+    kiln_sql_finalize(statement->kiln);
+}
+
+static void
+start(struct statement *statement, const kiln_datum *values, uint32_t count)
+{
+    if (statement->kiln != NULL) {
+        OK(kiln_sql_start(statement->kiln, values, count));
+        return;
+    }
+    sqlite3_reset(statement->native);
+    for (int i = 0; i < (int)count; i++) {
+        if (values[i].type == KILN_TEXT)
+            sqlite3_bind_text(statement->native, i + 1, values[i].data, (int)values[i].size, NULL);
+        else
+            sqlite3_bind_int64(statement->native, i + 1, values[i].integer);
+    }
+}
+
+/* NULL after the last row. */
+static const kiln_datum *
+step(struct statement *statement)
+{
+    const kiln_datum *row = statement->row;
+
+    if (statement->kiln != NULL) {
+        kiln_status rc = kiln_sql_step(statement->kiln, &row);
+        require(rc == KILN_OK || rc == KILN_NOTFOUND, "kiln_sql_step");
+        return rc == KILN_OK ? row : NULL;
+    }
+    int code = sqlite3_step(statement->native);
+    require(code == SQLITE_ROW || code == SQLITE_DONE, "sqlite3_step");
+    for (int i = 0; i < (int)statement->width && code == SQLITE_ROW; i++) {
+        sqlite3_value *value = sqlite3_column_value(statement->native, i);
+        kiln_datum *to = &statement->row[i];
+        int type = sqlite3_value_type(value);
+        *to = (kiln_datum){0};
+        if (type == SQLITE_INTEGER)
+            *to = (kiln_datum){.type = KILN_INT, .integer = sqlite3_value_int64(value)};
+        if (type == SQLITE_FLOAT)
+            *to = (kiln_datum){.type = KILN_DOUBLE, .real = sqlite3_value_double(value)};
+        if (type == SQLITE_TEXT) {
+            *to = (kiln_datum){.type = KILN_TEXT, .data = sqlite3_value_text(value)};
+            to->size = (uint32_t)sqlite3_value_bytes(value);
+        }
+    }
+    return code == SQLITE_ROW ? row : NULL;
+}
+
+/* Sums of reals depend on the order of the rows, so they are kept apart from the exact values. */
+struct digest {
+    uint64_t rows, exact;
+    double reals[WIDTH_MAX];
+};
+
+static void
+rows_digest(struct statement *statement, struct digest *digest)
+{
+    for (const kiln_datum *row; (row = step(statement)) != NULL; digest->rows++) {
+        for (uint32_t i = 0; i < statement->width; i++) {
+            digest->exact = digest->exact * 31 + row[i].type;
+            if (row[i].type == KILN_DOUBLE)
+                digest->reals[i] += row[i].real * (double)(digest->rows % 7 + 1);
+            if (row[i].type == KILN_INT)
+                digest->exact += (uint64_t)row[i].integer;
+            for (uint32_t at = 0; row[i].type == KILN_TEXT && at < row[i].size; at++)
+                digest->exact += (uint64_t)((const uint8_t *)row[i].data)[at] << (at % 32);
+        }
+    }
+}
+
+static void
+digests_compare(const struct digest *digests, const char *name)
+{
+    bool equal = digests[0].rows == digests[1].rows && digests[0].exact == digests[1].exact;
+
+    for (size_t i = 0; i < WIDTH_MAX; i++)
+        equal &= fabs(digests[0].reals[i] - digests[1].reals[i]) <= fabs(digests[0].reals[i]) / 1e9;
+    if (!equal)
+        (void)fprintf(stderr, "sqlbench: %s\n", name);
+    require(equal, "the results differ");
+}
+
+/* Returns whether the databases are new. */
+static bool
+both_open(const char *name)
+{
+    kiln_options options = {.size = sizeof(options), .cache_bytes = 1 << 30, .flags = KILN_CREATE};
+    char path[PATH_BYTES];
+
+    (void)snprintf(path, sizeof(path), "%s/%s.kiln", directory, name);
+    bool fresh = access(path, F_OK) != 0;
+    OK(kiln_open(path, &options, &db));
+    OK(kiln_warm(db, 0, NULL, NULL));
+    OK(kiln_sql_open(db, NULL, &sql));
+    (void)snprintf(path, sizeof(path), "%s/%s.sqlite", directory, name);
+    OK(sqlite3_open_v2(path, &native,
+                       SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX, NULL));
+    execute(NATIVE, "PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL;"
+                    "PRAGMA cache_size = -1048576");
+    return fresh;
+}
+
+static void
+both_close(void)
+{
+    kiln_sql_close(sql);
+    sql = NULL;
+    OK(kiln_close(db));
+    OK(sqlite3_close(native));
+    native = NULL;
+}
+
+/* ---- data ------------------------------------------------------------------------------------ */
+
+static uint64_t
+draw(uint64_t row, uint64_t salt)
+{
+    uint64_t x = (row * 1024 + salt) * 0x9e3779b97f4a7c15u;
+
+    x = (x ^ x >> 30) * 0xbf58476d1ce4e5b9u;
+    x = (x ^ x >> 27) * 0x94d049bb133111ebu;
+    return x ^ x >> 31;
+}
+
+static uint64_t
+argument(sqlite3_value **argv, int i)
+{
+    return (uint64_t)sqlite3_value_int64(argv[i]);
+}
+
+static void
+number_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    if (argc == 1) {
+        sqlite3_result_int64(context, llround(scale * sqlite3_value_double(argv[0])));
+        return;
+    }
+    uint64_t low = argument(argv, 2), x = draw(argument(argv, 0), argument(argv, 1));
+    sqlite3_result_int64(context, (int64_t)(low + x % (argument(argv, 3) - low + 1)));
+}
+
+static void
+pick_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    const char *words[128] = {(const char *)sqlite3_value_text(argv[argc - 1])};
+    sqlite3_str *text = sqlite3_str_new(NULL);
+    size_t count = 1;
+
+    for (const char *at = words[0]; count < 128 && (at = strchr(at, ',')) != NULL;)
+        words[count++] = ++at;
+    for (uint64_t i = 0; i < argument(argv, 2); i++) {
+        const char *word = words[draw(argument(argv, 0), argument(argv, 1) + 50 * i) % count];
+        sqlite3_str_appendchar(text, i > 0, ' ');
+        sqlite3_str_append(text, word, (int)strcspn(word, ","));
+    }
+    sqlite3_result_text(context, sqlite3_str_finish(text), -1, sqlite3_free);
+}
+
+static void
+table_copy(const char *table)
+{
+    char text[128];
+
+    (void)snprintf(text, sizeof(text), "SELECT * FROM %s", table);
+    struct statement from = prepare(NATIVE, text);
+    (void)snprintf(text, sizeof(text), "INSERT INTO %s VALUES (%.*s)", table,
+                   2 * (int)from.width - 1, "?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?");
+    struct statement to = prepare(KILN, text);
+    for (const kiln_datum *row; (row = step(&from)) != NULL;) {
+        start(&to, row, from.width);
+        (void)step(&to);
+    }
+    finalize(&from);
+    finalize(&to);
+}
+
+static void
+warehouse_load(void)
+{
+    static const char *const tables[] = {"region", "nation",   "supplier", "customer",
+                                         "part",   "partsupp", "orders",   "lineitem"};
+    const int flags = SQLITE_UTF8 | SQLITE_DETERMINISTIC;
+
+    OK(sqlite3_create_function(native, "scaled", 1, flags, NULL, number_function, NULL, NULL));
+    OK(sqlite3_create_function(native, "draw", 4, flags, NULL, number_function, NULL, NULL));
+    OK(sqlite3_create_function(native, "pick", 4, flags, NULL, pick_function, NULL, NULL));
+    both_execute("BEGIN");
+    both_execute(sections_read("schema")[0]);
+    for (char **section = sections_read("data"); *section != NULL; section++)
+        execute(NATIVE, *section);
+    for (size_t i = 0; i < sizeof(tables) / sizeof(*tables); i++)
+        table_copy(tables[i]);
+    for (long i = 1; i <= index_sets; i++)
+        both_execute(sections_read("schema")[i]);
+    both_execute("COMMIT");
+    execute(NATIVE, "ANALYZE; PRAGMA wal_checkpoint(TRUNCATE)");
+    OK(kiln_checkpoint(db));
+}
+
+/* ---- the 22 queries -------------------------------------------------------------------------- */
+
+static void
+plan_print(enum side side, const char *query)
+{
+    char *text = sqlite3_mprintf("EXPLAIN QUERY PLAN %s", query);
+    struct statement statement = prepare(side, text);
+
+    for (const kiln_datum *row; (row = step(&statement)) != NULL;)
+        printf("    %s %.*s\n", side == NATIVE ? "SQLite" : "kiln  ", (int)row[3].size,
+               (const char *)row[3].data);
+    finalize(&statement);
+    sqlite3_free(text);
+}
+
+/* The least time of each side, with its prepare. */
+static void
+query_measure(const char *query, double *totals)
+{
+    double least[SIDES] = {INFINITY, INFINITY};
+    struct digest digests[SIDES] = {{0}};
+    const char *name = query + strlen("-- ");
+
+    for (long round = 0; round < rounds; round++) {
+        for (enum side side = kiln_only ? KILN : NATIVE; side < SIDES; side++) {
+            double begin = cpu_seconds();
+            struct statement statement = prepare(side, query);
+            digests[side] = (struct digest){0};
+            rows_digest(&statement, &digests[side]);
+            finalize(&statement);
+            least[side] = fmin(least[side], cpu_seconds() - begin);
+        }
+        if (!kiln_only)
+            digests_compare(digests, query);
+    }
+    printf("%-36.*s %6llu %9.1f %9.1f %6.2f\n", (int)strcspn(name, "\n"), name,
+           (unsigned long long)digests[KILN].rows, least[NATIVE] * 1e3, least[KILN] * 1e3,
+           least[KILN] / least[NATIVE]);
+    for (enum side side = NATIVE; side < SIDES; side++) {
+        totals[side] += least[side];
+        if (explains)
+            plan_print(side, query);
+    }
+}
+
+static void
+queries_measure(void)
+{
+    double totals[SIDES] = {0};
+
+    if (both_open("warehouse"))
+        warehouse_load();
+    printf("%-36s %6s %9s %9s %6s\n", "CPU time, ms", "rows", "SQLite", "kiln", "ratio");
+    for (char **query = sections_read("queries"); *query != NULL; query++)
+        if (is_wanted(*query + strlen("-- ")))
+            query_measure(*query, totals);
+    printf("%-43s %9.1f %9.1f %6.2f (target 0.6; each 1.5)\n", "total", totals[NATIVE] * 1e3,
+           totals[KILN] * 1e3, totals[KILN] / totals[NATIVE]);
+    both_close();
+}
+
+/* ---- short statements ------------------------------------------------------------------------ */
+
+/* Runs a statement for the numbers [0, times).  ?1 is a key below key_count, ?2 an address that is
+ * made from it, and ?3 is the number.  Returns the CPU time. */
+static double
+repeat(enum side side, const char *text, uint64_t times, uint64_t key_count, struct digest *digest)
+{
+    struct statement statement = prepare(side, text);
+    char address[] = "............@example.org";
+    double begin = cpu_seconds();
+
+    for (uint64_t i = 0; i < times; i++) {
+        uint64_t key = key_count == times ? i : draw(i, 1) % key_count;
+        for (uint64_t at = 0, x = draw(key, 2); at < 12; at++, x /= 26)
+            address[at] = (char)('a' + x % 26);
+        kiln_datum values[] = {{.type = KILN_INT, .integer = (int64_t)key + 1},
+                               {.type = KILN_TEXT, .size = sizeof(address) - 1, .data = address},
+                               {.type = KILN_INT, .integer = (int64_t)(draw(i, 3) >> 34)}};
+        if (statement.width > 0)
+            start(&statement, values + 1, 1);
+        else
+            start(&statement, values, 3);
+        rows_digest(&statement, digest);
+    }
+    double seconds = cpu_seconds() - begin;
+    finalize(&statement);
+    return seconds;
+}
+
+static void
+rate_measure(const char *name, const char *text, uint64_t times, uint64_t key_count, double target)
+{
+    struct digest digests[SIDES] = {{0}};
+    double seconds[SIDES];
+
+    for (enum side side = SIDES; side-- > NATIVE;) { /* kiln first, before it can settle */
+        execute(side, "BEGIN");
+        seconds[side] = repeat(side, text, times, key_count, &digests[side]);
+        double begin = cpu_seconds();
+        execute(side, "COMMIT");
+        seconds[side] += cpu_seconds() - begin;
+    }
+    digests_compare(digests, name);
+    printf("%-43s %9.2f %9.2f %6.2f (target %g)\n", name, seconds[NATIVE] * 1e6 / (double)times,
+           seconds[KILN] * 1e6 / (double)times, seconds[NATIVE] / seconds[KILN], target);
+}
+
+static void
+points_measure(uint64_t count)
+{
+    both_execute("CREATE TABLE sales(customer INTEGER, at INTEGER, email TEXT, city TEXT,"
+                 " amount REAL, quantity INTEGER, status INTEGER, note TEXT);"
+                 "CREATE INDEX by_at ON sales(at); CREATE INDEX by_email ON sales(email);"
+                 "CREATE INDEX by_customer ON sales(customer, at)");
+    for (enum side side = NATIVE; side < SIDES; side++) {
+        execute(side, "BEGIN");
+        (void)repeat(side,
+                     "INSERT INTO sales VALUES (?3 % 100003, ?3, ?2, substr(?2, 1, 8),"
+                     " ?3 % 4000 / 4.0, ?3 % 50, ?1 % 5, ?2 || ' has been told.')",
+                     count, count, &(struct digest){0});
+        execute(side, side == NATIVE ? "COMMIT; ANALYZE; PRAGMA wal_checkpoint" : "COMMIT");
+    }
+    OK(kiln_checkpoint(db));
+    rate_measure("point query right after a large INSERT", "SELECT * FROM sales WHERE email = ?",
+                 count / 5, count, 1.3);
+}
+
+static void
+table_compare(const char *query)
+{
+    struct digest digests[SIDES] = {{0}};
+
+    for (enum side side = NATIVE; side < SIDES; side++) {
+        struct statement statement = prepare(side, query);
+        rows_digest(&statement, &digests[side]);
+        finalize(&statement);
+    }
+    digests_compare(digests, query);
+}
+
+static void
+statements_measure(void)
+{
+    uint64_t count = (uint64_t)(scale * 1e7);
+
+    require(both_open("statements"), "the directory has the databases of an earlier run");
+    printf("%-43s %9s %9s %6s\n", "CPU time per statement, us", "SQLite", "kiln", "rate");
+    if (is_wanted("point"))
+        points_measure(count);
+    if (is_wanted("upsert")) {
+        both_execute("CREATE TABLE visits(email TEXT UNIQUE, hits INTEGER, last INTEGER)");
+        rate_measure("upsert",
+                     "INSERT INTO visits VALUES (?2, 1, ?3) ON CONFLICT (email) "
+                     "DO UPDATE SET hits = hits + 1, last = excluded.last",
+                     count / 5, count / 10, 1);
+        table_compare("SELECT * FROM visits ORDER BY email");
+    }
+    if (is_wanted("INSERT")) {
+        both_execute("PRAGMA foreign_keys = ON");
+        both_execute("CREATE TABLE users(id INTEGER PRIMARY KEY, email TEXT, at INTEGER);"
+                     "CREATE TABLE posts(id INTEGER PRIMARY KEY, user INTEGER REFERENCES users,"
+                     " title TEXT, at INTEGER); CREATE INDEX by_user ON posts(user); BEGIN");
+        for (enum side side = NATIVE; side < SIDES; side++)
+            (void)repeat(side, "INSERT INTO users VALUES (?, ?, ?)", count / 50, count / 50,
+                         &(struct digest){0});
+        both_execute("COMMIT");
+        rate_measure("INSERT with a foreign key",
+                     "INSERT INTO posts(user, title, at) VALUES (?, ?, ?)", count / 5, count / 50,
+                     1);
+        table_compare("SELECT * FROM posts ORDER BY id");
+    }
+    both_close();
+}
+
+int
+main(int argc, char **argv)
+{
+    bool valid = argc >= 3;
+
+    for (int i = 3; i < argc && valid; i++) {
+        const char *value = i + 1 < argc ? argv[i + 1] : "";
+        if (strcmp(argv[i], "--explain") == 0)
+            explains = true;
+        else if (strcmp(argv[i], "--kiln-only") == 0)
+            kiln_only = true;
+        else if (strcmp(argv[i], "--scale") == 0 && ++i < argc)
+            scale = strtod(value, NULL);
+        else if (strcmp(argv[i], "--indexes") == 0 && ++i < argc)
+            index_sets = strtol(value, NULL, 10);
+        else if (strcmp(argv[i], "--rounds") == 0 && ++i < argc)
+            rounds = strtol(value, NULL, 10);
+        else if (strcmp(argv[i], "--only") == 0 && ++i < argc)
+            only = value;
+        else
+            valid = false;
+    }
+    if (!valid || !(scale >= 0.001 && scale <= 10) || index_sets < 0 || index_sets > 2 ||
+        rounds < 1) {
+        (void)fputs("usage: sqlbench SOURCE DIRECTORY [--scale 0.001..10] [--indexes 0..2] "
+                    "[--rounds N] [--only NAME,...] [--explain] [--kiln-only]\n",
+                    stderr);
+        return 2;
+    }
+    source = argv[1];
+    directory = argv[2];
+    (void)setvbuf(stdout, NULL, _IOLBF, 0);
+    sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);
+    printf("scale %g, indexes %ld, SQLite %s\n", scale, index_sets, sqlite3_libversion());
+    if (only == NULL || strpbrk(only, "0123456789") != NULL)
+        queries_measure();
+    if (is_wanted("point") || is_wanted("upsert") || is_wanted("INSERT"))
+        statements_measure();
+    return 0;
+}
