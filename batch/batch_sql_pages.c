@@ -279,6 +279,21 @@ out:
     return rc;
 }
 
+static ftk_status
+paths_add(struct session *session)
+{
+    const struct ftk_span *arguments = session->step->arguments;
+    struct ftk_buffer *text = &session->step->text;
+
+    ftk_buffer_clear(text);
+    ftk_buffer_add(text, arguments[BEFORE].bytes, arguments[BEFORE].size);
+    ftk_buffer_add(text, arguments[AFTER].bytes, arguments[AFTER].size);
+    ftk_buffer_u8(text, 0);
+    if (text->failed)
+        return ftk_buffer_status(text);
+    return checked(session, sql_table_paths_add(session->sql, session->table, (char *)text->bytes));
+}
+
 ftk_status
 batch__sql_page_run(struct batch_step *step)
 {
@@ -296,6 +311,7 @@ batch__sql_page_run(struct batch_step *step)
     while (surveys.left.size > 0) {
         FTK_TRY(table_take(&session, partition_span_get(&surveys)));
         FTK_TRY(survey_impose(&session, partition_span_get(&surveys)));
+        FTK_TRY(session.declared ? paths_add(&session) : FTK_OK);
     }
     if (step->arguments[TABLE].size > 0) {
         FTK_TRY(table_take(&session, step->arguments[TABLE]));

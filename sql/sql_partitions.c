@@ -51,6 +51,20 @@ out:
     return rc;
 }
 
+kiln_status
+sql_table_paths_add(kiln_sql *sql, const char *name, const char *text)
+{
+    struct sql_table *table = sql_table_find(sql, name);
+    char path[SQL_NAME_BYTES];
+    kiln_status rc = KILN_OK;
+
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END && rc == KILN_OK;
+         at = sql_token_after(at))
+        if (at.kind == SQL_QUOTED && at.text[0] != '\'' && sql_token_name(at, path))
+            rc = sql_path_add(table, path, 0);
+    return rc;
+}
+
 char *
 sql_table_declaration(const kiln_sql *sql, const char *name)
 {
@@ -83,6 +97,12 @@ sql_bare_connect(const char *path, sqlite3 **sqlite_out)
         return KILN_NOMEM;
     sql_collations_offer(*sqlite_out, SQL_COLLATIONS_SESSION);
     return KILN_OK;
+}
+
+void
+sql_bare_redirect(char *text)
+{
+    sql_master_redirect(text);
 }
 
 kiln_status

@@ -51,6 +51,9 @@ kiln_status sql_table_survey(kiln_sql *sql, const char *table, enum sql_survey_e
                              struct sql_survey *survey_out);
 /* Give a table the columns of a survey.  No statement may have used it yet. */
 kiln_status sql_table_impose(kiln_sql *sql, const char *table, const struct sql_survey *survey);
+/* Then add the paths in its JSON columns that a text names, such as "doc.a".  Compiling the text
+ * would add them too, but by loading the table again without the survey. */
+kiln_status sql_table_paths_add(kiln_sql *sql, const char *table, const char *text);
 /* These need sql_table_impose.  The first returns the text for sqlite3_declare_vtab, to be freed
  * with sqlite3_free, or NULL.  The second returns false after the last column. */
 char *sql_table_declaration(const kiln_sql *sql, const char *table);
@@ -63,6 +66,10 @@ bool sql_table_column(const kiln_sql *sql, const char *table, uint32_t index,
 #define SQL_EACH_DECLARATION                                                                       \
     "CREATE TABLE x(record INTEGER, position INTEGER, value, table_name HIDDEN, path HIDDEN, "     \
     "PRIMARY KEY(record, position, table_name, path)) WITHOUT ROWID"
+/* Make a text name sqlite$master and sqlite$schema, which list the database's objects. */
+void sql_bare_redirect(char *text);
+#define SQL_MASTER_DECLARATION                                                                     \
+    "CREATE TABLE x(type TEXT, name TEXT, tbl_name TEXT, rootpage INT, sql TEXT)"
 #define SQL_SCHEMA_DECLARATION "CREATE TABLE x(type TEXT, name TEXT, tbl_name TEXT, sql TEXT)"
 
 /* Open a connection with kiln's collations and no tables.  Close it also after an error.

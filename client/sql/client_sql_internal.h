@@ -34,6 +34,7 @@ struct remote_table {
     enum remote_survey surveyed;
     struct ftk_buffer survey; /* merged */
     kiln_reply *described;    /* it owns the declaration and the names */
+    struct ftk_buffer paths;  /* names in JSON columns, and then the declaration with them */
     const char *declaration;
     struct remote_column *columns;
     uint32_t column_count;
@@ -178,6 +179,8 @@ ftk_status client_sql_table_register(struct remote_table *table);
 /* The surveys for SQLPAGE: that of `only`, or of all tables if it is NULL. */
 void client_sql_surveys_write(const struct client_sql *sql, const struct remote_table *only,
                               struct ftk_buffer *bytes);
+/* Is it kiln_schema, or a redirected sqlite_master? */
+bool client_sql_lists_schema(const char *name);
 /* Has the schema a container, or a field, with this name in any case? */
 bool client_sql_schema_has(const struct client_sql *sql, const char *name, bool field);
 void client_sql_tables_free(struct client_sql *sql);
@@ -192,6 +195,9 @@ void client_sql_split_clear(struct split *split);
 
 /* Give the connection the database's stored views.  It must not be guarded yet. */
 ftk_status client_sql_views_create(struct client_sql *sql);
+
+/* Add hidden columns for the paths in JSON columns that the statement and the views name. */
+ftk_status client_sql_paths_add(struct remote_table *table);
 
 /* ---- client_sql_versions.c ---- */
 

@@ -167,7 +167,7 @@ may_be_table(const struct client_sql *sql, const char *name)
     const char *colon = strrchr(name, ':');
     char container[SQL_NAME_BYTES];
 
-    if (sqlite3_stricmp(name, "kiln_each") == 0 || sqlite3_stricmp(name, "kiln_schema") == 0 ||
+    if (sqlite3_stricmp(name, "kiln_each") == 0 || client_sql_lists_schema(name) ||
         sqlite3_stricmp(name, "kiln_search") == 0 || client_sql_schema_has(sql, name, false))
         return true;
     if (colon != NULL)
@@ -288,6 +288,7 @@ connection_open(struct client_sql *sql, struct ftk_span text)
     FTK_TRY(ftk_zalloc(text.size + 1, (void **)&sql->text));
     memcpy(sql->text, text.bytes, text.size);
     FTK_TRY(client_sql_text_check(sql->text));
+    sql_bare_redirect(sql->text);
     if (kiln_sql_text_writes(sql->text))
         return FTK_FAIL(
             FTK_READONLY,

@@ -181,11 +181,12 @@ columns_take(struct remote_table *table, struct ftk_span bytes)
 
         if (list->elements[table->column_count].count != 3)
             FTK_TRY(client_answer_malformed());
-        table->columns[table->column_count] =
-            (struct remote_column){column[0].data, (uint32_t)column[1].integer};
+        table->columns[table->column_count] = (struct remote_column){
+            column[0].data, column[1].integer != KILN_ANY ? (uint32_t)column[1].integer : 0};
         if (container != NULL && container->key != 0 && container->key == column[2].integer)
             table->key_column = (int)table->column_count;
     }
+    FTK_TRY(partitioned ? FTK_OK : client_sql_paths_add(table));
     if (container != NULL)
         client_guard_init(&table->guard, container, NULL);
     table->rowid = rowid_name(table);
@@ -436,17 +437,30 @@ builtin_load(struct remote_table *table)
                                                 {"path", KILN_TEXT}};
     static const struct remote_column schema[] = {
         {"type", KILN_TEXT}, {"name", KILN_TEXT}, {"tbl_name", KILN_TEXT}, {"sql", KILN_TEXT}};
-    bool is_each = table->kind == REMOTE_EACH;
+    static const struct remote_column master[] = {{"type", KILN_TEXT},
+                                                  {"name", KILN_TEXT},
+                                                  {"tbl_name", KILN_TEXT},
+                                                  {"rootpage", KILN_INT},
+                                                  {"sql", KILN_TEXT}};
+    bool is_each = table->kind == REMOTE_EACH, is_master = strchr(table->name, '$') != NULL;
     ftk_status rc;
 
-    table->declaration = is_each ? SQL_EACH_DECLARATION : SQL_SCHEMA_DECLARATION;
+    table->declaration = is_each     ? SQL_EACH_DECLARATION
+                         : is_master ? SQL_MASTER_DECLARATION
+                                     : SQL_SCHEMA_DECLARATION;
     table->rowid = is_each ? "record" : "rowid";
     table->records = is_each ? UNKNOWN_RECORDS : 1;
     table->key_column = -1;
-    FTK_TRY(ftk_alloc(sizeof(each), (void **)&table->columns));
-    table->column_count =
-        is_each ? sizeof(each) / sizeof(each[0]) : sizeof(schema) / sizeof(schema[0]);
-    memcpy(table->columns, is_each ? each : schema, table->column_count * sizeof(each[0]));
+    FTK_TRY(ftk_alloc(sizeof(each) + sizeof(master), (void **)&table->columns));
+    table->column_count = (is_each     ? sizeof(each)
+                           : is_master ? sizeof(master)
+                                       : sizeof(schema)) /
+                          sizeof(each[0]);
+    memcpy(table->columns,
+           is_each     ? each
+           : is_master ? master
+                       : schema,
+           table->column_count * sizeof(each[0]));
     rc = client_sql_table_register(table);
 out:
     return rc;
@@ -464,9 +478,9 @@ table_add(struct client_sql *sql, const char *name)
     table->sql = sql;
     sql->tables = table;
     sqlite3_snprintf(sizeof(table->name), table->name, "%s", name);
-    table->kind = sqlite3_stricmp(name, "kiln_each") == 0     ? REMOTE_EACH
-                  : sqlite3_stricmp(name, "kiln_schema") == 0 ? REMOTE_SCHEMA
-                                                              : REMOTE_RECORDS;
+    table->kind = sqlite3_stricmp(name, "kiln_each") == 0 ? REMOTE_EACH
+                  : client_sql_lists_schema(name)         ? REMOTE_SCHEMA
+                                                          : REMOTE_RECORDS;
     if (table->kind != REMOTE_RECORDS)
         FTK_TRY(builtin_load(table));
     else if (sql->reading->call->map->partitioned)
@@ -537,6 +551,14 @@ out:
 }
 
 bool
+client_sql_lists_schema(const char *name)
+{
+    return sqlite3_stricmp(name, "kiln_schema") == 0 ||
+           sqlite3_stricmp(name, "sqlite$master") == 0 ||
+           sqlite3_stricmp(name, "sqlite$schema") == 0;
+}
+
+bool
 client_sql_schema_has(const struct client_sql *sql, const char *name, bool field)
 {
     const struct partition_schema *schema = &sql->schema;
@@ -569,6 +591,7 @@ client_sql_tables_free(struct client_sql *sql)
 
         sql->tables = table->next;
         ftk_buffer_release(&table->survey);
+        ftk_buffer_release(&table->paths);
         kiln_client_reply_free(table->described);
         ftk_free(table->columns);
         ftk_free(table);

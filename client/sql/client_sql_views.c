@@ -1,15 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* client/sql/client_sql_views.c -- the stored views of a replicated database, for a long read. */
+/* client/sql/client_sql_views.c -- stored views and JSON paths, for a long read of a replicated
+ * database. */
 #include "client/sql/client_sql_internal.h"
+#include "ftk/mem.h"
 
-/* A view is left out if this SQLite refuses it, or if it would read this connection's own schema.
- * A statement that needs it then fails. */
+enum { PATHS_MAX = 1000 };
+
+/* ---- views ---- */
+
+/* A view that this SQLite refuses is left out, so a statement that needs it fails. */
 static ftk_status
 view_create(struct client_sql *sql, kiln_datum text)
 {
     size_t start = sql->views.size;
     sqlite3_stmt *statement = NULL;
-    const char *copy;
+    char *copy;
     int code = SQLITE_ERROR;
 
     if (text.type != KILN_TEXT)
@@ -18,9 +23,9 @@ view_create(struct client_sql *sql, kiln_datum text)
     ftk_buffer_u8(&sql->views, 0);
     if (sql->views.failed)
         return ftk_buffer_status(&sql->views);
-    copy = (const char *)sql->views.bytes + start;
-    if (sqlite3_strglob("CREATE VIEW *", copy) == 0 && strcasestr(copy, "sqlite_master") == NULL &&
-        strcasestr(copy, "sqlite_schema") == NULL &&
+    copy = (char *)sql->views.bytes + start;
+    sql_bare_redirect(copy);
+    if (sqlite3_strglob("CREATE VIEW *", copy) == 0 &&
         (code = sqlite3_prepare_v2(sql->sqlite, copy, -1, &statement, NULL)) == SQLITE_OK)
         code = sqlite3_step(statement);
     sqlite3_finalize(statement);
@@ -53,5 +58,83 @@ client_sql_views_create(struct client_sql *sql)
     while (rc == FTK_OK && (rc = client_stream_next(stream, &row)) == FTK_OK && !row.ended)
         rc = view_create(sql, partition_datum_get(&(struct ftk_reader){.left = row.bytes}));
     client_stream_close(stream);
+    return rc;
+}
+
+/* ---- paths ---- */
+
+/* Does the name continue that of an untyped column?  The node knows whether that has documents. */
+static bool
+is_new_path(const struct remote_table *table, const char *name)
+{
+    const char *paths = (const char *)table->paths.bytes;
+    bool continues = false;
+
+    for (size_t at = 0; at < table->paths.size; at += strlen(paths + at) + 1)
+        if (sqlite3_stricmp(name, paths + at) == 0)
+            return false;
+    for (uint32_t i = 0; i < table->column_count; i++) {
+        int size = (int)strlen(table->columns[i].name);
+
+        if (sqlite3_strnicmp(name, table->columns[i].name, size) != 0)
+            continue;
+        if (name[size] == 0)
+            return false;
+        continues |= name[size] == '.' && table->columns[i].type == 0;
+    }
+    return continues;
+}
+
+static void
+paths_find(struct remote_table *table, const char *text, uint32_t *count_inout)
+{
+    char name[SQL_NAME_BYTES];
+
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
+        if (*count_inout == PATHS_MAX || at.kind != SQL_QUOTED || at.text[0] == '\'' ||
+            !sql_token_name(at, name) || !is_new_path(table, name))
+            continue;
+        ftk_buffer_add(&table->paths, name, strlen(name) + 1);
+        ++*count_inout;
+    }
+}
+
+ftk_status
+client_sql_paths_add(struct remote_table *table)
+{
+    const struct ftk_buffer *views = &table->sql->views;
+    struct ftk_buffer declaration = {0};
+    struct remote_column *columns;
+    const char *name;
+    uint32_t count = 0;
+    ftk_status rc;
+
+    ftk_buffer_clear(&table->paths);
+    paths_find(table, table->sql->text, &count);
+    for (size_t at = 0; at < views->size; at += strlen((char *)views->bytes + at) + 1)
+        paths_find(table, (char *)views->bytes + at, &count);
+    FTK_TRY(ftk_buffer_status(&table->paths));
+    if (count == 0)
+        goto out;
+    ftk_buffer_printf(&declaration, "%.*s", (int)strlen(table->declaration) - 1,
+                      table->declaration);
+    name = (const char *)table->paths.bytes;
+    for (uint32_t i = 0; i < count; i++, name += strlen(name) + 1) {
+        ftk_buffer_printf(&declaration, ", ");
+        client_sql_name_write(&declaration, name);
+        ftk_buffer_printf(&declaration, " BLOB HIDDEN");
+    }
+    ftk_buffer_add(&declaration, ")", sizeof(")"));
+    client_sql_append(&table->paths, &declaration);
+    FTK_TRY(ftk_buffer_status(&table->paths));
+    FTK_TRY(FTK_NEW_ARRAY(&columns, table->column_count + count));
+    memcpy(columns, table->columns, table->column_count * sizeof(*columns));
+    ftk_free(table->columns);
+    table->columns = columns;
+    for (name = (const char *)table->paths.bytes; count > 0; count--, name += strlen(name) + 1)
+        columns[table->column_count++] = (struct remote_column){name, 0};
+    table->declaration = name;
+out:
+    ftk_buffer_release(&declaration);
     return rc;
 }

@@ -25,7 +25,7 @@ long_script_check "$at/long" 3
 
 run 0 sql "$at/long" "CREATE VIEW wide(n, t) AS SELECT id, t FROM numbers, big WHERE big.rowid <= 4;
     CREATE TABLE numbers(id INTEGER PRIMARY KEY, day DATE, doc JSON, twice AS (2 * id), x);
-    INSERT INTO numbers(id, day, doc, x) SELECT rowid - 3, '2024-03-01', '[\"a\"]', 1.5 FROM big"
+    INSERT INTO numbers(id, day, doc, x) SELECT rowid - 3, '2024-03-01', '{\"k\":\"a\"}', 1.5 FROM big"
 run 0 cluster create "$(address 0)" parts --partitions 4 --copies 1
 PYTHONPATH=$KILN_SRC/bindings/python KILN_LIBRARY=$KILN_BUILD/lib/libkiln.so \
     /usr/bin/python3 -B - "$at" <<'END' || fault "the client"
@@ -59,7 +59,10 @@ with kiln.connect(sys.argv[1] + "/long") as client:  # each result exceeds one r
     assert sorted(n for n, _ in found) == sorted(4 * list(range(-2, 28))), len(found)
     found = rows(client, "SELECT rowid, *, zeroblob(400000) FROM numbers ORDER BY id")
     assert [row[:-1] for row in found] == [
-        (n, n, "2024-03-01", '["a"]', 2 * n, 1.5) for n in range(-2, 28)], found[0][:-1]
+        (n, n, "2024-03-01", '{"k":"a"}', 2 * n, 1.5) for n in range(-2, 28)], found[0][:-1]
+    found = rows(client, """SELECT id, zeroblob(400000) FROM numbers, sqlite_schema
+        WHERE "doc.k" = 'A' COLLATE NOCASE AND type = 'view' ORDER BY id""")
+    assert [row[0] for row in found] == list(range(-2, 28)), len(found)
     assert "use LIMIT" in refusal(
         client, "SELECT zeroblob(400000) FROM kiln_search('big', 't', '0000001')")
 END
