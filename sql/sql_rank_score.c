@@ -112,7 +112,7 @@ document_count(struct sql_scorer *scorer, const kiln_datum *document, double *fr
             SQL_KILN(scorer->sql, kiln_text_phrases(pattern, (kiln_slice){value->data, value->size},
                                                     phrases, &count, &words));
             *length_inout += words;
-            for (uint32_t i = 0; frequencies != NULL && i < count; i++)
+            for (uint32_t i = 0; frequencies != NULL && i < scorer->phrase_count; i++)
                 if (phrases[i].occurrences > 0)
                     frequencies[i] = (frequencies[i] > 0 ? frequencies[i] : 0) +
                                      scorer->weights[column] * (double)phrases[i].occurrences;

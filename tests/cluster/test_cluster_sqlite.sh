@@ -8,7 +8,6 @@ set -u
 . "$KILN_SRC/tests/unit/utils/utils_testing.sh"
 # shellcheck source=/dev/null
 . "$KILN_SRC/tests/unit/utils/sqlite_cases.sh"
-kiln=$KILN_BUILD/bin/kiln
 
 node_start 0 --new
 node_start 1
@@ -67,12 +66,17 @@ with kiln.connect(sys.argv[1] + "/long") as client:  # each result exceeds one r
         client, "SELECT zeroblob(400000) FROM kiln_search('big', 't', '0000001')")
 END
 
-# ---- partitions get only the rows ----
+# ---- partitions get the rows, with their types ----
 
-sqlite3 types.db "CREATE TABLE t(n REAL, note TEXT); INSERT INTO t VALUES (1.5, 'red'), (2, 'fox')"
+sqlite3 types.db "CREATE TABLE t(day DATE, n NUMERIC, x, note TEXT);
+    INSERT INTO t VALUES ('2024-03-01', 9007199254740993, 7, 'red'), ('2024', 1.5, '7', 'fox'),
+    (5, 2, x'37', 'red fox')"
 run 0 import "$at/parts" types.db
 says err.txt 'kiln.sql is not imported'
-rows "$at/parts" 'SELECT note FROM t ORDER BY n' 'red fox'
+rows "$at/parts" 'SELECT day, n, quote(x) FROM t ORDER BY n' \
+    "2024,1.5,'7' 5,2,X'37' 2024-03-01,9007199254740993,7"
+rows "$at/parts" "SELECT count(*), max(n) FROM t WHERE x = 7 OR day = '2024-03-01'" 1,9007199254740993
+rows "$at/parts" "SELECT b.note FROM t a JOIN t b ON a.x = b.x WHERE a.n = 1.5" fox
 run 1 sql "$at/parts" "SELECT * FROM kiln_search('t', 'note', 'red')"
 says err.txt 'cannot rank the records of several partitions'
 run 2 sql "$at/parts" 'PRAGMA user_version = 1'

@@ -222,8 +222,9 @@ values_take(struct input_table *table, const kiln_record *record, uint8_t *given
 {
     size_t count = 0;
     const kiln_item *items;
-    ftk_status rc = kiln_record_items_marked(record, NULL, 0, &count);
+    ftk_status rc;
 
+    (void)kiln_record_items_marked(record, NULL, 0, &count); /* it only counts */
     ftk_buffer_clear(&table->items);
     items = (void *)ftk_buffer_reserve(&table->items, (count + 1) * sizeof(*items));
     FTK_TRY(ftk_buffer_status(&table->items));

@@ -119,7 +119,7 @@ loads_check() {
     run 0 record load "$1" users users.csv --batch 1
     rows "$1" 'SELECT id, name, day, credit, loud FROM users' \
         '1,007,2024-03-01,5,007 2,Dan,2024-03-02,6,DAN'
-    echo '{"name": "Eve", "doc": "{\"a\":[[1],null]}", "tags": ["x"]}' >users.jsonl
+    echo '{"name": "Eve", "doc": {"a": [[1], null]}, "tags": ["x"]}' >users.jsonl
     run 0 record load "$1" users users.jsonl
     run 0 sql "$1" 'SELECT doc, tags FROM users WHERE id = 3'
     prints out.txt '{"doc":{"a":[[1],null]},"tags":["x"]}'
