@@ -201,8 +201,12 @@ bucket_new(struct sql_buckets *buckets, uint64_t hash, const kiln_datum *key)
         return NULL;
     bucket->hash = hash;
     bucket->first = bucket->last = chunk_new(buckets, 1);
-    buckets->count += bucket->first != NULL;
-    return bucket->first != NULL ? bucket : NULL;
+    if (bucket->first == NULL)
+        return NULL;
+    bucket->older = buckets->newest;
+    buckets->newest = bucket;
+    buckets->count++;
+    return bucket;
 }
 
 bool
@@ -253,12 +257,17 @@ void
 sql_buckets_sort(struct sql_buckets *buckets, uint32_t descending)
 {
     struct key_order keys = {buckets->key_count, descending};
-    size_t count = 0;
+    size_t count = buckets->count, at = count;
+    bool sorted = true;
 
-    for (size_t i = 0; i < buckets->slot_count; i++)
-        if (buckets->slots[i] != NULL)
-            buckets->slots[count++] = buckets->slots[i];
-    if (count > 1)
+    /* Keys often arrive in order, and the buckets lie in memory in the order of their creation. */
+    for (struct sql_bucket *bucket = buckets->newest; bucket != NULL; bucket = bucket->older) {
+        buckets->slots[--at] = bucket;
+        sorted = sorted &&
+                 (bucket->older == NULL ||
+                  bucket_order((const void *)&bucket->older, (const void *)&bucket, &keys) < 0);
+    }
+    if (!sorted)
         qsort_r((void *)buckets->slots, count, sizeof(void *), bucket_order, &keys);
 }
 

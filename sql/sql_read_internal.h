@@ -35,6 +35,7 @@ struct sql_chunk {
 /* The rows with one key, in the order in which they were added. */
 struct sql_bucket {
     struct sql_chunk *first, *last;
+    struct sql_bucket *older;
     uint64_t hash;
     kiln_datum key[];
 };
@@ -44,6 +45,7 @@ struct sql_buckets {
     struct sql_arena arena;
     struct sql_bucket **slots; /* a hash table; after sql_buckets_sort, `count` in key order */
     size_t slot_count, count;
+    struct sql_bucket *newest;
 };
 
 static inline kiln_datum *
