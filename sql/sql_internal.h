@@ -325,6 +325,7 @@ kiln_status sql_number_put(kiln_sql *sql, const char *kind, const char *name,
 /* ---- sql_sequence.c, sql_views.c, sql_paths.c ------------------------------------------------ */
 
 kiln_status sql_sequence_get(struct sql_table *table, int64_t *sequence_out);
+kiln_status sql_sequence_set(struct sql_table *table, int64_t key);
 kiln_status sql_sequence_raise(struct sql_table *table, int64_t key);
 kiln_status sql_sequence_save(kiln_sql *sql);
 void sql_sequence_forget(kiln_sql *sql);

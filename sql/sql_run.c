@@ -84,6 +84,7 @@ sql_write_run(struct sql_write *write, int mode)
     write->mode = write->verb == SQL_DELETE ? 0 : mode != 0 ? mode : write->conflict;
     write->row_writes = writing->row_writes;
     write->changes = 0;
+    write->has_sequence = false;
     sql_rows_clear(&write->rows);
     SQL_TRY(sql_write_bind(write, write->main));
     SQL_TRY(sql_write_bind(write, write->returning));

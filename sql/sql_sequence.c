@@ -63,13 +63,13 @@ sql_sequence_save(kiln_sql *sql)
 }
 
 kiln_status
-sql_sequence_raise(struct sql_table *table, int64_t key)
+sql_sequence_set(struct sql_table *table, int64_t key)
 {
     kiln_sql *sql = table->sql;
     int64_t sequence;
     kiln_status rc = sql_sequence_get(table, &sequence);
 
-    if (rc != KILN_OK || key <= sequence)
+    if (rc != KILN_OK || key == sequence)
         return rc;
     if (sql->unsaved != table) {
         SQL_TRY(sql_sequence_save(sql));
@@ -81,6 +81,15 @@ sql_sequence_raise(struct sql_table *table, int64_t key)
         rc = sql_sequence_save(sql);
 out:
     return rc;
+}
+
+kiln_status
+sql_sequence_raise(struct sql_table *table, int64_t key)
+{
+    int64_t sequence;
+    kiln_status rc = sql_sequence_get(table, &sequence);
+
+    return rc == KILN_OK && key > sequence ? sql_sequence_set(table, key) : rc;
 }
 
 /* ---- sqlite_sequence ------------------------------------------------------------------------- */

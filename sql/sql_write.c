@@ -186,6 +186,10 @@ row_insert(struct sql_row *row, sqlite3_value **argv)
     row->values = argv + 2;
     SQL_TRY(rowid_read(row, argv[1]));
     SQL_TRY(sql_record_take(row->sql, &row->record));
+    if (table->autoincrement && row->write != NULL && !row->write->has_sequence) {
+        SQL_TRY(sql_sequence_get(table, &row->write->sequence));
+        row->write->has_sequence = true;
+    }
     SQL_TRY(sql_record_build(row));
     if (sql_triggers_exist(row, SQL_BEFORE)) {
         SQL_TRY(sql_row_compute(row));
@@ -390,7 +394,10 @@ sql_row_halt(kiln_sql *sql, kiln_status rc)
     writing->halt_status = rc;
     writing->halt_code = sql->code;
     memcpy(writing->halt_message, sql->message, sizeof(sql->message));
-    return KILN_OK;
+    if (!writing->running->has_sequence)
+        return KILN_OK;
+    /* SQLite stores a counter only at the regular end of the statement. */
+    return sql_sequence_set(writing->running->table, writing->running->sequence);
 }
 
 /* SQLite applies its statement's OR to any violated constraint, so other failures need a code that

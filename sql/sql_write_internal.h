@@ -69,6 +69,8 @@ struct sql_write {
     int mode;            /* the conflict action of the outermost statement that has one */
     uint64_t row_writes; /* the session's count, unless triggers or cascades have written */
     uint64_t changes;
+    bool has_sequence;
+    int64_t sequence; /* the table's, before the first row */
     struct sql_rows rows;
 };
 /* Any statement is accepted. */

@@ -18,7 +18,8 @@ static struct ftk_random generator;
 static kiln_sql *sql;
 static sqlite3 *native;
 static sqlite3_str *history;
-static unsigned compared, failed;
+static unsigned compared, failed, orphans;
+static bool excused;
 
 /* ---- texts ---- */
 
@@ -186,13 +187,28 @@ own_run(const char *script)
                           kiln_sql_in_transaction(sql));
 }
 
+/* SQLite sometimes keeps a row without a parent in a table that refers to itself.  kiln refuses it,
+ * and the seed ends there. */
+static bool
+native_has_orphan(void)
+{
+    char *rows = native_run("SELECT 1 AS orphan FROM pragma_foreign_key_check('p')");
+    bool found = strstr(rows, "orphan") != NULL;
+
+    sqlite3_free(rows);
+    return found;
+}
+
 static bool
 agree(const char *script)
 {
     char *wanted = native_run(script), *got = own_run(script);
     bool same = strcmp(wanted, got) == 0;
 
-    if (!same)
+    excused = !same && strstr(got, " code 19") == got &&
+              strstr(kiln_sql_error(sql), "(p.up references p)") != NULL && native_has_orphan();
+    orphans += excused;
+    if (!same && !excused)
         printf("%s\n-- %s\n-- native: %s (%s)\n-- kiln:   %s (%s)\n", sqlite3_str_value(history),
                script, wanted, sqlite3_errmsg(native), got, kiln_sql_error(sql));
     sqlite3_free(wanted);
@@ -254,7 +270,7 @@ seed_agrees(unsigned seed)
     sqlite3_close(native);
     kiln_sql_close(sql);
     CHECK_EQ(kiln_close(db), KILN_OK);
-    return same;
+    return same || excused;
 }
 
 static void
@@ -269,8 +285,8 @@ writes_agree_with_native_tables(void)
 
     for (unsigned seed = first; seed <= last; seed++)
         CHECK_MSG(seed_agrees(seed), "replay: SQL_WRITES_SEEDS=%u", seed);
-    printf("    %u statements with SQLite %s; %u failed on both sides\n", compared,
-           sqlite3_libversion(), failed);
+    printf("    %u statements with SQLite %s; %u failed on both sides; SQLite kept %u orphans\n",
+           compared, sqlite3_libversion(), failed, orphans);
     CHECK(failed < compared / 2 + 100);
 }
 
