@@ -36,6 +36,8 @@ body_visit(struct kiln_query *query, const uint8_t *body, size_t size)
 {
     if (FTK_UNLIKELY(!query_record_split(query, body, size)))
         return malformed_fail(query);
+    if (FTK_UNLIKELY(query->plan.in_gap) && query->cells[query->order.at[0].slot].count > 0)
+        return FTK_OK;
     for (const struct query_cond *cond = query->conjuncts; cond != NULL; cond = cond->next)
         if (!query_cond_holds(query, cond))
             return FTK_OK;
@@ -113,6 +115,7 @@ struct sieve {
     bool first_only;
     uint64_t low, width;
     struct ftk_span text;
+    struct ftk_span below, above; /* inclusive bounds of a text; bytes NULL: none */
 };
 
 /* The next leaf is much like this one, so it is loaded at the pace at which this one is read. */
@@ -170,6 +173,18 @@ out:
     return rc;
 }
 
+/* The text that bounds a field's unboxed values from one side or both; bytes NULL: there is none. */
+static struct ftk_span
+text_bound(const struct kiln_query *query, const struct query_cond *cond)
+{
+    if (cond->op > KILN_OP_GE || cond->op == KILN_OP_NE || cond->transform != NULL)
+        return (struct ftk_span){0};
+    if (cond->test == TEST_VALUES && query->slots[cond->slot].base == KILN_TEXT &&
+        cond->values->type == KILN_TEXT)
+        return (struct ftk_span){cond->values->data, cond->values->size};
+    return cond->test == TEST_TEXT ? cond->texts[0] : (struct ftk_span){0};
+}
+
 /* The comparison of a top-level field that is likely to reject the most records; NULL if none. */
 static const struct query_cond *
 sieve_choose(const struct kiln_query *query)
@@ -177,7 +192,7 @@ sieve_choose(const struct kiln_query *query)
     const struct query_cond *best = NULL;
 
     for (const struct query_cond *cond = query->conjuncts; cond != NULL; cond = cond->next)
-        if ((cond->test == TEST_INSIDE || (cond->test == TEST_TEXT && cond->op == KILN_OP_EQ)) &&
+        if ((cond->test == TEST_INSIDE || text_bound(query, cond).bytes != NULL) &&
             cond->transform == NULL && query->slots[cond->slot].depth == 1 &&
             (best == NULL || query_cond_selectivity(cond) < query_cond_selectivity(best)))
             best = cond;
@@ -190,6 +205,11 @@ sieve_accepts(const struct sieve *sieve, uint32_t type, const uint8_t *at, uint3
     if (type == KILN_TEXT)
         return size == sieve->text.size &&
                ftk_bytes_compare(at, size, sieve->text.bytes, size) == 0;
+    if (type == KILN_ANY)
+        return (sieve->below.bytes == NULL ||
+                ftk_bytes_compare(at, size, sieve->below.bytes, sieve->below.size) >= 0) &&
+               (sieve->above.bytes == NULL ||
+                ftk_bytes_compare(at, size, sieve->above.bytes, sieve->above.size) <= 0);
     return size > 8 ||
            query_rank(type, query_payload_number(type, at, size)) - sieve->low <= sieve->width;
 }
@@ -258,9 +278,16 @@ run_sift(struct kiln_query *query, struct run *run)
                           .width = cond->high - cond->low};
     uint32_t kept;
 
-    if (cond->test == TEST_TEXT) {
-        sieve.text = cond->texts[0];
+    if (cond->test != TEST_INSIDE && cond->op == KILN_OP_EQ) {
+        sieve.text = text_bound(query, cond);
         kept = sieve_loop(&sieve, KILN_TEXT, run);
+    } else if (cond->test != TEST_INSIDE) {
+        /* Two bounds on a repeated field may be satisfied by different occurrences. */
+        for (const struct query_cond *other = query->conjuncts; other != NULL; other = other->next)
+            if ((other == cond || (sieve.first_only && other->slot == cond->slot)) &&
+                text_bound(query, other).bytes != NULL)
+                *(other->op >= KILN_OP_GT ? &sieve.below : &sieve.above) = text_bound(query, other);
+        kept = sieve_loop(&sieve, KILN_ANY, run);
     } else if (cond->type == KILN_INT || cond->type == KILN_DATETIME) {
         kept = sieve_loop(&sieve, KILN_INT, run);
     } else if (cond->type == KILN_DOUBLE) {
@@ -350,7 +377,8 @@ fetch_read(struct kiln_query *query)
     struct extension_peek peek;
     ftk_status rc = FTK_OK;
 
-    FTK_ASSERT(query->plan.reads_records && fetch->next == 0 && fetch->count <= fetch->wanted);
+    FTK_ASSERT(query->plan.reads_records || query->plan.in_gap);
+    FTK_ASSERT(fetch->next == 0 && fetch->count <= fetch->wanted);
     ftk_buffer_reserve(&fetch->values, 1); /* so that an empty record has an address */
     for (uint32_t i = 0; i < fetch->count; i++) {
         ftk_put_be64(bytes[i], fetch->ids[i]);
@@ -467,6 +495,54 @@ out:
     return plan->exhausted ? FTK_OK : rc;
 }
 
+/* Visit the record whose id is the key.  If it has that key, no other record has. */
+static ftk_status
+guess_step(struct kiln_query *query)
+{
+    struct query_plan *plan = &query->plan;
+    const struct query_cond *key = plan->guess;
+    struct query_fetch *fetch = &query->fetch;
+    ftk_status rc = FTK_OK;
+
+    plan->guess = NULL;
+    if (key->low <= QUERY_SIGN)
+        return rc;
+    query->cells[key->slot].count = 0;
+    fetch->ids[fetch->count++] = key->low - QUERY_SIGN;
+    FTK_TRY(fetch_read(query));
+    FTK_TRY(fetch_visit(query));
+    FTK_ASSERT(fetch->next == 1);
+    fetch->count = fetch->next = 0;
+    plan->exhausted = query_cond_holds(query, key);
+    if (plan->exhausted)
+        plan->walk.range->index->guesses_missed = 0;
+out:
+    return rc;
+}
+
+/* The gap of an index, by its ids if they are few, and else by a scan. */
+static ftk_status
+gap_step(struct kiln_query *query)
+{
+    struct query_plan *plan = &query->plan;
+    struct query_fetch *fetch = &query->fetch;
+    struct query_stream *gap = plan->gap;
+
+    if (!plan->gap_opened) {
+        ftk_status rc = gap->kind->open(query, gap);
+        if (rc != FTK_OK && rc != FTK_TOOBIG)
+            return rc;
+        plan->gap_opened = true;
+        plan->gap_scans = rc == FTK_TOOBIG;
+    }
+    if (plan->gap_scans)
+        return scan_step(query);
+    for (; gap->at < gap->count && fetch->count < fetch->wanted; gap->at++)
+        fetch->ids[fetch->count++] = gap->ids[plan->backward ? gap->count - 1 - gap->at : gap->at];
+    plan->exhausted = gap->at == gap->count;
+    return FTK_OK;
+}
+
 /* ---- a stream -------------------------------------------------------------------------------- */
 
 /* If the ids do not fit in memory, a scan finds the same records in the same order. */
@@ -576,6 +652,8 @@ access_open(struct kiln_query *query)
 
     if (!query->grouped && !plan->sorts && query->expected != 0 && query->expected < wanted)
         wanted = query->expected;
+    if (!query->grouped && !plan->spools && query->batch.target < wanted)
+        wanted = query->batch.target;
     query->fetch.count = query->fetch.next = 0;
     query->fetch.wanted = wanted < FETCH_FIRST ? (uint32_t)wanted : FETCH_FIRST;
     query->records.stepping = false;
@@ -600,6 +678,10 @@ query_access_step(struct kiln_query *query)
         ftk_buffer_clear(&fetch->values);
         if (plan->counts && !plan->reads_records)
             FTK_TRY(count_step(query));
+        else if (plan->guess != NULL)
+            FTK_TRY(guess_step(query));
+        else if (plan->in_gap)
+            FTK_TRY(gap_step(query));
         else if (plan->access == ACCESS_SCAN)
             FTK_TRY(scan_step(query));
         else
@@ -610,6 +692,11 @@ query_access_step(struct kiln_query *query)
     }
     if (fetch->next < fetch->count)
         FTK_TRY(fetch_visit(query));
+    if (plan->gap != NULL && plan->exhausted && fetch->next == fetch->count && !plan->half_done) {
+        plan->half_done = true;
+        plan->in_gap = !plan->in_gap;
+        plan->exhausted = false;
+    }
     query->source_done |= plan->exhausted && fetch->next == fetch->count;
     if (FTK_UNLIKELY(query->folded.failed))
         rc = ftk_buffer_status(&query->folded);

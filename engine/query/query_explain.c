@@ -32,6 +32,8 @@ stream_print(struct kiln_query *query, const struct query_stream *stream, kiln_p
     ftk_buffer_printf(text, "%s", stream->kind->name);
     if (stream->range != NULL)
         range_print(query, stream->range, plan);
+    if (stream->index != NULL)
+        ftk_buffer_printf(text, " %s", stream->index->index->name);
     for (const struct query_stream *child = stream->child; child != NULL; child = child->next) {
         if (count++ >= CHILDREN_SHOWN)
             continue;
@@ -61,6 +63,8 @@ access_print(struct kiln_query *query, kiln_plan *described)
     } else {
         stream_print(query, plan->stream, described);
     }
+    if (plan->gap != NULL)
+        ftk_buffer_printf(text, " and its gap");
     if (plan->backward)
         ftk_buffer_printf(text, " backward");
     if (plan->access >= ACCESS_INDEX && !plan->counts)

@@ -31,7 +31,7 @@ struct query_slot {
     uint32_t size_max;               /* of a well-formed payload */
     uint8_t type;
     uint8_t base; /* of a KILN_ANY field: its base type (records_format.h, 3) */
-    bool output; /* a column, order key or group key reads it */
+    bool output;  /* a column, order key or group key reads it */
 };
 
 struct query_cell {
@@ -104,6 +104,7 @@ struct query_index {
     struct index_traits traits;           /* as query_index_prepare adapts them to transforms */
     uint64_t traits_epoch;                /* query->epoch when they were read */
     bool used;                            /* by the plan of this run */
+    uint8_t guesses_missed;               /* runs since a key was last found to be the id */
     struct query_cursor cursor;
 };
 

@@ -89,7 +89,8 @@ stream_check(const struct kiln_query *query, const struct query_stream *stream)
     const bool reads_index = kind == &query_stream_keyed || kind == &query_stream_collected;
 
     FTK_ASSERT((stream->range != NULL) == reads_index);
-    FTK_ASSERT((stream->child == NULL) == (reads_index || kind == &query_stream_list));
+    FTK_ASSERT((stream->child == NULL) ==
+               (reads_index || kind == &query_stream_list || kind == &query_stream_absent));
     FTK_ASSERT((stream->exact & ~stream->used) == 0);
     FTK_ASSERT(stream->rows >= 0 && stream->startup >= 0 && stream->cost >= 0);
     if (reads_index)
@@ -164,6 +165,9 @@ plan_check(const struct kiln_query *query)
     FTK_ASSERT(plan->presorted <= query->scan_order.count);
     FTK_ASSERT(query->grouped || plan->sorts == (plan->presorted < query->order.count));
     FTK_ASSERT(!plan->unproven || (plan->access == ACCESS_INDEX && !plan->narrowed)); /* 3 */
+    FTK_ASSERT(plan->gap == NULL || (plan->access == ACCESS_INDEX && !plan->narrowed &&
+                                     plan->presorted > 0 && !plan->unproven)); /* 3 */
+    FTK_ASSERT(plan->guess == NULL || (plan->access == ACCESS_INDEX && plan->reads_records));
     if (plan->access == ACCESS_INDEX)
         walk_check(query);
     if (plan->access == ACCESS_IDS)

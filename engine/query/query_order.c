@@ -79,6 +79,21 @@ query_order_match(const struct kiln_query *query, const struct query_range *rang
     return match.keys;
 }
 
+bool
+query_order_ties_by_id(const struct kiln_query *query, const struct query_range *range)
+{
+    const struct query_columns *order = &query->scan_order;
+    const uint32_t part_count = range->index->index->part_count;
+    struct match match;
+
+    match_find(query, range, &match);
+    for (uint32_t part = 0; part < part_count; part++)
+        if ((range->single >> part & 1) == 0 && match.key_of[part] == NO_KEY)
+            return false;
+    return match.key_of[part_count] != NO_KEY ||
+           match.backward == (order->count > 0 && order->at[order->count - 1].descending);
+}
+
 /* ---- positions ------------------------------------------------------------------------------- */
 
 /* Append a value of a position as the index has it.  False: the index would truncate it. */

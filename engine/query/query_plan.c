@@ -9,9 +9,16 @@
  * A whole index is a candidate only if it is *complete*: every matching record has an entry.  Often
  * only equal counts of entries and records show that.  If the count of an index with layers is an
  * estimate, its plan is *unproven* and pays for counting the entries.  They are counted only if
- * that plan still wins and is about to run.
+ * that plan still wins and is about to run.  An incomplete index can still give an order, together
+ * with its gap.
+ *
+ * The pages of one result must agree on the order of ties.  Under kiln_query_expect a sort orders
+ * them by id, as most indexes do.  If a candidate orders them otherwise, the choice is *steady*: it
+ * depends neither on the limit nor on earlier runs.
  */
 #include "engine/query/query_internal.h"
+
+enum { STEADY_ROWS = 100, GUESSES_MISSED_MAX = 4 };
 
 /* What is known about the query before any candidate is considered. */
 struct planner {
@@ -23,6 +30,7 @@ struct planner {
     double rows;
     bool chosen;
     bool proven_only; /* an unproven plan has failed its count */
+    bool steady;
 };
 
 enum completeness { INDEX_INCOMPLETE, INDEX_UNPROVEN, INDEX_COMPLETE };
@@ -97,6 +105,8 @@ candidate_offer(struct planner *planner, struct query_plan *plan, double startup
 
     if (!plan->sorts && query->expected != 0 && (double)query->expected < wanted)
         wanted = (double)query->expected;
+    if (planner->steady)
+        wanted = STEADY_ROWS;
     if (plan->first_only || (!query->grouped && (!plan->sorts || plan->presorted > 0)))
         share = wanted / rows + (plan->sorts ? 0.02 : 0);
     share = share < 1 ? share : 1;
@@ -147,6 +157,21 @@ index_candidate(const struct planner *planner, struct query_range *range, struct
     candidate_complete(planner->query, plan);
 }
 
+static bool
+needs_steady_choice(const struct kiln_query *query, const struct query_plan *plan)
+{
+    return query->expected != 0 && !query->grouped && !plan->sorts &&
+           !query_order_ties_by_id(query, plan->walk.range);
+}
+
+static bool
+is_unique_key(const struct query_range *range)
+{
+    const struct dict_index *index = range->index->index;
+
+    return (index->flags & KILN_UNIQUE) != 0 && range->single == (1u << index->part_count) - 1;
+}
+
 /* ---- the candidates -------------------------------------------------------------------------- */
 
 static void
@@ -173,6 +198,7 @@ index_offer(struct planner *planner, struct query_range *range, bool unproven)
 
     FTK_ASSERT(range->once); /* invariant 1 */
     index_candidate(planner, range, &plan);
+    planner->steady |= needs_steady_choice(planner->query, &plan);
     plan.unproven = unproven;
     each = plan.counts ? COST_COUNTED : COST_ENTRY + (plan.reads_records ? COST_FETCH : 0);
     plan.reads = plan.counts ? 0 : range->entries * (1 + plan.reads_records);
@@ -235,11 +261,74 @@ out:
     return rc;
 }
 
+/* The entries that have the first field, and the gap.  A gap that comes last is read only if the run
+ * gets that far.  One that comes first must have a known size. */
+static ftk_status
+gapped_index_offer(struct planner *planner, struct query_index *index)
+{
+    struct kiln_query *query = planner->query;
+    const struct query_column *key = &query->scan_order.at[0];
+    const struct query_cond exists = {
+        .op = KILN_OP_EXISTS, .type = key->type, .slot = key->slot, .collation = key->collation};
+    const struct query_atoms atoms = {.count = 1, .at = {{.cond = &exists}}};
+    const double records = (double)query->record_count;
+    struct query_range *range;
+    struct query_plan plan;
+    uint64_t absent;
+    ftk_status rc;
+
+    FTK_TRY(query_range_build(query, index, &atoms, NULL, &range));
+    FTK_TRY(query_absent_count(query, index, true, &absent));
+    index_candidate(planner, range, &plan);
+    if (plan.presorted == 0 || (absent == UINT64_MAX && !key->descending))
+        goto out;
+    if (index->index->part_count > 1) { /* the gap is in the order of its ids */
+        plan.presorted = 1;
+        candidate_complete(query, &plan);
+    }
+    FTK_TRY(query_stream_of_absent(query, index, absent, &plan.gap));
+    planner->steady |= needs_steady_choice(query, &plan);
+    plan.in_gap = !key->descending;
+    plan.reads = records * (1 + plan.reads_records);
+    candidate_offer(planner, &plan,
+                    COST_SEEK + (plan.in_gap && absent <= QUERY_ABSENT_MAX ? plan.gap->startup : 0),
+                    records * (COST_ENTRY + (plan.reads_records ? COST_FETCH : 0) +
+                               (absent > QUERY_ABSENT_MAX)));
+out:
+    return rc;
+}
+
+/* A conjunct that needs a field to be missing selects the gap of an index. */
+static ftk_status
+gap_offer(struct planner *planner, struct query_index *index)
+{
+    struct kiln_query *query = planner->query;
+    const struct query_cond *cond = query->conjuncts;
+    struct query_stream *stream;
+    uint64_t absent;
+    ftk_status rc = FTK_OK;
+
+    while (cond != NULL && !(cond->op == KILN_OP_NOT && cond->child->op == KILN_OP_EXISTS &&
+                             cond->child->slot == index->slots[0]))
+        cond = cond->next;
+    if (cond == NULL || index->slots[0] == 0)
+        return rc;
+    FTK_TRY(query_absent_count(query, index, true, &absent));
+    if (absent > QUERY_ABSENT_MAX)
+        goto out;
+    FTK_TRY(query_stream_of_absent(query, index, absent, &stream));
+    planner->rows = stream->rows < planner->rows ? stream->rows : planner->rows;
+    stream_offer(planner, stream);
+out:
+    return rc;
+}
+
 /* A whole index may give the order, or be smaller than the records. */
 static ftk_status
 whole_index_offer(struct planner *planner, struct query_index *index)
 {
     static const struct query_atoms none;
+    const struct query_columns *order = &planner->query->scan_order;
     enum completeness completeness = INDEX_INCOMPLETE;
     struct query_range *range;
     ftk_status rc;
@@ -253,6 +342,10 @@ whole_index_offer(struct planner *planner, struct query_index *index)
             range->entries = (double)planner->query->record_count;
         index_offer(planner, range, completeness == INDEX_UNPROVEN);
     }
+    if (range->once && completeness != INDEX_COMPLETE && !planner->query->grouped &&
+        order->count > 0 && order->at[0].slot != QUERY_SLOT_ID &&
+        query_part_serves(index, 0, order->at[0].slot, order->at[0].collation))
+        rc = gapped_index_offer(planner, index);
 out:
     return rc;
 }
@@ -309,9 +402,12 @@ static ftk_status
 candidates_offer(struct planner *planner, struct query_range *ranges, struct query_stream *stream)
 {
     struct kiln_query *query = planner->query;
+    const bool was_steady = planner->steady;
     ftk_status rc = FTK_OK;
 
     planner->chosen = false;
+    for (uint32_t i = 0; i < query->index_count; i++)
+        FTK_TRY(gap_offer(planner, &query->indexes[i]));
     for (struct query_range *range = ranges; range != NULL; range = range->next)
         if (range->once)
             index_offer(planner, range, false);
@@ -325,6 +421,8 @@ candidates_offer(struct planner *planner, struct query_range *ranges, struct que
         if (range == NULL)
             FTK_TRY(whole_index_offer(planner, &query->indexes[i]));
     }
+    if (planner->steady && !was_steady)
+        rc = candidates_offer(planner, ranges, stream);
 out:
     return rc;
 }
@@ -346,6 +444,12 @@ candidates_compare(struct planner *planner, struct query_range *ranges, bool est
         known >>= 1;
     }
     planner->rows = (double)query->record_count * planner->id_share * share;
+    for (struct query_range *range = ranges; range != NULL; range = range->next) {
+        if (is_unique_key(range)) { /* as a run would choose, however small the container */
+            index_offer(planner, range, false);
+            goto out;
+        }
+    }
     FTK_TRY(candidates_offer(planner, ranges, stream));
     FTK_ASSERT(planner->chosen);
     if (estimates || !query->plan.unproven)
@@ -359,6 +463,23 @@ out:
     return rc;
 }
 
+/* The integer key of a unique index often is the record's id, as in the tables of SQL.  Reading
+ * that record first then saves the search of the index.  After some misses it is rarely tried. */
+static const struct query_cond *
+guess_find(const struct planner *planner, struct query_index *index)
+{
+    const struct records_txn *state = planner->query->state;
+
+    if (index->index->part_count > 1 || index->index->parts[0].type != KILN_INT ||
+        index->traits.repeated != 0 || (state->write && state->suspect_count > 0) ||
+        index->guesses_missed++ >= GUESSES_MISSED_MAX)
+        return NULL;
+    for (const struct query_cond *cond = planner->query->conjuncts; cond != NULL; cond = cond->next)
+        if (cond->op == KILN_OP_EQ && cond->slot == index->slots[0] && cond->test == TEST_INSIDE)
+            return cond;
+    return NULL;
+}
+
 /* Take a range without estimating it, if that is safe.  A restart is wrong at worst by the ratio of
  * fetching a record to scanning it, because no other index competes. */
 static bool
@@ -368,21 +489,24 @@ shortcut_take(struct planner *planner, struct query_range *ranges)
     struct query_plan plan;
 
     for (struct query_range *range = ranges; range != NULL; range = range->next) {
-        const struct dict_index *index = range->index->index;
-        if ((index->flags & KILN_UNIQUE) != 0 && range->single == (1u << index->part_count) - 1) {
+        if (is_unique_key(range)) {
             index_candidate(planner, range, &plan);
+            plan.guess = plan.reads_records ? guess_find(planner, range->index) : NULL;
             query->plan = plan;
             return true;
         }
     }
-    if (ranges == NULL || ranges->next != NULL || ranges->index != query->favourite ||
-        !ranges->once)
+    if (ranges == NULL || ranges->next != NULL || !ranges->once ||
+        (ranges->index != query->favourite && query->expected == 0))
         return false;
     for (uint32_t i = 0; i < planner->atoms.count; i++)
         if (planner->atoms.at[i].cond->slot == QUERY_SLOT_ID || /* also an OR */
             query_op_searches(planner->atoms.at[i].cond->op))
             return false;
     index_candidate(planner, ranges, &plan);
+    if (needs_steady_choice(query, &plan) ? ranges->exact != planner->atoms.conjuncts
+                                          : ranges->index != query->favourite)
+        return false;
     if (plan.sorts && !query->grouped && (query->wanted != UINT64_MAX || query->expected != 0))
         return false;
     query->plan = plan;
@@ -438,7 +562,7 @@ query_plan_choose(struct kiln_query *query, bool estimates)
     planner.query = query;
     planner.id_exact = 0;
     planner.id_share = 1;
-    planner.id_point = planner.chosen = planner.proven_only = false;
+    planner.id_point = planner.chosen = planner.proven_only = planner.steady = false;
     plan->access = ACCESS_NOTHING;
     plan->stream = NULL;
     plan->id_low = 1;

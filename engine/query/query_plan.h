@@ -6,6 +6,7 @@
  *   atom       a condition that every matching record satisfies, and that an index may serve.
  *   range      the entries of one index that some atoms select, as spans of keys.
  *   id stream  record ids in ascending order, with a seek.  Streams can be intersected and united.
+ *   gap        the records that lack the first field of an index.  They sort before its range.
  *
  * A range or stream yields a superset of the matching records.  It is *exact* for a conjunct if
  * every record that it yields satisfies that conjunct.  Sets of conjuncts are bit masks.
@@ -30,7 +31,7 @@ struct query_index;
 #define COST_SORT 4.0       /* a row that is sorted */
 #define COST_TOP 0.8        /* a row that is compared with the last one within the limit */
 
-enum { QUERY_ATOMS_MAX = 64 };
+enum { QUERY_ATOMS_MAX = 64, QUERY_ABSENT_MAX = 4096 };
 
 struct query_atom {
     const struct query_cond *cond;
@@ -89,6 +90,7 @@ struct query_stream {
     const struct query_stream_kind *kind;
     struct query_stream *child, *next; /* of an intersection or union */
     struct query_range *range;         /* of a stream over an index */
+    struct query_index *index;         /* of a stream over its gap */
     uint64_t used, exact;
     bool unverified; /* it may yield an id that has no record */
     double rows;
@@ -128,6 +130,9 @@ struct query_plan {
     bool narrowed;
     bool unproven; /* its whole index must be counted, to show that every record has an entry */
     double rows, cost, reads;
+    const struct query_cond *guess; /* the key of a unique index, which may be the record's id */
+    struct query_stream *gap;       /* it is read before or after the range; NULL: there is none */
+    bool in_gap, gap_opened, gap_scans, half_done;
 
     bool opened, exhausted;
     const struct query_cond *sieve; /* a scan tests it before the whole filter; may be NULL */
@@ -168,6 +173,8 @@ ftk_status query_range_estimate(struct kiln_query *query, struct query_range *ra
 /* How many leading keys of scan_order the range delivers, and in which direction. */
 uint32_t query_order_match(const struct kiln_query *query, const struct query_range *range,
                            bool *backward_out);
+/* The range delivers the whole order.  Do ties come by id, in the direction of the last key? */
+bool query_order_ties_by_id(const struct kiln_query *query, const struct query_range *range);
 /* Narrow the plan to what follows query->after. */
 ftk_status query_order_resume(struct kiln_query *query);
 
@@ -187,6 +194,7 @@ ftk_status query_walk_pause(struct kiln_query *query, struct query_walk *walk, s
 extern const struct query_stream_kind query_stream_list, /* `ids`, given by parameters */
     query_stream_keyed,     /* a range with one value for every part: its ids ascend */
     query_stream_collected, /* any range: its ids are collected and sorted */
+    query_stream_absent,    /* the gap of an index */
     query_stream_intersection, query_stream_union,
     query_stream_collected_union; /* for many children */
 
@@ -213,6 +221,17 @@ ftk_status query_stream_of_range(struct kiln_query *query, struct query_range *r
 ftk_status query_stream_choose(struct kiln_query *query, const struct query_atoms *atoms,
                                struct query_range *ranges, struct query_stream **stream_out,
                                double *share_out, uint64_t *known_out);
+
+/* ---- query_absent.c -------------------------------------------------------------------------- */
+
+/* The size of an index's gap, by query->record_count; UINT64_MAX if it is not known.  It is exact
+ * if it is at most QUERY_ABSENT_MAX and `estimates` is false. */
+ftk_status query_absent_count(struct kiln_query *query, struct query_index *index, bool estimates,
+                              uint64_t *count_out);
+ftk_status query_stream_of_absent(struct kiln_query *query, struct query_index *index,
+                                  uint64_t count, struct query_stream **stream_out);
+/* errors: FTK_TOOBIG (the gap may have more than QUERY_ABSENT_MAX records). */
+ftk_status query_absent_open(struct kiln_query *query, struct query_stream *stream);
 
 /* ---- query_text.c ---------------------------------------------------------------------------- */
 

@@ -167,6 +167,10 @@ key_build(struct kiln_query *query, size_t *presorted_out)
         if (i < query->plan.presorted)
             *presorted_out = query->key.size;
     }
+    if (query->expected != 0 && !query->grouped && (query->options.flags & KILN_QUERY_PAGED) == 0) {
+        uint64_t flip = query->order.at[query->order.count - 1].descending ? UINT64_MAX : 0;
+        ftk_buffer_u64(&query->key, __builtin_bswap64(row_id(query) ^ flip)); /* invariant 9 */
+    }
     if (FTK_UNLIKELY(query->key.failed))
         rc = ftk_buffer_status(&query->key);
 out:

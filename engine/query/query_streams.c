@@ -335,6 +335,7 @@ out:
 }
 
 const struct query_stream_kind query_stream_list = {"ids", list_open, list_seek};
+const struct query_stream_kind query_stream_absent = {"gap of index", query_absent_open, list_seek};
 const struct query_stream_kind query_stream_keyed = {"index", keyed_open, keyed_seek};
 const struct query_stream_kind query_stream_collected = {"sorted ids of index", collected_open,
                                                          list_seek};

@@ -1,0 +1,412 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tests/unit/sql/test_sql_plans.c -- what is pushed down gives SQLite's result, at a bounded cost.
+ *
+ * The progress callback runs once for some thousands of reads, so its calls measure the work.
+ */
+#include <stdlib.h>
+
+#include "kiln_json.h"
+#include "tests/unit/sql/sql_testing.h"
+
+#define NUMBERS(count) "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < " #count ") "
+#define COUNT(array) (sizeof(array) / sizeof(*(array)))
+
+static kiln_db *db;
+static kiln_sql *sql;
+static sqlite3 *native;
+static int calls;
+
+static int
+call_count(void *unused, uint64_t done, uint64_t total)
+{
+    (void)unused;
+    (void)done;
+    (void)total;
+    calls++;
+    return 0;
+}
+
+static void
+start(void)
+{
+    kiln_options options = {.size = sizeof(options), .flags = KILN_MEMORY};
+    kiln_sql_options session = {.size = sizeof(session), .progress = call_count};
+
+    REQUIRE_EQ(kiln_open(NULL, &options, &db), KILN_OK);
+    REQUIRE_EQ(kiln_sql_open(db, &session, &sql), KILN_OK);
+    REQUIRE_EQ(sqlite3_open(":memory:", &native), SQLITE_OK);
+}
+
+static void
+finish(void)
+{
+    kiln_sql_close(sql);
+    CHECK_EQ(sqlite3_close(native), SQLITE_OK);
+    CHECK_EQ(kiln_close(db), KILN_OK);
+}
+
+static int
+row_append(void *text, int count, char **values, char **names)
+{
+    (void)names;
+    for (int i = 0; i < count; i++) {
+        sqlite3_str_appendall(text, i > 0 ? "|" : sqlite3_str_length(text) > 0 ? ";" : "");
+        sqlite3_str_appendall(text, values[i] != NULL ? values[i] : "NULL");
+    }
+    return 0;
+}
+
+/* Runs a script on both sides, and compares the rows.  Returns kiln's calls of the callback. */
+static int
+same(const char *format, ...)
+{
+    sqlite3_str *wanted = sqlite3_str_new(NULL);
+    va_list arguments;
+
+    va_start(arguments, format);
+    char *script = sqlite3_vmprintf(format, arguments);
+    va_end(arguments);
+    REQUIRE_MSG(sqlite3_exec(native, script, row_append, wanted, NULL) == SQLITE_OK, "%s: %s",
+                script, sqlite3_errmsg(native));
+    calls = 0;
+    const char *got = ask(sql, script), *rows = sqlite3_str_value(wanted);
+    CHECK_MSG(strcmp(got, rows != NULL ? rows : "") == 0, "%s\n  kiln: %.300s\n  native: %.300s",
+              script, got, rows != NULL ? rows : "");
+    sqlite3_free(sqlite3_str_finish(wanted));
+    sqlite3_free(script);
+    return calls;
+}
+
+static void
+cheap(const char *text)
+{
+    CHECK_MSG(same("%s", text) == 0, "%s: %d calls", text, calls);
+}
+
+/* ---- comparisons ----------------------------------------------------------------------------- */
+
+static const char teams[] =
+    "CREATE TABLE users(team INTEGER, name TEXT COLLATE NOCASE, code TEXT, plain TEXT);"
+    "CREATE TABLE banned(team INTEGER, name TEXT COLLATE NOCASE, code INTEGER, plain TEXT);"
+    "INSERT INTO users VALUES (1, 'Ann', '007', 'x'), (1, 'Bo', '7', 'X'), (2, 'ann', '7.0', 'x');"
+    "INSERT INTO banned VALUES (1, 'ann', 7, 'x'), (2, 'BO', 8, 'X')";
+
+static void
+a_row_value_compares_each_column_by_its_own_rules(void)
+{
+    static const char *const names[] = {"team", "name", "code", "plain"};
+
+    start();
+    same(teams);
+    for (int indexed = 0; indexed < 2; indexed++) {
+        for (size_t i = 0; i < 16; i++)
+            same("SELECT rowid FROM users WHERE (%s, %s) IN (SELECT %s, %s FROM banned) ORDER BY 1",
+                 names[i / 4], names[i % 4], names[i / 4], names[i % 4]);
+        same("SELECT count(*) FROM users WHERE (team, name) IN (VALUES (1, 'ANN'), (1, 'bo'))");
+        same(
+            "SELECT count(*) FROM users u WHERE ((u.team), (u.code)) IN (SELECT 1, code FROM banned)");
+        CHECK_STR(ask(sql, "CREATE INDEX IF NOT EXISTS a ON users(code);"
+                           "CREATE INDEX IF NOT EXISTS b ON users(name)"),
+                  "");
+    }
+    finish();
+}
+
+/* There xBestIndex does not see the statement. */
+static void
+the_programs_connection_refuses_a_row_value_that_would_lose_rows(void)
+{
+    sqlite3_str *rows = sqlite3_str_new(NULL);
+
+    start();
+    CHECK_STR(ask(sql, teams), "");
+    REQUIRE_OK(kiln_sql_attach(native, db, NULL, NULL));
+    CHECK_EQ(sqlite3_exec(native,
+                          "SELECT count(*) FROM users WHERE (team, name) IN "
+                          "(SELECT team, name FROM banned);"
+                          "SELECT count(*) FROM banned b CROSS JOIN users u ON u.code = b.code",
+                          row_append, rows, NULL),
+             SQLITE_OK);
+    CHECK_STR(sqlite3_str_value(rows), "1;3");
+    CHECK(sqlite3_exec(native,
+                       "SELECT * FROM users WHERE (code, team) IN (SELECT code, team FROM banned)",
+                       NULL, NULL, NULL) != SQLITE_OK);
+    CHECK_HAS(sqlite3_errmsg(native), "use EXISTS");
+    sqlite3_free(sqlite3_str_finish(rows));
+    finish();
+}
+
+static void
+instants_compare_alike_on_both_sides(void)
+{
+    kiln_container container;
+    kiln_record *record;
+    kiln_field field;
+    kiln_txn *txn;
+    uint64_t id = 0;
+
+    start();
+    REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+    REQUIRE_OK(kiln_container_define(txn, "events", &container));
+    REQUIRE_OK(kiln_field_define(txn, "at", KILN_DATETIME, &field));
+    REQUIRE_OK(kiln_record_new(&record));
+    kiln_item item = {.field = field, .type = KILN_DATETIME, .integer = 1704067200000000};
+    REQUIRE_OK(kiln_record_append(record, &item, 1));
+    REQUIRE_OK(kiln_record_add(txn, container, record, &id));
+    REQUIRE_OK(kiln_txn_commit(txn));
+    kiln_record_free(record);
+    same("CREATE TABLE days(day TEXT, year INTEGER); INSERT INTO days VALUES ('2024-01-01', 2024)");
+    CHECK_STR(ask(sql, "SELECT count(*) FROM events, days WHERE at = day"), "1");
+    CHECK_STR(ask(sql, "SELECT count(*) FROM events, days WHERE day = at"), "1");
+    CHECK_STR(ask(sql, "SELECT count(*) FROM days, events WHERE day < at"), "0");
+    CHECK_STR(ask(sql, "SELECT count(at) FROM days LEFT JOIN events ON day = at"), "1");
+    CHECK_STR(ask(sql, "SELECT count(*) FROM events WHERE at = 2024 AND at < 2000 + 25"), "1");
+    CHECK_STR(ask(sql, "SELECT count(*) FROM events CROSS JOIN days WHERE at = year"), "0");
+    CHECK_HAS(ask(sql, "SELECT count(*) FROM days CROSS JOIN events WHERE at = year"), "use CAST");
+    CHECK_STR(ask(sql, "SELECT count(*) FROM days, events WHERE at = CAST(year AS TEXT)"), "1");
+    finish();
+}
+
+/* Operands of every affinity meet columns of every affinity, by scan, hash table and index. */
+static void
+columns_of_any_type_compare_as_in_sqlite(void)
+{
+    static const char *const names[] = {"d", "u", "t", "i"};
+    static const char *const ops[] = {"=", "<", ">=", "IS"};
+    static const char *const operands[] = {"5",  "'5'",   "5.0",   "'2024-01-05'", "CAST(5 AS INT)",
+                                           "''", "x'35'", "'abc'", "NULL",         "(SELECT 2.5)"};
+
+    start();
+    same("CREATE TABLE m(d DATE, u, t TEXT, i INT);"
+         "WITH v(x) AS (VALUES (5), (5.0), ('5'), (' 5'), ('05.0'), (2.5), (-1), ('2024-01-05'),"
+         " ('2023-12-31'), ('abc'), (''), (x'35'), (NULL), (30), ('30'), (9007199254740993))"
+         "INSERT INTO m SELECT x, x, iif(typeof(x) = 'blob', NULL, x), CAST(x AS INT) FROM v");
+    for (int indexed = 0; indexed < 2; indexed++) {
+        for (size_t c = 0; c < 3; c++) {
+            const char *name = names[c];
+            for (size_t i = 0; i < COUNT(ops) * COUNT(operands); i++)
+                same("SELECT count(*) FROM m WHERE %s %s %s", name, ops[i % 4], operands[i / 4]);
+            for (size_t i = 0; i < COUNT(ops) * COUNT(names); i++)
+                same(
+                    "SELECT count(*), sum(a.rowid * b.rowid) FROM m a CROSS JOIN m b ON b.%s %s a.%s",
+                    name, ops[i % 4], names[i / 4]);
+            for (size_t i = 0; i < COUNT(names); i++)
+                same(
+                    "SELECT sum(rowid) FROM m WHERE %s IN (SELECT %s FROM m WHERE rowid IN (1, 8))",
+                    name, names[i]);
+            same("SELECT sum(rowid) FROM m WHERE %s IN (5, '30', 'abc')", name);
+            same("SELECT rowid FROM m ORDER BY %s DESC, rowid LIMIT 14", name);
+            same("SELECT count(*), sum(typeof(%s) = 'real') FROM m GROUP BY %s", name, name);
+            same("SELECT min(%s) FROM m", name);
+        }
+        CHECK_STR(ask(sql, "CREATE INDEX IF NOT EXISTS by_d ON m(d);"
+                           "CREATE INDEX IF NOT EXISTS by_u ON m(u);"
+                           "CREATE INDEX IF NOT EXISTS by_t ON m(t)"),
+                  "");
+    }
+    finish();
+}
+
+static void
+an_inferred_column_compares_as_it_is_shown(void)
+{
+    static const char *const documents[] = {"{\"v\":7}", "{\"v\":true}", "{\"v\":\"x\"}",
+                                            "{\"v\":{\"a\":2}}", "{\"v\":1}"};
+    kiln_json_reading reading = {.size = sizeof(reading), .flags = KILN_JSON_DEFINE};
+    kiln_record *record;
+    kiln_txn *txn;
+
+    start();
+    REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+    REQUIRE_OK(kiln_container_define(txn, "docs", &reading.container));
+    REQUIRE_OK(kiln_field_define(txn, "v", KILN_ANY, &(kiln_field){0}));
+    REQUIRE_OK(kiln_record_new(&record));
+    for (size_t i = 0; i < COUNT(documents); i++) {
+        uint64_t id = 0;
+        REQUIRE_OK(
+            kiln_record_from_json(txn, documents[i], strlen(documents[i]), &reading, record));
+        REQUIRE_OK(kiln_record_add(txn, reading.container, record, &id));
+    }
+    REQUIRE_OK(kiln_txn_commit(txn));
+    kiln_record_free(record);
+    CHECK_STR(ask(sql, "SELECT v FROM docs ORDER BY v LIMIT 9"), "1;1;7;x;{\"a\":2}");
+    CHECK_STR(ask(sql, "SELECT rowid FROM docs WHERE v = 1"), "2;5");
+    CHECK_STR(ask(sql, "SELECT rowid FROM docs WHERE v IN ('x', 7)"), "1;3");
+    CHECK_STR(ask(sql, "SELECT count(*) FROM docs, docs a CROSS JOIN docs b ON b.v = a.v"), "35");
+    finish();
+}
+
+/* ---- orders ---------------------------------------------------------------------------------- */
+
+/* The first page has no OFFSET, so it may be a direct run. */
+static void
+pages_check(const char *rest)
+{
+    enum { ROWS = 12000, PAGE = 150 };
+    char *seen = calloc(ROWS + 1, 1), text[256];
+
+    REQUIRE(seen != NULL);
+    (void)snprintf(text, sizeof(text), "SELECT count(*) FROM items %s", rest);
+    long total = strtol(ask(sql, text), NULL, 10), found = 0;
+    for (int offset = 0; offset < total; offset += PAGE) {
+        (void)snprintf(text, sizeof(text),
+                       offset > 0 ? "SELECT id, about FROM items %s LIMIT %d OFFSET %d"
+                                  : "SELECT id, about FROM items %s LIMIT %d",
+                       rest, PAGE, offset);
+        for (const char *at = ask(sql, text); at != NULL; at = strchr(at + 1, ';'))
+            found += seen[strtol(at + (*at == ';'), NULL, 10)]++ == 0;
+    }
+    CHECK_MSG(total > 2L * PAGE && found == total, "%s: %ld of %ld rows", rest, found, total);
+    free(seen);
+}
+
+static void
+pages_neither_repeat_nor_skip_rows(void)
+{
+    static const char *const indexes[] = {"stars", "stars DESC", "stars, price"};
+
+    start();
+    same("CREATE TABLE items(id INTEGER PRIMARY KEY, stars INT, price INT, about TEXT);"
+         "CREATE INDEX by_price ON items(price);"
+         "%s INSERT INTO items SELECT i, i * i %% 9973 %% 20, i * 7919 %% 10007, 'x' FROM n",
+         NUMBERS(12000));
+    for (size_t i = 0; i < COUNT(indexes); i++) {
+        same("DROP INDEX IF EXISTS other; CREATE INDEX other ON items(%s)", indexes[i]);
+        pages_check("WHERE price < 2000 ORDER BY stars DESC");
+        pages_check("WHERE price < 2000 AND about LIKE 'x' ORDER BY stars");
+        pages_check("WHERE stars IN (7, 3)");
+        pages_check("WHERE price < 3000");
+    }
+    same("DROP INDEX other");
+    CHECK_STR(ask(sql, "SELECT id FROM items WHERE id > 11990 ORDER BY about DESC LIMIT 3"),
+              "12000;11999;11998");
+    finish();
+}
+
+static void
+posts_create(void)
+{
+    start();
+    same("CREATE TABLE posts(id INTEGER PRIMARY KEY, at INT, kind INT, title TEXT);"
+         "CREATE INDEX by_at ON posts(at);"
+         "%s INSERT INTO posts SELECT i, i * 7919 %% 10007, i %% 7, 'post ' || i FROM n",
+         NUMBERS(30000));
+}
+
+static void
+ordered_reads_end_early(void)
+{
+    posts_create();
+    cheap("SELECT * FROM posts WHERE (at, id) > (100, 301) ORDER BY at, id LIMIT 10");
+    cheap("SELECT * FROM posts WHERE at > 900 OR (at = 900 AND id > 9) ORDER BY at, id LIMIT 10");
+    cheap("SELECT * FROM posts WHERE kind + 0 = 3 ORDER BY at DESC, title LIMIT 10");
+    cheap("SELECT min(at) FROM posts");
+    cheap("SELECT min(posts.id) AS least FROM posts WHERE posts.kind = 3");
+    cheap("SELECT min(at) FROM posts WHERE at > 99999");
+    cheap("SELECT max(at) FROM posts");
+    same("SELECT id FROM posts WHERE id %% 9 = 0 ORDER BY at, title DESC"); /* in portions */
+    finish();
+}
+
+static void
+a_sort_in_portions_survives_deletes(void)
+{
+    static const char text[] = "SELECT id FROM posts ORDER BY at, title";
+    kiln_sql_statement *statement;
+    const kiln_datum *row;
+    char delete[64];
+    int count = 0;
+
+    posts_create();
+    REQUIRE_OK(kiln_sql_prepare(sql, text, strlen(text), NULL, &statement));
+    for (; kiln_sql_step(statement, &row) == KILN_OK; count++) {
+        (void)snprintf(delete, sizeof(delete), "DELETE FROM posts WHERE id = %d",
+                       (int)row->integer);
+        if (count < 200)
+            CHECK_STR(ask(sql, delete), "");
+    }
+    CHECK_EQ(count, 30000);
+    kiln_sql_finalize(statement);
+    finish();
+}
+
+static void
+nulls_check(void)
+{
+    static const char *const orders[] = {"at, id", "at DESC, id DESC", "at, kind DESC, id",
+                                         "at DESC, title"};
+
+    for (size_t i = 0; i < COUNT(orders); i++) {
+        same("SELECT id, at FROM posts ORDER BY %s LIMIT 20", orders[i]);
+        same("SELECT id FROM posts WHERE id %% 997 = 0 OR at IS NULL AND id %% 3 = 0 ORDER BY %s",
+             orders[i]);
+    }
+    same("SELECT count(*), sum(at IS NULL) FROM (SELECT at FROM posts ORDER BY at LIMIT 99999)");
+    same("SELECT count(*), sum(id) FROM posts WHERE at IS NULL");
+}
+
+static void
+nulls_do_not_turn_an_order_into_a_scan(void)
+{
+    posts_create();
+    same("INSERT INTO posts(title) VALUES ('a draft')");
+    cheap("SELECT at FROM posts ORDER BY at DESC LIMIT 10");
+    cheap("SELECT max(at) FROM posts");
+    cheap("SELECT * FROM posts WHERE at IS NULL");
+    same("UPDATE posts SET at = NULL WHERE id IN (3, 15000, 20001)");
+    same("SELECT id FROM posts WHERE at IS NULL ORDER BY 1");
+    cheap("SELECT id FROM posts WHERE at IS NULL ORDER BY 1");
+    cheap("SELECT at FROM posts ORDER BY at LIMIT 10");
+    cheap("SELECT min(at) FROM posts");
+    same("UPDATE posts SET at = iif(at IS NULL, 5, NULL) WHERE id IN (15000, 15003)");
+    nulls_check();
+    same("DROP INDEX by_at; CREATE INDEX by_at ON posts(at DESC, kind)");
+    nulls_check();
+    same("UPDATE posts SET at = NULL WHERE id %% 5 = 0"); /* too many for a list */
+    nulls_check();
+    same("DROP INDEX by_at; CREATE INDEX by_at ON posts(at DESC)");
+    nulls_check();
+    cheap("SELECT at FROM posts ORDER BY at LIMIT 10");
+    finish();
+}
+
+/* ---- joins ----------------------------------------------------------------------------------- */
+
+static void
+a_key_need_not_be_the_records_id(void)
+{
+    start();
+    same("CREATE TABLE t(k INT UNIQUE, v INT);"
+         "INSERT INTO t VALUES (1, 10), (3, 20), (2, 30), (0, 40), (-1, 50), (NULL, 60), (7, 70)");
+    for (int key = -2; key < 9; key++) {
+        same("SELECT v FROM t WHERE k = %d", key);
+        same("SELECT v FROM t WHERE k = %d AND v > 25", key);
+    }
+    finish();
+}
+
+static void
+a_hash_join_follows_a_condition_that_changes(void)
+{
+    start();
+    same("CREATE TABLE a(k INT, low INT); CREATE TABLE b(k INT, v INT); CREATE INDEX i ON b(k);"
+         "%s INSERT INTO a SELECT i %% 50, iif(i < 2000, 150, i %% 200) FROM n;"
+         "%s INSERT INTO b SELECT i %% 60, i FROM n",
+         NUMBERS(3000), NUMBERS(200));
+    for (int indexed = 1; indexed >= 0; indexed--) {
+        same("SELECT count(*), sum(v) FROM a CROSS JOIN b ON b.k = a.k AND v > low AND v < 190");
+        same("SELECT count(*) FROM a WHERE EXISTS (SELECT 1 FROM b WHERE b.k = a.k AND v > low)");
+        same("DROP INDEX IF EXISTS i");
+    }
+    finish();
+}
+
+TEST_MAIN("sql_plans", TEST(a_row_value_compares_each_column_by_its_own_rules),
+          TEST(the_programs_connection_refuses_a_row_value_that_would_lose_rows),
+          TEST(columns_of_any_type_compare_as_in_sqlite),
+          TEST(an_inferred_column_compares_as_it_is_shown),
+          TEST(instants_compare_alike_on_both_sides), TEST(pages_neither_repeat_nor_skip_rows),
+          TEST(ordered_reads_end_early), TEST(a_sort_in_portions_survives_deletes),
+          TEST(nulls_do_not_turn_an_order_into_a_scan), TEST(a_key_need_not_be_the_records_id),
+          TEST(a_hash_join_follows_a_condition_that_changes))
