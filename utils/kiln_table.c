@@ -105,7 +105,7 @@ const struct utils_command utils_commands[] = {
      "Drop a container, with its records and indexes.", 2, 2, LOCAL "background", utils_drop,
      WRITES},
     {"field define", "DIR NAME:TYPE ... [--container CONTAINER] [--create]",
-     "Define fields; types are text, int, double, bool, bytes, datetime, group.", 2, INT_MAX,
+     "Define fields; types are text, int, double, bool, bytes, datetime, group, any.", 2, INT_MAX,
      LOCAL "create | container", utils_field_define, WRITES},
     {"field rename", "DIR FIELD NEW_NAME [--container CONTAINER]", "Rename a field.", 3, 3,
      LOCAL "| container", utils_alter, WRITES},

@@ -40,7 +40,8 @@ class Fields {
     #cache;
 
     // Names are those that the container sees; 0: the shared fields.
-    constructor(session, container = 0, cache = {byName: new Map(), byNumber: new Map(), hidden: 0}) {
+    constructor(session, container = 0,
+        cache = {byName: new Map(), byNumber: new Map(), hidden: 0}) {
         this.#session = session;
         this.#container = container;
         this.#cache = cache;
@@ -93,7 +94,8 @@ class Fields {
             return field;
         try {
             const used = items.some((item) => item.field === field.number && item.type !== K.MARK);
-            const {number} = this.define(name, used ? K.ANY : type, K.FIELD_INFERRED | K.FIELD_WIDEN);
+            const {number} =
+                this.define(name, used ? K.ANY : type, K.FIELD_INFERRED | K.FIELD_WIDEN);
             this.#cache.hidden += number === field.number ? 0 : 1;
             this.#cache.byNumber.delete(number);
             return this.#remember(this.numbered(number));
@@ -150,7 +152,7 @@ class Fields {
         const item = itemOf(memory, field.type, value, what);
         items.push({...item, field: field.number, depth});
         if (huge)
-            items.push({...markOf(memory, K.MARK_LITERAL, depth, String(given)), field: field.number});
+            items.push({...markOf(memory, K.MARK_LITERAL, depth, `${given}`), field: field.number});
         if (item.type === K.GROUP)
             this.#flattenObject(memory, value, {items, depth: depth + 1, nesting: nesting + 1});
     }

@@ -28,7 +28,7 @@ NUMBERS = [0, 1, -1, 2**53 - 1, 2**53, 2**53 + 1, -2**53 - 1, 2**63 - 1, -2**63,
 class Generator:
     def __init__(self, seed):
         self.random = random.Random(seed)
-        self.usual = {}
+        self.usual = {"n": seed % 6}  # the indexed key does not begin as a group
         self.variety = 0
 
     def scalar(self, kind):

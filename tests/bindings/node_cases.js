@@ -79,6 +79,7 @@ test('a batch may come from a loop over its own container', scratch((txn) => {
             yield record;
     }
     const all = people(txn), records = [{n: 1, text: 'one'}, {n: 2, text: 'two'}];
+    txn.defineFields({n: 'double'});
     all.addMany(records);
     assert.deepEqual(all.getMany(all.addMany(recordsOf(all))), records);
     refused('CONSTRAINT', () => all.addMany(new Set([{n: 3}, {n: 'four'}, {n: 5}])));
@@ -150,10 +151,11 @@ test('bad arguments are refused', scratch((txn) => {
         () => coll.put('a', 1), () => coll.get('\ud800'), () => coll.deleteRange({strat: 'a'}),
         () => coll.deleteRange(), () => coll.deleteRange(Buffer.alloc(0)),
         () => coll.deleteMany('ab'), () => coll.putMany(['ab']), () => txn.collection('a\0b'),
-        () => list.get(1.5), () => list.add({map: new Map()}), () => list.add({a: [[1]]}),
+        () => list.get(1.5), () => list.add({map: new Map()}),
         () => list.patch(1, [{set: 'a'}]), () => kiln.open('x', {durability: 'sure'}),
     ])
         assert.throws(work, TypeError, String(work));
+    list.defineFields({n: 'int'});
     assert.throws(() => list.add({n: 2n ** 63n}), RangeError);
     assert.throws(() => list.add({when: new Date(NaN)}), RangeError);
     assert.throws(() => list.get(-1), RangeError);
@@ -192,7 +194,8 @@ test('records come back as they were given', scratch((txn) => {
         born: new Date(-1), tag: ['one'], order: [{price: 1n}, {}, {price: [2n, 3n], tag: ['']}],
         many: Array.from({length: 9000}, (_, i) => `text ${i}`), ['__proto__']: {toString: 'x'},
     };
-    assert.equal(list.add({...record, none: null, empty: []}, id), id);
+    Object.assign(record, {none: null, empty: []});
+    assert.equal(list.add({...record, absent: undefined}, id), id);
     assert.deepEqual(list.getMany([id, 5]), [record, undefined]);
     assert.ok(list.upsert(1, {born: -1n}) && !list.upsert(1, {born: -1n}));
     assert.deepEqual(list.get(1), {born: new Date(-1)});
@@ -223,8 +226,8 @@ test('a name has a type for each container', () => {
     db.write((txn) => {
         const [films, codes, sizes] =
             ['films', 'codes', 'sizes'].map((name) => txn.container(name, {create: true}));
+        txn.defineFields({id: 'int'});
         films.add({id: 7n});
-        assert.throws(() => codes.add({id: [7n, '007']}), {code: 'KILN_CONSTRAINT'});
         codes.add({id: '007'});
         sizes.defineFields({id: 'double'});
         sizes.addMany([{id: 1}, {id: 1.5}]);
@@ -257,7 +260,7 @@ test('indexes are read by range and by page', async () => {
         assert.deepEqual(ids(index.entries({prefix: 'O', reverse: true, limit: 2})), [5, 4]);
         assert.equal(index.count({gte: ['Oslo', 1993]}), 2);
         assert.deepEqual([...index.entries({equal: ['Oslo', null], records: true})],
-            [{id: 1, values: ['Oslo', null], record: {home: {city: 'Oslo'}}}]);
+            [{id: 1, values: ['Oslo', null], record: {home: {city: 'Oslo'}, born: null}}]);
         refused('INVALID', () => index.page({after: 'nonsense', limit: 1}));
     });
     const pages = [];

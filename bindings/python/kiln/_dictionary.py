@@ -285,8 +285,8 @@ class Dictionary:
             return field, fitting(name, kind, value)
         except ConstraintError as error:
             try:
-                new, kind = self.define(name, Type.ANY if items.has(field) else type_of(type(value)),
-                                        c.KILN_FIELD_INFERRED | c.KILN_FIELD_WIDEN)
+                wanted = Type.ANY if items.has(field) else type_of(type(value))
+                new, kind = self.define(name, wanted, c.KILN_FIELD_INFERRED | c.KILN_FIELD_WIDEN)
             except ExistsError:
                 raise error from None
         if new != field:
@@ -394,7 +394,8 @@ class Dictionary:
         for field, depth, value in read_items(self._items, count.value):
             member = members[depth]
             name = self._names.get(field) or (self.name(field) if field else "")
-            if member.lists or member.key is not None or name in member.group or type(value) is Mark:
+            if (member.lists or member.key is not None or name in member.group
+                    or type(value) is Mark):
                 member.take(name, value)
             else:
                 member.group[name] = value

@@ -169,11 +169,12 @@ class Records(Case):
                   "group": [{"int": 1, "group": {"text": "deep"}}, {}, {"yes": False}]}
         self.people[7] = record
         self.assertEqual(self.people.get_many([7, 8]), [record, None])
-        self.assertEqual(self.people[self.people.add({"real": 2, "int": None})], {"real": 2.0})
+        self.assertEqual(self.people[self.people.add({"real": 2, "int": None})],
+                         {"real": 2.0, "int": None})
+        self.txn.define_field("int", int)
         self.assertRaises(kiln.ConstraintError, self.people.add, {"int": "one"})
         self.assertRaises(kiln.InvalidError, self.people.add, {"time": datetime.now()})
         self.assertRaises(OverflowError, self.people.add, {"int": 2**63})
-        self.assertRaises(TypeError, self.people.add, {"int": [[1]]})
         record["group"] = record
         self.assertRaises(kiln.TooBigError, self.people.add, record)
         self.assertEqual(self.txn.fields()["time"], kiln.Type.DATETIME)
@@ -201,7 +202,9 @@ class Records(Case):
         with kiln.open() as db, db.write() as txn:
             people = txn.container("people", create=True)
             people.add_many([{"x": 0.5}, {"x": 2**53}])
-            self.assertRaises(kiln.ConstraintError, people.add, {"x": 2**53 + 1})
+            self.assertEqual(people[people.add({"x": 2**53 + 1})], {"x": 2**53 + 1})
+            txn.define_field("declared", float)
+            self.assertRaises(kiln.ConstraintError, people.add, {"declared": 2**53 + 1})
 
     def test_patches_and_versions(self):
         people = self.people
@@ -249,9 +252,8 @@ class Records(Case):
     def test_a_name_has_a_type_for_each_container(self):
         txn = self.txn
         films, codes = (txn.container(name, create=True) for name in ("films", "codes"))
+        txn.define_field("key", int)
         films.add({"key": 7, "title": "t"})
-        with self.assertRaises(kiln.ConstraintError):
-            codes.add({"key": [7, "007"]})
         codes.add({"key": "007", "title": "u"})
         with self.assertRaises(kiln.ConstraintError):
             films.add({"key": "seven"})

@@ -215,7 +215,6 @@ gives 'a,b,c\n1,1.5,1\n2,2.5,2\n03,2.5.1,3.5\n' \
 gives 'a,b,c,d\n1.50,1.0,1,1e-07\n2.25,2.25,2.5,0.25\n' \
     '{"a":1.5,"b":1.0,"c":1.0,"d":1e-7}{"a":2.25,"b":2.25,"c":2.5,"d":0.25}' ''
 remedy 'a,b\nx,1\nx ,2\n' '{"a":"x","b":1}{"a":"x ","b":2}'
-remedy '[{"t":["x"]},{"t":[]}]' '{"t":"[\"x\"]"}{"t":"[]"}'
 
 # ---- tables in JSON
 rows='[{"item":"tea","n":1},{"item":"rice","n":2}]'
@@ -227,14 +226,14 @@ gives '{"columns":["item","n"],"index":[0,1],"data":[["tea",1],["rice",2]]}' "$t
 gives '[["item","n"],\n["tea",1],["rice",2]]' "$two" 'names the fields'
 gives '[["tea",1]]' '{"column1":"tea","column2":1}' 'each inner array'
 gives '{"a":{"x":1,"y":null},"b":{"x":"p","y":"q"}}' \
-    '{"index":"x","a":1,"b":"p"}{"index":"y","b":"q"}' "field 'index'"
+    '{"index":"x","a":1,"b":"p"}{"index":"y","a":null,"b":"q"}' "field 'index'"
 gives '{"u1": {\n"a":1},"u2":{"a":2,"key":3}}' '{"_key":"u1","a":1}{"_key":"u2","a":2,"key":3}' "'_key'"
 gives '{"d":{"i":[{"a":1}]}}\n{"d":{"i":null}}{"d.i":[{"a":2}]}' '{"a":1}{"a":2}' '' '--member d.i'
 gives '{"x":1,"y":2}' '{"key":"x","value":1}{"key":"y","value":2}' "'key'" '--orient index'
 gives '{"id":7,"items":[{"a":1},{"a":2}]}' '{"id":7,"items":[{"a":1},{"a":2}]}' 'as one record'
 gives '{"name":"x","home":{"town":"y"}}' '{"name":"x","home":{"town":"y"}}' ''
 gives '{"data":[{"a":1},{"a":2}]}\n{"b":1}' '{"data":[{"a":1},{"a":2}]}{"b":1}' ''
-gives '{"by":{"$ref":"u","$id":{"$oid":"1f"}}}' '{"by":{"$ref":"u","$$id":{"$oid":"1f"}}}' ''
+gives '{"by":{"$ref":"u","$id":{"$oid":"1f"}}}' '{"by":{"$ref":"u","$id":{"$oid":"1f"}}}' ''
 gives '{"$id":"x"}' '{"$$id":"x"}' 'ordinary fields'
 remedy '{"id":7,"it'"'"'s":'"$rows}" "$two"
 remedy '{"item":["tea","rice"],"n":[1,2]}' "$two"

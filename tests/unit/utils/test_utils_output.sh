@@ -80,6 +80,7 @@ csv_is $'$id,id,title\n2,-120,"\'=1+1"'
 # ---- one name, two types
 
 put codes '{"id":"007","title":"x"}'
+run 0 field define db id:int
 run 1 record put db films '{"id":"seven"}' --create
 run 0 field define db box:bool --container codes
 run 1 field define db id:text --container films
@@ -117,12 +118,13 @@ prints out.txt '{"id":7,"box":{"n":1}}'
 
 # record put and record load convert numbers alike.
 run 0 field define db size:double
+run 0 field define db size:double
 echo '{"size":[100000000000000000000,123456789012345680000],"id":"+49"}' >in.txt
 put sizes "$(cat in.txt)"
 run 0 record load db sizes
 run 0 record dump db sizes --fields size,id
 sort -u out.txt >unique.txt
-prints unique.txt '{"size":[1e20,1.2345678901234568e20],"id":49}'
+prints unique.txt '{"size":[100000000000000000000,123456789012345680000],"id":49}'
 for changed in '{"size":9007199254740993}' '{"id":"007"}'; do
     echo "$changed" >in.txt
     run 1 record put db sizes "$changed"

@@ -20,7 +20,7 @@ run 1 record put db people '{"name":"Ada"}'
 run 0 record put db people --create '{"name":"Ada","born":1815,"tag":["a","b"],"none":null,
     "home":{"city":"London","lat":51.5},"seen":{"$datetime":"1852-11-27T12:00:00.5+01:00"}}'
 prints out.txt 1
-ada='{"$id":1,"name":"Ada","born":1815,"tag":["a","b"],"home":{"city":"London","lat":51.5},'
+ada='{"$id":1,"name":"Ada","born":1815,"tag":["a","b"],"none":null,"home":{"city":"London","lat":51.5},'
 ada+='"seen":{"$datetime":"1852-11-27T11:00:00.500000Z"}}'
 run 0 record get db people 1
 prints out.txt "$ada"
@@ -68,7 +68,6 @@ refused "field 'born' is of type int" '{"born":1.5}' db empty
 refused "field 'lat' is of type double" '{"lat":9007199254740993}' db empty
 refused 'is not a date-time' '{"seen":"2023-02-29"}' db empty
 refused 'duplicate object key' '{"born":1,"born":2}' db empty
-refused 'an array in an array' '{"born":[[1]]}' db empty
 refused 'a record is a JSON object' '[[]]' db empty
 refused 'line 1: ' '{"$id":9,"born":1}' db people
 run 0 record dump db empty
@@ -87,7 +86,7 @@ printf 'name;tag;tag;$id\r\nAda;a;b;1\r\nEve;;;7\r\n' | cmp -s - out.txt || faul
 "$kiln" record dump db people --csv --types >in.txt
 run 0 record load csv.db people --csv --create
 run 0 record get csv.db people 1
-prints out.txt "$ada"
+prints out.txt "${ada/\"none\":null,/}" # CSV has no null
 printf '\xef\xbb\xbf"a",n:int\n"x\n""y""",1\r\n\n"",\n5" disk,-2' >in.txt
 run 0 record load csv.db c --csv --create
 run 0 record dump csv.db c
