@@ -47,19 +47,6 @@ kiln_sql_close(kiln_sql *sql)
     sqlite3_close(sql->sqlite); /* this frees the session */
 }
 
-/*
- * SQLite is kept inside BEGIN meanwhile.  It then asks for a savepoint exactly for the statements
- * that can fail halfway.
- */
-kiln_status
-sql_external_begin(kiln_sql *sql)
-{
-    if (!sql->external || !sqlite3_get_autocommit(sql->sqlite))
-        return KILN_OK;
-    sql->no_base = true;
-    return sql_run(sql, sql->sqlite, "BEGIN");
-}
-
 kiln_status
 kiln_sql_use(kiln_sql *sql, kiln_txn *txn)
 {

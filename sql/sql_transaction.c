@@ -62,6 +62,19 @@ sql_join(kiln_sql *sql)
     return sql->joined ? KILN_OK : sql_run(sql, sql->sqlite, "DELETE FROM kiln_schema WHERE 0");
 }
 
+/*
+ * SQLite is kept inside BEGIN during kiln_sql_use.  It then asks for a savepoint exactly for the
+ * statements that can fail halfway.
+ */
+kiln_status
+sql_external_begin(kiln_sql *sql)
+{
+    if (!sql->external || !sqlite3_get_autocommit(sql->sqlite))
+        return KILN_OK;
+    sql->no_base = true;
+    return sql_run(sql, sql->sqlite, "BEGIN");
+}
+
 bool
 sql_enforces_references(const kiln_sql *sql)
 {
