@@ -38,6 +38,7 @@ typedef struct kiln_client kiln_client;
 typedef struct kiln_client_batch kiln_client_batch;
 typedef struct kiln_client_cursor kiln_client_cursor;
 typedef struct kiln_client_loader kiln_client_loader;
+typedef struct kiln_client_session kiln_client_session;
 
 /* This thread's last failure of a kiln_client call.  It is borrowed until the thread's next such
  * call.  These calls do not change kiln_error_last, and those of kiln.h do not change this. */
@@ -274,6 +275,37 @@ KILN_API kiln_status kiln_client_sql_open(kiln_client *client, const char *text,
  */
 KILN_API kiln_status kiln_client_sql_next(kiln_client_cursor *cursor, kiln_reply **page_out);
 KILN_API void kiln_client_sql_close(kiln_client_cursor *cursor); /* NULL is fine */
+
+/* ---- SQL sessions ---------------------------------------------------------------------------- */
+
+/*
+ * A session runs untrusted SQL on the leader of a replicated database, with BEGIN, COMMIT, ROLLBACK
+ * and SAVEPOINT across calls.  It has a connection of its own, keeps its client, and is for one
+ * thread at a time.  Of `call`, KILN_CLIENT_WRITE allows writes, and timeout_ms limits each wait
+ * for the writer lock.  A database in the process has kiln_sql_open instead.
+ *
+ * errors: KILN_NOTFOUND, KILN_UNSUPPORTED (the database is partitioned, or in the process).
+ */
+KILN_API kiln_status kiln_client_session_open(kiln_client *client, const kiln_client_call *call,
+                                              kiln_client_session **session_out);
+/*
+ * Run one statement, and return its whole result.  The parameters are those of kiln_client_sql, by
+ * position.  Inside a transaction there may be several sets of them: the statement runs for each,
+ * up to the first error.  Outside one, the call follows the leader for the client's timeout.
+ *
+ * The reply is a map of `columns`, `types` (as declared, or empty), `rows`, `changes`, `last_id`,
+ * `in_transaction` and `error_code` (SQLite's, or 0).  It is also set if the statement has failed.
+ * After an error without a reply, the session's transaction has been rolled back.
+ *
+ * errors: those of kiln_sql_step; KILN_IN_DOUBT (a commit may or may not take effect); KILN_IO and
+ * KILN_NOT_LEADER (the leader was lost); KILN_TIMEOUT (also: the transaction was idle for 60
+ * seconds); KILN_UNSUPPORTED (the leader runs an earlier release).
+ */
+KILN_API kiln_status kiln_client_session_sql(kiln_client_session *session, const char *text,
+                                             const kiln_item *parameters, size_t count,
+                                             kiln_reply **reply_out);
+/* Roll back an open transaction, and free the session.  NULL is fine. */
+KILN_API void kiln_client_session_close(kiln_client_session *session);
 
 /* ---- bulk loads ------------------------------------------------------------------------------ */
 

@@ -15,8 +15,10 @@
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
 #include "ftk/temp_space.h"
+#include "kiln_sql.h"
 #include "kilnd/kilnd_heap.h"
 #include "kilnd/kilnd_internal.h"
+#include "kilnd/kilnd_sessions.h"
 #include "kilnd/kilnd_temp.h"
 #include "utils/kiln_serve.h"
 
@@ -58,11 +60,18 @@ struct server_shell {
 
 /* ---- the thread ---- */
 
+/* As in the reply: 0 without a transaction, 1 for a reader and 2 for a writer. */
+static int
+txn_kind(const struct utils_shell *state)
+{
+    return state->txn == NULL && state->sql == NULL ? 0 : 1 + state->txn_writes;
+}
+
 /* Wait for the loop, with the mutex held.  Returns false if the shell must end. */
 static bool
 client_await(struct server_shell *shell, uint64_t since_ns)
 {
-    bool writes = shell->state.txn != NULL && shell->state.txn_writes;
+    bool writes = txn_kind(&shell->state) == 2;
 
     if (shell->closed || shell->failure.status != FTK_OK)
         return false;
@@ -188,7 +197,9 @@ command_run(struct server_shell *shell, int *exit_status_out)
     FTK_TRY(ftk_zalloc((shell->request.count + 1) * sizeof(char *), (void **)&request.words));
     for (int i = 0; i < request.count; i++, word += strlen(word) + 1)
         request.words[i] = word;
-    rc = utils_serve(&shell->state, &request, exit_status_out);
+    rc = kilnd_session_is_meant(&request) || shell->state.sql != NULL
+             ? kilnd_session_serve(&shell->state, &request, exit_status_out)
+             : utils_serve(&shell->state, &request, exit_status_out);
 out:
     fclose(request.input);
     ftk_temp_release(&shell->input_claim);
@@ -231,7 +242,7 @@ shell_work(void *context)
         shell->submitted = false;
         shell->writing = false;
         shell->exit_status = exit_status;
-        shell->txn = shell->state.txn == NULL ? 0 : 1 + shell->state.txn_writes;
+        shell->txn = txn_kind(&shell->state);
         shell->outcome = shell->txn != 0     ? SHELL_IN_TXN
                          : shell->input >= 0 ? SHELL_HOLDING
                                              : SHELL_ENDED;
@@ -243,6 +254,7 @@ shell_work(void *context)
     shell->writing = false;
     ftk_mutex_unlock(&shell->mutex);
     ftk_interrupt_set(NULL, NULL);
+    kiln_sql_close(shell->state.sql);
     kiln_txn_abort(shell->state.txn);
     (void)kiln_close(shell->state.db); /* it only releases the handle */
     if (shell->input >= 0)
@@ -346,8 +358,9 @@ shell_reply(struct server_shell *shell, bool due, struct resp_out out)
         state = due || shell->output.size >= OUTPUT_BYTES ? SHELL_RUNNING : SHELL_SILENT;
     if (state == SHELL_ENDED && shell->failure.status != FTK_OK) {
         ftk_status status = shell->failure.status;
+        bool unknown = status == FTK_NOT_LEADER || status == FTK_IN_DOUBT;
 
-        resp_error(out, "%s %s", status == FTK_NOT_LEADER ? "UNKNOWN" : kiln_status_name(status),
+        resp_error(out, "%s %s", unknown ? "UNKNOWN" : kiln_status_name(status),
                    shell->failure.text);
     } else if (state != SHELL_SILENT) {
         resp_array(out, 2 + 2 * shell->pairs);

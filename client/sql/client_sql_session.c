@@ -1,0 +1,318 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/sql/client_sql_session.c -- SQL whose transactions span calls, on a replicated database.
+ *
+ * A session has a channel to the leader, where a shell holds the transaction (KILN.SHELL with the
+ * word SQL).  Requests have no id.  So a request is sent again only if it cannot have committed,
+ * and never inside a transaction, which ends with its connection.
+ */
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+
+#include "client/client_channel.h"
+#include "client/client_internal.h"
+#include "client/sql/client_sql_internal.h"
+#include "ftk/interrupt.h"
+#include "ftk/mem.h"
+#include "protocol/partitions/partition_page.h"
+
+enum {
+    REPLY_MS = 10000, /* a node that works replies every second */
+    VALUES_BYTES_MAX = 16 << 20,
+    OUTPUT_BYTES_MAX = 1 << 30,
+    NUMBER_BYTES = 24,
+};
+
+struct kiln_client_session {
+    struct client_channel channel;
+    bool may_write, in_txn;
+    bool by_savepoint; /* SAVEPOINT began the transaction, so RELEASE may commit it */
+    uint32_t wait_ms;
+    int64_t settings, last_id;
+
+    /* The current call. */
+    const char *text;
+    struct ftk_buffer values; /* in hexadecimal */
+    bool writes, commits;     /* it may */
+    bool needs_barrier;       /* it begins a transaction that reads without the writer lock */
+    kiln_reply *reply;
+};
+
+static int64_t
+number_of(const kiln_reply *reply, const char *name)
+{
+    const kiln_reply *value = client_reply_find(reply, name);
+
+    return value != NULL ? value->integer : -1;
+}
+
+/* ---- one attempt ---- */
+
+/* Collect the two streams of a request's output.  The second is the beginning of the reply. */
+static ftk_status
+output_receive(struct client_channel *channel, struct client_words words,
+               struct ftk_buffer streams[2], bool *began_out)
+{
+    static const char *const more[] = {"KILN.SHELL", "MORE", NULL};
+    static const char *const cancel[] = {"KILN.SHELL", "CANCEL", NULL};
+    ftk_status rc;
+
+    for (;; *began_out = true) {
+        FTK_TRY(client_channel_call(channel, words, KILN_REPLY_ARRAY));
+        const kiln_reply *parts = channel->reply->elements;
+        size_t count = channel->reply->count;
+
+        for (size_t i = 2; i + 1 < count; i += 2)
+            ftk_buffer_add(&streams[parts[i].integer == 2], parts[i + 1].data, parts[i + 1].size);
+        if (count < 2 || streams[0].size + streams[1].size > OUTPUT_BYTES_MAX) {
+            *began_out = true;
+            FTK_TRY(FTK_FAIL(FTK_INVALID, "%s has sent a malformed result", channel->address));
+        }
+        if (parts[0].integer == 0)
+            ftk_buffer_add(&streams[1], streams[0].bytes, streams[0].size);
+        if (parts[0].integer >= 0)
+            break;
+        words.texts = ftk_interrupt_check() == FTK_OK ? more : cancel;
+    }
+    *began_out = true;
+    FTK_TRY(ftk_buffer_status(&streams[0]));
+    rc = ftk_buffer_status(&streams[1]);
+out:
+    return rc;
+}
+
+/* On success session->reply is set, also if the statement has failed. */
+static ftk_status
+request_run(kiln_client_session *session, bool writes, const char *text, bool commits)
+{
+    struct client_channel *channel = &session->channel;
+    struct ftk_buffer streams[2] = {{0}};
+    char numbers[3][NUMBER_BYTES];
+    struct ftk_error cause;
+    bool began = false;
+    ftk_status rc;
+
+    kiln_client_reply_free(session->reply);
+    session->reply = NULL;
+    snprintf(numbers[0], NUMBER_BYTES, "%" PRId64, session->settings);
+    snprintf(numbers[1], NUMBER_BYTES, "%" PRId64, session->last_id);
+    snprintf(numbers[2], NUMBER_BYTES, "%" PRIu32, session->wait_ms);
+    FTK_TRY(output_receive(channel,
+                           CLIENT_WORDS("KILN.SHELL", writes ? "WRITE" : "READ",
+                                        channel->client->database, "SQL", numbers[0], numbers[1],
+                                        numbers[2], text, (const char *)session->values.bytes),
+                           streams, &began));
+    rc = client_reply_parse(ftk_buffer_span(&streams[1]), &session->reply);
+out:
+    ftk_buffer_release(&streams[0]);
+    ftk_buffer_release(&streams[1]);
+    if (rc == FTK_OK)
+        return rc;
+    ftk_error_copy(&cause, rc);
+    if (commits && (began || client_channel_is_in_doubt(channel))) {
+        channel->outcome = ROUTE_ERROR;
+        return FTK_FAIL(FTK_IN_DOUBT, "the commit may or may not take effect: %.200s", cause.text);
+    }
+    if (channel->reply != NULL && client__reply_is(channel->reply, "INVALID"))
+        return FTK_FAIL(FTK_UNSUPPORTED, "%s runs an earlier release, which has no SQL sessions",
+                        channel->address);
+    if (session->in_txn)
+        return FTK_FAIL(rc == FTK_IN_DOUBT ? FTK_NOT_LEADER : rc,
+                        "the transaction is lost, and has no effect: %.200s", cause.text);
+    return rc == FTK_IN_DOUBT ? FTK_FAIL(FTK_NOT_LEADER, "%s", cause.text) : rc;
+}
+
+static ftk_status
+result_status(const kiln_reply *reply)
+{
+    const kiln_reply *message = client_reply_find(reply, "message");
+    int64_t status = number_of(reply, "status");
+
+    if (message == NULL || status < FTK_OK || status > FTK_IN_DOUBT)
+        return FTK_FAIL(FTK_IN_DOUBT, "the node's result is malformed");
+    return status == FTK_OK ? FTK_OK : FTK_FAIL((ftk_status)status, "%s", message->data);
+}
+
+/* Outside a transaction.  A linearizable read proves that the node's snapshots are current. */
+static ftk_status
+attempt(void *context)
+{
+    kiln_client_session *session = context;
+    ftk_status rc;
+
+    if (session->needs_barrier)
+        FTK_TRY(request_run(session, false, "", false));
+    FTK_TRY(request_run(session, session->writes, session->text, session->commits));
+    if (number_of(session->reply, "status") == FTK_NOT_LEADER) {
+        session->channel.outcome = ROUTE_TRYAGAIN;
+        rc = result_status(session->reply);
+    }
+out:
+    return rc;
+}
+
+static bool
+continues(void *context)
+{
+    (void)context;
+    return ftk_interrupt_check() == FTK_OK;
+}
+
+/* ---- a call ---- */
+
+static ftk_status
+values_encode(const kiln_item *items, size_t count, struct ftk_buffer *hex)
+{
+    struct ftk_buffer bytes = {0};
+    ftk_status rc = FTK_OK;
+
+    for (const kiln_item *item = items; item < items + count; item++) {
+        kiln_datum datum = {.type = item->type};
+        bool has_data = item->type == KILN_TEXT || item->type == KILN_BYTES;
+
+        if (has_data)
+            datum = (kiln_datum){item->type, (uint32_t)item->data.size, .data = item->data.data};
+        else if (item->type == KILN_DOUBLE)
+            datum.real = item->real;
+        else if (item->type == KILN_INT || item->type == KILN_BOOL || item->type == KILN_DATETIME)
+            datum.integer = item->integer;
+        else if (item->type != 0)
+            FTK_TRY(FTK_FAIL(FTK_INVALID, "a parameter must be text, bytes, a number, a bool, a "
+                                          "date-time or NULL"));
+        if (bytes.size + (has_data ? item->data.size : 0) > VALUES_BYTES_MAX)
+            FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the parameters exceed 16 MiB"));
+        partition_datum_put(&bytes, &datum);
+    }
+    for (size_t i = 0; i < 2 * bytes.size; i++)
+        ftk_buffer_u8(hex,
+                      (uint8_t) "0123456789abcdef"[bytes.bytes[i / 2] >> (i % 2 ? 0 : 4) & 15]);
+    ftk_buffer_u8(hex, 0);
+    FTK_TRY(ftk_buffer_status(&bytes));
+    rc = ftk_buffer_status(hex);
+out:
+    ftk_buffer_release(&bytes);
+    return rc;
+}
+
+static void
+call_plan(kiln_client_session *session, const char *text)
+{
+    struct sql_token first = sql_token_at(text);
+    size_t used;
+    kiln_sql_kind kind = kiln_sql_classify(text, &used);
+
+    while (sql_token_is(first, ";"))
+        first = sql_token_after(first);
+    session->text = text;
+    if (session->in_txn) {
+        session->commits =
+            session->writes &&
+            (kind == KILN_SQL_COMMIT || (session->by_savepoint && sql_token_is(first, "RELEASE")));
+        return;
+    }
+    session->by_savepoint = sql_token_is(first, "SAVEPOINT");
+    bool begins = session->by_savepoint || kind == KILN_SQL_BEGIN;
+
+    session->writes = session->may_write && (begins || kind == KILN_SQL_WRITES);
+    session->commits = session->writes && !begins;
+    session->needs_barrier =
+        session->writes && begins && (session->by_savepoint || !sql_has_keyword(text, "IMMEDIATE"));
+}
+
+/* A request on a connection that the node has closed would be in doubt for no reason. */
+static ftk_status
+connection_check(kiln_client_session *session)
+{
+    struct client_channel *channel = &session->channel;
+    struct pollfd event = {.events = POLLRDHUP};
+
+    event.fd = channel->connection != NULL ? channel->connection->stream.fd : -1;
+    if (poll(&event, 1, 0) <= 0)
+        return FTK_OK;
+    client_channel_close(channel);
+    if (!session->in_txn)
+        return FTK_OK;
+    return FTK_FAIL(FTK_IO, "the transaction is lost, and has no effect: %s closed the connection",
+                    channel->address);
+}
+
+kiln_status
+kiln_client_session_sql(kiln_client_session *session, const char *text, const kiln_item *parameters,
+                        size_t count, kiln_reply **reply_out)
+{
+    struct client_channel *channel = &session->channel;
+    ftk_status rc;
+
+    client__enter();
+    *reply_out = NULL;
+    if ((rc = client__process_check(channel->client)) != FTK_OK)
+        return client__leave(rc);
+    call_plan(session, text);
+    if (strlen(text) > KILN_SQL_UNTRUSTED_TEXT_MAX)
+        FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the statement exceeds the limit of %d bytes",
+                         KILN_SQL_UNTRUSTED_TEXT_MAX));
+    FTK_TRY(values_encode(parameters, count, &session->values));
+    FTK_TRY(connection_check(session));
+    FTK_TRY(session->in_txn ? request_run(session, session->writes, text, session->commits)
+                            : client_channel_run(channel, PARTITION_NONE,
+                                                 channel->client->timeout_ms, attempt));
+    session->settings = number_of(session->reply, "settings");
+    session->last_id = number_of(session->reply, "last_id");
+    rc = result_status(session->reply);
+    *reply_out = session->reply;
+    session->reply = NULL;
+out:
+    session->in_txn = *reply_out != NULL && number_of(*reply_out, "in_transaction") == 1;
+    if (*reply_out == NULL)
+        client_channel_close(channel);
+    FTK_ASSERT(!session->in_txn || channel->connection != NULL);
+    kiln_client_reply_free(session->reply);
+    session->reply = NULL;
+    ftk_buffer_release(&session->values);
+    return client__leave(rc);
+}
+
+kiln_status
+kiln_client_session_open(kiln_client *client, const kiln_client_call *given,
+                         kiln_client_session **session_out)
+{
+    struct client_call call = {0};
+    kiln_client_call options;
+    kiln_client_session *session;
+    uint32_t pinned;
+    ftk_status rc;
+
+    client__enter();
+    *session_out = NULL;
+    FTK_TRY(client__options_copy(given, &options, sizeof(options)));
+    if ((options.flags & ~(uint32_t)KILN_CLIENT_WRITE) != 0 || options.names != NULL)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "a session takes only a timeout and KILN_CLIENT_WRITE"));
+    FTK_TRY(client__call_begin(client, NULL, &call, &pinned));
+    FTK_TRY(client__map_take(&call, 0));
+    if (client__is_local(client) || call.map->partitioned)
+        FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED, "a SQL session needs the kiln:// address of a database "
+                                          "without partitions"));
+    FTK_TRY(FTK_NEW(&session));
+    session->channel = (struct client_channel){
+        .client = client, .wait_ms = REPLY_MS, .continues = continues, .context = session};
+    session->may_write = options.flags != 0;
+    session->wait_ms = options.timeout_ms != 0 ? options.timeout_ms : client->timeout_ms;
+    client->references++;
+    *session_out = session;
+out:
+    client__map_release(&call);
+    return client__leave(rc);
+}
+
+void
+kiln_client_session_close(kiln_client_session *session)
+{
+    if (session == NULL || session->channel.client->forks != client__forks)
+        return;
+    client__enter();
+    client_channel_close(&session->channel);
+    kiln_client_close(session->channel.client);
+    ftk_free(session);
+    (void)client__leave(FTK_OK);
+}
