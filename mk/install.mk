@@ -20,6 +20,9 @@ RUN_PATH   ?= $(if $(filter /lib% /usr/lib%,$(LIBDIR)),, -Wl$(comma)-rpath$(comm
 HEADERS   := $(wildcard include/*.h include/*.hpp)
 MAN_PAGES := $(foreach s,1 3 5 7 8,$(wildcard docs/man/*.$(s)))
 PYTHON_FILES := $(wildcard bindings/python/kiln/*.py) bindings/python/kiln/py.typed
+DJANGO_FILES := $(wildcard bindings/python/kiln/django/*.py)
+# SQLAlchemy finds the dialect through the package's metadata.
+PYTHON_INFO   = $(DESTDIR)$(PYTHONDIR)/kiln-$(VERSION).dist-info
 
 # Fills in the templates for pkg-config and CMake.
 CMAKE_FILES := kilnConfig.cmake kilnConfigVersion.cmake
@@ -55,7 +58,11 @@ install: all
 	    sed 's|@BINDIR@|$(BINDIR)|' kilnd/kilnd.service.in \
 	        >'$(DESTDIR)$(UNITDIR)/kilnd.service'; \
 	    chmod 644 '$(DESTDIR)$(UNITDIR)/kilnd.service'; fi
-	install -d '$(DESTDIR)$(PYTHONDIR)/kiln'
+	install -d '$(DESTDIR)$(PYTHONDIR)/kiln/django' '$(PYTHON_INFO)'
+	install -m 644 $(DJANGO_FILES) '$(DESTDIR)$(PYTHONDIR)/kiln/django/'
+	install -m 644 bindings/python/entry_points.txt '$(PYTHON_INFO)/'
+	printf 'Metadata-Version: 2.1\nName: kiln\nVersion: $(VERSION)\n' >'$(PYTHON_INFO)/METADATA'
+	chmod 644 '$(PYTHON_INFO)/METADATA'
 	install -m 644 $(PYTHON_FILES) '$(DESTDIR)$(PYTHONDIR)/kiln/'
 	ln -sfr '$(DESTDIR)$(LIBDIR)/$(LIB_SONAME)' '$(DESTDIR)$(PYTHONDIR)/kiln/$(LIB_SONAME)'
 	sh docs/man/install_pages.sh install '$(DESTDIR)$(MANDIR)' $(MAN_PAGES)
@@ -73,6 +80,7 @@ uninstall:
 	    '$(DESTDIR)$(BINDIR)/kiln' '$(DESTDIR)$(BINDIR)/gigatest' '$(DESTDIR)$(BINDIR)/kilnd' \
 	    '$(DESTDIR)$(BASHDIR)/kiln' '$(DESTDIR)$(ZSHDIR)/_kiln' \
 	    '$(DESTDIR)$(DOCDIR)/LICENSE' '$(DESTDIR)$(DOCDIR)/kilnd.conf' '$(DESTDIR)$(UNITDIR)/kilnd.service'
+	rm -rf '$(DESTDIR)$(PYTHONDIR)/kiln/django' '$(PYTHON_INFO)'
 	rm -f $(PYTHON_FILES:bindings/python/%='$(DESTDIR)$(PYTHONDIR)/%') \
 	    '$(DESTDIR)$(PYTHONDIR)'/kiln/libkiln.so* '$(DESTDIR)$(PYTHONDIR)'/kiln/__pycache__/*.pyc
 	rmdir '$(DESTDIR)$(PYTHONDIR)/kiln/__pycache__' '$(DESTDIR)$(PYTHONDIR)/kiln' 2>/dev/null || true

@@ -62,6 +62,7 @@ def build_wheel(wheel_directory: str, config_settings: object = None,
     if native:
         files[f"{info}/LICENSE"] = (ROOT / "LICENSE").read_bytes()
     files[f"{info}/METADATA"] = _metadata()
+    files[f"{info}/entry_points.txt"] = (HERE / "entry_points.txt").read_bytes()
     files[f"{info}/WHEEL"] = (f"Wheel-Version: 1.0\nGenerator: kiln_build\nTag: {tag}\n"
                               f"Root-Is-Purelib: {'false' if native else 'true'}\n").encode()
     record = "".join(_record_line(name, data) for name, data in files.items())

@@ -70,6 +70,9 @@ if [ -z "${KILN_SANITIZE:-}${CFLAGS:-}" ]; then
     PYTHONPATH=$stage/usr/lib/python3/dist-packages /usr/bin/python3 -c \
         'import kiln; kiln.connect(kiln.open()).sql("SELECT 1"); kiln._library.lib.kiln_node_open' ||
         { echo "the Python package cannot be used"; faults=1; }
+    PYTHONPATH=$stage/usr/lib/python3/dist-packages /usr/bin/python3 -c \
+        'import sqlalchemy; sqlalchemy.create_engine("kiln://").connect(); import kiln.django.base' ||
+        { echo "SQLAlchemy or Django does not find kiln"; faults=1; }
     cat >user.c <<'END'
 #include <kiln.h>
 int

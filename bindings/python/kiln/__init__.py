@@ -9,6 +9,7 @@
 {b'sky': b'blue'}
 
 kiln.connect() returns a client, which also works with a cluster; kiln.aio has it for asyncio.
+kiln.dbapi has the interface of the module sqlite3.
 README.md is a tutorial; kiln(3) has the contracts of the library below.
 """
 from typing import TYPE_CHECKING
@@ -51,10 +52,11 @@ __version__ = _library.decode(_library.lib.kiln_version())
 
 if TYPE_CHECKING:
     from . import aio as aio
+    from . import dbapi as dbapi
 else:
     def __getattr__(name: str) -> object:
-        """kiln.aio is imported at its first use, because importing asyncio is slow."""
-        if name != "aio":
+        """These are imported at their first use, because asyncio is slow and SQL is optional."""
+        if name not in ("aio", "dbapi"):
             raise AttributeError(f"module 'kiln' has no attribute {name!r}")
         import importlib
-        return importlib.import_module(".aio", __name__)
+        return importlib.import_module(f".{name}", __name__)

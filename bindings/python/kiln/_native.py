@@ -124,6 +124,12 @@ KILN_RESTORE_TXN = 2
 KILN_SECONDARY = 4096
 KILN_SEEK_BEFORE = 0
 KILN_SHARED = 65536
+KILN_SQL_COMMIT = 4
+KILN_SQL_EMPTY = 0
+KILN_SQL_READONLY = 1
+KILN_SQL_READS = 1
+KILN_SQL_ROLLBACK = 5
+KILN_SQL_WRITES = 2
 KILN_STATE = 14
 KILN_TEXT = 1
 KILN_TIMEOUT = 12
@@ -825,6 +831,10 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_client_open": (ct.c_int, [ct.c_char_p, ct.c_void_p, ct.c_void_p]),
     "kiln_client_partitions": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_client_reply_free": (None, [ct.c_void_p]),
+    "kiln_client_session_close": (None, [ct.c_void_p]),
+    "kiln_client_session_open": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_client_session_sql": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p, ct.c_size_t,
+        ct.c_void_p]),
     "kiln_client_split": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p, ct.c_void_p]),
     "kiln_client_sql_close": (None, [ct.c_void_p]),
     "kiln_client_sql_next": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
@@ -1004,9 +1014,13 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_sql_close": (None, [ct.c_void_p]),
     "kiln_sql_column_count": (ct.c_uint32, [ct.c_void_p]),
     "kiln_sql_column_name": (ct.c_char_p, [ct.c_void_p, ct.c_uint32]),
+    "kiln_sql_column_type": (ct.c_char_p, [ct.c_void_p, ct.c_uint32]),
     "kiln_sql_error": (ct.c_char_p, [ct.c_void_p]),
+    "kiln_sql_error_code": (ct.c_int, [ct.c_void_p]),
     "kiln_sql_exec": (ct.c_int, [ct.c_void_p, ct.c_char_p]),
     "kiln_sql_finalize": (None, [ct.c_void_p]),
+    "kiln_sql_in_transaction": (ct.c_bool, [ct.c_void_p]),
+    "kiln_sql_interrupt": (None, [ct.c_void_p]),
     "kiln_sql_last_id": (ct.c_int64, [ct.c_void_p]),
     "kiln_sql_next": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
     "kiln_sql_open": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
@@ -1014,9 +1028,12 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_sql_parameter_name": (ct.c_char_p, [ct.c_void_p, ct.c_uint32]),
     "kiln_sql_prepare": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_size_t, ct.c_void_p,
         ct.c_void_p]),
+    "kiln_sql_reset": (ct.c_int, [ct.c_void_p]),
+    "kiln_sql_sqlite": (ct.c_void_p, [ct.c_void_p]),
     "kiln_sql_start": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_uint32]),
     "kiln_sql_text_writes": (ct.c_bool, [ct.c_char_p]),
     "kiln_sql_use": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
+    "kiln_sql_writes": (ct.c_bool, [ct.c_void_p]),
     "kiln_stat_get": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_status_text": (ct.c_char_p, [ct.c_int]),
     "kiln_tasks_wait": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
@@ -1051,15 +1068,18 @@ OPTIONAL = {"kiln_client_attach", "kiln_client_batch_free", "kiln_client_batch_n
     "kiln_client_batch_words", "kiln_client_close", "kiln_client_create", "kiln_client_drop",
     "kiln_client_error", "kiln_client_loader_add", "kiln_client_loader_close",
     "kiln_client_loader_flush", "kiln_client_loader_open", "kiln_client_open",
-    "kiln_client_partitions", "kiln_client_reply_free", "kiln_client_split",
+    "kiln_client_partitions", "kiln_client_reply_free", "kiln_client_session_close",
+    "kiln_client_session_open", "kiln_client_session_sql", "kiln_client_split",
     "kiln_client_sql_close", "kiln_client_sql_next", "kiln_client_sql_open", "kiln_client_transact",
     "kiln_client_where", "kiln_node_add", "kiln_node_add_read_replica", "kiln_node_close",
     "kiln_node_db", "kiln_node_db_drop", "kiln_node_db_import", "kiln_node_db_next",
     "kiln_node_db_restore", "kiln_node_demote", "kiln_node_info", "kiln_node_lead",
     "kiln_node_members", "kiln_node_open", "kiln_node_promote", "kiln_node_reload",
     "kiln_node_remove", "kiln_sql_changes", "kiln_sql_classify", "kiln_sql_close",
-    "kiln_sql_column_count", "kiln_sql_column_name", "kiln_sql_error", "kiln_sql_exec",
-    "kiln_sql_finalize", "kiln_sql_last_id", "kiln_sql_next", "kiln_sql_open",
-    "kiln_sql_parameter_count", "kiln_sql_parameter_name", "kiln_sql_prepare", "kiln_sql_start",
-    "kiln_sql_text_writes", "kiln_sql_use", "kiln_token_wait", "kiln_txn_begin_after",
-    "kiln_txn_begin_linearizable", "kiln_txn_commit_token"}
+    "kiln_sql_column_count", "kiln_sql_column_name", "kiln_sql_column_type", "kiln_sql_error",
+    "kiln_sql_error_code", "kiln_sql_exec", "kiln_sql_finalize", "kiln_sql_in_transaction",
+    "kiln_sql_interrupt", "kiln_sql_last_id", "kiln_sql_next", "kiln_sql_open",
+    "kiln_sql_parameter_count", "kiln_sql_parameter_name", "kiln_sql_prepare", "kiln_sql_reset",
+    "kiln_sql_sqlite", "kiln_sql_start", "kiln_sql_text_writes", "kiln_sql_use", "kiln_sql_writes",
+    "kiln_token_wait", "kiln_txn_begin_after", "kiln_txn_begin_linearizable",
+    "kiln_txn_commit_token"}

@@ -57,6 +57,8 @@ done
 
 [ -n "${KILN_SANITIZE:-}" ] || expect python docs/text.md
 [ -n "${KILN_SANITIZE:-}" ] || expect python docs/choosing.md
+# Debian's Python has the ORMs.
+[ -n "${KILN_SANITIZE:-}" ] || PATH=$KILN_BUILD/bin:/usr/bin:$PATH expect python docs/orms.md
 
 # The check can fail: a page that shows the wrong output is noticed.
 sed 's/^Oslo$/Bergen/' "$KILN_SRC/README.md" >wrong.md

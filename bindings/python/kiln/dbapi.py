@@ -1,0 +1,392 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The Python DB-API 2.0 (PEP 249), with the interface of the standard module sqlite3.
+
+>>> import kiln.dbapi
+>>> connection = kiln.dbapi.connect(":memory:")  # or a directory, or "kiln://host:port/name"
+>>> connection.execute("SELECT 6 * ?", [7]).fetchall()
+[(42,)]
+
+The exception classes, adapters and converters are those of sqlite3 itself, so a library that uses
+them works unchanged.  docs/orms.md lists the differences.
+"""
+import os
+import re
+import sqlite3
+import threading
+import urllib.parse
+from collections.abc import Callable, Iterable
+from sqlite3 import (PARSE_COLNAMES, PARSE_DECLTYPES, Binary, DatabaseError, DataError, Date,
+                     DateFromTicks, Error, IntegrityError, InterfaceError, InternalError,
+                     NotSupportedError, OperationalError, PrepareProtocol, ProgrammingError, Time,
+                     TimeFromTicks, Timestamp, TimestampFromTicks, Warning, adapt, adapters,
+                     complete_statement, converters, register_adapter, register_converter)
+from typing import Any, Literal, NamedTuple, NoReturn, Self
+
+from . import _library
+from . import _native as c
+from ._database import Database
+from ._dbapi_cursor import Cursor, Row
+from ._dbapi_functions import Functions, sqlite
+from ._dbapi_local import LocalSession, open_directory, open_memory
+from ._dbapi_remote import RemoteSession
+from ._dbapi_session import InDoubtError, Session, Text, failure, parse, translated
+
+__all__ = [
+    "Binary", "Connection", "Cursor", "DataError", "DatabaseError", "Date", "DateFromTicks",
+    "Error", "InDoubtError", "IntegrityError", "InterfaceError", "InternalError",
+    "LEGACY_TRANSACTION_CONTROL", "NotSupportedError", "OperationalError", "PARSE_COLNAMES",
+    "PARSE_DECLTYPES", "PrepareProtocol", "ProgrammingError", "Row", "Time", "TimeFromTicks",
+    "Timestamp", "TimestampFromTicks", "Warning", "adapt", "adapters", "apilevel",
+    "complete_statement", "connect", "converters", "paramstyle", "register_adapter",
+    "register_converter", "sqlite_version", "sqlite_version_info", "threadsafety",
+]
+
+apilevel, paramstyle = "2.0", "qmark"
+threadsafety = 2  # threads may share a connection, but not a cursor
+sqlite_version = _library.decode(sqlite.libversion())
+sqlite_version_info = tuple(int(part) for part in sqlite_version.split("."))
+LEGACY_TRANSACTION_CONTROL = -1
+globals().update({name: value for name, value in vars(sqlite3).items()
+                  if name.startswith("SQLITE_")})
+
+_CREDENTIALS = frozenset(("user", "password", "tls_ca", "tls_cert", "tls_key"))
+_SETTING = re.compile(rb"PRAGMA\s+([\w.]+)\s*(?:=|\(\s*(?:on|off|true|false|\d+)\s*\))", re.I)
+_TEMPORARY = re.compile(rb"\bTEMP(ORARY)?\b", re.I)
+_forks = 0  # between the process that imported the module and this one
+
+
+def _count_fork() -> None:
+    global _forks
+    _forks += 1
+
+
+os.register_at_fork(after_in_child=_count_fork)
+
+
+class _Target(NamedTuple):
+    kind: Literal["directory", "memory", "address", "open"]
+    place: Any  # an absolute path; the name of a shared memory or None; the address; a Database
+    mode: str   # "ro", "rw", or "rwc", which creates a missing database
+
+
+def _target(database: Any, uri: bool) -> _Target:
+    if isinstance(database, Database):
+        return _Target("open", database, "rw")
+    name, query = os.fsdecode(database), ""
+    is_address, is_uri = name.startswith("kiln://"), uri and name.startswith("file:")
+    if is_address:
+        name, _, query = name.partition("?")
+    elif is_uri:
+        _, host, path, query, _ = urllib.parse.urlsplit(name)
+        if host not in ("", "localhost"):
+            raise OperationalError(f"invalid uri authority: {host}")
+        name = urllib.parse.unquote(path, errors="surrogateescape")
+    options = dict(urllib.parse.parse_qsl(query, keep_blank_values=True))
+    mode, cache = options.pop("mode", "rwc"), options.pop("cache", "private")
+    if options:
+        raise NotSupportedError(f"the URI parameter {min(options)} is not supported; kiln has "
+                                "only mode and cache")
+    if mode not in ("ro", "rw", "rwc", "rwc" if is_address else "memory"):
+        raise OperationalError(f"no such access mode: {mode}")
+    if is_address:
+        return _Target("address", name, mode)
+    if mode == "memory" or name in ("", ":memory:"):
+        return _Target("memory", name if cache == "shared" else None, mode)
+    return _Target("directory", os.path.join(os.getcwd(), name) if name[0] != "/" else name, mode)
+
+
+def _refusal(name: str, remedy: str) -> Callable[..., NoReturn]:
+    def refuse(*arguments: object, **keywords: object) -> NoReturn:
+        raise NotSupportedError(f"kiln.dbapi does not support {name}(){remedy}")
+    return refuse
+
+
+class Connection(sqlite3.Connection):
+    """As sqlite3.Connection.  It derives from that only so that pandas and others accept it.
+
+    In a forked child, its first use opens it again, with the same functions and pragmas.
+    """
+    Warning, Error, InterfaceError, DatabaseError = Warning, Error, InterfaceError, DatabaseError
+    DataError, OperationalError, IntegrityError = DataError, OperationalError, IntegrityError
+    InternalError, ProgrammingError = InternalError, ProgrammingError
+    NotSupportedError = NotSupportedError
+    row_factory: Any = None
+    text_factory: Any = str
+    _session: Session | None = None
+    _skips_functions = False  # on an address, ignore the Python functions that an ORM registers
+
+    def __init__(self, database: _library.Path | Database, timeout: float = 5.0,
+                 detect_types: int = 0, isolation_level: str | None = "",
+                 check_same_thread: bool = True, factory: object = None,
+                 cached_statements: int = 128, uri: bool = False, *,
+                 autocommit: int = LEGACY_TRANSACTION_CONTROL, **credentials: Any) -> None:
+        self._target, self._credentials = _target(database, uri), credentials
+        if unknown := credentials.keys() - (_CREDENTIALS if self._target.kind == "address" else ()):
+            raise TypeError(f"connect() got an unexpected keyword argument {min(unknown)!r}")
+        self._timeout, self._detect_types = max(float(timeout), 0), detect_types
+        self._cached, self._checks_thread = max(cached_statements, 0), check_same_thread
+        self._isolation_level = self._checked_level(isolation_level)
+        self._autocommit = self._checked_autocommit(autocommit)
+        self._settings: dict[object, Callable[[Connection], object]] = {}  # to repeat after a fork
+        self._has_temporaries = self._had_transaction = False
+        self._open()
+        if autocommit is False:
+            self._control("BEGIN")
+
+    def _open(self) -> None:
+        kind, place, mode = self._target
+        try:
+            if kind == "address":
+                self._session = RemoteSession(place, mode, self._timeout, self._credentials)
+            else:
+                database = (open_directory(place, mode, self._timeout) if kind == "directory"
+                            else open_memory(place) if kind == "memory" else place)
+                self._session = LocalSession(database, self._timeout, mode == "ro", self._cached)
+                self._functions = Functions(self._session)
+        except (_library.NotFoundError, _library.InvalidError, _library.DiskError) as error:
+            raise failure(error.status, f"unable to open database file: {error}",
+                          sqlite3.SQLITE_CANTOPEN) from None
+        except _library.Error as error:
+            raise translated(error) from None
+        self._forks, self._thread = _forks, threading.get_native_id()
+
+    def _current(self) -> Session:
+        if self._session is None:
+            raise ProgrammingError("Cannot operate on a closed database.")
+        if self._forks != _forks:
+            self._reopen()
+        self._check_thread()
+        return self._session
+
+    def _check_thread(self) -> None:
+        if self._checks_thread and self._thread != threading.get_native_id():
+            raise ProgrammingError("a connection can only be used in the thread that created it, "
+                                   "unless it has check_same_thread=False")
+
+    def _reopen(self) -> None:
+        obstacle = ("its database is in memory" if self._target.kind == "memory"
+                    else "it was given an open database" if self._target.kind == "open"
+                    else "it had an open transaction" if self._had_transaction
+                    else "it has temporary or attached objects" if self._has_temporaries else "")
+        if obstacle:
+            raise ProgrammingError(f"cannot use a connection after a fork, because {obstacle}; "
+                                   "connect in the child instead")
+        self._open()
+        try:
+            for repeat in list(self._settings.values()):
+                repeat(self)
+        except BaseException:
+            self.close()
+            raise
+
+    def _note(self, text: Text) -> None:
+        """Remember what a forked child needs to know of a statement that has succeeded."""
+        if text.verb in ("SELECT", "INSERT", "UPDATE", "DELETE"):
+            return
+        assert self._session is not None
+        self._had_transaction = self._session.in_transaction
+        self._has_temporaries |= text.verb == "ATTACH" or (
+            text.verb == "CREATE" and _TEMPORARY.search(text.encoded.split(b"(")[0]) is not None)
+        if text.verb == "PRAGMA" and text.kind == c.KILN_SQL_READS and not self._had_transaction:
+            if setting := _SETTING.search(text.encoded):
+                self._settings[setting[1].lower()] = lambda self: Cursor(self)._run_unbound(text)
+
+    def close(self) -> None:
+        """Roll back.  The last connection of a process to a directory also closes the database."""
+        if self._session is not None and self._forks == _forks:
+            self._check_thread()
+            self._session.close()
+        self._session = None
+
+    # Transactions
+
+    @property
+    def in_transaction(self) -> bool:
+        return self._current().in_transaction
+
+    @staticmethod
+    def _checked_level(level: str | None) -> str | None:
+        if level is not None and not isinstance(level, str):
+            raise TypeError("isolation_level must be str or None")
+        if level and level.upper() not in ("DEFERRED", "IMMEDIATE", "EXCLUSIVE"):
+            raise ValueError("isolation_level string must be '', 'DEFERRED', 'IMMEDIATE', or "
+                             "'EXCLUSIVE'")
+        return level and level.upper()
+
+    @staticmethod
+    def _checked_autocommit(value: int) -> int:
+        if not isinstance(value, bool) and value != LEGACY_TRANSACTION_CONTROL:
+            raise ValueError("autocommit must be True, False, or LEGACY_TRANSACTION_CONTROL")
+        return value
+
+    @property
+    def isolation_level(self) -> str | None:
+        return self._isolation_level
+
+    @isolation_level.setter
+    def isolation_level(self, level: str | None) -> None:
+        self._isolation_level = self._checked_level(level)
+        if level is None:
+            self.commit()
+
+    @property
+    def autocommit(self) -> int:
+        return self._autocommit
+
+    @autocommit.setter
+    def autocommit(self, value: int) -> None:
+        self._autocommit = self._checked_autocommit(value)
+        if value is self.in_transaction:
+            self._control("COMMIT" if value else "BEGIN")
+
+    def _control(self, sql: str) -> None:
+        try:
+            Cursor(self)._run_unbound(parse(sql))
+        finally:
+            self._had_transaction = self.in_transaction
+
+    def _begin_implicitly(self) -> None:
+        if (self._isolation_level is not None and self._autocommit == LEGACY_TRANSACTION_CONTROL
+                and not self.in_transaction):
+            self._control(f"BEGIN {self._isolation_level}")
+
+    def _commit_implicitly(self) -> None:
+        if self._autocommit == LEGACY_TRANSACTION_CONTROL:
+            self._end("COMMIT")
+
+    def _end(self, sql: str) -> None:
+        try:
+            if self.in_transaction and self._autocommit is not True:
+                self._control(sql)
+        finally:
+            if self._autocommit is False and not self.in_transaction:
+                self._control("BEGIN")
+
+    def commit(self) -> None:
+        """On a replicated database it raises InDoubtError if the outcome is unknown."""
+        self._end("COMMIT")
+
+    def rollback(self) -> None:
+        self._end("ROLLBACK")
+
+    def __enter__(self) -> Self:
+        self._current()
+        return self
+
+    def __exit__(self, kind: object, *exception: object) -> Literal[False]:
+        try:
+            if kind is None:
+                self.commit()
+                return False
+        except Error:
+            self.rollback()
+            raise
+        self.rollback()
+        return False
+
+    # Statements
+
+    def cursor(self, factory: Callable[[Any], Any] = Cursor) -> Cursor:  # type: ignore[override]
+        self._current()
+        cursor = factory(self)
+        if not isinstance(cursor, Cursor):
+            raise TypeError(f"factory must return a kiln.dbapi.Cursor, not {type(cursor).__name__}")
+        if self.row_factory is not None:
+            cursor.row_factory = self.row_factory
+        return cursor
+
+    def execute(self, sql: str, parameters: Any = (), /) -> Cursor:  # type: ignore[override]
+        return self.cursor().execute(sql, parameters)
+
+    def executemany(self, sql: str, sets: Iterable[Any], /) -> Cursor:  # type: ignore[override]
+        return self.cursor().executemany(sql, sets)
+
+    def executescript(self, script: str, /) -> Cursor:  # type: ignore[override]
+        return self.cursor().executescript(script)
+
+    def interrupt(self) -> None:
+        """Stop the running statement.  Any thread may call it."""
+        if self._session is None:
+            raise ProgrammingError("Cannot operate on a closed database.")
+        if self._forks == _forks:
+            self._session.interrupt()
+
+    def iterdump(self, **options: Any) -> Any:
+        import sqlite3.dump  # type: ignore[import]
+        self._current()
+        return sqlite3.dump._iterdump(self, **options)
+
+    # What needs SQLite in this process
+
+    def _local(self, what: str) -> LocalSession:
+        session = self._current()
+        if not isinstance(session, LocalSession):
+            raise NotSupportedError(f"{what} is not available on a kiln:// address, because the "
+                                    "statements run on a node")
+        return session
+
+    def _register(self, key: object, add: Callable[[Functions], None]) -> None:
+        if not (self._skips_functions and self._target.kind == "address"):
+            self._local("a Python function or collation")
+            add(self._functions)
+            self._settings[key] = lambda self: add(self._functions)
+
+    def create_function(self, name: str, narg: int, func: Any, *,
+                        deterministic: bool = False) -> None:
+        self._register((name.lower(), narg), lambda functions: functions.add_function(
+            "function", name, narg, func, deterministic))
+
+    def create_aggregate(self, name: str, n_arg: int, aggregate_class: Any) -> None:
+        self._register((name.lower(), n_arg), lambda functions: functions.add_function(
+            "aggregate", name, n_arg, aggregate_class))
+
+    def create_window_function(self, name: str, num_params: int, aggregate_class: Any, /) -> None:
+        self._register((name.lower(), num_params), lambda functions: functions.add_function(
+            "window", name, num_params, aggregate_class))
+
+    def create_collation(self, name: str, callback: Any, /) -> None:
+        self._register(name.lower(), lambda functions: functions.add_collation(name, callback))
+
+    @property
+    def total_changes(self) -> int:
+        return int(self._local("total_changes").call(sqlite.total_changes64))
+
+    def getlimit(self, category: int, /) -> int:
+        return self.setlimit(category, -1)
+
+    def setlimit(self, category: int, limit: int, /) -> int:
+        before = int(self._local("a limit").call(sqlite.limit, category, min(limit, 2**31 - 1)))
+        if before < 0:
+            raise ProgrammingError("'category' is out of bounds")
+        if limit >= 0:
+            self._settings[category] = lambda self: self.setlimit(category, limit)
+        return before
+
+
+for _names, _remedy in (
+        ("backup serialize deserialize", "; use kiln.Database.backup() or copy()"),
+        ("set_progress_handler", "; use interrupt()"),
+        ("blobopen set_authorizer set_trace_callback enable_load_extension load_extension "
+         "getconfig setconfig", "")):
+    for _name in _names.split():
+        setattr(Connection, _name, _refusal(_name, _remedy))
+
+
+def connect(database: _library.Path | Database, timeout: float = 5.0, detect_types: int = 0,
+            isolation_level: str | None = "", check_same_thread: bool = True,
+            factory: type[Connection] = Connection, cached_statements: int = 128,
+            uri: bool = False, **keywords: Any) -> Connection:
+    """Connect, as sqlite3.connect() does.
+
+    database: a directory; ":memory:"; "kiln://host:port/name"; or an open kiln.Database, such as
+        that of a node in this program.  A missing database is created, unless an address or a
+        "file:" URI ends with "?mode=rw" or "?mode=ro".
+    timeout: seconds to wait for the writer lock.
+    keywords: autocommit, as in Python 3.12.  For an address also user, password, tls_ca, tls_cert
+        and tls_key, as in kiln.connect().
+    """
+    if isinstance(factory, type) and not issubclass(factory, Connection):
+        raise TypeError("factory must be a subclass of kiln.dbapi.Connection")
+    return factory(database, timeout=timeout, detect_types=detect_types,
+                   isolation_level=isolation_level, check_same_thread=check_same_thread,
+                   cached_statements=cached_statements, uri=uri, **keywords)

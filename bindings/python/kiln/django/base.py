@@ -1,0 +1,95 @@
+# SPDX-License-Identifier: Apache-2.0
+# mypy: disable-error-code="import, misc"
+"""Django's backend for SQLite, on kiln.dbapi.  NAME is a directory or a kiln:// address.
+
+Its vendor is still "sqlite", so that expressions are compiled for SQLite.
+"""
+import os
+import re
+from collections.abc import Iterable, Mapping
+from typing import Any, Self
+
+from django.db.backends.base.client import BaseDatabaseClient
+from django.db.backends.sqlite3 import base, features
+
+from .. import dbapi
+from .._dbapi_local import LocalSession
+from .creation import DatabaseCreation, is_address, kept_open
+
+_PLACEHOLDER = re.compile(r"(?<!%)%s")
+
+
+class _Connection(dbapi.Connection):
+    _skips_functions = True  # until Django has registered its own
+
+
+class _Cursor(dbapi.Cursor):
+    """Django writes parameters as %s or %(name)s."""
+
+    @staticmethod
+    def _convert(sql: str, parameters: Any) -> str:
+        if isinstance(parameters, Mapping):
+            return sql % {name: f":{name}" for name in parameters}
+        return _PLACEHOLDER.sub("?", sql).replace("%%", "%")
+
+    def execute(self, query: str, params: Any = None) -> Self:
+        if params is None:
+            return super().execute(query)
+        return super().execute(self._convert(query, params), params)
+
+    def executemany(self, query: str, param_list: Iterable[Any]) -> Self:
+        sets = list(param_list)
+        if not sets:
+            self.rowcount = 0
+            return self
+        return super().executemany(self._convert(query, sets[0]), sets)
+
+
+class DatabaseFeatures(features.DatabaseFeatures):
+    test_db_allows_multiple_connections = True
+    max_query_params = 999  # a node cannot be asked for its limit
+
+
+class DatabaseClient(BaseDatabaseClient):
+    executable_name = "kiln"
+
+    @classmethod
+    def settings_to_cmd_args_env(cls, settings_dict: dict[str, Any],
+                                 parameters: list[str]) -> tuple[list[str], dict[str, str] | None]:
+        names = {"KILN_USER": settings_dict["USER"], "KILN_PASSWORD": settings_dict["PASSWORD"]}
+        for name in ("tls_ca", "tls_cert", "tls_key"):
+            names[f"KILN_{name.upper()}"] = settings_dict["OPTIONS"].get(name)
+        return ([cls.executable_name, "shell", os.fspath(settings_dict["NAME"]), *parameters],
+                {name: os.fspath(value) for name, value in names.items() if value} or None)
+
+
+class DatabaseWrapper(base.DatabaseWrapper):
+    display_name = "kiln"
+    Database = dbapi
+    client_class = DatabaseClient
+    creation_class = DatabaseCreation
+    features_class = DatabaseFeatures
+
+    def get_connection_params(self) -> dict[str, Any]:
+        """Django passes them to sqlite3.connect(), which passes them to the factory."""
+        params: dict[str, Any] = super().get_connection_params()
+        params.pop("transaction_mode", None)  # Django before 5.1 does not know it
+        if is_address(params["database"]):
+            for name in ("user", "password"):
+                params.setdefault(name, self.settings_dict[name.upper()] or None)
+        return {**params, "factory": _Connection}
+
+    def get_new_connection(self, conn_params: dict[str, Any]) -> dbapi.Connection:
+        connection: dbapi.Connection = super().get_new_connection(conn_params)
+        connection._skips_functions = False
+        if isinstance(session := connection._current(), LocalSession):
+            kept_open[self.alias] = session.database
+        return connection
+
+    def create_cursor(self, name: str | None = None) -> Any:
+        return self.connection.cursor(factory=_Cursor)
+
+    def _start_transaction_under_autocommit(self) -> None:
+        """A block that has read would fail at its first write, if another worker had committed."""
+        mode = self.settings_dict["OPTIONS"].get("transaction_mode") or "IMMEDIATE"
+        self.cursor().execute(f"BEGIN {mode}")

@@ -1,0 +1,63 @@
+# SPDX-License-Identifier: Apache-2.0
+# mypy: disable-error-code="import, misc"
+"""The dialect for SQLAlchemy 1.4 and 2: kiln:///directory, or kiln://host:port/database.
+
+It is SQLAlchemy's dialect for SQLite on kiln.dbapi.  Its name is still "sqlite", so that options
+such as sqlite_where, and tools such as Alembic, apply to it.
+"""
+import urllib.parse
+from collections.abc import Callable
+from typing import Any
+
+from sqlalchemy import exc, pool
+from sqlalchemy.dialects import registry
+from sqlalchemy.dialects.sqlite.pysqlite import SQLiteDialect_pysqlite
+
+from . import dbapi as _dbapi
+
+
+class KilnDialect(SQLiteDialect_pysqlite):
+    driver = "kiln"
+    supports_statement_cache = True
+
+    @classmethod
+    def import_dbapi(cls) -> Any:
+        return _dbapi
+
+    dbapi = import_dbapi  # its name in SQLAlchemy 1.4
+
+    @classmethod
+    def get_pool_class(cls, url: Any) -> Any:
+        """A pool keeps the directory open, and with it the cache."""
+        return pool.QueuePool if cls._is_url_file_db(url) else super().get_pool_class(url)
+
+    def create_connect_args(self, url: Any) -> tuple[list[Any], dict[str, Any]]:
+        """A query may add `hosts=host:port,...`, `mode`, `timeout` and the files for TLS."""
+        if not url.host:
+            arguments, options = super().create_connect_args(url)
+            options.setdefault("check_same_thread", not self._is_url_file_db(url))
+            return arguments, options
+        if not url.port or not url.database:
+            raise exc.ArgumentError("a kiln URL with a host has the form kiln://host:port/database")
+        options = dict(url.query, check_same_thread=False, user=url.username, password=url.password)
+        options["timeout"] = float(options.get("timeout", 5))
+        host = f"[{url.host}]" if ":" in url.host else url.host
+        hosts = ",".join(filter(None, (f"{host}:{url.port}", options.pop("hosts", ""))))
+        query = urllib.parse.urlencode({"mode": options.pop("mode", "rwc")})
+        return [f"kiln://{hosts}/{url.database}?{query}"], options
+
+    def on_connect(self) -> Callable[[_dbapi.Connection], None]:
+        set_up = super().on_connect()
+
+        def connect(connection: _dbapi.Connection) -> None:
+            connection._skips_functions = True
+            set_up(connection)
+            connection._skips_functions = False
+
+        return connect
+
+    def get_isolation_level(self, connection: _dbapi.Connection) -> str:
+        return "SERIALIZABLE"
+
+
+registry.register("kiln", __name__, "KilnDialect")  # an installed package has an entry point too
