@@ -233,6 +233,8 @@ struct cache {
     void (*pressure)(void *context);
     void *pressure_context;
     void (*pressure_engine)(void *context);
+
+    void *allocation; /* that this struct lies in, at its alignment */
 };
 
 /* The file that has this page.  No I/O crosses from one file to the other. */

@@ -5,8 +5,6 @@
  * A cache maps address space as it needs it: tables as the file grows (cache_tables.c), frames as
  * pages are charged (cache_extents.c), and zones as large values are used (cache_zones.c).
  */
-#include <string.h>
-
 #include "cache/cache_internal.h"
 #include "ftk/area.h"
 #include "ftk/mem.h"
@@ -151,7 +149,22 @@ cache_release(struct cache *cache)
     ftk_mutex_release(&cache->pass);
     ftk_mutex_release(&cache->tables.mutex);
     ftk_mutex_release(&cache->zones.mutex);
-    ftk_free(cache);
+    ftk_free(cache->allocation);
+}
+
+/* The struct is large and mostly unused.  Unlike memset, ftk_zalloc does not touch fresh pages. */
+static ftk_status
+cache_allocate(struct cache **cache_out)
+{
+    const size_t alignment = _Alignof(struct cache);
+    void *memory;
+    ftk_status rc = ftk_zalloc(sizeof(struct cache) + alignment, &memory);
+
+    if (rc != FTK_OK)
+        return rc;
+    *cache_out = (void *)((uint8_t *)memory + -(uintptr_t)memory % alignment);
+    (*cache_out)->allocation = memory;
+    return FTK_OK;
 }
 
 ftk_status
@@ -162,8 +175,7 @@ cache_open(const struct cache_options *options, struct cache **cache_out)
 
     *cache_out = NULL;
     FTK_TRY(options_check(options));
-    FTK_TRY(ftk_alloc_aligned(64, sizeof(*cache), (void **)&cache));
-    memset(cache, 0, sizeof(*cache));
+    FTK_TRY(cache_allocate(&cache));
     fields_init(cache, options);
     FTK_TRY(cache_grow(cache, options->pages > 0 ? options->pages : 1));
     FTK_TRY(cache__frames_open(cache));

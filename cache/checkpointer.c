@@ -12,6 +12,8 @@
  *    the thread sleeps.
  * 4. The mutex is taken under the pool's mutex (the pressure hook); nothing that takes the pool's
  *    mutex is called under it.
+ * 5. A cache that only spills (cache_spill_from) seldom writes.  Without an interval, its thread
+ *    starts at the first request.  If that fails, the next request tries again.
  *
  * The throttle.  Let hard be the dirty bytes that must not be exceeded (7/8 of what pages may use),
  * soft a mark between the one that starts a checkpoint and hard, and x = (dirty - soft) / (hard -
@@ -341,6 +343,15 @@ thread_run(void *context)
 
 /* ---- asking for one -------------------------------------------------------------------------- */
 
+/* Rule 5.  The mutex is held. */
+static ftk_status
+thread_ensure(struct checkpointer *self)
+{
+    if (!self->threaded || self->closing || self->thread.running)
+        return FTK_OK;
+    return ftk_thread_start(&self->thread, "kiln-checkpoint", thread_run, self);
+}
+
 static void
 pressed(void *context)
 {
@@ -352,7 +363,11 @@ checkpointer_kick(struct checkpointer *self)
 {
     ftk_mutex_lock(&self->mutex);
     if (!self->kicked) {
-        self->kicked = true;
+        const struct ftk_error before = *ftk_error_last();
+
+        self->kicked = thread_ensure(self) == FTK_OK;
+        if (!self->kicked)
+            ftk_error_set(&before);
         ftk_cond_signal(&self->wake);
     }
     ftk_mutex_unlock(&self->mutex);
@@ -409,9 +424,14 @@ ftk_status
 checkpointer_run_polling(struct checkpointer *self, bool forced, ftk_status (*check)(void *context),
                          void *context)
 {
-    ftk_status rc = FTK_OK;
+    ftk_status rc;
 
     ftk_mutex_lock(&self->mutex);
+    rc = thread_ensure(self);
+    if (rc != FTK_OK) {
+        ftk_mutex_unlock(&self->mutex);
+        return rc;
+    }
     uint64_t ticket = ++self->asked;
     if (forced)
         self->forced = ticket;
@@ -569,8 +589,8 @@ checkpointer_open(const struct checkpointer_options *options,
     ftk_mutex_init(&self->mutex);
     ftk_cond_init(&self->wake);
     ftk_cond_init(&self->served_more);
-    if (self->threaded)
-        rc = ftk_thread_start(&self->thread, "kiln-checkpoint", thread_run, self);
+    if (self->cache->spill_open == NULL || self->interval_ns != 0)
+        rc = thread_ensure(self);
     if (rc != FTK_OK) {
         ftk_free(self);
         return rc;

@@ -4,8 +4,9 @@
  *
  * 1. I/Os are started in the order of their submission and end in any.
  * 2. under_way counts what was let in and whose callback has not returned; it never passes depth.
- * 3. Callbacks run on the pool's threads, except as in 5, and never with the mutex held.
- * 4. The pool starts with one thread, and gets another when more I/Os are in flight than it has.
+ * 3. Callbacks run on the pool's threads, except as in 4 and 5, and never with the mutex held.
+ * 4. The pool starts empty, and gets a thread when more I/Os are in flight than it has threads.
+ *    While not even one can be started, the submitting thread does the I/O.
  * 5. If the kernel has cached a read of a read-only file, the submitting thread completes it.
  */
 #include <stdio.h>
@@ -54,6 +55,25 @@ queue_take(struct aio_threads *aio)
     return io;
 }
 
+/* Do the first I/O of the queue.  The mutex is held before and after. */
+static void
+queue_serve(struct aio_threads *aio)
+{
+    struct ftk_io *io = queue_take(aio);
+    ftk_status rc;
+
+    ftk_mutex_unlock(&aio->mutex);
+    rc = ftk__io_check(io);
+    if (rc == FTK_OK)
+        rc = ftk__io_finish(io, 0);
+    ftk__io_complete(io, rc);
+
+    ftk_mutex_lock(&aio->mutex);
+    aio->under_way--;
+    if (aio->room_waiters > 0)
+        ftk_cond_broadcast(&aio->room);
+}
+
 static void
 aio_threads_run(void *context)
 {
@@ -65,32 +85,9 @@ aio_threads_run(void *context)
             ftk_cond_wait(&aio->work, &aio->mutex);
         if (aio->head == NULL)
             break;
-        struct ftk_io *io = queue_take(aio);
-        ftk_mutex_unlock(&aio->mutex);
-
-        ftk_status rc = ftk__io_check(io);
-        if (rc == FTK_OK)
-            rc = ftk__io_finish(io, 0);
-        ftk__io_complete(io, rc);
-
-        ftk_mutex_lock(&aio->mutex);
-        aio->under_way--;
-        if (aio->room_waiters > 0)
-            ftk_cond_broadcast(&aio->room);
+        queue_serve(aio);
     }
     ftk_mutex_unlock(&aio->mutex);
-}
-
-static ftk_status
-thread_add(struct aio_threads *aio)
-{
-    char name[16];
-    ftk_status rc;
-
-    snprintf(name, sizeof(name), "kiln-aio-%u", aio->threads_count % 100);
-    rc = ftk_thread_start(&aio->threads[aio->threads_count], name, aio_threads_run, aio);
-    aio->threads_count += rc == FTK_OK;
-    return rc;
 }
 
 /* Rule 4; the mutex is held.  If no thread can be started, those that exist do the work. */
@@ -98,11 +95,15 @@ static void
 pool_grow(struct aio_threads *aio)
 {
     struct ftk_error before;
+    char name[16];
 
     if (aio->under_way <= aio->threads_count || aio->threads_count == THREADS_MAX || aio->closing)
         return;
     before = *ftk_error_last();
-    if (thread_add(aio) != FTK_OK)
+    snprintf(name, sizeof(name), "kiln-aio-%u", aio->threads_count % 100);
+    if (ftk_thread_start(&aio->threads[aio->threads_count], name, aio_threads_run, aio) == FTK_OK)
+        aio->threads_count++;
+    else
         ftk_error_set(&before);
 }
 
@@ -140,7 +141,10 @@ queue_add(struct aio_threads *aio, struct ftk_io **ios, size_t count)
         aio->tail = ios[i];
         aio->under_way++;
         pool_grow(aio);
-        ftk_cond_signal(&aio->work);
+        if (aio->threads_count > 0)
+            ftk_cond_signal(&aio->work);
+        else
+            queue_serve(aio);
     }
     ftk_mutex_unlock(&aio->mutex);
 }
@@ -192,14 +196,6 @@ ftk__aio_threads_open(struct ftk_disk *disk, unsigned depth, struct ftk_aio **ai
     aio->native.base.name = "threads";
     aio->native.ops = &ops;
     aio->depth = depth;
-
-    rc = thread_add(aio);
-    if (rc != FTK_OK) {
-        struct ftk_error first = *ftk_error_last();
-        aio_threads_close(&aio->native.base);
-        ftk_error_set(&first);
-        return rc;
-    }
     *aio_out = &aio->native.base;
     return FTK_OK;
 }

@@ -117,17 +117,17 @@ struct thread_start {
     char name[16];
 };
 
+/* The join frees the argument: a thread's first free would make the allocator map an arena. */
 static void *
 thread_main(void *argument)
 {
-    struct thread_start start = *(struct thread_start *)argument;
-    ftk_free(argument);
+    const struct thread_start start = *(struct thread_start *)argument;
 #ifdef __linux__
     (void)pthread_setname_np(pthread_self(), start.name);
 #endif
     ftk_stall_thread_is_own();
     start.run(start.context);
-    return NULL;
+    return argument;
 }
 
 static atomic_bool callbacks_expected;
@@ -190,10 +190,13 @@ ftk_thread_start(struct ftk_thread *thread, const char *name, void (*run)(void *
 void
 ftk_thread_join(struct ftk_thread *thread)
 {
+    void *start;
+
     if (!thread->running)
         return;
-    int err = pthread_join(thread->os, NULL);
+    int err = pthread_join(thread->os, &start);
     FTK_ASSERT(err == 0);
+    ftk_free(start);
     thread->running = false;
 }
 

@@ -13,7 +13,7 @@
  * 2. The replay waits for NULL before it hands over the next set, and before it does anything else
  *    with the transaction.  It has the thread's error then.
  * 3. Without a thread (none could be started; the database is to do the same each time; the replay
- *    spares) there is one set, and the replay applies it.
+ *    spares; it is an overlay) there is one set, and the replay applies it.
  */
 #include "engine/recovery/recovery_batch.h"
 
@@ -29,6 +29,7 @@ enum {
     SET_BYTES_MIN = 24 << 20,
     SET_BYTES_MAX = 128 << 20,
     SET_CACHE_PART = 16,
+    SET_BYTES_OVERLAY = 1 << 20, /* a guest replays all the time, and this is outside its cache */
     LARGE_CACHE_PART = 64,
     OP_BYTES = 64,        /* and no more puts than if each had so many */
     OPS_FIRST = 64,       /* of a collection, at first */
@@ -53,6 +54,7 @@ struct set {
     struct gathered colls[COLLS_MAX];
     uint16_t places[PLACES];
     size_t coll_count; /* those behind keep memory for others */
+    size_t coll_most;  /* the highest coll_count so far */
     size_t ops;        /* of all of them */
     uint8_t *bytes;
     size_t used;
@@ -205,6 +207,7 @@ gathered_for(struct set *set, kiln_coll coll)
         return NULL;
     *place = (uint16_t)set->coll_count;
     set->colls[set->coll_count].coll = coll;
+    set->coll_most += set->coll_most == set->coll_count;
     return &set->colls[set->coll_count++];
 }
 
@@ -321,6 +324,8 @@ recovery_batch_open(kiln_db *db, uint64_t log_bytes, struct recovery_batch **bat
         bytes = SET_BYTES_MIN;
     if (bytes > SET_BYTES_MAX)
         bytes = SET_BYTES_MAX;
+    if (db->overlay)
+        bytes = SET_BYTES_OVERLAY;
     if (bytes > log_bytes)
         bytes = log_bytes + LARGE_REF_BYTES; /* it has headers, too: no put is longer */
     FTK_TRY(FTK_NEW(&batch));
@@ -328,7 +333,7 @@ recovery_batch_open(kiln_db *db, uint64_t log_bytes, struct recovery_batch **bat
     batch->ops_max = batch->bytes_max / OP_BYTES + 1;
     /* Read-only, the values that wait to be replaced cannot leave the cache. */
     batch->large_bytes_max = db_writes_pages(db) ? bytes : cache_limit() / LARGE_CACHE_PART;
-    batch->may_thread = !db->manual && !db->replay_spares;
+    batch->may_thread = !db->manual && !db->replay_spares && !db->overlay;
     batch->filled = &batch->sets[0];
     FTK_TRY(set_memory(batch, batch->filled));
     ftk_mutex_init(&batch->mutex);
@@ -354,7 +359,7 @@ recovery_batch_close(struct recovery_batch *batch)
         ftk_thread_join(&batch->thread);
     }
     for (size_t i = 0; i < 2; i++) {
-        for (size_t k = 0; k < COLLS_MAX; k++)
+        for (size_t k = 0; k < batch->sets[i].coll_most; k++)
             gathered_release(&batch->sets[i].colls[k]);
         ftk_region_release(batch->sets[i].bytes, batch->bytes_max);
     }

@@ -15,6 +15,8 @@ enum {
     OLD_VIEWS_MAX = 8,         /* that long readers keep open; each has threads and files */
     /* A new view refills its cache at about 1 ns a byte.  That may take a twentieth of the time. */
     VIEW_NS_PER_BYTE = 20,
+    FAR_BYTES_MIN = 1 << 20, /* of log that a view has not applied */
+    REFILL_PART = 8,         /* a byte of log costs about as much as refilling so many of cache */
 };
 #define KEEPER_NS (250 * RING_MS)
 #define VIEW_AGE_NS_MAX (10000 * RING_MS)
@@ -76,6 +78,25 @@ is_worth_replacing(const struct view *view)
     return age_ns >= VIEW_AGE_NS_MAX || age_ns >= cache.used_bytes * VIEW_NS_PER_BYTE;
 }
 
+/* A new view would cost no more than a few times what this one needs to catch up. */
+static bool
+is_far_behind(struct view *view)
+{
+    const struct ring *ring = &view->guest->ring;
+    const uint64_t start = atomic_load(&ring->shared->checkpoint_lsn);
+    struct cache_stats cache;
+    uint64_t reached, end;
+
+    ftk_mutex_lock(&view->mutex);
+    reached = view->noted.sequence != 0 ? view->noted.lsn : UINT64_MAX;
+    ftk_mutex_unlock(&view->mutex);
+    if (!ring_lsn(ring, atomic_load(&ring->shared->written), &end) || end < reached)
+        return false;
+    cache_stats(view->db->cache, &cache);
+    return end - reached >= FAR_BYTES_MIN + cache.used_bytes / REFILL_PART &&
+           end - reached + start >= reached;
+}
+
 /* The owner cannot reuse the pages of a view's checkpoint.  The mutex is held. */
 static void
 checkpoint_follow(struct guest *guest)
@@ -91,7 +112,7 @@ checkpoint_follow(struct guest *guest)
     else if (!atomic_load(&guest->attached))
         drops = !used && guest_view_is_outdated(guest, view);
     else if (atomic_load(&guest->ring.shared->checkpoint) <= view->db->events.checkpoint_id)
-        drops = false;
+        drops = !used && is_far_behind(view); /* before the next checkpoint finds its mark */
     else
         drops = !used || (is_worth_replacing(view) && guest_view_replace(guest, true) != FTK_OK);
     if (drops)

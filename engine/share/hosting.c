@@ -57,6 +57,15 @@ checkpoint_announce(struct host *host)
 
 /* ---- a new ring ---- */
 
+/* If the checkpoint has the newest commit, the log after it has nothing for a view to replay. */
+static uint64_t
+newest_lsn(kiln_db *db)
+{
+    const bool covered = atomic_load(&db->events.checkpoint_id) == db->newest.id;
+
+    return covered ? atomic_load(&db->durable_lsn) : db->newest.lsn;
+}
+
 /* The writer lock is held, because a guest may commit as soon as the ring admits it. */
 static ftk_status
 host_create(kiln_db *db)
@@ -68,7 +77,7 @@ host_create(kiln_db *db)
     FTK_TRY(db_check_failed(db));
     FTK_TRY(txn_newest_publish(db));
     FTK_TRY(host_new(db, &host));
-    FTK_TRY(ring_create(&host->ring, db, sequence, db->newest.lsn));
+    FTK_TRY(ring_create(&host->ring, db, sequence, newest_lsn(db)));
     host->retires = true;
     host->inherited = host->woken = sequence;
     atomic_store(&host->applied, sequence);

@@ -167,6 +167,15 @@ every_io_of_the_threads_ends_once(void)
 }
 
 static void
+every_io_ends_once_if_no_thread_can_start(void)
+{
+    ftk_fault_arm(FTK_FAULT_THREAD, 1, UINT64_MAX);
+    io_ends_once_with(FTK_AIO_THREADS, 0);
+    CHECK(ftk_fault_hits(FTK_FAULT_THREAD) > 0);
+    ftk_fault_disarm();
+}
+
+static void
 close_waits_for_what_is_under_way(void)
 {
     static const enum ftk_aio_kind kinds[] = {FTK_AIO_LIBAIO, FTK_AIO_THREADS};
@@ -247,9 +256,9 @@ a_queue_opens_wholly_or_not_at_all(void)
     enum ftk_aio_kind kinds[] = {FTK_AIO_LIBAIO, FTK_AIO_THREADS, FTK_AIO_AUTO};
 
     for (unsigned i = 0; i < 3; i++)
-        CHECK(test_each_fault(FTK_FAULT_ALLOC, open_and_close, &kinds[i]) >= 2);
+        CHECK(test_each_fault(FTK_FAULT_ALLOC, open_and_close, &kinds[i]) >= 1);
 }
 
 TEST_MAIN("ftk_aio", TEST(every_io_of_libaio_ends_once), TEST(every_io_of_the_threads_ends_once),
-          TEST(close_waits_for_what_is_under_way), TEST(threads_take_over_where_libaio_is_refused),
-          TEST(a_queue_opens_wholly_or_not_at_all))
+          TEST(every_io_ends_once_if_no_thread_can_start), TEST(close_waits_for_what_is_under_way),
+          TEST(threads_take_over_where_libaio_is_refused), TEST(a_queue_opens_wholly_or_not_at_all))

@@ -204,6 +204,48 @@ an_idle_guest_pins_neither_pages_nor_log(void)
 }
 
 static void
+an_idle_guest_leaves_its_checkpoint_before_the_next_one(void)
+{
+    kiln_db *owner, *guest;
+    uint64_t checkpoint;
+
+    case_begin();
+    owner = open_owner();
+    churn(owner, 1);
+    guest = open_guest(0);
+    checkpoint = owner->events.checkpoint_id;
+    for (unsigned i = 0; i < 5; i++) /* 1.5 MB of log */
+        fill(owner, 2);
+    AWAIT(!checkpoints_are_marked(owner));
+    CHECK_EQ(owner->events.checkpoint_id, checkpoint);
+    CHECK_EQ(load(guest, KEYS), 2);
+    MUST(kiln_close(guest));
+    MUST(kiln_close(owner));
+}
+
+static void
+a_short_visit_starts_few_threads_and_reads_no_log(void)
+{
+    kiln_db *owner, *guest;
+
+    case_begin();
+    owner = open_owner();
+    fill(owner, 1);
+    MUST(kiln_close(owner));
+    owner = open_owner();
+    STORE(owner, 1, 2);
+    ftk_fault_arm(FTK_FAULT_THREAD, UINT64_MAX, 1); /* it only counts */
+    guest = open_guest(0);
+    CHECK_EQ(guest->guest->current->db->recovery_ns, 0);
+    STORE(guest, 2, 3);
+    MUST(kiln_close(guest));
+    CHECK(ftk_fault_calls(FTK_FAULT_THREAD) <= 2); /* its own, and one if a read has to wait */
+    ftk_fault_disarm();
+    CHECK(load(owner, 1) == 2 && load(owner, 2) == 3);
+    MUST(kiln_close(owner));
+}
+
+static void
 a_reader_that_cannot_wait_is_never_stale(void)
 {
     kiln_db *owner, *guest;
@@ -420,6 +462,8 @@ TEST_MAIN("share_views", TEST(a_cursor_outlives_checkpoints_and_its_view),
           TEST(a_cursor_outlives_a_takeover), TEST(a_write_transaction_outlives_its_owner),
           TEST(a_guest_catches_up_after_the_ring_has_overtaken_it),
           TEST(an_idle_guest_pins_neither_pages_nor_log),
+          TEST(an_idle_guest_leaves_its_checkpoint_before_the_next_one),
+          TEST(a_short_visit_starts_few_threads_and_reads_no_log),
           TEST(a_reader_that_cannot_wait_is_never_stale), TEST(a_stopped_owner_blocks_no_reader),
           TEST(an_owner_may_die_just_after_it_publishes_a_large_commit),
           TEST(large_commits_of_two_threads_do_not_share_a_spool),
