@@ -203,25 +203,28 @@ txn_newest_publish(kiln_db *db)
 /* Wait until the promise holds, let readers see it, and be slowed if pages pile up.  The promise is
  * about the log up to `lsn_end`.  That is 0 for a lazy commit that has logged nothing. */
 static ftk_status
-commit_wait(kiln_db *db, const struct db_snapshot *snapshot, const struct db_promise *promise,
-            uint64_t lsn_end, kiln_durability durability)
+commit_wait(kiln_db *db, const struct txn_receipt *receipt, bool published)
 {
+    const kiln_durability durability = receipt->durability;
     ftk_status rc = FTK_OK;
 
     if (db->log != NULL) {
         if (durability == KILN_FULL)
             cache_device_wanted(db->cache);
-        rc = rfl_commit(db->log, lsn_end, rfl_durability_of(durability));
+        rc = rfl_commit(db->log, receipt->lsn_end, rfl_durability_of(durability));
         if (rc == FTK_OK && durability != KILN_FULL)
-            rc = promises_wait(db, promise, durability);
+            rc = promises_wait(db, &receipt->promise, durability);
         if (rc != FTK_OK)
             return promise_failed(db, rc);
         recovery_time_act(db);
     }
-    db_publish(db, snapshot);
+    if (!published)
+        db_publish(db, &receipt->snapshot);
     /* This transaction is safe.  What is final of a checkpoint's errors has failed the database at
      * its end; what passes must not. */
     (void)checkpointer_throttle(db->checkpointer);
+    if (FTK_UNLIKELY(receipt->indebted))
+        db->merger.pace(db);
     return FTK_OK;
 }
 
@@ -345,9 +348,10 @@ commit_replicated(kiln_txn *txn)
     return rc;
 }
 
-/* Log a prepared transaction, make its snapshot the newest, and release the writer lock. */
+/* Log a prepared transaction, make its snapshot the newest, and release the writer lock.
+ * With an open window this also publishes it. */
 static inline ftk_status
-commit_submit(kiln_txn *txn, struct txn_receipt *receipt)
+commit_submit(kiln_txn *txn, struct txn_receipt *receipt, bool *published_out)
 {
     kiln_db *db = txn->db;
     uint64_t lsn_end = txn->snapshot.lsn;
@@ -363,6 +367,7 @@ commit_submit(kiln_txn *txn, struct txn_receipt *receipt)
     receipt->durability = txn->writer.durability;
     receipt->promise = promise_add(db, lsn_end, receipt->durability);
     receipt->lsn_end = txn->writer.logs || receipt->durability != KILN_LAZY ? lsn_end : 0;
+    *published_out = txn_holds_window(txn);
     commit_window(txn);
     txn_end_common(txn);
     receipt->indebted = db->merger.indebted;
@@ -374,12 +379,7 @@ commit_submit(kiln_txn *txn, struct txn_receipt *receipt)
 ftk_status
 txn_receipt_wait(kiln_db *db, const struct txn_receipt *receipt)
 {
-    ftk_status rc = commit_wait(db, &receipt->snapshot, &receipt->promise, receipt->lsn_end,
-                                receipt->durability);
-
-    if (FTK_UNLIKELY(receipt->indebted) && rc == FTK_OK)
-        db->merger.pace(db);
-    return rc;
+    return commit_wait(db, receipt, false);
 }
 
 /* The transaction is dropped or durable then, and still counts as open. */
@@ -388,6 +388,7 @@ commit(kiln_txn *txn)
 {
     kiln_db *db = txn->db;
     struct txn_receipt receipt;
+    bool published = false;
     ftk_status rc;
 
     if (txn_is_deferred(txn))
@@ -407,19 +408,20 @@ commit(kiln_txn *txn)
         return commit_replicated(txn);
     if (!changes_snapshot(txn) && txn->writer.ops_size == 0 && txn->writer.fragments == 0)
         return commit_nothing(txn);
-    rc = commit_submit(txn, &receipt);
-    return rc != FTK_OK ? rc : txn_receipt_wait(db, &receipt);
+    rc = commit_submit(txn, &receipt, &published);
+    return rc != FTK_OK ? rc : commit_wait(db, &receipt, published);
 }
 
 ftk_status
 txn_commit_submit(kiln_txn *txn, struct txn_receipt *receipt_out)
 {
     kiln_db *db = txn->db;
+    bool published;
     ftk_status rc;
 
     FTK_ASSERT(txn->writer.logs && db->sink == NULL);
     rc = commit_prepare(txn);
-    rc = rc == FTK_OK ? commit_submit(txn, receipt_out) : commit_failed(txn, rc);
+    rc = rc == FTK_OK ? commit_submit(txn, receipt_out, &published) : commit_failed(txn, rc);
     txn_gone(db);
     return rc;
 }

@@ -102,6 +102,7 @@ struct space {
     uint64_t low_word;    /* no word of `avail` before this one has a free page */
     struct space_grower grower;
     struct space_batches limbo, held;
+    struct space_extents spare; /* an empty list from limbo, for the next transaction's deaths */
     uint64_t pages_pending;
     struct space_marks marks_seen; /* by the last reclaim */
 };

@@ -13,7 +13,8 @@
 #include "engine/space/space_revert.h"
 #include "ftk/mem.h"
 
-enum { HELD_EXTENTS = 512 }; /* of one batch */
+enum { HELD_EXTENTS = 512 };  /* of one batch */
+enum { SPARE_EXTENTS = 256 }; /* a longer list is not used again */
 
 static ftk_status
 batches_reserve(struct space_batches *batches, size_t more)
@@ -60,6 +61,7 @@ space__pending_release(struct space *space)
 {
     batches_release(&space->limbo);
     batches_release(&space->held);
+    space_extents_release(&space->spare);
 }
 
 void
@@ -142,7 +144,8 @@ commit_end(struct space *space, struct space_extents *dead, uint64_t death,
             (struct space_batch){.snapshot = death, .extents = *dead};
         for (size_t i = 0; i < dead->count; i++)
             space->pages_pending += space_extent_count(dead->items[i]);
-        *dead = (struct space_extents){0};
+        *dead = space->spare;
+        space->spare = (struct space_extents){0};
     }
     space__stats_show(space);
     ftk_mutex_unlock(&space->mutex);
@@ -363,9 +366,14 @@ static bool
 reclaim_batch(struct space *space, const struct pins *pins, struct space_batch *batch,
               size_t *most_inout)
 {
-    while (reclaim_extents(space, pins, batch, most_inout))
+    while (reclaim_extents(space, pins, batch, most_inout)) {
+        if (space->spare.items == NULL && batch->extents.capacity <= SPARE_EXTENTS) {
+            space->spare = batch->extents;
+            batch->extents = (struct space_extents){0};
+        }
         if (!batch_next(batch))
             return true;
+    }
     return false;
 }
 

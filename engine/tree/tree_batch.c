@@ -480,7 +480,8 @@ put_single(struct batch *batch, size_t i, size_t *done)
     ftk_status rc = FTK_OK;
 
     if (!is_superseded(batch, i)) {
-        if (batch->flags == KILN_PUT_UPDATE ||
+        /* tree_put tries an append too.  Trying it first pays only in a run of appends. */
+        if (batch->flags == KILN_PUT_UPDATE || batch->count == 1 ||
             !tree_append(batch->txn, batch->tree, key->data, key->size, &value))
             rc = tree_put(batch->txn, batch->tree, key->data, key->size, &value, batch->flags);
         if (rc == FTK_OK)

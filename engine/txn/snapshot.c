@@ -116,7 +116,8 @@ snapshots_reclaim(kiln_db *db, size_t most)
         pins[count++] = id;
     }
     db->reclaim_in = (uint32_t)(count / READERS_PER_PAGE);
-    qsort(pins, count, sizeof(*pins), ftk_u64_order);
+    if (count > 1)
+        qsort(pins, count, sizeof(*pins), ftk_u64_order);
     space_reclaim(db->space, published, pins, count, most);
     ftk_stall_end_coarse(&db->stalls, FTK_STALL_RECLAIM, since_ns);
 out:
