@@ -39,7 +39,7 @@ struct sqlite3;
 
 enum { /* kiln_sql_options.flags */
     KILN_SQL_READONLY = 1, /* a statement that would change the database is KILN_READONLY */
-    KILN_SQL_UNTRUSTED = 2 /* the SQL may be hostile.  Refuse ATTACH, VACUUM, ANALYZE, temporary
+    KILN_SQL_UNTRUSTED = 2 /* the SQL may be hostile.  Refuse ATTACH, VACUUM, temporary
                               objects, extensions, SQLite's own virtual tables except json_each and
                               json_tree, and pragmas that tune SQLite.  Lower
                               SQLite's limits on the size of a statement.  Set the three limits
@@ -108,12 +108,12 @@ KILN_API kiln_status kiln_sql_use(kiln_sql *sql, kiln_txn *txn);
  * next such call.  With NULL: of the calling thread's last failed open or attach. */
 KILN_API const char *kiln_sql_error(const kiln_sql *sql);
 
-/* SQLite's extended result code for that call, such as SQLITE_CONSTRAINT_FOREIGNKEY.  Ask before the
- * next call on the session. */
+/* SQLite's extended result code for that call, such as SQLITE_CONSTRAINT_FOREIGNKEY.  Ask before
+ * the next call on the session. */
 KILN_API int kiln_sql_error_code(const kiln_sql *sql);
 
-/* The session's connection, for registering functions and collations and for setting limits.  Do not
- * run statements on it, close it, or replace its authorizer or progress handler. */
+/* The session's connection, for registering functions and collations and for setting limits.  Do
+ * not run statements on it, close it, or replace its authorizer or progress handler. */
 KILN_API struct sqlite3 *kiln_sql_sqlite(kiln_sql *sql);
 
 /* Is a transaction open that BEGIN or SAVEPOINT has started? */

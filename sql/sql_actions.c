@@ -265,9 +265,9 @@ action_apply(struct sql_row *row, struct sql_reference *reference)
             SQL_TRY(action_compile(reference, row->verb));
         SQL_TRY(sql_routine_run(reference->routines[row->verb], row, SQLITE_ABORT));
     }
-    /* Only a trigger or a default can keep a child. */
+    /* Only a trigger, a default or a key of another type can keep a child. */
     if ((action == SQL_CASCADE || action == SQL_SET_NULL) &&
-        reference->child->rules->triggers == NULL)
+        reference->child->rules->triggers == NULL && !sql_reference_converts(reference))
         return KILN_OK;
     SQL_TRY(sql_child_exists(reference, key, &exists));
     if (exists)
@@ -295,7 +295,7 @@ may_change(const struct sql_write *write, const int *columns, uint32_t count)
     const struct sql_table *table = write->table;
 
     if (write->verb != SQL_UPDATE || write->conflict == SQLITE_REPLACE ||
-        table->rules->computed_count > 0)
+        table->rules->has_actions || table->rules->computed_count > 0)
         return true;
     for (uint32_t i = 0; i < table->column_count; i++)
         for (uint32_t p = 0; p < count && write->given[i]; p++)

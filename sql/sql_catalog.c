@@ -24,21 +24,30 @@ sql_name_is_reserved(const char *name)
 }
 
 bool
+sql_schema_has(kiln_sql *sql, const char *schema, const char *name)
+{
+    char *text = sqlite3_mprintf("SELECT 1 FROM \"%w\".sqlite_master WHERE type IN ('table', "
+                                 "'view') AND name = %Q COLLATE NOCASE",
+                                 schema, name);
+    bool found = sql_ask(sql, text) > 0;
+
+    sqlite3_free(text);
+    return found;
+}
+
+/* In a session's own connection, sql_prepare puts kiln's tables before the attached ones. */
+bool
 sql_name_is_native(kiln_sql *sql, const char *name)
 {
     if (sql->owns_sqlite && !sql->has_native_names)
         return false;
-    if (sqlite3_table_column_metadata(sql->sqlite, NULL, name, NULL, NULL, NULL, NULL, NULL,
+    if ((!sql->owns_sqlite || sql_table_find(sql, name) == NULL) &&
+        sqlite3_table_column_metadata(sql->sqlite, NULL, name, NULL, NULL, NULL, NULL, NULL,
                                       NULL) == SQLITE_OK)
         return true;
     if (!sql->owns_sqlite && sql_object_find(sql, SQL_VIEW, name) != NULL)
         return false;
-    char *text = sqlite3_mprintf("SELECT 1 FROM sqlite_temp_master WHERE type = 'view' AND "
-                                 "name = %Q COLLATE NOCASE",
-                                 name);
-    bool found = sql_ask(sql, text) > 0;
-    sqlite3_free(text);
-    return found;
+    return sql_schema_has(sql, "temp", name);
 }
 
 static int

@@ -179,3 +179,23 @@ sql_reference_is_deferred(const char *declaration, uint32_t number)
     }
     return deferred;
 }
+
+bool
+sql_on_conflict_find(const char *declaration, uint32_t number, struct sql_on_conflict *clause_out)
+{
+    *clause_out = (struct sql_on_conflict){0};
+    for (struct sql_token at = sql_token_after(list_find(declaration)); at.kind != SQL_END;
+         at = sql_token_skip(at)) {
+        clause_out->item += at.text[0] == ',';
+        if (sql_token_is(at, "NULL") || sql_token_is(at, "UNIQUE") || sql_token_is(at, "PRIMARY") ||
+            sql_token_is(at, "CHECK")) {
+            clause_out->kind = at;
+            clause_out->keys = sql_token_after(at);
+        } else if (sql_token_is(at, "ON") && sql_token_is(sql_token_after(at), "CONFLICT") &&
+                   number-- == 0) {
+            clause_out->action = sql_token_after(sql_token_after(at));
+            return true;
+        }
+    }
+    return false;
+}

@@ -36,13 +36,13 @@ enum { SQL_NAME_BYTES = KILN_NAME_MAX + 16 };
 bool sql_token_name(struct sql_token token, char name_out[SQL_NAME_BYTES]);
 /* Is it this name, bare or quoted, in any case?  A text in single quotes counts. */
 bool sql_token_names(struct sql_token token, const char *name);
+bool sql_token_names_rowid(struct sql_token token);
 bool sql_mentions(const char *text, const char *name);
 /* The next token; after an opening parenthesis, the one that follows its partner. */
 struct sql_token sql_token_skip(struct sql_token token);
 /* The first keyword of a statement that is not part of a WITH clause. */
 struct sql_token sql_token_verb(const char *text);
 bool sql_has_keyword(const char *text, const char *word);
-bool sql_has_conflict_clause(const char *text);
 /* The semicolon that ends the first statement, or else the terminating zero. */
 const char *sql_statement_end(const char *text);
 /*
@@ -59,7 +59,8 @@ struct sql_span {
     const char *text, *end;
 };
 #define SQL_SPAN(span) (int)((span).end - (span).text), (span).text /* for "%.*s" */
-/* The item that follows the "(" or "," at *at_inout, which moves to its end.  False at any other. */
+/* The item that follows the "(" or "," at *at_inout, which moves to its end.  False at any
+ * other. */
 bool sql_list_next(struct sql_token *at_inout, struct sql_span *item_out);
 /* Removes ASC, DESC and COLLATE from a key.  Returns the collation, or a token of size 0. */
 struct sql_token sql_key_trim(struct sql_span *key_inout);
@@ -73,6 +74,15 @@ bool sql_generated_find(const char *declaration, uint32_t number, struct sql_spa
 bool sql_check_find(const char *declaration, uint32_t number, struct sql_span *expression_out,
                     struct sql_token *name_out);
 bool sql_reference_is_deferred(const char *declaration, uint32_t number);
+/* The ON CONFLICT of a constraint. */
+struct sql_on_conflict {
+    uint32_t item;         /* the column or table constraint that has it */
+    struct sql_token kind; /* NULL, UNIQUE, PRIMARY or CHECK */
+    struct sql_token keys; /* the token after that */
+    struct sql_token action;
+};
+bool sql_on_conflict_find(const char *declaration, uint32_t number,
+                          struct sql_on_conflict *clause_out);
 
 /* ---- sql_parameters.c ------------------------------------------------------------------------ */
 
@@ -87,7 +97,7 @@ kiln_status sql_parameters_find(const char *text, struct sql_token **names_out, 
 /* Appends a part of one statement, with each parameter written as its number. */
 kiln_status sql_parameters_copy(const char *text, struct sql_span part, sqlite3_str *copy);
 
-/* ---- sql_errors.c, sql_values.c, sql_text.c ---------------------------------------------------- */
+/* ---- sql_errors.c, sql_values.c, sql_text.c -------------------------------------------------- */
 
 /* Converts the result of a call on `sqlite`.  SQLITE_ROW and SQLITE_DONE are KILN_OK. */
 kiln_status sql_sqlite(kiln_sql *sql, sqlite3 *sqlite, int code);

@@ -9,7 +9,7 @@
  *   xFilter cannot see.  Such a condition is left to SQLite.
  * - An operand with numeric affinity also converts the texts of a text or untyped column that look
  *   like numbers.  They all sort below DIGITS_END, so such a condition is widened to those texts,
- *   and SQLite checks it again.  A bound parameter has no affinity.
+ *   and SQLite checks it again.  A bound parameter has no affinity, unless it is in a CAST.
  */
 #include "sql/sql_read_internal.h"
 
@@ -227,7 +227,6 @@ bool
 sql_has_row_in(const char *text, const char *column)
 {
     uint64_t lists = 0, named = 0; /* a bit for each open parenthesis; the innermost is bit 0 */
-    char name[SQL_NAME_BYTES];
 
     for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
         if (sql_token_is(at, "(")) {
@@ -244,10 +243,34 @@ sql_has_row_in(const char *text, const char *column)
             named = named >> 1 | (named & outward);
         } else {
             lists |= sql_token_is(at, ",");
-            named |= sql_token_name(at, name) && sqlite3_stricmp(name, column) == 0;
+            named |= column == NULL || sql_token_names(at, column);
         }
     }
     return false;
+}
+
+static bool
+names_view(kiln_sql *sql, const char *text)
+{
+    for (uint32_t i = 0; i < sql->object_count; i++)
+        if (sql->objects[i]->type == SQL_VIEW && sql_mentions(text, sql->objects[i]->name))
+            return true;
+    return sql->has_native_names;
+}
+
+/* A view, a WITH clause or a subquery in FROM can give a column another name. */
+bool
+sql_may_be_in_row(kiln_sql *sql, const char *text, const char *column)
+{
+    if (strchr(text, '(') == NULL || !sql_has_row_in(text, NULL))
+        return sql->has_row_in_views && names_view(sql, text);
+    struct sql_token previous = sql_token_at(text);
+    for (struct sql_token at = previous; at.kind != SQL_END;
+         previous = at, at = sql_token_after(at))
+        if (at.text[0] == '(' && sql_token_is(sql_token_after(at), "SELECT") &&
+            !sql_token_is(previous, "IN") && !sql_token_is(previous, "EXISTS"))
+            return true;
+    return sql_has_row_in(text, column) || names_view(sql, text);
 }
 
 /* SQLite checks a part of a row value with the column's affinity alone, and so loses rows.  Where
@@ -259,7 +282,7 @@ sql_row_in_check(kiln_sql *sql, const char *column)
 
     while (!sql->owns_sqlite && (statement = sqlite3_next_stmt(sql->sqlite, statement)) != NULL)
         if (sqlite3_stmt_busy(statement) && sqlite3_sql(statement) != NULL &&
-            sql_has_row_in(sqlite3_sql(statement), column))
+            sql_may_be_in_row(sql, sqlite3_sql(statement), column))
             return sql_fail(sql, KILN_UNSUPPORTED,
                             "cannot compare column %s with a number in a row value before IN; "
                             "use EXISTS",
@@ -293,7 +316,8 @@ sql_operand_bind(const struct sql_binding *binding, const struct sql_table *tabl
             *op_out |= is_number(&datum_out->list[i]) ? SQL_OR_DIGITS : 0;
         return rc;
     }
-    if (value == NULL || sqlite3_value_frombind(value))
+    if (value == NULL ||
+        (sqlite3_value_frombind(value) && (!condition->casts || type == KILN_DATETIME)))
         return rc;
     if (type == KILN_DATETIME && !condition->literal && sqlite3_value_type(value) <= SQLITE_FLOAT &&
         (sql->cursor_count > 1 || sql->has_native_names || !sql->owns_sqlite))

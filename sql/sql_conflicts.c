@@ -116,24 +116,31 @@ conflict_first(struct sql_row *row, struct conflict *known, const struct sql_uni
     return rc;
 }
 
-/* The message is SQLite's, followed by kiln's, which has the index and the values. */
+/* The message is SQLite's, followed by kiln's, which has the index and the values.
+ * `unique` NULL means the first one that has a conflict. */
 static kiln_status
-conflict_fail(struct sql_row *row, struct conflict *conflict)
+conflict_fail(struct sql_row *row, struct conflict *conflict, const struct sql_unique *unique)
 {
     kiln_sql *sql = row->sql;
     const struct sql_table *table = row->table;
-    const struct sql_unique *unique;
     uint64_t id;
-    kiln_status rc = conflict_first(row, conflict, &unique, &id);
+    kiln_status rc = unique == NULL ? conflict_first(row, conflict, &unique, &id) : KILN_OK;
 
     if (rc != KILN_OK)
         return rc;
     (void)kiln_record_check_unique(sql->txn, table->container, row->old_id, row->record, &id);
     sql_message(sql, "UNIQUE constraint failed");
-    for (uint32_t p = 0; unique != NULL && p < unique->count; p++)
-        if (!table->columns[unique->columns[p]].hidden)
+    for (uint32_t p = 0; unique != NULL && p < unique->count; p++) {
+        const struct sql_column *column = &table->columns[unique->columns[p]];
+        struct sql_span key;
+        if (!column->hidden) {
             sql_message(sql, "%s%s %s.%s", sql->message, strchr(sql->message, ':') ? "," : ":",
-                        table->name, table->columns[unique->columns[p]].name);
+                        table->name, column->name);
+        } else if (unique->text != NULL && sql_index_part(unique->text, (int)p, &key)) {
+            sql_message(sql, "UNIQUE constraint failed: index '%s'", unique->name);
+            break;
+        }
+    }
     if (conflict->of_rowid)
         return sql_violation(sql, SQLITE_CONSTRAINT_ROWID, 0, "%s: %s.rowid", sql->message,
                              table->name);
@@ -192,9 +199,36 @@ conflicts_replace(struct sql_row *row, struct conflict *conflict)
     for (uint32_t round = 0; conflict->exists; round++, last = id) {
         SQL_TRY(conflict_first(row, conflict, &unique, &id));
         if (id == 0 || id == last || round == SQL_DEPTH_MAX) /* a trigger keeps or adds rows */
-            return conflict_fail(row, conflict);
+            return conflict_fail(row, conflict, NULL);
         SQL_TRY(sql_row_remove(row, id, fires));
         SQL_TRY(conflict_find(row, row->old_id, conflict));
+    }
+    if (row->old_id != 0) { /* a cascade may have deleted the row itself */
+        rc = kiln_record_get(sql->txn, row->table->container, row->old_id, sql->record);
+        row->skipped = rc == KILN_NOTFOUND;
+        rc = row->skipped ? KILN_OK : sql_kiln(sql, rc);
+    }
+out:
+    return rc;
+}
+
+/* The first constraint with a conflict decides, but REPLACE applies only if all say so. */
+static kiln_status
+action_find(struct sql_row *row, struct conflict *conflict, const struct sql_unique **unique_out,
+            int *action_out)
+{
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t i = 0; i < row->rules->unique_count && !conflict->of_rowid; i++) {
+        const struct sql_unique *unique = &row->rules->uniques[i];
+        uint64_t id;
+        SQL_TRY(conflict_in(row, unique, conflict, &id));
+        if (id == 0)
+            continue;
+        *unique_out = unique;
+        *action_out = unique->action;
+        if (unique->action != SQLITE_REPLACE)
+            break;
     }
 out:
     return rc;
@@ -203,18 +237,22 @@ out:
 kiln_status
 sql_conflicts_resolve(struct sql_row *row)
 {
+    const struct sql_unique *unique = NULL;
     struct conflict conflict;
+    int action = row->mode;
     kiln_status rc = conflict_find(row, row->old_id, &conflict);
 
     if (rc != KILN_OK || !conflict.exists)
         return rc;
     if (row->verb == SQL_INSERT && row->write != NULL)
         rc = upsert_apply(row, &conflict);
-    row->skipped |= row->mode == SQLITE_IGNORE;
+    if (rc == KILN_OK && !row->skipped && action == 0 && row->rules->has_actions)
+        rc = action_find(row, &conflict, &unique, &action);
+    row->skipped |= action == SQLITE_IGNORE;
     if (rc != KILN_OK || row->skipped)
         return rc;
-    if (row->mode == SQLITE_REPLACE && conflict.id != 0)
+    if (action == SQLITE_REPLACE && conflict.id != 0)
         return conflicts_replace(row, &conflict);
-    rc = conflict_fail(row, &conflict);
-    return rc == KILN_EXISTS ? sql_row_violates(row) : rc;
+    rc = conflict_fail(row, &conflict, unique);
+    return rc == KILN_EXISTS ? sql_row_violates(row, action) : rc;
 }

@@ -27,7 +27,7 @@ struct ddl {
     bool conditional;            /* IF EXISTS or IF NOT EXISTS */
     bool foreign;                /* it names TEMP, or a schema other than main */
     struct sql_token kind, rest; /* TABLE, VIEW and so on; what follows the name */
-    char name[SQL_NAME_BYTES], table[SQL_NAME_BYTES];
+    char schema[SQL_NAME_BYTES], name[SQL_NAME_BYTES], table[SQL_NAME_BYTES];
 };
 
 static void
@@ -54,6 +54,7 @@ head_read(struct ddl *ddl)
         at = sql_token_after(sql_token_after(creates ? sql_token_after(at) : at));
     (void)sql_token_name(at, ddl->name);
     if (sql_token_is(sql_token_after(at), ".")) {
+        (void)sql_token_name(at, ddl->schema);
         ddl->foreign |= sqlite3_stricmp(ddl->name, "main") != 0;
         at = sql_token_after(sql_token_after(at));
         (void)sql_token_name(at, ddl->name);
@@ -177,9 +178,6 @@ table_define(struct sql_table *table, sqlite3 *shadow)
     kiln_sql *sql = table->sql;
     kiln_status rc;
 
-    if (sql_has_conflict_clause(table->declaration))
-        return sql_fail(sql, KILN_INVALID,
-                        "a constraint cannot have ON CONFLICT; use INSERT OR IGNORE or REPLACE");
     SQL_KILN(sql, kiln_container_define(sql->txn, table->name, &table->container));
     for (uint32_t i = 0; i < table->column_count; i++) {
         struct sql_column *column = &table->columns[i];
@@ -214,11 +212,25 @@ out:
     return rc;
 }
 
-/* As in SQLite, the column of an expression has no type. */
+/* Only SQLite knows the affinity of an expression, so it creates an empty table of its own.
+ * *types_out stays NULL if the query needs more than a shadow has. */
 static kiln_status
-type_copy(kiln_sql *sql, const char *declared, struct sql_column *column)
+affinities_ask(kiln_sql *sql, sqlite3 *shadow, const char *query, sqlite3_stmt **types_out)
 {
-    declared = declared != NULL ? declared : "";
+    char *text = sqlite3_mprintf("CREATE TABLE kiln$as AS %s LIMIT 0", query);
+    kiln_status rc = text != NULL ? sql_shadow_add_named(sql, shadow, query) : sql_no_memory(sql);
+
+    if (rc == KILN_OK && sqlite3_exec(shadow, text, NULL, NULL, NULL) == SQLITE_OK)
+        rc = sql_shadow_ask(sql, shadow, "SELECT * FROM kiln$as", NULL, types_out);
+    sqlite3_free(text);
+    return rc == KILN_INVALID ? KILN_OK : rc;
+}
+
+/* A column keeps the type of its source, which may be one of kiln's own. */
+static kiln_status
+type_copy(kiln_sql *sql, const char *declared, const char *affinity, struct sql_column *column)
+{
+    declared = declared != NULL ? declared : affinity != NULL ? affinity : "";
     return sql_copy(sql, strcmp(declared, "DATETIME TEXT") == 0 ? "INSTANT" : declared,
                     &column->declared);
 }
@@ -228,7 +240,8 @@ table_create_as(const struct ddl *ddl)
 {
     kiln_sql *sql = ddl->sql;
     struct sql_table table = {.sql = sql};
-    sqlite3_stmt *select = NULL;
+    sqlite3_stmt *select = NULL, *types = NULL;
+    sqlite3 *shadow = NULL;
     char *query = NULL, *text = NULL;
     kiln_status rc;
 
@@ -241,23 +254,31 @@ table_create_as(const struct ddl *ddl)
     SQL_TRY(sql_prepare(sql, query, &select));
     if (sqlite3_bind_parameter_count(select) > 0)
         SQL_TRY(sql_fail(sql, KILN_INVALID, "CREATE TABLE cannot have parameters"));
+    SQL_TRY(sql_shadow_open(sql, &shadow));
+    SQL_TRY(affinities_ask(sql, shadow, query, &types));
     for (int i = 0; i < sqlite3_column_count(select); i++) {
         struct sql_column *column;
         SQL_TRY(sql_column_add(&table, &column));
         SQL_TRY(sql_copy(sql, sqlite3_column_name(select, i), &column->name));
-        SQL_TRY(type_copy(sql, sqlite3_column_decltype(select, i), column));
+        SQL_TRY(type_copy(sql, sqlite3_column_decltype(select, i),
+                          types != NULL ? sqlite3_column_decltype(types, i) : NULL, column));
         column->type = KILN_ANY;
     }
     text = sql_table_text(&table, SQL_FORM_VISIBLE);
     SQL_TRY(text != NULL ? table_create(sql, text) : sql_no_memory(sql));
     SQL_TRY(sql_sync(sql, NULL));
     int64_t last_id = sqlite3_last_insert_rowid(sql->sqlite);
-    rc = sql_run_owned(sql, sql->sqlite,
-                       sqlite3_mprintf("INSERT INTO main.\"%w\" %s", ddl->name, query));
+    sqlite3_finalize(select);
+    select = NULL;
+    SQL_TRY(sql_prepare_owned(sql, sqlite3_mprintf("INSERT INTO main.\"%w\" %s", ddl->name, query),
+                              &select));
+    rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(select));
     sqlite3_set_last_insert_rowid(sql->sqlite, last_id);
 out:
     sqlite3_free(query);
     sqlite3_finalize(select);
+    sqlite3_finalize(types);
+    sqlite3_close(shadow);
     sql_table_unload(&table);
     sqlite3_free(table.name);
     sqlite3_free(text);
@@ -319,8 +340,8 @@ dictionary_change(const struct ddl *ddl)
     return table_drop(table);
 }
 
-/* Other sessions reload their tables only when the dictionary changes, which a view or a declaration
- * is not part of.  So a container is defined and dropped. */
+/* Other sessions reload their tables only when the dictionary changes, which a view or a
+ * declaration is not part of.  So a container is defined and dropped. */
 static kiln_status
 dictionary_touch(kiln_sql *sql, uint64_t stamp_before)
 {
@@ -378,7 +399,11 @@ sql_atomically(kiln_sql *sql, kiln_status (*change)(void *context), void *contex
     SQL_TRY(sql_join(sql));
     SQL_TRY(sql_writer_begin(sql));
     SQL_TRY(sql_before_write(sql));
-    SQL_TRY(change(context));
+    rc = change(context);
+    if (sqlite3_get_autocommit(sql->sqlite) &&
+        (rc == KILN_OK || rc == KILN_INVALID || rc == KILN_STATE || rc == KILN_READONLY))
+        rc = sql_no_memory(sql); /* a query whose errors are ignored has ended the transaction */
+    SQL_TRY(rc);
     rc = sql_run(sql, sql->sqlite, "RELEASE kiln_ddl");
 out:
     if (rc != KILN_OK) {
@@ -408,11 +433,17 @@ is_native(const struct ddl *ddl)
         return !sql_token_is(ddl->kind, "VIRTUAL");
     if (ddl->action == CREATE_OBJECT && ddl->type == SQL_VIEW)
         return false;
+    if (ddl->sql->owns_sqlite && ddl->schema[0] != '\0')
+        return false;
     if (ddl->action != DROP_INDEX && ddl->action != DROP_OBJECT)
         return sql_name_is_native(ddl->sql, ddl->table);
     if (ddl->sql->owns_sqlite
             ? !ddl->sql->has_native_names
             : ddl->action == DROP_OBJECT && sql_object_find(ddl->sql, ddl->type, ddl->name) != NULL)
+        return false;
+    kiln_index_info own;
+    if (ddl->sql->has_attached && ddl->action == DROP_INDEX &&
+        sql_index_find(ddl->sql, ddl->name, &own) == KILN_OK && own.index != 0)
         return false;
     char *text = sqlite3_mprintf("DROP %.*s %s\"%w\"", (int)ddl->kind.size, ddl->kind.text,
                                  ddl->action == DROP_OBJECT && ddl->sql->owns_sqlite ? "temp." : "",
@@ -422,6 +453,28 @@ is_native(const struct ddl *ddl)
     sqlite3_finalize(statement);
     sqlite3_free(text);
     return found;
+}
+
+/* SQLite would find a kiln table in any schema, and refuse to drop it. */
+static kiln_status
+native_run(const struct ddl *ddl)
+{
+    kiln_sql *sql = ddl->sql;
+    sqlite3_stmt *statement = NULL;
+    kiln_status rc;
+
+    sql->has_native_names = true;
+    sql->has_row_in_views |= ddl->action == CREATE_OBJECT && sql_has_row_in(ddl->text, NULL);
+    if (ddl->action == DROP_TABLE && ddl->conditional && ddl->schema[0] != '\0' &&
+        !sql_schema_has(sql, ddl->schema, ddl->name))
+        return KILN_OK;
+    if (ddl->action != CREATE_TABLE)
+        return sql_run(sql, sql->sqlite, ddl->text);
+    SQL_TRY(sql_prepare(sql, ddl->text, &statement));
+    rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(statement));
+out:
+    sqlite3_finalize(statement);
+    return rc;
 }
 
 kiln_status
@@ -434,10 +487,11 @@ sql_ddl(kiln_sql *sql, const char *text)
     if (sql->depth > 0)
         return sql_fail(sql, KILN_INVALID, "the schema cannot be changed during a write");
     head_read(&ddl);
-    if (is_native(&ddl)) {
-        sql->has_native_names = true;
-        return sql_run(sql, sql->sqlite, text);
-    }
+    if (sql->has_attached &&
+        sql_refresh(sql) != KILN_OK) /* kiln's names come before attached ones */
+        return sql->status;
+    if (is_native(&ddl))
+        return native_run(&ddl);
     if (ddl.action == OTHER)
         return sql_fail(sql, KILN_INVALID,
                         "kiln stores no virtual tables; create it in the schema temp, "

@@ -8,8 +8,8 @@
  *     [WHERE column {= | < | <= | > | >=} operand [AND ...]]
  *     [[ORDER BY column [ASC | DESC], ...] LIMIT operand]
  *
- * A column may be qualified, and count() and min() may have an alias.  SQLite offers a virtual table
- * no order for min(), so only a direct run takes it from an index.
+ * A column may be qualified, and count() and min() may have an alias.  SQLite offers a virtual
+ * table no order for min(), so only a direct run takes it from an index.
  *
  * An operand is a ?, an integer or a short text.  Such a statement is exactly one kiln_query.
  * SQLite still does any run in which an operand needs a conversion, or the table has changed.

@@ -100,7 +100,8 @@ names_visit(struct sql_token at, void (*visit)(void *context, struct sql_token n
         visit(context, sql_token_at(item.text));
 }
 
-/* Visits the columns that the SET at `at` assigns.  Returns the token after its list. */
+/* Visits the columns that the SET at `at` assigns, if `visit` is given.  Returns the token after
+ * its list. */
 static struct sql_token
 set_visit(struct sql_token at, void (*visit)(void *context, struct sql_token name), void *context)
 {
@@ -108,7 +109,7 @@ set_visit(struct sql_token at, void (*visit)(void *context, struct sql_token nam
 
     for (bool first = true; at.kind != SQL_END;
          first = false, previous = at, at = sql_token_skip(at)) {
-        if (first || at.text[0] == ',')
+        if (visit != NULL && (first || at.text[0] == ','))
             names_visit(sql_token_after(at), visit, context);
         else if (sql_token_is(at, "WHERE") || sql_token_is(at, "RETURNING") || is_upsert(at) ||
                  is_order_or_limit(at) ||
@@ -169,8 +170,8 @@ struct source {
     struct sql_head head;
 };
 
-static kiln_status
-text_finish(kiln_sql *sql, sqlite3_str *text, kiln_status rc, char **text_out)
+kiln_status
+sql_text_finish(kiln_sql *sql, sqlite3_str *text, kiln_status rc, char **text_out)
 {
     bool failed = sqlite3_str_errcode(text) != SQLITE_OK;
 
@@ -180,116 +181,19 @@ text_finish(kiln_sql *sql, sqlite3_str *text, kiln_status rc, char **text_out)
     return rc == KILN_NOMEM || (rc == KILN_OK && failed) ? sql_no_memory(sql) : rc;
 }
 
-/* A subquery of the part may use the statement's WITH clause. */
-static kiln_status
-part_begin(const struct source *source, sqlite3_str *text)
+kiln_status
+sql_part_begin(const struct sql_write *write, const char *text, const struct sql_head *head,
+               sqlite3_str *part)
 {
-    kiln_status rc = sql_one_row_register(source->write->table);
+    kiln_status rc = sql_one_row_register(write->table);
 
     if (rc != KILN_OK)
         return rc;
-    return sql_parameters_copy(source->text, (struct sql_span){source->text, source->head.start},
-                               text);
+    return sql_parameters_copy(text, (struct sql_span){text, head->start}, part);
 }
 
-static kiln_status
-given_new(const struct sql_table *table, bool **given_out)
-{
-    *given_out = sql_alloc(table->column_count * sizeof(bool));
-    return *given_out != NULL ? KILN_OK : sql_no_memory(table->sql);
-}
-
-static int
-excluded_column(const struct source *source, struct sql_token at)
-{
-    const struct sql_head *head = &source->head;
-    struct sql_token dot = sql_token_after(at);
-    char name[SQL_NAME_BYTES];
-
-    if (dot.text[0] != '.' || !sql_token_names(at, "excluded") ||
-        sql_token_names(head->alias.size > 0 ? head->alias : head->table, "excluded") ||
-        !sql_token_name(sql_token_after(dot), name))
-        return -1;
-    return sql_column_find(source->write->table, name);
-}
-
-/* `set` is from SET to the end of the clause.  Each excluded.x becomes a further parameter. */
-static kiln_status
-assignment_write(const struct source *source, struct sql_span set,
-                 struct sql_assignment *assignment)
-{
-    const struct sql_write *write = source->write;
-    struct sql_token name = source->head.alias.size > 0 ? source->head.alias : source->head.table;
-    sqlite3_str *text = sqlite3_str_new(NULL);
-    char row[SQL_ROW_NAME_BYTES];
-    kiln_status rc;
-
-    SQL_TRY(given_new(write->table, &assignment->given));
-    (void)set_visit(sql_token_at(set.text), name_mark,
-                    &(struct marking){.table = write->table, .given = assignment->given});
-    SQL_TRY(part_begin(source, text));
-    sqlite3_str_appendf(text, "UPDATE %s AS %.*s ", sql_row_name(write->table, row), (int)name.size,
-                        name.text);
-    for (struct sql_token at = sql_token_at(set.text); at.text < set.end;
-         at = sql_token_after(at)) {
-        int column = write->verb == SQL_INSERT ? excluded_column(source, at) : -1;
-        if (column < 0)
-            continue;
-        SQL_TRY(sql_parameters_copy(source->text, (struct sql_span){set.text, at.text}, text));
-        SQL_TRY(sql_grow(write->sql, (void *)&assignment->excluded, sizeof(int),
-                         assignment->excluded_count, &assignment->excluded_capacity));
-        assignment->excluded[assignment->excluded_count++] = column;
-        sqlite3_str_appendf(text, "?%u ", write->parameter_count + assignment->excluded_count);
-        at = sql_token_after(sql_token_after(at));
-        set.text = at.text + at.size;
-    }
-    rc = sql_parameters_copy(source->text, set, text);
-out:
-    return text_finish(write->sql, text, rc, &assignment->text);
-}
-
-static bool
-key_matches(const struct sql_table *table, const struct sql_unique *unique, uint32_t part,
-            struct sql_span key)
-{
-    const struct sql_column *column = &table->columns[unique->columns[part]];
-    struct sql_token collation = sql_key_trim(&key);
-    uint32_t transform = unique->transforms[part];
-    struct sql_span own;
-
-    if (collation.size > 0 &&
-        !sql_token_names(collation, transform != 0 ? kiln_transform_name(transform) : "BINARY"))
-        return false;
-    if (unique->text != NULL)
-        return sql_index_part(unique->text, (int)part, &own) && sql_spans_equal(own, key);
-    struct sql_token name = sql_token_at(key.text);
-    if (sql_token_after(name).text[0] == '.')
-        name = sql_token_after(sql_token_after(name));
-    return sql_token_after(name).text >= key.end && sql_token_names(name, column->name);
-}
-
-/* `at` is the parenthesis of a conflict target, and `end` its DO. */
-static bool
-target_matches(const struct sql_table *table, const struct sql_unique *unique, struct sql_token at,
-               const char *end)
-{
-    struct sql_token where = sql_token_skip(at);
-    struct sql_span key, condition;
-    bool partial = unique->text != NULL && sql_index_part(unique->text, -1, &condition);
-    uint32_t count = unique->count - partial, matched = 0, listed = 0;
-
-    for (; sql_list_next(&at, &key); listed++)
-        for (uint32_t part = 0; part < count; part++)
-            matched |= (uint32_t)key_matches(table, unique, part, key) << part;
-    if (listed != count || matched != (UINT32_C(1) << count) - 1)
-        return false;
-    return !partial ||
-           (sql_token_is(where, "WHERE") &&
-            sql_spans_equal(condition, (struct sql_span){where.text + where.size, end}));
-}
-
-static kiln_status
-syntax_fail(kiln_sql *sql, struct sql_token at)
+kiln_status
+sql_syntax_fail(kiln_sql *sql, struct sql_token at)
 {
     if (at.kind == SQL_END)
         return sql_fail(sql, KILN_INVALID, "incomplete input");
@@ -309,7 +213,7 @@ upsert_compile(const struct source *source, struct sql_token *at_inout)
     kiln_status rc;
 
     if (write->upsert_count > 0 && write->upserts[write->upsert_count - 1].target < 0)
-        return syntax_fail(sql, *at_inout);
+        return sql_syntax_fail(sql, *at_inout);
     *at_inout = end;
     SQL_TRY(sql_grow(sql, (void *)&write->upserts, sizeof(*write->upserts), write->upsert_count,
                      &write->upsert_capacity));
@@ -318,9 +222,9 @@ upsert_compile(const struct source *source, struct sql_token *at_inout)
     if (target.text[0] == '(') {
         if (sql_token_skip(target).text != action.text &&
             !sql_token_is(sql_token_skip(target), "WHERE"))
-            return syntax_fail(sql, sql_token_skip(target));
+            return sql_syntax_fail(sql, sql_token_skip(target));
         for (uint32_t i = 0; i < rules->unique_count && upsert->target < 0; i++)
-            if (target_matches(write->table, &rules->uniques[i], target, action.text))
+            if (sql_unique_matches(write->table, &rules->uniques[i], target, action.text))
                 upsert->target = (int)i;
         if (upsert->target < 0)
             return sql_fail(
@@ -328,19 +232,46 @@ upsert_compile(const struct source *source, struct sql_token *at_inout)
                 "ON CONFLICT clause does not match any PRIMARY KEY or UNIQUE constraint");
     }
     if (sql_token_is(verb, "NOTHING"))
-        return next.text == end.text ? KILN_OK : syntax_fail(sql, next);
+        return next.text == end.text ? KILN_OK : sql_syntax_fail(sql, next);
     if (!sql_token_is(verb, "UPDATE") || !sql_token_is(next, "SET"))
-        return syntax_fail(sql, verb);
-    SQL_TRY(assignment_write(source, (struct sql_span){next.text, end.text}, upsert));
-    struct sql_token after = set_visit(
-        next, name_mark, &(struct marking){.table = write->table, .given = upsert->given});
-    if (after.text != end.text && !sql_token_is(after, "WHERE"))
-        return syntax_fail(sql, after);
-    rc = sql_prepare(sql, upsert->text, &upsert->statement);
+        return sql_syntax_fail(sql, verb);
+    struct sql_token after = set_visit(next, NULL, NULL);
+    struct sql_span where = {after.text != end.text ? after.text + after.size : NULL, end.text};
+    if (where.text != NULL && !sql_token_is(after, "WHERE"))
+        return sql_syntax_fail(sql, after);
+    rc = sql_assignment_compile(write, source->text, &source->head,
+                                (struct sql_span){next.text, after.text}, where, upsert);
 out:
     return rc;
 }
 
+static bool
+has_subquery(struct sql_span span)
+{
+    for (struct sql_token at = sql_token_at(span.text); at.text < span.end;
+         at = sql_token_after(at))
+        if (sql_token_is(at, "SELECT") ||
+            (sql_token_is(at, "IN") && sql_token_after(at).text[0] != '('))
+            return true;
+    return false;
+}
+
+/* Does a part of the statement name its table, or a view, which may read that table? */
+static bool
+may_read_target(const struct sql_write *write, struct sql_span span)
+{
+    char name[SQL_NAME_BYTES];
+
+    for (struct sql_token at = sql_token_at(span.text); at.text < span.end;
+         at = sql_token_after(at))
+        if (sql_token_name(at, name) && sql_token_after(at).text[0] != '.' &&
+            (sqlite3_stricmp(name, write->table->name) == 0 ||
+             sql_object_find(write->sql, SQL_VIEW, name) != NULL))
+            return true;
+    return write->sql->has_native_names;
+}
+
+/* Since SQLite 3.46, a subquery on the statement's own table is evaluated for each row. */
 static kiln_status
 returning_compile(const struct source *source, struct sql_span list)
 {
@@ -349,43 +280,56 @@ returning_compile(const struct source *source, struct sql_span list)
     char row[SQL_ROW_NAME_BYTES], *query;
     kiln_status rc;
 
-    SQL_TRY(part_begin(source, text));
+    SQL_TRY(sql_part_begin(write, source->text, &source->head, text));
     sqlite3_str_appendall(text, "SELECT ");
     SQL_TRY(sql_parameters_copy(source->text, list, text));
     sqlite3_str_appendf(text, "FROM %s AS \"%w\"", sql_row_name(write->table, row),
                         write->table->name);
-    write->returning_reads = sql_has_keyword(list.text, "SELECT");
+    write->returning_reads = has_subquery(list);
+    write->returning_restarts = write->returning_reads && sqlite3_libversion_number() >= 3046000 &&
+                                may_read_target(write, list);
 out:
-    rc = text_finish(write->sql, text, rc, &query);
+    rc = sql_text_finish(write->sql, text, rc, &query);
     if (rc == KILN_OK)
-        rc = sql_prepare(write->sql, query, &write->returning);
+        rc = sql_one_row_prepare(write->sql, query, &write->returning);
     sqlite3_free(query);
     return rc;
 }
 
-/* SQLite computes the values of all rows first.  On a native table it does so row by row. */
+/*
+ * SQLite computes the values of all rows first.  On a native table it does so row by row, and then
+ * sees the changes so far.  If a subquery could see them, the SET is left out of the main
+ * statement, and *rest_inout moves past it.
+ */
 static kiln_status
-update_compile(const struct source *source)
+update_compile(const struct source *source, sqlite3_str *text, const char **rest_inout)
 {
     struct sql_write *write = source->write;
-    struct sql_token set = sql_keyword_find(source->head.rest, "SET");
-    struct sql_token end =
-        set_visit(set, name_mark, &(struct marking){.table = write->table, .given = write->given});
-    bool reads = false;
+    const struct sql_rules *rules = write->table->rules;
+    struct sql_token first = sql_keyword_find(source->head.rest, "SET");
+    struct sql_token end = set_visit(
+        first, name_mark, &(struct marking){.table = write->table, .given = write->given});
+    struct sql_span set = {first.text, end.text};
+    bool cascades = sql_enforces_references(write->sql) || rules->triggers != NULL ||
+                    write->conflict == SQLITE_REPLACE || rules->has_actions;
 
-    for (struct sql_token at = set; at.text < end.text; at = sql_token_after(at)) {
-        char name[SQL_NAME_BYTES];
-        reads |= sql_token_is(at, "SELECT");
-        write->again_always |= reads && sql_token_name(at, name) &&
-                               sql_token_after(at).text[0] != '.' &&
-                               (sqlite3_stricmp(name, write->table->name) == 0 ||
-                                sql_object_find(write->sql, SQL_VIEW, name) != NULL);
-    }
-    bool may_cascade = sql_enforces_references(write->sql) || write->table->rules->triggers != NULL;
-    if (sql_token_is(end, "FROM") || set.kind == SQL_END ||
-        (!write->again_always && !may_cascade && write->conflict != SQLITE_REPLACE))
+    write->joins = sql_token_is(end, "FROM");
+    if (write->joins || first.kind == SQL_END)
         return KILN_OK;
-    return assignment_write(source, (struct sql_span){set.text, end.text}, &write->again);
+    write->again_always =
+        has_subquery(set) &&
+        (cascades || may_read_target(write, set) ||
+         may_read_target(write, (struct sql_span){source->text, source->head.start}));
+    if (write->again_always) {
+        sqlite3_str_appendf(text, "%.*sSET \"%w\" = NULL ", (int)(first.text - *rest_inout),
+                            *rest_inout, write->table->columns[0].name);
+        *rest_inout = end.text;
+        write->is_split = true;
+    }
+    if (!write->again_always && !cascades)
+        return KILN_OK;
+    return sql_assignment_compile(write, source->text, &source->head, set, (struct sql_span){0},
+                                  &write->again);
 }
 
 /* Appends the text up to the rows.  A table with generated columns needs a list of the others. */
@@ -426,17 +370,22 @@ parts_compile(const struct source *source, sqlite3_str *text)
     kiln_status rc;
 
     SQL_TRY(sql_rules_load(write->table));
-    SQL_TRY(given_new(write->table, &write->given));
+    write->given = sql_alloc(write->table->column_count * sizeof(bool));
+    if (write->given == NULL)
+        return sql_no_memory(write->sql);
     write->is_split = at.kind != SQL_END;
-    if (write->is_split && (rc = sql_parameters_find(source->text, &names, &count)) != KILN_OK)
-        goto out;
-    write->parameter_count = (uint32_t)count;
     sqlite3_str_append(text, source->text, (int)(rest - source->text));
     if (write->verb == SQL_INSERT)
         insert_begin(source, text);
     else if (write->verb == SQL_UPDATE)
-        SQL_TRY(update_compile(source));
-    sqlite3_str_append(text, rest, (int)(at.text - rest));
+        SQL_TRY(update_compile(source, text, &rest));
+    if (write->is_split)
+        SQL_TRY(sql_parameters_find(source->text, &names, &count));
+    write->parameter_count = (uint32_t)count;
+    if (write->again_always)
+        SQL_TRY(sql_parameters_copy(source->text, (struct sql_span){rest, at.text}, text));
+    else
+        sqlite3_str_append(text, rest, (int)(at.text - rest));
     while (write->verb == SQL_INSERT && is_upsert(at))
         SQL_TRY(upsert_compile(source, &at));
     if (sql_token_is(at, "RETURNING")) {
@@ -495,7 +444,7 @@ sql_write_compile(kiln_sql *sql, const char *text, struct sql_write **write_out)
     if (write->table != NULL) {
         sqlite3_str *copy = sqlite3_str_new(NULL);
         rc = parts_compile(&source, copy);
-        SQL_TRY(text_finish(sql, copy, rc, &main));
+        SQL_TRY(sql_text_finish(sql, copy, rc, &main));
     }
     SQL_TRY(sql_prepare(sql, main != NULL ? main : text, &write->main));
     if (!write->is_split)
@@ -508,15 +457,6 @@ out:
     return rc;
 }
 
-static void
-assignment_free(struct sql_assignment *assignment)
-{
-    sqlite3_finalize(assignment->statement);
-    sqlite3_free(assignment->text);
-    sqlite3_free(assignment->given);
-    sqlite3_free(assignment->excluded);
-}
-
 void
 sql_write_free(struct sql_write *write)
 {
@@ -525,8 +465,8 @@ sql_write_free(struct sql_write *write)
     sqlite3_finalize(write->main);
     sqlite3_finalize(write->returning);
     while (write->upsert_count > 0)
-        assignment_free(&write->upserts[--write->upsert_count]);
-    assignment_free(&write->again);
+        sql_assignment_free(&write->upserts[--write->upsert_count]);
+    sql_assignment_free(&write->again);
     sql_rows_free(&write->rows);
     sqlite3_free(write->upserts);
     sqlite3_free(write->given);

@@ -222,8 +222,9 @@ arguments_resolve(struct cursor *cursor, sqlite3_value **argv)
     cursor->container = table->container;
     if (sql_object_find(sql, SQL_TABLE, table->name) != NULL)
         SQL_TRY(sql_table_load(table));
-    cursor->key =
-        table->exact_rowid && table->key_column >= 0 ? table->columns[table->key_column].path[0] : 0;
+    cursor->key = table->exact_rowid && table->key_column >= 0
+                      ? table->columns[table->key_column].path[0]
+                      : 0;
     SQL_KILN(sql, kiln_container_id_last(sql->txn, table->container, &cursor->id_last));
     SQL_TRY(path_resolve(cursor, name, path));
     SQL_TRY(sql_copy(sql, name, &cursor->table_name));
@@ -245,8 +246,8 @@ query_compile(struct cursor *cursor, const char *code, const uint8_t *ops)
         return KILN_OK;
     for (size_t i = 0; code[2 * i] != '\0'; i++) {
         bool value = code[2 * i] == 'v';
-        uint32_t added = sql_condition_terms(ops[i], value ? cursor->path : rowid,
-                                             (uint32_t)i, terms + count);
+        uint32_t added =
+            sql_condition_terms(ops[i], value ? cursor->path : rowid, (uint32_t)i, terms + count);
         valued |= value && added > 0;
         count += added;
     }

@@ -34,8 +34,8 @@ sql_status_of_violation(int code)
                : KILN_CONSTRAINT;
 }
 
-/* SQLite reports its limits on a statement as plain SQLITE_ERROR, with no extended code or callback.
- * So this is the one place where the text of an error selects a status. */
+/* SQLite reports its limits on a statement as plain SQLITE_ERROR, with no extended code or
+ * callback.  So this is the one place where the text of an error selects a status. */
 static bool
 is_about_limit(const char *message)
 {
@@ -87,26 +87,6 @@ sql_sqlite(kiln_sql *sql, sqlite3 *sqlite, int code)
     (void)sql_fail(sql, status_of_code(code, message), "%s", message);
     sql->code = code;
     return sql->status;
-}
-
-kiln_status
-sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
-{
-    const char *outer = sql->compiling;
-
-    sql->compiling = text;
-    int code = sqlite3_prepare_v2(sql->sqlite, text, -1, statement_out, NULL);
-    sql->compiling = outer;
-    return sql_sqlite(sql, sql->sqlite, code);
-}
-
-kiln_status
-sql_prepare_owned(kiln_sql *sql, char *text, sqlite3_stmt **statement_out)
-{
-    kiln_status rc = text != NULL ? sql_prepare(sql, text, statement_out) : sql_no_memory(sql);
-
-    sqlite3_free(text);
-    return rc;
 }
 
 int

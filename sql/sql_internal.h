@@ -24,7 +24,6 @@
 
 #define SQL_DECLARATIONS "kiln.sql" /* the collection: table name -> CREATE TABLE statement */
 #define SQL_OBJECTS "kiln.schema"   /* the collection with the rest of the schema */
-#define SQL_JOIN_TABLE "kiln$join"  /* a temporary instance of kiln_schema: sql_join */
 
 enum {
     SQL_PATH_MAX = KILN_RECORD_DEPTH_MAX + 1,
@@ -59,8 +58,9 @@ struct sql_column {
     bool hidden;   /* a nested path, an alias, or a computed key of an index */
     bool alias;    /* rowid, oid or _rowid_, for the INTEGER PRIMARY KEY */
     bool not_null;
-    bool unique;    /* it is the only part of a unique index */
-    bool in_unique; /* it is any part of one */
+    int null_action; /* its ON CONFLICT; 0: none */
+    bool unique;     /* it is the only part of a unique index */
+    bool in_unique;  /* it is any part of one */
 };
 
 /* One version of a container as a table.  A change of the dictionary replaces it. */
@@ -146,6 +146,9 @@ struct kiln_sql {
     uint64_t stamp;
     bool stamp_known;
     bool has_native_names;       /* a temporary or attached object may hide a table */
+    bool has_attached;           /* a database has been attached */
+    bool has_row_in_views;       /* a view has had a row value before IN */
+    uint64_t instant_plans;      /* grows with each plan that reads instants */
     uint64_t generation;         /* grows when the tables are replaced */
     struct sql_object **objects; /* in the order of creation */
     uint32_t object_count, object_capacity;
@@ -174,6 +177,7 @@ struct kiln_sql {
     sqlite3_stmt *stepped; /* NULL for DDL */
     uint64_t deadline_ns;  /* 0: none */
     atomic_bool interrupted;
+    char savepoint[SQL_NAME_BYTES]; /* the one that has begun the transaction; else empty */
 
     kiln_status status;
     int code;      /* SQLite's extended code; 0: it follows from the status */
@@ -186,6 +190,12 @@ static inline bool
 sql_column_is_json(const struct sql_column *column)
 {
     return column->repeated || column->type == KILN_GROUP || column->json_path != NULL;
+}
+
+static inline bool
+sql_column_is_instant(const struct sql_column *column)
+{
+    return column->type == KILN_DATETIME && !column->repeated;
 }
 
 /* ---- sql_errors.c ---------------------------------------------------------------------------- */
@@ -205,10 +215,6 @@ sql_kiln(kiln_sql *sql, kiln_status status)
 }
 
 kiln_status sql_status_of_violation(int code);
-/* Compiles a text for the session's connection. */
-kiln_status sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out);
-/* The same with a text from sqlite3_mprintf, which is freed; NULL is KILN_NOMEM. */
-kiln_status sql_prepare_owned(kiln_sql *sql, char *text, sqlite3_stmt **statement_out);
 /* The first value of a query on the session's connection; 0 if it has no row, -1 if it fails. */
 int sql_ask(kiln_sql *sql, const char *text);
 kiln_status sql_run(kiln_sql *sql, sqlite3 *sqlite, const char *text);
@@ -223,6 +229,15 @@ void *sql_alloc(size_t size);
 kiln_status sql_grow(kiln_sql *sql, void *array_inout, size_t element_size, uint32_t count,
                      uint32_t *capacity_inout);
 kiln_status sql_copy(kiln_sql *sql, const char *text, char **copy_out);
+
+/* ---- sql_rewrite.c --------------------------------------------------------------------------- */
+
+/* Compiles a text for the session's connection, with the corrections that it needs. */
+kiln_status sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out);
+/* The same with a text from sqlite3_mprintf, which is freed; NULL is KILN_NOMEM. */
+kiln_status sql_prepare_owned(kiln_sql *sql, char *text, sqlite3_stmt **statement_out);
+/* Makes the comparisons of instants use their collation.  *text_out is NULL if nothing changes. */
+kiln_status sql_instants_correct(kiln_sql *sql, const char *text, char **text_out);
 
 /* ---- sql_names.c ----------------------------------------------------------------------------- */
 
@@ -287,7 +302,9 @@ kiln_status sql_sync(kiln_sql *sql, bool *changed_out);
 /* The same outside of a statement; it also notices tables that have outgrown their sample. */
 kiln_status sql_refresh(kiln_sql *sql);
 bool sql_name_is_reserved(const char *name);
-/* Does SQLite itself store a table or a temporary view of this name, which hides kiln's? */
+/* Does this schema of SQLite's have such a table or view? */
+bool sql_schema_has(kiln_sql *sql, const char *schema, const char *name);
+/* Does the name without a schema mean a table or temporary view that SQLite itself stores? */
 bool sql_name_is_native(kiln_sql *sql, const char *name);
 struct sql_table *sql_table_find(const kiln_sql *sql, const char *name);
 struct sql_table *sql_table_of_container(const kiln_sql *sql, kiln_container container);
@@ -315,7 +332,8 @@ kiln_status sql_object_put(kiln_sql *sql, struct sql_object object);
 kiln_status sql_object_delete(kiln_sql *sql, enum sql_object_type type, const char *name);
 /* Deletes all that is stored for a table or view of this name. */
 kiln_status sql_objects_purge(kiln_sql *sql, const char *table);
-/* Stored numbers.  `kind` is "sequence" or "pragma".  An absent one is 0.  found_out may be NULL. */
+/* Stored numbers.  `kind` is "sequence" or "pragma".  An absent one is 0.  found_out may be
+ * NULL. */
 kiln_status sql_number_get(kiln_sql *sql, const char *kind, const char *name, int64_t *number_out,
                            bool *found_out);
 /* NULL deletes it. */
@@ -520,8 +538,10 @@ kiln_status sql_alter(struct sql_table *current, const char *text, struct sql_to
 kiln_status sql_guard(kiln_sql *sql);
 kiln_status sql_external_begin(kiln_sql *sql);
 
-/* ---- sql_plan.c ------------------------------------------------------------------------------ */
+/* ---- sql_plan.c, sql_conditions.c ------------------------------------------------------------ */
 
+/* Does the text have `(..., column, ...) IN` before a subquery or a table?  NULL is any column. */
+bool sql_has_row_in(const char *text, const char *column);
 void sql_plans_free(struct sql_table *table);
 /* Frees the hash tables of idle plans. */
 void sql_joins_free(kiln_sql *sql);

@@ -3,15 +3,15 @@
  * sql/sql_join.c -- turns the inner loop of a join into a hash join, once that pays.
  *
  * SQLite builds no automatic index on a virtual table, and does not say how often a loop will run.
- * So a plan adds up the cost of its runs.  It reads its table into a hash table, keyed by the columns
- * of its equalities, in two cases:
+ * So a plan adds up the cost of its runs.  It reads its table into a hash table, keyed by the
+ * columns of its equalities, in two cases:
  * - The runs have discarded as many records as the table has.  The hash table is then *required*.
  * - The runs have cost more than building it would.  It is then given up if it is too large, or if
  *   its buckets are so full that the index is faster.
  * A join therefore costs a bounded multiple of the better way.
  *
- * Any other condition is *fixed* while all runs have had the same value for it.  The hash table has only
- * the rows that satisfy the fixed conditions, and is built again if one of them changes.
+ * Any other condition is *fixed* while all runs have had the same value for it.  The hash table has
+ * only the rows that satisfy the fixed conditions, and is built again if one of them changes.
  *
  * A text column may equal a number in several ways: '1', '1.0' and ' 1' can all equal 1.  After
  * such a comparison, and for the collations NOCASE and RTRIM, the keys are *loose*: all texts that

@@ -94,6 +94,13 @@ sql_token_names(struct sql_token token, const char *name)
 }
 
 bool
+sql_token_names_rowid(struct sql_token token)
+{
+    return sql_token_names(token, "rowid") || sql_token_names(token, "oid") ||
+           sql_token_names(token, "_rowid_");
+}
+
+bool
 sql_mentions(const char *text, const char *name)
 {
     struct sql_token token = sql_token_at(text);
@@ -143,15 +150,6 @@ sql_token_defines(struct sql_token token)
 {
     return sql_token_is(token, "CREATE") || sql_token_is(token, "DROP") ||
            sql_token_is(token, "ALTER");
-}
-
-bool
-sql_has_conflict_clause(const char *text)
-{
-    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
-        if (sql_token_is(at, "ON") && sql_token_is(sql_token_after(at), "CONFLICT"))
-            return true;
-    return false;
 }
 
 /* The body of a trigger has semicolons, and ends with one that is followed by END. */

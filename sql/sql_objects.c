@@ -69,6 +69,7 @@ object_add(kiln_sql *sql, enum sql_object_type type, kiln_slice value)
     object->text = object->table + strlen(object->table) + 1;
     sql->objects[sql->object_count++] = object;
     sql->has_views |= type == SQL_VIEW;
+    sql->has_row_in_views |= type == SQL_VIEW && sql_has_row_in(object->text, NULL);
     return KILN_OK;
 }
 

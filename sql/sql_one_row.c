@@ -3,7 +3,7 @@
  * sql/sql_one_row.c -- a table with the columns of another, and only the row that is being written.
  *
  * SQLite evaluates CHECK, generated columns, index keys, RETURNING and DO UPDATE on it, with the
- * columns' affinities and collations.
+ * columns' affinities and collations.  A query that is stepped again gets the next such row.
  */
 #include "sql/sql_write_internal.h"
 
@@ -26,6 +26,9 @@ row_connect(sqlite3 *sqlite, void *registered, int argc, const char *const *argv
 {
     struct sql_table *table = registered;
     char *text = sql_table_text(table, SQL_FORM_VIRTUAL);
+
+    if (text != NULL && table->column_count < SQL_COLUMNS_MAX)
+        text = sqlite3_mprintf("%.*z, " SQL_ROW_COLUMN " HIDDEN)", (int)strlen(text) - 1, text);
     int code = sql_vtab_new(table->sql, table, text, vtab_out);
 
     (void)sqlite;
@@ -62,26 +65,28 @@ row_close(sqlite3_vtab_cursor *base)
     return SQLITE_OK;
 }
 
+/* The cursor takes the record, so that it is shown once. */
 static int
-row_filter(sqlite3_vtab_cursor *base, int number, const char *text, int argc, sqlite3_value **argv)
+row_next(sqlite3_vtab_cursor *base)
 {
     struct cursor *cursor = (struct cursor *)base;
-    const struct sql_writing *writing = ((struct sql_vtab *)base->pVtab)->sql->writing;
+    struct sql_writing *writing = ((struct sql_vtab *)base->pVtab)->sql->writing;
 
-    (void)number;
-    (void)text;
-    (void)argc;
-    (void)argv;
+    sql_arena_reset(&cursor->arena);
     cursor->record = writing->shown;
     cursor->id = writing->shown_id;
+    writing->shown = NULL;
     return SQLITE_OK;
 }
 
 static int
-row_next(sqlite3_vtab_cursor *base)
+row_filter(sqlite3_vtab_cursor *base, int number, const char *text, int argc, sqlite3_value **argv)
 {
-    ((struct cursor *)base)->record = NULL;
-    return SQLITE_OK;
+    (void)number;
+    (void)text;
+    (void)argc;
+    (void)argv;
+    return row_next(base);
 }
 
 static int
@@ -98,7 +103,7 @@ row_column(sqlite3_vtab_cursor *base, sqlite3_context *context, int column)
     kiln_datum value;
     kiln_status rc;
 
-    if (sqlite3_vtab_nochange(context))
+    if ((uint32_t)column == table->column_count)
         return SQLITE_OK;
     if (table->columns[column].json_path != NULL)
         return sql_report(base->pVtab, sql_path_result(table, column, cursor->record, context));
@@ -114,22 +119,6 @@ row_rowid(sqlite3_vtab_cursor *base, sqlite3_int64 *rowid_out)
     return SQLITE_OK;
 }
 
-static int
-row_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int64 *rowid_out)
-{
-    struct sql_vtab *own = (struct sql_vtab *)vtab;
-    struct sql_writing *writing = own->sql->writing;
-    struct sql_row *row = writing->assigned;
-
-    *rowid_out = 0;
-    writing->assigned = NULL;
-    writing->shown = NULL;
-    if (row == NULL || row->table != own->table || argc == 1)
-        return SQLITE_READONLY;
-    row->skipped = false;
-    return sql_report(vtab, sql_row_update(row, argv)) == SQLITE_OK ? SQLITE_OK : SQLITE_ERROR;
-}
-
 static const sqlite3_module module = {
     .xConnect = row_connect,
     .xBestIndex = row_best_index,
@@ -141,7 +130,6 @@ static const sqlite3_module module = {
     .xEof = row_eof,
     .xColumn = row_column,
     .xRowid = row_rowid,
-    .xUpdate = row_update,
 };
 
 kiln_status
@@ -159,6 +147,37 @@ sql_one_row_register(struct sql_table *table)
     return KILN_OK;
 }
 
+/* Only an aggregate gives a result without a row.  A window function would wait for further
+ * rows. */
+kiln_status
+sql_one_row_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
+{
+    kiln_status rc = sql_prepare(sql, text, statement_out);
+    bool has_call = false, aggregates = false;
+
+    for (struct sql_token at = sql_token_verb(text); at.kind != SQL_END && rc == KILN_OK;) {
+        struct sql_token next = sql_token_after(at);
+        has_call |= at.kind != SQL_OTHER && next.text[0] == '(' && !sql_token_is(at, "SELECT") &&
+                    !sql_token_is(at, "kiln$excluded");
+        aggregates |= at.text[0] == ')' && sql_token_is(next, "OVER");
+        bool is_query =
+            at.text[0] == '(' && (sql_token_is(next, "SELECT") || sql_token_is(next, "WITH"));
+        has_call |= is_query;
+        at = is_query ? sql_token_skip(at) : next;
+    }
+    if (has_call && rc == KILN_OK) {
+        sql->depth++;
+        aggregates |= sqlite3_step(*statement_out) == SQLITE_ROW;
+        sqlite3_reset(*statement_out);
+        sql->depth--;
+    }
+    if (!aggregates)
+        return rc;
+    sqlite3_finalize(*statement_out);
+    *statement_out = NULL;
+    return sql_fail(sql, KILN_INVALID, "misuse of an aggregate or window function");
+}
+
 kiln_status
 sql_one_row_step(kiln_sql *sql, sqlite3_stmt *statement, const kiln_record *record, uint64_t id)
 {
@@ -166,5 +185,7 @@ sql_one_row_step(kiln_sql *sql, sqlite3_stmt *statement, const kiln_record *reco
     sql->writing->shown_id = id;
     int code = sqlite3_step(statement);
     sql->writing->shown = NULL;
+    if (code == SQLITE_DONE)
+        return sql_fail(sql, KILN_INVALID, "an expression of the statement gave no value");
     return sql_sqlite(sql, sql->sqlite, code);
 }

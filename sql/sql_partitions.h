@@ -76,8 +76,8 @@ void sql_bare_redirect(char *text);
  * errors: KILN_NOMEM. */
 kiln_status sql_bare_connect(const char *path, sqlite3 **sqlite_out);
 /* Restrict it as KILN_SQL_UNTRUSTED does.  Of the options, memory_bytes_max and the progress
- * callback apply.  The session serves only sql_sqlite and kiln_sql_error.  Free it with sqlite3_free
- * after the connection is closed, also after an error.  errors: KILN_NOMEM. */
+ * callback apply.  The session serves only sql_sqlite and kiln_sql_error.  Free it with
+ * sqlite3_free after the connection is closed, also after an error.  errors: KILN_NOMEM. */
 kiln_status sql_bare_guard(sqlite3 *sqlite, const kiln_sql_options *options, kiln_sql **sql_out);
 /* errors: KILN_INVALID (the statement is a PRAGMA that would not see kiln's tables). */
 kiln_status sql_pragma_check(kiln_sql *sql, const char *text);

@@ -193,7 +193,8 @@ static uint32_t
 kind_of(const struct sql_condition *condition)
 {
     return (condition->exact ? 1u : 0) | (condition->folded ? 2u : 0) |
-           (condition->literal ? 4u : 0) | (condition->guarded ? 8u : 0) | condition->collation;
+           (condition->literal ? 4u : 0) | (condition->guarded ? 8u : 0) |
+           (condition->casts ? 16u : 0) | condition->collation;
 }
 
 static void
@@ -232,6 +233,7 @@ choice_read(char *at, struct sql_choice *choice)
         choice->conditions[i].folded = (kind & 2) != 0;
         choice->conditions[i].literal = (kind & 4) != 0;
         choice->conditions[i].guarded = (kind & 8) != 0;
+        choice->conditions[i].casts = (kind & 16) != 0;
     }
     for (uint32_t i = 0; i < choice->order_count; i++)
         choice->order[i] = (int)number_read(&at) - 1;
@@ -322,15 +324,13 @@ collation_folds(const char *collation)
     return sqlite3_stricmp(collation, "NOCASE") == 0 || sqlite3_stricmp(collation, "RTRIM") == 0;
 }
 
-/* Is the column in a row value before IN, in the statement that is being compiled? */
-static bool
-column_is_in_row(const kiln_sql *sql, const struct sql_column *column)
+/* The statement that is being compiled; NULL if it is unknown. */
+static const char *
+text_of(const kiln_sql *sql)
 {
-    const char *text = sql->compiling;
-
-    if (text == NULL && sql->running && sql->stepped != NULL)
-        text = sqlite3_sql(sql->stepped);
-    return text != NULL && strchr(text, '(') != NULL && sql_has_row_in(text, column->name);
+    if (sql->compiling == NULL && sql->running && sql->stepped != NULL)
+        return sqlite3_sql(sql->stepped);
+    return sql->compiling;
 }
 
 /*
@@ -347,7 +347,9 @@ texts_constraint_fits(const struct offer *offer, int number, struct sql_conditio
     bool binary = sqlite3_stricmp(collation, "BINARY") == 0;
 
     if (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ && !condition->literal) {
-        if (type != SQL_NUMERIC && column_is_in_row(offer->table->sql, column))
+        const char *text = text_of(offer->table->sql);
+        if (type != SQL_NUMERIC && text != NULL &&
+            sql_may_be_in_row(offer->table->sql, text, column->name))
             return false;
         own = column->collation != NULL ? column->collation : collation;
     }
@@ -458,6 +460,9 @@ conditions_choose(struct offer *offer)
                              (condition->relation == SQLITE_INDEX_CONSTRAINT_LT ||
                               condition->relation == SQLITE_INDEX_CONSTRAINT_LE) &&
                              has_numeric_texts(offer->table->sql);
+        const char *text = text_of(offer->table->sql);
+        condition->casts = !condition->exact && !condition->literal &&
+                           (text == NULL || strcasestr(text, "CAST") != NULL);
         if (sql_condition_is_key(condition))
             choice->flags |= SQL_PLAN_JOINS;
     }
@@ -640,6 +645,9 @@ sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     sqlite3_str *text;
     kiln_status rc;
 
+    for (uint32_t i = 0; i < table->column_count; i++)
+        table->sql->instant_plans += sql_column_is_instant(&table->columns[i]) &&
+                                     (info->colUsed >> (i < LAST_USED_BIT ? i : LAST_USED_BIT) & 1);
     conditions_choose(&offer);
     limit_choose(&offer);
     order_choose(&offer);

@@ -97,7 +97,7 @@ columns_fill(struct sql_scan *scan)
     /* SQLite finds a module's table in any schema. */
     if (is_other_schema(scan->schema) && scan->argument != NULL &&
         sql_table_find(scan->sql, scan->argument) != NULL &&
-        !sql_name_is_native(scan->sql, scan->argument))
+        !sql_schema_has(scan->sql, scan->schema, scan->argument))
         return KILN_OK;
     if (table == NULL || table->declaration == NULL)
         return pragma_ask(scan, scan->sql->sqlite, scan->schema);

@@ -89,6 +89,7 @@ struct sql_condition {
     bool folded;        /* an equality by NOCASE or RTRIM, which only a hash join can use */
     bool literal;       /* the value is a constant of the statement */
     bool guarded;       /* the value may be a text from a column with numeric affinity */
+    bool casts;         /* the value may be a parameter in a CAST */
     uint32_t collation; /* not 0: a text search, or a comparison that an index with it serves */
 };
 
@@ -119,8 +120,8 @@ kiln_status sql_operand_bind(const struct sql_binding *binding, const struct sql
                              uint8_t *op_out, kiln_datum *datum_out);
 /* Sets the last two of SQL_VALUES values. */
 void sql_digits_bind(kiln_datum *values);
-/* Does the statement have `(..., column, ...) IN` before a subquery or a table? */
-bool sql_has_row_in(const char *text, const char *column);
+/* May the statement have the column in a row value before IN? */
+bool sql_may_be_in_row(kiln_sql *sql, const char *text, const char *column);
 /* In a connection of the program: refuses a running statement for which that is true. */
 kiln_status sql_row_in_check(kiln_sql *sql, const char *column);
 /* Does a value satisfy a bound condition other than IN? */
@@ -240,8 +241,8 @@ void sql_plan_return(struct sql_plan *plan, bool stop);
 kiln_query_options sql_query_options(kiln_sql *sql, kiln_container container);
 /* Converts the result of a query call; a cancellation keeps the reason that sql_poll has given. */
 kiln_status sql_query_status(kiln_sql *sql, kiln_status status);
-/* For kiln_query_expect.  `wanted` is LIMIT plus OFFSET, or 0.  SQLite reveals no LIMIT in a join, so
- * any ORDER BY counts as one that may stop early. */
+/* For kiln_query_expect.  `wanted` is LIMIT plus OFFSET, or 0.  SQLite reveals no LIMIT in a join,
+ * so any ORDER BY counts as one that may stop early. */
 uint64_t sql_rows_expected(const struct sql_choice *choice, uint64_t wanted);
 static inline kiln_query_args
 sql_plan_args(const struct sql_plan *plan)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sql/sql_references.c -- reads foreign keys from declarations, and looks up parents and children. */
+/* sql/sql_references.c -- reads foreign keys, and looks up parents and children. */
 #include "sql/sql_write_internal.h"
 
 /* ---- loading --------------------------------------------------------------------------------- */
@@ -210,7 +210,30 @@ sql_reference_check(const struct sql_reference *reference)
 
 /* ---- lookups --------------------------------------------------------------------------------- */
 
-/* The parent's collation decides. */
+static bool
+is_numeric(const struct sql_column *column)
+{
+    return column->type == KILN_INT || column->type == KILN_DOUBLE || column->type == KILN_BOOL ||
+           column->affinity == SQL_AFFINITY_NUMERIC;
+}
+
+static bool
+part_converts(const struct sql_reference *reference, uint32_t part)
+{
+    return !reference->mismatched && is_numeric(&reference->parent->columns[reference->to[part]]) &&
+           !is_numeric(&reference->child->columns[reference->from[part]]);
+}
+
+bool
+sql_reference_converts(const struct sql_reference *reference)
+{
+    for (uint32_t i = 0; i < reference->count; i++)
+        if (part_converts(reference, i))
+            return true;
+    return false;
+}
+
+/* The parent's collation decides.  A parameter has no affinity, so a CAST gives it the parent's. */
 void
 sql_reference_match(const struct sql_reference *reference, bool old, sqlite3_str *text)
 {
@@ -218,7 +241,11 @@ sql_reference_match(const struct sql_reference *reference, bool old, sqlite3_str
         const struct sql_column *from = &reference->child->columns[reference->from[i]];
         const struct sql_column *to =
             reference->mismatched ? from : &reference->parent->columns[reference->to[i]];
-        sqlite3_str_appendf(text, "%s\"%w\" = ", i > 0 ? " AND " : "", from->name);
+        sqlite3_str_appendall(text, i > 0 ? " AND (" : "(");
+        if (!old && part_converts(reference, i))
+            sqlite3_str_appendf(text, "?%u < '' AND \"%w\" = CAST(?%u AS NUMERIC) OR ", i + 1,
+                                from->name, i + 1);
+        sqlite3_str_appendf(text, "\"%w\" = ", from->name);
         if (old)
             sqlite3_str_appendf(text, "OLD.\"%w\"", to->name);
         else
@@ -226,6 +253,7 @@ sql_reference_match(const struct sql_reference *reference, bool old, sqlite3_str
         if (from->collation != NULL || to->collation != NULL)
             sqlite3_str_appendf(text, " COLLATE \"%w\"",
                                 to->collation != NULL ? to->collation : "BINARY");
+        sqlite3_str_appendall(text, ")");
     }
 }
 
@@ -330,12 +358,16 @@ kiln_status
 sql_orphans_list(struct sql_table *table, struct sql_rows *rows)
 {
     char *text = NULL;
+    uint64_t count;
     kiln_status rc;
 
-    SQL_TRY(sql_declaration_get(table, &text));
-    if (text == NULL || !sql_has_keyword(text, "REFERENCES"))
-        goto out;
-    SQL_TRY(sql_parents_load(table));
+    if (table->rules == NULL || !table->rules->has_parents) {
+        SQL_TRY(sql_declaration_get(table, &text));
+        if (text == NULL || !sql_has_keyword(text, "REFERENCES"))
+            goto out;
+        SQL_TRY(sql_parents_load(table));
+    }
+    SQL_KILN(table->sql, kiln_container_count(table->sql->txn, table->container, &count));
     if (table->refusal != NULL)
         SQL_TRY(sql_fail(table->sql, KILN_INVALID, "table %s: %s", table->name, table->refusal));
     for (uint32_t i = table->rules->parent_count; i-- > 0 && rc == KILN_OK;) {
@@ -343,6 +375,8 @@ sql_orphans_list(struct sql_table *table, struct sql_rows *rows)
         sqlite3_stmt *query = NULL;
         if (reference->parent != NULL)
             SQL_TRY(sql_reference_check(reference));
+        if (count == 0)
+            continue;
         SQL_TRY(sql_orphans_query(reference, &query));
         rc = sql_rows_collect(table->sql, rows, query);
         sqlite3_finalize(query);

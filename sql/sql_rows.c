@@ -127,13 +127,6 @@ listing_disconnect(sqlite3_vtab *base)
 }
 
 static int
-listing_destroy(sqlite3_vtab *vtab)
-{
-    (void)vtab;
-    return SQLITE_ERROR; /* see sql_join */
-}
-
-static int
 listing_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
 {
     int width = (int)((struct vtab *)vtab)->listing->width, count = 0;
@@ -281,9 +274,7 @@ out:
         .xColumn = listing_column, .xRowid = listing_rowid, .xUpdate = listing_update
 
 /* A write to a read-only listing that changes no row joins SQLite's transaction (sql_join). */
-static const sqlite3_module reading_module = {LISTING_METHODS, .xBegin = sql_vtab_begin,
-                                              .xCreate = listing_connect,
-                                              .xDestroy = listing_destroy};
+static const sqlite3_module reading_module = {LISTING_METHODS, .xBegin = sql_vtab_begin};
 static const sqlite3_module writing_module = {LISTING_METHODS, .xBegin = sql_vtab_begin_writer};
 
 kiln_status

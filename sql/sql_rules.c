@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sql/sql_rules.c -- collects the rules of a table, and applies those that concern one row alone. */
+/* sql/sql_rules.c -- collects the rules of a table, and applies those about one row alone. */
 #include "sql/sql_write_internal.h"
 
 /* ---- the session's state --------------------------------------------------------------------- */
@@ -123,7 +123,78 @@ unique_add(void *context, const kiln_index_info *index)
     return KILN_OK;
 }
 
-/* In a definition, a name in double quotes that is no column is a text.  In a query it is an error. */
+static bool
+key_matches(const struct sql_table *table, const struct sql_unique *unique, uint32_t part,
+            struct sql_span key)
+{
+    const struct sql_column *column = &table->columns[unique->columns[part]];
+    struct sql_token collation = sql_key_trim(&key);
+    uint32_t transform = unique->transforms[part];
+    struct sql_span own;
+
+    if (collation.size > 0 &&
+        !sql_token_names(collation, transform != 0 ? kiln_transform_name(transform) : "BINARY"))
+        return false;
+    if (unique->text != NULL)
+        return sql_index_part(unique->text, (int)part, &own) && sql_spans_equal(own, key);
+    struct sql_token name = sql_token_at(key.text);
+    if (sql_token_after(name).text[0] == '.')
+        name = sql_token_after(sql_token_after(name));
+    return sql_token_after(name).text >= key.end && sql_token_names(name, column->name);
+}
+
+bool
+sql_unique_matches(const struct sql_table *table, const struct sql_unique *unique,
+                   struct sql_token at, const char *end)
+{
+    struct sql_token where = sql_token_skip(at);
+    struct sql_span key, condition;
+    bool partial = unique->text != NULL && sql_index_part(unique->text, -1, &condition);
+    uint32_t count = unique->count - partial, matched = 0, listed = 0;
+
+    for (; sql_list_next(&at, &key); listed++)
+        for (uint32_t part = 0; part < count; part++)
+            matched |= (uint32_t)key_matches(table, unique, part, key) << part;
+    if (listed != count || matched != (UINT32_C(1) << count) - 1)
+        return false;
+    return !partial ||
+           (sql_token_is(where, "WHERE") &&
+            sql_spans_equal(condition, (struct sql_span){where.text + where.size, end}));
+}
+
+static bool
+constraint_is(const struct sql_table *table, const struct sql_unique *unique,
+              const struct sql_on_conflict *clause)
+{
+    if (sql_token_is(clause->kind, "PRIMARY") || unique->text != NULL)
+        return unique->primary;
+    if (clause->keys.text[0] == '(')
+        return sql_unique_matches(table, unique, clause->keys, NULL);
+    return unique->count == 1 && unique->columns[0] == (int)clause->item;
+}
+
+/* Sets the ON CONFLICT of the constraints.  SQLite ignores that of a CHECK. */
+static void
+actions_load(struct sql_rules *rules)
+{
+    struct sql_table *table = rules->table;
+    struct sql_on_conflict clause;
+
+    for (uint32_t n = 0; sql_on_conflict_find(table->declaration, n, &clause); n++) {
+        int action = sql_conflict_of(clause.action);
+        if (sql_token_is(clause.kind, "NULL") && clause.item < table->column_count)
+            table->columns[clause.item].null_action = action;
+        if (!sql_token_is(clause.kind, "PRIMARY") && !sql_token_is(clause.kind, "UNIQUE"))
+            continue;
+        rules->has_actions = true;
+        for (uint32_t i = 0; i < rules->unique_count; i++)
+            if (constraint_is(table, &rules->uniques[i], &clause))
+                rules->uniques[i].action = action;
+    }
+}
+
+/* In a definition, a name in double quotes that is no column is a text.  In a query it is an
+ * error. */
 static void
 expression_append(const struct sql_table *table, struct sql_span expression, sqlite3_str *text)
 {
@@ -274,6 +345,8 @@ sql_rules_load(struct sql_table *table)
     table->references++;
     sql->cursor_count++; /* a compilation must not end the transaction */
     rc = sql_indexes_visit(sql, table, unique_add, rules);
+    if (table->declaration != NULL)
+        actions_load(rules);
     rc = rc == KILN_OK ? check_load(rules) : rc;
     rc = rc == KILN_OK ? computed_load(rules) : rc;
     rc = rc == KILN_OK ? triggers_load(rules) : rc;
@@ -291,13 +364,13 @@ out:
 /* ---- applying -------------------------------------------------------------------------------- */
 
 kiln_status
-sql_row_violates(struct sql_row *row)
+sql_row_violates(struct sql_row *row, int action)
 {
     kiln_sql *sql = row->sql;
 
-    if (row->mode == SQLITE_FAIL || row->mode == SQLITE_ROLLBACK)
-        sql->action = row->mode;
-    if (row->mode == SQLITE_IGNORE) {
+    if (action == SQLITE_FAIL || action == SQLITE_ROLLBACK)
+        sql->action = action;
+    if (action == SQLITE_IGNORE) {
         row->skipped = true;
         sql->status = KILN_OK;
     }
@@ -341,13 +414,14 @@ nulls_check(struct sql_row *row, bool computed)
             (row->verb == SQL_UPDATE && row->values != NULL && !computed &&
              !sql_row_names(row, (int)i)))
             continue;
-        if (row->mode == SQLITE_REPLACE && column->default_text != NULL)
+        int action = row->mode != 0 ? row->mode : column->null_action;
+        if (action == SQLITE_REPLACE && column->default_text != NULL)
             SQL_TRY(sql_default_set(row, column));
         if (!is_null(row, column))
             continue;
         (void)sql_violation(row->sql, SQLITE_CONSTRAINT_NOTNULL, 0,
                             "NOT NULL constraint failed: %s.%s", table->name, column->name);
-        return sql_row_violates(row);
+        return sql_row_violates(row, action);
     }
 out:
     return rc;
@@ -375,7 +449,7 @@ check_apply(struct sql_row *row)
         expression.end--;
     (void)sql_violation(sql, SQLITE_CONSTRAINT_CHECK, 0, "CHECK constraint failed: %.*s",
                         SQL_SPAN(expression));
-    return sql_row_violates(row);
+    return sql_row_violates(row, row->mode);
 }
 
 kiln_status

@@ -67,6 +67,13 @@ main_run(struct sql_write *write)
     if (rc == KILN_OK)
         rc = sql_sqlite(sql, sql->sqlite, code);
     sqlite3_reset(write->main);
+    if (write->returning != NULL)
+        sqlite3_reset(write->returning);
+    sql_assignment_end(&write->again);
+    for (uint32_t i = 0; i < write->upsert_count; i++)
+        sql_assignment_end(&write->upserts[i]);
+    if (write->joins)
+        sql_buckets_free(&write->updated);
     if (rc == KILN_OK && writing->halt_status != KILN_OK)
         rc = sql_violation(sql, writing->halt_code, SQLITE_FAIL, "%s", writing->halt_message);
     writing->halt_status = KILN_OK;

@@ -110,6 +110,54 @@ out:
     return rc;
 }
 
+struct ranked {
+    uint64_t order;
+    uint32_t at;
+    kiln_datum values[MASTER_WIDTH];
+};
+
+static int
+rank_order(const void *left, const void *right)
+{
+    const struct ranked *a = left, *b = right;
+
+    return a->order != b->order ? (a->order > b->order) - (a->order < b->order)
+                                : (a->at > b->at) - (a->at < b->at);
+}
+
+/* Puts the rows in the order of creation.  One without a stored order stays after its
+ * predecessor. */
+static kiln_status
+master_sort(struct sql_scan *scan)
+{
+    uint32_t count = scan->rows->count / MASTER_WIDTH;
+    struct ranked *rows = sql_alloc(count * sizeof(*rows));
+    char name[2 * SQL_NAME_BYTES];
+
+    if (rows == NULL)
+        return sql_no_memory(scan->sql);
+    for (uint32_t i = 0; i < count; i++) {
+        const kiln_datum *row = scan->rows->values + (size_t)i * MASTER_WIDTH;
+        const char *type = row[0].data;
+        sqlite3_snprintf(sizeof(name), name, "%.*s", (int)row[1].size, (const char *)row[1].data);
+        const struct sql_object *object = sql_object_find(scan->sql,
+                                                          type[0] == 'i'   ? SQL_INDEX
+                                                          : type[0] == 'v' ? SQL_VIEW
+                                                          : type[1] == 'a' ? SQL_TABLE
+                                                                           : SQL_TRIGGER,
+                                                          name);
+        rows[i].order = object != NULL ? object->order : i > 0 ? rows[i - 1].order : 0;
+        rows[i].at = i;
+        memcpy(rows[i].values, row, sizeof(rows[i].values));
+    }
+    qsort(rows, count, sizeof(*rows), rank_order);
+    for (uint32_t i = 0; i < count; i++)
+        memcpy(scan->rows->values + (size_t)i * MASTER_WIDTH, rows[i].values,
+               sizeof(rows[i].values));
+    sqlite3_free(rows);
+    return KILN_OK;
+}
+
 static kiln_status
 schema_fill(struct sql_scan *scan)
 {
@@ -127,6 +175,8 @@ schema_fill(struct sql_scan *scan)
             SQL_TRY(row_add(scan, object->type == SQL_VIEW ? "view" : "trigger", object->name,
                             object->table, 0, object->text));
     }
+    if (is_master(scan))
+        rc = master_sort(scan);
 out:
     return rc;
 }

@@ -7,6 +7,7 @@
  * ignores for virtual tables.
  */
 #include "sql/sql_internal.h"
+#include "sql/sql_rank.h"
 
 enum { PROGRESS_STEPS = 4096 };
 
@@ -16,9 +17,40 @@ shadow_progress(void *sql)
     return sql_poll(sql, 0, 0) != KILN_OK;
 }
 
+static int
+function_connect(sqlite3 *shadow, void *declaration, int argc, const char *const *argv,
+                 sqlite3_vtab **vtab_out, char **error_out)
+{
+    int code = sqlite3_declare_vtab(shadow, declaration);
+
+    (void)argc, (void)argv, (void)error_out;
+    *vtab_out = code == SQLITE_OK ? sql_alloc(sizeof(**vtab_out)) : NULL;
+    return code == SQLITE_OK && *vtab_out == NULL ? SQLITE_NOMEM : code;
+}
+
+static int
+function_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
+{
+    (void)vtab, (void)info;
+    return SQLITE_ERROR;
+}
+
+static int
+function_disconnect(sqlite3_vtab *vtab)
+{
+    sqlite3_free(vtab);
+    return SQLITE_OK;
+}
+
+/* A table-valued function of kiln with its columns alone, so that ALTER can resolve a view. */
+static const sqlite3_module function_module = {.xConnect = function_connect,
+                                               .xBestIndex = function_best_index,
+                                               .xDisconnect = function_disconnect};
+
 kiln_status
 sql_shadow_open(kiln_sql *sql, sqlite3 **shadow_out)
 {
+    static char each[] = SQL_EACH_DECLARATION, search[] = SQL_SEARCH_DECLARATION;
     int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX;
 
     if (sqlite3_open_v2(":memory:", shadow_out, flags, NULL) != SQLITE_OK) {
@@ -36,6 +68,8 @@ sql_shadow_open(kiln_sql *sql, sqlite3 **shadow_out)
     sqlite3_db_config(*shadow_out, SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 0, NULL);
     sqlite3_db_config(*shadow_out, SQLITE_DBCONFIG_ENABLE_FTS3_TOKENIZER, 0, NULL);
     sql_collations_offer(*shadow_out, SQL_COLLATIONS_SHADOW);
+    sqlite3_create_module(*shadow_out, "kiln_each", &function_module, each);
+    sqlite3_create_module(*shadow_out, SQL_SEARCH_NAME, &function_module, search);
     if (sql->owns_sqlite) /* a program's own SQLite may be built without this call */
         sqlite3_progress_handler(*shadow_out, PROGRESS_STEPS, shadow_progress, sql);
     return KILN_OK;
@@ -231,6 +265,9 @@ column_describe(sqlite3 *shadow, bool strict, sqlite3_stmt *row, struct sql_tabl
     SQL_TRY(sql_column_add(table, &column));
     SQL_TRY(sql_copy(sql, text_at(row, INFO_NAME), &column->name));
     SQL_TRY(sql_copy(sql, text_at(row, INFO_TYPE), &column->declared));
+    if (sql_has_keyword(column->declared, "HIDDEN"))
+        SQL_TRY(
+            sql_fail(sql, KILN_INVALID, "the type of column %s cannot be HIDDEN", column->name));
     sql_type_choose(column, strict);
     if (sqlite3_column_int(row, INFO_GENERATED) != 0) {
         if (!sql_generated_find(table->declaration, table->column_count - 1, &expression) ||
@@ -339,8 +376,10 @@ sql_default_value(struct sql_table *table, struct sql_column *column, sqlite3_va
     if (column->default_value == NULL) {
         const char *text = column->default_text;
         rc = rule_prepare(table, sqlite3_mprintf("SELECT (%s\n)", text), &column->default_value);
-        if (rc == KILN_INVALID && sql_token_at(text).size == strlen(text)) /* DEFAULT word */
-            rc = rule_prepare(table, sqlite3_mprintf("SELECT %Q", text), &column->default_value);
+        char word[SQL_NAME_BYTES];
+        if (rc == KILN_INVALID && sql_token_at(text).size == strlen(text) &&
+            sql_token_name(sql_token_at(text), word)) /* DEFAULT word */
+            rc = rule_prepare(table, sqlite3_mprintf("SELECT %Q", word), &column->default_value);
     }
     if (rc != KILN_OK)
         return rc;

@@ -22,6 +22,7 @@ struct kiln_sql_statement {
     kiln_sql *sql;
     kiln_sql_statement *next, **link;
     sqlite3_stmt *compiled;
+    sqlite3_stmt *original;    /* it has the names of the columns if `compiled` has another text */
     struct sql_write *write;   /* of an INSERT, UPDATE or DELETE; it owns `compiled` */
     uint32_t returned;         /* the values of write->rows up to the end of the current row */
     char **names;              /* of the parameters, if `write` has several parts */
@@ -30,6 +31,7 @@ struct kiln_sql_statement {
     enum kind kind;
     enum state state;
     bool changes_rows, bound;
+    bool names_savepoint; /* it is SAVEPOINT or RELEASE */
     uint32_t parameter_count;
     uint64_t deadline_ns, result_bytes, changes;
     struct sql_arena parameters, batch;
@@ -117,6 +119,9 @@ text_compile(kiln_sql_statement *statement)
     if (!sql_head_read(statement->text, &head)) {
         SQL_TRY(sql_prepare(sql, text != NULL ? text : statement->text, &statement->compiled));
         statement->parameter_count = (uint32_t)sqlite3_bind_parameter_count(statement->compiled);
+        const char *compiled = sqlite3_sql(statement->compiled);
+        if (text == NULL && compiled != NULL && strcmp(compiled, statement->text) != 0)
+            (void)sqlite3_prepare_v2(sql->sqlite, statement->text, -1, &statement->original, NULL);
         goto out;
     }
     SQL_TRY(sql_write_compile(sql, text != NULL ? text : statement->text, &write));
@@ -180,7 +185,8 @@ statement_compile(kiln_sql_statement *statement)
     statement->changes_rows = statement->kind == PLAIN &&
                               !sqlite3_stmt_readonly(statement->compiled) &&
                               !sqlite3_stmt_isexplain(statement->compiled);
-    sql->has_native_names |= sql_token_is(sql_token_at(statement->text), "ATTACH");
+    sql->has_attached |= sql_token_is(sql_token_at(statement->text), "ATTACH");
+    sql->has_native_names |= sql->has_attached;
     sql->has_native_names |= sql_token_is(sql_token_at(statement->text), "ANALYZE");
     statement->direct = sql_direct_new(sql, statement->text, kiln_sql_column_count(statement));
 out:
@@ -227,6 +233,8 @@ kiln_sql_prepare(kiln_sql *sql, const char *text, size_t text_size, size_t *used
     bool sets;
     SQL_TRY(sql_pragma_route(sql, &statement->text, &sets));
     statement->kind = sets ? SETTING : kind_of(statement->text);
+    statement->names_savepoint = sql_token_is(sql_token_at(statement->text), "SAVEPOINT") ||
+                                 sql_token_is(sql_token_at(statement->text), "RELEASE");
     if (statement->kind != DDL && !sets) {
         sql_master_redirect(statement->text);
         SQL_TRY(statement_compile(statement));
@@ -254,6 +262,7 @@ kiln_sql_finalize(kiln_sql_statement *statement)
     sql_direct_free(statement->direct);
     if (statement->write == NULL)
         sqlite3_finalize(statement->compiled);
+    sqlite3_finalize(statement->original);
     sql_write_free(statement->write);
     sqlite3_free((void *)statement->names);
     sql_arena_free(&statement->parameters);
@@ -306,7 +315,12 @@ kiln_sql_column_name(const kiln_sql_statement *statement, uint32_t index)
 {
     if (index >= kiln_sql_column_count(statement))
         return NULL;
-    return sqlite3_column_name(result_of(statement), (int)index);
+    const char *name = sqlite3_column_name(result_of(statement), (int)index);
+    bool corrected =
+        statement->original != NULL && name != NULL &&
+        (strstr(name, " main.") != NULL || strstr(name, SQL_TIME_COLLATION) != NULL) &&
+        sqlite3_column_count(statement->original) == (int)kiln_sql_column_count(statement);
+    return corrected ? sqlite3_column_name(statement->original, (int)index) : name;
 }
 
 const char *
@@ -377,6 +391,26 @@ out:
     return rc;
 }
 
+/* Is it the RELEASE of a savepoint that has begun the transaction?  False if the name is used
+ * twice. */
+static bool
+savepoint_commits(const kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+    struct sql_token verb = sql_token_at(statement->text), name = sql_token_after(verb);
+
+    if (sql_token_after(name).kind != SQL_END)
+        name = sql_token_after(name);
+    bool is_first = sql->savepoint[0] != '\0' && sql_token_names(name, sql->savepoint);
+    if (sql_token_is(verb, "RELEASE"))
+        return is_first;
+    if (sqlite3_get_autocommit(sql->sqlite))
+        (void)sql_token_name(name, sql->savepoint);
+    else if (is_first)
+        sql->savepoint[0] = '\0';
+    return false;
+}
+
 static kiln_status
 run_begin(kiln_sql_statement *statement)
 {
@@ -400,6 +434,7 @@ run_begin(kiln_sql_statement *statement)
     statement->deadline_ns = time_ns != 0 ? sql_now_ns() + time_ns : 0;
     statement->result_bytes = statement->changes = 0;
     if (sql->external) { /* the program may have changed anything */
+        sql->savepoint[0] = '\0';
         sql->epoch++;
         SQL_TRY(sql_external_begin(sql));
     }
@@ -409,7 +444,9 @@ run_begin(kiln_sql_statement *statement)
         SQL_TRY(sql_sync(sql, NULL));
         SQL_TRY(sql_views_install(sql));
     }
-    if (statement->kind == END && !sql_token_is(sql_token_at(statement->text), "ROLLBACK"))
+    if (statement->names_savepoint
+            ? savepoint_commits(statement)
+            : statement->kind == END && !sql_token_is(sql_token_at(statement->text), "ROLLBACK"))
         rc = sql_doubts_settle(sql, true); /* as in SQLite, a failure leaves the transaction open */
 out:
     return rc;
@@ -446,6 +483,7 @@ begin_finish(kiln_sql_statement *statement)
     kiln_status rc = KILN_OK;
 
     sql->no_base = true;
+    sql->savepoint[0] = '\0';
     if (statement->kind == BEGIN_IMMEDIATE) {
         SQL_TRY(sql_join(sql));
         SQL_TRY(sql_writer_begin(sql));
@@ -458,12 +496,15 @@ out:
 }
 
 static kiln_status
-run_end(kiln_sql_statement *statement, int code)
+run_end(kiln_sql_statement *statement, int code, bool was_joined)
 {
     kiln_sql *sql = statement->sql;
     kiln_status rc = code == SQLITE_DONE ? KILN_OK : sql_sqlite(sql, sql->sqlite, code);
 
     sqlite3_reset(statement->compiled);
+    /* After a RELEASE whose commit has failed, SQLite stays inside an empty transaction. */
+    if (rc != KILN_OK && statement->names_savepoint && was_joined && !sql->joined)
+        (void)sqlite3_exec(sql->sqlite, "ROLLBACK", NULL, NULL, NULL);
     if (rc == KILN_OK && (statement->kind == BEGIN || statement->kind == BEGIN_IMMEDIATE))
         rc = begin_finish(statement);
     if (rc == KILN_INVALID) /* it may have been compiled again */
@@ -548,7 +589,7 @@ static kiln_status
 row_next(kiln_sql_statement *statement)
 {
     kiln_sql *sql = statement->sql;
-    bool first = statement->state == READY;
+    bool first = statement->state == READY, joined = sql->joined;
     int code = SQLITE_DONE;
     kiln_status rc = KILN_OK;
 
@@ -579,7 +620,7 @@ row_next(kiln_sql_statement *statement)
         rc = write_run(statement);
         code = rc == KILN_OK && returned_next(statement) ? SQLITE_ROW : SQLITE_DONE;
     } else if ((code = compiled_step(statement)) != SQLITE_ROW) {
-        rc = run_end(statement, code);
+        rc = run_end(statement, code, joined);
     }
     sql->running = false;
     if (first)

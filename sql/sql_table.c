@@ -73,7 +73,7 @@ sql_table_text(const struct sql_table *table, enum sql_form form)
     sqlite3_str_appendf(text, "CREATE TABLE \"%w\"(", is_virtual ? "x" : table->name);
     for (uint32_t i = 0; i < table->column_count; i++) {
         const struct sql_column *column = &table->columns[i];
-        bool time = is_virtual && column->type == KILN_DATETIME && !column->repeated;
+        bool time = is_virtual && sql_column_is_instant(column);
         if (column->hidden && form == SQL_FORM_VISIBLE)
             continue;
         sqlite3_str_appendf(text, "%s\"%w\"", i > 0 ? ", " : "", column->name);

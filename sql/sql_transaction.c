@@ -52,13 +52,10 @@ sql_idle(kiln_sql *sql)
     txn_set(sql, NULL, false);
 }
 
-/* A DELETE resets sqlite3_changes, which a program's own connection would notice.  A DROP does not.
- * It fails, but only after xBegin. */
+/* Only a write makes SQLite call xBegin.  It also sets sqlite3_changes to 0. */
 kiln_status
 sql_join(kiln_sql *sql)
 {
-    if (!sql->joined && !sql->owns_sqlite && sqlite3_changes(sql->sqlite) != 0)
-        (void)sqlite3_exec(sql->sqlite, "DROP TABLE temp." SQL_JOIN_TABLE, NULL, NULL, NULL);
     return sql->joined ? KILN_OK : sql_run(sql, sql->sqlite, "DELETE FROM kiln_schema WHERE 0");
 }
 
@@ -203,7 +200,8 @@ sql_before_write(kiln_sql *sql)
 
     if (!sql->writes && !sql->external)
         return sql_fail(sql, KILN_STATE, "the transaction has already ended");
-    /* The failure of a nested or guarded statement is undone with the row or statement around it. */
+    /* The failure of a nested or guarded statement is undone with the row or statement around
+     * it. */
     if (sql->levels_covered >= sql->level_count || sql->depth > 0 || sql->guarded)
         return KILN_OK;
     SQL_TRY(sql_sequence_save(sql));

@@ -126,10 +126,8 @@ use_resolve(const struct compiler *compiler, struct use *use)
 
     (void)sql_token_name(use->name, name);
     use->column = table != NULL ? sql_column_find(table, name) : 0;
-    bool is_rowid = sql_token_names(use->name, "rowid") || sql_token_names(use->name, "oid") ||
-                    sql_token_names(use->name, "_rowid_");
     if (compiler->routine->verb != (use->old ? SQL_INSERT : SQL_DELETE) &&
-        (use->column < 0 ? is_rowid
+        (use->column < 0 ? sql_token_names_rowid(use->name)
                          : table == NULL || table->columns[use->column].json_path == NULL))
         return KILN_OK;
     return sql_fail(compiler->sql, KILN_INVALID, "no such column: %s.%s", use->old ? "OLD" : "NEW",
@@ -541,5 +539,6 @@ sql_writing_register(kiln_sql *sql)
 {
     kiln_status rc = sql_function_register(sql, "kiln$raise", -1, 0, raise_function);
 
-    return rc == KILN_OK ? sql_function_register(sql, "kiln$fire", -1, 0, fire_function) : rc;
+    rc = rc == KILN_OK ? sql_function_register(sql, "kiln$fire", -1, 0, fire_function) : rc;
+    return rc == KILN_OK ? sql_assignments_register(sql) : rc;
 }

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/sql_values.c -- converts types and values between kiln and SQLite. */
+#include <errno.h>
 #include <math.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "sql/sql_internal.h"
 
@@ -194,7 +196,34 @@ sql_datum_of_value(sqlite3_value *value, kiln_datum *datum_out)
     }
 }
 
-/* SQLite may use the value again, so the conversion works on a copy. */
+/* Returns the type that numeric affinity gives a text: KILN_INT, KILN_DOUBLE or KILN_TEXT. */
+static kiln_type
+number_type(const char *text, size_t size)
+{
+    static const char blanks[] = " \t\n\v\f\r", digits[] = "0123456789";
+    const char *at = text + strspn(text, blanks);
+
+    at += *at == '+' || *at == '-';
+    size_t count = strspn(at, digits);
+    const char *integer_end = at += count;
+    if (*at == '.') {
+        count += strspn(++at, digits);
+        at += strspn(at, digits);
+    }
+    if (*at == 'e' || *at == 'E') {
+        at += 1 + (at[1] == '+' || at[1] == '-');
+        count = strspn(at, digits) > 0 ? count : 0;
+        at += strspn(at, digits);
+    }
+    if (count == 0 || at + strspn(at, blanks) != text + size)
+        return KILN_TEXT;
+    errno = 0;
+    (void)strtoll(text, NULL, 10);
+    return at == integer_end && errno == 0 ? KILN_INT : KILN_DOUBLE;
+}
+
+/* sqlite3_value_numeric_type would change the value, which SQLite may use again.  Current versions
+ * crash if it is given a copy. */
 bool
 sql_number_of_value(sqlite3_value *value, kiln_datum *datum_out)
 {
@@ -202,12 +231,11 @@ sql_number_of_value(sqlite3_value *value, kiln_datum *datum_out)
         return false;
     if (datum_out->type != KILN_TEXT)
         return true;
-    sqlite3_value *copy = sqlite3_value_dup(value);
-    if (copy == NULL)
-        return false;
-    if (sqlite3_value_numeric_type(copy) != SQLITE_TEXT)
-        (void)sql_datum_of_value(copy, datum_out);
-    sqlite3_value_free(copy);
+    kiln_type type = number_type(datum_out->data, datum_out->size);
+    if (type == KILN_INT)
+        *datum_out = (kiln_datum){.type = KILN_INT, .integer = sqlite3_value_int64(value)};
+    else if (type == KILN_DOUBLE)
+        *datum_out = (kiln_datum){.type = KILN_DOUBLE, .real = sqlite3_value_double(value)};
     return true;
 }
 

@@ -135,12 +135,17 @@ view_create(kiln_sql *sql, const struct sql_object *view)
     if (strncmp(view->text, start, strlen(start)) != 0 ||
         (!sql->owns_sqlite && sql_stored_text_check(sql, view->text) != KILN_OK))
         return KILN_INVALID;
-    char *text = sqlite3_mprintf("CREATE %sVIEW %s", sql->owns_sqlite ? "" : "TEMP ",
-                                 view->text + strlen(start));
     sqlite3_stmt *statement = NULL;
+    char *corrected = NULL;
+    kiln_status rc = sql_instants_correct(sql, view->text, &corrected);
+    if (rc != KILN_OK)
+        return rc;
+    char *text = sqlite3_mprintf("CREATE %sVIEW %s", sql->owns_sqlite ? "" : "TEMP ",
+                                 (corrected != NULL ? corrected : view->text) + strlen(start));
+    sqlite3_free(corrected);
     if (text != NULL && sql->owns_sqlite)
         sql_master_redirect(text);
-    kiln_status rc = sql_prepare_owned(sql, text, &statement);
+    rc = sql_prepare_owned(sql, text, &statement);
     if (rc == KILN_OK)
         rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(statement));
     sqlite3_finalize(statement);
@@ -193,8 +198,8 @@ views_create(kiln_sql *sql)
     return rc;
 }
 
-/* In a database in memory, a plain CREATE TABLE would hide kiln's table and lose the rows.  An index
- * of the same name makes it fail. */
+/* In a database in memory, a plain CREATE TABLE would hide kiln's table and lose the rows.  An
+ * index of the same name makes it fail. */
 static void
 names_reserve(kiln_sql *sql)
 {
@@ -232,11 +237,8 @@ sql_views_install(kiln_sql *sql)
 
     if (sql->views_known || sql->depth > 0)
         return KILN_OK;
-    if (!sql->owns_sqlite) {
-        attempt(sql, sqlite3_mprintf("CREATE VIRTUAL TABLE IF NOT EXISTS temp." SQL_JOIN_TABLE
-                                     " USING kiln_schema"));
+    if (!sql->owns_sqlite)
         names_reserve(sql);
-    }
     int state = sql->has_views ? marker_ask(sql) : 1;
     sql->internal = true;
     sql->stepped = NULL;

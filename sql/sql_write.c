@@ -88,11 +88,13 @@ row_return(struct sql_row *row)
 
     if (rc == KILN_OK)
         rc = sql_write_return(row->write, returning);
-    sqlite3_reset(returning);
+    if (row->write->returning_restarts)
+        sqlite3_reset(returning);
     return rc;
 }
 
-/* All that follows the checks.  RETURNING comes first if it can, so that its failure needs no undo. */
+/* All that follows the checks.  RETURNING comes first if it can, so that its failure needs no
+ * undo. */
 static kiln_status
 row_apply(struct sql_row *row, bool fires)
 {
@@ -213,15 +215,16 @@ out:
     return rc;
 }
 
-/* row->old has been read. */
-kiln_status
-sql_row_update(struct sql_row *row, sqlite3_value **argv)
+/* row->old has been read, and row->values are set.  `rowid` NULL keeps it. */
+static kiln_status
+row_update(struct sql_row *row, sqlite3_value *rowid)
 {
     kiln_sql *sql = row->sql;
     kiln_status rc;
 
-    row->values = argv + 2;
-    SQL_TRY(rowid_read(row, argv[1]));
+    row->id = row->old_id;
+    if (rowid != NULL)
+        SQL_TRY(rowid_read(row, rowid));
     SQL_TRY(sql_record_take(sql, &row->record));
     SQL_KILN(sql, kiln_record_copy(row->record, row->old));
     SQL_TRY(sql_record_build(row));
@@ -249,33 +252,20 @@ sql_row_assign(struct sql_row *row, struct sql_assignment *assignment, uint64_t 
                              .write = row->write,
                              .verb = SQL_UPDATE,
                              .mode = row->verb == SQL_INSERT ? SQLITE_ABORT : row->mode,
-                             .given = assignment->given,
                              .old = record,
                              .old_id = id,
                              .references = row->references};
-    struct sql_arena arena = {0};
+    sqlite3_value *rowid;
     kiln_status rc = KILN_OK;
 
     if (record == NULL) {
         SQL_TRY(sql_record_take(sql, &target.old));
         SQL_KILN(sql, kiln_record_get(sql->txn, row->table->container, id, target.old));
     }
-    if (assignment->statement == NULL)
-        SQL_TRY(sql_prepare(sql, assignment->text, &assignment->statement));
-    SQL_TRY(sql_write_bind(row->write, assignment->statement));
-    for (uint32_t i = 0; i < assignment->excluded_count; i++) {
-        int number = (int)(row->write->parameter_count + i + 1);
-        kiln_datum value;
-        SQL_TRY(sql_record_value(row->table, row->record, assignment->excluded[i], &arena, &value));
-        SQL_TRY(sql_sqlite(sql, sql->sqlite,
-                           sql_bind(assignment->statement, number, &value, SQLITE_STATIC)));
-    }
-    sql->writing->assigned = &target;
-    rc = sql_one_row_step(sql, assignment->statement, target.old, id);
-    sql->writing->assigned = NULL;
-    sqlite3_reset(assignment->statement);
+    SQL_TRY(sql_assignment_evaluate(assignment, row, &target, &rowid));
+    if (!target.skipped)
+        rc = row_update(&target, rowid);
 out:
-    sql_arena_free(&arena);
     return rc;
 }
 
@@ -317,6 +307,39 @@ out:
     return rc;
 }
 
+/* Notes a row that an UPDATE with FROM has found.  *again_out: it has been found before. */
+static kiln_status
+row_note(struct sql_write *write, uint64_t id, bool *again_out)
+{
+    const kiln_datum key = sql_integer_datum((int64_t)(id / 64));
+    struct sql_bucket *bucket = sql_buckets_find(&write->updated, &key);
+    uint64_t bit = UINT64_C(1) << id % 64;
+
+    *again_out = bucket != NULL && (bucket->first->ids[0] & bit) != 0;
+    write->updated.key_count = 1;
+    if (bucket != NULL)
+        bucket->first->ids[0] |= bit;
+    else if (!sql_buckets_add(&write->updated, &key, bit, &key))
+        return sql_no_memory(write->sql);
+    return KILN_OK;
+}
+
+/* A join's row counts once.  As in SQLite the last match wins, unless the first has had effects. */
+static kiln_status
+joined_row_update(struct sql_row *row, sqlite3_value *rowid)
+{
+    struct sql_write *write = row->write;
+    uint64_t changes = write->changes;
+    bool again;
+    kiln_status rc = row_note(write, row->old_id, &again);
+
+    if (rc != KILN_OK || (again && (row->rules->triggers != NULL || write->returning != NULL)))
+        return rc;
+    rc = row_update(row, rowid);
+    write->changes = again ? changes : write->changes;
+    return rc;
+}
+
 static kiln_status
 row_change(struct sql_row *row, sqlite3_value **argv)
 {
@@ -335,14 +358,16 @@ row_change(struct sql_row *row, sqlite3_value **argv)
     SQL_TRY(record_read(row, row->old));
     if (row->skipped)
         goto out;
+    row->values = argv + 2;
     if (row->verb == SQL_DELETE)
         rc = row_delete(row, true);
+    else if (write != NULL && write->joins)
+        rc = joined_row_update(row, argv[1]);
     else if (write != NULL && write->again.text != NULL &&
-             (write->row_writes != sql->writing->row_writes ||
-              (write->again_always && write->changes > 0)))
+             (write->again_always || write->row_writes != sql->writing->row_writes))
         rc = sql_row_assign(row, &write->again, row->old_id, row->old);
     else
-        rc = sql_row_update(row, argv);
+        rc = row_update(row, argv[1]);
 out:
     return rc;
 }
@@ -401,7 +426,8 @@ sql_row_halt(kiln_sql *sql, kiln_status rc)
 }
 
 /* SQLite applies its statement's OR to any violated constraint, so other failures need a code that
- * is not one.  In a program's own connection, only a doomed transaction can stand for a ROLLBACK. */
+ * is not one.  In a program's own connection, only a doomed transaction can stand for a
+ * ROLLBACK. */
 static int
 outcome_report(sqlite3_vtab *vtab, const struct sql_row *row, int native, kiln_status rc)
 {

@@ -35,14 +35,24 @@ bool sql_head_names(const struct sql_head *head, const struct sql_table *table, 
 /* The first such keyword outside parentheses, from `at` on; else the end. */
 struct sql_token sql_keyword_find(struct sql_token at, const char *word);
 
-/* The SET of a DO UPDATE or an UPDATE, as a statement on the table of one row. */
+/* One column that a SET assigns. */
+struct sql_target {
+    int column;          /* -1: the rowid */
+    uint32_t result;     /* its column in the query */
+    bool is_kept;        /* that column only says whether a subquery had a row ... */
+    sqlite3_value *kept; /* ... with this value */
+};
+
+/* The SET of a DO UPDATE or an UPDATE, as a query on the table of one row. */
 struct sql_assignment {
     char *text; /* NULL: DO NOTHING */
-    sqlite3_stmt *statement;
-    bool *given;   /* by column */
-    int *excluded; /* the columns whose proposed values follow the parameters */
-    uint32_t excluded_count, excluded_capacity;
-    int target; /* in sql_rules.uniques; -1: any */
+    sqlite3_stmt *statement, *condition;
+    bool running;
+    struct sql_target *targets;
+    uint32_t target_count, target_capacity;
+    bool *given;            /* by column */
+    sqlite3_value **values; /* likewise, for the current row */
+    int target;             /* in sql_rules.uniques; -1: any */
 };
 
 /* A compiled statement.  It is valid while `generation` is the session's. */
@@ -56,11 +66,13 @@ struct sql_write {
     bool single;   /* it inserts one row */
     bool is_split; /* `main` lacks some clauses */
     sqlite3_stmt *main, *returning;
-    bool returning_reads; /* it has a subquery */
+    bool returning_reads;    /* it has a subquery ... */
+    bool returning_restarts; /* ... whose result must not be kept for the next row */
     bool *given;
     struct sql_assignment *upserts, again; /* the second: the SET of an UPDATE */
     uint32_t upsert_count, upsert_capacity;
-    bool again_always; /* the SET may read the rows that it has changed */
+    bool again_always; /* the SET may read changed rows, so `main` only finds the rows */
+    bool joins;        /* it is an UPDATE with FROM, which may find a row several times */
     uint32_t parameter_count;
 
     /* of a run */
@@ -72,10 +84,17 @@ struct sql_write {
     bool has_sequence;
     int64_t sequence; /* the table's, before the first row */
     struct sql_rows rows;
+    struct sql_buckets updated; /* with `joins`: for each 64 record ids, a bit for each */
 };
 /* Any statement is accepted. */
 kiln_status sql_write_compile(kiln_sql *sql, const char *text, struct sql_write **write_out);
 void sql_write_free(struct sql_write *write);
+kiln_status sql_syntax_fail(kiln_sql *sql, struct sql_token at);
+/* Starts the text of a query on the table of one row, with the statement's WITH clause. */
+kiln_status sql_part_begin(const struct sql_write *write, const char *text,
+                           const struct sql_head *head, sqlite3_str *part);
+/* `rc` is the status so far.  Free *text_out with sqlite3_free, also after an error. */
+kiln_status sql_text_finish(kiln_sql *sql, sqlite3_str *text, kiln_status rc, char **text_out);
 
 /* ---- sql_run.c ------------------------------------------------------------------------------- */
 
@@ -94,6 +113,7 @@ struct sql_unique {
     char name[KILN_NAME_MAX + 1];
     const char *text; /* its CREATE INDEX; NULL: none is stored */
     bool primary;
+    int action; /* its ON CONFLICT; 0: none */
     uint32_t count;
     int columns[KILN_INDEX_PARTS_MAX];
     uint32_t transforms[KILN_INDEX_PARTS_MAX];
@@ -110,6 +130,7 @@ struct sql_rules {
     struct sql_table *table;
     struct sql_unique *uniques; /* in the order in which SQLite checks them */
     uint32_t unique_count, unique_capacity;
+    bool has_actions;              /* one of them has an ON CONFLICT */
     struct sql_computed *computed; /* each after those that it uses */
     uint32_t computed_count;
     sqlite3_stmt *check;
@@ -155,8 +176,9 @@ struct sql_writing {
     struct sql_routine *view_triggers;
     const kiln_record *shown; /* by the tables of one row */
     uint64_t shown_id;
-    struct sql_row *assigned; /* the row that an UPDATE of such a table changes */
-    kiln_record **records;    /* a stack */
+    struct sql_assignment *assignment; /* it is being evaluated ... */
+    const struct sql_row *proposed;    /* ... with this row as `excluded` */
+    kiln_record **records;             /* a stack */
     uint32_t record_count, record_capacity, records_used;
     uint64_t row_writes;
     bool row_guarded;            /* the session's guard ends with the outermost row */
@@ -177,15 +199,37 @@ kiln_status sql_record_take(kiln_sql *sql, kiln_record **record_out);
 kiln_status sql_row_compute(struct sql_row *row);
 /* Applies NOT NULL and CHECK, and computes. */
 kiln_status sql_row_validate(struct sql_row *row);
-/* What the row's conflict action makes of the violation in the session: it may be skipped. */
-kiln_status sql_row_violates(struct sql_row *row);
+/* Applies a conflict action to the violation in the session.  The row may be skipped. */
+kiln_status sql_row_violates(struct sql_row *row, int action);
+/* Is the list in parentheses at `at` that of the unique key?  A condition may follow, up to
+ * `end`. */
+bool sql_unique_matches(const struct sql_table *table, const struct sql_unique *unique,
+                        struct sql_token at, const char *end);
 
 /* ---- sql_one_row.c --------------------------------------------------------------------------- */
 
+#define SQL_ROW_COLUMN "kiln$row" /* a hidden column that only the table of one row has */
 kiln_status sql_one_row_register(struct sql_table *table);
-/* Steps a statement on the table of one row, which shows this record.  The caller resets it. */
+/* Compiles a query that must give one result for each row, so it refuses aggregates. */
+kiln_status sql_one_row_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out);
+/* Steps a query on the table of one row, which shows this record as its next row. */
 kiln_status sql_one_row_step(kiln_sql *sql, sqlite3_stmt *statement, const kiln_record *record,
                              uint64_t id);
+
+/* ---- sql_assignments.c ----------------------------------------------------------------------- */
+
+/* `set` is from SET to the end of its list.  `where` has a NULL text if there is no condition. */
+kiln_status sql_assignment_compile(struct sql_write *write, const char *text,
+                                   const struct sql_head *head, struct sql_span set,
+                                   struct sql_span where, struct sql_assignment *assignment);
+void sql_assignment_free(struct sql_assignment *assignment);
+/* Sets row->values and row->given from row->old, or skips the row.  *rowid_out may be NULL. */
+kiln_status sql_assignment_evaluate(struct sql_assignment *assignment,
+                                    const struct sql_row *proposed, struct sql_row *row,
+                                    sqlite3_value **rowid_out);
+/* At the end of each run of the statement. */
+void sql_assignment_end(struct sql_assignment *assignment);
+kiln_status sql_assignments_register(kiln_sql *sql);
 
 /* ---- sql_record.c ---------------------------------------------------------------------------- */
 
@@ -210,8 +254,6 @@ kiln_status sql_record_value(const struct sql_table *table, const kiln_record *r
 kiln_status sql_row_guard(struct sql_row *row);
 /* Deletes another record of the row's table, with its foreign keys' actions. */
 kiln_status sql_row_remove(struct sql_row *row, uint64_t id, bool fires);
-/* Updates the row with the values of xUpdate. */
-kiln_status sql_row_update(struct sql_row *row, sqlite3_value **argv);
 /* Updates a record by an assignment.  `row` has the proposed values.  `record` may be NULL. */
 kiln_status sql_row_assign(struct sql_row *row, struct sql_assignment *assignment, uint64_t id,
                            kiln_record *record);
@@ -272,7 +314,10 @@ kiln_status sql_children_load(struct sql_table *table);
 void sql_references_free(struct sql_rules *rules);
 /* errors: KILN_INVALID (the parent table or its unique key does not exist). */
 kiln_status sql_reference_check(const struct sql_reference *reference);
-/* Appends "c1 = x AND c2 = y" for the child.  The values are parameters, or with `old` the row's. */
+/* May a child's key equal the parent's only after a conversion to a number? */
+bool sql_reference_converts(const struct sql_reference *reference);
+/* Appends "c1 = x AND c2 = y" for the child.  The values are parameters, or with `old` the
+ * row's. */
 void sql_reference_match(const struct sql_reference *reference, bool old, sqlite3_str *text);
 kiln_status sql_parent_exists(struct sql_reference *reference, const kiln_datum *key,
                               bool *exists_out);

@@ -173,7 +173,8 @@ out:
     return rc;
 }
 
-/* The text that bounds a field's unboxed values from one side or both; bytes NULL: there is none. */
+/* The text that bounds a field's unboxed values from one side or both; bytes NULL: there is
+ * none. */
 static struct ftk_span
 text_bound(const struct kiln_query *query, const struct query_cond *cond)
 {

@@ -261,8 +261,8 @@ out:
     return rc;
 }
 
-/* The entries that have the first field, and the gap.  A gap that comes last is read only if the run
- * gets that far.  One that comes first must have a known size. */
+/* The entries that have the first field, and the gap.  A gap that comes last is read only if the
+ * run gets that far.  One that comes first must have a known size. */
 static ftk_status
 gapped_index_offer(struct planner *planner, struct query_index *index)
 {

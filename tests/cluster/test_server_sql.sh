@@ -65,8 +65,8 @@ has TOOBIG "$kiln" sql "$url" 'SELECT length(randomblob(100000000))'
 # ---- no files and no code ----
 
 for text in "ATTACH '$PWD/made.db' AS other" "VACUUM INTO '$PWD/made.db'" \
-    "PRAGMA temp_store_directory = '$PWD'" 'PRAGMA hard_heap_limit = 1' 'PRAGMA database_list' \
-    'SELECT * FROM pragma_database_list' "SELECT load_extension('$PWD/none.so')" \
+    "PRAGMA temp_store_directory = '$PWD'" 'PRAGMA hard_heap_limit = 1' 'PRAGMA compile_options' \
+    'SELECT * FROM pragma_compile_options' "SELECT load_extension('$PWD/none.so')" \
     "SELECT kiln_attach('$PWD/made.db')" "CREATE VIRTUAL TABLE f USING fts5(a)" \
     "SELECT kiln_ddl('ATTACH ''$PWD/made.db'' AS other')"; do
     for before in '' 'DELETE FROM t;'; do

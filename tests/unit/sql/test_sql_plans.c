@@ -104,8 +104,8 @@ a_row_value_compares_each_column_by_its_own_rules(void)
             same("SELECT rowid FROM users WHERE (%s, %s) IN (SELECT %s, %s FROM banned) ORDER BY 1",
                  names[i / 4], names[i % 4], names[i / 4], names[i % 4]);
         same("SELECT count(*) FROM users WHERE (team, name) IN (VALUES (1, 'ANN'), (1, 'bo'))");
-        same(
-            "SELECT count(*) FROM users u WHERE ((u.team), (u.code)) IN (SELECT 1, code FROM banned)");
+        same("SELECT count(*) FROM users u WHERE ((u.team), (u.code)) IN (SELECT 1, code "
+             "FROM banned)");
         CHECK_STR(ask(sql, "CREATE INDEX IF NOT EXISTS a ON users(code);"
                            "CREATE INDEX IF NOT EXISTS b ON users(name)"),
                   "");
@@ -188,9 +188,9 @@ columns_of_any_type_compare_as_in_sqlite(void)
             for (size_t i = 0; i < COUNT(ops) * COUNT(operands); i++)
                 same("SELECT count(*) FROM m WHERE %s %s %s", name, ops[i % 4], operands[i / 4]);
             for (size_t i = 0; i < COUNT(ops) * COUNT(names); i++)
-                same(
-                    "SELECT count(*), sum(a.rowid * b.rowid) FROM m a CROSS JOIN m b ON b.%s %s a.%s",
-                    name, ops[i % 4], names[i / 4]);
+                same("SELECT count(*), sum(a.rowid * b.rowid) FROM m a CROSS JOIN m b ON "
+                     "b.%s %s a.%s",
+                     name, ops[i % 4], names[i / 4]);
             for (size_t i = 0; i < COUNT(names); i++)
                 same(
                     "SELECT sum(rowid) FROM m WHERE %s IN (SELECT %s FROM m WHERE rowid IN (1, 8))",
