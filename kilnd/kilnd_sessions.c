@@ -2,9 +2,12 @@
 /* kilnd/kilnd_sessions.c -- see kilnd_sessions.h. */
 #include "kilnd/kilnd_sessions.h"
 
+#include <errno.h>
 #include <sqlite3.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
 
 #include "batch/batch_sql.h"
 #include "protocol/resp/resp_parse.h"
@@ -24,6 +27,8 @@ struct run {
     kiln_sql_statement *statement;
     int64_t numbers[WORD_TEXT]; /* by word */
     struct ftk_reader values;
+    void *input; /* mapped, if it has the values */
+    size_t input_bytes;
     struct ftk_buffer rows, head;
     uint64_t row_count, changes;
     bool sql_failed; /* the session has the error */
@@ -33,6 +38,26 @@ bool
 kilnd_session_is_meant(const struct utils_request *request)
 {
     return request->count > 0 && strcmp(request->words[WORD_SQL], "SQL") == 0;
+}
+
+/* Values that are too large for a word arrive as the request's input. */
+static ftk_status
+input_map(struct run *run)
+{
+    int fd = fileno(run->request->input);
+    struct stat status;
+    void *bytes = NULL;
+
+    if (fstat(fd, &status) != 0 ||
+        (status.st_size > 0 &&
+         (bytes = mmap(NULL, (size_t)status.st_size, PROT_READ, MAP_PRIVATE, fd, 0)) == MAP_FAILED))
+        return FTK_FAIL(FTK_NOMEM, "the node cannot read the parameters: %s", strerror(errno));
+    if (bytes != NULL) {
+        run->input = bytes;
+        run->input_bytes = (size_t)status.st_size;
+        run->values.left = (struct ftk_span){bytes, run->input_bytes};
+    }
+    return FTK_OK;
 }
 
 /* The values are decoded in place. */
@@ -56,7 +81,7 @@ words_read(struct run *run)
         hex[i / 2] =
             (char)((strchr(digits, hex[i]) - digits) << 4 | (strchr(digits, hex[i + 1]) - digits));
     run->values.left = (struct ftk_span){(uint8_t *)hex, size / 2};
-    return FTK_OK;
+    return size > 0 ? FTK_OK : input_map(run);
 }
 
 /* ---- the session ---- */
@@ -278,6 +303,8 @@ kilnd_session_serve(struct utils_shell *shell, const struct utils_request *reque
     head_write(&run, rc);
     *exit_status_out = rc != FTK_OK;
     kiln_sql_finalize(run.statement);
+    if (run.input != NULL)
+        munmap(run.input, run.input_bytes);
     if (run.sql != NULL && !kiln_sql_in_transaction(run.sql)) {
         kiln_sql_close(run.sql);
         shell->sql = NULL;

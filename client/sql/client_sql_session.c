@@ -20,6 +20,8 @@
 enum {
     REPLY_MS = 10000, /* a node that works replies every second */
     VALUES_BYTES_MAX = 16 << 20,
+    WORDS_BYTES_MAX = 2000 << 10, /* of the text and the values; a node takes 2 MiB of words */
+    PIECE_BYTES = 1 << 20,        /* of input */
     OUTPUT_BYTES_MAX = 1 << 30,
     NUMBER_BYTES = 24,
 };
@@ -34,6 +36,7 @@ struct kiln_client_session {
     /* The current call. */
     const char *text;
     struct ftk_buffer values; /* in hexadecimal */
+    struct ftk_buffer input;  /* the values instead, if they are too large for a word */
     bool writes, commits;     /* it may */
     bool needs_barrier;       /* it begins a transaction that reads without the writer lock */
     kiln_reply *reply;
@@ -73,12 +76,31 @@ output_receive(struct client_channel *channel, struct client_words words,
             ftk_buffer_add(&streams[1], streams[0].bytes, streams[0].size);
         if (parts[0].integer >= 0)
             break;
-        words.texts = ftk_interrupt_check() == FTK_OK ? more : cancel;
+        words = (struct client_words){.texts = ftk_interrupt_check() == FTK_OK ? more : cancel};
     }
     *began_out = true;
     FTK_TRY(ftk_buffer_status(&streams[0]));
     rc = ftk_buffer_status(&streams[1]);
 out:
+    return rc;
+}
+
+static ftk_status
+input_send(struct client_channel *channel, struct ftk_span input)
+{
+    struct client_words words = CLIENT_WORDS("KILN.SHELL", "INPUT", channel->client->database);
+    ftk_status rc = FTK_OK;
+
+    for (size_t at = 0; at < input.size && rc == FTK_OK; at += words.tail.size) {
+        struct ftk_buffer streams[2] = {{0}};
+        size_t left = input.size - at;
+        bool began;
+
+        words.tail = (struct ftk_span){input.bytes + at, left < PIECE_BYTES ? left : PIECE_BYTES};
+        rc = output_receive(channel, words, streams, &began);
+        ftk_buffer_release(&streams[0]);
+        ftk_buffer_release(&streams[1]);
+    }
     return rc;
 }
 
@@ -90,7 +112,7 @@ request_run(kiln_client_session *session, bool writes, const char *text, bool co
     struct ftk_buffer streams[2] = {{0}};
     char numbers[3][NUMBER_BYTES];
     struct ftk_error cause;
-    bool began = false;
+    bool sent = false, began = false;
     ftk_status rc;
 
     kiln_client_reply_free(session->reply);
@@ -98,6 +120,8 @@ request_run(kiln_client_session *session, bool writes, const char *text, bool co
     snprintf(numbers[0], NUMBER_BYTES, "%" PRId64, session->settings);
     snprintf(numbers[1], NUMBER_BYTES, "%" PRId64, session->last_id);
     snprintf(numbers[2], NUMBER_BYTES, "%" PRIu32, session->wait_ms);
+    FTK_TRY(input_send(channel, ftk_buffer_span(&session->input)));
+    sent = true;
     FTK_TRY(output_receive(channel,
                            CLIENT_WORDS("KILN.SHELL", writes ? "WRITE" : "READ",
                                         channel->client->database, "SQL", numbers[0], numbers[1],
@@ -110,7 +134,7 @@ out:
     if (rc == FTK_OK)
         return rc;
     ftk_error_copy(&cause, rc);
-    if (commits && (began || client_channel_is_in_doubt(channel))) {
+    if (commits && sent && (began || client_channel_is_in_doubt(channel))) {
         channel->outcome = ROUTE_ERROR;
         return FTK_FAIL(FTK_IN_DOUBT, "the commit may or may not take effect: %.200s", cause.text);
     }
@@ -162,10 +186,11 @@ continues(void *context)
 /* ---- a call ---- */
 
 static ftk_status
-values_encode(const kiln_item *items, size_t count, struct ftk_buffer *hex)
+values_encode(kiln_client_session *session, const kiln_item *items, size_t count)
 {
-    struct ftk_buffer bytes = {0};
-    ftk_status rc = FTK_OK;
+    static const char digits[] = "0123456789abcdef";
+    struct ftk_buffer *bytes = &session->input, *hex = &session->values;
+    ftk_status rc;
 
     for (const kiln_item *item = items; item < items + count; item++) {
         kiln_datum datum = {.type = item->type};
@@ -180,18 +205,19 @@ values_encode(const kiln_item *items, size_t count, struct ftk_buffer *hex)
         else if (item->type != 0)
             FTK_TRY(FTK_FAIL(FTK_INVALID, "a parameter must be text, bytes, a number, a bool, a "
                                           "date-time or NULL"));
-        if (bytes.size + (has_data ? item->data.size : 0) > VALUES_BYTES_MAX)
+        if (bytes->size + (has_data ? item->data.size : 0) > VALUES_BYTES_MAX)
             FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the parameters exceed 16 MiB"));
-        partition_datum_put(&bytes, &datum);
+        partition_datum_put(bytes, &datum);
     }
-    for (size_t i = 0; i < 2 * bytes.size; i++)
-        ftk_buffer_u8(hex,
-                      (uint8_t) "0123456789abcdef"[bytes.bytes[i / 2] >> (i % 2 ? 0 : 4) & 15]);
+    FTK_TRY(ftk_buffer_status(bytes));
+    if (strlen(session->text) + 2 * bytes->size <= WORDS_BYTES_MAX) {
+        for (size_t i = 0; i < 2 * bytes->size; i++)
+            ftk_buffer_u8(hex, (uint8_t)digits[bytes->bytes[i / 2] >> (i % 2 ? 0 : 4) & 15]);
+        ftk_buffer_clear(bytes);
+    }
     ftk_buffer_u8(hex, 0);
-    FTK_TRY(ftk_buffer_status(&bytes));
     rc = ftk_buffer_status(hex);
 out:
-    ftk_buffer_release(&bytes);
     return rc;
 }
 
@@ -252,7 +278,7 @@ kiln_client_session_sql(kiln_client_session *session, const char *text, const ki
     if (strlen(text) > KILN_SQL_UNTRUSTED_TEXT_MAX)
         FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the statement exceeds the limit of %d bytes",
                          KILN_SQL_UNTRUSTED_TEXT_MAX));
-    FTK_TRY(values_encode(parameters, count, &session->values));
+    FTK_TRY(values_encode(session, parameters, count));
     FTK_TRY(connection_check(session));
     FTK_TRY(session->in_txn ? request_run(session, session->writes, text, session->commits)
                             : client_channel_run(channel, PARTITION_NONE,
@@ -270,6 +296,7 @@ out:
     kiln_client_reply_free(session->reply);
     session->reply = NULL;
     ftk_buffer_release(&session->values);
+    ftk_buffer_release(&session->input);
     return client__leave(rc);
 }
 

@@ -18,7 +18,8 @@ from ._library import CanceledError, Error, NotFoundError, lib, milliseconds, si
 from ._sql import TOKEN
 
 _TOKEN = re.compile(TOKEN.pattern + r"|\?", TOKEN.flags)
-_REQUEST_BYTES = 1 << 20  # of the values that executemany() sends at once
+_REQUEST_BYTES = 400 << 10  # of the values that executemany() sends at once
+_VALUES_BYTES_MAX, _TEXT_BYTES_MAX = 16 << 20, 1 << 20  # of kiln_client_session_sql
 _PARAMETERS_MAX = 250_000  # as in SQLite
 
 
@@ -38,6 +39,11 @@ def _parameter_names(text: str) -> list[str | None]:
             names[count] = token[0]
             seen.add(token[0])
     return [names.get(number) for number in range(1, count + 1)]
+
+
+def _size(values: list[Datum]) -> int:
+    """At least their size in a request."""
+    return sum(11 + (len(each) if isinstance(each, bytes) else 0) for _, each in values)
 
 
 class RemoteSession:
@@ -78,6 +84,10 @@ class RemoteSession:
         return RemoteStatement(self, text)
 
     def request(self, text: Text, values: list[Datum]) -> dict[str, Any]:
+        if len(text.encoded) > _TEXT_BYTES_MAX or _size(values) > _VALUES_BYTES_MAX:
+            # The library's own refusal would end the transaction.
+            raise failure(c.KILN_TOOBIG, "the statement is too large for a node, which takes 1 MiB "
+                                         "of SQL and 16 MiB of parameters")
         ends = text.kind in (c.KILN_SQL_COMMIT, c.KILN_SQL_ROLLBACK)
         with self._lock:
             was_open = self.in_transaction
@@ -121,8 +131,10 @@ class RemoteSession:
                     self.in_transaction, self._is_lost = reply["in_transaction"] == 1, False
                     self.last_id = reply["last_id"]
         if status != c.KILN_OK:
-            raise failure(status, reply.get("message") or str(error or "interrupted"),
-                          reply.get("error_code", 0))
+            message = reply.get("message") or str(error or "interrupted")
+            if message.startswith("no such function"):
+                message += "; a node cannot run Python functions, not even those of an ORM"
+            raise failure(status, message, reply.get("error_code", 0))
         return reply
 
 
@@ -144,17 +156,23 @@ class RemoteStatement:
         """In a transaction, one request has many sets of values."""
         waiting: list[Datum] = []
         total = size = 0
+
+        def send() -> None:
+            nonlocal waiting, total, size
+            sent, waiting, size = waiting, [], 0
+            total += self._session.request(self._text, sent)["changes"]
+
         try:
             for values in sets:
+                if size + (added := _size(values)) > _REQUEST_BYTES and waiting:
+                    send()
                 waiting += values
-                size += sum(16 + (len(each) if isinstance(each, bytes) else 0)
-                            for _, each in values)
-                if size >= _REQUEST_BYTES or not values or not self._session.in_transaction:
-                    sent, waiting, size = waiting, [], 0
-                    total += self._session.request(self._text, sent)["changes"]
+                size += added
+                if not values or not self._session.in_transaction:
+                    send()
         finally:  # the sets before a bad one take effect, as they do on a directory
             if waiting:
-                total += self._session.request(self._text, waiting)["changes"]
+                send()
         self.changes = total
 
     def more(self) -> list[tuple[Value, ...]]:

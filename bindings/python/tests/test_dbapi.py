@@ -403,6 +403,20 @@ class Address(ByName, unittest.TestCase):
         db.executemany("INSERT INTO b VALUES (?, ?)", rows)
         self.assertTrue(db.execute("SELECT * FROM b ORDER BY i").fetchall() == rows)
 
+    def test_large_parameters(self):
+        db = self.connect(isolation_level=None)
+        db.execute("CREATE TABLE b(data BLOB)")
+        values = [bytes(range(251)) * count for count in (2500, 2500, 4070, 4090, 14000)]
+        db.execute("INSERT INTO b VALUES (?)", values[-1:])
+        self.assertEqual(db.execute("SELECT count(*) FROM b WHERE data IN (?, ?, ?, ?)",
+                                    values[-1:] * 4).fetchall(), [(1,)])
+        db.execute("BEGIN")
+        db.executemany("INSERT INTO b VALUES (?)", zip(values))
+        for arguments in (("SELECT ?", [bytes(16 << 20)]), (f"SELECT '{'x' * (1 << 20)}'",)):
+            self.assertRaisesRegex(dbapi.DataError, "too large", db.execute, *arguments)
+        db.commit()
+        self.assertTrue(db.execute("SELECT * FROM b").fetchall() == [*zip(values[-1:] + values)])
+
 
 class Failover(unittest.TestCase):
     def test_lost_and_doubtful_transactions(self):
