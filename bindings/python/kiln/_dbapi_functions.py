@@ -40,7 +40,7 @@ class _Sqlite:
     """The SQLite that libkiln-sql calls.  Python's module sqlite3 may contain another one."""
 
     def __init__(self) -> None:
-        lib.load_sibling("libkiln-sql")
+        _ = lib.kiln_sql_open  # the first use of a function loads its library
         library = ct.CDLL(None)  # the dynamic loader also looks here first
         if not hasattr(library, "sqlite3_libversion"):
             library = ct.CDLL(f"libkiln-sql.so.{c.KILN_VERSION_MAJOR}", os.RTLD_NOLOAD)

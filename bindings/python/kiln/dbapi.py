@@ -144,7 +144,9 @@ class Connection(sqlite3.Connection):
                 self._session = LocalSession(database, self._timeout, mode == "ro", self._cached)
                 self._functions = Functions(self._session)
         except (_library.NotFoundError, _library.InvalidError, _library.DiskError) as error:
-            raise failure(error.status, f"unable to open database file: {error}",
+            hint = ("; a kiln database is a directory, and `kiln import` converts a SQLite file"
+                    if kind == "directory" and os.path.isfile(place) else "")
+            raise failure(error.status, f"unable to open database file: {error}{hint}",
                           sqlite3.SQLITE_CANTOPEN) from None
         except _library.Error as error:
             raise translated(error) from None

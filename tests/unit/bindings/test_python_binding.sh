@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 # The package in bindings/python: its own tests with the system's Python, and its types.
+# KILN_TEST_MODULE selects one module of the tests.  test_dbapi has a script of its own.
 set -u
 package=$KILN_SRC/bindings/python
 python=/usr/bin/python3
@@ -11,7 +12,7 @@ export PYTHONPATH=$package PYTHONDONTWRITEBYTECODE=1
 
 case ${KILN_SANITIZE:-} in
 '')
-    mypy --strict --cache-dir "$KILN_BUILD/mypy" "$package/kiln" || exit 1
+    [ -n "${KILN_TEST_MODULE:-}" ] || mypy --strict --cache-dir "$KILN_BUILD/mypy" "$package/kiln" || exit 1
     ;;
 *address*)
     # The runtime must be loaded first.  Python frees little at its exit, so leaks say nothing.
@@ -26,4 +27,6 @@ case ${KILN_SANITIZE:-} in
     exit 0
     ;;
 esac
-exec "$python" -X faulthandler -m unittest discover -s "$package/tests"
+modules=${KILN_TEST_MODULE:-$(basename -s .py "$package"/tests/test_*.py | grep -v -x test_dbapi)}
+# shellcheck disable=SC2086
+PYTHONPATH=$package:$package/tests exec "$python" -X faulthandler -m unittest $modules
