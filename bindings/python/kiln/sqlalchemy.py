@@ -19,12 +19,18 @@ from . import dbapi as _dbapi
 class KilnDialect(SQLiteDialect_pysqlite):
     driver = "kiln"
     supports_statement_cache = True
+    max_index_name_length = 255  # SQLAlchemy shortens a longer name that it has generated
 
     @classmethod
     def import_dbapi(cls) -> Any:
         return _dbapi
 
     dbapi = import_dbapi  # its name in SQLAlchemy 1.4
+
+    @classmethod
+    def load_provisioning(cls) -> None:
+        """Only SQLAlchemy's test suite calls it."""
+        from . import _sqlalchemy_provision  # noqa: F401
 
     @classmethod
     def get_pool_class(cls, url: Any) -> Any:
@@ -56,8 +62,19 @@ class KilnDialect(SQLiteDialect_pysqlite):
 
         return connect
 
-    def get_isolation_level(self, connection: _dbapi.Connection) -> str:
-        return "SERIALIZABLE"
+    def set_isolation_level(self, connection: Any, level: str) -> None:
+        """READ UNCOMMITTED is accepted and runs as SERIALIZABLE, as it does on a SQLite file."""
+        level = level.replace("_", " ")
+        if level not in self._isolation_lookup:
+            raise exc.ArgumentError(f"Invalid value {level!r} for isolation_level. Valid isolation "
+                                    f"levels for kiln are {', '.join(self._isolation_lookup)}")
+        connection = getattr(connection, "dbapi_connection", connection)
+        connection.isolation_level = None if level == "AUTOCOMMIT" else ""
+        if level != "AUTOCOMMIT":
+            connection._sqlalchemy_level = level
+
+    def get_isolation_level(self, connection: Any) -> str:
+        return getattr(connection, "_sqlalchemy_level", "SERIALIZABLE")
 
 
 registry.register("kiln", __name__, "KilnDialect")  # an installed package has an entry point too
