@@ -4,17 +4,19 @@
 
 Its vendor is still "sqlite", so that expressions are compiled for SQLite.
 """
+import json
 import os
 import re
 from collections.abc import Iterable, Mapping
 from typing import Any, Self
 
 from django.db.backends.base.client import BaseDatabaseClient
-from django.db.backends.sqlite3 import base, features
+from django.db.backends.sqlite3 import base, features, operations
 
 from .. import dbapi
 from .._dbapi_local import LocalSession
 from .creation import DatabaseCreation, is_address, kept_open
+from .node_functions import expand
 
 _PLACEHOLDER = re.compile(r"(?<!%)%s")
 
@@ -33,9 +35,10 @@ class _Cursor(dbapi.Cursor):
         return _PLACEHOLDER.sub("?", sql).replace("%%", "%")
 
     def execute(self, query: str, params: Any = None) -> Self:
-        if params is None:
-            return super().execute(query)
-        return super().execute(self._convert(query, params), params)
+        query, params = (query, ()) if params is None else (self._convert(query, params), params)
+        if self.connection._target.kind == "address" and not isinstance(params, Mapping):
+            query, params = expand(query, params)
+        return super().execute(query, params)
 
     def executemany(self, query: str, param_list: Iterable[Any]) -> Self:
         sets = list(param_list)
@@ -48,6 +51,23 @@ class _Cursor(dbapi.Cursor):
 class DatabaseFeatures(features.DatabaseFeatures):
     test_db_allows_multiple_connections = True
     max_query_params = 999  # a node cannot be asked for its limit
+
+
+class DatabaseOperations(operations.DatabaseOperations):
+    def sql_flush(self, style: Any, tables: list[str], *, reset_sequences: bool = False,
+                  allow_cascade: bool = False) -> Any:
+        """Django's search for the referring tables needs REGEXP, which a node lacks."""
+        if tables and allow_cascade:
+            with self.connection.cursor() as cursor:
+                tables = [name for name, in cursor.execute("""
+                    WITH keys AS MATERIALIZED (
+                        SELECT name, "table" AS parent
+                        FROM sqlite_master, pragma_foreign_key_list(name) WHERE type = 'table'),
+                    found(name) AS (
+                        SELECT value FROM json_each(%s) UNION
+                        SELECT keys.name FROM keys, found WHERE parent = found.name COLLATE NOCASE)
+                    SELECT name FROM found""", [json.dumps(list(tables))])]
+        return super().sql_flush(style, tables, reset_sequences=reset_sequences)
 
 
 class DatabaseClient(BaseDatabaseClient):
@@ -69,6 +89,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
     client_class = DatabaseClient
     creation_class = DatabaseCreation
     features_class = DatabaseFeatures
+    ops_class = DatabaseOperations
 
     def get_connection_params(self) -> dict[str, Any]:
         """Django passes them to sqlite3.connect(), which passes them to the factory."""

@@ -68,6 +68,8 @@ class DatabaseCreation(creation.DatabaseCreation):
         else:
             with contextlib.suppress(NotFoundError):
                 _database.remove(test_database_name)
+            with contextlib.suppress(FileNotFoundError):
+                os.rmdir(os.path.join(test_database_name, "rfl"))
             os.rmdir(test_database_name)
 
     def test_db_signature(self) -> tuple[object, ...]:

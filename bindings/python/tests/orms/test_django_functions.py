@@ -1,0 +1,137 @@
+# SPDX-License-Identifier: Apache-2.0
+"""On a node, Django's date functions give the results of the Python functions that SQLite calls."""
+import datetime as dt
+import random
+import tempfile
+import unittest
+import zoneinfo
+
+import django
+from django.conf import settings
+from django.core.management.color import no_style
+from django.db import DatabaseError, NotSupportedError, connections, models
+from django.db.models import Count, ExpressionWrapper, F, Max, Value, Window
+from django.db.models.functions import Extract, Random, Trunc, TruncDate, TruncTime
+from django.utils import timezone
+
+from test_cluster import free_addresses
+from test_dbapi import TIMEOUT, start_kilnd
+
+ADDRESS, PEER = free_addresses(2)
+settings.configure(USE_TZ=True, TIME_ZONE="UTC", DATABASES={
+    "default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"},
+    "node": {"ENGINE": "kiln.django", "NAME": f"kiln://{ADDRESS}/d",
+             "OPTIONS": {"timeout": TIMEOUT}}})
+django.setup()
+DATE_PARTS = "year quarter month week day".split()
+TIME_PARTS = "hour minute second".split()
+STEPS = [dt.timedelta(microseconds=n) for n in (0, 1, -1, 86400 * 10**6, -10**14 - 999999)]
+
+
+class Event(models.Model):
+    id = models.AutoField(primary_key=True)
+    at, day = models.DateTimeField(null=True), models.DateField(null=True)
+    time, span = models.TimeField(null=True), models.DurationField(null=True)
+    parent = models.ForeignKey("self", models.CASCADE, null=True)
+
+    class Meta:
+        app_label = "events"
+
+
+class Guest(models.Model):
+    id = models.AutoField(primary_key=True)
+    event = models.ForeignKey(Event, models.CASCADE)
+
+    class Meta:
+        app_label = "events"
+
+
+def events():
+    """The days around each new year have all the cases of ISO weeks."""
+    generator = random.Random(1)
+    times = [dt.datetime(year, 1, 1, tzinfo=dt.timezone.utc) + dt.timedelta(days, 0, microseconds)
+             for year in (1500, 1970, *range(2019, 2028), 9000) for days in range(-3, 4)
+             for microseconds in (0, -1, generator.randrange(366 * 86400 * 10**6))]
+    return [Event()] + [Event(at=at, day=at.date(), time=at.time(), span=generator.choice(STEPS))
+                        for at in times]
+
+
+class Functions(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        work = cls.enterClassContext(tempfile.TemporaryDirectory())
+        cls.addClassCleanup(cls.enterClassContext(start_kilnd(work, ADDRESS, PEER, "--new")).kill)
+        cls.addClassCleanup(connections.close_all)
+        for alias in connections:
+            with connections[alias].schema_editor() as editor:
+                editor.create_model(Event)
+                editor.create_model(Guest)
+            Event.objects.using(alias).bulk_create(events())
+
+    def same(self, query):
+        expected, found = (list(query(Event.objects.using(alias).order_by("id")))
+                           for alias in ("default", "node"))
+        self.assertTrue(expected)
+        for pair in zip(expected, found, strict=True):
+            self.assertEqual(*pair)
+
+    def same_values(self, *expressions):
+        for expression in expressions:
+            with self.subTest(expression):
+                self.same(lambda rows: rows.annotate(x=expression).values_list("at", "span", "x"))
+
+    def test_parts(self):
+        for field, parts in (("at", DATE_PARTS + TIME_PARTS), ("day", DATE_PARTS),
+                             ("time", TIME_PARTS)):
+            weekly = ["iso_year", "week_day", "iso_week_day"] if field != "time" else []
+            self.same_values(*[Extract(field, part) for part in parts + weekly],
+                             *[Trunc(field, part) for part in parts])
+        earlier = ExpressionWrapper(F("at") + STEPS[4], models.DateTimeField())
+        self.same_values(TruncDate("at"), TruncTime("at"), Trunc("at", "hour", models.TimeField()),
+                         Trunc("at", "week", models.DateField()),
+                         Extract(Trunc(earlier, "quarter"), "week"))
+
+    def test_arithmetic(self):
+        for field, kind in (("at", models.DateTimeField()), ("day", models.DateField())):
+            sums = [each for step in (*STEPS, F("span"))
+                    for each in (F(field) + step, step + F(field), F(field) - step)]
+            self.same_values(*[ExpressionWrapper(each, kind) for each in sums])
+        first = events()[2]
+        self.same_values(*[ExpressionWrapper(each, models.DurationField()) for each in (
+            F("at") - first.at, F("day") - first.day,
+            F("time") - Value(first.time, models.TimeField()))])
+        self.same_values(F("id").bitxor(-6))
+        if django.VERSION >= (4,):
+            self.same_values(*[ExpressionWrapper(each, models.DurationField())
+                               for each in (F("span") * 2.5, F("span") / 7)])
+
+    def test_in_clauses(self):
+        self.same(lambda rows: rows.filter(at__date=dt.date(2020, 12, 31), at__month__in=[12, 1],
+                                           day__week_day__gt=2).values_list("id"))
+        self.same(lambda rows: rows.datetimes("at", "month"))
+        self.same(lambda rows: rows.values("at__quarter").annotate(
+            Count("id"), last=TruncDate(Max("at"))).order_by("at__quarter"))
+        self.same_values(TruncDate(Window(Max("at"), partition_by=Extract("day", "year"))),
+                         Value("RAND(), django_time_diff(?", models.TextField()))
+        draws = set(Event.objects.using("node").values_list(Random(), flat=True))
+        self.assertTrue(len(draws) > 100 and all(0 <= draw < 1 for draw in draws))
+
+    def test_refusals(self):
+        rows = Event.objects.using("node")
+        with timezone.override(zoneinfo.ZoneInfo("Europe/Oslo")):
+            self.assertRaisesRegex(NotSupportedError, "from UTC to Europe/Oslo",
+                                   rows.filter(at__month=1).count)
+            self.same(lambda rows: rows.filter(at__year=2020, day__month=1).values_list("id"))
+        self.assertRaisesRegex(DatabaseError, "REGEXP.*Python", rows.filter(day__regex="1").count)
+        self.assertRaisesRegex(DatabaseError, "invalid operand or result",
+                               rows.filter(at__lt=F("at") + dt.timedelta(10**6)).count)
+        nested = F("at")
+        for _ in range(12):
+            nested = ExpressionWrapper(nested + F("span"), models.DateTimeField())
+        self.assertRaisesRegex(DatabaseError, "too deeply", rows.filter(at__lt=nested).count)
+
+    def test_flush_follows_foreign_keys(self):
+        for table in ("events_event", "events_guest"):
+            self.assertCountEqual(*[
+                each.ops.sql_flush(no_style(), [table], allow_cascade=True)
+                for each in connections.all()])
