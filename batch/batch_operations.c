@@ -6,6 +6,7 @@
 
 #include "batch/batch_internal.h"
 #include "engine/query/query_merging.h"
+#include "kiln_frontend.h"
 #include "protocol/partitions/partition_page.h"
 #include "protocol/partitions/partition_schema.h"
 #include "protocol/resp/resp_parse.h"

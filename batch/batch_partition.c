@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "batch/batch_internal.h"
+#include "kiln_frontend.h"
 #include "protocol/partitions/partition_schema.h"
 #include "protocol/resp/resp_parse.h"
 

@@ -43,7 +43,7 @@ typedef struct kiln_field_info {
     char name[KILN_NAME_MAX + 1];
     kiln_container container; /* that the field is local to (kiln_schema.h); 0: it is shared */
     uint32_t reserved;        /* zero */
-    uint64_t flags;           /* KILN_FIELD_COMPUTED, KILN_FIELD_INFERRED (kiln_schema.h) */
+    uint64_t flags;           /* KILN_FIELD_INFERRED (kiln_schema.h); ignore other bits */
 } kiln_field_info;
 static inline void kiln_field_info_init(kiln_field_info *info) { KILN_SIZED(info); }
 

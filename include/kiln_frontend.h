@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * kiln_frontend.h -- calls of libkiln for layers that run statements, such as SQL.
+ * kiln_frontend.h -- calls of libkiln for kiln's own layers, such as SQL and the bindings.
  * kiln.h has the conventions, and does not include this header.
  */
 #ifndef KILN_FRONTEND_H
@@ -29,9 +29,20 @@ KILN_API kiln_status kiln_txn_continues(kiln_txn *txn, uint64_t reader_id);
  */
 KILN_API kiln_status kiln_dictionary_stamp(kiln_txn *txn, uint64_t *stamp_out);
 
-/* The format of the dictionary: 2 once the database has had a KILN_ANY field, a computed field or a
- * record with marks (kiln_json.h), and else 1. */
-KILN_API kiln_status kiln_dictionary_format(kiln_txn *txn, uint32_t *format_out);
+/*
+ * The format of the dictionary, and the highest that the transaction may store.  Format 2 is for
+ * KILN_ANY fields, computed fields and marks.  A replicated database cannot get it while a member
+ * of the cluster runs a release that reads only format 1.  Either pointer may be NULL.
+ */
+KILN_API kiln_status kiln_dictionary_format(kiln_txn *txn, uint32_t *format_out,
+                                            uint32_t *format_max_out);
+
+/* Give the dictionary format 2, so that earlier releases refuse the records.  Nothing happens if
+ * nothing has been defined.  Returns KILN_VERSION if a member of the cluster is too old. */
+KILN_API kiln_status kiln_dictionary_raise(kiln_txn *txn);
+
+/* For kiln_container_field_define and kiln_field_info: a local field whose values SQL computes. */
+enum { KILN_FIELD_COMPUTED = 4 };
 
 /*
  * Declare whether the records that the transaction writes from now on have the right values in
@@ -65,6 +76,50 @@ KILN_API kiln_status kiln_record_check_unique(kiln_txn *txn, kiln_container cont
  * change the result.
  */
 KILN_API void kiln_query_expect(kiln_query *query, uint64_t rows);
+
+/*
+ * A *mark* keeps what a JSON document says beyond the occurrences of its fields.  The elements of
+ * an array are occurrences, at any level of nesting, so {"a":[[1],null]} is the items
+ *
+ *     OPEN  OPEN  a=1  CLOSE  NULL  CLOSE
+ *
+ * A plain array of two or more values needs no marks.  Walks, paths, indexes and queries skip them.
+ * An edit of all occurrences of a field (KILN_EVERY) also removes its marks.
+ *
+ * A mark is an item of type KILN_MARK.  `integer` is its kind, and `field` is the field of its
+ * member.  That is 0 for a member without a value whose key names no field; it begins with a KEY.
+ */
+enum {
+    KILN_MARK_OPEN = 1,   /* an array begins */
+    KILN_MARK_CLOSE = 2,  /* it ends */
+    KILN_MARK_NULL = 3,
+    KILN_MARK_KEY = 4,    /* `data` is the key of the next value or array */
+    KILN_MARK_LITERAL = 5 /* `data` is how the item before it was written */
+};
+#define KILN_MARK ((kiln_type)9)
+
+/* kiln_record_items with the marks.  kiln_record_append and edits accept such items. */
+KILN_API kiln_status kiln_record_items_marked(const kiln_record *record, kiln_item *items_out,
+                                              size_t capacity, size_t *count_out);
+
+/* A phrase of a search pattern (kiln_text_match): one word, or several that follow each other. */
+typedef struct kiln_phrase {
+    kiln_slice pattern;   /* a pattern for this phrase alone, borrowed from the whole one */
+    uint64_t occurrences; /* in the text */
+    uint32_t alternative; /* from 0.  A text matches if it has all phrases of one alternative */
+    uint32_t reserved;    /* zero */
+} kiln_phrase;
+
+/*
+ * List the phrases of a search pattern, and count their occurrences and all words in a text.  These
+ * are the inputs of a relevance score.  The pattern and the text may be empty.  phrases_out needs
+ * KILN_QUERY_WORDS_MAX elements.  The call is thread-safe and needs no database.
+ *
+ * Returns KILN_TOOBIG for a pattern of more than KILN_QUERY_WORDS_MAX words, or KILN_NOMEM.
+ */
+KILN_API kiln_status kiln_text_phrases(kiln_slice pattern, kiln_slice text,
+                                       kiln_phrase *phrases_out, uint32_t *phrase_count_out,
+                                       uint64_t *word_count_out);
 
 #ifdef __cplusplus
 }

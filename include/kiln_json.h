@@ -36,6 +36,8 @@ extern "C" {
 KILN_API kiln_status kiln_record_to_json(kiln_txn *txn, const kiln_record *record, uint64_t id,
                                          char *buffer, size_t buffer_size, size_t *size_out);
 
+#define KILN_JSON_DEPTH_MAX 256 /* nesting of objects and arrays together */
+
 enum {
     KILN_JSON_DEFINE = 1, /* define the fields that are missing, with the type of their first value,
                              and widen those that a value does not fit
@@ -49,7 +51,7 @@ typedef struct kiln_json_reading {
     /* Set by the call: */
     uint64_t id, version;     /* "$id" and "$version"; 0 if absent */
     uint64_t line, column;    /* of an error, from 1; columns count characters */
-    uint64_t array_nulls;     /* nulls in arrays: they are marks, and no occurrences */
+    uint64_t array_nulls;     /* nulls in arrays: they are kept, but are no occurrences */
 } kiln_json_reading;
 static inline void kiln_json_reading_init(kiln_json_reading *reading) { KILN_SIZED(reading); }
 
@@ -65,31 +67,6 @@ static inline void kiln_json_reading_init(kiln_json_reading *reading) { KILN_SIZ
  */
 KILN_API kiln_status kiln_record_from_json(kiln_txn *txn, const char *json, size_t json_size,
                                            kiln_json_reading *reading_inout, kiln_record *record);
-
-/*
- * A *mark* keeps what a JSON document says beyond the occurrences of its fields.  The elements of
- * an array are occurrences, at any level of nesting, so {"a":[[1],null]} is the items
- *
- *     OPEN  OPEN  a=1  CLOSE  NULL  CLOSE
- *
- * A plain array of two or more values needs no marks.  Walks, paths, indexes and queries skip them.
- * An edit of all occurrences of a field (KILN_EVERY) also removes its marks.
- *
- * A mark is an item of type KILN_MARK.  `integer` is its kind, and `field` is the field of its
- * member.  That is 0 for a member without a value whose key names no field; it begins with a KEY.
- */
-enum {
-    KILN_MARK_OPEN = 1,   /* an array begins */
-    KILN_MARK_CLOSE = 2,  /* it ends */
-    KILN_MARK_NULL = 3,
-    KILN_MARK_KEY = 4,    /* `data` is the key of the next value or array */
-    KILN_MARK_LITERAL = 5 /* `data` is how the item before it was written */
-};
-#define KILN_JSON_DEPTH_MAX 256 /* nesting of objects and arrays together */
-
-/* kiln_record_items with the marks.  kiln_record_append and edits accept such items. */
-KILN_API kiln_status kiln_record_items_marked(const kiln_record *record, kiln_item *items_out,
-                                              size_t capacity, size_t *count_out);
 
 /* Write one value as JSON (null for type 0), or in its text form.
  * Returns KILN_INVALID for a group. */

@@ -34,8 +34,7 @@ typedef enum kiln_type {
     KILN_BYTES = 5,
     KILN_DATETIME = 6, /* signed microseconds since 1970-01-01 UTC */
     KILN_GROUP = 7,
-    KILN_ANY = 8, /* of a field, never of a value: each occurrence has its own type */
-    KILN_MARK = 9 /* of an item from kiln_record_items_marked (kiln_json.h), never of a field */
+    KILN_ANY = 8 /* of a field, never of a value: each occurrence has its own type */
 } kiln_type;
 
 /*

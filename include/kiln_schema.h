@@ -96,8 +96,6 @@ enum {
     KILN_FIELD_LOCAL = 1,   /* never use or create a shared field, as for a column of a table */
     KILN_FIELD_INFERRED = 2, /* the type is a guess from a value: a shared field that no container
                                 uses yet counts as a declaration, and is not hidden */
-    KILN_FIELD_COMPUTED = 4, /* a local field whose values SQL computes: see kiln_txn_computes
-                                (kiln_frontend.h) */
     KILN_FIELD_WIDEN = 8    /* change a field of another type to KILN_ANY instead of failing */
 };
 /*

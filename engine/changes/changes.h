@@ -78,6 +78,9 @@ void changes_stop(struct changes *changes, const char *refusal);
  * `transaction_bytes_max`, unless that is 0.  With `refuses_data`, so does any that puts data.
  * Index builds pause while there is a limit. */
 void changes_limit(struct changes *changes, uint64_t transaction_bytes_max, bool refuses_data);
+/* This member of the cluster reads only dictionary format 1, so no writer may raise the format.
+ * 0: there is no such member.  Any thread may call it. */
+void changes_older_member_set(struct changes *changes, uint32_t id);
 /*
  * After changes_follow: undo the pending commits, so that a checkpoint is possible.  They return
  * FTK_IN_DOUBT, and take effect if their entries are applied later.  The owner continues as after

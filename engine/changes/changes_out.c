@@ -268,6 +268,12 @@ changes_limit(struct changes *changes, uint64_t transaction_bytes_max, bool refu
     atomic_store(&changes->sink.cramped, transaction_bytes_max != 0);
 }
 
+void
+changes_older_member_set(struct changes *changes, uint32_t id)
+{
+    atomic_store_explicit(&changes->sink.older_member, id, memory_order_relaxed);
+}
+
 ftk_status
 changes__limits_check(struct changes *changes, const kiln_txn *txn)
 {

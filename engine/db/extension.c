@@ -6,6 +6,7 @@
 #include "engine/tree/cursor_handle.h"
 #include "engine/tree/cursor_step.h"
 #include "engine/tree/layers_scan.h"
+#include "engine/txn/db_sink.h"
 #include "engine/txn/txn_state.h"
 
 struct extension_txn
@@ -45,6 +46,12 @@ size_t
 extension_page_bytes(const kiln_txn *txn)
 {
     return txn->db->page_bytes;
+}
+
+uint32_t
+extension_older_member(const kiln_txn *txn)
+{
+    return txn->db->sink != NULL ? atomic_load(&txn->db->sink->older_member) : 0;
 }
 
 uint64_t

@@ -190,6 +190,8 @@ ftk_status extension_count_set(kiln_txn *txn, kiln_coll coll, uint64_t count);
  * of the largest one, and may have been deleted. */
 ftk_status extension_keys_sample(kiln_txn *txn, kiln_coll coll, kiln_entries *keys_inout);
 size_t extension_page_bytes(const kiln_txn *txn);
+/* A member of the cluster that reads only dictionary format 1; 0: there is none. */
+uint32_t extension_older_member(const kiln_txn *txn);
 /* Grows when a read of a key waits for a page that comes alone. */
 uint64_t extension_misses(const kiln_txn *txn);
 /* For keys that are going to be read or changed: as tree_fetch_max, tree_fetch_with_values. */

@@ -345,6 +345,15 @@ changes_get(void *state)
     return changes;
 }
 
+static void
+older_member(void *state, uint32_t id)
+{
+    struct changes *changes = changes_get(state);
+
+    if (changes != NULL)
+        changes_older_member_set(changes, id);
+}
+
 static ftk_status
 health(void *state)
 {
@@ -377,6 +386,7 @@ const struct node_machine_ops database__machine = {.snapshot_window = NODE_SNAPS
                                                    .spare_bytes = spare_bytes,
                                                    .health = health,
                                                    .limit = limit,
+                                                   .older_member = older_member,
                                                    .revert = revert,
                                                    .trim = trim,
                                                    .loans = changes_get};

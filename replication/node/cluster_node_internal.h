@@ -441,6 +441,7 @@ struct node {
     struct ftk_buffer catalog;
     bool catalog_stale, catalog_loading;  /* a newer one is applied; a checkpoint job reads it */
     uint64_t catalog_term, catalog_index; /* of the last one that this node proposed */
+    uint32_t older_member;                /* one that reads only dictionary format 1, or 0 */
     uint64_t version_greeted;             /* the highest cluster version in an accepted greeting */
 
     struct {
@@ -758,6 +759,8 @@ void relay_turn(struct group *group);
 
 /* group_database.c */
 void database_turn(struct group *group);
+/* Pass a change of node->older_member to the databases. */
+void databases_older_member_renew(struct node *node);
 void database_role_turn(struct group *group);
 bool database_job_ended(struct job *job, bool changed); /* as apply_ended */
 

@@ -23,7 +23,8 @@
 /* Version 2 adds the groups of databases and the kinds ASK_*.  Version 3 adds users.  Version 4
  * adds partitions, zones and clusters of more than 16 nodes.  Version 5 adds the kinds from LOAN
  * on; it is not a cluster version, because it changes nothing that is stored.  Version 6 has
- * the frames of version 5, and shows that a node reads a schema with a field of type any. */
+ * the frames of version 5, and shows that a node reads dictionary format 2, and a schema with a
+ * field of type any. */
 #define FRAME_VERSION_MAX 6
 #define FRAME_VERSION_ANY 6
 #define FRAME_VERSION_LOANS 5

@@ -111,6 +111,41 @@ commit_tell(struct group *group)
         group->feeds[i].beat = true;
 }
 
+/* ---- members of an earlier release ---- */
+
+static void
+older_member_tell(const struct group *group)
+{
+    const struct node_machine *machine = &group->machine;
+
+    if (machine->ops != NULL && machine->ops->older_member != NULL)
+        machine->ops->older_member(machine->state, group->node->older_member);
+}
+
+/* A member that has not greeted since this node started does not count.  Otherwise one stopped node
+ * would change how a cluster of this release stores documents. */
+void
+databases_older_member_renew(struct node *node)
+{
+    uint32_t older = 0;
+
+    for (const struct peer *peer = node->peers; peer < node->peers + node->peer_end; peer++) {
+        if (older == 0 && peer->wanted && peer->version != 0 && peer->version < FRAME_VERSION_ANY)
+            older = peer->id;
+    }
+    if (older == node->older_member)
+        return;
+    if (older != 0)
+        ftk_log(
+            node->options.log, FTK_LOG_WARNING,
+            "node %" PRIu32 " runs an earlier release; until it is upgraded, databases keep "
+            "their dictionary format, and format 1 does not keep the nulls and brackets of JSON",
+            older);
+    node->older_member = older;
+    EACH_GROUP (node, group)
+        older_member_tell(group);
+}
+
 /* ---- errors of the program's calls ---- */
 
 static bool
@@ -480,6 +515,8 @@ database_turn(struct group *group)
 {
     if (group->consensus == NULL)
         return;
+    if (group->node->older_member != 0) /* the replica may be new */
+        older_member_tell(group);
     health_turn(group);
     loans_turn(group);
     database_role_turn(group);

@@ -669,6 +669,7 @@ links_turn(struct node *node)
     identify_turn(node);
     if (!node__due(node, node->links_ms))
         return;
+    databases_older_member_renew(node);
     wake_ms = node->wake_ms;
     node->links_ms = node->wake_ms = node->now_ms + node->options.election_ms;
     if (links_scan(node))

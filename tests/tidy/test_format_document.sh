@@ -16,7 +16,7 @@ absent="$absent|RFL_MAGIC|HEADER_MAGIC|DICT_COLLECTION|RECORDS_NAME_BYTE|RFL_CHA
 
 # assertions DOCUMENT -- a C program of static assertions
 assertions() {
-    for header in $headers; do echo "#include \"$header\""; done
+    for header in $headers kiln_frontend.h; do echo "#include \"$header\""; done
     awk -F '|' '
         function trim(s) { gsub(/^ +| +$/, "", s); return s }
         /^\|/ {

@@ -246,7 +246,7 @@ item_write(const struct export *export, const kiln_item *item, struct ftk_buffer
     to = ftk_varint_put(to, export->frames.version < EXPORT_VERSION_ANY ? place : 2 * place + mark);
     if (mark || export->field_is_any[place])
         *to++ = (uint8_t)(mark ? item->integer : item->type);
-    switch (item->type) {
+    switch ((int)item->type) {
     case KILN_MARK:
     case KILN_TEXT:
     case KILN_BYTES:
@@ -437,7 +437,7 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
     has_local = export.field_count > 0 && export.field_order[export.field_count - 1] >> 32 != 0;
     version = has_local ? EXPORT_VERSION_LOCAL_FIELDS : EXPORT_VERSION_FIRST;
     FTK_TRY(kiln_index_each(txn, transforms_note, &version));
-    FTK_TRY(kiln_dictionary_format(txn, &format));
+    FTK_TRY(kiln_dictionary_format(txn, &format, NULL));
     version = format > 1 ? EXPORT_VERSION_ANY : version;
     utils_frames_write_begin(&export.frames, out, version);
     number_write(&export, export.total);

@@ -524,11 +524,13 @@ utils_export_read(kiln_txn *txn, FILE *in, struct utils_progress *progress, uint
 
     *count_out = 0;
     FTK_TRY(kiln_record_new(&import.record));
+    FTK_TRY(utils_sql_merge_begin(txn, &merge));
     utils_frames_read_begin(&import.frames, in);
     import.total = number_read(&import, UINT64_MAX);
-    FTK_TRY(utils_sql_merge_begin(txn, &merge));
     FTK_TRY(entries_read(&import));
     FTK_TRY(utils_sql_merge_end(txn, &merge));
+    if (import.frames.version >= EXPORT_VERSION_ANY) /* its triggers may be the only reason */
+        FTK_TRY(kiln_dictionary_raise(txn));
     *count_out = import.done - import.indexes;
 out:
     utils_frames_release(&import.frames);

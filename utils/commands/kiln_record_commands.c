@@ -43,8 +43,6 @@ work_run(const struct utils_call *call, uint32_t kind, ftk_status (*run)(struct 
     if (status != FTK_OK)
         result = utils_fail(call, status, call->arguments[0]);
     result = utils_end(call, &work.session, result);
-    if (result == UTILS_OK && work.reader.array_nulls > 0)
-        utils_complain(call, "warning: null in an array is skipped, so later elements move up");
     if (result == UTILS_OK && work.out.size > 0)
         fwrite(work.out.bytes, 1, work.out.size, stdout);
     if (result == UTILS_OK && work.answer_name != NULL)

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "ftk/text_decode.h"
+#include "kiln_frontend.h"
 #include "utils/base/kiln_streams.h"
 #include "utils/formats/kiln_record_json.h"
 #include "utils/formats/kiln_value.h"

@@ -114,7 +114,6 @@ text_read(struct utils_reader *reader, const char *text, size_t size, uint32_t f
     }
     reader->line = reading.line;
     reader->column = reading.column;
-    reader->array_nulls += reading.array_nulls;
     return create_suggest(rc);
 }
 

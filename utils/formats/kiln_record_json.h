@@ -31,7 +31,6 @@ struct utils_reader {
     uint64_t version;     /* the same */
     uint64_t line;        /* of an error in the text that was read last, from 1 */
     uint64_t column;      /* in characters, from 1 */
-    uint64_t array_nulls; /* skipped in all texts so far */
     struct ftk_buffer scratch;
 };
 void utils_reader_release(struct utils_reader *reader);

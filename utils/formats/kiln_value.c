@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "kiln_frontend.h"
 #include "utils/base/kiln_text.h"
 
 static const char *const type_names[] = {
@@ -118,7 +119,7 @@ utils_id_read(const char *text, size_t size, uint64_t *id_out)
 ftk_status
 utils_value_append(kiln_record *record, kiln_field field, const kiln_item *item)
 {
-    switch (item->type) {
+    switch ((int)item->type) {
     case KILN_TEXT: return kiln_record_text(record, field, item->data.data, item->data.size);
     case KILN_INT: return kiln_record_int(record, field, item->integer);
     case KILN_DOUBLE: return kiln_record_double(record, field, item->real);

@@ -544,6 +544,7 @@ struct utils_input {
 
     /* The rest belongs to the caller's thread. */
     _Alignas(128) struct input_fields fields;
+    bool first_format; /* the dictionary must stay in format 1, so no field gets the type any */
     kiln_container container;
     kiln_type default_type;  /* of --type "*:TYPE", or 0 */
     struct ftk_buffer notes; /* of detection: lines of text */

@@ -7,6 +7,7 @@
  */
 #include <string.h>
 
+#include "kiln_frontend.h"
 #include "utils/formats/kiln_value.h"
 #include "utils/input/input_internal.h"
 
@@ -276,7 +277,7 @@ exact_append(struct parser *parser, uint32_t index, struct ftk_text text, bool s
 {
     struct input_field *field = field_at(parser, index);
     kiln_item item = {.type = 0};
-    bool literal;
+    bool literal = false;
     ftk_status rc;
 
     if (string && text.size == 0 && field->type == KILN_DATETIME) { /* no value, but kept */
@@ -286,10 +287,10 @@ exact_append(struct parser *parser, uint32_t index, struct ftk_text text, bool s
         FTK_TRY(utils_value_append(parser->chunk->record, field->field, &item));
         literal = string ? item.type == KILN_DATETIME : ftk_json_number_needs_literal(text);
     } else if (field->type == KILN_ANY) {
-        return at_key(parser, utils_error_at(FTK_INVALID, "field '%.40s'",
-                                             input__field_name(&parser->chunk->fields, field)));
+        FTK_TRY(at_key(parser, utils_error_at(FTK_INVALID, "field '%.40s'",
+                                              input__field_name(&parser->chunk->fields, field))));
     } else {
-        return field_await(field);
+        FTK_TRY(field_await(field));
     }
     if (literal)
         rc = mark_append(parser, index, KILN_MARK_LITERAL, text);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "ftk/mem.h"
+#include "kiln_frontend.h"
 #include "utils/base/kiln_sql_options.h"
 #include "utils/formats/kiln_record_json.h"
 

@@ -2,6 +2,7 @@
 /* utils/input/input_types.c -- from the evidence of the survey to fields of the dictionary. */
 #include <string.h>
 
+#include "kiln_frontend.h"
 #include "utils/formats/kiln_value.h"
 #include "utils/input/input_internal.h"
 
@@ -118,10 +119,10 @@ input__type_infer(const struct utils_input *input, const struct input_field *fie
     enum ftk_decimal_style style = style_infer(input, field);
     uint32_t readings = evidence->readings, kinds = evidence->saw & INPUT_SAW_KINDS;
 
-    if (field->json)
+    if (field->json || (input->first_format && (evidence->saw & INPUT_SAW_NESTED_ARRAY) != 0))
         return KILN_TEXT;
     if ((kinds & (kinds - 1)) != 0)
-        return KILN_ANY;
+        return input->first_format ? KILN_TEXT : KILN_ANY;
     if ((evidence->saw & INPUT_SAW_GROUP) != 0)
         return KILN_GROUP;
     if (evidence->tag != 0)
@@ -142,7 +143,9 @@ input__type_infer(const struct utils_input *input, const struct input_field *fie
     if ((readings & INPUT_AS_DATE) != 0 ||
         ((readings & INPUT_AS_ANY_DATE) != 0 && order_infer(input, field) != FTK_DATE_UNAMBIGUOUS))
         return KILN_DATETIME;
-    return kinds == INPUT_SAW_KIND(KILN_INT) ? KILN_ANY : KILN_TEXT; /* no one type is exact */
+    if (kinds == INPUT_SAW_KIND(KILN_INT) && !input->first_format) /* no one type is exact */
+        return KILN_ANY;
+    return KILN_TEXT;
 }
 
 /* ---- binding --------------------------------------------------------------------------------- */
@@ -233,7 +236,7 @@ field_adapt(const struct utils_input *input, kiln_txn *txn, struct input_field *
     ftk_status rc = kiln_field_describe(txn, field->field, &info);
 
     field->widens = (info.flags & KILN_FIELD_INFERRED) != 0 && input->options.create &&
-                    !field->declared && !field->column &&
+                    !input->first_format && !field->declared && !field->column &&
                     (field->type != KILN_DATETIME || input->options.date_format == NULL) &&
                     input->options.decimal == 0;
     field->text_cells = field->type == KILN_ANY && info.container != 0 && !field->declared;
@@ -321,6 +324,10 @@ input__fields_bind(struct utils_input *input, kiln_txn *txn)
 ftk_status
 utils_input_bind(struct utils_input *input, kiln_txn *txn, kiln_container container)
 {
+    uint32_t format_max;
+    ftk_status rc = kiln_dictionary_format(txn, NULL, &format_max);
+
     input->container = container;
-    return input__fields_bind(input, txn);
+    input->first_format = format_max == 1;
+    return rc == FTK_OK ? input__fields_bind(input, txn) : rc;
 }

@@ -40,6 +40,7 @@ struct mirror {
     kiln_container loading; /* the container of the last loaded record */
     char loading_name[KILN_NAME_MAX + 1];
     kiln_field loading_key; /* its partition key, or 0 */
+    bool dates_noted;       /* the user knows that a date-time has lost its spelling */
     struct ftk_buffer items, text;
 };
 

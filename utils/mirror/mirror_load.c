@@ -7,6 +7,7 @@
  */
 #include <inttypes.h>
 
+#include "kiln_frontend.h"
 #include "utils/formats/kiln_record_json.h"
 #include "utils/mirror/mirror_internal.h"
 
@@ -222,6 +223,12 @@ json_write(struct mirror *mirror, kiln_txn *txn, uint64_t id)
         if (last == NULL || (last->type != KILN_DATETIME &&
                              (last->type != KILN_MARK || last->integer != KILN_MARK_NULL)))
             items[kept++] = items[i];
+    }
+    if (kept < mirror->items.size / sizeof(*items) && !mirror->dates_noted) {
+        mirror->dates_noted = true;
+        fputs("note: a partitioned database returns date-times in UTC, not as they were written; "
+              "loading them with --type NAME:text keeps the strings\n",
+              stderr);
     }
     ftk_buffer_clear(&mirror->text);
     FTK_TRY(kiln_record_new(&record));

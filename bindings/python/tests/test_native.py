@@ -19,6 +19,7 @@ PACKAGE = Path(__file__).resolve().parents[1]
 PROGRAM = r"""
 #include <kiln_client.h>
 #include <kiln_cluster.h>
+#include <kiln_frontend.h>
 #include <kiln_sql.h>
 #include <iostream>
 #include <string>

@@ -654,7 +654,8 @@ unusual_decode(struct kiln_record *record, const struct record_types *types,
     if (item->field == 0) {
         item->type = KILN_MARK;
         record->marked = true;
-        good = content[0] >= KILN_MARK_OPEN && content[0] <= KILN_MARK_LITERAL;
+        good = content[0] >= KILN_MARK_OPEN && content[0] <= KILN_MARK_LITERAL &&
+               (content[0] >= KILN_MARK_KEY || item->bytes == RECORD_MARK_HEAD_BYTES);
     } else if (types != NULL && type != KILN_ANY) {
         good = false;
     } else if (group && record_is_box(content, item->bytes)) {

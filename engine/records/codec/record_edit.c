@@ -147,7 +147,7 @@ kiln_record_items_marked(const kiln_record *record, kiln_item *items_out, size_t
 static ftk_status
 item_append(struct kiln_record *record, kiln_field field, const kiln_item *item)
 {
-    switch (item->type) {
+    switch ((int)item->type) {
     case KILN_TEXT: return kiln_record_text(record, field, item->data.data, item->data.size);
     case KILN_BYTES: return kiln_record_bytes(record, field, item->data.data, item->data.size);
     case KILN_INT: return kiln_record_int(record, field, item->integer);

@@ -135,8 +135,8 @@ mismatch(const char *name, kiln_type type, const char *what)
 {
     return FTK_FAIL(
         FTK_INVALID,
-        "field '%s' is of type %s, which cannot hold this %s; a field of type any holds every value",
-        name, json__type_name(type), what);
+        "field '%s' is of type %s, which cannot hold this %s; type any holds every value", name,
+        json__type_name(type), what);
 }
 
 static bool
@@ -201,14 +201,18 @@ field_define(struct reader *reader, const char *name, kiln_type type, kiln_field
     return rc;
 }
 
+/* While no field can be widened, every type counts as declared. */
 static ftk_status
 field_is_inferred(struct reader *reader, kiln_field field, bool *inferred_out)
 {
     kiln_field_info info = {.size = sizeof(info)};
+    uint32_t format_max = 0;
     ftk_status rc = kiln_field_describe(reader->state->txn, field, &info);
 
+    if (rc == FTK_OK)
+        rc = kiln_dictionary_format(reader->state->txn, NULL, &format_max);
     extension_enter(reader->state->txn);
-    *inferred_out = (info.flags & KILN_FIELD_INFERRED) != 0;
+    *inferred_out = (info.flags & KILN_FIELD_INFERRED) != 0 && format_max > DICT_FORMAT_FIRST;
     return rc;
 }
 
@@ -356,9 +360,8 @@ key_mark(struct reader *reader, const struct key *key)
     if (key->fitted) {
         ahead.at = key->place;
         FTK_TRY(ftk_json_string(&ahead, &reader->unescaped, &text));
-    } else if (!key->verbatim) {
-        if (ftk_json_has_value(ahead) || field_known(reader, key) != 0)
-            return rc;
+    } else if (!key->verbatim && (ftk_json_has_value(ahead) || field_known(reader, key) != 0)) {
+        goto out;
     }
     FTK_TRY(record_mark_append(reader->record, KILN_MARK_KEY, field_known(reader, key),
                                (kiln_slice){text.bytes, text.size}));
@@ -368,7 +371,7 @@ out:
     return rc;
 }
 
-/* The member began at item `first`.  Its earliest marks lack their field if its value defined it. */
+/* The member began at item `first`.  Its first marks lack their field if its value defined it. */
 static void
 marks_bind(struct reader *reader, const struct key *key, uint32_t first)
 {
@@ -403,6 +406,8 @@ key_read(struct reader *reader, struct key *key, uint64_t *hash_out)
     key->name = key->text;
     if (json__key_is_special(key->text))
         key->name = key->text[1] == '$' ? key->text + 1 : NULL;
+    if (key->name == key->text + 1 && reader->record->depth > 0 && key->name[1] != '$')
+        *hash_out = ftk_checksum(key->name, name.size - 1, 0); /* $id and $$id name one field */
     FTK_TRY(mark_accept(scan, ':') ? FTK_OK : ftk_json_expected(scan, "':'"));
 out:
     return rc;

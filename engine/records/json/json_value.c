@@ -286,7 +286,7 @@ value_refuse(kiln_type type, const char *text, size_t size)
 {
     static const char *const wanted[] = {
         [KILN_INT] = "a 64-bit integer",
-        [KILN_DOUBLE] = "a number such as 1.5e-3, NaN or -Infinity",
+        [KILN_DOUBLE] = "a number up to 1.8e308, such as 1.5e-3, NaN or -Infinity",
         [KILN_BOOL] = "true or false",
         [KILN_BYTES] = "pairs of hexadecimal digits",
         [KILN_DATETIME] = "a date-time such as 2024-02-29T13:05:00.25Z",

@@ -333,17 +333,33 @@ kiln_dictionary_stamp(kiln_txn *txn, uint64_t *stamp_out)
 }
 
 kiln_status
-kiln_dictionary_format(kiln_txn *txn, uint32_t *format_out)
+kiln_dictionary_format(kiln_txn *txn, uint32_t *format_out, uint32_t *format_max_out)
+{
+    uint32_t format = DICT_FORMAT_FIRST, format_max = DICT_FORMAT_FIRST;
+    struct records_txn *state;
+    ftk_status rc;
+
+    FTK_TRY(records_enter(txn, &state));
+    if (state->dict->version > 0)
+        FTK_TRY(dict_format_read(txn, state->dict_coll, &format));
+    format_max = extension_older_member(txn) != 0 ? format : DICT_FORMAT;
+out:
+    if (format_out != NULL)
+        *format_out = format;
+    if (format_max_out != NULL)
+        *format_max_out = format_max;
+    return extension_answer(txn, rc);
+}
+
+kiln_status
+kiln_dictionary_raise(kiln_txn *txn)
 {
     struct records_txn *state;
     ftk_status rc;
 
-    if (format_out == NULL)
-        return extension_answer(txn, FTK_FAIL(FTK_INVALID, "format_out is NULL"));
-    *format_out = DICT_FORMAT_FIRST;
-    FTK_TRY(records_enter(txn, &state));
+    FTK_TRY(records_enter_write(txn, &state));
     if (state->dict->version > 0)
-        rc = dict_format_read(txn, state->dict_coll, format_out);
+        rc = dict_format_raise(txn, state->dict_coll);
 out:
     return extension_answer(txn, rc);
 }

@@ -144,7 +144,7 @@ out:
     return rc;
 }
 
-/* Widen the field if the flags allow it.  Otherwise return the FTK_EXISTS that has just been set. */
+/* Widen the field if the flags allow it.  Otherwise return the FTK_EXISTS that was just set. */
 static ftk_status
 widening_try(struct records_txn *state, uint32_t field, uint32_t flags)
 {
@@ -155,10 +155,9 @@ widening_try(struct records_txn *state, uint32_t field, uint32_t flags)
     ftk_error_copy(&refusal, FTK_EXISTS);
     if ((flags & KILN_FIELD_INFERRED) != 0)
         FTK_TRY(dict_field_inferred_get(state, field, &allowed));
-    if (allowed)
-        return dict_field_type_widen(state, field);
-    ftk_error_set(&refusal);
-    rc = FTK_EXISTS;
+    if (!allowed)
+        ftk_error_set(&refusal);
+    rc = allowed ? dict_field_type_widen(state, field) : refusal.status;
 out:
     return rc;
 }

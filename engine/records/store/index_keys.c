@@ -118,11 +118,9 @@ index_scan_values(struct index_scan *scan, const struct dict *dict, const struct
         memset(scan->slots, 0, (plan->slot_count + 1) * sizeof(*scan->slots));
     for (uint32_t i = 0, count = record->item_count; i < count; i++, item++) {
         if (FTK_UNLIKELY(item->field >= types.count || types.types[item->field] != item->type ||
-                         item->boxed)) {
-            rc = unusual_check(scan, dict, i);
-            if (rc != FTK_OK)
-                return rc;
-        }
+                         item->boxed) &&
+            (rc = unusual_check(scan, dict, i)) != FTK_OK)
+            return rc;
         if (item->depth == 0)
             found = item->field < plan->root_count ? plan->root[item->field] : 0;
         else

@@ -275,7 +275,9 @@ bool records_edits_touch(const struct records_edits *edits, const struct dict_in
 /* Before a record of the container is added or changed.  errors: FTK_CONSTRAINT. */
 ftk_status records_computed_check(struct records_txn *state, kiln_container container);
 /* After state->scan has found the record unusual.  *record_inout becomes state->record_boxed if its
- * boxes are not those that the dictionary requires.  A mark raises the dictionary's format. */
+ * boxes are not those that the dictionary requires.  A mark raises the dictionary's format.  While
+ * a member of the cluster is too old for that, the marks are dropped, as its release does.
+ * errors: FTK_VERSION (that release would refuse the document). */
 ftk_status records_storable(struct records_txn *state, const struct kiln_record **record_inout);
 /* Give the members without a field those that have been defined for their keys since. */
 void records_marks_bind(const struct dict *dict, kiln_container container,

@@ -137,7 +137,7 @@ format_of(const struct world *w)
 {
     uint32_t format;
 
-    OK(kiln_dictionary_format(w->txn, &format));
+    OK(kiln_dictionary_format(w->txn, &format, NULL));
     return format;
 }
 

@@ -111,6 +111,8 @@ errors_name_their_cause_and_column(void)
         {"{\"s\":\"\xc3\xa9\xff\"}", "not UTF-8", 8},
         {"{\"s\":\"\\ud800\"}", "surrogate", 7},
         {"{\"n\":null,\"n\":1}", "duplicate object key", 11},
+        {"{\"g\":{\"$id\":1,\"$$id\":2}}", "duplicate object key", 15},
+        {"{\"d\":1e400}", "up to 1.8e308", 2},
         {"{\"i\":\"007\"}", "cannot hold 007", 2},
         {"{\"i\":1.5}", "cannot hold this double", 2},
         {"{\"i\":1.0000000000000000001}", "cannot hold this double", 2},

@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tests/sim/test_cluster_older_member.c -- a database keeps dictionary format 1 while a member of
+ * the cluster cannot read format 2. */
+#include <string.h>
+
+#include "kiln_frontend.h"
+#include "replication/node/frame_format.h"
+#include "tests/sim/cluster/sim_database.h"
+#include "tests/support/test.h"
+
+static bool is_upgraded;
+
+/* Greetings to and from host 2, which is node 3, offer the version before dictionary format 2. */
+static bool
+greeting_lower(struct sim *sim, uint32_t from, uint32_t to, uint8_t *bytes, size_t size)
+{
+    struct frame frame;
+
+    (void)sim;
+    REQUIRE_OK(frame_decode((struct ftk_span){bytes, size}, &frame));
+    if (frame.kind == FRAME_HELLO && (from == 2 || to == 2) && !is_upgraded) {
+        ftk_put_le64(bytes + FRAME_HEADER_BYTES + 8, FRAME_VERSION_ANY - 1);
+        frame_end(&(struct ftk_buffer){.bytes = bytes, .size = size}, 0);
+    }
+    return true;
+}
+
+/* What the leader would store for a document, after {"n":1,"d":0.5}; or its error message. */
+static const char *
+stored(struct sim *sim, const char *json)
+{
+    static char text[512];
+    const char *const documents[] = {"{\"n\":1,\"d\":0.5}", json};
+    kiln_json_reading reading = {.size = sizeof(reading), .flags = KILN_JSON_DEFINE};
+    kiln_status rc = KILN_OK;
+    kiln_record *record;
+    kiln_txn *txn;
+    uint64_t id = 0;
+    size_t size;
+
+    REQUIRE_OK(kiln_record_new(&record));
+    REQUIRE_OK(
+        kiln_txn_begin(sim_database_replica(sim_leader(sim, SIM_DATABASE)), KILN_WRITE, &txn));
+    REQUIRE_OK(kiln_container_define(txn, "c", &reading.container));
+    for (size_t i = 0; i < 2 && rc == KILN_OK; i++) {
+        id = 0;
+        rc = kiln_record_from_json(txn, documents[i], strlen(documents[i]), &reading, record);
+        rc = rc == KILN_OK ? kiln_record_add(txn, reading.container, record, &id) : rc;
+    }
+    if (rc == KILN_OK) {
+        REQUIRE_OK(kiln_record_get(txn, reading.container, id, record));
+        REQUIRE_OK(kiln_record_to_json(txn, record, 0, text, sizeof(text), &size));
+    } else {
+        snprintf(text, sizeof(text), "%s", kiln_error_last()->text);
+    }
+    kiln_txn_abort(txn);
+    kiln_record_free(record);
+    return text;
+}
+
+static void
+documents_keep_the_first_format_until_the_last_upgrade(void)
+{
+    static const char *const refused[] = {"{\"n\":[[1]]}", "{\"n\":true}", "{\"\":[null,1]}",
+                                          "{\"g\":{\"$id\":1}}"};
+    static const char nulls[] = "{\"a\":null,\"b\":[\"x\"],\"c\":[],\"g\":[{\"n\":[1,null]}]}";
+    struct sim_plan plan = sim_plan_quiet(1, 3);
+    struct sim *sim;
+
+    plan.database.programs = 1;
+    sim = sim_open(&plan);
+    sim->filter = greeting_lower;
+    sim_operator_form(sim);
+    sim_await(sim, sim_operator_idle, "the cluster is not formed");
+    sim_run_for(sim, SIM_SECOND);
+    CHECK_OK(node_database_create(sim->hosts[0].node, &(struct catalog_database){.name = "shop"}));
+    sim_run_for(sim, SIM_SECOND);
+    REQUIRE(sim_leader(sim, SIM_DATABASE) == sim->hosts);
+    CHECK_STR(stored(sim, nulls), "{\"b\":\"x\",\"g\":{\"n\":1}}");
+    CHECK_STR(stored(sim, "{\"n\":\"7\",\"d\":-0.0}"), "{\"n\":7,\"d\":{\"$double\":\"-0\"}}");
+    for (size_t i = 0; i < sizeof(refused) / sizeof(*refused); i++)
+        CHECK_MSG(strstr(stored(sim, refused[i]), "node 3") != NULL, "%s", refused[i]);
+
+    sim_host_halt(&sim->hosts[2], SIM_KILL);
+    sim_run_for(sim, 20 * SIM_SECOND);
+    CHECK(strstr(stored(sim, refused[0]), "node 3") != NULL);
+
+    is_upgraded = true;
+    sim_host_start(&sim->hosts[2]);
+    sim_run_for(sim, 5 * SIM_SECOND);
+    CHECK_STR(stored(sim, nulls), nulls);
+    for (size_t i = 0; i < sizeof(refused) / sizeof(*refused); i++)
+        CHECK_STR(stored(sim, refused[i]), refused[i]);
+    sim_close(sim);
+}
+
+TEST_MAIN("cluster_older_member", TEST(documents_keep_the_first_format_until_the_last_upgrade))
