@@ -12,15 +12,17 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static const uint8_t type_table[] = {
-    0, KILN_TEXT, KILN_INT, KILN_DOUBLE, KILN_BOOL, KILN_BYTES, KILN_DATETIME, KILN_GROUP,
-    0, KILN_TEXT, KILN_INT, KILN_DOUBLE, KILN_BOOL, KILN_BYTES, KILN_DATETIME, KILN_GROUP,
-    0, KILN_TEXT, KILN_INT, KILN_DOUBLE, KILN_BOOL, KILN_BYTES, KILN_DATETIME, KILN_GROUP};
-static const struct record_types types = {.types = type_table, .count = sizeof type_table};
+#define EACH_TYPE \
+    0, KILN_TEXT, KILN_INT, KILN_DOUBLE, KILN_BOOL, KILN_BYTES, KILN_DATETIME, KILN_GROUP
+#define WIDENED 0, KILN_ANY, KILN_ANY, KILN_ANY, KILN_ANY, KILN_ANY, KILN_ANY, KILN_ANY
+
+static const uint8_t type_table[] = {EACH_TYPE, WIDENED, EACH_TYPE};
+static const uint8_t base_table[] = {EACH_TYPE, EACH_TYPE, EACH_TYPE};
+static const struct record_types types = {type_table, sizeof type_table, NULL, 0, base_table};
 /* The same with fields that were dropped, whose items are left out. */
 static const uint8_t fewer_table[] = {0, KILN_TEXT, 0, 0, KILN_BOOL, 0, KILN_DATETIME, KILN_GROUP};
 static const uint32_t dropped[] = {2, 3, 5, 9, 15, 23};
-static const struct record_types fewer = {fewer_table, sizeof fewer_table, dropped, 6};
+static const struct record_types fewer = {fewer_table, sizeof fewer_table, dropped, 6, base_table};
 
 static void
 require(bool held)
@@ -29,41 +31,31 @@ require(bool held)
         abort();
 }
 
-static kiln_status
-append(kiln_record *record, const kiln_item *item)
-{
-    switch (item->type) {
-    case KILN_TEXT: return kiln_record_text(record, item->field, item->data.data, item->data.size);
-    case KILN_BYTES:
-        return kiln_record_bytes(record, item->field, item->data.data, item->data.size);
-    case KILN_INT: return kiln_record_int(record, item->field, item->integer);
-    case KILN_DATETIME: return kiln_record_datetime(record, item->field, item->integer);
-    case KILN_BOOL: return kiln_record_bool(record, item->field, item->integer != 0);
-    case KILN_DOUBLE: return kiln_record_double(record, item->field, item->real);
-    case KILN_GROUP: return kiln_record_group_begin(record, item->field);
-    default: abort();
-    }
-}
-
+/* A value of a field's base type may have a box, which the store drops. */
 static void
-append_again(const struct kiln_record *record)
+append_again(const struct kiln_record *record, const struct record_types *dictionary)
 {
-    struct kiln_record again;
-    kiln_walk walk;
-    kiln_item item;
+    kiln_item *items = calloc(record->item_count + 1, sizeof(*items));
+    const struct kiln_record *wanted = record;
+    struct kiln_record again, boxed, unboxed;
+    size_t count;
 
     record_init(&again);
-    kiln_walk_begin(&walk, record);
-    while (kiln_walk_next(&walk, &item) == KILN_OK) {
-        while (again.depth > item.depth)
-            require(kiln_record_group_end(&again) == KILN_OK);
-        require(append(&again, &item) == KILN_OK);
-    }
-    while (again.depth > 0)
-        require(kiln_record_group_end(&again) == KILN_OK);
-    require(again.body_bytes == record->body_bytes);
-    require(again.body_bytes == 0 || memcmp(again.body, record->body, again.body_bytes) == 0);
+    record_init(&boxed);
+    record_init(&unboxed);
+    require(items != NULL);
+    require(kiln_record_items_marked(record, items, record->item_count, &count) == KILN_OK);
+    require(kiln_record_append(&again, items, count) == KILN_OK);
+    require(record_storable_copy(&boxed, &again, dictionary, true) == FTK_OK);
+    for (uint32_t i = 0; i < record->item_count && wanted == record; i++)
+        wanted = record_item_is_storable(dictionary, &record->items[i]) ? record : &unboxed;
+    require(record_storable_copy(&unboxed, record, dictionary, true) == FTK_OK);
+    require(boxed.body_bytes == wanted->body_bytes);
+    require(boxed.body_bytes == 0 || memcmp(boxed.body, wanted->body, boxed.body_bytes) == 0);
     record_release(&again);
+    record_release(&boxed);
+    record_release(&unboxed);
+    free(items);
 }
 
 int
@@ -80,7 +72,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         require(rc == FTK_OK || rc == FTK_CORRUPT);
         require(rc != FTK_OK || record.stored.pruned == (record.body_bytes < size));
         if (rc == FTK_OK && record_check_texts(&record) == FTK_OK)
-            append_again(&record);
+            append_again(&record, i == 0 ? &types : &fewer);
     }
     record_release(&record);
     return 0;

@@ -77,8 +77,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     record_init(&record);
     if (stored.in_parts)
         directory_try((struct ftk_span){value.data, value.size});
-    else if (record_decode(&record, NULL, value.data, value.size) == FTK_OK)
-        body_try(&record);
+    else if (record_decode(&record, NULL, value.data, value.size) == FTK_OK && !record.marked)
+        body_try(&record); /* a record with JSON marks is never split */
     record_release(&record);
     return 0;
 }

@@ -3,20 +3,37 @@
  * tests/fuzz/fuzz_record_text.c -- the JSON of kiln record put: any text is refused with its place,
  * or becomes a record that is written and read back unchanged.
  */
+#include "kiln_frontend.h"
 #include "tests/support/transfer_testing.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+/* A date-time that keeps its spelling is read as a text once its field is widened. */
+static bool
+has_marks(const kiln_record *record)
+{
+    size_t plain, all;
+
+    (void)kiln_record_items(record, NULL, 0, &plain);
+    (void)kiln_record_items_marked(record, NULL, 0, &all);
+    return all > plain;
+}
 
 static void
 record_again(struct utils_reader *reader)
 {
     uint64_t sum = transfer_record_sum(reader->txn, reader->record), id = reader->id;
-    struct ftk_buffer line = {0};
+    struct ftk_buffer line = {0}, again = {0};
+    bool marked = has_marks(reader->record);
 
     FTK_ASSERT(utils_record_line(&line, reader->txn, reader->record, id) == FTK_OK);
     FTK_ASSERT(utils_record_from_json(reader, (const char *)line.bytes, line.size) == FTK_OK);
-    FTK_ASSERT(reader->id == id && transfer_record_sum(reader->txn, reader->record) == sum);
+    FTK_ASSERT(reader->id == id);
+    FTK_ASSERT(marked || transfer_record_sum(reader->txn, reader->record) == sum);
+    FTK_ASSERT(utils_record_line(&again, reader->txn, reader->record, id) == FTK_OK);
+    FTK_ASSERT(again.size == line.size && memcmp(again.bytes, line.bytes, line.size) == 0);
     ftk_buffer_release(&line);
+    ftk_buffer_release(&again);
 }
 
 int

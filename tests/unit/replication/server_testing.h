@@ -78,6 +78,13 @@ node_is_full(const struct node *node, uint32_t group)
 }
 
 ftk_status
+node_any_fields_check(struct node *node)
+{
+    (void)node;
+    return FTK_OK;
+}
+
+ftk_status
 node_change(struct node *node, const struct node_change *change, uint32_t *id_out)
 {
     node->change = *change;

@@ -238,9 +238,8 @@ the_loader_and_the_library_agree_on_numbers(void)
         if (library.status == FTK_OK)
             CHECK_MSG(loader.status == FTK_OK && loader.sum == library.sum, "%s %s", firsts[i % 3],
                       line);
-        else /* the loader stores a number that fits no new field as text */
-            CHECK_MSG(loader.status == (i % 3 == 2 ? FTK_OK : FTK_INVALID), "%s %s", firsts[i % 3],
-                      line);
+        else
+            CHECK_MSG(loader.status == FTK_INVALID, "%s %s", firsts[i % 3], line);
     }
     CHECK(refused > 0);
     ftk_buffer_release(&text);

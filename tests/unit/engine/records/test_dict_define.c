@@ -56,7 +56,7 @@ bad_names_and_types_are_refused(void)
     STATUS(kiln_field_define(txn, NULL, KILN_TEXT, &number), FTK_INVALID);
     STATUS(kiln_field_define(txn, "x", KILN_TEXT, NULL), FTK_INVALID);
     STATUS(kiln_field_define(txn, "x", (kiln_type)0, &number), FTK_INVALID);
-    STATUS(kiln_field_define(txn, "x", (kiln_type)8, &number), FTK_INVALID);
+    STATUS(kiln_field_define(txn, "x", (kiln_type)(KILN_ANY + 1), &number), FTK_INVALID);
     STATUS(kiln_field_define(NULL, "x", KILN_TEXT, &number), FTK_INVALID);
     memset(text, 'x', sizeof text);
     text[KILN_NAME_MAX + 1] = '\0';
