@@ -229,8 +229,18 @@ node_key(struct node node, uint32_t pos, uint8_t *buffer)
 
 /* ---- search ---------------------------------------------------------------------------------- */
 
-/* Compare entry pos, whose head equals the suffix's, with the suffix. */
-static int
+/* A number that orders 1 to 8 bytes as memcmp does others of that size.  Its parts may overlap. */
+static inline uint64_t
+short_rank(const uint8_t *bytes, uint32_t size)
+{
+    if (size >= 4)
+        return (uint64_t)ftk_get_be32(bytes) << 32 | ftk_get_be32(bytes + size - 4);
+    return (uint64_t)bytes[0] << 16 | (uint64_t)bytes[size / 2] << 8 | bytes[size - 1];
+}
+
+/* Compare entry pos, whose head equals the suffix's, with the suffix.  Record ids have equal heads
+ * in every page without a prefix, such as the root. */
+static inline int
 compare_rest(const uint8_t *page, uint32_t pos, const uint8_t *suffix, uint32_t suffix_size)
 {
     uint32_t head_bytes = page[PAGE_HEAD_BYTES];
@@ -239,8 +249,14 @@ compare_rest(const uint8_t *page, uint32_t pos, const uint8_t *suffix, uint32_t 
     uint32_t a = size > head_bytes ? size - head_bytes : 0;
     uint32_t b = suffix_size > head_bytes ? suffix_size - head_bytes : 0;
     uint32_t n = a < b ? a : b;
-    int order = n == 0 ? 0 : memcmp(rest, suffix + head_bytes, n);
+    int order = 0;
 
+    if (n > 8) {
+        order = memcmp(rest, suffix + head_bytes, n);
+    } else if (n > 0) {
+        uint64_t mine = short_rank(rest, n), theirs = short_rank(suffix + head_bytes, n);
+        order = (mine > theirs) - (mine < theirs);
+    }
     if (order != 0)
         return order;
     return size < suffix_size ? -1 : size > suffix_size;
