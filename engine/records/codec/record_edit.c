@@ -602,9 +602,22 @@ place_join(const struct kiln_record *record, const struct kiln_record *values, s
     }
 }
 
+enum { SMALL_DATA_BYTES = 256, SMALL_BODY_BYTES = 2 * SMALL_DATA_BYTES, SMALL_ITEMS = 2 };
+
+/* Is it one short value at the top level?  That fits buffers on the stack, which never grow. */
+static bool
+edit_is_small(const kiln_edit *edit)
+{
+    return edit->item_count == 1 && edit->path_count == 1 && edit->items->type < KILN_GROUP &&
+           (!record_type_has_data(edit->items->type) || edit->items->data.size <= SMALL_DATA_BYTES);
+}
+
 ftk_status
 record_edit_apply(struct kiln_record *record, const kiln_edit *edit)
 {
+    const bool small = edit_is_small(edit);
+    uint8_t body[SMALL_BODY_BYTES];
+    struct record_item items[SMALL_ITEMS];
     struct kiln_record values;
     struct place place;
     size_t old_bytes, new_bytes;
@@ -613,6 +626,12 @@ record_edit_apply(struct kiln_record *record, const kiln_edit *edit)
 
     FTK_ASSERT(record->depth == 0);
     record_init(&values);
+    if (small) {
+        values.body = body;
+        values.body_capacity = sizeof(body);
+        values.items = items;
+        values.item_capacity = SMALL_ITEMS;
+    }
     FTK_TRY(edit_place(record, edit, &place));
     if (edit->kind != KILN_EDIT_REMOVE)
         FTK_TRY(values_build(edit, &place, &values));
@@ -630,7 +649,9 @@ record_edit_apply(struct kiln_record *record, const kiln_edit *edit)
     if (replaces && edit->path[place.depth].nth == KILN_EVERY)
         rest_remove(record, &place, edit->path[place.depth].field, place.first + values.item_count);
 out:
-    record_release(&values);
+    FTK_ASSERT(small == (values.body == body));
+    if (!small)
+        record_release(&values);
     return rc;
 }
 

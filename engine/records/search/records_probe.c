@@ -253,9 +253,15 @@ out:
 
 /* ---- the call -------------------------------------------------------------------------------- */
 
-/* A value for a message, shortened. */
-static void
-value_show(kiln_item item, char *text, size_t text_size)
+static char *
+text_add(char *to, const char *text, size_t size_max)
+{
+    return mempcpy(to, text, strnlen(text, size_max));
+}
+
+/* Appends a value for a message, shortened.  Returns the end, which is not terminated. */
+static char *
+value_show(kiln_item item, char *text)
 {
     size_t limit = item.type == KILN_TEXT ? SHOWN_BYTES_MAX : SHOWN_BYTES_MAX / 2, size;
     bool sized = item.type == KILN_TEXT || item.type == KILN_BYTES;
@@ -271,26 +277,34 @@ value_show(kiln_item item, char *text, size_t text_size)
     }
     if (kiln_item_to_text(&item, plain, sizeof(plain), &size) != KILN_OK)
         plain[0] = '\0';
-    (void)snprintf(text, text_size, "%s%s%s%s", quote, plain, cut ? "..." : "", quote);
+    text = text_add(text_add(text, quote, 1), plain, sizeof(plain));
+    return text_add(text_add(text, "...", cut ? 3 : 0), quote, 1);
 }
 
+/* Each upsert that updates a row comes here, so the message is not built with printf. */
 static ftk_status
 conflict_fail(const struct probe *probe)
 {
     const struct dict_index *index = probe->index;
-    kiln_item items[KILN_INDEX_PARTS_MAX];
-    char text[320] = "", value[2 * SHOWN_BYTES_MAX + 8];
-    size_t used = 0;
+    kiln_item items[KILN_INDEX_PARTS_MAX],
+        id = {.type = KILN_INT, .integer = (int64_t)probe->other};
+    char text[480], *end = text_add(text_add(text, "index '", 7), index->name, 80);
 
+    end = text_add(end, "' is unique, and record ", 24);
+    if (id.integer < 0)
+        end += snprintf(end, 24, "%llu", (unsigned long long)probe->other);
+    else
+        end = value_show(id, end);
+    const char *values = end = text_add(end, " already has ", 13);
     items_get(probe, items);
-    for (uint32_t p = 0; p < index->part_count && used + 200 < sizeof(text); p++) {
-        value_show(items[p], value, sizeof(value));
-        used +=
-            (size_t)snprintf(text + used, sizeof(text) - used, "%s%.60s = %s", p > 0 ? ", " : "",
-                             dict_field_name(probe->state->dict, index->parts[p].field), value);
+    for (uint32_t p = 0; p < index->part_count && end - values < 120; p++) {
+        end = text_add(end, ", ", p > 0 ? 2 : 0);
+        end = text_add(end, dict_field_name(probe->state->dict, index->parts[p].field), 60);
+        end = value_show(items[p], text_add(end, " = ", 3));
     }
-    return FTK_FAIL(FTK_EXISTS, "index '%.80s' is unique, and record %llu already has %s",
-                    index->name, (unsigned long long)probe->other, text);
+    FTK_ASSERT(end < text + sizeof(text));
+    *end = '\0';
+    return FTK_FAIL(FTK_EXISTS, "%s", text);
 }
 
 static ftk_status
