@@ -201,6 +201,19 @@ extension_takes_unsorted(kiln_txn *txn, kiln_coll coll)
     return txn_tree(txn, coll, &tree) == FTK_OK && unsorted_is_wanted(txn, tree);
 }
 
+void
+extension_settle(kiln_txn *txn, kiln_coll coll, uint64_t keys_max)
+{
+    struct tree *tree;
+
+    if (txn->db->overlay || txn_tree(txn, coll, &tree) != FTK_OK || tree->layers == NULL ||
+        tree->layers->keys > keys_max)
+        return;
+    if (write_begin(txn, coll, EXTENSION, &tree) == FTK_OK && tree->layers != NULL)
+        layers_settle_now(txn, tree);
+    (void)write_answer(txn, FTK_OK);
+}
+
 static kiln_status
 delete_many(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t count, enum writer writer,
             uint64_t *deleted_out)

@@ -214,6 +214,8 @@ struct extension_batch {
 kiln_status extension_put_many(kiln_txn *txn, kiln_coll coll, struct extension_batch *batch);
 /* A batch of puts to this index would probably be stored unsorted. */
 bool extension_takes_unsorted(kiln_txn *txn, kiln_coll coll);
+/* Merge the layers of an index now, if they have at most so many keys and fit the cache. */
+void extension_settle(kiln_txn *txn, kiln_coll coll, uint64_t keys_max);
 kiln_status extension_delete_many(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys,
                                   size_t count);
 kiln_status extension_delete_range(kiln_txn *txn, kiln_coll coll, const kiln_slice *low,

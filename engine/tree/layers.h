@@ -314,6 +314,8 @@ ftk_status layers_plan(kiln_txn *txn, struct tree *tree);
 ftk_status layers_settle(kiln_txn *txn, struct tree *tree);
 /* If few entries lie above the base, merge them now and end the layers.  errors: those of a put. */
 ftk_status layers_finish(kiln_txn *txn, struct tree *tree);
+/* Merge all layers now, if they fit the cache.  Errors are ignored: the threads do the rest. */
+void layers_settle_now(kiln_txn *txn, struct tree *tree);
 /* After writes of `put_bytes`: merge, or wait after the commit, if merging has fallen behind.
  * Merge `drain_bytes` in any case. */
 void layers_help(kiln_txn *txn, struct tree *tree, uint64_t put_bytes, uint64_t drain_bytes);

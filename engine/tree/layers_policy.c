@@ -39,6 +39,7 @@ enum {
     FINISHED_ENTRIES_MAX = 1024, /* that are merged under the writer lock, to end the layers */
     FULL_OWED_BYTES = 32 << 20,
     FINISH_PIECE_BYTES = 2 << 20,
+    NOW_CACHE_PART = 4, /* the most that a commit settles itself */
     PIECE_BYTES_MIN = 64 << 10,
     HIDDEN_PERCENT_MIN = 10, /* see hidden_percent_max */
     HIDDEN_PERCENT_MAX = 35,
@@ -547,6 +548,21 @@ layers_finish(kiln_txn *txn, struct tree *tree)
     }
 out:
     return rc;
+}
+
+void
+layers_settle_now(kiln_txn *txn, struct tree *tree)
+{
+    uint32_t position;
+
+    if (layers_are_frozen(txn) || space_is_full(txn->db->space) ||
+        layers_bytes(tree->layers) > cache_portion(txn->cache) / NOW_CACHE_PART ||
+        layers_settle(txn, tree) != FTK_OK)
+        return;
+    while ((position = layers_next_merge(tree->layers, 0)) != LAYERS_MAX &&
+           layers_merge_step(txn, tree, position, layers_piece_bytes(txn, FINISH_PIECE_BYTES)) ==
+               FTK_OK)
+        continue;
 }
 
 uint64_t

@@ -8,6 +8,8 @@
 #include "engine/records/store/task.h"
 #include "ftk/bytes_short.h"
 
+enum { APPENDED_COUNT_MIN = 16 }; /* changes that pay for a search of the last key */
+
 /* ---- what a key says ------------------------------------------------------------------------- */
 
 ftk_status
@@ -146,6 +148,36 @@ out:
     return rc;
 }
 
+/* Mark the puts whose values follow all keys of the index, as those of an ascending key do. */
+static ftk_status
+appended_mark(struct records_txn *state, const struct dict_index *index, struct index_batch *batch,
+              const struct index_sort_entry *order, uint32_t count)
+{
+    kiln_cursor *cursor = NULL;
+    kiln_slice last = {"", 0};
+    ftk_status rc;
+
+    FTK_TRY(kiln_cursor_open(state->txn, index->coll, 0, &cursor));
+    rc = kiln_cursor_last(cursor);
+    if (rc == FTK_OK)
+        rc = kiln_cursor_item(cursor, &last, NULL);
+    FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
+    for (uint32_t at = count; at-- > 0;) {
+        struct index_change *change = &batch->changes[order[at].change];
+        const struct index_change *before = &batch->changes[order[at > 0 ? at - 1 : 0].change];
+        const uint8_t *values = batch->keys + change->offset;
+
+        if (ftk_bytes_compare(values, change->values_bytes, last.data, last.size) <= 0)
+            break;
+        if (at == 0 || before->values_bytes != change->values_bytes ||
+            memcmp(batch->keys + before->offset, values, change->values_bytes) != 0)
+            change->flags |= INDEX_CHANGE_FRESH;
+    }
+out:
+    kiln_cursor_close(cursor);
+    return rc;
+}
+
 static ftk_status
 unique_apply(struct records_txn *state, const struct dict_index *index, struct index_batch *batch,
              const struct index_sort_entry *order, uint32_t count)
@@ -155,6 +187,8 @@ unique_apply(struct records_txn *state, const struct dict_index *index, struct i
 
     FTK_TRY(extension_unique_begin(state->txn, &unique));
     FTK_TRY(fresh_mark(state, index, batch, order, count));
+    if (count >= APPENDED_COUNT_MIN)
+        FTK_TRY(appended_mark(state, index, batch, order, count));
     FTK_TRY(sorted_apply(state, index, batch, order, count));
     rc = index_unique_note(state, index, batch, order, count);
 out:

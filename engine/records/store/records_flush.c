@@ -8,6 +8,8 @@
 #include "engine/records/store/task.h"
 #include "ftk/mem.h"
 
+enum { SETTLED_ENTRIES_MIN = 100000 }; /* see indexes_settle */
+
 /* The first `count` are in the container. */
 static void
 gather_drop(struct record_gather *gather, uint32_t count)
@@ -83,6 +85,7 @@ records_flush(struct records_txn *state)
     for (uint32_t i = 0; i < state->used_count; i++)
         FTK_TRY(records_flush_container(state, state->gathers[state->used[i]].container));
     for (uint32_t i = 0; i < dict->index_count; i++) {
+        state->entries_flushed += state->batches[i].count;
         if (state->batches[i].count > 0)
             FTK_TRY(index_flush_tallied(state, dict->indexes[i], &state->batches[i]));
     }
@@ -122,6 +125,26 @@ records_savepoint(kiln_txn *txn)
     return rc != FTK_OK || state == NULL ? rc : records_scope_begin(state);
 }
 
+/* A transaction that has written half of a container's index entries leaves each index as one tree,
+ * ready for searches.  The work of that is in proportion to the transaction's own. */
+static void
+indexes_settle(const struct records_txn *state)
+{
+    uint64_t uses = 0;
+
+    for (uint32_t i = 0; i < state->used_count; i++)
+        uses += dict_plan_of(state->dict, state->gathers[state->used[i]].container)->use_count;
+    for (uint32_t i = 0; i < state->used_count; i++) {
+        const struct index_plan *plan =
+            dict_plan_of(state->dict, state->gathers[state->used[i]].container);
+
+        for (uint32_t u = 0; u < plan->use_count; u++)
+            if (plan->uses[u].index->state == DICT_INDEX_READY)
+                extension_settle(state->txn, plan->uses[u].index->coll,
+                                 2 * state->entries_flushed / uses);
+    }
+}
+
 ftk_status
 records_before_commit(kiln_txn *txn)
 {
@@ -133,6 +156,8 @@ records_before_commit(kiln_txn *txn)
         FTK_TRY(records_enter(txn, &state)); /* the dictionary may be gone, by a rollback */
         FTK_TRY(records_unique_judge(state));
     }
+    if (state != NULL && state->dict != NULL && state->entries_flushed >= SETTLED_ENTRIES_MIN)
+        indexes_settle(state);
     if (state != NULL && state->write && state->dict != NULL)
         records_remember(state);
     if (state != NULL && state->dict_changed && !extension_commit_is_forwarded(txn))

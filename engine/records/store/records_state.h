@@ -115,6 +115,7 @@ struct records_txn {
     uint32_t batch_capacity;
     size_t pending_bytes; /* gathered, all together */
     uint64_t read_id;     /* the record that was read last */
+    uint64_t entries_flushed; /* changes of indexes, in this transaction */
     struct index_suspects *suspects;
     uint32_t suspect_count, suspect_capacity;
     struct index_scan scan, scan_old;
