@@ -29,6 +29,8 @@ struct sql_token sql_token_at(const char *at);
 struct sql_token sql_token_after(struct sql_token token);
 /* Is it this unquoted keyword, or this punctuation? */
 bool sql_token_is(struct sql_token token, const char *word);
+/* Is it one of these keywords?  The list ends with NULL. */
+bool sql_token_among(struct sql_token token, const char *const *words);
 /* Is it CREATE, DROP or ALTER? */
 bool sql_token_defines(struct sql_token token);
 /* The name without quotes.  False if the token is no name, or is too long for kiln. */

@@ -63,7 +63,16 @@ sql_token_after(struct sql_token token)
 bool
 sql_token_is(struct sql_token token, const char *word)
 {
-    return token.size == strlen(word) && sqlite3_strnicmp(token.text, word, (int)token.size) == 0;
+    return token.size > 0 && (token.text[0] | 0x20) == (word[0] | 0x20) &&
+           token.size == strlen(word) && sqlite3_strnicmp(token.text, word, (int)token.size) == 0;
+}
+
+bool
+sql_token_among(struct sql_token token, const char *const *words)
+{
+    while (token.kind == SQL_WORD && *words != NULL && !sql_token_is(token, *words))
+        words++;
+    return token.kind == SQL_WORD && *words != NULL;
 }
 
 bool

@@ -5,37 +5,23 @@
  * - SQLite looks for a kiln table last, and finds it in any schema.  So a name that an attached
  *   table hides gets "main." in front, and a name in another schema is refused.
  * - SQLite refuses INDEXED BY.  It is removed if the index exists, because kiln chooses by itself.
+ * - SQLite asks for all columns in EXISTS (SELECT * ...), though it reads none.  The * becomes 1.
+ * - SQLite offers a virtual table no equality that only follows from others, so some join orders
+ *   cannot use an index.  Those between integer columns are added.
  * - Instants compare through a collation, which SQLite takes from the left operand and drops in
  *   functions.  So such an operand gets the collation explicitly.
  */
-#include "sql/sql_internal.h"
+#include "sql/sql_sources.h"
 
-enum { NESTING_MAX = 64, OPERAND_DEPTH_MAX = 8 };
-
-/* A table that a statement names. */
-struct source {
-    struct sql_token schema, name, alias; /* size 0: absent */
-    struct sql_token rest;                /* the next token */
-    struct sql_table *table;              /* NULL: it is not kiln's */
-    struct sql_span scope;                /* its SELECT */
-};
+enum { OPERAND_DEPTH_MAX = 8, EQUAL_COLUMNS_MAX = 32 };
 
 struct rewrite {
     kiln_sql *sql;
     const char *text;
-    struct source *sources;
-    uint32_t count, capacity;
+    struct sql_sources sources;
     sqlite3_str *copy;  /* NULL: no change so far */
     const char *copied; /* the end of the text in `copy` */
 };
-
-static bool
-is_among(struct sql_token token, const char *const *words)
-{
-    while (token.kind == SQL_WORD && *words != NULL && !sql_token_is(token, *words))
-        words++;
-    return token.kind == SQL_WORD && *words != NULL;
-}
 
 /* The changes must come in the order of the text. */
 static void
@@ -52,123 +38,8 @@ replace(struct rewrite *rewrite, const char *start, const char *end, const char 
 
 /* ---- the tables of a statement --------------------------------------------------------------- */
 
-/* Does a WITH clause define this name? */
-static bool
-is_common_table(const char *text, const char *name)
-{
-    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
-        if (!sql_token_is(at, "WITH"))
-            continue;
-        struct sql_token item = sql_token_after(at);
-        const char *end = sql_token_verb(at.text).text;
-        item = sql_token_is(item, "RECURSIVE") ? sql_token_after(item) : item;
-        for (bool first = true; item.text < end; item = sql_token_skip(item)) {
-            if (first && sql_token_names(item, name))
-                return true;
-            first = item.text[0] == ',';
-        }
-    }
-    return false;
-}
-
 static kiln_status
-source_add(struct rewrite *rewrite, struct sql_token at, const char *scope)
-{
-    static const char *const joins[] = {"LEFT",  "RIGHT",   "FULL",    "CROSS",
-                                        "INNER", "NATURAL", "INDEXED", NULL};
-    struct source source = {.name = at, .scope = {scope, NULL}};
-    kiln_status rc = sql_grow(rewrite->sql, (void *)&rewrite->sources, sizeof(source),
-                              rewrite->count, &rewrite->capacity);
-
-    if (sql_token_is(sql_token_after(at), ".")) {
-        source.schema = at;
-        source.name = sql_token_after(sql_token_after(at));
-    }
-    source.table = sql_table_of_token(rewrite->sql, source.name);
-    at = sql_token_after(source.name);
-    if (sql_token_is(at, "AS"))
-        source.alias = sql_token_after(at);
-    else if (at.kind == SQL_QUOTED || (at.kind == SQL_WORD && !is_among(at, joins) &&
-                                       !sqlite3_keyword_check(at.text, (int)at.size)))
-        source.alias = at;
-    source.rest = source.alias.size > 0 ? sql_token_after(source.alias) : at;
-    if (rc == KILN_OK)
-        rewrite->sources[rewrite->count++] = source;
-    return rc;
-}
-
-static void
-scope_end(struct rewrite *rewrite, const char *scope, const char *end)
-{
-    for (uint32_t i = rewrite->count; i-- > 0 && rewrite->sources[i].scope.text >= scope;)
-        if (rewrite->sources[i].scope.end == NULL)
-            rewrite->sources[i].scope.end = end;
-}
-
-/* One level of parentheses. */
-struct level {
-    const char *scope;
-    bool in_from, is_join;
-};
-
-/* Does a table follow this word?  It updates the level. */
-static bool
-word_read(struct rewrite *rewrite, struct sql_token previous, struct sql_token at,
-          struct level *level)
-{
-    static const char *const compounds[] = {"UNION", "EXCEPT", "INTERSECT", NULL};
-    static const char *const ends[] = {"WHERE", "GROUP",  "ORDER",     "LIMIT",  "HAVING", "WINDOW",
-                                       "SET",   "SELECT", "RETURNING", "VALUES", "WITH",   NULL};
-    static const char *const others[] = {"JOIN", "INTO", "IN", "UPDATE", NULL};
-
-    if (is_among(at, compounds)) {
-        scope_end(rewrite, level->scope, at.text);
-        level->scope = at.text;
-    }
-    if (sql_token_is(at, "FROM") && !sql_token_is(previous, "DISTINCT"))
-        return level->in_from = true;
-    level->in_from = level->in_from && !is_among(at, ends);
-    return is_among(at, others);
-}
-
-static kiln_status
-sources_find(struct rewrite *rewrite)
-{
-    static const char *const queries[] = {"SELECT", "WITH", "VALUES", "SET", NULL};
-    struct level levels[NESTING_MAX] = {{.scope = rewrite->text}}, *level = levels;
-    struct sql_token at = sql_token_at(rewrite->text), previous = at;
-    bool expected = false;
-    kiln_status rc = KILN_OK;
-
-    for (; at.kind != SQL_END && rc == KILN_OK; previous = at, at = sql_token_after(at)) {
-        if (at.text[0] == '(' && level + 1 == levels + NESTING_MAX) {
-            at = (struct sql_token){SQL_OTHER, sql_token_skip(at).text - 1, 1};
-            expected = false;
-        } else if (at.text[0] == '(') {
-            expected = expected && level->in_from && !sql_token_is(previous, "IN") &&
-                       !is_among(sql_token_after(at), queries);
-            level[1] = (struct level){expected ? level->scope : at.text, expected, expected};
-            level++;
-        } else if (at.text[0] == ')' && level > levels) {
-            if (!level->is_join)
-                scope_end(rewrite, level->scope, at.text);
-            level--;
-        } else if (expected && sql_token_is(at, "OR")) { /* UPDATE OR IGNORE */
-            at = sql_token_after(at);
-        } else if (expected && at.kind != SQL_OTHER && !is_among(at, queries)) {
-            rc = source_add(rewrite, at, level->scope);
-            expected = false;
-        } else {
-            expected = at.kind == SQL_WORD ? word_read(rewrite, previous, at, level)
-                                           : at.text[0] == ',' && level->in_from;
-        }
-    }
-    scope_end(rewrite, rewrite->text, at.text);
-    return rc;
-}
-
-static kiln_status
-source_correct(struct rewrite *rewrite, const struct source *source)
+source_correct(struct rewrite *rewrite, const struct sql_source *source)
 {
     kiln_sql *sql = rewrite->sql;
     const char *name = source->table->name;
@@ -182,7 +53,7 @@ source_correct(struct rewrite *rewrite, const struct source *source)
         return sql_fail(sql, KILN_INVALID, "no such table: %s.%s", other, name);
     }
     if (source->schema.size == 0 &&
-        (sql_name_is_native(sql, name) || is_common_table(rewrite->text, name)))
+        (sql_name_is_native(sql, name) || sql_is_common_table(rewrite->text, name)))
         return KILN_OK;
     if (source->schema.size == 0 && sql->has_attached)
         replace(rewrite, source->name.text, source->name.text, " main.");
@@ -197,16 +68,28 @@ source_correct(struct rewrite *rewrite, const struct source *source)
     return rc;
 }
 
-/* ---- instants -------------------------------------------------------------------------------- */
-
-/* 1 for a column of instants, 0 for another, and -1 if the source has no such column. */
-static int
-column_ask(const struct source *source, const char *name)
+/* Overwrites each * that only EXISTS reads.  The size of the text stays. */
+static void
+stars_drop(char *text)
 {
-    int column = source->table != NULL ? sql_column_find(source->table, name) : -1;
+    static const char *const needing[] = {"UNION", "EXCEPT", "INTERSECT", "ORDER", "GROUP", NULL};
 
-    return column < 0 ? -1 : sql_column_is_instant(&source->table->columns[column]);
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
+        if (!sql_token_is(at, "EXISTS") || sql_token_after(at).text[0] != '(')
+            continue;
+        struct sql_token verb = sql_token_after(sql_token_after(at)), star = sql_token_after(verb);
+        struct sql_token rest = sql_token_after(star);
+        if (!sql_token_is(verb, "SELECT") || star.text[0] != '*' || !sql_token_is(rest, "FROM") ||
+            star.text == verb.text + verb.size || rest.text == star.text + 1)
+            continue;
+        while (rest.kind != SQL_END && rest.text[0] != ')' && !sql_token_among(rest, needing))
+            rest = sql_token_skip(rest);
+        if (rest.text[0] == ')')
+            text[star.text - text] = '1';
+    }
 }
+
+/* ---- instants -------------------------------------------------------------------------------- */
 
 static bool
 is_result_name(const char *text, const char *name)
@@ -217,28 +100,26 @@ is_result_name(const char *text, const char *name)
     return false;
 }
 
-/* The innermost table with the column decides.  Without one, a subquery or view passes it on. */
+/* Without a table that has the column, a subquery or view may pass it on. */
 static bool
-names_instant(const struct rewrite *rewrite, struct sql_token qualifier, struct sql_token column)
+names_instant(const struct rewrite *rewrite, struct sql_token qualifier, struct sql_token token)
 {
-    const struct source *best = NULL;
-    char name[SQL_NAME_BYTES], table[SQL_NAME_BYTES];
-    bool elsewhere = false;
+    const struct sql_sources *sources = &rewrite->sources;
+    const struct sql_source *source;
+    const struct sql_column *column = sql_sources_resolve(sources, qualifier, token, &source);
+    char name[SQL_NAME_BYTES];
 
-    if (column.text[0] == '\'' || !sql_token_name(column, name))
+    if (column != NULL)
+        return sql_column_is_instant(column);
+    if (token.text[0] == '\'' || !sql_token_name(token, name))
         return false;
-    (void)sql_token_name(qualifier, table);
-    for (const struct source *at = rewrite->sources; at < rewrite->sources + rewrite->count; at++) {
-        bool visible = at->scope.text <= column.text && column.text < at->scope.end;
-        int kind = column_ask(at, name);
-        elsewhere |= !visible && kind > 0;
-        if (visible && kind >= 0 && (best == NULL || at->scope.text > best->scope.text) &&
-            (qualifier.size == 0 ||
-             sql_token_names(at->alias.size > 0 ? at->alias : at->name, table)))
-            best = at;
+    for (source = sources->items; source < sources->items + sources->count; source++) {
+        int number = source->table != NULL ? sql_column_find(source->table, name) : -1;
+        if (number >= 0 && sql_column_is_instant(&source->table->columns[number]) &&
+            (token.text < source->scope.text || token.text >= source->scope.end))
+            return !is_result_name(rewrite->text, name);
     }
-    return best != NULL ? column_ask(best, name) > 0
-                        : elsewhere && !is_result_name(rewrite->text, name);
+    return false;
 }
 
 static bool
@@ -258,7 +139,7 @@ operand_end(const struct rewrite *rewrite, struct sql_token at, /* NOLINT(misc-n
     static const char *const functions[] = {"min", "max", "coalesce", "ifnull", NULL};
     const struct sql_token none = {SQL_END, NULL, 0};
     struct sql_token next = sql_token_after(at), qualifier = {SQL_END, "", 0};
-    bool is_call = next.text[0] == '(' && is_among(at, functions);
+    bool is_call = next.text[0] == '(' && sql_token_among(at, functions);
 
     at = is_call ? next : at;
     if (at.text[0] == '(') {
@@ -288,7 +169,7 @@ compares(struct sql_token token)
     static const char *const words[] = {"IS", "NOT", "IN", "BETWEEN", "WHEN", NULL};
 
     return (token.kind == SQL_OTHER && strchr("=<>!", token.text[0]) != NULL) ||
-           is_among(token, words);
+           sql_token_among(token, words);
 }
 
 /* `before` has the three previous tokens.  Returns where the collation goes, or NULL. */
@@ -315,7 +196,8 @@ static void
 instants_collate(struct rewrite *rewrite)
 {
     struct sql_token at = sql_token_at(rewrite->text), before[3] = {at, at, at};
-    const char *places[NESTING_MAX]; /* of the operands around `at`; the innermost is the last */
+    const char
+        *places[SQL_NESTING_MAX]; /* of the operands around `at`; the innermost is the last */
     size_t count = 0;
 
     for (;; at = sql_token_after(at)) {
@@ -325,7 +207,8 @@ instants_collate(struct rewrite *rewrite)
             return;
         if (sql_token_is(at, "DISTINCT"))
             continue;
-        if (count < NESTING_MAX && (places[count] = collation_place(rewrite, at, before)) != NULL)
+        if (count < SQL_NESTING_MAX &&
+            (places[count] = collation_place(rewrite, at, before)) != NULL)
             count++;
         memmove(before + 1, before, 2 * sizeof(*before));
         before[0] = at;
@@ -349,12 +232,122 @@ instants_find(struct sql_table *table, bool *found_inout)
     return rc;
 }
 
+/* ---- equalities that follow from others ------------------------------------------------------ */
+
+/* The integer columns in the equalities of one WHERE. */
+struct equals {
+    struct equal {
+        const struct sql_source *source;
+        const struct sql_column *column;
+        struct sql_span text;
+        uint32_t stated, implied; /* a bit for each column that it equals */
+    } items[EQUAL_COLUMNS_MAX];
+    uint32_t count;
+};
+
+/* Reads a column at *at_inout.  Returns its number in `equals`, or -1. */
+static int
+equal_read(const struct rewrite *rewrite, struct sql_token *at_inout, struct equals *equals)
+{
+    struct sql_token qualifier = {SQL_END, "", 0}, at = *at_inout;
+    struct equal found = {.text = {at.text, NULL}};
+    uint32_t number = 0;
+
+    if (sql_token_after(at).text[0] == '.') {
+        qualifier = at;
+        at = sql_token_after(sql_token_after(at));
+    }
+    found.text.end = at.text + at.size;
+    found.column = sql_sources_resolve(&rewrite->sources, qualifier, at, &found.source);
+    if (found.column == NULL || found.column->type != KILN_INT || found.column->repeated)
+        return -1;
+    *at_inout = sql_token_after(at);
+    while (number < equals->count && (equals->items[number].source != found.source ||
+                                      equals->items[number].column != found.column))
+        number++;
+    if (number == equals->count && number < EQUAL_COLUMNS_MAX)
+        equals->items[equals->count++] = found;
+    return number < equals->count ? (int)number : -1;
+}
+
+static bool
+ends_where(struct sql_token at)
+{
+    static const char *const words[] = {"GROUP",  "ORDER",     "LIMIT",     "WINDOW", "UNION",
+                                        "EXCEPT", "INTERSECT", "RETURNING", "HAVING", NULL};
+
+    return at.kind == SQL_END || at.text[0] == ')' || sql_token_among(at, words);
+}
+
+/* `at` is the WHERE.  False if it is not a plain list of conditions with AND. */
+static bool
+equals_read(const struct rewrite *rewrite, struct sql_token at, struct equals *equals)
+{
+    static const char *const others[] = {"OR", "CASE", "ON", "DO", NULL};
+    bool between = false;
+
+    while (!ends_where(at)) {
+        bool starts = sql_token_is(at, "WHERE") || (sql_token_is(at, "AND") && !between);
+        if (sql_token_among(at, others))
+            return false;
+        between = sql_token_is(at, "BETWEEN") || (between && !sql_token_is(at, "AND"));
+        at = sql_token_skip(at);
+        int left = starts ? equal_read(rewrite, &at, equals) : -1;
+        if (left < 0 || at.text[0] != '=')
+            continue;
+        at = sql_token_after(at);
+        int right = equal_read(rewrite, &at, equals);
+        if (right >= 0 && (ends_where(at) || sql_token_is(at, "AND"))) {
+            equals->items[left].stated |= UINT32_C(1) << right;
+            equals->items[right].stated |= UINT32_C(1) << left;
+        }
+    }
+    return true;
+}
+
+/* The new conditions repeat the names as they are written, so they mean the same columns. */
+static void
+equalities_add(struct rewrite *rewrite, struct sql_token where)
+{
+    struct equals equals = {.count = 0};
+    struct equal *items = equals.items;
+
+    if (!equals_read(rewrite, where, &equals))
+        return;
+    for (uint32_t i = 0; i < equals.count; i++)
+        items[i].implied = items[i].stated;
+    for (uint32_t middle = 0; middle < equals.count; middle++)
+        for (uint32_t i = 0; i < equals.count; i++)
+            items[i].implied |= (items[i].implied >> middle & 1) != 0 ? items[middle].implied : 0;
+    for (uint32_t i = 0; i < equals.count; i++) {
+        for (uint32_t k = 0; k < i; k++) {
+            if (((items[i].implied & ~items[i].stated) >> k & 1) == 0 ||
+                items[i].source == items[k].source)
+                continue;
+            replace(rewrite, where.text + where.size, where.text + where.size, " ");
+            sqlite3_str_appendf(rewrite->copy, "%.*s = %.*s AND ", SQL_SPAN(items[i].text),
+                                SQL_SPAN(items[k].text));
+        }
+    }
+}
+
+static void
+equalities_complete(struct rewrite *rewrite)
+{
+    struct sql_token at = sql_token_at(rewrite->text);
+
+    for (; at.kind != SQL_END; at = sql_token_after(at))
+        if (sql_token_is(at, "WHERE") &&
+            sql_sources_joined(&rewrite->sources, rewrite->text, at.text) >= 3)
+            equalities_add(rewrite, at);
+}
+
 /* ---- compiling ------------------------------------------------------------------------------- */
 
 static kiln_status
 rewrite_finish(struct rewrite *rewrite, kiln_status rc, char **text_out)
 {
-    sqlite3_free(rewrite->sources);
+    sqlite3_free(rewrite->sources.items);
     *text_out = NULL;
     if (rewrite->copy == NULL)
         return rc;
@@ -370,11 +363,12 @@ sources_correct(kiln_sql *sql, const char *text, char **text_out)
     struct rewrite rewrite = {.sql = sql, .text = text};
     bool may_need = sql->has_native_names || strcasestr(text, "INDEXED") != NULL ||
                     (strchr(text, '.') != NULL && !sql_token_is(sql_token_at(text), "SELECT"));
-    kiln_status rc = may_need && sql->owns_sqlite ? sources_find(&rewrite) : KILN_OK;
+    kiln_status rc =
+        may_need && sql->owns_sqlite ? sql_sources_find(sql, text, &rewrite.sources) : KILN_OK;
 
-    for (uint32_t i = 0; i < rewrite.count && rc == KILN_OK; i++)
-        if (rewrite.sources[i].table != NULL)
-            rc = source_correct(&rewrite, &rewrite.sources[i]);
+    for (uint32_t i = 0; i < rewrite.sources.count && rc == KILN_OK; i++)
+        if (rewrite.sources.items[i].table != NULL)
+            rc = source_correct(&rewrite, &rewrite.sources.items[i]);
     return rewrite_finish(&rewrite, rc, text_out);
 }
 
@@ -382,19 +376,30 @@ kiln_status
 sql_instants_correct(kiln_sql *sql, const char *text, char **text_out)
 {
     struct rewrite rewrite = {.sql = sql, .text = text};
-    kiln_status rc = sources_find(&rewrite);
+    kiln_status rc = sql_sources_find(sql, text, &rewrite.sources);
     bool any = false;
 
     SQL_TRY(rc == KILN_OK ? sql_read(sql) : rc);
-    for (uint32_t i = 0; i < rewrite.count; i++)
-        if (rewrite.sources[i].table != NULL)
-            SQL_TRY(instants_find(rewrite.sources[i].table, &any));
-    for (uint32_t i = 0; i < rewrite.count && any; i++)
-        if (rewrite.sources[i].table != NULL)
-            SQL_TRY(sql_table_load(rewrite.sources[i].table));
+    for (uint32_t i = 0; i < rewrite.sources.count; i++)
+        if (rewrite.sources.items[i].table != NULL)
+            SQL_TRY(instants_find(rewrite.sources.items[i].table, &any));
+    for (uint32_t i = 0; i < rewrite.sources.count && any; i++)
+        if (rewrite.sources.items[i].table != NULL)
+            SQL_TRY(sql_table_load(rewrite.sources.items[i].table));
     if (any)
         instants_collate(&rewrite);
 out:
+    return rewrite_finish(&rewrite, rc, text_out);
+}
+
+static kiln_status
+joins_correct(kiln_sql *sql, const char *text, char **text_out)
+{
+    struct rewrite rewrite = {.sql = sql, .text = text};
+    kiln_status rc = sql_sources_find(sql, text, &rewrite.sources);
+
+    if (rc == KILN_OK && rewrite.sources.count >= 3 && !sql->has_native_names && sql->owns_sqlite)
+        equalities_complete(&rewrite);
     return rewrite_finish(&rewrite, rc, text_out);
 }
 
@@ -409,27 +414,49 @@ text_compile(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
     return sql_sqlite(sql, sql->sqlite, code);
 }
 
+/* Replaces *text_inout, which is from sqlite3_mprintf, if the correction changes it. */
+static kiln_status
+correct(kiln_sql *sql, kiln_status (*correction)(kiln_sql *sql, const char *text, char **text_out),
+        const char *text, char **text_inout)
+{
+    char *changed = NULL;
+    kiln_status rc = correction(sql, *text_inout != NULL ? *text_inout : text, &changed);
+
+    if (changed != NULL) {
+        sqlite3_free(*text_inout);
+        *text_inout = changed;
+    }
+    return rc;
+}
+
+/* The first compilation loads the tables, and shows which corrections may apply. */
 kiln_status
 sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
 {
-    uint64_t instant_plans = sql->instant_plans;
-    char *located = NULL, *collated = NULL;
+    uint64_t instant_plans = sql->instant_plans, join_plans = sql->join_plans;
+    char *first = NULL, *second = NULL;
     kiln_status rc;
 
     *statement_out = NULL;
-    SQL_TRY(sources_correct(sql, text, &located));
-    text = located != NULL ? located : text;
+    SQL_TRY(correct(sql, sources_correct, text, &first));
+    if (strchr(text, '*') != NULL && strcasestr(text, "EXISTS") != NULL) {
+        SQL_TRY(first != NULL ? KILN_OK : sql_copy(sql, text, &first));
+        stars_drop(first);
+    }
+    text = first != NULL ? first : text;
     SQL_TRY(text_compile(sql, text, statement_out));
-    if (sql->instant_plans != instant_plans)
-        rc = sql_instants_correct(sql, text, &collated);
-    if (rc != KILN_OK || collated != NULL) {
+    if (sql->join_plans - join_plans >= 3)
+        rc = correct(sql, joins_correct, text, &second);
+    if (rc == KILN_OK && sql->instant_plans != instant_plans)
+        rc = correct(sql, sql_instants_correct, text, &second);
+    if (rc != KILN_OK || second != NULL) {
         sqlite3_finalize(*statement_out);
         *statement_out = NULL;
-        rc = rc == KILN_OK ? text_compile(sql, collated, statement_out) : rc;
+        rc = rc == KILN_OK ? text_compile(sql, second, statement_out) : rc;
     }
 out:
-    sqlite3_free(located);
-    sqlite3_free(collated);
+    sqlite3_free(first);
+    sqlite3_free(second);
     return rc;
 }
 

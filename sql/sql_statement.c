@@ -317,8 +317,7 @@ kiln_sql_column_name(const kiln_sql_statement *statement, uint32_t index)
         return NULL;
     const char *name = sqlite3_column_name(result_of(statement), (int)index);
     bool corrected =
-        statement->original != NULL && name != NULL &&
-        (strstr(name, " main.") != NULL || strstr(name, SQL_TIME_COLLATION) != NULL) &&
+        statement->original != NULL && name != NULL && strchr(name, ' ') != NULL &&
         sqlite3_column_count(statement->original) == (int)kiln_sql_column_count(statement);
     return corrected ? sqlite3_column_name(statement->original, (int)index) : name;
 }

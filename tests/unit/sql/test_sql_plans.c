@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "kiln_json.h"
+#include "kiln_monitor.h"
 #include "tests/unit/sql/sql_testing.h"
 
 #define NUMBERS(count) "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < " #count ") "
@@ -402,11 +403,97 @@ a_hash_join_follows_a_condition_that_changes(void)
     finish();
 }
 
-TEST_MAIN("sql_plans", TEST(a_row_value_compares_each_column_by_its_own_rules),
+static void
+joins_use_equalities_that_follow_from_others(void)
+{
+    static const char *const conditions[] = {
+        "a.k = b.k AND b.k = c.k",
+        "a.k = b.k AND b.k = c.k OR a.n = 1",
+        "a.k = b.k AND b.k = c.k + 1",
+        "a.k = b.k AND a.n BETWEEN 0 AND b.k = c.k",
+        "NOT a.k = b.k AND b.k = c.k",
+        "a.k = b.k AND CASE WHEN 1 AND b.k = c.k AND 1 THEN 0 ELSE 1 END"};
+
+    start();
+    same("CREATE TABLE t(k INT, n INT); CREATE INDEX by_k ON t(k);" NUMBERS(
+        30) "INSERT INTO t SELECT nullif(i %% 7, 3), i FROM n");
+    for (size_t i = 0; i < COUNT(conditions); i++)
+        same("SELECT count(*), sum(a.n * c.n) FROM t a, t b, t c WHERE %s", conditions[i]);
+    same(NUMBERS(3000) "INSERT INTO t SELECT i + 9, i FROM n");
+    CHECK_HAS(ask(sql, "EXPLAIN QUERY PLAN SELECT 1 FROM t a CROSS JOIN t c CROSS JOIN t b "
+                       "WHERE a.k = b.k AND b.k = c.k AND b.n > 0"),
+              "index by_k (k =), index only");
+    finish();
+}
+
+static void
+exists_reads_no_column(void)
+{
+    start();
+    same("CREATE TABLE t(k INT, n INT); CREATE INDEX by_k ON t(k);" NUMBERS(
+        3000) "INSERT INTO t SELECT i, i FROM n");
+    CHECK_HAS(ask(sql, "EXPLAIN QUERY PLAN SELECT EXISTS (SELECT * FROM t WHERE k = 5)"),
+              "index only");
+    same("SELECT EXISTS (SELECT * FROM t EXCEPT SELECT * FROM t WHERE k > 1),"
+         "EXISTS (SELECT * FROM t GROUP BY 1 HAVING count(*) > 1), EXISTS (SELECT*FROM t)");
+    finish();
+}
+
+static void
+ascending_keys_are_still_checked_for_duplicates(void)
+{
+    kiln_container container;
+    kiln_record *record;
+    kiln_field field;
+    kiln_txn *txn;
+
+    start();
+    same("CREATE TABLE t(k INT UNIQUE); INSERT INTO t VALUES (100)");
+    REQUIRE_OK(kiln_record_new(&record));
+    for (int64_t twice = 100; twice <= 140; twice += 20) {
+        REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+        REQUIRE_OK(kiln_container_find(txn, "t", &container));
+        REQUIRE_OK(kiln_container_field_find(txn, container, "k", &field, NULL));
+        for (int64_t k = 101; k <= 141; k++) {
+            kiln_record_clear(record);
+            CHECK_OK(kiln_record_int(record, field, k <= 140 ? k : twice));
+            CHECK_OK(kiln_record_add(txn, container, record, &(uint64_t){0}));
+        }
+        CHECK_EQ(kiln_txn_commit(txn), KILN_EXISTS);
+    }
+    kiln_record_free(record);
+    finish();
+}
+
+static void
+a_large_insert_leaves_its_index_as_one_tree(void)
+{
+    kiln_options options = {.size = sizeof(options), .flags = KILN_CREATE};
+    kiln_stat stats = {.size = sizeof(stats)};
+
+    REQUIRE_OK(kiln_cache_limit(48 << 20));
+    REQUIRE_OK(kiln_open("large", &options, &db));
+    REQUIRE_OK(kiln_sql_open(db, NULL, &sql));
+    CHECK_STR(ask(sql, "CREATE TABLE t(s TEXT); CREATE INDEX by_s ON t(s)"), "");
+    CHECK_STR(ask(sql, NUMBERS(240000) "INSERT INTO t SELECT printf('%08x%018d', "
+                                       "i * 2654435761 % 4294967296, i) FROM n"),
+              "");
+    REQUIRE_OK(kiln_stat_get(db, &stats));
+    CHECK(stats.merged_bytes > 0);
+    CHECK_EQ(stats.layers, 0);
+    CHECK_STR(ask(sql, "SELECT count(*) FROM t WHERE s >= ''"), "240000");
+    kiln_sql_close(sql);
+    CHECK_OK(kiln_close(db));
+}
+
+TEST_MAIN("sql_plans", TEST(joins_use_equalities_that_follow_from_others),
+          TEST(exists_reads_no_column), TEST(ascending_keys_are_still_checked_for_duplicates),
+          TEST(a_row_value_compares_each_column_by_its_own_rules),
           TEST(the_programs_connection_refuses_a_row_value_that_would_lose_rows),
           TEST(columns_of_any_type_compare_as_in_sqlite),
           TEST(an_inferred_column_compares_as_it_is_shown),
           TEST(instants_compare_alike_on_both_sides), TEST(pages_neither_repeat_nor_skip_rows),
           TEST(ordered_reads_end_early), TEST(a_sort_in_portions_survives_deletes),
           TEST(nulls_do_not_turn_an_order_into_a_scan), TEST(a_key_need_not_be_the_records_id),
-          TEST(a_hash_join_follows_a_condition_that_changes))
+          TEST(a_hash_join_follows_a_condition_that_changes),
+          TEST(a_large_insert_leaves_its_index_as_one_tree))
