@@ -148,7 +148,7 @@ struct kiln_sql {
     bool has_native_names;       /* a temporary or attached object may hide a table */
     bool has_attached;           /* a database has been attached */
     bool has_row_in_views;       /* a view has had a row value before IN */
-    uint64_t join_plans;         /* grows with each plan for the inner loop of a join */
+    uint64_t join_keys;          /* grows with each equality that a plan may use for a join */
     uint64_t instant_plans;      /* grows with each plan that reads instants */
     uint64_t generation;         /* grows when the tables are replaced */
     struct sql_object **objects; /* in the order of creation */

@@ -649,7 +649,8 @@ sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
         table->sql->instant_plans += sql_column_is_instant(&table->columns[i]) &&
                                      (info->colUsed >> (i < LAST_USED_BIT ? i : LAST_USED_BIT) & 1);
     conditions_choose(&offer);
-    table->sql->join_plans += (offer.choice.flags & SQL_PLAN_JOINS) != 0;
+    for (uint32_t i = 0; i < offer.choice.condition_count; i++)
+        table->sql->join_keys += sql_condition_is_key(&offer.choice.conditions[i]);
     limit_choose(&offer);
     order_choose(&offer);
     SQL_TRY(sql_read(table->sql));

@@ -433,7 +433,7 @@ correct(kiln_sql *sql, kiln_status (*correction)(kiln_sql *sql, const char *text
 kiln_status
 sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
 {
-    uint64_t instant_plans = sql->instant_plans, join_plans = sql->join_plans;
+    uint64_t instant_plans = sql->instant_plans, join_keys = sql->join_keys;
     char *first = NULL, *second = NULL;
     kiln_status rc;
 
@@ -445,7 +445,7 @@ sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
     }
     text = first != NULL ? first : text;
     SQL_TRY(text_compile(sql, text, statement_out));
-    if (sql->join_plans - join_plans >= 3)
+    if (sql->join_keys - join_keys >= 2)
         rc = correct(sql, joins_correct, text, &second);
     if (rc == KILN_OK && sql->instant_plans != instant_plans)
         rc = correct(sql, sql_instants_correct, text, &second);

@@ -475,9 +475,13 @@ a_large_insert_leaves_its_index_as_one_tree(void)
     REQUIRE_OK(kiln_open("large", &options, &db));
     REQUIRE_OK(kiln_sql_open(db, NULL, &sql));
     CHECK_STR(ask(sql, "CREATE TABLE t(s TEXT); CREATE INDEX by_s ON t(s)"), "");
-    CHECK_STR(ask(sql, NUMBERS(240000) "INSERT INTO t SELECT printf('%08x%018d', "
-                                       "i * 2654435761 % 4294967296, i) FROM n"),
-              "");
+    CHECK_STR(ask(sql, "BEGIN"), "");
+    for (int i = 0; i < 40; i++) /* each savepoint flushes the entries */
+        CHECK_STR(ask(sql, NUMBERS(6000) "INSERT INTO t SELECT printf('%08x%018d', (i + "
+                                         "(SELECT count(*) FROM t)) * 2654435761 % 4294967296, i) "
+                                         "FROM n"),
+                  "");
+    CHECK_STR(ask(sql, "COMMIT"), "");
     REQUIRE_OK(kiln_stat_get(db, &stats));
     CHECK(stats.merged_bytes > 0);
     CHECK_EQ(stats.layers, 0);
