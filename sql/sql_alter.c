@@ -338,6 +338,9 @@ difference_apply(struct sql_table *table, const struct sql_table *after, sqlite3
     else if (same < count)
         SQL_TRY(column_change(table, &table->columns[same],
                               after->column_count == count ? &after->columns[same] : NULL));
+    if (adds)
+        SQL_TRY(
+            sql_format_require(after, count, table->declaration != NULL ? table->declaration : ""));
     SQL_TRY(sql_columns_keep(sql, table->name, NULL));
     if (table->declaration != NULL || adds || (!renames && same == count))
         SQL_TRY(sql_declaration_put(sql, after->name, after->declaration));

@@ -147,6 +147,8 @@ object_create(const struct ddl *ddl)
     const char *text = (const char *)sqlite3_column_text(row, 0);
     if (text == NULL || strlen(ddl->name) > KILN_NAME_MAX)
         SQL_TRY(sql_fail(sql, KILN_TOOBIG, "a name can have at most %d bytes", KILN_NAME_MAX));
+    if (!is_view) /* an earlier release would write without firing it */
+        SQL_KILN(sql, kiln_dictionary_raise(sql->txn));
     rc = sql_object_put(sql, (struct sql_object){ddl->type, 0, ddl->name, ddl->table, text});
 out:
     sqlite3_finalize(row);
@@ -172,6 +174,29 @@ object_drop(const struct ddl *ddl)
 
 /* ---- tables ---------------------------------------------------------------------------------- */
 
+/* Earlier releases create foreign keys too, so a cluster with such a member still accepts them. */
+kiln_status
+sql_format_require(const struct sql_table *table, uint32_t first, const char *before)
+{
+    kiln_sql *sql = table->sql;
+    uint32_t format_max;
+    kiln_status rc;
+
+    SQL_KILN(sql, kiln_dictionary_format(sql->txn, NULL, &format_max));
+    bool raises = format_max > 1 && sql_has_keyword(table->declaration, "REFERENCES") &&
+                  !sql_has_keyword(before, "REFERENCES");
+    for (uint32_t i = first; i < table->column_count; i++) {
+        const struct sql_column *column = &table->columns[i];
+        raises |= column->type != sql_type_fixed(column->declared) ||
+                  sqlite3_strlike("INSTANT%", column->declared, 0) == 0 ||
+                  sqlite3_strlike("DOCUMENT%", column->declared, 0) == 0;
+    }
+    if (raises)
+        rc = sql_kiln(sql, kiln_dictionary_raise(sql->txn));
+out:
+    return rc;
+}
+
 static kiln_status
 table_define(struct sql_table *table, sqlite3 *shadow)
 {
@@ -186,6 +211,7 @@ table_define(struct sql_table *table, sqlite3 *shadow)
         SQL_KILN(sql, kiln_container_field_define(sql->txn, table->container, column->name,
                                                   column->type, flags, column->path));
     }
+    SQL_TRY(sql_format_require(table, 0, ""));
     SQL_TRY(sql_constraints_define(table, shadow));
     SQL_TRY(sql_objects_purge(sql, table->name));
     SQL_TRY(sql_object_put(sql, (struct sql_object){SQL_TABLE, 0, table->name, table->name, ""}));

@@ -532,6 +532,9 @@ bool sql_pragma_writes(const char *text);
 kiln_status sql_atomically(kiln_sql *sql, kiln_status (*change)(void *context), void *context);
 /* errors: KILN_INVALID (a table, view or index has this name, or it is reserved). */
 kiln_status sql_name_check(kiln_sql *sql, const char *name);
+/* Raises the dictionary's format if an earlier release would not enforce the columns from `first`
+ * on.  `before` is the declaration without them.  errors: KILN_VERSION. */
+kiln_status sql_format_require(const struct sql_table *table, uint32_t first, const char *before);
 /* Runs one CREATE, DROP or ALTER statement, atomically. */
 kiln_status sql_ddl(kiln_sql *sql, const char *text);
 /* `action` is the token after the table's name. */

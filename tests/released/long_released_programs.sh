@@ -1,10 +1,11 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 # The command and the client of release b76a61b9 work with today's kilnd, and the reverse.  The
-# release's binaries and bindings run with today's libraries.
+# release's binaries and bindings run with today's libraries, and its nodes serve in a cluster whose
+# leader is upgraded.
 #
 # The release is built from the git history, unless KILN_RELEASE_TREE names a built checkout of it.
-# Arguments select some of the parts: libraries, old_clients, new_clients.
+# Arguments select some of the parts: libraries, old_clients, new_clients, half_upgraded.
 # shellcheck disable=SC2317,SC2034 # parts are called by name, and nodes.sh reads $kilnd
 set -u
 # shellcheck source=/dev/null
@@ -136,7 +137,57 @@ mixed() {
 old_clients() { mixed "$old" "$old/build" "$KILN_BUILD"; }
 new_clients() { mixed "$KILN_SRC" "$KILN_BUILD" "$old/build"; }
 
-[ $# -gt 0 ] || set -- libraries old_clients new_clients
+# leads NODE DATABASE
+leads() { says '^7$' ask "$1" KILN.SQL "$2" 'SELECT 7'; }
+
+documents_add() {
+    must "$kiln_old" record load "$at/$1" c f.jsonl
+    says '^[0-9]+$' ask 0 -c KILN.TXN "$1" ADD c '{"a":null,"b":["y"],"d":"7"}' || fail "ADD to $1"
+}
+
+# Node 1 is upgraded and leads at first.  Nodes 2 and 3 run the release.
+# shellcheck disable=SC2016 # $id is a key
+half_upgraded() {
+    local at node name text kiln_old=$old/build/bin/kiln
+    node_start 0 --new
+    for node in 1 2; do program=$old/build/bin/kilnd node_start $node; done
+    nodes_join 0 1 2
+    at=kiln://$(address 0)
+    for name in new old; do must "$kiln" cluster create "$(address 0)" $name; done
+    must "$kiln" cluster create "$(address 0)" split --partitions 3
+
+    printf '%s\n' '{"a":null,"b":["x"],"c":[],"d":[1,null,2],"e":1,"f":[[1]]}' \
+        '{"e":"one","g":18446744073709551617,"h":"2024-02-29","i":-0.0}' >f.jsonl
+    soon leads 0 new
+    for name in new split; do documents_add $name; done
+    must "$kiln" sql "$at/new" 'CREATE TABLE t(id INTEGER PRIMARY KEY, up INT REFERENCES t)'
+    for text in 'CREATE TABLE u(x)' 'CREATE TABLE u(x INSTANT)' 'ALTER TABLE t ADD x DOCUMENT' \
+        'CREATE INDEX i ON t(up + 1)' 'CREATE TRIGGER g AFTER INSERT ON t BEGIN SELECT 1; END'; do
+        says 'node [23] .* upgrade' "$kiln" sql "$at/new" "$text" || fail "$text is not refused"
+    done
+    soon "$kiln" cluster transfer "$(address 0)" 2
+    for name in new old; do soon leads 1 $name; done
+    documents_add old
+    must diff <("$kiln" record dump "$at/new" c) <("$kiln" record dump "$at/old" c)
+    must "$kiln_old" sql "$at/new" 'INSERT INTO t(up) SELECT count(*) FROM c'
+
+    for node in 1 2; do node_stop $node && node_start $node; done
+    soon "$kiln" sql "$at/new" 'CREATE TABLE u(x)'
+    must "$kiln_old" record put "$at/new" c '{"$id":9,"a":[null]}'
+    must grep -F '"a":[null]' <("$kiln_old" record get "$at/new" c 9)
+
+    # The release refuses a directory whose rules it would not enforce.
+    for text in 'CREATE TRIGGER g AFTER INSERT ON t BEGIN SELECT 1; END' \
+        'CREATE TABLE u(x INT REFERENCES t)' 'CREATE TABLE u(x INSTANT NOT NULL)'; do
+        rm -rf db
+        must "$kiln" sql db --create 'CREATE TABLE t(id INTEGER PRIMARY KEY); CREATE VIEW v AS SELECT 1'
+        must "$kiln_old" sql db 'INSERT INTO t VALUES (1)'
+        must "$kiln" sql db "$text"
+        says VERSION "$kiln_old" sql db 'INSERT INTO t VALUES (2)' || fail "the release ignores $text"
+    done
+}
+
+[ $# -gt 0 ] || set -- libraries old_clients new_clients half_upgraded
 faults=0
 for part; do
     mkdir "$part"
