@@ -441,7 +441,7 @@ sql_write_compile(kiln_sql *sql, const char *text, struct sql_write **write_out)
     write->conflict = source.head.conflict;
     if (write->writes)
         SQL_TRY(target_find(&source));
-    if (write->table != NULL) {
+    if (write->writes && write->table != NULL) {
         sqlite3_str *copy = sqlite3_str_new(NULL);
         rc = parts_compile(&source, copy);
         SQL_TRY(sql_text_finish(sql, copy, rc, &main));

@@ -342,7 +342,7 @@ sql_orphans_query(const struct sql_reference *reference, sqlite3_stmt **query_ou
     for (uint32_t i = 0; i < reference->count; i++)
         sqlite3_str_appendf(text, " AND c.\"%w\" NOT NULL",
                             child->columns[reference->from[i]].name);
-    if (!reference->mismatched) {
+    if (parent != NULL && !reference->mismatched) {
         sqlite3_str_appendf(text, " AND NOT EXISTS (SELECT 1 FROM main.\"%w\" p WHERE 1",
                             parent->name);
         for (uint32_t i = 0; i < reference->count; i++)

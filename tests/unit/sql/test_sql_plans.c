@@ -245,9 +245,8 @@ static void
 pages_check(const char *rest)
 {
     enum { ROWS = 12000, PAGE = 150 };
-    char *seen = calloc(ROWS + 1, 1), text[256];
+    char seen[ROWS + 1] = {0}, text[256];
 
-    REQUIRE(seen != NULL);
     (void)snprintf(text, sizeof(text), "SELECT count(*) FROM items %s", rest);
     long total = strtol(ask(sql, text), NULL, 10), found = 0;
     for (int offset = 0; offset < total; offset += PAGE) {
@@ -259,7 +258,6 @@ pages_check(const char *rest)
             found += seen[strtol(at + (*at == ';'), NULL, 10)]++ == 0;
     }
     CHECK_MSG(total > 2L * PAGE && found == total, "%s: %ld of %ld rows", rest, found, total);
-    free(seen);
 }
 
 static void

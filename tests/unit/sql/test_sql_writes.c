@@ -23,6 +23,7 @@ static bool excused;
 
 /* ---- texts ---- */
 
+/* NOLINTBEGIN(bugprone-suspicious-missing-comma): the templates span lines */
 /* In a template, {a|b} is one of its alternatives, and @x expands the rule with that letter. */
 static const char *const rules[128] = {
     ['k'] = "{1|2|3|4|5|6|7|8|9|12}",
@@ -115,6 +116,8 @@ static const char *const statements[] = {
     "SELECT {x|d}, id FROM p ORDER BY 1 {|DESC}, 2 LIMIT 4",
     "SELECT * FROM {v|pragma_foreign_key_check ORDER BY 1, 2, 4}",
 };
+
+/* NOLINTEND(bugprone-suspicious-missing-comma) */
 
 /* The end of the alternative at `at`. */
 static const char *
