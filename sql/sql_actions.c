@@ -91,7 +91,7 @@ list_settle(kiln_sql *sql, const struct sql_rows *list)
     sql->depth++;
     for (uint32_t at = 0; at < list->count && rc == KILN_OK;
          at += DOUBT_HEAD + (uint32_t)list->values[at + 2].integer)
-        rc = doubt_settle(sql, list->values + at);
+        rc = sql_poll(sql, 0, 0) == KILN_OK ? doubt_settle(sql, list->values + at) : sql->status;
     sql->depth--;
     return rc;
 }
@@ -107,6 +107,22 @@ sql_doubts_settle(kiln_sql *sql, bool all)
     }
     sql_doubts_forget(sql, all);
 out:
+    return rc;
+}
+
+kiln_status
+sql_deferred_check(kiln_sql *sql)
+{
+    uint64_t time_ns = (uint64_t)sql->options.time_ms_max * 1000000;
+
+    if (sql->running)
+        return sql_doubts_settle(sql, true);
+    atomic_store_explicit(&sql->interrupted, false, memory_order_relaxed);
+    sql->deadline_ns = time_ns != 0 ? sql_now_ns() + time_ns : 0;
+    sql->stepped = NULL;
+    sql->running = true;
+    kiln_status rc = sql_doubts_settle(sql, true);
+    sql->running = false;
     return rc;
 }
 

@@ -249,6 +249,40 @@ out:
 
 /* ---- other objects that name the table ------------------------------------------------------- */
 
+/* Adds the views and triggers that name the table, or name such a view. */
+static kiln_status
+objects_add(kiln_sql *sql, sqlite3 *shadow, const char *table)
+{
+    const char **names = (const char **)sql_alloc((sql->object_count + 1) * sizeof(char *));
+    bool *added = sql_alloc(sql->object_count * sizeof(bool));
+    uint32_t count = 0;
+    kiln_status rc = KILN_OK;
+
+    if (names == NULL || added == NULL)
+        SQL_TRY(sql_no_memory(sql));
+    names[count++] = table;
+    for (uint32_t n = 0; n < count; n++) {
+        for (uint32_t i = 0; i < sql->object_count; i++) {
+            const struct sql_object *object = sql->objects[i];
+            bool orphaned = sql_table_find(sql, object->table) == NULL &&
+                            sql_object_find(sql, SQL_VIEW, object->table) == NULL;
+            if (added[i] || object->type < SQL_TRIGGER || orphaned ||
+                !sql_mentions(object->text, names[n]))
+                continue;
+            added[i] = true;
+            SQL_TRY(sql_shadow_add_named(sql, shadow, object->text));
+            if (object->type == SQL_TRIGGER)
+                SQL_TRY(sql_shadow_run(sql, shadow, object->text));
+            else
+                names[count++] = object->name;
+        }
+    }
+out:
+    sqlite3_free((void *)names);
+    sqlite3_free(added);
+    return rc;
+}
+
 static kiln_status
 dependents_add(kiln_sql *sql, sqlite3 *shadow, const char *name)
 {
@@ -261,16 +295,7 @@ dependents_add(kiln_sql *sql, sqlite3 *shadow, const char *name)
         if (text != NULL && sql_has_keyword(text, "REFERENCES") && sql_mentions(text, name))
             SQL_TRY(sql_shadow_add(sql, shadow, sql->tables[i]->name));
     }
-    for (uint32_t i = 0; i < sql->object_count; i++) {
-        const struct sql_object *object = sql->objects[i];
-        bool orphaned = sql_table_find(sql, object->table) == NULL &&
-                        sql_object_find(sql, SQL_VIEW, object->table) == NULL;
-        if (object->type < SQL_TRIGGER || orphaned || !sql_mentions(object->text, name))
-            continue;
-        SQL_TRY(sql_shadow_add_named(sql, shadow, object->text));
-        if (object->type == SQL_TRIGGER)
-            SQL_TRY(sql_shadow_run(sql, shadow, object->text));
-    }
+    rc = objects_add(sql, shadow, name);
 out:
     sqlite3_free(text);
     return rc;

@@ -49,27 +49,22 @@ excluded_column(const struct compiler *compiler, struct sql_token at)
 }
 
 /* The column kiln$row makes a subquery with excluded.x depend on the row. */
-static kiln_status
+static void
 expression_append(const struct compiler *compiler, struct sql_span span)
 {
-    kiln_status rc;
-
     sqlite3_str_appendall(compiler->query, "(");
     for (struct sql_token at = sql_token_at(span.text); at.text < span.end;
          at = sql_token_after(at)) {
         int column = excluded_column(compiler, at);
         if (column < 0)
             continue;
-        SQL_TRY(sql_parameters_copy(compiler->text, (struct sql_span){span.text, at.text},
-                                    compiler->query));
-        sqlite3_str_appendf(compiler->query, "kiln$excluded(%d, " SQL_ROW_COLUMN ")", column);
+        sqlite3_str_appendf(compiler->query, "%.*s kiln$excluded(%d, " SQL_ROW_COLUMN ")",
+                            (int)(at.text - span.text), span.text, column);
         at = sql_token_after(sql_token_after(at));
         span.text = at.text + at.size;
     }
-    rc = sql_parameters_copy(compiler->text, span, compiler->query);
+    sql_span_append(compiler->query, span);
     sqlite3_str_appendall(compiler->query, ")");
-out:
-    return rc;
 }
 
 static kiln_status
@@ -108,7 +103,8 @@ single_add(struct compiler *compiler, struct sql_token name, struct sql_span val
 
     result_begin(compiler);
     compiler->result_count++;
-    return rc == KILN_OK ? expression_append(compiler, value) : rc;
+    expression_append(compiler, value);
+    return rc;
 }
 
 /* One evaluation of the subquery must give all its columns, so a function keeps them. */
@@ -117,7 +113,7 @@ subquery_add(struct compiler *compiler, struct sql_token names, struct sql_span 
 {
     uint32_t first = compiler->assignment->target_count, count = 0;
     struct sql_span name;
-    kiln_status rc;
+    kiln_status rc = KILN_OK;
 
     result_begin(compiler);
     sqlite3_str_appendall(compiler->query, "(WITH kiln$values");
@@ -127,7 +123,7 @@ subquery_add(struct compiler *compiler, struct sql_token names, struct sql_span 
     }
     compiler->result_count++;
     sqlite3_str_appendall(compiler->query, ") AS ");
-    SQL_TRY(expression_append(compiler, query));
+    expression_append(compiler, query);
     sqlite3_str_appendf(compiler->query, " SELECT kiln$keep(%u", first);
     for (uint32_t i = 0; i < count; i++)
         sqlite3_str_appendf(compiler->query, ", c%u", i);
@@ -192,7 +188,10 @@ query_write(struct compiler *compiler, struct sql_span part, bool is_set, char *
     compiler->query = sqlite3_str_new(NULL);
     SQL_TRY(sql_part_begin(compiler->write, compiler->text, compiler->head, compiler->query));
     sqlite3_str_appendall(compiler->query, is_set ? "" : "SELECT NOT NOT ");
-    SQL_TRY(is_set ? results_add(compiler, part) : expression_append(compiler, part));
+    if (is_set)
+        SQL_TRY(results_add(compiler, part));
+    else
+        expression_append(compiler, part);
     sqlite3_str_appendf(compiler->query, " FROM %s AS %.*s",
                         sql_row_name(compiler->write->table, row), (int)name.size, name.text);
 out:

@@ -7,6 +7,16 @@
  */
 #include "sql/sql_internal.h"
 
+void
+sql_span_append(sqlite3_str *text, struct sql_span span)
+{
+    const char *end = span.text;
+
+    for (struct sql_token at = sql_token_at(end); at.text < span.end; at = sql_token_after(at))
+        end = at.text + at.size;
+    sqlite3_str_appendf(text, "%.*s ", (int)(end - span.text), span.text);
+}
+
 bool
 sql_list_next(struct sql_token *at_inout, struct sql_span *item_out)
 {

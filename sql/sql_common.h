@@ -31,6 +31,9 @@ struct sql_token sql_token_after(struct sql_token token);
 bool sql_token_is(struct sql_token token, const char *word);
 /* Is it one of these keywords?  The list ends with NULL. */
 bool sql_token_among(struct sql_token token, const char *const *words);
+/* Is it part of an operator that binds more tightly than a comparison; or of a comparison? */
+bool sql_token_binds(struct sql_token token);
+bool sql_token_compares(struct sql_token token);
 /* Is it CREATE, DROP or ALTER? */
 bool sql_token_defines(struct sql_token token);
 /* The name without quotes.  False if the token is no name, or is too long for kiln. */
@@ -61,6 +64,8 @@ struct sql_span {
     const char *text, *end;
 };
 #define SQL_SPAN(span) (int)((span).end - (span).text), (span).text /* for "%.*s" */
+/* Appends the span up to its last token, because a comment after that may be unterminated. */
+void sql_span_append(sqlite3_str *text, struct sql_span span);
 /* The item that follows the "(" or "," at *at_inout, which moves to its end.  False at any
  * other. */
 bool sql_list_next(struct sql_token *at_inout, struct sql_span *item_out);
@@ -96,8 +101,8 @@ enum { SQL_PARAMETERS_MAX = 65536 };
  * errors: KILN_TOOBIG (there are more than SQL_PARAMETERS_MAX), KILN_NOMEM.
  */
 kiln_status sql_parameters_find(const char *text, struct sql_token **names_out, size_t *count_out);
-/* Appends a part of one statement, with each parameter written as its number. */
-kiln_status sql_parameters_copy(const char *text, struct sql_span part, sqlite3_str *copy);
+/* Appends one statement, with each parameter written as its number.  errors: as above. */
+kiln_status sql_parameters_number(const char *text, sqlite3_str *copy, uint32_t *count_out);
 
 /* ---- sql_errors.c, sql_values.c, sql_text.c -------------------------------------------------- */
 

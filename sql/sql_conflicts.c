@@ -144,11 +144,14 @@ conflict_fail(struct sql_row *row, struct conflict *conflict, const struct sql_u
     if (conflict->of_rowid)
         return sql_violation(sql, SQLITE_CONSTRAINT_ROWID, 0, "%s: %s.rowid", sql->message,
                              table->name);
-    return sql_violation(
-        sql,
-        unique != NULL && unique->primary ? SQLITE_CONSTRAINT_PRIMARYKEY : SQLITE_CONSTRAINT_UNIQUE,
-        0, "%s%s%s (%s)", sql->message, strchr(sql->message, ':') ? "" : " in table ",
-        strchr(sql->message, ':') ? "" : table->name, kiln_error_last()->text);
+    if (strchr(sql->message, ':') == NULL)
+        sql_message(sql, "%s in table %s", sql->message, table->name);
+    if (unique == NULL || strstr(kiln_error_last()->text, unique->name) != NULL)
+        sql_message(sql, "%s (%s)", sql->message, kiln_error_last()->text);
+    return sql_violation(sql,
+                         unique != NULL && unique->primary ? SQLITE_CONSTRAINT_PRIMARYKEY
+                                                           : SQLITE_CONSTRAINT_UNIQUE,
+                         0, "%s", sql->message);
 }
 
 /* Runs the first clause whose target has a conflict.  The row then counts as skipped. */

@@ -111,7 +111,7 @@ refresh_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 
     (void)argc;
     (void)argv;
-    if (sql->depth > 0)
+    if (sql->depth > 0 || sql_is_writing(sql))
         SQL_TRY(sql_fail(sql, KILN_INVALID, "kiln_refresh() cannot be called during a write"));
     SQL_KILN(sql, kiln_refresh(sql->db));
     SQL_TRY(sql_refresh(sql));

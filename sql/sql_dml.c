@@ -185,11 +185,8 @@ kiln_status
 sql_part_begin(const struct sql_write *write, const char *text, const struct sql_head *head,
                sqlite3_str *part)
 {
-    kiln_status rc = sql_one_row_register(write->table);
-
-    if (rc != KILN_OK)
-        return rc;
-    return sql_parameters_copy(text, (struct sql_span){text, head->start}, part);
+    sql_span_append(part, (struct sql_span){text, head->start});
+    return sql_one_row_register(write->table);
 }
 
 kiln_status
@@ -282,7 +279,7 @@ returning_compile(const struct source *source, struct sql_span list)
 
     SQL_TRY(sql_part_begin(write, source->text, &source->head, text));
     sqlite3_str_appendall(text, "SELECT ");
-    SQL_TRY(sql_parameters_copy(source->text, list, text));
+    sql_span_append(text, list);
     sqlite3_str_appendf(text, "FROM %s AS \"%w\"", sql_row_name(write->table, row),
                         write->table->name);
     write->returning_reads = has_subquery(list);
@@ -324,7 +321,6 @@ update_compile(const struct source *source, sqlite3_str *text, const char **rest
         sqlite3_str_appendf(text, "%.*sSET \"%w\" = NULL ", (int)(first.text - *rest_inout),
                             *rest_inout, write->table->columns[0].name);
         *rest_inout = end.text;
-        write->is_split = true;
     }
     if (!write->again_always && !cascades)
         return KILN_OK;
@@ -365,27 +361,18 @@ parts_compile(const struct source *source, sqlite3_str *text)
     struct sql_write *write = source->write;
     const char *rest = source->head.rest.text;
     struct sql_token at = tail_find(source->head.rest);
-    struct sql_token *names = NULL;
-    size_t count = 0;
     kiln_status rc;
 
     SQL_TRY(sql_rules_load(write->table));
     write->given = sql_alloc(write->table->column_count * sizeof(bool));
     if (write->given == NULL)
         return sql_no_memory(write->sql);
-    write->is_split = at.kind != SQL_END;
     sqlite3_str_append(text, source->text, (int)(rest - source->text));
     if (write->verb == SQL_INSERT)
         insert_begin(source, text);
     else if (write->verb == SQL_UPDATE)
         SQL_TRY(update_compile(source, text, &rest));
-    if (write->is_split)
-        SQL_TRY(sql_parameters_find(source->text, &names, &count));
-    write->parameter_count = (uint32_t)count;
-    if (write->again_always)
-        SQL_TRY(sql_parameters_copy(source->text, (struct sql_span){rest, at.text}, text));
-    else
-        sqlite3_str_append(text, rest, (int)(at.text - rest));
+    sqlite3_str_append(text, rest, (int)(at.text - rest));
     while (write->verb == SQL_INSERT && is_upsert(at))
         SQL_TRY(upsert_compile(source, &at));
     if (sql_token_is(at, "RETURNING")) {
@@ -394,11 +381,8 @@ parts_compile(const struct source *source, sqlite3_str *text)
             at = sql_token_skip(at);
         SQL_TRY(returning_compile(source, (struct sql_span){list, at.text}));
     }
-    if (at.kind != SQL_END)
-        rc =
-            sql_parameters_copy(source->text, (struct sql_span){at.text, strchr(at.text, 0)}, text);
+    sqlite3_str_appendall(text, at.text);
 out:
-    sqlite3_free(names);
     return rc;
 }
 
@@ -423,12 +407,31 @@ target_find(struct source *source)
     return sql_table_load(write->table);
 }
 
+/* Each part has only some of the parameters, so all get their numbers first. */
+static kiln_status
+source_number(struct source *source, char **numbered_out)
+{
+    struct sql_write *write = source->write;
+
+    write->is_split = write->verb == SQL_UPDATE || tail_find(source->head.rest).kind != SQL_END;
+    if (!write->is_split)
+        return KILN_OK;
+    sqlite3_str *copy = sqlite3_str_new(NULL);
+    kiln_status rc = sql_parameters_number(source->text, copy, &write->parameter_count);
+    rc = sql_text_finish(write->sql, copy, rc, numbered_out);
+    if (rc == KILN_OK) {
+        source->text = *numbered_out;
+        (void)sql_head_read(source->text, &source->head);
+    }
+    return rc;
+}
+
 kiln_status
 sql_write_compile(kiln_sql *sql, const char *text, struct sql_write **write_out)
 {
     struct sql_write *write = sql_alloc(sizeof(*write));
     struct source source = {.write = write, .text = text};
-    char *main = NULL;
+    char *main = NULL, *numbered = NULL;
     kiln_status rc;
 
     if (write == NULL)
@@ -442,6 +445,7 @@ sql_write_compile(kiln_sql *sql, const char *text, struct sql_write **write_out)
     if (write->writes)
         SQL_TRY(target_find(&source));
     if (write->writes && write->table != NULL) {
+        SQL_TRY(source_number(&source, &numbered));
         sqlite3_str *copy = sqlite3_str_new(NULL);
         rc = parts_compile(&source, copy);
         SQL_TRY(sql_text_finish(sql, copy, rc, &main));
@@ -453,6 +457,7 @@ sql_write_compile(kiln_sql *sql, const char *text, struct sql_write **write_out)
     write = NULL;
 out:
     sqlite3_free(main);
+    sqlite3_free(numbered);
     sql_write_free(write);
     return rc;
 }

@@ -92,6 +92,7 @@ struct sql_table {
     sqlite3 *shadow;         /* evaluates DEFAULT; opened on demand */
     struct sql_rules *rules; /* built by the first write */
     bool has_row_module;
+    bool is_common;         /* only inside sql_sources_find: a WITH clause has its name */
     struct sql_plan *plans; /* the idle ones, most recently used first */
 };
 
@@ -506,6 +507,8 @@ void sql_writing_free(kiln_sql *sql);
 bool sql_is_writing(const kiln_sql *sql);
 /* Checks the foreign keys that are in doubt: those of the statement, or also the deferred ones. */
 kiln_status sql_doubts_settle(kiln_sql *sql, bool all);
+/* The same for all, before a commit, within the limits of one statement. */
+kiln_status sql_deferred_check(kiln_sql *sql);
 void sql_doubts_forget(kiln_sql *sql, bool all);
 /* With foreign keys on, deletes the rows of a table that is about to be dropped. */
 kiln_status sql_references_release(struct sql_table *table);

@@ -39,10 +39,13 @@ sql_token_at(const char *at)
 
     if (*first == '\0')
         return (struct sql_token){SQL_END, first, 0};
-    if (sql_is_word_byte(*first)) {
+    bool is_parameter =
+        *first == ':' || *first == '@' || *first == '#'; /* its name is no keyword */
+    if (is_parameter || sql_is_word_byte(*first)) {
         while (sql_is_word_byte(*end))
             end++;
-        return (struct sql_token){SQL_WORD, first, (size_t)(end - first)};
+        return (struct sql_token){is_parameter ? SQL_OTHER : SQL_WORD, first,
+                                  (size_t)(end - first)};
     }
     if (strchr("'\"`[", *first) == NULL)
         return (struct sql_token){SQL_OTHER, first, 1};
@@ -73,6 +76,24 @@ sql_token_among(struct sql_token token, const char *const *words)
     while (token.kind == SQL_WORD && *words != NULL && !sql_token_is(token, *words))
         words++;
     return token.kind == SQL_WORD && *words != NULL;
+}
+
+bool
+sql_token_binds(struct sql_token token)
+{
+    static const char *const words[] = {"COLLATE", "OVER", "FILTER", NULL};
+
+    return (token.kind == SQL_OTHER && strchr("|+-*/%&~.", token.text[0]) != NULL) ||
+           sql_token_among(token, words);
+}
+
+bool
+sql_token_compares(struct sql_token token)
+{
+    static const char *const words[] = {"IS", "NOT", "IN", "BETWEEN", "WHEN", NULL};
+
+    return (token.kind == SQL_OTHER && strchr("=<>!", token.text[0]) != NULL) ||
+           sql_token_among(token, words);
 }
 
 bool

@@ -147,8 +147,7 @@ sql_one_row_register(struct sql_table *table)
     return KILN_OK;
 }
 
-/* Only an aggregate gives a result without a row.  A window function would wait for further
- * rows. */
+/* SQLite accepts HAVING only with an aggregate.  A window function would wait for further rows. */
 kiln_status
 sql_one_row_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
 {
@@ -166,10 +165,13 @@ sql_one_row_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_ou
         at = is_query ? sql_token_skip(at) : next;
     }
     if (has_call && rc == KILN_OK) {
-        sql->depth++;
-        aggregates |= sqlite3_step(*statement_out) == SQLITE_ROW;
-        sqlite3_reset(*statement_out);
-        sql->depth--;
+        char *grouped = sqlite3_mprintf("%s HAVING 1", text);
+        sqlite3_stmt *probe = NULL;
+        rc = grouped != NULL ? KILN_OK : sql_no_memory(sql);
+        aggregates |= rc == KILN_OK &&
+                      sqlite3_prepare_v2(sql->sqlite, grouped, -1, &probe, NULL) == SQLITE_OK;
+        sqlite3_finalize(probe);
+        sqlite3_free(grouped);
     }
     if (!aggregates)
         return rc;

@@ -108,24 +108,22 @@ out:
 }
 
 kiln_status
-sql_parameters_copy(const char *text, struct sql_span part, sqlite3_str *copy)
+sql_parameters_number(const char *text, sqlite3_str *copy, uint32_t *count_out)
 {
     struct list list = {0};
     kiln_status rc = KILN_OK;
 
-    for (struct sql_token at = sql_token_at(text); at.text < part.end; at = sql_token_after(at)) {
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
         if (!parameter_take(&at))
             continue;
         size_t number = number_of(&list, at);
         SQL_TRY(parameter_add(&list, at, number));
-        if (at.text >= part.text) {
-            sqlite3_str_appendf(copy, "%.*s?%d ", (int)(at.text - part.text), part.text,
-                                (int)number);
-            part.text = at.text + at.size;
-        }
+        sqlite3_str_appendf(copy, "%.*s?%d ", (int)(at.text - text), text, (int)number);
+        text = at.text + at.size;
     }
-    sqlite3_str_appendf(copy, "%.*s\n", SQL_SPAN(part));
+    sqlite3_str_appendall(copy, text);
 out:
+    *count_out = (uint32_t)list.count;
     sqlite3_free(list.names);
     return rc;
 }

@@ -14,6 +14,7 @@
 #include "sql/sql_sources.h"
 
 enum { OPERAND_DEPTH_MAX = 8, EQUAL_COLUMNS_MAX = 32 };
+enum { TUNED_BYTES_MAX = 16 << 10 }; /* a longer text gets no correction that only adds speed */
 
 struct rewrite {
     kiln_sql *sql;
@@ -52,8 +53,7 @@ source_correct(struct rewrite *rewrite, const struct sql_source *source)
             return KILN_OK;
         return sql_fail(sql, KILN_INVALID, "no such table: %s.%s", other, name);
     }
-    if (source->schema.size == 0 &&
-        (sql_name_is_native(sql, name) || sql_is_common_table(rewrite->text, name)))
+    if (source->schema.size == 0 && sql_name_is_native(sql, name))
         return KILN_OK;
     if (source->schema.size == 0 && sql->has_attached)
         replace(rewrite, source->name.text, source->name.text, " main.");
@@ -122,14 +122,6 @@ names_instant(const struct rewrite *rewrite, struct sql_token qualifier, struct 
     return false;
 }
 
-static bool
-binds_tightly(struct sql_token token)
-{
-    return (token.kind == SQL_OTHER && strchr("|+-*/%&~.", token.text[0]) != NULL) ||
-           sql_token_is(token, "COLLATE") || sql_token_is(token, "OVER") ||
-           sql_token_is(token, "FILTER");
-}
-
 /* The token after an operand that passes on the instants of a column.  Otherwise its text is
  * NULL. */
 static struct sql_token
@@ -151,25 +143,16 @@ operand_end(const struct rewrite *rewrite, struct sql_token at, /* NOLINT(misc-n
                                    sql_token_is(next, "AS") || (is_call && next.text[0] == ',')))
             return none;
         next = sql_token_skip(at);
-        return binds_tightly(next) ? none : next;
+        return sql_token_binds(next) ? none : next;
     }
     if (next.text[0] == '.') {
         qualifier = at;
         at = sql_token_after(next);
         next = sql_token_after(at);
     }
-    return next.text[0] != '(' && !binds_tightly(next) && names_instant(rewrite, qualifier, at)
+    return next.text[0] != '(' && !sql_token_binds(next) && names_instant(rewrite, qualifier, at)
                ? next
                : none;
-}
-
-static bool
-compares(struct sql_token token)
-{
-    static const char *const words[] = {"IS", "NOT", "IN", "BETWEEN", "WHEN", NULL};
-
-    return (token.kind == SQL_OTHER && strchr("=<>!", token.text[0]) != NULL) ||
-           sql_token_among(token, words);
 }
 
 /* `before` has the three previous tokens.  Returns where the collation goes, or NULL. */
@@ -179,17 +162,18 @@ collation_place(const struct rewrite *rewrite, struct sql_token at, const struct
     bool opens = at.text[0] == '(';
     struct sql_token next = sql_token_after(at);
 
-    if (binds_tightly(before[0]) || sql_token_is(before[0], "IN") ||
+    if (sql_token_binds(before[0]) || sql_token_is(before[0], "IN") ||
         (opens && before[0].kind != SQL_OTHER &&
          !sqlite3_keyword_check(before[0].text, (int)before[0].size)))
         return NULL;
     struct sql_token end = operand_end(rewrite, at, 0);
     if (end.text == NULL)
         return NULL;
-    if (compares(end)) /* a column on the left has its collation */
+    if (sql_token_compares(end)) /* a column on the left has its collation */
         return next.text[0] == '(' || (opens && sql_token_is(next, "SELECT")) ? end.text : NULL;
     bool listed = sql_token_is(before[0], "SELECT") && sql_token_is(before[2], "IN");
-    return listed || compares(before[0]) || sql_token_is(before[0], "AND") ? end.text : NULL;
+    return listed || sql_token_compares(before[0]) || sql_token_is(before[0], "AND") ? end.text
+                                                                                     : NULL;
 }
 
 static void
@@ -337,8 +321,7 @@ equalities_complete(struct rewrite *rewrite)
     struct sql_token at = sql_token_at(rewrite->text);
 
     for (; at.kind != SQL_END; at = sql_token_after(at))
-        if (sql_token_is(at, "WHERE") &&
-            sql_sources_joined(&rewrite->sources, rewrite->text, at.text) >= 3)
+        if (sql_token_is(at, "WHERE") && sql_sources_joined(&rewrite->sources, at.text) >= 3)
             equalities_add(rewrite, at);
 }
 
@@ -439,13 +422,14 @@ sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
 
     *statement_out = NULL;
     SQL_TRY(correct(sql, sources_correct, text, &first));
-    if (strchr(text, '*') != NULL && strcasestr(text, "EXISTS") != NULL) {
+    bool is_short = strnlen(text, TUNED_BYTES_MAX) < TUNED_BYTES_MAX;
+    if (is_short && strchr(text, '*') != NULL && strcasestr(text, "EXISTS") != NULL) {
         SQL_TRY(first != NULL ? KILN_OK : sql_copy(sql, text, &first));
         stars_drop(first);
     }
     text = first != NULL ? first : text;
     SQL_TRY(text_compile(sql, text, statement_out));
-    if (sql->join_keys - join_keys >= 2)
+    if (is_short && sql->join_keys - join_keys >= 2)
         rc = correct(sql, joins_correct, text, &second);
     if (rc == KILN_OK && sql->instant_plans != instant_plans)
         rc = correct(sql, sql_instants_correct, text, &second);

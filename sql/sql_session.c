@@ -54,8 +54,12 @@ kiln_sql_use(kiln_sql *sql, kiln_txn *txn)
 
     sql->status = KILN_OK;
     if (sql->external) {
-        if (!sqlite3_get_autocommit(sql->sqlite))
+        rc = sql_deferred_check(sql);
+        sql_doubts_forget(sql, true);
+        if (!sqlite3_get_autocommit(sql->sqlite) && rc == KILN_OK)
             rc = sql_run(sql, sql->sqlite, "COMMIT");
+        else if (!sqlite3_get_autocommit(sql->sqlite))
+            (void)sqlite3_exec(sql->sqlite, "ROLLBACK", NULL, NULL, NULL);
         if (!sqlite3_get_autocommit(sql->sqlite))
             return rc;
         sql->external = sql->no_base = false;

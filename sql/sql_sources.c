@@ -62,6 +62,45 @@ word_read(struct sql_sources *sources, struct sql_token previous, struct sql_tok
     return sql_token_among(at, others);
 }
 
+/* Is it `name AS (` or `name(columns) AS (`, as in a WITH clause? */
+static bool
+defines_table(struct sql_token previous, struct sql_token at)
+{
+    if (previous.text[0] != ',' && !sql_token_is(previous, "WITH") &&
+        !sql_token_is(previous, "RECURSIVE"))
+        return false;
+    at = sql_token_after(at);
+    if (at.text[0] == '(') {
+        do
+            at = sql_token_after(sql_token_after(at));
+        while (at.text[0] == ',');
+        at = at.text[0] == ')' ? sql_token_after(at) : at;
+    }
+    struct sql_token next = sql_token_after(at);
+    return sql_token_is(at, "AS") &&
+           (next.text[0] == '(' || sql_token_is(next, "NOT") || sql_token_is(next, "MATERIALIZED"));
+}
+
+/* A name that a WITH clause defines is no table of kiln, unless it has a schema. */
+static void
+common_tables_exclude(struct sql_sources *sources, const char *text)
+{
+    struct sql_token at = sql_token_at(text), previous = at;
+
+    for (; at.kind != SQL_END; previous = at, at = sql_token_after(at)) {
+        struct sql_table *table = at.kind != SQL_OTHER && defines_table(previous, at)
+                                      ? sql_table_of_token(sources->sql, at)
+                                      : NULL;
+        if (table != NULL)
+            table->is_common = true;
+    }
+    for (struct sql_source *it = sources->items; it < sources->items + sources->count; it++)
+        if (it->table != NULL && it->table->is_common && it->schema.size == 0)
+            it->table = NULL;
+    for (size_t i = 0; i < sources->sql->table_count; i++)
+        sources->sql->tables[i]->is_common = false;
+}
+
 kiln_status
 sql_sources_find(kiln_sql *sql, const char *text, struct sql_sources *sources)
 {
@@ -98,6 +137,8 @@ sql_sources_find(kiln_sql *sql, const char *text, struct sql_sources *sources)
         }
     }
     scope_end(sources, text, at.text);
+    if (strcasestr(text, "WITH") != NULL)
+        common_tables_exclude(sources, text);
     return rc;
 }
 
@@ -133,34 +174,16 @@ sql_sources_resolve(const struct sql_sources *sources, struct sql_token qualifie
 }
 
 uint32_t
-sql_sources_joined(const struct sql_sources *sources, const char *text, const char *place)
+sql_sources_joined(const struct sql_sources *sources, const char *place)
 {
     uint32_t count = 0;
 
     for (const struct sql_source *at = sources->items; at < sources->items + sources->count; at++) {
         if (!is_in_scope(at, place))
             continue;
-        if (at->table == NULL || sql_is_common_table(text, at->table->name))
+        if (at->table == NULL)
             return 0;
         count++;
     }
     return count;
-}
-
-bool
-sql_is_common_table(const char *text, const char *name)
-{
-    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
-        if (!sql_token_is(at, "WITH"))
-            continue;
-        struct sql_token item = sql_token_after(at);
-        const char *end = sql_token_verb(at.text).text;
-        item = sql_token_is(item, "RECURSIVE") ? sql_token_after(item) : item;
-        for (bool first = true; item.text < end; item = sql_token_skip(item)) {
-            if (first && sql_token_names(item, name))
-                return true;
-            first = item.text[0] == ',';
-        }
-    }
-    return false;
 }

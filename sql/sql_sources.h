@@ -11,7 +11,7 @@ enum { SQL_NESTING_MAX = 64 }; /* deeper parentheses are skipped */
 struct sql_source {
     struct sql_token schema, name, alias; /* size 0: absent */
     struct sql_token rest;                /* the next token */
-    struct sql_table *table;              /* NULL: kiln has none of this name */
+    struct sql_table *table;              /* NULL: it is not one of kiln's */
     struct sql_span scope;                /* its SELECT */
 };
 
@@ -28,8 +28,6 @@ const struct sql_column *sql_sources_resolve(const struct sql_sources *sources,
                                              struct sql_token qualifier, struct sql_token column,
                                              const struct sql_source **source_out);
 /* How many tables are visible at a place in the text.  0 if any of them is not kiln's. */
-uint32_t sql_sources_joined(const struct sql_sources *sources, const char *text, const char *place);
-/* Does a WITH clause define this name? */
-bool sql_is_common_table(const char *text, const char *name);
+uint32_t sql_sources_joined(const struct sql_sources *sources, const char *place);
 
 #endif

@@ -207,6 +207,20 @@ only_statement_check(kiln_sql *sql, const char *rest, size_t size)
     return rc;
 }
 
+/* The internal functions would let a query write. */
+static kiln_status
+names_check(kiln_sql *sql, const char *text)
+{
+    if (strcasestr(text, "kiln$") == NULL)
+        return KILN_OK;
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
+        if (at.text[0] != '\'' &&
+            sqlite3_strnicmp(at.text + (at.kind == SQL_QUOTED), "kiln$", 5) == 0 &&
+            sql_table_of_token(sql, at) == NULL && sql_token_after(at).text[0] == '(')
+            return sql_fail(sql, KILN_INVALID, "names that begin with kiln$ are reserved");
+    return KILN_OK;
+}
+
 kiln_status
 kiln_sql_prepare(kiln_sql *sql, const char *text, size_t text_size, size_t *used_out,
                  kiln_sql_statement **statement_out)
@@ -231,6 +245,7 @@ kiln_sql_prepare(kiln_sql *sql, const char *text, size_t text_size, size_t *used
     if (sql_token_at(statement->text).kind == SQL_END)
         goto out;
     bool sets;
+    SQL_TRY(names_check(sql, statement->text));
     SQL_TRY(sql_pragma_route(sql, &statement->text, &sets));
     statement->kind = sets ? SETTING : kind_of(statement->text);
     statement->names_savepoint = sql_token_is(sql_token_at(statement->text), "SAVEPOINT") ||
@@ -446,7 +461,7 @@ run_begin(kiln_sql_statement *statement)
     if (statement->names_savepoint
             ? savepoint_commits(statement)
             : statement->kind == END && !sql_token_is(sql_token_at(statement->text), "ROLLBACK"))
-        rc = sql_doubts_settle(sql, true); /* as in SQLite, a failure leaves the transaction open */
+        rc = sql_deferred_check(sql); /* as in SQLite, a failure leaves the transaction open */
 out:
     return rc;
 }

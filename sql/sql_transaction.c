@@ -368,31 +368,39 @@ sql_vtab_sync(sqlite3_vtab *vtab)
     return (code & 0xff) == SQLITE_BUSY ? SQLITE_ERROR : code; /* BUSY would invite a retry */
 }
 
-int
-sql_vtab_commit(sqlite3_vtab *vtab)
+static int
+transaction_end(kiln_sql *sql, bool keeps_doubts)
 {
-    kiln_sql *sql = session_of(vtab);
-
     sql->joined = sql->pinned = sql->no_base = sql->defined = sql->doomed = false;
     sql->level_count = sql->levels_covered = sql->mark_count = 0;
-    sql_doubts_forget(sql, true);
+    sql_doubts_forget(sql, !keeps_doubts);
     sql_idle(sql);
     return SQLITE_OK;
 }
 
 int
+sql_vtab_commit(sqlite3_vtab *vtab)
+{
+    return transaction_end(session_of(vtab), false);
+}
+
+/* SQLite ends its whole transaction if a statement is interrupted.  In the program's transaction,
+ * the earlier statements stay. */
+int
 sql_vtab_rollback(sqlite3_vtab *vtab)
 {
     kiln_sql *sql = session_of(vtab);
+    bool keeps = sql->external && sql->running;
 
     sql_guard_end(sql, false);
     sql_sequence_forget(sql);
     if (sql->external) {
-        levels_rollback(sql, 0);
+        levels_rollback(sql, keeps);
+        levels_release(sql, 0);
     } else if (sql->writes) {
         kiln_txn_abort(sql->txn);
         txn_set(sql, NULL, false);
     }
     tables_restore(sql);
-    return sql_vtab_commit(vtab);
+    return transaction_end(sql, keeps);
 }

@@ -174,10 +174,45 @@ follows_column(const struct sql_token before[4])
            (before[at].kind == SQL_WORD && (before[at].text[0] < '0' || before[at].text[0] > '9'));
 }
 
-/* As in SQLite, the value has its column's collation, and only a rowid has an affinity. */
+/* Has the operand that follows a comparison a COLLATE of its own? */
+static bool
+operand_collates(struct sql_token at)
+{
+    static const char *const ends[] = {"AND",  "OR",    "THEN",  "WHEN",  "ELSE",  "END", "BEGIN",
+                                       "FROM", "WHERE", "ORDER", "GROUP", "LIMIT", NULL};
+    struct sql_token end = at;
+
+    while (end.kind != SQL_END && strchr(",);", end.text[0]) == NULL && !sql_token_among(end, ends))
+        end = sql_token_skip(end);
+    while (at.text < end.text && !sql_token_is(at, "COLLATE"))
+        at = sql_token_after(at);
+    return at.text < end.text;
+}
+
+/* A column's collation is implicit, and that of a parameter can only be explicit.  So it is added
+ * where it decides: on a whole operand of a comparison, unless the other operand has precedence. */
+static bool
+needs_collation(const struct sql_column *column, const struct sql_token before[4],
+                struct sql_token next)
+{
+    static const char *const functions[] = {"min", "max", "nullif", NULL};
+
+    if ((column->type != KILN_TEXT && column->type != KILN_ANY) || sql_token_binds(next) ||
+        sql_token_binds(before[0]))
+        return false;
+    if (sql_token_compares(next) && !sql_token_is(before[0], "THEN"))
+        return !operand_collates(sql_token_after(next));
+    if (column->collation == NULL)
+        return false;
+    if (sql_token_is(before[0], "(") && sql_token_among(before[1], functions))
+        return true;
+    return sql_token_compares(before[0]) && !follows_column(before);
+}
+
+/* As in SQLite, only a rowid has an affinity.  `next` is the token after the use. */
 static void
 use_append(const struct compiler *compiler, uint32_t number, const struct sql_token before[4],
-           sqlite3_str *text)
+           struct sql_token next, sqlite3_str *text)
 {
     const struct sql_table *table = compiler->table;
     int at = compiler->program->uses[number - 1].column;
@@ -185,8 +220,9 @@ use_append(const struct compiler *compiler, uint32_t number, const struct sql_to
 
     if (table != NULL && (column == NULL || column->alias || at == table->key_column))
         sqlite3_str_appendf(text, "CAST(?%u AS INTEGER)", number);
-    else if (column != NULL && column->collation != NULL && !follows_column(before))
-        sqlite3_str_appendf(text, "(?%u COLLATE \"%w\")", number, column->collation);
+    else if (column != NULL && needs_collation(column, before, next))
+        sqlite3_str_appendf(text, "(?%u COLLATE \"%w\")", number,
+                            column->collation != NULL ? column->collation : "BINARY");
     else
         sqlite3_str_appendf(text, "?%u ", number);
 }
@@ -219,7 +255,7 @@ span_translate(const struct compiler *compiler, struct sql_span span, sqlite3_st
             sqlite3_str_append(text, span.text, (int)(at.text - span.text));
             if (uses) {
                 SQL_TRY(use_add(compiler, at, last, &number));
-                use_append(compiler, number, before, text);
+                use_append(compiler, number, before, sql_token_after(last), text);
             } else {
                 sqlite3_str_appendf(text, "kiln$raise(%d", sql_conflict_of(last));
             }

@@ -64,7 +64,7 @@ struct sql_write {
     enum sql_verb verb;
     int conflict;
     bool single;   /* it inserts one row */
-    bool is_split; /* `main` lacks some clauses */
+    bool is_split; /* `main` may lack some clauses, and has numbers for parameters */
     sqlite3_stmt *main, *returning;
     bool returning_reads;    /* it has a subquery ... */
     bool returning_restarts; /* ... whose result must not be kept for the next row */

@@ -495,7 +495,52 @@ a_prepared_statement_follows_another_sessions_alter(void)
     finish();
 }
 
-TEST_MAIN("sql", TEST(a_prepared_statement_follows_another_sessions_alter), TEST(nan_is_null),
+static void
+a_parameter_may_be_named_like_a_keyword(void)
+{
+    static const char text[] = "UPDATE t SET a = :from, b = @limit RETURNING :returning + b";
+    const kiln_datum values[] = {{.type = KILN_INT, .integer = 5},
+                                 {.type = KILN_INT, .integer = 6},
+                                 {.type = KILN_INT, .integer = 10}};
+    kiln_sql_statement *statement;
+    const kiln_datum *row;
+
+    start(NULL);
+    CHECK_STR(ask(sql, "CREATE TABLE t(a, b); INSERT INTO t VALUES (0, 0)"), "");
+    REQUIRE_OK(kiln_sql_prepare(sql, text, strlen(text), NULL, &statement));
+    REQUIRE_OK(kiln_sql_start(statement, values, 3));
+    REQUIRE_OK(kiln_sql_step(statement, &row));
+    CHECK_EQ(row[0].integer, 16);
+    kiln_sql_finalize(statement);
+    CHECK_STR(ask(sql, "SELECT * FROM t"), "5|6");
+    finish();
+}
+
+static void
+a_stopped_statement_keeps_the_earlier_ones_and_their_deferred_keys(void)
+{
+    kiln_txn *txn;
+
+    start(NULL);
+    CHECK_STR(ask(sql, "CREATE TABLE p(id INTEGER PRIMARY KEY);"
+                       "CREATE TABLE c(p REFERENCES p DEFERRABLE INITIALLY DEFERRED)"),
+              "");
+    kiln_sql *timed = session_open((kiln_sql_options){.time_ms_max = 1000});
+    CHECK_STR(ask(timed, "PRAGMA foreign_keys = ON"), "");
+    REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+    REQUIRE_OK(kiln_sql_use(timed, txn));
+    CHECK_STR(ask(timed, "INSERT INTO c VALUES (1)"), "");
+    CHECK_HAS(ask(timed, "INSERT INTO p " NUMBERS(1e18) "SELECT i FROM n"), "time limit");
+    CHECK_STR(ask(timed, "SELECT (SELECT count(*) FROM p), count(*) FROM c"), "0|1");
+    CHECK_EQ(kiln_sql_use(timed, NULL), KILN_CONSTRAINT);
+    kiln_txn_abort(txn);
+    kiln_sql_close(timed);
+    finish();
+}
+
+TEST_MAIN("sql", TEST(a_stopped_statement_keeps_the_earlier_ones_and_their_deferred_keys),
+          TEST(a_parameter_may_be_named_like_a_keyword),
+          TEST(a_prepared_statement_follows_another_sessions_alter), TEST(nan_is_null),
           TEST(a_hash_join_sees_the_sessions_writes), TEST(scripts_give_their_results),
           TEST(a_direct_select_follows_its_table), TEST(parameters_and_batches),
           TEST(select_stays_open_across_commits), TEST(statements_run_in_the_programs_transaction),
