@@ -72,7 +72,7 @@ sqlite3 types.db "CREATE TABLE t(day DATE, n NUMERIC, x, note TEXT);
     INSERT INTO t VALUES ('2024-03-01', 9007199254740993, 7, 'red'), ('2024', 1.5, '7', 'fox'),
     (5, 2, x'37', 'red fox')"
 run 0 import "$at/parts" types.db
-says err.txt 'kiln.sql is not imported'
+says err.txt 'kiln.sql is not imported, so columns lose'
 rows "$at/parts" 'SELECT day, n, quote(x) FROM t ORDER BY n' \
     "2024,1.5,'7' 5,2,X'37' 2024-03-01,9007199254740993,7"
 rows "$at/parts" "SELECT count(*), max(n) FROM t WHERE x = 7 OR day = '2024-03-01'" 1,9007199254740993

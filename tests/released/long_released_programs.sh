@@ -150,28 +150,28 @@ documents_add() {
 half_upgraded() {
     local at node name text kiln_old=$old/build/bin/kiln
     node_start 0 --new
-    for node in 1 2; do program=$old/build/bin/kilnd node_start $node; done
+    for node in 1 2; do program=$old/build/bin/kilnd node_start "$node"; done
     nodes_join 0 1 2
     at=kiln://$(address 0)
-    for name in new old; do must "$kiln" cluster create "$(address 0)" $name; done
+    for name in new old; do must "$kiln" cluster create "$(address 0)" "$name"; done
     must "$kiln" cluster create "$(address 0)" split --partitions 3
 
     printf '%s\n' '{"a":null,"b":["x"],"c":[],"d":[1,null,2],"e":1,"f":[[1]]}' \
         '{"e":"one","g":18446744073709551617,"h":"2024-02-29","i":-0.0}' >f.jsonl
     soon leads 0 new
-    for name in new split; do documents_add $name; done
+    for name in new split; do documents_add "$name"; done
     must "$kiln" sql "$at/new" 'CREATE TABLE t(id INTEGER PRIMARY KEY, up INT REFERENCES t)'
     for text in 'CREATE TABLE u(x)' 'CREATE TABLE u(x INSTANT)' 'ALTER TABLE t ADD x DOCUMENT' \
         'CREATE INDEX i ON t(up + 1)' 'CREATE TRIGGER g AFTER INSERT ON t BEGIN SELECT 1; END'; do
         says 'node [23] .* upgrade' "$kiln" sql "$at/new" "$text" || fail "$text is not refused"
     done
     soon "$kiln" cluster transfer "$(address 0)" 2
-    for name in new old; do soon leads 1 $name; done
+    for name in new old; do soon leads 1 "$name"; done
     documents_add old
     must diff <("$kiln" record dump "$at/new" c) <("$kiln" record dump "$at/old" c)
     must "$kiln_old" sql "$at/new" 'INSERT INTO t(up) SELECT count(*) FROM c'
 
-    for node in 1 2; do node_stop $node && node_start $node; done
+    for node in 1 2; do node_stop "$node" && node_start "$node"; done
     soon "$kiln" sql "$at/new" 'CREATE TABLE u(x)'
     must "$kiln_old" record put "$at/new" c '{"$id":9,"a":[null]}'
     must grep -F '"a":[null]' <("$kiln_old" record get "$at/new" c 9)

@@ -123,7 +123,11 @@ collection_send(struct copy *copy, const char *name)
     if (strcmp(name, "kiln.requests") == 0 || strcmp(name, "kiln.partition") == 0 ||
         strcmp(name, "kiln.sql") == 0 || strcmp(name, "kiln.schema") == 0) {
         if (!copy->checks)
-            fprintf(stderr, "note: the collection %s is not imported\n", name);
+            fprintf(stderr, "note: the collection %s is not imported%s\n", name,
+                    strcmp(name, "kiln.sql") == 0
+                        ? ", so columns lose their constraints, collations and affinities"
+                    : strcmp(name, "kiln.schema") == 0 ? ", so there are no views or triggers"
+                                                       : "");
         return FTK_OK;
     }
     FTK_TRY(kiln_cursor_open(copy->session.txn, copy->session.coll, KILN_CURSOR_SCAN, &cursor));
