@@ -204,15 +204,11 @@ rows_conform(struct sql_table *table, const struct sql_table *after, int added)
 {
     kiln_sql *sql = table->sql;
     const struct sql_column *column = &after->columns[added >= 0 ? added : 0];
-    struct sql_span check;
-    struct sql_token name;
-    uint32_t checks = 0;
     kiln_status rc;
 
-    while (table->declaration != NULL && sql_check_find(table->declaration, checks, &check, &name))
-        checks++;
     if (added >= 0 && column->default_text == NULL && !column->not_null &&
-        column->expression == NULL && !sql_check_find(after->declaration, checks, &check, &name))
+        column->expression == NULL &&
+        sql_check_count(after->declaration) <= sql_check_count(table->declaration))
         return KILN_OK;
     sql->stamp_known = false;
     SQL_TRY(sql_sync(sql, NULL));

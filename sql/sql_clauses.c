@@ -154,22 +154,33 @@ sql_generated_find(const char *declaration, uint32_t number, struct sql_span *ex
 
 /* As in SQLite, a constraint's name lasts until the next comma. */
 bool
-sql_check_find(const char *declaration, uint32_t number, struct sql_span *expression_out,
-               struct sql_token *name_out)
+sql_check_next(const char *declaration, struct sql_check *check)
 {
-    name_out->size = 0;
-    for (struct sql_token at = sql_token_after(list_find(declaration)); at.kind != SQL_END;
-         at = sql_token_skip(at)) {
+    struct sql_token at = check->expression.end != NULL ? sql_token_at(check->expression.end)
+                                                        : list_find(declaration);
+
+    for (at = sql_token_after(at); at.kind != SQL_END; at = sql_token_skip(at)) {
         if (at.text[0] == ',')
-            name_out->size = 0;
+            check->name.size = 0;
         else if (sql_token_is(at, "CONSTRAINT"))
-            *name_out = sql_token_after(at);
-        else if (sql_token_is(at, "CHECK") && number-- == 0) {
+            check->name = sql_token_after(at);
+        else if (sql_token_is(at, "CHECK")) {
             at = sql_token_after(at);
-            return sql_list_next(&at, expression_out);
+            return sql_list_next(&at, &check->expression);
         }
     }
     return false;
+}
+
+uint32_t
+sql_check_count(const char *declaration)
+{
+    struct sql_check check = {0};
+    uint32_t count = 0;
+
+    while (declaration != NULL && sql_check_next(declaration, &check))
+        count++;
+    return count;
 }
 
 bool
@@ -191,19 +202,18 @@ sql_reference_is_deferred(const char *declaration, uint32_t number)
 }
 
 bool
-sql_on_conflict_find(const char *declaration, uint32_t number, struct sql_on_conflict *clause_out)
+sql_on_conflict_next(const char *declaration, struct sql_on_conflict *clause)
 {
-    *clause_out = (struct sql_on_conflict){0};
-    for (struct sql_token at = sql_token_after(list_find(declaration)); at.kind != SQL_END;
-         at = sql_token_skip(at)) {
-        clause_out->item += at.text[0] == ',';
+    struct sql_token at = clause->action.size > 0 ? clause->action : list_find(declaration);
+
+    for (at = sql_token_after(at); at.kind != SQL_END; at = sql_token_skip(at)) {
+        clause->item += at.text[0] == ',';
         if (sql_token_is(at, "NULL") || sql_token_is(at, "UNIQUE") || sql_token_is(at, "PRIMARY") ||
             sql_token_is(at, "CHECK")) {
-            clause_out->kind = at;
-            clause_out->keys = sql_token_after(at);
-        } else if (sql_token_is(at, "ON") && sql_token_is(sql_token_after(at), "CONFLICT") &&
-                   number-- == 0) {
-            clause_out->action = sql_token_after(sql_token_after(at));
+            clause->kind = at;
+            clause->keys = sql_token_after(at);
+        } else if (sql_token_is(at, "ON") && sql_token_is(sql_token_after(at), "CONFLICT")) {
+            clause->action = sql_token_after(sql_token_after(at));
             return true;
         }
     }

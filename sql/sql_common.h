@@ -77,9 +77,13 @@ bool sql_spans_equal(struct sql_span a, struct sql_span b);
 bool sql_index_part(const char *text, int number, struct sql_span *part_out);
 /* The expression of generated column `number` of a CREATE TABLE statement. */
 bool sql_generated_find(const char *declaration, uint32_t number, struct sql_span *expression_out);
-/* CHECK constraint `number`, and its name, which has size 0 if there is none. */
-bool sql_check_find(const char *declaration, uint32_t number, struct sql_span *expression_out,
-                    struct sql_token *name_out);
+struct sql_check {
+    struct sql_span expression;
+    struct sql_token name; /* size 0: none */
+};
+/* Moves to the next CHECK constraint; if `check` is zeroed, to the first. */
+bool sql_check_next(const char *declaration, struct sql_check *check);
+uint32_t sql_check_count(const char *declaration); /* which may be NULL */
 bool sql_reference_is_deferred(const char *declaration, uint32_t number);
 /* The ON CONFLICT of a constraint. */
 struct sql_on_conflict {
@@ -88,8 +92,7 @@ struct sql_on_conflict {
     struct sql_token keys; /* the token after that */
     struct sql_token action;
 };
-bool sql_on_conflict_find(const char *declaration, uint32_t number,
-                          struct sql_on_conflict *clause_out);
+bool sql_on_conflict_next(const char *declaration, struct sql_on_conflict *clause); /* likewise */
 
 /* ---- sql_parameters.c ------------------------------------------------------------------------ */
 

@@ -6,7 +6,7 @@
 #include "sql/sql_internal.h"
 #include "sql/sql_rank.h"
 
-enum { SQLITE_VERSION_MIN = 3038000, MEMORY_BYTES_MIN = 1 << 20 };
+enum { SQLITE_VERSION_MIN = 3038000, MEMORY_BYTES_MIN = 1 << 20, UNTRUSTED_QUERIES_MAX = 2000 };
 
 static _Thread_local char open_message[SQL_MESSAGE_BYTES];
 
@@ -69,6 +69,33 @@ sql_poll(kiln_sql *sql, uint64_t done, uint64_t total)
         return sql_fail(sql, KILN_TIMEOUT, "the statement exceeded the time limit of %u ms",
                         options->time_ms_max);
     return KILN_OK;
+}
+
+static uint64_t
+queries_count(const char *text)
+{
+    uint64_t count = 0;
+
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
+        count += sql_token_is(at, "SELECT");
+    return count;
+}
+
+/* SQLite recurses for each view or WITH table that another reads, and has no limit for that. */
+kiln_status
+sql_queries_check(kiln_sql *sql, const char *text, bool is_view)
+{
+    if ((sql->options.flags & KILN_SQL_UNTRUSTED) == 0 ||
+        (!is_view && strcasestr(text, "WITH") == NULL))
+        return KILN_OK;
+    uint64_t count = queries_count(text);
+    for (uint32_t i = 0; is_view && i < sql->object_count; i++)
+        count += sql->objects[i]->type == SQL_VIEW ? queries_count(sql->objects[i]->text) : 0;
+    if (count <= UNTRUSTED_QUERIES_MAX)
+        return KILN_OK;
+    return sql_fail(sql, KILN_TOOBIG, "in untrusted SQL, %s can have at most %d SELECTs",
+                    is_view ? "all views together" : "a statement with WITH",
+                    UNTRUSTED_QUERIES_MAX);
 }
 
 /* ---- SQL functions --------------------------------------------------------------------------- */

@@ -135,6 +135,7 @@ object_create(const struct ddl *ddl)
     if (exists && !is_view)
         return sql_fail(sql, KILN_INVALID, "trigger %s already exists", ddl->name);
     if (is_view) {
+        SQL_TRY(sql_queries_check(sql, ddl->text, true));
         SQL_TRY(sql_name_check(sql, ddl->name));
         SQL_TRY(sql_objects_purge(sql, ddl->name));
     }

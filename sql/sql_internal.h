@@ -538,6 +538,8 @@ kiln_status sql_name_check(kiln_sql *sql, const char *name);
 /* Raises the dictionary's format if an earlier release would not enforce the columns from `first`
  * on.  `before` is the declaration without them.  errors: KILN_VERSION. */
 kiln_status sql_format_require(const struct sql_table *table, uint32_t first, const char *before);
+/* In untrusted SQL, refuses a text with too many queries; for a view, together with all others. */
+kiln_status sql_queries_check(kiln_sql *sql, const char *text, bool is_view);
 /* Runs one CREATE, DROP or ALTER statement, atomically. */
 kiln_status sql_ddl(kiln_sql *sql, const char *text);
 /* `action` is the token after the table's name. */

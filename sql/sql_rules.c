@@ -178,9 +178,9 @@ static void
 actions_load(struct sql_rules *rules)
 {
     struct sql_table *table = rules->table;
-    struct sql_on_conflict clause;
+    struct sql_on_conflict clause = {0};
 
-    for (uint32_t n = 0; sql_on_conflict_find(table->declaration, n, &clause); n++) {
+    while (sql_on_conflict_next(table->declaration, &clause)) {
         int action = sql_conflict_of(clause.action);
         if (sql_token_is(clause.kind, "NULL") && clause.item < table->column_count)
             table->columns[clause.item].null_action = action;
@@ -234,16 +234,15 @@ static kiln_status
 check_load(struct sql_rules *rules)
 {
     struct sql_table *table = rules->table;
-    struct sql_span expression;
-    struct sql_token name;
+    struct sql_check check = {0};
 
-    if (table->declaration == NULL || !sql_check_find(table->declaration, 0, &expression, &name))
+    if (sql_check_count(table->declaration) == 0)
         return KILN_OK;
     sqlite3_str *text = sqlite3_str_new(NULL);
     sqlite3_str_appendall(text, "SELECT CASE");
-    for (uint32_t i = 0; sql_check_find(table->declaration, i, &expression, &name); i++) {
+    for (uint32_t i = 0; sql_check_next(table->declaration, &check); i++) {
         sqlite3_str_appendall(text, " WHEN NOT ");
-        expression_append(table, expression, text);
+        expression_append(table, check.expression, text);
         sqlite3_str_appendf(text, " THEN %u", i);
     }
     sqlite3_str_appendall(text, " END");
@@ -436,14 +435,15 @@ check_apply(struct sql_row *row)
     bool holds = rc != KILN_OK || sqlite3_column_type(check, 0) == SQLITE_NULL;
     uint32_t number = holds ? 0 : (uint32_t)sqlite3_column_int(check, 0);
     char name[SQL_NAME_BYTES];
-    struct sql_span expression;
-    struct sql_token token;
+    struct sql_check failed = {0};
 
     sqlite3_reset(check);
     if (holds || sql_ask(sql, "PRAGMA ignore_check_constraints") > 0)
         return rc;
-    (void)sql_check_find(row->table->declaration, number, &expression, &token);
-    if (token.size > 0 && sql_token_name(token, name))
+    for (uint32_t i = 0; i <= number; i++)
+        (void)sql_check_next(row->table->declaration, &failed);
+    struct sql_span expression = failed.expression;
+    if (failed.name.size > 0 && sql_token_name(failed.name, name))
         expression = (struct sql_span){name, strchr(name, 0)};
     while (expression.end > expression.text && strchr(" \t\r\n", expression.end[-1]) != NULL)
         expression.end--;

@@ -246,6 +246,7 @@ kiln_sql_prepare(kiln_sql *sql, const char *text, size_t text_size, size_t *used
         goto out;
     bool sets;
     SQL_TRY(names_check(sql, statement->text));
+    SQL_TRY(sql_queries_check(sql, statement->text, false));
     SQL_TRY(sql_pragma_route(sql, &statement->text, &sets));
     statement->kind = sets ? SETTING : kind_of(statement->text);
     statement->names_savepoint = sql_token_is(sql_token_at(statement->text), "SAVEPOINT") ||

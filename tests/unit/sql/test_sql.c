@@ -538,7 +538,26 @@ a_stopped_statement_keeps_the_earlier_ones_and_their_deferred_keys(void)
     finish();
 }
 
-TEST_MAIN("sql", TEST(a_stopped_statement_keeps_the_earlier_ones_and_their_deferred_keys),
+static void
+a_chain_of_common_tables_is_bounded_in_untrusted_sql(void)
+{
+    start(NULL);
+    kiln_sql *untrusted = session_open((kiln_sql_options){.flags = KILN_SQL_UNTRUSTED});
+    for (int count = 300; count <= 30000; count *= 100) {
+        sqlite3_str *chain = sqlite3_str_new(NULL);
+        sqlite3_str_appendall(chain, "WITH c0 AS (SELECT 7)");
+        for (int i = 1; i <= count; i++)
+            sqlite3_str_appendf(chain, ",c%d AS(SELECT*FROM c%d)", i, i - 1);
+        sqlite3_str_appendf(chain, " SELECT * FROM c%d", count);
+        CHECK_HAS(ask(untrusted, sqlite3_str_value(chain)), count == 300 ? "7" : "at most 2000");
+        sqlite3_free(sqlite3_str_finish(chain));
+    }
+    kiln_sql_close(untrusted);
+    finish();
+}
+
+TEST_MAIN("sql", TEST(a_chain_of_common_tables_is_bounded_in_untrusted_sql),
+          TEST(a_stopped_statement_keeps_the_earlier_ones_and_their_deferred_keys),
           TEST(a_parameter_may_be_named_like_a_keyword),
           TEST(a_prepared_statement_follows_another_sessions_alter), TEST(nan_is_null),
           TEST(a_hash_join_sees_the_sessions_writes), TEST(scripts_give_their_results),
