@@ -311,6 +311,7 @@ excluded_function(sqlite3_context *context, int argc, sqlite3_value **argv)
         return;
     kiln_status rc = sql_record_value(row->table, row->record, (int)column, &arena, &value);
     sql_result(context, &value);
+    sqlite3_result_subtype(context, sql_row_subtype(row, (int)column));
     sql_arena_free(&arena);
     sql_function_end(context, sql, rc);
 }
@@ -336,7 +337,8 @@ keep_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 kiln_status
 sql_assignments_register(kiln_sql *sql)
 {
-    kiln_status rc = sql_function_register(sql, "kiln$excluded", 2, 0, excluded_function);
+    kiln_status rc =
+        sql_function_register(sql, "kiln$excluded", 2, SQL_SETS_SUBTYPE, excluded_function);
 
     return rc == KILN_OK ? sql_function_register(sql, "kiln$keep", -1, 0, keep_function) : rc;
 }

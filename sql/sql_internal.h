@@ -154,11 +154,12 @@ struct kiln_sql {
     uint64_t generation;         /* grows when the tables are replaced */
     struct sql_object **objects; /* in the order of creation */
     uint32_t object_count, object_capacity;
-    bool redefined;   /* the running DDL has changed the schema */
-    bool has_views;   /* the connection has had a stored view, or needs one */
-    bool views_known; /* it has the right ones, and no rollback can remove them */
-    bool internal;    /* kiln itself is the author of the statement that is compiled */
-    bool recompiles;  /* the running statement has found a newer schema before it did anything */
+    bool redefined;            /* the running DDL has changed the schema */
+    bool has_views;            /* the connection has had a stored view, or needs one */
+    bool views_known;          /* it has the right ones, and no rollback can remove them */
+    uint64_t views_generation; /* the columns of its views are those of these tables */
+    bool internal;             /* kiln itself is the author of the statement that is compiled */
+    bool recompiles; /* the running statement has found a newer schema before it did anything */
 
     /* sql_write_internal.h */
     struct sql_writing *writing; /* NULL before the first write */

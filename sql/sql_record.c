@@ -33,6 +33,14 @@ sql_row_names(const struct sql_row *row, int column)
     return row->old_id != 0 && !sqlite3_value_nochange(row->values[column]);
 }
 
+unsigned
+sql_row_subtype(const struct sql_row *row, int column)
+{
+    if (row->values == NULL || (row->given != NULL && !row->given[column]))
+        return 0;
+    return sqlite3_value_subtype(row->values[column]);
+}
+
 /* On a virtual table, SQLite's own RETURNING gives the values as the statement has them. */
 kiln_status
 sql_foreign_returning_check(const struct sql_row *row, const struct sql_column *column)

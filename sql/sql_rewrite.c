@@ -345,6 +345,7 @@ sources_correct(kiln_sql *sql, const char *text, char **text_out)
 {
     struct rewrite rewrite = {.sql = sql, .text = text};
     bool may_need = sql->has_native_names || strcasestr(text, "INDEXED") != NULL ||
+                    strcasestr(text, "temp.") != NULL ||
                     (strchr(text, '.') != NULL && !sql_token_is(sql_token_at(text), "SELECT"));
     kiln_status rc =
         may_need && sql->owns_sqlite ? sql_sources_find(sql, text, &rewrite.sources) : KILN_OK;

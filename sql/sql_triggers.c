@@ -12,6 +12,7 @@ enum { ROWID = -1, STUB_ARGUMENTS_MAX = 126 };
 /* One OLD.x or NEW.x. */
 struct use {
     bool old;
+    bool is_subtype; /* the parameter is not the value, but its subtype */
     struct sql_token name;
     int column;
 };
@@ -60,6 +61,7 @@ sql_routine_new(kiln_sql *sql, const char *name, const char *text, struct sql_ro
     if (sql->owns_sqlite)
         sql_master_redirect(routine->text);
     routine->name = name;
+    routine->has_json = strcasestr(text, "json") != NULL;
     struct sql_token at = event_read(routine), previous = at;
     for (; at.kind != SQL_END && (!sql_token_is(at, "BEGIN") || previous.text[0] == '.');
          previous = at, at = sql_token_skip(at))
@@ -136,17 +138,16 @@ use_resolve(const struct compiler *compiler, struct use *use)
 
 /* *number_out counts from 1. */
 static kiln_status
-use_add(const struct compiler *compiler, struct sql_token row, struct sql_token name,
-        uint32_t *number_out)
+use_add(const struct compiler *compiler, struct use use, uint32_t *number_out)
 {
     struct sql_program *program = compiler->program;
-    struct use use = {.old = sql_token_names(row, "OLD"), .name = name};
     char own[SQL_NAME_BYTES];
     kiln_status rc;
 
-    (void)sql_token_name(name, own);
+    (void)sql_token_name(use.name, own);
     for (*number_out = 1; *number_out <= program->use_count; ++*number_out)
         if (program->uses[*number_out - 1].old == use.old &&
+            program->uses[*number_out - 1].is_subtype == use.is_subtype &&
             sql_token_names(program->uses[*number_out - 1].name, own))
             return KILN_OK;
     SQL_TRY(use_resolve(compiler, &use));
@@ -227,6 +228,32 @@ use_append(const struct compiler *compiler, uint32_t number, const struct sql_to
         sqlite3_str_appendf(text, "?%u ", number);
 }
 
+/* `at` is OLD or NEW.  A new value that comes from a JSON function stays JSON as an argument. */
+static kiln_status
+use_translate(const struct compiler *compiler, struct sql_token at,
+              const struct sql_token before[4], sqlite3_str *text)
+{
+    struct use use = {.old = sql_token_names(at, "OLD"),
+                      .name = sql_token_after(sql_token_after(at))};
+    struct sql_token next = sql_token_after(use.name);
+    uint32_t number, subtype;
+    kiln_status rc;
+
+    SQL_TRY(use_add(compiler, use, &number));
+    use.is_subtype = compiler->routine->has_json && compiler->table != NULL && !use.old &&
+                     compiler->program->uses[number - 1].column != ROWID &&
+                     (sql_token_is(before[0], "(") || sql_token_is(before[0], ",")) &&
+                     (next.text[0] == ')' || next.text[0] == ',');
+    if (use.is_subtype) {
+        SQL_TRY(use_add(compiler, use, &subtype));
+        sqlite3_str_appendf(text, "kiln$typed(?%u, ", subtype);
+    }
+    use_append(compiler, number, before, next, text);
+    sqlite3_str_appendall(text, use.is_subtype ? ")" : "");
+out:
+    return rc;
+}
+
 static bool
 is_alias(const struct compiler *compiler, const struct sql_token before[4])
 {
@@ -246,7 +273,6 @@ span_translate(const struct compiler *compiler, struct sql_span span, sqlite3_st
          at = sql_token_after(at)) {
         struct sql_token next = sql_token_after(at), last = sql_token_after(next);
         bool uses = is_row_name(at) && next.text[0] == '.';
-        uint32_t number;
 
         if (is_row_name(at) && !uses && is_alias(compiler, before))
             return sql_fail(compiler->sql, KILN_INVALID,
@@ -254,8 +280,7 @@ span_translate(const struct compiler *compiler, struct sql_span span, sqlite3_st
         if (uses || (sql_token_is(at, "RAISE") && next.text[0] == '(')) {
             sqlite3_str_append(text, span.text, (int)(at.text - span.text));
             if (uses) {
-                SQL_TRY(use_add(compiler, at, last, &number));
-                use_append(compiler, number, before, sql_token_after(last), text);
+                SQL_TRY(use_translate(compiler, at, before, text));
             } else {
                 sqlite3_str_appendf(text, "kiln$raise(%d", sql_conflict_of(last));
             }
@@ -362,7 +387,9 @@ argument_set(struct sql_program *program, uint32_t number, const struct sql_row 
         value->integer -= value->integer == 0;
         return KILN_OK;
     }
-    *value = sql_integer_datum(-1);
+    *value = sql_integer_datum(use->is_subtype ? (int64_t)sql_row_subtype(row, use->column) : -1);
+    if (use->is_subtype)
+        return KILN_OK;
     if (row->lacks_key && (use->column == table->key_column || table->columns[use->column].alias))
         return KILN_OK;
     return sql_record_value(table, use->old ? row->old : row->record, use->column, &program->arena,
@@ -479,6 +506,14 @@ raise_function(sqlite3_context *context, int argc, sqlite3_value **argv)
     sqlite3_result_error(context, sql->message, -1);
 }
 
+static void
+typed_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    (void)argc;
+    sqlite3_result_value(context, argv[1]);
+    sqlite3_result_subtype(context, (unsigned)sqlite3_value_int(argv[0]));
+}
+
 /* ---- views ----------------------------------------------------------------------------------- */
 
 /* The DELETE makes the outer statement a writer of kiln from its start. */
@@ -576,5 +611,7 @@ sql_writing_register(kiln_sql *sql)
     kiln_status rc = sql_function_register(sql, "kiln$raise", -1, 0, raise_function);
 
     rc = rc == KILN_OK ? sql_function_register(sql, "kiln$fire", -1, 0, fire_function) : rc;
+    if (rc == KILN_OK)
+        rc = sql_function_register(sql, "kiln$typed", 2, SQL_SETS_SUBTYPE, typed_function);
     return rc == KILN_OK ? sql_assignments_register(sql) : rc;
 }

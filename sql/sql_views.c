@@ -229,6 +229,27 @@ names_reserve(kiln_sql *sql)
     sql_rows_free(&names);
 }
 
+/* SQLite keeps the columns of the views of a schema until it compiles a DROP for one of them. */
+static void
+columns_forget(kiln_sql *sql)
+{
+    sqlite3_stmt *names = NULL;
+
+    (void)sqlite3_prepare_v2(
+        sql->sqlite,
+        "SELECT 'DROP VIEW main.kiln$views' UNION ALL SELECT printf('DROP VIEW "
+        "temp.\"%w\"', min(name)) FROM sqlite_temp_master WHERE type = 'view'",
+        -1, &names, NULL);
+    while (names != NULL && sqlite3_step(names) == SQLITE_ROW) {
+        const char *text = (const char *)sqlite3_column_text(names, 0);
+        sqlite3_stmt *drop = NULL;
+        if (text != NULL)
+            (void)sqlite3_prepare_v2(sql->sqlite, text, -1, &drop, NULL);
+        sqlite3_finalize(drop);
+    }
+    sqlite3_finalize(names);
+}
+
 kiln_status
 sql_views_install(kiln_sql *sql)
 {
@@ -242,6 +263,9 @@ sql_views_install(kiln_sql *sql)
     int state = sql->has_views ? marker_ask(sql) : 1;
     sql->internal = true;
     sql->stepped = NULL;
+    if (sql->views_generation != sql->generation && (sql->has_views || sql->has_native_names))
+        columns_forget(sql);
+    sql->views_generation = sql->generation;
     if (state == 0)
         rc = views_drop(sql);
     if (state != 1 && rc == KILN_OK)

@@ -13,6 +13,7 @@
 enum {
     SQL_DEPTH_MAX = 200
 }; /* of triggers and cascades; each level takes some kilobytes of stack */
+enum { SQL_SETS_SUBTYPE = 0x1000000 }; /* SQLITE_RESULT_SUBTYPE, which older versions ignore */
 enum sql_verb { SQL_INSERT, SQL_UPDATE, SQL_DELETE };
 enum sql_timing { SQL_BEFORE, SQL_AFTER, SQL_INSTEAD };
 
@@ -242,6 +243,8 @@ kiln_status sql_column_set(struct sql_row *row, const struct sql_column *column,
 kiln_status sql_default_set(struct sql_row *row, struct sql_column *column);
 /* Does the statement give or assign this column? */
 bool sql_row_names(const struct sql_row *row, int column);
+/* SQLite's subtype of the value that the statement gives a column, which marks JSON; else 0. */
+unsigned sql_row_subtype(const struct sql_row *row, int column);
 /* Refuses a foreign RETURNING of a value that kiln supplies, or with NULL of a skipped row. */
 kiln_status sql_foreign_returning_check(const struct sql_row *row, const struct sql_column *column);
 /* A text is borrowed from the record, or is in the arena. */
@@ -279,6 +282,7 @@ struct sql_routine {
     struct sql_span event; /* the verb with its OF */
     struct sql_span when, body;
     struct sql_program *programs; /* compiled copies; a recursion needs several */
+    bool has_json;                /* it may call a JSON function */
     uint32_t running;
     char text[];
 };
