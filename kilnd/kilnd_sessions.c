@@ -223,7 +223,8 @@ statement_guard(struct run *run)
     ftk_status rc;
 
     *request->adding = adds;
-    rc = adds && *request->full ? FTK_CANCELED : statement_run(run);
+    rc = adds && *request->full ? FTK_ANSWER(FTK_CANCELED, "the disks are full")
+                                : statement_run(run);
     *request->adding = false;
     if (rc != FTK_CANCELED || !adds || !*request->full)
         return rc;

@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
+#include <sys/socket.h>
 
 #include "client/client_channel.h"
 #include "client/client_internal.h"
@@ -263,6 +264,15 @@ connection_check(kiln_client_session *session)
                     channel->address);
 }
 
+/* A forked child may have a copy of the socket, so a close alone would not end the transaction. */
+static void
+connection_end(struct client_channel *channel)
+{
+    if (channel->connection != NULL)
+        (void)shutdown(channel->connection->stream.fd, SHUT_RDWR);
+    client_channel_close(channel);
+}
+
 kiln_status
 kiln_client_session_sql(kiln_client_session *session, const char *text, const kiln_item *parameters,
                         size_t count, kiln_reply **reply_out)
@@ -291,7 +301,7 @@ kiln_client_session_sql(kiln_client_session *session, const char *text, const ki
 out:
     session->in_txn = *reply_out != NULL && number_of(*reply_out, "in_transaction") == 1;
     if (*reply_out == NULL)
-        client_channel_close(channel);
+        connection_end(channel);
     FTK_ASSERT(!session->in_txn || channel->connection != NULL);
     kiln_client_reply_free(session->reply);
     session->reply = NULL;
@@ -338,7 +348,7 @@ kiln_client_session_close(kiln_client_session *session)
     if (session == NULL || session->channel.client->forks != client__forks)
         return;
     client__enter();
-    client_channel_close(&session->channel);
+    connection_end(&session->channel);
     kiln_client_close(session->channel.client);
     ftk_free(session);
     (void)client__leave(FTK_OK);

@@ -252,6 +252,19 @@ class ByName(Cases):
         self.assertEqual(os.waitpid(child, 0)[1], 0)
         self.assertEqual(busy.execute("SELECT sum(n) FROM t").fetchall(), [(3,)])
 
+    def test_a_close_rolls_back_while_a_forked_child_lives(self):
+        db = self.connect()
+        db.executescript(SCHEMA + "BEGIN; DELETE FROM t")
+        if (child := os.fork()) == 0:
+            signal.alarm(TIMEOUT)
+            signal.pause()
+            os._exit(0)
+        self.addCleanup(os.waitpid, child, 0)
+        self.addCleanup(os.kill, child, signal.SIGKILL)
+        db.close()
+        # A node would end the idle transaction after 60 seconds.
+        self.assertEqual(self.connect(timeout=45).execute("DELETE FROM t").rowcount, 3)
+
 
 class Directory(ByName, unittest.TestCase):
     def setUp(self):
