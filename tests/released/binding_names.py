@@ -38,17 +38,20 @@ def members(node: ast.ClassDef, definitions: Dict[str, ast.stmt]) -> Iterator[as
 
 
 def python_names(source: str) -> Names:
-    """The names of the package, and those of kiln.aio, whose classes have the same names."""
+    """The names of the package, and of kiln.aio and kiln.dbapi, which reuse its class names."""
     package = f"{source}/bindings/python/kiln"
-    aio = module_names(f"{package}/aio.py")
-    return {**module_names(f"{package}/_*.py"), **{f"aio.{name}": aio[name] for name in aio}}
+    dbapi = glob.glob(f"{package}/*dbapi*.py")
+    modules = {"": [path for path in glob.glob(f"{package}/_*.py") if path not in dbapi],
+               "aio.": [f"{package}/aio.py"], "dbapi.": dbapi}
+    return {prefix + name: words for prefix, paths in modules.items()
+            for name, words in module_names(paths).items()}
 
 
-def module_names(pattern: str) -> Names:
+def module_names(paths: List[str]) -> Names:
     """The names of __all__ and the members of its classes, each with its parameters."""
     definitions: Dict[str, ast.stmt] = {}
     names: Names = {}
-    for path in sorted(glob.glob(pattern)):
+    for path in sorted(paths):
         for node in ast.parse(read(path)).body:
             if isinstance(node, (ast.ClassDef, ast.FunctionDef)):
                 definitions[node.name] = node

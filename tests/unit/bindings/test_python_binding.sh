@@ -12,7 +12,8 @@ export PYTHONPATH=$package PYTHONDONTWRITEBYTECODE=1
 
 case ${KILN_SANITIZE:-} in
 '')
-    [ -n "${KILN_TEST_MODULE:-}" ] || mypy --strict --cache-dir "$KILN_BUILD/mypy" "$package/kiln" || exit 1
+    [ -n "${KILN_TEST_MODULE:-}" ] ||
+        mypy --strict --cache-dir "$KILN_BUILD/mypy" "$package/kiln" || exit 1
     ;;
 *address*)
     # The runtime must be loaded first.  Python frees little at its exit, so leaks say nothing.
