@@ -9,6 +9,7 @@ from typing import Any
 
 from sqlalchemy import event, pool
 from sqlalchemy.dialects.sqlite import provision as _registers_sqlite_hooks  # noqa: F401
+from sqlalchemy.engine import make_url
 from sqlalchemy.testing import provision
 
 from . import dbapi
@@ -21,6 +22,14 @@ for _name in ("temp_table_keyword_args", "upsert", "post_configure_testing_engin
 @provision.generate_driver_url.for_db("kiln")
 def _driver_url(url: Any, driver: str, query: str) -> Any:
     return url if driver == "kiln" else None
+
+
+@provision.update_db_opts.for_db("kiln")
+def _reuse_last_connection(url: Any, options: dict[str, object]) -> None:
+    """Some tests look for a temporary table on whichever connection the pool returns next."""
+    url = make_url(url)
+    if url.get_dialect().get_pool_class(url) is pool.QueuePool:
+        options["pool_use_lifo"] = True
 
 
 @provision.post_configure_engine.for_db("kiln")

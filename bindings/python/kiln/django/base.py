@@ -110,6 +110,13 @@ class DatabaseWrapper(base.DatabaseWrapper):
     def create_cursor(self, name: str | None = None) -> Any:
         return self.connection.cursor(factory=_Cursor)
 
+    def is_usable(self) -> bool:
+        try:
+            self.connection.execute("SELECT 1")
+        except dbapi.Error:
+            return False
+        return True
+
     def _start_transaction_under_autocommit(self) -> None:
         """A block that has read would fail at its first write, if another worker had committed."""
         mode = self.settings_dict["OPTIONS"].get("transaction_mode") or "IMMEDIATE"

@@ -42,8 +42,7 @@ def _on_first_day(time: str) -> str:
 
 
 def _fraction(value: str) -> str:
-    return (f"iif(substr({value}, 20, 1) = '.', "
-            f"CAST(round(substr({value}, 20, 7) * {_SECOND}) AS INTEGER), 0)")
+    return f"CAST(round(('0' || substr({value}, 20, 7)) * {_SECOND}) AS INTEGER)"
 
 
 def _microseconds(value: str) -> str:
@@ -104,11 +103,13 @@ def _truncate_time(kind: _Argument, value: str, *zones: _Argument) -> str:
 
 def _shift(value: str, sign: str, duration: str) -> str:
     """As in Python, a date moves by the duration's whole days."""
-    total = f"({_fraction(value)} {sign} {duration})"
+    step = f"({sign}{duration})"
+    fraction = f"({_fraction(value)} + {_remainder(step, _SECOND)})"
+    seconds = f"unixepoch({_stamp(value)}) + {_floor(step, _SECOND)} + {fraction} / {_SECOND}"
     return (f"CASE WHEN typeof({duration}) <> 'integer' THEN NULL WHEN length({value}) = 10 "
-            f"THEN date({_stamp(value)}, ({sign}{_floor(duration, _DAY)}) || ' days') "
-            f"ELSE datetime(unixepoch({_stamp(value)}) + {_floor(total, _SECOND)}, 'unixepoch') "
-            f"|| {_fraction_text(_remainder(total, _SECOND))} END")
+            f"THEN date({value}, ({sign}{_floor(duration, _DAY)}) || ' days') "
+            f"ELSE datetime({seconds}, 'unixepoch') "
+            f"|| {_fraction_text(f'{fraction} % {_SECOND}')} END")
 
 
 def _duration_arithmetic(operator: _Argument, left: _Argument, right: _Argument) -> str:

@@ -126,9 +126,19 @@ class Functions(unittest.TestCase):
         self.assertRaisesRegex(DatabaseError, "invalid operand or result",
                                rows.filter(at__lt=F("at") + dt.timedelta(10**6)).count)
         nested = F("at")
-        for _ in range(12):
-            nested = ExpressionWrapper(nested + F("span"), models.DateTimeField())
+        for depth in range(12):
+            if depth == 2:
+                self.same_values(nested)
+            nested = ExpressionWrapper(nested + STEPS[4], models.DateTimeField())
         self.assertRaisesRegex(DatabaseError, "too deeply", rows.filter(at__lt=nested).count)
+
+    def test_a_closed_connection_is_unusable(self):
+        node = connections["node"]
+        node.ensure_connection()
+        self.assertTrue(node.is_usable())
+        node.connection.close()
+        self.assertFalse(node.is_usable())
+        node.close()
 
     def test_flush_follows_foreign_keys(self):
         for table in ("events_event", "events_guest"):
