@@ -98,6 +98,7 @@ widen(kiln_txn *txn, void *context)
             continue;
         FTK_TRY(index_widen(state, dict->indexes[i], wanted->field));
         FTK_TRY(dict_plan(dict, dict->indexes[i]->container));
+        state->container_last = NULL; /* the plan has replaced it */
     }
     FTK_TRY(records_dict_changed(state, FTK_OK));
     for (uint32_t i = 0; i < dict->index_count; i++)
