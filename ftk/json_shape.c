@@ -2,11 +2,14 @@
 /* ftk/json_shape.c -- see json_shape.h. */
 #include "ftk/json_shape.h"
 
+#include <float.h>
 #include <inttypes.h>
+#include <math.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "ftk/checksum.h"
+#include "ftk/decimal.h"
 
 bool
 ftk_json_array_is_plain(struct ftk_json_scan json)
@@ -53,6 +56,23 @@ ftk_json_has_value(struct ftk_json_scan json)
 }
 
 bool
+ftk_json_number_overflows(struct ftk_text number)
+{
+    struct ftk_decimal decimal;
+    size_t at = number.size;
+
+    while (at > 0 && number.bytes[at - 1] >= '0' && number.bytes[at - 1] <= '9')
+        at--;
+    /* It needs an exponent of three digits, or very many digits. */
+    if (number.size < DBL_MAX_10_EXP - 99 &&
+        (at == 0 || number.size - at < 3 || number.bytes[at - 1] == '.' ||
+         number.bytes[at - 1] == '-'))
+        return false;
+    return ftk_decimal_scan(number, FTK_DECIMAL_PLAIN, &decimal) && decimal.digits != 0 &&
+           isinf((double)((long double)decimal.digits * powl(10, decimal.exponent)));
+}
+
+bool
 ftk_json_number_needs_literal(struct ftk_text number)
 {
     static const char safe[] = "9007199254740991";
@@ -64,6 +84,8 @@ ftk_json_number_needs_literal(struct ftk_text number)
     while (negative && at < size && (digits[at] == '0' || digits[at] == '.'))
         at++;
     if (at > 0 && size > 1 && (at == size || (digits[at] | 0x20) == 'e'))
+        return true;
+    if (size > 4 && ftk_json_number_overflows(number))
         return true;
     if (size < sizeof(safe) - 1)
         return false;

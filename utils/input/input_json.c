@@ -5,6 +5,7 @@
  * One parser serves the survey, which has no record, and the conversion.  It names fields by their
  * index, because a nested object can add a field and move the table.
  */
+#include <math.h>
 #include <string.h>
 
 #include "kiln_frontend.h"
@@ -265,6 +266,11 @@ exact_convert(struct parser *parser, const struct input_field *field, struct ftk
                            ftk_decimal_to_int(&number, 0, &item_out->integer)
                        ? KILN_INT
                        : KILN_DOUBLE;
+    if (own.type == KILN_DOUBLE && FTK_UNLIKELY(ftk_json_number_overflows(text))) {
+        *item_out =
+            (kiln_item){.type = own.type, .real = *text.bytes == '-' ? -HUGE_VAL : HUGE_VAL};
+        return true;
+    }
     if (any && own.type == KILN_DOUBLE) /* it may round an integer, whose literal is kept */
         return utils_value_read(own.type, text.bytes, text.size, &chunk->scratch, item_out) ==
                FTK_OK;

@@ -7,6 +7,7 @@
  * A value that does not fit its field may give the container a local field of that name.  If the
  * record already uses the shared one, the reader starts again.  That happens once for each name.
  */
+#include <math.h>
 #include <stdlib.h>
 
 #include "engine/records/codec/record_utf8.h"
@@ -175,6 +176,11 @@ value_convert(struct reader *reader, const char *name, const struct value *value
                    : mismatch(name, type, "double");
     }
     rc = text_convert(reader, scalar, type, item_out);
+    if (rc == FTK_INVALID && value->rounds && type == KILN_DOUBLE &&
+        ftk_json_number_overflows((struct ftk_text){scalar->text, scalar->size})) {
+        *item_out = (kiln_item){.type = type, .real = *scalar->text == '-' ? -HUGE_VAL : HUGE_VAL};
+        return FTK_OK;
+    }
     if (rc != FTK_OK) {
         ftk_error_copy(&error, rc);
         return FTK_FAIL(rc, "field '%s': %s", name, error.text);

@@ -206,6 +206,7 @@ the_loader_and_the_library_agree_on_numbers(void)
                                           "-0.0",
                                           "1e-400",
                                           "1e400",
+                                          "01",
                                           "2.0",
                                           "1e2",
                                           "1.0000000000000000001",

@@ -126,6 +126,16 @@ edits_respect_arrays_and_nulls(void)
 }
 
 static void
+a_number_beyond_a_double_keeps_its_digits(void)
+{
+    static const char document[] = "{\"big\":1e400,\"both\":[-1.5E+309,1.7976931348623157e308]}";
+
+    world_open();
+    reads_as(add(document), document);
+    world_close();
+}
+
+static void
 a_value_takes_the_place_of_a_null(void)
 {
     uint64_t id;
@@ -220,6 +230,6 @@ any_arrangement_of_marks_is_json(void)
 }
 
 TEST_MAIN("record_marks", TEST(a_walk_meets_only_occurrences), TEST(edits_respect_arrays_and_nulls),
-          TEST(a_value_takes_the_place_of_a_null), TEST(marks_follow_their_field),
-          TEST(a_large_record_takes_marks), TEST(nesting_has_a_limit),
-          TEST(any_arrangement_of_marks_is_json))
+          TEST(a_number_beyond_a_double_keeps_its_digits), TEST(a_value_takes_the_place_of_a_null),
+          TEST(marks_follow_their_field), TEST(a_large_record_takes_marks),
+          TEST(nesting_has_a_limit), TEST(any_arrangement_of_marks_is_json))
