@@ -335,6 +335,36 @@ out:
     return rc;
 }
 
+/* A temporary view or trigger is not in the shadow, so it would keep a name that goes away. */
+static kiln_status
+temporaries_check(kiln_sql *sql, const char *name)
+{
+    sqlite3_stmt *rows = NULL;
+    kiln_status rc;
+    int code;
+
+    SQL_TRY(sql_prepare(sql,
+                        "SELECT type, name, sql FROM sqlite_temp_master WHERE type IN ('view', "
+                        "'trigger') AND name NOT GLOB 'kiln$*'",
+                        &rows));
+    while ((code = sqlite3_step(rows)) == SQLITE_ROW) {
+        const char *type = (const char *)sqlite3_column_text(rows, 0);
+        const char *own = (const char *)sqlite3_column_text(rows, 1);
+        const char *text = (const char *)sqlite3_column_text(rows, 2);
+        if (type == NULL || own == NULL || text == NULL)
+            SQL_TRY(sql_no_memory(sql));
+        bool is_copy = !sql->owns_sqlite &&
+                       sql_object_find(sql, *type == 'v' ? SQL_VIEW : SQL_TRIGGER, own) != NULL;
+        if (!is_copy && sql_mentions(text, name))
+            SQL_TRY(sql_fail(sql, KILN_INVALID, "the temporary %s %s names %s; drop it first", type,
+                             own, name));
+    }
+    rc = sql_sqlite(sql, sql->sqlite, code);
+out:
+    sqlite3_finalize(rows);
+    return rc;
+}
+
 /* ---- the statement --------------------------------------------------------------------------- */
 
 /* Adding a column to an inferred table declares the table, because no record has the column yet. */
@@ -352,6 +382,8 @@ difference_apply(struct sql_table *table, const struct sql_table *after, sqlite3
            strcmp(table->columns[same].name, after->columns[same].name) == 0)
         same++;
     bool adds = after->column_count > count, renames = strcmp(table->name, after->name) != 0;
+    if (renames || (!adds && same < count))
+        SQL_TRY(temporaries_check(sql, renames ? table->name : table->columns[same].name));
     if (renames)
         SQL_TRY(table_rename(table, after));
     else if (adds)

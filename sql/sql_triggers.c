@@ -255,17 +255,41 @@ out:
 }
 
 static bool
-is_alias(const struct compiler *compiler, const struct sql_token before[4])
+is_relation(kiln_sql *sql, struct sql_token at)
 {
-    struct sql_token table = sql_token_is(before[0], "AS") ? before[1] : before[0];
+    char name[SQL_NAME_BYTES];
+
+    return at.size > 0 && sql_token_name(at, name) &&
+           (sql_table_find(sql, name) != NULL || sql_object_find(sql, SQL_VIEW, name) != NULL);
+}
+
+/* Does OLD or NEW, without a column, name a table or subquery that would hide the row? */
+static bool
+hides_row(kiln_sql *sql, struct sql_token at, const struct sql_token before[4])
+{
+    struct sql_token source = sql_token_is(before[0], "AS") ? before[1] : before[0];
 
     return sql_token_is(before[0], "FROM") || sql_token_is(before[0], "JOIN") ||
-           (table.size > 0 && sql_table_of_token(compiler->sql, table) != NULL);
+           sql_token_is(source, ")") || is_relation(sql, source) ||
+           (is_relation(sql, at) && !sql_token_is(before[0], "INTO"));
+}
+
+static bool
+qualifies(struct sql_span span, struct sql_token name)
+{
+    const char *word = sql_token_names(name, "OLD") ? "OLD" : "NEW";
+
+    for (struct sql_token at = sql_token_at(span.text); at.text < span.end;
+         at = sql_token_after(at))
+        if (sql_token_names(at, word) && sql_token_after(at).text[0] == '.')
+            return true;
+    return false;
 }
 
 static kiln_status
 span_translate(const struct compiler *compiler, struct sql_span span, sqlite3_str *text)
 {
+    const struct sql_span whole = span;
     struct sql_token before[4] = {0};
     kiln_status rc = KILN_OK;
 
@@ -274,7 +298,8 @@ span_translate(const struct compiler *compiler, struct sql_span span, sqlite3_st
         struct sql_token next = sql_token_after(at), last = sql_token_after(next);
         bool uses = is_row_name(at) && next.text[0] == '.';
 
-        if (is_row_name(at) && !uses && is_alias(compiler, before))
+        if (is_row_name(at) && !uses && hides_row(compiler->sql, at, before) &&
+            qualifies(whole, at))
             return sql_fail(compiler->sql, KILN_INVALID,
                             "a table in a trigger cannot be called OLD or NEW");
         if (uses || (sql_token_is(at, "RAISE") && next.text[0] == '(')) {

@@ -452,15 +452,9 @@ builtin_load(struct remote_table *table)
     table->records = is_each ? UNKNOWN_RECORDS : 1;
     table->key_column = -1;
     FTK_TRY(ftk_alloc(sizeof(each) + sizeof(master), (void **)&table->columns));
-    table->column_count = (is_each     ? sizeof(each)
-                           : is_master ? sizeof(master)
-                                       : sizeof(schema)) /
-                          sizeof(each[0]);
-    memcpy(table->columns,
-           is_each     ? each
-           : is_master ? master
-                       : schema,
-           table->column_count * sizeof(each[0]));
+    size_t size = is_each ? sizeof(each) : is_master ? sizeof(master) : sizeof(schema);
+    table->column_count = (uint32_t)(size / sizeof(each[0]));
+    memcpy(table->columns, is_each ? each : is_master ? master : schema, size);
     rc = client_sql_table_register(table);
 out:
     return rc;
