@@ -9,7 +9,6 @@ from typing import Any
 
 from sqlalchemy import event, pool
 from sqlalchemy.dialects.sqlite import provision as _registers_sqlite_hooks  # noqa: F401
-from sqlalchemy.engine import make_url
 from sqlalchemy.testing import provision
 
 from . import dbapi
@@ -24,20 +23,14 @@ def _driver_url(url: Any, driver: str, query: str) -> Any:
     return url if driver == "kiln" else None
 
 
-@provision.update_db_opts.for_db("kiln")
-def _reuse_last_connection(url: Any, options: dict[str, object]) -> None:
-    """Some tests look for a temporary table on whichever connection the pool returns next."""
-    url = make_url(url)
-    if url.get_dialect().get_pool_class(url) is pool.QueuePool:
-        options["pool_use_lifo"] = True
-
-
 @provision.post_configure_engine.for_db("kiln")
 def _attach_schema(url: Any, engine: Any, follower: object) -> None:
     """The tests expect a second schema.  It is an attached SQLite file, which a node refuses."""
     if engine.url.host:
         engine.dialect.supports_schemas = False
         return
+    if isinstance(engine.pool, pool.QueuePool):  # tests expect their temporary tables to reappear
+        engine.pool._pool.use_lifo = True
     folder = tempfile.mkdtemp()
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
 
