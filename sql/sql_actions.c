@@ -293,13 +293,28 @@ out:
     return rc;
 }
 
+/* RAISE(FAIL) in an action keeps the changes so far, unless they leave a child without a parent. */
 kiln_status
 sql_references_after(struct sql_row *row)
 {
-    kiln_status rc = KILN_OK;
+    kiln_datum key[KILN_INDEX_PARTS_MAX];
+    kiln_status rc = KILN_OK, stopped = KILN_OK;
+    bool leaves;
 
-    for (uint32_t i = 0; i < row->rules->child_count && rc == KILN_OK; i++)
-        rc = action_apply(row, row->rules->children[i]);
+    for (uint32_t i = 0; i < row->rules->child_count; i++) {
+        struct sql_reference *reference = row->rules->children[i];
+        if (stopped == KILN_OK)
+            stopped = action_apply(row, reference);
+        if (stopped == KILN_OK)
+            continue;
+        if (row->sql->action != SQLITE_FAIL)
+            break;
+        SQL_TRY(key_leaves(row, reference, key, &leaves));
+        if (leaves)
+            SQL_TRY(doubt_add(row, reference, key));
+    }
+    rc = stopped;
+out:
     return rc;
 }
 

@@ -158,7 +158,7 @@ conflict_fail(struct sql_row *row, struct conflict *conflict, const struct sql_u
 static kiln_status
 upsert_apply(struct sql_row *row, struct conflict *conflict)
 {
-    const struct sql_unique *unique;
+    const struct sql_unique *unique = NULL;
     kiln_status rc = KILN_OK;
 
     for (uint32_t i = 0; i < row->write->upsert_count; i++) {
@@ -170,6 +170,8 @@ upsert_apply(struct sql_row *row, struct conflict *conflict)
             SQL_TRY(conflict_first(row, conflict, &unique, &id));
         if (id == 0)
             continue;
+        if (unique != NULL && i + 1 < row->write->upsert_count) /* the constraint has a copy */
+            upsert += 1 + (unique - row->rules->uniques);
         row->skipped = true;
         if (upsert->text != NULL)
             rc = sql_row_assign(row, upsert, id, id == conflict->id ? conflict->record : NULL);

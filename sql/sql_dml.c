@@ -197,7 +197,32 @@ sql_syntax_fail(kiln_sql *sql, struct sql_token at)
     return sql_fail(sql, KILN_INVALID, "near \"%.*s\": syntax error", (int)at.size, at.text);
 }
 
-/* `at_inout` moves from ON to the end of the clause. */
+static bool
+has_subquery(struct sql_span span)
+{
+    for (struct sql_token at = sql_token_at(span.text); at.text < span.end;
+         at = sql_token_after(at))
+        if (sql_token_is(at, "SELECT") ||
+            (sql_token_is(at, "IN") && sql_token_after(at).text[0] != '('))
+            return true;
+    return false;
+}
+
+static kiln_status
+upsert_add(struct sql_write *write, struct sql_assignment **upsert_out)
+{
+    kiln_status rc = sql_grow(write->sql, (void *)&write->upserts, sizeof(*write->upserts),
+                              write->upsert_count, &write->upsert_capacity);
+
+    if (rc == KILN_OK) {
+        *upsert_out = &write->upserts[write->upsert_count++];
+        **upsert_out = (struct sql_assignment){.target = -1};
+    }
+    return rc;
+}
+
+/* `at_inout` moves from ON to the end of the clause.  SQLite compiles a clause without a target
+ * once for each constraint, and each copy runs its subqueries anew.  So those copies follow it. */
 static kiln_status
 upsert_compile(const struct source *source, struct sql_token *at_inout)
 {
@@ -207,15 +232,13 @@ upsert_compile(const struct source *source, struct sql_token *at_inout)
     struct sql_token action = sql_keyword_find(target, "DO"), verb = sql_token_after(action);
     struct sql_token next = sql_token_after(verb), end = tail_find(verb);
     kiln_sql *sql = write->sql;
+    struct sql_assignment *upsert;
     kiln_status rc;
 
     if (write->upsert_count > 0 && write->upserts[write->upsert_count - 1].target < 0)
         return sql_syntax_fail(sql, *at_inout);
     *at_inout = end;
-    SQL_TRY(sql_grow(sql, (void *)&write->upserts, sizeof(*write->upserts), write->upsert_count,
-                     &write->upsert_capacity));
-    struct sql_assignment *upsert = &write->upserts[write->upsert_count++];
-    *upsert = (struct sql_assignment){.target = -1};
+    SQL_TRY(upsert_add(write, &upsert));
     if (target.text[0] == '(') {
         if (sql_token_skip(target).text != action.text &&
             !sql_token_is(sql_token_skip(target), "WHERE"))
@@ -236,21 +259,15 @@ upsert_compile(const struct source *source, struct sql_token *at_inout)
     struct sql_span where = {after.text != end.text ? after.text + after.size : NULL, end.text};
     if (where.text != NULL && !sql_token_is(after, "WHERE"))
         return sql_syntax_fail(sql, after);
-    rc = sql_assignment_compile(write, source->text, &source->head,
-                                (struct sql_span){next.text, after.text}, where, upsert);
+    struct sql_span set = {next.text, after.text};
+    bool copies = upsert->target < 0 && has_subquery((struct sql_span){next.text, end.text});
+    SQL_TRY(sql_assignment_compile(write, source->text, &source->head, set, where, upsert));
+    for (uint32_t i = 0; copies && i < rules->unique_count; i++) {
+        SQL_TRY(upsert_add(write, &upsert));
+        SQL_TRY(sql_assignment_compile(write, source->text, &source->head, set, where, upsert));
+    }
 out:
     return rc;
-}
-
-static bool
-has_subquery(struct sql_span span)
-{
-    for (struct sql_token at = sql_token_at(span.text); at.text < span.end;
-         at = sql_token_after(at))
-        if (sql_token_is(at, "SELECT") ||
-            (sql_token_is(at, "IN") && sql_token_after(at).text[0] != '('))
-            return true;
-    return false;
 }
 
 /* Does a part of the statement name its table, or a view, which may read that table? */

@@ -202,26 +202,41 @@ own_run(const char *script)
                           kiln_sql_in_transaction(sql));
 }
 
+static bool
+native_has_orphan(void)
+{
+    char *rows = native_run("SELECT 1 AS orphan FROM pragma_foreign_key_check");
+    bool found = strstr(rows, "orphan") != NULL;
+
+    sqlite3_free(rows);
+    return found;
+}
+
 /*
- * Two faults of SQLite end a seed:
- * - With OR REPLACE, or if a table refers to itself, it may keep a row without a parent.
- * - After REPLACE has deleted a row, it may find a conflict in a partial index with the row itself.
+ * Three faults of SQLite end a seed:
+ * - With OR REPLACE or DO NOTHING, or if a table refers to itself, it may keep a row without a
+ *   parent.
+ * - After a failed statement, it may refuse a COMMIT although every row has its parent.
+ * - After REPLACE has deleted a row, it may find a conflict with the row itself, in a partial
+ *   index or one on an expression.
  */
 static bool
 native_is_wrong(const char *script, const char *wanted, const char *got)
 {
-    if (strstr(got, " code 0") != NULL && strstr(wanted, " code 19") == wanted)
-        return strcmp(sqlite3_errmsg(native), "UNIQUE constraint failed: p.n") == 0 &&
-               strncmp(script, "UPDATE", 6) == 0 &&
-               strstr(sqlite3_str_value(history), "REPLACE") != NULL;
-    if (strstr(got, " code 19") != got || strstr(kiln_sql_error(sql), "FOREIGN KEY") == NULL ||
-        (strstr(sqlite3_str_value(history), "up INT REFERENCES") == NULL &&
-         strstr(script, "OR REPLACE") == NULL))
-        return false;
-    char *rows = native_run("SELECT 1 AS orphan FROM pragma_foreign_key_check");
-    bool found = strstr(rows, "orphan") != NULL;
-    sqlite3_free(rows);
-    return found;
+    const char *message = sqlite3_errmsg(native), *earlier = sqlite3_str_value(history);
+
+    if (strstr(got, " code 0") != NULL && strstr(wanted, " code 19") == wanted) {
+        if (strcmp(script, "COMMIT") == 0)
+            return !native_has_orphan();
+        return (strcmp(message, "UNIQUE constraint failed: p.n") == 0 ||
+                (strcmp(message, "UNIQUE constraint failed: index 'day'") == 0 &&
+                 strstr(script, " d = ") == NULL)) &&
+               strncmp(script, "UPDATE", 6) == 0 && strstr(earlier, "REPLACE") != NULL;
+    }
+    return strstr(got, " code 19") == got && strstr(kiln_sql_error(sql), "FOREIGN KEY") != NULL &&
+           (strstr(earlier, "up INT REFERENCES") != NULL || strstr(script, "OR REPLACE") != NULL ||
+            strstr(script, "DO NOTHING") != NULL) &&
+           native_has_orphan();
 }
 
 static bool
