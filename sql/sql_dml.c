@@ -5,6 +5,8 @@
  * SQLite refuses upserts and most of RETURNING on a virtual table.  So those clauses are cut off at
  * their keywords, and each is compiled as a statement on the table of one row (sql_one_row.c).
  */
+#include <assert.h>
+
 #include "sql/sql_write_internal.h"
 
 /* ---- the head -------------------------------------------------------------------------------- */
@@ -354,6 +356,7 @@ insert_begin(const struct source *source, sqlite3_str *text)
     struct sql_token at = source->head.rest;
     const char *separator = "(";
 
+    assert(at.text != NULL);
     if (at.text[0] == '(') {
         names_visit(at, name_mark, &(struct marking){.table = table, .given = write->given});
         at = sql_token_skip(at);
