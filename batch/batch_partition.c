@@ -191,11 +191,20 @@ is_sized(const kiln_item *item)
     return item->type == KILN_TEXT || item->type == KILN_BYTES;
 }
 
+static uint32_t
+slot_of(const kiln_item *key, uint32_t slots)
+{
+    return is_sized(key)
+               ? partition_of_key((struct ftk_span){key->data.data, key->data.size}, slots)
+               : partition_of_integer(key->integer, slots);
+}
+
 ftk_status
 batch__record_place(struct batch_step *step, const kiln_item *items, size_t count, uint64_t last,
                     uint64_t *id_inout)
 {
     const struct batch_rules *rules = &step->rules;
+    uint32_t slots = rules->count, slot = rules->partition; /* of the id to choose */
     const kiln_item *key = NULL;
     ftk_status rc = FTK_OK;
 
@@ -208,9 +217,9 @@ batch__record_place(struct batch_step *step, const kiln_item *items, size_t coun
             rc = key_refuse(step, "needs exactly one value");
             goto out;
         }
-        owner = is_sized(key) ? partition_of_key((struct ftk_span){key->data.data, key->data.size},
-                                                 rules->count)
-                              : partition_of_integer(key->integer, rules->count);
+        slots = partition_slots(rules->count);
+        slot = slot_of(key, slots);
+        owner = slot % rules->count;
         if (*id_inout != 0 && owner != rules->partition)
             FTK_TRY(key_refuse(step, "and the id belong to different partitions; add the record "
                                      "without an id, and kiln chooses one"));
@@ -218,7 +227,7 @@ batch__record_place(struct batch_step *step, const kiln_item *items, size_t coun
     }
     if (*id_inout != 0)
         goto out;
-    *id_inout = last < INT64_MAX ? partition_id_next(last + 1, rules->partition, rules->count) : 0;
+    *id_inout = last < INT64_MAX ? partition_id_next(last + 1, slot, slots) : 0;
     if (*id_inout == 0 || *id_inout > INT64_MAX)
         rc = FTK_FAIL(FTK_NOSPACE, "the partition has used all its record ids");
     FTK_ASSERT(rc != FTK_OK || *id_inout > last);

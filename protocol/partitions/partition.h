@@ -10,6 +10,7 @@
 #include "ftk/buffer.h"
 
 #define PARTITIONS_MAX 1024 /* of one database */
+#define PARTITION_SLOTS_MAX 4096
 #define PARTITION_COPIES_MAX 7
 #define PARTITION_DATABASE_MAX 63 /* bytes of a database's name */
 #define PARTITION_NAME_BYTES (PARTITION_DATABASE_MAX + sizeof(".1023@4294967295"))
@@ -24,6 +25,17 @@ static inline uint32_t
 partition_of_id(uint64_t id, uint32_t count)
 {
     return (uint32_t)(id % count);
+}
+
+/* The number of *slots* of a database, which is a multiple of its `count` partitions.  A new record
+ * with a partition key gets an id in the slot of that key.  So both select the same partition in
+ * any database whose number of partitions divides the number of slots. */
+static inline uint32_t
+partition_slots(uint32_t count)
+{
+    while (count <= PARTITION_SLOTS_MAX / 2)
+        count *= 2;
+    return count;
 }
 
 /* The partition's lowest record id that is at least `from`; 0 if there is none. */
