@@ -14,10 +14,27 @@
  */
 enum { AGE_KEY_BYTES = 9, KEPT_HEAD_BYTES = 17 };
 
+/* The operation is a step of two-phase commit, and its name is word `first`. */
+static bool
+commit_step_check(struct batch *batch, const struct batch_operation *operation, size_t first,
+                  struct resp_out out)
+{
+    batch->prepares = operation->id == BATCH_OP_PREPARE;
+    batch->decides = operation->id == BATCH_OP_DECIDE;
+    batch->finishes = !batch->prepares;
+    if (batch->partition_count > 0 && first + 1 + operation->arity == batch->count &&
+        (batch->prepares || batch->decides || first == 0))
+        return true;
+    resp_error(out, "INVALID %s is a step of the client's protocol between partitions",
+               operation->name);
+    return false;
+}
+
 bool
 batch_check(struct batch *batch, struct resp_out out)
 {
     batch->writes = batch->is_sql && batch_sql_writes(batch->arguments[0]);
+    batch->has_range = batch->is_sql;
     if (batch->writes && batch->partition_count > 0) {
         resp_error(out, "READONLY SQL can only read a partitioned database; write with KILN.TXN");
         return false;
@@ -35,6 +52,8 @@ batch_check(struct batch *batch, struct resp_out out)
             resp_error(out, "%s", ftk_error_last()->text);
             return false;
         }
+        if ((operation->flags & BATCH_LAST) && !commit_step_check(batch, operation, n, out))
+            return false;
         n++;
         if (operation->scope == BATCH_BY_SCHEMA && batch->partition_count > 0) {
             resp_error(out, "INVALID %s cannot be sent to one partition; use KILN.DB ALTER",
@@ -42,6 +61,7 @@ batch_check(struct batch *batch, struct resp_out out)
             return false;
         }
         batch->writes |= operation->writes;
+        batch->has_range |= batch_operation_is_range(operation);
         batch->adds |= batch_operation_adds(operation);
         if (operation->id == BATCH_OP_AFTER && batch->arguments[n].size > 0 &&
             resp_number(batch->arguments[n], &token) && token > (int64_t)batch->after)
@@ -196,7 +216,7 @@ out:
 
 /* ---- the transaction ---- */
 
-enum { COMMITS_MAX = 16 };
+enum { COMMITS_MAX = 16, LOCK_WAITS_MAX = 100, LOCK_WAIT_MS = 5 };
 
 static ftk_status
 operations_run_all(const struct batch *batch, struct batch_step *step)
@@ -218,6 +238,8 @@ operations_run_all(const struct batch *batch, struct batch_step *step)
             return rc;
         step->changed |= operation->writes;
         rc = batch_operation_run(operation, step);
+        if (rc != FTK_OK && (operation->flags & BATCH_LAST))
+            return rc;
         if (rc != FTK_OK) {
             ftk_error_copy(&cause, rc);
             return FTK_FAIL(rc, "operation %zu (%s): %.220s", number, operation->name, cause.text);
@@ -230,6 +252,12 @@ operations_run_all(const struct batch *batch, struct batch_step *step)
 static ftk_status
 operations_run(const struct batch *batch, struct batch_step *step)
 {
+    ftk_status rc =
+        batch->is_sql ? batch__lock(step, (struct batch_lock){.flags = BATCH_LOCK_RANGE}) : FTK_OK;
+
+    if (rc != FTK_OK)
+        return rc;
+    step->batch = batch;
     step->unreplicated = batch->unreplicated;
     step->deadline_ns = 0;
     batch__stop_begin(step, batch);
@@ -249,7 +277,10 @@ changes_make(const struct batch *batch, struct batch_step *step)
         FTK_TRY(kept_find(batch, step, &kept));
     if (kept.repeated)
         goto out;
-    FTK_TRY(operations_run(batch, step));
+    if (batch->prepares)
+        FTK_TRY(batch__prepare_begin(step));
+    rc = operations_run(batch, step);
+    FTK_TRY(step->locks.rehearses ? batch__prepare_cancel(step, rc) : rc);
     FTK_TRY(kiln_records_flush(step->txn));
     if (batch->client.size > 0)
         rc = kept_store(batch, step, &kept);
@@ -281,15 +312,20 @@ error_reply(struct resp_out out, ftk_status status)
     resp_error(out, "%s %s", code, cause.text);
 }
 
-/* The batch itself has failed.  In a partition whose schema lags, the lag may be the cause. */
+/* The batch itself has failed.  In a partition whose schema lags, the lag may be the cause.  A
+ * transaction across partitions must not wait, because it may hold locks in another. */
 static void
 failure_reply(const struct batch *batch, struct batch_step *step, ftk_status status)
 {
     struct ftk_buffer *reply = step->out.buffer;
 
     if (step->rules.count > 0 && step->rules.version < batch->schema_version) {
-        error_reply(step->out, FTK_ANSWER(FTK_NOT_LEADER, "the partition is changing its schema"));
-    } else if (step->code == NULL) {
+        status = FTK_ANSWER(FTK_NOT_LEADER, "the partition is changing its schema");
+        step->code = NULL;
+    }
+    if (status == FTK_NOT_LEADER && (batch->prepares || batch->decides))
+        step->code = "LOCKED";
+    if (step->code == NULL) {
         error_reply(step->out, status);
     } else { /* the text may be too long for resp_error */
         ftk_buffer_release(reply);
@@ -339,6 +375,7 @@ step_close(struct batch_step *step, struct batch_scratch *kept)
         batch_scratch_release(&scratch);
     ftk_buffer_release(&step->items);
     ftk_buffer_release(&step->rules.containers);
+    batch__locks_release(&step->locks);
 }
 
 static void
@@ -467,6 +504,35 @@ out:
     return rest;
 }
 
+/* A range would rarely be free of locks.  So it waits only for the parts that were prepared before
+ * it began, which include all whose transactions were acknowledged by then. */
+static ftk_status
+partition_read(const struct batch *batch, struct batch_step *step)
+{
+    uint64_t horizon = 0, sequence;
+    ftk_status rc;
+
+    for (unsigned waits = 0;; waits++) {
+        FTK_TRY(batch__rules_load(batch, step));
+        if (waits == 0 && batch->has_range)
+            horizon = step->locks.serial;
+        step->locks.horizon = horizon;
+        step->locks.mode = batch->stale ? BATCH_IGNORES : BATCH_OBEYS;
+        rc = operations_run(batch, step);
+        if (!step->locks.blocked || batch->await == NULL || waits == LOCK_WAITS_MAX)
+            break;
+        FTK_TRY(kiln_txn_applied(step->txn, &sequence));
+        kiln_txn_abort(step->txn);
+        step->txn = NULL;
+        step->page = (struct batch_page){0};
+        ftk_buffer_release(step->out.buffer);
+        batch->await(step->db, sequence + 1, LOCK_WAIT_MS);
+        FTK_TRY(kiln_txn_begin(step->db, KILN_READ, &step->txn));
+    }
+out:
+    return rc;
+}
+
 void
 batch_run(const struct batch *batch, kiln_db *db, struct resp_out out)
 {
@@ -483,9 +549,7 @@ batch_run(const struct batch *batch, kiln_db *db, struct resp_out out)
     }
     FTK_TRY(step_open(&step, batch->scratch));
     FTK_TRY(kiln_txn_begin(db, KILN_READ, &step.txn));
-    if (batch->partition_count > 0)
-        FTK_TRY(batch__rules_load(batch, &step));
-    rc = operations_run(batch, &step);
+    rc = batch->partition_count > 0 ? partition_read(batch, &step) : operations_run(batch, &step);
 out:
     if (rc != FTK_OK)
         failure_reply(batch, &step, rc);

@@ -50,6 +50,15 @@ struct batch {
     bool writes;             /* set by batch_check */
     bool adds;               /* likewise: an operation may add data */
     uint64_t after;          /* likewise: the highest token of an AFTER */
+    bool has_range;          /* likewise: it may concern records or keys that it does not name */
+    bool prepares, decides;  /* likewise: it ends with PREPARE; with DECIDE */
+    bool finishes;           /* likewise: it settles a prepared part, so nothing may delay it */
+
+    /* For a partition, whose prepared parts hold locks. */
+    bool stale;       /* it only reads, and ignores the locks */
+    uint64_t wall_us; /* the least serial of a part that it prepares */
+    /* As in struct server_host.  With it a read waits for a lock, instead of failing at once. */
+    void (*await)(kiln_db *db, uint64_t sequence, uint32_t timeout_ms);
 
     /* For a caller that is not a server.  With a deadline, in ftk_clock_ns() / 1000000, the batch
      * times out, and its commit is durable whatever the database's default. */
@@ -89,6 +98,16 @@ struct batch *batch_run_together(struct batch *first, kiln_db *db);
 ftk_status batch_recall(const struct batch *id, kiln_txn *txn, struct ftk_buffer *bytes_out);
 ftk_status batch_remember(const struct batch *id, kiln_txn *txn, struct ftk_span bytes);
 
+/* A prepared part of a transaction across partitions (README.md). */
+struct batch_pending {
+    uint64_t serial;
+    uint32_t home;
+};
+
+/* Those of a partition, as an array by ascending serial. */
+ftk_status batch_pending_list(kiln_txn *txn, struct ftk_buffer *parts_out);
+ftk_status batch_pending_any(kiln_txn *txn, bool *any_out);
+
 /* ---- for the operations ---- */
 
 struct partition_schema;
@@ -101,6 +120,26 @@ struct batch_rules {
     struct ftk_buffer containers; /* the stored rules */
     kiln_field key;               /* the partition key of batch_step.container; 0: none */
     bool lacks_fields;            /* the batch has defined fields, and must be rolled back */
+};
+
+/* The locks of a partition, and how the running batch treats them (batch_locks.c). */
+struct batch_locks {
+    uint64_t serial;         /* of the last part that was prepared */
+    bool drains;             /* a schema change waits for the parts, so no more are prepared */
+    struct ftk_buffer parts; /* as they are stored */
+
+    enum {
+        BATCH_OBEYS,
+        BATCH_IGNORES,
+        BATCH_PREPARES, /* it obeys, and collects `wanted` and `chosen` */
+        BATCH_REPLAYS,  /* it commits a part, whose locks have kept others away */
+    } mode;
+    uint64_t horizon; /* parts with higher serials are ignored; 0: none are */
+    bool blocked;     /* it has failed because of a lock */
+    bool rehearses;   /* its changes are inside a savepoint that will be rolled back */
+    struct ftk_buffer wanted;
+    struct ftk_buffer chosen;   /* the container (4) and id (8) of each new record without an id */
+    struct ftk_reader replayed; /* what is left of those */
 };
 
 /* The arguments of the batch's last PAGE.  All zero: lists are not paged. */
@@ -123,6 +162,7 @@ struct batch_stop {
 struct batch_step {
     kiln_db *db;
     kiln_txn *txn;
+    const struct batch *batch;
     const struct ftk_span *arguments; /* of the operation, without its name */
     kiln_container container;         /* with BATCH_CONTAINER */
     uint64_t id;                      /* with BATCH_ID */
@@ -130,6 +170,7 @@ struct batch_step {
     struct ftk_buffer items, text;    /* scratch */
     struct resp_out out;
     struct batch_rules rules;
+    struct batch_locks locks;
     const struct partition_schema *schema; /* if set, fields are looked up here, not in `txn` */
     const char *code;                      /* of the error reply; NULL: the name of the status */
     struct batch_page page;

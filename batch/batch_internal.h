@@ -13,7 +13,7 @@ enum { BATCH_LIMIT_MAX = 100000 };
 /* The code of each operation is in one of these, or in batch_operations.c. */
 typedef ftk_status (*batch_runner)(struct batch_step *step);
 extern const batch_runner batch__key_runners[BATCH_OPS], batch__schema_runners[BATCH_OPS],
-    batch__find_runners[BATCH_OPS];
+    batch__find_runners[BATCH_OPS], batch__commit_runners[BATCH_OPS];
 
 bool batch__is_word(struct ftk_span text, const char *word); /* in any case */
 ftk_status batch__name(struct ftk_span text, char name[KILN_NAME_MAX + 1]);
@@ -68,6 +68,47 @@ ftk_status batch__list_reply(struct batch_step *step, ftk_status status, struct 
                              uint64_t count);
 /* Write step->records[0] as JSON to `out`, which is the reply or a future part of it. */
 ftk_status batch__record_reply(struct batch_step *step, uint64_t id, struct resp_out out);
+
+/* ---- batch_locks.c, batch_prepare.c ---- */
+
+enum { BATCH_LOCK_WRITES = 1, BATCH_LOCK_RANGE = 2 /* it covers the whole space */ };
+
+struct batch_lock {
+    uint32_t space; /* a container, or the hash of a collection; 0: all */
+    uint32_t item;  /* the hash of an id, a key or the value of a partition key */
+    uint8_t flags;
+};
+
+/* `coll` is BATCH_RULES.  `locks` is all zero before the load; release it also after an error. */
+ftk_status batch__locks_load(kiln_txn *txn, kiln_coll coll, struct batch_locks *locks);
+ftk_status batch__locks_store(kiln_txn *txn, kiln_coll coll, const struct batch_locks *locks);
+void batch__locks_release(struct batch_locks *locks);
+/* Read the next part of batch_locks.parts.  Returns false at the end. */
+bool batch__pending_next(struct ftk_reader *parts, struct batch_pending *part_out,
+                         struct ftk_span *locks_out);
+/* These two change only `locks`.  The first gives the part the wanted locks. */
+ftk_status batch__locks_grant(struct batch_locks *locks, struct batch_pending part);
+bool batch__locks_remove(struct batch_locks *locks, struct batch_pending wanted);
+/* *waits_out: it is `wanted` that there are no parts, and there are some.  Until a call finds
+ * otherwise, no further part is prepared. */
+ftk_status batch__locks_drain(kiln_txn *txn, kiln_coll coll, bool wanted, bool *waits_out);
+
+static inline bool
+batch__locks_matter(const struct batch_step *step)
+{
+    return step->locks.mode == BATCH_PREPARES ||
+           (step->locks.mode == BATCH_OBEYS && step->locks.parts.size > 0);
+}
+
+/* errors: FTK_NOT_LEADER (a part holds a conflicting lock), FTK_TOOBIG, FTK_NOMEM. */
+ftk_status batch__lock(struct batch_step *step, struct batch_lock lock);
+ftk_status batch__record_lock(struct batch_step *step, uint64_t id, bool writes);
+/* The lock on what the operation names.  A new record is locked when it has its id. */
+ftk_status batch__operation_lock(const struct batch_operation *operation, struct batch_step *step);
+
+/* Before the operations of a batch that prepares; and if they fail while locks.rehearses. */
+ftk_status batch__prepare_begin(struct batch_step *step);
+ftk_status batch__prepare_cancel(struct batch_step *step, ftk_status status);
 
 /* ---- batch_stop.c ---- */
 

@@ -288,6 +288,45 @@ run_unset(struct batch_step *step)
     return rc != FTK_OK ? rc : patch(step, &edit, 1);
 }
 
+static bool
+integer_take(struct ftk_span text, int64_t *number_out)
+{
+    return text.size > 0 && resp_number(text, number_out);
+}
+
+static ftk_status
+run_increment(struct batch_step *step)
+{
+    kiln_item amount = {.type = KILN_INT}, sum;
+    kiln_step path = {0, 0};
+    kiln_edit edit = {.kind = KILN_EDIT_INCREMENT,
+                      .path_count = 1,
+                      .path = &path,
+                      .items = &amount,
+                      .item_count = 1};
+    int64_t minimum = INT64_MIN;
+    uint64_t version = 0;
+    ftk_status rc;
+
+    if (!integer_take(step->arguments[3], &amount.integer) ||
+        (step->arguments[4].size > 0 && !integer_take(step->arguments[4], &minimum)))
+        return FTK_FAIL(FTK_INVALID, "the amount and the minimum are 64-bit integers");
+    FTK_TRY(batch__field(step, step->arguments[2], &path.field));
+    if (path.field == step->rules.key)
+        FTK_TRY(batch__key_change_refuse(step));
+    FTK_TRY(kiln_record_patch(step->txn, step->container, step->id, &edit, 1, &version));
+    FTK_TRY(kiln_record_get(step->txn, step->container, step->id, step->records[0]));
+    FTK_TRY(kiln_record_find(step->records[0], path.field, 0, &sum));
+    if (sum.type != KILN_INT)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "the field does not hold an integer"));
+    if (sum.integer < minimum)
+        FTK_TRY(FTK_FAIL(FTK_CONFLICT, "the value would be %" PRId64 ", which is below %" PRId64,
+                         sum.integer, minimum));
+    resp_integer(step->out, sum.integer);
+out:
+    return rc;
+}
+
 static ftk_status
 run_delete(struct batch_step *step)
 {
@@ -648,6 +687,7 @@ static const batch_runner record_runners[BATCH_OPS] = {
     [BATCH_OP_PUT] = run_put,
     [BATCH_OP_PATCH] = run_patch,
     [BATCH_OP_UNSET] = run_unset,
+    [BATCH_OP_INCREMENT] = run_increment,
     [BATCH_OP_DELETE] = run_delete,
     [BATCH_OP_LOAD] = run_load,
     [BATCH_OP_EXPECT] = run_expect,
@@ -667,10 +707,11 @@ static const batch_runner record_runners[BATCH_OPS] = {
 static batch_runner
 runner_of(enum batch_operation_id id)
 {
-    batch_runner runner = record_runners[id] != NULL        ? record_runners[id]
-                          : batch__key_runners[id] != NULL  ? batch__key_runners[id]
-                          : batch__find_runners[id] != NULL ? batch__find_runners[id]
-                                                            : batch__schema_runners[id];
+    batch_runner runner = record_runners[id] != NULL          ? record_runners[id]
+                          : batch__key_runners[id] != NULL    ? batch__key_runners[id]
+                          : batch__find_runners[id] != NULL   ? batch__find_runners[id]
+                          : batch__commit_runners[id] != NULL ? batch__commit_runners[id]
+                                                              : batch__schema_runners[id];
 
     FTK_ASSERT(runner != NULL);
     return runner;

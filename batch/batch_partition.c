@@ -52,7 +52,9 @@ batch__rules_load(const struct batch *batch, struct batch_step *step)
                                   .count = batch->partition_count,
                                   .containers = rules->containers};
     ftk_buffer_clear(&rules->containers);
+    batch__locks_release(&step->locks);
     FTK_TRY(kiln_coll_open(step->txn, BATCH_RULES, 0, &coll));
+    FTK_TRY(batch__locks_load(step->txn, coll, &step->locks));
     FTK_TRY(kiln_get(step->txn, coll, BATCH_RULES_KEY, strlen(BATCH_RULES_KEY), &row));
     reader = (struct ftk_reader){.left = {row.data, row.size}};
     rules->version = ftk_reader_u64(&reader);
@@ -96,10 +98,45 @@ owner_check(struct batch_step *step, const char *what, uint32_t owner)
                     step->rules.partition);
 }
 
+static bool
+is_sized(const kiln_item *item)
+{
+    return item->type == KILN_TEXT || item->type == KILN_BYTES;
+}
+
+static uint32_t
+slot_of(const kiln_item *key, uint32_t slots)
+{
+    return is_sized(key)
+               ? partition_of_key((struct ftk_span){key->data.data, key->data.size}, slots)
+               : partition_of_integer(key->integer, slots);
+}
+
+static ftk_status
+key_lock(struct batch_step *step, const kiln_item *key)
+{
+    return batch__lock(
+        step, (struct batch_lock){step->container, slot_of(key, UINT32_MAX), BATCH_LOCK_WRITES});
+}
+
+static ftk_status
+stored_key_lock(struct batch_step *step)
+{
+    kiln_item key;
+    ftk_status rc;
+
+    FTK_TRY(kiln_record_get(step->txn, step->container, step->id, step->records[1]));
+    FTK_TRY(kiln_record_find(step->records[1], step->rules.key, 0, &key));
+    rc = key_lock(step, &key);
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
 ftk_status
 batch__rules_check(const struct batch_operation *operation, struct batch_step *step)
 {
     struct rule rule = {0};
+    ftk_status rc = FTK_OK;
 
     if (operation->flags & BATCH_CONTAINER)
         rule = rule_of(step, step->container);
@@ -107,10 +144,16 @@ batch__rules_check(const struct batch_operation *operation, struct batch_step *s
     if (rule.frozen && (operation->flags & BATCH_WRITES))
         return FTK_ANSWER(FTK_NOT_LEADER, "a schema change of the container is in progress");
     if (operation->scope == BATCH_BY_ID)
-        return owner_check(step, "id", partition_of_id(step->id, step->rules.count));
+        FTK_TRY(owner_check(step, "id", partition_of_id(step->id, step->rules.count)));
     if (operation->scope == BATCH_BY_KEY)
-        return owner_check(step, "key", partition_of_key(step->arguments[1], step->rules.count));
-    return FTK_OK;
+        FTK_TRY(owner_check(step, "key", partition_of_key(step->arguments[1], step->rules.count)));
+    if (!batch__locks_matter(step))
+        goto out;
+    FTK_TRY(batch__operation_lock(operation, step));
+    if (operation->scope == BATCH_BY_ID && operation->writes && rule.key != 0)
+        rc = stored_key_lock(step);
+out:
+    return rc;
 }
 
 static bool
@@ -185,18 +228,29 @@ key_find(const struct batch_step *step, const kiln_item *items, size_t count,
     return found;
 }
 
-static bool
-is_sized(const kiln_item *item)
+/* A prepared part keeps the ids that its client was told. */
+static ftk_status
+id_choose(struct batch_step *step, uint64_t last, uint32_t slot, uint32_t slots, uint64_t *id_out)
 {
-    return item->type == KILN_TEXT || item->type == KILN_BYTES;
-}
+    struct batch_locks *locks = &step->locks;
 
-static uint32_t
-slot_of(const kiln_item *key, uint32_t slots)
-{
-    return is_sized(key)
-               ? partition_of_key((struct ftk_span){key->data.data, key->data.size}, slots)
-               : partition_of_integer(key->integer, slots);
+    if (locks->mode == BATCH_REPLAYS) {
+        bool fits = ftk_reader_u32(&locks->replayed) == step->container;
+
+        *id_out = ftk_reader_u64(&locks->replayed);
+        if (!fits || *id_out == 0 || *id_out % step->rules.count != step->rules.partition)
+            return FTK_FAIL(FTK_CORRUPT, "the collection " BATCH_RULES " has an invalid id");
+        return FTK_OK;
+    }
+    *id_out = last < INT64_MAX ? partition_id_next(last + 1, slot, slots) : 0;
+    if (*id_out == 0 || *id_out > INT64_MAX)
+        return FTK_FAIL(FTK_NOSPACE, "the partition has used all its record ids");
+    FTK_ASSERT(*id_out > last);
+    if (locks->mode == BATCH_PREPARES) {
+        ftk_buffer_u32(&locks->chosen, step->container);
+        ftk_buffer_u64(&locks->chosen, *id_out);
+    }
+    return FTK_OK;
 }
 
 ftk_status
@@ -225,12 +279,13 @@ batch__record_place(struct batch_step *step, const kiln_item *items, size_t coun
                                      "without an id, and kiln chooses one"));
         FTK_TRY(owner_check(step, "record's partition key", owner));
     }
-    if (*id_inout != 0)
+    if (*id_inout == 0)
+        FTK_TRY(id_choose(step, last, slot, slots, id_inout));
+    if (!batch__locks_matter(step))
         goto out;
-    *id_inout = last < INT64_MAX ? partition_id_next(last + 1, slot, slots) : 0;
-    if (*id_inout == 0 || *id_inout > INT64_MAX)
-        rc = FTK_FAIL(FTK_NOSPACE, "the partition has used all its record ids");
-    FTK_ASSERT(rc != FTK_OK || *id_inout > last);
+    FTK_TRY(batch__record_lock(step, *id_inout, true));
+    if (key != NULL)
+        rc = key_lock(step, key);
 out:
     FTK_ASSERT(rc != FTK_OK || partition_of_id(*id_inout, rules->count) == rules->partition);
     return rc;

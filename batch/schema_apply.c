@@ -271,8 +271,24 @@ out:
     return rc;
 }
 
+/* Could the change make a prepared part fail at its commit?  Drops and new partition keys are
+ * pending first, and from then on the container is frozen. */
+static bool
+disturbs_parts(const struct decoded *stored, const struct decoded *wanted)
+{
+    bool disturbs = wanted->state.pending.size > 0;
+
+    for (uint32_t i = 0; i < wanted->current.index_count; i++) {
+        uint32_t id = wanted->current.indexes[i].id;
+
+        disturbs |= partition_index_of(&stored->current, id) == NULL &&
+                    !is_prepared(stored, partition_index_of(&stored->pending, id));
+    }
+    return disturbs;
+}
+
 static ftk_status
-state_advance(kiln_txn *txn, struct ftk_span state)
+state_advance(kiln_txn *txn, struct ftk_span state, bool *waits_out)
 {
     struct decoded stored = {0}, wanted = {0};
     struct ftk_buffer bytes = {0};
@@ -288,6 +304,9 @@ state_advance(kiln_txn *txn, struct ftk_span state)
     FTK_TRY(decoded_read(ftk_buffer_span(&bytes), &stored));
     FTK_TRY(decoded_read(state, &wanted));
     if (stored.state.revision >= wanted.state.revision)
+        goto out;
+    FTK_TRY(batch__locks_drain(txn, coll, disturbs_parts(&stored, &wanted), waits_out));
+    if (*waits_out)
         goto out;
     FTK_TRY(difference_apply(txn, &stored, &wanted.current,
                              wanted.state.restoring ? BUILD_NOW : BUILD_AS_DEFINED));
@@ -307,13 +326,17 @@ ftk_status
 schema_apply(kiln_db *db, struct ftk_span state)
 {
     struct ftk_error cause;
+    bool waits = false;
     kiln_txn *txn;
     ftk_status rc = kiln_txn_begin(db, KILN_WRITE, &txn);
 
     if (rc != FTK_OK)
         return rc;
-    if ((rc = state_advance(txn, state)) == FTK_OK)
-        return kiln_txn_commit(txn);
+    if ((rc = state_advance(txn, state, &waits)) == FTK_OK) {
+        rc = kiln_txn_commit(txn);
+        return rc == FTK_OK && waits ? FTK_ANSWER(FTK_INUSE, "transactions are still prepared")
+                                     : rc;
+    }
     ftk_error_copy(&cause, rc);
     kiln_txn_abort(txn);
     ftk_error_set(&cause);

@@ -24,8 +24,10 @@ enum {
     CLIENT_ID_BYTES = 16, /* random */
     CLIENT_CLUSTER_BYTES = 33,
     CLIENT_TABLES_MAX = 64,
-    CLIENT_SCHEMA_AGE_MS = 1000, /* of the map with which a read of a range is planned */
-    CLIENT_SPREAD_RUN = 16,      /* consecutive new records that go to one partition */
+    CLIENT_SCHEMA_AGE_MS = 1000,       /* of the map with which a read of a range is planned */
+    CLIENT_ACROSS_PARTITIONS_MAX = 64, /* of one transaction */
+    CLIENT_ACROSS_PIECES_MAX = 1000,   /* its operations and binary records */
+    CLIENT_SPREAD_RUN = 16,            /* consecutive new records that go to one partition */
 };
 
 /* ---- the client: client_open.c, client_map.c ---- */
@@ -402,6 +404,23 @@ ftk_status client__call_begin(kiln_client *client, const kiln_client_call *optio
  * error, *reply_out is NULL if nothing was sent.  *effect_out: something may have changed. */
 ftk_status client__split(struct client_call *call, const struct ftk_span *words, size_t count,
                          bool lenient, kiln_reply **reply_out, bool *effect_out);
+/* Run such operations as one transaction.  They concern `home` and some other partition. */
+ftk_status client__across(struct client_call *call, const struct ftk_span *words, size_t count,
+                          bool lenient, uint32_t home, kiln_reply **reply_out);
+
+/* client_commit.c: one attempt at that transaction.  The caller sets the first three members. */
+struct client_commit {
+    struct client_job **jobs; /* by partition, not sent yet; NULL: it has no part */
+    uint32_t home;
+    bool writes;
+
+    struct client_job *failed; /* its reply is the error; NULL: committed, and all have replies */
+    bool again;                /* that error has had no effect, and may not recur */
+};
+
+/* errors: FTK_TOOBIG, before anything is sent. */
+ftk_status client__commit(struct client_call *call, struct client_commit *commit);
+
 /* Prefix the thread's last error with the operation.  `index` starts at 0. */
 ftk_status client__operation_failed(ftk_status status, size_t index,
                                     const struct batch_operation *operation);

@@ -32,9 +32,13 @@ struct run {
     size_t count, operations;
     size_t scopes[BATCH_BY_SCHEMA + 1]; /* operations of each */
     size_t guards;                      /* that follow the operations in `words` */
+    size_t acrosses;                    /* operations that allow several partitions */
     bool writes;
-    uint32_t partition; /* of the transaction so far */
+    size_t pieces;      /* of the transaction so far */
+    uint32_t partition; /* of its first write, or else of its first operation */
+    bool is_written;    /* that partition is a write's */
     bool spans;         /* it has operations of several */
+    bool refused;       /* it may not */
     bool effect;        /* something may have changed */
     bool doubts_map;    /* the round's error may be due to an old schema */
 };
@@ -74,6 +78,7 @@ operations_check(struct run *run)
         FTK_TRY(client__operation(run->words + n, run->count - n, &operation));
         run->operations++;
         run->scopes[operation->scope]++;
+        run->acrosses += operation->id == BATCH_OP_ACROSS;
         run->writes |= operation->writes;
     }
 out:
@@ -140,18 +145,26 @@ partition_join(struct client_divider *divider, uint32_t partition,
 {
     struct run *run = (struct run *)(void *)divider;
 
-    (void)operation, (void)words;
-    run->spans =
-        partition == CLIENT_ALL ||
-        (partition != CLIENT_ANY && run->partition != CLIENT_ANY && partition != run->partition);
-    if (partition == CLIENT_ALL)
-        return FTK_FAIL(FTK_INVALID, "concerns all partitions");
-    if (run->spans)
-        return FTK_FAIL(FTK_INVALID,
-                        "needs partition %" PRIu32 ", but the transaction is in %" PRIu32,
-                        partition, run->partition);
-    if (partition != CLIENT_ANY)
+    bool differs =
+        partition != CLIENT_ANY && run->partition != CLIENT_ANY && partition != run->partition;
+
+    (void)words;
+    run->pieces++;
+    run->spans |= differs;
+    if (partition == CLIENT_ALL || (differs && run->acrosses == 0)) {
+        run->refused = true;
+        return partition == CLIENT_ALL
+                   ? FTK_FAIL(FTK_INVALID, "concerns all partitions")
+                   : FTK_FAIL(FTK_INVALID,
+                              "needs partition %" PRIu32 ", but the transaction is in %" PRIu32
+                              ", and has no ACROSS",
+                              partition, run->partition);
+    }
+    if (partition != CLIENT_ANY &&
+        (run->partition == CLIENT_ANY || (operation->writes && !run->is_written))) {
         run->partition = partition;
+        run->is_written = operation->writes;
+    }
     return FTK_OK;
 }
 
@@ -206,23 +219,45 @@ out:
 }
 
 static ftk_status
+across_run(struct run *run, kiln_reply **reply_out)
+{
+    ftk_status rc;
+
+    if (run->scopes[BATCH_BY_OTHERS] > run->acrosses)
+        return FTK_FAIL(FTK_INVALID, "CROSSPARTITION each partition has its own tokens, so TOKEN "
+                                     "and AFTER need a transaction in one partition");
+    if (run->pieces - run->acrosses > CLIENT_ACROSS_PIECES_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "a transaction across partitions may have %d operations",
+                        CLIENT_ACROSS_PIECES_MAX);
+    rc = client__across(run->call, run->words, run->count, run->divider.lenient, run->partition,
+                        reply_out);
+    run->doubts_map = false;
+    run->effect = rc == FTK_OK || rc == FTK_IN_DOUBT;
+    return rc;
+}
+
+static ftk_status
 transaction_run(struct run *run, kiln_reply **reply_out)
 {
     const struct batch_operation *operation;
 
     run->partition = CLIENT_ANY;
+    run->pieces = 0;
+    run->spans = run->refused = run->is_written = false;
     for (size_t n = 0, index = 0; n < run->count; n += 1 + operation->arity, index++) {
         ftk_status rc;
 
         (void)client__operation(run->words + n, run->count - n, &operation);
         rc = client__divide(&run->divider, operation, run->words + n);
-        if (run->spans)
+        if (run->refused)
             return FTK_FAIL(rc, "CROSSPARTITION operation %zu (%s) %.100s", index + 1,
                             operation->name, ftk_error_last()->text);
         if (rc != FTK_OK)
             return client__operation_failed(rc, index, operation);
     }
-    if (run->scopes[BATCH_BY_OTHERS] == run->operations)
+    if (run->spans)
+        return across_run(run, reply_out);
+    if (run->scopes[BATCH_BY_OTHERS] == run->operations && run->acrosses < run->operations)
         return FTK_FAIL(FTK_INVALID, "CROSSPARTITION each partition has its own tokens, so TOKEN "
                                      "and AFTER need an operation on a key or record");
     return guarded_send(run, run->partition != CLIENT_ANY ? run->partition : partition_choose(run),
@@ -254,7 +289,7 @@ round_run(struct run *run, kiln_reply **reply_out)
     ftk_status rc;
 
     run->divider.view = client__view(run->call);
-    run->call->outdated = run->spans = false;
+    run->call->outdated = false;
     run->doubts_map = true; /* until a node has answered */
     if (run->pinned != PARTITION_NONE && run->pinned >= map->partition_count)
         return FTK_FAIL(FTK_INVALID, "there is no partition %" PRIu32, run->pinned);

@@ -9,7 +9,10 @@
 
 #include "client/client_internal.h"
 #include "client/client_query.h"
+#include "ftk/clock.h"
 #include "ftk/mem.h"
+
+enum { BACKOFF_US_MIN = 1000, BACKOFF_DOUBLINGS = 6 }; /* between attempts at a transaction */
 
 struct piece {
     size_t operation; /* its index in the batch */
@@ -24,6 +27,7 @@ struct split {
     struct client_job **jobs; /* by partition; NULL: it has no part */
     struct ftk_buffer pieces; /* in the batch's order */
     size_t operation;         /* that is being divided */
+    uint32_t home;            /* of a transaction; otherwise PARTITION_NONE */
     bool writes, gathers;
 };
 
@@ -74,7 +78,8 @@ piece_take(struct client_divider *divider, uint32_t partition,
     split->writes |= operation->writes;
     split->gathers |= partition == CLIENT_ALL && !operation->writes;
     if (partition == CLIENT_ANY)
-        partition = client__spread(divider, split->call->client);
+        partition = split->home != PARTITION_NONE ? split->home
+                                                  : client__spread(divider, split->call->client);
     if (partition != CLIENT_ALL) {
         FTK_TRY(piece_add(split, partition, operation, words));
         if (operation->scope == BATCH_BY_RANGE)
@@ -223,17 +228,51 @@ replies_write(struct split *split, const struct ftk_span *words, size_t count, s
     return FTK_OK;
 }
 
+static struct split
+split_of(struct client_call *call, bool lenient, uint32_t home)
+{
+    return (struct split){.divider = {.view = client__view(call),
+                                      .pinned = PARTITION_NONE,
+                                      .lenient = lenient,
+                                      .piece = piece_take},
+                          .call = call,
+                          .home = home};
+}
+
+static void
+split_release(struct split *split)
+{
+    for (uint32_t p = 0; split->jobs != NULL && p < split->call->map->partition_count; p++) {
+        if (split->jobs[p] != NULL)
+            client__job_release(split->jobs[p]);
+        ftk_free(split->jobs[p]);
+    }
+    ftk_free((void *)split->jobs);
+    ftk_buffer_release(&split->pieces);
+    ftk_buffer_release(&split->divider.scratch);
+}
+
+static ftk_status
+reply_build(struct split *split, const struct ftk_span *words, size_t count, bool effect,
+            kiln_reply **reply_out)
+{
+    struct ftk_buffer bytes = {0};
+    ftk_status rc;
+
+    FTK_TRY(replies_write(split, words, count, (struct resp_out){&bytes, true}));
+    if (bytes.failed || client_reply_parse(ftk_buffer_span(&bytes), reply_out) != FTK_OK)
+        rc = FTK_FAIL(effect ? FTK_IN_DOUBT : FTK_NOMEM, "out of memory for the reply");
+out:
+    ftk_buffer_release(&bytes);
+    return rc;
+}
+
 ftk_status
 client__split(struct client_call *call, const struct ftk_span *words, size_t count, bool lenient,
               kiln_reply **reply_out, bool *effect_out)
 {
-    struct split split = {.divider = {.view = client__view(call),
-                                      .pinned = PARTITION_NONE,
-                                      .lenient = lenient,
-                                      .piece = piece_take},
-                          .call = call};
+    struct split split = split_of(call, lenient, PARTITION_NONE);
     const kiln_reply *worst = NULL;
-    struct ftk_buffer bytes = {0};
     ftk_status rc;
 
     *reply_out = NULL;
@@ -241,22 +280,75 @@ client__split(struct client_call *call, const struct ftk_span *words, size_t cou
     FTK_TRY(parts_build(&split, words, count));
     *effect_out = parts_send(&split);
     errors_renumber(&split);
-    FTK_TRY(replies_write(&split, words, count, (struct resp_out){&bytes, true}));
-    if (bytes.failed || client_reply_parse(ftk_buffer_span(&bytes), reply_out) != FTK_OK)
-        FTK_TRY(FTK_FAIL(*effect_out ? FTK_IN_DOUBT : FTK_NOMEM, "out of memory for the reply"));
+    FTK_TRY(reply_build(&split, words, count, *effect_out, reply_out));
     for (size_t i = 0; i < (*reply_out)->count; i++)
         client__reply_worst(&worst, &(*reply_out)->elements[i]);
     if (worst != NULL)
         rc = client_reply_status(worst);
 out:
-    for (uint32_t p = 0; split.jobs != NULL && p < call->map->partition_count; p++) {
-        if (split.jobs[p] != NULL)
-            client__job_release(split.jobs[p]);
-        ftk_free(split.jobs[p]);
-    }
-    ftk_free((void *)split.jobs);
-    ftk_buffer_release(&split.pieces);
-    ftk_buffer_release(&split.divider.scratch);
-    ftk_buffer_release(&bytes);
+    split_release(&split);
     return rc;
+}
+
+/* ---- a transaction across partitions ---- */
+
+static ftk_status
+across_try(struct split *split, const struct ftk_span *words, size_t count, kiln_reply **reply_out,
+           bool *again_out)
+{
+    struct client_commit commit = {.home = split->home};
+    const kiln_reply *error = NULL;
+    ftk_status rc;
+
+    FTK_TRY(parts_build(split, words, count));
+    commit.jobs = split->jobs;
+    commit.writes = split->writes;
+    FTK_TRY(client__commit(split->call, &commit));
+    if (commit.failed == NULL)
+        return reply_build(split, words, count, split->writes, reply_out);
+    errors_renumber(split);
+    client__reply_worst(&error, commit.failed->reply);
+    rc = client_reply_status(error);
+out:
+    *again_out = commit.again;
+    return rc;
+}
+
+/* Returns false if the call has no time for another attempt. */
+static bool
+back_off(struct client_call *call, unsigned attempts)
+{
+    kiln_client *client = call->client;
+    uint64_t us = (uint64_t)BACKOFF_US_MIN
+                  << (attempts < BACKOFF_DOUBLINGS ? attempts : BACKOFF_DOUBLINGS);
+
+    ftk_mutex_lock(&client->mutex);
+    us = ftk_random_below(&client->random, us);
+    ftk_mutex_unlock(&client->mutex);
+    if (client__now_ms() + us / 1000 >= call->deadline_ms || client->interrupted ||
+        client_call_is_canceled(call))
+        return false;
+    ftk_clock_sleep_ns(us * 1000);
+    return true;
+}
+
+ftk_status
+client__across(struct client_call *call, const struct ftk_span *words, size_t count, bool lenient,
+               uint32_t home, kiln_reply **reply_out)
+{
+    struct ftk_error cause;
+
+    for (unsigned attempts = 0;; attempts++) {
+        struct split split = split_of(call, lenient, home);
+        bool again = false;
+        ftk_status rc = across_try(&split, words, count, reply_out, &again);
+
+        split_release(&split);
+        if (!again)
+            return rc;
+        ftk_error_copy(&cause, rc);
+        if (!back_off(call, attempts))
+            return FTK_FAIL(FTK_TIMEOUT, "the transaction did not commit in time: %.200s",
+                            cause.text);
+    }
 }

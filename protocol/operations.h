@@ -23,9 +23,12 @@ enum { /* batch_operation.flags */
        BATCH_FREES = 2,     /* it writes, but adds no data */
        BATCH_CONTAINER = 4, /* the first argument names a container */
        BATCH_ID = 8,        /* the second is the id of a record */
+       BATCH_LAST = 16,     /* a step of two-phase commit, which ends its batch */
        BATCH_REMOVES = BATCH_WRITES | BATCH_FREES,
        BATCH_RECORD = BATCH_CONTAINER | BATCH_ID,
 };
+
+enum { BATCH_ARITY_MAX = 6 };
 
 /* Name, arity, scope and flags.  The most frequent come first. */
 #define BATCH_OPERATIONS(X)                                                                        \
@@ -37,11 +40,17 @@ enum { /* batch_operation.flags */
     X(LOAD, 2, RECORDS, BATCH_WRITES | BATCH_CONTAINER)                                            \
     X(PATCH, 3, ID, BATCH_WRITES | BATCH_RECORD)                                                   \
     X(UNSET, 3, ID, BATCH_REMOVES | BATCH_RECORD)                                                  \
+    X(INCREMENT, 5, ID, BATCH_WRITES | BATCH_RECORD)                                               \
     X(DELETE, 2, ID, BATCH_REMOVES | BATCH_RECORD)                                                 \
     X(EXPECT, 3, ID, BATCH_RECORD)                                                                 \
     X(KEYDELETE, 2, KEY, BATCH_REMOVES)                                                            \
     X(KEYEXPECT, 3, KEY, 0)                                                                        \
     X(KEYEQUALS, 3, KEY, 0)                                                                        \
+    X(ACROSS, 0, OTHERS, 0)                                                                        \
+    X(PREPARE, 1, CLIENT, BATCH_REMOVES | BATCH_LAST)                                              \
+    X(DECIDE, 2, CLIENT, BATCH_REMOVES | BATCH_LAST)                                               \
+    X(FINISH, 3, CLIENT, BATCH_REMOVES | BATCH_LAST)                                               \
+    X(RESOLVE, 2, CLIENT, BATCH_REMOVES | BATCH_LAST)                                              \
     X(TOKEN, 0, OTHERS, 0)                                                                         \
     X(AFTER, 1, OTHERS, 0)                                                                         \
     X(ROUTED, 4, OTHERS, 0)                                                                        \
@@ -92,6 +101,14 @@ static inline bool
 batch_operation_adds(const struct batch_operation *operation)
 {
     return (operation->flags & BATCH_REMOVES) == BATCH_WRITES;
+}
+
+/* Does it concern records or keys that it does not name? */
+static inline bool
+batch_operation_is_range(const struct batch_operation *operation)
+{
+    return operation->scope == BATCH_BY_RANGE || operation->id == BATCH_OP_SQLTABLE ||
+           operation->id == BATCH_OP_SQLPAGE;
 }
 
 const struct batch_operation *batch_operation_find(struct ftk_span name); /* NULL: unknown */

@@ -484,6 +484,10 @@ export class Batch {
     put(container: string, id: Integer, record: Fields): this;
     /** Replaces some top-level fields: the new version. */
     patch(container: string, id: Integer, fields: Fields): this;
+    /** The new value of an int field.  Fails the transaction with KILN_CONFLICT if that is below the minimum. */
+    increment(container: string, id: Integer, field: string, amount?: Integer, options?: {minimum?: Integer}): this;
+    /** The transaction may then span several partitions. */
+    across(): this;
     /** A Found, or undefined. */
     get(container: string, id: Integer): this;
     /** Whether the record existed. */

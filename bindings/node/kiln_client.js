@@ -13,7 +13,7 @@ const {toJson, conditionToJson, recordFromJson, rowFromJson, asBuffer, asText} =
 
 const PAGE_ROWS = 1000;
 // The operations that never wait for the writer lock.  This only selects a queue of the pool.
-const READS = /^((KEY)?(GET|COUNT|EXPECT)|KEY(REV)?RANGE|KEYEQUALS|SCAN|SEARCH|ENTRIES|QUERY|SCHEMA|TOKEN|AFTER)$/i;
+const READS = /^((KEY)?(GET|COUNT|EXPECT)|KEY(REV)?RANGE|KEYEQUALS|SCAN|SEARCH|ENTRIES|QUERY|SCHEMA|TOKEN|AFTER|ACROSS)$/i;
 
 function count32(value, what) {
     if (integer(value, what) > 0xffffffff)
@@ -25,6 +25,12 @@ function word(value) {
     if (typeof value === 'string')
         return wellFormed(value);
     return isUint8Array(value) ? new Uint8Array(value) : String(integer(value, 'an argument'));
+}
+
+function signed(value, what) {
+    if (typeof value !== 'bigint' && !Number.isSafeInteger(value))
+        throw new TypeError(`${what} must be a safe integer or a BigInt`);
+    return String(value);
 }
 
 // A reply with Buffers, and with objects in place of maps.
@@ -66,6 +72,14 @@ class Batch {
     defineContainer(name) { return append(this, nothing, 'CONTAINER', name); }
     defineField(name, type) { return append(this, exact, 'FIELD', name, type); }
     partitionKey(container, field) { return append(this, nothing, 'PARTITIONKEY', container, field); }
+
+    across() { return append(this, nothing, 'ACROSS'); }
+
+    increment(container, id, field, amount = 1, options = {}) {
+        const {minimum} = known(options, ['minimum']);
+        return append(this, exact, 'INCREMENT', container, id, field, signed(amount, 'amount'),
+            minimum === undefined ? '' : signed(minimum, 'minimum'));
+    }
 
     get(container, id) {
         return append(this, orUndefined(recordFromJson), 'GET', container, id);

@@ -53,6 +53,24 @@ partition_id_next(uint64_t from, uint32_t partition, uint32_t count)
     return first <= UINT64_MAX - distance ? first + distance : 0;
 }
 
+void
+partition_vote_write(struct partition_vote vote, struct ftk_buffer *bytes)
+{
+    ftk_buffer_u32(bytes, vote.partition);
+    ftk_buffer_u64(bytes, vote.serial);
+    ftk_buffer_u64(bytes, vote.oldest);
+}
+
+struct partition_vote
+partition_vote_read(struct ftk_reader *reader)
+{
+    struct partition_vote vote = {.partition = ftk_reader_u32(reader)};
+
+    vote.serial = ftk_reader_u64(reader);
+    vote.oldest = ftk_reader_u64(reader);
+    return vote;
+}
+
 static bool
 is_name_byte(uint8_t byte)
 {

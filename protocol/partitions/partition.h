@@ -41,6 +41,16 @@ partition_slots(uint32_t count)
 /* The partition's lowest record id that is at least `from`; 0 if there is none. */
 uint64_t partition_id_next(uint64_t from, uint32_t partition, uint32_t count);
 
+/* What a partition answers to PREPARE, and DECIDE passes to the home (batch/README.md). */
+struct partition_vote {
+    uint32_t partition;
+    uint64_t serial; /* of the prepared part */
+    uint64_t oldest; /* the lowest serial that was still prepared for this home */
+};
+
+void partition_vote_write(struct partition_vote vote, struct ftk_buffer *bytes);
+struct partition_vote partition_vote_read(struct ftk_reader *reader);
+
 /*
  * "shop" names a database, "shop.3" one of its partitions, and "shop.3@300" that partition only
  * while the database has generation 300.  A database that is dropped and created again gets a new

@@ -439,10 +439,12 @@ struct node {
     bool catalog_is_recent; /* it has acted on the newest catalog at some time in this run */
     struct layout layout;   /* of `catalog` */
     struct ftk_buffer catalog;
-    bool catalog_stale, catalog_loading;  /* a newer one is applied; a checkpoint job reads it */
-    uint64_t catalog_term, catalog_index; /* of the last one that this node proposed */
-    uint32_t older_member;                /* one that reads only dictionary format 1, or 0 */
-    uint64_t version_greeted;             /* the highest cluster version in an accepted greeting */
+    bool catalog_stale, catalog_loading;    /* a newer one is applied; a checkpoint job reads it */
+    uint64_t catalog_term, catalog_index;   /* of the last one that this node proposed */
+    uint32_t older_member;                  /* one that reads only dictionary format 1, or 0 */
+    struct node_note notes[NODE_NOTES_MAX]; /* received, and not taken yet */
+    uint32_t note_count;
+    uint64_t version_greeted; /* the highest cluster version in an accepted greeting */
 
     struct {
         char address[MEMBERS_ADDRESS_MAX];
@@ -759,6 +761,8 @@ void relay_turn(struct group *group);
 
 /* group_database.c */
 void database_turn(struct group *group);
+void notes_receive(struct node *node, const struct frame *frame);
+
 /* Pass a change of node->older_member to the databases. */
 void databases_older_member_renew(struct node *node);
 void database_role_turn(struct group *group);

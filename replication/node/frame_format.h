@@ -22,11 +22,12 @@
 #define FRAME_VERSION_MIN 1
 /* Version 2 adds the groups of databases and the kinds ASK_*.  Version 3 adds users.  Version 4
  * adds partitions, zones and clusters of more than 16 nodes.  Version 5 adds the kinds from LOAN
- * on; it is not a cluster version, because it changes nothing that is stored.  Version 6 has
- * the frames of version 5, and shows that a node reads dictionary format 2, and a schema with a
+ * on; it is not a cluster version, because it changes nothing that is stored.  Version 6 adds
+ * NOTE, and shows that a node reads dictionary format 2, and a schema with a
  * field of type any. */
 #define FRAME_VERSION_MAX 6
 #define FRAME_VERSION_ANY 6
+#define FRAME_VERSION_NOTES 6
 #define FRAME_VERSION_LOANS 5
 #define FRAME_GROUP_WIDE 255u
 #define FRAME_HEADER_BYTES 16u
@@ -51,6 +52,7 @@ enum {
     FRAME_SEEDED = 1,   /* ASK_CREATE: the sender has the first contents */
     FRAME_GROWS = 1,    /* LOAN: the transaction has added data */
     FRAME_HAS_TASK = 2, /* LOAN: the transaction has created a background task */
+    FRAME_PASS_ON = 1,  /* NOTE: send it to the copies of its partition */
 };
 
 /* Name, number, flags, has bytes, and its numbers as fields of struct frame. */
@@ -79,7 +81,8 @@ enum {
     X(ASK_SCHEMA, 22, 0, true, F(index), F(number))                                                \
     X(LOAN, 23, 3, true, F(reason), F(term), F(number), F(commit), F(index))                       \
     X(ASK_INDEX, 24, 0, false, F(number))                                                          \
-    X(INDEX, 25, 0, false, F(number), F(index))
+    X(INDEX, 25, 0, false, F(number), F(index))                                                    \
+    X(NOTE, 26, 1, false, F(reason), F(number), F(term), F(index))
 
 #define FRAME_KIND_ENUM(name, number, ...) FRAME_##name = number,
 enum frame_kind { FRAME_KINDS(FRAME_KIND_ENUM, unused) FRAME_KIND_END };

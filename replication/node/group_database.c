@@ -122,6 +122,12 @@ older_member_tell(const struct group *group)
         machine->ops->older_member(machine->state, group->node->older_member);
 }
 
+uint32_t
+node_older_member(const struct node *node)
+{
+    return node->older_member;
+}
+
 /* A member that has not greeted since this node started does not count.  Otherwise one stopped node
  * would change how a cluster of this release stores documents. */
 void

@@ -34,6 +34,26 @@ ftk_status node_schema_swap(struct node *node, uint32_t id, uint64_t version,
  * has not responded). */
 ftk_status node_any_fields_check(struct node *node);
 
+/* A member that this node knows to run an earlier release; 0: none. */
+uint32_t node_older_member(const struct node *node);
+
+/* A message between the leaders of two partitions, about a prepared part (batch/README.md).  It
+ * may be lost or repeated, and other copies of the partition may get it too. */
+struct node_note {
+    enum node_note_kind {
+        NODE_NOTE_ASK,    /* to the home */
+        NODE_NOTE_COMMIT, /* its answers */
+        NODE_NOTE_ABORT,
+    } kind;
+    uint32_t to, from; /* groups */
+    uint64_t serial;
+};
+
+enum { NODE_NOTES_MAX = 256 }; /* that a node keeps until they are taken */
+
+void node_note_send(struct node *node, struct node_note note);
+bool node_note_take(struct node *node, struct node_note *note_out);
+
 enum node_plan_kind {
     NODE_PLAN_REBALANCE, /* give every node its fair share */
     NODE_PLAN_NODE,      /* change a node's zone, weight or draining state */

@@ -113,7 +113,7 @@ static bool
 is_transient(ftk_status status)
 {
     return status == FTK_NOT_LEADER || status == FTK_IN_DOUBT || status == FTK_TIMEOUT ||
-           status == FTK_WOULDBLOCK;
+           status == FTK_WOULDBLOCK || status == FTK_INUSE;
 }
 
 static void
@@ -140,6 +140,8 @@ job_done(struct node_job *job)
     driver->scan_ms = 0;
     if (task->error.status == FTK_OK) {
         (void)node_schema_report(driver->node, task->id, task->revision);
+    } else if (task->error.status == FTK_INUSE) { /* prepared transactions end soon */
+        task->ask_ms = driver->now_ms + ASK_MS;
     } else if (task->prepares && !is_transient(task->error.status)) {
         task->ask_ms = 0;
     } else if (!is_transient(task->error.status)) {

@@ -487,10 +487,22 @@ trim_scratch(struct ftk_buffer *buffer)
         ftk_buffer_release(buffer);
 }
 
+/* Returns when one of them is next due. */
+static uint64_t
+drivers_turn(struct server *server)
+{
+    uint64_t schemas_ms = schema_driver_turn(&server->schemas, server->id, server->now_ms);
+    uint64_t commits_ms = commit_driver_turn(&server->commits, server->id, server->now_ms);
+
+    server->submitted |= server->schemas.acted || server->commits.acted;
+    server->schemas.acted = server->commits.acted = false;
+    return schemas_ms < commits_ms ? schemas_ms : commits_ms;
+}
+
 uint64_t
 server_turn(struct server *server)
 {
-    uint64_t due_ms, runs_due_ms, schemas_due_ms;
+    uint64_t due_ms, runs_due_ms, drivers_due_ms;
 
     server->now_ms = server->options.host.now_ms(server->options.host.context);
     ready_all(server, &server->retrying);
@@ -505,10 +517,8 @@ server_turn(struct server *server)
     evict(server);
     runs_due_ms = server__batches_start(server);
     server__streams_turn(server);
-    schemas_due_ms = schema_driver_turn(&server->schemas, server->id, server->now_ms);
-    runs_due_ms = schemas_due_ms < runs_due_ms ? schemas_due_ms : runs_due_ms;
-    server->submitted |= server->schemas.acted;
-    server->schemas.acted = false;
+    drivers_due_ms = drivers_turn(server);
+    runs_due_ms = drivers_due_ms < runs_due_ms ? drivers_due_ms : runs_due_ms;
     server__drops_submit(server);
     if (server->submitted)
         due_ms = turn_node(server);
@@ -556,6 +566,7 @@ server_open(const struct server_options *options, struct server **server_out)
                                              .context = options->host.context,
                                              .database = options->host.database,
                                              .submit = options->host.submit};
+    server->commits.options = &server->options;
     server->now_ms = server->started_ms = options->host.now_ms(options->host.context);
     link_init(&server->all);
     link_init(&server->ready);
@@ -588,6 +599,7 @@ server_close(struct server *server)
     FTK_ASSERT(server->clients == 0 && server->held_bytes == 0);
     server__streams_close(server);
     schema_driver_close(&server->schemas);
+    commit_driver_close(&server->commits);
     while (server->spare != NULL) {
         struct call *call = server->spare;
 

@@ -390,6 +390,8 @@ hosted_end(struct call *call)
                     server__is_refusal(ftk_buffer_span(&call->request.reply.bytes)) &&
                     command_rebuild(call, batch, &command);
 
+    if (batch->prepares)
+        commit_driver_watch(&session->server->commits, call->request.group);
     call->repeatable = !batch->writes;
     server__task_end(call);
     call->alone = forwards;
@@ -658,6 +660,8 @@ hosted_build(const struct command *command, const struct target *target, struct 
     if (target->layout != NULL) {
         hosted->batch.partition = target->name.partition;
         hosted->batch.partition_count = target->layout->partition_count;
+        hosted->batch.stale = command->session->read_only;
+        hosted->batch.await = command->server->options.host.await;
     }
     for (size_t n = 0; n < count; n++)
         hosted->arguments[n] = server__span_copy(bytes, command->arguments[2 + n].bytes);
@@ -683,6 +687,23 @@ server__database_serves(struct command *command, uint32_t group, bool writes)
     return serves;
 }
 
+/* A leader of an earlier release would ignore the locks.  Returns false after writing the error. */
+static bool
+commit_admit(struct command *command, struct batch *batch)
+{
+    const struct server_options *options = &command->server->options;
+    uint32_t older = batch->prepares || batch->decides ? node_older_member(options->node) : 0;
+
+    if (older != 0)
+        resp_error(command->out,
+                   "VERSION node %" PRIu32 " runs an earlier release, which has no transactions "
+                   "across partitions",
+                   older);
+    else if (batch->prepares)
+        batch->wall_us = options->host.wall_us(options->host.context);
+    return older == 0;
+}
+
 /* NULL: the error is written, or the session is cut. */
 static struct call *
 hosted_begin(struct command *command, const struct target *target, struct hosted *hosted,
@@ -693,7 +714,8 @@ hosted_begin(struct command *command, const struct target *target, struct hosted
 
     if (!server__may(command, users_span(target->name.database),
                      writes ? USERS_WRITE : USERS_READ) ||
-        !server__database_serves(command, target->group, writes))
+        !server__database_serves(command, target->group, writes) ||
+        !commit_admit(command, &hosted->batch))
         return NULL;
     task->kind = TASK_BATCH;
     task->owner = server__owner(

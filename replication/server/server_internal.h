@@ -12,6 +12,7 @@
 #include "replication/latency.h"
 #include "replication/machine/request.h"
 #include "replication/node/cluster_node.h"
+#include "replication/server/commit_driver.h"
 #include "replication/server/schema_driver.h"
 #include "replication/server/server.h"
 #include "replication/server/server_access.h"
@@ -248,6 +249,7 @@ struct server {
     struct server_access access;
     struct backup_stream *streams; /* backups and restores */
     struct schema_driver schemas;
+    struct commit_driver commits;
     struct server_counts counts;
     struct latency latency;
 

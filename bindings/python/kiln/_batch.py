@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Batches of operations for a Client."""
 from collections.abc import Callable
+from operator import index
 from typing import Any
 
 from ._dictionary import Type, Values, as_type
@@ -11,7 +12,7 @@ Word = str | int | Bytes
 
 _WRITES = frozenset(b"ADD PUT PATCH UNSET DELETE KEYPUT KEYDELETE CONTAINER FIELD INDEX UNIQUE "
                     b"LOAD KEYDELETERANGE VERSIONS PARTITIONKEY LOCALFIELD BUILDINDEX BUILDUNIQUE "
-                    b"DROPCONTAINER DROPINDEX DROPCOLLECTION".split())
+                    b"DROPCONTAINER DROPINDEX DROPCOLLECTION INCREMENT".split())
 
 
 def as_word(word: Word) -> bytes:
@@ -69,6 +70,16 @@ class Batch:
     def unset(self, container: str, id: int, field: str) -> "Batch":
         """As patch().  It removes a top-level field."""
         return self._add(int, "UNSET", container, id, field)
+
+    def increment(self, container: str, id: int, field: str, amount: int = 1, *,
+                  minimum: int | None = None) -> "Batch":
+        """The new value of an int field.  It fails if that would be below the minimum."""
+        return self._add(int, "INCREMENT", container, id, field, b"%d" % index(amount),
+                         b"" if minimum is None else b"%d" % index(minimum))
+
+    def across(self) -> "Batch":
+        """None.  The transaction may then span several partitions."""
+        return self._add(_nothing, "ACROSS")
 
     def get(self, container: str, id: int) -> "Batch":
         """The Record, or None."""

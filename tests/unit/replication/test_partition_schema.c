@@ -1,175 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tests/unit/replication/test_partition_schema.c -- the rules inside a partition, and schema
- * changes, on databases in memory.  The test takes the place of the catalog.
+ * changes.
  */
-#include <stdarg.h>
-#include <stdio.h>
-#include <string.h>
-
-#include "batch/schema_change.h"
 #include "ftk/random.h"
 #include "protocol/partitions/partition_record.h"
-#include "tests/support/test.h"
-
-enum { COUNT = 3, ARGUMENTS_MAX = 64, ALL = (1 << COUNT) - 1 };
-
-static struct {
-    kiln_db *partitions[COUNT];
-    struct ftk_buffer bytes, reply;
-    struct partition_schema_state state; /* of `bytes` */
-    struct ftk_span arguments[ARGUMENTS_MAX];
-    uint64_t requests;
-} shop;
-
-static struct ftk_span
-span_of(const char *text)
-{
-    return (struct ftk_span){(const uint8_t *)text, strlen(text)};
-}
-
-/* The arguments are separated by spaces. */
-static struct batch
-batch_of(const char *text)
-{
-    struct batch batch = {.arguments = shop.arguments};
-
-    for (size_t size; *text != 0; text += size + (text[size] == ' ')) {
-        size = strcspn(text, " ");
-        shop.arguments[batch.count++] = (struct ftk_span){(const uint8_t *)text, size};
-    }
-    return batch;
-}
-
-static const char *
-batch_reply(uint32_t partition, struct batch batch)
-{
-    struct resp_out out = {&shop.reply, false};
-
-    batch.partition = partition;
-    batch.partition_count = COUNT;
-    batch.schema_version = shop.state.version;
-    ftk_buffer_release(&shop.reply);
-    if (batch_check(&batch, out))
-        batch_run(&batch, shop.partitions[partition], out);
-    ftk_buffer_u8(&shop.reply, 0);
-    return (const char *)shop.reply.bytes;
-}
-
-static const char *run(uint32_t partition, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-
-static const char *
-run(uint32_t partition, const char *format, ...)
-{
-    char text[512];
-    va_list arguments;
-
-    va_start(arguments, format);
-    vsnprintf(text, sizeof(text), format, arguments);
-    va_end(arguments);
-    return batch_reply(partition, batch_of(text));
-}
-
-static bool
-has(const char *reply, const char *part)
-{
-    if (strstr(reply, part) == NULL)
-        fprintf(stderr, "expected \"%s\" in \"%s\"\n", part, reply);
-    return strstr(reply, part) != NULL;
-}
-
-static void
-state_store(struct ftk_buffer next)
-{
-    ftk_buffer_release(&shop.bytes);
-    shop.bytes = next;
-    CU_ASSERT_FATAL(partition_schema_state_decode(ftk_buffer_span(&next), &shop.state) == FTK_OK);
-}
-
-/* `up` has a bit for each partition that applies the state.  Returns the first error. */
-static ftk_status
-apply(unsigned up)
-{
-    ftk_status rc = FTK_OK;
-
-    for (uint32_t p = 0; p < COUNT; p++)
-        if (up & 1u << p)
-            FTK_KEEP_FIRST(schema_apply(shop.partitions[p], ftk_buffer_span(&shop.bytes)));
-    return rc;
-}
-
-static ftk_status
-begin(const char *text)
-{
-    struct batch batch = batch_of(text);
-    struct ftk_buffer next = {0};
-    ftk_status rc = schema_change_begin(&shop.state, &batch, ++shop.requests, &next);
-
-    if (next.size > 0)
-        state_store(next);
-    return rc;
-}
-
-static void
-end(ftk_status status)
-{
-    struct ftk_buffer next = {0};
-
-    CU_ASSERT_FATAL(schema_change_end(&shop.state, status, "", &next) == FTK_OK);
-    state_store(next);
-}
-
-/* All partitions prepare, but only those in `up` learn the outcome. */
-static ftk_status
-alter_on(unsigned up, const char *text)
-{
-    ftk_status rc = begin(text);
-
-    if (rc == FTK_OK && shop.state.pending.size > 0)
-        end(rc = apply(ALL));
-    CU_ASSERT(apply(up) == FTK_OK);
-    return rc;
-}
-
-static ftk_status
-alter(const char *text)
-{
-    return alter_on(ALL, text);
-}
-
-static void
-shop_open(const char *schema)
-{
-    kiln_options options = KILN_OPTIONS_INIT;
-
-    options.flags = KILN_CREATE | KILN_MEMORY | KILN_MANUAL_TASKS;
-    for (uint32_t p = 0; p < COUNT; p++)
-        CU_ASSERT_FATAL(kiln_open((char[]){(char)('a' + p), 0}, &options, &shop.partitions[p]) ==
-                        KILN_OK);
-    CU_ASSERT_FATAL(alter(schema) == FTK_OK);
-}
-
-static void
-shop_close(void)
-{
-    for (uint32_t p = 0; p < COUNT; p++)
-        CU_ASSERT(kiln_close(shop.partitions[p]) == KILN_OK);
-    ftk_buffer_release(&shop.bytes);
-    ftk_buffer_release(&shop.reply);
-    memset(&shop, 0, sizeof(shop));
-}
-
-/* The nth integer key of a partition. */
-static int
-key_in(uint32_t partition, int nth)
-{
-    int key = 0;
-
-    while (partition_of_integer(key, COUNT) != partition || nth-- > 0)
-        key++;
-    return key;
-}
+#include "tests/unit/replication/partition_shop.h"
 
 /* ---- rules ---- */
 
@@ -201,10 +37,13 @@ static void
 a_partition_key_is_required_and_fixed(void)
 {
     int own = key_in(1, 0), other = key_in(1, 1), foreign = key_in(2, 0);
+    char id[16];
 
     shop_open("CONTAINER c FIELD k int FIELD n int PARTITIONKEY c k");
     CU_ASSERT(has(run(1, "SCHEMA"), "partition_key\r\n$1\r\nk\r\n"));
-    CU_ASSERT(has(run(1, "ADD c {\"k\":%d}", own), ":1\r\n"));
+    snprintf(id, sizeof(id), ":%u\r\n", partition_of_integer(own, partition_slots(COUNT)));
+    CU_ASSERT(has(run(1, "ADD c {\"k\":%d}", own), id));
+    CU_ASSERT(has(run(1, "PUT c 1 {\"k\":%d}", own), ":1\r\n"));
     CU_ASSERT(has(run(1, "ADD c {\"k\":%d}", foreign), "-WRONGPARTITION"));
     CU_ASSERT(has(run(1, "ADD c {\"n\":1}"), "needs exactly one value"));
     CU_ASSERT(has(run(1, "ADD c {\"k\":[%d,%d]}", own, own), "needs exactly one value"));
@@ -241,7 +80,9 @@ binary_records_are_placed_as_the_client_routes_them(void)
     shop.arguments[2] = ftk_buffer_span(&records);
     CU_ASSERT(has(batch_reply(0, load), "-WRONGPARTITION"));
     CU_ASSERT(has(batch_reply(2, load), ":3\r\n"));
-    CU_ASSERT(has(run(2, "EXPECT c 2 PRESENT EXPECT c 20 PRESENT EXPECT c 23 PRESENT"), "*3"));
+    CU_ASSERT(has(run(2, "EXPECT c %u PRESENT EXPECT c 20 PRESENT COUNT c",
+                      partition_of_integer(key_in(2, 0), partition_slots(COUNT))),
+                  ":3\r\n"));
     ftk_buffer_release(&records);
     shop_close();
 }
@@ -362,7 +203,8 @@ a_change_that_fails_in_one_partition_is_undone_in_all(void)
     CU_ASSERT(has(run(0, "ADD d {} COUNT d ADD c {\"k\":%d} ADD c {\"k\":%d}", key, key), ":2\r"));
     CU_ASSERT(has(run(0, "SEARCH i {\"n\":1} {} {} 1  ADD d {\"x\":1}"), "-NOFIELD"));
     CU_ASSERT(alter("DROPINDEX i INDEX c i k") == FTK_OK);
-    CU_ASSERT(has(run(0, "ENTRIES i {} {} {} 9  TOKEN"), "*2\r\n$5\r\n[3,"));
+    CU_ASSERT(has(run(0, "ENTRIES i {} {} {} 9  TOKEN"), "\r\n*2\r\n$"));
+    CU_ASSERT(has((const char *)shop.reply.bytes, "]\r\n$"));
     CU_ASSERT(alter("BUILDUNIQUE c u k") == FTK_OK);
     CU_ASSERT(kiln_tasks_wait(shop.partitions[2], 60000) == KILN_OK);
     CU_ASSERT(has(run(2, "SCHEMA"), "failed"));

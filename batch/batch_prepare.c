@@ -1,0 +1,353 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * batch/batch_prepare.c -- a partition's side of two-phase commit.  README.md has the protocol,
+ * and docs/format.md the rows.
+ */
+#include <inttypes.h>
+#include <string.h>
+
+#include "batch/batch_internal.h"
+#include "protocol/partitions/partition.h"
+#include "protocol/resp/resp_parse.h"
+
+enum { KEY_BYTES = 12, CHOSEN_BYTES = 12 };
+
+static ftk_status
+row_invalid(void)
+{
+    return FTK_FAIL(FTK_CORRUPT, "the collection " BATCH_RULES " has an invalid transaction");
+}
+
+/* `kind` has four letters. */
+static const uint8_t *
+key_of(const char *kind, uint64_t number, uint8_t key[KEY_BYTES])
+{
+    memcpy(key, kind, KEY_BYTES - 8);
+    ftk_put_le64(key + KEY_BYTES - 8, number);
+    return key;
+}
+
+static ftk_status
+other_check(const struct batch_step *step, int64_t partition)
+{
+    if (partition >= 0 && partition < step->rules.count && partition != step->rules.partition)
+        return FTK_OK;
+    return FTK_FAIL(FTK_INVALID, "it needs the number of another partition");
+}
+
+static ftk_status
+other_take(const struct batch_step *step, uint32_t *partition_out)
+{
+    int64_t number = -1;
+
+    if (step->arguments[0].size == 0 || !resp_number(step->arguments[0], &number))
+        number = -1;
+    *partition_out = (uint32_t)number;
+    return other_check(step, number);
+}
+
+/* ---- PREPARE ---- */
+
+static int
+is_unique_build(void *context, const kiln_index_info *info)
+{
+    (void)context;
+    return (info->flags & KILN_UNIQUE) != 0 &&
+           (info->state == KILN_INDEX_BUILDING || info->state == KILN_INDEX_SUSPENDED);
+}
+
+/* A unique index that is being built could refuse at the commit what it accepts now. */
+ftk_status
+batch__prepare_begin(struct batch_step *step)
+{
+    ftk_status rc = kiln_index_each(step->txn, is_unique_build, NULL);
+
+    if (rc == FTK_CANCELED)
+        return FTK_ANSWER(FTK_NOT_LEADER, "the partition is building a unique index");
+    if (rc == FTK_OK && step->locks.drains)
+        return FTK_ANSWER(FTK_NOT_LEADER, "the partition is changing its schema");
+    if (rc == FTK_OK && (rc = kiln_savepoint(step->txn)) == FTK_OK)
+        step->locks.mode = BATCH_PREPARES;
+    step->locks.rehearses = rc == FTK_OK;
+    return rc;
+}
+
+ftk_status
+batch__prepare_cancel(struct batch_step *step, ftk_status status)
+{
+    struct ftk_error cause;
+    ftk_status rc;
+
+    FTK_ASSERT(status != FTK_OK && step->locks.rehearses);
+    ftk_error_copy(&cause, status);
+    step->locks.rehearses = false;
+    if ((rc = kiln_savepoint_rollback(step->txn)) != FTK_OK)
+        return rc;
+    step->changed = false;
+    ftk_error_set(&cause);
+    return status;
+}
+
+/* Conditions and reads are left out, because the locks keep their results true. */
+static ftk_status
+part_store(struct batch_step *step, kiln_coll coll, uint64_t serial)
+{
+    const struct ftk_buffer *chosen = &step->locks.chosen;
+    const struct ftk_span *words = step->batch->arguments;
+    const struct batch_operation *operation;
+    struct ftk_buffer *row = &step->text;
+    uint8_t key[KEY_BYTES];
+    ftk_status rc;
+
+    FTK_TRY(ftk_buffer_status(chosen));
+    for (size_t at = 0; at < chosen->size; at += CHOSEN_BYTES)
+        FTK_TRY(kiln_container_id_reserve(step->txn, ftk_get_le32(chosen->bytes + at),
+                                          ftk_get_le64(chosen->bytes + at + 4)));
+    ftk_buffer_clear(row);
+    ftk_buffer_u32(row, (uint32_t)(chosen->size / CHOSEN_BYTES));
+    ftk_buffer_add(row, chosen->bytes, chosen->size);
+    for (; (operation = batch_operation_find(*words))->id != BATCH_OP_PREPARE;
+         words += 1 + operation->arity) {
+        for (size_t i = 0; operation->writes && i <= operation->arity; i++) {
+            ftk_buffer_u32(row, (uint32_t)words[i].size);
+            ftk_buffer_add(row, words[i].bytes, words[i].size);
+        }
+    }
+    FTK_TRY(ftk_buffer_status(row));
+    rc =
+        kiln_put(step->txn, coll, key_of("part", serial, key), KEY_BYTES, row->bytes, row->size, 0);
+out:
+    return rc;
+}
+
+static uint64_t
+oldest_of(const struct batch_locks *locks, uint32_t home)
+{
+    struct ftk_reader reader = {.left = ftk_buffer_span(&locks->parts)};
+    struct batch_pending part = {0};
+    struct ftk_span held;
+
+    while (batch__pending_next(&reader, &part, &held) && part.home != home)
+        continue;
+    FTK_ASSERT(part.home == home && part.serial != 0);
+    return part.serial;
+}
+
+/* Serials follow the clock, so a partition that has lost its last commits does not reuse one. */
+static ftk_status
+run_prepare(struct batch_step *step)
+{
+    struct batch_locks *locks = &step->locks;
+    struct batch_pending part = {.serial = locks->serial + 1};
+    kiln_coll coll;
+    ftk_status rc;
+
+    FTK_ASSERT(locks->mode == BATCH_PREPARES && locks->rehearses);
+    if (part.serial < step->batch->wall_us)
+        part.serial = step->batch->wall_us;
+    FTK_TRY(other_take(step, &part.home));
+    if (step->rules.lacks_fields)
+        goto out;
+    FTK_TRY(kiln_records_flush(step->txn));
+    FTK_TRY(batch__locks_grant(locks, part));
+    locks->rehearses = false;
+    FTK_TRY(kiln_savepoint_rollback(step->txn));
+    FTK_TRY(kiln_coll_open(step->txn, BATCH_RULES, KILN_COLL_CREATE, &coll));
+    FTK_TRY(part_store(step, coll, part.serial));
+    FTK_TRY(batch__locks_store(step->txn, coll, locks));
+    resp_array(step->out, 2);
+    resp_integer(step->out, (int64_t)part.serial);
+    resp_integer(step->out, (int64_t)oldest_of(locks, part.home));
+out:
+    return rc;
+}
+
+/* ---- FINISH ---- */
+
+static ftk_status
+operation_replay(struct batch_step *step, struct ftk_reader *reader)
+{
+    struct ftk_span words[1 + BATCH_ARITY_MAX];
+    const struct batch_operation *operation;
+
+    words[0] = ftk_reader_span(reader, ftk_reader_u32(reader));
+    operation = reader->failed ? NULL : batch_operation_find(words[0]);
+    if (operation == NULL || operation->scope >= BATCH_BY_SCHEMA)
+        return row_invalid();
+    for (size_t i = 1; i <= operation->arity; i++)
+        words[i] = ftk_reader_span(reader, ftk_reader_u32(reader));
+    if (reader->failed)
+        return row_invalid();
+    step->arguments = words + 1;
+    ftk_buffer_clear(step->out.buffer);
+    return batch_operation_run(operation, step);
+}
+
+static ftk_status
+part_replay(struct batch_step *step, kiln_coll coll, const uint8_t key[KEY_BYTES])
+{
+    const struct ftk_span *arguments = step->arguments;
+    struct ftk_buffer row = {0}, replies = {0};
+    const struct resp_out out = step->out;
+    struct ftk_reader reader;
+    kiln_slice value;
+    ftk_status rc;
+
+    FTK_TRY(kiln_get(step->txn, coll, key, KEY_BYTES, &value));
+    ftk_buffer_add(&row, value.data, value.size);
+    FTK_TRY(ftk_buffer_status(&row));
+    reader = (struct ftk_reader){.left = ftk_buffer_span(&row)};
+    step->locks.replayed = (struct ftk_reader){
+        .left = ftk_reader_span(&reader, (uint64_t)ftk_reader_u32(&reader) * CHOSEN_BYTES)};
+    step->locks.mode = BATCH_REPLAYS;
+    step->out.buffer = &replies;
+    while (!reader.failed && reader.left.size > 0)
+        FTK_TRY(operation_replay(step, &reader));
+    if (reader.failed || !ftk_reader_ended(&step->locks.replayed))
+        rc = row_invalid();
+out:
+    step->locks.replayed = (struct ftk_reader){0};
+    step->arguments = arguments;
+    step->out = out;
+    ftk_buffer_release(&replies);
+    ftk_buffer_release(&row);
+    return rc;
+}
+
+static ftk_status
+run_finish(struct batch_step *step)
+{
+    bool commits = batch__is_word(step->arguments[2], "commit");
+    struct batch_pending part;
+    uint8_t key[KEY_BYTES];
+    kiln_coll coll;
+    ftk_status rc;
+
+    FTK_TRY(other_take(step, &part.home));
+    FTK_TRY(batch__number(step->arguments[1], "a serial", INT64_MAX, &part.serial));
+    if (!commits && !batch__is_word(step->arguments[2], "abort"))
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "the outcome is COMMIT or ABORT"));
+    if (batch__locks_remove(&step->locks, part)) {
+        key_of("part", part.serial, key);
+        FTK_TRY(kiln_coll_open(step->txn, BATCH_RULES, 0, &coll));
+        if (commits)
+            FTK_TRY(part_replay(step, coll, key));
+        FTK_TRY(kiln_delete(step->txn, coll, key, KEY_BYTES));
+        FTK_TRY(batch__locks_store(step->txn, coll, &step->locks));
+    }
+    resp_status(step->out, "OK");
+out:
+    return rc;
+}
+
+/* ---- the home: DECIDE and RESOLVE ---- */
+
+/* What the home knows about the parts of one other partition. */
+struct decisions {
+    kiln_coll coll;
+    uint8_t key[KEY_BYTES];
+    uint64_t floor; /* no serial up to here can be committed any more */
+    bool is_committed;
+};
+
+/* The committed serials from `oldest` on go to step->text, after room for the floor. */
+static ftk_status
+decisions_load(struct batch_step *step, struct partition_vote vote, struct decisions *known)
+{
+    struct ftk_reader reader = {0};
+    kiln_slice row;
+    ftk_status rc;
+
+    *known = (struct decisions){0};
+    FTK_TRY(other_check(step, vote.partition));
+    FTK_TRY(kiln_coll_open(step->txn, BATCH_RULES, KILN_COLL_CREATE, &known->coll));
+    rc = kiln_get(step->txn, known->coll, key_of("home", vote.partition, known->key), KEY_BYTES,
+                  &row);
+    if (rc == FTK_OK) {
+        reader.left = (struct ftk_span){row.data, row.size};
+        known->floor = ftk_reader_u64(&reader);
+    }
+    FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
+    ftk_buffer_clear(&step->text);
+    ftk_buffer_u64(&step->text, 0);
+    while (!reader.failed && reader.left.size > 0) {
+        uint64_t serial = ftk_reader_u64(&reader);
+
+        known->is_committed |= serial == vote.serial;
+        if (serial >= vote.oldest)
+            ftk_buffer_u64(&step->text, serial);
+    }
+    rc = reader.failed ? row_invalid() : FTK_OK;
+out:
+    return rc;
+}
+
+static ftk_status
+decisions_store(struct batch_step *step, const struct decisions *known, uint64_t floor)
+{
+    ftk_status rc = ftk_buffer_status(&step->text);
+
+    if (rc != FTK_OK)
+        return rc;
+    ftk_put_le64(step->text.bytes, floor > known->floor ? floor : known->floor);
+    return kiln_put(step->txn, known->coll, known->key, KEY_BYTES, step->text.bytes,
+                    step->text.size, 0);
+}
+
+/* Without votes it fails, and so only serves to fetch the stored reply of its request id. */
+static ftk_status
+run_decide(struct batch_step *step)
+{
+    struct ftk_reader votes = {.left = step->arguments[0]};
+    ftk_status rc = FTK_OK;
+
+    if (votes.left.size == 0)
+        return FTK_ANSWER(FTK_NOTFOUND, "no transaction has this request id");
+    while (votes.left.size > 0) {
+        struct partition_vote vote = partition_vote_read(&votes);
+        struct decisions known;
+
+        if (votes.failed || vote.oldest == 0 || vote.oldest > vote.serial)
+            FTK_TRY(FTK_FAIL(FTK_INVALID, "the votes are malformed"));
+        FTK_TRY(decisions_load(step, vote, &known));
+        if (known.is_committed || vote.serial <= known.floor)
+            FTK_TRY(FTK_FAIL(FTK_NOT_LEADER, "partition %" PRIu32 " has stopped waiting for it",
+                             vote.partition));
+        ftk_buffer_u64(&step->text, vote.serial);
+        FTK_TRY(decisions_store(step, &known, vote.oldest - 1));
+    }
+    resp_array(step->out, 2);
+    resp_bulk(step->out, step->arguments[0].bytes, step->arguments[0].size);
+    resp_bulk(step->out, step->arguments[1].bytes, step->arguments[1].size);
+out:
+    return rc;
+}
+
+static ftk_status
+run_resolve(struct batch_step *step)
+{
+    struct partition_vote vote = {0};
+    struct decisions known;
+    ftk_status rc;
+
+    FTK_TRY(other_take(step, &vote.partition));
+    FTK_TRY(batch__number(step->arguments[1], "a serial", INT64_MAX, &vote.serial));
+    FTK_TRY(decisions_load(step, vote, &known));
+    if (!known.is_committed)
+        FTK_TRY(decisions_store(step, &known, vote.serial));
+    resp_integer(step->out, known.is_committed);
+out:
+    return rc;
+}
+
+static ftk_status
+run_across(struct batch_step *step)
+{
+    return batch__ok_reply(step, FTK_OK);
+}
+
+const batch_runner batch__commit_runners[BATCH_OPS] = {
+    [BATCH_OP_ACROSS] = run_across,   [BATCH_OP_PREPARE] = run_prepare,
+    [BATCH_OP_DECIDE] = run_decide,   [BATCH_OP_FINISH] = run_finish,
+    [BATCH_OP_RESOLVE] = run_resolve,
+};

@@ -1,0 +1,154 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Transactions across the partitions of a database on three kilnd."""
+import os
+import random
+import socket
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import kiln
+from kiln import Batch
+from support import Case
+from test_cluster import free_addresses
+
+PROGRAMS = os.path.dirname(os.environ["KILN_LIBRARY"]) + "/../bin/"
+ACCOUNTS = range(1, 13)
+ROUNDS = 100 if os.environ.get("KILN_TEST_LONG") else 3
+TELLER = """
+import random, sys, kiln
+client = kiln.connect(sys.argv[1])
+for n in range(100000):
+    a, b = random.sample(range(1, 13), 2)
+    try:
+        client.transact(kiln.Batch().increment("accounts", a, "n", -3, minimum=0)
+                        .increment("accounts", b, "n", 3).add("log", {"a": a, "b": b}).across())
+        print(flush=True)
+    except (kiln.ConflictError, kiln.InDoubtError):
+        pass
+"""
+
+
+def transfer(source, target, amount=3):
+    return (Batch().increment("accounts", source, "n", -amount, minimum=0)
+            .increment("accounts", target, "n", amount)
+            .add("log", {"a": source, "b": target}).across())
+
+
+def command(address, *words):
+    """The reply to a command of the Redis protocol, on one line."""
+    host, port = address.split(":")
+    request = b""
+    for each in (words, ["QUIT"]):
+        request += b"*%d\r\n" % len(each)
+        request += b"".join(b"$%d\r\n%s\r\n" % (len(word), word.encode()) for word in each)
+    with socket.create_connection((host, int(port)), timeout=60) as connection:
+        connection.sendall(request)
+        with connection.makefile("rb") as replies:
+            return " ".join(replies.read().decode().split()[:-1])
+
+
+class Across(Case):
+    def setUp(self):
+        super().setUp()
+        self.addresses, self.nodes = free_addresses(6), {}
+        for number in range(3):
+            self.start(number, *["--new"] * (number == 0))
+        for address in self.addresses[1:3]:
+            self.eventually(lambda: subprocess.run(
+                [PROGRAMS + "kiln", "cluster", "add", self.addresses[0], address],
+                capture_output=True).returncode == 0)
+        self.url = f"kiln://{','.join(self.addresses[:3])}/bank"
+        self.client = self.enterContext(kiln.connect(self.url, timeout=120))
+        self.client.create(partitions=4, copies=3)
+        self.client.transact(Batch().define_container("accounts").define_container("log"))
+        batch = Batch().across()
+        for account in ACCOUNTS:
+            batch.put("accounts", account, {"n": 100})
+        self.client.transact(batch)
+
+    def start(self, number, *options):
+        self.nodes[number] = self.enterContext(subprocess.Popen(
+            [PROGRAMS + "kilnd", "--dir", f"node{number}", "--listen", self.addresses[number],
+             "--peer-listen", self.addresses[3 + number], "--cache", "32m", *options],
+            stderr=subprocess.DEVNULL))
+        self.addCleanup(self.nodes[number].kill)
+
+    def eventually(self, condition):
+        for _ in range(300):
+            if condition():
+                return
+            time.sleep(0.1)
+        self.fail("it never happened")
+
+    def balances(self):
+        batch = Batch().across()
+        for account in ACCOUNTS:
+            batch.get("accounts", account)
+        return [record["n"] for record in self.client.transact(batch)[1:]]
+
+    def audit(self):
+        expected = dict.fromkeys(ACCOUNTS, 100)
+        balances = self.balances()
+        for source, target in self.client.sql("SELECT a, b FROM log"):
+            expected[source] -= 3
+            expected[target] += 3
+        self.assertEqual(balances, list(expected.values()))
+
+    def test_replies_errors_and_request_ids(self):
+        client = self.client
+        left, right, id, _ = client.transact(transfer(1, 2))
+        self.assertEqual((left, right, client.get("log", id)["b"]), (97, 103, 2))
+        self.assertRaisesRegex(kiln.ConflictError, r"operation 1 .* -903, which is below 0",
+                               client.transact, transfer(1, 2, 1000))
+        self.assertRaisesRegex(kiln.NotFoundError, "operation 2 ", client.transact, transfer(1, 98))
+        self.assertRaisesRegex(kiln.InvalidError, "CROSSPARTITION", client.transact,
+                               transfer(1, 2).count("log"))
+        large = Batch().across()
+        for id in range(100, 1101):
+            large.put("accounts", id, {})
+        self.assertRaisesRegex(kiln.TooBigError, "1000 operations", client.transact, large)
+
+        # A repetition returns the first reply, whether or not its prepare would succeed again.
+        for sequence, condition in enumerate(["KEYEXPECT c {2}k ABSENT", "KEYGET c {2}other"], 1):
+            words = f"""KILN.ONCE me {sequence} KILN.TXN bank ACROSS INCREMENT accounts 3 n -3 0
+                INCREMENT accounts 4 n 3 0 ADD log {{"a":3,"b":4}} {condition} KEYPUT c {{2}}k v"""
+            self.assertNotEqual(client.where(b"{2}k").partition, 3)
+            replies = [command(address, *words.split()) for address in self.addresses[:3]]
+            self.assertIn(f"*6 +OK :{100 - 3 * sequence} :{100 + 3 * sequence} ", replies[0])
+            self.assertEqual(replies, replies[:1] * 3)
+
+        # A part whose client has died is aborted without a further request.
+        words = "KILN.TXN bank.1 DELETE accounts 1 PREPARE 0".split()
+        self.eventually(lambda: any(command(address, *words).startswith("*2 :1 ")
+                                    for address in self.addresses[:3]))
+        self.assertEqual(client.get("accounts", 1)["n"], 97)
+        self.audit()
+
+    def test_totals_hold_under_contention_and_kills(self):
+        def work(seed):
+            choose = random.Random(seed)
+            for _ in range(10):
+                self.client.transact(transfer(*choose.sample(ACCOUNTS, 2)))
+                self.assertEqual(sum(self.balances()), 1200)
+
+        with ThreadPoolExecutor(4) as pool:
+            done = pool.map(work, range(4))
+            self.client.transact(Batch().define_field("a", int).define_index("log", "by_a", "a"))
+            list(done)
+        self.assertEqual(self.client.count("log"), 40)
+        for number in range(ROUNDS):
+            tellers = [self.enterContext(subprocess.Popen(
+                [sys.executable, "-c", TELLER, self.url], stdout=subprocess.PIPE,
+                env=dict(os.environ, PYTHONPATH=os.pathsep.join(sys.path)))) for _ in range(3)]
+            for teller in tellers:
+                self.addCleanup(teller.kill)
+            for teller in tellers:
+                self.assertEqual(teller.stdout.readline(), b"\n")
+            for process in [self.nodes[number % 3], *tellers]:
+                process.kill()
+                process.wait()
+            self.start(number % 3)
+            self.assertEqual(sum(self.balances()), 1200)
+        self.audit()

@@ -1,0 +1,297 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/client_commit.c -- one attempt at a transaction across partitions, by two-phase commit.
+ * batch/README.md has the protocol.
+ *
+ * The client aborts a prepared part only if it knows that the home will never commit it.  Any other
+ * part is left to its partition's leader, which asks the home.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "client/client_internal.h"
+#include "ftk/mem.h"
+
+enum { PHASE_MS = 2000 }; /* for the prepares, and for the finishes */
+
+struct attempt {
+    struct client_call *call;
+    struct client_commit *commit;
+    struct ftk_span id_client; /* the program's request id, which only the home gets */
+    uint32_t count;            /* of the other partitions */
+    struct client_job *parts[CLIENT_ACROSS_PARTITIONS_MAX];
+    struct partition_vote votes[CLIENT_ACROSS_PARTITIONS_MAX]; /* serial 0: it is not prepared */
+};
+
+static void
+number_add(struct client_part *part, uint64_t number)
+{
+    char text[24];
+
+    snprintf(text, sizeof(text), "%" PRIu64, number);
+    client__part_words(part, (struct ftk_span[]){client__text(text)}, 1);
+}
+
+static void
+name_add(struct client_part *part, const char *name)
+{
+    client__part_words(part, (struct ftk_span[]){client__text(name)}, 1);
+    part->operations++;
+}
+
+/* The last element of the reply of a part, if that is a pair.  Otherwise NULL. */
+static const kiln_reply *
+pair_of(const struct client_job *job, size_t operations, kiln_reply_type type)
+{
+    const kiln_reply *reply = job->reply, *last;
+
+    if (reply == NULL || reply->type != KILN_REPLY_ARRAY || reply->count != operations)
+        return NULL;
+    last = &reply->elements[operations - 1];
+    return last->count == 2 && last->elements[0].type == type && last->elements[1].type == type
+               ? last->elements
+               : NULL;
+}
+
+static void
+reply_replace(struct client_job *job, kiln_reply *reply)
+{
+    kiln_client_reply_free(job->reply);
+    job->reply = reply;
+}
+
+/* ---- the other partitions ---- */
+
+/* A prepare's short deadline may have ended it, or the definition of its fields. */
+static bool
+may_succeed_later(const kiln_reply *error)
+{
+    return client__reply_is(error, "LOCKED") ||
+           (error != NULL && (error->status == KILN_TIMEOUT || error->status == KILN_IN_DOUBT));
+}
+
+/* A prepare needs no request id: one that runs twice leaves a part that the home never commits. */
+static void
+parts_prepare(struct attempt *attempt)
+{
+    struct client_exchange exchange = {.call = attempt->call};
+    struct client_commit *commit = attempt->commit;
+    uint64_t deadline_ms = client__now_ms() + PHASE_MS;
+
+    for (uint32_t i = 0; i < attempt->count; i++) {
+        struct client_job *job = attempt->parts[i];
+
+        name_add(&job->part, "PREPARE");
+        number_add(&job->part, commit->home);
+        job->part.writes = false;
+        job->deadline_ms = deadline_ms < job->deadline_ms ? deadline_ms : job->deadline_ms;
+        client__exchange_add(&exchange, job);
+    }
+    client__exchange_finish(&exchange);
+    for (uint32_t i = 0; i < attempt->count; i++) {
+        struct client_job *job = attempt->parts[i];
+        const kiln_reply *pair = pair_of(job, job->part.operations, KILN_REPLY_INT);
+
+        if (pair != NULL) {
+            attempt->votes[i] = (struct partition_vote){job->partition, (uint64_t)pair[0].integer,
+                                                        (uint64_t)pair[1].integer};
+            continue;
+        }
+        if (job->reply != NULL && job->reply->status == KILN_OK)
+            reply_replace(job, client__reply_error("CORRUPT the reply does not fit the batch"));
+        if (commit->failed == NULL || (commit->again && !may_succeed_later(job->reply))) {
+            commit->failed = job;
+            commit->again = may_succeed_later(job->reply);
+        }
+    }
+}
+
+/* Their replies do not matter: a part that stays prepared is finished by its leader. */
+static void
+parts_finish(struct attempt *attempt, const char *outcome)
+{
+    struct client_exchange exchange = {.call = attempt->call};
+    struct client_job *jobs;
+
+    if (FTK_NEW_ARRAY(&jobs, attempt->count) != FTK_OK)
+        return;
+    attempt->call->canceled = NULL;
+    for (uint32_t i = 0; i < attempt->count; i++) {
+        if (attempt->votes[i].serial == 0)
+            continue;
+        jobs[i] = (struct client_job){.partition = attempt->votes[i].partition,
+                                      .deadline_ms = client__now_ms() + PHASE_MS};
+        name_add(&jobs[i].part, "FINISH");
+        number_add(&jobs[i].part, attempt->commit->home);
+        number_add(&jobs[i].part, attempt->votes[i].serial);
+        client__part_words(&jobs[i].part, (struct ftk_span[]){client__text(outcome)}, 1);
+        client__exchange_add(&exchange, &jobs[i]);
+    }
+    client__exchange_finish(&exchange);
+    for (uint32_t i = 0; i < attempt->count; i++)
+        client__job_release(&jobs[i]);
+    ftk_free(jobs);
+}
+
+/* ---- the home ---- */
+
+/* With the program's request id, the home's stored reply must serve a repetition.  So it carries
+ * the replies of all parts. */
+static void
+replies_pack(const struct attempt *attempt, struct ftk_buffer *bytes)
+{
+    for (uint32_t i = 0; attempt->id_client.size > 0 && i < attempt->count; i++) {
+        size_t place = bytes->size;
+
+        ftk_buffer_u32(bytes, 0);
+        client_reply_write(attempt->parts[i]->reply, (struct resp_out){bytes, true});
+        if (!bytes->failed)
+            ftk_put_le32(bytes->bytes + place, (uint32_t)(bytes->size - place - 4));
+    }
+}
+
+static bool
+replies_unpack(struct attempt *attempt, struct ftk_span bytes)
+{
+    struct ftk_reader reader = {.left = bytes};
+
+    for (uint32_t i = 0; i < attempt->count; i++) {
+        struct ftk_span one = ftk_reader_span(&reader, ftk_reader_u32(&reader));
+        struct client_job *job = attempt->parts[i];
+        kiln_reply *reply = NULL;
+
+        if (reader.failed || client_reply_parse(one, &reply) != FTK_OK)
+            return false;
+        reply_replace(job, reply);
+        if (pair_of(job, job->part.operations, KILN_REPLY_INT) == NULL)
+            return false;
+    }
+    return ftk_reader_ended(&reader);
+}
+
+/* Returns the DECIDE's reply, or NULL if job->reply is an error.  `operations` counts the DECIDE. */
+static const kiln_reply *
+decide_send(struct attempt *attempt, struct client_job *job, const struct ftk_span arguments[2],
+            size_t operations)
+{
+    const kiln_reply *pair;
+
+    name_add(&job->part, "DECIDE");
+    client__part_words(&job->part, arguments, 2);
+    job->part.writes = attempt->commit->writes;
+    attempt->call->id_client = attempt->id_client;
+    (void)client__job_run(attempt->call, job);
+    attempt->call->id_client = (struct ftk_span){0};
+    pair = pair_of(job, operations, KILN_REPLY_BYTES);
+    if (pair != NULL &&
+        (attempt->id_client.size == 0 || replies_unpack(attempt, client_reply_span(&pair[1]))))
+        return pair;
+    if (job->reply == NULL || job->reply->status == KILN_OK) {
+        job->route.in_doubt = true;
+        reply_replace(job, client__reply_error("UNKNOWN the reply does not fit the batch"));
+    }
+    return NULL;
+}
+
+static void
+home_decide(struct attempt *attempt)
+{
+    struct client_commit *commit = attempt->commit;
+    struct client_job *home = commit->jobs[commit->home];
+    struct ftk_buffer votes = {0}, replies = {0};
+    const kiln_reply *echo;
+
+    for (uint32_t i = 0; i < attempt->count; i++)
+        partition_vote_write(attempt->votes[i], &votes);
+    replies_pack(attempt, &replies);
+    home->part.bytes.failed |= votes.failed || replies.failed;
+    echo = decide_send(attempt, home,
+                       (struct ftk_span[]){ftk_buffer_span(&votes), ftk_buffer_span(&replies)},
+                       home->part.operations + 1);
+    if (echo != NULL) { /* other votes are those of an earlier execution of the request id */
+        bool is_own = echo->size == votes.size && memcmp(echo->data, votes.bytes, echo->size) == 0;
+
+        parts_finish(attempt, is_own ? "COMMIT" : "ABORT");
+    } else {
+        commit->failed = home;
+        commit->again = client__reply_is(home->reply, "LOCKED");
+        if (!home->route.in_doubt)
+            parts_finish(attempt, "ABORT");
+    }
+    ftk_buffer_release(&votes);
+    ftk_buffer_release(&replies);
+}
+
+/* A prepare may have failed only because the program's request has committed before. */
+static void
+home_recall(struct attempt *attempt)
+{
+    struct client_commit *commit = attempt->commit;
+    struct client_job *home = commit->jobs[commit->home];
+    size_t operations = home->part.operations + 1;
+
+    client__part_release(&home->part);
+    if (decide_send(attempt, home, (struct ftk_span[2]){{0}}, operations) != NULL) {
+        commit->failed = NULL;
+    } else if (!client__reply_is(home->reply, "NOTFOUND")) {
+        commit->failed = home;
+        commit->again = client__reply_is(home->reply, "LOCKED");
+    }
+}
+
+/* ---- the attempt ---- */
+
+static ftk_status
+parts_list(struct attempt *attempt)
+{
+    const struct client_commit *commit = attempt->commit;
+    size_t cost = 0;
+
+    for (uint32_t p = 0; p < attempt->call->map->partition_count; p++) {
+        if (commit->jobs[p] == NULL)
+            continue;
+        cost += commit->jobs[p]->part.cost;
+        if (p == commit->home)
+            continue;
+        if (attempt->count + 1 == CLIENT_ACROSS_PARTITIONS_MAX)
+            return FTK_FAIL(FTK_TOOBIG, "a transaction may touch %d partitions",
+                            CLIENT_ACROSS_PARTITIONS_MAX);
+        attempt->parts[attempt->count++] = commit->jobs[p];
+    }
+    FTK_ASSERT(attempt->count > 0 && commit->jobs[commit->home] != NULL);
+    return client__cost_check(cost);
+}
+
+ftk_status
+client__commit(struct client_call *call, struct client_commit *commit)
+{
+    struct attempt attempt = {.call = call, .commit = commit};
+    const struct client_call given = *call;
+    ftk_status rc = parts_list(&attempt);
+
+    if (rc != FTK_OK)
+        return rc;
+    if (commit->writes)
+        attempt.id_client = call->id_client;
+    call->id_client = (struct ftk_span){0};
+    call->stale = call->may_defer = false;
+    parts_prepare(&attempt);
+    if (commit->failed == NULL) {
+        home_decide(&attempt);
+    } else {
+        parts_finish(&attempt, "ABORT");
+        call->canceled = given.canceled;
+        if (!commit->again && attempt.id_client.size > 0)
+            home_recall(&attempt);
+    }
+    call->id_client = given.id_client;
+    call->stale = given.stale;
+    call->may_defer = given.may_defer;
+    call->canceled = given.canceled;
+    if (commit->failed != NULL && client__reply_is(commit->failed->reply, "ERR") &&
+        strstr(commit->failed->reply->data, "unknown operation") != NULL)
+        reply_replace(commit->failed,
+                      client__reply_error("VERSION partition %" PRIu32 " runs an earlier release",
+                                          commit->failed->partition));
+    return FTK_OK;
+}

@@ -1,0 +1,314 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* replication/server/commit_driver.c -- see commit_driver.h. */
+#include "replication/server/commit_driver.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "batch/batch.h"
+#include "ftk/mem.h"
+
+enum {
+    SCAN_MS = 20,  /* at least, between scans for partitions that this node has begun to lead */
+    LOOK_MS = 500, /* between looks at a partition's parts */
+    LOOKS = 4,     /* that a part may outlast before its home is asked */
+    NOTES_MAX = 64,
+    JOBS_MAX = 4,
+};
+
+struct notes {
+    uint32_t count;
+    struct node_note at[NOTES_MAX];
+};
+
+/* A partition that this node leads. */
+struct commit_task {
+    struct node_job job; /* first */
+    struct commit_task *next;
+    struct commit_driver *driver;
+    uint32_t group, partition, partition_count;
+    uint64_t term;
+    bool needed;            /* the current scan has used it */
+    bool watches;           /* the partition may have parts */
+    uint64_t look_ms;       /* of the next look */
+    uint64_t newest[LOOKS]; /* the highest serial at each of the last looks, the oldest first */
+    struct notes received;
+
+    bool busy; /* a job has the fields below */
+    bool looks;
+    kiln_db *db;
+    struct notes served; /* the job replaces them with its answers */
+    struct ftk_buffer parts;
+    ftk_status status;                /* of the look */
+    char problem[FTK_ERROR_TEXT_MAX]; /* of a commit; or empty */
+};
+
+static void
+due_at(struct commit_driver *driver, uint64_t ms)
+{
+    driver->due_ms = ms < driver->due_ms ? ms : driver->due_ms;
+}
+
+static struct commit_task *
+task_find(const struct commit_driver *driver, uint32_t group)
+{
+    struct commit_task *task = driver->tasks;
+
+    while (task != NULL && task->group != group)
+        task = task->next;
+    return task;
+}
+
+/* ---- on a thread of the host ---- */
+
+static struct ftk_span
+span_of(const char *text)
+{
+    return (struct ftk_span){(const uint8_t *)text, strlen(text)};
+}
+
+/* The note becomes a batch.  `reply` is empty, and gets its reply as a text. */
+static void
+note_run(const struct commit_task *task, struct node_note note, struct ftk_buffer *reply)
+{
+    const bool asks = note.kind == NODE_NOTE_ASK;
+    struct resp_out out = {reply, false};
+    char other[16], serial[24];
+
+    snprintf(other, sizeof(other), "%" PRIu32, note.from - (task->group - task->partition));
+    snprintf(serial, sizeof(serial), "%" PRIu64, note.serial);
+    const struct ftk_span words[] = {span_of(asks ? "RESOLVE" : "FINISH"), span_of(other),
+                                     span_of(serial),
+                                     span_of(note.kind == NODE_NOTE_COMMIT ? "COMMIT" : "ABORT")};
+    struct batch batch = {.arguments = words,
+                          .count = asks ? 3 : 4,
+                          .partition = task->partition,
+                          .partition_count = task->partition_count};
+
+    if (batch_check(&batch, out))
+        batch_run(&batch, task->db, out);
+    ftk_buffer_u8(reply, 0);
+}
+
+static void
+notes_serve(struct commit_task *task)
+{
+    uint32_t answers = 0;
+
+    for (uint32_t i = 0; i < task->served.count; i++) {
+        const struct node_note note = task->served.at[i];
+        struct ftk_buffer reply = {0};
+        const char *text;
+
+        note_run(task, note, &reply);
+        text = reply.failed ? "-NOMEM" : (const char *)reply.bytes;
+        if (note.kind == NODE_NOTE_ASK && text[0] == '*')
+            task->served.at[answers++] = (struct node_note){
+                strcmp(text, "*1\r\n:1\r\n") == 0 ? NODE_NOTE_COMMIT : NODE_NOTE_ABORT, note.from,
+                note.to, note.serial};
+        if (note.kind == NODE_NOTE_COMMIT && text[0] == '-')
+            snprintf(task->problem, sizeof(task->problem), "%.*s", (int)strcspn(text + 1, "\r"),
+                     text + 1);
+        ftk_buffer_release(&reply);
+    }
+    task->served.count = answers;
+}
+
+static void
+job_run(struct node_job *job)
+{
+    struct commit_task *task = (struct commit_task *)(void *)job;
+    kiln_txn *txn = NULL;
+
+    notes_serve(task);
+    if (task->looks && (task->status = kiln_txn_begin(task->db, KILN_READ, &txn)) == FTK_OK)
+        task->status = batch_pending_list(txn, &task->parts);
+    kiln_txn_abort(txn);
+    (void)kiln_close(task->db); /* it only releases the handle */
+}
+
+/* ---- on the loop ---- */
+
+static void
+old_parts_ask(struct commit_task *task)
+{
+    const struct batch_pending *parts = (const void *)task->parts.bytes;
+    size_t count = task->status == FTK_OK ? task->parts.size / sizeof(*parts) : 0;
+
+    for (size_t i = 0; i < count && i < NOTES_MAX && parts[i].serial <= task->newest[0]; i++) {
+        node_note_send(task->driver->options->node,
+                       (struct node_note){NODE_NOTE_ASK,
+                                          task->group - task->partition + parts[i].home,
+                                          task->group, parts[i].serial});
+        task->driver->acted = true;
+    }
+    memmove(task->newest, task->newest + 1, (LOOKS - 1) * sizeof(task->newest[0]));
+    if (count > 0)
+        task->newest[LOOKS - 1] = parts[count - 1].serial;
+    task->watches |= count > 0 || task->status != FTK_OK;
+    ftk_buffer_release(&task->parts);
+}
+
+static void
+job_done(struct node_job *job)
+{
+    struct commit_task *task = (struct commit_task *)(void *)job;
+    struct commit_driver *driver = task->driver;
+    struct node *node = driver->options->node;
+    const struct layout_database *database = layout_find_group(node_layout(node), task->group);
+
+    FTK_ASSERT(task->busy && driver->jobs > 0);
+    task->busy = false;
+    driver->jobs--;
+    driver->scan_ms = 0;
+    for (uint32_t i = 0; i < task->served.count; i++)
+        node_note_send(node, task->served.at[i]);
+    driver->acted |= task->served.count > 0;
+    if (task->looks)
+        old_parts_ask(task);
+    if (task->problem[0] != 0 && database != NULL)
+        ftk_log(driver->options->log, FTK_LOG_WARNING,
+                "partition %s.%" PRIu32 " cannot finish a committed transaction, and retries: %s",
+                database->name, task->partition, task->problem);
+}
+
+/* A note that cannot be served is lost, as any may be. */
+static void
+job_start(struct commit_task *task, bool looks)
+{
+    const struct server_host *host = &task->driver->options->host;
+    ftk_status rc;
+
+    FTK_ASSERT(!task->busy && task->driver->jobs < JOBS_MAX);
+    task->job = (struct node_job){.run = job_run, .done = job_done};
+    task->served = task->received;
+    task->received.count = 0;
+    task->problem[0] = 0;
+    task->looks = looks;
+    task->db = NULL;
+    if (looks)
+        task->look_ms = task->driver->now_ms + LOOK_MS;
+    FTK_TRY(host->database(host->context, task->group, &task->db));
+    FTK_TRY(host->submit(host->context, &task->job));
+    task->watches &= !looks;
+    task->busy = true;
+    task->driver->jobs++;
+out:
+    if (rc != FTK_OK)
+        (void)kiln_close(task->db);
+}
+
+static void
+partition_advance(struct commit_driver *driver, const struct layout_database *database,
+                  uint32_t partition)
+{
+    struct commit_task *task = task_find(driver, database->id + partition);
+    struct node_group_status status;
+    bool looks;
+
+    node_group_status(driver->options->node, database->id + partition, &status);
+    if (!status.writable)
+        return;
+    if (task == NULL && FTK_NEW(&task) == FTK_OK) {
+        *task = (struct commit_task){.next = driver->tasks,
+                                     .driver = driver,
+                                     .group = database->id + partition,
+                                     .partition = partition,
+                                     .partition_count = database->partition_count};
+        driver->tasks = task;
+    }
+    if (task == NULL) {
+        due_at(driver, driver->now_ms + LOOK_MS);
+        return;
+    }
+    task->needed = true;
+    task->watches |= task->term != status.term;
+    task->term = status.term;
+    if (task->busy || driver->jobs == JOBS_MAX)
+        return;
+    looks = task->watches && driver->now_ms >= task->look_ms;
+    if (looks || task->received.count > 0)
+        job_start(task, looks);
+    if (task->watches && !task->busy)
+        due_at(driver, task->look_ms);
+}
+
+static void
+tasks_sweep(struct commit_driver *driver, bool all)
+{
+    for (struct commit_task **place = &driver->tasks, *task; (task = *place) != NULL;) {
+        if (!all && (task->needed || task->busy)) {
+            task->needed = false;
+            place = &task->next;
+        } else {
+            *place = task->next;
+            ftk_buffer_release(&task->parts);
+            ftk_free(task);
+        }
+    }
+}
+
+static void
+notes_take(struct commit_driver *driver)
+{
+    struct node_note note;
+
+    while (node_note_take(driver->options->node, &note)) {
+        struct commit_task *task = task_find(driver, note.to);
+        bool is_new = task != NULL && task->received.count < NOTES_MAX;
+
+        for (uint32_t i = 0; is_new && i < task->received.count; i++)
+            is_new = task->received.at[i].kind != note.kind ||
+                     task->received.at[i].from != note.from ||
+                     task->received.at[i].serial != note.serial;
+        if (is_new) {
+            task->received.at[task->received.count++] = note;
+            driver->scan_ms = 0;
+        }
+    }
+}
+
+uint64_t
+commit_driver_turn(struct commit_driver *driver, uint32_t self, uint64_t now_ms)
+{
+    struct node *node = driver->options->node;
+    const struct layout *layout = node_layout(node);
+
+    notes_take(driver);
+    if (driver->options->host.database == NULL || self == 0 ||
+        (layout->database_count == 0 && driver->tasks == NULL))
+        return UINT64_MAX;
+    driver->now_ms = now_ms;
+    if (now_ms < driver->scan_ms && now_ms < driver->due_ms)
+        return driver->due_ms;
+    driver->scan_ms = now_ms + SCAN_MS;
+    driver->due_ms = UINT64_MAX;
+    for (uint32_t i = 0; i < layout->database_count; i++) {
+        const struct layout_database *database = &layout->databases[i];
+
+        for (uint32_t n = 0; database->partition_count > 1 && n < database->partition_count; n++)
+            if (layout_hosts(database, &database->partitions[n], self, NULL) &&
+                node_has_group(node, database->id + n) &&
+                node_leader(node, database->id + n) == self)
+                partition_advance(driver, database, n);
+    }
+    tasks_sweep(driver, false);
+    return driver->due_ms;
+}
+
+void
+commit_driver_watch(struct commit_driver *driver, uint32_t group)
+{
+    struct commit_task *task = task_find(driver, group);
+
+    if (task == NULL || !task->watches)
+        driver->scan_ms = 0;
+    if (task != NULL)
+        task->watches = true;
+}
+
+void
+commit_driver_close(struct commit_driver *driver)
+{
+    tasks_sweep(driver, true);
+}

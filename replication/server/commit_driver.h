@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/server/commit_driver.h -- finishes the prepared parts that their clients have left
+ * behind (batch/README.md).  It keeps nothing that a restart must preserve.
+ *
+ * A partition's leader looks at its parts at the start of its term, and while clients prepare any.
+ * It asks the home about each that is older than two seconds, until that part is gone.
+ * All calls are made on the node's loop.
+ */
+#ifndef REPLICATION_COMMIT_DRIVER_H
+#define REPLICATION_COMMIT_DRIVER_H
+
+#include "replication/node/node_partitions.h"
+#include "replication/server/server.h"
+
+struct commit_task;
+
+/* Set `options`, and zero the rest. */
+struct commit_driver {
+    const struct server_options *options;
+
+    struct commit_task *tasks;
+    uint64_t now_ms, scan_ms, due_ms;
+    uint32_t jobs; /* in flight */
+    bool acted;    /* the node needs another turn; the caller clears it */
+};
+
+/* Call it after the node's turn.  `self` is the node's id.  Returns when it is next due. */
+uint64_t commit_driver_turn(struct commit_driver *driver, uint32_t self, uint64_t now_ms);
+/* A batch that may have prepared a part has ended. */
+void commit_driver_watch(struct commit_driver *driver, uint32_t group);
+/* After every submitted job has run. */
+void commit_driver_close(struct commit_driver *driver);
+
+#endif
