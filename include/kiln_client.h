@@ -206,9 +206,9 @@ typedef struct kiln_client_call {
 static inline void kiln_client_call_init(kiln_client_call *call) { KILN_SIZED(call); }
 
 /*
- * Run a batch as one transaction.  All its operations must belong to one partition, or all must
- * change the schema.  The reply is an array with one element for each operation.  It is NULL after
- * an error.  reply_out may be NULL.
+ * Run a batch as one transaction.  All its operations must change the schema, or belong to one
+ * partition unless one of them is ACROSS.  The reply is an array with one element for each
+ * operation.  It is NULL after an error.  reply_out may be NULL.
  *
  * errors: KILN_INVALID with a message that begins with CROSSPARTITION; the error of the operation
  * that failed.  Except after KILN_IN_DOUBT, nothing has changed.

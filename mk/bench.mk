@@ -124,6 +124,16 @@ bench-partitions:
 	@$(MAKE) --no-print-directory $(PAR) all $(PARTITIONBENCH)
 	@python3 -B tests/bench/cluster/partitionbench.py --build '$(BUILD)' $(BENCH_ARGS)
 
+# Transactions in one partition and across two: the same README.
+ACROSSBENCH := $(BUILD)/tests/bench/cluster/acrossbench
+build-tests: $(if $(KILN_TEST_LONG),$(ACROSSBENCH))
+.PHONY: bench-across
+bench-across:
+	@$(MAKE) --no-print-directory deps
+	@$(MAKE) --no-print-directory $(PAR) all $(ACROSSBENCH)
+	@TMPDIR='$(BUILD)' tests/bench/cluster/acrossbench.sh '$(BUILD)' '$(ACROSSBENCH)' \
+	    $(or $(BENCH_ARGS),3 one two hot one two hot one two hot)
+
 # Measure again, and rewrite the tables and the chart of docs/performance.md (FIGURES: some sections).
 FIGURES ?=
 .PHONY: figures
@@ -155,6 +165,9 @@ demo-cluster:
 	@TMPDIR='$(BUILD)' mk/demo_cluster.sh '$(BUILD)' 200k
 	@printf '\nNow a database that is partitioned over many nodes.\n'
 	@TMPDIR='$(BUILD)' mk/demo_partitions.sh '$(BUILD)' 1m
+	@sh mk/deps.sh python3
+	@$(MAKE) --no-print-directory $(PAR) all
+	@TMPDIR='$(BUILD)' mk/demo_shop.sh '$(BUILD)' 10
 
 # A long load with its report: make big COUNT=1g
 COUNT    ?= 100m

@@ -1,0 +1,34 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# mk/demo_shop.sh BUILD SECONDS -- run examples/shop on a directory, and then on six nodes, of which
+# one is killed.  Files go into TMPDIR.
+set -eu
+seconds=$2
+top=$(dirname "$0")/..
+# shellcheck source=mk/demo_nodes.sh
+. "$top/mk/demo_nodes.sh"
+export KILN_LIBRARY=$1/lib/libkiln-cluster.so PYTHONPATH=$top/bindings/python
+
+shop() { python3 -B "$top/examples/shop/shop.py" "$@"; }
+
+printf '\n== The shop on a directory\n'
+shop "$dir/shop" open
+shop "$dir/shop" sell 1
+shop "$dir/shop" audit
+
+printf '\n== The shop on 8 partitions with 3 copies, on six nodes\n'
+start_new --new --cache 64m
+first=$address
+for _ in 2 3 4 5 6; do
+    start_new --cache 64m
+    "$bin/kiln" cluster add "$first" "$address" >/dev/null
+done
+"$bin/kiln" cluster create "$first" shop --partitions 8 >/dev/null
+shop "kiln://$first/shop" open
+shop "kiln://$first/shop" sell "$seconds" &
+selling=$!
+sleep $((seconds / 2))
+echo "kill -9 of node 6, $address"
+node_kill "$address"
+wait $selling
+shop "kiln://$first/shop" audit
