@@ -176,6 +176,7 @@ host_begin(struct kilnd *kilnd)
                  .heartbeat_ms = number(kilnd, KILND_HEARTBEAT),
                  .election_ms = number(kilnd, KILND_ELECTION),
                  .log_bytes_max = number(kilnd, KILND_LOG_MAX),
+                 .repair_ms = number(kilnd, KILND_REPAIR_AFTER),
                  .apply_bytes = number(kilnd, KILND_CACHE) / 256,
                  .snapshot_bytes_per_s = number(kilnd, KILND_SNAPSHOT_RATE)},
         .database = KILN_OPTIONS_INIT};

@@ -6,10 +6,14 @@
  * where no zone gets more than one slot of each partition.  Its *quota* is the share rounded up or
  * down.  Planning has three steps:
  *
- *   1. Keep every slot whose node is usable and whose zone is unique in its partition.
+ *   1. Keep every slot whose node is usable and has space, and whose zone is unique in its
+ *      partition.
  *   2. Give each other slot to the node with the best hash, among those below their quota.
  *   3. While a node exceeds its quota, pass one slot along a shortest chain of nodes to one that is
  *      below its own.  Slots whose data has not been copied yet go first, because they are free.
+ *
+ * Free space goes before quotas, so a node with a small disk stays below its quota.  The space of a
+ * copy that is to leave a node does not count as free.  No move therefore waits for another one.
  *
  * Preferred leaders are spread with the same chains.  There a slot is a partition's leadership.
  */
@@ -29,6 +33,8 @@ struct candidate {
     uint32_t id, weight;
     uint32_t zone; /* the index of the zone's first candidate */
     bool down;
+    bool receiving;                /* a move to it is in flight */
+    uint64_t free_bytes, incoming; /* see placement_incoming */
     uint32_t load, quota;
     uint32_t other_load, other_leads; /* in the other databases */
     double share;
@@ -44,6 +50,7 @@ struct planner {
     struct candidate nodes[LAYOUT_NODES_MAX];
     uint32_t holders[PARTITIONS_MAX * PARTITION_COPIES_MAX]; /* of each slot; a candidate or NONE */
     uint32_t leaders[PARTITIONS_MAX];
+    uint64_t sizes[PARTITIONS_MAX];
     enum { FREE_SLOTS, ALL_SLOTS, LEADERS } movable;
 };
 
@@ -90,8 +97,10 @@ candidates_collect(struct planner *planner, const struct layout *layout,
                      : &(struct layout_node){.weight = LAYOUT_WEIGHT_DEFAULT};
         if (!layout_node_takes_copies(*listed))
             continue;
-        *node = (struct candidate){
-            .id = members->ids[i], .weight = listed->weight, .down = members->down[i]};
+        *node = (struct candidate){.id = members->ids[i],
+                                   .weight = listed->weight,
+                                   .down = members->down[i],
+                                   .free_bytes = members->free_bytes[i]};
         zones[planner->count] = listed->zone[0] != '\0' ? listed->zone : NULL;
         while (node->zone < planner->count &&
                (zones[node->zone] == NULL || strcmp(zones[node->zone], listed->zone) != 0))
@@ -117,6 +126,94 @@ others_count(struct planner *planner, const struct layout_database *other)
             planner->nodes[at].other_leads += partition->planned[i] == partition->leader;
         }
     }
+}
+
+/* ---- space ---- */
+
+uint32_t
+placement_index(const struct placement_nodes *members, uint32_t id)
+{
+    uint32_t i = 0;
+
+    while (i < members->count && members->ids[i] != id)
+        i++;
+    return i;
+}
+
+static uint64_t
+copy_size(const struct placement_nodes *members, const struct layout_database *database, uint32_t n)
+{
+    return members->size_of != NULL ? members->size_of(members->context, database->id + n) : 0;
+}
+
+static void
+incoming_add(const struct layout_database *database, const struct placement_nodes *members,
+             uint64_t *bytes)
+{
+    for (uint32_t n = 0; n < database->partition_count; n++) {
+        const struct layout_partition *partition = &database->partitions[n];
+
+        for (uint32_t i = 0; i < database->copies; i++) {
+            uint32_t id = partition->planned[i], at;
+
+            if (!layout_ids_have(partition->nodes, database->copies, id) &&
+                (at = placement_index(members, id)) < members->count)
+                bytes[at] += copy_size(members, database, n);
+        }
+    }
+}
+
+void
+placement_incoming(const struct layout *layout, const struct placement_nodes *members,
+                   uint64_t *bytes_out)
+{
+    memset(bytes_out, 0, members->count * sizeof(*bytes_out));
+    for (uint32_t i = 0; i < layout->database_count; i++)
+        incoming_add(&layout->databases[i], members, bytes_out);
+}
+
+/* The copies of the planner's own database are counted later, as their slots are given out. */
+static void
+space_collect(struct planner *planner, const struct layout *layout,
+              const struct placement_nodes *members)
+{
+    uint64_t incoming[LAYOUT_NODES_MAX] = {0};
+
+    for (uint32_t i = 0; i < layout->database_count; i++) {
+        const struct layout_database *database = &layout->databases[i];
+
+        if (database != planner->database)
+            incoming_add(database, members, incoming);
+        for (uint32_t n = 0; n < database->partition_count; n++) {
+            uint32_t target = candidate_find(planner, database->partitions[n].move.to);
+
+            if (target != NONE)
+                planner->nodes[target].receiving = true;
+        }
+    }
+    for (uint32_t i = 0; i < planner->count; i++)
+        planner->nodes[i].incoming = incoming[placement_index(members, planner->nodes[i].id)];
+    for (uint32_t n = 0; n < planner->database->partition_count; n++)
+        planner->sizes[n] = copy_size(members, planner->database, n);
+}
+
+/* The free space that the node needs to take a slot of partition n. */
+static uint64_t
+space_needed(const struct planner *planner, uint32_t n, uint32_t node)
+{
+    if (planner->movable == LEADERS || layout_ids_have(planner->database->partitions[n].nodes,
+                                                       planner->copies, planner->nodes[node].id))
+        return 0;
+    return planner->sizes[n];
+}
+
+static bool
+has_space(const struct planner *planner, uint32_t n, uint32_t node)
+{
+    const struct candidate *candidate = &planner->nodes[node];
+
+    return candidate->incoming + planner->sizes[n] <= candidate->free_bytes ||
+           space_needed(planner, n, node) == 0;
 }
 
 /* ---- quotas ---- */
@@ -239,13 +336,16 @@ may_take(const struct planner *planner, uint32_t slot, uint32_t node)
 static void
 slot_give(struct planner *planner, uint32_t slot, uint32_t node)
 {
-    uint32_t *holder = holder_of(planner, slot);
+    uint32_t *holder = holder_of(planner, slot), n = partition_of_slot(planner, slot);
 
     FTK_ASSERT(node < planner->count && node != *holder);
     FTK_ASSERT(*holder == NONE || planner->nodes[*holder].load > 0);
-    if (*holder != NONE)
+    if (*holder != NONE) {
         planner->nodes[*holder].load--;
+        planner->nodes[*holder].incoming -= space_needed(planner, n, *holder);
+    }
     planner->nodes[node].load++;
+    planner->nodes[node].incoming += space_needed(planner, n, node);
     *holder = node;
 }
 
@@ -261,6 +361,7 @@ slot_fill(struct planner *planner, uint32_t slot)
         double cost;
 
         excess += node->down ? planner->slots : 0;
+        excess += has_space(planner, slot / planner->copies, i) ? 0 : 3 * planner->slots;
         if ((best != NONE && excess > best_excess) || !may_take(planner, slot, i))
             continue;
         cost = cost_of(planner, slot / planner->copies, i);
@@ -311,7 +412,7 @@ chain_extend(struct planner *planner, uint32_t from, uint32_t *queue, uint32_t *
             double cost;
 
             if (node->seen || (node->down && planner->movable != LEADERS) ||
-                !may_take(planner, slot, i))
+                !may_take(planner, slot, i) || !has_space(planner, n, i))
                 continue;
             if (node->load >= node->quota) {
                 node->seen = true;
@@ -349,6 +450,7 @@ chain_pass(struct planner *planner)
     for (uint32_t slot; (slot = planner->nodes[end].via) != NONE;) {
         uint32_t before = *holder_of(planner, slot);
 
+        FTK_ASSERT(has_space(planner, partition_of_slot(planner, slot), end));
         slot_give(planner, slot, end);
         end = before;
     }
@@ -366,6 +468,18 @@ chains_pass(struct planner *planner)
 
 /* ---- the plan ---- */
 
+/* A move in flight has taken an unknown part of its target's free space.  So that node keeps its
+ * planned copies, which are checked again when its moves have ended. */
+static bool
+may_keep(const struct planner *planner, uint32_t slot, uint32_t node)
+{
+    uint32_t n = partition_of_slot(planner, slot);
+
+    return node != NONE && may_take(planner, slot, node) &&
+           (has_space(planner, n, node) || planner->nodes[node].receiving ||
+            planner->database->partitions[n].pinned);
+}
+
 static void
 copies_plan(struct planner *planner, enum placement_goal goal)
 {
@@ -377,7 +491,7 @@ copies_plan(struct planner *planner, enum placement_goal goal)
         for (uint32_t i = 0; i < planner->copies; i++, slot++) {
             uint32_t node = candidate_find(planner, planned[i]);
 
-            if (node != NONE && may_take(planner, slot, node))
+            if (may_keep(planner, slot, node))
                 slot_give(planner, slot, node);
         }
     }
@@ -480,6 +594,7 @@ placement_plan(const struct layout *layout, struct layout_database *database,
         if (&layout->databases[i] != database)
             others_count(planner, &layout->databases[i]);
     }
+    space_collect(planner, layout, members);
     copies_plan(planner, goal);
     leaders_plan(planner);
     plan_assert(planner);
@@ -516,17 +631,18 @@ placement_found(const struct layout *layout, struct layout_database *database,
 bool
 placement_is_up(const struct placement_nodes *members, uint32_t id)
 {
-    for (uint32_t i = 0; i < members->count; i++) {
-        if (members->ids[i] == id)
-            return !members->down[i];
-    }
-    return false;
+    uint32_t at = placement_index(members, id);
+
+    return at < members->count && !members->down[at];
 }
 
 struct layout_move
 placement_next_move(const struct layout *layout, const struct layout_database *database,
                     const struct layout_partition *partition, const struct placement_nodes *members)
 {
+    uint64_t size = members->size_of != NULL
+                        ? copy_size(members, database, (uint32_t)(partition - database->partitions))
+                        : 0;
     struct layout_move best = {0};
     int best_rank = -1;
 
@@ -535,7 +651,8 @@ placement_next_move(const struct layout *layout, const struct layout_database *d
         uint32_t to = partition->planned[i];
 
         if (layout_ids_have(partition->nodes, database->copies, to) ||
-            !placement_is_up(members, to))
+            !placement_is_up(members, to) ||
+            size > members->free_bytes[placement_index(members, to)])
             continue;
         for (uint32_t k = 0; k < database->copies; k++) {
             uint32_t from = partition->nodes[k];

@@ -119,6 +119,7 @@ struct node_options {
     uint64_t log_bytes_max;        /* of entries kept for members that lag, all groups; 1 GiB */
     uint64_t log_cache_bytes;      /* of entries in memory that are on the disk too; 16 MiB */
     uint64_t snapshot_bytes_per_s; /* at which it serves snapshots; 64 MiB */
+    uint64_t repair_ms; /* until the copies of a node that is down are re-created; never */
     /* Of the entries that are applied together; 4 MiB, and no more.  The pages that they touch
      * should fit into the store's cache, and are some fifty times as much. */
     uint64_t apply_bytes;

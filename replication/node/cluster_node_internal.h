@@ -357,7 +357,8 @@ struct node_reports {
     uint64_t term, hash;        /* of group 1, and of the last report that this node sent in it */
     uint64_t due_ms, repeat_ms; /* of the next report if it differs, and if it does not */
     struct overview overview;
-    uint32_t capacity; /* of its partitions */
+    uint64_t lead_term; /* in which this node has collected the overview's nodes; or 0 */
+    uint32_t capacity;  /* of its partitions */
     bool arrived, wanted;
     uint64_t arrived_ms, renewed_ms, ask_ms, introduce_ms;
 };
@@ -511,7 +512,8 @@ void node__finish_late(struct node *node, struct queue *queue, enum node_outcome
 /* node_space.c */
 void room_turn(struct node *node);
 void room_database_turn(struct group *group);
-bool group_is_cramped(const struct group *group); /* this node's replica */
+bool group_is_cramped(const struct group *group);   /* this node's replica */
+uint64_t node__free_bytes(const struct node *node); /* beyond the reserve; UINT64_MAX: not known */
 
 /* node_identity.c */
 ftk_status identity_open(struct node *node);
@@ -715,6 +717,8 @@ void catalog_close(struct node *node);
 
 /* node_placement.c: on the leader of group 1 */
 bool node__reaches(struct node *node, uint32_t id); /* it is this node, or has a link to it */
+bool node__reaches_quorum(struct node *node, const uint32_t *ids, uint32_t count);
+uint32_t placement_copies_max(const struct node *node);     /* that one node can host */
 ftk_status placement_stream_check(const struct node *node); /* for one more database: FTK_TOOBIG */
 ftk_status placement_drop(struct node *node, uint32_t id);
 void placement_schema_asked(struct node *node, const struct frame *frame);
@@ -727,6 +731,12 @@ bool placement_has_inherited(struct node *node, const struct member *heir);
 bool placement_refuses_heir(struct node *node, const struct member *heir);
 void placement_hasten(struct node *node); /* a report has arrived */
 void placement_turn(struct node *node);
+
+/* node_repair.c: on the leader of group 1 */
+/* Mark the members that are lost, and plan their copies on the others.  errors: FTK_NOMEM. */
+ftk_status repair_plan(struct node *node, struct layout *layout,
+                       const struct placement_nodes *members);
+bool repair_is_lost(const struct node *node, uint32_t id);
 
 /* node_reports.c */
 ftk_status reports_receive(struct node *node, uint32_t from, const struct frame *frame);

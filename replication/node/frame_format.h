@@ -23,11 +23,12 @@
 /* Version 2 adds the groups of databases and the kinds ASK_*.  Version 3 adds users.  Version 4
  * adds partitions, zones and clusters of more than 16 nodes.  Version 5 adds the kinds from LOAN
  * on; it is not a cluster version, because it changes nothing that is stored.  Version 6 adds
- * NOTE, and shows that a node reads dictionary format 2, and a schema with a
- * field of type any. */
+ * NOTE, and free space and repair in REPORT and OVERVIEW.  It also shows that a node reads
+ * dictionary format 2, and a schema with a field of type any. */
 #define FRAME_VERSION_MAX 6
 #define FRAME_VERSION_ANY 6
 #define FRAME_VERSION_NOTES 6
+#define FRAME_VERSION_REPAIR 6
 #define FRAME_VERSION_LOANS 5
 #define FRAME_GROUP_WIDE 255u
 #define FRAME_HEADER_BYTES 16u

@@ -6,8 +6,10 @@
  * *standbys* in its configuration.  The first group and the unpartitioned databases keep a standby
  * as a non-voter, like a read replica (group_members.c).  Partitions ignore the mark.
  *
- * The choice depends only on the configuration, the catalog and which members respond, so any
+ * The choice depends on the configuration, the catalog and which members respond, so any
  * leader continues it.  A new voter is promoted in all groups before the old one is marked.
+ *
+ * A voter that is lost (node_repair.c) gives way to a standby, unless that leaves fewer voters.
  *
  * A standby of a large group is *distant*.  It gets a heartbeat once per election time, and entries
  * at most once per heartbeat.
@@ -171,6 +173,9 @@ choose(struct choice *choice)
 {
     uint64_t largest = 0, largest_of_few = 0; /* the most voters in one zone */
 
+    choice->chosen_count = 0;
+    for (uint32_t i = 0; i < choice->count; i++)
+        choice->at[i].chosen = false;
     for (uint32_t i = 0; i < VOTERS_MANY; i++) {
         uint32_t count = choose_next(choice, false);
 
@@ -182,6 +187,29 @@ choose(struct choice *choice)
     }
     if (choice->chosen_count < VOTERS_MANY || (largest > VOTERS_MANY / 2 && largest_of_few == 1))
         choice->chosen_count = (uint32_t)min_u64(choice->chosen_count, VOTERS_FEW);
+}
+
+/* Choose again without the lost voters, and keep the first choice if that had more voters. */
+static void
+lost_replace(const struct node *node, struct choice *choice)
+{
+    const struct candidate *first_choice[VOTERS_MANY];
+    uint32_t first_count = choice->chosen_count;
+    bool any = false;
+
+    for (struct candidate *at = choice->at; at < choice->at + choice->count; at++) {
+        if (at->rank == RANK_SILENT_VOTER && repair_is_lost(node, at->id))
+            any = at->retiring = true;
+    }
+    if (!any)
+        return;
+    for (uint32_t i = 0; i < first_count; i++)
+        first_choice[i] = choice->chosen[i];
+    choose(choice);
+    if (choice->chosen_count >= first_count)
+        return;
+    for (choice->chosen_count = 0; choice->chosen_count < first_count; choice->chosen_count++)
+        choice->chosen[choice->chosen_count] = first_choice[choice->chosen_count];
 }
 
 static bool
@@ -215,10 +243,11 @@ voters_advance(struct group *first, struct members *members, uint32_t *id_out)
 
     if (!voters_are_chosen(first->node))
         return NULL;
-    choice.count = choice.chosen_count = 0;
+    choice.count = 0;
     for (const struct member *member = members->at; member < end; member++)
         candidate_add(first, member, &choice);
     choose(&choice);
+    lost_replace(first->node, &choice);
     for (struct member *member = members->at; member < end; member++) {
         if (member->leaving || member->read_replica ||
             member->standby != is_chosen(&choice, member->id) ||

@@ -32,10 +32,32 @@ struct overview_partition {
     uint64_t schema_version;                              /* see node_schema_report */
 };
 
+/* What the cluster's leader does about a node that is down (node_repair.c).  OVERVIEW frames carry
+ * these numbers. */
+enum overview_repair {
+    REPAIR_NONE,    /* the node is up, or takes no copies */
+    REPAIR_OFF,     /* automatic repair is turned off */
+    REPAIR_OUTAGE,  /* too many nodes are down */
+    REPAIR_WAITING, /* it has not been down for long enough */
+    REPAIR_LOST,    /* the plan has its copies on other nodes */
+    /* It is lost too, but some of its copies stay in the plan. */
+    REPAIR_NO_SPACE,
+    REPAIR_NO_ZONE,
+    REPAIR_NO_QUORUM,
+    REPAIR_STATES
+};
+
 struct overview_node {
     uint32_t id;
-    bool reachable; /* from the cluster's leader */
-    bool full;      /* its disk is full, or too full for a copy that it awaits */
+    bool reachable;      /* from the cluster's leader */
+    bool full;           /* its disk is full, or too full for a copy that it awaits */
+    uint64_t free_bytes; /* for further copies; UINT64_MAX: not known */
+    enum overview_repair repair;
+    uint64_t repair_in_ms; /* REPAIR_WAITING: the time that is left */
+    /* Only on the cluster's leader, and only of its current term: */
+    bool reported;
+    uint64_t repair_ms; /* the node's own option; UINT64_MAX: it has not reported one */
+    uint64_t down_ms;   /* since when its absence counts; UINT64_MAX: it does not */
 };
 
 struct overview {
@@ -53,6 +75,8 @@ struct overview {
  */
 #define OVERVIEW_FRESH_MS 250
 const struct overview *node_overview(struct node *node);
+/* NULL: it is not listed. */
+struct overview_node *overview_node_find(const struct overview *overview, uint32_t id);
 bool overview_is_full(const struct overview *overview, uint32_t id);
 /* NULL: that partition has not reported. */
 const struct overview_partition *overview_find(const struct overview *overview, uint32_t group);

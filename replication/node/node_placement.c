@@ -7,6 +7,7 @@
  *
  *   - A replacement inherits the zone, weight and planned copies of the node that it replaces.
  *   - The plan drops nodes that are draining, leaving, embedded or read replicas.
+ *   - It drops nodes that are lost (node_repair.c), and planned copies that no longer fit a disk.
  *   - A move begins where the plan differs from the copies, and is cancelled if the plan changes.
  *   - A move ends when the partition's leader reports its last configuration (group_partition.c).
  *
@@ -14,6 +15,7 @@
  */
 #include <inttypes.h>
 
+#include "ftk/number.h"
 #include "replication/node/cluster_node_internal.h"
 
 enum {
@@ -58,16 +60,31 @@ may_hold_copies(const struct members *members, const struct member *member, uint
     return !member->leaving && member->id != without && !member->read_replica;
 }
 
+static uint64_t
+reported_size(const void *overview, uint32_t group)
+{
+    const struct overview_partition *report = overview_find(overview, group);
+
+    return report != NULL ? report->bytes : 0;
+}
+
 static void
 members_collect(struct draft *draft, uint32_t without)
 {
     const struct members *members = group_members(draft->node->groups);
+    const struct overview *overview = &draft->node->reports.overview;
 
     draft->members.count = 0;
+    draft->members.size_of = reported_size;
+    draft->members.context = overview;
     for (const struct member *member = members->at; member < members->at + members->count;
          member++) {
+        const struct overview_node *entry = overview_node_find(overview, member->id);
+
         if (!may_hold_copies(members, member, without))
             continue;
+        draft->members.free_bytes[draft->members.count] =
+            entry != NULL ? entry->free_bytes : UINT64_MAX;
         draft->members.down[draft->members.count] = !node__reaches(draft->node, member->id);
         draft->members.ids[draft->members.count++] = member->id;
     }
@@ -166,14 +183,15 @@ draft_begin(struct node *node, struct draft *draft)
     node__clock(node);
     FTK_TRY(change_check(node));
     FTK_TRY(catalog_support_check(node, CATALOG_VERSION_PARTITIONS));
+    (void)node_overview(node);
     rc = draft_open(node, draft);
 out:
     return rc;
 }
 
 /* Each group of a node needs a stream of its log.  Returns how many are left for copies. */
-static uint32_t
-copies_max(const struct node *node)
+uint32_t
+placement_copies_max(const struct node *node)
 {
     struct ftk_reader reader = catalog_begin(node_catalog(node));
     uint32_t limit = CATALOG_STREAM_END - CATALOG_STREAM_FIRST;
@@ -188,7 +206,7 @@ ftk_status
 placement_stream_check(const struct node *node)
 {
     const struct members *members = group_members(node->groups);
-    uint32_t limit = copies_max(node);
+    uint32_t limit = placement_copies_max(node);
 
     for (uint32_t i = 0; node->layout.database_count > 0 && i < members->count; i++) {
         if (layout_load(&node->layout, members->at[i].id).planned >= limit)
@@ -201,7 +219,7 @@ placement_stream_check(const struct node *node)
 static ftk_status
 streams_check(const struct draft *draft)
 {
-    uint32_t limit = copies_max(draft->node);
+    uint32_t limit = placement_copies_max(draft->node);
 
     for (uint32_t i = 0; i < draft->members.count; i++) {
         uint32_t planned = layout_load(&draft->layout, draft->members.ids[i]).planned;
@@ -211,6 +229,26 @@ streams_check(const struct draft *draft)
                             "node %" PRIu32 " would have %" PRIu32 " copies, but can host %" PRIu32
                             "; add nodes, or use fewer partitions",
                             draft->members.ids[i], planned, limit);
+    }
+    return FTK_OK;
+}
+
+/* A change may not add to the planned copies of a node that lacks the space for them. */
+static ftk_status
+space_check(const struct draft *draft)
+{
+    uint64_t before[LAYOUT_NODES_MAX], after[LAYOUT_NODES_MAX];
+    char texts[2][FTK_NUMBER_TEXT_MAX];
+
+    placement_incoming(&draft->node->layout, &draft->members, before);
+    placement_incoming(&draft->layout, &draft->members, after);
+    for (uint32_t i = 0; i < draft->members.count; i++) {
+        if (after[i] > before[i] && after[i] > draft->members.free_bytes[i])
+            return FTK_FAIL(FTK_STATE,
+                            "node %" PRIu32 " would get %s of copies, but has space for %s; "
+                            "enlarge its disk, or add a node",
+                            draft->members.ids[i], ftk_bytes_text(texts[0], after[i]),
+                            ftk_bytes_text(texts[1], draft->members.free_bytes[i]));
     }
     return FTK_OK;
 }
@@ -338,8 +376,8 @@ placement_schema_asked(struct node *node, const struct frame *frame)
 
 /* ---- nodes that lose their copies ---- */
 
-static bool
-has_quorum(struct node *node, const uint32_t *ids, uint32_t count)
+bool
+node__reaches_quorum(struct node *node, const uint32_t *ids, uint32_t count)
 {
     uint32_t up = 0;
 
@@ -361,12 +399,12 @@ quorums_check(struct node *node, const struct layout *layout, uint32_t id, bool 
 
             if (!layout_ids_have(partition->nodes, database->copies, id))
                 continue;
-            if (!has_quorum(node, partition->nodes, database->copies))
+            if (!node__reaches_quorum(node, partition->nodes, database->copies))
                 return FTK_FAIL(FTK_STATE,
                                 "the copy on node %" PRIu32 " cannot move: partition %s.%" PRIu32
                                 " has no quorum of reachable copies",
                                 id, database->name, n);
-            if (!is_replaced && !has_quorum(node, partition->planned, database->copies))
+            if (!is_replaced && !node__reaches_quorum(node, partition->planned, database->copies))
                 return FTK_FAIL(FTK_STATE,
                                 "without node %" PRIu32 ", partition %s.%" PRIu32
                                 " would have no quorum of reachable copies",
@@ -388,6 +426,7 @@ placement_may_lose(struct node *node, uint32_t id)
     members_collect(&draft, id);
     FTK_TRY(draft_plan(&draft, PLACEMENT_REPAIR));
     FTK_TRY(quorums_check(node, &draft.layout, id, false));
+    FTK_TRY(space_check(&draft));
     rc = streams_check(&draft);
 out:
     layout_release(&draft.layout);
@@ -467,6 +506,7 @@ newcomer_add(struct draft *draft, uint32_t n)
 
     FTK_ASSERT(draft->members.count < LAYOUT_NODES_MAX);
     draft->members.down[draft->members.count] = false;
+    draft->members.free_bytes[draft->members.count] = UINT64_MAX;
     draft->members.ids[draft->members.count++] = id;
     return id;
 }
@@ -596,6 +636,8 @@ node_plan_change(struct node *node, const struct node_plan_change *change,
     case NODE_PLAN_PIN: FTK_TRY(pin_edit(&draft, change)); break;
     case NODE_PLAN_CANCEL: FTK_TRY(cancel_edit(&draft)); break;
     }
+    if (change->kind != NODE_PLAN_CANCEL)
+        FTK_TRY(space_check(&draft));
     FTK_TRY(streams_check(&draft));
     if (!change->dry_run)
         rc = draft_propose(&draft);
@@ -612,7 +654,13 @@ static bool
 needs_repair(const struct draft *draft)
 {
     const struct members *members = group_members(draft->node->groups);
+    uint64_t incoming[LAYOUT_NODES_MAX];
 
+    placement_incoming(&draft->layout, &draft->members, incoming);
+    for (uint32_t i = 0; i < draft->members.count; i++) {
+        if (incoming[i] > draft->members.free_bytes[i])
+            return true;
+    }
     for (uint32_t i = 0, usable = 0; i < members->count; i++) {
         uint32_t id = members->at[i].id;
         bool listed = usable < draft->members.count && draft->members.ids[usable] == id;
@@ -672,6 +720,16 @@ traffic_add(struct traffic *traffic, struct placement_nodes *open, uint32_t targ
         open->down[i] |= open->ids[i] == target;
 }
 
+/* Until a move ends, all of its copy counts against the target's free space. */
+static void
+space_take(struct placement_nodes *open, uint32_t target, uint64_t bytes)
+{
+    uint32_t at = placement_index(open, target);
+
+    if (at < open->count)
+        open->free_bytes[at] -= min_u64(bytes, open->free_bytes[at]);
+}
+
 /* Many moves change the leader, and must count meanwhile. */
 static bool
 is_led(const struct node *node, const struct overview_partition *report, bool right_now)
@@ -687,7 +745,8 @@ is_full(const struct draft *draft, uint32_t id)
     return overview_is_full(&draft->node->reports.overview, id);
 }
 
-/* No move begins to a node that is full or embedded, or that lags (rule 3 of group_partition.c). */
+/* No move begins to a node that is full or embedded, that has not reported its free space, or that
+ * lags (rule 3 of group_partition.c). */
 static void
 laggards_exclude(struct draft *draft)
 {
@@ -695,11 +754,12 @@ laggards_exclude(struct draft *draft)
 
     for (uint32_t i = 0; i < draft->members.count; i++) {
         uint32_t id = draft->members.ids[i];
+        const struct overview_node *entry = overview_node_find(&draft->node->reports.overview, id);
 
         if (id != draft->node->identity.id && !draft->members.down[i])
             draft->members.down[i] = peer_find(draft->node, id)->epoch != epoch;
-        draft->members.down[i] |=
-            is_full(draft, id) || layout_node_get(&draft->layout, id).embedded;
+        draft->members.down[i] |= entry == NULL || !entry->reported || entry->full ||
+                                  layout_node_get(&draft->layout, id).embedded;
     }
 }
 
@@ -725,8 +785,10 @@ moves_advance(struct draft *draft, const struct layout_database *database, bool 
             continue;
         draft->node->placement.moving = true;
         report = overview_find(overview, database->id + n);
-        if (!begins)
+        if (!begins) {
+            space_take(&draft->members, partition->move.to, report != NULL ? report->bytes : 0);
             move_advance(draft, database, partition, report);
+        }
         if (!is_led(draft->node, report, begins) || (begins && traffic->count >= limit))
             continue;
         if (begins &&
@@ -739,6 +801,7 @@ moves_advance(struct draft *draft, const struct layout_database *database, bool 
             FTK_ASSERT(layout_ids_have(partition->planned, database->copies, move.to));
             FTK_ASSERT(!layout_ids_have(partition->planned, database->copies, move.from));
             placement_move_begin(partition, move);
+            space_take(&draft->members, move.to, report->bytes);
             move_log(draft, database, partition, "begins");
         }
         if (partition->move.to != 0 && node__reaches(draft->node, partition->move.to) &&
@@ -756,7 +819,8 @@ draft_advance(struct draft *draft)
 
     if (needs_repair(draft) && draft_plan(draft, PLACEMENT_REPAIR) != FTK_OK)
         node__complain(draft->node, "cannot move copies: %s", ftk_error_last()->text);
-    (void)node_overview(draft->node);
+    if (repair_plan(draft->node, &draft->layout, &draft->members) != FTK_OK)
+        node__complain(draft->node, "cannot re-create copies: %s", ftk_error_last()->text);
     laggards_exclude(draft);
     draft->node->placement.moving = false;
     for (int pass = 0; pass < 2; pass++) {
@@ -795,6 +859,7 @@ placement_turn(struct node *node)
     placement->next_ms = node->now_ms + node->options.heartbeat_ms;
     if (change_check(node) != FTK_OK)
         return;
+    (void)node_overview(node);
     if (draft_open(node, &draft) != FTK_OK || draft_advance(&draft) != FTK_OK)
         node__complain(node, "cannot move copies, will retry: %s", ftk_error_last()->text);
     layout_release(&draft.layout);

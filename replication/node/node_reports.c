@@ -3,8 +3,9 @@
  * replication/node/node_reports.c -- reports of partition leaders, and the overview made of them.
  *
  * A node sends the cluster's leader one report for all partitions that it leads, with the epoch of
- * its catalog.  It sends a changed report at most once per election time, and an unchanged one
- * every few election times.  A new leader, configuration, catalog or schema is reported at once.
+ * its catalog and its free space.  It sends a changed report at most once per election time, and
+ * any other every few election times.  Free space alone does not count as a change.  A new leader,
+ * configuration, catalog or schema is reported at once.
  * Reports are not stored: a new leader of the cluster gets them all again.  Bytes: docs/wire.md.
  */
 #include "ftk/checksum.h"
@@ -102,14 +103,63 @@ overview_find(const struct overview *overview, uint32_t group)
                : NULL;
 }
 
-bool
-overview_is_full(const struct overview *overview, uint32_t id)
+struct overview_node *
+overview_node_find(const struct overview *overview, uint32_t id)
 {
     for (uint32_t i = 0; i < overview->node_count; i++) {
         if (overview->nodes[i].id == id)
-            return overview->nodes[i].full;
+            return &overview->nodes[i];
     }
-    return false;
+    return NULL;
+}
+
+bool
+overview_is_full(const struct overview *overview, uint32_t id)
+{
+    const struct overview_node *entry = overview_node_find(overview, id);
+
+    return entry != NULL && entry->full;
+}
+
+static struct overview_node
+node_unknown(uint32_t id)
+{
+    return (struct overview_node){
+        .id = id, .free_bytes = UINT64_MAX, .repair_ms = NEVER, .down_ms = NEVER};
+}
+
+static bool
+nodes_resize(struct overview *overview, uint32_t count)
+{
+    if (count > overview->node_count &&
+        ftk_realloc((void **)&overview->nodes, count * sizeof(*overview->nodes)) != FTK_OK)
+        return false;
+    overview->node_count = count;
+    return true;
+}
+
+/* On the cluster's leader: list the current members.  A new term begins without knowledge. */
+static bool
+nodes_renew(struct node *node)
+{
+    const struct members *members = group_members(node->groups);
+    struct overview *overview = &node->reports.overview;
+    struct overview_node nodes[MEMBERS_CLUSTER_MAX];
+
+    FTK_ASSERT(node->groups->lead_term != 0);
+    if (node->reports.lead_term != node->groups->lead_term)
+        overview->node_count = 0;
+    node->reports.lead_term = node->groups->lead_term;
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct overview_node *known = overview_node_find(overview, members->at[i].id);
+
+        nodes[i] = known != NULL ? *known : node_unknown(members->at[i].id);
+        nodes[i].reachable = node__reaches(node, nodes[i].id);
+    }
+    if (!nodes_resize(overview, members->count))
+        return false;
+    memcpy(overview->nodes, nodes, members->count * sizeof(*nodes));
+    return true;
 }
 
 /* Without memory the report is lost, as any frame may be. */
@@ -152,10 +202,35 @@ partitions_store(struct node *node, struct ftk_reader reader)
     return !reader.failed;
 }
 
+/* Read what a report says about its sender. */
+static void
+sender_store(struct node *node, uint32_t from, const struct frame *frame, struct ftk_reader *reader)
+{
+    struct overview *overview = &node->reports.overview;
+    uint64_t free_bytes = UINT64_MAX, repair_ms = NEVER;
+    struct overview_node *entry;
+
+    if (frame->version >= FRAME_VERSION_REPAIR) {
+        free_bytes = ftk_reader_varint(reader);
+        repair_ms = number_read(reader, INT64_MAX);
+    }
+    if (node->reports.lead_term != frame->term || overview_node_find(overview, from) == NULL)
+        (void)nodes_renew(node);
+    entry = overview_node_find(overview, from);
+    if (entry == NULL || reader->failed)
+        return;
+    entry->reported = true;
+    entry->full = frame->flags & FRAME_NO_SPACE;
+    entry->free_bytes = free_bytes;
+    entry->repair_ms = frame->flags & FRAME_EMBEDDED ? NEVER : repair_ms;
+    entry->down_ms = NEVER;
+}
+
 static bool
 report_take(struct node *node, uint32_t from, const struct frame *frame)
 {
     struct overview *overview = &node->reports.overview;
+    struct ftk_reader reader = {.left = frame->bytes};
 
     if (from != node->identity.id) {
         struct peer *peer = peer_find(node, from);
@@ -169,32 +244,17 @@ report_take(struct node *node, uint32_t from, const struct frame *frame)
         if (overview->partitions[i].leader == from)
             overview->partitions[i].leader = 0;
     }
-    for (uint32_t i = 0; i < overview->node_count; i++) {
-        if (overview->nodes[i].id == from)
-            overview->nodes[i].full = frame->flags & FRAME_NO_SPACE;
-    }
+    sender_store(node, from, frame, &reader);
     placement_hasten(node);
-    return partitions_store(node, (struct ftk_reader){.left = frame->bytes});
-}
-
-static bool
-nodes_resize(struct overview *overview, uint32_t count)
-{
-    if (count > overview->node_count &&
-        ftk_realloc((void **)&overview->nodes, count * sizeof(*overview->nodes)) != FTK_OK)
-        return false;
-    overview->node_count = count;
-    return true;
+    return partitions_store(node, reader);
 }
 
 /* Forget dropped databases, and on the cluster's leader also leaders that have fallen silent. */
 static void
 overview_renew(struct node *node)
 {
-    const struct members *members = group_members(node->groups);
     struct overview *overview = &node->reports.overview;
     bool leads = node->groups->lead_term != 0;
-    bool full[MEMBERS_CLUSTER_MAX];
     uint32_t kept = 0;
 
     for (uint32_t i = 0; i < overview->partition_count; i++) {
@@ -208,13 +268,8 @@ overview_renew(struct node *node)
             overview->partitions[kept++] = *partition;
     }
     overview->partition_count = kept;
-    for (uint32_t i = 0; leads && i < members->count; i++)
-        full[i] = overview_is_full(overview, members->at[i].id);
-    if (!leads || !nodes_resize(overview, members->count))
+    if (!leads || !nodes_renew(node))
         return;
-    for (uint32_t i = 0; i < members->count; i++)
-        overview->nodes[i] = (struct overview_node){
-            members->at[i].id, node__reaches(node, members->at[i].id), full[i]};
     node->reports.arrived = true;
     node->reports.arrived_ms = node->now_ms;
 }
@@ -225,7 +280,7 @@ node_overview(struct node *node)
     struct node_reports *reports = &node->reports;
 
     node__clock(node);
-    if (reports->renewed_ms != node->now_ms)
+    if (reports->renewed_ms != node->now_ms || reports->lead_term < node->groups->lead_term)
         overview_renew(node);
     reports->renewed_ms = node->now_ms;
     reports->overview.age_ms = reports->arrived ? node->now_ms - reports->arrived_ms : UINT64_MAX;
@@ -237,12 +292,21 @@ static void
 overview_send(struct node *node, uint32_t to)
 {
     const struct overview *overview = node_overview(node);
+    const struct node_link *link = peer_find(node, to)->link;
     struct ftk_buffer bytes = {0};
 
+    if (!link_is_ready(link))
+        return;
     for (uint32_t i = 0; i < overview->node_count; i++) {
-        ftk_buffer_varint(&bytes, overview->nodes[i].id);
-        ftk_buffer_u8(&bytes, (overview->nodes[i].reachable ? IS_REACHABLE : 0) |
-                                  (overview->nodes[i].full ? IS_FULL : 0));
+        const struct overview_node *entry = &overview->nodes[i];
+
+        ftk_buffer_varint(&bytes, entry->id);
+        ftk_buffer_u8(&bytes, (entry->reachable ? IS_REACHABLE : 0) | (entry->full ? IS_FULL : 0));
+        if (link->version < FRAME_VERSION_REPAIR)
+            continue;
+        ftk_buffer_varint(&bytes, entry->free_bytes);
+        ftk_buffer_varint(&bytes, entry->repair);
+        ftk_buffer_varint(&bytes, entry->repair_in_ms);
     }
     for (uint32_t i = 0; i < overview->partition_count && bytes.size < (1u << 20); i++)
         partition_write(&overview->partitions[i], &bytes);
@@ -265,12 +329,18 @@ overview_take(struct node *node, const struct frame *frame)
     if (node->groups->lead_term != 0 || !nodes_resize(overview, (uint32_t)frame->number))
         return true;
     for (uint32_t i = 0; i < overview->node_count; i++) {
+        struct overview_node *entry = &overview->nodes[i];
         uint8_t flags;
 
-        overview->nodes[i].id = (uint32_t)number_read(&reader, UINT32_MAX);
+        *entry = node_unknown((uint32_t)number_read(&reader, UINT32_MAX));
         flags = ftk_reader_u8(&reader);
-        overview->nodes[i].reachable = flags & IS_REACHABLE;
-        overview->nodes[i].full = flags & IS_FULL;
+        entry->reachable = flags & IS_REACHABLE;
+        entry->full = flags & IS_FULL;
+        if (frame->version < FRAME_VERSION_REPAIR)
+            continue;
+        entry->free_bytes = ftk_reader_varint(&reader);
+        entry->repair = (enum overview_repair)number_read(&reader, REPAIR_STATES - 1);
+        entry->repair_in_ms = number_read(&reader, INT64_MAX);
     }
     node->reports.arrived = true;
     node->reports.arrived_ms = node->now_ms;
@@ -338,14 +408,23 @@ static void
 report_turn(struct node *node, uint32_t leader)
 {
     struct node_reports *reports = &node->reports;
+    bool leads = leader == node->identity.id;
     struct frame frame = {.kind = FRAME_REPORT,
+                          .version =
+                              leads ? FRAME_VERSION_MAX : peer_find(node, leader)->link->version,
                           .flags = (node->options.embedded ? FRAME_EMBEDDED : 0) |
                                    (lacks_space(node) ? FRAME_NO_SPACE : 0),
                           .term = reports->term,
                           .number = catalog_epoch(node_catalog(node))};
     struct ftk_buffer bytes = {0};
+    size_t head;
     uint64_t hash;
 
+    if (frame.version >= FRAME_VERSION_REPAIR) {
+        ftk_buffer_varint(&bytes, node__free_bytes(node));
+        ftk_buffer_varint(&bytes, node->options.repair_ms);
+    }
+    head = bytes.size;
     EACH_DATABASE (node, group) {
         if (!group_is_partition(group) || group->database.writer_term == 0)
             continue;
@@ -353,9 +432,10 @@ report_turn(struct node *node, uint32_t leader)
         group_describe(group, &bytes);
     }
     frame.bytes = ftk_buffer_span(&bytes);
-    hash = ftk_checksum(bytes.bytes, bytes.size, reports->term) + frame.flags;
+    hash = frame.flags + ftk_checksum(bytes.size > head ? bytes.bytes + head : NULL,
+                                      bytes.size > head ? bytes.size - head : 0, reports->term);
     if (!bytes.failed && (hash != reports->hash || node->now_ms >= reports->repeat_ms)) {
-        if (leader == node->identity.id)
+        if (leads)
             (void)report_take(node, leader, &frame);
         else
             group_send(node->groups, leader, frame);

@@ -31,6 +31,16 @@ disk_is_short(const struct node_disk *disk)
     return disk->free_bytes + disk->log_bytes < disk->reserve_bytes;
 }
 
+uint64_t
+node__free_bytes(const struct node *node)
+{
+    const struct node_disk *disk = &node->disk;
+
+    if (disk->total_bytes == 0)
+        return UINT64_MAX;
+    return disk_is_short(disk) ? 0 : disk->free_bytes + disk->log_bytes - disk->reserve_bytes;
+}
+
 static void
 disk_check(struct node *node)
 {

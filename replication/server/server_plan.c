@@ -10,47 +10,59 @@
 #include "protocol/partitions/placement.h"
 #include "replication/server/server_partitions.h"
 
-enum { OVERVIEW_WAIT_MS = 500 };
+enum {
+    OVERVIEW_WAIT_MS = 500,
+    OVERVIEW_STALE_MS = 3000, /* an older one no longer shows the state of repairs */
+};
 
 /* ---- the reply ---- */
 
 static void
-node_describe(const struct layout *layout, uint32_t id, struct ftk_buffer *text)
+node_describe(const struct layout *layout, uint32_t id, const struct overview *overview,
+              struct ftk_buffer *text)
 {
+    static const char *const repairs[REPAIR_STATES] = {
+        [REPAIR_NONE] = "",           [REPAIR_OFF] = "off",         [REPAIR_OUTAGE] = "outage",
+        [REPAIR_WAITING] = "waiting", [REPAIR_LOST] = "lost",       [REPAIR_NO_SPACE] = "disk",
+        [REPAIR_NO_ZONE] = "zones",   [REPAIR_NO_QUORUM] = "quorum"};
+    const struct overview_node *entry =
+        overview->age_ms <= OVERVIEW_STALE_MS ? overview_node_find(overview, id) : NULL;
     struct layout_node node = layout_node_get(layout, id);
     struct layout_load load = layout_load(layout, id);
 
     ftk_buffer_printf(text,
                       "node id=%" PRIu32 " zone=%s weight=%" PRIu32
-                      " draining=%d embedded=%d copies=%" PRIu32 " planned=%" PRIu32 "\n",
+                      " draining=%d embedded=%d copies=%" PRIu32 " planned=%" PRIu32
+                      " repair=%s repair_in_ms=%" PRIu64 "\n",
                       id, node.zone, node.weight, node.draining, node.embedded, load.hosted,
-                      load.planned);
+                      load.planned, repairs[entry != NULL ? entry->repair : REPAIR_NONE],
+                      entry != NULL ? entry->repair_in_ms : 0);
 }
 
-static bool
-is_down(const struct overview *overview, uint32_t id)
+static const char *
+obstacle_of(const struct overview_partition *report, const struct overview_node *target,
+            bool has_begun)
 {
-    for (uint32_t i = 0; i < overview->node_count; i++) {
-        if (overview->nodes[i].id == id)
-            return !overview->nodes[i].reachable;
-    }
-    return false;
+    if (report == NULL || report->leader == 0)
+        return "quorum";
+    if (target == NULL)
+        return "";
+    if (!target->reachable)
+        return "target";
+    return target->full || (!has_begun && report->bytes > target->free_bytes) ? "disk" : "";
 }
 
 static void
 move_describe(const struct layout_database *database, uint32_t n, struct layout_move move,
               const char *state, const struct overview *overview, struct ftk_buffer *text)
 {
-    const struct overview_partition *report = overview_find(overview, database->id + n);
-    const char *stuck = move.cancelled                        ? ""
-                        : is_down(overview, move.to)          ? "target"
-                        : overview_is_full(overview, move.to) ? "disk"
-                                                              : "";
+    const char *stuck = obstacle_of(overview_find(overview, database->id + n),
+                                    move.cancelled ? NULL : overview_node_find(overview, move.to),
+                                    move.to == database->partitions[n].move.to);
 
     ftk_buffer_printf(
         text, "move partition=%s.%" PRIu32 " from=%" PRIu32 " to=%" PRIu32 " state=%s stuck=%s\n",
-        database->name, n, move.from, move.to, state,
-        report == NULL || report->leader == 0 ? "quorum" : stuck);
+        database->name, n, move.from, move.to, state, stuck);
 }
 
 /* The moves that have not begun are found by playing them on a copy of the partition. */
@@ -64,6 +76,8 @@ moves_describe(const struct layout *layout, const struct layout_database *databa
     targets.count = database->copies;
     memcpy(targets.ids, partition.planned, sizeof(partition.planned));
     memset(targets.down, 0, PARTITION_COPIES_MAX * sizeof(bool));
+    memset(targets.free_bytes, 0, PARTITION_COPIES_MAX * sizeof(uint64_t));
+    targets.size_of = NULL;
     (void)placement_move_review(database, &partition);
     if (partition.move.to != 0)
         move_describe(database, n, partition.move,
@@ -114,12 +128,12 @@ plan_reply(struct command *command, const struct layout *layout)
     node_group_status(node, 1, &first);
     ftk_buffer_printf(&text, "plan epoch=%" PRIu64 "\n", catalog_epoch(node_catalog(node)));
     for (uint32_t i = 0; i < first.members->count; i++)
-        node_describe(layout, first.members->at[i].id, &text);
+        node_describe(layout, first.members->at[i].id, overview, &text);
     for (uint32_t id = first.members->id_next; /* the newcomers of a dry run */
          layout_load(layout, id).planned > 0 ||
          (layout->node_count > 0 && id <= layout->nodes[layout->node_count - 1].id);
          id++)
-        node_describe(layout, id, &text);
+        node_describe(layout, id, overview, &text);
     for (uint32_t i = 0; i < layout->database_count; i++) {
         const struct layout_database *database = &layout->databases[i];
 

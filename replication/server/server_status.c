@@ -130,11 +130,9 @@ partitioned_json(struct survey *survey, const struct layout_database *database)
 static bool
 is_reachable(const struct overview *overview, uint32_t id)
 {
-    for (uint32_t i = 0; i < overview->node_count; i++) {
-        if (overview->nodes[i].id == id)
-            return overview->nodes[i].reachable;
-    }
-    return false;
+    const struct overview_node *entry = overview_node_find(overview, id);
+
+    return entry != NULL && entry->reachable;
 }
 
 /* Every node has a replica of such a database, but only its leader knows the lag of the others. */

@@ -10,10 +10,16 @@
 #include "ftk/number.h"
 
 static const struct utils_field node_fields[] = {
-    UTILS_FIELD_NUMBER(utils_plan_node, id),       UTILS_FIELD_NUMBER(utils_plan_node, weight),
-    UTILS_FIELD_NUMBER(utils_plan_node, draining), UTILS_FIELD_NUMBER(utils_plan_node, embedded),
-    UTILS_FIELD_NUMBER(utils_plan_node, copies),   UTILS_FIELD_NUMBER(utils_plan_node, planned),
-    UTILS_FIELD_TEXT(utils_plan_node, zone),       {NULL, 0, 0},
+    UTILS_FIELD_NUMBER(utils_plan_node, id),
+    UTILS_FIELD_NUMBER(utils_plan_node, weight),
+    UTILS_FIELD_NUMBER(utils_plan_node, draining),
+    UTILS_FIELD_NUMBER(utils_plan_node, embedded),
+    UTILS_FIELD_NUMBER(utils_plan_node, copies),
+    UTILS_FIELD_NUMBER(utils_plan_node, planned),
+    UTILS_FIELD_TEXT(utils_plan_node, zone),
+    UTILS_FIELD_TEXT(utils_plan_node, repair),
+    UTILS_FIELD_NUMBER(utils_plan_node, repair_in_ms),
+    {NULL, 0, 0},
 };
 
 static const struct utils_field database_fields[] = {
@@ -119,6 +125,31 @@ utils_plan_obstacle(const struct utils_plan_move *move)
 }
 
 static void
+repair_print(const struct utils_plan_node *node)
+{
+    static const char *const texts[][2] = {
+        {"off", "down; automatic repair is off"},
+        {"outage", "down; NO REPAIR while a zone or over a third of the nodes is down"},
+        {"disk", "lost; NO REPAIR of some copies: no node has space for them"},
+        {"zones", "lost; NO REPAIR of some copies: too few zones are up"},
+        {"quorum", "lost; NO REPAIR of some copies: their partitions have no quorum"},
+    };
+    char time[FTK_NUMBER_TEXT_MAX];
+
+    if (node->repair[0] != 0 && node->copies == 0 && node->planned == 0)
+        printf("  down; it has no copies left");
+    else if (node->repair[0] != 0 && node->planned == 0)
+        printf("  lost; its copies are being re-created");
+    else if (strcmp(node->repair, "waiting") == 0)
+        printf("  down; repair begins in %s",
+               ftk_seconds_text(time, (double)node->repair_in_ms / 1000));
+    for (size_t i = 0; node->planned > 0 && i < sizeof(texts) / sizeof(texts[0]); i++) {
+        if (strcmp(node->repair, texts[i][0]) == 0)
+            printf("  %s", texts[i][1]);
+    }
+}
+
+static void
 nodes_print(const struct utils_plan *plan)
 {
     int width = (int)strlen("zone");
@@ -132,11 +163,13 @@ nodes_print(const struct utils_plan *plan)
         const struct utils_plan_node *node = &plan->nodes[i];
         const char *drain = node->copies > 0 ? "  draining" : "  drained";
 
-        printf("%4" PRIu64 "  %-*s  %6" PRIu64 "  %6" PRIu64 "  %7" PRIu64 "%s\n", node->id, width,
+        printf("%4" PRIu64 "  %-*s  %6" PRIu64 "  %6" PRIu64 "  %7" PRIu64 "%s", node->id, width,
                node->zone[0] != 0 ? node->zone : "-", node->weight, node->copies, node->planned,
                node->draining   ? drain
                : node->embedded ? "  embedded"
                                 : "");
+        repair_print(node);
+        putchar('\n');
     }
 }
 

@@ -176,6 +176,41 @@ pins_down_nodes_and_too_few_zones_are_respected(void)
     layout_release(&layout);
 }
 
+static uint64_t
+size_of_ten(const void *context, uint32_t group)
+{
+    (void)context;
+    (void)group;
+    return 10;
+}
+
+/* Node 4 is new, and has space for three copies.  Its share would be twelve. */
+static void
+small_disk_gets_what_fits(void)
+{
+    struct layout_partition *partition;
+    uint64_t incoming[4];
+
+    cluster_begin(3, 0);
+    database_add(8, 3);
+    database_add(8, 3);
+    node_add(0, LAYOUT_WEIGHT_DEFAULT);
+    members.size_of = size_of_ten;
+    members.free_bytes[3] = 39;
+    for (int i = 0; i < 2; i++)
+        REQUIRE_OK(placement_plan(&layout, &layout.databases[i], &members, PLACEMENT_BALANCE));
+    placement_incoming(&layout, &members, incoming);
+    CHECK(incoming[0] + incoming[1] + incoming[2] == 0 && incoming[3] == 30);
+
+    members.free_bytes[3] = 9;
+    for (partition = layout.databases[0].partitions; !layout_ids_have(partition->planned, 3, 4);)
+        partition++;
+    CHECK_EQ(placement_next_move(&layout, layout.databases, partition, &members).to, 0);
+    members.free_bytes[3] = 10;
+    CHECK_EQ(moves_make(layout.databases, PLACEMENT_REPAIR), 1);
+    layout_release(&layout);
+}
+
 /* A drain moves exactly the node's copies, and balancing leaves nothing to balance. */
 static void
 history_play(struct ftk_random *random, uint32_t nodes_max, uint32_t partitions_max)
@@ -280,6 +315,6 @@ catalog_holds_5000_partitions_on_200_nodes(void)
 TEST_MAIN("partition_placement",
           TEST(copies_and_leaders_are_even_and_a_new_node_takes_only_its_share),
           TEST(weights_count_until_a_zone_is_full), TEST(small_databases_spread_together),
-          TEST(pins_down_nodes_and_too_few_zones_are_respected),
+          TEST(pins_down_nodes_and_too_few_zones_are_respected), TEST(small_disk_gets_what_fits),
           TEST(random_histories_keep_the_rules), TEST(catalog_keeps_its_layout_and_refuses_damage),
           TEST(catalog_holds_5000_partitions_on_200_nodes))
