@@ -118,7 +118,7 @@ input_import(const struct utils_call *call)
 
     if (!utils_is_sqlite_file(STDIN_FILENO))
         return is_remote(call) ? utils_link_run(call) : utils_export_import(call);
-    if (utils_given(call, UTILS_NEW_IDS) && !is_remote(call))
+    if ((utils_given(call, UTILS_NEW_IDS) || utils_given(call, UTILS_ID_MAP)) && !is_remote(call))
         return utils_export_import(call); /* it refuses the option */
     if (realpath("/proc/self/fd/0", path) == NULL)
         return utils_complain(call, "cannot find the path of the SQLite file: %s", strerror(errno));

@@ -140,7 +140,7 @@ const struct utils_command utils_commands[] = {
      utils_export, READS},
     {"import", "DIR [FILE] [--create] [--progress]",
      "Import an export or a SQLite database atomically, from a file or standard input.", 1, 2,
-     LOCAL "json create progress new-ids", utils_import,
+     LOCAL "json create progress new-ids id-map", utils_import,
      UTILS_READS_INPUT | UTILS_NAMES_INPUT | UTILS_TAKES_ADDRESS | WRITES},
     {"copy", "DIR NEW_DIR [--compact] [--page-size SIZE] [--progress]",
      "Copy a database to a directory, in key order and with full pages, or to a cluster.", 2, 2,

@@ -179,8 +179,12 @@ says 'write NAME:TYPE' container define "$db" orders --partition-key customer
 prints '' container define "$db" orders --partition-key customer:int
 [[ $("$kiln" list "$db") = *'partition key customer'* ]] || fail "list lacks the partition key"
 says '--new-ids renumbers the records, which breaks references' import "$db" <orders.export
-[[ $("$kiln" import "$db" --new-ids <orders.export 2>renumbered.txt) = 40 ]] || fail "no import"
+says 'needs --new-ids' import "$db" --id-map ids.csv <orders.export
+[[ $("$kiln" import "$db" --new-ids --id-map ids.csv <orders.export 2>renumbered.txt) = 40 ]] || fail "no import"
 grep -q 'warning: the records of orders get new ids' renumbered.txt || fail "no warning about ids"
+# Each record's customer is its old id.
+"$kiln" sql "$db" 'SELECT customer, rowid FROM orders WHERE rowid > 40 ORDER BY 1' --csv >new.csv
+diff <(tail -n +2 ids.csv | cut -d, -f2,3) <(tail -n +2 new.csv | tr -d '\r') || fail "wrong id map"
 prints '' index define "$db" once orders customer --unique
 id=$("$kiln" record put "$db" orders '{"customer":99,"age":0}')
 says "is unique" record put "$db" orders '{"customer":99}'

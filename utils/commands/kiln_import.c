@@ -30,7 +30,7 @@ struct import {
     kiln_txn *txn;
     struct utils_frames frames;
     struct utils_progress *progress;
-    uint64_t done, total, indexes;
+    uint64_t done, total, definitions; /* the last are indexes and partition keys */
     struct ftk_buffer fields, containers; /* of struct known, by place */
     kiln_record *record;
     struct ftk_error piece_error; /* why a large value was given up */
@@ -189,10 +189,12 @@ collection_read(struct import *import, const char *name)
     kiln_coll coll = 0; /* another database's request ids are read, and not stored */
     bool merges =
         utils_coll_is_of_sql(name) && kiln_coll_open(import->txn, name, 0, &coll) == KILN_OK;
+    bool defines = strcmp(name, EXPORT_PARTITION_KEYS) == 0;
     ftk_status rc;
 
     if (!utils_coll_is_reserved(name) && !merges)
-        FTK_TRY(kiln_coll_open(import->txn, name, KILN_COLL_CREATE | KILN_COLL_EXCLUSIVE, &coll));
+        FTK_TRY(kiln_coll_open(import->txn, name,
+                               KILN_COLL_CREATE | (defines ? 0 : KILN_COLL_EXCLUSIVE), &coll));
     for (; (key.size = (size_t)number_read(import, KILN_KEY_MAX)) != 0; before = key) {
         uint8_t *own = keys[before.data == keys[0]];
 
@@ -201,6 +203,7 @@ collection_read(struct import *import, const char *name)
         if (ftk_bytes_compare(before.data, before.size, key.data, key.size) >= 0)
             FTK_TRY(utils_frames_malformed(&import->frames, "keys are not in ascending order"));
         FTK_TRY(merges ? sql_pair_merge(import, name, coll, key) : value_put(import, coll, key));
+        import->definitions += defines;
         step(import);
     }
     rc = import->frames.status;
@@ -383,7 +386,7 @@ index_read(struct import *import, const char *name)
     FTK_TRY(kiln_index_describe(import->txn, index, &info));
     if (state == EXPORT_SUSPENDED && info.state == KILN_INDEX_BUILDING) /* else it had no work */
         FTK_TRY(kiln_index_suspend(import->txn, index));
-    import->indexes++;
+    import->definitions++;
     step(import);
 out:
     return rc;
@@ -531,7 +534,7 @@ utils_export_read(kiln_txn *txn, FILE *in, struct utils_progress *progress, uint
     FTK_TRY(utils_sql_merge_end(txn, &merge));
     if (import.frames.version >= EXPORT_VERSION_ANY) /* its triggers may be the only reason */
         FTK_TRY(kiln_dictionary_raise(txn));
-    *count_out = import.done - import.indexes;
+    *count_out = import.done - import.definitions;
 out:
     utils_frames_release(&import.frames);
     ftk_buffer_release(&import.fields);
@@ -551,6 +554,10 @@ utils_export_import(const struct utils_call *call)
 
     if (utils_is_terminal(STDIN_FILENO)) {
         utils_complain(call, "cannot read an export from a terminal: redirect standard input");
+        return UTILS_USAGE;
+    }
+    if (utils_given(call, UTILS_ID_MAP) && !utils_given(call, UTILS_NEW_IDS)) {
+        utils_complain(call, "--id-map needs --new-ids");
         return UTILS_USAGE;
     }
     if (utils_given(call, UTILS_NEW_IDS) && call->mirror == NULL) {

@@ -54,6 +54,9 @@
  * 4. From version 4 on, 16 is added to the type of a computed field, and 32 to that of an inferred
  *    one.  An item begins with twice its field, plus 1 for a mark (kiln_json.h).  The value of a
  *    mark is varint kind and string text.
+ *
+ * 5. In any version, the collection EXPORT_PARTITION_KEYS may list partition keys.  A key is
+ *    EXPORT_PARTITION_KEY_PREFIX and a container's name, and its value is the field's name.
  */
 #ifndef UTILS_KILN_EXPORT_FORMAT_H
 #define UTILS_KILN_EXPORT_FORMAT_H
@@ -63,6 +66,8 @@
 #include <stdint.h>
 
 #define EXPORT_MAGIC "kilnexpt"
+#define EXPORT_PARTITION_KEYS "kiln.partition" /* every release omits it from partitions */
+#define EXPORT_PARTITION_KEY_PREFIX "key "
 #define EXPORT_VERSION_FIRST 1u
 #define EXPORT_VERSION_LOCAL_FIELDS 2u
 #define EXPORT_VERSION_TRANSFORMS 3u

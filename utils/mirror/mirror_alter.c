@@ -84,6 +84,24 @@ out:
     return rc;
 }
 
+/* The partition key that an import gives a new container. */
+static ftk_status
+imported_key_add(struct alter *alter, kiln_container container)
+{
+    char name[KILN_NAME_MAX + 1], key[KILN_NAME_MAX + 1];
+    struct mirror *mirror = alter->mirror;
+    ftk_status rc;
+
+    FTK_TRY(kiln_container_name(alter->txn, container, name, sizeof(name)));
+    FTK_TRY(mirror__key_name(mirror, alter->txn, name, key));
+    if (key[0] != 0 && utils_mirror_key_name(&mirror->base, name) == NULL) {
+        MIRROR_ADD(mirror, mirror__text("PARTITIONKEY"), mirror__text(name), mirror__text(key));
+        operation_note(alter, 0);
+    }
+out:
+    return rc;
+}
+
 /* The operation INDEX has no escapes, so a name must not look like its punctuation. */
 static ftk_status
 part_write(struct alter *alter, const kiln_index_info *info, const kiln_index_part *part)
@@ -222,6 +240,7 @@ mirror__schema_send(struct mirror *mirror, kiln_txn *txn)
                    mirror__text(name));
         operation_note(&alter, 0);
     }
+    FTK_TRY(each_add(&alter, &numbers.containers, imported_key_add));
     FTK_TRY(each_add(&alter, &numbers.indexes, index_add));
     FTK_TRY(ftk_buffer_status(&alter.fields));
     if (alter.fields.size == 0)

@@ -6,10 +6,12 @@
  * An export begins with the number of its items, which concurrent writers would change.  An import
  * is checked completely before the database changes.  So both need a copy.
  */
+#include <errno.h>
 #include <inttypes.h>
 
 #include "utils/base/kiln_names.h"
 #include "utils/base/kiln_terminal.h"
+#include "utils/formats/kiln_export_format.h"
 #include "utils/formats/kiln_value.h"
 #include "utils/mirror/mirror_internal.h"
 
@@ -18,7 +20,9 @@ struct copy {
     struct utils_session session; /* its collection or container is the one being copied */
     kiln_record *record;
     struct utils_numbers numbers;
-    bool checks; /* nothing is sent */
+    bool checks;                      /* nothing is sent */
+    FILE *id_map;                     /* of --id-map, while it checks; or NULL */
+    uint64_t id_last[PARTITIONS_MAX]; /* of --new-ids, in the current container */
 };
 
 /* ---- export ---- */
@@ -65,15 +69,11 @@ mirror__all_fetch(struct mirror *mirror, kiln_txn *txn)
     FTK_TRY(utils_numbers_take(txn, &copy.numbers));
     containers = (const void *)copy.numbers.containers.bytes;
     for (size_t i = 0; i < copy.numbers.containers.size / sizeof(*containers); i++) {
-        const char *key;
-
         session->container = (kiln_container)containers[i];
         FTK_TRY(kiln_container_name(txn, session->container, name, sizeof(name)));
         FTK_TRY(mirror__pages_visit(mirror, name, UINT64_MAX, page_keep, &copy));
-        if ((key = utils_mirror_key_name(&mirror->base, name)) != NULL)
-            fprintf(stderr, "note: the export does not record that %s has the partition key %s\n",
-                    name, key);
     }
+    FTK_TRY(mirror__key_names_store(mirror, txn));
     rc = mirror__indexes_copy(mirror, txn);
 out:
     utils_numbers_release(&copy.numbers);
@@ -118,9 +118,10 @@ collection_send(struct copy *copy, const char *name)
     bool empty = true;
     ftk_status rc;
 
-    if (mirror__row(copy->mirror, "collections", name) != NULL)
+    if (mirror__row(copy->mirror, "collections", name) != NULL ||
+        strcmp(name, EXPORT_PARTITION_KEYS) == 0)
         return FTK_OK;
-    if (strcmp(name, "kiln.requests") == 0 || strcmp(name, "kiln.partition") == 0 ||
+    if (strcmp(name, "kiln.requests") == 0 ||
         strcmp(name, "kiln.sql") == 0 || strcmp(name, "kiln.schema") == 0) {
         if (!copy->checks)
             fprintf(stderr, "note: the collection %s is not imported%s\n", name,
@@ -140,28 +141,71 @@ out:
     return copy->checks ? utils_error_at(rc, "collection '%.64s'", name) : rc;
 }
 
+/* New ids begin above all old ones, so that a stale reference finds no other record. */
+static ftk_status
+renumbering_begin(struct copy *copy, const kiln_container_info *info)
+{
+    uint64_t last;
+    ftk_status rc;
+
+    FTK_TRY(kiln_container_id_last(copy->session.txn, info->container, &last));
+    for (uint32_t n = 0; n < copy->mirror->partition_count; n++)
+        copy->id_last[n] = last <= INT64_MAX / 2 ? last : 0;
+    if (copy->checks)
+        fprintf(stderr,
+                "warning: the records of %s get new ids, and fields that hold their old ids are "
+                "not changed%s\n",
+                info->name, copy->id_map == NULL ? "; --id-map FILE lists old and new ids" : "");
+out:
+    return rc;
+}
+
+/* Both passes choose the same id for copy->record. */
+static ftk_status
+renumber(struct copy *copy, const kiln_container_info *info, uint64_t *id_inout)
+{
+    struct mirror *mirror = copy->mirror;
+    uint64_t *last;
+    ftk_status rc;
+
+    FTK_TRY(mirror__record_check(mirror, copy->session.txn, info->container, copy->record, 0));
+    FTK_ASSERT(mirror->loading_key != 0);
+    last = &copy->id_last[mirror->loading_slot % mirror->partition_count];
+    *last = partition_id_next(*last + 1, mirror->loading_slot,
+                              partition_slots(mirror->partition_count));
+    if (copy->id_map != NULL) {
+        fputc('"', copy->id_map);
+        for (const char *c = info->name; *c != 0; c++)
+            fprintf(copy->id_map, "%s%c", *c == '"' ? "\"" : "", *c);
+        fprintf(copy->id_map, "\",%" PRIu64 ",%" PRIu64 "\n", *id_inout, *last);
+    }
+    *id_inout = *last;
+out:
+    return rc;
+}
+
 static ftk_status
 container_send(struct copy *copy, kiln_container container)
 {
     struct mirror *mirror = copy->mirror;
     kiln_container_info info = {.size = sizeof(info)};
     kiln_record_cursor *cursor = NULL;
-    uint64_t id;
+    char key[KILN_NAME_MAX + 1];
+    uint64_t id, count;
     bool renumbers;
     ftk_status rc;
 
     FTK_TRY(kiln_container_describe(copy->session.txn, container, &info));
-    renumbers =
-        utils_given(mirror->call, UTILS_NEW_IDS) && mirror__awaits_import(mirror, info.name);
-    if (renumbers && copy->checks)
-        fprintf(stderr,
-                "warning: the records of %s get new ids, so fields that hold their old ids "
-                "will refer to other records\n",
-                info.name);
+    FTK_TRY(kiln_container_count(copy->session.txn, container, &count));
+    FTK_TRY(mirror__key_name(mirror, copy->session.txn, info.name, key));
+    renumbers = utils_given(mirror->call, UTILS_NEW_IDS) && key[0] != 0 && count > 0;
+    if (renumbers)
+        FTK_TRY(renumbering_begin(copy, &info));
     FTK_TRY(kiln_record_cursor_open(copy->session.txn, container, 0, &cursor));
     while ((rc = kiln_record_cursor_next(cursor, &id, copy->record)) == FTK_OK) {
         FTK_TRY(utils_interrupt_status());
-        id = renumbers ? 0 : id;
+        if (renumbers)
+            FTK_TRY(renumber(copy, &info, &id));
         FTK_TRY(copy->checks
                     ? mirror__record_check(mirror, copy->session.txn, container, copy->record, id)
                     : utils_mirror_record_load(&copy->session, container, copy->record, id, true));
@@ -196,6 +240,30 @@ out:
     return rc;
 }
 
+/* Check every item, and write the file of --id-map.  After an error that file is removed. */
+static ftk_status
+items_check(struct copy *copy)
+{
+    const char *path = copy->mirror->call->values[UTILS_ID_MAP];
+    bool failed;
+    ftk_status rc;
+
+    if (path == NULL)
+        return items_send(copy);
+    if ((copy->id_map = fopen(path, "wxe")) == NULL)
+        return FTK_FAIL(FTK_IO, "cannot create %.150s: %s", path, strerror(errno));
+    fputs("container,old_id,new_id\n", copy->id_map);
+    rc = items_send(copy);
+    failed = ferror(copy->id_map) != 0;
+    failed |= fclose(copy->id_map) != 0;
+    copy->id_map = NULL;
+    if (rc == FTK_OK && failed)
+        rc = FTK_FAIL(FTK_IO, "cannot write %.150s: %s", path, strerror(errno));
+    if (rc != FTK_OK)
+        (void)remove(path);
+    return rc;
+}
+
 ftk_status
 mirror__all_send(struct mirror *mirror, kiln_txn *txn)
 {
@@ -205,7 +273,7 @@ mirror__all_send(struct mirror *mirror, kiln_txn *txn)
 
     FTK_TRY(kiln_record_new(&copy.record));
     FTK_TRY(utils_numbers_take(txn, &copy.numbers));
-    FTK_TRY(items_send(&copy));
+    FTK_TRY(items_check(&copy));
     rc = mirror__schema_send(mirror, txn);
     mirror->base.changed = rc == FTK_OK || rc == FTK_IN_DOUBT;
     copy.checks = false;

@@ -40,6 +40,8 @@ struct mirror {
     kiln_container loading; /* the container of the last loaded record */
     char loading_name[KILN_NAME_MAX + 1];
     kiln_field loading_key; /* its partition key, or 0 */
+    char loading_key_name[KILN_NAME_MAX + 1];
+    uint32_t loading_slot;  /* of the last checked record's partition key */
     bool dates_noted;       /* the user knows that a date-time has lost its spelling */
     struct ftk_buffer items, text;
 };
@@ -102,6 +104,11 @@ ftk_status mirror__indexes_copy(struct mirror *mirror, kiln_txn *txn);
 ftk_status mirror__collections_copy(struct mirror *mirror, kiln_txn *txn);
 /* An import may fill a container that has a partition key and no records. */
 bool mirror__awaits_import(const struct mirror *mirror, const char *container);
+/* The partition key that a container has or, in an import, is to get.  Empty: none. */
+ftk_status mirror__key_name(const struct mirror *mirror, kiln_txn *txn, const char *container,
+                            char name_out[KILN_NAME_MAX + 1]);
+/* Store the schema's partition keys in the mirror, for an export. */
+ftk_status mirror__key_names_store(const struct mirror *mirror, kiln_txn *txn);
 ftk_status mirror__indexes_wait(struct mirror *mirror, kiln_txn *txn);
 
 /* ---- mirror_alter.c ---- */

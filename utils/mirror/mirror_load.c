@@ -135,15 +135,15 @@ out:
 static ftk_status
 container_take(struct mirror *mirror, kiln_txn *txn, kiln_container container)
 {
-    const char *key;
+    char *key = mirror->loading_key_name;
     ftk_status rc;
 
     mirror->loading = 0;
     mirror->loading_key = 0;
     FTK_TRY(
         kiln_container_name(txn, container, mirror->loading_name, sizeof(mirror->loading_name)));
-    key = utils_mirror_key_name(&mirror->base, mirror->loading_name);
-    if (key != NULL &&
+    FTK_TRY(mirror__key_name(mirror, txn, mirror->loading_name, key));
+    if (key[0] != 0 &&
         kiln_container_field_find(txn, container, key, &mirror->loading_key, NULL) != KILN_OK)
         FTK_TRY(FTK_FAIL(FTK_CONSTRAINT, "the records lack the partition key '%.64s'", key));
     mirror->loading = container;
@@ -152,24 +152,22 @@ out:
 }
 
 static ftk_status
-key_check(const struct mirror *mirror, const kiln_item *key, size_t count, uint64_t id)
+key_check(struct mirror *mirror, const kiln_item *key, size_t count, uint64_t id)
 {
-    uint32_t partition;
+    const uint32_t partitions = mirror->partition_count, slots = partition_slots(partitions);
 
     if (count != 1)
         return FTK_FAIL(FTK_CONSTRAINT, "the partition key '%.64s' needs one value, but has %zu",
-                        utils_mirror_key_name(&mirror->base, mirror->loading_name), count);
-    if (id == 0)
-        return FTK_OK;
-    partition = key->type == KILN_TEXT || key->type == KILN_BYTES
-                    ? partition_of_key((struct ftk_span){key->data.data, key->data.size},
-                                       mirror->partition_count)
-                    : partition_of_integer(key->integer, mirror->partition_count);
-    if (partition == partition_of_id(id, mirror->partition_count))
+                        mirror->loading_key_name, count);
+    mirror->loading_slot =
+        key->type == KILN_TEXT || key->type == KILN_BYTES
+            ? partition_of_key((struct ftk_span){key->data.data, key->data.size}, slots)
+            : partition_of_integer(key->integer, slots);
+    if (id == 0 || mirror->loading_slot % partitions == partition_of_id(id, partitions))
         return FTK_OK;
     return FTK_FAIL(FTK_INVALID,
                     "id %" PRIu64 " belongs to another partition than the record's key '%.64s'; %s",
-                    id, utils_mirror_key_name(&mirror->base, mirror->loading_name),
+                    id, mirror->loading_key_name,
                     mirror->call->command->run == utils_record_put
                         ? "omit \"$id\""
                         : "--new-ids renumbers the records, which breaks references to them");

@@ -2,6 +2,7 @@
 /* utils/mirror/mirror_schema.c -- copies the database's schema into the mirror. */
 #include "ftk/clock.h"
 #include "utils/base/kiln_names.h"
+#include "utils/formats/kiln_export_format.h"
 #include "utils/mirror/mirror_internal.h"
 
 enum { POLL_NS = 100 * 1000 * 1000 };
@@ -148,6 +149,64 @@ mirror__indexes_wait(struct mirror *mirror, kiln_txn *txn)
         ftk_clock_sleep_ns(POLL_NS);
     }
     return rc;
+}
+
+/* ---- the partition keys of an export ---- */
+
+enum { KEY_ROW_BYTES = sizeof(EXPORT_PARTITION_KEY_PREFIX) + KILN_NAME_MAX };
+
+static size_t
+key_row(const char *container, char row[KEY_ROW_BYTES])
+{
+    (void)snprintf(row, KEY_ROW_BYTES, EXPORT_PARTITION_KEY_PREFIX "%.*s", KILN_NAME_MAX,
+                   container);
+    return strlen(row);
+}
+
+ftk_status
+mirror__key_names_store(const struct mirror *mirror, kiln_txn *txn)
+{
+    char row[KEY_ROW_BYTES];
+    kiln_coll coll;
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < mirror->schema.container_count; i++) {
+        const char *container = mirror->schema.containers[i].name;
+        const char *key = utils_mirror_key_name(&mirror->base, container);
+
+        if (key == NULL)
+            continue;
+        FTK_TRY(kiln_coll_open(txn, EXPORT_PARTITION_KEYS, KILN_COLL_CREATE, &coll));
+        FTK_TRY(kiln_put(txn, coll, row, key_row(container, row), key, strlen(key), 0));
+    }
+out:
+    return rc;
+}
+
+/* A container that the database already has keeps its own key. */
+ftk_status
+mirror__key_name(const struct mirror *mirror, kiln_txn *txn, const char *container,
+                 char name[KILN_NAME_MAX + 1])
+{
+    const char *own = utils_mirror_key_name(&mirror->base, container);
+    char row[KEY_ROW_BYTES];
+    kiln_slice value;
+    kiln_coll coll;
+    ftk_status rc;
+
+    (void)snprintf(name, KILN_NAME_MAX + 1, "%s", own != NULL ? own : "");
+    if (mirror->call->command->run != utils_import ||
+        partition_container_find(&mirror->schema, mirror__text(container)) != NULL)
+        return FTK_OK;
+    FTK_TRY(kiln_coll_open(txn, EXPORT_PARTITION_KEYS, 0, &coll));
+    FTK_TRY(kiln_get(txn, coll, row, key_row(container, row), &value));
+    if (value.size == 0 || value.size > KILN_NAME_MAX || memchr(value.data, 0, value.size) != NULL)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "its partition key in the collection " EXPORT_PARTITION_KEYS
+                                      " is not the name of a field"));
+    memcpy(name, value.data, value.size);
+    name[value.size] = 0;
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
 /* ---- definitions ---- */
