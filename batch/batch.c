@@ -517,10 +517,11 @@ partition_read(const struct batch *batch, struct batch_step *step)
         if (waits == 0 && batch->has_range)
             horizon = step->locks.serial;
         step->locks.horizon = horizon;
-        step->locks.mode = batch->stale ? BATCH_IGNORES : BATCH_OBEYS;
+        step->locks.mode = batch->stale || batch->snapshot != NULL ? BATCH_IGNORES : BATCH_OBEYS;
         rc = operations_run(batch, step);
         if (!step->locks.blocked || batch->await == NULL || waits == LOCK_WAITS_MAX)
             break;
+        FTK_ASSERT(batch->snapshot == NULL);
         FTK_TRY(kiln_txn_applied(step->txn, &sequence));
         kiln_txn_abort(step->txn);
         step->txn = NULL;
@@ -548,10 +549,13 @@ batch_run(const struct batch *batch, kiln_db *db, struct resp_out out)
         return;
     }
     FTK_TRY(step_open(&step, batch->scratch));
-    FTK_TRY(kiln_txn_begin(db, KILN_READ, &step.txn));
+    if ((step.txn = batch->snapshot) == NULL)
+        FTK_TRY(kiln_txn_begin(db, KILN_READ, &step.txn));
     rc = batch->partition_count > 0 ? partition_read(batch, &step) : operations_run(batch, &step);
 out:
     if (rc != FTK_OK)
         failure_reply(batch, &step, rc);
+    if (batch->snapshot != NULL)
+        step.txn = NULL;
     step_close(&step, batch->scratch);
 }

@@ -60,6 +60,8 @@ struct batch {
     /* As in struct server_host.  With it a read waits for a lock, instead of failing at once. */
     void (*await)(kiln_db *db, uint64_t sequence, uint32_t timeout_ms);
 
+    kiln_txn *snapshot; /* a reading batch runs in this transaction, and leaves it; may be NULL */
+
     /* For a caller that is not a server.  With a deadline, in ftk_clock_ns() / 1000000, the batch
      * times out, and its commit is durable whatever the database's default. */
     uint64_t deadline_ms;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/backup/backup.h -- the calls of kiln_backup.h that have no database, on any disk. */
+/* engine/backup/backup.h -- variants of the calls of kiln_backup.h, for the engine and tests. */
 #ifndef ENGINE_BACKUP_H
 #define ENGINE_BACKUP_H
 
@@ -9,6 +9,10 @@
 ftk_status backup_restore(const char *path, const kiln_restore_options *options,
                           const struct db_environment *environment,
                           kiln_restore_report *report_out);
+struct durable_pin;
+/* As kiln_backup, of a checkpoint that the caller has pinned.  `db` is not a guest. */
+ftk_status backup_pinned(kiln_db *db, const kiln_backup_options *options,
+                         const struct durable_pin *pin);
 ftk_status backup_archive(struct ftk_disk *disk, const char *dir, const char *path);
 ftk_status backup_prune(struct ftk_disk *disk, const char *dir, const kiln_prune_options *given,
                         kiln_prune_report *report_inout);

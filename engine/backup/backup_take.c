@@ -22,6 +22,7 @@ struct take {
     kiln_backup_options options;
     kiln_backup_info since;
     struct durable_pin pin;
+    bool borrows_pin;
     struct backup_manifest manifest;
     uint64_t *live;
     struct backup_file file;
@@ -304,7 +305,8 @@ take_run(struct take *take)
     uint8_t end[1 + FTK_VARINT_MAX] = {BACKUP_RECORD_END}, *behind;
     ftk_status rc;
 
-    FTK_TRY(pin_take(take));
+    if (!take->borrows_pin)
+        FTK_TRY(pin_take(take));
     FTK_TRY(manifest_make(take));
     FTK_TRY(stream_begin(take));
     walk.file = take->pin.file;
@@ -345,10 +347,12 @@ take_run_as_guest(struct take *take)
     return rc != FTK_OK ? rc : db_guest_call.run(take->db, take_run_on, take);
 }
 
-kiln_status
-kiln_backup(kiln_db *db, const kiln_backup_options *options, kiln_backup_info *info_inout)
+/* `pin` may be NULL. */
+static ftk_status
+backup_run(kiln_db *db, const kiln_backup_options *options, const struct durable_pin *pin,
+           kiln_backup_info *info_inout)
 {
-    struct take take = {.db = db};
+    struct take take = {.db = db, .borrows_pin = pin != NULL};
     kiln_backup_info info;
     ftk_status rc = db_check_caller(db);
 
@@ -358,6 +362,8 @@ kiln_backup(kiln_db *db, const kiln_backup_options *options, kiln_backup_info *i
         rc = options_take(&take, options);
     if (rc != FTK_OK)
         return db_answer(db, rc);
+    if (pin != NULL)
+        take.pin = *pin;
     atomic_fetch_add(&db->open_txns, 1);
     rc = db->guest == NULL ? take_run(&take) : take_run_as_guest(&take);
     if (rc == FTK_OK) {
@@ -371,7 +377,21 @@ kiln_backup(kiln_db *db, const kiln_backup_options *options, kiln_backup_info *i
     backup__file_release(&take.file);
     ftk_free(take.live);
     rc = db_answer(db, rc);
-    durable_pin_release(&take.pin);
+    if (!take.borrows_pin)
+        durable_pin_release(&take.pin);
     atomic_fetch_sub(&db->open_txns, 1);
     return rc;
+}
+
+kiln_status
+kiln_backup(kiln_db *db, const kiln_backup_options *options, kiln_backup_info *info_inout)
+{
+    return backup_run(db, options, NULL, info_inout);
+}
+
+ftk_status
+backup_pinned(kiln_db *db, const kiln_backup_options *options, const struct durable_pin *pin)
+{
+    FTK_ASSERT(db->guest == NULL && pin->file != NULL);
+    return backup_run(db, options, pin, NULL);
 }

@@ -149,6 +149,9 @@ struct changes {
     struct borrower borrower;
     struct lender lender;
 
+    struct ftk_mutex pins_mutex;
+    struct changes_pin *pins; /* whose checkpoints have begun */
+
     /* Of the thread that applies. */
     uint64_t own_term; /* its entries were written here; 0 after the fall-back */
     struct replay *replay;
@@ -157,6 +160,13 @@ struct changes {
     bool partial;             /* it holds fragments of an unfinished one, and nothing else */
     struct ftk_buffer record; /* the pieces of a log record so far */
 };
+
+/* changes_pin.c */
+/* The checkpointer is about to write the header of this snapshot. */
+void changes__pins_keep(struct changes *changes, uint64_t snapshot);
+/* Add a reference, which changes_pin_close ends.  Returns the pin's database. */
+kiln_db *changes__pin_share(struct changes_pin *pin);
+ftk_status changes__pin_backup(struct changes_pin *pin, const kiln_backup_options *options);
 
 /* changes_out.c */
 extern const struct db_sink_ops changes__sink_ops;

@@ -22,6 +22,8 @@ changes_free(struct changes *changes)
     ftk_cond_release(&changes->borrower.changed);
     ftk_cond_release(&changes->lender.changed);
     ftk_cond_release(&changes->changed);
+    FTK_ASSERT(changes->pins == NULL);
+    ftk_mutex_release(&changes->pins_mutex);
     ftk_mutex_release(&changes->mutex);
     ftk_free(changes);
 }
@@ -42,6 +44,7 @@ changes_open(const char *path, const struct changes_options *options, struct cha
     changes->sink.ops = &changes__sink_ops;
     changes->options = *options;
     ftk_mutex_init(&changes->mutex);
+    ftk_mutex_init(&changes->pins_mutex);
     ftk_cond_init(&changes->changed);
     ftk_cond_init(&changes->borrower.changed);
     ftk_cond_init(&changes->lender.changed);

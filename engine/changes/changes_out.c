@@ -626,6 +626,8 @@ sink_checkpoint(kiln_db *db, bool pinned)
     else
         allowed = changes->lead_term != 0 || changes->pending == NULL;
     ftk_mutex_unlock(&changes->mutex);
+    if (allowed && pinned)
+        changes__pins_keep(changes, id);
     if (allowed)
         return FTK_OK;
     return FTK_FAIL(FTK_IN_DOUBT, "%.150s: no checkpoint while the last commits are unconfirmed",

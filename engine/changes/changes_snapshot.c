@@ -8,6 +8,7 @@
  */
 #include "engine/backup/backup.h"
 #include "engine/changes/changes_internal.h"
+#include "engine/changes/changes_pin.h"
 #include "ftk/mem.h"
 
 enum { PIPE_BYTES = 1 << 20 };
@@ -26,6 +27,7 @@ struct pipe {
 struct changes_export {
     struct pipe pipe;
     kiln_db *db;
+    struct changes_pin *pin; /* NULL: the backup chooses its checkpoint */
     kiln_backup_options options;
 };
 
@@ -138,24 +140,28 @@ export_run(void *context)
 {
     struct changes_export *export = context;
 
-    pipe_end(&export->pipe, kiln_backup(export->db, &export->options, NULL));
+    pipe_end(&export->pipe, export->pin != NULL
+                                ? changes__pin_backup(export->pin, &export->options)
+                                : (ftk_status)kiln_backup(export->db, &export->options, NULL));
 }
 
-ftk_status
-changes_backup_open(kiln_db *db, const kiln_backup_options *options,
-                    struct changes_export **export_out)
+/* Of the pin, or if that is NULL of `db`. */
+static ftk_status
+export_open(kiln_db *db, struct changes_pin *pin, const kiln_backup_options *options,
+            struct changes_export **export_out)
 {
     struct changes_export *export = NULL;
     ftk_status rc;
 
     *export_out = NULL;
     FTK_TRY(FTK_NEW(&export));
-    export->db = db;
+    export->db = pin != NULL ? changes__pin_share(pin) : db;
+    export->pin = pin;
     export->options = *options;
     export->options.write = pipe_write;
     export->options.progress = export_has_ended;
     export->options.context = &export->pipe;
-    pipe_init(&export->pipe, db->manual);
+    pipe_init(&export->pipe, export->db->manual);
     if (export->pipe.manual)
         export_run(export);
     else
@@ -165,6 +171,20 @@ changes_backup_open(kiln_db *db, const kiln_backup_options *options,
 out:
     changes_export_close(export);
     return rc;
+}
+
+ftk_status
+changes_backup_open(kiln_db *db, const kiln_backup_options *options,
+                    struct changes_export **export_out)
+{
+    return export_open(db, NULL, options, export_out);
+}
+
+ftk_status
+changes_pin_backup_open(struct changes_pin *pin, const kiln_backup_options *options,
+                        struct changes_export **export_out)
+{
+    return export_open(NULL, pin, options, export_out);
 }
 
 ftk_status
@@ -196,8 +216,10 @@ changes_export_next(struct changes_export *export, size_t bytes, struct ftk_buff
 void
 changes_export_close(struct changes_export *export)
 {
-    if (export != NULL)
-        pipe_release(&export->pipe);
+    if (export == NULL)
+        return;
+    pipe_release(&export->pipe);
+    changes_pin_close(export->pin);
     ftk_free(export);
 }
 

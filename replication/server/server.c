@@ -10,6 +10,7 @@
 
 #include "ftk/mem.h"
 #include "replication/server/server_internal.h"
+#include "replication/server/server_snapshot.h"
 
 enum {
     /* A unit of work is a command or a KiB, about a microsecond; a visit with its send is 16.  Two
@@ -272,6 +273,7 @@ release_input(struct session *session)
     walk_move(session, NULL);
     server__shell_close(session);
     server__stream_abandon(session);
+    server__hold_abandon(session);
     server__transaction_end(session);
 }
 
@@ -297,6 +299,7 @@ free_session(struct session *session)
     FTK_ASSERT(session->state == SESSION_CLOSED && session->first == NULL);
     FTK_ASSERT(session->held_bytes == 0 && session->call_bytes == 0 && session->walkers == 0);
     server__stages_drop(session);
+    server__pins_close(session);
     link_leave(&session->turn);
     link_leave(&session->all);
     ftk_free(session->name);
@@ -502,7 +505,7 @@ drivers_turn(struct server *server)
 uint64_t
 server_turn(struct server *server)
 {
-    uint64_t due_ms, runs_due_ms, drivers_due_ms;
+    uint64_t due_ms, runs_due_ms, drivers_due_ms, holds_due_ms;
 
     server->now_ms = server->options.host.now_ms(server->options.host.context);
     ready_all(server, &server->retrying);
@@ -515,7 +518,10 @@ server_turn(struct server *server)
     server__users_watch(server);
     pass_of_output(server);
     evict(server);
+    holds_due_ms = server__holds_turn(server);
     runs_due_ms = server__batches_start(server);
+    runs_due_ms = holds_due_ms < runs_due_ms ? holds_due_ms : runs_due_ms;
+    server__pins_turn(server);
     server__streams_turn(server);
     drivers_due_ms = drivers_turn(server);
     runs_due_ms = drivers_due_ms < runs_due_ms ? drivers_due_ms : runs_due_ms;
@@ -598,6 +604,7 @@ server_close(struct server *server)
     }
     FTK_ASSERT(server->clients == 0 && server->held_bytes == 0);
     server__streams_close(server);
+    server__holds_close(server);
     schema_driver_close(&server->schemas);
     commit_driver_close(&server->commits);
     while (server->spare != NULL) {

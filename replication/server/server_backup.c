@@ -10,7 +10,7 @@
 #include "batch/partition_copy.h"
 #include "ftk/mem.h"
 #include "replication/database/databases.h"
-#include "replication/server/server_partitions.h"
+#include "replication/server/server_snapshot.h"
 
 enum {
     STREAMS_AIM = 4, /* beyond them, only a user who has no stream gets one */
@@ -42,6 +42,8 @@ struct backup_stream {
     kiln_db *handle; /* of a replica; NULL: the backup is of the Redis data */
     kiln_backup_info since;
     struct changes_export *export;
+    uint64_t pin_set; /* not 0: the backup is of its checkpoint of `pin_group` */
+    uint32_t pin_group;
 
     struct catalog_database entry;
     struct changes_import *import;
@@ -247,14 +249,15 @@ server__streams_close(struct server *server)
 
 /* ---- KILN.BACKUP ---- */
 
-/* From argument n on: [LEVEL n] [URGENT] [SINCE manifest].  false: the error is written. */
+/* From argument n on: [LEVEL n] [URGENT] [PIN id] [SINCE manifest].
+ * Returns false after writing the error. */
 static bool
 backup_options_take(struct command *command, size_t n, kiln_backup_options *options,
-                    kiln_backup_info *since)
+                    kiln_backup_info *since, uint64_t *pin_out)
 {
     for (; n < command->count; n++) {
         struct ftk_span word = command->arguments[n].bytes, value = {0};
-        int64_t level;
+        int64_t level, pin;
 
         if (server__is(word, "urgent")) {
             options->flags |= KILN_BACKUP_URGENT;
@@ -265,6 +268,9 @@ backup_options_take(struct command *command, size_t n, kiln_backup_options *opti
         if (server__is(word, "level") && value.size > 0 && resp_number(value, &level) &&
             level >= 0 && level <= 9) {
             options->compression = (uint32_t)level;
+        } else if (server__is(word, "pin") && value.size > 0 && resp_number(value, &pin) &&
+                   pin > 0) {
+            *pin_out = (uint64_t)pin;
         } else if (!server__is(word, "since") || value.size == 0) {
             server__syntax_error(command);
             return false;
@@ -287,11 +293,21 @@ backup_begin(struct command *command, uint32_t group, struct ftk_span scope, siz
     kiln_backup_info since = {.size = sizeof(since)};
     struct node_group_status status;
     struct backup_stream *stream;
+    struct changes_pin *pin;
+    uint64_t pin_set = 0;
     ftk_status rc = FTK_OK;
 
-    if (!backup_options_take(command, first_option, &options, &since) ||
-        (stream = stream_new(command, scope, false)) == NULL)
+    if (!backup_options_take(command, first_option, &options, &since, &pin_set))
         return;
+    pin = server__pinned_checkpoint(command->server, pin_set, group);
+    if (pin == NULL && pin_set != 0) {
+        resp_error(command->out, "CONFLICT this node no longer has the snapshot");
+        return;
+    }
+    if ((stream = stream_new(command, scope, false)) == NULL)
+        return;
+    stream->pin_set = pin_set;
+    stream->pin_group = group;
     stream->since = since;
     options.since = options.since != NULL ? &stream->since : NULL;
     options.threads = COMPRESSION_THREADS;
@@ -300,7 +316,9 @@ backup_begin(struct command *command, uint32_t group, struct ftk_span scope, siz
         rc = FTK_ANSWER(FTK_WOULDBLOCK, "this node has no replica yet");
     else if (group != 1)
         rc = host->database(host->context, group, &stream->handle);
-    if (rc == FTK_OK)
+    if (rc == FTK_OK && pin != NULL)
+        rc = changes_pin_backup_open(pin, &options, &stream->export);
+    else if (rc == FTK_OK)
         rc = changes_backup_open(group != 1 ? stream->handle : host->redis, &options,
                                  &stream->export);
     if (rc == FTK_OK) {
@@ -343,8 +361,10 @@ server__backup_next(struct command *command)
     if (stream == NULL || !job_await(command, stream, read_step))
         return;
     resp_bulk(command->out, stream->chunk.bytes, stream->chunk.size);
-    if (stream->chunk.size == 0)
-        stream->session = NULL;
+    if (stream->chunk.size > 0)
+        return;
+    server__checkpoint_unpin(command->server, stream->pin_set, stream->pin_group);
+    stream->session = NULL;
 }
 
 /* ---- KILN.RESTORE ---- */

@@ -4,6 +4,7 @@
 
 #include "ftk/mem.h"
 #include "replication/server/server_internal.h"
+#include "replication/server/server_snapshot.h"
 
 enum { LABEL_BYTES_MAX = 1024 }; /* of a client's name, its library's, and that one's version */
 
@@ -74,6 +75,8 @@ server__reset(struct command *command)
     server__transaction_end(session);
     server__shell_close(session);
     server__stream_abandon(session);
+    server__hold_abandon(session);
+    server__pins_close(session);
     ftk_free(session->name);
     session->name = NULL;
     session->resp3 = session->read_only = session->no_evict = command->silent = false;

@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "batch/batch.h"
-#include "replication/server/server_partitions.h"
+#include "replication/server/server_snapshot.h"
 
 enum {
     CHANGE_MS = 30000,       /* for a change of the catalog */
@@ -50,6 +50,7 @@ struct hosted {
 
 struct batch_queue {
     uint32_t group, runs;
+    bool held;               /* by a snapshot (rule 22) */
     size_t count, expected;  /* batches that it has; that it gathers */
     uint32_t skips, backoff; /* runs left that do not gather; how many after the next vain wait */
     uint64_t turns_ms;       /* until then it has one run at a time, of one user */
@@ -519,8 +520,8 @@ queue_add(struct server *server, struct hosted *hosted)
 static bool
 queue_is_blocked(const struct batch_queue *queue, uint64_t now_ms)
 {
-    return queue->first == NULL || queue->slow_user != 0 ||
-           queue->runs >= (now_ms < queue->turns_ms ? 1 : RUNS_MAX);
+    return queue->first == NULL || (queue->held && !queue->first->finishes) ||
+           queue->slow_user != 0 || queue->runs >= (now_ms < queue->turns_ms ? 1 : RUNS_MAX);
 }
 
 /* Two full runs overlap: one executes while the other waits for a quorum.  More are in flight only
@@ -549,6 +550,7 @@ run_start(struct server *server, struct batch_queue *queue)
     queue->count--;
     for (size_t bytes = 0; last->next != NULL; last = last->next, queue->count--)
         if ((bytes += hosted_of(last)->call->bytes.size) >= RUN_BYTES_AIM ||
+            (queue->held && !last->next->finishes) ||
             (server->now_ms < queue->turns_ms && user_of(last->next) != user_of(first)))
             break;
     queue->first = last->next;
@@ -590,6 +592,43 @@ runs_watch(struct server *server, struct batch_queue *queue)
     queue->watch_ms = server->now_ms + SERVER_ROOM_MS;
 }
 
+/* Rule 22: refuse the batches that prepare, and move those that finish a part to the front. */
+static void
+queue_hold(struct batch_queue *queue)
+{
+    struct batch *passing = NULL, **passing_end = &passing, *last_passing = NULL;
+
+    queue->last = NULL;
+    for (struct batch **link = &queue->first, *batch; (batch = *link) != NULL;) {
+        if (batch->finishes) {
+            *link = batch->next;
+            *passing_end = last_passing = batch;
+            passing_end = &batch->next;
+        } else if (batch->prepares) {
+            *link = batch->next;
+            queue->count--;
+            ftk_buffer_release(batch->out.buffer);
+            resp_error(batch->out, "LOCKED the partition is held for a snapshot");
+            hosted_end(hosted_of(batch)->call);
+        } else {
+            queue->last = batch;
+            link = &batch->next;
+        }
+    }
+    *passing_end = queue->first;
+    queue->first = passing;
+    queue->last = queue->last != NULL ? queue->last : last_passing;
+    FTK_ASSERT((queue->first == NULL) == (queue->count == 0));
+}
+
+bool
+server__is_writing(const struct server *server, uint32_t group)
+{
+    const struct batch_queue *queue = queue_find(server, group);
+
+    return queue != NULL && queue->runs > 0;
+}
+
 uint64_t
 server__batches_start(struct server *server)
 {
@@ -600,6 +639,8 @@ server__batches_start(struct server *server)
     for (size_t i = count; i-- > 0;) {
         struct batch_queue *queue = &queues[i];
 
+        if ((queue->held = server__is_held(server, queue->group)))
+            queue_hold(queue);
         while (run_is_due(queue, server->now_ms))
             run_start(server, queue);
         if (queue->runs > 0 && server->now_ms >= queue->watch_ms)
@@ -712,9 +753,12 @@ hosted_begin(struct command *command, const struct target *target, struct hosted
     struct server_task *task = &hosted->task;
     bool writes = hosted->batch.writes;
 
+    if (!writes && (hosted->batch.snapshot = server__pinned_txn(command->session, target->group)))
+        hosted->batch.schema_version = 0; /* it will never have a newer schema */
     if (!server__may(command, users_span(target->name.database),
                      writes ? USERS_WRITE : USERS_READ) ||
-        !server__database_serves(command, target->group, writes) ||
+        (hosted->batch.snapshot == NULL &&
+         !server__database_serves(command, target->group, writes)) ||
         !commit_admit(command, &hosted->batch))
         return NULL;
     task->kind = TASK_BATCH;
@@ -784,7 +828,7 @@ server__batch(struct command *command)
         .kind = NODE_READ, .group = target.group, .done = barrier_done, .client = command->session};
     if (hosted->batch.writes) {
         queue_add(server, hosted);
-    } else if (command->session->read_only) {
+    } else if (command->session->read_only || hosted->batch.snapshot != NULL) {
         hosted_start(call);
     } else if (node_submit(server->options.node, &call->request)) {
         server->submitted = true;

@@ -248,6 +248,8 @@ struct server {
     struct ftk_buffer batch_queues; /* of struct batch_queue */
     struct server_access access;
     struct backup_stream *streams; /* backups and restores */
+    struct hold *holds;            /* these two are of server_snapshot.h */
+    struct pin_set *pin_sets;
     struct schema_driver schemas;
     struct commit_driver commits;
     struct server_counts counts;

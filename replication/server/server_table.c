@@ -5,7 +5,7 @@
  */
 #include <stdio.h>
 
-#include "replication/server/server_partitions.h"
+#include "replication/server/server_snapshot.h"
 
 enum {
     MATCH_STEPS_MAX = 512 << 10, /* a step is a byte of a pattern against one of a name: 5 ns */
@@ -263,6 +263,15 @@ static const struct local_command commands[] = {
      "Begin a backup of the Redis data and users: [LEVEL N] [URGENT] [SINCE MANIFEST]",
      NEEDS_CLUSTER_ADMIN},
     {"kiln.backup|help", 2, ALWAYS, help, NULL, "List the subcommands", NEEDS_LOGIN},
+    {"kiln.snapshot", -2, LOCAL_CONTAINER, NULL, "server",
+     "Internal commands that take a snapshot of several partitions", NEEDS_LOGIN},
+    {"kiln.snapshot|hold", -4, MANAGING | LOCAL_LARGE, server__snapshot_hold, NULL,
+     "Delay the writes to partitions: MILLISECONDS PARTITION ...", NEEDS_LOGIN},
+    {"kiln.snapshot|pin", -6, MANAGING | LOCAL_LARGE, server__snapshot_pin, NULL,
+     "Keep the state of copies: READ|BACKUP MILLISECONDS PARTITION SEQUENCE ...", NEEDS_LOGIN},
+    {"kiln.snapshot|release", 2, MANAGING, server__snapshot_release, NULL,
+     "End the hold, and confirm that it was unbroken", NEEDS_LOGIN},
+    {"kiln.snapshot|help", 2, ALWAYS, help, NULL, "List the subcommands", NEEDS_LOGIN},
     {"kiln.restore", -2, LOCAL_CONTAINER, NULL, "server",
      "Commands that create a database from a backup", NEEDS_LOGIN},
     {"kiln.restore|abort", 4, MANAGING, server__restore_abort, NULL,

@@ -14,6 +14,7 @@ struct utils_stream {
     const struct utils_call *call;
     struct client_channel *channel;
     uint64_t level, rate; /* of a backup; the rate is in bytes a second, or 0 */
+    uint64_t pin;         /* of a backup: the snapshot that it reads, or 0 */
     /* Called for each chunk, and with an empty one while it waits.  An error ends the stream. */
     ftk_status (*moved)(struct utils_stream *stream, struct ftk_span chunk);
     void *context;

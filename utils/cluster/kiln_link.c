@@ -503,7 +503,7 @@ command_run(const struct utils_call *call, struct utils_link *link)
     if (result == UTILS_OK && !link->partitioned)
         result = served_run(call, link, address);
     if (result == UTILS_OK && link->partitioned)
-        result = utils_mirror_run(call, link->remote.channel.client);
+        result = utils_mirror_run(call, link->remote.channel.client, link->remote.name.database);
     return result;
 }
 

@@ -2,9 +2,8 @@
 /*
  * utils/cluster/kiln_partition_backup.c -- kiln backup of a partitioned database.
  *
- * Each partition is a snapshot of its own.  The manifest's schema is read after all of them, so it
- * has every field that they use.  Only changes that need no preparing may happen in between: those
- * cannot invalidate a record.
+ * All partitions are read from one snapshot, and the backup begins again if it loses a source.
+ * If a node is too old for snapshots, each partition is read as it is when its turn comes.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -17,15 +16,19 @@
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
-#include "protocol/partitions/partition_schema.h"
 #include "utils/cluster/kiln_backup_set.h"
 #include "utils/cluster/kiln_partition_jobs.h"
 #include "utils/cluster/kiln_remote_backup.h"
+#include "utils/snapshot/kiln_snapshot.h"
 
-enum { BASE_ATTEMPTS = 3 };
+enum {
+    BASE_ATTEMPTS = 3,   /* of a partition, before it is saved in full */
+    SOURCE_ATTEMPTS = 5, /* before its pin counts as lost */
+};
 
 struct backup {
     struct utils_jobs jobs;
+    struct utils_snapshot snapshot;
     struct utils_set set, base; /* base.parts NULL: a full backup */
     uint64_t level, rate;
     char partial[PATH_MAX];
@@ -81,26 +84,62 @@ chunk_note(struct utils_stream *stream, struct ftk_span chunk)
     return utils_job_moved(stream, chunk);
 }
 
-/* If the copy cannot continue the base, as after a move, the leader gives a full backup. */
+/* Aim the channel at the copy to read.  Only the copy that gave the base can continue it. */
+static ftk_status
+source_choose(struct utils_job *job, struct utils_set_part *part_out)
+{
+    const struct backup *backup = job->jobs->context;
+    const struct partition_map *map = &backup->snapshot.map;
+    const struct partition_map_node *base = NULL, *node;
+    ftk_status rc;
+
+    if (backup->base.parts != NULL && job->failures < BASE_ATTEMPTS)
+        base = node_find(map, backup->base.parts[job->partition].node, NULL);
+    if (utils_snapshot_is_pinned(&backup->snapshot))
+        rc = client_channel_aim(
+            &job->channel,
+            utils_snapshot_source(&backup->snapshot, job->partition, &job->stream.pin));
+    else
+        rc = source_await(job, base);
+    node = node_find(map, 0, job->channel.address);
+    *part_out = (struct utils_set_part){.node = node != NULL ? node->id : 0,
+                                        .incremental = base != NULL && node == base};
+    return rc;
+}
+
+/* No other copy can take the place of a pinned one. */
+static ftk_status
+failure_weigh(struct utils_job *job, bool incremental, ftk_status status)
+{
+    struct ftk_error cause;
+
+    if (incremental && utils_reply_is(job->channel.reply, "FOREIGN")) {
+        job->failures = BASE_ATTEMPTS;
+        job->channel.outcome = ROUTE_TRYAGAIN;
+        return status;
+    }
+    if (job->stream.pin == 0 || !client_channel_may_retry(&job->channel) ||
+        job->failures + 1 < SOURCE_ATTEMPTS ||
+        (job->channel.outcome == ROUTE_TRYAGAIN && job->channel.reply_ms == 0))
+        return status;
+    job->channel.outcome = ROUTE_ERROR;
+    ftk_error_copy(&cause, status);
+    return FTK_FAIL(FTK_CONFLICT, "%s", cause.text);
+}
+
 static ftk_status
 partition_attempt(struct utils_job *job)
 {
     struct backup *backup = job->jobs->context;
     struct utils_set_part *part = &backup->set.parts[job->partition];
-    const struct partition_map_node *node = NULL;
     uint8_t since[KILN_BACKUP_MANIFEST_BYTES];
     char path[PATH_MAX];
     int descriptor = -1;
     ftk_status rc;
 
-    if (backup->base.parts != NULL && job->failures < BASE_ATTEMPTS)
-        node = node_find(job->jobs->map, backup->base.parts[job->partition].node, NULL);
-    *part = (struct utils_set_part){.incremental = node != NULL};
+    FTK_TRY(source_choose(job, part));
     if (part->incremental)
         FTK_TRY(utils_set_head(&backup->base, job->partition, since));
-    FTK_TRY(source_await(job, node));
-    node = node_find(job->jobs->map, 0, job->channel.address);
-    part->node = node != NULL ? node->id : 0;
     job->stream.level = backup->level;
     job->stream.rate = backup->rate;
     job->stream.moved = chunk_note;
@@ -117,65 +156,46 @@ partition_attempt(struct utils_job *job)
 out:
     if (descriptor >= 0)
         close(descriptor);
-    if (part->incremental && utils_reply_is(job->channel.reply, "FOREIGN")) {
-        job->failures = BASE_ATTEMPTS;
-        job->channel.outcome = ROUTE_TRYAGAIN;
-    }
-    return rc;
+    return rc != FTK_OK ? failure_weigh(job, part->incremental, rc) : rc;
 }
 
-/* ---- the schema ---- */
+/* ---- all partitions ---- */
+
+static uint32_t
+base_node(void *context, uint32_t partition)
+{
+    const struct utils_set *base = &((const struct backup *)context)->base;
+
+    return base->parts != NULL && partition < base->count ? base->parts[partition].node : 0;
+}
 
 static ftk_status
-state_of(const struct partition_map *map, struct partition_schema_state *state_out)
+pins_renew(struct utils_jobs *jobs)
 {
-    return partition_schema_state_decode(ftk_buffer_span(&map->schema), state_out);
+    utils_snapshot_renew(&((struct backup *)jobs->context)->snapshot);
+    return FTK_OK;
 }
 
-static bool
-node_has_served(const struct backup *backup, uint32_t id)
-{
-    for (uint32_t n = 0; n < backup->set.count; n++)
-        if (backup->set.parts[n].node == id)
-            return true;
-    return false;
-}
-
-/* Any node's catalog may lag, so take the newest of the cluster's leader and of the sources. */
 static ftk_status
-schema_take(struct backup *backup, const struct partition_schema_state *before)
+partitions_save(struct backup *backup)
 {
-    struct utils_jobs *jobs = &backup->jobs;
-    struct partition_schema_state state;
-    struct partition_map map = {0};
-    struct utils_view leader;
-    uint64_t newest = 0;
-    ftk_status rc = FTK_OK;
-    bool led = utils_leader_view(jobs->remote, &leader) == FTK_OK, taken = false;
+    struct utils_snapshot *snapshot = &backup->snapshot;
+    struct utils_jobs jobs = backup->jobs;
+    ftk_status rc;
 
-    for (uint32_t i = 0; i < jobs->map->node_count; i++) {
-        const struct partition_map_node *node = &jobs->map->nodes[i];
-
-        if ((!node_has_served(backup, node->id) && !(led && node->id == leader.id)) ||
-            utils_map_ask(jobs->remote, node->address, &map) != FTK_OK ||
-            map.generation != jobs->map->generation)
-            continue;
-        FTK_TRY(state_of(&map, &state));
-        if (state.prepared > before->prepared)
-            FTK_TRY(FTK_FAIL(FTK_CONFLICT,
-                             "an index was defined, a container was dropped, or a partition key "
-                             "was set during the backup; run it again"));
-        if (state.revision < newest || state.revision < before->revision)
-            continue;
-        newest = state.revision;
-        taken = true;
-        ftk_buffer_clear(&backup->set.schema);
-        ftk_buffer_add(&backup->set.schema, map.schema.bytes, map.schema.size);
-    }
-    rc = taken ? ftk_buffer_status(&backup->set.schema)
-               : FTK_FAIL(FTK_IO, "no node has returned the schema of %s", backup->set.database);
+    FTK_TRY(utils_snapshot_take(snapshot));
+    if (snapshot->map.generation != backup->set.generation ||
+        snapshot->map.partition_count != backup->set.count)
+        FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "database %s was dropped meanwhile", snapshot->database));
+    jobs.context = backup;
+    jobs.attempt = partition_attempt;
+    jobs.tick = pins_renew;
+    FTK_TRY(utils_jobs_run(&jobs, backup->rate > 0 ? 1 : UINT32_MAX));
+    if (!utils_snapshot_is_pinned(snapshot))
+        FTK_TRY(utils_snapshot_schema_read(snapshot));
+    ftk_buffer_add(&backup->set.schema, snapshot->schema.bytes, snapshot->schema.size);
+    rc = ftk_buffer_status(&backup->set.schema);
 out:
-    partition_map_release(&map);
     return rc;
 }
 
@@ -195,18 +215,22 @@ partial_empty(const struct backup *backup)
 static ftk_status
 contents_write(struct backup *backup)
 {
-    struct partition_schema_state before;
     ftk_status rc;
 
-    FTK_TRY(state_of(backup->jobs.map, &before));
-    if (before.pending.size > 0 || before.restoring)
-        FTK_TRY(FTK_FAIL(FTK_INUSE, "a %s of %s is in progress; run the backup when it has ended",
-                         before.restoring ? "restore" : "schema change", backup->set.database));
+    backup->snapshot =
+        (struct utils_snapshot){.client = backup->jobs.remote->channel.client,
+                                .database = backup->set.database,
+                                .patience_ms = utils_jobs_patience_ms(backup->jobs.call),
+                                .for_backup = true,
+                                .preferred = base_node,
+                                .context = backup};
     FTK_TRY(FTK_NEW_ARRAY(&backup->set.parts, backup->set.count));
-    backup->jobs.context = backup;
-    backup->jobs.attempt = partition_attempt;
-    FTK_TRY(utils_jobs_run(&backup->jobs, backup->rate > 0 ? 1 : UINT32_MAX));
-    FTK_TRY(schema_take(backup, &before));
+    for (uint32_t count = 1; (rc = partitions_save(backup)) == FTK_CONFLICT; count++) {
+        if (count == UTILS_SNAPSHOTS_MAX || !utils_snapshot_is_pinned(&backup->snapshot))
+            break;
+        fprintf(stderr, "note: the backup begins again: %s\n", ftk_error_last()->text);
+    }
+    FTK_TRY(rc);
     rc = utils_set_write(&backup->set);
 out:
     return rc;
@@ -295,6 +319,7 @@ utils_partitions_backup(struct utils_remote *remote, const struct partition_map 
                                        "cannot go to standard output");
     result = backup_run(&backup) == FTK_OK ? utils_set_show(call, &backup.set)
                                            : utils_complain(call, "%s", ftk_error_last()->text);
+    utils_snapshot_release(&backup.snapshot);
     utils_set_release(&backup.set);
     utils_set_release(&backup.base);
     return result;

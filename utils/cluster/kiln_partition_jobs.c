@@ -9,9 +9,9 @@
 #include "ftk/thread.h"
 #include "utils/base/kiln_progress.h"
 #include "utils/base/kiln_terminal.h"
+#include "utils/snapshot/kiln_snapshot.h"
 
 enum {
-    PATIENCE_MS = 30000, /* without --timeout */
     TICK_NS = 10 * 1000 * 1000,
     STREAMS_BROKEN_MAX = 5, /* of one partition */
     THREADS_MAX = 16,
@@ -21,7 +21,7 @@ enum {
 uint64_t
 utils_jobs_patience_ms(const struct utils_call *call)
 {
-    return utils_given(call, UTILS_TIMEOUT) ? call->timeout_ms : PATIENCE_MS;
+    return utils_given(call, UTILS_TIMEOUT) ? call->timeout_ms : UTILS_PATIENCE_MS;
 }
 
 /* ---- one job ---- */

@@ -20,11 +20,12 @@ static ftk_status
 client_create(const char *addresses, const char *end, const struct net_credentials *credentials,
               struct utils_remote *remote)
 {
-    const kiln_client_options options = KILN_CLIENT_OPTIONS_INIT;
+    kiln_client_options options = KILN_CLIENT_OPTIONS_INIT;
     struct ftk_buffer url = {0};
     char address[UTILS_ADDRESS_MAX];
     ftk_status rc;
 
+    options.connections_max = 3 * UTILS_MEMBERS_MAX / 2; /* a snapshot connects to every node */
     ftk_buffer_printf(&url, UTILS_SCHEME "%.*s/%s%c", (int)(end - addresses), addresses,
                       remote->name.database[0] != 0 ? remote->name.database : "cluster", 0);
     FTK_TRY(ftk_buffer_status(&url));

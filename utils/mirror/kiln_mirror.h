@@ -19,7 +19,8 @@
 struct kiln_client;
 
 /* Reports errors, and returns an exit status. */
-int utils_mirror_run(const struct utils_call *call, struct kiln_client *client);
+int utils_mirror_run(const struct utils_call *call, struct kiln_client *client,
+                     const char *database);
 
 /* Returns FTK_TOOBIG if a value or record of this size does not fit a request. */
 ftk_status utils_mirror_size_check(uint64_t size);

@@ -19,11 +19,19 @@ struct mirror {
     struct utils_mirror base; /* first */
     const struct utils_call *call;
     kiln_client *client;
+    const char *database;
     kiln_client_call options;
     kiln_client_batch *batch;
     /* Add the operations for the command's changes to `batch`, or send them.  May be NULL. */
     ftk_status (*send)(struct mirror *mirror, kiln_txn *txn);
     bool may_repeat;
+    uint64_t attempt; /* from 1 */
+
+    /* With a snapshot, a batch reads its pin of `partition`, and is built in `words`. */
+    struct utils_snapshot *snapshot;
+    uint32_t partition;
+    struct ftk_buffer words;
+    size_t word_count;
 
     uint32_t partition_count;
     struct ftk_buffer schema_bytes;
@@ -41,8 +49,8 @@ struct mirror {
     char loading_name[KILN_NAME_MAX + 1];
     kiln_field loading_key; /* its partition key, or 0 */
     char loading_key_name[KILN_NAME_MAX + 1];
-    uint32_t loading_slot;  /* of the last checked record's partition key */
-    bool dates_noted;       /* the user knows that a date-time has lost its spelling */
+    uint32_t loading_slot; /* of the last checked record's partition key */
+    bool dates_noted;      /* the user knows that a date-time has lost its spelling */
     struct ftk_buffer items, text;
 };
 
@@ -98,6 +106,8 @@ ftk_status mirror__listing_fetch(struct mirror *mirror);
 /* One of the lists of mirror->listing; and its row with this name, or NULL. */
 const kiln_reply *mirror__list(const struct mirror *mirror, const char *list);
 const kiln_reply *mirror__row(const struct mirror *mirror, const char *list, const char *name);
+const kiln_reply *mirror__listing_row(const kiln_reply *listing, const char *list,
+                                      const char *name);
 /* Define in the mirror what it lacks: containers and fields; indexes; empty collections. */
 ftk_status mirror__fields_copy(struct mirror *mirror, kiln_txn *txn);
 ftk_status mirror__indexes_copy(struct mirror *mirror, kiln_txn *txn);
@@ -135,12 +145,13 @@ ftk_status mirror__records_send(struct mirror *mirror, kiln_txn *txn);
 /* Read a record from its JSON, with its version.  With `keep`, also store it in the mirror. */
 ftk_status mirror__record_read(const struct utils_session *session, kiln_container container,
                                kiln_slice json, bool keep, kiln_record *record, uint64_t *id_out);
-/* Call `visit` with each page of a container, which is an array of records as JSON. */
-ftk_status mirror__pages_visit(struct mirror *mirror, const char *container, uint64_t limit,
+/* Call `visit` with each page of a container from an id on.  A page is an array of JSON texts. */
+ftk_status mirror__pages_visit(struct mirror *mirror, const char *container, uint64_t from,
+                               uint64_t limit,
                                ftk_status (*visit)(void *context, const kiln_reply *page),
                                void *context);
 
-/* ---- mirror_load.c, mirror_copy.c ---- */
+/* ---- mirror_load.c, mirror_export.c, mirror_import.c ---- */
 
 ftk_status mirror__load_flush(struct mirror *mirror);
 ftk_status mirror__load_send(struct mirror *mirror, kiln_txn *txn);

@@ -220,11 +220,11 @@ first_number(const kiln_reply *json)
 }
 
 ftk_status
-mirror__pages_visit(struct mirror *mirror, const char *container, uint64_t limit,
+mirror__pages_visit(struct mirror *mirror, const char *container, uint64_t from, uint64_t limit,
                     ftk_status (*visit)(void *context, const kiln_reply *page), void *context)
 {
     char numbers[2][MIRROR_NUMBER_BYTES];
-    uint64_t from = 1, rows = MIRROR_PAGE_ROWS;
+    uint64_t rows = MIRROR_PAGE_ROWS;
     kiln_reply *reply = NULL;
     ftk_status rc = FTK_OK;
 
@@ -288,7 +288,7 @@ utils_mirror_records_visit(const struct utils_session *session, kiln_container c
 
     scan.met = (struct utils_met){.txn = session->txn, .record = scan.record};
     if (rc == FTK_OK)
-        rc = mirror__pages_visit(mirror, mirror->call->arguments[1], limit, page_write, &scan);
+        rc = mirror__pages_visit(mirror, mirror->call->arguments[1], 1, limit, page_write, &scan);
     kiln_record_free(scan.record);
     ftk_buffer_release(&scan.bytes);
     return rc;

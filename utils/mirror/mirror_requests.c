@@ -2,8 +2,10 @@
 /* utils/mirror/mirror_requests.c -- builds and runs batches. */
 #include <inttypes.h>
 
+#include "protocol/resp/resp_write.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/mirror/mirror_internal.h"
+#include "utils/snapshot/kiln_snapshot.h"
 
 enum { WORDS_MAX = 8 };
 
@@ -18,7 +20,13 @@ mirror__add(struct mirror *mirror, const struct ftk_span *words, size_t count)
         texts[i] = words[i].size > 0 ? (const char *)words[i].bytes : "";
         sizes[i] = words[i].size;
     }
-    (void)kiln_client_batch_words(mirror->batch, count, texts, sizes);
+    if (mirror->snapshot == NULL) {
+        (void)kiln_client_batch_words(mirror->batch, count, texts, sizes);
+        return;
+    }
+    for (size_t i = 0; i < count; i++)
+        resp_bulk((struct resp_out){&mirror->words, false}, texts[i], sizes[i]);
+    mirror->word_count += count;
 }
 
 struct ftk_span
@@ -44,13 +52,28 @@ mirror__plain(ftk_status status)
 }
 
 static ftk_status
+pinned_run(struct mirror *mirror, kiln_reply **reply_out)
+{
+    ftk_status rc = ftk_buffer_status(&mirror->words);
+
+    if (rc == FTK_OK)
+        rc = utils_snapshot_read(mirror->snapshot, mirror->partition,
+                                 ftk_buffer_span(&mirror->words), mirror->word_count, reply_out);
+    ftk_buffer_clear(&mirror->words);
+    mirror->word_count = 0;
+    return rc;
+}
+
+static ftk_status
 batch_run(struct mirror *mirror, bool splits, kiln_reply **reply_inout)
 {
     ftk_status rc = utils_interrupt_status();
 
     kiln_client_reply_free(*reply_inout);
     *reply_inout = NULL;
-    if (rc == FTK_OK)
+    if (rc == FTK_OK && mirror->snapshot != NULL)
+        rc = pinned_run(mirror, reply_inout);
+    else if (rc == FTK_OK)
         rc = (splits ? kiln_client_split : kiln_client_transact)(mirror->client, mirror->batch,
                                                                  &mirror->options, reply_inout);
     kiln_client_batch_clear(mirror->batch);

@@ -151,7 +151,8 @@ static void
 mirror_release(struct mirror *mirror)
 {
     struct ftk_buffer *buffers[] = {&mirror->schema_bytes, &mirror->numbers, &mirror->key,
-                                    &mirror->ids,          &mirror->items,   &mirror->text};
+                                    &mirror->ids,          &mirror->items,   &mirror->text,
+                                    &mirror->words};
 
     kiln_client_loader_close(mirror->loader);
     kiln_client_batch_free(mirror->batch);
@@ -191,6 +192,8 @@ attempt(struct mirror *mirror, const struct plan *plan, const char *dir)
         call.arguments = arguments;
         call.mirror = &mirror->base;
         result = call.command->run(&call);
+    } else if (mirror->base.repeats) {
+        result = UTILS_UNFINISHED;
     } else {
         result = utils_fail(&call, rc, call.arguments[0]);
         if (rc == FTK_TIMEOUT && call.command->run == utils_index_wait)
@@ -208,7 +211,7 @@ attempt(struct mirror *mirror, const struct plan *plan, const char *dir)
 /* A command runs again if another client has changed what it fetched.  Input is read only once. */
 static int
 attempts(const struct utils_call *call, const struct plan *plan, kiln_client *client,
-         const char *dir)
+         const char *database, const char *dir)
 {
     bool reads = plan->send == NULL;
 
@@ -216,6 +219,8 @@ attempts(const struct utils_call *call, const struct plan *plan, kiln_client *cl
         struct mirror mirror = {.base.commit = changes_send,
                                 .call = call,
                                 .client = client,
+                                .database = database,
+                                .attempt = count,
                                 .options = KILN_CLIENT_CALL_INIT,
                                 .send = plan->send,
                                 .may_repeat = plan->fetch != NULL && count < ATTEMPTS_MAX &&
@@ -243,7 +248,8 @@ entry_remove(const char *path, const struct stat *info, int type, struct FTW *pl
 
 /* Signals are caught meanwhile, so that the directory is removed. */
 static int
-on_disk_run(const struct utils_call *call, const struct plan *plan, kiln_client *client)
+on_disk_run(const struct utils_call *call, const struct plan *plan, kiln_client *client,
+            const char *database)
 {
     const char *parent = getenv("TMPDIR") != NULL ? getenv("TMPDIR") : "/var/tmp";
     void (*before)(int);
@@ -257,7 +263,7 @@ on_disk_run(const struct utils_call *call, const struct plan *plan, kiln_client 
     before = signal(SIGPIPE, SIG_IGN);
     if (call->shell == NULL)
         utils_endings_catch();
-    result = attempts(call, plan, client, dir);
+    result = attempts(call, plan, client, database, dir);
     if (nftw(dir, entry_remove, OPEN_FILES_MAX, FTW_DEPTH | FTW_PHYS) != 0)
         utils_complain(call, "warning: cannot remove %s: %s", dir, strerror(errno));
     signal(SIGPIPE, before);
@@ -265,7 +271,7 @@ on_disk_run(const struct utils_call *call, const struct plan *plan, kiln_client 
 }
 
 int
-utils_mirror_run(const struct utils_call *call, struct kiln_client *client)
+utils_mirror_run(const struct utils_call *call, struct kiln_client *client, const char *database)
 {
     const struct plan *plan = NULL;
     const char *refusal = refusal_of(call);
@@ -277,6 +283,6 @@ utils_mirror_run(const struct utils_call *call, struct kiln_client *client)
         utils_complain(call, "%s", refusal != NULL ? refusal : "the database is partitioned");
         return UTILS_USAGE;
     }
-    return plan->flags & ON_DISK ? on_disk_run(call, plan, client)
-                                 : attempts(call, plan, client, NULL);
+    return plan->flags & ON_DISK ? on_disk_run(call, plan, client, database)
+                                 : attempts(call, plan, client, database, NULL);
 }

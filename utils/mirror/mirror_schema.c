@@ -39,16 +39,28 @@ member_of(const kiln_reply *map, const char *name)
     return member != NULL ? member : &null;
 }
 
+static const kiln_reply *
+list_of(const kiln_reply *listing, const char *list)
+{
+    return member_of(listing != NULL ? listing->elements : NULL, list);
+}
+
 const kiln_reply *
 mirror__list(const struct mirror *mirror, const char *list)
 {
-    return member_of(mirror->listing != NULL ? mirror->listing->elements : NULL, list);
+    return list_of(mirror->listing, list);
 }
 
 const kiln_reply *
 mirror__row(const struct mirror *mirror, const char *list, const char *name)
 {
-    const kiln_reply *rows = mirror__list(mirror, list);
+    return mirror__listing_row(mirror->listing, list, name);
+}
+
+const kiln_reply *
+mirror__listing_row(const kiln_reply *listing, const char *list, const char *name)
+{
+    const kiln_reply *rows = list_of(listing, list);
 
     for (size_t i = 0; i < rows->count; i++)
         if (strcmp(member_of(&rows->elements[i], "name")->data, name) == 0)

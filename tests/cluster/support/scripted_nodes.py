@@ -124,7 +124,7 @@ def check_streams():
     url = f"kiln://{FIRST}/moved"
     assert len(kiln(0, b"BACKUP NEXT", [DIE], "backup", url, "set")[1]) > 2
     kiln(1, b"BACKUP NEXT", [DIE] * 99, "backup", url, "never")
-    assert len(SCRIPT[b"BACKUP NEXT"]) >= 99 - 2 * 5
+    assert len(SCRIPT[b"BACKUP NEXT"]) >= 99 - 2 * 5 * 4  # partitions, streams, snapshots
     kiln(0, b"RESTORE DATA", [DIE], "restore", url + "2", "set")
     expect(kiln(0, b"GET", [], "get", url + "2", "c", "k")[0].strip(), "new")
 

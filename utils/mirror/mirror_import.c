@@ -1,10 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/mirror/mirror_copy.c -- copies a whole database into the mirror for kiln export, and out of
- * it for kiln import.
+ * utils/mirror/mirror_import.c -- copies a whole database out of the mirror, for kiln import.
  *
- * An export begins with the number of its items, which concurrent writers would change.  An import
- * is checked completely before the database changes.  So both need a copy.
+ * A first pass checks every item, so an import that is refused has changed nothing.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -24,64 +22,6 @@ struct copy {
     FILE *id_map;                     /* of --id-map, while it checks; or NULL */
     uint64_t id_last[PARTITIONS_MAX]; /* of --new-ids, in the current container */
 };
-
-/* ---- export ---- */
-
-static ftk_status
-pair_keep(void *context, kiln_slice key, kiln_slice value)
-{
-    const struct copy *copy = context;
-
-    return kiln_put(copy->session.txn, copy->session.coll, key.data, key.size, value.data,
-                    value.size, 0);
-}
-
-static ftk_status
-page_keep(void *context, const kiln_reply *page)
-{
-    const struct copy *copy = context;
-    ftk_status rc = FTK_OK;
-    uint64_t id;
-
-    for (size_t i = 0; i < page->count && rc == FTK_OK; i++)
-        rc = mirror__record_read(&copy->session, copy->session.container,
-                                 mirror__slice(&page->elements[i]), true, copy->record, &id);
-    return rc;
-}
-
-ftk_status
-mirror__all_fetch(struct mirror *mirror, kiln_txn *txn)
-{
-    struct copy copy = {.mirror = mirror, .session = {.txn = txn, .mirror = &mirror->base}};
-    const struct utils_keys keys = {.limit = UINT64_MAX, .visit = pair_keep, .context = &copy};
-    struct utils_session *session = &copy.session;
-    char name[KILN_NAME_MAX + 1];
-    const uint64_t *containers;
-    ftk_status rc;
-
-    if (utils_is_terminal(1)) /* the command refuses it */
-        return FTK_OK;
-    FTK_TRY(kiln_record_new(&copy.record));
-    while ((rc = kiln_coll_next(txn, session->coll, name, sizeof(name), &session->coll)) == FTK_OK)
-        FTK_TRY(mirror__keys_visit(mirror, name, &keys));
-    FTK_TRY(rc == FTK_NOTFOUND ? mirror__schema_fetch(mirror) : rc);
-    FTK_TRY(mirror__fields_copy(mirror, txn));
-    FTK_TRY(utils_numbers_take(txn, &copy.numbers));
-    containers = (const void *)copy.numbers.containers.bytes;
-    for (size_t i = 0; i < copy.numbers.containers.size / sizeof(*containers); i++) {
-        session->container = (kiln_container)containers[i];
-        FTK_TRY(kiln_container_name(txn, session->container, name, sizeof(name)));
-        FTK_TRY(mirror__pages_visit(mirror, name, UINT64_MAX, page_keep, &copy));
-    }
-    FTK_TRY(mirror__key_names_store(mirror, txn));
-    rc = mirror__indexes_copy(mirror, txn);
-out:
-    utils_numbers_release(&copy.numbers);
-    kiln_record_free(copy.record);
-    return rc;
-}
-
-/* ---- import ---- */
 
 static ftk_status
 pair_send(struct copy *copy, const char *name, kiln_cursor *cursor)
@@ -121,8 +61,8 @@ collection_send(struct copy *copy, const char *name)
     if (mirror__row(copy->mirror, "collections", name) != NULL ||
         strcmp(name, EXPORT_PARTITION_KEYS) == 0)
         return FTK_OK;
-    if (strcmp(name, "kiln.requests") == 0 ||
-        strcmp(name, "kiln.sql") == 0 || strcmp(name, "kiln.schema") == 0) {
+    if (strcmp(name, "kiln.requests") == 0 || strcmp(name, "kiln.sql") == 0 ||
+        strcmp(name, "kiln.schema") == 0) {
         if (!copy->checks)
             fprintf(stderr, "note: the collection %s is not imported%s\n", name,
                     strcmp(name, "kiln.sql") == 0

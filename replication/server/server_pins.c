@@ -1,0 +1,277 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/server/server_pins.c -- KILN.SNAPSHOT PIN; see server_snapshot.h.
+ *
+ * A session has at most one set of pins.  The set ends only with its session or by RESET, so a
+ * client never reads a newer state in place of a pinned one.
+ */
+#include "ftk/mem.h"
+#include "replication/server/server_snapshot.h"
+
+enum {
+    SETS_MAX = 64,
+    USER_SETS_MAX = 8,
+    IDLE_MS = 60000, /* of the session; a pin keeps disk space */
+};
+
+struct pin {
+    uint32_t group;
+    uint64_t sequence; /* the copy must have this commit */
+    kiln_db *db;       /* NULL: it has been released */
+    kiln_txn *txn;
+    struct changes_pin *checkpoint;
+};
+
+struct pin_set {
+    struct pin_set *next;
+    struct session *session;
+    uint64_t id, user;
+    uint64_t until_ms; /* PIN waits no longer */
+    uint64_t watch_ms; /* when its copies are next checked */
+    uint32_t count;
+    struct pin at[];
+};
+
+static struct pin_set *
+set_of(const struct session *session)
+{
+    struct pin_set *set = session->server->pin_sets;
+
+    while (set != NULL && set->session != session)
+        set = set->next;
+    return set;
+}
+
+/* `set` may be NULL. */
+static struct pin *
+pin_find(struct pin_set *set, uint32_t group)
+{
+    for (uint32_t i = 0; set != NULL && i < set->count; i++)
+        if (set->at[i].group == group)
+            return &set->at[i];
+    return NULL;
+}
+
+static struct pin *
+pin_named(const struct server *server, uint64_t id, uint32_t group)
+{
+    struct pin_set *set = server->pin_sets;
+
+    while (set != NULL && (set->id != id || id == 0))
+        set = set->next;
+    return pin_find(set, group);
+}
+
+kiln_txn *
+server__pinned_txn(const struct session *session, uint32_t group)
+{
+    const struct pin *pin = pin_find(set_of(session), group);
+
+    return pin != NULL ? pin->txn : NULL;
+}
+
+struct changes_pin *
+server__pinned_checkpoint(const struct server *server, uint64_t id, uint32_t group)
+{
+    const struct pin *pin = pin_named(server, id, group);
+
+    return pin != NULL ? pin->checkpoint : NULL;
+}
+
+/* ---- the end of a pin ---- */
+
+static void
+pin_release(struct pin *pin)
+{
+    kiln_txn_abort(pin->txn);
+    changes_pin_close(pin->checkpoint);
+    if (pin->db != NULL)
+        (void)kiln_close(pin->db); /* it only releases the handle */
+    *pin = (struct pin){0};
+}
+
+void
+server__checkpoint_unpin(struct server *server, uint64_t id, uint32_t group)
+{
+    struct pin *pin = pin_named(server, id, group);
+
+    FTK_ASSERT(pin == NULL || pin->txn == NULL);
+    if (pin != NULL)
+        pin_release(pin);
+}
+
+void
+server__pins_close(struct session *session)
+{
+    struct pin_set **place = &session->server->pin_sets, *set;
+
+    while ((set = *place) != NULL && set->session != session)
+        place = &set->next;
+    if (set == NULL)
+        return;
+    *place = set->next;
+    for (uint32_t i = 0; i < set->count; i++)
+        pin_release(&set->at[i]);
+    ftk_free(set);
+}
+
+/* A pin would keep the files of a copy that was dropped or moved. */
+static bool
+has_lost_copy(const struct server *server, const struct pin_set *set)
+{
+    for (const struct pin *pin = set->at; pin < set->at + set->count; pin++)
+        if (pin->db != NULL && !node_has_group(server->options.node, pin->group))
+            return true;
+    return false;
+}
+
+void
+server__pins_turn(struct server *server)
+{
+    for (struct pin_set *set = server->pin_sets; set != NULL; set = set->next) {
+        struct session *session = set->session;
+
+        if (server->now_ms < set->watch_ms || session->state >= SESSION_CUT)
+            continue;
+        set->watch_ms = server->now_ms + SERVER_TICK_MS;
+        if (session->task == NULL && server->now_ms >= session->active_ms + IDLE_MS)
+            server__cut(session, "it has left a snapshot unused");
+        else if (has_lost_copy(server, set))
+            server__cut(session, "a partition of its snapshot has left this node");
+        if (session->state == SESSION_CUT)
+            server__ready(session);
+    }
+}
+
+/* ---- PIN ---- */
+
+/* NULL: the error is written. */
+static struct pin_set *
+set_new(struct command *command, size_t count)
+{
+    struct server *server = command->server;
+    uint64_t user = server__owner(command->session, 0, false).user;
+    struct pin_set *set = NULL;
+    size_t all = 0, own = 0;
+
+    for (const struct pin_set *other = server->pin_sets; other != NULL; other = other->next) {
+        all++;
+        own += other->user == user;
+    }
+    if (count > PARTITIONS_MAX)
+        resp_error(command->out, "INVALID a snapshot has at most %d partitions", PARTITIONS_MAX);
+    else if (set_of(command->session) != NULL)
+        resp_error(command->out, "STATE this connection already has pins");
+    else if (all >= SETS_MAX || own >= USER_SETS_MAX)
+        resp_error(command->out, "TRYAGAIN The node already keeps %zu snapshots", all);
+    else if (ftk_alloc(sizeof(*set) + count * sizeof(struct pin), (void **)&set) != FTK_OK)
+        resp_error(command->out, "NOMEM out of memory for the pins");
+    if (set == NULL)
+        return NULL;
+    *set = (struct pin_set){.next = server->pin_sets, .session = command->session, .user = user};
+    return server->pin_sets = set;
+}
+
+/* Arguments n and n + 1 are a partition and a sequence.  Returns false after writing the error. */
+static bool
+pin_add(struct command *command, size_t n, bool for_backup, struct pin_set *set)
+{
+    const struct server_host *host = &command->server->options.host;
+    uint32_t group = server__snapshot_group(command, n, for_backup ? USERS_ADMIN : USERS_READ,
+                                            set->count > 0 ? set->at[set->count - 1].group : 0);
+    struct pin *pin = &set->at[set->count];
+    int64_t sequence;
+    ftk_status rc;
+
+    if (group == 0 || !server__integer(command, n + 1, &sequence))
+        return false;
+    *pin = (struct pin){.group = group, .sequence = (uint64_t)sequence};
+    set->count++;
+    rc = host->database(host->context, group, &pin->db);
+    if (rc == FTK_OK && for_backup)
+        rc = changes_pin_open(pin->db, pin->sequence, &pin->checkpoint);
+    if (rc != FTK_OK)
+        resp_error(command->out, "TRYAGAIN %s", ftk_error_last()->text);
+    return rc == FTK_OK;
+}
+
+/* KILN.SNAPSHOT PIN READ|BACKUP MILLISECONDS PARTITION SEQUENCE ...
+ * Returns false after writing the error. */
+static bool
+set_begin(struct command *command)
+{
+    bool for_backup = server__is(command->arguments[2].bytes, "backup");
+    struct pin_set *set;
+    uint32_t limit_ms;
+
+    if (command->count % 2 != 0 ||
+        (!for_backup && !server__is(command->arguments[2].bytes, "read"))) {
+        server__syntax_error(command);
+        return false;
+    }
+    if (!server__number(command, 3, "the time limit", 1, SERVER_HOLD_MS_MAX, &limit_ms) ||
+        (set = set_new(command, (command->count - 4) / 2)) == NULL)
+        return false;
+    set->until_ms = command->server->now_ms + limit_ms;
+    for (size_t n = 4; n < command->count; n += 2) {
+        if (!pin_add(command, n, for_backup, set)) {
+            server__pins_close(command->session);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Returns FTK_WOULDBLOCK while the copy lags, or its checkpoint has not begun. */
+static ftk_status
+pin_poll(struct pin *pin)
+{
+    uint64_t applied;
+    ftk_status rc;
+
+    if (pin->checkpoint != NULL)
+        return changes_pin_poll(pin->checkpoint)
+                   ? FTK_OK
+                   : FTK_ANSWER(FTK_WOULDBLOCK, "the checkpoint has not begun");
+    if (pin->txn == NULL)
+        FTK_TRY(kiln_txn_begin(pin->db, KILN_READ, &pin->txn));
+    FTK_TRY(kiln_txn_applied(pin->txn, &applied));
+    if (applied >= pin->sequence)
+        goto out;
+    kiln_txn_abort(pin->txn);
+    pin->txn = NULL;
+    rc = FTK_ANSWER(FTK_WOULDBLOCK, "the copy lags");
+out:
+    return rc;
+}
+
+void
+server__snapshot_pin(struct command *command)
+{
+    struct server *server = command->server;
+    struct pin_set *set;
+    ftk_status rc = FTK_OK;
+    bool waits;
+
+    if (!command->session->waiting && !set_begin(command))
+        return;
+    set = set_of(command->session);
+    FTK_ASSERT(set != NULL && set->id == 0);
+    for (uint32_t i = 0; i < set->count && (rc == FTK_OK || rc == FTK_WOULDBLOCK); i++) {
+        ftk_status own = pin_poll(&set->at[i]);
+
+        rc = own != FTK_OK ? own : rc;
+    }
+    waits = rc == FTK_WOULDBLOCK && server->now_ms < set->until_ms;
+    server__snapshot_wait(command, waits);
+    if (rc == FTK_OK) {
+        set->id = ftk_random_next(&server->random) >> 1 | 1;
+        resp_integer(command->out, (int64_t)set->id);
+    } else if (!waits) {
+        if (rc == FTK_WOULDBLOCK)
+            resp_error(command->out, "TIMEOUT a copy lags, or is busy with a long checkpoint");
+        else
+            resp_error(command->out, "TRYAGAIN %s", ftk_error_last()->text);
+        server__pins_close(command->session);
+    }
+}

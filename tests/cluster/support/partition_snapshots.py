@@ -1,0 +1,306 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Snapshots, exports and imports of a partitioned database on three kilnd processes.
+
+With the argument `pause`, it only measures how long a snapshot delays the writers."""
+import contextlib
+import glob
+import json
+import os
+import statistics
+import subprocess
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any, Iterator
+
+from hosted_databases import BIN, NODES, Client, expect
+from partition_schemas import alter, anywhere, batch, kill, kiln, soon, start_new, url
+
+COUNT = 4
+
+
+def create(name: str, partitions: int, copies: int = 3) -> None:
+    expect(anywhere("KILN.DB", "CREATE", name, "PARTITIONS", partitions, "COPIES", copies), "OK")
+
+
+def leader(name: str) -> str:
+    for _ in range(3000):
+        for node in NODES:
+            if isinstance(Client(node).ask("KILN.TXN", name, "TOKEN"), list):
+                return node
+        time.sleep(0.02)
+    raise AssertionError(name + " has no leader")
+
+
+def lead_elsewhere(name: str) -> None:
+    before = leader(name)
+    ids = [n for n, node in enumerate(NODES, 1) if node != before] + [list(NODES).index(before) + 1]
+    kiln("cluster", "place", ",".join(NODES), name, *map(str, ids))
+    soon(lambda: leader(name) != before)
+
+
+def export(database: str, path: str) -> None:
+    with open(path, "wb") as file:
+        done = subprocess.run([BIN + "/kiln", "export", database], stdout=file,
+                              stderr=subprocess.PIPE, timeout=300)
+    assert done.returncode == 0 and b"warning" not in done.stderr, done
+
+
+# ---- the commands of a node ----
+
+def hold(limit_ms: int) -> Client:
+    """It waits for the end of the rest that follows the previous hold."""
+    client = Client(leader("one.0"))
+    soon(lambda: bool(client.ask("KILN.SNAPSHOT", "HOLD", limit_ms, "one.0") == "OK"))
+    return client
+
+
+def put(value: int) -> Client:
+    client = Client(leader("one.0"))
+    client.send("KILN.TXN", "one.0", "KEYPUT", "k", "key", value)
+    return client
+
+
+def check_holds() -> None:
+    get = ("KILN.TXN", "one.0", "KEYGET", "k", "key")
+    expect(put(1).read(), ["OK"])
+    begun = time.monotonic()
+    holder, writer = hold(4000), put(2)
+    expect(Client(leader("one.0")).ask("KILN.SNAPSHOT", "HOLD", 1, "one.0"), "-")
+    time.sleep(0.2)
+    assert holder.ask("KILN.SNAPSHOT", "PIN", "READ", 4000, "one.0", 0) > 0
+    released = holder.ask("KILN.SNAPSHOT", "RELEASE")
+    expect(writer.read(), ["OK"])
+    assert released == "OK" or time.monotonic() - begun >= 4, released
+    if released == "OK":
+        expect(holder.ask(*get), [b"1"])
+    expect(holder.ask("KILN.SNAPSHOT", "PIN", "READ", 1, "one.0", 0), "-STATE")
+    expect([holder.ask("RESET"), holder.ask(*get)], ["RESET", [b"2"]])
+
+    holder = hold(100)  # it expires
+    expect(put(3).read(), ["OK"])
+    expect(holder.ask("KILN.SNAPSHOT", "RELEASE"), "-TIMEOUT")
+
+    holder = hold(4000)  # its client leaves
+    holder.file.close()
+    expect(put(4).read(), ["OK"])
+
+    client = Client(leader("one.0"))
+    for words, error in [(("HOLD", 4001, "one.0"), "-INVALID"), (("HOLD", 1, "one"), "-INVALID"),
+                         (("HOLD", 1, "one.1"), "-NOTFOUND"), (("RELEASE",), "-TIMEOUT"),
+                         (("PIN", "READ", 1, "one.0", 0, "one.0", 0), "-INVALID"),
+                         (("PIN", "READ", 1, "one.0", 0, "one.0"), "-ERR syntax"),
+                         (("PIN", "READ", 1, "one.0", 1 << 40), "-TIMEOUT"),
+                         (("PIN", "BACKUP", 1, "one.0", 1 << 40), "-TIMEOUT")]:
+        expect(client.ask("KILN.SNAPSHOT", *words), error)
+    expect(client.ask("KILN.BACKUP", "DATABASE", "one.0", "PIN", 7), "-CONFLICT")
+
+
+def check_a_change_of_leader() -> None:
+    holder = hold(4000)
+    lead_elsewhere("one.0")
+    assert holder.ask("KILN.SNAPSHOT", "RELEASE").startswith(("-TRYAGAIN", "-TIMEOUT"))
+
+
+def save(node: str, path: str, *options: object) -> None:
+    client = Client(node)
+    assert isinstance(client.ask("KILN.BACKUP", "DATABASE", "one.0", *options), int)
+    with open(path, "wb") as file:
+        while chunk := client.ask("KILN.BACKUP", "NEXT"):
+            assert isinstance(chunk, bytes), chunk
+            file.write(chunk)
+
+
+def check_a_pin_outlasts_checkpoints() -> None:
+    """The pin is on a follower, and each of the other backups writes a checkpoint there."""
+    token = batch(0, "KEYPUT", "k", "key", "pinned", "TOKEN", name="one")[1]
+    node = next(node for node in NODES if node != leader("one.0"))
+    owner = Client(node)
+    pin = owner.ask("KILN.SNAPSHOT", "PIN", "BACKUP", 4000, "one.0", token)
+    reader = Client(node)
+    reader.ask("READONLY")
+    for n in range(4):
+        token = batch(0, "KEYPUT", "k", "key", n, "TOKEN", name="one")[1]
+        soon(lambda: bool(reader.ask("KILN.TXN", "one.0", "AFTER", token) == ["OK"]))
+        save(node, "later.backup")
+    save(node, "pinned.backup", "PIN", pin)
+    kiln("restore", "pinned", "pinned.backup")
+    expect(kiln("get", "pinned", "k", "key").strip(), "pinned")
+    expect(owner.ask("KILN.BACKUP", "DATABASE", "one.0", "PIN", pin), "-CONFLICT")
+
+
+# ---- backups and exports under writes ----
+
+@contextlib.contextmanager
+def writing() -> Iterator[None]:
+    """Add the ids in ascending order, so a true state has all of them up to some id.  Of each five,
+    the first two are one transaction across partitions."""
+    stop = threading.Event()
+
+    def write() -> None:
+        for n in range(1, 100000, 5):
+            if stop.is_set():
+                return
+            for first, count in (n, 2), (n + 2, 1), (n + 3, 1), (n + 4, 1):
+                puts = [word for i in range(count) for word in ("PUT", "log", first + i, "{}")]
+                reply = Client(list(NODES)[0]).ask("KILN.TXN", "shop", "ACROSS", *puts)
+                assert isinstance(reply, list), reply
+
+    with ThreadPoolExecutor(1) as pool:
+        writer = pool.submit(write)
+        try:
+            yield
+        finally:
+            stop.set()
+        writer.result()
+
+
+def ids(database: str) -> list[int]:
+    lines = kiln("record", "dump", database, "log").splitlines()
+    return [json.loads(line)["$id"] for line in lines]
+
+
+def check_state(found: list[int], least: int) -> None:
+    assert sorted(found) == list(range(1, len(found) + 1)) and len(found) >= least, found
+    assert len(found) % 5 != 1, found
+
+
+def check_backup(sets: list[str], least: int) -> None:
+    kiln("restore", url(sets[-1]), *sets, "--copies", "1")
+    check_state(ids(url(sets[-1])), least)
+    expect(anywhere("KILN.DB", "DROP", sets[-1]), "OK")
+
+
+def check_prepared_parts() -> None:
+    """A hold waits for a prepared part, lets it finish, and refuses the next."""
+    holder, client = Client(leader("shop.0")), Client(leader("shop.0"))
+    prepare = ("KILN.TXN", "shop.0", "PUT", "log", COUNT, "{}", "PREPARE", 1)
+    serial = client.ask(*prepare)[-1][0]
+    expect(holder.ask("KILN.SNAPSHOT", "HOLD", 20, "shop.0"), "-TIMEOUT")
+    time.sleep(0.5)  # the rest
+    holder.send("KILN.SNAPSHOT", "HOLD", 4000, "shop.0")
+    time.sleep(0.1)
+    assert isinstance(client.ask("KILN.TXN", "shop.0", "FINISH", 1, serial, "ABORT"), list)
+    expect(holder.read(), "OK")
+    expect(client.ask(*prepare), "-LOCKED the partition is held")
+    expect(holder.ask("KILN.SNAPSHOT", "RELEASE"), "OK")
+
+
+def check_under_writes() -> None:
+    for n in range(COUNT * 4):  # so that --rate stretches a backup
+        anywhere("KILN.TXN", "shop", "KEYPUT", "filler", n, "x" * 100000)
+    with writing():
+        soon(lambda: int(kiln("count", url("shop"), "log")) >= 20)
+        kiln("backup", url("shop"), "full", "--rate", "4M")
+        lead_elsewhere("shop.1")
+        least = len(ids(url("shop")))
+        report = json.loads(kiln("backup", url("shop"), "more", "--since", "full", "--json"))
+        export(url("shop"), "shop.export")
+    assert report["incremental"] and report["full_partitions"] < COUNT, report
+    check_backup(["full"], 20)
+    check_backup(["full", "more"], least)
+    kiln("import", "exported", "shop.export")
+    check_state(ids("exported"), least)
+
+
+def check_a_lost_source() -> None:
+    with ThreadPoolExecutor(1) as pool:
+        victim = leader("shop.%d" % (COUNT - 1))
+        backup = pool.submit(kiln, "backup", url("shop"), "again", "--rate", "1M")
+        soon(lambda: bool(glob.glob("again*/0.backup")))
+        kill(victim)
+        backup.result()
+    assert "verified: all" in kiln("backup", "verify", "again")
+
+
+# ---- imports ----
+
+def check_imports() -> None:
+    def owners(name: str) -> str:
+        return kiln("sql", url(name), "SELECT number, o.rowid, email FROM orders o "
+                    "JOIN customers c ON c.rowid = customer ORDER BY 1")
+
+    for name, partitions in [("four", 4), ("eight", 8), ("two", 2), ("three", 3)]:
+        create(name, partitions, 1)
+    alter("CONTAINER customers CONTAINER orders FIELD email text FIELD customer int "
+          "FIELD number int PARTITIONKEY customers email PARTITIONKEY orders customer "
+          "UNIQUE customers by_email email", "four")
+    for n in range(30):
+        customer = anywhere("KILN.TXN", "four", "ADD", "customers", '{"email":"c%d@x"}' % n)[0]
+        order = json.dumps({"customer": customer, "number": n})
+        anywhere("KILN.TXN", "four", "ADD", "orders", order)
+    export(url("four"), "four.export")
+    expect(kiln("import", "stopover", "four.export"), "60\n")
+    export("stopover", "stopover.export")
+    assert "c29@x" in owners("four")
+    for name, path in [("eight", "four.export"), ("two", "stopover.export")]:
+        expect(kiln("import", url(name), path), "60\n")
+        assert owners(name) == owners("four")
+        assert kiln("list", url(name)) == kiln("list", url("four"))
+
+    kiln("import", url("three"), "four.export", fails="belongs to another partition")
+    assert kiln("list", url("three")) == ""
+    kiln("import", url("three"), "four.export", "--new-ids", "--id-map", "four.export",
+         fails="cannot create")
+    kiln("import", url("three"), "four.export", "--new-ids", "--id-map", "ids.csv")
+    assert "@x" not in owners("three")  # a stale reference finds no other customer
+    with open("ids.csv") as file:
+        expect(len(file.readlines()), 61)
+
+
+# ---- the pause ----
+
+def measure_pause() -> None:
+    """One client writes to 32 partitions in turn.  Print its longest write during each command."""
+    create("wide", 32)
+    alter("CONTAINER log", "wide")
+    time.sleep(5)  # until the leaders are spread
+    clients = [Client(leader("wide.%d" % n)) for n in range(32)]
+    commands: dict[str, Any] = {"idle": lambda _: time.sleep(0.2),
+                                "export": lambda n: export(url("wide"), "wide.export"),
+                                "backup": lambda n: kiln("backup", url("wide"), "wide%d" % n)}
+    with ThreadPoolExecutor(1) as pool:
+        for label, command in commands.items():
+            longest = []
+            for run in range(11):
+                running, times = pool.submit(command, run), [0.0]
+                while not running.done():
+                    n, begun = len(times) % 32, time.monotonic()
+                    assert clients[n].ask("KILN.TXN", "wide.%d" % n, "ADD", "log", "{}")[0] > 0
+                    times.append(1000 * (time.monotonic() - begun))
+                running.result()
+                longest.append(max(times))
+            print("%s: median %.0f ms, worst %.0f ms" % (label, statistics.median(longest),
+                                                         max(longest)))
+
+
+def main() -> None:
+    os.environ["TMPDIR"] = os.getcwd()
+    try:
+        start_new("--new")
+        start_new()
+        start_new()
+        for node in list(NODES)[1:]:  # one by one, so that their ids ascend
+            kiln("cluster", "join", next(iter(NODES)), node, "--timeout", "60s")
+        if sys.argv[2:] == ["pause"]:
+            measure_pause()
+            return
+        create("one", 1)
+        check_holds()
+        check_a_change_of_leader()
+        check_a_pin_outlasts_checkpoints()
+        check_imports()
+        create("shop", COUNT)
+        alter("CONTAINER log")
+        check_prepared_parts()
+        check_under_writes()
+        check_a_lost_source()
+    finally:
+        for process in NODES.values():
+            process.kill()
+            process.wait()
+
+
+if __name__ == "__main__":
+    main()

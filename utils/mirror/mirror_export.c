@@ -1,0 +1,219 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utils/mirror/mirror_export.c -- copies a whole database into the mirror, for kiln export.
+ *
+ * An export begins with the number of its items, so it needs a copy.  The copy is read from a
+ * snapshot, one partition at a time.  Without a snapshot it is read from the whole database, which
+ * then counts as the only *part*.
+ */
+#include "ftk/mem.h"
+#include "utils/base/kiln_names.h"
+#include "utils/base/kiln_terminal.h"
+#include "utils/mirror/mirror_internal.h"
+#include "utils/snapshot/kiln_snapshot.h"
+
+struct part {
+    kiln_reply *listing; /* its reply to SCHEMA; NULL without a snapshot */
+    uint64_t from;       /* the id at which the current container continues; 0: it has ended */
+};
+
+struct fetch {
+    struct mirror *mirror;
+    struct utils_session session; /* its collection or container is the one being copied */
+    kiln_record *record;
+    struct utils_snapshot snapshot;
+    struct part *parts;
+    uint32_t count;
+    uint64_t rows, id; /* the records that one visit has stored, and the last of them */
+};
+
+/* ---- the parts ---- */
+
+static bool
+part_has(const struct fetch *fetch, uint32_t n, const char *list, const char *name)
+{
+    return fetch->parts[n].listing == NULL ||
+           mirror__listing_row(fetch->parts[n].listing, list, name) != NULL;
+}
+
+static ftk_status
+listings_fetch(struct fetch *fetch)
+{
+    struct mirror *mirror = fetch->mirror;
+    kiln_reply *whole = mirror->listing;
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t n = 0; n < fetch->count && rc == FTK_OK; n++) {
+        mirror->partition = n;
+        mirror->listing = NULL;
+        if ((rc = mirror__listing_fetch(mirror)) == FTK_OK)
+            rc = mirror__collections_copy(mirror, fetch->session.txn);
+        fetch->parts[n].listing = mirror->listing;
+    }
+    mirror->listing = whole;
+    return rc;
+}
+
+static ftk_status
+parts_begin(struct fetch *fetch)
+{
+    struct utils_snapshot *snapshot = &fetch->snapshot;
+    struct mirror *mirror = fetch->mirror;
+    ftk_status rc;
+
+    *snapshot = (struct utils_snapshot){.client = mirror->client,
+                                        .database = mirror->database,
+                                        .patience_ms = utils_given(mirror->call, UTILS_TIMEOUT)
+                                                           ? mirror->call->timeout_ms
+                                                           : UTILS_PATIENCE_MS};
+    if (utils_given(mirror->call, UTILS_STALE))
+        fputs("warning: with --stale, the partitions are not read at one instant\n", stderr);
+    else
+        FTK_TRY(utils_snapshot_take(snapshot));
+    mirror->snapshot = utils_snapshot_is_pinned(snapshot) ? snapshot : NULL;
+    fetch->count = mirror->snapshot != NULL ? snapshot->map.partition_count : 1;
+    FTK_TRY(FTK_NEW_ARRAY(&fetch->parts, fetch->count));
+    if (mirror->snapshot != NULL)
+        rc = listings_fetch(fetch);
+out:
+    return rc;
+}
+
+/* ---- keys ---- */
+
+static ftk_status
+pair_keep(void *context, kiln_slice key, kiln_slice value)
+{
+    const struct fetch *fetch = context;
+
+    return kiln_put(fetch->session.txn, fetch->session.coll, key.data, key.size, value.data,
+                    value.size, 0);
+}
+
+/* A collection that no part has was dropped just before the snapshot. */
+static ftk_status
+collection_fetch(struct fetch *fetch, const char *name)
+{
+    const struct utils_keys keys = {.limit = UINT64_MAX, .visit = pair_keep, .context = fetch};
+    bool exists = false;
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t n = 0; n < fetch->count; n++) {
+        if (!part_has(fetch, n, "collections", name))
+            continue;
+        exists = true;
+        fetch->mirror->partition = n;
+        FTK_TRY(mirror__keys_visit(fetch->mirror, name, &keys));
+    }
+    if (!exists)
+        rc = kiln_coll_drop(fetch->session.txn, fetch->session.coll);
+out:
+    return rc;
+}
+
+/* ---- records ---- */
+
+static ftk_status
+page_keep(void *context, const kiln_reply *page)
+{
+    struct fetch *fetch = context;
+    ftk_status rc = FTK_OK;
+
+    for (size_t i = 0; i < page->count && rc == FTK_OK; i++)
+        rc =
+            mirror__record_read(&fetch->session, fetch->session.container,
+                                mirror__slice(&page->elements[i]), true, fetch->record, &fetch->id);
+    fetch->rows += page->count;
+    return rc;
+}
+
+/* The part with the lowest next id is read next, so the mirror is written almost in order. */
+static ftk_status
+container_fetch(struct fetch *fetch, const char *name)
+{
+    const uint64_t limit = fetch->count > 1 ? MIRROR_PAGE_ROWS : UINT64_MAX;
+    struct part *parts = fetch->parts;
+
+    for (uint32_t n = 0; n < fetch->count; n++)
+        parts[n].from = part_has(fetch, n, "containers", name);
+    for (;;) {
+        uint32_t next = 0;
+        ftk_status rc;
+
+        for (uint32_t n = 1; n < fetch->count; n++)
+            if (parts[n].from != 0 && (parts[next].from == 0 || parts[n].from < parts[next].from))
+                next = n;
+        if (parts[next].from == 0)
+            return FTK_OK;
+        fetch->mirror->partition = next;
+        fetch->rows = 0;
+        rc = mirror__pages_visit(fetch->mirror, name, parts[next].from, limit, page_keep, fetch);
+        if (rc != FTK_OK)
+            return rc;
+        FTK_ASSERT(fetch->rows <= limit);
+        parts[next].from = fetch->rows == limit ? fetch->id + 1 : 0;
+    }
+}
+
+static ftk_status
+schema_take(struct mirror *mirror)
+{
+    if (mirror->snapshot == NULL)
+        return mirror__schema_fetch(mirror);
+    return partition_schema_decode(ftk_buffer_span(&mirror->snapshot->schema), &mirror->schema);
+}
+
+/* ---- all ---- */
+
+static ftk_status
+contents_fetch(struct fetch *fetch)
+{
+    struct utils_session *session = &fetch->session;
+    struct utils_numbers numbers = {{0}, {0}, {0}};
+    char name[KILN_NAME_MAX + 1];
+    const uint64_t *containers;
+    kiln_txn *txn = session->txn;
+    ftk_status rc;
+
+    while ((rc = kiln_coll_next(txn, session->coll, name, sizeof(name), &session->coll)) == FTK_OK)
+        FTK_TRY(collection_fetch(fetch, name));
+    FTK_TRY(rc == FTK_NOTFOUND ? schema_take(fetch->mirror) : rc);
+    FTK_TRY(mirror__fields_copy(fetch->mirror, txn));
+    FTK_TRY(utils_numbers_take(txn, &numbers));
+    containers = (const void *)numbers.containers.bytes;
+    for (size_t i = 0; i < numbers.containers.size / sizeof(*containers); i++) {
+        session->container = (kiln_container)containers[i];
+        FTK_TRY(kiln_container_name(txn, session->container, name, sizeof(name)));
+        FTK_TRY(container_fetch(fetch, name));
+    }
+    FTK_TRY(mirror__key_names_store(fetch->mirror, txn));
+    rc = mirror__indexes_copy(fetch->mirror, txn);
+out:
+    utils_numbers_release(&numbers);
+    return rc;
+}
+
+ftk_status
+mirror__all_fetch(struct mirror *mirror, kiln_txn *txn)
+{
+    struct fetch fetch = {.mirror = mirror, .session = {.txn = txn, .mirror = &mirror->base}};
+    ftk_status rc;
+
+    if (utils_is_terminal(1)) /* the command refuses it */
+        return FTK_OK;
+    FTK_TRY(kiln_record_new(&fetch.record));
+    FTK_TRY(parts_begin(&fetch));
+    rc = contents_fetch(&fetch);
+out:
+    mirror->base.repeats =
+        rc == FTK_CONFLICT && mirror->snapshot != NULL && mirror->attempt < UTILS_SNAPSHOTS_MAX;
+    if (mirror->base.repeats)
+        fprintf(stderr, "note: the export begins again: %s\n", ftk_error_last()->text);
+    mirror->snapshot = NULL;
+    for (uint32_t n = 0; fetch.parts != NULL && n < fetch.count; n++)
+        kiln_client_reply_free(fetch.parts[n].listing);
+    ftk_free(fetch.parts);
+    utils_snapshot_release(&fetch.snapshot);
+    kiln_record_free(fetch.record);
+    return rc;
+}
