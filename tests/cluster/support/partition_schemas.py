@@ -189,7 +189,7 @@ def check_backups() -> None:
     expect(contents("old"), before)
     kiln("restore", url("new"), "full", "more")
     expect(contents("new"), contents("shop"))
-    expect(batch(where(5), "ADD", "orders", '{"customer":5}', name="new"), [deleted + COUNT])
+    expect(batch(where(5), "ADD", "orders", '{"customer":5}', name="new"), [deleted + 4096])
     expect(alter("FIELD later int", "new"), alter("FIELD later int"))
 
     kiln("restore", url("new"), "full", fails="already exists")
