@@ -34,7 +34,6 @@ bool
 batch_check(struct batch *batch, struct resp_out out)
 {
     batch->writes = batch->is_sql && batch_sql_writes(batch->arguments[0]);
-    batch->has_range = batch->is_sql;
     if (batch->writes && batch->partition_count > 0) {
         resp_error(out, "READONLY SQL can only read a partitioned database; write with KILN.TXN");
         return false;
@@ -61,7 +60,7 @@ batch_check(struct batch *batch, struct resp_out out)
             return false;
         }
         batch->writes |= operation->writes;
-        batch->has_range |= batch_operation_is_range(operation);
+        batch->is_strict |= operation->scope <= BATCH_BY_ID || operation->id == BATCH_OP_ACROSS;
         batch->adds |= batch_operation_adds(operation);
         if (operation->id == BATCH_OP_AFTER && batch->arguments[n].size > 0 &&
             resp_number(batch->arguments[n], &token) && token > (int64_t)batch->after)
@@ -504,8 +503,8 @@ out:
     return rest;
 }
 
-/* A range would rarely be free of locks.  So it waits only for the parts that were prepared before
- * it began, which include all whose transactions were acknowledged by then. */
+/* A range would rarely be free of locks.  So a batch of ranges waits only for the parts that were
+ * prepared before it began, which include all whose transactions were acknowledged by then. */
 static ftk_status
 partition_read(const struct batch *batch, struct batch_step *step)
 {
@@ -514,7 +513,7 @@ partition_read(const struct batch *batch, struct batch_step *step)
 
     for (unsigned waits = 0;; waits++) {
         FTK_TRY(batch__rules_load(batch, step));
-        if (waits == 0 && batch->has_range)
+        if (waits == 0 && !batch->is_strict)
             horizon = step->locks.serial;
         step->locks.horizon = horizon;
         step->locks.mode = batch->stale || batch->snapshot != NULL ? BATCH_IGNORES : BATCH_OBEYS;

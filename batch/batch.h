@@ -50,7 +50,7 @@ struct batch {
     bool writes;             /* set by batch_check */
     bool adds;               /* likewise: an operation may add data */
     uint64_t after;          /* likewise: the highest token of an AFTER */
-    bool has_range;          /* likewise: it may concern records or keys that it does not name */
+    bool is_strict;          /* likewise: it has ACROSS, or names a record or key */
     bool prepares, decides;  /* likewise: it ends with PREPARE; with DECIDE */
     bool finishes;           /* likewise: it settles a prepared part, so nothing may delay it */
 

@@ -236,6 +236,19 @@ collection_space(struct ftk_span name)
     return (uint32_t)ftk_checksum(name.bytes, name.size, 0) | UINT32_C(1) << 31;
 }
 
+/* An index that is missing makes its operation fail. */
+static uint32_t
+index_space(struct batch_step *step)
+{
+    kiln_index_info info = {.size = sizeof(info)};
+    kiln_index index;
+
+    return batch__index(step, &index) == FTK_OK &&
+                   kiln_index_describe(step->txn, index, &info) == KILN_OK
+               ? info.container
+               : 0;
+}
+
 ftk_status
 batch__operation_lock(const struct batch_operation *operation, struct batch_step *step)
 {
@@ -244,12 +257,15 @@ batch__operation_lock(const struct batch_operation *operation, struct batch_step
 
     if (operation->scope == BATCH_BY_ID)
         return batch__record_lock(step, step->id, operation->writes);
-    if (operation->scope != BATCH_BY_KEY && !batch_operation_is_range(operation))
+    if (operation->scope != BATCH_BY_KEY && operation->scope != BATCH_BY_RANGE &&
+        operation->id != BATCH_OP_SQLTABLE && operation->id != BATCH_OP_SQLPAGE)
         return FTK_OK;
     if (operation->flags & BATCH_CONTAINER)
         lock.space = step->container;
     else if (batch__key_runners[operation->id] != NULL)
         lock.space = collection_space(arguments[0]);
+    else if (operation->scope == BATCH_BY_RANGE && operation->id != BATCH_OP_SCHEMA)
+        lock.space = index_space(step);
     if (operation->scope == BATCH_BY_KEY)
         lock.item = (uint32_t)ftk_checksum(arguments[1].bytes, arguments[1].size, 0);
     else

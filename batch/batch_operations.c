@@ -294,6 +294,23 @@ integer_take(struct ftk_span text, int64_t *number_out)
     return text.size > 0 && resp_number(text, number_out);
 }
 
+/* As record_take does, it defines a missing field. */
+static ftk_status
+counter_take(struct batch_step *step, struct ftk_span text, kiln_field *field_out)
+{
+    char name[KILN_NAME_MAX + 1];
+    ftk_status rc = batch__field(step, text, field_out);
+
+    if (rc != FTK_NOTFOUND)
+        return rc;
+    step->rules.lacks_fields = step->rules.count > 0;
+    FTK_TRY(batch__name(text, name));
+    rc = kiln_container_field_define(step->txn, step->container, name, KILN_INT,
+                                     KILN_FIELD_INFERRED, field_out);
+out:
+    return rc;
+}
+
 static ftk_status
 run_increment(struct batch_step *step)
 {
@@ -311,14 +328,15 @@ run_increment(struct batch_step *step)
     if (!integer_take(step->arguments[3], &amount.integer) ||
         (step->arguments[4].size > 0 && !integer_take(step->arguments[4], &minimum)))
         return FTK_FAIL(FTK_INVALID, "the amount and the minimum are 64-bit integers");
-    FTK_TRY(batch__field(step, step->arguments[2], &path.field));
+    FTK_TRY(counter_take(step, step->arguments[2], &path.field));
     if (path.field == step->rules.key)
         FTK_TRY(batch__key_change_refuse(step));
     FTK_TRY(kiln_record_patch(step->txn, step->container, step->id, &edit, 1, &version));
     FTK_TRY(kiln_record_get(step->txn, step->container, step->id, step->records[0]));
     FTK_TRY(kiln_record_find(step->records[0], path.field, 0, &sum));
-    if (sum.type != KILN_INT)
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "the field does not hold an integer"));
+    if (sum.type != KILN_INT ||
+        kiln_record_find(step->records[0], path.field, 1, &amount) == KILN_OK)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "the field does not hold one integer"));
     if (sum.integer < minimum)
         FTK_TRY(FTK_FAIL(FTK_CONFLICT, "the value would be %" PRId64 ", which is below %" PRId64,
                          sum.integer, minimum));

@@ -12,7 +12,10 @@
 #include "client/client_internal.h"
 #include "ftk/mem.h"
 
-enum { PHASE_MS = 2000 }; /* for the prepares, and for the finishes */
+enum {
+    PHASE_MS = 2000, /* for the prepares, and for the finishes */
+    GRACE_MS = 100,  /* that the finishes may take beyond the call's deadline */
+};
 
 struct attempt {
     struct client_call *call;
@@ -111,8 +114,11 @@ static void
 parts_finish(struct attempt *attempt, const char *outcome)
 {
     struct client_exchange exchange = {.call = attempt->call};
+    uint64_t deadline_ms = client__now_ms() + PHASE_MS;
     struct client_job *jobs;
 
+    if (deadline_ms > attempt->call->deadline_ms + GRACE_MS)
+        deadline_ms = attempt->call->deadline_ms + GRACE_MS;
     if (FTK_NEW_ARRAY(&jobs, attempt->count) != FTK_OK)
         return;
     attempt->call->canceled = NULL;
@@ -120,7 +126,7 @@ parts_finish(struct attempt *attempt, const char *outcome)
         if (attempt->votes[i].serial == 0)
             continue;
         jobs[i] = (struct client_job){.partition = attempt->votes[i].partition,
-                                      .deadline_ms = client__now_ms() + PHASE_MS};
+                                      .deadline_ms = deadline_ms};
         name_add(&jobs[i].part, "FINISH");
         number_add(&jobs[i].part, attempt->commit->home);
         number_add(&jobs[i].part, attempt->votes[i].serial);
@@ -288,10 +294,5 @@ client__commit(struct client_call *call, struct client_commit *commit)
     call->stale = given.stale;
     call->may_defer = given.may_defer;
     call->canceled = given.canceled;
-    if (commit->failed != NULL && client__reply_is(commit->failed->reply, "ERR") &&
-        strstr(commit->failed->reply->data, "unknown operation") != NULL)
-        reply_replace(commit->failed,
-                      client__reply_error("VERSION partition %" PRIu32 " runs an earlier release",
-                                          commit->failed->partition));
     return FTK_OK;
 }

@@ -103,14 +103,6 @@ batch_operation_adds(const struct batch_operation *operation)
     return (operation->flags & BATCH_REMOVES) == BATCH_WRITES;
 }
 
-/* Does it concern records or keys that it does not name? */
-static inline bool
-batch_operation_is_range(const struct batch_operation *operation)
-{
-    return operation->scope == BATCH_BY_RANGE || operation->id == BATCH_OP_SQLTABLE ||
-           operation->id == BATCH_OP_SQLPAGE;
-}
-
 const struct batch_operation *batch_operation_find(struct ftk_span name); /* NULL: unknown */
 
 /* The operation that begins at words[0], of `count` words.  Only a `node` knows BATCH_BY_CLIENT.

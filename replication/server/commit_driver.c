@@ -32,6 +32,7 @@ struct commit_task {
     bool watches;           /* the partition may have parts */
     uint64_t look_ms;       /* of the next look */
     uint64_t newest[LOOKS]; /* the highest serial at each of the last looks, the oldest first */
+    size_t asked;           /* parts take turns, because some homes may never answer */
     struct notes received;
 
     bool busy; /* a job has the fields below */
@@ -134,8 +135,13 @@ old_parts_ask(struct commit_task *task)
 {
     const struct batch_pending *parts = (const void *)task->parts.bytes;
     size_t count = task->status == FTK_OK ? task->parts.size / sizeof(*parts) : 0;
+    size_t old = 0;
 
-    for (size_t i = 0; i < count && i < NOTES_MAX && parts[i].serial <= task->newest[0]; i++) {
+    while (old < count && parts[old].serial <= task->newest[0])
+        old++;
+    for (size_t n = 0; n < old && n < NOTES_MAX; n++) {
+        size_t i = task->asked++ % old;
+
         node_note_send(task->driver->options->node,
                        (struct node_note){NODE_NOTE_ASK,
                                           task->group - task->partition + parts[i].home,

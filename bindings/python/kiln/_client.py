@@ -162,7 +162,7 @@ class Client:
                 for read, reply in zip(batch._readers, replies)]
 
     def transact(self, batch: Batch) -> list[Any]:
-        """Run operations of one partition, or a schema change, as one transaction."""
+        """Run a batch as one transaction.  It may span partitions only with Batch.across()."""
         return self._run(lib.kiln_client_transact, batch, False)
 
     def split(self, batch: Batch, *, return_errors: bool = False) -> list[Any]:

@@ -105,6 +105,8 @@ class Across(Case):
         self.assertRaisesRegex(kiln.NotFoundError, "operation 2 ", client.transact, transfer(1, 98))
         self.assertRaisesRegex(kiln.InvalidError, "CROSSPARTITION", client.transact,
                                transfer(1, 2).count("log"))
+        self.assertEqual(client.transact(Batch().increment("accounts", 1, "visits").across()
+                                         .increment("accounts", 2, "visits", 5)), [1, None, 5])
         large = Batch().across()
         for id in range(100, 1101):
             large.put("accounts", id, {})

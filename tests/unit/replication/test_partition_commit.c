@@ -115,6 +115,11 @@ a_part_locks_what_it_has_read_or_written(void)
     finish(vote, 0, true);
     finish(vote, 0, true);
     CU_ASSERT(has(run(1, "GET accounts 1"), "\"n\":11"));
+    CU_ASSERT(prepare(1, "SEARCH by_k {} {} {} 9  TOKEN", 0).serial != 0);
+    CU_ASSERT(has(run(1, "ADD users {\"k\":%d}", key_in(1, 0)), "-TRYAGAIN"));
+    CU_ASSERT(has(run(1, "PUT accounts 1 {\"n\":[1,2]}"), "*1"));
+    CU_ASSERT(has(run(1, "INCREMENT accounts 1 n 1 0"), "does not hold one integer"));
+    CU_ASSERT(has(run(1, "INCREMENT accounts 1 new 1 0"), "-NOFIELD int new"));
     shop_close();
 }
 
