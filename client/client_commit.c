@@ -215,7 +215,8 @@ home_decide(struct attempt *attempt)
                        (struct ftk_span[]){ftk_buffer_span(&votes), ftk_buffer_span(&replies)},
                        home->part.operations + 1);
     if (echo != NULL) { /* other votes are those of an earlier execution of the request id */
-        bool is_own = echo->size == votes.size && memcmp(echo->data, votes.bytes, echo->size) == 0;
+        bool is_own = votes.size > 0 && echo->size == votes.size &&
+                      memcmp(echo->data, votes.bytes, votes.size) == 0;
 
         parts_finish(attempt, is_own ? "COMMIT" : "ABORT");
     } else {

@@ -178,7 +178,7 @@ malformed_steps_are_refused(void)
 
 /* ---- random schedules ---- */
 
-/* It moves `amount` from an account in the home to another, and logs that in the third partition. */
+/* It moves `amount` from an account in the home to another, and logs it in the third partition. */
 struct transfer {
     enum { IDLE, PREPARING, DECIDING, FINISHING } phase;
     uint32_t from, to, done;
