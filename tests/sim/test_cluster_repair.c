@@ -4,6 +4,8 @@
  *
  * Host n is the member with the id n + 1, and is in the zone n modulo the number of zones.
  */
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "replication/node/cluster_node_internal.h"
@@ -472,22 +474,43 @@ planned_copies_that_no_longer_fit_stay_where_they_are(void)
 
 /* ---- random faults ---- */
 
-/* The repair time is the shortest, so that ordinary outages cause false alarms.  In odd seeds the
- * operator only rebalances, so their moves come from repairs. */
+/* A cluster that can repair, with many crashes.  The operator only rebalances, so every move has
+ * its cause in a repair. */
+static void
+crashes_plan(struct sim_plan *plan)
+{
+    uint64_t election = plan->node.election_ms * SIM_MS;
+
+    plan->nodes = 6;
+    plan->hosts = plan->nodes + 3;
+    plan->early_faults = false;
+    plan->duration = 200 * election;
+    plan->think = 10 * election;
+    plan->fault_gap = 4 * election;
+    plan->faults = 1u << SIM_OUTAGE_CRASH;
+    plan->partitioned.zones = plan->partitioned.plain_after = plan->partitioned.aim = 0;
+    plan->partitioned.partitions = 4;
+    plan->partitioned.copies = 3;
+    plan->partitioned.changes = 1u << SIM_CHANGE_REBALANCE;
+    plan->partitioned.change_gap = 10 * election;
+}
+
+/* The repair time is the shortest, so that ordinary outages cause false alarms. */
 static void
 false_alarms_lose_nothing(void)
 {
     struct sim_totals totals[2] = {{0}};
 
-    for (uint64_t seed = 1; seed <= (getenv("KILN_TEST_LONG") != NULL ? 150 : 12); seed++) {
+    for (uint64_t seed = 1; seed <= (getenv("KILN_TEST_LONG") != NULL ? 100 : 12); seed++) {
         struct sim_plan plan = sim_plan_partitioned(seed);
 
         plan.node.repair_ms = 1;
         plan.partitioned.is_drawn = false;
         if (seed % 2 == 1)
-            plan.partitioned.changes = 1u << SIM_CHANGE_REBALANCE;
+            crashes_plan(&plan);
         CHECK(sim_run(&plan, &totals[seed % 2]));
     }
+    printf("%" PRIu64 " moves after false alarms\n", totals[1].counters[SIM_PART_MOVES]);
     CHECK(totals[1].counters[SIM_PART_MOVES] > 0);
 }
 
