@@ -83,13 +83,12 @@ server__is_held(const struct server *server, uint32_t group)
 static void
 writes_resume(struct hold *hold, uint64_t now_ms)
 {
-    uint64_t held_ms = now_ms - hold->begun_ms;
+    uint64_t held_ms = (now_ms < hold->until_ms ? now_ms : hold->until_ms) - hold->begun_ms;
 
     if (hold->rests)
         return;
     hold->rests = true;
-    hold->until_ms =
-        now_ms + REST_FACTOR * (held_ms < SERVER_HOLD_MS_MAX ? held_ms : SERVER_HOLD_MS_MAX);
+    hold->until_ms = now_ms + REST_FACTOR * held_ms;
 }
 
 void
