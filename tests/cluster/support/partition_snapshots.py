@@ -214,6 +214,24 @@ def check_a_lost_source() -> None:
     assert "verified: all" in kiln("backup", "verify", "again")
 
 
+def check_pins_at_an_end() -> None:
+    """Pins keep neither a dropped database's files, nor a node from stopping."""
+    def pins(name: str) -> list[Client]:
+        clients = [Client(node), Client(node)]
+        for client, kind in zip(clients, ("READ", "BACKUP")):
+            assert client.ask("KILN.SNAPSHOT", "PIN", kind, 4000, name, 0) > 0
+        return clients
+
+    node = next(iter(NODES))
+    dropped, kept = pins("one.0"), pins("shop.0")
+    expect(anywhere("KILN.DB", "DROP", "one"), "OK")
+    expect([client.file.read() for client in dropped], [b"", b""])
+    soon(lambda: not glob.glob("node%s/databases/one.*" % node[10:]))
+    expect([client.ask("PING") for client in kept], ["PONG", "PONG"])
+    NODES[node].terminate()
+    expect(NODES[node].wait(120), 0)
+
+
 # ---- imports ----
 
 def check_imports() -> None:
@@ -257,8 +275,8 @@ def measure_pause() -> None:
     alter("CONTAINER log", "wide")
     time.sleep(5)  # until the leaders are spread
     clients = [Client(leader("wide.%d" % n)) for n in range(32)]
-    commands: dict[str, Any] = {"idle": lambda _: time.sleep(0.2),
-                                "export": lambda n: export(url("wide"), "wide.export"),
+    commands: dict[str, Any] = {"idle": lambda _: time.sleep(0.5),
+                                "export": lambda _: export(url("wide"), "wide.export"),
                                 "backup": lambda n: kiln("backup", url("wide"), "wide%d" % n)}
     with ThreadPoolExecutor(1) as pool:
         for label, command in commands.items():
@@ -296,6 +314,7 @@ def main() -> None:
         check_prepared_parts()
         check_under_writes()
         check_a_lost_source()
+        check_pins_at_an_end()
     finally:
         for process in NODES.values():
             process.kill()
