@@ -170,6 +170,13 @@ node_overview(struct node *node)
     return &overview;
 }
 
+struct overview_node *
+overview_node_find(const struct overview *overview, uint32_t id)
+{
+    (void)overview, (void)id;
+    return NULL;
+}
+
 bool
 overview_is_full(const struct overview *overview, uint32_t id)
 {
@@ -215,6 +222,26 @@ node_schema_report(struct node *node, uint32_t group, uint64_t version)
 {
     (void)node, (void)group, (void)version;
     return FTK_ANSWER(FTK_NOTFOUND, "the mock has no partitions");
+}
+
+uint32_t
+node_older_member(const struct node *node)
+{
+    (void)node;
+    return 0;
+}
+
+void
+node_note_send(struct node *node, struct node_note note)
+{
+    (void)node, (void)note;
+}
+
+bool
+node_note_take(struct node *node, struct node_note *note_out)
+{
+    (void)node, (void)note_out;
+    return false;
 }
 
 ftk_status
