@@ -153,6 +153,7 @@ export_open(kiln_db *db, struct changes_pin *pin, const kiln_backup_options *opt
     struct changes_export *export = NULL;
     ftk_status rc;
 
+    FTK_ASSERT((db == NULL) != (pin == NULL));
     *export_out = NULL;
     FTK_TRY(FTK_NEW(&export));
     export->db = pin != NULL ? changes__pin_share(pin) : db;
