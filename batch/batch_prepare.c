@@ -294,7 +294,7 @@ decisions_store(struct batch_step *step, const struct decisions *known, uint64_t
                     step->text.size, 0);
 }
 
-/* Without votes it fails, and so only serves to fetch the stored reply of its request id. */
+/* Without votes it always fails.  A client sends that to get the stored reply of a request id. */
 static ftk_status
 run_decide(struct batch_step *step)
 {

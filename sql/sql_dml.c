@@ -224,7 +224,8 @@ upsert_add(struct sql_write *write, struct sql_assignment **upsert_out)
 }
 
 /* `at_inout` moves from ON to the end of the clause.  SQLite compiles a clause without a target
- * once for each constraint, and each copy runs its subqueries anew.  So those copies follow it. */
+ * once for each constraint, and each copy runs its own subqueries.  So if it has a subquery, one
+ * copy for each unique key follows it in write->upserts. */
 static kiln_status
 upsert_compile(const struct source *source, struct sql_token *at_inout)
 {
