@@ -91,6 +91,7 @@ help:
 	@echo '  bench-sql           queries in the shape of TPC-H and short statements, against SQLite'
 	@echo '  bench-sharing       several processes on one database, beside SQLite and LMDB'
 	@echo '  bench-cluster       compare a cluster with etcd and Redis; BENCH_ARGS=--help'
+	@echo '  bench-across        transactions across partitions, against PostgreSQL; BENCH_ARGS=--help'
 	@echo '  big                 load COUNT ($(COUNT)) records and write a report'
 	@echo '  figures             regenerate the published tables and chart; FIGURES selects some'
 

@@ -124,15 +124,17 @@ bench-partitions:
 	@$(MAKE) --no-print-directory $(PAR) all $(PARTITIONBENCH)
 	@python3 -B tests/bench/cluster/partitionbench.py --build '$(BUILD)' $(BENCH_ARGS)
 
-# Transactions in one partition and across two: the same README.
+# Transactions in one partition and across two, compared with PostgreSQL: the same README.
 ACROSSBENCH := $(BUILD)/tests/bench/cluster/acrossbench
 build-tests: $(if $(KILN_TEST_LONG),$(ACROSSBENCH))
+$(ACROSSBENCH) $(ACROSSBENCH)_postgres: $(call obj,tests/bench/cluster/acrossbench_work)
+$(ACROSSBENCH)_postgres: TEST_LDFLAGS += -lpq
 .PHONY: bench-across
 bench-across:
 	@$(MAKE) --no-print-directory deps
-	@$(MAKE) --no-print-directory $(PAR) all $(ACROSSBENCH)
-	@TMPDIR='$(BUILD)' tests/bench/cluster/acrossbench.sh '$(BUILD)' '$(ACROSSBENCH)' \
-	    $(or $(BENCH_ARGS),3 one two hot one two hot one two hot)
+	@$(if $(NO_PEERS),,sh tests/bench/cluster/clusterbench_peers.sh)
+	@$(MAKE) --no-print-directory $(PAR) all $(ACROSSBENCH) $(if $(NO_PEERS),,$(ACROSSBENCH)_postgres)
+	@python3 -B tests/bench/cluster/acrossbench.py --build '$(BUILD)' $(BENCH_ARGS)
 
 # Measure again, and rewrite the tables and the chart of docs/performance.md (FIGURES: some sections).
 FIGURES ?=

@@ -49,7 +49,7 @@ class Table:
         note(f"{what}, each round: " + ", ".join(f"{a:,.0f} / {b:,.0f}" for a, b in zip(own, peer)))
         own, peer = min(zip(own, peer), key=lambda pair: pair[0] / pair[1])
         return self.add(what, f"{own:,.0f}/s", (peer_name, f"{peer:,.0f}/s"), f"{own / peer:.2f}",
-                        f">= {asked}", own / peer >= asked)
+                        *((f">= {asked}", own / peer >= asked) if asked else ()))
 
     @contextlib.contextmanager
     def attempt(self, what):

@@ -219,6 +219,10 @@ class Postgres(System):
                 "wal_buffers=16MB", "max_wal_size=8GB", "checkpoint_timeout=30min",
                 "autovacuum=off", "synchronous_commit=on", "synchronous_standby_names=ANY 1 (*)")
 
+    def __init__(self, options: argparse.Namespace) -> None:
+        super().__init__(options)
+        self.settings = list(self.SETTINGS)
+
     @staticmethod
     def program(name: str) -> str:
         found = sorted(glob.glob("/usr/lib/postgresql/*/bin/" + name))
@@ -259,7 +263,7 @@ class Postgres(System):
                 self.run("pg_basebackup", "-d", self.target, "-D", node.dir, "-R", "-c", "fast",
                          "--no-sync")
             node.process = self.spawn("postgres", "-D", node.dir, "-p", node.port,
-                                      *(f"--{setting}" for setting in self.SETTINGS))
+                                      *(f"--{setting}" for setting in self.settings))
             until("PostgreSQL answers", lambda: self.sql("SELECT 1"))
         self.settle()
         os.sync()
