@@ -85,8 +85,11 @@ utils_overview(FILE *out, bool in_shell)
     for (const struct utils_command *row = utils_commands; row->name != NULL; row++)
         if (row->run == NULL)
             subject_write(out, row, in_shell);
+    fputc('\n', out);
+    if (!in_shell)
+        fputs("DIR is a directory or, for a cluster's database, kiln://HOST:PORT/NAME.\n", out);
     fprintf(out,
-            "\n\"%shelp COMMAND\" describes one command and its options, \"%shelp all\" every "
+            "\"%shelp COMMAND\" describes one command and its options, \"%shelp all\" every "
             "one.\n"
             "Manuals: kiln(1), kiln-cluster(1).\n",
             in_shell ? "" : "kiln ", in_shell ? "" : "kiln ");
@@ -124,6 +127,15 @@ unknown_fault(const struct utils_call *call, int count, char *const *words)
     return UTILS_USAGE;
 }
 
+static const char arguments_help[] =
+    "\n"
+    "DIR is a database's directory.  For a database of a cluster, give its address instead:\n"
+    "\n"
+    "    kiln://HOST:PORT[,HOST:PORT...]/NAME       as in: kiln list kiln://db1:7379/shop\n"
+    "\n"
+    "One node is enough, because it names the others.  kiln(1) lists the commands that need a\n"
+    "directory, such as check and compact.  ADDRESS is the HOST:PORT of any node.\n";
+
 int
 utils_help(const struct utils_call *call)
 {
@@ -139,6 +151,8 @@ utils_help(const struct utils_call *call)
         return utils_usage_fault(call, "specify only one command");
     } else if (count == 1 && strcmp(call->arguments[0], "all") == 0) {
         family_write(stdout, NULL, in_shell);
+        if (!in_shell)
+            fputs(arguments_help, stdout);
         utils_options_write(stdout, NULL, in_shell);
     } else if (count > 1 || family_write(stdout, call->arguments[0], in_shell) == 0) {
         return unknown_fault(call, count, call->arguments);

@@ -44,6 +44,9 @@ kiln_status utils_compact_by_owner(const struct utils_call *call, kiln_stat *bef
 
 /* utils/commands/kiln_stat.c: a sample as one line of JSON.  Reports errors. */
 int utils_sample_write_json(const struct utils_call *call, const struct utils_sample *sample);
+/* utils/commands/kiln_summary.c: about ten lines for a person.  `of_owner`: the sample is from a
+ * running owner, so its activity is printed too. */
+void utils_summary_write(const struct utils_sample *sample, bool of_owner);
 
 /* How long ago a time of the wall clock was, such as "12.3 s". */
 char *utils_age_text(char buffer[FTK_NUMBER_TEXT_MAX], uint64_t wall_ns);

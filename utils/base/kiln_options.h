@@ -7,6 +7,7 @@
  */
 UTILS_OPTION(ACCEPT_LOSS, "accept-loss", NULL, "proceed even if commits may be lost")
 UTILS_OPTION(AFTER, "after", "TOKEN", "continue a search that --limit stopped")
+UTILS_OPTION(ALL, "all", NULL, "print every field by its name (the default except on a terminal)")
 UTILS_OPTION(ARCHIVE, "archive", "DIR", "directory of archived log segments")
 UTILS_OPTION(BACKGROUND, "background", NULL,
              "do not wait for an index to be built, or for copies to move")
@@ -40,7 +41,7 @@ UTILS_OPTION(FILE, "file", "FILE", "read the value from this file (-: standard i
 UTILS_OPTION(FROM, "from", "KEY", "only keys greater than or equal to this one")
 UTILS_OPTION(HELP, "help", NULL, "print this help; also -h")
 UTILS_OPTION(HEX, "hex", NULL, "keys and values are hexadecimal, two digits a byte")
-UTILS_OPTION(HUMAN, "human", NULL, "print an aligned table (the default on a terminal)")
+UTILS_OPTION(HUMAN, "human", NULL, "print an aligned table or a summary (the default on a terminal)")
 UTILS_OPTION(ID, "id", NULL, "the key is a record id")
 UTILS_OPTION(ID_MAP, "id-map", "FILE", "with --new-ids, write the old and new ids to this file")
 UTILS_OPTION(IF_VERSION, "if-version", "N", "only if the record has this version")

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * utils/commands/kiln_stat.c -- kiln stat.  What is to be told is gathered as one object of JSON,
- * with the names of kiln.h, and written as that or as lines for people.
+ * with the names of kiln.h, and written as that or as one line for each field.  A terminal gets
+ * the summary of kiln_summary.c instead.
  */
 #include <jansson.h>
 #include <string.h>
@@ -10,6 +11,7 @@
 #include "ftk/status.h"
 #include "ftk/text.h"
 #include "utils/base/kiln_beside.h"
+#include "utils/base/kiln_streams.h"
 #include "utils/base/kiln_text.h"
 
 struct sheet {
@@ -261,6 +263,14 @@ sample_of_shell(const struct utils_call *call, struct utils_sample *sample)
     return kiln_report_get(shell->db, &sample->report, &sample->stat);
 }
 
+static bool
+wants_summary(const struct utils_call *call)
+{
+    if (utils_given(call, UTILS_JSON) || utils_given(call, UTILS_ALL))
+        return false;
+    return utils_given(call, UTILS_HUMAN) || utils_is_terminal(STDOUT_FILENO);
+}
+
 static int
 stat_database(const struct utils_call *call)
 {
@@ -279,6 +289,10 @@ stat_database(const struct utils_call *call)
     }
     if (status != KILN_OK)
         return utils_fail(call, status, call->arguments[0]);
+    if (wants_summary(call)) {
+        utils_summary_write(&sample, of_owner);
+        return UTILS_OK;
+    }
     sheet = sheet_begin(call);
     sample_add(&sheet, &sample, of_owner);
     return sheet_end(call, &sheet, JSON_INDENT(1));
@@ -331,6 +345,9 @@ utils_stat(const struct utils_call *call)
     kiln_status status;
     int result;
 
+    if (utils_given(call, UTILS_HUMAN) &&
+        (utils_given(call, UTILS_JSON) || utils_given(call, UTILS_ALL)))
+        return utils_usage_fault(call, "--human cannot be combined with --all or --json");
     if (call->argument_count == 1)
         return stat_database(call);
     result = utils_begin_either(call, &session);

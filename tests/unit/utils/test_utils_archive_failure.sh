@@ -55,6 +55,8 @@ start
 archive failed
 archive failed
 stat_until "mkdir of $PWD/vault/archive failed"
+run 0 stat db --human
+says out.txt "the last attempt failed: "
 run 0 backup db running.backup
 says err.txt "warning: archiving is failing"
 says err.txt "Not a directory"
@@ -62,6 +64,8 @@ stop
 
 run 0 stat db --json
 says out.txt '"archive_waiting": 2'
+run 0 stat db --human
+says out.txt "segments waiting: 2"
 run 0 backup db closed.backup
 says err.txt "warning: 2 log segments are waiting to be archived"
 

@@ -15,6 +15,9 @@ run 2 load db c --batch 0
 run 2 get db c --hex 0g
 run 0 help all
 says out.txt "kiln check"
+says out.txt "kiln list kiln://"
+run 0 help
+says out.txt "kiln://HOST:PORT/NAME"
 
 # ---- help of each command: what it does and every option it takes, on standard output
 for command in check stat list get put delete scan count dump load compact recover; do

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """What test_utils_terminal.sh runs: keys are typed, and what the terminal shows is awaited."""
 import fcntl
+import json
 import os
 import pty
+import re
 import select
 import shutil
 import signal
@@ -27,7 +29,8 @@ class Terminal:
             fcntl.ioctl(0, termios.TIOCSWINSZ, struct.pack("4H", 24, 200, 0, 0))
             os.execvp(command[0], command)
         self.unread, self.prompt = b"", prompt
-        self.until(prompt)
+        if prompt:
+            self.until(prompt)
 
     def until(self, text):
         """All that is shown up to this text, and with it."""
@@ -184,6 +187,42 @@ def ctrl_c_ends_the_wait_for_the_writer_lock():
     assert (first.end(), second.end()) == (0, 0)
 
 
+def labels(shown):
+    return [re.split(rb"  +| (?=transaction)", line)[0].decode() for line in shown.splitlines()]
+
+
+def stat_is_short_only_for_people():
+    def at_terminal(*options):
+        script = 'kiln stat db "$@" && echo END'
+        terminal = Terminal("sh", "-c", script, "sh", *options, prompt=b"")
+        shown = terminal.until(b"END").removesuffix(b"END")
+        assert terminal.end("") == 0
+        return shown
+
+    files = ["data file", "log", "checkpoint", "last commit", "layers"]
+    fields = json.loads(at_terminal("--json"))
+    assert labels(at_terminal()) == labels(kiln("stat", "db", "--human")) == files
+    assert b"transaction %d\r" % fields["txn_id"] in at_terminal()
+    names = [name for name in fields if name != "stalls"]
+    for shown in (kiln("stat", "db"), at_terminal("--all")):
+        assert [line.split()[0].decode() for line in shown.splitlines()][:len(names)] == names
+    for other in ("--all", "--json"):
+        assert subprocess.run(("kiln", "stat", "db", "--human", other)).returncode == 2
+
+    owner = Terminal("kiln", "shell", "db")
+    owner.ask("put capitals Mali Bamako")
+    owner.ask("stat", b"layers      none")
+    owner.ask("stat > stat.txt")
+    assert b"\npage_bytes " in open("stat.txt", "rb").read()
+    owner.ask("begin --read-only", prompt=b"kiln*> ")
+    shown = at_terminal()
+    assert labels(shown) == files + ["owner", "activity", "cache", "readers", "waits"], shown
+    assert b"process %d (kiln)" % owner.pid in shown, shown
+    assert b"the oldest is in thread %d" % owner.pid in shown, shown
+    owner.ask("abort")
+    assert owner.end() == 0
+
+
 def completion_of(shell):
     shell.ask("kiln ge\tdb capi\tNorway", b"Oslo")
     shell.ask("kiln get ~/db od\tkey", b"found")
@@ -214,6 +253,7 @@ def zsh_completes():
 prepare()
 for case in (stored_bytes_do_nothing_to_a_terminal, completion_and_history,
              interrupt_stops_the_command_alone, a_second_shell_reads_beside_the_first,
-             ctrl_c_ends_the_wait_for_the_writer_lock, bash_completes, zsh_completes):
+             ctrl_c_ends_the_wait_for_the_writer_lock, stat_is_short_only_for_people,
+             bash_completes, zsh_completes):
     print(case.__name__, flush=True)
     case()
