@@ -12,6 +12,7 @@
 #include "ftk/interrupt.h"
 #include "kiln.h"
 #include "protocol/operations.h"
+#include "protocol/partitions/partition.h"
 #include "protocol/resp/resp_write.h"
 
 enum {
@@ -45,6 +46,8 @@ struct batch {
     struct ftk_span client; /* with `sequence`, the request id; empty: none */
     uint64_t sequence;
     uint32_t partition, partition_count; /* of the database; 0 and 0 if it is not a partition */
+    struct partition_share share;        /* all zero: {partition_count, partition} */
+    bool is_successor;                   /* the partition results from a split */
     uint64_t schema_version; /* of a partition: partition_schema_state.version in the catalog */
     bool is_sql;             /* the arguments are those of KILN.SQL instead */
     bool writes;             /* set by batch_check */
@@ -117,6 +120,7 @@ struct partition_schema;
 /* What a partition enforces (batch_partition.c).  All zero: the database is not a partition. */
 struct batch_rules {
     uint32_t partition, count;
+    struct partition_share share;
     uint64_t version;             /* of the schema that the partition has applied */
     kiln_field field_last;        /* of that schema */
     struct ftk_buffer containers; /* the stored rules */

@@ -39,6 +39,15 @@ void batch__rules_head_add(struct ftk_buffer *row, uint64_t version, kiln_field 
 void batch__rule_add(struct ftk_buffer *row, kiln_container container, kiln_field key, bool frozen);
 
 ftk_status batch__rules_load(const struct batch *batch, struct batch_step *step);
+/* Does this key of a collection belong to the step's partition? */
+static inline bool
+batch__owns(const struct batch_step *step, struct ftk_span key)
+{
+    return partition_share_has_key(step->rules.share, key);
+}
+
+/* The slot of a value of a partition key. */
+uint32_t batch__slot_of(const kiln_item *key, uint32_t slots);
 kiln_field batch__key_of(const struct batch_step *step, kiln_container container);
 /* Before an operation runs.  It sets rules.key. */
 ftk_status batch__rules_check(const struct batch_operation *operation, struct batch_step *step);

@@ -50,7 +50,10 @@ batch__rules_load(const struct batch *batch, struct batch_step *step)
     FTK_ASSERT(batch->partition < batch->partition_count);
     *rules = (struct batch_rules){.partition = batch->partition,
                                   .count = batch->partition_count,
+                                  .share = batch->share,
                                   .containers = rules->containers};
+    if (rules->share.modulus == 0)
+        rules->share = (struct partition_share){rules->count, rules->partition};
     ftk_buffer_clear(&rules->containers);
     batch__locks_release(&step->locks);
     FTK_TRY(kiln_coll_open(step->txn, BATCH_RULES, 0, &coll));
@@ -87,14 +90,18 @@ batch__key_of(const struct batch_step *step, kiln_container container)
 
 /* ---- ids and keys ---- */
 
+/* `remainder` is by the modulus of the partition's share. */
 static ftk_status
-owner_check(struct batch_step *step, const char *what, uint32_t owner)
+owner_check(struct batch_step *step, const char *what, uint32_t remainder)
 {
-    FTK_ASSERT(owner < step->rules.count);
-    if (owner == step->rules.partition)
+    FTK_ASSERT(remainder < step->rules.share.modulus);
+    if (remainder == step->rules.share.remainder)
         return FTK_OK;
     step->code = "WRONGPARTITION";
-    return FTK_FAIL(FTK_INVALID, "the %s belongs to partition %u, not %u", what, owner,
+    if (step->batch->share.modulus != 0)
+        return FTK_FAIL(FTK_INVALID, "the %s does not belong to partition %u", what,
+                        step->rules.partition);
+    return FTK_FAIL(FTK_INVALID, "the %s belongs to partition %u, not %u", what, remainder,
                     step->rules.partition);
 }
 
@@ -104,8 +111,8 @@ is_sized(const kiln_item *item)
     return item->type == KILN_TEXT || item->type == KILN_BYTES;
 }
 
-static uint32_t
-slot_of(const kiln_item *key, uint32_t slots)
+uint32_t
+batch__slot_of(const kiln_item *key, uint32_t slots)
 {
     return is_sized(key)
                ? partition_of_key((struct ftk_span){key->data.data, key->data.size}, slots)
@@ -115,8 +122,8 @@ slot_of(const kiln_item *key, uint32_t slots)
 static ftk_status
 key_lock(struct batch_step *step, const kiln_item *key)
 {
-    return batch__lock(
-        step, (struct batch_lock){step->container, slot_of(key, UINT32_MAX), BATCH_LOCK_WRITES});
+    return batch__lock(step, (struct batch_lock){step->container, batch__slot_of(key, UINT32_MAX),
+                                                 BATCH_LOCK_WRITES});
 }
 
 static ftk_status
@@ -144,9 +151,10 @@ batch__rules_check(const struct batch_operation *operation, struct batch_step *s
     if (rule.frozen && (operation->flags & BATCH_WRITES))
         return FTK_ANSWER(FTK_NOT_LEADER, "a schema change of the container is in progress");
     if (operation->scope == BATCH_BY_ID)
-        FTK_TRY(owner_check(step, "id", partition_of_id(step->id, step->rules.count)));
+        FTK_TRY(owner_check(step, "id", partition_of_id(step->id, step->rules.share.modulus)));
     if (operation->scope == BATCH_BY_KEY)
-        FTK_TRY(owner_check(step, "key", partition_of_key(step->arguments[1], step->rules.count)));
+        FTK_TRY(owner_check(step, "key",
+                            partition_of_key(step->arguments[1], step->rules.share.modulus)));
     if (!batch__locks_matter(step))
         goto out;
     FTK_TRY(batch__operation_lock(operation, step));
@@ -238,7 +246,7 @@ id_choose(struct batch_step *step, uint64_t last, uint32_t slot, uint32_t slots,
         bool fits = ftk_reader_u32(&locks->replayed) == step->container;
 
         *id_out = ftk_reader_u64(&locks->replayed);
-        if (!fits || *id_out == 0 || *id_out % step->rules.count != step->rules.partition)
+        if (!fits || *id_out == 0 || !partition_share_has_id(step->rules.share, *id_out))
             return FTK_FAIL(FTK_CORRUPT, "the collection " BATCH_RULES " has an invalid id");
         return FTK_OK;
     }
@@ -258,12 +266,13 @@ batch__record_place(struct batch_step *step, const kiln_item *items, size_t coun
                     uint64_t *id_inout)
 {
     const struct batch_rules *rules = &step->rules;
-    uint32_t slots = rules->count, slot = rules->partition; /* of the id to choose */
+    const struct partition_share share = rules->share;
+    uint32_t slots = share.modulus, slot = share.remainder; /* of the id to choose */
     const kiln_item *key = NULL;
     ftk_status rc = FTK_OK;
 
     if (*id_inout != 0)
-        FTK_TRY(owner_check(step, "id", partition_of_id(*id_inout, rules->count)));
+        FTK_TRY(owner_check(step, "id", partition_of_id(*id_inout, share.modulus)));
     if (rules->key != 0) {
         uint32_t owner;
 
@@ -271,10 +280,10 @@ batch__record_place(struct batch_step *step, const kiln_item *items, size_t coun
             rc = key_refuse(step, "needs exactly one value");
             goto out;
         }
-        slots = partition_slots(rules->count);
-        slot = slot_of(key, slots);
-        owner = slot % rules->count;
-        if (*id_inout != 0 && owner != rules->partition)
+        slots = partition_slots(share.modulus);
+        slot = batch__slot_of(key, slots);
+        owner = slot % share.modulus;
+        if (*id_inout != 0 && owner != share.remainder)
             FTK_TRY(key_refuse(step, "and the id belong to different partitions; add the record "
                                      "without an id, and kiln chooses one"));
         FTK_TRY(owner_check(step, "record's partition key", owner));
@@ -287,7 +296,7 @@ batch__record_place(struct batch_step *step, const kiln_item *items, size_t coun
     if (key != NULL)
         rc = key_lock(step, key);
 out:
-    FTK_ASSERT(rc != FTK_OK || partition_of_id(*id_inout, rules->count) == rules->partition);
+    FTK_ASSERT(rc != FTK_OK || partition_share_has_id(share, *id_inout));
     return rc;
 }
 

@@ -18,12 +18,9 @@ struct step {
 };
 
 static ftk_status
-owner_check(const struct partition_copy *copy, uint32_t owner)
+owner_check(bool is_owned)
 {
-    if (owner == copy->partition)
-        return FTK_OK;
-    return FTK_FAIL(FTK_FOREIGN, "the backup has data that does not belong to partition %u of %u",
-                    copy->partition, copy->count);
+    return is_owned ? FTK_OK : FTK_FAIL(FTK_FOREIGN, "the backup has data of another partition");
 }
 
 /* ---- the schema: a definition that the schema lacks must be one that it has dropped ---- */
@@ -105,7 +102,7 @@ records_copy(struct step *step, kiln_container container)
     FTK_TRY(kiln_record_cursor_open(step->from, container, copy->id, &cursor));
     while (step->bytes < STEP_BYTES &&
            (rc = kiln_record_cursor_next(cursor, &copy->id, step->record)) == FTK_OK) {
-        FTK_TRY(owner_check(copy, partition_of_id(copy->id, copy->count)));
+        FTK_TRY(owner_check(partition_share_has_id(copy->share, copy->id)));
         step->bytes += record_bytes(step->record);
         rc = kiln_record_restore(step->to, container, copy->id, step->record,
                                  kiln_record_version(step->record));
@@ -141,8 +138,8 @@ keys_copy(struct step *step, kiln_coll from, const char *name)
             memcpy(copy->key, key.data, copy->key_size = key.size);
             break;
         }
-        FTK_TRY(owner_check(copy,
-                            partition_of_key((struct ftk_span){key.data, key.size}, copy->count)));
+        FTK_TRY(owner_check(
+            partition_share_has_key(copy->share, (struct ftk_span){key.data, key.size})));
         FTK_TRY(kiln_put(step->to, to, key.data, key.size, value.data, value.size, 0));
         step->bytes += ITEM_BYTES + key.size + value.size;
     }
@@ -181,7 +178,7 @@ partition_copy_step(struct partition_copy *copy, struct ftk_span state)
     struct step step = {.copy = copy};
     ftk_status rc;
 
-    FTK_ASSERT(copy->partition < copy->count && copy->from != copy->to);
+    FTK_ASSERT(copy->share.remainder < copy->share.modulus && copy->from != copy->to);
     FTK_TRY(partition_schema_decode(state, &step.schema));
     FTK_TRY(kiln_record_new(&step.record));
     FTK_TRY(kiln_txn_begin(copy->from, KILN_READ, &step.from));

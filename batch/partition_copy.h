@@ -10,10 +10,10 @@
 #include "kiln.h"
 #include "protocol/partitions/partition_schema.h"
 
-/* Set the first four fields, and zero the rest. */
+/* Set the first three fields, and zero the rest. */
 struct partition_copy {
     kiln_db *from, *to;
-    uint32_t partition, count;
+    struct partition_share share;
 
     bool ended;
     uint32_t container; /* a position in the schema's containers */

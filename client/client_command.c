@@ -7,22 +7,25 @@
 #include "ftk/mem.h"
 
 ftk_status
-client_schema_fetch(kiln_client *client, const kiln_client_call *options,
-                    struct ftk_buffer *schema_out, uint32_t *partitions_out)
+client_map_fetch(kiln_client *client, const kiln_client_call *options,
+                 struct partition_map *map_out)
 {
+    struct ftk_buffer bytes = {0};
     struct client_call call;
     uint32_t pinned;
     ftk_status rc;
 
-    ftk_buffer_clear(schema_out);
+    *map_out = (struct partition_map){0};
     FTK_TRY(client__call_begin(client, options, &call, &pinned));
     FTK_TRY(client__map_take(&call, 0));
-    ftk_buffer_add(schema_out, call.map->schema.bytes, call.map->schema.size);
-    *partitions_out = call.map->partition_count;
-    rc = call.map->partitioned ? ftk_buffer_status(schema_out)
+    partition_map_encode(call.map, &bytes);
+    rc = call.map->partitioned ? ftk_buffer_status(&bytes)
                                : FTK_FAIL(FTK_STATE, "the database is no longer partitioned");
     client__map_release(&call);
+    FTK_TRY(rc);
+    rc = partition_map_decode(ftk_buffer_span(&bytes), map_out);
 out:
+    ftk_buffer_release(&bytes);
     return rc;
 }
 

@@ -6,9 +6,9 @@
 #include "client/client.h"
 #include "kiln_sql.h"
 
-/* Fetch the map, and copy its schema (partition_schema.h) and its number of partitions. */
-ftk_status client_schema_fetch(kiln_client *client, const kiln_client_call *options,
-                               struct ftk_buffer *schema_out, uint32_t *partitions_out);
+/* Fetch a copy of the map of a partitioned database.  Release it also after an error. */
+ftk_status client_map_fetch(kiln_client *client, const kiln_client_call *options,
+                            struct partition_map *map_out);
 
 /* Supplies the parameters of a statement.  They are numbered from 0, and `name` may be NULL.  They
  * are requested in order, and their bytes must last until the cursor is open. */

@@ -370,9 +370,8 @@ kiln_client_where(kiln_client *client, const void *key, size_t key_size, uint64_
     *reply_out = NULL;
     FTK_TRY(client__call_begin(client, NULL, &call, &partition));
     FTK_TRY(client__map_take(&call, client__is_local(client) ? 0 : UINT64_MAX));
-    partition = key != NULL
-                    ? partition_of_key((struct ftk_span){key, key_size}, call.map->partition_count)
-                    : partition_of_id(id, call.map->partition_count);
+    partition = key != NULL ? partition_map_of_key(call.map, (struct ftk_span){key, key_size})
+                            : partition_map_of_id(call.map, id);
     resp_array(out, 2);
     resp_integer(out, partition);
     ftk_mutex_lock(&client->mutex);

@@ -48,7 +48,7 @@ records_divide(struct client_divider *divider, const struct batch_operation *ope
         uint32_t partition;
 
         piece[2] = records.left;
-        FTK_TRY(partition_of_binary(&records, key, divider->view->map.partition_count, &partition));
+        FTK_TRY(partition_of_binary(&records, key, &divider->view->map, &partition));
         piece[2].size -= records.left.size;
         FTK_TRY(divider->piece(divider,
                                divider->pinned != PARTITION_NONE ? divider->pinned : partition,
@@ -73,15 +73,14 @@ client__divide(struct client_divider *divider, const struct batch_operation *ope
     if (divider->pinned != PARTITION_NONE) {
         partition = divider->pinned;
     } else if (operation->scope == BATCH_BY_KEY) {
-        partition = partition_of_key(words[2], map->partition_count);
+        partition = partition_map_of_key(map, words[2]);
     } else if (operation->scope == BATCH_BY_ID) {
         if (words[2].size == 0 || !resp_number(words[2], &id) || id < 1)
             return FTK_FAIL(FTK_INVALID, "an id is a number from 1 to %" PRId64, INT64_MAX);
-        partition = partition_of_id((uint64_t)id, map->partition_count);
+        partition = partition_map_of_id(map, (uint64_t)id);
     } else if (operation->scope == BATCH_BY_JSON) {
         FTK_TRY(key_find(divider, words[1], &key));
-        FTK_TRY(
-            partition_of_json(words[2], key, map->partition_count, &divider->scratch, &partition));
+        FTK_TRY(partition_of_json(words[2], key, map, &divider->scratch, &partition));
     } else if (operation->scope == BATCH_BY_RANGE) {
         partition = client_query_partition(map, words, 1 + operation->arity);
         partition = partition != PARTITION_NONE ? partition : CLIENT_ALL;

@@ -39,7 +39,8 @@ span_of(const json_t *string)
 /* ---- operations that concern one partition ---- */
 
 static uint32_t
-partition_of_value(const struct partition_field *key, const json_t *value, uint32_t count)
+partition_of_value(const struct partition_field *key, const json_t *value,
+                   const struct partition_map *map)
 {
     const json_t *digits = json_object_get(value, "$bytes");
     uint32_t partition = PARTITION_NONE;
@@ -48,22 +49,22 @@ partition_of_value(const struct partition_field *key, const json_t *value, uint3
     void *scratch;
 
     if (key->type == PARTITION_INT && json_is_integer(value))
-        return partition_of_integer(json_integer_value(value), count);
+        return partition_map_of_integer(map, json_integer_value(value));
     if (key->type == PARTITION_TEXT && json_is_string(value))
-        return partition_of_key(span_of(value), count);
+        return partition_map_of_key(map, span_of(value));
     if (key->type != PARTITION_BYTES || !json_is_string(digits) ||
         ftk_alloc(text.size + 1, &scratch) != FTK_OK)
         return PARTITION_NONE;
     if (kiln_item_from_text(KILN_BYTES, (const char *)text.bytes, text.size, scratch, &item) ==
         KILN_OK)
-        partition = partition_of_key((struct ftk_span){item.data.data, item.data.size}, count);
+        partition = partition_map_of_key(map, (struct ftk_span){item.data.data, item.data.size});
     ftk_free(scratch);
     return partition;
 }
 
 static uint32_t
 partition_of_search(const struct partition_schema *schema, const struct ftk_span *words,
-                    const json_t *equal, uint32_t count)
+                    const json_t *equal, const struct partition_map *map)
 {
     const struct partition_index *index = partition_index_find(schema, words[1]);
     int part = index != NULL ? partition_index_key_part(schema, index) : -1;
@@ -75,12 +76,13 @@ partition_of_search(const struct partition_schema *schema, const struct ftk_span
         if (index->parts[i].field == index->parts[part].field)
             return PARTITION_NONE;
     key = partition_field_of(schema, index->parts[part].field);
-    return partition_of_value(key, json_object_get(equal, key->name), count);
+    return partition_of_value(key, json_object_get(equal, key->name), map);
 }
 
 /* The condition is an equality, or an AND that contains one.  jansson limits the depth. */
 static uint32_t /* NOLINTNEXTLINE(misc-no-recursion) */
-partition_of_condition(const struct partition_field *key, const json_t *condition, uint32_t count)
+partition_of_condition(const struct partition_field *key, const json_t *condition,
+                       const struct partition_map *map)
 {
     struct ftk_span op = span_of(json_array_get(condition, 0));
     struct ftk_span path = span_of(json_array_get(condition, 1));
@@ -88,13 +90,13 @@ partition_of_condition(const struct partition_field *key, const json_t *conditio
     uint32_t partition = PARTITION_NONE;
 
     if (is_word(op, "=") && is_word(path, "$id") && json_is_integer(value))
-        return partition_of_id((uint64_t)json_integer_value(value), count);
+        return partition_map_of_id(map, (uint64_t)json_integer_value(value));
     if (is_word(op, "=") && key != NULL && path.size == strlen(key->name) &&
         memcmp(path.bytes, key->name, path.size) == 0)
-        return partition_of_value(key, value, count);
+        return partition_of_value(key, value, map);
     for (size_t i = 1;
          is_word(op, "and") && i < json_array_size(condition) && partition == PARTITION_NONE; i++)
-        partition = partition_of_condition(key, json_array_get(condition, i), count);
+        partition = partition_of_condition(key, json_array_get(condition, i), map);
     return partition;
 }
 
@@ -112,10 +114,10 @@ client_query_partition(const struct partition_map *map, const struct ftk_span *w
         return PARTITION_NONE;
     json = json_of(words[2]);
     if (searches)
-        partition = partition_of_search(&schema, words, json, map->partition_count);
+        partition = partition_of_search(&schema, words, json, map);
     else if ((container = partition_container_find(&schema, words[1])) != NULL)
         partition = partition_of_condition(partition_field_of(&schema, container->key),
-                                           json_object_get(json, "where"), map->partition_count);
+                                           json_object_get(json, "where"), map);
     json_decref(json);
     partition_schema_release(&schema);
     return partition;

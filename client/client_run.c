@@ -168,7 +168,7 @@ partition_join(struct client_divider *divider, uint32_t partition,
     return FTK_OK;
 }
 
-/* A request id that the program chose must lead to the same partition from every client. */
+/* A request id that the program chose must lead to the same slot from every client. */
 static uint32_t
 partition_choose(struct run *run)
 {
@@ -176,10 +176,9 @@ partition_choose(struct run *run)
 
     if (call->id_client.size == 0)
         return client__spread(&run->divider, call->client);
-    return (
-        uint32_t)((ftk_checksum(call->id_client.bytes, call->id_client.size, 0) % PARTITIONS_MAX +
-                   call->id_sequence % call->map->partition_count) %
-                  call->map->partition_count);
+    return partition_map_of_id(
+        call->map, ftk_checksum(call->id_client.bytes, call->id_client.size, 0) % PARTITIONS_MAX +
+                       call->id_sequence % partition_map_modulus(call->map));
 }
 
 /* Send a transaction, followed by a guard for each read that a partition key has routed. */

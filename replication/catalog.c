@@ -5,7 +5,8 @@
 enum { HEAD_BYTES = 5 }; /* the cluster version, and the next id */
 /* Estimated bytes of a partition and of each of its copies, after many moves and during one. */
 enum { PARTITION_BYTES = 18, COPY_BYTES = 8 };
-enum { RECORD_OF_DATABASE = 2, RECORD_OF_COPY = 3 }; /* formats of a stream's state */
+enum { DATABASE_BYTES = 136, SHARE_BYTES = 8, SPLIT_BYTES = 400 }; /* likewise */
+enum { RECORD_OF_DATABASE = 2, RECORD_OF_COPY = 3 };               /* formats of a stream's state */
 
 struct head {
     uint32_t version, id_next;
@@ -133,14 +134,15 @@ bool
 catalog_copy(const struct layout_database *database, uint32_t n, uint32_t node,
              struct catalog_database *copy)
 {
-    const struct layout_partition *partition = &database->partitions[n];
-    struct partition_name name = {.partition = n};
+    const struct layout_partition *partition = layout_entry(database, n);
+    struct partition_name name = {.partition = layout_number(database, n)};
     uint32_t since;
 
     if (!layout_hosts(database, partition, node, &since))
         return false;
-    *copy = (struct catalog_database){.id = database->id + n,
-                                      .nonce = (database->nonce | 1) + 2 * (uint64_t)since,
+    *copy = (struct catalog_database){.id = layout_group(database, n),
+                                      .nonce = (database->nonce | 1) + 2 * (uint64_t)since +
+                                               ((uint64_t)partition->group << 33),
                                       .founder = partition->leader,
                                       .partitions = database->partition_count,
                                       .since = since};
@@ -219,8 +221,8 @@ layout_fits(struct ftk_span catalog, const struct layout *layout)
     for (uint32_t i = 0; i < layout->database_count; i++) {
         const struct layout_database *database = &layout->databases[i];
 
-        if (database->id < CATALOG_ID_FIRST ||
-            database->id + database->partition_count > catalog_id_next(catalog))
+        if (database->id < CATALOG_ID_FIRST || layout_id_end(database) > catalog_id_next(catalog) ||
+            (database->split.is_used && catalog_version(catalog) < CATALOG_VERSION_SPLITS))
             return false;
     }
     while (layout->database_count > 0 && catalog_next(&reader, &other)) {
@@ -349,17 +351,24 @@ catalog_set_layout(struct ftk_span catalog, const struct layout *layout, struct 
     struct ftk_buffer bytes = {0};
 
     layout_encode(layout, &bytes);
-    head.version = CATALOG_VERSION_PARTITIONS;
+    if (head.version < CATALOG_VERSION_PARTITIONS)
+        head.version = CATALOG_VERSION_PARTITIONS;
     head.layout = ftk_buffer_span(&bytes);
     head.reserved = layout->node_count * (uint32_t)sizeof(struct layout_node);
     for (uint32_t i = 0; i < layout->database_count; i++) {
         const struct layout_database *database = &layout->databases[i];
 
         head.reserved +=
-            (uint32_t)(sizeof(*database) + database->schema.size) +
+            DATABASE_BYTES + (uint32_t)database->schema.size +
             database->partition_count * (PARTITION_BYTES + database->copies * COPY_BYTES);
-        if (database->id >= head.id_next)
-            head.id_next = database->id + database->partition_count;
+        if (database->split.is_used) {
+            head.version = CATALOG_VERSION_SPLITS;
+            head.reserved += SPLIT_BYTES + database->partition_count * SHARE_BYTES;
+        }
+        if (database->split.runs) /* its end must fit */
+            head.reserved += PARTITION_BYTES + SHARE_BYTES + database->copies * COPY_BYTES;
+        if (layout_id_end(database) > head.id_next)
+            head.id_next = layout_id_end(database);
     }
     head_write(head, next);
     ftk_buffer_add(next, databases.bytes, databases.size);

@@ -5,6 +5,7 @@
  *
  * A cluster has no catalog, and is at version 1, until it gets a database or a read replica.
  * Its first user raises it to version 3, and its first zone or partitioned database to version 4.
+ * The first request for a split raises it to version 6.
  */
 #ifndef REPLICATION_CATALOG_H
 #define REPLICATION_CATALOG_H
@@ -16,7 +17,8 @@
 #define CATALOG_VERSION_DATABASES 2
 #define CATALOG_VERSION_USERS 3
 #define CATALOG_VERSION_PARTITIONS 4
-#define CATALOG_VERSION 4              /* the highest cluster version that this build supports */
+#define CATALOG_VERSION_SPLITS 6       /* there is no cluster version 5 */
+#define CATALOG_VERSION 6              /* the highest cluster version that this build supports */
 #define CATALOG_BYTES_MAX (256u << 10) /* one entry of the log, and one value of the store */
 #define CATALOG_NAME_MAX 63
 #define CATALOG_ID_FIRST 256u    /* the groups of databases are numbered from here */
@@ -46,7 +48,7 @@ struct ftk_span catalog_users(struct ftk_span catalog); /* the table of users.h;
 uint64_t catalog_epoch(struct ftk_span catalog);        /* rises with each change of databases */
 /* owner: release the layout, which is empty before version 4.  errors: FTK_NOMEM. */
 ftk_status catalog_layout(struct ftk_span catalog, struct layout *layout_out);
-/* Describe a node's copy of partition n, except its members.  false: the node has none. */
+/* Describe a node's copy of entry n, except its members.  false: the node has none. */
 bool catalog_copy(const struct layout_database *database, uint32_t n, uint32_t node,
                   struct catalog_database *copy_out);
 /* Each stream of a node's log has a state record, which begins with the name of its owner. */

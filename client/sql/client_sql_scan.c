@@ -478,7 +478,7 @@ operand_reader(const struct cursor *cursor, uint32_t n)
 static bool
 operand_route(const struct cursor *cursor, uint32_t n, struct client_partitions *set)
 {
-    uint32_t count = cursor->sql->reading->call->map->partition_count;
+    const struct partition_map *map = cursor->sql->reading->call->map;
     bool is_id =
         cursor->scan->conditions[n].column == ROWID || cursor->scan->table->kind == REMOTE_EACH;
     struct ftk_reader values = operand_reader(cursor, n);
@@ -489,11 +489,11 @@ operand_route(const struct cursor *cursor, uint32_t n, struct client_partitions 
         if (value.type == KILN_DOUBLE)
             return false;
         if (value.type == KILN_INT)
-            client_partitions_add(set, is_id ? partition_of_id((uint64_t)value.integer, count)
-                                             : partition_of_integer(value.integer, count));
+            client_partitions_add(set, is_id ? partition_map_of_id(map, (uint64_t)value.integer)
+                                             : partition_map_of_integer(map, value.integer));
         else if (value.type != KILN_DATUM_NULL)
             client_partitions_add(
-                set, partition_of_key((struct ftk_span){value.data, value.size}, count));
+                set, partition_map_of_key(map, (struct ftk_span){value.data, value.size}));
     }
     return true;
 }

@@ -2,6 +2,7 @@
 /* protocol/partitions/layout.c -- see layout.h. */
 #include "protocol/partitions/layout.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "ftk/mem.h"
@@ -9,6 +10,8 @@
 /* A partition's flags.  A list of nodes is stored only if it differs from `nodes`. */
 enum { HAS_FOUNDERS = 1, HAS_PLAN = 2, HAS_MOVE = 4, IS_CANCELLED = 8, IS_PINNED = 16 };
 enum { FLAGS_KNOWN = 31 };
+enum { HAS_SPLITS = 16 };                  /* added to a database's number of copies */
+enum { WANTS_SPLIT = 1, WAS_SOURCE = 2 };  /* a partition's flags in such a database */
 enum { IS_DRAINING = 1, IS_EMBEDDED = 2 }; /* a node's flags */
 
 /* ---- lookups ---- */
@@ -24,15 +27,47 @@ layout_find(const struct layout *layout, const char *name)
 }
 
 struct layout_database *
+layout_find_id(const struct layout *layout, uint32_t id)
+{
+    for (uint32_t i = 0; i < layout->database_count; i++) {
+        if (layout->databases[i].id == id)
+            return &layout->databases[i];
+    }
+    return NULL;
+}
+
+uint32_t
+layout_entry_of(const struct layout_database *database, uint32_t group)
+{
+    uint32_t n = group - database->id;
+
+    if (n < database->partition_count && layout_group(database, n) == group)
+        return n;
+    for (n = 0; database->split.is_used && n < layout_entry_count(database); n++) {
+        if (layout_entry(database, n)->group == group && group != 0)
+            return n;
+    }
+    return PARTITION_NONE;
+}
+
+struct layout_database *
 layout_find_group(const struct layout *layout, uint32_t group)
 {
     for (uint32_t i = 0; i < layout->database_count; i++) {
-        struct layout_database *database = &layout->databases[i];
-
-        if (group >= database->id && group - database->id < database->partition_count)
-            return database;
+        if (layout_entry_of(&layout->databases[i], group) != PARTITION_NONE)
+            return &layout->databases[i];
     }
     return NULL;
+}
+
+uint32_t
+layout_id_end(const struct layout_database *database)
+{
+    uint32_t last = 0;
+
+    for (uint32_t n = 0; n < layout_entry_count(database); n++)
+        last = layout_group(database, n) > last ? layout_group(database, n) : last;
+    return last + 1;
 }
 
 /* The index of the first node whose id is at least `id`. */
@@ -176,6 +211,7 @@ layout_database_add(struct layout *layout, const struct layout_database *wish,
     *database_out = NULL;
     added.schema = (struct ftk_buffer){0};
     added.schema_version = 0;
+    added.split = (struct layout_split){0};
     FTK_TRY(database_check(layout, wish));
     FTK_TRY(ftk_realloc((void **)&layout->databases, (layout->database_count + 1) * sizeof(added)));
     FTK_TRY(FTK_NEW_ARRAY(&added.partitions, added.partition_count));
@@ -203,6 +239,118 @@ layout_release(struct layout *layout)
     ftk_free(layout->databases);
     ftk_free(layout->nodes);
     *layout = (struct layout){0};
+}
+
+/* ---- splits ---- */
+
+static bool
+shares_are_valid(const struct layout_database *database)
+{
+    struct partition_share shares[PARTITIONS_MAX];
+    uint16_t owners[PARTITION_SLOTS_MAX];
+
+    for (uint32_t n = 0; n < database->partition_count; n++) {
+        if ((database->partitions[n].share.modulus != 0) !=
+            (database->partitions[0].share.modulus != 0))
+            return false;
+        shares[n] = layout_share(database, n);
+    }
+    return partition_owners(shares, database->partition_count, owners) != 0;
+}
+
+ftk_status
+layout_shares_set(struct layout_database *database, struct ftk_span shares)
+{
+    struct ftk_reader reader = {.left = shares};
+
+    database->split.is_used = true;
+    for (uint32_t n = 0; n < database->partition_count; n++)
+        database->partitions[n].share = partition_share_read(&reader);
+    if (!ftk_reader_ended(&reader) || !shares_are_valid(database))
+        return FTK_FAIL(FTK_INVALID, "the partitions do not own each slot exactly once");
+    return FTK_OK;
+}
+
+ftk_status
+layout_split_check(const struct layout *layout, const struct layout_database *database, uint32_t n)
+{
+    uint32_t total = 0;
+
+    for (uint32_t i = 0; i < layout->database_count; i++)
+        total += layout->databases[i].partition_count + layout->databases[i].split.runs;
+    if (!partition_share_may_split(layout_share(database, n)))
+        return FTK_FAIL(FTK_TOOBIG, "partition %s.%u has one slot, so it cannot be split",
+                        database->name, n);
+    if (database->partition_count == PARTITIONS_MAX || total >= LAYOUT_PARTITIONS_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "a database has at most %d partitions, and a cluster %d",
+                        PARTITIONS_MAX, LAYOUT_PARTITIONS_MAX);
+    return FTK_OK;
+}
+
+/* The successors begin on the source's nodes, where each reads the local copy of the source.  They
+ * get different leaders, and if possible not the source's, because the leaders do the copying. */
+void
+layout_split_begin(struct layout_database *database, uint32_t n, uint32_t group)
+{
+    struct layout_partition *source = &database->partitions[n];
+    struct layout_split *split = &database->split;
+    uint32_t at = 0;
+
+    FTK_ASSERT(!split->runs && source->move.to == 0 && group >= layout_id_end(database));
+    while (at + 1 < database->copies && source->nodes[at] != source->leader)
+        at++;
+    for (uint32_t half = 0; half < 2; half++) {
+        struct layout_partition *successor = &split->successors[half];
+
+        *successor = (struct layout_partition){
+            .leader = source->nodes[(at + 1 + half) % database->copies],
+            .group = group + half,
+            .share = partition_share_half(layout_share(database, n), half)};
+        memcpy(successor->nodes, source->nodes, sizeof(source->nodes));
+        memcpy(successor->founders, source->nodes, sizeof(source->nodes));
+        memcpy(successor->planned, source->nodes, sizeof(source->nodes));
+    }
+    split->is_used = split->runs = source->was_source = true;
+    split->source = n;
+    split->seals = false;
+    split->problem[0] = 0;
+}
+
+void
+layout_split_cancel(struct layout_database *database, const char *problem)
+{
+    for (uint32_t n = 0; n < database->partition_count; n++)
+        database->partitions[n].wants_split = false;
+    database->split.runs = false;
+    snprintf(database->split.problem, sizeof(database->split.problem), "%s", problem);
+}
+
+ftk_status
+layout_split_end(struct layout_database *database)
+{
+    struct layout_split *split = &database->split;
+    const uint32_t count = database->partition_count;
+    const struct layout_partition source = database->partitions[split->source];
+    ftk_status rc = ftk_realloc((void **)&database->partitions, (count + 1) * sizeof(source));
+
+    FTK_ASSERT(split->runs && split->seals && source.move.to == 0);
+    if (rc != FTK_OK)
+        return rc;
+    for (uint32_t n = 0; n < count; n++)
+        database->partitions[n].share = layout_share(database, n);
+    for (uint32_t half = 0; half < 2; half++) {
+        struct layout_partition *partition = &database->partitions[half ? count : split->source];
+
+        *partition = split->successors[half];
+        memcpy(partition->planned, source.planned, sizeof(source.planned));
+        partition->pinned = source.pinned;
+        if (source.pinned || !layout_ids_have(source.planned, database->copies, partition->leader))
+            partition->leader = source.leader;
+    }
+    database->partition_count++;
+    split->runs = false;
+    FTK_ASSERT(shares_are_valid(database));
+    return FTK_OK;
 }
 
 /* ---- encoding ---- */
@@ -274,6 +422,27 @@ partition_write(const struct layout_partition *partition, uint32_t copies, struc
     }
 }
 
+static void
+splits_write(const struct layout_database *database, struct ftk_buffer *bytes)
+{
+    const struct layout_split *split = &database->split;
+
+    ftk_buffer_varint(bytes, split->above);
+    bytes_write(split->problem, strlen(split->problem), bytes);
+    ftk_buffer_varint(bytes, split->runs ? split->source + 1 : 0);
+    ftk_buffer_u8(bytes, split->runs && split->seals);
+    for (uint32_t half = 0; split->runs && half < 2; half++)
+        partition_write(&split->successors[half], database->copies, bytes);
+    for (uint32_t n = 0; n < layout_entry_count(database); n++) {
+        const struct layout_partition *entry = layout_entry(database, n);
+
+        ftk_buffer_u8(bytes, (entry->wants_split ? WANTS_SPLIT : 0) |
+                                 (entry->was_source ? WAS_SOURCE : 0));
+        numbers_write((uint32_t[]){entry->group, entry->share.modulus, entry->share.remainder}, 3,
+                      bytes);
+    }
+}
+
 void
 layout_encode(const struct layout *layout, struct ftk_buffer *bytes)
 {
@@ -297,11 +466,13 @@ layout_encode(const struct layout *layout, struct ftk_buffer *bytes)
         ftk_buffer_varint(bytes, database->id);
         ftk_buffer_u64(bytes, database->nonce);
         ftk_buffer_varint(bytes, database->partition_count);
-        ftk_buffer_varint(bytes, database->copies);
+        ftk_buffer_varint(bytes, database->copies + (database->split.is_used ? HAS_SPLITS : 0));
         ftk_buffer_varint(bytes, database->schema_version);
         bytes_write(database->schema.bytes, database->schema.size, bytes);
         for (uint32_t n = 0; n < database->partition_count; n++)
             partition_write(&database->partitions[n], database->copies, bytes);
+        if (database->split.is_used)
+            splits_write(database, bytes);
     }
 }
 
@@ -368,6 +539,75 @@ partition_read(struct ftk_reader *reader, uint32_t copies, struct layout_partiti
                       !layout_ids_have(partition->planned, copies, partition->leader);
 }
 
+static void
+entry_splits_read(struct ftk_reader *reader, struct layout_partition *entry)
+{
+    uint8_t flags = ftk_reader_u8(reader);
+
+    entry->wants_split = flags & WANTS_SPLIT;
+    entry->was_source = flags & WAS_SOURCE;
+    entry->group = number_read(reader);
+    entry->share.modulus = number_read(reader);
+    entry->share.remainder = number_read(reader);
+    reader->failed |=
+        flags > (WANTS_SPLIT | WAS_SOURCE) || entry->group == UINT32_MAX ||
+        entry->share.modulus > PARTITION_SLOTS_MAX ||
+        (entry->share.remainder >= entry->share.modulus && entry->share.remainder > 0);
+}
+
+static bool
+successor_is_valid(const struct layout_database *database, uint32_t half)
+{
+    const struct layout_partition *successor = &database->split.successors[half];
+    struct partition_share source = layout_share(database, database->split.source);
+    struct partition_share share = partition_share_half(source, half);
+
+    return successor->group > database->id && successor->move.to == 0 &&
+           partition_share_may_split(source) && successor->share.modulus == share.modulus &&
+           successor->share.remainder == share.remainder;
+}
+
+static void
+splits_read(struct ftk_reader *reader, struct layout_database *database)
+{
+    struct layout_split *split = &database->split;
+    uint32_t source;
+
+    split->is_used = true;
+    split->above = ftk_reader_varint(reader);
+    text_read(reader, split->problem, LAYOUT_PROBLEM_MAX);
+    source = number_read(reader);
+    reader->failed |= source > database->partition_count;
+    split->runs = source > 0 && !reader->failed;
+    split->source = split->runs ? source - 1 : 0;
+    split->seals = ftk_reader_u8(reader) != 0;
+    for (uint32_t half = 0; split->runs && half < 2; half++)
+        partition_read(reader, database->copies, &split->successors[half]);
+    for (uint32_t n = 0; n < database->partition_count; n++)
+        entry_splits_read(reader, &database->partitions[n]);
+    for (uint32_t half = 0; split->runs && half < 2; half++) {
+        entry_splits_read(reader, &split->successors[half]);
+        reader->failed |= reader->failed || !successor_is_valid(database, half) ||
+                          database->partitions[split->source].move.to != 0 ||
+                          database->partition_count == PARTITIONS_MAX;
+    }
+    reader->failed |= reader->failed || !shares_are_valid(database);
+}
+
+/* Is each group used once?  Those of splits lie between or after the ranges of the databases. */
+static bool
+groups_are_distinct(const struct layout *layout, const struct layout_database *database)
+{
+    for (uint32_t n = 0; n < layout_entry_count(database); n++) {
+        uint32_t group = layout_entry(database, n)->group;
+
+        if (group != 0 && (group <= database->id || layout_find_group(layout, group) != database ||
+                           layout_entry_of(database, group) != n))
+            return false;
+    }
+    return true;
+}
+
 static ftk_status
 database_read(struct ftk_reader *reader, struct layout *layout)
 {
@@ -375,6 +615,7 @@ database_read(struct ftk_reader *reader, struct layout *layout)
         layout->database_count > 0 ? &layout->databases[layout->database_count - 1] : NULL;
     struct layout_database wish = {0}, *database;
     struct ftk_span schema;
+    bool has_splits;
     ftk_status rc;
 
     text_read(reader, wish.name, PARTITION_DATABASE_MAX);
@@ -382,8 +623,10 @@ database_read(struct ftk_reader *reader, struct layout *layout)
     wish.nonce = ftk_reader_u64(reader);
     wish.partition_count = number_read(reader);
     wish.copies = number_read(reader);
+    has_splits = wish.copies & HAS_SPLITS;
+    wish.copies &= ~(uint32_t)HAS_SPLITS;
     if (reader->failed || layout_find(layout, wish.name) != NULL ||
-        (last != NULL && wish.id < last->id + last->partition_count))
+        (last != NULL && wish.id <= last->id) || layout_find_group(layout, wish.id) != NULL)
         return FTK_ANSWER(FTK_CORRUPT, "a partitioned database is malformed");
     FTK_TRY(layout_database_add(layout, &wish, &database));
     database->schema_version = ftk_reader_varint(reader);
@@ -391,6 +634,9 @@ database_read(struct ftk_reader *reader, struct layout *layout)
     ftk_buffer_add(&database->schema, schema.bytes, schema.size);
     for (uint32_t n = 0; n < database->partition_count; n++)
         partition_read(reader, database->copies, &database->partitions[n]);
+    if (has_splits)
+        splits_read(reader, database);
+    reader->failed |= reader->failed || !groups_are_distinct(layout, database);
     rc = ftk_buffer_status(&database->schema);
 out:
     return rc;

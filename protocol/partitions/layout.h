@@ -5,6 +5,10 @@
  *
  * A *copy* is one node's replica of a partition.  The *plan* names the nodes that should have the
  * copies.  A *move* replaces one copy, and a partition has at most one move in flight.
+ *
+ * A *split* replaces a partition, its *source*, with two *successors* (batch/README.md).  The first
+ * takes the source's number, and the second the next free one.  A database has at most one split
+ * in flight.  Its *entries* are its partitions, followed by the successors of that split.
  */
 #ifndef REPLICATION_LAYOUT_H
 #define REPLICATION_LAYOUT_H
@@ -17,6 +21,8 @@
 #define LAYOUT_NODES_MAX 1024
 #define LAYOUT_PARTITIONS_MAX 8192     /* of all databases */
 #define LAYOUT_SCHEMA_MAX (128u << 10) /* bytes */
+#define LAYOUT_PROBLEM_MAX 200         /* bytes */
+#define LAYOUT_SPLIT_BYTES_MIN (1u << 20)
 
 struct layout_node {
     uint32_t id, weight;
@@ -48,17 +54,87 @@ struct layout_partition {
     struct layout_move move;
     /* The group had committed this index in this term when its last move ended. */
     uint64_t floor_term, floor_index;
+
+    uint32_t group;               /* of a successor; 0: see layout_group */
+    struct partition_share share; /* all zero until the database's first split */
+    bool wants_split;             /* an operator has asked for one, and it has not ended */
+    bool was_source;              /* it may still hold the state of a cancelled split */
+};
+
+struct layout_split {
+    bool is_used; /* otherwise all that concerns splits is zero, and older nodes read the layout */
+    bool runs;    /* the fields up to `successors` are valid */
+    uint32_t source;
+    bool seals; /* the source must stop serving, so that its successors can complete */
+    struct layout_partition successors[2];
+
+    uint64_t above; /* bytes, above which a partition is split automatically; 0: never */
+    char problem[LAYOUT_PROBLEM_MAX + 1]; /* why the last split was cancelled; or empty */
 };
 
 struct layout_database {
     char name[PARTITION_DATABASE_MAX + 1];
-    uint32_t id;    /* its generation; partition n is the group id + n */
+    uint32_t id;    /* its generation */
     uint64_t nonce; /* random, part of its directories' names */
     uint32_t partition_count, copies;
     struct layout_partition *partitions;
     uint64_t schema_version; /* rises by one with each change of `schema`; 0 at first */
     struct ftk_buffer schema;
+    struct layout_split split;
 };
+
+static inline uint32_t
+layout_entry_count(const struct layout_database *database)
+{
+    return database->partition_count + (database->split.runs ? 2 : 0);
+}
+
+static inline const struct layout_partition *
+layout_entry(const struct layout_database *database, uint32_t n)
+{
+    FTK_ASSERT(n < layout_entry_count(database));
+    return n < database->partition_count
+               ? &database->partitions[n]
+               : &database->split.successors[n - database->partition_count];
+}
+
+/* The Raft group of entry n. */
+static inline uint32_t
+layout_group(const struct layout_database *database, uint32_t n)
+{
+    return layout_entry(database, n)->group != 0 ? layout_entry(database, n)->group
+                                                 : database->id + n;
+}
+
+/* The partition number that entry n has, or will have. */
+static inline uint32_t
+layout_number(const struct layout_database *database, uint32_t n)
+{
+    return n < database->partition_count    ? n
+           : n == database->partition_count ? database->split.source
+                                            : database->partition_count;
+}
+
+/* The generation with which a request names partition n (struct partition_name). */
+static inline uint32_t
+layout_generation(const struct layout_database *database, uint32_t n)
+{
+    return database->partitions[n].group != 0 ? database->partitions[n].group : database->id;
+}
+
+static inline struct partition_share
+layout_share(const struct layout_database *database, uint32_t n)
+{
+    return layout_entry(database, n)->share.modulus != 0
+               ? layout_entry(database, n)->share
+               : (struct partition_share){database->partition_count, n};
+}
+
+static inline bool
+layout_is_source(const struct layout_database *database, uint32_t n)
+{
+    return database->split.runs && database->split.source == n;
+}
 
 /* All zero is an empty layout. */
 struct layout {
@@ -74,7 +150,12 @@ ftk_status layout_decode(struct ftk_span bytes, struct layout *layout_out);
 
 /* These return NULL if there is none. */
 struct layout_database *layout_find(const struct layout *layout, const char *name);
+struct layout_database *layout_find_id(const struct layout *layout, uint32_t id);
 struct layout_database *layout_find_group(const struct layout *layout, uint32_t group);
+/* The entry with this group; PARTITION_NONE if there is none. */
+uint32_t layout_entry_of(const struct layout_database *database, uint32_t group);
+/* One more than the highest id that the database uses. */
+uint32_t layout_id_end(const struct layout_database *database);
 
 struct layout_node layout_node_get(const struct layout *layout, uint32_t id);
 /* errors: FTK_INVALID (zone or weight), FTK_TOOBIG, FTK_NOMEM. */
@@ -86,6 +167,17 @@ void layout_node_remove(struct layout *layout, uint32_t id);
 ftk_status layout_database_add(struct layout *layout, const struct layout_database *wish,
                                struct layout_database **database_out);
 void layout_database_remove(struct layout *layout, struct layout_database *database);
+/* Give the partitions of a new database these encoded shares.  errors: FTK_INVALID. */
+ftk_status layout_shares_set(struct layout_database *database, struct ftk_span shares);
+
+/* errors: FTK_TOOBIG (partition n has one slot, or there are too many partitions). */
+ftk_status layout_split_check(const struct layout *layout, const struct layout_database *database,
+                              uint32_t n);
+/* The partition has no move in flight.  Its successors get `group` and the next id. */
+void layout_split_begin(struct layout_database *database, uint32_t n, uint32_t group);
+void layout_split_cancel(struct layout_database *database, const char *problem);
+/* Replace the source with its complete successors.  errors: FTK_NOMEM. */
+ftk_status layout_split_end(struct layout_database *database);
 
 static inline bool
 layout_ids_have(const uint32_t *ids, uint32_t count, uint32_t id)

@@ -54,6 +54,45 @@ partition_id_next(uint64_t from, uint32_t partition, uint32_t count)
 }
 
 void
+partition_share_write(struct partition_share share, struct ftk_buffer *bytes)
+{
+    FTK_ASSERT(share.remainder < share.modulus && share.modulus <= PARTITION_SLOTS_MAX);
+    ftk_buffer_varint(bytes, share.modulus);
+    ftk_buffer_varint(bytes, share.remainder);
+}
+
+struct partition_share
+partition_share_read(struct ftk_reader *reader)
+{
+    uint64_t modulus = ftk_reader_varint(reader), remainder = ftk_reader_varint(reader);
+
+    reader->failed |= remainder >= modulus || modulus > PARTITION_SLOTS_MAX;
+    return reader->failed ? (struct partition_share){1, 0}
+                          : (struct partition_share){(uint32_t)modulus, (uint32_t)remainder};
+}
+
+uint32_t
+partition_owners(const struct partition_share *shares, uint32_t count,
+                 uint16_t owners_out[PARTITION_SLOTS_MAX])
+{
+    uint32_t slots = partition_slots(shares[0].modulus), owned = 0;
+
+    FTK_ASSERT(count > 0 && count <= PARTITIONS_MAX);
+    memset(owners_out, UINT8_MAX, slots * sizeof(*owners_out));
+    for (uint32_t n = 0; n < count; n++) {
+        if (partition_slots(shares[n].modulus) != slots)
+            return 0;
+        for (uint32_t slot = shares[n].remainder; slot < slots; slot += shares[n].modulus) {
+            if (owners_out[slot] != UINT16_MAX)
+                return 0;
+            owners_out[slot] = (uint16_t)n;
+            owned++;
+        }
+    }
+    return owned == slots ? slots : 0;
+}
+
+void
 partition_vote_write(struct partition_vote vote, struct ftk_buffer *bytes)
 {
     ftk_buffer_u32(bytes, vote.partition);

@@ -38,6 +38,55 @@ partition_slots(uint32_t count)
     return count;
 }
 
+/*
+ * The *share* of a partition: the ids and key hashes that leave this remainder.  Partition n of
+ * `count` starts with {count, n}.  A split doubles the modulus, which always divides the number of
+ * slots, so no slot is ever divided.
+ */
+struct partition_share {
+    uint32_t modulus, remainder;
+};
+
+static inline bool
+partition_share_has_id(struct partition_share share, uint64_t id)
+{
+    return partition_of_id(id, share.modulus) == share.remainder;
+}
+
+static inline bool
+partition_share_has_key(struct partition_share share, struct ftk_span key)
+{
+    return partition_of_key(key, share.modulus) == share.remainder;
+}
+
+/* Is `part` the share itself, or the result of splitting it any number of times? */
+static inline bool
+partition_share_covers(struct partition_share share, struct partition_share part)
+{
+    return part.modulus >= share.modulus && part.remainder % share.modulus == share.remainder;
+}
+
+static inline bool
+partition_share_may_split(struct partition_share share)
+{
+    return share.modulus < partition_slots(share.modulus);
+}
+
+/* `half` is 0 or 1. */
+static inline struct partition_share
+partition_share_half(struct partition_share share, uint32_t half)
+{
+    return (struct partition_share){2 * share.modulus, share.remainder + half * share.modulus};
+}
+
+void partition_share_write(struct partition_share share, struct ftk_buffer *bytes);
+/* An invalid share fails the reader. */
+struct partition_share partition_share_read(struct ftk_reader *reader);
+/* Write the partition of each slot to `owners_out`.  Returns the number of slots, or 0 unless the
+ * shares give each slot exactly one owner. */
+uint32_t partition_owners(const struct partition_share *shares, uint32_t count,
+                          uint16_t owners_out[PARTITION_SLOTS_MAX]);
+
 /* The partition's lowest record id that is at least `from`; 0 if there is none. */
 uint64_t partition_id_next(uint64_t from, uint32_t partition, uint32_t count);
 
@@ -54,7 +103,8 @@ struct partition_vote partition_vote_read(struct ftk_reader *reader);
 /*
  * "shop" names a database, "shop.3" one of its partitions, and "shop.3@300" that partition only
  * while the database has generation 300.  A database that is dropped and created again gets a new
- * generation, so a client with an old map cannot reach the wrong partition.
+ * generation, so a client with an old map cannot reach the wrong partition.  For the same reason,
+ * each partition that results from a split has a generation of its own.
  */
 struct partition_name {
     char database[PARTITION_DATABASE_MAX + 1];

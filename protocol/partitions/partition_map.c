@@ -6,7 +6,7 @@
 
 #include "ftk/mem.h"
 
-enum { MAP_VERSION = 1 };
+enum { MAP_VERSION = 1, MAP_VERSION_SLOTS }; /* older clients read only the first */
 
 ftk_status
 partition_map_init(struct partition_map *map, uint32_t nodes, uint32_t partitions)
@@ -27,6 +27,7 @@ partition_map_release(struct partition_map *map)
 {
     ftk_free(map->nodes);
     ftk_free(map->partitions);
+    ftk_free(map->slots);
     ftk_buffer_release(&map->schema);
     *map = (struct partition_map){0};
 }
@@ -34,7 +35,7 @@ partition_map_release(struct partition_map *map)
 void
 partition_map_encode(const struct partition_map *map, struct ftk_buffer *bytes)
 {
-    ftk_buffer_u8(bytes, MAP_VERSION);
+    ftk_buffer_u8(bytes, map->slots != NULL ? MAP_VERSION_SLOTS : MAP_VERSION);
     ftk_buffer_u8(bytes, map->partitioned);
     ftk_buffer_u64(bytes, map->cluster);
     ftk_buffer_u64(bytes, map->epoch);
@@ -57,6 +58,10 @@ partition_map_encode(const struct partition_map *map, struct ftk_buffer *bytes)
     }
     ftk_buffer_varint(bytes, map->schema.size);
     ftk_buffer_add(bytes, map->schema.bytes, map->schema.size);
+    for (uint32_t p = 0; map->slots != NULL && p < map->partition_count; p++) {
+        partition_share_write(map->slots->shares[p], bytes);
+        ftk_buffer_u32(bytes, map->slots->generations[p]);
+    }
 }
 
 static void
@@ -85,6 +90,23 @@ copies_read(struct ftk_reader *reader, uint32_t nodes, struct partition_map_copi
 }
 
 static ftk_status
+slots_read(struct ftk_reader *reader, struct partition_map *map)
+{
+    ftk_status rc = FTK_NEW(&map->slots);
+
+    if (rc != FTK_OK)
+        return rc;
+    for (uint32_t p = 0; p < map->partition_count; p++) {
+        map->slots->shares[p] = partition_share_read(reader);
+        map->slots->generations[p] = ftk_reader_u32(reader);
+    }
+    map->slots->count =
+        partition_owners(map->slots->shares, map->partition_count, map->slots->owners);
+    reader->failed |= map->slots->count == 0 || !map->partitioned;
+    return FTK_OK;
+}
+
+static ftk_status
 malformed(void)
 {
     return FTK_FAIL(FTK_CORRUPT, "the partition map is malformed");
@@ -105,7 +127,7 @@ partition_map_decode(struct ftk_span bytes, struct partition_map *map_out)
     ftk_status rc;
 
     *map_out = (struct partition_map){0};
-    if (version > MAP_VERSION)
+    if (version > MAP_VERSION_SLOTS)
         FTK_TRY(FTK_FAIL(FTK_VERSION, "the partition map has version %u: upgrade this client",
                          version));
     if (reader.failed || version == 0 || partitioned > 1 || nodes == 0 ||
@@ -123,6 +145,8 @@ partition_map_decode(struct ftk_span bytes, struct partition_map *map_out)
         copies_read(&reader, map_out->node_count, &map_out->partitions[p]);
     schema = ftk_reader_span(&reader, ftk_reader_varint(&reader));
     ftk_buffer_add(&map_out->schema, schema.bytes, schema.size);
+    if (version == MAP_VERSION_SLOTS)
+        FTK_TRY(slots_read(&reader, map_out));
     rc = ftk_reader_ended(&reader) ? ftk_buffer_status(&map_out->schema) : malformed();
 out:
     if (rc != FTK_OK)

@@ -10,7 +10,7 @@
 
 struct route {
     const struct partition_field *key;
-    uint32_t count;
+    const struct partition_map *map;
     uint64_t id;
     uint32_t values;    /* of the key */
     uint32_t partition; /* of the last value */
@@ -19,7 +19,7 @@ struct route {
 static ftk_status
 route_end(const struct route *route, uint32_t *partition_out)
 {
-    uint32_t of_id = route->id != 0 ? partition_of_id(route->id, route->count) : PARTITION_NONE;
+    uint32_t of_id = route->id != 0 ? partition_map_of_id(route->map, route->id) : PARTITION_NONE;
 
     *partition_out = route->key != NULL ? route->partition : of_id;
     if (route->key != NULL && route->values != 1)
@@ -30,7 +30,8 @@ route_end(const struct route *route, uint32_t *partition_out)
                         "id %" PRIu64 " belongs to partition %u, but the record's partition key to "
                         "partition %u; leave the id out, and kiln chooses one",
                         route->id, of_id, *partition_out);
-    FTK_ASSERT(*partition_out < route->count || (route->key == NULL && route->id == 0));
+    FTK_ASSERT(*partition_out < route->map->partition_count ||
+               (route->key == NULL && route->id == 0));
     return FTK_OK;
 }
 
@@ -44,10 +45,10 @@ wrong_type(const struct route *route)
 /* ---- binary records ---- */
 
 ftk_status
-partition_of_binary(struct ftk_reader *records, const struct partition_field *key, uint32_t count,
-                    uint32_t *partition_out)
+partition_of_binary(struct ftk_reader *records, const struct partition_field *key,
+                    const struct partition_map *map, uint32_t *partition_out)
 {
-    struct route route = {.key = key, .count = count, .id = ftk_reader_varint(records)};
+    struct route route = {.key = key, .map = map, .id = ftk_reader_varint(records)};
 
     *partition_out = PARTITION_NONE;
     for (uint64_t items = ftk_reader_varint(records); items > 0 && !records->failed; items--) {
@@ -63,8 +64,8 @@ partition_of_binary(struct ftk_reader *records, const struct partition_field *ke
         if (type != key->type || (!sized && type != PARTITION_INT))
             return wrong_type(&route);
         route.values++;
-        route.partition = sized ? partition_of_key(value, count)
-                                : partition_of_integer((int64_t)ftk_get_le64(value.bytes), count);
+        route.partition = sized ? partition_map_of_key(map, value)
+                                : partition_map_of_integer(map, (int64_t)ftk_get_le64(value.bytes));
     }
     if (records->failed)
         return FTK_FAIL(FTK_INVALID, "a binary record is truncated, or has a bad type");
@@ -166,7 +167,7 @@ key_convert(struct json_route *json, struct ftk_text text, bool is_string)
         if (!ftk_decimal_scan(text, FTK_DECIMAL_PLAIN, &number) ||
             !ftk_decimal_to_int(&number, 0, &integer))
             return wrong_type(route);
-        route->partition = partition_of_integer(integer, route->count);
+        route->partition = partition_map_of_integer(route->map, integer);
         return FTK_OK;
     }
     if (!is_string)
@@ -182,7 +183,7 @@ key_convert(struct json_route *json, struct ftk_text text, bool is_string)
         }
         value = ftk_buffer_span(&json->bytes);
     }
-    route->partition = partition_of_key(value, route->count);
+    route->partition = partition_map_of_key(route->map, value);
     return ftk_buffer_status(&json->bytes);
 }
 
@@ -291,11 +292,12 @@ items_object_read(struct json_route *json)
 }
 
 ftk_status
-partition_of_json(struct ftk_span json, const struct partition_field *key, uint32_t count,
-                  struct ftk_buffer *scratch, uint32_t *partition_out)
+partition_of_json(struct ftk_span json, const struct partition_field *key,
+                  const struct partition_map *map, struct ftk_buffer *scratch,
+                  uint32_t *partition_out)
 {
     static const char padding[FTK_JSON_PADDING];
-    struct json_route reader = {.route = {.key = key, .count = count}};
+    struct json_route reader = {.route = {.key = key, .map = map}};
     ftk_status rc;
 
     *partition_out = PARTITION_NONE;

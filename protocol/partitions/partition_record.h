@@ -14,13 +14,15 @@
 #ifndef REPLICATION_PARTITION_RECORD_H
 #define REPLICATION_PARTITION_RECORD_H
 
+#include "protocol/partitions/partition_map.h"
 #include "protocol/partitions/partition_schema.h"
 
 /* `scratch` is any buffer of the caller's; it saves an allocation for each record. */
 ftk_status partition_of_json(struct ftk_span json, const struct partition_field *key,
-                             uint32_t count, struct ftk_buffer *scratch, uint32_t *partition_out);
+                             const struct partition_map *map, struct ftk_buffer *scratch,
+                             uint32_t *partition_out);
 /* Read one record, and leave the reader after it. */
 ftk_status partition_of_binary(struct ftk_reader *records, const struct partition_field *key,
-                               uint32_t count, uint32_t *partition_out);
+                               const struct partition_map *map, uint32_t *partition_out);
 
 #endif

@@ -322,7 +322,8 @@ route_map_check(const struct partition_map *own, const struct partition_map *off
     if (own != NULL && offer->epoch < own->epoch)
         return ROUTE_MAP_IGNORE;
     if (own == NULL || offer->generation != own->generation ||
-        offer->partitioned != own->partitioned || offer->partition_count != own->partition_count)
+        offer->partitioned != own->partitioned || offer->partition_count < own->partition_count ||
+        (offer->partition_count > own->partition_count && offer->slots == NULL))
         return ROUTE_MAP_REPLACE;
     return ROUTE_MAP_UPDATE;
 }

@@ -143,7 +143,8 @@ placement_index(const struct placement_nodes *members, uint32_t id)
 static uint64_t
 copy_size(const struct placement_nodes *members, const struct layout_database *database, uint32_t n)
 {
-    return members->size_of != NULL ? members->size_of(members->context, database->id + n) : 0;
+    return members->size_of != NULL ? members->size_of(members->context, layout_group(database, n))
+                                    : 0;
 }
 
 static void

@@ -318,7 +318,8 @@ catalog_has(const struct node *node, const struct group *group)
     struct catalog_database entry;
 
     if (database != NULL)
-        return catalog_copy(database, group->id - database->id, node->identity.id, &entry) &&
+        return catalog_copy(database, layout_entry_of(database, group->id), node->identity.id,
+                            &entry) &&
                entry.since == group->database.entry.since;
     return catalog_find(node_catalog(node), group->database.entry.name, &entry) &&
            entry.id == group->id;
@@ -341,13 +342,13 @@ groups_add(struct node *node)
     for (uint32_t i = 0; i < layout->database_count; i++) {
         const struct layout_database *database = &layout->databases[i];
 
-        for (uint32_t n = 0; n < database->partition_count; n++) {
+        for (uint32_t n = 0; n < layout_entry_count(database); n++) {
             if (!catalog_copy(database, n, node->identity.id, &entry))
                 continue;
             if ((group = group_find(node, entry.id)) == NULL)
                 FTK_TRY(group_add(node, &entry, &group));
             group->partition.database = database;
-            group->partition.layout = &database->partitions[n];
+            group->partition.layout = layout_entry(database, n);
         }
     }
 out:
@@ -538,7 +539,8 @@ ftk_status
 catalog_support_check(struct node *node, uint32_t version)
 {
     const struct members *members = group_members(node->groups);
-    const char *what = version == FRAME_VERSION_ANY            ? "fields of type any in partitions"
+    const char *what = version == FRAME_VERSION_ANY
+                           ? "splits, and fields of type any in partitions,"
                        : version == CATALOG_VERSION_PARTITIONS ? "partitions and zones"
                        : version == CATALOG_VERSION_USERS      ? "users"
                                                                : "databases and read replicas";
@@ -667,10 +669,11 @@ drop_propose(struct node *node, uint32_t id)
     struct ftk_buffer next = {0};
     ftk_status rc;
 
-    if (layout_find_group(&node->layout, id) != NULL)
+    if (layout_find_id(&node->layout, id) != NULL)
         return placement_drop(node, id);
     FTK_TRY(catalog_change_check(node));
-    if (id < CATALOG_ID_FIRST || group_find(node, id) == NULL)
+    if (id < CATALOG_ID_FIRST || group_find(node, id) == NULL ||
+        layout_find_group(&node->layout, id) != NULL)
         FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "there is no database %" PRIu32, id));
     FTK_TRY(catalog_remove(node_catalog(node), id, &next));
     catalog_propose(node, &next);

@@ -39,7 +39,8 @@ copies_tell(struct node *node, const struct node_note *note)
     bool reaches = true;
 
     for (uint32_t i = 0; database != NULL && i <= database->copies; i++) {
-        const struct layout_partition *partition = &database->partitions[note->to - database->id];
+        const struct layout_partition *partition =
+            layout_entry(database, layout_entry_of(database, note->to));
         uint32_t id = i < database->copies ? partition->nodes[i] : partition->move.to;
 
         if (id == node->identity.id)

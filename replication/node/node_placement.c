@@ -314,8 +314,8 @@ out:
 static ftk_status
 database_find(struct draft *draft, uint32_t id, struct layout_database **database_out)
 {
-    *database_out = layout_find_group(&draft->layout, id);
-    if (*database_out == NULL || (*database_out)->id != id)
+    *database_out = layout_find_id(&draft->layout, id);
+    if (*database_out == NULL)
         return FTK_FAIL(FTK_NOTFOUND, "there is no database %" PRIu32, id);
     return FTK_OK;
 }
@@ -358,7 +358,7 @@ ftk_status
 node_schema_swap(struct node *node, uint32_t id, uint64_t version, struct ftk_span schema)
 {
     if (node->groups->lead_term != 0 || schema.size > LAYOUT_SCHEMA_MAX ||
-        layout_find_group(&node->layout, id) == NULL)
+        layout_find_id(&node->layout, id) == NULL)
         return schema_propose(node, id, version, schema);
     node__clock(node);
     return catalog_leader_ask(
@@ -770,7 +770,7 @@ moves_advance(struct draft *draft, const struct layout_database *database, bool 
               struct traffic *traffic)
 {
     const struct overview *overview = &draft->node->reports.overview;
-    const struct layout_database *adopted = layout_find_group(&draft->node->layout, database->id);
+    const struct layout_database *adopted = layout_find_id(&draft->node->layout, database->id);
     uint32_t limit = MOVES_MIN + draft->members.count / MOVES_NODES;
 
     FTK_ASSERT(adopted != NULL && adopted->partition_count == database->partition_count);
@@ -784,7 +784,7 @@ moves_advance(struct draft *draft, const struct layout_database *database, bool 
             begins != (adopted->partitions[n].move.to == 0))
             continue;
         draft->node->placement.moving = true;
-        report = overview_find(overview, database->id + n);
+        report = overview_find(overview, layout_group(database, n));
         if (!begins) {
             space_take(&draft->members, partition->move.to, report != NULL ? report->bytes : 0);
             move_advance(draft, database, partition, report);

@@ -170,7 +170,7 @@ partition_repair(struct repair *repair, struct layout_database *database, uint32
     struct layout_partition *partition = &database->partitions[n];
     uint32_t id = successor_find(repair, database, partition, proposed);
     uint32_t at = placement_index(targets, id);
-    uint64_t size = targets->size_of(targets->context, database->id + n);
+    uint64_t size = targets->size_of(targets->context, layout_group(database, n));
 
     FTK_ASSERT(at < targets->count && !layout_ids_have(partition->planned, database->copies, id));
     if (!node__reaches_quorum(repair->node, partition->nodes, database->copies))

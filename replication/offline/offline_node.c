@@ -176,7 +176,7 @@ bool
 offline__copy_find(const struct offline_node *node, const struct layout_database *database,
                    uint32_t n, struct catalog_database *copy)
 {
-    const struct layout_partition *partition = &database->partitions[n];
+    const struct layout_partition *partition = layout_entry(database, n);
 
     if (node->streams != NULL) {
         struct ftk_reader record = {.left = rfl_stream_info(node->streams, 0).state};
@@ -214,7 +214,7 @@ entry_find(const struct offline_node *node, const char *dir_name, struct catalog
     for (uint32_t i = 0; i < node->layout.database_count; i++) {
         const struct layout_database *database = &node->layout.databases[i];
 
-        for (uint32_t n = 0; n < database->partition_count; n++) {
+        for (uint32_t n = 0; n < layout_entry_count(database); n++) {
             if (offline__copy_find(node, database, n, entry) && is_in(entry, dir_name))
                 return true;
         }

@@ -7,6 +7,7 @@
 
 #include "batch/batch.h"
 #include "ftk/mem.h"
+#include "replication/server/server_partitions.h"
 
 enum {
     SCAN_MS = 20,  /* at least, between scans for partitions that this node has begun to lead */
@@ -19,6 +20,7 @@ enum {
 struct notes {
     uint32_t count;
     struct node_note at[NOTES_MAX];
+    uint32_t senders[NOTES_MAX]; /* their partitions */
 };
 
 /* A partition that this node leads. */
@@ -26,7 +28,7 @@ struct commit_task {
     struct node_job job; /* first */
     struct commit_task *next;
     struct commit_driver *driver;
-    uint32_t group, partition, partition_count;
+    uint32_t group;
     uint64_t term;
     bool needed;            /* the current scan has used it */
     bool watches;           /* the partition may have parts */
@@ -38,6 +40,7 @@ struct commit_task {
     bool busy; /* a job has the fields below */
     bool looks;
     kiln_db *db;
+    struct batch place;  /* it has only the partition */
     struct notes served; /* the job replaces them with its answers */
     struct ftk_buffer parts;
     ftk_status status;                /* of the look */
@@ -70,22 +73,22 @@ span_of(const char *text)
 
 /* The note becomes a batch.  `reply` is empty, and gets its reply as a text. */
 static void
-note_run(const struct commit_task *task, struct node_note note, struct ftk_buffer *reply)
+note_run(const struct commit_task *task, struct node_note note, uint32_t sender,
+         struct ftk_buffer *reply)
 {
     const bool asks = note.kind == NODE_NOTE_ASK;
     struct resp_out out = {reply, false};
     char other[16], serial[24];
 
-    snprintf(other, sizeof(other), "%" PRIu32, note.from - (task->group - task->partition));
+    snprintf(other, sizeof(other), "%" PRIu32, sender);
     snprintf(serial, sizeof(serial), "%" PRIu64, note.serial);
     const struct ftk_span words[] = {span_of(asks ? "RESOLVE" : "FINISH"), span_of(other),
                                      span_of(serial),
                                      span_of(note.kind == NODE_NOTE_COMMIT ? "COMMIT" : "ABORT")};
-    struct batch batch = {.arguments = words,
-                          .count = asks ? 3 : 4,
-                          .partition = task->partition,
-                          .partition_count = task->partition_count};
+    struct batch batch = task->place;
 
+    batch.arguments = words;
+    batch.count = asks ? 3 : 4;
     if (batch_check(&batch, out))
         batch_run(&batch, task->db, out);
     ftk_buffer_u8(reply, 0);
@@ -101,7 +104,7 @@ notes_serve(struct commit_task *task)
         struct ftk_buffer reply = {0};
         const char *text;
 
-        note_run(task, note, &reply);
+        note_run(task, note, task->served.senders[i], &reply);
         text = reply.failed ? "-NOMEM" : (const char *)reply.bytes;
         if (note.kind == NODE_NOTE_ASK && text[0] == '*')
             task->served.at[answers++] = (struct node_note){
@@ -131,7 +134,7 @@ job_run(struct node_job *job)
 /* ---- on the loop ---- */
 
 static void
-old_parts_ask(struct commit_task *task)
+old_parts_ask(struct commit_task *task, const struct layout_database *database)
 {
     const struct batch_pending *parts = (const void *)task->parts.bytes;
     size_t count = task->status == FTK_OK ? task->parts.size / sizeof(*parts) : 0;
@@ -142,9 +145,10 @@ old_parts_ask(struct commit_task *task)
     for (size_t n = 0; n < old && n < NOTES_MAX; n++) {
         size_t i = task->asked++ % old;
 
+        if (database == NULL || parts[i].home >= database->partition_count)
+            continue; /* the catalog of this node may lag */
         node_note_send(task->driver->options->node,
-                       (struct node_note){NODE_NOTE_ASK,
-                                          task->group - task->partition + parts[i].home,
+                       (struct node_note){NODE_NOTE_ASK, layout_group(database, parts[i].home),
                                           task->group, parts[i].serial});
         task->driver->acted = true;
     }
@@ -171,11 +175,11 @@ job_done(struct node_job *job)
         node_note_send(node, task->served.at[i]);
     driver->acted |= task->served.count > 0;
     if (task->looks)
-        old_parts_ask(task);
+        old_parts_ask(task, database);
     if (task->problem[0] != 0 && database != NULL)
         ftk_log(driver->options->log, FTK_LOG_WARNING,
                 "partition %s.%" PRIu32 " cannot finish a committed transaction, and retries: %s",
-                database->name, task->partition, task->problem);
+                database->name, task->place.partition, task->problem);
 }
 
 /* A note that cannot be served is lost, as any may be. */
@@ -208,19 +212,16 @@ static void
 partition_advance(struct commit_driver *driver, const struct layout_database *database,
                   uint32_t partition)
 {
-    struct commit_task *task = task_find(driver, database->id + partition);
+    struct commit_task *task = task_find(driver, layout_group(database, partition));
     struct node_group_status status;
     bool looks;
 
-    node_group_status(driver->options->node, database->id + partition, &status);
+    node_group_status(driver->options->node, layout_group(database, partition), &status);
     if (!status.writable)
         return;
     if (task == NULL && FTK_NEW(&task) == FTK_OK) {
-        *task = (struct commit_task){.next = driver->tasks,
-                                     .driver = driver,
-                                     .group = database->id + partition,
-                                     .partition = partition,
-                                     .partition_count = database->partition_count};
+        *task = (struct commit_task){
+            .next = driver->tasks, .driver = driver, .group = layout_group(database, partition)};
         driver->tasks = task;
     }
     if (task == NULL) {
@@ -232,6 +233,7 @@ partition_advance(struct commit_driver *driver, const struct layout_database *da
     task->term = status.term;
     if (task->busy || driver->jobs == JOBS_MAX)
         return;
+    server__batch_place(&task->place, database, partition);
     looks = task->watches && driver->now_ms >= task->look_ms;
     if (looks || task->received.count > 0)
         job_start(task, looks);
@@ -261,13 +263,18 @@ notes_take(struct commit_driver *driver)
 
     while (node_note_take(driver->options->node, &note)) {
         struct commit_task *task = task_find(driver, note.to);
-        bool is_new = task != NULL && task->received.count < NOTES_MAX;
+        const struct layout_database *database =
+            layout_find_group(node_layout(driver->options->node), note.to);
+        uint32_t sender = database != NULL ? layout_entry_of(database, note.from) : PARTITION_NONE;
+        bool is_new = task != NULL && task->received.count < NOTES_MAX && database != NULL &&
+                      sender < database->partition_count;
 
         for (uint32_t i = 0; is_new && i < task->received.count; i++)
             is_new = task->received.at[i].kind != note.kind ||
                      task->received.at[i].from != note.from ||
                      task->received.at[i].serial != note.serial;
         if (is_new) {
+            task->received.senders[task->received.count] = sender;
             task->received.at[task->received.count++] = note;
             driver->scan_ms = 0;
         }
@@ -294,8 +301,8 @@ commit_driver_turn(struct commit_driver *driver, uint32_t self, uint64_t now_ms)
 
         for (uint32_t n = 0; database->partition_count > 1 && n < database->partition_count; n++)
             if (layout_hosts(database, &database->partitions[n], self, NULL) &&
-                node_has_group(node, database->id + n) &&
-                node_leader(node, database->id + n) == self)
+                node_has_group(node, layout_group(database, n)) &&
+                node_leader(node, layout_group(database, n)) == self)
                 partition_advance(driver, database, n);
     }
     tasks_sweep(driver, false);

@@ -151,7 +151,7 @@ job_done(struct node_job *job)
         if (database != NULL) /* it may have been dropped meanwhile */
             ftk_log(driver->log, FTK_LOG_WARNING,
                     "partition %s.%u cannot apply its schema, and retries: %s", database->name,
-                    task->id - database->id, task->error.text);
+                    layout_entry_of(database, task->id), task->error.text);
     }
 }
 
@@ -190,9 +190,9 @@ partition_advance(struct schema_driver *driver, const struct layout_database *da
     struct node_group_status status;
     struct schema_task *task;
 
-    node_group_status(driver->node, database->id + partition, &status);
-    if (!status.writable || (task = task_get(driver, database->id + partition, false)) == NULL ||
-        task->busy)
+    node_group_status(driver->node, layout_group(database, partition), &status);
+    if (!status.writable ||
+        (task = task_get(driver, layout_group(database, partition), false)) == NULL || task->busy)
         return;
     if (task->term != status.term || task->revision != state->revision) {
         task->term = status.term;
@@ -213,13 +213,15 @@ partition_advance(struct schema_driver *driver, const struct layout_database *da
 /* ---- the cluster's leader ---- */
 
 struct schema_laggards
-schema_laggards(struct node *node, uint32_t database, uint32_t partition_count, uint64_t revision)
+schema_laggards(struct node *node, uint32_t id, uint32_t partition_count, uint64_t revision)
 {
+    const struct layout_database *database = layout_find_id(node_layout(node), id);
     struct schema_laggards laggards = {PARTITION_NONE, PARTITION_NONE};
     const struct overview *overview = node_overview(node);
 
     for (uint32_t n = partition_count; revision > 0 && n-- > 0;) {
-        const struct overview_partition *report = overview_find(overview, database + n);
+        const struct overview_partition *report =
+            overview_find(overview, layout_group(database, n));
 
         if (report == NULL || report->schema_version < revision)
             *(report != NULL && report->leader != 0 ? &laggards.led : &laggards.leaderless) = n;
@@ -289,8 +291,8 @@ scan(struct schema_driver *driver, uint32_t self)
             continue;
         for (uint32_t n = 0; state.revision > 0 && n < database->partition_count; n++)
             if (layout_hosts(database, &database->partitions[n], self, NULL) &&
-                node_has_group(driver->node, database->id + n) &&
-                node_leader(driver->node, database->id + n) == self)
+                node_has_group(driver->node, layout_group(database, n)) &&
+                node_leader(driver->node, layout_group(database, n)) == self)
                 partition_advance(driver, database, &state, n);
         if ((state.pending.size > 0 || state.restoring) && node_leader(driver->node, 1) == self) {
             database_watch(driver, database, &state);

@@ -398,8 +398,7 @@ partition_begin(struct command *command)
         (stream = stream_new(command, users_span(target.name.database), true)) == NULL)
         return;
     stream->group = target.group;
-    stream->copy.partition = target.name.partition;
-    stream->copy.count = target.layout->partition_count;
+    stream->copy.share = layout_share(target.layout, target.name.partition);
     memcpy(stream->entry.name, target.name.database, sizeof(target.name.database));
     stream->entry.nonce = ftk_random_next(&command->server->random) | 1;
     resp_status(command->out, "OK");

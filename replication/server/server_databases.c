@@ -678,6 +678,15 @@ is_sql(const struct command *command)
     return name.size == 8 && strncasecmp((const char *)name.bytes, "KILN.SQL", 8) == 0;
 }
 
+void
+server__batch_place(struct batch *batch, const struct layout_database *database, uint32_t n)
+{
+    batch->partition = n;
+    batch->partition_count = database->partition_count;
+    batch->share = database->partitions[n].share;
+    batch->is_successor = database->partitions[n].group != 0;
+}
+
 /* Copy the batch, which must outlive the session's input.  NULL: out of memory. */
 static struct hosted *
 hosted_build(const struct command *command, const struct target *target, struct ftk_buffer *bytes)
@@ -699,8 +708,7 @@ hosted_build(const struct command *command, const struct target *target, struct 
                                    .client = server__span_copy(bytes, command->head.client),
                                    .sequence = command->head.sequence};
     if (target->layout != NULL) {
-        hosted->batch.partition = target->name.partition;
-        hosted->batch.partition_count = target->layout->partition_count;
+        server__batch_place(&hosted->batch, target->layout, target->name.partition);
         hosted->batch.stale = command->session->read_only;
         hosted->batch.await = command->server->options.host.await;
     }

@@ -7,6 +7,7 @@
 
 #include <inttypes.h>
 
+#include "ftk/mem.h"
 #include "protocol/partitions/partition_map.h"
 
 enum { COPIES_DEFAULT = 3, OVERVIEW_USEFUL_MS = 2000 };
@@ -48,7 +49,9 @@ partition_resolve(struct command *command, bool is_unpartitioned, struct target 
     const struct layout_database *database = target->layout;
     const struct partition_name *name = &target->name;
 
-    if (name->generation != 0 && (database == NULL || database->id != name->generation))
+    if (name->generation != 0 &&
+        (database == NULL || name->partition >= database->partition_count ||
+         layout_generation(database, name->partition) != name->generation))
         server__stale_map(command->server, command->out);
     else if (is_unpartitioned)
         resp_error(command->out, "NOTFOUND database %s is not partitioned", name->database);
@@ -57,8 +60,8 @@ partition_resolve(struct command *command, bool is_unpartitioned, struct target 
     else if (name->partition >= database->partition_count)
         resp_error(command->out, "NOTFOUND database %s has the partitions 0 to %" PRIu32,
                    name->database, database->partition_count - 1);
-    else if (node_has_group(command->server->options.node, database->id + name->partition))
-        target->group = database->id + name->partition;
+    else if (node_has_group(command->server->options.node, layout_group(database, name->partition)))
+        target->group = layout_group(database, name->partition);
     else
         server__stale_map(command->server, command->out);
     return target->group != 0;
@@ -136,7 +139,8 @@ all_are_led(struct node *node, const struct layout_database *database)
     const struct overview *overview = node_overview(node);
 
     for (uint32_t n = 0; n < database->partition_count; n++) {
-        const struct overview_partition *report = overview_find(overview, database->id + n);
+        const struct overview_partition *report =
+            overview_find(overview, layout_group(database, n));
 
         if (report == NULL || report->leader == 0)
             return false;
@@ -182,7 +186,7 @@ server__partition_leader(struct server *server, const struct layout_database *da
 {
     const struct layout_partition *partition = &database->partitions[n];
     struct node *node = server->options.node;
-    uint32_t group = database->id + n;
+    uint32_t group = layout_group(database, n);
     uint32_t leader = node_has_group(node, group) ? node_leader(node, group) : 0;
 
     if (leader == 0) {
@@ -214,12 +218,32 @@ copy_add(struct partition_map_copies *copies, const struct members *cluster, uin
 }
 
 static void
+slots_map(const struct layout_database *database, struct partition_map *map)
+{
+    struct partition_map_slots *slots;
+
+    if (FTK_NEW(&slots) != FTK_OK) {
+        map->schema.failed = true;
+        return;
+    }
+    for (uint32_t n = 0; n < database->partition_count; n++) {
+        slots->shares[n] = layout_share(database, n);
+        slots->generations[n] = layout_generation(database, n);
+    }
+    slots->count = partition_owners(slots->shares, database->partition_count, slots->owners);
+    FTK_ASSERT(slots->count > 0);
+    map->slots = slots;
+}
+
+static void
 partitions_map(struct server *server, const struct layout_database *database,
                const struct members *cluster, struct partition_map *map)
 {
     map->partitioned = true;
     map->generation = database->id;
     ftk_buffer_add(&map->schema, database->schema.bytes, database->schema.size);
+    if (database->partitions[0].share.modulus != 0)
+        slots_map(database, map);
     for (uint32_t n = 0; n < database->partition_count; n++) {
         copy_add(&map->partitions[n], cluster, server__partition_leader(server, database, n));
         for (uint32_t i = 0; i < database->copies; i++)
@@ -273,6 +297,10 @@ map_build(struct command *command, struct partition_map *map)
         partitions_map(server, database, first.members, map);
     else
         unpartitioned_map(server, group, first.members, map);
+    if (map->schema.failed) {
+        resp_error(command->out, "NOMEM out of memory for the map");
+        return false;
+    }
     server->submitted = true; /* the node may have to ask for an overview */
     for (uint32_t n = 0; n < map->partition_count; n++) {
         if (map->partitions[n].count == 0) {
@@ -291,7 +319,6 @@ server__db_map(struct command *command)
 
     if (map_build(command, &map)) {
         partition_map_encode(&map, &bytes);
-        bytes.failed |= map.schema.failed;
         server__text(command, &bytes, false);
     }
     partition_map_release(&map);
@@ -299,14 +326,14 @@ server__db_map(struct command *command)
 
 /* Returns false after writing the error. */
 static bool
-place_take(struct command *command, uint32_t count, uint32_t *partition_out)
+place_take(struct command *command, const struct partition_map *map, uint32_t *partition_out)
 {
     struct ftk_span text = command->arguments[4].bytes;
     uint64_t id = 0;
     size_t at = 0;
 
     if (server__is(command->arguments[3].bytes, "key")) {
-        *partition_out = partition_of_key(text, count);
+        *partition_out = partition_map_of_key(map, text);
         return true;
     }
     if (!server__is(command->arguments[3].bytes, "id")) {
@@ -320,7 +347,7 @@ place_take(struct command *command, uint32_t count, uint32_t *partition_out)
         resp_error(command->out, "INVALID '%.*s' is not a record id", SERVER_QUOTE(text));
         return false;
     }
-    *partition_out = partition_of_id(id, count);
+    *partition_out = partition_map_of_id(map, id);
     return true;
 }
 
@@ -331,7 +358,7 @@ server__db_where(struct command *command)
     struct partition_map map;
     uint32_t n;
 
-    if (map_build(command, &map) && place_take(command, map.partition_count, &n)) {
+    if (map_build(command, &map) && place_take(command, &map, &n)) {
         resp_array(command->out, 2);
         if (map.partitioned)
             resp_integer(command->out, n);

@@ -64,7 +64,11 @@ bool server__gateway(struct command *command);
 
 void server__kiln_plan(struct command *command);
 
-/* ---- server_databases.c: commands that wait for a change of the catalog ---- */
+/* ---- server_databases.c: batches, and commands that wait for a change of the catalog ---- */
+
+struct batch;
+/* Tell a batch which partition it runs in. */
+void server__batch_place(struct batch *batch, const struct layout_database *database, uint32_t n);
 
 bool server__change_may_ask(struct command *command); /* it is time to propose it again */
 /* The command runs again later, unless `status`, that of its proposal, is final or time is up. */

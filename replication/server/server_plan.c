@@ -56,7 +56,7 @@ static void
 move_describe(const struct layout_database *database, uint32_t n, struct layout_move move,
               const char *state, const struct overview *overview, struct ftk_buffer *text)
 {
-    const char *stuck = obstacle_of(overview_find(overview, database->id + n),
+    const char *stuck = obstacle_of(overview_find(overview, layout_group(database, n)),
                                     move.cancelled ? NULL : overview_node_find(overview, move.to),
                                     move.to == database->partitions[n].move.to);
 
@@ -100,7 +100,8 @@ database_describe(const struct layout *layout, const struct layout_database *dat
     uint64_t bytes = 0;
 
     for (uint32_t n = 0; n < database->partition_count; n++) {
-        const struct overview_partition *report = overview_find(overview, database->id + n);
+        const struct overview_partition *report =
+            overview_find(overview, layout_group(database, n));
 
         led += report != NULL && report->leader != 0;
         bytes += report != NULL ? report->bytes : 0;

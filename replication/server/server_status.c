@@ -64,7 +64,7 @@ placed_json(struct survey *survey, const struct layout_database *database, uint3
     static const struct overview_partition none;
     const struct layout_partition *place = &database->partitions[number];
     const struct overview_partition *report =
-        overview_find(survey->overview, database->id + number);
+        overview_find(survey->overview, layout_group(database, number));
     json_t *copies = json_array(), *planned = json_array(), *json;
     bool degraded = false;
 

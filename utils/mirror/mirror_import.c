@@ -89,7 +89,7 @@ renumbering_begin(struct copy *copy, const kiln_container_info *info)
     ftk_status rc;
 
     FTK_TRY(kiln_container_id_last(copy->session.txn, info->container, &last));
-    for (uint32_t n = 0; n < copy->mirror->partition_count; n++)
+    for (uint32_t n = 0; n < copy->mirror->map.partition_count; n++)
         copy->id_last[n] = last <= INT64_MAX / 2 ? last : 0;
     if (copy->checks)
         fprintf(stderr,
@@ -110,9 +110,9 @@ renumber(struct copy *copy, const kiln_container_info *info, uint64_t *id_inout)
 
     FTK_TRY(mirror__record_check(mirror, copy->session.txn, info->container, copy->record, 0));
     FTK_ASSERT(mirror->loading_key != 0);
-    last = &copy->id_last[mirror->loading_slot % mirror->partition_count];
+    last = &copy->id_last[partition_map_of_id(&mirror->map, mirror->loading_slot)];
     *last = partition_id_next(*last + 1, mirror->loading_slot,
-                              partition_slots(mirror->partition_count));
+                              partition_slots(partition_map_modulus(&mirror->map)));
     if (copy->id_map != NULL) {
         fputc('"', copy->id_map);
         for (const char *c = info->name; *c != 0; c++)

@@ -33,8 +33,7 @@ struct mirror {
     struct ftk_buffer words;
     size_t word_count;
 
-    uint32_t partition_count;
-    struct ftk_buffer schema_bytes;
+    struct partition_map map;
     struct partition_schema schema;
     struct ftk_buffer numbers; /* uint32_t: by a field's number here, that in the partitions or 0 */
     kiln_reply *listing;       /* the reply to SCHEMA, if the command needs it */

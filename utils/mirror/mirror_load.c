@@ -154,7 +154,8 @@ out:
 static ftk_status
 key_check(struct mirror *mirror, const kiln_item *key, size_t count, uint64_t id)
 {
-    const uint32_t partitions = mirror->partition_count, slots = partition_slots(partitions);
+    const struct partition_map *map = &mirror->map;
+    const uint32_t slots = partition_slots(partition_map_modulus(map));
 
     if (count != 1)
         return FTK_FAIL(FTK_CONSTRAINT, "the partition key '%.64s' needs one value, but has %zu",
@@ -163,7 +164,7 @@ key_check(struct mirror *mirror, const kiln_item *key, size_t count, uint64_t id
         key->type == KILN_TEXT || key->type == KILN_BYTES
             ? partition_of_key((struct ftk_span){key->data.data, key->data.size}, slots)
             : partition_of_integer(key->integer, slots);
-    if (id == 0 || mirror->loading_slot % partitions == partition_of_id(id, partitions))
+    if (id == 0 || partition_map_of_id(map, mirror->loading_slot) == partition_map_of_id(map, id))
         return FTK_OK;
     return FTK_FAIL(FTK_INVALID,
                     "id %" PRIu64 " belongs to another partition than the record's key '%.64s'; %s",

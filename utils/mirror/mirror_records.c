@@ -152,8 +152,8 @@ static ftk_status
 one_partition_check(const struct mirror *mirror)
 {
     for (size_t i = 1; i < id_count(mirror); i++)
-        if (partition_of_id(id_at(mirror, i), mirror->partition_count) !=
-            partition_of_id(id_at(mirror, 0), mirror->partition_count))
+        if (partition_map_of_id(&mirror->map, id_at(mirror, i)) !=
+            partition_map_of_id(&mirror->map, id_at(mirror, 0)))
             return FTK_FAIL(FTK_INVALID,
                             "records %" PRIu64 " and %" PRIu64 " are in different partitions, so "
                             "they cannot be deleted atomically; delete them one by one",

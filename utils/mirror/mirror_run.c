@@ -150,15 +150,15 @@ out:
 static void
 mirror_release(struct mirror *mirror)
 {
-    struct ftk_buffer *buffers[] = {&mirror->schema_bytes, &mirror->numbers, &mirror->key,
-                                    &mirror->ids,          &mirror->items,   &mirror->text,
-                                    &mirror->words};
+    struct ftk_buffer *buffers[] = {&mirror->numbers, &mirror->key,  &mirror->ids,
+                                    &mirror->items,   &mirror->text, &mirror->words};
 
     kiln_client_loader_close(mirror->loader);
     kiln_client_batch_free(mirror->batch);
     kiln_client_reply_free(mirror->listing);
     kiln_client_reply_free(mirror->fetched);
     partition_schema_release(&mirror->schema);
+    partition_map_release(&mirror->map);
     for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++)
         ftk_buffer_release(buffers[i]);
     if (mirror->base.db != NULL)

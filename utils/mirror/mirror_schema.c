@@ -13,9 +13,9 @@ mirror__schema_fetch(struct mirror *mirror)
     ftk_status rc;
 
     partition_schema_release(&mirror->schema);
-    FTK_TRY(client_schema_fetch(mirror->client, &mirror->options, &mirror->schema_bytes,
-                                &mirror->partition_count));
-    rc = partition_schema_decode(ftk_buffer_span(&mirror->schema_bytes), &mirror->schema);
+    partition_map_release(&mirror->map);
+    FTK_TRY(client_map_fetch(mirror->client, &mirror->options, &mirror->map));
+    rc = partition_schema_decode(ftk_buffer_span(&mirror->map.schema), &mirror->schema);
 out:
     return rc;
 }

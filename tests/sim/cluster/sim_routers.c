@@ -379,7 +379,7 @@ addition_choose(struct sim_router *router, struct sim_operation *operation)
     FTK_ASSERT(
         partition_of_json((struct ftk_span){(const uint8_t *)record, strlen(record)},
                           partition_field_of(&router->schema, router->schema.containers->key),
-                          router->map.partition_count, &scratch, &operation->partition) == FTK_OK);
+                          &router->map, &scratch, &operation->partition) == FTK_OK);
     ftk_buffer_release(&scratch);
 }
 

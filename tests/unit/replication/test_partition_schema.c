@@ -72,10 +72,13 @@ binary_records_are_placed_as_the_client_routes_them(void)
         ftk_buffer_u64(&records, (uint64_t)key_in(2, i));
     }
     for (reader = (struct ftk_reader){.left = ftk_buffer_span(&records)}; reader.left.size > 0;)
-        CU_ASSERT_FATAL(partition_of_binary(&reader, &key, COUNT, &partition) == FTK_OK &&
+        CU_ASSERT_FATAL(partition_of_binary(&reader, &key,
+                                            &(struct partition_map){.partition_count = COUNT},
+                                            &partition) == FTK_OK &&
                         partition == 2);
     reader = (struct ftk_reader){.left = {records.bytes, 12}};
-    CU_ASSERT(partition_of_binary(&reader, &key, COUNT, &partition) == FTK_INVALID);
+    CU_ASSERT(partition_of_binary(&reader, &key, &(struct partition_map){.partition_count = COUNT},
+                                  &partition) == FTK_INVALID);
     load = batch_of("LOAD c -");
     shop.arguments[2] = ftk_buffer_span(&records);
     CU_ASSERT(has(batch_reply(0, load), "-WRONGPARTITION"));
@@ -122,8 +125,9 @@ json_records_are_placed_as_the_client_routes_them(void)
     CU_ASSERT_FATAL(partition_schema_decode(ftk_buffer_span(&shop.bytes), &schema) == FTK_OK);
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         uint32_t key = partition_container_find(&schema, span_of(cases[i].container))->key, routed;
-        ftk_status rc = partition_of_json(span_of(cases[i].json), partition_field_of(&schema, key),
-                                          COUNT, &scratch, &routed);
+        ftk_status rc =
+            partition_of_json(span_of(cases[i].json), partition_field_of(&schema, key),
+                              &(struct partition_map){.partition_count = COUNT}, &scratch, &routed);
 
         CU_ASSERT((rc == FTK_OK) == cases[i].valid);
         for (uint32_t p = 0; p < COUNT; p++)
