@@ -119,10 +119,16 @@ server__may(struct command *command, struct ftk_span scope, enum users_right rig
     return code == NULL;
 }
 
+bool
+server__awaits_users(const struct server *server)
+{
+    return server->options.password == NULL && !node_knows_users(server->options.node);
+}
+
 static const char *
 login_denial(const struct server *server)
 {
-    if (server->options.password == NULL && !node_knows_users(server->options.node)) {
+    if (server__awaits_users(server)) {
         FTK_ANSWER(FTK_STATE, "This node has not received the cluster's users yet");
         return "TRYAGAIN";
     }

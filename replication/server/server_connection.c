@@ -211,6 +211,10 @@ hello_options(struct command *command)
     if (user != 0 &&
         !server__authenticate(command, argument(command, user), argument(command, user + 1)))
         return false;
+    if (!server__is_authenticated(command->session) && server__awaits_users(command->server)) {
+        resp_error(command->out, "TRYAGAIN This node has not received the cluster's users yet");
+        return false;
+    }
     if (!server__is_authenticated(command->session)) {
         resp_error(command->out,
                    "NOAUTH HELLO must be called with the client already authenticated, otherwise "
