@@ -85,6 +85,12 @@ sim_layouts_release(struct sim *sim)
     ftk_buffer_release(&sim->partitioned->groups);
 }
 
+uint32_t
+sim_layouts_group_end(struct sim *sim)
+{
+    return (uint32_t)(sim->partitioned->groups.size / sizeof(struct history));
+}
+
 struct sim_host *
 sim_cluster_leader(struct sim *sim)
 {

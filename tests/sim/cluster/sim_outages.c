@@ -171,10 +171,15 @@ on_change(struct sim *sim, void *subject, uint64_t tag)
 void
 sim_outage_aim(struct sim_host *host)
 {
+    if (!host->sim->calm && sim_chance(host->sim, host->sim->plan.partitioned.aim))
+        sim_outage_follow(host);
+}
+
+void
+sim_outage_follow(struct sim_host *host)
+{
     struct sim *sim = host->sim;
 
-    if (sim->calm || !sim_chance(sim, sim->plan.partitioned.aim))
-        return;
     sim->counters[SIM_AIMED]++;
     sim_after(sim, sim_below(sim, 2 * (sim->plan.net_delay + sim->plan.disk_delay)), on_outage,
               host, 0);

@@ -42,8 +42,8 @@ release(struct sim *sim)
 }
 
 /* Larger clusters take longer to form and to move their copies. */
-static void
-await(struct sim *sim, bool (*holds)(struct sim *sim), const char *what)
+void
+sim_partitioned_await(struct sim *sim, bool (*holds)(struct sim *sim), const char *what)
 {
     uint64_t pace = sim->plan.nodes > 2 * MEMBERS_MAX ? 5 * PACE : PACE;
 
@@ -61,8 +61,14 @@ is_at_rest(struct sim *sim)
     return sim_layouts_unrest(sim) == NULL;
 }
 
-static const struct layout_database *
-database_of(struct sim *sim)
+void
+sim_partitioned_await_rest(struct sim *sim)
+{
+    sim_partitioned_await(sim, is_at_rest, NULL);
+}
+
+const struct layout_database *
+sim_partitioned_database(struct sim *sim)
 {
     const struct sim_host *leader = sim_cluster_leader(sim);
 
@@ -72,35 +78,35 @@ database_of(struct sim *sim)
 static bool
 copies_are_equal(struct sim *sim)
 {
-    return database_of(sim) != NULL && sim_ledger_check_copies(sim, database_of(sim));
+    return sim_partitioned_database(sim) != NULL &&
+           sim_ledger_check_copies(sim, sim_partitioned_database(sim));
 }
 
-static void
-begin(struct sim *sim)
+void
+sim_partitioned_begin(struct sim *sim)
 {
     sim->partitioned = sim_new(sizeof(*sim->partitioned));
     sim_admin_form(sim);
-    await(sim, sim_admin_idle, "the cluster is not formed");
+    sim_partitioned_await(sim, sim_admin_idle, "the cluster is not formed");
     sim_admin_create(sim);
     if (!sim->plan.early_faults)
-        await(sim, sim_admin_idle, "the database is not created");
-    sim_routers_start(sim);
+        sim_partitioned_await(sim, sim_admin_idle, "the database is not created");
 }
 
 static void
 heal(struct sim *sim)
 {
     sim_faults_heal(sim);
-    await(sim, sim_admin_idle, "a change does not end");
+    sim_partitioned_await(sim, sim_admin_idle, "a change does not end");
     sim->partitioned->routing = false;
-    await(sim, sim_routers_idle, "an operation does not end");
-    await(sim, is_at_rest, NULL);
+    sim_partitioned_await(sim, sim_routers_idle, "an operation does not end");
+    sim_partitioned_await_rest(sim);
 }
 
 static void
 audit(struct sim *sim)
 {
-    const struct layout_database *database = database_of(sim);
+    const struct layout_database *database = sim_partitioned_database(sim);
     uint32_t zone = sim_zone(&sim->hosts[sim_below(sim, sim->plan.nodes)]);
 
     if (sim_failed(sim))
@@ -110,8 +116,9 @@ audit(struct sim *sim)
     sim_routers_audit(sim, database);
     if (sim->plan.loses_minority && sim_layouts_survive_a_zone(sim))
         sim_outage_lose_zone(sim, zone);
-    await(sim, sim_routers_idle, "a partition does not serve");
-    await(sim, copies_are_equal, "the copies of a partition differ, or the cluster has no leader");
+    sim_partitioned_await(sim, sim_routers_idle, "a partition does not serve");
+    sim_partitioned_await(sim, copies_are_equal,
+                          "the copies of a partition differ, or the cluster has no leader");
     sim_ledger_check_histories(sim);
 }
 
@@ -124,7 +131,8 @@ play(struct sim *sim)
               plan->nodes, plan->partitioned.zones, plan->partitioned.partitions,
               plan->partitioned.copies, plan->faults, plan->partitioned.changes);
     sim->counters[SIM_PART_LARGE_RUNS] += plan->nodes > MEMBERS_MAX;
-    begin(sim);
+    sim_partitioned_begin(sim);
+    sim_routers_start(sim);
     sim_outages_start(sim);
     sim_run_for(sim, plan->duration);
     if (!sim_failed(sim))
@@ -185,10 +193,10 @@ idle_report(struct sim *sim)
         spread_print(sim, labels[row], values[row], row < 4 ? IDLE_SECONDS : 1);
 }
 
-static uint64_t
-moves_begun(struct sim *sim)
+uint64_t
+sim_partitioned_moves(struct sim *sim)
 {
-    const struct layout_database *database = database_of(sim);
+    const struct layout_database *database = sim_partitioned_database(sim);
     uint64_t count = 0;
 
     for (uint32_t n = 0; database != NULL && n < database->partition_count; n++)
@@ -201,17 +209,17 @@ static void
 change_report(struct sim *sim, enum sim_change change, const char *what)
 {
     const struct sim_host *leader = sim_cluster_leader(sim);
-    uint64_t began = sim->now, moves = moves_begun(sim), bytes;
+    uint64_t began = sim->now, moves = sim_partitioned_moves(sim), bytes;
 
     if (sim_failed(sim))
         return;
     bytes = sim->partitioned->traffic[leader->number].bytes;
     sim_admin_begin(sim, change);
-    await(sim, sim_admin_idle, "a change does not end");
+    sim_partitioned_await(sim, sim_admin_idle, "a change does not end");
     sim_run_for(sim, SIM_SECOND);
-    await(sim, is_at_rest, NULL);
+    sim_partitioned_await_rest(sim);
     printf("%s: %" PRIu64 " moves in %.1f s; the cluster's leader sends %" PRIu64 " KiB\n", what,
-           moves_begun(sim) - moves, (double)(sim->now - began) / SIM_SECOND,
+           sim_partitioned_moves(sim) - moves, (double)(sim->now - began) / SIM_SECOND,
            (sim->partitioned->traffic[leader->number].bytes - bytes) >> 10);
     fflush(stdout);
 }
@@ -219,9 +227,10 @@ change_report(struct sim *sim, enum sim_change change, const char *what)
 static void
 play_large(struct sim *sim)
 {
-    begin(sim);
+    sim_partitioned_begin(sim);
+    sim_routers_start(sim);
     sim->partitioned->routing = false;
-    await(sim, is_at_rest, NULL);
+    sim_partitioned_await_rest(sim);
     idle_report(sim);
     change_report(sim, SIM_CHANGE_ADD, "adding a node");
     change_report(sim, SIM_CHANGE_DRAIN, "draining a node");

@@ -90,6 +90,12 @@ void sim_server_close(struct sim_host *host);
 uint64_t sim_server_turn(struct sim_host *host);
 bool sim_server_pump(void *host);
 
+/* The first member of every socket that is given to server_accept. */
+struct sim_caller {
+    void (*receive)(struct sim_caller *caller, struct ftk_span bytes);
+    void (*closed)(struct sim_caller *caller); /* by the server; its session is gone */
+};
+
 /* An *exchange* is one connection of a client, with one message and its replies. */
 struct sim_message {
     uint32_t place; /* the host whose network the client shares, or SIM_OUTSIDE */
@@ -177,12 +183,14 @@ void sim_admin_release(struct sim *sim);
 
 void sim_outages_start(struct sim *sim);
 void sim_outage_aim(struct sim_host *host);                /* an outage may follow soon */
+void sim_outage_follow(struct sim_host *host);             /* one does */
 void sim_outage_lose_zone(struct sim *sim, uint32_t zone); /* for good */
 
 /* ---- sim_layouts.c ---- */
 
 void sim_layouts_observe(void *host, const struct node_event *event);
 void sim_layouts_release(struct sim *sim);
+uint32_t sim_layouts_group_end(struct sim *sim); /* above the id of every group so far */
 /* The first group's leader, if it is the latest and its catalog is current; else NULL. */
 struct sim_host *sim_cluster_leader(struct sim *sim);
 struct sim_host *sim_host_with_id(struct sim *sim, uint32_t id); /* NULL: none */
@@ -193,6 +201,14 @@ const char *sim_layouts_unrest(struct sim *sim);
 bool sim_layouts_survive_a_zone(struct sim *sim);
 
 /* ---- sim_partitioned.c ---- */
+
+/* Form the cluster and begin to create the database. */
+void sim_partitioned_begin(struct sim *sim);
+/* All is healed: fail the run with `what` unless the condition comes to hold. */
+void sim_partitioned_await(struct sim *sim, bool (*holds)(struct sim *sim), const char *what);
+void sim_partitioned_await_rest(struct sim *sim);
+const struct layout_database *sim_partitioned_database(struct sim *sim); /* NULL: no leader */
+uint64_t sim_partitioned_moves(struct sim *sim);                         /* begun so far */
 
 struct sim_plan sim_plan_partitioned(uint64_t seed);
 /* A long run with a few faults and changes, which prints what the cluster costs. */

@@ -462,7 +462,8 @@ sim_run(const struct sim_plan *plan, struct sim_totals *totals)
 #define SIM_COUNTER_TEXT(name, text) text,
 static const char *const counter_texts[] = {
     SIM_COUNTER_MAP(SIM_COUNTER_TEXT) SIM_DATABASE_COUNTER_MAP(SIM_COUNTER_TEXT)
-        SIM_SHARED_COUNTER_MAP(SIM_COUNTER_TEXT) SIM_PARTITIONED_COUNTER_MAP(SIM_COUNTER_TEXT)};
+        SIM_SHARED_COUNTER_MAP(SIM_COUNTER_TEXT) SIM_PARTITIONED_COUNTER_MAP(SIM_COUNTER_TEXT)
+            SIM_BANK_COUNTER_MAP(SIM_COUNTER_TEXT)};
 
 void
 sim_totals_print(const struct sim_totals *totals)
@@ -531,5 +532,11 @@ sim_shared_campaign(uint64_t first, uint64_t last)
 bool
 sim_partitioned_campaign(struct sim_plan (*draw)(uint64_t seed), uint64_t first, uint64_t last)
 {
-    return campaign(first, last, draw, SIM_PART_WRITES, SIM_COUNTERS);
+    return campaign(first, last, draw, SIM_PART_WRITES, SIM_BANK_COMMITS);
+}
+
+bool
+sim_bank_campaign(struct sim_plan (*draw)(uint64_t seed), uint64_t first, uint64_t last)
+{
+    return campaign(first, last, draw, SIM_BANK_COMMITS, SIM_COUNTERS);
 }

@@ -23,6 +23,7 @@ struct sim_server_job {
 
 /* It has at most one event, and is freed when it has neither that nor a session. */
 struct sim_exchange {
+    struct sim_caller caller; /* first */
     struct sim_exchange *next, **link;
     struct sim_message message; /* `done` NULL: it is canceled */
     struct session *session;
@@ -200,11 +201,47 @@ on_request(struct sim *sim, void *subject, uint64_t tag)
     sim_host_wake(host);
 }
 
+/* Only the reply to the last command is kept. */
+static void
+exchange_receive(struct sim_caller *caller, struct ftk_span bytes)
+{
+    struct sim_exchange *exchange = (struct sim_exchange *)caller;
+
+    while (bytes.size > 0) {
+        const uint8_t *start = bytes.bytes;
+        enum resp_scan scan = resp_scan(&exchange->scanner, &bytes);
+
+        FTK_ASSERT(scan != RESP_SCAN_BROKEN && exchange->message.commands > 0);
+        if (exchange->message.commands == 1)
+            ftk_buffer_add(&exchange->reply, start, (size_t)(bytes.bytes - start));
+        exchange->message.commands -= scan == RESP_SCAN_END;
+    }
+    if (exchange->message.commands == 0 && exchange->message.done != NULL && !exchange->has_event)
+        exchange_await(exchange, 0, on_reply);
+}
+
+/* After a power cut, the client notices only much later. */
+static void
+exchange_closed(struct sim_caller *caller)
+{
+    struct sim_exchange *exchange = (struct sim_exchange *)caller;
+    struct sim *sim = exchange->message.to->sim;
+
+    exchange->session = NULL;
+    if (exchange->has_event)
+        return;
+    if (exchange->message.done == NULL)
+        exchange_free(exchange);
+    else
+        exchange_await(exchange, sim_chance(sim, 2) ? 0 : sim_below(sim, 2 * SIM_SECOND), on_reply);
+}
+
 struct sim_exchange *
 sim_exchange_begin(struct sim *sim, struct sim_message message)
 {
     struct sim_exchange *exchange = sim_new(sizeof(*exchange));
 
+    exchange->caller = (struct sim_caller){exchange_receive, exchange_closed};
     exchange->message = message;
     exchange->link = &sim->partitioned->exchanges;
     exchange->next = *exchange->link;
@@ -230,44 +267,26 @@ sim_exchanges_release(struct sim *sim)
         exchange_free(sim->partitioned->exchanges);
 }
 
-/* Only the reply to the last command is kept. */
+/* ---- the rest of the server's host ---- */
+
 static void
 host_send(void *context, void *socket, struct ftk_span bytes)
 {
-    struct sim_exchange *exchange = socket;
+    struct sim_caller *caller = socket;
 
     sim_mix(((struct sim_host *)context)->sim, sim_hash(bytes));
-    while (bytes.size > 0) {
-        const uint8_t *start = bytes.bytes;
-        enum resp_scan scan = resp_scan(&exchange->scanner, &bytes);
-
-        FTK_ASSERT(scan != RESP_SCAN_BROKEN && exchange->message.commands > 0);
-        if (exchange->message.commands == 1)
-            ftk_buffer_add(&exchange->reply, start, (size_t)(bytes.bytes - start));
-        exchange->message.commands -= scan == RESP_SCAN_END;
-    }
-    if (exchange->message.commands == 0 && exchange->message.done != NULL && !exchange->has_event)
-        exchange_await(exchange, 0, on_reply);
+    caller->receive(caller, bytes);
 }
 
-/* After a power cut, the client notices only much later. */
 static void
 host_close(void *context, void *socket, bool flush)
 {
-    struct sim *sim = ((struct sim_host *)context)->sim;
-    struct sim_exchange *exchange = socket;
+    struct sim_caller *caller = socket;
 
+    (void)context;
     (void)flush;
-    exchange->session = NULL;
-    if (exchange->has_event)
-        return;
-    if (exchange->message.done == NULL)
-        exchange_free(exchange);
-    else
-        exchange_await(exchange, sim_chance(sim, 2) ? 0 : sim_below(sim, 2 * SIM_SECOND), on_reply);
+    caller->closed(caller);
 }
-
-/* ---- the rest of the server's host ---- */
 
 static uint64_t
 host_wall_us(void *context)

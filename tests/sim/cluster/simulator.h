@@ -142,11 +142,25 @@ enum {
     X(PART_LARGE_RUNS, "runs with more than 16 nodes")                                             \
     X(PART_RECORDS, "stored records compared with the ledger")
 
+/* The same for campaigns with transactions across partitions. */
+#define SIM_BANK_COUNTER_MAP(X)                                                                    \
+    X(BANK_COMMITS, "acknowledged transactions that write")                                        \
+    X(BANK_READS, "transactions that only read")                                                   \
+    X(BANK_CONFLICTS, "transactions whose conditions did not hold")                                \
+    X(BANK_KEPT, "transactions in doubt that took effect")                                         \
+    X(BANK_LOST, "transactions in doubt that were lost")                                           \
+    X(BANK_SCANS, "scans of all partitions")                                                       \
+    X(BANK_SNAPSHOTS, "snapshots that balance")                                                    \
+    X(BANK_PREPARES, "parts sent to be prepared")                                                  \
+    X(BANK_DEATHS, "clients killed at a step of a protocol")                                       \
+    X(BANK_STALLS, "clients or their messages delayed there")                                      \
+    X(BANK_MOVES, "moves under transactions")
+
 #define SIM_COUNTER_ENUM(name, text) SIM_##name,
 enum sim_counter {
     SIM_COUNTER_MAP(SIM_COUNTER_ENUM) SIM_DATABASE_COUNTER_MAP(SIM_COUNTER_ENUM)
         SIM_SHARED_COUNTER_MAP(SIM_COUNTER_ENUM) SIM_PARTITIONED_COUNTER_MAP(SIM_COUNTER_ENUM)
-            SIM_COUNTERS
+            SIM_BANK_COUNTER_MAP(SIM_COUNTER_ENUM) SIM_COUNTERS
 };
 #undef SIM_COUNTER_ENUM
 
@@ -242,6 +256,10 @@ struct sim_plan {
         uint32_t refreshes; /* ... that a client fetches the map without need */
         bool is_drawn;      /* from its seed, by sim_plan_partitioned */
     } partitioned;
+    struct {
+        uint32_t accounts, lists;
+        uint32_t aim; /* chance of a fault when a client sends a step of a protocol */
+    } bank;
 };
 
 /* ---- hosts ---- */
@@ -384,6 +402,7 @@ struct sim {
     struct sim_clients *clients;
     struct sim_database *database;
     struct sim_partitioned *partitioned;
+    struct sim_bank *bank;
     struct sim_task *tasks;
     struct sim_thread *thread; /* which runs now; NULL: the queue of events */
 };
@@ -603,6 +622,7 @@ bool sim_database_campaign(uint64_t first, uint64_t last);
 bool sim_shared_campaign(uint64_t first, uint64_t last);
 bool sim_partitioned_campaign(struct sim_plan (*draw)(uint64_t seed), uint64_t first,
                               uint64_t last);
+bool sim_bank_campaign(struct sim_plan (*draw)(uint64_t seed), uint64_t first, uint64_t last);
 double sim_thread_seconds(void);
 
 #endif

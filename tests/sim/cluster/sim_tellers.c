@@ -1,0 +1,453 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tests/sim/cluster/sim_tellers.c -- the bank's clients, and the faults that are aimed at them. */
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "client/client.h"
+#include "net/net_credentials.h"
+#include "tests/sim/cluster/sim_bank.h"
+#include "utils/snapshot/kiln_snapshot.h"
+
+#define EVERYTHING "SCAN item 1 9999 SCAN note 1 9999 KEYRANGE lists - + 99"
+
+enum { EVERYTHING_WORDS = 13, WORDS_MAX = 6 * SIM_OBJECTS_MAX + 8, PATIENCE_MS = 60000 };
+
+/* ---- faults ---- */
+
+/* The library still runs, without a network, until its call has returned. */
+static void
+on_death(struct sim *sim, void *subject, uint64_t life)
+{
+    struct sim_teller *teller = subject;
+
+    if (teller->life != life || teller->client == NULL)
+        return;
+    SIM_TRACE(sim, NULL, "teller %u is killed", teller->process.number);
+    sim->counters[SIM_BANK_DEATHS]++;
+    client_interrupt(teller->client);
+    sim_process_cut_off(&teller->process);
+}
+
+static bool
+has_word(struct ftk_span bytes, const char *word)
+{
+    return memmem(bytes.bytes, bytes.size, word, strlen(word)) != NULL;
+}
+
+/* Delays reach beyond the time after which a partition asks the home, or a hold expires. */
+uint64_t
+sim_teller_sending(struct sim_process *process, struct sim_host *to, struct ftk_span bytes)
+{
+    struct sim_teller *teller = (struct sim_teller *)process;
+    struct sim *sim = process->sim;
+    bool prepares = has_word(bytes, "PREPARE");
+    uint64_t delay;
+
+    sim->counters[SIM_BANK_PREPARES] += prepares;
+    if (sim->calm ||
+        !(prepares || has_word(bytes, "DECIDE") || has_word(bytes, "FINISH") ||
+          has_word(bytes, "KILN.SNAPSHOT")) ||
+        !sim_chance(sim, sim->plan.bank.aim))
+        return 0;
+    delay = sim_chance(sim, 2) ? sim_below(sim, 4 * SIM_SECOND) : sim_below(sim, 400 * SIM_MS);
+    switch (sim_below(sim, 6)) {
+    case 0: on_death(sim, teller, teller->life); return 0;
+    case 1: sim_after(sim, 1, on_death, teller, teller->life); return sim_chance(sim, 2) * delay;
+    case 2: sim_outage_follow(to); return 0;
+    case 3: sim->counters[SIM_BANK_STALLS]++; return delay;
+    default:
+        SIM_TRACE(sim, NULL, "teller %u is paused", process->number);
+        sim->counters[SIM_BANK_STALLS]++;
+        sim_process_sleep(process, delay);
+        return 0;
+    }
+}
+
+/* ---- the client ---- */
+
+static void
+teller_disconnect(struct sim_teller *teller)
+{
+    kiln_client_close(teller->client);
+    teller->client = NULL;
+    teller->process.cut_off = false;
+    teller->life++;
+}
+
+static void
+teller_connect(struct sim_teller *teller, uint32_t timeout_ms)
+{
+    kiln_client_options options = {.size = sizeof(options), .timeout_ms = timeout_ms};
+    struct ftk_buffer url = {0};
+
+    SIM_EACH_HOST(teller->process.sim, host)
+    {
+        if (host->disk != NULL)
+            ftk_buffer_printf(&url, "%s%s", url.size == 0 ? "kiln://" : ",", host->address);
+    }
+    ftk_buffer_printf(&url, "/shop");
+    FTK_ASSERT(client_open((const char *)url.bytes, &options, &(struct net_credentials){0},
+                           &teller->client) == FTK_OK);
+    ftk_buffer_release(&url);
+}
+
+/* Words are separated by single spaces, so two spaces enclose an empty one. */
+static kiln_status
+batch_send(struct sim_teller *teller, const char *text, bool splits, kiln_reply **reply_out)
+{
+    const char *words[WORDS_MAX];
+    size_t sizes[WORDS_MAX], count = 0;
+    kiln_client_batch *batch;
+    kiln_status rc;
+
+    for (const char *at = text; count == 0 || at[-1] != 0; at += sizes[count++] + 1) {
+        FTK_ASSERT(count < WORDS_MAX);
+        words[count] = at;
+        sizes[count] = strcspn(at, " ");
+    }
+    FTK_ASSERT(kiln_client_batch_new(&batch) == KILN_OK);
+    FTK_ASSERT(kiln_client_batch_words(batch, count, words, sizes) == KILN_OK);
+    rc =
+        (splits ? kiln_client_split : kiln_client_transact)(teller->client, batch, NULL, reply_out);
+    kiln_client_batch_free(batch);
+    return rc;
+}
+
+/* Record the outcome of a call.  Returns whether it has succeeded. */
+static bool
+txn_end(struct sim_teller *teller, uint32_t number, kiln_status status)
+{
+    struct sim *sim = teller->process.sim;
+    struct sim_txn *txn = sim_book_at(sim, number);
+
+    SIM_TRACE(sim, NULL, "teller %u: transaction %u returns %s %s", teller->process.number, number,
+              kiln_client_status_name(status), status != KILN_OK ? ftk_error_last()->text : "");
+    sim_mix(sim, (uint64_t)status);
+    txn->outcome = status == KILN_OK         ? SIM_SUCCEEDED
+                   : status == KILN_IN_DOUBT ? SIM_IN_DOUBT
+                                             : SIM_NO_EFFECT;
+    if (status == KILN_OK && !txn->writes)
+        txn->end = sim->now;
+    return status == KILN_OK;
+}
+
+static bool
+txn_send(struct sim_teller *teller, uint32_t number, const char *text, bool splits,
+         kiln_reply **reply_out)
+{
+    struct sim *sim = teller->process.sim;
+    kiln_status rc;
+
+    SIM_TRACE(sim, NULL, "teller %u: transaction %u is %s", teller->process.number, number, text);
+    rc = batch_send(teller, text, splits, reply_out);
+    sim->counters[SIM_BANK_CONFLICTS] += rc == KILN_CONFLICT;
+    if (rc != KILN_OK && rc != KILN_TIMEOUT &&
+        !(sim_book_at(sim, number)->writes && (rc == KILN_CONFLICT || rc == KILN_IN_DOUBT)))
+        sim_fail(sim, "transaction %u fails with %s: %s", number, kiln_client_status_name(rc),
+                 ftk_error_last()->text);
+    return txn_end(teller, number, rc);
+}
+
+/* ---- transactions ---- */
+
+/* The operations of a transaction, and the object of each one's reply. */
+struct draft {
+    struct sim_teller *teller;
+    uint32_t number, count;
+    struct ftk_buffer text;
+    uint32_t objects[2 * SIM_OBJECTS_MAX + 2];
+};
+
+enum { NO_OBJECT = SIM_OBJECTS_MAX, RECEIPT };
+
+__attribute__((format(printf, 3, 4))) static void
+operation_add(struct draft *draft, uint32_t object, const char *format, ...)
+{
+    char text[8192];
+    va_list arguments;
+
+    va_start(arguments, format);
+    FTK_ASSERT(vsnprintf(text, sizeof(text), format, arguments) < (int)sizeof(text));
+    va_end(arguments);
+    ftk_buffer_printf(&draft->text, "%s%s", draft->count > 0 ? " " : "", text);
+    draft->objects[draft->count++] = object;
+}
+
+/* There is no operation that appends, so it replaces the list that the teller last saw. */
+static void
+append_add(struct draft *draft, uint32_t list, struct sim_access *access)
+{
+    const struct ftk_buffer *seen = &draft->teller->lists[list];
+    struct ftk_buffer text = {0};
+
+    ftk_buffer_add(&text, seen->bytes, seen->size);
+    ftk_buffer_printf(&text, "%u,", draft->number);
+    operation_add(draft, NO_OBJECT, "KEYEQUALS lists l%u %.*s", list, (int)seen->size, text.bytes);
+    operation_add(draft, NO_OBJECT, "KEYPUT lists l%u %s", list, text.bytes);
+    *access = sim_list_access(ftk_buffer_span(&text));
+    access->writes = true;
+    ftk_buffer_release(&text);
+}
+
+static void
+access_add(struct draft *draft, uint32_t object, struct sim_access *access)
+{
+    const uint64_t *ids = draft->teller->process.sim->bank->ids;
+
+    if (object < SIM_ACCOUNTS_MAX && access->writes)
+        operation_add(draft, object, "INCREMENT item %" PRIu64 " n %" PRId64 " 0", ids[object],
+                      access->amount * SIM_BANK_UNIT + 1);
+    else if (object < SIM_ACCOUNTS_MAX)
+        operation_add(draft, object, "GET item %" PRIu64, ids[object]);
+    else if (access->writes)
+        append_add(draft, object - SIM_ACCOUNTS_MAX, access);
+    else
+        operation_add(draft, object, "KEYGET lists l%u", object - SIM_ACCOUNTS_MAX);
+}
+
+static void
+reply_take(struct draft *draft, uint32_t object, const kiln_reply *reply)
+{
+    struct sim *sim = draft->teller->process.sim;
+    struct sim_access *access, seen;
+
+    if (object == RECEIPT)
+        sim_book_receipt(sim, draft->number, (uint64_t)reply->integer);
+    if (object >= NO_OBJECT)
+        return;
+    if (reply->type == KILN_REPLY_NULL)
+        sim_fail(sim, "transaction %u does not find the object %u", draft->number, object);
+    access = &sim_book_at(sim, draft->number)->at[object];
+    if (object < SIM_ACCOUNTS_MAX) {
+        seen = sim_account_access(access->writes ? reply->integer
+                                                 : sim_record_field(client_reply_span(reply), "n"));
+    } else {
+        seen = sim_list_access(client_reply_span(reply));
+        ftk_buffer_clear(&draft->teller->lists[object - SIM_ACCOUNTS_MAX]);
+        ftk_buffer_add(&draft->teller->lists[object - SIM_ACCOUNTS_MAX], reply->data, reply->size);
+    }
+    *access = (struct sim_access){access->writes, true, seen.version, seen.value, access->amount};
+}
+
+/* `used` and `written` have a bit for each object.  The written accounts exchange money. */
+static bool
+transact(struct sim_teller *teller, uint32_t used, uint32_t written)
+{
+    struct sim *sim = teller->process.sim;
+    struct draft draft = {.teller = teller, .number = sim_book_add(sim)};
+    struct sim_txn *txn = sim_book_at(sim, draft.number);
+    uint32_t first = sim_below(sim, SIM_OBJECTS_MAX); /* so that the home varies */
+    int payers = __builtin_popcount(written % (1u << SIM_ACCOUNTS_MAX));
+    bool is_across = __builtin_popcount(used) > 1, succeeded;
+    kiln_reply *reply = NULL;
+    int64_t sum = 0;
+
+    txn->writes = written != 0;
+    if (is_across)
+        operation_add(&draft, NO_OBJECT, "ACROSS");
+    for (uint32_t i = 0; i < SIM_OBJECTS_MAX; i++) {
+        uint32_t object = (first + i) % SIM_OBJECTS_MAX;
+        struct sim_access *access = &txn->at[object];
+
+        access->writes = written >> object & 1;
+        if (access->writes && object < SIM_ACCOUNTS_MAX)
+            sum += access->amount = --payers > 0 ? (int64_t)sim_below(sim, 61) - 30 : -sum;
+        if (used >> object & 1)
+            access_add(&draft, object, access);
+    }
+    if (txn->writes && is_across && sim_chance(sim, 2))
+        operation_add(&draft, RECEIPT, "ADD item {\"owner\":%u,\"n\":%u}", sim_below(sim, 1u << 20),
+                      draft.number);
+    else if (txn->writes)
+        operation_add(&draft, RECEIPT, "ADD note {\"n\":%u}", draft.number);
+    succeeded = txn_send(teller, draft.number, (const char *)draft.text.bytes, false, &reply);
+    for (uint32_t i = 0; succeeded && i < draft.count; i++)
+        reply_take(&draft, draft.objects[i], &reply->elements[i]);
+    sim->counters[written != 0 ? SIM_BANK_COMMITS : SIM_BANK_READS] += succeeded;
+    kiln_client_reply_free(reply);
+    ftk_buffer_release(&draft.text);
+    return succeeded;
+}
+
+/* ---- reads of everything ---- */
+
+/* It is not one snapshot, so it stays out of the serial order. */
+static void
+scan(struct sim_teller *teller)
+{
+    struct sim *sim = teller->process.sim;
+    struct sim_census census = {.sim = sim, .number = sim_book_add(sim)};
+    kiln_reply *reply = NULL;
+
+    if (txn_send(teller, census.number, EVERYTHING, true, &reply)) {
+        sim_census_add(&census, reply);
+        sim_census_check_complete(&census);
+        sim->counters[SIM_BANK_SCANS]++;
+    }
+    sim_book_at(sim, census.number)->outcome = SIM_NO_EFFECT;
+    kiln_client_reply_free(reply);
+    sim_census_release(&census);
+}
+
+static ftk_status
+snapshot_read(struct utils_snapshot *snapshot, struct sim_census *census)
+{
+    struct ftk_buffer command = {0};
+    struct ftk_span words;
+    ftk_status rc;
+
+    sim_command_add(&command, EVERYTHING);
+    words = ftk_buffer_span(&command);
+    (void)sim_value_next(&words);
+    FTK_TRY(utils_snapshot_take(snapshot));
+    for (uint32_t n = 0; n < snapshot->map.partition_count; n++) {
+        kiln_reply *reply;
+
+        FTK_TRY(utils_snapshot_read(snapshot, n, words, EVERYTHING_WORDS, &reply));
+        sim_census_add(census, reply);
+        kiln_client_reply_free(reply);
+    }
+out:
+    ftk_buffer_release(&command);
+    return rc;
+}
+
+/* As for an incremental backup, some sources are followers. */
+static uint32_t
+source_choose(void *context, uint32_t partition)
+{
+    struct sim *sim = context;
+
+    (void)partition;
+    return sim->hosts[sim_below(sim, sim->plan.nodes)].id;
+}
+
+static bool
+snapshot_take(struct sim_teller *teller, uint64_t patience_ms, bool is_last)
+{
+    struct sim *sim = teller->process.sim;
+    struct sim_census census = {.sim = sim, .number = sim_book_add(sim)};
+    struct utils_snapshot snapshot = {.client = teller->client,
+                                      .database = "shop",
+                                      .patience_ms = patience_ms,
+                                      .preferred = sim_chance(sim, 3) ? source_choose : NULL,
+                                      .context = sim};
+    bool succeeded;
+
+    SIM_TRACE(sim, NULL, "teller %u: transaction %u is a snapshot", teller->process.number,
+              census.number);
+    succeeded = txn_end(teller, census.number, (kiln_status)snapshot_read(&snapshot, &census));
+    if (succeeded) {
+        sim_census_check_complete(&census);
+        sim_census_check_balance(&census);
+        sim->counters[SIM_BANK_SNAPSHOTS]++;
+    }
+    if (succeeded && is_last)
+        sim_book_check(&census);
+    utils_snapshot_release(&snapshot);
+    sim_census_release(&census);
+    return succeeded;
+}
+
+/* ---- processes ---- */
+
+static uint32_t
+some_account(struct sim *sim)
+{
+    return 1u << sim_below(sim, sim->plan.bank.accounts);
+}
+
+static uint32_t
+some_list(struct sim *sim)
+{
+    return 1u << (SIM_ACCOUNTS_MAX + sim_below(sim, sim->plan.bank.lists));
+}
+
+static uint32_t
+some_objects(struct sim *sim, uint32_t (*choose)(struct sim *sim), uint32_t count)
+{
+    uint32_t objects = 0;
+
+    while (count-- > 0)
+        objects |= choose(sim);
+    return objects;
+}
+
+static void
+step_run(struct sim_teller *teller)
+{
+    struct sim *sim = teller->process.sim;
+    uint32_t accounts = some_objects(sim, some_account, 2 + sim_below(sim, 2));
+    uint32_t lists = some_objects(sim, some_list, 1 + sim_below(sim, 2));
+    uint32_t one = sim_chance(sim, 2) ? some_account(sim) : some_list(sim);
+
+    switch (sim_below(sim, 10)) {
+    case 0: (void)snapshot_take(teller, 2 * sim_election_time(sim) / SIM_MS, false); break;
+    case 1: sim_chance(sim, 2) ? scan(teller) : (void)transact(teller, one, one); break;
+    case 2: (void)transact(teller, one, 0); break;
+    case 3: (void)transact(teller, accounts | lists, 0); break;
+    case 4:
+    case 5:
+        if (transact(teller, lists, 0))
+            (void)transact(teller, lists | one, sim_chance(sim, 2) ? lists : lists | one);
+        break;
+    case 6: (void)transact(teller, accounts | one, accounts); break;
+    default: (void)transact(teller, accounts, accounts); break;
+    }
+}
+
+void
+sim_teller_work(struct sim_process *process)
+{
+    struct sim_teller *teller = (struct sim_teller *)process;
+    struct sim *sim = process->sim;
+
+    while (sim->bank->is_open) {
+        if (teller->client == NULL)
+            teller_connect(teller, (uint32_t)sim_spread(&sim->random, 400, 6400));
+        step_run(teller);
+        sim_process_sleep(process, sim_below(sim, 2 * sim->plan.think));
+        if (process->cut_off)
+            teller_disconnect(teller);
+    }
+    teller_disconnect(teller);
+}
+
+void
+sim_teller_open_accounts(struct sim_process *process)
+{
+    struct draft draft = {.teller = (struct sim_teller *)process};
+    struct sim *sim = process->sim;
+    kiln_reply *reply = NULL;
+
+    for (uint32_t i = 0; i < sim->plan.bank.accounts; i++)
+        operation_add(&draft, i, "ADD item {\"owner\":-%u,\"n\":%d}",
+                      1 + i + SIM_ACCOUNTS_MAX * sim_below(sim, 1000),
+                      SIM_OPENING_BALANCE * SIM_BANK_UNIT);
+    for (uint32_t i = 0; i < sim->plan.bank.lists; i++)
+        operation_add(&draft, NO_OBJECT, "KEYPUT lists l%u ", i);
+    teller_connect(draft.teller, PATIENCE_MS);
+    if (batch_send(draft.teller, (const char *)draft.text.bytes, true, &reply) != KILN_OK)
+        sim_fail(sim, "the accounts cannot be opened: %s", ftk_error_last()->text);
+    for (uint32_t i = 0; !sim_failed(sim) && i < sim->plan.bank.accounts; i++)
+        sim->bank->ids[i] = (uint64_t)reply->elements[i].integer;
+    teller_disconnect(draft.teller);
+    kiln_client_reply_free(reply);
+    ftk_buffer_release(&draft.text);
+}
+
+/* Every object can be locked again, and the last snapshot shows the outcome of all transactions. */
+void
+sim_teller_audit(struct sim_process *process)
+{
+    struct sim_teller *teller = (struct sim_teller *)process;
+    struct sim *sim = process->sim;
+    uint32_t lists = ((1u << sim->plan.bank.lists) - 1) << SIM_ACCOUNTS_MAX;
+    uint32_t all = ((1u << sim->plan.bank.accounts) - 1) | lists;
+
+    teller_connect(teller, PATIENCE_MS);
+    if (!transact(teller, all, 0) || !snapshot_take(teller, PATIENCE_MS, true))
+        sim_fail(sim, "all is healed, but the audit fails: %s", ftk_error_last()->text);
+    teller_disconnect(teller);
+}
