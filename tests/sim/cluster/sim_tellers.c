@@ -45,6 +45,10 @@ sim_teller_sending(struct sim_process *process, struct sim_host *to, struct ftk_
     uint64_t delay;
 
     sim->counters[SIM_BANK_PREPARES] += prepares;
+    if (!sim->calm && has_word(bytes, "AFTER") && sim_chance(sim, 2)) { /* a source falls behind */
+        to->slow_delay = 50 * SIM_MS;
+        to->slow_until = sim->now + 300 * SIM_MS;
+    }
     if (sim->calm ||
         !(prepares || has_word(bytes, "DECIDE") || has_word(bytes, "FINISH") ||
           has_word(bytes, "KILN.SNAPSHOT")) ||
