@@ -1,77 +1,25 @@
 # SPDX-License-Identifier: Apache-2.0
-"""See long_partition_faults.sh.  This process routes between the nodes' network namespaces.
+"""See long_partition_faults.sh.
 
 Each transaction adds a record and puts a key.  Adding is not idempotent, so a retry that took
 effect twice leaves two records.
 """
 import collections
 import glob
-import json
 import os
 import random
-import signal
-import subprocess
-import sys
 import threading
 import time
 
 from kiln import Batch, InDoubtError, TimedOutError, connect
+from routed_nodes import (ADDRESSES, ZONES, cluster_form, isolate, kill, kiln, mute, pause, soon,
+                          status)
 
-BUILD = sys.argv[1]
 ROUNDS = int(os.environ.get("KILN_FAULT_ROUNDS", "100"))
 RANDOM = random.Random(int(os.environ.get("KILN_SEED", "1")))
-ZONES = dict(enumerate("abcabca", 1))
 PARTITIONS, WRITERS = 12, 4
 COUNTS = {"acknowledged": [1], "in doubt": [0, 1], "without effect": [0]}
-ADDRESSES = {node: "10.0.%d.2:7379" % node for node in ZONES}
-CLUSTER = ",".join(ADDRESSES.values())
-HOLDERS, PROCESSES = {}, {}
-CLIENT = connect("kiln://%s/shop" % CLUSTER)
-
-
-def shell(script):
-    subprocess.run(["sh", "-ec", script], check=True, timeout=60)
-
-
-def kiln(verb, *words, at=CLUSTER):
-    return subprocess.run([BUILD + "/bin/kiln", "cluster", verb, at, *map(str, words)],
-                          capture_output=True, text=True, timeout=120)
-
-
-def soon(what, condition, seconds=120):
-    end = time.monotonic() + seconds
-    while not (result := condition()):
-        for node, process in PROCESSES.items():
-            assert process.poll() is None, "node %d has exited" % node
-        assert time.monotonic() < end, "timed out: %s\n%s" % (what, kiln("status").stdout)
-        time.sleep(0.03)
-    return result
-
-
-def status(node):
-    done = subprocess.run(["redis-cli", "-u", "redis://" + ADDRESSES[node], "KILN.DB", "STATUS"],
-                          capture_output=True, text=True, timeout=60)
-    return json.loads(done.stdout) if done.stdout.startswith("{") else None
-
-
-def network_create():
-    shell("ip link set lo up; echo 1 >/proc/sys/net/ipv4/ip_forward")
-    for node in ZONES:
-        HOLDERS[node] = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; exec cat"],
-                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        HOLDERS[node].stdout.readline()
-        shell(f"""ip link add name to{node} type veth peer name eth0 netns {HOLDERS[node].pid}
-            ip address add 10.0.{node}.1/24 dev to{node}; ip link set to{node} up
-            nsenter --net=/proc/{HOLDERS[node].pid}/ns/net sh -ec 'ip link set lo up
-                ip address add 10.0.{node}.2/24 dev eth0; ip link set eth0 up
-                ip route add default via 10.0.{node}.1'""")
-
-
-def start(node, *options):
-    with open("%d.log" % node, "ab") as log:
-        PROCESSES[node] = subprocess.Popen(
-            ["nsenter", "--net=/proc/%d/ns/net" % HOLDERS[node].pid, BUILD + "/bin/kilnd", "--dir",
-             str(node), "--listen", ADDRESSES[node], "--cache", "32m", *options], stderr=log)
+CLIENT = connect("kiln://%s/shop" % cluster_form("abcabca"))
 
 
 class Writer(threading.Thread):
@@ -94,39 +42,6 @@ class Writer(threading.Thread):
                 self.outcomes[self.next] = "without effect"
             self.next += WRITERS
             time.sleep(0.005)
-
-
-# ---- faults: each returns the function that ends it ----
-
-def kill(nodes):
-    for node in nodes:
-        PROCESSES[node].kill()
-        PROCESSES.pop(node).wait()
-    return lambda: [start(node) for node in nodes]
-
-
-def pause(nodes):
-    for node in nodes:
-        PROCESSES[node].send_signal(signal.SIGSTOP)
-    return lambda: [PROCESSES[node].send_signal(signal.SIGCONT) for node in nodes]
-
-
-def block(routes):
-    def rules(verb):
-        subprocess.run(["ip", "-batch", "-"], check=True, timeout=60, text=True, input="".join(
-            "rule %s from 10.0.%d.2 to 10.0.%d.2 blackhole\n" % (verb, *route) for route in routes))
-    rules("add")
-    return lambda: rules("del")
-
-
-def isolate(nodes):
-    """From the other nodes; clients still reach both sides."""
-    return block([(a, b) for a in ZONES for b in ZONES if (a in nodes) != (b in nodes)])
-
-
-def mute(nodes):
-    """They receive, but what they send to other nodes is lost."""
-    return block([(a, b) for a in nodes for b in ZONES if b not in nodes])
 
 
 def moves_in_flight():
@@ -199,13 +114,6 @@ def verify(outcomes):
 
 
 def main():
-    network_create()
-    for node, zone in ZONES.items():
-        start(node, *(["--new"] if node == 1 else []))
-        soon("the node starts", lambda: status(node))
-        done = kiln(*(("set", 1) if node == 1 else ("add", ADDRESSES[node])), "--zone", zone,
-                    at=ADDRESSES[1])
-        assert done.returncode == 0, done
     assert kiln("create", "shop", "--partitions", PARTITIONS).returncode == 0
     CLIENT.transact(Batch().define_container("ledger").define_field("n", int)
                     .partition_key("ledger", "n"))
@@ -227,8 +135,4 @@ def main():
     print("%d rounds: %s\ntransactions: %s" % (ROUNDS, dict(sorted(tally.items())), dict(totals)))
 
 
-try:
-    main()
-finally:
-    for each in [*PROCESSES.values(), *HOLDERS.values()]:
-        each.kill()
+main()

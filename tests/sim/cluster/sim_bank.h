@@ -6,8 +6,8 @@
  * Each write raises an object's *version* by one.  A list's version is its length.  An account
  * stores its balance times SIM_BANK_UNIT plus its version, so one INCREMENT changes both.
  *
- * Each transaction that writes also adds a record with its number, its *receipt*.  The *tellers* are
- * the clients, and the *book* records what they were told.  Rules: tests/sim/README.md.
+ * Each transaction that writes also adds a record with its number, its *receipt*.  The *tellers*
+ * are the clients, and the *book* records what they were told.  Rules: tests/sim/README.md.
  */
 #ifndef TESTS_SIM_CLUSTER_SIM_BANK_H
 #define TESTS_SIM_CLUSTER_SIM_BANK_H
