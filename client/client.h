@@ -23,6 +23,10 @@ struct client_call {
     const char *node;                /* only this copy may; or NULL */
     bool outdated;                   /* a request failed because `map` is of no use any more */
 
+    /* See client_snapshot.h. */
+    bool wants_snapshot, shares_snapshot;
+    struct client_snapshot *snapshot; /* its reads use these pins; or NULL */
+
     /* A request id that the gateway's client chose; otherwise the library chooses ids. */
     struct ftk_span id_client;
     uint64_t id_sequence;
@@ -42,6 +46,9 @@ client_call_is_canceled(const struct client_call *call)
 {
     return call->canceled != NULL && *call->canceled;
 }
+
+/* May the call continue to wait?  errors: FTK_TIMEOUT, FTK_CANCELED (by the thread's callback). */
+ftk_status client_call_check(const struct client_call *call);
 
 enum client_command {
     CLIENT_TXN,     /* KILN.TXN partition arguments... */

@@ -146,6 +146,8 @@ drive(struct client_channel *channel, bool receives)
         event.events = connection->stream.events;
         if (poll(&event, 1, POLL_MS) > 0)
             continue;
+        if (channel->call != NULL)
+            FTK_TRY(client_call_check(channel->call));
         rc = client__path_watch(connection);
         if (client__now_ms() - since_ms >=
             (connection->greetings > 0 ? channel->wait_ms : reply_ms(channel)))

@@ -36,6 +36,7 @@ struct client_channel {
     /* Called before each retry, with the cause as the last error.  false stops.  May be NULL. */
     bool (*continues)(void *context);
     void *context;
+    const struct client_call *call; /* no wait outlasts it (client_call_check); may be NULL */
 
     char address[NET_ADDRESS_MAX]; /* of the node */
     kiln_reply *reply;             /* the last one, until the next call; or NULL */

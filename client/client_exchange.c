@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "client/client_internal.h"
+#include "client/client_snapshot.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
 
@@ -17,6 +18,15 @@ enum {
     REJECTIONS_MAX = 3, /* of the credentials, until a job fails */
     NODE_LOAD_MAX = 8,  /* requests of one exchange at one node */
 };
+
+ftk_status
+client_call_check(const struct client_call *call)
+{
+    if (client__now_ms() >= call->deadline_ms || call->client->interrupted ||
+        client_call_is_canceled(call))
+        return FTK_FAIL(FTK_TIMEOUT, "the call has timed out");
+    return ftk_interrupt_check();
+}
 
 void
 client__exchange_add(struct client_exchange *exchange, struct client_job *job)
@@ -196,6 +206,7 @@ attempt_begin(struct client_exchange *exchange, struct client_job *job,
     bool is_probe = step.action == ROUTE_PROBE;
     struct client_connection *connection = NULL;
 
+    FTK_ASSERT(!client__job_is_pinned(exchange->call, job));
     if (is_probe || (has_share(exchange, job, step.node) && client__job_prepare(exchange, job)))
         connection = client__connection_take(exchange->call->client, step.node, is_probe);
     if (connection == NULL) { /* another copy may have a free connection */
@@ -470,6 +481,8 @@ client__exchange_turn(struct client_exchange *exchange, bool waits)
 void
 client__exchange_finish(struct client_exchange *exchange)
 {
+    if (exchange->call->snapshot != NULL)
+        client__snapshot_read(exchange);
     while (exchange->pending > 0)
         client__exchange_turn(exchange, true);
     if (exchange->fetch != NULL)

@@ -80,6 +80,7 @@ struct kiln_client {
     kiln_db *attached;
     char *path; /* absolute */
     struct client_spare *_Atomic spare;
+    struct client_snapshot *shared; /* see client_snapshot_share; or NULL */
 
     struct ftk_mutex mutex;             /* guards the rest, and the references of views */
     struct client_directory *directory; /* of `path`; a change also needs the table's mutex */
@@ -307,6 +308,16 @@ void client__exchange_release(struct client_exchange *exchange);
 /* Run one reading job.  Returns the status of its reply. */
 ftk_status client__job_run(struct client_call *call, struct client_job *job);
 void client__job_release(struct client_job *job);
+
+/* The name by which the nodes know a partition of the call's map, or its unpartitioned database. */
+void client__partition_name(const struct client_call *call, uint32_t partition,
+                            char name_out[PARTITION_NAME_BYTES]);
+
+static inline bool
+client__job_is_pinned(const struct client_call *call, const struct client_job *job)
+{
+    return call->snapshot != NULL && job->command <= CLIENT_SQL && !job->part.writes;
+}
 
 /* For client_exchange.c.  The first three need the mutex. */
 void client__job_begin(struct client_exchange *exchange, struct client_job *job);

@@ -65,10 +65,23 @@ slot_name(const kiln_client *client, const struct client_job *job, char text[PAR
     return client__text(text);
 }
 
+void
+client__partition_name(const struct client_call *call, uint32_t partition,
+                       char name_out[PARTITION_NAME_BYTES])
+{
+    struct partition_name name = {.partition = PARTITION_NONE};
+
+    memcpy(name.database, call->client->database, sizeof(name.database));
+    if (call->map->partitioned) {
+        name.partition = partition;
+        name.generation = partition_map_generation(call->map, partition);
+    }
+    partition_name_format(&name, name_out);
+}
+
 static size_t
 head_words(const struct client_call *call, const struct client_job *job, struct resp_out out)
 {
-    struct partition_name name = {.partition = PARTITION_NONE};
     char text[PARTITION_NAME_BYTES];
     size_t count = 0;
 
@@ -84,18 +97,14 @@ head_words(const struct client_call *call, const struct client_job *job, struct 
     }
     if (job->command == CLIENT_CLUSTER)
         return count;
-    memcpy(name.database, call->client->database, sizeof(name.database));
     if (job->command == CLIENT_ALTER) {
         resp_text(out, "KILN.DB");
-        count++;
-    } else if (call->map->partitioned) {
-        name.partition = job->partition;
-        name.generation = call->map->generation;
+        resp_text(out, "ALTER");
+        resp_text(out, call->client->database);
+        return count + 3;
     }
-    resp_text(out, job->command == CLIENT_ALTER ? "ALTER"
-                   : job->command == CLIENT_SQL ? "KILN.SQL"
-                                                : "KILN.TXN");
-    partition_name_format(&name, text);
+    resp_text(out, job->command == CLIENT_SQL ? "KILN.SQL" : "KILN.TXN");
+    client__partition_name(call, job->partition, text);
     resp_text(out, text);
     return count + 2;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/client_map.c -- the nodes that a client knows, and its cached map. */
 #include "client/client_internal.h"
+#include "client/client_snapshot.h"
 #include "ftk/mem.h"
 
 uint32_t
@@ -166,17 +167,25 @@ map_fetch(struct client_call *call)
     return rc;
 }
 
+static struct client_view *
+view_of(const struct client_call *call)
+{
+    return (struct client_view *)(uintptr_t)call->map; /* NOLINT(performance-no-int-to-ptr) */
+}
+
 static bool
 view_take(struct client_call *call, uint64_t age_ms)
 {
     kiln_client *client = call->client;
 
     ftk_mutex_lock(&client->mutex);
-    if (client->view != NULL && !client->view_expired &&
-        client__now_ms() - client->view_ms < age_ms) {
-        client->view->references++;
+    if (call->shares_snapshot)
+        call->map = call->snapshot->map;
+    else if (client->view != NULL && !client->view_expired &&
+             client__now_ms() - client->view_ms < age_ms)
         call->map = &client->view->map;
-    }
+    if (call->map != NULL)
+        view_of(call)->references++;
     ftk_mutex_unlock(&client->mutex);
     return call->map != NULL;
 }
@@ -219,13 +228,13 @@ client__map_take(struct client_call *call, uint64_t age_ms)
 void
 client__map_release(struct client_call *call)
 {
+    client__snapshot_end(call);
     if (call->map == &local_view.map)
         call->map = NULL;
     if (call->map == NULL)
         return;
     ftk_mutex_lock(&call->client->mutex);
-    view_release(
-        (struct client_view *)(uintptr_t)call->map); /* NOLINT(performance-no-int-to-ptr) */
+    view_release(view_of(call));
     ftk_mutex_unlock(&call->client->mutex);
     call->map = NULL;
 }

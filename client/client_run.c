@@ -20,7 +20,8 @@
 enum {
     ROUNDS_MAX = 8,
     ROUND_PAUSE_MS = 5, /* it doubles with each round after the second */
-    CALL_FLAGS = KILN_CLIENT_STALE | KILN_CLIENT_PARTITION | KILN_CLIENT_WRITE,
+    CALL_FLAGS =
+        KILN_CLIENT_STALE | KILN_CLIENT_PARTITION | KILN_CLIENT_WRITE | KILN_CLIENT_SNAPSHOT,
 };
 
 struct run {
@@ -55,7 +56,10 @@ client__call_begin(kiln_client *client, const kiln_client_call *given, struct cl
         .deadline_ms =
             client__now_ms() + (options.timeout_ms != 0 ? options.timeout_ms : client->timeout_ms),
         .stale = (options.flags & KILN_CLIENT_STALE) != 0,
+        .wants_snapshot = (options.flags & KILN_CLIENT_SNAPSHOT) != 0,
         .node = options.node};
+    call->snapshot = call->wants_snapshot ? client->shared : NULL;
+    call->shares_snapshot = call->snapshot != NULL;
     *pinned_out = options.flags & KILN_CLIENT_PARTITION ? options.partition : PARTITION_NONE;
     if (rc != FTK_OK || (rc = client__process_check(client)) != FTK_OK)
         return rc;
@@ -63,6 +67,8 @@ client__call_begin(kiln_client *client, const kiln_client_call *given, struct cl
         return FTK_FAIL(FTK_INVALID, "the call has unknown flags");
     if ((options.flags & KILN_CLIENT_PARTITION) && options.partition >= PARTITIONS_MAX)
         return FTK_FAIL(FTK_INVALID, "there is no partition %" PRIu32, options.partition);
+    if (call->node != NULL && call->wants_snapshot)
+        return FTK_FAIL(FTK_INVALID, "a call with KILN_CLIENT_SNAPSHOT cannot name a node");
     if (call->node != NULL && !call->stale)
         return FTK_FAIL(FTK_INVALID, "a call that names a node needs KILN_CLIENT_STALE");
     return FTK_OK;
@@ -380,6 +386,7 @@ client_run(struct client_call *call, enum client_mode mode, uint32_t pinned,
         ftk_buffer_u8(scratch, 0);
         FTK_TRY(ftk_buffer_status(scratch));
         run.writes = kiln_sql_text_writes((const char *)scratch->bytes);
+        call->wants_snapshot &= !run.writes; /* it must read what it changes, not an older state */
     } else {
         FTK_TRY(operations_check(&run));
     }

@@ -9,6 +9,7 @@
 
 #include "client/client_internal.h"
 #include "client/client_query.h"
+#include "client/client_snapshot.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 
@@ -28,7 +29,7 @@ struct split {
     struct ftk_buffer pieces; /* in the batch's order */
     size_t operation;         /* that is being divided */
     uint32_t home;            /* of a transaction; otherwise PARTITION_NONE */
-    bool writes, gathers;
+    bool writes, reads, gathers;
 };
 
 static ftk_status
@@ -76,6 +77,7 @@ piece_take(struct client_divider *divider, uint32_t partition,
     ftk_status rc = FTK_OK;
 
     split->writes |= operation->writes;
+    split->reads |= !operation->writes;
     split->gathers |= partition == CLIENT_ALL && !operation->writes;
     if (partition == CLIENT_ANY)
         partition = split->home != PARTITION_NONE ? split->home
@@ -113,6 +115,24 @@ parts_build(struct split *split, const struct ftk_span *words, size_t count)
             FTK_TRY(client__part_end(&split->jobs[p]->part));
 out:
     return rc;
+}
+
+/* One part is one snapshot by itself. */
+static ftk_status
+snapshot_take(struct split *split)
+{
+    uint32_t parts = 0;
+
+    if (!split->call->wants_snapshot || !split->reads)
+        return FTK_OK;
+    for (uint32_t p = 0; p < split->call->map->partition_count; p++)
+        parts += split->jobs[p] != NULL;
+    if (parts < 2 && !split->gathers)
+        return FTK_OK;
+    if (split->writes)
+        return FTK_FAIL(FTK_INVALID, "CROSSPARTITION a batch that reads a snapshot of several "
+                                     "partitions cannot write; use a transaction with ACROSS");
+    return client__snapshot_need(split->call);
 }
 
 /* Returns true if a write may have taken effect. */
@@ -278,6 +298,7 @@ client__split(struct client_call *call, const struct ftk_span *words, size_t cou
     *reply_out = NULL;
     *effect_out = false;
     FTK_TRY(parts_build(&split, words, count));
+    FTK_TRY(snapshot_take(&split));
     *effect_out = parts_send(&split);
     errors_renumber(&split);
     FTK_TRY(reply_build(&split, words, count, *effect_out, reply_out));

@@ -11,6 +11,7 @@
 #include <stdio.h>
 
 #include "batch/batch_sql.h"
+#include "client/client_snapshot.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "protocol/partitions/partition_schema.h"
@@ -115,6 +116,8 @@ requests_send(struct client_reading *reading, struct client_request *requests, s
             FTK_TOOBIG,
             "a request of %zu bytes for each of %zu partitions exceeds the limit of %d bytes", size,
             count, ROUND_BYTES);
+    if ((rc = client__snapshot_need(reading->call)) != FTK_OK)
+        return rc;
     rc = client_send(reading->call, requests, count);
     reading->requests += count;
     for (size_t i = 0; rc == FTK_OK && i < count; i++)

@@ -187,7 +187,11 @@ KILN_API kiln_status kiln_client_batch_load(kiln_client_batch *batch, const char
 enum { /* kiln_client_call.flags */
     KILN_CLIENT_STALE = 1,     /* any copy may serve reads; otherwise they are linearizable */
     KILN_CLIENT_PARTITION = 2, /* send all operations to `partition`, and see only its data */
-    KILN_CLIENT_WRITE = 4      /* kiln_client_sql_open may run statements that write */
+    KILN_CLIENT_WRITE = 4,     /* kiln_client_sql_open may run statements that write */
+    /* All that the call or its cursor reads is one state of the database, and not stale.  Taking it
+     * briefly delays the writers of all partitions.  errors: KILN_VERSION (a node is too old),
+     * KILN_CONFLICT (a cursor has lost a node, or was idle for a minute). */
+    KILN_CLIENT_SNAPSHOT = 8
 };
 
 /* The options of one call.  NULL selects the defaults. */
@@ -244,8 +248,8 @@ KILN_API kiln_status kiln_client_sql(kiln_client *client, const char *text,
 /*
  * Read the rows of one SQL statement in pages.  The result may have any size.  The arguments are
  * those of kiln_client_sql, and are copied.  The timeout applies to the open and to each page.  A
- * cursor is for one thread at a time.  It holds nothing on the nodes, and one snapshot of a
- * database in this process.  docs/sql.md says what a long result sees.
+ * cursor is for one thread at a time.  It holds one snapshot of a database in this process, and
+ * of a cluster only with KILN_CLIENT_SNAPSHOT.  docs/sql.md says what a long result sees.
  *
  * The open reads the first page, so it returns most errors.  A text that writes, or a call with
  * KILN_CLIENT_PARTITION, is one request: it may return 8 MiB, and take 5 seconds on a node.

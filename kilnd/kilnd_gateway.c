@@ -89,6 +89,7 @@ request_run(struct node_job *job)
         {.client = owner->client,
          .deadline_ms = request->start_ms + (is_long(request) ? LONG_MS : BATCH_MS),
          .stale = request->stale,
+         .wants_snapshot = request->snapshot,
          .id_client = request->client,
          .id_sequence = request->sequence,
          .reply_bytes_max = BATCH_REPLY_MAX,

@@ -511,6 +511,11 @@ export class Batch {
 export interface CallOptions {
     /** Any copy may serve reads; otherwise they are linearizable within a partition. */
     stale?: boolean;
+    /**
+     * The call reads one state of all partitions.  `search` and `query` then fail with TOOBIG unless
+     * they have fewer than 100,000 rows and 8 MiB.
+     */
+    snapshot?: boolean;
     timeoutMs?: number;
 }
 

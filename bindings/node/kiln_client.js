@@ -12,6 +12,7 @@ const {toJson, conditionToJson, recordFromJson, rowFromJson, asBuffer, asText} =
     require('./kiln_client_values.js');
 
 const PAGE_ROWS = 1000;
+const SNAPSHOT_ROWS = 100000; // the longest page: a snapshot lasts for one call
 // The operations that never wait for the writer lock.  This only selects a queue of the pool.
 const READS = /^((KEY)?(GET|COUNT|EXPECT)|KEY(REV)?RANGE|KEYEQUALS|SCAN|SEARCH|ENTRIES|QUERY|SCHEMA|TOKEN|AFTER|ACROSS)$/i;
 
@@ -100,8 +101,8 @@ function snapshot(batch) {
 }
 
 function callOptions(options, others = []) {
-    const {stale, timeoutMs = 0} = known(options, ['stale', 'timeoutMs', ...others]);
-    return {stale: Boolean(stale), timeoutMs: count32(timeoutMs, 'timeoutMs')};
+    const {stale, timeoutMs = 0} = known(options, ['stale', 'snapshot', 'timeoutMs', ...others]);
+    return {stale: Boolean(stale), snapshot: Boolean(options.snapshot), timeoutMs: count32(timeoutMs, 'timeoutMs')};
 }
 
 const attachedTo = new WeakMap(); // Client -> its Database, which must not be collected before it
@@ -173,9 +174,13 @@ class Client {
     async count(container, options) { return (await this.split(new Batch().count(container), options))[0]; }
 
     async* #pages(read, options, ...words) {
+        const isWhole = callOptions(options, ['returnErrors']).snapshot, limit = isWhole ? SNAPSHOT_ROWS : PAGE_ROWS;
         let position = '';
         do {
-            const [[next, rows]] = await this.split(new Batch().operation(...words, PAGE_ROWS, position), options);
+            const [[next, rows]] = await this.split(new Batch().operation(...words, limit, position), options);
+            if (isWhole && next.length > 0)
+                throw new KilnError(K.TOOBIG,
+                    'with a snapshot, the result must have fewer than 100,000 rows and 8 MiB; sql() has no such limit');
             yield* rows.map((row) => read(row, this.#int));
             position = next;
         } while (position.length > 0);

@@ -71,9 +71,10 @@ function withBatch(memory, words, work) {
     }
 }
 
-const callOptions = (memory, {stale, timeoutMs = 0}, flags = 0, names = 0) =>
+const callOptions = (memory, {stale, snapshot, timeoutMs = 0}, flags = 0, names = 0) =>
     memory.sized('kiln_client_call',
-        {flags: flags | (stale ? K.CLIENT_STALE : 0), timeout_ms: timeoutMs, names}).address;
+        {flags: flags | (stale ? K.CLIENT_STALE : 0) | (snapshot ? K.CLIENT_SNAPSHOT : 0),
+            timeout_ms: timeoutMs, names}).address;
 
 function nameArray(memory, names) {
     const array = memory.block(8 * (names.length + 1));

@@ -3,6 +3,7 @@
  * of a cursor's rows. */
 #include "client/client_command.h"
 #include "client/client_internal.h"
+#include "client/client_snapshot.h"
 #include "client/sql/client_sql_internal.h"
 #include "ftk/mem.h"
 
@@ -104,6 +105,7 @@ snapshot_release(kiln_client_cursor *cursor)
 {
     if (!cursor->ended)
         return;
+    client__snapshot_end(&cursor->call);
     client_sql_local_close(cursor->local);
     cursor->local = NULL;
 }

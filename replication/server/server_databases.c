@@ -761,7 +761,9 @@ hosted_begin(struct command *command, const struct target *target, struct hosted
     struct server_task *task = &hosted->task;
     bool writes = hosted->batch.writes;
 
-    if (!writes && (hosted->batch.snapshot = server__pinned_txn(command->session, target->group)))
+    if (!writes && !server__pinned_txn(command, target->group, &hosted->batch.snapshot))
+        return NULL;
+    if (hosted->batch.snapshot != NULL)
         hosted->batch.schema_version = 0; /* it will never have a newer schema */
     if (!server__may(command, users_span(target->name.database),
                      writes ? USERS_WRITE : USERS_READ) ||

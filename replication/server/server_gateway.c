@@ -34,6 +34,7 @@ request_build(const struct command *command, const char *address, struct ftk_buf
         .sequence = command->head.sequence,
         .is_sql = name.size == 8 && strncasecmp((const char *)name.bytes, "KILN.SQL", 8) == 0,
         .stale = command->session->read_only,
+        .snapshot = command->session->snapshots,
         .count = count,
         .end = request_end};
     request->task.kind = TASK_GATEWAY;
@@ -47,6 +48,13 @@ request_build(const struct command *command, const char *address, struct ftk_buf
     for (size_t n = 0; n < count; n++)
         request->arguments[n] = server__span_copy(bytes, command->arguments[2 + n].bytes);
     return request;
+}
+
+void
+server__snapshot_mode(struct command *command)
+{
+    command->session->snapshots = server__is(command->arguments[1].bytes, "on");
+    server__ok(command);
 }
 
 /* The partitions check the right to write, because they get the same user. */

@@ -24,7 +24,7 @@ struct gateway_request {
     struct ftk_span login;  /* the session's AUTH command in RESP, with a user; or empty */
     struct ftk_span client; /* with `sequence`, the request id; empty: none */
     uint64_t sequence;
-    bool is_sql, stale;
+    bool is_sql, stale, snapshot;
     size_t count;
 
     struct resp_out out;                          /* an empty buffer for the reply */

@@ -8,12 +8,22 @@
  *
  * A partition has at most one hold.  After it, the partition *rests*: it refuses the next hold for
  * a while, so that readers cannot starve the writers.
+ *
+ * A hold is *limited* if its user lacks the right to write.  It is short, and the next limited hold
+ * must wait longer than others.  So such users take at most a tenth of the writers' time, and leave
+ * gaps in which a backup gets its hold.
  */
+#include <stdlib.h>
+
 #include "batch/batch.h"
 #include "ftk/mem.h"
 #include "replication/server/server_snapshot.h"
 
-enum { REST_FACTOR = 3 }; /* a rest is so many times as long as its hold */
+enum {
+    REST_FACTOR = 3,         /* a rest is so many times as long as its hold */
+    LIMITED_REST_FACTOR = 9, /* between two limited holds */
+    LIMITED_HOLD_MS_MAX = 250,
+};
 
 struct held {
     struct node_request barrier; /* first; it names the group */
@@ -24,10 +34,11 @@ struct held {
 struct hold {
     struct hold *next;
     struct session *session; /* NULL: it only rests, or waits for its barriers */
-    bool rests;
+    bool rests, is_limited;
     bool deposed; /* a barrier has failed */
     uint64_t begun_ms;
-    uint64_t until_ms; /* when it expires; if it rests, when the rest ends */
+    uint64_t until_ms;  /* when it expires; if it rests, when the rest ends */
+    uint64_t rested_ms; /* if it rests, when a hold that is not limited may begin */
     uint32_t count;
     uint32_t drained;  /* so many of the first partitions have no run and no prepared part */
     uint32_t barriers; /* in flight */
@@ -50,14 +61,15 @@ hold_covers(const struct hold *hold, uint32_t group)
     return low < hold->count && hold->at[low].barrier.group == group;
 }
 
-static const struct hold *
-hold_of_group(const struct server *server, uint32_t group)
+/* Must a new hold of this group wait for an earlier one? */
+static bool
+hold_must_wait(const struct server *server, uint32_t group, bool is_limited)
 {
-    const struct hold *hold = server->holds;
-
-    while (hold != NULL && !hold_covers(hold, group))
-        hold = hold->next;
-    return hold;
+    for (const struct hold *hold = server->holds; hold != NULL; hold = hold->next)
+        if (hold_covers(hold, group) &&
+            (!hold->rests || server->now_ms < (is_limited ? hold->until_ms : hold->rested_ms)))
+            return true;
+    return false;
 }
 
 static struct hold *
@@ -73,9 +85,10 @@ hold_of_session(const struct session *session)
 bool
 server__is_held(const struct server *server, uint32_t group)
 {
-    const struct hold *hold = hold_of_group(server, group);
-
-    return hold != NULL && !hold->rests;
+    for (const struct hold *hold = server->holds; hold != NULL; hold = hold->next)
+        if (!hold->rests && hold_covers(hold, group))
+            return true;
+    return false;
 }
 
 /* ---- the end of a hold ---- */
@@ -88,7 +101,8 @@ writes_resume(struct hold *hold, uint64_t now_ms)
     if (hold->rests)
         return;
     hold->rests = true;
-    hold->until_ms = now_ms + REST_FACTOR * held_ms;
+    hold->rested_ms = now_ms + REST_FACTOR * held_ms;
+    hold->until_ms = hold->is_limited ? now_ms + LIMITED_REST_FACTOR * held_ms : hold->rested_ms;
 }
 
 void
@@ -142,7 +156,7 @@ server__holds_close(struct server *server)
 /* ---- HOLD ---- */
 
 uint32_t
-server__snapshot_group(struct command *command, size_t n, enum users_right right, uint32_t after)
+server__snapshot_group(struct command *command, size_t n, enum users_right right, bool takes_whole)
 {
     struct target target;
     uint64_t version;
@@ -150,11 +164,13 @@ server__snapshot_group(struct command *command, size_t n, enum users_right right
     if (!server__may(command, server__scope(command->arguments[n].bytes), right) ||
         !server__resolve(command, n, &target))
         return 0;
-    if (target.layout == NULL || target.group <= after) {
-        resp_error(command->out, "INVALID a snapshot takes partitions, in ascending order");
+    if (target.layout == NULL && !takes_whole) {
+        resp_error(command->out, "INVALID %s is not a partition", target.name.database);
         return 0;
     }
-    return server__partition_admit(command, target.layout, &version) ? target.group : 0;
+    return target.layout == NULL || server__partition_admit(command, target.layout, &version)
+               ? target.group
+               : 0;
 }
 
 void
@@ -168,13 +184,12 @@ server__snapshot_wait(struct command *command, bool waits)
 static bool
 partition_add(struct command *command, size_t n, struct hold *hold)
 {
-    uint32_t after = hold->count > 0 ? hold->at[hold->count - 1].barrier.group : 0;
-    uint32_t group = server__snapshot_group(command, n, USERS_READ, after);
+    uint32_t group = server__snapshot_group(command, n, USERS_READ, false);
     struct node_group_status status;
 
     if (group == 0 || !server__database_serves(command, group, true))
         return false;
-    if (hold_of_group(command->server, group) != NULL) {
+    if (hold_must_wait(command->server, group, hold->is_limited)) {
         resp_error(command->out, "TRYAGAIN Another snapshot has just delayed the writes");
         return false;
     }
@@ -182,6 +197,25 @@ partition_add(struct command *command, size_t n, struct hold *hold)
     hold->at[hold->count++] =
         (struct held){.barrier = {.group = group}, .hold = hold, .term = status.term};
     return true;
+}
+
+static int
+held_compare(const void *a, const void *b)
+{
+    uint32_t left = ((const struct held *)a)->barrier.group;
+    uint32_t right = ((const struct held *)b)->barrier.group;
+
+    return (left > right) - (left < right);
+}
+
+static bool
+is_limited(const struct command *command)
+{
+    for (size_t n = 3; n < command->count; n++)
+        if (server__right_on(command->session, server__scope(command->arguments[n].bytes)) <
+            USERS_WRITE)
+            return true;
+    return false;
 }
 
 /* KILN.SNAPSHOT HOLD MILLISECONDS PARTITION ...  Returns false after writing the error. */
@@ -205,14 +239,18 @@ hold_begin(struct command *command)
         return false;
     *hold = (struct hold){.next = server->holds,
                           .session = command->session,
-                          .begun_ms = server->now_ms,
-                          .until_ms = server->now_ms + limit_ms};
+                          .is_limited = is_limited(command),
+                          .begun_ms = server->now_ms};
+    hold->until_ms =
+        server->now_ms +
+        (hold->is_limited && limit_ms > LIMITED_HOLD_MS_MAX ? LIMITED_HOLD_MS_MAX : limit_ms);
     for (size_t n = 3; n < command->count; n++) {
         if (!partition_add(command, n, hold)) {
             ftk_free(hold);
             return false;
         }
     }
+    qsort(hold->at, hold->count, sizeof(*hold->at), held_compare);
     server->holds = hold;
     return true;
 }

@@ -161,6 +161,7 @@ struct session {
     struct session_access *access; /* owned, or NULL */
     bool gave_password;            /* that of the default user */
     bool resp3, read_only, no_evict;
+    bool snapshots; /* after KILN.SNAPSHOT ON */
     enum { REPLIES_ON, REPLIES_OFF, REPLIES_SKIP } replies;
 
     /* Input. */

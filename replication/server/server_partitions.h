@@ -59,6 +59,7 @@ void server__restore_abort(struct command *command);
 
 /* Take a KILN.TXN or KILN.SQL if it names a whole partitioned database, and the host can run it. */
 bool server__gateway(struct command *command);
+void server__snapshot_mode(struct command *command); /* KILN.SNAPSHOT ON and OFF */
 
 /* ---- server_plan.c ---- */
 

@@ -62,12 +62,16 @@ pin_named(const struct server *server, uint64_t id, uint32_t group)
     return pin_find(set, group);
 }
 
-kiln_txn *
-server__pinned_txn(const struct session *session, uint32_t group)
+bool
+server__pinned_txn(struct command *command, uint32_t group, kiln_txn **txn_out)
 {
-    const struct pin *pin = pin_find(set_of(session), group);
+    struct pin_set *set = set_of(command->session);
+    const struct pin *pin = pin_find(set, group);
 
-    return pin != NULL ? pin->txn : NULL;
+    *txn_out = pin != NULL ? pin->txn : NULL;
+    if (set != NULL && *txn_out == NULL)
+        resp_error(command->out, "TRYAGAIN The snapshot of this connection lacks that partition");
+    return set == NULL || *txn_out != NULL;
 }
 
 struct changes_pin *
@@ -177,14 +181,18 @@ static bool
 pin_add(struct command *command, size_t n, bool for_backup, struct pin_set *set)
 {
     const struct server_host *host = &command->server->options.host;
-    uint32_t group = server__snapshot_group(command, n, for_backup ? USERS_ADMIN : USERS_READ,
-                                            set->count > 0 ? set->at[set->count - 1].group : 0);
+    uint32_t group =
+        server__snapshot_group(command, n, for_backup ? USERS_ADMIN : USERS_READ, !for_backup);
     struct pin *pin = &set->at[set->count];
     int64_t sequence;
     ftk_status rc;
 
     if (group == 0 || !server__integer(command, n + 1, &sequence))
         return false;
+    if (pin_find(set, group) != NULL) {
+        resp_error(command->out, "INVALID a snapshot takes each partition once");
+        return false;
+    }
     *pin = (struct pin){.group = group, .sequence = (uint64_t)sequence};
     set->count++;
     rc = host->database(host->context, group, &pin->db);

@@ -32,17 +32,18 @@ void server__hold_abandon(struct session *session);
 uint64_t server__holds_turn(struct server *server);
 void server__holds_close(struct server *server);
 /* The group of the partition that argument n names, on whose database the session needs `right`.
- * It must be above `after`.  0: the error is written. */
+ * With `takes_whole`, it may name an unpartitioned database instead.  0: the error is written. */
 uint32_t server__snapshot_group(struct command *command, size_t n, enum users_right right,
-                                uint32_t after);
+                                bool takes_whole);
 /* The command runs again in each turn if `waits`, and otherwise has ended. */
 void server__snapshot_wait(struct command *command, bool waits);
 
 /* ---- server_pins.c ---- */
 
 void server__snapshot_pin(struct command *command);
-/* The transaction in which the session reads this group; NULL: it reads the newest state. */
-kiln_txn *server__pinned_txn(const struct session *session, uint32_t group);
+/* The transaction in which the session reads this group; NULL: it has no pins, and reads the
+ * newest state.  Returns false after writing the error, if it has pins but not of this group. */
+bool server__pinned_txn(struct command *command, uint32_t group, kiln_txn **txn_out);
 /* The checkpoint of this group in the set of pins `id`, of any session; or NULL. */
 struct changes_pin *server__pinned_checkpoint(const struct server *server, uint64_t id,
                                               uint32_t group);

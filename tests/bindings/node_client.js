@@ -29,6 +29,8 @@ test('a partitioned database', async (context) => {
     assert.deepEqual(await client.get('all', id), {id, version: 0, record});
     assert.deepEqual(await client.where({id}), {partition: id % 4, nodes: [address]});
     assert.equal(await client.get('all', id + 4, {stale: true}), undefined);
+    assert.equal(await client.count('all', {snapshot: true}), await client.count('all'));
+    assert.deepEqual(await client.query('all', {}, {snapshot: true}).next(), await client.query('all').next());
 
     await client.load([0, 1, 2].map((part) => Array.from({length: 500}).reduce(
         (batch, _, n) => batch.add('orders', {customer: n % 10, cents: 500 * part + n}), new Batch())));

@@ -41,7 +41,8 @@ UTILS_OPTION(FILE, "file", "FILE", "read the value from this file (-: standard i
 UTILS_OPTION(FROM, "from", "KEY", "only keys greater than or equal to this one")
 UTILS_OPTION(HELP, "help", NULL, "print this help; also -h")
 UTILS_OPTION(HEX, "hex", NULL, "keys and values are hexadecimal, two digits a byte")
-UTILS_OPTION(HUMAN, "human", NULL, "print an aligned table or a summary (the default on a terminal)")
+UTILS_OPTION(HUMAN, "human", NULL,
+             "print an aligned table or a summary (the default on a terminal)")
 UTILS_OPTION(ID, "id", NULL, "the key is a record id")
 UTILS_OPTION(ID_MAP, "id-map", "FILE", "with --new-ids, write the old and new ids to this file")
 UTILS_OPTION(IF_VERSION, "if-version", "N", "only if the record has this version")
@@ -88,6 +89,7 @@ UTILS_OPTION(SEPARATOR, "separator", "CHAR",
 UTILS_OPTION(SHORT_ROWS, "short-rows", NULL, "accept rows that lack their last cells")
 UTILS_OPTION(SINCE, "since", "FILE", "incremental: only the pages changed since this backup")
 UTILS_OPTION(SKIP, "skip", "N", "skip this many lines first (detected title rows)")
+UTILS_OPTION(SNAPSHOT, "snapshot", NULL, "read all partitions as they are at one instant")
 UTILS_OPTION(STALE, "stale", NULL, "read the last checkpoint without contacting the writer")
 UTILS_OPTION(THREADS, "threads", "N", "threads that compress (4) or convert records (one per CPU)")
 UTILS_OPTION(THROUGH, "through", "KEY", "only keys up to and including this one")

@@ -345,7 +345,8 @@ head_add(struct errand *errand, const char *address)
              isatty(STDIN_FILENO) | isatty(STDOUT_FILENO) << 1 | isatty(STDERR_FILENO) << 2);
 }
 
-/* The command as a line of the shell, without the options that concern only this process. */
+/* The command as a line of the shell, without the options that concern only this process.
+ * A node runs it in one transaction, so it needs no --snapshot. */
 static void
 command_add(struct errand *errand)
 {
@@ -357,7 +358,8 @@ command_add(struct errand *errand)
     if (name[first] != 0)
         word_add(errand, "%s", name + first + 1);
     for (int i = 0; i < UTILS_OPTION_COUNT; i++)
-        if (call->values[i] != NULL && utils_command_takes(call->command, i, true))
+        if (call->values[i] != NULL && i != UTILS_SNAPSHOT &&
+            utils_command_takes(call->command, i, true))
             word_add(errand, "--%s%s%s", utils_options[i].name,
                      utils_options[i].argument != NULL ? "=" : "", call->values[i]);
     word_add(errand, "--");

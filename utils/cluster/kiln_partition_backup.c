@@ -13,13 +13,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client/client_snapshot.h"
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "utils/cluster/kiln_backup_set.h"
 #include "utils/cluster/kiln_partition_jobs.h"
 #include "utils/cluster/kiln_remote_backup.h"
-#include "utils/snapshot/kiln_snapshot.h"
+#include "utils/mirror/kiln_mirror.h"
 
 enum {
     BASE_ATTEMPTS = 3,   /* of a partition, before it is saved in full */
@@ -28,7 +29,7 @@ enum {
 
 struct backup {
     struct utils_jobs jobs;
-    struct utils_snapshot snapshot;
+    struct client_snapshot snapshot;
     struct utils_set set, base; /* base.parts NULL: a full backup */
     uint64_t level, rate;
     char partial[PATH_MAX];
@@ -89,16 +90,16 @@ static ftk_status
 source_choose(struct utils_job *job, struct utils_set_part *part_out)
 {
     const struct backup *backup = job->jobs->context;
-    const struct partition_map *map = &backup->snapshot.map;
+    const struct partition_map *map = backup->snapshot.map;
     const struct partition_map_node *base = NULL, *node;
     ftk_status rc;
 
     if (backup->base.parts != NULL && job->failures < BASE_ATTEMPTS)
         base = node_find(map, backup->base.parts[job->partition].node, NULL);
-    if (utils_snapshot_is_pinned(&backup->snapshot))
+    if (client_snapshot_is_pinned(&backup->snapshot))
         rc = client_channel_aim(
             &job->channel,
-            utils_snapshot_source(&backup->snapshot, job->partition, &job->stream.pin));
+            client_snapshot_source(&backup->snapshot, job->partition, &job->stream.pin));
     else
         rc = source_await(job, base);
     node = node_find(map, 0, job->channel.address);
@@ -172,27 +173,27 @@ base_node(void *context, uint32_t partition)
 static ftk_status
 pins_renew(struct utils_jobs *jobs)
 {
-    utils_snapshot_renew(&((struct backup *)jobs->context)->snapshot);
+    client_snapshot_renew(&((struct backup *)jobs->context)->snapshot);
     return FTK_OK;
 }
 
 static ftk_status
 partitions_save(struct backup *backup)
 {
-    struct utils_snapshot *snapshot = &backup->snapshot;
+    struct client_snapshot *snapshot = &backup->snapshot;
     struct utils_jobs jobs = backup->jobs;
     ftk_status rc;
 
-    FTK_TRY(utils_snapshot_take(snapshot));
-    if (snapshot->map.generation != backup->set.generation ||
-        snapshot->map.partition_count != backup->set.count)
-        FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "database %s was dropped meanwhile", snapshot->database));
+    FTK_TRY(utils_snapshot_take(jobs.call, snapshot));
+    if (snapshot->map->generation != backup->set.generation ||
+        snapshot->map->partition_count != backup->set.count)
+        FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "database %s was dropped meanwhile", backup->set.database));
     jobs.context = backup;
     jobs.attempt = partition_attempt;
     jobs.tick = pins_renew;
     FTK_TRY(utils_jobs_run(&jobs, backup->rate > 0 ? 1 : UINT32_MAX));
-    if (!utils_snapshot_is_pinned(snapshot))
-        FTK_TRY(utils_snapshot_schema_read(snapshot));
+    if (!client_snapshot_is_pinned(snapshot))
+        FTK_TRY(client_snapshot_schema_read(snapshot));
     ftk_buffer_add(&backup->set.schema, snapshot->schema.bytes, snapshot->schema.size);
     rc = ftk_buffer_status(&backup->set.schema);
 out:
@@ -217,16 +218,13 @@ contents_write(struct backup *backup)
 {
     ftk_status rc;
 
-    backup->snapshot =
-        (struct utils_snapshot){.client = backup->jobs.remote->channel.client,
-                                .database = backup->set.database,
-                                .patience_ms = utils_jobs_patience_ms(backup->jobs.call),
-                                .for_backup = true,
-                                .preferred = base_node,
-                                .context = backup};
+    backup->snapshot = (struct client_snapshot){.client = backup->jobs.remote->channel.client,
+                                                .use = CLIENT_SNAPSHOT_BACKUP,
+                                                .preferred = base_node,
+                                                .context = backup};
     FTK_TRY(FTK_NEW_ARRAY(&backup->set.parts, backup->set.count));
     for (uint32_t count = 1; (rc = partitions_save(backup)) == FTK_CONFLICT; count++) {
-        if (count == UTILS_SNAPSHOTS_MAX || !utils_snapshot_is_pinned(&backup->snapshot))
+        if (count == UTILS_SNAPSHOTS_MAX || !client_snapshot_is_pinned(&backup->snapshot))
             break;
         fprintf(stderr, "note: the backup begins again: %s\n", ftk_error_last()->text);
     }
@@ -319,7 +317,7 @@ utils_partitions_backup(struct utils_remote *remote, const struct partition_map 
                                        "cannot go to standard output");
     result = backup_run(&backup) == FTK_OK ? utils_set_show(call, &backup.set)
                                            : utils_complain(call, "%s", ftk_error_last()->text);
-    utils_snapshot_release(&backup.snapshot);
+    client_snapshot_release(&backup.snapshot);
     utils_set_release(&backup.set);
     utils_set_release(&backup.base);
     return result;

@@ -9,7 +9,7 @@
 #include "ftk/thread.h"
 #include "utils/base/kiln_progress.h"
 #include "utils/base/kiln_terminal.h"
-#include "utils/snapshot/kiln_snapshot.h"
+#include "utils/mirror/kiln_mirror.h"
 
 enum {
     TICK_NS = 10 * 1000 * 1000,

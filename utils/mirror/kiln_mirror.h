@@ -17,6 +17,15 @@
 #include "utils/formats/kiln_spans.h"
 
 struct kiln_client;
+struct client_snapshot;
+
+enum {
+    UTILS_PATIENCE_MS = 30000, /* without --timeout */
+    UTILS_SNAPSHOTS_MAX = 4,   /* of a command that begins again when it loses a source */
+};
+
+/* As client_snapshot_take, within the command's --timeout.  It warns if nothing is pinned. */
+ftk_status utils_snapshot_take(const struct utils_call *call, struct client_snapshot *snapshot);
 
 /* Reports errors, and returns an exit status. */
 int utils_mirror_run(const struct utils_call *call, struct kiln_client *client,

@@ -10,7 +10,6 @@
 #include "utils/base/kiln_names.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/mirror/mirror_internal.h"
-#include "utils/snapshot/kiln_snapshot.h"
 
 struct part {
     kiln_reply *listing; /* its reply to SCHEMA; NULL without a snapshot */
@@ -21,7 +20,6 @@ struct fetch {
     struct mirror *mirror;
     struct utils_session session; /* its collection or container is the one being copied */
     kiln_record *record;
-    struct utils_snapshot snapshot;
     struct part *parts;
     uint32_t count;
     uint64_t rows, id; /* the records that one visit has stored, and the last of them */
@@ -44,7 +42,7 @@ listings_fetch(struct fetch *fetch)
     ftk_status rc = FTK_OK;
 
     for (uint32_t n = 0; n < fetch->count && rc == FTK_OK; n++) {
-        mirror->partition = n;
+        mirror->options.partition = n;
         mirror->listing = NULL;
         if ((rc = mirror__listing_fetch(mirror)) == FTK_OK)
             rc = mirror__collections_copy(mirror, fetch->session.txn);
@@ -57,24 +55,20 @@ listings_fetch(struct fetch *fetch)
 static ftk_status
 parts_begin(struct fetch *fetch)
 {
-    struct utils_snapshot *snapshot = &fetch->snapshot;
     struct mirror *mirror = fetch->mirror;
+    const struct client_snapshot *snapshot = &mirror->snapshot;
     ftk_status rc;
 
-    *snapshot = (struct utils_snapshot){.client = mirror->client,
-                                        .database = mirror->database,
-                                        .patience_ms = utils_given(mirror->call, UTILS_TIMEOUT)
-                                                           ? mirror->call->timeout_ms
-                                                           : UTILS_PATIENCE_MS};
     if (utils_given(mirror->call, UTILS_STALE))
         fputs("warning: with --stale, the partitions are not read at one instant\n", stderr);
     else
-        FTK_TRY(utils_snapshot_take(snapshot));
-    mirror->snapshot = utils_snapshot_is_pinned(snapshot) ? snapshot : NULL;
-    fetch->count = mirror->snapshot != NULL ? snapshot->map.partition_count : 1;
+        FTK_TRY(mirror__snapshot_take(mirror, CLIENT_SNAPSHOT_EXPORT));
+    fetch->count = client_snapshot_is_pinned(snapshot) ? snapshot->map->partition_count : 1;
     FTK_TRY(FTK_NEW_ARRAY(&fetch->parts, fetch->count));
-    if (mirror->snapshot != NULL)
-        rc = listings_fetch(fetch);
+    if (!client_snapshot_is_pinned(snapshot))
+        goto out;
+    mirror->options.flags |= KILN_CLIENT_PARTITION;
+    rc = listings_fetch(fetch);
 out:
     return rc;
 }
@@ -102,7 +96,7 @@ collection_fetch(struct fetch *fetch, const char *name)
         if (!part_has(fetch, n, "collections", name))
             continue;
         exists = true;
-        fetch->mirror->partition = n;
+        fetch->mirror->options.partition = n;
         FTK_TRY(mirror__keys_visit(fetch->mirror, name, &keys));
     }
     if (!exists)
@@ -145,7 +139,7 @@ container_fetch(struct fetch *fetch, const char *name)
                 next = n;
         if (parts[next].from == 0)
             return FTK_OK;
-        fetch->mirror->partition = next;
+        fetch->mirror->options.partition = next;
         fetch->rows = 0;
         rc = mirror__pages_visit(fetch->mirror, name, parts[next].from, limit, page_keep, fetch);
         if (rc != FTK_OK)
@@ -158,9 +152,9 @@ container_fetch(struct fetch *fetch, const char *name)
 static ftk_status
 schema_take(struct mirror *mirror)
 {
-    if (mirror->snapshot == NULL)
+    if (!client_snapshot_is_pinned(&mirror->snapshot))
         return mirror__schema_fetch(mirror);
-    return partition_schema_decode(ftk_buffer_span(&mirror->snapshot->schema), &mirror->schema);
+    return partition_schema_decode(ftk_buffer_span(&mirror->snapshot.schema), &mirror->schema);
 }
 
 /* ---- all ---- */
@@ -205,15 +199,15 @@ mirror__all_fetch(struct mirror *mirror, kiln_txn *txn)
     FTK_TRY(parts_begin(&fetch));
     rc = contents_fetch(&fetch);
 out:
-    mirror->base.repeats =
-        rc == FTK_CONFLICT && mirror->snapshot != NULL && mirror->attempt < UTILS_SNAPSHOTS_MAX;
+    mirror->base.repeats = rc == FTK_CONFLICT && client_snapshot_is_pinned(&mirror->snapshot) &&
+                           mirror->attempt < UTILS_SNAPSHOTS_MAX;
     if (mirror->base.repeats)
         fprintf(stderr, "note: the export begins again: %s\n", ftk_error_last()->text);
-    mirror->snapshot = NULL;
+    mirror->options.flags &= ~(uint32_t)(KILN_CLIENT_PARTITION | KILN_CLIENT_SNAPSHOT);
     for (uint32_t n = 0; fetch.parts != NULL && n < fetch.count; n++)
         kiln_client_reply_free(fetch.parts[n].listing);
     ftk_free(fetch.parts);
-    utils_snapshot_release(&fetch.snapshot);
+    client_snapshot_release(&mirror->snapshot);
     kiln_record_free(fetch.record);
     return rc;
 }

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "client/client_command.h"
+#include "client/client_snapshot.h"
 #include "protocol/partitions/partition_schema.h"
 #include "utils/mirror/kiln_mirror.h"
 
@@ -27,11 +28,7 @@ struct mirror {
     bool may_repeat;
     uint64_t attempt; /* from 1 */
 
-    /* With a snapshot, a batch reads its pin of `partition`, and is built in `words`. */
-    struct utils_snapshot *snapshot;
-    uint32_t partition;
-    struct ftk_buffer words;
-    size_t word_count;
+    struct client_snapshot snapshot; /* `options` select it while it is pinned */
 
     struct partition_map map;
     struct partition_schema schema;
@@ -91,6 +88,8 @@ ftk_status mirror__split(struct mirror *mirror, kiln_reply **reply_inout);
 ftk_status mirror__transact(struct mirror *mirror, kiln_reply **reply_inout);
 /* Run a batch of one operation whose reply is a number. */
 ftk_status mirror__number_ask(struct mirror *mirror, uint64_t *number_out);
+/* Make all further reads use one snapshot, unless it is an export's and a node is too old. */
+ftk_status mirror__snapshot_take(struct mirror *mirror, enum client_snapshot_use use);
 /* Remove the name of the failed operation from the last error. */
 ftk_status mirror__plain(ftk_status status);
 /* True if a page was too large, and should be requested again with the lowered *rows_inout. */

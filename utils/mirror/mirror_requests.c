@@ -2,10 +2,9 @@
 /* utils/mirror/mirror_requests.c -- builds and runs batches. */
 #include <inttypes.h>
 
-#include "protocol/resp/resp_write.h"
+#include "ftk/interrupt.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/mirror/mirror_internal.h"
-#include "utils/snapshot/kiln_snapshot.h"
 
 enum { WORDS_MAX = 8 };
 
@@ -20,13 +19,7 @@ mirror__add(struct mirror *mirror, const struct ftk_span *words, size_t count)
         texts[i] = words[i].size > 0 ? (const char *)words[i].bytes : "";
         sizes[i] = words[i].size;
     }
-    if (mirror->snapshot == NULL) {
-        (void)kiln_client_batch_words(mirror->batch, count, texts, sizes);
-        return;
-    }
-    for (size_t i = 0; i < count; i++)
-        resp_bulk((struct resp_out){&mirror->words, false}, texts[i], sizes[i]);
-    mirror->word_count += count;
+    (void)kiln_client_batch_words(mirror->batch, count, texts, sizes);
 }
 
 struct ftk_span
@@ -51,16 +44,33 @@ mirror__plain(ftk_status status)
     return rest != NULL ? FTK_FAIL(status, "%s", rest + 3) : status;
 }
 
-static ftk_status
-pinned_run(struct mirror *mirror, kiln_reply **reply_out)
+ftk_status
+utils_snapshot_take(const struct utils_call *call, struct client_snapshot *snapshot)
 {
-    ftk_status rc = ftk_buffer_status(&mirror->words);
+    const struct ftk_interrupt outer = ftk_interrupt_set(utils_interrupt_poll, NULL);
+    ftk_status rc = client_snapshot_take(
+        snapshot, utils_given(call, UTILS_TIMEOUT) ? call->timeout_ms : UTILS_PATIENCE_MS);
 
-    if (rc == FTK_OK)
-        rc = utils_snapshot_read(mirror->snapshot, mirror->partition,
-                                 ftk_buffer_span(&mirror->words), mirror->word_count, reply_out);
-    ftk_buffer_clear(&mirror->words);
-    mirror->word_count = 0;
+    (void)ftk_interrupt_set(outer.interrupted, outer.context);
+    if (rc == FTK_OK && !client_snapshot_is_pinned(snapshot))
+        fprintf(stderr,
+                "warning: the node %s runs an earlier release, so the partitions are not read at "
+                "one instant; stop the writers, or upgrade every node\n",
+                snapshot->older);
+    return rc;
+}
+
+ftk_status
+mirror__snapshot_take(struct mirror *mirror, enum client_snapshot_use use)
+{
+    ftk_status rc;
+
+    mirror->snapshot = (struct client_snapshot){.client = mirror->client, .use = use};
+    rc = utils_snapshot_take(mirror->call, &mirror->snapshot);
+    if (client_snapshot_is_pinned(&mirror->snapshot)) {
+        client_snapshot_share(&mirror->snapshot);
+        mirror->options.flags |= KILN_CLIENT_SNAPSHOT;
+    }
     return rc;
 }
 
@@ -71,9 +81,7 @@ batch_run(struct mirror *mirror, bool splits, kiln_reply **reply_inout)
 
     kiln_client_reply_free(*reply_inout);
     *reply_inout = NULL;
-    if (rc == FTK_OK && mirror->snapshot != NULL)
-        rc = pinned_run(mirror, reply_inout);
-    else if (rc == FTK_OK)
+    if (rc == FTK_OK)
         rc = (splits ? kiln_client_split : kiln_client_transact)(mirror->client, mirror->batch,
                                                                  &mirror->options, reply_inout);
     kiln_client_batch_clear(mirror->batch);

@@ -98,6 +98,9 @@ refusal_of(const struct utils_call *call)
         if (strcmp(refusals[i].command, call->command->name) == 0 &&
             (refusals[i].option == UTILS_HELP || utils_given(call, refusals[i].option)))
             return refusals[i].reason;
+    if (call->command->run == utils_sql && utils_given(call, UTILS_SNAPSHOT) &&
+        !utils_given(call, UTILS_READ_ONLY))
+        return "--snapshot is for SQL that only reads; add --read-only if it does";
     if (call->command->run == utils_sql && !utils_given(call, UTILS_READ_ONLY))
         return "SQL can only read a partitioned database; change it with the commands for keys, "
                "records and indexes";
@@ -128,6 +131,8 @@ mirror_fill(struct mirror *mirror, const struct plan *plan, const char *dir)
     FTK_TRY(kiln_client_batch_new(&mirror->batch));
     FTK_TRY(kiln_open(dir != NULL ? dir : "mirror", &options, &mirror->base.db));
     FTK_TRY(kiln_txn_begin(mirror->base.db, KILN_WRITE, &txn));
+    if (utils_given(mirror->call, UTILS_SNAPSHOT))
+        FTK_TRY(mirror__snapshot_take(mirror, CLIENT_SNAPSHOT_QUERY));
     if (plan->flags & LISTING) {
         FTK_TRY(mirror__listing_fetch(mirror));
         FTK_TRY(mirror__collections_copy(mirror, txn));
@@ -150,9 +155,10 @@ out:
 static void
 mirror_release(struct mirror *mirror)
 {
-    struct ftk_buffer *buffers[] = {&mirror->numbers, &mirror->key,  &mirror->ids,
-                                    &mirror->items,   &mirror->text, &mirror->words};
+    struct ftk_buffer *buffers[] = {&mirror->numbers, &mirror->key, &mirror->ids, &mirror->items,
+                                    &mirror->text};
 
+    client_snapshot_release(&mirror->snapshot);
     kiln_client_loader_close(mirror->loader);
     kiln_client_batch_free(mirror->batch);
     kiln_client_reply_free(mirror->listing);

@@ -23,6 +23,7 @@ from ._library import (Bytes, Error, ExistsError, InvalidError, NotFoundError, P
 from ._sql import Parameters, Rows
 
 _PAGE = 1000  # rows
+_SNAPSHOT_ROWS = 100000  # the longest page: a snapshot lasts for one call
 _SMALL_PAGE_BYTES = 1 << 20
 
 
@@ -30,6 +31,12 @@ class Place(NamedTuple):
     """A partition, and the addresses of its copies with the presumed leader first."""
     partition: int
     nodes: list[str]
+
+
+def _check_whole(is_whole: bool) -> None:
+    if not is_whole:
+        raise TooBigError("with snapshot=True, the result must have fewer than 100,000 rows and "
+                          "8 MiB; sql() has no such limit")
 
 
 class Loader:
@@ -97,13 +104,17 @@ class Client:
         self._owner, self._handle, self._call = owner, owner.handle, call
 
     def options(self, *, stale: bool = False, timeout: float | None = None,
-                partition: int | None = None, node: str | None = None) -> "Client":
+                partition: int | None = None, node: str | None = None,
+                snapshot: bool = False) -> "Client":
         """The same connections, with these options in place of any earlier ones.
 
         With `stale`, any copy may serve reads.  With `partition`, calls see only that partition.
         With both, `node` selects the copy at that address.
+
+        With `snapshot`, each call reads one state of all partitions.  search(), query() and
+        key_scan() then raise TooBigError unless they have fewer than 100,000 rows and 8 MiB.
         """
-        flags = c.KILN_CLIENT_STALE if stale else 0
+        flags = (c.KILN_CLIENT_STALE if stale else 0) | (c.KILN_CLIENT_SNAPSHOT if snapshot else 0)
         return Client(self._owner, sized(
             c.kiln_client_call, flags=flags | c.KILN_CLIENT_PARTITION * (partition is not None),
             timeout_ms=0 if timeout is None else max(1, milliseconds(timeout)),
@@ -244,6 +255,11 @@ class Client:
     def _pairs(self, collection: str, bounds: list[bytes], reverse: bool) -> Iterator[Pair]:
         """These operations return no position, so only an empty page ends the scan."""
         name, limit = "KEYREVRANGE" if reverse else "KEYRANGE", _PAGE
+        if self._call.flags & c.KILN_CLIENT_SNAPSHOT:
+            pairs = self.split(Batch().operation(name, collection, *bounds, _SNAPSHOT_ROWS))[0]
+            _check_whole(len(pairs) < _SNAPSHOT_ROWS)
+            yield from ((key, value) for key, value in pairs)
+            return
         while True:
             try:
                 pairs = self.split(Batch().operation(name, collection, *bounds, limit))[0]
@@ -260,9 +276,11 @@ class Client:
                 limit = min(2 * limit, _PAGE)
 
     def _pages(self, name: str, *arguments: Word) -> Iterator[Any]:
-        position = b""
+        position, snapshot = b"", self._call.flags & c.KILN_CLIENT_SNAPSHOT
+        limit = _SNAPSHOT_ROWS if snapshot else _PAGE
         while True:
-            position, rows = self.split(Batch().operation(name, *arguments, _PAGE, position))[0]
+            position, rows = self.split(Batch().operation(name, *arguments, limit, position))[0]
+            _check_whole(not (snapshot and position))
             yield from (from_json(row) for row in rows)
             if not position:
                 return

@@ -291,10 +291,11 @@ class Client(_Resource):
     query = _iterable(_client.Client.query)
 
     def options(self, *, stale: bool = False, timeout: float | None = None,
-                partition: int | None = None, node: str | None = None) -> "Client":
+                partition: int | None = None, node: str | None = None,
+                snapshot: bool = False) -> "Client":
         """As kiln.Client.options().  The result shares this client's threads."""
-        return Client(self._workers, self._sync.options(stale=stale, timeout=timeout,
-                                                        partition=partition, node=node))
+        return Client(self._workers, self._sync.options(
+            stale=stale, timeout=timeout, partition=partition, node=node, snapshot=snapshot))
 
     def sql(self, text: str, parameters: _sql.Parameters = ()) -> _Query:
         """As kiln.Client.sql().  `await`, `async with` or `async for` runs the statement."""

@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Transactions across the partitions of a database on three kilnd."""
+import contextlib
 import os
 import random
+import re
 import socket
 import subprocess
 import sys
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -36,17 +39,21 @@ def transfer(source, target, amount=3):
             .add("log", {"a": source, "b": target}).across())
 
 
-def command(address, *words):
+def command(address, *words, first=()):
     """The reply to a command of the Redis protocol, on one line."""
     host, port = address.split(":")
     request = b""
-    for each in (words, ["QUIT"]):
+    for each in filter(None, (first, words, ["QUIT"])):
         request += b"*%d\r\n" % len(each)
         request += b"".join(b"$%d\r\n%s\r\n" % (len(word), word.encode()) for word in each)
     with socket.create_connection((host, int(port)), timeout=60) as connection:
         connection.sendall(request)
         with connection.makefile("rb") as replies:
             return " ".join(replies.read().decode().split()[:-1])
+
+
+def printed_sum(text):
+    return sum(map(int, re.findall(r'"n":(\d+)', text)))
 
 
 class Across(Case):
@@ -154,3 +161,93 @@ class Across(Case):
             self.start(number % 3)
             self.assertEqual(sum(self.balances()), 1200)
         self.audit()
+
+    @contextlib.contextmanager
+    def transferring(self):
+        def work(seed):
+            choose = random.Random(seed)
+            while not stop.is_set():
+                with contextlib.suppress(kiln.ConflictError):
+                    self.client.transact(transfer(*choose.sample(ACCOUNTS, 2)))
+
+        stop = threading.Event()
+        with ThreadPoolExecutor(3) as pool:
+            done = pool.map(work, range(3))
+            try:
+                yield
+            finally:
+                stop.set()
+            list(done)
+
+    def run_kiln(self, *words):
+        return subprocess.run([PROGRAMS + "kiln", *words, "--snapshot"], capture_output=True,
+                              text=True, check=True).stdout
+
+    def test_every_snapshot_balances(self):
+        def gateway(*words):
+            return command(self.addresses[1], *words, first=["KILN.SNAPSHOT", "ON"])
+
+        client, total = self.client.options(snapshot=True), "SELECT sum(n) FROM accounts"
+        self.client.transact(Batch().define_index("accounts", "by_n", "n"))
+        gets = Batch()
+        for account in ACCOUNTS:
+            gets.get("accounts", account)
+        # Two tables, each read several times: a balance is 100 plus what its transfers have moved.
+        agreeing = """SELECT 100 * count(*) FROM accounts WHERE n = 100 + 3 * (
+            (SELECT count(*) FROM log WHERE b = accounts.rowid) -
+            (SELECT count(*) FROM log WHERE a = accounts.rowid))"""
+        readers = [
+            lambda: list(client.sql(total))[0][0],
+            lambda: list(client.sql(agreeing))[0][0],
+            lambda: sum(record["n"] for record in client.split(gets)),
+            lambda: sum(record["n"] for record in client.search("by_n")),
+            lambda: sum(record["n"] for record in client.query("accounts")),
+            lambda: printed_sum(gateway("KILN.TXN", "bank", "SCAN", "accounts", "1", "99")),
+            lambda: int(re.search(r":(\d+)", gateway("KILN.SQL", "bank", total))[1]),
+            lambda: int(self.run_kiln("sql", self.url, total, "--csv").split()[-1]),
+            lambda: printed_sum(self.run_kiln("record", "dump", self.url, "accounts")),
+        ]
+        self.client.transact(transfer(1, 2))
+        with self.transferring(), ThreadPoolExecutor(2) as pool:
+            for _ in range(3 * ROUNDS):
+                sums = list(pool.map(lambda read: read(), readers))
+                self.assertEqual(sums, [1200] * len(readers))
+        self.assertGreater(client.count("log"), 1)
+        self.assertRaisesRegex(kiln.InvalidError, "cannot write", client.split,
+                               Batch().get("accounts", 1).delete("accounts", 2))
+        self.assertRaisesRegex(kiln.InvalidError, "cannot name a node", self.client.options(
+            snapshot=True, stale=True, node=self.addresses[0]).count, "log")
+        client.transact(transfer(2, 1, 0))  # the option does not hinder a transaction
+        self.check_cursors()
+
+    def check_cursors(self):
+        """The table is longer than a partition's page, and than a node's reply."""
+        def fill(client):
+            client.transact(Batch().define_container("big").define_field("v", str))
+            for first in range(1, 201, 20):
+                batch = Batch()
+                for id in range(first, first + 20):
+                    batch.put("big", id, {"v": "x" * 60000})
+                client.split(batch)
+            return client.options(snapshot=True)
+
+        whole = self.enterContext(kiln.connect(self.url.replace("bank", "whole"), timeout=120))
+        whole.create()
+        local = self.enterContext(kiln.connect(self.db))
+        for client in map(fill, (whole, local, self.client)):
+            rows = client.sql("SELECT rowid, v FROM big")
+            self.assertEqual(next(rows)[0], 1)
+            client.delete("big", 200)
+            self.assertEqual([id for id, _ in rows], list(range(2, 201)))
+            self.assertRaisesRegex(kiln.TooBigError, "8 MiB", list, client.query("big"))
+            client.key_put("c", b"k", b"v")
+            self.assertEqual(list(client.key_scan("c")), [(b"k", b"v")])
+
+        # A cursor whose nodes have restarted must not continue with a newer state.
+        rows = client.sql("SELECT rowid, v FROM big")
+        for number in range(3):
+            self.nodes[number].kill()
+            self.nodes[number].wait()
+            self.start(number)
+        self.assertEqual(client.count("big"), 199)
+        self.assertRaisesRegex(kiln.ConflictError, "the snapshot has lost partition", list, rows)

@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Iterator
 
 from hosted_databases import BIN, NODES, Client, expect
-from partition_schemas import alter, anywhere, batch, kill, kiln, soon, start_new, url
+from partition_schemas import alter, anywhere, batch, kill, kiln, soon, start, start_new, url
 
 COUNT = 4
 
@@ -67,6 +67,7 @@ def check_holds() -> None:
     expect(put(1).read(), ["OK"])
     begun = time.monotonic()
     holder, writer = hold(4000), put(2)
+    holder.ask("READWRITE")  # nothing is forwarded
     expect(Client(leader("one.0")).ask("KILN.SNAPSHOT", "HOLD", 1, "one.0"), "-")
     time.sleep(0.2)
     assert holder.ask("KILN.SNAPSHOT", "PIN", "READ", 4000, "one.0", 0) > 0
@@ -75,6 +76,7 @@ def check_holds() -> None:
     assert released == "OK" or time.monotonic() - begun >= 4, released
     if released == "OK":
         expect(holder.ask(*get), [b"1"])
+    expect(holder.ask("KILN.TXN", "whole", "TOKEN"), "-TRYAGAIN The snapshot of this connection")
     expect(holder.ask("KILN.SNAPSHOT", "PIN", "READ", 1, "one.0", 0), "-STATE")
     expect([holder.ask("RESET"), holder.ask(*get)], ["RESET", [b"2"]])
 
@@ -95,6 +97,31 @@ def check_holds() -> None:
                          (("PIN", "BACKUP", 1, "one.0", 1 << 40), "-TIMEOUT")]:
         expect(client.ask("KILN.SNAPSHOT", *words), error)
     expect(client.ask("KILN.BACKUP", "DATABASE", "one.0", "PIN", 7), "-CONFLICT")
+
+
+def check_a_reader_holds_briefly() -> None:
+    """It adds users, so it must be the last check."""
+    def login(user: str, node: str) -> Client:
+        client = Client(node)
+        soon(lambda: bool(client.ask("AUTH", user, "secret") == "OK"))
+        return client
+
+    def takes(client: Client) -> bool:
+        return bool(client.ask("KILN.SNAPSHOT", "HOLD", 4000, "shop.0") == "OK")
+
+    node = leader("shop.0")
+    anywhere("KILN.USER", "ADD", "root", "secret", "@all", "admin")
+    root = login("root", node)
+    for other in NODES:  # one of them leads
+        login("root", other).ask("KILN.USER", "ADD", "guest", "secret", "shop", "read")
+    guest = login("guest", node)
+    begun = time.monotonic()
+    soon(lambda: takes(guest))
+    time.sleep(1.2)  # its 250 ms, and the rest that all users wait for
+    expect(guest.ask("KILN.SNAPSHOT", "RELEASE"), "-TIMEOUT")
+    assert not takes(guest) or time.monotonic() - begun >= 2.5
+    guest.file.close()
+    soon(lambda: takes(root))
 
 
 def check_a_change_of_leader() -> None:
@@ -229,7 +256,8 @@ def check_pins_at_an_end() -> None:
     soon(lambda: not glob.glob("node%s/databases/one.*" % node[10:]))
     expect([client.ask("PING") for client in kept], ["PONG", "PONG"])
     NODES[node].terminate()
-    expect(NODES[node].wait(120), 0)
+    expect(NODES.pop(node).wait(120), 0)
+    assert start(node)
 
 
 # ---- imports ----
@@ -305,6 +333,7 @@ def main() -> None:
             measure_pause()
             return
         create("one", 1)
+        expect(anywhere("KILN.DB", "CREATE", "whole"), "OK")
         check_holds()
         check_a_change_of_leader()
         check_a_pin_outlasts_checkpoints()
@@ -315,6 +344,7 @@ def main() -> None:
         check_under_writes()
         check_a_lost_source()
         check_pins_at_an_end()
+        check_a_reader_holds_briefly()
     finally:
         for process in NODES.values():
             process.kill()

@@ -1,0 +1,726 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/client_snapshot.c -- see client_snapshot.h.
+ *
+ * 1. A round begins only after every node has answered the previous one.
+ * 2. A snapshot counts only if every RELEASE has succeeded.  Otherwise all connections are closed,
+ *    which ends all holds and pins.
+ * 3. A node's pins end with its connection, so a lost connection is never opened again for a read.
+ * 4. An export or a backup reads the schema after the pins, so it has every field that they use.
+ *    If a change was prepared in between, the snapshot is taken again.  Other changes cannot
+ *    invalidate a record.
+ */
+#include "client/client_snapshot.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "client/client_internal.h"
+#include "ftk/clock.h"
+#include "ftk/mem.h"
+
+enum {
+    WAIT_MS = 3000,      /* for a connection, and for a reply that needs no work */
+    LEADER_MS = 1000,    /* for the cluster's leader, without which the snapshot proceeds */
+    HOLD_MS_FIRST = 250, /* each hold that expires doubles the limit of the next */
+    HOLD_MS_MAX = 4000,
+    PAUSE_MS_FIRST = 4, /* the most between two attempts; it doubles */
+    PAUSE_MS_MAX = 128,
+    STALL_MS = 250,             /* see client_stall.c */
+    PREFERRED_TIMEOUTS_MAX = 4, /* after so many, only leaders are sources */
+    RENEW_MS = 10000,
+    NS_PER_MS = 1000 * 1000,
+};
+
+struct snapshot_node {
+    struct client_channel channel;
+    uint32_t leads, serves; /* partitions whose leader it is; whose source */
+    uint64_t pin;
+    struct client_job *job; /* whose reply is due; or NULL */
+};
+
+struct snapshot_part {
+    char name[PARTITION_NAME_BYTES];
+    uint32_t leader, source; /* among the nodes */
+    uint64_t sequence;       /* the source must have this commit */
+};
+
+/* ---- requests ---- */
+
+static struct client_channel
+channel_new(const struct client_snapshot *snapshot)
+{
+    return (struct client_channel){.client = snapshot->client, .wait_ms = WAIT_MS, .reached = true};
+}
+
+/* FTK_NOMEM also means that other threads have all connections to the node. */
+static ftk_status
+outcome_note(struct client_snapshot *snapshot, const struct client_channel *channel,
+             ftk_status status)
+{
+    snapshot->may_retry =
+        status == FTK_TIMEOUT || status == FTK_NOMEM || client_channel_may_retry(channel);
+    return status;
+}
+
+/* The waits of the channels end with this call.  NULL: with none. */
+static void
+channels_bind(struct client_snapshot *snapshot, const struct client_call *call)
+{
+    for (uint32_t i = 0; i < snapshot->node_count; i++)
+        snapshot->nodes[i].channel.call = call;
+}
+
+/* Begin a command of `count` words, which the caller writes. */
+static struct resp_out
+command_begin(struct client_channel *channel, size_t count)
+{
+    struct resp_out out = {&channel->output, false};
+
+    channel->in_flight++;
+    resp_array(out, count);
+    return out;
+}
+
+static void
+number_write(struct resp_out out, uint64_t number)
+{
+    char text[24];
+
+    (void)snprintf(text, sizeof(text), "%" PRIu64, number);
+    resp_text(out, text);
+}
+
+/* ---- the map and the schema ---- */
+
+static ftk_status
+state_of(const struct ftk_buffer *schema, struct partition_schema_state *state_out)
+{
+    return partition_schema_state_decode(ftk_buffer_span(schema), state_out);
+}
+
+static ftk_status
+map_fetch(struct client_snapshot *snapshot)
+{
+    const char *database = snapshot->client->database;
+    struct partition_schema_state state;
+    ftk_status rc;
+
+    snapshot->own.outdated = false;
+    FTK_TRY(client__map_take(&snapshot->own, 0));
+    if (!snapshot->own.map->partitioned)
+        FTK_TRY(FTK_FAIL(FTK_STATE, "%s is no longer partitioned", database));
+    FTK_TRY(state_of(&snapshot->own.map->schema, &state));
+    if (state.restoring || (state.pending.size > 0 && snapshot->use != CLIENT_SNAPSHOT_QUERY)) {
+        snapshot->may_retry = !state.restoring;
+        rc = FTK_FAIL(FTK_INUSE, "a %s of %s is in progress; try again when it has ended",
+                      state.restoring ? "restore" : "schema change", database);
+    }
+out:
+    return rc;
+}
+
+/* Keep the schema of this reply to KILN.DB MAP if it is at least *revision_inout. */
+static ftk_status
+schema_offer(struct client_snapshot *snapshot, const kiln_reply *reply, uint64_t *revision_inout,
+             bool *found_inout)
+{
+    struct partition_schema_state before, state;
+    struct partition_map map = {0};
+    ftk_status rc;
+
+    FTK_TRY(partition_map_decode(client_reply_span(reply), &map));
+    if (map.generation != snapshot->map->generation)
+        goto out;
+    FTK_TRY(state_of(&snapshot->map->schema, &before));
+    FTK_TRY(state_of(&map.schema, &state));
+    if (state.prepared > before.prepared)
+        FTK_TRY(FTK_FAIL(FTK_CONFLICT, "an index was defined, a container was dropped, or a "
+                                       "partition key was set meanwhile; try again"));
+    if (state.revision < *revision_inout || state.revision < before.revision)
+        goto out;
+    *revision_inout = state.revision;
+    *found_inout = true;
+    ftk_buffer_clear(&snapshot->schema);
+    ftk_buffer_add(&snapshot->schema, map.schema.bytes, map.schema.size);
+    rc = ftk_buffer_status(&snapshot->schema);
+out:
+    partition_map_release(&map);
+    return rc;
+}
+
+/* Any node's catalog may lag, so take the newest of the cluster's leader and the other nodes. */
+ftk_status
+client_snapshot_schema_read(struct client_snapshot *snapshot)
+{
+    const struct client_words words = CLIENT_WORDS("KILN.DB", "MAP", snapshot->client->database);
+    struct client_channel leader = channel_new(snapshot);
+    uint64_t revision = 0;
+    bool found = false;
+    ftk_status rc = FTK_OK;
+
+    if (client_leader_ask(&leader, words, KILN_REPLY_BYTES, true, LEADER_MS) == FTK_OK)
+        FTK_TRY(schema_offer(snapshot, leader.reply, &revision, &found));
+    for (uint32_t i = 0; i < snapshot->node_count; i++) {
+        struct client_channel *channel = &snapshot->nodes[i].channel;
+
+        if (channel->connection != NULL &&
+            client_channel_call(channel, words, KILN_REPLY_BYTES) == FTK_OK)
+            FTK_TRY(schema_offer(snapshot, channel->reply, &revision, &found));
+    }
+    if (!found)
+        rc = FTK_FAIL(FTK_IO, "no node has returned the schema of %s", snapshot->client->database);
+out:
+    client_channel_close(&leader);
+    return rc;
+}
+
+/* ---- leaders and sources ---- */
+
+static ftk_status
+node_take(struct client_snapshot *snapshot, const char *address, uint32_t *index_out)
+{
+    struct snapshot_node *nodes = snapshot->nodes;
+
+    for (*index_out = 0; *index_out < snapshot->node_count; ++*index_out)
+        if (strcmp(nodes[*index_out].channel.address, address) == 0)
+            return FTK_OK;
+    FTK_ASSERT(snapshot->node_count < 2 * snapshot->map->partition_count);
+    nodes[snapshot->node_count++].channel = channel_new(snapshot);
+    return client_channel_aim(&nodes[*index_out].channel, address);
+}
+
+/* The address of the preferred source, or NULL. */
+static const char *
+preferred_address(const struct client_snapshot *snapshot, uint32_t partition)
+{
+    const struct partition_map *map = snapshot->map;
+    uint32_t id = snapshot->preferred != NULL && snapshot->timeouts < PREFERRED_TIMEOUTS_MAX
+                      ? snapshot->preferred(snapshot->context, partition)
+                      : 0;
+
+    for (uint32_t i = 0; i < map->node_count; i++)
+        if (map->nodes[i].id == id)
+            return map->nodes[i].address;
+    return NULL;
+}
+
+/* A copy that is down, has moved or lags is passed over, so that no writer waits for it. */
+static bool
+copy_has(const struct client_snapshot *snapshot, const char *address, const char *name,
+         int64_t sequence)
+{
+    struct client_channel channel = channel_new(snapshot);
+    char number[24];
+    ftk_status rc;
+
+    (void)snprintf(number, sizeof(number), "%" PRId64, sequence);
+    channel.stale = true;
+    rc = client_node_ask(&channel, address, CLIENT_WORDS("KILN.TXN", name, "AFTER", number),
+                         KILN_REPLY_ARRAY);
+    client_channel_close(&channel);
+    return rc == FTK_OK;
+}
+
+/* The leader that has last answered the client, which another thread may have forgotten again. */
+static ftk_status
+leader_get(struct client_snapshot *snapshot, struct client_call *call, uint32_t partition,
+           char address_out[NET_ADDRESS_MAX])
+{
+    kiln_client *client = snapshot->client;
+    uint32_t node = ROUTE_NO_NODE;
+
+    ftk_mutex_lock(&client->mutex);
+    if (client__view(call)->serial == client->serial)
+        node = client->groups[partition].leader;
+    if (node != ROUTE_NO_NODE)
+        memcpy(address_out, client->nodes[node].address, NET_ADDRESS_MAX);
+    ftk_mutex_unlock(&client->mutex);
+    snapshot->may_retry = node == ROUTE_NO_NODE;
+    return node != ROUTE_NO_NODE
+               ? FTK_OK
+               : FTK_FAIL(FTK_TIMEOUT, "partition %" PRIu32 " has lost its leader", partition);
+}
+
+/* `token` is the partition's reply to TOKEN.  A sole partition needs only that commit, no hold. */
+static ftk_status
+part_locate(struct client_snapshot *snapshot, struct client_call *call, uint32_t partition,
+            const kiln_reply *token)
+{
+    const struct partition_map *map = snapshot->map;
+    struct snapshot_part *part = &snapshot->parts[partition];
+    const char *preferred = preferred_address(snapshot, partition);
+    char leader[NET_ADDRESS_MAX];
+    ftk_status rc;
+
+    if (token->count != 1)
+        return FTK_FAIL(FTK_CORRUPT, "partition %" PRIu32 " has sent no token", partition);
+    client__partition_name(call, partition, part->name);
+    part->sequence = (uint64_t)token->elements[0].integer;
+    FTK_TRY(leader_get(snapshot, call, partition, leader));
+    FTK_TRY(node_take(snapshot, leader, &part->leader));
+    part->source = part->leader;
+    if (preferred != NULL && strcmp(preferred, leader) != 0 &&
+        copy_has(snapshot, preferred, part->name, token->elements[0].integer))
+        FTK_TRY(node_take(snapshot, preferred, &part->source));
+    snapshot->nodes[part->leader].leads += map->partition_count > 1;
+    snapshot->nodes[part->source].serves++;
+out:
+    return rc;
+}
+
+/* Only a leader answers a read that is not stale. */
+static ftk_status
+parts_locate(struct client_snapshot *snapshot, struct client_call *call)
+{
+    const struct ftk_span word = client__text("TOKEN");
+    uint32_t count = snapshot->map->partition_count;
+    struct client_request *requests = NULL;
+    bool stale = call->stale;
+    ftk_status rc;
+
+    FTK_TRY(FTK_NEW_ARRAY(&snapshot->parts, count));
+    FTK_TRY(FTK_NEW_ARRAY(&snapshot->nodes, 2 * (size_t)count));
+    FTK_TRY(FTK_NEW_ARRAY(&requests, count));
+    for (uint32_t n = 0; n < count; n++)
+        requests[n] = (struct client_request){
+            .command = CLIENT_TXN, .partition = n, .arguments = &word, .count = 1};
+    call->stale = false;
+    rc = client_send(call, requests, count);
+    call->stale = stale;
+    snapshot->may_retry = call->outdated && call == &snapshot->own;
+    for (uint32_t n = 0; n < count; n++) {
+        if (rc == FTK_OK)
+            rc = part_locate(snapshot, call, n, requests[n].reply);
+        kiln_client_reply_free(requests[n].reply);
+    }
+out:
+    ftk_free(requests);
+    return rc;
+}
+
+/* Connect before any writer waits, and learn whether a node is too old. */
+static ftk_status
+nodes_connect(struct client_snapshot *snapshot)
+{
+    for (uint32_t i = 0; i < snapshot->node_count; i++) {
+        struct client_channel *channel = &snapshot->nodes[i].channel;
+        ftk_status rc =
+            client_channel_call(channel, CLIENT_WORDS("KILN.SNAPSHOT", "HELP"), KILN_REPLY_ARRAY);
+
+        if (rc != FTK_OK && channel->reply != NULL &&
+            resp_code_is(client_reply_span(channel->reply), "ERR") &&
+            strstr(channel->reply->data, "unknown command") != NULL)
+            memcpy(snapshot->older, channel->address, sizeof(snapshot->older));
+        else if (rc != FTK_OK)
+            return outcome_note(snapshot, channel, rc);
+        client_channel_wait(channel, WAIT_MS + snapshot->hold_ms);
+    }
+    return FTK_OK;
+}
+
+/* ---- the rounds: each of these queues one node's commands ---- */
+
+static void
+hold_write(struct client_snapshot *snapshot, uint32_t index)
+{
+    struct snapshot_node *node = &snapshot->nodes[index];
+    struct resp_out out;
+
+    if (node->leads == 0)
+        return;
+    out = command_begin(&node->channel, 3 + (size_t)node->leads);
+    resp_text(out, "KILN.SNAPSHOT");
+    resp_text(out, "HOLD");
+    number_write(out, snapshot->hold_ms);
+    for (uint32_t n = 0; n < snapshot->map->partition_count; n++)
+        if (snapshot->parts[n].leader == index)
+            resp_text(out, snapshot->parts[n].name);
+}
+
+static bool
+needs_token(const struct snapshot_part *part, uint32_t leader)
+{
+    return part->leader == leader && part->source != leader;
+}
+
+static void
+tokens_write(struct client_snapshot *snapshot, uint32_t index)
+{
+    for (uint32_t n = 0; n < snapshot->map->partition_count; n++)
+        if (needs_token(&snapshot->parts[n], index))
+            client_channel_add(&snapshot->nodes[index].channel,
+                               CLIENT_WORDS("KILN.TXN", snapshot->parts[n].name, "TOKEN"));
+}
+
+static void
+pin_write(struct client_snapshot *snapshot, uint32_t index)
+{
+    struct snapshot_node *node = &snapshot->nodes[index];
+    struct resp_out out;
+
+    if (node->serves == 0)
+        return;
+    out = command_begin(&node->channel, 4 + 2 * (size_t)node->serves);
+    resp_text(out, "KILN.SNAPSHOT");
+    resp_text(out, "PIN");
+    resp_text(out, snapshot->use == CLIENT_SNAPSHOT_BACKUP ? "BACKUP" : "READ");
+    number_write(out, snapshot->hold_ms);
+    for (uint32_t n = 0; n < snapshot->map->partition_count; n++) {
+        if (snapshot->parts[n].source != index)
+            continue;
+        resp_text(out, snapshot->parts[n].name);
+        number_write(out, snapshot->parts[n].sequence);
+    }
+}
+
+static void
+release_write(struct client_snapshot *snapshot, uint32_t index)
+{
+    if (snapshot->nodes[index].leads > 0)
+        client_channel_add(&snapshot->nodes[index].channel,
+                           CLIENT_WORDS("KILN.SNAPSHOT", "RELEASE"));
+}
+
+/* ---- and each of these receives the replies of a node that has any ---- */
+
+static ftk_status
+status_read(struct client_snapshot *snapshot, uint32_t index)
+{
+    return client_channel_receive(&snapshot->nodes[index].channel, KILN_REPLY_STATUS);
+}
+
+static ftk_status
+tokens_read(struct client_snapshot *snapshot, uint32_t index)
+{
+    struct client_channel *channel = &snapshot->nodes[index].channel;
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t n = 0; n < snapshot->map->partition_count; n++) {
+        if (!needs_token(&snapshot->parts[n], index))
+            continue;
+        FTK_TRY(client_channel_receive(channel, KILN_REPLY_ARRAY));
+        if (channel->reply->count != 1)
+            FTK_TRY(FTK_FAIL(FTK_INVALID, "%s has sent an unexpected reply", channel->address));
+        snapshot->parts[n].sequence = (uint64_t)channel->reply->elements[0].integer;
+    }
+out:
+    return rc;
+}
+
+static ftk_status
+pin_read(struct client_snapshot *snapshot, uint32_t index)
+{
+    struct snapshot_node *node = &snapshot->nodes[index];
+    ftk_status rc = client_channel_receive(&node->channel, KILN_REPLY_INT);
+
+    node->pin = rc == FTK_OK ? (uint64_t)node->channel.reply->integer : 0;
+    return rc;
+}
+
+static const struct round {
+    void (*write)(struct client_snapshot *snapshot, uint32_t index);
+    ftk_status (*read)(struct client_snapshot *snapshot, uint32_t index);
+} rounds[] = {{hold_write, status_read},
+              {tokens_write, tokens_read}, /* only for sources that are followers */
+              {pin_write, pin_read},
+              {release_write, status_read}};
+
+/* All nodes work on a round at the same time. */
+static ftk_status
+round_run(struct client_snapshot *snapshot, const struct round *round)
+{
+    ftk_status rc;
+
+    for (uint32_t i = 0; i < snapshot->node_count; i++) {
+        struct client_channel *channel = &snapshot->nodes[i].channel;
+
+        FTK_ASSERT(channel->connection != NULL && channel->in_flight == 0);
+        round->write(snapshot, i);
+        if (channel->in_flight > 0 && (rc = client_channel_flush(channel)) != FTK_OK)
+            return outcome_note(snapshot, channel, rc);
+    }
+    for (uint32_t i = 0; i < snapshot->node_count; i++)
+        if (snapshot->nodes[i].channel.in_flight > 0 && (rc = round->read(snapshot, i)) != FTK_OK)
+            return outcome_note(snapshot, &snapshot->nodes[i].channel, rc);
+    return FTK_OK;
+}
+
+/* ---- taking a snapshot ---- */
+
+static void
+pins_close(struct client_snapshot *snapshot)
+{
+    while (snapshot->node_count > 0)
+        client_channel_close(&snapshot->nodes[--snapshot->node_count].channel);
+    ftk_free(snapshot->nodes);
+    ftk_free(snapshot->parts);
+    snapshot->nodes = NULL;
+    snapshot->parts = NULL;
+    snapshot->older[0] = 0;
+}
+
+static ftk_status
+attempt(struct client_snapshot *snapshot, struct client_call *call)
+{
+    ftk_status rc;
+
+    snapshot->may_retry = false;
+    if (call == &snapshot->own)
+        FTK_TRY(map_fetch(snapshot));
+    snapshot->map = call->map;
+    FTK_TRY(parts_locate(snapshot, call));
+    channels_bind(snapshot, call);
+    FTK_TRY(nodes_connect(snapshot));
+    if (snapshot->older[0] != 0 && snapshot->use == CLIENT_SNAPSHOT_QUERY)
+        FTK_TRY(FTK_FAIL(FTK_VERSION,
+                         "cannot take a snapshot: the node %s runs an earlier release; upgrade it",
+                         snapshot->older));
+    if (snapshot->older[0] != 0)
+        goto out;
+    for (size_t i = 0; i < sizeof(rounds) / sizeof(rounds[0]); i++)
+        FTK_TRY(round_run(snapshot, &rounds[i]));
+    snapshot->renew_ns = ftk_clock_ns() + (uint64_t)RENEW_MS * NS_PER_MS;
+    snapshot->may_retry = true;
+    if (snapshot->use != CLIENT_SNAPSHOT_QUERY)
+        rc = client_snapshot_schema_read(snapshot);
+out:
+    channels_bind(snapshot, NULL);
+    return rc;
+}
+
+/* Wait for a random time, so that competing readers do not keep each other's holds incomplete.
+ * A call that has waited for long treats its thread as client_stall.c describes. */
+static ftk_status
+attempts_pause(struct client_call *call, uint64_t begun_ms, uint64_t limit_ms)
+{
+    uint64_t random;
+
+    if (call->stalls != NULL && client__now_ms() - begun_ms >= STALL_MS) {
+        if (!call->stalled)
+            call->stalls(call);
+        call->stalled = true;
+        call->deferred |= call->may_defer;
+    }
+    if (call->deferred)
+        return FTK_TIMEOUT;
+    ftk_random_system(&random, sizeof(random));
+    ftk_clock_sleep_ns(random % (limit_ms * NS_PER_MS));
+    return client_call_check(call);
+}
+
+static ftk_status
+attempts_run(struct client_snapshot *snapshot, struct client_call *call)
+{
+    uint64_t begun_ms = client__now_ms(), pause_ms = PAUSE_MS_FIRST;
+    struct ftk_error cause = {0};
+    ftk_status rc;
+
+    snapshot->hold_ms = HOLD_MS_FIRST;
+    snapshot->timeouts = 0;
+    while ((rc = attempt(snapshot, call)) != FTK_OK) {
+        bool is_late = rc == FTK_TIMEOUT && client__now_ms() >= call->deadline_ms;
+
+        if (!is_late || cause.status == FTK_OK) /* else the previous cause says more */
+            ftk_error_copy(&cause, rc);
+        pins_close(snapshot);
+        if (!is_late && (!snapshot->may_retry || rc == FTK_CANCELED)) {
+            ftk_error_set(&cause);
+            break;
+        }
+        snapshot->timeouts += rc == FTK_TIMEOUT;
+        if (rc == FTK_TIMEOUT && snapshot->hold_ms < HOLD_MS_MAX)
+            snapshot->hold_ms *= 2;
+        if ((rc = attempts_pause(call, begun_ms, pause_ms)) == FTK_TIMEOUT)
+            return FTK_FAIL(rc, "cannot take a snapshot in time: %.220s", cause.text);
+        if (rc != FTK_OK)
+            break;
+        pause_ms *= pause_ms < PAUSE_MS_MAX ? 2 : 1;
+    }
+    return rc;
+}
+
+ftk_status
+client_snapshot_take(struct client_snapshot *snapshot, uint64_t patience_ms)
+{
+    client_snapshot_release(snapshot);
+    snapshot->own = (struct client_call){.client = snapshot->client,
+                                         .deadline_ms = client__now_ms() + patience_ms};
+    return attempts_run(snapshot, &snapshot->own);
+}
+
+void
+client_snapshot_share(struct client_snapshot *snapshot)
+{
+    FTK_ASSERT(client_snapshot_is_pinned(snapshot) && snapshot->use != CLIENT_SNAPSHOT_BACKUP);
+    FTK_ASSERT(snapshot->client->shared == NULL && snapshot->map == snapshot->own.map);
+    snapshot->client->shared = snapshot;
+}
+
+void
+client_snapshot_release(struct client_snapshot *snapshot)
+{
+    if (snapshot->client != NULL && snapshot->client->shared == snapshot)
+        snapshot->client->shared = NULL;
+    pins_close(snapshot);
+    client__map_release(&snapshot->own);
+    snapshot->map = NULL;
+    ftk_buffer_release(&snapshot->schema);
+}
+
+ftk_status
+client__snapshot_need(struct client_call *call)
+{
+    struct client_snapshot *snapshot = NULL;
+    ftk_status rc;
+
+    if (!call->wants_snapshot || call->snapshot != NULL || client__is_local(call->client))
+        return FTK_OK;
+    FTK_TRY(FTK_NEW(&snapshot));
+    snapshot->client = call->client;
+    FTK_TRY(attempts_run(snapshot, call));
+    call->snapshot = snapshot;
+    snapshot = NULL;
+out:
+    ftk_free(snapshot); /* after an error it owns nothing */
+    return rc;
+}
+
+void
+client__snapshot_end(struct client_call *call)
+{
+    struct client_snapshot *snapshot = call->snapshot;
+
+    if (snapshot == NULL || call->shares_snapshot)
+        return;
+    call->snapshot = NULL;
+    client_snapshot_release(snapshot);
+    ftk_free(snapshot);
+}
+
+/* ---- using it ---- */
+
+/* A node that fails has lost its pins, which matters only if one of them is still needed. */
+void
+client_snapshot_renew(struct client_snapshot *snapshot)
+{
+    if (ftk_clock_ns() < snapshot->renew_ns)
+        return;
+    snapshot->renew_ns = ftk_clock_ns() + (uint64_t)RENEW_MS * NS_PER_MS;
+    for (uint32_t i = 0; i < snapshot->node_count; i++) {
+        struct client_channel *channel = &snapshot->nodes[i].channel;
+
+        client_channel_wait(channel, WAIT_MS + HOLD_MS_MAX);
+        if (channel->connection != NULL)
+            (void)client_channel_call(channel, CLIENT_WORDS("PING"), KILN_REPLY_NULL);
+    }
+}
+
+const char *
+client_snapshot_source(const struct client_snapshot *snapshot, uint32_t partition,
+                       uint64_t *pin_out)
+{
+    const struct snapshot_node *node;
+
+    FTK_ASSERT(client_snapshot_is_pinned(snapshot) && partition < snapshot->map->partition_count);
+    node = &snapshot->nodes[snapshot->parts[partition].source];
+    *pin_out = node->pin;
+    return node->channel.address;
+}
+
+/* End a job that its source has not served.  A call that has its own snapshot can begin again. */
+static void
+job_lose(struct client_exchange *exchange, struct client_job *job, ftk_status status)
+{
+    struct client_call *call = exchange->call;
+    bool is_over = status == FTK_TIMEOUT || status == FTK_CANCELED;
+
+    call->outdated |= !is_over && !call->shares_snapshot;
+    client__job_end(exchange, job,
+                    client__reply_error("%s %spartition %" PRIu32 ": %.200s",
+                                        is_over ? ftk_status_name(status) : "CONFLICT",
+                                        is_over ? "" : "the snapshot has lost ", job->partition,
+                                        ftk_error_last()->text));
+}
+
+static ftk_status
+job_send(struct client_exchange *exchange, struct client_channel *channel, struct client_job *job)
+{
+    ftk_status rc;
+
+    FTK_TRY(client_call_check(exchange->call));
+    if (channel->connection == NULL)
+        return FTK_FAIL(FTK_IO, "the connection to %s has ended", channel->address);
+    (void)client__job_prepare(exchange, job); /* a read needs no request id */
+    client_channel_wait(channel, WAIT_MS + job->deadline_ms - job->route.start_ms);
+    ftk_buffer_add(&channel->output, job->message.bytes, job->message.size);
+    channel->in_flight++;
+    rc = client_channel_flush(channel);
+out:
+    return rc;
+}
+
+/* Send the first job, from `job` on, that reads the pins of this node. */
+static void
+next_send(struct client_exchange *exchange, uint32_t index, struct client_job *job)
+{
+    const struct client_snapshot *snapshot = exchange->call->snapshot;
+    struct snapshot_node *node = &snapshot->nodes[index];
+    ftk_status rc;
+
+    for (; job != NULL; job = job->next) {
+        if (job->done || !client__job_is_pinned(exchange->call, job) ||
+            snapshot->parts[job->partition].source != index)
+            continue;
+        if (exchange->reply_bytes_max != 0 && exchange->reply_bytes > exchange->reply_bytes_max)
+            client__job_end(exchange, job, client__reply_too_big(exchange->reply_bytes_max));
+        else if ((rc = job_send(exchange, &node->channel, job)) != FTK_OK)
+            job_lose(exchange, job, rc);
+        else
+            break;
+    }
+    node->job = job;
+}
+
+static void
+reply_receive(struct client_exchange *exchange, struct snapshot_node *node)
+{
+    struct client_channel *channel = &node->channel;
+    ftk_status rc = client_channel_receive(channel, KILN_REPLY_NULL);
+
+    if (channel->reply == NULL || client_channel_may_retry(channel)) {
+        job_lose(exchange, node->job, rc);
+        return;
+    }
+    exchange->call->outdated |= client__reply_is(channel->reply, "WRONGPARTITION");
+    exchange->reply_bytes += channel->connection->reply_bytes;
+    client__job_end(exchange, node->job, channel->reply);
+    channel->reply = NULL;
+}
+
+/* The nodes work at the same time, and each on one job, as a connection allows. */
+void
+client__snapshot_read(struct client_exchange *exchange)
+{
+    struct client_snapshot *snapshot = exchange->call->snapshot;
+
+    FTK_ASSERT(client_snapshot_is_pinned(snapshot) && snapshot->map == exchange->call->map);
+    channels_bind(snapshot, exchange->call);
+    client_snapshot_renew(snapshot);
+    for (uint32_t i = 0; i < snapshot->node_count; i++)
+        next_send(exchange, i, exchange->first);
+    for (bool any = true; any;) {
+        any = false;
+        for (uint32_t i = 0; i < snapshot->node_count; i++) {
+            struct snapshot_node *node = &snapshot->nodes[i];
+
+            if (node->job == NULL)
+                continue;
+            reply_receive(exchange, node);
+            next_send(exchange, i, node->job->next);
+            any = true;
+        }
+    }
+    channels_bind(snapshot, NULL);
+}
