@@ -196,6 +196,7 @@ run_add(struct batch_step *step)
     FTK_TRY(record_take(step, step->arguments[1], &id));
     if (step->rules.count > 0)
         FTK_TRY(record_place(step, false, &id));
+    FTK_TRY(batch_sql_id_check(step, id, step->records[0]));
     rc = kiln_record_add(step->txn, step->container, step->records[0], &id);
     rc = batch__number_reply(step, rc, &id);
 out:
@@ -406,6 +407,7 @@ run_load(struct batch_step *step)
         last = id > last ? id : last;
         kiln_record_clear(step->records[0]);
         FTK_TRY(kiln_record_append(step->records[0], items, count));
+        FTK_TRY(batch_sql_id_check(step, id, step->records[0]));
         FTK_TRY(kiln_record_add(step->txn, step->container, step->records[0], &id));
     }
     resp_integer(step->out, added);
@@ -718,6 +720,9 @@ static const batch_runner record_runners[BATCH_OPS] = {
     [BATCH_OP_ROUTED] = batch__routed_run,
     [BATCH_OP_SQLTABLE] = batch__sql_table_run,
     [BATCH_OP_SQLPAGE] = batch__sql_page_run,
+    [BATCH_OP_SQLREAD] = batch_sql_read_run,
+    [BATCH_OP_SQLGUARD] = batch_sql_guard_run,
+    [BATCH_OP_SQLSCHEMA] = batch_sql_schema_refuse,
     [BATCH_OP_TOKEN] = run_token,
     [BATCH_OP_AFTER] = run_after,
 };
@@ -750,6 +755,8 @@ batch_operation_run(const struct batch_operation *operation, struct batch_step *
     if (step->rules.count > 0)
         FTK_TRY(batch__rules_check(operation, step));
     FTK_TRY(runner_of(operation->id)(step));
+    if (operation->scope == BATCH_BY_ID && batch_operation_adds(operation))
+        FTK_TRY(batch_sql_id_check(step, step->id, NULL));
     if (step->out.buffer->size > BATCH_REPLY_MAX)
         rc = batch__too_big();
 out:

@@ -13,6 +13,7 @@
 #include "ftk/mem.h"
 #include "protocol/partitions/partition_page.h"
 #include "sql/sql_classify.h"
+#include "sql/sql_partitions.h"
 
 enum { DOUBLE_TEXT_MAX = 40 };
 
@@ -78,7 +79,10 @@ batch__sql_open(struct batch_step *step, bool writes, uint64_t result_bytes_max,
     options.result_bytes_max = result_bytes_max;
     options.progress = is_late;
     options.progress_context = step;
-    if ((status = kiln_sql_open(step->db, &options, sql_out)) == KILN_OK)
+    status = kiln_sql_open(step->db, &options, sql_out);
+    if (status == KILN_OK && step->rules.count > 0)
+        sql_partition_use(*sql_out, BATCH_RULES);
+    if (status == KILN_OK)
         status = kiln_sql_use(*sql_out, step->txn);
     return batch__sql_status(step, *sql_out, status);
 }

@@ -25,4 +25,30 @@ ftk_status batch_sql_each(struct ftk_span text,
  * partition_datum_put writes them. */
 ftk_status batch_sql_start(kiln_sql *sql, kiln_sql_statement *statement, struct ftk_reader *values);
 
+/* ---- SQL that writes to partitions (client/sql/README.md); docs/wire.md has the bytes ---- */
+
+struct sql_filter;
+void batch_sql_filter_write(const struct sql_filter *filter, struct ftk_buffer *bytes);
+/* Append a record's items as LOAD has them, but with the marks.  `items` is scratch. */
+ftk_status batch_sql_record_write(const kiln_record *record, struct ftk_buffer *items,
+                                  struct ftk_buffer *bytes);
+/* The inverse.  Afterwards `items` has them as an array.  errors: FTK_CORRUPT, FTK_NOMEM. */
+ftk_status batch_sql_record_read(struct ftk_span bytes, struct ftk_buffer *items,
+                                 kiln_record *record);
+/* The digest of a set of records is the sum of these. */
+uint64_t batch_sql_digest(uint64_t id, struct ftk_span record);
+/* Give an empty database the dictionary of a schema, with the same numbers. */
+ftk_status batch_sql_schema_define(kiln_txn *txn, const struct partition_schema *schema);
+
+/* Among a partition's rules, the key of a container's number with this bit is its id_field. */
+#define BATCH_SQL_ID_RULE (UINT32_C(1) << 31)
+/* Fail if a record of step->container has a value in that field that does not give its id.  With
+ * `record` NULL it reads the stored one, if there is one. */
+ftk_status batch_sql_id_check(struct batch_step *step, uint64_t id, const kiln_record *record);
+
+/* The operations SQLREAD and SQLGUARD; and SQLSCHEMA, if it is sent as a transaction. */
+ftk_status batch_sql_read_run(struct batch_step *step);
+ftk_status batch_sql_guard_run(struct batch_step *step);
+ftk_status batch_sql_schema_refuse(struct batch_step *step);
+
 #endif

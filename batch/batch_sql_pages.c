@@ -311,7 +311,7 @@ batch__sql_page_run(struct batch_step *step)
     while (surveys.left.size > 0) {
         FTK_TRY(table_take(&session, partition_span_get(&surveys)));
         FTK_TRY(survey_impose(&session, partition_span_get(&surveys)));
-        FTK_TRY(session.declared ? paths_add(&session) : FTK_OK);
+        FTK_TRY(paths_add(&session));
     }
     if (step->arguments[TABLE].size > 0) {
         FTK_TRY(table_take(&session, step->arguments[TABLE]));

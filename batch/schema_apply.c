@@ -12,8 +12,6 @@
 #include "batch/schema_change.h"
 #include "engine/records/schema/dict_numbers.h"
 
-#define STATE_KEY "state"
-
 /* How a new index is built. */
 enum build {
     BUILD_NEVER, /* a trial */
@@ -191,6 +189,12 @@ out:
     return rc;
 }
 
+ftk_status
+batch_sql_schema_define(kiln_txn *txn, const struct partition_schema *schema)
+{
+    return difference_apply(txn, &(const struct decoded){0}, schema, BUILD_NOW);
+}
+
 /* ---- preparing ---- */
 
 static ftk_status
@@ -203,8 +207,13 @@ keys_check(kiln_txn *txn, const struct decoded *wanted)
         const struct partition_container *next = partition_container_of(&wanted->pending, old->id);
         uint64_t count = 0;
 
-        if (next != NULL && next->key != old->key)
+        if (next != NULL && (next->key != old->key || next->rewrites != old->rewrites))
             FTK_TRY(kiln_container_count(txn, old->id, &count));
+        if (count > 0 && next->key == old->key)
+            FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED,
+                             "table '%.60s' has rows, so a column that is added over partitions "
+                             "cannot have DEFAULT, NOT NULL or CHECK",
+                             old->name));
         if (count > 0)
             FTK_TRY(FTK_FAIL(FTK_STATE, "container '%.80s' must be empty to set its partition key",
                              old->name));
@@ -263,6 +272,8 @@ rules_store(kiln_txn *txn, kiln_coll coll, const struct decoded *wanted)
 
         if (frozen || container->key != 0)
             batch__rule_add(&row, container->id, container->key, frozen);
+        if (container->id_field != 0)
+            batch__rule_add(&row, container->id | BATCH_SQL_ID_RULE, container->id_field, false);
     }
     FTK_TRY(ftk_buffer_status(&row));
     rc = kiln_put(txn, coll, BATCH_RULES_KEY, strlen(BATCH_RULES_KEY), row.bytes, row.size, 0);
@@ -297,7 +308,7 @@ state_advance(kiln_txn *txn, struct ftk_span state, bool *waits_out)
     ftk_status rc;
 
     FTK_TRY(kiln_coll_open(txn, BATCH_RULES, KILN_COLL_CREATE, &coll));
-    rc = kiln_get(txn, coll, STATE_KEY, strlen(STATE_KEY), &row);
+    rc = kiln_get(txn, coll, BATCH_STATE_KEY, strlen(BATCH_STATE_KEY), &row);
     if (rc == FTK_OK)
         ftk_buffer_add(&bytes, row.data, row.size);
     FTK_TRY(rc == FTK_OK || rc == FTK_NOTFOUND ? ftk_buffer_status(&bytes) : rc);
@@ -312,8 +323,9 @@ state_advance(kiln_txn *txn, struct ftk_span state, bool *waits_out)
                              wanted.state.restoring ? BUILD_NOW : BUILD_AS_DEFINED));
     if (wanted.state.pending.size > 0)
         FTK_TRY(prepare(txn, &wanted));
+    FTK_TRY(schema_texts_apply(txn, coll, &stored.current, &wanted.current));
     FTK_TRY(rules_store(txn, coll, &wanted));
-    rc = kiln_put(txn, coll, STATE_KEY, strlen(STATE_KEY), state.bytes, state.size, 0);
+    rc = kiln_put(txn, coll, BATCH_STATE_KEY, strlen(BATCH_STATE_KEY), state.bytes, state.size, 0);
 out:
     decoded_release(&stored);
     decoded_release(&wanted);

@@ -28,6 +28,7 @@ struct edit {
     struct partition_schema schema;
     const struct ftk_span *arguments;      /* of the operation, without its name */
     struct partition_container *container; /* that the first argument names */
+    struct ftk_span current;               /* the schema before the change */
     struct ftk_buffer names;               /* of new definitions; it never grows */
 };
 
@@ -106,6 +107,9 @@ edit_partition_key(struct edit *edit)
         field->type != PARTITION_BYTES)
         return FTK_FAIL(FTK_INVALID, "a partition key has type text, int or bytes; '%.80s' has %s",
                         field->name, partition_type_name(field->type));
+    if (edit->container->id_field != 0)
+        return FTK_FAIL(FTK_INVALID, "table '%.80s' is partitioned by its INTEGER PRIMARY KEY",
+                        edit->container->name);
     edit->container->key = number;
     return FTK_OK;
 }
@@ -114,7 +118,7 @@ static ftk_status
 edit_drop_container(struct edit *edit)
 {
     struct partition_schema *schema = &edit->schema;
-    uint32_t id = edit->container->id, containers = 0, fields = 0, indexes = 0;
+    uint32_t id = edit->container->id, containers = 0, fields = 0, indexes = 0, texts = 0;
 
     for (uint32_t i = 0; i < schema->container_count; i++)
         if (schema->containers[i].id != id)
@@ -125,6 +129,10 @@ edit_drop_container(struct edit *edit)
     for (uint32_t i = 0; i < schema->index_count; i++)
         if (schema->indexes[i].container != id && indexes++ != i)
             schema->indexes[indexes - 1] = schema->indexes[i];
+    for (uint32_t i = 0; i < schema->text_count; i++)
+        if (schema->texts[i].container != id)
+            schema->texts[texts++] = schema->texts[i];
+    schema->text_count = texts;
     FTK_ASSERT(containers < schema->container_count);
     schema->container_count = containers;
     schema->field_count = fields;
@@ -363,7 +371,7 @@ uniqueness_check(const struct partition_schema *schema)
         const struct partition_index *index = &schema->indexes[i];
         const struct partition_container *container;
 
-        if (!index->unique || partition_index_key_part(schema, index) >= 0)
+        if (!index->unique || partition_index_is_local(schema, index))
             continue;
         container = partition_container_of(schema, index->container);
         FTK_ASSERT(container != NULL);
@@ -378,6 +386,12 @@ uniqueness_check(const struct partition_schema *schema)
                         index->name, partition_field_of(schema, container->key)->name);
     }
     return FTK_OK;
+}
+
+static ftk_status
+edit_sql(struct edit *edit)
+{
+    return schema_change_sql(edit->current, edit->arguments, &edit->schema);
 }
 
 /* ---- a change ---- */
@@ -397,6 +411,7 @@ static const struct {
     {"BUILDUNIQUE", edit_build_unique},
     {"DROPCONTAINER", edit_drop_container},
     {"DROPINDEX", edit_drop_index},
+    {"SQLSCHEMA", edit_sql},
 };
 
 static ftk_status
@@ -459,7 +474,7 @@ schema_change_freezes(const struct partition_schema *current,
 {
     const struct partition_container *next = partition_container_of(pending, container->id);
 
-    if (next == NULL || next->key != container->key)
+    if (next == NULL || next->key != container->key || next->rewrites != container->rewrites)
         return true;
     for (uint32_t i = pending->field_count; i-- > 0;) {
         const struct partition_field *field = &pending->fields[i];
@@ -513,7 +528,7 @@ schema_change_begin(const struct partition_schema_state *state, const struct bat
     struct partition_schema_state following = *state;
     struct partition_schema current = {0};
     struct ftk_buffer bytes = {0};
-    struct edit edit = {0};
+    struct edit edit = {.current = state->current};
     ftk_status rc;
 
     FTK_TRY(partition_schema_read(state->current, &current));
@@ -534,6 +549,7 @@ schema_change_begin(const struct partition_schema_state *state, const struct bat
         goto out;
     if (state->pending.size > 0)
         FTK_TRY(FTK_ANSWER(FTK_INUSE, "another schema change is in progress"));
+    following.has_sql |= partition_schema_has_sql(&edit.schema);
     if (needs_preparing(&current, &edit.schema)) {
         following.prepared = ++following.revision;
         following.pending = ftk_buffer_span(&bytes);
@@ -541,7 +557,7 @@ schema_change_begin(const struct partition_schema_state *state, const struct bat
         partition_schema_state_encode(&following, next);
         rc = ftk_buffer_status(next);
     } else {
-        rc = outcome_write(*state, ftk_buffer_span(&bytes),
+        rc = outcome_write(following, ftk_buffer_span(&bytes),
                            (struct partition_outcome){request, FTK_OK, ""}, next);
     }
 out:

@@ -21,6 +21,8 @@
 #include "batch/batch.h"
 #include "protocol/partitions/partition_schema.h"
 
+#define BATCH_STATE_KEY "state" /* of the row with the state that a partition has applied */
+
 /* ---- schema_change.c: no I/O ---- */
 
 /*
@@ -54,6 +56,16 @@ bool schema_change_freezes(const struct partition_schema *current,
 /* Does preparing build this index of `pending`?  The others are defined by the commit. */
 bool schema_change_builds(const struct partition_schema *current,
                           const struct partition_index *index);
+
+/* ---- schema_sql.c ---- */
+
+/* Apply the four arguments of SQLSCHEMA to `schema`, which then borrows from them.  `current` is
+ * the encoded schema before the change.  errors: FTK_CONFLICT (the client expects another). */
+ftk_status schema_change_sql(struct ftk_span current, const struct ftk_span *arguments,
+                             struct partition_schema *schema);
+/* Replace the texts of `from` by those of `to`, in a partition's collection BATCH_RULES. */
+ftk_status schema_texts_apply(kiln_txn *txn, kiln_coll coll, const struct partition_schema *from,
+                              const struct partition_schema *to);
 
 /* ---- schema_apply.c ---- */
 

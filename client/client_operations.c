@@ -81,6 +81,12 @@ client__divide(struct client_divider *divider, const struct batch_operation *ope
     } else if (operation->scope == BATCH_BY_JSON) {
         FTK_TRY(key_find(divider, words[1], &key));
         FTK_TRY(partition_of_json(words[2], key, map, &divider->scratch, &partition));
+    } else if (operation->scope == BATCH_BY_PLACE) {
+        struct ftk_reader place = {.left = words[2]};
+
+        partition = ftk_reader_u32(&place);
+        if (ftk_reader_u32(&place) != map->partition_count || partition >= map->partition_count)
+            return FTK_FAIL(FTK_CONFLICT, "a partition has been split");
     } else if (operation->scope == BATCH_BY_RANGE) {
         partition = client_query_partition(map, words, 1 + operation->arity);
         partition = partition != PARTITION_NONE ? partition : CLIENT_ALL;

@@ -12,6 +12,7 @@ enum batch_scope {
     BATCH_BY_ID,      /* or an id */
     BATCH_BY_JSON,    /* or a new record */
     BATCH_BY_RECORDS, /* or binary records, each with its own partition */
+    BATCH_BY_PLACE,   /* or the number of a partition; for the client's SQL */
     BATCH_BY_OTHERS,  /* it goes with the other operations of its transaction */
     BATCH_BY_RANGE,   /* it concerns all partitions, unless its arguments select one */
     BATCH_BY_SCHEMA,  /* it changes the schema of all partitions */
@@ -51,6 +52,8 @@ enum { BATCH_ARITY_MAX = 6 };
     X(DECIDE, 2, CLIENT, BATCH_REMOVES | BATCH_LAST)                                               \
     X(FINISH, 3, CLIENT, BATCH_REMOVES | BATCH_LAST)                                               \
     X(RESOLVE, 2, CLIENT, BATCH_REMOVES | BATCH_LAST)                                              \
+    X(SQLREAD, 4, PLACE, BATCH_CONTAINER)                                                          \
+    X(SQLGUARD, 2, PLACE, 0)                                                                       \
     X(TOKEN, 0, OTHERS, 0)                                                                         \
     X(AFTER, 1, OTHERS, 0)                                                                         \
     X(ROUTED, 4, OTHERS, 0)                                                                        \
@@ -80,6 +83,7 @@ enum { BATCH_ARITY_MAX = 6 };
     X(DROPCONTAINER, 1, SCHEMA, BATCH_REMOVES | BATCH_CONTAINER)                                   \
     X(DROPINDEX, 1, SCHEMA, BATCH_REMOVES)                                                         \
     X(PAGE, 3, CLIENT, 0)                                                                          \
+    X(SQLSCHEMA, 4, CLIENT, BATCH_WRITES)                                                          \
     X(SQLTABLE, 3, CLIENT, 0)                                                                      \
     X(SQLPAGE, 6, CLIENT, 0)
 

@@ -374,6 +374,7 @@ sql_references_release(struct sql_table *table)
         return rc;
     SQL_TRY(sql_row_enter(&row));
     SQL_TRY(sql_row_guard(&row));
+    SQL_TRY(sql_remote_fetch_all(table));
     SQL_KILN(sql, kiln_record_cursor_open(sql->txn, table->container, 0, &cursor));
     while ((rc = kiln_record_cursor_next(cursor, &id, sql->record)) == KILN_OK) {
         SQL_TRY(sql_poll(sql, 0, 0));

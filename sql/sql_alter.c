@@ -210,6 +210,8 @@ rows_conform(struct sql_table *table, const struct sql_table *after, int added)
         column->expression == NULL &&
         sql_check_count(after->declaration) <= sql_check_count(table->declaration))
         return KILN_OK;
+    if (sql->remote != NULL)
+        return sql_remote_require_empty(table);
     sql->stamp_known = false;
     SQL_TRY(sql_sync(sql, NULL));
     rc = sql_records_rewrite(sql_table_of_container(sql, table->container), added, true);
@@ -427,6 +429,9 @@ sql_alter(struct sql_table *current, const char *text, struct sql_token action)
     sqlite3 *shadow = NULL;
     kiln_status rc;
 
+    if (sql->remote != NULL && !adds)
+        return sql_remote_refuse(sql, "ALTER TABLE without ADD COLUMN",
+                                 "create a new table, and copy the rows");
     SQL_TRY(sql_table_load(current)); /* for the nearest name */
     table.thorough = current->thorough || (adds && current->declaration == NULL);
     SQL_TRY(sql_copy(sql, current->name, &table.name));
@@ -451,6 +456,7 @@ sql_alter(struct sql_table *current, const char *text, struct sql_token action)
     if (adds && table.columns[0].path_count == 0)
         SQL_TRY(placeholder_drop(&table, shadow));
     SQL_TRY(sql_shadow_describe(shadow, &after));
+    SQL_TRY(sql_remote_table_check(&after));
     rc = difference_apply(&table, &after, shadow);
 out:
     sqlite3_close(shadow);

@@ -245,8 +245,10 @@ sql_conflicts_resolve(struct sql_row *row)
     const struct sql_unique *unique = NULL;
     struct conflict conflict;
     int action = row->mode;
-    kiln_status rc = conflict_find(row, row->old_id, &conflict);
+    kiln_status rc = row->sql->remote != NULL ? sql_remote_fetch_conflicts(row) : KILN_OK;
 
+    if (rc == KILN_OK)
+        rc = conflict_find(row, row->old_id, &conflict);
     if (rc != KILN_OK || !conflict.exists)
         return rc;
     if (row->verb == SQL_INSERT && row->write != NULL)

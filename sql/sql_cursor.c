@@ -324,7 +324,7 @@ static kiln_status
 run_begin(struct cursor *cursor, sqlite3_value **argv)
 {
     struct sql_plan *plan = cursor->plan;
-    bool joins = (plan->choice.flags & SQL_PLAN_JOINS) != 0, never;
+    bool joins = (plan->choice.flags & SQL_PLAN_JOINS) != 0 && cursor->sql->remote == NULL, never;
     kiln_status rc;
 
     cursor->slots = plan->slots;
@@ -343,6 +343,8 @@ run_begin(struct cursor *cursor, sqlite3_value **argv)
     SQL_TRY(conditions_bind(plan, argv, &never));
     if (never)
         goto out;
+    if (cursor->sql->remote != NULL)
+        SQL_TRY(sql_remote_fetch_run(plan));
     if (joins)
         SQL_TRY(sql_join_prepare(plan));
     if (plan->hashed)

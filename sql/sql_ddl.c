@@ -204,6 +204,7 @@ table_define(struct sql_table *table, sqlite3 *shadow)
     kiln_sql *sql = table->sql;
     kiln_status rc;
 
+    SQL_TRY(sql_remote_table_check(table));
     SQL_KILN(sql, kiln_container_define(sql->txn, table->name, &table->container));
     for (uint32_t i = 0; i < table->column_count; i++) {
         struct sql_column *column = &table->columns[i];

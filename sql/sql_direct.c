@@ -252,7 +252,7 @@ sql_direct_new(kiln_sql *sql, const char *text, uint32_t width)
 {
     struct match match = {.at = sql_token_at(text)};
 
-    if (!sql->owns_sqlite || !take(&match, "SELECT"))
+    if (!sql->owns_sqlite || sql->remote != NULL || !take(&match, "SELECT"))
         return NULL;
     struct sql_token from = match.at;
     while (from.kind != SQL_END && !sql_token_is(from, "FROM"))

@@ -225,6 +225,7 @@ arguments_resolve(struct cursor *cursor, sqlite3_value **argv)
     cursor->key = table->exact_rowid && table->key_column >= 0
                       ? table->columns[table->key_column].path[0]
                       : 0;
+    SQL_TRY(sql_remote_fetch_all(table));
     SQL_KILN(sql, kiln_container_id_last(sql->txn, table->container, &cursor->id_last));
     SQL_TRY(path_resolve(cursor, name, path));
     SQL_TRY(sql_copy(sql, name, &cursor->table_name));

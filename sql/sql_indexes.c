@@ -252,6 +252,10 @@ computed_define(struct mirror *mirror, const char *name, kiln_field *field_out)
     kiln_txn *txn = table->sql->txn;
     char spare[32];
 
+    if (table->sql->remote != NULL)
+        return sql_remote_refuse(
+            table->sql, "an index on an expression or a JSON path, or a unique partial index,",
+            "index a plain column");
     if (table->declaration == NULL)
         return sql_fail(table->sql, KILN_INVALID,
                         "an index with an expression or a unique partial index needs a table from "

@@ -377,9 +377,16 @@ sql_infer(struct sql_table *table, const struct sql_survey *survey)
     struct tree tree = {.table = table};
     kiln_sql *sql = table->sql;
     struct sql_column *column;
+    struct sql_survey merged;
     kiln_status rc;
 
     SQL_TRY(tree_open(&tree));
+    if (survey == NULL && sql->remote != NULL) {
+        SQL_KILN(sql, sql->remote->survey(sql->remote->context, table->container, table->name,
+                                          table->thorough, &merged));
+        survey = &merged;
+        table->record_count = UINT64_MAX / 2; /* fetched records are no reason to infer again */
+    }
     if (table->declaration == NULL && survey == NULL)
         SQL_TRY(kept_learn(&tree));
     SQL_TRY(survey != NULL

@@ -22,9 +22,6 @@
 /* For a call of libkiln, whose message must be copied. */
 #define SQL_KILN(sql, call) SQL_TRY(sql_kiln((sql), (call)))
 
-#define SQL_DECLARATIONS "kiln.sql" /* the collection: table name -> CREATE TABLE statement */
-#define SQL_OBJECTS "kiln.schema"   /* the collection with the rest of the schema */
-
 enum {
     SQL_PATH_MAX = KILN_RECORD_DEPTH_MAX + 1,
     SQL_COLUMNS_MAX = 2000,
@@ -123,6 +120,8 @@ struct kiln_sql {
     uint32_t references;
     bool owns_sqlite;
     void (*db_release)(kiln_db *db); /* may be NULL */
+    const char *partition;           /* see sql_partition_use; NULL: the database is none */
+    const struct sql_remote *remote; /* NULL: the database has all records */
 
     /* sql_transaction.c */
     kiln_txn *txn; /* NULL: none */
@@ -508,14 +507,23 @@ void sql_writing_free(kiln_sql *sql);
 bool sql_is_writing(const kiln_sql *sql);
 /* Checks the foreign keys that are in doubt: those of the statement, or also the deferred ones. */
 kiln_status sql_doubts_settle(kiln_sql *sql, bool all);
-/* The same for all, before a commit, within the limits of one statement. */
-kiln_status sql_deferred_check(kiln_sql *sql);
 void sql_doubts_forget(kiln_sql *sql, bool all);
 /* With foreign keys on, deletes the rows of a table that is about to be dropped. */
 kiln_status sql_references_release(struct sql_table *table);
 /* Computes the fields of all records again.  `added` gets its default; -1: no column does.
  * With `checks`, each must satisfy NOT NULL and CHECK. */
 kiln_status sql_records_rewrite(struct sql_table *table, int added, bool checks);
+
+/* ---- sql_remote.c; without a remote, these do nothing ----------------------------------------- */
+
+kiln_status sql_remote_fetch_all(const struct sql_table *table);
+/* With a remote: makes the running change of the schema fail unless the table is empty. */
+kiln_status sql_remote_require_empty(const struct sql_table *table);
+/* Refuses a definition that cannot work across partitions. */
+kiln_status sql_remote_table_check(const struct sql_table *table);
+kiln_status sql_remote_change(const struct sql_table *table, uint64_t id);
+/* errors: KILN_UNSUPPORTED, with the message "... is not supported on a partitioned database". */
+kiln_status sql_remote_refuse(kiln_sql *sql, const char *what, const char *remedy);
 
 /* ---- sql_schema.c, sql_pragma.c -------------------------------------------------------------- */
 

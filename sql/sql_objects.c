@@ -4,15 +4,22 @@
 
 #include "sql/sql_internal.h"
 
-enum { KEY_BYTES = SQL_NAME_BYTES + 16, NUMBER_BYTES = 24 };
+enum { KEY_BYTES = SQL_NAME_BYTES + 24, NUMBER_BYTES = 24 };
 
 static const char *const kinds[] = {
     [SQL_INDEX] = "index", [SQL_TABLE] = "table", [SQL_TRIGGER] = "trigger", [SQL_VIEW] = "view"};
 
-static size_t
-key_make(const char *kind, const char *name, char key_out[KEY_BYTES])
+static const char *
+collection_of(const kiln_sql *sql)
 {
-    size_t size = strlen(sqlite3_snprintf(KEY_BYTES, key_out, "%s/%s", kind, name));
+    return sql->partition != NULL ? sql->partition : SQL_OBJECTS;
+}
+
+static size_t
+key_make(const kiln_sql *sql, const char *kind, const char *name, char key_out[KEY_BYTES])
+{
+    const char *prefix = sql->partition != NULL ? SQL_TEXT_PREFIX SQL_TEXT_OBJECT : "";
+    size_t size = strlen(sqlite3_snprintf(KEY_BYTES, key_out, "%s%s/%s", prefix, kind, name));
 
     for (size_t i = 0; i < size; i++)
         if (key_out[i] >= 'A' && key_out[i] <= 'Z')
@@ -25,7 +32,7 @@ static kiln_status
 row_put(kiln_sql *sql, const char *kind, const char *name, const char *value, size_t size)
 {
     char key[KEY_BYTES];
-    size_t key_size = key_make(kind, name, key);
+    size_t key_size = key_make(sql, kind, name, key);
     kiln_coll coll;
     kiln_status rc =
         kiln_coll_open(sql->txn, SQL_OBJECTS, value != NULL ? KILN_COLL_CREATE : 0, &coll);
@@ -90,14 +97,14 @@ sql_objects_load(kiln_sql *sql)
     kiln_slice key, value;
     char prefix[KEY_BYTES];
     kiln_coll coll;
-    kiln_status rc = kiln_coll_open(sql->txn, SQL_OBJECTS, 0, &coll);
+    kiln_status rc = kiln_coll_open(sql->txn, collection_of(sql), 0, &coll);
 
     sql_objects_free(sql);
     if (rc != KILN_OK)
         return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
     SQL_KILN(sql, kiln_cursor_open(sql->txn, coll, 0, &cursor));
     for (enum sql_object_type type = SQL_INDEX; type <= SQL_VIEW; type++) {
-        SQL_KILN(sql, kiln_cursor_prefix(cursor, prefix, key_make(kinds[type], "", prefix)));
+        SQL_KILN(sql, kiln_cursor_prefix(cursor, prefix, key_make(sql, kinds[type], "", prefix)));
         for (rc = kiln_cursor_first(cursor); rc == KILN_OK; rc = kiln_cursor_next(cursor)) {
             SQL_KILN(sql, kiln_cursor_item(cursor, &key, &value));
             SQL_TRY(object_add(sql, type, value));
@@ -173,10 +180,10 @@ sql_number_get(kiln_sql *sql, const char *kind, const char *name, int64_t *numbe
     char key[KEY_BYTES], text[NUMBER_BYTES] = "";
     kiln_slice value;
     kiln_coll coll;
-    kiln_status rc = kiln_coll_open(sql->txn, SQL_OBJECTS, 0, &coll);
+    kiln_status rc = kiln_coll_open(sql->txn, collection_of(sql), 0, &coll);
 
     if (rc == KILN_OK)
-        rc = kiln_get(sql->txn, coll, key, key_make(kind, name, key), &value);
+        rc = kiln_get(sql->txn, coll, key, key_make(sql, kind, name, key), &value);
     if (rc == KILN_OK && value.size < sizeof(text))
         memcpy(text, value.data, value.size);
     *number_out = strtoll(text, NULL, 10);

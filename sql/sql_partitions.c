@@ -13,6 +13,12 @@ table_take(kiln_sql *sql, const char *name, struct sql_table **table_out)
     return KILN_INVALID;
 }
 
+void
+sql_partition_use(kiln_sql *sql, const char *collection)
+{
+    sql->partition = collection;
+}
+
 kiln_status
 sql_table_container(kiln_sql *sql, const char *name, kiln_container *container_out)
 {
@@ -28,14 +34,21 @@ sql_table_survey(kiln_sql *sql, const char *name, enum sql_survey_extent extent,
                  struct sql_survey *survey_out)
 {
     struct sql_table *table;
+    char *declaration = NULL;
     kiln_status rc;
 
     *survey_out = (struct sql_survey){0};
     SQL_TRY(table_take(sql, name, &table));
+    if (sql->partition != NULL)
+        SQL_TRY(sql_declaration_get(table, &declaration));
+    if (declaration != NULL && strcasestr(declaration, "DOCUMENT") == NULL &&
+        strcasestr(declaration, "JSON") == NULL) /* its records add no columns */
+        goto out;
     sql->running = true; /* for the progress callback */
     rc = sql_infer_survey(table, extent, survey_out);
     sql->running = false;
 out:
+    sqlite3_free(declaration);
     return rc;
 }
 
@@ -58,6 +71,8 @@ sql_table_paths_add(kiln_sql *sql, const char *name, const char *text)
     char path[SQL_NAME_BYTES];
     kiln_status rc = KILN_OK;
 
+    if (sql->partition != NULL && table->declaration == NULL)
+        return rc;
     for (struct sql_token at = sql_token_at(text); at.kind != SQL_END && rc == KILN_OK;
          at = sql_token_after(at))
         if (at.kind == SQL_QUOTED && at.text[0] != '\'' && sql_token_name(at, path))

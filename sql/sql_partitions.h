@@ -44,6 +44,16 @@ struct sql_column_info {
     bool repeated;
 };
 
+/* A partition has the rows of SQL_DECLARATIONS and SQL_OBJECTS in one collection.  Their keys there
+ * begin with SQL_TEXT_PREFIX, and then with one of two letters. */
+#define SQL_DECLARATIONS "kiln.sql" /* the collection: table name -> CREATE TABLE statement */
+#define SQL_OBJECTS "kiln.schema"   /* the collection with the rest of the schema */
+#define SQL_TEXT_PREFIX "sql:"
+#define SQL_TEXT_DECLARATION "d"
+#define SQL_TEXT_OBJECT "o"
+/* Before kiln_sql_use.  The name is borrowed. */
+void sql_partition_use(kiln_sql *sql, const char *collection);
+
 /* errors: KILN_INVALID (no such table; the message has the nearest name). */
 kiln_status sql_table_container(kiln_sql *sql, const char *table, kiln_container *container_out);
 /* Read records.  Free the nodes with sqlite3_free. */
@@ -81,5 +91,74 @@ kiln_status sql_bare_connect(const char *path, sqlite3 **sqlite_out);
 kiln_status sql_bare_guard(sqlite3 *sqlite, const kiln_sql_options *options, kiln_sql **sql_out);
 /* errors: KILN_INVALID (the statement is a PRAGMA that would not see kiln's tables). */
 kiln_status sql_pragma_check(kiln_sql *sql, const char *text);
+
+/* ---- in the client: a session that writes ---- */
+
+/* A condition on the records of a container.  It holds if any occurrence of the path does. */
+enum { SQL_MATCH_MISSING = 31, SQL_MATCHES_MAX = 16 };
+struct sql_match {
+    uint32_t op; /* a comparison of kiln_op, or SQL_MATCH_MISSING */
+    kiln_path path;
+    kiln_datum value;
+};
+
+/* The records that satisfy all its matches. */
+struct sql_filter {
+    uint32_t count;
+    struct sql_match matches[SQL_MATCHES_MAX];
+};
+
+enum sql_need {
+    SQL_NEED_ROWS,
+    SQL_NEED_UNIQUE, /* the statement only fails if a record matches, and so would its commit */
+};
+
+/* A row that is about to be stored.  `id` is 0 unless the row has one, or the statement gives it. */
+struct sql_placing {
+    kiln_container container;
+    const kiln_record *record, *old; /* the second is NULL for a new row */
+    uint64_t id;
+    bool shows_id; /* the id is its rowid */
+    bool claims_id;
+};
+
+/*
+ * A session with a *remote* runs on a database that has the schema of a partitioned one, but only
+ * some of its records.  These callbacks add the others on demand, in the session's transaction.
+ * Each reports its errors as libkiln does.
+ */
+struct sql_remote {
+    void *context;
+    /* Add every record that the filter selects, unless the transaction has had it. */
+    kiln_status (*fetch)(void *context, kiln_container container, const struct sql_filter *filter,
+                         enum sql_need need);
+    /* The record is about to be added, changed or deleted. */
+    kiln_status (*change)(void *context, kiln_container container, uint64_t id);
+    /* The running change of the schema would have to rewrite the container's records. */
+    kiln_status (*rewrite)(void *context, kiln_container container);
+    /* An unused value for the INTEGER PRIMARY KEY, which is the field `key`. */
+    kiln_status (*key_next)(void *context, kiln_container container, kiln_field key,
+                            int64_t *key_out);
+    /* Set placing->id.  `key` is the INTEGER PRIMARY KEY, or 0. */
+    kiln_status (*place)(void *context, struct sql_placing *placing, kiln_field key);
+    /* The merged survey of a table, borrowed until the next call. */
+    kiln_status (*survey)(void *context, kiln_container container, const char *table, bool thorough,
+                          struct sql_survey *survey_out);
+};
+
+/* Before kiln_sql_use.  The remote is borrowed until the session is closed. */
+void sql_remote_use(kiln_sql *sql, const struct sql_remote *remote);
+/* Set changes(), total_changes() and last_insert_rowid(). */
+void sql_remote_reset(kiln_sql *sql, int64_t last_id);
+/* errors: KILN_CONSTRAINT (a deferred foreign key is violated); the transaction stays usable. */
+kiln_status sql_deferred_check(kiln_sql *sql);
+
+/* What decides the partition of a table's rows.  At most one field is set. */
+struct sql_placement {
+    kiln_field key, id_field;
+};
+/* For a table from CREATE TABLE.  errors: KILN_UNSUPPORTED (it cannot be partitioned). */
+kiln_status sql_table_placement(kiln_sql *sql, kiln_container container,
+                                struct sql_placement *placement_out);
 
 #endif

@@ -661,6 +661,8 @@ sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
         rc = KILN_OK;
     }
     SQL_TRY(rc);
+    if (table->sql->remote != NULL)
+        offer.rows = offer.cost = sql_remote_rows(table, &offer.choice);
     offer.rows *= offer.share;
     if ((info->idxFlags & SQLITE_INDEX_SCAN_UNIQUE) != 0 || offer.rows < 1)
         offer.rows = 1;

@@ -129,6 +129,7 @@ table_resolve(struct cursor *cursor, const char *name, const char *columns)
     cursor->scorer.sql = sql;
     cursor->scorer.container = table->container;
     SQL_TRY(sql_table_load(table));
+    SQL_TRY(sql_remote_fetch_all(table));
     SQL_KILN(sql, kiln_container_id_last(sql->txn, table->container, &cursor->scorer.id_last));
     if (table->exact_rowid && table->key_column >= 0)
         cursor->scorer.key = table->columns[table->key_column].path[0];

@@ -253,6 +253,13 @@ sql_plan_args(const struct sql_plan *plan)
 /* The query for plan->ops, compiled if necessary. */
 kiln_status sql_plan_query(struct sql_plan *plan, enum sql_purpose purpose, kiln_query **query_out);
 
+/* ---- sql_remote.c ---------------------------------------------------------------------------- */
+
+/* Fetches the records that the current run may read. */
+kiln_status sql_remote_fetch_run(const struct sql_plan *plan);
+/* A guess at the rows of a run.  The database's own records say nothing about them. */
+double sql_remote_rows(const struct sql_table *table, const struct sql_choice *choice);
+
 /* ---- sql_direct.c ---------------------------------------------------------------------------- */
 
 /* For a statement that SQLite has just compiled, with `width` columns.  NULL: it is not direct. */

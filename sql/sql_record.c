@@ -128,6 +128,8 @@ sql_key_choose(struct sql_row *row)
     int64_t key, sequence = INT64_MIN;
     kiln_status rc = KILN_OK;
 
+    if (sql->remote != NULL)
+        return sql_remote_key_choose(row);
     if (table->key_epoch != sql->epoch) {
         bool any = true;
         SQL_TRY(table->key_column >= 0 ? key_max_read(table, &any) : id_max_read(table));

@@ -367,6 +367,7 @@ sql_orphans_list(struct sql_table *table, struct sql_rows *rows)
             goto out;
         SQL_TRY(sql_parents_load(table));
     }
+    SQL_TRY(sql_remote_fetch_all(table));
     SQL_KILN(table->sql, kiln_container_count(table->sql->txn, table->container, &count));
     if (table->refusal != NULL)
         SQL_TRY(sql_fail(table->sql, KILN_INVALID, "table %s: %s", table->name, table->refusal));

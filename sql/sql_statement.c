@@ -478,7 +478,7 @@ static kiln_status
 ddl_step(kiln_sql_statement *statement)
 {
     kiln_sql *sql = statement->sql;
-    bool untrusted = (sql->options.flags & KILN_SQL_UNTRUSTED) != 0;
+    bool untrusted = (sql->options.flags & KILN_SQL_UNTRUSTED) != 0 && sql->remote == NULL;
 
     if (untrusted)
         kiln_interrupt_set(ddl_interrupted, sql);

@@ -116,11 +116,16 @@ sql_declaration_get(const struct sql_table *table, char **text_out)
     kiln_sql *sql = table->sql;
     kiln_slice value;
     kiln_coll coll;
-    kiln_status rc = kiln_coll_open(sql->txn, SQL_DECLARATIONS, 0, &coll);
+    char key[SQL_NAME_BYTES + sizeof(SQL_TEXT_PREFIX SQL_TEXT_DECLARATION)];
+    kiln_status rc = kiln_coll_open(
+        sql->txn, sql->partition != NULL ? sql->partition : SQL_DECLARATIONS, 0, &coll);
 
     *text_out = NULL;
+    sqlite3_snprintf(sizeof(key), key, "%s%s",
+                     sql->partition != NULL ? SQL_TEXT_PREFIX SQL_TEXT_DECLARATION : "",
+                     table->name);
     if (rc == KILN_OK)
-        rc = kiln_get(sql->txn, coll, table->name, strlen(table->name), &value);
+        rc = kiln_get(sql->txn, coll, key, strlen(key), &value);
     if (rc != KILN_OK)
         return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
     *text_out = sqlite3_mprintf("%.*s", (int)value.size, (const char *)value.data);
@@ -272,7 +277,7 @@ sql_table_load_from(struct sql_table *table, const struct sql_survey *survey)
         return KILN_OK;
     table->key_column = -1;
     SQL_TRY(sql_read(sql));
-    if (survey == NULL || survey->declared)
+    if (survey == NULL || survey->declared || sql->partition != NULL)
         SQL_TRY(declared_load(table));
     table->inferred = table->declaration == NULL;
     for (uint32_t i = 0; i < table->column_count; i++)

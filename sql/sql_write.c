@@ -63,6 +63,11 @@ record_store(struct sql_row *row)
     uint64_t previous = row->old_id != 0 ? row->old_id : row->replaced;
     kiln_status rc;
 
+    if (previous != 0 && previous != row->id &&
+        (rc = sql_remote_change(table, previous)) != KILN_OK)
+        return rc;
+    if ((rc = sql_remote_change(table, row->id)) != KILN_OK)
+        return rc;
     kiln_txn_computes(txn, true);
     if (previous != 0 && previous == row->id)
         rc = kiln_record_update(txn, table->container, row->id, row->record);
@@ -114,6 +119,7 @@ row_apply(struct sql_row *row, bool fires)
         SQL_TRY(sql_row_guard(row));
     if (row->verb == SQL_DELETE) {
         table->key_epoch = 0;
+        SQL_TRY(sql_remote_change(table, row->old_id));
         SQL_KILN(sql, kiln_record_delete(sql->txn, table->container, row->old_id));
     } else {
         SQL_TRY(record_store(row));
@@ -147,7 +153,7 @@ row_store(struct sql_row *row)
         rc = sql_conflicts_resolve(row);
     if (rc != KILN_OK || row->skipped)
         return rc;
-    rc = id_choose(row);
+    rc = row->sql->remote != NULL ? sql_remote_place(row) : id_choose(row);
     return rc == KILN_OK ? row_apply(row, true) : rc;
 }
 
@@ -460,7 +466,7 @@ row_write(struct sql_row *row, sqlite3_value **argv)
                         table->name, table->refusal);
     SQL_TRY(sql_rules_load(table));
     row->rules = table->rules;
-    if (table->declaration == NULL && table->kept_epoch != sql->epoch) {
+    if (table->declaration == NULL && sql->remote == NULL && table->kept_epoch != sql->epoch) {
         SQL_TRY(sql_columns_keep(sql, table->name, table));
         table->kept_epoch = sql->epoch;
     }

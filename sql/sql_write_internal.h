@@ -161,6 +161,7 @@ struct sql_row {
     bool references;   /* foreign keys are on */
     bool has_children; /* rows refer to its old key */
     bool claims_id;    /* the statement gives it a rowid that it did not have */
+    bool key_is_new;   /* a remote has chosen its key, so no other row has that */
     bool skipped;
     uint32_t records_used; /* before it began */
 };
@@ -270,6 +271,13 @@ kiln_status sql_conflicts_resolve(struct sql_row *row);
 /* Do both records have this column, with equal values? */
 bool sql_values_equal(const kiln_record *a, const kiln_record *b, kiln_field field,
                       uint32_t transform);
+
+/* ---- sql_remote.c; call these only with a remote ---------------------------------------------- */
+
+/* Fetches the records that have one of the row's unique keys. */
+kiln_status sql_remote_fetch_conflicts(struct sql_row *row);
+kiln_status sql_remote_key_choose(struct sql_row *row);
+kiln_status sql_remote_place(struct sql_row *row); /* sets row->id */
 
 /* ---- sql_triggers.c -------------------------------------------------------------------------- */
 

@@ -8,7 +8,8 @@
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 
-enum { STATE_VERSION = 1, INDEX_UNIQUE = 1, INDEX_BACKGROUND = 2, INDEX_BYTES_MIN = 10 };
+enum { STATE_VERSION = 1, STATE_VERSION_SQL = 2 };
+enum { INDEX_UNIQUE = 1, INDEX_BACKGROUND = 2, INDEX_BYTES_MIN = 10 };
 
 static const char *const type_names[] = {"",      "text",     "int",   "double", "bool",
                                          "bytes", "datetime", "group", "any"};
@@ -122,6 +123,26 @@ partition_index_key_part(const struct partition_schema *schema, const struct par
 }
 
 bool
+partition_index_is_local(const struct partition_schema *schema, const struct partition_index *index)
+{
+    const struct partition_container *container = partition_container_of(schema, index->container);
+
+    for (uint32_t i = 0; container != NULL && i < index->part_count; i++)
+        if (index->parts[i].field == container->id_field && index->parts[i].path_count == 0)
+            return true;
+    return partition_index_key_part(schema, index) >= 0;
+}
+
+bool
+partition_schema_has_sql(const struct partition_schema *schema)
+{
+    for (uint32_t i = 0; i < schema->container_count; i++)
+        if (schema->containers[i].id_field != 0 || schema->containers[i].rewrites != 0)
+            return true;
+    return schema->text_count > 0;
+}
+
+bool
 partition_nofield_next(struct ftk_span *list, struct ftk_span *name_out, struct ftk_span *type_out)
 {
     size_t skip = list->size > 8 && memcmp(list->bytes, "NOFIELD ", 8) == 0 ? 8 : 1;
@@ -171,6 +192,25 @@ index_write(const struct partition_index *index, struct ftk_buffer *bytes)
     }
 }
 
+static void
+sql_write(const struct partition_schema *schema, struct ftk_buffer *bytes)
+{
+    for (uint32_t i = 0; i < schema->container_count; i++) {
+        ftk_buffer_varint(bytes, schema->containers[i].id_field);
+        ftk_buffer_varint(bytes, schema->containers[i].rewrites);
+    }
+    ftk_buffer_varint(bytes, schema->text_count);
+    for (uint32_t i = 0; i < schema->text_count; i++) {
+        const struct partition_text *text = &schema->texts[i];
+
+        ftk_buffer_varint(bytes, text->container);
+        ftk_buffer_varint(bytes, text->key.size);
+        ftk_buffer_add(bytes, text->key.bytes, text->key.size);
+        ftk_buffer_varint(bytes, text->value.size);
+        ftk_buffer_add(bytes, text->value.bytes, text->value.size);
+    }
+}
+
 void
 partition_schema_write(const struct partition_schema *schema, struct ftk_buffer *bytes)
 {
@@ -196,6 +236,23 @@ partition_schema_write(const struct partition_schema *schema, struct ftk_buffer 
     }
     for (uint32_t i = 0; i < schema->index_count; i++)
         index_write(&schema->indexes[i], bytes);
+    if (partition_schema_has_sql(schema))
+        sql_write(schema, bytes);
+}
+
+ftk_status
+partition_schema_stamp(const struct partition_schema *schema, uint64_t *stamp_out)
+{
+    struct partition_schema rest = *schema;
+    struct ftk_buffer bytes = {0};
+    ftk_status rc;
+
+    rest.id_last = rest.field_last = rest.field_count = 0;
+    partition_schema_write(&rest, &bytes);
+    rc = ftk_buffer_status(&bytes);
+    *stamp_out = ftk_checksum(bytes.bytes, bytes.size, 0);
+    ftk_buffer_release(&bytes);
+    return rc;
 }
 
 uint64_t
@@ -208,7 +265,7 @@ void
 partition_schema_state_encode(const struct partition_schema_state *state, struct ftk_buffer *bytes)
 {
     FTK_ASSERT(state->outcome_count <= PARTITION_SCHEMA_OUTCOMES_MAX);
-    ftk_buffer_u8(bytes, STATE_VERSION);
+    ftk_buffer_u8(bytes, state->has_sql ? STATE_VERSION_SQL : STATE_VERSION);
     ftk_buffer_varint(bytes, state->revision);
     ftk_buffer_varint(bytes, state->version);
     ftk_buffer_varint(bytes, state->prepared);
@@ -318,6 +375,34 @@ definitions_read(struct ftk_reader *reader, struct partition_schema *schema)
         index_read(reader, schema, &schema->indexes[i]);
 }
 
+static ftk_status
+sql_read(struct ftk_reader *reader, struct partition_schema *schema)
+{
+    ftk_status rc;
+
+    for (uint32_t i = 0; i < schema->container_count; i++) {
+        struct partition_container *container = &schema->containers[i];
+
+        container->id_field = number_read(reader, 0, schema->field_last);
+        container->rewrites = number_read(reader, 0, UINT32_MAX);
+        reader->failed |=
+            container->id_field != 0 &&
+            (container->key != 0 || partition_field_of(schema, container->id_field) == NULL);
+    }
+    schema->text_count = number_read(reader, 0, reader->left.size);
+    FTK_TRY(FTK_NEW_ARRAY(&schema->texts, schema->text_count + 1));
+    for (uint32_t i = 0; i < schema->text_count; i++) {
+        struct partition_text *text = &schema->texts[i];
+
+        text->container = number_read(reader, 0, schema->id_last);
+        text->key = ftk_reader_span(reader, number_read(reader, 2, PARTITION_TEXT_KEY_MAX));
+        text->value = ftk_reader_span(reader, number_read(reader, 1, UINT32_MAX));
+    }
+    reader->failed |= !partition_schema_has_sql(schema);
+out:
+    return rc;
+}
+
 ftk_status
 partition_schema_read(struct ftk_span bytes, struct partition_schema *schema_out)
 {
@@ -336,6 +421,8 @@ partition_schema_read(struct ftk_span bytes, struct partition_schema *schema_out
     FTK_TRY(FTK_NEW_ARRAY(&schema.fields, schema.field_count + 1));
     FTK_TRY(FTK_NEW_ARRAY(&schema.indexes, schema.index_count + 1));
     definitions_read(&reader, &schema);
+    if (!reader.failed && reader.left.size > 0)
+        FTK_TRY(sql_read(&reader, &schema));
     if (!ftk_reader_ended(&reader))
         rc = malformed();
 out:
@@ -355,9 +442,10 @@ partition_schema_state_decode(struct ftk_span bytes, struct partition_schema_sta
     *state_out = state;
     if (bytes.size == 0)
         return FTK_OK;
-    if (version > STATE_VERSION)
+    if (version > STATE_VERSION_SQL)
         return FTK_FAIL(FTK_VERSION, "the schema has format version %u: upgrade this program",
                         version);
+    state.has_sql = version == STATE_VERSION_SQL;
     state.revision = ftk_reader_varint(&reader);
     state.version = ftk_reader_varint(&reader);
     state.prepared = ftk_reader_varint(&reader);
@@ -394,5 +482,6 @@ partition_schema_release(struct partition_schema *schema)
     ftk_free(schema->containers);
     ftk_free(schema->fields);
     ftk_free(schema->indexes);
+    ftk_free(schema->texts);
     *schema = (struct partition_schema){0};
 }

@@ -18,6 +18,7 @@ enum {
     PARTITION_SCHEMA_FIELD_MAX = 65535,    /* the highest field number */
     PARTITION_SCHEMA_BYTES_MAX = 48 << 10, /* of one encoded schema */
     PARTITION_SCHEMA_OUTCOMES_MAX = 16,
+    PARTITION_TEXT_KEY_MAX = 300,
 };
 
 enum partition_type { /* the numbers of kiln_type */
@@ -42,6 +43,8 @@ struct partition_container {
     uint32_t id;
     uint32_t key; /* the field number of its partition key; 0: it has none */
     bool versions;
+    uint32_t id_field; /* its INTEGER PRIMARY KEY, if that gives the record's id; otherwise 0 */
+    uint32_t rewrites; /* it grows with each change that needs the container to be empty */
 };
 
 struct partition_field {
@@ -67,14 +70,21 @@ struct partition_index {
     struct partition_index_part parts[PARTITION_SCHEMA_PARTS_MAX];
 };
 
+/* A row of SQL's schema, such as the text of a CREATE TABLE.  docs/wire.md has the keys. */
+struct partition_text {
+    uint32_t container; /* the text is dropped with this one; 0: with none */
+    struct ftk_span key, value;
+};
+
 /* Names are borrowed from the decoded bytes.  Each array ascends by id or number.  All zero
  * is an empty schema. */
 struct partition_schema {
     uint32_t id_last, field_last; /* the highest ever given */
-    uint32_t container_count, field_count, index_count;
+    uint32_t container_count, field_count, index_count, text_count;
     struct partition_container *containers;
     struct partition_field *fields;
     struct partition_index *indexes;
+    struct partition_text *texts; /* in any order */
 };
 
 /* Decode the current schema of a state, such as partition_map.schema, which must outlive it.
@@ -102,6 +112,28 @@ const struct partition_index *partition_index_of(const struct partition_schema *
  * fixes this part concerns one partition. */
 int partition_index_key_part(const struct partition_schema *schema,
                              const struct partition_index *index);
+
+/* Are records that have the same values in this index always in the same partition? */
+bool partition_index_is_local(const struct partition_schema *schema,
+                              const struct partition_index *index);
+
+/* ---- SQL ---- */
+
+/* Has it anything that only SQL defines?  Such a schema needs format 2 of the state. */
+bool partition_schema_has_sql(const struct partition_schema *schema);
+/* A checksum of everything but the fields, which any batch may add.  errors: FTK_NOMEM. */
+ftk_status partition_schema_stamp(const struct partition_schema *schema, uint64_t *stamp_out);
+
+/* The record id that a value of an id_field gives; 0 if the value is out of range.  A positive
+ * value is the id itself.  Zero and the negative ones have the ids from PARTITION_KEYS_END on. */
+#define PARTITION_KEYS_END (INT64_C(1) << 62)
+static inline uint64_t
+partition_id_of_key(int64_t key)
+{
+    if (key >= PARTITION_KEYS_END || key <= -PARTITION_KEYS_END)
+        return 0;
+    return (uint64_t)(key > 0 ? key : PARTITION_KEYS_END - key);
+}
 
 /* ---- the error NOFIELD ---- */
 
@@ -132,6 +164,7 @@ struct partition_schema_state {
     uint64_t version;  /* the revision that introduced `current` */
     uint64_t prepared; /* the last revision that had `pending` */
     bool restoring;    /* a restore is filling the database, and batches are refused */
+    bool has_sql;      /* a schema has had partition_schema_has_sql */
     struct ftk_span current;
     struct ftk_span pending; /* empty: no change is being prepared */
     uint64_t request;        /* of the pending change */

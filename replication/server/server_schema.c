@@ -159,6 +159,22 @@ mark_store(struct alter *alter)
     }
 }
 
+/* A node of an earlier release cannot read a state that has SQL's definitions. */
+static ftk_status
+sql_check(const struct alter *alter, struct ftk_span next)
+{
+    uint32_t older = node_older_member(alter->command->server->options.node);
+    struct partition_schema_state state;
+    ftk_status rc = partition_schema_state_decode(next, &state);
+
+    if (rc != FTK_OK || older == 0 || !state.has_sql || alter->state.has_sql)
+        return rc;
+    return FTK_FAIL(FTK_VERSION,
+                    "node %" PRIu32 " runs an earlier release, whose partitioned databases "
+                    "cannot store the definitions of SQL",
+                    older);
+}
+
 /* Returns true if the schema needs no change. */
 static bool
 propose(struct alter *alter)
@@ -177,6 +193,8 @@ propose(struct alter *alter)
     if (rc == FTK_OK && !unchanged &&
         schema_change_brings_any(&alter->state, ftk_buffer_span(&next)))
         rc = node_any_fields_check(command->server->options.node);
+    if (rc == FTK_OK && !unchanged)
+        rc = sql_check(alter, ftk_buffer_span(&next));
     if (rc == FTK_OK && !unchanged && !progress->proposed && alter->batch.adds &&
         !server__may_add(command, 1)) {
         ftk_buffer_release(&next);

@@ -1,0 +1,380 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * batch/batch_sql_reads.c -- SQLREAD and SQLGUARD: a partition's share of SQL that writes.
+ *
+ * The client fetches the records that a filter selects.  Its commit has the same operation with the
+ * digest of those records, which fails if any has been added, changed or deleted since.
+ */
+#include <string.h>
+
+#include "batch/batch_internal.h"
+#include "batch/schema_change.h"
+#include "ftk/checksum.h"
+#include "ftk/mem.h"
+#include "kiln_frontend.h"
+#include "protocol/partitions/partition_page.h"
+#include "sql/sql_partitions.h"
+
+enum { FILTER = 2, DIGEST = 3 }; /* arguments of SQLREAD */
+enum { PATH_FIELDS_MAX = KILN_RECORD_DEPTH_MAX + 1, POINT_LOCKS_MAX = 256, ROWS_AT_ONCE = 256 };
+
+/* ---- records ---- */
+
+static bool
+has_data(uint32_t type)
+{
+    return type == KILN_TEXT || type == KILN_BYTES;
+}
+
+static void
+item_write(const kiln_item *item, struct ftk_buffer *bytes)
+{
+    uint64_t bits = (uint64_t)item->integer;
+
+    ftk_buffer_varint(bytes, item->field);
+    ftk_buffer_u8(bytes, (uint8_t)item->type);
+    ftk_buffer_u8(bytes, (uint8_t)item->depth);
+    if (item->type == KILN_DOUBLE)
+        memcpy(&bits, &item->real, sizeof(bits));
+    if (item->type == KILN_BOOL || item->type == KILN_MARK)
+        ftk_buffer_u8(bytes, (uint8_t)bits);
+    else if (!has_data(item->type) && item->type != KILN_GROUP)
+        ftk_buffer_u64(bytes, bits);
+    if (has_data(item->type) || (item->type == KILN_MARK && bits >= KILN_MARK_KEY))
+        partition_span_put(bytes, (struct ftk_span){item->data.data, item->data.size});
+}
+
+static kiln_item
+item_read(struct ftk_reader *reader)
+{
+    kiln_item item = {.field = (kiln_field)ftk_reader_varint(reader)};
+
+    item.type = (kiln_type)ftk_reader_u8(reader);
+    item.depth = ftk_reader_u8(reader);
+    if (item.type == KILN_BOOL || item.type == KILN_MARK)
+        item.integer = ftk_reader_u8(reader);
+    else if (!has_data(item.type) && item.type != KILN_GROUP)
+        item.integer = (int64_t)ftk_reader_u64(reader);
+    if (item.type == KILN_DOUBLE)
+        memcpy(&item.real, &item.integer, sizeof(item.real));
+    if (has_data(item.type) || (item.type == KILN_MARK && item.integer >= KILN_MARK_KEY)) {
+        struct ftk_span data = partition_span_get(reader);
+
+        item.data = (kiln_slice){data.bytes, data.size};
+    }
+    return item;
+}
+
+ftk_status
+batch_sql_record_write(const kiln_record *record, struct ftk_buffer *items,
+                       struct ftk_buffer *bytes)
+{
+    size_t count = 0;
+    kiln_item *array;
+    ftk_status rc = kiln_record_items_marked(record, NULL, 0, &count);
+
+    FTK_TRY(rc == FTK_TRUNCATED ? FTK_OK : rc);
+    ftk_buffer_clear(items);
+    array = (void *)ftk_buffer_reserve(items, (count + 1) * sizeof(*array));
+    FTK_TRY(ftk_buffer_status(items));
+    FTK_TRY(kiln_record_items_marked(record, array, count, &count));
+    items->size = count * sizeof(*array);
+    ftk_buffer_varint(bytes, count);
+    for (size_t i = 0; i < count; i++)
+        item_write(&array[i], bytes);
+    rc = ftk_buffer_status(bytes);
+out:
+    return rc;
+}
+
+ftk_status
+batch_sql_record_read(struct ftk_span bytes, struct ftk_buffer *items, kiln_record *record)
+{
+    struct ftk_reader reader = {.left = bytes};
+    uint64_t count = ftk_reader_varint(&reader);
+
+    ftk_buffer_clear(items);
+    kiln_record_clear(record);
+    for (uint64_t i = 0; i < count && !reader.failed; i++) {
+        kiln_item item = item_read(&reader);
+
+        ftk_buffer_add(items, &item, sizeof(item));
+    }
+    if (!ftk_reader_ended(&reader))
+        return FTK_FAIL(FTK_CORRUPT, "a partition has sent a malformed record");
+    if (items->failed || count == 0)
+        return ftk_buffer_status(items);
+    return kiln_record_append(record, (const void *)items->bytes, count);
+}
+
+uint64_t
+batch_sql_digest(uint64_t id, struct ftk_span record)
+{
+    return ftk_checksum(record.bytes, record.size, id);
+}
+
+/* ---- filters ---- */
+
+static void
+scalar_write(const kiln_datum *value, struct ftk_buffer *bytes)
+{
+    ftk_buffer_u8(bytes, (uint8_t)value->type);
+    if (has_data(value->type))
+        partition_span_put(bytes, (struct ftk_span){value->data, value->size});
+    else if (value->type != KILN_DATUM_NULL)
+        ftk_buffer_u64(bytes, (uint64_t)value->integer); /* or the bits of a double */
+}
+
+static kiln_datum
+scalar_read(struct ftk_reader *reader)
+{
+    kiln_datum value = {.type = ftk_reader_u8(reader)};
+
+    if (has_data(value.type)) {
+        struct ftk_span data = partition_span_get(reader);
+
+        value.size = (uint32_t)data.size;
+        value.data = data.bytes;
+    } else if (value.type != KILN_DATUM_NULL) {
+        value.integer = (int64_t)ftk_reader_u64(reader);
+    }
+    reader->failed |= value.type > KILN_DATETIME && value.type != KILN_DATUM_ID;
+    return value;
+}
+
+void
+batch_sql_filter_write(const struct sql_filter *filter, struct ftk_buffer *bytes)
+{
+    ftk_buffer_u8(bytes, (uint8_t)filter->count);
+    for (const struct sql_match *at = filter->matches; at < filter->matches + filter->count; at++) {
+        const char *collation =
+            at->path.collation != 0 ? kiln_transform_name(at->path.collation) : "";
+        bool is_list = at->value.type == KILN_DATUM_LIST;
+
+        FTK_ASSERT(at->op == KILN_OP_IN || !is_list);
+        ftk_buffer_u8(bytes, (uint8_t)at->op);
+        partition_span_put(bytes, (struct ftk_span){(const uint8_t *)collation, strlen(collation)});
+        ftk_buffer_u8(bytes, (uint8_t)at->path.count);
+        for (uint32_t i = 0; i < at->path.count; i++)
+            ftk_buffer_varint(bytes, at->path.fields[i]);
+        if (at->op == KILN_OP_IN)
+            ftk_buffer_varint(bytes, is_list ? at->value.size : 1);
+        for (uint32_t i = 0; i < (is_list ? at->value.size : 1); i++)
+            scalar_write(is_list ? &at->value.list[i] : &at->value, bytes);
+    }
+}
+
+/* A decoded filter, as the arguments of a query. */
+struct selection {
+    uint32_t count, term_count;
+    kiln_term terms[2 * SQL_MATCHES_MAX + 1];
+    kiln_datum values[SQL_MATCHES_MAX];
+    kiln_datum *lists[SQL_MATCHES_MAX]; /* owned */
+    kiln_field paths[SQL_MATCHES_MAX][PATH_FIELDS_MAX];
+};
+
+static ftk_status
+match_read(struct ftk_reader *reader, uint32_t number, struct selection *selection)
+{
+    kiln_term term = {.op = ftk_reader_u8(reader), .parameter = number};
+    struct ftk_span collation = partition_span_get(reader);
+    char name[KILN_NAME_MAX + 1];
+    uint64_t size;
+    ftk_status rc = FTK_OK;
+
+    term.path = (kiln_path){selection->paths[number], ftk_reader_u8(reader), 0};
+    reader->failed |= term.path.count > PATH_FIELDS_MAX || term.op > SQL_MATCH_MISSING;
+    for (uint32_t i = 0; i < term.path.count && !reader->failed; i++)
+        selection->paths[number][i] = (kiln_field)ftk_reader_varint(reader);
+    size = term.op == KILN_OP_IN ? ftk_reader_varint(reader) : 1;
+    if ((reader->failed |= size > reader->left.size))
+        return rc;
+    if (collation.size > 0) {
+        FTK_TRY(batch__name(collation, name));
+        FTK_TRY(kiln_transform_find(name, &term.path.collation));
+    }
+    FTK_TRY(FTK_NEW_ARRAY(&selection->lists[number], size + 1));
+    for (uint64_t i = 0; i < size; i++)
+        selection->lists[number][i] = scalar_read(reader);
+    selection->values[number] =
+        term.op == KILN_OP_IN
+            ? (kiln_datum){KILN_DATUM_LIST, (uint32_t)size, .list = selection->lists[number]}
+            : selection->lists[number][0];
+    bool negates = term.op == SQL_MATCH_MISSING;
+
+    if (negates || term.op == KILN_OP_EXISTS)
+        term = (kiln_term){.op = KILN_OP_EXISTS, .path = term.path};
+    selection->terms[selection->term_count++] = term;
+    if (negates)
+        selection->terms[selection->term_count++] = (kiln_term){.op = KILN_OP_NOT};
+out:
+    return rc;
+}
+
+static ftk_status
+selection_read(struct ftk_span bytes, struct selection *selection)
+{
+    struct ftk_reader reader = {.left = bytes};
+    ftk_status rc = FTK_OK;
+
+    selection->count = ftk_reader_u8(&reader);
+    reader.failed |= selection->count > SQL_MATCHES_MAX;
+    for (uint32_t i = 0; i < selection->count && !reader.failed; i++)
+        FTK_TRY(match_read(&reader, i, selection));
+    if (!ftk_reader_ended(&reader))
+        return FTK_FAIL(FTK_INVALID, "the filter is malformed");
+    if (selection->count > 1)
+        selection->terms[selection->term_count++] =
+            (kiln_term){.op = KILN_OP_AND, .operands = selection->count};
+out:
+    return rc;
+}
+
+/* ---- SQLREAD ---- */
+
+/* A filter that names a few ids or values of the partition key locks those, and any other the
+ * container.  A write locks both the id and that value, so no matching record can appear. */
+static ftk_status
+selection_lock(struct batch_step *step, const struct selection *selection)
+{
+    for (uint32_t t = 0; t < selection->term_count; t++) {
+        const kiln_term *term = &selection->terms[t];
+        const kiln_datum *list = selection->lists[term->parameter];
+        uint32_t size = term->op == KILN_OP_IN ? selection->values[term->parameter].size : 1;
+        bool by_id = term->path.count == 0;
+        bool fits = (term->op == KILN_OP_EQ || term->op == KILN_OP_IN) && size <= POINT_LOCKS_MAX &&
+                    (by_id || (term->path.count == 1 && term->path.collation == 0 &&
+                               term->path.fields[0] == step->rules.key));
+        ftk_status rc = FTK_OK;
+
+        for (uint32_t i = 0; fits && i < size; i++)
+            fits = list[i].type == KILN_INT || (!by_id && has_data(list[i].type));
+        if (!fits)
+            continue;
+        for (uint32_t i = 0; i < size && rc == FTK_OK; i++) {
+            kiln_item key = {.type = (kiln_type)list[i].type, .integer = list[i].integer};
+
+            if (has_data(key.type))
+                key.data = (kiln_slice){list[i].data, list[i].size};
+            rc = by_id
+                     ? batch__record_lock(step, (uint64_t)key.integer, false)
+                     : batch__lock(step, (struct batch_lock){step->container,
+                                                             batch__slot_of(&key, UINT32_MAX), 0});
+        }
+        return rc;
+    }
+    return batch__lock(step, (struct batch_lock){step->container, 0, BATCH_LOCK_RANGE});
+}
+
+static int
+is_late(void *step, const kiln_query_stat *stat)
+{
+    (void)stat;
+    return batch__time_check(step) != FTK_OK;
+}
+
+/* Add a record to the digest, and to `found` unless that is NULL. */
+static ftk_status
+record_take(struct batch_step *step, uint64_t id, uint64_t *digest_inout, struct ftk_buffer *found)
+{
+    ftk_status rc;
+
+    ftk_buffer_clear(&step->text);
+    FTK_TRY(kiln_record_get(step->txn, step->container, id, step->records[0]));
+    FTK_TRY(batch_sql_record_write(step->records[0], &step->items, &step->text));
+    *digest_inout += batch_sql_digest(id, ftk_buffer_span(&step->text));
+    if (found == NULL)
+        goto out;
+    if (found->size + step->text.size > BATCH_REPLY_MAX / 2)
+        FTK_TRY(FTK_FAIL(FTK_TOOBIG, "a transaction may read %d MiB of a table in one partition",
+                         BATCH_REPLY_MAX >> 21));
+    ftk_buffer_varint(found, id);
+    partition_span_put(found, ftk_buffer_span(&step->text));
+out:
+    return rc;
+}
+
+static ftk_status
+records_take(struct batch_step *step, const struct selection *selection, uint64_t *digest_out,
+             struct ftk_buffer *found)
+{
+    kiln_query_options options = {.size = sizeof(options),
+                                  .container = step->container,
+                                  .where = selection->terms,
+                                  .where_count = selection->term_count,
+                                  .progress = is_late,
+                                  .progress_context = step};
+    kiln_query_args args = {
+        .size = sizeof(args), .values = selection->values, .value_count = selection->count};
+    kiln_query *query = NULL;
+    kiln_rows rows;
+    ftk_status rc;
+
+    *digest_out = 0;
+    FTK_TRY(kiln_query_new(step->txn, &options, &query));
+    FTK_TRY(kiln_query_start(query, step->txn, &args));
+    while ((rc = kiln_query_next(query, step->txn, ROWS_AT_ONCE, &rows)) == FTK_OK) {
+        FTK_TRY(batch__time_check(step));
+        for (uint32_t i = 0; i < rows.count; i++)
+            FTK_TRY(record_take(step, rows.ids[i], digest_out, found));
+    }
+    if (rc == FTK_NOTFOUND || rc == FTK_CANCELED)
+        rc = rc == FTK_CANCELED && batch__time_check(step) == FTK_OK ? rc : batch__time_check(step);
+out:
+    kiln_query_free(query);
+    return rc;
+}
+
+ftk_status
+batch_sql_read_run(struct batch_step *step)
+{
+    struct ftk_reader expected = {.left = step->arguments[DIGEST]};
+    bool checks = expected.left.size > 0;
+    struct selection selection = {0};
+    struct ftk_buffer found = {0};
+    uint64_t digest;
+    ftk_status rc;
+
+    FTK_TRY(selection_read(step->arguments[FILTER], &selection));
+    FTK_TRY(selection_lock(step, &selection));
+    FTK_TRY(records_take(step, &selection, &digest, checks ? NULL : &found));
+    FTK_TRY(ftk_buffer_status(&found));
+    if (checks && ftk_reader_u64(&expected) != digest)
+        FTK_TRY(FTK_FAIL(FTK_CONFLICT, "the records have changed"));
+    resp_bulk(step->out, found.bytes, found.size);
+out:
+    for (uint32_t i = 0; i < SQL_MATCHES_MAX; i++)
+        ftk_free(selection.lists[i]);
+    ftk_buffer_release(&found);
+    return rc;
+}
+
+/* ---- SQLGUARD ---- */
+
+ftk_status
+batch_sql_guard_run(struct batch_step *step)
+{
+    struct ftk_reader reader = {.left = step->arguments[0]};
+    uint64_t version = ftk_reader_u64(&reader), expected = ftk_reader_u64(&reader), stamp = 0;
+    struct partition_schema schema = {0};
+    kiln_slice state;
+    kiln_coll coll;
+    ftk_status rc = FTK_OK;
+
+    if (!ftk_reader_ended(&reader) || step->rules.count == 0)
+        return batch_sql_schema_refuse(step);
+    if (step->rules.version < version)
+        return FTK_ANSWER(FTK_NOT_LEADER, "the partition is changing its schema");
+    if (step->rules.version > version) {
+        FTK_TRY(kiln_coll_open(step->txn, BATCH_RULES, 0, &coll));
+        FTK_TRY(kiln_get(step->txn, coll, BATCH_STATE_KEY, strlen(BATCH_STATE_KEY), &state));
+        FTK_TRY(partition_schema_decode((struct ftk_span){state.data, state.size}, &schema));
+        FTK_TRY(partition_schema_stamp(&schema, &stamp));
+        if (stamp != expected)
+            FTK_TRY(FTK_FAIL(FTK_STATE, "the schema has changed"));
+    }
+    resp_status(step->out, "OK");
+out:
+    partition_schema_release(&schema);
+    return rc;
+}
