@@ -2,10 +2,11 @@
 # SPDX-License-Identifier: Apache-2.0
 # The command and the client of release b76a61b9 work with today's kilnd, and the reverse.  The
 # release's binaries and bindings run with today's libraries, and its nodes serve in a cluster whose
-# leader is upgraded.
+# leader is upgraded.  A partitioned database serves both releases' clients during a rolling upgrade.
 #
 # The release is built from the git history, unless KILN_RELEASE_TREE names a built checkout of it.
-# Arguments select some of the parts: libraries, old_clients, new_clients, half_upgraded.
+# Arguments select some of the parts: libraries, old_clients, new_clients, half_upgraded,
+# rolling_upgrade.
 # shellcheck disable=SC2317,SC2034 # parts are called by name, and nodes.sh reads $kilnd
 set -u
 # shellcheck source=/dev/null
@@ -187,7 +188,13 @@ half_upgraded() {
     done
 }
 
-[ $# -gt 0 ] || set -- libraries old_clients new_clients half_upgraded
+rolling_upgrade() {
+    # shellcheck source=/dev/null
+    . "$KILN_SRC/tests/cluster/support/namespace.sh"
+    KILN_RELEASE_TREE=$old namespace_run bank_upgrade.py
+}
+
+[ $# -gt 0 ] || set -- libraries old_clients new_clients half_upgraded rolling_upgrade
 faults=0
 for part; do
     mkdir "$part"

@@ -93,12 +93,13 @@ def disturb(bank, victims):
     partitions = soon("the status has the database", lambda: partitions_of(bank))
     started = {}
 
-    def victim_start(number):
+    def victim_start():
+        number = RANDOM.choice([signal.SIGKILL, signal.SIGKILL, signal.SIGSTOP])
         victims[number] = teller_start(bank, number.name, number)
 
     actions = [lambda: started.update(backup=backup_start(bank)),
                lambda: move_start(bank, RANDOM.choice(partitions)),
-               lambda: victim_start(RANDOM.choice([signal.SIGKILL, signal.SIGKILL, signal.SIGSTOP])),
+               victim_start,
                lambda: fault_run(partitions)]
     for action in RANDOM.sample(actions, len(actions)):
         time.sleep(RANDOM.uniform(0, 0.15))

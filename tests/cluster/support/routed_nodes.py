@@ -12,6 +12,7 @@ import time
 
 BUILD = sys.argv[1]
 ZONES, ADDRESSES, HOLDERS, PROCESSES = {}, {}, {}, {}  # by node
+BUILDS = {}  # of the nodes that run another release
 
 
 def shell(script):
@@ -56,8 +57,9 @@ def network_create():
 def start(node, *options):
     with open("%d.log" % node, "ab") as log:
         PROCESSES[node] = subprocess.Popen(
-            ["nsenter", "--net=/proc/%d/ns/net" % HOLDERS[node].pid, BUILD + "/bin/kilnd", "--dir",
-             str(node), "--listen", ADDRESSES[node], "--cache", "32m", *options], stderr=log)
+            ["nsenter", "--net=/proc/%d/ns/net" % HOLDERS[node].pid,
+             BUILDS.get(node, BUILD) + "/bin/kilnd", "--dir", str(node), "--listen",
+             ADDRESSES[node], "--cache", "32m", *options], stderr=log)
 
 
 def cluster_form(zones):
