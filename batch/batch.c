@@ -281,6 +281,7 @@ changes_make(const struct batch *batch, struct batch_step *step)
     rc = operations_run(batch, step);
     FTK_TRY(step->locks.rehearses ? batch__prepare_cancel(step, rc) : rc);
     FTK_TRY(kiln_records_flush(step->txn));
+    FTK_TRY(batch__notes_store(step));
     if (batch->client.size > 0)
         rc = kept_store(batch, step, &kept);
 out:

@@ -111,6 +111,7 @@ struct batch_pending {
 
 /* Those of a partition, as an array by ascending serial. */
 ftk_status batch_pending_list(kiln_txn *txn, struct ftk_buffer *parts_out);
+/* A sealed partition counts as having one, because it may not be current. */
 ftk_status batch_pending_any(kiln_txn *txn, bool *any_out);
 
 /* ---- for the operations ---- */
@@ -133,6 +134,15 @@ struct batch_locks {
     uint64_t serial;         /* of the last part that was prepared */
     bool drains;             /* a schema change waits for the parts, so no more are prepared */
     struct ftk_buffer parts; /* as they are stored */
+    /* The state of a split is stored with the locks, so that it costs a batch no lookup. */
+    enum batch_split {
+        BATCH_UNSPLIT,
+        BATCH_NOTING,
+        BATCH_SEALING, /* it also waits for its parts, so no more are prepared */
+        BATCH_SEALED,
+    } split;
+    bool is_filled;          /* it is a complete successor */
+    struct ftk_buffer notes; /* of the running batch */
 
     enum {
         BATCH_OBEYS,

@@ -8,6 +8,9 @@
 #define BATCH_REQUESTS "kiln.requests" /* the collection of request ids */
 #define BATCH_RULES "kiln.partition"   /* the collection with a partition's schema and rules */
 
+#define BATCH_STATE_KEY "state"  /* there: the schema state that it has applied */
+#define BATCH_HOME_PREFIX "home" /* there: of the keys of a home's decisions */
+
 enum { BATCH_LIMIT_MAX = 100000 };
 
 /* The code of each operation is in one of these, or in batch_operations.c. */
@@ -98,8 +101,8 @@ bool batch__pending_next(struct ftk_reader *parts, struct batch_pending *part_ou
 /* These two change only `locks`.  The first gives the part the wanted locks. */
 ftk_status batch__locks_grant(struct batch_locks *locks, struct batch_pending part);
 bool batch__locks_remove(struct batch_locks *locks, struct batch_pending wanted);
-/* *waits_out: it is `wanted` that there are no parts, and there are some.  Until a call finds
- * otherwise, no further part is prepared. */
+/* *waits_out: it is `wanted` that there are no parts, and there are some; or the partition is
+ * sealed.  Until a call finds otherwise, no further part is prepared. */
 ftk_status batch__locks_drain(kiln_txn *txn, kiln_coll coll, bool wanted, bool *waits_out);
 
 static inline bool
@@ -118,6 +121,24 @@ ftk_status batch__operation_lock(const struct batch_operation *operation, struct
 /* Before the operations of a batch that prepares; and if they fail while locks.rehearses. */
 ftk_status batch__prepare_begin(struct batch_step *step);
 ftk_status batch__prepare_cancel(struct batch_step *step, ftk_status status);
+
+/* ---- split_source.c ---- */
+
+struct batch_note {
+    enum batch_note_kind {
+        BATCH_NOTE_RECORD,
+        BATCH_NOTE_KEY,
+        BATCH_NOTE_RANGE, /* the keys from `key` to `end` were deleted; an empty bound is open */
+        BATCH_NOTE_DROP,
+    } kind;
+    kiln_container container;
+    uint64_t id;
+    struct ftk_span collection, key, end;
+};
+
+/* Every change of a partition's records or keys needs a note, or a split may lose it. */
+void batch__note(struct batch_step *step, struct batch_note note);
+ftk_status batch__notes_store(struct batch_step *step); /* after the last operation */
 
 /* ---- batch_stop.c ---- */
 

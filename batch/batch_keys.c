@@ -202,30 +202,34 @@ out:
 }
 
 static ftk_status
-range_number(struct batch_step *step,
-             kiln_status (*apply)(kiln_txn *txn, kiln_coll coll, const kiln_slice *low,
-                                  const kiln_slice *high, uint64_t *count_out))
+run_count(struct batch_step *step)
 {
     struct range range;
     uint64_t count = 0;
     ftk_status rc = range_take(step, &range);
 
     if (rc == FTK_OK && range.coll != 0)
-        rc = apply(step->txn, range.coll, &range.low, range.high.data != NULL ? &range.high : NULL,
-                   &count);
+        rc = kiln_range_count(step->txn, range.coll, &range.low,
+                              range.high.data != NULL ? &range.high : NULL, &count);
     return batch__number_reply(step, rc, &count);
-}
-
-static ftk_status
-run_count(struct batch_step *step)
-{
-    return range_number(step, kiln_range_count);
 }
 
 static ftk_status
 run_delete_range(struct batch_step *step)
 {
-    return range_number(step, kiln_delete_range);
+    struct range range;
+    uint64_t count = 0;
+    ftk_status rc = range_take(step, &range);
+
+    if (rc == FTK_OK && range.coll != 0)
+        rc = kiln_delete_range(step->txn, range.coll, &range.low,
+                               range.high.data != NULL ? &range.high : NULL, &count);
+    if (count > 0)
+        batch__note(step, (struct batch_note){.kind = BATCH_NOTE_RANGE,
+                                              .collection = step->arguments[0],
+                                              .key = {range.low.data, range.low.size},
+                                              .end = {range.high.data, range.high.size}});
+    return batch__number_reply(step, rc, &count);
 }
 
 /* Replace the bound at which the list begins, so that it continues after a key. */
@@ -303,6 +307,9 @@ run_drop(struct batch_step *step)
 
     if (rc == FTK_OK && coll != 0)
         rc = kiln_coll_drop(step->txn, coll);
+    if (existed)
+        batch__note(step,
+                    (struct batch_note){.kind = BATCH_NOTE_DROP, .collection = step->arguments[0]});
     return batch__number_reply(step, rc, &existed);
 }
 

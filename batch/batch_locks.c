@@ -14,12 +14,14 @@
 #define LOCKS_KEY "locks"
 
 enum {
-    HEAD_BYTES = 9,  /* the last serial, and whether the partition drains */
+    HEAD_BYTES = 9,  /* the last serial, and the flags below */
     PART_BYTES = 16, /* its serial, its home, and the number of its locks */
     LOCK_BYTES = 9,
     PART_LOCKS_MAX = 4096,
     ROW_BYTES_MAX = 256 << 10,
 };
+
+enum { DRAINS = 1, IS_FILLED = 2, SPLIT_SHIFT = 2 }; /* the rest is an enum batch_split */
 
 /* ---- the row ---- */
 
@@ -42,13 +44,18 @@ batch__locks_load(kiln_txn *txn, kiln_coll coll, struct batch_locks *locks)
     struct ftk_reader reader;
     struct ftk_span held;
     kiln_slice row;
+    uint8_t flags;
     ftk_status rc = kiln_get(txn, coll, LOCKS_KEY, strlen(LOCKS_KEY), &row);
 
     if (rc != FTK_OK)
         return rc == FTK_NOTFOUND ? FTK_OK : rc;
     reader = (struct ftk_reader){.left = {row.data, row.size}};
     locks->serial = ftk_reader_u64(&reader);
-    locks->drains = ftk_reader_u8(&reader) != 0;
+    flags = ftk_reader_u8(&reader);
+    locks->drains = flags & DRAINS;
+    locks->is_filled = flags & IS_FILLED;
+    locks->split = (enum batch_split)(flags >> SPLIT_SHIFT);
+    reader.failed |= locks->split > BATCH_SEALED;
     ftk_buffer_add(&locks->parts, reader.left.bytes, reader.left.size);
     while (!reader.failed && batch__pending_next(&reader, &part, &held))
         reader.failed |= part.serial > locks->serial;
@@ -64,7 +71,9 @@ batch__locks_store(kiln_txn *txn, kiln_coll coll, const struct batch_locks *lock
     ftk_status rc;
 
     ftk_buffer_u64(&row, locks->serial);
-    ftk_buffer_u8(&row, locks->drains);
+    ftk_buffer_u8(&row,
+                  (uint8_t)((locks->drains ? DRAINS : 0) | (locks->is_filled ? IS_FILLED : 0) |
+                            locks->split << SPLIT_SHIFT));
     ftk_buffer_add(&row, locks->parts.bytes, locks->parts.size);
     FTK_TRY(ftk_buffer_status(&locks->parts));
     FTK_TRY(ftk_buffer_status(&row));
@@ -81,6 +90,7 @@ batch__locks_release(struct batch_locks *locks)
     ftk_buffer_release(&locks->parts);
     ftk_buffer_release(&locks->wanted);
     ftk_buffer_release(&locks->chosen);
+    ftk_buffer_release(&locks->notes);
     *locks = (struct batch_locks){0};
 }
 
@@ -151,7 +161,7 @@ batch_pending_any(kiln_txn *txn, bool *any_out)
     struct batch_locks locks = {0};
     ftk_status rc = locks_read(txn, &locks);
 
-    *any_out = locks.parts.size > 0;
+    *any_out = locks.parts.size > 0 || locks.split == BATCH_SEALED;
     batch__locks_release(&locks);
     return rc;
 }
@@ -162,7 +172,7 @@ batch__locks_drain(kiln_txn *txn, kiln_coll coll, bool wanted, bool *waits_out)
     struct batch_locks locks = {0};
     ftk_status rc = batch__locks_load(txn, coll, &locks);
 
-    *waits_out = wanted && locks.parts.size > 0;
+    *waits_out = (wanted && locks.parts.size > 0) || locks.split == BATCH_SEALED;
     if (rc == FTK_OK && locks.drains != *waits_out) {
         locks.drains = *waits_out;
         rc = batch__locks_store(txn, coll, &locks);

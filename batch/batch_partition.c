@@ -38,8 +38,8 @@ batch__rule_add(struct ftk_buffer *row, kiln_container container, kiln_field key
     ftk_buffer_u8(row, frozen);
 }
 
-ftk_status
-batch__rules_load(const struct batch *batch, struct batch_step *step)
+static ftk_status
+rules_read(const struct batch *batch, struct batch_step *step)
 {
     struct batch_rules *rules = &step->rules;
     struct ftk_reader reader;
@@ -68,6 +68,18 @@ batch__rules_load(const struct batch *batch, struct batch_step *step)
     rc = ftk_buffer_status(&rules->containers);
 out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc; /* the schema is still empty */
+}
+
+/* A copy of a successor may lag behind the catalog that has put it into service. */
+ftk_status
+batch__rules_load(const struct batch *batch, struct batch_step *step)
+{
+    ftk_status rc = rules_read(batch, step);
+
+    if (rc == FTK_OK &&
+        (step->locks.split == BATCH_SEALED || (batch->is_successor && !step->locks.is_filled)))
+        return FTK_ANSWER(FTK_NOT_LEADER, "the partition is being split");
+    return rc;
 }
 
 static struct rule
@@ -155,6 +167,12 @@ batch__rules_check(const struct batch_operation *operation, struct batch_step *s
     if (operation->scope == BATCH_BY_KEY)
         FTK_TRY(owner_check(step, "key",
                             partition_of_key(step->arguments[1], step->rules.share.modulus)));
+    if (operation->scope == BATCH_BY_ID && operation->writes)
+        batch__note(step, (struct batch_note){.container = step->container, .id = step->id});
+    if (operation->scope == BATCH_BY_KEY && operation->writes)
+        batch__note(step, (struct batch_note){.kind = BATCH_NOTE_KEY,
+                                              .collection = step->arguments[0],
+                                              .key = step->arguments[1]});
     if (!batch__locks_matter(step))
         goto out;
     FTK_TRY(batch__operation_lock(operation, step));
@@ -290,6 +308,7 @@ batch__record_place(struct batch_step *step, const kiln_item *items, size_t coun
     }
     if (*id_inout == 0)
         FTK_TRY(id_choose(step, last, slot, slots, id_inout));
+    batch__note(step, (struct batch_note){.container = step->container, .id = *id_inout});
     if (!batch__locks_matter(step))
         goto out;
     FTK_TRY(batch__record_lock(step, *id_inout, true));

@@ -32,6 +32,8 @@ other_check(const struct batch_step *step, int64_t partition)
 {
     if (partition >= 0 && partition < step->rules.count && partition != step->rules.partition)
         return FTK_OK;
+    if (partition >= step->rules.count && partition < PARTITIONS_MAX) /* it may be a successor */
+        return FTK_FAIL(FTK_NOT_LEADER, "this node knows no partition %" PRId64, partition);
     return FTK_FAIL(FTK_INVALID, "it needs the number of another partition");
 }
 
@@ -66,6 +68,8 @@ batch__prepare_begin(struct batch_step *step)
         return FTK_ANSWER(FTK_NOT_LEADER, "the partition is building a unique index");
     if (rc == FTK_OK && step->locks.drains)
         return FTK_ANSWER(FTK_NOT_LEADER, "the partition is changing its schema");
+    if (rc == FTK_OK && step->locks.split == BATCH_SEALING)
+        return FTK_ANSWER(FTK_NOT_LEADER, "the partition is being split");
     if (rc == FTK_OK && (rc = kiln_savepoint(step->txn)) == FTK_OK)
         step->locks.mode = BATCH_PREPARES;
     step->locks.rehearses = rc == FTK_OK;
@@ -261,8 +265,8 @@ decisions_load(struct batch_step *step, struct partition_vote vote, struct decis
     *known = (struct decisions){0};
     FTK_TRY(other_check(step, vote.partition));
     FTK_TRY(kiln_coll_open(step->txn, BATCH_RULES, KILN_COLL_CREATE, &known->coll));
-    rc = kiln_get(step->txn, known->coll, key_of("home", vote.partition, known->key), KEY_BYTES,
-                  &row);
+    rc = kiln_get(step->txn, known->coll, key_of(BATCH_HOME_PREFIX, vote.partition, known->key),
+                  KEY_BYTES, &row);
     if (rc == FTK_OK) {
         reader.left = (struct ftk_span){row.data, row.size};
         known->floor = ftk_reader_u64(&reader);

@@ -2,6 +2,7 @@
 /* batch/partition_copy.c -- see partition_copy.h. */
 #include "batch/partition_copy.h"
 
+#include <inttypes.h>
 #include <string.h>
 
 #include "batch/batch_internal.h"
@@ -9,18 +10,14 @@
 
 enum { STEP_BYTES = 4 << 20, ITEM_BYTES = 16 }; /* the second is added for each value */
 
-struct step {
-    struct partition_copy *copy;
-    struct partition_schema schema;
-    kiln_txn *from, *to;
-    kiln_record *record;
-    size_t bytes;
-};
-
+/* *takes_out is false if the copier skips the item. */
 static ftk_status
-owner_check(bool is_owned)
+owner_check(const struct partition_copier *copier, bool is_owned, bool *takes_out)
 {
-    return is_owned ? FTK_OK : FTK_FAIL(FTK_FOREIGN, "the backup has data of another partition");
+    *takes_out = is_owned;
+    if (is_owned || copier->filters)
+        return FTK_OK;
+    return FTK_FAIL(FTK_FOREIGN, "the backup has data of another partition");
 }
 
 /* ---- the schema: a definition that the schema lacks must be one that it has dropped ---- */
@@ -46,12 +43,12 @@ field_differs(void *context, const kiln_field_info *info)
 }
 
 static ftk_status
-schema_check(struct step *step)
+schema_check(struct partition_copier *copier)
 {
-    ftk_status rc = kiln_container_each(step->from, container_differs, &step->schema);
+    ftk_status rc = kiln_container_each(copier->from, container_differs, &copier->schema);
 
     if (rc == FTK_OK)
-        rc = kiln_field_each(step->from, field_differs, &step->schema);
+        rc = kiln_field_each(copier->from, field_differs, &copier->schema);
     return rc != FTK_CANCELED
                ? rc
                : FTK_ANSWER(FTK_FOREIGN,
@@ -74,41 +71,81 @@ record_bytes(const kiln_record *record)
     return bytes;
 }
 
-/* The ids and versions of deleted records stay used. */
-static ftk_status
-container_end(struct step *step, const kiln_container_info *info)
+ftk_status
+partition_copy_counters(struct partition_copier *copier, kiln_container container)
 {
+    kiln_container_info info = {.size = sizeof(info)};
     uint64_t last;
     ftk_status rc;
 
-    FTK_TRY(kiln_container_id_last(step->from, info->container, &last));
-    FTK_TRY(kiln_container_id_reserve(step->to, info->container, last));
-    if (info->flags & KILN_CONTAINER_VERSIONS)
-        rc = kiln_container_keep_versions(step->to, info->container, info->version_gone);
+    FTK_TRY(kiln_container_describe(copier->from, container, &info));
+    FTK_TRY(kiln_container_id_last(copier->from, container, &last));
+    FTK_TRY(kiln_container_id_reserve(copier->to, container, last));
+    if (info.flags & KILN_CONTAINER_VERSIONS)
+        rc = kiln_container_keep_versions(copier->to, container, info.version_gone);
 out:
     return rc;
 }
 
-/* Returns FTK_NOTFOUND at the container's end, or if the backup lacks the container. */
 static ftk_status
-records_copy(struct step *step, kiln_container container)
+key_check(const struct partition_copier *copier, const struct partition_container *container,
+          uint64_t id)
 {
-    kiln_container_info info = {.size = sizeof(info)};
-    struct partition_copy *copy = step->copy;
-    kiln_record_cursor *cursor = NULL;
+    kiln_item key;
+    ftk_status rc = kiln_record_find(copier->record, container->key, 0, &key);
+
+    if (rc == FTK_OK && batch__slot_of(&key, copier->share.modulus) == copier->share.remainder)
+        return rc;
+    return FTK_FAIL(FTK_CONSTRAINT,
+                    "the id and the partition key of record %" PRIu64
+                    " in '%.64s' would be in different partitions",
+                    id, container->name);
+}
+
+ftk_status
+partition_copy_record(struct partition_copier *copier, const struct partition_container *container,
+                      uint64_t id)
+{
+    struct ftk_error cause;
     ftk_status rc;
 
-    FTK_TRY(kiln_container_describe(step->from, container, &info));
-    FTK_TRY(kiln_record_cursor_open(step->from, container, copy->id, &cursor));
-    while (step->bytes < STEP_BYTES &&
-           (rc = kiln_record_cursor_next(cursor, &copy->id, step->record)) == FTK_OK) {
-        FTK_TRY(owner_check(partition_share_has_id(copy->share, copy->id)));
-        step->bytes += record_bytes(step->record);
-        rc = kiln_record_restore(step->to, container, copy->id, step->record,
-                                 kiln_record_version(step->record));
-        FTK_TRY(rc == FTK_EXISTS ? FTK_OK : rc); /* an earlier step or copy has added it */
+    FTK_ASSERT(partition_share_has_id(copier->share, id));
+    if (copier->filters && container->key != 0)
+        FTK_TRY(key_check(copier, container, id));
+    copier->bytes += record_bytes(copier->record);
+    rc = kiln_record_restore(copier->to, container->id, id, copier->record,
+                             kiln_record_version(copier->record));
+    if (rc != FTK_EXISTS)
+        goto out;
+    ftk_error_copy(&cause, rc); /* of the id, or else of a unique index */
+    if ((rc = kiln_record_get(copier->to, container->id, id, copier->record)) == FTK_NOTFOUND) {
+        ftk_error_set(&cause);
+        rc = cause.status;
     }
-    if (rc == FTK_NOTFOUND && (rc = container_end(step, &info)) == FTK_OK)
+out:
+    return rc;
+}
+
+/* Returns FTK_NOTFOUND at the container's end, or if a backup lacks the container. */
+static ftk_status
+records_copy(struct partition_copier *copier, const struct partition_container *container,
+             uint64_t *id)
+{
+    kiln_record_cursor *cursor = NULL;
+    bool takes;
+    ftk_status rc;
+
+    FTK_TRY(kiln_record_cursor_open(copier->from, container->id, *id, &cursor));
+    while (copier->bytes < copier->bytes_max &&
+           (rc = kiln_record_cursor_next(cursor, id, copier->record)) == FTK_OK) {
+        FTK_TRY(owner_check(copier, partition_share_has_id(copier->share, *id), &takes));
+        if (takes)
+            FTK_TRY(partition_copy_record(copier, container, *id));
+        else
+            copier->bytes += record_bytes(copier->record);
+        ++*id;
+    }
+    if (rc == FTK_NOTFOUND && (rc = partition_copy_counters(copier, container->id)) == FTK_OK)
         rc = FTK_ANSWER(FTK_NOTFOUND, "the container has no more records");
 out:
     kiln_record_cursor_close(cursor);
@@ -117,84 +154,92 @@ out:
 
 /* ---- keys ---- */
 
-/* Returns FTK_NOTFOUND at the collection's end. */
-static ftk_status
-keys_copy(struct step *step, kiln_coll from, const char *name)
+ftk_status
+partition_copy_keys(struct partition_copier *copier, const char *collection,
+                    struct partition_position *at)
 {
-    struct partition_copy *copy = step->copy;
     kiln_cursor *cursor = NULL;
     kiln_slice key, value;
-    kiln_coll to;
+    kiln_coll from, to;
+    bool takes;
     ftk_status rc;
 
-    if (strcmp(name, BATCH_REQUESTS) == 0 || strcmp(name, BATCH_RULES) == 0)
-        return FTK_ANSWER(FTK_NOTFOUND, "the collection is not copied");
-    FTK_TRY(kiln_coll_open(step->to, name, KILN_COLL_CREATE, &to));
-    FTK_TRY(kiln_cursor_open(step->from, from, KILN_CURSOR_SCAN, &cursor));
-    for (rc = kiln_cursor_seek(cursor, copy->key, copy->key_size); rc == FTK_OK;
+    FTK_TRY(kiln_coll_open(copier->from, collection, 0, &from));
+    FTK_TRY(kiln_coll_open(copier->to, collection, KILN_COLL_CREATE, &to));
+    FTK_TRY(kiln_cursor_open(copier->from, from, KILN_CURSOR_SCAN, &cursor));
+    for (rc = kiln_cursor_seek(cursor, at->key, at->key_size); rc == FTK_OK;
          rc = kiln_cursor_next(cursor)) {
         FTK_TRY(kiln_cursor_item(cursor, &key, &value));
-        if (step->bytes >= STEP_BYTES) {
-            memcpy(copy->key, key.data, copy->key_size = key.size);
+        if (copier->bytes >= copier->bytes_max) {
+            memcpy(at->key, key.data, at->key_size = key.size);
             break;
         }
         FTK_TRY(owner_check(
-            partition_share_has_key(copy->share, (struct ftk_span){key.data, key.size})));
-        FTK_TRY(kiln_put(step->to, to, key.data, key.size, value.data, value.size, 0));
-        step->bytes += ITEM_BYTES + key.size + value.size;
+            copier, partition_share_has_key(copier->share, (struct ftk_span){key.data, key.size}),
+            &takes));
+        if (takes)
+            FTK_TRY(kiln_put(copier->to, to, key.data, key.size, value.data, value.size, 0));
+        copier->bytes += ITEM_BYTES + key.size + value.size;
     }
 out:
     kiln_cursor_close(cursor);
     return rc;
 }
 
-/* ---- a step ---- */
+/* ---- everything ---- */
 
-static ftk_status
-contents_copy(struct step *step)
+ftk_status
+partition_copy_contents(struct partition_copier *copier, struct partition_position *at)
 {
-    struct partition_copy *copy = step->copy;
     char name[KILN_COLLECTION_NAME_MAX + 1];
-    kiln_coll coll;
+    kiln_coll coll = at->coll > 0 ? at->coll - 1 : 0;
     ftk_status rc;
 
-    for (; copy->container < step->schema.container_count; copy->container++, copy->id = 0)
-        if ((rc = records_copy(step, step->schema.containers[copy->container].id)) != FTK_NOTFOUND)
+    for (uint32_t i = 0; at->coll == 0 && i < copier->schema.container_count; i++) {
+        const struct partition_container *container = &copier->schema.containers[i];
+
+        if (container->id < at->container)
+            continue;
+        at->id = container->id == at->container ? at->id : 0;
+        at->container = container->id;
+        if ((rc = records_copy(copier, container, &at->id)) != FTK_NOTFOUND)
             return rc;
-    while ((rc = kiln_coll_next(step->from, copy->coll, name, sizeof(name), &coll)) == FTK_OK) {
-        if ((rc = keys_copy(step, coll, name)) != FTK_NOTFOUND)
-            return rc;
-        copy->coll = coll;
-        copy->key_size = 0;
     }
-    copy->ended = rc == FTK_NOTFOUND;
-    return copy->ended ? FTK_OK : rc;
+    while ((rc = kiln_coll_next(copier->from, coll, name, sizeof(name), &coll)) == FTK_OK) {
+        at->key_size = coll == at->coll ? at->key_size : 0;
+        at->coll = coll;
+        if (strcmp(name, BATCH_REQUESTS) != 0 && strcmp(name, BATCH_RULES) != 0 &&
+            (rc = partition_copy_keys(copier, name, at)) != FTK_NOTFOUND)
+            return rc;
+    }
+    return rc;
 }
 
 ftk_status
 partition_copy_step(struct partition_copy *copy, struct ftk_span state)
 {
-    bool begins = copy->container == 0 && copy->id == 0 && copy->coll == 0 && copy->key_size == 0;
-    struct step step = {.copy = copy};
+    struct partition_copier copier = {.share = copy->share, .bytes_max = STEP_BYTES};
     ftk_status rc;
 
     FTK_ASSERT(copy->share.remainder < copy->share.modulus && copy->from != copy->to);
-    FTK_TRY(partition_schema_decode(state, &step.schema));
-    FTK_TRY(kiln_record_new(&step.record));
-    FTK_TRY(kiln_txn_begin(copy->from, KILN_READ, &step.from));
-    if (begins) {
-        FTK_TRY(schema_check(&step));
+    FTK_TRY(partition_schema_decode(state, &copier.schema));
+    FTK_TRY(kiln_record_new(&copier.record));
+    FTK_TRY(kiln_txn_begin(copy->from, KILN_READ, &copier.from));
+    if (copy->at.container == 0 && copy->at.coll == 0) {
+        FTK_TRY(schema_check(&copier));
         FTK_TRY(schema_apply(copy->to, state));
     }
-    FTK_TRY(kiln_txn_begin(copy->to, KILN_WRITE, &step.to));
-    FTK_TRY(contents_copy(&step));
-    FTK_ASSERT(copy->ended || step.bytes >= STEP_BYTES);
-    rc = kiln_txn_commit(step.to);
-    step.to = NULL;
+    FTK_TRY(kiln_txn_begin(copy->to, KILN_WRITE, &copier.to));
+    rc = partition_copy_contents(&copier, &copy->at);
+    copy->ended = rc == FTK_NOTFOUND;
+    FTK_TRY(copy->ended ? FTK_OK : rc);
+    FTK_ASSERT(copy->ended || copier.bytes >= STEP_BYTES);
+    rc = kiln_txn_commit(copier.to);
+    copier.to = NULL;
 out:
-    kiln_txn_abort(step.to);
-    kiln_txn_abort(step.from);
-    kiln_record_free(step.record);
-    partition_schema_release(&step.schema);
+    kiln_txn_abort(copier.to);
+    kiln_txn_abort(copier.from);
+    kiln_record_free(copier.record);
+    partition_schema_release(&copier.schema);
     return rc;
 }

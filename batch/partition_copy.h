@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * batch/partition_copy.h -- copies the records and keys of a restored backup into a
- * partition, in ordinary transactions of bounded size.  The partition must have the backup's
- * containers and fields, and no index yet.  A copy that was interrupted may start again.
+ * batch/partition_copy.h -- copies records and keys into a partition, in ordinary transactions of
+ * bounded size.  They come from a restored backup, or from the source of a split.  The partition
+ * must have their containers and fields.  A copy that was interrupted may start again.
  */
 #ifndef REPLICATION_PARTITION_COPY_H
 #define REPLICATION_PARTITION_COPY_H
@@ -10,21 +10,50 @@
 #include "kiln.h"
 #include "protocol/partitions/partition_schema.h"
 
+/* Where a copy continues.  It stays valid while the origin changes.  All zero is the start. */
+struct partition_position {
+    kiln_container container;
+    uint64_t id;
+    kiln_coll coll;
+    size_t key_size;
+    uint8_t key[KILN_KEY_MAX];
+};
+
+/* ---- a restore ---- */
+
 /* Set the first three fields, and zero the rest. */
 struct partition_copy {
     kiln_db *from, *to;
     struct partition_share share;
 
     bool ended;
-    uint32_t container; /* a position in the schema's containers */
-    uint64_t id;        /* the last that was copied of it */
-    kiln_coll coll;     /* the last collection that was copied completely */
-    size_t key_size;
-    uint8_t key[KILN_KEY_MAX]; /* where the next collection continues */
+    struct partition_position at;
 };
 
 /* Copy the next few MiB.  `state` is the encoded schema state.  An error ends the copy.
  * errors: FTK_FOREIGN (the backup is not of this partition or schema), and a transaction's. */
 ftk_status partition_copy_step(struct partition_copy *copy, struct ftk_span state);
+
+/* ---- within the caller's transactions ---- */
+
+struct partition_copier {
+    kiln_txn *from, *to;
+    struct partition_schema schema;
+    struct partition_share share;
+    bool filters;            /* data of another share is skipped, and is no error */
+    kiln_record *record;     /* scratch */
+    size_t bytes, bytes_max; /* that it has read; that end a call */
+};
+
+/* These two return FTK_NOTFOUND once they have copied the rest. */
+ftk_status partition_copy_contents(struct partition_copier *copier, struct partition_position *at);
+ftk_status partition_copy_keys(struct partition_copier *copier, const char *collection,
+                               struct partition_position *at);
+/* Add copier->record, unless the partition has a record with this id.
+ * errors: FTK_CONSTRAINT (its partition key belongs to another share). */
+ftk_status partition_copy_record(struct partition_copier *copier,
+                                 const struct partition_container *container, uint64_t id);
+/* Keep the ids and versions of the container's deleted records from being used again. */
+ftk_status partition_copy_counters(struct partition_copier *copier, kiln_container container);
 
 #endif

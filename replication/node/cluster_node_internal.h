@@ -363,10 +363,22 @@ struct node_reports {
     uint64_t arrived_ms, renewed_ms, ask_ms, introduce_ms;
 };
 
+/* What the cluster's leader knows about splits (node_splits.c). */
+struct node_splits {
+    uint32_t groups[2]; /* the successors that have reported these stages */
+    enum node_split_stage stages[2];
+    char problem[LAYOUT_PROBLEM_MAX + 1];
+    uint32_t watched; /* the split that `seals`, `term` and `alive_ms` belong to */
+    bool seals;
+    uint64_t term, alive_ms;
+    uint64_t rest_ms; /* until then, no split begins automatically */
+};
+
 struct node_placement {
     uint64_t due_ms, next_ms; /* of the next review of the layout, at the latest and the earliest */
     uint64_t yield_ms;        /* until then, other changes of the catalog go first */
     bool moving;
+    struct node_splits splits;
 };
 
 /* An operator has moved the cluster's leadership away from this node (group_members.c). */
@@ -737,6 +749,16 @@ void placement_turn(struct node *node);
 ftk_status repair_plan(struct node *node, struct layout *layout,
                        const struct placement_nodes *members);
 bool repair_is_lost(const struct node *node, uint32_t id);
+
+/* ---- node_splits.c ---- */
+
+void splits_receive(struct node *node, const struct frame *frame);
+/* Returns true if it has sealed, ended or cancelled a split. */
+bool splits_advance(struct node *node, struct layout *layout,
+                    const struct placement_nodes *members);
+void splits_begin(struct node *node, struct layout *layout);
+ftk_status splits_edit(struct node *node, struct layout *layout,
+                       const struct node_plan_change *change);
 
 /* node_reports.c */
 ftk_status reports_receive(struct node *node, uint32_t from, const struct frame *frame);

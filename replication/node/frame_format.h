@@ -23,7 +23,7 @@
 /* Version 2 adds the groups of databases and the kinds ASK_*.  Version 3 adds users.  Version 4
  * adds partitions, zones and clusters of more than 16 nodes.  Version 5 adds the kinds from LOAN
  * on; it is not a cluster version, because it changes nothing that is stored.  Version 6 adds
- * NOTE, and free space and repair in REPORT and OVERVIEW.  It also shows that a node reads
+ * NOTE, SPLIT, and free space and repair in REPORT and OVERVIEW.  It also shows that a node reads
  * dictionary format 2, and a schema with a field of type any. */
 #define FRAME_VERSION_MAX 6
 #define FRAME_VERSION_ANY 6
@@ -83,7 +83,8 @@ enum {
     X(LOAN, 23, 3, true, F(reason), F(term), F(number), F(commit), F(index))                       \
     X(ASK_INDEX, 24, 0, false, F(number))                                                          \
     X(INDEX, 25, 0, false, F(number), F(index))                                                    \
-    X(NOTE, 26, 1, false, F(reason), F(number), F(term), F(index))
+    X(NOTE, 26, 1, false, F(reason), F(number), F(term), F(index))                                 \
+    X(SPLIT, 27, 0, true, F(reason), F(number))
 
 #define FRAME_KIND_ENUM(name, number, ...) FRAME_##name = number,
 enum frame_kind { FRAME_KINDS(FRAME_KIND_ENUM, unused) FRAME_KIND_END };

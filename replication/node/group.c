@@ -463,6 +463,7 @@ group_receive(struct group *group, struct peer *from, const struct frame *frame)
     case FRAME_ASK_INDEX:
     case FRAME_INDEX: relay_receive(group, from->id, frame); break;
     case FRAME_NOTE: notes_receive(group->node, frame); break;
+    case FRAME_SPLIT: splits_receive(group->node, frame); break;
     case FRAME_FETCH: serving_asked(group, from->id, frame); break;
     default: fetch_receive(group, from->id, frame);
     }

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * replication/node/node_partitions.h -- a node's partitioned databases.  All calls are made on the
- * loop.  Partition n of a database is the group `id + n`.  A node has that group (node_has_group)
- * only while it hosts a copy.
+ * loop.  A node has a partition's group (layout_group, node_has_group) only while it hosts a copy.
  */
 #ifndef REPLICATION_NODE_PARTITIONS_H
 #define REPLICATION_NODE_PARTITIONS_H
@@ -54,12 +53,26 @@ enum { NODE_NOTES_MAX = 256 }; /* that a node keeps until they are taken */
 void node_note_send(struct node *node, struct node_note note);
 bool node_note_take(struct node *node, struct node_note *note_out);
 
+enum node_split_stage { /* SPLIT frames carry these numbers */
+                        NODE_SPLIT_COPIES,
+                        NODE_SPLIT_FOLLOWS,  /* it lacks only the source's latest changes */
+                        NODE_SPLIT_COMPLETE, /* it has all that the sealed source has */
+                        NODE_SPLIT_FAILED,
+};
+
+/* Tell the cluster's leader how far a successor is.  The report may be lost. */
+void node_split_report(struct node *node, uint32_t group, enum node_split_stage stage,
+                       const char *problem);
+
 enum node_plan_kind {
     NODE_PLAN_REBALANCE, /* give every node its fair share */
     NODE_PLAN_NODE,      /* change a node's zone, weight or draining state */
     NODE_PLAN_REPLACE,   /* only as a dry run: the next node that joins replaces `node` */
     NODE_PLAN_PIN,       /* choose the nodes of one partition */
     NODE_PLAN_CANCEL,    /* forget planned moves, undo those in flight, and end unfinished drains */
+    NODE_PLAN_SPLIT,     /* split the partition `name`, or each one of that database */
+    NODE_PLAN_SPLIT_ABOVE,  /* set the database's size for automatic splits */
+    NODE_PLAN_SPLIT_CANCEL, /* forget its planned splits, and undo the one in flight */
 };
 
 struct node_plan_change {
@@ -73,7 +86,8 @@ struct node_plan_change {
     bool balances; /* also rebalance; otherwise only the copies that must move do */
     char zone[LAYOUT_ZONE_MAX + 1];
 
-    struct partition_name name;           /* NODE_PLAN_PIN */
+    struct partition_name name;           /* NODE_PLAN_PIN, and the splits */
+    uint64_t split_above;                 /* bytes; 0: never */
     uint32_t node_count;                  /* 0: rebalancing may move the partition again */
     uint32_t nodes[PARTITION_COPIES_MAX]; /* the preferred leader first */
 };

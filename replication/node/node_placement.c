@@ -9,6 +9,7 @@
  *   - The plan drops nodes that are draining, leaving, embedded or read replicas.
  *   - It drops nodes that are lost (node_repair.c), and planned copies that no longer fit a disk.
  *   - A move begins where the plan differs from the copies, and is cancelled if the plan changes.
+ *   - Splits advance (node_splits.c).  The source of a split does not move.
  *   - A move ends when the partition's leader reports its last configuration (group_partition.c).
  *
  * Every change works on a *draft*, a private copy of the layout, and proposes it as a whole.
@@ -635,6 +636,7 @@ node_plan_change(struct node *node, const struct node_plan_change *change,
     case NODE_PLAN_REPLACE: FTK_TRY(replace_edit(&draft, change->node)); break;
     case NODE_PLAN_PIN: FTK_TRY(pin_edit(&draft, change)); break;
     case NODE_PLAN_CANCEL: FTK_TRY(cancel_edit(&draft)); break;
+    default: FTK_TRY(splits_edit(node, &draft.layout, change));
     }
     if (change->kind != NODE_PLAN_CANCEL)
         FTK_TRY(space_check(&draft));
@@ -780,7 +782,7 @@ moves_advance(struct draft *draft, const struct layout_database *database, bool 
         const struct overview_partition *report;
         struct layout_move move;
 
-        if (layout_moves_left(database, partition) == 0 ||
+        if (layout_moves_left(database, partition) == 0 || layout_is_source(database, n) ||
             begins != (adopted->partitions[n].move.to == 0))
             continue;
         draft->node->placement.moving = true;
@@ -817,6 +819,8 @@ draft_advance(struct draft *draft)
     struct traffic traffic = {0};
     ftk_status rc = FTK_OK;
 
+    if (splits_advance(draft->node, &draft->layout, &draft->members))
+        return draft_propose(draft);
     if (needs_repair(draft) && draft_plan(draft, PLACEMENT_REPAIR) != FTK_OK)
         node__complain(draft->node, "cannot move copies: %s", ftk_error_last()->text);
     if (repair_plan(draft->node, &draft->layout, &draft->members) != FTK_OK)
@@ -827,6 +831,7 @@ draft_advance(struct draft *draft)
         for (uint32_t i = 0; i < draft->layout.database_count; i++)
             moves_advance(draft, &draft->layout.databases[i], pass == 1, &traffic);
     }
+    splits_begin(draft->node, &draft->layout);
     layout_encode(&draft->node->layout, &before);
     layout_encode(&draft->layout, &after);
     if (!before.failed && !after.failed &&

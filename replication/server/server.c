@@ -496,10 +496,12 @@ drivers_turn(struct server *server)
 {
     uint64_t schemas_ms = schema_driver_turn(&server->schemas, server->id, server->now_ms);
     uint64_t commits_ms = commit_driver_turn(&server->commits, server->id, server->now_ms);
+    uint64_t splits_ms = split_driver_turn(&server->splits, server->id, server->now_ms);
+    uint64_t due_ms = schemas_ms < commits_ms ? schemas_ms : commits_ms;
 
-    server->submitted |= server->schemas.acted || server->commits.acted;
-    server->schemas.acted = server->commits.acted = false;
-    return schemas_ms < commits_ms ? schemas_ms : commits_ms;
+    server->submitted |= server->schemas.acted || server->commits.acted || server->splits.acted;
+    server->schemas.acted = server->commits.acted = server->splits.acted = false;
+    return splits_ms < due_ms ? splits_ms : due_ms;
 }
 
 uint64_t
@@ -572,7 +574,7 @@ server_open(const struct server_options *options, struct server **server_out)
                                              .context = options->host.context,
                                              .database = options->host.database,
                                              .submit = options->host.submit};
-    server->commits.options = &server->options;
+    server->commits.options = server->splits.options = &server->options;
     server->now_ms = server->started_ms = options->host.now_ms(options->host.context);
     link_init(&server->all);
     link_init(&server->ready);
@@ -607,6 +609,7 @@ server_close(struct server *server)
     server__holds_close(server);
     schema_driver_close(&server->schemas);
     commit_driver_close(&server->commits);
+    split_driver_close(&server->splits);
     while (server->spare != NULL) {
         struct call *call = server->spare;
 

@@ -17,6 +17,7 @@
 #include "replication/server/server.h"
 #include "replication/server/server_access.h"
 #include "replication/server/server_task.h"
+#include "replication/server/split_driver.h"
 
 #define SERVER_REDIS_VERSION "7.0.15" /* whose protocol and words these are */
 
@@ -253,6 +254,7 @@ struct server {
     struct pin_set *pin_sets;
     struct schema_driver schemas;
     struct commit_driver commits;
+    struct split_driver splits;
     struct server_counts counts;
     struct latency latency;
 

@@ -92,6 +92,36 @@ moves_describe(const struct layout *layout, const struct layout_database *databa
     }
 }
 
+/* The text of the problem ends the line. */
+static void
+splits_describe(const struct layout_database *database, const struct overview *overview,
+                struct ftk_buffer *text)
+{
+    const struct layout_split *split = &database->split;
+    uint64_t total = 0, copied = 0;
+    uint32_t left = 0;
+
+    for (uint32_t n = 0; n < layout_entry_count(database); n++) {
+        const struct overview_partition *report =
+            overview_find(overview, layout_group(database, n));
+
+        left += layout_entry(database, n)->wants_split || layout_is_source(database, n);
+        total += report != NULL && layout_is_source(database, n) ? report->bytes : 0;
+        copied += report != NULL && n >= database->partition_count ? report->bytes : 0;
+    }
+    ftk_buffer_printf(text,
+                      "split database=%s above=%" PRIu64 " left=%" PRIu32
+                      " state=%s source=%" PRIu32 " copied=%" PRIu64 " bytes=%" PRIu64 " problem=",
+                      database->name, split->above, left,
+                      !split->runs   ? ""
+                      : split->seals ? "sealed"
+                                     : "copying",
+                      split->runs ? split->source : 0, copied, total);
+    for (const char *at = split->problem; *at != 0; at++)
+        ftk_buffer_u8(text, (uint8_t)*at < ' ' ? ' ' : (uint8_t)*at);
+    ftk_buffer_u8(text, '\n');
+}
+
 static void
 database_describe(const struct layout *layout, const struct layout_database *database,
                   const struct overview *overview, struct ftk_buffer *text)
@@ -112,6 +142,8 @@ database_describe(const struct layout *layout, const struct layout_database *dat
                       " pinned=%" PRIu32 " bytes=%" PRIu64 "\n",
                       database->name, database->partition_count, database->copies, led, pinned,
                       bytes);
+    if (database->split.is_used)
+        splits_describe(database, overview, text);
     for (uint32_t n = 0; n < database->partition_count; n++) {
         if (layout_moves_left(database, &database->partitions[n]) > 0)
             moves_describe(layout, database, n, overview, text);
@@ -209,6 +241,34 @@ pin_take(struct command *command, size_t end, struct node_plan_change *change)
     return valid;
 }
 
+/* SPLIT PARTITION, SPLIT DATABASE, SPLIT DATABASE CANCEL or SPLIT DATABASE ABOVE BYTES. */
+static bool
+split_take(struct command *command, struct node_plan_change *change)
+{
+    const struct request_argument *arguments = command->arguments;
+    int64_t bytes = 0;
+
+    if (partition_name_parse(arguments[3].bytes, &change->name) != FTK_OK) {
+        resp_error(command->out, "INVALID %s", ftk_error_last()->text);
+        return false;
+    }
+    change->kind = command->count == 4   ? NODE_PLAN_SPLIT
+                   : command->count == 5 ? NODE_PLAN_SPLIT_CANCEL
+                                         : NODE_PLAN_SPLIT_ABOVE;
+    if (command->count > 4 && change->name.partition != PARTITION_NONE) {
+        resp_error(command->out, "INVALID this change concerns a whole database, not a partition");
+        return false;
+    }
+    if (command->count == 4 || (command->count == 5 && server__is(arguments[4].bytes, "cancel")) ||
+        (command->count == 6 && server__is(arguments[4].bytes, "above") &&
+         resp_number(arguments[5].bytes, &bytes) && bytes >= 0)) {
+        change->split_above = (uint64_t)bytes;
+        return true;
+    }
+    server__syntax_error(command);
+    return false;
+}
+
 static bool
 change_take(struct command *command, struct node_plan_change *change)
 {
@@ -232,6 +292,8 @@ change_take(struct command *command, struct node_plan_change *change)
         change->kind = NODE_PLAN_REPLACE;
         return server__number(&rest, 3, "a node's id", 1, UINT32_MAX, &change->node);
     }
+    if (rest.count > 3 && !change->dry_run && server__is(word, "split"))
+        return split_take(&rest, change);
     if (rest.count > 3 && server__is(word, "pin")) {
         change->kind = NODE_PLAN_PIN;
         return pin_take(&rest, rest.count, change);

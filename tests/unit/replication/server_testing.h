@@ -237,6 +237,13 @@ node_note_send(struct node *node, struct node_note note)
     (void)node, (void)note;
 }
 
+void
+node_split_report(struct node *node, uint32_t group, enum node_split_stage stage,
+                  const char *problem)
+{
+    (void)node, (void)group, (void)stage, (void)problem;
+}
+
 bool
 node_note_take(struct node *node, struct node_note *note_out)
 {
