@@ -4,14 +4,22 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "client/client.h"
+#include "client/client_internal.h"
+#include "client/client_snapshot.h"
 #include "net/net_credentials.h"
 #include "tests/sim/cluster/sim_bank.h"
-#include "utils/snapshot/kiln_snapshot.h"
 
 #define EVERYTHING "SCAN item 1 9999 SCAN note 1 9999 KEYRANGE lists - + 99"
 
-enum { EVERYTHING_WORDS = 13, WORDS_MAX = 6 * SIM_OBJECTS_MAX + 8, PATIENCE_MS = 60000 };
+enum { WORDS_MAX = 6 * SIM_OBJECTS_MAX + 8, PATIENCE_MS = 60000 };
+
+/* How a batch is sent. */
+enum manner {
+    TRANSACT,
+    ONCE, /* with a request id of the program, as by the gateway */
+    SPLIT,
+    SNAPSHOT,
+};
 
 /* ---- faults ---- */
 
@@ -98,23 +106,59 @@ teller_connect(struct sim_teller *teller, uint32_t timeout_ms)
 
 /* Words are separated by single spaces, so two spaces enclose an empty one. */
 static kiln_status
-batch_send(struct sim_teller *teller, const char *text, bool splits, kiln_reply **reply_out)
+batch_send(struct sim_teller *teller, uint32_t number, const char *text, enum manner manner,
+           kiln_reply **reply_out)
 {
-    const char *words[WORDS_MAX];
-    size_t sizes[WORDS_MAX], count = 0;
-    kiln_client_batch *batch;
+    kiln_client_call options = {.size = sizeof(options),
+                                .flags = manner == SNAPSHOT ? KILN_CLIENT_SNAPSHOT : 0};
+    struct ftk_span words[WORDS_MAX];
+    struct client_call call;
+    size_t count = 0;
+    uint32_t pinned;
+    char name[16];
+
+    for (const char *at = text; count == 0 || at[-1] != 0; at += words[count++].size + 1) {
+        FTK_ASSERT(count < WORDS_MAX);
+        words[count] = (struct ftk_span){(const uint8_t *)at, strcspn(at, " ")};
+    }
+    FTK_ASSERT(client__call_begin(teller->client, &options, &call, &pinned) == FTK_OK);
+    if (manner == ONCE) {
+        snprintf(name, sizeof(name), "teller%u", teller->process.number);
+        call.id_client = client__text(name);
+        call.id_sequence = number;
+    }
+    return (kiln_status)client_run(&call, manner <= ONCE ? CLIENT_RUN_TRANSACT : CLIENT_RUN_SPLIT,
+                                   pinned, words, count, reply_out);
+}
+
+/* A program may repeat its request id at any time, also after its own death.  An error of the
+ * repetition says nothing about the first attempt, but it must not contradict a success. */
+static kiln_status
+batch_repeat(struct sim_teller *teller, uint32_t number, const char *text, kiln_status first,
+             kiln_reply **reply_inout)
+{
+    struct sim *sim = teller->process.sim;
+    kiln_reply *reply = NULL;
     kiln_status rc;
 
-    for (const char *at = text; count == 0 || at[-1] != 0; at += sizes[count++] + 1) {
-        FTK_ASSERT(count < WORDS_MAX);
-        words[count] = at;
-        sizes[count] = strcspn(at, " ");
+    sim_process_sleep(&teller->process, sim_below(sim, 4 * sim->plan.think));
+    if (teller->process.cut_off) {
+        teller_disconnect(teller);
+        teller_connect(teller, 3000);
     }
-    FTK_ASSERT(kiln_client_batch_new(&batch) == KILN_OK);
-    FTK_ASSERT(kiln_client_batch_words(batch, count, words, sizes) == KILN_OK);
-    rc =
-        (splits ? kiln_client_split : kiln_client_transact)(teller->client, batch, NULL, reply_out);
-    kiln_client_batch_free(batch);
+    rc = batch_send(teller, number, text, ONCE, &reply);
+    SIM_TRACE(sim, NULL, "transaction %u is repeated: %s", number, kiln_client_status_name(rc));
+    if (first == KILN_OK && rc != KILN_OK && rc != KILN_TIMEOUT && rc != KILN_IN_DOUBT)
+        sim_fail(sim, "the repetition of transaction %u fails: %s", number, ftk_error_last()->text);
+    if (rc != KILN_OK)
+        return first;
+    for (size_t i = 0; first == KILN_OK && i < reply->count; i++) {
+        if (reply->elements[i].integer != (*reply_inout)->elements[i].integer)
+            sim_fail(sim, "the repetition of transaction %u has another reply", number);
+    }
+    sim->counters[SIM_BANK_REPEATS]++;
+    kiln_client_reply_free(*reply_inout);
+    *reply_inout = reply;
     return rc;
 }
 
@@ -137,19 +181,21 @@ txn_end(struct sim_teller *teller, uint32_t number, kiln_status status)
 }
 
 static bool
-txn_send(struct sim_teller *teller, uint32_t number, const char *text, bool splits,
+txn_send(struct sim_teller *teller, uint32_t number, const char *text, enum manner manner,
          kiln_reply **reply_out)
 {
     struct sim *sim = teller->process.sim;
     kiln_status rc;
 
     SIM_TRACE(sim, NULL, "teller %u: transaction %u is %s", teller->process.number, number, text);
-    rc = batch_send(teller, text, splits, reply_out);
+    rc = batch_send(teller, number, text, manner, reply_out);
     sim->counters[SIM_BANK_CONFLICTS] += rc == KILN_CONFLICT;
-    if (rc != KILN_OK && rc != KILN_TIMEOUT &&
+    if (rc != KILN_OK && rc != KILN_TIMEOUT && !(manner == SNAPSHOT && rc == KILN_CONFLICT) &&
         !(sim_book_at(sim, number)->writes && (rc == KILN_CONFLICT || rc == KILN_IN_DOUBT)))
         sim_fail(sim, "transaction %u fails with %s: %s", number, kiln_client_status_name(rc),
                  ftk_error_last()->text);
+    if (manner == ONCE && (rc == KILN_OK || rc == KILN_IN_DOUBT))
+        rc = batch_repeat(teller, number, text, rc, reply_out);
     return txn_end(teller, number, rc);
 }
 
@@ -265,7 +311,8 @@ transact(struct sim_teller *teller, uint32_t used, uint32_t written)
                       draft.number);
     else if (txn->writes)
         operation_add(&draft, RECEIPT, "ADD note {\"n\":%u}", draft.number);
-    succeeded = txn_send(teller, draft.number, (const char *)draft.text.bytes, false, &reply);
+    succeeded = txn_send(teller, draft.number, (const char *)draft.text.bytes,
+                         written != 0 && sim_chance(sim, 4) ? ONCE : TRANSACT, &reply);
     for (uint32_t i = 0; succeeded && i < draft.count; i++)
         reply_take(&draft, draft.objects[i], &reply->elements[i]);
     sim->counters[written != 0 ? SIM_BANK_COMMITS : SIM_BANK_READS] += succeeded;
@@ -284,7 +331,7 @@ scan(struct sim_teller *teller)
     struct sim_census census = {.sim = sim, .number = sim_book_add(sim)};
     kiln_reply *reply = NULL;
 
-    if (txn_send(teller, census.number, EVERYTHING, true, &reply)) {
+    if (txn_send(teller, census.number, EVERYTHING, SPLIT, &reply)) {
         sim_census_add(&census, reply);
         sim_census_check_complete(&census);
         sim->counters[SIM_BANK_SCANS]++;
@@ -292,29 +339,6 @@ scan(struct sim_teller *teller)
     sim_book_at(sim, census.number)->outcome = SIM_NO_EFFECT;
     kiln_client_reply_free(reply);
     sim_census_release(&census);
-}
-
-static ftk_status
-snapshot_read(struct utils_snapshot *snapshot, struct sim_census *census)
-{
-    struct ftk_buffer command = {0};
-    struct ftk_span words;
-    ftk_status rc;
-
-    sim_command_add(&command, EVERYTHING);
-    words = ftk_buffer_span(&command);
-    (void)sim_value_next(&words);
-    FTK_TRY(utils_snapshot_take(snapshot));
-    for (uint32_t n = 0; n < snapshot->map.partition_count; n++) {
-        kiln_reply *reply;
-
-        FTK_TRY(utils_snapshot_read(snapshot, n, words, EVERYTHING_WORDS, &reply));
-        sim_census_add(census, reply);
-        kiln_client_reply_free(reply);
-    }
-out:
-    ftk_buffer_release(&command);
-    return rc;
 }
 
 /* As for an incremental backup, some sources are followers. */
@@ -327,29 +351,35 @@ source_choose(void *context, uint32_t partition)
     return sim->hosts[sim_below(sim, sim->plan.nodes)].id;
 }
 
+/* The call takes its own snapshot, or shares one that was taken in advance, as for an export. */
 static bool
-snapshot_take(struct sim_teller *teller, uint64_t patience_ms, bool is_last)
+snapshot_take(struct sim_teller *teller, bool is_last)
 {
     struct sim *sim = teller->process.sim;
     struct sim_census census = {.sim = sim, .number = sim_book_add(sim)};
-    struct utils_snapshot snapshot = {.client = teller->client,
-                                      .database = "shop",
-                                      .patience_ms = patience_ms,
-                                      .preferred = sim_chance(sim, 3) ? source_choose : NULL,
-                                      .context = sim};
-    bool succeeded;
+    struct client_snapshot shared = {.client = teller->client,
+                                     .use = CLIENT_SNAPSHOT_EXPORT,
+                                     .preferred = source_choose,
+                                     .context = sim};
+    kiln_reply *reply = NULL;
+    bool succeeded = true;
 
-    SIM_TRACE(sim, NULL, "teller %u: transaction %u is a snapshot", teller->process.number,
-              census.number);
-    succeeded = txn_end(teller, census.number, (kiln_status)snapshot_read(&snapshot, &census));
+    if (!is_last && sim_chance(sim, 2)) {
+        succeeded = client_snapshot_take(&shared, 1000) == FTK_OK;
+        if (succeeded)
+            client_snapshot_share(&shared);
+    }
+    succeeded = succeeded && txn_send(teller, census.number, EVERYTHING, SNAPSHOT, &reply);
     if (succeeded) {
+        sim_census_add(&census, reply);
         sim_census_check_complete(&census);
         sim_census_check_balance(&census);
         sim->counters[SIM_BANK_SNAPSHOTS]++;
     }
     if (succeeded && is_last)
         sim_book_check(&census);
-    utils_snapshot_release(&snapshot);
+    kiln_client_reply_free(reply);
+    client_snapshot_release(&shared);
     sim_census_release(&census);
     return succeeded;
 }
@@ -387,7 +417,7 @@ step_run(struct sim_teller *teller)
     uint32_t one = sim_chance(sim, 2) ? some_account(sim) : some_list(sim);
 
     switch (sim_below(sim, 10)) {
-    case 0: (void)snapshot_take(teller, 2 * sim_election_time(sim) / SIM_MS, false); break;
+    case 0: (void)snapshot_take(teller, false); break;
     case 1: sim_chance(sim, 2) ? scan(teller) : (void)transact(teller, one, one); break;
     case 2: (void)transact(teller, one, 0); break;
     case 3: (void)transact(teller, accounts | lists, 0); break;
@@ -432,7 +462,7 @@ sim_teller_open_accounts(struct sim_process *process)
     for (uint32_t i = 0; i < sim->plan.bank.lists; i++)
         operation_add(&draft, NO_OBJECT, "KEYPUT lists l%u ", i);
     teller_connect(draft.teller, PATIENCE_MS);
-    if (batch_send(draft.teller, (const char *)draft.text.bytes, true, &reply) != KILN_OK)
+    if (batch_send(draft.teller, 0, (const char *)draft.text.bytes, SPLIT, &reply) != KILN_OK)
         sim_fail(sim, "the accounts cannot be opened: %s", ftk_error_last()->text);
     for (uint32_t i = 0; !sim_failed(sim) && i < sim->plan.bank.accounts; i++)
         sim->bank->ids[i] = (uint64_t)reply->elements[i].integer;
@@ -451,7 +481,7 @@ sim_teller_audit(struct sim_process *process)
     uint32_t all = ((1u << sim->plan.bank.accounts) - 1) | lists;
 
     teller_connect(teller, PATIENCE_MS);
-    if (!transact(teller, all, 0) || !snapshot_take(teller, PATIENCE_MS, true))
+    if (!transact(teller, all, 0) || !snapshot_take(teller, true))
         sim_fail(sim, "all is healed, but the audit fails: %s", ftk_error_last()->text);
     teller_disconnect(teller);
 }

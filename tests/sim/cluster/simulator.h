@@ -149,6 +149,7 @@ enum {
     X(BANK_CONFLICTS, "transactions whose conditions did not hold")                                \
     X(BANK_KEPT, "transactions in doubt that took effect")                                         \
     X(BANK_LOST, "transactions in doubt that were lost")                                           \
+    X(BANK_REPEATS, "repetitions of a request id that succeeded")                                  \
     X(BANK_SCANS, "scans of all partitions")                                                       \
     X(BANK_SNAPSHOTS, "snapshots that balance")                                                    \
     X(BANK_PREPARES, "parts sent to be prepared")                                                  \
