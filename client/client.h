@@ -67,6 +67,9 @@ struct client_request {
     /* The outcome: the reply of the whole command, or an error.  Free it with
      * kiln_client_reply_free.  It is NULL only if client_send returns FTK_NOMEM. */
     kiln_reply *reply;
+
+    uint32_t generation; /* of the partition; 0: as in the call's map */
+    bool retired;        /* the error means that the partition was split, and it had no effect */
 };
 
 /*

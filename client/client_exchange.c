@@ -16,6 +16,7 @@ enum {
     BUSY_MS = 2,        /* between requests for a connection or an id that other threads hold */
     FETCH_MS = 50,      /* between the background fetches of a client's map */
     REJECTIONS_MAX = 3, /* of the credentials, until a job fails */
+    SOURCE_MS = 1000,   /* for the reply of a partition that is known to be split */
     NODE_LOAD_MAX = 8,  /* requests of one exchange at one node */
 };
 
@@ -126,7 +127,7 @@ probe_of(struct client_exchange *exchange, const struct client_job *job)
     if (call->map->partitioned)
         snprintf(exchange->probe, sizeof(exchange->probe),
                  "KILN.TXN %s.%" PRIu32 "@%" PRIu32 " TOKEN\r\n", call->client->database,
-                 job->partition, call->map->generation);
+                 job->partition, job->generation);
     else
         snprintf(exchange->probe, sizeof(exchange->probe), "KILN.TXN %s TOKEN\r\n",
                  call->client->database);
@@ -291,6 +292,20 @@ paths_watch(struct client_exchange *exchange, struct client_job *job)
             attempt_report(exchange, job, job->connections[i], FTK_IO, NULL);
 }
 
+/* With the mutex held.  The generation that has replaced the job's; 0: none, or a reply is due. */
+static uint32_t
+successor_of(const kiln_client *client, const struct client_job *job, const struct route_view *view)
+{
+    if (view->group == NULL || job->generation == 0 || client->view->map.slots == NULL ||
+        client->view->map.slots->generations[job->partition] == job->generation)
+        return 0;
+    for (uint32_t i = 0; i < job->route.count; i++)
+        if (!job->route.attempts[i].is_probe &&
+            view->now_ms < job->route.attempts[i].start_ms + SOURCE_MS)
+            return 0;
+    return client->view->map.slots->generations[job->partition];
+}
+
 /* Take the job's steps that are due.  Returns the time of its next one. */
 static uint64_t
 job_advance(struct client_exchange *exchange, struct client_job *job)
@@ -310,11 +325,17 @@ job_advance(struct client_exchange *exchange, struct client_job *job)
     while (!job->done && !job->defining && step.action != ROUTE_WAIT) {
         struct client_connection *connection = NULL;
         struct route_view view;
+        uint32_t successor;
         bool rejected;
         ftk_status rc;
 
         ftk_mutex_lock(&client->mutex);
         view = view_of(exchange, job);
+        if ((successor = successor_of(client, job, &view)) != 0) {
+            ftk_mutex_unlock(&client->mutex);
+            client__job_follow(exchange, job, successor);
+            continue;
+        }
         if (view.group != NULL)
             step = route_next(&job->route, &view);
         if (view.group != NULL && step.action == ROUTE_CANCEL)
@@ -539,6 +560,7 @@ client_send(struct client_call *call, struct client_request *requests, size_t co
 
         jobs[i] = (struct client_job){.command = request->command,
                                       .partition = request->partition,
+                                      .generation = request->generation,
                                       .part = {.writes = request->writes},
                                       .deadline_ms = call->deadline_ms};
         client__part_words(&jobs[i].part, request->arguments, request->count);
@@ -557,6 +579,7 @@ client_send(struct client_call *call, struct client_request *requests, size_t co
             rc = client_reply_status(NULL);
         else
             client__reply_worst(&worst, jobs[i].reply);
+        requests[i].retired = client__job_is_retired(&jobs[i]);
         requests[i].reply = jobs[i].reply;
         jobs[i].reply = NULL;
         client__job_release(&jobs[i]);

@@ -132,6 +132,11 @@ ftk_status client__map_offer(kiln_client *client, const kiln_reply *reply);
 /* Give the call the client's map.  It is fetched first if it is missing, or older than `age_ms`. */
 ftk_status client__map_take(struct client_call *call, uint64_t age_ms);
 void client__map_release(struct client_call *call);
+/* Append a request to `requests` for each partition of the client's newest map that is in `share`.
+ * Each is a copy of `model`.  `shares` gets their shares.  errors: FTK_NOTFOUND, FTK_NOMEM. */
+ftk_status client__successors(const struct client_call *call, struct partition_share share,
+                              struct client_request model, struct ftk_buffer *requests,
+                              struct ftk_buffer *shares);
 /* The next call fetches the map first. */
 void client__map_expire(kiln_client *client);
 
@@ -257,6 +262,7 @@ ftk_status client__batch_words(const kiln_client_batch *batch, const struct ftk_
 struct client_job {
     enum client_command command;
     uint32_t partition;
+    uint32_t generation; /* of the partition; 0: as in the call's map */
     struct client_part part;
     uint64_t deadline_ms;
     bool any_node; /* with CLIENT_CLUSTER: it is a read that every node serves */
@@ -273,7 +279,9 @@ struct client_job {
     struct ftk_span message; /* in part.bytes; empty until it has its request id */
     uint32_t slot;           /* of its request id, plus one; 0: none */
     uint64_t sequence;
-    kiln_reply *fenced;             /* the error that the fence in `part` is to confirm */
+    kiln_reply *fenced; /* the error that the fence in `part` is to confirm */
+    bool met_split;
+    struct client_part original;    /* the request, once a fence has followed a split */
     bool is_trial;                  /* of a silent partition */
     bool defining;                  /* it waits for the exchange's `define` */
     uint64_t defining_ms;           /* but not beyond this time */
@@ -310,7 +318,7 @@ ftk_status client__job_run(struct client_call *call, struct client_job *job);
 void client__job_release(struct client_job *job);
 
 /* The name by which the nodes know a partition of the call's map, or its unpartitioned database. */
-void client__partition_name(const struct client_call *call, uint32_t partition,
+void client__partition_name(const struct client_call *call, uint32_t partition, uint32_t generation,
                             char name_out[PARTITION_NAME_BYTES]);
 
 static inline bool
@@ -330,6 +338,11 @@ void client__job_end(struct client_exchange *exchange, struct client_job *job, k
 void client__job_fail(struct client_exchange *exchange, struct client_job *job, kiln_reply *error);
 void client__job_outcome(struct client_exchange *exchange, struct client_job *job,
                          enum route_verdict verdict, kiln_reply *reply);
+/* The job's partition was split, and its first successor has this generation. */
+void client__job_follow(struct client_exchange *exchange, struct client_job *job,
+                        uint32_t generation);
+/* Has the job ended without effect, because its partition was split? */
+bool client__job_is_retired(const struct client_job *job);
 /* With the mutex held. */
 void client__attempt_end(struct client_exchange *exchange, struct client_job *job, uint32_t node,
                          bool keep);
@@ -415,6 +428,9 @@ ftk_status client__call_begin(kiln_client *client, const kiln_client_call *optio
  * error, *reply_out is NULL if nothing was sent.  *effect_out: something may have changed. */
 ftk_status client__split(struct client_call *call, const struct ftk_span *words, size_t count,
                          bool lenient, kiln_reply **reply_out, bool *effect_out);
+/* Run the operations of a retired job in the successors of its partition, each part atomically.
+ * The job gets the reply of that split batch, or an error. */
+ftk_status client__job_redo(const struct client_call *call, struct client_job *job);
 /* Run such operations as one transaction.  They concern `home` and some other partition. */
 ftk_status client__across(struct client_call *call, const struct ftk_span *words, size_t count,
                           bool lenient, uint32_t home, kiln_reply **reply_out);

@@ -34,6 +34,8 @@ client__job_begin(struct client_exchange *exchange, struct client_job *job)
     bool in_partition = job->command == CLIENT_TXN || job->command == CLIENT_SQL;
     enum route_kind kind = ROUTE_READ;
 
+    if (in_partition && job->generation == 0)
+        job->generation = partition_map_generation(call->map, job->partition);
     /* Older nodes remember few schema changes, and a drop that ran twice could lose records. */
     if (job->part.writes)
         kind = job->command == CLIENT_CLUSTER || (job->drops && call->id_client.size == 0)
@@ -66,7 +68,7 @@ slot_name(const kiln_client *client, const struct client_job *job, char text[PAR
 }
 
 void
-client__partition_name(const struct client_call *call, uint32_t partition,
+client__partition_name(const struct client_call *call, uint32_t partition, uint32_t generation,
                        char name_out[PARTITION_NAME_BYTES])
 {
     struct partition_name name = {.partition = PARTITION_NONE};
@@ -74,7 +76,8 @@ client__partition_name(const struct client_call *call, uint32_t partition,
     memcpy(name.database, call->client->database, sizeof(name.database));
     if (call->map->partitioned) {
         name.partition = partition;
-        name.generation = partition_map_generation(call->map, partition);
+        name.generation =
+            generation != 0 ? generation : partition_map_generation(call->map, partition);
     }
     partition_name_format(&name, name_out);
 }
@@ -104,7 +107,7 @@ head_words(const struct client_call *call, const struct client_job *job, struct 
         return count + 3;
     }
     resp_text(out, job->command == CLIENT_SQL ? "KILN.SQL" : "KILN.TXN");
-    client__partition_name(call, job->partition, text);
+    client__partition_name(call, job->partition, job->generation, text);
     resp_text(out, text);
     return count + 2;
 }
@@ -197,6 +200,7 @@ void
 client__job_release(struct client_job *job)
 {
     client__part_release(&job->part);
+    client__part_release(&job->original);
     kiln_client_reply_free(job->reply);
     kiln_client_reply_free(job->fenced);
     job->reply = job->fenced = NULL;
@@ -264,6 +268,37 @@ fence_end(struct client_exchange *exchange, struct client_job *job, kiln_reply *
         job->fenced = NULL;
     }
     client__job_end(exchange, job, reply);
+}
+
+/* The first successor has the source's request ids, so a fence there resolves a doubt.  The request
+ * itself cannot go there, because that successor has only half of the data. */
+void
+client__job_follow(struct client_exchange *exchange, struct client_job *job, uint32_t generation)
+{
+    kiln_reply *error;
+
+    job_stop(exchange, job);
+    exchange->call->outdated = true;
+    job->generation = generation;
+    job->message = (struct ftk_span){0};
+    if (job->fenced != NULL)
+        return;
+    job->met_split = true;
+    error = client__reply_error("WRONGPARTITION partition %s.%" PRIu32 " was split",
+                                exchange->call->client->database, job->partition);
+    if (error == NULL || !job->route.in_doubt || job->route.kind != ROUTE_WRITE || job->slot == 0) {
+        client__job_fail(exchange, job, error);
+        return;
+    }
+    job->original = job->part;
+    job->part = (struct client_part){.operations = job->original.operations};
+    fence_begin(exchange, job, error);
+}
+
+bool
+client__job_is_retired(const struct client_job *job)
+{
+    return job->met_split && client__reply_is(job->reply, "WRONGPARTITION");
 }
 
 /* Give `fresh` the current map, which may explain an error.  Release it also after a failure. */

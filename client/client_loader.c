@@ -5,6 +5,9 @@
  * Each partition has a *lane*: the part that is being filled, and a queue of full parts.  A part
  * that only adds records may be in flight together with other such parts.  Any other part is in
  * flight alone, which keeps the order of changes to one key or record.
+ *
+ * After a split, the parts of the old lane are divided again one by one.  The loader then empties
+ * all lanes, and takes the new map.
  */
 #include "client/client_internal.h"
 #include "client/client_stream.h"
@@ -38,6 +41,7 @@ struct kiln_client_loader {
     uint64_t left_ms; /* when the loader's last call returned */
     struct lane *lanes;
     uint32_t lane_count;
+    bool met_split; /* the map is obsolete */
     size_t filling_bytes, queued_bytes, turn_bytes;
     struct ftk_error error;
 };
@@ -84,6 +88,11 @@ lane_advance(kiln_client_loader *loader, struct lane *lane)
     for (struct parcel **at = &lane->first, *parcel; (parcel = *at) != NULL;) {
         const kiln_reply *worst = NULL;
 
+        if (parcel->job.done && client__job_is_retired(&parcel->job)) {
+            parcel->job.deadline_ms = client__now_ms() + loader->timeout_ms;
+            error_keep(loader, client__job_redo(&loader->call, &parcel->job));
+            loader->met_split = true;
+        }
         if (parcel->job.done)
             client__reply_worst(&worst, parcel->job.reply);
         if (worst != NULL)
@@ -114,6 +123,16 @@ loader_turn(kiln_client_loader *loader, bool waits)
     for (uint32_t p = 0; p < loader->lane_count; p++)
         lane_advance(loader, &loader->lanes[p]);
     loader->turn_bytes = 0;
+}
+
+static void
+lanes_empty(kiln_client_loader *loader)
+{
+    for (uint32_t p = 0; p < loader->lane_count; p++)
+        lane_seal(loader, &loader->lanes[p]);
+    loader_turn(loader, false);
+    while (loader->queued_bytes > 0)
+        loader_turn(loader, true);
 }
 
 /* With many partitions, the parts that are being filled take half of the memory first. */
@@ -229,21 +248,32 @@ loader_leave(kiln_client_loader *loader, ftk_status status)
     return client__leave(loader->error.status);
 }
 
-/* The container or its partition key may be newer than the loader's map. */
+/* The container, its partition key or a partition may be newer than the loader's map. */
 static ftk_status
 map_renew(kiln_client_loader *loader)
 {
     struct client_call call = {.client = loader->call.client,
                                .deadline_ms = client__now_ms() + loader->timeout_ms};
-    ftk_status rc = client__map_take(&call, 0);
+    const struct partition_map *old = loader->call.map;
+    struct lane *lanes;
+    ftk_status rc;
 
-    if (rc == FTK_OK && client__view(&call)->serial == loader->divider.view->serial) {
-        const struct partition_map *old = loader->call.map;
-
-        loader->call.map = call.map;
-        loader->divider.view = client__view(&loader->call);
-        call.map = old;
+    FTK_TRY(client__map_take(&call, 0));
+    if (client__view(&call)->serial != loader->divider.view->serial)
+        goto out;
+    if (call.map->partition_count != loader->lane_count) {
+        lanes_empty(loader);
+        FTK_TRY(loader->error.status);
+        FTK_TRY(FTK_NEW_ARRAY(&lanes, call.map->partition_count));
+        ftk_free(loader->lanes);
+        loader->lanes = lanes;
+        loader->lane_count = call.map->partition_count;
     }
+    loader->call.map = call.map;
+    loader->divider.view = client__view(&loader->call);
+    call.map = old;
+out:
+    loader->met_split = false;
     client__map_release(&call);
     return rc;
 }
@@ -256,6 +286,8 @@ operation_add(kiln_client_loader *loader, const struct batch_operation *operatio
 
     if (!operation->writes || operation->scope > BATCH_BY_RECORDS)
         return FTK_FAIL(FTK_INVALID, "a loader takes only writes of keys and records");
+    if (loader->met_split && (rc = map_renew(loader)) != FTK_OK)
+        return rc;
     rc = client__divide(&loader->divider, operation, words);
     /* After any other error of a LOAD, some of its records may have been taken. */
     if ((rc == FTK_NOTFOUND || (operation->scope == BATCH_BY_JSON && client_map_may_cause(rc))) &&
@@ -292,11 +324,7 @@ kiln_client_loader_flush(kiln_client_loader *loader)
 
     if (rc != FTK_OK)
         return client__leave(rc);
-    for (uint32_t p = 0; p < loader->lane_count; p++)
-        lane_seal(loader, &loader->lanes[p]);
-    loader_turn(loader, false);
-    while (loader->queued_bytes > 0)
-        loader_turn(loader, true);
+    lanes_empty(loader);
     return loader_leave(loader, FTK_OK);
 }
 

@@ -78,6 +78,22 @@ nodes_learn(kiln_client *client, struct client_view *view, uint32_t *members, ui
     return FTK_OK;
 }
 
+/* With the mutex held.  What the client knows of a source does not apply to its successors. */
+static ftk_status
+groups_split(kiln_client *client, const struct partition_map *map)
+{
+    const struct partition_map *old = &client->view->map;
+    ftk_status rc =
+        ftk_realloc((void **)&client->groups, map->partition_count * sizeof(*client->groups));
+
+    FTK_ASSERT(map->partition_count >= old->partition_count);
+    for (uint32_t p = 0; rc == FTK_OK && p < map->partition_count; p++)
+        if (p >= old->partition_count ||
+            partition_map_generation(map, p) != partition_map_generation(old, p))
+            client->groups[p] = (struct route_group){0};
+    return rc;
+}
+
 /* With the mutex held. */
 static ftk_status
 view_install(kiln_client *client, struct client_view *view, bool replaces)
@@ -94,6 +110,8 @@ view_install(kiln_client *client, struct client_view *view, bool replaces)
         ftk_free(client->groups);
         client->groups = groups;
         client->serial++;
+    } else if (map->slots != NULL) {
+        FTK_TRY(groups_split(client, map));
     }
     for (size_t p = 0; p < map->partition_count; p++)
         route_group_update(&client->groups[p], view->copies + p * PARTITION_MAP_COPIES_MAX,
@@ -237,6 +255,34 @@ client__map_release(struct client_call *call)
     view_release(view_of(call));
     ftk_mutex_unlock(&call->client->mutex);
     call->map = NULL;
+}
+
+ftk_status
+client__successors(const struct client_call *call, struct partition_share share,
+                   struct client_request model, struct ftk_buffer *requests,
+                   struct ftk_buffer *shares)
+{
+    kiln_client *client = call->client;
+    bool exists;
+
+    model.reply = NULL;
+    model.retired = false;
+    ftk_mutex_lock(&client->mutex);
+    exists = client__view(call)->serial == client->serial;
+    for (uint32_t p = 0; exists && p < client->view->map.partition_count; p++) {
+        const struct partition_share part = partition_map_share(&client->view->map, p);
+
+        if (!partition_share_covers(share, part))
+            continue;
+        model.partition = p;
+        model.generation = partition_map_generation(&client->view->map, p);
+        ftk_buffer_add(requests, &model, sizeof(model));
+        ftk_buffer_add(shares, &part, sizeof(part));
+    }
+    ftk_mutex_unlock(&client->mutex);
+    if (!exists)
+        return FTK_FAIL(FTK_NOTFOUND, "database %s was dropped", client->database);
+    return requests->failed ? ftk_buffer_status(requests) : ftk_buffer_status(shares);
 }
 
 void

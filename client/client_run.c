@@ -112,7 +112,11 @@ errors_spread(const kiln_reply *error, size_t count)
 static ftk_status
 whole_send(struct run *run, enum client_command command, uint32_t partition, kiln_reply **reply_out)
 {
-    struct client_request request = {command, partition, run->writes, run->words, run->count, NULL};
+    struct client_request request = {.command = command,
+                                     .partition = partition,
+                                     .writes = run->writes,
+                                     .arguments = run->words,
+                                     .count = run->count};
     ftk_status rc = client_send(run->call, &request, 1);
 
     run->doubts_map = false;

@@ -256,7 +256,7 @@ part_locate(struct client_snapshot *snapshot, struct client_call *call, uint32_t
 
     if (token->count != 1)
         return FTK_FAIL(FTK_CORRUPT, "partition %" PRIu32 " has sent no token", partition);
-    client__partition_name(call, partition, part->name);
+    client__partition_name(call, partition, 0, part->name);
     part->sequence = (uint64_t)token->elements[0].integer;
     FTK_TRY(leader_get(snapshot, call, partition, leader));
     FTK_TRY(node_take(snapshot, leader, &part->leader));

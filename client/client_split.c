@@ -25,10 +25,11 @@ struct piece {
 struct split {
     struct client_divider divider; /* first */
     struct client_call *call;
-    struct client_job **jobs; /* by partition; NULL: it has no part */
-    struct ftk_buffer pieces; /* in the batch's order */
-    size_t operation;         /* that is being divided */
-    uint32_t home;            /* of a transaction; otherwise PARTITION_NONE */
+    struct client_job **jobs;      /* by partition; NULL: it has no part */
+    struct ftk_buffer pieces;      /* in the batch's order */
+    size_t operation;              /* that is being divided */
+    uint32_t home;                 /* of a transaction; otherwise PARTITION_NONE */
+    struct partition_share within; /* of the partitions that a write of all concerns */
     bool writes, reads, gathers;
 };
 
@@ -89,7 +90,8 @@ piece_take(struct client_divider *divider, uint32_t partition,
         return FTK_OK;
     }
     for (uint32_t p = 0; operation->writes && p < split->call->map->partition_count; p++)
-        FTK_TRY(piece_add(split, p, operation, words));
+        if (partition_share_covers(split->within, partition_map_share(split->call->map, p)))
+            FTK_TRY(piece_add(split, p, operation, words));
 out:
     return rc;
 }
@@ -135,8 +137,8 @@ snapshot_take(struct split *split)
     return client__snapshot_need(split->call);
 }
 
-/* Returns true if a write may have taken effect. */
-static bool
+/* Returns true if a write may have taken effect.  Each redo is in a smaller share. */
+static bool /* NOLINTNEXTLINE(misc-no-recursion) */
 parts_send(struct split *split)
 {
     struct client_exchange exchange = {
@@ -149,8 +151,10 @@ parts_send(struct split *split)
             client__exchange_add(&exchange, split->jobs[p]);
     client__exchange_finish(&exchange);
     for (uint32_t p = 0; p < partitions; p++) {
-        const struct client_job *job = split->jobs[p];
+        struct client_job *job = split->jobs[p];
 
+        if (job != NULL && client__job_is_retired(job))
+            (void)client__job_redo(split->call, job);
         effect |= job != NULL && job->part.writes &&
                   (job->reply == NULL || job->reply->status == KILN_OK ||
                    job->reply->status == KILN_IN_DOUBT);
@@ -209,6 +213,7 @@ pieces_combine(const struct split *split, const struct piece *first,
         } else {
             element = &reply->elements[at->position];
             sum += element->integer;
+            client__reply_worst(&worst, element);
         }
     }
     if (worst != NULL || at == first + 1)
@@ -256,6 +261,7 @@ split_of(struct client_call *call, bool lenient, uint32_t home)
                                       .lenient = lenient,
                                       .piece = piece_take},
                           .call = call,
+                          .within = {1, 0},
                           .home = home};
 }
 
@@ -287,27 +293,89 @@ out:
     return rc;
 }
 
-ftk_status
-client__split(struct client_call *call, const struct ftk_span *words, size_t count, bool lenient,
-              kiln_reply **reply_out, bool *effect_out)
+static ftk_status /* NOLINTNEXTLINE(misc-no-recursion) */
+split_run(struct split *split, const struct ftk_span *words, size_t count, kiln_reply **reply_out,
+          bool *effect_out)
 {
-    struct split split = split_of(call, lenient, PARTITION_NONE);
     const kiln_reply *worst = NULL;
     ftk_status rc;
 
     *reply_out = NULL;
     *effect_out = false;
-    FTK_TRY(parts_build(&split, words, count));
-    FTK_TRY(snapshot_take(&split));
-    *effect_out = parts_send(&split);
-    errors_renumber(&split);
-    FTK_TRY(reply_build(&split, words, count, *effect_out, reply_out));
+    FTK_TRY(parts_build(split, words, count));
+    FTK_TRY(snapshot_take(split));
+    *effect_out = parts_send(split);
+    errors_renumber(split);
+    FTK_TRY(reply_build(split, words, count, *effect_out, reply_out));
     for (size_t i = 0; i < (*reply_out)->count; i++)
         client__reply_worst(&worst, &(*reply_out)->elements[i]);
     if (worst != NULL)
         rc = client_reply_status(worst);
 out:
-    split_release(&split);
+    split_release(split);
+    return rc;
+}
+
+ftk_status
+client__split(struct client_call *call, const struct ftk_span *words, size_t count, bool lenient,
+              kiln_reply **reply_out, bool *effect_out)
+{
+    struct split split = split_of(call, lenient, PARTITION_NONE);
+
+    return split_run(&split, words, count, reply_out, effect_out);
+}
+
+/* ---- a part whose partition was split ---- */
+
+static void
+words_read(const struct client_part *part, struct ftk_span *words_out)
+{
+    const uint8_t *at = part->bytes.bytes + CLIENT_HEAD_BYTES;
+
+    for (size_t i = 0; i < part->words; i++) {
+        char *end;
+        size_t size = strtoull((const char *)at + 1, &end, 10);
+
+        words_out[i] = (struct ftk_span){(const uint8_t *)end + 2, size};
+        at = words_out[i].bytes + size + 2;
+    }
+    FTK_ASSERT(at == part->bytes.bytes + part->bytes.size);
+}
+
+ftk_status /* NOLINTNEXTLINE(misc-no-recursion) */
+client__job_redo(const struct client_call *call, struct client_job *job)
+{
+    const struct client_part *part = job->original.words > 0 ? &job->original : &job->part;
+    struct client_call fresh = {.client = call->client,
+                                .deadline_ms = job->deadline_ms,
+                                .stale = call->stale,
+                                .node = call->node,
+                                .canceled = call->canceled};
+    struct ftk_span *words = NULL;
+    kiln_reply *reply = NULL;
+    struct split split;
+    bool effect;
+    ftk_status rc;
+
+    FTK_ASSERT(client__job_is_retired(job));
+    FTK_TRY(FTK_NEW_ARRAY(&words, part->words));
+    FTK_TRY(client__map_take(&fresh, UINT64_MAX));
+    if (client__view(&fresh)->serial != client__view(call)->serial)
+        FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "database %s was dropped", call->client->database));
+    words_read(part, words);
+    split = split_of(&fresh, true, PARTITION_NONE);
+    split.within = partition_map_share(call->map, job->partition);
+    rc = split_run(&split, words, part->words, &reply, &effect);
+out:
+    kiln_client_reply_free(job->reply);
+    job->reply =
+        reply != NULL
+            ? reply
+            : client__reply_error("%s %s", rc == FTK_IN_DOUBT ? "UNKNOWN" : ftk_status_name(rc),
+                                  ftk_error_last()->text);
+    job->met_split = false;
+    client__map_release(&fresh);
+    ftk_free(words);
     return rc;
 }
 

@@ -4,6 +4,8 @@
  *
  * Partitions usually reach the ends of their pages at about the same time.  So when one needs its
  * next page, the same round of requests fetches a spare page for each that is past half of its own.
+ *
+ * If a partition is split meanwhile, a nested stream merges its successors from the same position.
  */
 #include "client/client_stream.h"
 
@@ -11,6 +13,7 @@
 #include <stdio.h>
 
 #include "batch/batch_sql.h"
+#include "client/client_internal.h"
 #include "client/client_snapshot.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
@@ -33,7 +36,10 @@ struct fetched {
 };
 
 struct source {
-    uint32_t partition;
+    uint32_t partition, generation;
+    struct partition_share share;
+    bool retired; /* it was split, so the rows after its pages come from `successors` */
+    struct client_stream *successors;
     struct fetched current, spare;
     struct ftk_span key, row;
     uint64_t rows; /* to ask for next */
@@ -51,10 +57,9 @@ struct client_stream {
     uint32_t source_count, heap_count;
     size_t word_count, operations; /* of a request */
     struct client_guard guard;
-    struct ftk_span table;
-    uint64_t records;
-    bool descending;
-    bool taken; /* the caller has had the row at the top of the heap */
+    struct client_stream_options
+        options; /* for nested streams; the words, partitions and continuation have expired */
+    bool taken;  /* the caller has had the row at the top of the heap */
     char bytes_text[NUMBER_BYTES];
     struct ftk_buffer head;
 };
@@ -126,27 +131,77 @@ requests_send(struct client_reading *reading, struct client_request *requests, s
     return rc == FTK_OK ? rc : client_error_unnumber(rc, "operation ");
 }
 
+/* Add a request for each of these partitions to `requests`, and its share to `shares`. */
+static ftk_status
+partitions_list(const struct partition_map *map, const struct client_partitions *partitions,
+                struct client_request model, struct ftk_buffer *requests, struct ftk_buffer *shares)
+{
+    for (uint32_t i = 0; i < map->partition_count; i++) {
+        const struct partition_share share = partition_map_share(map, i);
+
+        if (!client_partitions_have(partitions, i))
+            continue;
+        model.partition = i;
+        model.generation = partition_map_generation(map, i);
+        ftk_buffer_add(requests, &model, sizeof(model));
+        ftk_buffer_add(shares, &share, sizeof(share));
+    }
+    return requests->failed ? ftk_buffer_status(requests) : ftk_buffer_status(shares);
+}
+
+static bool
+any_is_retired(const struct client_request *requests, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (requests[i].retired)
+            return true;
+    return false;
+}
+
+/* Drop the replies, and replace each request with those for the newest partitions of its share. */
+static ftk_status
+answers_renew(const struct client_call *call, struct client_answers *answers,
+              struct ftk_buffer *shares)
+{
+    struct ftk_buffer requests = {0}, old = *shares;
+    ftk_status rc = FTK_OK;
+
+    *shares = (struct ftk_buffer){0};
+    for (size_t i = 0; rc == FTK_OK && i < answers->count; i++)
+        rc = client__successors(call, ((const struct partition_share *)(void *)old.bytes)[i],
+                                answers->requests[i], &requests, shares);
+    client_answers_release(answers);
+    *answers =
+        (struct client_answers){(void *)requests.bytes, requests.size / sizeof(*answers->requests)};
+    ftk_buffer_release(&old);
+    return rc;
+}
+
 ftk_status
 client_ask(struct client_reading *reading, const struct client_partitions *partitions,
            const struct ftk_span *words, size_t count, const struct client_guard *guard,
            struct client_answers *answers_out)
 {
-    uint32_t partition_count = reading->call->map->partition_count;
     struct ftk_span sent[CLIENT_STREAM_WORDS_MAX + CLIENT_GUARD_WORDS];
+    struct ftk_buffer requests = {0}, shares = {0};
     size_t added;
     ftk_status rc;
 
     FTK_ASSERT(count <= CLIENT_STREAM_WORDS_MAX);
     memcpy(sent, words, count * sizeof(*words));
     added = client_guard_words(guard, sent + count);
-    *answers_out = (struct client_answers){0};
-    FTK_TRY(FTK_NEW_ARRAY(&answers_out->requests, partition_count));
-    for (uint32_t i = 0; i < partition_count; i++)
-        if (client_partitions_have(partitions, i))
-            answers_out->requests[answers_out->count++] = (struct client_request){
-                .command = CLIENT_TXN, .partition = i, .arguments = sent, .count = count + added};
-    rc = requests_send(reading, answers_out->requests, answers_out->count, 1 + (added > 0));
-out:
+    rc = partitions_list(reading->call->map, partitions,
+                         (struct client_request){.arguments = sent, .count = count + added},
+                         &requests, &shares);
+    *answers_out = (struct client_answers){(void *)requests.bytes,
+                                           requests.size / sizeof(*answers_out->requests)};
+    while (rc == FTK_OK) {
+        rc = requests_send(reading, answers_out->requests, answers_out->count, 1 + (added > 0));
+        if (!any_is_retired(answers_out->requests, answers_out->count))
+            break;
+        rc = answers_renew(reading->call, answers_out, &shares);
+    }
+    ftk_buffer_release(&shares);
     return rc;
 }
 
@@ -174,7 +229,7 @@ wants_spare(const struct source *source)
 {
     const struct fetched *current = &source->current;
 
-    return source->spare.reply == NULL && source->words[3].bytes != NULL &&
+    return !source->retired && source->spare.reply == NULL && source->words[3].bytes != NULL &&
            current->page.rows.left.size + current->page.index.left.size <= current->size / 2;
 }
 
@@ -216,14 +271,14 @@ range_limit(const struct client_stream *stream, struct source *source)
     ftk_put_le64(source->range + 1, after);
     ftk_put_le64(source->range + 9, records < source->range_max ? records : source->range_max);
     source->words[3] = (struct ftk_span){source->range, sizeof(source->range)};
-    source->words[PAGE_WORDS + 2] = stream->table;
+    source->words[PAGE_WORDS + 2] = stream->options.table;
 }
 
 /* Reduce the range of a source whose request has timed out.  False if it cannot be reduced. */
 static bool
 range_reduce(const struct client_stream *stream, struct source *source)
 {
-    uint64_t records = source->range_max != 0 ? source->range_max : stream->records;
+    uint64_t records = source->range_max != 0 ? source->range_max : stream->options.records;
 
     if (records <= 1)
         return false;
@@ -231,7 +286,7 @@ range_reduce(const struct client_stream *stream, struct source *source)
     return true;
 }
 
-/* *again_out: some requests have failed, but smaller ones may succeed. */
+/* *again_out: some requests have failed, but smaller or fewer ones may succeed. */
 static ftk_status
 spares_request(struct client_stream *stream, bool *again_out)
 {
@@ -247,6 +302,7 @@ spares_request(struct client_stream *stream, bool *again_out)
             range_limit(stream, at);
         stream->requests[count++] = (struct client_request){.command = CLIENT_TXN,
                                                             .partition = at->partition,
+                                                            .generation = at->generation,
                                                             .arguments = at->words,
                                                             .count = stream->word_count};
     }
@@ -258,7 +314,8 @@ spares_request(struct client_stream *stream, bool *again_out)
 
         if (source->partition != stream->requests[n].partition)
             continue;
-        n++;
+        source->retired = stream->requests[n++].retired;
+        *again_out |= source->retired;
         if (rc == FTK_OK) {
             source->spare.reply = reply;
             rc = spare_take(stream, source);
@@ -282,6 +339,47 @@ spares_fetch(struct client_stream *stream)
     return rc;
 }
 
+static ftk_status stream_open(struct client_reading *reading,
+                              const struct client_stream_options *options,
+                              const struct ftk_buffer lists[2], struct client_stream **stream_out);
+
+/* The recursion ends, because each nested stream has a smaller share.
+ * NOLINTBEGIN(misc-no-recursion) */
+static ftk_status
+successors_open(struct client_stream *stream, struct source *source)
+{
+    struct client_stream_options options = stream->options;
+    struct ftk_buffer lists[2] = {{0}};
+    ftk_status rc;
+
+    FTK_ASSERT(source->retired && source->successors == NULL && source->spare.reply == NULL);
+    options.continuation = source->words[3];
+    options.words = source->words + PAGE_WORDS;
+    FTK_TRY(client__successors(stream->reading->call, source->share, (struct client_request){0},
+                               &lists[0], &lists[1]));
+    rc = stream_open(stream->reading, &options, lists, &source->successors);
+out:
+    ftk_buffer_release(&lists[0]);
+    ftk_buffer_release(&lists[1]);
+    return rc;
+}
+
+static ftk_status
+successors_advance(struct client_stream *stream, struct source *source, bool *ended_out)
+{
+    struct client_row row;
+    ftk_status rc;
+
+    if (source->successors == NULL)
+        FTK_TRY(successors_open(stream, source));
+    FTK_TRY(client_stream_next(source->successors, &row));
+    source->key = row.key;
+    source->row = row.bytes;
+    *ended_out = row.ended;
+out:
+    return rc;
+}
+
 /* Move to the source's next row. */
 static ftk_status
 source_advance(struct client_stream *stream, struct source *source, bool *ended_out)
@@ -292,6 +390,8 @@ source_advance(struct client_stream *stream, struct source *source, bool *ended_
         source->current.page.rows.left.size = 0;
         if (wants_spare(source))
             FTK_TRY(spares_fetch(stream));
+        if (source->retired)
+            return successors_advance(stream, source, ended_out);
         fetched_drop(stream, &source->current);
         *ended_out = source->spare.reply == NULL;
         if (*ended_out)
@@ -313,7 +413,7 @@ precedes(const struct client_stream *stream, uint32_t a, uint32_t b)
     struct ftk_span left = stream->sources[a].key, right = stream->sources[b].key;
     int order = ftk_bytes_compare(left.bytes, left.size, right.bytes, right.size);
 
-    return order == 0 ? a < b : (order < 0) != stream->descending;
+    return order == 0 ? a < b : (order < 0) != stream->options.descending;
 }
 
 static void
@@ -355,37 +455,53 @@ sources_prepare(struct client_stream *stream, const struct client_stream_options
     }
 }
 
-ftk_status
-client_stream_open(struct client_reading *reading, const struct client_stream_options *options,
-                   struct client_stream **stream_out)
+static ftk_status
+head_take(struct client_stream *stream)
 {
-    uint32_t partition_count = reading->call->map->partition_count, count = 0;
+    struct source *first = stream->sources;
+    struct ftk_span head = first->spare.page.head;
+    ftk_status rc;
+
+    if (first->retired) {
+        FTK_TRY(successors_open(stream, first));
+        head = client_stream_head(first->successors);
+    }
+    ftk_buffer_add(&stream->head, head.bytes, head.size);
+    rc = ftk_buffer_status(&stream->head);
+out:
+    return rc;
+}
+
+/* `lists` has a request and a share for each source. */
+static ftk_status
+stream_open(struct client_reading *reading, const struct client_stream_options *options,
+            const struct ftk_buffer lists[2], struct client_stream **stream_out)
+{
+    const struct client_request *requests = (const void *)lists[0].bytes;
+    const struct partition_share *shares = (const void *)lists[1].bytes;
+    const uint32_t count = (uint32_t)(lists[1].size / sizeof(*shares));
     struct client_stream *stream = NULL;
     ftk_status rc;
 
-    FTK_ASSERT(options->count <= CLIENT_STREAM_WORDS_MAX);
-    *stream_out = NULL;
-    for (uint32_t i = 0; i < partition_count; i++)
-        count += client_partitions_have(options->partitions, i);
     FTK_TRY(FTK_NEW(&stream));
     stream->reading = reading;
     if (options->guard != NULL)
         stream->guard = *options->guard;
-    stream->descending = options->descending;
-    stream->table = options->table;
-    stream->records = options->records;
+    stream->options = *options;
+    stream->options.guard = &stream->guard;
     FTK_TRY(FTK_NEW_ARRAY(&stream->sources, count + 1));
     FTK_TRY(FTK_NEW_ARRAY(&stream->requests, count + 1));
     FTK_TRY(FTK_NEW_ARRAY(&stream->heap, count + 1));
-    for (uint32_t i = 0; i < partition_count; i++)
-        if (client_partitions_have(options->partitions, i))
-            stream->sources[stream->source_count++].partition = i;
+    for (uint32_t i = 0; i < count; i++) {
+        stream->sources[i].partition = requests[i].partition;
+        stream->sources[i].generation = requests[i].generation;
+        stream->sources[i].share = shares[i];
+    }
+    stream->source_count = count;
     if (count > 0)
         sources_prepare(stream, options);
     FTK_TRY(spares_fetch(stream));
-    ftk_buffer_add(&stream->head, stream->sources[0].spare.page.head.bytes,
-                   stream->sources[0].spare.page.head.size);
-    FTK_TRY(ftk_buffer_status(&stream->head));
+    FTK_TRY(head_take(stream));
     for (uint32_t i = 0; i < count; i++) {
         bool ended = true;
 
@@ -399,6 +515,24 @@ client_stream_open(struct client_reading *reading, const struct client_stream_op
     stream = NULL;
 out:
     client_stream_close(stream);
+    return rc;
+}
+
+ftk_status
+client_stream_open(struct client_reading *reading, const struct client_stream_options *options,
+                   struct client_stream **stream_out)
+{
+    struct ftk_buffer lists[2] = {{0}};
+    ftk_status rc;
+
+    FTK_ASSERT(options->count <= CLIENT_STREAM_WORDS_MAX);
+    *stream_out = NULL;
+    FTK_TRY(partitions_list(reading->call->map, options->partitions, (struct client_request){0},
+                            &lists[0], &lists[1]));
+    rc = stream_open(reading, options, lists, stream_out);
+out:
+    ftk_buffer_release(&lists[0]);
+    ftk_buffer_release(&lists[1]);
     return rc;
 }
 
@@ -437,6 +571,7 @@ client_stream_close(struct client_stream *stream)
     if (stream == NULL)
         return;
     for (uint32_t i = 0; i < stream->source_count; i++) {
+        client_stream_close(stream->sources[i].successors);
         fetched_drop(stream, &stream->sources[i].current);
         fetched_drop(stream, &stream->sources[i].spare);
     }
@@ -446,3 +581,4 @@ client_stream_close(struct client_stream *stream)
     ftk_free(stream->heap);
     ftk_free(stream);
 }
+/* NOLINTEND(misc-no-recursion) */

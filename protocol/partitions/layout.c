@@ -2,6 +2,7 @@
 /* protocol/partitions/layout.c -- see layout.h. */
 #include "protocol/partitions/layout.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -215,6 +216,9 @@ layout_database_add(struct layout *layout, const struct layout_database *wish,
     FTK_TRY(database_check(layout, wish));
     FTK_TRY(ftk_realloc((void **)&layout->databases, (layout->database_count + 1) * sizeof(added)));
     FTK_TRY(FTK_NEW_ARRAY(&added.partitions, added.partition_count));
+    added.split.is_used = wish->partitions != NULL;
+    for (uint32_t n = 0; added.split.is_used && n < added.partition_count; n++)
+        added.partitions[n].share = wish->partitions[n].share;
     *database_out = &layout->databases[layout->database_count++];
     **database_out = added;
 out:
@@ -258,15 +262,36 @@ shares_are_valid(const struct layout_database *database)
     return partition_owners(shares, database->partition_count, owners) != 0;
 }
 
-ftk_status
-layout_shares_set(struct layout_database *database, struct ftk_span shares)
+/* Read a number of at most four digits, and then `mark` unless the text ends. */
+static uint32_t
+term_read(struct ftk_reader *reader, uint8_t mark)
 {
-    struct ftk_reader reader = {.left = shares};
+    uint32_t number = 0, digits = 0;
 
-    database->split.is_used = true;
-    for (uint32_t n = 0; n < database->partition_count; n++)
-        database->partitions[n].share = partition_share_read(&reader);
-    if (!ftk_reader_ended(&reader) || !shares_are_valid(database))
+    for (; reader->left.size > 0 && digits < 4 && isdigit(reader->left.bytes[0]); digits++)
+        number = 10 * number + (uint32_t)(ftk_reader_u8(reader) - '0');
+    if (digits == 0 || (reader->left.size > 0 && ftk_reader_u8(reader) != mark))
+        reader->failed = true;
+    return number;
+}
+
+ftk_status
+layout_shares_parse(struct ftk_span text, struct layout_database *wish)
+{
+    struct ftk_reader reader = {.left = text};
+    ftk_status rc = FTK_NEW_ARRAY(&wish->partitions, PARTITIONS_MAX);
+
+    if (rc != FTK_OK)
+        return rc;
+    for (wish->partition_count = 0;
+         !reader.failed && reader.left.size > 0 && wish->partition_count < PARTITIONS_MAX;) {
+        struct partition_share *share = &wish->partitions[wish->partition_count++].share;
+
+        share->modulus = term_read(&reader, ':');
+        share->remainder = term_read(&reader, ',');
+        reader.failed |= share->remainder >= share->modulus || share->modulus > PARTITION_SLOTS_MAX;
+    }
+    if (text.size == 0 || !ftk_reader_ended(&reader) || !shares_are_valid(wish))
         return FTK_FAIL(FTK_INVALID, "the partitions do not own each slot exactly once");
     return FTK_OK;
 }

@@ -162,13 +162,14 @@ struct layout_node layout_node_get(const struct layout *layout, uint32_t id);
 ftk_status layout_node_set(struct layout *layout, const struct layout_node *node);
 void layout_node_remove(struct layout *layout, uint32_t id);
 
-/* Add a database whose partitions have no nodes yet.  Of `wish`, the name, id, nonce and the two
- * counts are used.  errors: FTK_INVALID, FTK_TOOBIG, FTK_NOMEM. */
+/* Add a database whose partitions have no nodes yet.  Of `wish`, the name, id, nonce, two counts
+ * and any shares are used.  errors: FTK_INVALID, FTK_TOOBIG, FTK_NOMEM. */
 ftk_status layout_database_add(struct layout *layout, const struct layout_database *wish,
                                struct layout_database **database_out);
 void layout_database_remove(struct layout *layout, struct layout_database *database);
-/* Give the partitions of a new database these encoded shares.  errors: FTK_INVALID. */
-ftk_status layout_shares_set(struct layout_database *database, struct ftk_span shares);
+/* Give a wish its partitions, from shares such as "4:0,2:1,4:2".  Free them also after an error.
+ * errors: FTK_INVALID, FTK_NOMEM. */
+ftk_status layout_shares_parse(struct ftk_span text, struct layout_database *wish);
 
 /* errors: FTK_TOOBIG (partition n has one slot, or there are too many partitions). */
 ftk_status layout_split_check(const struct layout *layout, const struct layout_database *database,

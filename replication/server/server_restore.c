@@ -6,6 +6,7 @@
  * The database refuses batches while its schema state is `restoring`.  The state's revision tells
  * how far the restore is.  Without RENEW, the cluster's leader drops the database.
  */
+#include "ftk/mem.h"
 #include "protocol/partitions/partition_schema.h"
 #include "replication/server/server_partitions.h"
 
@@ -42,6 +43,21 @@ out:
     return rc;
 }
 
+/* Argument 3 is the number of partitions, or their shares.  Returns false after writing the error. */
+static bool
+partitions_take(struct command *command, struct layout_database *wish)
+{
+    struct ftk_span text = command->arguments[3].bytes;
+
+    if (text.size == 0 || memchr(text.bytes, ':', text.size) == NULL)
+        return server__number(command, 3, "the number of partitions", 1, PARTITIONS_MAX,
+                              &wish->partition_count);
+    if (layout_shares_parse(text, wish) == FTK_OK)
+        return true;
+    status_reply(command, ftk_error_last()->status);
+    return false;
+}
+
 static void
 create_step(struct command *command, struct layout_database *wish)
 {
@@ -50,9 +66,7 @@ create_step(struct command *command, struct layout_database *wish)
     const struct layout_database *database;
     ftk_status rc = FTK_OK;
 
-    if (!server__database_name(command, 2, wish->name) ||
-        !server__number(command, 3, "the number of partitions", 1, PARTITIONS_MAX,
-                        &wish->partition_count) ||
+    if (!server__database_name(command, 2, wish->name) || !partitions_take(command, wish) ||
         !server__number(command, 4, "the number of copies", 1, PARTITION_COPIES_MAX,
                         &wish->copies) ||
         (progress->database == 0 &&
@@ -81,6 +95,7 @@ server__restore_create(struct command *command)
     create_step(command, &wish);
     command->session->waiting = command->again;
     ftk_buffer_release(&wish.schema);
+    ftk_free(wish.partitions);
 }
 
 /*

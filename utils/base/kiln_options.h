@@ -5,6 +5,8 @@
  * UTILS_OPTION(constant, name, what its value is called or NULL, help).  Whoever includes this file
  * defines the macro first.  A command names the options that it takes.
  */
+UTILS_OPTION(ABOVE, "above", "SIZE",
+             "split each partition that grows beyond this size; 0 ends that")
 UTILS_OPTION(ACCEPT_LOSS, "accept-loss", NULL, "proceed even if commits may be lost")
 UTILS_OPTION(AFTER, "after", "TOKEN", "continue a search that --limit stopped")
 UTILS_OPTION(ALL, "all", NULL, "print every field by its name (the default except on a terminal)")

@@ -20,7 +20,8 @@
 
 #define SET_MAGIC "kilnpart"
 
-enum { SET_VERSION = 1, MAGIC_BYTES = 8, MANIFEST_BYTES_MAX = 256 << 10 };
+enum { SET_VERSION = 1, SET_VERSION_SHARES = 2 }; /* the second is for a database that was split */
+enum { MAGIC_BYTES = 8, MANIFEST_BYTES_MAX = 256 << 10 };
 
 /* ---- files ---- */
 
@@ -119,7 +120,7 @@ manifest_decode(struct ftk_span bytes, struct utils_set *set)
 
     if (reader.failed || memcmp(magic.bytes, SET_MAGIC, MAGIC_BYTES) != 0)
         return FTK_FAIL(FTK_FOREIGN, "%.150s is not a backup of a partitioned database", set->path);
-    if (version != SET_VERSION)
+    if (version != SET_VERSION && version != SET_VERSION_SHARES)
         return FTK_FAIL(FTK_VERSION, "%.150s has format version %" PRIu32 ": upgrade kiln",
                         set->path, version);
     set->generation = ftk_reader_u32(&reader);
@@ -141,6 +142,8 @@ manifest_decode(struct ftk_span bytes, struct utils_set *set)
         set->parts[n].incremental = ftk_reader_u8(&reader) != 0;
         set->parts[n].bytes = ftk_reader_u64(&reader);
         set->parts[n].head = ftk_reader_u64(&reader);
+        if (version == SET_VERSION_SHARES)
+            set->parts[n].share = partition_share_read(&reader);
     }
     set->id = ftk_reader_u64(&reader);
     if (!ftk_reader_ended(&reader) || set->id != ftk_checksum(bytes.bytes, bytes.size - 8, 0))
@@ -179,7 +182,7 @@ static void
 manifest_encode(struct utils_set *set, struct ftk_buffer *bytes)
 {
     ftk_buffer_add(bytes, SET_MAGIC, MAGIC_BYTES);
-    ftk_buffer_u32(bytes, SET_VERSION);
+    ftk_buffer_u32(bytes, set->parts[0].share.modulus != 0 ? SET_VERSION_SHARES : SET_VERSION);
     ftk_buffer_u32(bytes, set->generation);
     ftk_buffer_u32(bytes, set->count);
     ftk_buffer_u32(bytes, set->copies);
@@ -194,6 +197,8 @@ manifest_encode(struct utils_set *set, struct ftk_buffer *bytes)
         ftk_buffer_u8(bytes, set->parts[n].incremental);
         ftk_buffer_u64(bytes, set->parts[n].bytes);
         ftk_buffer_u64(bytes, set->parts[n].head);
+        if (set->parts[0].share.modulus != 0)
+            partition_share_write(set->parts[n].share, bytes);
     }
     set->id = ftk_checksum(bytes->bytes, bytes->size, 0);
     ftk_buffer_u64(bytes, set->id);
@@ -245,7 +250,7 @@ utils_chain_read(char *const *paths, size_t count, struct utils_chain *chain_out
         struct utils_set *set = &chain_out->sets[i];
 
         FTK_TRY(utils_set_read(paths[i], set));
-        if (i > 0 && (set->since != set[-1].id || set->count != set[-1].count))
+        if (i > 0 && (set->since != set[-1].id || set->count < set[-1].count))
             FTK_TRY(
                 FTK_FAIL(FTK_INVALID,
                          "%.80s is not based on %.80s; list a full backup, then its incremental "
@@ -272,7 +277,8 @@ utils_chain_first(const struct utils_chain *chain, uint32_t partition)
 {
     size_t first = chain->count - 1;
 
-    while (first > 0 && chain->sets[first].parts[partition].incremental)
+    while (first > 0 && chain->sets[first].parts[partition].incremental &&
+           partition < chain->sets[first - 1].count)
         first--;
     return first;
 }

@@ -14,6 +14,7 @@
 struct utils_set_part {
     uint32_t node; /* whose copy was read; only that copy can give an incremental backup */
     bool incremental;
+    struct partition_share share; /* all zero unless the database has been split */
     uint64_t bytes;
     uint64_t head; /* the checksum of the file's first KILN_BACKUP_MANIFEST_BYTES */
 };

@@ -94,7 +94,7 @@ source_choose(struct utils_job *job, struct utils_set_part *part_out)
     const struct partition_map_node *base = NULL, *node;
     ftk_status rc;
 
-    if (backup->base.parts != NULL && job->failures < BASE_ATTEMPTS)
+    if (job->partition < backup->base.count && job->failures < BASE_ATTEMPTS)
         base = node_find(map, backup->base.parts[job->partition].node, NULL);
     if (client_snapshot_is_pinned(&backup->snapshot))
         rc = client_channel_aim(
@@ -105,6 +105,8 @@ source_choose(struct utils_job *job, struct utils_set_part *part_out)
     node = node_find(map, 0, job->channel.address);
     *part_out = (struct utils_set_part){.node = node != NULL ? node->id : 0,
                                         .incremental = base != NULL && node == base};
+    if (map->slots != NULL)
+        part_out->share = partition_map_share(map, job->partition);
     return rc;
 }
 
@@ -185,9 +187,10 @@ partitions_save(struct backup *backup)
     ftk_status rc;
 
     FTK_TRY(utils_snapshot_take(jobs.call, snapshot));
-    if (snapshot->map->generation != backup->set.generation ||
-        snapshot->map->partition_count != backup->set.count)
+    if (snapshot->map->generation != backup->set.generation)
         FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "database %s was dropped meanwhile", backup->set.database));
+    backup->set.count = snapshot->map->partition_count;
+    jobs.map = snapshot->map;
     jobs.context = backup;
     jobs.attempt = partition_attempt;
     jobs.tick = pins_renew;
@@ -222,7 +225,7 @@ contents_write(struct backup *backup)
                                                 .use = CLIENT_SNAPSHOT_BACKUP,
                                                 .preferred = base_node,
                                                 .context = backup};
-    FTK_TRY(FTK_NEW_ARRAY(&backup->set.parts, backup->set.count));
+    FTK_TRY(FTK_NEW_ARRAY(&backup->set.parts, PARTITIONS_MAX));
     for (uint32_t count = 1; (rc = partitions_save(backup)) == FTK_CONFLICT; count++) {
         if (count == UTILS_SNAPSHOTS_MAX || !client_snapshot_is_pinned(&backup->snapshot))
             break;
@@ -292,7 +295,7 @@ backup_run(struct backup *backup)
             map->partitions[n].count < set->copies ? map->partitions[n].count : set->copies;
     if (utils_given(call, UTILS_SINCE)) {
         FTK_TRY(utils_set_read(call->values[UTILS_SINCE], &backup->base));
-        if (backup->base.generation != set->generation || backup->base.count != set->count)
+        if (backup->base.generation != set->generation || backup->base.count > set->count)
             FTK_TRY(FTK_FAIL(FTK_FOREIGN, "%.150s is a backup of another database; take a full one",
                              backup->base.path));
         set->since = backup->base.id;

@@ -88,13 +88,13 @@ worker_run(void *context)
     struct utils_jobs *jobs = context;
     struct partition_name name = jobs->remote->name;
 
-    name.generation = jobs->map->generation;
     while (!jobs->failed && (name.partition = jobs->next++) < jobs->map->partition_count) {
         struct utils_job job = {
             .jobs = jobs, .partition = name.partition, .channel = utils_channel(jobs->remote)};
         struct ftk_error cause;
         ftk_status rc;
 
+        name.generation = partition_map_generation(jobs->map, name.partition);
         partition_name_format(&name, job.name);
         job.channel.reached = true;
         job.channel.continues = job_continues;

@@ -122,6 +122,8 @@ partition_attempt(struct utils_job *job)
 
 /* ---- the cluster's leader ---- */
 
+enum { SHARES_TEXT_BYTES = PARTITIONS_MAX * sizeof("4096:4095") };
+
 static bool
 is_wanted(void *context)
 {
@@ -141,13 +143,28 @@ leader_ask(struct restore *restore, const char *verb, struct ftk_span schema, ui
                              KILN_REPLY_STATUS, true, patience_ms);
 }
 
+/* The number of partitions, or else their shares: "4:0,2:1,4:2". */
+static const char *
+partitions_text(const struct utils_set *set, char text_out[SHARES_TEXT_BYTES])
+{
+    int size = 0;
+
+    snprintf(text_out, SHARES_TEXT_BYTES, "%" PRIu32, set->count);
+    for (uint32_t n = 0; n < set->count && set->parts[n].share.modulus != 0; n++)
+        size +=
+            snprintf(text_out + size, SHARES_TEXT_BYTES - (size_t)size, "%s%" PRIu32 ":%" PRIu32,
+                     n > 0 ? "," : "", set->parts[n].share.modulus, set->parts[n].share.remainder);
+    return text_out;
+}
+
 static ftk_status
 database_create(struct restore *restore, struct ftk_span schema)
 {
+    char partitions[SHARES_TEXT_BYTES];
     struct utils_remote *remote = restore->jobs.remote;
     const char *const *texts =
         CLIENT_TEXTS("KILN.RESTORE", "CREATE", remote->name.database,
-                     UTILS_WORD(restore->last->count), UTILS_WORD(restore->copies));
+                     partitions_text(restore->last, partitions), UTILS_WORD(restore->copies));
     struct utils_view leader;
     ftk_status rc;
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/cluster/kiln_placement.c -- kiln cluster add, drain, rebalance, set, place and where.
+ * utils/cluster/kiln_placement.c -- kiln cluster add, drain, rebalance, set, place, split, where.
  *
  * Each change is one KILN.CLUSTER PLAN, after which the cluster makes the moves by itself.  The
  * command then only watches, so it can be interrupted and repeated at any time.
@@ -271,6 +271,94 @@ utils_cluster_add(const struct utils_call *call)
         result = plan_run(&job, request_begin(false, "REBALANCE"));
     utils_plan_release(&plan);
     return utils_job_end(&job, result);
+}
+
+/* ---- split ---- */
+
+/* All zero if the plan has none, as after a drop. */
+static const struct utils_plan_split *
+split_find(const struct utils_plan *plan, const char *name)
+{
+    static const struct utils_plan_split none;
+    size_t size = strcspn(name, ".");
+
+    for (size_t i = 0; i < plan->split_count; i++) {
+        if (strlen(plan->splits[i].database) == size &&
+            memcmp(plan->splits[i].database, name, size) == 0)
+            return &plan->splits[i];
+    }
+    return &none;
+}
+
+static int
+splits_await(struct utils_job *job, struct utils_plan *plan)
+{
+    const uint64_t patience_ns = job->deadline_ns - job->begun_ns;
+    const struct utils_plan_split *split;
+    int result = UTILS_OK;
+
+    while (result == UTILS_OK && (split = split_find(plan, job->call->arguments[1]))->left > 0) {
+        FTK_FAIL(FTK_TIMEOUT, "splits left: %" PRIu64 "; about %" PRIu64 " %% of one is copied",
+                 split->left,
+                 split->copied < split->bytes ? 100 * split->copied / split->bytes
+                 : split->bytes > 0           ? 99
+                                              : 0);
+        if (!utils_given(job->call, UTILS_TIMEOUT))
+            job->deadline_ns = ftk_clock_ns() + patience_ns;
+        if (ftk_clock_ns() >= job->deadline_ns)
+            return utils_job_unfinished(job);
+        utils_job_progress(job, ftk_error_last()->text);
+        ftk_clock_sleep_ns((uint64_t)WATCH_LOOKS * UTILS_LOOK_EVERY_NS);
+        result = plan_ask(job, request_begin(false, NULL), plan);
+    }
+    if (result == UTILS_OK && split->database[0] == 0)
+        return utils_complain(job->call, "the database was dropped");
+    if (result == UTILS_OK && split->problem[0] != 0)
+        return utils_complain(job->call, "the split was cancelled: %s", split->problem);
+    return result;
+}
+
+/* A request that may have been stored is not repeated, because it would split the half again. */
+static int
+split_run(struct utils_job *job, struct request request, bool splits)
+{
+    struct utils_plan plan = {0};
+    int result = utils_job_ask(job, !splits, request.words);
+
+    if (result == UTILS_OK && utils_plan_parse(job->remote.channel.reply, &plan) != FTK_OK)
+        result = utils_complain(job->call, "%s", ftk_error_last()->text);
+    if (result == UTILS_OK && splits && !utils_given(job->call, UTILS_BACKGROUND))
+        result = splits_await(job, &plan);
+    if (result == UTILS_OK)
+        utils_plan_print(&plan, 0);
+    utils_plan_release(&plan);
+    return result;
+}
+
+int
+utils_cluster_split(const struct utils_call *call)
+{
+    static const struct ftk_number_rule size = {FTK_NUMBER_SIZE, 0, INT64_MAX};
+    struct request request = request_begin(false, "SPLIT");
+    const bool sets = utils_given(call, UTILS_ABOVE), cancels = utils_given(call, UTILS_CANCEL);
+    char text[NUMBER_BYTES];
+    struct utils_job job;
+    uint64_t above = 0;
+    int result;
+
+    if (sets && cancels)
+        return utils_usage_fault(call, "--above and --cancel exclude each other");
+    if (!utils_number(call, UTILS_ABOVE, size, &above))
+        return UTILS_USAGE;
+    snprintf(text, sizeof(text), "%" PRIu64, above);
+    request_add(&request, call->arguments[1]);
+    if (sets || cancels)
+        request_add(&request, sets ? "ABOVE" : "CANCEL");
+    if (sets)
+        request_add(&request, text);
+    result = utils_job_begin(call, call->arguments[0], &job);
+    return utils_job_end(&job,
+                         result == UTILS_OK ? split_run(&job, request, !sets && !cancels) : result);
 }
 
 /* ---- where ---- */

@@ -10,6 +10,7 @@ int utils_cluster_drain(const struct utils_call *call);
 int utils_cluster_place(const struct utils_call *call);
 int utils_cluster_rebalance(const struct utils_call *call);
 int utils_cluster_set(const struct utils_call *call);
+int utils_cluster_split(const struct utils_call *call);
 int utils_cluster_where(const struct utils_call *call);
 /* kiln cluster remove and replace, with --dry-run. */
 int utils_cluster_departure_preview(const struct utils_call *call);

@@ -38,6 +38,18 @@ static const struct utils_field move_fields[] = {
     UTILS_FIELD_TEXT(utils_plan_move, stuck),     {NULL, 0, 0},
 };
 
+static const struct utils_field split_fields[] = {
+    UTILS_FIELD_TEXT(utils_plan_split, database),
+    UTILS_FIELD_NUMBER(utils_plan_split, above),
+    UTILS_FIELD_NUMBER(utils_plan_split, left),
+    UTILS_FIELD_TEXT(utils_plan_split, state),
+    UTILS_FIELD_NUMBER(utils_plan_split, source),
+    UTILS_FIELD_NUMBER(utils_plan_split, copied),
+    UTILS_FIELD_NUMBER(utils_plan_split, bytes),
+    UTILS_FIELD_TEXT(utils_plan_split, problem),
+    {NULL, 0, 0},
+};
+
 /* ---- parsing ---- */
 
 static bool
@@ -56,6 +68,20 @@ lines_count(const char *text, const char *word)
     return count;
 }
 
+/* The problem is the rest of the line. */
+static void
+split_take(char *line, struct utils_plan_split *split)
+{
+    static const char word[] = " problem=";
+    char *problem = strstr(line, word);
+
+    if (problem != NULL) {
+        snprintf(split->problem, sizeof(split->problem), "%s", problem + strlen(word));
+        *problem = 0;
+    }
+    utils_fields_take(line, '=', split_fields, split);
+}
+
 ftk_status
 utils_plan_parse(kiln_reply *reply, struct utils_plan *plan)
 {
@@ -68,6 +94,7 @@ utils_plan_parse(kiln_reply *reply, struct utils_plan *plan)
     FTK_TRY(FTK_NEW_ARRAY(&plan->nodes, lines_count(text, "node ") + 1));
     FTK_TRY(FTK_NEW_ARRAY(&plan->databases, lines_count(text, "database ") + 1));
     FTK_TRY(FTK_NEW_ARRAY(&plan->moves, lines_count(text, "move ") + 1));
+    FTK_TRY(FTK_NEW_ARRAY(&plan->splits, lines_count(text, "split ") + 1));
     for (line = strtok_r(text, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest)) {
         if (begins(line, "node "))
             utils_fields_take(line, '=', node_fields, &plan->nodes[plan->node_count++]);
@@ -75,6 +102,8 @@ utils_plan_parse(kiln_reply *reply, struct utils_plan *plan)
             utils_fields_take(line, '=', database_fields, &plan->databases[plan->database_count++]);
         else if (begins(line, "move "))
             utils_fields_take(line, '=', move_fields, &plan->moves[plan->move_count++]);
+        else if (begins(line, "split "))
+            split_take(line, &plan->splits[plan->split_count++]);
     }
 out:
     if (rc != FTK_OK)
@@ -88,6 +117,7 @@ utils_plan_release(struct utils_plan *plan)
     ftk_free(plan->nodes);
     ftk_free(plan->databases);
     ftk_free(plan->moves);
+    ftk_free(plan->splits);
     *plan = (struct utils_plan){0};
 }
 
@@ -188,6 +218,25 @@ database_print(const struct utils_plan_database *database)
     putchar('\n');
 }
 
+static void
+split_print(const struct utils_plan_split *split)
+{
+    char texts[2][FTK_NUMBER_TEXT_MAX];
+
+    if (split->above > 0)
+        printf("partitions of %s split above %s\n", split->database,
+               ftk_bytes_text(texts[0], split->above));
+    if (split->state[0] != 0)
+        printf("split %s.%" PRIu64 ": %s; its halves have %s of about %s\n", split->database,
+               split->source, split->state, ftk_bytes_text(texts[0], split->copied),
+               ftk_bytes_text(texts[1], split->bytes));
+    if (split->left > (split->state[0] != 0))
+        printf("splits of %s that wait: %" PRIu64 "\n", split->database,
+               split->left - (split->state[0] != 0));
+    if (split->problem[0] != 0)
+        printf("the last split of %s was CANCELLED: %s\n", split->database, split->problem);
+}
+
 /* Moves in flight come first. */
 void
 utils_plan_print(const struct utils_plan *plan, size_t moves_max)
@@ -199,6 +248,8 @@ utils_plan_print(const struct utils_plan *plan, size_t moves_max)
         putchar('\n');
     for (size_t i = 0; i < plan->database_count; i++)
         database_print(&plan->databases[i]);
+    for (size_t i = 0; i < plan->split_count; i++)
+        split_print(&plan->splits[i]);
     for (size_t i = 0; i < 2 * plan->move_count && shown < moves_max; i++) {
         const struct utils_plan_move *move =
             &plan->moves[i < plan->move_count ? i : i - plan->move_count];
@@ -249,5 +300,7 @@ utils_plan_json(const struct utils_plan *plan)
                            database_fields));
     ftk_json_set(&json, "moves",
                  rows_json(plan->moves, plan->move_count, sizeof(*plan->moves), move_fields));
+    ftk_json_set(&json, "splits",
+                 rows_json(plan->splits, plan->split_count, sizeof(*plan->splits), split_fields));
     return json;
 }

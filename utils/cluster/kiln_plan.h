@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/cluster/kiln_plan.h -- the reply of KILN.CLUSTER PLAN: nodes, databases and moves. */
+/* utils/cluster/kiln_plan.h -- the reply of KILN.CLUSTER PLAN: nodes, databases, moves, splits. */
 #ifndef UTILS_KILN_PLAN_H
 #define UTILS_KILN_PLAN_H
 
@@ -26,12 +26,21 @@ struct utils_plan_move {
     char stuck[16]; /* empty, "quorum", "target" or "disk" */
 };
 
+/* Of a database for which a split was ever requested. */
+struct utils_plan_split {
+    uint64_t above, left, source, copied, bytes;
+    char database[UTILS_PLAN_NAME_BYTES];
+    char state[16];    /* empty, "copying" or "sealed" */
+    char problem[256]; /* why the last one was cancelled; or empty */
+};
+
 /* All zero is an empty plan. */
 struct utils_plan {
-    size_t node_count, database_count, move_count;
+    size_t node_count, database_count, move_count, split_count;
     struct utils_plan_node *nodes;
     struct utils_plan_database *databases;
     struct utils_plan_move *moves;
+    struct utils_plan_split *splits;
 };
 
 /* Any other reply gives an empty plan.  The reply's text is modified.  errors: FTK_NOMEM. */

@@ -13,10 +13,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import kiln
 from kiln import Batch
-from support import Case
-from test_cluster import free_addresses
+from nodes import PROGRAMS, Nodes
 
-PROGRAMS = os.path.dirname(os.environ["KILN_LIBRARY"]) + "/../bin/"
 ACCOUNTS = range(1, 13)
 ROUNDS = 100 if os.environ.get("KILN_TEST_LONG") else 3
 TELLER = """
@@ -56,38 +54,15 @@ def printed_sum(text):
     return sum(map(int, re.findall(r'"n":(\d+)', text)))
 
 
-class Across(Case):
+class Across(Nodes):
     def setUp(self):
         super().setUp()
-        self.addresses, self.nodes = free_addresses(6), {}
-        for number in range(3):
-            self.start(number, *["--new"] * (number == 0))
-        for address in self.addresses[1:3]:
-            self.eventually(lambda: subprocess.run(
-                [PROGRAMS + "kiln", "cluster", "add", self.addresses[0], address],
-                capture_output=True).returncode == 0)
-        self.url = f"kiln://{','.join(self.addresses[:3])}/bank"
-        self.client = self.enterContext(kiln.connect(self.url, timeout=120))
         self.client.create(partitions=4, copies=3)
         self.client.transact(Batch().define_container("accounts").define_container("log"))
         batch = Batch().across()
         for account in ACCOUNTS:
             batch.put("accounts", account, {"n": 100})
         self.client.transact(batch)
-
-    def start(self, number, *options):
-        self.nodes[number] = self.enterContext(subprocess.Popen(
-            [PROGRAMS + "kilnd", "--dir", f"node{number}", "--listen", self.addresses[number],
-             "--peer-listen", self.addresses[3 + number], "--cache", "32m", *options],
-            stderr=subprocess.DEVNULL))
-        self.addCleanup(self.nodes[number].kill)
-
-    def eventually(self, condition):
-        for _ in range(300):
-            if condition():
-                return
-            time.sleep(0.1)
-        self.fail("it never happened")
 
     def balances(self):
         batch = Batch().across()

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 # The package in bindings/python: its own tests with the system's Python, and its types.
-# KILN_TEST_MODULE selects one module of the tests.  Two have scripts of their own.
+# KILN_TEST_MODULE selects one module of the tests.  Some have scripts of their own.
 set -u
 package=$KILN_SRC/bindings/python
 python=/usr/bin/python3
@@ -28,7 +28,7 @@ case ${KILN_SANITIZE:-} in
     exit 0
     ;;
 esac
-modules=$(basename -s .py "$package"/tests/test_*.py | grep -v -x -e test_dbapi -e test_across)
+modules=$(basename -s .py "$package"/tests/test_*.py | grep -v -x -e test_dbapi -e test_across -e test_splits)
 modules=${KILN_TEST_MODULE:-$modules}
 # shellcheck disable=SC2086
 PYTHONPATH=$package:$package/tests exec "$python" -X faulthandler -m unittest $modules

@@ -1,0 +1,40 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A test case with a cluster of three kilnd, and a client of its database `bank`."""
+import os
+import subprocess
+import time
+
+import kiln
+from support import Case
+from test_cluster import free_addresses
+
+PROGRAMS = os.path.dirname(os.environ["KILN_LIBRARY"]) + "/../bin/"
+
+
+class Nodes(Case):
+    def setUp(self):
+        super().setUp()
+        self.addresses, self.nodes = free_addresses(6), {}
+        for number in range(3):
+            self.start(number, *["--new"] * (number == 0))
+        for address in self.addresses[1:3]:
+            self.eventually(lambda: subprocess.run(
+                [PROGRAMS + "kiln", "cluster", "add", self.addresses[0], address],
+                capture_output=True).returncode == 0)
+        self.url = f"kiln://{','.join(self.addresses[:3])}/bank"
+        self.client = self.enterContext(kiln.connect(self.url, timeout=120))
+
+    def start(self, number, *options):
+        self.nodes[number] = self.enterContext(subprocess.Popen(
+            [os.environ.get("KILN_TEST_KILND", PROGRAMS + "kilnd"), "--dir", f"node{number}",
+             "--listen", self.addresses[number], "--peer-listen", self.addresses[3 + number],
+             "--cache", "32m", *options],
+            stderr=None if "KILN_TEST_KILND" in os.environ else subprocess.DEVNULL))
+        self.addCleanup(self.nodes[number].kill)
+
+    def eventually(self, condition):
+        for _ in range(600):
+            if condition():
+                return
+            time.sleep(0.1)
+        self.fail("it never happened")
