@@ -232,7 +232,7 @@ remote_open(kiln_client_cursor *cursor, const struct client_sql_arguments *argum
         }
         call->outdated = false;
         rc = steps_open(cursor, arguments);
-        if (rc == FTK_OK || age_ms == 0 ||
+        if (rc == FTK_OK || (age_ms == 0 && !client__map_has_grown(call)) ||
             !(call->outdated || (call->map->partitioned && client_map_may_cause(rc))))
             break;
     }
