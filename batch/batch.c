@@ -280,7 +280,7 @@ changes_make(const struct batch *batch, struct batch_step *step)
         FTK_TRY(batch__prepare_begin(step));
     rc = operations_run(batch, step);
     FTK_TRY(step->locks.rehearses ? batch__prepare_cancel(step, rc) : rc);
-    FTK_TRY(kiln_records_flush(step->txn));
+    FTK_TRY(batch__claims_settle(step));
     FTK_TRY(batch__notes_store(step));
     if (batch->client.size > 0)
         rc = kept_store(batch, step, &kept);
@@ -376,6 +376,7 @@ step_close(struct batch_step *step, struct batch_scratch *kept)
     ftk_buffer_release(&step->items);
     ftk_buffer_release(&step->rules.containers);
     batch__locks_release(&step->locks);
+    batch__claims_release(&step->claims);
 }
 
 static void

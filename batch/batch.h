@@ -126,6 +126,7 @@ struct batch_rules {
     kiln_field field_last;        /* of that schema */
     struct ftk_buffer containers; /* the stored rules */
     kiln_field key;               /* the partition key of batch_step.container; 0: none */
+    bool has_global;              /* that container has a global index */
     bool lacks_fields;            /* the batch has defined fields, and must be rolled back */
 };
 
@@ -158,6 +159,15 @@ struct batch_locks {
     struct ftk_reader replayed; /* what is left of those */
 };
 
+/* What the running batch does to the claims of global indexes (batch_claims.c). */
+struct batch_claims {
+    bool has_globals; /* the next two are loaded */
+    struct ftk_buffer globals;
+    uint32_t id_last;                /* of the stored schemas */
+    struct ftk_buffer own, received; /* changes: of its records; of its CLAIM operations */
+    struct ftk_buffer digests;       /* scratch */
+};
+
 /* The arguments of the batch's last PAGE.  All zero: lists are not paged. */
 struct batch_page {
     uint64_t rows, bytes;
@@ -187,6 +197,7 @@ struct batch_step {
     struct resp_out out;
     struct batch_rules rules;
     struct batch_locks locks;
+    struct batch_claims claims;
     const struct partition_schema *schema; /* if set, fields are looked up here, not in `txn` */
     const char *code;                      /* of the error reply; NULL: the name of the status */
     struct batch_page page;

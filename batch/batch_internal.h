@@ -8,8 +8,9 @@
 #define BATCH_REQUESTS "kiln.requests" /* the collection of request ids */
 #define BATCH_RULES "kiln.partition"   /* the collection with a partition's schema and rules */
 
-#define BATCH_STATE_KEY "state"  /* there: the schema state that it has applied */
-#define BATCH_HOME_PREFIX "home" /* there: of the keys of a home's decisions */
+#define BATCH_STATE_KEY "state"    /* there: the schema state that it has applied */
+#define BATCH_HOME_PREFIX "home"   /* there: of the keys of a home's decisions */
+#define BATCH_CLAIMS "kiln.claims" /* the collection with the claims that a partition owns */
 
 enum { BATCH_LIMIT_MAX = 100000 };
 
@@ -36,10 +37,13 @@ bool batch__is_reserved(const struct batch_step *step, const char *collection);
 
 /* ---- batch_partition.c; call these only for a partition ---- */
 
-/* The row BATCH_RULES_KEY is a head, and a rule for each container that has a key or is frozen. */
+/* The row BATCH_RULES_KEY is a head, and a rule for each container that has a key or a flag. */
 #define BATCH_RULES_KEY "rules"
+/* An earlier release takes any flag for the first, so it never writes without claims. */
+enum { BATCH_RULE_FROZEN = 1, BATCH_RULE_GLOBAL = 2 /* it has a global index */ };
 void batch__rules_head_add(struct ftk_buffer *row, uint64_t version, kiln_field field_last);
-void batch__rule_add(struct ftk_buffer *row, kiln_container container, kiln_field key, bool frozen);
+void batch__rule_add(struct ftk_buffer *row, kiln_container container, kiln_field key,
+                     uint8_t flags);
 
 ftk_status batch__rules_load(const struct batch *batch, struct batch_step *step);
 /* Does this key of a collection belong to the step's partition? */
@@ -139,6 +143,29 @@ struct batch_note {
 /* Every change of a partition's records or keys needs a note, or a split may lose it. */
 void batch__note(struct batch_step *step, struct batch_note note);
 ftk_status batch__notes_store(struct batch_step *step); /* after the last operation */
+
+/* ---- batch_claims.c, batch_backfill.c ---- */
+
+/* Call it before a record of step->container changes, and with `takes` afterwards. */
+ftk_status batch__claims_note(struct batch_step *step, uint64_t id, bool takes);
+/* Add the record's claims in one index to step->claims.own.  A missing record has none. */
+ftk_status batch__claims_gather(struct batch_step *step, kiln_index index, uint64_t id, bool takes);
+/* At the end of a batch in any database: check its unique indexes, and apply its claims.
+ * errors: FTK_EXISTS, FTK_NOT_LEADER (a lock), FTK_INVALID with the code UNCLAIMED. */
+ftk_status batch__claims_settle(struct batch_step *step);
+/* errors: FTK_NOT_LEADER, until the partition has seen the change that defines the index. */
+ftk_status batch__claims_await(struct batch_step *step, kiln_index index);
+ftk_status batch__claims_drop(kiln_txn *txn, kiln_index index);
+void batch__claims_release(struct batch_claims *claims);
+ftk_status batch__claims_run(struct batch_step *step);
+ftk_status batch__claim_run(struct batch_step *step);
+
+/* With each new schema state: note the indexes that wait for a backfill. */
+ftk_status batch__backfill_begin(kiln_txn *txn, const struct partition_schema *current,
+                                 const struct partition_schema *pending);
+/* errors: FTK_EXISTS (a duplicate), FTK_STATE (no client takes part). */
+ftk_status batch__backfill_check(kiln_txn *txn, bool *waits_out);
+ftk_status batch__backfill_run(struct batch_step *step);
 
 /* ---- batch_stop.c ---- */
 

@@ -13,7 +13,8 @@ bool
 batch__is_reserved(const struct batch_step *step, const char *collection)
 {
     return strcmp(collection, BATCH_REQUESTS) == 0 ||
-           (step->rules.count > 0 && strcmp(collection, BATCH_RULES) == 0);
+           (step->rules.count > 0 &&
+            (strcmp(collection, BATCH_RULES) == 0 || strcmp(collection, BATCH_CLAIMS) == 0));
 }
 
 /* The first argument names it.  *coll_out is 0 if it does not exist. */

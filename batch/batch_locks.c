@@ -4,7 +4,8 @@
  *
  * All locks are in one row, so a batch pays one lookup if there are none.  A lock covers a record,
  * a key, a value of a partition key, or a range.  Items are hashed, and a collision only delays.
- * Every unique index includes the partition key, so the lock on that value also covers its entries.
+ * The lock on a value of a partition key also covers the entries of the unique indexes that include
+ * that key.  The values of global indexes have locks of their own (batch_claims.c).
  */
 #include <string.h>
 
@@ -17,7 +18,8 @@ enum {
     HEAD_BYTES = 9,  /* the last serial, and the flags below */
     PART_BYTES = 16, /* its serial, its home, and the number of its locks */
     LOCK_BYTES = 9,
-    PART_LOCKS_MAX = 4096,
+    PART_ITEMS_MAX = 4096, /* locks of a part, until each further one covers its whole space */
+    PART_LOCKS_MAX = PART_ITEMS_MAX + 256,
     ROW_BYTES_MAX = 256 << 10,
 };
 
@@ -210,6 +212,16 @@ is_held(const struct batch_locks *locks, struct batch_lock lock)
     return false;
 }
 
+/* Is this lock on a whole space among those that follow the first PART_ITEMS_MAX? */
+static bool
+is_wanted(const struct ftk_buffer *wanted, struct batch_lock lock)
+{
+    for (size_t at = (size_t)PART_ITEMS_MAX * LOCK_BYTES; at < wanted->size; at += LOCK_BYTES)
+        if (ftk_get_le32(wanted->bytes + at) == lock.space && wanted->bytes[at + 8] == lock.flags)
+            return true;
+    return false;
+}
+
 ftk_status
 batch__lock(struct batch_step *step, struct batch_lock lock)
 {
@@ -218,6 +230,11 @@ batch__lock(struct batch_step *step, struct batch_lock lock)
     FTK_ASSERT(lock.space != 0 || (lock.flags & BATCH_LOCK_RANGE));
     if (!batch__locks_matter(step))
         return FTK_OK;
+    if (locks->wanted.size >= (size_t)PART_ITEMS_MAX * LOCK_BYTES) {
+        lock.flags |= BATCH_LOCK_RANGE;
+        if (is_wanted(&locks->wanted, lock))
+            return FTK_OK;
+    }
     if (is_held(locks, lock)) {
         locks->blocked = true;
         return FTK_ANSWER(FTK_NOT_LEADER, "a transaction across partitions holds a lock on it");

@@ -197,8 +197,8 @@ run_add(struct batch_step *step)
     if (step->rules.count > 0)
         FTK_TRY(record_place(step, false, &id));
     FTK_TRY(batch_sql_id_check(step, id, step->records[0]));
-    rc = kiln_record_add(step->txn, step->container, step->records[0], &id);
-    rc = batch__number_reply(step, rc, &id);
+    FTK_TRY(kiln_record_add(step->txn, step->container, step->records[0], &id));
+    rc = batch__number_reply(step, batch__claims_note(step, id, true), &id);
 out:
     return rc;
 }
@@ -409,6 +409,7 @@ run_load(struct batch_step *step)
         FTK_TRY(kiln_record_append(step->records[0], items, count));
         FTK_TRY(batch_sql_id_check(step, id, step->records[0]));
         FTK_TRY(kiln_record_add(step->txn, step->container, step->records[0], &id));
+        FTK_TRY(batch__claims_note(step, id, true));
     }
     resp_integer(step->out, added);
 out:
@@ -723,6 +724,9 @@ static const batch_runner record_runners[BATCH_OPS] = {
     [BATCH_OP_SQLREAD] = batch_sql_read_run,
     [BATCH_OP_SQLGUARD] = batch_sql_guard_run,
     [BATCH_OP_SQLSCHEMA] = batch_sql_schema_refuse,
+    [BATCH_OP_CLAIMS] = batch__claims_run,
+    [BATCH_OP_CLAIM] = batch__claim_run,
+    [BATCH_OP_BACKFILL] = batch__backfill_run,
     [BATCH_OP_TOKEN] = run_token,
     [BATCH_OP_AFTER] = run_after,
 };
@@ -743,6 +747,7 @@ runner_of(enum batch_operation_id id)
 ftk_status
 batch_operation_run(const struct batch_operation *operation, struct batch_step *step)
 {
+    bool changes_record = operation->scope == BATCH_BY_ID && operation->writes;
     char name[KILN_NAME_MAX + 1];
     ftk_status rc;
 
@@ -754,7 +759,11 @@ batch_operation_run(const struct batch_operation *operation, struct batch_step *
         FTK_TRY(batch__number(step->arguments[1], "an id", INT64_MAX, &step->id));
     if (step->rules.count > 0)
         FTK_TRY(batch__rules_check(operation, step));
+    if (changes_record)
+        FTK_TRY(batch__claims_note(step, step->id, false));
     FTK_TRY(runner_of(operation->id)(step));
+    if (changes_record)
+        FTK_TRY(batch__claims_note(step, step->id, true));
     if (operation->scope == BATCH_BY_ID && batch_operation_adds(operation))
         FTK_TRY(batch_sql_id_check(step, step->id, NULL));
     if (step->out.buffer->size > BATCH_REPLY_MAX)

@@ -18,7 +18,7 @@ enum { RULE_BYTES = 9, NOFIELD_BYTES_MAX = 8 << 10 };
 
 struct rule {
     kiln_field key;
-    bool frozen;
+    uint8_t flags;
 };
 
 /* ---- the stored rules ---- */
@@ -31,11 +31,11 @@ batch__rules_head_add(struct ftk_buffer *row, uint64_t version, kiln_field field
 }
 
 void
-batch__rule_add(struct ftk_buffer *row, kiln_container container, kiln_field key, bool frozen)
+batch__rule_add(struct ftk_buffer *row, kiln_container container, kiln_field key, uint8_t flags)
 {
     ftk_buffer_u32(row, container);
     ftk_buffer_u32(row, key);
-    ftk_buffer_u8(row, frozen);
+    ftk_buffer_u8(row, flags);
 }
 
 static ftk_status
@@ -56,6 +56,7 @@ rules_read(const struct batch *batch, struct batch_step *step)
         rules->share = (struct partition_share){rules->count, rules->partition};
     ftk_buffer_clear(&rules->containers);
     batch__locks_release(&step->locks);
+    batch__claims_release(&step->claims);
     FTK_TRY(kiln_coll_open(step->txn, BATCH_RULES, 0, &coll));
     FTK_TRY(batch__locks_load(step->txn, coll, &step->locks));
     FTK_TRY(kiln_get(step->txn, coll, BATCH_RULES_KEY, strlen(BATCH_RULES_KEY), &row));
@@ -90,7 +91,7 @@ rule_of(const struct batch_step *step, kiln_container container)
     FTK_ASSERT(rules->size % RULE_BYTES == 0);
     for (size_t at = 0; at < rules->size; at += RULE_BYTES)
         if (ftk_get_le32(rules->bytes + at) == container)
-            return (struct rule){ftk_get_le32(rules->bytes + at + 4), rules->bytes[at + 8] != 0};
+            return (struct rule){ftk_get_le32(rules->bytes + at + 4), rules->bytes[at + 8]};
     return (struct rule){0};
 }
 
@@ -160,7 +161,8 @@ batch__rules_check(const struct batch_operation *operation, struct batch_step *s
     if (operation->flags & BATCH_CONTAINER)
         rule = rule_of(step, step->container);
     step->rules.key = rule.key;
-    if (rule.frozen && (operation->flags & BATCH_WRITES))
+    step->rules.has_global = (rule.flags & BATCH_RULE_GLOBAL) != 0;
+    if ((rule.flags & ~BATCH_RULE_GLOBAL) != 0 && (operation->flags & BATCH_WRITES))
         return FTK_ANSWER(FTK_NOT_LEADER, "a schema change of the container is in progress");
     if (operation->scope == BATCH_BY_ID)
         FTK_TRY(owner_check(step, "id", partition_of_id(step->id, step->rules.share.modulus)));

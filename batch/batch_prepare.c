@@ -27,14 +27,15 @@ key_of(const char *kind, uint64_t number, uint8_t key[KEY_BYTES])
     return key;
 }
 
+/* In a commit with claims, the home has a prepared part too. */
 static ftk_status
 other_check(const struct batch_step *step, int64_t partition)
 {
-    if (partition >= 0 && partition < step->rules.count && partition != step->rules.partition)
+    if (partition >= 0 && partition < step->rules.count)
         return FTK_OK;
     if (partition >= step->rules.count && partition < PARTITIONS_MAX) /* it may be a successor */
         return FTK_FAIL(FTK_NOT_LEADER, "this node knows no partition %" PRId64, partition);
-    return FTK_FAIL(FTK_INVALID, "it needs the number of another partition");
+    return FTK_FAIL(FTK_INVALID, "it needs the number of a partition");
 }
 
 static ftk_status
@@ -152,7 +153,7 @@ run_prepare(struct batch_step *step)
     FTK_TRY(other_take(step, &part.home));
     if (step->rules.lacks_fields)
         goto out;
-    FTK_TRY(kiln_records_flush(step->txn));
+    FTK_TRY(batch__claims_settle(step));
     FTK_TRY(batch__locks_grant(locks, part));
     locks->rehearses = false;
     FTK_TRY(kiln_savepoint_rollback(step->txn));
@@ -176,7 +177,8 @@ operation_replay(struct batch_step *step, struct ftk_reader *reader)
 
     words[0] = ftk_reader_span(reader, ftk_reader_u32(reader));
     operation = reader->failed ? NULL : batch_operation_find(words[0]);
-    if (operation == NULL || operation->scope >= BATCH_BY_SCHEMA)
+    if (operation == NULL ||
+        (operation->scope >= BATCH_BY_SCHEMA && operation->id != BATCH_OP_CLAIM))
         return row_invalid();
     for (size_t i = 1; i <= operation->arity; i++)
         words[i] = ftk_reader_span(reader, ftk_reader_u32(reader));

@@ -11,6 +11,7 @@
 #include "batch/batch_internal.h"
 #include "batch/schema_change.h"
 #include "engine/records/schema/dict_numbers.h"
+#include "protocol/partitions/partition_claim.h"
 
 /* How a new index is built. */
 enum build {
@@ -122,10 +123,23 @@ is_prepared(const struct decoded *stored, const struct partition_index *index)
 }
 
 static ftk_status
-drops_apply(kiln_txn *txn, const struct decoded *from, const struct partition_schema *to)
+claims_drop(kiln_txn *txn, const struct partition_schema *from, const struct partition_schema *to)
 {
     ftk_status rc = FTK_OK;
 
+    for (uint32_t i = 0; i < from->index_count && rc == FTK_OK; i++)
+        if (from->indexes[i].unique && partition_index_of(to, from->indexes[i].id) == NULL)
+            rc = batch__claims_drop(txn, from->indexes[i].id);
+    return rc;
+}
+
+static ftk_status
+drops_apply(kiln_txn *txn, const struct decoded *from, const struct partition_schema *to)
+{
+    ftk_status rc;
+
+    FTK_TRY(claims_drop(txn, &from->current, to));
+    FTK_TRY(claims_drop(txn, &from->pending, to));
     for (uint32_t i = 0; i < from->pending.index_count; i++) {
         const struct partition_index *index = &from->pending.indexes[i];
 
@@ -258,6 +272,22 @@ out:
 
 /* ---- the transaction ---- */
 
+static uint8_t
+rule_flags(const struct decoded *wanted, const struct partition_container *container)
+{
+    const struct partition_schema *current = &wanted->current;
+    uint8_t flags = 0;
+
+    if (wanted->state.pending.size > 0 &&
+        schema_change_freezes(current, &wanted->pending, container))
+        flags |= BATCH_RULE_FROZEN;
+    for (uint32_t i = 0; i < current->index_count; i++)
+        if (current->indexes[i].container == container->id &&
+            partition_index_is_global(current, &current->indexes[i]))
+            flags |= BATCH_RULE_GLOBAL;
+    return flags;
+}
+
 static ftk_status
 rules_store(kiln_txn *txn, kiln_coll coll, const struct decoded *wanted)
 {
@@ -267,13 +297,12 @@ rules_store(kiln_txn *txn, kiln_coll coll, const struct decoded *wanted)
     batch__rules_head_add(&row, wanted->state.version, wanted->current.field_last);
     for (uint32_t i = 0; i < wanted->current.container_count; i++) {
         const struct partition_container *container = &wanted->current.containers[i];
-        bool frozen = wanted->state.pending.size > 0 &&
-                      schema_change_freezes(&wanted->current, &wanted->pending, container);
+        uint8_t flags = rule_flags(wanted, container);
 
-        if (frozen || container->key != 0)
-            batch__rule_add(&row, container->id, container->key, frozen);
+        if (flags != 0 || container->key != 0)
+            batch__rule_add(&row, container->id, container->key, flags);
         if (container->id_field != 0)
-            batch__rule_add(&row, container->id | BATCH_SQL_ID_RULE, container->id_field, false);
+            batch__rule_add(&row, container->id | BATCH_SQL_ID_RULE, container->id_field, 0);
     }
     FTK_TRY(ftk_buffer_status(&row));
     rc = kiln_put(txn, coll, BATCH_RULES_KEY, strlen(BATCH_RULES_KEY), row.bytes, row.size, 0);
@@ -324,6 +353,7 @@ state_advance(kiln_txn *txn, struct ftk_span state, bool *waits_out)
     if (wanted.state.pending.size > 0)
         FTK_TRY(prepare(txn, &wanted));
     FTK_TRY(schema_texts_apply(txn, coll, &stored.current, &wanted.current));
+    FTK_TRY(batch__backfill_begin(txn, &wanted.current, &wanted.pending));
     FTK_TRY(rules_store(txn, coll, &wanted));
     rc = kiln_put(txn, coll, BATCH_STATE_KEY, strlen(BATCH_STATE_KEY), state.bytes, state.size, 0);
 out:
@@ -344,10 +374,13 @@ schema_apply(kiln_db *db, struct ftk_span state)
 
     if (rc != FTK_OK)
         return rc;
-    if ((rc = state_advance(txn, state, &waits)) == FTK_OK) {
+    if ((rc = state_advance(txn, state, &waits)) == FTK_OK && !waits)
+        rc = batch__backfill_check(txn, &waits);
+    if (rc == FTK_OK) {
         rc = kiln_txn_commit(txn);
-        return rc == FTK_OK && waits ? FTK_ANSWER(FTK_INUSE, "transactions are still prepared")
-                                     : rc;
+        return rc == FTK_OK && waits
+                   ? FTK_ANSWER(FTK_INUSE, "it waits for prepared transactions, or for a backfill")
+                   : rc;
     }
     ftk_error_copy(&cause, rc);
     kiln_txn_abort(txn);

@@ -15,6 +15,7 @@
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 #include "ftk/text.h"
+#include "protocol/partitions/partition_claim.h"
 
 _Static_assert(PARTITION_SCHEMA_NAME_MAX == KILN_NAME_MAX &&
                    PARTITION_SCHEMA_PARTS_MAX == KILN_INDEX_PARTS_MAX &&
@@ -335,6 +336,14 @@ schema_change_builds(const struct partition_schema *current, const struct partit
            index_fields_scan(index, 0, &unused) <= current->field_last;
 }
 
+bool
+schema_change_backfills(const struct partition_schema *current,
+                        const struct partition_schema *pending, const struct partition_index *index)
+{
+    return partition_index_needs_backfill(current, pending, index) &&
+           schema_change_builds(current, index);
+}
+
 static int
 index_compare(const void *a, const void *b)
 {
@@ -363,27 +372,26 @@ indexes_number(struct edit *edit, const struct partition_schema *current)
     return rc;
 }
 
-/* Each partition enforces a unique index on its own records only. */
+/* The claims of a global index are made while its container is frozen, and are never rebuilt. */
 static ftk_status
 uniqueness_check(const struct partition_schema *schema)
 {
     for (uint32_t i = 0; i < schema->index_count; i++) {
         const struct partition_index *index = &schema->indexes[i];
-        const struct partition_container *container;
 
-        if (!index->unique || partition_index_is_local(schema, index))
+        if (!partition_index_is_global(schema, index))
             continue;
-        container = partition_container_of(schema, index->container);
-        FTK_ASSERT(container != NULL);
-        if (container->key == 0)
+        if (index->background)
             return FTK_FAIL(FTK_INVALID,
-                            "unique index '%.60s' must include the partition key, but container "
-                            "'%.60s' has none; set one with PARTITIONKEY",
-                            index->name, container->name);
-        return FTK_FAIL(FTK_INVALID,
-                        "unique index '%.60s' must include the partition key '%.60s', without a "
-                        "transform",
-                        index->name, partition_field_of(schema, container->key)->name);
+                            "unique index '%.60s' lacks the partition key, so it cannot be built "
+                            "in the background; use UNIQUE",
+                            index->name);
+        for (uint32_t n = 0; n < index->part_count; n++)
+            if (strncmp(index->parts[n].transform, "icu-", 4) == 0)
+                return FTK_FAIL(FTK_INVALID,
+                                "unique index '%.60s' lacks the partition key, so it cannot have a "
+                                "language collation, whose keys change with ICU; use fold",
+                                index->name);
     }
     return FTK_OK;
 }
@@ -476,6 +484,10 @@ schema_change_freezes(const struct partition_schema *current,
 
     if (next == NULL || next->key != container->key || next->rewrites != container->rewrites)
         return true;
+    for (uint32_t i = 0; i < pending->index_count; i++)
+        if (pending->indexes[i].container == container->id &&
+            schema_change_backfills(current, pending, &pending->indexes[i]))
+            return true;
     for (uint32_t i = pending->field_count; i-- > 0;) {
         const struct partition_field *field = &pending->fields[i];
 
@@ -570,25 +582,27 @@ out:
 
 /* A schema that cannot be read counts as `otherwise`. */
 static bool
-has_any_field(struct ftk_span bytes, bool otherwise)
+has_new_feature(struct ftk_span bytes, bool otherwise)
 {
     struct partition_schema schema = {0};
     bool found = partition_schema_read(bytes, &schema) != FTK_OK && otherwise;
 
     for (uint32_t i = 0; i < schema.field_count; i++)
         found |= schema.fields[i].type == PARTITION_ANY;
+    for (uint32_t i = 0; i < schema.index_count; i++)
+        found |= partition_index_is_global(&schema, &schema.indexes[i]);
     partition_schema_release(&schema);
     return found;
 }
 
 bool
-schema_change_brings_any(const struct partition_schema_state *state, struct ftk_span next)
+schema_change_needs_upgrade(const struct partition_schema_state *state, struct ftk_span next)
 {
     struct partition_schema_state following;
 
-    return !has_any_field(state->current, false) &&
+    return !has_new_feature(state->current, false) &&
            (partition_schema_state_decode(next, &following) != FTK_OK ||
-            has_any_field(following.current, true) || has_any_field(following.pending, true));
+            has_new_feature(following.current, true) || has_new_feature(following.pending, true));
 }
 
 /* An undone change keeps its ids, because partitions may have built its indexes. */

@@ -43,8 +43,9 @@ const struct partition_outcome *schema_change_outcome(const struct partition_sch
 /* A checksum that changes when a container or index is dropped or undone, or a partition key is
  * set.  Other definitions leave it as it is.  0: it cannot be computed. */
 uint64_t schema_change_losses(const struct partition_schema_state *state);
-/* Does the encoded state `next` bring the database's first field of type any? */
-bool schema_change_brings_any(const struct partition_schema_state *state, struct ftk_span next);
+/* Does the encoded state `next` bring what an earlier release lacks?  That is the database's first
+ * field of type any, or its first global index. */
+bool schema_change_needs_upgrade(const struct partition_schema_state *state, struct ftk_span next);
 /* Write the reply of a committed change, as KILN.TXN would. */
 ftk_status schema_change_reply(const struct partition_schema_state *state,
                                const struct batch *batch, struct resp_out out);
@@ -66,6 +67,10 @@ ftk_status schema_change_sql(struct ftk_span current, const struct ftk_span *arg
 /* Replace the texts of `from` by those of `to`, in a partition's collection BATCH_RULES. */
 ftk_status schema_texts_apply(kiln_txn *txn, kiln_coll coll, const struct partition_schema *from,
                               const struct partition_schema *to);
+/* Is it also global, so that preparing includes the claims of the existing records? */
+bool schema_change_backfills(const struct partition_schema *current,
+                             const struct partition_schema *pending,
+                             const struct partition_index *index);
 
 /* ---- schema_apply.c ---- */
 

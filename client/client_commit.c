@@ -5,11 +5,15 @@
  *
  * The client aborts a prepared part only if it knows that the home will never commit it.  Any other
  * part is left to its partition's leader, which asks the home.
+ *
+ * In a commit *with claims*, the home's operations are prepared too, because each part must report
+ * its claims before the decision.  The owners of those are prepared next, and the home decides with
+ * the claims that it owns.
  */
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "client/client_internal.h"
+#include "client/client_claims.h"
 #include "ftk/mem.h"
 
 enum {
@@ -21,9 +25,12 @@ struct attempt {
     struct client_call *call;
     struct client_commit *commit;
     struct ftk_span id_client; /* the program's request id, which only the home gets */
-    uint32_t count;            /* of the other partitions */
-    struct client_job *parts[CLIENT_ACROSS_PARTITIONS_MAX];
-    struct partition_vote votes[CLIENT_ACROSS_PARTITIONS_MAX]; /* serial 0: it is not prepared */
+    uint32_t count;            /* of the parts to prepare */
+    uint32_t given;            /* the first of them, which have the caller's operations */
+    struct client_job **parts;
+    struct partition_vote *votes; /* serial 0: it is not prepared */
+    struct client_job *decider;   /* the home's job, which ends with DECIDE */
+    struct client_claims claims;
 };
 
 static void
@@ -75,15 +82,17 @@ may_succeed_later(const kiln_reply *error)
 
 /* A prepare needs no request id: one that runs twice leaves a part that the home never commits. */
 static void
-parts_prepare(struct attempt *attempt)
+parts_prepare(struct attempt *attempt, uint32_t first)
 {
     struct client_exchange exchange = {.call = attempt->call};
     struct client_commit *commit = attempt->commit;
     uint64_t deadline_ms = client__now_ms() + PHASE_MS;
 
-    for (uint32_t i = 0; i < attempt->count; i++) {
+    for (uint32_t i = first; i < attempt->count; i++) {
         struct client_job *job = attempt->parts[i];
 
+        if (commit->claims && i < attempt->given)
+            name_add(&job->part, "CLAIMS");
         name_add(&job->part, "PREPARE");
         number_add(&job->part, commit->home);
         job->part.writes = false;
@@ -91,7 +100,7 @@ parts_prepare(struct attempt *attempt)
         client__exchange_add(&exchange, job);
     }
     client__exchange_finish(&exchange);
-    for (uint32_t i = 0; i < attempt->count; i++) {
+    for (uint32_t i = first; i < attempt->count; i++) {
         struct client_job *job = attempt->parts[i];
         const kiln_reply *pair = pair_of(job, job->part.operations, KILN_REPLY_INT);
 
@@ -107,6 +116,34 @@ parts_prepare(struct attempt *attempt)
             commit->again = may_succeed_later(job->reply);
         }
     }
+}
+
+/* The changes are removed from the replies, which the home may have to store. */
+static void
+owners_prepare(struct attempt *attempt)
+{
+    struct client_claims *claims = &attempt->claims;
+
+    for (uint32_t i = 0; i < attempt->given; i++) {
+        struct client_job *job = attempt->parts[i];
+        /* A reply's nodes are one array, which the job owns. */
+        kiln_reply *changes =
+            job->reply + (&job->reply->elements[job->reply->count - 2] - job->reply);
+        ftk_status rc = client__claims_add(claims, changes);
+
+        changes->size = 0;
+        if (rc != FTK_OK) {
+            reply_replace(
+                job, client__reply_error("%s %s", ftk_status_name(rc), ftk_error_last()->text));
+            attempt->commit->failed = job;
+            return;
+        }
+    }
+    for (uint32_t p = 0; p < claims->map->partition_count; p++)
+        if (claims->changes[p].size > 0 && p != attempt->commit->home)
+            attempt->parts[attempt->count++] =
+                client__claims_job(claims, p, attempt->call->deadline_ms);
+    parts_prepare(attempt, attempt->given);
 }
 
 /* Their replies do not matter: a part that stays prepared is finished by its leader. */
@@ -146,7 +183,7 @@ parts_finish(struct attempt *attempt, const char *outcome)
 static void
 replies_pack(const struct attempt *attempt, struct ftk_buffer *bytes)
 {
-    for (uint32_t i = 0; attempt->id_client.size > 0 && i < attempt->count; i++) {
+    for (uint32_t i = 0; attempt->id_client.size > 0 && i < attempt->given; i++) {
         size_t place = bytes->size;
 
         ftk_buffer_u32(bytes, 0);
@@ -161,7 +198,7 @@ replies_unpack(struct attempt *attempt, struct ftk_span bytes)
 {
     struct ftk_reader reader = {.left = bytes};
 
-    for (uint32_t i = 0; i < attempt->count; i++) {
+    for (uint32_t i = 0; i < attempt->given; i++) {
         struct ftk_span one = ftk_reader_span(&reader, ftk_reader_u32(&reader));
         struct client_job *job = attempt->parts[i];
         kiln_reply *reply = NULL;
@@ -188,6 +225,8 @@ decide_send(struct attempt *attempt, struct client_job *job, const struct ftk_sp
     attempt->call->id_client = attempt->id_client;
     (void)client__job_run(attempt->call, job);
     attempt->call->id_client = (struct ftk_span){0};
+    if (!attempt->commit->claims && client__claims_wanted(job->reply))
+        reply_replace(job, client__reply_error("UNCLAIMED the transaction changes claims"));
     pair = pair_of(job, operations, KILN_REPLY_BYTES);
     if (pair != NULL &&
         (attempt->id_client.size == 0 || replies_unpack(attempt, client_reply_span(&pair[1]))))
@@ -203,7 +242,7 @@ static void
 home_decide(struct attempt *attempt)
 {
     struct client_commit *commit = attempt->commit;
-    struct client_job *home = commit->jobs[commit->home];
+    struct client_job *home = attempt->decider;
     struct ftk_buffer votes = {0}, replies = {0};
     const kiln_reply *echo;
 
@@ -234,7 +273,7 @@ static void
 home_recall(struct attempt *attempt)
 {
     struct client_commit *commit = attempt->commit;
-    struct client_job *home = commit->jobs[commit->home];
+    struct client_job *home = attempt->decider;
     size_t operations = home->part.operations + 1;
 
     client__part_release(&home->part);
@@ -252,21 +291,47 @@ static ftk_status
 parts_list(struct attempt *attempt)
 {
     const struct client_commit *commit = attempt->commit;
-    size_t cost = 0;
+    const struct partition_map *map = attempt->call->map;
+    size_t cost = 0, capacity = (size_t)(commit->claims ? 2 : 1) * map->partition_count;
+    uint32_t touched = 0;
+    ftk_status rc;
 
-    for (uint32_t p = 0; p < attempt->call->map->partition_count; p++) {
+    FTK_TRY(ftk_zalloc_array(sizeof(void *), capacity, (void **)&attempt->parts));
+    FTK_TRY(FTK_NEW_ARRAY(&attempt->votes, capacity));
+    if (commit->claims)
+        FTK_TRY(client__claims_open(&attempt->claims, map));
+    for (uint32_t p = 0; p < map->partition_count; p++) {
         if (commit->jobs[p] == NULL)
             continue;
         cost += commit->jobs[p]->part.cost;
-        if (p == commit->home)
-            continue;
-        if (attempt->count + 1 == CLIENT_ACROSS_PARTITIONS_MAX)
-            return FTK_FAIL(FTK_TOOBIG, "a transaction may touch %d partitions",
-                            CLIENT_ACROSS_PARTITIONS_MAX);
-        attempt->parts[attempt->count++] = commit->jobs[p];
+        if (++touched > CLIENT_ACROSS_PARTITIONS_MAX)
+            FTK_TRY(FTK_FAIL(FTK_TOOBIG, "a transaction may touch %d partitions",
+                             CLIENT_ACROSS_PARTITIONS_MAX));
+        if (p != commit->home || commit->claims)
+            attempt->parts[attempt->count++] = commit->jobs[p];
     }
+    attempt->given = attempt->count;
     FTK_ASSERT(attempt->count > 0 && commit->jobs[commit->home] != NULL);
-    return client__cost_check(cost);
+    rc = client__cost_check(cost);
+out:
+    return rc;
+}
+
+/* The caller knows only its own jobs, so the home's takes the error of an owner's. */
+static void
+failure_pass(struct attempt *attempt)
+{
+    struct client_commit *commit = attempt->commit;
+    struct client_job *failed = commit->failed;
+
+    if (failed != commit->jobs[failed->partition]) {
+        commit->failed = commit->jobs[commit->home];
+        reply_replace(commit->failed, failed->reply);
+        commit->failed->met_split = failed->met_split;
+        failed->reply = NULL;
+    }
+    if (!commit->claims && client__claims_wanted(commit->failed->reply))
+        commit->claims = commit->again = true;
 }
 
 ftk_status
@@ -274,15 +339,19 @@ client__commit(struct client_call *call, struct client_commit *commit)
 {
     struct attempt attempt = {.call = call, .commit = commit};
     const struct client_call given = *call;
-    ftk_status rc = parts_list(&attempt);
+    ftk_status rc;
 
-    if (rc != FTK_OK)
-        return rc;
+    FTK_TRY(parts_list(&attempt));
     if (commit->writes)
         attempt.id_client = call->id_client;
     call->id_client = (struct ftk_span){0};
     call->stale = call->may_defer = false;
-    parts_prepare(&attempt);
+    parts_prepare(&attempt, 0);
+    if (commit->claims && commit->failed == NULL)
+        owners_prepare(&attempt);
+    attempt.decider = commit->claims
+                          ? client__claims_job(&attempt.claims, commit->home, call->deadline_ms)
+                          : commit->jobs[commit->home];
     if (commit->failed == NULL) {
         home_decide(&attempt);
     } else {
@@ -291,9 +360,15 @@ client__commit(struct client_call *call, struct client_commit *commit)
         if (!commit->again && attempt.id_client.size > 0)
             home_recall(&attempt);
     }
+    if (commit->failed != NULL)
+        failure_pass(&attempt);
+out:
+    client__claims_close(&attempt.claims);
+    ftk_free((void *)attempt.parts);
+    ftk_free(attempt.votes);
     call->id_client = given.id_client;
     call->stale = given.stale;
     call->may_defer = given.may_defer;
     call->canceled = given.canceled;
-    return FTK_OK;
+    return rc;
 }

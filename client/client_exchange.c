@@ -7,7 +7,7 @@
 #include <poll.h>
 #include <stdio.h>
 
-#include "client/client_internal.h"
+#include "client/client_claims.h"
 #include "client/client_snapshot.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
@@ -541,6 +541,7 @@ client_send(struct client_call *call, struct client_request *requests, size_t co
     struct client_exchange exchange = {.call = call};
     const kiln_reply *worst = NULL;
     struct client_job *jobs = NULL;
+    bool backfills = false;
     ftk_status rc;
 
     if (count == 1 && client__is_local(call->client)) { /* it needs no encoding */
@@ -570,11 +571,15 @@ client_send(struct client_call *call, struct client_request *requests, size_t co
              n += 1 + operation->arity) {
             jobs[i].part.operations++;
             jobs[i].drops |= request->command == CLIENT_ALTER && (operation->flags & BATCH_FREES);
+            backfills |= request->command == CLIENT_ALTER && operation->id == BATCH_OP_UNIQUE;
         }
         client__exchange_add(&exchange, &jobs[i]);
     }
+    if (backfills)
+        client__backfill(&exchange, jobs);
     client__exchange_finish(&exchange);
     for (size_t i = 0; i < count; i++) {
+        client__claims_commit(call, &jobs[i]);
         if (jobs[i].reply == NULL && !requests[i].writes)
             rc = client_reply_status(NULL);
         else

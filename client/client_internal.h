@@ -283,7 +283,7 @@ struct client_job {
     uint64_t sequence;
     kiln_reply *fenced; /* the error that the fence in `part` is to confirm */
     bool met_split;
-    struct client_part original;    /* the request, once a fence has followed a split */
+    struct client_part original;    /* the request, once a fence has replaced it */
     bool is_trial;                  /* of a silent partition */
     bool defining;                  /* it waits for the exchange's `define` */
     uint64_t defining_ms;           /* but not beyond this time */
@@ -437,18 +437,21 @@ ftk_status client__job_redo(const struct client_call *call, struct client_job *j
 ftk_status client__across(struct client_call *call, const struct ftk_span *words, size_t count,
                           bool lenient, uint32_t home, kiln_reply **reply_out);
 
-/* client_commit.c: one attempt at that transaction.  The caller sets the first three members. */
+/* client_commit.c: one attempt at that transaction.  The caller sets the first four members. */
 struct client_commit {
     struct client_job **jobs; /* by partition, not sent yet; NULL: it has no part */
     uint32_t home;
     bool writes;
+    bool claims; /* it commits with claims; an attempt sets this if the next one must */
 
     struct client_job *failed; /* its reply is the error; NULL: committed, and all have replies */
     bool again;                /* that error has had no effect, and may not recur */
 };
 
-/* errors: FTK_TOOBIG, before anything is sent. */
+/* errors: FTK_TOOBIG and FTK_NOMEM, before anything is sent. */
 ftk_status client__commit(struct client_call *call, struct client_commit *commit);
+/* client_split.c: pause after such an attempt.  Returns false if there is no time for another. */
+bool client__back_off(struct client_call *call, unsigned attempts);
 
 /* Prefix the thread's last error with the operation.  `index` starts at 0. */
 ftk_status client__operation_failed(ftk_status status, size_t index,

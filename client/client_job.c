@@ -243,7 +243,9 @@ fence_begin(struct client_exchange *exchange, struct client_job *job, kiln_reply
     size_t operations = job->part.operations == 1 ? 2 : 1;
 
     job_stop(exchange, job);
-    client__part_release(&job->part);
+    FTK_ASSERT(job->original.words == 0);
+    job->original = job->part;
+    job->part = (struct client_part){.writes = job->original.writes};
     for (size_t i = 0; i < operations; i++)
         client__part_words(&job->part, words, 4);
     job->part.operations = operations;
@@ -290,8 +292,6 @@ client__job_follow(struct client_exchange *exchange, struct client_job *job, uin
         client__job_fail(exchange, job, error);
         return;
     }
-    job->original = job->part;
-    job->part = (struct client_part){.operations = job->original.operations};
     fence_begin(exchange, job, error);
 }
 

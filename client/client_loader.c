@@ -9,7 +9,7 @@
  * After a split, the parts of the old lane are divided again one by one.  The loader then empties
  * all lanes, and takes the new map.
  */
-#include "client/client_internal.h"
+#include "client/client_claims.h"
 #include "client/client_stream.h"
 #include "ftk/mem.h"
 
@@ -78,6 +78,20 @@ lane_seal(kiln_client_loader *loader, struct lane *lane)
     loader->queued_bytes += parcel->cost;
 }
 
+/* A commit with claims blocks, so it waits until no request is in flight.  Returns false while the
+ * part, whose job is done, still waits for that. */
+static bool
+claims_settle(kiln_client_loader *loader, struct parcel *parcel)
+{
+    if (!client__claims_wanted(parcel->job.reply) || loader->error.status != FTK_OK)
+        return true;
+    if (loader->exchange.pending > 0)
+        return false;
+    loader->call.deadline_ms = client__now_ms() + loader->timeout_ms;
+    client__claims_commit(&loader->call, &parcel->job);
+    return true;
+}
+
 /* Free the parts that are done, and send those whose turn it is. */
 static void
 lane_advance(kiln_client_loader *loader, struct lane *lane)
@@ -87,17 +101,18 @@ lane_advance(kiln_client_loader *loader, struct lane *lane)
 
     for (struct parcel **at = &lane->first, *parcel; (parcel = *at) != NULL;) {
         const kiln_reply *worst = NULL;
+        bool is_done = parcel->job.done && claims_settle(loader, parcel);
 
-        if (parcel->job.done && client__job_is_retired(&parcel->job)) {
+        if (is_done && client__job_is_retired(&parcel->job)) {
             parcel->job.deadline_ms = client__now_ms() + loader->timeout_ms;
             error_keep(loader, client__job_redo(&loader->call, &parcel->job));
             loader->met_split = true;
         }
-        if (parcel->job.done)
+        if (is_done)
             client__reply_worst(&worst, parcel->job.reply);
         if (worst != NULL)
             error_keep(loader, client_reply_status(worst));
-        if (parcel->job.done || (!parcel->sent && loader->error.status != FTK_OK)) {
+        if (is_done || (!parcel->sent && loader->error.status != FTK_OK)) {
             *at = parcel->next;
             loader->queued_bytes -= parcel->cost;
             parcel_free(parcel);

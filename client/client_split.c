@@ -7,7 +7,7 @@
  */
 #include <stdlib.h>
 
-#include "client/client_internal.h"
+#include "client/client_claims.h"
 #include "client/client_query.h"
 #include "client/client_snapshot.h"
 #include "ftk/clock.h"
@@ -137,7 +137,7 @@ snapshot_take(struct split *split)
     return client__snapshot_need(split->call);
 }
 
-/* Returns true if a write may have taken effect.  Each redo is in a smaller share. */
+/* Returns true if a write may have taken effect.  Each redo has a newer map. */
 static bool /* NOLINTNEXTLINE(misc-no-recursion) */
 parts_send(struct split *split)
 {
@@ -153,6 +153,8 @@ parts_send(struct split *split)
     for (uint32_t p = 0; p < partitions; p++) {
         struct client_job *job = split->jobs[p];
 
+        if (job != NULL)
+            client__claims_commit(split->call, job);
         if (job != NULL && client__job_is_retired(job))
             (void)client__job_redo(split->call, job);
         effect |= job != NULL && job->part.writes &&
@@ -383,9 +385,9 @@ out:
 
 static ftk_status
 across_try(struct split *split, const struct ftk_span *words, size_t count, kiln_reply **reply_out,
-           bool *again_out)
+           bool *claims_inout, bool *again_out)
 {
-    struct client_commit commit = {.home = split->home};
+    struct client_commit commit = {.home = split->home, .claims = *claims_inout};
     const kiln_reply *error = NULL;
     ftk_status rc;
 
@@ -399,13 +401,13 @@ across_try(struct split *split, const struct ftk_span *words, size_t count, kiln
     client__reply_worst(&error, commit.failed->reply);
     rc = client_reply_status(error);
 out:
+    *claims_inout = commit.claims;
     *again_out = commit.again;
     return rc;
 }
 
-/* Returns false if the call has no time for another attempt. */
-static bool
-back_off(struct client_call *call, unsigned attempts)
+bool
+client__back_off(struct client_call *call, unsigned attempts)
 {
     kiln_client *client = call->client;
     uint64_t us = (uint64_t)BACKOFF_US_MIN
@@ -426,17 +428,18 @@ client__across(struct client_call *call, const struct ftk_span *words, size_t co
                uint32_t home, kiln_reply **reply_out)
 {
     struct ftk_error cause;
+    bool claims = false;
 
     for (unsigned attempts = 0;; attempts++) {
         struct split split = split_of(call, lenient, home);
         bool again = false;
-        ftk_status rc = across_try(&split, words, count, reply_out, &again);
+        ftk_status rc = across_try(&split, words, count, reply_out, &claims, &again);
 
         split_release(&split);
         if (!again)
             return rc;
         ftk_error_copy(&cause, rc);
-        if (!back_off(call, attempts))
+        if (!client__back_off(call, attempts))
             return FTK_FAIL(FTK_TIMEOUT, "the transaction did not commit in time: %.200s",
                             cause.text);
     }

@@ -54,6 +54,9 @@ enum { BATCH_ARITY_MAX = 6 };
     X(RESOLVE, 2, CLIENT, BATCH_REMOVES | BATCH_LAST)                                              \
     X(SQLREAD, 4, PLACE, BATCH_CONTAINER)                                                          \
     X(SQLGUARD, 2, PLACE, 0)                                                                       \
+    X(CLAIMS, 0, CLIENT, 0)                                                                        \
+    X(CLAIM, 1, CLIENT, BATCH_REMOVES)                                                             \
+    X(BACKFILL, 3, CLIENT, BATCH_REMOVES)                                                          \
     X(TOKEN, 0, OTHERS, 0)                                                                         \
     X(AFTER, 1, OTHERS, 0)                                                                         \
     X(ROUTED, 4, OTHERS, 0)                                                                        \

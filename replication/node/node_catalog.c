@@ -540,7 +540,7 @@ catalog_support_check(struct node *node, uint32_t version)
 {
     const struct members *members = group_members(node->groups);
     const char *what = version == FRAME_VERSION_ANY
-                           ? "splits, and fields of type any in partitions,"
+                           ? "splits, global unique indexes, and fields of type any in partitions,"
                        : version == CATALOG_VERSION_PARTITIONS ? "partitions and zones"
                        : version == CATALOG_VERSION_USERS      ? "users"
                                                                : "databases and read replicas";

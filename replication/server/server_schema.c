@@ -191,7 +191,7 @@ propose(struct alter *alter)
     rc = schema_change_begin(&alter->state, &alter->batch, progress->change, &next);
     unchanged = rc == FTK_OK && next.size == 0;
     if (rc == FTK_OK && !unchanged &&
-        schema_change_brings_any(&alter->state, ftk_buffer_span(&next)))
+        schema_change_needs_upgrade(&alter->state, ftk_buffer_span(&next)))
         rc = node_any_fields_check(command->server->options.node);
     if (rc == FTK_OK && !unchanged)
         rc = sql_check(alter, ftk_buffer_span(&next));

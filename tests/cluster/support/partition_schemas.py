@@ -103,7 +103,7 @@ def check_changes() -> None:
         assert add(customer, item="tea")[0] % COUNT == where(customer)
     expect(add(3, price=1.5), "-NOFIELD double price")
     expect(batch(0, "CONTAINER", "x"), "-INVALID CONTAINER cannot be sent to one partition")
-    expect(alter("UNIQUE orders u item"), "-INVALID unique index 'u' must include")
+    expect(alter("BUILDUNIQUE orders u item"), "-INVALID unique index 'u' lacks the partition key")
     add(3, item="tea")
     expect(alter("DROPINDEX by_item UNIQUE orders u customer,item"),
            "-EXISTS the change was undone: partition %d: " % where(3))

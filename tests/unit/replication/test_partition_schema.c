@@ -171,13 +171,19 @@ invalid_changes_are_refused_at_once(void)
         const char *text;
         ftk_status status;
     } cases[] = {
-        {"UNIQUE c u n", FTK_INVALID},          {"UNIQUE c u k:fold", FTK_INVALID},
-        {"UNIQUE c u g.k", FTK_INVALID},        {"BUILDUNIQUE d u k", FTK_INVALID},
-        {"PARTITIONKEY c m", FTK_INVALID},      {"PARTITIONKEY d g", FTK_INVALID},
-        {"PARTITIONKEY d x", FTK_NOTFOUND},     {"FIELD x int FIELD n text", FTK_EXISTS},
-        {"LOCALFIELD c k int", FTK_EXISTS},     {"INDEX c i n", FTK_EXISTS},
-        {"CONTAINER a\tb", FTK_INVALID},        {"FIELD \xc3 int", FTK_INVALID},
-        {"CONTAINER e ADD e {}", FTK_INVALID},  {"DROPINDEX x", FTK_NOTFOUND},
+        {"BUILDUNIQUE c u n", FTK_INVALID},
+        {"BUILDUNIQUE c u k:fold", FTK_INVALID},
+        {"BUILDUNIQUE c u g.k", FTK_INVALID},
+        {"BUILDUNIQUE d u k", FTK_INVALID},
+        {"PARTITIONKEY d g", FTK_INVALID},
+        {"PARTITIONKEY d x", FTK_NOTFOUND},
+        {"FIELD x int FIELD n text", FTK_EXISTS},
+        {"LOCALFIELD c k int", FTK_EXISTS},
+        {"INDEX c i n", FTK_EXISTS},
+        {"CONTAINER a\tb", FTK_INVALID},
+        {"FIELD \xc3 int", FTK_INVALID},
+        {"CONTAINER e ADD e {}", FTK_INVALID},
+        {"DROPINDEX x", FTK_NOTFOUND},
         {"CONTAINER c UNIQUE c i n,k", FTK_OK},
     };
     uint64_t revision;

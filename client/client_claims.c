@@ -1,0 +1,131 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client/client_claims.c -- see client_claims.h. */
+#include "client/client_claims.h"
+
+#include "ftk/mem.h"
+#include "protocol/partitions/partition_claim.h"
+
+/* ---- from the partitions of records to the owners ---- */
+
+ftk_status
+client__claims_open(struct client_claims *claims, const struct partition_map *map)
+{
+    ftk_status rc;
+
+    *claims = (struct client_claims){.map = map};
+    FTK_TRY(FTK_NEW_ARRAY(&claims->changes, map->partition_count));
+    rc = FTK_NEW_ARRAY(&claims->jobs, map->partition_count);
+out:
+    return rc;
+}
+
+ftk_status
+client__claims_add(struct client_claims *claims, const kiln_reply *changes)
+{
+    const struct partition_claim *all = (const void *)changes->data;
+    ftk_status rc = FTK_OK;
+
+    if (changes->type != KILN_REPLY_BYTES || changes->size % sizeof(*all) != 0)
+        return FTK_FAIL(FTK_CORRUPT, "the reply does not fit the batch");
+    for (size_t i = 0; rc == FTK_OK && i < changes->size / sizeof(*all); i++) {
+        struct ftk_buffer *owned =
+            &claims->changes[partition_map_of_key(claims->map, partition_claim_key(&all[i]))];
+
+        ftk_buffer_add(owned, &all[i], sizeof(*all));
+        rc = ftk_buffer_status(owned);
+    }
+    return rc;
+}
+
+struct client_job *
+client__claims_job(struct client_claims *claims, uint32_t owner, uint64_t deadline_ms)
+{
+    const struct ftk_span words[] = {client__text("CLAIM"),
+                                     ftk_buffer_span(&claims->changes[owner])};
+    struct client_job *job = &claims->jobs[owner];
+
+    FTK_ASSERT(owner < claims->map->partition_count && job->part.words == 0);
+    *job = (struct client_job){.partition = owner, .deadline_ms = deadline_ms};
+    client__part_words(&job->part, words, 2);
+    job->part.operations = 1;
+    return job;
+}
+
+void
+client__claims_close(struct client_claims *claims)
+{
+    for (uint32_t p = 0; claims->jobs != NULL && p < claims->map->partition_count; p++) {
+        ftk_buffer_release(&claims->changes[p]);
+        client__job_release(&claims->jobs[p]);
+    }
+    ftk_free(claims->changes);
+    ftk_free(claims->jobs);
+    *claims = (struct client_claims){0};
+}
+
+/* ---- a batch of one partition ---- */
+
+bool
+client__claims_wanted(const kiln_reply *reply)
+{
+    if (reply == NULL || reply->type != KILN_REPLY_ARRAY)
+        return client__reply_is(reply, "UNCLAIMED");
+    return reply->count == 2 && reply->elements[0].type == KILN_REPLY_STATUS &&
+           resp_code_is(client_reply_span(&reply->elements[0]), "CLAIMED");
+}
+
+/* Returns true if another attempt may succeed.  `jobs` has a place for each partition. */
+static bool
+commit_try(struct client_call *call, struct client_job *job, struct client_job **jobs)
+{
+    const struct client_part *sent = job->original.words > 0 ? &job->original : &job->part;
+    struct client_commit commit = {jobs, job->partition, .writes = true, .claims = true};
+    struct client_job copy = {
+        .partition = job->partition,
+        .part = {.words = sent->words, .operations = sent->operations, .cost = sent->cost},
+        .deadline_ms = call->deadline_ms};
+    ftk_status rc;
+
+    FTK_ASSERT(!sent->loading && sent->operations > 0);
+    ftk_buffer_add(&copy.part.bytes, sent->bytes.bytes, sent->bytes.size);
+    jobs[job->partition] = &copy;
+    rc = client__commit(call, &commit);
+    jobs[job->partition] = NULL;
+    kiln_client_reply_free(job->reply);
+    if (rc != FTK_OK) {
+        job->reply = client__reply_error("%s %s", ftk_status_name(rc), ftk_error_last()->text);
+    } else {
+        job->reply = copy.reply;
+        job->met_split = copy.met_split;
+        copy.reply = NULL;
+        if (commit.failed == NULL)
+            job->reply->count = sent->operations; /* without CLAIMS and PREPARE */
+    }
+    client__job_release(&copy);
+    return commit.again;
+}
+
+void
+client__claims_commit(struct client_call *call, struct client_job *job)
+{
+    struct client_job **jobs = NULL;
+    kiln_reply *error = NULL;
+    bool again = true;
+
+    if (job->command != CLIENT_TXN || !job->part.writes || !client__claims_wanted(job->reply))
+        return;
+    if (ftk_zalloc_array(sizeof(void *), call->map->partition_count, (void **)&jobs) != FTK_OK)
+        error = client__reply_error("NOMEM out of memory for a transaction");
+    for (unsigned attempts = 0; jobs != NULL && (again = commit_try(call, job, jobs)); attempts++) {
+        if (!client__back_off(call, attempts)) {
+            error = client__reply_error("TIMEOUT the transaction did not commit in time: %.200s",
+                                        job->reply->data);
+            break;
+        }
+    }
+    if (again) {
+        kiln_client_reply_free(job->reply);
+        job->reply = error;
+    }
+    ftk_free((void *)jobs);
+}

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client/client_claims.h -- the client's side of global indexes (batch/README.md). */
+#ifndef CLIENT_CLAIMS_H
+#define CLIENT_CLAIMS_H
+
+#include "client/client_internal.h"
+
+/* Changes of claims on their way to the owners.  All zero can be released. */
+struct client_claims {
+    const struct partition_map *map;
+    struct ftk_buffer *changes; /* by owner */
+    struct client_job *jobs;    /* likewise */
+};
+
+ftk_status client__claims_open(struct client_claims *claims, const struct partition_map *map);
+/* Take the changes that a partition has reported.  errors: FTK_CORRUPT, FTK_NOMEM. */
+ftk_status client__claims_add(struct client_claims *claims, const kiln_reply *changes);
+/* Build the owner's job, whose one operation is CLAIM.  Call it once for an owner. */
+struct client_job *client__claims_job(struct client_claims *claims, uint32_t owner,
+                                      uint64_t deadline_ms);
+void client__claims_close(struct client_claims *claims);
+
+/* Does this reply to a batch ask for a commit with claims?  It is the error UNCLAIMED, or the reply
+ * that such a commit has stored under the program's request id. */
+bool client__claims_wanted(const kiln_reply *reply);
+/* If the reply of a job that is done asks for it, commit the job's operations with their claims.
+ * The job then has the reply that one partition would give.  It is retired if the commit has met
+ * a split, also that of an owner. */
+void client__claims_commit(struct client_call *call, struct client_job *job);
+
+/* client_backfill.c: drive an exchange until its schema change is done.  Meanwhile, take the claims
+ * of existing records in the change's global indexes to their owners. */
+void client__backfill(struct client_exchange *exchange, const struct client_job *change);
+
+#endif

@@ -1,0 +1,245 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tests/unit/replication/test_partition_claims.c -- the partitions' side of global indexes, between
+ * the steps that a client takes.  tests/cluster/test_partition_unique.c has whole transactions.
+ */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "protocol/partitions/partition_claim.h"
+#include "tests/unit/replication/partition_shop.h"
+
+#define SCHEMA "CONTAINER users FIELD n int FIELD other int"
+#define INDEX "UNIQUE users by_n n"
+
+enum { INDEX_ID = 2 };
+
+struct part {
+    uint32_t partition;
+    uint64_t serial;
+    struct partition_claim claim; /* the only one that it has reported */
+};
+
+static uint64_t
+serial_of(const char *reply)
+{
+    const char *end = reply + shop.reply.size - 1;
+
+    CU_ASSERT_FATAL(reply[0] == '*');
+    for (int colons = 0; colons < 2;)
+        colons += *--end == ':';
+    return strtoull(end + 1, NULL, 10);
+}
+
+static struct partition_claim
+claim_of(const char *reply)
+{
+    struct partition_claim claim;
+
+    CU_ASSERT_FATAL(has(reply, "$29\r\n"));
+    memcpy(&claim, strstr(reply, "$29\r\n") + 5, sizeof(claim));
+    return claim;
+}
+
+static struct part
+prepare(uint32_t partition, const char *operations)
+{
+    const char *reply = run(partition, "%s CLAIMS PREPARE 0", operations);
+
+    return (struct part){partition, serial_of(reply), claim_of(reply)};
+}
+
+static void
+finish(struct part part, const char *outcome)
+{
+    CU_ASSERT(has(run(part.partition, "FINISH 0 %" PRIu64 " %s", part.serial, outcome), "+OK"));
+}
+
+static uint32_t
+owner_of(const struct partition_claim *claim)
+{
+    return partition_of_key(partition_claim_key(claim), COUNT);
+}
+
+static const char *
+claim_send(uint32_t partition, const struct partition_claim *claim, bool prepares)
+{
+    struct batch batch = batch_of(prepares ? "CLAIM - PREPARE 0" : "CLAIM -");
+
+    shop.arguments[1] = (struct ftk_span){(const uint8_t *)claim, sizeof(*claim)};
+    return batch_reply(partition, batch);
+}
+
+static void
+commit(uint32_t partition, const char *operations)
+{
+    struct part part = prepare(partition, operations);
+
+    CU_ASSERT(has(claim_send(owner_of(&part.claim), &part.claim, false), "+CLAIMED"));
+    finish(part, "COMMIT");
+}
+
+static uint64_t
+claim_count(void)
+{
+    uint64_t sum = 0, count = 0;
+    kiln_coll coll;
+    kiln_txn *txn;
+
+    for (uint32_t p = 0; p < COUNT; p++) {
+        CU_ASSERT_FATAL(kiln_txn_begin(shop.partitions[p], KILN_READ, &txn) == KILN_OK);
+        if (kiln_coll_open(txn, "kiln.claims", 0, &coll) == KILN_OK &&
+            kiln_coll_count(txn, coll, &count) == KILN_OK)
+            sum += count;
+        kiln_txn_abort(txn);
+    }
+    return sum;
+}
+
+/* ---- writes ---- */
+
+static void
+a_partition_alone_writes_only_the_values_that_it_owns(void)
+{
+    unsigned accepted = 0;
+
+    shop_open(SCHEMA " " INDEX);
+    for (uint32_t p = 0; p < COUNT; p++) {
+        const char *reply = run(p, "PUT users %u {\"n\":7}", p + COUNT);
+
+        if (reply[0] != '*') {
+            CU_ASSERT(has(reply, "-UNCLAIMED unique index 'by_n'"));
+            CU_ASSERT(has(run(p, "COUNT users"), ":0\r"));
+            continue;
+        }
+        accepted++;
+        CU_ASSERT(has(run(p, "DELETE users %u PREPARE 0", p + COUNT), "-UNCLAIMED"));
+    }
+    CU_ASSERT(accepted == 1 && claim_count() == 1);
+    for (int n = 0; n < 6; n++) {
+        char put[64];
+
+        snprintf(put, sizeof(put), "PUT users %d {\"n\":%d}", 10 + COUNT * n, n);
+        commit(1, put);
+        CU_ASSERT(
+            has(run(1, "PATCH users %d {\"other\":1,\"n\":[%d,%d]}", 10 + COUNT * n, n, n), "*1"));
+    }
+    CU_ASSERT(has(run(1, "ADD users {} CLAIMS ADD users {} PREPARE 0"), "-INVALID"));
+    CU_ASSERT(has(run(1, "CLAIM short"), "-INVALID"));
+    shop_close();
+}
+
+/* The digest is stored, and selects the partition. */
+static void
+a_claim_has_fixed_bytes(void)
+{
+    struct part part;
+
+    shop_open(SCHEMA " FIELD s text UNIQUE users by_n n,s");
+    part = prepare(1, "PUT users 4 {\"n\":7,\"s\":\"ada\"}");
+    CHECK_EQ(ftk_get_be32(part.claim.index), INDEX_ID);
+    CHECK_EQ(ftk_get_le64(part.claim.digest), UINT64_C(0x46ba06f16df49696));
+    CHECK_EQ(ftk_get_le64(part.claim.digest + 8), UINT64_C(0x81b20c4b61ad7d84));
+    CHECK(ftk_get_be64(part.claim.id) == 4 && part.claim.takes == 1);
+    shop_close();
+}
+
+static void
+a_prepared_value_is_locked_at_its_record_and_at_its_owner(void)
+{
+    struct part record, owner;
+    struct partition_claim rival;
+
+    shop_open(SCHEMA " " INDEX);
+    commit(1, "PUT users 1 {\"n\":7}");
+    record = prepare(1, "DELETE users 1");
+    CU_ASSERT(has(run(1, "PUT users 4 {\"n\":7}"), "-TRYAGAIN"));
+    owner.partition = owner_of(&record.claim);
+    owner.serial = serial_of(claim_send(owner.partition, &record.claim, true));
+    rival = record.claim;
+    rival.takes = 1;
+    ftk_put_be64(rival.id, 2);
+    CU_ASSERT(has(claim_send(owner.partition, &rival, true), "-LOCKED"));
+    CU_ASSERT(has(claim_send((owner.partition + 1) % COUNT, &rival, true), "-WRONGPARTITION"));
+    finish(owner, "ABORT");
+    CU_ASSERT(has(claim_send(owner.partition, &rival, true),
+                  "-EXISTS index 'by_n' is unique: records 1 and 2 have"));
+    owner.serial = serial_of(claim_send(owner.partition, &record.claim, true));
+    finish(owner, "COMMIT");
+    finish(record, "COMMIT");
+    CU_ASSERT(claim_count() == 0);
+    shop_close();
+}
+
+static void
+an_owner_may_be_behind_or_ahead_in_its_schema(void)
+{
+    struct part part;
+    uint32_t owner;
+
+    shop_open(SCHEMA " " INDEX);
+    part = prepare(1, "PUT users 1 {\"n\":7}");
+    finish(part, "ABORT");
+    ftk_put_be32(part.claim.index, INDEX_ID + 1);
+    owner = owner_of(&part.claim);
+    CU_ASSERT(has(claim_send(owner, &part.claim, false), "-TRYAGAIN"));
+    CU_ASSERT(alter_on(0, "UNIQUE users again n") == FTK_OK);
+    CU_ASSERT(has(claim_send(owner, &part.claim, false), "+CLAIMED") && claim_count() == 1);
+    CU_ASSERT(apply(ALL) == FTK_OK && claim_count() == 1);
+    CU_ASSERT(alter("DROPINDEX again") == FTK_OK && claim_count() == 0);
+    CU_ASSERT(has(claim_send(owner, &part.claim, false), "+CLAIMED") && claim_count() == 0);
+    commit(1, "PUT users 1 {\"n\":7}");
+    CU_ASSERT(alter("DROPCONTAINER users") == FTK_OK && claim_count() == 0);
+    shop_close();
+}
+
+/* ---- a container with records ---- */
+
+static void
+backfill_begin(int index)
+{
+    struct partition_claim claim;
+
+    CU_ASSERT(begin(INDEX) == FTK_OK && apply(1) == FTK_OK && apply(ALL) == FTK_INUSE);
+    CU_ASSERT(has(run(0, "ADD users {}"), "-TRYAGAIN"));
+    claim = claim_of(run(1, "BACKFILL %d 1  ", index));
+    CU_ASSERT(has(claim_send(owner_of(&claim), &claim, false), "+CLAIMED") && claim_count() == 1);
+}
+
+static void
+a_backfill_ends_with_its_last_page_a_duplicate_or_its_client(void)
+{
+    unsigned checks = 0;
+    ftk_status rc;
+
+    shop_open(SCHEMA);
+    CU_ASSERT(has(run(1, "PUT users 1 {\"n\":7}"), "*1"));
+    backfill_begin(INDEX_ID);
+    for (; (rc = apply(ALL)) == FTK_INUSE && checks < 1000; checks++)
+        if (checks == 100)
+            CU_ASSERT(has(run(1, "BACKFILL %d 1  ", INDEX_ID), "*1"));
+    CU_ASSERT(rc == FTK_STATE && checks == 301);
+    end(rc);
+    CU_ASSERT(apply(ALL) == FTK_OK && claim_count() == 0);
+
+    backfill_begin(INDEX_ID + 1);
+    CU_ASSERT(has(run(1, "BACKFILL %d 1 twins", INDEX_ID + 1), "*1"));
+    CU_ASSERT(has(run(1, "BACKFILL %d 0  ", INDEX_ID + 1), "*1"));
+    CU_ASSERT(apply(2) == FTK_EXISTS && has(ftk_error_last()->text, "twins"));
+    end(FTK_EXISTS);
+    CU_ASSERT(apply(ALL) == FTK_OK && claim_count() == 0);
+
+    backfill_begin(INDEX_ID + 2);
+    CU_ASSERT(has(run(1, "BACKFILL %d 0  ", INDEX_ID + 2), "*1") && apply(ALL) == FTK_OK);
+    end(FTK_OK);
+    CU_ASSERT(apply(ALL) == FTK_OK && claim_count() == 1);
+    commit(1, "DELETE users 1");
+    CU_ASSERT(claim_count() == 0);
+    shop_close();
+}
+
+TEST_MAIN("partition_claims", TEST(a_partition_alone_writes_only_the_values_that_it_owns),
+          TEST(a_claim_has_fixed_bytes),
+          TEST(a_prepared_value_is_locked_at_its_record_and_at_its_owner),
+          TEST(an_owner_may_be_behind_or_ahead_in_its_schema),
+          TEST(a_backfill_ends_with_its_last_page_a_duplicate_or_its_client))
