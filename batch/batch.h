@@ -83,6 +83,15 @@ struct batch {
     struct batch_turn *turn; /* may be NULL; the first batch's holds for the run */
 };
 
+/* A token is a commit's sequence plus this base.  A successor numbers its commits anew, so its base
+ * exceeds every token of its source. */
+#define BATCH_TOKEN_STEP (UINT64_C(1) << 40)
+static inline uint64_t
+batch_token_base(const struct batch *batch)
+{
+    return batch->is_successor ? batch->share.modulus * BATCH_TOKEN_STEP : 0;
+}
+
 /* Check names and argument counts.  Returns false after writing the error reply. */
 bool batch_check(struct batch *batch, struct resp_out out);
 /* Does the text of a KILN.SQL need a write transaction? */

@@ -679,6 +679,7 @@ run_token(struct batch_step *step)
     ftk_status rc = kiln_txn_applied(step->txn, &sequence);
 
     sequence = step->unreplicated ? kiln_txn_id(step->txn) : sequence + step->writer;
+    sequence += batch_token_base(step->batch);
     return batch__number_reply(step, rc, &sequence);
 }
 
@@ -692,7 +693,7 @@ run_after(struct batch_step *step)
     if (step->arguments[0].size == 0 || !resp_number(step->arguments[0], &token) || token < 0)
         return FTK_FAIL(FTK_INVALID, "a token is a number that TOKEN has returned");
     FTK_TRY(kiln_txn_applied(step->txn, &sequence));
-    if (sequence < (uint64_t)token && !step->unreplicated)
+    if (batch_token_base(step->batch) + sequence < (uint64_t)token && !step->unreplicated)
         FTK_TRY(
             FTK_FAIL(FTK_NOT_LEADER, "this replica has only reached commit %" PRIu64, sequence));
     rc = batch__ok_reply(step, FTK_OK);

@@ -136,6 +136,12 @@ bench-across:
 	@$(MAKE) --no-print-directory $(PAR) all $(ACROSSBENCH) $(if $(NO_PEERS),,$(ACROSSBENCH)_postgres)
 	@python3 -B tests/bench/cluster/acrossbench.py --build '$(BUILD)' $(BENCH_ARGS)
 
+.PHONY: bench-split
+bench-split:
+	@$(MAKE) --no-print-directory deps
+	@$(MAKE) --no-print-directory $(PAR) all $(ACROSSBENCH)
+	@python3 -B tests/bench/cluster/splitbench.py --build '$(BUILD)' $(BENCH_ARGS)
+
 # Measure again, and rewrite the tables and the chart of docs/performance.md (FIGURES: some sections).
 FIGURES ?=
 .PHONY: figures

@@ -340,10 +340,11 @@ static void
 hosted_run(struct node_job *job)
 {
     struct hosted *hosted = (struct hosted *)(void *)job;
+    const uint64_t base = batch_token_base(&hosted->batch);
 
-    if (!hosted->batch.writes && hosted->batch.after > 0 && hosted->host->await != NULL &&
+    if (!hosted->batch.writes && hosted->batch.after > base && hosted->host->await != NULL &&
         !hosted->task.canceled)
-        hosted->host->await(hosted->db, hosted->batch.after, AFTER_MS);
+        hosted->host->await(hosted->db, hosted->batch.after - base, AFTER_MS);
     if (hosted->batch.writes)
         hosted->rest = batch_run_together(&hosted->batch, hosted->db);
     else

@@ -5,6 +5,7 @@
  * A session has at most one set of pins.  The set ends only with its session or by RESET, so a
  * client never reads a newer state in place of a pinned one.
  */
+#include "batch/batch.h"
 #include "ftk/mem.h"
 #include "replication/server/server_snapshot.h"
 
@@ -176,7 +177,7 @@ set_new(struct command *command, size_t count)
     return server->pin_sets = set;
 }
 
-/* Arguments n and n + 1 are a partition and a sequence.  Returns false after writing the error. */
+/* Arguments n and n + 1 are a partition and a token.  Returns false after writing the error. */
 static bool
 pin_add(struct command *command, size_t n, bool for_backup, struct pin_set *set)
 {
@@ -193,7 +194,7 @@ pin_add(struct command *command, size_t n, bool for_backup, struct pin_set *set)
         resp_error(command->out, "INVALID a snapshot takes each partition once");
         return false;
     }
-    *pin = (struct pin){.group = group, .sequence = (uint64_t)sequence};
+    *pin = (struct pin){.group = group, .sequence = (uint64_t)sequence % BATCH_TOKEN_STEP};
     set->count++;
     rc = host->database(host->context, group, &pin->db);
     if (rc == FTK_OK && for_backup)

@@ -177,6 +177,30 @@ class Splits(Nodes):
                        capture_output=True)
         self.assertEqual(self.client.count("orders"), 6000)
 
+    def test_a_token_outlives_a_split(self):
+        for n in range(100):
+            batch = Batch().key_put("keys", b"k", b"%d" % n).operation("TOKEN")
+            _, old = self.client.transact(batch)
+        self.split("bank")
+        stale = self.client.options(stale=True, timeout=10)
+        self.assertEqual(stale.transact(Batch().operation("AFTER", old).key_get("keys", b"k"))[1],
+                         b"99")
+        _, new = self.client.transact(Batch().key_put("keys", b"k", b"new").operation("TOKEN"))
+        self.assertGreater(new, old)
+        self.assertEqual(stale.transact(Batch().operation("AFTER", new).key_get("keys", b"k"))[1],
+                         b"new")
+
+    def test_a_golden_backup_of_split_partitions(self):
+        golden = os.environ["KILN_SRC"] + "/tests/golden/backup_set2"
+        self.kiln("restore", self.url + "2", golden)
+        with kiln.connect(self.url + "2") as copy:
+            orders = self.orders(copy)
+            self.assertEqual((copy.partitions(), sorted(order[1] for order in orders)),
+                             (3, list(range(20))))
+            for id, customer, _ in orders:
+                self.assertEqual(copy.get("orders", id)["customer"], customer)
+            self.assertRaises(kiln.ExistsError, copy.add, "orders", {"customer": 7, "place": 0})
+
     def test_what_cannot_be_split_keeps_serving(self):
         self.fill(100)
         for id in (1, 2):  # one of them is not in the slot of its key
