@@ -62,6 +62,11 @@ def move_start(bank, partition):
     TALLY["moves"] += done.returncode == 0
 
 
+def split_start(bank, partition):
+    done = kiln("split", "%s.%d" % (bank, partition["number"]), "--background")
+    TALLY["splits requested"] += done.returncode == 0
+
+
 def fault_run(partitions):
     leader, zone = RANDOM.choice(partitions)["leader"] or 1, RANDOM.choice("abc")
     nodes = RANDOM.choice([[leader], [leader], [RANDOM.choice(list(ZONES))], list(ZONES),
@@ -99,6 +104,7 @@ def disturb(bank, victims):
 
     actions = [lambda: started.update(backup=backup_start(bank)),
                lambda: move_start(bank, RANDOM.choice(partitions)),
+               lambda: split_start(bank, RANDOM.choice(partitions)),
                victim_start,
                lambda: fault_run(partitions)]
     for action in RANDOM.sample(actions, len(actions)):
@@ -116,12 +122,14 @@ def has_ended(process):
 
 
 def round_run(bank):
+    partition_count = RANDOM.randint(2, 3)
     with connect(url_of(bank)) as client:
-        client.create(RANDOM.randint(2, 3))
+        client.create(partition_count)
         bank_open(client, bank)
     tellers, victims = [teller_start(bank, "teller%d" % n) for n in range(3)], {}
     times = disturb(bank, victims)
     time.sleep(0.3)
+    TALLY["splits completed under load"] += len(partitions_of(bank)) > partition_count
     open(bank + "/closed", "w").close()
     for number, process in [*victims.items(), *((None, teller) for teller in tellers)]:
         soon("a teller ends", lambda: has_ended(process))
@@ -140,3 +148,4 @@ for count in range(1, ROUNDS + 1):
     print("round", count, flush=True)
 print("%d rounds: %s" % (ROUNDS, dict(sorted(TALLY.items()))))
 assert TALLY["acknowledged"] >= 20 * ROUNDS and TALLY["moves"] >= ROUNDS // 2
+assert TALLY["splits completed under load"] >= ROUNDS // 10

@@ -80,8 +80,12 @@ heal(struct sim *sim)
     sim_partitioned_await(sim, tellers_are_idle, "a transaction does not end");
     sim_partitioned_await_rest(sim);
     sim->counters[SIM_BANK_MOVES] += sim_partitioned_moves(sim);
+    if (sim_partitioned_database(sim) != NULL)
+        sim->counters[SIM_BANK_SPLITS] +=
+            sim_partitioned_database(sim)->partition_count - sim->plan.partitioned.partitions;
     if (!sim_run_until(sim, nothing_is_locked, 100 * SIM_MS, LOCK_TIME))
-        sim_fail(sim, "all is healed and no client runs, but a partition keeps its locks");
+        sim_fail(sim,
+                 "all is healed and no client runs, but a partition keeps its locks or its seal");
 }
 
 static void
@@ -100,6 +104,7 @@ play(struct sim *sim)
         teller_start(sim, i, sim_chance(sim, 2) ? SIM_OUTSIDE : sim_below(sim, plan->nodes),
                      sim_teller_work);
     sim_outages_start(sim);
+    sim_splits_start(sim);
     sim_run_for(sim, plan->duration);
     if (!sim_failed(sim))
         heal(sim);
@@ -158,5 +163,9 @@ sim_plan_bank(uint64_t seed)
     plan.bank.accounts = between(random, 3, SIM_ACCOUNTS_MAX);
     plan.bank.lists = between(random, 2, SIM_LISTS_MAX);
     plan.bank.aim = (uint32_t)sim_spread(random, 10, 100);
+    if (between(random, 0, 3) > 0) {
+        plan.bank.split_gap = sim_spread(random, SIM_SECOND / 2, 2 * SIM_SECOND);
+        plan.partitioned.partitions = between(random, 1, 3);
+    }
     return plan;
 }

@@ -47,11 +47,19 @@ struct sim_teller {
     struct ftk_buffer lists[SIM_LISTS_MAX]; /* as it last saw them */
 };
 
+/* What the cluster's leader showed last. */
+struct sim_split {
+    uint32_t id; /* 0: none runs */
+    bool seals;
+    uint32_t partitions;
+};
+
 struct sim_bank {
     struct sim_teller tellers[SIM_PROCESSES_MAX];
     uint64_t ids[SIM_ACCOUNTS_MAX];
     struct ftk_buffer book; /* struct sim_txn */
-    bool is_open;           /* the tellers begin new transactions */
+    struct sim_split split;
+    bool is_open; /* the tellers begin new transactions */
 };
 
 /* ---- sim_book.c ---- */
@@ -88,6 +96,10 @@ void sim_teller_work(struct sim_process *process);
 void sim_teller_audit(struct sim_process *process);
 uint64_t sim_teller_sending(struct sim_process *process, struct sim_host *to,
                             struct ftk_span bytes);
+
+/* ---- sim_splits.c ---- */
+
+void sim_splits_start(struct sim *sim); /* they are requested until the faults are healed */
 
 /* ---- sim_bank.c ---- */
 

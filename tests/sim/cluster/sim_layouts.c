@@ -181,6 +181,8 @@ partition_unrest(struct sim *sim, const struct layout *layout,
     const struct layout_partition *partition = &database->partitions[n];
     struct node_group_status status;
 
+    if (partition->wants_split || layout_is_source(database, n))
+        return UNREST("partition %u does not finish its split", n);
     if (layout_moves_left(database, partition) > 0 || partition->move.to != 0)
         return UNREST("partition %u does not finish its moves (now from node %u to node %u)", n,
                       partition->move.from, partition->move.to);
@@ -188,10 +190,11 @@ partition_unrest(struct sim *sim, const struct layout *layout,
         uint32_t id = partition->nodes[i];
         struct sim_host *host = sim_host_with_id(sim, id);
 
-        if (host == NULL || host->node == NULL || !node_has_group(host->node, database->id + n) ||
+        if (host == NULL || host->node == NULL ||
+            !node_has_group(host->node, layout_group(database, n)) ||
             layout_node_get(layout, id).draining)
             return UNREST("node %u lacks its copy of partition %u, or is draining", id, n);
-        node_group_status(host->node, database->id + n, &status);
+        node_group_status(host->node, layout_group(database, n), &status);
         if (!has_caught_up(&status) || status.members->count != database->copies)
             return UNREST("node %u does not catch up with partition %u", id, n);
         for (uint32_t k = 0; k < database->copies; k++) {

@@ -441,7 +441,9 @@ sim_teller_work(struct sim_process *process)
         if (teller->client == NULL)
             teller_connect(teller, (uint32_t)sim_spread(&sim->random, 400, 6400));
         step_run(teller);
-        sim_process_sleep(process, sim_below(sim, 2 * sim->plan.think));
+        /* Splits are short, so the tellers hurry to meet them. */
+        sim_process_sleep(process,
+                          sim_below(sim, 2 * sim->plan.think) / (sim->bank->split.id != 0 ? 4 : 1));
         if (process->cut_off)
             teller_disconnect(teller);
     }

@@ -155,6 +155,9 @@ enum {
     X(BANK_PREPARES, "parts sent to be prepared")                                                  \
     X(BANK_DEATHS, "clients killed at a step of a protocol")                                       \
     X(BANK_STALLS, "clients or their messages delayed there")                                      \
+    X(BANK_SPLITS, "splits completed")                                                             \
+    X(BANK_CANCELS, "splits cancelled while they copied")                                          \
+    X(BANK_UNSEALS, "splits cancelled in their last step")                                         \
     X(BANK_MOVES, "moves under transactions")
 
 #define SIM_COUNTER_ENUM(name, text) SIM_##name,
@@ -259,7 +262,8 @@ struct sim_plan {
     } partitioned;
     struct {
         uint32_t accounts, lists;
-        uint32_t aim; /* chance of a fault when a client sends a step of a protocol */
+        uint32_t aim;       /* chance of a fault when a client sends a step of a protocol */
+        uint64_t split_gap; /* the mean time between requests for a split; 0: none */
     } bank;
 };
 
