@@ -142,6 +142,8 @@ batch_repeat(struct sim_teller *teller, uint32_t number, const char *text, kiln_
     kiln_status rc;
 
     sim_process_sleep(&teller->process, sim_below(sim, 4 * sim->plan.think));
+    for (int i = sim_chance(sim, 2) ? 100 : 0; i > 0 && sim->bank->split.id != 0; i--)
+        sim_process_sleep(&teller->process, 10 * SIM_MS); /* the successors get the repetition */
     if (teller->process.cut_off) {
         teller_disconnect(teller);
         teller_connect(teller, 3000);
