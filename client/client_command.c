@@ -29,20 +29,17 @@ out:
     return rc;
 }
 
-ftk_status
-client_cursor_open(kiln_client *client, const char *text, const struct client_binder *binder,
-                   const kiln_client_call *given, kiln_client_cursor **cursor_out)
+/* Free *items_out also after an error. */
+static ftk_status
+items_bind(const char *text, const struct client_binder *binder, kiln_item **items_out,
+           size_t *count_out)
 {
     struct sql_token *names = NULL;
     kiln_item *items = NULL;
-    kiln_client_call options;
     char name[SQL_NAME_BYTES];
-    size_t count;
+    size_t count = 0;
     ftk_status rc;
 
-    FTK_TRY(client__options_copy(given, &options, sizeof(options)));
-    options.size = sizeof(options);
-    options.flags |= KILN_CLIENT_WRITE;
     FTK_TRY(client_sql_parameters_find(text, &names, &count));
     FTK_TRY(FTK_NEW_ARRAY(&items, count + 1));
     for (uint32_t i = 0; i < count; i++) {
@@ -58,9 +55,42 @@ client_cursor_open(kiln_client *client, const char *text, const struct client_bi
         else
             items[i].integer = value.integer;
     }
-    rc = kiln_client_sql_open(client, text, items, count, &options, cursor_out);
 out:
     sqlite3_free(names);
+    *items_out = items;
+    *count_out = count;
+    return rc;
+}
+
+ftk_status
+client_cursor_open(kiln_client *client, const char *text, const struct client_binder *binder,
+                   const kiln_client_call *given, kiln_client_cursor **cursor_out)
+{
+    kiln_item *items = NULL;
+    kiln_client_call options;
+    size_t count;
+    ftk_status rc;
+
+    FTK_TRY(client__options_copy(given, &options, sizeof(options)));
+    options.size = sizeof(options);
+    options.flags |= KILN_CLIENT_WRITE;
+    FTK_TRY(items_bind(text, binder, &items, &count));
+    rc = kiln_client_sql_open(client, text, items, count, &options, cursor_out);
+out:
+    ftk_free(items);
+    return rc;
+}
+
+ftk_status
+client_session_run(kiln_client_session *session, const char *text,
+                   const struct client_binder *binder, kiln_reply **reply_out)
+{
+    kiln_item *items = NULL;
+    size_t count;
+    ftk_status rc = items_bind(text, binder, &items, &count);
+
+    if (rc == FTK_OK)
+        rc = kiln_client_session_sql(session, text, items, count, reply_out);
     ftk_free(items);
     return rc;
 }

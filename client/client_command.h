@@ -21,6 +21,9 @@ struct client_binder {
 ftk_status client_cursor_open(kiln_client *client, const char *text,
                               const struct client_binder *binder, const kiln_client_call *options,
                               kiln_client_cursor **cursor_out);
+/* As kiln_client_session_sql. */
+ftk_status client_session_run(kiln_client_session *session, const char *text,
+                              const struct client_binder *binder, kiln_reply **reply_out);
 /* The declared type of a column, or NULL.  Call it after the first page; it lasts until the close. */
 const char *client_cursor_type(const kiln_client_cursor *cursor, size_t column);
 

@@ -85,7 +85,8 @@ struct kiln_client {
     struct ftk_mutex mutex;             /* guards the rest, and the references of views */
     struct client_directory *directory; /* of `path`; a change also needs the table's mutex */
     struct net_credentials credentials;
-    char rejection[FTK_ERROR_TEXT_MAX]; /* the cause of the last route_group.rejected_ms */
+    char rejection[FTK_ERROR_TEXT_MAX];  /* the cause of the last route_group.rejected_ms */
+    struct client_workspace *workspaces; /* idle ones, for SQL that writes to partitions */
     struct ftk_random random;
     uint32_t spread; /* the partition of the next records without a key or id */
     uint32_t node_count;

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "client/client_internal.h"
+#include "client/client_query.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 
@@ -241,6 +242,7 @@ kiln_client_close(kiln_client *client)
     ftk_free(client->members);
     ftk_free(client->groups);
     client__spare_free(client->spare);
+    client_workspaces_free(client->workspaces);
     ftk_free(client->path);
     ftk_free(client);
     (void)client__leave(FTK_OK);

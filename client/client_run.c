@@ -304,6 +304,10 @@ round_run(struct run *run, kiln_reply **reply_out)
         return FTK_FAIL(FTK_INVALID, "there is no partition %" PRIu32, run->pinned);
     if (!map->partitioned || run->pinned != PARTITION_NONE)
         return whole_send(run, command, map->partitioned ? run->pinned : 0, reply_out);
+    if (run->mode == CLIENT_RUN_SQL && run->writes) {
+        run->effect = true; /* it makes its own rounds */
+        return client_sql_write(run->call, run->words, run->count, reply_out);
+    }
     if (run->mode == CLIENT_RUN_SQL)
         return sql_gather(run, reply_out);
     if (run->scopes[BATCH_BY_SCHEMA] > 0)
@@ -323,7 +327,8 @@ static ftk_status
 rounds_run(struct run *run, kiln_reply **reply_out)
 {
     struct client_call *call = run->call;
-    bool has_range = run->mode == CLIENT_RUN_SQL || run->scopes[BATCH_BY_RANGE] > 0;
+    bool has_range =
+        (run->mode == CLIENT_RUN_SQL && !run->writes) || run->scopes[BATCH_BY_RANGE] > 0;
     bool alters = run->scopes[BATCH_BY_SCHEMA] > 0; /* ALTER does not report an obsolete map */
     ftk_status rc;
 

@@ -432,6 +432,8 @@ sql_alter(struct sql_table *current, const char *text, struct sql_token action)
     if (sql->remote != NULL && !adds)
         return sql_remote_refuse(sql, "ALTER TABLE without ADD COLUMN",
                                  "create a new table, and copy the rows");
+    if (sql->remote != NULL && sql_names_partition_key(action))
+        return sql_remote_refuse(sql, "adding a partition key", "name it in CREATE TABLE");
     SQL_TRY(sql_table_load(current)); /* for the nearest name */
     table.thorough = current->thorough || (adds && current->declaration == NULL);
     SQL_TRY(sql_copy(sql, current->name, &table.name));

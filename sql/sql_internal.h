@@ -522,6 +522,8 @@ kiln_status sql_remote_require_empty(const struct sql_table *table);
 /* Refuses a definition that cannot work across partitions. */
 kiln_status sql_remote_table_check(const struct sql_table *table);
 kiln_status sql_remote_change(const struct sql_table *table, uint64_t id);
+/* Does a token from `at` on begin the constraint that names the partition key? */
+bool sql_names_partition_key(struct sql_token at);
 /* errors: KILN_UNSUPPORTED, with the message "... is not supported on a partitioned database". */
 kiln_status sql_remote_refuse(kiln_sql *sql, const char *what, const char *remedy);
 

@@ -161,7 +161,7 @@ sql_remote_key_choose(struct sql_row *row)
 
     if (key == 0)
         return rc;
-    SQL_KILN(row->sql, remote->key_next(remote->context, row->table->container, key, &row->key));
+    SQL_KILN(row->sql, remote->key_next(remote->context, row->table->container, &row->key));
     row->lacks_key = false;
     row->key_is_new = true;
     SQL_KILN(row->sql, kiln_record_int(row->record, key, row->key));
@@ -200,6 +200,20 @@ sql_remote_require_empty(const struct sql_table *table)
 }
 
 static bool
+is_key_constraint(struct sql_token at)
+{
+    return sql_token_is(at, "CONSTRAINT") && sql_token_names(sql_token_after(at), KEY_CONSTRAINT);
+}
+
+bool
+sql_names_partition_key(struct sql_token at)
+{
+    while (at.kind != SQL_END && !is_key_constraint(at))
+        at = sql_token_after(at);
+    return at.kind != SQL_END;
+}
+
+static bool
 can_be_key(const struct sql_column *column)
 {
     return !column->repeated && column->collation == NULL &&
@@ -220,8 +234,7 @@ named_key_find(const struct sql_table *table, int *column_out)
         struct sql_token first = sql_token_at(item.text);
 
         for (struct sql_token at = first; at.text < item.end; at = sql_token_skip(at)) {
-            if (!sql_token_is(at, "CONSTRAINT") ||
-                !sql_token_names(sql_token_after(at), KEY_CONSTRAINT))
+            if (!is_key_constraint(at))
                 continue;
             if (*column_out >= 0 || at.text == first.text || number >= table->column_count ||
                 !can_be_key(&table->columns[number]))

@@ -40,6 +40,7 @@ struct script {
     size_t taken;        /* positional values */
     size_t taken_before; /* by earlier statements */
     bool begun;          /* a mirror's statement has printed its header */
+    bool holds_output;   /* a mirror's transaction may run again, so it prints after its commit */
     kiln_sql *sql;
     kiln_txn *txn;
     bool in_block;
@@ -163,6 +164,8 @@ out_flush(struct script *script)
 {
     ftk_status rc = ftk_buffer_status(&script->out);
 
+    if (script->holds_output)
+        return rc;
     if (rc == FTK_OK && script->out.size > 0 &&
         fwrite(script->out.bytes, 1, script->out.size, stdout) != script->out.size)
         rc = FTK_FAIL(FTK_IO, "standard output: %s", strerror(errno));
@@ -285,6 +288,25 @@ out:
     return rc;
 }
 
+static ftk_status
+mirror_exec(struct script *script, const char *text)
+{
+    ftk_status rc = FTK_OK;
+
+    for (size_t used; rc == FTK_OK && kiln_sql_classify(text, &used) != KILN_SQL_EMPTY;
+         text += used)
+        rc = mirror_statement_run(script, (kiln_slice){text, used});
+    return rc;
+}
+
+static int
+mirror_fail(const struct script *script, ftk_status status, const char *what)
+{
+    if (script->call->mirror != NULL && script->call->mirror->repeats)
+        return UTILS_UNFINISHED;
+    return utils_fail(script->call, status, what);
+}
+
 /* ---- standard input ---- */
 
 /* Keep the text that has not run, and append a window, or as much again if that is more. */
@@ -353,6 +375,8 @@ block_run(struct script *script, kiln_sql_kind kind)
                         script->in_block ? "BEGIN cannot be nested; use SAVEPOINT"
                                          : "there is no BEGIN before this statement");
     script->in_block = !script->in_block;
+    if (script->call->mirror != NULL)
+        return mirror_exec(script, text);
     kiln_status status = kiln_sql_exec(script->sql, text);
     bool ends = !script->in_block && !script->saves;
 
@@ -369,10 +393,11 @@ statement_run(struct script *script, kiln_sql_kind kind, const char *text, size_
 
     if (kind == KILN_SQL_EMPTY)
         return FTK_OK;
+    if (kind != KILN_SQL_READS && kind != KILN_SQL_WRITES &&
+        (script->call->mirror == NULL || script->holds_output))
+        return block_run(script, kind);
     if (script->call->mirror != NULL)
         return mirror_statement_run(script, (kiln_slice){text, size});
-    if (kind != KILN_SQL_READS && kind != KILN_SQL_WRITES)
-        return block_run(script, kind);
     script->saves |= !script->in_block && sql_token_is(sql_token_at(text), "SAVEPOINT");
     FTK_TRY(utils_interrupt_status());
     FTK_TRY(sql_status(script, kiln_sql_prepare(script->sql, text, size, NULL, &statement)));
@@ -397,7 +422,7 @@ statements_run(struct script *script)
         if (rc == FTK_OK)
             continue;
         snprintf(what, sizeof(what), "statement %zu", number);
-        return utils_fail(script->call, rc, what);
+        return mirror_fail(script, rc, what);
     }
     if (script->in_block)
         return utils_complain(script->call, "BEGIN has no COMMIT; nothing was changed");
@@ -408,6 +433,23 @@ statements_run(struct script *script)
     if (fflush(stdout) != 0)
         return utils_complain(script->call, "standard output: %s", strerror(errno));
     return UTILS_OK;
+}
+
+static int
+mirror_write(struct script *script)
+{
+    ftk_status rc = utils_mirror_sql_begin(script->call->mirror);
+    int result;
+
+    script->holds_output = true;
+    if (rc == FTK_OK && (result = statements_run(script)) != UTILS_OK)
+        return result;
+    if (rc == FTK_OK)
+        rc = mirror_exec(script, "COMMIT");
+    script->holds_output = false;
+    if (rc == FTK_OK && (rc = out_flush(script)) == FTK_OK && fflush(stdout) != 0)
+        rc = FTK_FAIL(FTK_IO, "standard output: %s", strerror(errno));
+    return rc == FTK_OK ? UTILS_OK : mirror_fail(script, rc, script->call->arguments[0]);
 }
 
 /* A writable shell keeps one SQL session, and with it the temporary tables. */
@@ -595,7 +637,7 @@ utils_sql(const struct utils_call *call)
         if (writes && read_only)
             result = utils_complain(call, "the SQL would write, but access is read-only");
         else if (call->mirror != NULL)
-            result = statements_run(&script);
+            result = writes ? mirror_write(&script) : statements_run(&script);
         else
             result = remote ? remote_run(&script, writes) : local_run(&script, writes);
     }

@@ -40,6 +40,9 @@ struct remote_table {
     uint32_t column_count;
     bool collated;             /* CREATE TABLE has given a column a collation */
     const char *rowid;         /* a name of the record id that no column hides */
+    bool declared;             /* the partitions have its CREATE TABLE */
+    bool is_plain;             /* and that gives all its columns, so it needs no survey */
+    int id_column;             /* the INTEGER PRIMARY KEY that gives the record id; -1: none */
     int key_column;            /* the partition key; -1: none */
     struct client_guard guard; /* empty if the map lacks the container */
     uint64_t records;          /* an estimate */
@@ -154,12 +157,28 @@ ftk_status client_sql_open(struct client_reading *reading, struct ftk_span text,
  * `bytes`.  After an error, only close the statement. */
 ftk_status client_sql_rows(struct client_sql *sql, size_t bytes, struct resp_out out,
                            bool *more_out);
+/* The same, but it appends only the rows themselves, and adds their number to *count_inout. */
+ftk_status client_sql_rows_take(struct client_sql *sql, size_t bytes, struct ftk_buffer *rows,
+                                uint64_t *count_inout, bool *more_out);
+/* Move sql->running to its next row. */
+ftk_status client_sql_step(struct client_sql *sql, bool *more_out);
 void client_sql_close(struct client_sql *sql); /* NULL is fine */
 
 /* Compile a text and bind the statement's parameters.  NULL: it is invalid, or memory is short. */
 sqlite3_stmt *client_sql_try(struct client_sql *sql, const struct ftk_buffer *text);
 /* Bind as many encoded values as the statement has parameters.  They are copied. */
 int client_sql_bind(sqlite3_stmt *statement, struct ftk_span values);
+
+/* ---- client_sql_transaction.c: a session on a partitioned database ---- */
+
+struct client_sql_session;
+/* Close *session_out also after an error. */
+ftk_status client_sql_session_open(bool may_write, struct client_sql_session **session_out);
+/* As kiln_client_session_sql.  `values` are as partition_datum_put writes them. */
+ftk_status client_sql_session_run(struct client_sql_session *session, struct client_call *call,
+                                  const char *text, struct ftk_span values, kiln_reply **reply_out);
+void client_sql_session_rollback(struct client_sql_session *session);
+void client_sql_session_close(struct client_sql_session *session); /* NULL is fine */
 
 /* ---- client_sql_tables.c ---- */
 
@@ -179,6 +198,9 @@ ftk_status client_sql_table_register(struct remote_table *table);
 /* The surveys for SQLPAGE: that of `only`, or of all tables if it is NULL. */
 void client_sql_surveys_write(const struct client_sql *sql, const struct remote_table *only,
                               struct ftk_buffer *bytes);
+/* Ask all partitions, and append the merged survey as an array of struct sql_survey_node. */
+ftk_status client_sql_survey_fetch(struct client_reading *reading, const char *table, bool thorough,
+                                   struct ftk_buffer *nodes);
 /* Is it kiln_schema, or a redirected sqlite_master? */
 bool client_sql_lists_schema(const char *name);
 /* Has the schema a container, or a field, with this name in any case? */

@@ -102,7 +102,8 @@ names_partition(const struct scan *scan, const struct condition *condition)
 
     return condition->op == SQLITE_INDEX_CONSTRAINT_EQ && condition->collation == NULL &&
            (table->kind == REMOTE_RECORDS
-                ? condition->column == ROWID || condition->column == table->key_column
+                ? condition->column == ROWID || condition->column == table->key_column ||
+                      condition->column == table->id_column
                 : table->kind == REMOTE_EACH && condition->column == 0);
 }
 
@@ -481,14 +482,18 @@ operand_route(const struct cursor *cursor, uint32_t n, struct client_partitions 
     const struct partition_map *map = cursor->sql->reading->call->map;
     bool is_id =
         cursor->scan->conditions[n].column == ROWID || cursor->scan->table->kind == REMOTE_EACH;
+    bool gives_id = !is_id && cursor->scan->conditions[n].column == cursor->scan->table->id_column;
     struct ftk_reader values = operand_reader(cursor, n);
 
     while (values.left.size > 0) {
         kiln_datum value = partition_datum_get(&values);
 
-        if (value.type == KILN_DOUBLE)
+        if (value.type == KILN_DOUBLE || (gives_id && value.type != KILN_INT))
             return false;
-        if (value.type == KILN_INT)
+        if (gives_id)
+            client_partitions_add(set,
+                                  partition_map_of_id(map, partition_id_of_key(value.integer)));
+        else if (value.type == KILN_INT)
             client_partitions_add(set, is_id ? partition_map_of_id(map, (uint64_t)value.integer)
                                              : partition_map_of_integer(map, value.integer));
         else if (value.type != KILN_DATUM_NULL)

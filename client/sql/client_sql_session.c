@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * client/sql/client_sql_session.c -- SQL whose transactions span calls, on a replicated database.
+ * client/sql/client_sql_session.c -- SQL whose transactions span calls.  For a partitioned
+ * database, it only passes the calls to client_sql_transaction.c.
  *
- * A session has a channel to the leader, where a shell holds the transaction (KILN.SHELL with the
+ * Otherwise a session has a channel to the leader, where a shell holds the transaction (KILN.SHELL with the
  * word SQL).  Requests have no id.  So a request is sent again only if it cannot have committed,
  * and never inside a transaction, which ends with its connection.
  */
@@ -29,6 +30,7 @@ enum {
 
 struct kiln_client_session {
     struct client_channel channel;
+    struct client_sql_session *partitioned; /* if it is set, the channel has no connection */
     bool may_write, in_txn;
     bool by_savepoint; /* SAVEPOINT began the transaction, so RELEASE may commit it */
     uint32_t wait_ms;
@@ -211,7 +213,8 @@ values_encode(kiln_client_session *session, const kiln_item *items, size_t count
         partition_datum_put(bytes, &datum);
     }
     FTK_TRY(ftk_buffer_status(bytes));
-    if (strlen(session->text) + 2 * bytes->size <= WORDS_BYTES_MAX) {
+    if (session->partitioned == NULL &&
+        strlen(session->text) + 2 * bytes->size <= WORDS_BYTES_MAX) {
         for (size_t i = 0; i < 2 * bytes->size; i++)
             ftk_buffer_u8(hex, (uint8_t)digits[bytes->bytes[i / 2] >> (i % 2 ? 0 : 4) & 15]);
         ftk_buffer_clear(bytes);
@@ -273,6 +276,24 @@ connection_end(struct client_channel *channel)
     client_channel_close(channel);
 }
 
+static ftk_status
+partitioned_run(kiln_client_session *session, kiln_reply **reply_out)
+{
+    kiln_client *client = session->channel.client;
+    kiln_client_call options = KILN_CLIENT_CALL_INIT;
+    struct client_call call;
+    uint32_t pinned;
+    ftk_status rc;
+
+    options.timeout_ms = session->wait_ms > client->timeout_ms ? session->wait_ms : 0;
+    FTK_TRY(client__call_begin(client, &options, &call, &pinned));
+    rc = client_sql_session_run(session->partitioned, &call, session->text,
+                                ftk_buffer_span(&session->input), reply_out);
+    client__map_release(&call);
+out:
+    return rc;
+}
+
 kiln_status
 kiln_client_session_sql(kiln_client_session *session, const char *text, const kiln_item *parameters,
                         size_t count, kiln_reply **reply_out)
@@ -289,6 +310,10 @@ kiln_client_session_sql(kiln_client_session *session, const char *text, const ki
         FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the statement exceeds the limit of %d bytes",
                          KILN_SQL_UNTRUSTED_TEXT_MAX));
     FTK_TRY(values_encode(session, parameters, count));
+    if (session->partitioned != NULL) {
+        rc = partitioned_run(session, reply_out);
+        goto out;
+    }
     FTK_TRY(connection_check(session));
     FTK_TRY(session->in_txn ? request_run(session, session->writes, text, session->commits)
                             : client_channel_run(channel, PARTITION_NONE,
@@ -302,7 +327,9 @@ out:
     session->in_txn = *reply_out != NULL && number_of(*reply_out, "in_transaction") == 1;
     if (*reply_out == NULL)
         connection_end(channel);
-    FTK_ASSERT(!session->in_txn || channel->connection != NULL);
+    if (*reply_out == NULL && session->partitioned != NULL)
+        client_sql_session_rollback(session->partitioned);
+    FTK_ASSERT(!session->in_txn || session->partitioned != NULL || channel->connection != NULL);
     kiln_client_reply_free(session->reply);
     session->reply = NULL;
     ftk_buffer_release(&session->values);
@@ -316,6 +343,7 @@ kiln_client_session_open(kiln_client *client, const kiln_client_call *given,
 {
     struct client_call call = {0};
     kiln_client_call options;
+    struct client_sql_session *partitioned = NULL;
     kiln_client_session *session;
     uint32_t pinned;
     ftk_status rc;
@@ -327,10 +355,13 @@ kiln_client_session_open(kiln_client *client, const kiln_client_call *given,
         FTK_TRY(FTK_FAIL(FTK_INVALID, "a session takes only a timeout and KILN_CLIENT_WRITE"));
     FTK_TRY(client__call_begin(client, NULL, &call, &pinned));
     FTK_TRY(client__map_take(&call, 0));
-    if (client__is_local(client) || call.map->partitioned)
-        FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED, "a SQL session needs the kiln:// address of a database "
-                                          "without partitions"));
+    if (client__is_local(client))
+        FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED, "a SQL session needs the kiln:// address of a database"));
+    if (call.map->partitioned)
+        FTK_TRY(client_sql_session_open(options.flags != 0, &partitioned));
     FTK_TRY(FTK_NEW(&session));
+    session->partitioned = partitioned;
+    partitioned = NULL;
     session->channel = (struct client_channel){
         .client = client, .wait_ms = REPLY_MS, .continues = continues, .context = session};
     session->may_write = options.flags != 0;
@@ -338,6 +369,7 @@ kiln_client_session_open(kiln_client *client, const kiln_client_call *given,
     client->references++;
     *session_out = session;
 out:
+    client_sql_session_close(partitioned);
     client__map_release(&call);
     return client__leave(rc);
 }
@@ -349,6 +381,7 @@ kiln_client_session_close(kiln_client_session *session)
         return;
     client__enter();
     connection_end(&session->channel);
+    client_sql_session_close(session->partitioned);
     kiln_client_close(session->channel.client);
     ftk_free(session);
     (void)client__leave(FTK_OK);

@@ -290,10 +290,7 @@ connection_open(struct client_sql *sql, struct ftk_span text)
     FTK_TRY(client_sql_text_check(sql->text));
     sql_bare_redirect(sql->text);
     if (kiln_sql_text_writes(sql->text))
-        return FTK_FAIL(
-            FTK_READONLY,
-            "a client's SQL only reads a partitioned database; use the operations of KILN.TXN in a "
-            "batch, such as ADD, PATCH, DELETE, CONTAINER and INDEX");
+        return FTK_FAIL(FTK_READONLY, "a statement that writes cannot be read in pages");
     if (sql_bare_connect(":memory:", &sql->sqlite) != KILN_OK)
         return FTK_FAIL(FTK_NOMEM, "out of memory for a statement");
     FTK_TRY(client_sql_views_create(sql));
@@ -369,8 +366,8 @@ needs_rows(const struct client_sql *sql, ftk_status status)
                : sql->split.kind == SPLIT_TOP && client_request_expired(call, status);
 }
 
-static ftk_status
-step(struct client_sql *sql, bool *more_out)
+ftk_status
+client_sql_step(struct client_sql *sql, bool *more_out)
 {
     int code = sqlite3_step(sql->running);
     ftk_status rc = checked(sql, code);
@@ -412,18 +409,29 @@ row_write(sqlite3_stmt *statement, struct ftk_buffer *rows)
 }
 
 ftk_status
+client_sql_rows_take(struct client_sql *sql, size_t bytes, struct ftk_buffer *rows,
+                     uint64_t *count_inout, bool *more_out)
+{
+    ftk_status rc;
+
+    do {
+        FTK_TRY(client_sql_step(sql, more_out));
+        if (*more_out)
+            FTK_TRY(row_write(sql->running, rows));
+        *count_inout += *more_out;
+    } while (*more_out && rows->size < bytes);
+out:
+    return rc;
+}
+
+ftk_status
 client_sql_rows(struct client_sql *sql, size_t bytes, struct resp_out out, bool *more_out)
 {
     struct ftk_buffer rows = {0};
     uint64_t count = 0;
     ftk_status rc;
 
-    do {
-        FTK_TRY(step(sql, more_out));
-        if (*more_out)
-            FTK_TRY(row_write(sql->running, &rows));
-        count += *more_out;
-    } while (*more_out && rows.size < bytes);
+    FTK_TRY(client_sql_rows_take(sql, bytes, &rows, &count, more_out));
     resp_text(out, "columns");
     resp_array(out, (uint64_t)sqlite3_column_count(sql->original));
     for (int i = 0; i < sqlite3_column_count(sql->original); i++)

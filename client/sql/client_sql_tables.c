@@ -61,6 +61,18 @@ node_merge(struct merger *merger, struct node added)
     return ftk_buffer_status(&merger->nodes);
 }
 
+static struct sql_survey_node
+node_read(struct ftk_reader *reader)
+{
+    struct sql_survey_node node = {.id = ftk_reader_varint(reader)};
+
+    node.parent = (uint32_t)ftk_reader_varint(reader);
+    node.field = (kiln_field)ftk_reader_varint(reader);
+    node.previous = (kiln_field)ftk_reader_varint(reader);
+    node.repeated = ftk_reader_u8(reader) != 0;
+    return node;
+}
+
 static ftk_status
 survey_merge(struct merger *merger, struct ftk_span survey)
 {
@@ -69,12 +81,9 @@ survey_merge(struct merger *merger, struct ftk_span survey)
 
     ftk_buffer_clear(&merger->numbers);
     for (uint32_t place = 0; reader.left.size > 0 && rc == FTK_OK; place++) {
-        struct node node = {.path.id = ftk_reader_varint(&reader), .place = place};
-        uint64_t parent = ftk_reader_varint(&reader);
+        struct node node = {.path = node_read(&reader), .place = place};
+        uint32_t parent = node.path.parent;
 
-        node.path.field = (kiln_field)ftk_reader_varint(&reader);
-        node.path.previous = (kiln_field)ftk_reader_varint(&reader);
-        node.path.repeated = ftk_reader_u8(&reader) != 0;
         if (reader.failed || parent > place)
             return client_answer_malformed();
         if (parent != 0)
@@ -162,7 +171,7 @@ columns_take(struct remote_table *table, struct ftk_span bytes)
     table->described = NULL;
     table->columns = NULL;
     table->column_count = 0;
-    table->key_column = -1;
+    table->key_column = table->id_column = -1;
     FTK_TRY(client_reply_parse(bytes, &table->described));
     if (table->described->count != (partitioned ? 3 : 4))
         FTK_TRY(client_answer_malformed());
@@ -183,10 +192,14 @@ columns_take(struct remote_table *table, struct ftk_span bytes)
             FTK_TRY(client_answer_malformed());
         table->columns[table->column_count] = (struct remote_column){
             column[0].data, column[1].integer != KILN_ANY ? (uint32_t)column[1].integer : 0};
-        if (container != NULL && container->key != 0 && container->key == column[2].integer)
+        if (container == NULL || column[2].integer == 0) /* an alias follows its column */
+            continue;
+        if (container->key == column[2].integer && table->key_column < 0)
             table->key_column = (int)table->column_count;
+        if (container->id_field == column[2].integer && table->id_column < 0)
+            table->id_column = (int)table->column_count;
     }
-    FTK_TRY(partitioned ? FTK_OK : client_sql_paths_add(table));
+    FTK_TRY(partitioned && !table->declared ? FTK_OK : client_sql_paths_add(table));
     if (container != NULL)
         client_guard_init(&table->guard, container, NULL);
     table->rowid = rowid_name(table);
@@ -395,7 +408,8 @@ client_sql_tables_survey(struct client_sql *sql, enum remote_survey level,
 
     *changed_out = false;
     for (struct remote_table *table = sql->tables; table != NULL; table = table->next) {
-        bool confirmed = table->kind != REMOTE_RECORDS || table->surveyed >= level;
+        bool confirmed = table->kind != REMOTE_RECORDS || table->surveyed >= level ||
+                         (table->is_plain && partitions != NULL);
 
         if (!confirmed && level == SURVEY_SAMPLE)
             FTK_TRY(cache_confirm(table, partitions, &confirmed));
@@ -406,7 +420,53 @@ out:
     return rc;
 }
 
+ftk_status
+client_sql_survey_fetch(struct client_reading *reading, const char *name, bool thorough,
+                        struct ftk_buffer *nodes)
+{
+    struct remote_table table = {.sql = &(struct client_sql){.reading = reading}};
+    struct ftk_buffer survey = {0};
+    struct merger merger = {0};
+    ftk_status rc;
+
+    sqlite3_snprintf(sizeof(table.name), table.name, "%s", name);
+    FTK_TRY(surveys_merge(&table, thorough ? "ALL" : "SAMPLE", NULL, &merger, &table.records));
+    FTK_TRY(merger_write(&merger, &survey));
+    for (struct ftk_reader reader = {.left = ftk_buffer_span(&survey)}; reader.left.size > 0;) {
+        struct sql_survey_node node = node_read(&reader);
+
+        ftk_buffer_add(nodes, &node, sizeof(node));
+    }
+    rc = ftk_buffer_status(nodes);
+out:
+    ftk_buffer_release(&survey);
+    ftk_buffer_release(&merger.nodes);
+    ftk_buffer_release(&merger.numbers);
+    return rc;
+}
+
 /* ---- the tables of a statement ---- */
+
+static void
+declaration_find(struct remote_table *table)
+{
+    const struct partition_schema *schema = &table->sql->schema;
+    size_t size = strlen(table->name);
+
+    for (uint32_t i = 0; i < schema->text_count; i++) {
+        const struct partition_text *text = &schema->texts[i];
+
+        if (text->key.size != 1 + size || text->key.bytes[0] != SQL_TEXT_DECLARATION[0] ||
+            sqlite3_strnicmp((const char *)text->key.bytes + 1, table->name, (int)size) != 0)
+            continue;
+        table->declared = table->is_plain = true;
+        for (uint32_t f = 0; f < schema->field_count; f++)
+            if (schema->fields[f].type == PARTITION_GROUP &&
+                (schema->fields[f].container == text->container ||
+                 schema->fields[f].container == 0))
+                table->is_plain = false;
+    }
+}
 
 ftk_status
 client_sql_table_register(struct remote_table *table)
@@ -450,7 +510,7 @@ builtin_load(struct remote_table *table)
                                      : SQL_SCHEMA_DECLARATION;
     table->rowid = is_each ? "record" : "rowid";
     table->records = is_each ? UNKNOWN_RECORDS : 1;
-    table->key_column = -1;
+    table->key_column = table->id_column = -1;
     FTK_TRY(ftk_alloc(sizeof(each) + sizeof(master), (void **)&table->columns));
     size_t size = is_each ? sizeof(each) : is_master ? sizeof(master) : sizeof(schema);
     table->column_count = (uint32_t)(size / sizeof(each[0]));
@@ -475,6 +535,7 @@ table_add(struct client_sql *sql, const char *name)
     table->kind = sqlite3_stricmp(name, "kiln_each") == 0 ? REMOTE_EACH
                   : client_sql_lists_schema(name)         ? REMOTE_SCHEMA
                                                           : REMOTE_RECORDS;
+    declaration_find(table);
     if (table->kind != REMOTE_RECORDS)
         FTK_TRY(builtin_load(table));
     else if (sql->reading->call->map->partitioned)

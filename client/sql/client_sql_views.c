@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* client/sql/client_sql_views.c -- stored views and JSON paths, for a long read of a replicated
- * database. */
+/* client/sql/client_sql_views.c -- stored views and JSON paths, for SQLite in the client. */
+#include "client/client_internal.h"
 #include "client/sql/client_sql_internal.h"
 #include "ftk/mem.h"
 
@@ -34,6 +34,27 @@ view_create(struct client_sql *sql, kiln_datum text)
     return code == SQLITE_NOMEM ? FTK_FAIL(FTK_NOMEM, "out of memory for a view") : FTK_OK;
 }
 
+/* The statement is the last of the four texts in a view's value. */
+static ftk_status
+stored_views_create(struct client_sql *sql, const struct partition_schema *schema)
+{
+    static const char prefix[] = SQL_TEXT_OBJECT "view/";
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < schema->text_count && rc == FTK_OK; i++) {
+        const struct partition_text *text = &schema->texts[i];
+        const uint8_t *zero = memrchr(text->value.bytes, 0, text->value.size);
+
+        if (zero != NULL && text->key.size >= sizeof(prefix) &&
+            memcmp(text->key.bytes, prefix, sizeof(prefix) - 1) == 0)
+            rc = view_create(
+                sql,
+                (kiln_datum){KILN_TEXT, (uint32_t)(text->value.bytes + text->value.size - zero - 1),
+                             .data = zero + 1});
+    }
+    return rc;
+}
+
 ftk_status
 client_sql_views_create(struct client_sql *sql)
 {
@@ -51,7 +72,7 @@ client_sql_views_create(struct client_sql *sql)
     ftk_status rc;
 
     if (sql->reading->call->map->partitioned)
-        return FTK_OK;
+        return stored_views_create(sql, &client__view(sql->reading->call)->schema);
     rc = client_stream_open(sql->reading, &options, &stream);
     if (rc == FTK_INVALID) /* the node is too old for views, and for long reads */
         return FTK_OK;

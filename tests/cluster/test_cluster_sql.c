@@ -479,11 +479,7 @@ writes_check(void)
                      KILN_READONLY);
         CHECK(strstr(kiln_client_error()->text, "partitioned") == NULL);
     }
-    CHECK_STATUS(
-        kiln_client_sql_open(clients[PARTITIONED], "DELETE FROM t", NULL, 0, &writes, &cursor),
-        KILN_READONLY);
-    CHECK_HAS(kiln_client_error()->text, "partitioned");
-    target_count = PARTITIONED;
+    target_count = PARTITIONED; /* its rowids differ; see test_partition_sql.py */
     for (size_t i = 0; i < COUNT(statements); i++)
         same_check(statements[i]);
     outcome_check("INSERT INTO w(a) VALUES (:a)", &value, 1, (const char *[]){"a"}, NULL);

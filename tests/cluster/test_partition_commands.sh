@@ -235,7 +235,7 @@ prints 100 count "$db" part
 
 # ---- what is refused ----
 
-says 'SQL can only read' sql "$db" 'DELETE FROM p'
+says 'both the schema and rows' sql "$db" 'DELETE FROM p; CREATE TABLE x(y)'
 says 'no transaction spans partitions' shell "$db" <<<begin
 says 'delete them one by one' record delete "$db" p 1 2
 says 'cannot rename' field rename "$db" age years

@@ -127,7 +127,10 @@ struct utils_rows {
     void *context;
 };
 
-/* Run one statement that only reads. */
+/* Begin a transaction.  If its commit or one of its statements sets `repeats`, the command must
+ * have printed nothing. */
+ftk_status utils_mirror_sql_begin(struct utils_mirror *mirror);
+/* Run one statement of that transaction, or else one that only reads. */
 ftk_status utils_mirror_sql(struct utils_mirror *mirror, kiln_slice text,
                             const struct utils_rows *rows);
 

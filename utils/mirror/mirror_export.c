@@ -172,6 +172,10 @@ contents_fetch(struct fetch *fetch)
     while ((rc = kiln_coll_next(txn, session->coll, name, sizeof(name), &session->coll)) == FTK_OK)
         FTK_TRY(collection_fetch(fetch, name));
     FTK_TRY(rc == FTK_NOTFOUND ? schema_take(fetch->mirror) : rc);
+    if (fetch->mirror->schema.text_count > 0)
+        fputs("warning: the export of a partitioned database omits the text of CREATE TABLE, views "
+              "and triggers; kiln backup keeps them\n",
+              stderr);
     FTK_TRY(mirror__fields_copy(fetch->mirror, txn));
     FTK_TRY(utils_numbers_take(txn, &numbers));
     containers = (const void *)numbers.containers.bytes;

@@ -38,6 +38,7 @@ struct mirror {
     kiln_reply *fetched; /* one element for each key or id that the command names */
     struct ftk_buffer key, ids;
 
+    kiln_client_session *session; /* of SQL that writes */
     kiln_client_loader *loader;
     uint64_t queued, committed; /* items of a load */
     bool load_failed;

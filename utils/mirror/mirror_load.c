@@ -132,6 +132,20 @@ out:
     return rc;
 }
 
+/* The key of a table's CREATE TABLE is the letter d and its name (docs/wire.md). */
+static bool
+is_declared(const struct mirror *mirror, const char *name)
+{
+    const struct partition_container *container =
+        partition_container_find(&mirror->schema, mirror__text(name));
+
+    for (uint32_t i = 0; container != NULL && i < mirror->schema.text_count; i++)
+        if (mirror->schema.texts[i].container == container->id &&
+            mirror->schema.texts[i].key.bytes[0] == 'd')
+            return true;
+    return false;
+}
+
 static ftk_status
 container_take(struct mirror *mirror, kiln_txn *txn, kiln_container container)
 {
@@ -142,6 +156,12 @@ container_take(struct mirror *mirror, kiln_txn *txn, kiln_container container)
     mirror->loading_key = 0;
     FTK_TRY(
         kiln_container_name(txn, container, mirror->loading_name, sizeof(mirror->loading_name)));
+    if (mirror->call->command->run == utils_record_load &&
+        is_declared(mirror, mirror->loading_name))
+        return FTK_FAIL(FTK_UNSUPPORTED,
+                        "a load into a partitioned database cannot apply the constraints, defaults "
+                        "and triggers of table %.64s; use INSERT",
+                        mirror->loading_name);
     FTK_TRY(mirror__key_name(mirror, txn, mirror->loading_name, key));
     if (key[0] != 0 &&
         kiln_container_field_find(txn, container, key, &mirror->loading_key, NULL) != KILN_OK)

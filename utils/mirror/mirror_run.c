@@ -101,9 +101,6 @@ refusal_of(const struct utils_call *call)
     if (call->command->run == utils_sql && utils_given(call, UTILS_SNAPSHOT) &&
         !utils_given(call, UTILS_READ_ONLY))
         return "--snapshot is for SQL that only reads; add --read-only if it does";
-    if (call->command->run == utils_sql && !utils_given(call, UTILS_READ_ONLY))
-        return "SQL can only read a partitioned database; change it with the commands for keys, "
-               "records and indexes";
     return NULL;
 }
 
@@ -159,6 +156,7 @@ mirror_release(struct mirror *mirror)
                                     &mirror->text};
 
     client_snapshot_release(&mirror->snapshot);
+    kiln_client_session_close(mirror->session);
     kiln_client_loader_close(mirror->loader);
     kiln_client_batch_free(mirror->batch);
     kiln_client_reply_free(mirror->listing);
@@ -220,6 +218,7 @@ attempts(const struct utils_call *call, const struct plan *plan, kiln_client *cl
          const char *database, const char *dir)
 {
     bool reads = plan->send == NULL;
+    bool depends = plan->fetch != NULL || call->command->run == utils_sql; /* on what it reads */
 
     for (uint64_t count = 1;; count++) {
         struct mirror mirror = {.base.commit = changes_send,
@@ -229,7 +228,7 @@ attempts(const struct utils_call *call, const struct plan *plan, kiln_client *cl
                                 .attempt = count,
                                 .options = KILN_CLIENT_CALL_INIT,
                                 .send = plan->send,
-                                .may_repeat = plan->fetch != NULL && count < ATTEMPTS_MAX &&
+                                .may_repeat = depends && count < ATTEMPTS_MAX &&
                                               !utils_given(call, UTILS_FILE)};
         uint64_t random;
         int result;

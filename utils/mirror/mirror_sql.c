@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/mirror/mirror_sql.c -- reads the rows of a SQL statement in pages. */
+/* utils/mirror/mirror_sql.c -- runs SQL: a query in pages, or the statements of a transaction. */
 #include "ftk/mem.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/mirror/mirror_internal.h"
@@ -13,8 +13,10 @@ struct statement {
 };
 
 static ftk_status
-columns_take(struct statement *statement, const kiln_reply *names)
+columns_take(struct statement *statement, const kiln_reply *page)
 {
+    const kiln_reply *names = client_reply_find(page, "columns");
+    const kiln_reply *types = client_reply_find(page, "types"); /* only from a session */
     ftk_status rc;
 
     statement->count = names->count;
@@ -23,7 +25,8 @@ columns_take(struct statement *statement, const kiln_reply *names)
     for (size_t i = 0; i < names->count; i++)
         FTK_TRY(statement->rows->column(statement->rows->context, names->elements[i].data));
     for (size_t i = 0; i < names->count; i++)
-        statement->types[i] = client_cursor_type(statement->cursor, i);
+        statement->types[i] =
+            types != NULL ? types->elements[i].data : client_cursor_type(statement->cursor, i);
 out:
     return rc;
 }
@@ -48,7 +51,7 @@ page_take(struct statement *statement, const kiln_reply *page)
     ftk_status rc = FTK_OK;
 
     if (statement->row == NULL)
-        FTK_TRY(columns_take(statement, client_reply_find(page, "columns")));
+        FTK_TRY(columns_take(statement, page));
     for (size_t n = 0; n < rows->count; n++) {
         FTK_TRY(mirror__array_check(&rows->elements[n], statement->count));
         for (size_t i = 0; i < statement->count; i++)
@@ -57,6 +60,23 @@ page_take(struct statement *statement, const kiln_reply *page)
                                      statement->count));
     }
 out:
+    return rc;
+}
+
+ftk_status
+utils_mirror_sql_begin(struct utils_mirror *base)
+{
+    struct mirror *mirror = mirror__of(base);
+    kiln_client_call options = KILN_CLIENT_CALL_INIT;
+    kiln_reply *reply = NULL;
+    ftk_status rc;
+
+    options.flags = KILN_CLIENT_WRITE;
+    options.timeout_ms = mirror->options.timeout_ms;
+    FTK_TRY(kiln_client_session_open(mirror->client, &options, &mirror->session));
+    rc = kiln_client_session_sql(mirror->session, "BEGIN", NULL, 0, &reply);
+out:
+    kiln_client_reply_free(reply);
     return rc;
 }
 
@@ -73,6 +93,13 @@ utils_mirror_sql(struct utils_mirror *base, kiln_slice text, const struct utils_
     ftk_buffer_add(&mirror->text, text.data, text.size);
     ftk_buffer_u8(&mirror->text, 0);
     FTK_TRY(ftk_buffer_status(&mirror->text));
+    if (mirror->session != NULL) {
+        rc = client_session_run(mirror->session, (const char *)mirror->text.bytes, &binder, &page);
+        base->repeats = rc == FTK_CONFLICT && mirror->may_repeat;
+        FTK_TRY(rc);
+        rc = page_take(&statement, page);
+        goto out;
+    }
     FTK_TRY(client_cursor_open(mirror->client, (const char *)mirror->text.bytes, &binder,
                                &mirror->options, &statement.cursor));
     do {

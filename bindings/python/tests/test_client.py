@@ -42,7 +42,7 @@ class Client(Case):
         self.assertEqual([type(result) for result in client.split(both, return_errors=True)],
                          [bool, kiln.ConflictError])
         self.assertRaises(kiln.ConflictError, client.split, both)
-        self.assertRaises(kiln.ReadOnlyError, client.sql, 'DELETE FROM "all"')
+        self.assertEqual(client.sql('DELETE FROM "all"').changes, 2)
 
     def test_loads_and_queries(self):
         client = self.client

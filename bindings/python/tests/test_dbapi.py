@@ -396,8 +396,6 @@ class Address(ByName, unittest.TestCase):
         cls.address, peer = free_addresses(2)
         node = cls.enterClassContext(start_kilnd(f"{cls.work}/node", cls.address, peer, "--new"))
         cls.addClassCleanup(node.kill)
-        with kiln.connect(f"kiln://{cls.address}/parts", timeout=TIMEOUT) as client:
-            client.create(partitions=2, copies=1)
 
     def setUp(self):
         self.target = f"kiln://{self.address}/d{next(numbers)}"
@@ -405,8 +403,6 @@ class Address(ByName, unittest.TestCase):
     def test_what_needs_this_process_is_refused(self):
         db = self.connect()
         self.assertRaisesRegex(dbapi.NotSupportedError, "node", db.create_function, "f", 0, int)
-        self.assertRaisesRegex(dbapi.NotSupportedError, "partitions", dbapi.connect,
-                               f"kiln://{self.address}/parts")
         for sql in ("SELECT changes()", "CREATE TEMP TABLE x(y)", "ATTACH ':memory:' AS x"):
             self.assertRaises(dbapi.DatabaseError, db.execute, sql)
 

@@ -590,9 +590,7 @@ bad_input_is_refused_with_its_reason(void)
     refusal_check("QUERY\titems\t{\"select\":[\"home\"]}\t1\t", false, KILN_INVALID, "is a group");
     refusal_check("QUERY\titems\t{\"select\":[\"n\",\"sum(x)\"]}\t1\t", false, KILN_INVALID,
                   "group");
-    refusal_check("DELETE FROM items", true, KILN_READONLY, "use the operations of KILN.TXN");
-    refusal_check("UPDATE items SET n = 1", true, KILN_READONLY, "a client's SQL only reads");
-    refusal_check("CREATE TABLE t(a INT)", true, KILN_READONLY, "CONTAINER");
+    refusal_check("DELETE FROM items", true, KILN_READONLY, "cannot be read in pages");
     refusal_check("BEGIN", true, KILN_STATE, "no transaction spans");
     refusal_check("SELECT ?", true, KILN_INVALID, "has no value");
     refusal_check("SELECT 1\tINT\t1", true, KILN_INVALID, "more values");

@@ -1,0 +1,365 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client/sql/client_sql_commit.c -- turns the changes of a workspace into one batch. */
+#include "client/sql/client_sql_write_internal.h"
+#include "kiln_frontend.h"
+
+enum { CHANGES_MAX = 100000 }; /* that a transaction may make before its commit counts the bytes */
+
+struct commit {
+    struct client_workspace *workspace;
+    struct words removals, writes;
+    struct client_partitions written;
+    struct ftk_buffer json, again;
+
+    /* The current record.  It is in workspace->records[0], ->items and ->bytes, after its id. */
+    const struct partition_container *container;
+    uint64_t id; /* 0: its partition chooses one */
+    size_t id_bytes;
+};
+
+ftk_status
+client_sql_mixture_refuse(void)
+{
+    return FTK_FAIL(FTK_UNSUPPORTED, "a transaction on a partitioned database cannot change both "
+                                     "the schema and rows; use two transactions");
+}
+
+kiln_status
+client_sql_change(void *context, kiln_container container, uint64_t id)
+{
+    struct client_workspace *workspace = context;
+    uint8_t key[MARK_BYTES];
+    bool found;
+    ftk_status rc;
+
+    FTK_ASSERT(id != 0);
+    if (workspace->txn.defines || workspace->txn.has_defined)
+        return client_sql_mixture_refuse();
+    if (++workspace->txn.changes > CHANGES_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "a transaction over partitions may write rows %d times",
+                        CHANGES_MAX);
+    FTK_TRY(
+        client_mark_find(workspace, client_mark(MARK_CHANGED, container, id, key), &found, NULL));
+    workspace->txn.has_undone |= found;
+    if (!found)
+        rc = kiln_put(workspace->txn.handle, workspace->marks, key, MARK_BYTES, "", 0, 0);
+out:
+    return rc;
+}
+
+static ftk_status
+changes_open(struct client_workspace *workspace, kiln_cursor **cursor_out)
+{
+    ftk_status rc;
+
+    FTK_TRY(kiln_cursor_open(workspace->txn.handle, workspace->marks, 0, cursor_out));
+    FTK_TRY(kiln_cursor_prefix(*cursor_out, &(uint8_t){MARK_CHANGED}, 1));
+    rc = kiln_cursor_first(*cursor_out);
+out:
+    return rc;
+}
+
+ftk_status
+client_sql_may_define(struct client_workspace *workspace)
+{
+    kiln_cursor *cursor = NULL;
+    ftk_status rc = changes_open(workspace, &cursor);
+
+    kiln_cursor_close(cursor);
+    return rc == FTK_OK ? client_sql_mixture_refuse() : rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* ---- one record ---- */
+
+static struct ftk_span
+record_bytes(const struct commit *commit)
+{
+    const struct ftk_buffer *bytes = &commit->workspace->bytes;
+
+    return (struct ftk_span){bytes->bytes + commit->id_bytes, bytes->size - commit->id_bytes};
+}
+
+/* LOAD takes no marks, and defines no fields. */
+static bool
+can_load(const struct client_workspace *workspace)
+{
+    const kiln_item *items = (const void *)workspace->items.bytes;
+
+    for (size_t i = 0; i < workspace->items.size / sizeof(*items); i++)
+        if (items[i].type == KILN_MARK)
+            return false;
+    return client_sql_items_are_known(workspace);
+}
+
+/* Set commit->json.  *exact_out: it gives the same record again, as it may not for an infinity. */
+static ftk_status
+json_build(struct commit *commit, bool *exact_out)
+{
+    struct client_workspace *workspace = commit->workspace;
+    kiln_json_reading reading = {.size = sizeof(reading), .container = commit->container->id};
+    struct ftk_span bytes = record_bytes(commit);
+    kiln_txn *txn = workspace->txn.handle;
+    size_t size = 2 * bytes.size + 256;
+    ftk_status rc;
+
+    *exact_out = false;
+    do {
+        ftk_buffer_clear(&commit->json);
+        if (ftk_buffer_reserve(&commit->json, size + 1) == NULL)
+            return ftk_buffer_status(&commit->json);
+        rc = kiln_record_to_json(txn, workspace->records[0], commit->id, (char *)commit->json.bytes,
+                                 size + 1, &size);
+    } while (rc == FTK_TRUNCATED);
+    if (rc == FTK_OK) {
+        commit->json.size = size;
+        rc = kiln_record_from_json(txn, (char *)commit->json.bytes, size, &reading,
+                                   workspace->records[1]);
+    }
+    if (rc != FTK_OK)
+        return rc == FTK_NOMEM ? rc : FTK_OK;
+    ftk_buffer_clear(&commit->again);
+    FTK_TRY(batch_sql_record_write(workspace->records[1], &workspace->items, &commit->again));
+    *exact_out =
+        ftk_bytes_compare(bytes.bytes, bytes.size, commit->again.bytes, commit->again.size) == 0;
+out:
+    return rc;
+}
+
+static void
+delete_add(struct commit *commit, struct words *words)
+{
+    client_words_texts(words, "DELETE", commit->container->name);
+    client_words_number(words, commit->id);
+}
+
+static ftk_status
+record_add(struct commit *commit, bool replaces)
+{
+    bool loads = can_load(commit->workspace), has_json = false;
+    ftk_status rc = replaces || !loads ? json_build(commit, &has_json) : FTK_OK;
+
+    if (rc != FTK_OK)
+        return rc;
+    if (!has_json && !loads)
+        return FTK_FAIL(FTK_UNSUPPORTED,
+                        "a row of table %.64s has both an array or a new field and a value that "
+                        "JSON cannot hold, which cannot be sent to a partition",
+                        commit->container->name);
+    if (replaces && !has_json)
+        delete_add(commit, &commit->writes);
+    client_words_texts(&commit->writes,
+                       !has_json  ? "LOAD"
+                       : replaces ? "PUT"
+                                  : "ADD",
+                       commit->container->name);
+    if (replaces && has_json)
+        client_words_number(&commit->writes, commit->id);
+    client_words_add(&commit->writes,
+                     ftk_buffer_span(has_json ? &commit->json : &commit->workspace->bytes));
+    return FTK_OK;
+}
+
+static ftk_status
+change_add(struct commit *commit, kiln_container container, uint64_t id)
+{
+    struct client_workspace *workspace = commit->workspace;
+    const struct partition_map *map = workspace->reading.call->map;
+    uint8_t mark[MARK_BYTES];
+    uint64_t digest = 0;
+    kiln_item key;
+    bool existed;
+    ftk_status rc;
+
+    commit->container = partition_container_of(&workspace->schema, container);
+    FTK_ASSERT(commit->container != NULL);
+    FTK_TRY(client_mark_find(workspace, client_mark(MARK_SEEN, container, id, mark), &existed,
+                             &digest));
+    commit->id = existed || commit->container->key == 0 || id < WORKSPACE_PROVISIONAL_ID ? id : 0;
+    rc = kiln_record_get(workspace->txn.handle, container, id, workspace->records[0]);
+    if (rc == FTK_NOTFOUND && existed) {
+        delete_add(commit, &commit->removals);
+        client_partitions_add(&commit->written, partition_map_of_id(map, id));
+    }
+    if (rc != FTK_OK)
+        return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    ftk_buffer_clear(&workspace->bytes);
+    ftk_buffer_varint(&workspace->bytes, commit->id);
+    commit->id_bytes = workspace->bytes.size;
+    FTK_TRY(batch_sql_record_write(workspace->records[0], &workspace->items, &workspace->bytes));
+    if (existed && batch_sql_digest(id, record_bytes(commit)) == digest)
+        goto out;
+    if (commit->id == 0)
+        FTK_TRY(kiln_record_find(workspace->records[0], commit->container->key, 0, &key));
+    client_partitions_add(&commit->written, commit->id != 0 ? partition_map_of_id(map, id)
+                                                            : client_sql_partition_of(map, &key));
+    FTK_TRY(record_add(commit, existed));
+    rc = client__cost_check(commit->writes.bytes.size);
+out:
+    return rc;
+}
+
+/* ---- the batch ---- */
+
+static void
+words_append(struct words *words, const struct words *more)
+{
+    client_sql_append(&words->bytes, &more->bytes);
+    client_sql_append(&words->spans, &more->spans);
+}
+
+/* The batch stays empty if no record has changed. */
+static ftk_status
+batch_build(struct client_workspace *workspace, struct words *batch)
+{
+    struct commit commit = {.workspace = workspace};
+    kiln_cursor *cursor = NULL;
+    kiln_slice key, value;
+    ftk_status rc;
+
+    for (rc = changes_open(workspace, &cursor); rc == FTK_OK; rc = kiln_cursor_next(cursor)) {
+        FTK_TRY(kiln_cursor_item(cursor, &key, &value));
+        FTK_ASSERT(key.size == MARK_BYTES);
+        FTK_TRY(change_add(&commit, ftk_get_le32((const uint8_t *)key.data + 1),
+                           __builtin_bswap64(ftk_get_le64((const uint8_t *)key.data + 5))));
+    }
+    FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
+    commit.writes.bytes.failed |= commit.removals.bytes.failed;
+    FTK_TRY(ftk_buffer_status(&commit.writes.bytes));
+    if (commit.removals.bytes.size + commit.writes.bytes.size == 0)
+        goto out;
+    client_words_texts(batch, "ACROSS", NULL);
+    for (uint32_t p = 0; p < workspace->reading.call->map->partition_count; p++)
+        if (client_partitions_have(&commit.written, p))
+            client_sql_guard_add(workspace, p, batch);
+    client_sql_checks_add(workspace, workspace->txn.has_undone, batch);
+    words_append(batch, &commit.removals);
+    words_append(batch, &commit.writes);
+out:
+    kiln_cursor_close(cursor);
+    client_words_release(&commit.removals);
+    client_words_release(&commit.writes);
+    ftk_buffer_release(&commit.json);
+    ftk_buffer_release(&commit.again);
+    return rc;
+}
+
+static ftk_status
+checks_build(struct client_workspace *workspace, struct words *batch)
+{
+    client_words_texts(batch, "ACROSS", NULL);
+    client_sql_checks_add(workspace, true, batch);
+    return FTK_OK;
+}
+
+/* A batch names partitions, so it is refused without effect after a split, and is built again.
+ * *is_empty_out: `build` has added nothing. */
+static ftk_status
+rounds_send(struct client_workspace *workspace,
+            ftk_status (*build)(struct client_workspace *workspace, struct words *batch),
+            bool *is_empty_out)
+{
+    struct client_call *call = workspace->reading.call;
+    struct words batch = {0};
+    uint32_t round = 0;
+    ftk_status rc;
+
+    FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
+    do {
+        uint32_t partition_count = call->map->partition_count;
+
+        FTK_TRY(build(workspace, &batch));
+        if ((*is_empty_out = batch.bytes.size == 0 && !batch.bytes.failed))
+            break;
+        if ((rc = client_workspace_send(workspace, &batch, NULL)) == FTK_CONFLICT) {
+            FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
+            call->outdated = call->map->partition_count != partition_count;
+            rc = FTK_CONFLICT;
+        }
+    } while (client_workspace_follow(workspace, round++, &rc));
+out:
+    client_words_release(&batch);
+    return rc;
+}
+
+/* An error that an outdated schema has caused is a conflict. */
+static ftk_status
+batch_send(struct client_workspace *workspace,
+           ftk_status (*build)(struct client_workspace *workspace, struct words *batch),
+           bool *is_empty_out)
+{
+    struct ftk_error cause;
+    ftk_status rc = rounds_send(workspace, build, is_empty_out);
+
+    if (rc == FTK_CONFLICT)
+        return client_workspace_conflict("rows that it has read");
+    if (rc == FTK_TOOBIG)
+        return FTK_FAIL(rc, "too many rows or reads for one transaction over partitions: %.160s",
+                        ftk_error_last()->text);
+    if (rc != FTK_STATE && !client_map_may_cause(rc))
+        return rc;
+    ftk_error_copy(&cause, rc);
+    FTK_TRY(client_workspace_schema_check(workspace, false));
+    ftk_error_set(&cause);
+    rc = cause.status;
+out:
+    return rc;
+}
+
+/* One read of one partition was true at an instant, and needs no check. */
+ftk_status
+client_sql_reads_check(struct client_workspace *workspace)
+{
+    bool is_empty;
+
+    if (workspace->reads.size == 0)
+        return client_workspace_schema_check(workspace, false);
+    if (workspace->reads.size == sizeof(struct workspace_read))
+        return FTK_OK;
+    return batch_send(workspace, checks_build, &is_empty);
+}
+
+/* A partition has refused a duplicate.  The statement must report that itself, if it can. */
+static ftk_status
+duplicate_explain(struct client_workspace *workspace)
+{
+    struct ftk_error cause;
+    bool is_empty;
+    ftk_status rc;
+
+    ftk_error_copy(&cause, FTK_EXISTS);
+    if (workspace->txn.has_omitted)
+        return client_workspace_conflict("a unique key");
+    if (workspace->reads.size > 0)
+        FTK_TRY(batch_send(workspace, checks_build, &is_empty));
+    if (workspace->txn.has_new_keys && workspace->collisions++ < WORKSPACE_COLLISIONS_MAX) {
+        client_sql_keys_discard(workspace);
+        return client_workspace_conflict("a row that it has inserted");
+    }
+    rc = FTK_FAIL(FTK_EXISTS, "UNIQUE constraint failed (%.200s)", cause.text);
+out:
+    return rc;
+}
+
+ftk_status
+client_sql_commit(struct client_workspace *workspace)
+{
+    bool is_empty = false;
+    ftk_status rc;
+
+    if (workspace->txn.has_omitted && workspace->txn.has_undone)
+        return client_workspace_conflict("a unique key");
+    if (workspace->txn.has_defined) {
+        if (workspace->reads.size > 0)
+            FTK_TRY(client_sql_reads_check(workspace));
+        return client_sql_define(workspace);
+    }
+    rc = batch_send(workspace, batch_build, &is_empty);
+    if (rc == FTK_OK && is_empty)
+        return client_sql_reads_check(workspace);
+    if (rc == FTK_EXISTS)
+        rc = duplicate_explain(workspace);
+    if (rc != FTK_CONFLICT)
+        workspace->collisions = 0;
+out:
+    return rc;
+}

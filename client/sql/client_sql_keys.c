@@ -1,0 +1,289 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/sql/client_sql_keys.c -- the keys and ids of new rows.
+ *
+ * The highest key of a table is in no one partition.  So each table has a counter in the collection
+ * SEQUENCES, from which a workspace reserves a *block* of numbers.  Its first block lies above all
+ * keys that exist.  The counter only avoids collisions: the commit fails if a new key is in use.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "client/sql/client_sql_write_internal.h"
+#include "protocol/resp/resp_parse.h"
+
+#define SEQUENCES "kiln.sequences"
+
+enum {
+    BLOCK_MAX = 1024,     /* a block is twice the previous one, so a few rows leave a small gap */
+    COLLISION_GAP = 4096, /* another program is adding records just above the highest */
+};
+
+struct sequence {
+    kiln_container container;
+    int64_t next, end; /* of the block; `next` is above every key that this workspace has given */
+    int64_t size;      /* of the last block; 0: the next one must be above all keys */
+    int64_t gap;
+};
+
+/* A table's numbers are multiplied by `stride`, to give keys or ids. */
+struct numbering {
+    const struct partition_container *container;
+    int64_t stride;
+};
+
+uint32_t
+client_sql_partition_of(const struct partition_map *map, const kiln_item *key)
+{
+    return key->type == KILN_INT
+               ? partition_map_of_integer(map, key->integer)
+               : partition_map_of_key(map, (struct ftk_span){key->data.data, key->data.size});
+}
+
+void
+client_sql_keys_discard(struct client_workspace *workspace)
+{
+    struct sequence *sequences = (void *)workspace->sequences.bytes;
+
+    for (size_t i = 0; i < workspace->sequences.size / sizeof(*sequences); i++) {
+        sequences[i].end = sequences[i].size = 0;
+        sequences[i].gap = workspace->collisions > 1 ? COLLISION_GAP : 0;
+    }
+}
+
+static ftk_status
+sequence_find(struct client_workspace *workspace, kiln_container container,
+              struct sequence **sequence_out)
+{
+    struct ftk_buffer *list = &workspace->sequences;
+    size_t at = 0;
+
+    while (at < list->size &&
+           ((struct sequence *)(void *)(list->bytes + at))->container != container)
+        at += sizeof(struct sequence);
+    if (at == list->size)
+        ftk_buffer_add(list, &(struct sequence){container, .next = 1}, sizeof(struct sequence));
+    *sequence_out = (void *)(list->bytes + at);
+    return ftk_buffer_status(list);
+}
+
+/* ---- reserving a block ---- */
+
+/* Over partitions, oid is the record's id, and _rowid_ the INTEGER PRIMARY KEY if there is one. */
+static ftk_status
+highest_read(struct client_workspace *workspace, const struct partition_container *container,
+             int64_t *highest_out)
+{
+    const char *name = container->id_field != 0 ? "oid" : "_rowid_";
+    struct ftk_reader none = {0};
+    struct ftk_buffer text = {0};
+    uint32_t round = 0;
+    bool more = false;
+    ftk_status rc;
+
+    *highest_out = 0;
+    ftk_buffer_printf(&text, "SELECT %s FROM ", name);
+    client_sql_name_write(&text, container->name);
+    ftk_buffer_printf(&text, " WHERE %s < %" PRId64 " ORDER BY %s DESC LIMIT 1", name,
+                      PARTITION_KEYS_END, name);
+    FTK_TRY(ftk_buffer_status(&text));
+    FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
+    do {
+        struct client_sql *sql = NULL;
+
+        rc = client_sql_open(&workspace->reading, ftk_buffer_span(&text), &none, &sql);
+        if (rc == FTK_OK && (rc = client_sql_step(sql, &more)) == FTK_OK && more)
+            *highest_out = sqlite3_column_int64(sql->running, 0);
+        client_sql_close(sql);
+    } while (client_workspace_follow(workspace, round++, &rc));
+out:
+    ftk_buffer_release(&text);
+    return rc;
+}
+
+static void
+counter_name(const char *operation, kiln_container container, struct words *words)
+{
+    client_words_texts(words, operation, SEQUENCES);
+    client_words_number(words, container);
+}
+
+/* The counter is the first number after all blocks.  A reservation in doubt only leaves a gap.
+ * errors: FTK_CONFLICT (try again). */
+static ftk_status
+block_try(struct client_workspace *workspace, struct sequence *sequence, int64_t size)
+{
+    struct words words = {0};
+    const kiln_reply *old;
+    kiln_reply *reply = NULL;
+    int64_t first = 0;
+    ftk_status rc;
+
+    counter_name("KEYGET", sequence->container, &words);
+    FTK_TRY(client_workspace_send(workspace, &words, &reply));
+    old = &reply->elements[0];
+    if (old->size == 0 || !resp_number(client_reply_span(old), &first) || first < sequence->next)
+        first = sequence->next;
+    if (first >= PARTITION_KEYS_END)
+        FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the table has no next key"));
+    counter_name(old->type == KILN_REPLY_NULL ? "KEYEXPECT" : "KEYEQUALS", sequence->container,
+                 &words);
+    client_words_add(&words, old->type == KILN_REPLY_NULL ? client__text("ABSENT")
+                                                          : client_reply_span(old));
+    counter_name("KEYPUT", sequence->container, &words);
+    client_words_number(&words, (uint64_t)(first + size));
+    rc = client_workspace_send(workspace, &words, NULL);
+    FTK_TRY(rc == FTK_IN_DOUBT ? FTK_CONFLICT : rc);
+    *sequence = (struct sequence){sequence->container, first, first + size, size, 0};
+out:
+    kiln_client_reply_free(reply);
+    return rc;
+}
+
+static ftk_status
+number_next(struct client_workspace *workspace, struct numbering numbering, int64_t *number_out)
+{
+    struct sequence *sequence;
+    int64_t highest;
+    ftk_status rc;
+
+    FTK_TRY(sequence_find(workspace, numbering.container->id, &sequence));
+    if (sequence->size == 0) {
+        FTK_TRY(highest_read(workspace, numbering.container, &highest));
+        highest = highest / numbering.stride + sequence->gap;
+        sequence->next = highest >= sequence->next ? highest + 1 : sequence->next;
+    }
+    while (sequence->next >= sequence->end) {
+        FTK_TRY(client_call_check(workspace->reading.call));
+        rc = block_try(workspace, sequence,
+                       sequence->size == 0          ? 1
+                       : sequence->size < BLOCK_MAX ? 2 * sequence->size
+                                                    : BLOCK_MAX);
+        FTK_TRY(rc == FTK_CONFLICT ? FTK_OK : rc);
+    }
+    if (sequence->next >= PARTITION_KEYS_END / numbering.stride)
+        return FTK_FAIL(FTK_TOOBIG, "table %.64s has no next key", numbering.container->name);
+    *number_out = sequence->next++ * numbering.stride;
+    workspace->txn.has_new_keys = true;
+out:
+    return rc;
+}
+
+/* As in SQLite, the next key follows one that a statement has given. */
+static ftk_status
+number_note(struct client_workspace *workspace, struct numbering numbering, int64_t given)
+{
+    struct sequence *sequence;
+    ftk_status rc = sequence_find(workspace, numbering.container->id, &sequence);
+
+    if (rc == FTK_OK && given < PARTITION_KEYS_END && given / numbering.stride >= sequence->next)
+        sequence->next = given / numbering.stride + 1;
+    return rc;
+}
+
+/* ---- the callbacks ---- */
+
+static ftk_status
+numbering_find(struct client_workspace *workspace, kiln_container container,
+               struct numbering *numbering_out)
+{
+    *numbering_out = (struct numbering){partition_container_of(&workspace->schema, container), 1};
+    if (workspace->txn.defines || workspace->txn.has_defined)
+        return client_sql_mixture_refuse();
+    FTK_ASSERT(numbering_out->container != NULL);
+    return FTK_OK;
+}
+
+kiln_status
+client_sql_key_next(void *context, kiln_container container, int64_t *key_out)
+{
+    struct numbering numbering;
+    ftk_status rc = numbering_find(context, container, &numbering);
+
+    return rc != FTK_OK ? rc : number_next(context, numbering, key_out);
+}
+
+static bool
+keys_equal(const kiln_item *a, const kiln_item *b)
+{
+    return a->type == KILN_INT
+               ? a->integer == b->integer
+               : ftk_bytes_compare(a->data.data, a->data.size, b->data.data, b->data.size) == 0;
+}
+
+/* A row keeps its id while its partition key stays.  A new rowid is in the slot of that key. */
+static ftk_status
+keyed_place(struct client_workspace *workspace, struct numbering numbering,
+            struct sql_placing *placing)
+{
+    const struct partition_field *field =
+        partition_field_of(&workspace->schema, numbering.container->key);
+    kiln_item key, other;
+    uint32_t slot;
+    int64_t number;
+    ftk_status rc;
+
+    if (kiln_record_find(placing->record, field->number, 0, &key) != KILN_OK ||
+        kiln_record_find(placing->record, field->number, 1, &other) == KILN_OK)
+        return FTK_FAIL(FTK_CONSTRAINT,
+                        "NOT NULL constraint failed: %.64s.%.64s (it is the partition key, which "
+                        "needs one value)",
+                        numbering.container->name, field->name);
+    if (placing->old != NULL && !placing->claims_id &&
+        kiln_record_find(placing->old, field->number, 0, &other) == KILN_OK &&
+        keys_equal(&key, &other))
+        return FTK_OK;
+    if (!placing->shows_id) {
+        placing->id = WORKSPACE_PROVISIONAL_ID + workspace->txn.provisional_ids++;
+        return FTK_OK;
+    }
+    FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
+    numbering.stride = partition_slots(partition_map_modulus(workspace->reading.call->map));
+    slot = key.type == KILN_INT ? partition_of_integer(key.integer, (uint32_t)numbering.stride)
+                                : partition_of_key((struct ftk_span){key.data.data, key.data.size},
+                                                   (uint32_t)numbering.stride);
+    if (!placing->claims_id) {
+        FTK_TRY(number_next(workspace, numbering, &number));
+        placing->id = (uint64_t)number + slot;
+    } else if (placing->id % (uint64_t)numbering.stride == slot &&
+               placing->id < (uint64_t)PARTITION_KEYS_END) {
+        rc = number_note(workspace, numbering, (int64_t)placing->id);
+    } else {
+        rc = FTK_FAIL(FTK_UNSUPPORTED,
+                      "table %.64s has a partition key, so kiln chooses its "
+                      "rowids; omit the rowid",
+                      numbering.container->name);
+    }
+out:
+    return rc;
+}
+
+kiln_status
+client_sql_place(void *context, struct sql_placing *placing, kiln_field key)
+{
+    struct client_workspace *workspace = context;
+    struct numbering numbering;
+    kiln_item item = {0};
+    int64_t number;
+    ftk_status rc;
+
+    FTK_TRY(numbering_find(workspace, placing->container, &numbering));
+    if (key != 0 && kiln_record_find(placing->record, key, 0, &item) == KILN_OK)
+        FTK_TRY(number_note(workspace, numbering, item.integer));
+    if (numbering.container->key != 0)
+        return keyed_place(workspace, numbering, placing);
+    if (numbering.container->id_field != 0 && item.type == KILN_INT) {
+        if ((placing->id = partition_id_of_key(item.integer)) == 0)
+            rc = FTK_FAIL(FTK_TOOBIG,
+                          "table %.64s: an INTEGER PRIMARY KEY over partitions lies between -2^62 "
+                          "and 2^62, unless the table has CONSTRAINT partition_key",
+                          numbering.container->name);
+    } else if (placing->claims_id) {
+        rc = number_note(workspace, numbering, (int64_t)placing->id);
+    } else if (placing->id == 0) {
+        FTK_TRY(number_next(workspace, numbering, &number));
+        placing->id = (uint64_t)number;
+    }
+out:
+    return rc;
+}

@@ -1,0 +1,375 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client/sql/client_sql_transaction.c -- a session on a partitioned database.  Its transaction is
+ * in its own workspace, so the nodes know nothing of it before the commit. */
+#include <stdio.h>
+
+#include "client/sql/client_sql_write_internal.h"
+#include "ftk/mem.h"
+
+enum { RESULT_BYTES_MAX = 256 << 20 };
+
+struct client_sql_session {
+    struct client_workspace *workspace;
+    bool in_txn;
+    bool by_savepoint;            /* SAVEPOINT began it, so RELEASE may commit it */
+    struct ftk_buffer savepoints; /* their names, each in SQL_NAME_BYTES */
+
+    /* The current call. */
+    const char *text;
+    struct sql_token verb;
+    struct ftk_span values;
+    struct workspace_result result;
+};
+
+ftk_status
+client_sql_session_open(bool may_write, struct client_sql_session **session_out)
+{
+    ftk_status rc;
+
+    FTK_TRY(FTK_NEW(session_out));
+    (*session_out)->result.bytes_max = RESULT_BYTES_MAX;
+    rc = client_workspace_new(may_write, &(*session_out)->workspace);
+out:
+    return rc;
+}
+
+static void
+transaction_end(struct client_sql_session *session)
+{
+    client_workspace_end(session->workspace);
+    session->in_txn = session->by_savepoint = false;
+    ftk_buffer_release(&session->savepoints);
+}
+
+void
+client_sql_session_close(struct client_sql_session *session)
+{
+    if (session == NULL)
+        return;
+    if (session->workspace != NULL)
+        transaction_end(session);
+    client_workspaces_free(session->workspace);
+    ftk_free(session);
+}
+
+/* ---- statements ---- */
+
+static ftk_status
+statement_execute(struct client_sql_session *session)
+{
+    struct client_workspace *workspace = session->workspace;
+    struct ftk_reader values = {.left = session->values};
+    struct sql_token *names = NULL;
+    size_t count = 0;
+    ftk_status rc;
+
+    FTK_TRY(client_sql_parameters_find(session->text, &names, &count));
+    for (size_t i = 0; i < count; i++)
+        (void)partition_datum_get(&values);
+    if (values.left.size > 0 && (count == 0 || !session->in_txn))
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "the statement has more values than parameters"));
+    values = (struct ftk_reader){.left = session->values};
+    rc =
+        client_sql_execute(workspace, client__text(session->text), &values, true, &session->result);
+out:
+    sqlite3_free(names);
+    return rc;
+}
+
+/* SQLite has ended its transaction, as for OR ROLLBACK or an interrupt. */
+static bool
+is_rolled_back(const struct client_sql_session *session)
+{
+    return sqlite3_get_autocommit(kiln_sql_sqlite(session->workspace->sql)) != 0;
+}
+
+/* Outside a transaction.  OR FAIL commits the rows before its error. */
+static ftk_status
+alone_run(void *context)
+{
+    struct client_sql_session *session = context;
+    struct client_workspace *workspace = session->workspace;
+    ftk_status status = statement_execute(session), rc;
+    struct ftk_error cause;
+
+    if (status != FTK_OK &&
+        ((status != FTK_EXISTS && status != FTK_CONSTRAINT) || is_rolled_back(session)))
+        return client_sql_failure_check(workspace, status);
+    if (status != FTK_OK)
+        ftk_error_copy(&cause, status);
+    if ((rc = client_sql_settle(workspace, &session->result)) != FTK_OK)
+        return client_sql_failure_check(workspace, rc);
+    if ((rc = client_sql_commit(workspace)) != FTK_OK) {
+        session->result.code = 0;
+        return rc;
+    }
+    if (status != FTK_OK)
+        ftk_error_set(&cause);
+    return status;
+}
+
+static ftk_status
+inside_run(void *context)
+{
+    struct client_sql_session *session = context;
+    struct client_workspace *workspace = session->workspace;
+    ftk_status rc = statement_execute(session);
+
+    if (rc != FTK_OK)
+        return client_sql_failure_check(workspace, rc);
+    /* A first statement that has asked no partition may have read or changed the schema. */
+    if (workspace->txn.is_repeatable && workspace->reads.size == 0 && workspace->txn.changes == 0)
+        rc = client_workspace_schema_check(workspace, true);
+    return rc;
+}
+
+/* A query on rows, outside a transaction, is that of a cursor.  So it may read any amount. */
+static bool
+needs_workspace(const struct client_sql_session *session, kiln_sql_kind kind)
+{
+    static const char *const verbs[] = {"SELECT", "WITH", "EXPLAIN", NULL};
+    static const char *const names[] = {"sqlite\\_%", "pragma\\_%", "last\\_insert\\_rowid",
+                                        "changes", "total\\_changes"};
+    char name[SQL_NAME_BYTES];
+
+    if (kind != KILN_SQL_READS || !sql_token_among(session->verb, verbs))
+        return true;
+    for (struct sql_token at = session->verb; at.kind != SQL_END; at = sql_token_after(at)) {
+        bool is_call = sql_token_is(sql_token_after(at), "(");
+
+        for (size_t i = 0; i < (is_call ? 5U : 2U) && at.text[0] != '\''; i++)
+            if (sql_token_name(at, name) && sqlite3_strlike(names[i], name, '\\') == 0)
+                return true;
+    }
+    return false;
+}
+
+static ftk_status
+query_try(struct client_sql_session *session)
+{
+    struct workspace_result *result = &session->result;
+    struct ftk_reader values = {.left = session->values};
+    struct client_sql *sql = NULL;
+    bool more = false;
+    ftk_status rc;
+
+    client_sql_result_clear(result);
+    FTK_TRY(
+        client_sql_open(&session->workspace->reading, client__text(session->text), &values, &sql));
+    if (values.left.size > 0)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "the statement has more values than parameters"));
+    FTK_TRY(client_sql_rows_take(sql, RESULT_BYTES_MAX, &result->rows, &result->row_count, &more));
+    if (more)
+        FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the result exceeds the limit of %d bytes; use LIMIT",
+                         RESULT_BYTES_MAX));
+    for (; result->width < (uint64_t)sqlite3_column_count(sql->original); result->width++) {
+        const char *type = sqlite3_column_decltype(sql->original, (int)result->width);
+
+        client_sql_column_write((struct resp_out){&result->columns, true},
+                                sqlite3_column_name(sql->original, (int)result->width));
+        resp_text((struct resp_out){&result->types, true}, type != NULL ? type : "");
+    }
+out:
+    client_sql_close(sql);
+    return rc;
+}
+
+/* An error that an old map may have caused is checked with a fresh one. */
+static ftk_status
+query_run(struct client_sql_session *session)
+{
+    struct client_call *call = session->workspace->reading.call;
+    uint32_t round = 0;
+    ftk_status rc;
+
+    FTK_TRY(client__map_take(call, CLIENT_SCHEMA_AGE_MS));
+    do {
+        rc = query_try(session);
+        call->outdated |= round == 0 && client_map_may_cause(rc);
+    } while (client_workspace_follow(session->workspace, round++, &rc));
+out:
+    return rc;
+}
+
+/* ---- transactions ---- */
+
+/* As in SQLite, a violated deferred foreign key leaves the transaction open. */
+static ftk_status
+commit_run(struct client_sql_session *session)
+{
+    ftk_status rc = FTK_OK;
+
+    if (session->workspace->txn.handle != NULL) {
+        if ((rc = client_sql_settle(session->workspace, &session->result)) == FTK_CONSTRAINT)
+            return rc;
+        if (rc == FTK_OK)
+            rc = client_sql_commit(session->workspace);
+    }
+    transaction_end(session);
+    return rc;
+}
+
+/* The savepoint that the statement names: its number from 1, or 0 if there is none. */
+static size_t
+savepoint_find(const struct client_sql_session *session, char name[SQL_NAME_BYTES])
+{
+    size_t number = session->savepoints.size / SQL_NAME_BYTES;
+
+    memset(name, 0, SQL_NAME_BYTES);
+    for (struct sql_token at = session->verb; at.kind != SQL_END && !sql_token_is(at, ";");
+         at = sql_token_after(at))
+        (void)sql_token_name(at, name);
+    while (number > 0 &&
+           sqlite3_stricmp(name, (char *)session->savepoints.bytes + (number - 1) * SQL_NAME_BYTES))
+        number--;
+    return number;
+}
+
+static ftk_status
+transaction_step(struct client_sql_session *session)
+{
+    struct client_workspace *workspace = session->workspace;
+    bool saves = sql_token_is(session->verb, "SAVEPOINT");
+    bool releases = sql_token_is(session->verb, "RELEASE");
+    bool names =
+        session->by_savepoint && (saves || releases || sql_token_is(session->verb, "ROLLBACK"));
+    char name[SQL_NAME_BYTES];
+    size_t number = names ? savepoint_find(session, name) : 0;
+    ftk_status rc;
+
+    if (releases && number == 1)
+        return commit_run(session);
+    if (saves && ftk_buffer_reserve(&session->savepoints, SQL_NAME_BYTES) == NULL)
+        return ftk_buffer_status(&session->savepoints);
+    rc = workspace->txn.handle != NULL ? inside_run(session)
+                                       : client_sql_attempts(workspace, false, inside_run, session);
+    if (workspace->txn.handle != NULL)
+        workspace->last_id = kiln_sql_last_id(workspace->sql);
+    if (rc == FTK_OK && names && saves)
+        ftk_buffer_add(&session->savepoints, name, SQL_NAME_BYTES);
+    else if (rc == FTK_OK && number > 0)
+        session->savepoints.size = (number - releases) * SQL_NAME_BYTES;
+    if (rc != FTK_OK && ((session->by_savepoint && session->savepoints.size == 0) ||
+                         (workspace->txn.handle != NULL && is_rolled_back(session))))
+        transaction_end(session);
+    return rc;
+}
+
+/* BEGIN, COMMIT and ROLLBACK do not reach SQLite, so this checks their words. */
+static ftk_status
+control_run(struct client_sql_session *session, kiln_sql_kind kind)
+{
+    static const char *const modes[] = {"DEFERRED", "IMMEDIATE", "EXCLUSIVE", NULL};
+    struct sql_token at = sql_token_after(session->verb);
+    bool locks = sql_token_among(at, modes + 1);
+
+    at = kind == KILN_SQL_BEGIN && sql_token_among(at, modes) ? sql_token_after(at) : at;
+    if (sql_token_is(at, "TRANSACTION") && (at = sql_token_after(at)).kind != SQL_OTHER)
+        at = at.kind != SQL_END ? sql_token_after(at) : at;
+    while (sql_token_is(at, ";"))
+        at = sql_token_after(at);
+    if (at.kind != SQL_END)
+        return FTK_FAIL(FTK_INVALID, "near \"%.20s\": syntax error", at.text);
+    if (kind == KILN_SQL_BEGIN && session->in_txn)
+        return FTK_FAIL(FTK_INVALID, "cannot start a transaction within a transaction");
+    if (locks && !session->workspace->may_write)
+        return FTK_FAIL(FTK_READONLY, "cannot write: the session is read-only");
+    if (kind != KILN_SQL_BEGIN && !session->in_txn)
+        return FTK_FAIL(FTK_INVALID, "cannot %s - no transaction is active",
+                        kind == KILN_SQL_COMMIT ? "commit" : "rollback");
+    if (kind == KILN_SQL_COMMIT)
+        return commit_run(session);
+    transaction_end(session);
+    session->in_txn = kind == KILN_SQL_BEGIN;
+    return FTK_OK;
+}
+
+static ftk_status
+statement_route(struct client_sql_session *session)
+{
+    struct client_workspace *workspace = session->workspace;
+    size_t used;
+    kiln_sql_kind kind = kiln_sql_classify(session->text, &used);
+    ftk_status rc;
+
+    if (kind == KILN_SQL_EMPTY)
+        return FTK_OK;
+    if (kiln_sql_classify(session->text + used, &used) != KILN_SQL_EMPTY)
+        return FTK_FAIL(FTK_INVALID, "the text has more than one statement");
+    if (kind != KILN_SQL_READS && kind != KILN_SQL_WRITES)
+        return control_run(session, kind);
+    if (!session->in_txn && sql_token_is(session->verb, "SAVEPOINT"))
+        session->in_txn = session->by_savepoint = true;
+    if (session->in_txn)
+        return transaction_step(session);
+    if (!needs_workspace(session, kind))
+        return query_run(session);
+    rc = client_sql_attempts(workspace, true, alone_run, session);
+    if (workspace->txn.handle != NULL && rc == FTK_OK) {
+        workspace->last_id = kiln_sql_last_id(workspace->sql);
+        workspace->settings = workspace->applied;
+    }
+    client_workspace_end(workspace);
+    return rc;
+}
+
+/* ---- a call ---- */
+
+static void
+number_write(struct resp_out out, const char *name, int64_t number)
+{
+    resp_text(out, name);
+    resp_integer(out, number);
+}
+
+static void
+reply_write(struct client_sql_session *session, ftk_status status, struct resp_out out)
+{
+    struct workspace_result *result = &session->result;
+    int code = status != FTK_OK && status != FTK_CONFLICT ? result->code : 0;
+    uint64_t changes = result->changes;
+
+    resp_map(out, 9);
+    number_write(out, "status", status);
+    resp_text(out, "message");
+    resp_text(out, code != 0 ? result->message : status != FTK_OK ? ftk_error_last()->text : "");
+    if (status != FTK_OK)
+        client_sql_result_clear(result);
+    number_write(out, "error_code", code);
+    number_write(out, "in_transaction", session->in_txn);
+    number_write(out, "changes", (int64_t)changes);
+    number_write(out, "last_id", session->workspace->last_id);
+    client_sql_list_write(out, "columns", result->width, &result->columns);
+    client_sql_list_write(out, "types", result->width, &result->types);
+    client_sql_list_write(out, "rows", result->row_count, &result->rows);
+}
+
+ftk_status
+client_sql_session_run(struct client_sql_session *session, struct client_call *call,
+                       const char *text, struct ftk_span values, kiln_reply **reply_out)
+{
+    struct ftk_buffer bytes = {0};
+    ftk_status rc;
+
+    session->workspace->reading = (struct client_reading){.call = call};
+    session->text = text;
+    session->values = values;
+    for (session->verb = sql_token_at(text); sql_token_is(session->verb, ";");)
+        session->verb = sql_token_after(session->verb);
+    rc = statement_route(session);
+    reply_write(session, rc, (struct resp_out){&bytes, true});
+    client_sql_result_clear(&session->result);
+    if (bytes.failed || client_reply_parse(ftk_buffer_span(&bytes), reply_out) != FTK_OK) {
+        rc = FTK_FAIL(session->in_txn ? FTK_NOMEM : FTK_IN_DOUBT, "out of memory for the result");
+        transaction_end(session);
+    }
+    FTK_ASSERT(session->in_txn || session->workspace->txn.handle == NULL);
+    ftk_buffer_release(&bytes);
+    return rc;
+}
+
+void
+client_sql_session_rollback(struct client_sql_session *session)
+{
+    transaction_end(session);
+}

@@ -1,0 +1,440 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client/sql/client_sql_workspace.c -- the private database in which a transaction runs. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "client/sql/client_sql_write_internal.h"
+#include "ftk/clock.h"
+#include "ftk/mem.h"
+#include "kiln_frontend.h"
+
+#define MARKS "kiln.marks"
+
+enum { MEMORY_BYTES_MAX = 512 << 20, RESULT_BYTES_MAX = 256 << 20, SURVEY_AGE_MS = 5000 };
+enum { ROUNDS_MAX = 32, ROUND_PAUSE_NS = 20 * 1000 * 1000 }; /* each round has a newer map */
+
+/* Bit n of workspace.settings is the value of pragma n. */
+static const char *const pragmas[] = {"foreign_keys", "recursive_triggers"};
+enum { PRAGMA_COUNT = sizeof(pragmas) / sizeof(pragmas[0]) };
+
+/* ---- words ---- */
+
+void
+client_words_add(struct words *words, struct ftk_span word)
+{
+    ftk_buffer_add(&words->bytes, word.bytes, word.size);
+    ftk_buffer_add(&words->spans, &(struct ftk_span){NULL, word.size}, sizeof(word));
+}
+
+void
+client_words_texts(struct words *words, const char *first, const char *second)
+{
+    client_words_add(words, client__text(first));
+    if (second != NULL)
+        client_words_add(words, client__text(second));
+}
+
+void
+client_words_number(struct words *words, uint64_t number)
+{
+    char text[24];
+
+    snprintf(text, sizeof(text), "%" PRIu64, number);
+    client_words_add(words, client__text(text));
+}
+
+ftk_status
+client_words_end(struct words *words, const struct ftk_span **spans_out, size_t *count_out)
+{
+    struct ftk_span *spans = (void *)words->spans.bytes;
+    size_t offset = 0;
+
+    *spans_out = spans;
+    *count_out = words->spans.size / sizeof(*spans);
+    words->bytes.failed |= words->spans.failed;
+    for (size_t i = 0; i < *count_out && !words->bytes.failed; offset += spans[i++].size)
+        spans[i].bytes = words->bytes.bytes + offset;
+    return ftk_buffer_status(&words->bytes);
+}
+
+void
+client_words_release(struct words *words)
+{
+    ftk_buffer_release(&words->bytes);
+    ftk_buffer_release(&words->spans);
+}
+
+ftk_status
+client_workspace_send(struct client_workspace *workspace, struct words *words,
+                      kiln_reply **reply_out)
+{
+    const struct ftk_span *spans;
+    kiln_reply *reply = NULL;
+    size_t count;
+    ftk_status rc = client_words_end(words, &spans, &count);
+
+    if (rc == FTK_OK)
+        rc = client_run(workspace->reading.call, CLIENT_RUN_TRANSACT, PARTITION_NONE, spans, count,
+                        &reply);
+    if (reply_out != NULL)
+        *reply_out = reply;
+    else
+        kiln_client_reply_free(reply);
+    client_words_release(words);
+    return rc == FTK_OK ? rc : client_error_unnumber(rc, "operation ");
+}
+
+/* ---- marks ---- */
+
+const uint8_t *
+client_mark(uint8_t kind, kiln_container container, uint64_t id, uint8_t key[MARK_BYTES])
+{
+    key[0] = kind;
+    ftk_put_le32(key + 1, container);
+    ftk_put_le64(key + 5, __builtin_bswap64(id)); /* so that they ascend */
+    return key;
+}
+
+ftk_status
+client_mark_find(struct client_workspace *workspace, const uint8_t key[MARK_BYTES], bool *found_out,
+                 uint64_t *digest_out)
+{
+    kiln_slice value;
+    ftk_status rc = kiln_get(workspace->txn.handle, workspace->marks, key, MARK_BYTES, &value);
+
+    *found_out = rc == FTK_OK;
+    if (rc == FTK_OK && digest_out != NULL) {
+        FTK_ASSERT(value.size == sizeof(*digest_out));
+        memcpy(digest_out, value.data, sizeof(*digest_out));
+    }
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* ---- the schema ---- */
+
+ftk_status
+client_workspace_conflict(const char *cause)
+{
+    return FTK_FAIL(FTK_CONFLICT,
+                    "the transaction conflicts with another, which has changed %s; roll back and "
+                    "repeat it",
+                    cause);
+}
+
+static bool
+is_same_database(const struct client_workspace *workspace)
+{
+    const struct partition_map *map = workspace->reading.call->map;
+
+    return map->cluster == workspace->cluster && map->generation == workspace->generation;
+}
+
+ftk_status
+client_workspace_map(struct client_workspace *workspace, uint64_t age_ms)
+{
+    ftk_status rc = client__map_take(workspace->reading.call, age_ms);
+
+    return rc != FTK_OK || is_same_database(workspace) ? rc
+                                                       : client_workspace_conflict("the database");
+}
+
+bool
+client_workspace_follow(struct client_workspace *workspace, uint32_t round,
+                        ftk_status *status_inout)
+{
+    struct client_call *call = workspace->reading.call;
+    bool outdated = call->outdated;
+
+    call->outdated = false;
+    if (*status_inout == FTK_OK || *status_inout == FTK_IN_DOUBT || !outdated ||
+        round == ROUNDS_MAX)
+        return false;
+    ftk_clock_sleep_ns((uint64_t)round * ROUND_PAUSE_NS);
+    *status_inout = client__map_take(call, 0);
+    if (*status_inout == FTK_OK && workspace->txn.handle != NULL && !is_same_database(workspace))
+        *status_inout = client_workspace_conflict("the database");
+    return *status_inout == FTK_OK;
+}
+
+ftk_status
+client_workspace_schema_check(struct client_workspace *workspace, bool fields)
+{
+    struct partition_schema_state state;
+    const struct client_view *view;
+    uint64_t stamp;
+    ftk_status rc;
+
+    FTK_TRY(client_workspace_map(workspace, 0));
+    view = client__view(workspace->reading.call);
+    FTK_TRY(partition_schema_state_decode(ftk_buffer_span(&view->map.schema), &state));
+    FTK_TRY(partition_schema_stamp(&view->schema, &stamp));
+    if (stamp != workspace->stamp || (fields && state.version != workspace->version))
+        rc = client_workspace_conflict("the schema");
+out:
+    return rc;
+}
+
+static ftk_status
+texts_store(const struct partition_schema *schema, kiln_txn *txn)
+{
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < schema->text_count; i++) {
+        const struct partition_text *text = &schema->texts[i];
+        bool declares = text->key.bytes[0] == SQL_TEXT_DECLARATION[0];
+        kiln_coll coll;
+
+        FTK_TRY(kiln_coll_open(txn, declares ? SQL_DECLARATIONS : SQL_OBJECTS, KILN_COLL_CREATE,
+                               &coll));
+        FTK_TRY(kiln_put(txn, coll, text->key.bytes + 1, text->key.size - 1, text->value.bytes,
+                         text->value.size, 0));
+    }
+out:
+    return rc;
+}
+
+/* ---- the callbacks that concern the schema ---- */
+
+static kiln_status
+survey_take(void *context, kiln_container container, const char *table, bool thorough,
+            struct sql_survey *survey_out)
+{
+    struct client_workspace *workspace = context;
+    uint32_t round = 0;
+    ftk_status rc = FTK_OK;
+
+    ftk_buffer_clear(&workspace->nodes);
+    if (partition_container_of(&workspace->schema, container) != NULL) {
+        FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
+        do
+            rc = client_sql_survey_fetch(&workspace->reading, table, thorough, &workspace->nodes);
+        while (client_workspace_follow(workspace, round++, &rc));
+        FTK_TRY(rc);
+    }
+    if (workspace->survey_ms == 0)
+        workspace->survey_ms = client__now_ms();
+out:
+    *survey_out = (struct sql_survey){
+        .nodes = (void *)workspace->nodes.bytes,
+        .count = (uint32_t)(workspace->nodes.size / sizeof(struct sql_survey_node))};
+    return rc;
+}
+
+static kiln_status
+rewrite_note(void *context, kiln_container container)
+{
+    struct client_workspace *workspace = context;
+
+    ftk_buffer_u32(&workspace->emptied, container);
+    return ftk_buffer_status(&workspace->emptied);
+}
+
+/* ---- opening ---- */
+
+static void
+database_close(struct client_workspace *workspace)
+{
+    FTK_ASSERT(workspace->txn.handle == NULL);
+    kiln_sql_close(workspace->sql);
+    if (workspace->db != NULL)
+        (void)kiln_close(workspace->db); /* it is discarded */
+    partition_schema_release(&workspace->schema);
+    workspace->sql = NULL;
+    workspace->db = NULL;
+    workspace->survey_ms = 0;
+    workspace->is_stale = false;
+}
+
+static ftk_status
+session_open(struct client_workspace *workspace)
+{
+    kiln_sql_options options = client_sql_options(&workspace->reading);
+    ftk_status rc;
+
+    options.flags = KILN_SQL_UNTRUSTED | (workspace->may_write ? 0 : KILN_SQL_READONLY);
+    options.result_bytes_max = RESULT_BYTES_MAX;
+    rc = kiln_sql_open(workspace->db, &options, &workspace->sql);
+    if (rc != FTK_OK)
+        return FTK_FAIL(rc, "%s", kiln_sql_error(NULL));
+    workspace->remote = (struct sql_remote){.context = workspace,
+                                            .fetch = client_sql_fetch,
+                                            .change = client_sql_change,
+                                            .rewrite = rewrite_note,
+                                            .key_next = client_sql_key_next,
+                                            .place = client_sql_place,
+                                            .survey = survey_take};
+    sql_remote_use(workspace->sql, &workspace->remote);
+    return rc;
+}
+
+static ftk_status
+database_open(struct client_workspace *workspace, uint64_t version)
+{
+    const struct partition_map *map = workspace->reading.call->map;
+    kiln_options options = KILN_OPTIONS_INIT;
+    kiln_txn *txn = NULL;
+    ftk_status rc;
+
+    if (!is_same_database(workspace))
+        ftk_buffer_clear(&workspace->sequences);
+    workspace->cluster = map->cluster;
+    workspace->generation = map->generation;
+    workspace->version = version;
+    ftk_buffer_clear(&workspace->state);
+    client_sql_append(&workspace->state, &map->schema);
+    FTK_TRY(ftk_buffer_status(&workspace->state));
+    FTK_TRY(partition_schema_decode(ftk_buffer_span(&workspace->state), &workspace->schema));
+    FTK_TRY(partition_schema_stamp(&workspace->schema, &workspace->stamp));
+    options.flags = KILN_CREATE | KILN_MANUAL_TASKS | KILN_MEMORY;
+    options.memory_bytes_max = MEMORY_BYTES_MAX;
+    FTK_TRY(kiln_open("the client's workspace", &options, &workspace->db));
+    FTK_TRY(kiln_txn_begin(workspace->db, KILN_WRITE, &txn));
+    FTK_TRY(batch_sql_schema_define(txn, &workspace->schema));
+    FTK_TRY(texts_store(&workspace->schema, txn));
+    FTK_TRY(kiln_coll_open(txn, MARKS, KILN_COLL_CREATE, &workspace->marks));
+    rc = kiln_txn_commit(txn);
+    txn = NULL;
+    FTK_TRY(rc);
+    rc = session_open(workspace);
+out:
+    kiln_txn_abort(txn);
+    return rc;
+}
+
+ftk_status
+client_workspace_new(bool may_write, struct client_workspace **workspace_out)
+{
+    struct client_workspace *workspace = NULL;
+    ftk_status rc;
+
+    *workspace_out = NULL;
+    FTK_TRY(FTK_NEW(&workspace));
+    workspace->may_write = may_write;
+    FTK_TRY(kiln_record_new(&workspace->records[0]));
+    FTK_TRY(kiln_record_new(&workspace->records[1]));
+    *workspace_out = workspace;
+    workspace = NULL;
+out:
+    client_workspaces_free(workspace);
+    return rc;
+}
+
+void
+client_workspaces_free(struct client_workspace *first)
+{
+    while (first != NULL) {
+        struct client_workspace *workspace = first;
+        struct ftk_buffer *buffers[] = {
+            &workspace->sequences, &workspace->state,   &workspace->reads,
+            &workspace->filters,   &workspace->emptied, &workspace->items,
+            &workspace->bytes,     &workspace->nodes,   &workspace->rows};
+
+        first = workspace->next;
+        database_close(workspace);
+        for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++)
+            ftk_buffer_release(buffers[i]);
+        kiln_record_free(workspace->records[0]);
+        kiln_record_free(workspace->records[1]);
+        ftk_free(workspace);
+    }
+}
+
+/* ---- transactions ---- */
+
+/* Run "PRAGMA name" with this suffix, and return its value; -1 after an error. */
+static int
+pragma_run(struct client_workspace *workspace, int number, const char *suffix)
+{
+    sqlite3_stmt *statement = NULL;
+    char text[64];
+    int code, value;
+
+    snprintf(text, sizeof(text), "PRAGMA %s%s", pragmas[number], suffix);
+    code = sqlite3_prepare_v2(kiln_sql_sqlite(workspace->sql), text, -1, &statement, NULL);
+    code = code == SQLITE_OK ? sqlite3_step(statement) : code;
+    value = code == SQLITE_ROW ? sqlite3_column_int(statement, 0) : code == SQLITE_DONE ? 0 : -1;
+    sqlite3_finalize(statement);
+    return value;
+}
+
+ftk_status
+client_workspace_settings_read(struct client_workspace *workspace)
+{
+    workspace->applied = 0;
+    for (int i = 0; i < PRAGMA_COUNT; i++) {
+        int value = pragma_run(workspace, i, "");
+
+        workspace->is_stale |= value < 0;
+        if (value < 0)
+            return FTK_FAIL(FTK_NOMEM, "out of memory for a pragma");
+        workspace->applied |= (uint32_t)(value != 0) << i;
+    }
+    return FTK_OK;
+}
+
+static ftk_status
+settings_apply(struct client_workspace *workspace)
+{
+    for (int i = 0; i < PRAGMA_COUNT; i++) {
+        uint32_t bit = UINT32_C(1) << i;
+
+        if (((workspace->applied ^ workspace->settings) & bit) == 0)
+            continue;
+        if (pragma_run(workspace, i, workspace->settings & bit ? "=ON" : "=OFF") < 0)
+            return FTK_FAIL(FTK_NOMEM, "out of memory for a pragma");
+        workspace->applied ^= bit;
+    }
+    return FTK_OK;
+}
+
+ftk_status
+client_workspace_begin(struct client_workspace *workspace, uint64_t age_ms)
+{
+    struct client_call *call = workspace->reading.call;
+    struct partition_schema_state state;
+    ftk_status rc;
+
+    FTK_ASSERT(workspace->txn.handle == NULL);
+    FTK_TRY(client__map_take(call, age_ms));
+    if (!call->map->partitioned)
+        return FTK_FAIL(FTK_STATE, "the database is no longer partitioned");
+    FTK_TRY(partition_schema_state_decode(ftk_buffer_span(&call->map->schema), &state));
+    if (workspace->sql == NULL || workspace->is_stale || !is_same_database(workspace) ||
+        state.version != workspace->version ||
+        (workspace->survey_ms != 0 && client__now_ms() > workspace->survey_ms + SURVEY_AGE_MS)) {
+        database_close(workspace);
+        workspace->applied = 0;
+        FTK_TRY(database_open(workspace, state.version));
+    }
+    FTK_TRY(settings_apply(workspace));
+    sql_remote_reset(workspace->sql, workspace->last_id);
+    workspace->txn = (struct workspace_txn){.begin_ms = client__now_ms()};
+    FTK_TRY(kiln_txn_begin(workspace->db, KILN_WRITE, &workspace->txn.handle));
+    rc = client_sql_status(&workspace->reading, workspace->sql,
+                           kiln_sql_use(workspace->sql, workspace->txn.handle));
+out:
+    return rc;
+}
+
+void
+client_workspace_end(struct client_workspace *workspace)
+{
+    struct ftk_error error = *ftk_error_last();
+
+    if (workspace->txn.handle == NULL)
+        return;
+    /* After this, the session has no foreign keys to check, so it fetches nothing. */
+    (void)sqlite3_exec(kiln_sql_sqlite(workspace->sql), "ROLLBACK", NULL, NULL, NULL);
+    workspace->txn.is_ending = true;
+    if (kiln_sql_use(workspace->sql, NULL) != KILN_OK) {
+        kiln_sql_close(workspace->sql);
+        workspace->sql = NULL;
+    }
+    kiln_txn_abort(workspace->txn.handle);
+    workspace->txn = (struct workspace_txn){0};
+    ftk_buffer_clear(&workspace->reads);
+    ftk_buffer_release(&workspace->filters);
+    ftk_buffer_release(&workspace->rows);
+    ftk_buffer_clear(&workspace->emptied);
+    ftk_error_set(&error);
+}

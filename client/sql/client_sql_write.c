@@ -1,0 +1,326 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client/sql/client_sql_write.c -- runs statements in a workspace, and repeats a transaction after
+ * a conflict. */
+#include <stdio.h>
+
+#include "client/sql/client_sql_write_internal.h"
+#include "ftk/clock.h"
+#include "kiln_frontend.h"
+
+enum { BACKOFF_US_MIN = 500, BACKOFF_DOUBLINGS = 7, IDLE_MAX = 16 };
+
+/* ---- one statement ---- */
+
+static ftk_status
+checked(struct client_workspace *workspace, struct workspace_result *result, kiln_status status)
+{
+    ftk_status rc = client_sql_status(&workspace->reading, workspace->sql, status);
+
+    if (rc != FTK_OK && rc == (ftk_status)status) {
+        result->code = kiln_sql_error_code(workspace->sql);
+        snprintf(result->message, sizeof(result->message), "%s", kiln_sql_error(workspace->sql));
+    }
+    return rc;
+}
+
+void
+client_sql_result_clear(struct workspace_result *result)
+{
+    ftk_buffer_release(&result->columns);
+    ftk_buffer_release(&result->types);
+    ftk_buffer_release(&result->rows);
+    result->width = result->row_count = result->changes = 0;
+    result->code = 0;
+}
+
+void
+client_sql_list_write(struct resp_out out, const char *name, uint64_t count,
+                      const struct ftk_buffer *elements)
+{
+    resp_text(out, name);
+    resp_array(out, count);
+    client_sql_append(out.buffer, elements);
+}
+
+static ftk_status
+rows_take(struct client_workspace *workspace, kiln_sql_statement *statement,
+          struct workspace_result *result)
+{
+    const kiln_datum *row;
+    kiln_status status;
+    ftk_status rc = FTK_OK;
+
+    for (; (status = kiln_sql_step(statement, &row)) == KILN_OK; result->row_count++) {
+        size_t start = result->rows.size;
+
+        resp_array((struct resp_out){&result->rows, true}, kiln_sql_column_count(statement));
+        for (uint32_t i = 0; i < kiln_sql_column_count(statement); i++)
+            FTK_TRY(client_sql_value_write(&result->rows, start, &row[i]));
+        if (result->rows.size > result->bytes_max)
+            return batch_sql_too_big();
+    }
+    result->changes += kiln_sql_changes(statement);
+    rc = checked(workspace, result, status == KILN_NOTFOUND ? KILN_OK : status);
+out:
+    return rc;
+}
+
+static void
+columns_take(const kiln_sql_statement *statement, struct workspace_result *result)
+{
+    result->width = kiln_sql_column_count(statement);
+    for (uint32_t i = 0; i < result->width; i++) {
+        const char *type = kiln_sql_column_type(statement, i);
+
+        client_sql_column_write((struct resp_out){&result->columns, true},
+                                kiln_sql_column_name(statement, i));
+        resp_text((struct resp_out){&result->types, true}, type != NULL ? type : "");
+    }
+}
+
+static ftk_status
+runs_take(struct client_workspace *workspace, kiln_sql_statement *statement,
+          struct ftk_reader *values, bool repeats, struct workspace_result *result)
+{
+    ftk_status rc;
+
+    do {
+        FTK_TRY(batch_sql_start(workspace->sql, statement, values));
+        FTK_TRY(rows_take(workspace, statement, result));
+    } while (repeats && values->left.size > 0 && kiln_sql_parameter_count(statement) > 0);
+    columns_take(statement, result);
+out:
+    return rc;
+}
+
+ftk_status
+client_sql_execute(struct client_workspace *workspace, struct ftk_span text,
+                   struct ftk_reader *values, bool repeats, struct workspace_result *result)
+{
+    struct sql_token first = sql_token_at((const char *)text.bytes);
+    struct workspace_txn *txn = &workspace->txn;
+    kiln_sql_statement *statement = NULL;
+    uint64_t before = 0, after = 0;
+    ftk_status rc;
+
+    while (sql_token_is(first, ";"))
+        first = sql_token_after(first);
+    bool is_pragma = sql_token_is(first, "PRAGMA");
+
+    client_sql_result_clear(result);
+    FTK_TRY(checked(
+        workspace, result,
+        kiln_sql_prepare(workspace->sql, (const char *)text.bytes, text.size, NULL, &statement)));
+    if (statement == NULL)
+        goto out;
+    txn->defines = (is_pragma || sql_token_defines(first)) && kiln_sql_writes(statement);
+    if (txn->defines) {
+        FTK_TRY(client_sql_may_define(workspace));
+        FTK_TRY(kiln_dictionary_stamp(txn->handle, &before));
+    }
+    FTK_TRY(runs_take(workspace, statement, values, repeats, result));
+    if (txn->defines)
+        txn->has_defined |=
+            is_pragma || kiln_dictionary_stamp(txn->handle, &after) != KILN_OK || after != before;
+    if (is_pragma)
+        rc = client_workspace_settings_read(workspace);
+out:
+    kiln_sql_finalize(statement);
+    txn->defines = false;
+    txn->has_undone |= rc != FTK_OK || sql_token_is(first, "ROLLBACK");
+    return rc;
+}
+
+ftk_status
+client_sql_settle(struct client_workspace *workspace, struct workspace_result *result)
+{
+    return checked(workspace, result, sql_deferred_check(workspace->sql));
+}
+
+/* ---- attempts ---- */
+
+ftk_status
+client_sql_failure_check(struct client_workspace *workspace, ftk_status status)
+{
+    struct ftk_error cause;
+    ftk_status rc = FTK_OK;
+
+    if (status != FTK_EXISTS && !client_map_may_cause(status))
+        return status;
+    ftk_error_copy(&cause, status);
+    if (workspace->txn.has_omitted)
+        return client_workspace_conflict("a unique key");
+    if (status == FTK_INVALID && workspace->survey_ms != 0 &&
+        workspace->survey_ms < workspace->txn.begin_ms) {
+        workspace->is_stale = true;
+        if (workspace->txn.is_repeatable)
+            return client_workspace_conflict("the columns of a table");
+    }
+    if (status == FTK_INVALID)
+        rc = client_workspace_schema_check(workspace, workspace->txn.is_repeatable);
+    if (rc == FTK_OK && workspace->txn.is_repeatable &&
+        (status != FTK_INVALID || workspace->reads.size > 0))
+        rc = client_sql_reads_check(workspace);
+    if (rc == FTK_CONFLICT)
+        return rc;
+    ftk_error_set(&cause);
+    return status;
+}
+
+/* The first repetition is immediate, because it may only lack the reads that were omitted. */
+static ftk_status
+back_off(struct client_workspace *workspace, uint32_t attempts)
+{
+    kiln_client *client = workspace->reading.call->client;
+    uint64_t us = (uint64_t)BACKOFF_US_MIN
+                  << (attempts < BACKOFF_DOUBLINGS ? attempts : BACKOFF_DOUBLINGS);
+    ftk_status rc;
+
+    ftk_mutex_lock(&client->mutex);
+    us = attempts > 0 ? ftk_random_below(&client->random, us) : 0;
+    ftk_mutex_unlock(&client->mutex);
+    ftk_clock_sleep_ns(us * 1000);
+    if ((rc = client_call_check(workspace->reading.call)) != FTK_TIMEOUT)
+        return rc;
+    return FTK_FAIL(FTK_TIMEOUT, "the statement did not commit in time, because other "
+                                 "transactions kept changing what it had read");
+}
+
+ftk_status
+client_sql_attempts(struct client_workspace *workspace, bool commits,
+                    ftk_status (*run)(void *context), void *context)
+{
+    ftk_status rc;
+
+    for (uint32_t attempts = 0;; attempts++) {
+        FTK_TRY(client_workspace_begin(workspace, commits ? UINT64_MAX : CLIENT_SCHEMA_AGE_MS));
+        workspace->txn.is_blind = commits && attempts == 0;
+        workspace->txn.is_repeatable = true;
+        rc = run(context);
+        workspace->txn.is_repeatable = false;
+        if (rc != FTK_CONFLICT)
+            break;
+        client_workspace_end(workspace);
+        FTK_TRY(back_off(workspace, attempts));
+    }
+out:
+    return rc;
+}
+
+/* ---- the text of one call ---- */
+
+struct script {
+    struct client_workspace *workspace;
+    struct ftk_span text, all_values;
+    struct ftk_reader values;
+    struct workspace_result result;
+    struct ftk_buffer bytes;
+    kiln_reply *reply;
+};
+
+static ftk_status
+statement_run(void *context, struct ftk_span text, struct resp_out out)
+{
+    struct script *script = context;
+    struct workspace_result *result = &script->result;
+    ftk_status rc = client_sql_execute(script->workspace, text, &script->values, false, result);
+
+    if (rc != FTK_OK)
+        return rc;
+    resp_map(out, 4);
+    client_sql_list_write(out, "columns", result->width, &result->columns);
+    client_sql_list_write(out, "rows", result->row_count, &result->rows);
+    resp_text(out, "changes");
+    resp_integer(out, (int64_t)result->changes);
+    resp_text(out, "last_id");
+    resp_integer(out, kiln_sql_last_id(script->workspace->sql));
+    return out.buffer->size > BATCH_REPLY_MAX ? batch_sql_too_big() : FTK_OK;
+}
+
+/* The reply is complete before the commit, so nothing can fail after it. */
+static ftk_status
+script_run(void *context)
+{
+    struct script *script = context;
+    ftk_status rc;
+
+    script->values = (struct ftk_reader){.left = script->all_values};
+    ftk_buffer_clear(&script->bytes);
+    kiln_client_reply_free(script->reply);
+    script->reply = NULL;
+    FTK_TRY(batch_sql_each(script->text, statement_run, script,
+                           (struct resp_out){&script->bytes, true}));
+    if (script->values.left.size > 0)
+        return FTK_FAIL(FTK_INVALID, "there are more values than parameters");
+    FTK_TRY(client_sql_settle(script->workspace, &script->result));
+    FTK_TRY(client_reply_parse(ftk_buffer_span(&script->bytes), &script->reply));
+    return client_sql_commit(script->workspace);
+out:
+    return client_sql_failure_check(script->workspace, rc);
+}
+
+static ftk_status
+workspace_take(kiln_client *client, struct client_workspace **workspace_out)
+{
+    ftk_mutex_lock(&client->mutex);
+    if ((*workspace_out = client->workspaces) != NULL) {
+        client->workspaces = (*workspace_out)->next;
+        (*workspace_out)->next = NULL;
+    }
+    ftk_mutex_unlock(&client->mutex);
+    return *workspace_out != NULL ? FTK_OK : client_workspace_new(true, workspace_out);
+}
+
+static void
+workspace_return(kiln_client *client, struct client_workspace *workspace)
+{
+    struct ftk_error error = *ftk_error_last();
+    uint32_t idle = 0;
+
+    client_workspace_end(workspace);
+    ftk_mutex_lock(&client->mutex);
+    for (const struct client_workspace *at = client->workspaces; at != NULL; at = at->next)
+        idle++;
+    if (idle < IDLE_MAX) {
+        workspace->next = client->workspaces;
+        client->workspaces = workspace;
+        workspace = NULL;
+    }
+    ftk_mutex_unlock(&client->mutex);
+    client_workspaces_free(workspace);
+    ftk_error_set(&error);
+}
+
+ftk_status
+client_sql_write(struct client_call *call, const struct ftk_span *arguments, size_t count,
+                 kiln_reply **reply_out)
+{
+    struct script script = {.text = arguments[0], .result.bytes_max = BATCH_REPLY_MAX};
+    struct ftk_buffer values = {0};
+    ftk_status rc;
+
+    if (count % 2 == 0)
+        return FTK_FAIL(FTK_INVALID, "each parameter needs a type and a value");
+    if (call->id_client.size > 0)
+        return FTK_FAIL(FTK_UNSUPPORTED, "SQL that writes to a partitioned database cannot have a "
+                                         "request id; omit it, or use KILN.TXN");
+    call->stale = call->may_defer = false;
+    call->node = NULL;
+    call->snapshot = NULL;
+    FTK_TRY(client_sql_values_encode(arguments + 1, count - 1, &values));
+    script.all_values = ftk_buffer_span(&values);
+    FTK_TRY(workspace_take(call->client, &script.workspace));
+    script.workspace->reading = (struct client_reading){.call = call};
+    rc = client_sql_attempts(script.workspace, true, script_run, &script);
+    workspace_return(call->client, script.workspace);
+    if (rc == FTK_OK) {
+        *reply_out = script.reply;
+        script.reply = NULL;
+    }
+out:
+    kiln_client_reply_free(script.reply);
+    client_sql_result_clear(&script.result);
+    ftk_buffer_release(&script.bytes);
+    ftk_buffer_release(&values);
+    return rc;
+}

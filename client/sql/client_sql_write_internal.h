@@ -1,0 +1,191 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/sql/client_sql_write_internal.h -- SQL that writes to a partitioned database.  README.md
+ * has the design.
+ */
+#ifndef CLIENT_SQL_WRITE_INTERNAL_H
+#define CLIENT_SQL_WRITE_INTERNAL_H
+
+#include "client/client_internal.h"
+#include "client/client_query.h"
+#include "client/sql/client_sql_internal.h"
+
+/* The words of a batch.  All zero is empty. */
+struct words {
+    struct ftk_buffer bytes, spans;
+};
+
+/* What one partition has returned for one filter. */
+struct workspace_read {
+    kiln_container container;
+    uint32_t partition;
+    struct partition_share share;        /* of that partition at the time */
+    uint32_t filter_offset, filter_size; /* in workspace.filters */
+    uint32_t row_first, row_count;       /* in workspace.rows */
+    bool is_implied; /* it found no duplicate of a unique key, which storing the row checks too */
+};
+
+/* One record of a read.  After a split, its id says which successor must still have it. */
+struct workspace_row {
+    uint64_t id, digest;
+};
+
+/* The first letter of a key in workspace.marks.  The container follows. */
+enum {
+    MARK_CHANGED = 'c', /* then an id: a statement has written this record */
+    MARK_FILTER = 'f',  /* then a filter: all its records have been fetched */
+    MARK_SEEN = 's',    /* then an id; the value is the digest of the fetched record */
+    MARK_BYTES = 13,    /* with an id */
+};
+
+/* From here on, an id in a container with a partition key stands for one that the commit chooses. */
+#define WORKSPACE_PROVISIONAL_ID (UINT64_C(3) << 61)
+
+enum { WORKSPACE_COLLISIONS_MAX = 4 };
+
+struct workspace_txn {
+    kiln_txn *handle; /* NULL: there is no transaction */
+    uint64_t begin_ms;
+    uint64_t fetched_bytes, changes, provisional_ids;
+    uint64_t unique_tables; /* bit (container % 64): a unique key has been checked or omitted */
+    bool is_repeatable;     /* the program has had no result of it, so a conflict repeats it */
+    bool is_ending;
+    bool is_blind;    /* reads with SQL_NEED_UNIQUE are omitted ... */
+    bool has_omitted; /* ... and one has been */
+    bool has_undone;  /* the commit may not meet a duplicate, so no read is implied */
+    bool has_new_keys;
+    bool defines;     /* the running statement may change the schema */
+    bool has_defined; /* one has */
+};
+
+/* A private database in memory, with the schema of a partitioned one and the records that one
+ * transaction has needed. */
+struct client_workspace {
+    struct client_workspace *next; /* while it is idle */
+    struct client_reading reading; /* it has the current call */
+    bool may_write;
+    uint32_t settings, applied; /* the pragmas that last, as bits: wanted, and those of `sql` */
+    uint32_t collisions;        /* consecutive commits that may have failed because of a new key */
+    int64_t last_id;
+    struct ftk_buffer sequences; /* client_sql_keys.c */
+
+    /* These are replaced when the schema changes. */
+    kiln_db *db;
+    kiln_sql *sql;
+    struct sql_remote remote;
+    kiln_coll marks; /* they are rolled back with the records */
+    struct ftk_buffer state;
+    struct partition_schema schema;
+    uint64_t cluster, version, stamp;
+    uint32_t generation;
+    uint64_t survey_ms; /* when a table first got its columns from records; 0: none has */
+    bool is_stale;
+
+    struct workspace_txn txn;
+    struct ftk_buffer reads, filters, rows; /* a rollback to a savepoint keeps them */
+    struct ftk_buffer emptied; /* the containers that its definitions need to be empty */
+
+    kiln_record *records[2]; /* scratch, like the rest */
+    struct ftk_buffer items, bytes, nodes;
+};
+
+/* ---- client_sql_workspace.c ---- */
+
+void client_words_add(struct words *words, struct ftk_span word);
+void client_words_texts(struct words *words, const char *first, const char *second);
+void client_words_number(struct words *words, uint64_t number);
+/* The words are borrowed until the release, and no more can be added.  errors: FTK_NOMEM. */
+ftk_status client_words_end(struct words *words, const struct ftk_span **spans_out,
+                            size_t *count_out);
+void client_words_release(struct words *words);
+
+ftk_status client_workspace_new(bool may_write, struct client_workspace **workspace_out);
+/* Begin a transaction, on the schema of a map that is at most `age_ms` old. */
+ftk_status client_workspace_begin(struct client_workspace *workspace, uint64_t age_ms);
+/* Discard the transaction, if there is one.  It keeps the thread's last error. */
+void client_workspace_end(struct client_workspace *workspace);
+/* Set workspace->applied, after a PRAGMA. */
+ftk_status client_workspace_settings_read(struct client_workspace *workspace);
+/* Give the call a map.  errors: FTK_CONFLICT (it is that of another database). */
+ftk_status client_workspace_map(struct client_workspace *workspace, uint64_t age_ms);
+/* Call it after attempt `round` of a request, from 0, has returned *status_inout.  Returns true if
+ * a partition was split, and the call has a newer map for another attempt. */
+bool client_workspace_follow(struct client_workspace *workspace, uint32_t round,
+                             ftk_status *status_inout);
+/* Ask the cluster.  errors: FTK_CONFLICT (the schema has changed; with `fields`, in any way). */
+ftk_status client_workspace_schema_check(struct client_workspace *workspace, bool fields);
+/* Run the words as a transaction, and release them.  reply_out may be NULL. */
+ftk_status client_workspace_send(struct client_workspace *workspace, struct words *words,
+                                 kiln_reply **reply_out);
+/* The key of a mark with an id. */
+const uint8_t *client_mark(uint8_t kind, kiln_container container, uint64_t id,
+                           uint8_t key[MARK_BYTES]);
+/* digest_out may be NULL. */
+ftk_status client_mark_find(struct client_workspace *workspace, const uint8_t key[MARK_BYTES],
+                            bool *found_out, uint64_t *digest_out);
+ftk_status client_workspace_conflict(const char *cause); /* returns FTK_CONFLICT */
+
+/* ---- client_sql_fetch.c ---- */
+
+kiln_status client_sql_fetch(void *context, kiln_container container,
+                             const struct sql_filter *filter, enum sql_need need);
+/* Add SQLGUARD for a partition of the call's map. */
+void client_sql_guard_add(const struct client_workspace *workspace, uint32_t partition,
+                          struct words *words);
+/* Add the operations that check the reads in the call's map; with `all`, also the implied ones. */
+void client_sql_checks_add(const struct client_workspace *workspace, bool all, struct words *words);
+/* Has the schema all the fields of the items in workspace->items? */
+bool client_sql_items_are_known(const struct client_workspace *workspace);
+
+/* ---- client_sql_keys.c ---- */
+
+kiln_status client_sql_key_next(void *context, kiln_container container, int64_t *key_out);
+kiln_status client_sql_place(void *context, struct sql_placing *placing, kiln_field key);
+/* A new key was in use.  The next ones will be above all that the partitions have. */
+void client_sql_keys_discard(struct client_workspace *workspace);
+/* The partition of a value of a partition key. */
+uint32_t client_sql_partition_of(const struct partition_map *map, const kiln_item *key);
+
+/* ---- client_sql_commit.c, client_sql_define.c ---- */
+
+ftk_status client_sql_mixture_refuse(void); /* returns FTK_UNSUPPORTED */
+kiln_status client_sql_change(void *context, kiln_container container, uint64_t id);
+/* errors: FTK_UNSUPPORTED (the transaction has changed rows, so it cannot change the schema). */
+ftk_status client_sql_may_define(struct client_workspace *workspace);
+/* errors: FTK_CONFLICT (something that the transaction has read has changed). */
+ftk_status client_sql_reads_check(struct client_workspace *workspace);
+/* errors: the same, FTK_IN_DOUBT, and others, after which nothing has changed. */
+ftk_status client_sql_commit(struct client_workspace *workspace);
+/* Send the transaction's changes of the schema.  errors: the same. */
+ftk_status client_sql_define(struct client_workspace *workspace);
+
+/* ---- client_sql_write.c ---- */
+
+/* The result of one statement. */
+struct workspace_result {
+    struct ftk_buffer columns, types, rows; /* the elements of three arrays */
+    uint64_t width, row_count, changes;
+    size_t bytes_max;
+    int code;                             /* SQLite's, if the statement itself has failed */
+    char message[4 * FTK_ERROR_TEXT_MAX]; /* likewise */
+};
+
+/* Run one statement in the transaction.  With `repeats`, it runs again while values remain. */
+ftk_status client_sql_execute(struct client_workspace *workspace, struct ftk_span text,
+                              struct ftk_reader *values, bool repeats,
+                              struct workspace_result *result);
+void client_sql_result_clear(struct workspace_result *result);
+/* Write the entry `name` of a map: an array of `count` elements. */
+void client_sql_list_write(struct resp_out out, const char *name, uint64_t count,
+                           const struct ftk_buffer *elements);
+/* Check the deferred foreign keys. */
+ftk_status client_sql_settle(struct client_workspace *workspace, struct workspace_result *result);
+/* A statement has failed with `status`.  Returns FTK_CONFLICT instead if that may be due to
+ * outdated reads or an outdated schema. */
+ftk_status client_sql_failure_check(struct client_workspace *workspace, ftk_status status);
+/* Begin a transaction and call `run`, and do so again after each conflict.  After any other
+ * outcome, the caller ends the transaction. */
+ftk_status client_sql_attempts(struct client_workspace *workspace, bool commits,
+                               ftk_status (*run)(void *context), void *context);
+
+#endif
