@@ -124,6 +124,24 @@ out:
     return rc;
 }
 
+/* ---- for split_fill.c ---- */
+
+/* A successor has applied the pending change to a part of its records, so its own row is void. */
+ftk_status
+batch__backfill_inherit(kiln_txn *source, kiln_txn *successor)
+{
+    struct backfill backfill;
+    ftk_status rc;
+
+    FTK_TRY(backfill_load(source, &backfill));
+    backfill.txn = successor;
+    FTK_TRY(kiln_coll_open(successor, BATCH_RULES, 0, &backfill.coll));
+    rc = backfill_store(&backfill);
+out:
+    ftk_buffer_release(&backfill.indexes);
+    return rc;
+}
+
 /* ---- BACKFILL index from duplicate ---- */
 
 /* *from_inout becomes the id at which the next page begins, or 0. */

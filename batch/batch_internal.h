@@ -165,6 +165,8 @@ ftk_status batch__backfill_begin(kiln_txn *txn, const struct partition_schema *c
                                  const struct partition_schema *pending);
 /* errors: FTK_EXISTS (a duplicate), FTK_STATE (no client takes part). */
 ftk_status batch__backfill_check(kiln_txn *txn, bool *waits_out);
+/* At the end of a split: the successor waits for the backfills that its source waits for. */
+ftk_status batch__backfill_inherit(kiln_txn *source, kiln_txn *successor);
 ftk_status batch__backfill_run(struct batch_step *step);
 
 /* ---- batch_stop.c ---- */

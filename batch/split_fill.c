@@ -249,6 +249,7 @@ fill_end(struct step *step)
         FTK_TRY(partition_copy_counters(copier, copier->schema.containers[i].id));
     if (step->fill->keeps_number)
         FTK_TRY(decisions_copy(step));
+    FTK_TRY(batch__backfill_inherit(copier->from, copier->to));
     FTK_TRY(batch__locks_load(copier->from, step->notes, &locks));
     FTK_ASSERT(locks.parts.size == 0);
     FTK_TRY(batch__locks_store(copier->to, step->rules,

@@ -135,7 +135,8 @@ index_fill(struct backfill *backfill, struct client_exchange *exchange,
 }
 
 /* The pending change may be another client's, which `change` waits for.  Helping it is harmless.
- * *served_inout is the revision of the last one that needs no more help. */
+ * *served_inout is the revision of the last one that needs no more help.  After an error, such as
+ * that of a split partition, the next call begins again with a new map. */
 static void
 pending_serve(struct client_exchange *exchange, const struct client_job *change,
               uint64_t *served_inout)
@@ -155,13 +156,13 @@ pending_serve(struct client_exchange *exchange, const struct client_job *change,
         goto out;
     FTK_TRY(partition_schema_read(state.pending, &pending));
     FTK_TRY(FTK_NEW_ARRAY(&backfill.from, backfill.call.map->partition_count));
-    *served_inout = state.revision;
     for (uint32_t i = 0; i < pending.index_count && backfill.duplicate[0] == 0; i++) {
         backfill.index = pending.indexes[i].id;
         if (partition_index_needs_backfill(&client__view(&backfill.call)->schema, &pending,
                                            &pending.indexes[i]))
             FTK_TRY(index_fill(&backfill, exchange, change));
     }
+    *served_inout = state.revision;
 out:
     (void)rc;
     ftk_free(backfill.from);

@@ -132,6 +132,62 @@ class Splits(Nodes):
         self.assertEqual(sum(counts), len(after))
         self.assertGreater(min(counts), len(after) / 10)
 
+    def test_unique_values_stay_unique(self):
+        client, winners, loaded = self.client, [], []
+        client.transact(Batch().define_container("users").define_field("email", str)
+                        .define_index("users", "by_email", "email", unique=True))
+        self.fill(3000)
+        movers = [client.add("users", {"email": f"moved{n}"}) for n in range(6)]
+
+        def register(draw):
+            email = f"won{len(winners) + draw.randrange(3)}"
+            with contextlib.suppress(kiln.ExistsError):
+                winners.append((client.add("users", {"email": email}), email))
+
+        def move(draw):
+            batch = Batch().across()
+            for id in draw.sample(movers, draw.choice((1, 2))):
+                batch.put("users", id, {"email": f"moved{draw.randrange(12)}"})
+            with contextlib.suppress(kiln.ExistsError):
+                client.transact(batch)
+
+        def load(draw):
+            batch = Batch()
+            for _ in range(8):
+                loaded.append(f"loaded{len(loaded)}")
+                batch.add("users", {"email": loaded[-1]})
+            if draw.random() < 0.5:
+                client.split(batch)
+            else:
+                with client.loader() as loader:
+                    loader.write(batch)
+            time.sleep(0.02)
+
+        with self.meanwhile(register, register, move, move, load):
+            for _ in range(3):
+                self.split("bank")
+        users = dict(map(tuple, client.sql("SELECT rowid, email FROM users")))
+        moved = [users[id] for id in movers]
+        self.assertCountEqual(users.values(), {*moved, *loaded, *dict(winners).values()})
+        self.assertEqual(len(users), len(moved) + len(loaded) + len(winners))
+        for email in moved + random.Random(1).sample(sorted(users.values()), min(len(users), 200)):
+            self.assertRaises(kiln.ExistsError, client.add, "users", {"email": email})
+        for email in {f"moved{n}" for n in range(12)} - {*moved}:  # no claim was left behind
+            client.add("users", {"email": email})
+
+    def test_a_unique_index_is_defined_during_splits(self):
+        with self.client.loader() as loader:
+            for n in range(20000):
+                loader.add("accounts", {"n": n})
+        for round in range(ROUNDS):
+            self.split(f"bank.{round // 2}", "--background")
+            time.sleep(0.03 * (round % 8))
+            self.client.transact(Batch().define_index("accounts", "by_n", "n", unique=True))
+            self.eventually(lambda: self.partitions() == round + 2)
+            for n in range(round, 20000, 499):
+                self.assertRaises(kiln.ExistsError, self.client.add, "accounts", {"n": n})
+            self.client.transact(Batch().operation("DROPINDEX", "by_n"))
+
     def test_cursors_and_loaders_continue(self):
         self.fill(30000, 300)
         queries = ["SELECT rowid, text FROM orders", "SELECT text, customer FROM orders ORDER BY 2",

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "batch/split.h"
 #include "protocol/partitions/partition_claim.h"
 #include "tests/unit/replication/partition_shop.h"
 
@@ -238,8 +239,93 @@ a_backfill_ends_with_its_last_page_a_duplicate_or_its_client(void)
     shop_close();
 }
 
+/* ---- splits ---- */
+
+/* A successor of the partition, which takes all its data.  That lets it take its place here. */
+static struct split_fill
+successor_open(uint32_t partition)
+{
+    struct split_fill fill = {
+        .from = shop.partitions[partition], .id = 9, .share = {COUNT, partition}};
+    kiln_options options = KILN_OPTIONS_INIT;
+
+    options.flags = KILN_CREATE | KILN_MEMORY | KILN_MANUAL_TASKS;
+    CU_ASSERT_FATAL(kiln_open("successor", &options, &fill.to) == KILN_OK);
+    CU_ASSERT(split_source_obey(fill.from, (struct split_order){1, fill.id, false}) == FTK_OK);
+    return fill;
+}
+
+static void
+successor_fill(struct split_fill *fill, enum split_progress wanted)
+{
+    for (int steps = 0; steps == 0 || fill->progress != wanted; steps++) {
+        ftk_status rc = split_fill_step(fill);
+
+        CU_ASSERT_FATAL(steps < 10 && (rc == FTK_OK || rc == FTK_INUSE));
+    }
+}
+
+static void
+successor_serve(struct split_fill *fill)
+{
+    CU_ASSERT(split_source_obey(fill->from, (struct split_order){2, fill->id, true}) == FTK_OK);
+    successor_fill(fill, SPLIT_COMPLETE);
+    CU_ASSERT(kiln_close(fill->from) == KILN_OK);
+    shop.partitions[fill->share.remainder] = fill->to;
+}
+
+static void
+a_successor_gets_the_claims_that_change_while_it_is_filled(void)
+{
+    for (uint32_t p = 0; p < COUNT; p++) {
+        struct split_fill fill;
+        char text[64];
+
+        shop_open(SCHEMA " " INDEX);
+        fill = successor_open(p);
+        for (int n = 0; n < 24; n++) {
+            if (n == 12)
+                successor_fill(&fill, SPLIT_FOLLOWS);
+            snprintf(text, sizeof(text), "PUT users %d {\"n\":%d}", 1 + COUNT * n, n);
+            commit(1, text);
+        }
+        for (int n = 0; n < 5; n++) {
+            snprintf(text, sizeof(text), "DELETE users %d", 1 + COUNT * n);
+            commit(1, text);
+        }
+        successor_serve(&fill);
+        CHECK_EQ(claim_count(), 19);
+        shop_close();
+    }
+}
+
+/* The successor meets the pending change while it is empty, or after it has got the record. */
+static void
+a_successor_waits_for_a_backfill_exactly_if_its_source_does(void)
+{
+    for (int is_done = 0; is_done <= 1; is_done++) {
+        struct split_fill fill;
+
+        shop_open(SCHEMA);
+        CU_ASSERT(has(run(1, "PUT users 1 {\"n\":7}"), "*1"));
+        fill = successor_open(1);
+        if (is_done)
+            successor_fill(&fill, SPLIT_FOLLOWS);
+        backfill_begin(INDEX_ID);
+        successor_fill(&fill, SPLIT_FOLLOWS);
+        if (is_done)
+            CU_ASSERT(has(run(1, "BACKFILL %d 0  ", INDEX_ID), "*1"));
+        successor_serve(&fill);
+        CHECK_EQ(apply(ALL), is_done ? FTK_OK : FTK_INUSE);
+        CHECK_EQ(claim_count(), 1);
+        shop_close();
+    }
+}
+
 TEST_MAIN("partition_claims", TEST(a_partition_alone_writes_only_the_values_that_it_owns),
           TEST(a_claim_has_fixed_bytes),
           TEST(a_prepared_value_is_locked_at_its_record_and_at_its_owner),
           TEST(an_owner_may_be_behind_or_ahead_in_its_schema),
-          TEST(a_backfill_ends_with_its_last_page_a_duplicate_or_its_client))
+          TEST(a_backfill_ends_with_its_last_page_a_duplicate_or_its_client),
+          TEST(a_successor_gets_the_claims_that_change_while_it_is_filled),
+          TEST(a_successor_waits_for_a_backfill_exactly_if_its_source_does))
