@@ -164,7 +164,7 @@ class Splits(Nodes):
             time.sleep(0.02)
 
         with self.meanwhile(register, register, move, move, load):
-            for _ in range(3):
+            for _ in range(min(ROUNDS, 4)):
                 self.split("bank")
         users = dict(map(tuple, client.sql("SELECT rowid, email FROM users")))
         moved = [users[id] for id in movers]
