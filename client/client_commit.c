@@ -287,6 +287,36 @@ home_recall(struct attempt *attempt)
 
 /* ---- the attempt ---- */
 
+/*
+ * An order of the partitions in which both successors of a split take the place of their source.
+ * Partition numbers lack that property, and a repeated request finds its stored replies by place.
+ * A split adds one high bit to the remainder, so the bits count from the lowest.
+ */
+static uint64_t
+place_of(const struct partition_map *map, const struct client_job *job)
+{
+    const struct partition_share share = partition_map_share(map, job->partition);
+    const int bits = __builtin_ctz(share.modulus);
+    uint64_t place = (uint64_t)(share.remainder % (share.modulus >> bits)) << 32;
+
+    for (int bit = 0; bit < bits; bit++)
+        place |= (uint64_t)(share.remainder >> bit & 1) << (31 - bit);
+    return place;
+}
+
+static void
+part_insert(struct attempt *attempt, struct client_job *job)
+{
+    const struct partition_map *map = attempt->call->map;
+    uint32_t at = attempt->count++;
+
+    for (; attempt->call->id_client.size > 0 && at > 0 &&
+           place_of(map, attempt->parts[at - 1]) > place_of(map, job);
+         at--)
+        attempt->parts[at] = attempt->parts[at - 1];
+    attempt->parts[at] = job;
+}
+
 static ftk_status
 parts_list(struct attempt *attempt)
 {
@@ -308,7 +338,7 @@ parts_list(struct attempt *attempt)
             FTK_TRY(FTK_FAIL(FTK_TOOBIG, "a transaction may touch %d partitions",
                              CLIENT_ACROSS_PARTITIONS_MAX));
         if (p != commit->home || commit->claims)
-            attempt->parts[attempt->count++] = commit->jobs[p];
+            part_insert(attempt, commit->jobs[p]);
     }
     attempt->given = attempt->count;
     FTK_ASSERT(attempt->count > 0 && commit->jobs[commit->home] != NULL);
