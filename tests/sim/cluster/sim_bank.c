@@ -111,6 +111,25 @@ play(struct sim *sim)
     teller_run(sim, sim_teller_audit);
 }
 
+static bool
+has_split(struct sim *sim)
+{
+    const struct layout_database *database = sim_partitioned_database(sim);
+
+    return database != NULL && database->partition_count > sim->plan.partitioned.partitions;
+}
+
+static void
+play_repeats(struct sim *sim)
+{
+    sim->bank = sim_new(sizeof(*sim->bank));
+    sim_partitioned_begin(sim);
+    teller_run(sim, sim_teller_repeat);
+    sim_split_ask(sim, 0);
+    sim_partitioned_await(sim, has_split, "the split does not end");
+    teller_run(sim, sim_teller_repeat);
+}
+
 static void
 release(struct sim *sim)
 {
@@ -167,5 +186,19 @@ sim_plan_bank(uint64_t seed)
         plan.bank.split_gap = sim_spread(random, SIM_SECOND / 2, 2 * SIM_SECOND);
         plan.partitioned.partitions = between(random, 1, 3);
     }
+    return plan;
+}
+
+struct sim_plan
+sim_plan_repeats(void)
+{
+    static struct sim_owner owner;
+    struct sim_plan plan = sim_plan_bank(1);
+
+    owner = *plan.owner;
+    owner.play = play_repeats;
+    plan.owner = &owner;
+    plan.partitioned.is_drawn = false;
+    plan.partitioned.partitions = 3;
     return plan;
 }

@@ -21,6 +21,7 @@ enum {
     SIM_OBJECTS_MAX = SIM_ACCOUNTS_MAX + SIM_LISTS_MAX, /* the accounts first */
     SIM_BANK_UNIT = 10000,
     SIM_OPENING_BALANCE = 50,
+    SIM_REPEATED = 60, /* requests of sim_teller_repeat */
 };
 
 /* What a transaction has read from an object, or has left in it. */
@@ -59,7 +60,8 @@ struct sim_bank {
     uint64_t ids[SIM_ACCOUNTS_MAX];
     struct ftk_buffer book; /* struct sim_txn */
     struct sim_split split;
-    bool is_open; /* the tellers begin new transactions */
+    int64_t repeated[SIM_REPEATED][3]; /* the ids that those requests have returned */
+    bool is_open;                      /* the tellers begin new transactions */
 };
 
 /* ---- sim_book.c ---- */
@@ -93,16 +95,20 @@ void sim_book_check(struct sim_census *last);
 
 void sim_teller_open_accounts(struct sim_process *process);
 void sim_teller_work(struct sim_process *process);
+void sim_teller_repeat(struct sim_process *process);
 void sim_teller_audit(struct sim_process *process);
 uint64_t sim_teller_sending(struct sim_process *process, struct sim_host *to,
                             struct ftk_span bytes);
 
 /* ---- sim_splits.c ---- */
 
+void sim_split_ask(struct sim *sim, uint32_t partition); /* PARTITION_NONE cancels */
 void sim_splits_start(struct sim *sim); /* they are requested until the faults are healed */
 
 /* ---- sim_bank.c ---- */
 
 struct sim_plan sim_plan_bank(uint64_t seed);
+/* Without faults: requests with ids, a split, and the same requests again. */
+struct sim_plan sim_plan_repeats(void);
 
 #endif

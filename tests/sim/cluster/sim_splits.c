@@ -23,14 +23,13 @@ on_answered(void *context, struct sim_host *from, struct ftk_span reply, bool se
                  (int)head.text.size, (const char *)head.text.bytes);
 }
 
-/* PARTITION_NONE cancels. */
-static void
-command_send(struct sim *sim, uint32_t partition)
+void
+sim_split_ask(struct sim *sim, uint32_t partition)
 {
     struct sim_message message = {
         .place = SIM_OUTSIDE, .to = sim_cluster_leader(sim), .commands = 1, .done = on_answered};
 
-    if (message.to == NULL || sim->calm)
+    if (message.to == NULL)
         return;
     if (partition == PARTITION_NONE)
         sim_command_add(&message.bytes, "KILN.CLUSTER PLAN SPLIT shop CANCEL");
@@ -45,7 +44,8 @@ on_cancel(struct sim *sim, void *subject, uint64_t tag)
 {
     (void)subject;
     (void)tag;
-    command_send(sim, PARTITION_NONE);
+    if (!sim->calm)
+        sim_split_ask(sim, PARTITION_NONE);
 }
 
 static void
@@ -56,7 +56,7 @@ on_split(struct sim *sim, void *subject, uint64_t tag)
     if (sim->calm)
         return;
     if (database != NULL && database->partition_count < PARTITIONS_ENOUGH)
-        command_send(sim, sim_below(sim, database->partition_count));
+        sim_split_ask(sim, sim_below(sim, database->partition_count));
     sim_after(sim, 1 + sim_below(sim, 2 * sim->plan.bank.split_gap), on_split, subject, tag);
 }
 

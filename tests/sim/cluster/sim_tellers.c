@@ -16,7 +16,8 @@ enum { WORDS_MAX = 6 * SIM_OBJECTS_MAX + 8, PATIENCE_MS = 60000 };
 /* How a batch is sent. */
 enum manner {
     TRANSACT,
-    ONCE, /* with a request id of the program, as by the gateway */
+    ONCE,       /* with a request id of the program, as by the gateway */
+    ONCE_ALONE, /* likewise, and no later request has its client name */
     SPLIT,
     SNAPSHOT,
 };
@@ -122,12 +123,12 @@ batch_send(struct sim_teller *teller, uint32_t number, const char *text, enum ma
         words[count] = (struct ftk_span){(const uint8_t *)at, strcspn(at, " ")};
     }
     FTK_ASSERT(client__call_begin(teller->client, &options, &call, &pinned) == FTK_OK);
-    if (manner == ONCE) {
-        snprintf(name, sizeof(name), "teller%u", teller->process.number);
+    if (manner == ONCE || manner == ONCE_ALONE) {
+        snprintf(name, sizeof(name), "teller%u", manner == ONCE ? teller->process.number : number);
         call.id_client = client__text(name);
         call.id_sequence = number;
     }
-    return (kiln_status)client_run(&call, manner <= ONCE ? CLIENT_RUN_TRANSACT : CLIENT_RUN_SPLIT,
+    return (kiln_status)client_run(&call, manner < SPLIT ? CLIENT_RUN_TRANSACT : CLIENT_RUN_SPLIT,
                                    pinned, words, count, reply_out);
 }
 
@@ -473,6 +474,38 @@ sim_teller_open_accounts(struct sim_process *process)
     teller_disconnect(draft.teller);
     kiln_client_reply_free(reply);
     ftk_buffer_release(&draft.text);
+}
+
+/* Each request adds three records.  In a second run it must return the same ids, or a doubt. */
+void
+sim_teller_repeat(struct sim_process *process)
+{
+    struct sim_teller *teller = (struct sim_teller *)process;
+    struct sim *sim = process->sim;
+
+    teller_connect(teller, PATIENCE_MS);
+    for (uint32_t n = 1; n <= SIM_REPEATED && !sim_failed(sim); n++) {
+        int64_t *ids = sim->bank->repeated[n - 1];
+        struct ftk_buffer text = {0};
+        kiln_reply *reply = NULL;
+        kiln_status rc;
+
+        ftk_buffer_printf(&text, "ACROSS");
+        for (uint32_t i = 0; i < 3; i++)
+            ftk_buffer_printf(&text, " ADD item {\"owner\":%u}", 3 * n + i);
+        rc = batch_send(teller, n, (const char *)text.bytes, ONCE_ALONE, &reply);
+        if (rc != KILN_OK && (rc != KILN_IN_DOUBT || ids[0] == 0))
+            sim_fail(sim, "request %u fails: %s", n, ftk_error_last()->text);
+        sim->counters[SIM_BANK_REPEATS] += rc == KILN_OK && ids[0] != 0;
+        for (uint32_t i = 0; rc == KILN_OK && i < 3; i++) {
+            if (ids[i] != 0 && ids[i] != reply->elements[1 + i].integer)
+                sim_fail(sim, "the repetition of request %u has another reply", n);
+            ids[i] = reply->elements[1 + i].integer;
+        }
+        kiln_client_reply_free(reply);
+        ftk_buffer_release(&text);
+    }
+    teller_disconnect(teller);
 }
 
 /* Every object can be locked again, and the last snapshot shows the outcome of all transactions. */
