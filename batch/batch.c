@@ -35,7 +35,7 @@ batch_check(struct batch *batch, struct resp_out out)
 {
     batch->writes = batch->is_sql && batch_sql_writes(batch->arguments[0]);
     if (batch->writes && batch->partition_count > 0) {
-        resp_error(out, "READONLY SQL can only read a partitioned database; write with KILN.TXN");
+        resp_error(out, "READONLY SQL can only read one partition; write to the whole database");
         return false;
     }
     if (batch->is_sql && batch->count % 2 == 0)

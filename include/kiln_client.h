@@ -236,7 +236,7 @@ KILN_API kiln_status kiln_client_split(kiln_client *client, const kiln_client_ba
                                        const kiln_client_call *call, kiln_reply **reply_out);
 
 /*
- * Run SQL statements, as KILN.SQL does.  On a partitioned database they can only read.  A parameter
+ * Run statements as one transaction, as KILN.SQL does.  docs/sql.md has the rules.  A parameter
  * has type KILN_TEXT, KILN_BYTES, KILN_INT, KILN_BOOL, KILN_DOUBLE or KILN_DATETIME, which is bound
  * as text; type 0 is NULL.  The reply has a map of `columns`, `rows`, `changes` and `last_id` for
  * each statement.
@@ -258,7 +258,7 @@ KILN_API kiln_status kiln_client_sql(kiln_client *client, const char *text,
  * without parameters may then have several statements.  They are one transaction, and the rows are
  * those of the last.
  *
- * errors: KILN_READONLY (it writes without KILN_CLIENT_WRITE, or the database is partitioned),
+ * errors: KILN_READONLY (it writes without KILN_CLIENT_WRITE),
  * KILN_INVALID (it is malformed, empty or not alone; a value is missing or extra), KILN_STATE
  * (BEGIN, COMMIT or ROLLBACK), KILN_TOOBIG.
  */
@@ -288,7 +288,10 @@ KILN_API void kiln_client_sql_close(kiln_client_cursor *cursor); /* NULL is fine
  * thread at a time.  Of `call`, KILN_CLIENT_WRITE allows writes, and timeout_ms limits each wait
  * for the writer lock.  A database in the process has kiln_sql_open instead.
  *
- * errors: KILN_NOTFOUND, KILN_UNSUPPORTED (the database is partitioned, or in the process).
+ * On a partitioned database the client holds the transaction, and takes no lock.  A statement or
+ * the COMMIT returns KILN_CONFLICT if something that the transaction has read has changed.
+ *
+ * errors: KILN_NOTFOUND, KILN_UNSUPPORTED (the database is in the process).
  */
 KILN_API kiln_status kiln_client_session_open(kiln_client *client, const kiln_client_call *call,
                                               kiln_client_session **session_out);

@@ -563,7 +563,7 @@ export interface Client {
     /** As QUERY in docs/commands.md.  With `select`, each row is an array. */
     query(container: string, query?: {where?: unknown[]; select?: string[]; order?: string[]; group?: string[]},
         options?: CallOptions): AsyncGenerator<Found | unknown[]>;
-    /** As Database.sql.  On a partitioned database it can only read. */
+    /** As Database.sql. */
     sql<R = Record<string, ClientValue>>(text: string, parameters?: SqlParameters,
         options?: CallOptions & IntegerOptions): ClientRows<R>;
     prepare<R = SqlRow>(text: string, options?: CallOptions & IntegerOptions): ClientStatement<R>;

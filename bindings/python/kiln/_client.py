@@ -305,7 +305,7 @@ class Client:
         """Run SQL in a transaction of its own, as Database.sql() does.
 
         `parameters` is a sequence for `?`, or a mapping for `:name`.  A write has committed when
-        this returns.  On a partitioned database, SQL can only read.
+        this returns.
         """
         return run_sql(self._owner, self._call, text, parameters)
 
