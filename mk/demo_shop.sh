@@ -1,8 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# mk/demo_shop.sh BUILD SECONDS -- run examples/shop on a directory, and then on six nodes, of which
-# one is killed.  Files go into TMPDIR.
-set -eu
+# mk/demo_shop.sh BUILD SECONDS -- run examples/shop on a directory, and then on six nodes.  While
+# it sells there, a partition is split and a node is killed.  Files go into TMPDIR.
+set -eu -o pipefail
 seconds=$2
 top=$(dirname "$0")/..
 # shellcheck source=mk/demo_nodes.sh
@@ -25,10 +25,22 @@ for _ in 2 3 4 5 6; do
 done
 "$bin/kiln" cluster create "$first" shop --partitions 8 >/dev/null
 shop "kiln://$first/shop" open
-shop "kiln://$first/shop" sell "$seconds" &
-selling=$!
-sleep $((seconds / 2))
+
+# while_selling COMMAND... -- the shop sells from before the command until after it.
+while_selling() {
+    rm -f "$dir/done"
+    (until [ -e "$dir/done" ]; do shop "kiln://$first/shop" sell $((seconds / 2)); done) &
+    local selling=$!
+    sleep $((seconds / 4))
+    "$@"
+    touch "$dir/done"
+    wait $selling
+}
+
+split() { "$bin/kiln" cluster split "$first" shop.3 | tail -n 1; }
+
+echo "kiln cluster split of shop.3"
+while_selling split
 echo "kill -9 of node 6, $address"
-node_kill "$address"
-wait $selling
+while_selling node_kill "$address"
 shop "kiln://$first/shop" audit
