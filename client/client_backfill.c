@@ -170,6 +170,20 @@ out:
     client__map_release(&backfill.call);
 }
 
+/* SQL's changes have internal operations, which client__operation refuses. */
+bool
+client__defines_unique(const struct client_request *request)
+{
+    const struct batch_operation *operation;
+
+    for (size_t n = 0; request->command == CLIENT_ALTER && n < request->count &&
+                       (operation = batch_operation_find(request->arguments[n])) != NULL;
+         n += 1 + operation->arity)
+        if (operation->id == BATCH_OP_UNIQUE)
+            return true;
+    return false;
+}
+
 void
 client__backfill(struct client_exchange *exchange, const struct client_job *change)
 {

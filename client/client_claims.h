@@ -28,8 +28,12 @@ bool client__claims_wanted(const kiln_reply *reply);
  * a split, also that of an owner. */
 void client__claims_commit(struct client_call *call, struct client_job *job);
 
-/* client_backfill.c: drive an exchange until its schema change is done.  Meanwhile, take the claims
- * of existing records in the change's global indexes to their owners. */
+/* ---- client_backfill.c ---- */
+
+/* Is the request a schema change with UNIQUE, which may need a backfill? */
+bool client__defines_unique(const struct client_request *request);
+/* Drive an exchange until its schema change is done.  Meanwhile, take the claims of existing
+ * records in the change's global indexes to their owners. */
 void client__backfill(struct client_exchange *exchange, const struct client_job *change);
 
 #endif

@@ -571,8 +571,8 @@ client_send(struct client_call *call, struct client_request *requests, size_t co
              n += 1 + operation->arity) {
             jobs[i].part.operations++;
             jobs[i].drops |= request->command == CLIENT_ALTER && (operation->flags & BATCH_FREES);
-            backfills |= request->command == CLIENT_ALTER && operation->id == BATCH_OP_UNIQUE;
         }
+        backfills |= client__defines_unique(request);
         client__exchange_add(&exchange, &jobs[i]);
     }
     if (backfills)

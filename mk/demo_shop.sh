@@ -26,12 +26,15 @@ done
 "$bin/kiln" cluster create "$first" shop --partitions 8 >/dev/null
 shop "kiln://$first/shop" open
 
+orders() { "$bin/kiln" sql "kiln://$first/shop" 'SELECT count(*) FROM orders'; }
+
 # while_selling COMMAND... -- the shop sells from before the command until after it.
 while_selling() {
     rm -f "$dir/done"
     (until [ -e "$dir/done" ]; do shop "kiln://$first/shop" sell $((seconds / 2)); done) &
-    local selling=$!
-    sleep $((seconds / 4))
+    local selling=$! before
+    before=$(orders)
+    while kill -0 $selling && [ "$(orders)" = "$before" ]; do sleep 0.5; done
     "$@"
     touch "$dir/done"
     wait $selling

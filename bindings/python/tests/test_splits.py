@@ -188,6 +188,24 @@ class Splits(Nodes):
                 self.assertRaises(kiln.ExistsError, self.client.add, "accounts", {"n": n})
             self.client.transact(Batch().operation("DROPINDEX", "by_n"))
 
+    def test_copies_keep_a_unique_index_that_sql_has_added(self):
+        self.client.sql("CREATE TABLE users(id INTEGER PRIMARY KEY, email TEXT)")
+        self.client.sql("INSERT INTO users(email) SELECT value FROM json_each('[1,2,3,4,5,6,7,8]')")
+        self.client.sql("CREATE UNIQUE INDEX one ON users(email)")
+        self.split("bank")
+        self.kiln("backup", self.url, "saved")
+        self.kiln("restore", self.url + "2", "saved")
+        self.kiln("cluster", "create", self.addresses[0], "bank3", "--partitions", "4")
+        subprocess.run([PROGRAMS + "kiln", "import", self.url + "3"], check=True,
+                       input=subprocess.check_output([PROGRAMS + "kiln", "export", self.url]),
+                       stdout=subprocess.DEVNULL)
+        for suffix in "", "2", "3":
+            with kiln.connect(self.url + suffix, timeout=120) as copy:
+                for email in "12345678":
+                    self.assertRaises(kiln.ExistsError, copy.add, "users", {"email": email})
+                copy.sql("DELETE FROM users WHERE email = '3'")
+                copy.sql("INSERT INTO users(email) VALUES ('3')")
+
     def test_cursors_and_loaders_continue(self):
         self.fill(30000, 300)
         queries = ["SELECT rowid, text FROM orders", "SELECT text, customer FROM orders ORDER BY 2",
