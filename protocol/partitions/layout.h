@@ -52,7 +52,8 @@ struct layout_partition {
     uint32_t leader; /* the preferred one, among `planned` */
     bool pinned;     /* an operator chose the plan, and rebalancing keeps it */
     struct layout_move move;
-    /* The group had committed this index in this term when its last move ended. */
+    /* The group had committed this index in this term when its last move ended.  A revival raises
+     * the term, and clears the index. */
     uint64_t floor_term, floor_index;
 
     uint32_t group;               /* of a successor; 0: see layout_group */
@@ -60,6 +61,15 @@ struct layout_partition {
     bool wants_split;             /* an operator has asked for one, and it has not ended */
     bool was_source;              /* it may still hold the state of a cancelled split */
 };
+
+/* The high half of a partition's term counts its revivals (replication/node/node_revival.c). */
+#define LAYOUT_TERM_BITS 32
+
+static inline uint32_t
+layout_revivals(uint64_t term)
+{
+    return (uint32_t)(term >> LAYOUT_TERM_BITS);
+}
 
 struct layout_split {
     bool is_used; /* otherwise all that concerns splits is zero, and older nodes read the layout */

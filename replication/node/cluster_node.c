@@ -530,6 +530,7 @@ node_group_status(const struct node *node, uint32_t id, struct node_group_status
     status->slot_last = group_is_database(group) ? 0 : slot_first(node, id + 1) - 1;
     status->first = group->log.base + 1;
     status->last = group->log.last;
+    status->last_term = group_log_term(&group->log, group->log.last);
     status->durable = group->durable;
     status->commit = group->commit;
     status->checkpointed = group->checkpointed;

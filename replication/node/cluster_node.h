@@ -322,6 +322,7 @@ struct node_group_status {
     uint32_t slot_first, slot_last;
     uint64_t term;
     uint64_t first, last, durable, commit, checkpointed; /* indexes of its log */
+    uint64_t last_term;                                  /* of the entry `last` */
     struct machine_position applied;
     /* For so long, at most, has it lacked something that was committed, not counting the way of a
      * frame from the leader.  UINT64_MAX: it has never been up to date. */

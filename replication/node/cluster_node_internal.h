@@ -264,8 +264,10 @@ struct group_partition {
     uint64_t schema_version;
     uint64_t reported_term, reported_index; /* of its leadership and its configuration */
     uint64_t lead_term;
-    uint64_t return_ms; /* when it may hand leadership to the preferred node */
-    uint32_t returns;   /* recent times that it has led instead of that node */
+    uint64_t return_ms;      /* when it may hand leadership to the preferred node */
+    uint32_t returns;        /* recent times that it has led instead of that node */
+    uint32_t revivals_heard; /* the most that a frame's term has shown */
+    uint64_t wary_ms;        /* until then it wins no election without the newest catalog */
 };
 
 struct group {
@@ -760,6 +762,22 @@ void splits_begin(struct node *node, struct layout *layout);
 ftk_status splits_edit(struct node *node, struct layout *layout,
                        const struct node_plan_change *change);
 
+/* node_revival.c; those that return a bool accept any group */
+/* On the leader of group 1.  errors: FTK_NOTFOUND, FTK_STATE, FTK_VERSION. */
+ftk_status revival_plan(struct node *node, struct layout *layout,
+                        const struct node_plan_change *change);
+/* Likewise: the partition has a leader, although most of its copies may be down. */
+bool revival_lacks_voters(const struct node *node, const struct layout_database *database,
+                          uint32_t n);
+bool revival_ignores(struct group *group, const struct frame *frame);
+bool revival_shuns(const struct group *group, uint32_t version); /* a peer would break the rules */
+bool revival_needs_checkpoint(const struct group *group);        /* before it offers a snapshot */
+bool revival_is_due(const struct group *group); /* this copy is a survivor, and has yet to act */
+void revival_turn(struct group *group);
+void revival_discard_log(const struct group *group); /* the node's new layout lacks this copy */
+/* As partition_advance: give a copy that a revival has emptied its vote again. */
+const char *revival_advance(struct group *group, struct members *members, uint32_t *id_out);
+
 /* node_reports.c */
 ftk_status reports_receive(struct node *node, uint32_t from, const struct frame *frame);
 void reports_hasten(struct node *node);
@@ -769,6 +787,9 @@ void reports_close(struct node *node);
 /* group_partition.c; those that return a bool or a number accept any group */
 /* The first configuration.  errors: FTK_WOULDBLOCK (group 1 lags), FTK_NOMEM. */
 ftk_status partition_founders(const struct group *group, struct ftk_buffer *bytes);
+/* A configuration in which these nodes, one for each copy, vote.  errors: FTK_WOULDBLOCK. */
+ftk_status partition_members(const struct group *group, const uint32_t *ids,
+                             struct members *members_out);
 uint64_t partition_first_term(const struct group *group); /* of a copy without a log */
 bool partition_ignores(const struct group *group, const struct frame *frame);
 bool partition_needs_checkpoint(const struct group *group);

@@ -156,6 +156,8 @@ feed_answered(struct group *group, uint32_t id, const struct frame *appended)
 static bool
 offer_waits(const struct group *group, const struct feed *feed)
 {
+    if (feed->lacks_base && revival_needs_checkpoint(group))
+        return true;
     return group_is_partition(group) && feed->lacks_base &&
            group->database.checkpoint_ms < feed->lacks_ms &&
            group->node->now_ms < feed->lacks_ms + REQUEST_WAIT_MS &&
@@ -490,7 +492,7 @@ feeds_turn(struct group *group)
         if (!feed->beat && feed->sent == group->log.last)
             continue;
         peer = peer_find(group->node, feed->id);
-        if (peer != NULL && link_is_ready(peer->link))
+        if (peer != NULL && link_is_ready(peer->link) && !revival_shuns(group, peer->link->version))
             feed_turn(group, feed, peer->link);
     }
 }

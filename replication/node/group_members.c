@@ -381,6 +381,8 @@ configuration_advance(struct group *group)
         what = voters_advance(group, &members, &id);
     else if (group_is_partition(group))
         what = partition_advance(group, &members, &id);
+    if (what == NULL && group_is_partition(group))
+        what = revival_advance(group, &members, &id);
     for (uint32_t i = 0; what == NULL && i < members.count; i++) {
         id = members.at[i].id;
         what = member_advance(group, &members, &members.at[i]);

@@ -50,20 +50,29 @@ member_add(struct members *members, const struct members *cluster, uint32_t id)
 }
 
 ftk_status
-partition_founders(const struct group *group, struct ftk_buffer *bytes)
+partition_members(const struct group *group, const uint32_t *ids, struct members *members_out)
 {
     const struct members *cluster = group_members_committed(group->node->groups);
-    const uint32_t *founders = group->partition.layout->founders;
-    struct members members;
 
-    members_init(&members);
-    memcpy(members.cluster, group->node->identity.cluster, MEMBERS_UUID_BYTES);
+    members_init(members_out);
+    memcpy(members_out->cluster, group->node->identity.cluster, MEMBERS_UUID_BYTES);
     for (uint32_t i = 0; i < group->partition.database->copies; i++) {
-        if (founders[i] >= cluster->id_next)
+        if (ids[i] >= cluster->id_next)
             return FTK_ANSWER(FTK_WOULDBLOCK, "this node does not know all members yet");
-        member_add(&members, cluster, founders[i])->voter = true;
+        member_add(members_out, cluster, ids[i])->voter = true;
     }
-    FTK_ASSERT(members_voters(&members) == group->partition.database->copies);
+    FTK_ASSERT(members_voters(members_out) == group->partition.database->copies);
+    return FTK_OK;
+}
+
+ftk_status
+partition_founders(const struct group *group, struct ftk_buffer *bytes)
+{
+    struct members members;
+    ftk_status rc = partition_members(group, group->partition.layout->founders, &members);
+
+    if (rc != FTK_OK)
+        return rc;
     members_encode(&members, bytes);
     return ftk_buffer_status(bytes);
 }
@@ -169,7 +178,7 @@ bool
 partition_has_work(const struct group *group)
 {
     return group_is_partition(group) &&
-           (group->partition.layout->move.to != 0 ||
+           (group->partition.layout->move.to != 0 || revival_is_due(group) ||
             (group->lead_term != 0 && group->partition.layout->leader != group->node->identity.id &&
              members_is_voter(group_members(group), group->partition.layout->leader) &&
              node__reaches(group->node, group->partition.layout->leader)));
@@ -231,4 +240,5 @@ partition_turn(struct group *group)
         reports_hasten(group->node);
     partition->reported_term = term;
     partition->reported_index = index;
+    revival_turn(group);
 }

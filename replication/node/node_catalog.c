@@ -246,6 +246,7 @@ group_drop(struct group **place)
 
     ftk_log(node->options.log, FTK_LOG_INFO, "%s%s is dropped",
             group_is_partition(group) ? "the copy of " : "", group_name(group).text);
+    revival_discard_log(group);
     *place = group->next;
     group->next = node->dropped;
     node->dropped = group;

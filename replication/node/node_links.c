@@ -426,7 +426,7 @@ frame_receive(struct node_link *link, struct ftk_span bytes)
     group = group_find(node, frame.group);
     if (group == NULL || group->consensus == NULL) /* a ping, or a database that is not open */
         return FTK_OK;
-    return group_receive(group, link->peer, &frame);
+    return revival_ignores(group, &frame) ? FTK_OK : group_receive(group, link->peer, &frame);
 }
 
 /* Returns how many of the bytes are dealt with; the rest is the beginning of a frame. */

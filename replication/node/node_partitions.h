@@ -69,6 +69,7 @@ enum node_plan_kind {
     NODE_PLAN_NODE,      /* change a node's zone, weight or draining state */
     NODE_PLAN_REPLACE,   /* only as a dry run: the next node that joins replaces `node` */
     NODE_PLAN_PIN,       /* choose the nodes of one partition */
+    NODE_PLAN_REVIVE,    /* make the copy on `node` the only voter of one partition */
     NODE_PLAN_CANCEL,    /* forget planned moves, undo those in flight, and end unfinished drains */
     NODE_PLAN_SPLIT,     /* split the partition `name`, or each one of that database */
     NODE_PLAN_SPLIT_ABOVE,  /* set the database's size for automatic splits */
@@ -90,6 +91,7 @@ struct node_plan_change {
     uint64_t split_above;                 /* bytes; 0: never */
     uint32_t node_count;                  /* 0: rebalancing may move the partition again */
     uint32_t nodes[PARTITION_COPIES_MAX]; /* the preferred leader first */
+    uint32_t revivals; /* NODE_PLAN_REVIVE, with `name`: how many the survivor knows of */
 };
 
 /* Change the plan.  The cluster then makes the moves by itself, whichever node leads.

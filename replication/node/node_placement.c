@@ -400,12 +400,13 @@ quorums_check(struct node *node, const struct layout *layout, uint32_t id, bool 
         for (uint32_t n = 0; n < database->partition_count; n++) {
             const struct layout_partition *partition = &database->partitions[n];
 
-            if (!layout_ids_have(partition->nodes, database->copies, id))
+            if (!layout_ids_have(partition->nodes, database->copies, id) ||
+                revival_lacks_voters(node, database, n))
                 continue;
             if (!node__reaches_quorum(node, partition->nodes, database->copies))
                 return FTK_FAIL(FTK_STATE,
                                 "the copy on node %" PRIu32 " cannot move: partition %s.%" PRIu32
-                                " has no quorum of reachable copies",
+                                " has no quorum of reachable copies; see kiln cluster revive",
                                 id, database->name, n);
             if (!is_replaced && !node__reaches_quorum(node, partition->planned, database->copies))
                 return FTK_FAIL(FTK_STATE,
@@ -637,10 +638,11 @@ node_plan_change(struct node *node, const struct node_plan_change *change,
     case NODE_PLAN_NODE: FTK_TRY(node_edit(&draft, change)); break;
     case NODE_PLAN_REPLACE: FTK_TRY(replace_edit(&draft, change->node)); break;
     case NODE_PLAN_PIN: FTK_TRY(pin_edit(&draft, change)); break;
+    case NODE_PLAN_REVIVE: FTK_TRY(revival_plan(node, &draft.layout, change)); break;
     case NODE_PLAN_CANCEL: FTK_TRY(cancel_edit(&draft)); break;
     default: FTK_TRY(splits_edit(node, &draft.layout, change));
     }
-    if (change->kind != NODE_PLAN_CANCEL)
+    if (change->kind != NODE_PLAN_CANCEL && change->kind != NODE_PLAN_REVIVE)
         FTK_TRY(space_check(&draft));
     FTK_TRY(streams_check(&draft));
     if (!change->dry_run)

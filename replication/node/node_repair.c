@@ -173,7 +173,8 @@ partition_repair(struct repair *repair, struct layout_database *database, uint32
     uint64_t size = targets->size_of(targets->context, layout_group(database, n));
 
     FTK_ASSERT(at < targets->count && !layout_ids_have(partition->planned, database->copies, id));
-    if (!node__reaches_quorum(repair->node, partition->nodes, database->copies))
+    if (!node__reaches_quorum(repair->node, partition->nodes, database->copies) &&
+        !revival_lacks_voters(repair->node, database, n))
         return REPAIR_NO_QUORUM;
     if (targets->down[at])
         return REPAIR_NO_ZONE;

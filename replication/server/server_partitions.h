@@ -65,6 +65,10 @@ void server__snapshot_mode(struct command *command); /* KILN.SNAPSHOT ON and OFF
 
 void server__kiln_plan(struct command *command);
 
+/* ---- server_revival.c ---- */
+
+void server__kiln_copy(struct command *command);
+
 /* ---- server_databases.c: batches, and commands that wait for a change of the catalog ---- */
 
 struct batch;

@@ -294,6 +294,12 @@ change_take(struct command *command, struct node_plan_change *change)
     }
     if (rest.count > 3 && !change->dry_run && server__is(word, "split"))
         return split_take(&rest, change);
+    if (rest.count == 6 && server__is(word, "revive")) {
+        change->kind = NODE_PLAN_REVIVE;
+        return pin_take(&rest, 4, change) &&
+               server__number(&rest, 4, "a node's id", 1, UINT32_MAX, &change->node) &&
+               server__number(&rest, 5, "the number of revivals", 0, UINT32_MAX, &change->revivals);
+    }
     if (rest.count > 3 && server__is(word, "pin")) {
         change->kind = NODE_PLAN_PIN;
         return pin_take(&rest, rest.count, change);

@@ -295,6 +295,8 @@ static const struct local_command commands[] = {
      "Keep the restore of a partitioned database alive: NAME GENERATION", NEEDS_ADMIN},
     {"kiln.restore|help", 2, ALWAYS, help, NULL, "List the subcommands", NEEDS_LOGIN},
     {"kiln.cluster", -2, LOCAL_CONTAINER, NULL, "cluster", "Commands about members", NEEDS_LOGIN},
+    {"kiln.cluster|copy", 3, MANAGING, server__kiln_copy, NULL,
+     "Internal: describe this node's copy of a PARTITION", NEEDS_CLUSTER_ADMIN},
     {"kiln.cluster|demote", 3, MANAGING, server__kiln_role, NULL,
      "Start making the member with this ID a read replica", NEEDS_CLUSTER_ADMIN},
     {"kiln.cluster|join", -5, MANAGING, server__kiln_join, NULL,

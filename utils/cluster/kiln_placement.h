@@ -9,6 +9,7 @@ int utils_cluster_add(const struct utils_call *call);
 int utils_cluster_drain(const struct utils_call *call);
 int utils_cluster_place(const struct utils_call *call);
 int utils_cluster_rebalance(const struct utils_call *call);
+int utils_cluster_revive(const struct utils_call *call); /* kiln_revive.c */
 int utils_cluster_set(const struct utils_call *call);
 int utils_cluster_split(const struct utils_call *call);
 int utils_cluster_where(const struct utils_call *call);
