@@ -25,6 +25,8 @@ enum {
     LIMITED_HOLD_MS_MAX = 250,
 };
 
+#define SEALED_ERROR "TRYAGAIN A partition is being split"
+
 struct held {
     struct node_request barrier; /* first; it names the group */
     struct hold *hold;
@@ -88,6 +90,24 @@ server__is_held(const struct server *server, uint32_t group)
     for (const struct hold *hold = server->holds; hold != NULL; hold = hold->next)
         if (!hold->rests && hold_covers(hold, group))
             return true;
+    return false;
+}
+
+/* A hold cannot delay the writes to the successors of a sealed source, which may already serve.
+ * Only the source's leader seals it, and only after its own layout says so.  A seal of an earlier
+ * leader keeps the hold from draining (batch_pending_any). */
+static bool
+covers_sealed_source(const struct server *server, const struct hold *hold)
+{
+    const struct layout *layout = node_layout(server->options.node);
+
+    for (uint32_t i = 0; i < layout->database_count; i++) {
+        const struct layout_database *database = &layout->databases[i];
+
+        if (database->split.runs && database->split.seals &&
+            hold_covers(hold, layout_group(database, database->split.source)))
+            return true;
+    }
     return false;
 }
 
@@ -286,6 +306,12 @@ server__snapshot_hold(struct command *command)
     if (!command->session->waiting && !hold_begin(command))
         return;
     hold = hold_of_session(command->session);
+    if (hold != NULL && covers_sealed_source(command->server, hold)) {
+        server__hold_abandon(command->session);
+        resp_error(command->out, SEALED_ERROR);
+        server__snapshot_wait(command, false);
+        return;
+    }
     while (hold != NULL && hold->drained < hold->count &&
            is_drained(command->server, hold->at[hold->drained].barrier.group))
         hold->drained++;
@@ -359,6 +385,8 @@ server__snapshot_release(struct command *command)
         hold->deposed |= !still_leads(server, &hold->at[i]);
     if (hold->deposed)
         resp_error(command->out, "TRYAGAIN A partition's leader may have changed during the hold");
+    else if (covers_sealed_source(server, hold))
+        resp_error(command->out, SEALED_ERROR);
     else
         resp_status(command->out, "OK");
     hold->session = NULL;

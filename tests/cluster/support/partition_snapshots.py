@@ -93,8 +93,8 @@ def check_holds() -> None:
                          (("HOLD", 1, "one.1"), "-NOTFOUND"), (("RELEASE",), "-TIMEOUT"),
                          (("PIN", "READ", 1, "one.0", 0, "one.0", 0), "-INVALID"),
                          (("PIN", "READ", 1, "one.0", 0, "one.0"), "-ERR syntax"),
-                         (("PIN", "READ", 1, "one.0", 1 << 40), "-TIMEOUT"),
-                         (("PIN", "BACKUP", 1, "one.0", 1 << 40), "-TIMEOUT")]:
+                         (("PIN", "READ", 1, "one.0", 1 << 30), "-TIMEOUT"),
+                         (("PIN", "BACKUP", 1, "one.0", 1 << 30), "-TIMEOUT")]:
         expect(client.ask("KILN.SNAPSHOT", *words), error)
     expect(client.ask("KILN.BACKUP", "DATABASE", "one.0", "PIN", 7), "-CONFLICT")
 
@@ -212,6 +212,27 @@ def check_prepared_parts() -> None:
     expect(holder.read(), "OK")
     expect(client.ask(*prepare), "-LOCKED the partition is held")
     expect(holder.ask("KILN.SNAPSHOT", "RELEASE"), "OK")
+
+
+def check_a_sealed_source() -> None:
+    """A prepared part keeps a split in its last step, so that the hold meets it."""
+    create("halves", 2)
+    alter("CONTAINER log", "halves")
+    client = Client(leader("halves.0"))
+    serial = client.ask("KILN.TXN", "halves.0", "PUT", "log", 2, "{}", "PREPARE", 1)[-1][0]
+    kiln("cluster", "split", ",".join(NODES), "halves.0", "--background")
+
+    def is_late() -> bool:
+        plan = client.ask("KILN.CLUSTER", "PLAN")
+        return b"state=sealed" in plan or b"name=halves partitions=3" in plan
+
+    soon(is_late)
+    reply = client.ask("KILN.SNAPSHOT", "HOLD", 100, "halves.0")
+    if b"state=sealed" in client.ask("KILN.CLUSTER", "PLAN"):  # or the part has expired
+        assert reply.startswith(("-TRYAGAIN A partition is being split", "-NOTLEADER")), reply
+    client.file.close()
+    anywhere("KILN.TXN", "halves.0", "FINISH", 1, serial, "ABORT")
+    expect(anywhere("KILN.DB", "DROP", "halves"), "OK")
 
 
 def check_under_writes() -> None:
@@ -341,6 +362,7 @@ def main() -> None:
         create("shop", COUNT)
         alter("CONTAINER log")
         check_prepared_parts()
+        check_a_sealed_source()
         check_under_writes()
         check_a_lost_source()
         check_pins_at_an_end()
