@@ -243,8 +243,9 @@ alter_step(struct sim_host *leader)
         return false;
     sim_command_add(&message.bytes,
                     "KILN.ONCE admin %llu KILN.DB ALTER shop CONTAINER item CONTAINER note "
-                    "FIELD owner int FIELD n int PARTITIONKEY item owner",
-                    (unsigned long long)admin->sequence + 1);
+                    "FIELD owner int FIELD n int PARTITIONKEY item owner%s",
+                    (unsigned long long)admin->sequence + 1,
+                    leader->sim->plan.bank.unique ? " UNIQUE note one_receipt n" : "");
     admin->altering = true;
     (void)sim_exchange_begin(leader->sim, message);
     return false;

@@ -186,6 +186,7 @@ sim_plan_bank(uint64_t seed)
         plan.bank.split_gap = sim_spread(random, SIM_SECOND / 2, 2 * SIM_SECOND);
         plan.partitioned.partitions = between(random, 1, 3);
     }
+    plan.bank.unique = between(random, 0, 3) == 0;
     return plan;
 }
 
@@ -198,7 +199,7 @@ sim_plan_repeats(void)
     owner = *plan.owner;
     owner.play = play_repeats;
     plan.owner = &owner;
-    plan.partitioned.is_drawn = false;
+    plan.partitioned.is_drawn = plan.bank.unique = false;
     plan.partitioned.partitions = 3;
     return plan;
 }

@@ -37,6 +37,7 @@ struct sim_txn {
     uint64_t begin, end;
     enum sim_outcome outcome;
     bool writes;
+    bool adds_note;   /* its receipt is in `note`, not in `item` */
     uint64_t receipt; /* its id, once any client has seen it */
     struct sim_access at[SIM_OBJECTS_MAX];
 };

@@ -309,7 +309,8 @@ transact(struct sim_teller *teller, uint32_t used, uint32_t written)
         if (used >> object & 1)
             access_add(&draft, object, access);
     }
-    if (txn->writes && is_across && sim_chance(sim, 2))
+    txn->adds_note = txn->writes && !(is_across && sim_chance(sim, 2));
+    if (txn->writes && !txn->adds_note)
         operation_add(&draft, RECEIPT, "ADD item {\"owner\":%u,\"n\":%u}", sim_below(sim, 1u << 20),
                       draft.number);
     else if (txn->writes)
@@ -508,6 +509,29 @@ sim_teller_repeat(struct sim_process *process)
     teller_disconnect(teller);
 }
 
+/* The index must have exactly the receipts that exist. */
+static void
+claims_check(struct sim_teller *teller)
+{
+    struct sim *sim = teller->process.sim;
+
+    for (uint32_t n = 1; n <= sim->bank->book.size / sizeof(struct sim_txn); n++) {
+        const struct sim_txn *txn = sim_book_at(sim, n);
+        kiln_reply *reply = NULL;
+        char text[32];
+        kiln_status rc;
+
+        if (!txn->adds_note || sim_failed(sim))
+            continue;
+        snprintf(text, sizeof(text), "ADD note {\"n\":%u}", n);
+        rc = batch_send(teller, 0, text, TRANSACT, &reply);
+        if (rc != (txn->receipt != 0 ? KILN_EXISTS : KILN_OK))
+            sim_fail(sim, "adding the receipt %u again gives %s", n, kiln_client_status_name(rc));
+        sim->counters[SIM_BANK_CLAIMS] += rc == KILN_EXISTS;
+        kiln_client_reply_free(reply);
+    }
+}
+
 /* Every object can be locked again, and the last snapshot shows the outcome of all transactions. */
 void
 sim_teller_audit(struct sim_process *process)
@@ -520,5 +544,7 @@ sim_teller_audit(struct sim_process *process)
     teller_connect(teller, PATIENCE_MS);
     if (!transact(teller, all, 0) || !snapshot_take(teller, true))
         sim_fail(sim, "all is healed, but the audit fails: %s", ftk_error_last()->text);
+    if (sim->plan.bank.unique)
+        claims_check(teller);
     teller_disconnect(teller);
 }

@@ -155,6 +155,7 @@ enum {
     X(BANK_PREPARES, "parts sent to be prepared")                                                  \
     X(BANK_DEATHS, "clients killed at a step of a protocol")                                       \
     X(BANK_STALLS, "clients or their messages delayed there")                                      \
+    X(BANK_CLAIMS, "receipts that a global unique index refused to add again")                     \
     X(BANK_SPLITS, "splits completed")                                                             \
     X(BANK_CANCELS, "splits cancelled while they copied")                                          \
     X(BANK_UNSEALS, "splits cancelled in their last step")                                         \
@@ -263,6 +264,7 @@ struct sim_plan {
     struct {
         uint32_t accounts, lists;
         uint32_t aim;       /* chance of a fault when a client sends a step of a protocol */
+        bool unique;        /* the receipts in `note` have a global unique index */
         uint64_t split_gap; /* the mean time between requests for a split; 0: none */
     } bank;
 };
