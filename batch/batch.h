@@ -118,6 +118,13 @@ struct batch_pending {
     uint32_t home;
 };
 
+/* Is this checked batch a `FINISH ... SOON`, which may be acknowledged before it has run? */
+bool batch_may_finish_later(const struct batch *batch, struct batch_pending *part_out);
+/* As batch_run_together, but first commit `parts`, an array of struct batch_pending, in the
+ * partition of `place`.  A part that fails stays prepared.  `first` may be NULL. */
+struct batch *batch_run_after(struct ftk_span parts, const struct batch *place, struct batch *first,
+                              kiln_db *db);
+
 /* Those of a partition, as an array by ascending serial. */
 ftk_status batch_pending_list(kiln_txn *txn, struct ftk_buffer *parts_out);
 /* A sealed partition counts as having one, because it may not be current. */

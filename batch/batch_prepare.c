@@ -223,7 +223,8 @@ out:
 static ftk_status
 run_finish(struct batch_step *step)
 {
-    bool commits = batch__is_word(step->arguments[2], "commit");
+    bool commits =
+        batch__is_word(step->arguments[2], "commit") || batch__is_word(step->arguments[2], "soon");
     struct batch_pending part;
     uint8_t key[KEY_BYTES];
     kiln_coll coll;
@@ -232,7 +233,7 @@ run_finish(struct batch_step *step)
     FTK_TRY(other_take(step, &part.home));
     FTK_TRY(batch__number(step->arguments[1], "a serial", INT64_MAX, &part.serial));
     if (!commits && !batch__is_word(step->arguments[2], "abort"))
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "the outcome is COMMIT or ABORT"));
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "the outcome is COMMIT, SOON or ABORT"));
     if (batch__locks_remove(&step->locks, part)) {
         key_of("part", part.serial, key);
         FTK_TRY(kiln_coll_open(step->txn, BATCH_RULES, 0, &coll));

@@ -257,7 +257,7 @@ home_decide(struct attempt *attempt)
         bool is_own = votes.size > 0 && echo->size == votes.size &&
                       memcmp(echo->data, votes.bytes, votes.size) == 0;
 
-        parts_finish(attempt, is_own ? "COMMIT" : "ABORT");
+        parts_finish(attempt, is_own ? "SOON" : "ABORT");
     } else {
         commit->failed = home;
         commit->again = client__reply_is(home->reply, "LOCKED");

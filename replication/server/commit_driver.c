@@ -13,6 +13,8 @@ enum {
     SCAN_MS = 20,  /* at least, between scans for partitions that this node has begun to lead */
     LOOK_MS = 500, /* between looks at a partition's parts */
     LOOKS = 4,     /* that a part may outlast before its home is asked */
+    DEFER_MS = 20, /* that a committed part may wait for a run of batches */
+    DEFERRED_MAX = 256,
     NOTES_MAX = 64,
     JOBS_MAX = 4,
 };
@@ -36,13 +38,15 @@ struct commit_task {
     uint64_t newest[LOOKS]; /* the highest serial at each of the last looks, the oldest first */
     size_t asked;           /* parts take turns, because some homes may never answer */
     struct notes received;
+    struct ftk_buffer deferred; /* of struct batch_pending */
+    uint64_t deferred_ms;       /* when they get a job of their own */
 
     bool busy; /* a job has the fields below */
     bool looks;
     kiln_db *db;
     struct batch place;  /* it has only the partition */
     struct notes served; /* the job replaces them with its answers */
-    struct ftk_buffer parts;
+    struct ftk_buffer finishing, parts;
     ftk_status status;                /* of the look */
     char problem[FTK_ERROR_TEXT_MAX]; /* of a commit; or empty */
 };
@@ -124,6 +128,7 @@ job_run(struct node_job *job)
     struct commit_task *task = (struct commit_task *)(void *)job;
     kiln_txn *txn = NULL;
 
+    (void)batch_run_after(ftk_buffer_span(&task->finishing), &task->place, NULL, task->db);
     notes_serve(task);
     if (task->looks && (task->status = kiln_txn_begin(task->db, KILN_READ, &txn)) == FTK_OK)
         task->status = batch_pending_list(txn, &task->parts);
@@ -169,6 +174,7 @@ job_done(struct node_job *job)
 
     FTK_ASSERT(task->busy && driver->jobs > 0);
     task->busy = false;
+    ftk_buffer_release(&task->finishing);
     driver->jobs--;
     driver->scan_ms = 0;
     for (uint32_t i = 0; i < task->served.count; i++)
@@ -193,6 +199,7 @@ job_start(struct commit_task *task, bool looks)
     task->job = (struct node_job){.run = job_run, .done = job_done};
     task->served = task->received;
     task->received.count = 0;
+    task->finishing = commit_driver_take(task->driver, task->group);
     task->problem[0] = 0;
     task->looks = looks;
     task->db = NULL;
@@ -204,8 +211,10 @@ job_start(struct commit_task *task, bool looks)
     task->busy = true;
     task->driver->jobs++;
 out:
-    if (rc != FTK_OK)
-        (void)kiln_close(task->db);
+    if (rc == FTK_OK)
+        return;
+    (void)kiln_close(task->db);
+    ftk_buffer_release(&task->finishing);
 }
 
 static void
@@ -235,8 +244,11 @@ partition_advance(struct commit_driver *driver, const struct layout_database *da
         return;
     server__batch_place(&task->place, database, partition);
     looks = task->watches && driver->now_ms >= task->look_ms;
-    if (looks || task->received.count > 0)
+    if (looks || task->received.count > 0 ||
+        (task->deferred.size > 0 && driver->now_ms >= task->deferred_ms))
         job_start(task, looks);
+    if (task->deferred.size > 0)
+        due_at(driver, task->deferred_ms);
     if (task->watches && !task->busy)
         due_at(driver, task->look_ms);
 }
@@ -251,6 +263,8 @@ tasks_sweep(struct commit_driver *driver, bool all)
         } else {
             *place = task->next;
             ftk_buffer_release(&task->parts);
+            ftk_buffer_release(&task->deferred);
+            ftk_buffer_release(&task->finishing);
             ftk_free(task);
         }
     }
@@ -318,6 +332,43 @@ commit_driver_watch(struct commit_driver *driver, uint32_t group)
         driver->scan_ms = 0;
     if (task != NULL)
         task->watches = true;
+}
+
+bool
+commit_driver_defer(struct commit_driver *driver, uint32_t group, struct batch_pending part,
+                    uint64_t now_ms)
+{
+    struct commit_task *task = task_find(driver, group);
+
+    if (task == NULL || task->deferred.size >= DEFERRED_MAX * sizeof(part))
+        return false;
+    if (task->deferred.size == 0)
+        task->deferred_ms = now_ms + DEFER_MS;
+    ftk_buffer_add(&task->deferred, &part, sizeof(part));
+    due_at(driver, task->deferred_ms);
+    return !task->deferred.failed;
+}
+
+struct ftk_buffer
+commit_driver_take(struct commit_driver *driver, uint32_t group)
+{
+    struct commit_task *task = task_find(driver, group);
+    struct ftk_buffer parts = {0};
+
+    if (task != NULL) {
+        parts = task->deferred;
+        task->deferred = (struct ftk_buffer){0};
+    }
+    return parts;
+}
+
+void
+commit_driver_hurry(struct commit_driver *driver, uint32_t group)
+{
+    struct commit_task *task = task_find(driver, group);
+
+    if (task != NULL && task->deferred.size > 0)
+        task->deferred_ms = driver->due_ms = 0;
 }
 
 void

@@ -5,11 +5,13 @@
  *
  * A partition's leader looks at its parts at the start of its term, and while clients prepare any.
  * It asks the home about each that is older than two seconds, until that part is gone.
- * All calls are made on the node's loop.
+ * It also keeps the parts that clients have reported as committed, until a run of batches takes
+ * them along, a reader arrives, or 20 ms have passed.  All calls are made on the node's loop.
  */
 #ifndef REPLICATION_COMMIT_DRIVER_H
 #define REPLICATION_COMMIT_DRIVER_H
 
+#include "batch/batch.h"
 #include "replication/node/node_partitions.h"
 #include "replication/server/server.h"
 
@@ -29,6 +31,13 @@ struct commit_driver {
 uint64_t commit_driver_turn(struct commit_driver *driver, uint32_t self, uint64_t now_ms);
 /* A batch that may have prepared a part has ended. */
 void commit_driver_watch(struct commit_driver *driver, uint32_t group);
+/* Keep a committed part for later.  Returns false if the caller must finish it now. */
+bool commit_driver_defer(struct commit_driver *driver, uint32_t group, struct batch_pending part,
+                         uint64_t now_ms);
+/* Take the group's deferred parts, for batch_run_after.  The caller releases them. */
+struct ftk_buffer commit_driver_take(struct commit_driver *driver, uint32_t group);
+/* A reader may wait for them. */
+void commit_driver_hurry(struct commit_driver *driver, uint32_t group);
 /* After every submitted job has run. */
 void commit_driver_close(struct commit_driver *driver);
 

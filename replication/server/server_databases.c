@@ -44,7 +44,8 @@ struct hosted {
     struct batch *rest; /* the first batch that has not run */
     atomic_bool full;   /* as in struct batch */
     struct batch_turn turn;
-    uint64_t slow_ms; /* when it becomes slow; 0: it was not seen executing yet */
+    struct ftk_buffer deferred; /* the committed parts that it finishes first */
+    uint64_t slow_ms;           /* when it becomes slow; 0: it was not seen executing yet */
     struct ftk_span arguments[];
 };
 
@@ -346,7 +347,8 @@ hosted_run(struct node_job *job)
         !hosted->task.canceled)
         hosted->host->await(hosted->db, hosted->batch.after - base, AFTER_MS);
     if (hosted->batch.writes)
-        hosted->rest = batch_run_together(&hosted->batch, hosted->db);
+        hosted->rest = batch_run_after(ftk_buffer_span(&hosted->deferred), &hosted->batch,
+                                       &hosted->batch, hosted->db);
     else
         batch_run(&hosted->batch, hosted->db, hosted->batch.out);
     (void)kiln_close(hosted->db); /* it only releases the handle */
@@ -466,6 +468,7 @@ hosted_done(struct node_job *job)
     struct hosted *hosted = (struct hosted *)(void *)job;
     struct batch *rest = hosted->rest;
 
+    ftk_buffer_release(&hosted->deferred);
     if (hosted->batch.writes)
         run_end(hosted->call->session->server, hosted);
     for (struct batch *batch = &hosted->batch, *next; batch != rest; batch = next) {
@@ -563,6 +566,7 @@ run_start(struct server *server, struct batch_queue *queue)
     leader->slow_ms = 0;
     leader->turn.yields = false;
     leader->full = is_full(server, queue->group);
+    leader->deferred = commit_driver_take(&server->commits, queue->group);
     first->turn = &leader->turn;
     first->full = &leader->full;
     hosted_start(leader->call);
@@ -754,7 +758,24 @@ commit_admit(struct command *command, struct batch *batch)
     return older == 0;
 }
 
-/* NULL: the error is written, or the session is cut. */
+/* Returns true after acknowledging a FINISH that is to share a later commit. */
+static bool
+finish_defer(struct command *command, uint32_t group, const struct batch *batch)
+{
+    struct server *server = command->server;
+    struct batch_pending part;
+
+    if (!batch->writes && batch->partition_count > 0)
+        commit_driver_hurry(&server->commits, group);
+    if (!batch_may_finish_later(batch, &part) || server__is_held(server, group) ||
+        !commit_driver_defer(&server->commits, group, part, server->now_ms))
+        return false;
+    resp_array(command->out, 1);
+    resp_status(command->out, "OK");
+    return true;
+}
+
+/* NULL: the reply is written, or the session is cut. */
 static struct call *
 hosted_begin(struct command *command, const struct target *target, struct hosted *hosted,
              struct ftk_buffer bytes)
@@ -770,7 +791,8 @@ hosted_begin(struct command *command, const struct target *target, struct hosted
                      writes ? USERS_WRITE : USERS_READ) ||
         (hosted->batch.snapshot == NULL &&
          !server__database_serves(command, target->group, writes)) ||
-        !commit_admit(command, &hosted->batch))
+        !commit_admit(command, &hosted->batch) ||
+        finish_defer(command, target->group, &hosted->batch))
         return NULL;
     task->kind = TASK_BATCH;
     task->owner = server__owner(

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Placement of partitions on kilnd processes, through RESP and the kiln command.
 
-With KILN_GOLDEN_RECORD set to a path, it records tests/golden/node4 there instead.
+With KILN_GOLDEN_RECORD set to a path, it records tests/golden/node6 there instead.  The same
+steps without the splits made node4.
 """
 import glob
 import json
@@ -235,7 +236,7 @@ def stop_all() -> None:
 
 
 def golden_record(archive: str) -> None:
-    """One killed node with two partitions, of which one has left and returned."""
+    """One killed node with two partitions, of which one has left and returned, and one was split."""
     new_node("--new")
     ok("set", 1, "--zone", "a", "--weight", "7")
     ok("create", "shop", "--partitions", 2, "--copies", 1)
@@ -246,6 +247,8 @@ def golden_record(archive: str) -> None:
             ok("place", "shop.1", 2)
             ok("remove", 2)
             NODES.pop(ADDRESSES[2]).wait(60)
+    ok("split", "shop.0")
+    ok("split", "shop", "--above", "1g")
     kill(1)
     os.rename(directory(1), "node1")
     subprocess.run(["sh", "-ec", "find node1 -type f -exec fallocate --dig-holes {} \\; ; "
@@ -253,18 +256,20 @@ def golden_record(archive: str) -> None:
                     '--numeric-owner --mtime=@1 node1 | gzip -9n >"$1"', "sh", archive], check=True)
 
 
-def check_golden() -> None:
-    archive = os.environ["KILN_SRC"] + "/tests/golden/node4/node.tar.gz"
-    subprocess.run(["tar", "-xzf", archive], check=True)
-    start("--dir", "node1")
+def check_golden(name: str, partitions: int) -> None:
+    os.mkdir(name)
+    archive = f"{os.environ['KILN_SRC']}/tests/golden/{name}/node.tar.gz"
+    subprocess.run(["tar", "-xzf", archive, "-C", name], check=True)
+    start("--dir", name + "/node1")
     check_keys(8)
     expect([(node["zone"], node["weight"], node["copies"]) for node in placement()["nodes"]],
-           [("a", 7, 2)])
+           [("a", 7, partitions)])
     stop_all()
 
 
 def main() -> None:
-    check_golden()
+    check_golden("node4", 2)
+    check_golden("node6", 3)
     new_node("--new")
     check_create()
     check_fresh_snapshot()
