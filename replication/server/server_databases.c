@@ -351,6 +351,7 @@ hosted_run(struct node_job *job)
                                        &hosted->batch, hosted->db);
     else
         batch_run(&hosted->batch, hosted->db, hosted->batch.out);
+    ftk_buffer_release(&hosted->deferred);
     (void)kiln_close(hosted->db); /* it only releases the handle */
     hosted->db = NULL;
 }
@@ -468,7 +469,6 @@ hosted_done(struct node_job *job)
     struct hosted *hosted = (struct hosted *)(void *)job;
     struct batch *rest = hosted->rest;
 
-    ftk_buffer_release(&hosted->deferred);
     if (hosted->batch.writes)
         run_end(hosted->call->session->server, hosted);
     for (struct batch *batch = &hosted->batch, *next; batch != rest; batch = next) {
@@ -495,6 +495,7 @@ hosted_start(struct call *call)
         resp_error(batch->out, "TRYAGAIN %s", ftk_error_last()->text);
     if (hosted->db != NULL)
         (void)kiln_close(hosted->db);
+    ftk_buffer_release(&hosted->deferred);
     hosted_done(&hosted->job);
 }
 
