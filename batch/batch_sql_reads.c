@@ -222,7 +222,7 @@ selection_read(struct ftk_span bytes, struct selection *selection)
     for (uint32_t i = 0; i < selection->count && !reader.failed; i++)
         FTK_TRY(match_read(&reader, i, selection));
     if (!ftk_reader_ended(&reader))
-        return FTK_FAIL(FTK_INVALID, "the filter is malformed");
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "the filter is malformed"));
     if (selection->count > 1)
         selection->terms[selection->term_count++] =
             (kiln_term){.op = KILN_OP_AND, .operands = selection->count};

@@ -158,10 +158,10 @@ container_take(struct mirror *mirror, kiln_txn *txn, kiln_container container)
         kiln_container_name(txn, container, mirror->loading_name, sizeof(mirror->loading_name)));
     if (mirror->call->command->run == utils_record_load &&
         is_declared(mirror, mirror->loading_name))
-        return FTK_FAIL(FTK_UNSUPPORTED,
-                        "a load into a partitioned database cannot apply the constraints, defaults "
-                        "and triggers of table %.64s; use INSERT",
-                        mirror->loading_name);
+        FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED,
+                         "a load into a partitioned database cannot apply the constraints, "
+                         "defaults and triggers of table %.64s; use INSERT",
+                         mirror->loading_name));
     FTK_TRY(mirror__key_name(mirror, txn, mirror->loading_name, key));
     if (key[0] != 0 &&
         kiln_container_field_find(txn, container, key, &mirror->loading_key, NULL) != KILN_OK)
