@@ -290,6 +290,18 @@ out:
     return rc;
 }
 
+/* It makes its own rounds, unless it finds that the database now has no partitions. */
+static ftk_status
+sql_write(struct run *run, kiln_reply **reply_out)
+{
+    struct client_call *call = run->call;
+    ftk_status rc = client_sql_write(call, run->words, run->count, reply_out);
+
+    run->effect = rc != FTK_STATE || call->map == NULL || call->map->partitioned;
+    call->outdated |= !run->effect;
+    return rc;
+}
+
 static ftk_status
 round_run(struct run *run, kiln_reply **reply_out)
 {
@@ -304,12 +316,8 @@ round_run(struct run *run, kiln_reply **reply_out)
         return FTK_FAIL(FTK_INVALID, "there is no partition %" PRIu32, run->pinned);
     if (!map->partitioned || run->pinned != PARTITION_NONE)
         return whole_send(run, command, map->partitioned ? run->pinned : 0, reply_out);
-    if (run->mode == CLIENT_RUN_SQL && run->writes) {
-        run->effect = true; /* it makes its own rounds */
-        return client_sql_write(run->call, run->words, run->count, reply_out);
-    }
     if (run->mode == CLIENT_RUN_SQL)
-        return sql_gather(run, reply_out);
+        return run->writes ? sql_write(run, reply_out) : sql_gather(run, reply_out);
     if (run->scopes[BATCH_BY_SCHEMA] > 0)
         return schema_change(run, reply_out);
     if (map->partition_count == 1)

@@ -317,8 +317,12 @@ class PartitionSql(Case):
                              [(n,) for n in range(40)])
 
     def test_one_of_several_concurrent_duplicates_is_stored(self):
-        self.client.sql("CREATE TABLE t(id INTEGER PRIMARY KEY, email TEXT, who INTEGER);"
-                        "CREATE UNIQUE INDEX one ON t(email COLLATE NOCASE)")
+        self.client.sql("CREATE TABLE t(id INTEGER PRIMARY KEY, email TEXT, who INTEGER)")
+        self.client.sql("INSERT INTO t VALUES (1, 'a0', 9), (2, 'A0', 9)")
+        unique = "CREATE UNIQUE INDEX one ON t(email COLLATE NOCASE)"
+        self.assertRaises(kiln.ExistsError, self.client.sql, unique)
+        self.client.sql("DELETE FROM t WHERE id = 2")
+        self.client.sql(unique)
 
         def insert(who):
             stored = []
@@ -332,7 +336,7 @@ class PartitionSql(Case):
             return stored
 
         with ThreadPoolExecutor(4) as pool:
-            stored = sum(pool.map(insert, range(4)), [])
+            stored = sum(pool.map(insert, range(4)), [("a0", 9)])
         self.assertCountEqual([email for email, _ in stored], [f"a{n}" for n in range(20)])
         self.assertCountEqual(self.rows("SELECT lower(email), who FROM t"), stored)
 
@@ -445,7 +449,6 @@ class PartitionSql(Case):
             ("CREATE TABLE x(a REAL CONSTRAINT partition_key NOT NULL)", "belongs to one column"),
             ("CREATE TABLE x(a INT, CONSTRAINT partition_key UNIQUE (a))", "belongs to one column"),
             ("CREATE INDEX x ON users(lower(email))", "index on an expression"),
-            ("CREATE UNIQUE INDEX x ON users(age)", "unique"),
             ("ALTER TABLE users RENAME TO x", "without ADD COLUMN"),
             ("ALTER TABLE users DROP COLUMN note", "without ADD COLUMN"),
             ("ALTER TABLE users ADD x DEFAULT 1", "has rows"),

@@ -288,7 +288,14 @@ map_build(const char *added)
     struct partition_index index = {"by_shop", 4, 1, .part_count = 2,
                                     .parts = {{.transform = "", .field = 1},
                                               {.transform = "", .descending = true, .field = 2}}};
-    struct partition_schema schema = {4, 13, 3, 3, 1, containers, fields, &index};
+    struct partition_schema schema = {.id_last = 4,
+                                      .field_last = 13,
+                                      .container_count = 3,
+                                      .field_count = 3,
+                                      .index_count = 1,
+                                      .containers = containers,
+                                      .fields = fields,
+                                      .indexes = &index};
     struct ftk_buffer bytes = {0};
 
     schema.container_count += added != NULL;
