@@ -64,7 +64,8 @@ backfill_store(const struct backfill *backfill)
     FTK_TRY(ftk_buffer_status(&backfill->indexes));
     if (backfill->indexes.size == 0) {
         rc = kiln_delete(backfill->txn, backfill->coll, BACKFILL_KEY, strlen(BACKFILL_KEY));
-        return rc == FTK_NOTFOUND ? FTK_OK : rc;
+        rc = rc == FTK_NOTFOUND ? FTK_OK : rc;
+        goto out;
     }
     ftk_buffer_u32(&row, backfill->checks);
     ftk_buffer_u32(&row, (uint32_t)(backfill->indexes.size / 4));

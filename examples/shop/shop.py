@@ -44,13 +44,13 @@ def open_shop(shop: dbapi.Connection) -> None:
         shop.executemany("INSERT INTO stock VALUES (?, ?)", [(item, STOCK) for item in ITEMS])
 
 
-def register(shop: dbapi.Connection, email: str) -> int | None:
-    """The new customer's id, or None if the address is taken."""
-    try:
-        with shop:
-            return shop.execute("INSERT INTO customers(email) VALUES (?)", [email]).lastrowid
-    except sqlite3.IntegrityError:
-        return None
+def register(shop: dbapi.Connection, email: str) -> tuple[int, bool]:
+    """The id of the customer with that address, and whether the address was taken already."""
+    with shop:
+        added = shop.execute("INSERT INTO customers(email) VALUES (?) ON CONFLICT DO NOTHING",
+                             [email]).rowcount
+        customer, = shop.execute("SELECT id FROM customers WHERE email = ?", [email]).fetchone()
+    return customer, added == 0
 
 
 def order(shop: dbapi.Connection, customer: int, item: int, quantity: int) -> bool:
@@ -67,10 +67,8 @@ def order(shop: dbapi.Connection, customer: int, item: int, quantity: int) -> bo
 
 def visit(shop: dbapi.Connection, outcomes: Counter[str]) -> None:
     email = f"{random.choice('cC')}{random.randrange(PEOPLE)}@shop.example"
-    customer = register(shop, email)
-    if customer is None:
-        outcomes["addresses taken"] += 1
-        customer, = shop.execute("SELECT id FROM customers WHERE email = ?", [email]).fetchone()
+    customer, was_taken = register(shop, email)
+    outcomes["addresses taken"] += was_taken
     for item in random.sample(ITEMS, 3):
         outcomes["orders" if order(shop, customer, item, random.randint(1, 5)) else "sold out"] += 1
 
