@@ -198,7 +198,8 @@ claim_lock(struct batch_step *step, uint32_t space, const struct partition_claim
 }
 
 /* The partition's index also checks its own records.  It must not refuse a value that a committed
- * part will remove, nor refuse such a part when it is finished.  So the values are locked here too. */
+ * part will remove, nor refuse such a part when it is finished.  So the values are locked here
+ * too. */
 static ftk_status
 own_check(struct batch_step *step)
 {

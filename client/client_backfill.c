@@ -3,10 +3,10 @@
  * client/client_backfill.c -- takes the claims of existing records to their owners, while the
  * schema change that adds their global index is pending (batch/batch_backfill.c).
  *
- * A *round* fetches a page of claims from each partition, and sends them to the owners.  The records
- * are frozen, so it needs no transaction and may be repeated.  Every round reaches every partition,
- * which tells them that the client is alive.  The outcome is the schema change's alone: if a backfill
- * stops, the partitions undo the change.
+ * A *round* fetches a page of claims from each partition, and sends them to the owners.  The
+ * records are frozen, so it needs no transaction and may be repeated.  Every round reaches every
+ * partition, which tells them that the client is alive.  The outcome is the schema change's alone:
+ * if a backfill stops, the partitions undo the change.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -212,7 +212,8 @@ replies_unpack(struct attempt *attempt, struct ftk_span bytes)
     return ftk_reader_ended(&reader);
 }
 
-/* Returns the DECIDE's reply, or NULL if job->reply is an error.  `operations` counts the DECIDE. */
+/* Returns the DECIDE's reply, or NULL if job->reply is an error.  `operations` counts the
+ * DECIDE. */
 static const kiln_reply *
 decide_send(struct attempt *attempt, struct client_job *job, const struct ftk_span arguments[2],
             size_t operations)

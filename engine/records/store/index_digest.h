@@ -10,8 +10,8 @@ enum { INDEX_DIGEST_BYTES = 16 };
 
 /*
  * Append a digest for each combination of values that a stored record has in an index of one
- * container.  Combinations that conflict in a unique index have the same digest.  One with a missing
- * part conflicts with none, and is left out.  Digests are stored, so they never change.
+ * container.  Combinations that conflict in a unique index have the same digest.  One with a
+ * missing part conflicts with none, and is left out.  Digests are stored, so they never change.
  *
  * errors: FTK_NOTFOUND (the index or the record), FTK_TOOBIG (combinations), FTK_NOMEM.
  */
