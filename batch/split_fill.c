@@ -150,11 +150,12 @@ key_add(struct partition_copier *copier, const char *name, struct ftk_span key)
     if (!partition_share_has_key(copier->share, key))
         goto out;
     rc = kiln_get(copier->from, from, key.bytes, key.size, &value);
-    if (rc == FTK_NOTFOUND)
-        return kiln_delete(copier->to, to, key.bytes, key.size);
-    FTK_TRY(rc);
-    copier->bytes += value.size;
-    rc = kiln_put(copier->to, to, key.bytes, key.size, value.data, value.size, 0);
+    if (rc == FTK_NOTFOUND) {
+        rc = kiln_delete(copier->to, to, key.bytes, key.size);
+    } else if (rc == FTK_OK) {
+        copier->bytes += value.size;
+        rc = kiln_put(copier->to, to, key.bytes, key.size, value.data, value.size, 0);
+    }
 out:
     return rc;
 }
@@ -172,7 +173,8 @@ note_add(struct step *step, const struct batch_note *note)
     step->copier.bytes += NOTE_BYTES;
     if (note->kind == BATCH_NOTE_RECORD)
         return record_add(&step->copier, note);
-    FTK_TRY(batch__name(note->collection, name));
+    if ((rc = batch__name(note->collection, name)) != FTK_OK)
+        return rc;
     if (note->kind == BATCH_NOTE_KEY)
         return key_add(&step->copier, name, note->key);
     FTK_TRY(kiln_coll_open(step->copier.to, name, 0, &coll));

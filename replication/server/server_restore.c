@@ -43,7 +43,7 @@ out:
     return rc;
 }
 
-/* Argument 3 is the number of partitions, or their shares.  Returns false after writing the error. */
+/* Argument 3 is the number of partitions, or their shares.  False: the error is written. */
 static bool
 partitions_take(struct command *command, struct layout_database *wish)
 {
