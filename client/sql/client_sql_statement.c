@@ -312,8 +312,11 @@ client_sql_open(struct client_reading *reading, struct ftk_span text, struct ftk
     *sql_out = NULL;
     FTK_TRY(FTK_NEW(&sql));
     sql->reading = reading;
+    if (reading->call->map->partitioned) /* its schema has the views */
+        FTK_TRY(client_sql_schema_load(sql));
     FTK_TRY(connection_open(sql, text));
-    FTK_TRY(client_sql_schema_load(sql));
+    if (!reading->call->map->partitioned)
+        FTK_TRY(client_sql_schema_load(sql));
     for (size_t at = 0; at < sql->views.size; at += strlen((char *)sql->views.bytes + at) + 1)
         FTK_TRY(tables_prepare(sql, (char *)sql->views.bytes + at));
     FTK_TRY(tables_prepare(sql, sql->text));

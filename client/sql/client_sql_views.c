@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_views.c -- stored views and JSON paths, for SQLite in the client. */
-#include "client/client_internal.h"
 #include "client/sql/client_sql_internal.h"
 #include "ftk/mem.h"
 
@@ -72,7 +71,7 @@ client_sql_views_create(struct client_sql *sql)
     ftk_status rc;
 
     if (sql->reading->call->map->partitioned)
-        return stored_views_create(sql, &client__view(sql->reading->call)->schema);
+        return stored_views_create(sql, &sql->schema);
     rc = client_stream_open(sql->reading, &options, &stream);
     if (rc == FTK_INVALID) /* the node is too old for views, and for long reads */
         return FTK_OK;
