@@ -137,13 +137,15 @@ snapshot_take(struct split *split)
     return client__snapshot_need(split->call);
 }
 
-/* Returns true if a write may have taken effect.  Each redo has a newer map. */
+/* Returns true if a write may have taken effect.  Each redo has a newer map.  A part that stands
+ * for a snapshot is left to the call's next round, because its halves would not be one. */
 static bool /* NOLINTNEXTLINE(misc-no-recursion) */
 parts_send(struct split *split)
 {
     struct client_exchange exchange = {
         .call = split->call, .reply_bytes_max = split->writes ? 0 : split->call->reply_bytes_max};
     uint32_t partitions = split->call->map->partition_count;
+    const bool is_snapshot = split->call->wants_snapshot && split->reads;
     bool effect = false;
 
     for (uint32_t p = 0; p < partitions; p++)
@@ -155,7 +157,7 @@ parts_send(struct split *split)
 
         if (job != NULL)
             client__claims_commit(split->call, job);
-        if (job != NULL && client__job_is_retired(job))
+        if (job != NULL && !is_snapshot && client__job_is_retired(job))
             (void)client__job_redo(split->call, job);
         effect |= job != NULL && job->part.writes &&
                   (job->reply == NULL || job->reply->status == KILN_OK ||

@@ -251,6 +251,23 @@ class Splits(Nodes):
                        capture_output=True)
         self.assertEqual(self.client.count("orders"), 6000)
 
+    def test_a_snapshot_covers_both_halves(self):
+        self.split("bank")
+        with self.client.loader() as loader:
+            for n in range(40):
+                loader.write(Batch().key_put("keys", b"%d" % n, b"%d" % n))
+        keys = [key for key, _ in self.client.options(partition=0).key_scan("keys")]
+        reads, writes = Batch(), Batch().key_put("keys", keys[0], b"changed")
+        for key in keys:
+            reads.key_get("keys", key)
+            writes.key_get("keys", key)
+        with kiln.connect(self.url) as reader, kiln.connect(self.url) as writer:
+            self.assertEqual([reader.partitions(), writer.partitions()], [2, 2])
+            self.split("bank.0")  # their maps still have the keys in one partition
+            with self.assertRaisesRegex(kiln.Error, "snapshot of several partitions cannot write"):
+                writer.options(snapshot=True).split(writes)
+            self.assertEqual(reader.options(snapshot=True).split(reads), keys)
+
     def test_a_token_outlives_a_split(self):
         for n in range(100):
             batch = Batch().key_put("keys", b"k", b"%d" % n).operation("TOKEN")
