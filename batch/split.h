@@ -18,8 +18,8 @@ struct split_order {
     bool seals;
 };
 
-/* Carry it out, unless the partition has followed a newer catalog.
- * errors: FTK_INUSE (it waits for its prepared parts, so call again), and a transaction's. */
+/* errors: FTK_INUSE (it waits for its prepared parts), FTK_STATE (it has followed a newer catalog),
+ * and a transaction's.  After any, call again with the newest catalog's order. */
 ftk_status split_source_obey(kiln_db *db, struct split_order order);
 
 /* ---- split_fill.c ---- */

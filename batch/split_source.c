@@ -147,7 +147,7 @@ order_store(kiln_txn *txn, struct split_order order, bool *waits_out)
     FTK_TRY(kiln_coll_open(txn, BATCH_RULES, KILN_COLL_CREATE, &coll));
     FTK_TRY(split__source_read(txn, coll, &source));
     if (order.epoch < source.order.epoch)
-        goto out;
+        FTK_TRY(FTK_ANSWER(FTK_STATE, "the partition has followed a newer catalog"));
     /* Only a catalog without the split can unseal its source. */
     FTK_ASSERT(order.seals || !source.order.seals || order.id != source.order.id);
     if (order.id != source.order.id)

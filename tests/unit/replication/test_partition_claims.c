@@ -322,10 +322,24 @@ a_successor_waits_for_a_backfill_exactly_if_its_source_does(void)
     }
 }
 
+/* A leader whose catalog lags may skip the whole split, and then gives the same order again. */
+static void
+an_order_of_an_older_catalog_does_not_count_as_obeyed(void)
+{
+    shop_open(SCHEMA);
+    CHECK_EQ(split_source_obey(shop.partitions[1], (struct split_order){6, 9, true}), FTK_OK);
+    CHECK_EQ(split_source_obey(shop.partitions[1], (struct split_order){.epoch = 5}), FTK_STATE);
+    CU_ASSERT(has(run(1, "PUT users 1 {\"n\":7}"), "being split"));
+    CHECK_EQ(split_source_obey(shop.partitions[1], (struct split_order){.epoch = 7}), FTK_OK);
+    CU_ASSERT(has(run(1, "PUT users 1 {\"n\":7}"), "*1"));
+    shop_close();
+}
+
 TEST_MAIN("partition_claims", TEST(a_partition_alone_writes_only_the_values_that_it_owns),
           TEST(a_claim_has_fixed_bytes),
           TEST(a_prepared_value_is_locked_at_its_record_and_at_its_owner),
           TEST(an_owner_may_be_behind_or_ahead_in_its_schema),
           TEST(a_backfill_ends_with_its_last_page_a_duplicate_or_its_client),
           TEST(a_successor_gets_the_claims_that_change_while_it_is_filled),
-          TEST(a_successor_waits_for_a_backfill_exactly_if_its_source_does))
+          TEST(a_successor_waits_for_a_backfill_exactly_if_its_source_does),
+          TEST(an_order_of_an_older_catalog_does_not_count_as_obeyed))
