@@ -286,8 +286,11 @@ record_take(struct batch_step *step, uint64_t id, uint64_t *digest_inout, struct
     if (found == NULL)
         goto out;
     if (found->size + step->text.size > BATCH_REPLY_MAX / 2)
-        FTK_TRY(FTK_FAIL(FTK_TOOBIG, "a transaction may read %d MiB of a table in one partition",
-                         BATCH_REPLY_MAX >> 21));
+        FTK_TRY(FTK_FAIL(
+            FTK_TOOBIG,
+            "a transaction may read %d MiB of a table in one partition, whatever its LIMIT or "
+            "aggregates; narrow the WHERE clause, or read outside the transaction",
+            BATCH_REPLY_MAX >> 21));
     ftk_buffer_varint(found, id);
     partition_span_put(found, ftk_buffer_span(&step->text));
 out:

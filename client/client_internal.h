@@ -138,8 +138,6 @@ void client__map_release(struct client_call *call);
 ftk_status client__successors(const struct client_call *call, struct partition_share share,
                               struct client_request model, struct ftk_buffer *requests,
                               struct ftk_buffer *shares);
-/* Has the client learned of a split since the call took its map? */
-bool client__map_has_grown(const struct client_call *call);
 /* The next call fetches the map first. */
 void client__map_expire(kiln_client *client);
 

@@ -285,21 +285,6 @@ client__successors(const struct client_call *call, struct partition_share share,
     return requests->failed ? ftk_buffer_status(requests) : ftk_buffer_status(shares);
 }
 
-bool
-client__map_has_grown(const struct client_call *call)
-{
-    kiln_client *client = call->client;
-    bool has_grown;
-
-    if (call->map == NULL || !call->map->partitioned)
-        return false;
-    ftk_mutex_lock(&client->mutex);
-    has_grown = client__view(call)->serial == client->serial &&
-                client->view->map.partition_count > call->map->partition_count;
-    ftk_mutex_unlock(&client->mutex);
-    return has_grown;
-}
-
 void
 client__map_expire(kiln_client *client)
 {

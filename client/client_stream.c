@@ -105,6 +105,46 @@ client_error_unnumber(ftk_status status, const char *unit)
     return colon != NULL ? FTK_FAIL(status, "%s", colon + 2) : status;
 }
 
+/* A schema change returns once all partitions have it, so any of them can confirm the schema. */
+static ftk_status
+guarded_send(struct client_reading *reading, struct client_request *requests, size_t count)
+{
+    static const uint8_t place[8]; /* a node ignores it */
+    const struct ftk_span words[] = {client__text("SQLGUARD"),
+                                     {reading->schema, sizeof(reading->schema)},
+                                     {place, sizeof(place)}};
+    struct client_request *all;
+    const kiln_reply *verdict;
+    ftk_status rc = FTK_NEW_ARRAY(&all, count + 1);
+
+    if (rc != FTK_OK)
+        return rc;
+    for (size_t i = 0; i < count; i++)
+        all[i] = requests[i];
+    all[count] = (struct client_request){.command = CLIENT_TXN,
+                                         .partition = all->partition,
+                                         .generation = all->generation,
+                                         .arguments = words,
+                                         .count = 3};
+    rc = client_send(reading->call, all, count + 1);
+    for (size_t i = 0; i < count; i++)
+        requests[i] = all[i];
+    verdict = all[count].reply;
+    reading->doubts_schema = verdict == NULL || verdict->status != KILN_OK;
+    reading->call->outdated |= verdict != NULL && verdict->status == KILN_STATE;
+    kiln_client_reply_free(all[count].reply);
+    ftk_free(all);
+    return rc;
+}
+
+ftk_status
+client_schema_confirm(struct client_reading *reading)
+{
+    ftk_status rc = reading->doubts_schema ? guarded_send(reading, NULL, 0) : FTK_OK;
+
+    return rc == FTK_OK ? rc : client_error_unnumber(rc, "operation ");
+}
+
 static ftk_status
 requests_send(struct client_reading *reading, struct client_request *requests, size_t count,
               size_t operations)
@@ -123,7 +163,8 @@ requests_send(struct client_reading *reading, struct client_request *requests, s
             count, ROUND_BYTES);
     if ((rc = client__snapshot_need(reading->call)) != FTK_OK)
         return rc;
-    rc = client_send(reading->call, requests, count);
+    rc = reading->doubts_schema ? guarded_send(reading, requests, count)
+                                : client_send(reading->call, requests, count);
     reading->requests += count;
     for (size_t i = 0; rc == FTK_OK && i < count; i++)
         if (requests[i].reply->count != operations)

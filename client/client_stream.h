@@ -15,7 +15,12 @@ struct client_reading {
     uint64_t requests, rows, bytes; /* that partitions have answered and returned */
     uint64_t held_bytes;            /* of pages in memory */
     bool interrupted;               /* by the callback of kiln_interrupt_set */
+    bool doubts_schema;             /* the next round of requests also sends SQLGUARD */
+    uint8_t schema[16];             /* its argument */
 };
+
+/* If the schema is still in doubt, ask a partition.  Sets call->outdated if it has changed. */
+ftk_status client_schema_confirm(struct client_reading *reading);
 
 /* Might a newer map or schema avoid an error with this status? */
 static inline bool

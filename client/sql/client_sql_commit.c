@@ -21,7 +21,8 @@ ftk_status
 client_sql_mixture_refuse(void)
 {
     return FTK_FAIL(FTK_UNSUPPORTED, "a transaction on a partitioned database cannot change both "
-                                     "the schema and rows; use two transactions");
+                                     "the schema and rows; use two transactions, and delete "
+                                     "the rows that refer to a table before you drop it");
 }
 
 kiln_status

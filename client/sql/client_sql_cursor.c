@@ -5,6 +5,7 @@
 #include "client/client_internal.h"
 #include "client/client_snapshot.h"
 #include "client/sql/client_sql_internal.h"
+#include "ftk/clock.h"
 #include "ftk/mem.h"
 
 enum { PAGE_BYTES = 1 << 20 };
@@ -213,6 +214,8 @@ out:
     return rc;
 }
 
+enum { ROUNDS_MAX = 8, ROUND_PAUSE_NS = 10000000 };
+
 /* The text only reads.  An error that an old map may have caused is checked with a fresh one. */
 static ftk_status
 remote_open(kiln_client_cursor *cursor, const struct client_sql_arguments *arguments)
@@ -221,9 +224,9 @@ remote_open(kiln_client_cursor *cursor, const struct client_sql_arguments *argum
     ftk_status rc;
 
     FTK_TRY(client__map_take(call, UINT64_MAX));
-    for (uint64_t age_ms = CLIENT_SCHEMA_AGE_MS;; age_ms = 0) {
-        if (call->map->partitioned || age_ms == 0)
-            FTK_TRY(client__map_take(call, age_ms));
+    for (uint64_t round = 0;; round++) {
+        if (call->map->partitioned || round > 0)
+            FTK_TRY(client__map_take(call, round > 0 ? 0 : CLIENT_SCHEMA_AGE_MS));
         if (!call->map->partitioned) {
             rc = whole_open(cursor, arguments, PARTITION_NONE);
             if (rc != FTK_TOOBIG && !client_request_expired(call, rc))
@@ -232,9 +235,10 @@ remote_open(kiln_client_cursor *cursor, const struct client_sql_arguments *argum
         }
         call->outdated = false;
         rc = steps_open(cursor, arguments);
-        if (rc == FTK_OK || (age_ms == 0 && !client__map_has_grown(call)) ||
-            !(call->outdated || (call->map->partitioned && client_map_may_cause(rc))))
+        if (rc == FTK_OK || round == ROUNDS_MAX ||
+            !(call->outdated || (round == 0 && call->map->partitioned && client_map_may_cause(rc))))
             break;
+        ftk_clock_sleep_ns(round * ROUND_PAUSE_NS); /* a node's map may lag */
     }
 out:
     return rc;

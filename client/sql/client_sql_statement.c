@@ -301,6 +301,26 @@ out:
     return rc;
 }
 
+/* The map may be a second old, and SQL's definitions exist only in the map. */
+static ftk_status
+schema_doubt(const struct client_sql *sql)
+{
+    struct client_reading *reading = sql->reading;
+    const struct client_call *call = reading->call;
+    struct partition_schema_state state;
+    uint64_t stamp;
+    ftk_status rc;
+
+    FTK_TRY(partition_schema_state_decode(ftk_buffer_span(&call->map->schema), &state));
+    FTK_TRY(partition_schema_stamp(&sql->schema, &stamp));
+    ftk_put_le64(reading->schema, state.version);
+    ftk_put_le64(reading->schema + 8, stamp);
+    reading->doubts_schema =
+        state.has_sql && !call->shares_snapshot && (!call->stale || call->wants_snapshot);
+out:
+    return rc;
+}
+
 ftk_status
 client_sql_open(struct client_reading *reading, struct ftk_span text, struct ftk_reader *values,
                 struct client_sql **sql_out)
@@ -312,8 +332,11 @@ client_sql_open(struct client_reading *reading, struct ftk_span text, struct ftk
     *sql_out = NULL;
     FTK_TRY(FTK_NEW(&sql));
     sql->reading = reading;
-    if (reading->call->map->partitioned) /* its schema has the views */
+    reading->doubts_schema = false;
+    if (reading->call->map->partitioned) { /* its schema has the views */
         FTK_TRY(client_sql_schema_load(sql));
+        FTK_TRY(schema_doubt(sql));
+    }
     FTK_TRY(connection_open(sql, text));
     if (!reading->call->map->partitioned)
         FTK_TRY(client_sql_schema_load(sql));
@@ -387,6 +410,8 @@ client_sql_step(struct client_sql *sql, bool *more_out)
         code = sqlite3_step(sql->running);
         rc = checked(sql, code);
     }
+    if (rc == FTK_OK)
+        rc = client_schema_confirm(sql->reading);
     sql->returned = true;
 out:
     *more_out = code == SQLITE_ROW;

@@ -438,6 +438,17 @@ class PartitionSql(Case):
         self.client.transact(Batch().operation("DROPCONTAINER", "t"))
         self.assertEqual(ours.execute("SELECT name FROM sqlite_master").fetchall(), [])
 
+    def test_a_read_sees_the_newest_views_and_columns(self):
+        writer, reader = self.connect(), self.connect()
+        writer.execute("CREATE TABLE t(id INTEGER PRIMARY KEY, c)")
+        writer.execute("INSERT INTO t VALUES (1, 1)")
+        for k, source in enumerate(["c * {} FROM t", "c * {} FROM t", "{}", "{}"]):
+            writer.execute("DROP VIEW IF EXISTS v")
+            writer.execute("CREATE VIEW v AS SELECT " + source.format(k))
+            self.assertEqual(reader.execute("SELECT * FROM v").fetchall(), [(k,)])
+        writer.execute("ALTER TABLE t ADD COLUMN d")
+        self.assertEqual(reader.execute("SELECT * FROM t").fetchall(), [(1, 1, None)])
+
     def test_refusals_change_nothing(self):
         self.client.sql(SCHEMA)
         self.client.sql("INSERT INTO users(id) VALUES (1), (2)")
