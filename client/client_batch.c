@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/client_batch.c -- building batches. */
+#include "client/client_command.h"
 #include "client/client_internal.h"
 #include "ftk/mem.h"
 
@@ -119,6 +120,19 @@ kiln_client_batch_words(kiln_client_batch *batch, size_t count, const char *cons
     }
 out:
     return added(batch, rc);
+}
+
+void
+client_batch_sql_schema(kiln_client_batch *batch, const char *action, struct ftk_span container,
+                        struct ftk_span key, struct ftk_span value)
+{
+    const struct ftk_span words[] = {client__text("SQLSCHEMA"), client__text(action), container,
+                                     key, value};
+
+    client__enter();
+    for (size_t n = 0; n < sizeof(words) / sizeof(words[0]); n++)
+        word_add(batch, words[n].bytes, words[n].size);
+    (void)added(batch, FTK_OK);
 }
 
 static kiln_slice

@@ -29,6 +29,26 @@ out:
     return rc;
 }
 
+ftk_status
+client_schema_send(kiln_client *client, const kiln_client_batch *batch,
+                   const kiln_client_call *options, kiln_reply **reply_out)
+{
+    struct client_request request = {.command = CLIENT_ALTER, .writes = true};
+    struct client_call call;
+    uint32_t pinned;
+    ftk_status rc;
+
+    FTK_TRY(client__batch_words(batch, &request.arguments, &request.count));
+    FTK_TRY(client__call_begin(client, options, &call, &pinned));
+    if ((rc = client__map_take(&call, 0)) == FTK_OK)
+        rc = client_send(&call, &request, 1);
+    client__map_release(&call);
+    client__map_expire(client);
+out:
+    *reply_out = request.reply;
+    return rc;
+}
+
 /* Free *items_out also after an error. */
 static ftk_status
 items_bind(const char *text, const struct client_binder *binder, kiln_item **items_out,

@@ -155,6 +155,8 @@ kiln_status sql_deferred_check(kiln_sql *sql);
 /* What decides the partition of a table's rows.  At most one field is set. */
 struct sql_placement {
     kiln_field key, id_field;
+    bool is_named; /* the key has CONSTRAINT partition_key */
+    bool shows_id; /* a record's id is its rowid */
 };
 /* For a table from CREATE TABLE.  errors: KILN_UNSUPPORTED (it cannot be partitioned). */
 kiln_status sql_table_placement(kiln_sql *sql, kiln_container container,

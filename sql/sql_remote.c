@@ -141,6 +141,12 @@ key_field(const struct sql_table *table)
     return table->key_column >= 0 ? table->columns[table->key_column].path[0] : 0;
 }
 
+static bool
+shows_id(const struct sql_table *table)
+{
+    return !table->exact_rowid || (table->key_column < 0 && !table->without_rowid);
+}
+
 kiln_status
 sql_remote_change(const struct sql_table *table, uint64_t id)
 {
@@ -178,8 +184,7 @@ sql_remote_place(struct sql_row *row)
                                   .record = row->record,
                                   .old = row->old,
                                   .id = row->id,
-                                  .shows_id = !table->exact_rowid ||
-                                              (table->key_column < 0 && !table->without_rowid),
+                                  .shows_id = shows_id(table),
                                   .claims_id = row->claims_id};
     kiln_status rc = remote->place(remote->context, &placing, key_field(table));
 
@@ -272,10 +277,12 @@ sql_table_placement(kiln_sql *sql, kiln_container container, struct sql_placemen
     int key = -1;
     kiln_status rc = table != NULL ? sql_table_load(table) : KILN_OK;
 
-    *placement_out = (struct sql_placement){0};
+    *placement_out = (struct sql_placement){.shows_id = true};
     if (rc != KILN_OK || table == NULL || table->declaration == NULL)
         return rc;
     SQL_TRY(named_key_find(table, &key));
+    placement_out->is_named = key >= 0;
+    placement_out->shows_id = shows_id(table);
     if (key < 0 && table->key_column >= 0) {
         placement_out->id_field = key_field(table);
         goto out;

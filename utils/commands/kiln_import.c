@@ -583,6 +583,10 @@ utils_export_import(const struct utils_call *call)
         result = utils_fail(call, status,
                             "the import is either complete or absent; the next open will show "
                             "which");
+    else if (status == FTK_EXISTS && call->mirror != NULL)
+        result = utils_fail(call, status,
+                            "nothing was imported; an import creates its tables, views and "
+                            "collections itself, so the target must not have them");
     else if (status != FTK_OK)
         result = utils_fail(call, status, "nothing was imported");
     result = utils_end(call, &session, result);

@@ -8,6 +8,7 @@ struct alter {
     struct mirror *mirror;
     kiln_txn *txn;
     struct ftk_buffer fields; /* kiln_field: for each operation, the field that it defines or 0 */
+    bool has_sql;             /* the batch has internal operations */
 };
 
 uint32_t
@@ -186,6 +187,18 @@ out:
 }
 
 static ftk_status
+tables_add(struct alter *alter)
+{
+    size_t count = 0;
+    ftk_status rc = mirror__tables_add(alter->mirror, alter->txn, &count);
+
+    alter->has_sql = count > 0;
+    while (count-- > 0)
+        operation_note(alter, 0);
+    return rc;
+}
+
+static ftk_status
 each_add(struct alter *alter, const struct ftk_buffer *numbers,
          ftk_status (*add)(struct alter *alter, uint32_t number))
 {
@@ -223,7 +236,7 @@ ftk_status
 mirror__schema_send(struct mirror *mirror, kiln_txn *txn)
 {
     const char *key = mirror->call->values[UTILS_PARTITION_KEY];
-    struct alter alter = {mirror, txn, {0}};
+    struct alter alter = {.mirror = mirror, .txn = txn};
     struct utils_numbers numbers = {{0}, {0}, {0}};
     char name[KILN_NAME_MAX + 2];
     const kiln_field *fields;
@@ -241,12 +254,16 @@ mirror__schema_send(struct mirror *mirror, kiln_txn *txn)
         operation_note(&alter, 0);
     }
     FTK_TRY(each_add(&alter, &numbers.containers, imported_key_add));
+    if (mirror->call->command->run == utils_import)
+        FTK_TRY(tables_add(&alter));
     FTK_TRY(each_add(&alter, &numbers.indexes, index_add));
     FTK_TRY(ftk_buffer_status(&alter.fields));
     if (alter.fields.size == 0)
         goto out;
     fields = (const void *)alter.fields.bytes;
-    FTK_TRY(mirror__transact(mirror, &reply));
+    FTK_TRY(alter.has_sql ? mirror__plain(client_schema_send(mirror->client, mirror->batch,
+                                                             &mirror->options, &reply))
+                          : mirror__transact(mirror, &reply));
     FTK_TRY(mirror__array_check(reply, alter.fields.size / sizeof(*fields)));
     for (size_t i = 0; i < alter.fields.size / sizeof(*fields); i++)
         if (fields[i] != 0)

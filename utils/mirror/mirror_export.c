@@ -84,7 +84,8 @@ pair_keep(void *context, kiln_slice key, kiln_slice value)
                     value.size, 0);
 }
 
-/* A collection that no part has was dropped just before the snapshot. */
+/* A collection that no part has was dropped just before the snapshot.  The counters of
+ * generated keys are omitted, because they belong to the numbers of this database's containers. */
 static ftk_status
 collection_fetch(struct fetch *fetch, const char *name)
 {
@@ -92,6 +93,8 @@ collection_fetch(struct fetch *fetch, const char *name)
     bool exists = false;
     ftk_status rc = FTK_OK;
 
+    if (strcmp(name, "kiln.sequences") == 0)
+        return kiln_coll_drop(fetch->session.txn, fetch->session.coll);
     for (uint32_t n = 0; n < fetch->count; n++) {
         if (!part_has(fetch, n, "collections", name))
             continue;
@@ -172,10 +175,7 @@ contents_fetch(struct fetch *fetch)
     while ((rc = kiln_coll_next(txn, session->coll, name, sizeof(name), &session->coll)) == FTK_OK)
         FTK_TRY(collection_fetch(fetch, name));
     FTK_TRY(rc == FTK_NOTFOUND ? schema_take(fetch->mirror) : rc);
-    if (fetch->mirror->schema.text_count > 0)
-        fputs("warning: the export of a partitioned database omits the text of CREATE TABLE, views "
-              "and triggers; kiln backup keeps them\n",
-              stderr);
+    FTK_TRY(mirror__texts_copy(fetch->mirror, txn));
     FTK_TRY(mirror__fields_copy(fetch->mirror, txn));
     FTK_TRY(utils_numbers_take(txn, &numbers));
     containers = (const void *)numbers.containers.bytes;

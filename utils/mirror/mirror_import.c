@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "sql/sql_partitions.h"
 #include "utils/base/kiln_names.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/formats/kiln_export_format.h"
@@ -19,6 +20,7 @@ struct copy {
     kiln_record *record;
     struct utils_numbers numbers;
     bool checks;                      /* nothing is sent */
+    bool has_changed_ids;             /* in the current container */
     FILE *id_map;                     /* of --id-map, while it checks; or NULL */
     uint64_t id_last[PARTITIONS_MAX]; /* of --new-ids, in the current container */
 };
@@ -50,7 +52,7 @@ out:
     return rc;
 }
 
-/* The collections of a cluster's own state, and the text of CREATE TABLE, are left out. */
+/* A cluster's own state is left out.  Partition keys and SQL definitions are in the schema. */
 static ftk_status
 collection_send(struct copy *copy, const char *name)
 {
@@ -59,16 +61,12 @@ collection_send(struct copy *copy, const char *name)
     ftk_status rc;
 
     if (mirror__row(copy->mirror, "collections", name) != NULL ||
-        strcmp(name, EXPORT_PARTITION_KEYS) == 0)
+        strcmp(name, EXPORT_PARTITION_KEYS) == 0 || strcmp(name, SQL_DECLARATIONS) == 0 ||
+        strcmp(name, SQL_OBJECTS) == 0)
         return FTK_OK;
-    if (strcmp(name, "kiln.requests") == 0 || strcmp(name, "kiln.sql") == 0 ||
-        strcmp(name, "kiln.schema") == 0) {
+    if (strcmp(name, "kiln.requests") == 0) {
         if (!copy->checks)
-            fprintf(stderr, "note: the collection %s is not imported%s\n", name,
-                    strcmp(name, "kiln.sql") == 0
-                        ? ", so columns lose their constraints, collations and affinities"
-                    : strcmp(name, "kiln.schema") == 0 ? ", so there are no views or triggers"
-                                                       : "");
+            fprintf(stderr, "note: the collection %s is not imported\n", name);
         return FTK_OK;
     }
     FTK_TRY(kiln_cursor_open(copy->session.txn, copy->session.coll, KILN_CURSOR_SCAN, &cursor));
@@ -81,6 +79,73 @@ out:
     return copy->checks ? utils_error_at(rc, "collection '%.64s'", name) : rc;
 }
 
+/* True for a table whose rowid is its INTEGER PRIMARY KEY, or that has none. */
+static bool
+ids_are_hidden(const struct copy *copy, kiln_container container)
+{
+    const struct mirror_table *table = mirror__table(copy->mirror, container);
+
+    return table != NULL && !table->shows_id;
+}
+
+static void
+id_change(struct copy *copy, const char *container, uint64_t *id_inout, uint64_t id)
+{
+    if (copy->id_map != NULL) {
+        fputc('"', copy->id_map);
+        for (const char *c = container; *c != 0; c++)
+            fprintf(copy->id_map, "%s%c", *c == '"' ? "\"" : "", *c);
+        fprintf(copy->id_map, "\",%" PRIu64 ",%" PRIu64 "\n", *id_inout, id);
+    }
+    copy->has_changed_ids = true;
+    *id_inout = id;
+}
+
+/* Give copy->record the id that its INTEGER PRIMARY KEY requires. */
+static ftk_status
+id_derive(struct copy *copy, const struct mirror_table *table, const char *name, uint64_t *id_inout)
+{
+    kiln_item key;
+    uint64_t id;
+
+    if (kiln_record_find(copy->record, table->id_field, 0, &key) != KILN_OK ||
+        (id = partition_id_of_key(key.integer)) == 0)
+        return FTK_FAIL(FTK_CONSTRAINT,
+                        "record %" PRIu64 " needs an INTEGER PRIMARY KEY between -2^62 and 2^62; "
+                        "change it in the source",
+                        *id_inout);
+    if (id != *id_inout && table->shows_id && !utils_given(copy->mirror->call, UTILS_NEW_IDS))
+        return FTK_FAIL(FTK_INVALID,
+                        "rowid %" PRIu64 " differs from the row's INTEGER PRIMARY KEY; --new-ids "
+                        "renumbers the records, which breaks references to their rowids",
+                        *id_inout);
+    if (id != *id_inout)
+        id_change(copy, name, id_inout, id);
+    return FTK_OK;
+}
+
+/* Has any record an id outside the slot of its partition key?  A split could not move it. */
+static ftk_status
+misfit_find(struct copy *copy, kiln_container container, bool *found_out)
+{
+    struct mirror *mirror = copy->mirror;
+    const uint32_t slots = partition_slots(partition_map_modulus(&mirror->map));
+    kiln_record_cursor *cursor = NULL;
+    uint64_t id;
+    ftk_status rc;
+
+    *found_out = false;
+    FTK_TRY(kiln_record_cursor_open(copy->session.txn, container, 0, &cursor));
+    while (!*found_out && (rc = kiln_record_cursor_next(cursor, &id, copy->record)) == FTK_OK) {
+        FTK_TRY(mirror__record_check(mirror, copy->session.txn, container, copy->record, 0));
+        *found_out = id % slots != mirror->loading_slot;
+    }
+    rc = rc == FTK_NOTFOUND ? FTK_OK : rc;
+out:
+    kiln_record_cursor_close(cursor);
+    return rc;
+}
+
 /* New ids begin above all old ones, so that a stale reference finds no other record. */
 static ftk_status
 renumbering_begin(struct copy *copy, const kiln_container_info *info)
@@ -91,7 +156,7 @@ renumbering_begin(struct copy *copy, const kiln_container_info *info)
     FTK_TRY(kiln_container_id_last(copy->session.txn, info->container, &last));
     for (uint32_t n = 0; n < copy->mirror->map.partition_count; n++)
         copy->id_last[n] = last <= INT64_MAX / 2 ? last : 0;
-    if (copy->checks)
+    if (copy->checks && !ids_are_hidden(copy, info->container))
         fprintf(stderr,
                 "warning: the records of %s get new ids, and fields that hold their old ids are "
                 "not changed%s\n",
@@ -113,13 +178,7 @@ renumber(struct copy *copy, const kiln_container_info *info, uint64_t *id_inout)
     last = &copy->id_last[partition_map_of_id(&mirror->map, mirror->loading_slot)];
     *last = partition_id_next(*last + 1, mirror->loading_slot,
                               partition_slots(partition_map_modulus(&mirror->map)));
-    if (copy->id_map != NULL) {
-        fputc('"', copy->id_map);
-        for (const char *c = info->name; *c != 0; c++)
-            fprintf(copy->id_map, "%s%c", *c == '"' ? "\"" : "", *c);
-        fprintf(copy->id_map, "\",%" PRIu64 ",%" PRIu64 "\n", *id_inout, *last);
-    }
-    *id_inout = *last;
+    id_change(copy, info->name, id_inout, *last);
 out:
     return rc;
 }
@@ -128,6 +187,7 @@ static ftk_status
 container_send(struct copy *copy, kiln_container container)
 {
     struct mirror *mirror = copy->mirror;
+    const struct mirror_table *table = mirror__table(mirror, container);
     kiln_container_info info = {.size = sizeof(info)};
     kiln_record_cursor *cursor = NULL;
     char key[KILN_NAME_MAX + 1];
@@ -139,6 +199,9 @@ container_send(struct copy *copy, kiln_container container)
     FTK_TRY(kiln_container_count(copy->session.txn, container, &count));
     FTK_TRY(mirror__key_name(mirror, copy->session.txn, info.name, key));
     renumbers = utils_given(mirror->call, UTILS_NEW_IDS) && key[0] != 0 && count > 0;
+    copy->has_changed_ids = false;
+    if (!renumbers && key[0] != 0 && ids_are_hidden(copy, container))
+        FTK_TRY(misfit_find(copy, container, &renumbers));
     if (renumbers)
         FTK_TRY(renumbering_begin(copy, &info));
     FTK_TRY(kiln_record_cursor_open(copy->session.txn, container, 0, &cursor));
@@ -146,6 +209,8 @@ container_send(struct copy *copy, kiln_container container)
         FTK_TRY(utils_interrupt_status());
         if (renumbers)
             FTK_TRY(renumber(copy, &info, &id));
+        else if (table != NULL && table->id_field != 0)
+            FTK_TRY(id_derive(copy, table, info.name, &id));
         FTK_TRY(copy->checks
                     ? mirror__record_check(mirror, copy->session.txn, container, copy->record, id)
                     : utils_mirror_record_load(&copy->session, container, copy->record, id, true));
@@ -154,8 +219,9 @@ container_send(struct copy *copy, kiln_container container)
             info.flags = 0;
         }
     }
-    if (rc == FTK_NOTFOUND)
-        rc = FTK_OK;
+    FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
+    if (!copy->checks && copy->has_changed_ids && ids_are_hidden(copy, container))
+        fprintf(stderr, "note: rows of %s keep their keys, but get new record ids\n", info.name);
 out:
     kiln_record_cursor_close(cursor);
     return copy->checks ? utils_error_at(rc, "container '%.64s'", info.name) : rc;
@@ -213,6 +279,7 @@ mirror__all_send(struct mirror *mirror, kiln_txn *txn)
 
     FTK_TRY(kiln_record_new(&copy.record));
     FTK_TRY(utils_numbers_take(txn, &copy.numbers));
+    FTK_TRY(mirror__tables_plan(mirror, txn, &copy.numbers.containers));
     FTK_TRY(items_check(&copy));
     rc = mirror__schema_send(mirror, txn);
     mirror->base.changed = rc == FTK_OK || rc == FTK_IN_DOUBT;

@@ -16,6 +16,13 @@ enum {
     MIRROR_NUMBER_BYTES = 24,
 };
 
+/* A table that an import creates with its CREATE TABLE. */
+struct mirror_table {
+    kiln_container container;
+    kiln_field id_field; /* the INTEGER PRIMARY KEY, if it gives the record's id; otherwise 0 */
+    bool shows_id;       /* a record's id is its rowid */
+};
+
 struct mirror {
     struct utils_mirror base; /* first */
     const struct utils_call *call;
@@ -49,6 +56,7 @@ struct mirror {
     uint32_t loading_slot; /* of the last checked record's partition key */
     bool dates_noted;      /* the user knows that a date-time has lost its spelling */
     struct ftk_buffer items, text;
+    struct ftk_buffer tables; /* struct mirror_table */
 };
 
 static inline struct mirror *
@@ -111,14 +119,30 @@ const kiln_reply *mirror__listing_row(const kiln_reply *listing, const char *lis
 ftk_status mirror__fields_copy(struct mirror *mirror, kiln_txn *txn);
 ftk_status mirror__indexes_copy(struct mirror *mirror, kiln_txn *txn);
 ftk_status mirror__collections_copy(struct mirror *mirror, kiln_txn *txn);
-/* An import may fill a container that has a partition key and no records. */
+/* An import may fill a container that has a partition key, no records and no CREATE TABLE. */
 bool mirror__awaits_import(const struct mirror *mirror, const char *container);
 /* The partition key that a container has or, in an import, is to get.  Empty: none. */
 ftk_status mirror__key_name(const struct mirror *mirror, kiln_txn *txn, const char *container,
                             char name_out[KILN_NAME_MAX + 1]);
 /* Store the schema's partition keys in the mirror, for an export. */
 ftk_status mirror__key_names_store(const struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__key_name_store(kiln_txn *txn, const char *container, const char *key);
 ftk_status mirror__indexes_wait(struct mirror *mirror, kiln_txn *txn);
+
+/* ---- mirror_tables.c ---- */
+
+/* Store the database's SQL definitions in the mirror, as a directory has them. */
+ftk_status mirror__texts_copy(struct mirror *mirror, kiln_txn *txn);
+/* True if the database has a CREATE TABLE for the container. */
+bool mirror__is_declared(const struct mirror *mirror, const char *container);
+/* Check the imported tables among these containers (uint64_t), and choose their partition keys.
+ * The database does not change.  errors: FTK_UNSUPPORTED (it cannot have a definition). */
+ftk_status mirror__tables_plan(struct mirror *mirror, kiln_txn *txn,
+                               const struct ftk_buffer *containers);
+/* NULL: the container is not such a table. */
+const struct mirror_table *mirror__table(const struct mirror *mirror, kiln_container container);
+/* Add the operations for the imported SQL definitions to mirror->batch, and count them. */
+ftk_status mirror__tables_add(struct mirror *mirror, kiln_txn *txn, size_t *count_out);
 
 /* ---- mirror_alter.c ---- */
 

@@ -132,20 +132,6 @@ out:
     return rc;
 }
 
-/* The key of a table's CREATE TABLE is the letter d and its name (docs/wire.md). */
-static bool
-is_declared(const struct mirror *mirror, const char *name)
-{
-    const struct partition_container *container =
-        partition_container_find(&mirror->schema, mirror__text(name));
-
-    for (uint32_t i = 0; container != NULL && i < mirror->schema.text_count; i++)
-        if (mirror->schema.texts[i].container == container->id &&
-            mirror->schema.texts[i].key.bytes[0] == 'd')
-            return true;
-    return false;
-}
-
 static ftk_status
 container_take(struct mirror *mirror, kiln_txn *txn, kiln_container container)
 {
@@ -157,7 +143,7 @@ container_take(struct mirror *mirror, kiln_txn *txn, kiln_container container)
     FTK_TRY(
         kiln_container_name(txn, container, mirror->loading_name, sizeof(mirror->loading_name)));
     if (mirror->call->command->run == utils_record_load &&
-        is_declared(mirror, mirror->loading_name))
+        mirror__is_declared(mirror, mirror->loading_name))
         FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED,
                          "a load into a partitioned database cannot apply the constraints, "
                          "defaults and triggers of table %.64s; use INSERT",

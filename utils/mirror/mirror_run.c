@@ -57,7 +57,7 @@ static const struct plan {
     {"dump", LISTING, NULL, NULL},
     {"load", LISTING, NULL, mirror__load_send},
     {"export", LISTING | ON_DISK, mirror__all_fetch, NULL},
-    {"import", ALL | ON_DISK, NULL, mirror__all_send},
+    {"import", ALL | ON_DISK, mirror__texts_copy, mirror__all_send},
 };
 
 /* ---- refusals ---- */
@@ -152,8 +152,8 @@ out:
 static void
 mirror_release(struct mirror *mirror)
 {
-    struct ftk_buffer *buffers[] = {&mirror->numbers, &mirror->key, &mirror->ids, &mirror->items,
-                                    &mirror->text};
+    struct ftk_buffer *buffers[] = {&mirror->numbers, &mirror->key,  &mirror->ids,
+                                    &mirror->items,   &mirror->text, &mirror->tables};
 
     client_snapshot_release(&mirror->snapshot);
     kiln_client_session_close(mirror->session);
@@ -218,7 +218,8 @@ attempts(const struct utils_call *call, const struct plan *plan, kiln_client *cl
          const char *database, const char *dir)
 {
     bool reads = plan->send == NULL;
-    bool depends = plan->fetch != NULL || call->command->run == utils_sql; /* on what it reads */
+    bool depends = (plan->fetch != NULL && call->command->run != utils_import) ||
+                   call->command->run == utils_sql; /* on what it reads */
 
     for (uint64_t count = 1;; count++) {
         struct mirror mirror = {.base.commit = changes_send,

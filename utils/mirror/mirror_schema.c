@@ -176,22 +176,29 @@ key_row(const char *container, char row[KEY_ROW_BYTES])
 }
 
 ftk_status
-mirror__key_names_store(const struct mirror *mirror, kiln_txn *txn)
+mirror__key_name_store(kiln_txn *txn, const char *container, const char *key)
 {
     char row[KEY_ROW_BYTES];
     kiln_coll coll;
+    ftk_status rc = kiln_coll_open(txn, EXPORT_PARTITION_KEYS, KILN_COLL_CREATE, &coll);
+
+    if (rc == FTK_OK)
+        rc = kiln_put(txn, coll, row, key_row(container, row), key, strlen(key), 0);
+    return rc;
+}
+
+ftk_status
+mirror__key_names_store(const struct mirror *mirror, kiln_txn *txn)
+{
     ftk_status rc = FTK_OK;
 
-    for (uint32_t i = 0; i < mirror->schema.container_count; i++) {
+    for (uint32_t i = 0; i < mirror->schema.container_count && rc == FTK_OK; i++) {
         const char *container = mirror->schema.containers[i].name;
         const char *key = utils_mirror_key_name(&mirror->base, container);
 
-        if (key == NULL)
-            continue;
-        FTK_TRY(kiln_coll_open(txn, EXPORT_PARTITION_KEYS, KILN_COLL_CREATE, &coll));
-        FTK_TRY(kiln_put(txn, coll, row, key_row(container, row), key, strlen(key), 0));
+        if (key != NULL)
+            rc = mirror__key_name_store(txn, container, key);
     }
-out:
     return rc;
 }
 
@@ -239,7 +246,7 @@ mirror__collections_copy(struct mirror *mirror, kiln_txn *txn)
 bool
 mirror__awaits_import(const struct mirror *mirror, const char *container)
 {
-    return mirror->call->command->run == utils_import &&
+    return mirror->call->command->run == utils_import && !mirror__is_declared(mirror, container) &&
            utils_mirror_key_name(&mirror->base, container) != NULL &&
            utils_mirror_count(&mirror->base, container, true) == 0;
 }

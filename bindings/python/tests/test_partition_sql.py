@@ -413,7 +413,6 @@ class PartitionSql(Case):
         status, output = self.kiln("record", "load", self.url, "stock", text='{"sku":"a","n":-1}')
         self.assertEqual(status, 1)
         self.assertIn("cannot apply the constraints", output)
-        self.assertIn("omits the text of CREATE TABLE", self.kiln("export", self.url)[1])
         for words in ("backup", self.url, "saved"), ("restore", self.url + "2", "saved"):
             status, output = self.kiln(*words)
             self.assertEqual(status, 0, output)

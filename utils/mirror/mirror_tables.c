@@ -1,0 +1,343 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utils/mirror/mirror_tables.c -- the SQL definitions of an export or import.
+ *
+ * A directory has them in two collections, and a partitioned database has the same pairs as the
+ * *texts* of its schema.  An import sends them in the schema change that creates the containers.
+ * Its rows are then loaded as records, so no trigger runs.
+ */
+#include "sql/sql_partitions.h"
+#include "utils/formats/kiln_value.h"
+#include "utils/mirror/mirror_internal.h"
+
+enum { OBJECT_ORDER, OBJECT_NAME, OBJECT_OWNER, OBJECT_STATEMENT }; /* docs/format.md, 2.8 */
+
+struct planning {
+    struct mirror *mirror;
+    kiln_txn *txn;
+    kiln_sql *sql;                /* on the mirror */
+    kiln_client_session *session; /* on the database; it never commits */
+    const char *table;
+    bool has_object;
+    size_t operations;
+};
+
+/* ---- texts ---- */
+
+ftk_status
+mirror__texts_copy(struct mirror *mirror, kiln_txn *txn)
+{
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < mirror->schema.text_count; i++) {
+        const struct partition_text *text = &mirror->schema.texts[i];
+        const bool declares = text->key.bytes[0] == SQL_TEXT_DECLARATION[0];
+        kiln_coll coll;
+
+        FTK_TRY(kiln_coll_open(txn, declares ? SQL_DECLARATIONS : SQL_OBJECTS, KILN_COLL_CREATE,
+                               &coll));
+        FTK_TRY(kiln_put(txn, coll, text->key.bytes + 1, text->key.size - 1, text->value.bytes,
+                         text->value.size, 0));
+    }
+out:
+    return rc;
+}
+
+static bool
+has_text(const struct mirror *mirror, const char *letter, struct ftk_span key)
+{
+    for (uint32_t i = 0; i < mirror->schema.text_count; i++) {
+        const struct ftk_span own = mirror->schema.texts[i].key;
+
+        if (own.bytes[0] == (uint8_t)letter[0] &&
+            ftk_bytes_compare(own.bytes + 1, own.size - 1, key.bytes, key.size) == 0)
+            return true;
+    }
+    return false;
+}
+
+bool
+mirror__is_declared(const struct mirror *mirror, const char *container)
+{
+    return has_text(mirror, SQL_TEXT_DECLARATION, mirror__text(container));
+}
+
+/* One of the texts of an object's value.  It is empty if the value has fewer. */
+static struct ftk_span
+object_part(struct ftk_span value, int number)
+{
+    struct ftk_reader reader = {.left = value};
+    struct ftk_span text = mirror__text("");
+
+    for (int i = 0; i <= number; i++) {
+        if (reader.left.size == 0)
+            return mirror__text("");
+        text = ftk_reader_span(&reader, strnlen((const char *)reader.left.bytes, reader.left.size));
+        if (reader.left.size > 0)
+            (void)ftk_reader_u8(&reader);
+    }
+    return text;
+}
+
+static bool
+is_of_kind(struct ftk_span key, const char *kind)
+{
+    return key.size >= strlen(kind) && memcmp(key.bytes, kind, strlen(kind)) == 0;
+}
+
+/* Visit the objects that only the mirror has.  A counter is omitted, because a table with
+ * AUTOINCREMENT is not imported as such. */
+static ftk_status
+objects_visit(struct planning *planning,
+              ftk_status (*visit)(struct planning *planning, struct ftk_span key,
+                                  struct ftk_span value))
+{
+    kiln_cursor *cursor = NULL;
+    kiln_slice name, value;
+    kiln_coll coll;
+    ftk_status rc = kiln_coll_open(planning->txn, SQL_OBJECTS, 0, &coll);
+
+    if (rc != FTK_OK)
+        return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    FTK_TRY(kiln_cursor_open(planning->txn, coll, 0, &cursor));
+    for (rc = kiln_cursor_first(cursor); rc == FTK_OK; rc = kiln_cursor_next(cursor)) {
+        FTK_TRY(kiln_cursor_item(cursor, &name, &value));
+        const struct ftk_span key = {name.data, name.size};
+
+        if (!has_text(planning->mirror, SQL_TEXT_OBJECT, key) && !is_of_kind(key, "sequence/"))
+            FTK_TRY(visit(planning, key, (struct ftk_span){value.data, value.size}));
+    }
+    rc = rc == FTK_NOTFOUND ? FTK_OK : rc;
+out:
+    kiln_cursor_close(cursor);
+    return rc;
+}
+
+static ftk_status
+declaration_get(kiln_txn *txn, const char *table, struct ftk_span *text_out)
+{
+    kiln_slice value = {0};
+    kiln_coll coll;
+    ftk_status rc = kiln_coll_open(txn, SQL_DECLARATIONS, 0, &coll);
+
+    if (rc == FTK_OK)
+        rc = kiln_get(txn, coll, table, strlen(table), &value);
+    *text_out = (struct ftk_span){value.data, value.size};
+    return rc;
+}
+
+/* ---- planning an import ---- */
+
+static bool
+is_owned(const struct planning *planning, struct ftk_span value)
+{
+    const struct ftk_span owner = object_part(value, OBJECT_OWNER);
+
+    return owner.size == strlen(planning->table) &&
+           sqlite3_strnicmp((const char *)owner.bytes, planning->table, (int)owner.size) == 0;
+}
+
+static ftk_status
+object_note(struct planning *planning, struct ftk_span key, struct ftk_span value)
+{
+    (void)key;
+    planning->has_object |= is_owned(planning, value);
+    return FTK_OK;
+}
+
+/* The database's own SQL decides which definitions it can have. */
+static ftk_status
+statement_try(struct planning *planning, struct ftk_span statement)
+{
+    struct mirror *mirror = planning->mirror;
+    kiln_client_call options = KILN_CLIENT_CALL_INIT;
+    kiln_reply *reply = NULL;
+    ftk_status rc;
+
+    if (planning->session == NULL) {
+        options.flags = KILN_CLIENT_WRITE;
+        options.timeout_ms = mirror->options.timeout_ms;
+        FTK_TRY(kiln_client_session_open(mirror->client, &options, &planning->session));
+        FTK_TRY(statement_try(planning, mirror__text("BEGIN")));
+    }
+    ftk_buffer_clear(&mirror->text);
+    ftk_buffer_add(&mirror->text, statement.bytes, statement.size);
+    ftk_buffer_u8(&mirror->text, 0);
+    FTK_TRY(ftk_buffer_status(&mirror->text));
+    rc = kiln_client_session_sql(planning->session, (const char *)mirror->text.bytes, NULL, 0,
+                                 &reply);
+out:
+    kiln_client_reply_free(reply);
+    return rc;
+}
+
+static ftk_status
+index_try(struct planning *planning, struct ftk_span key, struct ftk_span value)
+{
+    const struct ftk_span statement = object_part(value, OBJECT_STATEMENT);
+
+    return is_of_kind(key, "index/") && is_owned(planning, value) && statement.size > 0
+               ? statement_try(planning, statement)
+               : FTK_OK;
+}
+
+/* List the table's partition key in the mirror, unless the export or the database has one.  The
+ * first column of a primary key is not used if it would change rowids that the user has. */
+static ftk_status
+key_choose(struct planning *planning, kiln_container container, struct sql_placement *placement)
+{
+    struct mirror *mirror = planning->mirror;
+    char key[KILN_NAME_MAX + 1];
+    uint64_t count;
+    ftk_status rc;
+
+    FTK_TRY(mirror__key_name(mirror, planning->txn, planning->table, key));
+    if (key[0] != 0)
+        placement->id_field = 0;
+    if (placement->key == 0 || (key[0] != 0 && !placement->is_named))
+        goto out;
+    FTK_TRY(kiln_field_name(planning->txn, placement->key, key, sizeof(key)));
+    FTK_TRY(kiln_container_count(planning->txn, container, &count));
+    if (placement->is_named || !placement->shows_id || count == 0 ||
+        utils_given(mirror->call, UTILS_NEW_IDS))
+        rc = mirror__key_name_store(planning->txn, planning->table, key);
+    else
+        fprintf(stderr,
+                "note: table %s keeps its rowids, so a search for its primary key asks every "
+                "partition; --new-ids partitions it by %s\n",
+                planning->table, key);
+out:
+    return rc;
+}
+
+static ftk_status
+placement_find(struct planning *planning, kiln_container container, struct sql_placement *out)
+{
+    const kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
+    ftk_status rc = FTK_OK;
+
+    if (planning->sql == NULL &&
+        (rc = kiln_sql_open(planning->mirror->base.db, &options, &planning->sql)) == FTK_OK)
+        rc = kiln_sql_use(planning->sql, planning->txn);
+    if (rc == FTK_OK)
+        rc = sql_table_container(planning->sql, planning->table, &container);
+    if (rc == FTK_OK)
+        rc = sql_table_placement(planning->sql, container, out);
+    return rc == FTK_OK ? rc : FTK_FAIL(rc, "%s", kiln_sql_error(planning->sql));
+}
+
+/* A table without any object is from the release b76a61b9, which imported only its records. */
+static ftk_status
+table_plan(struct planning *planning, kiln_container container)
+{
+    struct mirror *mirror = planning->mirror;
+    struct sql_placement placement;
+    struct ftk_span declaration;
+    struct mirror_table table;
+    ftk_status rc = declaration_get(planning->txn, planning->table, &declaration);
+
+    if (rc != FTK_OK || mirror__is_declared(mirror, planning->table))
+        return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    planning->has_object = false;
+    FTK_TRY(objects_visit(planning, object_note));
+    if (!planning->has_object) {
+        fprintf(stderr,
+                "warning: table %s arrives as plain records, without generated keys, defaults, NOT "
+                "NULL, CHECK, foreign keys and collations, because an earlier release created it; "
+                "to keep them, first copy its rows into a new table in the source\n",
+                planning->table);
+        goto out;
+    }
+    FTK_TRY(declaration_get(planning->txn, planning->table, &declaration));
+    FTK_TRY(statement_try(planning, declaration));
+    FTK_TRY(objects_visit(planning, index_try));
+    FTK_TRY(placement_find(planning, container, &placement));
+    FTK_TRY(key_choose(planning, container, &placement));
+    table = (struct mirror_table){container, placement.id_field, placement.shows_id};
+    ftk_buffer_add(&mirror->tables, &table, sizeof(table));
+    rc = ftk_buffer_status(&mirror->tables);
+out:
+    return utils_error_at(rc, "table %.64s%s", planning->table,
+                          rc == FTK_UNSUPPORTED ? " must first be changed in the source" : "");
+}
+
+ftk_status
+mirror__tables_plan(struct mirror *mirror, kiln_txn *txn, const struct ftk_buffer *containers)
+{
+    const uint64_t *numbers = (const void *)containers->bytes;
+    char name[KILN_NAME_MAX + 1];
+    struct planning planning = {.mirror = mirror, .txn = txn, .table = name};
+    struct ftk_error error;
+    ftk_status rc = FTK_OK;
+
+    for (size_t i = 0; i < containers->size / sizeof(*numbers); i++) {
+        FTK_TRY(kiln_container_name(txn, (kiln_container)numbers[i], name, sizeof(name)));
+        FTK_TRY(table_plan(&planning, (kiln_container)numbers[i]));
+    }
+out:
+    error = *ftk_error_last();
+    kiln_client_session_close(planning.session);
+    kiln_sql_close(planning.sql);
+    ftk_error_set(&error);
+    return rc;
+}
+
+const struct mirror_table *
+mirror__table(const struct mirror *mirror, kiln_container container)
+{
+    const struct mirror_table *tables = (const void *)mirror->tables.bytes;
+
+    for (size_t i = 0; i < mirror->tables.size / sizeof(*tables); i++)
+        if (tables[i].container == container)
+            return &tables[i];
+    return NULL;
+}
+
+/* ---- the schema change ---- */
+
+static ftk_status
+text_add(struct planning *planning, const char *letter, struct ftk_span owner, struct ftk_span key,
+         struct ftk_span value)
+{
+    struct mirror *mirror = planning->mirror;
+
+    ftk_buffer_clear(&mirror->text);
+    ftk_buffer_add(&mirror->text, letter, 1);
+    ftk_buffer_add(&mirror->text, key.bytes, key.size);
+    client_batch_sql_schema(mirror->batch, "TEXT", owner, ftk_buffer_span(&mirror->text), value);
+    planning->operations++;
+    return ftk_buffer_status(&mirror->text);
+}
+
+static ftk_status
+object_add(struct planning *planning, struct ftk_span key, struct ftk_span value)
+{
+    return text_add(planning, SQL_TEXT_OBJECT, object_part(value, OBJECT_OWNER), key, value);
+}
+
+ftk_status
+mirror__tables_add(struct mirror *mirror, kiln_txn *txn, size_t *count_out)
+{
+    const struct mirror_table *tables = (const void *)mirror->tables.bytes;
+    char name[KILN_NAME_MAX + 1], field[KILN_NAME_MAX + 1];
+    struct planning planning = {.mirror = mirror, .txn = txn};
+    struct ftk_span declaration;
+    ftk_status rc;
+
+    for (size_t i = 0; i < mirror->tables.size / sizeof(*tables); i++) {
+        FTK_TRY(kiln_container_name(txn, tables[i].container, name, sizeof(name)));
+        FTK_TRY(declaration_get(txn, name, &declaration));
+        FTK_TRY(text_add(&planning, SQL_TEXT_DECLARATION, mirror__text(name), mirror__text(name),
+                         declaration));
+        if (tables[i].id_field == 0)
+            continue;
+        FTK_TRY(kiln_field_name(txn, tables[i].id_field, field, sizeof(field)));
+        client_batch_sql_schema(mirror->batch, "ID", mirror__text(name), mirror__text(field),
+                                mirror__text(""));
+        planning.operations++;
+    }
+    rc = objects_visit(&planning, object_add);
+out:
+    *count_out = planning.operations;
+    return rc;
+}
