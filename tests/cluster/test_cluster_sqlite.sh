@@ -72,14 +72,14 @@ sqlite3 types.db "CREATE TABLE t(day DATE, n NUMERIC, x, note TEXT);
     INSERT INTO t VALUES ('2024-03-01', 9007199254740993, 7, 'red'), ('2024', 1.5, '7', 'fox'),
     (5, 2, x'37', 'red fox')"
 run 0 import "$at/parts" types.db
-says err.txt 'kiln.sql is not imported, so columns lose'
+rows "$at/parts" "SELECT sql LIKE '%n NUMERIC%' FROM sqlite_master WHERE name = 't'" 1
 rows "$at/parts" 'SELECT day, n, quote(x) FROM t ORDER BY n' \
     "2024,1.5,'7' 5,2,X'37' 2024-03-01,9007199254740993,7"
 rows "$at/parts" "SELECT count(*), max(n) FROM t WHERE x = 7 OR day = '2024-03-01'" 1,9007199254740993
 rows "$at/parts" "SELECT b.note FROM t a JOIN t b ON a.x = b.x WHERE a.n = 1.5" fox
 run 1 sql "$at/parts" "SELECT * FROM kiln_search('t', 'note', 'red')"
 says err.txt 'cannot rank the records of several partitions'
-run 2 sql "$at/parts" 'PRAGMA user_version = 1'
+run 0 sql "$at/parts" 'PRAGMA user_version = 1'
 
 # ---- partitions keep documents in fields of type any, and say what another type changes ----
 
