@@ -80,7 +80,6 @@ const TARGETS = {
 };
 
 function cases(kind) {
-    const writes = kind !== 'partitioned';
     let target, client, model;
     const agree = async (requests, options) => {
         for (const [text, parameters, own = options] of requests) {
@@ -91,7 +90,7 @@ function cases(kind) {
 
     before(async () => {
         client = kiln.connect(target = await TARGETS[kind](), PATIENT);
-        const shape = writes ? {} : {partitions: 3, copies: 1};
+        const shape = kind === 'partitioned' ? {partitions: 3, copies: 1} : {};
         await Promise.all([1, 2].map(() => client.create({...shape, existOk: true})));
         const filler = kiln.connect(model = kiln.openMemory());
         await Promise.all([fill(client), fill(filler)]);
@@ -116,12 +115,7 @@ function cases(kind) {
         await agree(READS.slice(0, 9), {integers: 'number'});
     });
 
-    it('writes as Database.sql does, or says why not', async () => {
-        if (writes)
-            return agree(WRITES);
-        await assert.rejects(client.sql('DELETE FROM items'), {code: 'KILN_READONLY', message: /partitioned/});
-        await assert.rejects(client.prepare('DELETE FROM items').run(), {code: 'KILN_READONLY'});
-    });
+    it('writes as Database.sql does', () => agree(WRITES));
 
     it('returns the records that a container returns', async () => {
         assert.deepEqual(await client.get('things', 1), {id: 1, version: 0, record: RECORD});
@@ -147,15 +141,13 @@ function cases(kind) {
             const results = [await select.get(1, {top: 9}), await select.get({top: 9}, 3),
                 await select.all([0, 3]), await all(select.iterate(1, 4))];
             assert.throws(() => source.prepare('SELECT 1; SELECT \';\''), {code: 'KILN_INVALID'});
-            if (writes) {
-                await source.prepare('CREATE TABLE p(id INTEGER PRIMARY KEY, v BLOB);').run();
-                results.push(await source.prepare('INSERT INTO p VALUES (5, ?)').run(Buffer.from('a')),
-                    await source.prepare('DELETE FROM p').run());
-            }
+            await source.prepare('CREATE TABLE p(id INTEGER PRIMARY KEY, v BLOB);').run();
+            results.push(await source.prepare('INSERT INTO p VALUES (5, ?)').run(Buffer.from('a')),
+                await source.prepare('DELETE FROM p').run());
             return results;
         };
         const expected = [{n: 2n}, undefined, [{n: 1n}, {n: 2n}], [{n: 2n}, {n: 3n}],
-            ...writes ? [{changes: 1, lastInsertRowid: 5n}, {changes: 1, lastInsertRowid: 0n}] : []];
+            {changes: 1, lastInsertRowid: 5n}, {changes: 1, lastInsertRowid: 0n}];
         assert.deepEqual([await use(client), await use(model)], [expected, expected]);
     });
 

@@ -128,10 +128,6 @@ class Cases:
             ("SELECT abs(-9223372036854775807 - 1)", ()))
 
     def test_sql_that_writes(self):
-        if self.partitions:
-            self.assertRaisesRegex(kiln.ReadOnlyError, "partitioned", self.client.sql,
-                                   "CREATE TABLE t(id INTEGER PRIMARY KEY)")
-            return
         for database in self.client, self.oracle:  # nothing reads the rows
             database.sql("CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT, t_at DATETIME)")
         self.compare(

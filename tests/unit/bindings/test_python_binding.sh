@@ -28,7 +28,8 @@ case ${KILN_SANITIZE:-} in
     exit 0
     ;;
 esac
-modules=$(basename -s .py "$package"/tests/test_*.py | grep -v -x -e test_dbapi -e test_across -e test_splits)
+modules=$(basename -s .py "$package"/tests/test_*.py |
+    grep -v -x -e test_dbapi -e test_across -e test_splits -e test_partition_sql)
 modules=${KILN_TEST_MODULE:-$modules}
 # shellcheck disable=SC2086
 PYTHONPATH=$package:$package/tests exec "$python" -X faulthandler -m unittest $modules

@@ -166,8 +166,8 @@ static void
 malformed_steps_are_refused(void)
 {
     static const char *const batches[] = {
-        "PREPARE 1",          "PREPARE 3",   "PREPARE 0 TOKEN", "TOKEN FINISH 0 1 COMMIT",
-        "FINISH 0 1 PERHAPS", "RESOLVE 0 0", "DECIDE short x",  "INCREMENT accounts 1 n 1.5 0"};
+        "PREPARE -1",         "PREPARE 1024", "PREPARE 0 TOKEN", "TOKEN FINISH 0 1 COMMIT",
+        "FINISH 0 1 PERHAPS", "RESOLVE 0 0",  "DECIDE short x",  "INCREMENT accounts 1 n 1.5 0"};
 
     shop_open(SCHEMA);
     for (size_t i = 0; i < sizeof(batches) / sizeof(batches[0]); i++)
