@@ -88,7 +88,8 @@ class PartitionSql(Case):
     def setUpClass(cls):
         cls.address, peer = free_addresses(2)
         node = cls.enterClassContext(subprocess.Popen(
-            [PROGRAMS + "kilnd", "--dir", cls.enterClassContext(tempfile.TemporaryDirectory()),
+            [os.environ.get("KILN_TEST_KILND", PROGRAMS + "kilnd"),
+             "--dir", cls.enterClassContext(tempfile.TemporaryDirectory()),
              "--listen", cls.address, "--peer-listen", peer, "--cache", "64m", "--new"],
             stderr=subprocess.DEVNULL))
         cls.addClassCleanup(node.kill)
