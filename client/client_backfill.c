@@ -15,7 +15,8 @@
 #include "ftk/mem.h"
 #include "protocol/partitions/partition_claim.h"
 
-enum { STEP_MS = 2000, LOOK_MS = 20 };
+/* A round must end within the ten seconds after which the partitions undo the change. */
+enum { FETCH_MS = 2000, SEND_MS = 7000, LOOK_MS = 20 };
 
 struct backfill {
     struct client_call call;
@@ -26,9 +27,9 @@ struct backfill {
 };
 
 static uint64_t
-step_deadline(const struct backfill *backfill)
+step_deadline(const struct backfill *backfill, uint64_t step_ms)
 {
-    uint64_t ms = client__now_ms() + STEP_MS;
+    uint64_t ms = client__now_ms() + step_ms;
 
     return ms < backfill->call.deadline_ms ? ms : backfill->call.deadline_ms;
 }
@@ -54,7 +55,8 @@ pages_fetch(struct backfill *backfill, struct client_job *pages, struct client_c
     snprintf(index, sizeof(index), "%" PRIu32, backfill->index);
     for (uint32_t p = 0; p < count; p++) {
         snprintf(from, sizeof(from), "%" PRIu64, backfill->from[p]);
-        pages[p] = (struct client_job){.partition = p, .deadline_ms = step_deadline(backfill)};
+        pages[p] =
+            (struct client_job){.partition = p, .deadline_ms = step_deadline(backfill, FETCH_MS)};
         client__part_words(&pages[p].part,
                            (struct ftk_span[]){client__text("BACKFILL"), client__text(index),
                                                client__text(from),
@@ -84,7 +86,8 @@ claims_send(struct backfill *backfill, struct client_claims *claims)
 
     for (uint32_t p = 0; p < count; p++)
         if (claims->changes[p].size > 0)
-            client__exchange_add(&exchange, client__claims_job(claims, p, step_deadline(backfill)));
+            client__exchange_add(&exchange,
+                                 client__claims_job(claims, p, step_deadline(backfill, SEND_MS)));
     client__exchange_finish(&exchange);
     for (uint32_t p = 0; p < count && rc == FTK_OK; p++)
         if (claims->changes[p].size > 0)
@@ -148,7 +151,7 @@ pending_serve(struct client_exchange *exchange, const struct client_job *change,
     struct partition_schema pending = {0};
     ftk_status rc;
 
-    backfill.call.deadline_ms = step_deadline(&backfill);
+    backfill.call.deadline_ms = step_deadline(&backfill, FETCH_MS);
     FTK_TRY(client__map_take(&backfill.call, 0));
     backfill.call.deadline_ms = change->deadline_ms;
     FTK_TRY(partition_schema_state_decode(ftk_buffer_span(&backfill.call.map->schema), &state));
