@@ -355,6 +355,8 @@ failure_pass(struct attempt *attempt)
     struct client_commit *commit = attempt->commit;
     struct client_job *failed = commit->failed;
 
+    if (failed == NULL)
+        return;
     if (failed != commit->jobs[failed->partition]) {
         commit->failed = commit->jobs[commit->home];
         reply_replace(commit->failed, failed->reply);
@@ -391,8 +393,7 @@ client__commit(struct client_call *call, struct client_commit *commit)
         if (!commit->again && attempt.id_client.size > 0)
             home_recall(&attempt);
     }
-    if (commit->failed != NULL)
-        failure_pass(&attempt);
+    failure_pass(&attempt);
 out:
     client__claims_close(&attempt.claims);
     ftk_free((void *)attempt.parts);

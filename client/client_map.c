@@ -111,6 +111,7 @@ view_install(kiln_client *client, struct client_view *view, bool replaces)
         client->groups = groups;
         client->serial++;
     } else if (map->slots != NULL) {
+        FTK_ASSERT(client->view != NULL);
         FTK_TRY(groups_split(client, map));
     }
     for (size_t p = 0; p < map->partition_count; p++)
