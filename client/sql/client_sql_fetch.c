@@ -385,7 +385,7 @@ out:
 static struct ftk_reader
 records_of(const struct client_request *request)
 {
-    return request->reply->count == 2
+    return request->reply != NULL && request->reply->count == 2
                ? (struct ftk_reader){.left = client_reply_span(&request->reply->elements[1])}
                : (struct ftk_reader){.failed = true};
 }
