@@ -19,7 +19,7 @@ from clusterbench_systems import Failure, run, spawn
 from partitionbench_systems import COPIES, Partitioned
 from replicabench_systems import PROGRAMS
 
-RECORD_BYTES = 1024
+RECORD_BYTES = 800  # they fit into leaves
 CHECKSUM = "SELECT count(*), sum(rowid * n % 1000003) FROM bulk"
 
 
