@@ -10,5 +10,5 @@ python3 -B "$KILN_SRC/tests/bench/cluster/acrossbench.py" --build "$KILN_BUILD" 
 [ -z "$(ls nodes)" ]
 python3 -B "$KILN_SRC/tests/bench/cluster/splitbench.py" --build "$KILN_BUILD" --dir nodes \
     --size 8m --seconds 0.5 | tee table.txt
-grep -q '[1-9][0-9,]*/s  kiln, before and after' table.txt
+[ "$(grep -c '[1-9][0-9,]*/s  before' table.txt)" -eq 2 ]
 [ -z "$(ls nodes)" ]

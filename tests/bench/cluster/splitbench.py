@@ -14,7 +14,7 @@ import time
 from typing import Callable
 
 from acrossbench import KILN, Options, Result
-from clusterbench import Table, add_shares, number_of
+from clusterbench import Table, number_of
 from clusterbench_systems import Failure, run, spawn
 from partitionbench_systems import COPIES, Partitioned
 from replicabench_systems import PROGRAMS
@@ -67,7 +67,8 @@ def measure(options: Options, table: Table) -> None:
         after = usual()
         if split.returncode != 0 or run(checksum) != expected:
             raise Failure("the split has failed, or has changed the records")
-    add_shares(table, "during the split", (before.rate, during.rate, after.rate), 0.7)
+    table.add_rates("during the split", [during.rate], "before", [before.rate], 0.7)
+    table.add_rates("just after it", [after.rate], "before", [before.rate], None)
     table.add("  the longest commit", f"{during.longest_ms:.0f} ms",
               ("before and after", f"{max(before.longest_ms, after.longest_ms):.0f} ms"))
     table.add("  the split takes", f"{seconds:.0f} s")
