@@ -347,6 +347,7 @@ place_take(struct command *command, const struct partition_map *map, uint32_t *p
         resp_error(command->out, "INVALID '%.*s' is not a record id", SERVER_QUOTE(text));
         return false;
     }
+    FTK_ASSERT(partition_map_modulus(map) > 0);
     *partition_out = partition_map_of_id(map, id);
     return true;
 }

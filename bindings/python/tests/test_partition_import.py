@@ -17,8 +17,8 @@ CREATE TABLE pairs(a TEXT, b INTEGER, day DATE, at DATETIME, ok BOOLEAN, doc JSO
                    PRIMARY KEY (a, b)) WITHOUT ROWID;
 CREATE TRIGGER greeted AFTER INSERT ON users BEGIN INSERT INTO log VALUES ('new', new.id); END;
 PRAGMA user_version = 12;
-INSERT INTO users VALUES (7, 'a', 1, 1.0), (-3, 'b', 2, x'00ff'), (0, 'c', 3, '1'), (100, 'd', 4, 1),
-                         (1, NULL, 5, NULL);
+INSERT INTO users VALUES (7, 'a', 1, 1.0), (-3, 'b', 2, x'00ff'), (0, 'c', 3, '1'),
+                         (100, 'd', 4, 1), (1, NULL, 5, NULL);
 INSERT INTO stock VALUES ('s1', 1, 1.5), ('s2', 2, 2), ('s3', 3, NULL), ('s4', 4, 0.1);
 INSERT INTO orders VALUES (1, 7, 's1'), (2, -3, 's1'), (3, 100, 's2'), (9, 7, 's3');
 INSERT INTO pairs VALUES ('x', 1, '2024-03-01', '2024-03-01 10:00:00', 1, '{"k":[1,2]}'),

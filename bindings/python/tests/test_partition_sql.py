@@ -59,8 +59,8 @@ STATEMENTS = [
     "SELECT count(*), sum(n), max(sku) FROM stock",
     "SELECT sku, count(id) FROM stock LEFT JOIN orders USING (sku) GROUP BY 1",
 ]
-CONTROLS = ["BEGIN", "BEGIN", "COMMIT", "COMMIT", "COMMIT", "ROLLBACK", "SAVEPOINT a", "SAVEPOINT b",
-            "RELEASE a", "RELEASE b", "ROLLBACK TO a", "ROLLBACK TO b"]
+CONTROLS = ["BEGIN", "BEGIN", "COMMIT", "COMMIT", "COMMIT", "ROLLBACK", "SAVEPOINT a",
+            "SAVEPOINT b", "RELEASE a", "RELEASE b", "ROLLBACK TO a", "ROLLBACK TO b"]
 TABLES = "users", "stock", "orders", "log"
 
 
@@ -174,7 +174,8 @@ class PartitionSql(Case):
             "ALTER TABLE log ADD COLUMN at INSTANT NOT NULL DEFAULT '2024-03-01'",
             "INSERT INTO log(what) VALUES ('x') RETURNING rowid, *",
             "CREATE UNIQUE INDEX one ON users(city, id)", "DROP INDEX by_age", "DROP INDEX by_age",
-            "CREATE TABLE docs(id INTEGER PRIMARY KEY, d DOCUMENT, t TEXT ARRAY, j JSON, b BOOLEAN)",
+            "CREATE TABLE docs(id INTEGER PRIMARY KEY, d DOCUMENT, t TEXT ARRAY, j JSON, "
+            "b BOOLEAN)",
             """INSERT INTO docs VALUES (1, '{"k":[1],"l":null}', '["a"]', '{"p":5}', 'true')""",
             """INSERT INTO docs(id, t) VALUES (1, '[]')""",
             "INSERT INTO users(id, email) VALUES (9, 'a'); DELETE FROM users WHERE id = 1",
@@ -230,7 +231,8 @@ class PartitionSql(Case):
             ("SELECT 1 FROM users WHERE age > 20", "INSERT INTO users(age) VALUES (30)", True),
             ("SELECT 1 FROM users WHERE age > 20", "INSERT INTO users(age) VALUES (10)", False),
             ("SELECT 1 FROM orders WHERE who = 1", "INSERT INTO orders(who) VALUES (1)", True),
-            ("INSERT INTO users(email) VALUES ('z')", "INSERT INTO users(email) VALUES ('Z')", True),
+            ("INSERT INTO users(email) VALUES ('z')", "INSERT INTO users(email) VALUES ('Z')",
+             True),
             ("INSERT INTO users(id) VALUES (3); DELETE FROM users WHERE id = 3",
              "INSERT INTO users(id) VALUES (3)", True),
             ("SAVEPOINT s; DELETE FROM users WHERE id = 5; ROLLBACK TO s",
@@ -249,7 +251,8 @@ class PartitionSql(Case):
 
     def test_concurrent_transfers_keep_the_total(self):
         self.client.sql("CREATE TABLE accounts(id INTEGER PRIMARY KEY, n INTEGER CHECK (n >= 0));"
-                        "CREATE TABLE moves(a INTEGER CONSTRAINT partition_key NOT NULL, b INTEGER)")
+                        "CREATE TABLE moves(a INTEGER CONSTRAINT partition_key NOT NULL, "
+                        "b INTEGER)")
         self.client.sql("INSERT INTO accounts SELECT value, 9 FROM json_each('[1,2,3,4,5,6,7,8]')")
 
         def committed(connection, body):
@@ -268,7 +271,8 @@ class PartitionSql(Case):
             rng, done = random.Random(number), 0
             with contextlib.closing(kiln.dbapi.connect(self.url, isolation_level=None)) as each:
                 def balance(account):
-                    return each.execute("SELECT n FROM accounts WHERE id = ?", [account]).fetchone()[0]
+                    rows = each.execute("SELECT n FROM accounts WHERE id = ?", [account])
+                    return rows.fetchone()[0]
 
                 def transfer():
                     have, other = balance(a), balance(b)
@@ -281,7 +285,8 @@ class PartitionSql(Case):
                 for _ in range(20 * len(SEEDS)):
                     a, b = rng.sample(range(1, 9), 2)
                     if number == 0:
-                        self.assertEqual(committed(each, lambda: sum(map(balance, range(1, 9)))), 72)
+                        total = committed(each, lambda: sum(map(balance, range(1, 9))))
+                        self.assertEqual(total, 72)
                     elif number % 2:
                         done += committed(each, transfer)
                     else:
@@ -470,7 +475,8 @@ class PartitionSql(Case):
             ("INSERT INTO stock(rowid, sku) VALUES (1, 'a')", "omit the rowid"),
             ("INSERT INTO users(id) VALUES (1 << 62)", "between -2"),
             (many.format(1001) + "INSERT INTO users(id) SELECT n FROM c", "1000 operations"),
-            (many.format(-1) + "INSERT INTO users(id) SELECT n FROM c LIMIT 200000", "100000 times"),
+            (many.format(-1) + "INSERT INTO users(id) SELECT n FROM c LIMIT 200000",
+             "100000 times"),
         ]:
             with self.subTest(text), self.assertRaisesRegex(kiln.Error, message):
                 self.client.sql(text)
@@ -479,7 +485,8 @@ class PartitionSql(Case):
         with self.assertRaisesRegex(sqlite3.OperationalError, "read-only"):
             self.connect(self.url + "?mode=ro").execute("DELETE FROM users")
         self.assertEqual(
-            self.client.sql(many.format(900) + "INSERT INTO users(id) SELECT n FROM c").changes, 900)
+            self.client.sql(many.format(900) + "INSERT INTO users(id) SELECT n FROM c").changes,
+            900)
 
     def test_the_command_and_the_gateway(self):
         for words, text in [

@@ -12,7 +12,7 @@ import time
 
 from bank import Teller, bank_open, census, history_check
 from kiln import Batch, Error, connect
-from routed_nodes import BUILD, BUILDS, PROCESSES, ZONES, cluster_form, kiln, soon, start, status
+from routed_nodes import BUILD, BUILDS, PROCESSES, ZONES, cluster_form, soon, start, status
 
 OLD = os.environ["KILN_RELEASE_TREE"]
 BUILDS.update(dict.fromkeys(range(1, 5), OLD + "/build"))

@@ -236,7 +236,7 @@ def stop_all() -> None:
 
 
 def golden_record(archive: str) -> None:
-    """One killed node with two partitions, of which one has left and returned, and one was split."""
+    """One killed node of which one partition has left and returned, and the other was split."""
     new_node("--new")
     ok("set", 1, "--zone", "a", "--weight", "7")
     ok("create", "shop", "--partitions", 2, "--copies", 1)

@@ -128,10 +128,12 @@ def check_streams():
     # Without snapshots a query fails, and an export warns.  A query that loses its pins fails too.
     older = [b"-ERR unknown command 'KILN.SNAPSHOT'\r\n"]
     for words in ("scan", url, "c"), ("sql", url, "SELECT 1"):
-        assert "earlier release; upgrade" in kiln(1, b"SNAPSHOT HELP", older, *words, "--snapshot")[0]
+        output = kiln(1, b"SNAPSHOT HELP", older, *words, "--snapshot")[0]
+        assert "earlier release; upgrade" in output
     assert "one instant" in kiln(0, b"SNAPSHOT HELP", older, "backup", url, "loose")[0]
     assert "snapshot has lost" in kiln(1, b"KEYRANGE", [DIE], "scan", url, "c", "--snapshot")[0]
-    expect(kiln(0, b"SNAPSHOT", [], "count", f"kiln://{FIRST}/shop", "p", "--snapshot"), ("2\n", []))
+    expect(kiln(0, b"SNAPSHOT", [], "count", f"kiln://{FIRST}/shop", "p", "--snapshot"),
+           ("2\n", []))
     kiln(0, b"RESTORE DATA", [DIE], "restore", url + "2", "set")
     expect(kiln(0, b"GET", [], "get", url + "2", "c", "k")[0].strip(), "new")
 
