@@ -83,8 +83,8 @@ struct batch {
     struct batch_turn *turn; /* may be NULL; the first batch's holds for the run */
 };
 
-/* A token is a commit's sequence plus this base.  A successor numbers its commits anew, so its base
- * exceeds every token of its source. */
+/* A token is a commit's sequence plus this base.  A successor counts its commits from the start,
+ * so its base must exceed every token of its source. */
 #define BATCH_TOKEN_STEP (UINT64_C(1) << 40)
 static inline uint64_t
 batch_token_base(const struct batch *batch)

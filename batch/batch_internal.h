@@ -8,7 +8,6 @@
 #define BATCH_REQUESTS "kiln.requests" /* the collection of request ids */
 #define BATCH_RULES "kiln.partition"   /* the collection with a partition's schema and rules */
 
-#define BATCH_STATE_KEY "state"    /* there: the schema state that it has applied */
 #define BATCH_HOME_PREFIX "home"   /* there: of the keys of a home's decisions */
 #define BATCH_CLAIMS "kiln.claims" /* the collection with the claims that a partition owns */
 
