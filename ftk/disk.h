@@ -31,6 +31,7 @@ enum ftk_open_flags {
 struct ftk_disk;
 struct ftk_aio;
 struct ftk_io;
+struct ftk_page_cipher;
 
 /* Which file a name or an open file stands for: no two that exist at one time have the same. */
 struct ftk_identity {
@@ -57,6 +58,7 @@ struct ftk_file {
     uint32_t mem_align; /* so is the memory address; 1 if none */
     bool direct;        /* the page cache is bypassed */
     char *path;         /* owned by the file; the directory's and its own; for messages */
+    const struct ftk_page_cipher *pages; /* borrowed; NULL at the open: ftk/disk_cipher.h */
 };
 
 enum ftk_io_op { FTK_IO_READ, FTK_IO_WRITE };
@@ -313,15 +315,25 @@ ftk_file_close(struct ftk_file *file) /* NULL is fine */
         file->disk->ops->close(file);
 }
 
+/* ftk_file_read and ftk_file_write of a file that has `pages`. */
+ftk_status ftk_file_read_encrypted(struct ftk_file *file, void *memory, size_t size,
+                                   uint64_t offset);
+ftk_status ftk_file_write_encrypted(struct ftk_file *file, const void *memory, size_t size,
+                                    uint64_t offset);
+
 static inline ftk_status
 ftk_file_read(struct ftk_file *file, void *memory, size_t size, uint64_t offset)
 {
+    if (file->pages != NULL)
+        return ftk_file_read_encrypted(file, memory, size, offset);
     return file->disk->ops->read(file, memory, size, offset);
 }
 
 static inline ftk_status
 ftk_file_write(struct ftk_file *file, const void *memory, size_t size, uint64_t offset)
 {
+    if (file->pages != NULL)
+        return ftk_file_write_encrypted(file, memory, size, offset);
     return file->disk->ops->write(file, memory, size, offset);
 }
 

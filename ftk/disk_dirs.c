@@ -20,6 +20,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "ftk/disk_cipher.h"
 #include "ftk/disk_internal.h"
 #include "ftk/fork.h"
 #include "ftk/mem.h"
@@ -476,15 +477,15 @@ ftk_path_join(const char *dir, const char *name, char **path_out)
     return FTK_OK;
 }
 
-bool
-ftk_file_read_around(struct ftk_file *file, void *memory, size_t size, uint64_t offset)
+static bool
+stored_read_around(struct ftk_file *file, void *memory, size_t size, uint64_t offset)
 {
     enum { BLOCK = 4096, SECTOR = 512 };
     size_t part = size > BLOCK ? BLOCK : SECTOR;
     uint64_t end = UINT64_MAX;
     bool whole = true;
 
-    if (ftk_file_read(file, memory, size, offset) == FTK_OK)
+    if (file->disk->ops->read(file, memory, size, offset) == FTK_OK)
         return true;
     memset(memory, 0, size);
     if (size <= SECTOR)
@@ -493,8 +494,18 @@ ftk_file_read_around(struct ftk_file *file, void *memory, size_t size, uint64_t 
         end = UINT64_MAX;
     for (size_t at = 0; at < size && offset + at < end; at += part) {
         uint64_t left = size - at < end - offset - at ? size - at : end - offset - at;
-        whole &= ftk_file_read_around(file, (uint8_t *)memory + at,
-                                      left < part ? (size_t)left : part, offset + at);
+        whole &= stored_read_around(file, (uint8_t *)memory + at, left < part ? (size_t)left : part,
+                                    offset + at);
     }
     return whole && offset + size <= end;
+}
+
+bool
+ftk_file_read_around(struct ftk_file *file, void *memory, size_t size, uint64_t offset)
+{
+    const bool whole = stored_read_around(file, memory, size, offset);
+
+    if (ftk_file_encrypts(file, offset))
+        ftk_pages_decrypt(file->pages, &(struct iovec){memory, size}, 1, offset);
+    return whole;
 }

@@ -16,12 +16,14 @@
  * 5. A completion runs the owner's callback without the lock, then lowers the group's count, then
  *    gives the buffer back, the two under one lock.  Nothing of a group is touched afterwards.
  * 6. No allocation per I/O: the ftk_io is part of the buffer, waiters live on their own stacks.
+ *    The exception is a write to an encrypted file, which needs memory for the ciphertext.
  */
 #include "ftk/iobuf.h"
 
 #include <string.h>
 
 #include "ftk/clock.h"
+#include "ftk/disk_cipher.h"
 #include "ftk/mem.h"
 #include "ftk/thread.h"
 
@@ -33,6 +35,7 @@ struct ftk_iobuf {
     struct ftk_io io; /* first: a completion finds its buffer by it */
     struct ftk_iobufs *bufs;
     void *own_memory;
+    void *ciphertext;    /* of a pending write to an encrypted file; else NULL */
     struct iovec *parts; /* FTK_IO_PARTS_MAX of them; io.part_count were added */
     enum iobuf_state state;
     uint64_t held;             /* used: bytes it may submit without waiting */
@@ -358,6 +361,10 @@ io_done(struct ftk_io *io)
         error = *ftk_error_last(); /* before the callback can bear another */
         error.status = io->status;
     }
+    if (!failed && io->op == FTK_IO_READ && ftk_file_encrypts(io->file, io->offset))
+        ftk_pages_decrypt(io->file->pages, io->parts, io->part_count, io->offset);
+    ftk_free(buf->ciphertext);
+    buf->ciphertext = NULL;
     if (buf->done != NULL)
         buf->done(buf->done_context, io);
 
@@ -406,6 +413,21 @@ ftk_iobuf_add(struct ftk_iobuf *buf, void *memory, size_t size)
     buf->io.part_count++;
 }
 
+/* Replace the parts of a pending write by their ciphertext. */
+static ftk_status
+write_encrypt(struct ftk_iobuf *buf)
+{
+    struct ftk_io *io = &buf->io;
+    ftk_status rc = ftk_alloc_aligned(buf->bufs->memory_align, io->size, &buf->ciphertext);
+
+    if (rc != FTK_OK)
+        return rc;
+    ftk_pages_encrypt(io->file->pages, io->parts, io->part_count, io->offset, buf->ciphertext);
+    buf->parts[0] = (struct iovec){buf->ciphertext, io->size};
+    io->part_count = 1;
+    return FTK_OK;
+}
+
 void
 ftk_iobuf_submit(struct ftk_iobuf *buf, struct ftk_file *file, enum ftk_io_op op, void *memory,
                  size_t size, uint64_t offset, struct ftk_iogroup *group,
@@ -447,6 +469,11 @@ ftk_iobuf_submit(struct ftk_iobuf *buf, struct ftk_file *file, enum ftk_io_op op
     stats_submit(bufs, buf);
     ftk_mutex_unlock(&bufs->mutex);
 
+    if (op == FTK_IO_WRITE && ftk_file_encrypts(file, offset) &&
+        (io->status = write_encrypt(buf)) != FTK_OK) {
+        io_done(io);
+        return;
+    }
     if (batch == NULL) {
         bufs->disk->ops->aio_submit(bufs->aio, &io, 1);
         return;

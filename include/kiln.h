@@ -87,7 +87,8 @@ typedef enum kiln_status {
     KILN_WOULDBLOCK = 20,  /* a transaction of the kind KILN_READ_NOWAIT would have to wait */
     KILN_CONFLICT = 21,    /* what was to be replaced is not what the caller expected */
     KILN_NOT_LEADER = 22,  /* a replicated database takes writes on another node: kiln_cluster.h */
-    KILN_IN_DOUBT = 23     /* a replicated commit may or may not take effect: kiln_cluster.h */
+    KILN_IN_DOUBT = 23,    /* a replicated commit may or may not take effect: kiln_cluster.h */
+    KILN_BAD_SECRET = 24   /* the key or passphrase is wrong or missing: kiln_encryption.h */
 } kiln_status;
 
 KILN_API const char *kiln_status_text(kiln_status status); /* static, never NULL */
@@ -166,7 +167,8 @@ enum { /* kiln_options.flags */
     KILN_SHARED = 65536 /* other processes may have it open too: see kiln_open */
 };
 
-struct kiln_event; /* kiln_monitor.h */
+struct kiln_event;  /* kiln_monitor.h */
+struct kiln_secret; /* kiln_encryption.h */
 
 typedef struct kiln_options {
     size_t size;                /* sizeof(kiln_options): set by the initialiser.  Of each options
@@ -242,6 +244,9 @@ typedef struct kiln_options {
     /* The most threads that merge layers (kiln_settle), up to KILN_MERGE_THREADS_MAX.  They start
      * on demand.  Default: the processors that the process may use, at most 16. */
     uint64_t merge_threads;
+    /* A new database is encrypted with it, and an encrypted one needs it.  For a database that is
+     * not encrypted it must be NULL.  KILN_MEMORY ignores it, except for temporary files. */
+    const struct kiln_secret *secret;
 } kiln_options;
 
 #define KILN_MERGE_THREADS_MAX 64
@@ -289,7 +294,7 @@ static inline void kiln_options_init(kiln_options *options) { KILN_SIZED(options
  * A missing log is KILN_CORRUPT, never a new one in silence: see KILN_WITHOUT_LOG.
  * errors: KILN_NOTFOUND (missing and no KILN_CREATE), KILN_INUSE, KILN_FOREIGN, KILN_VERSION,
  * KILN_CORRUPT, KILN_IO, KILN_NOSPACE, KILN_NOMEM, KILN_CANCELED, KILN_INVALID, KILN_EXISTS
- * (KILN_EXCLUSIVE; or a kiln_remove was interrupted there, and must end first).
+ * (KILN_EXCLUSIVE; or a kiln_remove was interrupted there, and must end first), KILN_BAD_SECRET.
  */
 KILN_API kiln_status kiln_open(const char *path, const kiln_options *options, kiln_db **db_out);
 
@@ -769,6 +774,8 @@ KILN_API kiln_status kiln_cursor_delete(kiln_cursor *cursor);
 #include "kiln_schema.h" /* index builds in the background, renames, the drop of a field */
 
 #include "kiln_json.h" /* records as JSON and back */
+
+#include "kiln_encryption.h" /* encryption at rest */
 
 #include "kiln_backup.h" /* backup, archive and restore */
 

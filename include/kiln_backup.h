@@ -20,7 +20,8 @@ extern "C" {
 enum { /* kiln_backup_info.flags */
     KILN_BACKUP_INCREMENTAL = 1,
     KILN_BACKUP_COMPRESSED = 2,
-    KILN_BACKUP_EXTERNAL_LOG = 4 /* the database, and one restored from it, has KILN_EXTERNAL_LOG */
+    KILN_BACKUP_EXTERNAL_LOG = 4, /* the database, and one restored from it, has KILN_EXTERNAL_LOG */
+    KILN_BACKUP_ENCRYPTED = 8     /* like its database, with the secret that it had then */
 };
 
 /* The manifest of a backup.  It is all that a later incremental backup needs of this one. */
@@ -195,6 +196,8 @@ typedef struct kiln_restore_options {
     const char *archive_dir;  /* archived segments, in files named *.rfl; NULL: none */
     const char *lost_rfl_dir; /* the log of the lost database, which is only read; NULL: none */
     const char *rfl_dir;      /* the log of the new one, as in kiln_options; NULL: inside it */
+    /* Of encrypted backups: the secret of any one of them.  The new database has that one too. */
+    const struct kiln_secret *secret;
 } kiln_restore_options;
 #define KILN_RESTORE_OPTIONS_INIT {.size = sizeof(kiln_restore_options), .descriptor = -1}
 static inline void kiln_restore_options_init(kiln_restore_options *options)
@@ -240,7 +243,7 @@ static inline void kiln_restore_report_init(kiln_restore_report *report) { KILN_
  * KILN_INVALID (also: the chain is out of order or lacks a link), KILN_CORRUPT (a backup is cut or
  * damaged; the log has a gap or damage before the target, or is known to go on behind what was
  * given), KILN_VERSION, KILN_NOSPACE, KILN_INUSE, KILN_READONLY, KILN_IO, KILN_NOMEM,
- * KILN_CANCELED.
+ * KILN_CANCELED, KILN_BAD_SECRET.
  */
 KILN_API kiln_status kiln_restore(const char *path, const kiln_restore_options *options,
                                   kiln_restore_report *report_inout);

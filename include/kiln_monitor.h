@@ -120,6 +120,7 @@ typedef struct kiln_stat {
     /* The layers that all collections have now (kiln_settle); 0: everything is settled.  Then
      * the merges that have ended, and the bytes that merges wrote. */
     uint64_t layers, merges, merged_bytes;
+    uint64_t encrypted; /* 1: it has a secret (kiln_encryption.h) */
 } kiln_stat;
 
 typedef enum kiln_checkpoint_state {

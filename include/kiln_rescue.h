@@ -26,6 +26,8 @@ extern "C" {
 
 /* ---- copy ------------------------------------------------------------------------------------ */
 
+enum { KILN_COPY_DECRYPTED = 1 }; /* kiln_copy_options.flags */
+
 typedef struct kiln_copy_options {
     size_t size;
     uint32_t page_bytes; /* of the copy, as in kiln_options; 0: as the original's */
@@ -34,6 +36,10 @@ typedef struct kiln_copy_options {
     int (*progress)(void *context, uint64_t done, uint64_t total);
     void *context;
     void (*warn)(void *context, const char *text); /* it may not fit; may be NULL */
+    /* The copy is encrypted with this secret and a new data key.  With NULL, it is encrypted
+     * exactly as the original is, unless `flags` has KILN_COPY_DECRYPTED. */
+    const struct kiln_secret *secret;
+    uint64_t flags;
 } kiln_copy_options;
 #define KILN_COPY_OPTIONS_INIT {.size = sizeof(kiln_copy_options)}
 static inline void kiln_copy_options_init(kiln_copy_options *options) { KILN_SIZED(options); }
@@ -86,6 +92,7 @@ typedef struct kiln_rescue_options {
     int (*progress)(void *context, uint64_t done, uint64_t total);
     void *context;
     void (*warn)(void *context, const char *text); /* it may not fit; may be NULL */
+    const struct kiln_secret *secret; /* of an encrypted database; the new one has it too */
 } kiln_rescue_options;
 #define KILN_RESCUE_OPTIONS_INIT {.size = sizeof(kiln_rescue_options)}
 static inline void kiln_rescue_options_init(kiln_rescue_options *options) { KILN_SIZED(options); }
@@ -113,7 +120,7 @@ static inline void kiln_rescue_result_init(kiln_rescue_result *result) { KILN_SI
  * there, and result_inout->losses whether it lacks something.
  * errors: KILN_NOTFOUND (there is no data.kdb), KILN_FOREIGN (nothing tells that it is kiln's, or
  * what seeds its checksums), KILN_VERSION, KILN_INUSE, KILN_EXISTS, KILN_INVALID, KILN_CANCELED,
- * KILN_NOMEM; KILN_NOSPACE and KILN_IO of the new database.
+ * KILN_NOMEM, KILN_BAD_SECRET; KILN_NOSPACE and KILN_IO of the new database.
  */
 KILN_API kiln_status kiln_rescue(const char *path, const char *new_path,
                                  const kiln_rescue_options *options,

@@ -10,6 +10,7 @@
 #ifndef RFL_RFL_H
 #define RFL_RFL_H
 
+#include "ftk/cipher.h"
 #include "ftk/disk.h"
 #include "ftk/log.h"
 #include "ftk/stall.h"
@@ -37,6 +38,7 @@ struct rfl_options {
     const struct ftk_dir *parent; /* that `dir` is relative to; NULL: the working directory */
     const char *dir;              /* created when missing (one level); looked up at open alone */
     struct ftk_file *model;       /* new segments get its rights; outlives the log; may be NULL */
+    struct ftk_cipher *cipher;    /* encrypts the records' bodies; outlives the log; may be NULL */
     uint8_t identity[16];         /* of the owner; a segment of another identity is FTK_FOREIGN */
     uint8_t origin[16];           /* of the owner that it was restored from, for new segments */
     uint32_t salt_start;     /* rfl_salt_at(lsn_start), as remembered; 0: not known.  A log that

@@ -132,6 +132,7 @@ stat_all(kiln_db *db, kiln_stat *stat)
     struct space_stats space;
 
     stat->page_bytes = db->page_bytes;
+    stat->encrypted = db->keys.data != NULL;
     space_stats(db->space, &space);
     stat->file_bytes = (space.pages_file + space.pages_ahead) * db->page_bytes;
     stat->file_pages_free = space.pages_avail + space.pages_ahead;

@@ -287,6 +287,7 @@ void
 db_header_adopt(kiln_db *db, const struct header *header)
 {
     db->page_bytes = header->page_bytes;
+    db->node_bytes = db->page_bytes;
     db->inline_max = db->page_bytes / 4 < KILN_KEY_MAX ? KILN_KEY_MAX : db->page_bytes / 4;
     db_identity_set(db, header->identity);
     db->checkpoint = header->checkpoint;

@@ -22,6 +22,7 @@
 
 #include "engine/page/header.h"
 #include "ftk/checksum.h"
+#include "ftk/disk_cipher.h"
 #include "ftk/mem.h"
 
 static uint64_t
@@ -48,6 +49,13 @@ history_encode(const struct db_history *history, uint8_t *block)
     }
 }
 
+/* A database that uses no feature of the newest version stays readable by earlier releases. */
+static uint32_t
+version_needed(uint32_t flags)
+{
+    return flags & HEADER_FLAGS_NEWEST ? FILE_VERSION : FILE_VERSION_PLAIN;
+}
+
 static void
 encode(const struct header *header, uint8_t *block)
 {
@@ -57,7 +65,7 @@ encode(const struct header *header, uint8_t *block)
                page_ref_is_none(header->snapshot.catalog_root));
     memset(block, 0, HEADER_BLOCK_BYTES);
     memcpy(block + HEADER_MAGIC_AT, HEADER_MAGIC, sizeof(HEADER_MAGIC) - 1);
-    ftk_put_le32(block + HEADER_VERSION, FILE_VERSION - header->versions_behind);
+    ftk_put_le32(block + HEADER_VERSION, version_needed(header->flags) - header->versions_behind);
     ftk_put_le32(block + HEADER_PAGE_BYTES, header->page_bytes);
     memcpy(block + HEADER_IDENTITY, header->identity, 16);
     ftk_put_le64(block + HEADER_CHECKPOINT, header->checkpoint);
@@ -75,6 +83,10 @@ encode(const struct header *header, uint8_t *block)
     ftk_put_le32(block + HEADER_LOG_DIR_BYTES, (uint32_t)strlen(header->log_dir));
     memcpy(block + HEADER_LOG_DIR, header->log_dir, strlen(header->log_dir));
     history_encode(&header->history, block);
+    if (header->flags & HEADER_ENCRYPTED) {
+        memcpy(block + HEADER_ENVELOPE, header->envelope, sizeof(header->envelope));
+        memcpy(block + HEADER_MAC, header->mac, sizeof(header->mac));
+    }
     ftk_put_le64(block + HEADER_CHECKSUM, ftk_checksum(block, HEADER_CHECKSUM, 0));
 }
 
@@ -133,12 +145,34 @@ history_decode(const uint8_t *block, struct db_history *history)
     return true;
 }
 
+/* The flags, and the fields that depend on them. */
+static ftk_status
+flags_decode(const uint8_t *block, struct header *header)
+{
+    const uint32_t version = ftk_get_le32(block + HEADER_VERSION);
+    const uint32_t flags = ftk_get_le32(block + HEADER_FLAGS);
+    const size_t reserved = flags & HEADER_ENCRYPTED ? HEADER_RESERVED : HEADER_ENVELOPE;
+
+    if ((flags & ~(uint32_t)HEADER_FLAGS_KNOWN) != 0)
+        return FTK_FAIL(FTK_VERSION, "header: unknown flags %#x", flags);
+    if ((version == FILE_VERSION) != (version_needed(flags) == FILE_VERSION))
+        return FTK_FAIL(FTK_VERSION, "header: unknown flags %#x for version %u", flags, version);
+    if (!is_zero(block + reserved, HEADER_CHECKSUM - reserved))
+        return FTK_FAIL(FTK_CORRUPT, "header: reserved bytes are not zero");
+    header->flags = flags;
+    header->versions_behind = version_needed(flags) - version;
+    memcpy(header->envelope, block + HEADER_ENVELOPE, sizeof(header->envelope));
+    memcpy(header->mac, block + HEADER_MAC, sizeof(header->mac));
+    return FTK_OK;
+}
+
 /* The meaning of a block whose checksum is right. */
 static ftk_status
 decode(const uint8_t *block, struct header *header)
 {
     uint32_t version = ftk_get_le32(block + HEADER_VERSION);
     uint32_t page_bytes = ftk_get_le32(block + HEADER_PAGE_BYTES);
+    ftk_status rc;
 
     if (version == 1) /* engine/open/upgrade.h */
         return FTK_FAIL(FTK_VERSION, "data.kdb has format version 1, which this operation cannot "
@@ -152,7 +186,6 @@ decode(const uint8_t *block, struct header *header)
         (page_bytes & (page_bytes - 1)) != 0)
         return FTK_FAIL(FTK_CORRUPT, "header: invalid page size %u", page_bytes);
     memset(header, 0, sizeof(*header));
-    header->versions_behind = FILE_VERSION - version;
     header->page_bytes = page_bytes;
     memcpy(header->identity, block + HEADER_IDENTITY, 16);
     header->checkpoint = ftk_get_le64(block + HEADER_CHECKPOINT);
@@ -166,15 +199,13 @@ decode(const uint8_t *block, struct header *header)
     header->pages_end = ftk_get_le64(block + HEADER_PAGES_END);
     header->map_hash = ftk_get_le64(block + HEADER_MAP_HASH);
     header->wall_ns = ftk_get_le64(block + HEADER_WALL_NS);
-    header->flags = ftk_get_le32(block + HEADER_FLAGS);
-    if ((header->flags & ~(uint32_t)HEADER_FLAGS_KNOWN) != 0)
-        return FTK_FAIL(FTK_VERSION, "header: unknown flags %#x", header->flags);
+    rc = flags_decode(block, header);
+    if (rc != FTK_OK)
+        return rc;
     if (!log_dir_decode(block, header))
         return FTK_FAIL(FTK_CORRUPT, "header: invalid log location");
     if (!history_decode(block, &header->history))
         return FTK_FAIL(FTK_CORRUPT, "header: invalid list of ancestors");
-    if (!is_zero(block + HEADER_RESERVED, HEADER_CHECKSUM - HEADER_RESERVED))
-        return FTK_FAIL(FTK_CORRUPT, "header: reserved bytes are not zero");
     if (header->snapshot.catalog_height > TREE_HEIGHT_MAX || header->pages_end > PAGE_ID_MAX ||
         header->snapshot.coll_next == 0 ||
         (header->snapshot.catalog_height == 0 && header->snapshot.catalog_keys != 0) ||
@@ -201,15 +232,50 @@ header_block_decode(const uint8_t *block, struct header *header_out)
     return decode(block, header_out);
 }
 
+/* The MAC is that of an empty message with this context. */
+static struct ftk_span
+mac_context(const struct header *header, uint8_t memory[1 + HEADER_BLOCK_BYTES])
+{
+    memory[0] = FTK_CIPHER_FOR_HEADER;
+    encode(header, memory + 1);
+    return (struct ftk_span){memory, 1 + HEADER_MAC};
+}
+
+void
+header_sign(struct header *header, struct ftk_cipher *cipher)
+{
+    uint8_t memory[1 + HEADER_BLOCK_BYTES];
+
+    FTK_ASSERT((header->flags & HEADER_ENCRYPTED) != 0);
+    ftk_cipher_encrypt(cipher, NULL, mac_context(header, memory), (struct ftk_span){header->mac, 0},
+                       header->mac);
+}
+
+ftk_status
+header_authenticate(const struct header *header, struct ftk_cipher *cipher)
+{
+    const struct ftk_span mac = {header->mac, sizeof(header->mac)};
+    uint8_t memory[1 + HEADER_BLOCK_BYTES], empty[1];
+
+    if (header->checkpoint > 0 && (header->flags & HEADER_ENCRYPTED) &&
+        ftk_cipher_decrypt(cipher, mac_context(header, memory), mac, empty))
+        return FTK_OK;
+    return FTK_FAIL(FTK_CORRUPT, "header: it fails authentication, so it was altered");
+}
+
 ftk_status
 header_write(struct ftk_file *file, const struct header *header)
 {
     unsigned slot = header->checkpoint % HEADER_SLOTS;
+    struct header written = *header;
     uint8_t *block = NULL;
     ftk_status rc;
 
+    FTK_ASSERT(((header->flags & HEADER_ENCRYPTED) != 0) == (file->pages != NULL));
     FTK_TRY(ftk_alloc_aligned(HEADER_BLOCK_BYTES, HEADER_BLOCK_BYTES, (void **)&block));
-    encode(header, block);
+    if (file->pages != NULL)
+        header_sign(&written, file->pages->cipher);
+    encode(&written, block);
     for (unsigned copy = 0; copy < HEADER_COPIES; copy++) {
         FTK_TRY(ftk_file_write(file, block, HEADER_BLOCK_BYTES, block_offset(slot, copy)));
         FTK_TRY(ftk_file_sync(file));
@@ -370,6 +436,8 @@ header_read(struct ftk_file *file, struct header *header_out, bool *whole_out)
 
     FTK_TRY(find(file, &found, &newest, &slot));
     FTK_TRY(decode(newest, header_out));
+    if (file->pages != NULL)
+        FTK_TRY(header_authenticate(header_out, file->pages->cipher));
     if (header_out->checkpoint % HEADER_SLOTS != slot)
         rc = FTK_FAIL(FTK_CORRUPT, "%s: the header of checkpoint %llu is in the wrong slot, %u",
                       file->path, (unsigned long long)header_out->checkpoint, slot);

@@ -4,6 +4,7 @@
 #define ENGINE_HEADER_H
 
 #include "engine/page/page_format.h"
+#include "ftk/cipher.h"
 #include "ftk/disk.h"
 #include "ftk/log.h"
 
@@ -34,7 +35,7 @@ struct db_history {
 
 /* engine/page/header.c */
 struct header {
-    uint32_t versions_behind; /* FILE_VERSION, less that of the header */
+    uint32_t versions_behind; /* the version that its flags need, less that of the header */
     uint32_t page_bytes;
     uint8_t identity[16];
     uint64_t checkpoint;
@@ -43,7 +44,12 @@ struct header {
     uint32_t flags;
     char log_dir[HEADER_LOG_DIR_MAX + 1]; /* with HEADER_LOG_PLACE; "": the usual one */
     struct db_history history;
+    uint8_t envelope[ENVELOPE_BYTES];          /* with HEADER_ENCRYPTED */
+    uint8_t mac[HEADER_RESERVED - HEADER_MAC]; /* as it was read; header_write computes its own */
 };
+/* Set or check the MAC of an encrypted database's header.  errors: FTK_CORRUPT. */
+void header_sign(struct header *header, struct ftk_cipher *cipher);
+ftk_status header_authenticate(const struct header *header, struct ftk_cipher *cipher);
 /* One block of HEADER_BLOCK_BYTES.  errors: FTK_CORRUPT, FTK_VERSION. */
 void header_block_encode(const struct header *header, uint8_t *block_out);
 ftk_status header_block_decode(const uint8_t *block, struct header *header_out);
@@ -54,6 +60,7 @@ ftk_status header_block_decode(const uint8_t *block, struct header *header_out);
 ftk_status header_write(struct ftk_file *file, const struct header *header);
 /*
  * The newest valid header, as it can be read.  *whole_out: no copy is damaged, or behind its twin.
+ * If the file has its cipher already, the header is authenticated too.
  * errors: FTK_FOREIGN, FTK_VERSION, FTK_CORRUPT; FTK_IO: a copy cannot be read and its twin is not
  * whole.
  */

@@ -145,7 +145,7 @@ enum { MAP_CHECKPOINT = 32, MAP_GROUP = 40, MAP_RESERVED = 48, MAP_BITS = 64 };
  *     88    8 pages_end     page ids below this may be in use
  *     96    8 map_hash      sum over groups of XXH3-64(group, checkpoint number of its copy)
  *    104    8 wall_ns       of this checkpoint: no commit in it is later
- *    112    4 flags         HEADER_EXTERNAL_LOG, HEADER_ARCHIVING, HEADER_LOG_PLACE
+ *    112    4 flags         see below
  *    116    4 log_dir_bytes with HEADER_LOG_PLACE: bytes of log_dir; 0: the log is in "rfl"
  *    120 1024 log_dir       directory of the log, relative to the database's or absolute; then 0
  *   1144    8 history       of the open that wrote this checkpoint (engine/open/history.h)
@@ -154,12 +154,15 @@ enum { MAP_CHECKPOINT = 32, MAP_GROUP = 40, MAP_RESERVED = 48, MAP_BITS = 64 };
  *   1164    4 log_history   salt of the log record that ends at lsn; 0: none, or not known
  *   1168   16 origin        identity of the database that this one was restored from, or 0
  *   1184 2048 ancestors     oldest first: history (8), last transaction inherited (8); then 0
- *   3232  856 reserved      0; before version 5, everything from offset 1144 on
+ *   3232   96 envelope      with HEADER_ENCRYPTED: the data key, see below; else 0
+ *   3328   40 mac           with HEADER_ENCRYPTED: nonce and tag of bytes 0..3327; else 0
+ *   3368  720 reserved      0; before version 5, everything from offset 1144 on
  *   4088    8 checksum      XXH3-64 of bytes 0..4087, seed 0
  */
 #define HEADER_MAGIC "kiln.kdb"
 enum {
-    FILE_VERSION = 7,
+    FILE_VERSION = 8,
+    FILE_VERSION_PLAIN = 7,  /* is written unless the header has one of HEADER_FLAGS_NEWEST */
     FILE_VERSION_OLDEST = 3, /* that is read: later versions only add to it */
     HEADER_MAGIC_AT = 0,
     HEADER_VERSION = 8,
@@ -185,18 +188,50 @@ enum {
     HEADER_LOG_HISTORY = 1164,
     HEADER_ORIGIN = 1168,
     HEADER_ANCESTORS = 1184,
-    HEADER_RESERVED = 3232,
+    HEADER_ENVELOPE = 3232,
+    HEADER_MAC = 3328,
+    HEADER_RESERVED = 3368,
     HEADER_CHECKSUM = 4088,
 };
 enum {
     HEADER_EXTERNAL_LOG = 1,
     HEADER_ARCHIVING = 2, /* an archive function was given: log segments leave through one alone */
     HEADER_LOG_PLACE = 4, /* log_dir says where the log is */
-    HEADER_FLAGS_KNOWN = HEADER_EXTERNAL_LOG | HEADER_ARCHIVING | HEADER_LOG_PLACE,
+    HEADER_ENCRYPTED = 8,
+    HEADER_FLAGS_NEWEST = HEADER_ENCRYPTED, /* those that need FILE_VERSION */
+    HEADER_FLAGS_KNOWN =
+        HEADER_EXTERNAL_LOG | HEADER_ARCHIVING | HEADER_LOG_PLACE | HEADER_FLAGS_NEWEST,
     HEADER_LOG_DIR_MAX = 1024,
     HEADER_ANCESTORS_MAX = 128,
 };
 enum { ANCESTOR_HISTORY = 0, ANCESTOR_TXN = 8, ANCESTOR_BYTES = 16 };
+
+/*
+ * Envelope: the data key, encrypted with the user's secret
+ * OFFSET SIZE FIELD    MEANING
+ *      0    1 use      FTK_CIPHER_FOR_KEY
+ *      1    1 cost     0: the secret is a key; else it is a passphrase, and scrypt's N is 2^cost
+ *      2    6 reserved 0
+ *      8   16 salt     of scrypt; random
+ *     24   72 key      the data key as a message (ftk/cipher.h), with bytes 0..23 as its context
+ */
+enum {
+    ENVELOPE_USE = 0,
+    ENVELOPE_COST = 1,
+    ENVELOPE_RESERVED = 2,
+    ENVELOPE_SALT = 8,
+    ENVELOPE_KEY = 24,
+    ENVELOPE_BYTES = 96,
+    ENVELOPE_COST_DEFAULT = 17,
+    ENVELOPE_COST_MAX = 20,
+};
+
+/*
+ * In an encrypted file, the last 40 bytes of each page are its nonce and tag (ftk/disk_cipher.h).
+ * Pages of large values then have a header too: checksum, birth and type as in a tree page, then
+ * zeros up to VALUE_PAGE_HEADER_BYTES.
+ */
+enum { VALUE_PAGE_HEADER_BYTES = 24 };
 
 /*
  * The file data.kdb.history: ancestors that no longer fit the header.  Ancestor number g (0: the
@@ -381,7 +416,7 @@ static_assert(PAGE_TYPE == PAGE_BIRTH + 8, "page header");
 static_assert(PAGE_REF_BYTES * 8 - PAGE_REF_ID_BITS == 24, "page_ref");
 static_assert(HEADER_CHECKSUM + 8 == HEADER_BLOCK_BYTES, "header block");
 static_assert(HEADER_HISTORY == HEADER_LOG_DIR + HEADER_LOG_DIR_MAX, "header block");
-static_assert(HEADER_RESERVED == HEADER_ANCESTORS + HEADER_ANCESTORS_MAX * ANCESTOR_BYTES,
+static_assert(HEADER_ENVELOPE == HEADER_ANCESTORS + HEADER_ANCESTORS_MAX * ANCESTOR_BYTES,
               "header block");
 static_assert(CLOSE_NOTE_CHECKSUM + 8 == CLOSE_NOTE_BYTES, "close note");
 static_assert(LARGE_REF_BYTES == LARGE_REF_BIRTH + 8, "large_ref");

@@ -457,6 +457,13 @@ struct value_run {
     uint64_t seed;  /* of the checksums, but for the page id */
     uint32_t data_pages, tail_at, pages;
 };
+/* The value lies in the cache in one piece, so it can be borrowed there.  In an encrypted database
+ * each page has a header and a trailer, and value_read must copy a value of several pages. */
+static inline bool
+value_is_contiguous(const kiln_db *db, uint64_t size)
+{
+    return db->keys.data == NULL || size <= db->node_bytes - VALUE_PAGE_HEADER_BYTES;
+}
 /* For who reads a run past the cache, all of it into `memory`: its shape, of 1 to LARGE_PIECE_BYTES
  * bytes; and whether a page of its data has its checksum. */
 struct value_run value_run_make(const kiln_db *db, uint64_t first, uint64_t bytes, uint64_t birth);

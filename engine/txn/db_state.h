@@ -20,6 +20,7 @@
 #include "engine/txn/usage.h"
 #include "engine/txn/walk.h"
 #include "engine/txn/window.h"
+#include "ftk/disk_cipher.h"
 #include "ftk/stall.h"
 #include "ftk/thread.h"
 #include "kiln.h"
@@ -158,6 +159,13 @@ struct db_early {
     struct ftk_error error; /* of EARLY_FAILED */
 };
 
+/* Encryption: engine/open/secret.h. */
+struct db_keys {
+    struct ftk_cipher *data;          /* the data key; NULL: the database is not encrypted */
+    struct ftk_page_cipher pages;     /* of data.kdb, and of an overlay's own file */
+    uint8_t envelope[ENVELOPE_BYTES]; /* for the next header; guarded by error_mutex */
+};
+
 struct kiln_db {
     kiln_options options; /* resolved */
     char *path;
@@ -213,7 +221,9 @@ struct kiln_db {
     struct checkpointer *checkpointer;
     struct checkpointer_hooks hooks;
 
+    struct db_keys keys;
     uint32_t page_bytes;
+    uint32_t node_bytes; /* of a page, without the trailer that encryption needs */
     uint32_t inline_max; /* key + value bytes kept in a leaf */
     uint8_t identity[16];
     uint64_t salt;
@@ -230,11 +240,11 @@ struct kiln_db {
     /* under the writer lock */
     struct db_snapshot newest;
     void (*unlocked)(kiln_db *db); /* db_writer_unlock clears this, and calls it at its end */
-    _Atomic uint64_t changed_id; /* snapshot_number of the last commit other than upkeep */
-    bool upkeep;                 /* the write transaction is a task step, merge or compaction */
-    _Atomic uint64_t birth_next; /* changed by the holder of the turn, read by any (db_births) */
-    uint64_t clock_offset_ns;    /* wall minus monotonic clock at the last timed commit; 0: none */
-    uint64_t birth_skip;         /* from what an earlier process left to births of this one */
+    _Atomic uint64_t changed_id;   /* snapshot_number of the last commit other than upkeep */
+    bool upkeep;                   /* the write transaction is a task step, merge or compaction */
+    _Atomic uint64_t birth_next;   /* changed by the holder of the turn, read by any (db_births) */
+    uint64_t clock_offset_ns; /* wall minus monotonic clock at the last timed commit; 0: none */
+    uint64_t birth_skip;      /* from what an earlier process left to births of this one */
     struct db_promise promise;
     uint32_t reclaim_in; /* so many pages may die before the snapshots are looked at again */
     uint32_t coll_next; /* number of the next collection: it only grows, also when transactions that

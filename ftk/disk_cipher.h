@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * ftk/disk_cipher.h -- a file of encrypted pages.
+ *
+ * Once a file has `pages`, ftk_file_read, ftk_file_write, ftk_file_read_around and the buffer
+ * manager encrypt and decrypt for it.  From `first_byte` on, they transfer whole pages only.
+ *
+ * 1. The last FTK_CIPHER_TRAILER_BYTES of a page are not the caller's.  A write ignores them, and a
+ *    read sets them to zero.
+ * 2. A write does not change the caller's memory, which other threads may be reading.
+ * 3. A page is authenticated with its offset and the file's identity.  One that fails reads as all
+ *    zeros, like one that was never written.  So the caller's own check of a page finds both.
+ */
+#ifndef FTK_DISK_CIPHER_H
+#define FTK_DISK_CIPHER_H
+
+#include "ftk/cipher.h"
+#include "ftk/disk.h"
+
+struct ftk_page_cipher {
+    struct ftk_cipher *cipher; /* borrowed */
+    uint8_t identity[16];
+    uint32_t page_bytes;
+    uint32_t first_byte; /* earlier bytes are stored as they are */
+};
+
+static inline bool
+ftk_file_encrypts(const struct ftk_file *file, uint64_t offset)
+{
+    return file->pages != NULL && offset >= file->pages->first_byte;
+}
+
+/* The parts are consecutive pages of the file, from `offset` on.  `to` has their total size. */
+void ftk_pages_encrypt(const struct ftk_page_cipher *pages, const struct iovec *parts, size_t count,
+                       uint64_t offset, uint8_t *to);
+void ftk_pages_decrypt(const struct ftk_page_cipher *pages, const struct iovec *parts, size_t count,
+                       uint64_t offset);
+
+#endif
