@@ -36,7 +36,8 @@ class Headers:
     def __init__(self, folder):
         text = "".join(path.read_text() for path in sorted(folder.glob("*.h")))
         text = re.sub(r"/\*.*?\*/", "", text, flags=re.S)
-        self.constants = dict(re.findall(r"#define (KILN_\w+) (0x[0-9a-f]+|\d+)u? *\n", text))
+        self.constants = dict(re.findall(
+            r"#define (KILN_\w+) (?:\(\(\w+\))?(0x[0-9a-f]+|\d+)u?\)? *\n", text))
         text = " ".join(re.sub(r"(?m)^#.*", "", text).split())
         for body in re.findall(r"enum \w* ?\{(.*?)\}", text):
             for place, member in enumerate(filter(None, split(body))):

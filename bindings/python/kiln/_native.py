@@ -270,6 +270,8 @@ class kiln_copy_options(ct.Structure):
         ("progress", kiln_copy_options_progress),
         ("context", ct.c_void_p),
         ("warn", kiln_copy_options_warn),
+        ("secret", ct.c_void_p),
+        ("flags", ct.c_uint64),
     ]
 
 
@@ -544,6 +546,7 @@ class kiln_options(ct.Structure):
         ("event", kiln_options_event),
         ("event_context", ct.c_void_p),
         ("merge_threads", ct.c_uint64),
+        ("secret", ct.c_void_p),
     ]
 
 
@@ -590,6 +593,7 @@ class kiln_rescue_options(ct.Structure):
         ("progress", kiln_rescue_options_progress),
         ("context", ct.c_void_p),
         ("warn", kiln_rescue_options_warn),
+        ("secret", ct.c_void_p),
     ]
 
 
@@ -615,6 +619,7 @@ class kiln_restore_options(ct.Structure):
         ("archive_dir", ct.c_char_p),
         ("lost_rfl_dir", ct.c_char_p),
         ("rfl_dir", ct.c_char_p),
+        ("secret", ct.c_void_p),
     ]
 
 
@@ -744,6 +749,7 @@ class kiln_stat(ct.Structure):
         ("layers", ct.c_uint64),
         ("merges", ct.c_uint64),
         ("merged_bytes", ct.c_uint64),
+        ("encrypted", ct.c_uint64),
     ]
 
 
