@@ -247,6 +247,7 @@ log_replay(struct rfl_streams *streams, const struct rfl_streams_options *option
         .disk = options->disk,
         .log = options->log,
         .dir = options->dir,
+        .cipher = options->cipher,
         .segment_bytes = options->segment_bytes,
         .buffer_bytes = RFL_BUFFER_BYTES_MIN,
         .background = options->background,

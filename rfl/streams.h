@@ -13,6 +13,7 @@
 #define RFL_STREAMS_H
 
 #include "ftk/buffer.h"
+#include "ftk/cipher.h"
 #include "ftk/disk.h"
 #include "ftk/log.h"
 
@@ -28,6 +29,7 @@ struct rfl_streams_options {
     const char *dir;           /* made when it is missing (one level) */
     uint32_t segment_bytes;    /* as rfl_options; 0: the default */
     bool background;           /* as rfl_options */
+    struct ftk_cipher *cipher; /* as rfl_options */
 };
 
 /*

@@ -7,13 +7,13 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "engine/open/secret_held.h"
 #include "engine/txn/db_state.h"
 #include "ftk/random.h"
 
 enum {
     KEY_DIGITS = 2 * KILN_SECRET_KEY_BYTES,
     KEY_FILE_BYTES_MAX = KEY_DIGITS + 2, /* with CR and LF */
-    CHAIN_MAX = 8,
 };
 static_assert(KILN_SECRET_KEY_BYTES == FTK_CIPHER_KEY_BYTES, "a secret's key is a cipher's");
 static_assert(ENVELOPE_KEY + FTK_CIPHER_WRAPPED_BYTES == ENVELOPE_BYTES, "the key is last");
@@ -115,14 +115,14 @@ out:
 
 /* ---- envelopes ------------------------------------------------------------------------------- */
 
-static ftk_status
+ftk_status
 secret_read(const kiln_secret *theirs, kiln_secret *secret_out)
 {
     ftk_status rc;
 
     *secret_out = (kiln_secret)KILN_SECRET_INIT;
     rc = struct_options_read(theirs, "kiln_secret", secret_out, sizeof(*secret_out));
-    if (rc != FTK_OK)
+    if (rc != FTK_OK || secret_out->callback == secret_held__mark)
         return rc;
     if ((secret_out->key_file != NULL) + (secret_out->passphrase != NULL) +
             (secret_out->callback != NULL) !=
@@ -147,6 +147,13 @@ callback_run(const kiln_secret *secret, uint8_t *key_out)
     return any != 0 ? FTK_OK : FTK_FAIL(FTK_BAD_SECRET, "the key callback wrote no key");
 }
 
+ftk_status
+secret_key_get(const kiln_secret *known, uint8_t key_out[KILN_SECRET_KEY_BYTES])
+{
+    return known->key_file != NULL ? secret_key_file_read(known->key_file, key_out)
+                                   : callback_run(known, key_out);
+}
+
 /* The cipher that protects this envelope, whose cost and salt are set. */
 static ftk_status
 secret_cipher(const kiln_secret *secret, const uint8_t *envelope, struct ftk_cipher **cipher_out)
@@ -155,14 +162,15 @@ secret_cipher(const kiln_secret *secret, const uint8_t *envelope, struct ftk_cip
     ftk_status rc;
 
     *cipher_out = NULL;
+    if (secret->callback == secret_held__mark)
+        return secret_held__derive(secret, envelope, cipher_out);
     if (secret->passphrase != NULL)
         return ftk_cipher_derive(
             (struct ftk_span){(const uint8_t *)secret->passphrase, strlen(secret->passphrase)},
             (struct ftk_span){envelope + ENVELOPE_SALT, ENVELOPE_KEY - ENVELOPE_SALT},
             envelope[ENVELOPE_COST], cipher_out);
     FTK_TRY(ftk_secret_alloc(KILN_SECRET_KEY_BYTES, (void **)&key));
-    FTK_TRY(secret->key_file != NULL ? secret_key_file_read(secret->key_file, key)
-                                     : callback_run(secret, key));
+    FTK_TRY(secret_key_get(secret, key));
     rc = ftk_cipher_open(key, cipher_out);
 out:
     ftk_secret_free(key, KILN_SECRET_KEY_BYTES);
@@ -182,6 +190,8 @@ secret_envelope_make(const kiln_secret *secret, const struct ftk_cipher *data_ke
     envelope_out[ENVELOPE_USE] = FTK_CIPHER_FOR_KEY;
     envelope_out[ENVELOPE_COST] = known.passphrase != NULL ? ENVELOPE_COST_DEFAULT : 0;
     ftk_random_system(envelope_out + ENVELOPE_SALT, ENVELOPE_KEY - ENVELOPE_SALT);
+    if (known.callback == secret_held__mark)
+        secret_held__salt(&known, envelope_out);
     FTK_TRY(secret_cipher(&known, envelope_out, &outer));
     ftk_cipher_wrap(outer, (struct ftk_span){envelope_out, ENVELOPE_KEY}, data_key,
                     envelope_out + ENVELOPE_KEY);
@@ -227,8 +237,9 @@ secret_envelope_open(const kiln_secret *secret, const uint8_t envelope[ENVELOPE_
                         envelope[ENVELOPE_COST] != 0 ? "passphrase" : "key");
     for (size_t i = 0; secret != NULL; i++, secret = known.fallback) {
         ftk_status rc =
-            i < CHAIN_MAX ? secret_read(secret, &known)
-                          : FTK_FAIL(FTK_INVALID, "a secret has over %d fallbacks", CHAIN_MAX - 1);
+            i < SECRET_CHAIN_MAX
+                ? secret_read(secret, &known)
+                : FTK_FAIL(FTK_INVALID, "a secret has over %d fallbacks", SECRET_CHAIN_MAX - 1);
 
         if (rc == FTK_OK)
             rc = envelope_try(&known, envelope, name, data_key_out);
