@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "utils/base/kiln_secret.h"
 #include "utils/kiln_table.h"
 
 int
@@ -28,6 +29,7 @@ main(int argc, char **argv)
     result = utils_words_parse(NULL, argc - 1, argv + 1, &call);
     if (result == UTILS_OK)
         result = utils_call_run(&call);
+    utils_secrets_forget();
     /* An output that was closed from the start lacks nothing when there was nothing to write. */
     if (result != UTILS_OK || close(STDOUT_FILENO) == 0 || errno == EBADF)
         return result;

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "utils/base/kiln_address.h"
+#include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_backup_set.h"
 #include "utils/cluster/kiln_link.h"
@@ -244,6 +245,13 @@ command_route(const struct utils_call *call)
     if (command->run == utils_restore && utils_given(call, UTILS_COPIES) &&
         !utils_is_set(call->arguments[1]))
         return utils_usage_fault(call, "--copies needs the backup of a partitioned database");
+    if (remote && command->run != utils_restore && utils_secret_given(call)) {
+        utils_complain(call, "with an address, the nodes hold the key: give it to kilnd instead");
+        return UTILS_USAGE;
+    }
+    if (command->run == utils_copy && utils_is_url(call->arguments[1]) &&
+        (utils_new_secret_given(call) || utils_given(call, UTILS_DECRYPT)))
+        return utils_usage_fault(call, "the nodes decide how a copy to an address is encrypted");
     if (remote && command->run == utils_backup)
         return utils_remote_backup(call);
     if (remote && command->run == utils_restore)

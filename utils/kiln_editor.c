@@ -142,7 +142,7 @@ tab_take(EditLine *line, int key)
 /* ---- lines ----------------------------------------------------------------------------------- */
 
 static void
-history_open(struct utils_editor *editor)
+history_open(struct utils_editor *editor, bool saves)
 {
     const char *named = getenv("KILN_HISTORY"), *home = getenv("HOME");
     HistEvent event;
@@ -158,10 +158,12 @@ history_open(struct utils_editor *editor)
     history(editor->history, &event, H_SETUNIQUE, 1);
     if (editor->history_path[0] != 0)
         history(editor->history, &event, H_LOAD, editor->history_path);
+    if (!saves)
+        editor->history_path[0] = 0;
 }
 
 ftk_status
-utils_editor_open(struct utils_editor *editor, const struct utils_shell *shell)
+utils_editor_open(struct utils_editor *editor, const struct utils_shell *shell, bool saves_history)
 {
     /* In a locale of ASCII libedit would drop all other characters of a key in silence. */
     if (setlocale(LC_CTYPE, "") == NULL || MB_CUR_MAX == 1)
@@ -170,7 +172,7 @@ utils_editor_open(struct utils_editor *editor, const struct utils_shell *shell)
         .shell = shell, .line = el_init("kiln", stdin, stdout, stderr), .history = history_init()};
     if (editor->line == NULL || editor->history == NULL)
         return FTK_FAIL(FTK_NOMEM, "out of memory for the line editor");
-    history_open(editor);
+    history_open(editor, saves_history);
     el_set(editor->line, EL_CLIENTDATA, editor);
     el_set(editor->line, EL_PROMPT, prompt_make);
     el_set(editor->line, EL_EDITOR, "emacs");

@@ -18,7 +18,8 @@ struct utils_editor {
 };
 
 /* Close it also after an error.  errors: FTK_NOMEM. */
-ftk_status utils_editor_open(struct utils_editor *editor, const struct utils_shell *shell);
+ftk_status utils_editor_open(struct utils_editor *editor, const struct utils_shell *shell,
+                             bool saves_history);
 void utils_editor_close(struct utils_editor *editor);
 /* The next line, borrowed until the next call; an empty one for Ctrl-C; NULL at the end. */
 const char *utils_editor_read(struct utils_editor *editor);

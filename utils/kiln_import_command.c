@@ -15,6 +15,7 @@
 
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_diversion.h"
+#include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_link.h"
 #include "utils/commands/kiln_export.h"
@@ -48,7 +49,8 @@ local_copy(const struct utils_call *call, sqlite3 *file)
 }
 
 static ftk_status
-file_convert(const struct utils_call *call, sqlite3 *file, const char *dir, FILE *export)
+file_convert(const struct utils_call *call, sqlite3 *file, const char *dir, FILE *export,
+             bool encrypted)
 {
     struct utils_progress progress = utils_progress_begin(call, "rows");
     kiln_options options = KILN_OPTIONS_INIT;
@@ -60,13 +62,13 @@ file_convert(const struct utils_call *call, sqlite3 *file, const char *dir, FILE
     options.flags = KILN_CREATE | KILN_MANUAL_TASKS;
     options.durability = KILN_LAZY;
     progress.stage = "converting ";
+    if (encrypted)
+        FTK_TRY(utils_secret_random(&options.secret));
     FTK_TRY(kiln_open(dir, &options, &db));
     FTK_TRY(kiln_txn_begin(db, KILN_WRITE, &txn));
     FTK_TRY(utils_sqlite_file_copy(file, db, txn, &progress, &rows));
     FTK_TRY(kiln_records_flush(txn));
-    FTK_TRY(utils_export_write(txn, export, NULL, NULL, 1));
-    if (fflush(export) != 0 || fseek(export, 0, SEEK_SET) != 0)
-        rc = FTK_FAIL(FTK_IO, "cannot write a temporary file: %s", strerror(errno));
+    rc = utils_export_write(txn, export, NULL, NULL, 1);
 out:
     utils_progress_end(&progress);
     kiln_txn_abort(txn);
@@ -84,28 +86,23 @@ entry_remove(const char *path, const struct stat *info, int type, struct FTW *pl
 
 /* Signals are caught, so that the directory is removed. */
 static int
-remote_copy(const struct utils_call *call, sqlite3 *file)
+file_spool(const struct utils_call *call, void *file, FILE *export, bool encrypted)
 {
-    FILE *export = utils_temporary_file();
     char dir[PATH_MAX];
     ftk_status status;
 
     (void)snprintf(dir, sizeof(dir), "%s/kiln-import-XXXXXX", utils_temporary_dir());
     if (call->shell == NULL)
         utils_endings_catch();
-    if (export == NULL || mkdtemp(dir) == NULL) {
+    if (mkdtemp(dir) == NULL) {
         status = FTK_FAIL(FTK_IO, "cannot create temporary files in %s: %s; set TMPDIR",
                           utils_temporary_dir(), strerror(errno));
     } else {
-        status = file_convert(call, file, dir, export);
+        status = file_convert(call, file, dir, export, encrypted);
         if (nftw(dir, entry_remove, OPEN_FILES_MAX, FTW_DEPTH | FTW_PHYS) != 0)
             utils_complain(call, "warning: cannot remove %s: %s", dir, strerror(errno));
     }
-    if (status == FTK_OK)
-        return utils_run_with_input(call, utils_link_run, export, utils_temporary_dir());
-    if (export != NULL)
-        (void)fclose(export);
-    return utils_fail(call, status, UNCHANGED);
+    return status == FTK_OK ? UTILS_OK : utils_fail(call, status, UNCHANGED);
 }
 
 static int
@@ -123,9 +120,10 @@ input_import(const struct utils_call *call)
     if (realpath("/proc/self/fd/0", path) == NULL)
         return utils_complain(call, "cannot find the path of the SQLite file: %s", strerror(errno));
     status = utils_sqlite_file_open(path, &file);
-    result = status != FTK_OK  ? utils_fail(call, status, UNCHANGED)
-             : is_remote(call) ? remote_copy(call, file)
-                               : local_copy(call, file);
+    result = status != FTK_OK ? utils_fail(call, status, UNCHANGED)
+             : is_remote(call)
+                 ? utils_link_run_with(call, &(struct utils_link_input){file_spool, file})
+                 : local_copy(call, file);
     sqlite3_close(file);
     return result;
 }

@@ -11,6 +11,7 @@
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_diversion.h"
+#include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_link.h"
 #include "utils/kiln_editor.h"
@@ -306,11 +307,21 @@ line_run(struct utils_shell *shell, struct ftk_buffer *sql, const char *line, si
 
 /* ---- the shell ------------------------------------------------------------------------------- */
 
+/* Typed lines hold the data of an encrypted database, so they must not reach the history file. */
+static bool
+is_confidential(const struct utils_shell *shell)
+{
+    if (shell->link != NULL)
+        return utils_link_is_encrypted(shell->link);
+    return utils_secret_given(shell->call) ||
+           (!utils_given(shell->call, UTILS_MEMORY) && utils_dir_is_encrypted(shell->dir));
+}
+
 static int
 terminal_run(struct utils_shell *shell, struct ftk_buffer *sql)
 {
     struct utils_editor editor;
-    ftk_status status = utils_editor_open(&editor, shell);
+    ftk_status status = utils_editor_open(&editor, shell, !is_confidential(shell));
     const char *line;
 
     if (status == FTK_OK)
@@ -364,19 +375,20 @@ database_open(struct utils_shell *shell)
     struct ftk_error refusal;
     bool forbidden;
     kiln_db *db;
+    int result;
 
     options.flags &= ~(uint32_t)KILN_MANUAL_TASKS;
     options.checkpoint_ms = 0;
     if (!utils_given(call, UTILS_READ_ONLY))
-        status = utils_open(shell->dir, &options, &shell->db);
+        status = utils_open(call, shell->dir, &options, &shell->db);
     shell->writable = status == KILN_OK;
     forbidden = status == KILN_IO && (options.flags & KILN_CREATE) == 0 &&
                 (kiln_error_last()->os_errno == EACCES || kiln_error_last()->os_errno == EROFS);
     if (status != KILN_INUSE && !forbidden)
         return shell->writable ? UTILS_OK : utils_fail(call, status, shell->dir);
     refusal = *ftk_error_last();
-    if (utils_open_reading(call, &db) != UTILS_OK)
-        return UTILS_FAILED;
+    if ((result = utils_open_reading(call, &db)) != UTILS_OK)
+        return result;
     (void)kiln_close(db); /* it has written nothing */
     if (!utils_given(call, UTILS_READ_ONLY))
         utils_complain(call, "%s: %s, so this shell is read-only", shell->dir,

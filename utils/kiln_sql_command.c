@@ -16,7 +16,6 @@
 #include "ftk/text_decode.h"
 #include "sql/sql_common.h"
 #include "utils/base/kiln_address.h"
-#include "utils/base/kiln_diversion.h"
 #include "utils/base/kiln_sql_options.h"
 #include "utils/cluster/kiln_link.h"
 #include "utils/formats/kiln_output.h"
@@ -524,25 +523,17 @@ pragmas_note(struct utils_shell *shell, const char *text)
     }
 }
 
-/* Send the whole script as the command's input. */
+/* The whole script becomes the command's input.  `start` has been read already. */
 static int
-spool_run(struct utils_call *call, const char *start)
+script_spool(const struct utils_call *call, void *start, FILE *spool, bool encrypted)
 {
-    FILE *spool = utils_temporary_file();
     char piece[FLUSH_BYTES];
-    bool good = spool != NULL && fputs(start, spool) >= 0;
-    int result;
+    bool good = fputs(start, spool) >= 0;
 
+    (void)encrypted;
     for (size_t size; good && (size = fread(piece, 1, sizeof(piece), stdin)) > 0;)
         good = fwrite(piece, 1, size, spool) == size;
-    call->values[UTILS_FILE] = "-";
-    if (good && !ferror(stdin) && fflush(spool) == 0 && fseek(spool, 0, SEEK_SET) == 0)
-        return utils_run_with_input(call, utils_link_run, spool, utils_temporary_dir());
-    result = utils_complain(call, "cannot copy standard input to a temporary file in %s: %s",
-                            utils_temporary_dir(), strerror(errno));
-    if (spool != NULL)
-        (void)fclose(spool);
-    return result;
+    return ferror(stdin) ? utils_complain(call, "standard input: %s", strerror(errno)) : UTILS_OK;
 }
 
 /* A short text travels as an argument, which nodes of every release accept. */
@@ -565,7 +556,8 @@ remote_run(const struct script *script, bool writes)
     if (text.failed || arguments.failed) {
         result = utils_complain(&call, "out of memory for the SQL");
     } else if (call.argument_count == 1 && text.size > ARGUMENT_BYTES_MAX) {
-        result = spool_run(&call, (const char *)text.bytes);
+        call.values[UTILS_FILE] = "-";
+        result = utils_link_run_with(&call, &(struct utils_link_input){script_spool, text.bytes});
     } else {
         call.arguments = (char **)(void *)arguments.bytes;
         call.argument_count += call.argument_count == 1;

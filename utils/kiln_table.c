@@ -9,7 +9,8 @@
 #include "utils/cluster/kiln_placement.h"
 #include "utils/cluster/kiln_security.h"
 
-#define LOCAL "cache rfl-dir stale timeout wait "
+#define LOCAL "cache rfl-dir stale timeout wait secret "
+#define NEW_SECRET "new-key-file new-passphrase-file ask-new-passphrase "
 #define REMOTE "timeout | user password-file tls-ca tls-cert tls-key "
 #define MOVING REMOTE "dry-run background "
 #define FORM "[--fields LIST] [--limit N] [--json | --human | --csv ...]"
@@ -31,7 +32,7 @@ const struct utils_command utils_commands[] = {
      UTILS_NOT_IN_SHELL | UTILS_OWNS_TERMINAL},
     {"check", "DIR [--progress] [--json]",
      "Check the integrity of a database, and print each finding, or \"ok\".", 1, 1,
-     LOCAL "json progress", utils_check, UTILS_NOT_IN_TXN},
+     LOCAL "json progress", utils_check, UTILS_NOT_IN_TXN | UTILS_ONLY_READS},
 
     {.name = "Keys"},
     {"get", "DIR COLLECTION KEY [--raw | --json] [--hex]",
@@ -143,9 +144,10 @@ const struct utils_command utils_commands[] = {
      "Import an export or a SQLite database atomically, from a file or standard input.", 1, 2,
      LOCAL "json create progress new-ids id-map", utils_import,
      UTILS_READS_INPUT | UTILS_NAMES_INPUT | UTILS_TAKES_ADDRESS | WRITES},
-    {"copy", "DIR NEW_DIR [--compact] [--page-size SIZE] [--progress]",
+    {"copy",
+     "DIR NEW_DIR [--compact] [--page-size SIZE] [--new-key-file FILE | --decrypt] [--progress]",
      "Copy a database to a directory, in key order and with full pages, or to a cluster.", 2, 2,
-     LOCAL "compact page-size progress", utils_copy, UTILS_NOT_IN_TXN},
+     LOCAL "compact page-size progress | decrypt " NEW_SECRET, utils_copy, UTILS_NOT_IN_TXN},
 
     {.name = "Backups"},
     {"backup",
@@ -161,13 +163,13 @@ const struct utils_command utils_commands[] = {
      "archive dry-run json", utils_backup_prune, 0},
     {"backup verify", "FILE ... [--archive DIR] [--lost-log DIR] [--progress] [--json]",
      "Verify backups and log, and report what can be restored from them.", 1, INT_MAX,
-     "archive lost-log progress json", utils_backup_verify, 0},
+     "archive lost-log progress json secret", utils_backup_verify, UTILS_ONLY_READS},
     {"restore",
      "DIR FILE ... [--archive DIR] [--lost-log DIR] [--to-time TIME | --to-txn N] [--dry-run] "
      "[--copies N] [--progress] [--json]",
      "Restore a database from a full backup, incremental backups in order, and archived log.", 2,
      INT_MAX,
-     "cache rfl-dir archive lost-log to-time to-txn dry-run progress json | timeout copies",
+     "cache rfl-dir archive lost-log to-time to-txn dry-run progress json secret | timeout copies",
      utils_restore, UTILS_NOT_IN_SHELL | UTILS_TAKES_ADDRESS},
 
     {.name = "Maintenance"},
@@ -185,7 +187,7 @@ const struct utils_command utils_commands[] = {
      LOCAL "json without-log accept-loss log-moved", utils_recover, UTILS_NOT_IN_SHELL},
     {"rescue", "DIR NEW_DIR [--json] [--progress]",
      "Salvage a damaged database into a new one, and report what is lost.", 2, 2,
-     "cache rfl-dir wait json progress", utils_rescue, UTILS_NOT_IN_SHELL},
+     "cache rfl-dir wait json progress secret", utils_rescue, UTILS_NOT_IN_SHELL},
 
     {.name = "Clusters"},
     {"cluster status", "ADDRESS [--json]", "Show the status of every member of a cluster.", 1, 1,
@@ -249,10 +251,10 @@ const struct utils_command utils_commands[] = {
      REMOTE, utils_cluster_reload, UTILS_NOT_IN_SHELL},
     {"cluster recover", "NODE_DIR NEW_DIR [--without-log]",
      "Prepare a new cluster from one stopped survivor, and report what may be lost.", 2, 2,
-     "cache without-log", utils_cluster_recover, UTILS_NOT_IN_SHELL},
+     "cache without-log secret", utils_cluster_recover, UTILS_NOT_IN_SHELL},
     {"cluster extract", "DIR NEW_DIR",
      "Copy the Redis data of a node or a restored backup into an ordinary database.", 2, 2,
-     "cache stale timeout wait", utils_cluster_extract, UTILS_NOT_IN_SHELL},
+     "cache stale timeout wait secret", utils_cluster_extract, UTILS_NOT_IN_SHELL},
     {"cluster demo", "",
      "Run three nodes under load, kill the leader, and verify that nothing is lost.", 0, 0, "",
      utils_cluster_demo, UTILS_NOT_IN_SHELL | UTILS_OWNS_TERMINAL},

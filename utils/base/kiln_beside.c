@@ -8,6 +8,7 @@
 #include "ftk/clock.h"
 #include "ftk/interrupt.h"
 #include "ftk/status.h"
+#include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_terminal.h"
 
 enum {
@@ -93,8 +94,8 @@ utils_open_options(const struct utils_call *call, uint32_t flags)
     return options;
 }
 
-kiln_status
-utils_open(const char *path, const kiln_options *options, kiln_db **db_out)
+static kiln_status
+open_any_log(const char *path, const kiln_options *options, kiln_db **db_out)
 {
     kiln_status status = kiln_open(path, options, db_out);
     struct ftk_error error = *ftk_error_last();
@@ -120,12 +121,29 @@ utils_open(const char *path, const kiln_options *options, kiln_db **db_out)
 }
 
 kiln_status
+utils_open(const struct utils_call *call, const char *path, const kiln_options *options,
+           kiln_db **db_out)
+{
+    kiln_options own = *options;
+    kiln_status status = KILN_OK;
+
+    *db_out = NULL;
+    if ((own.flags & KILN_MEMORY) == 0)
+        status = utils_secret_of_dir(
+            call, path, own.flags & KILN_CREATE ? UTILS_SECRET_CREATES : UTILS_SECRET_OPENS,
+            &own.secret);
+    else if (utils_secret_given(call)) /* only its temporary files need one */
+        status = utils_secret_random(&own.secret);
+    return status == KILN_OK ? open_any_log(path, &own, db_out) : status;
+}
+
+kiln_status
 utils_open_at_once(const struct utils_call *call, uint32_t flags, kiln_db **db_out)
 {
     kiln_options options = utils_open_options(call, flags);
 
     options.wait_ms = flags & KILN_SHARED ? BRIEFLY_MS : 0;
-    return utils_open(call->arguments[0], &options, db_out);
+    return utils_open(call, call->arguments[0], &options, db_out);
 }
 
 /*
@@ -172,7 +190,7 @@ open_beside(const struct utils_call *call, kiln_status asked, kiln_db **db_out)
     snprintf(why, sizeof(why), "%s", kiln_error_last()->text);
     status = utils_open_at_once(call, KILN_SECONDARY, db_out);
     if (status == KILN_INUSE || status == KILN_UNSUPPORTED) /* not on this file system */
-        return utils_open(call->arguments[0], &alone, db_out);
+        return utils_open(call, call->arguments[0], &alone, db_out);
     if (status == KILN_OK && asked != KILN_OK && kiln_stat_get(*db_out, &stat) == KILN_OK)
         utils_complain(call,
                        "%s: reading the checkpoint from %s ago, without later commits; the "
@@ -189,7 +207,7 @@ reader_open(const struct utils_call *call, kiln_db **db_out)
 
     if (!utils_given(call, UTILS_STALE))
         status = utils_open_at_once(call, KILN_SHARED | KILN_OPEN_READONLY, db_out);
-    if (status != KILN_OK && status != KILN_INUSE)
+    if (status != KILN_OK && status != KILN_INUSE && status != KILN_BAD_SECRET)
         status = utils_open_at_once(call, KILN_OPEN_READONLY, db_out);
     if (status == KILN_OK)
         secondary_prefer(call, db_out);

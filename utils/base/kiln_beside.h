@@ -10,8 +10,10 @@
 
 /* How the command line wants the database opened, with these flags besides. */
 kiln_options utils_open_options(const struct utils_call *call, uint32_t flags);
-/* As kiln_open.  A read-only open also accepts a database with KILN_EXTERNAL_LOG. */
-kiln_status utils_open(const char *path, const kiln_options *options, kiln_db **db_out);
+/* As kiln_open, with the call's secret (kiln_secret.h).  A read-only open also accepts a database
+ * with KILN_EXTERNAL_LOG. */
+kiln_status utils_open(const struct utils_call *call, const char *path, const kiln_options *options,
+                       kiln_db **db_out);
 
 /*
  * Open for reading, with every commit made before the call.  An owner that does not share the

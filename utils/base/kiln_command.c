@@ -13,6 +13,7 @@
 #include "ftk/json.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_beside.h"
+#include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_streams.h"
 #include "utils/base/kiln_terminal.h"
 
@@ -24,6 +25,7 @@ const struct utils_option_row utils_options[UTILS_OPTION_COUNT] = {
 
 /* What getopt_long returns for an argument; and for option 0, above all characters. */
 enum { GETOPT_ARGUMENT = 1, GETOPT_FIRST = 256 };
+enum { SECRET_GROUP = 100 };
 
 static bool
 is_of_connecting(int option)
@@ -32,26 +34,34 @@ is_of_connecting(int option)
            option == UTILS_TLS_CERT || option == UTILS_TLS_KEY;
 }
 
+static bool
+is_of_secret(int option)
+{
+    return option == UTILS_KEY_FILE || option == UTILS_PASSPHRASE_FILE ||
+           option == UTILS_ASK_PASSPHRASE;
+}
+
 /* They say how the database is opened, which a shell is told once for all its commands. */
 static bool
 is_of_opening(int option)
 {
     return option == UTILS_CACHE || option == UTILS_RFL_DIR || option == UTILS_STALE ||
-           option == UTILS_WAIT || option == UTILS_DURABILITY || is_of_connecting(option);
+           option == UTILS_WAIT || option == UTILS_DURABILITY || is_of_connecting(option) ||
+           is_of_secret(option);
 }
 
 /* The option's group in the command's list, from 0; -1 if the list lacks it. */
 static int
 option_group(const struct utils_command *command, int option)
 {
-    const char *name = utils_options[option].name;
+    const char *name = is_of_secret(option) ? "secret" : utils_options[option].name;
     int group = 0;
 
     for (const char *at = command->options; *at != 0; at += strspn(at, " ")) {
         size_t size = strcspn(at, " ");
 
         if (size == strlen(name) && memcmp(at, name, size) == 0)
-            return group;
+            return is_of_secret(option) ? SECRET_GROUP : group;
         group += *at == '|';
         at += size;
     }
@@ -247,6 +257,11 @@ utils_fail(const struct utils_call *call, kiln_status status, const char *what)
 
     if (call->mirror != NULL && call->mirror->repeats)
         return UTILS_FAILED;
+    if (status == KILN_BAD_SECRET) {
+        utils_complain(call, "%s: %s%s (%s)", what, words, utils_secret_advice(call),
+                       kiln_status_name(status));
+        return UTILS_BAD_SECRET;
+    }
     if (status == KILN_INUSE && call->command != NULL &&
         utils_command_takes(call->command, UTILS_WAIT, false))
         return utils_complain(call, "%s: %s; stop that process, or wait for it with --wait (%s)",
@@ -313,6 +328,24 @@ durability_take(struct utils_call *call)
     return false;
 }
 
+/* false: reported. */
+static bool
+secrets_check(const struct utils_call *call)
+{
+    const int old = utils_given(call, UTILS_KEY_FILE) + utils_given(call, UTILS_PASSPHRASE_FILE) +
+                    utils_given(call, UTILS_ASK_PASSPHRASE);
+    const int new = utils_given(call, UTILS_NEW_KEY_FILE) +
+                    utils_given(call, UTILS_NEW_PASSPHRASE_FILE) +
+                    utils_given(call, UTILS_ASK_NEW_PASSPHRASE) + utils_given(call, UTILS_DECRYPT);
+
+    if (old > 1)
+        utils_complain(call, "give only one of --key-file, --passphrase-file and --ask-passphrase");
+    else if (new > 1)
+        utils_complain(call, "give only one of --new-key-file, --new-passphrase-file, "
+                             "--ask-new-passphrase and --decrypt");
+    return old <= 1 && new <= 1;
+}
+
 /* Report the word that getopt_long has refused; it could mean `count` options. */
 static int
 option_refuse(const struct utils_call *call, const struct option *options, int count)
@@ -370,7 +403,7 @@ utils_call_parse(struct utils_call *call, int argc, char **argv)
     }
     if (utils_given(call, UTILS_HELP)) /* only now, for "-hello" begins with -h */
         return UTILS_OK;
-    if (!numbers_take(call) || !durability_take(call))
+    if (!numbers_take(call) || !durability_take(call) || !secrets_check(call))
         return UTILS_USAGE;
     while (optind < argc) /* those behind "--" */
         argv[end++] = argv[optind++];
@@ -433,7 +466,7 @@ open_database(const struct utils_call *call, struct utils_session *session)
         return utils_open_reading(call, &session->db);
     if (!steers_tasks(call->command))
         options.flags &= ~(uint32_t)KILN_MANUAL_TASKS;
-    status = utils_open(call->arguments[0], &options, &session->db);
+    status = utils_open(call, call->arguments[0], &options, &session->db);
     return status == KILN_OK ? UTILS_OK : utils_fail(call, status, call->arguments[0]);
 }
 

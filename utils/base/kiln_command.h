@@ -27,6 +27,7 @@ enum utils_exit {
     UTILS_DEGRADED = 4,   /* a cluster has a leader, but not every member works */
     UTILS_LEADERLESS = 5, /* a cluster has no leader */
     UTILS_LOSSES = 6,     /* a rescue has made its database, and something is lost */
+    UTILS_BAD_SECRET = 7, /* the key or passphrase is wrong or missing; nothing was changed */
 };
 
 enum utils_option {
@@ -53,6 +54,7 @@ enum { /* utils_command.flags */
        UTILS_READS_INPUT = 16,
        UTILS_OWNS_TERMINAL = 32, /* its output goes through no guard (kiln_terminal.h) */
        UTILS_NAMES_INPUT = 64,   /* its optional last argument is a file to read instead */
+       UTILS_ONLY_READS = 128,   /* it stores no data; UTILS_SERVED_READ implies that */
        /* With an address in place of DIR: */
        UTILS_SERVED_READ = 1 << 16,   /* kilnd runs it; it must open no file (kiln_serve.h) */
        UTILS_SERVED_WRITE = 1 << 17,  /* the same, on the leader and with a request id */
@@ -66,7 +68,8 @@ struct utils_command {
     int arguments_min, arguments_max;
     /* Their names, with blanks between; every command takes "help".  A "|" starts a group of later
      * options.  An abbreviation means an option of the first group that has a match, so adding
-     * options in a new group keeps the abbreviations that a release accepted. */
+     * options in a new group keeps the abbreviations that a release accepted.  The word
+     * "secret" stands for the options of kiln_secret.h, in a group after all others. */
     const char *options;
     int (*run)(const struct utils_call *call);
     uint32_t flags;
@@ -123,6 +126,7 @@ struct utils_call {
     uint64_t cache_bytes;
     kiln_durability durability;
     uint64_t timeout_ms, wait_ms;
+    bool conceals; /* with a mirror: the nodes encrypt, so temporary files are encrypted too */
     char **arguments;
     int argument_count;
 };
@@ -164,7 +168,7 @@ void utils_help_write(FILE *out, const struct utils_command *command, bool in_sh
 int utils_complain(const struct utils_call *call, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 /* The same with the words of the status behind: those of the thread's last error where it is this
- * one, else those of the status alone. */
+ * one, else those of the status alone.  For KILN_BAD_SECRET it returns UTILS_BAD_SECRET. */
 int utils_fail(const struct utils_call *call, kiln_status status, const char *what);
 
 /* Words, which may be NULL, and the synopsis; returns UTILS_USAGE. */
@@ -288,6 +292,10 @@ int utils_backup_prune(const struct utils_call *call);
 int utils_backup_verify(const struct utils_call *call);
 int utils_restore(const struct utils_call *call);
 int utils_copy(const struct utils_call *call);
+int utils_key_create(const struct utils_call *call);
+int utils_key_change(const struct utils_call *call);
+int utils_encrypt(const struct utils_call *call);
+int utils_decrypt(const struct utils_call *call);
 int utils_rescue(const struct utils_call *call);
 int utils_recover(const struct utils_call *call);
 int utils_cluster_status(const struct utils_call *call);

@@ -4,7 +4,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -14,11 +13,18 @@
 int
 utils_diversion_begin(const struct utils_call *call, struct utils_diversion *diversion, FILE *file)
 {
+    const bool is_virtual = file != NULL && fileno(file) < 0;
+    const int source = is_virtual ? open("/dev/null", O_RDWR | O_CLOEXEC) : -1;
     int result;
 
     diversion->descriptor_before =
         file != NULL ? fcntl(diversion->descriptor, F_DUPFD_CLOEXEC, 3) : -1;
-    if (diversion->descriptor_before >= 0 && dup2(fileno(file), diversion->descriptor) >= 0) {
+    result = diversion->descriptor_before >= 0
+                 ? dup2(is_virtual ? source : fileno(file), diversion->descriptor)
+                 : -1;
+    if (source >= 0)
+        close(source);
+    if (result >= 0) {
         diversion->before = *diversion->stream;
         *diversion->stream = file;
         return UTILS_OK;
@@ -63,20 +69,4 @@ utils_temporary_dir(void)
     const char *dir = getenv("TMPDIR");
 
     return dir != NULL ? dir : "/var/tmp";
-}
-
-FILE *
-utils_temporary_file(void)
-{
-    char path[PATH_MAX];
-    FILE *file;
-    int fd;
-
-    (void)snprintf(path, sizeof(path), "%s/kiln-input-XXXXXX", utils_temporary_dir());
-    if ((fd = mkostemp(path, O_CLOEXEC)) < 0)
-        return NULL;
-    unlink(path);
-    if ((file = fdopen(fd, "w+")) == NULL)
-        close(fd);
-    return file;
 }

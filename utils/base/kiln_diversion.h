@@ -14,7 +14,8 @@ struct utils_diversion {
 };
 
 /* The file is moved.  If it is NULL, errno says why.  Both calls report errors, and return an exit
- * status; the second returns `result` if that is an error. */
+ * status; the second returns `result` if that is an error.  If the file has no descriptor, the
+ * diverted one is /dev/null. */
 int utils_diversion_begin(const struct utils_call *call, struct utils_diversion *diversion,
                           FILE *file);
 int utils_diversion_end(const struct utils_call *call, struct utils_diversion *diversion,
@@ -26,7 +27,5 @@ int utils_run_with_input(const struct utils_call *call, int (*run)(const struct 
 
 /* $TMPDIR, or else /var/tmp. */
 const char *utils_temporary_dir(void);
-/* A file there that has no name.  NULL: errno says why. */
-FILE *utils_temporary_file(void);
 
 #endif

@@ -11,6 +11,9 @@ UTILS_OPTION(ACCEPT_LOSS, "accept-loss", NULL, "proceed even if commits may be l
 UTILS_OPTION(AFTER, "after", "TOKEN", "continue a search that --limit stopped")
 UTILS_OPTION(ALL, "all", NULL, "print every field by its name (the default except on a terminal)")
 UTILS_OPTION(ARCHIVE, "archive", "DIR", "directory of archived log segments")
+UTILS_OPTION(ASK_NEW_PASSPHRASE, "ask-new-passphrase", NULL,
+             "ask for the new passphrase at the terminal")
+UTILS_OPTION(ASK_PASSPHRASE, "ask-passphrase", NULL, "ask for the passphrase at the terminal")
 UTILS_OPTION(BACKGROUND, "background", NULL,
              "do not wait for an index to be built, or for copies to move")
 UTILS_OPTION(BATCH, "batch", "N", "lines per transaction (10000; all for a dump or records)")
@@ -28,6 +31,7 @@ UTILS_OPTION(DATE_FORMAT, "date-format", "FORMAT",
              "dmy, mdy, excel, unix, unix-ms, or a strptime pattern")
 UTILS_OPTION(DAYS, "days", "N", "the certificates expire after this many days (730)")
 UTILS_OPTION(DECIMAL, "decimal", "MARK", "decimal mark, comma or point; allows grouped digits")
+UTILS_OPTION(DECRYPT, "decrypt", NULL, "the copy is not encrypted")
 UTILS_OPTION(DEFAULTS, "defaults", "JSON", "default values for fields that a new record lacks")
 UTILS_OPTION(DRY_RUN, "dry-run", NULL, "read and verify everything, change nothing")
 UTILS_OPTION(DURABILITY, "durability", "LEVEL", "commit durability: full, os or lazy (full)")
@@ -53,6 +57,7 @@ UTILS_OPTION(INTERVAL, "interval", "TIME", "time between samples (1s)")
 UTILS_OPTION(JSON, "json", NULL, "output as JSON")
 UTILS_OPTION(KEEP_GOING, "keep-going", NULL, "continue a script after a command fails")
 UTILS_OPTION(KEEP_SPACES, "keep-spaces", NULL, "do not trim the spaces around cells")
+UTILS_OPTION(KEY_FILE, "key-file", "FILE", "the key of an encrypted database ($KILN_KEY_FILE)")
 UTILS_OPTION(KEYS, "keys", NULL, "print only keys, without values or records")
 UTILS_OPTION(LEVEL, "level", "N", "compress at this level, 1 (fast) to 9")
 UTILS_OPTION(LIMIT, "limit", "N", "print at most this many results")
@@ -64,6 +69,9 @@ UTILS_OPTION(MAX_RECORD, "max-record", "SIZE", "refuse a longer line, row or JSO
 UTILS_OPTION(MEMBER, "member", "PATH", "the records are in this JSON member, such as data.items")
 UTILS_OPTION(MEMORY, "memory", NULL, "use a temporary in-memory database")
 UTILS_OPTION(NEW_IDS, "new-ids", NULL, "ignore the ids of the input, and choose new ones")
+UTILS_OPTION(NEW_KEY_FILE, "new-key-file", "FILE", "encrypt with the key in this file")
+UTILS_OPTION(NEW_PASSPHRASE_FILE, "new-passphrase-file", "FILE",
+             "encrypt with the passphrase in this file")
 UTILS_OPTION(NO_HEADER, "no-header", NULL, "the first row is data; the fields are column1, ...")
 UTILS_OPTION(NULL, "null", "WORDS", "values that mean null, such as NA,NULL")
 UTILS_OPTION(ORIENT, "orient", "FORM",
@@ -74,6 +82,8 @@ UTILS_OPTION(PARAMETERS, "parameters", "JSON", "values of SQL parameters, as an 
 UTILS_OPTION(PARTITION_KEY, "partition-key", "FIELD",
              "the field, NAME[:TYPE], that decides a record's partition")
 UTILS_OPTION(PARTITIONS, "partitions", "N", "spread the database over this many partitions")
+UTILS_OPTION(PASSPHRASE_FILE, "passphrase-file", "FILE",
+             "file whose first line is the passphrase ($KILN_PASSPHRASE_FILE)")
 UTILS_OPTION(PASSWORD_FILE, "password-file", "FILE",
              "file whose first line is the cluster's password")
 UTILS_OPTION(PREFIX, "prefix", "KEY", "only keys that begin with these bytes")

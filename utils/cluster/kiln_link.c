@@ -13,6 +13,8 @@
 #include "ftk/buffer.h"
 #include "ftk/checksum.h"
 #include "ftk/random.h"
+#include "utils/base/kiln_diversion.h"
+#include "utils/base/kiln_spool.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_remote.h"
 #include "utils/mirror/kiln_mirror.h"
@@ -20,6 +22,7 @@
 enum {
     REPLY_MS = 10000, /* a node that works replies every second */
     RETRY_MS = 30000, /* without --timeout */
+    ASK_MS = 2000,    /* for each node that is asked whether it encrypts */
     PIECE_BYTES = 1 << 20,
 };
 
@@ -30,6 +33,7 @@ struct utils_link {
     uint64_t sequence;
     enum utils_link_txn txn;
     bool partitioned;
+    bool knows_encrypted, encrypted;
 };
 
 /* One command, over all its attempts. */
@@ -40,7 +44,7 @@ struct errand {
     bool probes;             /* it only gets the map, and a missing database is no error */
     struct ftk_buffer words; /* each ends with a zero byte */
     int word_count;
-    int input; /* a file that can be read again; -1: there is no input */
+    FILE *input; /* it can be read again; NULL: there is no input */
     off_t input_start;
     uint64_t input_sum;
     bool has_begun; /* the current attempt's command runs on the node */
@@ -51,25 +55,46 @@ struct errand {
 
 /* ---- input ---- */
 
+/* Ask the members in turn.  If none answers, the safe assumption holds, and is not remembered. */
+bool
+utils_link_is_encrypted(struct utils_link *link)
+{
+    struct client_channel channel = {.client = link->remote.channel.client, .wait_ms = ASK_MS};
+    char address[UTILS_ADDRESS_MAX];
+
+    memcpy(address, link->remote.channel.address, sizeof(address));
+    for (size_t i = 0; !link->knows_encrypted; i++) {
+        if (address[0] != 0 && client_node_ask(&channel, address, CLIENT_WORDS("KILN.NODE"),
+                                               KILN_REPLY_BYTES) == FTK_OK) {
+            link->encrypted = strstr(utils_reply_text(channel.reply), "\nencrypted:1") != NULL;
+            link->knows_encrypted = true;
+        }
+        if (!client_member(channel.client, i, address))
+            break;
+    }
+    client_channel_close(&channel);
+    return link->encrypted || !link->knows_encrypted;
+}
+
 /* Copy a pipe to a temporary file, because another attempt must read it again. */
 static ftk_status
-input_spool(int from, int *spool_out)
+input_spool(struct errand *errand, int from)
 {
     const char *dir = getenv("TMPDIR") != NULL ? getenv("TMPDIR") : "/tmp";
-    char path[4096], piece[64 << 10];
+    char piece[64 << 10];
     ssize_t size;
+    ftk_status rc;
 
-    snprintf(path, sizeof(path), "%s/kiln-input-XXXXXX", dir);
-    if ((*spool_out = mkostemp(path, O_CLOEXEC)) < 0)
-        return FTK_FAIL(FTK_IO, "cannot create a temporary file in %s: %s", dir, strerror(errno));
-    unlink(path);
-    while ((size = read(from, piece, sizeof(piece))) > 0) {
-        errno = ENOSPC; /* the cause of a short write */
-        if (write(*spool_out, piece, (size_t)size) != size)
-            return FTK_FAIL(FTK_IO, "cannot write a temporary file in %s: %s", dir,
-                            strerror(errno));
-    }
-    return size == 0 ? FTK_OK : FTK_FAIL(FTK_IO, "%s", strerror(errno));
+    FTK_TRY(utils_spool_open(dir, utils_link_is_encrypted(errand->link), &errand->input));
+    while ((size = read(from, piece, sizeof(piece))) > 0 &&
+           fwrite(piece, 1, (size_t)size, errand->input) == (size_t)size)
+        continue;
+    if (size < 0)
+        rc = FTK_FAIL(FTK_IO, "%s", strerror(errno));
+    else if (size > 0 || fseek(errand->input, 0, SEEK_SET) != 0)
+        rc = FTK_FAIL(FTK_IO, "cannot write a temporary file in %s: %s", dir, strerror(errno));
+out:
+    return rc;
 }
 
 /* The file that the command reads, "-" for standard input, or NULL. */
@@ -96,15 +121,20 @@ input_open(struct errand *errand)
 
     if (name == NULL)
         return UTILS_OK;
+    if (!named && fileno(stdin) < 0) { /* an encrypted spool */
+        errand->input = stdin;
+        return UTILS_OK;
+    }
     fd = named ? open(name, O_RDONLY | O_CLOEXEC) : fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 3);
     if (fd < 0)
         return utils_complain(errand->call, "%s: %s", name, strerror(errno));
-    if (fstat(fd, &info) == 0 && S_ISREG(info.st_mode) && info.st_size > 0) {
-        errand->input = fd;
+    if (fstat(fd, &info) == 0 && S_ISREG(info.st_mode) && info.st_size > 0 &&
+        (errand->input = fdopen(fd, "r")) != NULL) {
+        setvbuf(errand->input, NULL, _IONBF, 0);
         errand->input_start = lseek(fd, 0, SEEK_CUR);
         return UTILS_OK;
     }
-    rc = input_spool(fd, &errand->input);
+    rc = input_spool(errand, fd);
     close(fd);
     return rc == FTK_OK ? UTILS_OK
                         : utils_complain(errand->call, "%s: %s", named ? name : "standard input",
@@ -173,21 +203,20 @@ input_send(struct errand *errand)
     uint8_t *piece = malloc(PIECE_BYTES);
     struct client_words words = {CLIENT_TEXTS("KILN.SHELL", "INPUT", errand->link->database),
                                  {piece, 0}};
-    off_t offset = errand->input_start;
+    bool readable = fseeko(errand->input, errand->input_start, SEEK_SET) == 0;
     uint64_t sum = 0;
-    ssize_t size;
+    size_t size;
     ftk_status rc = FTK_OK;
 
     if (piece == NULL)
         return FTK_FAIL(FTK_NOMEM, "out of memory for the input");
-    while ((size = pread(errand->input, piece, PIECE_BYTES, offset)) > 0) {
-        words.tail.size = (size_t)size;
-        offset += size;
-        sum = ftk_checksum(piece, (size_t)size, sum);
+    while (readable && (size = fread(piece, 1, PIECE_BYTES, errand->input)) > 0) {
+        words.tail.size = size;
+        sum = ftk_checksum(piece, size, sum);
         FTK_TRY(utils_interrupt_status());
         FTK_TRY(converse(errand, words));
     }
-    if (size < 0)
+    if (!readable || ferror(errand->input))
         rc = FTK_FAIL(FTK_INVALID, "cannot read the input: %s", strerror(errno));
     else if (errand->in_doubt && sum != errand->input_sum)
         rc = FTK_FAIL(FTK_INVALID, "the input has changed, so the command cannot continue");
@@ -261,7 +290,7 @@ attempt(void *context)
 
     if (rc == FTK_OK && (link->partitioned || errand->probes))
         return rc;
-    if (rc == FTK_OK && errand->input >= 0)
+    if (rc == FTK_OK && errand->input != NULL)
         rc = input_send(errand);
     if (rc == FTK_OK)
         rc = command_send(errand);
@@ -429,7 +458,7 @@ link_new(const struct utils_call *call, struct utils_link **link_out)
 int
 utils_link_open(const struct utils_call *call, struct utils_link **link_out)
 {
-    struct errand errand = {.call = call, .creates = utils_given(call, UTILS_CREATE), .input = -1};
+    struct errand errand = {.call = call, .creates = utils_given(call, UTILS_CREATE)};
     int result = link_new(call, link_out);
 
     if (result == UTILS_OK) {
@@ -478,8 +507,7 @@ served_run(const struct utils_call *call, struct utils_link *link, const char *a
                             .link = link,
                             .writes = needs_writer(call, link),
                             .creates = (utils_given(call, UTILS_CREATE) || names_file) &&
-                                       call->shell == NULL && !utils_given(call, UTILS_DRY_RUN),
-                            .input = -1};
+                                       call->shell == NULL && !utils_given(call, UTILS_DRY_RUN)};
     int result = input_open(&errand);
 
     if (result == UTILS_OK) {
@@ -487,8 +515,8 @@ served_run(const struct utils_call *call, struct utils_link *link, const char *a
         command_add(&errand);
         result = errand_run(&errand, address);
     }
-    if (errand.input >= 0)
-        close(errand.input);
+    if (errand.input != NULL && errand.input != stdin)
+        (void)fclose(errand.input);
     return result;
 }
 
@@ -497,20 +525,57 @@ static int
 command_run(const struct utils_call *call, struct utils_link *link)
 {
     const char *address = call->shell != NULL ? call->shell->dir : call->arguments[0];
-    struct errand probe = {.call = call, .link = link, .probes = true, .input = -1};
+    struct errand probe = {.call = call, .link = link, .probes = true};
     int result = UTILS_OK;
 
     if (call->shell == NULL && input_name(call) != NULL)
         result = errand_run(&probe, address);
     if (result == UTILS_OK && !link->partitioned)
         result = served_run(call, link, address);
-    if (result == UTILS_OK && link->partitioned)
-        result = utils_mirror_run(call, link->remote.channel.client, link->remote.name.database);
+    if (result == UTILS_OK && link->partitioned) {
+        struct utils_call own = *call;
+
+        own.conceals = utils_link_is_encrypted(link);
+        result = utils_mirror_run(&own, link->remote.channel.client, link->remote.name.database);
+    }
     return result;
+}
+
+static int
+spooled_run(const struct utils_call *call, struct utils_link *link,
+            const struct utils_link_input *input)
+{
+    struct utils_diversion in = {&stdin, STDIN_FILENO, .path = utils_temporary_dir()};
+    bool encrypts;
+    FILE *spool;
+    ftk_status status;
+    int result;
+
+    if (input == NULL)
+        return command_run(call, link);
+    encrypts = utils_link_is_encrypted(link);
+    if ((status = utils_spool_open(in.path, encrypts, &spool)) != FTK_OK)
+        return utils_fail(call, status, "nothing was changed");
+    result = input->write(call, input->context, spool, encrypts);
+    if (result == UTILS_OK && (ferror(spool) || fseek(spool, 0, SEEK_SET) != 0))
+        result = utils_complain(call, "cannot write a temporary file in %s: %s", in.path,
+                                strerror(errno));
+    if (result != UTILS_OK) {
+        (void)fclose(spool);
+        return result;
+    }
+    result = utils_diversion_begin(call, &in, spool);
+    return result != UTILS_OK ? result : utils_diversion_end(call, &in, command_run(call, link));
 }
 
 int
 utils_link_run(const struct utils_call *call)
+{
+    return utils_link_run_with(call, NULL);
+}
+
+int
+utils_link_run_with(const struct utils_call *call, const struct utils_link_input *input)
 {
     struct utils_link *link = call->shell != NULL ? call->shell->link : NULL;
     bool aborts = call->command->run == utils_shell_abort;
@@ -519,12 +584,12 @@ utils_link_run(const struct utils_call *call)
     if (link == NULL) {
         result = link_new(call, &link);
         if (result == UTILS_OK)
-            result = command_run(call, link);
+            result = spooled_run(call, link, input);
         utils_link_close(link);
         return result;
     }
     if (link->txn != UTILS_LINK_LOST)
-        return command_run(call, link);
+        return spooled_run(call, link, input);
     if (!aborts && call->command->run != utils_shell_commit)
         return utils_complain(call, "the transaction is lost; abort it");
     link->txn = UTILS_LINK_IDLE;

@@ -28,4 +28,16 @@ enum utils_link_txn utils_link_txn(const struct utils_link *link);
 /* Run a command through its shell's link, or else through a link of its own. */
 int utils_link_run(const struct utils_call *call);
 
+/* Writes a command's input to a temporary file.  If that one is `encrypted`, other temporary files
+ * must be so too.  It reports errors other than those of `spool`, and returns an exit status. */
+struct utils_link_input {
+    int (*write)(const struct utils_call *call, void *context, FILE *spool, bool encrypted);
+    void *context;
+};
+/* As utils_link_run, with this in place of standard input. */
+int utils_link_run_with(const struct utils_call *call, const struct utils_link_input *input);
+
+/* The nodes encrypt their files, or none has answered the question. */
+bool utils_link_is_encrypted(struct utils_link *link);
+
 #endif

@@ -13,6 +13,7 @@
 #include "replication/offline/offline.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_beside.h"
+#include "utils/base/kiln_secret.h"
 #include "utils/cluster/kiln_remote.h"
 #include "utils/cluster/kiln_remote_backup.h"
 
@@ -302,7 +303,8 @@ utils_cluster_recover(const struct utils_call *call)
 /* ---- kiln cluster extract ---- */
 
 static kiln_status
-extract_into(kiln_db *source, const char *path, struct offline_extracted *counts)
+extract_into(kiln_db *source, const char *path, const kiln_secret *secret,
+             struct offline_extracted *counts)
 {
     kiln_options options = KILN_OPTIONS_INIT;
     kiln_txn *txn = NULL;
@@ -311,6 +313,7 @@ extract_into(kiln_db *source, const char *path, struct offline_extracted *counts
     ftk_status rc;
 
     options.flags = KILN_CREATE | KILN_EXCLUSIVE;
+    options.secret = secret;
     rc = kiln_open(path, &options, &target);
     if (rc != FTK_OK)
         return rc;
@@ -334,14 +337,17 @@ extract_into(kiln_db *source, const char *path, struct offline_extracted *counts
 int
 utils_cluster_extract(const struct utils_call *call)
 {
-    struct offline_extracted counts;
+    struct offline_extracted counts = {0};
+    const kiln_secret *secret;
     kiln_status status;
     kiln_db *source;
     int result = utils_open_reading(call, &source);
 
     if (result != UTILS_OK)
         return result;
-    status = extract_into(source, call->arguments[1], &counts);
+    status = utils_secret_of_dir(call, call->arguments[0], UTILS_SECRET_OPENS, &secret);
+    if (status == KILN_OK)
+        status = extract_into(source, call->arguments[1], secret, &counts);
     if (status != KILN_OK)
         result = utils_fail(call, status, call->arguments[0]);
     else

@@ -19,6 +19,7 @@
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_progress.h"
+#include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/base/kiln_text.h"
 #include "utils/formats/kiln_value.h"
@@ -31,6 +32,9 @@ struct run {
     const char **paths; /* NULL: no plain file, so it is read from its descriptor */
     int *descriptors;
     size_t count;
+    /* The start of the first source, if it is a stream whose manifest has been read ahead. */
+    uint8_t ahead[KILN_BACKUP_MANIFEST_BYTES];
+    size_t ahead_size, ahead_taken;
 };
 
 /* The first signal cancels, so that nothing is left behind; a second one ends the program. */
@@ -77,9 +81,9 @@ time_json(uint64_t ns)
 
 /* A stream that stalls does not keep a signal from canceling. */
 static kiln_status
-stream_read(void *context, size_t index, void *buffer, size_t buffer_size, size_t *read_out)
+descriptor_read(const struct run *run, size_t index, void *buffer, size_t buffer_size,
+                size_t *read_out)
 {
-    const struct run *run = context;
     struct pollfd wanted = {.fd = run->descriptors[index], .events = POLLIN};
     int ready;
 
@@ -89,6 +93,20 @@ stream_read(void *context, size_t index, void *buffer, size_t buffer_size, size_
         ready = poll(&wanted, 1, STALL_LOOK_MS);
     } while (ready == 0 || (ready < 0 && errno == EINTR));
     return ftk_descriptor_read(run->descriptors[index], buffer, buffer_size, read_out);
+}
+
+static kiln_status
+stream_read(void *context, size_t index, void *buffer, size_t buffer_size, size_t *read_out)
+{
+    struct run *run = context;
+    const size_t left = index == 0 ? run->ahead_size - run->ahead_taken : 0;
+
+    if (left == 0)
+        return descriptor_read(run, index, buffer, buffer_size, read_out);
+    *read_out = left < buffer_size ? left : buffer_size;
+    memcpy(buffer, run->ahead + run->ahead_taken, *read_out);
+    run->ahead_taken += *read_out;
+    return KILN_OK;
 }
 
 /* "-" and pipes are streams. */
@@ -131,24 +149,29 @@ sources_close(struct run *run)
     ftk_free(run->paths);
 }
 
-/* Of a stream no more is read than the manifest. */
+/* That of the first source.  Of a stream no more is read than the manifest. */
+static kiln_status
+manifest_read(struct run *run, kiln_backup_info *info)
+{
+    ftk_status rc;
+
+    if (run->paths[0] != NULL)
+        return kiln_backup_info_read(run->paths[0], info);
+    for (size_t part = 1; part > 0 && run->ahead_size < sizeof(run->ahead); run->ahead_size += part)
+        FTK_TRY(descriptor_read(run, 0, run->ahead + run->ahead_size,
+                                sizeof(run->ahead) - run->ahead_size, &part));
+    rc = kiln_backup_info_decode(run->ahead, run->ahead_size, info);
+out:
+    return rc;
+}
+
 static int
 manifest_get(const struct utils_call *call, const char *name, kiln_backup_info *info)
 {
-    uint8_t bytes[KILN_BACKUP_MANIFEST_BYTES];
     struct run run = {.call = call};
-    kiln_status status = KILN_OK;
-    size_t size = 0, part = 1;
     int result = sources_open(&run, &name, 1);
+    kiln_status status = result == UTILS_OK ? manifest_read(&run, info) : KILN_OK;
 
-    if (result == UTILS_OK && run.paths[0] != NULL) {
-        status = kiln_backup_info_read(name, info);
-    } else if (result == UTILS_OK) {
-        for (; status == KILN_OK && part > 0 && size < sizeof(bytes); size += part)
-            status = stream_read(&run, 0, bytes + size, sizeof(bytes) - size, &part);
-        if (status == KILN_OK)
-            status = kiln_backup_info_decode(bytes, size, info);
-    }
     if (status != KILN_OK)
         result = utils_fail(call, status, name);
     sources_close(&run);
@@ -163,11 +186,12 @@ info_show(const struct utils_call *call, const char *name, const kiln_backup_inf
     char identity[2 * sizeof(info->identity) + 1], time[TIME_TEXT_MAX];
     char one[FTK_NUMBER_TEXT_MAX], other[FTK_NUMBER_TEXT_MAX];
     bool incremental = info->flags & KILN_BACKUP_INCREMENTAL, whole = info->stream_bytes > 0;
+    bool encrypted = info->flags & KILN_BACKUP_ENCRYPTED;
 
     identity[utils_put_hex(identity, info->identity, sizeof(info->identity))] = 0;
     if (utils_given(call, UTILS_JSON))
         return utils_json_print(
-            call, json_pack("{ss so so so so sb so so so so so}", "identity", identity, "txn_id",
+            call, json_pack("{ss so so so so sb so so so so so sb}", "identity", identity, "txn_id",
                             ftk_json_count(info->txn_id), "since_txn_id",
                             incremental ? ftk_json_count(info->since_txn_id) : json_null(), "time",
                             time_json(info->checkpoint_ns), "begun", time_json(info->begun_ns),
@@ -176,7 +200,8 @@ info_show(const struct utils_call *call, const char *name, const kiln_backup_inf
                             ftk_json_count(info->database_bytes), "used_bytes",
                             ftk_json_count(info->used_bytes), "saved_bytes",
                             whole ? ftk_json_count(info->saved_bytes) : json_null(), "stream_bytes",
-                            whole ? ftk_json_count(info->stream_bytes) : json_null()));
+                            whole ? ftk_json_count(info->stream_bytes) : json_null(), "encrypted",
+                            encrypted));
     printf("%s: %s backup of database %s\n", name, incremental ? "incremental" : "full", identity);
     printf("state:    transaction %" PRIu64 " at %s\n", info->txn_id,
            time_text(time, info->checkpoint_ns));
@@ -187,6 +212,9 @@ info_show(const struct utils_call *call, const char *name, const kiln_backup_inf
     if (whole)
         printf("saved:    %s of pages in %s\n", ftk_bytes_text(one, info->saved_bytes),
                ftk_bytes_text(other, info->stream_bytes));
+    if (encrypted)
+        puts(
+            "secret:   encrypted; a restore needs the key or passphrase that the database had then");
     return UTILS_OK;
 }
 
@@ -483,6 +511,17 @@ report_show(const struct utils_call *call, const kiln_restore_report *report, co
     return UTILS_OK;
 }
 
+/* A manifest that cannot be read is left to the restore, which says more about it. */
+static kiln_status
+secret_choose(struct run *run, const kiln_secret **secret_out)
+{
+    kiln_backup_info info = {.size = sizeof(info)};
+
+    if (manifest_read(run, &info) != KILN_OK)
+        info.flags = KILN_BACKUP_ENCRYPTED;
+    return utils_secret_of_backup(run->call, &info, secret_out);
+}
+
 /* dir NULL: verify.  Else it is the first argument. */
 static int
 chain_run(const struct utils_call *call, const char *dir)
@@ -508,6 +547,8 @@ chain_run(const struct utils_call *call, const char *dir)
         options.lost_rfl_dir = call->values[UTILS_LOST_LOG];
         options.rfl_dir = call->values[UTILS_RFL_DIR];
         status = call->cache_bytes != 0 ? kiln_cache_limit(call->cache_bytes) : KILN_OK;
+        if (status == KILN_OK)
+            status = secret_choose(&run, &options.secret);
         if (status == KILN_OK)
             status = dir != NULL ? kiln_restore(dir, &options, &report)
                                  : kiln_backup_verify(&options, &report);

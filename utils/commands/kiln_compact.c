@@ -36,11 +36,14 @@ utils_compact(const struct utils_call *call)
     char one[FTK_NUMBER_TEXT_MAX], other[FTK_NUMBER_TEXT_MAX];
     bool may_ask = call->shell == NULL || !utils_given(call->shell->call, UTILS_READ_ONLY);
     kiln_status status = may_ask ? utils_compact_by_owner(call, &before, &after) : KILN_NOTFOUND;
+    int result = UTILS_OK;
 
     if (status != KILN_OK && status != KILN_NOTFOUND)
         return utils_fail(call, status, call->arguments[0]);
-    if (status == KILN_NOTFOUND && run_alone(call, kiln_compact, &before, &after) != UTILS_OK)
-        return UTILS_FAILED;
+    if (status == KILN_NOTFOUND)
+        result = run_alone(call, kiln_compact, &before, &after);
+    if (result != UTILS_OK)
+        return result;
     if (utils_given(call, UTILS_JSON))
         return utils_json_print(call, json_pack("{so so}", "file_bytes_before",
                                                 ftk_json_count(before.file_bytes), "file_bytes",
@@ -55,9 +58,10 @@ utils_settle(const struct utils_call *call)
 {
     kiln_stat before = {.size = sizeof(before)}, after = {.size = sizeof(after)};
     char bytes[FTK_NUMBER_TEXT_MAX];
+    int result = run_alone(call, kiln_settle, &before, &after);
 
-    if (run_alone(call, kiln_settle, &before, &after) != UTILS_OK)
-        return UTILS_FAILED;
+    if (result != UTILS_OK)
+        return result;
     after.merged_bytes -= before.merged_bytes;
     if (utils_given(call, UTILS_JSON))
         return utils_json_print(call,

@@ -4,6 +4,7 @@
 
 #include "ftk/json.h"
 #include "utils/base/kiln_beside.h"
+#include "utils/base/kiln_secret.h"
 
 /* KILN_NO_MONITOR keeps other processes out, and fails if any has the database open. */
 static kiln_status
@@ -11,8 +12,10 @@ recover_open(const struct utils_call *call, uint32_t flags, kiln_db **db_out)
 {
     kiln_options options = utils_open_options(
         call, flags | KILN_NO_MONITOR | (utils_given(call, UTILS_LOG_MOVED) ? KILN_LOG_MOVED : 0));
+    kiln_status status =
+        utils_secret_of_dir(call, call->arguments[0], UTILS_SECRET_OPENS, &options.secret);
 
-    return kiln_open(call->arguments[0], &options, db_out);
+    return status == KILN_OK ? kiln_open(call->arguments[0], &options, db_out) : status;
 }
 
 /* What the database has now, and what it may have lost. */

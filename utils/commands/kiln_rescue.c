@@ -11,6 +11,7 @@
 #include "ftk/json.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_progress.h"
+#include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/base/kiln_text.h"
 #include "utils/formats/kiln_record_json.h"
@@ -67,8 +68,11 @@ utils_copy(const struct utils_call *call)
     result = utils_begin(&source, KILN_READ, &session);
     if (result != UTILS_OK)
         return result;
+    options.flags = utils_given(call, UTILS_DECRYPT) ? KILN_COPY_DECRYPTED : 0;
+    status = utils_secret_new(call, &options.secret);
     report = report_begin(call, "keys");
-    status = kiln_copy(session.db, call->arguments[1], &options);
+    if (status == KILN_OK)
+        status = kiln_copy(session.db, call->arguments[1], &options);
     utils_progress_end(&report.progress);
     if (status != KILN_OK)
         result = utils_fail(call, status, call->arguments[1]);
@@ -215,6 +219,8 @@ utils_rescue(const struct utils_call *call)
     options.progress = report_progress;
     options.warn = report_warn;
     options.context = &report;
+    if (status == KILN_OK)
+        status = utils_secret_of_dir(call, call->arguments[0], UTILS_SECRET_OPENS, &options.secret);
     if (status == KILN_OK)
         status = rescue_when_free(call, &options, &result);
     utils_progress_end(&report.progress);

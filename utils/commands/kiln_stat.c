@@ -60,7 +60,7 @@ text_add(struct sheet *sheet, json_t *object, const char *name, const char *text
     X(checkpoint_wall_ns) X(rfl_disk_bytes) X(rfl_since_checkpoint_bytes) X(recovered_txns)        \
     X(recovered_ops) X(recovery_ns) X(recovery_estimate_ns) X(cache_limit_bytes)                   \
     X(cache_used_bytes) X(cache_hits) X(cache_misses) X(cache_ahead) X(cache_ahead_used)           \
-    X(heap_bytes) X(archive_waiting) X(layers)
+    X(heap_bytes) X(archive_waiting) X(layers) X(encrypted)
 
 /* Those that say something only of a process that has been at work. */
 #define OWNER_FIELDS(X)                                                                            \
@@ -241,7 +241,8 @@ sample_without_page(const struct utils_call *call, struct utils_sample *sample)
 {
     kiln_status status = sample_by_open(call, KILN_SHARED | KILN_OPEN_READONLY, sample);
 
-    if (status != KILN_OK && (status = sample_by_open(call, KILN_SECONDARY, sample)) == KILN_OK)
+    if (status != KILN_OK && status != KILN_BAD_SECRET &&
+        (status = sample_by_open(call, KILN_SECONDARY, sample)) == KILN_OK)
         utils_complain(call,
                        "%s: the writing process has no status page; showing the last checkpoint",
                        call->arguments[0]);

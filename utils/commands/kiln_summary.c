@@ -37,7 +37,7 @@ files_write(const kiln_report *report, const kiln_stat *stat)
     if (stat->pages_pending > 0)
         printf(" and %s holds old versions",
                ftk_bytes_text(a, stat->pages_pending * stat->page_bytes));
-    putchar('\n');
+    puts(stat->encrypted ? "; encrypted" : "");
     if (report->rfl_dir[0] != 0) {
         line_begin("log");
         fputs(ftk_bytes_text(a, stat->rfl_disk_bytes), stdout);

@@ -9,6 +9,7 @@
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "ftk/random.h"
+#include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/mirror/mirror_internal.h"
 
@@ -125,6 +126,8 @@ mirror_fill(struct mirror *mirror, const struct plan *plan, const char *dir)
 
     options.flags = KILN_CREATE | KILN_MANUAL_TASKS | (dir == NULL ? KILN_MEMORY : 0);
     options.durability = KILN_LAZY;
+    if (mirror->call->conceals)
+        FTK_TRY(utils_secret_random(&options.secret));
     FTK_TRY(kiln_client_batch_new(&mirror->batch));
     FTK_TRY(kiln_open(dir != NULL ? dir : "mirror", &options, &mirror->base.db));
     FTK_TRY(kiln_txn_begin(mirror->base.db, KILN_WRITE, &txn));
