@@ -268,6 +268,7 @@ static inline void kiln_options_init(kiln_options *options) { KILN_SIZED(options
  *   than 1,024 keys in a call; for a piece beyond the first 4 MiB of a value in the log; for a
  *   large value of which the log has only a change; and when more than 16 ranges of the collection
  *   were deleted since the key was put.  kiln_coll_open waits when the log renames a collection.
+ *   A get also waits in a compressed collection, and when the log turns compression on or off.
  * - All others wait for it, with no timeout (KILN_STALL_REPLAY): changes, cursors, counts, records,
  *   kiln_txn_id, kiln_close.  Once a transaction has made such a call, the replay is done.
  * - If the replay fails, they and all later begins and gets return KILN_CORRUPT or KILN_FAILED with
@@ -774,6 +775,8 @@ KILN_API kiln_status kiln_cursor_delete(kiln_cursor *cursor);
 #include "kiln_schema.h" /* index builds in the background, renames, the drop of a field */
 
 #include "kiln_json.h" /* records as JSON and back */
+
+#include "kiln_compression.h" /* compression of values and records */
 
 #include "kiln_encryption.h" /* encryption at rest */
 

@@ -142,8 +142,8 @@ kiln_get(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size, kiln_s
         return KILN_OK;
     }
     txn_lend_run_next(txn);
-    rc = value_pin(txn, ref, &run, value_out);
-    FTK_ASSERT(rc != FTK_OK || (run.pages > 0 && api_is_lent(txn, value_out->data)));
+    rc = value_borrow(txn, ref, &run, value_out);
+    FTK_ASSERT(rc != FTK_OK || run.pages > 0);
     if (rc == FTK_OK)
         txn_lend_run(txn, run);
     return txn_answer(txn, rc);

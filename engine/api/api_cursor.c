@@ -239,7 +239,7 @@ many(kiln_cursor *handle, bool forward, kiln_entries *entries)
 
     FTK_TRY(api_entries_check(entries));
     FTK_TRY(ready(cursor));
-    rc = cursor_many(cursor, forward, entries);
+    rc = cursor_many(cursor, forward, entries, NULL);
     FTK_ASSERT((rc == FTK_OK) == (entries->count > 0) && entries->count <= entries->capacity);
 out:
     return answer(cursor, rc);

@@ -3,19 +3,20 @@
  * engine/db/api_lent.h -- arguments of a call that the transaction has lent
  * (engine/api/README.md, rule 4).
  *
- * They lie in pages that the call may change in place, copy, or let go before it has read them.
+ * They lie in pages or copies that the call may change, move or release before it has read them.
  */
 #ifndef ENGINE_API_LENT_H
 #define ENGINE_API_LENT_H
 
 #include <string.h>
 
-#include "engine/txn/txn_state.h"
+#include "engine/tree/cursor.h"
 
 static inline bool
 api_is_lent(const kiln_txn *txn, const void *data)
 {
-    return cache_contains(txn->fast, data);
+    return cache_contains(txn->fast, data) ||
+           (FTK_UNLIKELY(txn->copies.used) && txn_copy_find(txn, data, 0) != NULL);
 }
 
 /* The key, or its copy if it was lent; one that is too long is left for the call to refuse. */

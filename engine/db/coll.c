@@ -213,6 +213,43 @@ out:
     return rc;
 }
 
+/* Earlier releases must refuse the database before its log has an operation that they do not know.
+ * So a database with a log of its own writes the flag into its header at once. */
+static ftk_status
+header_mark_compressed(kiln_txn *txn)
+{
+    kiln_db *db = txn->db;
+    ftk_status rc = FTK_OK;
+
+    atomic_store(&db->compression.used, true);
+    if (db->compression.stored || db->read_only || db->unnamed || txn->writer.reserve)
+        return FTK_OK;
+    if (db->log != NULL) {
+        FTK_TRY(in_place_end(txn));
+        FTK_TRY(checkpointer_run(db->checkpointer, true));
+    }
+    db->compression.stored = true;
+out:
+    return rc;
+}
+
+ftk_status
+coll_compressed_set(kiln_txn *txn, struct tree *tree, bool compressed)
+{
+    const uint8_t flag = compressed ? CATALOG_COMPRESSED : 0;
+    ftk_status rc;
+
+    FTK_ASSERT(txn->write && (tree->flags & CATALOG_KEYS_ONLY) == 0);
+    FTK_TRY(in_place_end(txn));
+    FTK_TRY(header_mark_compressed(txn));
+    FTK_TRY(txn_log_reserve(txn, log_op_bytes(OP_COLL_COMPRESS, 0, 0)));
+    tree->flags = (tree->flags & (uint8_t)~CATALOG_COMPRESSED) | flag;
+    tree->dirty = true;
+    txn_log_coll_compress(txn, tree->id, flag);
+out:
+    return rc;
+}
+
 ftk_status
 coll_create_numbered(kiln_txn *txn, kiln_coll coll, uint8_t flags, const void *name,
                      size_t name_size)
@@ -220,6 +257,8 @@ coll_create_numbered(kiln_txn *txn, kiln_coll coll, uint8_t flags, const void *n
     struct creation wanted = {coll, flags, name, name_size};
 
     FTK_ASSERT(coll > 0 && name_size > 0 && name_size <= KILN_COLLECTION_NAME_MAX);
+    if (flags & CATALOG_COMPRESSED) /* a copy, whose header is written with its contents */
+        atomic_store(&txn->db->compression.used, true);
     return txn_statement(txn, create, &wanted);
 }
 

@@ -27,6 +27,8 @@ ftk_status coll_create_numbered(kiln_txn *txn, kiln_coll coll, uint8_t flags, co
 ftk_status coll_drop(kiln_txn *txn, kiln_coll coll);
 /* The collection is there, and the name is of the same kind as its old one.  FTK_EXISTS. */
 ftk_status coll_rename(kiln_txn *txn, kiln_coll coll, const void *name, size_t name_size);
+/* Set or clear CATALOG_COMPRESSED, and log that.  The first use marks the header. */
+ftk_status coll_compressed_set(kiln_txn *txn, struct tree *tree, bool compressed);
 /* The cursor's transaction was renewed (cursor.renewed): its tree is read again. */
 ftk_status coll_cursor_ready(kiln_cursor *cursor);
 ftk_status coll_write_entries(kiln_txn *txn); /* at commit: dirty trees into the catalog */

@@ -192,6 +192,15 @@ ftk_status extension_keys_sample(kiln_txn *txn, kiln_coll coll, kiln_entries *ke
 size_t extension_page_bytes(const kiln_txn *txn);
 /* A member of the cluster that reads only dictionary format 1; 0: there is none. */
 uint32_t extension_older_member(const kiln_txn *txn);
+/* As kiln_coll_compress.  The extension makes it a part of a statement. */
+ftk_status extension_compress(kiln_txn *txn, kiln_coll coll, uint32_t mode);
+/* As kiln_coll_compression, for the sum of several collections. */
+ftk_status extension_compression(kiln_txn *txn, const kiln_coll *colls, size_t count,
+                                 uint32_t measure, kiln_compression_info *info_inout);
+/* The number of collections whose compression has a task. */
+ftk_status extension_compress_tasks(kiln_txn *txn, uint64_t *count_out);
+/* Is this the name of one of the engine's own collections?  extension_colls_each skips those. */
+bool extension_name_is_engines(const void *name, size_t name_size);
 /* Grows when a read of a key waits for a page that comes alone. */
 uint64_t extension_misses(const kiln_txn *txn);
 /* For keys that are going to be read or changed: as tree_fetch_max, tree_fetch_with_values. */

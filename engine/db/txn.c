@@ -51,6 +51,7 @@ txn_free(kiln_txn *txn)
     trees_release(txn);
     writer_release(&txn->writer);
     lent_free(&txn->reader.lent);
+    lent_copies_free(&txn->copies);
     if (txn->slot != NULL)
         cache_slot_give(txn->slot);
     ftk_free(txn);
@@ -562,6 +563,8 @@ txn_renew(kiln_txn *txn)
     if (txn->reader.nowait)
         return FTK_FAIL(FTK_STATE, "a KILN_READ_NOWAIT transaction cannot be renewed");
     lent_end(&txn->reader.lent, txn->cache, txn->fast);
+    if (FTK_UNLIKELY(txn->copies.used))
+        lent_copies_end(&txn->copies);
     holder_note(txn->db, txn->slot);
     for (kiln_cursor *cursor = txn->cursors; cursor != NULL; cursor = cursor->next) {
         cursor_let_go(cursor);
@@ -604,6 +607,8 @@ txn_end_common(kiln_txn *txn)
         bulk_detach(txn->writer.bulks);
     if (txn->cursors != NULL)
         cursors_end(txn);
+    if (FTK_UNLIKELY(txn->copies.used))
+        lent_copies_end(&txn->copies);
     tree_gather_drop(txn);
     if (txn->extension != NULL)
         db_extension_records.txn_end(txn);

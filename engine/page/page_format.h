@@ -198,7 +198,8 @@ enum {
     HEADER_ARCHIVING = 2, /* an archive function was given: log segments leave through one alone */
     HEADER_LOG_PLACE = 4, /* log_dir says where the log is */
     HEADER_ENCRYPTED = 8,
-    HEADER_FLAGS_NEWEST = HEADER_ENCRYPTED, /* those that need FILE_VERSION */
+    HEADER_COMPRESSED = 16, /* a collection has been compressed; it is never cleared */
+    HEADER_FLAGS_NEWEST = HEADER_ENCRYPTED | HEADER_COMPRESSED, /* those that need FILE_VERSION */
     HEADER_FLAGS_KNOWN =
         HEADER_EXTERNAL_LOG | HEADER_ARCHIVING | HEADER_LOG_PLACE | HEADER_FLAGS_NEWEST,
     HEADER_LOG_DIR_MAX = 1024,
@@ -286,7 +287,7 @@ enum {
  * OFFSET SIZE FIELD   MEANING
  *      0    8 root    page_ref, 0: empty
  *      8    1 height  levels, at most TREE_HEIGHT_MAX; 0: empty
- *      9    1 flags   CATALOG_KEYS_ONLY, CATALOG_U64_KEYS, CATALOG_ALL_SMALL
+ *      9    1 flags   CATALOG_KEYS_ONLY, CATALOG_U64_KEYS, CATALOG_ALL_SMALL, CATALOG_COMPRESSED
  *     10    8 keys    number of keys
  *     18      name    the rest
  */
@@ -301,8 +302,9 @@ enum {
 enum {
     CATALOG_KEYS_ONLY = 1,
     CATALOG_U64_KEYS = 2,
-    CATALOG_ALL_SMALL = 4, /* no value is large; without it some may be */
-    CATALOG_FLAGS_KNOWN = 7,
+    CATALOG_ALL_SMALL = 4,   /* no value is large; without it some may be */
+    CATALOG_COMPRESSED = 16, /* it has a state row (compress_format.h); never in a layer row */
+    CATALOG_FLAGS_KNOWN = 7 | CATALOG_COMPRESSED,
     CATALOG_LAYERED = 8, /* only in an entry: its tree is empty, and layer rows have the keys */
 };
 
@@ -384,6 +386,7 @@ enum log_kind { LOG_FRAGMENT = 1, LOG_COMMIT = 2 };
  *                   they go over the key's value from there on, and may make it longer
  *   OP_COLL_RENAME  varint collection, varint name size, name
  *   OP_DELETE_BLIND as OP_DELETE, but the key may be absent
+ *   OP_COLL_COMPRESS varint collection, 1 byte: CATALOG_COMPRESSED to set that flag, 0 to clear it
  * The last operations of a commit, while the database archives its log; they change nothing:
  *   OP_NUMBER       varint number of its snapshot, where that is above the one in front of the body
  *   OP_TIME         varint nanoseconds since 1970-01-01 UTC; 0 says nothing.  The last one is the
@@ -406,6 +409,7 @@ enum log_op {
     OP_SPLICE = 12,
     OP_COLL_RENAME = 13,
     OP_DELETE_BLIND = 14,
+    OP_COLL_COMPRESS = 15,
     OP_TIME = 20,
     OP_NUMBER = 21,
 };

@@ -53,6 +53,7 @@ struct log_index {
     uint32_t count, count_max;
     uint32_t committed; /* entries up to this one are */
     uint32_t savepoint; /* the innermost that is open; 0: none */
+    bool compresses;    /* the log turns compression on or off, committed or not */
     bool renames;       /* the log has one, committed or not: names are not told */
     uint32_t heads[CHAINS];
     struct entry entries[];
@@ -166,6 +167,7 @@ op_add(struct log_index *index, const struct log_operation *op, struct entry ent
         push(index, entry);
         coll_push(index, op->coll, EMPTIED);
         break;
+    case OP_COLL_COMPRESS: index->compresses = true; break;
     case OP_COLL_RENAME: index->renames = true; break;
     case OP_COLL_CLEAR: coll_push(index, op->coll, EMPTIED); break;
     case OP_COLL_DROP: coll_push(index, op->coll, DROPPED); break;

@@ -185,6 +185,21 @@ out:
 }
 
 static ftk_status
+op_compress(struct replay *replay, const struct log_operation *op, uint64_t lsn)
+{
+    struct tree *tree;
+    ftk_status rc;
+
+    FTK_TRY(apply_gathered(replay));
+    FTK_TRY(txn_tree(replay->txn, op->coll, &tree));
+    if ((op->flags & ~CATALOG_COMPRESSED) != 0 || (tree->flags & CATALOG_KEYS_ONLY))
+        FTK_TRY(malformed(lsn, "change of compression is malformed"));
+    rc = coll_compressed_set(replay->txn, tree, op->flags != 0);
+out:
+    return rc;
+}
+
+static ftk_status
 op_splice(struct replay *replay, const struct log_operation *op, uint64_t lsn)
 {
     struct value_splice splice = {.key = {op->key, op->key_size},
@@ -344,6 +359,7 @@ apply_op(struct replay *replay, const struct log_operation *op, uint64_t lsn)
     case OP_NUMBER: return FTK_OK;
     case OP_DELETE_RANGE: return op_delete_range(replay, op, lsn);
     case OP_SPLICE: return op_splice(replay, op, lsn);
+    case OP_COLL_COMPRESS: return op_compress(replay, op, lsn);
     case OP_COLL_RENAME: return op_rename(replay, op, lsn);
     }
     return malformed(lsn, "unknown operation"); /* the decoder knows no other */

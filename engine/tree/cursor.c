@@ -21,9 +21,13 @@ enum {
 FTK_INLINE void
 release_run(kiln_cursor *cursor)
 {
-    if (cursor->held_first != 0)
-        cache_unpin_run(cursor->txn->cache, cursor->held_first, cursor->held_count);
+    if (FTK_LIKELY(cursor->held_first == 0))
+        return;
+    lent_run_unpin(
+        cursor->txn->cache,
+        (struct lent_run){cursor->held_first, (uint32_t)cursor->held_count, cursor->held_copy});
     cursor->held_first = 0;
+    cursor->held_copy = NULL;
 }
 
 FTK_INLINE void
@@ -711,11 +715,14 @@ cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out)
         struct lent_run run;
         if (cursor->flags & KILN_CURSOR_SCAN)
             values_ahead(cursor, entry.value);
-        rc = value_pin(cursor->txn, entry.value, &run, value_out);
+        rc = value_borrow(cursor->txn, entry.value, &run, value_out);
         if (rc != FTK_OK)
             return rc;
         cursor->held_first = run.first;
         cursor->held_count = run.pages;
+        cursor->held_copy = run.copy;
+    } else if (cursor->held_copy != NULL) {
+        *value_out = (kiln_slice){cursor->held_copy->bytes, cursor->held_copy->size};
     } else {
         *value_out = (kiln_slice){cache_run_address(cursor->txn->fast, cursor->held_first),
                                   (size_t)value_ref_size(entry.value)};
@@ -733,6 +740,24 @@ const kiln_cursor *
 cursor_source(const kiln_cursor *cursor)
 {
     return cursor->tree->layers == NULL ? cursor : source_of(cursor);
+}
+
+void
+cursor_entry(const kiln_cursor *cursor, struct node_entry *entry_out)
+{
+    const kiln_cursor *source = cursor_source(cursor);
+
+    if (source->pinned == 0) /* a key of an unsorted layer */
+        *entry_out = (struct node_entry){.value = source->key};
+    else
+        node_entry(source->leaf, source->path.pos[source->path.depth - 1], entry_out);
+}
+
+void
+cursor_value_ahead(kiln_cursor *cursor, const uint8_t *ref)
+{
+    if (cursor->flags & KILN_CURSOR_SCAN)
+        values_ahead(cursor->tree->layers == NULL ? cursor : source_of(cursor), ref);
 }
 
 /* ---- many items in one call ------------------------------------------------------------------ */
@@ -787,10 +812,38 @@ out:
     return rc;
 }
 
+/* The same with a function for the value. */
+static ftk_status
+item_copy_with(kiln_cursor *cursor, kiln_entries *entries, cursor_value_copy *copy)
+{
+    size_t *offsets = entries->offsets + 2 * entries->count;
+    const size_t left = entries->bytes_capacity - offsets[0];
+    struct tree_look look = {0};
+    kiln_slice key;
+    ftk_status rc;
+
+    FTK_TRY(cursor_item(cursor, &key, NULL));
+    if (key.size <= left) {
+        look.buffer = (uint8_t *)entries->bytes + offsets[0] + key.size;
+        look.buffer_size = left - key.size;
+    }
+    FTK_TRY(copy(cursor, key, &look));
+    if (key.size + look.size > left) {
+        entries->bytes_needed = entries->count == 0 ? key.size + look.size : 0;
+        FTK_TRY(FTK_ANSWER(FTK_TRUNCATED, "the next entry needs a larger buffer"));
+    }
+    memcpy((uint8_t *)entries->bytes + offsets[0], key.data, key.size);
+    offsets[1] = offsets[0] + key.size;
+    offsets[2] = offsets[1] + look.size;
+    entries->count++;
+out:
+    return rc;
+}
+
 /* Whether one more item fits, or is there at all, shows when the cursor has left the one before.
  * Then it returns by that one's key, which cannot fail. */
 ftk_status
-cursor_many(kiln_cursor *cursor, bool forward, kiln_entries *entries)
+cursor_many(kiln_cursor *cursor, bool forward, kiln_entries *entries, cursor_value_copy *copy)
 {
     bool positioned = cursor->positioned, deleted = cursor->deleted;
     bool here = entries->flags & KILN_ENTRIES_HERE;
@@ -807,7 +860,8 @@ cursor_many(kiln_cursor *cursor, bool forward, kiln_entries *entries)
         if (!here)
             rc = forward ? cursor_next(cursor) : cursor_prev(cursor);
         if (rc == FTK_OK)
-            rc = item_copy(cursor, entries);
+            rc = FTK_LIKELY(copy == NULL) ? item_copy(cursor, entries)
+                                          : item_copy_with(cursor, entries, copy);
     }
     if (rc == FTK_OK)
         return FTK_OK;
@@ -828,15 +882,31 @@ cursors_lend(const kiln_txn *txn, uint64_t page, struct lent_run *run_out)
 {
     for (const kiln_cursor *cursor = txn->cursors; cursor != NULL; cursor = cursor->next) {
         if (cursor->pinned != 0 && cursor->pinned == page) {
-            *run_out = (struct lent_run){page, 1};
+            *run_out = (struct lent_run){page, 1, NULL};
             return true;
         }
         if (cursor->held_first != 0 && page - cursor->held_first < cursor->held_count) {
-            *run_out = (struct lent_run){cursor->held_first, (uint32_t)cursor->held_count};
+            *run_out = (struct lent_run){cursor->held_first, (uint32_t)cursor->held_count, NULL};
             return true;
         }
     }
     return false;
+}
+
+struct lent_copy *
+txn_copy_find(const kiln_txn *txn, const void *data, size_t size)
+{
+    struct lent_copy *copy = lent_copies_find(&txn->copies, data);
+
+    if (copy == NULL && !txn->write)
+        copy = lent_find_copy(&txn->reader.lent, data, size);
+    for (const kiln_cursor *at = txn->cursors; at != NULL && copy == NULL; at = at->next) {
+        if (lent_copy_has(at->held_copy, data))
+            copy = at->held_copy;
+        else if (lent_copy_has(at->unpacked, data))
+            copy = at->unpacked;
+    }
+    return copy;
 }
 
 /* ---- open, close ----------------------------------------------------------------------------- */
@@ -872,6 +942,9 @@ void
 cursor_detach(kiln_cursor *cursor)
 {
     unpin(cursor);
+    if (FTK_UNLIKELY(cursor->unpacked != NULL))
+        lent_copy_drop(&cursor->txn->copies, cursor->unpacked);
+    cursor->unpacked = NULL;
     FTK_ASSERT((cursor->prev == NULL) == (cursor->txn->cursors == cursor));
     if (cursor->prev != NULL)
         cursor->prev->next = cursor->next;

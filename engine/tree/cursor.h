@@ -52,7 +52,12 @@ struct kiln_cursor {
     uint64_t next_leaf;  /* the one behind it, until its first items are prefetched; 0: none */
     uint64_t held_first; /* run of a large value, 0: none */
     uint64_t held_count;
-    struct layers_scan *scan; /* for a collection with layers; may be NULL, or out of date */
+    struct lent_copy *held_copy; /* in place of the run's pins; may be NULL */
+    /* The last compressed value that it has unpacked, and then its key: engine/db/compress.h. */
+    struct lent_copy *unpacked;
+    size_t unpacked_size;      /* of the value */
+    uint64_t unpacked_changes; /* of the tree at that time */
+    struct layers_scan *scan;  /* for a collection with layers; may be NULL, or out of date */
     struct cursor_values values;
     uint64_t ahead_page; /* parent whose children are being read ahead, and how far */
     uint32_t ahead_pos;
@@ -84,8 +89,18 @@ ftk_status cursor_next_leaf(kiln_cursor *cursor);
 ftk_status cursor_seek(kiln_cursor *cursor, const void *key, size_t key_size);
 ftk_status cursor_seek_before(kiln_cursor *cursor, const void *key, size_t key_size);
 ftk_status cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out);
-/* As kiln_cursor_next_many; the entries have been checked. */
-ftk_status cursor_many(kiln_cursor *cursor, bool forward, kiln_entries *entries);
+/* The entry of the item as it is stored, borrowed until the cursor moves.  After cursor_item. */
+void cursor_entry(const kiln_cursor *cursor, struct node_entry *entry_out);
+/* The value of this large entry is about to be read: a scan reads the next ones with it. */
+void cursor_value_ahead(kiln_cursor *cursor, const uint8_t *ref);
+/* Get the size of the item's value, and copy the value if it has at most look->buffer_size bytes. */
+typedef ftk_status cursor_value_copy(kiln_cursor *cursor, kiln_slice key, struct tree_look *look);
+/* As kiln_cursor_next_many; the entries have been checked.  copy NULL: values are as stored. */
+ftk_status cursor_many(kiln_cursor *cursor, bool forward, kiln_entries *entries,
+                       cursor_value_copy *copy);
+/* The copy (engine/txn/lent_copy.h) that contains `data`, if the transaction or one of its cursors
+ * has one, or holds `data` with this size.  Otherwise NULL. */
+struct lent_copy *txn_copy_find(const kiln_txn *txn, const void *data, size_t size);
 /* The leaf or run with this page, if a cursor of the transaction pins it. */
 bool cursors_lend(const kiln_txn *txn, uint64_t page, struct lent_run *run_out);
 ftk_status cursor_bounds(kiln_cursor *cursor, kiln_slice low, kiln_slice high);

@@ -227,11 +227,26 @@ ftk_status tree_look(kiln_txn *txn, const struct tree *tree, kiln_slice key,
 /* The same, and the bytes of a large value are copied, too. */
 ftk_status tree_value_read(kiln_txn *txn, const struct tree *tree, kiln_slice key,
                            struct tree_look *look);
+/* As value_pin, but a value that is not contiguous in the cache is copied.  The caller ends it with
+ * lent_run_unpin, or passes it to txn_lend_run. */
+ftk_status value_borrow(kiln_txn *txn, const uint8_t *ref, struct lent_run *run_out,
+                        kiln_slice *value_out);
 /* A reader's value, not empty, stays until it is released.  FTK_INVALID: it is not lent. */
 ftk_status tree_hold(kiln_txn *txn, kiln_slice value);
 ftk_status tree_get_many(kiln_txn *txn, const struct tree *tree, const kiln_slice *keys,
                          size_t count, int (*each)(void *context, size_t index, kiln_slice value),
                          void *context);
+/* The same, but `unpack` turns each entry into a borrowed value; run_out->pages 0: in its leaf. */
+struct tree_gets {
+    const kiln_slice *keys;
+    size_t count;
+    int (*each)(void *context, size_t index, kiln_slice value);
+    void *context;
+    ftk_status (*unpack)(kiln_txn *txn, const struct tree *tree, kiln_slice key,
+                         const struct node_entry *entry, struct lent_run *run_out,
+                         kiln_slice *value_out);
+};
+ftk_status tree_get_many_with(kiln_txn *txn, const struct tree *tree, const struct tree_gets *gets);
 ftk_status tree_range_estimate(kiln_txn *txn, const struct tree *tree, kiln_slice low,
                                kiln_slice high, uint64_t *count_out);
 

@@ -135,6 +135,26 @@ tree_value_read(kiln_txn *txn, const struct tree *tree, kiln_slice key, struct t
     return rc;
 }
 
+ftk_status
+value_borrow(kiln_txn *txn, const uint8_t *ref, struct lent_run *run_out, kiln_slice *value_out)
+{
+    const uint64_t size = value_ref_size(ref);
+    struct lent_copy *copy = NULL;
+    ftk_status rc;
+
+    if (FTK_LIKELY(value_is_contiguous(txn->db, size)))
+        return value_pin(txn, ref, run_out, value_out);
+    FTK_TRY(txn_check_borrowable(size));
+    FTK_TRY(lent_copy_new(&txn->copies, (size_t)size, &copy));
+    FTK_TRY(value_read(txn, ref, 0, copy->bytes, copy->size));
+    *run_out = lent_run_of_copy(txn->fast, copy);
+    *value_out = (kiln_slice){copy->bytes, copy->size};
+    copy = NULL;
+out:
+    lent_copy_drop(NULL, copy);
+    return rc;
+}
+
 /* ---- many ------------------------------------------------------------------------------------ */
 
 /*
@@ -287,16 +307,13 @@ group_call(kiln_txn *txn, int (*each)(void *context, size_t index, kiln_slice va
     return stop;
 }
 
-/* Pin the large value of key `at`.  If it is absent, those behind it are read with it. */
-static ftk_status
-group_value_pin(const struct get_group *group, uint32_t at, const uint8_t *ref,
-                struct lent_run *run_out, kiln_slice *value_out)
+/* The large value of key `at` is absent: read it together with those of the next keys. */
+static void
+group_values_read(const struct get_group *group, uint32_t at)
 {
     kiln_txn *txn = group->txn;
     struct value_batch batch;
 
-    if (!value_is_absent(txn, ref))
-        return value_pin(txn, ref, run_out, value_out);
     value_batch_init(txn, &batch, UINT64_MAX);
     for (uint32_t i = at; i < group->count; i++) {
         struct node_entry entry;
@@ -308,12 +325,10 @@ group_value_pin(const struct get_group *group, uint32_t at, const uint8_t *ref,
     }
     if (batch.count > 1)
         value_batch_read(txn, &batch);
-    return value_pin(txn, ref, run_out, value_out);
 }
 
 static ftk_status
-group_deliver(struct get_group *group, size_t base,
-              int (*each)(void *context, size_t index, kiln_slice value), void *context)
+group_deliver(struct get_group *group, size_t base, const struct tree_gets *gets)
 {
     kiln_txn *txn = group->txn;
     struct txn_lent *lent = txn->write ? NULL : &txn->reader.lent;
@@ -327,17 +342,23 @@ group_deliver(struct get_group *group, size_t base,
             struct node_entry entry;
             node_entry(tree_node(txn, group->page[i]), group->pos[i], &entry);
             value = (kiln_slice){entry.value, entry.value_size};
-            if (entry.large)
-                rc = group_value_pin(group, i, entry.value, &run, &value);
+            if (entry.large && value_is_absent(txn, entry.value))
+                group_values_read(group, i);
+            if (FTK_UNLIKELY(gets->unpack != NULL))
+                rc = gets->unpack(txn, group->tree, group->keys[i], &entry, &run, &value);
+            else if (entry.large)
+                rc = value_borrow(txn, entry.value, &run, &value);
         }
         if (lent != NULL && group->exact[i])
-            lent->shown = run.pages > 0 ? run : (struct lent_run){group->page[i], 1};
-        if (rc == FTK_OK && group_call(txn, each, context, base + i, value) != 0)
+            lent->shown = run.pages > 0 ? run : (struct lent_run){group->page[i], 1, NULL};
+        if (rc == FTK_OK && group_call(txn, gets->each, gets->context, base + i, value) != 0)
             rc = FTK_FAIL(FTK_CANCELED, "get_many: stopped by its callback");
         if (lent != NULL)
             lent->shown = outer; /* of the call in whose callback this one was made */
-        if (run.pages > 0)
-            cache_unpin_run(txn->cache, run.first, run.pages);
+        if (FTK_UNLIKELY(run.copy != NULL))
+            lent_copy_drop(&txn->copies, run.copy);
+        else if (run.pages > 0)
+            lent_run_unpin(txn->cache, run);
     }
     return rc;
 }
@@ -429,18 +450,25 @@ ftk_status
 tree_get_many(kiln_txn *txn, const struct tree *tree, const kiln_slice *keys, size_t count,
               int (*each)(void *context, size_t index, kiln_slice value), void *context)
 {
+    return tree_get_many_with(txn, tree, &(struct tree_gets){keys, count, each, context, NULL});
+}
+
+ftk_status
+tree_get_many_with(kiln_txn *txn, const struct tree *tree, const struct tree_gets *gets)
+{
+    const size_t count = gets->count;
     struct get_group group = {.txn = txn, .tree = tree};
     uint64_t room = (cache_limit() >> txn->fast->page_shift) / GROUP_PART;
     uint32_t most = room == 0 ? 1 : room < GROUP ? (uint32_t)room : GROUP;
     ftk_status rc = in_place_end(txn);
 
     for (size_t base = 0; base < count && rc == FTK_OK; base += group.count) {
-        group.keys = keys + base;
+        group.keys = gets->keys + base;
         group.count = count - base < most ? (uint32_t)(count - base) : most;
         rc = group_find(&group);
         if (rc != FTK_OK)
             break;
-        rc = group_deliver(&group, base, each, context);
+        rc = group_deliver(&group, base, gets);
         group_unpin(&group);
     }
     return rc;
@@ -454,9 +482,14 @@ tree_hold(kiln_txn *txn, kiln_slice value)
     uint64_t at = 0;
     const bool located = cache_locate(txn->cache, value.data, &at);
     const uint64_t page = at >> txn->fast->page_shift;
+    struct lent_copy *copy = located ? NULL : txn_copy_find(txn, value.data, value.size);
     struct lent_run run;
 
     FTK_ASSERT(!txn->write && value.size > 0);
+    if (copy != NULL &&
+        value.size <= (size_t)(copy->bytes + copy->size - (const uint8_t *)value.data))
+        return lent_hold(&txn->reader.lent, txn->cache, value.data, value.size,
+                         lent_run_of_copy(txn->fast, copy));
     if (!located || value.size > KILN_VALUE_MAX ||
         (!lent_find(&txn->reader.lent, value.data, value.size, page, &run) &&
          !cursors_lend(txn, page, &run)) ||

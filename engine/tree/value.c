@@ -479,7 +479,7 @@ value_pin(kiln_txn *txn, const uint8_t *ref, struct lent_run *run_out, kiln_slic
         rc = run_hold(txn, &run, 0, run.data_pages);
     if (rc != FTK_OK)
         return rc;
-    *run_out = (struct lent_run){run.first, run.pages};
+    *run_out = (struct lent_run){run.first, run.pages, NULL};
     *value_out = (kiln_slice){run_memory(txn, &run), (size_t)size};
     return FTK_OK;
 }

@@ -166,6 +166,14 @@ struct db_keys {
     uint8_t envelope[ENVELOPE_BYTES]; /* for the next header; guarded by error_mutex */
 };
 
+/* Compression: engine/db/compress.h. */
+struct db_compression {
+    _Atomic bool used;      /* headers get HEADER_COMPRESSED */
+    bool stored;            /* the header on disk has it; guarded by the writer lock */
+    struct ftk_mutex mutex; /* guards the list and its reference counts; no lock is taken inside */
+    struct compress_dictionary *dictionaries; /* those that transaction objects have loaded */
+};
+
 struct kiln_db {
     kiln_options options; /* resolved */
     char *path;
@@ -288,6 +296,7 @@ struct kiln_db {
     struct db_early early;
     struct db_watch watch;
     struct db_warm warm;
+    struct db_compression compression;
     struct db_worker worker;
     struct db_merger merger;
     struct db_secondary *secondary; /* NULL but with KILN_SECONDARY: engine/open/secondary.h */

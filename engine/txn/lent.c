@@ -37,6 +37,15 @@ lent_check(const struct txn_lent *lent)
     FTK_ASSERT(lent->hold_count == 0 || lent->hold_count < lent->hold_slots);
 }
 
+void
+lent_run_unpin(struct cache *cache, struct lent_run run)
+{
+    if (run.copy != NULL)
+        lent_copy_drop(NULL, run.copy);
+    else
+        cache_unpin_run(cache, run.first, run.pages);
+}
+
 /* ---- leaves ---------------------------------------------------------------------------------- */
 
 /* All leaves but the newest are given back.  Their grant is the caller's from now on. */
@@ -67,7 +76,7 @@ runs_drop(struct txn_lent *lent, struct cache *cache)
     uint32_t granted = lent->run_pages;
 
     for (uint32_t i = 0; i < lent->run_count; i++)
-        cache_unpin_run(cache, lent->runs[i].first, lent->runs[i].pages);
+        lent_run_unpin(cache, lent->runs[i]);
     lent->run_count = lent->run_pages = 0;
     return granted;
 }
@@ -114,7 +123,7 @@ oldest_run_drop(struct txn_lent *lent, struct cache *cache)
     struct lent_run oldest = lent->runs[0];
 
     FTK_ASSERT(lent->run_count > 0 && lent->run_pages >= oldest.pages);
-    cache_unpin_run(cache, oldest.first, oldest.pages);
+    lent_run_unpin(cache, oldest);
     cache_lend_end(cache, oldest.pages);
     lent->run_pages -= oldest.pages;
     lent->run_count--;
@@ -140,13 +149,13 @@ lent_run_next(struct txn_lent *lent, struct cache *cache)
 
     if (run.pages == 0)
         return;
-    lent->newest_run.pages = 0;
+    lent->newest_run = (struct lent_run){0};
     while (lent->run_count > 0 &&
            (lent->run_count == LENT_RUNS_MAX - 1 || lent->run_pages + run.pages > most))
         oldest_run_drop(lent, cache);
     while (run.pages > most || !run_granted(cache, run.pages)) {
         if (lent->run_count == 0) {
-            cache_unpin_run(cache, run.first, run.pages);
+            lent_run_unpin(cache, run);
             return;
         }
         oldest_run_drop(lent, cache);
@@ -161,10 +170,11 @@ lent_run(struct txn_lent *lent, struct cache *cache, struct lent_run run)
 {
     FTK_ASSERT(run.pages > 0 && lent->newest_run.pages == 0);
     lent->newest_run = run;
-    if (lent->run_count > 0 && lent->runs[lent->run_count - 1].first == run.first) {
+    if (run.copy == NULL && lent->run_count > 0 &&
+        lent->runs[lent->run_count - 1].first == run.first) {
         /* asked for again: one pin will do */
         FTK_ASSERT(lent->runs[lent->run_count - 1].pages == run.pages);
-        cache_unpin_run(cache, run.first, run.pages);
+        lent_run_unpin(cache, run);
         cache_lend_end(cache, run.pages);
         lent->run_pages -= run.pages;
         lent->run_count--;
@@ -198,7 +208,7 @@ lent_find(const struct txn_lent *lent, const void *data, size_t size, uint64_t p
     }
     for (uint32_t i = 0; i < lent->slots; i++)
         if (lent->leaf[i] == page && page != 0) {
-            *run_out = (struct lent_run){page, 1};
+            *run_out = (struct lent_run){page, 1, NULL};
             return true;
         }
     if (page - lent->newest_run.first < lent->newest_run.pages) {
@@ -214,6 +224,24 @@ lent_find(const struct txn_lent *lent, const void *data, size_t size, uint64_t p
         return false;
     *run_out = lent->holds[hold_slot(lent, data, size)].run;
     return true;
+}
+
+struct lent_copy *
+lent_find_copy(const struct txn_lent *lent, const void *data, size_t size)
+{
+    const struct lent_hold *hold;
+
+    if (lent_copy_has(lent->shown.copy, data))
+        return lent->shown.copy;
+    if (lent_copy_has(lent->newest_run.copy, data))
+        return lent->newest_run.copy;
+    for (uint32_t i = 0; i < lent->run_count; i++)
+        if (lent_copy_has(lent->runs[i].copy, data))
+            return lent->runs[i].copy;
+    if (lent->hold_count == 0)
+        return NULL;
+    hold = &lent->holds[hold_slot(lent, data, size)];
+    return hold->data != NULL ? hold->run.copy : NULL;
 }
 
 /* Room for one more: less than half of the slots are taken. */
@@ -244,14 +272,16 @@ hold_reserve(struct txn_lent *lent)
 static void
 run_pin(struct cache *cache, struct lent_run run)
 {
-    for (uint32_t i = 0; i < run.pages; i++)
+    if (run.copy != NULL)
+        run.copy->references++;
+    for (uint32_t i = 0; run.copy == NULL && i < run.pages; i++)
         cache_pin(cache_fast(cache), run.first + i);
 }
 
 static bool
 run_pinned_often(struct cache *cache, struct lent_run run)
 {
-    for (uint32_t i = 0; i < run.pages; i++)
+    for (uint32_t i = 0; run.copy == NULL && i < run.pages; i++)
         if (FTK_UNLIKELY(cache_pins_many(cache_fast(cache), run.first + i)))
             return true;
     return false;
@@ -303,7 +333,7 @@ lent_hold(struct txn_lent *lent, struct cache *cache, const void *data, size_t s
                         CACHE_PINS_MOST);
     run_pin(cache, run);
     if (!hold_granted(lent, cache, run.pages)) {
-        cache_unpin_run(cache, run.first, run.pages);
+        lent_run_unpin(cache, run);
         return FTK_FAIL(FTK_NOMEM,
                         "hold: borrowed and held values have reached their limit: an eighth of "
                         "the %llu-byte cache, at most 2 GiB",
@@ -333,7 +363,7 @@ hold_remove(struct txn_lent *lent, size_t slot)
 static void
 hold_end(struct cache *cache, const struct lent_hold *hold)
 {
-    cache_unpin_run(cache, hold->run.first, hold->run.pages);
+    lent_run_unpin(cache, hold->run);
     cache_lend_end(cache, hold->run.pages);
 }
 
@@ -361,7 +391,7 @@ void
 lent_end_slow(struct txn_lent *lent, struct cache *cache)
 {
     all_drop(lent, cache);
-    cache_unpin_run(cache, lent->newest_run.first, lent->newest_run.pages);
+    lent_run_unpin(cache, lent->newest_run);
     lent->newest_run = (struct lent_run){0};
     for (size_t i = 0; i < lent->hold_slots && lent->hold_count > 0; i++)
         if (lent->holds[i].data != NULL) {

@@ -33,6 +33,7 @@
 #define ENGINE_LENT_H
 
 #include "cache/cache.h"
+#include "engine/txn/lent_copy.h"
 
 enum {
     LENT_LEAVES_MAX = 64,         /* kiln.h tells programs */
@@ -43,7 +44,17 @@ enum {
 struct lent_run {
     uint64_t first;
     uint32_t pages;
+    struct lent_copy *copy; /* not NULL: a reference to it stands for the pins of so many pages */
 };
+
+#define LENT_COPY_FIRST (UINT64_C(1) << 62) /* not 0, and no page id */
+
+static inline struct lent_run
+lent_run_of_copy(const struct cache_fast *fast, struct lent_copy *copy)
+{
+    return (struct lent_run){LENT_COPY_FIRST, (uint32_t)(copy->size >> fast->page_shift) + 1, copy};
+}
+void lent_run_unpin(struct cache *cache, struct lent_run run);
 
 struct lent_hold {
     const void *data; /* what the caller named; NULL: the slot is empty */
@@ -101,6 +112,8 @@ void lent_run(struct txn_lent *lent, struct cache *cache, struct lent_run run);
  * is neither. */
 bool lent_find(const struct txn_lent *lent, const void *data, size_t size, uint64_t page,
                struct lent_run *run_out);
+/* The same for a copy: that of a run, or of a hold with this size.  NULL: there is none. */
+struct lent_copy *lent_find_copy(const struct txn_lent *lent, const void *data, size_t size);
 /*
  * Hold `data`, `size` bytes in these pages, which are lent; a second time counts.
  * errors: FTK_NOMEM (not granted, no memory for the table, or a page is pinned as often as can be):
@@ -120,7 +133,7 @@ lent_end(struct txn_lent *lent, struct cache *cache, const struct cache_fast *fa
 
     if (FTK_UNLIKELY(more != 0 || lent->holds != NULL))
         lent_end_slow(lent, cache);
-    lent->shown.pages = 0;
+    lent->shown = (struct lent_run){0};
     if (lent->newest != 0) {
         FTK_ASSERT(lent->slots == 1);
         cache_unpin(fast, lent->newest);

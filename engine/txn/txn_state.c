@@ -33,12 +33,33 @@ txn_lend_run(kiln_txn *txn, struct lent_run run)
         return;
     }
     FTK_ASSERT(txn->writer.held_page == 0);
+    if (run.copy != NULL) {
+        lent_copies_push(&txn->copies, 1, run.copy);
+        return;
+    }
     txn->writer.held_page = run.first;
     txn->writer.held_count = run.pages;
     txn->writer.held_run = true;
 }
 
-static_assert(LENT_LEAVES_MAX == KILN_LENT_MAX && LENT_RUNS_MAX == KILN_LENT_LARGE_MAX &&
+void
+txn_lend_small_copy(kiln_txn *txn, struct lent_copy *copy)
+{
+    txn_unhold(txn);
+    lent_copies_push(&txn->copies, txn->write ? 1 : LENT_COPIES_MAX, copy);
+}
+
+ftk_status
+txn_check_borrowable(uint64_t size)
+{
+    if (size <= KILN_LENT_VALUE_MAX && size <= cache_limit() / 8)
+        return FTK_OK;
+    return FTK_FAIL(FTK_TOOBIG, "a value of %llu bytes is too large to borrow: read it in pieces",
+                    (unsigned long long)size);
+}
+
+static_assert(LENT_COPIES_MAX == KILN_LENT_MAX && LENT_LEAVES_MAX == KILN_LENT_MAX &&
+                  LENT_RUNS_MAX == KILN_LENT_LARGE_MAX &&
                   LENT_RUN_BYTES_MAX == KILN_LENT_BYTES_MAX &&
                   LARGE_PIECE_BYTES == KILN_LENT_VALUE_MAX,
               "kiln.h tells what is lent");

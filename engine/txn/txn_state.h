@@ -187,6 +187,7 @@ struct kiln_txn {
     bool write;                  /* which half is meant */
     bool inside;     /* an extension's call is under way: what fails inside is not the program's */
     uint8_t refusal; /* enum txn_refusal: of every further change, and of the end */
+    struct lent_copies copies;
 
     struct tree catalog;
     struct tree **trees; /* open trees, in order of opening: engine/db/trees.h */
@@ -207,10 +208,11 @@ struct kiln_txn {
     kiln_coll excess_coll;
 
     struct txn_writer writer;
-    uint64_t misses;        /* pages and values fetched alone, in all lives of the object */
-    bool values_missed;     /* large ones, lately; a hint */
-    void *extension;        /* state of engine/db/extension.h */
-    struct ftk_error error; /* of the last call that failed: for kiln_txn_error */
+    uint64_t misses;               /* pages and values fetched alone, in all lives of the object */
+    bool values_missed;            /* large ones, lately; a hint */
+    void *extension;               /* state of engine/db/extension.h */
+    struct compress_txn *compress; /* engine/db/compress.h; it outlives the transaction */
+    struct ftk_error error;        /* of the last call that failed: for kiln_txn_error */
     struct txn_timing timing;
 };
 
@@ -327,6 +329,10 @@ txn_lend_leaf(kiln_txn *txn, uint64_t page)
 void txn_lend_run_next(kiln_txn *txn);
 /* A run, which was pinned behind that, is lent: the transaction unpins it. */
 void txn_lend_run(kiln_txn *txn, struct lent_run run);
+/* The same for the copy of a small value. */
+void txn_lend_small_copy(kiln_txn *txn, struct lent_copy *copy);
+/* FTK_TOOBIG if a value of this size cannot be borrowed. */
+ftk_status txn_check_borrowable(uint64_t size);
 
 /* ---- epochs: with an open window its mutex comes with them ---- */
 
@@ -468,6 +474,7 @@ void txn_log_delete_range(kiln_txn *txn, kiln_coll coll, kiln_slice low, kiln_sl
 void txn_log_coll_create(kiln_txn *txn, kiln_coll coll, uint8_t flags, const void *name,
                          size_t name_size);
 void txn_log_coll_rename(kiln_txn *txn, kiln_coll coll, const void *name, size_t name_size);
+void txn_log_coll_compress(kiln_txn *txn, kiln_coll coll, uint8_t flags);
 void txn_log_coll(kiln_txn *txn, enum log_op op, kiln_coll coll);
 void txn_log_op(kiln_txn *txn, enum log_op op);
 void txn_log_large(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
