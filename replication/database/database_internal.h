@@ -5,6 +5,7 @@
 
 #include "ftk/thread.h"
 #include "replication/database/databases.h"
+#include "replication/database/remover.h"
 
 #define POSITION_FILE CHANGES_REPLICA_FILE
 #define STAGING_SUFFIX ".new"
@@ -34,6 +35,7 @@ struct databases {
     struct ftk_mutex mutex; /* guards the list, and `handles` and `dropped` of each database */
     struct database *first;
     struct ftk_mutex seed_mutex; /* held while a seed becomes a database, or is removed */
+    struct remover remover;
 
     struct ftk_mutex woken_mutex; /* guards what follows; no lock is taken under it */
     size_t woken_count;           /* node_databases.woken */
@@ -93,6 +95,9 @@ ftk_status database__outcome(struct database *database, uint64_t term, uint64_t 
 /* databases.c */
 ftk_status database__engine_open(struct database *database, bool create);
 ftk_status databases__dir_make(struct databases *databases);
-void databases__dir_remove(struct databases *databases, const char *path);
+/* The first snapshot is restored in place.  A later one is restored next to the database, whose
+ * handles and readers must stay valid, and is then copied into it. */
+const char *database__import_path(const struct database *database);
+void database__import_remove(struct database *database); /* closes `import`, if there is one */
 
 #endif

@@ -180,24 +180,14 @@ export_next(void *context, size_t bytes_aim, struct ftk_buffer *chunk, bool *las
 
 /* ---- snapshots in ---- */
 
-/* The first snapshot is restored in place.  A later one is restored next to the database, whose
- * handles and readers must stay valid, and is then copied into it. */
-static const char *
-import_path(const struct database *database)
-{
-    return database->changes != NULL ? database->staging_path : database->path;
-}
-
 static ftk_status
 import_begin(void *state, uint32_t group)
 {
     struct database *database = state;
 
     FTK_ASSERT(group == database->id);
-    changes_import_close(database->import);
-    database->import = NULL;
+    database__import_remove(database);
     database->restored = false;
-    databases__dir_remove(database->set, import_path(database));
     return FTK_OK;
 }
 
@@ -222,7 +212,7 @@ import_chunk(void *state, uint32_t group, struct ftk_span chunk)
         if (!position_decode(&reader, &database->import_position, &database->import_history))
             return FTK_ANSWER(FTK_INVALID, "its position is malformed");
         FTK_TRY(databases__dir_make(database->set));
-        FTK_TRY(changes_import_open(import_path(database), &database->set->options.place,
+        FTK_TRY(changes_import_open(database__import_path(database), &database->set->options.place,
                                     &database->import));
     }
     rc = changes_import_add(database->import, reader.left);

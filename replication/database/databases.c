@@ -70,17 +70,29 @@ name_after(const struct ftk_buffer *names, size_t at)
     return at + strlen((const char *)names->bytes + at) + 1;
 }
 
-/* The position file goes last, so that a sweep recognises a removal that was interrupted. */
-void
-databases__dir_remove(struct databases *set, const char *path)
+/*
+ * The position file goes last, so that a sweep recognises a removal that was interrupted.
+ * `import` may be NULL.  Closing it can remove files, so they are held first.
+ */
+static void
+dir_remove(struct databases *set, const char *path, struct changes_import *import)
 {
     struct ftk_disk *disk = set->options.place.disk;
     struct ftk_error error = *ftk_error_last();
     struct ftk_buffer names = {0};
+    struct removal *held = NULL;
     struct ftk_dir *dir = NULL;
     ftk_status rc;
 
-    FTK_TRY(ftk_dir_open(disk, path, &dir));
+    if (!set->options.place.manual && ftk_dir_open(disk, path, &dir) == FTK_OK &&
+        ftk_dir_list(dir, name_collect, &names) == FTK_OK) {
+        for (size_t at = 0; at < names.size; at = name_after(&names, at))
+            remover_hold(dir, (const char *)names.bytes + at, &held);
+    }
+    changes_import_close(import);
+    ftk_buffer_release(&names);
+    if (dir == NULL)
+        FTK_TRY(ftk_dir_open(disk, path, &dir));
     FTK_TRY(ftk_dir_list(dir, name_collect, &names));
     for (size_t at = 0; at < names.size; at = name_after(&names, at)) {
         if (strcmp((const char *)names.bytes + at, POSITION_FILE) != 0)
@@ -92,9 +104,23 @@ out:
     if (rc != FTK_OK && rc != FTK_NOTFOUND)
         ftk_log(set->options.log, FTK_LOG_WARNING, "%s is not removed: %s", path,
                 ftk_error_last()->text);
+    remover_add(&set->remover, dir, held);
     ftk_dir_close(dir);
     ftk_buffer_release(&names);
     ftk_error_set(&error);
+}
+
+const char *
+database__import_path(const struct database *database)
+{
+    return database->changes != NULL ? database->staging_path : database->path;
+}
+
+void
+database__import_remove(struct database *database)
+{
+    dir_remove(database->set, database__import_path(database), database->import);
+    database->import = NULL;
 }
 
 static bool
@@ -169,7 +195,7 @@ table_sweep(void *context, struct ftk_span catalog)
         const char *name = (const char *)names.bytes + at;
 
         if (is_garbage(set, dir, name, catalog) && ftk_path_join(set->dir, name, &path) == FTK_OK) {
-            databases__dir_remove(set, path);
+            dir_remove(set, path, NULL);
             ftk_free(path);
         }
     }
@@ -189,7 +215,7 @@ databases_seed(struct databases *set, const struct catalog_database *entry, kiln
     rc = source != NULL ? changes_copy(path, &set->options.place, source)
                         : changes_restore(path, &set->options.place, restore);
     if (rc != FTK_OK)
-        databases__dir_remove(set, path);
+        dir_remove(set, path, NULL);
 out:
     ftk_free(path);
     return rc;
@@ -239,7 +265,7 @@ databases_unseed(struct databases *set, const struct catalog_database *entry)
     if (dir_path(set, entry, "", &path) == FTK_OK &&
         ftk_dir_open(set->options.place.disk, path, &dir) == FTK_OK &&
         ftk_dir_identify(dir, POSITION_FILE, &identity) == FTK_NOTFOUND)
-        databases__dir_remove(set, path);
+        dir_remove(set, path, NULL);
     ftk_mutex_unlock(&set->seed_mutex);
     ftk_dir_close(dir);
     ftk_free(path);
@@ -267,6 +293,8 @@ database_close(struct database *database, bool checkpoint)
     bool saves = checkpoint && !database->dropped && database->changes != NULL;
     ftk_status rc;
 
+    if (database->dropped)
+        database__import_remove(database);
     changes_import_close(database->import);
     database->import = NULL;
     rc = changes_close(database->changes, saves);
@@ -275,8 +303,8 @@ database_close(struct database *database, bool checkpoint)
     if (rc == FTK_OK && saves)
         rc = position_save(database, &database->safe);
     if (database->dropped) {
-        databases__dir_remove(set, database->staging_path);
-        databases__dir_remove(set, database->path);
+        dir_remove(set, database->staging_path, NULL);
+        dir_remove(set, database->path, NULL);
     }
     ftk_mutex_lock(&set->mutex);
     while (*place != NULL && *place != database)
@@ -500,6 +528,7 @@ databases_open(const struct databases_options *options, struct databases **set_o
     ftk_mutex_init(&set->mutex);
     ftk_mutex_init(&set->seed_mutex);
     ftk_mutex_init(&set->woken_mutex);
+    remover_init(&set->remover, options->place.disk, set->dir);
     *set_out = set;
     set = NULL;
 out:
@@ -540,6 +569,7 @@ databases_close(struct databases *set, bool checkpoint)
     }
     if (set->first != NULL)
         return FTK_ANSWER(FTK_STATE, "a database cannot be closed: a transaction is open");
+    remover_release(&set->remover);
     ftk_mutex_release(&set->mutex);
     ftk_mutex_release(&set->seed_mutex);
     ftk_mutex_release(&set->woken_mutex);
