@@ -2,10 +2,25 @@
 /* ftk/temp_file.c -- see ftk/temp_file.h. */
 #include "ftk/temp_file.h"
 
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "ftk/random.h"
+
+static _Atomic bool must_encrypt;
+
+void
+ftk_temp_encrypt_from_now(void)
+{
+    atomic_store(&must_encrypt, true);
+}
+
+bool
+ftk_temp_must_encrypt(void)
+{
+    return atomic_load(&must_encrypt);
+}
 
 const char *
 ftk_temp_dir(void)

@@ -10,4 +10,9 @@ const char *ftk_temp_dir(void); /* $TMPDIR, or /var/tmp */
 ftk_status ftk_temp_file_open(const struct ftk_dir *parent, const char *path,
                               struct ftk_file **file_out);
 
+/* Once a process has used an encrypted database, any temporary file of it may hold that data.  So
+ * from this call on, whoever writes one encrypts it with a random key. */
+void ftk_temp_encrypt_from_now(void);
+bool ftk_temp_must_encrypt(void);
+
 #endif

@@ -7,6 +7,7 @@
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
 #include "ftk/random.h"
+#include "rfl/rfl_cipher.h"
 #include "rfl/rfl_internal.h"
 
 #define EPOCH_BYTES RFL_ALIGN_UP(RFL_RECORD_HEADER + RFL_EPOCH_BODY, 8u)
@@ -31,6 +32,8 @@ record_put(struct rfl_log *log, struct rfl__record_header *header, const struct 
             memcpy(body, parts[i].memory, parts[i].size);
         body += parts[i].size;
     }
+    if (header->flags == RFL_FLAG_ENCRYPTED)
+        rfl__body_encrypt(log->cipher, log->seed, header, log->lsn_owned, p + RFL_RECORD_HEADER);
     rfl__record_seal(header, log->seed, p);
     if (header->flags & RFL_FLAG_FILLER) {
         buffer->used += RFL_RECORD_HEADER;
@@ -179,7 +182,9 @@ append_public(struct rfl_log *log, uint32_t stream, uint8_t kind, const struct r
         return FTK_FAIL(FTK_INVALID, "a log record needs a body and a kind");
     if (log->read_only)
         return FTK_FAIL(FTK_READONLY, "%s: the log is open read-only", log->dir);
+    size = rfl__body_bytes(log, size);
     header.body_size = (uint32_t)size;
+    header.flags = log->cipher != NULL ? RFL_FLAG_ENCRYPTED : 0;
     ftk_mutex_lock(&log->mutex);
     rc = append(log, &header, parts, part_count, reserved, lsn_out);
     if (rc == FTK_OK)

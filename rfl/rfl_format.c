@@ -27,7 +27,9 @@ rfl__segment_encode(const struct rfl__segment_header *header, uint8_t *block)
     FTK_ASSERT(segment_sane(header)); /* what is written is what a reader takes */
     memset(block, 0, RFL_BLOCK);
     memcpy(block + RFL_SEGMENT_MAGIC, RFL_MAGIC, sizeof(RFL_MAGIC) - 1);
-    ftk_put_le32(block + RFL_SEGMENT_VERSION, RFL_FORMAT_VERSION - header->versions_behind);
+    ftk_put_le32(block + RFL_SEGMENT_VERSION,
+                 header->encrypted ? RFL_FORMAT_VERSION
+                                   : RFL_FORMAT_VERSION_PLAIN - header->versions_behind);
     ftk_put_le32(block + RFL_SEGMENT_HEADER_BYTES, RFL_BLOCK);
     memcpy(block + RFL_SEGMENT_IDENTITY, header->identity, sizeof(header->identity));
     memcpy(block + RFL_SEGMENT_ORIGIN, header->origin, sizeof(header->origin));
@@ -73,7 +75,8 @@ rfl__segment_decode(const uint8_t *bytes, size_t size, const uint8_t *identity, 
     memcpy(header.identity, bytes + RFL_SEGMENT_IDENTITY, sizeof(header.identity));
     if (identity != NULL && memcmp(header.identity, identity, sizeof(header.identity)) != 0)
         return FTK_FAIL(FTK_FOREIGN, "%s: the segment belongs to another database", path);
-    header.versions_behind = RFL_FORMAT_VERSION - version;
+    header.encrypted = version == RFL_FORMAT_VERSION;
+    header.versions_behind = header.encrypted ? 0 : RFL_FORMAT_VERSION_PLAIN - version;
     memcpy(header.origin, bytes + RFL_SEGMENT_ORIGIN, sizeof(header.origin));
     header.number = ftk_get_le64(bytes + RFL_SEGMENT_NUMBER);
     header.lsn_begin = ftk_get_le64(bytes + RFL_SEGMENT_LSN_BEGIN);
@@ -110,7 +113,8 @@ rfl__record_seal(const struct rfl__record_header *header, uint64_t seed, uint8_t
     uint64_t size = rfl__record_bytes(header->body_size);
 
     FTK_ASSERT(header->lsn % 8 == 0 && header->lsn_durable <= header->lsn);
-    FTK_ASSERT((header->kind == 0) == (header->flags != 0)); /* the owner's, or one of ours */
+    /* It is the owner's, or one of ours. */
+    FTK_ASSERT((header->kind == 0) == ((header->flags & ~RFL_FLAG_ENCRYPTED) != 0));
     ftk_put_le64(p + RFL_RECORD_LSN, header->lsn);
     ftk_put_le32(p + RFL_RECORD_DURABLE_DELTA,
                  delta < RFL_DURABLE_UNKNOWN ? (uint32_t)delta : RFL_DURABLE_UNKNOWN);
@@ -130,9 +134,11 @@ rfl__record_seal(const struct rfl__record_header *header, uint64_t seed, uint8_t
 static bool
 record_sane(const struct rfl__record_header *header, uint64_t size, uint64_t room)
 {
+    const uint32_t added = header->flags == RFL_FLAG_ENCRYPTED ? RFL_CIPHER_BYTES : 0;
+
     if (header->kind != 0)
-        return header->flags == 0 && header->body_size >= 1 && header->body_size <= RFL_BODY_MAX &&
-               size <= room;
+        return (header->flags & ~RFL_FLAG_ENCRYPTED) == 0 && header->body_size > added &&
+               header->body_size <= RFL_BODY_MAX + added && size <= room;
     if (header->stream != 0)
         return false;
     switch (header->flags) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * rfl/rfl_format.h -- every byte of the roll-forward log.  Version 2.  Little-endian, alignment 1.
+ * rfl/rfl_format.h -- every byte of the roll-forward log.  Version 3.  Little-endian, alignment 1.
  *
  * A log is a directory of files of three kinds; <n> is 16 lower-case hexadecimal digits:
  *
@@ -21,7 +21,7 @@
  *
  *   OFFSET SIZE FIELD          MEANING
  *        0    8 magic          "KILNRFL\n"
- *        8    4 version        2; 1 is read too, also in one log with 2
+ *        8    4 version        3 in an encrypted log, else 2; 1 is read too, also in one log with 2
  *       12    4 header_bytes   4096
  *       16   16 identity       of the owner
  *       32    8 number         as in the file's name
@@ -51,6 +51,8 @@
  *                              2 epoch: a new open begins; salt is the new one, the body holds
  *                                the old one
  *                              4 close: the log was closed here; no body
+ *                              8 encrypted, of the owner's kinds alone: the body is 48 bytes
+ *                                longer (rfl/rfl_cipher.h)
  *       34    2 reserved       zero, checked
  *       36      body
  *
@@ -75,7 +77,8 @@
 #include "ftk/status.h"
 
 #define RFL_BLOCK 4096u /* all writes are whole blocks */
-#define RFL_FORMAT_VERSION 2u
+#define RFL_FORMAT_VERSION 3u
+#define RFL_FORMAT_VERSION_PLAIN 2u /* of a log that is not encrypted */
 #define RFL_FORMAT_VERSION_OLDEST 1u
 #define RFL_MAGIC "KILNRFL\n"
 
@@ -134,7 +137,8 @@ enum {
 static_assert(RFL_RECORD_KIND == RFL_RECORD_STREAM + 4, "fields are packed");
 static_assert(RFL_RECORD_HEADER == RFL_RECORD_RESERVED + 2, "fields are packed");
 
-enum { RFL_FLAG_FILLER = 1, RFL_FLAG_EPOCH = 2, RFL_FLAG_CLOSE = 4 };
+enum { RFL_FLAG_FILLER = 1, RFL_FLAG_EPOCH = 2, RFL_FLAG_CLOSE = 4, RFL_FLAG_ENCRYPTED = 8 };
+enum { RFL_CIPHER_BYTES = 48 }; /* that encryption adds to a body */
 enum {
     RFL_EPOCH_SALT_BEFORE = 0,
     RFL_EPOCH_RESERVED = 4,
@@ -157,7 +161,8 @@ rfl__record_bytes(uint64_t body_size)
 /* ---- in memory ---- */
 
 struct rfl__segment_header {
-    uint32_t versions_behind; /* RFL_FORMAT_VERSION, less that of the header */
+    uint32_t versions_behind; /* RFL_FORMAT_VERSION_PLAIN, less that of a plain header */
+    bool encrypted;
     uint8_t identity[16];
     uint8_t origin[16];
     uint64_t number;

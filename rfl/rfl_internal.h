@@ -132,6 +132,7 @@ struct rfl_log {
     struct ftk_buffer salt_ends; /* of struct rfl__salt_end: what the open found */
     uint64_t lsn_start;
     uint64_t seed;
+    struct ftk_cipher *cipher; /* rfl_options.cipher */
     uint64_t segment_bytes;
     uint64_t buffer_bytes;
     uint64_t stream_bytes; /* the flusher begins to write when the buffer holds as much */
@@ -305,6 +306,13 @@ void rfl__spares_trim(struct rfl_log *log);
 /* No other thread is there: a new file of so many bytes becomes the last segment. */
 ftk_status rfl__segment_add(struct rfl_log *log, uint64_t bytes);
 
+/* The stored size of an owner's body. */
+static inline uint64_t
+rfl__body_bytes(const struct rfl_log *log, uint64_t size)
+{
+    return log->cipher != NULL ? size + RFL_CIPHER_BYTES : size;
+}
+
 /* ---- rfl_scan.c ---- */
 
 /* Sequential reading.  One thread. */
@@ -317,10 +325,11 @@ struct rfl__scan {
     uint64_t read_bytes; /* of the next read at least */
     uint64_t lsn_have;   /* memory holds [lsn_have, lsn_have_end) of the segment */
     uint64_t lsn_have_end;
-    uint64_t lsn;                 /* of the next record */
-    uint64_t lsn_limit;           /* nothing at or above is read as a record */
-    uint32_t salt;                /* of the record before */
-    uint32_t salt_before;         /* of the record before that one; 0: not known */
+    uint64_t lsn;         /* of the next record */
+    uint64_t lsn_limit;   /* nothing at or above is read as a record */
+    uint64_t lsn_passed;  /* encrypted log: the end of the owner's last record, or the start */
+    uint32_t salt;        /* of the record before */
+    uint32_t salt_before; /* of the record before that one; 0: not known */
     struct ftk_buffer *salt_ends; /* NULL, or gets an entry for the first record and each epoch */
     bool salt_known;
     bool closed; /* the record before says: log closed */

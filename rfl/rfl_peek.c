@@ -57,10 +57,11 @@ out:
 }
 
 ftk_status
-rfl_peek_open(struct ftk_dir *dir, const uint8_t identity[16], uint64_t lsn_start, uint64_t lsn_end,
-              struct rfl_log **log_out)
+rfl_peek_open(struct ftk_dir *dir, const uint8_t identity[16], struct ftk_cipher *cipher,
+              uint64_t lsn_start, uint64_t lsn_end, struct rfl_log **log_out)
 {
-    struct rfl_options options = {.disk = dir->disk, .dir = dir->path, .read_only = true};
+    struct rfl_options options = {
+        .disk = dir->disk, .dir = dir->path, .cipher = cipher, .read_only = true};
     struct peek peek = {.dir = dir, .lsn_start = lsn_start, .lsn_end = lsn_end};
     uint64_t reached = lsn_start;
     ftk_status rc;

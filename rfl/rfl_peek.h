@@ -11,8 +11,8 @@
  * a reader gets FTK_CORRUPT if the writer releases a segment meanwhile.
  * errors: FTK_CORRUPT (a segment is missing), FTK_IO, FTK_NOMEM.
  */
-ftk_status rfl_peek_open(struct ftk_dir *dir, const uint8_t identity[16], uint64_t lsn_start,
-                         uint64_t lsn_end, struct rfl_log **log_out);
+ftk_status rfl_peek_open(struct ftk_dir *dir, const uint8_t identity[16], struct ftk_cipher *cipher,
+                         uint64_t lsn_start, uint64_t lsn_end, struct rfl_log **log_out);
 void rfl_peek_close(struct rfl_log *log); /* NULL is fine */
 
 #endif

@@ -8,6 +8,7 @@
 
 #include "ftk/bytes.h"
 #include "ftk/mem.h"
+#include "rfl/rfl_cipher.h"
 #include "rfl/rfl_internal.h"
 
 enum {
@@ -20,6 +21,8 @@ enum {
 struct rfl_salvage {
     struct ftk_dir *dir;
     uint8_t identity[16];
+    struct ftk_cipher *cipher; /* NULL: the log is not encrypted */
+    uint64_t lsn_passed;       /* as in rfl__scan */
     uint64_t seed;
     uint64_t *numbers; /* of the segments, ascending */
     size_t count, capacity, next;
@@ -247,6 +250,28 @@ chain_add(struct rfl_salvage *salvage, const struct rfl__record_header *header, 
     salvage->lsn = header->lsn + size;
 }
 
+void
+rfl_salvage_decrypt(struct rfl_salvage *salvage, struct ftk_cipher *cipher)
+{
+    salvage->cipher = cipher;
+    salvage->lsn_passed = salvage->lsn;
+}
+
+/* A record that is not authentic counts as damage, and so does one that is missing before it. */
+static bool
+body_decrypt(struct rfl_salvage *salvage, struct rfl__record_header *header, uint64_t size)
+{
+    uint8_t *body = salvage->window + (salvage->at - salvage->window_at) + RFL_RECORD_HEADER;
+    uint64_t link;
+
+    if (!rfl__body_decrypt(salvage->cipher, salvage->seed, header, body, &link))
+        return false;
+    if (link > salvage->lsn_passed)
+        chain_break(salvage, true);
+    salvage->lsn_passed = header->lsn + size;
+    return true;
+}
+
 ftk_status
 rfl_salvage_next(struct rfl_salvage *salvage, struct rfl_record *record_out)
 {
@@ -265,6 +290,9 @@ rfl_salvage_next(struct rfl_salvage *salvage, struct rfl_record *record_out)
             continue;
         }
         bytes = record_get(salvage, salvage->lsn_begin + salvage->at, &header, &size);
+        if (bytes != NULL && header.kind != 0 && salvage->cipher != NULL &&
+            !body_decrypt(salvage, &header, size))
+            bytes = NULL;
         if (bytes == NULL) {
             chain_break(salvage, !salvage->broken && place_is_damaged(salvage));
             unnamed_pass(salvage);

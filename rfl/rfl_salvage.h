@@ -26,6 +26,8 @@ struct rfl_break {
 /* dir is borrowed until the close.  errors: FTK_NOMEM, FTK_IO (it cannot be listed). */
 ftk_status rfl_salvage_open(struct ftk_dir *dir, const uint8_t identity[16], uint64_t lsn,
                             struct rfl_salvage **salvage_out);
+/* Before the first record of an encrypted log is read.  The cipher is borrowed. */
+void rfl_salvage_decrypt(struct rfl_salvage *salvage, struct ftk_cipher *cipher);
 /* The owner's next record in the order of LSNs, also behind a break; borrowed until the next call.
  * errors: FTK_NOTFOUND (there are no more), FTK_NOMEM. */
 ftk_status rfl_salvage_next(struct rfl_salvage *salvage, struct rfl_record *record_out);

@@ -9,10 +9,12 @@
  * 2. Reads are whole blocks at block offsets; they grow from READ_FIRST to READ_MAX bytes, so that
  *    a short log costs little and a long one is read at the device's pace.
  */
+#include <inttypes.h>
 #include <string.h>
 
 #include "ftk/bytes.h"
 #include "ftk/mem.h"
+#include "rfl/rfl_cipher.h"
 #include "rfl/rfl_internal.h"
 
 #define READ_FIRST (64u << 10)
@@ -66,6 +68,8 @@ rfl__scan_enter(struct rfl__scan *scan, struct rfl__segment *segment, uint64_t l
         return FTK_FAIL(FTK_CORRUPT, "%s: this log segment no longer exists", segment->path);
     if (rc != FTK_OK)
         return rc;
+    if (scan->file == NULL)
+        scan->lsn_passed = lsn;
     ftk_file_close(scan->file);
     scan->file = file;
     scan->segment = segment;
@@ -193,6 +197,22 @@ salt_follows(struct rfl__scan *scan, const struct rfl__record_header *header)
     return true;
 }
 
+/* The record has its checksum, so neither a crash nor the device has changed it. */
+static ftk_status
+body_decrypt(struct rfl__scan *scan, struct rfl__record_header *header, uint64_t size)
+{
+    uint8_t *body = scan->memory + (scan->lsn - scan->lsn_have) + RFL_RECORD_HEADER;
+    uint64_t link;
+
+    if (!rfl__body_decrypt(scan->log->cipher, scan->log->seed, header, body, &link) ||
+        link > scan->lsn_passed)
+        return FTK_FAIL(FTK_CORRUPT,
+                        "%s: the log fails authentication at offset %" PRIu64 ", so it was altered",
+                        scan->segment->path, rfl__offset(scan->segment, scan->lsn));
+    scan->lsn_passed = scan->lsn + size;
+    return FTK_OK;
+}
+
 ftk_status
 rfl__scan_next(struct rfl__scan *scan, enum rfl__verdict *verdict_out,
                struct rfl__record_header *header_out, const uint8_t **body_out)
@@ -211,6 +231,9 @@ rfl__scan_next(struct rfl__scan *scan, enum rfl__verdict *verdict_out,
         *verdict_out = RFL__BAD;
         return FTK_OK;
     }
+    if (scan->log->cipher != NULL && header_out->kind != 0 &&
+        (rc = body_decrypt(scan, header_out, size)) != FTK_OK)
+        return rc;
     *body_out = at(scan) + RFL_RECORD_HEADER;
     scan->closed = header_out->flags == RFL_FLAG_CLOSE;
     scan->filled = header_out->flags == RFL_FLAG_FILLER;

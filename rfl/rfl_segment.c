@@ -285,6 +285,10 @@ segment_load(struct rfl_log *log, uint64_t number, struct rfl__segment **segment
     }
     FTK_TRY(ftk_file_read(file, block, RFL_BLOCK, 0));
     FTK_TRY(rfl__segment_decode(block, RFL_BLOCK, log->identity, segment->path, &header));
+    if (header.encrypted != (log->cipher != NULL))
+        FTK_TRY(FTK_FAIL(FTK_BAD_SECRET, "%s is %s", segment->path,
+                         header.encrypted ? "encrypted: its key is needed"
+                                          : "not encrypted, but a key was given"));
     if (header.number != number || header.segment_bytes > size) {
         rc = FTK_FAIL(FTK_CORRUPT,
                       "%s: the header says segment %" PRIu64 " of %" PRIu64 " bytes, but the "
@@ -463,6 +467,7 @@ static ftk_status
 header_write(struct rfl_log *log, struct rfl__segment *segment)
 {
     struct rfl__segment_header header = {
+        .encrypted = log->cipher != NULL,
         .number = segment->number,
         .lsn_begin = segment->lsn_begin,
         .lsn_records = segment->lsn_records,

@@ -266,7 +266,7 @@ rfl_view_select(struct rfl_view *view, size_t branch)
 ftk_status
 rfl_view_open(const struct rfl_view_options *options, struct rfl_view **view_out)
 {
-    struct rfl_options log = {.disk = options->disk, .read_only = true};
+    struct rfl_options log = {.disk = options->disk, .cipher = options->cipher, .read_only = true};
     struct listing listing = {0};
     struct rfl_view *view = NULL;
     ftk_status rc;

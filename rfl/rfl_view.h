@@ -13,9 +13,10 @@ struct rfl_view; /* opaque: rfl_view_open to rfl_view_close */
 /* Segments are the files named *.rfl; their headers say whose they are and where they belong. */
 struct rfl_view_options {
     struct ftk_disk *disk;
-    const char *archive_dir; /* full segments; NULL: none */
-    const char *log_dir;     /* a log as its owner left it; NULL: none */
-    uint8_t identity[16];    /* segments of other owners are passed over */
+    const char *archive_dir;   /* full segments; NULL: none */
+    const char *log_dir;       /* a log as its owner left it; NULL: none */
+    struct ftk_cipher *cipher; /* as in rfl_options */
+    uint8_t identity[16];      /* segments of other owners are passed over */
     uint64_t lsn_start;
     uint32_t salt_start; /* rfl_salt_at(lsn_start); 0: not known */
 };

@@ -8,13 +8,15 @@
 #include <inttypes.h>
 
 #include "ftk/mem.h"
+#include "rfl/rfl_cipher.h"
 #include "rfl/rfl_internal.h"
 #include "rfl/streams_internal.h"
 
 #define STRETCH_ENTRIES 1024u
 #define STRETCH_BYTES (1u << 20)
 #define STRETCH_GAP_BYTES (32u << 10) /* of other records: more takes longer than another read */
-static_assert(RFL_RECORD_HEADER + RFL_ENTRY_HEAD + RFL_ENTRY_MAX + 8 <= STRETCH_BYTES,
+static_assert(RFL_RECORD_HEADER + RFL_ENTRY_HEAD + RFL_ENTRY_MAX + RFL_CIPHER_BYTES + 8 <=
+                  STRETCH_BYTES,
               "a stretch holds any entry");
 
 struct stretch {
@@ -83,7 +85,8 @@ stretch_find(const struct reading *reading, struct stretch *stretch)
         if (stretch->count == 0)
             stretch->lsn = place.lsn;
         offset = place.lsn - stretch->lsn;
-        end = offset + rfl__record_bytes(RFL_ENTRY_HEAD + place.size);
+        end = offset + rfl__record_bytes(
+                           rfl__body_bytes(reading->streams->log, RFL_ENTRY_HEAD + place.size));
         FTK_ASSERT(offset >= stretch->size);
         if (stretch->count == STRETCH_ENTRIES || end > STRETCH_BYTES ||
             offset - stretch->size > STRETCH_GAP_BYTES)
@@ -96,15 +99,17 @@ stretch_find(const struct reading *reading, struct stretch *stretch)
 
 /* The next entry, whose record is at lsn and lies within bytes[0, size). */
 static ftk_status
-entry_show(struct reading *reading, uint64_t lsn, const uint8_t *bytes, size_t size)
+entry_show(struct reading *reading, uint64_t lsn, uint8_t *bytes, size_t size)
 {
     const struct rfl_log *log = reading->streams->log;
     struct rfl__record_header header;
     struct rfl_change change;
-    uint64_t record_size, last;
+    uint64_t record_size, last, link;
 
     if (rfl__record_check(bytes, size, lsn, lsn + size, log->seed, &header, &record_size) ==
-        RFL__GOOD) {
+            RFL__GOOD &&
+        (log->cipher == NULL ||
+         rfl__body_decrypt(log->cipher, log->seed, &header, bytes + RFL_RECORD_HEADER, &link))) {
         struct rfl_record record = {.stream = header.stream,
                                     .kind = header.kind,
                                     .body = bytes + RFL_RECORD_HEADER,

@@ -7,7 +7,10 @@
 
 #include "engine/backup/backup_internal.h"
 #include "engine/open/history.h"
+#include "engine/open/keys.h"
+#include "engine/open/secret.h"
 #include "engine/page/node.h"
+#include "engine/page/page_checksum.h"
 #include "ftk/buffer.h"
 #include "ftk/mem.h"
 
@@ -61,7 +64,8 @@ link_check(const struct backup_in *earlier, const struct backup_in *later)
     const struct header *before = &earlier->manifest.header, *after = &later->manifest.header;
 
     if (memcmp(before->identity, after->identity, sizeof(after->identity)) != 0 ||
-        before->page_bytes != after->page_bytes)
+        before->page_bytes != after->page_bytes ||
+        (before->flags & HEADER_ENCRYPTED) != (after->flags & HEADER_ENCRYPTED))
         return FTK_FAIL(FTK_FOREIGN, "%s and %s are backups of different databases", earlier->name,
                         later->name);
     if (after->snapshot.id < before->snapshot.id)
@@ -74,6 +78,40 @@ link_check(const struct backup_in *earlier, const struct backup_in *later)
                         "%s needs the backup of transaction %llu, but the preceding %s is older",
                         later->name, (unsigned long long)later->manifest.since, earlier->name);
     return history_check(earlier, later);
+}
+
+/* All backups of a database have one data key, but its secret may have changed between them. */
+static ftk_status
+chain_unlock(struct backup_chain *chain)
+{
+    const kiln_secret *secret =
+        chain->options->secret != NULL ? chain->options->secret : keys_test_secret;
+    struct db_keys *keys = &chain->keys;
+    ftk_status rc = FTK_BAD_SECRET;
+    bool fell_back = false;
+
+    if (!(backup__chain_header(chain)->flags & HEADER_ENCRYPTED))
+        return secret == NULL ? FTK_OK
+                              : FTK_FAIL(FTK_BAD_SECRET,
+                                         "%s is not encrypted, but a key or passphrase was given",
+                                         chain->ins[0].name);
+    for (size_t i = chain->options->count; i-- > 0 && rc == FTK_BAD_SECRET;) {
+        const struct backup_in *in = &chain->ins[i];
+
+        if (i + 1 < chain->options->count &&
+            memcmp(keys->envelope, in->manifest.header.envelope, ENVELOPE_BYTES) == 0)
+            continue;
+        memcpy(keys->envelope, in->manifest.header.envelope, ENVELOPE_BYTES);
+        rc = secret_envelope_open(secret, keys->envelope, in->name, &fell_back, &keys->data);
+    }
+    if (rc == FTK_OK && fell_back)
+        rc = secret_envelope_make(secret, keys->data, keys->envelope);
+    for (size_t i = 0; i < chain->options->count && rc == FTK_OK; i++) {
+        chain->ins[i].cipher.key = keys->data;
+        if (header_authenticate(&chain->ins[i].manifest.header, keys->data) != FTK_OK)
+            rc = backup__in_malformed(&chain->ins[i], "its manifest fails authentication");
+    }
+    return rc;
 }
 
 ftk_status
@@ -90,6 +128,7 @@ backup__chain_init(struct backup_chain *chain, struct ftk_disk *disk,
             FTK_TRY(link_check(&chain->ins[i - 1], &chain->ins[i]));
         chain->total += chain->ins[i].file_bytes;
     }
+    rc = chain_unlock(chain);
 out:
     return rc;
 }
@@ -99,6 +138,7 @@ backup__chain_release(struct backup_chain *chain)
 {
     for (size_t i = 0; chain->ins != NULL && i < chain->options->count; i++)
         backup__in_release(&chain->ins[i]);
+    ftk_cipher_close(chain->keys.data);
     ftk_free(chain->ins);
     ftk_free(chain->live);
     *chain = (struct backup_chain){0};
@@ -170,7 +210,7 @@ piece_read(struct reading *reading, struct backup_piece *piece_out, size_t *byte
     if (value_bytes > LARGE_PIECE_BYTES || piece_out->first >= end)
         FTK_TRY(backup__in_malformed(in, "invalid page range"));
     piece_out->value_bytes = (uint32_t)value_bytes;
-    pages = backup__piece_pages(piece_out, reading->seal.page_bytes);
+    pages = backup__piece_pages(piece_out, &reading->seal);
     for (uint64_t page = piece_out->first; page < piece_out->first + pages; page++) {
         if (page >= end || !backup__has(reading->live, page) || backup__has(reading->seen, page))
             FTK_TRY(backup__in_malformed(in, "a page is free or appears twice"));
@@ -195,7 +235,9 @@ piece_check(const struct reading *reading, const struct backup_piece *piece, con
     if (birth <= in->manifest.since || birth > in->manifest.header.snapshot.id)
         FTK_TRY(backup__in_malformed(in, "a page is outside the manifest's transaction range"));
     if (piece->value_bytes == 0)
-        rc = node_validate(memory, reading->seal.page_bytes, piece->first, true);
+        rc = node_validate(memory,
+                           page_node_bytes(reading->seal.page_bytes, reading->seal.encrypted),
+                           piece->first, true);
 out:
     return rc;
 }
@@ -206,7 +248,7 @@ pieces_write(struct reading *reading, struct area *area, const struct backup_pie
              size_t count)
 {
     kiln_db *db = reading->db;
-    const struct backup_seal seal = {reading->seal.page_bytes, db->salt};
+    const struct backup_seal seal = {reading->seal.page_bytes, db->salt, reading->seal.encrypted};
     const uint64_t end = backup__chain_header(reading->chain)->pages_end;
     uint8_t *memory = area->memory;
 
@@ -215,7 +257,7 @@ pieces_write(struct reading *reading, struct area *area, const struct backup_pie
         uint8_t *from = memory;
         struct ftk_iobuf *buf;
         for (; i < count && pieces[i].first == behind; i++) {
-            uint32_t pages = backup__piece_pages(&pieces[i], seal.page_bytes);
+            uint32_t pages = backup__piece_pages(&pieces[i], &seal);
             backup__piece_seal(&pieces[i], memory, &seal);
             memory += (size_t)pages * seal.page_bytes;
             behind += pages;
@@ -266,7 +308,7 @@ pages_read(struct reading *reading)
     FTK_TRY(backup__in_get(reading->in, area->memory, bytes));
     for (size_t i = 0; i < count; i++) {
         FTK_TRY(piece_check(reading, &pieces[i], area->memory + at));
-        at += (size_t)backup__piece_pages(&pieces[i], page_bytes) * page_bytes;
+        at += (size_t)backup__piece_pages(&pieces[i], &reading->seal) * page_bytes;
     }
     if (reading->db != NULL)
         pieces_write(reading, area, pieces, (size_t)count);

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "engine/backup/backup_internal.h"
-#include "engine/page/page_checksum.h"
+#include "engine/page/value_page.h"
 #include "ftk/checksum.h"
 
 static_assert(KILN_BACKUP_MANIFEST_BYTES == MANIFEST_BYTES, "kiln_backup.h tells its size");
@@ -12,7 +12,8 @@ void
 backup__manifest_encode(struct backup_manifest *manifest, uint8_t bytes_out[MANIFEST_BYTES])
 {
     memcpy(bytes_out + MANIFEST_MAGIC, BACKUP_MAGIC, sizeof(BACKUP_MAGIC) - 1);
-    ftk_put_le32(bytes_out + MANIFEST_VERSION, BACKUP_VERSION);
+    ftk_put_le32(bytes_out + MANIFEST_VERSION,
+                 manifest->header.flags & HEADER_ENCRYPTED ? BACKUP_VERSION : BACKUP_VERSION_PLAIN);
     ftk_put_le32(bytes_out + MANIFEST_FLAGS, manifest->flags);
     ftk_put_le64(bytes_out + MANIFEST_SINCE, manifest->since);
     ftk_put_le64(bytes_out + MANIFEST_BEGUN_NS, manifest->begun_ns);
@@ -65,6 +66,7 @@ backup__manifest_decode(const uint8_t *bytes, size_t size, const char *name,
     if (rc != FTK_OK)
         return rc;
     if ((manifest->since_history != 0 && !(manifest->flags & BACKUP_INCREMENTAL)) ||
+        (version == BACKUP_VERSION) != ((manifest->header.flags & HEADER_ENCRYPTED) != 0) ||
         !end_can_be(&manifest->header) || manifest->pages_used >= manifest->header.pages_end ||
         manifest->header.snapshot.lsn % 8 != 0 ||
         manifest->since > (manifest->flags & BACKUP_INCREMENTAL ? manifest->header.snapshot.id : 0))
@@ -81,7 +83,8 @@ backup__manifest_show(const struct backup_manifest *manifest, kiln_backup_info *
         .size = sizeof(*info_out),
         .flags = (manifest->flags & BACKUP_INCREMENTAL ? KILN_BACKUP_INCREMENTAL : 0u) |
                  (manifest->flags & BACKUP_COMPRESSED ? KILN_BACKUP_COMPRESSED : 0u) |
-                 (header->flags & HEADER_EXTERNAL_LOG ? KILN_BACKUP_EXTERNAL_LOG : 0u),
+                 (header->flags & HEADER_EXTERNAL_LOG ? KILN_BACKUP_EXTERNAL_LOG : 0u) |
+                 (header->flags & HEADER_ENCRYPTED ? KILN_BACKUP_ENCRYPTED : 0u),
         .page_bytes = header->page_bytes,
         .file_number = header->history.id != 0 ? header->history.id : manifest->file_number,
         .txn_id = header->snapshot.id,
@@ -136,30 +139,39 @@ struct backup_seal
 backup__seal_of(const struct header *header)
 {
     return (struct backup_seal){header->page_bytes,
-                                ftk_checksum(header->identity, sizeof(header->identity), 0)};
+                                ftk_checksum(header->identity, sizeof(header->identity), 0),
+                                (header->flags & HEADER_ENCRYPTED) != 0};
+}
+
+/* Each page of the piece begins with its own checksum. */
+static bool
+has_headers(const struct backup_piece *piece, const struct backup_seal *seal)
+{
+    return piece->value_bytes == 0 || seal->encrypted;
 }
 
 static size_t
-sums_at(const struct backup_piece *piece)
+sum_at(const struct backup_piece *piece, const struct backup_seal *seal, uint32_t index)
 {
-    return piece->value_bytes == 0 ? PAGE_CHECKSUM : (piece->value_bytes + 7u) & ~7u;
+    if (has_headers(piece, seal))
+        return (size_t)index * seal->page_bytes + PAGE_CHECKSUM;
+    return ((piece->value_bytes + 7u) & ~7u) + (size_t)8 * index;
 }
 
 static uint32_t
-sums_count(const struct backup_piece *piece, uint32_t page_bytes)
+sums_count(const struct backup_piece *piece, const struct backup_seal *seal)
 {
-    return piece->value_bytes == 0 ? 1 : (piece->value_bytes + page_bytes - 1) / page_bytes;
+    if (piece->value_bytes == 0)
+        return 1;
+    return seal->encrypted ? value_page_count(seal->page_bytes, piece->value_bytes)
+                           : (piece->value_bytes + seal->page_bytes - 1) / seal->page_bytes;
 }
 
 uint32_t
-backup__piece_pages(const struct backup_piece *piece, uint32_t page_bytes)
+backup__piece_pages(const struct backup_piece *piece, const struct backup_seal *seal)
 {
     FTK_ASSERT(piece->value_bytes <= LARGE_PIECE_BYTES);
-    if (piece->value_bytes == 0)
-        return 1;
-    return (
-        uint32_t)((sums_at(piece) + (size_t)8 * sums_count(piece, page_bytes) + page_bytes - 1) /
-                  page_bytes);
+    return (uint32_t)(sum_at(piece, seal, sums_count(piece, seal) - 1) / seal->page_bytes + 1);
 }
 
 static uint64_t
@@ -169,8 +181,8 @@ sum_of(const struct backup_piece *piece, const uint8_t *memory, const struct bac
     size_t at = (size_t)index * seal->page_bytes, left = piece->value_bytes - at;
     uint8_t birth[8];
 
-    if (piece->value_bytes == 0)
-        return page_checksum(memory, seal->page_bytes, piece->first, seal->salt);
+    if (has_headers(piece, seal))
+        return page_checksum(memory + at, seal->page_bytes, piece->first + index, seal->salt);
     ftk_put_le64(birth, piece->birth);
     return ftk_checksum(memory + at, left < seal->page_bytes ? left : seal->page_bytes,
                         (piece->first + index) ^ seal->salt ^ ftk_checksum(birth, 8, 0));
@@ -180,11 +192,12 @@ ftk_status
 backup__piece_verify(const struct backup_piece *piece, const uint8_t *memory,
                      const struct backup_seal *seal, const char *name)
 {
-    const uint32_t count = sums_count(piece, seal->page_bytes);
-    const uint8_t *sums = memory + sums_at(piece);
+    const uint32_t count = sums_count(piece, seal);
+    const bool framed = piece->value_bytes > 0 && seal->encrypted;
 
     for (uint32_t i = 0; i < count; i++)
-        if (ftk_get_le64(sums + (size_t)8 * i) != sum_of(piece, memory, seal, i))
+        if (ftk_get_le64(memory + sum_at(piece, seal, i)) != sum_of(piece, memory, seal, i) ||
+            (framed && !value_page_belongs(memory + (size_t)i * seal->page_bytes, piece->birth)))
             return FTK_FAIL(FTK_CORRUPT, "%s: page %llu%s fails its checksum", name,
                             (unsigned long long)piece->first + i,
                             piece->value_bytes > 0 ? " of a large value" : "");
@@ -195,8 +208,8 @@ void
 backup__piece_seal(const struct backup_piece *piece, uint8_t *memory,
                    const struct backup_seal *seal)
 {
-    const uint32_t count = sums_count(piece, seal->page_bytes);
+    const uint32_t count = sums_count(piece, seal);
 
     for (uint32_t i = 0; i < count; i++)
-        ftk_put_le64(memory + sums_at(piece) + (size_t)8 * i, sum_of(piece, memory, seal, i));
+        ftk_put_le64(memory + sum_at(piece, seal, i), sum_of(piece, memory, seal, i));
 }

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/backup/backup_format.h -- every byte of a backup.  Version 2.  Little-endian, alignment 1.
+ * engine/backup/backup_format.h -- every byte of a backup.  Version 3.  Little-endian, alignment 1.
  *
  * A backup is a manifest, then frames.  The contents of the frames, joined, are one row of records.
  *
  * Manifest
  * OFFSET SIZE FIELD        MEANING
  *      0    8 magic        "kilnback"
- *      8    4 version      BACKUP_VERSION
+ *      8    4 version      BACKUP_VERSION if the database is encrypted, else BACKUP_VERSION_PLAIN
  *     12    4 flags        BACKUP_INCREMENTAL, BACKUP_COMPRESSED
  *     16    8 since        incremental: it has the pages born after this transaction; else 0
  *     24    8 begun_ns     wall clock
@@ -23,7 +23,7 @@
  *      4    4 plain_bytes  1..FRAME_PLAIN_MAX
  *      8    8 checksum     XXH3-64 of the stored bytes; its seed is the XXH3-64 of bytes 0..7,
  *                          seeded with the checksum of the frame before, or of the manifest
- *     16      stored
+ *     16      stored       encrypted: ciphertext, then nonce and tag (backup_cipher.c)
  *
  * Records: the map, any number with pages, and the end mark, behind which is nothing.  Each is one
  * byte, its kind, and then
@@ -40,7 +40,11 @@
 #include "engine/page/page_format.h"
 
 #define BACKUP_MAGIC "kilnback"
-enum { BACKUP_VERSION = 2, BACKUP_VERSION_OLDEST = 1 };
+enum {
+    BACKUP_VERSION = 3,
+    BACKUP_VERSION_PLAIN = 2,
+    /* of a database that is not encrypted */ BACKUP_VERSION_OLDEST = 1
+};
 enum { BACKUP_INCREMENTAL = 1, BACKUP_COMPRESSED = 2, BACKUP_FLAGS_KNOWN = 3 };
 
 enum {
@@ -66,7 +70,7 @@ enum {
 };
 
 enum backup_record { BACKUP_RECORD_MAP = 1, BACKUP_RECORD_PAGES = 2, BACKUP_RECORD_END = 3 };
-enum { BACKUP_PIECES_MAX = 256, BACKUP_RECORD_BYTES_MAX = 16 << 20 };
+enum { BACKUP_PIECES_MAX = 256, BACKUP_RECORD_BYTES_MAX = 17 << 20 };
 
 static_assert(sizeof(BACKUP_MAGIC) - 1 == MANIFEST_VERSION, "the magic fits");
 static_assert(MANIFEST_CHECKSUM == MANIFEST_HEADER + HEADER_BLOCK_BYTES, "manifest");
@@ -74,5 +78,8 @@ static_assert(MANIFEST_BYTES == MANIFEST_CHECKSUM + 8, "manifest");
 static_assert(FRAME_HEAD_BYTES == FRAME_CHECKSUM + 8, "frame");
 static_assert(LARGE_PIECE_BYTES + LARGE_PIECE_BYTES / PAGE_BYTES_MIN * 8 <= BACKUP_RECORD_BYTES_MAX,
               "the longest run, with its checksums, fits a record");
+static_assert(
+    LARGE_PIECE_BYTES + LARGE_PIECE_BYTES / 32 <= BACKUP_RECORD_BYTES_MAX,
+    "so does the longest run of an encrypted database, with its page headers and trailers");
 
 #endif

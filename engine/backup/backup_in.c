@@ -76,6 +76,7 @@ backup__in_init(struct backup_in *in, struct ftk_disk *disk, const kiln_restore_
     FTK_TRY(full_read(in, bytes, sizeof(bytes), &size));
     FTK_TRY(backup__manifest_decode(bytes, size, in->name, &in->manifest));
     in->checksum = in->manifest.checksum;
+    backup__cipher_init(&in->cipher, NULL, bytes); /* the chain finds the key */
 out:
     return rc;
 }
@@ -121,12 +122,13 @@ static ftk_status
 frame_next(struct backup_in *in)
 {
     uint8_t head[FRAME_HEAD_BYTES], *stored;
+    const size_t trailer_bytes = in->cipher.key != NULL ? FTK_CIPHER_TRAILER_BYTES : 0;
     uint32_t stored_bytes, plain_bytes;
     ftk_status rc;
 
     if (in->plain == NULL) {
-        FTK_TRY(ftk_alloc((size_t)2 * FRAME_PLAIN_MAX, (void **)&in->plain));
-        in->stored = in->plain + FRAME_PLAIN_MAX;
+        FTK_TRY(ftk_alloc(2 * (FRAME_PLAIN_MAX + trailer_bytes), (void **)&in->plain));
+        in->stored = in->plain + FRAME_PLAIN_MAX + trailer_bytes;
     }
     FTK_TRY(exact_read(in, head, sizeof(head)));
     stored_bytes = ftk_get_le32(head + FRAME_STORED_BYTES);
@@ -134,10 +136,12 @@ frame_next(struct backup_in *in)
     if (stored_bytes == 0 || stored_bytes > plain_bytes || plain_bytes > FRAME_PLAIN_MAX)
         FTK_TRY(backup__in_malformed(in, "a frame has an invalid size"));
     stored = stored_bytes < plain_bytes ? in->stored : in->plain;
-    FTK_TRY(exact_read(in, stored, stored_bytes));
+    FTK_TRY(exact_read(in, stored, stored_bytes + trailer_bytes));
     in->checksum = backup__frame_checksum(head, stored, in->checksum);
     if (in->checksum != ftk_get_le64(head + FRAME_CHECKSUM))
         FTK_TRY(backup__in_malformed(in, "a frame fails its checksum"));
+    if (in->cipher.key != NULL && !backup__frame_decrypt(&in->cipher, head, stored))
+        FTK_TRY(backup__in_malformed(in, "a frame fails authentication"));
     if (stored_bytes < plain_bytes)
         FTK_TRY(unpack(in, stored_bytes, plain_bytes));
     in->at = 0;

@@ -51,6 +51,7 @@ uint64_t backup__fixed_bits(uint32_t page_bytes, uint64_t word);
 struct backup_seal {
     uint32_t page_bytes;
     uint64_t salt;
+    bool encrypted; /* pages have room for a trailer, and runs are framed */
 };
 struct backup_seal backup__seal_of(const struct header *header);
 
@@ -61,12 +62,26 @@ struct backup_piece {
     uint32_t value_bytes; /* of a run, up to LARGE_PIECE_BYTES; 0: a page of a tree */
     uint32_t listed;      /* not 0: the run lists those of a value of so many bytes */
 };
-uint32_t backup__piece_pages(const struct backup_piece *piece, uint32_t page_bytes);
+uint32_t backup__piece_pages(const struct backup_piece *piece, const struct backup_seal *seal);
 /* Its checksums.  errors: FTK_CORRUPT, with the name. */
 ftk_status backup__piece_verify(const struct backup_piece *piece, const uint8_t *memory,
                                 const struct backup_seal *seal, const char *name);
 void backup__piece_seal(const struct backup_piece *piece, uint8_t *memory,
                         const struct backup_seal *seal);
+
+/* ---- backup_cipher.c: the frames of an encrypted backup ---- */
+
+struct backup_cipher {
+    struct ftk_cipher *key; /* borrowed; NULL: the backup is not encrypted */
+    uint8_t context[1 + MANIFEST_HEADER + FRAME_CHECKSUM + FTK_CIPHER_TRAILER_BYTES];
+};
+void backup__cipher_init(struct backup_cipher *cipher, struct ftk_cipher *key,
+                         const uint8_t manifest[MANIFEST_BYTES]);
+/* The next frame, whose head has its sizes.  The message is the stored bytes and a trailer. */
+void backup__frame_encrypt(struct backup_cipher *cipher, const uint8_t head[FRAME_HEAD_BYTES],
+                           const void *stored, uint8_t *message_out);
+bool backup__frame_decrypt(struct backup_cipher *cipher, const uint8_t head[FRAME_HEAD_BYTES],
+                           uint8_t *message_inout);
 
 /* ---- backup_ring.c: pieces are read, many at a time, and arrive in the order of asking ---- */
 
@@ -84,7 +99,7 @@ struct backup_batch {
 struct backup_ring_options {
     struct ftk_file *file;
     enum ftk_aio_kind aio_kind;
-    uint32_t page_bytes;
+    struct backup_seal seal;
     uint64_t pages_end;
     /* Inside backup__ring_add and _drain, which it must not call.  It may change the batch. */
     ftk_status (*arrived)(void *context, struct backup_batch *batch);
@@ -122,6 +137,7 @@ struct backup_out_options {
     uint32_t level;       /* of zlib; 0: none */
     uint32_t threads;     /* 0: the caller's compresses */
     uint64_t checksum;    /* of the manifest */
+    struct backup_cipher cipher;
     ftk_status (*write)(void *context, const void *bytes, size_t size); /* on the caller's thread */
     void *context;
 };
@@ -156,6 +172,7 @@ struct backup_in {
     uint64_t file_bytes, read_bytes;
     struct backup_manifest manifest;
     uint64_t checksum; /* of the last frame */
+    struct backup_cipher cipher;
     uint8_t *stored, *plain;
     uint32_t at, size; /* in plain */
 };
@@ -177,6 +194,7 @@ struct backup_chain {
     uint64_t pages_end;
     uint64_t saved_bytes;
     uint64_t done, total; /* for options->progress */
+    struct db_keys keys;  /* of encrypted backups, and of the database that they become */
 };
 /* The manifests are read, and fit each other.  It is to be released after an error too. */
 ftk_status backup__chain_init(struct backup_chain *chain, struct ftk_disk *disk,

@@ -31,6 +31,7 @@ struct worker {
 struct backup_out {
     struct backup_out_options options;
     uint64_t checksum; /* of the last frame */
+    uint8_t *message;  /* an encrypted frame; NULL if the backup is not encrypted */
     struct slot *slots;
     struct worker *workers;
     uint32_t slot_count, worker_count;
@@ -108,6 +109,8 @@ backup__out_open(const struct backup_out_options *options, struct backup_out **o
     ftk_cond_init(&out->has_packed);
     out->options = *options;
     out->checksum = options->checksum;
+    if (options->cipher.key != NULL)
+        FTK_TRY(ftk_alloc(options->frame_bytes + FTK_CIPHER_TRAILER_BYTES, (void **)&out->message));
     FTK_TRY(FTK_NEW_ARRAY(&out->slots, slots));
     out->slot_count = slots;
     for (uint32_t i = 0; i < slots; i++) {
@@ -143,6 +146,7 @@ backup__out_close(struct backup_out *out)
     }
     for (uint32_t i = 0; i < out->slot_count; i++)
         ftk_free(out->slots[i].plain);
+    ftk_free(out->message);
     ftk_free(out->workers);
     ftk_free(out->slots);
     ftk_cond_release(&out->has_packed);
@@ -160,6 +164,11 @@ frame_write(struct backup_out *out, const void *stored, uint32_t stored_bytes, u
     FTK_ASSERT(0 < stored_bytes && stored_bytes <= plain_bytes && plain_bytes <= FRAME_PLAIN_MAX);
     ftk_put_le32(head + FRAME_STORED_BYTES, stored_bytes);
     ftk_put_le32(head + FRAME_PLAIN_BYTES, plain_bytes);
+    if (out->message != NULL) {
+        backup__frame_encrypt(&out->options.cipher, head, stored, out->message);
+        stored = out->message;
+        stored_bytes += FTK_CIPHER_TRAILER_BYTES;
+    }
     out->checksum = backup__frame_checksum(head, stored, out->checksum);
     ftk_put_le64(head + FRAME_CHECKSUM, out->checksum);
     rc = out->options.write(out->options.context, head, sizeof(head));

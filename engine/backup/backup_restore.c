@@ -70,6 +70,7 @@ view_open(struct restore *restore)
     struct rfl_view_options view = {.disk = restore->environment.disk,
                                     .archive_dir = restore->options.archive_dir,
                                     .log_dir = restore->options.lost_rfl_dir,
+                                    .cipher = restore->chain.keys.data,
                                     .lsn_start = header->snapshot.lsn,
                                     .salt_start = header->history.log_salt};
 
@@ -205,6 +206,7 @@ database_make(struct restore *restore)
     ftk_status rc;
 
     environment.filling = &filling;
+    environment.keys = &restore->chain.keys;
     options.flags = KILN_CREATE | KILN_EXCLUSIVE | KILN_NO_WARM | KILN_NO_COMPACT |
                     (old->flags & HEADER_EXTERNAL_LOG ? KILN_EXTERNAL_LOG : 0u);
     options.page_bytes = old->page_bytes;

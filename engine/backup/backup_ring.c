@@ -41,7 +41,7 @@ ftk_status
 backup__ring_open(const struct backup_ring_options *options, struct backup_ring **ring_out)
 {
     struct ftk_iobufs_options bufs = FTK_IOBUFS_OPTIONS_INIT;
-    uint64_t most = options->pages_end * options->page_bytes + BATCH_BYTES;
+    uint64_t most = options->pages_end * options->seal.page_bytes + BATCH_BYTES;
     struct backup_ring *ring = NULL;
     ftk_status rc;
 
@@ -108,7 +108,7 @@ must_wait(struct backup_ring *ring, const uint8_t *memory, size_t bytes)
 static void
 reads_submit(struct backup_ring *ring, struct backup_batch *batch)
 {
-    const uint32_t page_bytes = ring->options.page_bytes;
+    const uint32_t page_bytes = ring->options.seal.page_bytes;
 
     batch->ring = ring;
     ftk_iogroup_init(&batch->reads, ring->bufs);
@@ -149,8 +149,8 @@ out:
 ftk_status
 backup__ring_add(struct backup_ring *ring, const struct backup_piece *piece)
 {
-    const uint32_t page_bytes = ring->options.page_bytes;
-    const uint32_t pages = backup__piece_pages(piece, page_bytes);
+    const uint32_t page_bytes = ring->options.seal.page_bytes;
+    const uint32_t pages = backup__piece_pages(piece, &ring->options.seal);
     const size_t bytes = (size_t)pages * page_bytes;
     struct backup_batch *batch = slot(ring, ring->pending);
     size_t hole = 0;

@@ -276,7 +276,10 @@ stream_begin(struct take *take)
 
     if (options->compression > 0 && !take->db->manual)
         frames.threads = options->threads > 0 ? options->threads : THREADS_DEFAULT;
+    if (take->db->keys.data != NULL) /* its nonce also ties the frames to this backup */
+        header_sign(&take->manifest.header, take->db->keys.data);
     backup__manifest_encode(&take->manifest, bytes);
+    backup__cipher_init(&frames.cipher, take->db->keys.data, bytes);
     frames.checksum = take->manifest.checksum;
     if (options->path != NULL)
         FTK_TRY(backup__file_begin(disk, options->path,

@@ -13,6 +13,7 @@
 
 #include "engine/backup/backup_internal.h"
 #include "engine/page/node.h"
+#include "engine/page/page_checksum.h"
 #include "ftk/buffer.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
@@ -87,7 +88,7 @@ ref_note(struct walk *walk, struct page_ref ref, uint32_t level, uint64_t *set)
 static ftk_status
 run_note(struct walk *walk, const struct backup_piece *run)
 {
-    ftk_status rc = reach(walk, run->first, backup__piece_pages(run, walk->seal.page_bytes));
+    ftk_status rc = reach(walk, run->first, backup__piece_pages(run, &walk->seal));
 
     if (rc != FTK_OK)
         return rc;
@@ -119,6 +120,7 @@ list_look(struct walk *walk, const struct backup_piece *list, const uint8_t *mem
 {
     ftk_status rc = FTK_OK;
 
+    memory += walk->seal.encrypted ? VALUE_PAGE_HEADER_BYTES : 0; /* a list fits in one page */
     for (uint32_t left = list->listed; left > 0 && rc == FTK_OK; memory += LARGE_ID_BYTES) {
         struct backup_piece run = {.first = page_get_le48(memory), .birth = list->birth};
         run.value_bytes = left < LARGE_PIECE_BYTES ? left : LARGE_PIECE_BYTES;
@@ -213,7 +215,9 @@ piece_look(struct walk *walk, const struct backup_piece *piece, uint8_t *memory,
     walk->balances[piece->first / 64] -=
         ref_hash(page_ref_make(piece->first, birth), node_level(memory));
     *new_out = birth > options->since;
-    return *new_out ? page_look(walk, piece->first, (struct node){memory, walk->seal.page_bytes})
+    return *new_out ? page_look(walk, piece->first,
+                                (struct node){memory, page_node_bytes(walk->seal.page_bytes,
+                                                                      walk->seal.encrypted)})
                     : FTK_OK;
 }
 
@@ -229,7 +233,7 @@ arrived(void *context, struct backup_batch *batch)
     batch->count = 0;
     batch->bytes = 0;
     for (uint32_t i = 0; i < count; i++) {
-        size_t bytes = (size_t)backup__piece_pages(&batch->pieces[i], page_bytes) * page_bytes;
+        size_t bytes = (size_t)backup__piece_pages(&batch->pieces[i], &walk->seal) * page_bytes;
         bool is_new;
         FTK_TRY(piece_look(walk, &batch->pieces[i], batch->memory + batch->at[i], &is_new));
         if (!is_new)
@@ -359,7 +363,7 @@ backup__walk(const struct backup_walk_options *options)
                         .words = backup__words(options->header->pages_end)};
     struct backup_ring_options ring = {.file = options->file,
                                        .aio_kind = options->aio_kind,
-                                       .page_bytes = options->header->page_bytes,
+                                       .seal = walk.seal,
                                        .pages_end = options->header->pages_end,
                                        .arrived = arrived,
                                        .context = &walk};

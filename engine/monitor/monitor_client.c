@@ -4,6 +4,7 @@
 
 #include "engine/monitor/monitor_client.h"
 #include "engine/monitor/monitor_internal.h"
+#include "engine/open/keys.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 
@@ -275,14 +276,17 @@ monitor_job_ask(struct ftk_dir *dir, const struct db_job *job, uint32_t timeout_
 {
     kiln_owner owner = {
         .dir = dir, .timeout_ms = timeout_ms, .poll = poll, .poll_context = context};
-    uint8_t request[CONTROL_BODY + JOB_BYTES];
+    const uint32_t size = JOB_BYTES + (job->kind == DB_JOB_SECRET ? KEYS_CHANGE_BYTES : 0);
+    uint8_t request[CONTROL_BODY + JOB_BYTES + KEYS_CHANGE_BYTES];
     ftk_status rc;
 
-    monitor__head_encode(request, CONTROL_JOB, JOB_BYTES);
+    monitor__head_encode(request, CONTROL_JOB, size);
     ftk_put_le32(request + CONTROL_BODY + JOB_KIND, (uint32_t)job->kind);
     ftk_put_le32(request + CONTROL_BODY + JOB_WORK, job->work);
+    if (job->kind == DB_JOB_SECRET)
+        memcpy(request + CONTROL_BODY + JOB_BYTES, job->change, KEYS_CHANGE_BYTES);
     deadline_set(&owner);
-    rc = ask_once(&owner, request, sizeof(request));
+    rc = ask_once(&owner, request, CONTROL_BODY + size);
     ftk_buffer_release(&owner.body);
     if (owner.poll_error.status == FTK_OK)
         return rc;

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "engine/monitor/monitor_internal.h"
+#include "engine/open/keys.h"
 #include "ftk/checksum.h"
 
 /* ---- the status page ------------------------------------------------------------------------- */
@@ -215,11 +216,14 @@ get_decode(const uint8_t *body, size_t size, struct monitor_request *request)
 static ftk_status
 job_decode(const uint8_t *body, size_t size, struct monitor_request *request)
 {
-    if (size != JOB_BYTES || ftk_get_le32(body + JOB_KIND) > DB_JOB_TASKS)
+    const uint32_t kind = size >= JOB_BYTES ? ftk_get_le32(body + JOB_KIND) : UINT32_MAX;
+
+    if (kind > DB_JOB_SECRET || size != JOB_BYTES + (kind == DB_JOB_SECRET ? KEYS_CHANGE_BYTES : 0))
         return FTK_FAIL(FTK_INVALID, "the request for a job is malformed");
     request->code = CONTROL_JOB;
-    request->job = (struct db_job){.kind = (enum db_job_kind)ftk_get_le32(body + JOB_KIND),
-                                   .work = ftk_get_le32(body + JOB_WORK)};
+    request->job = (struct db_job){.kind = (enum db_job_kind)kind,
+                                   .work = ftk_get_le32(body + JOB_WORK),
+                                   .change = kind == DB_JOB_SECRET ? body + JOB_BYTES : NULL};
     return FTK_OK;
 }
 

@@ -67,9 +67,9 @@ enum {
 
 /* Offsets in the body of CONTROL_JOB.  Any later byte from the client cancels the job. */
 enum {
-    JOB_KIND = 0, /* 4: an enum db_job_kind */
-    JOB_WORK = 4, /* 4 */
-    JOB_BYTES = 8,
+    JOB_KIND = 0,  /* 4: an enum db_job_kind */
+    JOB_WORK = 4,  /* 4 */
+    JOB_BYTES = 8, /* DB_JOB_SECRET continues with its change */
 };
 
 /* A message before the answer to CONTROL_JOB, and the offsets in its body. */

@@ -17,6 +17,7 @@
 #include "engine/maintain/compact.h"
 #include "engine/maintain/worker.h"
 #include "engine/monitor/monitor_internal.h"
+#include "engine/open/keys.h"
 #include "engine/recovery/early.h"
 #include "engine/txn/db_share.h"
 #include "ftk/clock.h"
@@ -59,6 +60,9 @@ get_run(struct monitor_job *job)
     kiln_coll coll;
     ftk_status rc;
 
+    if (job->jobs->db->keys.data != NULL) /* access to the socket does not prove the key */
+        return FTK_FAIL(FTK_BAD_SECRET, "%s is encrypted: open it with its key to read it",
+                        job->jobs->db->path);
     FTK_TRY(txn_begin(job->jobs->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
     FTK_TRY(kiln_coll_open(txn, job->request.collection, 0, &coll));
     rc = value_add(txn, coll, job->request.key, &job->answer);
@@ -127,12 +131,13 @@ tasks_advance(kiln_db *db, uint32_t work)
 ftk_status
 monitor__job_do(kiln_db *db, const struct db_job *job)
 {
-    FTK_ASSERT(db->guest == NULL && !db->overlay && job->kind <= DB_JOB_TASKS);
+    FTK_ASSERT(db->guest == NULL && !db->overlay && job->kind <= DB_JOB_SECRET);
     switch (job->kind) {
     case DB_JOB_CHECKPOINT: return kiln_checkpoint(db);
     case DB_JOB_COMPACT: return kiln_compact(db, job->progress, job->context);
     case DB_JOB_SETTLE: return kiln_settle(db, job->progress, job->context);
     case DB_JOB_ARCHIVE: return db_archive.now(db);
+    case DB_JOB_SECRET: return db_keys_change_apply(db, job->change);
     default: return tasks_advance(db, job->work);
     }
 }

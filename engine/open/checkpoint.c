@@ -14,6 +14,7 @@
  */
 #include "engine/db/recovery_time.h"
 #include "engine/maintain/warm.h"
+#include "engine/open/keys.h"
 #include "engine/open/log_place.h"
 #include "engine/open/open.h"
 #include "engine/txn/db_share.h"
@@ -175,7 +176,8 @@ uint32_t
 db_header_flags(const kiln_db *db)
 {
     return (db->options.flags & KILN_EXTERNAL_LOG ? HEADER_EXTERNAL_LOG : 0u) |
-           (db->archiving ? HEADER_ARCHIVING : 0u);
+           (db->archiving ? HEADER_ARCHIVING : 0u) |
+           (db->keys.data != NULL ? HEADER_ENCRYPTED : 0u);
 }
 
 static ftk_status
@@ -196,6 +198,7 @@ write_header(void *context)
     for (unsigned i = 0; i < sizeof(header.identity); i++)
         header.identity[i] = db->identity[i];
     log_place_put(db, &header);
+    db_keys_put(db, &header);
     if (db->log != NULL)
         db->history.log_salt = rfl_salt_at(db->log, header.snapshot.lsn);
     header.history = db->history;

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "engine/open/history.h"
+#include "engine/open/keys.h"
 #include "engine/open/log_place.h"
 #include "engine/open/open_internal.h"
 #include "ftk/random.h"
@@ -66,7 +67,7 @@ creation_take_up(kiln_db *db)
     }
     if (!again)
         ftk_random_system(identity, sizeof(identity));
-    db_identity_set(db, identity);
+    memcpy(db->identity, identity, sizeof(identity));
     if (size == 0)
         goto out;
     rc = header_read(db->data, &left, &whole);
@@ -85,6 +86,8 @@ creation_begin(kiln_db *db, struct header *header)
     ftk_status rc;
 
     memcpy(header->identity, db->identity, sizeof(header->identity));
+    db_shape_set(db, header->identity, header->page_bytes);
+    db_keys_put(db, header);
     db_archiving_resolve(db, 0);
     history_begin(db, header);
     FTK_TRY(creation_note_write(db));
@@ -123,6 +126,8 @@ db_create(kiln_db *db)
     rc = db_cache_check(db, header.page_bytes);
     if (rc == FTK_OK)
         rc = db_removal_check(db);
+    if (rc == FTK_OK)
+        rc = db_keys_make(db);
     if (rc != FTK_OK)
         return rc;
     rc = ftk_dir_identify(db->dir, DATA_FILE_NEW, &before);
@@ -200,6 +205,7 @@ db_create_data(kiln_db *db)
     ftk_status rc;
 
     FTK_TRY(db_cache_check(db, header.page_bytes));
+    FTK_TRY(db_keys_make(db));
     FTK_TRY(db_buffers_open(db));
     FTK_TRY(log_place_make(db, &header));
     FTK_TRY(creation_claim(db));

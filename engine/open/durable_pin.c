@@ -134,6 +134,7 @@ durable_pin_take(kiln_db *db, struct durable_pin *pin_out)
     FTK_TRY(ftk_file_open_in(db->dir, DATA_FILE, flags, &pin_out->file));
     if (!ftk_identity_same(&pin_out->file->identity, &db->data->identity))
         FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "%s is not the file that was opened", db->data->path));
+    pin_out->file->pages = db->data->pages;
     rc = durable_mark_with_map(db, pin_out->file, UINT64_MAX, &pin_out->header, &pin_out->space);
 out:
     if (rc != FTK_OK)

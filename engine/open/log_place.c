@@ -230,6 +230,7 @@ log_options(kiln_db *db)
                                   .parent = place_base(db),
                                   .dir = place_name(db),
                                   .model = db->data,
+                                  .cipher = db->keys.data,
                                   .segment_bytes = db->options.rfl_segment_bytes,
                                   .lazy_ms = db->options.lazy_ms,
                                   .read_only = db->read_only,

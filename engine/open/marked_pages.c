@@ -96,6 +96,7 @@ value_add(struct search *search, const uint8_t *ref)
     FTK_TRY(pages_read(db, run.first, run.pages, &list));
     if (!value_page_is_sealed(db, &run, list, 0))
         FTK_TRY(unknown());
+    value_run_unframe(db, &run, list);
     for (uint64_t i = 0; i < pieces; i++) {
         uint64_t bytes = i + 1 < pieces ? LARGE_PIECE_BYTES : size - i * LARGE_PIECE_BYTES;
         run = value_run_make(db, page_get_le48(list + i * LARGE_ID_BYTES), bytes, birth);
@@ -137,7 +138,7 @@ static ftk_status
 subtree_add(struct search *search, uint64_t page, uint32_t height, enum tree_kind kind)
 {
     kiln_db *db = search->db;
-    struct node node = {NULL, db->page_bytes};
+    struct node node = {NULL, db->node_bytes};
     ftk_status rc;
 
     if (page >= search->pages_end)

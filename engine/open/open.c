@@ -14,6 +14,7 @@
 #include "engine/maintain/warm.h"
 #include "engine/maintain/worker.h"
 #include "engine/open/durable_pin.h"
+#include "engine/open/keys.h"
 #include "engine/open/monitor_door.h"
 #include "engine/open/open_internal.h"
 #include "engine/open/secondary.h"
@@ -24,7 +25,6 @@
 #include "engine/recovery/recovery.h"
 #include "engine/txn/commit_watch.h"
 #include "engine/txn/db_share.h"
-#include "ftk/checksum.h"
 #include "ftk/clock.h"
 #include "ftk/disk_memory.h"
 #include "ftk/fork.h"
@@ -67,7 +67,7 @@ verify_page(void *context, uint64_t page_id, const void *memory)
         return FTK_FAIL(FTK_CORRUPT, "%s: page %llu has the invalid transaction number %llu",
                         db->data->path, (unsigned long long)page_id,
                         (unsigned long long)node_birth(page));
-    rc = node_validate(page, db->page_bytes, page_id, true);
+    rc = node_validate(page, db->node_bytes, page_id, true);
     if (rc != FTK_OK || page[PAGE_TYPE] != PAGE_INNER)
         return rc;
     for (uint32_t i = 0; i < node_count(page); i++)
@@ -87,6 +87,7 @@ seal_page(void *context, uint64_t page_id, void *memory, uint64_t limit)
     if (node_birth(page) > limit)
         return false;
     FTK_ASSERT(node_birth(page) <= atomic_load(&db->window.above)); /* it cannot change meanwhile */
+    memset(page + db->node_bytes, 0, db->page_bytes - db->node_bytes);
     ftk_put_le64(page + PAGE_CHECKSUM, page_sum(db, page_id, page));
     return true;
 }
@@ -100,6 +101,8 @@ options_resolve(kiln_db *db, const kiln_options *options)
     if (options != NULL)
         memcpy(o, options, options->size < sizeof(*o) ? options->size : sizeof(*o));
     o->size = sizeof(*o);
+    if (o->secret == NULL)
+        o->secret = keys_test_secret;
     if (o->page_bytes == 0)
         o->page_bytes = PAGE_BYTES_DEFAULT;
     if (o->durability == KILN_DURABILITY_DEFAULT)
@@ -277,19 +280,10 @@ out:
 }
 
 void
-db_identity_set(kiln_db *db, const uint8_t identity[16])
-{
-    memcpy(db->identity, identity, 16);
-    db->salt = ftk_checksum(identity, 16, 0);
-}
-
-void
 db_header_adopt(kiln_db *db, const struct header *header)
 {
-    db->page_bytes = header->page_bytes;
-    db->node_bytes = db->page_bytes;
+    FTK_ASSERT(db->page_bytes == header->page_bytes);
     db->inline_max = db->page_bytes / 4 < KILN_KEY_MAX ? KILN_KEY_MAX : db->page_bytes / 4;
-    db_identity_set(db, header->identity);
     db->checkpoint = header->checkpoint;
     atomic_store(&db->checkpoint_wall_ns, header->wall_ns);
     atomic_store(&db->commit_wall_ns, header->wall_ns);
@@ -558,8 +552,7 @@ open_secondary(kiln_db *db)
     FTK_TRY(db_buffers_open(db));
     FTK_TRY(ftk_file_open_in(db->dir, DATA_FILE, db_data_flags(db) | FTK_OPEN_DIRECT, &db->data));
     FTK_TRY(durable_header_read(db->data, &header));
-    db->page_bytes = header.page_bytes;
-    db_identity_set(db, header.identity);
+    FTK_TRY(db_keys_unlock(db, &header));
     FTK_TRY(db_cache_check(db, db->page_bytes));
     FTK_TRY(db_cache_open(db));
     FTK_TRY(secondary_open(db, &header));
@@ -587,13 +580,14 @@ open_primary(kiln_db *db)
     FTK_TRY(db_buffers_open(db));
     FTK_TRY(open_data(db));
     rc = header_read(db->data, &header, &whole);
-    if (rc == FTK_VERSION) {
+    if (rc == FTK_VERSION && db->options.secret == NULL) {
         FTK_TRY(upgrade_begin(db, &upgrading));
         FTK_TRY(db_buffers_open(db));
         FTK_TRY(open_data(db));
         rc = header_read(db->data, &header, &whole);
     }
     FTK_TRY(rc);
+    FTK_TRY(db_keys_unlock(db, &header));
     FTK_TRY(db_log_kind_check(db, &header));
     db_archiving_resolve(db, header.flags);
     db_header_adopt(db, &header);
@@ -665,6 +659,7 @@ db_free(kiln_db *db)
     ftk_cond_release(&db->early.changed);
     window_release(db);
     commit_watch_release(&db->watch);
+    ftk_cipher_close(db->keys.data);
     ftk_free(db->path);
     ftk_free(db->rfl_path);
     ftk_free(db);
@@ -729,6 +724,10 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
     if (db->early_bytes_min == 0)
         db->early_bytes_min = EARLY_BYTES_MIN;
     options_resolve(db, options);
+    if (db->handle != db)
+        db_keys_inherit(db, &db->handle->keys);
+    else if (environment != NULL && environment->keys != NULL)
+        db_keys_inherit(db, environment->keys);
     if (environment != NULL && environment->external_log) {
         db->options.flags |= KILN_EXTERNAL_LOG;
         db->sink = environment->sink;

@@ -34,9 +34,7 @@ struct db_environment {
     kiln_db *handle;        /* the guest that it works for, whose directory it uses; may be NULL */
     bool external_log;      /* as KILN_EXTERNAL_LOG, whatever the options say */
     struct db_sink *sink;   /* with external_log: it is replicated; may be NULL */
-    /* An open database whose data key and envelope this one takes, in place of options.secret.  The
-     * new one is not encrypted if that one is not.  May be NULL. */
-    kiln_db *keys_of;
+    const struct db_keys *keys; /* used in place of options.secret; may be NULL */
 };
 ftk_status db_open(const char *path, const kiln_options *options,
                    const struct db_environment *environment, kiln_db **db_out);

@@ -7,7 +7,6 @@
 
 /* open.c */
 unsigned db_data_flags(const kiln_db *db);
-void db_identity_set(kiln_db *db, const uint8_t identity[16]);
 void db_header_adopt(kiln_db *db, const struct header *header);
 void db_archiving_resolve(kiln_db *db, uint32_t header_flags);
 ftk_status db_cache_check(const kiln_db *db, uint32_t page_bytes);

@@ -5,6 +5,7 @@
 #include "engine/db/txn.h"
 #include "engine/maintain/merger.h"
 #include "engine/open/durable_pin.h"
+#include "engine/open/keys.h"
 #include "engine/open/log_place.h"
 #include "engine/open/marked_pages.h"
 #include "engine/open/open_internal.h"
@@ -20,10 +21,13 @@ static ftk_status
 spill_open(void *context, struct ftk_file **file_out)
 {
     const kiln_db *db = context;
+    ftk_status rc = ftk_temp_file_open(db->dir, ".", file_out);
 
-    if (ftk_temp_file_open(db->dir, ".", file_out) == FTK_OK)
-        return FTK_OK;
-    return ftk_temp_file_open(NULL, ftk_temp_dir(), file_out);
+    if (rc != FTK_OK)
+        rc = ftk_temp_file_open(NULL, ftk_temp_dir(), file_out);
+    if (rc == FTK_OK)
+        (*file_out)->pages = db->data->pages;
+    return rc;
 }
 
 static ftk_status
@@ -62,8 +66,7 @@ storage_open(kiln_db *db, uint64_t births, struct header *header)
     FTK_TRY(files_open(db));
     FTK_TRY(durable_header_read(db->data_cached, header));
     FTK_TRY(db_log_kind_check(db, header));
-    db->page_bytes = header->page_bytes;
-    db_identity_set(db, header->identity);
+    FTK_TRY(db_keys_unlock(db, header));
     FTK_TRY(db_cache_check(db, db->page_bytes));
     FTK_TRY(db_cache_open(db));
     FTK_TRY(durable_mark_with_map(db, db->data, UINT64_MAX, header, &db->space));
@@ -142,7 +145,7 @@ overlay_replay(kiln_db *db, uint64_t lsn_start, uint64_t lsn_end)
     if (lsn_start < db->newest.lsn)
         return FTK_FAIL(FTK_CORRUPT, "%s: its log position has moved backward", db->path);
     FTK_TRY(log_place_open(db, &dir));
-    FTK_TRY(rfl_peek_open(dir, db->identity, lsn_start, lsn_end, &db->restored_log));
+    FTK_TRY(rfl_peek_open(dir, db->identity, db->keys.data, lsn_start, lsn_end, &db->restored_log));
     txn_log_pass(db, lsn_start);
     rc = recovery_run(db);
 out:

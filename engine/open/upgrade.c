@@ -131,32 +131,31 @@ out:
 
 /* An empty data.kdb.new with the owner and the permissions of the old file. */
 static ftk_status
-new_file_make(const kiln_db *db, const struct source *source)
+new_file_make(const kiln_db *db, struct ftk_file *old)
 {
     struct ftk_file *file = NULL;
     ftk_status rc;
 
     FTK_TRY(remove_if_present(db, DATA_FILE_NEW));
     FTK_TRY(ftk_file_open_in(db->dir, DATA_FILE_NEW, FTK_OPEN_CREATE | FTK_OPEN_EXCLUSIVE, &file));
-    ftk_file_rights_take(file, source->data, FTK_RIGHTS_SAME);
+    ftk_file_rights_take(file, old, FTK_RIGHTS_SAME);
 out:
     ftk_file_close(file);
     return rc;
 }
 
+/* Step 1.  It frees `target`. */
 static ftk_status
-convert_on_disk(kiln_db *db, const struct source *source)
+new_file_fill(kiln_db *db, kiln_db *target, ftk_status (*fill)(void *context, kiln_db *target),
+              void *context)
 {
-    kiln_db *target = NULL;
     struct ftk_error why;
-    ftk_status rc = target_new(db, source, &target);
+    ftk_status rc;
 
-    if (rc != FTK_OK)
-        return rc;
     target->dir = db->dir;
     target->lock_file = db->lock_file;
-    FTK_TRY(new_file_make(db, source));
-    FTK_TRY(target_fill(db, target, source));
+    FTK_TRY(new_file_make(db, target->model));
+    FTK_TRY(fill(context, target));
     rc = close_note_put(target);
 out:
     why = *ftk_error_last();
@@ -168,6 +167,30 @@ out:
         (void)remove_if_present(db, DATA_FILE_NEW);
     ftk_error_set(&why);
     return rc;
+}
+
+struct conversion {
+    kiln_db *db;
+    const struct source *source;
+};
+
+static ftk_status
+conversion_fill(void *context, kiln_db *target)
+{
+    const struct conversion *conversion = context;
+
+    return target_fill(conversion->db, target, conversion->source);
+}
+
+static ftk_status
+convert_on_disk(kiln_db *db, const struct source *source)
+{
+    kiln_db *target = NULL;
+    ftk_status rc = target_new(db, source, &target);
+
+    if (rc != FTK_OK)
+        return rc;
+    return new_file_fill(db, target, conversion_fill, &(struct conversion){db, source});
 }
 
 /* The renames would replace the link, and so move the data to the disk of the directory. */
@@ -182,6 +205,20 @@ link_refuse(const kiln_db *db)
     return FTK_FAIL(FTK_UNSUPPORTED,
                     DATA_FILE " is a symbolic link; move the directory to the disk of the link's "
                               "target, replace the link with that file, and open it there");
+}
+
+ftk_status
+upgrade_replace(kiln_db *db, kiln_db *target, ftk_status (*fill)(void *context, kiln_db *target),
+                void *context)
+{
+    ftk_status rc = link_refuse(db);
+
+    if (rc != FTK_OK) {
+        db_free(target);
+        return rc;
+    }
+    rc = new_file_fill(db, target, fill, context);
+    return rc != FTK_OK ? rc : ftk_dir_rename(db->dir, DATA_FILE, DATA_FILE_REPLACED);
 }
 
 static ftk_status
@@ -244,7 +281,8 @@ headers_read(const kiln_db *db, struct header *old_out, struct header *new_out)
     ftk_status rc;
 
     FTK_TRY(ftk_file_open_in(db->dir, DATA_FILE_REPLACED, FTK_OPEN_READ_ONLY, &old));
-    FTK_TRY(format1_header_read(old, old_out));
+    rc = format1_header_read(old, old_out);
+    FTK_TRY(rc == FTK_VERSION ? header_read(old, old_out, &whole) : rc);
     FTK_TRY(ftk_file_open_in(db->dir, DATA_FILE, FTK_OPEN_READ_ONLY, &current));
     rc = header_read(current, new_out, &whole);
 out:
@@ -279,8 +317,8 @@ upgrade_resume(kiln_db *db, bool *pending_out)
         return rc == FTK_NOTFOUND ? FTK_OK : rc;
     if (db->read_only)
         return FTK_FAIL(FTK_VERSION,
-                        "%s: its conversion from data format 1 was interrupted; open it for "
-                        "writing once (kiln recover)",
+                        "%s: its conversion was interrupted; open it for writing once (kiln "
+                        "recover)",
                         db->path);
     FTK_TRY(ftk_dir_sync(db->dir));
     rc = ftk_dir_identify(db->dir, DATA_FILE, &found);
@@ -290,7 +328,8 @@ upgrade_resume(kiln_db *db, bool *pending_out)
         goto out;
     FTK_TRY(ftk_dir_sync(db->dir));
     rc = headers_read(db, &old, &current);
-    if (rc == FTK_VERSION) /* old files were put back: their log must stay */
+    if (rc == FTK_VERSION || /* old files were put back: their log must stay */
+        (rc == FTK_OK && memcmp(old.identity, current.identity, sizeof(old.identity)) == 0))
         rc = FTK_FAIL(FTK_VERSION,
                       "%s: " DATA_FILE_REPLACED " does not belong to this " DATA_FILE
                       "; move it away",

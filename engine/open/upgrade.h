@@ -17,6 +17,8 @@
  *
  * Before step 2 the old data file and log are unchanged, and the next open starts over.  After it,
  * data.kdb.replaced makes the next open for writing continue at step 3.
+ *
+ * Encrypting or decrypting a database in place takes the same steps (engine/rescue/recrypt.h).
  */
 #ifndef ENGINE_UPGRADE_H
 #define ENGINE_UPGRADE_H
@@ -33,6 +35,10 @@
  * those of kiln_open.
  */
 ftk_status upgrade_begin(kiln_db *db, bool *pending_out);
+/* Steps 1 and 2, for a locked database whose db->data is open.  `target` comes from db_new and is
+ * freed.  `fill` calls db_create_data on it.  errors: FTK_UNSUPPORTED, and those of `fill`. */
+ftk_status upgrade_replace(kiln_db *db, kiln_db *target,
+                           ftk_status (*fill)(void *context, kiln_db *target), void *context);
 /* Steps 3 and 4, if an earlier open stopped after step 2.  A read-only open gets FTK_VERSION. */
 ftk_status upgrade_resume(kiln_db *db, bool *pending_out);
 /* FTK_NOTFOUND if there is no data.kdb and no conversion stopped between steps 2 and 3. */

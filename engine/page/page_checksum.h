@@ -5,6 +5,14 @@
 
 #include "engine/page/page_format.h"
 #include "ftk/checksum.h"
+#include "ftk/cipher.h"
+
+/* The part of a page that a node may use.  The rest is zero when the checksum is computed. */
+static inline uint32_t
+page_node_bytes(uint32_t page_bytes, bool encrypted)
+{
+    return encrypted ? page_bytes - FTK_CIPHER_TRAILER_BYTES : page_bytes;
+}
 
 /* Covers every byte after the checksum field.  `salt` ties the page to its database. */
 static inline uint64_t

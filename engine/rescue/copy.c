@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/rescue/copy.c -- kiln_copy: a snapshot is put into a draft, in the order of its keys. */
+#include "engine/rescue/copy.h"
+
+#include "engine/open/keys.h"
 #include "engine/rescue/room.h"
 #include "engine/tree/cursor.h"
 #include "engine/tree/layers.h"
@@ -11,7 +14,7 @@ struct copy {
     kiln_copy_options options;
     kiln_txn *txn; /* of the original */
     struct room room;
-    struct draft draft;
+    struct draft *draft;
     uint64_t done, total; /* keys */
     uint64_t colls;
     uint64_t untold; /* bytes */
@@ -67,12 +70,12 @@ item_copy(struct copy *copy, kiln_coll coll, kiln_cursor *cursor)
     copy->done++;
     copy->untold += key.size + (entry.large ? value_ref_size(entry.value) : entry.value_size);
     if (!entry.large) {
-        rc = draft_put(&copy->draft, coll, key, (kiln_slice){entry.value, entry.value_size});
+        rc = draft_put(copy->draft, coll, key, (kiln_slice){entry.value, entry.value_size});
         goto out;
     }
     copy->ref = entry.value;
     copy->offset = 0;
-    rc = draft_put_read(&copy->draft, coll, key, value_ref_size(entry.value), &source);
+    rc = draft_put_read(copy->draft, coll, key, value_ref_size(entry.value), &source);
     if (rc == FTK_CANCELED) {
         ftk_error_set(&copy->error);
         rc = copy->error.status;
@@ -92,13 +95,13 @@ coll_copy(void *context, kiln_coll coll, const struct tree *listed, const uint8_
 
     if (coll == 0 || name_size > KILN_COLLECTION_NAME_MAX)
         return FTK_FAIL(FTK_CORRUPT, "catalog entry of collection %u is malformed", coll);
-    FTK_TRY(coll_create_numbered(copy->draft.txn, coll, tree.flags, name, name_size));
+    FTK_TRY(coll_create_numbered(copy->draft->txn, coll, tree.flags, name, name_size));
     FTK_TRY(cursor_open_tree(copy->txn, &tree, KILN_CURSOR_SCAN, &cursor));
     for (rc = cursor_first(cursor); rc == FTK_OK; rc = cursor_next(cursor)) {
         FTK_TRY(item_copy(copy, coll, cursor));
         if (copy->untold < TELL_BYTES)
             continue;
-        FTK_TRY(draft_commit_if_due(&copy->draft));
+        FTK_TRY(draft_commit_if_due(copy->draft));
         FTK_TRY(tell(copy));
     }
     if (rc == FTK_NOTFOUND)
@@ -174,41 +177,78 @@ out:
 }
 
 static ftk_status
+colls_copy(struct copy *copy)
+{
+    ftk_status rc = coll_each(copy->txn, coll_copy, copy);
+
+    if (rc == FTK_OK && copy->done != copy->total)
+        rc = FTK_FAIL(FTK_CORRUPT, "%s has %llu keys, but its catalog counts %llu",
+                      copy->txn->db->path, (unsigned long long)copy->done,
+                      (unsigned long long)copy->total);
+    return rc != FTK_OK ? rc : tell(copy);
+}
+
+ftk_status
+copy_contents(kiln_txn *txn, const kiln_copy_options *options, struct draft *draft)
+{
+    struct copy copy = {.options = *options, .txn = txn, .draft = draft};
+    ftk_status rc = coll_each(txn, coll_count, &copy);
+
+    return rc != FTK_OK ? rc : colls_copy(&copy);
+}
+
+ftk_status
+copy_options_read(const kiln_copy_options *given, kiln_copy_options *options_out)
+{
+    ftk_status rc = FTK_OK;
+
+    kiln_copy_options_init(options_out);
+    if (given != NULL)
+        rc = struct_options_read(given, "kiln_copy_options", options_out, sizeof(*options_out));
+    if (rc == FTK_OK && (options_out->flags & ~(uint64_t)KILN_COPY_DECRYPTED) != 0)
+        rc = FTK_FAIL(FTK_INVALID, "unknown flags %#llx", (unsigned long long)options_out->flags);
+    if (rc == FTK_OK && options_out->flags != 0 && options_out->secret != NULL)
+        rc = FTK_FAIL(FTK_INVALID, "KILN_COPY_DECRYPTED cannot be combined with a secret");
+    return rc;
+}
+
+static ftk_status
 copy_run(struct copy *copy, const char *path)
 {
     kiln_db *db = copy->txn->db;
     struct draft_model model = {.db = db,
                                 .page_bytes = copy->options.page_bytes,
                                 .external_log = (db->options.flags & KILN_EXTERNAL_LOG) != 0 &&
-                                                !db_is_replica(db)};
+                                                !db_is_replica(db),
+                                .secret = copy->options.secret};
+    struct db_keys keys;
     ftk_status rc;
 
+    if (copy->options.flags == 0 && model.secret == NULL) {
+        FTK_TRY(db_keys_current(db, &keys));
+        model.keys = &keys;
+    }
     FTK_TRY(coll_each(copy->txn, coll_count, copy)); /* behind it the reader has its snapshot */
     if (model.page_bytes == 0)
         model.page_bytes = db->page_bytes;
     model.applied = copy->txn->snapshot.applied;
     model.coll_next = copy->txn->snapshot.coll_next;
     FTK_TRY(copy_fits(copy, path, &model));
-    FTK_TRY(draft_begin(&copy->draft, path, &model));
-    FTK_TRY(coll_each(copy->txn, coll_copy, copy));
-    if (copy->done != copy->total)
-        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "%s has %llu keys, but its catalog counts %llu", db->path,
-                         (unsigned long long)copy->done, (unsigned long long)copy->total));
-    FTK_TRY(tell(copy));
-    rc = draft_finish(&copy->draft);
+    FTK_TRY(draft_begin(copy->draft, path, &model));
+    FTK_TRY(colls_copy(copy));
+    rc = draft_finish(copy->draft);
 out:
-    draft_release(&copy->draft);
+    draft_release(copy->draft);
     return rc;
 }
 
 kiln_status
 kiln_copy(kiln_db *db, const char *path, const kiln_copy_options *options)
 {
-    struct copy copy = {.options = KILN_COPY_OPTIONS_INIT};
-    ftk_status rc = FTK_OK;
+    struct draft draft = {0};
+    struct copy copy = {.draft = &draft};
+    ftk_status rc = copy_options_read(options, &copy.options);
 
-    if (options != NULL)
-        rc = struct_options_read(options, "kiln_copy_options", &copy.options, sizeof(copy.options));
     if (rc == FTK_OK)
         rc = txn_begin(db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &copy.txn);
     if (rc == FTK_OK)

@@ -7,8 +7,8 @@ enum {
     SMALL_BYTES_MAX = PAGE_BYTES_MAX / 4, /* of a value that stands in a leaf */
 };
 
-static ftk_status
-txn_next(struct draft *draft)
+ftk_status
+draft_txn_begin(struct draft *draft)
 {
     ftk_status rc = txn_begin(draft->db, KILN_WRITE, KILN_LAZY, UINT32_MAX, &draft->txn);
 
@@ -33,7 +33,8 @@ draft_begin(struct draft *draft, const char *path, const struct draft_model *mod
                                          .manual = model->db->manual,
                                          .aio_kind = model->db->aio_kind,
                                          .unnamed = true,
-                                         .model = model->db->data};
+                                         .model = model->db->data,
+                                         .keys = model->keys};
     kiln_options options = KILN_OPTIONS_INIT;
     ftk_status rc;
 
@@ -43,9 +44,10 @@ draft_begin(struct draft *draft, const char *path, const struct draft_model *mod
                     (model->db->options.flags & KILN_NO_DIRECT_IO) |
                     (model->external_log ? KILN_EXTERNAL_LOG : 0u);
     options.page_bytes = model->page_bytes;
+    options.secret = model->secret;
     options.rfl_segment_bytes = RFL_SEGMENT_BYTES_MIN; /* nothing is logged */
     FTK_TRY(db_open(path, &options, &environment, &draft->db));
-    FTK_TRY(txn_next(draft));
+    FTK_TRY(draft_txn_begin(draft));
     if (model->coll_next > draft->db->coll_next)
         draft->db->coll_next = model->coll_next;
     draft->txn->snapshot.applied = model->applied;
@@ -91,7 +93,7 @@ draft_commit(struct draft *draft)
     ftk_status rc = txn_commit(draft->txn);
 
     draft->txn = NULL;
-    return rc != FTK_OK ? rc : txn_next(draft);
+    return rc != FTK_OK ? rc : draft_txn_begin(draft);
 }
 
 ftk_status
@@ -99,7 +101,7 @@ draft_abort(struct draft *draft)
 {
     txn_abort(draft->txn);
     draft->txn = NULL;
-    return txn_next(draft);
+    return draft_txn_begin(draft);
 }
 
 ftk_status

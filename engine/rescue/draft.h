@@ -17,7 +17,9 @@ struct draft {
 
 /* What a draft takes over from the database that it is made of. */
 struct draft_model {
-    const kiln_db *db; /* for its disk, and whether it has threads */
+    const kiln_db *db;          /* for its disk, and whether it has threads */
+    const struct db_keys *keys; /* its data key and envelope; NULL: see `secret` */
+    const kiln_secret *secret;  /* for a new data key; NULL: it is not encrypted */
     uint32_t page_bytes;
     bool external_log;
     uint64_t applied;
@@ -28,6 +30,8 @@ struct ftk_disk *draft_disk(const struct draft_model *model); /* where it is mad
 /* Behind room_init, for the open would make a file "lock" in the directory of a database.
  * errors: those of kiln_open.  draft_release is due either way. */
 ftk_status draft_begin(struct draft *draft, const char *path, const struct draft_model *model);
+/* The first transaction, for a caller that has set draft->db itself. */
+ftk_status draft_txn_begin(struct draft *draft);
 ftk_status draft_put(struct draft *draft, kiln_coll coll, kiln_slice key, kiln_slice value);
 /* A value that `source` reads in pieces.  FTK_CANCELED: it gave up, and the key is unchanged. */
 ftk_status draft_put_read(struct draft *draft, kiln_coll coll, kiln_slice key, uint64_t size,

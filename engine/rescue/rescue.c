@@ -150,6 +150,7 @@ stages_run(struct rescue *rescue, const char *new_path)
     const struct db_snapshot *snapshot = &rescue->header.snapshot;
     struct extension_mend_calls calls = {loss_tell, mend_step, rescue, false};
     struct draft_model model = {.db = rescue->source,
+                                .keys = &rescue->source->keys,
                                 .page_bytes = rescue->header.page_bytes,
                                 .external_log = (rescue->header.flags & HEADER_EXTERNAL_LOG) != 0 &&
                                                 !db_is_replica(rescue->source),
@@ -194,6 +195,7 @@ rescue_run(const char *path, const char *new_path, const kiln_rescue_options *op
 
     kiln_rescue_result_init(result_out);
     source.flags = KILN_OPEN_READONLY;
+    source.secret = options->secret;
     FTK_TRY(FTK_NEW(&rescue));
     rescue->options = *options;
     rescue->result = *result_out;

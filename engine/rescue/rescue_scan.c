@@ -50,7 +50,7 @@ node_at(const struct rescue_scan *scan, uint32_t level)
     uint32_t bytes = scan->rescue->source->page_bytes;
 
     FTK_ASSERT(level <= TREE_HEIGHT_MAX);
-    return (struct node){scan->memory + (size_t)level * bytes, bytes};
+    return (struct node){scan->memory + (size_t)level * bytes, scan->rescue->source->node_bytes};
 }
 
 /* FTK_CORRUPT says no more than that there is nothing to be found. */
@@ -123,7 +123,7 @@ file_scan(struct rescue_scan *scan)
         (void)ftk_file_read_around(rescue->source->data, scan->memory, count * page_bytes,
                                    first * page_bytes);
         for (uint64_t i = 0; i < count; i++) {
-            struct node node = {scan->memory + i * page_bytes, page_bytes};
+            struct node node = {scan->memory + i * page_bytes, rescue->source->node_bytes};
             if (!(rescue->marks[first + i] & MARK_REACHED) && node.page[PAGE_TYPE] != 0 &&
                 rescue__page_check(rescue, first + i, node.page) == FTK_OK)
                 page_note(scan, first + i, node);

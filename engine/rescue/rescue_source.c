@@ -3,9 +3,9 @@
  * engine/rescue/rescue_source.c -- the damaged database: who it is, which checkpoint it has, which
  * pages that reaches, and its pages.  Rules 1 to 3 of engine/rescue/README.md.
  */
+#include "engine/open/keys.h"
 #include "engine/open/log_place.h"
 #include "engine/rescue/rescue_internal.h"
-#include "ftk/checksum.h"
 #include "ftk/mem.h"
 #include "rfl/rfl_salvage.h"
 
@@ -40,10 +40,10 @@ rescue__page_check(const struct rescue *rescue, uint64_t page, const uint8_t *me
 {
     if (!db_page_is_sealed(rescue->source, page, memory))
         return FTK_FAIL(FTK_CORRUPT, "page %llu fails its checksum", (unsigned long long)page);
-    if (memory[PAGE_TYPE] == PAGE_MAP || node_level(memory) >= TREE_HEIGHT_MAX ||
-        node_count(memory) == 0)
+    if ((memory[PAGE_TYPE] != PAGE_LEAF && memory[PAGE_TYPE] != PAGE_INNER) ||
+        node_level(memory) >= TREE_HEIGHT_MAX || node_count(memory) == 0)
         return FTK_FAIL(FTK_CORRUPT, "page %llu is not a tree page", (unsigned long long)page);
-    return node_validate(memory, rescue->source->page_bytes, page, true);
+    return node_validate(memory, rescue->source->node_bytes, page, true);
 }
 
 ftk_status
@@ -128,14 +128,6 @@ identities_add(struct rescue *rescue, struct clues *clues)
     return rc == FTK_NOMEM ? rc : FTK_OK;
 }
 
-static void
-source_is(kiln_db *source, const uint8_t identity[16], uint32_t page_bytes)
-{
-    memcpy(source->identity, identity, sizeof(source->identity));
-    source->salt = ftk_checksum(identity, sizeof(source->identity), 0);
-    source->page_bytes = page_bytes;
-}
-
 /* Does any page among these bytes of the file have the checksum of this identity and page size? */
 static bool
 guess_fits(kiln_db *source, const uint8_t *bytes, uint64_t offset)
@@ -160,7 +152,7 @@ identity_guess(struct rescue *rescue, const struct clues *clues, uint64_t file_b
         (void)ftk_file_read_around(source->data, bytes, PROBE_BYTES, offset);
         for (uint32_t size = PAGE_BYTES_MIN; size <= PAGE_BYTES_MAX; size *= 2) {
             for (uint32_t i = 0; i < clues->identity_count; i++) {
-                source_is(source, clues->identities[i], size);
+                db_shape_set(source, clues->identities[i], size);
                 if (guess_fits(source, bytes, offset))
                     goto out;
             }
@@ -363,7 +355,12 @@ rescue__source_open(struct rescue *rescue)
     FTK_TRY(blocks_read(rescue, &clues));
     FTK_TRY(log_dir_open(rescue));
     if (rescue->header.checkpoint > 0) {
-        source_is(source, rescue->header.identity, rescue->header.page_bytes);
+        FTK_TRY(db_keys_unlock(source, &rescue->header));
+    } else if (source->options.secret != NULL) {
+        FTK_TRY(FTK_FAIL(FTK_CORRUPT,
+                         "%s: all four copies of the header are damaged, and only they have the "
+                         "data key: restore a backup",
+                         source->data->path));
     } else {
         FTK_TRY(identities_add(rescue, &clues));
         FTK_TRY(identity_guess(rescue, &clues, file_bytes));

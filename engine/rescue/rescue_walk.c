@@ -171,6 +171,7 @@ run_load(struct large *large, uint64_t first, uint64_t bytes)
         if (!value_page_is_sealed(rescue->source, &run, large->piece, i))
             FTK_TRY(FTK_FAIL(FTK_CORRUPT, "page %llu of a large value fails its checksum",
                              (unsigned long long)(first + i)));
+    value_run_unframe(rescue->source, &run, large->piece);
     rc = rescue__step(rescue, bytes);
 out:
     return rc;
@@ -495,13 +496,13 @@ rescue__walk(struct rescue *rescue, struct rescue_tree *tree, struct page_ref re
 {
     uint64_t page = page_ref_id(ref);
     uint8_t *mark = &rescue->marks[page < rescue->pages ? page : rescue->pages];
-    struct node node = {NULL, rescue->source->page_bytes};
+    struct node node = {NULL, rescue->source->node_bytes};
     ftk_status rc;
 
     if (tree->stale && !(*mark & MARK_UNSURE))
         return FTK_OK;
-    FTK_TRY(rescue__step(rescue, node.bytes));
-    FTK_TRY(ftk_alloc(node.bytes, (void **)&node.page));
+    FTK_TRY(rescue__step(rescue, rescue->source->page_bytes));
+    FTK_TRY(ftk_alloc(rescue->source->page_bytes, (void **)&node.page));
     rc = rescue__page_get(rescue, ref, level, node.page);
     if (rc == FTK_OK && (*mark & MARK_REACHED))
         rc = FTK_FAIL(FTK_CORRUPT, "page %llu is referenced twice", (unsigned long long)page);

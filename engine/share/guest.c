@@ -4,6 +4,7 @@
 
 #include "engine/db/extension.h"
 #include "engine/open/durable_pin.h"
+#include "engine/open/keys.h"
 #include "engine/open/monitor_door.h"
 #include "engine/open/open.h"
 #include "ftk/clock.h"
@@ -262,6 +263,15 @@ out:
     return rc;
 }
 
+static ftk_status
+guest_unlock_keys(kiln_db *handle)
+{
+    struct header header;
+    ftk_status rc = durable_header_read(handle->data, &header);
+
+    return rc != FTK_OK ? rc : db_keys_unlock(handle, &header);
+}
+
 /* Later views and the takeover use the options again, when the program's pointers may be gone. */
 static ftk_status
 first_view_build(struct guest *guest)
@@ -299,6 +309,7 @@ guest_open(const char *path, const kiln_options *options, kiln_db **handle_out)
 
     FTK_TRY(db_new(path, options, NULL, &handle));
     FTK_TRY(guest_attach(handle));
+    FTK_TRY(guest_unlock_keys(handle));
     FTK_TRY(first_view_build(handle->guest));
     FTK_TRY(keeper_start(handle->guest));
     *handle_out = handle;

@@ -21,7 +21,8 @@ enum { RING_MARK_READS_LOG = 1, RING_TOKEN_MIN = 2 };
 struct ring {
     struct ring_shared *shared; /* NULL: not attached */
     struct ftk_file *file;
-    const char *path; /* of the database, for messages; borrowed */
+    const char *path;           /* of the database, for messages; borrowed */
+    const struct db_keys *keys; /* of the database; with a data key, commits are encrypted */
     uint64_t token;
     bool writable;
 };
@@ -54,7 +55,7 @@ struct ring_commit {
 };
 
 /* By the holder of the lock, for the commit after `head`. */
-bool ring_has_room(const struct ring *ring, uint64_t sequence, size_t size);
+bool ring_has_room(const struct ring *ring, uint64_t sequence, size_t ops_bytes);
 void ring_append(struct ring *ring, const struct ring_commit *commit);
 /* Are the commits in (after, last] worth a transaction of their own?  It is only an estimate. */
 bool ring_is_much(const struct ring *ring, uint64_t after, uint64_t last);

@@ -3,7 +3,8 @@
  * engine/share/ring_commits.c -- the commits in the ring, their outcomes, and waiting for them.
  *
  * A reader takes no lock, and may be overtaken.  It copies a commit and then verifies the copy's
- * checksum, which also covers the sequence.
+ * checksum, which also covers the sequence.  In an encrypted database the ring has each commit as a
+ * message (ftk/cipher.h), and its tag takes the place of the checksum.
  */
 #include <string.h>
 
@@ -47,10 +48,46 @@ commit_checksum(const struct ring_commit *commit)
                         ftk_checksum(fields, sizeof(fields), 0));
 }
 
+static size_t
+stored_bytes(const struct ring *ring, size_t ops_bytes)
+{
+    return ring->keys->data != NULL ? ops_bytes + FTK_CIPHER_TRAILER_BYTES : ops_bytes;
+}
+
+struct commit_context {
+    uint8_t use[8];
+    uint64_t sequence, generation, flags;
+};
+
+static struct ftk_span
+commit_context(const struct ring_commit *commit, struct commit_context *memory)
+{
+    *memory = (struct commit_context){
+        {FTK_CIPHER_FOR_RING}, commit->sequence, commit->generation, commit->flags};
+    return (struct ftk_span){(const uint8_t *)memory, sizeof(*memory)};
+}
+
+/* `buffer` has the stored bytes of `commit`, and keeps its operations. */
+static bool
+commit_verify(const struct ring *ring, struct ring_commit *commit, struct ftk_buffer *buffer)
+{
+    struct commit_context context;
+
+    if (ring->keys->data == NULL)
+        return commit_checksum(commit) == LOAD(&entry_at(ring, commit->sequence)->checksum);
+    if (!ftk_cipher_decrypt(ring->keys->data, commit_context(commit, &context), commit->ops,
+                            buffer->bytes))
+        return false;
+    buffer->size -= FTK_CIPHER_TRAILER_BYTES;
+    commit->ops = ftk_buffer_span(buffer);
+    return true;
+}
+
 bool
-ring_has_room(const struct ring *ring, uint64_t sequence, size_t size)
+ring_has_room(const struct ring *ring, uint64_t sequence, size_t ops_bytes)
 {
     const uint64_t written = atomic_load(&ring->shared->written);
+    const size_t size = stored_bytes(ring, ops_bytes);
 
     return sequence - written < RING_ENTRIES &&
            offset_choose(ring, sequence, size) + size - entry_end(ring, written) <= RING_BYTES;
@@ -74,18 +111,24 @@ ring_is_large(const struct ring *ring, uint64_t sequence)
 void
 ring_append(struct ring *ring, const struct ring_commit *commit)
 {
-    const uint64_t offset = offset_choose(ring, commit->sequence, commit->ops.size);
+    const size_t size = stored_bytes(ring, commit->ops.size);
+    const uint64_t offset = offset_choose(ring, commit->sequence, size);
     struct ring_entry *entry = entry_at(ring, commit->sequence);
+    uint8_t *to = ring->shared->bytes + offset % RING_BYTES;
+    struct ftk_cipher *cipher = ring->keys->data;
+    struct commit_context context;
 
     FTK_ASSERT(ring->writable && commit->ops.size <= RING_COMMIT_BYTES_MAX);
     ring_lsn_clear(ring, commit->sequence);
-    if (commit->ops.size > 0)
-        memcpy(ring->shared->bytes + offset % RING_BYTES, commit->ops.bytes, commit->ops.size);
+    if (cipher != NULL)
+        ftk_cipher_encrypt(cipher, NULL, commit_context(commit, &context), commit->ops, to);
+    else if (commit->ops.size > 0)
+        memcpy(to, commit->ops.bytes, commit->ops.size);
     STORE(&entry->generation, commit->generation);
     STORE(&entry->offset, offset);
-    STORE(&entry->size, (uint32_t)commit->ops.size);
+    STORE(&entry->size, (uint32_t)size);
     STORE(&entry->flags, commit->flags);
-    STORE(&entry->checksum, commit_checksum(commit));
+    STORE(&entry->checksum, cipher != NULL ? 0 : commit_checksum(commit));
     if (commit->flags & (RING_LARGE | RING_ALTERS))
         atomic_store(&ring->shared->barrier, commit->sequence);
     atomic_store(&ring->shared->head, commit->sequence);
@@ -98,14 +141,14 @@ ring_read(const struct ring *ring, uint64_t sequence, struct ftk_buffer *buffer,
     struct ring_entry *entry = entry_at(ring, sequence);
     const uint64_t offset = LOAD(&entry->offset) % RING_BYTES, size = LOAD(&entry->size);
 
-    if (size <= RING_COMMIT_BYTES_MAX && offset + size <= RING_BYTES) {
+    if (size <= stored_bytes(ring, RING_COMMIT_BYTES_MAX) && offset + size <= RING_BYTES) {
         ftk_buffer_clear(buffer);
         ftk_buffer_add(buffer, ring->shared->bytes + offset, size);
         if (buffer->failed)
             return ftk_buffer_status(buffer);
         *commit_out = (struct ring_commit){sequence, LOAD(&entry->generation), LOAD(&entry->flags),
                                            ftk_buffer_span(buffer)};
-        if (commit_checksum(commit_out) == LOAD(&entry->checksum))
+        if (commit_verify(ring, commit_out, buffer))
             return FTK_OK;
     }
     return FTK_ANSWER(FTK_NOTFOUND, "a commit in " RING_FILE " fails its checksum");

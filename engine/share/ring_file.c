@@ -58,8 +58,10 @@ file_open(struct ring *ring, const kiln_db *db)
     uint64_t random;
 
     ftk_random_system(&random, sizeof(random));
-    *ring = (struct ring){
-        .path = db->path, .token = RING_TOKEN_MIN + (random >> 2), .writable = !db->read_only};
+    *ring = (struct ring){.path = db->path,
+                          .keys = &db->keys,
+                          .token = RING_TOKEN_MIN + (random >> 2),
+                          .writable = !db->read_only};
     return ftk_file_open_in(db->dir, RING_FILE,
                             FTK_OPEN_LOCKABLE | (ring->writable ? 0 : FTK_OPEN_READ_ONLY),
                             &ring->file);

@@ -20,7 +20,8 @@ struct spool_label {
 struct spool {
     struct ftk_file *file; /* NULL: none */
     struct spool_label label;
-    uint64_t offset; /* of the next record to read */
+    struct ftk_cipher *cipher; /* of a reader: the database's data key, or NULL */
+    uint64_t offset;           /* of the next record to read */
 };
 
 /* The first call creates the file.  `db` gives the directory, and the permissions of data.kdb. */

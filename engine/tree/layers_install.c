@@ -85,10 +85,10 @@ leaves_append(kiln_txn *txn, struct tree *tree, const struct ftk_buffer *leaves)
 {
     ftk_status rc = FTK_OK;
 
-    FTK_ASSERT(leaves->size % txn->db->page_bytes == 0);
-    space_prefer_low(txn->db->space, output_lane(tree), leaves->size / txn->db->page_bytes);
-    for (size_t at = 0; at < leaves->size; at += txn->db->page_bytes) {
-        const struct node leaf = {leaves->bytes + at, txn->db->page_bytes};
+    FTK_ASSERT(leaves->size % txn->db->node_bytes == 0);
+    space_prefer_low(txn->db->space, output_lane(tree), leaves->size / txn->db->node_bytes);
+    for (size_t at = 0; at < leaves->size; at += txn->db->node_bytes) {
+        const struct node leaf = {leaves->bytes + at, txn->db->node_bytes};
 
         FTK_TRY(txn_prepare(txn, tree_pages_needed(tree), txn->writer.removes));
         if (at + leaf.bytes < leaves->size) /* another core may have built the next leaf */
@@ -335,7 +335,7 @@ piece_leaves(const kiln_txn *txn, const struct layers_piece *piece)
 
     for (uint32_t i = 0; i < piece->inputs && piece->absorbs; i++)
         keys += piece->input[i].taken[LAYER_PUTS] + piece->input[i].taken[LAYER_DELETES];
-    return keys + keys / 2 + piece->output[LAYER_PUTS].size / txn->db->page_bytes;
+    return keys + keys / 2 + piece->output[LAYER_PUTS].size / txn->db->node_bytes;
 }
 
 /* On a full disk, a merge into the base borrows from the reserve.  Its inputs repay that at the

@@ -84,7 +84,7 @@ pack_init(struct builder *builder, const struct layer *output, uint32_t kind)
     like[PAGE_HEAD_BYTES] = flags & CATALOG_U64_KEYS ? 2 : 4;
     node_pack_init(&builder->packs[kind],
                    (uint8_t *)builder->memory + kind * node_pack_memory(page_bytes),
-                   (struct node){like, page_bytes});
+                   (struct node){like, builder->txn->db->node_bytes});
 }
 
 /* Write the pack as leaves.  Unless `all` is set, the entries of the last leaf stay in it. */

@@ -56,7 +56,7 @@ tree_check_page(const kiln_txn *txn, struct page_ref ref, uint32_t level)
 static inline struct node
 tree_node(const kiln_txn *txn, uint64_t page_id)
 {
-    return (struct node){cache_address(txn->fast, page_id), txn->db->page_bytes};
+    return (struct node){cache_address(txn->fast, page_id), txn->db->node_bytes};
 }
 
 /* The reference to a page of this transaction, as its parent must have it. */
@@ -484,6 +484,8 @@ value_is_contiguous(const kiln_db *db, uint64_t size)
 struct value_run value_run_make(const kiln_db *db, uint64_t first, uint64_t bytes, uint64_t birth);
 bool value_page_is_sealed(const kiln_db *db, const struct value_run *run, const uint8_t *memory,
                           uint32_t page);
+/* Move the content of such a run to the start of `memory`, in one piece. */
+void value_run_unframe(const kiln_db *db, const struct value_run *run, uint8_t *memory);
 
 /*
  * Write a value into runs, in parts: begin, then next and filled until done == size, then end (*ref

@@ -79,7 +79,7 @@ merge_with(kiln_txn *txn, const struct tree *tree, struct tree_path *path, uint3
     uint64_t sibling = page_ref_id(sibling_ref);
     uint32_t separator_size;
     uint8_t separator[NODE_KEY_MAX];
-    struct node mine, other, fresh = {txn->writer.page_scratch, txn->db->page_bytes};
+    struct node mine, other, fresh = {txn->writer.page_scratch, txn->db->node_bytes};
     ftk_status rc = tree_use(txn, tree, sibling, 0, again_out);
 
     if (rc == FTK_OK && *again_out && d + 1 == path->depth)

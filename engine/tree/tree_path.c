@@ -134,7 +134,7 @@ static inline ftk_status
 descend(kiln_txn *txn, const struct tree *tree, const void *key, size_t key_size, enum edge edge,
         unsigned fetch_flags, struct tree_path *path)
 {
-    uint32_t page_bytes = txn->db->page_bytes;
+    uint32_t node_bytes = txn->db->node_bytes;
     struct cache_entry *entry;
     struct page_ref ref;
     uint64_t settled = 0;
@@ -169,7 +169,7 @@ restart:
                 tree_walk_missing(txn_walk(txn, tree), id);
             goto restart;
         }
-        struct node node = {cache_frame_address(txn->fast, cache_entry_frame(entry)), page_bytes};
+        struct node node = {cache_frame_address(txn->fast, cache_entry_frame(entry)), node_bytes};
         if (level == 0)
             leaf_ahead(txn, tree, node.page);
         if (FTK_UNLIKELY(!tree_page_fits(node.page, ref, level))) {

@@ -130,7 +130,7 @@ stretch_judge(kiln_txn *txn, const struct stretch *stretch, uint32_t *passed_out
         sum += room[i];
         while (first <= i && (room[first] == 0 || i - first >= TREE_REFILL_LEAVES))
             sum -= room[first++];
-        *due_out = sum >= txn->db->page_bytes;
+        *due_out = sum >= txn->db->node_bytes;
     }
     *passed_out = *due_out || (!stretch->last && first > 0) ? first : stretch->count;
 out:

@@ -17,9 +17,13 @@
  *    (value_runs_drop): nothing else makes any from the value's beginning until it is in its place.
  * 4. The seed of the checksums has the birth of the value in it: what another value left in these
  *    pages, checksums included, does not pass for this one.
+ * 5. In an encrypted database a run is *framed*: each page has its own header and checksum
+ *    (engine/page/value_page.h), and there is no tail.  A part is filled in one piece, and is spread
+ *    over its pages when it is closed.
  */
 #include <string.h>
 
+#include "engine/page/value_page.h"
 #include "engine/tree/tree.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
@@ -37,6 +41,19 @@ sums_offset(uint64_t bytes)
     return (bytes + 7) & ~UINT64_C(7);
 }
 
+static bool
+is_framed(const kiln_db *db)
+{
+    return db->keys.data != NULL;
+}
+
+/* Of content, in each page. */
+static uint64_t
+content_bytes(const kiln_db *db)
+{
+    return is_framed(db) ? value_page_bytes(db->page_bytes) : db->page_bytes;
+}
+
 static struct value_run
 run_of(const kiln_db *db, uint64_t first, uint64_t bytes, uint64_t birth)
 {
@@ -44,11 +61,15 @@ run_of(const kiln_db *db, uint64_t first, uint64_t bytes, uint64_t birth)
     uint64_t page = db->page_bytes;
     uint8_t seed[8];
 
+    FTK_ASSERT(bytes > 0 && bytes <= LARGE_PIECE_BYTES);
+    if (is_framed(db)) {
+        run.data_pages = run.tail_at = run.pages = value_page_count(db->page_bytes, bytes);
+        return run;
+    }
     ftk_put_le64(seed, birth);
     run.seed = db->salt ^ ftk_checksum(seed, sizeof(seed), 0);
     run.data_pages = (uint32_t)((bytes + page - 1) / page);
     run.tail_at = (uint32_t)(sums_offset(bytes) / page);
-    FTK_ASSERT(bytes > 0 && bytes <= LARGE_PIECE_BYTES);
     run.pages = (uint32_t)((sums_offset(bytes) + UINT64_C(8) * run.data_pages + page - 1) / page);
     return run;
 }
@@ -90,9 +111,37 @@ value_page_is_sealed(const kiln_db *db, const struct value_run *run, const uint8
     uint64_t at = (uint64_t)page * db->page_bytes, left = run->bytes - at;
 
     FTK_ASSERT(page < run->data_pages);
+    if (is_framed(db))
+        return value_page_belongs(memory + at, run->birth) &&
+               ftk_get_le64(memory + at + PAGE_CHECKSUM) ==
+                   page_checksum(memory + at, db->page_bytes, run->first + page, db->salt);
     return ftk_get_le64(memory + sums_offset(run->bytes) + UINT64_C(8) * page) ==
            ftk_checksum(memory + at, left < db->page_bytes ? (size_t)left : db->page_bytes,
                         (run->first + page) ^ run->seed);
+}
+
+/* Content of a run in memory, from byte `at` on.  `to` may be `memory`. */
+static void
+content_copy(const kiln_db *db, const uint8_t *memory, uint64_t at, uint8_t *to, size_t size)
+{
+    const uint64_t each = content_bytes(db);
+
+    if (!is_framed(db)) {
+        memcpy(to, memory + at, size);
+        return;
+    }
+    for (size_t part; size > 0; at += part, to += part, size -= part) {
+        part = each - at % each < size ? (size_t)(each - at % each) : size;
+        memmove(to, memory + at / each * db->page_bytes + VALUE_PAGE_HEADER_BYTES + at % each,
+                part);
+    }
+}
+
+void
+value_run_unframe(const kiln_db *db, const struct value_run *run, uint8_t *memory)
+{
+    if (is_framed(db))
+        content_copy(db, memory, 0, memory, (size_t)run->bytes);
 }
 
 /* ---- write ----------------------------------------------------------------------------------- */
@@ -122,7 +171,7 @@ run_open(kiln_txn *txn, struct value_writer *writer, uint64_t bytes)
     struct value_run run = run_of(txn->db, 0, bytes, writer->birth);
     ftk_status rc = txn_run_alloc(txn, run.pages, &run.first);
 
-    if (rc == FTK_OK)
+    if (rc == FTK_OK && run.tail_at < run.pages)
         rc = txn_run_pages(txn, run.first + run.tail_at, run.pages - run.tail_at);
     if (rc != FTK_OK)
         return rc;
@@ -136,7 +185,7 @@ run_open(kiln_txn *txn, struct value_writer *writer, uint64_t bytes)
 static void
 part_pages(const kiln_txn *txn, const struct value_writer *writer, uint32_t *from, uint32_t *to)
 {
-    uint64_t page = txn->db->page_bytes;
+    uint64_t page = content_bytes(txn->db);
     uint64_t end = (writer->run_done + writer->part + page - 1) / page;
 
     *from = (uint32_t)(writer->run_done / page);
@@ -150,11 +199,12 @@ static ftk_status
 part_open(kiln_txn *txn, struct value_writer *writer)
 {
     uint64_t left = writer->run.bytes - writer->run_done;
+    uint64_t most = VALUE_PART_BYTES / txn->db->page_bytes * content_bytes(txn->db);
     uint32_t from, to;
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(writer->open && writer->part == 0 && left > 0);
-    writer->part = left < VALUE_PART_BYTES ? (uint32_t)left : VALUE_PART_BYTES;
+    writer->part = (uint32_t)(left < most ? left : most);
     part_pages(txn, writer, &from, &to);
     if (from < to)
         rc = txn_run_pages(txn, writer->run.first + from, to - from);
@@ -177,6 +227,32 @@ gaps_clear(const kiln_txn *txn, const struct value_run *run)
     memset(sums_end, 0, (size_t)(end - sums_end));
 }
 
+/* Rule 5: part_close of a framed run.  The last page moves first, so nothing is overwritten. */
+static void
+framed_part_close(kiln_txn *txn, struct value_writer *writer)
+{
+    const kiln_db *db = txn->db;
+    const struct value_run *run = &writer->run;
+    const size_t each = (size_t)content_bytes(db);
+    uint32_t from, to;
+
+    part_pages(txn, writer, &from, &to);
+    uint8_t *memory = run_memory(txn, run) + (size_t)from * db->page_bytes;
+    for (size_t i = to - from, end = writer->part; i-- > 0; end = i * each) {
+        const uint64_t id = run->first + from + i;
+        uint8_t *page = memory + i * db->page_bytes;
+
+        FTK_ASSERT(cache_is_fresh(txn->fast, id));
+        memmove(page + VALUE_PAGE_HEADER_BYTES, memory + i * each, end - i * each);
+        value_page_frame(page, db->page_bytes, end - i * each, run->birth);
+        ftk_put_le64(page + PAGE_CHECKSUM, page_checksum(page, db->page_bytes, id, db->salt));
+    }
+    writer->run_done += writer->part;
+    writer->part = 0;
+    writer->open = writer->run_done < run->bytes;
+    cache_dirty_run(txn->cache, run->first + from, to - from);
+}
+
 /* The part is filled: sealed and dirty; with the last one the tail, too.  Nothing is stored behind
  * that: from when it is dirty a page of a value may be written by any checkpoint, and evicted by
  * anyone. */
@@ -187,6 +263,10 @@ part_close(kiln_txn *txn, struct value_writer *writer)
     uint64_t page = txn->db->page_bytes;
     uint32_t first = (uint32_t)(writer->run_done / page), behind, from, to;
 
+    if (is_framed(txn->db)) {
+        framed_part_close(txn, writer);
+        return;
+    }
     part_pages(txn, writer, &from, &to);
     writer->run_done += writer->part;
     writer->part = 0;
@@ -219,7 +299,8 @@ value_writer_next(kiln_txn *txn, struct value_writer *writer, uint8_t **memory_o
         rc = part_open(txn, writer);
     if (rc != FTK_OK)
         return rc;
-    *memory_out = run_memory(txn, &writer->run) + writer->run_done;
+    *memory_out = run_memory(txn, &writer->run) +
+                  writer->run_done / content_bytes(txn->db) * txn->db->page_bytes;
     *size_out = writer->part;
     return FTK_OK;
 }
@@ -279,7 +360,7 @@ run_verify(const kiln_txn *txn, const struct value_run *run, uint32_t page)
 {
     if (page >= run->data_pages) /* checksums alone: the pages that they are of will tell */
         return FTK_OK;
-    if (ftk_get_le64(run_sum_at(txn, run, page)) == run_sum(txn, run, page))
+    if (value_page_is_sealed(txn->db, run, run_memory(txn, run), page))
         return FTK_OK;
     return FTK_FAIL(FTK_CORRUPT, "large value: page %llu fails its checksum",
                     (unsigned long long)run->first + page);
@@ -423,10 +504,12 @@ run_find(kiln_txn *txn, const uint8_t *ref, uint64_t offset, struct value_run *r
     FTK_ASSERT(offset < size);
     if (list_count(size) > 1) {
         struct value_run list = list_run(txn, ref);
+        uint8_t id[LARGE_ID_BYTES];
         rc = run_hold(txn, &list, 0, list.data_pages);
         if (rc != FTK_OK)
             return rc;
-        page = page_get_le48(run_memory(txn, &list) + i * LARGE_ID_BYTES);
+        content_copy(txn->db, run_memory(txn, &list), i * LARGE_ID_BYTES, id, sizeof(id));
+        page = page_get_le48(id);
         run_release(txn, &list, 0, list.data_pages);
     }
     *run_out =
@@ -437,7 +520,7 @@ run_find(kiln_txn *txn, const uint8_t *ref, uint64_t offset, struct value_run *r
 ftk_status
 value_read(kiln_txn *txn, const uint8_t *ref, uint64_t offset, void *buffer, size_t size)
 {
-    uint64_t page = txn->db->page_bytes;
+    uint64_t page = content_bytes(txn->db);
     uint8_t *to = buffer;
 
     while (size > 0) {
@@ -454,7 +537,7 @@ value_read(kiln_txn *txn, const uint8_t *ref, uint64_t offset, void *buffer, siz
             return rc;
         if (most > end * page - at)
             most = end * page - at;
-        memcpy(to, run_memory(txn, &run) + at, (size_t)most);
+        content_copy(txn->db, run_memory(txn, &run), at, to, (size_t)most);
         run_release(txn, &run, first, end);
         to += most;
         offset += most;
@@ -480,7 +563,9 @@ value_pin(kiln_txn *txn, const uint8_t *ref, struct lent_run *run_out, kiln_slic
     if (rc != FTK_OK)
         return rc;
     *run_out = (struct lent_run){run.first, run.pages, NULL};
-    *value_out = (kiln_slice){run_memory(txn, &run), (size_t)size};
+    FTK_ASSERT(value_is_contiguous(txn->db, size));
+    *value_out = (kiln_slice){
+        run_memory(txn, &run) + (is_framed(txn->db) ? VALUE_PAGE_HEADER_BYTES : 0), (size_t)size};
     return FTK_OK;
 }
 

@@ -70,11 +70,13 @@ enum db_job_kind {
     DB_JOB_SETTLE,
     DB_JOB_ARCHIVE,
     DB_JOB_TASKS, /* let the tasks advance briefly.  FTK_TIMEOUT: there may be more to do */
+    DB_JOB_SECRET,
 };
 struct db_job {
     enum db_job_kind kind;
-    uint32_t work;        /* of DB_JOB_TASKS: one kiln_tasks_step of this size; 0: a short wait */
-    uint64_t deadline_ns; /* for the owner's reply; 0: none */
+    uint32_t work;         /* of DB_JOB_TASKS: one kiln_tasks_step of this size; 0: a short wait */
+    const uint8_t *change; /* of DB_JOB_SECRET: engine/open/keys.h */
+    uint64_t deadline_ns;  /* for the owner's reply; 0: none */
     int (*progress)(void *context, uint64_t done, uint64_t total); /* may be NULL */
     void *context;
 };

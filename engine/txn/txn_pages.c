@@ -522,7 +522,7 @@ txn_page_own(kiln_txn *txn, uint64_t page_id, uint32_t lane)
 {
     uint8_t *from = cache_address(txn->fast, page_id);
     uint64_t birth = node_birth(from);
-    uint32_t bytes = txn->db->page_bytes;
+    uint32_t bytes = txn->db->node_bytes;
     uint64_t page;
     uint8_t *to;
     uint32_t arrays, heap;

@@ -445,7 +445,7 @@ static void
 leaf_undo(struct window *window, struct window_leaf *leaf)
 {
     kiln_txn *txn = window->txn;
-    struct node node = {cache_address(txn->fast, leaf->page), txn->db->page_bytes};
+    struct node node = {cache_address(txn->fast, leaf->page), txn->db->node_bytes};
 
     FTK_ASSERT(cache_is_dirty(txn->fast, leaf->page));
     FTK_ASSERT(node_birth(node.page) > window->above && node_birth(node.page) <= window->base);

@@ -6,6 +6,7 @@
  * 2. Each case starts with no fault armed, no directory, and the generator of the run's seed.
  */
 #include "tests/support/test.h"
+#include "tests/support/forced_encryption.h"
 
 #include <CUnit/Basic.h>
 #include <errno.h>
@@ -417,6 +418,7 @@ test_main(const char *suite_name, const struct test_case *cases, size_t count, i
     run.program = argv[0];
     run.seed = env_number("KILN_SEED", 1);
     layers_test_seed = env_number("KILN_TEST_LAYERS", 0);
+    test_encryption_reset();
     if (argc == 2 && strcmp(argv[1], "--list") == 0) {
         for (size_t i = 0; i < count; i++)
             printf("%s\n", cases[i].name);
