@@ -11,6 +11,7 @@
 #include "kilnd/kilnd_heap.h"
 #include "kilnd/kilnd_internal.h"
 #include "kilnd/kilnd_log.h"
+#include "kilnd/kilnd_secret.h"
 #include "kilnd/kilnd_system.h"
 #include "kilnd/kilnd_temp.h"
 
@@ -158,6 +159,20 @@ out:
     return rc;
 }
 
+/* The host keeps a copy of the secret. */
+static ftk_status
+host_open_with_secret(struct kilnd *kilnd, struct host_options *options)
+{
+    struct kilnd_secret secret;
+    ftk_status rc = kilnd_secret_load(&kilnd->options, &secret, &options->database.secret);
+
+    if (rc == FTK_OK)
+        rc = host_open(&kilnd->host, options);
+    options->database.secret = NULL;
+    kilnd_secret_erase(&secret);
+    return rc;
+}
+
 static ftk_status
 host_begin(struct kilnd *kilnd)
 {
@@ -185,7 +200,7 @@ host_begin(struct kilnd *kilnd)
     options.database.cache_bytes = number(kilnd, KILND_CACHE);
     kilnd__services_init(kilnd);
     FTK_TRY(descriptors_share(kilnd, &options.lingering_max));
-    FTK_TRY(host_open(&kilnd->host, &options));
+    FTK_TRY(host_open_with_secret(kilnd, &options));
     FTK_TRY(clients_listen(kilnd));
     rc = host_start(&kilnd->host);
     if (rc == FTK_EXISTS && options.node.found)
@@ -223,7 +238,7 @@ serve(struct kilnd *kilnd)
     ftk_log(&kilnd->log, FTK_LOG_INFO, "kilnd %s starting as process %ld in the directory %s",
             kiln_version(), (long)getpid(), text(kilnd, KILND_DIR));
     rc = host_begin(kilnd);
-    no_member = rc == FTK_STATE;
+    no_member = rc == FTK_STATE || rc == FTK_BAD_SECRET;
     FTK_TRY(rc);
     FTK_TRY(kilnd_temp_init(text(kilnd, KILND_DIR)));
     FTK_TRY(server_start(kilnd));
@@ -236,7 +251,7 @@ serve(struct kilnd *kilnd)
     if (failure != NULL) {
         ftk_error_set(failure);
         rc = failure->status;
-        no_member = rc == FTK_STATE;
+        no_member = rc == FTK_STATE || rc == FTK_BAD_SECRET;
     }
 out:
     if (rc != FTK_OK)

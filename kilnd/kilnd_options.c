@@ -57,6 +57,14 @@ static const struct row rows[KILND_OPTIONS] = {
         {FTK_NUMBER_TIME, 0, UINT64_C(365) * 24 * 3600 * 1000}},
     [KILND_PASSWORD_FILE] = {"password-file", PATH, "FILE", NULL,
         "file whose first line is the client password", {0}},
+    [KILND_KEY_FILE] = {"key-file", PATH, "FILE", NULL,
+        "encrypt all data on disk with the key in this file; the same on all nodes", {0}},
+    [KILND_PASSPHRASE_FILE] = {"passphrase-file", PATH, "FILE", NULL,
+        "the same with the passphrase in the first line of this file", {0}},
+    [KILND_FALLBACK_KEY_FILE] = {"fallback-key-file", PATH, "FILE", NULL,
+        "a second key that is accepted, while the cluster changes its key", {0}},
+    [KILND_FALLBACK_PASSPHRASE_FILE] = {"fallback-passphrase-file", PATH, "FILE", NULL,
+        "the same with a passphrase", {0}},
     [KILND_TLS_CA] = {"tls-ca", PATH, "FILE", NULL,
         "use TLS, and accept only certificates from this CA", {0}},
     [KILND_TLS_CERT] = {"tls-cert", PATH, "FILE", NULL,
@@ -391,6 +399,25 @@ tls_finish(struct kilnd_options *options)
     return option_take(options, KILND_TLS_CLIENTS, tls ? "yes" : "no", KILND_BY_DEFAULT, "");
 }
 
+static ftk_status
+secrets_check(const struct kilnd_options *options)
+{
+    const struct kilnd_value *at = options->at;
+    int secrets =
+        (at[KILND_KEY_FILE].text[0] != '\0') + (at[KILND_PASSPHRASE_FILE].text[0] != '\0');
+    int fallbacks = (at[KILND_FALLBACK_KEY_FILE].text[0] != '\0') +
+                    (at[KILND_FALLBACK_PASSPHRASE_FILE].text[0] != '\0');
+
+    if (secrets > 1)
+        return FTK_FAIL(FTK_INVALID, "--key-file and --passphrase-file exclude each other");
+    if (fallbacks > 1)
+        return FTK_FAIL(FTK_INVALID,
+                        "--fallback-key-file and --fallback-passphrase-file exclude each other");
+    if (fallbacks > secrets)
+        return FTK_FAIL(FTK_INVALID, "a fallback needs --key-file or --passphrase-file");
+    return FTK_OK;
+}
+
 ftk_status
 kilnd_options_finish(struct kilnd_options *options)
 {
@@ -406,6 +433,7 @@ kilnd_options_finish(struct kilnd_options *options)
                         "--election (%.20s) must be at least twice --heartbeat (%.20s)",
                         options->at[KILND_ELECTION].text, options->at[KILND_HEARTBEAT].text);
     FTK_TRY(tls_finish(options));
+    FTK_TRY(secrets_check(options));
     FTK_TRY(address_derive(options, KILND_PEER_LISTEN, &listen, port + PEER_PORT_DISTANCE));
     FTK_TRY(address_derive(options, KILND_ANNOUNCE, &listen, port));
     FTK_TRY(announced_check(options, KILND_ANNOUNCE));

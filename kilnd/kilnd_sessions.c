@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 
 #include "batch/batch_sql.h"
+#include "kilnd/kilnd_input.h"
 #include "protocol/resp/resp_parse.h"
 #include "sql/sql_classify.h"
 
@@ -52,6 +53,9 @@ input_map(struct run *run)
         (status.st_size > 0 &&
          (bytes = mmap(NULL, (size_t)status.st_size, PROT_READ, MAP_PRIVATE, fd, 0)) == MAP_FAILED))
         return FTK_FAIL(FTK_NOMEM, "the node cannot read the parameters: %s", strerror(errno));
+    if (S_ISSOCK(status.st_mode))
+        return FTK_FAIL(FTK_TOOBIG, "an encrypted node accepts up to %u MiB of parameters",
+                        KILND_INPUT_MEMORY_MAX >> 20);
     if (bytes != NULL) {
         run->input = bytes;
         run->input_bytes = (size_t)status.st_size;

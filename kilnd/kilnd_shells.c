@@ -2,9 +2,6 @@
 /* kilnd/kilnd_shells.c -- see kilnd_shells.h. */
 #include "kilnd/kilnd_shells.h"
 
-#include <errno.h>
-#include <fcntl.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
@@ -14,9 +11,9 @@
 #include "ftk/clock.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
-#include "ftk/temp_space.h"
 #include "kiln_sql.h"
 #include "kilnd/kilnd_heap.h"
+#include "kilnd/kilnd_input.h"
 #include "kilnd/kilnd_internal.h"
 #include "kilnd/kilnd_sessions.h"
 #include "kilnd/kilnd_temp.h"
@@ -42,9 +39,7 @@ struct server_shell {
 
     /* The thread's own. */
     struct utils_shell state;
-    int input; /* a temporary file without a name; -1: none */
-    uint64_t input_bytes;
-    struct ftk_temp_claim input_claim;
+    struct kilnd_input input;
     struct ftk_buffer mark;
 
     struct ftk_mutex mutex; /* guards the rest */
@@ -77,7 +72,7 @@ client_await(struct server_shell *shell, uint64_t since_ns)
         return false;
     if (writes && shell->deposed)
         ftk_error_copy(&shell->failure, FTK_FAIL(FTK_NOT_LEADER, "the leader has changed"));
-    else if (!writes && shell->input < 0)
+    else if (!writes && !shell->input.held)
         ftk_cond_wait(&shell->wake, &shell->mutex);
     else if (!ftk_cond_wait_until(&shell->wake, &shell->mutex,
                                   since_ns + IDLE_SECONDS * UINT64_C(1000000000)))
@@ -141,39 +136,6 @@ remember(void *context, kiln_txn *txn, struct ftk_span mark)
 }
 
 static ftk_status
-input_fail(void)
-{
-    return FTK_FAIL(errno == ENOSPC ? FTK_NOSPACE : FTK_IO, "the node cannot store the input: %s",
-                    strerror(errno));
-}
-
-static ftk_status
-input_add(struct server_shell *shell, struct ftk_span bytes)
-{
-    char path[PATH_MAX];
-    ftk_status rc =
-        ftk_temp_claim(&shell->input_claim, shell->shells->dir, shell->input_bytes + bytes.size);
-    struct ftk_error cause;
-
-    if (rc != FTK_OK) {
-        ftk_error_copy(&cause, rc);
-        return FTK_FAIL(rc, "the node cannot store the input: %.200s", cause.text);
-    }
-    if (shell->input < 0) {
-        snprintf(path, sizeof(path), "%s/input-XXXXXX", shell->shells->dir);
-        if ((shell->input = mkostemp(path, O_CLOEXEC)) < 0)
-            return input_fail();
-        unlink(path);
-    }
-    errno = ENOSPC; /* also the cause of a short write */
-    if (bytes.size > 0 && pwrite(shell->input, bytes.bytes, bytes.size,
-                                 (off_t)shell->input_bytes) != (ssize_t)bytes.size)
-        return input_fail();
-    shell->input_bytes += bytes.size;
-    return FTK_OK;
-}
-
-static ftk_status
 command_run(struct server_shell *shell, int *exit_status_out)
 {
     bool identified = shell->request.client_size > 0;
@@ -189,11 +151,7 @@ command_run(struct server_shell *shell, int *exit_status_out)
     char *word = (char *)shell->request.bytes.bytes;
     ftk_status rc;
 
-    request.input = shell->input >= 0 ? fdopen(shell->input, "r") : fopen("/dev/null", "re");
-    if (request.input == NULL)
-        return input_fail();
-    shell->input = -1;
-    shell->input_bytes = 0;
+    FTK_TRY(kilnd_input_read(&shell->input, &request.input));
     FTK_TRY(ftk_zalloc((shell->request.count + 1) * sizeof(char *), (void **)&request.words));
     for (int i = 0; i < request.count; i++, word += strlen(word) + 1)
         request.words[i] = word;
@@ -201,8 +159,7 @@ command_run(struct server_shell *shell, int *exit_status_out)
              ? kilnd_session_serve(&shell->state, &request, exit_status_out)
              : utils_serve(&shell->state, &request, exit_status_out);
 out:
-    fclose(request.input);
-    ftk_temp_release(&shell->input_claim);
+    kilnd_input_end(&shell->input);
     ftk_free(request.words);
     return rc;
 }
@@ -233,7 +190,7 @@ shell_work(void *context)
         kilnd_temp_charge(
             (struct server_owner){.user = shell->owner.user, .writes = shell->writing});
         rc = shell->request.kind == SHELL_INPUT
-                 ? input_add(shell, ftk_buffer_span(&shell->request.bytes))
+                 ? kilnd_input_add(&shell->input, ftk_buffer_span(&shell->request.bytes))
                  : command_run(shell, &exit_status);
         ftk_mutex_lock(&shell->mutex);
         if (rc != FTK_OK)
@@ -244,7 +201,7 @@ shell_work(void *context)
         shell->exit_status = exit_status;
         shell->txn = txn_kind(&shell->state);
         shell->outcome = shell->txn != 0     ? SHELL_IN_TXN
-                         : shell->input >= 0 ? SHELL_HOLDING
+                         : shell->input.held ? SHELL_HOLDING
                                              : SHELL_ENDED;
         since_ns = ftk_clock_ns();
         eventfd_write(shell->shells->bell, 1);
@@ -257,9 +214,7 @@ shell_work(void *context)
     kiln_sql_close(shell->state.sql);
     kiln_txn_abort(shell->state.txn);
     (void)kiln_close(shell->state.db); /* it only releases the handle */
-    if (shell->input >= 0)
-        close(shell->input);
-    ftk_temp_release(&shell->input_claim);
+    kilnd_input_end(&shell->input);
     shell->exited = true;
     eventfd_write(shell->shells->bell, 1);
 }
@@ -307,7 +262,8 @@ shell_open(void *context, uint32_t group, struct server_owner owner,
     shell->shells = shells;
     shell->group = group;
     shell->owner = owner;
-    shell->input = -1;
+    shell->input =
+        (struct kilnd_input){.dir = shells->dir, .encrypts = shells->host->secret != NULL};
     ftk_mutex_init(&shell->mutex);
     ftk_cond_init(&shell->wake);
     FTK_TRY(databases_acquire(shells->host->databases, group, &shell->state.db));

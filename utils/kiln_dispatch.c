@@ -245,6 +245,10 @@ command_route(const struct utils_call *call)
     if (command->run == utils_restore && utils_given(call, UTILS_COPIES) &&
         !utils_is_set(call->arguments[1]))
         return utils_usage_fault(call, "--copies needs the backup of a partitioned database");
+    if (command->run == utils_restore && !remote &&
+        (utils_new_secret_given(call) || utils_given(call, UTILS_DECRYPT)))
+        return utils_usage_fault(call, "only a restore to an address converts; restore to the "
+                                       "directory, then use kiln copy");
     if (remote && command->run != utils_restore && utils_secret_given(call)) {
         utils_complain(call, "with an address, the nodes hold the key: give it to kilnd instead");
         return UTILS_USAGE;

@@ -30,11 +30,13 @@ struct changes_import; /* opaque: a backup stream that is being restored */
 struct changes_place {
     struct ftk_disk *disk;
     bool manual; /* no threads are started, and no call waits for one */
+    /* Of all of them; held (engine/open/secret_held.h) and borrowed.  NULL: none is encrypted. */
+    const kiln_secret *secret;
 };
 
 struct changes_options {
     struct changes_place place;
-    kiln_options database; /* KILN_EXTERNAL_LOG is implied */
+    kiln_options database; /* KILN_EXTERNAL_LOG is implied, and the secret is that of `place` */
     struct ftk_aio *aio;   /* an I/O queue that outlives the database; NULL: it opens its own */
     uint32_t doubt_ms;     /* how long a commit waits for its outcome after leadership is lost */
     bool borrows;          /* as a follower it accepts writers too: changes_loan.h */
@@ -49,7 +51,8 @@ struct changes_options {
     bool (*pump)(void *context);
 };
 
-/* The database is a follower at first.  errors: those of kiln_open. */
+/* The database is a follower at first.  If it needed a fallback, it gets the place's secret.
+ * errors: those of kiln_open. */
 ftk_status changes_open(const char *path, const struct changes_options *options,
                         struct changes **changes_out);
 /* With `checkpoint` it closes as kiln_close does; without, as a crash would.  NULL is fine.
@@ -140,17 +143,21 @@ ftk_status changes_export_next(struct changes_export *export, size_t bytes,
                                struct ftk_buffer *chunk, bool *last_out);
 void changes_export_close(struct changes_export *export); /* NULL is fine */
 
-/* Restore a backup stream to `path`, as a database without a log.  errors: those of kiln_restore,
- * from any of the three calls.  After an error only changes_import_close is legal. */
+/* Restore a backup stream to `path`, as a database without a log.  The backup must open with the
+ * place's secret, or be plain if there is none.  errors: those of kiln_restore, from any of the
+ * three calls.  After an error only changes_import_close is legal. */
 ftk_status changes_import_open(const char *path, const struct changes_place *place,
                                struct changes_import **import_out);
 ftk_status changes_import_add(struct changes_import *import, struct ftk_span bytes);
 ftk_status changes_import_end(struct changes_import *import);
 void changes_import_close(struct changes_import *import); /* NULL is fine */
-/* The same from backups that kiln_restore can read, and from an open database. */
+/* The same from backups that kiln_restore can read, and from an open database.  A secret in the
+ * options is replaced by the place's. */
 ftk_status changes_restore(const char *path, const struct changes_place *place,
                            const kiln_restore_options *options);
 ftk_status changes_copy(const char *path, const struct changes_place *place, kiln_db *source);
+/* The same key by key, so `source` may be plain or have another secret. */
+ftk_status changes_convert(const char *path, const struct changes_place *place, kiln_db *source);
 
 /* Give the database the contents of the one at `path`, a later state of the same stream, in one
  * transaction.  Readers continue meanwhile.  errors: as changes_apply; nothing has changed. */

@@ -6,6 +6,7 @@
 #include "engine/maintain/worker.h"
 #include "engine/open/monitor_door.h"
 #include "engine/open/open.h"
+#include "engine/open/secret_held.h"
 #include "engine/recovery/recovery.h"
 #include "ftk/mem.h"
 
@@ -26,6 +27,16 @@ changes_free(struct changes *changes)
     ftk_mutex_release(&changes->pins_mutex);
     ftk_mutex_release(&changes->mutex);
     ftk_free(changes);
+}
+
+static void
+close_after_error(struct changes *changes, ftk_status status)
+{
+    struct ftk_error error;
+
+    ftk_error_copy(&error, status);
+    (void)changes_close(changes, false);
+    ftk_error_set(&error);
 }
 
 ftk_status
@@ -51,10 +62,15 @@ changes_open(const char *path, const struct changes_options *options, struct cha
     changes->sink.borrows = options->borrows;
     snprintf(changes->refusal, sizeof(changes->refusal), "the database has no leader yet");
     environment.sink = &changes->sink;
-    FTK_TRY(db_open(path, &options->database, &environment, &changes->db));
+    changes->options.database.secret = options->place.secret;
+    FTK_TRY(db_open(path, &changes->options.database, &environment, &changes->db));
     changes->committed = changes_published(changes);
     if (!options->place.manual)
         db_monitor.begin(changes->db);
+    if ((rc = secret_held_renew(changes->db, options->place.secret)) != FTK_OK) {
+        close_after_error(changes, rc);
+        return rc;
+    }
     *changes_out = changes;
     changes = NULL;
 out:
@@ -250,6 +266,7 @@ changes_replace(struct changes *changes, const char *path)
     ftk_status rc;
 
     options.flags = KILN_OPEN_READONLY | KILN_NO_WARM;
+    options.secret = changes->options.place.secret;
     changes_rewind(changes);
     FTK_TRY(changes__disown(changes, COMMIT_UNKNOWN));
     FTK_TRY(db_open(path, &options, &environment, &source));
@@ -260,5 +277,36 @@ out:
     changes_rewind(changes);
     kiln_txn_abort(from);
     db_free(source);
+    return rc;
+}
+
+static void
+nothing_to_do(void *context)
+{
+    (void)context;
+}
+
+ftk_status
+changes_convert(const char *path, const struct changes_place *place, kiln_db *source)
+{
+    struct changes_options options = {.place = *place,
+                                      .database = KILN_OPTIONS_INIT,
+                                      .wake = nothing_to_do,
+                                      .release = nothing_to_do};
+    struct changes *changes = NULL;
+    kiln_txn *from = NULL;
+    ftk_status rc;
+
+    options.database.flags = KILN_CREATE | KILN_EXCLUSIVE | KILN_NO_WARM | KILN_NO_COMPACT |
+                             KILN_NO_MONITOR | KILN_MANUAL_TASKS;
+    options.database.page_bytes = source->page_bytes;
+    FTK_TRY(kiln_txn_begin(source, KILN_READ, &from));
+    FTK_TRY(changes_open(path, &options, &changes));
+    rc = contents_copy(changes, from);
+out:
+    kiln_txn_abort(from);
+    if (rc == FTK_OK)
+        return changes_close(changes, true);
+    close_after_error(changes, rc);
     return rc;
 }

@@ -9,6 +9,7 @@
 #include "engine/backup/backup.h"
 #include "engine/changes/changes_internal.h"
 #include "engine/changes/changes_pin.h"
+#include "engine/open/secret_held.h"
 #include "ftk/mem.h"
 
 enum { PIPE_BYTES = 1 << 20 };
@@ -226,15 +227,46 @@ changes_export_close(struct changes_export *export)
 
 /* ---- import ---- */
 
+static ftk_status
+secret_replace(const char *path, const struct db_environment *environment, const kiln_secret *old,
+               const kiln_secret *held)
+{
+    kiln_options options = KILN_OPTIONS_INIT;
+    kiln_db *db;
+    ftk_status rc;
+
+    options.flags = KILN_NO_WARM | KILN_NO_COMPACT | KILN_MANUAL_TASKS;
+    options.secret = old;
+    rc = db_open(path, &options, environment, &db);
+    if (rc != FTK_OK)
+        return rc;
+    rc = secret_held_renew(db, held);
+    if (rc == FTK_OK)
+        return db_close(db);
+    db_abandon(db);
+    return rc;
+}
+
 ftk_status
 changes_restore(const char *path, const struct changes_place *place,
                 const kiln_restore_options *options)
 {
     struct db_environment environment = {
         .disk = place->disk, .manual = place->manual, .external_log = true};
+    kiln_restore_options known = KILN_RESTORE_OPTIONS_INIT;
     kiln_restore_report report;
+    ftk_status rc;
 
-    return backup_restore(path, options, &environment, &report);
+    FTK_TRY(struct_options_read(options, "kiln_restore_options", &known, sizeof(known)));
+    if (known.secret != NULL && place->secret == NULL)
+        return FTK_ANSWER(FTK_BAD_SECRET, "a secret was given, but the node is not encrypted");
+    if (known.secret == NULL)
+        known.secret = place->secret;
+    FTK_TRY(backup_restore(path, &known, &environment, &report));
+    if (known.secret != place->secret)
+        rc = secret_replace(path, &environment, known.secret, place->secret);
+out:
+    return rc;
 }
 
 static kiln_status

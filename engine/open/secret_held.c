@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "engine/txn/db_state.h"
 #include "ftk/mem.h"
 #include "ftk/random.h"
 #include "ftk/thread.h"
@@ -218,12 +219,18 @@ secret_held_check(const kiln_secret *secret, const uint8_t envelope[ENVELOPE_BYT
     return rc;
 }
 
-bool
-secret_held_is_current(const kiln_secret *secret, const uint8_t envelope[ENVELOPE_BYTES])
+ftk_status
+secret_held_renew(kiln_db *db, const kiln_secret *secret)
 {
-    struct held *held = secret->context;
+    const uint8_t *envelope = db->keys.envelope;
+    struct held *held;
 
-    if (secret->passphrase != NULL && memcmp(held->salt, envelope + ENVELOPE_SALT, SALT_BYTES) != 0)
-        return false;
-    return link_check(held, envelope, true) == FTK_OK;
+    if (secret == NULL)
+        return FTK_OK;
+    held = secret->context;
+    if ((secret->passphrase == NULL ||
+         memcmp(held->salt, envelope + ENVELOPE_SALT, SALT_BYTES) == 0) &&
+        link_check(held, envelope, true) == FTK_OK)
+        return FTK_OK;
+    return kiln_secret_change(db, secret);
 }

@@ -18,8 +18,9 @@ void secret_held_release(kiln_secret *held); /* erases it; NULL is fine */
 
 /* Use the salt of this envelope for new ones.  No other thread may use the secret yet. */
 void secret_held_salt_adopt(kiln_secret *held, const uint8_t envelope[ENVELOPE_BYTES]);
-/* The envelope opens without a fallback, and has the salt that a new one would get. */
-bool secret_held_is_current(const kiln_secret *held, const uint8_t envelope[ENVELOPE_BYTES]);
+/* Give a database that was just opened this secret and its salt, unless it has them or `held` is
+ * NULL.  errors: those of kiln_secret_change. */
+ftk_status secret_held_renew(kiln_db *db, const kiln_secret *held);
 /* As secret_envelope_open, without the key.  Unless `may_block`, it returns FTK_WOULDBLOCK in place
  * of running scrypt. */
 ftk_status secret_held_check(const kiln_secret *held, const uint8_t envelope[ENVELOPE_BYTES],

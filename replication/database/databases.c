@@ -207,13 +207,16 @@ ftk_status
 databases_seed(struct databases *set, const struct catalog_database *entry, kiln_db *source,
                const kiln_restore_options *restore)
 {
+    const struct changes_place *place = &set->options.place;
     char *path = NULL;
     ftk_status rc;
 
     FTK_TRY(databases__dir_make(set));
     FTK_TRY(dir_path(set, entry, "", &path));
-    rc = source != NULL ? changes_copy(path, &set->options.place, source)
-                        : changes_restore(path, &set->options.place, restore);
+    if (source == NULL)
+        rc = changes_restore(path, place, restore);
+    else
+        rc = (place->secret != NULL ? changes_convert : changes_copy)(path, place, source);
     if (rc != FTK_OK)
         dir_remove(set, path, NULL);
 out:
@@ -246,6 +249,7 @@ databases_seed_read(struct databases *set, const struct catalog_database *entry,
 
     *db_out = NULL;
     options.flags = KILN_OPEN_READONLY | KILN_EXTERNAL_LOG | KILN_NO_WARM;
+    options.secret = set->options.place.secret;
     FTK_TRY(dir_path(set, entry, "", &path));
     rc = kiln_open(path, &options, db_out);
 out:

@@ -7,7 +7,9 @@
 #include <unistd.h>
 
 #include "engine/api/api_unbound.h"
+#include "engine/open/secret_held.h"
 #include "ftk/random.h"
+#include "replication/database/log_key.h"
 #include "replication/host/host_internal.h"
 #include "replication/store/store.h"
 #include "rfl/streams.h"
@@ -25,6 +27,8 @@ host_open(struct host *host, const struct host_options *options)
 
     host->options = *options;
     host->peers = host__peer_service(host);
+    host->options.database.secret = NULL;
+    FTK_TRY(secret_hold(options->database.secret, &host->secret));
     FTK_TRY(ftk_strdup(options->dir, &host->dir));
     FTK_TRY(host__loop_open(host));
     FTK_TRY(kilnd_net_open(&net, &host->net));
@@ -94,6 +98,17 @@ engine_log_set(struct host *host, kiln_options *options)
     options->log_level = (kiln_log_level)host->options.log->level_max;
 }
 
+/* Only the lock allows a change of the key file, but a wrong secret must not create a database. */
+static ftk_status
+secret_check(const struct host *host)
+{
+    struct ftk_cipher *key;
+    ftk_status rc = log_key_read(ftk_disk_native(), host->dir, host->secret, &key);
+
+    ftk_cipher_close(key);
+    return rc;
+}
+
 /* The database comes first: its lock is that of the whole directory. */
 static ftk_status
 directory_open(struct host *host)
@@ -108,19 +123,24 @@ directory_open(struct host *host)
     options.cache_bytes = host->options.database.cache_bytes;
     options.checkpoint_ms = UINT32_MAX; /* the node knows when one is worth while */
     options.recovery_ms = UINT64_MAX;
+    options.secret = host->secret;
     engine_log_set(host, &options);
     FTK_TRY(ftk_path_join(host->dir, "db", &db_path));
     FTK_TRY(ftk_path_join(host->dir, "log", &log_path));
     FTK_TRY(directory_check(host, db_path));
     FTK_TRY(directory_make(host->dir));
+    FTK_TRY(secret_check(host));
     rc = api_open_unbound(db_path, &options, &host->db);
     if (rc == FTK_INUSE)
         rc = FTK_FAIL(FTK_INUSE, "the directory %s is in use by another process", host->dir);
     FTK_TRY(rc);
+    FTK_TRY(log_key_open(streams.disk, host->dir, host->secret, &host->log_key));
+    FTK_TRY(secret_held_renew(host->db, host->secret));
     FTK_TRY(store_kiln_open(host->db, &host->store));
     FTK_TRY(machine_open(host->store, &host->machine));
     machine_refuse_unknown(host->machine);
     streams.dir = log_path;
+    streams.cipher = host->log_key;
     streams.segment_bytes = host__segment_bytes(host);
     FTK_TRY(rfl_streams_open(&streams, &host->streams));
 out:
@@ -149,7 +169,7 @@ static ftk_status
 databases_start(struct host *host)
 {
     struct databases_options options = {
-        .place = {.disk = ftk_disk_native()},
+        .place = {.disk = ftk_disk_native(), .secret = host->secret},
         .database = host->options.database,
         .doubt_ms = (uint32_t)(DOUBT_ELECTIONS * host->options.node.election_ms),
         .log = host->options.log,
@@ -183,6 +203,30 @@ out:
     return rc;
 }
 
+/* A higher cost than this node's own is refused, because a stranger may have chosen it. */
+static ftk_status
+sample_check(void *context, const uint8_t sample[NODE_SAMPLE_BYTES], bool may_block)
+{
+    if (sample[ENVELOPE_COST] > ENVELOPE_COST_DEFAULT || sample[ENVELOPE_USE] != FTK_CIPHER_FOR_KEY)
+        return FTK_BAD_SECRET;
+    return secret_held_check(context, sample, may_block);
+}
+
+static ftk_status
+sample_make(const struct host *host, struct node_secret *secret_out)
+{
+    struct ftk_cipher *unused = NULL;
+    ftk_status rc;
+
+    static_assert(NODE_SAMPLE_BYTES == ENVELOPE_BYTES, "a sample is an envelope");
+    *secret_out = (struct node_secret){.context = host->secret, .check = sample_check};
+    FTK_TRY(ftk_cipher_open(NULL, &unused));
+    rc = secret_envelope_make(host->secret, unused, secret_out->sample);
+out:
+    ftk_cipher_close(unused);
+    return rc;
+}
+
 /* What can be refused without a trace comes before a cluster is founded. */
 ftk_status
 host_start(struct host *host)
@@ -198,9 +242,15 @@ host_start(struct host *host)
             "the peer port is not authenticated or encrypted: anyone who can reach %s can read and "
             "change all data; set up TLS (kiln cluster certs)",
             host->options.peer_listen);
+    if (host->secret != NULL && !host->peers.tls)
+        ftk_log(host->options.log, FTK_LOG_WARNING,
+                "the key encrypts only files: without TLS, data crosses the network in clear text; "
+                "set up TLS (kiln cluster certs)");
     FTK_TRY(kilnd_lanes_open(host->options.read_threads, host->options.bell, &host->lanes));
     FTK_TRY(directory_open(host));
     FTK_TRY(databases_start(host));
+    if (host->secret != NULL)
+        FTK_TRY(sample_make(host, &node.secret));
     node.host = host__node_host(host);
     node.streams = host->streams;
     node.machine = host->machine;
@@ -245,6 +295,8 @@ host_close(struct host *host, bool *stuck_out)
         host->store->ops->close(host->store);
     FTK_KEEP_FIRST(close_report(host, "the log", rfl_streams_close(host->streams)));
     FTK_KEEP_FIRST(close_report(host, "the database", kiln_close(host->db)));
+    ftk_cipher_close(host->log_key);
+    secret_held_release(host->secret);
     host__tls_close(host);
     ftk_buffer_release(&host->tls_required);
     ftk_free(host->dir);

@@ -35,9 +35,11 @@ struct host_options {
     const char *dir, *peer_listen;
     struct net_tls_files tls; /* all NULL: peers do not use TLS */
     uint32_t read_threads, lingering_max;
-    /* Of these the host fills in host, streams, machine, databases, log and seed. */
+    /* Of these the host fills in host, streams, machine, databases, secret, log and seed. */
     struct node_options node;
-    kiln_options database; /* of the replicated databases; cache_bytes is for the process */
+    /* Of the replicated databases.  cache_bytes is for the process.  The secret is for all files of
+     * the node, and is borrowed until host_open returns. */
+    kiln_options database;
 };
 
 /* Each follows the one before. */
@@ -58,6 +60,8 @@ struct host {
     char *dir;
     char *tls_ca, *tls_certificate, *tls_key; /* absolute paths; NULL without TLS */
     struct ftk_buffer tls_required;           /* the frame that refuses a peer without TLS */
+    kiln_secret *secret;                      /* held; NULL: the node is not encrypted */
+    struct ftk_cipher *log_key;
 
     uv_loop_t loop;
     bool looping; /* the loop and its three handles are open */

@@ -478,6 +478,7 @@ node_status(const struct node *node, struct node_status *status)
     status->client_address = node->client_address;
     status->groups = node->options.groups;
     status->version = node->identity.version;
+    status->encrypted = secret_sample(node).size > 0;
     status->starts = node->identity.starts;
     status->log_disk_bytes = stats.disk_bytes;
     status->log_syncs = stats.syncs;

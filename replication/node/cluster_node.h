@@ -99,12 +99,24 @@ void node_link_closed(struct node_link *link, const char *reason);
 
 /* ---- life ---- */
 
+#define NODE_SAMPLE_BYTES 96
+
+/* How an encrypted node compares its secret with another node's (node_secret.c). */
+struct node_secret {
+    void *context;
+    /* Any thread.  errors: FTK_BAD_SECRET, FTK_NOMEM; FTK_WOULDBLOCK, until a call with `may_block`
+     * has returned for that sample. */
+    ftk_status (*check)(void *context, const uint8_t sample[NODE_SAMPLE_BYTES], bool may_block);
+    uint8_t sample[NODE_SAMPLE_BYTES];
+};
+
 /* A number that is 0 gets the default. */
 struct node_options {
     struct node_host host;
     struct rfl_streams *streams; /* both stay the caller's, and outlive the node */
     struct machine *machine;
     struct node_databases databases; /* all zero: the node stops if the cluster gets a database */
+    struct node_secret secret;       /* all zero: the node is not encrypted */
     const struct ftk_log *log;       /* may be NULL */
     uint64_t seed; /* of all its random numbers, ids too: another one at each start */
     /* Found a cluster whose only member is this node.  FTK_EXISTS when it is a member of one.
@@ -253,7 +265,7 @@ void node_ask_lead(struct node *node, uint32_t group);
 /*
  * Ask the node at a peer address, which waits to be joined, for the uuid and addresses that
  * NODE_JOIN needs.  Call it again until the answer has come; one address is asked at a time.
- * errors: FTK_WOULDBLOCK (no answer yet).
+ * errors: FTK_WOULDBLOCK (no answer yet), FTK_BAD_SECRET (the two nodes have different keys).
  */
 ftk_status node_identify(struct node *node, const char *peer_address, struct member *member_out);
 
@@ -289,6 +301,7 @@ struct node_status {
     uint8_t uuid[MEMBERS_UUID_BYTES], cluster[MEMBERS_UUID_BYTES];
     const char *peer_address, *client_address; /* borrowed */
     uint32_t groups, version;                  /* the number of shards, and the cluster version */
+    bool encrypted;
     uint64_t starts;
     uint64_t log_bytes, log_cache_bytes, log_disk_bytes, log_syncs, log_sync_ns;
     bool stalled; /* the log or the state cannot be written, and it tries again: a full disk */

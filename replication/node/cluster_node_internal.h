@@ -460,12 +460,14 @@ struct node {
     struct node_note notes[NODE_NOTES_MAX]; /* received, and not taken yet */
     uint32_t note_count;
     uint64_t version_greeted; /* the highest cluster version in an accepted greeting */
+    bool deriving;            /* a job derives the key for another node's sample */
 
     struct {
         char address[MEMBERS_ADDRESS_MAX];
         uint64_t dial_ms; /* not before */
         bool wanted, answered;
         struct member member;
+        char refusal[FTK_ERROR_TEXT_MAX]; /* not empty: the answer is that the secrets differ */
     } identify;
 };
 
@@ -536,12 +538,18 @@ void identity_turn(struct node *node);
 void identity_hello(const struct node *node, const struct peer *to, struct frame_hello *hello_out);
 /* It is of a run that is over, and has been overtaken by the greeting of a later one. */
 bool identity_is_late(struct node *node, const struct frame_hello *hello);
-/* The peer that a HELLO is from; or NULL, with a reason and the thread's last error. */
+/* The peer that a HELLO is from; or NULL, with a reason and the thread's last error.  With
+ * FRAME_LATER the link ends without a refusal. */
 struct peer *identity_judge(struct node *node, const struct frame_hello *hello,
                             enum frame_reason *reason_out);
 void identity_refused(struct node *node, uint32_t by, enum frame_reason reason);
 void identity_note_position(struct node *node, struct peer *peer, uint64_t position);
 uint64_t *identity_position(struct node *node);
+
+/* node_secret.c */
+struct ftk_span secret_sample(const struct node *node); /* empty: it is not encrypted */
+/* errors: FTK_BAD_SECRET; FTK_WOULDBLOCK (end the link, and the sender will dial again). */
+ftk_status secret_sample_check(struct node *node, struct ftk_span sample, const char *sender);
 
 /* node_links.c */
 struct peer *peer_find(struct node *node, uint32_t id); /* NULL: none */

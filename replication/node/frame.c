@@ -116,6 +116,7 @@ frame_hello_encode(const struct frame_hello *hello, struct ftk_buffer *buffer)
         ftk_buffer_u64(buffer, hello->history[i].nonce);
         ftk_buffer_u64(buffer, hello->history[i].position);
     }
+    ftk_buffer_add(buffer, hello->sample.bytes, hello->sample.size);
 }
 
 ftk_status
@@ -139,6 +140,8 @@ frame_hello_decode(struct ftk_span bytes, struct frame_hello *hello)
         hello->history[i].nonce = ftk_reader_u64(&reader);
         hello->history[i].position = ftk_reader_u64(&reader);
     }
+    if (reader.left.size == FRAME_SAMPLE_BYTES)
+        hello->sample = ftk_reader_span(&reader, FRAME_SAMPLE_BYTES);
     if (!ftk_reader_ended(&reader) || bulk > 1 || hello->id == 0 || hello->to_id == 0 ||
         hello->id == hello->to_id || hello->start_count == 0 ||
         hello->start_count > FRAME_STARTS_MAX || hello->starts < hello->start_count)

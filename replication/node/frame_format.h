@@ -24,7 +24,8 @@
  * adds partitions, zones and clusters of more than 16 nodes.  Version 5 adds the kinds from LOAN
  * on; it is not a cluster version, because it changes nothing that is stored.  Version 6 adds
  * NOTE, SPLIT, and free space and repair in REPORT and OVERVIEW.  It also shows that a node reads
- * dictionary format 2, and a schema with a field of type any. */
+ * dictionary format 2, a schema with a field of type any, and compressed values.  Only it has samples
+ * of secrets. */
 #define FRAME_VERSION_MAX 6
 #define FRAME_VERSION_ANY 6
 #define FRAME_VERSION_NOTES 6
@@ -110,15 +111,18 @@ struct frame {
 };
 
 enum frame_reason {
+    FRAME_LATER = 0,    /* not sent: the greeting cannot be checked yet */
     FRAME_REFUSED = 1,  /* for a reason that only the words tell */
     FRAME_REMOVED = 2,  /* the receiver is no member any more */
     FRAME_OLD_COPY = 3, /* the receiver has lost what it once had durable */
     /* In place of a greeting, because the addressee is not known (node_identify). */
-    FRAME_IDENTIFY = 4, /* which node is this? */
-    FRAME_IDENTITY = 5, /* the answer; its bytes are the uuid and the two addresses */
+    FRAME_IDENTIFY = 4,   /* which node is this?  Its bytes are the sender's sample, if any */
+    FRAME_IDENTITY = 5,   /* the answer: the uuid, the two addresses, and likewise the sample */
+    FRAME_BAD_SECRET = 6, /* the answer if the samples do not match; its bytes are words */
 };
 
 #define FRAME_STARTS_MAX 32
+#define FRAME_SAMPLE_BYTES 96
 
 /* One run of a node: a random number, and how far its log was durable in the end, or is by now. */
 struct frame_start {
@@ -127,7 +131,8 @@ struct frame_start {
 
 /*
  * bulk (1), groups (1), cluster (16), id (4), uuid (16), to_id (4), to_uuid (16), the two addresses
- * (size 1, bytes), starts (8), start_count (1), and nonce (8) and position (8) of each.
+ * (size 1, bytes), starts (8), start_count (1), and nonce (8) and position (8) of each.  An
+ * encrypted node adds its sample (node_secret.c).
  */
 struct frame_hello {
     bool bulk;
@@ -139,6 +144,7 @@ struct frame_hello {
     uint64_t starts; /* how often the sender has started; the last of these follow, in order */
     uint32_t start_count;
     struct frame_start history[FRAME_STARTS_MAX];
+    struct ftk_span sample; /* borrowed; empty: the sender is not encrypted */
 };
 
 /* A frame is added in two steps, with more of its bytes between; begin returns its place. */

@@ -194,7 +194,8 @@ identity_hello(const struct node *node, const struct peer *to, struct frame_hell
                                   .id = self->id,
                                   .to_id = to->id,
                                   .starts = self->starts,
-                                  .start_count = self->start_count};
+                                  .start_count = self->start_count,
+                                  .sample = secret_sample(node)};
     memcpy(hello->cluster, self->cluster, MEMBERS_UUID_BYTES);
     memcpy(hello->uuid, self->uuid, MEMBERS_UUID_BYTES);
     memcpy(hello->to_uuid, to->uuid, MEMBERS_UUID_BYTES);
@@ -208,6 +209,7 @@ static ftk_status
 addressee_judge(struct node *node, const struct frame_hello *hello)
 {
     struct identity *self = &node->identity;
+    ftk_status rc;
 
     if (self->id != 0 && !uuid_same(hello->cluster, self->cluster))
         return FTK_FAIL(FTK_FOREIGN,
@@ -229,6 +231,8 @@ addressee_judge(struct node *node, const struct frame_hello *hello)
         return FTK_FAIL(FTK_INVALID, "%s has %" PRIu32 " groups and %s has %" PRIu32,
                         hello->peer_address, hello->groups, node->peer_address,
                         node->options.groups);
+    if ((rc = secret_sample_check(node, hello->sample, hello->peer_address)) != FTK_OK)
+        return rc;
     if (self->id == 0) {
         self->id = hello->to_id;
         memcpy(self->cluster, hello->cluster, MEMBERS_UUID_BYTES);
@@ -291,11 +295,12 @@ peer_meet(struct node *node, struct peer *peer, const struct frame_hello *hello)
 struct peer *
 identity_judge(struct node *node, const struct frame_hello *hello, enum frame_reason *reason_out)
 {
+    ftk_status rc = addressee_judge(node, hello);
     const struct member *member;
     struct peer *peer;
 
-    *reason_out = FRAME_REFUSED;
-    if (addressee_judge(node, hello) != FTK_OK)
+    *reason_out = rc == FTK_WOULDBLOCK ? FRAME_LATER : FRAME_REFUSED;
+    if (rc != FTK_OK)
         return NULL;
     member = members_find(group_members_committed(node->groups), hello->id);
     peer = peer_find(node, hello->id);

@@ -297,7 +297,10 @@ hello_receive(struct node_link *link, const struct frame *frame)
     }
     peer = identity_judge(link->node, &hello, &reason);
     if (peer == NULL) {
-        link_refuse(link, reason);
+        if (reason == FRAME_LATER)
+            link_end(link);
+        else
+            link_refuse(link, reason);
         return FTK_OK;
     }
     link->version = (uint32_t)min_u64(frame->version_max, FRAME_VERSION_MAX);
@@ -315,6 +318,8 @@ hello_receive(struct node_link *link, const struct frame *frame)
 ftk_status
 node_identify(struct node *node, const char *peer_address, struct member *member_out)
 {
+    ftk_status rc = FTK_OK;
+
     FTK_ASSERT(members_address_is_sound(peer_address));
     if (strcmp(node->identify.address, peer_address) != 0) {
         memset(&node->identify, 0, sizeof(node->identify));
@@ -328,9 +333,11 @@ node_identify(struct node *node, const char *peer_address, struct member *member
     if (node->identify.wanted)
         return FTK_FAIL(FTK_WOULDBLOCK, "no node that is waiting to join responds at %s",
                         peer_address);
+    if (node->identify.refusal[0] != '\0')
+        rc = FTK_FAIL(FTK_BAD_SECRET, "%s", node->identify.refusal);
     *member_out = node->identify.member;
     memset(&node->identify, 0, sizeof(node->identify));
-    return FTK_OK;
+    return rc;
 }
 
 static void
@@ -346,32 +353,69 @@ identify_turn(struct node *node)
     link->dialed = link->identifies = true;
     link->socket =
         node->options.host.dial(node->options.host.context, node->identify.address, link);
-    frame_add(link, &(struct frame){.kind = FRAME_REFUSE, .reason = FRAME_IDENTIFY});
+    frame_add(link, &(struct frame){.kind = FRAME_REFUSE,
+                                    .reason = FRAME_IDENTIFY,
+                                    .bytes = secret_sample(node)});
 }
 
-/* Only a node that waits to be joined says who it is. */
 static void
-identify_receive(struct node_link *link, const struct frame *frame)
+identify_answer(struct node_link *link, struct ftk_span sample)
 {
-    struct ftk_reader reader = {.left = frame->bytes};
     struct node *node = link->node;
-    struct member member = {0};
+    ftk_status rc = secret_sample_check(node, sample, "the leader");
     size_t place;
 
-    if (frame->reason == FRAME_IDENTIFY && !link->dialed && node->identity.id == 0) {
-        place = frame_begin(&(struct frame){.kind = FRAME_REFUSE, .reason = FRAME_IDENTITY},
-                            &link->out);
-        ftk_buffer_add(&link->out, node->identity.uuid, MEMBERS_UUID_BYTES);
-        members_address_encode(node->peer_address, &link->out);
-        members_address_encode(node->client_address, &link->out);
-        frame_end(&link->out, place);
-    } else if (frame->reason == FRAME_IDENTITY && link->identifies) {
-        ftk_reader_copy(&reader, member.uuid, MEMBERS_UUID_BYTES);
-        members_address_decode(&reader, member.peer_address);
-        members_address_decode(&reader, member.client_address);
-        node->identify.member = member;
-        node->identify.answered = ftk_reader_ended(&reader);
-    }
+    if (rc == FTK_BAD_SECRET)
+        link_refuse(link, FRAME_BAD_SECRET);
+    if (rc != FTK_OK)
+        return;
+    sample = secret_sample(node);
+    place =
+        frame_begin(&(struct frame){.kind = FRAME_REFUSE, .reason = FRAME_IDENTITY}, &link->out);
+    ftk_buffer_add(&link->out, node->identity.uuid, MEMBERS_UUID_BYTES);
+    members_address_encode(node->peer_address, &link->out);
+    members_address_encode(node->client_address, &link->out);
+    ftk_buffer_add(&link->out, sample.bytes, sample.size);
+    frame_end(&link->out, place);
+}
+
+static void
+identify_refuse(struct node *node, const char *words)
+{
+    snprintf(node->identify.refusal, sizeof(node->identify.refusal), "%s",
+             words[0] != '\0' ? words : "the nodes have different keys");
+    node->identify.answered = true;
+}
+
+static void
+identity_receive(struct node *node, struct ftk_span bytes)
+{
+    struct ftk_reader reader = {.left = bytes};
+    struct member member = {0};
+    ftk_status rc;
+
+    ftk_reader_copy(&reader, member.uuid, MEMBERS_UUID_BYTES);
+    members_address_decode(&reader, member.peer_address);
+    members_address_decode(&reader, member.client_address);
+    if (reader.failed || (reader.left.size != 0 && reader.left.size != FRAME_SAMPLE_BYTES))
+        return;
+    rc = secret_sample_check(node, reader.left, member.peer_address);
+    node->identify.member = member;
+    node->identify.answered = rc == FTK_OK;
+    if (rc == FTK_BAD_SECRET)
+        identify_refuse(node, ftk_error_last()->text);
+}
+
+/* Only a node that waits to be joined says who it is.  `words` are the frame's bytes as text. */
+static void
+identify_receive(struct node_link *link, const struct frame *frame, const char *words)
+{
+    if (frame->reason == FRAME_IDENTIFY && !link->dialed && link->node->identity.id == 0)
+        identify_answer(link, frame->bytes);
+    else if (frame->reason == FRAME_IDENTITY && link->identifies)
+        identity_receive(link->node, frame->bytes);
+    else if (frame->reason == FRAME_BAD_SECRET && link->identifies)
+        identify_refuse(link->node, words);
 }
 
 /* ---- frames ---- */
@@ -390,7 +434,7 @@ refuse_receive(struct node_link *link, const struct frame *frame)
         words[i] = byte >= ' ' && byte <= '~' ? (char)byte : '?';
     }
     words[size] = '\0';
-    identify_receive(link, frame);
+    identify_receive(link, frame, words);
     /* A stranger's word counts for nothing. */
     if (peer != NULL) {
         node__complain(node, "refused at %s: %s", peer->peer_address, words);

@@ -13,11 +13,13 @@
 
 /*
  * Count the log entries with changes that follow the checkpoint of one database.  `name` is that of
- * its directory in OFFLINE_DATABASES_DIR, or NULL for the Redis data.
+ * its directory in OFFLINE_DATABASES_DIR, or NULL for the Redis data.  `secret` may be NULL.
  *
- * errors: FTK_INUSE (the node is running), FTK_NOTFOUND (it has no log), FTK_CORRUPT.
+ * errors: FTK_INUSE (the node is running), FTK_NOTFOUND (it has no log), FTK_CORRUPT,
+ * FTK_BAD_SECRET.
  */
-ftk_status offline_unapplied(const char *dir, const char *name, uint64_t *entries_out);
+ftk_status offline_unapplied(const char *dir, const char *name, const kiln_secret *secret,
+                             uint64_t *entries_out);
 
 /* What a recovery has done with one group. */
 struct offline_result {
@@ -37,10 +39,11 @@ struct offline_recovery {
     bool without_log; /* use the checkpoints only */
     void (*report)(void *context, const struct offline_result *result);
     void *context;
+    const kiln_secret *secret; /* of an encrypted node; the new directory has it too */
 };
 
 /* errors: FTK_INUSE, FTK_EXISTS (new_dir), FTK_INVALID (not a member's directory), FTK_CORRUPT,
- * FTK_VERSION, FTK_NOSPACE.  After an error new_dir does not exist. */
+ * FTK_VERSION, FTK_NOSPACE, FTK_BAD_SECRET.  After an error new_dir does not exist. */
 ftk_status offline_recover(const struct offline_recovery *recovery);
 
 struct offline_extracted {

@@ -17,6 +17,8 @@ struct offline_redis {
 
 struct offline_node {
     const char *dir;
+    kiln_secret *secret; /* held; NULL: it is not encrypted */
+    struct ftk_cipher *log_key;
     struct offline_redis redis;
     struct ftk_buffer catalog;
     struct layout layout;
@@ -34,11 +36,13 @@ struct offline_group {
     bool gap;                     /* the log begins too late to continue it */
 };
 
-ftk_status offline__redis_open(const char *path, uint32_t flags, struct offline_redis *redis_out);
+ftk_status offline__redis_open(const char *path, uint32_t flags, const kiln_secret *secret,
+                               struct offline_redis *redis_out);
 ftk_status offline__redis_close(struct offline_redis *redis); /* it keeps an earlier message */
 
 /* offline__node_close follows, also after an error. */
-ftk_status offline__node_open(const char *dir, struct offline_node *node_out);
+ftk_status offline__node_open(const char *dir, const kiln_secret *secret,
+                              struct offline_node *node_out);
 ftk_status offline__log_open(struct offline_node *node);
 void offline__node_close(struct offline_node *node);
 /* `entry` is NULL for the Redis data.  The caller frees group_out->path, also after an error. */

@@ -1,17 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* replication/offline/offline_node.c -- a stopped node's checkpoints, and the log after them. */
+#include "engine/open/secret_held.h"
 #include "ftk/mem.h"
+#include "replication/database/log_key.h"
 #include "replication/offline/offline_internal.h"
 
 enum { NODE_ID_OFFSET = 3 + 2 * MEMBERS_UUID_BYTES }; /* in the state of stream 0 */
 
 ftk_status
-offline__redis_open(const char *path, uint32_t flags, struct offline_redis *redis)
+offline__redis_open(const char *path, uint32_t flags, const kiln_secret *secret,
+                    struct offline_redis *redis)
 {
     kiln_options options = KILN_OPTIONS_INIT;
     ftk_status rc;
 
     options.flags = flags | KILN_EXTERNAL_LOG | KILN_NO_WARM | KILN_NO_MONITOR;
+    options.secret = secret;
     FTK_TRY(kiln_open(path, &options, &redis->db));
     FTK_TRY(store_kiln_open(redis->db, &redis->store));
     FTK_TRY(machine_open(redis->store, &redis->machine));
@@ -38,14 +42,15 @@ offline__redis_close(struct offline_redis *redis)
 }
 
 ftk_status
-offline__node_open(const char *dir, struct offline_node *node)
+offline__node_open(const char *dir, const kiln_secret *secret, struct offline_node *node)
 {
     char *path = NULL;
     ftk_status rc;
 
     *node = (struct offline_node){.dir = dir};
     FTK_TRY(ftk_path_join(dir, OFFLINE_REDIS_DIR, &path));
-    rc = offline__redis_open(path, KILN_OPEN_READONLY, &node->redis);
+    FTK_TRY(secret_hold(secret, &node->secret));
+    rc = offline__redis_open(path, KILN_OPEN_READONLY, node->secret, &node->redis);
     if (rc == FTK_INUSE)
         rc = FTK_FAIL(FTK_INUSE, "the node in %.150s is running: stop it first", dir);
     else if (rc == FTK_NOTFOUND)
@@ -68,6 +73,9 @@ offline__log_open(struct offline_node *node)
 
     options.dir = path;
     if (rc == FTK_OK)
+        rc = log_key_read(options.disk, node->dir, node->secret, &node->log_key);
+    options.cipher = node->log_key;
+    if (rc == FTK_OK)
         rc = rfl_streams_open_reading(&options, &node->streams);
     ftk_free(path);
     return rc;
@@ -80,6 +88,8 @@ offline__node_close(struct offline_node *node)
 
     (void)rfl_streams_close(node->streams); /* neither has written anything */
     (void)offline__redis_close(&node->redis);
+    ftk_cipher_close(node->log_key);
+    secret_held_release(node->secret);
     ftk_buffer_release(&node->catalog);
     layout_release(&node->layout);
     ftk_error_set(&error);
@@ -223,14 +233,15 @@ entry_find(const struct offline_node *node, const char *dir_name, struct catalog
 }
 
 ftk_status
-offline_unapplied(const char *dir, const char *name, uint64_t *entries_out)
+offline_unapplied(const char *dir, const char *name, const kiln_secret *secret,
+                  uint64_t *entries_out)
 {
     struct offline_group group = {0};
     struct catalog_database entry;
     struct offline_node node;
     ftk_status rc;
 
-    FTK_TRY(offline__node_open(dir, &node));
+    FTK_TRY(offline__node_open(dir, secret, &node));
     FTK_TRY(offline__log_open(&node));
     if (name != NULL && !entry_find(&node, name, &entry))
         FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "the node's catalog has no database %.100s", name));

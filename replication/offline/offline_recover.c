@@ -123,7 +123,7 @@ redis_recover(struct run *run, struct offline_result *result)
                          run->node.dir));
     FTK_TRY(ftk_path_join(run->draft, OFFLINE_REDIS_DIR, &path));
     FTK_TRY(changes_copy(path, &run->place, run->node.redis.db));
-    FTK_TRY(offline__redis_open(path, 0, &copy));
+    FTK_TRY(offline__redis_open(path, 0, run->place.secret, &copy));
     FTK_TRY(log_apply(run, &group, &(struct replay){.machine = copy.machine}, result));
     FTK_TRY(machine_position(copy.machine, 1, &at, &note));
     FTK_TRY(members_decode(ftk_buffer_span(&note), &members));
@@ -160,6 +160,7 @@ database_copy(const struct run *run, const struct offline_group *group, const ch
     ftk_status rc;
 
     reading.flags = KILN_OPEN_READONLY | KILN_EXTERNAL_LOG | KILN_NO_WARM | KILN_NO_MONITOR;
+    reading.secret = run->place.secret;
     options.database.flags = KILN_NO_WARM | KILN_NO_COMPACT | KILN_NO_MONITOR;
     FTK_TRY(kiln_open(group->path, &reading, &source));
     FTK_TRY(changes_copy(path, &run->place, source));
@@ -310,9 +311,9 @@ log_require(struct offline_node *node)
     ftk_status rc = offline__log_open(node);
     struct ftk_error cause = *ftk_error_last();
 
-    if (rc != FTK_CORRUPT && rc != FTK_NOTFOUND)
+    if (rc != FTK_CORRUPT && rc != FTK_NOTFOUND && rc != FTK_BAD_SECRET)
         return rc;
-    return FTK_FAIL(FTK_CORRUPT,
+    return FTK_FAIL(rc == FTK_BAD_SECRET ? rc : FTK_CORRUPT,
                     "the log cannot be read (%.130s); --without-log recovers the last checkpoints",
                     cause.text);
 }
@@ -334,7 +335,8 @@ offline_recover(const struct offline_recovery *recovery)
     FTK_TRY(ftk_buffer_status(&draft));
     if (lstat(recovery->new_dir, &status) == 0)
         FTK_TRY(FTK_FAIL(FTK_EXISTS, "%.150s already exists", recovery->new_dir));
-    FTK_TRY(offline__node_open(recovery->dir, &run.node));
+    FTK_TRY(offline__node_open(recovery->dir, recovery->secret, &run.node));
+    run.place.secret = run.node.secret;
     if (!recovery->without_log)
         FTK_TRY(log_require(&run.node));
     FTK_TRY(dir_make(run.draft));

@@ -24,6 +24,8 @@ server__kiln_node(struct command *command)
                       "version:%d.%d.%d\n",
                       status.id, uuid, cluster, status.peer_address, status.client_address,
                       KILN_VERSION_MAJOR, KILN_VERSION_MINOR, KILN_VERSION_PATCH);
+    if (status.encrypted)
+        ftk_buffer_printf(&text, "encrypted:1\n");
     server__text(command, &text, false);
 }
 
@@ -203,6 +205,35 @@ begin_change(struct command *command, const struct node_change *change)
                    ftk_error_last()->text);
 }
 
+/* An encrypted leader compares secrets with a new node before that gets an id.
+ * Returns false after writing the error. */
+static bool
+secrets_match(struct command *command, const struct member *joiner)
+{
+    struct node *node = command->server->options.node;
+    struct node_group_status group;
+    struct node_status self;
+    struct member found;
+    ftk_status rc;
+
+    node_status(node, &self);
+    if (!self.encrypted || self.id == 0 || node_failure(node) != NULL)
+        return true;
+    node_group_status(node, 1, &group);
+    for (uint32_t n = 0; n < group.members->count; n++) {
+        if (memcmp(group.members->at[n].uuid, joiner->uuid, MEMBERS_UUID_BYTES) == 0)
+            return true;
+    }
+    if (group.role != NODE_LEADER)
+        return true;
+    command->server->submitted = true;
+    rc = node_identify(node, joiner->peer_address, &found);
+    if (rc != FTK_OK)
+        resp_error(command->out, "%s %s", rc == FTK_WOULDBLOCK ? "TRYAGAIN" : kiln_status_name(rc),
+                   ftk_error_last()->text);
+    return rc == FTK_OK;
+}
+
 void
 server__kiln_join(struct command *command)
 {
@@ -216,7 +247,8 @@ server__kiln_join(struct command *command)
     else if (take_uuid(command, 2, change.member.uuid) &&
              take_address(command, 3, change.member.peer_address) &&
              take_address(command, 4, change.member.client_address) &&
-             (!replaces || take_id(command, 6, &change.member.replaces)))
+             (!replaces || take_id(command, 6, &change.member.replaces)) &&
+             secrets_match(command, &change.member))
         begin_change(command, &change);
 }
 

@@ -283,15 +283,20 @@ utils_chain_first(const struct utils_chain *chain, uint32_t partition)
     return first;
 }
 
-static int
-is_interrupted(void *context, uint64_t done, uint64_t total)
+ftk_status
+utils_chain_secrets(const struct utils_call *call, const struct utils_chain *chain,
+                    struct utils_secrets *secrets_out)
 {
-    (void)context, (void)done, (void)total;
-    return utils_interrupted();
+    char path[PATH_MAX];
+    ftk_status rc = utils_set_path(&chain->sets[0], 0, path);
+
+    *secrets_out = (struct utils_secrets){0};
+    return rc != FTK_OK ? rc : utils_secrets_take(call, path, secrets_out);
 }
 
 ftk_status
-utils_chain_restore(const struct utils_chain *chain, uint32_t partition, const char *dir)
+utils_chain_restore(const struct utils_chain *chain, uint32_t partition,
+                    const struct utils_secrets *secrets, struct utils_staging *staging)
 {
     kiln_restore_options options = KILN_RESTORE_OPTIONS_INIT;
     size_t first = utils_chain_first(chain, partition);
@@ -307,8 +312,10 @@ utils_chain_restore(const struct utils_chain *chain, uint32_t partition, const c
         paths[i] = texts[i];
     }
     options.paths = paths;
-    options.progress = is_interrupted;
-    rc = dir != NULL ? kiln_restore(dir, &options, NULL) : kiln_backup_verify(&options, NULL);
+    options.progress = utils_staging_is_interrupted;
+    options.secret = secrets->old;
+    rc = staging != NULL ? utils_staging_restore(staging, options, secrets)
+                         : (ftk_status)kiln_backup_verify(&options, NULL);
 out:
     ftk_free(paths);
     ftk_free(texts);
@@ -372,18 +379,24 @@ int
 utils_set_verify(const struct utils_call *call)
 {
     struct utils_progress progress = utils_progress_begin(call, "partitions");
+    struct utils_secrets secrets = {0};
     struct utils_chain chain;
     int result = UTILS_OK;
+    ftk_status rc;
 
     if (utils_given(call, UTILS_ARCHIVE) || utils_given(call, UTILS_LOST_LOG))
         return utils_usage_fault(call, "a partitioned database has no archived log");
     if (utils_chain_read(call->arguments, (size_t)call->argument_count, &chain) != FTK_OK)
         result = utils_complain(call, "not verified: %s", ftk_error_last()->text);
+    else if ((rc = utils_chain_secrets(call, &chain, &secrets)) != FTK_OK)
+        result = utils_fail(call, rc, "not verified");
     for (uint32_t n = 0; result == UTILS_OK && n < chain.sets[0].count; n++) {
         /* A partition that a later set has in full leaves files that this chain does not need. */
         for (struct utils_chain rest = chain; result == UTILS_OK && rest.count > 0;
              rest.count = utils_chain_first(&rest, n))
-            if (utils_chain_restore(&rest, n, NULL) != FTK_OK)
+            if ((rc = utils_chain_restore(&rest, n, &secrets, NULL)) == FTK_BAD_SECRET)
+                result = utils_fail(call, rc, "not verified");
+            else if (rc != FTK_OK)
                 result = utils_complain(call, "not verified: partition %" PRIu32 ": %s", n,
                                         ftk_error_last()->text);
         (void)utils_progress_show(&progress, n + 1, chain.sets[0].count);
@@ -391,6 +404,7 @@ utils_set_verify(const struct utils_call *call)
     utils_progress_end(&progress);
     if (result == UTILS_OK)
         result = set_show(call, &chain.sets[chain.count - 1], true);
+    utils_secrets_release(&secrets);
     utils_chain_release(&chain);
     return result;
 }

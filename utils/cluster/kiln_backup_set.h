@@ -9,7 +9,7 @@
 #include <limits.h>
 
 #include "protocol/partitions/partition.h"
-#include "utils/base/kiln_command.h"
+#include "utils/cluster/kiln_staging.h"
 
 struct utils_set_part {
     uint32_t node; /* whose copy was read; only that copy can give an incremental backup */
@@ -55,9 +55,12 @@ ftk_status utils_chain_read(char *const *paths, size_t count, struct utils_chain
 void utils_chain_release(struct utils_chain *chain);
 /* The first set that a restore of this partition needs. */
 size_t utils_chain_first(const struct utils_chain *chain, uint32_t partition);
-/* Restore a partition to the directory `dir`.  With NULL, only verify it. */
+/* As utils_secrets_take. */
+ftk_status utils_chain_secrets(const struct utils_call *call, const struct utils_chain *chain,
+                               struct utils_secrets *secrets_out);
+/* Restore a partition to `staging`.  With NULL, only verify it. */
 ftk_status utils_chain_restore(const struct utils_chain *chain, uint32_t partition,
-                               const char *dir);
+                               const struct utils_secrets *secrets, struct utils_staging *staging);
 
 int utils_set_show(const struct utils_call *call, const struct utils_set *set);
 int utils_set_info(const struct utils_call *call);   /* kiln backup info SET */

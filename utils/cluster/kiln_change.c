@@ -232,7 +232,7 @@ request_send(struct run *run, const struct utils_member *heir)
                            KILN_REPLY_INT);
 }
 
-/* errors: FTK_STATE.  Whatever else goes wrong is tried again at the next look. */
+/* errors: FTK_STATE, FTK_BAD_SECRET.  Any other failure is tried again at the next look. */
 static ftk_status
 request(struct run *run)
 {
@@ -242,6 +242,13 @@ request(struct run *run)
 
     if (rc != FTK_OK)
         return rc;
+    if (run->change->kind == UTILS_JOIN && run->joiner.encrypted != run->leader.encrypted)
+        return FTK_FAIL(FTK_BAD_SECRET,
+                        "%.80s is %sencrypted, but the cluster is%s: empty the node's directory, "
+                        "and start it %s key",
+                        run->change->address, run->joiner.encrypted ? "" : "not ",
+                        run->joiner.encrypted ? " not" : "",
+                        run->joiner.encrypted ? "without a" : "with the cluster's");
     if (request_send(run, heir) == FTK_OK) {
         run->id = (uint64_t)channel->reply->integer;
         WAITS(run, "node %" PRIu64 ", the leader, has started the change", run->leader.leader);
@@ -249,6 +256,8 @@ request(struct run *run)
         WAITS(run, "%s", ftk_error_last()->text);
     } else if (channel->outcome == ROUTE_NOTLEADER) {
         WAITS(run, "the leader has changed");
+    } else if (utils_reply_is(channel->reply, kiln_status_name(KILN_BAD_SECRET))) {
+        rc = FTK_FAIL(FTK_BAD_SECRET, "%s", utils_reply_message(channel->reply));
     } else if (client_channel_may_retry(channel)) {
         WAITS(run, "%s", utils_reply_message(channel->reply));
     } else {

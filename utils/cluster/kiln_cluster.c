@@ -133,8 +133,10 @@ utils_job_change(struct utils_job *job, struct utils_change change, uint64_t *id
     *id_out = id;
     if (rc == FTK_TIMEOUT)
         return utils_job_unfinished(job);
-    if (rc != FTK_OK)
-        return utils_complain(job->call, "%s", ftk_error_last()->text);
+    if (rc != FTK_OK) {
+        utils_complain(job->call, "%s", ftk_error_last()->text);
+        return rc == FTK_BAD_SECRET ? UTILS_BAD_SECRET : UTILS_FAILED;
+    }
     if (change.kind == UTILS_ROLE || change.kind == UTILS_JOIN)
         role = role_of(job, id, role);
     printf("node %" PRIu64, id);

@@ -96,6 +96,7 @@ static void
 unapplied_note(const struct utils_call *call, const char *path)
 {
     char node[PATH_MAX], *name;
+    const kiln_secret *secret;
     uint64_t entries;
     ftk_status rc;
 
@@ -110,14 +111,16 @@ unapplied_note(const struct utils_call *call, const char *path)
         return;
     if (!is_node(node) || !has(node, OFFLINE_LOG_FILE))
         return;
-    rc = offline_unapplied(node, name, &entries);
+    if (utils_secret_of_dir(call, path, UTILS_SECRET_OPENS, &secret) != FTK_OK)
+        return; /* the command reports it */
+    rc = offline_unapplied(node, name, secret, &entries);
     if (rc == FTK_OK && entries > 0)
         utils_complain(call,
                        "note: %s: this is the last checkpoint, without the %" PRIu64
                        " later entries in the node's log, which may hold committed writes; kiln "
                        "cluster recover applies them to a copy",
                        path, entries);
-    else if (rc != FTK_OK && rc != FTK_INUSE)
+    else if (rc != FTK_OK && rc != FTK_INUSE && rc != FTK_BAD_SECRET)
         utils_complain(call, "note: %s: this is the last checkpoint; later commits are unknown: %s",
                        path, ftk_error_last()->text);
 }
@@ -279,9 +282,12 @@ utils_cluster_recover(const struct utils_call *call)
     struct summary summary = {.losses = utils_given(call, UTILS_WITHOUT_LOG)};
     struct offline_recovery recovery = {call->arguments[0], call->arguments[1],
                                         utils_given(call, UTILS_WITHOUT_LOG), result_print,
-                                        &summary};
+                                        .context = &summary};
+    char redis[PATH_MAX];
     ftk_status rc = call->cache_bytes != 0 ? kiln_cache_limit(call->cache_bytes) : KILN_OK;
 
+    if (rc == FTK_OK && join(redis, recovery.dir, OFFLINE_REDIS_DIR))
+        rc = utils_secret_of_dir(call, redis, UTILS_SECRET_OPENS, &recovery.secret);
     if (rc == FTK_OK)
         rc = offline_recover(&recovery);
     if (rc != FTK_OK)
@@ -294,9 +300,12 @@ utils_cluster_recover(const struct utils_call *call)
            "then entry.\nMay be new: the last entries from the log, which may never have been "
            "acknowledged.\n\n"
            "Keep the old members stopped. Create the new cluster with\n"
-           "    kilnd --dir %s --new\n"
+           "    kilnd --dir %s --new%s\n"
            "or KILN_NODE_FOUND, then add empty nodes with kiln cluster join.\n",
-           summary.voters, summary.voters == 1 ? "" : "s", recovery.new_dir);
+           summary.voters, summary.voters == 1 ? "" : "s", recovery.new_dir,
+           recovery.secret == NULL               ? ""
+           : recovery.secret->passphrase != NULL ? " --passphrase-file FILE"
+                                                 : " --key-file FILE");
     return summary.losses ? UTILS_LOSSES : UTILS_OK;
 }
 

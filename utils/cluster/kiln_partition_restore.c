@@ -15,19 +15,19 @@
 #include "ftk/mem.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_backup_set.h"
-#include "utils/cluster/kiln_local.h"
 #include "utils/cluster/kiln_partition_jobs.h"
 #include "utils/cluster/kiln_remote_backup.h"
 
 enum {
     RENEW_MS = 2000,
-    ANSWER_MS = 10000, /* COMMIT replies within five seconds */
-    CHAIN_THREADS = 4, /* each needs the space of a partition */
+    ANSWER_MS = 10000,   /* COMMIT replies within five seconds */
+    STAGING_THREADS = 4, /* each needs the space of a partition */
 };
 
 struct restore {
     struct utils_jobs jobs;
     struct utils_chain chain;
+    struct utils_secrets secrets;
     const struct utils_set *last;
     uint64_t copies;
     uint32_t generation; /* 0: the database is not created yet */
@@ -60,64 +60,33 @@ out:
     return rc;
 }
 
-/* A node takes one full backup, so a chain is first merged in a temporary directory. */
-struct merged {
-    char dir[PATH_MAX];
-    kiln_db *db;
-};
-
 static void
-merged_remove(struct utils_job *job)
+staging_free(struct utils_job *job)
 {
-    struct merged *merged = job->kept;
-
-    if (merged == NULL)
-        return;
-    (void)kiln_close(merged->db); /* it has written nothing */
-    if (merged->dir[0] != 0)
-        (void)utils_tree_remove(merged->dir);
-    ftk_free(merged);
+    if (job->kept != NULL)
+        utils_staging_remove(job->kept);
+    ftk_free(job->kept);
     job->kept = NULL;
-}
-
-static ftk_status
-merged_create(struct utils_job *job)
-{
-    const struct restore *restore = job->jobs->context;
-    const char *parent = getenv("TMPDIR");
-    kiln_options options = KILN_OPTIONS_INIT;
-    struct merged *merged;
-    char dir[PATH_MAX];
-    ftk_status rc;
-
-    merged_remove(job);
-    FTK_TRY(FTK_NEW(&merged));
-    job->kept = merged;
-    snprintf(dir, sizeof(dir), "%s/kiln-restore-XXXXXX",
-             parent != NULL && parent[0] != 0 ? parent : "/var/tmp");
-    if (mkdtemp(dir) == NULL)
-        FTK_TRY(utils_file_fail(dir));
-    memcpy(merged->dir, dir, sizeof(dir));
-    options.flags = KILN_OPEN_READONLY | KILN_NO_WARM;
-    FTK_TRY(utils_chain_restore(&restore->chain, job->partition, dir));
-    rc = kiln_open(dir, &options, &merged->db);
-out:
-    return rc;
 }
 
 static ftk_status
 partition_attempt(struct utils_job *job)
 {
     const struct restore *restore = job->jobs->context;
-    const struct merged *merged = job->kept;
-    ftk_status rc = FTK_OK;
+    struct utils_staging *staging = job->kept;
+    ftk_status rc;
 
-    if (!restore->last->parts[job->partition].incremental)
+    if (!restore->last->parts[job->partition].incremental && !restore->secrets.converts)
         return stream_run(job, NULL);
-    if (merged == NULL || merged->db == NULL)
-        rc = merged_create(job);
-    merged = job->kept;
-    return rc != FTK_OK ? rc : stream_run(job, merged->db);
+    if (staging == NULL || staging->db == NULL) {
+        staging_free(job);
+        FTK_TRY(FTK_NEW(&staging));
+        job->kept = staging;
+        FTK_TRY(utils_chain_restore(&restore->chain, job->partition, &restore->secrets, staging));
+    }
+    rc = stream_run(job, staging->db);
+out:
+    return rc;
 }
 
 /* ---- the cluster's leader ---- */
@@ -203,6 +172,7 @@ restore_run(struct restore *restore)
     struct utils_jobs *jobs = &restore->jobs;
     const struct utils_call *call = jobs->call;
     struct ftk_span schema = {(const uint8_t *)"", 0};
+    bool stages = call->argument_count > 2 || utils_conversion_given(call);
     ftk_status rc;
 
     if (jobs->remote->name.database[0] == 0)
@@ -216,13 +186,15 @@ restore_run(struct restore *restore)
     restore->copies = restore->copies != 0 ? restore->copies : restore->last->copies;
     if (restore->last->schema.size > 0)
         schema = ftk_buffer_span(&restore->last->schema);
+    if (stages)
+        FTK_TRY(utils_chain_secrets(call, &restore->chain, &restore->secrets));
     FTK_TRY(database_create(restore, schema));
     jobs->map = &restore->map;
     jobs->context = restore;
     jobs->attempt = partition_attempt;
-    jobs->release = merged_remove;
+    jobs->release = staging_free;
     jobs->tick = lease_renew;
-    FTK_TRY(utils_jobs_run(jobs, restore->chain.count > 1 ? CHAIN_THREADS : UINT32_MAX));
+    FTK_TRY(utils_jobs_run(jobs, stages ? STAGING_THREADS : UINT32_MAX));
     restore->committing = true;
     do
         FTK_TRY(leader_ask(restore, "COMMIT", schema, utils_jobs_patience_ms(call)));
@@ -233,14 +205,16 @@ out:
 }
 
 static int
-failure_report(struct restore *restore)
+failure_report(struct restore *restore, ftk_status status)
 {
     const struct utils_call *call = restore->jobs.call;
     struct client_channel *channel = &restore->jobs.remote->channel;
     /* STATE is the reply if there are too few zones. */
     bool lacks_zones = restore->generation == 0 && utils_reply_is(channel->reply, "STATE");
-    int result = utils_complain(call, "%s%s", ftk_error_last()->text,
-                                lacks_zones ? "; --copies restores with fewer copies" : "");
+    int result = status == FTK_BAD_SECRET
+                     ? utils_secret_mismatch_report(call)
+                     : utils_complain(call, "%s%s", ftk_error_last()->text,
+                                      lacks_zones ? "; --copies restores with fewer copies" : "");
 
     channel->continues = NULL;
     if (restore->generation == 0 ||
@@ -258,6 +232,7 @@ utils_partitions_restore(const struct utils_call *call, struct utils_remote *rem
     static const struct ftk_number_rule copies = {FTK_NUMBER_COUNT, 1, PARTITION_COPIES_MAX};
     struct restore restore = {.jobs = {.call = call, .remote = remote}};
     int result = UTILS_OK;
+    ftk_status rc;
 
     if (!utils_number(call, UTILS_COPIES, copies, &restore.copies))
         return UTILS_USAGE;
@@ -265,12 +240,13 @@ utils_partitions_restore(const struct utils_call *call, struct utils_remote *rem
         utils_endings_catch();
     remote->channel.wait_ms = ANSWER_MS;
     remote->channel.continues = is_wanted;
-    if (restore_run(&restore) != FTK_OK)
-        result = failure_report(&restore);
+    if ((rc = restore_run(&restore)) != FTK_OK)
+        result = failure_report(&restore, rc);
     else
         printf("database %s is created, with %" PRIu32 " partitions of %" PRIu64 " %s\n",
                remote->name.database, restore.last->count, restore.copies,
                restore.copies == 1 ? "copy" : "copies");
+    utils_secrets_release(&restore.secrets);
     utils_chain_release(&restore.chain);
     partition_map_release(&restore.map);
     return result;

@@ -83,7 +83,7 @@ struct utils_view {
     char peer_address[UTILS_ADDRESS_MAX], client_address[UTILS_ADDRESS_MAX];
     uint64_t id; /* 0: it waits to be joined */
     uint64_t leader, term, first, last, durable, commit, applied, keys, stale_ms;
-    uint64_t fetching, lacks_bytes, stalled, changing, behind;
+    uint64_t fetching, lacks_bytes, stalled, changing, behind, encrypted;
     char behind_list[2048], unled[UTILS_NAME_MAX], yielding[UTILS_NAME_MAX];
     size_t count;
     struct utils_member members[UTILS_MEMBERS_MAX]; /* only `count` are set */

@@ -88,6 +88,8 @@ static int
 outcome_report(struct transfer *transfer, ftk_status status)
 {
     utils_progress_end(&transfer->progress);
+    if (status == FTK_BAD_SECRET)
+        return utils_secret_mismatch_report(transfer->stream.call);
     return status == FTK_OK ? UTILS_OK
                             : utils_complain(transfer->stream.call, "%s", ftk_error_last()->text);
 }
@@ -299,17 +301,42 @@ restore_run(struct transfer *transfer, kiln_db *db, int descriptor)
 {
     const struct utils_call *call = transfer->stream.call;
     ftk_status rc = restore_begin(call, &transfer->remote);
+    int result;
 
     if (rc == FTK_OK)
         rc = utils_stream_send(&transfer->stream, db, 0, descriptor);
-    if (outcome_report(transfer, rc) == UTILS_OK) {
+    if ((result = outcome_report(transfer, rc)) == UTILS_OK) {
         printf("database %s is created, and a quorum has it\n", transfer->remote.name.database);
         return UTILS_OK;
     }
     if (!transfer->stream.ending || !client_channel_is_in_doubt(&transfer->remote.channel))
-        return UTILS_FAILED;
+        return result;
     utils_complain(call, "the database may still be created whole: see kiln cluster list");
     return UTILS_UNFINISHED;
+}
+
+/* Convert `db`, or if it is NULL the backup in `path`, and send the result. */
+static int
+converted_run(struct transfer *transfer, kiln_db *db, const char *path)
+{
+    const struct utils_call *call = transfer->stream.call;
+    kiln_restore_options options = KILN_RESTORE_OPTIONS_INIT;
+    struct utils_staging staging = {0};
+    struct utils_secrets secrets;
+    ftk_status rc = utils_secrets_take(call, path, &secrets);
+    int result;
+
+    if (call->shell == NULL)
+        utils_endings_catch(); /* so that the temporary database is removed */
+    options.paths = &path;
+    options.count = 1;
+    if (rc == FTK_OK)
+        rc = db != NULL ? utils_staging_convert(&staging, db, &secrets)
+                        : utils_staging_restore(&staging, options, &secrets);
+    result = rc == FTK_OK ? restore_run(transfer, staging.db, -1) : outcome_report(transfer, rc);
+    utils_staging_remove(&staging);
+    utils_secrets_release(&secrets);
+    return result;
 }
 
 int
@@ -325,11 +352,15 @@ utils_remote_restore(const struct utils_call *call)
     if (call->argument_count > 2 && !utils_is_set(path))
         return utils_usage_fault(call, "an address takes one full backup: restore a chain to a "
                                        "directory, then run kiln copy DIR ADDRESS");
+    if (utils_conversion_given(call) && strcmp(path, "-") == 0)
+        return utils_usage_fault(call, "a backup is converted only from a file");
     result = transfer_begin(call, call->arguments[0], refused, &transfer);
     if (result != UTILS_OK)
         return transfer_end(&transfer, result);
     if (utils_is_set(path))
         return transfer_end(&transfer, utils_partitions_restore(call, &transfer.remote));
+    if (utils_conversion_given(call))
+        return transfer_end(&transfer, converted_run(&transfer, NULL, path));
     descriptor = strcmp(path, "-") == 0 ? dup(STDIN_FILENO) : open(path, O_RDONLY | O_CLOEXEC);
     if (descriptor < 0)
         return transfer_end(&transfer, outcome_report(&transfer, utils_file_fail(path)));
@@ -350,7 +381,9 @@ utils_remote_copy(const struct utils_call *call)
         result = utils_begin_database(call, KILN_READ, &session);
     if (result == UTILS_OK) {
         utils_txn_abort(&session); /* the backup has a pin of its own */
-        result = utils_end(call, &session, restore_run(&transfer, session.db, -1));
+        result = utils_conversion_given(call) ? converted_run(&transfer, session.db, NULL)
+                                              : restore_run(&transfer, session.db, -1);
+        result = utils_end(call, &session, result);
     }
     return transfer_end(&transfer, result);
 }

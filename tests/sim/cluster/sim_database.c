@@ -57,7 +57,7 @@ sim_database_attach(struct sim_host *host, struct node_databases *table_out)
 {
     const struct sim_owner *owner = host->sim->plan.owner;
     struct databases_options options = {.dir = "/databases",
-                                        .place = {simdisk_disk(host->disk), true},
+                                        .place = {simdisk_disk(host->disk), .manual = true},
                                         .database = engine_options(),
                                         .log = &host->log,
                                         .context = host,

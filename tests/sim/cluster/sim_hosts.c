@@ -236,8 +236,8 @@ static ftk_status
 open_process(struct sim_host *host)
 {
     struct sim *sim = host->sim;
-    struct rfl_streams_options log = {simdisk_disk(host->disk), &host->log, LOG_DIR, SEGMENT_BYTES,
-                                      false};
+    struct rfl_streams_options log = {simdisk_disk(host->disk), &host->log, LOG_DIR,
+                                      .segment_bytes = SEGMENT_BYTES};
     struct node_options options = sim->plan.node;
     ftk_status rc = FTK_OK;
 

@@ -49,7 +49,7 @@ pump(void *context)
 static void
 replica_open(struct replica *replica)
 {
-    struct changes_options options = {.place = {simdisk_disk(disk), true},
+    struct changes_options options = {.place = {simdisk_disk(disk), .manual = true},
                                       .database = {sizeof(kiln_options), KILN_CREATE},
                                       .wake = nothing,
                                       .release = nothing,
@@ -243,8 +243,8 @@ snapshot_replaces_the_contents_without_threads(void)
         REQUIRE_OK(changes_apply(leader, &replicas[0].cursor, 1, ftk_buffer_span(&chunk)));
     REQUIRE_OK(kiln_checkpoint(changes_db(leader)));
     REQUIRE_OK(changes_export_open(leader, &export));
-    REQUIRE_OK(
-        changes_import_open("/c", &(struct changes_place){simdisk_disk(disk), true}, &import));
+    REQUIRE_OK(changes_import_open(
+        "/c", &(struct changes_place){simdisk_disk(disk), .manual = true}, &import));
     for (bool last = false; !last;) {
         ftk_buffer_clear(&chunk);
         REQUIRE_OK(changes_export_next(export, 5000, &chunk, &last));
@@ -272,8 +272,8 @@ leader_receives_a_snapshot(void)
     ftk_buffer_release(&entry);
     REQUIRE_OK(changes_apply_end(next));
     changes_follow(old, "not the leader");
-    REQUIRE_OK(
-        changes_copy("/c", &(struct changes_place){simdisk_disk(disk), true}, changes_db(next)));
+    REQUIRE_OK(changes_copy("/c", &(struct changes_place){simdisk_disk(disk), .manual = true},
+                            changes_db(next)));
     REQUIRE_OK(changes_replace(old, "/c"));
 }
 
@@ -343,7 +343,7 @@ static void
 stalled_open(struct stalled *stalled)
 {
     struct changes_options options = {
-        .place = {ftk_disk_native(), false},
+        .place = {.disk = ftk_disk_native()},
         .database = {sizeof(kiln_options), KILN_CREATE | KILN_NO_MONITOR},
         .doubt_ms = 10,
         .wake = nothing,
