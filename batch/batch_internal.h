@@ -34,6 +34,12 @@ struct batch_parts {
 ftk_status batch__parts(struct batch_step *step, struct ftk_span text, struct batch_parts *parts);
 bool batch__is_reserved(const struct batch_step *step, const char *collection);
 
+/* batch_compress.c */
+ftk_status batch__compress_run(struct batch_step *step);
+ftk_status batch__key_compress_run(struct batch_step *step);
+/* Open a collection of a partition, or create it with the compression that the schema gives it. */
+ftk_status batch__partition_collection(kiln_txn *txn, const char *name, kiln_coll *coll_out);
+
 /* ---- batch_partition.c; call these only for a partition ---- */
 
 /* The row BATCH_RULES_KEY is a head, and a rule for each container that has a key or a flag. */

@@ -28,7 +28,10 @@ collection_take(struct batch_step *step, uint32_t flags, kiln_coll *coll_out)
     FTK_TRY(batch__name(step->arguments[0], name));
     if (batch__is_reserved(step, name))
         FTK_TRY(FTK_FAIL(FTK_INVALID, "the collection %.20s is reserved", name));
-    rc = kiln_coll_open(step->txn, name, flags, coll_out);
+    if (flags == KILN_COLL_CREATE && step->rules.count > 0)
+        rc = batch__partition_collection(step->txn, name, coll_out);
+    else
+        rc = kiln_coll_open(step->txn, name, flags, coll_out);
 out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }

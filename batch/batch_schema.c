@@ -280,14 +280,21 @@ container_row(void *context, const kiln_container_info *info)
 {
     struct listing *listing = context;
     bool partitioned = listing->step->rules.count > 0;
+    kiln_compression_info compression = KILN_COMPRESSION_INFO_INIT;
+    kiln_txn *txn = listing->step->txn;
     uint64_t count = 0;
 
-    listing->status = kiln_container_count(listing->step->txn, info->container, &count);
-    row_begin(listing, info->name, partitioned ? 3 : 2);
+    listing->status = kiln_container_count(txn, info->container, &count);
+    if (listing->status == FTK_OK)
+        listing->status =
+            kiln_container_compression(txn, info->container, KILN_MEASURE_NONE, &compression);
+    row_begin(listing, info->name, (partitioned ? 3 : 2) + compression.enabled);
     number_member(listing, "records", count);
     number_member(listing, "versions", (info->flags & KILN_CONTAINER_VERSIONS) != 0);
     if (partitioned)
         key_member(listing, info->container);
+    if (compression.enabled)
+        number_member(listing, "compressed", 1);
     return row_end(listing);
 }
 
@@ -356,13 +363,18 @@ collection_rows(struct listing *listing)
     ftk_status rc;
 
     while ((rc = kiln_coll_next(txn, coll, name, sizeof(name), &coll)) == FTK_OK) {
+        kiln_compression_info compression = KILN_COMPRESSION_INFO_INIT;
         uint64_t count = 0;
 
         if (batch__is_reserved(listing->step, name))
             continue;
         listing->status = kiln_coll_count(txn, coll, &count);
-        row_begin(listing, name, 1);
+        if (listing->status == FTK_OK)
+            listing->status = kiln_coll_compression(txn, coll, KILN_MEASURE_NONE, &compression);
+        row_begin(listing, name, 1 + compression.enabled);
         number_member(listing, "keys", count);
+        if (compression.enabled)
+            number_member(listing, "compressed", 1);
         if (row_end(listing))
             break;
     }
@@ -402,6 +414,8 @@ out:
 const batch_runner batch__schema_runners[BATCH_OPS] = {
     [BATCH_OP_CONTAINER] = run_container,
     [BATCH_OP_VERSIONS] = run_versions,
+    [BATCH_OP_COMPRESS] = batch__compress_run,
+    [BATCH_OP_KEYCOMPRESS] = batch__key_compress_run,
     [BATCH_OP_PARTITIONKEY] = run_partition_key,
     [BATCH_OP_FIELD] = run_field,
     [BATCH_OP_LOCALFIELD] = run_local_field,

@@ -165,7 +165,7 @@ partition_copy_keys(struct partition_copier *copier, const char *collection,
     ftk_status rc;
 
     FTK_TRY(kiln_coll_open(copier->from, collection, 0, &from));
-    FTK_TRY(kiln_coll_open(copier->to, collection, KILN_COLL_CREATE, &to));
+    FTK_TRY(batch__partition_collection(copier->to, collection, &to));
     FTK_TRY(kiln_cursor_open(copier->from, from, KILN_CURSOR_SCAN, &cursor));
     for (rc = kiln_cursor_seek(cursor, at->key, at->key_size); rc == FTK_OK;
          rc = kiln_cursor_next(cursor)) {

@@ -262,6 +262,7 @@ prepare(kiln_txn *txn, const struct decoded *wanted)
     FTK_TRY(keys_check(txn, wanted));
     FTK_TRY(kiln_savepoint(txn));
     FTK_TRY(difference_apply(txn, &from, &wanted->pending, BUILD_NEVER));
+    FTK_TRY(schema_compression_apply(txn, &wanted->current, &wanted->pending));
     FTK_TRY(kiln_savepoint_rollback(txn));
     for (uint32_t i = 0; i < wanted->pending.index_count; i++)
         if (schema_change_builds(&wanted->current, &wanted->pending.indexes[i]))
@@ -350,6 +351,7 @@ state_advance(kiln_txn *txn, struct ftk_span state, bool *waits_out)
         goto out;
     FTK_TRY(difference_apply(txn, &stored, &wanted.current,
                              wanted.state.restoring ? BUILD_NOW : BUILD_AS_DEFINED));
+    FTK_TRY(schema_compression_apply(txn, &stored.current, &wanted.current));
     if (wanted.state.pending.size > 0)
         FTK_TRY(prepare(txn, &wanted));
     FTK_TRY(schema_texts_apply(txn, coll, &stored.current, &wanted.current));

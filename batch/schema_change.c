@@ -94,6 +94,21 @@ edit_versions(struct edit *edit)
 }
 
 static ftk_status
+edit_compress(struct edit *edit)
+{
+    return schema_compression_set(edit->arguments[1], &edit->container->compression);
+}
+
+static ftk_status
+edit_key_compress(struct edit *edit)
+{
+    const char *name;
+    ftk_status rc = name_take(edit, edit->arguments[0], &name);
+
+    return rc != FTK_OK ? rc : schema_collection_compress(&edit->schema, name, edit->arguments[1]);
+}
+
+static ftk_status
 edit_partition_key(struct edit *edit)
 {
     struct batch_step step = {.schema = &edit->schema, .container = edit->container->id};
@@ -410,6 +425,8 @@ static const struct {
 } edits[] = {
     {"CONTAINER", edit_container},
     {"VERSIONS", edit_versions},
+    {"COMPRESS", edit_compress},
+    {"KEYCOMPRESS", edit_key_compress},
     {"PARTITIONKEY", edit_partition_key},
     {"FIELD", edit_field},
     {"LOCALFIELD", edit_local_field},
@@ -512,7 +529,7 @@ needs_preparing(const struct partition_schema *current, const struct partition_s
     for (uint32_t i = 0; i < current->container_count; i++)
         if (schema_change_freezes(current, pending, &current->containers[i]))
             return true;
-    return false;
+    return schema_compression_begins(current, pending);
 }
 
 /* Write the state after `state`, in which the change `request` has ended. */
@@ -562,6 +579,7 @@ schema_change_begin(const struct partition_schema_state *state, const struct bat
     if (state->pending.size > 0)
         FTK_TRY(FTK_ANSWER(FTK_INUSE, "another schema change is in progress"));
     following.has_sql |= partition_schema_has_sql(&edit.schema);
+    following.has_compression |= partition_schema_has_compression(&edit.schema);
     if (needs_preparing(&current, &edit.schema)) {
         following.prepared = ++following.revision;
         following.pending = ftk_buffer_span(&bytes);
@@ -591,6 +609,7 @@ has_new_feature(struct ftk_span bytes, bool otherwise)
         found |= schema.fields[i].type == PARTITION_ANY;
     for (uint32_t i = 0; i < schema.index_count; i++)
         found |= partition_index_is_global(&schema, &schema.indexes[i]);
+    found |= partition_schema_has_compression(&schema);
     partition_schema_release(&schema);
     return found;
 }

@@ -44,7 +44,7 @@ const struct partition_outcome *schema_change_outcome(const struct partition_sch
  * set.  Other definitions leave it as it is.  0: it cannot be computed. */
 uint64_t schema_change_losses(const struct partition_schema_state *state);
 /* Does the encoded state `next` bring what an earlier release lacks?  That is the database's first
- * field of type any, or its first global index. */
+ * field of type any, its first global index, or its first use of compression. */
 bool schema_change_needs_upgrade(const struct partition_schema_state *state, struct ftk_span next);
 /* Write the reply of a committed change, as KILN.TXN would. */
 ftk_status schema_change_reply(const struct partition_schema_state *state,
@@ -71,6 +71,20 @@ ftk_status schema_texts_apply(kiln_txn *txn, kiln_coll coll, const struct partit
 bool schema_change_backfills(const struct partition_schema *current,
                              const struct partition_schema *pending,
                              const struct partition_index *index);
+
+/* ---- batch_compress.c ---- */
+
+/* Apply the last argument of COMPRESS to a container's `compression`.  errors: FTK_INVALID. */
+ftk_status schema_compression_set(struct ftk_span word, uint32_t *compression_inout);
+/* The same for KEYCOMPRESS.  The schema then borrows `name`.  errors: FTK_NOMEM too. */
+ftk_status schema_collection_compress(struct partition_schema *schema, const char *name,
+                                      struct ftk_span word);
+/* Does the change turn compression on for anything?  That can fail, so it is prepared. */
+bool schema_compression_begins(const struct partition_schema *from,
+                               const struct partition_schema *to);
+/* Give a partition, which has the containers of `to`, its settings. */
+ftk_status schema_compression_apply(kiln_txn *txn, const struct partition_schema *from,
+                                    const struct partition_schema *to);
 
 /* ---- schema_apply.c ---- */
 

@@ -146,7 +146,7 @@ key_add(struct partition_copier *copier, const char *name, struct ftk_span key)
     ftk_status rc;
 
     FTK_TRY(kiln_coll_open(copier->from, name, 0, &from));
-    FTK_TRY(kiln_coll_open(copier->to, name, KILN_COLL_CREATE, &to));
+    FTK_TRY(batch__partition_collection(copier->to, name, &to));
     if (!partition_share_has_key(copier->share, key))
         goto out;
     rc = kiln_get(copier->from, from, key.bytes, key.size, &value);

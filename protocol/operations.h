@@ -76,6 +76,8 @@ enum { BATCH_ARITY_MAX = 6 };
     X(SCHEMA, 0, RANGE, 0)                                                                         \
     X(CONTAINER, 1, SCHEMA, BATCH_WRITES)                                                          \
     X(VERSIONS, 1, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                         \
+    X(COMPRESS, 2, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                         \
+    X(KEYCOMPRESS, 2, SCHEMA, BATCH_WRITES)                                                        \
     X(PARTITIONKEY, 2, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                     \
     X(FIELD, 2, SCHEMA, BATCH_WRITES)                                                              \
     X(LOCALFIELD, 3, SCHEMA, BATCH_WRITES | BATCH_CONTAINER)                                       \

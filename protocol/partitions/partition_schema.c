@@ -8,7 +8,7 @@
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 
-enum { STATE_VERSION = 1, STATE_VERSION_SQL = 2 };
+enum { STATE_VERSION = 1, STATE_VERSION_SQL = 2, STATE_VERSION_COMPRESSION = 3 };
 enum { INDEX_UNIQUE = 1, INDEX_BACKGROUND = 2, INDEX_BYTES_MIN = 10 };
 
 static const char *const type_names[] = {"",      "text",     "int",   "double", "bool",
@@ -54,6 +54,15 @@ partition_container_of(const struct partition_schema *schema, uint32_t id)
     for (uint32_t i = 0; i < schema->container_count; i++)
         if (schema->containers[i].id == id)
             return &schema->containers[i];
+    return NULL;
+}
+
+const struct partition_collection *
+partition_collection_find(const struct partition_schema *schema, const char *name)
+{
+    for (uint32_t i = 0; i < schema->collection_count; i++)
+        if (strcmp(schema->collections[i].name, name) == 0)
+            return &schema->collections[i];
     return NULL;
 }
 
@@ -134,6 +143,15 @@ partition_index_is_local(const struct partition_schema *schema, const struct par
 }
 
 bool
+partition_schema_has_compression(const struct partition_schema *schema)
+{
+    for (uint32_t i = 0; i < schema->container_count; i++)
+        if (schema->containers[i].compression != 0)
+            return true;
+    return schema->collection_count > 0;
+}
+
+bool
 partition_schema_has_sql(const struct partition_schema *schema)
 {
     for (uint32_t i = 0; i < schema->container_count; i++)
@@ -211,6 +229,19 @@ sql_write(const struct partition_schema *schema, struct ftk_buffer *bytes)
     }
 }
 
+static void
+compression_write(const struct partition_schema *schema, struct ftk_buffer *bytes)
+{
+    for (uint32_t i = 0; i < schema->container_count; i++)
+        ftk_buffer_varint(bytes, schema->containers[i].compression);
+    ftk_buffer_varint(bytes, schema->collection_count);
+    for (uint32_t i = 0; i < schema->collection_count; i++) {
+        FTK_ASSERT(schema->collections[i].compression != 0);
+        text_write(bytes, schema->collections[i].name);
+        ftk_buffer_varint(bytes, schema->collections[i].compression);
+    }
+}
+
 void
 partition_schema_write(const struct partition_schema *schema, struct ftk_buffer *bytes)
 {
@@ -236,8 +267,10 @@ partition_schema_write(const struct partition_schema *schema, struct ftk_buffer 
     }
     for (uint32_t i = 0; i < schema->index_count; i++)
         index_write(&schema->indexes[i], bytes);
-    if (partition_schema_has_sql(schema))
+    if (partition_schema_has_sql(schema) || partition_schema_has_compression(schema))
         sql_write(schema, bytes);
+    if (partition_schema_has_compression(schema))
+        compression_write(schema, bytes);
 }
 
 ftk_status
@@ -265,7 +298,12 @@ void
 partition_schema_state_encode(const struct partition_schema_state *state, struct ftk_buffer *bytes)
 {
     FTK_ASSERT(state->outcome_count <= PARTITION_SCHEMA_OUTCOMES_MAX);
-    ftk_buffer_u8(bytes, state->has_sql ? STATE_VERSION_SQL : STATE_VERSION);
+    if (state->has_compression) {
+        ftk_buffer_u8(bytes, STATE_VERSION_COMPRESSION);
+        ftk_buffer_varint(bytes, state->has_sql);
+    } else {
+        ftk_buffer_u8(bytes, state->has_sql ? STATE_VERSION_SQL : STATE_VERSION);
+    }
     ftk_buffer_varint(bytes, state->revision);
     ftk_buffer_varint(bytes, state->version);
     ftk_buffer_varint(bytes, state->prepared);
@@ -398,7 +436,25 @@ sql_read(struct ftk_reader *reader, struct partition_schema *schema)
         text->key = ftk_reader_span(reader, number_read(reader, 2, PARTITION_TEXT_KEY_MAX));
         text->value = ftk_reader_span(reader, number_read(reader, 1, UINT32_MAX));
     }
-    reader->failed |= !partition_schema_has_sql(schema);
+    reader->failed |= !partition_schema_has_sql(schema) && reader->left.size == 0;
+out:
+    return rc;
+}
+
+static ftk_status
+compression_read(struct ftk_reader *reader, struct partition_schema *schema)
+{
+    ftk_status rc;
+
+    for (uint32_t i = 0; i < schema->container_count; i++)
+        schema->containers[i].compression = number_read(reader, 0, PARTITION_COMPRESSION_MAX);
+    schema->collection_count = number_read(reader, 0, reader->left.size);
+    FTK_TRY(FTK_NEW_ARRAY(&schema->collections, schema->collection_count + 1));
+    for (uint32_t i = 0; i < schema->collection_count; i++) {
+        schema->collections[i].name = text_read(reader, 1);
+        schema->collections[i].compression = number_read(reader, 1, PARTITION_COMPRESSION_MAX);
+    }
+    reader->failed |= !partition_schema_has_compression(schema);
 out:
     return rc;
 }
@@ -423,6 +479,8 @@ partition_schema_read(struct ftk_span bytes, struct partition_schema *schema_out
     definitions_read(&reader, &schema);
     if (!reader.failed && reader.left.size > 0)
         FTK_TRY(sql_read(&reader, &schema));
+    if (!reader.failed && reader.left.size > 0)
+        FTK_TRY(compression_read(&reader, &schema));
     if (!ftk_reader_ended(&reader))
         rc = malformed();
 out:
@@ -442,10 +500,12 @@ partition_schema_state_decode(struct ftk_span bytes, struct partition_schema_sta
     *state_out = state;
     if (bytes.size == 0)
         return FTK_OK;
-    if (version > STATE_VERSION_SQL)
+    if (version > STATE_VERSION_COMPRESSION)
         return FTK_FAIL(FTK_VERSION, "the schema has format version %u: upgrade this program",
                         version);
-    state.has_sql = version == STATE_VERSION_SQL;
+    state.has_compression = version == STATE_VERSION_COMPRESSION;
+    state.has_sql =
+        state.has_compression ? number_read(&reader, 0, 1) != 0 : version == STATE_VERSION_SQL;
     state.revision = ftk_reader_varint(&reader);
     state.version = ftk_reader_varint(&reader);
     state.prepared = ftk_reader_varint(&reader);
@@ -483,5 +543,6 @@ partition_schema_release(struct partition_schema *schema)
     ftk_free(schema->fields);
     ftk_free(schema->indexes);
     ftk_free(schema->texts);
+    ftk_free(schema->collections);
     *schema = (struct partition_schema){0};
 }

@@ -19,6 +19,7 @@ enum {
     PARTITION_SCHEMA_BYTES_MAX = 48 << 10, /* of one encoded schema */
     PARTITION_SCHEMA_OUTCOMES_MAX = 16,
     PARTITION_TEXT_KEY_MAX = 300,
+    PARTITION_COMPRESSION_MAX = INT32_MAX,
 };
 
 enum partition_type { /* the numbers of kiln_type */
@@ -43,8 +44,15 @@ struct partition_container {
     uint32_t id;
     uint32_t key; /* the field number of its partition key; 0: it has none */
     bool versions;
-    uint32_t id_field; /* its INTEGER PRIMARY KEY, if that gives the record's id; otherwise 0 */
-    uint32_t rewrites; /* it grows with each change that needs the container to be empty */
+    uint32_t id_field;    /* its INTEGER PRIMARY KEY, if that gives the record's id; otherwise 0 */
+    uint32_t rewrites;    /* it grows with each change that needs the container to be empty */
+    uint32_t compression; /* 0: off.  Otherwise it changes with each request for new dictionaries */
+};
+
+/* The schema has only the collections that are compressed.  They need not exist. */
+struct partition_collection {
+    const char *name;
+    uint32_t compression; /* as of a container; not 0 */
 };
 
 struct partition_field {
@@ -80,11 +88,12 @@ struct partition_text {
  * is an empty schema. */
 struct partition_schema {
     uint32_t id_last, field_last; /* the highest ever given */
-    uint32_t container_count, field_count, index_count, text_count;
+    uint32_t container_count, field_count, index_count, text_count, collection_count;
     struct partition_container *containers;
     struct partition_field *fields;
     struct partition_index *indexes;
-    struct partition_text *texts; /* in any order */
+    struct partition_text *texts;             /* in any order */
+    struct partition_collection *collections; /* likewise */
 };
 
 /* Decode the current schema of a state, such as partition_map.schema, which must outlive it.
@@ -97,6 +106,8 @@ const struct partition_container *partition_container_find(const struct partitio
                                                            struct ftk_span name);
 const struct partition_container *partition_container_of(const struct partition_schema *schema,
                                                          uint32_t id);
+const struct partition_collection *partition_collection_find(const struct partition_schema *schema,
+                                                             const char *name);
 /* The field that a name means in the container with this id: the local one, or else the shared one.
  * Container 0 sees only shared fields. */
 const struct partition_field *partition_field_find(const struct partition_schema *schema,
@@ -116,6 +127,9 @@ int partition_index_key_part(const struct partition_schema *schema,
 /* Are records that have the same values in this index always in the same partition? */
 bool partition_index_is_local(const struct partition_schema *schema,
                               const struct partition_index *index);
+
+/* Is anything compressed?  Such a schema needs format 3 of the state. */
+bool partition_schema_has_compression(const struct partition_schema *schema);
 
 /* ---- SQL ---- */
 
@@ -160,11 +174,12 @@ uint64_t partition_schema_request(struct ftk_span client, uint64_t sequence);
 
 /* Spans and messages are borrowed.  Empty bytes decode as all zero. */
 struct partition_schema_state {
-    uint64_t revision; /* grows by one with each new state */
-    uint64_t version;  /* the revision that introduced `current` */
-    uint64_t prepared; /* the last revision that had `pending` */
-    bool restoring;    /* a restore is filling the database, and batches are refused */
-    bool has_sql;      /* a schema has had partition_schema_has_sql */
+    uint64_t revision;    /* grows by one with each new state */
+    uint64_t version;     /* the revision that introduced `current` */
+    uint64_t prepared;    /* the last revision that had `pending` */
+    bool restoring;       /* a restore is filling the database, and batches are refused */
+    bool has_sql;         /* a schema has had partition_schema_has_sql */
+    bool has_compression; /* likewise */
     struct ftk_span current;
     struct ftk_span pending; /* empty: no change is being prepared */
     uint64_t request;        /* of the pending change */

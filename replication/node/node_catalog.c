@@ -540,11 +540,12 @@ ftk_status
 catalog_support_check(struct node *node, uint32_t version)
 {
     const struct members *members = group_members(node->groups);
-    const char *what = version == FRAME_VERSION_ANY
-                           ? "splits, global unique indexes, and fields of type any in partitions,"
-                       : version == CATALOG_VERSION_PARTITIONS ? "partitions and zones"
-                       : version == CATALOG_VERSION_USERS      ? "users"
-                                                               : "databases and read replicas";
+    const char *what =
+        version == FRAME_VERSION_ANY
+            ? "splits, and global unique indexes, compression and fields of type any in partitions,"
+        : version == CATALOG_VERSION_PARTITIONS ? "partitions and zones"
+        : version == CATALOG_VERSION_USERS      ? "users"
+                                                : "databases and read replicas";
 
     for (uint32_t i = 0; catalog_version(node_catalog(node)) < version && i < members->count; i++) {
         const struct member *member = &members->at[i];

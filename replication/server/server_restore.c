@@ -35,6 +35,8 @@ state_write(struct ftk_span backup, enum restore_revision revision, struct ftk_b
     partition_schema_write(&schema, &current);
     FTK_TRY(ftk_buffer_status(&current));
     state.current = ftk_buffer_span(&current);
+    state.has_sql = partition_schema_has_sql(&schema);
+    state.has_compression = partition_schema_has_compression(&schema);
     partition_schema_state_encode(&state, bytes);
     rc = ftk_buffer_status(bytes);
 out:
@@ -58,6 +60,21 @@ partitions_take(struct command *command, struct layout_database *wish)
     return false;
 }
 
+static ftk_status
+database_propose(struct node *node, struct ftk_span backup, struct layout_database *wish)
+{
+    struct partition_schema_state state;
+    ftk_status rc;
+
+    FTK_TRY(state_write(backup, RESTORE_COPYING, &wish->schema));
+    FTK_TRY(partition_schema_state_decode(ftk_buffer_span(&wish->schema), &state));
+    if (state.has_compression)
+        FTK_TRY(node_any_fields_check(node));
+    rc = node_partitions_create(node, wish);
+out:
+    return rc;
+}
+
 static void
 create_step(struct command *command, struct layout_database *wish)
 {
@@ -76,9 +93,8 @@ create_step(struct command *command, struct layout_database *wish)
         progress->database = ftk_random_next(&command->server->random) | 1;
     wish->nonce = progress->database;
     database = layout_find(node_layout(node), wish->name);
-    if (database == NULL && server__change_may_ask(command) &&
-        (rc = state_write(command->arguments[5].bytes, RESTORE_COPYING, &wish->schema)) == FTK_OK)
-        rc = node_partitions_create(node, wish);
+    if (database == NULL && server__change_may_ask(command))
+        rc = database_propose(node, command->arguments[5].bytes, wish);
     if (database == NULL)
         server__change_wait(command, rc);
     else if (database->nonce != wish->nonce)
