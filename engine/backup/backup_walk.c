@@ -166,9 +166,11 @@ leads_nowhere(struct node node)
         return false;
     if (page[PAGE_FLAGS] & PAGE_KEYS_ONLY)
         return true;
-    for (size_t i = 0; i < count; i++)
-        large |=
-            page[ftk_get_le16(page + offsets + 2 * i) & (node.bytes - 1)] >> 3 == BODY_VALUE_LARGE;
+    for (size_t i = 0; i < count; i++) {
+        const uint32_t at = ftk_get_le16(page + offsets + 2 * i);
+
+        large |= page[at < node.bytes ? at : 0] >> 3 == BODY_VALUE_LARGE;
+    }
     return !large;
 }
 

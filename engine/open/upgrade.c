@@ -297,8 +297,11 @@ old_log_remove(kiln_db *db, const struct header *old, const struct header *curre
 {
     struct rfl_options options = old_log_options(db, old, current->log_dir);
     struct rfl_removal removal = {0};
-    ftk_status rc = rfl_remove(&options, &removal);
+    ftk_status rc = log_fences_read(db, options.fences);
 
+    if (rc != FTK_OK)
+        return rc;
+    rc = rfl_remove(&options, &removal);
     db->options.flags &= ~(uint32_t)(KILN_WITHOUT_LOG | KILN_ACCEPT_LOSS);
     if (rc == FTK_OK || rc == FTK_NOTFOUND)
         db->options.flags |= KILN_WITHOUT_LOG;

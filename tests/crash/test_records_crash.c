@@ -14,6 +14,7 @@
 
 #include "tests/support/record_testing.h"
 
+#include "tests/support/forced_encryption.h"
 #include "tests/support/forced_layers.h"
 #include "tests/unit/engine/engine_testing.h"
 
@@ -268,6 +269,7 @@ records_and_indexes_survive_as_one_commit_left_them(void)
     for (uint64_t round = 0; round < 2; round++) {
         for (world->left = states * (round == 0 ? 6 : 4) / 100; world->left > 0;) {
             world->one_in = 1 + ftk_random_below(&world->random, 6);
+            (void)test_encryption_choose(test_seed() + world->left);
             (void)test_layers_choose(round, test_seed() + world->left);
             world_begin(world);
             while (world->left > 0 && world->commit < COMMITS_MAX)

@@ -16,6 +16,7 @@
 #include <errno.h>
 
 #include "rfl/rfl_format.h"
+#include "tests/support/forced_encryption.h"
 #include "tests/support/forced_layers.h"
 #include "tests/unit/engine/rescue/rescue_testing.h"
 
@@ -40,6 +41,7 @@ struct damage {
 };
 
 static bool layered; /* the sample was written with forced layers */
+static bool encrypted;
 static struct damage damage;
 static struct rescued rescued;
 static uint64_t outcomes[PLACES][OUTCOMES], unplaced, whole;
@@ -65,6 +67,8 @@ page_place(const struct sample *sample, uint64_t page)
         if (pair->leaf == page || page - pair->run < pair->run_pages)
             return pair->leaf == page ? LEAF : VALUE;
     (void)simdisk_peek(sample->disk, DATA_PATH, page * sample->page_bytes + PAGE_TYPE, &type, 1);
+    if (encrypted) /* the type cannot be read, and it only selects a row of the summary */
+        type = page % 2 == 0 ? PAGE_INNER : PAGE_LEAF;
     if (!(sample->live[page / 64] >> page % 64 & 1))
         return FREE;
     return type == PAGE_INNER ? INNER : OTHER; /* of the catalog, or of an index */
@@ -396,8 +400,8 @@ rescue(const struct sample *sample, struct simdisk *disk, bool tell)
         printf("loss of kind %d, %llu to %llu: %s\n", (int)rescued.told[i].loss.kind,
                (unsigned long long)rescued.told[i].loss.first,
                (unsigned long long)rescued.told[i].loss.last, rescued.told[i].text);
-    if (rc == FTK_FOREIGN) { /* nothing is left */
-        HOLDS(damage.way == CUT && damage.place == HEADER);
+    if (rc == FTK_FOREIGN || (rc == FTK_CORRUPT && encrypted)) { /* nothing is left, or no key */
+        HOLDS((damage.way == CUT || (damage.way == WIPED && encrypted)) && damage.place == HEADER);
         return;
     }
     HOLDS(rc == FTK_OK || !printf("%s\n", ftk_error_last()->text));
@@ -445,6 +449,7 @@ every_damage_is_found_or_harmless_and_all_else_is_rescued(void)
                                 .closed = n % 3 == 1,
                                 .many = n % 4 == 2,
                                 .long_log = n % 24 == 5};
+        encrypted = test_encryption_choose(n);
         layered = test_layers_choose(n + n / 4, test_seed());
         sample_make(&sample, test_seed() + n);
         for (; number < end && number / DAMAGES_OF_A_SAMPLE == n; number++)

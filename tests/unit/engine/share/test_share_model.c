@@ -6,6 +6,7 @@
  * stores the copy under the new count.  Every transaction must read the model of its count, and no
  * count below one that has been seen before it began.  Handles close, so the owner changes.
  */
+#include "tests/support/forced_encryption.h"
 #include "tests/support/forced_layers.h"
 #include "tests/unit/engine/share/share_testing.h"
 
@@ -233,9 +234,11 @@ random_transactions_match_the_model(void)
 
     case_begin();
     for (uint64_t round = 0; round < 1 + test_rounds(1); round++) {
+        (void)test_encryption_choose(round + 1);
         (void)test_layers_choose(round, test_seed());
         round_run(&random);
     }
+    test_encryption_reset();
     test_layers_reset();
 }
 

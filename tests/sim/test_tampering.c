@@ -1,0 +1,262 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tests/sim/test_tampering.c -- deliberate changes to the files of an encrypted database.
+ *
+ * Unlike test_damages.c, this recomputes every checksum that needs no key.  Each change must be
+ * detected, or leave every value as the last commit wrote it.
+ */
+#include "engine/backup/backup_internal.h"
+#include "rfl/rfl_format.h"
+#include "tests/unit/engine/open/encryption_testing.h"
+
+#define DATA "/db/data.kdb"
+#define SEGMENT "/db/rfl/0000000000000001.rfl"
+#define BACKUP "/backup"
+
+enum { COUNT = 400, VERSIONS = 6, CHANGES = 10000, PAGE = 4096, LOGGED = 3, RECORDS_MAX = 64 };
+enum way { BIT, SWAP, REPLAY, HEADER_BIT, LOG_BIT, LOG_HOLE, BACKUP_BIT, WAYS };
+
+static const char *const way_names[WAYS] = {"page bit", "page swap", "old page",  "header bit",
+                                            "log bit",  "log hole",  "backup bit"};
+
+static struct sample {
+    struct simdisk *disk, *older[VERSIONS];
+    uint64_t pages, seed;
+    uint64_t records[RECORDS_MAX]; /* offsets of those after the checkpoint, and their end */
+    size_t record_count;
+} sample;
+
+static void
+records_find(uint64_t lsn, uint64_t lsn_end)
+{
+    uint8_t header[RFL_RECORD_HEADER];
+
+    for (; lsn < lsn_end; lsn += rfl__record_bytes(ftk_get_le32(header + RFL_RECORD_BODY_SIZE))) {
+        REQUIRE(sample.record_count + 1 < RECORDS_MAX);
+        sample.records[sample.record_count++] = RFL_BLOCK + lsn;
+        REQUIRE(simdisk_peek(sample.disk, SEGMENT, RFL_BLOCK + lsn, header, sizeof(header)));
+    }
+    sample.records[sample.record_count] = RFL_BLOCK + lsn;
+}
+
+/* Each version replaces all pages, so their ids are used again.  The log has LOGGED more commits,
+ * each of which writes its own key. */
+static void
+sample_make(void)
+{
+    const kiln_backup_options backup = {.size = sizeof(backup), .descriptor = -1, .path = BACKUP};
+    struct space_stats space;
+    kiln_db *db;
+    uint64_t lsn;
+
+    sample.disk = simdisk_new(NULL);
+    db = secret_open(sample.disk, KILN_CREATE | KILN_NO_WARM, &first_secret);
+    for (uint64_t version = 0; version < VERSIONS; version++) {
+        sample.older[version] = simdisk_clone(sample.disk, version);
+        contents_put(db, COUNT, version + 1);
+        OK(kiln_checkpoint(db));
+    }
+    OK(kiln_backup(db, &backup, NULL));
+    space_stats(db->space, &space);
+    sample.pages = space.pages_end;
+    sample.seed = rfl__record_seed(db->identity);
+    lsn = db->newest.lsn;
+    for (char key[] = "0"; key[0] < '0' + LOGGED; key[0]++) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+        OK(engine_put(txn, engine_coll(txn, MARKER), key, "logged"));
+        OK(kiln_txn_commit(txn));
+    }
+    records_find(lsn, db->newest.lsn);
+    db_abandon(db);
+}
+
+static uint64_t
+page_draw(struct ftk_random *random)
+{
+    const uint64_t first = HEADER_REGION_BYTES / PAGE;
+
+    return (first + ftk_random_below(random, sample.pages - first)) * PAGE;
+}
+
+static void
+bit_flip(struct ftk_random *random, uint8_t *bytes, size_t size)
+{
+    bytes[ftk_random_below(random, size)] ^= (uint8_t)(1 << ftk_random_below(random, 8));
+}
+
+static void
+pages_change(struct simdisk *disk, enum way way, struct ftk_random *random)
+{
+    const uint64_t at = page_draw(random), other = page_draw(random);
+    uint8_t page[PAGE], second[PAGE];
+
+    REQUIRE(simdisk_peek(disk, DATA, at, page, PAGE));
+    if (way == BIT) {
+        bit_flip(random, page, PAGE);
+    } else if (way == REPLAY) {
+        (void)simdisk_peek(sample.older[ftk_random_below(random, VERSIONS)], DATA, at, page, PAGE);
+    } else {
+        REQUIRE(simdisk_peek(disk, DATA, other, second, PAGE));
+        REQUIRE(simdisk_poke(disk, DATA, other, page, PAGE));
+        memcpy(page, second, PAGE);
+    }
+    REQUIRE(simdisk_poke(disk, DATA, at, page, PAGE));
+}
+
+static void
+header_change(struct simdisk *disk, struct ftk_random *random)
+{
+    const unsigned slot = (unsigned)ftk_random_below(random, HEADER_SLOTS);
+    uint8_t block[HEADER_BLOCK_BYTES];
+
+    REQUIRE(simdisk_peek(disk, DATA, header_block_offset(slot, 0), block, sizeof(block)));
+    bit_flip(random, block, ftk_random_below(random, 2) ? HEADER_LOG_DIR : HEADER_CHECKSUM);
+    ftk_put_le64(block + HEADER_CHECKSUM, ftk_checksum(block, HEADER_CHECKSUM, 0));
+    for (unsigned copy = 0; copy < HEADER_COPIES; copy++)
+        REQUIRE(simdisk_poke(disk, DATA, header_block_offset(slot, copy), block, sizeof(block)));
+}
+
+/* A hole is a run of the log's own records, which need no key, in place of a commit. */
+static void
+hole_write(uint8_t *record, size_t size, uint64_t lsn)
+{
+    const uint32_t salt = ftk_get_le32(record + RFL_RECORD_SALT);
+
+    for (size_t at = 0; at < size;) {
+        const bool epoch = (size - at) % rfl__record_bytes(0) != 0;
+        const struct rfl__record_header header = {.lsn = lsn + at,
+                                                  .salt = salt,
+                                                  .body_size = epoch ? RFL_EPOCH_BODY : 0,
+                                                  .flags = epoch ? RFL_FLAG_EPOCH : RFL_FLAG_CLOSE};
+
+        memset(record + at, 0, RFL_RECORD_HEADER + RFL_EPOCH_BODY);
+        ftk_put_le32(record + at + RFL_RECORD_HEADER + RFL_EPOCH_SALT_BEFORE, salt);
+        rfl__record_seal(&header, sample.seed, record + at);
+        at += rfl__record_bytes(header.body_size);
+    }
+}
+
+/* Removing the end of a log is a rollback, which cannot be detected.  So the last record stays. */
+static void
+log_change(struct simdisk *disk, enum way way, struct ftk_random *random)
+{
+    const size_t n = way == LOG_HOLE ? 0 : ftk_random_below(random, sample.record_count - 1);
+    const uint64_t at = sample.records[n];
+    const size_t size = sample.records[way == LOG_HOLE ? sample.record_count - 1 : n + 1] - at;
+    uint8_t record[1024];
+
+    REQUIRE(size < sizeof(record) / 2 && simdisk_peek(disk, SEGMENT, at, record, size));
+    if (way == LOG_HOLE) {
+        hole_write(record, size, at - RFL_BLOCK);
+    } else {
+        bit_flip(random, record + RFL_RECORD_LSN, size - RFL_RECORD_LSN);
+        ftk_put_le64(record,
+                     ftk_checksum(record + RFL_RECORD_LSN, size - RFL_RECORD_LSN, sample.seed));
+    }
+    REQUIRE(simdisk_poke(disk, SEGMENT, at, record, size));
+}
+
+static void
+backup_change(struct simdisk *disk, struct ftk_random *random)
+{
+    static uint8_t bytes[1 << 20];
+    uint64_t size, checksum;
+
+    REQUIRE(simdisk_size(disk, BACKUP, &size) && size <= sizeof(bytes));
+    REQUIRE(simdisk_peek(disk, BACKUP, 0, bytes, size));
+    bit_flip(random, bytes, ftk_random_below(random, 2) ? MANIFEST_HEADER + HEADER_LOG_DIR : size);
+    ftk_put_le64(bytes + MANIFEST_HEADER + HEADER_CHECKSUM,
+                 ftk_checksum(bytes + MANIFEST_HEADER, HEADER_CHECKSUM, 0));
+    checksum = ftk_checksum(bytes, MANIFEST_CHECKSUM, 0);
+    ftk_put_le64(bytes + MANIFEST_CHECKSUM, checksum);
+    for (uint64_t at = MANIFEST_BYTES, end; at + FRAME_HEAD_BYTES <= size; at = end) {
+        end = at + FRAME_HEAD_BYTES + ftk_get_le32(bytes + at) + FTK_CIPHER_TRAILER_BYTES;
+        if (end > size)
+            break;
+        checksum = backup__frame_checksum(bytes + at, bytes + at + FRAME_HEAD_BYTES, checksum);
+        ftk_put_le64(bytes + at + FRAME_CHECKSUM, checksum);
+    }
+    REQUIRE(simdisk_poke(disk, BACKUP, 0, bytes, size));
+}
+
+static ftk_status
+database_use(struct simdisk *disk)
+{
+    kiln_db *db = NULL;
+    kiln_coll coll;
+    kiln_slice value;
+    ftk_status rc =
+        secret_open_at(disk, "/db", KILN_OPEN_READONLY | KILN_NO_WARM, &first_secret, &db);
+
+    if (rc != FTK_OK)
+        return rc;
+    rc = contents_verify(db, COUNT, VERSIONS);
+    kiln_txn *txn = engine_begin(db, KILN_READ);
+    for (char key = '0'; key < '0' + LOGGED && rc == FTK_OK; key++)
+        if ((rc = kiln_coll_open(txn, MARKER, 0, &coll)) == FTK_OK)
+            rc = kiln_get(txn, coll, &key, 1, &value);
+    kiln_txn_abort(txn);
+    db_abandon(db);
+    return rc;
+}
+
+/* Returns whether it was detected. */
+static bool
+change_try(enum way way, uint64_t number, struct ftk_random *random)
+{
+    struct simdisk *disk = simdisk_clone(sample.disk, number);
+    const struct db_environment environment = {.disk = simdisk_disk(disk), .manual = true};
+    const char *path = BACKUP;
+    const kiln_restore_options verify = {
+        .size = sizeof(verify), .paths = &path, .count = 1, .secret = &first_secret};
+    kiln_restore_report report;
+    ftk_status rc;
+
+    if (way == BACKUP_BIT)
+        backup_change(disk, random);
+    else if (way >= LOG_BIT)
+        log_change(disk, way, random);
+    else if (way == HEADER_BIT)
+        header_change(disk, random);
+    else
+        pages_change(disk, way, random);
+    rc = way == BACKUP_BIT ? backup_restore(NULL, &verify, &environment, &report)
+                           : database_use(disk);
+    REQUIRE_MSG(rc == FTK_OK || rc == FTK_CORRUPT ||
+                    ((way == HEADER_BIT || way == BACKUP_BIT) &&
+                     (rc == FTK_VERSION || rc == FTK_FOREIGN || rc == FTK_BAD_SECRET)),
+                "change %llu, %s: %s", (unsigned long long)number, way_names[way],
+                kiln_error_last()->text);
+    simdisk_free(disk);
+    return rc != FTK_OK;
+}
+
+static void
+every_change_is_detected_or_harmless(void)
+{
+    struct ftk_random random = test_random();
+    uint64_t tried[WAYS] = {0}, detected[WAYS] = {0};
+
+    sample_make();
+    REQUIRE_OK(database_use(sample.disk));
+    for (uint64_t number = 0; number < test_rounds(CHANGES); number++) {
+        const enum way way = (enum way)(number % 4 != 3 ? number % 4 : HEADER_BIT + number / 4 % 4);
+
+        tried[way]++;
+        detected[way] += change_try(way, number, &random);
+    }
+    printf("\n%-10s %9s %9s\n", "change", "detected", "harmless");
+    for (size_t way = 0; way < WAYS; way++) {
+        printf("%-10s %9llu %9llu\n", way_names[way], (unsigned long long)detected[way],
+               (unsigned long long)(tried[way] - detected[way]));
+        CHECK(detected[way] > 0);
+    }
+    CHECK_EQ(detected[LOG_HOLE], tried[LOG_HOLE]);
+    CHECK_EQ(detected[BACKUP_BIT], tried[BACKUP_BIT]);
+    for (size_t i = 0; i < VERSIONS; i++)
+        simdisk_free(sample.older[i]);
+    simdisk_free(sample.disk);
+}
+
+TEST_MAIN("tampering", TEST(every_change_is_detected_or_harmless))
