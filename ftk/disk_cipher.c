@@ -37,18 +37,21 @@ ftk_pages_encrypt(const struct ftk_page_cipher *pages, const struct iovec *parts
 }
 
 void
-ftk_pages_decrypt(const struct ftk_page_cipher *pages, const struct iovec *parts, size_t count,
+ftk_pages_decrypt(const struct ftk_file *file, const struct iovec *parts, size_t count,
                   uint64_t offset)
 {
-    const size_t size = pages->page_bytes;
+    const struct ftk_page_cipher *pages = file->pages;
     uint8_t context[CONTEXT_BYTES];
 
-    for (size_t i = 0; i < count; i++) {
-        FTK_ASSERT(parts[i].iov_len % size == 0);
-        for (size_t at = 0; at < parts[i].iov_len; at += size, offset += size) {
+    for (size_t i = 0; pages != NULL && i < count; offset += parts[i++].iov_len) {
+        const size_t size = pages->page_bytes;
+        size_t at = offset < pages->first_byte ? (size_t)(pages->first_byte - offset) : 0;
+
+        for (; at < parts[i].iov_len; at += size) {
             uint8_t *page = (uint8_t *)parts[i].iov_base + at;
 
-            (void)ftk_cipher_decrypt(pages->cipher, page_context(pages, offset, context),
+            FTK_ASSERT(at + size <= parts[i].iov_len);
+            (void)ftk_cipher_decrypt(pages->cipher, page_context(pages, offset + at, context),
                                      (struct ftk_span){page, size}, page);
             memset(page + size - FTK_CIPHER_TRAILER_BYTES, 0, FTK_CIPHER_TRAILER_BYTES);
         }
@@ -60,8 +63,8 @@ ftk_file_read_encrypted(struct ftk_file *file, void *memory, size_t size, uint64
 {
     ftk_status rc = file->disk->ops->read(file, memory, size, offset);
 
-    if (rc == FTK_OK && ftk_file_encrypts(file, offset))
-        ftk_pages_decrypt(file->pages, &(struct iovec){memory, size}, 1, offset);
+    if (rc == FTK_OK)
+        ftk_pages_decrypt(file, &(struct iovec){memory, size}, 1, offset);
     return rc;
 }
 
@@ -72,7 +75,7 @@ ftk_file_write_encrypted(struct ftk_file *file, const void *memory, size_t size,
     uint8_t *encrypted = NULL;
     ftk_status rc;
 
-    if (!ftk_file_encrypts(file, offset)) {
+    if (offset < file->pages->first_byte) {
         FTK_ASSERT(offset + size <= file->pages->first_byte);
         return file->disk->ops->write(file, memory, size, offset);
     }

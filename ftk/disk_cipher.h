@@ -7,7 +7,7 @@
  *
  * 1. The last FTK_CIPHER_TRAILER_BYTES of a page are not the caller's.  A write ignores them, and a
  *    read sets them to zero.
- * 2. A write does not change the caller's memory, which other threads may be reading.
+ * 2. A write lies on one side of `first_byte`.  It does not change the caller's memory, which other threads may be reading.
  * 3. A page is authenticated with its offset and the file's identity.  One that fails reads as all
  *    zeros, like one that was never written.  So the caller's own check of a page finds both.
  */
@@ -24,16 +24,11 @@ struct ftk_page_cipher {
     uint32_t first_byte; /* earlier bytes are stored as they are */
 };
 
-static inline bool
-ftk_file_encrypts(const struct ftk_file *file, uint64_t offset)
-{
-    return file->pages != NULL && offset >= file->pages->first_byte;
-}
-
 /* The parts are consecutive pages of the file, from `offset` on.  `to` has their total size. */
 void ftk_pages_encrypt(const struct ftk_page_cipher *pages, const struct iovec *parts, size_t count,
                        uint64_t offset, uint8_t *to);
-void ftk_pages_decrypt(const struct ftk_page_cipher *pages, const struct iovec *parts, size_t count,
+/* In place, after a read from any file.  It skips what the file does not encrypt. */
+void ftk_pages_decrypt(const struct ftk_file *file, const struct iovec *parts, size_t count,
                        uint64_t offset);
 
 #endif

@@ -505,7 +505,6 @@ ftk_file_read_around(struct ftk_file *file, void *memory, size_t size, uint64_t 
 {
     const bool whole = stored_read_around(file, memory, size, offset);
 
-    if (ftk_file_encrypts(file, offset))
-        ftk_pages_decrypt(file->pages, &(struct iovec){memory, size}, 1, offset);
+    ftk_pages_decrypt(file, &(struct iovec){memory, size}, 1, offset);
     return whole;
 }

@@ -361,8 +361,8 @@ io_done(struct ftk_io *io)
         error = *ftk_error_last(); /* before the callback can bear another */
         error.status = io->status;
     }
-    if (!failed && io->op == FTK_IO_READ && ftk_file_encrypts(io->file, io->offset))
-        ftk_pages_decrypt(io->file->pages, io->parts, io->part_count, io->offset);
+    if (!failed && io->op == FTK_IO_READ && io->file->pages != NULL)
+        ftk_pages_decrypt(io->file, io->parts, io->part_count, io->offset);
     ftk_free(buf->ciphertext);
     buf->ciphertext = NULL;
     if (buf->done != NULL)
@@ -469,8 +469,7 @@ ftk_iobuf_submit(struct ftk_iobuf *buf, struct ftk_file *file, enum ftk_io_op op
     stats_submit(bufs, buf);
     ftk_mutex_unlock(&bufs->mutex);
 
-    if (op == FTK_IO_WRITE && ftk_file_encrypts(file, offset) &&
-        (io->status = write_encrypt(buf)) != FTK_OK) {
+    if (op == FTK_IO_WRITE && file->pages != NULL && (io->status = write_encrypt(buf)) != FTK_OK) {
         io_done(io);
         return;
     }

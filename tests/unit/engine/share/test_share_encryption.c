@@ -83,30 +83,29 @@ records_sort(kiln_db *db)
 {
     kiln_txn *txn = begin(db, KILN_WRITE);
     kiln_query_options options = KILN_QUERY_OPTIONS_INIT;
-    kiln_order order = {0};
-    kiln_column column = {0};
+    kiln_field field;
+    const kiln_column column = {.path = {.fields = &field, .count = 1}};
     kiln_record *record;
     kiln_query *query;
     kiln_rows rows;
     char text[32];
 
     MUST(kiln_container_define(txn, MARKER, &options.container));
-    MUST(kiln_field_define(txn, MARKER, KILN_TEXT, &column.path.field));
+    MUST(kiln_field_define(txn, MARKER, KILN_TEXT, &field));
     MUST(kiln_record_new(&record));
     for (uint64_t i = 0, id; i < RECORDS; i++) {
         id = 0;
         kiln_record_clear(record);
-        MUST(kiln_record_text(record, column.path.field, text, key_make(i * 7 % RECORDS, text)));
+        MUST(kiln_record_text(record, field, text, key_make(i * 7 % RECORDS, text)));
         MUST(kiln_record_add(txn, options.container, record, &id));
     }
-    order.path = column.path;
     options.columns = &column;
-    options.order = &order;
+    options.order = &column;
     options.column_count = options.order_count = 1;
     options.memory_bytes = KILN_QUERY_MEMORY_MIN;
     options.temp_dir = test_path("sort");
     INSIST(mkdir(options.temp_dir, 0700) == 0);
-    MUST(kiln_query_compile(txn, &options, &query));
+    MUST(kiln_query_new(txn, &options, &query));
     MUST(kiln_query_start(query, txn, NULL));
     for (uint64_t i = 0; i < RECORDS; i++) {
         MUST(kiln_query_next(query, txn, 1, &rows));
