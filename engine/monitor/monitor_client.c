@@ -172,8 +172,8 @@ answer_status(const kiln_owner *owner, uint32_t code)
 
     if (code == FTK_OK)
         return FTK_OK;
-    return FTK_FAIL(code <= FTK_WOULDBLOCK ? (ftk_status)code : FTK_IO, "%.*s", size,
-                    (const char *)body->bytes);
+    return FTK_FAIL(code <= FTK_WOULDBLOCK || code == FTK_BAD_SECRET ? (ftk_status)code : FTK_IO,
+                    "%.*s", size, (const char *)body->bytes);
 }
 
 static ftk_status
