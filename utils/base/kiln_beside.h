@@ -35,7 +35,8 @@ kiln_status utils_writer_begin(const struct utils_call *call, kiln_db *db, kiln_
 struct utils_sample {
     kiln_report report;
     kiln_stat stat;
-    bool fresh; /* it has answered; else this is its status page */
+    kiln_compression_info compression; /* only kiln stat sets it */
+    bool fresh;                        /* it has answered; else this is its status page */
 };
 /* errors, not reported: those of kiln_report_read. */
 kiln_status utils_sample_take(const struct utils_call *call, struct utils_sample *sample_out);

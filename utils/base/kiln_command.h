@@ -285,6 +285,7 @@ int utils_alter(const struct utils_call *call); /* rename, suspend, resume */
 int utils_drop(const struct utils_call *call);
 int utils_sql(const struct utils_call *call);
 int utils_compact(const struct utils_call *call);
+int utils_compress(const struct utils_call *call);
 int utils_settle(const struct utils_call *call);
 int utils_backup(const struct utils_call *call);
 int utils_backup_info(const struct utils_call *call);

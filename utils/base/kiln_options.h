@@ -15,14 +15,15 @@ UTILS_OPTION(ASK_NEW_PASSPHRASE, "ask-new-passphrase", NULL,
              "ask for the new passphrase at the terminal")
 UTILS_OPTION(ASK_PASSPHRASE, "ask-passphrase", NULL, "ask for the passphrase at the terminal")
 UTILS_OPTION(BACKGROUND, "background", NULL,
-             "do not wait for an index to be built, or for copies to move")
+             "do not wait for an index or a conversion, or for copies to move")
 UTILS_OPTION(BATCH, "batch", "N", "lines per transaction (10000; all for a dump or records)")
 UTILS_OPTION(CACHE, "cache", "SIZE", "page cache size, at least 4M (a quarter of memory)")
 UTILS_OPTION(CANCEL, "cancel", NULL, "end a drain, or stop the planned moves")
 UTILS_OPTION(CLIENT, "client", "NAME", "also create a certificate for this client")
 UTILS_OPTION(COMMENT, "comment", "TEXT", "skip CSV lines that start with this, or none (detected)")
 UTILS_OPTION(COMPACT, "compact", NULL, "write full pages in key order (every copy does)")
-UTILS_OPTION(COMPRESS, "compress", NULL, "compress with zlib at a fast level")
+UTILS_OPTION(COMPRESS, "compress", NULL,
+             "compress the values, or a backup (with zlib at a fast level)")
 UTILS_OPTION(CONTAINER, "container", "CONTAINER", "the field is local to this container")
 UTILS_OPTION(COPIES, "copies", "N", "copies of each partition, each in another zone (3)")
 UTILS_OPTION(CREATE, "create", NULL, "create a missing database, collection, container or fields")
@@ -74,6 +75,7 @@ UTILS_OPTION(NEW_PASSPHRASE_FILE, "new-passphrase-file", "FILE",
              "encrypt with the passphrase in this file")
 UTILS_OPTION(NO_HEADER, "no-header", NULL, "the first row is data; the fields are column1, ...")
 UTILS_OPTION(NULL, "null", "WORDS", "values that mean null, such as NA,NULL")
+UTILS_OPTION(OFF, "off", NULL, "store the values uncompressed again")
 UTILS_OPTION(ORIENT, "orient", "FORM",
              "JSON form: records, index, columns, split, table or values (detected)")
 UTILS_OPTION(PAGE_SIZE, "page-size", "SIZE",
@@ -93,6 +95,7 @@ UTILS_OPTION(RATE, "rate", "SIZE", "read at most this many bytes per second")
 UTILS_OPTION(RAW, "raw", NULL, "print only the bytes of the value")
 UTILS_OPTION(READ_ONLY, "read-only", NULL, "open read-only, without blocking writers")
 UTILS_OPTION(READ_REPLICA, "read-replica", NULL, "the new members never vote or lead")
+UTILS_OPTION(RETRAIN, "retrain", NULL, "train a new dictionary on the present values")
 UTILS_OPTION(REVERSE, "reverse", NULL, "in descending order")
 UTILS_OPTION(RFL_DIR, "rfl-dir", "DIR", "write-ahead log directory (rfl inside the database)")
 UTILS_OPTION(SAMPLES, "samples", "N", "stop after this many samples")

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "utils/base/kiln_command.h"
+#include "utils/base/kiln_gain.h"
 #include "utils/base/kiln_names.h"
 #include "utils/formats/kiln_record_json.h"
 #include "utils/formats/kiln_value.h"
@@ -22,6 +23,9 @@ change_run(const struct utils_call *call,
     if (result != UTILS_OK)
         return result;
     status = change(call, session.txn, call->arguments + 1);
+    if (status == FTK_OK && utils_given(call, UTILS_COMPRESS) &&
+        (status = utils_txn_commit(&session)) == FTK_OK)
+        status = utils_compression_finish(&session);
     return utils_end_with(call, &session, status);
 }
 
@@ -38,6 +42,8 @@ container_define(const struct utils_call *call, kiln_txn *txn, char **words)
     FTK_TRY(kiln_container_define(txn, words[0], &container));
     if (utils_given(call, UTILS_VERSIONS))
         FTK_TRY(kiln_container_keep_versions(txn, container, 0));
+    if (utils_given(call, UTILS_COMPRESS))
+        FTK_TRY(kiln_container_compress(txn, container, KILN_COMPRESS_ON));
     if (defaults != NULL) {
         reader.container = container;
         FTK_TRY(kiln_record_new(&reader.record));

@@ -48,6 +48,21 @@ entry_begin(struct export *export, int kind, const char *name)
     utils_frames_write_string(&export->frames, name, strlen(name));
 }
 
+/* Of the collection, or else of the container. */
+static ftk_status
+compression_write(struct export *export, kiln_coll coll, kiln_container container)
+{
+    kiln_compression_info info = KILN_COMPRESSION_INFO_INIT;
+    ftk_status rc;
+
+    if (export->frames.version < EXPORT_VERSION_COMPRESSION)
+        return FTK_OK;
+    rc = coll != 0 ? kiln_coll_compression(export->txn, coll, KILN_MEASURE_NONE, &info)
+                   : kiln_container_compression(export->txn, container, KILN_MEASURE_NONE, &info);
+    number_write(export, info.enabled);
+    return rc;
+}
+
 /* So many pairs, records or indexes are written. */
 static ftk_status
 step(struct export *export, uint64_t count)
@@ -188,6 +203,7 @@ collection_write(struct export *export, kiln_coll coll, const char *name)
     ftk_status rc;
 
     entry_begin(export, EXPORT_COLLECTION, name);
+    FTK_TRY(compression_write(export, coll, 0));
     FTK_TRY(export->frames.status);
     FTK_TRY(kiln_cursor_open(export->txn, coll, KILN_CURSOR_SCAN, &cursor));
     while ((rc = kiln_cursor_next(cursor)) == FTK_OK)
@@ -333,6 +349,7 @@ container_write(struct export *export, kiln_container container)
     FTK_TRY(kiln_container_defaults(export->txn, container, defaults));
     FTK_TRY(items_write(export, defaults, &items));
     entry_begin(export, EXPORT_CONTAINER, info.name);
+    FTK_TRY(compression_write(export, 0, container));
     FTK_TRY(fields_write(export, container));
     number_write(export, id);
     export->versions = (info.flags & KILN_CONTAINER_VERSIONS) != 0;
@@ -424,6 +441,7 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
                    size_t threads)
 {
     struct export export = {.txn = txn, .progress = progress};
+    kiln_compression_info compression = KILN_COMPRESSION_INFO_INIT;
     uint32_t version, format;
     bool has_local;
     ftk_status rc;
@@ -439,6 +457,8 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
     FTK_TRY(kiln_index_each(txn, transforms_note, &version));
     FTK_TRY(kiln_dictionary_format(txn, &format, NULL));
     version = format > 1 ? EXPORT_VERSION_ANY : version;
+    FTK_TRY(kiln_coll_compression(txn, 0, KILN_MEASURE_NONE, &compression));
+    version = compression.enabled ? EXPORT_VERSION_COMPRESSION : version;
     utils_frames_write_begin(&export.frames, out, version);
     number_write(&export, export.total);
     FTK_TRY(export.frames.status);

@@ -11,6 +11,7 @@
 
 #include "kiln_frontend.h"
 #include "utils/base/kiln_command.h"
+#include "utils/base/kiln_gain.h"
 #include "utils/base/kiln_room.h"
 #include "utils/base/kiln_streams.h"
 #include "utils/base/kiln_terminal.h"
@@ -30,7 +31,7 @@ struct import {
     kiln_txn *txn;
     struct utils_frames frames;
     struct utils_progress *progress;
-    uint64_t done, total, definitions; /* the last are indexes and partition keys */
+    uint64_t done, total, definitions;    /* the last are indexes and partition keys */
     struct ftk_buffer fields, containers; /* of struct known, by place */
     kiln_record *record;
     struct ftk_error piece_error; /* why a large value was given up */
@@ -80,6 +81,12 @@ name_read(struct import *import, char name[KILN_NAME_MAX + 1])
     if (size == 0 || strlen(name) != size)
         return utils_frames_malformed(&import->frames, "a name is empty or has a zero byte");
     return import->frames.status;
+}
+
+static bool
+compression_read(struct import *import)
+{
+    return import->frames.version >= EXPORT_VERSION_COMPRESSION && number_read(import, 1) != 0;
 }
 
 /* ---- fields ---------------------------------------------------------------------------------- */
@@ -195,6 +202,8 @@ collection_read(struct import *import, const char *name)
     if (!utils_coll_is_reserved(name) && !merges)
         FTK_TRY(kiln_coll_open(import->txn, name,
                                KILN_COLL_CREATE | (defines ? 0 : KILN_COLL_EXCLUSIVE), &coll));
+    if (compression_read(import) && coll != 0)
+        FTK_TRY(kiln_coll_compress(import->txn, coll, KILN_COMPRESS_ON));
     for (; (key.size = (size_t)number_read(import, KILN_KEY_MAX)) != 0; before = key) {
         uint8_t *own = keys[before.data == keys[0]];
 
@@ -310,6 +319,8 @@ container_read(struct import *import, const char *name)
         return rc != FTK_OK ? rc : FTK_FAIL(FTK_EXISTS, "container '%s' already exists", name);
     FTK_TRY(kiln_container_define(import->txn, name, &container));
     FTK_TRY(known_add(&import->containers, container, 0));
+    if (compression_read(import))
+        FTK_TRY(kiln_container_compress(import->txn, container, KILN_COMPRESS_ON));
     FTK_TRY(local_fields_read(import, container));
     kiln_txn_computes(import->txn, true); /* the stream has the computed values */
     id_last = number_read(import, UINT64_MAX);
@@ -476,12 +487,15 @@ stream_measure(FILE *in)
     number_read(&import, UINT64_MAX);
     while ((kind = number_read(&import, EXPORT_CONTAINER)) != EXPORT_END) {
         string_measure(&import); /* the name */
-        if (kind == EXPORT_COLLECTION)
-            bytes += collection_measure(&import);
-        else if (kind == EXPORT_CONTAINER)
-            bytes += container_measure(&import);
-        else if (known_add(&import.fields, 0, type_read(&import, &flags)) != FTK_OK)
+        if (kind != EXPORT_FIELD) {
+            bool shrinks = compression_read(&import); /* by an unknown factor */
+            uint64_t own =
+                (kind == EXPORT_COLLECTION ? collection_measure : container_measure)(&import);
+
+            bytes += shrinks ? 0 : own;
+        } else if (known_add(&import.fields, 0, type_read(&import, &flags)) != FTK_OK) {
             break;
+        }
     }
     utils_frames_release(&import.frames);
     ftk_buffer_release(&import.fields);
@@ -574,6 +588,8 @@ utils_export_import(const struct utils_call *call)
     utils_progress_end(&progress);
     if (status == FTK_OK)
         status = utils_txn_commit(&session);
+    if (status == FTK_OK)
+        utils_compression_finish_or_warn(call, &session);
     if (status != FTK_OK && call->mirror != NULL && call->mirror->changed)
         result =
             utils_fail(call, status,

@@ -11,6 +11,7 @@
 #include "ftk/status.h"
 #include "ftk/text.h"
 #include "utils/base/kiln_beside.h"
+#include "utils/base/kiln_gain.h"
 #include "utils/base/kiln_streams.h"
 #include "utils/base/kiln_text.h"
 
@@ -139,6 +140,23 @@ sample_add(struct sheet *sheet, const struct utils_sample *sample, bool of_owner
     stalls_add(sheet, &sample->stat);
 }
 
+/* Only where compression is in use, so that other databases print what they always did. */
+static void
+compression_add(struct sheet *sheet, const kiln_compression_info *info)
+{
+    json_t *object;
+
+    if (!info->enabled && !info->pending)
+        return;
+    object = add(sheet, sheet->all, "compression", json_object());
+    NUMBER_ADD(object, info, enabled);
+    NUMBER_ADD(object, info, pending);
+    NUMBER_ADD(object, info, plain_bytes);
+    NUMBER_ADD(object, info, stored_bytes);
+    NUMBER_ADD(object, info, dictionary_bytes);
+    add(sheet, object, "ratio", json_real(utils_compression_ratio(info)));
+}
+
 /* ---- writing --------------------------------------------------------------------------------- */
 
 static bool
@@ -182,6 +200,8 @@ lines_write(json_t *object, const char *prefix)
         printf("%-30s ", name);
         if (json_is_string(value))
             utils_write_escaped(stdout, json_string_value(value), json_string_length(value));
+        else if (json_is_real(value))
+            printf("%.2f", json_real_value(value));
         else
             number_write(name, (uint64_t)json_integer_value(value));
         putchar('\n');
@@ -199,7 +219,8 @@ static int
 sheet_end(const struct utils_call *call, struct sheet *sheet, size_t json_flags)
 {
     if (!sheet->failed && sheet->json) {
-        sheet->failed = json_dumpf(sheet->all, stdout, json_flags) != 0 && !ferror(stdout);
+        sheet->failed = json_dumpf(sheet->all, stdout, json_flags | JSON_REAL_PRECISION(4)) != 0 &&
+                        !ferror(stdout);
         putchar('\n');
     } else if (!sheet->failed) {
         lines_write(sheet->all, "");
@@ -219,6 +240,35 @@ utils_sample_write_json(const struct utils_call *call, const struct utils_sample
 
 /* ---- the command ----------------------------------------------------------------------------- */
 
+/* The other statistics matter most when pages are damaged, so an error only omits these. */
+static void
+compression_sample(kiln_db *db, kiln_txn *txn, kiln_compression_info *info_out)
+{
+    kiln_txn *own = NULL;
+
+    kiln_compression_info_init(info_out);
+    if ((txn == NULL && kiln_txn_begin(db, KILN_READ, &own) != KILN_OK) ||
+        kiln_coll_compression(txn != NULL ? txn : own, 0, KILN_MEASURE_SAMPLE, info_out) != KILN_OK)
+        kiln_compression_info_init(info_out);
+    kiln_txn_abort(own);
+}
+
+/* The owner reports no sizes of values.  They come from its last checkpoint, unless that would
+ * need a secret which was not given. */
+static void
+compression_beside(const struct utils_call *call, struct utils_sample *sample)
+{
+    kiln_db *db;
+
+    kiln_compression_info_init(&sample->compression);
+    if (call->shell != NULL && call->shell->db != NULL) {
+        compression_sample(call->shell->db, call->shell->txn, &sample->compression);
+    } else if (utils_open_at_once(call, KILN_SECONDARY, &db) == KILN_OK) {
+        compression_sample(db, NULL, &sample->compression);
+        (void)kiln_close(db); /* it has written nothing */
+    }
+}
+
 static kiln_status
 sample_by_open(const struct utils_call *call, uint32_t flags, struct utils_sample *sample)
 {
@@ -231,6 +281,8 @@ sample_by_open(const struct utils_call *call, uint32_t flags, struct utils_sampl
     if (status != KILN_OK)
         return status;
     status = kiln_report_get(db, &sample->report, &sample->stat);
+    if (status == KILN_OK)
+        compression_sample(db, NULL, &sample->compression);
     (void)kiln_close(db); /* it has written nothing */
     return status;
 }
@@ -261,6 +313,7 @@ sample_of_shell(const struct utils_call *call, struct utils_sample *sample)
         return KILN_INUSE;
     kiln_report_init(&sample->report);
     kiln_stat_init(&sample->stat);
+    compression_sample(shell->db, shell->txn, &sample->compression);
     return kiln_report_get(shell->db, &sample->report, &sample->stat);
 }
 
@@ -287,6 +340,8 @@ stat_database(const struct utils_call *call)
         of_owner = status == KILN_OK && sample.report.alive;
         if (status == KILN_NOTFOUND || (status == KILN_OK && !of_owner))
             status = sample_without_page(call, &sample);
+        else if (of_owner)
+            compression_beside(call, &sample);
     }
     if (status != KILN_OK)
         return utils_fail(call, status, call->arguments[0]);
@@ -296,6 +351,7 @@ stat_database(const struct utils_call *call)
     }
     sheet = sheet_begin(call);
     sample_add(&sheet, &sample, of_owner);
+    compression_add(&sheet, &sample.compression);
     return sheet_end(call, &sheet, JSON_INDENT(1));
 }
 
@@ -322,8 +378,17 @@ out:
     return rc;
 }
 
+static kiln_status
+compression_get(const struct utils_session *session, uint32_t measure, kiln_compression_info *info)
+{
+    return session->container != 0
+               ? kiln_container_compression(session->txn, session->container, measure, info)
+               : kiln_coll_compression(session->txn, session->coll, measure, info);
+}
+
 static int
-tree_write(const struct utils_call *call, const char *count_name, const kiln_coll_stat *stat)
+tree_write(const struct utils_call *call, const char *count_name, const kiln_coll_stat *stat,
+           const kiln_compression_info *compression)
 {
     struct sheet own = sheet_begin(call), *sheet = &own;
 
@@ -335,6 +400,7 @@ tree_write(const struct utils_call *call, const char *count_name, const kiln_col
     NUMBER_ADD(sheet->all, stat, key_bytes);
     NUMBER_ADD(sheet->all, stat, value_bytes);
     NUMBER_ADD(sheet->all, stat, used_bytes);
+    compression_add(sheet, compression);
     return sheet_end(call, sheet, JSON_INDENT(1));
 }
 
@@ -342,6 +408,7 @@ int
 utils_stat(const struct utils_call *call)
 {
     kiln_coll_stat stat = {.size = sizeof(stat)};
+    kiln_compression_info compression = KILN_COMPRESSION_INFO_INIT;
     struct utils_session session;
     kiln_status status;
     int result;
@@ -359,7 +426,11 @@ utils_stat(const struct utils_call *call)
     else
         status = kiln_coll_stat_get(session.txn, session.coll, &stat);
     if (status == KILN_OK)
-        result = tree_write(call, session.container != 0 ? "records" : "keys", &stat);
+        status = compression_get(&session, KILN_MEASURE_NONE, &compression);
+    if (status == KILN_OK && (compression.enabled || compression.pending))
+        status = compression_get(&session, KILN_MEASURE_ALL, &compression);
+    if (status == KILN_OK)
+        result = tree_write(call, session.container != 0 ? "records" : "keys", &stat, &compression);
     else
         result = utils_fail(call, status, call->arguments[0]);
     return utils_end(call, &session, result);

@@ -9,6 +9,7 @@
 
 #include "ftk/text.h"
 #include "utils/base/kiln_beside.h"
+#include "utils/base/kiln_gain.h"
 #include "utils/base/kiln_text.h"
 
 static void
@@ -55,6 +56,19 @@ files_write(const kiln_report *report, const kiln_stat *stat)
     else
         printf("%s to merge; reads are slower until then (see kiln help settle)\n",
                ftk_count_text(a, stat->layers));
+}
+
+static void
+compression_write(const kiln_compression_info *info)
+{
+    char a[FTK_NUMBER_TEXT_MAX], b[FTK_NUMBER_TEXT_MAX];
+
+    if (!info->enabled && !info->pending)
+        return;
+    line_begin("compression");
+    printf("%.1f times: about %s of values in %s%s\n", utils_compression_ratio(info),
+           ftk_bytes_text(a, info->plain_bytes), ftk_bytes_text(b, info->stored_bytes),
+           info->pending ? "; the conversion is not finished" : "");
 }
 
 static void
@@ -150,6 +164,7 @@ void
 utils_summary_write(const struct utils_sample *sample, bool of_owner)
 {
     files_write(&sample->report, &sample->stat);
+    compression_write(&sample->compression);
     if (of_owner)
         owner_write(sample);
     troubles_write(&sample->report, &sample->stat);

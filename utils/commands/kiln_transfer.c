@@ -21,6 +21,7 @@
 #include "ftk/checksum.h"
 #include "ftk/text_decode.h"
 #include "utils/base/kiln_command.h"
+#include "utils/base/kiln_gain.h"
 #include "utils/base/kiln_progress.h"
 #include "utils/base/kiln_room.h"
 #include "utils/base/kiln_terminal.h"
@@ -262,6 +263,14 @@ load_end_mark(struct load *load, const char *line, size_t size, bool whole)
     return UTILS_OK;
 }
 
+static kiln_status
+load_compress(const struct load *load)
+{
+    return utils_given(load->call, UTILS_COMPRESS)
+               ? kiln_coll_compress(load->session->txn, load->session->coll, KILN_COMPRESS_ON)
+               : KILN_OK;
+}
+
 /* A load begins a transaction only when it has a line, so idle input blocks no other writer. */
 static kiln_status
 load_begin(struct load *load)
@@ -275,7 +284,7 @@ load_begin(struct load *load)
     status = utils_txn_begin(session);
     if (status == KILN_OK && load->committed == 0)
         status = kiln_coll_open(session->txn, load->call->arguments[1], flags, &session->coll);
-    return status;
+    return status == KILN_OK && load->committed == 0 ? load_compress(load) : status;
 }
 
 /* KEY tab VALUE, decoded in place. */
@@ -454,6 +463,7 @@ load_close(struct load *load)
     kiln_status status;
 
     utils_txn_abort(load->session);
+    utils_compression_finish_or_warn(load->call, load->session);
     status = load->session->db_lent ? KILN_OK : kiln_close(load->session->db);
     if (status != KILN_OK)
         return utils_complain(load->call, "close: %s; %llu lines are committed",
@@ -485,6 +495,8 @@ utils_load(const struct utils_call *call)
     deferred = session.lent == NULL && session.mirror == NULL;
     status = kiln_coll_open(session.txn, call->arguments[1],
                             creates && !deferred ? KILN_COLL_CREATE : 0, &session.coll);
+    if (status == KILN_OK && !deferred)
+        status = load_compress(&load);
     if (status != KILN_OK && !(status == KILN_NOTFOUND && creates && deferred))
         return utils_end_with(call, &session, status);
     load.hex = utils_given(call, UTILS_HEX);

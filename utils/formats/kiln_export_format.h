@@ -9,7 +9,8 @@
  *
  *      OFFSET SIZE FIELD      MEANING
  *      0      8    magic      "kilnexpt"
- *      8      4    version    1; 2 with local fields, 3 with transforms, 4 for dictionary format 2
+ *      8      4    version    1; 2 with local fields, 3 with transforms, 4 for dictionary format 2,
+ *                             5 with compression
  *      12     4    reserved   zero
  *
  *    A frame:
@@ -57,6 +58,9 @@
  *
  * 5. In any version, the collection EXPORT_PARTITION_KEYS may list partition keys.  A key is
  *    EXPORT_PARTITION_KEY_PREFIX and a container's name, and its value is the field's name.
+ *
+ * 6. From version 5 on, a varint follows the name of a collection or container: 1 if its values are
+ *    to be stored compressed, else 0.  The values in the stream are plain.
  */
 #ifndef UTILS_KILN_EXPORT_FORMAT_H
 #define UTILS_KILN_EXPORT_FORMAT_H
@@ -72,7 +76,8 @@
 #define EXPORT_VERSION_LOCAL_FIELDS 2u
 #define EXPORT_VERSION_TRANSFORMS 3u
 #define EXPORT_VERSION_ANY 4u
-#define EXPORT_VERSION 4u /* the newest; a writer uses the lowest that holds the database */
+#define EXPORT_VERSION_COMPRESSION 5u
+#define EXPORT_VERSION 5u /* the newest; a writer uses the lowest that holds the database */
 /* Small enough to be summed and copied while it is in the processor's cache. */
 #define EXPORT_FRAME_BYTES_MAX (256u << 10)
 

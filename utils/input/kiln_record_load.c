@@ -10,6 +10,7 @@
 
 #include "ftk/json.h"
 #include "utils/base/kiln_command.h"
+#include "utils/base/kiln_gain.h"
 #include "utils/base/kiln_progress.h"
 #include "utils/base/kiln_streams.h"
 #include "utils/base/kiln_terminal.h"
@@ -19,6 +20,7 @@
 #include "utils/mirror/kiln_mirror.h"
 
 enum { PROGRESS_BYTES_MIN = 32 << 20 }; /* a terminal shows the progress of a larger input */
+#define GAIN_WORTH_A_NOTE 2.0
 
 struct load {
     struct utils_call call; /* a copy: naming a file implies --create */
@@ -28,7 +30,9 @@ struct load {
     kiln_container container;
     struct input_table *table; /* NULL unless CREATE TABLE has declared the container */
     struct utils_progress progress;
+    struct utils_gain gain;
     bool dry_run, loading;
+    bool may_suggest;         /* compression: it is off, and a person is likely to read the notes */
     uint64_t done, committed; /* records */
 };
 
@@ -220,6 +224,8 @@ records_store(struct load *load)
     while ((rc = utils_input_next(load->input, load->session.txn, &record, &id)) == FTK_OK &&
            record != NULL) {
         load->done++;
+        if (load->may_suggest)
+            utils_gain_add(&load->gain, record);
         if (load->dry_run)
             continue;
         if (load->done <= utils_batch_resumed(&load->session)) {
@@ -242,6 +248,32 @@ out:
 }
 
 static ftk_status
+compression_prepare(struct load *load)
+{
+    kiln_compression_info info = KILN_COMPRESSION_INFO_INIT;
+    kiln_txn *txn = load->session.txn;
+    ftk_status rc;
+
+    if (utils_given(&load->call, UTILS_COMPRESS)) /* its first use changes the data format */
+        return load->dry_run ? FTK_OK
+                             : kiln_container_compress(txn, load->container, KILN_COMPRESS_ON);
+    rc = kiln_container_compression(txn, load->container, KILN_MEASURE_NONE, &info);
+    load->may_suggest = !info.enabled && !utils_given(&load->call, UTILS_JSON) &&
+                        (load->options.infer || utils_is_terminal(STDERR_FILENO));
+    return rc;
+}
+
+static void
+compression_suggest(const struct load *load)
+{
+    const double factor = utils_gain_estimate(&load->gain);
+
+    if (factor >= GAIN_WORTH_A_NOTE)
+        fprintf(stderr, "note: compression would shrink these records about %.1f times; %s\n",
+                factor, load->dry_run ? "add --compress" : "see kiln help compress");
+}
+
+static ftk_status
 records_load(struct load *load)
 {
     kiln_txn *txn = load->session.txn;
@@ -249,6 +281,7 @@ records_load(struct load *load)
 
     FTK_TRY((load->options.create ? kiln_container_define : kiln_container_find)(
         txn, load->call.arguments[1], &load->container));
+    FTK_TRY(compression_prepare(load));
     FTK_TRY(utils_input_bind(load->input, txn, load->container));
     if (!utils_given(&load->call, UTILS_JSON) && (load->options.infer || load->dry_run))
         utils_input_report(load->input, load->dry_run ? stdout : stderr);
@@ -340,12 +373,15 @@ load_run(struct load *load, int fd)
     if (status != FTK_OK)
         result = load_fail(load, status);
     utils_txn_abort(&load->session);
+    if (result == UTILS_OK && !load->dry_run)
+        utils_compression_finish_or_warn(&load->call, &load->session);
     result = utils_end(&load->call, &load->session, result);
     if (result == UTILS_OK)
         result = answer_print(load);
     if (result == UTILS_OK) {
         fflush(stdout);
         utils_input_notes(load->input, stderr);
+        compression_suggest(load);
     }
     return result;
 }
@@ -367,6 +403,7 @@ utils_record_load(const struct utils_call *call)
         return utils_complain(call, "%s: %s", named ? path : "standard input", strerror(errno));
     result = load_run(&load, fd);
     utils_input_close(load.input);
+    utils_gain_release(&load.gain);
     if (named)
         close(fd);
     return result;
