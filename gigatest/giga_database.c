@@ -83,11 +83,15 @@ there_text(const struct giga_run *run, const struct giga_plan *plan, char *text,
     char count[FTK_NUMBER_TEXT_MAX];
 
     snprintf(text, text_size,
-             "%s of %s objects, --order %s --ids %s --index %s --seed %" PRIu64 ", %" PRIu32
+             "%s of %s objects, --order %s --ids %s --index %s --seed %" PRIu64 "%s, %" PRIu32
              " rounds of changes",
              ftk_count_text(loaded, run->model.loaded), ftk_count_text(count, plan->count),
              giga_order_text(plan->order), giga_ids_text(plan->ids),
-             giga_indexes_text(plan->indexes), plan->seed, run->model.round_count);
+             giga_indexes_text(plan->indexes), plan->seed,
+             plan->compressed ? " --compress"
+             : plan->text     ? " --text"
+                              : "",
+             run->model.round_count);
 }
 
 static bool
@@ -126,6 +130,10 @@ plan_agrees(struct giga_run *run, const struct giga_plan *there)
     if (options->given[GIGA_OPT_INDEX] && here->indexes != there->indexes)
         return differs(run, "--index", giga_indexes_text(there->indexes),
                        giga_indexes_text(here->indexes));
+    if (here->compressed && !there->compressed)
+        return differs(run, "--compress", "off", "on");
+    if (here->text && !there->text)
+        return differs(run, "--text", "off", "on");
     return true;
 }
 
@@ -169,7 +177,12 @@ dictionary_define(struct giga_run *run, kiln_txn *txn)
         (rc = kiln_field_define(txn, "last", KILN_TEXT, &run->last)) != KILN_OK ||
         (rc = kiln_field_define(txn, "age", KILN_INT, &run->age)) != KILN_OK)
         return giga_fail(run, rc, "cannot define the fields");
+    for (uint32_t i = 0; run->model.plan.text && i < GIGA_TEXTS; i++)
+        if ((rc = kiln_field_define(txn, giga_text_names[i], KILN_TEXT, &run->texts[i])) != KILN_OK)
+            return giga_fail(run, rc, "cannot define the fields");
     rc = kiln_container_define(txn, "person", &run->container);
+    if (rc == KILN_OK && run->model.plan.compressed)
+        rc = kiln_container_compress(txn, run->container, KILN_COMPRESS_ON);
     if (rc != KILN_OK)
         return giga_fail(run, rc, "cannot define container person");
     names[0] = run->last;
@@ -221,6 +234,9 @@ dictionary_find(struct giga_run *run, kiln_txn *txn)
         (rc = kiln_field_find(txn, "age", &run->age, &type)) != KILN_OK ||
         (rc = kiln_container_find(txn, "person", &run->container)) != KILN_OK)
         return giga_fail(run, rc, "container person or one of its fields does not exist");
+    for (uint32_t i = 0; run->model.plan.text && i < GIGA_TEXTS; i++)
+        if ((rc = kiln_field_find(txn, giga_text_names[i], &run->texts[i], &type)) != KILN_OK)
+            return giga_fail(run, rc, "field %s does not exist", giga_text_names[i]);
     if ((indexes & GIGA_INDEX_NAME) != 0 &&
         (rc = kiln_index_find(txn, "name", &run->index_name)) != KILN_OK)
         return giga_fail(run, rc, "index name does not exist");
@@ -344,10 +360,24 @@ kiln_options_fill(const struct giga_options *options, kiln_options *out)
         out->io_depth = options->io_depth;
 }
 
+/* The key of --encrypt.  The manual states it, because the objects are no secret. */
+static kiln_status
+public_key_write(void *context, uint8_t *key_out)
+{
+    (void)context;
+    for (uint8_t i = 0; i < KILN_SECRET_KEY_BYTES; i++)
+        key_out[i] = i;
+    return KILN_OK;
+}
+
 bool
 giga_database_open(struct giga_run *run, bool create)
 {
     uint64_t start_ns = ftk_clock_ns();
+    const char *key_file = run->options->text[GIGA_OPT_KEY_FILE];
+    const kiln_secret secret = {.size = sizeof(secret),
+                                .key_file = key_file,
+                                .callback = key_file == NULL ? public_key_write : NULL};
     kiln_options options;
     kiln_status rc;
 
@@ -358,7 +388,12 @@ giga_database_open(struct giga_run *run, bool create)
     options.log_level = KILN_LOG_WARNING;
     if (create)
         options.flags |= KILN_CREATE | KILN_EXCLUSIVE;
+    if (key_file != NULL || run->options->given[GIGA_OPT_ENCRYPT])
+        options.secret = &secret;
     rc = kiln_open(run->options->db, &options, &run->db);
+    if (rc == KILN_BAD_SECRET && options.secret == NULL)
+        return giga_fail(run, rc, "cannot open the database in %s without --encrypt or --key-file",
+                         run->options->db);
     if (rc != KILN_OK)
         return giga_fail(run, rc, "cannot %s the database in %s", create ? "make" : "open",
                          run->options->db);
@@ -376,6 +411,10 @@ count_objects(struct giga_run *run)
 
     if (kiln_txn_begin(run->db, KILN_READ, &txn) == KILN_OK) {
         kiln_container_count(txn, run->container, &run->results.objects);
+        kiln_compression_info_init(&run->results.compression);
+        if (run->model.plan.compressed) /* after an error, the report has zeros */
+            kiln_container_compression(txn, run->container, KILN_MEASURE_SAMPLE,
+                                       &run->results.compression);
         kiln_txn_abort(txn);
     }
 }
@@ -402,13 +441,31 @@ settle_progress(void *context, uint64_t done, uint64_t total)
     return giga_stop_wanted();
 }
 
+/* The first objects are stored before there is a dictionary, and a task compresses them later. */
+static bool
+compression_finish(struct giga_run *run)
+{
+    enum { SLICE_MS = 200 };
+    uint64_t start_ns = ftk_clock_ns();
+    kiln_status rc = KILN_TIMEOUT;
+
+    giga_gauges_stage(&run->gauges, GIGA_STAGE_SETTLE, 0, 0);
+    while (rc == KILN_TIMEOUT && !giga_stop_wanted())
+        rc = kiln_tasks_wait(run->db, SLICE_MS);
+    run->results.settle_seconds += (double)(ftk_clock_ns() - start_ns) / 1e9;
+    return rc == KILN_OK || rc == KILN_TIMEOUT || giga_fail(run, rc, "the compression failed");
+}
+
 bool
 giga_database_settle(struct giga_run *run)
 {
-    uint64_t start_ns = ftk_clock_ns();
+    uint64_t start_ns;
     kiln_stat stat;
     kiln_status rc;
 
+    if (run->model.plan.compressed && !compression_finish(run))
+        return false;
+    start_ns = ftk_clock_ns();
     if (giga_stop_wanted() || (giga_gauges_stat(&run->gauges, &stat) && stat.layers == 0))
         return true;
     giga_gauges_stage(&run->gauges, GIGA_STAGE_SETTLE, 0, 0);

@@ -14,7 +14,7 @@
  * says, and becomes run->model with its rounds and what is loaded.
  */
 bool giga_database_open(struct giga_run *run, bool create);
-/* Merge all layers, unless the run is stopping. */
+/* Finish the compression and merge all layers, unless the run is stopping. */
 bool giga_database_settle(struct giga_run *run);
 /* Settle, checkpoint, statistics, close. */
 bool giga_database_finish(struct giga_run *run);

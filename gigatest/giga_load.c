@@ -32,8 +32,22 @@ struct worker {
 
 /* ---- records -------------------------------------------------------------------------------- */
 
+static __attribute__((noinline)) kiln_status
+texts_add(const struct giga_run *run, kiln_record *record, uint64_t id,
+          const struct giga_state *state)
+{
+    struct giga_texts texts;
+    kiln_status rc = KILN_OK;
+
+    giga_texts_make(run->names, id, state, &texts);
+    for (uint32_t i = 0; i < GIGA_TEXTS && rc == KILN_OK; i++)
+        rc = kiln_record_text(record, run->texts[i], texts.bytes[i], texts.sizes[i]);
+    return rc;
+}
+
 static inline kiln_status
-record_fill(const struct giga_run *run, kiln_record *record, const struct giga_state *state)
+record_fill(const struct giga_run *run, kiln_record *record, uint64_t id,
+            const struct giga_state *state)
 {
     const struct giga_name *first = &run->names->given[state->given];
     const struct giga_name *last = &run->names->family[state->family];
@@ -45,6 +59,8 @@ record_fill(const struct giga_run *run, kiln_record *record, const struct giga_s
         rc = kiln_record_text(record, run->last, last->text, last->size);
     if (rc == KILN_OK)
         rc = kiln_record_int(record, run->age, (int64_t)state->age);
+    if (rc == KILN_OK && run->model.plan.text)
+        rc = texts_add(run, record, id, state);
     return rc;
 }
 
@@ -54,7 +70,7 @@ record_add(struct worker *worker, kiln_txn *txn, uint64_t id, const struct giga_
 {
     struct giga_run *run = worker->run;
     uint64_t id_there = chosen_by_database ? 0 : id;
-    kiln_status rc = record_fill(run, worker->record, state);
+    kiln_status rc = record_fill(run, worker->record, id, state);
 
     if (rc == KILN_OK)
         rc = kiln_record_add(txn, run->container, worker->record, &id_there);
@@ -119,6 +135,20 @@ name_equals(const kiln_item *item, const struct giga_name *name)
 }
 
 static bool
+texts_agree(const struct worker *worker, uint64_t id, const struct giga_state *state)
+{
+    struct giga_texts texts;
+    kiln_item item;
+
+    giga_texts_make(worker->run->names, id, state, &texts);
+    for (uint32_t i = 0; i < GIGA_TEXTS; i++)
+        if (kiln_record_find(worker->record_there, worker->run->texts[i], 0, &item) != KILN_OK ||
+            !giga_text_equals(&texts, i, &item))
+            return false;
+    return true;
+}
+
+static bool
 record_agrees(struct worker *worker, kiln_txn *txn, uint64_t id, const struct giga_state *state)
 {
     struct giga_run *run = worker->run;
@@ -133,7 +163,8 @@ record_agrees(struct worker *worker, kiln_txn *txn, uint64_t id, const struct gi
         kiln_record_find(worker->record_there, run->last, 0, &item[1]) != KILN_OK ||
         kiln_record_find(worker->record_there, run->age, 0, &item[2]) != KILN_OK ||
         !name_equals(&item[0], first) || !name_equals(&item[1], last) ||
-        item[2].integer != (int64_t)state->age)
+        item[2].integer != (int64_t)state->age ||
+        (run->model.plan.text && !texts_agree(worker, id, state)))
         return giga_fail(run, KILN_OK, "record %" PRIu64 " differs from what was written", id);
     return true;
 }
@@ -154,7 +185,7 @@ step_take(struct worker *worker, kiln_txn *txn, const struct giga_round *round, 
     case GIGA_STEP_ADD: return record_add(worker, txn, id, &state, false);
     case GIGA_STEP_DELETE: rc = kiln_record_delete(txn, run->container, id); break;
     case GIGA_STEP_UPDATE:
-        rc = record_fill(run, worker->record, &state);
+        rc = record_fill(run, worker->record, id, &state);
         if (rc == KILN_OK)
             rc = kiln_record_update(txn, run->container, id, worker->record);
         break;

@@ -37,6 +37,8 @@ struct giga_plan {
     enum giga_order order;
     enum giga_ids ids;
     uint32_t indexes; /* GIGA_INDEX_... */
+    bool text;        /* the objects have the fields of giga_text.h too */
+    bool compressed;  /* only with `text` */
 };
 enum { GIGA_INDEX_NAME = 1, GIGA_INDEX_AGE = 2 };
 

@@ -273,6 +273,8 @@ argument_take(struct parser *parser, enum giga_option id, const char *what, cons
     case GIGA_OPT_DB:
         options->db = text;
         return *text != 0 || wrong(parser, "--db: the directory name is empty");
+    case GIGA_OPT_KEY_FILE:
+        return *text != 0 || wrong(parser, "--key-file: the file name is empty");
     case GIGA_OPT_USER:
     case GIGA_OPT_PASSWORD_FILE:
     case GIGA_OPT_TLS_CA:
@@ -320,6 +322,8 @@ flag_take(struct giga_options *options, enum giga_option id)
 {
     switch (id) {
     case GIGA_OPT_NO_DIRECT: options->no_direct = true; break;
+    case GIGA_OPT_TEXT: options->plan.text = true; break;
+    case GIGA_OPT_COMPRESS: options->plan.text = options->plan.compressed = true; break;
     case GIGA_OPT_VERIFY: options->verify = true; break;
     case GIGA_OPT_RESUME: options->resume = true; break;
     case GIGA_OPT_OVERWRITE: options->overwrite = true; break;

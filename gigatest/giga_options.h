@@ -30,6 +30,10 @@
     X(ORDER, "order", "ORDER", false, "order of the names: sequential or random (sequential)")     \
     X(IDS, "ids", "IDS", false, "record ids: auto, given or scattered (auto)")                     \
     X(INDEX, "index", "LIST", false, "indexes: none, name, age or name,age (name)")                \
+    X(TEXT, "text", "", false, "add an email, an address, a job and notes to each object")         \
+    X(COMPRESS, "compress", "", false, "store the objects compressed; implies --text")             \
+    X(ENCRYPT, "encrypt", "", true, "encrypt the database, with a key that is no secret")          \
+    X(KEY_FILE, "key-file", "FILE", true, "encrypt the database with this key instead")            \
     X(SEED, "seed", "S", false, "random seed for names, ages and orders (1)")                      \
     X(PAGE, "page", "SIZE", false, "page size, 4k to 64k (the engine's default)")                  \
     X(CACHE, "cache", "SIZE", true, "limit of the page cache (the engine's default)")              \

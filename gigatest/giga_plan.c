@@ -5,7 +5,8 @@
  *   options      format=1 count=1000000 seed=1 order=random ids=auto index=name
  *   round.0000   kind=update target=500000 walked=500000 done=500000
  *
- * Words in this order, one blank between.
+ * Words in this order, one blank between.  With --text, the options end with "fields=text", and
+ * with --compress with "fields=compressed".  Earlier releases refuse those.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -17,9 +18,12 @@ int
 giga_plan_text(const struct giga_plan *plan, char text[GIGA_PLAN_BYTES])
 {
     return snprintf(text, GIGA_PLAN_BYTES,
-                    "format=1 count=%" PRIu64 " seed=%" PRIu64 " order=%s ids=%s index=%s",
+                    "format=1 count=%" PRIu64 " seed=%" PRIu64 " order=%s ids=%s index=%s%s",
                     plan->count, plan->seed, giga_order_text(plan->order), giga_ids_text(plan->ids),
-                    giga_indexes_text(plan->indexes));
+                    giga_indexes_text(plan->indexes),
+                    plan->compressed ? " fields=compressed"
+                    : plan->text     ? " fields=text"
+                                     : "");
 }
 
 /* Copy into a terminated text; false when it is too long or holds a zero. */
@@ -51,6 +55,8 @@ giga_plan_parse(const char *text, size_t text_size, struct giga_plan *plan_out)
         plan.count < 1 || plan.count > GIGA_COUNT_MAX || !giga_order_parse(order, &plan.order) ||
         !giga_ids_parse(ids, &plan.ids) || !giga_indexes_parse(index, &plan.indexes))
         return false;
+    plan.compressed = strstr(copy, " fields=compressed") != NULL;
+    plan.text = plan.compressed || strstr(copy, " fields=text") != NULL;
     giga_plan_text(&plan, again);
     if (strcmp(copy, again) != 0)
         return false;

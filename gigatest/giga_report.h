@@ -19,6 +19,7 @@ struct giga_figures {
     uint64_t peak_rss_bytes;
     /* Of all checkpoints; writing as kiln counts it, syncing (and headers) as it was seen. */
     double checkpoint_write_seconds, checkpoint_sync_seconds;
+    double compression_ratio; /* of the records; 1 without compression */
     struct giga_machine machine;
 };
 void giga_figures_make(struct giga_figures *figures, struct giga_run *run);

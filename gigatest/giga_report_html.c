@@ -495,6 +495,8 @@ options_table(FILE *out, struct giga_run *run)
     cell(out, "Order of names", giga_order_text(plan->order));
     cell(out, "Record ids", giga_ids_text(plan->ids));
     cell(out, "Indexes", giga_indexes_text(plan->indexes));
+    cell(out, "Text fields", plan->compressed ? "yes, compressed" : plan->text ? "yes" : "no");
+    cell(out, "Encrypted", run->results.stat.encrypted ? "yes" : "no");
     snprintf(text, sizeof(text), "%llu", (unsigned long long)plan->seed);
     cell(out, "Seed", text);
     cell(out, "Cache limit", ftk_bytes_text(text, run->results.stat.cache_limit_bytes));

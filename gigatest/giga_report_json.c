@@ -18,6 +18,9 @@ options_make(struct giga_run *run)
     ftk_json_set(&json, "order", ftk_json_text(giga_order_text(plan->order)));
     ftk_json_set(&json, "ids", ftk_json_text(giga_ids_text(plan->ids)));
     ftk_json_set(&json, "index", ftk_json_text(giga_indexes_text(plan->indexes)));
+    ftk_json_set(&json, "text", json_boolean(plan->text));
+    ftk_json_set(&json, "compress", json_boolean(plan->compressed));
+    ftk_json_set(&json, "encrypt", json_boolean(run->results.stat.encrypted));
     ftk_json_set(&json, "db", ftk_json_text(options->db));
     ftk_json_set(&json, "rfl_dir",
                  ftk_json_text(run->log_dir[0] != 0 ? run->log_dir : options->rfl_dir));
@@ -223,6 +226,7 @@ load_add(json_t *json, struct giga_run *run, const struct giga_figures *figures)
     ftk_json_set(&json, "data_allocated_bytes", ftk_json_count(results->data_allocated_bytes));
     ftk_json_set(&json, "data_used_bytes", ftk_json_count(figures->data_used_bytes));
     ftk_json_set(&json, "bytes_per_object", ftk_json_real(figures->bytes_per_object));
+    ftk_json_set(&json, "compression_ratio", ftk_json_real(figures->compression_ratio));
     ftk_json_set(&json, "log_bytes", ftk_json_count(results->log_bytes));
     ftk_json_set(&json, "device_bytes_written", ftk_json_count(results->device_bytes_written));
     ftk_json_set(&json, "engine_bytes_written",

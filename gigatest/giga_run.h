@@ -12,6 +12,7 @@
 #include "gigatest/giga_names.h"
 #include "gigatest/giga_options.h"
 #include "gigatest/giga_series.h"
+#include "gigatest/giga_text.h"
 #include "kiln.h"
 
 #define GIGA_TEXT_BYTES 1024
@@ -41,7 +42,8 @@ struct giga_results {
     struct giga_phase_result phases[GIGA_PHASES_MAX + 1];
     kiln_stat stat; /* after the final checkpoint, before closing */
     bool stat_known;
-    uint64_t heap_bytes; /* at the same time; 0: the allocator cannot tell */
+    kiln_compression_info compression; /* at the same time, from a sample */
+    uint64_t heap_bytes;               /* at the same time; 0: the allocator cannot tell */
     uint64_t data_bytes, data_allocated_bytes, log_bytes;
     uint64_t device_bytes_written; /* by this run, up to and with the close */
     double device_rate;            /* measured limit, bytes per second; 0: not measured */
@@ -74,6 +76,7 @@ struct giga_run {
     kiln_coll meta;
     kiln_container container;
     kiln_field first, last, age;
+    kiln_field texts[GIGA_TEXTS]; /* with plan.text */
     kiln_index index_name, index_age;
 
     pthread_mutex_t lock;

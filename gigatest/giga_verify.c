@@ -153,7 +153,21 @@ age_hash(uint64_t id, int64_t age)
 
 /* ---- the container -------------------------------------------------------------------------- */
 
-/* The fields "first", "last", "age" and no other; false: noted. */
+static __attribute__((noinline)) void
+texts_check(struct giga_run *run, kiln_walk *walk, uint64_t id, const struct giga_state *state)
+{
+    struct giga_texts texts;
+    kiln_item item;
+
+    giga_texts_make(run->names, id, state, &texts);
+    for (uint32_t i = 0; i < GIGA_TEXTS; i++)
+        if (kiln_walk_next(walk, &item) != KILN_OK || item.field != run->texts[i] ||
+            !giga_text_equals(&texts, i, &item))
+            finding(run, "record %" PRIu64 ": field %s is missing or wrong", id,
+                    giga_text_names[i]);
+}
+
+/* The fields "first", "last", "age", those of --text, and no other; false: noted. */
 static bool
 record_check(struct verifier *verifier, uint64_t id, const struct giga_state *state,
              kiln_item items[3])
@@ -172,6 +186,8 @@ record_check(struct verifier *verifier, uint64_t id, const struct giga_state *st
             return false;
         }
     }
+    if (run->model.plan.text)
+        texts_check(run, &walk, id, state);
     if (kiln_walk_next(&walk, &extra) != KILN_NOTFOUND)
         finding(run, "record %" PRIu64 ": has an extra field", id);
     if (!name_equals(&items[0], first) || !name_equals(&items[1], last))
