@@ -89,6 +89,27 @@ bench-sharing:
 	@directory=$$(mktemp -d '$(abspath $(BUILD))/sharebench.XXXXXX') || exit; \
 	'$(SHAREBENCH)' "$$directory" $(BENCH_ARGS); rc=$$?; rm -rf "$$directory"; exit $$rc
 
+# Compression and encryption, beside RocksDB and SQLCipher: tests/bench/storage/README.md.
+# It is compiled each time, because ROCKSDB_PREFIX may have changed.
+STORAGEBENCH := $(BUILD)/tests/bench/storage/storagebench
+ROCKSDB_FLAGS = $(if $(ROCKSDB_PREFIX),-isystem '$(ROCKSDB_PREFIX)/include' '$(ROCKSDB_PREFIX)/lib/librocksdb.so' \
+                -Xlinker -rpath -Xlinker '$(ROCKSDB_PREFIX)/lib',-lrocksdb)
+ROCKSDB_VERSION = $(shell sed -n 's/^.define ROCKSDB_\(MAJOR\|MINOR\|PATCH\) *//p' \
+                  '$(or $(ROCKSDB_PREFIX),/usr)/include/rocksdb/version.h' | paste -sd.)
+.PHONY: bench-storage storagebench
+storagebench: $(BUILD)/lib/libkiln.so
+	@mkdir -p $(dir $(STORAGEBENCH))
+	$(call say,CC,$(STORAGEBENCH))
+	$(Q)$(CC) -std=c11 -D_GNU_SOURCE -O2 -g -Wall -Wextra $(SAN) -I. -Iinclude -DROCKSDB_VERSION='"$(ROCKSDB_VERSION)"' \
+	    -o $(STORAGEBENCH) $(wildcard tests/bench/storage/*.c) -L$(BUILD)/lib -Wl,-rpath,'$(abspath $(BUILD))/lib' \
+	    -lkiln -lsqlcipher -lxxhash $(ROCKSDB_FLAGS) $(if $(SANITIZE),,-Wl,--no-as-needed -ljemalloc)
+bench-storage:
+	@$(MAKE) --no-print-directory deps
+	@sh mk/deps.sh libsqlcipher-dev $(if $(ROCKSDB_PREFIX),,librocksdb-dev)
+	@$(MAKE) --no-print-directory $(PAR) storagebench
+	@directory=$$(mktemp -d '$(abspath $(BUILD))/storagebench.XXXXXX') || exit; \
+	'$(STORAGEBENCH)' "$$directory" $(BENCH_ARGS); rc=$$?; rm -rf "$$directory"; exit $$rc
+
 # Three kilnd beside three etcd and three Redis: tests/bench/cluster/README.md.
 CLUSTERBENCH_LOAD := $(BUILD)/tests/bench/cluster/clusterbench_load
 build-tests: $(CLUSTERBENCH_LOAD)

@@ -28,7 +28,8 @@ lint:
 .PHONY: lint-new
 lint-new:
 	@$(MAKE) --no-print-directory deps
-	@sh mk/deps.sh clang clang-tidy clang-format shellcheck flake8 mypy libsqlite3-dev libpq-dev libdb5.3-dev
+	@sh mk/deps.sh clang clang-tidy clang-format shellcheck flake8 mypy libsqlite3-dev libpq-dev libdb5.3-dev \
+	    librocksdb-dev libsqlcipher-dev
 	@$(MAKE) --no-print-directory -s '$(RAFT)'
 	@bash mk/lint_new.sh '$(BUILD)' $(CPPFLAGS_ALL) -isystem '$(RAFT_DIR)/include'
 format:
