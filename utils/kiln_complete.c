@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "utils/base/kiln_address.h"
+#include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/kiln_table.h"
 
@@ -98,6 +99,7 @@ names_add(const struct utils_shell *shell, const char *dir,
     }
     options.flags = KILN_SECONDARY | KILN_NO_WARM;
     if (db == NULL && dir != NULL && !utils_is_url(dir) &&
+        utils_secret_at_hand(shell, dir, &options.secret) == FTK_OK &&
         kiln_open(dir, &options, &own) == KILN_OK)
         db = own;
     if (db != NULL && kiln_txn_begin(db, KILN_READ, &txn) == KILN_OK) {

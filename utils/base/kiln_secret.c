@@ -268,6 +268,19 @@ utils_secret_of_backup(const struct utils_call *call, const kiln_backup_info *in
 }
 
 ftk_status
+utils_secret_at_hand(const struct utils_shell *shell, const char *dir,
+                     const kiln_secret **secret_out)
+{
+    static const struct utils_call no_options;
+
+    *secret_out = NULL;
+    if (secret_kind_of(dir) != SECRET_KEY)
+        return FTK_OK;
+    return existing_choose(shell != NULL ? shell->call : &no_options, SECRET_KEY, false,
+                           secret_out);
+}
+
+ftk_status
 utils_secret_new(const struct utils_call *call, const kiln_secret **secret_out)
 {
     enum source source = first_given(call, FROM_NEW_KEY_FILE, FROM_NEW_TERMINAL);

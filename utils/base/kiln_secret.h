@@ -36,6 +36,10 @@ ftk_status utils_secret_of_dir(const struct utils_call *call, const char *dir,
 /* The same for a backup.  The terminal is asked only with --ask-passphrase. */
 ftk_status utils_secret_of_backup(const struct utils_call *call, const kiln_backup_info *info,
                                   const kiln_secret **secret_out);
+/* For completion, which must neither ask nor wait: only a key, of the shell or of KILN_KEY_FILE.
+ * `shell` may be NULL. */
+ftk_status utils_secret_at_hand(const struct utils_shell *shell, const char *dir,
+                                const kiln_secret **secret_out);
 /* That of --new-key-file, --new-passphrase-file or --ask-new-passphrase; NULL without them. */
 ftk_status utils_secret_new(const struct utils_call *call, const kiln_secret **secret_out);
 /* A random key for temporary databases, which no other process knows. */
