@@ -250,10 +250,11 @@ def zsh_completes():
     completion_of(Terminal("zsh", "-d", "-i", prompt=b"ready> "))
 
 
-prepare()
-for case in (stored_bytes_do_nothing_to_a_terminal, completion_and_history,
-             interrupt_stops_the_command_alone, a_second_shell_reads_beside_the_first,
-             ctrl_c_ends_the_wait_for_the_writer_lock, stat_is_short_only_for_people,
-             bash_completes, zsh_completes):
-    print(case.__name__, flush=True)
-    case()
+if __name__ == "__main__":
+    prepare()
+    for case in (stored_bytes_do_nothing_to_a_terminal, completion_and_history,
+                 interrupt_stops_the_command_alone, a_second_shell_reads_beside_the_first,
+                 ctrl_c_ends_the_wait_for_the_writer_lock, stat_is_short_only_for_people,
+                 bash_completes, zsh_completes):
+        print(case.__name__, flush=True)
+        case()
