@@ -128,7 +128,7 @@ static int
 spool_close(void *cookie)
 {
     struct spool *spool = cookie;
-    int result = fclose(spool->file);
+    int result = spool->file != NULL ? fclose(spool->file) : 0;
 
     ftk_cipher_close(spool->cipher);
     ftk_free(spool);
@@ -158,7 +158,6 @@ utils_spool_open(const char *dir, bool encrypts, FILE **spool_out)
     static const cookie_io_functions_t functions = {spool_read, spool_write, spool_seek,
                                                     spool_close};
     struct spool *spool = NULL;
-    FILE *file = NULL;
     ftk_status rc;
 
     *spool_out = NULL;
@@ -166,15 +165,11 @@ utils_spool_open(const char *dir, bool encrypts, FILE **spool_out)
         return file_open(dir, spool_out);
     FTK_TRY(FTK_NEW(&spool));
     FTK_TRY(ftk_cipher_open(NULL, &spool->cipher));
-    FTK_TRY(file_open(dir, &file));
-    spool->file = file;
-    if ((*spool_out = fopencookie(spool, "w+", functions)) != NULL)
-        return FTK_OK;
-    (void)fclose(file);
-    rc = FTK_FAIL(FTK_NOMEM, "out of memory for a temporary file");
+    FTK_TRY(file_open(dir, &spool->file));
+    if ((*spool_out = fopencookie(spool, "w+", functions)) == NULL)
+        rc = FTK_FAIL(FTK_NOMEM, "out of memory for a temporary file");
 out:
-    if (spool != NULL)
-        ftk_cipher_close(spool->cipher);
-    ftk_free(spool);
+    if (rc != FTK_OK && spool != NULL)
+        (void)spool_close(spool);
     return rc;
 }
