@@ -3,8 +3,8 @@
  * ftk/cipher.h -- authenticated encryption with XAES-256-GCM (c2sp.org/XAES-256-GCM).
  *
  * An encrypted message is its ciphertext, then a trailer with the nonce (24) and the tag (16).  Its
- * *context* is authenticated but not stored.  A context begins with a `enum ftk_cipher_use`, so that
- * a message of one kind never passes for another.
+ * *context* is authenticated but not stored.  A context begins with a `enum ftk_cipher_use`, so
+ * that a message of one kind never passes for another.
  *
  * OpenSSL's libcrypto is loaded by the first call that needs it.  Any thread may use a cipher.  A
  * forked child must not use its parent's.

@@ -7,7 +7,7 @@
  *
  * 1. The last FTK_CIPHER_TRAILER_BYTES of a page are not the caller's.  A write ignores them, and a
  *    read sets them to zero.
- * 2. A write lies on one side of `first_byte`.  It does not change the caller's memory, which other threads may be reading.
+ * 2. A write lies on one side of `first_byte`.  It leaves the caller's memory as it is.
  * 3. A page is authenticated with its offset and the file's identity.  One that fails reads as all
  *    zeros, like one that was never written.  So the caller's own check of a page finds both.
  */

@@ -20,7 +20,7 @@ extern "C" {
 enum { /* kiln_backup_info.flags */
     KILN_BACKUP_INCREMENTAL = 1,
     KILN_BACKUP_COMPRESSED = 2,
-    KILN_BACKUP_EXTERNAL_LOG = 4, /* the database, and one restored from it, has KILN_EXTERNAL_LOG */
+    KILN_BACKUP_EXTERNAL_LOG = 4, /* the database has KILN_EXTERNAL_LOG, also when restored */
     KILN_BACKUP_ENCRYPTED = 8     /* like its database, with the secret that it had then */
 };
 

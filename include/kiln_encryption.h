@@ -28,8 +28,8 @@ typedef struct kiln_secret {
     size_t size;
     const char *key_file;   /* a file of 32 random bytes, or of 64 hexadecimal digits */
     const char *passphrase; /* not empty.  Deriving its key takes 128 MiB and about half a second */
-    /* Writes KILN_SECRET_KEY_BYTES bytes, the same as a key file would hold.  Any status but KILN_OK
-     * ends the call with KILN_BAD_SECRET.  It runs on the caller's thread. */
+    /* Writes KILN_SECRET_KEY_BYTES bytes, the same as a key file would hold.  Any status but
+     * KILN_OK counts as a wrong secret.  It runs on the caller's thread. */
     kiln_status (*callback)(void *context, uint8_t *key_out);
     void *context;
     /* Tried if this one is wrong, but never used to encrypt; may be NULL.  A chain has up to 8. */

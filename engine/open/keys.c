@@ -70,8 +70,8 @@ db_keys_unlock(kiln_db *db, const struct header *header)
         FTK_TRY(header_authenticate(header, db->keys.data));
         memcpy(db->keys.envelope, header->envelope, sizeof(header->envelope));
     } else if (secret != NULL || db->keys.data != NULL) {
-        return FTK_FAIL(FTK_BAD_SECRET, "%s is not encrypted, but a key or passphrase was given",
-                        db->path);
+        FTK_TRY(FTK_FAIL(FTK_BAD_SECRET, "%s is not encrypted, but a key or passphrase was given",
+                         db->path));
     }
     db_shape_set(db, header->identity, header->page_bytes);
 out:

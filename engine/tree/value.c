@@ -18,8 +18,8 @@
  * 4. The seed of the checksums has the birth of the value in it: what another value left in these
  *    pages, checksums included, does not pass for this one.
  * 5. In an encrypted database a run is *framed*: each page has its own header and checksum
- *    (engine/page/value_page.h), and there is no tail.  A part is filled in one piece, and is spread
- *    over its pages when it is closed.
+ *    (engine/page/value_page.h), and there is no tail.  A part is filled in one piece, and is
+ *    spread over its pages when it is closed.
  */
 #include <string.h>
 

@@ -23,7 +23,7 @@ every_code_has_a_name_and_a_text(void)
 {
     CHECK_STR(ftk_status_name(FTK_NOSPACE), "NOSPACE");
     CHECK_STR(ftk_status_text(FTK_OK), "success");
-    for (int i = 0; i <= FTK_CONFLICT; i++) {
+    for (int i = 0; i <= FTK_BAD_SECRET; i++) {
         CHECK(strcmp(ftk_status_name((ftk_status)i), "UNKNOWN") != 0);
         CHECK(strlen(ftk_status_text((ftk_status)i)) > 0);
     }
