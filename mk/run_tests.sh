@@ -7,6 +7,7 @@
 # program (its summary's row "tests"), one for anything else.  Each of these is a failed case too:
 #   a program that is not there; one that crashes or runs out of time; one that exits with non-zero
 #   though no case failed; one with a CUnit summary of no case at all; an inactive case.
+# A test that exits with 77 cannot run in this build.  It is listed as "skip" with its last line, and is not counted.
 # The last line of output is "N passed, N failed"; the exit code is 0 only when nothing failed.
 #
 # Environment:
@@ -82,6 +83,12 @@ run_one() {
         [ ! -e "$dir/stalled" ] || status=124
     fi 2>/dev/null
 
+    if [ "$status" -eq 77 ]; then
+        echo "0 0" >"$dir/result"
+        printf 'skip  %-56s %s\n' "$name" "$(tail -n 1 "$output")"
+        rm -rf "${dir:?}/tmp"
+        return 0
+    fi
     passed=0 failed=0 why=
     found=$(counts "$output")
     if [ -n "$found" ]; then

@@ -17,15 +17,18 @@ case ${KILN_SANITIZE:-} in
     ;;
 *address*)
     # The runtime must be loaded first.  Python frees little at its exit, so leaks say nothing.
-    LD_PRELOAD=$(ldd "$KILN_LIBRARY" | awk '/libasan/ { print $3 }')
-    [ -n "$LD_PRELOAD" ] || { echo "the sanitizer has no shared runtime: nothing to test"; exit 0; }
+    # The compiler knows its path; ldd fails on libkiln-cluster.so, which is a filter library.
+    runtime=libasan.so
+    "${KILN_CC:-gcc}" --version | grep -q clang && runtime=libclang_rt.asan-$(uname -m).so
+    LD_PRELOAD=$("${KILN_CC:-gcc}" -print-file-name="$runtime")
+    [ -f "$LD_PRELOAD" ] || { echo "cannot find $runtime, the sanitizer's shared runtime"; exit 1; }
     # greenlet throws C++ exceptions, and the runtime looks for their library only when it starts.
     LD_PRELOAD="$LD_PRELOAD libstdc++.so.6"
     export LD_PRELOAD PYTHONMALLOC=malloc ASAN_OPTIONS=${ASAN_OPTIONS:-}:detect_leaks=0
     ;;
 *thread*)
-    echo "the interpreter's own locks are not built for this sanitizer: nothing to test"
-    exit 0
+    echo "the interpreter's own locks are not built for this sanitizer"
+    exit 77
     ;;
 esac
 modules=$(basename -s .py "$package"/tests/test_*.py |

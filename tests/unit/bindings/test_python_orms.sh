@@ -7,6 +7,6 @@ package=$KILN_SRC/bindings/python
 export KILN_LIBRARY=$KILN_BUILD/lib/libkiln.so PYTHONPATH=$package:$package/tests
 export PYTHONDONTWRITEBYTECODE=1
 [ -z "${KILN_SANITIZE:-}" ] ||
-    { echo "a plain interpreter cannot load a sanitized library"; exit 0; }
+    { echo "a plain interpreter cannot load a sanitized library"; exit 77; }
 exec "${KILN_TEST_PYTHON:-/usr/bin/python3}" -X faulthandler -m unittest discover \
     -s "$package/tests/orms" "$@"
