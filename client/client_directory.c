@@ -20,6 +20,7 @@
 #include "ftk/fork.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
+#include "kiln_frontend.h"
 
 enum { PAUSE_NS = 1000000 }; /* between checks of a wait */
 
@@ -200,6 +201,19 @@ failure_explain(const char *path, ftk_status status, bool creates, const char *r
                     cause.text + (size > size_max ? size - size_max : 0), remedy);
 }
 
+/* A client needs the right secret even if another one has the database open.  A secondary reads the
+ * current header, whichever process owns the database. */
+static ftk_status
+secret_check(const kiln_client *client)
+{
+    const kiln_options options = {
+        .size = sizeof(options), .flags = KILN_SECONDARY, .secret = client->secret};
+    kiln_db *db;
+    kiln_status status = api_open_unbound(client->path, &options, &db);
+
+    return status == KILN_OK ? kiln_close(db) : status;
+}
+
 ftk_status
 client__directory_open(kiln_client *client, bool creates, uint64_t deadline_ms)
 {
@@ -209,8 +223,16 @@ client__directory_open(kiln_client *client, bool creates, uint64_t deadline_ms)
     ftk_status rc;
 
     options.flags = KILN_SHARED | (creates ? KILN_CREATE | KILN_EXCLUSIVE : 0);
+    options.secret = client->secret;
     ftk_mutex_lock(&table.mutex);
     FTK_TRY(entry_take(client->path, creates, deadline_ms, &entry));
+    if (!entry->busy && !creates && (client->secret != NULL || kiln_db_is_encrypted(entry->db))) {
+        ftk_mutex_unlock(&table.mutex);
+        rc = secret_check(client);
+        ftk_mutex_lock(&table.mutex);
+        FTK_TRY(rc);
+        FTK_TRY(entry_take(client->path, creates, deadline_ms, &entry));
+    }
     if (entry->busy) {
         ftk_mutex_unlock(&table.mutex);
         rc = api_open_unbound(client->path, &options, &entry->db);

@@ -78,7 +78,8 @@ struct kiln_client {
     atomic_uint references; /* the program's, and one for each cursor */
     /* A database in this process has one of these. */
     kiln_db *attached;
-    char *path; /* absolute */
+    char *path;          /* absolute */
+    kiln_secret *secret; /* for `path`, from secret_hold; or NULL */
     struct client_spare *_Atomic spare;
     struct client_snapshot *shared; /* see client_snapshot_share; or NULL */
 

@@ -9,6 +9,7 @@
 
 #include "client/client_internal.h"
 #include "client/client_query.h"
+#include "engine/open/secret_held.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 
@@ -160,6 +161,7 @@ client_new(const char *target, kiln_db *db, const kiln_client_options *options,
         client->credentials.user = client->user;
         FTK_TRY(url_parse(client, target));
     } else if (db == NULL) {
+        FTK_TRY(secret_hold(options->secret, &client->secret));
         FTK_TRY(directory_find(client, target));
     }
     *client_out = client;
@@ -195,6 +197,9 @@ public_open(const char *target, kiln_db *db, const kiln_client_options *given,
         FTK_TRY(FTK_FAIL(FTK_STATE, "the program contains a second copy of the engine: link all of "
                                     "kiln's libraries statically, or all dynamically"));
     FTK_TRY(client__options_copy(given, &options, sizeof(options)));
+    if (options.secret != NULL && (is_remote || db != NULL))
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "only a client of a directory takes a secret; give it to %s",
+                         is_remote ? "the nodes" : "the call that opens the database"));
     if (is_remote)
         FTK_TRY(net_credentials_load(
             &(struct net_client_options){.tls = {options.tls_ca, options.tls_cert, options.tls_key},
@@ -243,6 +248,7 @@ kiln_client_close(kiln_client *client)
     ftk_free(client->groups);
     client__spare_free(client->spare);
     client_workspaces_free(client->workspaces);
+    secret_held_release(client->secret);
     ftk_free(client->path);
     ftk_free(client);
     (void)client__leave(FTK_OK);

@@ -85,6 +85,9 @@ typedef struct kiln_client_options {
     uint32_t reserved;
     const char *user, *password, *password_file;
     const char *tls_ca, *tls_cert, *tls_key; /* paths of PEM files */
+    /* Of an encrypted directory, or of one that the client creates; NULL: none.  kiln_client_open
+     * copies it: it reads each key file and calls each callback.  Other targets refuse it. */
+    const kiln_secret *secret;
 } kiln_client_options;
 #define KILN_CLIENT_OPTIONS_INIT {.size = sizeof(kiln_client_options)}
 static inline void kiln_client_options_init(kiln_client_options *options) { KILN_SIZED(options); }
@@ -99,7 +102,8 @@ static inline void kiln_client_options_init(kiln_client_options *options) { KILN
  * "://", or a colon before its first slash.
  *
  * errors: KILN_INVALID (the target, or a TLS file), KILN_NOTFOUND (the password file), KILN_NOMEM;
- * KILN_INUSE (another open does not share the directory), and the other errors of kiln_open.
+ * KILN_INUSE (another open does not share the directory), KILN_BAD_SECRET (also if another client
+ * has it open), and the other errors of kiln_open.
  */
 KILN_API kiln_status kiln_client_open(const char *target, const kiln_client_options *options,
                                       kiln_client **client_out);

@@ -121,6 +121,31 @@ KILN_API kiln_status kiln_text_phrases(kiln_slice pattern, kiln_slice text,
                                        kiln_phrase *phrases_out, uint32_t *phrase_count_out,
                                        uint64_t *word_count_out);
 
+/* As kiln_stat.encrypted, but it takes no time. */
+KILN_API bool kiln_db_is_encrypted(const kiln_db *db);
+
+/* Has this process opened an encrypted database?  Any temporary file may then hold its data. */
+KILN_API bool kiln_temp_must_encrypt(void);
+
+/* A callback for kiln_secret, whose context is the key itself. */
+KILN_API kiln_status kiln_secret_key_copy(void *key, uint8_t *key_out);
+
+/*
+ * A random key for the blocks of one temporary file.  It exists only in memory, and a forked child
+ * must not use it.  Encryption adds KILN_TEMP_TRAILER_BYTES to a block.  Decryption returns false
+ * unless the block was encrypted with this key and this number.
+ *
+ * kiln_temp_key_new returns KILN_NOMEM, or KILN_UNSUPPORTED if there is no OpenSSL 3.
+ */
+typedef struct kiln_temp_key kiln_temp_key;
+#define KILN_TEMP_TRAILER_BYTES 40
+KILN_API kiln_status kiln_temp_key_new(kiln_temp_key **key_out);
+KILN_API void kiln_temp_key_free(kiln_temp_key *key); /* NULL is fine */
+KILN_API void kiln_temp_encrypt(kiln_temp_key *key, uint64_t number, kiln_slice plain,
+                                void *stored_out);
+KILN_API bool kiln_temp_decrypt(kiln_temp_key *key, uint64_t number, kiln_slice stored,
+                                void *plain_out);
+
 #ifdef __cplusplus
 }
 #endif

@@ -88,6 +88,9 @@ KILN_API void kiln_sql_close(kiln_sql *sql);
  * using SQLite's API, and changes the schema with SELECT kiln_ddl('...').  The connection owns the
  * session, which ends with sqlite3_close; kiln_sql_close does nothing.  Of the options, only
  * KILN_SQL_READONLY, durability, wait_ms and memory_bytes_max apply.  sql_out may be NULL.
+ *
+ * For an encrypted database it sets PRAGMA temp_store = MEMORY, which must stay.  It returns
+ * KILN_STATE if that would drop temporary objects.
  */
 KILN_API kiln_status kiln_sql_attach(struct sqlite3 *sqlite, kiln_db *db,
                                      const kiln_sql_options *options, kiln_sql **sql_out);

@@ -239,7 +239,10 @@ sql_connect(sqlite3 *sqlite, bool owned, kiln_db *db, const kiln_sql_options *op
     sql->epoch = 1;
     rc = options_read(options, &sql->options);
     if (rc == KILN_OK) {
-        rc = register_all(sql);
+        if (!owned && kiln_db_is_encrypted(db))
+            rc = sql_temp_store_set(sql);
+        if (rc == KILN_OK)
+            rc = register_all(sql);
         *sql_out = sql->references > 1 ? sql : NULL;
         if (rc == KILN_OK && !owned)
             rc = sql_refresh(sql);

@@ -227,13 +227,18 @@ table_create(kiln_sql *sql, const char *text)
 {
     struct sql_table table = {.sql = sql};
     sqlite3 *shadow = NULL;
+    char *shortened = NULL;
     kiln_status rc;
 
+    SQL_TRY(sql_compression_take(sql, text, &shortened));
     SQL_TRY(sql_shadow_open(sql, &shadow));
-    SQL_TRY(sql_shadow_run(sql, shadow, text));
+    SQL_TRY(sql_shadow_run(sql, shadow, shortened != NULL ? shortened : text));
     SQL_TRY(sql_shadow_describe(shadow, &table));
-    rc = table_define(&table, shadow);
+    SQL_TRY(table_define(&table, shadow));
+    if (shortened != NULL)
+        rc = sql_compression_set(&table, true);
 out:
+    sqlite3_free(shortened);
     sql_table_unload(&table);
     sqlite3_free(table.name);
     sqlite3_close(shadow);
@@ -363,8 +368,11 @@ dictionary_change(const struct ddl *ddl)
         return sql_fail(sql, KILN_INVALID, "no such table: %s", ddl->table);
     if (ddl->action == CREATE_INDEX)
         return index_create(ddl, table);
-    if (ddl->action == ALTER_TABLE)
-        return sql_alter(table, ddl->text, ddl->rest);
+    if (ddl->action == ALTER_TABLE) {
+        bool done;
+        kiln_status rc = sql_compression_alter(table, ddl->rest, &done);
+        return rc != KILN_OK || done ? rc : sql_alter(table, ddl->text, ddl->rest);
+    }
     return table_drop(table);
 }
 

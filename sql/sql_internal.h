@@ -119,6 +119,7 @@ struct kiln_sql {
     kiln_sql_options options;
     uint32_t references;
     bool owns_sqlite;
+    bool needs_temp_in_memory;       /* the program's own connection reads an encrypted database */
     void (*db_release)(kiln_db *db); /* may be NULL */
     const char *partition;           /* see sql_partition_use; NULL: the database is none */
     const struct sql_remote *remote; /* NULL: the database has all records */
@@ -263,6 +264,18 @@ void sql_release(void *sql);
 /* May the statement continue?  KILN_CANCELED or KILN_TIMEOUT if not. */
 kiln_status sql_poll(kiln_sql *sql, uint64_t done, uint64_t total);
 uint64_t sql_now_ns(void);
+
+/* ---- sql_temp.c, sql_secrecy.c --------------------------------------------------------------- */
+
+#define SQL_TEMP_VFS "kiln-temp"
+/* sqlite3_open_v2.  With `encrypts`, the connection's temporary files are encrypted. */
+int sql_sqlite_open(const char *path, bool encrypts, sqlite3 **sqlite_out);
+/* Sets needs_temp_in_memory, and the pragma if that drops nothing.  errors: KILN_STATE. */
+kiln_status sql_temp_store_set(kiln_sql *sql);
+kiln_status sql_temp_store_check(kiln_sql *sql);
+/* errors: KILN_UNSUPPORTED (only SQLCipher would obey it). */
+kiln_status sql_cipher_pragma_check(kiln_sql *sql, const char *name);
+kiln_status sql_attach_key_check(kiln_sql *sql, const char *text);
 
 /* ---- sql_transaction.c ----------------------------------------------------------------------- */
 
@@ -513,6 +526,16 @@ kiln_status sql_references_release(struct sql_table *table);
 /* Computes the fields of all records again.  `added` gets its default; -1: no column does.
  * With `checks`, each must satisfy NOT NULL and CHECK. */
 kiln_status sql_records_rewrite(struct sql_table *table, int added, bool checks);
+
+/* ---- sql_compression.c ----------------------------------------------------------------------- */
+
+/* A CREATE TABLE statement without CONSTRAINT compressed.  *text_out is NULL if it has none. */
+kiln_status sql_compression_take(kiln_sql *sql, const char *text, char **text_out);
+kiln_status sql_compression_set(const struct sql_table *table, bool compresses);
+/* Runs an ALTER TABLE, if it adds or drops the constraint. */
+kiln_status sql_compression_alter(struct sql_table *table, struct sql_token action, bool *done_out);
+/* Adds the constraint to a CREATE TABLE statement from sqlite3_malloc, if the table has it. */
+kiln_status sql_compression_show(const struct sql_table *table, char **text_inout);
 
 /* ---- sql_remote.c; without a remote, these do nothing ----------------------------------------- */
 

@@ -104,9 +104,7 @@ sql_table_column(const kiln_sql *sql, const char *name, uint32_t index,
 kiln_status
 sql_bare_connect(const char *path, sqlite3 **sqlite_out)
 {
-    int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX;
-
-    if (sqlite3_open_v2(path, sqlite_out, flags, NULL) != SQLITE_OK ||
+    if (sql_sqlite_open(path, true, sqlite_out) != SQLITE_OK ||
         sqlite3_create_collation(*sqlite_out, SQL_TIME_COLLATION, SQLITE_UTF8, NULL,
                                  sql_time_collate) != SQLITE_OK)
         return KILN_NOMEM;

@@ -82,8 +82,8 @@ void sql_bare_redirect(char *text);
     "CREATE TABLE x(type TEXT, name TEXT, tbl_name TEXT, rootpage INT, sql TEXT)"
 #define SQL_SCHEMA_DECLARATION "CREATE TABLE x(type TEXT, name TEXT, tbl_name TEXT, sql TEXT)"
 
-/* Open a connection with kiln's collations and no tables.  Close it also after an error.
- * errors: KILN_NOMEM. */
+/* Open a connection with kiln's collations and no tables.  Its temporary files are encrypted,
+ * because the cluster may be.  Close it also after an error.  errors: KILN_NOMEM. */
 kiln_status sql_bare_connect(const char *path, sqlite3 **sqlite_out);
 /* Restrict it as KILN_SQL_UNTRUSTED does.  Of the options, memory_bytes_max and the progress
  * callback apply.  The session serves only sql_sqlite and kiln_sql_error.  Free it with

@@ -288,6 +288,8 @@ effect_check(kiln_sql *sql, const struct pragma *pragma)
         "page_count",   "freelist_count", "max_page_count", "schema_version",
         "data_version", "secure_delete",  "count_changes",  "reverse_unordered_selects"};
 
+    if (sql_cipher_pragma_check(sql, pragma->name) != KILN_OK)
+        return sql->status;
     if (!is_about_kiln(pragma))
         return KILN_OK;
     if (is_named(pragma, "integrity_check") || is_named(pragma, "quick_check"))
@@ -336,7 +338,7 @@ sql_pragma_route(kiln_sql *sql, char **text_inout, bool *sets_out)
         return sql_copy(sql, "PRAGMA writable_schema = OFF", text_inout);
     }
     if (!pragma_read(*text_inout, &pragma))
-        return KILN_OK;
+        return sql_attach_key_check(sql, *text_inout);
     const struct sql_listing *listing = listing_of(&pragma);
     if (listing != NULL && !pragma.well_formed)
         return sql_fail(sql, KILN_INVALID, "PRAGMA %s: syntax error", pragma.name);

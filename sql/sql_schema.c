@@ -43,6 +43,8 @@ table_add(struct sql_scan *scan, struct sql_table *table)
         sqlite3_free(text);
         text = sql_table_text(table, SQL_FORM_VISIBLE);
     }
+    if (wants_text && text != NULL)
+        SQL_TRY(sql_compression_show(table, &text));
     SQL_TRY(row_add(scan, "table", table->name, table->name, table->container, text));
     for (int n = 1; n < 64 && is_master(scan); n++) {
         if ((table->autoindexes >> n & 1) == 0)

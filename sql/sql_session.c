@@ -5,12 +5,11 @@
 kiln_status
 kiln_sql_open(kiln_db *db, const kiln_sql_options *options, kiln_sql **sql_out)
 {
-    int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX;
     sqlite3 *sqlite = NULL;
     kiln_status rc;
 
     *sql_out = NULL;
-    if (sqlite3_open_v2(":memory:", &sqlite, flags, NULL) != SQLITE_OK)
+    if (sql_sqlite_open(":memory:", kiln_temp_must_encrypt(), &sqlite) != SQLITE_OK)
         SQL_TRY(sql_open_fail(KILN_NOMEM, "out of memory"));
     SQL_TRY(sql_connect(sqlite, true, db, options, sql_out));
     rc = sql_guard(*sql_out);

@@ -165,6 +165,8 @@ sql_cursor_begin(sqlite3_vtab *vtab)
     kiln_sql *sql = session_of(vtab);
     bool inside = !sql->external && !sqlite3_get_autocommit(sql->sqlite);
 
+    if (sql->needs_temp_in_memory && sql->cursor_count == 0 && sql_temp_store_check(sql) != KILN_OK)
+        return sql_report(vtab, sql->status);
     /* The join fails on a read-only connection, where each statement then has its own snapshot. */
     if (inside && !sql->joined)
         (void)sql_join(sql);

@@ -190,6 +190,33 @@ empty_add(struct change *change, uint32_t container)
 }
 
 static int
+compression_note(void *context, const kiln_container_info *info)
+{
+    struct change *change = context;
+
+    ftk_buffer_u32(&change->numbers, info->container);
+    return 0;
+}
+
+static ftk_status
+compression_add(struct change *change, uint32_t container)
+{
+    const struct partition_container *old = partition_container_of(change->schema, container);
+    kiln_compression_info info = KILN_COMPRESSION_INFO_INIT;
+    char name[KILN_NAME_MAX + 1];
+    ftk_status rc;
+
+    FTK_TRY(kiln_container_compression(change->txn, container, KILN_MEASURE_NONE, &info));
+    if ((info.enabled != 0) == (old != NULL && old->compression != 0))
+        goto out;
+    FTK_TRY(kiln_container_name(change->txn, container, name, sizeof(name)));
+    client_words_texts(&change->words, "COMPRESS", name);
+    client_words_texts(&change->words, info.enabled ? "ON" : "OFF", NULL);
+out:
+    return rc;
+}
+
+static int
 number_compare(const void *left, const void *right)
 {
     uint32_t a = ftk_get_le32(left), b = ftk_get_le32(right);
@@ -226,6 +253,8 @@ definitions_add(struct change *change)
     FTK_TRY(numbers_add(change, &containers, placement_add));
     FTK_TRY(kiln_index_each(change->txn, index_note, change));
     FTK_TRY(numbers_add(change, &change->numbers, index_add));
+    FTK_TRY(kiln_container_each(change->txn, compression_note, change));
+    FTK_TRY(numbers_add(change, &change->numbers, compression_add));
     rc = numbers_add(change, &change->workspace->emptied, empty_add);
 out:
     ftk_buffer_release(&containers);

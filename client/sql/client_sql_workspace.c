@@ -267,10 +267,19 @@ session_open(struct client_workspace *workspace)
     return rc;
 }
 
+static kiln_status
+key_draw(void *unused, uint8_t *key_out)
+{
+    (void)unused;
+    ftk_random_system(key_out, KILN_SECRET_KEY_BYTES);
+    return KILN_OK;
+}
+
 static ftk_status
 database_open(struct client_workspace *workspace, uint64_t version)
 {
     const struct partition_map *map = workspace->reading.call->map;
+    const kiln_secret secret = {.size = sizeof(secret), .callback = key_draw};
     kiln_options options = KILN_OPTIONS_INIT;
     kiln_txn *txn = NULL;
     ftk_status rc;
@@ -287,9 +296,14 @@ database_open(struct client_workspace *workspace, uint64_t version)
     FTK_TRY(partition_schema_stamp(&workspace->schema, &workspace->stamp));
     options.flags = KILN_CREATE | KILN_MANUAL_TASKS | KILN_MEMORY;
     options.memory_bytes_max = MEMORY_BYTES_MAX;
+    options.secret = &secret; /* for temporary files, because the cluster may be encrypted */
     FTK_TRY(kiln_open("the client's workspace", &options, &workspace->db));
     FTK_TRY(kiln_txn_begin(workspace->db, KILN_WRITE, &txn));
     FTK_TRY(batch_sql_schema_define(txn, &workspace->schema));
+    for (uint32_t i = 0; i < workspace->schema.container_count; i++)
+        if (workspace->schema.containers[i].compression != 0)
+            FTK_TRY(
+                kiln_container_compress(txn, workspace->schema.containers[i].id, KILN_COMPRESS_ON));
     FTK_TRY(texts_store(&workspace->schema, txn));
     FTK_TRY(kiln_coll_open(txn, MARKS, KILN_COLL_CREATE, &workspace->marks));
     rc = kiln_txn_commit(txn);

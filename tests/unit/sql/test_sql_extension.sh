@@ -66,11 +66,11 @@ import sqlite3
 import subprocess
 
 
-def connect():
+def connect(attach="SELECT kiln_attach('two.db')"):
     connection = sqlite3.connect(":memory:", timeout=0.01)
     connection.enable_load_extension(True)
     connection.load_extension("kiln_sqlite")
-    connection.execute("SELECT kiln_attach('two.db')")
+    connection.execute(attach)
     return connection
 
 
@@ -106,6 +106,25 @@ for mode in "ro", "rw":
     assert other.returncode == 0, other
 first.close()
 second.close()
+
+OLD, NEW = f"'key', x'{'81' * 32}'", "'key_file', 'new.key'"
+with open("new.key", "w") as file:
+    file.write("82" * 32)
+first = connect(f"SELECT kiln_attach('secret.db', 'rwc', {OLD})")
+assert first.execute("PRAGMA temp_store").fetchall() == [(2,)]
+first.execute("SELECT kiln_ddl('CREATE TABLE t(a)')")
+first.execute(f"SELECT kiln_secret_change({NEW})")
+second = connect("SELECT 1")
+for secret, part in (("", "is needed"), (f", {OLD}", "is wrong"), (", 'key', 'text'", "32 bytes"),
+                     (", 'passphrase', NULL", "NULL"), (", NULL, 'x'", "begins with"),
+                     (", 'key_file'", "number of arguments")):
+    refused(second, f"SELECT kiln_attach('secret.db', 'ro'{secret})", part)
+second.execute(f"SELECT kiln_attach('secret.db', 'ro', {OLD}, {NEW})")
+assert second.execute("SELECT count(*) FROM t").fetchall() == [(0,)]
+refused(second, f"SELECT kiln_secret_change({OLD})", "read-only")
+first.close()
+second.close()
+refused(connect("SELECT 1"), f"SELECT kiln_attach('secret.db', 'ro', {OLD})", "is wrong")
 END
 expect "the database after the last close" 0 "$(kiln check two.db >/dev/null 2>&1; echo $?)"
 exit $faults
