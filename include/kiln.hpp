@@ -22,6 +22,8 @@
 
 #include "kiln_values.hpp"
 
+#include <algorithm>
+
 // clang-format off
 
 namespace kiln {
@@ -332,6 +334,16 @@ private:
 
 // ---- transactions -------------------------------------------------------------------------------
 
+struct Compression : kiln_compression_info {
+    Compression() noexcept { kiln_compression_info_init(this); }
+    // plain_bytes / stored_bytes, or 1 if nothing is stored.
+    double ratio() const noexcept
+    {
+        return stored_bytes != 0
+                   ? static_cast<double>(plain_bytes) / static_cast<double>(stored_bytes) : 1;
+    }
+};
+
 // Aborts when it goes, unless it was committed.  Inside one of its callbacks it must not be moved
 // or destroyed, and commit and abort are KILN_STATE.
 class [[nodiscard]] Transaction : public detail::Handle<kiln_txn, kiln_txn_abort> {
@@ -570,6 +582,26 @@ public:
     void drop(Index which) { check(kiln_index_drop(raw(), n(which))); }
     void keep_versions(Container of) { check(kiln_container_keep_versions(raw(), n(of), 0)); }
 
+    // ---- compression.  mode: KILN_COMPRESS_*; measure: KILN_MEASURE_*.
+
+    void compress(Collection coll, uint32_t mode = KILN_COMPRESS_ON)
+    {
+        check(kiln_coll_compress(raw(), n(coll), mode));
+    }
+    void compress(Container which, uint32_t mode = KILN_COMPRESS_ON)
+    {
+        check(kiln_container_compress(raw(), n(which), mode));
+    }
+    // Without a collection: the sum over all that is compressed or being converted.
+    Compression compression(Collection of = {}, uint32_t measure = KILN_MEASURE_SAMPLE)
+    {
+        return ask<Compression>(kiln_coll_compression, n(of), measure);
+    }
+    Compression compression(Container of, uint32_t measure = KILN_MEASURE_SAMPLE)
+    {
+        return ask<Compression>(kiln_container_compression, n(of), measure);
+    }
+
     // ---- records.  A version other than 0 is the one that the record must have (KILN_CONFLICT).
 
     // Returns the id, which kiln chooses where it is 0.
@@ -705,6 +737,86 @@ struct Options : kiln_options {
     }
 };
 
+// What opens an encrypted database.  Copies share the bytes, and the last one erases them.
+class Secret {
+public:
+    static Secret key_file(const std::string &path)
+    {
+        Secret secret(detail::c_name(path));
+        secret.state_->raw.key_file = secret.state_->bytes.data();
+        return secret;
+    }
+    static Secret passphrase(std::string_view text)
+    {
+        if (text.find('\0') != std::string_view::npos)
+            throw Error(KILN_INVALID, "a passphrase must not contain a zero byte");
+        Secret secret(text);
+        secret.state_->raw.passphrase = secret.state_->bytes.data();
+        return secret;
+    }
+    static Secret key(std::string_view bytes)
+    {
+        if (bytes.size() != KILN_SECRET_KEY_BYTES)
+            throw Error(KILN_INVALID, "a key must have 32 bytes");
+        Secret secret(bytes);
+        secret.state_->raw.callback = key_copy;
+        secret.state_->raw.context = secret.state_->bytes.data();
+        return secret;
+    }
+    // Calls write(uint8_t *key_out) now, for KILN_SECRET_KEY_BYTES bytes.
+    template <class Write>
+    static Secret key_from(Write &&write)
+    {
+        Secret secret = key(std::string(KILN_SECRET_KEY_BYTES, '\0'));
+        write(static_cast<uint8_t *>(secret.state_->raw.context));
+        return secret;
+    }
+    // This secret and its fallbacks, followed by one more.
+    Secret with_fallback(const Secret &last) const
+    {
+        Secret secret(std::string_view(state_->bytes.data(), state_->bytes.size() - 1));
+        State &state = *secret.state_;
+        state.raw.key_file = state_->raw.key_file ? state.bytes.data() : nullptr;
+        state.raw.passphrase = state_->raw.passphrase ? state.bytes.data() : nullptr;
+        state.raw.callback = state_->raw.callback;
+        state.raw.context = state.bytes.data();
+        state.fallback = state_->fallback ? Secret(state_->fallback).with_fallback(last).state_
+                                          : last.state_;
+        state.raw.fallback = &state.fallback->raw;
+        return secret;
+    }
+    // Borrowed, for the options of kiln_restore, kiln_copy and others.
+    const kiln_secret *raw() const noexcept { return &state_->raw; }
+
+    Secret(const Secret &) = default; // without a move, no Secret is ever empty
+    Secret &operator=(const Secret &) = default;
+
+private:
+    struct State {
+        ~State()
+        {
+            for (volatile char &byte : bytes)
+                byte = 0;
+        }
+        kiln_secret raw;
+        std::vector<char> bytes; // with a terminating zero
+        std::shared_ptr<State> fallback;
+    };
+    explicit Secret(std::shared_ptr<State> state) noexcept : state_(std::move(state)) {}
+    explicit Secret(std::string_view bytes) : state_(std::make_shared<State>())
+    {
+        kiln_secret_init(&state_->raw);
+        state_->bytes.resize(bytes.size() + 1);
+        bytes.copy(state_->bytes.data(), bytes.size());
+    }
+    static kiln_status key_copy(void *key, uint8_t *key_out) noexcept
+    {
+        std::copy_n(static_cast<const uint8_t *>(key), KILN_SECRET_KEY_BYTES, key_out);
+        return KILN_OK;
+    }
+    std::shared_ptr<State> state_;
+};
+
 struct BackupOptions : kiln_backup_options {
     BackupOptions() noexcept { kiln_backup_options_init(this); }
 };
@@ -717,6 +829,12 @@ public:
         kiln_db *db = nullptr;
         check(kiln_open(detail::c_name(path), &options, &db));
         raw_.reset(db);
+    }
+    // A new database is encrypted.  A wrong secret is KILN_BAD_SECRET, and so is none.
+    Database(const std::string &path, Options options, const Secret &secret)
+    {
+        options.secret = secret.raw();
+        *this = Database(path, options);
     }
     static Database in_memory() { return Database("memory", KILN_MEMORY); }
     // Tells the error that the destructor cannot.  After KILN_STATE the database is still open.
@@ -753,6 +871,7 @@ public:
     auto write(Work &&work) const { return run(begin_write(), work); }
 
     void checkpoint() const { check(kiln_checkpoint(raw())); }
+    void change_secret(const Secret &to) const { check(kiln_secret_change(raw(), to.raw())); }
     void refresh() const { check(kiln_refresh(raw())); }
     kiln_stat stat() const
     {

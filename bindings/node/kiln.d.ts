@@ -25,7 +25,7 @@ export const version: string;
 /** What the library refuses.  Arguments of the wrong kind are a TypeError or a RangeError. */
 export class KilnError extends Error {
     private constructor();
-    /** Such as "KILN_NOSPACE". */
+    /** Such as "KILN_NOSPACE", or "KILN_BAD_SECRET" for a wrong or missing key. */
     readonly code: string;
     readonly status: number;
     /** 0 when the operating system was not involved. */
@@ -43,8 +43,25 @@ export interface IntegerOptions {
     integers?: 'bigint' | 'number';
 }
 
+/** What opens an encrypted database.  No object or error of kiln shows a key or a passphrase. */
+export type Secret = ({
+    /** A file of 32 random bytes, or of 64 hexadecimal digits. */
+    keyFile: string; key?: undefined; passphrase?: undefined;
+} | {
+    /** Such 32 bytes.  Each call that gets the secret calls a function once, also that of a fallback. */
+    key: Uint8Array | (() => Uint8Array); keyFile?: undefined; passphrase?: undefined;
+} | {
+    /** Deriving its key takes about half a second, for which `open` holds up the event loop. */
+    passphrase: string; keyFile?: undefined; key?: undefined;
+}) & {
+    /** Is tried if this secret is wrong, but is never used to encrypt. */
+    fallback?: Secret;
+};
+
 /** As kiln_options. */
 export interface OpenOptions extends IntegerOptions {
+    /** A new database is encrypted with it, and an encrypted one needs it. */
+    secret?: Secret;
     create?: boolean;
     exclusive?: boolean;
     /** Other processes and workers may read and write it too. */
@@ -169,6 +186,11 @@ export interface Database {
     compact(): Promise<void>;
     /** To a new file; gives the kiln_backup_info. */
     backup(path: string, options?: BackupOptions): Promise<Figures>;
+    /**
+     * Replaces the secret of an encrypted database, while others read and write.  After an error or
+     * a crash, one of the two secrets opens it.  In a worker it holds up the event loop.
+     */
+    changeSecret(secret: Secret): Promise<void>;
     /** Waits for the build of an index that was defined with `background`. */
     indexReady(name: string): Promise<void>;
 
@@ -236,6 +258,8 @@ export interface Transaction {
         Container<R>;
     index<R extends object = Fields>(name: string, options?: Shape): Index<R>;
     collections(): string[];
+    /** The sum over all collections and containers that are compressed or being converted. */
+    compression(options?: {exact?: boolean}): Compression;
     /** Gives fields their types before a first value does. */
     defineFields(types: {readonly [name: string]: FieldType}): void;
     /** Judges unique indexes now, not only at the commit. */
@@ -255,7 +279,29 @@ export interface Walk {
 }
 
 /** Keys and values come as copies.  Those of a loop share their memory with their neighbours. */
-export interface Collection extends Iterable<[Buffer, Buffer]> {
+/** The setting, and the sizes of the values without their keys. */
+export interface Compression {
+    enabled: boolean;
+    /** A background task has yet to convert values. */
+    pending: boolean;
+    plainBytes: Integer;
+    storedBytes: Integer;
+    dictionaryBytes: Integer;
+    /** plainBytes / storedBytes, or 1 if nothing is stored. */
+    ratio: number;
+}
+
+export interface Compressible {
+    /**
+     * Turns compression on (the default) or off.  A task converts the existing values after the
+     * commit.  `retrain` trains a new dictionary on the present ones.
+     */
+    compress(enabled?: boolean, options?: {retrain?: boolean}): void;
+    /** From a sample, or with `exact` from all values. */
+    compression(options?: {exact?: boolean}): Compression;
+}
+
+export interface Collection extends Iterable<[Buffer, Buffer]>, Compressible {
     get(key: Bytes): Buffer | undefined;
     has(key: Bytes): boolean;
     put(key: Bytes, value: Bytes): void;
@@ -301,7 +347,7 @@ export type IndexPart =
         transform?: Transform};
 
 /** A `version` is the one that the record must have, else KILN_CONFLICT: see keepVersions. */
-export interface Container<R extends object = Fields> extends Iterable<[Integer, R]> {
+export interface Container<R extends object = Fields> extends Iterable<[Integer, R]>, Compressible {
     /** Returns the id, which kiln chooses unless it is given. */
     add(record: R, id?: Integer): Integer;
     /** Reads all before it adds the first.  Those before one that fails stay. */
@@ -408,7 +454,7 @@ export interface NodeOptions {
     tlsCert?: string;
     tlsKey?: string;
     /** For all databases of the node. */
-    database?: Pick<OpenOptions, 'cacheBytes' | 'pageBytes' | 'integers'>;
+    database?: Pick<OpenOptions, 'cacheBytes' | 'pageBytes' | 'integers' | 'secret'>;
 }
 
 export interface Member {
@@ -439,6 +485,8 @@ export interface ClusterNode extends EventEmitter {
     importDatabase(name: string, source: Database): Promise<Database>;
     /** From a full backup, followed by any incremental ones. */
     restoreDatabase(name: string, ...backups: string[]): Promise<Database>;
+    restoreDatabase(name: string, ...rest: [...backups: string[], options: {secret?: Secret}]):
+        Promise<Database>;
     dropDatabase(name: string): Promise<void>;
     databases(): string[];
     /** These five run on the cluster's leader.  `add` returns the new member's id once it votes. */
@@ -500,10 +548,13 @@ export class Batch {
     keyGet(collection: string, key: Bytes): this;
     /** Whether the key existed. */
     keyDelete(collection: string, key: Bytes): this;
-    /** These four change the schema, and cannot share a batch with other operations. */
+    /** The rest change the schema, and cannot share a batch with other operations. */
     defineContainer(name: string): this;
     defineField(name: string, type: FieldType): this;
     partitionKey(container: string, field: string): this;
+    /** As Compressible.compress, for a container and for a collection. */
+    compress(container: string, enabled?: boolean, options?: {retrain?: boolean}): this;
+    keyCompress(collection: string, enabled?: boolean, options?: {retrain?: boolean}): this;
     /** A field is written as "home.city", "-age" (descending) or "name:fold". */
     defineIndex(container: string, name: string, fields: string[], options?: {unique?: boolean}): this;
 }
@@ -580,4 +631,6 @@ export interface Client {
 export function connect(target: string | Database, options?: IntegerOptions & {
     timeoutMs?: number; threads?: number; user?: string; password?: string;
     tlsCa?: string; tlsCert?: string; tlsKey?: string;
+    /** Of an encrypted directory, or of one that the client creates. */
+    secret?: Secret;
 }): Client;

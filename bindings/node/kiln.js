@@ -4,6 +4,7 @@
 'use strict';
 
 const {isPromise} = require('node:util').types;
+const {isMainThread} = require('node:worker_threads');
 const {c, K, Memory, KilnError, scope, textAt, check, found, integer, known} =
     require('./kiln_native.js');
 const {bindThread} = require('./kiln_exit.js');
@@ -12,10 +13,12 @@ const {waitForCommit} = require('./kiln_commit_wait.js');
 const {ClusterNode} = require('./kiln_cluster.js');
 const {runScope, runAsyncScope, enclosingTransaction, guardNesting} = require('./kiln_nesting.js');
 const {Collection} = require('./kiln_collections.js');
+const {measure} = require('./kiln_compression.js');
 const {Fields, Container, Index} = require('./kiln_records.js');
 const {sqlWrites, sqlSettings, sqlAll, sqlEach, sqlReadAsync, sqlWriteAsync} =
     require('./kiln_sql.js');
 const {SqlText, plainParameters} = require('./kiln_sql_shared.js');
+const {nativeSecret} = require('./kiln_secret.js');
 const {Statement} = require('./kiln_statement.js');
 const {KeyFormat, typeNamed, integersOf} = require('./kiln_values.js');
 const {Batch, Client} = require('./kiln_client.js');
@@ -237,6 +240,10 @@ class Transaction {
         });
     }
 
+    compression(options) {
+        return measure((...parameters) => c.coll_compression(this.#session.handle(), 0, ...parameters), options);
+    }
+
     defineFields(types) {
         for (const [name, type] of Object.entries(types))
             this.#access.fields.define(name, typeNamed(type));
@@ -260,7 +267,7 @@ class Transaction {
 
 function nativeOptions(memory, options) {
     known(options, [...Object.keys(OPEN_FLAGS), ...Object.keys(OPEN_NUMBERS), 'durability',
-        'rflDir', 'integers']);
+        'rflDir', 'integers', 'secret']);
     integersOf(options.integers);
     const values = {flags: 0, durability: durabilityOf(options.durability)};
     for (const [name, flag] of Object.entries(OPEN_FLAGS))
@@ -269,6 +276,7 @@ function nativeOptions(memory, options) {
         values[member] = integer(options[name] ?? 0, name);
     if (options.rflDir !== undefined)
         values.rfl_dir = memory.name(options.rflDir, 'a path');
+    values.secret = nativeSecret(memory, options.secret);
     return memory.sized('kiln_options', values);
 }
 
@@ -460,6 +468,24 @@ class Database {
 
     compact() {
         return this.#connection.offloadLong(null, c.compact, 0, 0);
+    }
+
+    // A worker has no thread for this call.  It blocks, once none of its own writers is open.
+    async changeSecret(secret) {
+        const connection = this.#connection, memory = new Memory();
+        try {
+            const native = nativeSecret(memory, secret ?? null);
+            if (isMainThread)
+                return await connection.offloadLong(memory, c.secret_change, native);
+            await connection.writer.take();
+            try {
+                return check(c.secret_change(connection.handle(), native));
+            } finally {
+                connection.writer.give();
+            }
+        } finally {
+            memory.erase();
+        }
     }
 
     async indexReady(name) {

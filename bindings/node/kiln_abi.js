@@ -15,7 +15,7 @@ const SONAME = 'libkiln.so.0';
 const constants = {
     OK: 0, NOTFOUND: 1, EXISTS: 2, INVALID: 3, INUSE: 8, TIMEOUT: 12, TOOBIG: 13, STATE: 14,
     TRUNCATED: 18, CONSTRAINT: 19, CONFLICT: 21, UNSUPPORTED: 17, IN_DOUBT: 23,
-    FULL: 1, OS: 2, LAZY: 3, NODES_MAX: 256,
+    FULL: 1, OS: 2, LAZY: 3, NODES_MAX: 256, SECRET_KEY_BYTES: 32,
     CREATE: 1, EXCLUSIVE: 2, OPEN_READONLY: 4, SECONDARY: 4096, MEMORY: 8192, SHARED: 65536,
     READ: 0, WRITE: 1, COLL_CREATE: 1, PUT_REPLACE: 0, PUT_INSERT: 1, ENTRIES_KEYS: 1,
     TEXT: 1, INT: 2, DOUBLE: 3, BOOL: 4, BYTES: 5, DATETIME: 6, GROUP: 7, ANY: 8, MARK: 9,
@@ -32,6 +32,7 @@ const constants = {
     SQL_EMPTY: 0, CLIENT_STALE: 1, CLIENT_WRITE: 4, CLIENT_SNAPSHOT: 8,
     REPLY_NULL: 0, REPLY_INT: 1, REPLY_DOUBLE: 2, REPLY_ARRAY: 5, REPLY_MAP: 6, REPLY_ERROR: 7,
     REPLY_BLOB: 8,
+    COMPRESS_OFF: 0, COMPRESS_ON: 1, COMPRESS_RETRAIN: 2, MEASURE_SAMPLE: 1, MEASURE_ALL: 2,
     LOG_ERROR: 0, LOG_WARNING: 1, LOG_INFO: 2,
 };
 
@@ -44,7 +45,8 @@ const declarations = {
         u32 rfl_segment_bytes u64 rfl_bytes_max dirty_bytes_max u32 checkpoint_ms io_depth
         txn_timeout_ms ptr log log_context u32 log_level ptr progress progress_context archive
         archive_context u64 recovery_ms memory_bytes_max u32 wait_ms slow_txn_ms
-        u64 reader_age_ms space_low_bytes ptr event event_context u64 merge_threads`,
+        u64 reader_age_ms space_low_bytes ptr event event_context u64 merge_threads ptr secret`,
+    kiln_secret: 'u64 size ptr key_file passphrase callback context fallback',
     kiln_txn_options: 'u64 size u32 kind durability timeout_ms',
     kiln_entries: `u64 size u32 flags ptr bytes u64 bytes_capacity ptr offsets
         u64 capacity count bytes_needed`,
@@ -54,7 +56,7 @@ const declarations = {
     kiln_reply: 'i32 type status i64 integer f64 real ptr data u64 size ptr elements u64 count',
     kiln_client_call: 'u64 size u32 flags timeout_ms partition reserved ptr node names',
     kiln_client_options: `u64 size u32 timeout_ms hedge_ms connections_max reserved
-        ptr user password password_file tls_ca tls_cert tls_key`,
+        ptr user password password_file tls_ca tls_cert tls_key secret`,
     kiln_step: 'u32 field nth',
     kiln_edit: 'u32 kind path_count ptr path items u64 item_count ptr record u64 reserved[2]',
     kiln_index_part: 'u32 field ptr path u32 path_count flags u64 reserved[3]',
@@ -81,10 +83,12 @@ const declarations = {
         pages_pending in_place_changes in_place_returns recovered_txns recovered_ops recovery_ns
         heap_bytes cache_ahead cache_ahead_used stalls[80] recovery_estimate_ns cache_hits
         checkpoint_wall_ns checkpoints_held checkpoint_held_txn_id checkpoint_has_all commits_full
-        archive_waiting archive_failures layers merges merged_bytes`,
+        archive_waiting archive_failures layers merges merged_bytes encrypted`,
+    kiln_compression_info: `u64 size u32 enabled pending
+        u64 plain_bytes stored_bytes dictionary_bytes`,
     kiln_event: 'u64 size u32 kind status ptr text name',
     kiln_restore_options: `u64 size u32 flags target u64 target_value ptr paths u64 count
-        ptr read progress context i32 descriptor`,
+        ptr read progress context i32 descriptor ptr archive_dir lost_rfl_dir rfl_dir secret`,
     kiln_node_options: `u64 size u32 flags timeout_ms ptr listen announce client_address
         u32 heartbeat_ms election_ms u64 log_bytes_max snapshot_bytes_per_second
         ptr database role log context u32 log_level ptr tls_ca tls_cert tls_key`,
@@ -103,7 +107,7 @@ const prototypes = {
     version: 'str', status_name: 'str u32', status_text: 'str u32', error_last: 'ptr',
     db_error: 'ptr ptr', thread_bind: 'u32 ptr', thread_call: 'u32 i32 u32 u32 ptr ptr ptr',
     open: 'u32 ptr ptr ptr', close: 'u32 ptr', checkpoint: 'u32 ptr', refresh: 'u32 ptr',
-    settle: 'u32 ptr ptr ptr', delete_blind: 'u32 ptr u32 ptr u64',
+    secret_change: 'u32 ptr ptr', settle: 'u32 ptr ptr ptr', delete_blind: 'u32 ptr u32 ptr u64',
     compact: 'u32 ptr ptr ptr', stat_get: 'u32 ptr ptr', backup: 'u32 ptr ptr ptr',
     backup_info_read: 'u32 ptr ptr', index_wait: 'u32 ptr u32 u32 ptr ptr',
     txn_begin_with: 'u32 ptr ptr ptr', txn_commit: 'u32 ptr', txn_abort: 'void ptr',
@@ -132,6 +136,8 @@ const prototypes = {
     field_describe: 'u32 ptr u32 ptr',
     container_define: 'u32 ptr ptr ptr', container_find: 'u32 ptr ptr ptr',
     container_drop: 'u32 ptr u32', container_count: 'u32 ptr u32 ptr',
+    coll_compress: 'u32 ptr u32 u32', coll_compression: 'u32 ptr u32 u32 ptr',
+    container_compress: 'u32 ptr u32 u32', container_compression: 'u32 ptr u32 u32 ptr',
     container_keep_versions: 'u32 ptr u32 u64',
     record_new: 'u32 ptr', record_free: 'void ptr', record_clear: 'void ptr',
     record_append: 'u32 ptr ptr u64', record_items_marked: 'u32 ptr ptr u64 ptr',

@@ -7,6 +7,8 @@ const {K, KilnError, integer, known, isUint8Array, wellFormed} = require('./kiln
 const {exact, integersOf} = require('./kiln_values.js');
 const {SqlText, plainParameters} = require('./kiln_sql_shared.js');
 const {Link, errorFrom} = require('./kiln_client_link.js');
+const {compressionMode} = require('./kiln_compression.js');
+const {plainSecret} = require('./kiln_secret.js');
 const {Rows, ClientStatement} = require('./kiln_client_sql.js');
 const {toJson, conditionToJson, recordFromJson, rowFromJson, asBuffer, asText} =
     require('./kiln_client_values.js');
@@ -74,6 +76,8 @@ class Batch {
     defineField(name, type) { return append(this, exact, 'FIELD', name, type); }
     partitionKey(container, field) { return append(this, nothing, 'PARTITIONKEY', container, field); }
 
+    compress(container, ...mode) { return append(this, nothing, 'COMPRESS', container, compressionMode(...mode)); }
+    keyCompress(name, ...mode) { return append(this, nothing, 'KEYCOMPRESS', name, compressionMode(...mode)); }
     across() { return append(this, nothing, 'ACROSS'); }
 
     increment(container, id, field, amount = 1, options = {}) {
@@ -113,11 +117,11 @@ class Client {
 
     // `target` is a string, or the Connection of `database`.
     constructor(target, options, database) {
-        const {timeoutMs = 0, threads = 8, integers, user, password, tlsCa, tlsCert, tlsKey} = known(options,
-            ['timeoutMs', 'threads', 'integers', 'user', 'password', 'tlsCa', 'tlsCert', 'tlsKey']);
+        const {timeoutMs = 0, threads = 8, integers, user, password, tlsCa, tlsCert, tlsKey, secret} = known(options,
+            ['timeoutMs', 'threads', 'integers', 'user', 'password', 'tlsCa', 'tlsCert', 'tlsKey', 'secret']);
         this.#int = integersOf(integers, target.int);
         this.#link = new Link(target, Math.max(1, count32(threads, 'threads')), count32(timeoutMs, 'timeoutMs'),
-            {user, password, tls_ca: tlsCa, tls_cert: tlsCert, tls_key: tlsKey});
+            {user, password, tls_ca: tlsCa, tls_cert: tlsCert, tls_key: tlsKey}, plainSecret(secret));
         attachedTo.set(this, database);
     }
 

@@ -102,14 +102,14 @@ class Link {
     #closing;
 
     /** @param {string | import('./kiln_connection.js').Connection} target */
-    constructor(target, threads, timeoutMs, texts) {
+    constructor(target, threads, timeoutMs, texts, secret) {
         this.#pool = new Pool(threads);
         this.#connection = typeof target === 'string' ? undefined : target;
         if (!this.#connection && existsSync(target)) {
             const path = isAbsolute(target) ? target : `${process.cwd()}/${target}`;
-            this.#openRequest = ['open', path, timeoutMs, {}];
+            this.#openRequest = ['open', path, timeoutMs, {}, secret];
         } else {
-            this.#adopt(callHere('open', this.#connection?.handle() ?? target, timeoutMs, texts));
+            this.#adopt(callHere('open', this.#connection?.handle() ?? target, timeoutMs, texts, secret));
         }
         this.#connection?.clients.add(this);
         Link.open.add(this);
@@ -124,6 +124,7 @@ class Link {
     }
 
     #adopt(address) {
+        this.#openRequest = undefined; // it may hold a secret
         this.#self = this.own('client_close', address);
         this.#updateHook();
     }

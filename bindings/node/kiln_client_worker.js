@@ -9,6 +9,7 @@ const {c, K, Block, KilnError, scope, copyOf, textAt, errorOf, declareClient} =
 const {structs} = require('./kiln_abi.js');
 const {interruptOn} = require('./kiln_client_hooks.js');
 const {asText} = require('./kiln_client_values.js');
+const {nativeSecret} = require('./kiln_secret.js');
 const {parameterItem} = require('./kiln_sql_shared.js');
 
 function check(status) {
@@ -94,8 +95,9 @@ function sqlPage(memory, cursor) {
 
 const calls = {
     // `target` is an address, a directory, or the handle of a database.
-    open(memory, target, timeoutMs, texts) {
-        const options = memory.sized('kiln_client_options', {timeout_ms: timeoutMs});
+    open(memory, target, timeoutMs, texts, secret) {
+        const options = memory.sized('kiln_client_options',
+            {timeout_ms: timeoutMs, secret: nativeSecret(memory, secret)});
         for (const [name, text] of Object.entries(texts).filter(([, value]) => value !== undefined))
             options.set({[name]: memory.name(text, name)});
         return handle(memory, (out) => typeof target === 'string'

@@ -11,6 +11,7 @@ const {
 } = require('./kiln_native.js');
 const {structs} = require('./kiln_abi.js');
 const {bindThread} = require('./kiln_exit.js');
+const {nativeSecret} = require('./kiln_secret.js');
 const {Connection} = require('./kiln_connection.js');
 const {integersOf} = require('./kiln_values.js');
 
@@ -250,11 +251,18 @@ class ClusterNode extends EventEmitter {
     }
 
     async restoreDatabase(name, ...backups) {
+        const {secret} = known(typeof backups.at(-1) === 'object' ? backups.pop() : {}, ['secret']);
         const memory = new Memory(), paths = memory.block(8 * backups.length);
         backups.forEach((path, i) => paths.write('ptr', memory.name(path, 'a path'), 8 * i));
-        const options = memory.sized('kiln_restore_options',
-            {paths: paths.address, count: backups.length, descriptor: -1});
-        return this.#replica(memory, null, c.node_db_restore, name, options.address);
+        try {
+            const options = memory.sized('kiln_restore_options', {
+                paths: paths.address, count: backups.length, descriptor: -1,
+                secret: nativeSecret(memory, secret),
+            });
+            return await this.#replica(memory, null, c.node_db_restore, name, options.address);
+        } finally {
+            memory.erase();
+        }
     }
 
     async dropDatabase(name) {

@@ -4,6 +4,7 @@
 
 const {c, K, scope, copyOf, check, unless, found, integer, known, isUint8Array} =
     require('./kiln_native.js');
+const {nativeMode, measure} = require('./kiln_compression.js');
 
 const GET_BYTES_FIRST = 1 << 16, GET_BYTES_MAX = 1 << 28; // of the buffer of getMany
 const BOUNDS = ['start', 'end', 'prefix'];
@@ -85,6 +86,14 @@ class Collection {
         const answer = memory.word();
         check(this.#call(call, ...parameters, answer.address));
         return answer;
+    }
+
+    compress(enabled, options) {
+        check(this.#call(c.coll_compress, nativeMode(enabled, options)));
+    }
+
+    compression(options) {
+        return measure((...parameters) => this.#call(c.coll_compression, ...parameters), options);
     }
 
     get(key) {

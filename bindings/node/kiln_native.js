@@ -90,6 +90,7 @@ function copyOf(address, size) {
     return copy;
 }
 
+const addressOfFunction = (name) => koffi.address(library.symbol(name, 'void *'));
 const textAt = (address) => copyOf(address, strlen(address)).toString();
 
 // ---- values of the program ---------------------------------------------------------------------
@@ -219,6 +220,7 @@ function chunkOf(size) {
 class Memory {
     #chunks;
     #used = 0;
+    #secrets = []; // blocks to erase
 
     constructor(size = 4096) {
         this.#chunks = [chunkOf(size)];
@@ -226,10 +228,12 @@ class Memory {
 
     // Scopes nest, so getters and iterators of the program may call the binding themselves.
     scope(work) {
-        const count = this.#chunks.length, used = this.#used;
+        const count = this.#chunks.length, used = this.#used, secretCount = this.#secrets.length;
         try {
             return work(this);
         } finally {
+            if (this.#secrets.length !== secretCount)
+                this.erase(secretCount);
             if (this.#chunks.length !== count)
                 this.#chunks.length = count;
             this.#used = used;
@@ -274,6 +278,17 @@ class Memory {
         const block = this.block(lengthOf.call(value));
         block.buffer.set(value, block.offset);
         return block;
+    }
+
+    // As `bytes`, for a key or a passphrase.  The end of the scope erases it.
+    secret(value, what) {
+        this.#secrets.push(this.bytes(value, what));
+        return this.#secrets.at(-1);
+    }
+
+    erase(first = 0) {
+        for (const {buffer, offset, size} of this.#secrets.splice(first))
+            buffer.fill(0, offset, offset + size);
     }
 
     // An array of kiln_slice.
@@ -366,5 +381,5 @@ function cancelAtCleanup(key) {
 module.exports = {
     c, K, Block, Memory, KilnError, scope, copyOf, textAt, check, unless, found, errorOf, integer,
     known, isUint8Array, handOver, cancelAtCleanup, declareCluster, declareSql, declareClient,
-    wellFormed,
+    wellFormed, addressOfFunction,
 };

@@ -5,6 +5,7 @@
 const {structs} = require('./kiln_abi.js');
 const {c, K, Block, KilnError, scope, copyOf, textAt, check, unless, found, integer, known} =
     require('./kiln_native.js');
+const {nativeMode, measure} = require('./kiln_compression.js');
 const {begun, listOf} = require('./kiln_collections.js');
 const {typeNamed, typeOf, itemOf, valueOf, itemArray} = require('./kiln_values.js');
 
@@ -393,6 +394,14 @@ class Container {
         const word = memory.word(initial);
         check(this.#call(call, ...parameters, word.address));
         return word.read('u64');
+    }
+
+    compress(enabled, options) {
+        check(this.#call(c.container_compress, nativeMode(enabled, options)));
+    }
+
+    compression(options) {
+        return measure((...parameters) => this.#call(c.container_compression, ...parameters), options);
     }
 
     add(object, id = 0) {

@@ -21,32 +21,34 @@ from ._client import Client, Loader, Place, connect
 from ._cluster import (GroupInfo, Member, Node, ReplicatedDatabase, ReplicatedTransaction, Token,
                        open_node)
 from ._collections import Collection, Cursor
+from ._compression import Compression
 from ._database import Database, Durability, Transaction, cache_limit, open, remove
 from ._dictionary import Group, Record, Type
 from ._events import Event, EventKind
 from ._indexes import Entry, Index, IndexInfo, IndexState, Page, Part, Range
 from ._keys import Descending, KeyFormat, Unsigned
-from ._library import (CanceledError, ConflictError, ConstraintError, CorruptError, DiskError,
-                       Error, ExistsError, FailedError, ForeignError, InDoubtError, InUseError,
-                       InvalidError, NoMemoryError, NoSpaceError, NotFoundError, NotLeaderError,
-                       ReadOnlyError, StateError, TimedOutError, TooBigError, UnsupportedError,
-                       VersionError)
+from ._library import (BadSecretError, CanceledError, ConflictError, ConstraintError, CorruptError,
+                       DiskError, Error, ExistsError, FailedError, ForeignError, InDoubtError,
+                       InUseError, InvalidError, NoMemoryError, NoSpaceError, NotFoundError,
+                       NotLeaderError, ReadOnlyError, StateError, TimedOutError, TooBigError,
+                       UnsupportedError, VersionError)
 from ._records import Container, Patch
 from ._rescue import Loss, LossKind, rescue
+from ._secret import Secret
 from ._sql import Row, Rows
 
 __all__ = [
-    "BackupInfo", "Batch", "CanceledError", "Client", "Collection", "ConflictError",
-    "ConstraintError", "Container", "CorruptError", "Cursor", "Database", "Descending", "DiskError",
-    "Durability", "Entry", "Error", "Event", "EventKind", "ExistsError", "FailedError",
-    "ForeignError", "Group", "GroupInfo", "InDoubtError", "InUseError", "Index", "IndexInfo",
-    "IndexState", "InvalidError", "KeyFormat", "Loader", "Loss", "LossKind", "Member",
+    "BackupInfo", "BadSecretError", "Batch", "CanceledError", "Client", "Collection", "Compression",
+    "ConflictError", "ConstraintError", "Container", "CorruptError", "Cursor", "Database",
+    "Descending", "DiskError", "Durability", "Entry", "Error", "Event", "EventKind", "ExistsError",
+    "FailedError", "ForeignError", "Group", "GroupInfo", "InDoubtError", "InUseError", "Index",
+    "IndexInfo", "IndexState", "InvalidError", "KeyFormat", "Loader", "Loss", "LossKind", "Member",
     "NoMemoryError", "NoSpaceError", "Node", "NotFoundError", "NotLeaderError", "Page", "Part",
     "Patch", "Place", "Range", "ReadOnlyError", "Record", "ReplicatedDatabase",
-    "ReplicatedTransaction", "RestoreReport", "Row", "Rows", "StateError", "TimedOutError", "Token",
-    "TooBigError", "Transaction", "Type", "Unsigned", "UnsupportedError", "VersionError",
-    "backup_info", "cache_limit", "connect", "open", "open_node", "prune_archive", "remove",
-    "rescue", "restore", "verify_backup",
+    "ReplicatedTransaction", "RestoreReport", "Row", "Rows", "Secret", "StateError",
+    "TimedOutError", "Token", "TooBigError", "Transaction", "Type", "Unsigned", "UnsupportedError",
+    "VersionError", "backup_info", "cache_limit", "connect", "open", "open_node", "prune_archive",
+    "remove", "rescue", "restore", "verify_backup",
 ]
 __version__ = _library.decode(_library.lib.kiln_version())
 

@@ -11,6 +11,7 @@ from typing import Any, BinaryIO
 from . import _native as c
 from ._library import (EPOCH, Callbacks, InvalidError, Path, Progress, as_bytes, as_path, check,
                        lib, microseconds, sized, unsigned)
+from ._secret import Secret, native_secret
 
 Source = Path | BinaryIO
 
@@ -26,6 +27,7 @@ class BackupInfo:
     begun: datetime
     database_bytes: int
     stream_bytes: int
+    encrypted: bool = False
 
 
 @dataclass(frozen=True)
@@ -64,7 +66,8 @@ def _manifest(path: Path) -> c.kiln_backup_info:
 def _described(info: c.kiln_backup_info) -> BackupInfo:
     return BackupInfo(info.txn_id, bool(info.flags & c.KILN_BACKUP_INCREMENTAL),
                       bool(info.flags & c.KILN_BACKUP_COMPRESSED),
-                      EPOCH + _duration(info.begun_ns), info.database_bytes, info.stream_bytes)
+                      EPOCH + _duration(info.begun_ns), info.database_bytes, info.stream_bytes,
+                      bool(info.flags & c.KILN_BACKUP_ENCRYPTED))
 
 
 def backup_info(path: Path) -> BackupInfo:
@@ -115,7 +118,8 @@ def restore_options(archive_dir: Path | None, until: datetime | int | None,
 
 
 def read_backups(backups: Source | Sequence[Source], options: c.kiln_restore_options,
-                 progress: Progress | None, call: Callable[[], Any]) -> None:
+                 secret: Secret | None, progress: Progress | None,
+                 call: Callable[[], Any]) -> None:
     """Set the sources in `options`, and make the call that reads them."""
     sources = list(backups) if isinstance(backups, (list, tuple)) else [backups]
 
@@ -133,13 +137,15 @@ def read_backups(backups: Source | Sequence[Source], options: c.kiln_restore_opt
     options.read = callbacks.wrap(c.kiln_restore_options_read, read)
     options.progress = callbacks.wrap(c.kiln_restore_options_progress,
                                       progress or (lambda done, total: None))
-    callbacks.check(call())
+    with native_secret(secret) as options.secret:
+        callbacks.check(call())
 
 
 def _restore(path: bytes | None, backups: Source | Sequence[Source],
-             options: c.kiln_restore_options, progress: Progress | None) -> RestoreReport:
+             options: c.kiln_restore_options, secret: Secret | None,
+             progress: Progress | None) -> RestoreReport:
     report = sized(c.kiln_restore_report)
-    read_backups(backups, options, progress, lambda: (
+    read_backups(backups, options, secret, progress, lambda: (
         lib.kiln_backup_verify(ct.byref(options), ct.byref(report)) if path is None
         else lib.kiln_restore(path, ct.byref(options), ct.byref(report))))
     return RestoreReport(report.txn_id, report.first_txn_id, report.last_txn_id, report.commits,
@@ -152,20 +158,21 @@ def _restore(path: bytes | None, backups: Source | Sequence[Source],
 def restore(path: Path, backups: Source | Sequence[Source], *, archive_dir: Path | None = None,
             lost_rfl_dir: Path | None = None, rfl_dir: Path | None = None,
             until: datetime | int | None = None, dry_run: bool = False,
-            progress: Progress | None = None) -> RestoreReport:
+            secret: Secret | None = None, progress: Progress | None = None) -> RestoreReport:
     """Make a new database from a backup, or from a list: a full one, then incremental ones.
 
     archive_dir, lost_rfl_dir: the archived and the last log, which are replayed behind them.
     until: a time, or the id of a transaction; without it, all that there is.
     rfl_dir: where the new log lives.  dry_run: read and verify everything, and make nothing.
+    secret: of any one of the encrypted backups.  The new database has it too.
     """
     options = restore_options(archive_dir, until, flags=c.KILN_RESTORE_DRY_RUN if dry_run else 0,
                               lost_rfl_dir=as_path(lost_rfl_dir), rfl_dir=as_path(rfl_dir))
-    return _restore(as_path(path) or b"", backups, options, progress)
+    return _restore(as_path(path) or b"", backups, options, secret, progress)
 
 
 def verify_backup(backups: Source | Sequence[Source], *, archive_dir: Path | None = None,
-                  progress: Progress | None = None) -> RestoreReport:
+                  secret: Secret | None = None, progress: Progress | None = None) -> RestoreReport:
     """Verify every checksum and page of backups, and the archived log if it is named."""
     options = sized(c.kiln_restore_options, archive_dir=as_path(archive_dir))
-    return _restore(None, backups, options, progress)
+    return _restore(None, backups, options, secret, progress)

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from operator import index
 from typing import Any
 
+from ._compression import compression_mode
 from ._dictionary import Type, Values, as_type
 from ._json import from_json, to_json
 from ._library import Bytes, as_bytes, unsigned
@@ -12,7 +13,10 @@ Word = str | int | Bytes
 
 _WRITES = frozenset(b"ADD PUT PATCH UNSET DELETE KEYPUT KEYDELETE CONTAINER FIELD INDEX UNIQUE "
                     b"LOAD KEYDELETERANGE VERSIONS PARTITIONKEY LOCALFIELD BUILDINDEX BUILDUNIQUE "
-                    b"DROPCONTAINER DROPINDEX DROPCOLLECTION INCREMENT".split())
+                    b"DROPCONTAINER DROPINDEX DROPCOLLECTION INCREMENT COMPRESS "
+                    b"KEYCOMPRESS".split())
+
+_MODES = "OFF", "ON", "RETRAIN"  # by KILN_COMPRESS_*
 
 
 def as_word(word: Word) -> bytes:
@@ -120,6 +124,17 @@ class Batch:
     def partition_key(self, container: str, field: str) -> "Batch":
         """None.  The container must be empty."""
         return self._add(_nothing, "PARTITIONKEY", container, field)
+
+    def compress(self, container: str, enabled: bool = True, *, retrain: bool = False) -> "Batch":
+        """None.  It is a schema change, and acts as Container.compress()."""
+        return self._add(_nothing, "COMPRESS", container,
+                         _MODES[compression_mode(enabled, retrain)])
+
+    def key_compress(self, collection: str, enabled: bool = True, *,
+                     retrain: bool = False) -> "Batch":
+        """None.  The same for a collection."""
+        return self._add(_nothing, "KEYCOMPRESS", collection,
+                         _MODES[compression_mode(enabled, retrain)])
 
     def define_index(self, container: str, name: str, *fields: str,
                      unique: bool = False) -> "Batch":

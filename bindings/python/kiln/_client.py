@@ -20,6 +20,7 @@ from ._exit import watch_forked_child
 from ._json import from_json, to_json
 from ._library import (Bytes, Error, ExistsError, InvalidError, NotFoundError, Path, TooBigError,
                        as_name, as_path, lib, milliseconds, sized, unsigned)
+from ._secret import Secret, native_secret
 from ._sql import Parameters, Rows
 
 _PAGE = 1000  # rows
@@ -312,11 +313,12 @@ class Client:
 
 def connect(url: Path | Database, *, timeout: float = 30, user: str | None = None,
             password: str | None = None, tls_ca: Path | None = None, tls_cert: Path | None = None,
-            tls_key: Path | None = None) -> Client:
+            tls_key: Path | None = None, secret: Secret | None = None) -> Client:
     """A client for a directory, an open Database, or "kiln://host:port,host:port/database".
 
     The database need not exist before Client.create().  `timeout` applies to each call.
     Credentials that are None come from KILN_USER, KILN_PASSWORD, KILN_TLS_CA and so on.
+    `secret` is that of an encrypted directory, or of one that the client creates.
     """
     options = sized(c.kiln_client_options, timeout_ms=max(1, milliseconds(timeout)),
                     user=None if user is None else as_name(user),
@@ -333,7 +335,8 @@ def connect(url: Path | Database, *, timeout: float = 30, user: str | None = Non
     owner = Owner(handle, url)
     watch_forked_child()
     try:
-        handle.call(lambda client: check(function(target, ct.byref(options), ct.byref(client))))
+        with native_secret(secret) as options.secret:
+            handle.call(lambda client: check(function(target, ct.byref(options), ct.byref(client))))
     except BaseException:
         handle.close()
         raise

@@ -17,6 +17,7 @@ from ._exit import watch_forked_child
 from ._handles import DbHandle, TxnHandle, databases
 from ._library import (InDoubtError, InvalidError, Path, Progress, as_name, as_path, check,
                        decode, found, lib, milliseconds, number, sized, unsigned)
+from ._secret import Secret, native_secret
 
 _SLICE_MS = 200  # a wait checks this often for signals and for the close
 
@@ -233,11 +234,12 @@ class Node:
 
     def restore_database(self, name: str, backups: Source | Sequence[Source], *,
                          archive_dir: Path | None = None, until: datetime | int | None = None,
+                         secret: Secret | None = None,
                          progress: Progress | None = None) -> ReplicatedDatabase:
         """Create a database from backups.  The arguments are those of kiln.restore()."""
         options = restore_options(archive_dir, until)
         return self._replica(name, lambda node, text, out: read_backups(
-            backups, options, progress,
+            backups, options, secret, progress,
             lambda: lib.kiln_node_db_restore(node, text, ct.byref(options), out)))
 
     def drop_database(self, name: str) -> None:
@@ -314,7 +316,7 @@ def open_node(path: Path, listen: str, *, found: bool = False, shared: bool = Fa
               timeout: float = 30, heartbeat_ms: int = 0,
               election_ms: int = 0, log_bytes_max: int = 0, snapshot_bytes_per_second: int = 0,
               tls_ca: Path | None = None, tls_cert: Path | None = None, tls_key: Path | None = None,
-              logger: logging.Logger | None = None,
+              secret: Secret | None = None, logger: logging.Logger | None = None,
               on_event: Callable[[Event], object] | None = None, **tuning: int) -> Node:
     """Start the node in a directory, which is created if it is missing.
 
@@ -323,6 +325,7 @@ def open_node(path: Path, listen: str, *, found: bool = False, shared: bool = Fa
     shared: this node also writes while it is a follower or a read replica.
     client_address: of the program's own service; other nodes report it when this one leads.
     tls_ca, tls_cert, tls_key: PEM files, for TLS between the nodes.
+    secret: encrypts all files of a new node, and an encrypted node needs it.
     on_event: gets the events of all databases, including EventKind.LEADER.
     tuning: for all databases, as in open().  The other arguments are in kiln_cluster(3).
     """
@@ -344,7 +347,8 @@ def open_node(path: Path, listen: str, *, found: bool = False, shared: bool = Fa
     options.log = ct.cast(database.log, c.kiln_node_options_log)
     options.context, options.log_level = database.log_context, database.log_level
     try:
-        check(lib.kiln_node_open(as_path(path), ct.byref(options), ct.byref(handle.pointer)))
+        with native_secret(secret) as database.secret:
+            check(lib.kiln_node_open(as_path(path), ct.byref(options), ct.byref(handle.pointer)))
     except BaseException:
         node.close()
         raise

@@ -10,6 +10,7 @@ from itertools import accumulate, islice, pairwise
 from typing import TYPE_CHECKING, Any, BinaryIO, Self, TypeVar, overload
 
 from . import _native as c
+from ._compression import Compression, compression_mode, measure
 from ._handles import Child, reading, writing
 from ._library import (Bytes, Callbacks, InvalidError, Slice, StateError, address, as_bytes,
                        as_name, check, found, lib, number, signed, sized, unsigned)
@@ -229,6 +230,20 @@ class Collection(MutableMapping[bytes, bytes]):
         stat = sized(c.kiln_coll_stat)
         check(lib.kiln_coll_stat_get(self._txn, self._coll, ct.byref(stat)))
         return members(stat)
+
+    @writing
+    def compress(self, enabled: bool = True, *, retrain: bool = False) -> None:
+        """Turn compression on or off.  A task converts the existing values after the commit.
+
+        retrain: train a new dictionary on the present values.
+        """
+        mode = compression_mode(enabled, retrain)
+        check(lib.kiln_coll_compress(self._txn, self._coll, mode))
+
+    @reading
+    def compression(self, *, exact: bool = False) -> Compression:
+        """The setting and the ratio, from a sample or with `exact` from all values."""
+        return measure(lib.kiln_coll_compression, self._txn, self._coll, exact)
 
     # ---- batches ----
 

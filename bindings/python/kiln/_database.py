@@ -16,6 +16,7 @@ from . import _native as c
 from ._backup import BackupInfo, write_backup
 from ._collections import Collection, members
 from ._commit_wait import wait_for_commit
+from ._compression import Compression, measure
 from ._dictionary import Dictionary, Type, as_type, by_name
 from ._events import Event, Inbox
 from ._exit import watch_forked_child
@@ -25,6 +26,7 @@ from ._library import (Callbacks, CanceledError, CorruptError, NotFoundError, Pa
                        StateError, address, as_name, as_path, check, decode, found, interrupts, lib,
                        milliseconds, number, sized, unsigned)
 from ._records import Container
+from ._secret import Secret, native_secret
 from ._sql import Parameters, Rows, run_sql, writes
 
 _SLICE_MS = 200  # a wait looks so often for signals and for the close
@@ -65,7 +67,7 @@ def _await_greenlet_close(place: tuple[int, bytes, bool], wait: float | None) ->
 
 def open(path: Path | None = None, *, create: bool = True, exclusive: bool = False,
          shared: bool = False, readonly: bool = False, secondary: bool = False,
-         durability: Durability = Durability.FULL,
+         durability: Durability = Durability.FULL, secret: Secret | None = None,
          wait: float | None = 0, rfl_dir: Path | None = None, archive_dir: Path | None = None,
          logger: logging.Logger | None = None, on_event: Callable[[Event], object] | None = None,
          flags: int = 0, **tuning: int) -> "Database":
@@ -74,6 +76,7 @@ def open(path: Path | None = None, *, create: bool = True, exclusive: bool = Fal
     create, exclusive: make it if it is missing; ExistsError if it is not.
     shared: other processes may read and write it too.  Each opens it after its fork.
     readonly: write nothing.  secondary: read the last checkpoint beside a process that writes.
+    secret: a new database is encrypted with it, and an encrypted one needs it (BadSecretError).
     wait: seconds to wait while others have it open (None: forever), before InUseError.  Opens
         that wait are served in order.
     rfl_dir: where the log of a new database lives.  archive_dir: where full segments are copied.
@@ -107,7 +110,8 @@ def open(path: Path | None = None, *, create: bool = True, exclusive: bool = Fal
     interrupts.start()
     database = Database(handle, path, Inbox(options, logger or logging.getLogger("kiln"), on_event))
     try:
-        check(lib.kiln_open(as_path(path), ct.byref(options), ct.byref(handle.pointer)))
+        with native_secret(secret) as options.secret:
+            check(lib.kiln_open(as_path(path), ct.byref(options), ct.byref(handle.pointer)))
         handle.place = place
         if place is not None and not readonly:
             handle.join_writers(place[1])
@@ -323,12 +327,30 @@ class Database:
         return self._handle.long_call(
             lambda db: write_backup(db, options, callbacks, target, since))
 
-    def copy(self, path: Path, *, page_bytes: int = 0, progress: Progress | None = None) -> None:
-        """Write the newest commit into a new database, in full pages; also of one in memory."""
+    def copy(self, path: Path, *, page_bytes: int = 0, secret: Secret | None = None,
+             decrypt: bool = False, progress: Progress | None = None) -> None:
+        """Write the newest commit into a new database, in full pages; also of one in memory.
+
+        The copy is encrypted as this database is, unless it gets a `secret` or `decrypt` is set.
+        """
         callbacks = Callbacks()
         options = sized(c.kiln_copy_options, page_bytes=unsigned(page_bytes, 32),
+                        flags=c.KILN_COPY_DECRYPTED if decrypt else 0,
                         progress=self._progress(callbacks, progress, c.kiln_copy_options_progress))
-        callbacks.check(self._handle.call(lib.kiln_copy, as_path(path) or b"", ct.byref(options)))
+        with native_secret(secret) as options.secret:
+            callbacks.check(
+                self._handle.call(lib.kiln_copy, as_path(path) or b"", ct.byref(options)))
+
+    def change_secret(self, secret: Secret) -> None:
+        """Replace the secret of an encrypted database, while others read and write.
+
+        After an error or a crash, one of the two secrets opens it.  Backups keep the old one.
+        """
+        if secret is None:
+            raise TypeError("change_secret() needs a kiln.Secret; copy() can decrypt a database")
+        self._handle.prepare_to_write()
+        with native_secret(secret) as native:
+            check(self._handle.long_call(lib.kiln_secret_change, native))
 
     def wait_for_commit(self, seen: int, *, timeout: float | None = None) -> None:
         """Wait until the database has changed since the reader whose `id` was `seen`.
@@ -351,7 +373,7 @@ class Database:
             self._progress(callbacks, progress, c.kiln_index_wait_progress), None))
 
     def wait_for_tasks(self, *, timeout: float | None = None) -> None:
-        """Wait until no build, drop or sweep is left in the background."""
+        """Wait until no build, drop, sweep or compression is left in the background."""
         self._handle.refuse_own_writer()
         timeout = self._handle.await_greenlets(timeout)
         deadline = math.inf if timeout is None else time.monotonic() + timeout
@@ -570,6 +592,11 @@ class Transaction:
     def drop_field(self, name: str, *, container: str | None = None) -> None:
         """Remove a shared field, or one local to `container`, from all records."""
         check(lib.kiln_field_drop(self._txn, self._field_to_change(name, container)))
+
+    @reading
+    def compression(self, *, exact: bool = False) -> Compression:
+        """The sum over all collections and containers that are compressed or being converted."""
+        return measure(lib.kiln_coll_compression, self._txn, 0, exact)
 
     @reading
     def collections(self) -> list[str]:

@@ -19,11 +19,13 @@ from ._database import Database
 from ._dbapi_session import Datum, Text, Value, failure, translated
 from ._handles import Child, DbHandle, Method, TxnHandle, reading
 from ._library import Error, StateError, decode, interrupts, lib, milliseconds, sized
+from ._secret import Secret
 from ._sql import _DATUM, _REAL_DATUM, _datum, _values
 
 _BATCH_ROWS = 256
 
 # The last reference to a Database closes it.  A directory is known by its device and inode.
+# Connections share it only if they have the same secret, so that a wrong one is always refused.
 _open = weakref.WeakValueDictionary[object, Database]()
 _open_lock = threading.RLock()
 
@@ -50,18 +52,19 @@ def _shared(key: Callable[[], object], opener: Callable[[], Database]) -> Databa
     return database
 
 
-def open_directory(path: str, mode: str, timeout: float) -> Database:
+def open_directory(path: str, mode: str, timeout: float, secret: Secret | None) -> Database:
     def key() -> object:
         status = os.stat(path)
-        return status.st_dev, status.st_ino, mode == "ro"
+        return status.st_dev, status.st_ino, mode == "ro", secret
 
     return _shared(key, lambda: _database.open(path, shared=True, create=mode == "rwc",
-                                               readonly=mode == "ro", wait=timeout))
+                                               readonly=mode == "ro", wait=timeout, secret=secret))
 
 
-def open_memory(name: str | None) -> Database:
+def open_memory(name: str | None, secret: Secret | None) -> Database:
     """A database without a name is private."""
-    return _database.open() if name is None else _shared(lambda: name, _database.open)
+    opener = functools.partial(_database.open, secret=secret)
+    return opener() if name is None else _shared(lambda: (name, secret), opener)
 
 
 class _SessionHandle(TxnHandle):

@@ -34,11 +34,16 @@ _CODES = {
     c.KILN_IO: "IOERR", c.KILN_FAILED: "IOERR", c.KILN_NOSPACE: "FULL", c.KILN_CORRUPT: "CORRUPT",
     c.KILN_INUSE: "BUSY", c.KILN_CONFLICT: "BUSY", c.KILN_FOREIGN: "NOTADB",
     c.KILN_VERSION: "NOTADB", c.KILN_READONLY: "READONLY", c.KILN_CANCELED: "INTERRUPT",
-    c.KILN_TIMEOUT: "BUSY"}
+    c.KILN_TIMEOUT: "BUSY", c.KILN_BAD_SECRET: "NOTADB"}
 
 
 class InDoubtError(sqlite3.OperationalError, _library.InDoubtError):
     """A commit on a replicated database may or may not take effect.  Read before you repeat it."""
+    __module__ = "kiln.dbapi"
+
+
+class BadSecretError(sqlite3.DatabaseError, _library.BadSecretError):
+    """The key or passphrase is wrong or missing.  As in SQLCipher, its code is SQLITE_NOTADB."""
     __module__ = "kiln.dbapi"
 
 
@@ -54,6 +59,8 @@ def failure(status: int, message: str, code: int = 0) -> Exception:
     kind = _CLASSES.get(primary, sqlite3.OperationalError)
     if status == c.KILN_IN_DOUBT:
         kind = InDoubtError
+    elif status == c.KILN_BAD_SECRET:
+        kind = BadSecretError
     elif status == c.KILN_UNSUPPORTED and kind is sqlite3.OperationalError:
         kind = sqlite3.NotSupportedError
     error = kind(message)

@@ -200,6 +200,11 @@ class InDoubtError(Error):
     token: tuple[int, int] | None = None
 
 
+class BadSecretError(Error):
+    """The key or passphrase is wrong or missing.  Nothing has changed."""
+    status = c.KILN_BAD_SECRET
+
+
 _ERRORS = {kind.status: kind for kind in Error.__subclasses__()}
 
 

@@ -6,8 +6,10 @@ from typing import Any
 KILN_ANY = 8
 KILN_BACKGROUND = 2
 KILN_BACKUP_COMPRESSED = 2
+KILN_BACKUP_ENCRYPTED = 8
 KILN_BACKUP_INCREMENTAL = 1
 KILN_BACKUP_URGENT = 2
+KILN_BAD_SECRET = 24
 KILN_BOOL = 4
 KILN_BYTES = 5
 KILN_CANCELED = 16
@@ -18,9 +20,13 @@ KILN_CLIENT_STALE = 1
 KILN_CLIENT_WRITE = 4
 KILN_COLLECTION_NAME_MAX = 255
 KILN_COLL_CREATE = 1
+KILN_COMPRESS_OFF = 0
+KILN_COMPRESS_ON = 1
+KILN_COMPRESS_RETRAIN = 2
 KILN_CONFLICT = 21
 KILN_CONSTRAINT = 19
 KILN_CONTAINER_VERSIONS = 1
+KILN_COPY_DECRYPTED = 1
 KILN_CORRUPT = 7
 KILN_CREATE = 1
 KILN_CURSOR_SCAN = 1
@@ -92,6 +98,8 @@ KILN_MARK_KEY = 4
 KILN_MARK_LITERAL = 5
 KILN_MARK_NULL = 3
 KILN_MARK_OPEN = 1
+KILN_MEASURE_ALL = 2
+KILN_MEASURE_SAMPLE = 1
 KILN_MEMORY = 8192
 KILN_NAME_MAX = 255
 KILN_NODES_MAX = 256
@@ -123,6 +131,7 @@ KILN_RESTORE_DRY_RUN = 1
 KILN_RESTORE_TIME = 1
 KILN_RESTORE_TXN = 2
 KILN_SECONDARY = 4096
+KILN_SECRET_KEY_BYTES = 32
 KILN_SEEK_BEFORE = 0
 KILN_SHARED = 65536
 KILN_SQL_COMMIT = 4
@@ -228,6 +237,7 @@ class kiln_client_options(ct.Structure):
         ("tls_ca", ct.c_char_p),
         ("tls_cert", ct.c_char_p),
         ("tls_key", ct.c_char_p),
+        ("secret", ct.c_void_p),
     ]
 
 
@@ -242,6 +252,17 @@ class kiln_coll_stat(ct.Structure):
         ("key_bytes", ct.c_uint64),
         ("value_bytes", ct.c_uint64),
         ("used_bytes", ct.c_uint64),
+    ]
+
+
+class kiln_compression_info(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("enabled", ct.c_uint32),
+        ("pending", ct.c_uint32),
+        ("plain_bytes", ct.c_uint64),
+        ("stored_bytes", ct.c_uint64),
+        ("dictionary_bytes", ct.c_uint64),
     ]
 
 
@@ -654,6 +675,20 @@ class kiln_rows(ct.Structure):
     ]
 
 
+kiln_secret_callback = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_void_p)
+
+
+class kiln_secret(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("key_file", ct.c_char_p),
+        ("passphrase", ct.c_char_p),
+        ("callback", kiln_secret_callback),
+        ("context", ct.c_void_p),
+        ("fallback", ct.c_void_p),
+    ]
+
+
 kiln_sql_options_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c_uint64)
 
 
@@ -852,6 +887,8 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
         ct.c_void_p]),
     "kiln_close": (ct.c_int, [ct.c_void_p]),
     "kiln_coll_clear": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
+    "kiln_coll_compress": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32]),
+    "kiln_coll_compression": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, ct.c_void_p]),
     "kiln_coll_count": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
     "kiln_coll_drop": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_coll_next": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t, ct.c_void_p]),
@@ -862,6 +899,8 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_compact": (ct.c_int, [ct.c_void_p, kiln_compact_progress, ct.c_void_p]),
     "kiln_compare_swap": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
         ct.c_void_p, ct.c_void_p]),
+    "kiln_container_compress": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32]),
+    "kiln_container_compression": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, ct.c_void_p]),
     "kiln_container_count": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
     "kiln_container_defaults": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
     "kiln_container_define": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p]),
@@ -1015,6 +1054,8 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_savepoint": (ct.c_int, [ct.c_void_p]),
     "kiln_savepoint_release": (ct.c_int, [ct.c_void_p]),
     "kiln_savepoint_rollback": (ct.c_int, [ct.c_void_p]),
+    "kiln_secret_change": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
+    "kiln_secret_key_copy": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_settle": (ct.c_int, [ct.c_void_p, kiln_settle_progress, ct.c_void_p]),
     "kiln_sql_changes": (ct.c_uint64, [ct.c_void_p]),
     "kiln_sql_classify": (ct.c_int, [ct.c_char_p, ct.c_void_p]),

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Self, TypeVar, overload
 
 from . import _native as c
 from ._collections import batches
+from ._compression import Compression, compression_mode, measure
 from ._dictionary import Items, Record, Values, fitting, has_value
 from ._handles import Child, reading, writing
 from ._library import InvalidError, TooBigError, as_name, check, found, lib, number, sized, unsigned
@@ -341,6 +342,20 @@ class Container(MutableMapping[int, Record]):
         info = sized(c.kiln_container_info)
         check(lib.kiln_container_describe(self._txn, self._number, ct.byref(info)))
         return bool(info.flags & c.KILN_CONTAINER_VERSIONS)
+
+    @writing
+    def compress(self, enabled: bool = True, *, retrain: bool = False) -> None:
+        """Turn compression on or off.  A task converts the existing records after the commit.
+
+        retrain: train a new dictionary on the present records.
+        """
+        mode = compression_mode(enabled, retrain)
+        check(lib.kiln_container_compress(self._txn, self._number, mode))
+
+    @reading
+    def compression(self, *, exact: bool = False) -> Compression:
+        """The setting and the ratio, from a sample or with `exact` from all records."""
+        return measure(lib.kiln_container_compression, self._txn, self._number, exact)
 
     @writing
     def set_defaults(self, values: Values) -> None:

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from . import _native as c
 from ._library import Callbacks, Path, Progress, as_path, decode, lib, sized
+from ._secret import Secret, native_secret
 
 
 class LossKind(enum.IntEnum):
@@ -35,10 +36,11 @@ class Loss:
 
 
 def rescue(path: Path, new_path: Path, *, rfl_dir: Path | None = None,
-           progress: Progress | None = None) -> list[Loss]:
+           secret: Secret | None = None, progress: Progress | None = None) -> list[Loss]:
     """Bring all that can be read of a database into a new one, and return what is lost.
 
     The old one is not changed.  rfl_dir: its log, if that is not where its header says.
+    secret: of an encrypted database.  The new one has it too.
     """
     callbacks, losses = Callbacks(), []
 
@@ -53,6 +55,7 @@ def rescue(path: Path, new_path: Path, *, rfl_dir: Path | None = None,
                     loss=callbacks.wrap(c.kiln_rescue_options_loss, tell),
                     progress=callbacks.wrap(c.kiln_rescue_options_progress,
                                             progress or (lambda done, total: None)))
-    callbacks.check(lib.kiln_rescue(as_path(path) or b"", as_path(new_path) or b"",
-                                    ct.byref(options), None))
+    with native_secret(secret) as options.secret:
+        callbacks.check(lib.kiln_rescue(as_path(path) or b"", as_path(new_path) or b"",
+                                        ct.byref(options), None))
     return losses

@@ -29,11 +29,12 @@ from ._dbapi_cursor import Cursor, Row
 from ._dbapi_functions import Functions, sqlite
 from ._dbapi_local import LocalSession, open_directory, open_memory
 from ._dbapi_remote import RemoteSession
-from ._dbapi_session import InDoubtError, Session, Text, failure, parse, translated
+from ._dbapi_session import BadSecretError, InDoubtError, Session, Text, failure, parse, translated
+from ._secret import Secret, checked_secret
 
 __all__ = [
-    "Binary", "Connection", "Cursor", "DataError", "DatabaseError", "Date", "DateFromTicks",
-    "Error", "InDoubtError", "IntegrityError", "InterfaceError", "InternalError",
+    "BadSecretError", "Binary", "Connection", "Cursor", "DataError", "DatabaseError", "Date",
+    "DateFromTicks", "Error", "InDoubtError", "IntegrityError", "InterfaceError", "InternalError",
     "LEGACY_TRANSACTION_CONTROL", "NotSupportedError", "OperationalError", "PARSE_COLNAMES",
     "PARSE_DECLTYPES", "PrepareProtocol", "ProgrammingError", "Row", "Time", "TimeFromTicks",
     "Timestamp", "TimestampFromTicks", "Warning", "adapt", "adapters", "apilevel",
@@ -85,7 +86,7 @@ def _target(database: Any, uri: bool) -> _Target:
     mode, cache = options.pop("mode", "rwc"), options.pop("cache", "private")
     if options:
         raise NotSupportedError(f"the URI parameter {min(options)} is not supported; kiln has "
-                                "only mode and cache")
+                                "only mode and cache, and the keyword `secret` for encryption")
     if mode not in ("ro", "rw", "rwc", "rwc" if is_address else "memory"):
         raise OperationalError(f"no such access mode: {mode}")
     if is_address:
@@ -119,8 +120,13 @@ class Connection(sqlite3.Connection):
                  detect_types: int = 0, isolation_level: str | None = "",
                  check_same_thread: bool = True, factory: object = None,
                  cached_statements: int = 128, uri: bool = False, *,
-                 autocommit: int = LEGACY_TRANSACTION_CONTROL, **credentials: Any) -> None:
+                 autocommit: int = LEGACY_TRANSACTION_CONTROL, secret: Secret | None = None,
+                 **credentials: Any) -> None:
         self._target, self._credentials = _target(database, uri), credentials
+        self._secret = checked_secret(secret)
+        if secret is not None and self._target.kind in ("address", "open"):
+            raise ProgrammingError("a connection to an address or to an open database takes no "
+                                   "secret; give it to the nodes, or to kiln.open()")
         if unknown := credentials.keys() - (_CREDENTIALS if self._target.kind == "address" else ()):
             raise TypeError(f"connect() got an unexpected keyword argument {min(unknown)!r}")
         self._timeout, self._detect_types = max(float(timeout), 0), detect_types
@@ -139,8 +145,9 @@ class Connection(sqlite3.Connection):
             if kind == "address":
                 self._session = RemoteSession(place, mode, self._timeout, self._credentials)
             else:
-                database = (open_directory(place, mode, self._timeout) if kind == "directory"
-                            else open_memory(place) if kind == "memory" else place)
+                database = (open_directory(place, mode, self._timeout, self._secret)
+                            if kind == "directory"
+                            else open_memory(place, self._secret) if kind == "memory" else place)
                 self._session = LocalSession(database, self._timeout, mode == "ro", self._cached)
                 self._functions = Functions(self._session)
         except (_library.NotFoundError, _library.InvalidError, _library.DiskError) as error:
@@ -384,8 +391,8 @@ def connect(database: _library.Path | Database, timeout: float = 5.0, detect_typ
         that of a node in this program.  A missing database is created, unless an address or a
         "file:" URI ends with "?mode=rw" or "?mode=ro".
     timeout: seconds to wait for the writer lock.
-    keywords: autocommit, as in Python 3.12.  For an address also user, password, tls_ca, tls_cert
-        and tls_key, as in kiln.connect().
+    keywords: autocommit, as in Python 3.12.  For a directory also secret, and for an address user,
+        password, tls_ca, tls_cert and tls_key, as in kiln.connect().
     """
     if isinstance(factory, type) and not issubclass(factory, Connection):
         raise TypeError("factory must be a subclass of kiln.dbapi.Connection")

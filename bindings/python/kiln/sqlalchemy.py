@@ -5,6 +5,7 @@
 It is SQLAlchemy's dialect for SQLite on kiln.dbapi.  Its name is still "sqlite", so that options
 such as sqlite_where, and tools such as Alembic, apply to it.
 """
+import re
 import urllib.parse
 from collections.abc import Callable
 from typing import Any
@@ -14,6 +15,10 @@ from sqlalchemy.dialects import registry
 from sqlalchemy.dialects.sqlite.pysqlite import SQLiteDialect_pysqlite
 
 from . import dbapi as _dbapi
+from ._secret import Secret
+
+# SQLAlchemy ignores unknown parameters, so those of SQLCipher would leave a database in plain.
+_SECRET_NAME = re.compile(r"(hex|text)?(re)?key|pass(phrase|word)|secret|.*kdf_iter|cipher.*", re.I)
 
 
 class KilnDialect(SQLiteDialect_pysqlite):
@@ -38,7 +43,18 @@ class KilnDialect(SQLiteDialect_pysqlite):
         return pool.QueuePool if cls._is_url_file_db(url) else super().get_pool_class(url)
 
     def create_connect_args(self, url: Any) -> tuple[list[Any], dict[str, Any]]:
-        """A query may add `hosts=host:port,...`, `mode`, `timeout` and the files for TLS."""
+        """A query may add `key_file` for a directory.  For a host it may add
+        `hosts=host:port,...`, `mode`, `timeout` and the files for TLS."""
+        if (url.password and not url.host) or any(map(_SECRET_NAME.fullmatch, url.query)):
+            raise exc.ArgumentError(
+                "a kiln URL cannot hold a key or a passphrase, because URLs are logged; add "
+                "?key_file=PATH, or pass connect_args={'secret': kiln.Secret(...)}")
+        secret = Secret(key_file=url.query["key_file"]) if "key_file" in url.query else None
+        url = url.difference_update_query(["key_file"])
+        arguments, options = self._place(url)
+        return arguments, options if secret is None else {**options, "secret": secret}
+
+    def _place(self, url: Any) -> tuple[list[Any], dict[str, Any]]:
         if not url.host:
             arguments, options = super().create_connect_args(url)
             options.setdefault("check_same_thread", not self._is_url_file_db(url))

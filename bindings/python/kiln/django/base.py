@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Self
 
 from django.db.backends.base.client import BaseDatabaseClient
-from django.db.backends.sqlite3 import base, features, operations
+from django.db.backends.sqlite3 import base, features, operations, schema
 
 from .. import dbapi
 from .._dbapi_local import LocalSession
@@ -70,6 +70,19 @@ class DatabaseOperations(operations.DatabaseOperations):
         return super().sql_flush(style, tables, reset_sequences=reset_sequences)
 
 
+class DatabaseSchemaEditor(schema.DatabaseSchemaEditor):
+    def _remake_table(self, model: Any, *arguments: Any, **keywords: Any) -> None:
+        """Django rebuilds a table from its model, which does not know of compression."""
+        table = model._meta.db_table
+        with self.connection.cursor() as cursor:
+            is_compressed = cursor.execute(
+                "SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = %s COLLATE NOCASE "
+                "AND instr(sql, %s)", [table, "\tCONSTRAINT compressed CHECK (1)"]).fetchall()
+        super()._remake_table(model, *arguments, **keywords)
+        if is_compressed:
+            self.execute(f"ALTER TABLE {self.quote_name(table)} ADD CONSTRAINT compressed", None)
+
+
 class DatabaseClient(BaseDatabaseClient):
     executable_name = "kiln"
 
@@ -79,6 +92,9 @@ class DatabaseClient(BaseDatabaseClient):
         names = {"KILN_USER": settings_dict["USER"], "KILN_PASSWORD": settings_dict["PASSWORD"]}
         for name in ("tls_ca", "tls_cert", "tls_key"):
             names[f"KILN_{name.upper()}"] = settings_dict["OPTIONS"].get(name)
+        secret = settings_dict["OPTIONS"].get("secret")
+        if secret is not None and secret._kind == "key_file":  # the others must not be arguments
+            parameters = ["--key-file", os.fsdecode(secret._bytes()), *parameters]
         return ([cls.executable_name, "shell", os.fspath(settings_dict["NAME"]), *parameters],
                 {name: os.fspath(value) for name, value in names.items() if value} or None)
 
@@ -86,6 +102,7 @@ class DatabaseClient(BaseDatabaseClient):
 class DatabaseWrapper(base.DatabaseWrapper):
     display_name = "kiln"
     Database = dbapi
+    SchemaEditorClass = DatabaseSchemaEditor
     client_class = DatabaseClient
     creation_class = DatabaseCreation
     features_class = DatabaseFeatures

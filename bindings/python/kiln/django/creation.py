@@ -87,7 +87,8 @@ class DatabaseCreation(creation.DatabaseCreation):
         if keepdb and self._exists(target):
             return
         self._destroy_test_db(target, verbosity)
-        with _database.open(source, shared=True, create=False) as database:
+        secret = self.connection.settings_dict["OPTIONS"].get("secret")
+        with _database.open(source, shared=True, create=False, secret=secret) as database:
             database.copy(target)
 
     def setup_worker_connection(self, _worker_id: object) -> None:

@@ -1,0 +1,43 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The compression of a collection or a container (kiln_compression(3))."""
+import ctypes as ct
+from dataclasses import dataclass
+from typing import Any
+
+from . import _native as c
+from ._library import InvalidError, check, sized
+
+
+@dataclass(frozen=True)
+class Compression:
+    """The setting, and the sizes of the values without their keys.
+
+    pending: a background task has yet to convert values; see Database.wait_for_tasks().
+    """
+    enabled: bool
+    pending: bool
+    plain_bytes: int
+    stored_bytes: int
+    dictionary_bytes: int
+
+    @property
+    def ratio(self) -> float:
+        """plain_bytes / stored_bytes, or 1 if nothing is stored."""
+        return self.plain_bytes / self.stored_bytes if self.stored_bytes else 1.0
+
+
+def compression_mode(enabled: bool, retrain: bool) -> int:
+    if not isinstance(enabled, bool):  # such as "off", or a level
+        raise TypeError(f"compression is turned on or off with a bool, not {enabled!r}")
+    if retrain and not enabled:
+        raise InvalidError("compression cannot be retrained and turned off")
+    return (c.KILN_COMPRESS_RETRAIN if retrain
+            else c.KILN_COMPRESS_ON if enabled else c.KILN_COMPRESS_OFF)
+
+
+def measure(function: Any, txn: ct.c_void_p, number: int, exact: bool) -> Compression:
+    info = sized(c.kiln_compression_info)
+    check(function(txn, number, c.KILN_MEASURE_ALL if exact else c.KILN_MEASURE_SAMPLE,
+                   ct.byref(info)))
+    return Compression(bool(info.enabled), bool(info.pending), info.plain_bytes, info.stored_bytes,
+                       info.dictionary_bytes)
