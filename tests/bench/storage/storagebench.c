@@ -33,8 +33,8 @@ enum {
 
 static struct {
     const char *dir, *rows, *sets;
-    uint64_t cache_bytes, factor, rounds, round_ms, packages_bytes;
-} settings = {NULL, NULL, NULL, 16 << 20, 10, 3, 600, UINT64_MAX};
+    uint64_t cache_bytes, factor, rounds, round_ms, load_seconds, packages_bytes;
+} settings = {NULL, NULL, NULL, 16 << 20, 10, 3, 600, 20, UINT64_MAX};
 
 /* An engine with one configuration, and its database of the present set. */
 struct side {
@@ -315,9 +315,14 @@ struct result {
 static void
 loads_measure(struct side *both[2], struct result *result)
 {
-    for (size_t round = 0; round < result->rounds; round++)
+    const double end = seconds_now() + (double)settings.load_seconds;
+    size_t round = 0;
+
+    do
         for (size_t turn = round; turn < round + 2; turn++) /* each goes first in turn */
             result->figures[turn % 2][round] = side_load(both[turn % 2]);
+    while (++round < result->rounds && seconds_now() < end);
+    result->rounds = round;
 }
 
 static void
@@ -476,7 +481,7 @@ row_run(const struct row *row)
         printf(" %-17s %9.*f %s", both[i]->name, row->is_size ? 2 : 0,
                median(result.figures[i], result.rounds) / (row->is_size ? 1e6 : 1),
                row->is_size ? "MB" : "/s");
-    printf(" %7.3f %7.3f", ratio, ratios[0]);
+    printf(" %7.3f %7.3f %6zu", ratio, ratios[0], result.rounds);
     if (row->target > 0)
         printf("  %s %.2f %s", row->is_size ? "<=" : ">=", row->target,
                (row->is_size ? ratio <= row->target : ratio >= row->target) ? "met" : "MISSED");
@@ -501,7 +506,7 @@ is_listed(const char *list, const char *name)
 static void
 set_run(const char *name)
 {
-    printf("\n%s: %zu pairs, %.1f MB\n%-19s %-30s %-30s %7s %7s  target\n", name, set.count,
+    printf("\n%s: %zu pairs, %.1f MB\n%-19s %-30s %-30s %7s %7s rounds  target\n", name, set.count,
            (double)set.bytes / 1e6, "row", "ours", "theirs", "ratio", "worst");
     requests_make();
     for (size_t i = 0; i < ROWS; i++)
@@ -517,7 +522,9 @@ usage(void)
 {
     printf("usage: storagebench DIR [--rows LIST] [--sets packages,logs,orders] [--rounds N (3)]\n"
            "    [--round-ms N (600)] [--cache-mib N (16)] [--factor N (10)] [--packages-mib N]\n"
-           "The generated sets have --factor times the cache.  The rows are:\n");
+           "    [--load-seconds N (20)]\n"
+           "The generated sets have --factor times the cache.  A row of loads begins no further\n"
+           "round after --load-seconds.  The rows are:\n");
     for (size_t i = 0; i < ROWS; i++)
         printf("    %-19s %s against %s\n", rows[i].name, sides[rows[i].ours].name,
                sides[rows[i].theirs].name);
@@ -552,9 +559,11 @@ static void
 settings_take(int argc, char **argv)
 {
     static const struct option options[] = {
-        {"rows", 1, NULL, 'r'},         {"sets", 1, NULL, 's'},      {"rounds", 1, NULL, 'n'},
-        {"round-ms", 1, NULL, 'm'},     {"cache-mib", 1, NULL, 'c'}, {"factor", 1, NULL, 'f'},
-        {"packages-mib", 1, NULL, 'p'}, {"help", 0, NULL, 'h'},      {NULL, 0, NULL, 0}};
+        {"rows", 1, NULL, 'r'},         {"sets", 1, NULL, 's'},
+        {"rounds", 1, NULL, 'n'},       {"round-ms", 1, NULL, 'm'},
+        {"cache-mib", 1, NULL, 'c'},    {"factor", 1, NULL, 'f'},
+        {"packages-mib", 1, NULL, 'p'}, {"load-seconds", 1, NULL, 'l'},
+        {"help", 0, NULL, 'h'},         {NULL, 0, NULL, 0}};
     size_t known = 0;
 
     for (int option; (option = getopt_long(argc, argv, "", options, NULL)) != -1;) {
@@ -565,6 +574,7 @@ settings_take(int argc, char **argv)
         case 'm': settings.round_ms = number_take(1, 600000); break;
         case 'c': settings.cache_bytes = number_take(4, 1 << 16) << 20; break;
         case 'f': settings.factor = number_take(1, 1000); break;
+        case 'l': settings.load_seconds = number_take(1, 1000000); break;
         case 'p': settings.packages_bytes = number_take(1, 1 << 16) << 20; break;
         default: usage();
         }
@@ -586,9 +596,8 @@ main(int argc, char **argv)
     const double start = seconds_now();
 
     settings_take(argc, argv);
-    printf("kiln %s, RocksDB %s, SQLCipher %s; cache %llu MiB; medians of %llu rounds\n",
-           kiln_version(), ROCKSDB_VERSION, sqlcipher_version(),
-           (unsigned long long)settings.cache_bytes >> 20, (unsigned long long)settings.rounds);
+    printf("kiln %s, RocksDB %s, SQLCipher %s; cache %llu MiB\n", kiln_version(), ROCKSDB_VERSION,
+           sqlcipher_version(), (unsigned long long)settings.cache_bytes >> 20);
     if (is_listed(settings.sets, "packages")) {
         if (!set_packages(&set, settings.packages_bytes))
             die("apt has no package index: run apt-get update, or give --sets logs,orders");
