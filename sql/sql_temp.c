@@ -3,8 +3,9 @@
  * sql/sql_temp.c -- a SQLite VFS that encrypts temporary files.
  *
  * SQLite opens a file without a name for a sort, an intermediate result, a statement journal or the
- * schema temp.  Each such file gets a random key that exists only in memory.  Files with a name,
- * such as those of ATTACH, are left to SQLite's VFS "unix".
+ * schema temp.  Each such file gets a random key that exists only in memory.  The default VFS
+ * stores it, because that of kilnd limits its size.  Files with a name, such as those of ATTACH,
+ * are left to SQLite's VFS "unix".
  *
  * A file is stored as *blocks* of BLOCK_BYTES, each followed by its trailer.
  *
@@ -236,14 +237,17 @@ temp_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *base, int flags, int
     (void)vfs;
     if (name != NULL)
         return unix_vfs->xOpen(unix_vfs, name, base, flags, flags_out);
-    *file = (struct temp_file){.inner = sql_alloc((size_t)unix_vfs->szOsFile),
+    /* SQLite makes any VFS the default when the previous default is unregistered. */
+    sqlite3_vfs *store = sqlite3_vfs_find(NULL);
+    store = strcmp(store->zName, SQL_TEMP_VFS) != 0 ? store : unix_vfs;
+    *file = (struct temp_file){.inner = sql_alloc((size_t)store->szOsFile),
                                .cached = NO_BLOCK,
                                .plain = sql_alloc(BLOCK_BYTES + STORED_BYTES)};
     if (file->inner != NULL && file->plain != NULL) {
         kiln_status rc = kiln_temp_key_new(&file->key);
         file->stored = file->plain + BLOCK_BYTES;
         if (rc == KILN_OK)
-            code = unix_vfs->xOpen(unix_vfs, NULL, file->inner, flags, flags_out);
+            code = store->xOpen(store, NULL, file->inner, flags, flags_out);
         else if (rc != KILN_NOMEM)
             code = SQLITE_CANTOPEN;
     }

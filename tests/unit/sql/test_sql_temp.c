@@ -263,9 +263,34 @@ a_changed_or_moved_block_is_an_error(void)
     file_close(file);
 }
 
+static int default_opens;
+
+static int
+open_count(sqlite3_vfs *vfs, const char *name, sqlite3_file *file, int flags, int *flags_out)
+{
+    vfs = sqlite3_vfs_find("unix");
+    default_opens++;
+    return vfs->xOpen(vfs, name, file, flags, flags_out);
+}
+
+/* That of kilnd keeps temporary files out of the disk reserve. */
+static void
+the_default_vfs_stores_the_file(void)
+{
+    sqlite3_vfs *before = sqlite3_vfs_find(NULL), counting = *before;
+
+    counting.zName = "counting";
+    counting.xOpen = open_count;
+    REQUIRE(sqlite3_vfs_register(&counting, 1) == SQLITE_OK);
+    file_close(file_open());
+    CHECK_EQ(default_opens, 1);
+    CHECK_EQ(sqlite3_vfs_unregister(&counting), SQLITE_OK);
+    CHECK_EQ(sqlite3_vfs_register(before, 1), SQLITE_OK);
+}
+
 /* The first case needs a process that has not opened an encrypted database yet. */
 TEST_MAIN("sql_temp", TEST(temporary_files_are_encrypted),
           TEST(guests_and_databases_in_memory_count_as_encrypted),
           TEST(a_programs_connection_keeps_its_temporary_data_in_memory),
           TEST(statements_of_sqlcipher_are_refused), TEST(a_file_behaves_as_an_array),
-          TEST(a_changed_or_moved_block_is_an_error))
+          TEST(a_changed_or_moved_block_is_an_error), TEST(the_default_vfs_stores_the_file))
