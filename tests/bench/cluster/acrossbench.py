@@ -12,13 +12,14 @@ from typing import NamedTuple
 
 from clusterbench import Table, number_of
 from clusterbench_systems import run
-from partitionbench_systems import COPIES, Partitioned
+from partitionbench_systems import COPIES, Partitioned, cpu_seconds
 from replicabench_systems import PROGRAMS, Postgres
 
 Options = argparse.Namespace
 
 PARTITIONS = 8  # ACROSS_PARTITIONS of acrossbench.h
 CLIENTS_MAX = 256  # THREADS_MAX of acrossbench_work.c
+TURN_SECONDS = 0.5  # of one build, with --against
 KILN, POSTGRES = "acrossbench", "acrossbench_postgres"
 
 
@@ -36,6 +37,40 @@ class PreparingPostgres(Postgres):
         super().__init__(options)
         self.settings += [f"max_prepared_transactions={options.clients}",
                           f"max_connections={options.clients + 20}"]
+
+
+class OtherBuild(Partitioned):
+    def program(self) -> str:
+        return str(self.options.against)
+
+
+def builds_compare(options: Options, table: Table) -> None:
+    """One partition, with this build's client.  Short turns spread the machine's noise evenly."""
+    def program(cluster: Partitioned, *arguments: object) -> str:
+        return str(run([options.build + PROGRAMS + KILN, cluster.url(), *arguments]))
+
+    def rate(cluster: Partitioned) -> float:
+        return float(program(cluster, "one", options.clients, TURN_SECONDS).split()[0])
+
+    def cpu(cluster: Partitioned) -> float:
+        return float(sum(map(cpu_seconds, cluster.nodes)))
+
+    turns = max(1, round(options.seconds / TURN_SECONDS))
+    with Partitioned(options, options.nodes) as own, OtherBuild(options, options.nodes) as other:
+        rates = {cluster: [0.0] * options.rounds for cluster in (own, other)}
+        for cluster in rates:
+            cluster.create(PARTITIONS)
+            program(cluster, "fill")
+            rate(cluster)  # warms up
+        began = {cluster: cpu(cluster) for cluster in rates}
+        for turn in range(options.rounds * turns):
+            for cluster in (own, other) if turn % 2 else (other, own):
+                rates[cluster][turn // turns] += rate(cluster) / turns
+        costs = [1e6 * (cpu(cluster) - began[cluster]) / (sum(rounds) * turns * TURN_SECONDS)
+                 for cluster, rounds in rates.items()]
+    table.add_rates("one partition", rates[own], "the other kilnd", rates[other], 0.95)
+    table.add("  CPU time of all nodes per commit", f"{costs[0]:.0f} us",
+              ("the other kilnd", f"{costs[1]:.0f} us"), f"{costs[0] / costs[1]:.2f}")
 
 
 def measure(options: Options) -> Results:
@@ -96,6 +131,8 @@ def options_parse() -> Options:
     add("--rounds", type=number_of(1000), default=3, help="the worst ratio is shown")
     add("--cache", type=number_of(1024), default="256m", help="of each kiln node")
     add("--no-peers", dest="peers", action="store_false", help="measure only kiln")
+    add("--against", metavar="KILND", type=os.path.abspath,
+        help="measure only one partition, and compare with this kilnd of another build")
     parser.set_defaults(patience=60)
     options = parser.parse_args()
     if options.nodes < COPIES or options.clients > CLIENTS_MAX or options.seconds <= 0:
@@ -116,9 +153,12 @@ def main() -> int:
         options.dir = os.path.abspath(top)
         os.chmod(top, 0o711)  # for PostgreSQL's user
         with table.attempt("transactions"):
-            if options.peers:
-                versions.append(run([Postgres.program("postgres"), "--version"]).strip())
-            report(table, measure(options))
+            if options.against:
+                builds_compare(options, table)
+            else:
+                if options.peers:
+                    versions.append(run([Postgres.program("postgres"), "--version"]).strip())
+                report(table, measure(options))
     print(f"\n{', '.join(versions)}: all nodes and the client on {os.cpu_count()} processors\n"
           f"(load before: {busy:.1f}); {options.nodes} kiln nodes, {options.clients} clients; "
           f"the worst of {options.rounds} round(s).\n")

@@ -223,8 +223,11 @@ class Kiln(RespSystem):
     PROBE = resp_request("SET", "probe", "x" * VALUE_BYTES)
     PROBE_SUCCESS = b"+OK"
 
+    def program(self):
+        return self.options.build + "/bin/kilnd"
+
     def start(self, node, *more):
-        node.start([self.options.build + "/bin/kilnd", "--dir", node.dir, "--listen", node.address,
+        node.start([self.program(), "--dir", node.dir, "--listen", node.address,
                     "--peer-listen", node.peer_address, "--cache", self.options.cache, *more])
         until("kilnd answers", lambda: node.ask("PING"))
 
