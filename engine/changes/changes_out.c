@@ -265,7 +265,9 @@ changes_limit(struct changes *changes, uint64_t transaction_bytes_max, bool refu
     atomic_store_explicit(&changes->transaction_bytes_max, transaction_bytes_max,
                           memory_order_relaxed);
     atomic_store_explicit(&changes->refuses_data, refuses_data, memory_order_relaxed);
-    atomic_store(&changes->sink.cramped, transaction_bytes_max != 0);
+    /* The node calls this in every turn, and the store is a full fence. */
+    if (atomic_load(&changes->sink.cramped) != (transaction_bytes_max != 0))
+        atomic_store(&changes->sink.cramped, transaction_bytes_max != 0);
 }
 
 void

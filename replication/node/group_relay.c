@@ -119,7 +119,8 @@ relay_turn(struct group *group)
         queue_move(&group->reads, &group->relay.asking);
         queue_move(&group->reads, &group->relay.waiting);
         questions_serve(group);
-    } else {
+    } else if (group->reads.head != NULL || group->relay.asking.head != NULL ||
+               group->relay.waiting.head != NULL) {
         reads_take(group);
         question_ask(group);
     }

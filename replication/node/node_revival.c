@@ -189,7 +189,7 @@ revival_needs_checkpoint(const struct group *group)
 bool
 revival_is_due(const struct group *group)
 {
-    return group_is_partition(group) && group->log.last != 0 &&
+    return group_is_partition(group) && revivals_of(group) > 0 && group->log.last != 0 &&
            layout_revivals(group_log_term(&group->log, group->log.last)) < revivals_of(group);
 }
 
