@@ -213,13 +213,12 @@ partition_advance(struct schema_driver *driver, const struct layout_database *da
 /* ---- the cluster's leader ---- */
 
 struct schema_laggards
-schema_laggards(struct node *node, uint32_t id, uint32_t partition_count, uint64_t revision)
+schema_laggards(struct node *node, const struct layout_database *database, uint64_t revision)
 {
-    const struct layout_database *database = layout_find_id(node_layout(node), id);
     struct schema_laggards laggards = {PARTITION_NONE, PARTITION_NONE};
     const struct overview *overview = node_overview(node);
 
-    for (uint32_t n = partition_count; revision > 0 && n-- > 0;) {
+    for (uint32_t n = database->partition_count; revision > 0 && n-- > 0;) {
         const struct overview_partition *report =
             overview_find(overview, layout_group(database, n));
 
@@ -234,8 +233,7 @@ change_watch(struct schema_task *task, const struct layout_database *database,
              const struct partition_schema_state *state)
 {
     struct schema_driver *driver = task->driver;
-    struct schema_laggards laggards =
-        schema_laggards(driver->node, database->id, database->partition_count, state->revision);
+    struct schema_laggards laggards = schema_laggards(driver->node, database, state->revision);
     char message[PARTITION_SCHEMA_NAME_MAX + 1];
 
     FTK_ASSERT(task->watches && state->pending.size > 0);

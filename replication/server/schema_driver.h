@@ -49,7 +49,7 @@ void schema_driver_renew(struct schema_driver *driver, uint32_t database);
 struct schema_laggards {
     uint32_t led, leaderless;
 };
-struct schema_laggards schema_laggards(struct node *node, uint32_t database,
-                                       uint32_t partition_count, uint64_t revision);
+struct schema_laggards schema_laggards(struct node *node, const struct layout_database *database,
+                                       uint64_t revision);
 
 #endif

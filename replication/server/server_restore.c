@@ -171,8 +171,7 @@ commit_advance(struct command *command, const struct layout_database *database,
 {
     struct session *session = command->session;
     struct node *node = command->server->options.node;
-    struct schema_laggards laggards =
-        schema_laggards(node, database->id, database->partition_count, state->revision);
+    struct schema_laggards laggards = schema_laggards(node, database, state->revision);
     bool lagging = laggards.led != PARTITION_NONE || laggards.leaderless != PARTITION_NONE;
     struct ftk_buffer next = {0};
     ftk_status rc = FTK_OK;

@@ -272,8 +272,7 @@ partitions_await(struct alter *alter)
     const struct partition_outcome *outcome =
         schema_change_outcome(&alter->state, progress->change);
     struct schema_laggards laggards =
-        schema_laggards(command->server->options.node, alter->database->id,
-                        alter->database->partition_count, progress->revision);
+        schema_laggards(command->server->options.node, alter->database, progress->revision);
     bool missing = progress->proposed && laggards.leaderless != PARTITION_NONE;
     bool lagging = missing || laggards.led != PARTITION_NONE;
     ftk_status rc;
