@@ -281,9 +281,11 @@ changes_make(const struct batch *batch, struct batch_step *step)
     rc = operations_run(batch, step);
     FTK_TRY(step->locks.rehearses ? batch__prepare_cancel(step, rc) : rc);
     FTK_TRY(batch__claims_settle(step));
-    FTK_TRY(batch__notes_store(step));
+    FTK_TRY(ftk_buffer_status(&step->locks.notes));
     if (batch->client.size > 0)
-        rc = kept_store(batch, step, &kept);
+        FTK_TRY(kept_store(batch, step, &kept));
+    if (step->locks.notes.size > 0) /* last, because a batch that fails must leave none */
+        ftk_buffer_add(&step->notes, step->locks.notes.bytes, step->locks.notes.size);
 out:
     return rc;
 }
@@ -374,6 +376,7 @@ step_close(struct batch_step *step, struct batch_scratch *kept)
     else
         batch_scratch_release(&scratch);
     ftk_buffer_release(&step->items);
+    ftk_buffer_release(&step->notes);
     ftk_buffer_release(&step->rules.containers);
     batch__locks_release(&step->locks);
     batch__claims_release(&step->claims);
@@ -411,6 +414,7 @@ writers_try(struct batch *first, kiln_db *db, bool savepoints, struct batch_step
         ftk_buffer_release(each->out.buffer);
         each->failed = false;
     }
+    ftk_buffer_release(&step->notes);
     options.kind = KILN_WRITE;
     if (first->deadline_ms != 0) {
         options.durability = KILN_FULL;
@@ -442,6 +446,8 @@ writers_try(struct batch *first, kiln_db *db, bool savepoints, struct batch_step
         bytes += batch->out.buffer->size;
     }
     *rest_out = batch;
+    step->changed = false; /* savepoints would not help */
+    rc = batch__notes_store(step);
 out:
     turn_announce(first->turn, false);
     return rc;

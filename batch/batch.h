@@ -124,11 +124,18 @@ bool batch_may_finish_later(const struct batch *batch, struct batch_pending *par
  * partition of `place`.  A part that fails stays prepared.  `first` may be NULL. */
 struct batch *batch_run_after(struct ftk_span parts, const struct batch *place, struct batch *first,
                               kiln_db *db);
+/* Run FINISH or RESOLVE for one part, in a transaction of its own.  For RESOLVE, part.home is the
+ * partition that asks. */
+enum batch_part_step { BATCH_PART_COMMIT, BATCH_PART_ABORT, BATCH_PART_RESOLVE };
+void batch_part_run(enum batch_part_step step, struct batch_pending part, const struct batch *place,
+                    kiln_db *db, struct ftk_buffer *reply);
 
 /* Those of a partition, as an array by ascending serial. */
 ftk_status batch_pending_list(kiln_txn *txn, struct ftk_buffer *parts_out);
 /* A sealed partition counts as having one, because it may not be current. */
 ftk_status batch_pending_any(kiln_txn *txn, bool *any_out);
+/* Whether a split has filled this successor. */
+ftk_status batch_is_filled(kiln_txn *txn, bool *is_filled_out);
 
 /* ---- for the operations ---- */
 
@@ -214,6 +221,7 @@ struct batch_step {
     struct batch_rules rules;
     struct batch_locks locks;
     struct batch_claims claims;
+    struct ftk_buffer notes; /* for a split, of the batches that have succeeded in `txn` */
     const struct partition_schema *schema; /* if set, fields are looked up here, not in `txn` */
     const char *code;                      /* of the error reply; NULL: the name of the status */
     struct batch_page page;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* batch/batch_finish.c -- commits decided parts in the transaction of other batches (README.md). */
+/* batch/batch_finish.c -- the batches that a node itself runs to finish parts (README.md). */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -37,16 +37,17 @@ batch_may_finish_later(const struct batch *batch, struct batch_pending *part_out
 }
 
 static void
-finish_build(struct finish *finish, struct batch_pending part, const struct batch *place)
+finish_build(struct finish *finish, enum batch_part_step step, struct batch_pending part,
+             const struct batch *place)
 {
     snprintf(finish->home, sizeof(finish->home), "%" PRIu32, part.home);
     snprintf(finish->serial, sizeof(finish->serial), "%" PRIu64, part.serial);
-    finish->words[0] = span_of("FINISH");
+    finish->words[0] = span_of(step == BATCH_PART_RESOLVE ? "RESOLVE" : "FINISH");
     finish->words[1] = span_of(finish->home);
     finish->words[2] = span_of(finish->serial);
-    finish->words[3] = span_of("COMMIT");
+    finish->words[3] = span_of(step == BATCH_PART_COMMIT ? "COMMIT" : "ABORT");
     finish->batch = (struct batch){.arguments = finish->words,
-                                   .count = 4,
+                                   .count = step == BATCH_PART_RESOLVE ? 3 : 4,
                                    .partition = place->partition,
                                    .partition_count = place->partition_count,
                                    .share = place->share,
@@ -56,6 +57,16 @@ finish_build(struct finish *finish, struct batch_pending part, const struct batc
                                    .full = place->full,
                                    .turn = place->turn,
                                    .out = {&finish->reply, false}};
+}
+
+void
+batch_part_run(enum batch_part_step step, struct batch_pending part, const struct batch *place,
+               kiln_db *db, struct ftk_buffer *reply)
+{
+    struct finish finish;
+
+    finish_build(&finish, step, part, place);
+    batch_run(&finish.batch, db, (struct resp_out){reply, false});
 }
 
 struct batch *
@@ -70,7 +81,7 @@ batch_run_after(struct ftk_span parts, const struct batch *place, struct batch *
         return first != NULL ? batch_run_together(first, db) : NULL;
     FTK_ASSERT(place->partition_count > 0);
     for (size_t i = 0; i < count; i++) {
-        finish_build(&finishes[i], at[i], place);
+        finish_build(&finishes[i], BATCH_PART_COMMIT, at[i], place);
         finishes[i].batch.next = i + 1 < count ? &finishes[i + 1].batch : first;
     }
     rest = batch_run_together(&finishes->batch, db);

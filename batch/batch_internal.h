@@ -147,7 +147,7 @@ struct batch_note {
 
 /* Every change of a partition's records or keys needs a note, or a split may lose it. */
 void batch__note(struct batch_step *step, struct batch_note note);
-ftk_status batch__notes_store(struct batch_step *step); /* after the last operation */
+ftk_status batch__notes_store(struct batch_step *step); /* step->notes, before the commit */
 
 /* ---- batch_claims.c, batch_backfill.c ---- */
 

@@ -169,6 +169,17 @@ batch_pending_any(kiln_txn *txn, bool *any_out)
 }
 
 ftk_status
+batch_is_filled(kiln_txn *txn, bool *is_filled_out)
+{
+    struct batch_locks locks = {0};
+    ftk_status rc = locks_read(txn, &locks);
+
+    *is_filled_out = locks.is_filled;
+    batch__locks_release(&locks);
+    return rc;
+}
+
+ftk_status
 batch__locks_drain(kiln_txn *txn, kiln_coll coll, bool wanted, bool *waits_out)
 {
     struct batch_locks locks = {0};

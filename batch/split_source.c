@@ -68,7 +68,7 @@ split__note_next(struct ftk_reader *row, struct batch_note *note_out)
 ftk_status
 batch__notes_store(struct batch_step *step)
 {
-    const struct ftk_buffer *row = &step->locks.notes;
+    const struct ftk_buffer *row = &step->notes;
     uint8_t key[SPLIT_NOTE_KEY_BYTES];
     kiln_coll coll;
     int64_t number;

@@ -69,35 +69,6 @@ task_find(const struct commit_driver *driver, uint32_t group)
 
 /* ---- on a thread of the host ---- */
 
-static struct ftk_span
-span_of(const char *text)
-{
-    return (struct ftk_span){(const uint8_t *)text, strlen(text)};
-}
-
-/* The note becomes a batch.  `reply` is empty, and gets its reply as a text. */
-static void
-note_run(const struct commit_task *task, struct node_note note, uint32_t sender,
-         struct ftk_buffer *reply)
-{
-    const bool asks = note.kind == NODE_NOTE_ASK;
-    struct resp_out out = {reply, false};
-    char other[16], serial[24];
-
-    snprintf(other, sizeof(other), "%" PRIu32, sender);
-    snprintf(serial, sizeof(serial), "%" PRIu64, note.serial);
-    const struct ftk_span words[] = {span_of(asks ? "RESOLVE" : "FINISH"), span_of(other),
-                                     span_of(serial),
-                                     span_of(note.kind == NODE_NOTE_COMMIT ? "COMMIT" : "ABORT")};
-    struct batch batch = task->place;
-
-    batch.arguments = words;
-    batch.count = asks ? 3 : 4;
-    if (batch_check(&batch, out))
-        batch_run(&batch, task->db, out);
-    ftk_buffer_u8(reply, 0);
-}
-
 static void
 notes_serve(struct commit_task *task)
 {
@@ -105,10 +76,15 @@ notes_serve(struct commit_task *task)
 
     for (uint32_t i = 0; i < task->served.count; i++) {
         const struct node_note note = task->served.at[i];
+        const struct batch_pending part = {.serial = note.serial, .home = task->served.senders[i]};
+        const enum batch_part_step step = note.kind == NODE_NOTE_ASK      ? BATCH_PART_RESOLVE
+                                          : note.kind == NODE_NOTE_COMMIT ? BATCH_PART_COMMIT
+                                                                          : BATCH_PART_ABORT;
         struct ftk_buffer reply = {0};
         const char *text;
 
-        note_run(task, note, task->served.senders[i], &reply);
+        batch_part_run(step, part, &task->place, task->db, &reply);
+        ftk_buffer_u8(&reply, 0);
         text = reply.failed ? "-NOMEM" : (const char *)reply.bytes;
         if (note.kind == NODE_NOTE_ASK && text[0] == '*')
             task->served.at[answers++] = (struct node_note){

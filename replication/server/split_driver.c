@@ -11,8 +11,10 @@ enum {
     SEALED_MS = 2,   /* likewise, while clients wait */
     REPORT_MS = 50,  /* between reports of the same stage */
     RETRY_MS = 100,  /* after an error */
-    REST_FACTOR = 4, /* a busy source gets so many times as long as a step has taken */
-    REST_MS_MAX = 500,
+    /* A busy source gets so many times as long as a step has taken.  Each successor rests by itself,
+     * so one of them copies for 2 / (1 + REST_FACTOR) of the time. */
+    REST_FACTOR = 8,
+    REST_MS_MAX = 1000,
 };
 
 /* A successor that this node leads, or a partition that is or was a source. */
