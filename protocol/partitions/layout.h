@@ -44,7 +44,7 @@ struct layout_move {
 
 /* The arrays have as many elements as the database has copies. */
 struct layout_partition {
-    uint32_t revision; /* rises when a move begins or is cancelled */
+    uint32_t revision; /* rises when a move begins or is cancelled, and at the end of a split */
     uint32_t nodes[PARTITION_COPIES_MAX];
     uint32_t since[PARTITION_COPIES_MAX];    /* the revision that created each copy; 0: a founder */
     uint32_t founders[PARTITION_COPIES_MAX]; /* the group's first configuration */
@@ -53,7 +53,7 @@ struct layout_partition {
     bool pinned;     /* an operator chose the plan, and rebalancing keeps it */
     struct layout_move move;
     /* The group had committed this index in this term when its last move ended.  A revival raises
-     * the term, and clears the index. */
+     * the term, and clears the index.  The end of a split sets a successor's index. */
     uint64_t floor_term, floor_index;
 
     uint32_t group;               /* of a successor; 0: see layout_group */

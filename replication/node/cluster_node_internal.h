@@ -369,6 +369,7 @@ struct node_reports {
 struct node_splits {
     uint32_t groups[2]; /* the successors that have reported these stages */
     enum node_split_stage stages[2];
+    uint64_t commits[2]; /* their commit indexes at that time */
     char problem[LAYOUT_PROBLEM_MAX + 1];
     uint32_t watched; /* the split that `seals`, `term` and `alive_ms` belong to */
     bool seals;

@@ -85,7 +85,7 @@ enum {
     X(ASK_INDEX, 24, 0, false, F(number))                                                          \
     X(INDEX, 25, 0, false, F(number), F(index))                                                    \
     X(NOTE, 26, 1, false, F(reason), F(number), F(term), F(index))                                 \
-    X(SPLIT, 27, 0, true, F(reason), F(number))
+    X(SPLIT, 27, 0, true, F(reason), F(number), F(commit))
 
 #define FRAME_KIND_ENUM(name, number, ...) FRAME_##name = number,
 enum frame_kind { FRAME_KINDS(FRAME_KIND_ENUM, unused) FRAME_KIND_END };

@@ -38,6 +38,7 @@ splits_receive(struct node *node, const struct frame *frame)
         return;
     splits->groups[n] = (uint32_t)frame->number;
     splits->stages[n] = (enum node_split_stage)frame->reason;
+    splits->commits[n] = frame->commit;
     if (frame->reason == NODE_SPLIT_FAILED)
         snprintf(splits->problem, sizeof(splits->problem), "%.*s",
                  (int)min_u64(frame->bytes.size, LAYOUT_PROBLEM_MAX),
@@ -50,9 +51,11 @@ void
 node_split_report(struct node *node, uint32_t group, enum node_split_stage stage,
                   const char *problem)
 {
+    const struct group *successor = group_find(node, group);
     const struct frame frame = {.kind = FRAME_SPLIT,
                                 .reason = stage,
                                 .number = group,
+                                .commit = successor != NULL ? successor->commit : 0,
                                 .bytes = {(const uint8_t *)problem, strlen(problem)}};
 
     node__clock(node);
@@ -151,6 +154,21 @@ both_reach(const struct node *node, const struct layout_database *database,
     return true;
 }
 
+/* A copy whose log ends below its successor's floor may lack data, and cannot be revived.  The
+ * catalog stores a floor only from revision 1 on. */
+static ftk_status
+split_end(const struct node *node, struct layout_database *database)
+{
+    const uint32_t numbers[2] = {database->split.source, database->partition_count};
+    ftk_status rc = layout_split_end(database);
+
+    for (uint32_t half = 0; rc == FTK_OK && half < 2; half++) {
+        database->partitions[numbers[half]].revision++;
+        database->partitions[numbers[half]].floor_index = node->placement.splits.commits[half];
+    }
+    return rc;
+}
+
 bool
 splits_advance(struct node *node, struct layout *layout, const struct placement_nodes *members)
 {
@@ -161,7 +179,7 @@ splits_advance(struct node *node, struct layout *layout, const struct placement_
         if (!database->split.runs)
             continue;
         if (database->split.seals && both_reach(node, database, NODE_SPLIT_COMPLETE)) {
-            if (layout_split_end(database) != FTK_OK)
+            if (split_end(node, database) != FTK_OK)
                 return false;
             split_log(node, database, database->split.source, "is complete", "");
             (void)placement_plan(layout, database, members, PLACEMENT_BALANCE);

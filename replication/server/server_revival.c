@@ -5,12 +5,34 @@
  */
 #include <inttypes.h>
 
+#include "batch/batch.h"
 #include "replication/server/server_partitions.h"
 
+/* The copy is a successor, and has missed the end of its split.  The floor alone does not show that,
+ * because moves raise it.  Nor does the state, which may lag behind the log. */
+static bool
+is_unfilled(const struct server *server, const struct layout_partition *partition, uint64_t last)
+{
+    const struct server_host *host = &server->options.host;
+    bool is_filled = false;
+    kiln_txn *txn = NULL;
+    kiln_db *db = NULL;
+
+    if (partition->group == 0 || last >= partition->floor_index || host->database == NULL)
+        return false;
+    if (host->database(host->context, partition->group, &db) == FTK_OK &&
+        kiln_txn_begin(db, KILN_READ, &txn) == KILN_OK)
+        (void)batch_is_filled(txn, &is_filled);
+    kiln_txn_abort(txn);
+    (void)kiln_close(db); /* it only releases the handle */
+    return !is_filled;
+}
+
 static void
-copy_describe(struct node *node, const struct layout_database *database, uint32_t n,
+copy_describe(const struct server *server, const struct layout_database *database, uint32_t n,
               struct ftk_buffer *text)
 {
+    struct node *node = server->options.node;
     uint32_t group = layout_group(database, n);
     const struct overview_partition *report = overview_find(node_overview(node), group);
     struct node_group_status status;
@@ -23,6 +45,8 @@ copy_describe(struct node *node, const struct layout_database *database, uint32_
         ftk_buffer_printf(text, " opening=%d last=%" PRIu64 " last_term=%" PRIu64 " writable=%d",
                           status.state == NODE_REPLICA_OPENING, status.last, status.last_term,
                           status.writable);
+        ftk_buffer_printf(text, " unfilled=%d",
+                          is_unfilled(server, &database->partitions[n], status.last));
     }
     ftk_buffer_printf(text, "\n");
 }
@@ -42,6 +66,6 @@ server__kiln_copy(struct command *command)
                    SERVER_QUOTE(command->arguments[2].bytes));
         return;
     }
-    copy_describe(node, database, name.partition, &text);
+    copy_describe(command->server, database, name.partition, &text);
     server__text(command, &text, false);
 }

@@ -15,7 +15,7 @@
 
 /* A reply to KILN.CLUSTER COPY. */
 struct copy {
-    uint64_t revivals, reported, opening, last, last_term, writable;
+    uint64_t revivals, reported, opening, last, last_term, writable, unfilled;
 };
 
 struct revival {
@@ -36,13 +36,11 @@ struct revival {
 static void
 copy_parse(kiln_reply *reply, struct copy *copy_out)
 {
-    static const struct utils_field fields[] = {UTILS_FIELD_NUMBER(copy, revivals),
-                                                UTILS_FIELD_NUMBER(copy, reported),
-                                                UTILS_FIELD_NUMBER(copy, opening),
-                                                UTILS_FIELD_NUMBER(copy, last),
-                                                UTILS_FIELD_NUMBER(copy, last_term),
-                                                UTILS_FIELD_NUMBER(copy, writable),
-                                                {NULL, 0, 0}};
+    static const struct utils_field fields[] = {
+        UTILS_FIELD_NUMBER(copy, revivals),  UTILS_FIELD_NUMBER(copy, reported),
+        UTILS_FIELD_NUMBER(copy, opening),   UTILS_FIELD_NUMBER(copy, last),
+        UTILS_FIELD_NUMBER(copy, last_term), UTILS_FIELD_NUMBER(copy, writable),
+        UTILS_FIELD_NUMBER(copy, unfilled),  {NULL, 0, 0}};
 
     *copy_out = (struct copy){0};
     utils_fields_take(utils_reply_text(reply), '=', fields, copy_out);
@@ -81,6 +79,8 @@ is_ahead(const struct copy *a, const struct copy *b)
 {
     if (a->last == 0 || b->last == 0)
         return a->last > b->last;
+    if (a->unfilled != b->unfilled)
+        return b->unfilled;
     return a->last_term != b->last_term ? a->last_term > b->last_term : a->last > b->last;
 }
 
@@ -180,6 +180,7 @@ survivor_await(struct revival *revival)
 static int
 partition_revive(struct revival *revival, struct partition_name name, bool *is_lost_inout)
 {
+    const struct copy *best;
     bool works;
     int result;
 
@@ -187,10 +188,12 @@ partition_revive(struct revival *revival, struct partition_name name, bool *is_l
     revival->places = &revival->map.partitions[name.partition];
     if ((result = copies_ask(revival, &works)) != UTILS_OK || (works && !revival->is_named))
         return result;
-    if (revival->copies[revival->best].last == 0) {
+    best = &revival->copies[revival->best];
+    if (best->last == 0 || (best->unfilled && !works)) {
         utils_complain(revival->job.call,
-                       "no copy of %s is reachable; start one of its nodes, or restore a backup",
-                       revival->name);
+                       "no copy of %s is reachable%s; start one of its nodes, or restore a backup",
+                       revival->name,
+                       best->last == 0 ? "" : ", except one that its split never filled");
         *is_lost_inout = true;
         return UTILS_OK;
     }

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """kiln cluster revive on five kilnd processes.
 
-shop.0 is on the nodes 3, 4 and 5, shop.1 on 1, 2 and 3, and four.0 on all but node 1."""
+shop.0 is on the nodes 3, 4 and 5, shop.1 on 1, 2 and 3, and four.0 on all but node 1.
+Node 3 misses the split of halves.0, which is on the same nodes as shop.0."""
 import contextlib
 import signal
 import subprocess
@@ -51,6 +52,9 @@ def set_up() -> None:
         ok("add", new_node(*OPTIONS))
     ok("create", "shop", "--partitions", 2)
     ok("create", "four", "--partitions", 1, "--copies", 4)
+    ok("create", "halves", "--partitions", 1)
+    ok("split", "halves", "--above", "1g")  # it raises the cluster version, which needs all nodes
+    ok("place", "halves.0", 4, 5, 3, "--background")
     ok("place", "shop.0", 4, 5, 3, "--background")
     ok("place", "shop.1", 1, 2, 3, "--background")
     ok("place", "four.0", 3, 2, 4, 5)
@@ -72,6 +76,7 @@ def lose_commits() -> Any:
     third = kill(3)
     put("shop.0", 6, "lost")
     put("four.0", 2, "new")
+    ok("split", "halves.0")
     token = max(copy(node, "shop.0")["last"] for node in (4, 5))
     soon(lambda: all(copy(node, "shop.0")["reported"] >= token for node in (1, 2)))
     put("shop.1", 1, "never", "PREPARE", 0)
@@ -80,6 +85,14 @@ def lose_commits() -> Any:
     revive(3, third)
     soon(lambda: "the survivor" in kiln("revive", "shop.0", "--dry-run").stdout)
     return lost
+
+
+def check_unfilled_successors() -> None:
+    for name in "halves.1", "halves.0":  # only a catalog that has the split names the first
+        soon(lambda: copy(3, name).get("last", 0) > 0)
+        refused("its split never filled", "revive", name, "--accept-loss")
+        expect(copy(3, name)["revivals"], 0)
+    ok("drop", "halves")
 
 
 def check_revival() -> None:
@@ -140,6 +153,7 @@ if __name__ == "__main__":
     try:
         set_up()
         processes = lose_commits()
+        check_unfilled_successors()
         check_revival()
         check_a_return(processes)
         check_a_second_revival()
