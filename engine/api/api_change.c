@@ -4,7 +4,7 @@
 
 #include "engine/api/api_internal.h"
 #include "engine/db/api_lent.h"
-#include "engine/tree/tree.h"
+#include "engine/db/compress.h"
 
 /* What a call works with.  Its key is a copy: it may have been lent, and other values are read
  * before it is put. */
@@ -70,7 +70,8 @@ splice_call(kiln_txn *txn, kiln_coll coll, struct value_splice splice, uint64_t 
     FTK_TRY(change_begin(txn, coll, splice.key, &change));
     FTK_TRY(values_take(txn, &change, &splice.bytes, 1));
     splice.key = change.key;
-    rc = value_splice(txn, change.tree, splice, &size);
+    rc = (tree_is_compressed(change.tree) ? compress_splice : value_splice)(txn, change.tree,
+                                                                            splice, &size);
 out:
     if (size_out != NULL)
         *size_out = size;
@@ -113,12 +114,21 @@ kiln_compare_swap(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_siz
 
     FTK_TRY(change_begin(txn, coll, (kiln_slice){key, key_size}, &change));
     FTK_TRY(values_take(txn, &change, values, 2));
-    rc = value_swap(txn, change.tree, change.key, values[0], values[1]);
+    rc = (tree_is_compressed(change.tree) ? compress_swap : value_swap)(
+        txn, change.tree, change.key, values[0], values[1]);
 out:
     return change_end(txn, &change, rc);
 }
 
 /* ---- merge ----------------------------------------------------------------------------------- */
+
+static ftk_status
+change_merge(kiln_txn *txn, const struct change *change, const struct value_merger *merger)
+{
+    if (tree_is_compressed(change->tree))
+        return compress_merge(txn, change->tree, change->key, merger);
+    return value_merge(txn, change->tree, change->key, merger);
+}
 
 struct program_merge {
     kiln_txn *txn;
@@ -147,7 +157,7 @@ kiln_merge(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
     ftk_status rc;
 
     FTK_TRY(change_begin(txn, coll, (kiln_slice){key, key_size}, &change));
-    rc = merge != NULL ? value_merge(txn, change.tree, change.key, &merger)
+    rc = merge != NULL ? change_merge(txn, &change, &merger)
                        : FTK_FAIL(FTK_INVALID, "merge: the callback is NULL");
 out:
     return change_end(txn, &change, rc);
@@ -189,7 +199,7 @@ kiln_counter_add(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size
     ftk_status rc;
 
     FTK_TRY(change_begin(txn, coll, (kiln_slice){key, key_size}, &change));
-    rc = value_merge(txn, change.tree, change.key, &merger);
+    rc = change_merge(txn, &change, &merger);
 out:
     if (sum_out != NULL)
         *sum_out = rc == FTK_OK ? counter.sum : 0;

@@ -6,6 +6,7 @@
 #include "engine/db/api_lent.h"
 #include "engine/db/coll.h"
 #include "engine/db/coll_write.h"
+#include "engine/db/compress.h"
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"
 #include "engine/recovery/early.h"
@@ -134,6 +135,8 @@ kiln_get(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size, kiln_s
     rc = check_key(key, key_size);
     if (FTK_UNLIKELY(rc != FTK_OK))
         return txn_answer(txn, rc);
+    if (tree_is_compressed(tree))
+        return txn_answer(txn, compress_get(txn, tree, (kiln_slice){key, key_size}, value_out));
     rc = tree_get(txn, tree, key, key_size, ref, &entry);
     if (rc != FTK_OK)
         return txn_answer(txn, rc);
@@ -203,7 +206,11 @@ kiln_get_many(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t coun
         goto out;
     }
     FTK_TRY(api_lent_copy(txn, &lent, count));
-    rc = tree_get_many(txn, tree, lent.keys, count, each, context);
+    if (tree_is_compressed(tree))
+        rc =
+            compress_get_many(txn, tree, (struct tree_gets){lent.keys, count, each, context, NULL});
+    else
+        rc = tree_get_many(txn, tree, lent.keys, count, each, context);
 out:
     api_lent_free(&lent);
     return txn_answer(txn, rc);
@@ -224,7 +231,8 @@ kiln_value_size(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
     }
     FTK_TRY(txn_tree(txn, coll, &tree));
     FTK_TRY(check_key(key, key_size));
-    FTK_TRY(tree_look(txn, tree, (kiln_slice){key, key_size}, &look));
+    FTK_TRY((tree_is_compressed(tree) ? compress_value_read
+                                      : tree_look)(txn, tree, (kiln_slice){key, key_size}, &look));
     *size_out = look.size;
 out:
     return txn_answer(txn, rc);
@@ -251,7 +259,8 @@ kiln_value_read(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
         rc = FTK_FAIL(FTK_INVALID, "value_read: the buffer is NULL");
         goto out;
     }
-    FTK_TRY(tree_value_read(txn, tree, (kiln_slice){key, key_size}, &look));
+    FTK_TRY((tree_is_compressed(tree) ? compress_value_read : tree_value_read)(
+        txn, tree, (kiln_slice){key, key_size}, &look));
     FTK_ASSERT(look.copied <= buffer_size);
     FTK_ASSERT(look.copied == 0 || look.copied <= look.size - offset);
     *read_out = look.copied;
@@ -366,6 +375,10 @@ kiln_value_write(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size
                          (unsigned long long)size));
     if (read == NULL && size > 0)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "value_write: the read callback is NULL"));
+    if (tree_is_compressed(tree)) {
+        rc = compress_put_streamed(txn, tree, (kiln_slice){key, key_size}, size, &source);
+        goto out;
+    }
     if (value_is_large(txn->db, key_size, size)) {
         rc = logged_put_large(txn, tree, (kiln_slice){key, key_size}, size, &source,
                               KILN_PUT_REPLACE);
@@ -440,7 +453,8 @@ kiln_bulk_add(kiln_bulk *bulk, const void *key, size_t key_size, const void *val
         rc = FTK_FAIL(FTK_INVALID, "bulk: the value is NULL");
         goto out;
     }
-    rc = logged_bulk_add(bulk, (kiln_slice){key, key_size}, (kiln_slice){value, value_size});
+    rc = (tree_is_compressed(bulk_tree(bulk)) ? compress_bulk_add : logged_bulk_add)(
+        bulk, (kiln_slice){key, key_size}, (kiln_slice){value, value_size});
 out:
     return txn_answer(txn, rc);
 }

@@ -5,6 +5,7 @@
 #include "engine/api/api_internal.h"
 #include "engine/db/api_lent.h"
 #include "engine/db/coll.h"
+#include "engine/db/compress.h"
 #include "engine/tree/cursor_handle.h"
 #include "engine/tree/cursor_step.h"
 #include "ftk/mem.h"
@@ -185,6 +186,14 @@ kiln_cursor_prefix(kiln_cursor *handle, const void *prefix, size_t prefix_size)
         cursor_bounds(cursor, (kiln_slice){prefix_size > 0 ? prefix : "", prefix_size}, above));
 }
 
+static inline ftk_status
+item_get(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out)
+{
+    if (tree_is_compressed(cursor->tree) && value_out != NULL)
+        return compress_cursor_item(cursor, key_out, value_out);
+    return cursor_item(cursor, key_out, value_out);
+}
+
 /* Not inlined, so that kiln_cursor_item need not keep its arguments across a call. */
 static __attribute__((noinline)) kiln_status
 item_after_renewal(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out)
@@ -192,7 +201,7 @@ item_after_renewal(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_o
     ftk_status rc = ready(cursor);
 
     if (rc == FTK_OK)
-        return answer(cursor, cursor_item(cursor, key_out, value_out));
+        return answer(cursor, item_get(cursor, key_out, value_out));
     if (key_out != NULL)
         *key_out = (kiln_slice){NULL, 0};
     if (value_out != NULL)
@@ -207,7 +216,7 @@ kiln_cursor_item(kiln_cursor *handle, kiln_slice *key_out, kiln_slice *value_out
 
     if (FTK_UNLIKELY(cursor->renewed))
         return item_after_renewal(cursor, key_out, value_out);
-    return answer(cursor, cursor_item(cursor, key_out, value_out));
+    return answer(cursor, item_get(cursor, key_out, value_out));
 }
 
 ftk_status
@@ -235,11 +244,13 @@ static kiln_status
 many(kiln_cursor *handle, bool forward, kiln_entries *entries)
 {
     kiln_cursor *cursor = cursor_resolve(handle);
+    bool unpacks;
     ftk_status rc;
 
     FTK_TRY(api_entries_check(entries));
     FTK_TRY(ready(cursor));
-    rc = cursor_many(cursor, forward, entries, NULL);
+    unpacks = tree_is_compressed(cursor->tree) && (entries->flags & KILN_ENTRIES_KEYS) == 0;
+    rc = cursor_many(cursor, forward, entries, unpacks ? compress_cursor_copy : NULL);
     FTK_ASSERT((rc == FTK_OK) == (entries->count > 0) && entries->count <= entries->capacity);
 out:
     return answer(cursor, rc);

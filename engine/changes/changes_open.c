@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "engine/changes/changes_internal.h"
+#include "engine/db/compress.h"
 #include "engine/maintain/worker.h"
 #include "engine/open/monitor_door.h"
 #include "engine/open/open.h"
@@ -174,42 +175,53 @@ changes_trim(struct changes *changes)
 struct copy {
     kiln_txn *from, *to;
     kiln_coll coll;
-    kiln_slice key;
-    uint64_t offset;   /* in a value that is too large to borrow */
-    ftk_status status; /* of reading it */
+    const uint8_t *ref; /* of the large value that is being copied */
+    uint64_t offset;    /* in it */
+    ftk_status status;  /* of reading it */
 };
 
 static int
-huge_value_read(void *context, void *buffer, size_t size)
+large_value_read(void *context, void *buffer, size_t size)
 {
     struct copy *copy = context;
-    size_t done = 0;
 
-    copy->status = kiln_value_read(copy->from, copy->coll, copy->key.data, copy->key.size,
-                                   copy->offset, buffer, size, &done);
-    copy->offset += done;
-    return done != size;
+    copy->status = value_read(copy->from, copy->ref, copy->offset, buffer, size);
+    copy->offset += size;
+    return copy->status != FTK_OK;
 }
 
+/* Values are copied as they are stored, so compressed ones stay compressed. */
 static ftk_status
 item_copy(struct copy *copy, kiln_cursor *cursor)
 {
-    struct value_source source = {.read = huge_value_read, .context = copy};
-    ftk_status rc = kiln_cursor_item(cursor, &copy->key, NULL);
+    const struct value_source source = {.read = large_value_read, .context = copy};
+    struct node_entry entry;
+    uint8_t *small = NULL;
     struct tree *tree;
-    kiln_slice value;
+    kiln_slice key;
     uint64_t size;
+    ftk_status rc;
 
-    if (rc == FTK_OK)
-        rc = kiln_cursor_item(cursor, NULL, &value);
-    if (rc != FTK_TOOBIG)
-        return rc == FTK_OK ? (ftk_status)extension_put(copy->to, copy->coll, copy->key, value, 0)
-                            : rc;
-    copy->offset = 0;
-    FTK_TRY(kiln_value_size(copy->from, copy->coll, copy->key.data, copy->key.size, &size));
+    FTK_TRY(cursor_item(cursor, &key, NULL));
     FTK_TRY(txn_tree(copy->to, copy->coll, &tree));
-    rc = logged_put_large(copy->to, tree, copy->key, size, &source, KILN_PUT_REPLACE);
+    cursor_entry(cursor, &entry);
+    size = entry.large ? value_ref_size(entry.value) : entry.value_size;
+    copy->ref = entry.value;
+    copy->offset = 0;
+    if (entry.large)
+        cursor_value_ahead(cursor, entry.value);
+    if (entry.large && value_is_large(copy->to->db, key.size, size)) {
+        rc = logged_put_large(copy->to, tree, key, size, &source, KILN_PUT_REPLACE);
+        goto out;
+    }
+    if (entry.large) { /* the two databases have different limits */
+        FTK_TRY(ftk_alloc((size_t)size + 1, (void **)&small));
+        FTK_TRY(value_read(copy->from, entry.value, 0, small, (size_t)size));
+    }
+    rc = logged_put(copy->to, tree, key, (kiln_slice){entry.large ? small : entry.value, size},
+                    KILN_PUT_REPLACE);
 out:
+    ftk_free(small);
     return copy->status != FTK_OK ? copy->status : rc;
 }
 
@@ -219,18 +231,19 @@ collection_copy(void *context, kiln_coll coll, const struct tree *tree, const ui
 {
     uint8_t flags = tree->flags & (uint8_t)~CATALOG_ALL_SMALL;
     struct copy *copy = context;
+    struct tree source = *tree;
     kiln_cursor *cursor = NULL;
     ftk_status rc;
 
     copy->coll = coll;
     FTK_TRY(coll_create_numbered(copy->to, coll, flags, name, name_size));
-    FTK_TRY(kiln_cursor_open(copy->from, coll, KILN_CURSOR_SCAN, &cursor));
-    while ((rc = kiln_cursor_next(cursor)) == FTK_OK)
+    FTK_TRY(cursor_open_tree(copy->from, &source, KILN_CURSOR_SCAN, &cursor));
+    while ((rc = cursor_next(cursor)) == FTK_OK)
         FTK_TRY(item_copy(copy, cursor));
     if (rc == FTK_NOTFOUND)
         rc = FTK_OK;
 out:
-    kiln_cursor_close(cursor);
+    cursor_close(cursor);
     return rc;
 }
 

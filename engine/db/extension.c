@@ -2,6 +2,7 @@
 /* engine/db/extension.c -- where an extension keeps its state. */
 #include "engine/db/extension.h"
 #include "engine/db/api_lent.h"
+#include "engine/db/compress.h"
 #include "engine/db/txn.h"
 #include "engine/tree/cursor_handle.h"
 #include "engine/tree/cursor_step.h"
@@ -182,7 +183,8 @@ coll_offer(void *context, kiln_coll coll, const struct tree *tree, const uint8_t
     const struct colls_walk *walk = context;
     char copy[KILN_COLLECTION_NAME_MAX + 1] = "";
 
-    if (!tree->reserved || name_size > KILN_COLLECTION_NAME_MAX)
+    if (!tree->reserved || name_size > KILN_COLLECTION_NAME_MAX ||
+        extension_name_is_engines(name, name_size))
         return FTK_OK;
     memcpy(copy, name, name_size);
     return walk->each(walk->context, coll, copy);
@@ -207,6 +209,10 @@ extension_peek(kiln_txn *txn, kiln_coll coll, kiln_slice key, struct extension_p
     if (FTK_UNLIKELY(rc != FTK_OK))
         return rc;
     FTK_ASSERT(key.size > 0 && key.size <= KILN_KEY_MAX);
+    if (tree_is_compressed(tree)) {
+        peek->page = 0;
+        return compress_peek(txn, tree, key, &peek->value);
+    }
     return tree_peek(txn, tree, key, &peek->value, &peek->page);
 }
 

@@ -2,6 +2,7 @@
 /* engine/db/extension_run.c -- for an extension: the next items of a cursor, without a copy. */
 #include "engine/db/extension_run.h"
 
+#include "engine/db/compress.h"
 #include "engine/page/node_run.h"
 #include "engine/tree/cursor_handle.h"
 
@@ -22,7 +23,7 @@ extension_cursor_run(kiln_cursor *cursor, uint32_t most, uint64_t *keys_out,
 
     *ahead_out = 0;
     cursor = cursor_resolve(cursor);
-    if (!runs(cursor))
+    if (!runs(cursor) || tree_is_compressed(cursor->tree))
         return 0;
     pos = &cursor->path.pos[cursor->path.depth - 1];
     count = node_run(cursor->leaf, *pos + 1, most, keys_out, values_out);

@@ -63,7 +63,7 @@ txn_deferred_put(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, const ki
     FTK_ASSERT(txn_is_deferred(txn));
     if (bytes == 0 || txn->early.catalog == NULL ||
         txn_tree(txn->early.catalog, coll, &tree) != FTK_OK || tree->reserved ||
-        (tree->flags & (CATALOG_KEYS_ONLY | CATALOG_U64_KEYS)) != 0 ||
+        (tree->flags & (CATALOG_KEYS_ONLY | CATALOG_U64_KEYS | CATALOG_COMPRESSED)) != 0 ||
         txn_log_reserve(txn, bytes) != FTK_OK)
         return false;
     txn_log_puts(txn, coll, keys, values, count);

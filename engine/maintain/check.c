@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "engine/db/compress.h"
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"
 #include "engine/tree/layers.h"
@@ -362,7 +363,7 @@ kiln_check(kiln_db *db, const kiln_check_options *options)
     FTK_TRY(coll_each(check.txn, check_coll, &check));
     check_space(&check);
     check.done = space.pages_live; /* also those that no tree reaches */
-    if ((known.flags & KILN_CHECK_PAGES) == 0)
+    if ((known.flags & KILN_CHECK_PAGES) == 0 && (rc = compress_check(check.txn, &calls)) == FTK_OK)
         rc = db_extension_records.check(check.txn, &calls);
     if (rc == FTK_CORRUPT) /* counted */
         rc = FTK_OK;

@@ -5,6 +5,7 @@
  */
 #include "engine/maintain/worker.h"
 
+#include "engine/db/compress.h"
 #include "engine/db/early_hooks.h"
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"
@@ -149,6 +150,19 @@ extension_job(kiln_txn *txn)
     return &txn->db->worker.job;
 }
 
+/* The extension's tasks come first, because a query may be waiting for an index. */
+static ftk_status
+step_run(struct extension_step *step, uint32_t work, bool *more_out)
+{
+    kiln_db *db = step->db;
+    ftk_status rc = db_extension_records.step(db, step, work, &db->worker.job, more_out);
+
+    if (rc != FTK_OK || *more_out || !atomic_load(&db->compression.used))
+        return rc;
+    step->given = 0;
+    return compress_step(db, step, more_out);
+}
+
 /* ---- the thread ------------------------------------------------------------------------------ */
 
 /* Invariant 4: how long to stay away behind a step. */
@@ -191,7 +205,7 @@ run(void *context)
         worker->wanted = false;
         ftk_mutex_unlock(&worker->mutex);
         step.turn_ns = step.given = 0;
-        rc = db_extension_records.step(db, &step, WORK_DEFAULT, &worker->job, &more);
+        rc = step_run(&step, WORK_DEFAULT, &more);
         if (rc == FTK_NOT_LEADER || rc == FTK_IN_DOUBT) { /* the leader continues the task */
             rc = FTK_OK;
             more = false;
@@ -282,7 +296,7 @@ caller_step(kiln_db *db, uint32_t work, uint32_t timeout_ms, bool *more_out)
     ftk_mutex_unlock(&worker->mutex);
     if (busy)
         return FTK_ANSWER(FTK_WOULDBLOCK, "another task step is in progress");
-    rc = db_extension_records.step(db, &step, work, &worker->job, more_out);
+    rc = step_run(&step, work, more_out);
     ftk_mutex_lock(&worker->mutex);
     worker->busy = false;
     ftk_cond_broadcast(&worker->changed);
@@ -405,6 +419,15 @@ worker_init(kiln_db *db)
     merger_init(db);
 }
 
+static bool
+compress_may_have_tasks(kiln_txn *txn)
+{
+    uint64_t count;
+
+    return atomic_load(&txn->db->compression.used) &&
+           (extension_compress_tasks(txn, &count) != FTK_OK || count > 0);
+}
+
 void
 worker_begin(kiln_db *db)
 {
@@ -415,7 +438,7 @@ worker_begin(kiln_db *db)
     if (!worker_has_thread(db))
         return;
     if (txn_begin_published(db, &txn) == FTK_OK) {
-        some = db_extension_records.may_have_tasks(txn);
+        some = db_extension_records.may_have_tasks(txn) || compress_may_have_tasks(txn);
         txn_abort(txn);
     }
     ftk_mutex_lock(&db->worker.mutex);
@@ -478,7 +501,7 @@ worker_catch_up(kiln_db *db)
         struct extension_step step = {
             .db = db, .closing = true, .timeout_ms = UINT32_MAX, .work = WORK_DEFAULT};
 
-        rc = db_extension_records.step(db, &step, CLOSE_SCAN_WORK, &worker->job, &more);
+        rc = step_run(&step, CLOSE_SCAN_WORK, &more);
     }
     if (rc != FTK_OK)
         ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: a background task is blocked: %s", db->path,

@@ -558,6 +558,7 @@ open_secondary(kiln_db *db)
     FTK_TRY(secondary_open(db, &header));
     db->options.flags &= ~(uint32_t)KILN_EXTERNAL_LOG;
     db->options.flags |= header.flags & HEADER_EXTERNAL_LOG ? KILN_EXTERNAL_LOG : 0;
+    db->compression.used = db->compression.stored = (header.flags & HEADER_COMPRESSED) != 0;
     db_header_adopt(db, &header);
     secondary_note_read(db);
     FTK_TRY(db_checkpointer_open(db));
@@ -654,6 +655,7 @@ db_free(kiln_db *db)
     ftk_mutex_release(&db->queue_mutex);
     ftk_mutex_release(&db->publish_mutex);
     ftk_mutex_release(&db->error_mutex);
+    ftk_mutex_release(&db->compression.mutex);
     ftk_cond_release(&db->early.lookup_ended);
     ftk_mutex_release(&db->early.mutex);
     ftk_cond_release(&db->early.changed);
@@ -698,6 +700,7 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
     ftk_mutex_init(&db->queue_mutex);
     ftk_mutex_init(&db->publish_mutex);
     ftk_mutex_init(&db->error_mutex);
+    ftk_mutex_init(&db->compression.mutex);
     ftk_cond_init(&db->early.lookup_ended);
     ftk_mutex_init(&db->early.mutex);
     db->early.hooks = &early_replay_hooks;

@@ -7,6 +7,7 @@
  * Values are copies that stay to the transaction's end, which is more than kiln_get promises.  So
  * it pins nothing, and nothing that it has lent is lost when it catches up.
  */
+#include "engine/db/compress.h"
 #include "engine/db/txn.h"
 #include "engine/recovery/early.h"
 #include "engine/recovery/log_index.h"
@@ -88,6 +89,25 @@ out:
     return rc;
 }
 
+/* The checkpoint has the collection compressed, or that cannot be found out. */
+static bool
+may_be_compressed(kiln_db *db, kiln_coll coll)
+{
+    kiln_txn *twin;
+    struct tree *tree;
+    bool compressed;
+    ftk_status rc;
+
+    if (!atomic_load(&db->compression.used))
+        return false;
+    if (txn_begin_twin(db->early.anchor, &twin) != FTK_OK)
+        return true;
+    rc = txn_tree(twin, coll, &tree);
+    compressed = rc == FTK_OK ? tree_is_compressed(tree) : rc != FTK_NOTFOUND;
+    txn_abort(twin);
+    return compressed;
+}
+
 static bool
 look_up(kiln_txn *txn, const struct log_lookup *lookup, bool *found_out)
 {
@@ -103,6 +123,7 @@ look_up(kiln_txn *txn, const struct log_lookup *lookup, bool *found_out)
         !early_lookup_begin(db))
         return false;
     known = !log_index_dropped(db->early.index, lookup->coll) &&
+            !may_be_compressed(db, lookup->coll) &&
             log_index_get(db->early.index, db->log, lookup, &verdict) == FTK_OK;
     ftk_stall_end(&db->stalls, FTK_STALL_REPLAY, since_ns);
     if (known && verdict == LOG_UNCHANGED)

@@ -164,6 +164,7 @@ op_add(struct log_index *index, const struct log_operation *op, struct entry ent
             return false;
         entry.hash = hash_of(0, op->key, op->key_size);
         entry.kind = NAME;
+        index->compresses |= (op->flags & CATALOG_COMPRESSED) != 0;
         push(index, entry);
         coll_push(index, op->coll, EMPTIED);
         break;
@@ -387,6 +388,8 @@ log_index_get(const struct log_index *index, struct rfl_log *log, const struct l
 
     FTK_ASSERT(index->count == index->committed && lookup->coll != 0);
     *verdict_out = LOG_ABSENT;
+    if (index->compresses)
+        return FTK_ANSWER(FTK_STATE, "the log turns compression on or off");
     rc = op_find(index, &reading, lookup->coll, lookup->key, emptied);
     found = rc == FTK_OK;
     FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);

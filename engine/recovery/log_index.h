@@ -47,7 +47,7 @@ struct log_lookup {
 /* LOG_PRESENT: the part is copied.  errors: those of rfl_reader_next; FTK_TOOBIG: the part begins
  * more than 4 MiB into the value, which would have to be read from its beginning each time; or
  * more than 16 ranges of the collection were deleted since the key was last changed; FTK_STATE:
- * that change is a splice. */
+ * that change is a splice, or the log turns compression on or off. */
 ftk_status log_index_get(const struct log_index *index, struct rfl_log *log,
                          const struct log_lookup *lookup, enum log_verdict *verdict_out);
 /* The last collection that was made with this name; 0: none.  errors: as above; FTK_STATE: the

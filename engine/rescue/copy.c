@@ -46,17 +46,6 @@ large_read(void *context, void *buffer, size_t size)
     return rc != FTK_OK;
 }
 
-static void
-entry_get(const kiln_cursor *cursor, struct node_entry *entry_out)
-{
-    const kiln_cursor *source = cursor_source(cursor);
-
-    if (source->pinned == 0) /* a key of an unsorted layer */
-        *entry_out = (struct node_entry){.value = source->key};
-    else
-        node_entry(source->leaf, source->path.pos[source->path.depth - 1], entry_out);
-}
-
 static ftk_status
 item_copy(struct copy *copy, kiln_coll coll, kiln_cursor *cursor)
 {
@@ -66,7 +55,7 @@ item_copy(struct copy *copy, kiln_coll coll, kiln_cursor *cursor)
     ftk_status rc;
 
     FTK_TRY(cursor_item(cursor, &key, NULL));
-    entry_get(cursor, &entry);
+    cursor_entry(cursor, &entry);
     copy->done++;
     copy->untold += key.size + (entry.large ? value_ref_size(entry.value) : entry.value_size);
     if (!entry.large) {
@@ -141,7 +130,7 @@ coll_weigh(void *context, kiln_coll coll, const struct tree *listed, const uint8
     FTK_TRY(cursor_open_tree(copy->txn, &tree, KILN_CURSOR_SCAN, &cursor));
     for (rc = cursor_first(cursor); rc == FTK_OK; rc = cursor_next(cursor)) {
         FTK_TRY(cursor_item(cursor, &key, NULL));
-        entry_get(cursor, &entry);
+        cursor_entry(cursor, &entry);
         FTK_TRY(room_count(&copy->room, key,
                            entry.large ? value_ref_size(entry.value) : entry.value_size));
         copy->untold += key.size + entry.value_size;

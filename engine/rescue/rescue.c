@@ -4,7 +4,9 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
+#include "engine/db/compress.h"
 #include "engine/db/layer_rows.h"
 #include "engine/rescue/rescue_internal.h"
 #include "engine/txn/db_sink.h"
@@ -21,6 +23,8 @@ loss_tell(void *context, const kiln_loss *loss)
     told.size = sizeof(told);
     if (told.name == NULL)
         told.name = "";
+    if (extension_name_is_engines(told.name, strlen(told.name))) /* compress_mend reports more */
+        told = (kiln_loss){.size = sizeof(told), .name = "", .text = told.text};
     if (told.name[0] == COLL_RESERVED_NAME_BYTE)
         db_extension_records.loss_explain(&told);
     rescue->result.losses += told.kind != KILN_LOSS_NONE;
@@ -171,6 +175,7 @@ stages_run(struct rescue *rescue, const char *new_path)
         FTK_TRY(rescue__scan_rest(scan));
     rescue__holes_end(rescue, true);
     FTK_TRY(draft_commit(&rescue->draft));
+    FTK_TRY(compress_mend(rescue->draft.txn, &calls));
     calls.lost = rescue->result.losses > 0;
     FTK_TRY(db_extension_records.mend(rescue->draft.txn, &calls));
     FTK_TRY(draft_commit(&rescue->draft));

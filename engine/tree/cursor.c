@@ -721,11 +721,9 @@ cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out)
         cursor->held_first = run.first;
         cursor->held_count = run.pages;
         cursor->held_copy = run.copy;
-    } else if (cursor->held_copy != NULL) {
-        *value_out = (kiln_slice){cursor->held_copy->bytes, cursor->held_copy->size};
+        cursor->held_data = value_out->data;
     } else {
-        *value_out = (kiln_slice){cache_run_address(cursor->txn->fast, cursor->held_first),
-                                  (size_t)value_ref_size(entry.value)};
+        *value_out = (kiln_slice){cursor->held_data, (size_t)value_ref_size(entry.value)};
     }
     return FTK_OK;
 }

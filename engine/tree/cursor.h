@@ -52,10 +52,11 @@ struct kiln_cursor {
     uint64_t next_leaf;  /* the one behind it, until its first items are prefetched; 0: none */
     uint64_t held_first; /* run of a large value, 0: none */
     uint64_t held_count;
+    const void *held_data;
     struct lent_copy *held_copy; /* in place of the run's pins; may be NULL */
     /* The last compressed value that it has unpacked, and then its key: engine/db/compress.h. */
     struct lent_copy *unpacked;
-    size_t unpacked_size;      /* of the value */
+    size_t unpacked_key_size;
     uint64_t unpacked_changes; /* of the tree at that time */
     struct layers_scan *scan;  /* for a collection with layers; may be NULL, or out of date */
     struct cursor_values values;

@@ -10,7 +10,7 @@ kiln_tasks_count(kiln_txn *txn, uint64_t *count_out)
 {
     struct records_txn *state;
     struct task task = {0};
-    uint64_t count = 0;
+    uint64_t count;
     bool due;
     ftk_status rc;
 
@@ -18,6 +18,7 @@ kiln_tasks_count(kiln_txn *txn, uint64_t *count_out)
         return extension_answer(txn, FTK_FAIL(FTK_INVALID, "count_out is NULL"));
     *count_out = 0;
     FTK_TRY(records_enter(txn, &state));
+    FTK_TRY(extension_compress_tasks(txn, &count));
     while ((rc = task_next(txn, &task)) == FTK_OK) {
         FTK_TRY(task_is_due(state, &task, &due));
         count += due;

@@ -10,16 +10,40 @@ enum { WHOLE_PAGES_MAX = 4 }; /* with large pages, more than RECORDS_WHOLE_BYTES
 
 /* ---- the collection of parts ----------------------------------------------------------------- */
 
+struct parts_creation {
+    const struct dict_container *container;
+    kiln_coll coll;
+};
+
+/* The new collection is compressed if the container is. */
+static ftk_status
+parts_create(kiln_txn *txn, void *context)
+{
+    struct parts_creation *creation = context;
+    kiln_compression_info info = KILN_COMPRESSION_INFO_INIT;
+    ftk_status rc;
+
+    FTK_TRY(extension_compression(txn, &creation->container->coll, 1, KILN_MEASURE_NONE, &info));
+    FTK_TRY(
+        dict_coll_open(txn, 'p', creation->container->number, KILN_COLL_CREATE, &creation->coll));
+    if (info.enabled)
+        rc = extension_compress(txn, creation->coll, KILN_COMPRESS_ON);
+out:
+    return rc;
+}
+
 ftk_status
 records_parts_coll(struct records_txn *state, const struct dict_container *container, bool create,
                    kiln_coll *coll_out)
 {
+    struct parts_creation creation = {container, 0};
     ftk_status rc = FTK_OK;
 
     if (state->parts_of != container->number || (create && state->parts_coll == 0)) {
-        rc = dict_coll_open(state->txn, 'p', container->number, create ? KILN_COLL_CREATE : 0,
-                            &state->parts_coll);
-        rc = rc == FTK_NOTFOUND ? FTK_OK : rc;
+        rc = dict_coll_open(state->txn, 'p', container->number, 0, &creation.coll);
+        if (rc == FTK_NOTFOUND)
+            rc = create ? extension_statement(state->txn, parts_create, &creation) : FTK_OK;
+        state->parts_coll = creation.coll;
         state->parts_of = rc == FTK_OK ? container->number : 0;
     }
     *coll_out = rc == FTK_OK ? state->parts_coll : 0;

@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/db/compress_open.c -- a collection's state and dictionaries, as a transaction sees them.
+ *
+ * They stay with the transaction object.  The next reader of the same snapshot reads no row, and
+ * any other transaction reads only the state row, unless it names a new dictionary.
+ */
+#include "engine/db/compress_internal.h"
+#include "ftk/mem.h"
+
+enum { STALE_MAX = 64 }; /* collections that stay open from earlier transactions */
+
+static struct compress_stamp
+stamp_of(const kiln_txn *txn)
+{
+    return (struct compress_stamp){txn->write ? txn->writer.birth_first : txn->snapshot.id,
+                                   txn->catalog.changes, txn->write};
+}
+
+static bool
+is_current(const struct compressed *open, struct compress_stamp stamp)
+{
+    return open->stamp.id == stamp.id && open->stamp.catalog_changes == stamp.catalog_changes &&
+           open->stamp.write == stamp.write && stamp.id != 0;
+}
+
+/* A call whose callback is running uses only a current one. */
+static void
+stale_close(kiln_txn *txn)
+{
+    struct compressed **link = &txn->compress->open;
+    uint32_t stale = 0;
+
+    while (*link != NULL) {
+        struct compressed *open = *link;
+
+        if (is_current(open, stamp_of(txn)) || ++stale <= STALE_MAX) {
+            link = &open->next;
+        } else {
+            *link = open->next;
+            compressed_free(open);
+        }
+    }
+}
+
+/* Find or add the collection, and move it to the front of the list. */
+static ftk_status
+front_take(kiln_txn *txn, kiln_coll coll)
+{
+    struct compressed **link, *open;
+    ftk_status rc = FTK_OK;
+
+    if (txn->compress == NULL)
+        FTK_TRY(FTK_NEW(&txn->compress));
+    link = &txn->compress->open;
+    while (*link != NULL && (*link)->state.coll != coll)
+        link = &(*link)->next;
+    open = *link;
+    if (open != NULL) {
+        *link = open->next;
+    } else {
+        stale_close(txn);
+        FTK_TRY(FTK_NEW(&open));
+        open->txn = txn;
+        open->state.coll = coll;
+    }
+    open->next = txn->compress->open;
+    txn->compress->open = open;
+out:
+    return rc;
+}
+
+static ftk_status
+dictionary_load(struct compressed *open, uint8_t method)
+{
+    const struct dictionary_id id = open->state.dictionaries[method];
+    struct compress_dictionary **loaded = &open->dictionaries[method];
+    struct ftk_buffer bytes = {0};
+    kiln_db *db = open->txn->db;
+    ftk_status rc;
+
+    if (*loaded != NULL && (*loaded)->id.size == id.size && (*loaded)->id.hash == id.hash)
+        return FTK_OK;
+    dictionary_release(db, *loaded);
+    *loaded = id.size > 0 ? dictionary_find(db, id) : NULL;
+    if (id.size == 0 || *loaded != NULL)
+        return FTK_OK;
+    FTK_TRY(dictionary_read(open->txn, &open->state, method, &bytes));
+    rc = dictionary_add(db, id, ftk_buffer_span(&bytes), loaded);
+out:
+    ftk_buffer_release(&bytes);
+    return rc;
+}
+
+static ftk_status
+refresh(struct compressed *open)
+{
+    kiln_txn *txn = open->txn;
+    ftk_status rc;
+
+    open->stamp.id = 0;
+    if (!txn->write || open->load.birth != txn->writer.birth_first) {
+        samples_release(&open->load.samples);
+        open->load = (struct compress_load){.birth = txn->write ? txn->writer.birth_first : 0};
+    }
+    FTK_TRY(state_read(txn, open->state.coll, &open->state));
+    for (unsigned method = METHOD_DICTIONARY; method < METHODS; method++)
+        FTK_TRY(dictionary_load(open, (uint8_t)method));
+    open->stamp = stamp_of(txn);
+out:
+    return rc;
+}
+
+ftk_status
+compressed_open(kiln_txn *txn, const struct tree *tree, struct compressed **open_out)
+{
+    const struct compress_txn *memory = txn->compress;
+    ftk_status rc = FTK_OK;
+
+    FTK_ASSERT(tree_is_compressed(tree));
+    *open_out = NULL;
+    if (memory == NULL || memory->open == NULL || memory->open->state.coll != tree->id)
+        FTK_TRY(front_take(txn, tree->id));
+    if (!is_current(txn->compress->open, stamp_of(txn)))
+        FTK_TRY(refresh(txn->compress->open));
+    *open_out = txn->compress->open;
+out:
+    return rc;
+}

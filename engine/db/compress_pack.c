@@ -1,0 +1,296 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/db/compress_pack.c -- turning a value into its stored form, and storing it.
+ *
+ * A tree needs the stored size of a value before its first byte.  So all pieces are compressed
+ * first, and up to KEPT_BYTES of them are kept.  The others are compressed again as they are written.
+ */
+#include <string.h>
+
+#include "engine/db/compress_internal.h"
+#include "ftk/mem.h"
+
+enum {
+    KEPT_BYTES = 16 << 20,
+    WITH_DICTIONARY_BYTES_MIN = 12, /* shorter values cannot shrink */
+    WITHOUT_DICTIONARY_BYTES_MIN = 48,
+    BEFORE_DICTIONARY_BYTES_MIN = 2048,
+};
+static_assert((int)PIECE_BYTES <= (int)FTK_ZSTD_PLAIN_BYTES_MAX, "a piece is one block");
+
+static ftk_status
+block_make(struct compressed *open, struct ftk_span plain, struct ftk_span *block_out)
+{
+    return ftk_zstd_pack(&open->txn->compress->zstd, method_dictionary(open, open->state.method),
+                         plain, block_out);
+}
+
+static size_t
+shortest_packed(const struct compressed *open)
+{
+    if (open->state.method != METHOD_ZSTD)
+        return WITH_DICTIONARY_BYTES_MIN;
+    return train_is_near(open) ? BEFORE_DICTIONARY_BYTES_MIN : WITHOUT_DICTIONARY_BYTES_MIN;
+}
+
+ftk_status
+pack_short(struct compressed *open, enum form form, kiln_slice value, uint8_t *to, size_t *size_out)
+{
+    const uint64_t tag = (uint64_t)value.size << METHOD_BITS | open->state.method;
+    struct ftk_span body = {NULL, 0};
+    uint8_t *at = to;
+    ftk_status rc = FTK_OK;
+
+    FTK_ASSERT(value.size <= PIECE_BYTES);
+    if (form == FORM_COMPRESSED && value.size >= shortest_packed(open))
+        FTK_TRY(block_make(open, (struct ftk_span){value.data, value.size}, &body));
+    if (body.size > 0 && ftk_varint_size(tag) + body.size <= value.size) {
+        at = ftk_varint_put(at, tag);
+    } else {
+        body = (struct ftk_span){value.data, value.size};
+        if (form != FORM_BARE)
+            *at++ = METHOD_PLAIN;
+    }
+    if (body.size > 0)
+        memcpy(at, body.bytes, body.size);
+    *size_out = (size_t)(at - to) + body.size;
+out:
+    return rc;
+}
+
+/* ---- values of several pieces ---------------------------------------------------------------- */
+
+struct packer {
+    struct compressed *open;
+    const struct plain *plain;
+    bool compresses;
+    uint64_t stored_size;
+    struct ftk_buffer head; /* the first stored bytes: the tag, the table and the kept pieces */
+    size_t table_at;
+    uint64_t next;          /* the first piece that is not in `head`, or was not yet handed out */
+    struct ftk_span left;   /* stored bytes that are ready to be written */
+    uint8_t *piece;         /* PIECE_BYTES */
+    struct ftk_error error; /* of packer_read */
+};
+
+/* Plain bytes of the value; they are borrowed, or copied to `buffer`. */
+static ftk_status
+plain_get(const struct plain *plain, uint64_t offset, size_t size, uint8_t *buffer,
+          struct ftk_span *span_out)
+{
+    const uint64_t end = offset + size, new_end = plain->offset + plain->bytes.size;
+    const uint64_t from = plain->offset > offset ? plain->offset : offset;
+    const uint64_t to = new_end < end ? new_end : end;
+    const uint8_t *bytes = plain->bytes.data;
+    ftk_status rc = FTK_OK;
+
+    *span_out = (struct ftk_span){buffer, size};
+    if (size == 0)
+        return FTK_OK;
+    if (plain->stream != NULL)
+        return plain->stream->read(plain->stream->context, buffer, size) == 0
+                   ? FTK_OK
+                   : FTK_FAIL(FTK_CANCELED, "the value's read callback failed");
+    if (from == offset && to == end) {
+        span_out->bytes = bytes + (offset - plain->offset);
+        return FTK_OK;
+    }
+    FTK_ASSERT(plain->old != NULL && offset < plain->old->size);
+    FTK_TRY(stored_read(plain->old, offset, buffer,
+                        (size_t)((end < plain->old->size ? end : plain->old->size) - offset)));
+    if (from < to)
+        memcpy(buffer + (from - offset), bytes + (from - plain->offset), (size_t)(to - from));
+out:
+    return rc;
+}
+
+/* The old value has this piece unchanged, and compressed with the present method. */
+static bool
+piece_stays(const struct packer *packer, uint64_t index)
+{
+    const struct plain *plain = packer->plain;
+    const uint64_t begin = index * PIECE_BYTES, end = begin + piece_size(plain->size, index);
+
+    return packer->compresses && plain->old != NULL &&
+           plain->old->method == packer->open->state.method && end <= plain->old->size &&
+           (end <= plain->offset || begin >= plain->offset + plain->bytes.size);
+}
+
+/* A piece as it is to be stored, borrowed until the next one. */
+static ftk_status
+piece_make(struct packer *packer, uint64_t index, struct ftk_span *piece_out)
+{
+    struct ftk_span block = {NULL, 0};
+    ftk_status rc;
+
+    if (piece_stays(packer, index))
+        return stored_piece(packer->plain->old, index, piece_out);
+    FTK_TRY(plain_get(packer->plain, index * PIECE_BYTES, piece_size(packer->plain->size, index),
+                      packer->piece, piece_out));
+    if (packer->compresses)
+        FTK_TRY(block_make(packer->open, *piece_out, &block));
+    if (block.size > 0)
+        *piece_out = block;
+out:
+    return rc;
+}
+
+/* Compress all pieces.  It stops when the result is larger than the value. */
+static ftk_status
+head_compress(struct packer *packer, size_t kept_max)
+{
+    const uint64_t size = packer->plain->size, count = pieces_of(size);
+    struct ftk_buffer *head = &packer->head;
+    struct ftk_span piece;
+    uint64_t end = 0;
+    ftk_status rc;
+
+    packer->compresses = true;
+    ftk_buffer_varint(head, size << METHOD_BITS | packer->open->state.method);
+    packer->table_at = head->size;
+    (void)ftk_buffer_reserve(head, count * PIECE_END_BYTES);
+    FTK_TRY(ftk_buffer_status(head));
+    head->size += count * PIECE_END_BYTES;
+    packer->stored_size = head->size;
+    for (uint64_t i = 0; i < count && packer->stored_size <= size; i++) {
+        FTK_TRY(piece_make(packer, i, &piece));
+        end += piece.size;
+        packer->stored_size += piece.size;
+        ftk_put_le32(head->bytes + packer->table_at + i * PIECE_END_BYTES, (uint32_t)end);
+        if (head->size < kept_max) {
+            ftk_buffer_add(head, piece.bytes, piece.size);
+            FTK_TRY(ftk_buffer_status(head));
+            packer->next++;
+        }
+    }
+    packer->compresses = packer->stored_size <= size;
+out:
+    return rc;
+}
+
+static ftk_status
+head_plain(struct packer *packer, const struct pack_target *target)
+{
+    struct ftk_span piece;
+    ftk_status rc = FTK_OK;
+
+    ftk_buffer_clear(&packer->head);
+    if (target->form != FORM_BARE)
+        ftk_buffer_u8(&packer->head, METHOD_PLAIN);
+    packer->stored_size = packer->head.size + packer->plain->size;
+    if (packer->stored_size > KILN_VALUE_MAX)
+        return FTK_FAIL(FTK_TOOBIG,
+                        "a value that is stored plain in a compressed collection has at most %u "
+                        "bytes",
+                        KILN_VALUE_MAX - 1);
+    for (packer->next = 0; target->bulk != NULL && packer->next < pieces_of(packer->plain->size);
+         packer->next++) {
+        FTK_TRY(piece_make(packer, packer->next, &piece));
+        ftk_buffer_add(&packer->head, piece.bytes, piece.size);
+    }
+    rc = ftk_buffer_status(&packer->head);
+out:
+    return rc;
+}
+
+static ftk_status
+piece_next(struct packer *packer)
+{
+    const uint64_t index = packer->next++;
+    const uint8_t *end;
+    ftk_status rc;
+
+    FTK_ASSERT(index < pieces_of(packer->plain->size));
+    FTK_TRY(piece_make(packer, index, &packer->left));
+    if (!packer->compresses)
+        goto out;
+    FTK_ASSERT(index > 0);
+    end = packer->head.bytes + packer->table_at + index * PIECE_END_BYTES;
+    if (packer->left.size != ftk_get_le32(end) - ftk_get_le32(end - PIECE_END_BYTES))
+        rc = FTK_FAIL(FTK_INVALID, "the value changed while it was being stored");
+out:
+    return rc;
+}
+
+static int
+packer_read(void *context, void *buffer, size_t size)
+{
+    struct packer *packer = context;
+
+    for (uint8_t *to = buffer; size > 0;) {
+        const ftk_status rc = packer->left.size == 0 ? piece_next(packer) : FTK_OK;
+        const size_t count = packer->left.size < size ? packer->left.size : size;
+
+        if (rc != FTK_OK) {
+            ftk_error_copy(&packer->error, rc);
+            return 1;
+        }
+        memcpy(to, packer->left.bytes, count);
+        packer->left = (struct ftk_span){packer->left.bytes + count, packer->left.size - count};
+        to += count;
+        size -= count;
+    }
+    return 0;
+}
+
+static ftk_status
+bytes_store(kiln_txn *txn, const struct pack_target *target, kiln_slice bytes)
+{
+    if (target->bulk != NULL)
+        return logged_bulk_add(target->bulk, target->key, bytes);
+    return logged_put(txn, target->tree, target->key, bytes, target->flags);
+}
+
+static ftk_status
+long_store(struct compressed *open, const struct plain *plain, const struct pack_target *target)
+{
+    struct packer packer = {.open = open, .plain = plain};
+    const struct value_source source = {.read = packer_read, .context = &packer};
+    ftk_status rc;
+
+    FTK_TRY(ftk_alloc(PIECE_BYTES, (void **)&packer.piece));
+    if (target->form == FORM_COMPRESSED)
+        FTK_TRY(head_compress(&packer, target->bulk != NULL ? SIZE_MAX : KEPT_BYTES));
+    if (!packer.compresses && target->if_smaller)
+        goto out;
+    if (!packer.compresses)
+        FTK_TRY(head_plain(&packer, target));
+    if (packer.head.size == packer.stored_size) {
+        rc = bytes_store(open->txn, target, (kiln_slice){packer.head.bytes, packer.head.size});
+        goto out;
+    }
+    packer.left = ftk_buffer_span(&packer.head);
+    rc = logged_put_large(open->txn, target->tree, target->key, packer.stored_size, &source,
+                          target->flags);
+    if (packer.error.status != FTK_OK) {
+        ftk_error_set(&packer.error);
+        rc = packer.error.status;
+    }
+out:
+    ftk_free(packer.piece);
+    ftk_buffer_release(&packer.head);
+    return rc;
+}
+
+ftk_status
+pack_store(struct compressed *open, const struct plain *plain, const struct pack_target *target)
+{
+    struct ftk_buffer *scratch = &open->txn->compress->value;
+    const size_t size = (size_t)plain->size;
+    struct ftk_span value;
+    size_t stored_size;
+    ftk_status rc;
+
+    FTK_ASSERT(plain->stream == NULL || (target->form != FORM_COMPRESSED && size > PIECE_BYTES));
+    if (plain->size > KILN_VALUE_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "a value of %zu bytes exceeds KILN_VALUE_MAX", size);
+    if (size > PIECE_BYTES)
+        return long_store(open, plain, target);
+    FTK_TRY(scratch_reserve(scratch, 2 * size + 1)); /* stored, then plain */
+    FTK_TRY(plain_get(plain, 0, size, scratch->bytes + size + 1, &value));
+    FTK_TRY(pack_short(open, target->form, (kiln_slice){value.bytes, size}, scratch->bytes,
+                       &stored_size));
+    rc = bytes_store(open->txn, target, (kiln_slice){scratch->bytes, stored_size});
+out:
+    return rc;
+}
