@@ -11,6 +11,7 @@
 #include "engine/open/secret_kind.h"
 #include "ftk/random.h"
 #include "utils/base/kiln_passphrase.h"
+#include "utils/base/kiln_streams.h"
 
 /* A place that a secret comes from. */
 enum source {
