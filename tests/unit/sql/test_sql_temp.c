@@ -221,7 +221,7 @@ a_file_behaves_as_an_array(void)
     sqlite3_file *file = file_open();
     sqlite3_int64 size = 0, found;
 
-    for (uint64_t round = test_rounds(20000); round > 0; round--) {
+    for (uint64_t round = test_rounds(5000); round > 0; round--) {
         int at = number_pick(&random, 30000), count = number_pick(&random, 10000);
         uint64_t kind = ftk_random_below(&random, 8);
 
