@@ -132,9 +132,9 @@ flipped_cut_and_foreign_backups_are_refused(void)
             refused(&options, FTK_CORRUPT, "is truncated");
         }
     }
-    REQUIRE(simdisk_flip(sim, path, MANIFEST_VERSION, 1));
+    REQUIRE(simdisk_flip(sim, path, MANIFEST_VERSION, 6));
     file_cut(path, MANIFEST_BYTES);
-    refused(&options, FTK_VERSION, "version 3");
+    refused(&options, FTK_VERSION, "version 4");
     path = "/db/data.kdb";
     refused(&options, FTK_FOREIGN, "not a kiln backup");
     path = "/none";
