@@ -299,6 +299,42 @@ a_successor_gets_the_claims_that_change_while_it_is_filled(void)
     }
 }
 
+/* The second batch fails after its drop, so the run starts again with savepoints. */
+static void
+batches_that_share_a_commit_leave_notes_only_if_they_succeed(void)
+{
+    static const char *const texts[] = {"KEYPUT k {t}b 2", "DROPCOLLECTION k PUT nowhere 1 {}",
+                                        "KEYPUT k {t}c 3"};
+    const uint32_t p = partition_of_key((struct ftk_span){(const uint8_t *)"t", 1}, COUNT);
+    struct ftk_buffer replies[3] = {0};
+    struct ftk_span words[3][6];
+    struct batch batches[3];
+    struct split_fill fill;
+
+    shop_open(SCHEMA);
+    CU_ASSERT(has(run(p, "KEYPUT k {t}a 1"), "*1"));
+    fill = successor_open(p);
+    successor_fill(&fill, SPLIT_FOLLOWS);
+    for (int i = 0; i < 3; i++) {
+        batches[i] = batch_of(texts[i]);
+        batches[i].arguments = memcpy(words[i], shop.arguments, sizeof(words[i]));
+        batches[i].partition = p;
+        batches[i].partition_count = COUNT;
+        batches[i].out = (struct resp_out){&replies[i], false};
+        batches[i].next = i < 2 ? &batches[i + 1] : NULL;
+        REQUIRE(batch_check(&batches[i], batches[i].out));
+    }
+    CHECK(batch_run_together(batches, shop.partitions[p]) == NULL);
+    for (int i = 0; i < 3; i++) {
+        CHECK_EQ(batches[i].failed, i == 1);
+        ftk_buffer_release(&replies[i]);
+    }
+    successor_serve(&fill);
+    CHECK_STR(run(p, "KEYGET k {t}a KEYGET k {t}b KEYGET k {t}c"),
+              "*3\r\n$1\r\n1\r\n$1\r\n2\r\n$1\r\n3\r\n");
+    shop_close();
+}
+
 /* The successor meets the pending change while it is empty, or after it has got the record. */
 static void
 a_successor_waits_for_a_backfill_exactly_if_its_source_does(void)
@@ -341,5 +377,6 @@ TEST_MAIN("partition_claims", TEST(a_partition_alone_writes_only_the_values_that
           TEST(an_owner_may_be_behind_or_ahead_in_its_schema),
           TEST(a_backfill_ends_with_its_last_page_a_duplicate_or_its_client),
           TEST(a_successor_gets_the_claims_that_change_while_it_is_filled),
+          TEST(batches_that_share_a_commit_leave_notes_only_if_they_succeed),
           TEST(a_successor_waits_for_a_backfill_exactly_if_its_source_does),
           TEST(an_order_of_an_older_catalog_does_not_count_as_obeyed))
