@@ -301,6 +301,43 @@ a_database_keeps_what_was_committed()
     EXPECT(db.read([&](Transaction &txn) { return keys_of(txn.scan(coll)); }) == "kept");
 }
 
+static void
+an_encrypted_database_needs_its_secret()
+{
+    const Secret right = Secret::key(std::string(32, '\x81'));
+    const Secret other = Secret::key_from([](uint8_t *key) { std::fill_n(key, 32, 0x82); });
+    const Secret wrong = Secret::passphrase("wrong").with_fallback(Secret::key_file("missing"));
+    EXPECT(Database("secret.db", KILN_CREATE, right).stat().encrypted == 1);
+    THROWS(KILN_BAD_SECRET, Database("secret.db"));
+    THROWS(KILN_BAD_SECRET, Database("secret.db", {}, wrong));
+    Database("secret.db", {}, wrong.with_fallback(right)).change_secret(other);
+    THROWS(KILN_BAD_SECRET, Database("secret.db", {}, right));
+    EXPECT(Database("secret.db", {}, other.with_fallback(right)));
+    THROWS(KILN_INVALID, Secret::key("short"));
+    THROWS(KILN_INVALID, Secret::passphrase(std::string("a\0b", 3)));
+}
+
+static void
+compression_has_a_ratio()
+{
+    Database db("compressed.db", KILN_CREATE);
+    Transaction txn = db.begin_write();
+    const Collection coll = txn.collection("c", KILN_COLL_CREATE);
+    const Container container = txn.define_container("r");
+    for (int n = 0; n < 5000; n++)
+        txn.put(coll, std::to_string(n), std::string(200, 'v') + std::to_string(n));
+    EXPECT(!txn.compression(coll).enabled && txn.compression(coll).ratio() <= 1);
+    txn.compress(coll);
+    txn.compress(container);
+    txn.commit();
+    check(kiln_tasks_wait(db.raw(), UINT32_MAX));
+    txn = db.begin_write();
+    EXPECT(txn.compression(coll, KILN_MEASURE_ALL).ratio() > 3 && txn.compression().ratio() > 3);
+    EXPECT(txn.compression(container).enabled);
+    txn.compress(container, KILN_COMPRESS_OFF);
+    EXPECT(!txn.compression(container).enabled);
+}
+
 int
 main()
 {
@@ -314,5 +351,7 @@ main()
         test(txn, txn.collection("c", KILN_COLL_CREATE));
     }
     a_database_keeps_what_was_committed();
+    an_encrypted_database_needs_its_secret();
+    compression_has_a_ratio();
     return faults != 0;
 }

@@ -12,8 +12,8 @@ export KILN_MODEL_RUNS=${KILN_MODEL_RUNS:-$((12 / ${KILN_TEST_DIVISOR:-1}))}
 passed=0 failed=0
 
 if [ -n "${KILN_SANITIZE:-}" ]; then
-    echo "node and koffi are not built for a sanitizer: nothing to test"
-    exit 0
+    echo "node and koffi are not built for a sanitizer"
+    exit 77
 fi
 [ -f "$KILN_LIBRARY" ] || { echo "libkiln-cluster.so has not been built"; exit 1; }
 
@@ -61,6 +61,7 @@ cases node_client.js
 cases node_targets.js
 cases node_attached.js
 cases node_sharing.js
+cases node_storage.js
 one_case node "$here/node_model.js"
 
 # shellcheck disable=SC2016 # Markdown's backquotes
@@ -72,7 +73,7 @@ one_case "$tools/node_modules/.bin/tsc" --strict --noEmit --target es2022 --modu
 # The examples, except the one that needs a second machine.
 examples_run() {
     { sed 's/^import kiln/const kiln/; /^main();/d' readme.ts &&
-        echo 'main().then(query).then(prepared).then(watch).then(() => orders());'; } >readme.js &&
+        echo 'main().then(query).then(prepared).then(watch).then(vault).then(() => orders());'; } >readme.js &&
         node readme.js >readme.txt && grep -qxF '[{"visits":2}]' readme.txt && grep -qx 'tea 1' readme.txt
 }
 one_case examples_run

@@ -86,13 +86,17 @@ FILES = {
             test_keys_again = test_keys
     """}
 SETTINGS = """
+import kiln
 INSTALLED_APPS += ["shop"]
-DATABASES = {"default": {"ENGINE": "kiln.django", "NAME": %r, "OPTIONS": {"timeout": 120}}}
+DATABASES = {"default": {"ENGINE": "kiln.django", "NAME": %r,
+                         "OPTIONS": {"timeout": 120, "secret": %r}}}
 PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
 """
 
 
 class Cases:
+    secret = None
+
     def setUp(self):
         self.enterContext(contextlib.chdir(self.enterContext(tempfile.TemporaryDirectory())))
         self.target = self.make_target()
@@ -101,7 +105,7 @@ class Cases:
             Path(name).parent.mkdir(exist_ok=True)
             Path(name).write_text(textwrap.dedent(text))
         with open("web/settings.py", "a") as settings:
-            settings.write(SETTINGS % self.target)
+            settings.write(SETTINGS % (self.target, self.secret))
 
     def manage(self, *commands):
         """Several commands in one process, which saves Django's start."""
@@ -140,7 +144,7 @@ class Cases:
         return self.get(path, urllib.parse.urlencode(fields).encode())
 
     def sql(self, text):
-        with kiln.connect(self.target, timeout=TIMEOUT) as client:
+        with kiln.connect(self.target, timeout=TIMEOUT, secret=self.secret) as client:
             return [tuple(row) for row in client.sql(text)]
 
     def test_project(self):
@@ -160,6 +164,7 @@ class Cases:
                 self.assertEqual(sorted(map(int, pool.map(self.get, ["/visit/"] * 40))),
                                  list(range(1, 41)))
 
+        self.sql("ALTER TABLE shop_book ADD CONSTRAINT compressed")
         Path("shop/models.py").write_text(textwrap.dedent(
             MODELS.replace("40, unique", "80, unique").replace("Field()", "Field(null=True)")
             + "        pages = models.IntegerField(default=7, db_index=True)\n"))
@@ -167,18 +172,22 @@ class Cases:
         self.assertEqual(self.sql("SELECT name, title, price, day, facts, pages FROM shop_book "
                                   "JOIN shop_shelf ON shop_shelf.id = shelf_id"),
                          [("top", "Emma", 9.5, "2024-02-29", '["a"]', 7)])
-        with kiln.connect(self.target, timeout=TIMEOUT) as client:
+        with kiln.connect(self.target, timeout=TIMEOUT, secret=self.secret) as client:
             self.assertEqual([client.count(table) for table in (
                 "auth_user", "django_session", "django_admin_log", "shop_book")], [1, 1, 3, 1])
-        self.manage("flush --noinput")
+        self.assertEqual(self.sql("SELECT name FROM sqlite_master WHERE sql LIKE '%compressed%'"),
+                         [("shop_book",)])
+        self.manage("inspectdb", "flush --noinput")
         self.assertEqual(self.sql("SELECT count(*) FROM auth_user"), [(0,)])
         self.assertEqual([name for name in os.listdir() if "test_" in name or "sqlite" in name], [])
 
 
-class Directory(Cases, unittest.TestCase):
+class EncryptedDirectory(Cases, unittest.TestCase):
     test_options = " --parallel=2"
 
     def make_target(self):
+        Path("key").write_text("81" * 32)
+        self.secret = kiln.Secret(key_file="key")
         return os.path.abspath("site.db")
 
 

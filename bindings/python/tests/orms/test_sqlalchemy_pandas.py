@@ -76,6 +76,17 @@ class Cases:
         with kiln.connect(self.target) as client:
             self.assertEqual(client.count("book"), 1)
 
+    def test_compression_survives_a_rebuild(self):
+        """Alembic's batch mode also reflects a table, and creates the new one from that."""
+        engine, metadata = self.engine(self.url), sa.MetaData()
+        sa.Table("old", metadata, sa.Column("n", sa.Integer), sa.CheckConstraint("n > 0", "plus"),
+                 sa.CheckConstraint("1", name="compressed")).create(engine)
+        old = sa.Table("old", sa.MetaData(), autoload_with=engine)
+        old.to_metadata(metadata, name="new").create(engine)
+        self.assertEqual({(each["name"], each["sqltext"])
+                          for each in sa.inspect(engine).get_check_constraints("new")},
+                         {("plus", "n > 0"), ("compressed", "1")})
+
     def frames(self, connection):
         FRAME.to_sql("frame", connection, index=False)
         FRAME.to_sql("frame", connection, if_exists="replace")
@@ -101,6 +112,23 @@ class Directory(Cases, unittest.TestCase):
     def setUp(self):
         self.target = self.enterContext(tempfile.TemporaryDirectory()) + "/db"
         self.url = f"kiln:///{self.target}"
+
+    def test_encryption(self):
+        with open(f"{self.target}.key", "w") as file:
+            file.write("81" * 32)
+        engine = self.engine(f"{self.url}?key_file={self.target}.key")
+        Base.metadata.create_all(engine)
+        with self.assertRaises(sa.exc.DatabaseError) as caught:
+            self.engine(self.url).connect()
+        self.assertIsInstance(caught.exception.orig, kiln.BadSecretError)
+        other = sa.create_engine(self.url, connect_args={"secret": kiln.Secret(key=b"\x81" * 32)})
+        self.addCleanup(other.dispose)
+        self.assertEqual(sa.inspect(other).get_table_names(), ["author", "book"])
+        for url in (f"{self.url}?key=hunter2", f"{self.url}?passphrase=hunter2",
+                    f"kiln://:hunter2@/{self.target}"):
+            with self.assertRaises(sa.exc.ArgumentError) as caught:
+                self.engine(url)
+            self.assertNotIn("hunter2", str(caught.exception))
 
 
 class Address(Cases, unittest.TestCase):

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+// Encrypted and compressed databases.
+'use strict';
+
+const assert = require('node:assert/strict');
+const {once} = require('node:events');
+const {writeFileSync} = require('node:fs');
+const {test} = require('node:test');
+const {setTimeout: pause} = require('node:timers/promises');
+const {inspect} = require('node:util');
+const {Worker} = require('node:worker_threads');
+const kiln = require('kiln');
+const {pathOf, freeAddress, all} = require('./node_support.js');
+
+const KEY = Buffer.alloc(32, 200), RIGHT = {key: KEY}, WRONG = {key: Buffer.alloc(32, 201)};
+const BAD = {code: 'KILN_BAD_SECRET'};
+
+function create(name) {
+    const db = kiln.open(pathOf(name), {create: true, shared: true, secret: RIGHT});
+    db.sql("CREATE TABLE t(v); INSERT INTO t VALUES ('kept')");
+    return db;
+}
+
+function assertNeeds(name, secret) {
+    for (const other of [undefined, WRONG])
+        assert.throws(() => kiln.open(pathOf(name), {secret: other}), BAD);
+    const db = kiln.open(pathOf(name), {secret});
+    assert.deepEqual([db.sql('SELECT v FROM t')[0].v, db.stat().encrypted], ['kept', 1]);
+    db.close();
+}
+
+test('each kind of secret opens a database, and can be changed', async () => {
+    const keyFile = pathOf('key');
+    writeFileSync(keyFile, KEY.toString('hex'));
+    create('kinds').close();
+    for (const secret of [{keyFile}, {key: () => KEY}, {...WRONG, fallback: {...WRONG, fallback: RIGHT}}])
+        assertNeeds('kinds', secret);
+    const db = kiln.open(pathOf('kinds'), {secret: RIGHT});
+    await assert.rejects(db.changeSecret({keyFile: pathOf('missing')}), BAD);
+    await assert.rejects(db.changeSecret(), TypeError);
+    await db.changeSecret({passphrase: 'pässword'});
+    db.close();
+    assertNeeds('kinds', {passphrase: 'pässword'});
+    assert.deepEqual(KEY, Buffer.alloc(32, 200));
+});
+
+test('no error shows a secret', () => {
+    create('shown').close();
+    const circle = {...WRONG};
+    circle.fallback = circle;
+    for (const secret of ['hunter2', null, {}, {key: 'hunter2'}, {key: Buffer.from('hunter2')},
+        {passphrase: 'hunter2\0'}, {passphrase: ''}, {passphrase: 'hunter2', key: KEY}, circle,
+        {password: 'hunter2'}, {passphrase: 'hunter2'}, {key: async () => KEY}])
+        assert.throws(() => kiln.open(pathOf('shown'), {secret}), (error) => !inspect(error).includes('hunter2'));
+});
+
+test('a worker opens it and changes its secret', async () => {
+    create('worker').close();
+    const worker = new Worker(`const {path, secret} = require('node:worker_threads').workerData;
+        const db = require(${JSON.stringify(require.resolve('kiln'))}).open(path, {secret});
+        db.changeSecret({key: Buffer.alloc(32, 202)}).then(() => db.close());`,
+    {eval: true, workerData: {path: pathOf('worker'), secret: RIGHT}});
+    assert.deepEqual(await once(worker, 'exit'), [0]);
+    assertNeeds('worker', {key: Buffer.alloc(32, 202)});
+});
+
+test('a client creates and opens an encrypted directory', async () => {
+    const first = kiln.connect(pathOf('client'), {secret: {key: () => KEY}});
+    await first.create();
+    await all(first.sql("CREATE TABLE t(v); INSERT INTO t VALUES ('kept')"));
+    const [right, ...others] = [RIGHT, WRONG, undefined].map((secret) => kiln.connect(pathOf('client'), {secret}));
+    assert.doesNotMatch(inspect(right, {showHidden: true, depth: 9}), /200|c8/);
+    assert.equal(await right.count('t'), 1);
+    for (const other of others)
+        await assert.rejects(other.count('t'), BAD);
+    await Promise.all([first, right, ...others].map((client) => client.close()));
+    assertNeeds('client', RIGHT);
+});
+
+test('an encrypted node restores an encrypted backup', async () => {
+    const db = create('source'), listen = await freeAddress();
+    await db.backup(pathOf('backup'));
+    db.close();
+    const node = kiln.openNode(pathOf('node'), {listen, found: true, database: {secret: WRONG}});
+    try {
+        await node.lead(undefined, {timeoutMs: 120000});
+        await assert.rejects(node.restoreDatabase('shop', pathOf('backup')), BAD);
+        const shop = await node.restoreDatabase('shop', pathOf('backup'), {secret: RIGHT});
+        assert.equal(shop.sql('SELECT v FROM t')[0].v, 'kept');
+    } finally {
+        await node.close();
+    }
+    assert.throws(() => kiln.openNode(pathOf('node'), {listen}), BAD);
+});
+
+test('collections and containers are compressed, and report their ratio', async () => {
+    const db = kiln.open(pathOf('compressed'), {create: true});
+    const both = (txn) => [txn.collection('k'), txn.container('r')];
+    const line = (n) => `order ${n} was shipped from the central warehouse to customer ${n % 97}, `.repeat(3);
+    db.write((txn) => {
+        const keys = txn.collection('k', {create: true}), records = txn.container('r', {create: true});
+        for (let n = 0; n < 5000; n++) {
+            keys.put(String(n), line(n));
+            records.add({text: line(n)});
+        }
+        assert.throws(() => keys.compress('off'), TypeError);
+    });
+    for (const enabled of [true, false]) {
+        db.write((txn) => both(txn).forEach((each) => each.compress(enabled)));
+        for (let tries = 0; tries < 12000 && db.read((txn) => txn.compression().pending); tries++)
+            await pause(10);
+        for (const info of db.read((txn) => both(txn).map((each) => each.compression({exact: true}))))
+            assert.deepEqual([info.enabled, info.pending, info.ratio > 3], [enabled, false, enabled]);
+    }
+    const client = kiln.connect(db);
+    await client.transact(new kiln.Batch().compress('r', true, {retrain: true}).keyCompress('k'));
+    assert.deepEqual(db.read((txn) => both(txn).map((each) => each.compression().enabled)), [true, true]);
+    await client.close();
+    db.close();
+});
