@@ -69,12 +69,14 @@ ftk_status compress_drop(kiln_txn *txn, kiln_coll coll); /* coll_drop, with its 
 /* One step, as db_extension.step.  The caller has no transaction. */
 ftk_status compress_step(kiln_db *db, struct extension_step *step, bool *more_out);
 
-/* ---- compress_check.c ---- */
+/* ---- compress_check.c, compress_mend.c ---- */
 
 /* Report each fault.  Only other errors than FTK_CORRUPT are returned. */
 ftk_status compress_check(kiln_txn *txn, const struct extension_check_calls *calls);
-/* After a rescue: restore lost rows from the other store, and delete what cannot be unpacked. */
-ftk_status compress_mend(kiln_txn *txn, const struct extension_mend_calls *calls);
+/* After a rescue: restore lost rows, and delete what cannot be unpacked.  Collections whose names
+ * are lost have names with the prefix. */
+ftk_status compress_mend(kiln_txn *txn, const char *unplaced_prefix,
+                         const struct extension_mend_calls *calls);
 
 /* ---- compress_memory.c ---- */
 

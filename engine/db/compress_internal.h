@@ -74,7 +74,9 @@ void state_pass_widen(struct compress_state *state, kiln_slice low, const struct
 
 /* FTK_NOTFOUND: it does not exist, and `create` is false. */
 ftk_status store_open(kiln_txn *txn, uint32_t store, bool create, struct tree **tree_out);
-/* Replace the contents of `out` by a row of one store.  errors: FTK_NOTFOUND, and a read's. */
+/* Replace the contents of `out` by a row of a tree or a store.  errors: FTK_NOTFOUND, a read's. */
+ftk_status row_read(kiln_txn *txn, const struct tree *tree, kiln_coll coll, uint8_t row,
+                    struct ftk_buffer *out);
 ftk_status store_row_read(kiln_txn *txn, uint32_t store, kiln_coll coll, uint8_t row,
                           struct ftk_buffer *out);
 /* The next collection above *coll_inout that has a row in this store.  FTK_NOTFOUND at the end. */
@@ -89,6 +91,8 @@ typedef ftk_status state_visitor(void *context, struct tree *tree,
 ftk_status states_each(kiln_txn *txn, state_visitor *each, void *context);
 
 /* These write to both stores.  The caller undoes them after an error. */
+/* With NULL bytes the row is deleted. */
+ftk_status row_write(kiln_txn *txn, kiln_coll coll, uint8_t row, struct ftk_span bytes);
 ftk_status state_write(kiln_txn *txn, const struct compress_state *state);
 ftk_status dictionary_write(kiln_txn *txn, struct compress_state *state, uint8_t method,
                             struct ftk_span bytes);
@@ -269,6 +273,11 @@ train_is_near(const struct compressed *open)
     return open->load.bytes >= LOAD_BYTES && open->state.train_keys != TRAIN_NEVER &&
            open->load.woke;
 }
+
+/* ---- compress_check.c ---- */
+
+/* Unpack the value of the cursor's item.  errors: FTK_CORRUPT, and those of a read. */
+ftk_status value_verify(kiln_cursor *cursor, bool *compressed_out);
 
 /* ---- compress_pass.c ---- */
 

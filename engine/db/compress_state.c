@@ -222,20 +222,19 @@ out:
 }
 
 ftk_status
-store_row_read(kiln_txn *txn, uint32_t store, kiln_coll coll, uint8_t row, struct ftk_buffer *out)
+row_read(kiln_txn *txn, const struct tree *tree, kiln_coll coll, uint8_t row,
+         struct ftk_buffer *out)
 {
     enum { USUAL_BYTES = 256 };
     struct tree_look look = {.size = USUAL_BYTES};
     uint8_t key[ROW_KEY_BYTES];
-    struct tree *tree;
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
     ftk_buffer_clear(out);
-    FTK_TRY(store_open(txn, store, false, &tree));
     while (look.copied < look.size) {
         if (look.size > DICTIONARY_BYTES_MAX)
-            FTK_TRY(FTK_FAIL(FTK_CORRUPT, "collection %u: a row of its compression is too long",
-                             coll));
+            FTK_TRY(
+                FTK_FAIL(FTK_CORRUPT, "collection %u: a row of its compression is too long", coll));
         FTK_TRY(scratch_reserve(out, (size_t)look.size));
         look = (struct tree_look){.buffer = out->bytes, .buffer_size = out->capacity};
         FTK_TRY(tree_value_read(txn, tree, row_key(key, coll, row), &look));
@@ -243,6 +242,15 @@ store_row_read(kiln_txn *txn, uint32_t store, kiln_coll coll, uint8_t row, struc
     out->size = look.copied;
 out:
     return rc;
+}
+
+ftk_status
+store_row_read(kiln_txn *txn, uint32_t store, kiln_coll coll, uint8_t row, struct ftk_buffer *out)
+{
+    struct tree *tree;
+    const ftk_status rc = store_open(txn, store, false, &tree);
+
+    return rc != FTK_OK ? rc : row_read(txn, tree, coll, row, out);
 }
 
 ftk_status
@@ -334,8 +342,7 @@ out:
 
 /* ---- writing --------------------------------------------------------------------------------- */
 
-/* With NULL bytes the row is deleted. */
-static ftk_status
+ftk_status
 row_write(kiln_txn *txn, kiln_coll coll, uint8_t row, struct ftk_span bytes)
 {
     uint8_t key[ROW_KEY_BYTES];

@@ -298,6 +298,8 @@ db_header_adopt(kiln_db *db, const struct header *header)
     atomic_store(&db->events.checkpoint_id, header->snapshot.id);
     db->changed_id = header->snapshot.id;
     db_publish(db, &header->snapshot);
+    db->compression.stored = (header->flags & HEADER_COMPRESSED) != 0;
+    atomic_store(&db->compression.used, db->compression.stored);
 }
 
 /*
@@ -558,7 +560,6 @@ open_secondary(kiln_db *db)
     FTK_TRY(secondary_open(db, &header));
     db->options.flags &= ~(uint32_t)KILN_EXTERNAL_LOG;
     db->options.flags |= header.flags & HEADER_EXTERNAL_LOG ? KILN_EXTERNAL_LOG : 0;
-    db->compression.used = db->compression.stored = (header.flags & HEADER_COMPRESSED) != 0;
     db_header_adopt(db, &header);
     secondary_note_read(db);
     FTK_TRY(db_checkpointer_open(db));

@@ -175,7 +175,7 @@ stages_run(struct rescue *rescue, const char *new_path)
         FTK_TRY(rescue__scan_rest(scan));
     rescue__holes_end(rescue, true);
     FTK_TRY(draft_commit(&rescue->draft));
-    FTK_TRY(compress_mend(rescue->draft.txn, &calls));
+    FTK_TRY(compress_mend(rescue->draft.txn, RESCUE_UNPLACED, &calls));
     calls.lost = rescue->result.losses > 0;
     FTK_TRY(db_extension_records.mend(rescue->draft.txn, &calls));
     FTK_TRY(draft_commit(&rescue->draft));

@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "ftk/clock.h"
+#include "tests/support/forced_compression.h"
 #include "tests/support/forced_encryption.h"
 #include "tests/support/forced_layers.h"
 #include "tests/support/world.h"
@@ -248,17 +249,20 @@ crashes(const struct world_options *options, unsigned percent, uint64_t one_in, 
     struct crasher crasher = {.left = &left, .one_in = one_in, .random = test_random()};
     double seconds;
 
-    /* The last quarter of the states have layers.  A third of the lives are encrypted. */
+    /* The last quarter of the states have layers.  A third of the lives are encrypted, and a
+     * quarter are compressed. */
     for (uint64_t all = left, round = 0; round < 2; round++) {
         for (left = round == 0 ? all - all / 4 : all / 4; left > 0;) {
             struct world_options o = *options;
             o.seed = ftk_random_next(&crasher.random);
             (void)test_layers_choose(round, o.seed);
             (void)test_encryption_choose(o.seed);
+            test_compression_set(o.seed % 4 == 0);
             life(&crasher, &o, steps);
         }
     }
     test_encryption_reset();
+    test_compression_set(false);
     seconds = (double)(ftk_clock_ns() - begin) / 1e9;
     printf("    %llu crash states, %.0f/s; %llu in all\n",
            (unsigned long long)(states_tried - tried), (double)(states_tried - tried) / seconds,

@@ -14,6 +14,7 @@
 
 #include "tests/support/record_testing.h"
 
+#include "tests/support/forced_compression.h"
 #include "tests/support/forced_encryption.h"
 #include "tests/support/forced_layers.h"
 #include "tests/unit/engine/engine_testing.h"
@@ -139,7 +140,10 @@ transaction(struct world *world)
     uint64_t changes = ftk_random_below(&world->random, 12);
     kiln_txn *txn;
     kiln_record *record;
+    bool more;
 
+    if (test_compresses)
+        OK(kiln_tasks_step(world->db, 10, &more));
     options.kind = KILN_WRITE;
     options.durability = promises[ftk_random_below(&world->random, 3)];
     OK(kiln_txn_begin_with(world->db, &options, &txn));
@@ -149,6 +153,9 @@ transaction(struct world *world)
     OK(kiln_record_update(txn, world->people.container, 1, record));
     if (ftk_random_below(&world->random, 10) == 0)
         age_index_toggle(world, txn);
+    if (test_compresses && ftk_random_below(&world->random, 6) == 0)
+        OK(kiln_container_compress(txn, world->people.container,
+                                   test_compression_mode(&world->random)));
     for (uint64_t i = 0; i < changes; i++)
         change_one(world, txn, record, versions);
     kiln_record_free(record);
@@ -270,6 +277,7 @@ records_and_indexes_survive_as_one_commit_left_them(void)
         for (world->left = states * (round == 0 ? 6 : 4) / 100; world->left > 0;) {
             world->one_in = 1 + ftk_random_below(&world->random, 6);
             (void)test_encryption_choose(test_seed() + world->left);
+            test_compression_set(world->left % 4 == 0);
             (void)test_layers_choose(round, test_seed() + world->left);
             world_begin(world);
             while (world->left > 0 && world->commit < COMMITS_MAX)

@@ -320,6 +320,20 @@ pair_is_whole(const struct sample *sample, const struct pair *pair)
     return true;
 }
 
+/* Compressed values are lost with both copies of a dictionary or a state. */
+static bool
+both_stores_are_hit(const struct sample *sample)
+{
+    const struct listing *stored = &sample->states[0];
+    unsigned stores = 0;
+
+    for (const struct pair *row = stored->pairs; row < stored->pairs + stored->count; row++)
+        if (row->kind == 'z' &&
+            (hits(sample, row->leaf, 1) || hits(sample, row->run, row->run_pages)))
+            stores |= 1u << row->container;
+    return stores == 3;
+}
+
 /* In lost+found a value that the log has added to is as it was before. */
 static bool
 is_unplaced(const struct pair *pair, const struct pair *stored)
@@ -349,12 +363,13 @@ was_there(const struct sample *sample, const struct pair *pair)
     return false;
 }
 
-/* Rows of the dictionary, of the highest id and of deleted versions are made up behind a loss. */
+/* After a loss, a rescue makes up rows of the dictionary, of compression, of the highest id and of
+ * deleted versions. */
 static bool
 is_made_up(const struct pair *pair)
 {
     return rescued.result.losses > 0 &&
-           (pair->kind == 'd' ||
+           (pair->kind == 'd' || pair->kind == 'z' ||
             ((pair->kind == 'c' || pair->kind == 'p') && ftk_get_be64(pair->key) == 0));
 }
 
@@ -381,7 +396,8 @@ rescued_judge(const struct sample *sample, bool tell)
                    pair->kind != 0 ? pair->kind : '-', (unsigned long long)pair->key_hash,
                    pair->key_size, (unsigned long long)(stored != NULL ? stored->leaf : 0));
         HOLDS(is_told(pair));
-        if (pair_is_whole(sample, pair) && !is_unplaced(pair, stored))
+        if (pair_is_whole(sample, pair) && !is_unplaced(pair, stored) &&
+            !both_stores_are_hit(sample))
             HOLDS((layered || was_told(KILN_LOSS_COLLECTIONS)) && pair->kind == 'c' &&
                   ftk_get_be64(pair->key) == 99); /* the list of its parts, which have no name */
     }
@@ -450,6 +466,7 @@ every_damage_is_found_or_harmless_and_all_else_is_rescued(void)
                                 .many = n % 4 == 2,
                                 .long_log = n % 24 == 5};
         encrypted = test_encryption_choose(n);
+        test_compression_set(n % 5 == 3);
         layered = test_layers_choose(n + n / 4, test_seed());
         sample_make(&sample, test_seed() + n);
         for (; number < end && number / DAMAGES_OF_A_SAMPLE == n; number++)

@@ -7,6 +7,7 @@
  */
 #include <stdio.h>
 
+#include "tests/support/forced_compression.h"
 #include "tests/support/forced_encryption.h"
 #include "tests/support/forced_layers.h"
 #include "tests/support/world.h"
@@ -43,20 +44,24 @@ life(const struct world_options *options, unsigned steps)
     world_release(&world);
 }
 
-/* A third of the steps have layers, and at least a sixth are encrypted. */
+/* A third of the steps have layers, at least a sixth are encrypted, and as many compressed. */
 static void
 run(const struct world_options *options, unsigned steps)
 {
     const uint64_t seed = test_seed() + options->keys + options->value_max;
 
     (void)test_layers_choose(0, seed);
-    life(options, steps - steps / 3 - steps / 6);
+    life(options, steps - steps / 3 - 2 * (steps / 6));
+    test_compression_set(true);
+    life(options, steps / 6);
+    test_compression_set(seed % 3 == 0);
     (void)test_encryption_set(true);
     life(options, steps / 6);
     (void)test_encryption_set(seed % 2 == 0);
     (void)test_layers_choose(1, seed);
     life(options, steps / 3);
     test_encryption_reset();
+    test_compression_set(false);
 }
 
 static void

@@ -6,6 +6,7 @@
  * 2. Each case starts with no fault armed, no directory, and the generator of the run's seed.
  */
 #include "tests/support/test.h"
+#include "tests/support/forced_compression.h"
 #include "tests/support/forced_encryption.h"
 
 #include <CUnit/Basic.h>
@@ -409,6 +410,8 @@ selected(const char *name, int argc, char **argv)
     return false;
 }
 
+bool test_compresses;
+
 int
 test_main(const char *suite_name, const struct test_case *cases, size_t count, int argc,
           char **argv)
@@ -419,6 +422,7 @@ test_main(const char *suite_name, const struct test_case *cases, size_t count, i
     run.seed = env_number("KILN_SEED", 1);
     layers_test_seed = env_number("KILN_TEST_LAYERS", 0);
     test_encryption_reset();
+    test_compression_set(false);
     if (argc == 2 && strcmp(argv[1], "--list") == 0) {
         for (size_t i = 0; i < count; i++)
             printf("%s\n", cases[i].name);

@@ -8,6 +8,7 @@
 
 #include "engine/db/txn.h"
 #include "ftk/bytes.h"
+#include "tests/support/forced_compression.h"
 
 static const char *const coll_names[WORLD_COLLS] = {"first", "second", "third"};
 
@@ -138,6 +139,10 @@ world_fill(uint8_t *to, uint32_t size, uint32_t seed)
 {
     uint64_t word = seed * UINT64_C(0x9e3779b97f4a7c15) + 1;
 
+    if (test_compresses && seed % 4 != 0) {
+        compress_text(seed, to, size);
+        return;
+    }
     for (; size >= 8; size -= 8, to += 8) {
         ftk_put_le64(to, word);
         word = word * UINT64_C(6364136223846793005) + 1442695040888963407u;

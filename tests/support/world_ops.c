@@ -5,6 +5,7 @@
 
 #include "engine/txn/txn_state.h"
 #include "ftk/bytes.h"
+#include "tests/support/forced_compression.h"
 #include "tests/support/world.h"
 
 static const char *const coll_names[WORLD_COLLS] = {"first", "second", "third"};
@@ -882,6 +883,18 @@ commit(struct world *world, kiln_durability durability)
         world->floor_os = world->now->commit;
 }
 
+static bool
+compression_change(struct world *world)
+{
+    const kiln_coll coll = world->colls[below(world, WORLD_COLLS)];
+
+    if (coll == 0 || below(world, 5) != 0)
+        return true;
+    return world_ok(world,
+                    kiln_coll_compress(world->txn, coll, test_compression_mode(&world->random)),
+                    "compress");
+}
+
 void
 world_transaction(struct world *world)
 {
@@ -901,7 +914,7 @@ world_transaction(struct world *world)
     ok = world_colls(world, world->txn, world->colls);
     while (ok && ops-- > 0)
         ok = operation(world);
-    ok = ok && number_put(world);
+    ok = ok && (!test_compresses || compression_change(world)) && number_put(world);
     if ((!ok && (world->maybe || below(world, 2))) || (ok && below(world, 8) == 0)) {
         world->maybe = false;
         kiln_txn_abort(world->txn);
@@ -949,8 +962,11 @@ void
 world_step(struct world *world)
 {
     uint32_t dice = below(world, 100);
+    bool more;
 
-    if (dice < 84) {
+    if (test_compresses && below(world, 4) == 0) {
+        (void)world_ok(world, kiln_tasks_step(world->db, 1 + below(world, 200), &more), "task");
+    } else if (dice < 84) {
         world_transaction(world);
     } else if (dice < 90) {
         reader_step(world);

@@ -286,6 +286,8 @@ world_open(bool large)
         record_add();
     index_add(0);
     index_add(KILN_BACKGROUND);
+    if (count % 4 == 0)
+        REQUIRE_OK(kiln_container_compress(w.txn, w.container, KILN_COMPRESS_ON));
     txn_next(false);
     for (more = true; more;)
         REQUIRE_OK(kiln_tasks_step(w.db, 1000, &more));

@@ -14,6 +14,7 @@
 #include "engine/tree/cursor.h"
 #include "engine/tree/layers.h"
 #include "ftk/checksum.h"
+#include "tests/support/forced_compression.h"
 #include "tests/unit/engine/engine_testing.h"
 
 #define DATA_PATH "/db/data.kdb"
@@ -179,6 +180,8 @@ sample_put(struct sample *sample, kiln_txn *txn, const char *name, kiln_slice ke
 
     for (size_t i = 0; i < size; i += 8)
         ftk_put_le64(value + i, ftk_random_next(&sample->random));
+    if (test_compresses && size < 1000)
+        compress_text(ftk_get_le64(value), value, size);
     OK(kiln_put(txn, engine_coll(txn, name), key.data, key.size, value, size, 0));
 }
 
@@ -263,6 +266,8 @@ sample_commit(struct sample *sample, kiln_db *db, uint32_t n)
         OK(kiln_value_append(txn, engine_coll(txn, "blobs"), "grows", 5, &(kiln_slice){"more", 4},
                              &count));
     }
+    if (n == 1 && test_compresses)
+        OK(kiln_coll_compress(txn, engine_coll(txn, "deep"), KILN_COMPRESS_ON));
     if (n == 3) {
         OK(kiln_coll_drop(txn, engine_coll(txn, "brief")));
         OK(kiln_delete_range(txn, engine_coll(txn, "numbers"), &(kiln_slice){"01", 2},
@@ -271,6 +276,23 @@ sample_commit(struct sample *sample, kiln_db *db, uint32_t n)
     for (uint32_t i = 0; n == 4 && sample->long_log && i < 5; i++)
         sample_put(sample, txn, "words", key, i < 4 ? 600000 : 5);
     OK(kiln_txn_commit(txn));
+}
+
+/* After the last round one conversion is unfinished. */
+static inline void
+sample_compress(kiln_db *db, uint32_t round)
+{
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    kiln_container people;
+    bool more;
+
+    OK(kiln_container_find(txn, "people", &people));
+    OK(kiln_container_compress(txn, people, KILN_COMPRESS_ON));
+    OK(kiln_coll_compress(txn, engine_coll(txn, round < SAMPLE_ROUNDS - 1 ? "words" : "numbers"),
+                          KILN_COMPRESS_ON));
+    OK(kiln_txn_commit(txn));
+    for (uint32_t steps = round == 0 ? 20 : 3; steps > 0; steps--)
+        OK(kiln_tasks_step(db, round == 0 ? 1000 : 20, &more));
 }
 
 static inline void
@@ -288,6 +310,8 @@ sample_round(struct sample *sample, kiln_db *db, uint32_t round)
         sample_put(sample, txn, name, (kiln_slice){name, 2}, 8);
     }
     OK(kiln_txn_commit(txn));
+    if (test_compresses)
+        sample_compress(db, round);
     sample->older[round] = simdisk_clone(sample->disk, round);
     OK(kiln_checkpoint(db));
 }

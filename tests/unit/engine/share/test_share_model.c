@@ -6,6 +6,7 @@
  * stores the copy under the new count.  Every transaction must read the model of its count, and no
  * count below one that has been seen before it began.  Handles close, so the owner changes.
  */
+#include "tests/support/forced_compression.h"
 #include "tests/support/forced_encryption.h"
 #include "tests/support/forced_layers.h"
 #include "tests/unit/engine/share/share_testing.h"
@@ -125,6 +126,8 @@ write_step(struct actor *actor)
     MUST(write_try(actor->handle->db, (kiln_durability)(1 + ftk_random_below(random, 3)),
                    PATIENCE_MS, &txn));
     count = snapshot_check(txn, lowest, &model) + 1;
+    if (test_compresses && ftk_random_below(random, 8) == 0)
+        MUST(kiln_coll_compress(txn, pairs(txn), test_compression_mode(random)));
     for (uint64_t i = ftk_random_below(random, 4); i > 0; i--) {
         saved = model;
         MUST(kiln_savepoint(txn));
@@ -235,6 +238,7 @@ random_transactions_match_the_model(void)
     case_begin();
     for (uint64_t round = 0; round < 1 + test_rounds(1); round++) {
         (void)test_encryption_choose(round + 1);
+        test_compression_set(round % 2 == 0);
         (void)test_layers_choose(round, test_seed());
         round_run(&random);
     }
