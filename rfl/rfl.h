@@ -41,6 +41,7 @@ struct rfl_options {
     struct ftk_cipher *cipher;    /* encrypts the records' bodies; outlives the log; may be NULL */
     uint8_t identity[16];         /* of the owner; a segment of another identity is FTK_FOREIGN */
     uint8_t origin[16];           /* of the owner that it was restored from, for new segments */
+    uint64_t link_start;     /* with a cipher: the end of an owner's record up to lsn_start, or 0 */
     uint32_t salt_start;     /* rfl_salt_at(lsn_start), as remembered; 0: not known.  A log that
                                      has another salt there is FTK_FOREIGN */
     uint32_t segment_bytes;  /* of new segments; multiple of 4096 */

@@ -33,7 +33,9 @@ record_put(struct rfl_log *log, struct rfl__record_header *header, const struct 
         body += parts[i].size;
     }
     if (header->flags == RFL_FLAG_ENCRYPTED)
-        rfl__body_encrypt(log->cipher, log->seed, header, log->lsn_owned, p + RFL_RECORD_HEADER);
+        rfl__body_encrypt(log->cipher, log->seed, header,
+                          log->lsn_owned != 0 ? log->lsn_owned : log->link_start,
+                          p + RFL_RECORD_HEADER);
     rfl__record_seal(header, log->seed, p);
     if (header->flags & RFL_FLAG_FILLER) {
         buffer->used += RFL_RECORD_HEADER;

@@ -6,8 +6,9 @@
  * log's seed and the record's header, so a record cannot be moved or altered.
  *
  * The log's own records, such as fillers, are not encrypted, and anybody can forge one in place of
- * the owner's.  The link reveals that: it is the end of the owner's previous record, or 0 if the
- * writer has not seen one.  A reader that arrives without having passed that record refuses.
+ * the owner's.  The link reveals that: it is the end of the owner's previous record.  A reader
+ * that arrives without having passed that record refuses.  Across a clean close, the owner
+ * remembers the link (rfl_options.link_start).
  */
 #ifndef RFL_RFL_CIPHER_H
 #define RFL_RFL_CIPHER_H

@@ -133,6 +133,7 @@ struct rfl_log {
     uint64_t lsn_start;
     uint64_t seed;
     struct ftk_cipher *cipher; /* rfl_options.cipher */
+    uint64_t link_start;       /* likewise */
     uint64_t segment_bytes;
     uint64_t buffer_bytes;
     uint64_t stream_bytes; /* the flusher begins to write when the buffer holds as much */

@@ -541,6 +541,7 @@ rfl__log_new(const struct rfl_options *options, struct rfl_log **log_out)
     log->stalls = options->stalls;
     log->model = options->model;
     log->cipher = options->cipher;
+    log->link_start = options->link_start;
     memcpy(log->identity, options->identity, sizeof(log->identity));
     memcpy(log->origin, options->origin, sizeof(log->origin));
     log->seed = rfl__record_seed(log->identity);

@@ -190,7 +190,7 @@ fill_end(void *context, kiln_db *db)
     (void)context;
     if (rc != FTK_OK)
         return rc;
-    header.snapshot.lsn = 0;
+    header.snapshot.lsn = header.snapshot.lsn_link = 0;
     return header_write(db->data, &header);
 }
 

@@ -49,6 +49,14 @@ txn_log_pass(kiln_db *db, uint64_t lsn)
     recovery_time_act(db); /* only a checkpoint makes the log shorter, whoever has made it long */
 }
 
+/* A commit that has logged nothing keeps the LSN, which may be one that txn_log_pass has set. */
+static void
+snapshot_lsn_set(struct db_snapshot *snapshot, uint64_t lsn_end)
+{
+    if (lsn_end != snapshot->lsn)
+        snapshot->lsn = snapshot->lsn_link = lsn_end;
+}
+
 void
 txn_sequence_pass(kiln_db *db, uint64_t sequence)
 {
@@ -361,7 +369,7 @@ commit_submit(kiln_txn *txn, struct txn_receipt *receipt, bool *published_out)
         rc = db_has_host(db) ? commit_log_shared(txn, &lsn_end) : commit_log(txn, &lsn_end);
     if (rc != FTK_OK)
         return commit_failed(txn, rc);
-    txn->snapshot.lsn = lsn_end;
+    snapshot_lsn_set(&txn->snapshot, lsn_end);
     commit_pages(txn, txn->writer.birth);
     receipt->snapshot = txn->snapshot;
     receipt->durability = txn->writer.durability;
@@ -457,7 +465,7 @@ txn_commit_replay(kiln_txn *txn, uint64_t id, uint64_t lsn)
         txn_abort(txn);
         return rc;
     }
-    txn->snapshot.lsn = lsn;
+    snapshot_lsn_set(&txn->snapshot, lsn);
     commit_pages(txn, id > txn->writer.birth ? id : txn->writer.birth);
     snapshot = txn->snapshot;
     commit_window(txn);

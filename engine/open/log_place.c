@@ -261,6 +261,7 @@ log_try(kiln_db *db, bool create, uint64_t lsn_start, struct log_findings *found
     options.tail_lost = &found_out->tail_lost;
     options.is_short = &found_out->is_short;
     options.salt_start = db->history.log_salt;
+    options.link_start = db->newest.lsn_link;
     options.accept_loss =
         (db->options.flags & (KILN_ACCEPT_LOSS | KILN_WITHOUT_LOG)) == KILN_ACCEPT_LOSS;
     options.seen = create ? NULL : early_record_seen;
@@ -353,7 +354,8 @@ log_unmake(kiln_db *db, const struct header *left)
     ftk_status rc;
 
     if ((left->flags & HEADER_EXTERNAL_LOG) != 0 ||
-        (strcmp(left->log_dir, db->log_place) == 0 && db_has_log(db)))
+        (strcmp(left->log_dir, db->log_place) == 0 && db_has_log(db) &&
+         !(left->flags & HEADER_ENCRYPTED) == (db->keys.data == NULL)))
         return FTK_OK;
     memcpy(now, db->log_place, sizeof(now));
     memcpy(db->log_place, left->log_dir, sizeof(now));

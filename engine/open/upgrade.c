@@ -193,6 +193,41 @@ convert_on_disk(kiln_db *db, const struct source *source)
     return new_file_fill(db, target, conversion_fill, &(struct conversion){db, source});
 }
 
+static ftk_status
+named_header_read(const kiln_db *db, const char *name, struct header *header_out)
+{
+    struct ftk_file *file = NULL;
+    bool whole;
+    ftk_status rc = ftk_file_open_in(db->dir, name, FTK_OPEN_READ_ONLY, &file);
+
+    if (rc == FTK_OK)
+        rc = header_read(file, header_out, &whole);
+    ftk_file_close(file);
+    return rc;
+}
+
+/* A conversion that stopped between steps 1 and 2 has left a whole copy, which may be the plain one
+ * of an encrypted database.  The close note shows that the file is kiln's own. */
+static ftk_status
+unused_copy_remove(kiln_db *db)
+{
+    uint8_t noted[sizeof(db->identity)];
+    struct ftk_identity found;
+    struct header copy, current;
+    bool there = false;
+    ftk_status rc;
+
+    FTK_TRY(ftk_dir_identify(db->dir, DATA_FILE_NEW, &found));
+    FTK_TRY(lock_read(db, CLOSE_NOTE_IDENTITY, noted, sizeof(noted), &there));
+    FTK_TRY(named_header_read(db, DATA_FILE, &current));
+    FTK_TRY(named_header_read(db, DATA_FILE_NEW, &copy));
+    if (there && memcmp(noted, copy.identity, sizeof(noted)) == 0 &&
+        memcmp(noted, current.identity, sizeof(noted)) != 0)
+        rc = remove_if_present(db, DATA_FILE_NEW);
+out:
+    return rc == FTK_NOMEM ? rc : FTK_OK;
+}
+
 /* The renames would replace the link, and so move the data to the disk of the directory. */
 static ftk_status
 link_refuse(const kiln_db *db)
@@ -218,7 +253,13 @@ upgrade_replace(kiln_db *db, kiln_db *target, ftk_status (*fill)(void *context, 
         return rc;
     }
     rc = new_file_fill(db, target, fill, context);
-    return rc != FTK_OK ? rc : ftk_dir_rename(db->dir, DATA_FILE, DATA_FILE_REPLACED);
+    if (rc == FTK_OK && (rc = ftk_dir_rename(db->dir, DATA_FILE, DATA_FILE_REPLACED)) != FTK_OK) {
+        const struct ftk_error why = *ftk_error_last();
+
+        (void)unused_copy_remove(db);
+        ftk_error_set(&why);
+    }
+    return rc;
 }
 
 static ftk_status
@@ -276,17 +317,14 @@ out:
 static ftk_status
 headers_read(const kiln_db *db, struct header *old_out, struct header *new_out)
 {
-    struct ftk_file *old = NULL, *current = NULL;
-    bool whole;
+    struct ftk_file *old = NULL;
     ftk_status rc;
 
     FTK_TRY(ftk_file_open_in(db->dir, DATA_FILE_REPLACED, FTK_OPEN_READ_ONLY, &old));
     rc = format1_header_read(old, old_out);
-    FTK_TRY(rc == FTK_VERSION ? header_read(old, old_out, &whole) : rc);
-    FTK_TRY(ftk_file_open_in(db->dir, DATA_FILE, FTK_OPEN_READ_ONLY, &current));
-    rc = header_read(current, new_out, &whole);
+    FTK_TRY(rc == FTK_VERSION ? named_header_read(db, DATA_FILE_REPLACED, old_out) : rc);
+    rc = named_header_read(db, DATA_FILE, new_out);
 out:
-    ftk_file_close(current);
     ftk_file_close(old);
     return rc;
 }
@@ -316,8 +354,10 @@ upgrade_resume(kiln_db *db, bool *pending_out)
     ftk_status rc = ftk_dir_identify(db->dir, DATA_FILE_REPLACED, &found);
 
     *pending_out = false;
+    if (rc == FTK_NOTFOUND)
+        return db->read_only ? FTK_OK : unused_copy_remove(db);
     if (rc != FTK_OK)
-        return rc == FTK_NOTFOUND ? FTK_OK : rc;
+        return rc;
     if (db->read_only)
         return FTK_FAIL(FTK_VERSION,
                         "%s: its conversion was interrupted; open it for writing once (kiln "

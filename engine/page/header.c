@@ -85,6 +85,7 @@ encode(const struct header *header, uint8_t *block)
     history_encode(&header->history, block);
     if (header->flags & HEADER_ENCRYPTED) {
         memcpy(block + HEADER_ENVELOPE, header->envelope, sizeof(header->envelope));
+        ftk_put_le64(block + HEADER_LOG_LINK, header->snapshot.lsn_link);
         memcpy(block + HEADER_MAC, header->mac, sizeof(header->mac));
     }
     ftk_put_le64(block + HEADER_CHECKSUM, ftk_checksum(block, HEADER_CHECKSUM, 0));
@@ -162,6 +163,7 @@ flags_decode(const uint8_t *block, struct header *header)
     header->flags = flags;
     header->versions_behind = version_needed(flags) - version;
     memcpy(header->envelope, block + HEADER_ENVELOPE, sizeof(header->envelope));
+    header->snapshot.lsn_link = ftk_get_le64(block + HEADER_LOG_LINK);
     memcpy(header->mac, block + HEADER_MAC, sizeof(header->mac));
     return FTK_OK;
 }

@@ -14,7 +14,8 @@ struct db_snapshot {
     uint64_t catalog_keys;
     uint32_t catalog_height;
     uint32_t coll_next;
-    uint64_t lsn; /* end of its commit record */
+    uint64_t lsn;      /* end of its commit record */
+    uint64_t lsn_link; /* the same, but txn_log_pass does not advance it; 0: not known */
     uint64_t applied;
     uint64_t sequence; /* the same in all processes that share the database; else 0.  Not stored */
 };

@@ -155,8 +155,9 @@ enum { MAP_CHECKPOINT = 32, MAP_GROUP = 40, MAP_RESERVED = 48, MAP_BITS = 64 };
  *   1168   16 origin        identity of the database that this one was restored from, or 0
  *   1184 2048 ancestors     oldest first: history (8), last transaction inherited (8); then 0
  *   3232   96 envelope      with HEADER_ENCRYPTED: the data key, see below; else 0
- *   3328   40 mac           with HEADER_ENCRYPTED: nonce and tag of bytes 0..3327; else 0
- *   3368  720 reserved      0; before version 5, everything from offset 1144 on
+ *   3328    8 log_link      with HEADER_ENCRYPTED: the end of the last commit record; else 0
+ *   3336   40 mac           with HEADER_ENCRYPTED: nonce and tag of bytes 0..3335; else 0
+ *   3376  712 reserved      0; before version 5, everything from offset 1144 on
  *   4088    8 checksum      XXH3-64 of bytes 0..4087, seed 0
  */
 #define HEADER_MAGIC "kiln.kdb"
@@ -189,8 +190,9 @@ enum {
     HEADER_ORIGIN = 1168,
     HEADER_ANCESTORS = 1184,
     HEADER_ENVELOPE = 3232,
-    HEADER_MAC = 3328,
-    HEADER_RESERVED = 3368,
+    HEADER_LOG_LINK = 3328,
+    HEADER_MAC = 3336,
+    HEADER_RESERVED = 3376,
     HEADER_CHECKSUM = 4088,
 };
 enum {

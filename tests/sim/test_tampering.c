@@ -117,26 +117,6 @@ header_change(struct simdisk *disk, struct ftk_random *random)
         REQUIRE(simdisk_poke(disk, DATA, header_block_offset(slot, copy), block, sizeof(block)));
 }
 
-/* A hole is a run of the log's own records, which need no key, in place of a commit. */
-static void
-hole_write(uint8_t *record, size_t size, uint64_t lsn)
-{
-    const uint32_t salt = ftk_get_le32(record + RFL_RECORD_SALT);
-
-    for (size_t at = 0; at < size;) {
-        const bool epoch = (size - at) % rfl__record_bytes(0) != 0;
-        const struct rfl__record_header header = {.lsn = lsn + at,
-                                                  .salt = salt,
-                                                  .body_size = epoch ? RFL_EPOCH_BODY : 0,
-                                                  .flags = epoch ? RFL_FLAG_EPOCH : RFL_FLAG_CLOSE};
-
-        memset(record + at, 0, RFL_RECORD_HEADER + RFL_EPOCH_BODY);
-        ftk_put_le32(record + at + RFL_RECORD_HEADER + RFL_EPOCH_SALT_BEFORE, salt);
-        rfl__record_seal(&header, sample.seed, record + at);
-        at += rfl__record_bytes(header.body_size);
-    }
-}
-
 /* Removing the end of a log is a rollback, which cannot be detected.  So the last record stays. */
 static void
 log_change(struct simdisk *disk, enum way way, struct ftk_random *random)
@@ -148,7 +128,7 @@ log_change(struct simdisk *disk, enum way way, struct ftk_random *random)
 
     REQUIRE(size < sizeof(record) / 2 && simdisk_peek(disk, SEGMENT, at, record, size));
     if (way == LOG_HOLE) {
-        hole_write(record, size, at - RFL_BLOCK);
+        log_hole_write(record, size, at - RFL_BLOCK, sample.seed);
     } else {
         bit_flip(random, record + RFL_RECORD_LSN, size - RFL_RECORD_LSN);
         ftk_put_le64(record,

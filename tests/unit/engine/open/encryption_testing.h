@@ -4,6 +4,7 @@
 #define TESTS_UNIT_ENCRYPTION_TESTING_H
 
 #include "ftk/checksum.h"
+#include "rfl/rfl_format.h"
 #include "tests/support/forced_encryption.h"
 #include "tests/unit/engine/engine_testing.h"
 
@@ -106,6 +107,26 @@ contents_expect(struct simdisk *disk, const char *path, const kiln_secret *secre
     OK(contents_verify(db, count, version));
     engine_check(db);
     OK(kiln_close(db));
+}
+
+/* A hole is a run of the log's own records, which need no key, in place of a commit. */
+static inline void
+log_hole_write(uint8_t *record, size_t size, uint64_t lsn, uint64_t seed)
+{
+    const uint32_t salt = ftk_get_le32(record + RFL_RECORD_SALT);
+
+    for (size_t at = 0; at < size;) {
+        const bool epoch = (size - at) % rfl__record_bytes(0) != 0;
+        const struct rfl__record_header header = {.lsn = lsn + at,
+                                                  .salt = salt,
+                                                  .body_size = epoch ? RFL_EPOCH_BODY : 0,
+                                                  .flags = epoch ? RFL_FLAG_EPOCH : RFL_FLAG_CLOSE};
+
+        memset(record + at, 0, RFL_RECORD_HEADER + RFL_EPOCH_BODY);
+        ftk_put_le32(record + at + RFL_RECORD_HEADER + RFL_EPOCH_SALT_BEFORE, salt);
+        rfl__record_seal(&header, seed, record + at);
+        at += rfl__record_bytes(header.body_size);
+    }
 }
 
 #endif

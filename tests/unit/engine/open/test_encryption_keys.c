@@ -3,6 +3,7 @@
 #include "engine/backup/backup.h"
 #include "engine/rescue/recrypt.h"
 #include "engine/rescue/rescue.h"
+#include "engine/txn/db_share.h"
 #include "tests/unit/engine/open/encryption_testing.h"
 
 enum { COUNT = 300 };
@@ -163,6 +164,7 @@ states_judge(struct states *states, const kiln_secret *old, const kiln_secret *n
     for (size_t i = 0; i < 2 * states->count; i++) {
         struct simdisk *disk = simdisk_clone(states->disks[i / 2], i);
         kiln_db *db = NULL;
+        uint64_t size;
 
         simdisk_crash(disk, test_seed() + i);
         const ftk_status rc = secret_open_at(disk, "/db", 0, old, &db);
@@ -170,6 +172,7 @@ states_judge(struct states *states, const kiln_secret *old, const kiln_secret *n
                     kiln_error_last()->text);
         OK(kiln_close(db));
         contents_expect(disk, "/db", rc == FTK_OK ? old : new, COUNT, 2);
+        CHECK_MSG(!simdisk_size(disk, "/db/data.kdb.new", &size) || size == 0, "step %zu", i / 2);
         *(rc == FTK_OK ? &olds : &news) += 1;
         simdisk_free(disk);
     }
@@ -272,6 +275,89 @@ a_conversion_without_space_or_key_keeps_the_database(void)
     CHECK(!simdisk_size(disk, "/db/data.kdb.new", &size));
     simdisk_capacity(disk, 0);
     contents_expect(disk, "/db", NULL, COUNT, 2);
+    simdisk_free(disk);
+}
+
+static void
+a_conversion_removes_what_killed_guests_have_left(void)
+{
+    static const char *const names[] = {"/db/" RING_FILE, "/db/" SPOOL_FILE};
+    struct simdisk *disk = disk_with(NULL);
+    struct ftk_file *file;
+    uint64_t size;
+
+    for (size_t i = 0; i < 2; i++) {
+        REQUIRE_OK(ftk_file_open(simdisk_disk(disk), names[i], FTK_OPEN_CREATE, &file));
+        ftk_file_close(file);
+    }
+    REQUIRE_OK(convert(disk, NULL, &first_secret));
+    CHECK(!simdisk_size(disk, names[0], &size) && !simdisk_size(disk, names[1], &size));
+    simdisk_free(disk);
+}
+
+static void
+an_interrupted_creation_may_be_repeated_with_or_without_a_secret(void)
+{
+    static struct states states;
+
+    for (size_t way = 0; way < 2; way++) {
+        const kiln_secret *first = way ? &first_secret : NULL, *second = way ? NULL : &first_secret;
+        struct simdisk *disk = simdisk_new(NULL);
+        uint64_t size;
+
+        simdisk_hook(disk, state_keep, &states);
+        db_abandon(secret_open(disk, KILN_CREATE, first));
+        simdisk_free(disk);
+        while (states.count > 0) {
+            disk = states.disks[--states.count];
+            simdisk_kill(disk, states.count);
+            if (!simdisk_size(disk, "/db/data.kdb", &size))
+                OK(kiln_close(secret_open(disk, KILN_CREATE, second)));
+            simdisk_free(disk);
+        }
+    }
+}
+
+/* The log's own records need no key, so they could take the place of a commit. */
+static void
+a_commit_cannot_be_removed_before_a_clean_close(void)
+{
+    struct simdisk *disk = disk_with(&first_secret);
+    const struct db_environment environment = {.disk = simdisk_disk(disk), .manual = true};
+    const char *file = "/backup", *segment = "/db/rfl/0000000000000001.rfl";
+    const kiln_backup_options backup = {.size = sizeof(backup), .descriptor = -1, .path = file};
+    const kiln_restore_options restore = {.size = sizeof(restore),
+                                          .paths = &file,
+                                          .count = 1,
+                                          .lost_rfl_dir = "/db/rfl",
+                                          .secret = &first_secret};
+    kiln_restore_report report;
+    uint64_t from = 0, to = 0, seed = 0;
+    uint8_t record[1024];
+
+    simdisk_capacity(disk, 48 << 20); /* on a tight disk a close keeps the segment */
+    for (unsigned open = 0; open < 4; open++) {
+        kiln_db *db = secret_open(disk, 0, &first_secret);
+
+        for (unsigned commit = 0; commit < 2 && open != 2; commit++) {
+            kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+            from = open == 1 ? rfl_lsn_end(db->log) : from;
+            OK(engine_put(txn, engine_coll(txn, "other"), "key", "a value that is long enough"));
+            OK(kiln_txn_commit(txn));
+            to = open == 1 ? rfl_lsn_end(db->log) : to;
+        }
+        if (open == 0)
+            OK(kiln_backup(db, &backup, NULL));
+        seed = rfl__record_seed(db->identity);
+        OK(kiln_close(db));
+    }
+    REQUIRE_OK(backup_restore(NULL, &restore, &environment, &report));
+    REQUIRE(simdisk_peek(disk, segment, RFL_BLOCK + from, record, to - from));
+    log_hole_write(record, to - from, from, seed);
+    REQUIRE(simdisk_poke(disk, segment, RFL_BLOCK + from, record, to - from));
+    CHECK_STATUS(backup_restore(NULL, &restore, &environment, &report), FTK_CORRUPT);
+    CHECK_HAS(kiln_error_last()->text, "fails authentication");
     simdisk_free(disk);
 }
 
@@ -422,6 +508,9 @@ TEST_MAIN("encryption_keys", TEST(a_wrong_or_missing_secret_is_named_and_changes
           TEST(a_change_needs_an_encrypted_writer_and_a_key),
           TEST(a_crash_during_a_conversion_leaves_the_old_or_the_new_database),
           TEST(a_conversion_without_space_or_key_keeps_the_database),
+          TEST(a_conversion_removes_what_killed_guests_have_left),
+          TEST(an_interrupted_creation_may_be_repeated_with_or_without_a_secret),
+          TEST(a_commit_cannot_be_removed_before_a_clean_close),
           TEST(a_conversion_keeps_the_place_of_the_log),
           TEST(a_copy_keeps_changes_or_drops_the_secret),
           TEST(backups_across_a_change_restore_with_either_secret),
