@@ -64,7 +64,7 @@ sample_make(void)
     for (char key[] = "0"; key[0] < '0' + LOGGED; key[0]++) {
         kiln_txn *txn = engine_begin(db, KILN_WRITE);
 
-        OK(engine_put(txn, engine_coll(txn, MARKER), key, "logged"));
+        OK(engine_put(txn, engine_coll(txn, MARKER), key, MARKER MARKER MARKER MARKER MARKER));
         OK(kiln_txn_commit(txn));
     }
     records_find(lsn, db->newest.lsn);

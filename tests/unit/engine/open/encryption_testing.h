@@ -126,6 +126,7 @@ log_hole_write(uint8_t *record, size_t size, uint64_t lsn, uint64_t seed)
         ftk_put_le32(record + at + RFL_RECORD_HEADER + RFL_EPOCH_SALT_BEFORE, salt);
         rfl__record_seal(&header, seed, record + at);
         at += rfl__record_bytes(header.body_size);
+        REQUIRE(at <= size);
     }
 }
 

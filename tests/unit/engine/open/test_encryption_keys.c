@@ -343,7 +343,7 @@ a_commit_cannot_be_removed_before_a_clean_close(void)
             kiln_txn *txn = engine_begin(db, KILN_WRITE);
 
             from = open == 1 ? rfl_lsn_end(db->log) : from;
-            OK(engine_put(txn, engine_coll(txn, "other"), "key", "a value that is long enough"));
+            OK(engine_series(txn, engine_coll(txn, "other"), 0, 1, 300));
             OK(kiln_txn_commit(txn));
             to = open == 1 ? rfl_lsn_end(db->log) : to;
         }
