@@ -148,8 +148,12 @@ enqueue(struct remover *remover, struct removal *removal)
     runs = remover->thread.running ||
            ftk_thread_start(&remover->thread, "kilnd-remove", thread_run, remover) == FTK_OK;
     if (runs) {
-        removal->next = remover->first;
-        remover->first = removal;
+        struct removal **end = &remover->first;
+
+        while (*end != NULL)
+            end = &(*end)->next;
+        removal->next = NULL;
+        *end = removal;
         ftk_cond_signal(&remover->wake);
     }
     ftk_mutex_unlock(&remover->mutex);

@@ -86,7 +86,7 @@ seed_remove(struct databases *databases)
     CHECK(access(test_path("shop"), F_OK) != 0);
 }
 
-/* Files are shrunk one at a time, so a wrong step on `file` would be seen with a later one. */
+/* Files are shrunk in order, so a wrong step on `file` comes before those on a later one. */
 static void
 untouched_check(struct databases *databases, int file)
 {
@@ -94,12 +94,10 @@ untouched_check(struct databases *databases, int file)
 
     seed_remove(databases);
     free_bytes = UINT64_C(1) << 40;
-    for (int round = 0; round < 2; round++) {
-        REQUIRE(mkdir(test_path("shop"), 0700) == 0);
-        later = file_create("shop/data.kdb");
-        seed_remove(databases);
-        shrinking_await(later);
-    }
+    REQUIRE(mkdir(test_path("shop"), 0700) == 0);
+    later = file_create("shop/data.kdb");
+    seed_remove(databases);
+    shrinking_await(later);
     CHECK_OK(databases_close(databases, false));
     CHECK_EQ(size_of(file), FILE_BYTES);
     close(file);
