@@ -74,7 +74,7 @@ batch__sql_open(struct batch_step *step, bool writes, uint64_t result_bytes_max,
 
     if (status != KILN_OK)
         return status;
-    options.flags = KILN_SQL_UNTRUSTED | (writes ? 0 : KILN_SQL_READONLY);
+    options.flags = KILN_SQL_UNTRUSTED | KILN_SQL_SQLITE_TYPES | (writes ? 0 : KILN_SQL_READONLY);
     options.memory_bytes_max = BATCH_SQL_MEMORY_MAX;
     options.result_bytes_max = result_bytes_max;
     options.progress = is_late;

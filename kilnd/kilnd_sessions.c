@@ -123,7 +123,8 @@ session_open(struct run *run, kiln_db *db)
     char text[64];
     ftk_status rc;
 
-    options.flags = KILN_SQL_UNTRUSTED | (run->request->writes ? 0 : KILN_SQL_READONLY);
+    options.flags =
+        KILN_SQL_UNTRUSTED | KILN_SQL_SQLITE_TYPES | (run->request->writes ? 0 : KILN_SQL_READONLY);
     options.wait_ms = (uint32_t)run->numbers[WORD_WAIT_MS];
     options.time_ms_max = TIME_MS;
     options.memory_bytes_max = BATCH_SQL_MEMORY_MAX;

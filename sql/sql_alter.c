@@ -384,6 +384,8 @@ difference_apply(struct sql_table *table, const struct sql_table *after, sqlite3
            strcmp(table->columns[same].name, after->columns[same].name) == 0)
         same++;
     bool adds = after->column_count > count, renames = strcmp(table->name, after->name) != 0;
+    if (adds)
+        sql_type_settle(sql, &after->columns[count]);
     if (renames || (!adds && same < count))
         SQL_TRY(temporaries_check(sql, renames ? table->name : table->columns[same].name));
     if (renames)

@@ -209,6 +209,7 @@ table_define(struct sql_table *table, sqlite3 *shadow)
     for (uint32_t i = 0; i < table->column_count; i++) {
         struct sql_column *column = &table->columns[i];
         uint32_t flags = KILN_FIELD_LOCAL | (column->expression != NULL ? KILN_FIELD_COMPUTED : 0);
+        sql_type_settle(sql, column);
         column->path_count = 1;
         SQL_KILN(sql, kiln_container_field_define(sql->txn, table->container, column->name,
                                                   column->type, flags, column->path));

@@ -189,7 +189,7 @@ attach(sqlite3 *sqlite, const char *path, const char *mode, const kiln_secret *s
         return sql_open_fail(KILN_STATE, "the connection already has a kiln database");
     flags = strcmp(mode, "rwc") == 0 ? KILN_CREATE : 0;
     flags |= strcmp(mode, "ro") == 0 ? KILN_OPEN_READONLY : 0;
-    options.flags = flags == KILN_OPEN_READONLY ? KILN_SQL_READONLY : 0;
+    options.flags = KILN_SQL_SQLITE_TYPES | (flags == KILN_OPEN_READONLY ? KILN_SQL_READONLY : 0);
     options.wait_ms = wait_ms > 0 ? (uint32_t)wait_ms : 0;
     pthread_mutex_lock(&shared_mutex);
     kiln_status rc = shared_open(path, flags, secret, &db);

@@ -466,6 +466,8 @@ const char *sql_type_name(kiln_type type);
 void sql_type_choose(struct sql_column *column, bool strict);
 /* The type that earlier releases gave such a column, and that an array's elements have; or 0. */
 kiln_type sql_type_fixed(const char *declared);
+/* Before a described column is defined: it gets that type, unless the session has SQLite's types. */
+void sql_type_settle(const kiln_sql *sql, struct sql_column *column);
 bool sql_time_parse(const char *text, size_t size, int64_t *time_out);
 /* The first instant that sorts after a text that is no date-time. */
 int64_t sql_time_after(const char *text, size_t size);

@@ -199,7 +199,7 @@ instants_collate(struct rewrite *rewrite)
     }
 }
 
-/* Loading a table is costly, and the declaration of a new one shows whether it has instants. */
+/* Loading a table is costly, and the declaration of a new one shows whether it may have instants. */
 static kiln_status
 instants_find(struct sql_table *table, bool *found_inout)
 {
@@ -208,7 +208,9 @@ instants_find(struct sql_table *table, bool *found_inout)
 
     if (!table->loaded && sql_object_find(table->sql, SQL_TABLE, table->name) != NULL)
         rc = sql_declaration_get(table, &declaration);
-    if (rc == KILN_OK && (declaration == NULL || sql_mentions(declaration, "INSTANT")))
+    if (rc == KILN_OK && (declaration == NULL || sql_mentions(declaration, "INSTANT") ||
+                          sqlite3_strlike("%DATE%", declaration, 0) == 0 ||
+                          sqlite3_strlike("%TIMESTAMP%", declaration, 0) == 0))
         rc = sql_table_load(table);
     for (uint32_t i = 0; i < table->column_count; i++)
         *found_inout |= sql_column_is_instant(&table->columns[i]);

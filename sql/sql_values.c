@@ -74,6 +74,21 @@ sql_type_choose(struct sql_column *column, bool strict)
     column->affinity = declared[0] != '\0' ? SQL_AFFINITY_NUMERIC : SQL_AFFINITY_NONE;
 }
 
+void
+sql_type_settle(const kiln_sql *sql, struct sql_column *column)
+{
+    const kiln_type type = sql_type_fixed(column->declared);
+
+    if ((sql->options.flags & KILN_SQL_SQLITE_TYPES) != 0 || type == 0 || type == column->type ||
+        column->expression != NULL)
+        return;
+    column->type = type;
+    column->affinity = SQL_AFFINITY_NONE;
+    sqlite3_free(column->collation);
+    column->collation = NULL;
+    column->transform = 0;
+}
+
 /* ---- date-times ------------------------------------------------------------------------------ */
 
 /* A year or a month alone stands for its first day. */

@@ -88,7 +88,8 @@ class Run {
         this.#connection = connection;
         this.#settings = settings;
         this.#session = at >= 0 ? idle.splice(at, 1)[0] : scope((memory) => {
-            const options = memory.sized('kiln_sql_options', {time_ms_max: timeoutMs});
+            const options = memory.sized(
+                'kiln_sql_options', {flags: K.SQL_SQLITE_TYPES, time_ms_max: timeoutMs});
             const out = memory.word(), own = new Memory(64);
             this.#check(c.sql_open(connection.handle(), options.address, out.address));
             const address = out.read('ptr');

@@ -251,7 +251,8 @@ session_open(struct client_workspace *workspace)
     kiln_sql_options options = client_sql_options(&workspace->reading);
     ftk_status rc;
 
-    options.flags = KILN_SQL_UNTRUSTED | (workspace->may_write ? 0 : KILN_SQL_READONLY);
+    options.flags =
+        KILN_SQL_UNTRUSTED | KILN_SQL_SQLITE_TYPES | (workspace->may_write ? 0 : KILN_SQL_READONLY);
     options.result_bytes_max = RESULT_BYTES_MAX;
     rc = kiln_sql_open(workspace->db, &options, &workspace->sql);
     if (rc != FTK_OK)

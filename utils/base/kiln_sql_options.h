@@ -22,9 +22,10 @@ utils_sql_options(void)
 {
     kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
 
+    options.flags = KILN_SQL_SQLITE_TYPES;
     options.progress = utils_sql_interrupted;
     if (utils_thread != NULL) {
-        options.flags = KILN_SQL_UNTRUSTED;
+        options.flags |= KILN_SQL_UNTRUSTED;
         options.time_ms_max = UTILS_SERVED_SQL_TIME_MS;
         options.memory_bytes_max = UTILS_SERVED_SQL_MEMORY_BYTES;
     }

@@ -115,8 +115,8 @@ class LocalSession:
         self._timeout, self._cached_max = timeout, cached
         self._cache: dict[bytes, tuple[Child, list[str | None]]] = {}  # the oldest first
         self._released: list[tuple[Text, Child, list[str | None]]] = []
-        options = sized(c.kiln_sql_options, flags=c.KILN_SQL_READONLY if readonly else 0,
-                        wait_ms=milliseconds(timeout))
+        flags = c.KILN_SQL_SQLITE_TYPES | (c.KILN_SQL_READONLY if readonly else 0)
+        options = sized(c.kiln_sql_options, flags=flags, wait_ms=milliseconds(timeout))
 
         def open_session(db: ct.c_void_p) -> None:
             handle.db.transactions.add(handle)

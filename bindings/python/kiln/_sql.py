@@ -121,7 +121,8 @@ class _Session:
                 raise CanceledError("the database is being closed")
 
         self.pointer, self.callbacks, self.spent = ct.c_void_p(), Callbacks(), False
-        self.options = sized(c.kiln_sql_options, wait_ms=_library.FOREVER,
+        self.options = sized(c.kiln_sql_options, flags=c.KILN_SQL_SQLITE_TYPES,
+                             wait_ms=_library.FOREVER,
                              progress=self.callbacks.wrap(c.kiln_sql_options_progress, poll))
 
     def check(self, status: int) -> None:

@@ -203,13 +203,15 @@ static bool
 both_open(const char *name)
 {
     kiln_options options = {.size = sizeof(options), .cache_bytes = 1 << 30, .flags = KILN_CREATE};
+    kiln_sql_options session = KILN_SQL_OPTIONS_INIT;
     char path[PATH_BYTES];
 
+    session.flags = KILN_SQL_SQLITE_TYPES;
     (void)snprintf(path, sizeof(path), "%s/%s.kiln", directory, name);
     bool fresh = access(path, F_OK) != 0;
     OK(kiln_open(path, &options, &db));
     OK(kiln_warm(db, 0, NULL, NULL));
-    OK(kiln_sql_open(db, NULL, &sql));
+    OK(kiln_sql_open(db, &session, &sql));
     (void)snprintf(path, sizeof(path), "%s/%s.sqlite", directory, name);
     OK(sqlite3_open_v2(path, &native,
                        SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX, NULL));

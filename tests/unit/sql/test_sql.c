@@ -16,6 +16,7 @@ session_open(kiln_sql_options options)
     kiln_sql *opened;
 
     options.size = sizeof(options);
+    options.flags |= KILN_SQL_SQLITE_TYPES;
     REQUIRE_EQ(kiln_sql_open(db, &options, &opened), KILN_OK);
     return opened;
 }
@@ -556,7 +557,35 @@ a_chain_of_common_tables_is_bounded_in_untrusted_sql(void)
     finish();
 }
 
-TEST_MAIN("sql", TEST(a_chain_of_common_tables_is_bounded_in_untrusted_sql),
+/* Another session, with the flag, reads the same types. */
+static void
+a_session_without_sqlite_types_creates_the_released_types(void)
+{
+    kiln_sql *released;
+
+    start(NULL);
+    REQUIRE_EQ(kiln_sql_open(db, NULL, &released), KILN_OK);
+    CHECK_STR(ask(released, "CREATE TABLE s(day DATE COLLATE NOCASE UNIQUE, n NUMERIC, j JSON);"
+                            "ALTER TABLE s ADD at TIMESTAMP; CREATE TABLE c(day TEXT);"
+                            "INSERT INTO c VALUES ('2024-03-01');"
+                            "INSERT INTO s VALUES ('2024-03-01', 1, '{\"a\": 1}', '2024-03-01'),"
+                            " ('2023-12-24', 2, NULL, NULL)"),
+              "");
+    for (int i = 0; i < 2; i++) {
+        kiln_sql *session = i == 0 ? sql : released;
+
+        CHECK_STR(ask(session, "SELECT count(*) FROM s CROSS JOIN c WHERE c.day = s.day"), "1");
+        CHECK_STR(ask(session, "SELECT day, typeof(n), j, at FROM s WHERE day >= '2024'"),
+                  "2024-03-01 00:00:00|real|{\"a\":1}|2024-03-01 00:00:00");
+    }
+    CHECK_STR(ask(sql, "CREATE TABLE t(day DATE); INSERT INTO t VALUES ('2023-12-24')"), "");
+    CHECK_STR(ask(released, "SELECT day FROM t WHERE day >= '2024'"), "2023-12-24");
+    kiln_sql_close(released);
+    finish();
+}
+
+TEST_MAIN("sql", TEST(a_session_without_sqlite_types_creates_the_released_types),
+          TEST(a_chain_of_common_tables_is_bounded_in_untrusted_sql),
           TEST(a_stopped_statement_keeps_the_earlier_ones_and_their_deferred_keys),
           TEST(a_parameter_may_be_named_like_a_keyword),
           TEST(a_prepared_statement_follows_another_sessions_alter), TEST(nan_is_null),

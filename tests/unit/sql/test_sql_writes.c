@@ -287,11 +287,12 @@ seed_agrees(unsigned seed)
     kiln_options options = {.size = sizeof(options), .flags = KILN_MEMORY};
     bool same = true;
     kiln_db *db;
+    kiln_sql_options session = {.size = sizeof(session), .flags = KILN_SQL_SQLITE_TYPES};
 
     ftk_random_seed(&generator, seed);
     history = sqlite3_str_new(NULL);
     REQUIRE_EQ(kiln_open(NULL, &options, &db), KILN_OK);
-    REQUIRE_EQ(kiln_sql_open(db, NULL, &sql), KILN_OK);
+    REQUIRE_EQ(kiln_sql_open(db, &session, &sql), KILN_OK);
     REQUIRE_EQ(sqlite3_open(":memory:", &native), SQLITE_OK);
     for (size_t i = 0; i < COUNT(schema) && same; i++)
         same = statement_agrees(schema[i], false);
