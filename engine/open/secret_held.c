@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "engine/txn/db_state.h"
+#include "engine/open/keys.h"
 #include "ftk/mem.h"
 #include "ftk/random.h"
 #include "ftk/thread.h"
@@ -223,7 +223,9 @@ ftk_status
 secret_held_renew(kiln_db *db, const kiln_secret *secret)
 {
     const uint8_t *envelope = db->keys.envelope;
+    uint8_t change[KEYS_CHANGE_BYTES];
     struct held *held;
+    ftk_status rc;
 
     if (secret == NULL)
         return FTK_OK;
@@ -232,5 +234,6 @@ secret_held_renew(kiln_db *db, const kiln_secret *secret)
          memcmp(held->salt, envelope + ENVELOPE_SALT, SALT_BYTES) == 0) &&
         link_check(held, envelope, true) == FTK_OK)
         return FTK_OK;
-    return kiln_secret_change(db, secret);
+    rc = db_keys_change_make(db, secret, change);
+    return rc != FTK_OK ? rc : db_keys_change_apply(db, change);
 }
