@@ -253,9 +253,6 @@ command_route(const struct utils_call *call)
         utils_complain(call, "with an address, the nodes hold the key: give it to kilnd instead");
         return UTILS_USAGE;
     }
-    if (command->run == utils_copy && utils_is_url(call->arguments[1]) &&
-        (utils_new_secret_given(call) || utils_given(call, UTILS_DECRYPT)))
-        return utils_usage_fault(call, "the nodes decide how a copy to an address is encrypted");
     if (remote && command->run == utils_backup)
         return utils_remote_backup(call);
     if (remote && command->run == utils_restore)

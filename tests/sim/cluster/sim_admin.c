@@ -243,9 +243,12 @@ alter_step(struct sim_host *leader)
         return false;
     sim_command_add(&message.bytes,
                     "KILN.ONCE admin %llu KILN.DB ALTER shop CONTAINER item CONTAINER note "
-                    "FIELD owner int FIELD n int PARTITIONKEY item owner%s",
+                    "FIELD owner int FIELD n int PARTITIONKEY item owner%s%s",
                     (unsigned long long)admin->sequence + 1,
-                    leader->sim->plan.bank.unique ? " UNIQUE note one_receipt n" : "");
+                    leader->sim->plan.bank.unique ? " UNIQUE note one_receipt n" : "",
+                    leader->sim->plan.compressed
+                        ? " COMPRESS item ON COMPRESS note ON KEYCOMPRESS keys ON"
+                        : "");
     admin->altering = true;
     (void)sim_exchange_begin(leader->sim, message);
     return false;

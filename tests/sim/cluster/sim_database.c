@@ -56,14 +56,15 @@ ftk_status
 sim_database_attach(struct sim_host *host, struct node_databases *table_out)
 {
     const struct sim_owner *owner = host->sim->plan.owner;
-    struct databases_options options = {.dir = "/databases",
-                                        .place = {simdisk_disk(host->disk), .manual = true},
-                                        .database = engine_options(),
-                                        .log = &host->log,
-                                        .context = host,
-                                        .wake = sim_database_wake,
-                                        .pump = owner != NULL ? owner->pump : sim_program_pump,
-                                        .lead = on_lead};
+    struct databases_options options = {
+        .dir = "/databases",
+        .place = {simdisk_disk(host->disk), true, host->sim->secret},
+        .database = engine_options(),
+        .log = &host->log,
+        .context = host,
+        .wake = sim_database_wake,
+        .pump = owner != NULL ? owner->pump : sim_program_pump,
+        .lead = on_lead};
     ftk_status rc;
 
     options.database.flags |= host->sim->plan.database.shared ? KILN_SHARED : 0;

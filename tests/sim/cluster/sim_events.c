@@ -7,8 +7,10 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "engine/open/secret_held.h"
 #include "ftk/clock.h"
 #include "tests/sim/cluster/simulator.h"
+#include "tests/support/forced_encryption.h"
 
 void *
 sim_new(size_t size)
@@ -208,6 +210,10 @@ sim_open(const struct sim_plan *plan)
     ftk_random_seed(&sim->random, plan->seed);
     ftk_clock_use(&clock, sim);
     ftk_random_system_use(fill_randomly, sim);
+    if (plan->encrypted) {
+        FTK_ASSERT(secret_hold(&(kiln_secret)TEST_SECRET("simulated"), &sim->secret) == FTK_OK);
+        FTK_ASSERT(ftk_cipher_open(NULL, &sim->log_key) == FTK_OK);
+    }
     sim_oracle_open(sim);
     sim_model_open(sim);
     sim_clients_open(sim);
@@ -231,6 +237,8 @@ sim_close(struct sim *sim)
     sim_clients_close(sim);
     sim_model_close(sim);
     sim_oracle_close(sim);
+    secret_held_release(sim->secret);
+    ftk_cipher_close(sim->log_key);
     ftk_random_system_use(NULL, NULL);
     ftk_clock_use(NULL, NULL);
     ftk_buffer_release(&sim->events);

@@ -237,7 +237,7 @@ open_process(struct sim_host *host)
 {
     struct sim *sim = host->sim;
     struct rfl_streams_options log = {simdisk_disk(host->disk), &host->log, LOG_DIR,
-                                      .segment_bytes = SEGMENT_BYTES};
+                                      .segment_bytes = SEGMENT_BYTES, .cipher = sim->log_key};
     struct node_options options = sim->plan.node;
     ftk_status rc = FTK_OK;
 

@@ -113,6 +113,25 @@ out:
 }
 
 static ftk_status
+compression_change(struct sim *sim, kiln_txn *txn)
+{
+    static const uint32_t modes[] = {KILN_COMPRESS_ON, KILN_COMPRESS_ON, KILN_COMPRESS_RETRAIN,
+                                     KILN_COMPRESS_OFF};
+    uint32_t mode = modes[sim_below(sim, 4)], number;
+    ftk_status rc;
+
+    if (sim_chance(sim, 2)) {
+        FTK_TRY(kiln_coll_open(txn, "values", KILN_COLL_CREATE, &number));
+        rc = kiln_coll_compress(txn, number, mode);
+    } else {
+        FTK_TRY(kiln_container_find(txn, "accounts", &number));
+        rc = kiln_container_compress(txn, number, mode);
+    }
+out:
+    return rc;
+}
+
+static ftk_status
 changes_make(struct sim_program *program, kiln_txn *txn, struct sim_contents *contents)
 {
     struct sim *sim = program->sim;
@@ -125,6 +144,8 @@ changes_make(struct sim_program *program, kiln_txn *txn, struct sim_contents *co
             FTK_TRY(kiln_savepoint(txn));
             saved[depth++] = *contents;
         }
+        if (sim->plan.compressed && sim->database->running && sim_chance(sim, 12))
+            FTK_TRY(compression_change(sim, txn));
         if (sim->database->large_left > 0 && !sim->calm && sim_chance(sim, 30))
             FTK_TRY(large_change(program, txn, contents));
         shortage_arm(program);

@@ -127,6 +127,7 @@ sim_store_open(struct sim_host *host)
         options.flags = KILN_CREATE | KILN_EXTERNAL_LOG;
         options.page_bytes = 4096;
         options.io_depth = 8;
+        options.secret = host->sim->secret;
         FTK_TRY(db_open("/db", &options, &environment, &host->db));
         FTK_TRY(store_kiln_open(host->db, &store->backend));
     } else {

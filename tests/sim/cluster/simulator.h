@@ -226,7 +226,9 @@ struct sim_plan {
     const struct sim_owner *owner; /* or NULL */
     uint32_t hosts;                /* without an owner, SIM_HOSTS */
     uint32_t nodes, clients;
-    bool kiln; /* else the store in memory */
+    bool kiln;       /* else the store in memory */
+    bool encrypted;  /* the log and all databases of each host */
+    bool compressed; /* programs turn compression on and off; the bank has it */
     struct node_options node;
     uint64_t duration, fault_gap, think;
     uint64_t net_delay, disk_delay, turn_delay; /* the longest usual ones */
@@ -398,6 +400,8 @@ struct sim {
     bool cramps;               /* some host has been cramped */
     struct ftk_buffer failure; /* the first; the run ends with it */
     struct sim_host *hosts;
+    struct kiln_secret *secret; /* of all hosts; NULL without plan.encrypted */
+    struct ftk_cipher *log_key; /* likewise */
 
     struct sim_connection *connections;
     uint64_t *cut_until; /* by from * plan.hosts + to */
