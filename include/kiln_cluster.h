@@ -77,7 +77,9 @@ typedef struct kiln_node_options {
     uint64_t log_bytes_max;     /* of log kept for each database's lagging members; default 1 GiB */
     uint64_t snapshot_bytes_per_second; /* sent to other nodes; default 64 MiB */
     /* For all databases; may be NULL.  Options about creation, the log and the timing of
-     * checkpoints are ignored.  The flag KILN_SHARED lets this node write as a follower. */
+     * checkpoints are ignored.  The flag KILN_SHARED lets this node write as a follower.
+     * `secret` encrypts all files of the node, and is copied.  Each node needs the secret of every
+     * other one, as its secret or a fallback.  A node changes its files to its first secret. */
     const kiln_options *database;
     /* The callbacks may be NULL.  They run on the node's threads, so they must return quickly and
      * must not call kiln.  `role` is called when the leader of a database changes; `leader` is its
@@ -100,7 +102,8 @@ static inline void kiln_node_options_init(kiln_node_options *options) { KILN_SIZ
  * KILN_NODE_FOUND waits until a cluster adds it.  The directory is the same as kilnd's.
  *
  * errors: KILN_INVALID, KILN_EXISTS, KILN_INUSE (the directory or the port), KILN_STATE (it is an
- * old copy; or the program also links libkiln), KILN_VERSION, KILN_CORRUPT, KILN_IO, KILN_NOMEM.
+ * old copy; or the program also links libkiln), KILN_VERSION, KILN_CORRUPT, KILN_IO, KILN_NOMEM,
+ * KILN_BAD_SECRET.
  */
 KILN_API kiln_status kiln_node_open(const char *path, const kiln_node_options *options,
                                     kiln_node **node_out);
@@ -132,7 +135,8 @@ KILN_API const kiln_error *kiln_node_error(kiln_node *node);
  * new one votes, or 0.  id_out may be NULL.  From cluster version 4 on, which the 17th member
  * brings, only three or five members vote.  The others catch up and remain *standbys*.
  *
- * errors: KILN_NOT_LEADER, KILN_INVALID, KILN_NOTFOUND, KILN_STATE (too many members);
+ * errors: KILN_NOT_LEADER, KILN_INVALID, KILN_NOTFOUND, KILN_STATE (too many members),
+ * KILN_BAD_SECRET (the two nodes have different secrets, or only one has one);
  * KILN_TIMEOUT, after which the change may continue and the call may be repeated.  Like all calls
  * below: KILN_FAILED when the node has stopped, with the reason.
  */
@@ -212,6 +216,9 @@ KILN_API kiln_status kiln_node_db(kiln_node *node, const char *name, uint32_t fl
 /*
  * Create a database with the contents of an open database, or of backups as kiln_restore reads
  * them.  The calls return when a quorum of the cluster has a replica.
+ *
+ * An encrypted node imports any database, and restores only encrypted backups; options->secret
+ * defaults to the node's.  Any other node takes nothing that is encrypted (KILN_BAD_SECRET).
  *
  * errors: those of kiln_node_db, and of kiln_backup or kiln_restore; KILN_STATE on a read replica.
  * After KILN_TIMEOUT the database either is created whole, or leaves nothing on disk.
