@@ -39,10 +39,12 @@ static ftk_status
 container_add(struct alter *alter, kiln_container container)
 {
     kiln_container_info info = {.size = sizeof(info)};
+    kiln_compression_info compression = KILN_COMPRESSION_INFO_INIT;
     const struct partition_container *known;
     ftk_status rc;
 
     FTK_TRY(kiln_container_describe(alter->txn, container, &info));
+    FTK_TRY(kiln_container_compression(alter->txn, container, KILN_MEASURE_NONE, &compression));
     if (info.flags & KILN_CONTAINER_DEFAULTS)
         FTK_TRY(
             FTK_FAIL(FTK_INVALID,
@@ -58,8 +60,34 @@ container_add(struct alter *alter, kiln_container container)
         MIRROR_ADD(alter->mirror, mirror__text("VERSIONS"), mirror__text(info.name));
         operation_note(alter, 0);
     }
+    if (compression.enabled && (known == NULL || known->compression == 0)) {
+        MIRROR_ADD(alter->mirror, mirror__text("COMPRESS"), mirror__text(info.name),
+                   mirror__text("ON"));
+        operation_note(alter, 0);
+    }
 out:
     return rc;
+}
+
+/* The compressed collections of an import. */
+static ftk_status
+collections_add(struct alter *alter)
+{
+    kiln_compression_info compression = KILN_COMPRESSION_INFO_INIT;
+    char name[KILN_COLLECTION_NAME_MAX + 1];
+    kiln_coll coll = 0;
+    ftk_status rc;
+
+    while ((rc = kiln_coll_next(alter->txn, coll, name, sizeof(name), &coll)) == FTK_OK) {
+        FTK_TRY(kiln_coll_compression(alter->txn, coll, KILN_MEASURE_NONE, &compression));
+        if (!compression.enabled)
+            continue;
+        MIRROR_ADD(alter->mirror, mirror__text("KEYCOMPRESS"), mirror__text(name),
+                   mirror__text("ON"));
+        operation_note(alter, 0);
+    }
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
 static ftk_status
@@ -254,8 +282,10 @@ mirror__schema_send(struct mirror *mirror, kiln_txn *txn)
         operation_note(&alter, 0);
     }
     FTK_TRY(each_add(&alter, &numbers.containers, imported_key_add));
-    if (mirror->call->command->run == utils_import)
+    if (mirror->call->command->run == utils_import) {
+        FTK_TRY(collections_add(&alter));
         FTK_TRY(tables_add(&alter));
+    }
     FTK_TRY(each_add(&alter, &numbers.indexes, index_add));
     FTK_TRY(ftk_buffer_status(&alter.fields));
     if (alter.fields.size == 0)
@@ -288,5 +318,26 @@ mirror__drop_send(struct mirror *mirror, kiln_txn *txn)
                mirror__text(mirror->call->arguments[1]));
     rc = mirror__transact(mirror, &reply);
     kiln_client_reply_free(reply);
+    return rc;
+}
+
+ftk_status
+mirror__compress_send(struct mirror *mirror, kiln_txn *txn)
+{
+    const struct utils_call *call = mirror->call;
+    const char *name = call->arguments[1];
+    const char *mode = utils_given(call, UTILS_OFF)       ? "OFF"
+                       : utils_given(call, UTILS_RETRAIN) ? "RETRAIN"
+                                                          : "ON";
+    bool is_collection = kiln_coll_open(txn, name, 0, &(kiln_coll){0}) == KILN_OK;
+    kiln_reply *reply = NULL;
+    ftk_status rc;
+
+    MIRROR_ADD(mirror, mirror__text(is_collection ? "KEYCOMPRESS" : "COMPRESS"), mirror__text(name),
+               mirror__text(mode));
+    rc = mirror__transact(mirror, &reply);
+    kiln_client_reply_free(reply);
+    if (rc == FTK_OK && is_collection && mirror__row(mirror, "collections", name) == NULL)
+        rc = mirror__collection_create(mirror, name);
     return rc;
 }

@@ -49,6 +49,7 @@ struct mirror {
     kiln_client_loader *loader;
     uint64_t queued, committed; /* items of a load */
     bool load_failed;
+    bool compresses;        /* --compress of a load of keys has been sent */
     kiln_container loading; /* the container of the last loaded record */
     char loading_name[KILN_NAME_MAX + 1];
     kiln_field loading_key; /* its partition key, or 0 */
@@ -149,6 +150,8 @@ ftk_status mirror__tables_add(struct mirror *mirror, kiln_txn *txn, size_t *coun
 /* Define in the database what only the mirror has, in one schema change. */
 ftk_status mirror__schema_send(struct mirror *mirror, kiln_txn *txn);
 ftk_status mirror__drop_send(struct mirror *mirror, kiln_txn *txn);
+/* Give the collection or container of the second argument the mode that the options name. */
+ftk_status mirror__compress_send(struct mirror *mirror, kiln_txn *txn);
 /* 0: the database lacks the field, as far as is known. */
 uint32_t mirror__field_number(const struct mirror *mirror, kiln_field field);
 ftk_status mirror__field_note(struct mirror *mirror, kiln_field field, uint32_t number);

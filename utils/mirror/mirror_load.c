@@ -72,14 +72,20 @@ ftk_status
 mirror__load_send(struct mirror *mirror, kiln_txn *txn)
 {
     const char *name = mirror->call->arguments[1];
+    bool of_records = mirror->call->command->run == utils_record_load;
+    ftk_status rc = FTK_OK;
 
     if (mirror->queued > 0)
-        return mirror__load_flush(mirror);
-    if (mirror->call->command->run == utils_record_load)
-        return mirror__schema_send(mirror, txn);
-    return mirror__row(mirror, "collections", name) == NULL
-               ? mirror__collection_create(mirror, name)
-               : FTK_OK;
+        rc = mirror__load_flush(mirror);
+    else if (of_records)
+        rc = mirror__schema_send(mirror, txn);
+    else if (mirror__row(mirror, "collections", name) == NULL)
+        rc = mirror__collection_create(mirror, name);
+    if (rc != FTK_OK || of_records || mirror->compresses ||
+        !utils_given(mirror->call, UTILS_COMPRESS))
+        return rc;
+    mirror->compresses = true;
+    return mirror__compress_send(mirror, txn);
 }
 
 ftk_status

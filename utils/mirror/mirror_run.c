@@ -50,6 +50,7 @@ static const struct plan {
     {"sql", 0, NULL, NULL},
     {"container define", SCHEMA, NULL, mirror__schema_send},
     {"container drop", SCHEMA, NULL, mirror__drop_send},
+    {"compress", FIELDS | LISTING, NULL, mirror__compress_send},
     {"field define", SCHEMA, NULL, mirror__schema_send},
     {"index define", SCHEMA, NULL, mirror__schema_send},
     {"index drop", SCHEMA, NULL, mirror__drop_send},

@@ -237,9 +237,13 @@ mirror__collections_copy(struct mirror *mirror, kiln_txn *txn)
     ftk_status rc = FTK_OK;
     kiln_coll coll;
 
-    for (size_t i = 0; i < rows->count && rc == FTK_OK; i++)
-        rc = kiln_coll_open(txn, member_of(&rows->elements[i], "name")->data, KILN_COLL_CREATE,
-                            &coll);
+    for (size_t i = 0; i < rows->count && rc == FTK_OK; i++) {
+        const kiln_reply *row = &rows->elements[i];
+
+        rc = kiln_coll_open(txn, member_of(row, "name")->data, KILN_COLL_CREATE, &coll);
+        if (rc == FTK_OK && member_of(row, "compressed")->integer != 0)
+            rc = kiln_coll_compress(txn, coll, KILN_COMPRESS_ON);
+    }
     return rc;
 }
 
@@ -276,6 +280,8 @@ mirror__fields_copy(struct mirror *mirror, kiln_txn *txn)
         FTK_TRY(kiln_container_define(txn, schema->containers[i].name, &container));
         if (schema->containers[i].versions)
             FTK_TRY(kiln_container_keep_versions(txn, container, 0));
+        if (schema->containers[i].compression != 0)
+            FTK_TRY(kiln_container_compress(txn, container, KILN_COMPRESS_ON));
     }
     for (uint32_t i = 0; i < schema->field_count; i++) {
         const struct partition_field *field = &schema->fields[i];
