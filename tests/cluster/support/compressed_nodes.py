@@ -53,7 +53,7 @@ def verify(name, parts):
     assert cluster.sql(name, "SELECT count(*), sum(length(text)) FROM notes") == [
         COUNT, sum(len(text(n)) for n in range(COUNT))]
     key = "key7" if name == "shop" else "{c}7"
-    assert cluster.ask("KILN.TXN", name, "KEYCOUNT", "k", "", "", "KEYGET", "k", key) == [
+    assert cluster.ask("KILN.TXN", name, "KEYCOUNT", "k", "-", "+", "KEYGET", "k", key) == [
         COUNT, text(7).encode()]
 
 
