@@ -146,9 +146,11 @@ static ftk_status
 collection_apply(kiln_txn *txn, const char *name, uint32_t from, uint32_t to)
 {
     kiln_coll coll;
-    ftk_status rc = from != to ? (ftk_status)kiln_coll_open(txn, name, 0, &coll) : FTK_NOTFOUND;
+    ftk_status rc;
 
-    if (rc != FTK_OK)
+    if (from == to)
+        return FTK_OK;
+    if ((rc = kiln_coll_open(txn, name, 0, &coll)) != FTK_OK)
         return rc == FTK_NOTFOUND ? FTK_OK : rc;
     return kiln_coll_compress(txn, coll, mode_between(from, to));
 }

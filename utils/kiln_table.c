@@ -170,7 +170,8 @@ const struct utils_command utils_commands[] = {
      "[--copies N] [--progress] [--json]",
      "Restore a database from a full backup, incremental backups in order, and archived log.", 2,
      INT_MAX,
-     "cache rfl-dir archive lost-log to-time to-txn dry-run progress json secret | timeout copies decrypt " NEW_SECRET,
+     "cache rfl-dir archive lost-log to-time to-txn dry-run progress json secret | "
+     "timeout copies decrypt " NEW_SECRET,
      utils_restore, UTILS_NOT_IN_SHELL | UTILS_TAKES_ADDRESS},
 
     {.name = "Maintenance"},

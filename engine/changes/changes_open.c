@@ -68,11 +68,10 @@ changes_open(const char *path, const struct changes_options *options, struct cha
     changes->committed = changes_published(changes);
     if (!options->place.manual)
         db_monitor.begin(changes->db);
-    if ((rc = secret_held_renew(changes->db, options->place.secret)) != FTK_OK) {
+    if ((rc = secret_held_renew(changes->db, options->place.secret)) == FTK_OK)
+        *changes_out = changes;
+    else
         close_after_error(changes, rc);
-        return rc;
-    }
-    *changes_out = changes;
     changes = NULL;
 out:
     changes_free(changes);

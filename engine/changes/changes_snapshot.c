@@ -259,7 +259,7 @@ changes_restore(const char *path, const struct changes_place *place,
 
     FTK_TRY(struct_options_read(options, "kiln_restore_options", &known, sizeof(known)));
     if (known.secret != NULL && place->secret == NULL)
-        return FTK_ANSWER(FTK_BAD_SECRET, "a secret was given, but the node is not encrypted");
+        FTK_TRY(FTK_ANSWER(FTK_BAD_SECRET, "a secret was given, but the node is not encrypted"));
     if (known.secret == NULL)
         known.secret = place->secret;
     FTK_TRY(backup_restore(path, &known, &environment, &report));

@@ -39,7 +39,7 @@ secret_held__mark(void *context, uint8_t *key_out)
 {
     (void)context;
     memset(key_out, 0, KILN_SECRET_KEY_BYTES);
-    return KILN_STATE;
+    return FTK_ANSWER(FTK_STATE, "a passphrase has no key without a salt");
 }
 
 static kiln_status
@@ -63,8 +63,10 @@ link_fill(struct held *held, const kiln_secret *known)
         (kiln_secret){.size = sizeof(kiln_secret), .callback = key_copy, .context = held};
     held->size = known->passphrase != NULL ? strlen(known->passphrase) + 1 : KILN_SECRET_KEY_BYTES;
     FTK_TRY(ftk_secret_alloc(held->size, (void **)&held->bytes));
-    if (known->passphrase == NULL)
-        return secret_key_get(known, held->bytes);
+    if (known->passphrase == NULL) {
+        rc = secret_key_get(known, held->bytes);
+        goto out;
+    }
     memcpy(held->bytes, known->passphrase, held->size);
     held->secret.passphrase = (const char *)held->bytes;
     held->secret.callback = secret_held__mark;

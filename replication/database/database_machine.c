@@ -340,10 +340,8 @@ older_member(void *state, uint32_t id)
 {
     struct changes *changes = changes_get(state);
 
-    if (changes == NULL)
-        return;
-    changes_older_member_set(changes, id);
-    changes_plain_member_set(changes, id);
+    if (changes != NULL)
+        changes_older_member_set(changes, id);
 }
 
 static ftk_status

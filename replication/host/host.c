@@ -208,7 +208,7 @@ static ftk_status
 sample_check(void *context, const uint8_t sample[NODE_SAMPLE_BYTES], bool may_block)
 {
     if (sample[ENVELOPE_COST] > ENVELOPE_COST_DEFAULT || sample[ENVELOPE_USE] != FTK_CIPHER_FOR_KEY)
-        return FTK_BAD_SECRET;
+        return FTK_ANSWER(FTK_BAD_SECRET, "the sample is malformed");
     return secret_held_check(context, sample, may_block);
 }
 

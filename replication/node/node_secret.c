@@ -72,13 +72,13 @@ secret_sample_check(struct node *node, struct ftk_span sample, const char *sende
     if (!encrypted)
         return FTK_OK;
     rc = sample.size == NODE_SAMPLE_BYTES ? secret->check(secret->context, sample.bytes, false)
-                                          : FTK_BAD_SECRET;
+                                          : FTK_ANSWER(FTK_BAD_SECRET, "the sample is malformed");
     if (rc == FTK_OK)
         return FTK_OK;
     if (rc == FTK_WOULDBLOCK)
         derive_begin(node, sample);
     if (rc == FTK_WOULDBLOCK || rc == FTK_NOMEM)
-        return FTK_WOULDBLOCK;
+        return FTK_ANSWER(FTK_WOULDBLOCK, "the sample cannot be checked yet");
     return FTK_FAIL(FTK_BAD_SECRET,
                     "%.80s has a key that %.80s lacks: each node needs the key of every other one, "
                     "as its key or as its fallback",

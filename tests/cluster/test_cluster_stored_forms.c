@@ -183,7 +183,7 @@ replicas_check(int leader, uint32_t end, bool compressed)
         if (embedded[n].db == NULL)
             continue;
         info = values_check(embedded[n].db, end);
-        CHECK(info.enabled == compressed && !info.pending);
+        CHECK_MSG(info.enabled == compressed && !info.pending, "node %d leads", leader + 1);
         CHECK(compressed ? info.stored_bytes < info.plain_bytes / 3
                          : info.stored_bytes == info.plain_bytes);
     }
@@ -200,6 +200,7 @@ compression_run(const kiln_secret *secret)
     tasks_run(0, 4);
     CHECK(values_check(embedded[0].db, VALUES).pending);
     tasks_run(1, UINT32_MAX);
+    CHECK(!values_check(embedded[1].db, VALUES).pending);
     values_put(embedded[0].db, -1, VALUES, 2 * VALUES);
     values_put(embedded[0].db, -1, 0, 1);
     embedded_restart(2);

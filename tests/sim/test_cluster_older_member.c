@@ -58,6 +58,21 @@ stored(struct sim *sim, const char *json)
     return text;
 }
 
+static kiln_status
+compression_try(struct sim *sim)
+{
+    kiln_status status;
+    kiln_coll coll;
+    kiln_txn *txn;
+
+    REQUIRE_OK(
+        kiln_txn_begin(sim_database_replica(sim_leader(sim, SIM_DATABASE)), KILN_WRITE, &txn));
+    REQUIRE_OK(kiln_coll_open(txn, "k", KILN_COLL_CREATE, &coll));
+    status = kiln_coll_compress(txn, coll, KILN_COMPRESS_ON);
+    kiln_txn_abort(txn);
+    return status;
+}
+
 static void
 documents_keep_the_first_format_until_the_last_upgrade(void)
 {
@@ -80,6 +95,7 @@ documents_keep_the_first_format_until_the_last_upgrade(void)
     CHECK_STR(stored(sim, "{\"n\":\"7\",\"d\":-0.0}"), "{\"n\":7,\"d\":{\"$double\":\"-0\"}}");
     for (size_t i = 0; i < sizeof(refused) / sizeof(*refused); i++)
         CHECK_MSG(strstr(stored(sim, refused[i]), "node 3") != NULL, "%s", refused[i]);
+    CHECK_EQ(compression_try(sim), KILN_VERSION);
 
     sim_host_halt(&sim->hosts[2], SIM_KILL);
     sim_run_for(sim, 20 * SIM_SECOND);
@@ -89,6 +105,7 @@ documents_keep_the_first_format_until_the_last_upgrade(void)
     sim_host_start(&sim->hosts[2]);
     sim_run_for(sim, 5 * SIM_SECOND);
     CHECK_STR(stored(sim, nulls), nulls);
+    CHECK_OK(compression_try(sim));
     for (size_t i = 0; i < sizeof(refused) / sizeof(*refused); i++)
         CHECK_STR(stored(sim, refused[i]), refused[i]);
     sim_close(sim);

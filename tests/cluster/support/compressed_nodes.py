@@ -13,7 +13,7 @@ cluster = Cluster(Node("a", *OPTIONS, new=True))
 
 
 def text(n):
-    return f"order {n * 7919 % 100003} was shipped to the customer by the usual carrier; " * 4
+    return f"order {n * 7919 % 100003} was shipped to the customer by the usual carrier." * 4
 
 
 def fill(name, *options):
@@ -115,7 +115,7 @@ def check_backups_and_exports():
     subprocess.run([BIN + "/kiln", "import", cluster.url("imported")], check=True, input=export)
     verify("imported", partitions("imported", 2))
     keys = kiln("dump", cluster.url("shop"), "k")
-    kiln("load", cluster.url("imported"), "loaded", "--compress", text=keys)
+    kiln("load", cluster.url("imported"), "loaded", "--create", "--compress", text=keys)
     kiln("container", "define", cluster.url("imported"), "defined", "--compress")
     kiln("compress", cluster.url("imported"), "created", "--create")
     assert compressed("imported") == ["created", "defined", "k", "loaded", "notes"]

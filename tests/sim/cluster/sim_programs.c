@@ -112,6 +112,23 @@ out:
     return rc;
 }
 
+/* Enough for a dictionary.  Only digests and kiln_check read these values. */
+static ftk_status
+texts_put(struct sim *sim, kiln_txn *txn, kiln_coll coll)
+{
+    char text[600];
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t left = 24; left > 0 && rc == FTK_OK; left--) {
+        uint32_t n = sim_below(sim, 64);
+
+        for (size_t at = 0; at + 21 <= sizeof(text); at += 20)
+            snprintf(text + at, 21, "item %05u is sent; ", (uint16_t)sim_below(sim, 300));
+        rc = kiln_put(txn, coll, &n, sizeof(n), text, strlen(text), 0);
+    }
+    return rc;
+}
+
 static ftk_status
 compression_change(struct sim *sim, kiln_txn *txn)
 {
@@ -121,6 +138,10 @@ compression_change(struct sim *sim, kiln_txn *txn)
     ftk_status rc;
 
     if (sim_chance(sim, 2)) {
+        FTK_TRY(kiln_coll_open(txn, "texts", KILN_COLL_CREATE, &number));
+        FTK_TRY(kiln_coll_compress(txn, number, mode));
+        rc = texts_put(sim, txn, number);
+    } else if (sim_chance(sim, 2)) {
         FTK_TRY(kiln_coll_open(txn, "values", KILN_COLL_CREATE, &number));
         rc = kiln_coll_compress(txn, number, mode);
     } else {
