@@ -466,6 +466,7 @@ struct node {
     struct {
         char address[MEMBERS_ADDRESS_MAX];
         uint64_t dial_ms; /* not before */
+        uint64_t kept_ms; /* until then, no other address takes its place */
         bool wanted, answered;
         struct member member;
         char refusal[FTK_ERROR_TEXT_MAX]; /* not empty: the answer is that the secrets differ */

@@ -20,6 +20,7 @@ enum {
     SILENCE_ELECTIONS = 5,   /* a link that brings nothing for so long is dead */
     UNWANTED_ELECTIONS = 20, /* until a link that this node dialed, and no longer wants, ends */
     REFUSED_ELECTIONS = 4,   /* until one who has refused is dialed again */
+    IDENTIFY_ELECTIONS = 4,  /* for which one new node is asked, and no other */
     BACKLOG_MAX = 16u << 20, /* bytes; frames beyond it are lost */
     BUFFER_KEPT = 1u << 20,  /* capacity that an empty buffer may keep */
 };
@@ -322,7 +323,11 @@ node_identify(struct node *node, const char *peer_address, struct member *member
 
     FTK_ASSERT(members_address_is_sound(peer_address));
     if (strcmp(node->identify.address, peer_address) != 0) {
+        node__clock(node);
+        if (node->now_ms < node->identify.kept_ms)
+            return FTK_ANSWER(FTK_WOULDBLOCK, "another node is being added");
         memset(&node->identify, 0, sizeof(node->identify));
+        node->identify.kept_ms = node->now_ms + IDENTIFY_ELECTIONS * node->options.election_ms;
         snprintf(node->identify.address, sizeof(node->identify.address), "%s", peer_address);
         for (struct node_link *link = node->links; link != NULL; link = link->next) {
             if (link->identifies)

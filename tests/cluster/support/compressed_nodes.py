@@ -112,7 +112,8 @@ def check_backups_and_exports():
     cluster.manage("create", "imported", "--partitions", 2, "--copies", 1)
     export = subprocess.run([BIN + "/kiln", "export", cluster.url("parts")], check=True,
                             stdout=subprocess.PIPE).stdout
-    subprocess.run([BIN + "/kiln", "import", cluster.url("imported")], check=True, input=export)
+    subprocess.run([BIN + "/kiln", "import", cluster.url("imported")], check=True, input=export,
+                   stdout=subprocess.DEVNULL)
     verify("imported", partitions("imported", 2))
     keys = kiln("dump", cluster.url("shop"), "k")
     kiln("load", cluster.url("imported"), "loaded", "--create", "--compress", text=keys)

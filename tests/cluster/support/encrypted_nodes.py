@@ -172,6 +172,14 @@ def check_a_wrong_key_is_refused_and_changes_nothing():
     node.stop()
 
 
+def asks_to_join(cluster, node):
+    """The leader asks one new node at a time, but two operators must not starve each other."""
+    own = dict(line.split(":", 1) for line in node.ask("KILN.NODE").decode().split())
+    reply = cluster.nodes[0].ask("KILN.CLUSTER", "JOIN", own["uuid"], own["peer_address"],
+                                 own["client_address"])
+    return isinstance(reply, int)
+
+
 def check_a_node_with_another_key_does_not_join():
     cluster = Cluster(Node("first", *OLD, *fallback(NEW), new=True))
     plain = Cluster(Node("keyless", new=True))
@@ -186,8 +194,10 @@ def check_a_node_with_another_key_does_not_join():
         assert leader.ask("KILN.CLUSTER", "STATUS").count(b"member ") == 1
         expect(node.ask("KILN.NODE"), "id:0")
         node.stop()
-    cluster.add(second := Node("second", *NEW, *fallback(OLD)))
-    cluster.add(Node("third", *OLD, *fallback(NEW)))
+    second, third = Node("second", *NEW, *fallback(OLD)), Node("third", *OLD, *fallback(NEW))
+    soon(lambda: any([asks_to_join(cluster, second), asks_to_join(cluster, third)]), 20)
+    cluster.add(second)
+    cluster.add(third)
     second.stop()
     second.start(*NEW)  # too early
     soon(lambda: "has a key that" in second.log() and "has a key that" in cluster.nodes[0].log())
@@ -291,6 +301,7 @@ def golden_record(archive):
 def check_golden():
     archive = os.environ["KILN_SRC"] + "/tests/golden/node_encrypted1/node.tar.gz"
     subprocess.run(["tar", "-xzf", archive], check=True)
+    assert open("node1/db/data.kdb", "rb").read()[8] == 8  # a format that earlier releases refuse
     cluster = Cluster(Node("node1", *OLD))
     for name in ("shop", "parts"):
         assert notes(cluster, name) == 100

@@ -6,6 +6,7 @@
  * inside its transactions, and while a commit waits, so any fault can occur there.
  */
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "engine/changes/changes_internal.h"
 #include "tests/sim/cluster/sim_database.h"
@@ -134,12 +135,15 @@ compression_change(struct sim *sim, kiln_txn *txn)
 {
     static const uint32_t modes[] = {KILN_COMPRESS_ON, KILN_COMPRESS_ON, KILN_COMPRESS_RETRAIN,
                                      KILN_COMPRESS_OFF};
+    kiln_compression_info info = KILN_COMPRESSION_INFO_INIT;
     uint32_t mode = modes[sim_below(sim, 4)], number;
     ftk_status rc;
 
     if (sim_chance(sim, 2)) {
         FTK_TRY(kiln_coll_open(txn, "texts", KILN_COLL_CREATE, &number));
         FTK_TRY(kiln_coll_compress(txn, number, mode));
+        FTK_TRY(kiln_coll_compression(txn, number, KILN_MEASURE_NONE, &info));
+        sim->dictionaries += info.dictionary_bytes > 0;
         rc = texts_put(sim, txn, number);
     } else if (sim_chance(sim, 2)) {
         FTK_TRY(kiln_coll_open(txn, "values", KILN_COLL_CREATE, &number));

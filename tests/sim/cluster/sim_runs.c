@@ -444,6 +444,7 @@ sim_run(const struct sim_plan *plan, struct sim_totals *totals)
     totals->runs++;
     totals->time += sim->now;
     totals->hash = sim->hash;
+    totals->dictionaries += sim->dictionaries;
     for (int i = 0; i < SIM_COUNTERS; i++)
         totals->counters[i] += sim->counters[i];
     sim_close(sim);

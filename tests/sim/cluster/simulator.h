@@ -395,6 +395,7 @@ struct sim {
     uint64_t now, order, hash;
     struct ftk_buffer events; /* a heap */
     uint64_t counters[SIM_COUNTERS];
+    uint64_t dictionaries; /* writes that have found one of compression */
     bool tracing, traces_frames, keeps_lines;
     bool calm;                 /* no fault begins, and no frame is mangled */
     bool cramps;               /* some host has been cramped */
@@ -622,6 +623,7 @@ void sim_finish(struct sim *sim); /* heal, and check all that is checked at the 
 struct sim_totals {
     uint64_t runs, time, hash; /* hash: of the last run */
     uint64_t counters[SIM_COUNTERS];
+    uint64_t dictionaries;
     double seconds; /* of this thread on a processor */
 };
 /* A whole run.  false: it has failed, and has printed why and how it is replayed. */

@@ -292,12 +292,52 @@ partitions_that_skip_states_converge(void)
     shop_close();
 }
 
+static int
+compressed_count(uint32_t partition)
+{
+    int count = 0;
+
+    for (const char *at = run(partition, "SCHEMA"); (at = strstr(at, "compressed")) != NULL; at++)
+        count++;
+    return count;
+}
+
+static void
+compression_needs_an_upgrade_and_reaches_a_partition_that_skips_states(void)
+{
+    struct batch batch;
+    struct ftk_buffer next = {0};
+
+    shop_open("CONTAINER c KEYCOMPRESS k OFF COMPRESS c OFF");
+    CHECK_EQ(shop.bytes.bytes[0], 1); /* the format */
+    batch = batch_of("KEYCOMPRESS k ON");
+    CHECK_OK(schema_change_begin(&shop.state, &batch, 99, &next));
+    CHECK(schema_change_needs_upgrade(&shop.state, ftk_buffer_span(&next)));
+    ftk_buffer_release(&next);
+    CHECK(has(run(0, "KEYPUT k %d v", key_in(0, 0)), "+OK"));
+    CHECK_OK(begin("COMPRESS c ON KEYCOMPRESS k ON"));
+    CHECK_OK(apply(ALL));
+    end(FTK_TIMEOUT);
+    CHECK_OK(apply(ALL));
+    CHECK_EQ(compressed_count(0), 0);
+    CHECK_OK(alter("COMPRESS c ON KEYCOMPRESS j ON KEYCOMPRESS k ON"));
+    CHECK(shop.bytes.bytes[0] == 3 && compressed_count(0) == 2 && compressed_count(1) == 1);
+    CHECK(has(run(1, "KEYPUT k %d v", key_in(1, 0)), "+OK"));
+    CHECK_EQ(compressed_count(1), 2);
+    CHECK_OK(alter_on(2, "COMPRESS c RETRAIN KEYCOMPRESS j OFF"));
+    CHECK_OK(alter_on(2, "KEYCOMPRESS k OFF"));
+    CHECK_OK(apply(ALL));
+    CHECK(compressed_count(0) == 1 && compressed_count(1) == 1);
+    shop_close();
+}
+
 static void
 a_damaged_state_is_refused_or_consistent(void)
 {
     struct partition_schema schema;
 
-    shop_open("CONTAINER c FIELD g group FIELD k text PARTITIONKEY c k INDEX c i g.k:fold,-k");
+    shop_open("CONTAINER c FIELD g group FIELD k text PARTITIONKEY c k INDEX c i g.k:fold,-k "
+              "COMPRESS c ON KEYCOMPRESS k ON");
     for (size_t at = 0; at < shop.bytes.size; at++) {
         struct ftk_span truncated = {shop.bytes.bytes, at};
 
@@ -323,4 +363,5 @@ TEST_MAIN("partition_schema", TEST(a_partition_takes_only_its_own),
           TEST(a_change_that_fails_in_one_partition_is_undone_in_all),
           TEST(a_partition_that_missed_a_drop_loses_no_new_record),
           TEST(partitions_that_skip_states_converge),
+          TEST(compression_needs_an_upgrade_and_reaches_a_partition_that_skips_states),
           TEST(a_damaged_state_is_refused_or_consistent))
