@@ -44,13 +44,14 @@ struct dictionary_id {
     uint32_t size; /* 0: there is none */
     uint64_t hash;
 };
+bool dictionary_is(struct dictionary_id id, struct ftk_span bytes);
 
 /* The state row, decoded. */
 struct compress_state {
     kiln_coll coll;
     bool on;
     uint8_t method;
-    uint64_t generation, train_keys;
+    uint64_t sequence, generation, train_keys;
     struct dictionary_id dictionaries[METHODS]; /* by method */
     struct bound bare_low, bare_high, pass_next, pass_end;
 };
@@ -81,6 +82,7 @@ ftk_status store_row_read(kiln_txn *txn, uint32_t store, kiln_coll coll, uint8_t
                           struct ftk_buffer *out);
 /* The next collection above *coll_inout that has a row in this store.  FTK_NOTFOUND at the end. */
 ftk_status store_coll_next(kiln_txn *txn, uint32_t store, kiln_coll *coll_inout);
+ftk_status state_decode(struct ftk_span row, kiln_coll coll, struct compress_state *state);
 /* Both read the other store if the first is damaged.  A missing row is FTK_CORRUPT. */
 ftk_status state_read(kiln_txn *txn, kiln_coll coll, struct compress_state *state_out);
 ftk_status dictionary_read(kiln_txn *txn, const struct compress_state *state, uint8_t method,

@@ -2,11 +2,12 @@
 /*
  * engine/db/compress_mend.c -- compressed collections after a rescue has copied their stored bytes.
  *
- * A lost row is restored from the other store.  If the catalog was damaged, values and the stores'
+ * The newest copy of a state wins.  If the catalog was damaged, values and the stores'
  * rows may lie in *unplaced* collections, whose names are lost.  A collection without a state then
  * *adopts* the first state that is found anywhere, and with which all its values can be unpacked.
  */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "engine/db/compress_internal.h"
@@ -14,7 +15,8 @@
 /* A state row, in a store or in an unplaced collection. */
 struct candidate {
     kiln_coll source, coll;
-    uint32_t logged; /* 1: the source has the log's writes, which are newer than any page */
+    uint64_t sequence;
+    bool in_store;
 };
 
 struct mend {
@@ -74,32 +76,22 @@ out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
-/* Write the state and each dictionary that one store has intact to both.  Forget the others. */
 static ftk_status
-rows_mend(kiln_txn *txn, struct compress_state *state)
+candidate_add(struct mend *mend, const struct tree *source, kiln_coll coll)
 {
-    struct ftk_buffer bytes = {0};
-    ftk_status rc = FTK_OK;
+    struct ftk_buffer row = {0};
+    struct compress_state state;
+    ftk_status rc;
 
-    for (unsigned i = METHOD_DICTIONARY; i < METHODS; i++) {
-        const uint8_t method = (uint8_t)i;
-
-        rc = state->dictionaries[method].size > 0 ? dictionary_read(txn, state, method, &bytes)
-                                                  : FTK_CORRUPT;
-        if (rc == FTK_CORRUPT && method == state->method) {
-            state->method = METHOD_ZSTD;
-            state->train_keys = 0;
-        }
-        if (rc == FTK_CORRUPT)
-            rc = dictionary_delete(txn, state, method);
-        else if (rc == FTK_OK)
-            rc = dictionary_write(txn, state, method, ftk_buffer_span(&bytes));
-        FTK_TRY(rc);
-    }
-    rc = state_write(txn, state);
+    FTK_TRY(row_read(mend->txn, source, coll, ROW_STATE, &row));
+    FTK_TRY(state_decode(ftk_buffer_span(&row), coll, &state));
+    ftk_buffer_add(&mend->candidates,
+                   &(struct candidate){source->id, coll, state.sequence, source->reserved},
+                   sizeof(struct candidate));
+    rc = ftk_buffer_status(&mend->candidates);
 out:
-    ftk_buffer_release(&bytes);
-    return rc;
+    ftk_buffer_release(&row);
+    return rc == FTK_CORRUPT ? FTK_OK : rc;
 }
 
 static ftk_status
@@ -107,31 +99,36 @@ candidates_add(void *context, kiln_coll coll, const struct tree *listed, const u
                size_t name_size)
 {
     struct mend *mend = context;
-    const size_t prefix = strlen(mend->unplaced_prefix);
-    const bool logged = name_size > prefix + 4 && memcmp(name + prefix, "log.", 4) == 0;
-    struct tree tree = *listed;
     kiln_cursor *cursor = NULL;
-    struct node_entry entry;
+    struct tree *tree;
     kiln_slice key;
     ftk_status rc;
 
+    (void)listed;
     if (!extension_name_is_engines(name, name_size) && !is_unplaced(mend, name, name_size))
         return FTK_OK;
-    FTK_TRY(cursor_open_tree(mend->txn, &tree, 0, &cursor));
+    FTK_TRY(txn_tree(mend->txn, coll, &tree));
+    FTK_TRY(cursor_open_tree(mend->txn, tree, 0, &cursor));
     while ((rc = cursor_next(cursor)) == FTK_OK) {
         FTK_TRY(cursor_item(cursor, &key, NULL));
-        cursor_entry(cursor, &entry);
         if (key.size != ROW_KEY_BYTES || ((const uint8_t *)key.data)[4] >= METHODS)
             break;
-        if (((const uint8_t *)key.data)[4] == ROW_STATE &&
-            (entry.large || entry.value_size > STATE_BOUNDS))
-            ftk_buffer_add(&mend->candidates,
-                           &(struct candidate){coll, ftk_get_be32(key.data), logged},
-                           sizeof(struct candidate));
+        if (((const uint8_t *)key.data)[4] == ROW_STATE)
+            FTK_TRY(candidate_add(mend, tree, ftk_get_be32(key.data)));
     }
 out:
     cursor_close(cursor);
-    return rc == FTK_NOTFOUND || rc == FTK_OK ? ftk_buffer_status(&mend->candidates) : rc;
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+static int
+newest_first(const void *left, const void *right)
+{
+    const struct candidate *a = left, *b = right;
+
+    if (a->sequence != b->sequence)
+        return a->sequence > b->sequence ? -1 : 1;
+    return (a->source > b->source) - (a->source < b->source);
 }
 
 static struct candidate
@@ -150,25 +147,60 @@ candidates_count(const struct mend *mend)
 }
 
 static ftk_status
-rows_copy(const struct mend *mend, struct candidate from)
+candidate_read(const struct mend *mend, struct candidate from, uint8_t row, struct ftk_buffer *out)
 {
-    struct ftk_buffer bytes = {0};
     struct tree *source;
+    const ftk_status rc = txn_tree(mend->txn, from.source, &source);
+
+    return rc != FTK_OK ? rc : row_read(mend->txn, source, from.coll, row, out);
+}
+
+/* Store a dictionary that any source has intact.  If there is none, the state forgets it. */
+static ftk_status
+dictionary_restore(const struct mend *mend, struct compress_state *state, uint8_t method,
+                   struct ftk_buffer *bytes)
+{
+    const struct dictionary_id id = state->dictionaries[method];
+
+    for (size_t i = 0; i < candidates_count(mend) && id.size > 0; i++) {
+        const struct candidate from = candidate_at(mend, i);
+        const ftk_status rc = from.coll == mend->tried.coll
+                                  ? candidate_read(mend, from, method, bytes)
+                                  : FTK_NOTFOUND;
+
+        if (rc == FTK_OK && dictionary_is(id, ftk_buffer_span(bytes)))
+            return dictionary_write(mend->txn, state, method, ftk_buffer_span(bytes));
+        if (rc != FTK_OK && rc != FTK_NOTFOUND && rc != FTK_CORRUPT)
+            return rc;
+    }
+    if (method == state->method) {
+        state->method = METHOD_ZSTD;
+        state->train_keys = 0;
+    }
+    return dictionary_delete(mend->txn, state, method);
+}
+
+/* Give the collection the state and the dictionaries of mend->tried, in both stores. */
+static ftk_status
+rows_restore(const struct mend *mend)
+{
+    struct ftk_buffer row = {0}, bytes = {0};
+    struct compress_state state;
     ftk_status rc;
 
-    FTK_TRY(txn_tree(mend->txn, from.source, &source));
-    for (unsigned row = 0; row < METHODS; row++) {
-        rc = row_read(mend->txn, source, from.coll, (uint8_t)row, &bytes);
-        if (rc == FTK_OK)
-            rc = row_write(mend->txn, mend->tree->id, (uint8_t)row, ftk_buffer_span(&bytes));
-        FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
-    }
+    FTK_TRY(candidate_read(mend, mend->tried, ROW_STATE, &row));
+    FTK_TRY(state_decode(ftk_buffer_span(&row), mend->tree->id, &state));
+    for (unsigned method = METHOD_DICTIONARY; method < METHODS; method++)
+        FTK_TRY(dictionary_restore(mend, &state, (uint8_t)method, &bytes));
+    state.sequence--; /* so that an intact row stays as it is */
+    rc = state_write(mend->txn, &state);
 out:
+    ftk_buffer_release(&row);
     ftk_buffer_release(&bytes);
     return rc;
 }
 
-/* FTK_CORRUPT: the candidate does not fit.  Its dictionaries may lie in other sources. */
+/* FTK_CORRUPT: the candidate does not fit. */
 static ftk_status
 candidate_try(kiln_txn *txn, void *context)
 {
@@ -178,10 +210,7 @@ candidate_try(kiln_txn *txn, void *context)
     struct compressed *open;
     ftk_status rc;
 
-    for (size_t i = 0; i < candidates_count(mend); i++)
-        if (candidate_at(mend, i).coll == mend->tried.coll)
-            FTK_TRY(rows_copy(mend, candidate_at(mend, i)));
-    FTK_TRY(rows_copy(mend, mend->tried));
+    FTK_TRY(rows_restore(mend));
     FTK_TRY(txn_tree(txn, mend->tree->id, &mend->tree));
     mend->tree->flags |= CATALOG_COMPRESSED; /* the header is marked only if it fits */
     FTK_TRY(compressed_open(txn, mend->tree, &open));
@@ -197,18 +226,16 @@ out:
     return rc;
 }
 
-/* A collection with a name tries only its own states.  Its flag may be from an older catalog, so
- * it tries them without the flag too.  FTK_CORRUPT: none fits. */
+/* A collection with a name tries only its own states.  FTK_CORRUPT: none fits. */
 static ftk_status
 state_adopt(struct mend *mend)
 {
     const bool unplaced = is_unplaced(mend, mend->name, strlen(mend->name));
-    const size_t count = candidates_count(mend);
     ftk_status rc = FTK_CORRUPT;
 
-    for (size_t i = 0; i < 2 * count && rc == FTK_CORRUPT; i++) {
-        mend->tried = candidate_at(mend, i % count);
-        if (mend->tried.logged == (i < count) && mend->tried.source != mend->tree->id &&
+    for (size_t i = 0; i < candidates_count(mend) && rc == FTK_CORRUPT; i++) {
+        mend->tried = candidate_at(mend, i);
+        if (mend->tried.source != mend->tree->id &&
             (unplaced || mend->tried.coll == mend->tree->id))
             rc = txn_statement(mend->txn, candidate_try, mend);
     }
@@ -232,29 +259,46 @@ out:
     return rc;
 }
 
+/* Restore the newest state of the collection, if it is certain that it applies.  Otherwise leave it
+ * to state_adopt: an older catalog may lack the flag, and a lost layer may revive a deleted row. */
+static ftk_status
+state_restore(struct mend *mend)
+{
+    uint32_t in_stores = 0;
+    bool found = false;
+
+    for (size_t i = candidates_count(mend); i-- > 0;) {
+        if (candidate_at(mend, i).coll == mend->tree->id) {
+            mend->tried = candidate_at(mend, i);
+            in_stores += mend->tried.in_store;
+            found = true;
+        }
+    }
+    if (!found || (in_stores < COMPRESS_STORES && !tree_is_compressed(mend->tree)))
+        return FTK_ANSWER(FTK_CORRUPT, "the collection has no certain state");
+    return rows_restore(mend);
+}
+
 static ftk_status
 coll_mend(void *context, kiln_coll coll, const struct tree *listed, const uint8_t *name,
           size_t name_size)
 {
     struct mend *mend = context;
-    struct compress_state state;
     ftk_status rc;
 
     if ((listed->flags & CATALOG_KEYS_ONLY) || extension_name_is_engines(name, name_size))
         return FTK_OK;
     (void)snprintf(mend->name, sizeof(mend->name), "%.*s", (int)name_size, (const char *)name);
     FTK_TRY(txn_tree(mend->txn, coll, &mend->tree));
-    rc = state_read(mend->txn, coll, &state);
-    if (rc == FTK_CORRUPT && (rc = state_adopt(mend)) == FTK_OK)
-        rc = state_read(mend->txn, coll, &state);
+    rc = state_restore(mend);
+    if (rc == FTK_CORRUPT)
+        rc = state_adopt(mend);
     if (rc == FTK_CORRUPT) {
         rc = tree_is_compressed(mend->tree) ? coll_abandon(mend) : FTK_OK;
         goto out;
     }
     FTK_TRY(rc);
-    /* A collection that was made again from the log lacks the flag. */
     FTK_TRY(coll_compressed_set(mend->txn, mend->tree, true));
-    FTK_TRY(rows_mend(mend->txn, &state));
     rc = values_mend(mend);
 out:
     return rc;
@@ -285,6 +329,9 @@ compress_mend(kiln_txn *txn, const char *unplaced_prefix, const struct extension
     ftk_status rc;
 
     FTK_TRY(coll_each(txn, candidates_add, &mend));
+    if (mend.candidates.size > 0)
+        qsort(mend.candidates.bytes, candidates_count(&mend), sizeof(struct candidate),
+              newest_first);
     if (mend.candidates.size > 0 || atomic_load(&txn->db->compression.used))
         FTK_TRY(coll_each(txn, coll_mend, &mend));
     for (uint32_t store = 0; store < COMPRESS_STORES; store++)

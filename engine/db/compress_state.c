@@ -145,7 +145,7 @@ bound_decode(struct ftk_reader *reader, struct bound *bound)
     }
 }
 
-static ftk_status
+ftk_status
 state_decode(struct ftk_span row, kiln_coll coll, struct compress_state *state)
 {
     struct ftk_reader reader = {.left = row};
@@ -154,6 +154,7 @@ state_decode(struct ftk_span row, kiln_coll coll, struct compress_state *state)
     state->coll = coll;
     state->on = (head & 1) != 0;
     state->method = (uint8_t)(head >> 8 * STATE_METHOD);
+    state->sequence = head >> 8 * STATE_SEQUENCE;
     state->generation = ftk_reader_u64(&reader);
     state->train_keys = ftk_reader_u64(&reader);
     memset(state->dictionaries, 0, sizeof(state->dictionaries));
@@ -165,8 +166,7 @@ state_decode(struct ftk_span row, kiln_coll coll, struct compress_state *state)
     bound_decode(&reader, &state->bare_high);
     bound_decode(&reader, &state->pass_next);
     bound_decode(&reader, &state->pass_end);
-    if (ftk_reader_ended(&reader) && (head & 0xfe) == 0 && head >> 8 * STATE_RESERVED == 0 &&
-        state_is_sound(state))
+    if (ftk_reader_ended(&reader) && (head & 0xfe) == 0 && state_is_sound(state))
         return FTK_OK;
     return FTK_FAIL(FTK_CORRUPT, "collection %u: the state of its compression is malformed", coll);
 }
@@ -175,7 +175,8 @@ static void
 state_encode(const struct compress_state *state, struct ftk_buffer *row)
 {
     FTK_ASSERT(state_is_sound(state));
-    ftk_buffer_u64(row, (uint64_t)state->on | (uint64_t)state->method << 8 * STATE_METHOD);
+    ftk_buffer_u64(row, (uint64_t)state->on | (uint64_t)state->method << 8 * STATE_METHOD |
+                            (state->sequence + 1) << 8 * STATE_SEQUENCE);
     ftk_buffer_u64(row, state->generation);
     ftk_buffer_u64(row, state->train_keys);
     for (unsigned method = METHOD_DICTIONARY; method < METHODS; method++) {
@@ -298,6 +299,12 @@ state_read(kiln_txn *txn, kiln_coll coll, struct compress_state *state_out)
     return rc;
 }
 
+bool
+dictionary_is(struct dictionary_id id, struct ftk_span bytes)
+{
+    return bytes.size == id.size && ftk_checksum(bytes.bytes, bytes.size, 0) == id.hash;
+}
+
 ftk_status
 dictionary_read(kiln_txn *txn, const struct compress_state *state, uint8_t method,
                 struct ftk_buffer *out)
@@ -307,8 +314,7 @@ dictionary_read(kiln_txn *txn, const struct compress_state *state, uint8_t metho
 
     for (uint32_t store = 0; store < COMPRESS_STORES && is_damage(rc); store++) {
         rc = store_row_read(txn, store, state->coll, method, out);
-        if (rc == FTK_OK &&
-            (out->size != id.size || ftk_checksum(out->bytes, out->size, 0) != id.hash))
+        if (rc == FTK_OK && !dictionary_is(id, ftk_buffer_span(out)))
             rc = FTK_NOTFOUND;
     }
     if (rc == FTK_NOTFOUND)

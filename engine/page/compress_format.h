@@ -48,7 +48,7 @@ enum { COMPRESS_STORES = 2, ROW_KEY_BYTES = 5, ROW_STATE = 0 };
  * OFFSET SIZE FIELD         MEANING
  *      0    1 on            1: compression is on; 0: it is being turned off
  *      1    1 method        for new values: METHOD_ZSTD, or a dictionary
- *      2    6 reserved      0
+ *      2    6 sequence      grows with each write, so that a rescue finds the newest copy
  *      8    8 generation    grows with each change of the mode and each training
  *     16    8 train_keys    a training is due at so many keys; 0: it was asked for; all ones: never
  *     24   72 dictionaries  for 2 to 7: size (4), XXH3-64 of the bytes (8); zeros: there is none
@@ -59,7 +59,7 @@ enum { COMPRESS_STORES = 2, ROW_KEY_BYTES = 5, ROW_STATE = 0 };
 enum {
     STATE_ON = 0,
     STATE_METHOD = 1,
-    STATE_RESERVED = 2,
+    STATE_SEQUENCE = 2,
     STATE_GENERATION = 8,
     STATE_TRAIN_KEYS = 16,
     STATE_DICTIONARIES = 24,

@@ -342,7 +342,7 @@ is_unplaced(const struct pair *pair, const struct pair *stored)
 
     for (const struct pair *other = got->pairs; other < got->pairs + got->count; other++)
         if ((other->kind == 'L' || other->kind == 'U') && other->key_hash == pair->key_hash &&
-            (other->value_hash == pair->value_hash ||
+            (other->value_hash == pair->value_hash || (test_compresses && pair->kind == 'p') ||
              (stored != NULL && pair->key[0] == 'g' && other->value_hash == stored->value_hash)))
             return true;
     return false;
@@ -358,7 +358,8 @@ was_there(const struct sample *sample, const struct pair *pair)
          state++)
         for (size_t i = 0; i < state->count; i++)
             if (state->pairs[i].key_hash == pair->key_hash &&
-                state->pairs[i].value_hash == pair->value_hash)
+                (state->pairs[i].value_hash == pair->value_hash ||
+                 (test_compresses && state->pairs[i].kind == 'p'))) /* it was unpacked */
                 return true;
     return false;
 }
