@@ -72,6 +72,20 @@ clone_keep(void *clones_inout, struct simdisk *disk, uint64_t step)
     clones->at[clones->count++] = simdisk_clone(disk, step);
 }
 
+/* A power cut may also destroy the sector that is being written. */
+static void
+written_slot_destroy(struct simdisk *before, struct simdisk *disk)
+{
+    for (uint64_t offset = 0; offset <= SLOT_BYTES; offset += SLOT_BYTES) {
+        uint64_t checksums[2];
+
+        REQUIRE(simdisk_peek(before, "/" LOG_KEY_FILE, offset, &checksums[0], 8));
+        REQUIRE(simdisk_peek(disk, "/" LOG_KEY_FILE, offset, &checksums[1], 8));
+        if (checksums[0] != checksums[1])
+            REQUIRE(simdisk_flip(disk, "/" LOG_KEY_FILE, offset + 60, 1));
+    }
+}
+
 /* With one slot damaged beforehand, only the order of the two writes protects the key. */
 static void
 a_crash_during_a_change_leaves_the_key_under_one_of_the_secrets(void)
@@ -81,6 +95,7 @@ a_crash_during_a_change_leaves_the_key_under_one_of_the_secrets(void)
         struct clones clones = {0};
 
         (void)simdisk_flip(disk, "/" LOG_KEY_FILE, damaged * SLOT_BYTES + 50, 1);
+        clone_keep(&clones, disk, 0);
         simdisk_hook(disk, clone_keep, &clones);
         CHECK_OK(key_use(disk, new, &old, true));
         simdisk_hook(disk, NULL, NULL);
@@ -88,6 +103,8 @@ a_crash_during_a_change_leaves_the_key_under_one_of_the_secrets(void)
         for (size_t i = 0; i < clones.count * CRASHES; i++) {
             struct simdisk *after = simdisk_clone(clones.at[i / CRASHES], i);
 
+            if (i >= CRASHES && i % 2 == 0)
+                written_slot_destroy(clones.at[i / CRASHES - 1], after);
             simdisk_crash(after, i);
             CHECK_OK(key_use(after, new, &old, true));
             simdisk_crash(after, i);
