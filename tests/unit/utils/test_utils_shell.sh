@@ -127,6 +127,7 @@ check
 checkpoint
 compact
 settle
+compress c
 sql 'SELECT count(*) FROM p'
 backup all.backup
 backup info all.backup
