@@ -56,7 +56,7 @@ static char failure[FTK_ERROR_TEXT_MAX / 2]; /* empty after a successful load */
 
 struct ftk_zstd_dictionary {
     ZSTD_DDict *unpacking;
-    ZSTD_CDict *packing; /* made by the first pack */
+    ZSTD_CDict *packing; /* NULL until it is prepared */
     size_t size;
     uint8_t bytes[];
 };
@@ -118,6 +118,14 @@ out:
     return rc;
 }
 
+ftk_status
+ftk_zstd_dictionary_prepare(struct ftk_zstd_dictionary *dictionary)
+{
+    if (dictionary->packing == NULL)
+        dictionary->packing = lib.ZSTD_createCDict(dictionary->bytes, dictionary->size, LEVEL);
+    return dictionary->packing != NULL ? FTK_OK : no_memory();
+}
+
 void
 ftk_zstd_dictionary_free(struct ftk_zstd_dictionary *dictionary)
 {
@@ -128,12 +136,12 @@ ftk_zstd_dictionary_free(struct ftk_zstd_dictionary *dictionary)
     ftk_free(dictionary);
 }
 
-/* Fixed parameters take a tenth of the time of zstd's own search, and lose about one percent. */
+/* With fixed parameters it trains once.  zstd's own search trains and tests several times. */
 ftk_status
 ftk_zstd_train(const struct ftk_zstd_samples *samples, size_t capacity, struct ftk_buffer *out)
 {
     const ZDICT_fastCover_params_t parameters = {
-        .k = 512, .d = 8, .f = 18, .accel = 2, .zParams.compressionLevel = LEVEL};
+        .k = 512, .d = 6, .f = 18, .accel = 5, .zParams.compressionLevel = LEVEL};
     const size_t *sizes = (const size_t *)(const void *)samples->sizes.bytes;
     const unsigned count = (unsigned)(samples->sizes.size / sizeof(*sizes));
     size_t size;
@@ -197,22 +205,21 @@ block_of(const uint8_t *frame, size_t size)
 }
 
 ftk_status
-ftk_zstd_pack(struct ftk_zstd *zstd, struct ftk_zstd_dictionary *dictionary, struct ftk_span plain,
-              struct ftk_span *block_out)
+ftk_zstd_pack(struct ftk_zstd *zstd, const struct ftk_zstd_dictionary *dictionary,
+              struct ftk_span plain, struct ftk_span *block_out)
 {
     const size_t capacity = ZSTD_COMPRESSBOUND(plain.size);
     size_t size;
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(plain.size <= FTK_ZSTD_PLAIN_BYTES_MAX);
+    FTK_ASSERT(dictionary == NULL || dictionary->packing != NULL);
     *block_out = (struct ftk_span){NULL, 0};
     if (FTK_UNLIKELY(zstd->packer == NULL)) {
         FTK_TRY(ftk_zstd_load());
         zstd->packer = lib.ZSTD_createCCtx();
     }
-    if (dictionary != NULL && dictionary->packing == NULL)
-        dictionary->packing = lib.ZSTD_createCDict(dictionary->bytes, dictionary->size, LEVEL);
-    if (zstd->packer == NULL || (dictionary != NULL && dictionary->packing == NULL))
+    if (zstd->packer == NULL)
         FTK_TRY(no_memory());
     FTK_TRY(frame_reserve(zstd, capacity));
     if (dictionary != NULL)

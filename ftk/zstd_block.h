@@ -16,10 +16,12 @@ enum { FTK_ZSTD_PLAIN_BYTES_MAX = 64 << 10 };
 /* errors: FTK_UNSUPPORTED.  The other functions that can fail call it themselves. */
 ftk_status ftk_zstd_load(void);
 
-/* Any number of threads may unpack with a dictionary, while one at a time packs with it. */
+/* Any number of threads may use a dictionary. */
 struct ftk_zstd_dictionary;
 /* The bytes are copied.  errors: FTK_NOMEM, also for bytes that zstd rejects; FTK_UNSUPPORTED. */
 ftk_status ftk_zstd_dictionary_new(struct ftk_span bytes, struct ftk_zstd_dictionary **out);
+/* Call it before packing, on one thread at a time.  Repeating it does nothing.  errors: FTK_NOMEM. */
+ftk_status ftk_zstd_dictionary_prepare(struct ftk_zstd_dictionary *dictionary);
 void ftk_zstd_dictionary_free(struct ftk_zstd_dictionary *dictionary); /* NULL is fine */
 
 /* Samples lie one after the other in `bytes`; `sizes` is an array of size_t. */
@@ -40,7 +42,7 @@ void ftk_zstd_release(struct ftk_zstd *zstd);
 
 /* `dictionary` may be NULL.  The block is borrowed until the next call with `zstd`.  It is shorter
  * than `plain`, or empty if there is no gain.  errors: FTK_NOMEM, FTK_UNSUPPORTED. */
-ftk_status ftk_zstd_pack(struct ftk_zstd *zstd, struct ftk_zstd_dictionary *dictionary,
+ftk_status ftk_zstd_pack(struct ftk_zstd *zstd, const struct ftk_zstd_dictionary *dictionary,
                          struct ftk_span plain, struct ftk_span *block_out);
 /* Write exactly `size` bytes.  errors: FTK_CORRUPT (it is no block of that size), and as above. */
 ftk_status ftk_zstd_unpack(struct ftk_zstd *zstd, const struct ftk_zstd_dictionary *dictionary,

@@ -276,12 +276,6 @@ changes_older_member_set(struct changes *changes, uint32_t id)
     atomic_store_explicit(&changes->sink.older_member, id, memory_order_relaxed);
 }
 
-void
-changes_plain_member_set(struct changes *changes, uint32_t id)
-{
-    atomic_store_explicit(&changes->sink.plain_member, id, memory_order_relaxed);
-}
-
 ftk_status
 changes__limits_check(struct changes *changes, const kiln_txn *txn)
 {

@@ -134,9 +134,11 @@ struct compressed {
     struct compress_state state;
 };
 
+enum { PACK_THREADS_MAX = 4 }; /* for one batch, with the caller's */
+
 struct compress_txn {
     struct compressed *open;
-    struct ftk_zstd zstd;
+    struct ftk_zstd zstd, helpers[PACK_THREADS_MAX - 1];
     struct ftk_buffer entry;        /* a stored value, copied from its leaf */
     struct ftk_buffer block, piece; /* a piece as it is stored, and plain */
     struct ftk_buffer value;        /* the result of a peek, or what a put stores */
@@ -220,6 +222,11 @@ form_of(const struct compress_state *state, kiln_slice key)
 /* Write a value of up to PIECE_BYTES to `to`, which has room for one byte more. */
 ftk_status pack_short(struct compressed *open, enum form form, kiln_slice value, uint8_t *to,
                       size_t *size_out);
+
+/* The same for a batch, on several threads if it is long.  `memory` has room for the
+ * `bytes` of all values, and one more for each. */
+ftk_status pack_many(struct compressed *open, const struct logged_batch *batch, size_t bytes,
+                     uint8_t *memory, kiln_slice *stored_out);
 
 /* A value of any size.  Its bytes are those of `old`, with `bytes` over them from `offset` on.
  * With `stream` they come from there instead, and the form must not be FORM_COMPRESSED. */

@@ -104,6 +104,8 @@ compress_txn_free(kiln_txn *txn)
         compressed_free(open);
     }
     ftk_zstd_release(&memory->zstd);
+    for (size_t i = 0; i < PACK_THREADS_MAX - 1; i++)
+        ftk_zstd_release(&memory->helpers[i]);
     ftk_buffer_release(&memory->entry);
     ftk_buffer_release(&memory->block);
     ftk_buffer_release(&memory->piece);

@@ -106,6 +106,9 @@ refresh(struct compressed *open)
     FTK_TRY(state_read(txn, open->state.coll, &open->state));
     for (unsigned method = METHOD_DICTIONARY; method < METHODS; method++)
         FTK_TRY(dictionary_load(open, (uint8_t)method));
+    if (txn->write && open->state.on &&
+        open->state.method != METHOD_ZSTD) /* by one writer at a time */
+        FTK_TRY(ftk_zstd_dictionary_prepare(method_dictionary(open, open->state.method)));
     open->stamp = stamp_of(txn);
 out:
     return rc;

@@ -8,10 +8,12 @@
 #include <string.h>
 
 #include "engine/db/compress_internal.h"
+#include "ftk/cpus.h"
 #include "ftk/mem.h"
 
 enum {
     KEPT_BYTES = 16 << 20,
+    THREAD_BYTES_MIN = 64 << 10,    /* of a batch: less is not worth the start of a thread */
     WITH_DICTIONARY_BYTES_MIN = 12, /* shorter values cannot shrink */
     WITHOUT_DICTIONARY_BYTES_MIN = 48,
     BEFORE_DICTIONARY_BYTES_MIN = 2048,
@@ -19,10 +21,10 @@ enum {
 static_assert((int)PIECE_BYTES <= (int)FTK_ZSTD_PLAIN_BYTES_MAX, "a piece is one block");
 
 static ftk_status
-block_make(struct compressed *open, struct ftk_span plain, struct ftk_span *block_out)
+block_make(const struct compressed *open, struct ftk_zstd *zstd, struct ftk_span plain,
+           struct ftk_span *block_out)
 {
-    return ftk_zstd_pack(&open->txn->compress->zstd, method_dictionary(open, open->state.method),
-                         plain, block_out);
+    return ftk_zstd_pack(zstd, method_dictionary(open, open->state.method), plain, block_out);
 }
 
 static size_t
@@ -33,8 +35,9 @@ shortest_packed(const struct compressed *open)
     return train_is_near(open) ? BEFORE_DICTIONARY_BYTES_MIN : WITHOUT_DICTIONARY_BYTES_MIN;
 }
 
-ftk_status
-pack_short(struct compressed *open, enum form form, kiln_slice value, uint8_t *to, size_t *size_out)
+static ftk_status
+short_make(const struct compressed *open, struct ftk_zstd *zstd, enum form form, kiln_slice value,
+           uint8_t *to, size_t *size_out)
 {
     const uint64_t tag = (uint64_t)value.size << METHOD_BITS | open->state.method;
     struct ftk_span body = {NULL, 0};
@@ -43,7 +46,7 @@ pack_short(struct compressed *open, enum form form, kiln_slice value, uint8_t *t
 
     FTK_ASSERT(value.size <= PIECE_BYTES);
     if (form == FORM_COMPRESSED && value.size >= shortest_packed(open))
-        FTK_TRY(block_make(open, (struct ftk_span){value.data, value.size}, &body));
+        FTK_TRY(block_make(open, zstd, (struct ftk_span){value.data, value.size}, &body));
     if (body.size > 0 && ftk_varint_size(tag) + body.size <= value.size) {
         at = ftk_varint_put(at, tag);
     } else {
@@ -55,6 +58,91 @@ pack_short(struct compressed *open, enum form form, kiln_slice value, uint8_t *t
         memcpy(at, body.bytes, body.size);
     *size_out = (size_t)(at - to) + body.size;
 out:
+    return rc;
+}
+
+ftk_status
+pack_short(struct compressed *open, enum form form, kiln_slice value, uint8_t *to, size_t *size_out)
+{
+    return short_make(open, &open->txn->compress->zstd, form, value, to, size_out);
+}
+
+/* ---- batches --------------------------------------------------------------------------------- */
+
+/* One thread's share of a batch. */
+struct share {
+    const struct compressed *open;
+    const struct logged_batch *batch;
+    struct ftk_zstd *zstd;
+    size_t next, end;
+    uint8_t *to;
+    kiln_slice *stored;
+    struct ftk_thread thread;
+};
+
+static ftk_status
+share_pack(struct share *share)
+{
+    ftk_status rc = FTK_OK;
+
+    for (; share->next < share->end; share->next++) {
+        const size_t i = share->next;
+
+        FTK_TRY(short_make(share->open, share->zstd,
+                           form_of(&share->open->state, share->batch->keys[i]),
+                           share->batch->values[i], share->to, &share->stored[i].size));
+        share->stored[i].data = share->to;
+        share->to += share->stored[i].size;
+    }
+out:
+    return rc;
+}
+
+/* After an error the caller continues the share, and meets the error itself. */
+static void
+share_run(void *context)
+{
+    (void)share_pack(context);
+}
+
+static size_t
+shares_count(const kiln_db *db, size_t bytes)
+{
+    size_t count = bytes / THREAD_BYTES_MIN;
+
+    if (count < 2 || db->manual)
+        return 1;
+    count = count < PACK_THREADS_MAX ? count : PACK_THREADS_MAX;
+    return count < ftk_cpus() ? count : ftk_cpus();
+}
+
+ftk_status
+pack_many(struct compressed *open, const struct logged_batch *batch, size_t bytes, uint8_t *memory,
+          kiln_slice *stored_out)
+{
+    struct compress_txn *own = open->txn->compress;
+    const size_t count = shares_count(open->txn->db, bytes);
+    struct share shares[PACK_THREADS_MAX];
+    ftk_status rc = FTK_OK;
+
+    for (size_t n = 0, i = 0; n < count; n++) {
+        shares[n] = (struct share){open,
+                                   batch,
+                                   n == 0 ? &own->zstd : &own->helpers[n - 1],
+                                   i,
+                                   batch->count * (n + 1) / count,
+                                   memory,
+                                   .stored = stored_out};
+        for (; i < shares[n].end; i++)
+            memory += batch->values[i].size + 1;
+        if (n > 0)
+            (void)ftk_thread_start(&shares[n].thread, "kiln-zstd", share_run, &shares[n]);
+    }
+    for (size_t n = 0; n < count; n++) {
+        ftk_thread_join(&shares[n].thread);
+        if (rc == FTK_OK)
+            rc = share_pack(&shares[n]);
+    }
     return rc;
 }
 
@@ -128,7 +216,7 @@ piece_make(struct packer *packer, uint64_t index, struct ftk_span *piece_out)
     FTK_TRY(plain_get(packer->plain, index * PIECE_BYTES, piece_size(packer->plain->size, index),
                       packer->piece, piece_out));
     if (packer->compresses)
-        FTK_TRY(block_make(packer->open, *piece_out, &block));
+        FTK_TRY(block_make(packer->open, &packer->open->txn->compress->zstd, *piece_out, &block));
     if (block.size > 0)
         *piece_out = block;
 out:

@@ -77,6 +77,7 @@ dictionary_try(struct ftk_zstd *zstd, const struct ftk_zstd_samples *samples,
     ftk_status rc;
 
     FTK_TRY(ftk_zstd_dictionary_new(ftk_buffer_span(bytes), &dictionary));
+    FTK_TRY(ftk_zstd_dictionary_prepare(dictionary));
     for (size_t i = 0; i < count; i++) {
         sample.bytes += sample.size;
         memcpy(&sample.size, samples->sizes.bytes + i * sizeof(size_t), sizeof(size_t));

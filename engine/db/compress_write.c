@@ -60,18 +60,11 @@ slice_put(kiln_txn *txn, struct tree *tree, struct logged_batch slice, size_t by
 {
     kiln_slice *values = NULL;
     struct compressed *open;
-    uint8_t *to;
     ftk_status rc;
 
     FTK_TRY(compressed_open(txn, tree, &open));
     FTK_TRY(ftk_alloc(slice.count * (sizeof(*values) + 1) + bytes, (void **)&values));
-    to = (uint8_t *)(values + slice.count);
-    for (size_t i = 0; i < slice.count; i++) {
-        values[i].data = to;
-        FTK_TRY(pack_short(open, form_of(&open->state, slice.keys[i]), slice.values[i], to,
-                           &values[i].size));
-        to += values[i].size;
-    }
+    FTK_TRY(pack_many(open, &slice, bytes, (uint8_t *)(values + slice.count), values));
     slice.values = values;
     FTK_TRY(logged_put_many(txn, tree, &slice, done_out));
     train_note(open, tree, slice.count, bytes);

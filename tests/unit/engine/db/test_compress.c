@@ -59,6 +59,32 @@ a_bulk_builder_trains_and_the_close_converts_its_first_values(void)
 }
 
 static void
+a_long_batch_is_compressed_in_slices_on_several_threads(void)
+{
+    static uint8_t keys[LOAD][8], texts[LOAD][TEXT_BYTES];
+    static kiln_slice key_slices[LOAD], values[LOAD];
+    const kiln_options options = engine_options(KILN_CREATE | KILN_MEMORY | KILN_MANUAL_TASKS);
+    kiln_txn *txn;
+    kiln_db *db;
+
+    for (uint64_t i = 0; i < LOAD; i++) {
+        engine_key(LOAD - 1 - i, keys[i]);
+        compress_text(LOAD - 1 - i, texts[i], TEXT_BYTES);
+        key_slices[i] = (kiln_slice){keys[i], sizeof(keys[i])};
+        values[i] = (kiln_slice){texts[i], TEXT_BYTES};
+    }
+    OK(kiln_open(NULL, &options, &db));
+    txn = engine_begin(db, KILN_WRITE);
+    OK(kiln_coll_compress(txn, texts_coll(txn), KILN_COMPRESS_ON));
+    ftk_fault_arm(FTK_FAULT_THREAD, 2, 1); /* the caller then does that share */
+    OK(kiln_put_many(txn, texts_coll(txn), key_slices, values, LOAD, KILN_PUT_INSERT, NULL));
+    ftk_fault_disarm();
+    OK(kiln_txn_commit(txn));
+    texts_expect_compressed(db, LOAD);
+    OK(kiln_close(db));
+}
+
+static void
 a_conversion_leaves_full_pages_and_can_be_undone(void)
 {
     struct simdisk *disk = simdisk_new(NULL);
@@ -421,6 +447,7 @@ every_allocation_may_fail(void)
 
 TEST_MAIN("compress", TEST(a_load_compresses_itself_without_the_task),
           TEST(a_bulk_builder_trains_and_the_close_converts_its_first_values),
+          TEST(a_long_batch_is_compressed_in_slices_on_several_threads),
           TEST(a_conversion_leaves_full_pages_and_can_be_undone),
           TEST(a_conversion_ends_although_a_writer_outruns_it),
           TEST(unused_dictionaries_are_dropped),
