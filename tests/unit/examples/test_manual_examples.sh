@@ -49,6 +49,7 @@ expect() {
 expect c README.md
 expect c docs/queries.md
 expect c docs/client.md
+expect c docs/compression.md
 expect c docs/encryption.md
 for page in docs/guide.md docs/records.md; do
     expect c $page
