@@ -20,7 +20,7 @@ ftk_status ftk_zstd_load(void);
 struct ftk_zstd_dictionary;
 /* The bytes are copied.  errors: FTK_NOMEM, also for bytes that zstd rejects; FTK_UNSUPPORTED. */
 ftk_status ftk_zstd_dictionary_new(struct ftk_span bytes, struct ftk_zstd_dictionary **out);
-/* Call it before packing, on one thread at a time.  Repeating it does nothing.  errors: FTK_NOMEM. */
+/* Call it before packing, on one thread at a time.  It may be repeated.  errors: FTK_NOMEM. */
 ftk_status ftk_zstd_dictionary_prepare(struct ftk_zstd_dictionary *dictionary);
 void ftk_zstd_dictionary_free(struct ftk_zstd_dictionary *dictionary); /* NULL is fine */
 

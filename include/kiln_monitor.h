@@ -138,7 +138,7 @@ typedef struct kiln_coll_stat {
     uint64_t keys;
     uint32_t height;
     uint64_t leaf_pages, inner_pages, large_pages;
-    uint64_t key_bytes, value_bytes; /* as the user gave them, large values included */
+    uint64_t key_bytes, value_bytes; /* as stored (compressed), large values included */
     uint64_t used_bytes;             /* of leaf and inner pages */
 } kiln_coll_stat;
 static inline void kiln_coll_stat_init(kiln_coll_stat *stat) { KILN_SIZED(stat); }

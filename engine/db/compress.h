@@ -66,6 +66,15 @@ ftk_status compress_drop(kiln_txn *txn, kiln_coll coll); /* coll_drop, with its 
 
 /* ---- compress_task.c ---- */
 
+/* The calls up to engine/maintain/worker.c; each is the function of extension.h with that name. */
+struct compress_worker {
+    ftk_status (*tasks_wake)(kiln_txn *txn);
+    ftk_status (*step_write)(struct extension_step *step, bool durable, kiln_txn **txn_out);
+    uint32_t (*step_more)(struct extension_step *step, uint32_t piece);
+    bool (*step_is_closing)(const struct extension_step *step);
+};
+extern const struct compress_worker compress_worker;
+
 /* One step, as db_extension.step.  The caller has no transaction. */
 ftk_status compress_step(kiln_db *db, struct extension_step *step, bool *more_out);
 

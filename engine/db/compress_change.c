@@ -55,12 +55,12 @@ compress_splice(kiln_txn *txn, struct tree *tree, struct value_splice splice, ui
     if (splice.appends)
         splice.offset = old.size;
     FTK_TRY(splice_check(&splice, &old, found));
-    plain = (struct plain){splice.offset + splice.bytes.size, &old, splice.offset, splice.bytes,
-                           NULL};
+    plain =
+        (struct plain){splice.offset + splice.bytes.size, &old, splice.offset, splice.bytes, NULL};
     plain.size = plain.size > old.size ? plain.size : old.size;
     if (!found) {
         rc = compress_put(txn, tree, splice.key, splice.bytes, KILN_PUT_REPLACE);
-    } else if (old.method == METHOD_PLAIN && old.size > PIECE_BYTES) { /* it has not shrunk before */
+    } else if (old.method == METHOD_PLAIN && old.size > PIECE_BYTES) { /* it does not shrink */
         splice.offset += old.tag_bytes;
         rc = value_splice(txn, tree, splice, &stored_size);
     } else if (splice.bytes.size > 0) {

@@ -176,7 +176,7 @@ struct stored {
     uint32_t tag_bytes; /* 0: it is bare */
     uint8_t method;
 };
-/* Read the tag.  Only the entry's value, size and `large` are used.  With `open` NULL it is bare. */
+/* Read the tag.  The entry needs a value, its size and `large`.  With `open` NULL it is bare. */
 ftk_status stored_open(struct compressed *open, kiln_slice key, const struct node_entry *entry,
                        struct stored *stored_out);
 /* The same after a lookup.  It is valid until the next one, or a write.  errors: FTK_NOTFOUND. */

@@ -164,10 +164,11 @@ dictionary_restore(const struct mend *mend, struct compress_state *state, uint8_
 
     for (size_t i = 0; i < candidates_count(mend) && id.size > 0; i++) {
         const struct candidate from = candidate_at(mend, i);
-        const ftk_status rc = from.coll == mend->tried.coll
-                                  ? candidate_read(mend, from, method, bytes)
-                                  : FTK_NOTFOUND;
+        ftk_status rc;
 
+        if (from.coll != mend->tried.coll)
+            continue;
+        rc = candidate_read(mend, from, method, bytes);
         if (rc == FTK_OK && dictionary_is(id, ftk_buffer_span(bytes)))
             return dictionary_write(mend->txn, state, method, ftk_buffer_span(bytes));
         if (rc != FTK_OK && rc != FTK_NOTFOUND && rc != FTK_CORRUPT)
@@ -231,7 +232,7 @@ static ftk_status
 state_adopt(struct mend *mend)
 {
     const bool unplaced = is_unplaced(mend, mend->name, strlen(mend->name));
-    ftk_status rc = FTK_CORRUPT;
+    ftk_status rc = FTK_ANSWER(FTK_CORRUPT, "no state of compression fits");
 
     for (size_t i = 0; i < candidates_count(mend) && rc == FTK_CORRUPT; i++) {
         mend->tried = candidate_at(mend, i);
@@ -242,7 +243,7 @@ state_adopt(struct mend *mend)
     return rc;
 }
 
-/* Without the state, no value can be told from a bare one.  Unplaced ones keep their stored bytes. */
+/* Without the state, no value can be told from a bare one.  Unplaced ones stay as stored. */
 static ftk_status
 coll_abandon(const struct mend *mend)
 {

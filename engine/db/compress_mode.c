@@ -72,7 +72,7 @@ mode_change(kiln_txn *txn, void *context)
     state.generation++;
     FTK_TRY(state_write(txn, &state));
     if (state_is_pending(&state, tree) && !txn->db->unnamed)
-        rc = extension_tasks_wake(txn);
+        rc = compress_worker.tasks_wake(txn);
 out:
     return rc;
 }

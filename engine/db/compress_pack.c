@@ -3,7 +3,7 @@
  * engine/db/compress_pack.c -- turning a value into its stored form, and storing it.
  *
  * A tree needs the stored size of a value before its first byte.  So all pieces are compressed
- * first, and up to KEPT_BYTES of them are kept.  The others are compressed again as they are written.
+ * first, and up to KEPT_BYTES of them are kept.  The others are compressed again for the write.
  */
 #include <string.h>
 

@@ -3,7 +3,7 @@
  * engine/db/compress_pass.c -- converting the values that a collection has.
  *
  * Neighbouring values are converted as a batch.  Replacing each by a shorter one would leave its
- * leaf mostly empty.  So the batch's range is deleted and put again, which fills the leaves, also on
+ * leaf mostly empty.  So the range is deleted and put again, which fills the leaves, also on
  * replicas and in a replay.  Layers need none of that, because their merges fill the leaves.
  */
 #include <string.h>

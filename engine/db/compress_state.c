@@ -286,9 +286,9 @@ ftk_status
 state_read(kiln_txn *txn, kiln_coll coll, struct compress_state *state_out)
 {
     struct ftk_buffer row = {0};
-    ftk_status rc = FTK_NOTFOUND;
+    ftk_status rc = FTK_OK;
 
-    for (uint32_t store = 0; store < COMPRESS_STORES && is_damage(rc); store++) {
+    for (uint32_t store = 0; store == 0 || (store < COMPRESS_STORES && is_damage(rc)); store++) {
         rc = store_row_read(txn, store, coll, ROW_STATE, &row);
         if (rc == FTK_OK)
             rc = state_decode(ftk_buffer_span(&row), coll, state_out);
@@ -310,12 +310,12 @@ dictionary_read(kiln_txn *txn, const struct compress_state *state, uint8_t metho
                 struct ftk_buffer *out)
 {
     const struct dictionary_id id = state->dictionaries[method];
-    ftk_status rc = FTK_NOTFOUND;
+    ftk_status rc = FTK_OK;
 
-    for (uint32_t store = 0; store < COMPRESS_STORES && is_damage(rc); store++) {
+    for (uint32_t store = 0; store == 0 || (store < COMPRESS_STORES && is_damage(rc)); store++) {
         rc = store_row_read(txn, store, state->coll, method, out);
         if (rc == FTK_OK && !dictionary_is(id, ftk_buffer_span(out)))
-            rc = FTK_NOTFOUND;
+            rc = FTK_ANSWER(FTK_NOTFOUND, "the row is another dictionary");
     }
     if (rc == FTK_NOTFOUND)
         rc = FTK_FAIL(FTK_CORRUPT, "collection %u: compression dictionary %u is missing or damaged",

@@ -47,7 +47,7 @@ train_step(kiln_db *db, struct extension_step *step, kiln_coll coll)
     FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
     if (training.coll == 0) /* the next step looks again */
         goto out;
-    FTK_TRY(extension_step_write(step, false, &txn));
+    FTK_TRY(compress_worker.step_write(step, false, &txn));
     FTK_TRY(train_install(txn, &training));
     rc = txn_commit(txn);
     txn = NULL;
@@ -61,13 +61,13 @@ out:
 static ftk_status
 convert_step(kiln_txn *txn, struct extension_step *step, struct tree *tree)
 {
-    const bool closing = extension_step_is_closing(step);
+    const bool closing = compress_worker.step_is_closing(step);
     uint64_t bytes = 0;
     bool done = false;
     ftk_status rc = FTK_OK;
 
     while (rc == FTK_OK && !done && bytes < (closing ? CLOSING_BYTES : STEP_BYTES_MAX)) {
-        const uint32_t count = closing ? PASS_VALUES : extension_step_more(step, PASS_VALUES);
+        const uint32_t count = closing ? PASS_VALUES : compress_worker.step_more(step, PASS_VALUES);
 
         if (count == 0)
             break;
@@ -85,7 +85,7 @@ compress_step(kiln_db *db, struct extension_step *step, bool *more_out)
     ftk_status rc;
 
     *more_out = true;
-    FTK_TRY(extension_step_write(step, false, &txn));
+    FTK_TRY(compress_worker.step_write(step, false, &txn));
     FTK_TRY(states_each(txn, due_note, &due));
     *more_out = due.tree != NULL;
     if (due.tree == NULL)

@@ -168,7 +168,7 @@ install(kiln_txn *txn, void *context)
     if (state->method != before || before == METHOD_ZSTD) /* a load may have left values plain */
         state_pass_widen(state, (kiln_slice){"", 0}, &installation->end);
     FTK_TRY(state_write(txn, state));
-    rc = extension_tasks_wake(txn);
+    rc = compress_worker.tasks_wake(txn);
 out:
     return rc;
 }
@@ -218,7 +218,7 @@ static void
 task_wake(struct compressed *open)
 {
     if (!open->load.woke)
-        open->load.woke = extension_tasks_wake(open->txn) == FTK_OK;
+        open->load.woke = compress_worker.tasks_wake(open->txn) == FTK_OK;
 }
 
 /* Recompress the first values of a load, so that the rest of it reuses their pages. */

@@ -41,7 +41,7 @@ out:
 
 /* ---- batches --------------------------------------------------------------------------------- */
 
-/* The number of first values that go together, and their bytes.  0: the first has several pieces. */
+/* How many first values go together, and their bytes.  0: the first has several pieces. */
 static size_t
 slice_count(const struct logged_batch *batch, size_t *bytes_out)
 {
@@ -139,7 +139,7 @@ long_stream_put(kiln_txn *txn, void *context)
     bound_set_after(&after, target.key);
     state_pass_widen(&state, target.key, &after);
     FTK_TRY(state_write(txn, &state));
-    rc = extension_tasks_wake(txn);
+    rc = compress_worker.tasks_wake(txn);
 out:
     return rc;
 }

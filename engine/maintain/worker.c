@@ -150,6 +150,9 @@ extension_job(kiln_txn *txn)
     return &txn->db->worker.job;
 }
 
+const struct compress_worker compress_worker = {extension_tasks_wake, extension_step_write,
+                                                extension_step_more, extension_step_is_closing};
+
 /* The extension's tasks come first, because a query may be waiting for an index. */
 static ftk_status
 step_run(struct extension_step *step, uint32_t work, bool *more_out)

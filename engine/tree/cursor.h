@@ -94,7 +94,7 @@ ftk_status cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *val
 void cursor_entry(const kiln_cursor *cursor, struct node_entry *entry_out);
 /* The value of this large entry is about to be read: a scan reads the next ones with it. */
 void cursor_value_ahead(kiln_cursor *cursor, const uint8_t *ref);
-/* Get the size of the item's value, and copy the value if it has at most look->buffer_size bytes. */
+/* Get the size of the item's value, and copy it if it has at most look->buffer_size bytes. */
 typedef ftk_status cursor_value_copy(kiln_cursor *cursor, kiln_slice key, struct tree_look *look);
 /* As kiln_cursor_next_many; the entries have been checked.  copy NULL: values are as stored. */
 ftk_status cursor_many(kiln_cursor *cursor, bool forward, kiln_entries *entries,

@@ -9,7 +9,7 @@
  * Invariants
  * 1. A copy has one reference for each ring slot, run, cursor and hold that has it.  Its bytes do
  *    not change while it has more than one.
- * 2. A reader's ring has its last LENT_COPIES_MAX small values, so at most 16 pages' worth of bytes.
+ * 2. A reader's ring has its last LENT_COPIES_MAX small values, about 16 pages at most.
  *    A writer's has its last value, of any size.
  */
 #ifndef ENGINE_LENT_COPY_H

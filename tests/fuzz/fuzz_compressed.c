@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tests/fuzz/fuzz_compressed.c -- a stored value of a compressed collection, or its state row.  Any
- * bytes are refused, or read the same in whole and in part, in no more memory than their stated size.
+ * bytes are refused, or read the same in whole and in part, in memory of their stated size.
  */
 #include <stdlib.h>
 

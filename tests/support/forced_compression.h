@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/support/forced_compression.h -- compresses the collections of a share of a test's rounds. */
+/* tests/support/forced_compression.h -- compression in a share of a test's rounds. */
 #ifndef TESTS_SUPPORT_FORCED_COMPRESSION_H
 #define TESTS_SUPPORT_FORCED_COMPRESSION_H
 

@@ -73,7 +73,7 @@ the_version_is_raised_before_the_log_has_a_compressed_value(void)
     engine_end(disk, db);
 }
 
-/* The checkpoint has the collection compressed in the first round, and only the log in the second. */
+/* In the first round the checkpoint has the setting, and in the second only the log. */
 static void
 a_get_during_the_replay_returns_plain_bytes(void)
 {
@@ -339,7 +339,7 @@ one_copy_of_a_dictionary_or_state_is_enough(void)
     }
 }
 
-/* Two collections have dictionaries of the same number, and the only leaf of the catalog is lost. */
+/* Two collections have dictionaries of the same number, and the whole catalog is lost. */
 static void
 values_without_a_collection_find_their_dictionary(void)
 {
