@@ -55,14 +55,14 @@ static bool
 piece_read(struct spool *spool)
 {
     const size_t stored = fread(spool->piece, 1, sizeof(spool->piece), spool->file);
+    const struct ftk_span message = {spool->piece, stored};
     uint8_t context[CONTEXT_BYTES];
 
     spool->size = spool->taken = 0;
     if (ferror(spool->file) || stored == 0)
         return !ferror(spool->file);
     if (stored < FTK_CIPHER_TRAILER_BYTES ||
-        !ftk_cipher_decrypt(spool->cipher, context_next(spool, context),
-                            (struct ftk_span){spool->piece, stored}, spool->piece)) {
+        !ftk_cipher_decrypt(spool->cipher, context_next(spool, context), message, spool->piece)) {
         errno = EIO;
         return false;
     }

@@ -55,24 +55,29 @@ struct errand {
 
 /* ---- input ---- */
 
+static void
+encryption_ask(struct utils_link *link, const char *address)
+{
+    struct client_channel channel = {.client = link->remote.channel.client, .wait_ms = ASK_MS};
+    ftk_status rc = client_node_ask(&channel, address, CLIENT_WORDS("KILN.NODE"), KILN_REPLY_BYTES);
+
+    link->knows_encrypted = rc == FTK_OK;
+    if (rc == FTK_OK)
+        link->encrypted = strstr(utils_reply_text(channel.reply), "\nencrypted:1") != NULL;
+    client_channel_close(&channel);
+}
+
 /* Ask the members in turn.  If none answers, the safe assumption holds, and is not remembered. */
 bool
 utils_link_is_encrypted(struct utils_link *link)
 {
-    struct client_channel channel = {.client = link->remote.channel.client, .wait_ms = ASK_MS};
+    const struct client_channel *channel = &link->remote.channel;
     char address[UTILS_ADDRESS_MAX];
 
-    memcpy(address, link->remote.channel.address, sizeof(address));
-    for (size_t i = 0; !link->knows_encrypted; i++) {
-        if (address[0] != 0 && client_node_ask(&channel, address, CLIENT_WORDS("KILN.NODE"),
-                                               KILN_REPLY_BYTES) == FTK_OK) {
-            link->encrypted = strstr(utils_reply_text(channel.reply), "\nencrypted:1") != NULL;
-            link->knows_encrypted = true;
-        }
-        if (!client_member(channel.client, i, address))
-            break;
-    }
-    client_channel_close(&channel);
+    if (!link->knows_encrypted && channel->address[0] != 0)
+        encryption_ask(link, channel->address);
+    for (size_t i = 0; !link->knows_encrypted && client_member(channel->client, i, address); i++)
+        encryption_ask(link, address);
     return link->encrypted || !link->knows_encrypted;
 }
 

@@ -213,8 +213,7 @@ info_show(const struct utils_call *call, const char *name, const kiln_backup_inf
         printf("saved:    %s of pages in %s\n", ftk_bytes_text(one, info->saved_bytes),
                ftk_bytes_text(other, info->stream_bytes));
     if (encrypted)
-        puts(
-            "secret:   encrypted; a restore needs the key or passphrase that the database had then");
+        puts("secret:   encrypted; a restore needs the key or passphrase of that time");
     return UTILS_OK;
 }
 
