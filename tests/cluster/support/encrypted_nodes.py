@@ -20,7 +20,8 @@ OLD, NEW, OTHER = (("--key-file", name + ".key") for name in KEYS)
 SMALL_LOG = ("--log-max", "64k")
 BAD_SECRET, NO_RESTART = 7, 78  # exit statuses of kiln and kilnd
 SORT = f"""WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 12000)
-           SELECT count(*) FROM (SELECT printf('{MARKER}%.2000c', 'x') || i AS t FROM n GROUP BY t)"""
+           SELECT count(*)
+           FROM (SELECT printf('{MARKER}%.2000c', 'x') || i AS t FROM n GROUP BY t)"""
 
 
 def fallback(key):
@@ -84,7 +85,7 @@ def live(name, key):
     os.makedirs(name + "/tmp")
     ENVIRONMENT.update(LD_PRELOAD=os.path.abspath("watch.so"), WATCH_TEXT=MARKER,
                        WATCH_LOG=name + ".writes", TMPDIR=os.path.abspath(name + "/tmp"),
-                       ASAN_OPTIONS=os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0")
+                       ASAN_OPTIONS=os.getenv("ASAN_OPTIONS", "") + ":verify_asan_link_order=0")
     cluster = Cluster(Node(name + "/a", *key, *SMALL_LOG, new=True))
     cluster.add(Node(name + "/b", *key, *SMALL_LOG))
     create(cluster, 2)
