@@ -9,6 +9,7 @@
 #include "engine/txn/db_sink.h"
 
 enum {
+    SLICE_VALUES = 256, /* between two looks at the clock: about as long as a slice */
     STEP_BYTES_MAX = 8 << 20,
     CLOSING_BYTES = 3 << 20, /* a close has four steps: enough for the first values of a load */
 };
@@ -67,7 +68,8 @@ convert_step(kiln_txn *txn, struct extension_step *step, struct tree *tree)
     ftk_status rc = FTK_OK;
 
     while (rc == FTK_OK && !done && bytes < (closing ? CLOSING_BYTES : STEP_BYTES_MAX)) {
-        const uint32_t count = closing ? PASS_VALUES : compress_worker.step_more(step, PASS_VALUES);
+        const uint32_t count =
+            closing ? PASS_VALUES : compress_worker.step_more(step, SLICE_VALUES);
 
         if (count == 0)
             break;
