@@ -172,6 +172,26 @@ unused_dictionaries_are_dropped(void)
 }
 
 static void
+a_rollback_restores_the_mode(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = engine_open(disk, KILN_CREATE);
+    kiln_txn *txn;
+
+    texts_commit(db, KILN_COMPRESS_ON, 0, SOME);
+    OK(kiln_tasks_wait(db, UINT32_MAX));
+    txn = engine_begin(db, KILN_WRITE);
+    OK(kiln_savepoint(txn));
+    OK(kiln_coll_compress(txn, texts_coll(txn), KILN_COMPRESS_OFF));
+    texts_put(txn, SOME, SOME + 1);
+    OK(kiln_savepoint_rollback(txn));
+    texts_put(txn, SOME, SOME + 1);
+    OK(kiln_txn_commit(txn));
+    texts_expect_compressed(db, SOME + 1);
+    engine_end(disk, db);
+}
+
+static void
 random_values_cost_one_byte_and_no_dictionary(void)
 {
     struct simdisk *disk = simdisk_new(NULL);
@@ -450,7 +470,7 @@ TEST_MAIN("compress", TEST(a_load_compresses_itself_without_the_task),
           TEST(a_long_batch_is_compressed_in_slices_on_several_threads),
           TEST(a_conversion_leaves_full_pages_and_can_be_undone),
           TEST(a_conversion_ends_although_a_writer_outruns_it),
-          TEST(unused_dictionaries_are_dropped),
+          TEST(unused_dictionaries_are_dropped), TEST(a_rollback_restores_the_mode),
           TEST(random_values_cost_one_byte_and_no_dictionary),
           TEST(a_value_that_is_too_large_to_buffer),
           TEST(unpacked_values_stay_as_kiln_get_guarantees),

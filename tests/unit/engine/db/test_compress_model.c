@@ -77,7 +77,9 @@ value_expect(size_t i, kiln_slice got)
 
     REQUIRE_EQ(got.data != NULL, wanted.data != NULL);
     REQUIRE_EQ(got.size, wanted.size);
-    REQUIRE_MSG(got.size == 0 || memcmp(got.data, wanted.data, got.size) == 0, "key %zu", i);
+    REQUIRE_MSG(got.data == NULL || wanted.data == NULL ||
+                    memcmp(got.data, wanted.data, got.size) == 0,
+                "key %zu", i);
 }
 
 /* ---- reads ---- */
@@ -242,7 +244,7 @@ splice_one(size_t i)
         OK(kiln_value_overwrite(m.txn, m.coll, key.data, key.size, offset, &bytes));
     REQUIRE_EQ(told, size);
     result = memory_new(size);
-    if (old.size > 0)
+    if (old.data != NULL)
         memcpy(result, old.data, old.size);
     memcpy(result + offset, bytes.data, bytes.size);
     m.now.values[i] = (kiln_slice){result, size};
