@@ -69,6 +69,7 @@ struct sql_table {
     bool registered;   /* as a module */
     bool thorough;     /* infer the columns from all records, not from a sample */
     bool loaded;       /* the members below are set */
+    bool imposed;      /* from a client's survey */
     char *declaration; /* NULL: the columns are inferred */
     struct sql_column *columns;
     uint32_t column_count, column_capacity;

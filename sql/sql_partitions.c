@@ -59,7 +59,10 @@ sql_table_impose(kiln_sql *sql, const char *name, const struct sql_survey *surve
     kiln_status rc;
 
     SQL_TRY(table_take(sql, name, &table));
+    if (!table->imposed) /* a view with instants may have loaded it, but no statement has */
+        sql_table_unload(table);
     rc = sql_table_load_from(table, survey);
+    table->imposed = true;
 out:
     return rc;
 }

@@ -199,22 +199,25 @@ instants_collate(struct rewrite *rewrite)
     }
 }
 
-/* Loading a table is costly, and the declaration of a new one shows whether it may have instants. */
+static int
+field_is_instant(void *context, const kiln_field_info *field)
+{
+    const struct sql_table *table = context;
+
+    return field->container == table->container && field->type == KILN_DATETIME;
+}
+
+/* Loading a table is costly, and the fields of a new one show whether it has instants. */
 static kiln_status
 instants_find(struct sql_table *table, bool *found_inout)
 {
-    char *declaration = NULL;
     kiln_status rc = KILN_OK;
 
-    if (!table->loaded && sql_object_find(table->sql, SQL_TABLE, table->name) != NULL)
-        rc = sql_declaration_get(table, &declaration);
-    if (rc == KILN_OK && (declaration == NULL || sql_mentions(declaration, "INSTANT") ||
-                          sqlite3_strlike("%DATE%", declaration, 0) == 0 ||
-                          sqlite3_strlike("%TIMESTAMP%", declaration, 0) == 0))
+    if (!table->loaded && (sql_object_find(table->sql, SQL_TABLE, table->name) == NULL ||
+                           kiln_field_each(table->sql->txn, field_is_instant, table) != KILN_OK))
         rc = sql_table_load(table);
     for (uint32_t i = 0; i < table->column_count; i++)
         *found_inout |= sql_column_is_instant(&table->columns[i]);
-    sqlite3_free(declaration);
     return rc;
 }
 

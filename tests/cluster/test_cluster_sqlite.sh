@@ -24,7 +24,9 @@ long_script_check "$at/long" 3
 
 run 0 sql "$at/long" "CREATE VIEW wide(n, t) AS SELECT id, t FROM numbers, big WHERE big.rowid <= 4;
     CREATE TABLE numbers(id INTEGER PRIMARY KEY, day DATE, doc JSON, twice AS (2 * id), x);
-    INSERT INTO numbers(id, day, doc, x) SELECT rowid - 3, '2024-03-01', '{\"k\":\"a\"}', 1.5 FROM big"
+    INSERT INTO numbers(id, day, doc, x) SELECT rowid - 3, '2024-03-01', '{\"k\":\"a\"}', 1.5 FROM big;
+    CREATE TABLE dated(id INTEGER PRIMARY KEY, at INSTANT); INSERT INTO dated VALUES (-1, '2024-03-01');
+    CREATE VIEW recent AS SELECT id FROM dated WHERE at >= '2024'"
 run 0 cluster create "$(address 0)" parts --partitions 4 --copies 1
 PYTHONPATH=$KILN_SRC/bindings/python KILN_LIBRARY=$KILN_BUILD/lib/libkiln.so \
     /usr/bin/python3 -B - "$at" <<'END' || fault "the client"
@@ -56,11 +58,13 @@ with kiln.connect(sys.argv[1] + "/imported") as client:
 with kiln.connect(sys.argv[1] + "/long") as client:  # each result exceeds one request
     found = rows(client, "SELECT n, t FROM wide")
     assert sorted(n for n, _ in found) == sorted(4 * list(range(-2, 28))), len(found)
+    found = rows(client, "SELECT recent.id, zeroblob(400000) FROM recent, numbers")
+    assert [row[0] for row in found] == 30 * [-1], len(found)
     found = rows(client, "SELECT rowid, *, zeroblob(400000) FROM numbers ORDER BY id")
     assert [row[:-1] for row in found] == [
         (n, n, "2024-03-01", '{"k":"a"}', 2 * n, 1.5) for n in range(-2, 28)], found[0][:-1]
     found = rows(client, """SELECT id, zeroblob(400000) FROM numbers, sqlite_schema
-        WHERE "doc.k" = 'A' COLLATE NOCASE AND type = 'view' ORDER BY id""")
+        WHERE "doc.k" = 'A' COLLATE NOCASE AND type = 'view' AND name = 'wide' ORDER BY id""")
     assert [row[0] for row in found] == list(range(-2, 28)), len(found)
     assert "use LIMIT" in refusal(
         client, "SELECT zeroblob(400000) FROM kiln_search('big', 't', '0000001')")
