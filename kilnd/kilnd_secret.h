@@ -12,8 +12,8 @@ struct kilnd_secret {
 };
 
 /*
- * *given_out is NULL if the options name no secret.  Otherwise it is borrowed from `secret`, and the
- * process writes no core dump from now on.  kilnd_secret_erase follows, also after an error.
+ * *given_out is NULL if the options name no secret.  Otherwise it is borrowed from `secret`, and
+ * the process writes no core dump from now on.  kilnd_secret_erase follows, also after an error.
  * errors: FTK_BAD_SECRET (a passphrase file cannot be read), FTK_NOMEM.
  */
 ftk_status kilnd_secret_load(const struct kilnd_options *options, struct kilnd_secret *secret,

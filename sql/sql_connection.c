@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/sql_connection.c -- joins a kiln database to a SQLite connection. */
+#include <dlfcn.h>
 #include <stdio.h>
 #include <time.h>
 
@@ -220,6 +221,18 @@ out:
     return rc;
 }
 
+/* A program that contains the static libkiln of b76a61b9 supplies the calls that existed then.  The
+ * newer ones would come from libkiln.so, and get handles of another layout. */
+static bool
+engines_are_mixed(void)
+{
+    Dl_info older, newer;
+
+    return dladdr((const void *)kiln_savepoint_rollback, &older) != 0 &&
+           dladdr((const void *)kiln_temp_must_encrypt, &newer) != 0 &&
+           older.dli_fbase != newer.dli_fbase;
+}
+
 kiln_status
 sql_connect(sqlite3 *sqlite, bool owned, kiln_db *db, const kiln_sql_options *options,
             kiln_sql **sql_out)
@@ -230,6 +243,9 @@ sql_connect(sqlite3 *sqlite, bool owned, kiln_db *db, const kiln_sql_options *op
     *sql_out = NULL;
     if (sqlite3_libversion_number() < SQLITE_VERSION_MIN)
         return sql_open_fail(KILN_UNSUPPORTED, "kiln needs SQLite 3.38 or later");
+    if (engines_are_mixed())
+        return sql_open_fail(KILN_VERSION, "this program contains an earlier libkiln, which the "
+                                           "shared libkiln-sql cannot use: link it again");
     sql = sql_alloc(sizeof(*sql));
     if (sql == NULL)
         return sql_open_fail(KILN_NOMEM, "out of memory");

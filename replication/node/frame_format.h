@@ -24,8 +24,8 @@
  * adds partitions, zones and clusters of more than 16 nodes.  Version 5 adds the kinds from LOAN
  * on; it is not a cluster version, because it changes nothing that is stored.  Version 6 adds
  * NOTE, SPLIT, and free space and repair in REPORT and OVERVIEW.  It also shows that a node reads
- * dictionary format 2, a schema with a field of type any, and compressed values.  Only it has samples
- * of secrets. */
+ * dictionary format 2, a schema with a field of type any, and compressed values.  Only it has
+ * samples of secrets. */
 #define FRAME_VERSION_MAX 6
 #define FRAME_VERSION_ANY 6
 #define FRAME_VERSION_NOTES 6

@@ -2,10 +2,10 @@
 /*
  * replication/node/node_secret.c -- whether two nodes can read each other's snapshots.
  *
- * A snapshot of a database is encrypted as its source is.  So either no member is encrypted, or each
- * member's secret is the other's secret or one of its fallbacks.  An encrypted node shows this with
- * a *sample* in its greeting: a random key in an envelope, which the receiver tries to open.  The
- * sample finds a wrong configuration early.  It authenticates nobody.
+ * A snapshot of a database is encrypted as its source is.  So either no member is encrypted, or
+ * each member's secret is the other's secret or one of its fallbacks.  An encrypted node shows this
+ * with a *sample* in its greeting: a random key in an envelope, which the receiver tries to open.
+ * The sample finds a wrong configuration early.  It authenticates nobody.
  */
 #include "replication/node/cluster_node_internal.h"
 

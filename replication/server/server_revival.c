@@ -8,8 +8,8 @@
 #include "batch/batch.h"
 #include "replication/server/server_partitions.h"
 
-/* The copy is a successor, and has missed the end of its split.  The floor alone does not show that,
- * because moves raise it.  Nor does the state, which may lag behind the log. */
+/* The copy is a successor, and has missed the end of its split.  The floor alone does not show
+ * that, because moves raise it.  Nor does the state, which may lag behind the log. */
 static bool
 is_unfilled(const struct server *server, const struct layout_partition *partition, uint64_t last)
 {

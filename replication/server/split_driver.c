@@ -6,13 +6,13 @@
 #include "ftk/mem.h"
 
 enum {
-    SCAN_MS = 20,    /* at least, between scans for groups that this node has begun to lead */
-    LOOK_MS = 20,    /* between the steps of a successor that has nothing to do */
-    SEALED_MS = 2,   /* likewise, while clients wait */
-    REPORT_MS = 50,  /* between reports of the same stage */
-    RETRY_MS = 100,  /* after an error */
-    /* A busy source gets so many times as long as a step has taken.  Each successor rests by itself,
-     * so one of them copies for 2 / (1 + REST_FACTOR) of the time. */
+    SCAN_MS = 20,   /* at least, between scans for groups that this node has begun to lead */
+    LOOK_MS = 20,   /* between the steps of a successor that has nothing to do */
+    SEALED_MS = 2,  /* likewise, while clients wait */
+    REPORT_MS = 50, /* between reports of the same stage */
+    RETRY_MS = 100, /* after an error */
+    /* A busy source gets so many times as long as a step has taken.  Each successor rests by
+     * itself, so one of them copies for 2 / (1 + REST_FACTOR) of the time. */
     REST_FACTOR = 8,
     REST_MS_MAX = 1000,
 };

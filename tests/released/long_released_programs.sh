@@ -42,11 +42,14 @@ libraries() {
     export LD_LIBRARY_PATH=$KILN_BUILD/lib
     # shellcheck disable=SC2016 # the backquotes are Markdown's
     sed -n '/^```c$/,/^```$/{/^```/!p}' "$old/docs/sql.md" >sql.c
-    for library in -lkiln -lkiln-cluster -l:libkiln.a; do
+    for library in -lkiln -lkiln-cluster; do
         rm -rf shop.db
         old_binary sql.c -lkiln-sql "$library" -laio -lxxhash -lutf8proc -lz -lm
         must grep -x 'Rome 8' <(./binary)
     done
+    # The old static engine cannot serve today's shared SQL library (docs/compatibility.md).
+    old_binary sql.c -lkiln-sql -l:libkiln.a -laio -lxxhash -lutf8proc -lz -lm
+    must grep 'link it again' <(./binary 2>&1)
     old_binary "$old/examples/replicated.c" -lkiln-cluster
     node_start 0 --new && free=$(address 0) && nodes_kill # finds a free port
     must grep Ann <(printf 'sign Ann\nlist\n' | timeout 120 ./binary book "$free" new)

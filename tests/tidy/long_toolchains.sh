@@ -42,7 +42,8 @@ check programs clang "${clang[@]}" || fault "clang does not accept the programs"
 # Only headers that do not belong to glibc.
 arch=$(gcc -print-multiarch)
 mkdir "$work/include" "$work/obj"
-for name in libaio.h xxhash.h utf8proc.h zlib.h zconf.h linux asm-generic "$arch/asm" uv.h uv jansson.h \
+for name in libaio.h xxhash.h utf8proc.h zlib.h zconf.h zstd.h zstd_errors.h zdict.h \
+    linux asm-generic "$arch/asm" uv.h uv jansson.h \
     jansson_config.h hiredis curses.h ncurses.h ncurses_dll.h unctrl.h term.h histedit.h editline \
     jemalloc microhttpd.h; do
     ln -s "/usr/include/$name" "$work/include/"
