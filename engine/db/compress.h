@@ -13,7 +13,7 @@
  *
  * Invariants
  * 1. A collection has CATALOG_COMPRESSED exactly if it has a state row.
- * 2. A value is tagged exactly if its key is outside the bare range.
+ * 2. A value is tagged exactly if its key is outside the bare range, and it is not long.
  * 3. A dictionary never changes.  It is dropped at the end of a pass that has seen every key that
  *    existed when the dictionary ceased to be the method.
  * 4. While compression is on, the pass includes the bare range.
@@ -75,8 +75,11 @@ struct compress_worker {
 };
 extern const struct compress_worker compress_worker;
 
-/* One step, as db_extension.step.  The caller has no transaction. */
-ftk_status compress_step(kiln_db *db, struct extension_step *step, bool *more_out);
+/* One step, as db_extension.step.  The caller has no transaction.  A collection that cannot be
+ * converted is skipped, and its error is returned once no other has work.  Collections up to
+ * *skipped_inout are not tried again until then; a caller that keeps nothing passes 0. */
+ftk_status compress_step(kiln_db *db, struct extension_step *step, kiln_coll *skipped_inout,
+                         bool *more_out);
 
 /* ---- compress_check.c, compress_mend.c ---- */
 
@@ -91,5 +94,6 @@ ftk_status compress_mend(kiln_txn *txn, const char *unplaced_prefix,
 
 /* Free what the transaction object keeps for compression, before it leaves its database. */
 void compress_txn_free(kiln_txn *txn);
+void compress_db_free(kiln_db *db); /* after its last transaction object */
 
 #endif

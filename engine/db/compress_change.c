@@ -46,8 +46,9 @@ compress_splice(kiln_txn *txn, struct tree *tree, struct value_splice splice, ui
     struct pack_target target = {.tree = tree, .key = splice.key};
     struct stored old;
     struct plain plain;
+    struct ftk_span prefix = {NULL, 0};
     uint64_t stored_size;
-    bool found;
+    bool found, in_place;
     ftk_status rc;
 
     *size_out = 0;
@@ -58,13 +59,17 @@ compress_splice(kiln_txn *txn, struct tree *tree, struct value_splice splice, ui
     plain =
         (struct plain){splice.offset + splice.bytes.size, &old, splice.offset, splice.bytes, NULL};
     plain.size = plain.size > old.size ? plain.size : old.size;
+    in_place = found && old.method == METHOD_PLAIN && old.size > PIECE_BYTES;
+    if (found)
+        target.form = form_of(&old.open->state, splice.key);
+    if (in_place)
+        FTK_TRY(plain_prefix(&plain, target.form, &prefix));
     if (!found) {
         rc = compress_put(txn, tree, splice.key, splice.bytes, KILN_PUT_REPLACE);
-    } else if (old.method == METHOD_PLAIN && old.size > PIECE_BYTES) { /* it does not shrink */
+    } else if (in_place && prefix.size == old.tag_bytes) { /* it is long, or does not shrink */
         splice.offset += old.tag_bytes;
         rc = value_splice(txn, tree, splice, &stored_size);
     } else if (splice.bytes.size > 0) {
-        target.form = form_of(&old.open->state, splice.key);
         FTK_TRY(pack_store(old.open, &plain, &target));
         train_note(old.open, tree, 1, plain.size);
     }

@@ -87,9 +87,13 @@ ftk_status state_decode(struct ftk_span row, kiln_coll coll, struct compress_sta
 ftk_status state_read(kiln_txn *txn, kiln_coll coll, struct compress_state *state_out);
 ftk_status dictionary_read(kiln_txn *txn, const struct compress_state *state, uint8_t method,
                            struct ftk_buffer *out);
-/* Call `each` for every compressed collection, until it sets *stop_out. */
+/* The next compressed collection above *coll_inout; *tree_out is NULL at the end.  If only that
+ * collection's state is damaged, *coll_inout advances too. */
+ftk_status state_next(kiln_txn *txn, kiln_coll *coll_inout, struct tree **tree_out,
+                      struct compress_state *state_out);
+/* Call `each` for every compressed collection. */
 typedef ftk_status state_visitor(void *context, struct tree *tree,
-                                 const struct compress_state *state, bool *stop_out);
+                                 const struct compress_state *state);
 ftk_status states_each(kiln_txn *txn, state_visitor *each, void *context);
 
 /* These write to both stores.  The caller undoes them after an error. */
@@ -103,9 +107,9 @@ ftk_status rows_delete(kiln_txn *txn, kiln_coll coll);
 
 /* ---- compress_memory.c, compress_open.c: what a transaction object keeps ---- */
 
-/* Shared by the transaction objects of one database, and freed with the last reference. */
+/* Shared by the transaction objects of one database.  Without references it is *idle*. */
 struct compress_dictionary {
-    struct compress_dictionary *next;
+    struct compress_dictionary *next; /* idle ones are in order of last use */
     struct dictionary_id id;
     uint64_t references;
     struct ftk_zstd_dictionary *zstd;
@@ -128,7 +132,8 @@ struct compressed {
     struct compress_load {
         uint64_t birth; /* of that transaction */
         uint64_t values, bytes;
-        bool woke, failed;               /* it has woken the task; its own training has failed */
+        uint64_t trained_keys;           /* at its last training, even if that was rolled back */
+        bool woke, failed;               /* it has woken the task; a builder's training failed */
         struct ftk_zstd_samples samples; /* of a bulk builder, whose values cannot be read */
     } load;
     struct compress_state state;
@@ -159,7 +164,10 @@ scratch_reserve(struct ftk_buffer *buffer, size_t size)
 struct compress_dictionary *dictionary_find(kiln_db *db, struct dictionary_id id);
 ftk_status dictionary_add(kiln_db *db, struct dictionary_id id, struct ftk_span bytes,
                           struct compress_dictionary **dictionary_out);
-void dictionary_release(kiln_db *db, struct compress_dictionary *dictionary); /* NULL is fine */
+/* Both drop a reference, and accept NULL.  After the last one, the first keeps the dictionary
+ * within a budget, and the second frees it. */
+void dictionary_release(kiln_db *db, struct compress_dictionary *dictionary);
+void dictionary_discard(kiln_db *db, struct compress_dictionary *dictionary);
 void samples_release(struct ftk_zstd_samples *samples);
 void compressed_free(struct compressed *open);
 /* The collection's rows have changed: the next open reads them again. */
@@ -173,7 +181,7 @@ struct stored {
     const uint8_t *bytes; /* borrowed; NULL: it is large, and `ref` has it */
     uint8_t ref[LARGE_REF_BYTES];
     uint64_t stored_size, size;
-    uint32_t tag_bytes; /* 0: it is bare */
+    uint32_t tag_bytes; /* 0: it is bare, or long without the escape */
     uint8_t method;
 };
 /* Read the tag.  The entry needs a value, its size and `large`.  With `open` NULL it is bare. */
@@ -229,7 +237,7 @@ ftk_status pack_many(struct compressed *open, const struct logged_batch *batch, 
                      uint8_t *memory, kiln_slice *stored_out);
 
 /* A value of any size.  Its bytes are those of `old`, with `bytes` over them from `offset` on.
- * With `stream` they come from there instead, and the form must not be FORM_COMPRESSED. */
+ * A long value may have a `stream` instead of `old`; `bytes` is then its first piece. */
 struct plain {
     uint64_t size;
     const struct stored *old; /* may be NULL */
@@ -243,8 +251,10 @@ struct pack_target {
     enum form form;
     uint32_t flags;  /* KILN_PUT_* */
     kiln_bulk *bulk; /* not NULL: add it there */
-    bool if_smaller; /* store nothing unless it can be compressed */
+    bool converts;   /* the value is `old`: store nothing if it stays plain with the same prefix */
 };
+/* What precedes a value of several pieces if it is stored plain: a tag, the escape or nothing. */
+ftk_status plain_prefix(const struct plain *plain, enum form form, struct ftk_span *prefix_out);
 ftk_status pack_store(struct compressed *open, const struct plain *plain,
                       const struct pack_target *target);
 

@@ -3,6 +3,8 @@
 #include "engine/db/compress_internal.h"
 #include "ftk/mem.h"
 
+enum { IDLE_BYTES_MAX = 128 << 20 };
+
 struct compress_dictionary *
 dictionary_find(kiln_db *db, struct dictionary_id id)
 {
@@ -42,26 +44,92 @@ out:
     return rc;
 }
 
-void
-dictionary_release(kiln_db *db, struct compress_dictionary *dictionary)
+static void
+dictionaries_free(struct compress_dictionary *list)
 {
-    struct compress_dictionary **link = &db->compression.dictionaries;
-    bool last;
+    while (list != NULL) {
+        struct compress_dictionary *first = list;
+
+        FTK_ASSERT(first->references == 0);
+        list = first->next;
+        ftk_zstd_dictionary_free(first->zstd);
+        ftk_free(first);
+    }
+}
+
+/* An upper bound, fitted to measurements of dictionaries that are prepared for writing. */
+static uint64_t
+memory_of(struct dictionary_id id)
+{
+    const uint64_t if_small = UINT64_C(28) * id.size + (48 << 10);
+    const uint64_t if_large = UINT64_C(5) * id.size + (400 << 10);
+
+    return if_small < if_large ? if_small : if_large;
+}
+
+/* Unlink the idle dictionaries that exceed the budget, and return them.  The mutex is held. */
+static struct compress_dictionary *
+excess_take(struct compress_dictionary **link)
+{
+    struct compress_dictionary *excess = NULL;
+    uint64_t bytes = 0;
+
+    while (*link != NULL) {
+        struct compress_dictionary *at = *link;
+
+        if (at->references == 0)
+            bytes += memory_of(at->id);
+        if (at->references > 0 || bytes <= IDLE_BYTES_MAX) {
+            link = &at->next;
+        } else {
+            *link = at->next;
+            at->next = excess;
+            excess = at;
+        }
+    }
+    return excess;
+}
+
+static void
+reference_drop(kiln_db *db, struct compress_dictionary *dictionary, bool keep)
+{
+    struct compress_dictionary **list = &db->compression.dictionaries, **link = list;
+    struct compress_dictionary *unwanted = NULL;
 
     if (dictionary == NULL)
         return;
     ftk_mutex_lock(&db->compression.mutex);
     FTK_ASSERT(dictionary->references > 0);
-    last = --dictionary->references == 0;
-    while (last && *link != dictionary)
-        link = &(*link)->next;
-    if (last)
+    if (--dictionary->references == 0) {
+        while (*link != dictionary)
+            link = &(*link)->next;
         *link = dictionary->next;
+        dictionary->next = keep ? *list : NULL;
+        if (keep)
+            *list = dictionary;
+        unwanted = keep ? excess_take(list) : dictionary;
+    }
     ftk_mutex_unlock(&db->compression.mutex);
-    if (!last)
-        return;
-    ftk_zstd_dictionary_free(dictionary->zstd);
-    ftk_free(dictionary);
+    dictionaries_free(unwanted);
+}
+
+void
+dictionary_release(kiln_db *db, struct compress_dictionary *dictionary)
+{
+    reference_drop(db, dictionary, true);
+}
+
+void
+dictionary_discard(kiln_db *db, struct compress_dictionary *dictionary)
+{
+    reference_drop(db, dictionary, false);
+}
+
+void
+compress_db_free(kiln_db *db)
+{
+    dictionaries_free(db->compression.dictionaries);
+    ftk_mutex_release(&db->compression.mutex);
 }
 
 void

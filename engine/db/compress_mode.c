@@ -118,10 +118,9 @@ compress_drop(kiln_txn *txn, kiln_coll coll)
 /* ---- reports --------------------------------------------------------------------------------- */
 
 static ftk_status
-task_count(void *context, struct tree *tree, const struct compress_state *state, bool *stop_out)
+task_count(void *context, struct tree *tree, const struct compress_state *state)
 {
     *(uint64_t *)context += state_is_pending(state, tree);
-    *stop_out = false;
     return FTK_OK;
 }
 
@@ -154,14 +153,13 @@ value_measure(void *context, const struct stored *stored, uint32_t place, bool *
 
 /* `state` is NULL if the collection is not compressed. */
 static ftk_status
-coll_measure(void *context, struct tree *tree, const struct compress_state *state, bool *stop_out)
+coll_measure(void *context, struct tree *tree, const struct compress_state *state)
 {
     struct measure *measure = context;
     double scale = 1;
     bool all = true;
     ftk_status rc = FTK_OK;
 
-    *stop_out = false;
     if (state != NULL) {
         measure->sum.enabled |= state->on;
         measure->sum.pending |= state_is_pending(state, tree);
@@ -187,7 +185,6 @@ extension_compression(kiln_txn *txn, const kiln_coll *colls, size_t count, uint3
     struct measure result = {.txn = txn, .how = measure, .sum.size = size};
     struct compress_state state;
     struct tree *tree;
-    bool stop;
     ftk_status rc = FTK_OK;
 
     if (!struct_size_is_set(size))
@@ -202,7 +199,7 @@ extension_compression(kiln_txn *txn, const kiln_coll *colls, size_t count, uint3
         FTK_TRY(txn_tree(txn, colls[i], &tree));
         if (tree_is_compressed(tree))
             FTK_TRY(state_read(txn, colls[i], &state));
-        FTK_TRY(coll_measure(&result, tree, tree_is_compressed(tree) ? &state : NULL, &stop));
+        FTK_TRY(coll_measure(&result, tree, tree_is_compressed(tree) ? &state : NULL));
     }
     memcpy(info_inout, &result.sum, size < sizeof(result.sum) ? size : sizeof(result.sum));
 out:

@@ -81,7 +81,7 @@ dictionary_load(struct compressed *open, uint8_t method)
 
     if (*loaded != NULL && (*loaded)->id.size == id.size && (*loaded)->id.hash == id.hash)
         return FTK_OK;
-    dictionary_release(db, *loaded);
+    dictionary_discard(db, *loaded); /* the collection has dropped it */
     *loaded = id.size > 0 ? dictionary_find(db, id) : NULL;
     if (id.size == 0 || *loaded != NULL)
         return FTK_OK;

@@ -3,7 +3,7 @@
  * engine/db/compress_pack.c -- turning a value into its stored form, and storing it.
  *
  * A tree needs the stored size of a value before its first byte.  So all pieces are compressed
- * first, and up to KEPT_BYTES of them are kept.  The others are compressed again for the write.
+ * in memory first.  A long value is not compressed, which bounds that memory.
  */
 #include <string.h>
 
@@ -12,7 +12,6 @@
 #include "ftk/mem.h"
 
 enum {
-    KEPT_BYTES = 16 << 20,
     THREAD_BYTES_MIN = 64 << 10,    /* of a batch: less is not worth the start of a thread */
     WITH_DICTIONARY_BYTES_MIN = 12, /* shorter values cannot shrink */
     WITHOUT_DICTIONARY_BYTES_MIN = 48,
@@ -153,8 +152,7 @@ struct packer {
     const struct plain *plain;
     bool compresses;
     uint64_t stored_size;
-    struct ftk_buffer head; /* the first stored bytes: the tag, the table and the kept pieces */
-    size_t table_at;
+    struct ftk_buffer head; /* the first stored bytes; all of a compressed value */
     uint64_t next;          /* the first piece that is not in `head`, or was not yet handed out */
     struct ftk_span left;   /* stored bytes that are ready to be written */
     uint8_t *piece;         /* PIECE_BYTES */
@@ -175,7 +173,7 @@ plain_get(const struct plain *plain, uint64_t offset, size_t size, uint8_t *buff
     *span_out = (struct ftk_span){buffer, size};
     if (size == 0)
         return FTK_OK;
-    if (plain->stream != NULL)
+    if (plain->stream != NULL && offset >= new_end)
         return plain->stream->read(plain->stream->context, buffer, size) == 0
                    ? FTK_OK
                    : FTK_FAIL(FTK_CANCELED, "the value's read callback failed");
@@ -188,6 +186,25 @@ plain_get(const struct plain *plain, uint64_t offset, size_t size, uint8_t *buff
                         (size_t)((end < plain->old->size ? end : plain->old->size) - offset)));
     if (from < to)
         memcpy(buffer + (from - offset), bytes + (from - plain->offset), (size_t)(to - from));
+out:
+    return rc;
+}
+
+ftk_status
+plain_prefix(const struct plain *plain, enum form form, struct ftk_span *prefix_out)
+{
+    static const uint8_t tag = METHOD_PLAIN;
+    uint8_t buffer[LONG_ESCAPE_BYTES];
+    struct ftk_span first;
+    ftk_status rc = FTK_OK;
+
+    *prefix_out = (struct ftk_span){&tag, form != FORM_BARE};
+    if (form == FORM_BARE || plain->size + sizeof(tag) < LONG_VALUE_BYTES)
+        return FTK_OK;
+    *prefix_out = (struct ftk_span){(const uint8_t *)LONG_ESCAPE, LONG_ESCAPE_BYTES};
+    FTK_TRY(plain_get(plain, 0, sizeof(buffer), buffer, &first));
+    if (plain->size >= LONG_VALUE_BYTES && memcmp(first.bytes, LONG_ESCAPE, first.size) != 0)
+        prefix_out->size = 0;
 out:
     return rc;
 }
@@ -225,54 +242,49 @@ out:
 
 /* Compress all pieces.  It stops when the result is larger than the value. */
 static ftk_status
-head_compress(struct packer *packer, size_t kept_max)
+head_compress(struct packer *packer)
 {
     const uint64_t size = packer->plain->size, count = pieces_of(size);
     struct ftk_buffer *head = &packer->head;
     struct ftk_span piece;
     uint64_t end = 0;
+    size_t table_at;
     ftk_status rc;
 
     packer->compresses = true;
     ftk_buffer_varint(head, size << METHOD_BITS | packer->open->state.method);
-    packer->table_at = head->size;
+    table_at = head->size;
     (void)ftk_buffer_reserve(head, count * PIECE_END_BYTES);
     FTK_TRY(ftk_buffer_status(head));
     head->size += count * PIECE_END_BYTES;
-    packer->stored_size = head->size;
-    for (uint64_t i = 0; i < count && packer->stored_size <= size; i++) {
+    for (uint64_t i = 0; i < count && head->size <= size; i++) {
         FTK_TRY(piece_make(packer, i, &piece));
         end += piece.size;
-        packer->stored_size += piece.size;
-        ftk_put_le32(head->bytes + packer->table_at + i * PIECE_END_BYTES, (uint32_t)end);
-        if (head->size < kept_max) {
-            ftk_buffer_add(head, piece.bytes, piece.size);
-            FTK_TRY(ftk_buffer_status(head));
-            packer->next++;
-        }
+        ftk_put_le32(head->bytes + table_at + i * PIECE_END_BYTES, (uint32_t)end);
+        ftk_buffer_add(head, piece.bytes, piece.size);
+        FTK_TRY(ftk_buffer_status(head));
     }
-    packer->compresses = packer->stored_size <= size;
+    packer->stored_size = head->size;
+    packer->compresses = head->size <= size;
 out:
     return rc;
 }
 
 static ftk_status
-head_plain(struct packer *packer, const struct pack_target *target)
+head_plain(struct packer *packer, const struct pack_target *target, struct ftk_span prefix)
 {
     struct ftk_span piece;
     ftk_status rc = FTK_OK;
 
     ftk_buffer_clear(&packer->head);
-    if (target->form != FORM_BARE)
-        ftk_buffer_u8(&packer->head, METHOD_PLAIN);
-    packer->stored_size = packer->head.size + packer->plain->size;
+    ftk_buffer_add(&packer->head, prefix.bytes, prefix.size);
+    packer->stored_size = prefix.size + packer->plain->size;
     if (packer->stored_size > KILN_VALUE_MAX)
         return FTK_FAIL(FTK_TOOBIG,
-                        "a value that is stored plain in a compressed collection has at most %u "
-                        "bytes",
-                        KILN_VALUE_MAX - 1);
-    for (packer->next = 0; target->bulk != NULL && packer->next < pieces_of(packer->plain->size);
-         packer->next++) {
+                        "in a compressed collection, a value that begins with the format's escape "
+                        "has at most %u bytes",
+                        KILN_VALUE_MAX - LONG_ESCAPE_BYTES);
+    for (; target->bulk != NULL && packer->next < pieces_of(packer->plain->size); packer->next++) {
         FTK_TRY(piece_make(packer, packer->next, &piece));
         ftk_buffer_add(&packer->head, piece.bytes, piece.size);
     }
@@ -284,20 +296,8 @@ out:
 static ftk_status
 piece_next(struct packer *packer)
 {
-    const uint64_t index = packer->next++;
-    const uint8_t *end;
-    ftk_status rc;
-
-    FTK_ASSERT(index < pieces_of(packer->plain->size));
-    FTK_TRY(piece_make(packer, index, &packer->left));
-    if (!packer->compresses)
-        goto out;
-    FTK_ASSERT(index > 0);
-    end = packer->head.bytes + packer->table_at + index * PIECE_END_BYTES;
-    if (packer->left.size != ftk_get_le32(end) - ftk_get_le32(end - PIECE_END_BYTES))
-        rc = FTK_FAIL(FTK_INVALID, "the value changed while it was being stored");
-out:
-    return rc;
+    FTK_ASSERT(!packer->compresses && packer->next < pieces_of(packer->plain->size));
+    return piece_make(packer, packer->next++, &packer->left);
 }
 
 static int
@@ -330,19 +330,27 @@ bytes_store(kiln_txn *txn, const struct pack_target *target, kiln_slice bytes)
 }
 
 static ftk_status
-long_store(struct compressed *open, const struct plain *plain, const struct pack_target *target)
+pieces_store(struct compressed *open, const struct plain *plain, const struct pack_target *target)
 {
     struct packer packer = {.open = open, .plain = plain};
     const struct value_source source = {.read = packer_read, .context = &packer};
+    struct ftk_span prefix;
     ftk_status rc;
 
     FTK_TRY(ftk_alloc(PIECE_BYTES, (void **)&packer.piece));
-    if (target->form == FORM_COMPRESSED)
-        FTK_TRY(head_compress(&packer, target->bulk != NULL ? SIZE_MAX : KEPT_BYTES));
-    if (!packer.compresses && target->if_smaller)
-        goto out;
-    if (!packer.compresses)
-        FTK_TRY(head_plain(&packer, target));
+    if (target->form == FORM_COMPRESSED && plain->size < LONG_VALUE_BYTES)
+        FTK_TRY(head_compress(&packer));
+    if (!packer.compresses) {
+        FTK_TRY(plain_prefix(plain, target->form, &prefix));
+        if (target->converts && plain->old->method == METHOD_PLAIN &&
+            plain->old->tag_bytes == prefix.size)
+            goto out;
+        if (prefix.size == 0 && plain->bytes.size == plain->size) {
+            rc = bytes_store(open->txn, target, plain->bytes);
+            goto out;
+        }
+        FTK_TRY(head_plain(&packer, target, prefix));
+    }
     if (packer.head.size == packer.stored_size) {
         rc = bytes_store(open->txn, target, (kiln_slice){packer.head.bytes, packer.head.size});
         goto out;
@@ -369,11 +377,12 @@ pack_store(struct compressed *open, const struct plain *plain, const struct pack
     size_t stored_size;
     ftk_status rc;
 
-    FTK_ASSERT(plain->stream == NULL || (target->form != FORM_COMPRESSED && size > PIECE_BYTES));
+    FTK_ASSERT(plain->stream == NULL ||
+               (size >= LONG_VALUE_BYTES && plain->bytes.size == PIECE_BYTES));
     if (plain->size > KILN_VALUE_MAX)
         return FTK_FAIL(FTK_TOOBIG, "a value of %zu bytes exceeds KILN_VALUE_MAX", size);
     if (size > PIECE_BYTES)
-        return long_store(open, plain, target);
+        return pieces_store(open, plain, target);
     FTK_TRY(scratch_reserve(scratch, 2 * size + 1)); /* stored, then plain */
     FTK_TRY(plain_get(plain, 0, size, scratch->bytes + size + 1, &value));
     FTK_TRY(pack_short(open, target->form, (kiln_slice){value.bytes, size}, scratch->bytes,

@@ -108,16 +108,16 @@ out:
     return rc;
 }
 
-/* A value of several pieces is a batch of its own, and is never in memory as a whole. */
+/* A value of several pieces is a batch of its own. */
 static ftk_status
-long_convert(struct pass *pass)
+pieces_convert(struct pass *pass)
 {
-    struct pack_target target = {pass->tree, bound_key(&pass->last), .form = form_wanted(pass)};
+    struct pack_target target = {pass->tree, bound_key(&pass->last), .form = form_wanted(pass),
+                                 .converts = true};
     struct stored old;
     ftk_status rc;
 
     FTK_TRY(stored_find(pass->open->txn, pass->tree, target.key, &old));
-    target.if_smaller = pass->state.on && old.tag_bytes > 0 && old.method == METHOD_PLAIN;
     if (!is_converted(pass, &old))
         rc = pack_store(old.open, &(struct plain){.size = old.size, .old = &old}, &target);
 out:
@@ -128,12 +128,12 @@ out:
 static ftk_status
 batch_convert(struct pass *pass)
 {
-    bool is_long = false;
+    bool has_pieces = false;
     struct stored stored;
     kiln_slice key;
     ftk_status rc = FTK_OK;
 
-    while (!is_long && pass->count < pass->count_max && pass->used < BATCH_BYTES) {
+    while (!has_pieces && pass->count < pass->count_max && pass->used < BATCH_BYTES) {
         rc = pass->forward ? cursor_next(pass->cursor) : cursor_prev(pass->cursor);
         pass->ended = rc == FTK_NOTFOUND;
         if (pass->ended)
@@ -144,12 +144,12 @@ batch_convert(struct pass *pass)
             break;
         bound_set(&pass->last, key);
         pass->plain_bytes += key.size + stored.size;
-        is_long = stored.size > PIECE_BYTES;
-        if (!is_long)
+        has_pieces = stored.size > PIECE_BYTES;
+        if (!has_pieces)
             FTK_TRY(batch_add(pass, key, &stored));
     }
     cursor_unposition(pass->cursor);
-    rc = is_long ? long_convert(pass) : pass->changed ? batch_store(pass) : FTK_OK;
+    rc = has_pieces ? pieces_convert(pass) : pass->changed ? batch_store(pass) : FTK_OK;
 out:
     return rc;
 }

@@ -324,24 +324,35 @@ dictionary_read(kiln_txn *txn, const struct compress_state *state, uint8_t metho
 }
 
 ftk_status
+state_next(kiln_txn *txn, kiln_coll *coll_inout, struct tree **tree_out,
+           struct compress_state *state_out)
+{
+    ftk_status rc = store_coll_next(txn, 0, coll_inout);
+
+    *tree_out = NULL;
+    for (uint32_t store = 1; store < COMPRESS_STORES && rc == FTK_CORRUPT; store++)
+        rc = store_coll_next(txn, store, coll_inout);
+    if (rc != FTK_OK)
+        return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    FTK_TRY(state_read(txn, *coll_inout, state_out));
+    rc = txn_tree(txn, *coll_inout, tree_out);
+    if (rc == FTK_NOTFOUND || (rc == FTK_OK && !tree_is_compressed(*tree_out)))
+        rc = FTK_FAIL(FTK_CORRUPT, "collection %u is not compressed, but has such rows",
+                      *coll_inout);
+out:
+    return rc;
+}
+
+ftk_status
 states_each(kiln_txn *txn, state_visitor *each, void *context)
 {
     struct compress_state state;
     kiln_coll coll = 0;
-    bool stop = false;
     struct tree *tree;
-    ftk_status rc = FTK_OK;
+    ftk_status rc;
 
-    while (!stop && (rc = store_coll_next(txn, 0, &coll)) == FTK_OK) {
-        FTK_TRY(state_read(txn, coll, &state));
-        rc = txn_tree(txn, coll, &tree);
-        if (rc == FTK_NOTFOUND || (rc == FTK_OK && !tree_is_compressed(tree)))
-            rc = FTK_FAIL(FTK_CORRUPT, "collection %u is not compressed, but has such rows", coll);
-        FTK_TRY(rc);
-        FTK_TRY(each(context, tree, &state, &stop));
-    }
-    if (rc == FTK_NOTFOUND)
-        rc = FTK_OK;
+    while ((rc = state_next(txn, &coll, &tree, &state)) == FTK_OK && tree != NULL)
+        FTK_TRY(each(context, tree, &state));
 out:
     return rc;
 }

@@ -2,8 +2,7 @@
 /*
  * engine/db/compress_task.c -- the steps of the task that trains and converts.
  *
- * A step keeps nothing in memory for the next.  All progress is in the state rows, so a crash or a
- * change of leader loses at most the last steps.
+ * All progress is in the state rows, so a crash or a change of leader loses at most the last steps.
  */
 #include "engine/db/compress_internal.h"
 #include "engine/txn/db_sink.h"
@@ -13,22 +12,6 @@ enum {
     STEP_BYTES_MAX = 8 << 20,
     CLOSING_BYTES = 3 << 20, /* a close has four steps: enough for the first values of a load */
 };
-
-struct due {
-    struct tree *tree; /* NULL: there is no work */
-    bool trains;
-};
-
-static ftk_status
-due_note(void *context, struct tree *tree, const struct compress_state *state, bool *stop_out)
-{
-    struct due *due = context;
-
-    *stop_out = state_is_pending(state, tree);
-    if (*stop_out)
-        *due = (struct due){tree, state_trains(state, tree)};
-    return FTK_OK;
-}
 
 /* Sample and train in a snapshot, without the writer lock. */
 static ftk_status
@@ -78,32 +61,62 @@ convert_step(kiln_txn *txn, struct extension_step *step, struct tree *tree)
     return rc;
 }
 
-ftk_status
-compress_step(kiln_db *db, struct extension_step *step, bool *more_out)
+/* Work on the first pending collection above *coll_inout, which becomes the last one examined. */
+static ftk_status
+pending_step(kiln_db *db, struct extension_step *step, kiln_coll *coll_inout, bool *found_out)
 {
-    struct due due = {0};
+    struct compress_state state;
     kiln_txn *txn = NULL;
-    kiln_coll coll;
+    struct tree *tree;
+    bool trains;
     ftk_status rc;
 
-    *more_out = true;
+    *found_out = false;
     FTK_TRY(compress_worker.step_write(step, false, &txn));
-    FTK_TRY(states_each(txn, due_note, &due));
-    *more_out = due.tree != NULL;
-    if (due.tree == NULL)
+    do {
+        FTK_TRY(state_next(txn, coll_inout, &tree, &state));
+    } while (tree != NULL && !state_is_pending(&state, tree));
+    if (tree == NULL)
         goto out;
+    *found_out = true;
     if (db->sink != NULL && atomic_load(&db->sink->cramped))
         FTK_TRY(FTK_FAIL(FTK_NOSPACE, "cannot convert compressed values, because the disks are "
                                       "nearly full; delete data or add disk space"));
-    coll = due.tree->id;
-    if (!due.trains)
-        FTK_TRY(convert_step(txn, step, due.tree));
+    trains = state_trains(&state, tree);
+    if (!trains)
+        FTK_TRY(convert_step(txn, step, tree));
     rc = txn_commit(txn); /* without changes, it waits until a snapshot has what it has seen */
     txn = NULL;
-    if (rc == FTK_OK && due.trains)
-        rc = train_step(db, step, coll);
+    if (rc == FTK_OK && trains)
+        rc = train_step(db, step, *coll_inout);
 out:
     if (txn != NULL)
         txn_abort(txn);
     return rc;
+}
+
+ftk_status
+compress_step(kiln_db *db, struct extension_step *step, kiln_coll *skipped_inout, bool *more_out)
+{
+    struct ftk_error first = {.status = FTK_OK};
+    kiln_coll coll = *skipped_inout;
+    bool found;
+    ftk_status rc;
+
+    *more_out = true;
+    while ((rc = pending_step(db, step, &coll, &found)) == FTK_CORRUPT || rc == FTK_TOOBIG) {
+        if (coll == *skipped_inout) /* the error is not that of a collection */
+            break;
+        if (first.status == FTK_OK)
+            ftk_error_copy(&first, rc);
+        *skipped_inout = coll;
+    }
+    if (rc == FTK_OK && found)
+        return FTK_OK;
+    *more_out = rc != FTK_OK || *skipped_inout != 0;
+    *skipped_inout = 0;
+    if (rc != FTK_OK || first.status == FTK_OK)
+        return rc;
+    ftk_error_set(&first);
+    return first.status;
 }

@@ -6,8 +6,8 @@
  * training on a complete sample is the last, unless the program asks for another.
  *
  * The task cannot see an open transaction, and a load outruns it.  So a writer that has put
- * LOAD_BYTES trains by itself, as soon as there is a complete sample.  Only the values before that
- * are compressed twice.  Small transactions never wait for a training.
+ * LOAD_BYTES does a training that is due by itself, if it expects a complete sample.  Only the
+ * values before that are compressed twice.  Small transactions never wait for a training.
  */
 #include <string.h>
 
@@ -249,13 +249,14 @@ train_note(struct compressed *open, struct tree *tree, uint64_t values, uint64_t
     load->bytes += (bytes < most ? bytes : most) + values * SAMPLE_VALUE_COST;
     if (keys >= open->state.train_keys || open->txn->writer.gathered != NULL)
         task_wake(open);
-    if (load->bytes < LOAD_BYTES || load->failed ||
-        keys < SAMPLE_BYTES / (load->bytes / load->values) || state_free_method(&open->state) == 0)
+    if (load->bytes < LOAD_BYTES || !state_trains(&open->state, tree) ||
+        keys / GROWTH < load->trained_keys || keys < SAMPLE_BYTES / (load->bytes / load->values))
         return;
-    load->failed = train_on_tree(open->txn, tree, &training) != FTK_OK;
+    load->trained_keys = keys;
     /* If the other values are shorter than this transaction's, the sample is not complete. */
-    load->failed = load->failed || train_install(open->txn, &training) != FTK_OK || !training.last;
-    if (!load->failed && training.dictionary.size > 0)
+    if (train_on_tree(open->txn, tree, &training) == FTK_OK &&
+        train_install(open->txn, &training) == FTK_OK && training.last &&
+        training.dictionary.size > 0)
         (void)txn_statement(open->txn, first_values_convert, &training.coll);
     ftk_buffer_release(&training.dictionary);
 }

@@ -63,6 +63,19 @@ out:
     return rc;
 }
 
+static ftk_status
+escape_read(struct stored *stored)
+{
+    uint8_t first[LONG_ESCAPE_BYTES];
+    const ftk_status rc = bytes_copy(stored, 0, first, sizeof(first));
+
+    if (rc == FTK_OK && memcmp(first, LONG_ESCAPE, sizeof(first)) == 0) {
+        stored->tag_bytes = LONG_ESCAPE_BYTES;
+        stored->size -= LONG_ESCAPE_BYTES;
+    }
+    return rc;
+}
+
 ftk_status
 stored_open(struct compressed *open, kiln_slice key, const struct node_entry *entry,
             struct stored *stored)
@@ -78,7 +91,9 @@ stored_open(struct compressed *open, kiln_slice key, const struct node_entry *en
     if (stored->stored_size > KILN_VALUE_MAX)
         return FTK_FAIL(FTK_CORRUPT, "large value of %llu bytes",
                         (unsigned long long)stored->stored_size);
-    return open == NULL || state_is_bare(&open->state, key) ? FTK_OK : tag_read(stored);
+    if (open == NULL || state_is_bare(&open->state, key))
+        return FTK_OK;
+    return stored->stored_size < LONG_VALUE_BYTES ? tag_read(stored) : escape_read(stored);
 }
 
 ftk_status

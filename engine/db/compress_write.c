@@ -6,7 +6,6 @@
 enum {
     SLICE_BYTES = 1 << 20, /* of a batch that are compressed at a time */
     SLICE_KEYS = 65536,
-    STREAMED_BYTES_MAX = 16 << 20, /* a longer stream is compressed by the task */
 };
 
 ftk_status
@@ -112,54 +111,30 @@ out:
 
 /* ---- streams --------------------------------------------------------------------------------- */
 
-struct streamed {
-    kiln_coll coll;
-    kiln_slice key;
-    struct plain plain;
-};
-
-/* Store the value plain, and let the task's pass cover its key. */
-static ftk_status
-long_stream_put(kiln_txn *txn, void *context)
-{
-    const struct streamed *streamed = context;
-    struct pack_target target = {.key = streamed->key};
-    struct compress_state state;
-    struct compressed *open;
-    struct bound after;
-    ftk_status rc;
-
-    FTK_TRY(txn_tree(txn, streamed->coll, &target.tree));
-    FTK_TRY(compressed_open(txn, target.tree, &open));
-    state = open->state;
-    target.form = state_is_bare(&state, target.key) ? FORM_BARE : FORM_PLAIN;
-    FTK_TRY(pack_store(open, &streamed->plain, &target));
-    if (!state.on)
-        goto out;
-    bound_set_after(&after, target.key);
-    state_pass_widen(&state, target.key, &after);
-    FTK_TRY(state_write(txn, &state));
-    rc = compress_worker.tasks_wake(txn);
-out:
-    return rc;
-}
-
+/* A value that may be compressed is read completely.  A long one is passed on as it arrives. */
 ftk_status
 compress_put_streamed(kiln_txn *txn, struct tree *tree, kiln_slice key, uint64_t size,
                       const struct value_source *source)
 {
-    struct streamed streamed = {tree->id, key, {.size = size, .stream = source}};
-    uint8_t *whole = NULL;
+    const size_t ahead = size < LONG_VALUE_BYTES ? (size_t)size : PIECE_BYTES;
+    struct pack_target target = {.tree = tree, .key = key};
+    struct compressed *open;
+    uint8_t *first = NULL;
     ftk_status rc;
 
-    if (size > STREAMED_BYTES_MAX)
-        return txn_statement(txn, long_stream_put, &streamed);
-    FTK_TRY(ftk_alloc((size_t)size + 1, (void **)&whole));
-    for (size_t at = 0; at < size; at += VALUE_PART_BYTES)
-        FTK_TRY(value_source_read(txn, source, whole + at,
-                                  size - at < VALUE_PART_BYTES ? size - at : VALUE_PART_BYTES));
-    rc = compress_put(txn, tree, key, (kiln_slice){whole, (size_t)size}, KILN_PUT_REPLACE);
+    FTK_TRY(ftk_alloc(ahead + 1, (void **)&first));
+    for (size_t at = 0; at < ahead; at += VALUE_PART_BYTES)
+        FTK_TRY(value_source_read(txn, source, first + at,
+                                  ahead - at < VALUE_PART_BYTES ? ahead - at : VALUE_PART_BYTES));
+    if (ahead == size) {
+        rc = compress_put(txn, tree, key, (kiln_slice){first, ahead}, KILN_PUT_REPLACE);
+        goto out;
+    }
+    FTK_TRY(compressed_open(txn, tree, &open));
+    target.form = form_of(&open->state, key);
+    rc = pack_store(open, &(struct plain){.size = size, .bytes = {first, ahead}, .stream = source},
+                    &target);
 out:
-    ftk_free(whole);
+    ftk_free(first);
     return rc;
 }

@@ -35,6 +35,7 @@ struct extension_step {
     uint64_t asked;       /* db_writer_asked at the end of the turn before */
     uint64_t waited_ns;   /* for the last turn */
     uint64_t turn_ns;     /* when it began; 0: this step had none */
+    kiln_coll skipped;    /* of compress_step; the thread keeps it for its next step */
 };
 
 bool
@@ -150,7 +151,15 @@ extension_job(kiln_txn *txn)
     return &txn->db->worker.job;
 }
 
-const struct compress_worker compress_worker = {extension_tasks_wake, extension_step_write,
+/* Each transaction gets the step's whole work, because an earlier one may have failed. */
+static ftk_status
+step_write_afresh(struct extension_step *step, bool durable, kiln_txn **txn_out)
+{
+    step->given = 0;
+    return extension_step_write(step, durable, txn_out);
+}
+
+const struct compress_worker compress_worker = {extension_tasks_wake, step_write_afresh,
                                                 extension_step_more, extension_step_is_closing};
 
 /* The extension's tasks come first, because a query may be waiting for an index. */
@@ -162,8 +171,7 @@ step_run(struct extension_step *step, uint32_t work, bool *more_out)
 
     if (rc != FTK_OK || *more_out || !atomic_load(&db->compression.used))
         return rc;
-    step->given = 0;
-    return compress_step(db, step, more_out);
+    return compress_step(db, step, &step->skipped, more_out);
 }
 
 /* ---- the thread ------------------------------------------------------------------------------ */

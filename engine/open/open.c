@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/db/compress.h"
 #include "engine/db/extension.h"
 #include "engine/db/recovery_time.h"
 #include "engine/db/txn.h"
@@ -656,7 +657,7 @@ db_free(kiln_db *db)
     ftk_mutex_release(&db->queue_mutex);
     ftk_mutex_release(&db->publish_mutex);
     ftk_mutex_release(&db->error_mutex);
-    ftk_mutex_release(&db->compression.mutex);
+    compress_db_free(db);
     ftk_cond_release(&db->early.lookup_ended);
     ftk_mutex_release(&db->early.mutex);
     ftk_cond_release(&db->early.changed);

@@ -16,6 +16,10 @@
  * (ftk/zstd_block.h) follows the tag.  With more, a table follows, and then the pieces.  The table
  * has the end of each piece (4 bytes), counted from the end of the table.  A piece that has its
  * plain size is stored as it is.
+ *
+ * A *long* value has LONG_VALUE_BYTES or more.  It is stored as it is, without a tag, so that a
+ * conversion need not rewrite it.  Two kinds of values would be misread, and are stored after
+ * LONG_ESCAPE instead: a long one that begins with the escape, and one that a tag would make long.
  */
 #ifndef ENGINE_COMPRESS_FORMAT_H
 #define ENGINE_COMPRESS_FORMAT_H
@@ -33,7 +37,11 @@ enum {
     PIECE_BYTES = 64 << 10,
     PIECE_END_BYTES = 4,
     DICTIONARY_BYTES_MAX = 256 << 10,
+    LONG_VALUE_BYTES = 16 << 20,
+    LONG_ESCAPE_BYTES = 16,
 };
+#define LONG_ESCAPE "\x00\xc4\x1b\x8e\x5a\xf3\x27\xd9\x60\xb5\x0e\x93\x7c\xe1\x48\xaf"
+static_assert(sizeof(LONG_ESCAPE) == LONG_ESCAPE_BYTES + 1, "the size of the escape");
 
 /*
  * Two collections, the *stores*, have the same rows.  They exist while they have a row.

@@ -8,6 +8,7 @@
 #include "engine/db/txn.h"
 #include "engine/txn/db_sink.h"
 #include "ftk/clock.h"
+#include "tests/support/compress_testing.h"
 #include "tests/support/simdisk.h"
 #include "tests/support/test.h"
 
@@ -260,6 +261,114 @@ snapshot_replaces_the_contents_without_threads(void)
     replicas_close();
 }
 
+enum { TEXTS = 1500, TEXT_BYTES = 240 };
+
+/* The first text has several pieces, and the seed selects the texts. */
+static kiln_slice
+text_of(uint32_t key, uint64_t seed)
+{
+    static uint8_t text[150000];
+    const size_t size = key == 0 ? sizeof(text) : TEXT_BYTES;
+
+    compress_text(seed * TEXTS + key, text, size);
+    return (kiln_slice){text, size};
+}
+
+static void
+commit_for_term_1(void)
+{
+    commit_queued(replicas[0].changes, 1);
+}
+
+/* Only the leader applies the entries, so the follower falls behind. */
+static void
+commit_on_the_leader(void)
+{
+    struct ftk_buffer entry = {0};
+
+    for (; changes_take(replicas[0].changes, &entry); ftk_buffer_clear(&entry))
+        REQUIRE_OK(
+            changes_apply(replicas[0].changes, &replicas[0].cursor, 1, ftk_buffer_span(&entry)));
+    REQUIRE_OK(changes_apply_end(replicas[0].changes));
+    ftk_buffer_release(&entry);
+}
+
+/* Put the texts, train on them, and convert only some. */
+static void
+texts_write(kiln_db *db, uint64_t seed, void (*commit)(void))
+{
+    kiln_coll coll;
+    kiln_txn *txn;
+    bool more;
+
+    REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+    REQUIRE_OK(kiln_coll_open(txn, "texts", KILN_COLL_CREATE, &coll));
+    REQUIRE_OK(kiln_coll_compress(txn, coll, KILN_COMPRESS_RETRAIN));
+    for (uint32_t key = 0; key < TEXTS; key++) {
+        const kiln_slice text = text_of(key, seed);
+
+        REQUIRE_OK(kiln_put(txn, coll, &key, sizeof(key), text.data, text.size, 0));
+    }
+    while_waiting = commit;
+    REQUIRE_OK(kiln_txn_commit(txn));
+    for (int step = 0; step < 3; step++) {
+        while_waiting = commit;
+        REQUIRE_OK(kiln_tasks_step(db, 300, &more));
+        commit();
+    }
+    while_waiting = NULL;
+}
+
+static kiln_compression_info
+texts_check(kiln_db *db, uint64_t seed)
+{
+    kiln_compression_info info = KILN_COMPRESSION_INFO_INIT;
+    kiln_slice got;
+    kiln_coll coll;
+    kiln_txn *txn;
+
+    REQUIRE_OK(kiln_txn_begin(db, KILN_READ, &txn));
+    REQUIRE_OK(kiln_coll_open(txn, "texts", 0, &coll));
+    for (uint32_t key = 0; key < TEXTS; key++) {
+        const kiln_slice text = text_of(key, seed);
+
+        REQUIRE_OK(kiln_get(txn, coll, &key, sizeof(key), &got));
+        REQUIRE(got.size == text.size && memcmp(got.data, text.data, text.size) == 0);
+    }
+    REQUIRE_OK(kiln_coll_compression(txn, coll, KILN_MEASURE_ALL, &info));
+    kiln_txn_abort(txn);
+    CHECK_OK(kiln_check(db, NULL));
+    return info;
+}
+
+/* In the first round the follower has never seen compression.  In the second it has read the same
+ * collection with another state. */
+static void
+snapshot_carries_a_half_converted_collection(void)
+{
+    for (unsigned round = 0; round < 2; round++) {
+        kiln_compression_info sent, received;
+        kiln_db *leader;
+
+        replicas_open();
+        leader = changes_db(elect(0, 1));
+        if (round == 1) {
+            texts_write(leader, 1, commit_for_term_1);
+            (void)texts_check(changes_db(replicas[1].changes), 1);
+        }
+        texts_write(leader, 2, commit_on_the_leader);
+        sent = texts_check(leader, 2);
+        CHECK(sent.pending && sent.dictionary_bytes > 0 && sent.stored_bytes < sent.plain_bytes);
+        REQUIRE_OK(changes_copy("/c", &(struct changes_place){simdisk_disk(disk), .manual = true},
+                                leader));
+        REQUIRE_OK(changes_replace(replicas[1].changes, "/c"));
+        CHECK(changes_db(replicas[1].changes)->compression.used); /* for its next header */
+        received = texts_check(changes_db(replicas[1].changes), 2);
+        CHECK_MEM(&received, &sent, sizeof(sent));
+        replicas_close();
+    }
+}
+
 /* Only the follower learns that the entries are committed.  The leader gets them as a snapshot. */
 static void
 leader_receives_a_snapshot(void)
@@ -460,6 +569,7 @@ trim_frees_memory_and_loses_nothing(void)
 TEST_MAIN("changes", TEST(lost_commits_leave_no_trace), TEST(trim_frees_memory_and_loses_nothing),
           TEST(checkpoint_has_only_committed_transactions),
           TEST(snapshot_replaces_the_contents_without_threads),
+          TEST(snapshot_carries_a_half_converted_collection),
           TEST(commit_that_arrives_in_a_snapshot_is_not_reported_as_lost),
           TEST(unknown_entry_is_refused_and_not_skipped),
           TEST(checkpoint_gives_up_while_nothing_is_confirmed),

@@ -214,11 +214,11 @@ random_values_cost_one_byte_and_no_dictionary(void)
     engine_end(disk, db);
 }
 
-/* It is streamed, compressed by the task in two rounds, patched, and made bare again. */
+/* It is streamed, recompressed, patched, and made bare again. */
 static void
-a_value_that_is_too_large_to_buffer(void)
+the_longest_value_that_is_compressed(void)
 {
-    enum { SIZE = 40 << 20, AT = 30000000, PART = 200000 };
+    enum { SIZE = (16 << 20) - 1, AT = 12000000, PART = 200000 };
     struct simdisk *disk = simdisk_new(NULL);
     kiln_db *db = engine_open(disk, KILN_CREATE);
     uint8_t *value = calloc(2, SIZE), *got = value + SIZE;
@@ -230,6 +230,7 @@ a_value_that_is_too_large_to_buffer(void)
     compress_noise(1, value, SIZE / 2);
     OK(kiln_coll_compress(txn, texts_coll(txn), KILN_COMPRESS_ON));
     OK(kiln_value_write(txn, texts_coll(txn), "k", 1, SIZE, compress_stream_read, (void *)&next));
+    OK(kiln_coll_compress(txn, texts_coll(txn), KILN_COMPRESS_RETRAIN));
     OK(kiln_txn_commit(txn));
     OK(kiln_tasks_wait(db, UINT32_MAX));
     CHECK(texts_info(db, KILN_MEASURE_ALL).stored_bytes < SIZE / 2 + PART);
@@ -472,7 +473,7 @@ TEST_MAIN("compress", TEST(a_load_compresses_itself_without_the_task),
           TEST(a_conversion_ends_although_a_writer_outruns_it),
           TEST(unused_dictionaries_are_dropped), TEST(a_rollback_restores_the_mode),
           TEST(random_values_cost_one_byte_and_no_dictionary),
-          TEST(a_value_that_is_too_large_to_buffer),
+          TEST(the_longest_value_that_is_compressed),
           TEST(unpacked_values_stay_as_kiln_get_guarantees),
           TEST(a_container_compresses_its_records_and_their_parts),
           TEST(guests_secondaries_and_copies_follow), TEST(every_allocation_may_fail))

@@ -319,8 +319,15 @@ stores_damage(unsigned lost, bool of_dictionary)
         REQUIRE(simdisk_flip(disk, paths[0], offsets[store] + 100, lost >> store & 1));
     db = engine_open(disk, KILN_OPEN_READONLY);
     CHECK(findings_of(db) > 0);
-    if (lost != 3)
+    if (lost != 3) {
+        kiln_compression_info all = KILN_COMPRESSION_INFO_INIT;
+        kiln_txn *txn = engine_begin(db, KILN_READ);
+
+        OK(kiln_coll_compression(txn, 0, KILN_MEASURE_NONE, &all));
+        CHECK(all.dictionary_bytes > 0);
+        kiln_txn_abort(txn);
         texts_expect_compressed(db, SOME);
+    }
     OK(kiln_close(db));
     db = rescued_open(disk, lost == 3);
     if (lost != 3)
