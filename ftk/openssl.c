@@ -76,8 +76,11 @@ cipher_find(void *library, const char *name, struct ftk_openssl_cipher *cipher)
 static void
 load(void)
 {
-    void *library = dlopen(LIBRARY, RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE);
+    /* A package has its own copy under this name: see packaging/bundle_libraries.sh. */
+    void *library = dlopen("kiln-" LIBRARY, RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE);
 
+    if (library == NULL)
+        library = dlopen(LIBRARY, RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE);
     if (library == NULL) {
         (void)snprintf(failure, sizeof(failure), "%s", dlerror());
         return;

@@ -64,9 +64,12 @@ struct ftk_zstd_dictionary {
 static void
 load(void)
 {
-    void *library = dlopen(LIBRARY, RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE);
+    /* A package has its own copy under this name: see packaging/bundle_libraries.sh. */
+    void *library = dlopen("kiln-" LIBRARY, RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE);
     bool complete = true;
 
+    if (library == NULL)
+        library = dlopen(LIBRARY, RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE);
     if (library == NULL) {
         (void)snprintf(failure, sizeof(failure), "%s", dlerror());
         return;

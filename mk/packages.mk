@@ -3,7 +3,7 @@
 
 PACKAGES  := $(BUILD)/packages
 DEPS_DEB  := dpkg-dev debhelper
-DEPS_PACKAGE_TESTS := $(DEPS_DEB) lintian git cmake python3-venv
+DEPS_PACKAGE_TESTS := $(DEPS_DEB) lintian git cmake python3-venv patchelf debootstrap iproute2
 # DEPS_BUILD without what only tests and benchmarks need.
 DEPS_PRODUCT = $(filter-out g++ libcunit1-dev libbenchmark-dev,$(DEPS_BUILD))
 
@@ -14,29 +14,32 @@ print-%:
 # What a wheel or an npm package contains, copied to BUNDLE_DIR: see packaging/bundle.sh.
 # Each library is named by its SONAME, under which the others look for it.
 .PHONY: bundle
-bundle: $(patsubst %,$(BUILD)/lib/%.so,libkiln libkiln-sql libkiln-client) $(PROGRAMS)
+bundle: $(patsubst %,$(BUILD)/lib/%.so,libkiln libkiln-sql libkiln-client) $(PROGRAMS) $(BUILD)/lib/kiln_sqlite.so
 	$(if $(BUNDLE_DIR),,$(error make bundle needs BUNDLE_DIR))
 	$(Q)install -d '$(BUNDLE_DIR)'
-	$(Q)install -s -m 755 $(^:.so=.so.$(SOVERSION)) '$(BUNDLE_DIR)/'
+	$(Q)install -s -m 755 $(patsubst $(BUILD)/lib/lib%.so,$(BUILD)/lib/lib%.so.$(SOVERSION),$^) '$(BUNDLE_DIR)/'
 	$(Q)if $(MAKE) --no-print-directory -s '$(RAFT)'; then \
-	    $(MAKE) --no-print-directory -s '$(BUILD)/lib/libkiln-cluster.so' && \
-	    install -s -m 755 '$(BUILD)/lib/$(CLUSTER_SONAME)' '$(BUNDLE_DIR)/'; \
+	    $(MAKE) --no-print-directory -s '$(BUILD)/lib/libkiln-cluster.so' kilnd && \
+	    install -s -m 755 '$(BUILD)/lib/$(CLUSTER_SONAME)' '$(BUILD)/bin/kilnd' '$(BUNDLE_DIR)/'; \
 	else echo 'This package has no replication: it needs libraft.' >&2; fi
+	$(if $(BUNDLE_LIBRARIES),$(Q)CC='$(CC)' bash packaging/bundle_libraries.sh '$(BUNDLE_DIR)' '$(RAFT_DIR)')
 
 .PHONY: wheel npm deb test-packages
 wheel: deps
-	+@python3 -B bindings/python/kiln_build.py '$(PACKAGES)'
+	@sh mk/deps.sh patchelf
+	+@BUNDLE_LIBRARIES=1 python3 -B bindings/python/kiln_build.py '$(PACKAGES)'
 
 npm: deps
 	@mkdir -p '$(PACKAGES)'
-	+@npm pack --loglevel=error --pack-destination '$(PACKAGES)'
+	@sh mk/deps.sh patchelf
+	+@BUNDLE_LIBRARIES=1 npm pack --loglevel=error --pack-destination '$(PACKAGES)'
 
 deb: deps
 	@sh mk/deps.sh $(DEPS_DEB)
 	@$(MAKE) --no-print-directory -s '$(RAFT)'
 	@RAFT_DIR='$(abspath $(RAFT_DIR))' JOBS='$(JOBS)' sh packaging/make_deb.sh '$(PACKAGES)'
 
-# WAYS: some of pip, npm, cmake, prefix and deb; all by default.
+# WAYS: some of pip, minimal, npm, cmake, prefix and deb; all by default.
 test-packages: deps
 	@sh mk/deps.sh $(DEPS_PACKAGE_TESTS)
 	@command -v npm >/dev/null || sh mk/deps.sh nodejs npm

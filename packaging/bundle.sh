@@ -1,9 +1,10 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
-# packaging/bundle.sh DIR -- build the shared libraries, kiln and gigatest into DIR.
+# packaging/bundle.sh DIR -- build the shared libraries, the SQLite extension and the commands into DIR.
 #
 # pip and npm run this script.  It installs nothing: if a tool or a library is missing, it names
 # them and the Debian packages to install.  Environment: CC, OPT, JOBS, BUILD.
+# With BUNDLE_LIBRARIES=1, DIR also gets the system's libraries: see bundle_libraries.sh.
 set -eu
 case $1 in /*) target=$1 ;; *) target=$PWD/$1 ;; esac
 cd "$(dirname "$0")/.."

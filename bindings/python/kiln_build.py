@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The build backend (PEP 517) of the Python package.  It needs only the standard library.
 
-A wheel contains the package, its libraries, and the commands kiln and gigatest, built by make.
+A wheel contains the package, its libraries and the commands, built by make.  With
+BUNDLE_LIBRARIES=1 in the environment, it needs no system library but glibc.
 An sdist contains kiln's source tree.  If this folder has been copied out of the tree, the wheel
 contains the package alone, which then uses the system's libkiln.
 
@@ -11,6 +12,7 @@ import base64
 import hashlib
 import io
 import os
+import re
 import stat
 import subprocess
 import sys
@@ -24,6 +26,7 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 BUNDLE = ROOT / "packaging" / "bundle.sh"
+COMMAND = ROOT / "packaging" / "wheel_command.py"
 PROJECT = tomllib.loads((HERE / "pyproject.toml").read_text("utf-8"))["project"]
 STEM = f"{PROJECT['name']}-{PROJECT['version']}"
 
@@ -37,13 +40,33 @@ def _metadata() -> bytes:
     return f"{head}\n".encode() + (HERE / "README.md").read_bytes()
 
 
-def _native_files() -> dict[str, bytes]:
-    """Build the library and the commands, and return them by their paths in the wheel."""
-    with tempfile.TemporaryDirectory() as folder:
-        if subprocess.run(["sh", BUNDLE, folder], check=False).returncode != 0:
+def _platform(folder: Path) -> str:
+    """A wheel with all its libraries runs wherever glibc has the versions that they ask for."""
+    platform = sysconfig.get_platform().replace("-", "_").replace(".", "_")
+    if not (folder / "licenses").exists():
+        return platform
+    binaries = [path for path in folder.iterdir() if path.is_file()]
+    versions = subprocess.run(["readelf", "--version-info", "--wide", *binaries], check=True,
+                              stdout=subprocess.PIPE, text=True).stdout
+    versions = versions.replace("GLIBC_ABI_DT_RELR", "GLIBC_2.36")
+    minor = max(map(int, re.findall(r"\bGLIBC_2\.(\d+)", versions)))
+    return platform.replace("linux", f"manylinux_2_{minor}", 1)
+
+
+def _native_files() -> tuple[dict[str, bytes], str]:
+    """Build the native files.  Return them by their paths in the wheel, and the platform's tag."""
+    with tempfile.TemporaryDirectory() as name:
+        # The descriptors stay open for make's job server.
+        if subprocess.run(["sh", BUNDLE, name], check=False, close_fds=False).returncode != 0:
             sys.exit("kiln: the build of the library failed; the cause is printed above")
-        return {("kiln/" if ".so" in path.suffixes else f"{STEM}.data/scripts/") + path.name:
-                path.read_bytes() for path in sorted(Path(folder).iterdir())}
+        folder, files = Path(name), {}
+        for path in sorted(folder.glob("licenses/*")):
+            files[f"{STEM}.dist-info/licenses/{path.name}"] = path.read_bytes()
+        for path in filter(Path.is_file, sorted(folder.iterdir())):
+            files[f"kiln/{path.name}"] = path.read_bytes()
+            if ".so" not in path.suffixes:
+                files[f"{STEM}.data/scripts/{path.name}"] = COMMAND.read_bytes()
+        return files, _platform(folder)
 
 
 def _record_line(name: str, data: bytes) -> str:
@@ -54,8 +77,7 @@ def _record_line(name: str, data: bytes) -> str:
 def build_wheel(wheel_directory: str, config_settings: object = None,
                 metadata_directory: str | None = None) -> str:
     """Write the wheel and return its file name."""
-    native = _native_files() if BUNDLE.exists() else {}
-    platform = sysconfig.get_platform().replace("-", "_").replace(".", "_") if native else "any"
+    native, platform = _native_files() if BUNDLE.exists() else ({}, "any")
     tag, info = f"py3-none-{platform}", f"{STEM}.dist-info"
     sources = [*sorted((HERE / "kiln").rglob("*.py")), HERE / "kiln" / "py.typed"]
     files = {str(path.relative_to(HERE)): path.read_bytes() for path in sources} | native
@@ -72,7 +94,8 @@ def build_wheel(wheel_directory: str, config_settings: object = None,
     with zipfile.ZipFile(Path(wheel_directory, wheel_name), "w") as wheel:
         for name, data in files.items():
             entry = zipfile.ZipInfo(name)
-            entry.external_attr = (stat.S_IFREG | (0o755 if name in native else 0o644)) << 16
+            mode = 0o755 if name in native and not name.startswith(info) else 0o644
+            entry.external_attr = (stat.S_IFREG | mode) << 16
             wheel.writestr(entry, data, zipfile.ZIP_DEFLATED)
     return wheel_name
 

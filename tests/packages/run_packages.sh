@@ -19,6 +19,7 @@ plain() { env -i PATH="/usr/bin:/bin:$(dirname "$(command -v node)")" "$@"; }
 # commands_run DIR -- the commands in DIR create, read and check a database
 commands_run() {
     plain "$1/gigatest" --help >/dev/null
+    plain "$1/kilnd" --version
     rm -rf tool.db
     plain "$1/kiln" put --create tool.db capitals Norway Oslo
     plain "$1/kiln" get tool.db capitals Norway | grep -q Oslo
@@ -66,6 +67,18 @@ way_pip() {
     grep 'apt-get install.* libaio-dev' refused.txt
 }
 
+way_minimal() {
+    if [ "$(id -u)" -ne 0 ] || ! unshare --mount --net --pid --fork true; then
+        echo "not root: the wheel was not tested in a minimal Debian root" >>"$work/note"
+        return
+    fi
+    make -s -C "$repo" -o deps wheel PACKAGES="$PWD/dist"
+    # shellcheck disable=SC1091,SC2016 # the system's file; apt's field
+    debootstrap --variant=minbase --include=python3 "$(. /etc/os-release && echo "$VERSION_CODENAME")" \
+        root "$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)"
+    unshare --mount --net --pid --fork --kill-child bash "$here/minimal_root.sh" root dist/*.whl
+}
+
 # node_runs NAME
 node_runs() {
     rm -rf node.db
@@ -84,6 +97,7 @@ way_npm() {
     echo '{}' >package.json
     npm install ./dist/*.tgz
     node_runs kiln-db
+    plain node "$here/bundled.js"
     npm uninstall kiln-db
     npm install "git+file://$repo"
     node_runs kiln-db
@@ -143,7 +157,6 @@ way_prefix() {
         $(pkg-config --cflags --libs "$prefix/lib/pkgconfig/kiln.pc")
     first_runs ./first
     commands_run "$prefix/bin"
-    plain "$prefix/bin/kilnd" --version
     cmp "$prefix/share/doc/kiln/LICENSE" "$repo/LICENSE"
 }
 
@@ -156,13 +169,13 @@ way_deb() {
         grep -q Apache-2.0 "root/usr/share/doc/$package/copyright"
     done
     dpkg-deb --field dist/libkiln-dev_*.deb Depends | grep libaio-dev
+    dpkg-deb --field dist/libkiln0_*.deb Recommends | grep 'libzstd1, libssl3'
     grep -rq '^ExecStart=/usr/bin/kilnd ' --include=kilnd.service root
     commands_run root/usr/bin
-    plain root/usr/bin/kilnd --version
     if [ "$(id -u)" -eq 0 ] && unshare --mount true; then
         unshare --mount bash "$here/install_debs.sh" "$repo/examples/first.c" dist/*.deb
     else
-        echo "not root: the packages were unpacked, but not installed with dpkg" >"$work/note"
+        echo "not root: the packages were unpacked, but not installed with dpkg" >>"$work/note"
     fi
 }
 
@@ -171,7 +184,7 @@ mkdir "$repo"
 git -C "$repo" init -q -b main && git -C "$repo" add -A &&
     git -C "$repo" -c user.name=test -c user.email=test@test.invalid commit -qm copy || exit 1
 
-[ $# -gt 0 ] || set -- pip npm cmake prefix deb
+[ $# -gt 0 ] || set -- pip minimal npm cmake prefix deb
 passed=0 failed=0
 for way in "$@"; do
     mkdir "$work/$way"
