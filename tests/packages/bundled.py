@@ -73,6 +73,9 @@ else:
     use_engine()
     with kiln.open("plain.db") as plain:
         use_client(plain)
+    with kiln.open_node("node", "127.0.0.1:7100", found=True) as node:
+        node.lead()
+        use_client(node.database("shop", create=True))
     foreign = {path for path in mapped() - before if not path.startswith(str(PACKAGE))}
     assert all("lib-dynload" in path for path in foreign), foreign
     assert os.fspath(PACKAGE / "kiln-libzstd.so.1") in mapped()

@@ -30,10 +30,11 @@ mkdir -p "$root/var/lib/kilnd" "$root/var/lib/kiln-formed"
 for folder in tmp var/lib/kilnd var/lib/kiln-formed; do mount -t tmpfs tmpfs "$root/$folder"; done
 mount -t proc proc "$root/proc"
 printf '127.0.0.%s kiln%s\n' 1 1 2 2 3 3 >"$root/etc/hosts"
-cp "$2" /usr/share/python-wheels/pip-*.whl "$here/bundled.py" "$docker/form_cluster.sh" "$root/tmp/"
-inside sh -ec '! command -v cc && ! /sbin/ldconfig -p | grep -E "libaio|libutf8proc|libjemalloc"
+cp /usr/share/python-wheels/pip-*.whl "$root/tmp/pip.whl"
+cp "$2" "$here/bundled.py" "$docker/form_cluster.sh" "$root/tmp/"
+inside sh -ec 'if command -v cc || /sbin/ldconfig -p | grep -E "libaio|libutf8proc|libjemalloc"; then false; fi
     python3 -m venv --without-pip venv
-    venv/bin/python pip-*.whl/pip install -q --no-index --no-cache-dir kiln-*.whl'
+    venv/bin/python pip.whl/pip install -q --no-index --no-cache-dir kiln-*.whl'
 
 inside python bundled.py
 inside sh -exc 'kiln put --create tool.db capitals Norway Oslo
