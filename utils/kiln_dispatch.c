@@ -249,6 +249,10 @@ command_route(const struct utils_call *call)
         (utils_new_secret_given(call) || utils_given(call, UTILS_DECRYPT)))
         return utils_usage_fault(call, "only a restore to an address converts; restore to the "
                                        "directory, then use kiln copy");
+    if (remote && utils_changes_encryption(command)) {
+        utils_complain(call, "the nodes hold the key of a cluster; " UTILS_CLUSTER_KEY_ADVICE);
+        return UTILS_USAGE;
+    }
     if (remote && command->run != utils_restore && utils_secret_given(call)) {
         utils_complain(call, "with an address, the nodes hold the key: give it to kilnd instead");
         return UTILS_USAGE;

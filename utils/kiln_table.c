@@ -195,10 +195,11 @@ const struct utils_command utils_commands[] = {
      "cache rfl-dir wait json progress secret", utils_rescue, UTILS_NOT_IN_SHELL},
 
     {.name = "Encryption"},
-    {"encrypt", "DIR --key-file FILE | --passphrase-file FILE | --ask-passphrase [--progress]",
+    {"encrypt",
+     "DIR --key-file FILE | --passphrase-file FILE | --ask-passphrase [--archive DIR] [--progress]",
      "Encrypt a database that is not in use; an encrypted one gets a new data key.", 1, 1,
      "cache rfl-dir wait archive progress secret " NEW_SECRET, utils_encrypt, UTILS_NOT_IN_SHELL},
-    {"decrypt", "DIR [--key-file FILE | --passphrase-file FILE] [--progress]",
+    {"decrypt", "DIR [--key-file FILE | --passphrase-file FILE] [--archive DIR] [--progress]",
      "Decrypt a database that is not in use.", 1, 1, "cache rfl-dir wait archive progress secret",
      utils_decrypt, UTILS_NOT_IN_SHELL},
     {"key create", "FILE", "Write a random key to a new file that only its owner can read.", 1, 1,

@@ -64,6 +64,16 @@ key_parse(const uint8_t *bytes, size_t size, volatile uint8_t *key_out)
     return true;
 }
 
+static bool
+key_is_zero(const volatile uint8_t *key)
+{
+    uint8_t any = 0;
+
+    for (size_t i = 0; i < KILN_SECRET_KEY_BYTES; i++)
+        any |= key[i];
+    return any == 0;
+}
+
 /* It may be a pipe.  Returns the bytes read, or -1 with errno. */
 static ssize_t
 file_read(const char *path, uint8_t *bytes, size_t capacity)
@@ -107,6 +117,8 @@ secret_key_file_read(const char *path, uint8_t key_out[KILN_SECRET_KEY_BYTES])
         rc = FTK_FAIL(FTK_BAD_SECRET,
                       "%s is not a key file: it must hold 64 hexadecimal digits or 32 random bytes",
                       path);
+    } else if (key_is_zero(key_out)) {
+        rc = FTK_FAIL(FTK_BAD_SECRET, "%s holds only zeros, but a key must be random", path);
     }
 out:
     ftk_secret_free(bytes, CAPACITY);
@@ -138,13 +150,11 @@ static ftk_status
 callback_run(const kiln_secret *secret, uint8_t *key_out)
 {
     const kiln_status status = secret->callback(secret->context, key_out);
-    uint8_t any = 0;
 
     if (status != KILN_OK)
         return FTK_FAIL(FTK_BAD_SECRET, "the key callback failed: %s", ftk_status_text(status));
-    for (size_t i = 0; i < KILN_SECRET_KEY_BYTES; i++)
-        any |= ((volatile uint8_t *)key_out)[i];
-    return any != 0 ? FTK_OK : FTK_FAIL(FTK_BAD_SECRET, "the key callback wrote no key");
+    return key_is_zero(key_out) ? FTK_FAIL(FTK_BAD_SECRET, "the key callback wrote no key")
+                                : FTK_OK;
 }
 
 ftk_status

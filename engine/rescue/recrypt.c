@@ -84,8 +84,8 @@ old_check(const struct recrypt *recrypt)
         return FTK_FAIL(FTK_STATE, "%s is not encrypted", old->path);
     if (old->archiving && recrypt->options.archive == NULL)
         return FTK_FAIL(FTK_STATE,
-                        "%.100s archives its log, whose end would be lost: name the archive, or "
-                        "turn archiving off",
+                        "%.100s archives its log, whose end would be lost: name its archive "
+                        "with --archive DIR",
                         old->path);
     return old->archiving ? (ftk_status)kiln_archive_now(old) : FTK_OK;
 }

@@ -249,6 +249,14 @@ utils_change_answer(const struct utils_call *call, const char *name, uint64_t nu
                           utils_interrupted() ? "interrupted" : strerror(errno));
 }
 
+static bool
+begins_with_name(const char *line, const char *name)
+{
+    const size_t size = strlen(name);
+
+    return strncmp(line, name, size) == 0 && (line[size] == ':' || line[size] == ' ');
+}
+
 int
 utils_fail(const struct utils_call *call, kiln_status status, const char *what)
 {
@@ -258,8 +266,10 @@ utils_fail(const struct utils_call *call, kiln_status status, const char *what)
     if (call->mirror != NULL && call->mirror->repeats)
         return UTILS_FAILED;
     if (status == KILN_BAD_SECRET) {
-        utils_complain(call, "%s: %s%s (%s)", what, words, utils_secret_advice(call),
-                       kiln_status_name(status));
+        const bool named = begins_with_name(words, what);
+
+        utils_complain(call, "%s%s%s%s (%s)", named ? "" : what, named ? "" : ": ", words,
+                       utils_secret_advice(call), kiln_status_name(status));
         return UTILS_BAD_SECRET;
     }
     if (status == KILN_INUSE && call->command != NULL &&

@@ -169,9 +169,8 @@ plain_accept(const struct utils_call *call, const char *name)
     enum source variable = first_given(call, FROM_KEY_VARIABLE, FROM_PASSPHRASE_VARIABLE);
 
     if (option != FROM_NOWHERE)
-        return FTK_FAIL(FTK_BAD_SECRET,
-                        "it is not encrypted; omit %s, or encrypt the database with kiln encrypt",
-                        sources[option].name);
+        return FTK_FAIL(FTK_BAD_SECRET, "%s is not encrypted; omit %s, and see kiln help encrypt",
+                        name, sources[option].name);
     if (variable != FROM_NOWHERE && !only_reads(call) && !has_noted &&
         !utils_new_secret_given(call)) {
         utils_complain(call, "note: %s is not encrypted, although %s is set; see kiln help encrypt",
@@ -296,6 +295,18 @@ ftk_status
 utils_secret_random(const kiln_secret **secret_out)
 {
     return source_get(NULL, FROM_RANDOM, true, secret_out);
+}
+
+bool
+utils_secrets_equal(const kiln_secret *a, const kiln_secret *b)
+{
+    const volatile uint8_t *left = a->context, *right = b->context;
+    const size_t size = a->passphrase != NULL ? strlen(a->passphrase) + 1 : KILN_SECRET_KEY_BYTES;
+    bool equal = (a->passphrase != NULL) == (b->passphrase != NULL);
+
+    for (size_t i = 0; equal && i < size; i++)
+        equal = left[i] == right[i];
+    return equal;
 }
 
 const char *

@@ -125,9 +125,32 @@ unapplied_note(const struct utils_call *call, const char *path)
                        path, ftk_error_last()->text);
 }
 
+bool
+utils_changes_encryption(const struct utils_command *command)
+{
+    return command->run == utils_encrypt || command->run == utils_decrypt ||
+           command->run == utils_key_change;
+}
+
+static bool
+belongs_to_node(const char *dir)
+{
+    char node[PATH_MAX], *name;
+
+    if (has(dir, "position"))
+        return true;
+    if (realpath(dir, node) == NULL || (name = strrchr(node, '/')) == node)
+        return false;
+    *name++ = 0;
+    return strcmp(name, OFFLINE_REDIS_DIR) == 0 && is_node(node);
+}
+
 static int
 command_run(const struct utils_call *call)
 {
+    if (utils_changes_encryption(call->command) && belongs_to_node(call->arguments[0]))
+        return utils_complain(call, "%s belongs to a node; " UTILS_CLUSTER_KEY_ADVICE,
+                              call->arguments[0]);
     if (call->command->run == utils_copy && utils_is_url(call->arguments[1]))
         return utils_remote_copy(call);
     return call->command->run(call);
@@ -170,7 +193,10 @@ node_run(const struct utils_call *call, const char *node)
         } else if (join(path, databases, name)) {
             if (names)
                 printf("%s:\n", path);
-            result = run_on(call, path) != UTILS_OK ? UTILS_FAILED : result;
+            const int next = run_on(call, path);
+
+            if (next != UTILS_OK && next != result)
+                result = result == UTILS_OK ? next : UTILS_FAILED;
         }
     }
     if (listing != NULL)

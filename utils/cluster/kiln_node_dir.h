@@ -15,4 +15,10 @@ int utils_node_dir_run(const struct utils_call *call);
 int utils_cluster_recover(const struct utils_call *call);
 int utils_cluster_extract(const struct utils_call *call);
 
+/* The commands that cannot be applied to a single database of a cluster, and what to do instead. */
+bool utils_changes_encryption(const struct utils_command *command);
+#define UTILS_CLUSTER_KEY_ADVICE                                                                   \
+    "change the key with rolling restarts, or convert through a backup: see \"Encryption\" in "    \
+    "docs/cluster-operating.md"
+
 #endif

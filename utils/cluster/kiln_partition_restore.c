@@ -32,6 +32,7 @@ struct restore {
     uint64_t copies;
     uint32_t generation; /* 0: the database is not created yet */
     uint64_t renew_ns;
+    bool sends_plain;
     bool committing;
     struct partition_map map;
 };
@@ -166,6 +167,25 @@ lease_renew(struct utils_jobs *jobs)
 
 /* ---- the command ---- */
 
+/* The first partition's backup stands for all. */
+static ftk_status
+secrets_prepare(struct restore *restore, bool stages)
+{
+    const struct utils_call *call = restore->jobs.call;
+    kiln_backup_info info = {.size = sizeof(info)};
+    char path[PATH_MAX];
+    ftk_status rc;
+
+    FTK_TRY(utils_set_path(&restore->chain.sets[0], 0, path));
+    FTK_TRY(stages ? utils_chain_secrets(call, &restore->chain, &restore->secrets)
+                   : utils_secret_option_check(call, path));
+    restore->sends_plain = !utils_conversion_given(call) &&
+                           kiln_backup_info_read(path, &info) == KILN_OK &&
+                           (info.flags & KILN_BACKUP_ENCRYPTED) == 0;
+out:
+    return rc;
+}
+
 static ftk_status
 restore_run(struct restore *restore)
 {
@@ -186,8 +206,7 @@ restore_run(struct restore *restore)
     restore->copies = restore->copies != 0 ? restore->copies : restore->last->copies;
     if (restore->last->schema.size > 0)
         schema = ftk_buffer_span(&restore->last->schema);
-    if (stages)
-        FTK_TRY(utils_chain_secrets(call, &restore->chain, &restore->secrets));
+    FTK_TRY(secrets_prepare(restore, stages));
     FTK_TRY(database_create(restore, schema));
     jobs->map = &restore->map;
     jobs->context = restore;
@@ -212,7 +231,7 @@ failure_report(struct restore *restore, ftk_status status)
     /* STATE is the reply if there are too few zones. */
     bool lacks_zones = restore->generation == 0 && utils_reply_is(channel->reply, "STATE");
     int result = status == FTK_BAD_SECRET
-                     ? utils_secret_mismatch_report(call)
+                     ? utils_secret_mismatch_report(call, restore->sends_plain)
                      : utils_complain(call, "%s%s", ftk_error_last()->text,
                                       lacks_zones ? "; --copies restores with fewer copies" : "");
 

@@ -6,11 +6,13 @@
 #include <limits.h>
 #include <signal.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "ftk/disk.h"
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_progress.h"
+#include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_backup_set.h"
 #include "utils/cluster/kiln_backup_stream.h"
@@ -26,6 +28,7 @@ struct transfer {
     struct utils_remote remote;
     struct utils_progress progress;
     uint64_t total_bytes;
+    bool is_plain; /* the manifest has passed, and says so */
     struct partition_map map;
     uint8_t manifest[KILN_BACKUP_MANIFEST_BYTES];
     struct ftk_span since; /* in `manifest` */
@@ -40,8 +43,10 @@ progress_show(struct utils_stream *stream, struct ftk_span chunk)
     uint64_t bytes = stream->bytes + chunk.size;
 
     if (stream->bytes == 0 && chunk.size > 0 &&
-        kiln_backup_info_decode(chunk.bytes, chunk.size, &info) == KILN_OK)
+        kiln_backup_info_decode(chunk.bytes, chunk.size, &info) == KILN_OK) {
         transfer->total_bytes = info.used_bytes;
+        transfer->is_plain = (info.flags & KILN_BACKUP_ENCRYPTED) == 0;
+    }
     if (transfer->total_bytes > 0)
         (void)utils_progress_show(&transfer->progress,
                                   bytes < transfer->total_bytes ? bytes : transfer->total_bytes,
@@ -89,7 +94,7 @@ outcome_report(struct transfer *transfer, ftk_status status)
 {
     utils_progress_end(&transfer->progress);
     if (status == FTK_BAD_SECRET)
-        return utils_secret_mismatch_report(transfer->stream.call);
+        return utils_secret_mismatch_report(transfer->stream.call, transfer->is_plain);
     return status == FTK_OK ? UTILS_OK
                             : utils_complain(transfer->stream.call, "%s", ftk_error_last()->text);
 }
@@ -339,6 +344,16 @@ converted_run(struct transfer *transfer, kiln_db *db, const char *path)
     return result;
 }
 
+/* A pipe cannot be read twice. */
+static bool
+is_stream(const char *path)
+{
+    struct stat status;
+
+    return strcmp(path, "-") == 0 ||
+           (stat(path, &status) == 0 && !S_ISREG(status.st_mode) && !S_ISDIR(status.st_mode));
+}
+
 int
 utils_remote_restore(const struct utils_call *call)
 {
@@ -348,12 +363,16 @@ utils_remote_restore(const struct utils_call *call)
     const char *path = call->arguments[1];
     struct transfer transfer = {0};
     int descriptor, result;
+    ftk_status rc;
 
     if (call->argument_count > 2 && !utils_is_set(path))
         return utils_usage_fault(call, "an address takes one full backup: restore a chain to a "
                                        "directory, then run kiln copy DIR ADDRESS");
     if (utils_conversion_given(call) && strcmp(path, "-") == 0)
         return utils_usage_fault(call, "a backup is converted only from a file");
+    if (utils_secret_given(call) && is_stream(path))
+        return utils_usage_fault(call, "a key or passphrase is checked only against a file; a "
+                                       "cluster that has the backup's key needs none");
     result = transfer_begin(call, call->arguments[0], refused, &transfer);
     if (result != UTILS_OK)
         return transfer_end(&transfer, result);
@@ -361,6 +380,8 @@ utils_remote_restore(const struct utils_call *call)
         return transfer_end(&transfer, utils_partitions_restore(call, &transfer.remote));
     if (utils_conversion_given(call))
         return transfer_end(&transfer, converted_run(&transfer, NULL, path));
+    if ((rc = utils_secret_option_check(call, path)) != FTK_OK)
+        return transfer_end(&transfer, utils_fail(call, rc, "not restored"));
     descriptor = strcmp(path, "-") == 0 ? dup(STDIN_FILENO) : open(path, O_RDONLY | O_CLOEXEC);
     if (descriptor < 0)
         return transfer_end(&transfer, outcome_report(&transfer, utils_file_fail(path)));

@@ -48,9 +48,41 @@ utils_secrets_release(struct utils_secrets *secrets)
     *secrets = (struct utils_secrets){0};
 }
 
-int
-utils_secret_mismatch_report(const struct utils_call *call)
+static int
+cancel_at_once(void *context, uint64_t done, uint64_t total)
 {
+    (void)context, (void)done, (void)total;
+    return 1;
+}
+
+/* A verification checks the secret before it first reports progress. */
+ftk_status
+utils_secret_option_check(const struct utils_call *call, const char *backup)
+{
+    kiln_restore_options options = KILN_RESTORE_OPTIONS_INIT;
+    kiln_backup_info info = {.size = sizeof(info)};
+    ftk_status rc;
+
+    if (!utils_secret_given(call))
+        return FTK_OK;
+    options.paths = &backup;
+    options.count = 1;
+    options.progress = cancel_at_once;
+    FTK_TRY(kiln_backup_info_read(backup, &info));
+    FTK_TRY(utils_secret_of_backup(call, &info, &options.secret));
+    rc = kiln_backup_verify(&options, NULL);
+out:
+    return rc == FTK_CANCELED ? FTK_OK : rc;
+}
+
+int
+utils_secret_mismatch_report(const struct utils_call *call, bool sent_plain)
+{
+    if (sent_plain) {
+        utils_complain(call, "the cluster is encrypted, and takes no plain data; give the "
+                             "cluster's key with --new-key-file, or use --new-passphrase-file");
+        return UTILS_BAD_SECRET;
+    }
     utils_complain(call,
                    "%s; a cluster takes only data with its own key.  To convert or merge on this "
                    "machine, give the source's key with --key-file, and the cluster's with "

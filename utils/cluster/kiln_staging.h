@@ -25,8 +25,12 @@ bool utils_conversion_given(const struct utils_call *call);
 ftk_status utils_secrets_take(const struct utils_call *call, const char *backup,
                               struct utils_secrets *secrets_out);
 void utils_secrets_release(struct utils_secrets *secrets);
-/* Report the last FTK_BAD_SECRET with its remedy, and return the exit status. */
-int utils_secret_mismatch_report(const struct utils_call *call);
+/* For a full backup that is sent as it is: if an option gives a secret, it must be the backup's.
+ * errors: as above. */
+ftk_status utils_secret_option_check(const struct utils_call *call, const char *backup);
+/* Report the last FTK_BAD_SECRET with its remedy, and return the exit status.  `sent_plain` says
+ * that it is the cluster's reply to a plain backup. */
+int utils_secret_mismatch_report(const struct utils_call *call, bool sent_plain);
 
 /* It starts as zero. */
 struct utils_staging {

@@ -552,7 +552,9 @@ chain_run(const struct utils_call *call, const char *dir)
             status = dir != NULL ? kiln_restore(dir, &options, &report)
                                  : kiln_backup_verify(&options, &report);
         utils_progress_end(&run.progress);
-        if (status != KILN_OK)
+        if (status == KILN_BAD_SECRET && dir != NULL) /* it concerns the backup */
+            result = utils_fail(call, status, "not restored");
+        else if (status != KILN_OK)
             result = utils_fail(call, status, dir != NULL ? dir : "not verified");
         if (status == KILN_OK)
             result = report_show(call, &report, writes ? "restored:" : "verified:");

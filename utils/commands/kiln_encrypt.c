@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* utils/commands/kiln_encrypt.c -- kiln key create, key change, encrypt and decrypt. */
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
 #include <limits.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -13,6 +15,7 @@
 #include "ftk/cipher.h"
 #include "ftk/descriptor.h"
 #include "ftk/random.h"
+#include "rfl/rfl_view.h"
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_progress.h"
 #include "utils/base/kiln_secret.h"
@@ -88,7 +91,7 @@ int
 utils_key_change(const struct utils_call *call)
 {
     const char *dir = call->arguments[0];
-    const kiln_secret *secret;
+    const kiln_secret *old = NULL, *secret;
     struct utils_session session;
     kiln_status status;
     int result;
@@ -103,12 +106,92 @@ utils_key_change(const struct utils_call *call)
     utils_txn_abort(&session); /* others write while the user types */
     status = utils_secret_new(call, &secret);
     if (status == KILN_OK)
+        status = utils_secret_of_dir(call, dir, UTILS_SECRET_OPENS, &old);
+    if (status == KILN_OK && old != NULL && utils_secrets_equal(old, secret))
+        status = FTK_FAIL(FTK_INVALID, "the new %s is the same as the old one; nothing was changed",
+                          secret->passphrase != NULL ? "passphrase" : "key");
+    if (status == KILN_OK)
         status = kiln_secret_change(session.db, secret);
     result = utils_end_with(call, &session, status);
     if (result == UTILS_OK)
         printf("%s: it now opens only with the new %s; earlier backups need the old secret\n", dir,
                secret->passphrase != NULL ? "passphrase" : "key");
     return result;
+}
+
+/* ---- the archive, which receives the end of the old log ---- */
+
+enum { IDENTITY_DIGITS = 32 }; /* the start of an archived segment's name */
+
+struct archive {
+    const char *dir;
+    char last[RFL_ARCHIVE_NAME_BYTES]; /* the name of the last segment that was stored */
+    unsigned stored;
+    bool had_segments; /* of this database, before the first was stored */
+};
+
+static bool
+has_segments(const char *dir, const char *segment_name)
+{
+    DIR *listing = opendir(dir);
+    bool found = false;
+
+    if (listing == NULL)
+        return false;
+    for (const struct dirent *entry; !found && (entry = readdir(listing)) != NULL;)
+        found = strncmp(entry->d_name, segment_name, IDENTITY_DIGITS) == 0;
+    closedir(listing);
+    return found;
+}
+
+static kiln_status
+archive_store(void *context, const char *path)
+{
+    struct archive *archive = context;
+    char name[RFL_ARCHIVE_NAME_BYTES];
+    struct ftk_file *segment = NULL;
+    ftk_status rc;
+
+    FTK_TRY(ftk_file_open(ftk_disk_native(), path, FTK_OPEN_READ_ONLY, &segment));
+    FTK_TRY(rfl_archive_name(segment, name));
+    if (archive->stored == 0)
+        archive->had_segments = has_segments(archive->dir, name);
+    FTK_TRY(kiln_archive_to_dir((void *)(uintptr_t)archive->dir, path));
+    memcpy(archive->last, name, sizeof(name));
+    archive->stored++;
+out:
+    ftk_file_close(segment);
+    return rc;
+}
+
+/* Archiving would create a mistyped directory, and the real archive would lack commits. */
+static int
+archive_check(const struct utils_call *call, const char *dir)
+{
+    DIR *listing = opendir(dir);
+
+    if (listing == NULL)
+        return utils_complain(call,
+                              "--archive %s: %s; name the database's archive, or create the "
+                              "directory if nothing has been archived yet",
+                              dir, strerror(errno));
+    closedir(listing);
+    return UTILS_OK;
+}
+
+static void
+archive_report(const struct utils_call *call, const struct archive *archive, bool is_plain)
+{
+    if (archive->stored == 0)
+        return;
+    printf("%s: received the end of the old log, %s: %u segment%s, up to %s\n", archive->dir,
+           is_plain ? "which is plain" : "which needs the old key or passphrase", archive->stored,
+           archive->stored == 1 ? "" : "s", archive->last);
+    if (!archive->had_segments)
+        utils_complain(call,
+                       "warning: %s had no segment of this database; if its archive is another "
+                       "directory, move the files %.*s* there",
+                       archive->dir, IDENTITY_DIGITS, archive->last);
 }
 
 /* ---- kiln encrypt and decrypt ---- */
@@ -134,13 +217,16 @@ convert(const struct utils_call *call, const kiln_secret *from, const kiln_secre
     struct conversion conversion = {utils_progress_begin(call, "keys"), call};
     kiln_options options = utils_open_options(call, 0);
     kiln_copy_options copy = KILN_COPY_OPTIONS_INIT;
-    const char *archive = call->values[UTILS_ARCHIVE];
+    struct archive archive = {.dir = call->values[UTILS_ARCHIVE]};
     kiln_status status;
+    int result;
 
     options.secret = from;
-    if (archive != NULL) {
-        options.archive = kiln_archive_to_dir;
-        options.archive_context = (void *)(uintptr_t)archive;
+    if (archive.dir != NULL) {
+        if ((result = archive_check(call, archive.dir)) != UTILS_OK)
+            return result;
+        options.archive = archive_store;
+        options.archive_context = &archive;
     }
     copy.secret = to;
     copy.flags = to == NULL ? KILN_COPY_DECRYPTED : 0;
@@ -150,7 +236,22 @@ convert(const struct utils_call *call, const kiln_secret *from, const kiln_secre
     utils_endings_catch();
     status = db_recrypt(call->arguments[0], &options, &copy);
     utils_progress_end(&conversion.progress);
-    return status == KILN_OK ? UTILS_OK : utils_fail(call, status, call->arguments[0]);
+    result = status == KILN_OK ? UTILS_OK : utils_fail(call, status, call->arguments[0]);
+    archive_report(call, &archive, from == NULL);
+    return result;
+}
+
+/* No option has named the secret, so it came from a variable or from the terminal. */
+static void
+variable_note(const struct utils_call *call, const kiln_secret *secret)
+{
+    const bool is_key = secret->passphrase == NULL;
+    const char *variable = is_key ? "KILN_KEY_FILE" : "KILN_PASSPHRASE_FILE";
+    const char *path = getenv(variable);
+
+    if (path != NULL && *path != 0)
+        utils_complain(call, "note: the %s is that in %s, because %s is set",
+                       is_key ? "key" : "passphrase", path, variable);
 }
 
 int
@@ -172,7 +273,10 @@ utils_encrypt(const struct utils_call *call)
         return utils_fail(call, status, dir);
     if (!was_encrypted && to == NULL)
         return utils_usage_fault(call, "give --key-file, --passphrase-file or --ask-passphrase");
-    result = convert(call, from, to != NULL ? to : from);
+    to = to != NULL ? to : from;
+    result = convert(call, from, to);
+    if (result == UTILS_OK && to != NULL && !has_new && !utils_secret_given(call))
+        variable_note(call, to);
     if (result == UTILS_OK && was_encrypted)
         printf("%s: encrypted again, with a new data key; take a full backup\n", dir);
     else if (result == UTILS_OK)

@@ -2,6 +2,7 @@
 /* utils/commands/kiln_inspect.c -- kiln check. */
 #include <stdio.h>
 
+#include "engine/open/header_damage.h"
 #include "ftk/json.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_progress.h"
@@ -22,6 +23,17 @@ finding_take(void *context, const char *text)
         ftk_json_append(&findings->texts, ftk_json_text(text));
     else
         puts(text);
+}
+
+/* It is no finding, because nothing is lost. */
+static void
+header_note(const struct utils_call *call, kiln_db *db)
+{
+    bool damaged;
+
+    if (header_damage_find(db, &damaged) == FTK_OK && damaged)
+        utils_complain(call, "note: a copy of the header in data.kdb is damaged; nothing is lost, "
+                             "and the next open for writing repairs it");
 }
 
 int
@@ -53,6 +65,7 @@ utils_check(const struct utils_call *call)
     if (result == UTILS_OK && findings.count > 0)
         result = utils_complain(call, "%s: %" PRIu64 " finding%s", call->arguments[0],
                                 findings.count, findings.count == 1 ? "" : "s");
+    header_note(call, session.db);
     json_decref(findings.texts);
     return utils_end(call, &session, result);
 }

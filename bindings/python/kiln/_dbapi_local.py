@@ -28,6 +28,9 @@ _BATCH_ROWS = 256
 # Connections share it only if they have the same secret, so that a wrong one is always refused.
 _open = weakref.WeakValueDictionary[object, Database]()
 _open_lock = threading.RLock()
+# The encrypted data keys that a database's header had when its passphrase was last accepted.
+_accepted = weakref.WeakKeyDictionary[Database, bytes]()
+_ENVELOPE_OFFSETS, _ENVELOPE_BYTES = range(3232, 65536, 16384), 96  # docs/format.md
 
 
 def _after_fork() -> None:
@@ -52,13 +55,40 @@ def _shared(key: Callable[[], object], opener: Callable[[], Database]) -> Databa
     return database
 
 
+def _envelopes(path: str) -> bytes | None:
+    """The encrypted data key in each copy of the header.  Any change of the secret alters them."""
+    try:
+        with open(os.path.join(path, "data.kdb"), "rb", buffering=0) as file:
+            return b"".join(os.pread(file.fileno(), _ENVELOPE_BYTES, offset)
+                            for offset in _ENVELOPE_OFFSETS)
+    except OSError:
+        return None
+
+
 def open_directory(path: str, mode: str, timeout: float, secret: Secret | None) -> Database:
+    """The secret must be the current one, even if another connection has the database open."""
+    opened = None
+
     def key() -> object:
         status = os.stat(path)
         return status.st_dev, status.st_ino, mode == "ro", secret
 
-    return _shared(key, lambda: _database.open(path, shared=True, create=mode == "rwc",
-                                               readonly=mode == "ro", wait=timeout, secret=secret))
+    def opener() -> Database:
+        nonlocal opened
+        opened = _database.open(path, shared=True, create=mode == "rwc", readonly=mode == "ro",
+                                wait=timeout, secret=secret)
+        return opened
+
+    # Only a passphrase is slow to check.  A key file or a function may give another key each time.
+    is_slow = secret is not None and secret._kind == "passphrase" and secret._fallback is None
+    envelopes = _envelopes(path) if is_slow else None
+    database = _shared(key, opener)
+    if secret is not None and opened is None and (envelopes is None
+                                                  or envelopes != _accepted.get(database)):
+        _database.open(path, secondary=True, secret=secret).close()  # it reads the current header
+    if envelopes is not None:
+        _accepted[database] = envelopes
+    return database
 
 
 def open_memory(name: str | None, secret: Secret | None) -> Database:

@@ -9,6 +9,7 @@ import pickle
 import sqlite3
 import traceback
 from pathlib import Path
+from unittest import mock
 
 import kiln
 from kiln import BadSecretError, Secret, dbapi
@@ -158,6 +159,19 @@ class Encryption(Case):
             self.assertEqual(connection.execute("SELECT v FROM t").fetchall(), [(MARKER,)] * 2)
         self.assertRaises(dbapi.ProgrammingError, dbapi.connect, self.db, secret=RIGHT)
         self.assertEqual(files_with_marker(), [])
+
+    def test_dbapi_refuses_a_replaced_secret(self):
+        for name, old in ("key", RIGHT), ("passphrase", Secret(passphrase="old words")):
+            kiln.open(name, secret=old).close()
+            with self.subTest(name), contextlib.closing(dbapi.connect(name, secret=old)) as first:
+                with mock.patch("kiln._database.open", wraps=kiln.open) as opens:
+                    dbapi.connect(name, secret=old).close()
+                self.assertEqual(opens.call_count, 1 if name == "key" else 0)
+                first._session.database.change_secret(WRONG)
+                for _ in range(2):
+                    self.assertRaises(BadSecretError, dbapi.connect, name, secret=old)
+                dbapi.connect(name, secret=WRONG).close()
+                first.executescript("CREATE TABLE t (v)")
 
     def test_node(self):
         self.create().backup("backup")

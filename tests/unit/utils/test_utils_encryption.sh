@@ -69,7 +69,11 @@ run 7 put new c k v --create --passphrase-file <(yes | tr -d '\n')
 says err.txt 'longer than 1024'
 [ ! -e new ] || fault "a database was created without its secret"
 run 2 list db --key-file a.key --ask-passphrase
-run 2 list kiln://127.0.0.1:1/db --key-file a.key
+run 7 list db --key-file b.key
+says err.txt 'kiln list: db: the key is wrong'
+printf '%064d\n' 0 >zero.key
+run 7 put new c k v --create --key-file zero.key
+says err.txt 'zero.key holds only zeros'
 run 0 put open c k $marker --create
 run 7 put open c k other --key-file a.key
 says err.txt 'not encrypted'
@@ -119,6 +123,7 @@ run 7 restore new db.bak --key-file b.key
 KILN_KEY_FILE=a.key run 0 restore restored <(cat db.bak)
 run 0 backup open open.bak
 run 7 restore new open.bak --key-file a.key
+says err.txt 'not restored: the backup is not encrypted'
 KILN_KEY_FILE=a.key run 0 restore restored-open <(cat open.bak)
 says err.txt 'the backup is not encrypted'
 holds restored-open
@@ -156,6 +161,62 @@ run 1 key change open --new-key-file a.key
 run 1 encrypt new --key-file a.key
 [ ! -e new ] || fault "encrypt has created a database"
 
+KILN_KEY_FILE=a.key run 0 encrypt unset
+says err.txt 'the key is that in a.key'
+run 1 key change unset --key-file a.key --new-key-file before.key
+says err.txt 'the same as the old one'
+
+# ---- a database that archives its log
+archives_test() {
+    PYTHONPATH=$KILN_SRC/bindings/python KILN_LIBRARY=$KILN_BUILD/lib/libkiln.so \
+        python3 -B -c "
+import kiln
+for name in 'logged', 'young':
+    with kiln.open(name, archive_dir='vault') as db:
+        if name == 'logged':
+            db.archive_now()
+            db.backup('logged.bak')
+        with db.write() as txn:
+            txn.collection('c', create=True)[b'k'] = b'$marker'
+" || fault "no database that archives"
+    run 1 encrypt logged --key-file a.key
+    says err.txt '--archive DIR'
+    run 1 encrypt logged --key-file a.key --archive vualt
+    says err.txt 'create the directory'
+    holds logged
+    run 0 encrypt logged --key-file a.key --archive vault
+    silent
+    says out.txt 'vault: received the end of the old log, which is plain'
+    run 0 restore replayed logged.bak --archive vault
+    holds replayed
+    run 1 decrypt logged --key-file a.key --archive vualt
+    [ ! -e vualt ] || fault "a mistyped archive was created"
+    run 0 decrypt logged --key-file a.key --archive vault
+    says out.txt 'which needs the old key'
+    run 0 encrypt young --key-file a.key --archive vault
+    says err.txt 'vault had no segment of this database'
+}
+[ -n "${KILN_SANITIZE:-}" ] || archives_test # Python cannot load a sanitized library
+
+# ---- a damaged copy of the header
+export KILN_KEY_FILE=a.key
+for db in copied-out copied; do
+    for offset in 100 49252; do
+        run 0 check $db
+        silent
+        printf 'damage' | dd of=$db/data.kdb bs=1 seek=$offset conv=notrunc status=none
+        run 0 check $db
+        prints out.txt ok
+        says err.txt 'a copy of the header in data.kdb is damaged'
+        run 0 check $db --json
+        says out.txt '"ok": true'
+        run 0 put $db c other v
+    done
+    run 0 check $db
+    silent
+done
+unset KILN_KEY_FILE
+
 # ---- while another process has the database open
 mkfifo lines answers
 "$kiln" shell db --key-file a.key <lines >answers &
@@ -188,6 +249,7 @@ run 0 key change db --key-file b.key --new-passphrase-file pass.txt
 run 7 list db
 says err.txt 'give --passphrase-file'
 run 7 list db --key-file b.key
+run 1 key change db --passphrase-file pass.txt --new-passphrase-file <(echo correct horse)
 KILN_KEY_FILE=b.key KILN_PASSPHRASE_FILE=<(printf 'correct horse') run 0 put db c other v
 python3 -B "$KILN_SRC/tests/unit/utils/utils_passphrase.py" || fault "at a terminal"
 
