@@ -2,6 +2,7 @@
 /* kilnd/kilnd_main.c -- the program: what it opens, in which order, and how it ends. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sysexits.h>
 #include <unistd.h>
 
@@ -159,6 +160,24 @@ out:
     return rc;
 }
 
+/* The kiln command reads these variables, so an operator may expect the same of kilnd. */
+static void
+secret_variables_warn(struct kilnd *kilnd)
+{
+    static const char *const names[][2] = {{"KILN_KEY_FILE", "--key-file"},
+                                           {"KILN_PASSPHRASE_FILE", "--passphrase-file"}};
+
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        const char *value = getenv(names[i][0]);
+
+        if (value != NULL && value[0] != '\0')
+            ftk_log(&kilnd->log, FTK_LOG_WARNING,
+                    "%s is set, but kilnd ignores it and runs without encryption; an encrypted "
+                    "node needs %s from its first start",
+                    names[i][0], names[i][1]);
+    }
+}
+
 /* The host keeps a copy of the secret. */
 static ftk_status
 host_open_with_secret(struct kilnd *kilnd, struct host_options *options)
@@ -166,6 +185,8 @@ host_open_with_secret(struct kilnd *kilnd, struct host_options *options)
     struct kilnd_secret secret;
     ftk_status rc = kilnd_secret_load(&kilnd->options, &secret, &options->database.secret);
 
+    if (rc == FTK_OK && options->database.secret == NULL)
+        secret_variables_warn(kilnd);
     if (rc == FTK_OK)
         rc = host_open(&kilnd->host, options);
     options->database.secret = NULL;

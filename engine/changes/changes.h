@@ -84,6 +84,8 @@ void changes_limit(struct changes *changes, uint64_t transaction_bytes_max, bool
 /* This member of the cluster reads only dictionary format 1, so no writer may raise the format.
  * 0: there is no such member.  Any thread may call it. */
 void changes_older_member_set(struct changes *changes, uint32_t id);
+/* Has the database ever had a compressed collection?  Any thread may call it. */
+bool changes_db_has_compression(const kiln_db *db);
 /*
  * After changes_follow: undo the pending commits, so that a checkpoint is possible.  They return
  * FTK_IN_DOUBT, and take effect if their entries are applied later.  The owner continues as after

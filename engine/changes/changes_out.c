@@ -276,6 +276,12 @@ changes_older_member_set(struct changes *changes, uint32_t id)
     atomic_store_explicit(&changes->sink.older_member, id, memory_order_relaxed);
 }
 
+bool
+changes_db_has_compression(const kiln_db *db)
+{
+    return atomic_load(&db->compression.used);
+}
+
 ftk_status
 changes__limits_check(struct changes *changes, const kiln_txn *txn)
 {

@@ -344,6 +344,14 @@ older_member(void *state, uint32_t id)
         changes_older_member_set(changes, id);
 }
 
+static bool
+has_compression(void *state)
+{
+    struct changes *changes = changes_get(state);
+
+    return changes != NULL && changes_db_has_compression(changes_db(changes));
+}
+
 static ftk_status
 health(void *state)
 {
@@ -377,6 +385,7 @@ const struct node_machine_ops database__machine = {.snapshot_window = NODE_SNAPS
                                                    .health = health,
                                                    .limit = limit,
                                                    .older_member = older_member,
+                                                   .has_compression = has_compression,
                                                    .revert = revert,
                                                    .trim = trim,
                                                    .loans = changes_get};

@@ -257,6 +257,27 @@ out:
     return rc;
 }
 
+ftk_status
+databases_seed_check(struct databases *set, const struct catalog_database *entry, uint32_t older)
+{
+    kiln_db *db;
+    bool compressed;
+    ftk_status rc;
+
+    if (older == 0)
+        return FTK_OK;
+    FTK_TRY(databases_seed_read(set, entry, &db));
+    compressed = changes_db_has_compression(db);
+    FTK_TRY(kiln_close(db));
+    if (compressed)
+        rc = FTK_FAIL(FTK_VERSION,
+                      "the database has used compression, and node %u of the cluster cannot read "
+                      "compressed values; upgrade that node",
+                      older);
+out:
+    return rc;
+}
+
 void
 databases_unseed(struct databases *set, const struct catalog_database *entry)
 {

@@ -265,7 +265,8 @@ void node_ask_lead(struct node *node, uint32_t group);
 /*
  * Ask the node at a peer address, which waits to be joined, for the uuid and addresses that
  * NODE_JOIN needs.  Call it again until the answer has come; one address is asked at a time.
- * errors: FTK_WOULDBLOCK (no answer yet), FTK_BAD_SECRET (the two nodes have different keys).
+ * errors: FTK_WOULDBLOCK (no answer yet), FTK_BAD_SECRET (the two nodes have different keys),
+ * FTK_VERSION (it runs an earlier release, and a database has used compression).
  */
 ftk_status node_identify(struct node *node, const char *peer_address, struct member *member_out);
 

@@ -469,6 +469,7 @@ struct node {
         uint64_t kept_ms; /* until then, no other address takes its place */
         bool wanted, answered;
         struct member member;
+        uint8_t version; /* the highest that the new node supports; 0: it has not said */
         char refusal[FTK_ERROR_TEXT_MAX]; /* not empty: the answer is that the secrets differ */
     } identify;
 };
@@ -828,6 +829,8 @@ void notes_receive(struct node *node, const struct frame *frame);
 
 /* Pass a change of node->older_member to the databases. */
 void databases_older_member_renew(struct node *node);
+/* May the node at `address`, which runs an earlier release, be a member?  errors: FTK_VERSION. */
+ftk_status databases_older_member_check(const struct node *node, const char *address);
 void database_role_turn(struct group *group);
 bool database_job_ended(struct job *job, bool changed); /* as apply_ended */
 

@@ -9,6 +9,7 @@
  */
 #include <inttypes.h>
 
+#include "protocol/partitions/partition_schema.h"
 #include "replication/node/cluster_node_internal.h"
 
 enum {
@@ -150,6 +151,42 @@ databases_older_member_renew(struct node *node)
     node->older_member = older;
     EACH_GROUP (node, group)
         older_member_tell(group);
+}
+
+/* The name of a database that has ever used compression; NULL: there is none.  Every node has all
+ * unpartitioned databases, and the schemas of the others. */
+static const char *
+compressed_database(const struct node *node)
+{
+    for (uint32_t i = 0; i < node->layout.database_count; i++) {
+        const struct layout_database *database = &node->layout.databases[i];
+        struct partition_schema_state state;
+
+        if (partition_schema_state_decode(ftk_buffer_span(&database->schema), &state) == FTK_OK &&
+            state.has_compression)
+            return database->name;
+    }
+    EACH_GROUP (node, group) {
+        const struct node_machine *machine = &group->machine;
+
+        if (machine->ops != NULL && machine->ops->has_compression != NULL &&
+            machine->ops->has_compression(machine->state))
+            return group->database.entry.name;
+    }
+    return NULL;
+}
+
+ftk_status
+databases_older_member_check(const struct node *node, const char *address)
+{
+    const char *name = compressed_database(node);
+
+    if (name == NULL)
+        return FTK_OK;
+    return FTK_FAIL(FTK_VERSION,
+                    "%.80s runs an earlier release, which cannot read database %s because that has "
+                    "used compression; upgrade the node",
+                    address, name);
 }
 
 /* ---- errors of the program's calls ---- */

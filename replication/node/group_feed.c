@@ -158,6 +158,10 @@ offer_waits(const struct group *group, const struct feed *feed)
 {
     if (feed->lacks_base && revival_needs_checkpoint(group))
         return true;
+    /* An empty copy ignores a snapshot below the floor, which a split raises too. */
+    if (feed->lacks_base && group_is_partition(group) &&
+        group->checkpointed < group->partition.layout->floor_index)
+        return true;
     return group_is_partition(group) && feed->lacks_base &&
            group->database.checkpoint_ms < feed->lacks_ms &&
            group->node->now_ms < feed->lacks_ms + REQUEST_WAIT_MS &&

@@ -233,6 +233,20 @@ members_others_agree(const struct node *node, uint32_t id, bool stays)
     return true;
 }
 
+/* An earlier release stops at the first compressed value, so a quorum must not depend on it.  Its
+ * join is refused, unless it was not reachable then or compression began afterwards. */
+static bool
+is_too_old(struct node *node, uint32_t id)
+{
+    const struct peer *peer = peer_find(node, id);
+
+    if (peer->version >= FRAME_VERSION_ANY ||
+        databases_older_member_check(node, peer->peer_address) == FTK_OK)
+        return false;
+    node__complain(node, "node %" PRIu32 " stays a learner: %s", id, ftk_error_last()->text);
+    return true;
+}
+
 /* It must have the configuration that names it: a node that is not in its own gives no vote, and
  * its vote may be needed before it hears of another entry. */
 bool
@@ -242,7 +256,8 @@ members_has_caught_up(struct group *group, uint32_t id)
     uint64_t named = group_log_configuration(&group->log, group->log.last)->index;
 
     return feed != NULL && feed_is_alive(group, feed) && !feed->stalled && !feed->full &&
-           feed->match >= named && feed->match >= max_u64(group->beat_commit, group->lead_index);
+           feed->match >= named && feed->match >= max_u64(group->beat_commit, group->lead_index) &&
+           !is_too_old(group->node, id);
 }
 
 /* The addresses that a member has announced; false: the configuration has them, or they are not

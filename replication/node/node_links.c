@@ -340,15 +340,26 @@ node_identify(struct node *node, const char *peer_address, struct member *member
                         peer_address);
     if (node->identify.refusal[0] != '\0')
         rc = FTK_FAIL(FTK_BAD_SECRET, "%s", node->identify.refusal);
+    else if (node->identify.version < FRAME_VERSION_ANY)
+        rc = databases_older_member_check(node, peer_address);
     *member_out = node->identify.member;
     memset(&node->identify, 0, sizeof(node->identify));
     return rc;
+}
+
+/* A request and its reply end with an optional sample, and then one byte with the sender's highest
+ * version.  Removes that byte and returns it; 0: the sender is a release that sends none. */
+static uint8_t
+version_take(struct ftk_span *tail)
+{
+    return tail->size % FRAME_SAMPLE_BYTES == 1 ? tail->bytes[--tail->size] : 0;
 }
 
 static void
 identify_turn(struct node *node)
 {
     struct node_link *link;
+    size_t place;
 
     if (!node->identify.wanted || !node__due(node, node->identify.dial_ms) ||
         (link = link_new(node)) == NULL)
@@ -358,15 +369,19 @@ identify_turn(struct node *node)
     link->dialed = link->identifies = true;
     link->socket =
         node->options.host.dial(node->options.host.context, node->identify.address, link);
-    frame_add(link, &(struct frame){.kind = FRAME_REFUSE,
-                                    .reason = FRAME_IDENTIFY,
-                                    .bytes = secret_sample(node)});
+    place = frame_begin(&(struct frame){.kind = FRAME_REFUSE,
+                                        .reason = FRAME_IDENTIFY,
+                                        .bytes = secret_sample(node)},
+                        &link->out);
+    ftk_buffer_u8(&link->out, FRAME_VERSION_MAX);
+    frame_end(&link->out, place);
 }
 
 static void
 identify_answer(struct node_link *link, struct ftk_span sample)
 {
     struct node *node = link->node;
+    uint8_t version = version_take(&sample);
     ftk_status rc = secret_sample_check(node, sample, "the leader");
     size_t place;
 
@@ -381,6 +396,8 @@ identify_answer(struct node_link *link, struct ftk_span sample)
     members_address_encode(node->peer_address, &link->out);
     members_address_encode(node->client_address, &link->out);
     ftk_buffer_add(&link->out, sample.bytes, sample.size);
+    if (version != 0) /* an earlier release would discard the reply */
+        ftk_buffer_u8(&link->out, FRAME_VERSION_MAX);
     frame_end(&link->out, place);
 }
 
@@ -402,6 +419,7 @@ identity_receive(struct node *node, struct ftk_span bytes)
     ftk_reader_copy(&reader, member.uuid, MEMBERS_UUID_BYTES);
     members_address_decode(&reader, member.peer_address);
     members_address_decode(&reader, member.client_address);
+    node->identify.version = reader.failed ? 0 : version_take(&reader.left);
     if (reader.failed || (reader.left.size != 0 && reader.left.size != FRAME_SAMPLE_BYTES))
         return;
     rc = secret_sample_check(node, reader.left, member.peer_address);

@@ -47,6 +47,7 @@ struct backup_stream {
 
     struct catalog_database entry;
     struct changes_import *import;
+    uint32_t older_member; /* node_older_member when the backup ended */
     /* The restore of a partition copies the seed into its group, and then removes it. */
     uint32_t group; /* 0: the seed becomes a database */
     struct partition_copy copy;
@@ -471,6 +472,17 @@ end_step(struct backup_stream *stream)
     return changes_import_end(stream->import);
 }
 
+static ftk_status
+seed_step(struct backup_stream *stream)
+{
+    ftk_status rc = end_step(stream);
+
+    if (rc != FTK_OK)
+        return rc;
+    return databases_seed_check(stream->server->options.host.databases, &stream->entry,
+                                stream->older_member);
+}
+
 /* `chunk` has the schema state. */
 static ftk_status
 copy_step(struct backup_stream *stream)
@@ -559,7 +571,9 @@ server__restore_end(struct command *command)
         partition_end(command, stream);
         return;
     }
-    if (stream == NULL || (!stream->ended && !job_await(command, stream, end_step)))
+    if (stream != NULL && !stream->issued)
+        stream->older_member = node_older_member(command->server->options.node);
+    if (stream == NULL || (!stream->ended && !job_await(command, stream, seed_step)))
         return;
     if (!stream->ended)
         session->wait_ms = command->server->now_ms;

@@ -7,7 +7,7 @@
 #include "replication/server/server_partitions.h"
 #include "replication/server/server_status.h"
 
-enum { BEHIND_LIST_BYTES = 2000 };
+enum { BEHIND_LIST_BYTES = 2000, IDENTIFY_WAIT_MS = 500 };
 
 void
 server__kiln_node(struct command *command)
@@ -205,10 +205,30 @@ begin_change(struct command *command, const struct node_change *change)
                    ftk_error_last()->text);
 }
 
-/* An encrypted leader compares secrets with a new node before that gets an id.
- * Returns false after writing the error. */
+/* A plain leader waits only briefly, because it also adds a node that is unreachable or too old to
+ * reply.  Its refusal is an ERR, which every release of the kiln command prints. */
 static bool
-secrets_match(struct command *command, const struct member *joiner)
+plain_leader_admits(struct command *command, ftk_status identified)
+{
+    struct session *session = command->session;
+    uint64_t now_ms = command->server->now_ms;
+
+    if (identified == FTK_OK)
+        return true;
+    if (identified != FTK_WOULDBLOCK) {
+        resp_error(command->out, "ERR %s", ftk_error_last()->text);
+        return false;
+    }
+    if (!session->waiting)
+        session->wait_ms = now_ms;
+    command->again = now_ms - session->wait_ms < IDENTIFY_WAIT_MS;
+    return !command->again;
+}
+
+/* The leader checks the secret and the release of a new node before that gets an id.
+ * Returns false after writing the error, or if the command waits. */
+static bool
+joiner_fits(struct command *command, const struct member *joiner)
 {
     struct node *node = command->server->options.node;
     struct node_group_status group;
@@ -217,7 +237,7 @@ secrets_match(struct command *command, const struct member *joiner)
     ftk_status rc;
 
     node_status(node, &self);
-    if (!self.encrypted || self.id == 0 || node_failure(node) != NULL)
+    if (self.id == 0 || node_failure(node) != NULL)
         return true;
     node_group_status(node, 1, &group);
     for (uint32_t n = 0; n < group.members->count; n++) {
@@ -228,6 +248,8 @@ secrets_match(struct command *command, const struct member *joiner)
         return true;
     command->server->submitted = true;
     rc = node_identify(node, joiner->peer_address, &found);
+    if (!self.encrypted)
+        return plain_leader_admits(command, rc);
     if (rc != FTK_OK)
         resp_error(command->out, "%s %s", rc == FTK_WOULDBLOCK ? "TRYAGAIN" : kiln_status_name(rc),
                    ftk_error_last()->text);
@@ -248,8 +270,9 @@ server__kiln_join(struct command *command)
              take_address(command, 3, change.member.peer_address) &&
              take_address(command, 4, change.member.client_address) &&
              (!replaces || take_id(command, 6, &change.member.replaces)) &&
-             secrets_match(command, &change.member))
+             joiner_fits(command, &change.member))
         begin_change(command, &change);
+    command->session->waiting = command->again;
 }
 
 void

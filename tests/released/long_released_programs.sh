@@ -6,7 +6,7 @@
 #
 # The release is built from the git history, unless KILN_RELEASE_TREE names a built checkout of it.
 # Arguments select some of the parts: libraries, old_clients, new_clients, half_upgraded,
-# rolling_upgrade.
+# rolling_upgrade, older_nodes.
 # shellcheck disable=SC2317,SC2034 # parts are called by name, and nodes.sh reads $kilnd
 set -u
 # shellcheck source=/dev/null
@@ -197,7 +197,11 @@ rolling_upgrade() {
     KILN_RELEASE_TREE=$old namespace_run bank_upgrade.py
 }
 
-[ $# -gt 0 ] || set -- libraries old_clients new_clients half_upgraded rolling_upgrade
+older_nodes() {
+    KILN_RELEASE_TREE=$old python3 -B "$KILN_SRC/tests/cluster/support/older_nodes.py" "$KILN_BUILD/bin"
+}
+
+[ $# -gt 0 ] || set -- libraries old_clients new_clients half_upgraded rolling_upgrade older_nodes
 faults=0
 for part; do
     mkdir "$part"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/sim/test_cluster_older_member.c -- a database keeps dictionary format 1 while a member of
- * the cluster cannot read format 2. */
+ * the cluster cannot read format 2, and such a member gets no vote once compression is used. */
 #include <string.h>
 
 #include "kiln_frontend.h"
@@ -111,4 +111,53 @@ documents_keep_the_first_format_until_the_last_upgrade(void)
     sim_close(sim);
 }
 
-TEST_MAIN("cluster_older_member", TEST(documents_keep_the_first_format_until_the_last_upgrade))
+static bool
+joiner_votes(struct sim *sim)
+{
+    struct node_group_status status;
+
+    node_group_status(sim->hosts[0].node, 1, &status);
+    REQUIRE(members_find(status.members, 2) != NULL);
+    return members_is_voter(status.members, 2);
+}
+
+/* Only its greeting is lowered, so the join itself is accepted. */
+static void
+an_older_member_stays_a_learner_after_compression(void)
+{
+    struct node_change join = {.kind = NODE_JOIN, .group = 1};
+    struct sim_plan plan = sim_plan_quiet(1, 3);
+    struct sim *sim;
+    uint32_t id;
+
+    is_upgraded = false;
+    plan.database.programs = 1;
+    sim = sim_open(&plan);
+    sim->filter = greeting_lower;
+    sim->hosts[0].founder = true;
+    sim_host_start(&sim->hosts[0]);
+    sim_host_start(&sim->hosts[2]);
+    sim_run_for(sim, 5 * SIM_SECOND);
+    CHECK_OK(node_database_create(sim->hosts[0].node, &(struct catalog_database){.name = "shop"}));
+    sim_run_for(sim, SIM_SECOND);
+    CHECK_OK(compression_try(sim));
+    for (int i = 0;
+         node_identify(sim->hosts[0].node, sim->hosts[2].address, &join.member) != FTK_OK; i++) {
+        REQUIRE(i < 20);
+        sim_host_wake(&sim->hosts[0]);
+        sim_run_for(sim, SIM_SECOND);
+    }
+    REQUIRE_OK(node_change(sim->hosts[0].node, &join, &id));
+    sim_run_for(sim, 10 * SIM_SECOND);
+    CHECK(!joiner_votes(sim));
+
+    sim_host_halt(&sim->hosts[2], SIM_KILL);
+    is_upgraded = true;
+    sim_host_start(&sim->hosts[2]);
+    sim_run_for(sim, 10 * SIM_SECOND);
+    CHECK(joiner_votes(sim));
+    sim_close(sim);
+}
+
+TEST_MAIN("cluster_older_member", TEST(documents_keep_the_first_format_until_the_last_upgrade),
+          TEST(an_older_member_stays_a_learner_after_compression))

@@ -173,12 +173,29 @@ def check_a_wrong_key_is_refused_and_changes_nothing():
     node.stop()
 
 
+def join_reply(cluster, node):
+    own = dict(line.split(":", 1) for line in node.ask("KILN.NODE").decode().split())
+    return cluster.nodes[0].ask("KILN.CLUSTER", "JOIN", own["uuid"], own["peer_address"],
+                                own["client_address"])
+
+
 def asks_to_join(cluster, node):
     """The leader asks one new node at a time, but two operators must not starve each other."""
-    own = dict(line.split(":", 1) for line in node.ask("KILN.NODE").decode().split())
-    reply = cluster.nodes[0].ask("KILN.CLUSTER", "JOIN", own["uuid"], own["peer_address"],
-                                 own["client_address"])
-    return isinstance(reply, int)
+    return isinstance(join_reply(cluster, node), int)
+
+
+def check_a_plain_leader_refuses_an_encrypted_node():
+    """The kiln command of an earlier release does not compare the two nodes itself."""
+    ENVIRONMENT["KILN_KEY_FILE"] = OLD[1]
+    leader, node = Node("ignores", new=True), Node("keyed", *OLD)
+    del ENVIRONMENT["KILN_KEY_FILE"]
+    expect(leader.log(), "KILN_KEY_FILE is set, but kilnd ignores it")
+    assert "KILN_KEY_FILE" not in node.log()
+    Cluster(leader).settle()
+    expect(join_reply(Cluster(leader), node), "is encrypted and the leader is not")
+    assert leader.ask("KILN.CLUSTER", "STATUS").count(b"member ") == 1
+    leader.stop()
+    node.stop()
 
 
 def check_a_node_with_another_key_does_not_join():

@@ -23,7 +23,7 @@ def kiln(*words, text="", status=0):
 class Node:
     """The election timeout is long, so that a busy machine deposes no leader."""
 
-    host, tls = "127.0.0.1", None
+    host, tls, program = "127.0.0.1", None, BIN + "/kilnd"
 
     def __init__(self, directory, *options, new=False):
         self.directory, self.options, self.process = directory, options, None
@@ -38,7 +38,7 @@ class Node:
         """Returns None if it runs, and else its exit status."""
         with open(self.directory.replace("/", "-") + ".log", "wb") as log:
             self.process = subprocess.Popen(
-                [BIN + "/kilnd", "--dir", self.directory, "--listen", self.address,
+                [self.program, "--dir", self.directory, "--listen", self.address,
                  "--peer-listen", f"{self.host}:{self.peer_port}", "--election", "1s", "--cache",
                  "16m", *self.options, *more], stderr=log, env=ENVIRONMENT)
         atexit.register(self.process.kill)

@@ -92,6 +92,15 @@ node_change(struct node *node, const struct node_change *change, uint32_t *id_ou
     return node->change_status == FTK_OK ? FTK_OK : FTK_FAIL(node->change_status, "a reason");
 }
 
+ftk_status
+node_identify(struct node *node, const char *peer_address, struct member *member_out)
+{
+    (void)node;
+    (void)peer_address;
+    *member_out = (struct member){0};
+    return FTK_OK;
+}
+
 /* The mock node has no databases. */
 struct ftk_span
 node_catalog(const struct node *node)
