@@ -439,7 +439,6 @@ writers_try(struct batch *first, kiln_db *db, bool savepoints, struct batch_step
         batch->failed = rc != FTK_OK;
         if (batch->failed)
             failure_reply(batch, step, rc);
-        rc = FTK_OK;
         if (savepoints)
             FTK_TRY(batch->failed ? kiln_savepoint_rollback(step->txn)
                                   : kiln_savepoint_release(step->txn));

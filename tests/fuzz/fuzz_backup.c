@@ -90,7 +90,7 @@ make_whole(void)
     backup.since = &info;
     must(kiln_backup(db, &backup, NULL) == KILN_OK);
     must(ftk_get_le32(whole.bytes + MANIFEST_BYTES) == whole.size - RECORDS_AT); /* one frame */
-    seal = (struct backup_seal){PAGE, db->salt};
+    seal = (struct backup_seal){PAGE, db->salt, false};
     must(kiln_close(db) == KILN_OK);
     simdisk_free(disk);
     pages_find();

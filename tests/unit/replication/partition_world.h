@@ -279,10 +279,10 @@ item_add(void)
 static void
 map_build(const char *added)
 {
-    struct partition_container containers[] = {{"items", 1, 1, false, 0, 0},
-                                               {"shops", 2, 0, false, 0, 0},
-                                               {"empty", 3, 0, false, 0, 0},
-                                               {added, 4, 0, false, 0, 0}};
+    struct partition_container containers[] = {{"items", 1, 1, false, 0, 0, 0},
+                                               {"shops", 2, 0, false, 0, 0, 0},
+                                               {"empty", 3, 0, false, 0, 0, 0},
+                                               {added, 4, 0, false, 0, 0, 0}};
     struct partition_field fields[] = {
         {"shop", 1, 0, PARTITION_TEXT}, {"n", 2, 0, PARTITION_INT}, {"late", 13, 0, PARTITION_INT}};
     struct partition_index index = {"by_shop", 4, 1, .part_count = 2,
