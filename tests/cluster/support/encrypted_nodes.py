@@ -262,12 +262,20 @@ def check_conversion():
     expect(cluster.ask("GET", MARKER + "1-0"), MARKER)
     for name in ("shop", "parts"):
         backup = f"before-{name}.backup"
-        expect(kiln("restore", cluster.url(name), backup, status=BAD_SECRET), "--new-key-file")
+        refusal = kiln("restore", cluster.url(name), backup, status=BAD_SECRET)
+        assert re.search("the cluster is encrypted.*--new-key-file", refusal), refusal
+        expect(kiln("restore", plain.url("keyed"), backup, *OLD, status=BAD_SECRET),
+               "the backup is not encrypted")
         kiln("restore", cluster.url(name), backup, "--new-key-file", "other.key", status=BAD_SECRET)
         kiln("restore", cluster.url(name), backup, "--new-key-file", "old.key")
         kiln("record", "load", cluster.url(name), "notes", "-", text=rows(1, 2))
         assert notes(cluster, name) == 101
         kiln("backup", cluster.url(name), backup := f"after-{name}.backup")
+        keyed = ("restore", cluster.url("keyed" + name), backup)
+        expect(kiln(*keyed, *OTHER, status=BAD_SECRET), "the key is wrong")
+        expect(kiln(*keyed, "--key-file", "missing", status=BAD_SECRET), "must name a file")
+        kiln(*keyed, *OLD)
+        assert notes(cluster, "keyed" + name) == 101
         kiln("restore", plain.url("back" + name), backup, status=BAD_SECRET)
         kiln("restore", plain.url("back" + name), backup, *OLD, "--decrypt")
         assert notes(plain, "back" + name) == 101
@@ -278,11 +286,18 @@ def check_conversion():
     kiln(*chain, *OLD)
     assert notes(cluster, "chain") == 110
     kiln("restore", "embedded", "before-shop.backup")
-    kiln("copy", "embedded", cluster.url("copied"), status=BAD_SECRET)
+    expect(kiln("copy", "embedded", cluster.url("copied"), status=BAD_SECRET),
+           "the cluster is encrypted")
     kiln("copy", "embedded", cluster.url("copied"), "--new-key-file", "old.key")
     assert notes(cluster, "copied") == 100
+    expect(kiln("restore", cluster.url("piped"), "-", *OLD, status=2), "only against a file")
+    expect(kiln("list", cluster.url("shop"), *OLD, status=2), "the nodes hold the key")
+    expect(kiln("key", "change", cluster.url("shop"), *OLD, status=2), "rolling restarts")
     cluster.stop()
     plain.stop()
+    for path in ("before", "before/db", "before/databases/shop"):
+        expect(kiln("encrypt", path, *OLD, status=1), "belongs to a node")
+    kiln("check", "after", *OTHER, status=BAD_SECRET)
     assert not [path for path in files("after") if MARKER.encode() in open(path, "rb").read()]
 
 
