@@ -105,11 +105,13 @@ held_bufs(uint32_t count, uint64_t bytes_max, bool wait_oldest)
     return bufs;
 }
 
+static struct ftk_file held_file; /* not encrypted; the disk that holds I/O never reads it */
+
 static void
 submit(struct ftk_iobuf *buf, uint64_t offset, size_t size, struct ftk_iogroup *group)
 {
     static char memory[1];
-    ftk_iobuf_submit(buf, NULL, FTK_IO_WRITE, memory, size, offset, group, NULL, NULL);
+    ftk_iobuf_submit(buf, &held_file, FTK_IO_WRITE, memory, size, offset, group, NULL, NULL);
 }
 
 static void
@@ -442,7 +444,7 @@ the_owner_learns_of_each_end_once(void)
     ftk_iobuf_acquire(bufs, &buf);
     REQUIRE_OK(ftk_iobuf_memory(buf, &memory));
     CHECK_EQ((uintptr_t)memory % 4096, 0);
-    ftk_iobuf_submit(buf, NULL, FTK_IO_READ, memory, 77, 0, NULL, note, &seen);
+    ftk_iobuf_submit(buf, &held_file, FTK_IO_READ, memory, 77, 0, NULL, note, &seen);
     CHECK_EQ(seen.calls, 0);
     held_end(0, FTK_IO);
     CHECK_EQ(seen.calls, 1);
