@@ -362,7 +362,8 @@ static const struct field {
     {"log location", HEADER_LOG_DIR_BYTES, 4, HEADER_LOG_DIR_MAX + 1, FTK_CORRUPT},
     {"log location", HEADER_LOG_DIR, 4, 'x', FTK_CORRUPT}, /* bytes behind its end */
     {"ancestors", HEADER_ANCESTOR_COUNT, 4, HEADER_ANCESTORS_MAX + 1, FTK_CORRUPT},
-    {"ancestors", HEADER_RESERVED - 4, 4, 1, FTK_CORRUPT},
+    {"ancestors", HEADER_ENVELOPE - 4, 4, 1, FTK_CORRUPT},
+    {"reserved", HEADER_ENVELOPE, 4, 1, FTK_CORRUPT}, /* without encryption */
     {"reserved", HEADER_RESERVED, 4, 1, FTK_CORRUPT},
     {"reserved", HEADER_CHECKSUM - 4, 4, UINT64_C(0x80000000), FTK_CORRUPT},
 };
