@@ -212,6 +212,27 @@ change_try(enum way way, uint64_t number, struct ftk_random *random)
     return rc != FTK_OK;
 }
 
+/* Many fields do not affect what a reader sees, so only authentication can detect their change. */
+static void
+header_fields_try(void)
+{
+    for (size_t at = 0; at < HEADER_CHECKSUM; at += at < HEADER_LOG_DIR ? 4 : 64) {
+        struct simdisk *disk = simdisk_clone(sample.disk, at);
+        uint8_t block[HEADER_BLOCK_BYTES];
+
+        for (unsigned i = 0; i < HEADER_SLOTS * HEADER_COPIES; i++) {
+            const uint64_t offset = header_block_offset(i / HEADER_COPIES, i % HEADER_COPIES);
+
+            REQUIRE(simdisk_peek(disk, DATA, offset, block, sizeof(block)));
+            block[at] ^= 2;
+            ftk_put_le64(block + HEADER_CHECKSUM, ftk_checksum(block, HEADER_CHECKSUM, 0));
+            REQUIRE(simdisk_poke(disk, DATA, offset, block, sizeof(block)));
+        }
+        REQUIRE_MSG(database_use(disk) != FTK_OK, "a change of header byte %zu is accepted", at);
+        simdisk_free(disk);
+    }
+}
+
 static void
 every_change_is_detected_or_harmless(void)
 {
@@ -220,6 +241,7 @@ every_change_is_detected_or_harmless(void)
 
     sample_make();
     REQUIRE_OK(database_use(sample.disk));
+    header_fields_try();
     for (uint64_t number = 0; number < test_rounds(CHANGES); number++) {
         const enum way way = (enum way)(number % 4 != 3 ? number % 4 : HEADER_BIT + number / 4 % 4);
 
