@@ -284,7 +284,8 @@ work_do(struct step *step)
 {
     struct partition_copier *copier = &step->copier;
     struct progress *progress = &step->progress;
-    const uint64_t last = step->source.notes, behind = progress->deleted - progress->added;
+    const uint64_t last = step->source.notes, added_before = progress->added;
+    const uint64_t arrived = last - progress->deleted;
     struct split_fill *fill = step->fill;
     ftk_status rc = FTK_OK;
 
@@ -311,8 +312,8 @@ work_do(struct step *step)
         rc = progress->added == last ? fill_end(step) : FTK_OK;
     else if (progress->added == last)
         fill->progress = SPLIT_FOLLOWS;
-    else if (last - progress->added < behind)
-        fill->progress = SPLIT_COPIES;
+    else if (2 * arrived < progress->added - added_before)
+        fill->progress = SPLIT_COPIES; /* rests would cancel a smaller gain */
 out:
     return rc;
 }
