@@ -19,7 +19,7 @@ struct candidate {
     bool in_store;
 };
 
-struct mend {
+struct repair {
     kiln_txn *txn;
     const struct extension_mend_calls *calls;
     struct tree *tree;
@@ -30,28 +30,28 @@ struct mend {
 };
 
 static bool
-is_unplaced(const struct mend *mend, const void *name, size_t name_size)
+is_unplaced(const struct repair *repair, const void *name, size_t name_size)
 {
-    const size_t size = strlen(mend->unplaced_prefix);
+    const size_t size = strlen(repair->unplaced_prefix);
 
-    return name_size > size && memcmp(name, mend->unplaced_prefix, size) == 0;
+    return name_size > size && memcmp(name, repair->unplaced_prefix, size) == 0;
 }
 
 static void
-loss_report(const struct mend *mend, uint64_t count, const char *text)
+loss_report(const struct repair *repair, uint64_t count, const char *text)
 {
     const kiln_loss loss = {.kind = KILN_LOSS_KEYS,
-                            .coll = mend->tree->id,
-                            .name = mend->name,
+                            .coll = repair->tree->id,
+                            .name = repair->name,
                             .count = count,
                             .text = text};
 
     if (count > 0)
-        mend->calls->loss(mend->calls->context, &loss);
+        repair->calls->loss(repair->calls->context, &loss);
 }
 
 static ftk_status
-values_mend(const struct mend *mend)
+values_mend(const struct repair *repair)
 {
     kiln_cursor *cursor = NULL;
     uint64_t lost = 0;
@@ -59,36 +59,36 @@ values_mend(const struct mend *mend)
     kiln_slice key;
     ftk_status rc;
 
-    FTK_TRY(cursor_open_tree(mend->txn, mend->tree, KILN_CURSOR_SCAN, &cursor));
+    FTK_TRY(cursor_open_tree(repair->txn, repair->tree, KILN_CURSOR_SCAN, &cursor));
     while ((rc = cursor_next(cursor)) == FTK_OK) {
         FTK_TRY(cursor_item(cursor, &key, NULL));
         rc = value_verify(cursor, &compressed);
         if (rc == FTK_CORRUPT) {
-            rc = logged_delete(mend->txn, mend->tree, key);
+            rc = logged_delete(repair->txn, repair->tree, key);
             lost++;
         }
         FTK_TRY(rc);
-        FTK_TRY(mend->calls->step(mend->calls->context, key.size));
+        FTK_TRY(repair->calls->step(repair->calls->context, key.size));
     }
-    loss_report(mend, lost, "compressed values are damaged, or their dictionary is lost");
+    loss_report(repair, lost, "compressed values are damaged, or their dictionary is lost");
 out:
     cursor_close(cursor);
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
 static ftk_status
-candidate_add(struct mend *mend, const struct tree *source, kiln_coll coll)
+candidate_add(struct repair *repair, const struct tree *source, kiln_coll coll)
 {
     struct ftk_buffer row = {0};
     struct compress_state state;
     ftk_status rc;
 
-    FTK_TRY(row_read(mend->txn, source, coll, ROW_STATE, &row));
+    FTK_TRY(row_read(repair->txn, source, coll, ROW_STATE, &row));
     FTK_TRY(state_decode(ftk_buffer_span(&row), coll, &state));
-    ftk_buffer_add(&mend->candidates,
+    ftk_buffer_add(&repair->candidates,
                    &(struct candidate){source->id, coll, state.sequence, source->reserved},
                    sizeof(struct candidate));
-    rc = ftk_buffer_status(&mend->candidates);
+    rc = ftk_buffer_status(&repair->candidates);
 out:
     ftk_buffer_release(&row);
     return rc == FTK_CORRUPT ? FTK_OK : rc;
@@ -98,23 +98,23 @@ static ftk_status
 candidates_add(void *context, kiln_coll coll, const struct tree *listed, const uint8_t *name,
                size_t name_size)
 {
-    struct mend *mend = context;
+    struct repair *repair = context;
     kiln_cursor *cursor = NULL;
     struct tree *tree;
     kiln_slice key;
     ftk_status rc;
 
     (void)listed;
-    if (!extension_name_is_engines(name, name_size) && !is_unplaced(mend, name, name_size))
+    if (!extension_name_is_engines(name, name_size) && !is_unplaced(repair, name, name_size))
         return FTK_OK;
-    FTK_TRY(txn_tree(mend->txn, coll, &tree));
-    FTK_TRY(cursor_open_tree(mend->txn, tree, 0, &cursor));
+    FTK_TRY(txn_tree(repair->txn, coll, &tree));
+    FTK_TRY(cursor_open_tree(repair->txn, tree, 0, &cursor));
     while ((rc = cursor_next(cursor)) == FTK_OK) {
         FTK_TRY(cursor_item(cursor, &key, NULL));
         if (key.size != ROW_KEY_BYTES || ((const uint8_t *)key.data)[4] >= METHODS)
             break;
         if (((const uint8_t *)key.data)[4] == ROW_STATE)
-            FTK_TRY(candidate_add(mend, tree, ftk_get_be32(key.data)));
+            FTK_TRY(candidate_add(repair, tree, ftk_get_be32(key.data)));
     }
 out:
     cursor_close(cursor);
@@ -132,45 +132,46 @@ newest_first(const void *left, const void *right)
 }
 
 static struct candidate
-candidate_at(const struct mend *mend, size_t index)
+candidate_at(const struct repair *repair, size_t index)
 {
     struct candidate candidate;
 
-    memcpy(&candidate, mend->candidates.bytes + index * sizeof(candidate), sizeof(candidate));
+    memcpy(&candidate, repair->candidates.bytes + index * sizeof(candidate), sizeof(candidate));
     return candidate;
 }
 
 static size_t
-candidates_count(const struct mend *mend)
+candidates_count(const struct repair *repair)
 {
-    return mend->candidates.size / sizeof(struct candidate);
+    return repair->candidates.size / sizeof(struct candidate);
 }
 
 static ftk_status
-candidate_read(const struct mend *mend, struct candidate from, uint8_t row, struct ftk_buffer *out)
+candidate_read(const struct repair *repair, struct candidate from, uint8_t row,
+               struct ftk_buffer *out)
 {
     struct tree *source;
-    const ftk_status rc = txn_tree(mend->txn, from.source, &source);
+    const ftk_status rc = txn_tree(repair->txn, from.source, &source);
 
-    return rc != FTK_OK ? rc : row_read(mend->txn, source, from.coll, row, out);
+    return rc != FTK_OK ? rc : row_read(repair->txn, source, from.coll, row, out);
 }
 
 /* Store a dictionary that any source has intact.  If there is none, the state forgets it. */
 static ftk_status
-dictionary_restore(const struct mend *mend, struct compress_state *state, uint8_t method,
+dictionary_restore(const struct repair *repair, struct compress_state *state, uint8_t method,
                    struct ftk_buffer *bytes)
 {
     const struct dictionary_id id = state->dictionaries[method];
 
-    for (size_t i = 0; i < candidates_count(mend) && id.size > 0; i++) {
-        const struct candidate from = candidate_at(mend, i);
+    for (size_t i = 0; i < candidates_count(repair) && id.size > 0; i++) {
+        const struct candidate from = candidate_at(repair, i);
         ftk_status rc;
 
-        if (from.coll != mend->tried.coll)
+        if (from.coll != repair->tried.coll)
             continue;
-        rc = candidate_read(mend, from, method, bytes);
+        rc = candidate_read(repair, from, method, bytes);
         if (rc == FTK_OK && dictionary_is(id, ftk_buffer_span(bytes)))
-            return dictionary_write(mend->txn, state, method, ftk_buffer_span(bytes));
+            return dictionary_write(repair->txn, state, method, ftk_buffer_span(bytes));
         if (rc != FTK_OK && rc != FTK_NOTFOUND && rc != FTK_CORRUPT)
             return rc;
     }
@@ -178,23 +179,23 @@ dictionary_restore(const struct mend *mend, struct compress_state *state, uint8_
         state->method = METHOD_ZSTD;
         state->train_keys = 0;
     }
-    return dictionary_delete(mend->txn, state, method);
+    return dictionary_delete(repair->txn, state, method);
 }
 
-/* Give the collection the state and the dictionaries of mend->tried, in both stores. */
+/* Give the collection the state and the dictionaries of repair->tried, in both stores. */
 static ftk_status
-rows_restore(const struct mend *mend)
+rows_restore(const struct repair *repair)
 {
     struct ftk_buffer row = {0}, bytes = {0};
     struct compress_state state;
     ftk_status rc;
 
-    FTK_TRY(candidate_read(mend, mend->tried, ROW_STATE, &row));
-    FTK_TRY(state_decode(ftk_buffer_span(&row), mend->tree->id, &state));
+    FTK_TRY(candidate_read(repair, repair->tried, ROW_STATE, &row));
+    FTK_TRY(state_decode(ftk_buffer_span(&row), repair->tree->id, &state));
     for (unsigned method = METHOD_DICTIONARY; method < METHODS; method++)
-        FTK_TRY(dictionary_restore(mend, &state, (uint8_t)method, &bytes));
+        FTK_TRY(dictionary_restore(repair, &state, (uint8_t)method, &bytes));
     state.sequence--; /* so that an intact row stays as it is */
-    rc = state_write(mend->txn, &state);
+    rc = state_write(repair->txn, &state);
 out:
     ftk_buffer_release(&row);
     ftk_buffer_release(&bytes);
@@ -205,17 +206,18 @@ out:
 static ftk_status
 candidate_try(kiln_txn *txn, void *context)
 {
-    struct mend *mend = context;
-    bool fits = mend->tried.coll == mend->tree->id && tree_is_compressed(mend->tree), compressed;
+    struct repair *repair = context;
+    bool fits = repair->tried.coll == repair->tree->id && tree_is_compressed(repair->tree),
+         compressed;
     kiln_cursor *cursor = NULL;
     struct compressed *open;
     ftk_status rc;
 
-    FTK_TRY(rows_restore(mend));
-    FTK_TRY(txn_tree(txn, mend->tree->id, &mend->tree));
-    mend->tree->flags |= CATALOG_COMPRESSED; /* the header is marked only if it fits */
-    FTK_TRY(compressed_open(txn, mend->tree, &open));
-    FTK_TRY(cursor_open_tree(txn, mend->tree, KILN_CURSOR_SCAN, &cursor));
+    FTK_TRY(rows_restore(repair));
+    FTK_TRY(txn_tree(txn, repair->tree->id, &repair->tree));
+    repair->tree->flags |= CATALOG_COMPRESSED; /* the header is marked only if it fits */
+    FTK_TRY(compressed_open(txn, repair->tree, &open));
+    FTK_TRY(cursor_open_tree(txn, repair->tree, KILN_CURSOR_SCAN, &cursor));
     while ((rc = cursor_next(cursor)) == FTK_OK) {
         FTK_TRY(value_verify(cursor, &compressed));
         fits |= compressed;
@@ -229,33 +231,33 @@ out:
 
 /* A collection with a name tries only its own states.  FTK_CORRUPT: none fits. */
 static ftk_status
-state_adopt(struct mend *mend)
+state_adopt(struct repair *repair)
 {
-    const bool unplaced = is_unplaced(mend, mend->name, strlen(mend->name));
+    const bool unplaced = is_unplaced(repair, repair->name, strlen(repair->name));
     ftk_status rc = FTK_ANSWER(FTK_CORRUPT, "no state of compression fits");
 
-    for (size_t i = 0; i < candidates_count(mend) && rc == FTK_CORRUPT; i++) {
-        mend->tried = candidate_at(mend, i);
-        if (mend->tried.source != mend->tree->id &&
-            (unplaced || mend->tried.coll == mend->tree->id))
-            rc = txn_statement(mend->txn, candidate_try, mend);
+    for (size_t i = 0; i < candidates_count(repair) && rc == FTK_CORRUPT; i++) {
+        repair->tried = candidate_at(repair, i);
+        if (repair->tried.source != repair->tree->id &&
+            (unplaced || repair->tried.coll == repair->tree->id))
+            rc = txn_statement(repair->txn, candidate_try, repair);
     }
     return rc;
 }
 
 /* Without the state, no value can be told from a bare one.  Unplaced ones stay as stored. */
 static ftk_status
-coll_abandon(const struct mend *mend)
+coll_abandon(const struct repair *repair)
 {
     uint64_t keys = 0;
     ftk_status rc;
 
-    if (!is_unplaced(mend, mend->name, strlen(mend->name))) {
-        FTK_TRY(tree_keys(mend->txn, mend->tree, &keys));
-        FTK_TRY(logged_clear(mend->txn, mend->tree));
+    if (!is_unplaced(repair, repair->name, strlen(repair->name))) {
+        FTK_TRY(tree_keys(repair->txn, repair->tree, &keys));
+        FTK_TRY(logged_clear(repair->txn, repair->tree));
     }
-    FTK_TRY(coll_compressed_set(mend->txn, mend->tree, false));
-    loss_report(mend, keys, "both copies of the state of its compression are lost");
+    FTK_TRY(coll_compressed_set(repair->txn, repair->tree, false));
+    loss_report(repair, keys, "both copies of the state of its compression are lost");
 out:
     return rc;
 }
@@ -263,44 +265,44 @@ out:
 /* Restore the newest state of the collection, if it is certain that it applies.  Otherwise leave it
  * to state_adopt: an older catalog may lack the flag, and a lost layer may revive a deleted row. */
 static ftk_status
-state_restore(struct mend *mend)
+state_restore(struct repair *repair)
 {
     uint32_t in_stores = 0;
     bool found = false;
 
-    for (size_t i = candidates_count(mend); i-- > 0;) {
-        if (candidate_at(mend, i).coll == mend->tree->id) {
-            mend->tried = candidate_at(mend, i);
-            in_stores += mend->tried.in_store;
+    for (size_t i = candidates_count(repair); i-- > 0;) {
+        if (candidate_at(repair, i).coll == repair->tree->id) {
+            repair->tried = candidate_at(repair, i);
+            in_stores += repair->tried.in_store;
             found = true;
         }
     }
-    if (!found || (in_stores < COMPRESS_STORES && !tree_is_compressed(mend->tree)))
+    if (!found || (in_stores < COMPRESS_STORES && !tree_is_compressed(repair->tree)))
         return FTK_ANSWER(FTK_CORRUPT, "the collection has no certain state");
-    return rows_restore(mend);
+    return rows_restore(repair);
 }
 
 static ftk_status
 coll_mend(void *context, kiln_coll coll, const struct tree *listed, const uint8_t *name,
           size_t name_size)
 {
-    struct mend *mend = context;
+    struct repair *repair = context;
     ftk_status rc;
 
     if ((listed->flags & CATALOG_KEYS_ONLY) || extension_name_is_engines(name, name_size))
         return FTK_OK;
-    (void)snprintf(mend->name, sizeof(mend->name), "%.*s", (int)name_size, (const char *)name);
-    FTK_TRY(txn_tree(mend->txn, coll, &mend->tree));
-    rc = state_restore(mend);
+    (void)snprintf(repair->name, sizeof(repair->name), "%.*s", (int)name_size, (const char *)name);
+    FTK_TRY(txn_tree(repair->txn, coll, &repair->tree));
+    rc = state_restore(repair);
     if (rc == FTK_CORRUPT)
-        rc = state_adopt(mend);
+        rc = state_adopt(repair);
     if (rc == FTK_CORRUPT) {
-        rc = tree_is_compressed(mend->tree) ? coll_abandon(mend) : FTK_OK;
+        rc = tree_is_compressed(repair->tree) ? coll_abandon(repair) : FTK_OK;
         goto out;
     }
     FTK_TRY(rc);
-    FTK_TRY(coll_compressed_set(mend->txn, mend->tree, true));
-    rc = values_mend(mend);
+    FTK_TRY(coll_compressed_set(repair->txn, repair->tree, true));
+    rc = values_mend(repair);
 out:
     return rc;
 }
@@ -326,18 +328,18 @@ out:
 ftk_status
 compress_mend(kiln_txn *txn, const char *unplaced_prefix, const struct extension_mend_calls *calls)
 {
-    struct mend mend = {.txn = txn, .calls = calls, .unplaced_prefix = unplaced_prefix};
+    struct repair repair = {.txn = txn, .calls = calls, .unplaced_prefix = unplaced_prefix};
     ftk_status rc;
 
-    FTK_TRY(coll_each(txn, candidates_add, &mend));
-    if (mend.candidates.size > 0)
-        qsort(mend.candidates.bytes, candidates_count(&mend), sizeof(struct candidate),
+    FTK_TRY(coll_each(txn, candidates_add, &repair));
+    if (repair.candidates.size > 0)
+        qsort(repair.candidates.bytes, candidates_count(&repair), sizeof(struct candidate),
               newest_first);
-    if (mend.candidates.size > 0 || atomic_load(&txn->db->compression.used))
-        FTK_TRY(coll_each(txn, coll_mend, &mend));
+    if (repair.candidates.size > 0 || atomic_load(&txn->db->compression.used))
+        FTK_TRY(coll_each(txn, coll_mend, &repair));
     for (uint32_t store = 0; store < COMPRESS_STORES; store++)
         FTK_TRY(store_mend(txn, store));
 out:
-    ftk_buffer_release(&mend.candidates);
+    ftk_buffer_release(&repair.candidates);
     return rc;
 }
