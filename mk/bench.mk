@@ -163,17 +163,27 @@ bench-split:
 	@$(MAKE) --no-print-directory $(PAR) all $(ACROSSBENCH)
 	@python3 -B tests/bench/cluster/splitbench.py --build '$(BUILD)' $(BENCH_ARGS)
 
-# Measure again, and rewrite the tables and the chart of docs/performance.md (FIGURES: some sections).
+# Measure, and rewrite docs/performance.md: tests/bench/figures/README.md.  FIGURES selects sections.
+# Only the programs and peers of those sections are built and installed.
 FIGURES ?=
-.PHONY: figures
+FIGURES_RUN = python3 -B tests/bench/figures/figures.py '$(BUILD)' $(FIGURES)
+.PHONY: figures figures-programs
 figures:
+	@sh mk/deps.sh python3
+	@targets=$$($(FIGURES_RUN) --targets) || exit; \
+	[ -z "$$targets" ] || $(MAKE) --no-print-directory figures-programs FIGURES_TARGETS="$$targets"
+	@$(FIGURES_RUN)
+
+figures_need = $(filter $(1),$(notdir $(FIGURES_TARGETS)))
+figures-programs:
+	$(if $(call figures_need,peerbench storagebench),$(if $(ROCKSDB_PREFIX),, \
+	    $(error these figures need RocksDB 11.8 or later: set ROCKSDB_PREFIX, see tests/bench/figures/README.md)))
 	@$(MAKE) --no-print-directory deps
-	@sh mk/deps.sh $(DEPS_TEST) $(DEPS_PEERS) sqlite3
-	@sh tests/bench/cluster/clusterbench_peers.sh
-	@$(MAKE) --no-print-directory $(PAR) all $(USABLE_PROGRAMS) $(CLUSTERBENCH_LOAD) $(REPLICABENCH) \
-	    $(PARTITIONBENCH) $(PATTERNS)
-	@$(MAKE) --no-print-directory $(PAR) -C tests/bench/peers BUILD='$(abspath $(BUILD))'
-	@python3 -B tests/bench/figures/figures.py '$(BUILD)' $(FIGURES)
+	@sh mk/deps.sh sqlite3 libsqlite3-dev liblmdb-dev $(if $(call figures_need,peerbench),$(DEPS_PEERS)) \
+	    $(if $(call figures_need,storagebench),libsqlcipher-dev)
+	@$(if $(call figures_need,clusterbench_load acrossbench_postgres),sh tests/bench/cluster/clusterbench_peers.sh)
+	@$(MAKE) --no-print-directory $(PAR) $(filter-out peerbench,$(FIGURES_TARGETS))
+	@$(if $(call figures_need,peerbench),$(MAKE) --no-print-directory $(PAR) -C tests/bench/peers BUILD='$(abspath $(BUILD))')
 
 # One million objects into a database that stays in build/demo, then every one of them checked.
 DEMO_COUNT ?= 1m

@@ -1,196 +1,162 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Run the benchmarks, and write their results into docs/performance.md and the README.
-
-usage: figures.py BUILD [SECTION...]
-
-A section replaces the lines between <!-- SECTION --> and <!-- /SECTION -->.  Its raw results stay
-in BUILD/figures.  The section "headline" runs nothing: it draws the chart and writes the README's
-table from those results.  The section "largest" runs only if it is named: it takes two and a
-half hours and 70 GiB of disk.
-"""
-import json
+"""Run benchmarks, and write their tables into docs/performance.md.  See README.md."""
+import argparse
 import os
 import re
 import subprocess
 import sys
 import tempfile
+import time
 from pathlib import Path
 
-from figures_chart import chart
-from figures_loads import SECTIONS as LOADS, Loads
+from figures_page import STAMP, STAMP_PATTERN, section_write, summaries_write
+from figures_rows import Output
+from figures_sections import ONLY_IF_NAMED, SECTIONS
 
 ROOT = Path(__file__).resolve().parents[3]
-PAGE = ROOT / "docs/performance.md"
-ENGINES = {"kiln": "kiln", "lmdb": "LMDB", "rocksdb": "RocksDB", "leveldb": "LevelDB",
-           "wiredtiger": "WiredTiger", "bdb": "Berkeley DB", "sqlite": "SQLite"}
-
-# The arguments of peerbench, and rows of (title, workload, metric).
-PEERS = {
-    "peers": ("--engines kiln,lmdb,rocksdb,leveldb --n 3m --rounds 2 --seconds 2 --touch 1G "
-              "--workloads seq_load,rand_load,rand_get,scan100,mixed", [
-                  ("ascending load, keys/s", "seq_load", "rate"),
-                  ("random load, keys/s", "rand_load", "rate"),
-                  ("random gets/s, 1 thread", "rand_get", "rate"),
-                  ("random gets/s, 2 threads", "rand_get_2t", "rate"),
-                  ("scans of 100 keys/s", "scan100", "rate"),
-                  ("one writer and one reader: puts/s", "mixed", "puts"),
-                  ("one writer and one reader: gets/s", "mixed", "gets"),
-                  ("bytes on disk after the random load", "rand_load", "disk")]),
-    "commits": ("--n 100k --rounds 2 --seconds 2 --touch 0 --workloads commit_full", [
-        ("durable commits/s, 1 thread", "commit_full_1t", "rate"),
-        ("durable commits/s, 8 threads", "commit_full_8t", "rate")]),
-    "larger": ("--engines kiln,lmdb,rocksdb --big-n 5m --big-cache 128M --recovery-n 2m "
-               "--rounds 1 --max-seconds 30 --touch 0 --workloads bigload,killed", [
-                   ("random load beyond the cache, keys/s", "bigload", "rate"),
-                   ("bytes written for each byte loaded", "bigload", "write_amp"),
-                   ("after kill -9: seconds to the first get", "killed", "seconds"),
-                   ("after kill -9: seconds to the first put", "killed", "first_put")]),
-}
-LOWER_IS_BETTER = {"disk", "write_amp", "seconds", "first_put"}
-HEADLINE = [("peers", 1), ("peers", 2), ("commits", 0), ("commits", 1), ("larger", 0)]
-
-GIGATEST = ["100m --cache 1G", "10m --cache 1G --order random", "10m --cache 128M --order random"]
-
-# Programs whose own report is quoted.
-REPORTS = {
-    "patterns": ["BUILD/tests/bench/patterns/patterns --rounds 2"],
-    "files": ["tests/bench/usable/usable_load.py"],
-    "ranges": ["BUILD/tests/bench/usable/usable_ranges"],
-    "sql": ["BUILD/tests/bench/usable/usable_sql"],
-    "python": ["tests/bench/usable/usable_python.py"],
-    "maintenance": ["BUILD/tests/bench/usable/usable_backup 512 --full",
-                    "BUILD/tests/bench/usable/usable_compact --size 1G --scattered",
-                    "BUILD/tests/bench/usable/usable_background_index 1000000",
-                    "BUILD/tests/bench/usable/usable_delete_range"],
-    "cluster": ["tests/bench/cluster/clusterbench.py --build BUILD --rows writes,reads,gaps "
-                "--seconds 1.5 --rounds 2 --kills 5"],
-    "replicated": ["tests/bench/cluster/replicabench.py --build BUILD"],
-    "partitions": ["tests/bench/cluster/partitionbench.py --build BUILD"],
-}
+# The files that can change a figure, as git pathspecs.
+SOURCES = [":/", ":/!*.md", ":/!docs", ":/!tests/bench/figures"]
+# Programs that write a JSON report, and the options that precede its path.
+JSON_OPTIONS = {"peerbench": ["--json"], "gigatest": ["--quiet", "--remove", "--json"]}
+Options = argparse.Namespace
 
 
-def short(value):
-    for size, unit in ((1e9, " G"), (1e6, " M"), (1e3, " k")):
-        if value >= size * 0.9995:
-            return f"{value / size:.3g}{unit}"
-    return f"{value:.3g}"
+def capture(*command: object) -> str:
+    """The command's output, which is empty if it fails."""
+    try:
+        return subprocess.run(list(map(str, command)), capture_output=True, text=True,
+                              check=True).stdout.strip()
+    except (OSError, subprocess.CalledProcessError):
+        return ""
 
 
-def table(head, rows):
-    return ["| " + " | ".join(head) + " |", "|" + "---|" * len(head)] + [
-        "| " + " | ".join(row) + " |" for row in rows]
+def build_name(build: Path, described: str) -> str:
+    """The last commit that changed a source, so that publishing figures creates no new build."""
+    commit = described.removesuffix("-dirty")
+    git = ["git", "-C", capture("git", "-C", build, "rev-parse", "--show-toplevel") or ROOT]
+    last = capture(*git, "log", "-1", "--format=%H", commit, "--", *SOURCES)[:8]
+    if not last:
+        return described or "not recorded"
+    dirty = commit != described and capture(*git, "diff", "--name-only", commit, "--", *SOURCES)
+    return last + "-dirty" * bool(dirty)
 
 
-def replace(path, name, lines):
-    pattern = re.compile(f"(<!-- {name} -->\n).*?(<!-- /{name} -->)", re.S)
-    page, count = pattern.subn(lambda m: m[1] + "\n".join(lines) + "\n" + m[2], path.read_text())
-    if count != 1:
-        sys.exit(f"{path} must have one pair of <!-- {name} --> markers")
-    path.write_text(page)
+def stamp(options: Options, commit: str = "") -> str:
+    commit = options.commit or commit or (options.build / "commit").read_text().strip()
+    model = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
+    cpu = re.sub(r"\((R|TM)\)| Processor", "", model[1]) if model else os.uname().machine
+    memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
+    machine = [f"{os.cpu_count()} cores ({cpu})", f"{memory:.0f} GiB",
+               capture("df", "--output=fstype", options.build).rpartition("\n")[2],
+               "Linux " + os.uname().release.split("-")[0]]
+    return STAMP.format(build_name(options.build, commit), ", ".join(filter(None, machine)))
 
 
-class Figures:
-    def __init__(self, build, scratch):
-        self.build, self.scratch = build, scratch
-        self.raw = build / "figures"
-        self.raw.mkdir(exist_ok=True)
-
-    def run(self, command):
-        words = [word.replace("BUILD", str(self.build)) for word in command.split()]
-        if words[0].endswith(".py"):
-            words[:1] = [sys.executable, "-B", str(ROOT / words[0])]
-        print("running:", command, flush=True)
-        environment = dict(os.environ, KILN_BUILD=str(self.build), TMPDIR=self.scratch)
-        return subprocess.run(words, cwd=self.scratch, env=environment, check=True,
-                              stdout=subprocess.PIPE, text=True).stdout
-
-    def worst_round(self, section, workload, metric):
-        """The values of all engines in the round where kiln did worst against its best peer."""
-        rounds = {}
-        for run in json.loads((self.raw / f"{section}.json").read_text())["runs"]:
-            if run["workload"] == workload and metric in run["metrics"]:
-                rounds.setdefault(run["round"], {})[run["engine"]] = run["metrics"][metric]
-        return min(((self.lead(values, metric), values) for values in rounds.values()),
-                   key=lambda pair: pair[0])
-
-    @staticmethod
-    def lead(values, metric):
-        peers = [value for engine, value in values.items() if engine != "kiln"]
-        if metric in LOWER_IS_BETTER:
-            return min(peers) / values["kiln"]
-        return values["kiln"] / max(peers)
-
-    def peers(self, section):
-        arguments, wanted = PEERS[section]
-        self.run(f"BUILD/bin/peerbench {arguments} --json BUILD/figures/{section}.json")
-        versions = json.loads((self.raw / f"{section}.json").read_text())["engines"]
-        rows = []
-        for title, workload, metric in wanted:
-            lead, values = self.worst_round(section, workload, metric)
-            rows.append([title, *(short(values[e]) if e in values else "" for e in versions),
-                         f"{lead:.2f}" if lead >= 1 else f"**{lead:.2f}**"])
-        head = ["kiln" if e == "kiln" else f"{ENGINES[e]} {v}" for e, v in versions.items()]
-        return [f"    peerbench {arguments}", "", *table(["", *head, "lead"], rows)]
-
-    def gigatest(self):
-        rows = []
-        for arguments in GIGATEST:
-            arguments += " --durability os"
-            self.run(f"BUILD/bin/gigatest {arguments} --quiet --remove "
-                     "--json BUILD/figures/gigatest.json")
-            report = json.loads((self.raw / "gigatest.json").read_text())
-            rows.append([f"`gigatest {arguments}`", f"{report['seconds']:.0f} s",
-                         short(report["objects_per_second"]), f"{report['bytes_per_object']:.1f}",
-                         f"{report['engine_bytes_written'] / 2**30:.1f} GiB"])
-        machine = report["machine"]
-        replace(PAGE, "machine", [
-            f"Machine: {machine['cores']} cores ({machine['cpu']}), "
-            f"{machine['memory_bytes'] / 2**30:.0f} GiB of memory, {machine['file_system']}, "
-            f"{machine['kernel'].split('-')[0]}.",
-            f"Build: {machine['commit'][:7]}, {machine['compiler']}."])
-        return table(["command", "time", "records/s", "bytes per record", "written"], rows)
-
-    def reports(self, section):
-        lines = []
-        for command in REPORTS[section]:
-            lines.append("    $ " + command.replace("BUILD", "build"))
-            lines += ["    " + line.rstrip() for line in self.run(command).splitlines()
-                      if line.strip()]
-        return lines
-
-    def headline(self):
-        panels, rows = [], []
-        for section, row in HEADLINE:
-            title, workload, metric = PEERS[section][1][row]
-            values = self.worst_round(section, workload, metric)[1]
-            best = max((e for e in values if e != "kiln"), key=values.get)
-            panels.append((title, [(name, values[e], short(values[e]))
-                                   for e, name in ENGINES.items() if e in values]))
-            rows.append([title, short(values["kiln"]), f"{short(values[best])} ({ENGINES[best]})"])
-        (ROOT / "docs/performance.svg").write_text(chart(panels))
-        replace(ROOT / "README.md", "figures", table(["workload", "kiln", "best peer"], rows))
-
-    def update(self, section):
-        if section == "headline":
-            self.headline()
-        elif section == "gigatest":
-            replace(PAGE, section, self.gigatest())
-        elif section in LOADS:
-            replace(PAGE, section, Loads(section, self.run, self.raw, short).lines(table))
-        else:
-            replace(PAGE, section, (self.peers if section in PEERS else self.reports)(section))
+def resolve(word: str, build: Path) -> str:
+    first, _, rest = word.partition("/")
+    return str(build / rest) if first == "build" else str(ROOT / word) if first == "tests" else word
 
 
-def main():
-    known = [*PEERS, "headline", "gigatest", *LOADS, *REPORTS]
-    if len(sys.argv) < 2 or not set(sys.argv[2:]) <= set(known):
-        sys.exit(f"{__doc__}\nsections: {' '.join(known)}")
-    build = Path(sys.argv[1]).resolve()
-    with tempfile.TemporaryDirectory(dir=build) as scratch:
-        for section in sys.argv[2:] or [name for name in known if name != "largest"]:
-            Figures(build, scratch).update(section)
+def run(command: str, build: Path, saved: Path) -> None:
+    """Append the command, its output and its JSON report to `saved`, even if it fails."""
+    print("running:", command, flush=True)
+    with tempfile.TemporaryDirectory(dir=build) as scratch, saved.open("a") as file:
+        words = [scratch if word == "DIR" else resolve(word, build) for word in command.split()]
+        program, report = Path(words[0]), Path(scratch, "report.json")
+        if program.name in JSON_OPTIONS:
+            words += [*JSON_OPTIONS[program.name], str(report)]
+        if program.suffix == ".py":
+            words[:0] = [sys.executable, "-B"]
+        print("$", command, file=file, flush=True)
+        done = subprocess.run(words, cwd=scratch, stdout=file,
+                              env=dict(os.environ, KILN_BUILD=str(build), TMPDIR=scratch))
+        if report.exists():
+            print("\n" + report.read_text(), file=file)
+    if done.returncode != 0:
+        raise ValueError(f"{program.name} ended with status {done.returncode}")
+
+
+def measure(name: str, options: Options) -> str:
+    saved = Path(options.build, "figures", f"{name}-{time.strftime('%Y%m%d-%H%M%S')}.txt")
+    saved.parent.mkdir(exist_ok=True)
+    saved.write_text(stamp(options) + "\n")
+    print(f"{name}: saving the output in {saved}", flush=True)
+    for command in options.command or SECTIONS[name].commands:
+        run(command, options.build, saved)
+    return saved.read_text()
+
+
+def load(name: str, paths: list[str], options: Options) -> str:
+    """Read saved output.  The output of a direct run gets its stamps and commands here."""
+    texts = [Path(path).read_text() for path in paths]
+    text = "\n".join(texts)
+    if all(re.match(STAMP_PATTERN, part) for part in texts):
+        return text
+    reports = Output(text).reports
+    recorded = [re.sub(r" --(json|html|dir)[ =]\S+", "", report["options"]["command"])
+                for report in reports if "command" in report["options"]]
+    commits = [report["machine"].get("commit", "") for report in reports] or [""]
+    commands = options.command or recorded or SECTIONS[name].commands
+    return "\n".join([*(stamp(options, commit) for commit in commits),
+                      *("$ " + command for command in commands),
+                      re.sub(r"^\$ .*", "", text, flags=re.M)])
+
+
+def targets(names: list[str], build: Path) -> list[str]:
+    """What make must build to run these sections."""
+    found = set()
+    for section in (SECTIONS[name] for name in names if name in SECTIONS):
+        found |= {"all", *(f"{build}/tests/bench/cluster/{c}" for c in section.clients.split())}
+        for program in (Path(command.split()[0]) for command in section.commands):
+            if program.name in ("peerbench", "storagebench"):
+                found.add(program.name)
+            elif program.parts[0] == "build":
+                found.add(resolve(str(program), build))
+    return sorted(found)
+
+
+def options_parse() -> Options:
+    parser = argparse.ArgumentParser(description=__doc__, epilog="sections: " + " ".join(SECTIONS))
+    add = parser.add_argument
+    add("build", type=Path, help="where kiln was built")
+    add("sections", nargs="*", metavar="SECTION[=FILE,...]",
+        help="run a section, or read its output from files; 'summary' only rewrites the list of "
+             "builds, the README's table and the chart")
+    add("--command", action="append", help="replaces the commands of one section; may be repeated")
+    add("--commit", help="the build of a direct run, if BUILD has changed since")
+    add("--partial", action="store_true", help="write 'not measured' for missing rows")
+    add("--tree", type=Path, default=ROOT, help="the tree whose documents are rewritten")
+    add("--targets", action="store_true", help="only print what make must build")
+    options = parser.parse_intermixed_args()
+    options.sections = options.sections or [name for name in SECTIONS if name not in ONLY_IF_NAMED]
+    for word in options.sections:
+        if word != "summary" and (word.partition("=")[0] not in SECTIONS or word.endswith("=")):
+            parser.error(f"'{word}' is not SECTION or SECTION=FILE; {parser.epilog}")
+    if options.command and len(options.sections) != 1:
+        parser.error("--command needs exactly one section")
+    return options
+
+
+def main() -> int:
+    options = options_parse()
+    if options.targets:
+        print(*targets(options.sections, options.build))
+        return 0
+    options.build = options.build.resolve()
+    status = 0
+    for word in options.sections:
+        name, _, paths = word.partition("=")
+        try:
+            if name != "summary":
+                text = load(name, paths.split(","), options) if paths else measure(name, options)
+                section_write(options.tree, name, text, options.partial)
+            summaries_write(options.tree)
+        except (OSError, LookupError, ValueError) as error:  # the other sections still run
+            print(f"cannot update {name}: {error}", file=sys.stderr, flush=True)
+            status = 1
+    return status
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

@@ -1,17 +1,21 @@
 # SPDX-License-Identifier: Apache-2.0
 """Bar charts as SVG: one small panel for each workload, one bar for each engine."""
 from html import escape
+from textwrap import wrap
 
-PANEL_WIDTH, LABEL_WIDTH, BAR_WIDTH, ROW_HEIGHT, COLUMNS = 380, 90, 210, 22, 2
+PANEL_WIDTH, LABEL_WIDTH, BAR_WIDTH, ROW_HEIGHT, COLUMNS = 420, 135, 200, 20, 2
+TITLE_COLUMNS, TITLE_HEIGHT = 48, 16
+Bars = list[tuple[str, float, str]]  # engine, value, label
 
 
-def text(x, y, words, extra=""):
+def text(x: float, y: int, words: str, extra: str = "") -> str:
     return f'<text x="{x:.0f}" y="{y}"{extra}>{escape(words)}</text>'
 
 
-def panel(x, y, title, bars):
-    """`bars` is a list of (engine, value, label)."""
-    parts = [text(x, y + 14, title, ' font-weight="bold"')]
+def panel(x: int, y: int, title: str, bars: Bars) -> list[str]:
+    """A title of several lines grows upwards from y."""
+    parts = [text(x, y + 14 - TITLE_HEIGHT * i, line, ' font-weight="bold"')
+             for i, line in enumerate(reversed(wrap(title, TITLE_COLUMNS)))]
     longest = max(value for _, value, _ in bars)
     for engine, value, label in bars:
         y += ROW_HEIGHT
@@ -26,11 +30,12 @@ def panel(x, y, title, bars):
     return parts
 
 
-def chart(panels):
+def chart(panels: list[tuple[str, Bars]]) -> str:
     """`panels` is a list of (title, bars)."""
     parts, y = [], 12
     for first in range(0, len(panels), COLUMNS):
         row = panels[first:first + COLUMNS]
+        y += TITLE_HEIGHT * (max(len(wrap(title, TITLE_COLUMNS)) for title, _ in row) - 1)
         for column, (title, bars) in enumerate(row):
             parts += panel(16 + column * PANEL_WIDTH, y, title, bars)
         y += ROW_HEIGHT * (max(len(bars) for _, bars in row) + 1) + 16

@@ -1,0 +1,111 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Write tables into docs/performance.md, and derive the README's table and the chart from it.
+
+A block is the text between <!-- NAME --> and <!-- /NAME -->.  The page is the only store of
+published figures, so rewriting one section needs no output of the others.
+"""
+import re
+from pathlib import Path
+
+from figures_chart import chart
+from figures_rows import Cells, Output, from_short
+from figures_sections import HEADLINE, SECTIONS
+
+PAGE = "docs/performance.md"
+ROCKSDB_MIN = (11, 8)
+STAMP = "<!-- build {} on {} -->"  # where a run was measured
+STAMP_PATTERN = STAMP.format("(.*?)", "(.*?)")
+
+
+def block_find(path: Path, name: str) -> re.Match[str]:
+    found = re.search(f"<!-- {name} -->\n(.*?)<!-- /{name} -->", path.read_text(), re.S)
+    if not found:
+        raise ValueError(f"{path} has no pair of <!-- {name} --> markers")
+    return found
+
+
+def block_write(path: Path, name: str, lines: list[str]) -> None:
+    old = block_find(path, name)
+    path.write_text(old.string[:old.start(1)] + "\n".join(lines) + "\n" + old.string[old.end(1):])
+
+
+def table(head: Cells, rows: list[Cells]) -> list[str]:
+    lines = ["| " + " | ".join(row) + " |" for row in (head, *rows)]
+    return [lines[0], "|" + "---|" * len(head), *lines[1:]]
+
+
+def caption(name: str, commands: list[str], versions: list[str]) -> str:
+    shown = ["`" + re.sub(r"^\S*/", "", command) + "`" for command in commands]
+    return f"*{name}*: " + ", ".join(shown) + (f" ({', '.join(versions)})" if versions else "")
+
+
+def tables(name: str, output: Output) -> tuple[list[str], list[str]]:
+    """The lines of a section's tables, and a message for each row that the output lacks."""
+    lines, missing = [], []
+    for titles, readers in SECTIONS[name].tables.items():
+        head = titles.split("|") if isinstance(titles, str) else titles(output)
+        rows = []
+        for title, read in readers.items():
+            try:
+                rows.append([title, *read(output)])
+            except (LookupError, ZeroDivisionError) as error:
+                missing.append(f"{title}: {error!r}")
+                rows.append([title, "not measured", *[""] * (len(head) - 2)])
+        lines += ["", *table(head, rows)]
+    return lines, missing
+
+
+def section_write(root: Path, name: str, text: str, partial: bool) -> None:
+    """`text` is saved output: stamps, a line "$ COMMAND" for each command, and what it printed."""
+    output = Output(text)
+    lines, missing = tables(name, output)
+    if len(missing) == sum(map(len, SECTIONS[name].tables.values())):
+        raise ValueError(f"the output has no figure of this section; {missing[0]}")
+    if missing and not partial:
+        raise ValueError("\n  ".join(["rows are missing; --partial writes the others", *missing]))
+    stamps = dict.fromkeys(re.findall(STAMP_PATTERN, text))
+    lines.insert(0, caption(name, re.findall(r"^\$ (.*)", text, re.M), output.versions())
+                 + "".join(" " + STAMP.format(*stamp) for stamp in stamps))
+    for major, minor in re.findall(r"RocksDB (\d+)\.(\d+)", "\n".join(lines)):
+        if (int(major), int(minor)) < ROCKSDB_MIN:
+            raise ValueError(f"RocksDB {major}.{minor} is too old: set ROCKSDB_PREFIX")
+    block_write(root / PAGE, name, lines)
+
+
+def builds(page: Path) -> list[str]:
+    machines: dict[str, dict[str, list[str]]] = {}
+    for name in SECTIONS:
+        stamps = re.findall(STAMP_PATTERN, block_find(page, name)[1])
+        for build, machine in stamps:
+            machines.setdefault(machine, {}).setdefault(build, []).append(
+                f"part of *{name}*" if len(stamps) > 1 else f"*{name}*")
+    pairs = [(build, machine) for machine in machines for build in machines[machine]]
+    if len(pairs) == 1:
+        return ["All figures are from build {}, on {}.".format(*pairs[0])]
+    return ["The sections were measured on different builds:", "", *table(
+        ["machine", "build: sections"],
+        [[machine, "; ".join(f"{build}: {', '.join(names)}" for build, names in found.items())]
+         for machine, found in machines.items()])]
+
+
+def summaries_write(root: Path) -> None:
+    panels, rows = [], []
+    for name, prefix, start in HEADLINE:
+        head, *body = [line[2:-2].split(" | ")
+                       for line in block_find(root / PAGE, name)[1].splitlines()
+                       if line.startswith("| ")]
+        matches = [row for row in body if row[0].startswith(start)]
+        if not matches:
+            raise ValueError(f"section {name} has no row '{start}': correct HEADLINE")
+        title, *cells, lead = matches[-1]
+        if not lead:  # not measured
+            continue
+        is_cost = title.startswith(("bytes", "seconds"))
+        bars = [(engine, from_short(cell), cell) for engine, cell in zip(head[1:], cells)]
+        figure = (min if is_cost else max)(cells[1:], key=from_short)
+        peer = ", ".join(engine for engine, _, cell in bars[1:] if cell == figure)
+        panels.append((prefix + title + " (less is better)" * is_cost, bars))
+        rows.append([prefix + title, cells[0], f"{figure} ({peer})", lead])
+    block_write(root / PAGE, "builds", builds(root / PAGE))
+    block_write(root / "README.md", "figures", table(["", "kiln", "best peer", "lead"], rows))
+    (root / "docs/performance.svg").write_text(chart(panels))

@@ -1,0 +1,193 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Turn the output of a benchmark into the rows of a table.
+
+A reader takes the output and returns cells.  It raises LookupError if a figure is missing.
+"""
+import json
+import re
+from typing import Any, Callable, Iterable, Union
+
+ENGINES = {"kiln": "kiln", "lmdb": "LMDB", "rocksdb": "RocksDB", "leveldb": "LevelDB",
+           "wiredtiger": "WiredTiger", "bdb": "Berkeley DB", "sqlite": "SQLite"}
+UNITS = {"G": 1e9, "M": 1e6, "k": 1e3}
+NUMBER = r"(\d+(?:,\d{3})*(?:\.\d+)?)"
+VERSION = (r"(?:SQLite|sqlite3|RocksDB|SQLCipher|etcd|Redis) \d+\.\d+\.\d+"
+           r"|(?:PostgreSQL\)?|Berkeley DB) \d+\.\d+")
+Cells = list[str]
+
+
+def short(value: float) -> str:
+    for unit, size in UNITS.items():
+        if value >= size * 0.9995:
+            return f"{value / size:.3g} {unit}"
+    return f"{value:.3g}"
+
+
+def from_short(cell: str) -> float:
+    number, _, unit = cell.partition(" ")
+    return float(number) * UNITS.get(unit, 1)
+
+
+def lead(ratio: float) -> str:
+    """How many times better kiln is.  A loss is bold."""
+    text = short(ratio) if ratio >= 10 else f"{ratio:.2f}" if ratio >= 0.01 else f"{ratio:.1g}"
+    return f"**{text}**" if round(ratio, 2) < 1 else text
+
+
+class Figure(float):
+    """A number with the formats of a cell: {} is short, {:lead} a lead, {:cost} a cost ratio."""
+
+    def __format__(self, form: str) -> str:
+        if form == "cost":
+            return f"**{self:.2f}**" if round(self, 2) > 1 else f"{self:.2f}"
+        return lead(float(self)) if form == "lead" else (
+            format(float(self), form) if form else short(float(self)))
+
+
+class Output:
+    """The text of a run, with single blanks and no indentation, and the JSON reports in it."""
+
+    def __init__(self, text: str) -> None:
+        self.text = "".join(" ".join(line.split()) + "\n" for line in text.splitlines())
+        self.reports: list[dict[str, Any]] = []
+        end = 0
+        for start in re.finditer(r"^\{", text, re.M):
+            if start.start() >= end:
+                report, end = json.JSONDecoder().raw_decode(text, start.start())
+                self.reports.append(report)
+
+    def every(self, pattern: str) -> list[list[Figure]]:
+        """Match a regular expression at the start of lines.  # is a number; ... skips lines."""
+        expression = "^" + pattern.replace("#", NUMBER).replace(" ... ", r"(?s:.*?)^")
+        found = [[Figure(number.replace(",", "")) for number in match.groups()]
+                 for match in re.finditer(expression, self.text, re.M)]
+        if not found:
+            raise LookupError(f"no line matches {pattern!r}")
+        return found
+
+    def first(self, pattern: str) -> list[Figure]:
+        return self.every(pattern)[0]
+
+    def engines(self) -> dict[str, str]:
+        """The name and version of each of peerbench's engines, kiln first."""
+        return {key: name if key == "kiln" else f"{name} {report['engines'][key]}"
+                for key, name in ENGINES.items() for report in self.reports
+                if key in report.get("engines", {})}
+
+    def versions(self) -> list[str]:
+        """The peers that a text report names."""
+        found = [] if self.reports else re.findall(VERSION, self.text)
+        return list(dict.fromkeys(version.replace(")", "") for version in found))
+
+
+Reader = Callable[[Output], Cells]
+
+
+def line(pattern: str, cells: Union[str, Callable[..., Cells]]) -> Reader:
+    """`cells` is a format with | between the cells, or a function of the pattern's numbers."""
+    def read(output: Output) -> Cells:
+        figures = output.first(pattern)
+        return cells.format(*figures).split("|") if isinstance(cells, str) else cells(*figures)
+    return read
+
+
+def joined(readers: Iterable[Reader]) -> Reader:
+    parts = list(readers)
+    return lambda output: [cell for read in parts for cell in read(output)]
+
+
+def rates(own: float, *peers: float) -> Cells:
+    return [*map(short, (own, *peers)), lead(own / max(peers))]
+
+
+def costs(own: float, *peers: float) -> Cells:
+    return [*map(short, (own, *peers)), lead(min(peers) / own)]
+
+
+def versus(what: str, peer: str) -> Reader:
+    """A line of Table.add_rates in clusterbench.py."""
+    return line(f"{what} #/s {peer} #/s #", "{0}|{1}|{2:lead}")
+
+
+def engines_head(output: Output) -> Cells:
+    return ["", *output.engines().values(), "lead"]
+
+
+def metric(workload: str, name: str, cost: bool = False, peer_workload: str = "") -> Reader:
+    """One of peerbench's metrics, in the round with kiln's smallest lead."""
+    def read(output: Output) -> Cells:
+        rounds: dict[int, dict[str, float]] = {}
+        for run in (run for report in output.reports for run in report["runs"]):
+            wanted = workload if run["engine"] == "kiln" else peer_workload or workload
+            if run["workload"] == wanted and run["status"] == "done":
+                rounds.setdefault(run["round"], {})[run["engine"]] = run["metrics"][name]
+        if not rounds:
+            raise LookupError(f"no JSON report has a complete run of {workload}")
+        rows = [[values[engine] for engine in output.engines()] for values in rounds.values()]
+        if cost:
+            return costs(*min(rows, key=lambda row: min(row[1:]) / row[0]))
+        return rates(*min(rows, key=lambda row: row[0] / max(row[1:])))
+    return read
+
+
+def last_against_first(report: dict[str, Any]) -> float:
+    """The rate of the last twentieth of the objects, divided by that of the first."""
+    points = [(0.0, 0.0), *zip(report["series"]["objects"], report["series"]["seconds"])]
+    total = report["objects_loaded"]
+
+    def seconds_at(objects: float) -> float:
+        for (count, start), (next_count, end) in zip(points, points[1:]):
+            if next_count >= objects:
+                return float(start + (end - start) * (objects - count) / (next_count - count))
+        return float(report["open_seconds"] + report["load_seconds"])
+
+    return seconds_at(total / 20) / (seconds_at(total) - seconds_at(total * 19 / 20))
+
+
+def gigatest(random: bool = False, encrypt: bool = False) -> Reader:
+    def read(output: Output) -> Cells:
+        for report in output.reports:
+            options = report["options"]
+            if (options["order"] == "random", options["encrypt"]) != (random, encrypt):
+                continue
+            if report["error"] or report["verified"] is False:
+                raise LookupError("the load or its verification has failed")
+            return [short(report["objects_loaded"]), f"{report['seconds']:.0f} s",
+                    short(report["objects_per_second"]), f"{last_against_first(report):.2f}",
+                    f"{report['bytes_per_object']:.1f}",
+                    f"{report['engine']['io_write_bytes'] / 2**30:.1f} GiB",
+                    f"{report['peak_rss_bytes'] / 2**20:.0f} MiB"]
+        raise LookupError("no JSON report has this load")
+    return read
+
+
+def shared_commits(row: str) -> Reader:
+    """sharebench prints a line for each round, and then the name of the row."""
+    pattern = rf"commits/s: kiln #, SQLite #, LMDB #\n(?=(?:commits/s.*\n)*{row} )"
+    return lambda output: rates(*min(output.every(pattern), key=lambda r: r[0] / max(r[1:])))
+
+
+def client_gets(kind: str) -> Reader:
+    def read(output: Output) -> Cells:
+        ratios = sorted(row[3] for row in output.every(f"# {kind} # # #$"))
+        return [f"{ratios[len(ratios) // 2]:cost}", f"{ratios[-1]:cost}"]
+    return read
+
+
+def lost_queries(output: Output) -> Cells:
+    lost = [f"{row[0]}: {lead(1 / row[4])}" for row in output.every(r"# \D+ # # # #$")
+            if row[4] > 1]
+    return ["", "", ", ".join(lost) or "none"]
+
+
+def pattern_costs(column: int) -> Reader:
+    """The best and the median ratio of all patterns, and each pattern that costs more."""
+    def read(output: Output) -> Cells:
+        if "FAILED" in output.text:
+            raise LookupError("a pattern has failed")
+        rows = re.findall(r"^(\S+) (small|large)" + r" \S+ \S+ ([\d.]+)\*?" * 3, output.text, re.M)
+        ratios = sorted((Figure(row[2 + column]), row[0], row[1]) for row in rows)
+        lost = [f"`{name}` {size} {ratio:cost}" for ratio, name, size in ratios[::-1] if ratio > 1]
+        return [f"{ratios[0][0]:cost}", f"{ratios[len(ratios) // 2][0]:cost}",
+                ", ".join(lost) or "none"]
+    return read

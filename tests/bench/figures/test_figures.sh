@@ -1,0 +1,48 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# The generator turns sample output into the expected rows, and loses no run.  No benchmark runs.
+set -eu
+here=$KILN_SRC/tests/bench/figures
+page=tree/docs/performance.md
+fault() { echo "FAULT: $*"; exit 1; }
+figures() { python3 -B "$here/figures.py" build --tree tree "$@"; }
+
+# refused MESSAGE ARGUMENT... -- the generator fails with this message, and keeps the page
+refused() {
+    cp $page before.md
+    if figures "${@:2}" 2>errors.txt; then fault "${*:2} is accepted"; fi
+    grep -q "$1" errors.txt || fault "${*:2}: $(cat errors.txt)"
+    cmp $page before.md
+}
+
+mkdir -p tree/docs build/tests/bench/client
+cp "$KILN_SRC/README.md" tree
+cp "$KILN_SRC/docs/performance.md" tree/docs
+echo sample-one >build/commit
+figures summary
+for file in README.md docs/performance.md docs/performance.svg; do
+    cmp "tree/$file" "$KILN_SRC/$file" || fault "$file is stale: run make figures FIGURES=summary"
+done
+
+mapfile -t sections < <(awk '
+    /^== / { file = $2 ".txt"; for (i = 2; i <= NF; i++) print $i "=" file; next }
+    /^\|/  { print > "expected.txt"; next }
+    file   { print > file }' "$here/figures_samples.txt")
+figures --partial "${sections[@]}"
+if grep -v -x -F -f $page expected.txt; then fault "the page lacks the rows above"; fi
+if grep -E 'MISSED|asked|target' $page; then fault "the page has targets"; fi
+grep -q '^All figures are from build sample-one' $page || fault "a section has no sample"
+grep -q -F '| 400 k | 100 k (RocksDB 11.8.1) | 4.00 |' tree/README.md || fault "the README is stale"
+
+sed 's/11\.8\.1/7.8.3/' storage.txt >old.txt
+refused 'too old' --partial storage=old.txt
+refused 'no figure' --partial sql=client.txt
+grep -v upsert sql.txt >short.txt
+refused 'rows are missing' sql=short.txt
+
+# A failed run is saved, and keeps its build when it is read later.
+printf '#!/bin/sh\ncat "%s"\nexit 3\n' "$PWD/client.txt" >build/tests/bench/client/clientbench
+chmod +x build/tests/bench/client/clientbench
+refused 'status 3' client --commit sample-two
+figures "client=$(echo build/figures/client-*.txt)"
+grep -q -F 'sample-two: *client*' $page || fault "the second build is not listed"
