@@ -7,7 +7,7 @@ package=$KILN_SRC/bindings/python
 export KILN_LIBRARY=$KILN_BUILD/lib/libkiln.so PYTHONPATH=$package:$PWD
 export PYTHONDONTWRITEBYTECODE=1
 [ -z "${KILN_SANITIZE:-}" ] ||
-    { echo "a plain interpreter cannot load a sanitized library"; exit 0; }
+    { echo "a plain interpreter cannot load a sanitized library"; exit 77; }
 
 cp "$package"/tests/sqlalchemy_suite/*.py .
 echo 'from sqlalchemy.testing.suite import *' >test_suite.py

@@ -6,7 +6,7 @@ set -u
 faults=0
 shared=$KILN_BUILD/lib/libkiln.so
 [ -f "$shared" ] || { echo "libkiln.so has not been built"; exit 1; }
-[ -z "${KILN_SANITIZE:-}" ] || { echo "a sanitizer's runtime must come first: nothing to test"; exit 0; }
+[ -z "${KILN_SANITIZE:-}" ] || { echo "a sanitizer's runtime must come first: nothing to test"; exit 77; }
 cc=${KILN_CC:-gcc}
 
 fail() {
