@@ -44,6 +44,7 @@ include mk/cluster.mk
 include mk/sql.mk
 include mk/client.mk
 include mk/icu.mk
+include mk/python.mk
 include mk/deps.mk
 include mk/packages.mk
 

@@ -4,7 +4,7 @@
 DEPS_BUILD := gcc g++ make binutils libc6-dev pkg-config libaio-dev libjemalloc-dev libxxhash-dev \
               zlib1g-dev libncurses-dev libcunit1-dev libbenchmark-dev libuv1-dev \
               libjansson-dev libutf8proc-dev libicu-dev libedit-dev libssl-dev libsqlite3-dev \
-              libmicrohttpd-dev libzstd-dev
+              libmicrohttpd-dev libzstd-dev libpython3-dev
 # Debian packages npm separately.  Other builds of nodejs include it, and conflict with that package.
 DEPS_NODE  := nodejs $(if $(wildcard $(addsuffix /npm,$(subst :, ,$(PATH)))),,npm)
 # What only tests use: the languages that load the library, ip for partitions, redis-cli.

@@ -64,6 +64,7 @@ install: all
 	printf 'Metadata-Version: 2.1\nName: kiln\nVersion: $(VERSION)\n' >'$(PYTHON_INFO)/METADATA'
 	chmod 644 '$(PYTHON_INFO)/METADATA'
 	install -m 644 $(PYTHON_FILES) '$(DESTDIR)$(PYTHONDIR)/kiln/'
+	$(if $(PYTHON_INCLUDE),install -m 644 $(ACCELERATOR) '$(DESTDIR)$(PYTHONDIR)/kiln/')
 	ln -sfr '$(DESTDIR)$(LIBDIR)/$(LIB_SONAME)' '$(DESTDIR)$(PYTHONDIR)/kiln/$(LIB_SONAME)'
 	sh docs/man/install_pages.sh install '$(DESTDIR)$(MANDIR)' $(MAN_PAGES)
 	if [ -z '$(DESTDIR)' ] && [ "$$(id -u)" -eq 0 ]; then $(LDCONFIG) || true; fi
@@ -82,6 +83,7 @@ uninstall:
 	    '$(DESTDIR)$(DOCDIR)/LICENSE' '$(DESTDIR)$(DOCDIR)/kilnd.conf' '$(DESTDIR)$(UNITDIR)/kilnd.service'
 	rm -rf '$(DESTDIR)$(PYTHONDIR)/kiln/django' '$(PYTHON_INFO)'
 	rm -f $(PYTHON_FILES:bindings/python/%='$(DESTDIR)$(PYTHONDIR)/%') \
+	    '$(DESTDIR)$(PYTHONDIR)/kiln/$(notdir $(ACCELERATOR))' \
 	    '$(DESTDIR)$(PYTHONDIR)'/kiln/libkiln.so* '$(DESTDIR)$(PYTHONDIR)'/kiln/__pycache__/*.pyc
 	rmdir '$(DESTDIR)$(PYTHONDIR)/kiln/__pycache__' '$(DESTDIR)$(PYTHONDIR)/kiln' 2>/dev/null || true
 	rm -f $(CMAKE_FILES:%='$(DESTDIR)$(LIBDIR)/cmake/kiln/%')

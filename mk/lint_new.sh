@@ -61,6 +61,9 @@ mypy_each() {
 }
 
 flags=("$@")
+for flag in $(pkg-config --cflags-only-I python3); do # for the Python binding's accelerator
+    flags+=(-idirafter "${flag#-I}")
+done
 # shellcheck disable=SC2317 # called through check
 tidy() {
     printf '%s\0' "$@" | xargs -0 -P "$jobs" -I '{}' bash mk/tidy_file.sh "$build" '{}' "${flags[@]}"

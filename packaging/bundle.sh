@@ -5,6 +5,7 @@
 # pip and npm run this script.  It installs nothing: if a tool or a library is missing, it names
 # them and the Debian packages to install.  Environment: CC, OPT, JOBS, BUILD.
 # With BUNDLE_LIBRARIES=1, DIR also gets the system's libraries: see bundle_libraries.sh.
+# With BUNDLE_PYTHON=1, it gets the Python binding's accelerator: see mk/python.mk.
 set -eu
 case $1 in /*) target=$1 ;; *) target=$PWD/$1 ;; esac
 cd "$(dirname "$0")/.."

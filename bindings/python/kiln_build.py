@@ -53,11 +53,21 @@ def _platform(folder: Path) -> str:
     return platform.replace("linux", f"manylinux_2_{minor}", 1)
 
 
+def _build_environment() -> dict[str, str]:
+    """Ask for the accelerator, and offer this interpreter's headers if they have the stable ABI."""
+    environment, include = dict(os.environ, BUNDLE_PYTHON="1"), sysconfig.get_path("include")
+    if (sys.implementation.name == "cpython" and not sys.abiflags
+            and Path(include, "Python.h").exists()):
+        environment.setdefault("PYTHON_INCLUDE", include)
+    return environment
+
+
 def _native_files() -> tuple[dict[str, bytes], str]:
     """Build the native files.  Return them by their paths in the wheel, and the platform's tag."""
     with tempfile.TemporaryDirectory() as name:
         # The descriptors stay open for make's job server.
-        if subprocess.run(["sh", BUNDLE, name], check=False, close_fds=False).returncode != 0:
+        if subprocess.run(["sh", BUNDLE, name], check=False, close_fds=False,
+                          env=_build_environment()).returncode != 0:
             sys.exit("kiln: the build of the library failed; the cause is printed above")
         folder, files = Path(name), {}
         for path in sorted(folder.glob("licenses/*")):

@@ -10,6 +10,7 @@ from itertools import accumulate, islice, pairwise
 from typing import TYPE_CHECKING, Any, BinaryIO, Self, TypeVar, overload
 
 from . import _native as c
+from ._accelerate import accelerated
 from ._compression import Compression, compression_mode, measure
 from ._handles import Child, reading, writing
 from ._library import (Bytes, Callbacks, InvalidError, Slice, StateError, address, as_bytes,
@@ -136,6 +137,9 @@ class Collection(MutableMapping[bytes, bytes]):
         status = lib.kiln_get(self._txn, self._coll, key, len(key), ct.byref(value))
         if status == c.KILN_OK:
             return ct.string_at(value.data, value.size)
+        return self._get_failed(status, key)
+
+    def _get_failed(self, status: int, key: bytes) -> bytes | None:
         if status == c.KILN_TOOBIG:
             size = self._size(key)
             buffer = bytearray(size)
@@ -143,6 +147,10 @@ class Collection(MutableMapping[bytes, bytes]):
             return bytes(buffer)
         self._has(status)
         return None
+
+    @reading
+    def _lookup(self, key: Bytes) -> bytes | None:
+        return self._get(key)
 
     def _size(self, key: bytes) -> int:
         return number(lib.kiln_value_size, self._txn, self._coll, key, len(key))
@@ -157,21 +165,22 @@ class Collection(MutableMapping[bytes, bytes]):
     @overload
     def get(self, key: Bytes, default: bytes | T) -> bytes | T: ...
 
-    @reading
     def get(self, key: Bytes, default: object = None) -> object:
         """The value of a key, or `default`."""
-        value = self._get(key)
+        value = _lookup(self, key)
         return default if value is None else value
 
-    @reading
     def __getitem__(self, key: Bytes) -> bytes:
-        value = self._get(key)
+        value = _lookup(self, key)
         if value is None:
             raise KeyError(key)
         return value
 
-    @reading
     def __contains__(self, key: Any) -> bool:
+        return _contains(self, key)
+
+    @reading
+    def _contains(self, key: Bytes) -> bool:
         key, size = as_bytes(key), ct.c_uint64()
         return self._has(lib.kiln_value_size(self._txn, self._coll, key, len(key), ct.byref(size)))
 
@@ -179,27 +188,30 @@ class Collection(MutableMapping[bytes, bytes]):
     def __len__(self) -> int:
         return self._count()
 
-    def _put(self, key: Bytes, value: Bytes, flags: int = c.KILN_PUT_REPLACE) -> None:
+    _check = staticmethod(check)  # the accelerator calls it after a failed put
+
+    @writing
+    def _put(self, key: Bytes, value: Bytes, flags: int) -> None:
         key, value = as_bytes(key), as_bytes(value)
         check(lib.kiln_put(self._txn, self._coll, key, len(key), value, len(value), flags))
 
-    @writing
     def __setitem__(self, key: Bytes, value: Bytes) -> None:
-        self._put(key, value)
+        _put(self, key, value, c.KILN_PUT_REPLACE)
 
-    @writing
     def insert(self, key: Bytes, value: Bytes) -> None:
         """Put a key that is new: ExistsError if it is not."""
-        self._put(key, value, c.KILN_PUT_INSERT)
+        _put(self, key, value, c.KILN_PUT_INSERT)
 
-    @writing
     def replace(self, key: Bytes, value: Bytes) -> None:
         """Put a key that is there: NotFoundError if it is not."""
-        self._put(key, value, c.KILN_PUT_UPDATE)
+        _put(self, key, value, c.KILN_PUT_UPDATE)
 
-    @writing
     def discard(self, key: Bytes) -> bool:
         """Remove a key, and tell whether it was there."""
+        return _discard(self, key)
+
+    @writing
+    def _discard(self, key: Bytes) -> bool:
         key = as_bytes(key)
         return self._has(lib.kiln_delete(self._txn, self._coll, key, len(key)))
 
@@ -248,7 +260,7 @@ class Collection(MutableMapping[bytes, bytes]):
     # ---- batches ----
 
     def put_many(self, pairs: Mapping[bytes, bytes] | Iterable[tuple[Bytes, Bytes]]) -> None:
-        """Put pairs, several times faster than one by one; of equal keys the last wins.
+        """Put pairs, faster than one by one; of equal keys the last wins.
 
         After an error some of them may stay: a savepoint undoes them.  Once a scan or a cursor
         would go on to one of the keys, the pairs are kept in memory until the last has come.
@@ -434,6 +446,12 @@ class Collection(MutableMapping[bytes, bytes]):
         key, callbacks = as_bytes(key), Callbacks()
         callbacks.check(lib.kiln_value_write(self._txn, self._coll, key, len(key), unsigned(size),
                                              callbacks.wrap(c.kiln_value_write_read, read), None))
+
+
+_put = accelerated(Collection._put)
+_lookup = accelerated(Collection._lookup)
+_discard = accelerated(Collection._discard)
+_contains = accelerated(Collection._contains)
 
 
 class _Items(ItemsView[bytes, bytes]):

@@ -34,6 +34,7 @@ from collections.abc import Callable
 from typing import Any, TypeVar, cast
 
 from . import _native as c
+from ._accelerate import TxnFields
 from ._library import StateError, TimedOutError, check, interrupts, lib
 
 Method = TypeVar("Method", bound=Callable[..., Any])
@@ -71,11 +72,11 @@ class Child:
         txn.children.discard(self)
 
 
-class TxnHandle:
+class TxnHandle(TxnFields):
     def __init__(self, db: "DbHandle", write: bool) -> None:
         self.db, self.write = db, write
         self.pointer = ct.c_void_p()
-        self.lock = threading.RLock()
+        self.create_lock()
         self.busy = 0  # the thread that is inside of a call
         self.ended = "the transaction has ended"
         self.is_taken = False  # by the database's close or by a fork: no further call begins
@@ -87,6 +88,10 @@ class TxnHandle:
         self.loops: dict[Child, int] = {}  # over records, with their container; 0: any
         self.scans: dict[Child, Callable[[int, list[bytes]], bool]] = {}  # will it meet these keys?
         self.changes = 0  # grows whenever what an iterator has read ahead may be stale
+
+    def create_lock(self) -> None:
+        self.lock = threading.RLock()
+        self.acquire, self.release = self.lock.acquire, self.lock.release  # for the accelerator
 
     def commit_pointer(self) -> None:
         pointer, self.pointer.value = self.pointer.value, None
@@ -128,6 +133,7 @@ class TxnHandle:
 
 
 def _guard(method: Method, changes: int) -> Method:
+    """accelerator.c takes the same steps for operations on a single key."""
     @functools.wraps(method)
     def guarded(self: Any, /, *arguments: Any, **keywords: Any) -> Any:
         txn, me = self._handle, threading.get_ident()
@@ -293,8 +299,9 @@ def _forget_all() -> None:
         for txn in db.transactions:
             for child in txn.children:
                 child.pointer.value = None
-            txn.pointer.value, txn.lock, txn.busy, txn.ended = None, threading.RLock(), 0, _FORKED
+            txn.pointer.value, txn.busy, txn.ended = None, 0, _FORKED
             txn.is_taken = True
+            txn.create_lock()
         db.sql_sessions.clear()
         db.pointer.value, db.lock, db.ended = None, threading.RLock(), _FORKED
     databases.clear()

@@ -7,7 +7,7 @@ faults=0
 lib=$KILN_BUILD/lib
 python=/usr/bin/python3
 [ -x "$python" ] || python=python3
-[ -z "${KILN_SANITIZE:-}" ] || { echo "a sanitizer's runtime must come first: nothing to test"; exit 0; }
+[ -z "${KILN_SANITIZE:-}" ] || { echo "a sanitizer's runtime must come first: nothing to test"; exit 77; }
 [ -f "$lib/libkiln-cluster.so" ] || { echo "libkiln-cluster.so has not been built"; exit 1; }
 export PYTHONPATH=$PWD/package NODE_PATH=${NODE_PATH:-$KILN_BUILD/node/node_modules}
 unset KILN_LIBRARY
@@ -23,6 +23,7 @@ def extension(when):
         connection.load_extension(os.environ["KILN_BUILD"] + "/lib/kiln_sqlite")
 extension("before")
 import kiln
+assert kiln._accelerate.accelerator, "the accelerator was not loaded"
 extension("after")
 for use in (lambda: list(kiln.open().sql("CREATE TABLE t(a INT); SELECT count(*) FROM t"))[0][0],
             lambda: kiln.open_node("", ""), lambda: kiln.connect("kiln://")):
@@ -67,6 +68,7 @@ mkdir -p package/node/native other links
 cp -r "$KILN_SRC/bindings/python/kiln" package/
 cp "$KILN_SRC"/bindings/node/kiln*.js package/node/
 cp "$lib"/libkiln{,-sql,-client,-cluster}.so.0 package/kiln/
+cp "$lib/_accelerator.abi3.so" package/kiln/
 ln package/kiln/*.so.0 package/node/native/
 has_koffi=$(node -p 'require.resolve("koffi")' 2>/dev/null) || echo "koffi is not installed: Node is not tested"
 

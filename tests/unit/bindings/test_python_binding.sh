@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 # The package in bindings/python: its own tests with the system's Python, and its types.
-# KILN_TEST_MODULE selects one module of the tests.  Some have scripts of their own.
+# KILN_TEST_MODULE selects modules of the tests.  Some have scripts of their own.
 set -u
 package=$KILN_SRC/bindings/python
 python=/usr/bin/python3

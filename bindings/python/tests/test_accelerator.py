@@ -1,0 +1,193 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Operations on a single key behave the same with and without the accelerator.
+
+test_python_fallback.sh runs these cases without it, and sets KILN_TEST_FALLBACK.
+"""
+import contextlib
+import gc
+import importlib.util
+import operator
+import os
+import pathlib
+import signal
+import subprocess
+import sys
+import threading
+import time
+import unittest
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+from unittest import mock
+
+import kiln
+from kiln import _accelerate, _library
+from support import Case
+
+FALLBACK = "KILN_TEST_FALLBACK" in os.environ
+
+
+def operations(coll: kiln.Collection) -> list[Callable[[Any], object]]:
+    """Each takes a key.  In this order they all succeed, and leave the key absent."""
+    return [lambda key: coll.insert(key, b"1"), lambda key: coll.replace(key, b"2"),
+            lambda key: operator.setitem(coll, key, b"3"), coll.get, coll.__getitem__,
+            coll.__contains__, coll.__delitem__, coll.discard]
+
+
+class SingleKeys(Case):
+    def setUp(self) -> None:
+        super().setUp()
+        self.txn = self.db.write()
+        self.coll = self.txn.collection("c", create=True)
+
+    def all_raise(self, kind: type[Exception], text: str, key: object = b"k") -> None:
+        for operation in operations(self.coll):
+            self.assertRaisesRegex(kind, text, operation, key)
+
+    def test_the_expected_path_is_taken(self) -> None:
+        names = "kiln_put", "kiln_get", "kiln_delete", "kiln_value_size"
+        spies = {name: mock.Mock(wraps=getattr(_library.lib, name)) for name in names}
+        with mock.patch.multiple(_library.lib, **spies):
+            for operation in operations(self.coll):
+                operation(b"k")
+        self.assertEqual([spy.called for spy in spies.values()], [FALLBACK] * 4)
+
+    def test_an_unusable_accelerator_is_ignored(self) -> None:
+        with mock.patch.object(_accelerate, "_INTERFACE_VERSION", 0):
+            self.assertIsNone(_accelerate._load())
+        pathlib.Path(_accelerate._FILE).write_bytes(b"not a library")
+        with mock.patch.object(_accelerate, "library_folder", os.getcwd()):
+            self.assertIsNone(_accelerate._load())
+
+    def test_arguments_and_results(self) -> None:
+        for kind in bytes, bytearray, memoryview, type("Subclass", (bytes,), {}):
+            self.assertEqual([operation(kind(b"a\0b")) for operation in operations(self.coll)],
+                             [None, None, None, b"3", b"3", True, None, False])
+            for value in b"", b"\0v":
+                self.coll[b"k"] = kind(value)
+                self.assertEqual(self.coll[b"k"], value)
+        self.assertEqual(self.coll.get(key=b"absent", default=7), 7)
+        large = bytes(1 << 24)  # kiln_get refuses it with KILN_TOOBIG
+        self.coll.replace(value=large, key=b"k")
+        self.assertTrue(self.coll[b"k"] == large)
+
+    def test_errors(self) -> None:
+        self.all_raise(TypeError, "expected bytes, not str", "k")
+        self.assertRaises(TypeError, self.coll.insert, b"k", None)
+        self.assertRaises(kiln.TooBigError, self.coll.insert, bytes(1025), b"")
+        self.assertRaises(kiln.NotFoundError, self.coll.replace, b"k", b"")
+        self.assertRaises(KeyError, self.coll.__getitem__, b"k")
+        self.coll[b"k"] = b""
+        self.assertRaises(kiln.ExistsError, self.coll.insert, b"k", b"")
+        self.txn.commit()
+        self.all_raise(kiln.StateError, "ended")
+        self.all_raise(kiln.StateError, "ended", "k")
+        self.coll = self.db.read().collection("c")
+        self.assertRaises(kiln.ReadOnlyError, self.coll.insert, b"new", b"")
+        self.assertRaises(kiln.ReadOnlyError, self.coll.discard, b"k")
+        self.db.close()
+        self.all_raise(kiln.StateError, "closed")
+
+    def test_a_dropped_collection(self) -> None:
+        self.coll.drop()
+        self.all_raise(kiln.NotFoundError, "collection")
+
+    def test_a_scan_sees_changes(self) -> None:
+        self.coll.update({b"a": b"", b"c": b"", b"d": b""})
+        keys = iter(self.coll)
+        next(keys)
+        self.coll[b"b"] = b""
+        self.assertEqual(next(keys), b"b")
+        del self.coll[b"c"]
+        self.assertEqual(list(keys), [b"d"])
+
+    def test_a_callback_is_refused(self) -> None:
+        def read(size: int) -> bytes:
+            self.all_raise(kiln.StateError, "inside")
+            return bytes(size)
+
+        self.coll.put_file(b"k", mock.Mock(read=read), 9000)
+
+    def test_threads_share_a_transaction_until_a_close(self) -> None:
+        started = threading.Barrier(4)
+
+        def work(key: bytes) -> None:
+            for operation in operations(self.coll) * 100:
+                operation(key)
+            started.wait(60)
+            with self.assertRaisesRegex(kiln.StateError, "closed"):
+                while True:
+                    self.coll[key] = key
+
+        with ThreadPoolExecutor(3) as pool, self.db:
+            results = pool.map(work, [b"a", b"b", b"c"])
+            started.wait(60)
+        list(results)
+
+    def test_a_put_releases_the_gil(self) -> None:
+        stop, value, deadline = threading.Event(), bytes(1 << 16), time.monotonic() + 60
+
+        def work() -> None:
+            while not stop.is_set() and time.monotonic() < deadline:
+                self.coll[b"k"] = value
+
+        # With this interval, the main thread runs only when the worker releases the GIL.
+        self.addCleanup(sys.setswitchinterval, sys.getswitchinterval())
+        sys.setswitchinterval(120)
+        worker = threading.Thread(target=work)
+        worker.start()
+        while not (busy := self.txn._handle.busy) and worker.is_alive():
+            time.sleep(0.001)
+        stop.set()
+        worker.join()
+        self.assertEqual(busy, worker.ident)
+
+    def test_an_interrupt_leaves_the_transaction_unlocked(self) -> None:
+        gc.collect()  # a finalizer would swallow the exception
+        self.addCleanup(signal.signal, signal.SIGALRM,
+                        signal.signal(signal.SIGALRM, signal.default_int_handler))
+        for _ in range(100):
+            with self.assertRaises(KeyboardInterrupt):
+                signal.setitimer(signal.ITIMER_REAL, self.random.uniform(1e-6, 1e-3))
+                while True:
+                    self.coll[b"k"] = b"v"
+            self.assertRaises(RuntimeError, self.txn._handle.lock.release)
+
+    def test_a_fork_while_another_thread_has_the_lock(self) -> None:
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit(self.txn._handle.lock.acquire).result()
+            if (child := os.fork()) == 0:
+                try:
+                    signal.alarm(60)
+                    self.all_raise(kiln.StateError, "fork")
+                    os._exit(0)
+                finally:
+                    os._exit(1)
+            pool.submit(self.txn._handle.lock.release).result()
+        self.assertEqual(os.waitpid(child, 0)[1], 0)
+
+    @unittest.skipUnless(importlib.util.find_spec("gevent"), "gevent is not installed")
+    def test_a_greenlet_waits_for_the_lock(self) -> None:
+        subprocess.run([sys.executable, "-c", """if True:
+            import gevent.monkey, kiln
+            gevent.monkey.patch_all()
+            coll = kiln.open().write().collection("c", create=True)
+            reader = gevent.spawn(coll.get, b"k")
+            coll.merge(b"k", lambda _: gevent.sleep(0.01) or b"merged")
+            assert reader.get() == b"merged"
+            """], check=True, timeout=120)
+
+    def test_nothing_leaks(self) -> None:
+        handle, key = self.txn._handle, os.urandom(8)
+        watched = key, self.coll, handle, handle.acquire, handle.release, handle.pointer
+        gc.collect()
+        counts, blocks = list(map(sys.getrefcount, watched)), sys.getallocatedblocks()
+        for _ in range(1000):
+            self.db.read().abort()
+            for operation in operations(self.coll) + operations(self.coll)[1:]:
+                with contextlib.suppress(kiln.NotFoundError):
+                    operation(key)
+        del operation
+        gc.collect()
+        self.assertEqual(list(map(sys.getrefcount, watched)), counts)
+        self.assertLess(sys.getallocatedblocks() - blocks, 900)
