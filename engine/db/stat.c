@@ -2,6 +2,7 @@
 /* engine/db/stat.c -- statistics: of the database, and the shape of one tree. */
 #include <string.h>
 
+#include "engine/db/layer_rows.h"
 #include "engine/db/recovery_time.h"
 #include "engine/db/txn.h"
 #include "engine/tree/layers.h"
@@ -103,12 +104,29 @@ stat_txns(kiln_db *db, kiln_stat *stat)
     stat->recovery_estimate_ns = recovery_time_ns(db);
 }
 
+ftk_status
+db_layers_count(kiln_db *db, uint64_t *count_out)
+{
+    kiln_txn *txn;
+    ftk_status rc = txn_begin_published(db, &txn);
+
+    *count_out = 0;
+    if (rc != FTK_OK)
+        return rc;
+    rc = layer_rows_count(txn, count_out);
+    txn_abort(txn);
+    return rc;
+}
+
+/* A writer does not repeat a failed count here, because its monitor must not wait for a page. */
 static void
-stat_layers(const kiln_db *db, kiln_stat *stat)
+stat_layers(kiln_db *db, kiln_stat *stat)
 {
     const int64_t layers = atomic_load(&db->merger.layers);
 
-    stat->layers = layers > 0 ? (uint64_t)layers : 0;
+    if (!db->read_only || !atomic_load(&db->merger.uncounted) ||
+        db_layers_count(db, &stat->layers) != FTK_OK)
+        stat->layers = layers > 0 ? (uint64_t)layers : 0;
     stat->merges = atomic_load(&db->merger.merges);
     stat->merged_bytes = atomic_load(&db->merger.merged_bytes);
 }
@@ -147,8 +165,8 @@ stat_all(kiln_db *db, kiln_stat *stat)
     stat_io(db, stat);
     stat_log(db, stat);
     stat_txns(db, stat);
-    stat_stalls(db, stat);
     stat_layers(db, stat);
+    stat_stalls(db, stat);
     stat->heap_bytes = ftk_mem_bytes();
 }
 

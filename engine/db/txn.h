@@ -23,6 +23,8 @@ ftk_status txn_begin_here(kiln_db *db, kiln_durability durability, uint32_t time
                           kiln_txn **txn_out);
 /* A reader that is never early: for the replay itself (engine/recovery/early.h). */
 ftk_status txn_begin_published(kiln_db *db, kiln_txn **txn_out);
+/* Count the layers of the published snapshot. */
+ftk_status db_layers_count(kiln_db *db, uint64_t *count_out);
 /* A reader that has read nothing sees the empty snapshot until it is renewed. */
 void txn_unpin(kiln_txn *txn);
 /* Another reader of a reader's snapshot.  It ends first: as long as the other one is there, what it

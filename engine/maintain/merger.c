@@ -305,15 +305,11 @@ merger_init(kiln_db *db)
 ftk_status
 merger_recount(kiln_db *db)
 {
-    uint64_t layers = 0;
-    kiln_txn *txn;
-    ftk_status rc = txn_begin_published(db, &txn);
+    uint64_t layers;
+    ftk_status rc = db_layers_count(db, &layers);
 
     atomic_store(&db->merger.filters_stale, true);
-    if (rc == FTK_OK) {
-        rc = layer_rows_count(txn, &layers);
-        txn_abort(txn);
-    }
+    atomic_store(&db->merger.uncounted, rc != FTK_OK);
     if (rc == FTK_OK)
         atomic_store(&db->merger.layers, (int64_t)layers);
     return rc;

@@ -232,7 +232,7 @@ refresh(kiln_db *db)
     if (rc == FTK_OK)
         rc = step_take(db);
     if (rc == FTK_OK && db_published_id(db) != before)
-        (void)merger_recount(db); /* after an error, kiln_stat keeps the last count */
+        (void)merger_recount(db); /* after an error, kiln_stat_get counts again */
     if (rc == FTK_OK) {
         root_mark_add(db->secondary, &db->newest);
         unread_clear(db);

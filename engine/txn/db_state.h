@@ -91,6 +91,7 @@ struct db_merger {
     struct ftk_mutex sorting;   /* held by a reader that sorts one; taken before the mutex */
     _Atomic bool filters_stale; /* commits may have been undone, so `filters` must be dropped */
     _Atomic int64_t layers;
+    _Atomic bool uncounted; /* the last count of `layers` has failed */
     _Atomic uint64_t merges, merged_bytes;
     struct coll_usage usage[USAGE_SLOTS];
 };
@@ -257,6 +258,7 @@ struct kiln_db {
     uint32_t reclaim_in; /* so many pages may die before the snapshots are looked at again */
     uint32_t coll_next; /* number of the next collection: it only grows, also when transactions that
                            took numbers end without a commit */
+    uint64_t halved;    /* leaves that were split in the middle since the open */
     bool appends_many;  /* the last transaction put many keys behind the last of a tree */
     uint64_t appended_bytes; /* of log, by such transactions in a row */
     struct tree_walk walks[DB_WALKS];

@@ -240,16 +240,21 @@ utils_sample_write_json(const struct utils_call *call, const struct utils_sample
 
 /* ---- the command ----------------------------------------------------------------------------- */
 
-/* The other statistics matter most when pages are damaged, so an error only omits these. */
+/* The other statistics matter most when pages are damaged, so an error is only a warning. */
 static void
-compression_sample(kiln_db *db, kiln_txn *txn, kiln_compression_info *info_out)
+compression_sample(const struct utils_call *call, kiln_db *db, kiln_txn *txn,
+                   kiln_compression_info *info_out)
 {
     kiln_txn *own = NULL;
+    kiln_status status = txn == NULL ? kiln_txn_begin(db, KILN_READ, &own) : KILN_OK;
 
     kiln_compression_info_init(info_out);
-    if ((txn == NULL && kiln_txn_begin(db, KILN_READ, &own) != KILN_OK) ||
-        kiln_coll_compression(txn != NULL ? txn : own, 0, KILN_MEASURE_SAMPLE, info_out) != KILN_OK)
+    if (status == KILN_OK)
+        status = kiln_coll_compression(txn != NULL ? txn : own, 0, KILN_MEASURE_SAMPLE, info_out);
+    if (status != KILN_OK) {
+        (void)utils_fail(call, status, "the statistics of compression and layers may be missing");
         kiln_compression_info_init(info_out);
+    }
     kiln_txn_abort(own);
 }
 
@@ -262,9 +267,9 @@ compression_beside(const struct utils_call *call, struct utils_sample *sample)
 
     kiln_compression_info_init(&sample->compression);
     if (call->shell != NULL && call->shell->db != NULL) {
-        compression_sample(call->shell->db, call->shell->txn, &sample->compression);
+        compression_sample(call, call->shell->db, call->shell->txn, &sample->compression);
     } else if (utils_open_at_once(call, KILN_SECONDARY, &db) == KILN_OK) {
-        compression_sample(db, NULL, &sample->compression);
+        compression_sample(call, db, NULL, &sample->compression);
         (void)kiln_close(db); /* it has written nothing */
     }
 }
@@ -282,7 +287,7 @@ sample_by_open(const struct utils_call *call, uint32_t flags, struct utils_sampl
         return status;
     status = kiln_report_get(db, &sample->report, &sample->stat);
     if (status == KILN_OK)
-        compression_sample(db, NULL, &sample->compression);
+        compression_sample(call, db, NULL, &sample->compression);
     (void)kiln_close(db); /* it has written nothing */
     return status;
 }
@@ -313,7 +318,7 @@ sample_of_shell(const struct utils_call *call, struct utils_sample *sample)
         return KILN_INUSE;
     kiln_report_init(&sample->report);
     kiln_stat_init(&sample->stat);
-    compression_sample(shell->db, shell->txn, &sample->compression);
+    compression_sample(call, shell->db, shell->txn, &sample->compression);
     return kiln_report_get(shell->db, &sample->report, &sample->stat);
 }
 

@@ -230,11 +230,15 @@ a_command_that_reads_says_what_it_was_refused(void)
                 if (said.result != UTILS_OK)
                     failure_verify(&said, how);
                 else
-                    CHECK_MSG(lines_in(said.out) == lines_in(wanted.out) && said.err[0] == '\0',
+                    CHECK_MSG(lines_in(said.out) == lines_in(wanted.out) &&
+                                  (said.err[0] == '\0' || strstr(said.err, "may be missing")),
                               "%s: succeeded, and said %s", how, said.err);
                 CHECK_MSG(ftk_mem_bytes() == heap, "%s: memory is lost", how);
                 count++;
-                n += test_step(&random, refusals[what].every);
+                /* The statistics of a database show which steps of the open were skipped. */
+                n += readers[i].run == utils_stat && readers[i].argument_count == 0
+                         ? 1
+                         : test_step(&random, refusals[what].every);
             }
         }
     }
