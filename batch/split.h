@@ -35,7 +35,7 @@ struct split_fill {
     enum split_progress {
         SPLIT_WAITS,      /* for `from` */
         SPLIT_COPIES,     /* it has more to do, and may pause first */
-        SPLIT_CATCHES_UP, /* likewise, but the source gains on it, or is sealed */
+        SPLIT_CATCHES_UP, /* it has notes left, and must not pause */
         SPLIT_FOLLOWS,    /* it has all that `from` had */
         SPLIT_COMPLETE,   /* and the source is sealed */
     } progress;

@@ -7,23 +7,37 @@
  *
  *     notes:  1 . . . . . added . . . . . . . . . . . deleted . . . last
  *
- * The leading one deletes the noted records.  The other copies them again, and begins only once the
- * whole source has been scanned.  Nothing is copied unless `deleted` has reached the last note.
- * So the successor's records are always a subset of one state of the source, and a unique value
- * that has moved from one record to another never appears twice.
+ * The leading one deletes the noted records.  The other copies them again.  Then the step continues
+ * its scan of the whole source, so no backlog of notes builds up during the scan.
+ *
+ * Nothing is copied unless `deleted` has reached the last note.  So the successor's records are
+ * always a subset of one state of the source, and a unique value that has moved from one record to
+ * another never appears twice.
  */
 #include <string.h>
 
 #include "batch/partition_copy.h"
 #include "batch/schema_change.h"
 #include "batch/split_internal.h"
+#include "ftk/mem.h"
 
 #define PROGRESS_KEY "fill"
 
 enum {
-    STEP_BYTES = 1 << 20, /* that a step reads from the source */
+    STEP_BYTES = 1 << 20, /* that a step copies for notes at most, and scans at least */
     NOTE_BYTES = 64,      /* that copying a note counts, besides its value */
-    DELETES_MAX = 65536,  /* notes that the leading cursor passes in a step */
+    NOTES_MAX = 65536,    /* that a cursor passes in a step */
+    /* The scan reads so many more bytes for each one copied for notes.  The source has grown by
+     * about two, one for each successor, so the scan gains on a writer that appends. */
+    SCAN_GAIN = 4,
+    SEEN_COUNT = 4093, /* a prime, because a share's ids have one remainder */
+};
+
+/* A record that the current cursor has handled in this step.  Its other notes change nothing,
+ * because a step reads one snapshot. */
+struct seen {
+    kiln_container container;
+    uint64_t id;
 };
 
 struct progress {
@@ -41,7 +55,8 @@ struct step {
     struct progress progress;
     struct ftk_buffer state, row; /* the source's schema state; scratch */
     bool lacks_schema;
-    size_t deletes;
+    struct seen *seen; /* [SEEN_COUNT]; a collision replaces the older entry */
+    size_t passed;     /* notes, by the current cursor */
 };
 
 static ftk_status
@@ -94,7 +109,7 @@ progress_store(struct step *step)
     struct ftk_buffer *row = &step->row;
     ftk_status rc;
 
-    FTK_ASSERT(progress->added <= progress->deleted && (progress->scanned || progress->added == 0));
+    FTK_ASSERT(progress->added <= progress->deleted);
     ftk_buffer_clear(row);
     ftk_buffer_u64(row, progress->sequence);
     ftk_buffer_u64(row, progress->deleted);
@@ -116,8 +131,7 @@ out:
 static ftk_status
 note_delete(struct step *step, const struct batch_note *note)
 {
-    step->deletes++;
-    if (note->kind != BATCH_NOTE_RECORD || !partition_share_has_id(step->copier.share, note->id))
+    if (note->kind != BATCH_NOTE_RECORD)
         return FTK_OK;
     return kiln_record_delete(step->copier.to, note->container, note->id);
 }
@@ -129,7 +143,7 @@ record_add(struct partition_copier *copier, const struct batch_note *note)
         partition_container_of(&copier->schema, note->container);
     ftk_status rc = FTK_OK;
 
-    if (container == NULL || !partition_share_has_id(copier->share, note->id))
+    if (container == NULL)
         return rc;
     FTK_TRY(kiln_record_get(copier->from, note->container, note->id, copier->record));
     rc = partition_copy_record(copier, container, note->id);
@@ -187,6 +201,20 @@ out:
     return rc;
 }
 
+static bool
+note_is_needed(struct step *step, const struct batch_note *note)
+{
+    struct seen *seen = &step->seen[note->id % SEEN_COUNT];
+
+    if (note->kind != BATCH_NOTE_RECORD)
+        return true;
+    if (!partition_share_has_id(step->copier.share, note->id) ||
+        (seen->id == note->id && seen->container == note->container))
+        return false;
+    *seen = (struct seen){note->container, note->id};
+    return true;
+}
+
 /* Advance a cursor by one row.  What `apply` does not find needs no change. */
 static ftk_status
 row_pass(struct step *step, uint64_t *cursor,
@@ -204,10 +232,26 @@ row_pass(struct step *step, uint64_t *cursor,
     ftk_buffer_clear(&step->row);
     ftk_buffer_add(&step->row, row.data, row.size);
     reader = (struct ftk_reader){.left = ftk_buffer_span(&step->row)};
-    while (split__note_next(&reader, &note))
-        if ((rc = apply(step, &note)) != FTK_OK && rc != FTK_NOTFOUND)
+    for (; split__note_next(&reader, &note); step->passed++)
+        if (note_is_needed(step, &note) && (rc = apply(step, &note)) != FTK_OK &&
+            rc != FTK_NOTFOUND)
             return rc;
     return reader.failed ? row_invalid() : ftk_buffer_status(&step->row);
+}
+
+/* Advance a cursor to the last note, or to the limits of a step. */
+static ftk_status
+notes_pass(struct step *step, uint64_t *cursor,
+           ftk_status (*apply)(struct step *step, const struct batch_note *note))
+{
+    ftk_status rc = FTK_OK;
+
+    memset(step->seen, 0, SEEN_COUNT * sizeof(*step->seen));
+    step->passed = 0;
+    while (rc == FTK_OK && *cursor < step->source.notes && step->passed < NOTES_MAX &&
+           step->copier.bytes < STEP_BYTES)
+        rc = row_pass(step, cursor, apply);
+    return rc;
 }
 
 /* ---- the end ---- */
@@ -284,36 +328,32 @@ work_do(struct step *step)
 {
     struct partition_copier *copier = &step->copier;
     struct progress *progress = &step->progress;
-    const uint64_t last = step->source.notes, added_before = progress->added;
-    const uint64_t arrived = last - progress->deleted;
+    const uint64_t last = step->source.notes;
     struct split_fill *fill = step->fill;
     ftk_status rc = FTK_OK;
 
     fill->source_changed = progress->deleted < last;
     fill->progress = SPLIT_CATCHES_UP;
-    while (progress->deleted < last && step->deletes < DELETES_MAX)
-        FTK_TRY(row_pass(step, &progress->deleted, note_delete));
+    FTK_TRY(notes_pass(step, &progress->deleted, note_delete));
     if (progress->deleted < last)
         goto out;
     FTK_TRY(schema_compare(step));
     if (step->lacks_schema)
         goto out;
+    FTK_TRY(notes_pass(step, &progress->added, note_add));
     if (!progress->scanned) {
-        fill->progress = SPLIT_COPIES;
+        fill->progress = progress->added == last ? SPLIT_COPIES : SPLIT_CATCHES_UP;
+        copier->bytes_max += (1 + SCAN_GAIN) * copier->bytes;
         if ((rc = partition_copy_contents(copier, &progress->at)) != FTK_NOTFOUND)
             goto out;
         progress->scanned = true;
         progress->at = (struct partition_position){0};
         rc = FTK_OK;
     }
-    while (progress->added < last && copier->bytes < copier->bytes_max)
-        FTK_TRY(row_pass(step, &progress->added, note_add));
     if (step->source.order.seals)
         rc = progress->added == last ? fill_end(step) : FTK_OK;
     else if (progress->added == last)
         fill->progress = SPLIT_FOLLOWS;
-    else if (2 * arrived < progress->added - added_before)
-        fill->progress = SPLIT_COPIES; /* rests would cancel a smaller gain */
 out:
     return rc;
 }
@@ -365,6 +405,7 @@ split_fill_step(struct split_fill *fill)
     FTK_ASSERT(fill->id != 0 && fill->from != fill->to);
     fill->progress = SPLIT_WAITS;
     fill->source_changed = false;
+    FTK_TRY(FTK_NEW_ARRAY(&step.seen, SEEN_COUNT));
     FTK_TRY(kiln_record_new(&step.copier.record));
     FTK_TRY(kiln_txn_begin(fill->to, KILN_WRITE, &step.copier.to));
     FTK_TRY(kiln_txn_begin(fill->from, KILN_READ, &step.copier.from));
@@ -382,5 +423,6 @@ out:
     partition_schema_release(&step.copier.schema);
     ftk_buffer_release(&step.state);
     ftk_buffer_release(&step.row);
+    ftk_free(step.seen);
     return rc;
 }

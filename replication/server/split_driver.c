@@ -13,7 +13,7 @@ enum {
     RETRY_MS = 100, /* after an error */
     /* A busy source gets so many times as long as a step has taken.  Each successor rests by
      * itself, so one of them copies for 2 / (1 + REST_FACTOR) of the time. */
-    REST_FACTOR = 4,
+    REST_FACTOR = 8,
     REST_MS_MAX = 500,
 };
 

@@ -1,0 +1,133 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tests/unit/replication/test_partition_fill.c -- a successor is filled while its source changes. */
+#include "batch/split.h"
+#include "tests/unit/replication/partition_shop.h"
+
+enum { TEXT_BYTES = 4000, STEP_RECORDS = 256, FIRST_RECORDS = 8 * STEP_RECORDS };
+
+static const struct partition_share HALF = {2 * COUNT, 0};
+
+/* Records with an even number belong to the successor. */
+static void
+put(const char *container, unsigned number, unsigned value, int text_bytes)
+{
+    char text[TEXT_BYTES + 100];
+
+    snprintf(text, sizeof(text), "PUT %s %u {\"n\":%u,\"t\":\"%0*d\"}", container, number * COUNT,
+             value, text_bytes, 0);
+    CU_ASSERT_FATAL(has(batch_reply(0, batch_of(text)), "*1"));
+}
+
+static struct split_fill
+fill_open(void)
+{
+    struct split_fill fill = {.id = 9, .share = HALF};
+    kiln_options options = KILN_OPTIONS_INIT;
+
+    shop_open("CONTAINER a CONTAINER b FIELD n int FIELD t text");
+    for (unsigned number = 1; number <= FIRST_RECORDS; number++)
+        put("a", number, 0, TEXT_BYTES);
+    fill.from = shop.partitions[0];
+    options.flags = KILN_CREATE | KILN_MEMORY | KILN_MANUAL_TASKS;
+    REQUIRE_OK(kiln_open("successor", &options, &fill.to));
+    REQUIRE_OK(split_source_obey(fill.from, (struct split_order){1, fill.id, false}));
+    REQUIRE_OK(split_fill_step(&fill)); /* applies the schema */
+    return fill;
+}
+
+/* A digest of the ids and values in a share. */
+static uint64_t
+digest_of(kiln_db *db, const char *name, struct partition_share share)
+{
+    kiln_record_cursor *cursor;
+    kiln_container container;
+    uint64_t id, digest = 0;
+    kiln_record *record;
+    kiln_field field;
+    kiln_item item;
+    kiln_txn *txn;
+
+    REQUIRE_OK(kiln_record_new(&record));
+    REQUIRE_OK(kiln_txn_begin(db, KILN_READ, &txn));
+    REQUIRE_OK(kiln_container_find(txn, name, &container));
+    REQUIRE_OK(kiln_field_find(txn, "n", &field, NULL));
+    REQUIRE_OK(kiln_record_cursor_open(txn, container, 0, &cursor));
+    while (kiln_record_cursor_next(cursor, &id, record) == KILN_OK) {
+        REQUIRE_OK(kiln_record_find(record, field, 0, &item));
+        if (partition_share_has_id(share, id))
+            digest += ftk_random_at(id, (uint64_t)item.integer);
+    }
+    kiln_record_cursor_close(cursor);
+    kiln_txn_abort(txn);
+    kiln_record_free(record);
+    return digest;
+}
+
+static void
+fill_close(struct split_fill *fill)
+{
+    const struct partition_share all = {1, 0};
+
+    CHECK_EQ(fill->progress, SPLIT_FOLLOWS);
+    CHECK_EQ(digest_of(fill->to, "a", all), digest_of(fill->from, "a", HALF));
+    CHECK_EQ(digest_of(fill->to, "b", all), digest_of(fill->from, "b", HALF));
+    REQUIRE_OK(kiln_close(fill->to));
+    shop_close();
+}
+
+static void
+the_scan_overtakes_a_writer_that_appends_more_than_a_step(void)
+{
+    struct split_fill fill = fill_open();
+    unsigned number = FIRST_RECORDS;
+
+    for (int steps = 0; steps < 10 && fill.progress != SPLIT_FOLLOWS; steps++) {
+        for (int i = 0; i < STEP_RECORDS * 3 / 2; i++)
+            put("a", ++number, 1, TEXT_BYTES);
+        REQUIRE_OK(split_fill_step(&fill));
+    }
+    fill_close(&fill);
+}
+
+static void
+a_few_busy_records_never_keep_a_successor_from_pausing(void)
+{
+    struct split_fill fill = fill_open();
+
+    for (unsigned steps = 0; steps < 10 && fill.progress != SPLIT_FOLLOWS; steps++) {
+        for (unsigned i = 0; i < 2 * STEP_RECORDS; i++)
+            put("a", 2 + i % 2 * 2, steps + i, TEXT_BYTES);
+        put("b", 2, steps, 1);
+        REQUIRE_OK(split_fill_step(&fill));
+        CHECK(fill.progress != SPLIT_CATCHES_UP);
+    }
+    put("a", 2, 77, 1);
+    put("b", 2, 77, 1);
+    REQUIRE_OK(split_fill_step(&fill));
+    fill_close(&fill);
+}
+
+static void
+changes_on_both_sides_of_the_scan_arrive(void)
+{
+    struct ftk_random random = test_random();
+    struct split_fill fill = fill_open();
+
+    for (unsigned steps = 0; steps < 20 && fill.progress != SPLIT_FOLLOWS; steps++) {
+        for (unsigned i = 0; i < (steps == 2 ? 6 * STEP_RECORDS : 60); i++) {
+            const unsigned number = 1 + (unsigned)ftk_random_below(&random, FIRST_RECORDS);
+
+            if (i % 4 == 0)
+                (void)run(0, "DELETE a %u", number * COUNT);
+            else
+                put(i % 4 == 1 ? "b" : "a", number, steps + i, TEXT_BYTES);
+        }
+        REQUIRE_OK(split_fill_step(&fill));
+        CHECK(steps != 2 || fill.progress == SPLIT_CATCHES_UP);
+    }
+    fill_close(&fill);
+}
+
+TEST_MAIN("partition_fill", TEST(the_scan_overtakes_a_writer_that_appends_more_than_a_step),
+          TEST(a_few_busy_records_never_keep_a_successor_from_pausing),
+          TEST(changes_on_both_sides_of_the_scan_arrive))
