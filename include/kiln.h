@@ -309,10 +309,11 @@ KILN_API kiln_status kiln_open(const char *path, const kiln_options *options, ki
  * a log of up to 8 MiB or a quarter of the data, and two or three segments at most, unless it is
  * archived.  (While it is open, a database of one key takes 36 MiB: its files grow ahead.)
  * When at least half of data.kdb is free, and that is 32 MiB or more, it is compacted as by
- * kiln_compact, unless KILN_NO_COMPACT.  No leaf is filled, at most 1 GiB is searched, and about
+ * kiln_compact, unless KILN_NO_COMPACT.  At most 1 GiB is searched, and about
  * 128 MiB are moved; a later close continues.  After merges it may move twice this database's
  * part of the cache, from 512 MiB to 2 GiB, and search twice that.  It does so if that can shrink
  * the file by a sixteenth, and the merges of this open wrote at least as much as it would free.
+ * After heavy random writes it may also fill the leaves and move up to 1 GiB; kiln(3) says when.
  * Only a failed write or sync in this is an error of the close.
  */
 KILN_API kiln_status kiln_close(kiln_db *db);

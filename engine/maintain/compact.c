@@ -2,7 +2,6 @@
 /* engine/maintain/compact.c -- online compaction: engine/maintain/README.md, "Compaction". */
 #include "engine/maintain/compact.h"
 
-#include "cache/cache_portion.h"
 #include "engine/db/early_hooks.h"
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"
@@ -19,10 +18,6 @@ enum {
     ROUNDS_MAX = 4,
     ROUND_PART = 64,        /* of the file: for less no further round is begun */
     RECLAIM_EXTENTS = 8192, /* of dead pages, in one turn */
-    CLOSE_FREE_BYTES_MIN = 32 << 20,
-    CLOSE_MOVED_BYTES = 128 << 20,
-    CLOSE_MERGED_FREE_PART = 16,
-    CLOSE_SEEN_BYTES = 1 << 30,
     REST_TIMES = 4,          /* beside writers it rests so many times as long as it has worked, */
     REST_NS_MAX = 100000000, /* and so long at a time */
     NAP_NS = 10000000,       /* while it waits for who holds an older state, */
@@ -31,9 +26,6 @@ enum {
         4,       /* a walk sees no more than so many times the pages that its tree can have had */
     CATALOG = 0, /* as the number of a collection */
 };
-
-static const uint64_t CLOSE_MERGED_MOVED_BYTES_MIN = UINT64_C(512) << 20;
-static const uint64_t CLOSE_MERGED_MOVED_BYTES_MAX = UINT64_C(2) << 30;
 
 struct compaction {
     kiln_db *db;
@@ -507,63 +499,32 @@ out:
     return rc;
 }
 
-static bool
-is_half_empty(kiln_db *db)
-{
-    struct space_stats space;
-
-    space_stats(db->space, &space);
-    return space.pages_live <= space.pages_end / 2 &&
-           (space.pages_end - space.pages_live) * db->page_bytes >= CLOSE_FREE_BYTES_MIN;
-}
-
-/* The most that a close moves after merges.  The gap that they leave grows with the cache. */
-static uint64_t
-merge_gap_bytes_max(const kiln_db *db)
-{
-    const uint64_t portion = cache_portion(db->cache);
-
-    if (portion > CLOSE_MERGED_MOVED_BYTES_MAX / 2)
-        return CLOSE_MERGED_MOVED_BYTES_MAX;
-    return portion > CLOSE_MERGED_MOVED_BYTES_MIN / 2 ? 2 * portion : CLOSE_MERGED_MOVED_BYTES_MIN;
-}
-
-/* A merge needs free space for the pages that await a checkpoint, and leaves it in the middle of
- * the file.  Closing that gap is worth it if this open's merges have written at least as much.
- * Only the part of the gap counts that moving `bytes_max` can close. */
-static bool
-has_merge_gap(kiln_db *db, uint64_t bytes_max)
-{
-    struct space_stats space;
-    uint64_t free_pages;
-
-    space_stats(db->space, &space);
-    free_pages = space.pages_end - space.pages_live;
-    if (free_pages > bytes_max / db->page_bytes)
-        free_pages = bytes_max / db->page_bytes;
-    return atomic_load(&db->merger.layers) == 0 &&
-           atomic_load(&db->merger.merged_bytes) >= free_pages * db->page_bytes &&
-           free_pages >= space.pages_live / CLOSE_MERGED_FREE_PART &&
-           free_pages * db->page_bytes >= CLOSE_FREE_BYTES_MIN;
-}
-
 ftk_status
-compact_at_close(kiln_db *db)
+compact_fill(kiln_db *db)
 {
-    const uint64_t gap_bytes = merge_gap_bytes_max(db);
-    const bool merged = has_merge_gap(db, gap_bytes);
-    struct compact_options options = {.moved_bytes_max = merged ? gap_bytes : CLOSE_MOVED_BYTES,
-                                      .seen_bytes_max = merged ? 2 * gap_bytes : CLOSE_SEEN_BYTES};
+    static const struct compact_options options = {0};
+    struct compaction *compaction = NULL;
+    void *memory = NULL;
+    ftk_status rc;
 
-    if ((db->options.flags & KILN_NO_COMPACT) || !(merged || is_half_empty(db)) ||
-        compact_run(db, &options) == FTK_OK)
-        return space_trim(db->space);
-    ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: not compacted: %s", db->path,
-            ftk_error_last()->text);
-    /* Steps may be left that no header has.  So the file is not trimmed, and no checkpoint of them
-     * may run beside the rest of the close. */
-    checkpointer_stop(db->checkpointer);
-    return db_check_failed(db);
+    FTK_ASSERT(!atomic_load(&db->compacting));
+    FTK_TRY(FTK_NEW(&compaction));
+    FTK_TRY(ftk_alloc(node_pack_memory(db->page_bytes), &memory));
+    compaction->db = db;
+    compaction->options = &options;
+    compaction->filling = true;
+    compaction->move.pack_memory = memory;
+    compaction->commits = atomic_load(&db->commits);
+    compaction->rested_ns = ftk_clock_ns();
+    FTK_TRY(turn_take(db));
+    space_pack_begin(db->space);
+    db_writer_unlock(db);
+    rc = pass(compaction, false);
+    space_pack_end(db->space);
+out:
+    ftk_free(memory);
+    ftk_free(compaction);
+    return rc;
 }
 
 kiln_status

@@ -14,6 +14,13 @@ struct compact_options {
 };
 /* As kiln_compact, of a database that is open for writing. */
 ftk_status compact_run(kiln_db *db, const struct compact_options *options);
+/* Only fill the sparse leaves, without a checkpoint.  No other thread may use the database. */
+ftk_status compact_fill(kiln_db *db);
+
+/* ---- compact_close.c ---- */
+
+/* Before the checkpoint of a close: fill the leaves, if a random load has left them sparse. */
+void compact_before_close(kiln_db *db);
 /* Behind the checkpoint of a close: the file is compacted if that is due, and cut behind its last
  * page.  The checkpointer may be stopped then.  errors: of the cut; FTK_FAILED. */
 ftk_status compact_at_close(kiln_db *db);

@@ -211,9 +211,10 @@ is_run(const struct tree_walk *walk, uint64_t page, const struct node_source *so
  * key gets a page of its own.  Else in the middle, or nearby.
  */
 static uint32_t
-leaf_split_preferred(const struct tree *tree, struct tree_walk *walk, const struct tree_path *path,
+leaf_split_preferred(kiln_txn *txn, struct tree *tree, const struct tree_path *path,
                      const struct node_source *source)
 {
+    struct tree_walk *walk = txn_walk(txn, tree);
     uint64_t page = path->page[path->depth - 1];
     uint32_t pos = source->extra_pos, count = node_count(source->node.page);
 
@@ -226,6 +227,7 @@ leaf_split_preferred(const struct tree *tree, struct tree_walk *walk, const stru
             return pos > 0 ? pos : 1;
     }
     walk->reshaped++;
+    txn->db->halved += !tree->part; /* merges pack the leaves of layers */
     return node_split_short(source, node_split_point(source));
 }
 
@@ -312,7 +314,7 @@ tree_insert_at(kiln_txn *txn, struct tree *tree, struct tree_path *path, const v
     }
     if (tree_fill_behind(txn, tree, path, &source))
         return false;
-    right = split_page(txn, tree, &source, leaf_split_preferred(tree, walk, path, &source),
+    right = split_page(txn, tree, &source, leaf_split_preferred(txn, tree, path, &source),
                        separator, &separator_size, &at);
     tree_walk_put(walk, path->page[leaf], pos);
     if (pos >= at)
@@ -345,7 +347,7 @@ tree_replace_at(kiln_txn *txn, struct tree *tree, struct tree_path *path, const 
     FTK_ASSERT(path->exact && path->pos[leaf] < node_count(node.page));
     if (node_replace(node, path->pos[leaf], value, txn->writer.page_scratch))
         return true;
-    right = split_page(txn, tree, &source, leaf_split_preferred(tree, walk, path, &source),
+    right = split_page(txn, tree, &source, leaf_split_preferred(txn, tree, path, &source),
                        separator, &separator_size, &at);
     walk->leaf = 0;
     tree->append_leaf = 0;

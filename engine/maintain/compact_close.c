@@ -1,0 +1,112 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/maintain/compact_close.c -- decides how much a close compacts.
+ *
+ * The *gap* is the free space inside the data file.  Any close moves a little of a file that is
+ * half empty.  It does more only in proportion to what its open has written, so a short-lived
+ * process never pays for the work of earlier ones.
+ */
+#include "cache/cache_portion.h"
+#include "engine/maintain/compact.h"
+#include "engine/txn/txn_state.h"
+
+enum {
+    BYTES_MIN = 32 << 20, /* a smaller gap is not closed, and a smaller database not filled */
+    HALF_EMPTY_MOVED_BYTES = 128 << 20,
+    HALF_EMPTY_SEEN_BYTES = 1 << 30,
+    MOVED_BYTES_MIN = 512 << 20,
+    REWRITTEN_BYTES_MAX = 1 << 30, /* that are filled, or moved without a merge */
+    MERGED_GAP_PART = 16,          /* of the live pages: the smallest gap that is worth closing */
+    WRITTEN_GAP_PART = 4,
+};
+
+static const uint64_t MERGED_MOVED_BYTES_MAX = UINT64_C(2) << 30;
+
+/* A replica closes to restart or to be deleted.  A secondary's mark would keep the old pages. */
+static bool
+may_rewrite(const kiln_db *db, const struct space_stats *space)
+{
+    return !(db->options.flags & (KILN_NO_COMPACT | KILN_EXTERNAL_LOG)) && space->marks == 0 &&
+           atomic_load(&db->merger.layers) == 0;
+}
+
+/* Random inserts leave the leaves two thirds full.  Most of them are still dirty after a load, so
+ * filling them first also shortens the checkpoint. */
+void
+compact_before_close(kiln_db *db)
+{
+    struct space_stats space;
+    uint64_t live_bytes;
+
+    space_stats(db->space, &space);
+    live_bytes = space.pages_live * db->page_bytes;
+    if (!may_rewrite(db, &space) || db->halved < space.pages_live / 2 || live_bytes < BYTES_MIN ||
+        live_bytes > REWRITTEN_BYTES_MAX || live_bytes > cache_portion(db->cache))
+        return;
+    if (compact_fill(db) != FTK_OK)
+        ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: leaves not filled: %s", db->path,
+                ftk_error_last()->text);
+}
+
+/* Only the part of the gap counts that moving `moved_bytes` can close. */
+static bool
+gap_is_due(const kiln_db *db, const struct space_stats *space, uint64_t moved_bytes,
+           uint64_t written_bytes, uint32_t part)
+{
+    uint64_t gap_bytes = (space->pages_end - space->pages_live) * db->page_bytes;
+
+    if (gap_bytes > moved_bytes)
+        gap_bytes = moved_bytes;
+    return gap_bytes >= BYTES_MIN && gap_bytes <= written_bytes &&
+           gap_bytes >= space->pages_live / part * db->page_bytes;
+}
+
+/* Replaced pages await a checkpoint before they are reused, so the gap grows with the cache. */
+static uint64_t
+moved_bytes_of(const kiln_db *db, uint64_t most)
+{
+    const uint64_t portion = cache_portion(db->cache);
+
+    if (portion > most / 2)
+        return most;
+    return portion > MOVED_BYTES_MIN / 2 ? 2 * portion : MOVED_BYTES_MIN;
+}
+
+/* All zero: nothing is due. */
+static struct compact_options
+options_choose(kiln_db *db)
+{
+    const uint64_t merged = moved_bytes_of(db, MERGED_MOVED_BYTES_MAX);
+    const uint64_t written = moved_bytes_of(db, REWRITTEN_BYTES_MAX);
+    struct checkpointer_stats checkpoints;
+    struct space_stats space;
+
+    space_stats(db->space, &space);
+    checkpointer_stats(db->checkpointer, &checkpoints);
+    if (atomic_load(&db->merger.layers) == 0 &&
+        gap_is_due(db, &space, merged, atomic_load(&db->merger.merged_bytes), MERGED_GAP_PART))
+        return (struct compact_options){.moved_bytes_max = merged, .seen_bytes_max = 2 * merged};
+    if (may_rewrite(db, &space) &&
+        gap_is_due(db, &space, written, 2 * checkpoints.bytes, WRITTEN_GAP_PART))
+        return (struct compact_options){.moved_bytes_max = written, .seen_bytes_max = 2 * written};
+    if (gap_is_due(db, &space, UINT64_MAX, UINT64_MAX, 1))
+        return (struct compact_options){.moved_bytes_max = HALF_EMPTY_MOVED_BYTES,
+                                        .seen_bytes_max = HALF_EMPTY_SEEN_BYTES};
+    return (struct compact_options){0};
+}
+
+ftk_status
+compact_at_close(kiln_db *db)
+{
+    const struct compact_options options = options_choose(db);
+
+    if ((db->options.flags & KILN_NO_COMPACT) || options.moved_bytes_max == 0 ||
+        compact_run(db, &options) == FTK_OK)
+        return space_trim(db->space);
+    ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: not compacted: %s", db->path,
+            ftk_error_last()->text);
+    /* Steps may be left that no header has.  So the file is not trimmed, and no checkpoint of them
+     * may run concurrently with the rest of the close. */
+    checkpointer_stop(db->checkpointer);
+    return db_check_failed(db);
+}
