@@ -91,9 +91,9 @@ struct peer_ops {
     int (*scan)(struct peer_session *session, struct peer_slice from, uint64_t limit,
                 peer_visit *visit, void *ctx);
     int (*del)(struct peer_session *session, struct peer_slice key);
-    /* NULL, or del for keys in any order. */
+    /* NULL, or delete keys in any order, and find out whether each exists. */
     int (*del_many)(struct peer_session *session, const struct peer_slice *keys, size_t count);
-    /* NULL, or del_many without a lookup.  Only for an engine whose `del` makes one. */
+    /* NULL, or del_many without a lookup. */
     int (*del_blind)(struct peer_session *session, const struct peer_slice *keys, size_t count);
     int (*checkpoint)(struct peer_db *db);
     int (*settle)(struct peer_db *db); /* NULL, or: background work done, ready for reading */

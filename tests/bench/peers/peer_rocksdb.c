@@ -331,6 +331,28 @@ rocks_del(struct peer_session *session, struct peer_slice key)
     return PEER_OK;
 }
 
+static bool
+found_delete(void *session, struct peer_slice key, struct peer_slice value)
+{
+    (void)value;
+    return rocks_del(session, key) == PEER_OK;
+}
+
+/* RocksDB's delete does not report whether the key existed, so a batched get comes first. */
+static int
+rocks_del_many(struct peer_session *session, const struct peer_slice *keys, size_t count)
+{
+    return rocks_get_many(session, keys, count, found_delete, session);
+}
+
+static int
+rocks_del_blind(struct peer_session *session, const struct peer_slice *keys, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        rocksdb_writebatch_delete(session->batch, keys[i].data, keys[i].size);
+    return PEER_OK;
+}
+
 static int
 rocks_checkpoint(struct peer_db *db)
 {
@@ -391,6 +413,8 @@ const struct peer_ops peer_rocksdb = {
     .get_many = rocks_get_many,
     .scan = rocks_scan,
     .del = rocks_del,
+    .del_many = rocks_del_many,
+    .del_blind = rocks_del_blind,
     .checkpoint = rocks_checkpoint,
     .settle = rocks_settle,
     .stat = rocks_stat,
