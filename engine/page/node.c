@@ -10,6 +10,10 @@
 #include "engine/page/node_internal.h"
 
 enum { CAPACITY_STEP = 8, NEAR_ENTRIES = 16 };
+enum {
+    PUT_BYTES = 128,             /* of an entry, that node_prefetch_put covers */
+    SLOT_BYTES_PREFETCHED = 320, /* a search of longer arrays would itself wait for memory */
+};
 
 void
 node_init(struct node node, enum page_type type, uint8_t flags, uint8_t level, uint8_t head_bytes,
@@ -383,6 +387,29 @@ node_prefetch(struct node node, const void *key, uint32_t key_size)
     FTK_PREFETCH(node_body(node.page, pos) + 64);
 }
 
+bool
+node_prefetch_put(struct node node, const void *key, uint32_t key_size)
+{
+    const uint32_t prefix = node_prefix_bytes(node.page), count = node_count(node.page);
+    const uint8_t *lines = node.page + node_heap_at(node) - PUT_BYTES;
+    bool fits = (node_heap_at(node) - node_arrays_end(node.page)) * count >=
+                node_heap_bytes(node.page); /* an entry of the average size */
+
+    if (key_size >= prefix && node_arrays_end(node.page) <= SLOT_BYTES_PREFETCHED) {
+        const uint32_t head = node_head_of((const uint8_t *)key + prefix, key_size - prefix,
+                                           node.page[PAGE_HEAD_BYTES]);
+        const uint32_t pos = head_lower_bound(node.page, 0, count, head);
+
+        if (pos < count && node_head(node.page, pos) == head) { /* probably a replacement */
+            lines = node_body(node.page, pos);
+            fits = true;
+        }
+    }
+    for (uint32_t at = 0; at <= PUT_BYTES; at += 64)
+        FTK_PREFETCH(lines + at, 1, 2);
+    return fits;
+}
+
 /* Compare the page's prefix with the beginning of the key; 0: the key has the prefix. */
 static inline int
 compare_prefix(struct node node, const uint8_t *key, uint32_t key_size)
@@ -434,6 +461,24 @@ node_child_pos(struct node node, const void *key, uint32_t key_size)
                              &exact);
     FTK_DEBUG_ASSERT(pos > 0 && pos <= node_count(node.page));
     return exact ? pos : pos - 1;
+}
+
+uint32_t
+node_child_pos_guessed(struct node node, const void *key, uint32_t key_size, uint32_t guess)
+{
+    const uint32_t prefix = node_prefix_bytes(node.page);
+
+    if (guess > 0 && guess < node_count(node.page) - 1 &&
+        compare_prefix(node, key, key_size) == 0) {
+        const uint32_t head = node_head_of((const uint8_t *)key + prefix, key_size - prefix,
+                                           node.page[PAGE_HEAD_BYTES]);
+
+        if (node_head(node.page, guess) < head && head < node_head(node.page, guess + 1)) {
+            FTK_DEBUG_ASSERT(guess == node_child_pos(node, key, key_size));
+            return guess;
+        }
+    }
+    return node_child_pos(node, key, key_size);
 }
 
 int

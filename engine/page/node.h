@@ -128,8 +128,13 @@ void node_init(struct node node, enum page_type type, uint8_t flags, uint8_t lev
 uint32_t node_lower_bound(struct node node, const void *key, uint32_t key_size, bool *exact_out);
 /* The lines of that entry are on their way.  Leaf pages. */
 void node_prefetch(struct node node, const void *key, uint32_t key_size);
+/* Prefetch the lines that a put of this key changes.  False: it is likely to split the leaf. */
+bool node_prefetch_put(struct node node, const void *key, uint32_t key_size);
 /* The entry whose subtree holds the key.  Inner pages. */
 uint32_t node_child_pos(struct node node, const void *key, uint32_t key_size);
+/* As node_child_pos, without a search if `guess` is right.  Any guess is safe. */
+uint32_t node_child_pos_guessed(struct node node, const void *key, uint32_t key_size,
+                                uint32_t guess);
 /* Compare the full key of entry pos with a key: < 0, 0, > 0.  (Inner: pos > 0.) */
 int node_compare(struct node node, uint32_t pos, const void *key, uint32_t key_size);
 

@@ -18,6 +18,29 @@ is_short(struct form form, size_t suffix_size, size_t value_size)
                        : suffix_size < KEY_LENGTH_ESCAPE;
 }
 
+/* Each length of such an entry takes at most one more byte. */
+static inline bool
+is_medium(struct form form, size_t suffix_size, size_t value_size)
+{
+    return form.valued && suffix_size < BODY_KEY_ESCAPE + 128 &&
+           value_size < BODY_VALUE_ESCAPE + 128;
+}
+
+static inline uint8_t *
+medium_lengths_put(uint8_t *to, uint32_t suffix_size, uint32_t value_size)
+{
+    const bool long_key = suffix_size >= BODY_KEY_ESCAPE;
+    const bool long_value = value_size >= BODY_VALUE_ESCAPE;
+
+    *to++ = (uint8_t)((long_key ? BODY_KEY_ESCAPE : suffix_size) |
+                      (long_value ? BODY_VALUE_ESCAPE : value_size) << 3);
+    if (long_key)
+        *to++ = (uint8_t)(suffix_size - BODY_KEY_ESCAPE);
+    if (long_value)
+        *to++ = (uint8_t)(value_size - BODY_VALUE_ESCAPE);
+    return to;
+}
+
 static inline uint32_t
 body_bytes(const uint8_t *page, struct form form, uint32_t suffix_size, uint32_t value_size)
 {
@@ -25,6 +48,9 @@ body_bytes(const uint8_t *page, struct form form, uint32_t suffix_size, uint32_t
 
     if (FTK_LIKELY(is_short(form, suffix_size, value_size)))
         return 1 + rest + (form.valued ? value_size : 0);
+    if (is_medium(form, suffix_size, value_size))
+        return 1u + (suffix_size >= BODY_KEY_ESCAPE) + (value_size >= BODY_VALUE_ESCAPE) + rest +
+               value_size;
     return node__body_bytes(page, suffix_size, &(struct node_value){.size = value_size});
 }
 
@@ -90,6 +116,13 @@ entries_write(struct node node, struct form form, const struct node_new *puts, u
             *body = (uint8_t)(size | value_size << 3);
             ftk_short_copy(rest_copy(body + 1, suffix + skip, size - skip), puts[i].value.data,
                            value_size);
+        } else if (is_medium(form, size, value_size)) {
+            /* A growing tree gets its frames in ascending order, so the next leaf likely follows. */
+            FTK_PREFETCH(body + node.bytes, 1, 2);
+            FTK_PREFETCH(body + node.bytes + 64, 1, 2);
+            ftk_short_copy(
+                rest_copy(medium_lengths_put(body, size, value_size), suffix + skip, size - skip),
+                puts[i].value.data, value_size);
         } else {
             node__body_write(page, body, suffix + skip, size, &puts[i].value);
         }

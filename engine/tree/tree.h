@@ -292,6 +292,9 @@ struct tree_ahead {
     uint64_t absent[TREE_AHEAD_MAX]; /* pages to be read */
     uint64_t items[2][TREE_AHEAD_MAX];
     const uint8_t *bodies[TREE_AHEAD_MAX];
+    /* Hints for the descents that follow.  A change of the tree may outdate them. */
+    size_t leaves;                   /* that the keys go to */
+    uint16_t places[TREE_AHEAD_MAX]; /* of each key's leaf in its parent */
 };
 /*
  * Find the leaves of the next keys (in order, up to TREE_AHEAD_MAX) in a tree that is not empty,

@@ -70,14 +70,13 @@ children(struct walk *walk, struct node node, size_t from, size_t to, uint64_t *
         FTK_DEBUG_ASSERT(n < TREE_AHEAD_MAX);
         walk->ahead->bodies[n] = node_body(node.page, pos);
         FTK_PREFETCH(walk->ahead->bodies[n]);
-        below[n++] = item(0, i++);
-        if (pos + 1 == count)
-            break;
+        below[n++] = item(0, i);
+        walk->ahead->places[i++] = (uint16_t)pos;
         while (i < to) { /* the same child */
             key = key_of(walk, i);
-            if (node_compare(node, pos + 1, key->data, (uint32_t)key->size) <= 0)
+            if (pos + 1 < count && node_compare(node, pos + 1, key->data, (uint32_t)key->size) <= 0)
                 break;
-            i++;
+            walk->ahead->places[i++] = (uint16_t)pos;
         }
     }
     return n;
@@ -99,20 +98,17 @@ children_find(struct walk *walk, uint64_t *items, size_t count, uint32_t level)
         tree_prefetch(walk->txn, item_page(items[k]), level);
 }
 
-/* Lines that a change touches: of a leaf that will be copied all in use, else where an entry
- * goes. */
+/* Lines that a change touches: of a leaf that will be copied or split all in use, else where an
+ * entry goes. */
 static void
-prefetch_change(const kiln_txn *txn, uint64_t page_id)
+prefetch_change(const kiln_txn *txn, uint64_t page_id, const kiln_slice *key)
 {
     struct node node = tree_node(txn, page_id);
     uint64_t birth = node_birth(node.page);
 
-    if (txn_page_mine(txn, birth) || window_expected(txn, birth)) {
-        const uint8_t *top = node.page + node_heap_at(node);
-        FTK_PREFETCH(top - 64, 1, 2);
-        FTK_PREFETCH(top - 128, 1, 2);
+    if ((txn_page_mine(txn, birth) || window_expected(txn, birth)) &&
+        node_prefetch_put(node, key->data, (uint32_t)key->size))
         return;
-    }
     for (uint32_t at = 256; at < node_arrays_end(node.page); at += 64)
         FTK_PREFETCH(node.page + at, 0, 2);
     node_prefetch_heap(node);
@@ -150,8 +146,9 @@ tree_ahead(const kiln_txn *txn, const struct tree *tree, const kiln_slice *keys,
     for (size_t k = 0; k < n; k++) {
         uint64_t page = item_page(level_items[k]);
         if (is_usable(&walk, page, 0) && ahead->change)
-            prefetch_change(txn, page);
+            prefetch_change(txn, page, key_of(&walk, item_key(level_items[k])));
     }
+    ahead->leaves = n;
     return walk.absent;
 }
 

@@ -40,6 +40,8 @@ struct batch {
     void *pack;   /* memory of node_pack_memory; NULL: the keys are few */
     size_t tried; /* keys before this one go to a leaf that is not to be repacked */
     bool repacks; /* the keys before the next one, perhaps of the last batch, went by a repack */
+    /* Keys [scattered, scattered_end) go to different leaves, and `ahead` has their places. */
+    size_t scattered, scattered_end;
 };
 
 /* All but the arrays of the path, a kilobyte that a batch of one key would feel. */
@@ -51,7 +53,7 @@ batch_init(struct batch *batch, kiln_txn *txn, struct tree *tree, uint32_t flags
     batch->flags = flags;
     batch->keys = batch->values = NULL;
     batch->order = NULL;
-    batch->count = batch->asked = batch->tried = 0;
+    batch->count = batch->asked = batch->tried = batch->scattered = batch->scattered_end = 0;
     batch->pack = NULL;
     batch->repacks = batch->ascends = false;
     batch->path.depth = 0;
@@ -79,16 +81,18 @@ path_level_for(const kiln_txn *txn, const struct tree_path *path, const kiln_sli
     return from;
 }
 
-/* Walk from level d down to level `to`.  False: a page must be fetched, or is damaged. */
+/* Walk from level d down to level `to`.  False: a page must be fetched, or is damaged.
+ * `guess` is the likely position in the last page on the way. */
 static bool
 path_walk(const kiln_txn *txn, struct tree_path *path, uint32_t d, uint32_t to,
-          const kiln_slice *key)
+          const kiln_slice *key, uint32_t guess)
 {
     for (; d < to; d++) {
         struct node node = tree_node(txn, path->page[d]);
         struct page_ref ref;
         uint64_t child;
-        path->pos[d] = node_child_pos(node, key->data, (uint32_t)key->size);
+        path->pos[d] =
+            node_child_pos_guessed(node, key->data, (uint32_t)key->size, d + 1 == to ? guess : 0);
         ref = node_child(node.page, path->pos[d]);
         child = page_ref_id(ref);
         path->page[d + 1] = child;
@@ -103,18 +107,31 @@ path_walk(const kiln_txn *txn, struct tree_path *path, uint32_t d, uint32_t to,
     return true;
 }
 
+/* Start the path at the root.  False: as path_walk. */
+static bool
+path_begin(const kiln_txn *txn, const struct tree *tree, struct tree_path *path)
+{
+    path->depth = tree->height;
+    path->ref[0] = tree->root;
+    path->page[0] = page_ref_id(tree->root);
+    return tree_is_resident(txn, path->page[0]) &&
+           tree_page_fits(cache_address(txn->fast, path->page[0]), tree->root, path->depth - 1);
+}
+
+/* With a guess, look_ahead has prefetched the path, which tree_descend would do again. */
 static ftk_status
-batch_seek(struct batch *batch, const kiln_slice *key)
+batch_seek(struct batch *batch, const kiln_slice *key, uint32_t guess)
 {
     kiln_txn *txn = batch->txn;
     struct tree_path *path = &batch->path;
-    uint32_t leaf = path->depth - 1;
-    uint32_t d;
     ftk_status rc;
 
-    if (batch->path_valid) {
-        d = path_level_for(txn, path, key);
-        if (d >= leaf || path_walk(txn, path, d, leaf, key)) {
+    if (batch->path_valid || (guess > 0 && path_begin(txn, batch->tree, path))) {
+        const uint32_t leaf = path->depth - 1;
+        const uint32_t d = batch->path_valid ? path_level_for(txn, path, key) : 0;
+
+        if (d >= leaf || path_walk(txn, path, d, leaf, key, guess)) {
+            batch->path_valid = true;
             path->pos[leaf] = node_lower_bound(tree_node(txn, path->page[leaf]), key->data,
                                                (uint32_t)key->size, &path->exact);
             FTK_DEBUG_ASSERT(tree_path_check(txn, batch->tree, path));
@@ -392,6 +409,8 @@ put_next(struct batch *batch, size_t i, size_t *count_out)
     kiln_txn *txn = batch->txn;
     struct tree *tree = batch->tree;
     struct tree_path *path = &batch->path;
+    const bool is_scattered = i < batch->scattered_end;
+    const uint16_t *place = is_scattered ? &batch->ahead->places[i - batch->scattered] : NULL;
     size_t count;
     ftk_status rc;
 
@@ -406,7 +425,7 @@ put_next(struct batch *batch, size_t i, size_t *count_out)
         if (rc != FTK_OK)
             return rc;
     }
-    rc = batch_seek(batch, key);
+    rc = batch_seek(batch, key, is_scattered ? *place : 0);
     if (rc != FTK_OK) {
         txn_enter(txn);
         return rc;
@@ -414,13 +433,15 @@ put_next(struct batch *batch, size_t i, size_t *count_out)
     if (path->exact ? batch->flags == KILN_PUT_INSERT : batch->flags == KILN_PUT_UPDATE)
         return path->exact ? FTK_ANSWER(FTK_EXISTS, "the key already exists")
                            : FTK_ANSWER(FTK_NOTFOUND, "no such key");
-    count = !path->exact && batch->pack != NULL ? put_together(batch, i) : 0;
+    count = !path->exact && batch->pack != NULL && !is_scattered ? put_together(batch, i) : 0;
     if (count > 0) {
         *count_out = count;
         return FTK_OK;
     }
     batch->repacks = false;
-    tree_walk_enter(txn, tree, path);
+    if (!is_scattered || i == batch->scattered || place[0] - place[-1] == 0 ||
+        place[0] - place[-1] == 1) /* only then can it follow the last key's leaf */
+        tree_walk_enter(txn, tree, path);
     return put_here(batch, key, &batch->values[batch->order[i].index]);
 }
 
@@ -457,10 +478,14 @@ put_sorted(struct batch *batch, size_t from, size_t *done)
         batch->path_valid = false;
         /* A walk that repacks has its leaves read ahead by tree_walk.c. */
         absent = batch->repacks && !batch->misses ? 0 : look_ahead(batch, i, to);
+        batch->scattered = batch->scattered_end = i;
         if (absent > 0 || (batch->misses && i >= batch->asked)) {
             txn_leave(txn);
             rc = fetch_ahead(batch, i, to);
             txn_enter(txn);
+        } else if (!batch->repacks && batch->tree->height > 1 &&
+                   to - i < batch->ahead->leaves + TREE_WEAVE_MIN - 1) {
+            batch->scattered_end = to;
         }
         if (rc == FTK_OK)
             rc = put_group(batch, i, &to, done);

@@ -127,6 +127,17 @@ put(struct side *side, kiln_txn *txn, size_t from, size_t to)
 }
 
 static void
+append(struct side *side, kiln_txn *txn, size_t from, size_t to)
+{
+    kiln_coll coll;
+
+    for (size_t i = from; i < to; i++)
+        ftk_put_be64(key_bytes[i], side->drawn + i);
+    must(side->coll_open(txn, "ascending", KILN_COLL_CREATE, &coll));
+    must(side->put_many(txn, coll, keys + from, values, to - from, 0, NULL));
+}
+
+static void
 get(struct side *side, kiln_txn *txn, size_t from, size_t to)
 {
     for (kiln_slice value; from < to; from++) {
@@ -202,6 +213,7 @@ static const struct work {
     {"get_many", KILN_READ, MANY, get_many},
     {"scans of 100", KILN_READ, BATCH, scan},
     {"updates, 10 at a time", KILN_WRITE, FEW, put},
+    {"ascending load", KILN_WRITE, BATCH, append},
     {"records, 100 at a time", KILN_WRITE, 100, add},
     {"records, one by one", KILN_WRITE, 1, add},
 };
