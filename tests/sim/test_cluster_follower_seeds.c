@@ -13,6 +13,17 @@ seeds_have_strictly_serializable_transfers_and_lose_no_commit(void)
     CHECK(sim_shared_campaign(1, getenv("KILN_TEST_LONG") != NULL ? 5000 : 40));
 }
 
+/* With this seed, the writer lock is taken while a compaction has yielded. */
+static void
+compaction_that_loses_the_writer_lock_does_not_block_the_simulator(void)
+{
+    struct sim_plan plan = sim_plan_draw_database(3031);
+
+    plan.nodes = 3;
+    plan.database.shared = true;
+    CHECK(sim_run(&plan, &(struct sim_totals){0}));
+}
+
 /* Every greeting to or from host 0 offers only the version before loans. */
 static bool
 greeting_lower(struct sim *sim, uint32_t from, uint32_t to, uint8_t *bytes, size_t size)
@@ -58,4 +69,5 @@ follower_of_an_old_leader_refuses_with_the_reason(void)
 
 TEST_MAIN("cluster_follower_seeds",
           TEST(seeds_have_strictly_serializable_transfers_and_lose_no_commit),
+          TEST(compaction_that_loses_the_writer_lock_does_not_block_the_simulator),
           TEST(follower_of_an_old_leader_refuses_with_the_reason))

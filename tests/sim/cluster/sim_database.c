@@ -68,6 +68,10 @@ sim_database_attach(struct sim_host *host, struct node_databases *table_out)
     ftk_status rc;
 
     options.database.flags |= host->sim->plan.database.shared ? KILN_SHARED : 0;
+    /* A compaction or a step takes the writer lock several times, and may yield in between.  If
+     * another program has the lock then, it cannot run during the wait, so the wait must end. */
+    if (owner == NULL)
+        options.database.txn_timeout_ms = 1;
     rc = databases_open(&options, &host->databases);
     if (rc == FTK_OK)
         *table_out = databases_table(host->databases);

@@ -269,7 +269,7 @@ out:
     return rc;
 }
 
-/* Steps, compaction and kiln_check would block the simulator's only thread on the writer lock. */
+/* Steps, compaction and kiln_check would wait in vain for the writer lock: there is one thread. */
 static ftk_status
 writer_lock_check(const struct sim_program *program)
 {
