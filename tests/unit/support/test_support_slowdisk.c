@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The slow disk keeps its bytes and its times; the buffer-waiter queue pays off on it. */
+#include <stdatomic.h>
 #include <string.h>
 
 #include "ftk/clock.h"
@@ -8,6 +9,17 @@
 #include "tests/support/test.h"
 
 #define BYTES 4096u
+#define SLOW_NS 20000000u
+
+/* A clock that advances only after the last submit, by SLOW_NS. */
+static _Atomic uint64_t stepped_ns = 1;
+
+static uint64_t
+stepped_read(void *context)
+{
+    (void)context;
+    return atomic_load(&stepped_ns);
+}
 
 /* Writes count buffers of the disk's own memory; the nanoseconds it took. */
 static uint64_t
@@ -36,6 +48,7 @@ write_through(const struct slowdisk_options *slow, bool wait_oldest, unsigned co
         memset(memory, (int)i, BYTES);
         ftk_iobuf_submit(buf, file, FTK_IO_WRITE, memory, BYTES, i * BYTES, &group, NULL, NULL);
     }
+    atomic_fetch_add(&stepped_ns, SLOW_NS);
     CHECK_OK(ftk_iogroup_wait(&group));
     uint64_t took_ns = ftk_clock_ns() - begin_ns;
     ftk_iobufs_stats(bufs, stats_out);
@@ -63,15 +76,24 @@ writes_take_their_time_and_arrive(void)
     ftk_file_close(file);
 }
 
+/*
+ * There are fewer slow writes than buffers, and the other writes take no time.  A writer that takes
+ * any buffer therefore submits all writes while the clock stands still; otherwise it would hang.
+ * A writer that waits for the oldest runs on the real clock, where load can only add to its time.
+ */
 static void
 waiting_for_any_buffer_beats_waiting_for_the_oldest(void)
 {
     struct slowdisk_options slow = {.seed = 1, /* the same I/Os every time: a fair comparison */
                                     .channels = 16,
                                     .discard = true,
-                                    .levels = {{0.97, 50000}, {0.03, 20000000}}};
+                                    .levels = {{0.97, 0}, {0.03, SLOW_NS}}};
     struct ftk_iobufs_stats any, oldest;
+    const struct ftk_clock_ops stepped = {.monotonic_ns = stepped_read, .wall_ns = stepped_read};
+
+    ftk_clock_use(&stepped, NULL);
     uint64_t any_ns = write_through(&slow, false, 400, &any);
+    ftk_clock_use(NULL, NULL);
     uint64_t oldest_ns = write_through(&slow, true, 400, &oldest);
 
     CHECK_MSG(any_ns * 2 < oldest_ns, "any %llu ns, oldest %llu ns", (unsigned long long)any_ns,
