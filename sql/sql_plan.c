@@ -344,13 +344,14 @@ texts_constraint_fits(const struct offer *offer, int number, struct sql_conditio
     const struct sql_column *column = &offer->table->columns[condition->column];
     kiln_type type = sql_type_of(offer->table, condition->column);
     const char *collation = sqlite3_vtab_collation(offer->info, number), *own = collation;
-    bool binary = sqlite3_stricmp(collation, "BINARY") == 0;
+    bool binary = sqlite3_stricmp(collation, "BINARY") == 0, may_fold = type == KILN_TEXT;
 
     if (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ && !condition->literal) {
         const char *text = text_of(offer->table->sql);
-        if (type != SQL_NUMERIC && text != NULL &&
-            sql_may_be_in_row(offer->table->sql, text, column->name))
+        bool in_row = text != NULL && sql_may_be_in_row(offer->table->sql, text, column->name);
+        if (type != SQL_NUMERIC && in_row)
             return false;
+        may_fold |= type != SQL_INFERRED && text != NULL && !in_row;
         own = column->collation != NULL ? column->collation : collation;
     }
     bool agreed = sqlite3_stricmp(own, collation) == 0;
@@ -358,8 +359,8 @@ texts_constraint_fits(const struct offer *offer, int number, struct sql_conditio
         return true;
     if (agreed && binary)
         return op_compares(offer->info->aConstraint[number].op);
-    condition->folded = type == KILN_TEXT && sql_condition_is_key(condition) &&
-                        collation_folds(own) && (binary || collation_folds(collation));
+    condition->folded = may_fold && sql_condition_is_key(condition) && collation_folds(own) &&
+                        (binary || collation_folds(collation));
     return condition->folded;
 }
 

@@ -291,6 +291,24 @@ is_found_by_id(const struct sql_reference *reference, const kiln_datum *key)
            item.integer == key->integer;
 }
 
+/*
+ * Appends the condition that a part of the key of the parent `p` equals the expression `value`.
+ * An index of texts cannot be searched for a number, so the parent's affinity is applied first.
+ */
+static void
+parent_match(const struct sql_reference *reference, uint32_t part, const char *value,
+             sqlite3_str *text)
+{
+    const struct sql_column *to = &reference->parent->columns[reference->to[part]];
+
+    sqlite3_str_appendf(text, " AND p.\"%w\" = ", to->name);
+    if (to->type == KILN_TEXT && reference->child->columns[reference->from[part]].type != KILN_TEXT)
+        sqlite3_str_appendf(text, "CASE typeof(%s) WHEN 'blob' THEN %s ELSE %s || '' END", value,
+                            value, value);
+    else
+        sqlite3_str_appendall(text, value);
+}
+
 kiln_status
 sql_parent_exists(struct sql_reference *reference, const kiln_datum *key, bool *exists_out)
 {
@@ -301,10 +319,10 @@ sql_parent_exists(struct sql_reference *reference, const kiln_datum *key, bool *
         return KILN_OK;
     if (reference->parent_query == NULL) {
         sqlite3_str *text = sqlite3_str_new(NULL);
-        sqlite3_str_appendf(text, "SELECT 1 FROM main.\"%w\" WHERE 1", parent->name);
+        char value[16];
+        sqlite3_str_appendf(text, "SELECT 1 FROM main.\"%w\" p WHERE 1", parent->name);
         for (uint32_t i = 0; i < reference->count; i++)
-            sqlite3_str_appendf(text, " AND \"%w\" = ?%u", parent->columns[reference->to[i]].name,
-                                i + 1);
+            parent_match(reference, i, sqlite3_snprintf(sizeof(value), value, "?%u", i + 1), text);
         kiln_status rc =
             sql_prepare_owned(parent->sql, sqlite3_str_finish(text), &reference->parent_query);
         if (rc != KILN_OK)
@@ -345,10 +363,12 @@ sql_orphans_query(const struct sql_reference *reference, sqlite3_stmt **query_ou
     if (parent != NULL && !reference->mismatched) {
         sqlite3_str_appendf(text, " AND NOT EXISTS (SELECT 1 FROM main.\"%w\" p WHERE 1",
                             parent->name);
-        for (uint32_t i = 0; i < reference->count; i++)
-            sqlite3_str_appendf(text, " AND p.\"%w\" = +c.\"%w\"",
-                                parent->columns[reference->to[i]].name,
-                                child->columns[reference->from[i]].name);
+        for (uint32_t i = 0; i < reference->count; i++) {
+            char value[sizeof("+c.\"\"") + 2 * (size_t)SQL_NAME_BYTES];
+            sqlite3_snprintf(sizeof(value), value, "+c.\"%w\"",
+                             child->columns[reference->from[i]].name);
+            parent_match(reference, i, value, text);
+        }
         sqlite3_str_appendall(text, ")");
     }
     return sql_prepare_owned(child->sql, sqlite3_str_finish(text), query_out);

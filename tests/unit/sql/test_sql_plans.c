@@ -489,6 +489,31 @@ a_large_insert_leaves_its_index_as_one_tree(void)
     CHECK_OK(kiln_close(db));
 }
 
+/* A scan of the parents for each child would make at least one call for each child. */
+static void
+a_foreign_key_check_does_not_scan_the_parents_for_each_child(void)
+{
+    static const char *const types[] = {"TEXT", "TEXT COLLATE NOCASE", "", "COLLATE NOCASE",
+                                        "NUMERIC COLLATE NOCASE"};
+
+    for (size_t i = 0; i < COUNT(types); i++) {
+        start();
+        same("CREATE TABLE p(k %s UNIQUE); CREATE TABLE c(k REFERENCES p(k))", types[i]);
+        same(NUMBERS(9000) "INSERT INTO p SELECT i FROM n");
+        same("INSERT INTO p VALUES ('Ann'), (2.5), ('09500'), (1e20), (''), (NULL)");
+        same(NUMBERS(200) "INSERT INTO c SELECT 8810 + i FROM n");
+        same("INSERT INTO c VALUES ('ANN'), ('Ann '), (2.5), ('2.50'), (9500), ('09500'), (7.0), "
+             "('7'), (' 7'), (x'37'), (1e20), (''), (NULL)");
+        same("PRAGMA foreign_key_check");
+        CHECK_MSG(calls < 50, "%s: %d calls", types[i], calls);
+        same("SELECT c.rowid, p.rowid FROM c LEFT JOIN p ON p.k = c.k ORDER BY 1, 2");
+        same("PRAGMA foreign_keys = ON");
+        if (strncmp(types[i], "TEXT", 4) == 0)
+            cheap("INSERT INTO c VALUES (9000)");
+        finish();
+    }
+}
+
 TEST_MAIN("sql_plans", TEST(joins_use_equalities_that_follow_from_others),
           TEST(exists_reads_no_column), TEST(ascending_keys_are_still_checked_for_duplicates),
           TEST(a_row_value_compares_each_column_by_its_own_rules),
@@ -499,4 +524,5 @@ TEST_MAIN("sql_plans", TEST(joins_use_equalities_that_follow_from_others),
           TEST(ordered_reads_end_early), TEST(a_sort_in_portions_survives_deletes),
           TEST(nulls_do_not_turn_an_order_into_a_scan), TEST(a_key_need_not_be_the_records_id),
           TEST(a_hash_join_follows_a_condition_that_changes),
+          TEST(a_foreign_key_check_does_not_scan_the_parents_for_each_child),
           TEST(a_large_insert_leaves_its_index_as_one_tree))
