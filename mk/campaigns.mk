@@ -103,7 +103,7 @@ schedules:
 	for script in test_schedules test_schedule_faults; do \
 	    $(RUN_ENV) KILN_BUILD='$(abspath $(BUILD))' KILN_SRC='$(CURDIR)' \
 	        KILN_SCHEDULE_SECONDS=$(WORLD_SECONDS) KILN_SCHEDULE_FIRST=$(SCHEDULE_FIRST) \
-	        bash '$(CURDIR)'/tests/schedules/$$script.sh || rc=1; \
+	        bash '$(CURDIR)'/tests/schedules/$$script.sh || [ $$? -eq 77 ] || rc=1; \
 	done; rm -rf "$$work"; exit $$rc
 
 # Each mutant of tests/mutants is put into a copy of the tree, and a test must catch it.

@@ -10,7 +10,7 @@ export PYTHONPATH=$KILN_SRC/bindings/python PYTHONDONTWRITEBYTECODE=1
 
 if [ -n "${KILN_SANITIZE:-}" ]; then
     echo "python and node are not built for a sanitizer: nothing to test"
-    exit 0
+    exit 77
 fi
 if ! node -e "require('koffi')" 2>/dev/null; then
     mkdir -p "$tools"

@@ -13,7 +13,7 @@ old=${KILN_RELEASE_KILND:-$PWD/release/build/bin/kilnd}
 if [ -z "${KILN_RELEASE_KILND:-}" ]; then
     if ! git -C "$here" cat-file -e "$release^{commit}" 2>/dev/null; then
         echo "NOT RUN: the git history does not have $release"
-        exit 0
+        exit 77
     fi
     mkdir -p release/build
     git -C "$here/../.." archive $release | tar -x -C release || exit 1

@@ -14,7 +14,7 @@ page=$KILN_SRC/docs/recipes.md
 
 if [ -n "${KILN_SANITIZE:-}" ]; then
     echo "Python is not built for a sanitizer: nothing to test"
-    exit 0
+    exit 77
 fi
 
 # Print a port that is free, together with the next one and its peer port.

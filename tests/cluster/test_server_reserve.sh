@@ -4,6 +4,6 @@
 mkdir disk
 if ! unshare -rm mount -t tmpfs none disk; then
     echo "skipped: a tmpfs in a mount namespace is not permitted"
-    exit 0
+    exit 77
 fi
 exec unshare -rm /usr/bin/python3 -B "$KILN_SRC/tests/cluster/support/disk_reserve.py" "$KILN_BUILD/bin"

@@ -57,7 +57,7 @@ run_tests() {
             timeout -k 5 "$limit" "${command[@]}") \
             >"$work/log" 2>&1 </dev/null; } 2>/dev/null # the shell's word of a crash
         status=$?
-        [ "$status" -eq 0 ] && continue
+        case $status in 0 | 77) continue ;; esac # a skipped test catches nothing
         catcher=${test##*/}
         case $status in
         124 | 137) catcher="$catcher (no end within $limit s)" ;;

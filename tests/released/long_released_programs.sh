@@ -15,14 +15,14 @@ set -u
 . "$KILN_SRC/tests/released/features.sh"
 export PYTHONDONTWRITEBYTECODE=1 NODE_PATH=${NODE_PATH:-$KILN_BUILD/node/node_modules}
 cc=${KILN_CC:-gcc}
-[ -z "${KILN_SANITIZE:-}" ] || { echo "NOT RUN: the release is not built for a sanitizer"; exit 0; }
+[ -z "${KILN_SANITIZE:-}" ] || { echo "NOT RUN: the release is not built for a sanitizer"; exit 77; }
 
 release=b76a61b9
 old=${KILN_RELEASE_TREE:-$PWD/release}
 if [ -z "${KILN_RELEASE_TREE:-}" ]; then
     if ! git -C "$KILN_SRC" cat-file -e "$release^{commit}" 2>/dev/null; then
         echo "NOT RUN: the git history does not have $release"
-        exit 0
+        exit 77
     fi
     mkdir -p release/build
     git -C "$KILN_SRC" archive $release | tar -x -C release || exit 1
@@ -194,7 +194,7 @@ half_upgraded() {
 rolling_upgrade() {
     # shellcheck source=/dev/null
     . "$KILN_SRC/tests/cluster/support/namespace.sh"
-    KILN_RELEASE_TREE=$old namespace_run bank_upgrade.py
+    KILN_RELEASE_TREE=$old namespace_run bank_upgrade.py || [ $? -eq 77 ] # the other parts still count
 }
 
 older_nodes() {

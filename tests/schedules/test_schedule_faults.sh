@@ -3,7 +3,7 @@
 # Faults that are put back are found by their worlds; and a fault that no world finds is noticed.
 # Of each world the one that it must find first; with KILN_SCHEDULE_SECONDS (make schedules) all.
 set -u
-[ -z "${KILN_SANITIZE:-}" ] || { echo "one thread of the operating system: nothing for a sanitizer"; exit 0; }
+[ -z "${KILN_SANITIZE:-}" ] || { echo "one thread of the operating system: nothing for a sanitizer"; exit 77; }
 faults=0
 bash "$KILN_SRC/tests/schedules/build_worlds.sh" >/dev/null || exit 1
 export KILN_BUILD=$KILN_BUILD/sched KILN_JOBS=${KILN_TEST_JOBS:-2}

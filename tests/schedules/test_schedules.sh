@@ -3,7 +3,7 @@
 # Some thousand schedules of every world; each seed is one schedule; a failure names its seed.
 # Environment: KILN_SCHEDULES, how many in all (default 6000); or KILN_SCHEDULE_SECONDS, how long.
 set -u
-[ -z "${KILN_SANITIZE:-}" ] || { echo "one thread of the operating system: nothing for a sanitizer"; exit 0; }
+[ -z "${KILN_SANITIZE:-}" ] || { echo "one thread of the operating system: nothing for a sanitizer"; exit 77; }
 faults=0
 worlds=$(bash "$KILN_SRC/tests/schedules/build_worlds.sh") || exit 1
 build=$KILN_BUILD/sched

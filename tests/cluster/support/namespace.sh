@@ -9,4 +9,5 @@ namespace_run() {
         unshare $flags true 2>/dev/null && exec unshare $flags python3 -B "$script" "$KILN_BUILD"
     done
     echo "NOT RUN: this system does not permit network namespaces"
+    return 77
 }

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # The cache and large-value tests pass with simulated system pages of 16 and 64 KiB.
 set -u
-[ -z "${KILN_SANITIZE:-}" ] || { echo "skipped: sanitizers intercept the same calls"; exit 0; }
+[ -z "${KILN_SANITIZE:-}" ] || { echo "skipped: sanitizers intercept the same calls"; exit 77; }
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 faults=0

@@ -8,6 +8,6 @@ export PYTHONPATH=$KILN_SRC/bindings/python:$KILN_SRC/examples/notes PYTHONDONTW
 [ "$(wc -l <"$KILN_SRC/examples/notes/notes.py")" -lt 150 ] || { echo "the example has grown long"; exit 1; }
 if [ -n "${KILN_SANITIZE:-}" ]; then
     echo "Python is not built for a sanitizer: nothing to test"
-    exit 0
+    exit 77
 fi
 exec /usr/bin/python3 "$KILN_SRC/tests/unit/examples/notes_cases.py" -v "$@"

@@ -12,11 +12,11 @@ if [ "${1:-}" != inside ]; then
         exec unshare -rm bash "$0" inside
     fi
     echo "skipped: no mount name space here"
-    exit 0
+    exit 77
 fi
 if ! mount -t tmpfs -o size=48m none disk 2>/dev/null; then
     echo "skipped: cannot mount a small file system"
-    exit 0
+    exit 77
 fi
 count=$((3000000 / slow))
 # An object takes about 40 bytes, so the smaller load needs a smaller disk.

@@ -5,7 +5,7 @@
 . "$KILN_SRC/tests/unit/gigatest/gigatest_testing.sh"
 if ! command -v tmux >/dev/null; then
     echo "skipped: there is no tmux"
-    exit 0
+    exit 77
 fi
 export LC_ALL=C.UTF-8
 tmux=(tmux -L "gigatest-$$" -f /dev/null)
@@ -32,7 +32,7 @@ sleep 60
 EOF
 "${tmux[@]}" new-session -d -x 100 -y 40 "bash go.sh" || {
     echo "skipped: tmux does not run here"
-    exit 0
+    exit 77
 }
 screen "loading"
 screen "Per second now"

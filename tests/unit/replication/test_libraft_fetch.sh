@@ -5,7 +5,7 @@
 set -u
 file=raft_0.22.1.orig.tar.gz
 source=$KILN_BUILD/libraft/$file
-[ -f "$source" ] || { echo "skipped: this build uses the system's libraft"; exit 0; }
+[ -f "$source" ] || { echo "skipped: this build uses the system's libraft"; exit 77; }
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 chmod 755 "$work"

@@ -4,7 +4,7 @@
 set -u
 export PATH=$KILN_BUILD/bin:$PATH LD_LIBRARY_PATH=$KILN_BUILD/lib
 
-[ -z "${KILN_SANITIZE:-}" ] || { echo "skipped: Python cannot load a sanitized library"; exit 0; }
+[ -z "${KILN_SANITIZE:-}" ] || { echo "skipped: Python cannot load a sanitized library"; exit 77; }
 
 # Some builds of Python cannot load extensions.  That of Debian can.
 /usr/bin/python3 - <<'END'

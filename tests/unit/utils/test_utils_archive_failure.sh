@@ -5,7 +5,7 @@
 set -u
 # shellcheck source=tests/unit/utils/utils_testing.sh
 . "$KILN_SRC/tests/unit/utils/utils_testing.sh"
-[ -z "${KILN_SANITIZE:-}" ] || { echo "skipped: Python cannot load a sanitized library"; exit 0; }
+[ -z "${KILN_SANITIZE:-}" ] || { echo "skipped: Python cannot load a sanitized library"; exit 77; }
 export PYTHONPATH=$KILN_SRC/bindings/python PYTHONDONTWRITEBYTECODE=1
 export KILN_LIBRARY=$KILN_BUILD/lib/libkiln.so
 

@@ -10,14 +10,14 @@ if [ "${1:-}" != inside ]; then
         exec unshare -rm bash "$0" inside
     fi
     echo "skipped: no mount name space here"
-    exit 0
+    exit 77
 fi
 . "$KILN_SRC/tests/unit/utils/utils_testing.sh"
 mkdir disk
 # 16 MiB, and 4.7 MiB for data.kdb.ring
 if ! mount -t tmpfs -o size=21200k none disk 2>/dev/null; then
     echo "skipped: cannot mount a small file system"
-    exit 0
+    exit 77
 fi
 
 # lines COUNT KEY_BYTES VALUE_BYTES
