@@ -20,6 +20,7 @@ from partitionbench_systems import COPIES, Partitioned
 from replicabench_systems import PROGRAMS
 
 RECORD_BYTES = 800  # they fit into leaves
+BASELINE_TIMES = 12  # a split takes minutes, and the rate of a few seconds varies by a third
 CHECKSUM = "SELECT count(*), sum(rowid * n % 1000003) FROM bulk"
 
 
@@ -47,8 +48,8 @@ def load_while(options: Options, url: str, goes_on: Callable[[], bool]) -> Resul
 
 
 def measure(options: Options, table: Table) -> None:
-    def usual() -> Result:
-        end = time.monotonic() + options.seconds
+    def usual(seconds: float) -> Result:
+        end = time.monotonic() + seconds
         return load_while(options, url, lambda: time.monotonic() < end)
 
     with Partitioned(options, COPIES) as cluster:
@@ -58,13 +59,13 @@ def measure(options: Options, table: Table) -> None:
         run([options.build + PROGRAMS + KILN, url, "fill"])
         fill(options, url)
         expected = run(checksum)
-        usual()  # while the checkpoints of the fill end
-        before = usual()
+        usual(options.seconds)  # while the checkpoints of the fill end
+        before = usual(BASELINE_TIMES * options.seconds)
         began = time.monotonic()
         split = spawn(cluster.command("split", "bench"), stdout=subprocess.DEVNULL)
         during = load_while(options, url, lambda: split.poll() is None)
         seconds = time.monotonic() - began
-        after = usual()
+        after = usual(options.seconds)
         if split.returncode != 0 or run(checksum) != expected:
             raise Failure("the split has failed, or has changed the records")
     table.add_rates("during the split", [during.rate], "before", [before.rate], 0.7)
@@ -82,7 +83,7 @@ def main() -> int:
     add("--dir", default="/var/tmp", help="for the nodes' files")
     add("--size", type=number_of(1024), default="2g", help="of the partition's records")
     add("--clients", type=number_of(1000), default=16, help="threads of the client")
-    add("--seconds", type=float, default=5, help="of the load before and after the split")
+    add("--seconds", type=float, default=5, help="of the load just after the split")
     add("--cache", type=number_of(1024), default="256m", help="of each node")
     parser.set_defaults(patience=60)
     options = parser.parse_args()
