@@ -131,10 +131,10 @@ KILN_API kiln_status kiln_client_drop(kiln_client *client);
 KILN_API kiln_status kiln_client_partitions(kiln_client *client, uint32_t *count_out);
 
 /*
- * Find a key or, if `key` is NULL, the record `id`.  Partition n holds the ids that equal n modulo
- * the number of partitions.  The reply is an array of the partition's number and an array of the
- * addresses of its copies, with the presumed leader first.  It comes from the cached map.  A
- * database in the process has no addresses.
+ * Find a key or, if `key` is NULL, the record `id`.  Until a split, partition n holds the ids that
+ * equal n modulo the number of partitions.  The reply is an array of the partition's number and an
+ * array of the addresses of its copies, with the presumed leader first.  It comes from the cached
+ * map.  A database in the process has no addresses.
  */
 KILN_API kiln_status kiln_client_where(kiln_client *client, const void *key, size_t key_size,
                                        uint64_t id, kiln_reply **reply_out);

@@ -26,7 +26,7 @@ struct candidate {
     uint32_t id;
     uint64_t zone; /* a hash of its name; without one, the id */
     bool unplaced; /* a standby without a zone, among nodes that have one */
-    bool embedded; /* preferred, because its program can write only while it leads */
+    bool embedded; /* preferred, because without KILN_SHARED it writes only while it leads */
     enum rank rank;
     bool retiring; /* drained or being replaced: it is chosen only if too few others are left */
     bool chosen;

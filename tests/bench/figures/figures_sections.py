@@ -97,7 +97,7 @@ SECTIONS = {
             "settled random gets/s": metric("outgrow_writes", "gets"),
             "settled scans of 100 keys/s": metric("outgrow_writes", "scans"),
             "random updates/s": metric("outgrow_writes", "updates"),
-            "deletes and inserts/s; only kiln reports whether the key existed":
+            "deletes and inserts/s, reporting whether the key existed":
                 metric("outgrow_writes", "deletes"),
             "blind deletes and inserts/s": metric("outgrow_writes", "blind_deletes"),
             "peak bytes on disk for each live byte":
