@@ -75,7 +75,7 @@ ftk_status changes_health(struct changes *changes);
 void changes_lead(struct changes *changes, uint64_t term);
 /* Refuse writers with this message, and discard what changes_take has not returned. */
 void changes_follow(struct changes *changes, const char *refusal);
-/* The same for good: no writer waits for a leader any more. */
+/* The same for good: no writer waits for a leader or for an outcome any more. */
 void changes_stop(struct changes *changes, const char *refusal);
 /* The disk is nearly full.  A transaction fails with FTK_NOSPACE once its log records exceed
  * `transaction_bytes_max`, unless that is 0.  With `refuses_data`, so does any that puts data.

@@ -481,7 +481,7 @@ pending_await(struct changes *changes, struct db_commit *commit)
     ftk_status rc = FTK_OK;
 
     do {
-        if (commit->state != COMMIT_PENDING)
+        if (commit->state != COMMIT_PENDING || changes->stopped)
             break;
         if (deadline_ns == 0 && changes->lead_term != commit->term && !db->manual)
             deadline_ns = doubt_deadline_ns(changes);

@@ -566,6 +566,31 @@ trim_frees_memory_and_loses_nothing(void)
     replicas_close();
 }
 
+static void
+replica_stop(void)
+{
+    static int calls;
+
+    CHECK(++calls == 1);
+    changes_stop(replicas[0].changes, "dropped");
+    while_waiting = calls == 1 ? replica_stop : NULL;
+}
+
+/* A split drops its source, whose last commits can then never learn their outcome. */
+static void
+commit_stops_waiting_when_its_replica_stops(void)
+{
+    struct ftk_random random = test_random();
+    struct model model = {0};
+
+    replicas_open();
+    while_waiting = replica_stop;
+    write_some(elect(0, 1), &model, &random);
+    CHECK(while_waiting != NULL);
+    while_waiting = NULL;
+    replicas_close();
+}
+
 TEST_MAIN("changes", TEST(lost_commits_leave_no_trace), TEST(trim_frees_memory_and_loses_nothing),
           TEST(checkpoint_has_only_committed_transactions),
           TEST(snapshot_replaces_the_contents_without_threads),
@@ -574,4 +599,5 @@ TEST_MAIN("changes", TEST(lost_commits_leave_no_trace), TEST(trim_frees_memory_a
           TEST(unknown_entry_is_refused_and_not_skipped),
           TEST(checkpoint_gives_up_while_nothing_is_confirmed),
           TEST(local_commit_gives_up_after_a_writer_was_refused),
+          TEST(commit_stops_waiting_when_its_replica_stops),
           TEST(full_disk_is_no_doubt_while_a_commit_is_pending))
