@@ -14,6 +14,7 @@ enum {
     LOOK_MS = 500, /* between looks at a partition's parts */
     LOOKS = 4,     /* that a part may outlast before its home is asked */
     DEFER_MS = 20, /* that a committed part may wait for a run of batches */
+    INHERITED_MS = 100, /* until the home is asked about the parts of an earlier term */
     DEFERRED_MAX = 256,
     NOTES_MAX = 64,
     JOBS_MAX = 4,
@@ -34,6 +35,7 @@ struct commit_task {
     uint64_t term;
     bool needed;            /* the current scan has used it */
     bool watches;           /* the partition may have parts */
+    bool inherits;          /* no look has ended in this term */
     uint64_t look_ms;       /* of the next look */
     uint64_t newest[LOOKS]; /* the highest serial at each of the last looks, the oldest first */
     size_t asked;           /* parts take turns, because some homes may never answer */
@@ -136,6 +138,12 @@ old_parts_ask(struct commit_task *task, const struct layout_database *database)
     memmove(task->newest, task->newest + 1, (LOOKS - 1) * sizeof(task->newest[0]));
     if (count > 0)
         task->newest[LOOKS - 1] = parts[count - 1].serial;
+    if (count > 0 && task->inherits) {
+        for (size_t n = 0; n < LOOKS; n++)
+            task->newest[n] = parts[count - 1].serial;
+        task->look_ms = task->driver->now_ms + INHERITED_MS;
+    }
+    task->inherits = false;
     task->watches |= count > 0 || task->status != FTK_OK;
     ftk_buffer_release(&task->parts);
 }
@@ -215,6 +223,7 @@ partition_advance(struct commit_driver *driver, const struct layout_database *da
     }
     task->needed = true;
     task->watches |= task->term != status.term;
+    task->inherits |= task->term != status.term;
     task->term = status.term;
     if (task->busy || driver->jobs == JOBS_MAX)
         return;
