@@ -24,7 +24,7 @@
 #define PROGRESS_KEY "fill"
 
 enum {
-    STEP_BYTES = 1 << 20, /* that a step copies for notes at most, and scans at least */
+    STEP_BYTES = 1 << 20, /* that end the copying for notes; that a step scans at least */
     NOTE_BYTES = 64,      /* that copying a note counts, besides its value */
     NOTES_MAX = 65536,    /* that a cursor passes in a step */
     /* The scan reads so many more bytes for each one copied for notes.  The source has grown by
@@ -343,7 +343,8 @@ work_do(struct step *step)
     FTK_TRY(notes_pass(step, &progress->added, note_add));
     if (!progress->scanned) {
         fill->progress = progress->added == last ? SPLIT_COPIES : SPLIT_CATCHES_UP;
-        copier->bytes_max += (1 + SCAN_GAIN) * copier->bytes;
+        copier->bytes_max +=
+            copier->bytes + SCAN_GAIN * (copier->bytes < STEP_BYTES ? copier->bytes : STEP_BYTES);
         if ((rc = partition_copy_contents(copier, &progress->at)) != FTK_NOTFOUND)
             goto out;
         progress->scanned = true;

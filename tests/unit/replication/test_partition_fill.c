@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/replication/test_partition_fill.c -- a successor is filled while its source changes. */
+/* tests/unit/replication/test_partition_fill.c -- filling a successor while its source changes. */
 #include "batch/split.h"
 #include "tests/unit/replication/partition_shop.h"
 
