@@ -19,10 +19,11 @@ ftk_status compact_fill(kiln_db *db);
 
 /* ---- compact_close.c ---- */
 
-/* Before the checkpoint of a close: fill the leaves, if a random load has left them sparse. */
-void compact_before_close(kiln_db *db);
+/* Before the checkpoint of a close: fill the leaves, if a random load has left them sparse.
+ * The result is the argument `filled` of compact_at_close. */
+bool compact_before_close(kiln_db *db);
 /* Behind the checkpoint of a close: the file is compacted if that is due, and cut behind its last
  * page.  The checkpointer may be stopped then.  errors: of the cut; FTK_FAILED. */
-ftk_status compact_at_close(kiln_db *db);
+ftk_status compact_at_close(kiln_db *db, bool filled);
 
 #endif

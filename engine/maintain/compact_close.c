@@ -24,15 +24,16 @@ static const uint64_t MERGED_MOVED_BYTES_MAX = UINT64_C(2) << 30;
 
 /* A replica closes to restart or to be deleted.  A secondary's mark would keep the old pages. */
 static bool
-may_rewrite(const kiln_db *db, const struct space_stats *space)
+may_rewrite(kiln_db *db)
 {
-    return !(db->options.flags & (KILN_NO_COMPACT | KILN_EXTERNAL_LOG)) && space->marks == 0 &&
-           atomic_load(&db->merger.layers) == 0;
+    return !(db->options.flags & (KILN_NO_COMPACT | KILN_EXTERNAL_LOG)) &&
+           atomic_load(&db->merger.layers) == 0 &&
+           !ftk_file_is_marked(db->data, 1, db_published_id(db));
 }
 
 /* Random inserts leave the leaves two thirds full.  Most of them are still dirty after a load, so
  * filling them first also shortens the checkpoint. */
-void
+bool
 compact_before_close(kiln_db *db)
 {
     struct space_stats space;
@@ -40,12 +41,14 @@ compact_before_close(kiln_db *db)
 
     space_stats(db->space, &space);
     live_bytes = space.pages_live * db->page_bytes;
-    if (!may_rewrite(db, &space) || db->halved < space.pages_live / 2 || live_bytes < BYTES_MIN ||
-        live_bytes > REWRITTEN_BYTES_MAX || live_bytes > cache_portion(db->cache))
-        return;
+    if (db->halved < space.pages_live / 2 || live_bytes < BYTES_MIN ||
+        live_bytes > REWRITTEN_BYTES_MAX || live_bytes > cache_portion(db->cache) ||
+        !may_rewrite(db))
+        return false;
     if (compact_fill(db) != FTK_OK)
         ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: leaves not filled: %s", db->path,
                 ftk_error_last()->text);
+    return true;
 }
 
 /* Only the part of the gap counts that moving `moved_bytes` can close. */
@@ -72,9 +75,9 @@ moved_bytes_of(const kiln_db *db, uint64_t most)
     return portion > MOVED_BYTES_MIN / 2 ? 2 * portion : MOVED_BYTES_MIN;
 }
 
-/* All zero: nothing is due. */
+/* All zero: nothing is due.  Filling clean leaves extends the file, so a move must follow it. */
 static struct compact_options
-options_choose(kiln_db *db)
+options_choose(kiln_db *db, bool filled)
 {
     const uint64_t merged = moved_bytes_of(db, MERGED_MOVED_BYTES_MAX);
     const uint64_t written = moved_bytes_of(db, REWRITTEN_BYTES_MAX);
@@ -86,8 +89,8 @@ options_choose(kiln_db *db)
     if (atomic_load(&db->merger.layers) == 0 &&
         gap_is_due(db, &space, merged, atomic_load(&db->merger.merged_bytes), MERGED_GAP_PART))
         return (struct compact_options){.moved_bytes_max = merged, .seen_bytes_max = 2 * merged};
-    if (may_rewrite(db, &space) &&
-        gap_is_due(db, &space, written, 2 * checkpoints.bytes, WRITTEN_GAP_PART))
+    if (filled || (gap_is_due(db, &space, written, 2 * checkpoints.bytes, WRITTEN_GAP_PART) &&
+                   may_rewrite(db)))
         return (struct compact_options){.moved_bytes_max = written, .seen_bytes_max = 2 * written};
     if (gap_is_due(db, &space, UINT64_MAX, UINT64_MAX, 1))
         return (struct compact_options){.moved_bytes_max = HALF_EMPTY_MOVED_BYTES,
@@ -96,9 +99,9 @@ options_choose(kiln_db *db)
 }
 
 ftk_status
-compact_at_close(kiln_db *db)
+compact_at_close(kiln_db *db, bool filled)
 {
-    const struct compact_options options = options_choose(db);
+    const struct compact_options options = options_choose(db, filled);
 
     if ((db->options.flags & KILN_NO_COMPACT) || options.moved_bytes_max == 0 ||
         compact_run(db, &options) == FTK_OK)

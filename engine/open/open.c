@@ -796,11 +796,11 @@ db_close(kiln_db *db)
     db_monitor.end(db);
     warm_end(db);
     if (!db->read_only && db->memory_disk == NULL && atomic_load(&db->failed) == FTK_OK) {
-        if (!has_guests)
-            compact_before_close(db);
+        const bool filled = !has_guests && compact_before_close(db);
+
         rc = checkpointer_run(db->checkpointer, false);
         if (rc == FTK_OK && !has_guests)
-            rc = compact_at_close(db);
+            rc = compact_at_close(db, filled);
         if (rc == FTK_OK && !has_guests)
             rc = log_shrink(db);
         if (rc == FTK_OK)

@@ -117,7 +117,7 @@ entries_write(struct node node, struct form form, const struct node_new *puts, u
             ftk_short_copy(rest_copy(body + 1, suffix + skip, size - skip), puts[i].value.data,
                            value_size);
         } else if (is_medium(form, size, value_size)) {
-            /* A growing tree gets its frames in ascending order, so the next leaf likely follows. */
+            /* New frames ascend, so the next leaf is likely to follow this one. */
             FTK_PREFETCH(body + node.bytes, 1, 2);
             FTK_PREFETCH(body + node.bytes + 64, 1, 2);
             ftk_short_copy(

@@ -7,7 +7,7 @@ enum { KEYS = 120000, VALUE_BYTES = 300, BATCH = 1000, DATA_BYTES = KEYS * (8 + 
 static kiln_db *
 roomy_open(struct simdisk *disk, uint32_t flags)
 {
-    kiln_options options = engine_options(flags | KILN_CREATE);
+    kiln_options options = engine_options(flags == KILN_SECONDARY ? flags : flags | KILN_CREATE);
     kiln_db *db = NULL;
 
     options.cache_bytes = UINT64_C(1) << 30;
@@ -93,6 +93,38 @@ a_short_open_does_not_pay_for_an_earlier_one(void)
     keys_check(disk);
 }
 
+static void
+filling_a_small_part_does_not_enlarge_the_file(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = roomy_open(disk, 0);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+    OK(engine_series(txn, engine_coll(txn, "ascending"), 0, KEYS / 4, VALUE_BYTES));
+    OK(kiln_txn_commit(txn));
+    keys_put(db, KEYS / 2);
+    OK(kiln_checkpoint(db));
+    CHECK(percent_after_close(disk, db) < 95);
+    simdisk_free(disk);
+}
+
+static void
+a_close_rewrites_nothing_that_a_secondary_holds(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = roomy_open(disk, 0), *secondary;
+    uint64_t bytes;
+
+    keys_put(db, KEYS);
+    OK(kiln_checkpoint(db));
+    secondary = roomy_open(disk, KILN_SECONDARY);
+    bytes = data_bytes(disk);
+    OK(kiln_close(db));
+    CHECK(data_bytes(disk) <= bytes);
+    OK(kiln_close(secondary));
+    keys_check(disk);
+}
+
 struct cuts {
     struct simdisk *disks[6];
     struct ftk_random random;
@@ -148,5 +180,7 @@ a_full_disk_does_not_fail_that_close(void)
 
 TEST_MAIN("engine_compact_close", TEST(a_close_packs_a_random_load_and_later_updates),
           TEST(a_short_open_does_not_pay_for_an_earlier_one),
+          TEST(filling_a_small_part_does_not_enlarge_the_file),
+          TEST(a_close_rewrites_nothing_that_a_secondary_holds),
           TEST(a_power_cut_during_that_close_loses_nothing),
           TEST(a_full_disk_does_not_fail_that_close))
