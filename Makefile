@@ -10,7 +10,8 @@
 
 BUILD  ?= build
 PREFIX ?= /usr/local
-OPT    ?= -O3 -g -fno-plt
+# The sanitizers' checks take long to optimise, and their reports need only line numbers.
+OPT    ?= $(if $(SANITIZE),-O1 -g1,-O3 -g -fno-plt)
 ifneq ($(words $(BUILD)),1)
 $(error BUILD='$(BUILD)': it must be one path without blanks, where make splits names; it may be relative)
 endif

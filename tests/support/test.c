@@ -261,6 +261,8 @@ failed(const char *words, const char *file, int line, bool fatal, const char *te
     fprintf(stderr, "  replay: KILN_SEED=%" PRIu64 " KILN_TEST_DIVISOR=%" PRIu64 " %s %s\n",
             run.seed, divisor(), run.program, test != NULL ? test->pName : "");
     fflush(stderr);
+    if (env_number("KILN_TEST_FAIL_FAST", 0) != 0)
+        _exit(1);
     CU_assertImplementation(CU_FALSE, (unsigned)line, words, file, "", fatal ? CU_TRUE : CU_FALSE);
     return false;
 }

@@ -19,7 +19,7 @@
  * Environment: KILN_SEED=n replays a seed; TMPDIR says where directories go; KILN_KEEP=1 keeps
  * them; KILN_TEST_TIMEOUT=seconds (300) ends a program that hangs; KILN_TEST_SCALE=n multiplies the
  * rounds of random tests (test_rounds) and KILN_TEST_DIVISOR=n divides them; KILN_TEST_SKIP lists
- * cases to leave out.
+ * cases to leave out; KILN_TEST_FAIL_FAST=1 exits at the first failed check, without cleaning up.
  *
  * Checks belong to the thread that runs the case: other threads hand their findings over.
  */
