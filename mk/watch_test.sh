@@ -11,7 +11,7 @@
 # the test has left is ended too.
 set -u
 dir=$1 limit=$2
-tick=$((limit < 3 ? limit : 3))
+tick=$((limit < 3 ? limit : limit < 100 ? 3 : 15)) # each look reads all of /proc
 output_bytes_max=$((256 << 20))
 hertz=$(getconf CLK_TCK)
 trap '' INT
