@@ -224,9 +224,10 @@ static ftk_status
 duplicate_refuse(struct batch_step *step, kiln_index index, uint64_t a, uint64_t b)
 {
     kiln_index_info info = {.size = sizeof(info)};
+    ftk_status rc = kiln_index_describe(step->txn, index, &info);
 
-    if (kiln_index_describe(step->txn, index, &info) != KILN_OK) /* it is pending here */
-        return FTK_ANSWER(FTK_NOT_LEADER, "the partition is changing its schema");
+    if (rc != FTK_OK)
+        return rc;
     return FTK_FAIL(FTK_EXISTS,
                     "index '%.150s' is unique: records %" PRIu64 " and %" PRIu64
                     " have the same values",
@@ -352,6 +353,22 @@ out:
     return rc;
 }
 
+/* An owner takes the claims of a backfill while the index is pending there, and those of
+ * transactions afterwards.  So a late claim of a backfill never follows its release. */
+static ftk_status
+claim_receive(struct batch_step *step, const struct partition_claim *claim)
+{
+    const struct global *global = global_find(&step->claims, ftk_get_be32(claim->index));
+    const bool is_pending = global != NULL && global->is_pending;
+    const bool is_backfill = step->locks.mode == BATCH_OBEYS && !step->batch->decides;
+
+    if (is_pending && !is_backfill)
+        return FTK_ANSWER(FTK_NOT_LEADER, "the partition is changing its schema");
+    if (is_pending || !is_backfill)
+        ftk_buffer_add(&step->claims.received, claim, sizeof(*claim));
+    return FTK_OK;
+}
+
 /* CLAIM changes */
 ftk_status
 batch__claim_run(struct batch_step *step)
@@ -370,8 +387,8 @@ batch__claim_run(struct batch_step *step)
             step->code = "WRONGPARTITION";
             FTK_TRY(FTK_FAIL(FTK_INVALID, "the claim belongs to another partition"));
         }
+        FTK_TRY(claim_receive(step, &claims[i]));
     }
-    ftk_buffer_add(&step->claims.received, changes.bytes, changes.size);
     resp_status(step->out, "CLAIMED");
 out:
     return rc;

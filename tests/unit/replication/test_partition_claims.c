@@ -72,11 +72,20 @@ claim_send(uint32_t partition, const struct partition_claim *claim, bool prepare
 }
 
 static void
+claim_commit(const struct partition_claim *claim)
+{
+    struct part owner = {.partition = owner_of(claim)};
+
+    owner.serial = serial_of(claim_send(owner.partition, claim, true));
+    finish(owner, "COMMIT");
+}
+
+static void
 commit(uint32_t partition, const char *operations)
 {
     struct part part = prepare(partition, operations);
 
-    CU_ASSERT(has(claim_send(owner_of(&part.claim), &part.claim, false), "+CLAIMED"));
+    claim_commit(&part.claim);
     finish(part, "COMMIT");
 }
 
@@ -165,8 +174,7 @@ a_prepared_value_is_locked_at_its_record_and_at_its_owner(void)
     finish(owner, "ABORT");
     CU_ASSERT(has(claim_send(owner.partition, &rival, true),
                   "-EXISTS index 'by_n' is unique: records 1 and 2 have"));
-    owner.serial = serial_of(claim_send(owner.partition, &record.claim, true));
-    finish(owner, "COMMIT");
+    claim_commit(&record.claim);
     finish(record, "COMMIT");
     CU_ASSERT(claim_count() == 0);
     shop_close();
@@ -184,11 +192,13 @@ an_owner_may_be_behind_or_ahead_in_its_schema(void)
     ftk_put_be32(part.claim.index, INDEX_ID + 1);
     owner = owner_of(&part.claim);
     CU_ASSERT(has(claim_send(owner, &part.claim, false), "-TRYAGAIN"));
-    CU_ASSERT(alter_on(0, "UNIQUE users again n") == FTK_OK);
-    CU_ASSERT(has(claim_send(owner, &part.claim, false), "+CLAIMED") && claim_count() == 1);
-    CU_ASSERT(apply(ALL) == FTK_OK && claim_count() == 1);
+    CU_ASSERT(has(claim_send(owner, &part.claim, true), "-LOCKED"));
+    CU_ASSERT(alter("UNIQUE users again n") == FTK_OK);
+    claim_commit(&part.claim);
+    CU_ASSERT(claim_count() == 1);
     CU_ASSERT(alter("DROPINDEX again") == FTK_OK && claim_count() == 0);
-    CU_ASSERT(has(claim_send(owner, &part.claim, false), "+CLAIMED") && claim_count() == 0);
+    claim_commit(&part.claim);
+    CU_ASSERT(claim_count() == 0);
     commit(1, "PUT users 1 {\"n\":7}");
     CU_ASSERT(alter("DROPCONTAINER users") == FTK_OK && claim_count() == 0);
     shop_close();
@@ -236,6 +246,32 @@ a_backfill_ends_with_its_last_page_a_duplicate_or_its_client(void)
     CU_ASSERT(apply(ALL) == FTK_OK && claim_count() == 1);
     commit(1, "DELETE users 1");
     CU_ASSERT(claim_count() == 0);
+    shop_close();
+}
+
+/* Two clients run the backfill.  One stalls with a claim, until its record has been deleted. */
+static void
+a_late_claim_of_a_backfill_has_no_effect(void)
+{
+    struct partition_claim late, release;
+    uint32_t owner;
+
+    shop_open(SCHEMA);
+    CU_ASSERT(has(run(1, "PUT users 1 {\"n\":7}"), "*1"));
+    backfill_begin(INDEX_ID);
+    release = late = claim_of(run(1, "BACKFILL %d 1  ", INDEX_ID));
+    release.takes = 0;
+    owner = owner_of(&late);
+    CU_ASSERT(has(run(1, "BACKFILL %d 0  ", INDEX_ID), "*1") && apply(ALL) == FTK_OK);
+    end(FTK_OK);
+
+    /* An owner that lags would still apply the late claim, so the release must wait. */
+    CU_ASSERT(has(claim_send(owner, &release, true), "-LOCKED"));
+    CU_ASSERT_FATAL(apply(ALL) == FTK_OK);
+    commit(1, "DELETE users 1");
+    CU_ASSERT(has(claim_send(owner, &late, false), "+CLAIMED"));
+    CHECK_EQ(claim_count(), 0);
+    commit(2, "PUT users 2 {\"n\":7}");
     shop_close();
 }
 
@@ -376,6 +412,7 @@ TEST_MAIN("partition_claims", TEST(a_partition_alone_writes_only_the_values_that
           TEST(a_prepared_value_is_locked_at_its_record_and_at_its_owner),
           TEST(an_owner_may_be_behind_or_ahead_in_its_schema),
           TEST(a_backfill_ends_with_its_last_page_a_duplicate_or_its_client),
+          TEST(a_late_claim_of_a_backfill_has_no_effect),
           TEST(a_successor_gets_the_claims_that_change_while_it_is_filled),
           TEST(batches_that_share_a_commit_leave_notes_only_if_they_succeed),
           TEST(a_successor_waits_for_a_backfill_exactly_if_its_source_does),
