@@ -160,9 +160,8 @@ record_take(struct batch_step *step, struct ftk_span json, uint64_t *id_out)
     if (step->rules.count > 0) {
         ftk_status rc = json_take(step, json, 0, step->records[0], id_out);
 
-        if (rc != FTK_NOTFOUND)
+        if (rc != FTK_NOTFOUND || (rc = batch__fields_try(step)) != FTK_OK)
             return rc;
-        step->rules.lacks_fields = true;
     }
     return json_take(step, json, KILN_JSON_DEFINE, step->records[0], id_out);
 }
@@ -304,7 +303,8 @@ counter_take(struct batch_step *step, struct ftk_span text, kiln_field *field_ou
 
     if (rc != FTK_NOTFOUND)
         return rc;
-    step->rules.lacks_fields = step->rules.count > 0;
+    if (step->rules.count > 0)
+        FTK_TRY(batch__fields_try(step));
     FTK_TRY(batch__name(text, name));
     rc = kiln_container_field_define(step->txn, step->container, name, KILN_INT,
                                      KILN_FIELD_INFERRED, field_out);

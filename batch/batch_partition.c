@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "batch/batch_internal.h"
+#include "engine/records/schema/dict_numbers.h"
 #include "kiln_frontend.h"
 #include "protocol/partitions/partition_schema.h"
 #include "protocol/resp/resp_parse.h"
@@ -349,6 +350,15 @@ out:
 }
 
 /* ---- NOFIELD ---- */
+
+/* A partition that never had the schema's dropped fields would give their numbers again, and
+ * lacking_add would take the new fields for defined ones. */
+ftk_status
+batch__fields_try(struct batch_step *step)
+{
+    step->rules.lacks_fields = true;
+    return dict_number_next_set(step->txn, DICT_NUMBERED_FIELD, step->rules.field_last + 1);
+}
 
 /* A list that is too long is truncated: the client's next attempt reports the rest. */
 static int

@@ -162,6 +162,29 @@ missing_fields_are_reported_and_get_equal_numbers(void)
     shop_close();
 }
 
+/* Like a successor or a restored partition, partition 1 never defines the dropped fields. */
+static void
+missing_fields_are_reported_after_skipped_numbers(void)
+{
+    static const char *const batches[] = {"ADD c {\"x\":1}", "INCREMENT c 1 x 1 0"};
+
+    for (size_t i = 0; i < sizeof(batches) / sizeof(batches[0]); i++) {
+        kiln_options options = KILN_OPTIONS_INIT;
+
+        shop_open("CONTAINER c CONTAINER t LOCALFIELD t a int LOCALFIELD t b int");
+        CHECK_OK(alter("DROPCONTAINER t"));
+        options.flags = KILN_CREATE | KILN_MEMORY | KILN_MANUAL_TASKS;
+        REQUIRE_OK(kiln_close(shop.partitions[1]));
+        REQUIRE_OK(kiln_open("new", &options, &shop.partitions[1]));
+        CHECK_OK(apply(ALL));
+        CHECK(has(run(1, "PUT c 1 {}"), "*1"));
+        CHECK_STR(run(1, "%s", batches[i]), "-NOFIELD int x\r\n");
+        CHECK_OK(alter("FIELD x int"));
+        CHECK(has(run(1, "%s", batches[i]), "*1"));
+        shop_close();
+    }
+}
+
 /* ---- changes ---- */
 
 static void
@@ -359,6 +382,7 @@ TEST_MAIN("partition_schema", TEST(a_partition_takes_only_its_own),
           TEST(binary_records_are_placed_as_the_client_routes_them),
           TEST(json_records_are_placed_as_the_client_routes_them),
           TEST(missing_fields_are_reported_and_get_equal_numbers),
+          TEST(missing_fields_are_reported_after_skipped_numbers),
           TEST(invalid_changes_are_refused_at_once),
           TEST(a_change_that_fails_in_one_partition_is_undone_in_all),
           TEST(a_partition_that_missed_a_drop_loses_no_new_record),
