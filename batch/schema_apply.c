@@ -313,11 +313,12 @@ out:
 }
 
 /* Could the change make a prepared part fail at its commit?  Drops and new partition keys are
- * pending first, and from then on the container is frozen. */
+ * pending first, and from then on the container is frozen.  But a revived copy may have missed the
+ * pending state, and still have parts from before it. */
 static bool
 disturbs_parts(const struct decoded *stored, const struct decoded *wanted)
 {
-    bool disturbs = wanted->state.pending.size > 0;
+    bool disturbs = wanted->state.prepared > stored->state.revision;
 
     for (uint32_t i = 0; i < wanted->current.index_count; i++) {
         uint32_t id = wanted->current.indexes[i].id;

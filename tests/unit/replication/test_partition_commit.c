@@ -162,6 +162,23 @@ a_new_index_waits_for_the_parts(void)
     shop_close();
 }
 
+/* Partition 1 is a revived copy, which has lost the end of its part and the pending change. */
+static void
+a_change_that_was_prepared_elsewhere_waits_for_the_parts(void)
+{
+    struct partition_vote vote;
+
+    shop_open(SCHEMA);
+    vote = prepare(1, "PUT accounts 1 {\"n\":1}", 0);
+    CU_ASSERT(begin("DROPCONTAINER accounts") == FTK_OK && apply(ALL & ~2) == FTK_OK);
+    end(FTK_OK);
+    CHECK_EQ(apply(ALL), FTK_INUSE);
+    finish(vote, 0, true);
+    CHECK_OK(apply(ALL));
+    CHECK(!any_resolve(1, 0));
+    shop_close();
+}
+
 static void
 malformed_steps_are_refused(void)
 {
@@ -308,5 +325,6 @@ transfers_are_atomic_whatever_is_lost_or_repeated(void)
 
 TEST_MAIN("partition_commit", TEST(a_part_locks_what_it_has_read_or_written),
           TEST(a_part_keeps_its_new_ids_and_unique_values), TEST(a_new_index_waits_for_the_parts),
+          TEST(a_change_that_was_prepared_elsewhere_waits_for_the_parts),
           TEST(malformed_steps_are_refused),
           TEST(transfers_are_atomic_whatever_is_lost_or_repeated))
