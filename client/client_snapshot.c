@@ -9,6 +9,8 @@
  * 4. An export or a backup reads the schema after the pins, so it has every field that they use.
  *    If a change was prepared in between, the snapshot is taken again.  Other changes cannot
  *    invalidate a record.
+ * 5. A hold does not delay a schema change, which the partitions apply one by one.  So pins that
+ *    are read by name count only if all have the containers and indexes of the map.
  */
 #include "client/client_snapshot.h"
 
@@ -383,6 +385,25 @@ release_write(struct client_snapshot *snapshot, uint32_t index)
                            CLIENT_WORDS("KILN.SNAPSHOT", "RELEASE"));
 }
 
+static void
+guards_write(struct client_snapshot *snapshot, uint32_t index)
+{
+    static const uint8_t place[8]; /* a node ignores it */
+
+    for (uint32_t n = 0; n < snapshot->map->partition_count; n++) {
+        struct resp_out out;
+
+        if (snapshot->parts[n].source != index)
+            continue;
+        out = command_begin(&snapshot->nodes[index].channel, 5);
+        resp_text(out, "KILN.TXN");
+        resp_text(out, snapshot->parts[n].name);
+        resp_text(out, "SQLGUARD");
+        resp_bulk(out, snapshot->guard, sizeof(snapshot->guard));
+        resp_bulk(out, place, sizeof(place));
+    }
+}
+
 /* ---- and each of these receives the replies of a node that has any ---- */
 
 static ftk_status
@@ -416,6 +437,17 @@ pin_read(struct client_snapshot *snapshot, uint32_t index)
     ftk_status rc = client_channel_receive(&node->channel, KILN_REPLY_INT);
 
     node->pin = rc == FTK_OK ? (uint64_t)node->channel.reply->integer : 0;
+    return rc;
+}
+
+static ftk_status
+guards_read(struct client_snapshot *snapshot, uint32_t index)
+{
+    struct client_channel *channel = &snapshot->nodes[index].channel;
+    ftk_status rc = FTK_OK;
+
+    while (rc == FTK_OK && channel->in_flight > 0)
+        rc = client_channel_receive(channel, KILN_REPLY_ARRAY);
     return rc;
 }
 
@@ -461,6 +493,28 @@ pins_close(struct client_snapshot *snapshot)
     snapshot->older[0] = 0;
 }
 
+/* Rule 5.  A pin that lags causes another attempt, and one that is ahead also needs a new map. */
+static ftk_status
+schemas_confirm(struct client_snapshot *snapshot, struct client_call *call)
+{
+    struct partition_schema_state state;
+    uint64_t stamp;
+    ftk_status rc;
+
+    FTK_TRY(state_of(&snapshot->map->schema, &state));
+    FTK_TRY(partition_schema_stamp(&client__view(call)->schema, &stamp));
+    ftk_put_le64(snapshot->guard, state.version);
+    ftk_put_le64(snapshot->guard + 8, stamp);
+    rc = round_run(snapshot, &(const struct round){guards_write, guards_read});
+    if (rc == FTK_STATE) {
+        call->outdated = true;
+        snapshot->may_retry = call == &snapshot->own;
+        rc = FTK_FAIL(FTK_CONFLICT, "the schema changed while the snapshot was taken; try again");
+    }
+out:
+    return rc;
+}
+
 static ftk_status
 attempt(struct client_snapshot *snapshot, struct client_call *call)
 {
@@ -481,6 +535,8 @@ attempt(struct client_snapshot *snapshot, struct client_call *call)
         goto out;
     for (size_t i = 0; i < sizeof(rounds) / sizeof(rounds[0]); i++)
         FTK_TRY(round_run(snapshot, &rounds[i]));
+    if (snapshot->use != CLIENT_SNAPSHOT_BACKUP && snapshot->map->partition_count > 1)
+        FTK_TRY(schemas_confirm(snapshot, call));
     snapshot->renew_ns = ftk_clock_ns() + (uint64_t)RENEW_MS * NS_PER_MS;
     snapshot->may_retry = true;
     if (snapshot->use != CLIENT_SNAPSHOT_QUERY)

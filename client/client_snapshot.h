@@ -41,6 +41,7 @@ struct client_snapshot {
     uint32_t node_count;
     uint32_t hold_ms, timeouts; /* of the attempts */
     bool may_retry;
+    uint8_t guard[16]; /* the map's schema, as SQLGUARD takes it */
     uint64_t renew_ns;
 };
 

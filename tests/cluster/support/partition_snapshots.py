@@ -235,6 +235,49 @@ def check_a_sealed_source() -> None:
     expect(anywhere("KILN.DB", "DROP", "halves"), "OK")
 
 
+def check_a_replaced_container() -> None:
+    """Partition 1 has replaced the container, and partition 0 has not, when a hold begins.
+
+    A part in partition 1 keeps the change pending until partition 0 has a part too.  Because of the
+    new index, the change then waits for that part, as the hold does."""
+    def prepare(n: int) -> Any:
+        return clients[n].ask("KILN.TXN", "swap.%d" % n, "DELETE", "d", 2 + n, "PREPARE", 1 - n)
+
+    def finish(n: int, reply: Any) -> None:
+        assert isinstance(reply, list), reply
+        clients[n].ask("KILN.TXN", "swap.%d" % n, "FINISH", 1 - n, reply[-1][0], "ABORT")
+
+    def is_frozen() -> bool:
+        return not isinstance(clients[0].ask("KILN.TXN", "swap.0", "DELETE", "c", 4), list)
+
+    create("swap", 2, 1)
+    alter("CONTAINER c CONTAINER d FIELD n int", "swap")
+    clients = [Client(leader("swap.%d" % n)) for n in range(2)]
+    reader = Client(leader("swap.0"))
+    expect(reader.ask("KILN.SNAPSHOT", "ON"), "OK")
+    with ThreadPoolExecutor(1) as pool:
+        for _ in range(4):
+            expect(anywhere("KILN.TXN", "swap", "ACROSS", "PUT", "c", 1, "{}", "PUT", "c", 2, "{}"),
+                   ["OK", 1, 1])
+            first = prepare(1)
+            change = pool.submit(alter, "DROPCONTAINER c CONTAINER c INDEX c by_n n", "swap")
+            soon(lambda: change.done() or is_frozen())
+            second = prepare(0)
+            finish(1, first)
+            soon(lambda: bool(clients[1].ask("KILN.TXN", "swap.1", "COUNT", "c") == [0]))
+            reader.send("KILN.TXN", "swap", "COUNT", "c")
+            time.sleep(0.1)
+            finish(0, second)
+            expect(reader.read(), [0])
+            change.result()
+    reads = ("KILN.TXN", "swap", "COUNT", "c"), ("KILN.SQL", "swap", "SELECT count(*) FROM c")
+    for n, words in enumerate(reads):
+        before = reader.ask(*words)
+        alter("CONTAINER e%d" % n, "swap")  # the gateway's map is now older than the pins
+        assert isinstance(before, list) and reader.ask(*words) == before, before
+    expect(anywhere("KILN.DB", "DROP", "swap"), "OK")
+
+
 def check_under_writes() -> None:
     for n in range(COUNT * 4):  # so that --rate stretches a backup
         anywhere("KILN.TXN", "shop", "KEYPUT", "filler", n, "x" * 100000)
@@ -363,6 +406,7 @@ def main() -> None:
         alter("CONTAINER log")
         check_prepared_parts()
         check_a_sealed_source()
+        check_a_replaced_container()
         check_under_writes()
         check_a_lost_source()
         check_pins_at_an_end()
