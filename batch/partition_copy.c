@@ -7,6 +7,7 @@
 
 #include "batch/batch_internal.h"
 #include "batch/schema_change.h"
+#include "engine/records/schema/index_failure.h"
 
 enum { STEP_BYTES = 4 << 20, ITEM_BYTES = 16 }; /* the second is added for each value */
 
@@ -53,6 +54,16 @@ schema_check(struct partition_copier *copier)
                ? rc
                : FTK_ANSWER(FTK_FOREIGN,
                             "the backup has a container or field that the schema lacks");
+}
+
+ftk_status
+partition_copy_failures(struct partition_copier *copier)
+{
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < copier->schema.index_count && rc == FTK_OK; i++)
+        rc = index_failure_copy(copier->from, copier->to, copier->schema.indexes[i].id);
+    return rc;
 }
 
 /* ---- records ---- */
@@ -230,6 +241,7 @@ partition_copy_step(struct partition_copy *copy, struct ftk_span state)
         FTK_TRY(schema_apply(copy->to, state));
     }
     FTK_TRY(kiln_txn_begin(copy->to, KILN_WRITE, &copier.to));
+    FTK_TRY(partition_copy_failures(&copier));
     rc = partition_copy_contents(&copier, &copy->at);
     copy->ended = rc == FTK_NOTFOUND;
     FTK_TRY(copy->ended ? FTK_OK : rc);

@@ -45,6 +45,9 @@ struct partition_copier {
     size_t bytes, bytes_max; /* that it has read; that end a call */
 };
 
+/* Call it before copying records.  An index that was defined on an empty container is ready, and
+ * would refuse the records that have made its build fail in the origin.  So it fails here too. */
+ftk_status partition_copy_failures(struct partition_copier *copier);
 /* These two return FTK_NOTFOUND once they have copied the rest. */
 ftk_status partition_copy_contents(struct partition_copier *copier, struct partition_position *at);
 ftk_status partition_copy_keys(struct partition_copier *copier, const char *collection,

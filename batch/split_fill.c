@@ -340,6 +340,7 @@ work_do(struct step *step)
     FTK_TRY(schema_compare(step));
     if (step->lacks_schema)
         goto out;
+    FTK_TRY(partition_copy_failures(copier));
     FTK_TRY(notes_pass(step, &progress->added, note_add));
     if (!progress->scanned) {
         fill->progress = progress->added == last ? SPLIT_COPIES : SPLIT_CATCHES_UP;

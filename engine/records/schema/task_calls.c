@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/records/schema/task_calls.c -- kiln_schema.h: tasks and builds, as programs steer them. */
+#include <string.h>
+
+#include "engine/records/schema/index_failure.h"
 #include "engine/records/schema/records_schema.h"
 #include "engine/records/store/task.h"
 
@@ -151,4 +154,29 @@ kiln_index_resume(kiln_txn *txn, kiln_index index)
     }
 out:
     return extension_answer(txn, rc);
+}
+
+kiln_status
+index_failure_copy(kiln_txn *from, kiln_txn *to, kiln_index index)
+{
+    kiln_index_info info = {.size = sizeof(info)};
+    struct task task = {.kind = TASK_KIND_BUILD, .number = index};
+    const struct dict_index *found;
+    struct records_txn *state;
+    ftk_status rc = kiln_index_describe(from, index, &info);
+
+    if (rc != FTK_OK)
+        return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    task.failure = info.failure;
+    if (task.failure != FTK_EXISTS && task.failure != FTK_CONSTRAINT && task.failure != FTK_TOOBIG)
+        return KILN_OK;
+    FTK_TRY(records_enter_write(to, &state));
+    FTK_TRY(records_index_any(state, index, &found));
+    if (found->state == DICT_INDEX_FAILED)
+        goto out;
+    memcpy(task.reason, info.reason, sizeof(task.reason));
+    FTK_TRY(dict_index_state_set(state, index, DICT_INDEX_FAILED));
+    rc = task_add(state, &task); /* it frees the entries */
+out:
+    return extension_answer(to, rc);
 }

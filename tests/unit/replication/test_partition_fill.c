@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/replication/test_partition_fill.c -- filling a successor while its source changes. */
+#include "batch/partition_copy.h"
 #include "batch/split.h"
 #include "tests/unit/replication/partition_shop.h"
 
@@ -128,6 +129,81 @@ changes_on_both_sides_of_the_scan_arrive(void)
     fill_close(&fill);
 }
 
+/* ---- an index whose build has failed ---- */
+
+/* Two records of the successor's half have the same value.  Returns an empty database. */
+static kiln_db *
+duplicates_open(void)
+{
+    kiln_options options = KILN_OPTIONS_INIT;
+    int key = 0;
+    kiln_db *db;
+
+    shop_open("CONTAINER a FIELD n int PARTITIONKEY a n");
+    while (partition_of_integer(key, HALF.modulus) != HALF.remainder)
+        key++;
+    CHECK(has(run(0, "ADD a {\"n\":%d} ADD a {\"n\":%d}", key, key), "*2"));
+    CHECK_OK(alter("BUILDUNIQUE a once n"));
+    options.flags = KILN_CREATE | KILN_MEMORY | KILN_MANUAL_TASKS;
+    REQUIRE_OK(kiln_open("copy", &options, &db));
+    return db;
+}
+
+/* The copy takes the place of partition 0. */
+static void
+duplicates_close(kiln_db *copy)
+{
+    REQUIRE_OK(kiln_close(shop.partitions[0]));
+    shop.partitions[0] = copy;
+    REQUIRE_OK(kiln_tasks_wait(copy, 60000));
+    CHECK_OK(kiln_check(copy, NULL));
+    CHECK(has(run(0, "COUNT a"), ":2\r"));
+    CHECK(has(run(0, "SCHEMA"), "failed") && has(run(0, "SCHEMA"), "have the same values"));
+    CHECK_OK(alter("DROPINDEX once"));
+    shop_close();
+}
+
+static ftk_status
+fill_run(struct split_fill *fill, enum split_progress wanted)
+{
+    ftk_status rc = FTK_OK;
+
+    for (int steps = 0; rc == FTK_OK && (steps == 0 || fill->progress != wanted); steps++) {
+        REQUIRE(steps < 10);
+        rc = split_fill_step(fill);
+    }
+    return rc;
+}
+
+static void
+a_successor_inherits_a_failed_index(void)
+{
+    struct split_fill fill = {.id = 9, .share = HALF, .to = duplicates_open()};
+
+    fill.from = shop.partitions[0];
+    REQUIRE_OK(split_source_obey(fill.from, (struct split_order){1, fill.id, false}));
+    CHECK_EQ(fill_run(&fill, SPLIT_FOLLOWS), FTK_EXISTS); /* the build has not failed yet */
+    CHECK_HAS(ftk_error_last()->text, "index 'once'");
+    REQUIRE_OK(kiln_tasks_wait(fill.from, 60000));
+    REQUIRE_OK(fill_run(&fill, SPLIT_FOLLOWS));
+    REQUIRE_OK(split_source_obey(fill.from, (struct split_order){2, fill.id, true}));
+    REQUIRE_OK(fill_run(&fill, SPLIT_COMPLETE));
+    duplicates_close(fill.to);
+}
+
+static void
+a_restored_partition_inherits_a_failed_index(void)
+{
+    struct partition_copy copy = {.share = {COUNT, 0}, .to = duplicates_open()};
+
+    copy.from = shop.partitions[0];
+    REQUIRE_OK(kiln_tasks_wait(copy.from, 60000));
+    while (!copy.ended)
+        REQUIRE_OK(partition_copy_step(&copy, ftk_buffer_span(&shop.bytes)));
+    duplicates_close(copy.to);
+}
+
 TEST_MAIN("partition_fill", TEST(the_scan_overtakes_a_writer_that_appends_more_than_a_step),
           TEST(a_few_busy_records_never_keep_a_successor_from_pausing),
-          TEST(changes_on_both_sides_of_the_scan_arrive))
+          TEST(changes_on_both_sides_of_the_scan_arrive), TEST(a_successor_inherits_a_failed_index),
+          TEST(a_restored_partition_inherits_a_failed_index))
