@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "ftk/clock.h"
+#include "protocol/partitions/partition_claim.h"
 #include "utils/cluster/kiln_cluster_job.h"
 #include "utils/cluster/kiln_placement.h"
 
@@ -208,6 +209,24 @@ partition_revive(struct revival *revival, struct partition_name name, bool *is_l
     return result == UTILS_OK ? survivor_await(revival) : result;
 }
 
+/* A record and its claim are in different partitions, and only one of them may be lost. */
+static void
+global_indexes_print(const struct partition_map *map)
+{
+    struct partition_schema schema;
+
+    if (map->partition_count == 1 ||
+        partition_schema_decode(ftk_buffer_span(&map->schema), &schema) != FTK_OK)
+        return;
+    for (uint32_t i = 0; i < schema.index_count; i++)
+        if (partition_index_is_global(&schema, &schema.indexes[i]))
+            printf(
+                "After the revival, drop the unique index '%s' and define it again: it spans\n"
+                "partitions, so lost commits can make it admit duplicates or refuse free values.\n",
+                schema.indexes[i].name);
+    partition_schema_release(&schema);
+}
+
 static int
 outcome_print(const struct revival *revival)
 {
@@ -216,6 +235,7 @@ outcome_print(const struct revival *revival)
     puts("If commits are lost, new records may get their ids, and a transaction across\n"
          "partitions may be half applied: its other partitions keep their parts.  Prepared\n"
          "parts are committed if their decision survives, and otherwise aborted.");
+    global_indexes_print(&revival->map);
     if (revival->changes)
         puts("A revived partition has one copy until you remove or replace the lost nodes.\n"
              "Keep them stopped: cut off from the cluster, they would still accept writes.");

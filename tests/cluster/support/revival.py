@@ -60,6 +60,7 @@ def set_up() -> None:
     ok("place", "four.0", 3, 2, 4, 5)
     for name in "shop", "four":
         expect(alter("CONTAINER c FIELD v text", name), ["OK", 1])
+    expect(alter("CONTAINER u UNIQUE u one_v v"), ["OK", "OK"])
     refused("has a quorum", "revive", "shop", "--accept-loss")
     refused("has a quorum of reachable", "revive", "shop.0", "--accept-loss")
     refused("no partition shop.2", "revive", "shop.2")
@@ -104,7 +105,9 @@ def check_revival() -> None:
     report = ok("revive", "shop", "--accept-loss")
     assert "lost: the commits of the entries" in report or "may be lost" in report, report
     assert "revived on node 3" in report and "half applied" in report, report
-    assert "revived on node 2" in ok("revive", "four.0", "--accept-loss")
+    assert "unique index 'one_v'" in report, report
+    report = ok("revive", "four.0", "--accept-loss")
+    assert "revived on node 2" in report and "unique index" not in report, report
     refused("has a quorum of reachable", "revive", "shop.0", "--accept-loss")
     put("shop.0", 8, "later")
     expect([values("shop.0"), values("shop.1")], [["kept", "later"], []])
