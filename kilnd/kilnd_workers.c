@@ -53,8 +53,11 @@ work(void *context)
         kilnd_shares_end(&workers->shares, share);
         job->next = workers->finished;
         workers->finished = job;
-        if (workers->finished_count++ == 0)
+        if (workers->finished_count++ == 0) { /* the loop may take this core, and needs the mutex */
+            ftk_mutex_unlock(&workers->mutex);
             eventfd_write(workers->bell, 1);
+            ftk_mutex_lock(&workers->mutex);
+        }
     }
     ftk_mutex_unlock(&workers->mutex);
 }
@@ -94,8 +97,8 @@ kilnd_workers_submit(struct kilnd_workers *workers, struct node_job *job, struct
     ftk_mutex_lock(&workers->mutex);
     kilnd_shares_add(&workers->shares, job, owner);
     shares = 1 + workers->shares.others;
-    ftk_cond_signal(&workers->wake);
     ftk_mutex_unlock(&workers->mutex);
+    ftk_cond_signal(&workers->wake);
     return threads_start(workers, workers->in_flight, shares);
 }
 

@@ -35,9 +35,9 @@ struct db_commit {
     struct pieces record;      /* between prepare and submit */
     uint64_t term;
     enum commit_state state;
-    bool logged;    /* it has a sequence of its own */
-    bool lent;      /* it is a follower's, so the committing thread does not wait */
-    bool abandoned; /* nobody waits for it */
+    bool logged;         /* it has a sequence of its own */
+    bool lent;           /* it is a follower's, so the committing thread does not wait */
+    atomic_uint holders; /* the committing thread, and the pending list; the last one frees it */
     struct ftk_cond changed;
     /* Only of a borrower's commit, whose snapshot has just `applied`. */
     uint64_t loan;

@@ -368,9 +368,9 @@ sink_abort(kiln_txn *txn)
 /* ---- commits ---- */
 
 static void
-commit_free(struct db_commit *commit)
+commit_release(struct db_commit *commit)
 {
-    if (commit == NULL)
+    if (commit == NULL || atomic_fetch_sub(&commit->holders, 1) > 1)
         return;
     space_extents_release(&commit->born);
     ftk_cond_release(&commit->changed);
@@ -378,41 +378,50 @@ commit_free(struct db_commit *commit)
     ftk_free(commit);
 }
 
-/* The mutex is held. */
-static void
-pending_resolve_first(struct changes *changes, enum commit_state state)
+/* The mutex is held.  Resolve the pending commits up to `sequence`, and return them as a list for
+ * resolved_wake. */
+static struct db_commit *
+pending_resolve(struct changes *changes, uint64_t sequence, enum commit_state state)
 {
-    struct db_commit *commit = changes->pending;
+    struct db_commit *first = changes->pending, *last = NULL;
 
-    changes->pending = commit->next;
-    commit->state = state;
-    if (commit->abandoned)
-        commit_free(commit);
-    else
-        ftk_cond_signal(&commit->changed);
+    while (changes->pending != NULL && changes->pending->snapshot.applied <= sequence) {
+        last = changes->pending;
+        changes->pending = last->next;
+        FTK_ASSERT(last->state == COMMIT_PENDING);
+        if (state == COMMIT_PUBLISHED)
+            db_publish(changes->db, &last->snapshot);
+        last->state = state;
+    }
+    if (last == NULL)
+        return NULL;
+    last->next = NULL;
+    ftk_cond_broadcast(&changes->changed);
+    return first;
 }
 
-/* The mutex is held. */
+/* Without the mutex, because a woken thread may take the caller's core and needs the mutex. */
 static void
-pending_publish(struct changes *changes)
+resolved_wake(struct db_commit *commit)
 {
-    if (changes->pending == NULL || changes->pending->snapshot.applied > changes->committed)
-        return;
-    while (changes->pending != NULL && changes->pending->snapshot.applied <= changes->committed) {
-        db_publish(changes->db, &changes->pending->snapshot);
-        pending_resolve_first(changes, COMMIT_PUBLISHED);
+    for (struct db_commit *next; commit != NULL; commit = next) {
+        next = commit->next;
+        ftk_cond_signal(&commit->changed);
+        commit_release(commit);
     }
-    ftk_cond_broadcast(&changes->changed);
 }
 
 void
 changes__publish(struct changes *changes, uint64_t sequence)
 {
+    struct db_commit *resolved;
+
     ftk_mutex_lock(&changes->mutex);
     if (sequence > changes->committed)
         changes->committed = sequence;
-    pending_publish(changes);
+    resolved = pending_resolve(changes, changes->committed, COMMIT_PUBLISHED);
     ftk_mutex_unlock(&changes->mutex);
+    resolved_wake(resolved);
 }
 
 static ftk_status
@@ -426,6 +435,7 @@ sink_prepare(kiln_txn *txn, bool logged, struct db_commit **commit_out)
     *commit_out = NULL;
     FTK_TRY(FTK_NEW(&commit));
     ftk_cond_init(&commit->changed);
+    atomic_init(&commit->holders, 1);
     commit->term = changes->writer_term;
     commit->lent = lent_ops != NULL;
     commit->logged = logged || commit->lent;
@@ -444,7 +454,7 @@ sink_prepare(kiln_txn *txn, bool logged, struct db_commit **commit_out)
     *commit_out = commit;
     commit = NULL;
 out:
-    commit_free(commit);
+    commit_release(commit);
     return rc;
 }
 
@@ -453,6 +463,7 @@ static void
 sink_submit(kiln_db *db, struct db_commit *commit, const struct space_extents *born)
 {
     struct changes *changes = changes_of(db);
+    struct db_commit *resolved;
 
     if (changes->sink.forwards) { /* without changes, it has read only what is published */
         commit->state = commit->logged ? COMMIT_PENDING : COMMIT_PUBLISHED;
@@ -466,10 +477,12 @@ sink_submit(kiln_db *db, struct db_commit *commit, const struct space_extents *b
     ftk_mutex_lock(&changes->mutex);
     *(changes->pending != NULL ? &changes->pending_last->next : &changes->pending) = commit;
     changes->pending_last = commit;
-    pending_publish(changes);
+    atomic_fetch_add(&commit->holders, 1);
+    resolved = pending_resolve(changes, changes->committed, COMMIT_PUBLISHED);
     if (commit->lent)
         lender__submitted(changes);
     queue_add_and_unlock(changes, &commit->record);
+    resolved_wake(resolved);
 }
 
 /* The mutex is held. */
@@ -506,15 +519,13 @@ sink_wait(kiln_db *db, struct db_commit *commit)
 
     if (commit->loan != 0) {
         rc = borrower__wait(changes, commit);
-        commit_free(commit);
+        commit_release(commit);
         return rc;
     }
     ftk_mutex_lock(&changes->mutex);
     rc = commit->lent ? FTK_OK : pending_await(changes, commit);
-    commit->abandoned = true;
-    if (commit->state != COMMIT_PENDING)
-        commit_free(commit);
     ftk_mutex_unlock(&changes->mutex);
+    commit_release(commit);
     return rc;
 }
 
@@ -542,11 +553,14 @@ changes_commit(kiln_txn *txn, uint64_t *term_out, uint64_t *sequence_out)
 void
 changes__pending_end(struct changes *changes, enum commit_state outcome)
 {
+    struct db_commit *resolved;
+
+    FTK_ASSERT(outcome != COMMIT_PENDING && outcome != COMMIT_PUBLISHED);
     ftk_mutex_lock(&changes->mutex);
-    while (changes->pending != NULL)
-        pending_resolve_first(changes, outcome);
+    resolved = pending_resolve(changes, UINT64_MAX, outcome);
     ftk_cond_broadcast(&changes->changed);
     ftk_mutex_unlock(&changes->mutex);
+    resolved_wake(resolved);
 }
 
 struct fall_back {

@@ -71,7 +71,7 @@ struct host {
     uv_poll_t bell_poll;
     enum host_phase phase;
     uint64_t phase_end_ms;
-    uint64_t cpu_ns; /* that the loop's thread had used at the end of the last round */
+    uint64_t cpu_ns, cpu_read_ns; /* the CPU time of the loop's thread, and when it was read */
     struct host_counts counts;
     struct ftk_waste waste; /* of the loop's thread */
 

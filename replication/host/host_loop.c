@@ -12,6 +12,8 @@
 /* A round frees so much of the waste, and a share of it besides, so that it stays small. */
 #define WASTE_BYTES (2u << 20)
 #define WASTE_SHARE 32
+/* Reading the thread's CPU clock is a system call, so rounds share a reading for this long. */
+#define CPU_SAMPLE_NS 1000000
 
 static uint64_t
 thread_cpu_ns(void)
@@ -76,15 +78,19 @@ earlier(uint64_t a_ms, uint64_t b_ms)
 }
 
 static void
-round_count(struct host *host, uint64_t turn_ns)
+round_count(struct host *host, uint64_t begin_ns, uint64_t end_ns)
 {
     struct host_counts *counts = &host->counts;
-    uint64_t cpu_ns = thread_cpu_ns();
+    uint64_t turn_ns = end_ns - begin_ns, cpu_ns;
 
     counts->turns++;
     counts->turn_ns += turn_ns;
     if (turn_ns > counts->turn_ns_max)
         counts->turn_ns_max = turn_ns;
+    if (end_ns - host->cpu_read_ns < CPU_SAMPLE_NS)
+        return;
+    host->cpu_read_ns = end_ns;
+    cpu_ns = thread_cpu_ns();
     if (cpu_ns - host->cpu_ns > counts->round_cpu_ns_max)
         counts->round_cpu_ns_max = cpu_ns - host->cpu_ns;
     host->cpu_ns = cpu_ns;
@@ -102,7 +108,7 @@ on_before_sleep(uv_prepare_t *before_sleep)
     ftk_waste_free(&host->waste, WASTE_BYTES + host->waste.bytes / WASTE_SHARE);
     end_ns = ftk_clock_ns();
     now_ms = end_ns / 1000000;
-    round_count(host, end_ns - begin_ns);
+    round_count(host, begin_ns, end_ns);
 
     if (phase_advance(host, now_ms) || host->waste.bytes > 0)
         deadline_ms = 0;
