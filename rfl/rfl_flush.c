@@ -24,6 +24,7 @@
 
 /* The page cache keeps a long write in one piece, and each small commit pays for all of that. */
 #define PREWRITE_IO_BYTES (16u << 10)
+#define CHUNK_BYTES (64u << 10)   /* see chunk_claim */
 #define GATHER_PATIENCE_NS 15000u /* between two arrivals; a few context switches */
 #define GATHER_VAIN_MAX 6u        /* then 1 sync of 64 gathers */
 
@@ -115,10 +116,33 @@ all_zero(const uint8_t *p, size_t size)
     return size == 0 || (p[0] == 0 && memcmp(p, p + 1, size - 1) == 0);
 }
 
+/*
+ * In a stream of short writes without syncs, most of a write's cost is the kernel's for allocating
+ * its pages one by one.  So the first write that reaches an aligned chunk of the file is padded to
+ * the chunk's end, and the kernel allocates the chunk at once.  Returns the padded `size`.
+ */
+static uint64_t
+chunk_claim(struct rfl_log *log, const struct rfl__buffer *buffer, uint64_t size)
+{
+    const uint64_t end = buffer->lsn_base + size, left = buffer->segment->lsn_end - end;
+    uint64_t offset, more;
+
+    if (end <= log->lsn_prewritten || size > CHUNK_BYTES / 2 || log->syncing ||
+        buffer->lsn_end - log->lsn_durable < 4 * CHUNK_BYTES ||
+        buffer->lsn_end == buffer->segment->lsn_end)
+        return size;
+    offset = rfl__offset(buffer->segment, buffer->lsn_base) + size;
+    more = RFL_ALIGN_UP(offset, CHUNK_BYTES) - offset;
+    size += more < left ? more : left;
+    log->lsn_prewritten = buffer->lsn_base + size;
+    FTK_ASSERT(size <= log->buffer_bytes && log->lsn_prewritten <= buffer->segment->lsn_end);
+    return size;
+}
+
 /* Zeros from the last record to the end of its block, and a zero block behind if that is nothing
  * (README.md, invariant 4).  The bytes to write. */
 static size_t
-buffer_pad(struct rfl__buffer *buffer)
+buffer_pad(struct rfl_log *log, struct rfl__buffer *buffer)
 {
     uint64_t size = RFL_ALIGN_UP(buffer->used, RFL_BLOCK);
     bool sealed = buffer->lsn_end == buffer->segment->lsn_end;
@@ -126,6 +150,7 @@ buffer_pad(struct rfl__buffer *buffer)
     if (size == buffer->used && !sealed)
         size += RFL_BLOCK;
     FTK_ASSERT(size % RFL_BLOCK == 0 && size - buffer->used <= RFL_BLOCK);
+    size = chunk_claim(log, buffer, size);
     /* Small commits go on in one block, each with the other buffer: two commits ago this one has
      * set them, and only appends have come since. */
     if (buffer->zero_from > buffer->used || buffer->zero_to < size)
@@ -169,7 +194,7 @@ rfl__write(struct rfl_log *log)
             buffer_turn(log, buffer);
         return FTK_OK;
     }
-    size = buffer_pad(buffer);
+    size = buffer_pad(log, buffer);
     buffer_turn(log, buffer);
     log->writing = true;
     log->tail_unclean = false;
