@@ -6,6 +6,9 @@
  * number of partitions.  A chunk requires its first record to be absent, so repeating it after a
  * resume adds nothing twice.  No chunk starts more than WINDOW chunks after the oldest unfinished
  * one, so a resumed load needs to go back only that far.
+ *
+ * With --durability lazy, each thread gives its chunks to a loader of the client, and waits only
+ * for every LAZY_RECORDS records.  A loader keeps no chunk atomic, so that load cannot be resumed.
  */
 #include "gigatest/giga_cluster.h"
 
@@ -19,7 +22,7 @@
 #include "gigatest/giga_cluster_internal.h"
 #include "gigatest/giga_database.h"
 
-enum { WINDOW = 256, TXN_MAX = 20000, LINE_BYTES = 160, CHANGE_TRIES = 5 };
+enum { WINDOW = 256, TXN_MAX = 20000, LINE_BYTES = 160, CHANGE_TRIES = 5, LAZY_RECORDS = 50000 };
 #define IDLE UINT64_MAX
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -74,6 +77,12 @@ giga_cluster__share(const struct giga_cluster *cluster, uint32_t partition)
            (partition > 0 && partition <= count % cluster->partitions);
 }
 
+static bool
+is_lazy(const struct giga_cluster *cluster)
+{
+    return cluster->options->durability == KILN_LAZY;
+}
+
 /* ---- the database ---- */
 
 static bool
@@ -105,7 +114,8 @@ database_create(struct giga_cluster *cluster)
                 ? "it already exists: --resume continues it, --overwrite drops it first"
                 : NULL);
     giga_plan_text(&options->plan, plan);
-    snprintf(record, sizeof(record), "{\"options\":\"%s\",\"txn\":%u}", plan, options->txn);
+    snprintf(record, sizeof(record), "{\"options\":\"%s\",\"txn\":%u%s}", plan, options->txn,
+             is_lazy(cluster) ? ",\"lazy\":1" : "");
     return (giga_cluster__run(cluster, NULL, 2, words, NULL, NULL) == KILN_OK &&
             giga_cluster__run(cluster, NULL, 4, words + 2, NULL, NULL) == KILN_OK) ||
            giga_cluster__fail("cannot store the plan", NULL);
@@ -120,7 +130,7 @@ plan_read(struct giga_cluster *cluster)
     const char *text;
     uint32_t partitions;
     json_t *json;
-    bool good;
+    bool good, was_lazy;
 
     if (kiln_client_partitions(cluster->client, &partitions) != KILN_OK ||
         giga_cluster__run(cluster, NULL, 3, words, NULL, &reply) != KILN_OK)
@@ -129,12 +139,16 @@ plan_read(struct giga_cluster *cluster)
     text = json_string_value(json_object_get(json, "options"));
     good = text != NULL && giga_plan_parse(text, strlen(text), &plan);
     cluster->txn = (uint64_t)json_integer_value(json_object_get(json, "txn"));
+    was_lazy = json_object_get(json, "lazy") != NULL;
     cluster->partitioned = partitions > 0;
     cluster->partitions = partitions > 0 ? partitions : 1;
     json_decref(json);
     kiln_client_reply_free(reply);
     if (!good || cluster->txn == 0 || cluster->txn > TXN_MAX)
         return giga_cluster__fail("cannot read the plan of the load", "it is missing or invalid");
+    if (was_lazy && cluster->options->resume)
+        return giga_cluster__fail("cannot resume a load with --durability lazy",
+                                  "--overwrite starts it again");
     giga_model_init(&cluster->model, &plan);
     cluster->model.loaded = plan.count;
     return true;
@@ -211,7 +225,7 @@ chunk_build(const struct giga_cluster *cluster, uint64_t chunk, kiln_client_batc
         const struct giga_name *given = &cluster->names->given[state.given];
         const struct giga_name *family = &cluster->names->family[state.family];
 
-        if (position == begin) {
+        if (position == begin && !is_lazy(cluster)) {
             snprintf(first, sizeof(first), "%" PRIu64, id);
             (void)kiln_client_batch_words(batch, COUNT_OF(expect), expect, NULL);
         }
@@ -241,6 +255,33 @@ chunk_send(struct giga_cluster *cluster, kiln_client_batch *batch, uint64_t chun
     *added_out = status == KILN_OK ? *added_out : 0;
     return status == KILN_OK || status == KILN_CONFLICT ||
            giga_cluster__fail("a transaction failed", NULL);
+}
+
+/* *added_out counts the records of the worker that have committed during this call. */
+static bool
+lazy_flush(struct giga_worker *worker, uint64_t *added_out)
+{
+    uint64_t begin_ns = ftk_clock_ns();
+
+    *added_out = 0;
+    if (kiln_client_loader_flush(worker->loader) != KILN_OK)
+        return giga_cluster__fail("a transaction failed", NULL);
+    giga_histogram_add(&worker->cluster->commits, ftk_clock_ns() - begin_ns);
+    *added_out = worker->unconfirmed;
+    worker->unconfirmed = 0;
+    return true;
+}
+
+static bool
+lazy_send(struct giga_worker *worker, kiln_client_batch *batch, uint64_t chunk, uint64_t *added_out)
+{
+    uint64_t count = chunk_build(worker->cluster, chunk, batch);
+
+    *added_out = 0;
+    if (count > 0 && kiln_client_loader_add(worker->loader, batch) != KILN_OK)
+        return giga_cluster__fail("a transaction failed", NULL);
+    worker->unconfirmed += count;
+    return worker->unconfirmed < LAZY_RECORDS || lazy_flush(worker, added_out);
 }
 
 /* With the mutex held, or without workers. */
@@ -327,21 +368,27 @@ work(void *context)
     struct giga_cluster *cluster = worker->cluster;
     uint64_t round = cluster->txn * cluster->partitions; /* records in a chunk of each partition */
     uint64_t chunks = (cluster->model.plan.count + round - 1) / round * cluster->partitions;
+    uint64_t added;
     kiln_client_batch *batch;
-    bool good = kiln_client_batch_new(&batch) == KILN_OK || giga_cluster__fail("cannot load", NULL);
+    bool good = (kiln_client_batch_new(&batch) == KILN_OK &&
+                 (!is_lazy(cluster) ||
+                  kiln_client_loader_open(cluster->client, NULL, &worker->loader) == KILN_OK)) ||
+                giga_cluster__fail("cannot load", NULL);
 
     ftk_mutex_lock(&cluster->mutex);
     cluster->failed |= !good;
     while (!cluster->failed && cluster->chunk_next < chunks) {
-        uint64_t added, chunk;
+        uint64_t chunk;
 
         if (window_is_full(cluster)) {
             ftk_cond_wait(&cluster->progress, &cluster->mutex);
             continue;
         }
-        chunk = worker->chunk = cluster->chunk_next++;
+        chunk = cluster->chunk_next++;
+        worker->chunk = is_lazy(cluster) ? IDLE : chunk;
         ftk_mutex_unlock(&cluster->mutex);
-        good = chunk_send(cluster, batch, chunk, &added);
+        good = is_lazy(cluster) ? lazy_send(worker, batch, chunk, &added)
+                                : chunk_send(cluster, batch, chunk, &added);
         ftk_mutex_lock(&cluster->mutex);
         worker->chunk = IDLE;
         cluster->failed |= !good;
@@ -350,6 +397,14 @@ work(void *context)
         ftk_cond_broadcast(&cluster->progress);
     }
     ftk_mutex_unlock(&cluster->mutex);
+    if (good && worker->unconfirmed > 0) {
+        good = lazy_flush(worker, &added);
+        ftk_mutex_lock(&cluster->mutex);
+        cluster->failed |= !good;
+        cluster->added += added;
+        ftk_mutex_unlock(&cluster->mutex);
+    }
+    kiln_client_loader_close(worker->loader);
     kiln_client_batch_free(batch);
 }
 
@@ -433,13 +488,13 @@ static bool
 options_fit(const struct giga_options *options)
 {
     static const enum giga_option supported[] = {
-        GIGA_OPT_CLUSTER,  GIGA_OPT_DB,       GIGA_OPT_TXN,           GIGA_OPT_ORDER,
-        GIGA_OPT_IDS,      GIGA_OPT_INDEX,    GIGA_OPT_SEED,          GIGA_OPT_THREADS,
-        GIGA_OPT_VERIFY,   GIGA_OPT_RESUME,   GIGA_OPT_REMOVE,        GIGA_OPT_OVERWRITE,
-        GIGA_OPT_KEEP,     GIGA_OPT_INTERVAL, GIGA_OPT_JSON,          GIGA_OPT_PLAIN,
-        GIGA_OPT_QUIET,    GIGA_OPT_USER,     GIGA_OPT_PASSWORD_FILE, GIGA_OPT_TLS_CA,
-        GIGA_OPT_TLS_CERT, GIGA_OPT_TLS_KEY,  GIGA_OPT_HTML,          GIGA_OPT_PARTITIONS,
-        GIGA_OPT_COPIES};
+        GIGA_OPT_CLUSTER,  GIGA_OPT_DB,        GIGA_OPT_TXN,           GIGA_OPT_ORDER,
+        GIGA_OPT_IDS,      GIGA_OPT_INDEX,     GIGA_OPT_SEED,          GIGA_OPT_THREADS,
+        GIGA_OPT_VERIFY,   GIGA_OPT_RESUME,    GIGA_OPT_REMOVE,        GIGA_OPT_OVERWRITE,
+        GIGA_OPT_KEEP,     GIGA_OPT_INTERVAL,  GIGA_OPT_JSON,          GIGA_OPT_PLAIN,
+        GIGA_OPT_QUIET,    GIGA_OPT_USER,      GIGA_OPT_PASSWORD_FILE, GIGA_OPT_TLS_CA,
+        GIGA_OPT_TLS_CERT, GIGA_OPT_TLS_KEY,   GIGA_OPT_HTML,          GIGA_OPT_PARTITIONS,
+        GIGA_OPT_COPIES,   GIGA_OPT_DURABILITY};
 #define X(id, name, argument, again, help) "--" name,
     static const char *const names[] = {GIGA_OPTIONS(X)};
 #undef X
@@ -451,6 +506,10 @@ options_fit(const struct giga_options *options)
     for (size_t id = 0; id < GIGA_OPT_COUNT; id++)
         if (given[id])
             return giga_cluster__fail(names[id], "not supported with --cluster");
+    if (options->durability == KILN_OS)
+        return giga_cluster__fail("--durability", "with --cluster it is full or lazy");
+    if (options->durability == KILN_LAZY && options->resume)
+        return giga_cluster__fail("--resume", "with --cluster it needs --durability full");
     if (options->txn > TXN_MAX)
         return giga_cluster__fail("--txn", "the limit with --cluster is 20000");
     return options->copies == 0 || options->partitions != 0 ||

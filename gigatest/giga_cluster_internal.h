@@ -20,6 +20,9 @@ struct giga_worker {
     struct giga_cluster *cluster;
     struct ftk_thread thread;
     uint64_t chunk; /* in flight; guarded by the cluster's mutex */
+    /* With --durability lazy. */
+    kiln_client_loader *loader;
+    uint64_t unconfirmed; /* records since its last flush */
 };
 
 struct giga_partition {

@@ -33,12 +33,15 @@ def scaled(options: Options, number: float) -> int:
 
 def row_load(options: Options, table: Table) -> None:
     count = scaled(options, 500_000 * options.seconds)
+
+    def local_rate(writers: int, *more: str) -> float:
+        return gigatest_rate(options, count, writers, "--db", options.dir + "/local", "--cache",
+                             options.cache, "--remove", *more)
+
     with contextlib.ExitStack() as stack:
         kiln = stack.enter_context(Replicated(options))
         peers: dict[str, tuple[float, Callable[[int], float]]] = {
-            "one local database": (0.6, lambda writers: gigatest_rate(
-                options, count, writers, "--db", options.dir + "/local", "--cache", options.cache,
-                "--remove"))}
+            "one local database": (0.6, local_rate)}
         if options.peers:
             seconds = options.seconds * min(1, options.scale)
             postgres = stack.enter_context(Postgres(options))
@@ -52,6 +55,12 @@ def row_load(options: Options, table: Table) -> None:
             for (name, (asked, _)), rates in zip(peers.items(), others):
                 table.add_rates(f"indexed records, {writers} writers", own, name, rates, asked)
             peers.pop("Berkeley DB HA", None)  # it is slow to start, and more writers do not help
+        lazy = ("--durability", "lazy")
+        own, *others = zip(*(
+            [gigatest_rate(options, count, WRITERS[0], *kiln.load_options(), "--remove", *lazy),
+             local_rate(WRITERS[0]), local_rate(WRITERS[0], *lazy)] for _ in range(options.rounds)))
+        for name, rates in zip(("one local database", "a local one without syncs"), others):
+            table.add_rates(f"asynchronous commits, {WRITERS[0]} writers", own, name, rates, None)
 
 
 def row_tls(options: Options, table: Table) -> None:

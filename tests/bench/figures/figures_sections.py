@@ -252,6 +252,9 @@ SECTIONS = {
                for peer, counts in (("one local database", (4, 16, 64)),
                                     ("PostgreSQL", (4, 16, 64)), ("Berkeley DB HA", (4,)))
                for writers in counts},
+            **{f"the same with asynchronous commits, 4 writers; {peer}":
+               versus("asynchronous commits, 4 writers", peer)
+               for peer in ("one local database", "a local one without syncs")},
             "indexed records/s with TLS, 16 writers; without TLS":
                 versus("indexed records with TLS, 16 writers", "without TLS"),
             **{f"commits/s, {writers}; etcd": versus(f"single-record commits, {writers}", "etcd")
