@@ -3,6 +3,7 @@
 #include <dlfcn.h>
 #include <stdio.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "sql/sql_internal.h"
 #include "sql/sql_rank.h"
@@ -233,6 +234,19 @@ engines_are_mixed(void)
            older.dli_fbase != newer.dli_fbase;
 }
 
+/* SQLite notices a fork only when it opens a file, and these connections open none. */
+void
+sql_random_reseed(void)
+{
+    static _Atomic pid_t seeded;
+    pid_t process = getpid();
+
+    if (atomic_load(&seeded) == process)
+        return;
+    sqlite3_randomness(0, NULL);
+    atomic_store(&seeded, process);
+}
+
 kiln_status
 sql_connect(sqlite3 *sqlite, bool owned, kiln_db *db, const kiln_sql_options *options,
             kiln_sql **sql_out)
@@ -246,6 +260,7 @@ sql_connect(sqlite3 *sqlite, bool owned, kiln_db *db, const kiln_sql_options *op
     if (engines_are_mixed())
         return sql_open_fail(KILN_VERSION, "this program contains an earlier libkiln, which the "
                                            "shared libkiln-sql cannot use: link it again");
+    sql_random_reseed();
     sql = sql_alloc(sizeof(*sql));
     if (sql == NULL)
         return sql_open_fail(KILN_NOMEM, "out of memory");

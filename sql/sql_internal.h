@@ -259,6 +259,8 @@ bool sql_look_harder(kiln_sql *sql, const char *text, int offset);
  * *sql_out is not NULL if the connection still refers to the database. */
 kiln_status sql_connect(sqlite3 *sqlite, bool owned, kiln_db *db, const kiln_sql_options *options,
                         kiln_sql **sql_out);
+/* For each new connection: a forked child must not repeat its parent's random() values. */
+void sql_random_reseed(void);
 kiln_status sql_open_fail(kiln_status status, const char *message);
 const char *sql_open_message(void);
 void sql_release(void *sql);

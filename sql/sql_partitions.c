@@ -107,6 +107,7 @@ sql_table_column(const kiln_sql *sql, const char *name, uint32_t index,
 kiln_status
 sql_bare_connect(const char *path, sqlite3 **sqlite_out)
 {
+    sql_random_reseed();
     if (sql_sqlite_open(path, true, sqlite_out) != SQLITE_OK ||
         sqlite3_create_collation(*sqlite_out, SQL_TIME_COLLATION, SQLITE_UTF8, NULL,
                                  sql_time_collate) != SQLITE_OK)

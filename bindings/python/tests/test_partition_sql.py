@@ -203,6 +203,39 @@ class PartitionSql(Case):
             with self.assertRaisesRegex(kiln.ConstraintError, "must equal the record's id"):
                 self.client.transact(batch)
 
+    def test_forked_workers_get_different_random_values(self):
+        def draw(target, text):
+            if target == "extension":
+                with contextlib.closing(sqlite3.connect(":memory:")) as native:
+                    native.enable_load_extension(True)
+                    native.load_extension(PROGRAMS + "../lib/kiln_sqlite")
+                    native.execute("SELECT kiln_attach('directory')")
+                    return native.execute(text).fetchall()[0][0]
+            with kiln.connect(target) as client:
+                return next(client.sql(text))[0]
+
+        with kiln.connect("directory") as directory:
+            directory.create()
+            for client in self.client, directory:
+                client.sql("CREATE TABLE t(n INTEGER)")
+        reads, writes = "SELECT random()", "INSERT INTO t VALUES (random()) RETURNING n"
+        for case in (("directory", reads), ("extension", reads), (self.url, reads),
+                     (self.url, writes)):
+            values = {draw(*case)}
+            for _ in range(2):
+                reader, writer = os.pipe()
+                if (child := os.fork()) == 0:
+                    try:
+                        os.write(writer, b"%d" % draw(*case))
+                    finally:
+                        os._exit(0)
+                os.close(writer)
+                with open(reader) as pipe:
+                    values.add(int(pipe.read()))
+                os.waitpid(child, 0)
+            with self.subTest(case):
+                self.assertEqual(len(values), 3)
+
     def test_new_keys_are_unique(self):
         self.client.sql("CREATE TABLE t(id INTEGER PRIMARY KEY, n);"
                         "CREATE TABLE k(name TEXT PRIMARY KEY, n)")
