@@ -70,6 +70,19 @@ char *sql_table_declaration(const kiln_sql *sql, const char *table);
 bool sql_table_column(const kiln_sql *sql, const char *table, uint32_t index,
                       struct sql_column_info *info_out);
 
+/* ---- sql_keys.c: also for batches in any database.  These report errors as libkiln does ---- */
+
+#define SQL_KEYS_END (UINT64_C(1) << 62)
+static inline bool
+sql_key_is_id(int64_t key)
+{
+    return key > 0 && (uint64_t)key < SQL_KEYS_END;
+}
+
+/* An unused record id, from SQL_KEYS_END on, for an INTEGER PRIMARY KEY that is no id. */
+kiln_status sql_spare_id(kiln_txn *txn, kiln_container container, int64_t key, kiln_record *scratch,
+                         uint64_t *id_out);
+
 /* ---- in the client ---- */
 
 /* The key of kiln_each identifies a row, which SQLite needs to combine the branches of an OR. */

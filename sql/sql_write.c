@@ -25,8 +25,8 @@ sql_row_guard(struct sql_row *row)
 
 /* ---- storing --------------------------------------------------------------------------------- */
 
-/* A positive key is the record's id too, unless another record has that.  Tables of earlier
- * releases never reuse an id, and keep it when the key changes. */
+/* A positive key is the record's id too, unless a program has stored another record there.  Tables
+ * of earlier releases never reuse an id, keep it when the key changes, and have no spare ids. */
 static kiln_status
 id_choose(struct sql_row *row)
 {
@@ -38,7 +38,9 @@ id_choose(struct sql_row *row)
 
     if (row->id == 0 && row->replaced != 0 && (!table->exact_rowid || row->replaced == key))
         row->id = row->replaced;
-    else if (chooses && row->key > 0 && row->key < INT64_MAX / 2) {
+    else if (chooses && table->exact_rowid && table->key_column >= 0 && !sql_key_is_id(row->key))
+        SQL_KILN(sql, sql_spare_id(sql->txn, table->container, row->key, sql->record, &row->id));
+    else if (chooses && sql_key_is_id(row->key)) {
         SQL_KILN(sql, kiln_container_id_last(sql->txn, table->container, &last));
         rc = key > last           ? KILN_NOTFOUND
              : table->exact_rowid ? kiln_record_get(sql->txn, table->container, key, sql->record)

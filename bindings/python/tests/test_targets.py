@@ -138,6 +138,25 @@ class Cases:
             ("DELETE FROM t; SELECT ?", [1]), ("DELETE FROM t WHERE id = 3; SELECT * FROM t", ()),
             ("SELECT * FROM t WHERE t_at = ?", [MOMENT]))
 
+    def test_a_key_without_an_id_displaces_no_other(self):
+        sql = self.client.sql
+        sql("CREATE TABLE wallets(id INTEGER PRIMARY KEY, credit INTEGER DEFAULT 0)")
+        odd = [0, -1, -7]
+        if not self.partitions:  # some of these prefer the same id
+            odd += [-2**63, -2**62, -2**61, 2**62, 2**63 - 1]
+        for key in odd + [1, 2, 4, 5]:
+            sql("INSERT INTO wallets(id) VALUES (?)", [key])
+        sql("UPDATE wallets SET id = -4 WHERE id = 4; UPDATE wallets SET id = 3 WHERE id = -7;"
+            "REPLACE INTO wallets VALUES (0, 0), (5, 0)")
+        for key in 1, 2, 3, 5:
+            self.client.transact(Batch().increment("wallets", key, "credit", key))
+        for key in 4, 6:
+            self.assertRaises(kiln.NotFoundError, self.client.transact,
+                              Batch().increment("wallets", key, "credit", 1))
+        self.assertCountEqual(sql("SELECT * FROM wallets"),
+                              [(key, 0) for key in odd + [-4] if key != -7]
+                              + [(key, key) for key in (1, 2, 3, 5)])
+
     def test_rows_of_several_pages(self):
         text = f"{COUNTING} SELECT i, zeroblob({self.large // 500}) FROM n LIMIT 500"
         self.assertEqual([row.i for row in self.client.sql(text)], list(range(1, 501)))

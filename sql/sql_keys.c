@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/sql_keys.c -- how an INTEGER PRIMARY KEY gives the id of its record.
+ *
+ * A key from 1 to SQL_KEYS_END - 1 is the id itself.  Any other key gets a *spare* id, from
+ * SQL_KEYS_END on, so that it cannot take the id of a later row.
+ */
+#include "sql/sql_internal.h"
+
+kiln_status
+sql_spare_id(kiln_txn *txn, kiln_container container, int64_t key, kiln_record *scratch,
+             uint64_t *id_out)
+{
+    /* A linear congruential generator visits every offset, and leaves no runs of used ids. */
+    for (uint64_t offset = 0 - (uint64_t)key;; offset = offset * 6364136223846793005U + 1) {
+        *id_out = SQL_KEYS_END + offset % (SQL_KEYS_END / 2);
+        kiln_status rc = kiln_record_get(txn, container, *id_out, scratch);
+        if (rc != KILN_OK)
+            return rc == KILN_NOTFOUND ? KILN_OK : rc;
+    }
+}
