@@ -208,6 +208,14 @@ struct batch_stop {
     uint64_t poll_ms;           /* when a batch with a deadline calls it next; 0: not set yet */
 };
 
+/* The INTEGER PRIMARY KEY of the container that was last written (schema_sql.c). */
+struct batch_sql_key {
+    kiln_container container; /* 0: none */
+    uint64_t stamp;           /* of the dictionary at that time */
+    kiln_field field;         /* 0: it has no such key */
+    bool gives_id;            /* false if the table has a partition key instead */
+};
+
 struct batch_step {
     kiln_db *db;
     kiln_txn *txn;
@@ -221,6 +229,7 @@ struct batch_step {
     struct batch_rules rules;
     struct batch_locks locks;
     struct batch_claims claims;
+    struct batch_sql_key sql_key;
     struct ftk_buffer notes; /* for a split, of the batches that have succeeded in `txn` */
     const struct partition_schema *schema; /* if set, fields are looked up here, not in `txn` */
     const char *code;                      /* of the error reply; NULL: the name of the status */

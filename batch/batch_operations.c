@@ -180,7 +180,7 @@ record_place(struct batch_step *step, bool replaces, uint64_t *id_inout)
     if (replaces)
         FTK_TRY(batch__key_keep(step, items, count));
     if (*id_inout == 0)
-        FTK_TRY(kiln_container_id_last(step->txn, step->container, &last));
+        FTK_TRY(batch_sql_id_last(step, &last));
     rc = batch__record_place(step, items, count, last, id_inout);
 out:
     return rc;
@@ -193,9 +193,9 @@ run_add(struct batch_step *step)
     ftk_status rc;
 
     FTK_TRY(record_take(step, step->arguments[1], &id));
-    if (step->rules.count > 0)
-        FTK_TRY(record_place(step, false, &id));
-    FTK_TRY(batch_sql_id_check(step, id, step->records[0]));
+    FTK_TRY(step->rules.count > 0 ? record_place(step, false, &id)
+                                  : batch_sql_id_choose(step, &id));
+    FTK_TRY(batch_sql_key_fill(step, id));
     FTK_TRY(kiln_record_add(step->txn, step->container, step->records[0], &id));
     rc = batch__number_reply(step, batch__claims_note(step, id, true), &id);
 out:
@@ -211,6 +211,7 @@ run_put(struct batch_step *step)
     FTK_TRY(record_take(step, step->arguments[2], NULL));
     if (step->rules.count > 0)
         FTK_TRY(record_place(step, true, &step->id));
+    FTK_TRY(batch_sql_key_fill(step, step->id));
     FTK_TRY(kiln_record_upsert(step->txn, step->container, step->id, step->records[0], &added));
     resp_integer(step->out, added);
 out:
@@ -285,6 +286,8 @@ run_unset(struct batch_step *step)
 
     if (rc == FTK_OK && path.field == step->rules.key)
         rc = batch__key_change_refuse(step);
+    if (rc == FTK_OK && path.field == step->sql_key.field)
+        rc = batch_sql_key_missing();
     return rc != FTK_OK ? rc : patch(step, &edit, 1);
 }
 
@@ -389,7 +392,7 @@ run_load(struct batch_step *step)
     ftk_status rc = FTK_OK;
 
     if (step->rules.count > 0)
-        FTK_TRY(kiln_container_id_last(step->txn, step->container, &last));
+        FTK_TRY(batch_sql_id_last(step, &last));
     for (; reader.left.size > 0; added++) {
         uint64_t id = ftk_reader_varint(&reader), count = ftk_reader_varint(&reader);
         kiln_item *items;
@@ -404,10 +407,12 @@ run_load(struct batch_step *step)
             FTK_TRY(item_decode(&reader, &items[i]));
         if (step->rules.count > 0)
             FTK_TRY(batch__record_place(step, items, count, last, &id));
-        last = id > last ? id : last;
+        if (id > last && (!step->sql_key.gives_id || id < (uint64_t)PARTITION_KEYS_END))
+            last = id;
         kiln_record_clear(step->records[0]);
         FTK_TRY(kiln_record_append(step->records[0], items, count));
-        FTK_TRY(batch_sql_id_check(step, id, step->records[0]));
+        FTK_TRY(batch_sql_id_choose(step, &id));
+        FTK_TRY(batch_sql_key_fill(step, id));
         FTK_TRY(kiln_record_add(step->txn, step->container, step->records[0], &id));
         FTK_TRY(batch__claims_note(step, id, true));
     }
@@ -760,13 +765,18 @@ batch_operation_run(const struct batch_operation *operation, struct batch_step *
         FTK_TRY(batch__number(step->arguments[1], "an id", INT64_MAX, &step->id));
     if (step->rules.count > 0)
         FTK_TRY(batch__rules_check(operation, step));
+    if (changes_record || operation->id == BATCH_OP_ADD || operation->id == BATCH_OP_LOAD)
+        FTK_TRY(batch_sql_key_load(step));
+    /* Without partitions, a program may have stored a row under the id of another key. */
+    if (changes_record && step->rules.count == 0)
+        FTK_TRY(batch_sql_id_check(step));
     if (changes_record)
         FTK_TRY(batch__claims_note(step, step->id, false));
     FTK_TRY(runner_of(operation->id)(step));
     if (changes_record)
         FTK_TRY(batch__claims_note(step, step->id, true));
-    if (operation->scope == BATCH_BY_ID && batch_operation_adds(operation))
-        FTK_TRY(batch_sql_id_check(step, step->id, NULL));
+    if (operation->id == BATCH_OP_PATCH || operation->id == BATCH_OP_INCREMENT)
+        FTK_TRY(batch_sql_id_check(step));
     if (step->out.buffer->size > BATCH_REPLY_MAX)
         rc = batch__too_big();
 out:

@@ -42,9 +42,18 @@ ftk_status batch_sql_schema_define(kiln_txn *txn, const struct partition_schema 
 
 /* Among a partition's rules, the key of a container's number with this bit is its id_field. */
 #define BATCH_SQL_ID_RULE (UINT32_C(1) << 31)
-/* Fail if a record of step->container has a value in that field that does not give its id.  With
- * `record` NULL it reads the stored one, if there is one. */
-ftk_status batch_sql_id_check(struct batch_step *step, uint64_t id, const kiln_record *record);
+/* Set step->sql_key for step->container.  The next four need it, and may use step->records[1]. */
+ftk_status batch_sql_key_load(struct batch_step *step);
+/* The id that a new record's must exceed. */
+ftk_status batch_sql_id_last(struct batch_step *step, uint64_t *last_out);
+/* Without partitions: if *id_inout is 0, set it to the id that step->records[0] needs, if any. */
+ftk_status batch_sql_id_choose(struct batch_step *step, uint64_t *id_inout);
+/* If step->records[0] lacks its INTEGER PRIMARY KEY, set that to `id`.  Then check it.
+ * errors: FTK_CONSTRAINT. */
+ftk_status batch_sql_key_fill(struct batch_step *step, uint64_t id);
+/* Fail if the stored record step->id has a key that does not give that id. */
+ftk_status batch_sql_id_check(struct batch_step *step);
+ftk_status batch_sql_key_missing(void); /* returns FTK_CONSTRAINT */
 
 /* The operations SQLREAD and SQLGUARD; and SQLSCHEMA, if it is sent as a transaction. */
 ftk_status batch_sql_read_run(struct batch_step *step);

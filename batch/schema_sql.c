@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* batch/schema_sql.c -- SQL's part of a partitioned database's schema: the operation SQLSCHEMA, and
- * the texts that each partition stores.  docs/wire.md has the arguments. */
+ * the texts that each partition stores.  docs/wire.md has the arguments.  In any database, it also
+ * keeps a table's INTEGER PRIMARY KEY equal to the record's id. */
 #include <string.h>
 
 #include "batch/batch_internal.h"
 #include "batch/schema_change.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
+#include "kiln_frontend.h"
 #include "sql/sql_partitions.h"
 
 enum { ACTION, CONTAINER, KEY, VALUE }; /* the arguments */
@@ -19,27 +21,115 @@ batch_sql_schema_refuse(struct batch_step *step)
     return FTK_FAIL(FTK_INVALID, "it is a step of the client's SQL on a partitioned database");
 }
 
+/* ---- the INTEGER PRIMARY KEY of a record that a batch writes ---- */
+
+_Static_assert(SQL_KEYS_END == PARTITION_KEYS_END, "the same keys are ids in every database");
+
 ftk_status
-batch_sql_id_check(struct batch_step *step, uint64_t id, const kiln_record *record)
+batch_sql_key_load(struct batch_step *step)
 {
-    kiln_field field = batch__key_of(step, step->container | BATCH_SQL_ID_RULE);
-    kiln_item key, second;
+    struct batch_sql_key key = {.container = step->container, .gives_id = true};
+    bool partitioned = step->rules.count > 0;
+    ftk_status rc;
+
+    FTK_TRY(kiln_dictionary_stamp(step->txn, &key.stamp));
+    if (key.container == step->sql_key.container && key.stamp == step->sql_key.stamp)
+        goto out;
+    key.field = batch__key_of(step, step->container | BATCH_SQL_ID_RULE);
+    if (key.field == 0) {
+        key.gives_id = !partitioned;
+        rc = sql_key_field(step->txn, partitioned ? BATCH_RULES : NULL, key.container, &key.field);
+        FTK_TRY(rc == FTK_NOMEM ? FTK_FAIL(rc, "out of memory for a table's definition") : rc);
+    }
+    key.gives_id &= key.field != 0;
+    step->sql_key = key;
+out:
+    return rc;
+}
+
+ftk_status
+batch_sql_id_last(struct batch_step *step, uint64_t *last_out)
+{
+    return step->sql_key.gives_id
+               ? sql_key_last(step->txn, step->container, step->records[1], last_out)
+               : kiln_container_id_last(step->txn, step->container, last_out);
+}
+
+ftk_status
+batch_sql_id_choose(struct batch_step *step, uint64_t *id_inout)
+{
+    kiln_item key;
     ftk_status rc = FTK_OK;
 
-    if (field == 0)
+    if (*id_inout != 0 || !step->sql_key.gives_id)
         return rc;
-    if (record == NULL) {
-        FTK_TRY(kiln_record_get(step->txn, step->container, id, step->records[1]));
-        record = step->records[1];
+    if (kiln_record_find(step->records[0], step->sql_key.field, 0, &key) != KILN_OK) {
+        rc = batch_sql_id_last(step, id_inout);
+        ++*id_inout;
+    } else if (sql_key_is_id(key.integer)) {
+        *id_inout = (uint64_t)key.integer;
+    } else {
+        rc = sql_spare_id(step->txn, step->container, key.integer, step->records[1], id_inout);
     }
-    FTK_TRY(kiln_record_find(record, field, 0, &key));
-    if (partition_id_of_key(key.integer) != id ||
-        kiln_record_find(record, field, 1, &second) == KILN_OK)
-        rc = FTK_FAIL(FTK_CONSTRAINT, "the table's INTEGER PRIMARY KEY must equal the record's id; "
-                                      "give both, or write the row with SQL");
+    return rc;
+}
+
+static ftk_status
+key_check(const struct batch_step *step, uint64_t id, const kiln_record *record)
+{
+    kiln_item key, second;
+
+    if (!step->sql_key.gives_id ||
+        kiln_record_find(record, step->sql_key.field, 0, &key) != KILN_OK)
+        return FTK_OK;
+    bool fits = step->rules.count > 0 || sql_key_is_id(key.integer)
+                    ? partition_id_of_key(key.integer) == id
+                    : id >= SQL_KEYS_END;
+
+    if (fits && kiln_record_find(record, step->sql_key.field, 1, &second) != KILN_OK)
+        return FTK_OK;
+    return FTK_FAIL(FTK_CONSTRAINT, "the table's INTEGER PRIMARY KEY must equal the record's id; "
+                                    "give both, or write the row with SQL");
+}
+
+ftk_status
+batch_sql_key_missing(void)
+{
+    return FTK_FAIL(FTK_CONSTRAINT, "a row of this table needs its INTEGER PRIMARY KEY; give the "
+                                    "key, or write the row with SQL");
+}
+
+ftk_status
+batch_sql_key_fill(struct batch_step *step, uint64_t id)
+{
+    const kiln_step path = {step->sql_key.field, KILN_EVERY};
+    kiln_item key;
+
+    if (path.field == 0 || kiln_record_find(step->records[0], path.field, 0, &key) == KILN_OK)
+        return key_check(step, id, step->records[0]);
+    if (!step->sql_key.gives_id || id >= SQL_KEYS_END)
+        return batch_sql_key_missing();
+    key = (kiln_item){.field = path.field, .type = KILN_INT, .integer = (int64_t)id};
+    const kiln_edit edit = {
+        .kind = KILN_EDIT_SET, .path_count = 1, .path = &path, .items = &key, .item_count = 1};
+
+    return kiln_record_edit(step->records[0], &edit, 1);
+}
+
+ftk_status
+batch_sql_id_check(struct batch_step *step)
+{
+    ftk_status rc = FTK_OK;
+
+    if (!step->sql_key.gives_id)
+        return rc;
+    FTK_TRY(kiln_record_get(step->txn, step->container, step->id, step->records[1]));
+    rc = key_check(step, step->id, step->records[1]);
 out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
+
+/* ---- the schema ---- */
 
 /* An empty value deletes the text. */
 static ftk_status

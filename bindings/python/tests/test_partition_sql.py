@@ -202,6 +202,9 @@ class PartitionSql(Case):
                       Batch().increment("users", 17, "id", 4)):
             with self.assertRaisesRegex(kiln.ConstraintError, "must equal the record's id"):
                 self.client.transact(batch)
+        with self.assertRaisesRegex(kiln.ConstraintError, "needs its INTEGER PRIMARY KEY"):
+            self.client.add("orders", {"who": 17})
+        self.client.add("orders", {"id": 5, "who": 17})
 
     def test_forked_workers_get_different_random_values(self):
         def draw(target, text):

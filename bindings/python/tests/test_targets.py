@@ -4,10 +4,12 @@
 The oracle is a Database in memory: its sql() and its Container.
 """
 import asyncio
+import contextlib
 import inspect
 import math
 import os
 import pathlib
+import sqlite3
 import subprocess
 import tempfile
 import unittest
@@ -157,6 +159,48 @@ class Cases:
                               [(key, 0) for key in odd + [-4] if key != -7]
                               + [(key, key) for key in (1, 2, 3, 5)])
 
+    def test_a_batch_keeps_a_key_and_its_id_equal(self):
+        client = self.client
+        client.sql("CREATE TABLE folk(id INTEGER PRIMARY KEY, name TEXT)")
+        rows = [(client.add("folk", {"name": "ada"}), "ada")]
+        client.sql("INSERT INTO folk VALUES (0, 'x'), (-1, 'x'), (-2, 'x')")
+        rows += [(client.add("folk", {"id": None, "name": "bob"}), "bob") for _ in range(4)]
+        client.transact(Batch().put("folk", 700, {"name": "eve"}))
+        rows += [(700, "eve")]
+        if not self.partitions:
+            self.assertEqual(client.add("folk", {"id": 900, "name": "dan"}), 900)
+            self.assertGreater(client.add("folk", {"id": -3, "name": "x"}), 2**62)
+            rows += [(900, "dan")]
+        client.transact(Batch().operation("LOAD", "folk", bytes(4)))  # two without ids or fields
+        self.assertEqual(client.sql("DELETE FROM folk WHERE id > 0 AND name IS NULL").changes, 2)
+        for batch in (Batch().put("folk", 800, {"id": 801}), Batch().patch("folk", 700, {"id": 7}),
+                      Batch().increment("folk", 700, "id", 1), Batch().unset("folk", 700, "id"),
+                      Batch().put("folk", 2**62, {"name": "y"})):
+            with self.assertRaisesRegex(kiln.ConstraintError, "INTEGER PRIMARY KEY"):
+                client.transact(batch)
+        self.assertCountEqual(client.sql("SELECT * FROM folk WHERE name <> 'x'"), rows)
+        self.assertLess(max(rows)[0], 1000)
+
+    def test_a_batch_finds_the_key_that_sqlite_finds(self):
+        for number, columns in enumerate([
+            "(n, id integer NOT NULL CONSTRAINT c PRIMARY KEY ASC)", "(n, id INT PRIMARY KEY)",
+            "(n CHECK (n IN (1, 2)), [id] 'INTEGER', CONSTRAINT c PRIMARY KEY (\"ID\" DESC))",
+            "(n, id INTEGER, UNIQUE (n) PRIMARY KEY ((id) COLLATE BINARY))", "(n, id INTEGER)",
+            "(n, id INTEGER PRIMARY KEY DESC)", "(n, id INTEGER, PRIMARY KEY (id, n))",
+            "(n, id INTEGER UNSIGNED PRIMARY KEY)", "(n, id INTEGER(8) PRIMARY KEY)",
+            "(n ANY, id INTEGER PRIMARY KEY) STRICT, WITHOUT ROWID",
+        ]):
+            text = f"CREATE TABLE keyed{number}{columns}"
+            with self.subTest(text), contextlib.closing(sqlite3.connect(":memory:")) as native:
+                native.execute(text)
+                native.execute(f"INSERT OR IGNORE INTO keyed{number}(n) VALUES (1)")
+                has_key = native.execute(f"SELECT id FROM keyed{number}").fetchall() == [(1,)]
+                self.client.sql(text)
+                with contextlib.suppress(kiln.ConstraintError):  # it lacks a partition key
+                    self.client.add(f"keyed{number}", {"n": 1})
+                self.assertEqual(next(self.client.sql(f"SELECT count(id) FROM keyed{number}"))[0],
+                                 has_key)
+
     def test_rows_of_several_pages(self):
         text = f"{COUNTING} SELECT i, zeroblob({self.large // 500}) FROM n LIMIT 500"
         self.assertEqual([row.i for row in self.client.sql(text)], list(range(1, 501)))
@@ -274,6 +318,16 @@ class Attached(Cases, unittest.TestCase):
     @classmethod
     def make_target(cls, name):
         return cls.enterClassContext(kiln.open())
+
+    def test_a_batch_refuses_a_record_whose_key_is_another(self):
+        self.client.sql("CREATE TABLE mixed(id INTEGER PRIMARY KEY AUTOINCREMENT, n INTEGER)")
+        with self.target.write() as txn:
+            self.assertEqual(txn.container("mixed").add({"id": 50, "n": 0}), 1)
+        self.client.sql("INSERT INTO mixed VALUES (1, 0), (60, 0), (0, 0);"
+                        "DELETE FROM mixed WHERE id = 60")
+        for batch in Batch().increment("mixed", 1, "n", 1), Batch().delete("mixed", 1):
+            self.assertRaises(kiln.ConstraintError, self.client.transact, batch)
+        self.assertEqual(self.client.add("mixed", {"n": 0}), 61)
 
 
 class Embedded(Cases, unittest.TestCase):
