@@ -288,7 +288,6 @@ batch_send(struct client_workspace *workspace,
            ftk_status (*build)(struct client_workspace *workspace, struct words *batch),
            bool *is_empty_out)
 {
-    struct ftk_error cause;
     ftk_status rc = rounds_send(workspace, build, is_empty_out);
 
     if (rc == FTK_CONFLICT)
@@ -296,14 +295,7 @@ batch_send(struct client_workspace *workspace,
     if (rc == FTK_TOOBIG)
         return FTK_FAIL(rc, "too many rows or reads for one transaction over partitions: %.160s",
                         ftk_error_last()->text);
-    if (rc != FTK_STATE && !client_map_may_cause(rc))
-        return rc;
-    ftk_error_copy(&cause, rc);
-    FTK_TRY(client_workspace_schema_check(workspace, false));
-    ftk_error_set(&cause);
-    rc = cause.status;
-out:
-    return rc;
+    return client_workspace_failure_check(workspace, rc);
 }
 
 /* One read of one partition was true at an instant, and needs no check. */

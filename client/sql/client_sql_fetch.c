@@ -313,7 +313,6 @@ static ftk_status
 requests_send(struct fetch *fetch, enum sql_need need)
 {
     struct client_workspace *workspace = fetch->workspace;
-    struct ftk_error cause;
     uint32_t round = 0;
     ftk_status rc;
 
@@ -322,13 +321,8 @@ requests_send(struct fetch *fetch, enum sql_need need)
         replies_free(fetch);
         rc = round_send(fetch, need);
     } while (client_workspace_follow(workspace, round++, &rc));
-    if (rc == FTK_OK)
-        goto out;
-    ftk_error_copy(&cause, client_error_unnumber(rc, "operation "));
-    if (rc == FTK_STATE || client_map_may_cause(rc))
-        FTK_TRY(client_workspace_schema_check(workspace, false));
-    ftk_error_set(&cause);
-    rc = cause.status;
+    if (rc != FTK_OK)
+        rc = client_workspace_failure_check(workspace, client_error_unnumber(rc, "operation "));
 out:
     return rc;
 }

@@ -174,6 +174,27 @@ out:
     return rc;
 }
 
+ftk_status
+client_workspace_failure_check(struct client_workspace *workspace, ftk_status status)
+{
+    struct ftk_error cause;
+    ftk_status rc;
+
+    /* SQLGUARD has failed.  No map can confirm that, because its node may lag behind. */
+    if (status == FTK_STATE) {
+        client__map_expire(workspace->reading.call->client);
+        return client_workspace_conflict("the schema");
+    }
+    if (!client_map_may_cause(status))
+        return status;
+    ftk_error_copy(&cause, status);
+    FTK_TRY(client_workspace_schema_check(workspace, false));
+    ftk_error_set(&cause);
+    rc = status;
+out:
+    return rc;
+}
+
 static ftk_status
 texts_store(const struct partition_schema *schema, kiln_txn *txn)
 {

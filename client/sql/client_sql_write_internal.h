@@ -114,6 +114,9 @@ bool client_workspace_follow(struct client_workspace *workspace, uint32_t round,
                              ftk_status *status_inout);
 /* Ask the cluster.  errors: FTK_CONFLICT (the schema has changed; with `fields`, in any way). */
 ftk_status client_workspace_schema_check(struct client_workspace *workspace, bool fields);
+/* A request with SQLGUARD has returned `status`.  Returns FTK_CONFLICT instead if that is due to an
+ * outdated schema. */
+ftk_status client_workspace_failure_check(struct client_workspace *workspace, ftk_status status);
 /* Run the words as a transaction, and release them.  reply_out may be NULL. */
 ftk_status client_workspace_send(struct client_workspace *workspace, struct words *words,
                                  kiln_reply **reply_out);

@@ -3,6 +3,9 @@
 import contextlib
 import os
 import random
+import select
+import socket
+import socketserver
 import sqlite3
 import subprocess
 import tempfile
@@ -81,6 +84,18 @@ def outcome(connection, text, values):
     except sqlite3.Error as error:
         result = type(error), str(error).split(" (")[0].split(":")[0]
     return result, connection.in_transaction
+
+
+class Relay(socketserver.BaseRequestHandler):
+    """Connects a client to server.node.  In replies, it replaces server.swap[0] with [1]."""
+
+    def handle(self):
+        with socket.create_connection(self.server.node) as node, contextlib.suppress(OSError):
+            while data := (source := select.select([node, self.request], [], [])[0][0]).recv(65536):
+                if source is node:
+                    self.request.sendall(data.replace(*self.server.swap))
+                else:
+                    node.sendall(data)
 
 
 class PartitionSql(Case):
@@ -478,6 +493,30 @@ class PartitionSql(Case):
         self.assertEqual(ours.execute("PRAGMA user_version").fetchall(), [(3,)])
         self.client.transact(Batch().operation("DROPCONTAINER", "t"))
         self.assertEqual(ours.execute("SELECT name FROM sqlite_master").fetchall(), [])
+
+    def test_a_schema_change_is_a_conflict_before_the_map_shows_it(self):
+        relay = self.enterContext(socketserver.ThreadingTCPServer(("127.0.0.1", 0), Relay))
+        relay.node, relay.swap, relay.daemon_threads = self.address.split(":"), (b"", b""), True
+        threading.Thread(target=relay.serve_forever, args=[0.01]).start()
+        self.addCleanup(relay.shutdown)
+
+        def map_read():
+            with socket.create_connection(relay.node) as node:
+                node.sendall(b"KILN.DB MAP shop\r\n")
+                return node.recv(65536)
+
+        self.client.sql("CREATE TABLE t(id INTEGER PRIMARY KEY)")
+        for key, text in enumerate(["DELETE FROM t WHERE id = 9", "COMMIT"]):
+            ours = self.connect(f"kiln://127.0.0.1:{relay.server_address[1]}/shop")
+            ours.executescript(f"BEGIN; INSERT INTO t(id) VALUES ({key})")
+            old = map_read()
+            self.client.sql(f"ALTER TABLE t ADD COLUMN c{key}")
+            relay.swap = map_read(), old  # as on a node that lags
+            with self.subTest(text):
+                self.conflicts(ours, text)
+            relay.swap = b"", b""
+            ours.rollback()
+            ours.executescript(f"BEGIN; INSERT INTO t(id) VALUES ({key}); COMMIT")
 
     def test_a_read_sees_the_newest_views_and_columns(self):
         writer, reader = self.connect(), self.connect()
