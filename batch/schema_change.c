@@ -186,7 +186,9 @@ hiding_check(const struct edit *edit, const struct partition_field *shared)
             (void)index_fields_scan(&edit->schema.indexes[i], shared->number, &used);
     if (!used)
         return FTK_OK;
-    return FTK_FAIL(FTK_EXISTS, "container '%.80s' already uses the shared field '%.80s' (%s)",
+    return FTK_FAIL(FTK_EXISTS,
+                    "container '%.50s' already uses the shared field '%.50s' (%s) in an index or "
+                    "as its partition key; drop the index, or choose another name",
                     edit->container->name, shared->name, partition_type_name(shared->type));
 }
 

@@ -563,6 +563,15 @@ class PartitionSql(Case):
             self.client.sql(many.format(900) + "INSERT INTO users(id) SELECT n FROM c").changes,
             900)
 
+    def test_a_stray_field_must_go_before_its_column_is_added(self):
+        self.client.sql("CREATE TABLE t(id INTEGER PRIMARY KEY, name TEXT)")
+        id = self.client.add("t", {"nmae": "ada"})
+        with self.assertRaisesRegex(kiln.ExistsError, "first remove it from the container's rec"):
+            self.client.sql("ALTER TABLE t ADD COLUMN nmae TEXT")
+        self.client.transact(Batch().unset("t", id, "nmae"))
+        self.client.sql("ALTER TABLE t ADD COLUMN nmae TEXT")
+        self.assertEqual(self.rows("SELECT * FROM t"), [(id, None, None)])
+
     def test_the_command_and_the_gateway(self):
         for words, text in [
             ([], SCHEMA), (["INSERT INTO stock VALUES (?, ?, 1.5) RETURNING *", "tea", "3"], None),

@@ -84,7 +84,9 @@ hiding_check(struct records_txn *state, uint32_t container, uint32_t shared)
 
     if (rc != FTK_OK || !used)
         return rc;
-    return FTK_FAIL(FTK_EXISTS, "container '%.80s' already uses the shared field '%.80s' (%s)",
+    return FTK_FAIL(FTK_EXISTS,
+                    "container '%.50s' already uses the shared field '%.50s' (%s); first remove it "
+                    "from the container's records, defaults and indexes",
                     dict_container_of(state->dict, container)->name,
                     dict_field_name(state->dict, shared),
                     dict_type_name(state->dict->types.types[shared]));
