@@ -333,6 +333,9 @@ sql_pragma_route(kiln_sql *sql, char **text_inout, bool *sets_out)
     if (sql_token_is(first, "VACUUM") &&
         sql_token_is(sql_token_names(second, "main") ? sql_token_after(second) : second, "INTO"))
         return sql_fail(sql, KILN_INVALID, "VACUUM INTO is not allowed; use kiln backup or copy");
+    if (sql_token_is(first, "VACUUM") && (sql->options.flags & KILN_SQL_UNTRUSTED) != 0)
+        return sql_fail(sql, KILN_INVALID,
+                        "VACUUM is not allowed in untrusted SQL; kiln reuses free space anyway");
     if (sql_token_is(first, "ANALYZE") && (sql->options.flags & KILN_SQL_UNTRUSTED) != 0) {
         sqlite3_free(*text_inout); /* kiln keeps no statistics, and there is no other table */
         return sql_copy(sql, "PRAGMA writable_schema = OFF", text_inout);

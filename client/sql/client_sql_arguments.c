@@ -84,8 +84,8 @@ count_check(size_t wanted, size_t given)
                         "no value",
                         wanted, given, given + 1);
     if (given > wanted)
-        return FTK_FAIL(FTK_INVALID, "the statement has %zu parameters, but %zu were given", wanted,
-                        given);
+        return FTK_FAIL(FTK_INVALID, "the statement has %zu parameters, but %zu were given%s",
+                        wanted, given, wanted == 0 ? "; write a parameter as ? or :name" : "");
     return FTK_OK;
 }
 

@@ -18,11 +18,18 @@ struct commit {
 };
 
 ftk_status
-client_sql_mixture_refuse(void)
+client_sql_mixture_refuse(const struct client_workspace *workspace)
 {
-    return FTK_FAIL(FTK_UNSUPPORTED, "a transaction on a partitioned database cannot change both "
-                                     "the schema and rows; use two transactions, and delete "
-                                     "the rows that refer to a table before you drop it");
+    const struct workspace_txn *txn = &workspace->txn;
+    const char *remedy = "use two transactions";
+
+    if (txn->defines && txn->changes == 0) /* the definition itself writes rows */
+        remedy = txn->drops ? "first delete the rows of the table, and those that refer to it"
+                            : "create the table, and then fill it in another transaction";
+    return FTK_FAIL(FTK_UNSUPPORTED,
+                    "a transaction on a partitioned database cannot change both the schema and "
+                    "rows; %s",
+                    remedy);
 }
 
 kiln_status
@@ -35,7 +42,7 @@ client_sql_change(void *context, kiln_container container, uint64_t id)
 
     FTK_ASSERT(id != 0);
     if (workspace->txn.defines || workspace->txn.has_defined)
-        return client_sql_mixture_refuse();
+        return client_sql_mixture_refuse(workspace);
     if (++workspace->txn.changes > CHANGES_MAX)
         return FTK_FAIL(FTK_TOOBIG, "a transaction over partitions may write rows %d times",
                         CHANGES_MAX);
@@ -67,7 +74,7 @@ client_sql_may_define(struct client_workspace *workspace)
     ftk_status rc = changes_open(workspace, &cursor);
 
     kiln_cursor_close(cursor);
-    return rc == FTK_OK ? client_sql_mixture_refuse() : rc == FTK_NOTFOUND ? FTK_OK : rc;
+    return rc == FTK_OK ? client_sql_mixture_refuse(workspace) : rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
 /* ---- one record ---- */
@@ -293,7 +300,9 @@ batch_send(struct client_workspace *workspace,
     if (rc == FTK_CONFLICT)
         return client_workspace_conflict("rows that it has read");
     if (rc == FTK_TOOBIG)
-        return FTK_FAIL(rc, "too many rows or reads for one transaction over partitions: %.160s",
+        return FTK_FAIL(rc,
+                        "the transaction is too large for a partitioned database (%.130s); use "
+                        "fewer rows or smaller values",
                         ftk_error_last()->text);
     return client_workspace_failure_check(workspace, rc);
 }

@@ -55,7 +55,8 @@ struct workspace_txn {
     bool has_undone;  /* the commit may not meet a duplicate, so no read is implied */
     bool has_new_keys;
     bool defines;     /* the running statement may change the schema */
-    bool has_defined; /* one has */
+    bool drops;       /* it is a DROP */
+    bool has_defined; /* one has changed the schema */
 };
 
 /* A private database in memory, with the schema of a partitioned one and the records that one
@@ -151,7 +152,8 @@ uint32_t client_sql_partition_of(const struct partition_map *map, const kiln_ite
 
 /* ---- client_sql_commit.c, client_sql_define.c ---- */
 
-ftk_status client_sql_mixture_refuse(void); /* returns FTK_UNSUPPORTED */
+/* Returns FTK_UNSUPPORTED. */
+ftk_status client_sql_mixture_refuse(const struct client_workspace *workspace);
 kiln_status client_sql_change(void *context, kiln_container container, uint64_t id);
 /* errors: FTK_UNSUPPORTED (the transaction has changed rows, so it cannot change the schema). */
 ftk_status client_sql_may_define(struct client_workspace *workspace);

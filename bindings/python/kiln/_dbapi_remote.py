@@ -18,6 +18,9 @@ from ._library import CanceledError, Error, NotFoundError, lib, milliseconds, si
 from ._sql import TOKEN
 
 _TOKEN = re.compile(TOKEN.pattern + r"|\?", TOKEN.flags)
+# A parameter in the style of other drivers, where % cannot be an operator.
+_FORMAT = re.compile(r"(?:[=<>(,]|\b(?:AND|BETWEEN|IN|IS|LIKE|LIMIT|OR|SELECT))\s*%s\b",
+                     re.IGNORECASE)
 _REQUEST_BYTES = 400 << 10  # of the values that executemany() sends at once
 _VALUES_BYTES_MAX, _TEXT_BYTES_MAX = 16 << 20, 1 << 20  # of kiln_client_session_sql
 _PARAMETERS_MAX = 250_000  # as in SQLite
@@ -39,6 +42,13 @@ def _parameter_names(text: str) -> list[str | None]:
             names[count] = token[0]
             seen.add(token[0])
     return [names.get(number) for number in range(1, count + 1)]
+
+
+def _check_format(text: str) -> None:
+    """The values are counted before a node compiles the text, and that would hide this error."""
+    if "%" in text and _FORMAT.search(
+            TOKEN.sub(lambda token: token[0] if token[0].isalpha() else "x", text)):
+        raise failure(c.KILN_INVALID, 'near "%": syntax error')
 
 
 def _size(values: list[Datum]) -> int:
@@ -145,7 +155,8 @@ class RemoteStatement:
     def __init__(self, session: RemoteSession, text: Text) -> None:
         self._session, self._text, self.changes = session, text, 0
         self._reply: dict[str, Any] = {}
-        self.names = _parameter_names(text.encoded.decode())
+        _check_format(source := text.encoded.decode())
+        self.names = _parameter_names(source)
 
     def run(self, values: list[Datum]) -> list[tuple[Value, ...]]:
         self._reply = self._session.request(self._text, values)

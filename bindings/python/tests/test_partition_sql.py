@@ -544,9 +544,11 @@ class PartitionSql(Case):
             ("ALTER TABLE users DROP COLUMN note", "without ADD COLUMN"),
             ("ALTER TABLE users ADD x DEFAULT 1", "has rows"),
             ("ALTER TABLE log ADD x TEXT CONSTRAINT partition_key", "partition key"),
-            ("CREATE TABLE x AS SELECT * FROM users", "both the schema and rows"),
+            ("CREATE TABLE x AS SELECT * FROM users", "and rows; create the table, and then fill"),
+            ("PRAGMA foreign_keys = ON; DROP TABLE users", "and rows; first delete the rows"),
+            ("INSERT INTO log VALUES ('', zeroblob(3e6))", "^the transaction is too large.* 2 MiB"),
             ("CREATE TABLE x(a); DELETE FROM users", "both the schema and rows"),
-            ("DELETE FROM users; CREATE TABLE x(a)", "both the schema and rows"),
+            ("DELETE FROM users; CREATE TABLE x(a)", "and rows; use two transactions$"),
             ("INSERT INTO stock(rowid, sku) VALUES (1, 'a')", "omit the rowid"),
             ("INSERT INTO users(id) VALUES (1 << 62)", "between -2"),
             (many.format(1001) + "INSERT INTO users(id) SELECT n FROM c", "1000 operations"),
@@ -557,6 +559,12 @@ class PartitionSql(Case):
                 self.client.sql(text)
         self.assertEqual(self.rows("SELECT * FROM sqlite_master"), before)
         self.assertEqual(self.rows("SELECT id FROM users ORDER BY id"), [(1,), (2,)])
+        for text, values, message in [("VACUUM", [], "^VACUUM is not allowed"),
+                                      ("DELETE FROM users WHERE id=%s", [1], '"%": syntax error'),
+                                      ("SELECT '=%s', 5 %?", [1, 2], "number of bindings")]:
+            with self.subTest(text), self.assertRaisesRegex(sqlite3.Error, message):
+                self.connect().execute(text, values)
+        self.assertRaisesRegex(kiln.InvalidError, r"as \? or :name", self.rows, "SELECT %s", 1)
         with self.assertRaisesRegex(sqlite3.OperationalError, "read-only"):
             self.connect(self.url + "?mode=ro").execute("DELETE FROM users")
         self.assertEqual(
