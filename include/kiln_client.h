@@ -260,7 +260,7 @@ KILN_API kiln_status kiln_client_sql(kiln_client *client, const char *text,
  *
  * With KILN_CLIENT_WRITE the statement may write, and has committed when the call returns.  A text
  * without parameters may then have several statements.  They are one transaction, and the rows are
- * those of the last.
+ * those of the last.  With parameters, only pragmas may precede the statement.
  *
  * errors: KILN_READONLY (it writes without KILN_CLIENT_WRITE),
  * KILN_INVALID (it is malformed, empty or not alone; a value is missing or extra), KILN_STATE

@@ -264,6 +264,20 @@ out:
     return rc;
 }
 
+/* Is every statement before the last a PRAGMA?  It lasts for one call, so it cannot be sent apart. */
+static bool
+has_only_pragmas_first(const char *text)
+{
+    size_t used, next;
+
+    for (; kiln_sql_classify(text, &used) != KILN_SQL_EMPTY &&
+           kiln_sql_classify(text + used, &next) != KILN_SQL_EMPTY;
+         text += used)
+        if (!sql_token_is(sql_token_at(text), "PRAGMA"))
+            return false;
+    return true;
+}
+
 static ftk_status
 statements_check(const char *text, const kiln_client_call *options, size_t count)
 {
@@ -279,7 +293,7 @@ statements_check(const char *text, const kiln_client_call *options, size_t count
                         "a client's SQL only reads, unless the call has KILN_CLIENT_WRITE");
     if (!may_write && !is_alone)
         return FTK_FAIL(FTK_INVALID, "the text must have exactly one statement");
-    if (count > 0 && !is_alone)
+    if (count > 0 && !is_alone && !has_only_pragmas_first(text))
         return FTK_FAIL(FTK_INVALID, "a text with parameters must be one statement");
     return FTK_OK;
 }

@@ -201,6 +201,16 @@ class Cases:
                 self.assertEqual(next(self.client.sql(f"SELECT count(id) FROM keyed{number}"))[0],
                                  has_key)
 
+    def test_pragmas_may_precede_a_statement_with_parameters(self):
+        sql, enforce = self.client.sql, "PRAGMA foreign_keys = ON; "
+        sql("CREATE TABLE parents(id INTEGER PRIMARY KEY); CREATE TABLE kids(p REFERENCES parents)")
+        sql("INSERT INTO parents VALUES (1), (2); INSERT INTO kids VALUES (1)")
+        with self.assertRaisesRegex(kiln.ConstraintError, "FOREIGN KEY"):
+            sql(enforce + "DELETE FROM parents WHERE id = ?", [1])
+        self.assertEqual(sql(enforce + "DELETE FROM parents WHERE id = :n", {"n": 2}).changes, 1)
+        self.assertEqual(list(sql(enforce + "SELECT * FROM parents WHERE id = ?", [1])), [(1,)])
+        self.assertRaises(kiln.InvalidError, sql, enforce + "SELECT 1; SELECT ?", [1])
+
     def test_rows_of_several_pages(self):
         text = f"{COUNTING} SELECT i, zeroblob({self.large // 500}) FROM n LIMIT 500"
         self.assertEqual([row.i for row in self.client.sql(text)], list(range(1, 501)))
