@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "ftk/clock.h"
+#include "protocol/resp/resp_code.h"
 #include "utils/cluster/kiln_cluster_job.h"
 #include "utils/cluster/kiln_plan.h"
 
@@ -275,16 +276,23 @@ utils_cluster_add(const struct utils_call *call)
 
 /* ---- split ---- */
 
+/* `name` is a database, or one of its partitions. */
+static bool
+names_database(const char *name, const char *database)
+{
+    size_t size = strcspn(name, ".");
+
+    return strlen(database) == size && memcmp(database, name, size) == 0;
+}
+
 /* All zero if the plan has none, as after a drop. */
 static const struct utils_plan_split *
 split_find(const struct utils_plan *plan, const char *name)
 {
     static const struct utils_plan_split none;
-    size_t size = strcspn(name, ".");
 
     for (size_t i = 0; i < plan->split_count; i++) {
-        if (strlen(plan->splits[i].database) == size &&
-            memcmp(plan->splits[i].database, name, size) == 0)
+        if (names_database(name, plan->splits[i].database))
             return &plan->splits[i];
     }
     return &none;
@@ -318,19 +326,50 @@ splits_await(struct utils_job *job, struct utils_plan *plan)
     return result;
 }
 
+/* Print the nodes, and what the plan has about one database. */
+static void
+outcome_print(const struct utils_plan *plan, const char *name)
+{
+    struct utils_plan_split split = *split_find(plan, name);
+    struct utils_plan own = {
+        .node_count = plan->node_count, .nodes = plan->nodes, .split_count = 1, .splits = &split};
+
+    for (size_t i = 0; i < plan->database_count; i++) {
+        if (names_database(name, plan->databases[i].name)) {
+            own.databases = &plan->databases[i];
+            own.database_count = 1;
+        }
+    }
+    utils_plan_print(&own, 0);
+    if (plan->move_count > 0)
+        printf("copies still to move between nodes: %zu; kiln cluster status lists them\n",
+               plan->move_count);
+}
+
+static bool
+is_not_found(const kiln_reply *reply)
+{
+    return reply != NULL && reply->type == KILN_REPLY_ERROR &&
+           resp_code_is((struct ftk_span){(const uint8_t *)reply->data, reply->size}, "NOTFOUND");
+}
+
 /* A request that may have been stored is not repeated, because it would split the half again. */
 static int
 split_run(struct utils_job *job, struct request request, bool splits)
 {
+    const char *name = job->call->arguments[1];
     struct utils_plan plan = {0};
     int result = utils_job_ask(job, !splits, request.words);
 
+    if (result != UTILS_OK && is_not_found(job->remote.channel.reply) && strchr(name, '.') == NULL)
+        utils_complain(job->call, "a database without partitions cannot be split; create one with "
+                                  "--partitions, and copy the data with kiln export and import");
     if (result == UTILS_OK && utils_plan_parse(job->remote.channel.reply, &plan) != FTK_OK)
         result = utils_complain(job->call, "%s", ftk_error_last()->text);
     if (result == UTILS_OK && splits && !utils_given(job->call, UTILS_BACKGROUND))
         result = splits_await(job, &plan);
     if (result == UTILS_OK)
-        utils_plan_print(&plan, 0);
+        outcome_print(&plan, name);
     utils_plan_release(&plan);
     return result;
 }

@@ -580,6 +580,18 @@ class PartitionSql(Case):
         self.client.sql("ALTER TABLE t ADD COLUMN nmae TEXT")
         self.assertEqual(self.rows("SELECT * FROM t"), [(id, None, None)])
 
+    def test_a_split_reports_only_its_database(self):
+        for name, partitions in ("other", 1), ("whole", 0):
+            client = self.enterContext(kiln.connect(f"kiln://{self.address}/{name}", timeout=120))
+            client.create(partitions, partitions)
+            self.addCleanup(client.drop)
+        status, output = self.kiln("cluster", "split", self.address, "other.0")
+        self.assertIn("database other: 2 partitions", output)
+        self.assertNotIn("shop", output)
+        status, output = self.kiln("cluster", "split", self.address, "whole")
+        self.assertEqual(status, 1)
+        self.assertIn("a database without partitions cannot be split", output)
+
     def test_the_command_and_the_gateway(self):
         for words, text in [
             ([], SCHEMA), (["INSERT INTO stock VALUES (?, ?, 1.5) RETURNING *", "tea", "3"], None),
