@@ -242,6 +242,8 @@ kiln_status sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statemen
 kiln_status sql_prepare_owned(kiln_sql *sql, char *text, sqlite3_stmt **statement_out);
 /* Makes the comparisons of instants use their collation.  *text_out is NULL if nothing changes. */
 kiln_status sql_instants_correct(kiln_sql *sql, const char *text, char **text_out);
+/* The same for tables whose columns are set already.  It does not use the database. */
+kiln_status sql_instants_collate(kiln_sql *sql, const char *text, char **text_out);
 
 /* ---- sql_names.c ----------------------------------------------------------------------------- */
 

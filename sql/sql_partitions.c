@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/sql_partitions.c -- tables with imposed columns; sessions without a database. */
+#include <assert.h>
+
 #include "sql/sql_internal.h"
 
 static kiln_status
@@ -134,4 +136,78 @@ sql_bare_guard(sqlite3 *sqlite, const kiln_sql_options *options, kiln_sql **sql_
     sql->options.flags = KILN_SQL_UNTRUSTED | KILN_SQL_READONLY;
     sql->running = true;
     return sql_guard(sql);
+}
+
+/* ---- instants in a session without a database ---- */
+
+/* Describe the columns as the session's tables, sorted by name as sql_table_find needs them.
+ * Each array has room for `count` elements, and the names are borrowed. */
+static void
+bare_tables_set(kiln_sql *sql, const struct sql_bare_column *given, size_t count,
+                struct sql_table *table, struct sql_column *columns)
+{
+    for (size_t first = 0, end = 0; first < count; first = end, table++) {
+        size_t at = sql->table_count++;
+
+        for (; end < count && given[end].table == given[first].table; end++)
+            columns[end] = (struct sql_column){.name = (char *)(uintptr_t)given[end].name,
+                                               .type = given[end].is_instant ? KILN_DATETIME : 0};
+        *table = (struct sql_table){.name = (char *)(uintptr_t)given[first].table,
+                                    .columns = columns + first,
+                                    .column_count = (uint32_t)(end - first)};
+        for (; at > 0 && sqlite3_stricmp(sql->tables[at - 1]->name, table->name) > 0; at--)
+            sql->tables[at] = sql->tables[at - 1];
+        sql->tables[at] = table;
+    }
+}
+
+static kiln_status
+bare_view_correct(kiln_sql *sql, const char *text)
+{
+    struct sql_token name = sql_token_after(sql_token_after(sql_token_at(text)));
+    char *corrected = NULL, *drop = NULL;
+    sqlite3_stmt *statement = NULL;
+    kiln_status rc = sql_instants_collate(sql, text, &corrected);
+
+    if (rc != KILN_OK || corrected == NULL)
+        return rc;
+    sql->internal = true;
+    drop = sqlite3_mprintf("DROP VIEW %.*s", (int)name.size, name.text);
+    SQL_TRY(drop != NULL ? sql_run(sql, sql->sqlite, drop) : sql_no_memory(sql));
+    SQL_TRY(sql_sqlite(sql, sql->sqlite,
+                       sqlite3_prepare_v2(sql->sqlite, corrected, -1, &statement, NULL)));
+    rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(statement));
+out:
+    sql->internal = false;
+    sqlite3_finalize(statement);
+    sqlite3_free(drop);
+    sqlite3_free(corrected);
+    return rc;
+}
+
+kiln_status
+sql_bare_instants_correct(kiln_sql *sql, const struct sql_bare_column *columns, size_t count,
+                          kiln_slice views, const char *text, char **text_out)
+{
+    const char *view = views.data;
+    struct sql_table *tables = sql_alloc(count * sizeof(*tables));
+    struct sql_column *described = sql_alloc(count * sizeof(*described));
+    kiln_status rc = KILN_OK;
+
+    assert(sql->db == NULL && sql->table_count == 0 && count > 0);
+    *text_out = NULL;
+    sql->tables = sql_alloc(count * sizeof(void *));
+    if (tables == NULL || described == NULL || sql->tables == NULL)
+        SQL_TRY(sql_no_memory(sql));
+    bare_tables_set(sql, columns, count, tables, described);
+    for (size_t at = 0; at < views.size; at += strlen(view + at) + 1)
+        SQL_TRY(bare_view_correct(sql, view + at));
+    rc = sql_instants_collate(sql, text, text_out);
+out:
+    sqlite3_free((void *)sql->tables);
+    sql->tables = NULL;
+    sql->table_count = 0;
+    sqlite3_free(described);
+    sqlite3_free(tables);
+    return rc;
 }

@@ -110,6 +110,21 @@ kiln_status sql_bare_connect(const char *path, sqlite3 **sqlite_out);
  * callback apply.  The session serves only sql_sqlite and kiln_sql_error.  Free it with
  * sqlite3_free after the connection is closed, also after an error.  errors: KILN_NOMEM. */
 kiln_status sql_bare_guard(sqlite3 *sqlite, const kiln_sql_options *options, kiln_sql **sql_out);
+
+struct sql_bare_column {
+    const char *table, *name; /* the columns of a table are adjacent, and share its pointer */
+    bool is_instant;
+};
+
+/*
+ * Make the instants among these columns compare as they do in a session with a database.
+ * `views` has the connection's CREATE VIEW statements, each with a zero byte, and the views that
+ * need it are created again.  *text_out is the corrected `text`, to be freed with sqlite3_free, or
+ * NULL if that needs no change.
+ */
+kiln_status sql_bare_instants_correct(kiln_sql *sql, const struct sql_bare_column *columns,
+                                      size_t count, kiln_slice views, const char *text,
+                                      char **text_out);
 /* errors: KILN_INVALID (the statement is a PRAGMA that would not see kiln's tables). */
 kiln_status sql_pragma_check(kiln_sql *sql, const char *text);
 

@@ -381,6 +381,17 @@ out:
     return rewrite_finish(&rewrite, rc, text_out);
 }
 
+kiln_status
+sql_instants_collate(kiln_sql *sql, const char *text, char **text_out)
+{
+    struct rewrite rewrite = {.sql = sql, .text = text};
+    kiln_status rc = sql_sources_find(sql, text, &rewrite.sources);
+
+    if (rc == KILN_OK)
+        instants_collate(&rewrite);
+    return rewrite_finish(&rewrite, rc, text_out);
+}
+
 static kiln_status
 joins_correct(kiln_sql *sql, const char *text, char **text_out)
 {

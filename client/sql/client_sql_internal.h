@@ -77,9 +77,10 @@ struct client_sql {
     kiln_sql *session;
     sqlite3 *scratch; /* for the rows of inner loops; opened on demand */
     char *text;
-    struct ftk_buffer values;       /* of the parameters, encoded */
-    sqlite3_stmt *original;         /* it gives the names of the columns and parameters */
-    sqlite3_stmt *running;          /* the same, or the split's final statement */
+    char *corrected;          /* `text` with the collation of instants; NULL: it is the same */
+    struct ftk_buffer values; /* of the parameters, encoded */
+    sqlite3_stmt *original;   /* it gives the names of the columns and parameters */
+    sqlite3_stmt *running;    /* the same, the corrected one, or the split's final one */
     struct partition_schema schema; /* without partitions, it has only names */
     kiln_reply *listing;            /* the reply to SCHEMA, which then owns those */
     char wanted[SQL_NAME_BYTES];    /* a table that SQLite has asked for; or empty */

@@ -135,7 +135,9 @@ static ftk_status
 tokens_read(struct select *select, struct ftk_buffer *array)
 {
     uint32_t highest = 0, count = 0, open = 0; /* the innermost "(", plus 1 */
-    struct token token = {.text = sql_token_at(select->sql->text)};
+    const struct client_sql *sql = select->sql;
+    struct token token = {.text =
+                              sql_token_at(sql->corrected != NULL ? sql->corrected : sql->text)};
 
     for (; token.text.kind != SQL_END;
          token = (struct token){.text = sql_token_after(token.text)}) {

@@ -55,6 +55,8 @@ statements_drop(struct client_sql *sql)
         sqlite3_finalize(sql->running);
     sqlite3_finalize(sql->original);
     sql->running = sql->original = NULL;
+    sqlite3_free(sql->corrected);
+    sql->corrected = NULL;
 }
 
 /* A node's message for the same error may continue with the nearest name. */
@@ -230,12 +232,41 @@ values_take(struct client_sql *sql, struct ftk_reader *values)
     return ftk_buffer_status(&sql->values);
 }
 
+/* Set sql->corrected, and correct the views. */
+static ftk_status
+instants_correct(struct client_sql *sql)
+{
+    struct ftk_buffer columns = {0};
+    bool any = false;
+    ftk_status rc;
+
+    for (const struct remote_table *table = sql->tables; table != NULL; table = table->next) {
+        for (uint32_t i = 0; i < table->column_count; i++) {
+            const struct sql_bare_column column = {table->name, table->columns[i].name,
+                                                   table->columns[i].type == KILN_DATETIME};
+
+            any |= column.is_instant;
+            ftk_buffer_add(&columns, &column, sizeof(column));
+        }
+    }
+    if ((rc = ftk_buffer_status(&columns)) == FTK_OK && any)
+        rc = client_sql_status(
+            sql->reading, sql->session,
+            sql_bare_instants_correct(sql->session, (const void *)columns.bytes,
+                                      columns.size / sizeof(struct sql_bare_column),
+                                      (kiln_slice){sql->views.bytes, sql->views.size}, sql->text,
+                                      &sql->corrected));
+    ftk_buffer_release(&columns);
+    return rc;
+}
+
 /* Set sql->running.  The table is declared again, for the hidden columns of the aggregates. */
 static ftk_status
 running_compile(struct client_sql *sql, bool fully)
 {
     ftk_status rc;
 
+    FTK_TRY(instants_correct(sql));
     /* A partial aggregate would lose the collation of its column. */
     FTK_TRY(client_sql_split(sql, fully && (sql->tables == NULL || !sql->tables->collated)));
     if (sql->split.partial_count > 0)
@@ -249,7 +280,10 @@ running_compile(struct client_sql *sql, bool fully)
         FTK_TRY(client_sql_table_register(sql->tables));
     client_sql_split_clear(&sql->split);
     sql->running = sql->original;
-    rc = checked(sql, client_sql_bind(sql->original, ftk_buffer_span(&sql->values)));
+    if (sql->corrected != NULL)
+        FTK_TRY(
+            checked(sql, sqlite3_prepare_v2(sql->sqlite, sql->corrected, -1, &sql->running, NULL)));
+    rc = checked(sql, client_sql_bind(sql->running, ftk_buffer_span(&sql->values)));
 out:
     return rc;
 }

@@ -140,6 +140,15 @@ class Cases:
             ("DELETE FROM t; SELECT ?", [1]), ("DELETE FROM t WHERE id = 3; SELECT * FROM t", ()),
             ("SELECT * FROM t WHERE t_at = ?", [MOMENT]))
 
+    def test_instants_compare_as_instants_in_functions_and_views(self):
+        sql = self.client.sql
+        sql("CREATE TABLE visits(id INTEGER PRIMARY KEY, at INSTANT);"
+            "CREATE VIEW latest AS SELECT max(at) = '2021' AS is_new_year FROM visits")
+        sql("INSERT INTO visits VALUES (1, '2020-05-01'), (2, '2021-01-01T00:00:00Z')")
+        for text in ("SELECT max(at) = '2021' FROM visits", "SELECT * FROM latest",
+                     "SELECT count(*) FROM visits a, visits b WHERE '2021' = min(a.at, b.at)"):
+            self.assertEqual([tuple(row) for row in sql(text)], [(1,)], text)
+
     def test_a_key_without_an_id_displaces_no_other(self):
         sql = self.client.sql
         sql("CREATE TABLE wallets(id INTEGER PRIMARY KEY, credit INTEGER DEFAULT 0)")
