@@ -30,7 +30,7 @@ request_try(const uint8_t *data, size_t size)
         require(rc != FTK_OK || size < CONTROL_REQUEST_MAX); /* there is room for what must come */
         return;
     }
-    require(request.code <= CONTROL_GET && size <= CONTROL_REQUEST_MAX);
+    require(request.code <= CONTROL_LAST && size <= CONTROL_REQUEST_MAX);
     if (request.code == CONTROL_GET) {
         require(CONTROL_BODY + strlen(request.collection) + 1 + request.key.size == size);
         require((const uint8_t *)request.key.data + request.key.size == data + size);

@@ -19,7 +19,10 @@ WARY_SECONDS = 5  # ten election timeouts
 
 def copy(node: int, name: str) -> dict[str, int]:
     with contextlib.suppress(OSError):
-        words = Client(ADDRESSES[node]).ask("KILN.CLUSTER", "COPY", name).decode().split()[1:]
+        reply = Client(ADDRESSES[node]).ask("KILN.CLUSTER", "COPY", name)
+        if str(reply).startswith("-NOTFOUND"):  # the node does not have that catalog yet
+            return {}
+        words = reply.decode().split()[1:]
         return {word.split("=")[0]: int(word.split("=")[1]) for word in words}
     return {}
 

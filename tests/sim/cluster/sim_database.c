@@ -211,7 +211,7 @@ sim_database_shrink(struct sim_host *host)
     kiln_db *db = host->databases != NULL ? sim_database_replica(host) : NULL;
     ftk_status rc;
 
-    if (db == NULL || db->queue_busy || host->tear_in > 0)
+    if (db == NULL || db->queue_busy || atomic_load(&db->compacting) || host->tear_in > 0)
         return;
     rc = kiln_compact(db, NULL, NULL);
     (void)sim_database_check(host, rc == FTK_IN_DOUBT ? FTK_OK : rc, "a compaction");

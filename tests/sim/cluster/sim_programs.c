@@ -392,7 +392,8 @@ act_maintain(struct sim_program *program)
     if (!sim_chance(program->sim, 8))
         return kiln_checkpoint(db);
     FTK_TRY(writer_lock_check(program));
-    rc = kiln_compact(db, NULL, NULL);
+    if (!atomic_load(&db->compacting)) /* that one runs the simulator while it waits */
+        rc = kiln_compact(db, NULL, NULL);
 out:
     return rc;
 }
