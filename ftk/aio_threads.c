@@ -111,6 +111,10 @@ pool_grow(struct aio_threads *aio)
 static bool
 cached_read_try(struct ftk_io *io)
 {
+#ifndef RWF_NOWAIT /* as in older versions of musl */
+    (void)io;
+    return false;
+#else
     const struct native_file *file = ftk__native_file(io->file);
     ftk_status rc;
 
@@ -121,6 +125,7 @@ cached_read_try(struct ftk_io *io)
     rc = ftk__io_check(io);
     ftk__io_complete(io, rc);
     return true;
+#endif
 }
 
 static void

@@ -43,11 +43,11 @@ bool server__partition_admit(struct command *command, const struct layout_databa
 
 /* ---- server_restore.c ---- */
 
-enum restore_revision { /* of the schema state */
-                        RESTORE_COPYING =
-                            1, /* the schema has no indexes, and the partitions accept streams */
-                        RESTORE_INDEXING,
-                        RESTORE_DONE,
+/* The revisions of the schema state. */
+enum restore_revision {
+    RESTORE_COPYING = 1, /* the schema has no indexes, and the partitions accept streams */
+    RESTORE_INDEXING,
+    RESTORE_DONE,
 };
 
 void server__restore_create(struct command *command);

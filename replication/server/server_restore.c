@@ -184,7 +184,8 @@ commit_advance(struct command *command, const struct layout_database *database,
         return;
     }
     if (!lagging && server__change_may_ask(command)) {
-        rc = state_write(command->arguments[4].bytes, state->revision + 1, &next);
+        rc = state_write(command->arguments[4].bytes, (enum restore_revision)(state->revision + 1),
+                         &next);
         if (rc == FTK_OK)
             rc = node_schema_swap(node, database->id, database->schema_version,
                                   ftk_buffer_span(&next));

@@ -37,7 +37,8 @@ check() {
 }
 
 check library clang "${clang[@]}" || fault "clang does not accept the library"
-check programs clang "${clang[@]}" || fault "clang does not accept the programs"
+check programs clang "${clang[@]}" -include utils/base/kiln_streams.h ||
+    fault "clang does not accept the programs"
 
 # Only headers that do not belong to glibc.
 arch=$(gcc -print-multiarch)
@@ -45,7 +46,7 @@ mkdir "$work/include" "$work/obj"
 for name in libaio.h xxhash.h utf8proc.h zlib.h zconf.h zstd.h zstd_errors.h zdict.h \
     linux asm-generic "$arch/asm" uv.h uv jansson.h \
     jansson_config.h hiredis curses.h ncurses.h ncurses_dll.h unctrl.h term.h histedit.h editline \
-    jemalloc microhttpd.h; do
+    jemalloc microhttpd.h sqlite3.h sqlite3ext.h; do
     ln -s "/usr/include/$name" "$work/include/"
 done
 cp -rs /usr/include/openssl "/usr/include/$arch/openssl" "$work/include/"

@@ -237,7 +237,8 @@ item_head_read(struct import *import)
         field = all[head / 2 - 1];
     if (head % 2 != 0)
         field.type = KILN_MARK;
-    else if (field.type == KILN_ANY && (field.type = number_read(import, KILN_GROUP)) == 0)
+    else if (field.type == KILN_ANY &&
+             (field.type = (kiln_type)number_read(import, KILN_GROUP)) == 0)
         (void)utils_frames_malformed(&import->frames, "a value has no type");
     return field;
 }
