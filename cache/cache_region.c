@@ -9,17 +9,25 @@
 #include "ftk/area.h"
 #include "ftk/mem.h"
 
+/*
+ * The bounds need no ordering of their own.  A thread obtains an address in the area only through
+ * a later release by the caller, and cache_contains reads the bounds relaxed.  They must not be
+ * scheduling points either, because whether a bound moves depends on where the kernel put the area.
+ */
 void
 cache__area_publish(struct cache__area *area)
 {
     struct cache_fast *fast = &area->cache->fast;
     uintptr_t from = (uintptr_t)area->base, to = from + area->bytes;
-    uintptr_t low = atomic_load(&fast->low), high = atomic_load(&fast->high);
+    uintptr_t low = atomic_load_explicit(&fast->low, memory_order_relaxed);
+    uintptr_t high = atomic_load_explicit(&fast->high, memory_order_relaxed);
 
     ftk_area_set_owner(area->base, area->bytes, area);
-    while (from < low && !atomic_compare_exchange_weak(&fast->low, &low, from))
+    while (from < low && !atomic_compare_exchange_weak_explicit(
+                             &fast->low, &low, from, memory_order_relaxed, memory_order_relaxed))
         ;
-    while (to > high && !atomic_compare_exchange_weak(&fast->high, &high, to))
+    while (to > high && !atomic_compare_exchange_weak_explicit(
+                            &fast->high, &high, to, memory_order_relaxed, memory_order_relaxed))
         ;
 }
 
