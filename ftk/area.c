@@ -4,6 +4,9 @@
  *
  * The map is a radix tree of two levels with one entry per FTK_AREA_UNIT.  Its leaves are created
  * when an area is reserved and are never freed, so a lookup needs no lock.
+ *
+ * The path through this file depends on the addresses that the kernel picks and on the leaves that
+ * exist already.  Its atomic operations are therefore not scheduling points (mk/build.mk).
  */
 #include "ftk/area.h"
 

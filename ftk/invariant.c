@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ftk/invariant.c -- the list of the invariant functions that were run.  It only grows. */
+/*
+ * ftk/invariant.c -- the list of the invariant functions that were run.  It only grows.
+ *
+ * A function joins the list once per process, in whichever schedule runs it first.  The atomic
+ * operations of this file are therefore not scheduling points (mk/build.mk).
+ */
 #include "ftk/invariant.h"
 
 #include <string.h>

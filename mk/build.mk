@@ -84,6 +84,9 @@ $(BUILD)/obj/gigatest/giga_machine.o: POINTS := -DGIGA_COMMIT='"$(COMMIT)"'
 ifdef SCHEDULE
 $(LIB_OBJ): POINTS := $(SCHEDULE_POINTS)
 $(SUPPORT_OBJ): POINTS := -DFTK_SCHEDULE_QUIET=1
+# The atomic operations of these files are not steps.  Their number depends on addresses or on
+# earlier schedules of the process, so the seed does not determine it.
+$(BUILD)/obj/ftk/area.o $(BUILD)/obj/ftk/invariant.o: POINTS := -DFTK_SCHEDULE_QUIET=1
 endif
 
 $(UTILS_OBJ): POINTS := -include utils/base/kiln_streams.h

@@ -172,7 +172,7 @@ one(uint64_t seed, enum ftk_schedule_kind kind, uint64_t steps_expected)
 struct plan {
     uint64_t first, count, seconds;
     enum ftk_schedule_kind kind;
-    bool trace, twice;
+    bool trace, twice, sums;
 };
 
 static uint64_t
@@ -206,10 +206,12 @@ plan_parse(int argc, char **argv)
             plan.trace = true;
         } else if (strcmp(argv[i], "--twice") == 0) {
             plan.twice = true;
+        } else if (strcmp(argv[i], "--sums") == 0) {
+            plan.sums = true;
         } else {
             fprintf(stderr,
                     "usage: %s [--seed N] [--first N] [--count N] [--seconds N] [--kind N] "
-                    "[--trace] [--twice]\n",
+                    "[--trace] [--twice] [--sums]\n",
                     argv[0]);
             exit(2);
         }
@@ -259,6 +261,9 @@ schedule_main(const struct schedule_world *world, int argc, char **argv)
         result = one(plan.first + i, plan.kind, expected);
         if (plan.twice && one(plan.first + i, plan.kind, expected).trace_sum != result.trace_sum)
             schedule_fail(__FILE__, __LINE__, "the same seed, and not the same schedule");
+        if (plan.sums)
+            printf("seed %" PRIu64 " has checksum %016" PRIx64 "\n", plan.first + i,
+                   result.trace_sum);
         steps += result.steps;
         switches += result.switches;
         now.done++;

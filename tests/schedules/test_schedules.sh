@@ -20,7 +20,16 @@ printf '%s\n' $worlds | xargs -P "${KILN_TEST_JOBS:-2}" -I '{}' bash -c 'world {
 for name in $worlds; do
     grep -v '^invariant ' "$name.txt"
     grep -q 'schedules well,' "$name.txt" || faults=1
-    "$build/tests/schedules/$name" --count 20 --twice >twice.txt 2>&1 || { cat twice.txt; faults=1; }
+    "$build/tests/schedules/$name" --count 20 --twice --sums >twice.txt 2>&1 ||
+        { cat twice.txt; faults=1; continue; }
+    # A failure is replayed in a new process, with other addresses and without the earlier seeds.
+    for seed in 17 18 19 20; do
+        "$build/tests/schedules/$name" --seed "$seed" --sums >replay.txt 2>&1 &&
+            grep -qxF "$(grep "^seed $seed " replay.txt)" twice.txt && continue
+        echo "$name: seed $seed gives another schedule in a new process"
+        grep -hv '^invariant ' replay.txt
+        faults=1
+    done
 done
 
 # The rules of each struct were looked at, and how often at least: 6000 schedules of all worlds.
