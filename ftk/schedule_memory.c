@@ -2,10 +2,11 @@
 /*
  * ftk/schedule_memory.c -- memory that a schedule has freed: nobody touches it any more.
  *
- * What is freed in a schedule (but for large memory) is filled with FREED_BYTE and stays allocated
- * until the schedule ends: a pointer read from it leads nowhere, a mutex in it says so, and what
- * was written into it is found at the end.  That does not depend on a sanitizer, which knows
- * nothing of the scheduler's stacks.
+ * Memory that is freed in a schedule stays allocated until the schedule ends, and is filled with
+ * FREED_BYTE.  A pointer read from it is invalid, a mutex in it is reported when it is locked, and
+ * a write to it is found at the end.  In a large block, the whole pages are protected instead of
+ * filled, so any access faults.  A sanitizer cannot do this work, because it does not know the
+ * scheduler's stacks.
  */
 #include "ftk/schedule_internal.h"
 
@@ -13,13 +14,17 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 
-enum { FREED_BYTE = 0xdb, BYTES_MAX = 64 << 10 };
+#include "ftk/mem.h"
+
+enum { FREED_BYTE = 0xdb, FILLED_BYTES_MAX = 64 << 10 };
 
 struct freed {
     void *base; /* what the allocator gave */
     uint8_t *memory;
     size_t bytes;
+    size_t protected_from, protected_to; /* offsets; the bytes outside this range are filled */
     const struct ftk_site *site; /* the last step of who freed it */
 };
 
@@ -28,12 +33,36 @@ static struct {
     size_t count, capacity;
 } freed;
 
+static void
+protect(const struct freed *one, int access)
+{
+    if (one->protected_from == one->protected_to)
+        return;
+    int err = mprotect(one->memory + one->protected_from, one->protected_to - one->protected_from,
+                       access);
+    FTK_ASSERT(err == 0);
+}
+
+static void
+poison(struct freed *one)
+{
+    const size_t page = ftk_system_page_bytes(), head = -(uintptr_t)one->memory % page;
+
+    if (one->bytes > FILLED_BYTES_MAX && one->bytes > head) {
+        one->protected_from = head;
+        one->protected_to = head + (one->bytes - head) / page * page;
+    }
+    memset(one->memory, FREED_BYTE, one->protected_from);
+    memset(one->memory + one->protected_to, FREED_BYTE, one->bytes - one->protected_to);
+    protect(one, PROT_NONE);
+}
+
 void
 ftk__schedule_memory_free(void *base, void *memory, size_t bytes)
 {
     struct ftk_schedule_thread *self = ftk__schedule_self();
 
-    if (self == NULL || bytes > BYTES_MAX) { /* large memory is unmapped, which is noticed, too */
+    if (self == NULL) {
         free(base);
         return;
     }
@@ -42,8 +71,9 @@ ftk__schedule_memory_free(void *base, void *memory, size_t bytes)
         freed.list = realloc(freed.list, freed.capacity * sizeof(*freed.list));
         FTK_ASSERT(freed.list != NULL);
     }
-    memset(memory, FREED_BYTE, bytes);
-    freed.list[freed.count++] = (struct freed){base, memory, bytes, self->site};
+    freed.list[freed.count] =
+        (struct freed){.base = base, .memory = memory, .bytes = bytes, .site = self->site};
+    poison(&freed.list[freed.count++]);
 }
 
 void
@@ -57,9 +87,9 @@ ftk__schedule_memory_live(const void *pointer)
 }
 
 static void
-look(const struct freed *one)
+check_filled(const struct freed *one, size_t from, size_t to)
 {
-    for (size_t i = 0; i < one->bytes; i++) {
+    for (size_t i = from; i < to; i++) {
         if (one->memory[i] == FREED_BYTE)
             continue;
         fprintf(stderr, "schedule: byte %zu of %zu was written after it was freed", i, one->bytes);
@@ -75,8 +105,12 @@ void
 ftk__schedule_memory_end(void)
 {
     for (size_t i = 0; i < freed.count; i++) {
-        look(&freed.list[i]);
-        free(freed.list[i].base);
+        const struct freed *one = &freed.list[i];
+
+        check_filled(one, 0, one->protected_from);
+        check_filled(one, one->protected_to, one->bytes);
+        protect(one, PROT_READ | PROT_WRITE);
+        free(one->base);
     }
     freed.count = 0;
 }
