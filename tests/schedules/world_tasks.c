@@ -12,7 +12,7 @@
 #include "tests/schedules/schedule_world.h"
 #include "tests/support/schema_model.h"
 
-enum { SEED = 5, IDS = 6, CHANGES = 4, STAND_STEPS = 600 };
+enum { SEED = 5, IDS = 6, CHANGES = 4, STAND_STEPS = 600, RETRY_STEPS = 100 };
 
 /* Databases behind so many commits: before the definitions, in the builds, before the drops. */
 static const struct {
@@ -65,11 +65,25 @@ tasks_end_by_themselves(kiln_db *db)
     MUST(kiln_tasks_wait(db, 0) == KILN_OK, "a task is forgotten");
 }
 
+/*
+ * An aborted transaction that adds a task starts the thread, which finds no task and ends.  The
+ * retry adds the task again at about that moment, and no later write wakes the thread for it.
+ */
+static void
+write_after_abort(kiln_db *db, struct ftk_random *random)
+{
+    MUST_OK(schema_model_write(&model, db, false));
+    schedule_stand(random, RETRY_STEPS);
+    MUST_OK(schema_model_write(&model, db, true));
+    tasks_end_by_themselves(db);
+}
+
 static void
 scenario(struct simdisk *disk, struct ftk_random *random)
 {
     const char *path = starts[ftk_random_below(random, STARTS)].path;
     kiln_durability durability = (kiln_durability)(KILN_FULL + ftk_random_below(random, 3));
+    bool retries = ftk_random_below(random, 3) == 0;
     kiln_txn *txn;
     kiln_db *db;
 
@@ -78,7 +92,10 @@ scenario(struct simdisk *disk, struct ftk_random *random)
     db = open_db(disk, path, 0, durability);
     MUST_OK(schema_model_follow(&model, db));
     for (uint64_t left = 1 + ftk_random_below(random, 5); left > 0; left--) {
-        MUST_OK(schema_model_write(&model, db, ftk_random_below(random, 6) > 0));
+        if (retries)
+            write_after_abort(db, random);
+        else
+            MUST_OK(schema_model_write(&model, db, ftk_random_below(random, 6) > 0));
         if (ftk_random_below(random, 2) == 0)
             schedule_stand(random, STAND_STEPS);
     }
