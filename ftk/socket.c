@@ -154,7 +154,7 @@ rights_copy(const struct ftk_dir *dir, const char *name, struct ftk_file *model,
         mode |= given << 3;
     if ((wanted.st_mode & needed) == needed)
         mode |= given;
-    (void)fchmodat(at, name, mode, flags);
+    (void)!fchmodat(at, name, mode, flags);
     if (now.st_uid != wanted.st_uid && geteuid() == 0)
         (void)!fchownat(at, name, wanted.st_uid, (gid_t)-1, flags);
 }
