@@ -734,13 +734,24 @@ query_check(void)
     kiln_query_free(query);
 }
 
+static bool
+lacks_a_plan(void)
+{
+    for (uint32_t i = 0; i < PLAN_WORDS; i++)
+        if (w.plans[i] == 0)
+            return true;
+    return false;
+}
+
+/* Some plans are rare, so a full run continues for a while until it has seen them all. */
 static void
 queries_agree_with_brute_force(void)
 {
     uint64_t worlds = test_rounds(getenv("KILN_TEST_LONG") != NULL ? 2000 : 40);
 
     w.random = test_random();
-    for (uint64_t world = 0; world < worlds; world++) {
+    for (uint64_t world = 0; world < worlds || (worlds >= 40 && world < 400 && lacks_a_plan());
+         world++) {
         bool large = world % 20 == 3;
 
         (void)test_layers_choose(world + world / 20, test_seed());
