@@ -28,8 +28,15 @@ run 0 sql "$at/long" "CREATE VIEW wide(n, t) AS SELECT id, t FROM numbers, big W
     CREATE TABLE dated(id INTEGER PRIMARY KEY, at INSTANT); INSERT INTO dated VALUES (-1, '2024-03-01');
     CREATE VIEW recent AS SELECT id FROM dated WHERE at >= '2024'"
 run 0 cluster create "$(address 0)" parts --partitions 4 --copies 1
-PYTHONPATH=$KILN_SRC/bindings/python KILN_LIBRARY=$KILN_BUILD/lib/libkiln.so \
-    /usr/bin/python3 -B - "$at" <<'END' || fault "the client"
+# shellcheck source=tests/support/sanitized_python.sh
+. "$KILN_SRC/tests/support/sanitized_python.sh"
+client() (
+    [[ ${KILN_SANITIZE:-} != *thread* ]] || exit 0 # the interpreter is not built for TSan
+    python_asan_export
+    PYTHONPATH=$KILN_SRC/bindings/python KILN_LIBRARY=$KILN_BUILD/lib/libkiln.so \
+        /usr/bin/python3 -B - "$at"
+)
+client <<'END' || fault "the client"
 import sys
 import kiln
 

@@ -169,7 +169,9 @@ way_deb() {
         grep -q Apache-2.0 "root/usr/share/doc/$package/copyright"
     done
     dpkg-deb --field dist/libkiln-dev_*.deb Depends | grep libaio-dev
-    dpkg-deb --field dist/libkiln0_*.deb Recommends | grep 'libzstd1, libssl3'
+    for package in libzstd1 libssl3; do # dpkg omits a recommendation that is also a dependency
+        dpkg-deb --field dist/libkiln0_*.deb Depends Recommends | grep -w "$package"
+    done
     grep -rq '^ExecStart=/usr/bin/kilnd ' --include=kilnd.service root
     commands_run root/usr/bin
     if [ "$(id -u)" -eq 0 ] && unshare --mount true; then

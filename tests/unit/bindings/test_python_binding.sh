@@ -16,15 +16,9 @@ case ${KILN_SANITIZE:-} in
         mypy --strict --cache-dir "$KILN_BUILD/mypy" "$package/kiln" || exit 1
     ;;
 *address*)
-    # The runtime must be loaded first.  Python frees little at its exit, so leaks say nothing.
-    # The compiler knows its path; ldd fails on libkiln-cluster.so, which is a filter library.
-    runtime=libasan.so
-    "${KILN_CC:-gcc}" --version | grep -q clang && runtime=libclang_rt.asan-$(uname -m).so
-    LD_PRELOAD=$("${KILN_CC:-gcc}" -print-file-name="$runtime")
-    [ -f "$LD_PRELOAD" ] || { echo "cannot find $runtime, the sanitizer's shared runtime"; exit 1; }
-    # greenlet throws C++ exceptions, and the runtime looks for their library only when it starts.
-    LD_PRELOAD="$LD_PRELOAD libstdc++.so.6"
-    export LD_PRELOAD PYTHONMALLOC=malloc ASAN_OPTIONS=${ASAN_OPTIONS:-}:detect_leaks=0
+    # shellcheck source=tests/support/sanitized_python.sh
+    . "$KILN_SRC/tests/support/sanitized_python.sh"
+    python_asan_export
     ;;
 *thread*)
     echo "the interpreter's own locks are not built for this sanitizer"
