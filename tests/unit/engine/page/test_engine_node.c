@@ -152,6 +152,9 @@ search_check(struct model *model, const struct entry *probe)
     if (model->inner) {
         uint32_t child = exact ? pos : pos - 1;
         REQUIRE_EQ(node_child_pos(model->node, probe->key, probe->key_size), child);
+        for (uint32_t guess = child > 2 ? child - 2 : 0; guess <= child + 2; guess++)
+            REQUIRE_EQ(node_child_pos_guessed(model->node, probe->key, probe->key_size, guess),
+                       child);
     } else {
         REQUIRE_EQ(node_lower_bound(model->node, probe->key, probe->key_size, &got), pos);
         REQUIRE_EQ(got, exact);

@@ -307,7 +307,7 @@ a_miss_elsewhere_is_not_the_walk_that_deletes(void)
     }
     OK(kiln_txn_commit(txn));
     stat = engine_stat(db);
-    CHECK_MSG(stat.cache_ahead_used > 2000 && stat.cache_ahead < stat.cache_ahead_used / 2 * 3,
+    CHECK_MSG(stat.cache_ahead_used > 2000 && stat.cache_ahead < stat.cache_ahead_used / 4 * 5,
               "%llu of %llu used", (unsigned long long)stat.cache_ahead_used,
               (unsigned long long)stat.cache_ahead);
     engine_end(disk, db);
