@@ -831,7 +831,7 @@ a_log_that_was_taken_in_stays_its_owners(void)
 
 /* A creation dies, and its directory is copied; the first of the two that is made has the log. */
 static bool
-half_made_copy_is_refused(uint64_t step)
+half_made_copy_is_refused(uint64_t step, bool closed)
 {
     static const char *const files[] = {"data.kdb.new", "data.kdb", "lock"};
     struct engine_cut cut = {.steps_left = step};
@@ -858,7 +858,10 @@ half_made_copy_is_refused(uint64_t step)
     }
     OK(try_open(cut.disk, "/db", KILN_CREATE, "/log", &db));
     commit(db, "a");
-    OK(kiln_close(db));
+    if (closed)
+        OK(kiln_close(db));
+    else
+        db_abandon(db); /* the log keeps its start */
     STATUS(try_open(cut.disk, "/copy", KILN_CREATE, "/log", &db), KILN_FOREIGN);
     expect_at(cut.disk, "/db", 0, NULL, "a");
     simdisk_free(cut.disk);
@@ -870,7 +873,7 @@ of_two_copies_of_a_half_made_database_the_first_has_the_log(void)
 {
     uint64_t step = 1;
 
-    while (half_made_copy_is_refused(step))
+    while (half_made_copy_is_refused(step, true) && half_made_copy_is_refused(step, false))
         step++;
     CHECK(step > 10);
 }

@@ -150,6 +150,45 @@ a_failed_takeover_can_be_repeated(void)
     files_check(0, after);
 }
 
+/* The other guest's dictionary gets the version that the failed commit had cached. */
+static void
+a_failed_commit_leaves_no_definition(void)
+{
+    kiln_container container;
+    kiln_db *guest, *other;
+    uint64_t after;
+    pid_t owner;
+
+    case_begin();
+    owner = owner_start();
+    guest = open_guest(0);
+    other = open_guest(0);
+    for (after = 1; after < 1000; after++) {
+        kiln_txn *txn = begin(guest, KILN_WRITE);
+        kiln_status status;
+        char name[32];
+
+        MUST(kiln_container_define(txn, "lost", &container));
+        ftk_fault_arm(FTK_FAULT_ALLOC, after, 1);
+        status = kiln_txn_commit(txn);
+        ftk_fault_disarm();
+        if (status == KILN_OK)
+            break;
+        snprintf(name, sizeof(name), "kept %u", (unsigned)after);
+        txn = begin(other, KILN_WRITE);
+        MUST(kiln_container_define(txn, name, &container));
+        MUST(kiln_txn_commit(txn));
+        txn = begin(guest, KILN_READ);
+        CHECK_STATUS(kiln_container_find(txn, "lost", &container), KILN_NOTFOUND);
+        CHECK_STATUS(kiln_container_find(txn, name, &container), KILN_OK);
+        kiln_txn_abort(txn);
+    }
+    CHECK(after > 1 && after < 1000);
+    MUST(kiln_close(other));
+    MUST(kiln_close(guest));
+    child_kill(owner);
+}
+
 TEST_MAIN("share_shortages", TEST(a_full_disk_rejects_commits_and_allows_deletes),
           TEST(a_guest_survives_each_shortage), TEST(a_commit_without_memory_has_a_definite_result),
-          TEST(a_failed_takeover_can_be_repeated))
+          TEST(a_failed_takeover_can_be_repeated), TEST(a_failed_commit_leaves_no_definition))
