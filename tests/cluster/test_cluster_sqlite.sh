@@ -110,10 +110,11 @@ cat >version.c <<'END'
 const char *sqlite3_libversion(void) { return "3.999.0"; }
 END
 ${CC:-cc} -shared -fPIC -o version.so version.c || fault "cannot compile version.c"
-expression="SELECT count(*) FROM t WHERE sqlite_version() <> '3.999.0' AND CAST(n AS TEXT) = '1.5'"
-rows "$at/parts" "$expression" 1
+# The term uses a column: the client would decide a constant one without asking any partition.
+expression="SELECT count(*) FROM t WHERE n || ' ' || sqlite_version() = '1.5 3.999.0'"
+rows "$at/parts" "$expression" 0
 ASAN_OPTIONS=${ASAN_OPTIONS:-}:verify_asan_link_order=0 LD_PRELOAD=$PWD/version.so \
-    rows "$at/parts" "$expression" 0
+    rows "$at/parts" "$expression" 1
 
 # shellcheck disable=SC2154 # of utils_testing.sh
 [ "$faults" -eq 0 ]

@@ -692,24 +692,55 @@ pages_are_taken_while_the_file_grows(void)
     simdisk_free(disk);
 }
 
+enum { REWRITTEN_LEAVES = 9000 };
+
+/* The order is scattered, so that the dead pages do not form a few long extents. */
+static void
+leaves_rewrite(void)
+{
+    static uint8_t value[3000];
+    char key[16];
+
+    value[0]++;
+    for (unsigned i = 0; i < REWRITTEN_LEAVES; i++) {
+        snprintf(key, sizeof key, "%08u", i * 4099 % REWRITTEN_LEAVES);
+        OK(kiln_put(txn, coll, key, 8, value, sizeof value, 0));
+    }
+    OK(kiln_txn_commit(txn));
+}
+
+/* A begin frees only a few of the pages that the reader held. */
+static void
+a_long_transaction_reuses_what_a_reader_held(void)
+{
+    kiln_txn *reader;
+
+    begin();
+    leaves_rewrite();
+    reader = engine_begin(db, KILN_READ);
+    txn = engine_begin(db, KILN_WRITE);
+    leaves_rewrite();
+    OK(kiln_checkpoint(db));
+    kiln_txn_abort(engine_begin(db, KILN_WRITE));
+    kiln_txn_abort(reader);
+    txn = engine_begin(db, KILN_WRITE);
+    leaves_rewrite();
+    CHECK_MSG(pages_end() < REWRITTEN_LEAVES * 5 / 2, "%llu pages",
+              (unsigned long long)pages_end());
+    engine_end(disk, db);
+}
+
 /* Transactions that change more pages than are looked at in one go: the dead ones come back as fast
  * as they die, also when checkpoints have held them. */
 static void
 large_transactions_do_not_outrun_the_reclaim(void)
 {
-    enum { LEAVES = 9000, ROUNDS = 8 };
-    static uint8_t value[3000];
-    char key[16];
+    enum { LEAVES = REWRITTEN_LEAVES, ROUNDS = 8 };
 
     for (unsigned checkpoints = 0; checkpoints < 2; checkpoints++) {
         begin();
         for (unsigned round = 0; round < ROUNDS; round++) {
-            value[0]++;
-            for (unsigned i = 0; i < LEAVES; i++) {
-                snprintf(key, sizeof key, "%08u", i);
-                OK(kiln_put(txn, coll, key, 8, value, sizeof value, 0));
-            }
-            OK(kiln_txn_commit(txn));
+            leaves_rewrite();
             if (checkpoints)
                 OK(kiln_checkpoint(db));
             txn = engine_begin(db, KILN_WRITE);
@@ -722,6 +753,7 @@ large_transactions_do_not_outrun_the_reclaim(void)
 }
 
 TEST_MAIN("engine_space", TEST(large_transactions_do_not_outrun_the_reclaim),
+          TEST(a_long_transaction_reuses_what_a_reader_held),
           TEST(the_file_grows_before_it_is_full), TEST(pages_are_taken_while_the_file_grows),
           TEST(trees_that_grow_side_by_side_lie_apart),
           TEST(file_that_ends_near_a_group_can_be_opened_again),

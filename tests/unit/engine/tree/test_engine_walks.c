@@ -169,7 +169,7 @@ missing_leaves_come_first(void)
         walk_once(&walks[i], 2);
         cache_stats(db->cache, &after);
         CHECK_MSG(after.prefetches - before.prefetches >
-                      (walks[i].together ? 50 : 10) * (after.misses - before.misses),
+                      (walks[i].together ? 60 : 10) * (after.misses - before.misses),
                   "way %u: %llu leaves came before they were missed, %llu did not", i,
                   (unsigned long long)(after.prefetches - before.prefetches),
                   (unsigned long long)(after.misses - before.misses));
