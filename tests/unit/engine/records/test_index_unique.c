@@ -197,13 +197,16 @@ so_many_conflicts_that_the_whole_index_is_judged(void)
     char text[120];
     uint64_t first = 0;
 
-    (void)unique_last(txn, &people);
+    (void)index_on(txn, "unique", people.container, (kiln_field[]){people.last, people.age}, 2,
+                   KILN_UNIQUE);
+    for (unsigned i = 0; i < 2; i++) /* records that lack a part do not conflict */
+        (void)person_add(txn, &people, NULL, "Bose", -1);
     OK(kiln_record_new(&record));
     for (unsigned round = 0; round < 2; round++) {
         for (unsigned i = 0; i < MANY; i++) {
             uint64_t id = 0;
             snprintf(text, sizeof text, "%090u", i);
-            person_fill(record, &people, NULL, text, -1);
+            person_fill(record, &people, NULL, text, 30);
             OK(kiln_record_add(txn, people.container, record, &id));
             if (round == 1 && i == 0)
                 first = id;
