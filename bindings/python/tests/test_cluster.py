@@ -115,11 +115,11 @@ class Cluster(Case):
         self.assertRaises(kiln.TimedOutError, dbs[1].write, timeout=0.01)
         with ThreadPoolExecutor(2) as pool:  # the close ends waits that nothing else would
             writer = pool.submit(dbs[1].write)
-            watcher = pool.submit(dbs[1].wait_for_commit, dbs[1].read().id)
+            watcher = pool.submit(dbs[1].wait_for_commit, dbs[1].read().id, timeout=90)
             time.sleep(0.05)
             dbs[1].close()
             self.assertRaises((kiln.CanceledError, kiln.StateError), writer.result, 120)
-            self.assertRaises(kiln.StateError, watcher.result, 120)
+            self.assertRaises(kiln.StateError, watcher.result, 60)
 
     def test_a_commit_without_a_quorum_is_in_doubt(self):
         nodes = self.start(2, election_ms=1000)
