@@ -34,7 +34,8 @@ static struct ftk_random dice;
 static kiln_client *
 client_of(const char *database)
 {
-    const kiln_client_options options = {.size = sizeof(options), .timeout_ms = RIG_PATIENCE_MS};
+    const kiln_client_options options = {.size = sizeof(options),
+                                         .timeout_ms = RIG_PATIENCE_MS * TEST_SLOWDOWN};
     char url[256];
     kiln_client *opened;
 

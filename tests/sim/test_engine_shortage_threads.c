@@ -979,7 +979,8 @@ threads_at_a_failure_lose_nothing_that_was_durable(void)
 
     world_begin(&random);
     world.may_fail = true;
-    while (lives < 3 || ftk_clock_ns() < until_ns) {
+    /* On a slow machine, a few lives may pass without a refusal. */
+    while (lives < 3 || ftk_clock_ns() < until_ns || (world.refusals == 0 && lives < 200)) {
         failed += life_until_it_fails(workers, &random);
         lives++;
         for (unsigned i = 0; i < DATABASES; i++)
