@@ -571,7 +571,7 @@ a_compaction_behind_a_drop_keeps_its_timeout(void)
 {
     kiln_options options = {.size = sizeof(options), .txn_timeout_ms = 20};
     struct scene scene = scene_new(KILN_MANUAL_TASKS, 4 * TASK_DROP_KEYS);
-    uint64_t deadline_ns = ftk_clock_ns() + UINT64_C(10000000000);
+    uint64_t deadline_ns;
     kiln_txn *txn;
 
     records_close(scene.db);
@@ -580,6 +580,7 @@ a_compaction_behind_a_drop_keeps_its_timeout(void)
     OK(change(&scene, kiln_container_drop, scene.people.container));
     txn = records_begin(scene.db, KILN_WRITE);
     worker_resume(scene.db);
+    deadline_ns = ftk_clock_ns() + UINT64_C(10000000000);
     CHECK_STATUS(kiln_compact(scene.db, is_late, &deadline_ns), KILN_TIMEOUT);
     kiln_txn_abort(txn);
     records_close(scene.db);
