@@ -117,7 +117,7 @@ out:
  * unsuitable log directory is refused before any file exists.
  */
 ftk_status
-db_create(kiln_db *db)
+db_make(kiln_db *db)
 {
     struct header header = {.page_bytes = db->options.page_bytes, .snapshot = {.coll_next = 1}};
     struct ftk_identity before;

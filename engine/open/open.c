@@ -428,7 +428,7 @@ open_data(kiln_db *db)
 
     if (rc == FTK_NOTFOUND && (db->options.flags & KILN_CREATE)) {
         db->options.flags &= ~(uint32_t)(KILN_LOG_MOVED | KILN_WITHOUT_LOG | KILN_ACCEPT_LOSS);
-        rc = db_create(db);
+        rc = db_make(db);
     } else if (rc == FTK_OK) {
         if (db->handle != db &&
             !ftk_identity_same(&db->data->identity, &db->handle->data->identity))

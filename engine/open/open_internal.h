@@ -18,7 +18,7 @@ void db_storage_close(kiln_db *db);
 ftk_status db_names_sync(kiln_db *db);
 
 /* create.c */
-ftk_status db_create(kiln_db *db);
+ftk_status db_make(kiln_db *db);
 void create_undo(kiln_db *db);
 void filling_undo(kiln_db *db);
 ftk_status creation_forget(kiln_db *db);
