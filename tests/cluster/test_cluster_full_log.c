@@ -233,9 +233,11 @@ embedded_begin(void)
     return true;
 }
 
-/* Put or delete the long keys from `first` on, in one transaction. */
+enum long_keys_action { PUT, DELETE, DELETE_AND_ABORT };
+
+/* Change the long keys from `first` on, in one transaction. */
 static kiln_status
-long_keys_change(unsigned first, unsigned count, bool deletes)
+long_keys_change(unsigned first, unsigned count, enum long_keys_action action)
 {
     char key[1000] = {0};
     kiln_txn *txn;
@@ -247,10 +249,10 @@ long_keys_change(unsigned first, unsigned count, bool deletes)
     status = kiln_coll_open(txn, "long", KILN_CREATE, &coll);
     for (unsigned n = first; status == KILN_OK && n < first + count; n++) {
         snprintf(key, sizeof(key), "%08u", n);
-        status = deletes ? kiln_delete(txn, coll, key, sizeof(key))
-                         : kiln_put(txn, coll, key, sizeof(key), "", 0, 0);
+        status = action == PUT ? kiln_put(txn, coll, key, sizeof(key), "", 0, 0)
+                               : kiln_delete(txn, coll, key, sizeof(key));
     }
-    if (status == KILN_OK)
+    if (status == KILN_OK && action != DELETE_AND_ABORT)
         return kiln_txn_commit(txn);
     kiln_txn_abort(txn);
     return status;
@@ -260,7 +262,7 @@ static void
 embedded_node_outlives_too_much_data(void)
 {
     enum { LONG_KEYS = 12000, BATCH = 500 };
-    kiln_status status;
+    kiln_status status = KILN_OK;
     unsigned count = 0;
     kiln_txn *txn;
     kiln_coll coll;
@@ -272,17 +274,21 @@ embedded_node_outlives_too_much_data(void)
     RIG_UNTIL(values_put(0, 1, 1) == KILN_OK);
 
     for (unsigned first = 0; first < LONG_KEYS; first += BATCH)
-        RIG_UNTIL(long_keys_change(first, BATCH, false) == KILN_OK);
-    while ((status = values_put(count, 4, 4)) == KILN_OK)
-        count += 4;
+        RIG_UNTIL(long_keys_change(first, BATCH, PUT) == KILN_OK);
+    /* Deletes may use the reserve, but one transaction only a part of it.  A checkpoint may free
+     * space just after a put was refused, and the disk is then filled again. */
+    for (int fills = 0; status == KILN_OK && fills < 20; fills++) {
+        while ((status = values_put(count, 4, 4)) == KILN_OK)
+            count += 4;
+        CHECK_EQ(status, KILN_NOSPACE);
+        CHECK_HAS(kiln_error_last()->text, "nearly full");
+        status = long_keys_change(0, LONG_KEYS, DELETE_AND_ABORT);
+    }
     CHECK_EQ(status, KILN_NOSPACE);
-    CHECK_HAS(kiln_error_last()->text, "nearly full");
-    CHECK(count > 100);
-    /* Deletes may use the reserve, but one transaction only a part of it. */
-    CHECK_EQ(long_keys_change(0, LONG_KEYS, true), KILN_NOSPACE);
     CHECK_HAS(kiln_error_last()->text, "use smaller transactions");
+    CHECK(count > 100);
     for (unsigned first = 0; first < LONG_KEYS; first += BATCH)
-        RIG_UNTIL(long_keys_change(first, BATCH, true) == KILN_OK);
+        RIG_UNTIL(long_keys_change(first, BATCH, DELETE) == KILN_OK);
     RIG_REQUIRE(kiln_txn_begin(db, KILN_WRITE, &txn) == KILN_OK &&
                     kiln_coll_open(txn, "c", 0, &coll) == KILN_OK,
                 "no writer");
