@@ -36,6 +36,7 @@ struct db_commit {
     uint64_t term;
     enum commit_state state;
     bool logged;         /* it has a sequence of its own */
+    bool unsent;         /* the term ended before its record reached the log */
     bool lent;           /* it is a follower's, so the committing thread does not wait */
     atomic_uint holders; /* the committing thread, and the pending list; the last one frees it */
     struct ftk_cond changed;

@@ -227,14 +227,30 @@ changes_lead(struct changes *changes, uint64_t term)
     worker_wake(changes->db);
 }
 
+/* The sequence of the first transaction whose commit is still in the queue, or may yet enter it. */
+static uint64_t
+queue_first_sequence(const struct pieces *queue)
+{
+    struct ftk_reader reader;
+
+    if (queue->first == NULL)
+        return UINT64_MAX;
+    reader = (struct ftk_reader){.left = {queue->first->bytes + 1, queue->first->size - 1}};
+    return ftk_reader_varint(&reader);
+}
+
 void
 changes__follow(struct changes *changes, const char *refusal)
 {
+    uint64_t unsent = queue_first_sequence(&changes->queue);
+
     changes->lead_term = 0;
     snprintf(changes->refusal, sizeof(changes->refusal), "%s", refusal);
     pieces_release(&changes->queue);
-    for (struct db_commit *commit = changes->pending; commit != NULL; commit = commit->next)
+    for (struct db_commit *commit = changes->pending; commit != NULL; commit = commit->next) {
+        commit->unsent |= commit->logged && commit->snapshot.applied >= unsent;
         ftk_cond_signal(&commit->changed);
+    }
     ftk_cond_broadcast(&changes->changed);
     lender__follow(changes);
 }
@@ -478,6 +494,7 @@ sink_submit(kiln_db *db, struct db_commit *commit, const struct space_extents *b
     *(changes->pending != NULL ? &changes->pending_last->next : &changes->pending) = commit;
     changes->pending_last = commit;
     atomic_fetch_add(&commit->holders, 1);
+    commit->unsent = commit->logged && changes->lead_term != commit->term;
     resolved = pending_resolve(changes, changes->committed, COMMIT_PUBLISHED);
     if (commit->lent)
         lender__submitted(changes);
@@ -499,7 +516,8 @@ pending_await(struct changes *changes, struct db_commit *commit)
         if (deadline_ns == 0 && changes->lead_term != commit->term && !db->manual)
             deadline_ns = doubt_deadline_ns(changes);
     } while (changes__await(changes, &commit->changed, deadline_ns));
-    if (commit->state == COMMIT_LOST)
+    FTK_ASSERT(!commit->unsent || commit->state != COMMIT_PUBLISHED);
+    if (commit->state == COMMIT_LOST || commit->unsent)
         rc = refuse(changes);
     else if (commit->state != COMMIT_PUBLISHED && commit->logged && changes->sink.borrows)
         rc = borrower__outcome(changes, commit->term, commit->snapshot.applied, NULL);

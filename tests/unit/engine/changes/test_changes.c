@@ -468,9 +468,27 @@ stalled_open(struct stalled *stalled)
 static void
 stalled_depose(struct stalled *stalled)
 {
+    struct ftk_buffer entry = {0};
+
+    CHECK(changes_take(stalled->changes, &entry));
+    ftk_buffer_release(&entry);
     changes_follow(stalled->changes, "not the leader");
     ftk_thread_join(&stalled->writer);
     CHECK_STATUS(stalled->status, KILN_IN_DOUBT);
+}
+
+/* When a partition moves, the old leader's copy may stop before it hears from the new leader. */
+static void
+commit_that_never_reached_the_log_is_not_in_doubt(void)
+{
+    struct stalled stalled = {0};
+
+    stalled_open(&stalled);
+    changes_stop(stalled.changes, "the copy has moved");
+    ftk_thread_join(&stalled.writer);
+    CHECK_STATUS(stalled.status, KILN_NOT_LEADER);
+    CHECK_EQ(changes_published(stalled.changes), 0);
+    CHECK_OK(changes_close(stalled.changes, true));
 }
 
 /* The node runs checkpoints on the threads that also serve the members that the quorum needs. */
@@ -569,9 +587,13 @@ trim_frees_memory_and_loses_nothing(void)
 static void
 replica_stop(void)
 {
+    struct ftk_buffer entry = {0};
     static int calls;
 
     CHECK(++calls == 1);
+    while (changes_take(replicas[0].changes, &entry))
+        ftk_buffer_clear(&entry);
+    ftk_buffer_release(&entry);
     changes_stop(replicas[0].changes, "dropped");
     while_waiting = calls == 1 ? replica_stop : NULL;
 }
@@ -597,6 +619,7 @@ TEST_MAIN("changes", TEST(lost_commits_leave_no_trace), TEST(trim_frees_memory_a
           TEST(snapshot_carries_a_half_converted_collection),
           TEST(commit_that_arrives_in_a_snapshot_is_not_reported_as_lost),
           TEST(unknown_entry_is_refused_and_not_skipped),
+          TEST(commit_that_never_reached_the_log_is_not_in_doubt),
           TEST(checkpoint_gives_up_while_nothing_is_confirmed),
           TEST(local_commit_gives_up_after_a_writer_was_refused),
           TEST(commit_stops_waiting_when_its_replica_stops),
