@@ -56,14 +56,53 @@ schema_check(struct partition_copier *copier)
                             "the backup has a container or field that the schema lacks");
 }
 
-ftk_status
-partition_copy_failures(struct partition_copier *copier)
+/* ---- indexes that are not ready in the origin ---- */
+
+typedef ftk_status index_step(kiln_txn *to, const kiln_index_info *origin);
+
+static ftk_status
+indexes_each(struct partition_copier *copier, index_step *step)
 {
     ftk_status rc = FTK_OK;
 
-    for (uint32_t i = 0; i < copier->schema.index_count && rc == FTK_OK; i++)
-        rc = index_failure_copy(copier->from, copier->to, copier->schema.indexes[i].id);
+    for (uint32_t i = 0; i < copier->schema.index_count && rc == FTK_OK; i++) {
+        kiln_index_info info = {.size = sizeof(info)};
+
+        rc = kiln_index_describe(copier->from, copier->schema.indexes[i].id, &info);
+        rc = rc == FTK_OK ? step(copier->to, &info) : rc == FTK_NOTFOUND ? FTK_OK : rc;
+    }
     return rc;
+}
+
+static ftk_status
+failure_copy(kiln_txn *to, const kiln_index_info *origin)
+{
+    bool by_records = origin->failure == KILN_EXISTS || origin->failure == KILN_CONSTRAINT ||
+                      origin->failure == KILN_TOOBIG;
+
+    return by_records ? index_fail(to, origin->index, origin->failure, origin->reason) : FTK_OK;
+}
+
+ftk_status
+partition_copy_failures(struct partition_copier *copier)
+{
+    return indexes_each(copier, failure_copy);
+}
+
+/* A backup may have records that would make an unfinished build fail.  So a restore builds that
+ * index after it has copied them. */
+static ftk_status
+build_defer(kiln_txn *to, const kiln_index_info *origin)
+{
+    return origin->state == KILN_INDEX_BUILDING
+               ? index_fail(to, origin->index, KILN_EXISTS, "the build waits for a restore")
+               : FTK_OK;
+}
+
+static ftk_status
+build_restart(kiln_txn *to, const kiln_index_info *origin)
+{
+    return origin->state == KILN_INDEX_BUILDING ? kiln_index_resume(to, origin->index) : FTK_OK;
 }
 
 /* ---- records ---- */
@@ -242,9 +281,10 @@ partition_copy_step(struct partition_copy *copy, struct ftk_span state)
     }
     FTK_TRY(kiln_txn_begin(copy->to, KILN_WRITE, &copier.to));
     FTK_TRY(partition_copy_failures(&copier));
+    FTK_TRY(indexes_each(&copier, build_defer));
     rc = partition_copy_contents(&copier, &copy->at);
     copy->ended = rc == FTK_NOTFOUND;
-    FTK_TRY(copy->ended ? FTK_OK : rc);
+    FTK_TRY(copy->ended ? indexes_each(&copier, build_restart) : rc);
     FTK_ASSERT(copy->ended || copier.bytes >= STEP_BYTES);
     rc = kiln_txn_commit(copier.to);
     copier.to = NULL;

@@ -6,12 +6,11 @@
 #include "kiln.h"
 
 /*
- * If the records of `from` have made the build of this index fail, let the index with the same
- * number fail in `to`, for the same reason.  `to` then accepts those records.  Otherwise it does
- * nothing, also if `from` lacks the index.
+ * Let the build of an index fail, unless it has failed before.  Writers then ignore the index,
+ * until kiln_index_resume builds it again.
  *
- * errors: KILN_NOTFOUND (`to` lacks the index), and those of a write.
+ * errors: KILN_NOTFOUND (no such index), and those of a write.
  */
-kiln_status index_failure_copy(kiln_txn *from, kiln_txn *to, kiln_index index);
+kiln_status index_fail(kiln_txn *txn, kiln_index index, kiln_status failure, const char *reason);
 
 #endif

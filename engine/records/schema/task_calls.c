@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/records/schema/task_calls.c -- kiln_schema.h: tasks and builds, as programs steer them. */
-#include <string.h>
+#include <stdio.h>
 
 #include "engine/records/schema/index_failure.h"
 #include "engine/records/schema/records_schema.h"
@@ -157,26 +157,20 @@ out:
 }
 
 kiln_status
-index_failure_copy(kiln_txn *from, kiln_txn *to, kiln_index index)
+index_fail(kiln_txn *txn, kiln_index index, kiln_status failure, const char *reason)
 {
-    kiln_index_info info = {.size = sizeof(info)};
-    struct task task = {.kind = TASK_KIND_BUILD, .number = index};
+    struct task task = {.kind = TASK_KIND_BUILD, .number = index, .failure = failure};
     const struct dict_index *found;
     struct records_txn *state;
-    ftk_status rc = kiln_index_describe(from, index, &info);
+    ftk_status rc;
 
-    if (rc != FTK_OK)
-        return rc == FTK_NOTFOUND ? FTK_OK : rc;
-    task.failure = info.failure;
-    if (task.failure != FTK_EXISTS && task.failure != FTK_CONSTRAINT && task.failure != FTK_TOOBIG)
-        return KILN_OK;
-    FTK_TRY(records_enter_write(to, &state));
+    FTK_TRY(records_enter_write(txn, &state));
     FTK_TRY(records_index_any(state, index, &found));
     if (found->state == DICT_INDEX_FAILED)
         goto out;
-    memcpy(task.reason, info.reason, sizeof(task.reason));
+    snprintf(task.reason, sizeof(task.reason), "%s", reason);
     FTK_TRY(dict_index_state_set(state, index, DICT_INDEX_FAILED));
     rc = task_add(state, &task); /* it frees the entries */
 out:
-    return extension_answer(to, rc);
+    return extension_answer(txn, rc);
 }

@@ -131,18 +131,20 @@ changes_on_both_sides_of_the_scan_arrive(void)
 
 /* ---- an index whose build has failed ---- */
 
-/* Two records of the successor's half have the same value.  Returns an empty database. */
+/* Build a unique index on two records of the successor's half.  Returns an empty database. */
 static kiln_db *
-duplicates_open(void)
+build_open(bool duplicates)
 {
     kiln_options options = KILN_OPTIONS_INIT;
-    int key = 0;
+    int key = 0, other;
     kiln_db *db;
 
     shop_open("CONTAINER a FIELD n int PARTITIONKEY a n");
     while (partition_of_integer(key, HALF.modulus) != HALF.remainder)
         key++;
-    CHECK(has(run(0, "ADD a {\"n\":%d} ADD a {\"n\":%d}", key, key), "*2"));
+    for (other = key + !duplicates; partition_of_integer(other, HALF.modulus) != HALF.remainder;)
+        other++;
+    CHECK(has(run(0, "ADD a {\"n\":%d} ADD a {\"n\":%d}", key, other), "*2"));
     CHECK_OK(alter("BUILDUNIQUE a once n"));
     options.flags = KILN_CREATE | KILN_MEMORY | KILN_MANUAL_TASKS;
     REQUIRE_OK(kiln_open("copy", &options, &db));
@@ -151,12 +153,18 @@ duplicates_open(void)
 
 /* The copy takes the place of partition 0. */
 static void
-duplicates_close(kiln_db *copy)
+copy_install(kiln_db *copy)
 {
     REQUIRE_OK(kiln_close(shop.partitions[0]));
     shop.partitions[0] = copy;
     REQUIRE_OK(kiln_tasks_wait(copy, 60000));
     CHECK_OK(kiln_check(copy, NULL));
+}
+
+static void
+duplicates_close(kiln_db *copy)
+{
+    copy_install(copy);
     CHECK(has(run(0, "COUNT a"), ":2\r"));
     CHECK(has(run(0, "SCHEMA"), "failed") && has(run(0, "SCHEMA"), "have the same values"));
     CHECK_OK(alter("DROPINDEX once"));
@@ -178,7 +186,7 @@ fill_run(struct split_fill *fill, enum split_progress wanted)
 static void
 a_successor_inherits_a_failed_index(void)
 {
-    struct split_fill fill = {.id = 9, .share = HALF, .to = duplicates_open()};
+    struct split_fill fill = {.id = 9, .share = HALF, .to = build_open(true)};
 
     fill.from = shop.partitions[0];
     REQUIRE_OK(split_source_obey(fill.from, (struct split_order){1, fill.id, false}));
@@ -192,18 +200,50 @@ a_successor_inherits_a_failed_index(void)
 }
 
 static void
-a_restored_partition_inherits_a_failed_index(void)
+restore_into(kiln_db *db)
 {
-    struct partition_copy copy = {.share = {COUNT, 0}, .to = duplicates_open()};
+    struct partition_copy copy = {.from = shop.partitions[0], .to = db, .share = {COUNT, 0}};
 
-    copy.from = shop.partitions[0];
-    REQUIRE_OK(kiln_tasks_wait(copy.from, 60000));
     while (!copy.ended)
         REQUIRE_OK(partition_copy_step(&copy, ftk_buffer_span(&shop.bytes)));
-    duplicates_close(copy.to);
+}
+
+static void
+a_restored_partition_inherits_a_failed_index(void)
+{
+    kiln_db *copy = build_open(true);
+
+    REQUIRE_OK(kiln_tasks_wait(shop.partitions[0], 60000));
+    restore_into(copy);
+    duplicates_close(copy);
+}
+
+static void
+a_restored_partition_meets_the_duplicates_of_an_unfinished_build(void)
+{
+    kiln_db *copy = build_open(true);
+
+    CHECK(has(run(0, "SCHEMA"), "building"));
+    restore_into(copy);
+    restore_into(copy); /* an interrupted copy starts again */
+    duplicates_close(copy);
+}
+
+static void
+a_restored_partition_completes_an_unfinished_build(void)
+{
+    kiln_db *copy = build_open(false);
+
+    CHECK(has(run(0, "SCHEMA"), "building"));
+    restore_into(copy);
+    copy_install(copy);
+    CHECK(has(run(0, "COUNT a"), ":2\r") && has(run(0, "SCHEMA"), "ready"));
+    shop_close();
 }
 
 TEST_MAIN("partition_fill", TEST(the_scan_overtakes_a_writer_that_appends_more_than_a_step),
           TEST(a_few_busy_records_never_keep_a_successor_from_pausing),
           TEST(changes_on_both_sides_of_the_scan_arrive), TEST(a_successor_inherits_a_failed_index),
-          TEST(a_restored_partition_inherits_a_failed_index))
+          TEST(a_restored_partition_inherits_a_failed_index),
+          TEST(a_restored_partition_meets_the_duplicates_of_an_unfinished_build),
+          TEST(a_restored_partition_completes_an_unfinished_build))
