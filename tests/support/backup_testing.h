@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "engine/backup/backup.h"
+#include "engine/txn/txn_state.h"
 #include "ftk/checksum.h"
 #include "tests/support/simdisk.h"
 #include "tests/support/test.h"
@@ -138,6 +139,8 @@ shop_commit(struct shop *shop, uint64_t changes)
 
     REQUIRE_OK(kiln_txn_begin(shop->db, KILN_WRITE, &txn));
     shop_change(shop, txn, changes);
+    if (changes > 0 && txn->writer.ops_size == 0) /* all may have been deletes of absent keys */
+        shop_set(shop, txn, 0, 0, 1);
     REQUIRE_OK(kiln_txn_commit(txn));
 }
 
