@@ -69,7 +69,7 @@ def row_tls(options: Options, table: Table) -> None:
         own, other = zip(*([system.load_rate(count, WRITERS[1]) for system in (encrypted, plain)]
                            for _ in range(options.rounds)))
         table.add_rates(f"indexed records with TLS, {WRITERS[1]} writers", own, "without TLS",
-                        other, 0.85)
+                        other, 0.9)
 
 
 def row_commits(options: Options, table: Table) -> None:
@@ -151,7 +151,7 @@ def row_join(options: Options, table: Table) -> None:
         if system.info(new, "raft_snapshots_installed") == 0:
             raise Failure("the new member has received no snapshot")
         table.add(f"a fourth member joins {size_text(size)} under load", f"{seconds:.1f} s")
-        table.add_rates("  the load meanwhile", [during], "the load before", [before], 0.7)
+        table.add_rates("  the load meanwhile", [during], "the load before", [before], 0.75)
         add_memory(options, table, "  peak memory of a node",
                    max(node.memory("VmHWM") for node in system.nodes))
 
