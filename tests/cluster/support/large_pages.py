@@ -1,18 +1,24 @@
 # SPDX-License-Identifier: Apache-2.0
 """Pages of large records.  The gateway's are those of the client library."""
 import json
+import os
 
 from served_nodes import Client, Node, expect, kiln, run
 
 SIZES = [10] * 5 + [100_000] * 50 + [1_900_000] * 3 + [10] * 5
 NUMBERS = list(range(len(SIZES)))
 DATABASES = {"whole": (), "parts": ("PARTITIONS", 3, "COPIES", 1)}
+# Under TSan a page takes seconds, so on a busy machine it can exceed the gateway's time limit.
+ATTEMPTS = 10 if "thread" in os.environ.get("KILN_SANITIZE", "") else 1
 
 
 def rows_of(database, *words, after=()):
     rows, position, pages = [], b"", 0
     while pages == 0 or position:
-        reply = client.ask("KILN.TXN", database, *words, len(SIZES), position, *after)
+        for _ in range(ATTEMPTS):
+            reply = client.ask("KILN.TXN", database, *words, len(SIZES), position, *after)
+            if not (isinstance(reply, str) and reply.startswith("-CLUSTERDOWN")):
+                break
         assert isinstance(reply, list), (database, words, reply)
         position, page = reply[0]
         rows += map(json.loads, page)
