@@ -208,6 +208,42 @@ finding_keep(void *text, const char *finding)
     (void)snprintf(text, 256, "%s", finding);
 }
 
+/* Three names have the same key in the index, so only their records tell them apart. */
+static void
+a_text_longer_than_a_key_is_compared_whole(void)
+{
+    static const uint32_t ops[] = {KILN_OP_EQ, KILN_OP_LT, KILN_OP_GT};
+    char name[2000];
+    const kiln_datum middle = {.type = KILN_TEXT, .size = sizeof(name), .data = name};
+    kiln_index_options index = {.size = sizeof(index),
+                                .name = "name",
+                                .parts = &(kiln_index_part){.field = NAME},
+                                .part_count = 1};
+
+    database_open(RECORDS);
+    index.container = container;
+    REQUIRE_OK(kiln_index_define(txn, &index, &(kiln_index){0}));
+    memset(name, 'a', sizeof(name));
+    for (int i = 0; i < 3; i++) {
+        name[sizeof(name) - 1] = "acb"[i];
+        record_fill(RECORDS + 1 + i);
+        REQUIRE_OK(kiln_record_text(record, NAME, name, sizeof(name)));
+        REQUIRE_OK(kiln_record_add(txn, container, record, &(uint64_t){0}));
+    }
+    for (size_t i = 0; i < sizeof(ops) / sizeof(ops[0]); i++) {
+        kiln_term term = compare(NAME, ops[i], 0);
+        kiln_query *query;
+
+        REQUIRE_OK(compile((kiln_query_options){.where = &term, .where_count = 1}, &query));
+        run(query, args_of(&middle, 1),
+            ops[i] == KILN_OP_EQ ? "index name (name =), read records, filter"
+                                 : "index name (name range), read records, filter",
+            1);
+        kiln_query_free(query);
+    }
+    database_close();
+}
+
 static void
 the_check_finds_a_missing_trait(void)
 {
@@ -682,6 +718,7 @@ a_malformed_record_is_reported(void)
 }
 
 TEST_MAIN("query_calls", TEST(the_plan_follows_the_values), TEST(traits_follow_the_records),
+          TEST(a_text_longer_than_a_key_is_compared_whole),
           TEST(the_check_finds_a_missing_trait), TEST(large_records_come_in_small_batches),
           TEST(ids_beyond_the_budget_become_a_scan), TEST(bad_queries_are_refused),
           TEST(bad_arguments_are_refused), TEST(runs_are_canceled_and_spills_fail_cleanly),
