@@ -718,11 +718,11 @@ a_malformed_record_is_reported(void)
 }
 
 TEST_MAIN("query_calls", TEST(the_plan_follows_the_values), TEST(traits_follow_the_records),
-          TEST(a_text_longer_than_a_key_is_compared_whole),
-          TEST(the_check_finds_a_missing_trait), TEST(large_records_come_in_small_batches),
-          TEST(ids_beyond_the_budget_become_a_scan), TEST(bad_queries_are_refused),
-          TEST(bad_arguments_are_refused), TEST(runs_are_canceled_and_spills_fail_cleanly),
-          TEST(runs_survive_writes), TEST(a_run_reads_records_once_a_field_repeats),
+          TEST(a_text_longer_than_a_key_is_compared_whole), TEST(the_check_finds_a_missing_trait),
+          TEST(large_records_come_in_small_batches), TEST(ids_beyond_the_budget_become_a_scan),
+          TEST(bad_queries_are_refused), TEST(bad_arguments_are_refused),
+          TEST(runs_are_canceled_and_spills_fail_cleanly), TEST(runs_survive_writes),
+          TEST(a_run_reads_records_once_a_field_repeats),
           TEST(an_altered_value_comes_from_its_record), TEST(an_id_without_a_record_gives_no_row),
           TEST(an_unfinished_index_is_not_used), TEST(groups_beyond_the_budget_are_spilled),
           TEST(a_broken_plan_fails_an_assertion), TEST(drops_end_a_run),
