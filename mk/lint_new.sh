@@ -1,9 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# mk/lint_new.sh BUILD CPPFLAG... -- lint every source file that mk/lint_exempt.txt does not list.
+# mk/lint_new.sh BUILD CPPFLAG... -- lint every source file that mk/lint_files.sh prints.
 #
 # Tests are linted too.  Python and TypeScript outside the tests are also type-checked.
-# LINT_FILES, if set, is a regular expression that selects some of the files.
 # Exit code 0: nothing was found.
 set -u
 build=$1
@@ -12,8 +11,7 @@ jobs=$(nproc 2>/dev/null || echo 2)
 bad=0
 mkdir -p "$build/lint" || exit 1
 
-new=$(find . \( -name .git -o -name node_modules -o -name corpus -o -path './build*' \) -prune \
-    -o -type f -printf '%P\n' | grep -v -x -F -f mk/lint_exempt.txt | grep -E "${LINT_FILES:-.}" | sort)
+new=$(bash mk/lint_files.sh "$build") || exit 1
 
 # check NAME PATTERN EXCLUDED COMMAND... -- run COMMAND on the new files that match, if there are any
 check() {
