@@ -10,6 +10,11 @@ shift
 jobs=$(nproc 2>/dev/null || echo 2)
 bad=0
 mkdir -p "$build/lint" || exit 1
+work=$(mktemp -d) || exit 1
+trap 'rm -rf "$work"' EXIT
+# shellcheck source=mk/test_environment.sh
+. mk/test_environment.sh
+environment_isolate "$work" || exit 1
 
 new=$(bash mk/lint_files.sh "$build") || exit 1
 
@@ -53,7 +58,7 @@ mypy_each() {
     local file status=0
     for file in "$@"; do
         MYPYPATH=bindings/python mypy --strict --follow-imports=silent --no-error-summary \
-            --cache-dir "$build/lint/mypy" "$file" || status=1
+            --no-site-packages --config-file= --cache-dir "$build/lint/mypy" "$file" || status=1
     done
     return "$status"
 }
@@ -71,8 +76,9 @@ none='^$'
 tests='(^|/)tests/'
 check clang-format '\.(c|h|cc|hpp)$' "$none" clang-format --style=file --dry-run -Werror
 check clang-tidy '\.(c|cc)$' "$none" tidy
-check shellcheck '\.(sh|bash)$' "$none" shellcheck --external-sources
-check flake8 '\.py$' "$none" flake8 --max-line-length 100
+check shellcheck '\.(sh|bash)$' "$none" shellcheck --norc --external-sources
+check flake8 '\.py$' "$none" flake8 --isolated --max-line-length 100 \
+    --select E,F,W --ignore E121,E123,E126,E226,E24,E704,W503,W504 # its defaults, without plug-ins
 check mypy '\.py$' "$tests" mypy_each
 check eslint '\.[cm]?js$' "$none" eslint
 check tsc '\.ts$' "$tests" tsc

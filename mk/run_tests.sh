@@ -8,6 +8,7 @@
 #   a program that is not there; one that crashes or runs out of time; one that exits with non-zero
 #   though no case failed; one with a CUnit summary of no case at all; an inactive case.
 # A test that exits with 77 cannot run in this build.  It is listed as "skip" with its last line, and is not counted.
+# A test has an empty HOME, and none of the user's settings (mk/test_environment.sh).
 # The last line of output is "N passed, N failed"; the exit code is 0 only when nothing failed.
 #
 # Environment:
@@ -58,7 +59,7 @@ run_one() {
     name=${test#"$KILN_BUILD/"}
     name=${name#"$KILN_SRC/"}
     output=$dir/output
-    mkdir -p "$dir/tmp"
+    mkdir -p "$dir/tmp" "$dir/home"
     start=$SECONDS
     size_of "$test"
     # Most simulations have one thread and nothing to race, so TSan runs a tenth of their rounds.
@@ -75,7 +76,7 @@ run_one() {
         case $test in *.sh) command=(bash "$test") ;; *) command=(${KILN_TEST_WRAP:-} "$test") ;; esac
         exec 9> >(exec bash "$KILN_SRC/mk/watch_test.sh" "$dir" "$KILN_TEST_TIMEOUT" >/dev/null 2>&1)
         watcher=$!
-        (cd "$dir/tmp" && echo $BASHPID >"$dir/session" && TMPDIR=$dir/tmp exec setsid env --default-signal "${command[@]}") \
+        (cd "$dir/tmp" && echo $BASHPID >"$dir/session" && HOME=$dir/home TMPDIR=$dir/tmp exec setsid env --default-signal "${command[@]}") \
             >"$output" 2>&1 </dev/null 9>&-
         status=$?
         exec 9>&-
@@ -129,6 +130,9 @@ mkdir -p "$tmp_root" || exit 2
 work=$(mktemp -d "$(cd "$tmp_root" && pwd)/run.XXXXXX") || exit 2
 trap 'rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM
+# shellcheck source=mk/test_environment.sh
+. "$KILN_SRC/mk/test_environment.sh"
+environment_isolate "$work" || exit 2
 
 mapfile -t tests < <(for test in "$@"; do
     size_of "$test"

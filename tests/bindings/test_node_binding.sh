@@ -5,8 +5,6 @@
 set -u
 package=$KILN_SRC/bindings/node
 here=$KILN_SRC/tests/bindings
-tools=$KILN_BUILD/node
-export NODE_PATH=$PWD/node_modules:$tools/node_modules
 export KILN_LIBRARY=$KILN_BUILD/lib/libkiln-cluster.so
 export KILN_MODEL_RUNS=${KILN_MODEL_RUNS:-$((12 / ${KILN_TEST_DIVISOR:-1}))}
 passed=0 failed=0
@@ -16,14 +14,6 @@ if [ -n "${KILN_SANITIZE:-}" ]; then
     exit 77
 fi
 [ -f "$KILN_LIBRARY" ] || { echo "libkiln-cluster.so has not been built"; exit 1; }
-
-tools_install() {
-    cmp -s "$package/package.json" "$tools/installed.json" && return
-    rm -rf "$tools" && mkdir -p "$tools" && cp "$package/package.json" "$tools/" &&
-        (cd "$tools" && npm install --no-package-lock --no-audit --no-fund --ignore-scripts \
-            --include=dev --loglevel=error) &&
-        cp "$package/package.json" "$tools/installed.json"
-}
 
 package_install() {
     local archive
@@ -50,7 +40,10 @@ cases() {
     fi
 }
 
-tools_install || { echo "cannot install koffi and TypeScript from the npm registry"; exit 1; }
+# shellcheck source=tests/support/node_tools.sh
+. "$KILN_SRC/tests/support/node_tools.sh"
+node_tools_install || exit 1
+NODE_PATH=$PWD/node_modules:$NODE_PATH
 package_install || exit 1
 
 cases node_cases.js --expose-gc
@@ -67,8 +60,8 @@ one_case node "$here/node_model.js"
 # shellcheck disable=SC2016 # Markdown's backquotes
 sed -n '/^```js/,/^```$/{/^```/!p}' node_modules/kiln/README.md |
     sed 's/^const kiln = require/import kiln = require/' >readme.ts
-one_case "$tools/node_modules/.bin/tsc" --strict --noEmit --target es2022 --module node16 \
-    --typeRoots "$tools/node_modules/@types" readme.ts
+one_case "$node_tools/node_modules/.bin/tsc" --strict --noEmit --target es2022 --module node16 \
+    --typeRoots "$node_tools/node_modules/@types" readme.ts
 
 # The examples, except the one that needs a second machine.
 examples_run() {

@@ -13,9 +13,12 @@ set -u
 . "$KILN_SRC/tests/cluster/support/nodes.sh"
 # shellcheck source=tests/released/features.sh
 . "$KILN_SRC/tests/released/features.sh"
-export PYTHONDONTWRITEBYTECODE=1 NODE_PATH=${NODE_PATH:-$KILN_BUILD/node/node_modules}
+export PYTHONDONTWRITEBYTECODE=1
 cc=${KILN_CC:-gcc}
 [ -z "${KILN_SANITIZE:-}" ] || { echo "NOT RUN: the release is not built for a sanitizer"; exit 77; }
+# shellcheck source=tests/support/node_tools.sh
+. "$KILN_SRC/tests/support/node_tools.sh"
+node_tools_install || exit 1
 
 release=b76a61b9
 old=${KILN_RELEASE_TREE:-$PWD/release}
@@ -59,7 +62,6 @@ libraries() {
         must env KILN_LIBRARY="$library" PYTHONPATH="$old/bindings/python" python3 -c 'if True:
             import kiln
             assert list(kiln.open().sql("CREATE TABLE t(a INT); SELECT count(*) FROM t")) == [(0,)]'
-        node -e 'require("koffi")' 2>/dev/null || continue
         must env KILN_LIBRARY="$library" node -e "
             const db = require('$old/bindings/node/kiln.js').open('node.db', {create: true});
             require('assert').deepEqual(db.sql('SELECT 7 AS n'), [{n: 7}]);"

@@ -10,7 +10,7 @@ for tool in clang clang-format clang-tidy cppcheck shellcheck; do
     printf '#!/bin/sh\nprintf "%%s\\n" "$@" >>"$RECORD/%s"\n' $tool >tools/$tool
     chmod +x tools/$tool
 done
-cp "$KILN_SRC"/mk/{lint.mk,lint*.sh,tidy_file.sh} tree/mk
+cp "$KILN_SRC"/mk/{lint.mk,lint*.sh,test_environment.sh,tidy_file.sh} tree/mk
 : >tree/mk/deps.sh
 printf 'BUILD = out\nRAFT = deps\ninclude mk/lint.mk\ndeps: ;\n' >tree/Makefile
 touch tree/{old/exempt.c,old/added.c,new/a/b/c/deep.c,out/generated.c,node_modules/other.c}

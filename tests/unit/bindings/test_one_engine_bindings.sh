@@ -9,7 +9,10 @@ python=/usr/bin/python3
 [ -x "$python" ] || python=python3
 [ -z "${KILN_SANITIZE:-}" ] || { echo "a sanitizer's runtime must come first: nothing to test"; exit 77; }
 [ -f "$lib/libkiln-cluster.so" ] || { echo "libkiln-cluster.so has not been built"; exit 1; }
-export PYTHONPATH=$PWD/package NODE_PATH=${NODE_PATH:-$KILN_BUILD/node/node_modules}
+export PYTHONPATH=$PWD/package
+# shellcheck source=tests/support/node_tools.sh
+. "$KILN_SRC/tests/support/node_tools.sh"
+node_tools_install || exit 1
 unset KILN_LIBRARY
 
 # Each program prints what became of SQL, a node and a client.  The last two get a bad address,
@@ -60,7 +63,7 @@ expect() {
 
 both() {
     expect "$1 engines: 1" "$python" use.py after
-    [ -z "$has_koffi" ] || expect "$1" node use.js
+    expect "$1" node use.js
 }
 
 # The layout of a wheel and of an npm package.
@@ -70,7 +73,6 @@ cp "$KILN_SRC"/bindings/node/kiln*.js package/node/
 cp "$lib"/libkiln{,-sql,-client,-cluster}.so.0 package/kiln/
 cp "$lib/_accelerator.abi3.so" package/kiln/
 ln package/kiln/*.so.0 package/node/native/
-has_koffi=$(node -p 'require.resolve("koffi")' 2>/dev/null) || echo "koffi is not installed: Node is not tested"
 
 works='0 invalid invalid'
 both "$works"

@@ -12,8 +12,9 @@ export PYTHONPATH=$package PYTHONDONTWRITEBYTECODE=1
 
 case ${KILN_SANITIZE:-} in
 '')
+    # The check reads no installed package or stub, and no configuration file.
     [ -n "${KILN_TEST_MODULE:-}" ] ||
-        mypy --strict --cache-dir "$KILN_BUILD/mypy" "$package/kiln" || exit 1
+        mypy --strict --no-site-packages --config-file= --cache-dir "$KILN_BUILD/mypy" "$package/kiln" || exit 1
     ;;
 *address*)
     # shellcheck source=tests/support/sanitized_python.sh
