@@ -240,7 +240,7 @@ table_rename(const struct sql_table *table, const struct sql_table *after)
         SQL_TRY(sql_object_put(
             sql, (struct sql_object){SQL_TABLE, mark->order, after->name, after->name, ""}));
     }
-    rc = sql_declaration_put(sql, table->name, NULL);
+    rc = sql_declaration_put(sql, table->name, NULL, false);
 out:
     return rc;
 }
@@ -325,7 +325,7 @@ dependents_store(kiln_sql *sql, sqlite3 *shadow)
         if (now.type == SQL_TABLE) {
             if (table != NULL && table->declaration != NULL &&
                 strcmp(table->declaration, now.text) != 0)
-                SQL_TRY(sql_declaration_put(sql, table->name, now.text));
+                SQL_TRY(sql_declaration_put(sql, table->name, now.text, table->flexible));
         } else if (old != NULL && strcmp(old->text, now.text) != 0) {
             now.order = old->order;
             SQL_TRY(sql_object_put(sql, now));
@@ -371,7 +371,7 @@ out:
 
 /* Adding a column to an inferred table declares the table, because no record has the column yet. */
 static kiln_status
-difference_apply(struct sql_table *table, const struct sql_table *after, sqlite3 *shadow)
+difference_apply(struct sql_table *table, struct sql_table *after, sqlite3 *shadow)
 {
     kiln_sql *sql = table->sql;
     uint32_t count = 0, same = 0;
@@ -385,7 +385,7 @@ difference_apply(struct sql_table *table, const struct sql_table *after, sqlite3
         same++;
     bool adds = after->column_count > count, renames = strcmp(table->name, after->name) != 0;
     if (adds)
-        sql_type_settle(sql, &after->columns[count]);
+        sql_type_settle(after, &after->columns[count]);
     if (renames || (!adds && same < count))
         SQL_TRY(temporaries_check(sql, renames ? table->name : table->columns[same].name));
     if (renames)
@@ -400,7 +400,8 @@ difference_apply(struct sql_table *table, const struct sql_table *after, sqlite3
             sql_format_require(after, count, table->declaration != NULL ? table->declaration : ""));
     SQL_TRY(sql_columns_keep(sql, table->name, NULL));
     if (table->declaration != NULL || adds || (!renames && same == count))
-        SQL_TRY(sql_declaration_put(sql, after->name, after->declaration));
+        SQL_TRY(sql_declaration_put(sql, after->name, after->declaration,
+                                    table->flexible || after->flexible));
     else
         SQL_TRY(sql_columns_keep(sql, after->name, after));
     SQL_TRY(dependents_store(sql, shadow));

@@ -34,6 +34,8 @@ bool sql_token_among(struct sql_token token, const char *const *words);
 /* Is it part of an operator that binds more tightly than a comparison; or of a comparison? */
 bool sql_token_binds(struct sql_token token);
 bool sql_token_compares(struct sql_token token);
+/* Can it be a name?  That is a quoted token, or a word that is no number or reserved keyword. */
+bool sql_token_is_name(struct sql_token token);
 /* Is it CREATE, DROP or ALTER? */
 bool sql_token_defines(struct sql_token token);
 /* The name without quotes.  False if the token is no name, or is too long for kiln. */

@@ -62,7 +62,7 @@ operand_convert(kiln_type type, sqlite3_value *value, kiln_datum *datum)
     bool number = datum->type == KILN_INT || datum->type == KILN_DOUBLE;
     if (datum->type == KILN_DATUM_NULL)
         return IS_NULL;
-    if (type == SQL_INFERRED && is_ambiguous(datum))
+    if (type == SQL_INFERRED ? is_ambiguous(datum) : type == SQL_TEXTUAL && number)
         return UNKNOWN;
     if (type >= SQL_NUMERIC)
         return SAME;

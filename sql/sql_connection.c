@@ -124,7 +124,9 @@ ddl_function(sqlite3_context *context, int argc, sqlite3_value **argv)
     for (char *at = text; rc == KILN_OK && at != NULL;) {
         char *end = at + (sql_statement_end(at) - at), *next = *end == ';' ? end + 1 : NULL;
         *end = '\0';
-        if (sql_token_at(at).kind != SQL_END)
+        if (sql_pragma_is_flexible(at))
+            rc = sql_pragma_set(sql, at);
+        else if (sql_token_at(at).kind != SQL_END)
             rc = sql_ddl(sql, at);
         at = next;
     }

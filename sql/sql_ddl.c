@@ -6,7 +6,7 @@
  * attached tables.  A statement for kiln runs on a shadow (sql_shadow.c), and its effect there is
  * then repeated in the dictionary.
  */
-#include "sql/sql_internal.h"
+#include "sql/sql_allowed.h"
 
 enum action {
     CREATE_TABLE,
@@ -209,7 +209,7 @@ table_define(struct sql_table *table, sqlite3 *shadow)
     for (uint32_t i = 0; i < table->column_count; i++) {
         struct sql_column *column = &table->columns[i];
         uint32_t flags = KILN_FIELD_LOCAL | (column->expression != NULL ? KILN_FIELD_COMPUTED : 0);
-        sql_type_settle(sql, column);
+        sql_type_settle(table, column);
         column->path_count = 1;
         SQL_KILN(sql, kiln_container_field_define(sql->txn, table->container, column->name,
                                                   column->type, flags, column->path));
@@ -218,7 +218,7 @@ table_define(struct sql_table *table, sqlite3 *shadow)
     SQL_TRY(sql_constraints_define(table, shadow));
     SQL_TRY(sql_objects_purge(sql, table->name));
     SQL_TRY(sql_object_put(sql, (struct sql_object){SQL_TABLE, 0, table->name, table->name, ""}));
-    rc = sql_declaration_put(sql, table->name, table->declaration);
+    rc = sql_declaration_put(sql, table->name, table->declaration, table->flexible);
 out:
     return rc;
 }
@@ -283,8 +283,6 @@ table_create_as(const struct ddl *ddl)
     query = sqlite3_mprintf("SELECT * FROM (%s\n)", ddl->rest.text + ddl->rest.size);
     if (query == NULL)
         SQL_TRY(sql_no_memory(sql));
-    if (sql->owns_sqlite)
-        sql_master_redirect(query);
     SQL_TRY(sql_prepare(sql, query, &select));
     if (sqlite3_bind_parameter_count(select) > 0)
         SQL_TRY(sql_fail(sql, KILN_INVALID, "CREATE TABLE cannot have parameters"));
@@ -327,7 +325,7 @@ table_drop(struct sql_table *table)
 
     SQL_TRY(sql_references_release(table));
     SQL_TRY(sql_sequence_save(sql));
-    SQL_TRY(sql_declaration_put(sql, table->name, NULL));
+    SQL_TRY(sql_declaration_put(sql, table->name, NULL, false));
     SQL_TRY(sql_columns_keep(sql, table->name, NULL));
     SQL_TRY(sql_objects_purge(sql, table->name));
     rc = sql_kiln(sql, kiln_container_drop(sql->txn, table->container));
@@ -505,7 +503,9 @@ native_run(const struct ddl *ddl)
     if (ddl->action == DROP_TABLE && ddl->conditional && ddl->schema[0] != '\0' &&
         !sql_schema_has(sql, ddl->schema, ddl->name))
         return KILN_OK;
-    if (ddl->action != CREATE_TABLE)
+    if (sql->owns_sqlite && sql_token_is(ddl->kind, "VIRTUAL"))
+        SQL_TRY(sql_allowed_module(sql, ddl->rest));
+    if (ddl->action != CREATE_TABLE && (ddl->action != CREATE_OBJECT || !sql->owns_sqlite))
         return sql_run(sql, sql->sqlite, ddl->text);
     SQL_TRY(sql_prepare(sql, ddl->text, &statement));
     rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(statement));

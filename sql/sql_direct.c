@@ -302,7 +302,8 @@ is_comparable(kiln_type type, const kiln_datum *value)
     if (value->type == KILN_TEXT && type == SQL_NUMERIC)
         return !sql_may_be_number(value);
     if (value->type == KILN_TEXT || value->type == KILN_BYTES)
-        return value->type == type || type == SQL_NUMERIC || type == SQL_UNTYPED;
+        return value->type == type || type == SQL_NUMERIC || type == SQL_UNTYPED ||
+               type == SQL_TEXTUAL;
     if (type == KILN_INT || type == KILN_DOUBLE || type == SQL_NUMERIC || type == SQL_UNTYPED)
         return value->type == KILN_INT || (value->type == KILN_DOUBLE && !isnan(value->real));
     return false;

@@ -8,7 +8,7 @@
  */
 #include "sql/sql_internal.h"
 
-enum { SAMPLE_RUNS = 64, FEW_DIVISOR = 16, NODES_MAX = SQL_SURVEY_NODES_MAX };
+enum { SAMPLE_RUNS = 64, FEW_DIVISOR = 16 };
 
 /* Node 0 is the record itself, so as a link 0 means none. */
 struct node {
@@ -24,6 +24,8 @@ struct tree {
     struct sql_table *table;
     struct node *nodes;
     uint32_t count, capacity;
+    uint32_t top_count; /* the nodes whose parent is the record */
+    bool is_given;      /* a survey is being copied, which an earlier release may have made */
     uint64_t visits;
     uint64_t id;        /* of the record that is being read */
     kiln_status status; /* of a callback */
@@ -41,7 +43,8 @@ node_find(struct tree *tree, uint32_t parent, uint32_t previous, kiln_field fiel
         for (at = tree->nodes[parent].child; at != 0 && tree->nodes[at].field != field;)
             at = tree->nodes[at].sibling;
     *node_out = at;
-    if (at != 0 || tree->count == NODES_MAX)
+    if (at != 0 || !(tree->is_given ? tree->count < SQL_SURVEY_NODES_MAX
+                                    : sql_survey_admits(tree->count - 1, tree->top_count, parent)))
         return KILN_OK;
     kiln_status rc = sql_grow(tree->table->sql, (void *)&tree->nodes, sizeof(*tree->nodes),
                               tree->count, &tree->capacity);
@@ -51,6 +54,7 @@ node_find(struct tree *tree, uint32_t parent, uint32_t previous, kiln_field fiel
     tree->nodes[tree->count] = (struct node){
         .field = field, .parent = parent, .sibling = *link, .previous = previous, .id = tree->id};
     *link = *node_out = tree->count++;
+    tree->top_count += parent == 0;
     return KILN_OK;
 }
 
@@ -273,6 +277,7 @@ survey_learn(struct tree *tree, const struct sql_survey *survey)
     kiln_sql *sql = tree->table->sql;
     kiln_status rc = KILN_OK;
 
+    tree->is_given = true;
     for (uint32_t i = 0; i < survey->count; i++) {
         const struct sql_survey_node *given = &survey->nodes[i];
         kiln_field_info info = {.size = sizeof(info)};

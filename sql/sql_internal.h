@@ -33,7 +33,7 @@ struct sql_plan;
 struct sql_rules;
 struct sql_write;
 
-enum sql_affinity { SQL_AFFINITY_NONE, SQL_AFFINITY_NUMERIC };
+enum sql_affinity { SQL_AFFINITY_NONE, SQL_AFFINITY_NUMERIC, SQL_AFFINITY_REAL, SQL_AFFINITY_TEXT };
 
 struct sql_column {
     char *name;
@@ -78,7 +78,8 @@ struct sql_table {
     char *refusal;         /* why it is read-only; NULL: it is not */
     char *paths;           /* JSON paths that statements have named, each ended by a newline */
     bool exact_rowid;      /* rowid is chosen as in SQLite; false for tables of earlier releases */
-    bool has_unique, autoincrement, without_rowid;
+    bool has_unique, autoincrement, without_rowid, strict;
+    bool flexible;        /* a column takes any value, although its declared type is a strict one */
     uint64_t autoindexes; /* bit n: SQLite would have sqlite_autoindex_TABLE_n */
     int key_column;       /* the INTEGER PRIMARY KEY; -1: none */
     int64_t key_max;      /* the highest key or else record id, while key_epoch is the session's */
@@ -90,7 +91,6 @@ struct sql_table {
     sqlite3 *shadow;         /* evaluates DEFAULT; opened on demand */
     struct sql_rules *rules; /* built by the first write */
     bool has_row_module;
-    bool is_common;         /* only inside sql_sources_find: a WITH clause has its name */
     struct sql_plan *plans; /* the idle ones, most recently used first */
 };
 
@@ -124,6 +124,8 @@ struct kiln_sql {
     void (*db_release)(kiln_db *db); /* may be NULL */
     const char *partition;           /* see sql_partition_use; NULL: the database is none */
     const struct sql_remote *remote; /* NULL: the database has all records */
+    bool flexible_types;             /* the pragma */
+    bool syncs_fully;                /* PRAGMA synchronous has asked for KILN_FULL */
 
     /* sql_transaction.c */
     kiln_txn *txn; /* NULL: none */
@@ -200,6 +202,19 @@ static inline bool
 sql_column_is_instant(const struct sql_column *column)
 {
     return column->type == KILN_DATETIME && !column->repeated;
+}
+
+static inline bool
+sql_column_is_numeric(const struct sql_column *column)
+{
+    return column->type == KILN_INT || column->type == KILN_DOUBLE || column->type == KILN_BOOL ||
+           column->affinity == SQL_AFFINITY_NUMERIC || column->affinity == SQL_AFFINITY_REAL;
+}
+
+static inline bool
+sql_column_is_textual(const struct sql_column *column)
+{
+    return column->type == KILN_TEXT || column->affinity == SQL_AFFINITY_TEXT;
 }
 
 /* ---- sql_errors.c ---------------------------------------------------------------------------- */
@@ -405,7 +420,7 @@ char *sql_table_text(const struct sql_table *table, enum sql_form form);
 /* *text_out is NULL if the table has no declaration. */
 kiln_status sql_declaration_get(const struct sql_table *table, char **text_out);
 /* Stores a table's CREATE TABLE statement; NULL deletes it. */
-kiln_status sql_declaration_put(kiln_sql *sql, const char *name, const char *text);
+kiln_status sql_declaration_put(kiln_sql *sql, const char *name, const char *text, bool flexible);
 /* Adds the columns that the records have: all, or for a declared table the nested ones. */
 kiln_status sql_infer(struct sql_table *table, const struct sql_survey *survey);
 kiln_status sql_infer_survey(struct sql_table *table, enum sql_survey_extent extent,
@@ -471,8 +486,10 @@ const char *sql_type_name(kiln_type type);
 void sql_type_choose(struct sql_column *column, bool strict);
 /* The type that earlier releases gave such a column, and that an array's elements have; or 0. */
 kiln_type sql_type_fixed(const char *declared);
-/* Before a described column is defined: it gets that type, unless the session has SQLite's types. */
-void sql_type_settle(const kiln_sql *sql, struct sql_column *column);
+/* Gives a described column the type that the session's settings choose, before it is defined. */
+void sql_type_settle(struct sql_table *table, struct sql_column *column);
+/* Gives a described column the type of its field.  False if the declaration cannot have made it. */
+bool sql_type_adopt(const struct sql_table *table, struct sql_column *column, kiln_type type);
 bool sql_time_parse(const char *text, size_t size, int64_t *time_out);
 /* The first instant that sorts after a text that is no date-time. */
 int64_t sql_time_after(const char *text, size_t size);
@@ -561,14 +578,17 @@ kiln_status sql_remote_refuse(kiln_sql *sql, const char *what, const char *remed
 
 kiln_status sql_listings_register(kiln_sql *sql);
 bool sql_name_is_listing(const char *name);
-/* Makes a text name kiln's sqlite_master instead of the connection's.  Its size stays. */
-void sql_master_redirect(char *text);
+/* Makes a text name kiln's sqlite_master instead of the connection's.  *text_out has the same size,
+ * and is NULL if nothing changes. */
+kiln_status sql_master_redirect(kiln_sql *sql, const char *text, char **text_out);
 /* Translates a PRAGMA about kiln's tables.  It may replace *text_inout with a query.
  * *sets_out: sql_pragma_set must run it. */
 kiln_status sql_pragma_route(kiln_sql *sql, char **text_inout, bool *sets_out);
 kiln_status sql_pragma_set(kiln_sql *sql, const char *text);
 /* Does the statement store a value in the database? */
 bool sql_pragma_writes(const char *text);
+/* Does it set PRAGMA flexible_types? */
+bool sql_pragma_is_flexible(const char *text);
 
 /* ---- sql_ddl.c, sql_alter.c, sql_guard.c, sql_session.c -------------------------------------- */
 

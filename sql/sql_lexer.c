@@ -96,6 +96,28 @@ sql_token_compares(struct sql_token token)
            sql_token_among(token, words);
 }
 
+/* SQLite takes its other keywords for names where they do not fit as keywords. */
+bool
+sql_token_is_name(struct sql_token token)
+{
+    /* clang-format off */
+    static const char *const reserved[] = {
+        "FROM", "WHERE", "SELECT", "AND", "AS", "ON", "OR", "NOT", "NULL", "IN", "IS", "JOIN",
+        "ORDER", "GROUP", "LIMIT", "SET", "VALUES", "CASE", "WHEN", "THEN", "ELSE", "ADD", "ALL",
+        "ALTER", "AUTOINCREMENT", "BETWEEN", "CHECK", "COLLATE", "COMMIT", "CONSTRAINT", "CREATE",
+        "DEFAULT", "DEFERRABLE", "DELETE", "DISTINCT", "DROP", "ESCAPE", "EXCEPT", "EXISTS",
+        "FOREIGN", "HAVING", "INDEX", "INSERT", "INTERSECT", "INTO", "ISNULL", "NOTHING", "NOTNULL",
+        "PRIMARY", "REFERENCES", "RETURNING", "TABLE", "TO", "TRANSACTION", "UNION", "UNIQUE",
+        "UPDATE", "USING", NULL};
+    /* clang-format on */
+
+    if (token.kind != SQL_WORD)
+        return token.kind == SQL_QUOTED;
+    if ((token.text[0] >= '0' && token.text[0] <= '9') || token.text[0] == '$')
+        return false;
+    return !sqlite3_keyword_check(token.text, (int)token.size) || !sql_token_among(token, reserved);
+}
+
 bool
 sql_token_name(struct sql_token token, char name_out[SQL_NAME_BYTES])
 {

@@ -118,10 +118,17 @@ sql_bare_connect(const char *path, sqlite3 **sqlite_out)
     return KILN_OK;
 }
 
-void
+kiln_status
 sql_bare_redirect(char *text)
 {
-    sql_master_redirect(text);
+    kiln_sql sql = {0}; /* without tables */
+    char *redirected;
+    kiln_status rc = sql_master_redirect(&sql, text, &redirected);
+
+    if (redirected != NULL)
+        memcpy(text, redirected, strlen(redirected));
+    sqlite3_free(redirected);
+    return rc;
 }
 
 kiln_status

@@ -15,6 +15,20 @@
 
 enum { SQL_SURVEY_NODES_MAX = 8000, SQL_SAMPLE_RECORDS = 16384 };
 
+/*
+ * May a survey of `count` nodes, `top_count` of them at the top level, get another below `parent`?
+ * Nested paths never take the place of a column, and there is one node more than a table can have
+ * columns, so that the overflow is noticed.
+ */
+static inline bool
+sql_survey_admits(uint32_t count, uint32_t top_count, uint32_t parent)
+{
+    enum { TOP_MAX = 2001 };
+
+    return parent == 0 ? top_count < TOP_MAX
+                       : count - top_count < SQL_SURVEY_NODES_MAX - 1 - TOP_MAX;
+}
+
 enum sql_survey_extent {
     SQL_SURVEY_FEW,    /* a sixteenth of the sample */
     SQL_SURVEY_SAMPLE, /* up to SQL_SAMPLE_RECORDS */
@@ -97,8 +111,9 @@ kiln_status sql_key_last(kiln_txn *txn, kiln_container container, kiln_record *s
 #define SQL_EACH_DECLARATION                                                                       \
     "CREATE TABLE x(record INTEGER, position INTEGER, value, table_name HIDDEN, path HIDDEN, "     \
     "PRIMARY KEY(record, position, table_name, path)) WITHOUT ROWID"
-/* Make a text name sqlite$master and sqlite$schema, which list the database's objects. */
-void sql_bare_redirect(char *text);
+/* Make a text name sqlite$master and sqlite$schema, which list the database's objects.
+ * errors: KILN_TOOBIG (it is nested too deeply), KILN_NOMEM; both without a message. */
+kiln_status sql_bare_redirect(char *text);
 #define SQL_MASTER_DECLARATION                                                                     \
     "CREATE TABLE x(type TEXT, name TEXT, tbl_name TEXT, rootpage INT, sql TEXT)"
 #define SQL_SCHEMA_DECLARATION "CREATE TABLE x(type TEXT, name TEXT, tbl_name TEXT, sql TEXT)"

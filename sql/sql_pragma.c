@@ -7,6 +7,8 @@
  */
 #include <stdlib.h>
 
+#include "kiln_monitor.h"
+#include "sql/sql_allowed.h"
 #include "sql/sql_rows.h"
 
 #define PREFIX "pragma_"
@@ -187,6 +189,55 @@ number_fill(struct sql_scan *scan)
     return rc == KILN_OK ? sql_rows_add(scan->sql, scan->rows, &number, 1) : rc;
 }
 
+static kiln_status
+flexible_fill(struct sql_scan *scan)
+{
+    kiln_datum value = sql_integer_datum(scan->sql->flexible_types);
+
+    return sql_rows_add(scan->sql, scan->rows, &value, 1);
+}
+
+/* A property of the database that a pragma cannot change.  As in SQLite, trying is no error. */
+static kiln_status
+property_fill(struct sql_scan *scan)
+{
+    static const char *const texts[][2] = {
+        {"journal_mode", "wal"}, {"locking_mode", "normal"}, {"encoding", "UTF-8"}};
+    kiln_sql *sql = scan->sql;
+    kiln_stat stat = {.size = sizeof(stat)};
+    kiln_status rc = KILN_OK;
+
+    if (!sql->owns_sqlite || is_other_schema(scan->schema) || is_other_schema(scan->argument)) {
+        const char *schema = scan->schema != NULL ? scan->schema : scan->argument;
+        scan->argument = NULL; /* these functions take only a schema */
+        return pragma_ask(scan, sql->sqlite, schema);
+    }
+    if (strcmp(pragma_of(scan), "page_size") == 0)
+        SQL_KILN(sql, kiln_stat_get(sql->db, &stat));
+    kiln_datum value = sql_integer_datum(stat.page_bytes); /* auto_vacuum is 0 */
+    for (size_t i = 0; i < sizeof(texts) / sizeof(*texts); i++)
+        if (strcmp(pragma_of(scan), texts[i][0]) == 0)
+            value = sql_text_datum(texts[i][1]);
+    rc = sql_rows_add(sql, scan->rows, &value, 1);
+out:
+    return rc;
+}
+
+/* The row is SQLite's for a log that has been emptied. */
+static kiln_status
+checkpoint_fill(struct sql_scan *scan)
+{
+    const kiln_datum row[] = {sql_integer_datum(0), sql_integer_datum(0), sql_integer_datum(0)};
+    kiln_sql *sql = scan->sql;
+
+    if (!sql->owns_sqlite || (sql->options.flags & KILN_SQL_UNTRUSTED) != 0)
+        return sql_fail(sql, KILN_INVALID, "PRAGMA wal_checkpoint is not allowed in %s",
+                        sql->owns_sqlite ? "untrusted SQL" : "the extension");
+    kiln_status rc = kiln_checkpoint(sql->db);
+    return rc == KILN_OK || rc == KILN_READONLY ? sql_rows_add(sql, scan->rows, row, 3)
+                                                : sql_kiln(sql, rc);
+}
+
 #define TABLE_INFO "cid, name, type, \"notnull\", dflt_value, pk"
 
 const struct sql_listing sql_pragma_listings[] = {
@@ -202,6 +253,13 @@ const struct sql_listing sql_pragma_listings[] = {
      NULL},
     {PREFIX "user_version", "user_version", 1, false, number_fill, NULL},
     {PREFIX "application_id", "application_id", 1, false, number_fill, NULL},
+    {PREFIX "flexible_types", "flexible_types", 1, false, flexible_fill, NULL},
+    {PREFIX "journal_mode", "journal_mode", 1, true, property_fill, NULL},
+    {PREFIX "locking_mode", "locking_mode", 1, true, property_fill, NULL},
+    {PREFIX "encoding", "encoding", 1, true, property_fill, NULL},
+    {PREFIX "page_size", "page_size", 1, true, property_fill, NULL},
+    {PREFIX "auto_vacuum", "auto_vacuum", 1, true, property_fill, NULL},
+    {PREFIX "wal_checkpoint", "busy, log, checkpointed", 3, true, checkpoint_fill, NULL},
     {0},
 };
 
@@ -273,6 +331,15 @@ sql_pragma_writes(const char *text)
     return pragma_read(text, &pragma) && pragma.has_value && is_stored(&pragma);
 }
 
+bool
+sql_pragma_is_flexible(const char *text)
+{
+    struct pragma pragma;
+
+    return pragma_read(text, &pragma) && pragma.well_formed && pragma.has_value &&
+           is_named(&pragma, "flexible_types");
+}
+
 static const struct sql_listing *
 listing_of(const struct pragma *pragma)
 {
@@ -284,22 +351,31 @@ listing_of(const struct pragma *pragma)
 static kiln_status
 effect_check(kiln_sql *sql, const struct pragma *pragma)
 {
-    static const char *const idle[] = {
-        "page_count",   "freelist_count", "max_page_count", "schema_version",
-        "data_version", "secure_delete",  "count_changes",  "reverse_unordered_selects"};
-
     if (sql_cipher_pragma_check(sql, pragma->name) != KILN_OK)
         return sql->status;
-    if (!is_about_kiln(pragma))
-        return KILN_OK;
-    if (is_named(pragma, "integrity_check") || is_named(pragma, "quick_check"))
-        return sql_fail(sql, KILN_INVALID,
-                        "this PRAGMA does not see kiln's tables; use kiln check or kiln_check()");
-    for (size_t i = 0; i < sizeof(idle) / sizeof(*idle); i++)
-        if (is_named(pragma, idle[i]))
-            return sql_fail(sql, KILN_INVALID, "PRAGMA %s does not apply to kiln's tables",
-                            idle[i]);
-    return KILN_OK;
+    return is_about_kiln(pragma) ? sql_allowed_pragma(sql, pragma->name) : KILN_OK;
+}
+
+/* Does kiln's listing answer it, and not SQLite? */
+static bool
+is_listed(const struct pragma *pragma, const struct sql_listing *listing)
+{
+    return listing != NULL && (is_about_kiln(pragma) ||
+                               (listing->fill != number_fill && listing->fill != property_fill &&
+                                listing->fill != checkpoint_fill));
+}
+
+/* Must sql_pragma_set run it?  Of the properties, only the modes report their value when set. */
+static bool
+is_setting(const struct pragma *pragma, const struct sql_listing *listing)
+{
+    if (!pragma->has_value)
+        return false;
+    if (is_listed(pragma, listing) && listing->fill == property_fill)
+        return !is_named(pragma, "journal_mode") && !is_named(pragma, "locking_mode");
+    return is_stored(pragma) || is_named(pragma, "foreign_keys") ||
+           is_named(pragma, "flexible_types") ||
+           (is_about_kiln(pragma) && is_named(pragma, "synchronous"));
 }
 
 kiln_status
@@ -312,9 +388,8 @@ sql_pragma_check(kiln_sql *sql, const char *text)
     bool is_pragma = pragma_read(text, &pragma);
     if (is_pragma)
         SQL_TRY(effect_check(sql, &pragma));
-    SQL_TRY(sql_copy(sql, text, &copy));
-    sql_master_redirect(copy);
-    if (strcmp(copy, text) != 0 ||
+    SQL_TRY(sql_master_redirect(sql, text, &copy));
+    if (copy != NULL ||
         (is_pragma && listing_of(&pragma) != NULL && listing_of(&pragma)->fill != columns_fill))
         rc = sql_fail(sql, KILN_INVALID,
                       "this statement does not see the tables here; query the table kiln_schema");
@@ -345,18 +420,18 @@ sql_pragma_route(kiln_sql *sql, char **text_inout, bool *sets_out)
     const struct sql_listing *listing = listing_of(&pragma);
     if (listing != NULL && !pragma.well_formed)
         return sql_fail(sql, KILN_INVALID, "PRAGMA %s: syntax error", pragma.name);
-    *sets_out = pragma.has_value && (is_stored(&pragma) || is_named(&pragma, "foreign_keys"));
+    *sets_out = is_setting(&pragma, listing);
     if (pragma.has_value && is_named(&pragma, "busy_timeout") &&
         (sql->options.flags & KILN_SQL_UNTRUSTED) == 0)
         sql->options.wait_ms =
             pragma.value[0] != '-' ? (uint32_t)strtoul(pragma.value, NULL, 0) : 0;
-    if (listing == NULL || *sets_out || (listing->fill == number_fill && !is_stored(&pragma)))
+    if (*sets_out || !is_listed(&pragma, listing))
         return effect_check(sql, &pragma);
     sqlite3_str *query = sqlite3_str_new(NULL);
     sqlite3_str_appendf(query, "SELECT * FROM %s WHERE 1", listing->name);
-    if (pragma.has_value)
+    if (pragma.has_value && listing->fill != property_fill)
         sqlite3_str_appendf(query, " AND arg = %Q", pragma.value);
-    if (pragma.schema[0] != '\0' && listing->fill != number_fill)
+    if (pragma.schema[0] != '\0' && listing->fill != number_fill && listing->fill != flexible_fill)
         sqlite3_str_appendf(query, " AND schema = %Q", pragma.schema);
     sqlite3_free(*text_inout);
     *text_inout = sqlite3_str_finish(query);
@@ -375,6 +450,33 @@ number_store(void *context)
     return sql_number_put(pragma->sql, "pragma", pragma->name, &number);
 }
 
+static kiln_status
+flexible_set(const struct pragma *pragma)
+{
+    static const char *const words[] = {"0", "1", "off", "on", "no", "yes", "false", "true"};
+
+    for (size_t i = 0; i < sizeof(words) / sizeof(*words); i++) {
+        if (sqlite3_stricmp(pragma->value, words[i]) == 0) {
+            pragma->sql->flexible_types = i % 2 != 0;
+            return KILN_OK;
+        }
+    }
+    return sql_fail(pragma->sql, KILN_INVALID, "PRAGMA flexible_types is ON or OFF, not %s",
+                    pragma->value);
+}
+
+/* FULL and EXTRA make commits durable.  A lower level never weakens the session's own option. */
+static kiln_status
+synchronous_set(kiln_sql *sql, const char *text)
+{
+    enum { FULL = 2 };
+    kiln_status rc = sql_run(sql, sql->sqlite, text);
+
+    if (rc == KILN_OK)
+        sql->syncs_fully = sql_ask(sql, "PRAGMA synchronous") >= FULL;
+    return rc;
+}
+
 /* SQLite ignores PRAGMA foreign_keys inside BEGIN.  The BEGIN of kiln_sql_use is not the user's. */
 kiln_status
 sql_pragma_set(kiln_sql *sql, const char *text)
@@ -384,6 +486,12 @@ sql_pragma_set(kiln_sql *sql, const char *text)
 
     if (pragma_read(text, &pragma) && is_stored(&pragma))
         return sql_atomically(sql, number_store, &pragma);
+    if (is_named(&pragma, "flexible_types"))
+        return flexible_set(&pragma);
+    if (is_named(&pragma, "synchronous"))
+        return synchronous_set(sql, text);
+    if (!is_named(&pragma, "foreign_keys")) /* a property */
+        return KILN_OK;
     if (sql->external && sql->level_count <= 1)
         SQL_TRY(sql_run(sql, sql->sqlite, "COMMIT"));
     SQL_TRY(sql_run(sql, sql->sqlite, text));

@@ -79,7 +79,8 @@ enum { SQL_VALUES = SQL_CONDITIONS_MAX + 2 }; /* of a query; the last two bound 
 #define SQL_NUMERIC ((kiln_type)32) /* with numeric affinity */
 #define SQL_UNTYPED ((kiln_type)33) /* without affinity */
 #define SQL_INFERRED ((kiln_type)34)
-enum { SQL_IN = 1 }; /* in addition to SQLITE_INDEX_CONSTRAINT_*, which start at 2 */
+#define SQL_TEXTUAL ((kiln_type)35) /* with text affinity, so it holds texts and bytes */
+enum { SQL_IN = 1 };                /* in addition to SQLITE_INDEX_CONSTRAINT_*, which start at 2 */
 
 /* One term of the WHERE clause: column RELATION value. */
 struct sql_condition {
@@ -214,7 +215,9 @@ sql_type_of(const struct sql_table *table, int column)
         return own->type;
     if (own->declared == NULL && own->expression == NULL)
         return SQL_INFERRED;
-    return own->affinity == SQL_AFFINITY_NUMERIC ? SQL_NUMERIC : SQL_UNTYPED;
+    if (own->affinity == SQL_AFFINITY_TEXT)
+        return SQL_TEXTUAL;
+    return own->affinity != SQL_AFFINITY_NONE ? SQL_NUMERIC : SQL_UNTYPED;
 }
 
 /* Can the column hold a text that SQLite compares with a collation? */

@@ -211,17 +211,11 @@ sql_reference_check(const struct sql_reference *reference)
 /* ---- lookups --------------------------------------------------------------------------------- */
 
 static bool
-is_numeric(const struct sql_column *column)
-{
-    return column->type == KILN_INT || column->type == KILN_DOUBLE || column->type == KILN_BOOL ||
-           column->affinity == SQL_AFFINITY_NUMERIC;
-}
-
-static bool
 part_converts(const struct sql_reference *reference, uint32_t part)
 {
-    return !reference->mismatched && is_numeric(&reference->parent->columns[reference->to[part]]) &&
-           !is_numeric(&reference->child->columns[reference->from[part]]);
+    return !reference->mismatched &&
+           sql_column_is_numeric(&reference->parent->columns[reference->to[part]]) &&
+           !sql_column_is_numeric(&reference->child->columns[reference->from[part]]);
 }
 
 bool
@@ -302,7 +296,8 @@ parent_match(const struct sql_reference *reference, uint32_t part, const char *v
     const struct sql_column *to = &reference->parent->columns[reference->to[part]];
 
     sqlite3_str_appendf(text, " AND p.\"%w\" = ", to->name);
-    if (to->type == KILN_TEXT && reference->child->columns[reference->from[part]].type != KILN_TEXT)
+    if (sql_column_is_textual(to) &&
+        !sql_column_is_textual(&reference->child->columns[reference->from[part]]))
         sqlite3_str_appendf(text, "CASE typeof(%s) WHEN 'blob' THEN %s ELSE %s || '' END", value,
                             value, value);
     else

@@ -4,6 +4,8 @@
  *
  * - SQLite looks for a kiln table last, and finds it in any schema.  So a name that an attached
  *   table hides gets "main." in front, and a name in another schema is refused.
+ * - sqlite_master and SQLite's other built-in tables describe its own, empty database.  So the first
+ *   is redirected, and the others are refused.
  * - SQLite refuses INDEXED BY.  It is removed if the index exists, because kiln chooses by itself.
  * - SQLite asks for all columns in EXISTS (SELECT * ...), though it reads none.  The * becomes 1.
  * - SQLite offers a virtual table no equality that only follows from others, so some join orders
@@ -11,7 +13,7 @@
  * - Instants compare through a collation, which SQLite takes from the left operand and drops in
  *   functions.  So such an operand gets the collation explicitly.
  */
-#include "sql/sql_sources.h"
+#include "sql/sql_allowed.h"
 
 enum { OPERAND_DEPTH_MAX = 8, EQUAL_COLUMNS_MAX = 32 };
 enum { TUNED_BYTES_MAX = 16 << 10 }; /* a longer text gets no correction that only adds speed */
@@ -47,6 +49,8 @@ source_correct(struct rewrite *rewrite, const struct sql_source *source)
     char other[SQL_NAME_BYTES];
     kiln_index_info index;
 
+    if (!sql_token_names(source->name, name)) /* the table of one row */
+        return KILN_OK;
     if (source->schema.size > 0 && !sql_token_names(source->schema, "main")) {
         (void)sql_token_name(source->schema, other);
         if (sql_schema_has(sql, other, name))
@@ -180,8 +184,7 @@ static void
 instants_collate(struct rewrite *rewrite)
 {
     struct sql_token at = sql_token_at(rewrite->text), before[3] = {at, at, at};
-    const char
-        *places[SQL_NESTING_MAX]; /* of the operands around `at`; the innermost is the last */
+    const char *places[64]; /* of the operands around `at`; the innermost is the last */
     size_t count = 0;
 
     for (;; at = sql_token_after(at)) {
@@ -191,8 +194,7 @@ instants_collate(struct rewrite *rewrite)
             return;
         if (sql_token_is(at, "DISTINCT"))
             continue;
-        if (count < SQL_NESTING_MAX &&
-            (places[count] = collation_place(rewrite, at, before)) != NULL)
+        if (count < 64 && (places[count] = collation_place(rewrite, at, before)) != NULL)
             count++;
         memmove(before + 1, before, 2 * sizeof(*before));
         before[0] = at;
@@ -350,14 +352,15 @@ sources_correct(kiln_sql *sql, const char *text, char **text_out)
 {
     struct rewrite rewrite = {.sql = sql, .text = text};
     bool may_need = sql->has_native_names || strcasestr(text, "INDEXED") != NULL ||
-                    strcasestr(text, "temp.") != NULL ||
+                    strcasestr(text, "temp") != NULL || sql_allowed_needs_check(text) ||
                     (strchr(text, '.') != NULL && !sql_token_is(sql_token_at(text), "SELECT"));
     kiln_status rc =
         may_need && sql->owns_sqlite ? sql_sources_find(sql, text, &rewrite.sources) : KILN_OK;
 
     for (uint32_t i = 0; i < rewrite.sources.count && rc == KILN_OK; i++)
-        if (rewrite.sources.items[i].table != NULL)
-            rc = source_correct(&rewrite, &rewrite.sources.items[i]);
+        rc = rewrite.sources.items[i].table != NULL
+                 ? source_correct(&rewrite, &rewrite.sources.items[i])
+                 : sql_allowed_source(sql, &rewrite.sources.items[i]);
     return rewrite_finish(&rewrite, rc, text_out);
 }
 
@@ -439,6 +442,8 @@ sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
 
     *statement_out = NULL;
     SQL_TRY(correct(sql, sources_correct, text, &first));
+    if (sql->owns_sqlite)
+        SQL_TRY(correct(sql, sql_master_redirect, text, &first));
     bool is_short = strnlen(text, TUNED_BYTES_MAX) < TUNED_BYTES_MAX;
     if (is_short && strchr(text, '*') != NULL && strcasestr(text, "EXISTS") != NULL) {
         SQL_TRY(first != NULL ? KILN_OK : sql_copy(sql, text, &first));

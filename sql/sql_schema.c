@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "sql/sql_rows.h"
+#include "sql/sql_sources.h"
 
 enum { MASTER_WIDTH = 5 };
 
@@ -213,20 +214,60 @@ const struct sql_listing sql_schema_listings[] = {
     {0},
 };
 
-void
-sql_master_redirect(char *text)
+static bool
+names_master(struct sql_token token)
 {
-    struct sql_token at = sql_token_at(text), previous = at, qualifier = at;
+    return sql_token_names(token, "sqlite_master") || sql_token_names(token, "sqlite_schema");
+}
 
-    if (sql_token_is(at, "ANALYZE"))
-        return;
-    for (; at.kind != SQL_END; qualifier = previous, previous = at, at = sql_token_after(at)) {
-        size_t quotes = at.kind == SQL_QUOTED;
-        if (at.size != strlen("sqlite_master") + 2 * quotes ||
-            (at.text[0] == '\'' && !sql_token_is(previous, "FROM")) ||
-            (previous.text[0] == '.' && !sql_token_names(qualifier, "main")))
+static bool
+is_redirected(const struct sql_source *source)
+{
+    return source->query.text == NULL && names_master(source->name) &&
+           (source->schema.size == 0 || sql_token_names(source->schema, "main"));
+}
+
+/* Does the innermost table that a qualifier names have it as its own, redirected name? */
+static bool
+qualifies_master(const struct sql_sources *sources, struct sql_token qualifier)
+{
+    const struct sql_source *found = NULL;
+
+    for (const struct sql_source *at = sources->items; at < sources->items + sources->count; at++)
+        if (sql_source_is_visible(at, qualifier.text) && sql_source_is_named(at, qualifier) &&
+            (found == NULL || at->scope.text > found->scope.text))
+            found = at;
+    return found != NULL && found->alias.size == 0 && is_redirected(found);
+}
+
+static void
+name_redirect(const char *text, struct sql_token name, char *copy)
+{
+    copy[(size_t)(name.text - text) + (name.kind == SQL_QUOTED) + strlen("sqlite")] = '$';
+}
+
+kiln_status
+sql_master_redirect(kiln_sql *sql, const char *text, char **text_out)
+{
+    struct sql_sources sources = {0};
+    kiln_status rc = KILN_OK;
+
+    *text_out = NULL;
+    if (strcasestr(text, "sqlite_") == NULL)
+        return KILN_OK;
+    SQL_TRY(sql_sources_find(sql, text, &sources));
+    for (const struct sql_source *at = sources.items; at < sources.items + sources.count; at++) {
+        if (!is_redirected(at))
             continue;
-        if (sql_token_names(at, "sqlite_master") || sql_token_names(at, "sqlite_schema"))
-            text[(size_t)(at.text - text) + quotes + strlen("sqlite")] = '$';
+        SQL_TRY(*text_out == NULL ? sql_copy(sql, text, text_out) : KILN_OK);
+        name_redirect(text, at->name, *text_out);
     }
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END && *text_out != NULL;
+         at = sql_token_after(at))
+        if (names_master(at) && sql_token_is(sql_token_after(at), ".") &&
+            qualifies_master(&sources, at))
+            name_redirect(text, at, *text_out);
+out:
+    sqlite3_free(sources.items);
+    return rc;
 }

@@ -253,7 +253,7 @@ text_at(sqlite3_stmt *row, int column)
 }
 
 static kiln_status
-column_describe(sqlite3 *shadow, bool strict, sqlite3_stmt *row, struct sql_table *table)
+column_describe(sqlite3 *shadow, sqlite3_stmt *row, struct sql_table *table)
 {
     kiln_sql *sql = table->sql;
     const char *name = table->name, *collation = NULL;
@@ -268,7 +268,7 @@ column_describe(sqlite3 *shadow, bool strict, sqlite3_stmt *row, struct sql_tabl
     if (sql_has_keyword(column->declared, "HIDDEN"))
         SQL_TRY(
             sql_fail(sql, KILN_INVALID, "the type of column %s cannot be HIDDEN", column->name));
-    sql_type_choose(column, strict);
+    sql_type_choose(column, table->strict);
     if (sqlite3_column_int(row, INFO_GENERATED) != 0) {
         if (!sql_generated_find(table->declaration, table->column_count - 1, &expression) ||
             sql_column_is_json(column))
@@ -288,8 +288,9 @@ column_describe(sqlite3 *shadow, bool strict, sqlite3_stmt *row, struct sql_tabl
                        sqlite3_table_column_metadata(shadow, NULL, name, column->name, NULL,
                                                      &collation, NULL, NULL, &autoincrement)));
     table->autoincrement |= autoincrement != 0;
-    if ((column->type == KILN_TEXT || column->type == KILN_ANY) &&
-        sqlite3_stricmp(collation, "BINARY") != 0) {
+    if (sqlite3_stricmp(collation, "BINARY") != 0 &&
+        (column->type == KILN_TEXT || column->type == KILN_ANY || table->flexible ||
+         sql->flexible_types)) {
         SQL_TRY(sql_transform_find(sql, collation, &column->transform));
         rc = sql_copy(sql, collation, &column->collation);
     }
@@ -336,11 +337,11 @@ sql_shadow_describe(sqlite3 *shadow, struct sql_table *table)
     if (table->name == NULL)
         SQL_TRY(sql_copy(sql, text_at(tables, 0), &table->name));
     SQL_TRY(sql_copy(sql, text_at(tables, 1), &table->declaration));
-    bool strict = (sqlite3_column_int(tables, 2) & 1) != 0;
+    table->strict = (sqlite3_column_int(tables, 2) & 1) != 0;
     table->without_rowid = (sqlite3_column_int(tables, 2) & 2) != 0;
     SQL_TRY(sql_shadow_ask(sql, shadow, columns_query, table->name, &columns));
     while ((code = sqlite3_step(columns)) == SQLITE_ROW)
-        SQL_TRY(column_describe(shadow, strict, columns, table));
+        SQL_TRY(column_describe(shadow, columns, table));
     SQL_TRY(sql_sqlite(sql, shadow, code));
     if (table->column_count == 0)
         SQL_TRY(sql_fail(sql, KILN_INVALID, "the statement creates another table"));

@@ -251,10 +251,8 @@ kiln_sql_prepare(kiln_sql *sql, const char *text, size_t text_size, size_t *used
     statement->kind = sets ? SETTING : kind_of(statement->text);
     statement->names_savepoint = sql_token_is(sql_token_at(statement->text), "SAVEPOINT") ||
                                  sql_token_is(sql_token_at(statement->text), "RELEASE");
-    if (statement->kind != DDL && !sets) {
-        sql_master_redirect(statement->text);
+    if (statement->kind != DDL && !sets)
         SQL_TRY(statement_compile(statement));
-    }
     statement->bound = statement->parameter_count == 0;
     *statement_out = statement;
     statement = NULL;
@@ -333,7 +331,7 @@ kiln_sql_column_name(const kiln_sql_statement *statement, uint32_t index)
         return NULL;
     const char *name = sqlite3_column_name(result_of(statement), (int)index);
     bool corrected =
-        statement->original != NULL && name != NULL && strchr(name, ' ') != NULL &&
+        statement->original != NULL && name != NULL && strpbrk(name, " (=<>") != NULL &&
         sqlite3_column_count(statement->original) == (int)kiln_sql_column_count(statement);
     return corrected ? sqlite3_column_name(statement->original, (int)index) : name;
 }

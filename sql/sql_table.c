@@ -96,23 +96,33 @@ sql_table_text(const struct sql_table *table, enum sql_form form)
 
 /* ---- declarations ---------------------------------------------------------------------------- */
 
+/* It follows the statement of a flexible table.  Release 0.2.0 takes it for a query, and so makes
+ * the table read-only instead of ignoring its constraints. */
+#define FLEXIBLE_MARK "\n;VALUES('flexible types')"
+
 kiln_status
-sql_declaration_put(kiln_sql *sql, const char *name, const char *text)
+sql_declaration_put(kiln_sql *sql, const char *name, const char *text, bool flexible)
 {
+    char *value =
+        text != NULL ? sqlite3_mprintf("%s%s", text, flexible ? FLEXIBLE_MARK : "") : NULL;
     kiln_coll coll;
+
+    if (text != NULL && value == NULL)
+        return sql_no_memory(sql);
     kiln_status rc =
         kiln_coll_open(sql->txn, SQL_DECLARATIONS, text != NULL ? KILN_COLL_CREATE : 0, &coll);
-
     if (rc == KILN_OK && text != NULL)
-        rc = kiln_put(sql->txn, coll, name, strlen(name), text, strlen(text), KILN_PUT_REPLACE);
+        rc = kiln_put(sql->txn, coll, name, strlen(name), value, strlen(value), KILN_PUT_REPLACE);
     else if (rc == KILN_OK)
         rc = kiln_delete(sql->txn, coll, name, strlen(name));
+    sqlite3_free(value);
     return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
 }
 
-kiln_status
-sql_declaration_get(const struct sql_table *table, char **text_out)
+static kiln_status
+declaration_read(const struct sql_table *table, char **text_out, bool *flexible_out)
 {
+    const size_t mark_size = strlen(FLEXIBLE_MARK);
     kiln_sql *sql = table->sql;
     kiln_slice value;
     kiln_coll coll;
@@ -121,6 +131,7 @@ sql_declaration_get(const struct sql_table *table, char **text_out)
         sql->txn, sql->partition != NULL ? sql->partition : SQL_DECLARATIONS, 0, &coll);
 
     *text_out = NULL;
+    *flexible_out = false;
     sqlite3_snprintf(sizeof(key), key, "%s%s",
                      sql->partition != NULL ? SQL_TEXT_PREFIX SQL_TEXT_DECLARATION : "",
                      table->name);
@@ -128,8 +139,19 @@ sql_declaration_get(const struct sql_table *table, char **text_out)
         rc = kiln_get(sql->txn, coll, key, strlen(key), &value);
     if (rc != KILN_OK)
         return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
-    *text_out = sqlite3_mprintf("%.*s", (int)value.size, (const char *)value.data);
+    const char *text = value.data;
+    *flexible_out = value.size > mark_size &&
+                    memcmp(text + value.size - mark_size, FLEXIBLE_MARK, mark_size) == 0;
+    *text_out = sqlite3_mprintf("%.*s", (int)(value.size - (*flexible_out ? mark_size : 0)), text);
     return *text_out != NULL ? KILN_OK : sql_no_memory(sql);
+}
+
+kiln_status
+sql_declaration_get(const struct sql_table *table, char **text_out)
+{
+    bool flexible;
+
+    return declaration_read(table, text_out, &flexible);
 }
 
 static kiln_status
@@ -143,19 +165,11 @@ fields_find(struct sql_table *table)
         kiln_type type;
         SQL_KILN(sql, kiln_container_field_find(sql->txn, table->container, column->name,
                                                 &column->path[0], &type));
-        if (type != column->type && type != sql_type_fixed(column->declared))
+        if (!sql_type_adopt(table, column, type))
             SQL_TRY(sql_fail(sql, KILN_NOTFOUND, "field '%s' has another type", column->name));
-        column->type = type;
         column->path_count = 1;
-        if (type == KILN_ANY)
-            continue;
-        column->affinity = SQL_AFFINITY_NONE;
-        if (type != KILN_TEXT) {
-            sqlite3_free(column->collation);
-            column->collation = NULL;
-            column->transform = 0;
-        }
-        if (!table->exact_rowid || type == KILN_DATETIME || sql_column_is_json(column)) {
+        if (type != KILN_ANY &&
+            (!table->exact_rowid || type == KILN_DATETIME || sql_column_is_json(column))) {
             sqlite3_free(column->declared);
             column->declared = NULL;
         }
@@ -173,7 +187,7 @@ declared_load(struct sql_table *table)
     char *text = NULL;
     kiln_status rc;
 
-    SQL_TRY(sql_declaration_get(table, &text));
+    SQL_TRY(declaration_read(table, &text, &table->flexible));
     if (text == NULL)
         goto out;
     SQL_TRY(sql_shadow_open(table->sql, &shadow));

@@ -58,8 +58,6 @@ sql_routine_new(kiln_sql *sql, const char *name, const char *text, struct sql_ro
     if (routine == NULL)
         return sql_no_memory(sql);
     memcpy(routine->text, text, strlen(text) + 1);
-    if (sql->owns_sqlite)
-        sql_master_redirect(routine->text);
     routine->name = name;
     routine->has_json = strcasestr(text, "json") != NULL;
     struct sql_token at = event_read(routine), previous = at;

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "sql/sql_assert.h"
 #include "sql/sql_internal.h"
 
 enum { SHOWN_CHARACTERS_MAX = 40 };
@@ -74,19 +75,81 @@ sql_type_choose(struct sql_column *column, bool strict)
     column->affinity = declared[0] != '\0' ? SQL_AFFINITY_NUMERIC : SQL_AFFINITY_NONE;
 }
 
-void
-sql_type_settle(const kiln_sql *sql, struct sql_column *column)
+/* SQLite's rules, in their order.  INTEGER affinity stores what NUMERIC affinity does. */
+static enum sql_affinity
+affinity_of(const char *declared)
 {
-    const kiln_type type = sql_type_fixed(column->declared);
+    static const struct {
+        const char *pattern;
+        enum sql_affinity affinity;
+    } rules[] = {{"%INT%", SQL_AFFINITY_NUMERIC}, {"%CHAR%", SQL_AFFINITY_TEXT},
+                 {"%CLOB%", SQL_AFFINITY_TEXT},   {"%TEXT%", SQL_AFFINITY_TEXT},
+                 {"%BLOB%", SQL_AFFINITY_NONE},   {"", SQL_AFFINITY_NONE},
+                 {"%REAL%", SQL_AFFINITY_REAL},   {"%FLOA%", SQL_AFFINITY_REAL},
+                 {"%DOUB%", SQL_AFFINITY_REAL}};
 
-    if ((sql->options.flags & KILN_SQL_SQLITE_TYPES) != 0 || type == 0 || type == column->type ||
-        column->expression != NULL)
-        return;
+    for (size_t i = 0; i < sizeof(rules) / sizeof(*rules); i++)
+        if (sqlite3_strlike(rules[i].pattern, declared, 0) == 0)
+            return rules[i].affinity;
+    return SQL_AFFINITY_NUMERIC;
+}
+
+bool
+sql_type_adopt(const struct sql_table *table, struct sql_column *column, kiln_type type)
+{
+    bool loosens = type == KILN_ANY && column->type != KILN_ANY;
+
+    if (loosens ? !table->flexible
+                : type != column->type && type != sql_type_fixed(column->declared))
+        return false;
     column->type = type;
-    column->affinity = SQL_AFFINITY_NONE;
-    sqlite3_free(column->collation);
-    column->collation = NULL;
-    column->transform = 0;
+    column->repeated &= !loosens;
+    if (loosens || type != KILN_ANY)
+        column->affinity = loosens ? affinity_of(column->declared) : SQL_AFFINITY_NONE;
+    if (type != KILN_ANY && type != KILN_TEXT) {
+        sqlite3_free(column->collation);
+        column->collation = NULL;
+        column->transform = 0;
+    }
+    return true;
+}
+
+static bool
+is_partition_key(const struct sql_table *table, const struct sql_column *column)
+{
+    struct sql_token list = sql_token_at(table->declaration);
+    struct sql_span item = {0};
+
+    while (list.kind != SQL_END && !sql_token_is(list, "("))
+        list = sql_token_after(list);
+    for (const struct sql_column *at = table->columns; at <= column; at++)
+        if (!sql_list_next(&list, &item))
+            return false;
+    for (struct sql_token at = sql_token_at(item.text); at.text < item.end; at = sql_token_skip(at))
+        if (sql_token_is(at, "CONSTRAINT") && sql_token_names(sql_token_after(at), "partition_key"))
+            return true;
+    return false;
+}
+
+/* As in SQLite, a STRICT table and an INTEGER PRIMARY KEY are never flexible.  Neither is a
+ * partition key, which is hashed by its type. */
+void
+sql_type_settle(struct sql_table *table, struct sql_column *column)
+{
+    const kiln_sql *sql = table->sql;
+    kiln_type type = column->type, fixed = sql_type_fixed(column->declared);
+
+    if (sql->flexible_types) {
+        if (!table->strict && column - table->columns != table->key_column &&
+            !is_partition_key(table, column))
+            type = KILN_ANY;
+        table->flexible |= type != column->type;
+    } else if ((sql->options.flags & KILN_SQL_SQLITE_TYPES) == 0 && fixed != 0 &&
+               column->expression == NULL) {
+        type = fixed;
+    }
+    bool adopted = sql_type_adopt(table, column, type);
+    SQL_ASSERT(adopted);
 }
 
 /* ---- date-times ------------------------------------------------------------------------------ */
@@ -272,11 +335,14 @@ mismatch_fail(const struct sql_table *table, const struct sql_column *column, sq
     if (type != KILN_BYTES)
         sqlite3_snprintf(sizeof(shown), shown, type == KILN_TEXT ? " '%!.*s'" : " %!.*s",
                          SHOWN_CHARACTERS_MAX, sqlite3_value_text(value));
-    return sql_violation(table->sql,
-                         column - table->columns == table->key_column ? SQLITE_MISMATCH
-                                                                      : SQLITE_CONSTRAINT_DATATYPE,
-                         0, "cannot store %s value%s in %s column %s.%s", sql_type_name(type),
-                         shown, sql_type_name(column->type), table->name, column->name);
+    bool is_key = column - table->columns == table->key_column;
+    return sql_violation(table->sql, is_key ? SQLITE_MISMATCH : SQLITE_CONSTRAINT_DATATYPE, 0,
+                         "cannot store %s value%s in %s column %s.%s%s", sql_type_name(type), shown,
+                         sql_type_name(column->type), table->name, column->name,
+                         is_key || table->strict || table->declaration == NULL
+                             ? ""
+                             : "; a table that is created after PRAGMA flexible_types = ON takes "
+                               "any value");
 }
 
 static bool
@@ -303,15 +369,19 @@ static void
 any_convert(const struct sql_column *column, const kiln_datum *datum, kiln_item *item)
 {
     item->type = (kiln_type)datum->type;
-    if (datum->type == KILN_INT)
+    if (datum->type == KILN_INT && column->affinity == SQL_AFFINITY_REAL) {
+        item->type = KILN_DOUBLE;
+        item->real = (double)datum->integer;
+    } else if (datum->type == KILN_INT) {
         item->integer = datum->integer;
-    else if (datum->type != KILN_DOUBLE)
+    } else if (datum->type != KILN_DOUBLE) {
         item->data = (kiln_slice){datum->data, datum->size};
-    else if (column->affinity == SQL_AFFINITY_NUMERIC &&
-             sql_double_is_integer(datum->real, &item->integer) && item->integer != INT64_MIN)
+    } else if (column->affinity == SQL_AFFINITY_NUMERIC &&
+               sql_double_is_integer(datum->real, &item->integer) && item->integer != INT64_MIN) {
         item->type = KILN_INT;
-    else
+    } else {
         item->real = datum->real;
+    }
 }
 
 /* It converts a copy, because SQLite may use the value again. */
@@ -336,24 +406,26 @@ sql_item_of_value(const struct sql_table *table, const struct sql_column *column
     bool numeric = type == KILN_INT || type == KILN_DOUBLE || type == KILN_BOOL, fits;
     kiln_datum datum;
 
-    if (!(numeric || column->affinity == SQL_AFFINITY_NUMERIC ? sql_number_of_value(value, &datum)
-                                                              : sql_datum_of_value(value, &datum)))
+    if (!(sql_column_is_numeric(column) ? sql_number_of_value(value, &datum)
+                                        : sql_datum_of_value(value, &datum)))
         return sql_no_memory(table->sql);
     item_out->field = column->path[column->path_count - 1];
     item_out->type = type;
     item_out->depth = 0;
     if (numeric) {
         fits = number_convert(type, &datum, item_out);
+    } else if (sql_column_is_textual(column) &&
+               (datum.type == KILN_INT || datum.type == KILN_DOUBLE)) {
+        item_out->type = KILN_TEXT;
+        if (!number_write(table->sql, value, item_out))
+            return sql_no_memory(table->sql);
+        fits = true;
     } else if (type == KILN_ANY) {
         any_convert(column, &datum, item_out);
         fits = true;
     } else if (type == KILN_DATETIME) {
         fits =
             datum.type == KILN_TEXT && sql_time_parse(datum.data, datum.size, &item_out->integer);
-    } else if (type == KILN_TEXT && (datum.type == KILN_INT || datum.type == KILN_DOUBLE)) {
-        if (!number_write(table->sql, value, item_out))
-            return sql_no_memory(table->sql);
-        fits = true;
     } else {
         item_out->data = (kiln_slice){datum.data, datum.size};
         fits = datum.type == type;

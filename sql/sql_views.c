@@ -143,8 +143,6 @@ view_create(kiln_sql *sql, const struct sql_object *view)
     char *text = sqlite3_mprintf("CREATE %sVIEW %s", sql->owns_sqlite ? "" : "TEMP ",
                                  (corrected != NULL ? corrected : view->text) + strlen(start));
     sqlite3_free(corrected);
-    if (text != NULL && sql->owns_sqlite)
-        sql_master_redirect(text);
     rc = sql_prepare_owned(sql, text, &statement);
     if (rc == KILN_OK)
         rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(statement));

@@ -322,7 +322,9 @@ connection_open(struct client_sql *sql, struct ftk_span text)
     FTK_TRY(ftk_zalloc(text.size + 1, (void **)&sql->text));
     memcpy(sql->text, text.bytes, text.size);
     FTK_TRY(client_sql_text_check(sql->text));
-    sql_bare_redirect(sql->text);
+    if ((rc = sql_bare_redirect(sql->text)) != FTK_OK)
+        return FTK_FAIL(rc, rc == FTK_NOMEM ? "out of memory for a statement"
+                                            : "the statement is nested too deeply");
     if (kiln_sql_text_writes(sql->text))
         return FTK_FAIL(FTK_READONLY, "a statement that writes cannot be read in pages");
     if (sql_bare_connect(":memory:", &sql->sqlite) != KILN_OK)

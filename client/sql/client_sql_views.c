@@ -23,7 +23,8 @@ view_create(struct client_sql *sql, kiln_datum text)
     if (sql->views.failed)
         return ftk_buffer_status(&sql->views);
     copy = (char *)sql->views.bytes + start;
-    sql_bare_redirect(copy);
+    if (sql_bare_redirect(copy) == KILN_NOMEM)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for a view");
     if (sqlite3_strglob("CREATE VIEW *", copy) == 0 &&
         (code = sqlite3_prepare_v2(sql->sqlite, copy, -1, &statement, NULL)) == SQLITE_OK)
         code = sqlite3_step(statement);
