@@ -27,7 +27,6 @@ enum {
     HALF_BYTES = FTK_CIPHER_NONCE_BYTES / 2,
     LANES_MAX = 32,
     PREFIX_BYTES_MAX = 1 << 30,
-    SCRYPT_R = 8,
 };
 
 /* GCM with the key of one prefix. */
@@ -260,15 +259,10 @@ ftk_status
 ftk_cipher_derive(struct ftk_span passphrase, struct ftk_span salt, uint32_t cost,
                   struct ftk_cipher **cipher_out)
 {
-    const uint64_t rounds = UINT64_C(1) << cost, bytes_max = (rounds + 1024) * 128 * SCRYPT_R;
     ftk_status rc = cipher_new(cipher_out);
 
-    if (rc == FTK_OK && !(*cipher_out)
-                             ->openssl->scrypt((const char *)passphrase.bytes, passphrase.size,
-                                               salt.bytes, salt.size, rounds, SCRYPT_R, 1,
-                                               bytes_max, (*cipher_out)->key, FTK_CIPHER_KEY_BYTES))
-        rc = FTK_FAIL(FTK_NOMEM, "cannot derive a key from the passphrase: scrypt needs %llu MiB",
-                      (unsigned long long)(rounds >> 10));
+    if (rc == FTK_OK)
+        rc = ftk_openssl_scrypt(passphrase, salt, cost, (*cipher_out)->key, FTK_CIPHER_KEY_BYTES);
     return cipher_complete(rc, cipher_out);
 }
 

@@ -3,14 +3,33 @@
 #include "ftk/openssl.h"
 
 #include <dlfcn.h>
+#include <openssl/err.h>
 #include <openssl/provider.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 
-#define LIBRARY "libcrypto.so.3"
-#define FUNCTION(library, name) ((__typeof__(name) *)dlsym((library), #name))
+#define LIBRARY "libcrypto.so." OPENSSL_MSTR(OPENSSL_SHLIB_VERSION)
 
+enum { SCRYPT_R = 8 };
+
+#define FUNCTIONS(F)                                                                               \
+    F(OPENSSL_init_crypto)                                                                         \
+    F(ERR_set_mark)                                                                                \
+    F(ERR_pop_to_mark)                                                                             \
+    F(EVP_CIPHER_fetch)                                                                            \
+    F(EVP_CIPHER_get0_provider)                                                                    \
+    F(OSSL_PROVIDER_get0_provider_ctx)                                                             \
+    F(OSSL_PROVIDER_query_operation)
+#define MEMBER(name) __typeof__(name) *(name);
+#define FIND(name)                                                                                 \
+    lib.name = (__typeof__(name) *)dlsym(library, #name);                                          \
+    complete &= lib.name != NULL;
+
+static struct {
+    FUNCTIONS(MEMBER)
+    MEMBER(EVP_PBE_scrypt) /* NULL if OpenSSL was built without it */
+} lib;
 static struct ftk_openssl loaded;
 static char failure[FTK_ERROR_TEXT_MAX / 2]; /* empty after a successful load */
 
@@ -52,19 +71,18 @@ functions_take(const OSSL_DISPATCH *table, struct ftk_openssl_cipher *cipher)
 }
 
 static bool
-cipher_find(void *library, const char *name, struct ftk_openssl_cipher *cipher)
+cipher_find(const char *name, struct ftk_openssl_cipher *cipher)
 {
     const OSSL_PROVIDER *provider;
     const OSSL_ALGORITHM *algorithm;
     int no_store = 0;
 
-    cipher->fetched = FUNCTION(library, EVP_CIPHER_fetch)(NULL, name, NULL);
+    cipher->fetched = lib.EVP_CIPHER_fetch(NULL, name, NULL);
     if (cipher->fetched == NULL)
         return false;
-    provider = FUNCTION(library, EVP_CIPHER_get0_provider)(cipher->fetched);
-    cipher->provider = FUNCTION(library, OSSL_PROVIDER_get0_provider_ctx)(provider);
-    algorithm =
-        FUNCTION(library, OSSL_PROVIDER_query_operation)(provider, OSSL_OP_CIPHER, &no_store);
+    provider = lib.EVP_CIPHER_get0_provider(cipher->fetched);
+    cipher->provider = lib.OSSL_PROVIDER_get0_provider_ctx(provider);
+    algorithm = lib.OSSL_PROVIDER_query_operation(provider, OSSL_OP_CIPHER, &no_store);
     for (; algorithm != NULL && algorithm->algorithm_names != NULL; algorithm++)
         if (has_name(algorithm->algorithm_names, name))
             functions_take(algorithm->implementation, cipher);
@@ -73,22 +91,48 @@ cipher_find(void *library, const char *name, struct ftk_openssl_cipher *cipher)
            cipher->final != NULL && cipher->params_get != NULL;
 }
 
+/* A package has its own copy of the library: see packaging/bundle_libraries.sh.  After that comes
+ * the release whose headers kiln was compiled with.  The others have the same calls. */
+static void *
+library_open(void)
+{
+    static const char *const others[] = {"libcrypto.so.4", "libcrypto.so.3"};
+    const int flags = RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE;
+    void *library = dlopen("kiln-" LIBRARY, flags);
+
+    if (library == NULL && (library = dlopen(LIBRARY, flags)) == NULL)
+        (void)snprintf(failure, sizeof(failure), "%s", dlerror());
+    for (size_t i = 0; library == NULL && i < sizeof(others) / sizeof(*others); i++)
+        library = dlopen(others[i], flags);
+    if (library != NULL)
+        failure[0] = '\0';
+    return library;
+}
+
+/* The first call also keeps OpenSSL from shutting down at exit, unless the program has used it
+ * already.  That would happen before the exit handlers that the program has registered so far. */
+static bool
+is_running(void)
+{
+    return lib.OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL) == 1;
+}
+
 static void
 load(void)
 {
-    /* A package has its own copy under this name: see packaging/bundle_libraries.sh. */
-    void *library = dlopen("kiln-" LIBRARY, RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE);
+    void *library = library_open();
+    bool complete = true;
 
     if (library == NULL)
-        library = dlopen(LIBRARY, RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE);
-    if (library == NULL) {
-        (void)snprintf(failure, sizeof(failure), "%s", dlerror());
         return;
-    }
-    loaded.scrypt = FUNCTION(library, EVP_PBE_scrypt);
-    if (!cipher_find(library, "AES-256-ECB", &loaded.ecb) ||
-        !cipher_find(library, "AES-256-GCM", &loaded.gcm))
-        (void)snprintf(failure, sizeof(failure), LIBRARY " offers no AES-256 in ECB and GCM mode");
+    FUNCTIONS(FIND)
+    lib.EVP_PBE_scrypt = (__typeof__(EVP_PBE_scrypt) *)dlsym(library, "EVP_PBE_scrypt");
+    if (!complete)
+        (void)snprintf(failure, sizeof(failure), "libcrypto lacks a function that kiln calls");
+    else if (!is_running())
+        (void)snprintf(failure, sizeof(failure), FTK_OPENSSL_STOPPED);
+    else if (!cipher_find("AES-256-ECB", &loaded.ecb) || !cipher_find("AES-256-GCM", &loaded.gcm))
+        (void)snprintf(failure, sizeof(failure), "its providers offer no AES-256 in ECB and GCM");
 }
 
 ftk_status
@@ -99,7 +143,47 @@ ftk_openssl_load(const struct ftk_openssl **openssl_out)
     *openssl_out = NULL;
     (void)pthread_once(&once, load);
     if (failure[0] != '\0')
-        return FTK_FAIL(FTK_UNSUPPORTED, "encryption needs OpenSSL 3: %s", failure);
+        return FTK_FAIL(FTK_UNSUPPORTED, "encryption needs OpenSSL 3 or 4: %s", failure);
     *openssl_out = &loaded;
     return FTK_OK;
+}
+
+/* The program's own OpenSSL errors stay as they were. */
+static bool
+scrypt_run(struct ftk_span secret, struct ftk_span salt, uint32_t cost, uint8_t *key_out,
+           size_t key_size)
+{
+    const uint64_t rounds = UINT64_C(1) << cost, bytes_max = (rounds + 1024) * 128 * SCRYPT_R;
+    bool done;
+
+    (void)lib.ERR_set_mark();
+    done = lib.EVP_PBE_scrypt != NULL &&
+           lib.EVP_PBE_scrypt((const char *)secret.bytes, secret.size, salt.bytes, salt.size,
+                              rounds, SCRYPT_R, 1, bytes_max, key_out, key_size) == 1;
+    (void)lib.ERR_pop_to_mark();
+    return done;
+}
+
+ftk_status
+ftk_openssl_scrypt(struct ftk_span secret, struct ftk_span salt, uint32_t cost, uint8_t *key_out,
+                   size_t key_size)
+{
+    const struct ftk_openssl *openssl;
+    uint8_t unused[1];
+    ftk_status rc = ftk_openssl_load(&openssl);
+
+    if (rc != FTK_OK)
+        return rc;
+    if (!is_running())
+        return FTK_FAIL(FTK_UNSUPPORTED, "cannot run scrypt: " FTK_OPENSSL_STOPPED);
+    if (scrypt_run(secret, salt, cost, key_out, key_size))
+        return FTK_OK;
+    /* The least cost needs only a few KiB, so its failure has another cause. */
+    if (scrypt_run(salt, salt, 1, unused, sizeof(unused)))
+        return FTK_FAIL(FTK_NOMEM, "out of memory: scrypt needs %llu MiB",
+                        (unsigned long long)(UINT64_C(1) << cost >> 10));
+    return FTK_FAIL(FTK_UNSUPPORTED,
+                    "passphrases and passwords need scrypt, which this OpenSSL does not offer, as "
+                    "in FIPS mode; enable its default provider, or use a key file in place of a "
+                    "passphrase");
 }

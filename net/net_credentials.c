@@ -141,19 +141,26 @@ net_credentials_refresh(struct net_credentials *credentials)
     return changed;
 }
 
+static void
+tls_release(SSL_CTX *tls)
+{
+    if (tls != NULL && net_tls_is_running())
+        SSL_CTX_free(tls);
+}
+
 void
 net_credentials_copy(struct net_credentials *to, const struct net_credentials *from)
 {
     if (from->tls != NULL)
         SSL_CTX_up_ref(from->tls);
-    SSL_CTX_free(to->tls);
+    tls_release(to->tls);
     *to = *from;
 }
 
 void
 net_credentials_release(struct net_credentials *credentials)
 {
-    SSL_CTX_free(credentials->tls);
+    tls_release(credentials->tls);
     OPENSSL_cleanse(credentials, sizeof(*credentials));
 }
 

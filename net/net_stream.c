@@ -80,6 +80,8 @@ tls_begin(struct net_stream *stream, SSL_CTX *context, const char *address)
     BIO *output = NULL;
     int port;
 
+    if (!net_tls_is_running())
+        return net_tls_stopped();
     pthread_once(&once, sender_define);
     stream->ssl = SSL_new(context);
     if (stream->ssl == NULL || sender == NULL || !SSL_set_rfd(stream->ssl, stream->fd) ||
@@ -134,7 +136,8 @@ net_stream_open(struct net_stream *stream, const union net_endpoint *endpoint, S
 void
 net_stream_close(struct net_stream *stream)
 {
-    SSL_free(stream->ssl);
+    if (stream->ssl != NULL && net_tls_is_running())
+        SSL_free(stream->ssl);
     if (stream->fd >= 0)
         close(stream->fd);
     *stream = (struct net_stream){.fd = -1};
@@ -175,6 +178,8 @@ stalled(struct net_stream *stream, short events)
 ftk_status
 net_stream_write(struct net_stream *stream, struct ftk_span *bytes)
 {
+    if (stream->ssl != NULL && !net_tls_is_running())
+        return net_tls_stopped();
     while (bytes->size > 0) {
         ssize_t sent;
         size_t size = 0;
@@ -205,6 +210,8 @@ net_stream_read(struct net_stream *stream, struct ftk_buffer *input)
 
     if (space == NULL)
         return ftk_buffer_status(input);
+    if (stream->ssl != NULL && !net_tls_is_running())
+        return net_tls_stopped();
     if (stream->ssl != NULL)
         ERR_clear_error();
     errno = 0;

@@ -10,6 +10,8 @@
 #include <string.h>
 #include <time.h>
 
+#include "ftk/openssl.h"
+
 /* AES-128 is the fastest of these on a processor with AES instructions. */
 #define CIPHERS "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
 #define CHAIN_BYTES_MAX (32 << 10) /* of the other end's certificates */
@@ -25,7 +27,30 @@ error_text(unsigned long error)
     return text != NULL ? text : "unknown error";
 }
 
+bool
+net_tls_is_running(void)
+{
+    return OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL) == 1;
+}
+
+ftk_status
+net_tls_stopped(void)
+{
+    return FTK_FAIL(FTK_INVALID, "cannot use TLS: " FTK_OPENSSL_STOPPED);
+}
+
 /* ---- contexts ---- */
+
+/* OpenSSL's configuration may leave it without the algorithms. */
+static ftk_status
+setup_failure(void)
+{
+    unsigned long error = ERR_peek_error();
+
+    ERR_clear_error();
+    return FTK_FAIL(ERR_GET_REASON(error) == ERR_R_MALLOC_FAILURE ? FTK_NOMEM : FTK_UNSUPPORTED,
+                    "cannot set up TLS: %s", error_text(error));
+}
 
 /* Without it, OpenSSL would prompt on the terminal. */
 static int /* NOLINTNEXTLINE(readability-non-const-parameter) */
@@ -103,11 +128,13 @@ net_tls_context(const struct net_tls_files *files, SSL_CTX **context_out)
         return FTK_FAIL(FTK_INVALID, "TLS needs the certificate of the cluster's CA");
     if ((files->certificate == NULL) != (files->key == NULL))
         return FTK_FAIL(FTK_INVALID, "a TLS certificate and its key must be given together");
+    if (!net_tls_is_running())
+        return net_tls_stopped();
     ERR_clear_error();
     context = SSL_CTX_new(TLS_method());
     if (context == NULL || !SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) ||
         !SSL_CTX_set_ciphersuites(context, CIPHERS))
-        FTK_TRY(FTK_FAIL(FTK_NOMEM, "cannot set up TLS: %s", error_text(ERR_get_error())));
+        FTK_TRY(setup_failure());
     /* Frames and commands carry their length, so a missing close_notify truncates nothing. */
     SSL_CTX_set_options(context, SSL_OP_IGNORE_UNEXPECTED_EOF | SSL_OP_CIPHER_SERVER_PREFERENCE);
     SSL_CTX_set_mode(context, SSL_MODE_NO_AUTO_CHAIN);

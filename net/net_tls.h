@@ -20,7 +20,16 @@ struct net_tls_files {
     const char *ca, *certificate, *key;
 };
 
-/* Read the files.  Free the context with SSL_CTX_free.  errors: FTK_INVALID, naming the file. */
+/*
+ * Check that OpenSSL has not shut down, after which any call of it may crash, even one that frees.
+ * The first check keeps it from shutting down at exit, unless the program has used it already.  So
+ * TLS works in exit handlers, and in threads that run during the exit.
+ */
+bool net_tls_is_running(void);
+ftk_status net_tls_stopped(void); /* the error for that: FTK_INVALID */
+
+/* Read the files.  Free the context with SSL_CTX_free.
+ * errors: FTK_INVALID, naming the file; FTK_UNSUPPORTED, FTK_NOMEM. */
 ftk_status net_tls_context(const struct net_tls_files *files, SSL_CTX **context_out);
 
 /* The end of a certificate chain's validity: the earliest end of any certificate in it. */

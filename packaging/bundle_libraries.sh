@@ -11,7 +11,9 @@ cd "$1"
 export LC_ALL=C
 unset LD_LIBRARY_PATH LD_PRELOAD
 # ftk/openssl.c and ftk/zstd_block.c load these at their first use, and try kiln-SONAME first.
-loaded_later=(libcrypto.so.3 libzstd.so.1)
+# shellcheck disable=SC2086 # CC may be several words
+openssl=$(echo OPENSSL_SHLIB_VERSION | ${CC:-gcc} -E -P -imacros openssl/opensslv.h - | tr -d '[:space:]')
+loaded_later=("libcrypto.so.$openssl" libzstd.so.1)
 glibc='^(ld-linux.*|ld64|lib(c|m|dl|rt|pthread|resolv))\.so'
 
 fail() {

@@ -222,6 +222,10 @@ named_authenticate(struct command *command, struct ftk_span name, struct ftk_spa
             resp_error(command->out, "TRYAGAIN %s", session->access->error.text);
             return false;
         }
+        if (session->access->error.status == FTK_UNSUPPORTED) {
+            resp_error(command->out, "ERR %s", session->access->error.text);
+            return false;
+        }
         /* The password may have changed while the job ran. */
         if (!known || session->access->error.status != FTK_OK ||
             memcmp(&session->access->secret, &user.secret, sizeof(user.secret)) != 0)

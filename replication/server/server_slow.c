@@ -11,13 +11,13 @@
 #include <openssl/rand.h>
 
 #include "ftk/mem.h"
+#include "ftk/openssl.h"
 #include "replication/server/server_internal.h"
 
 enum {
     JOBS_MAX = 1024,
     PASSWORD_MAX = 1024, /* so the queue holds less than 2 MiB */
     COST = 15,           /* 32 MiB, and about 0.1 s */
-    SCRYPT_R = 8,
 };
 
 /* It lies in its call's bytes. */
@@ -95,13 +95,10 @@ cache_add(struct server *server, const struct slow_job *slow)
 static ftk_status
 scrypt(const struct slow_job *slow, uint8_t hash_out[USERS_HASH_BYTES])
 {
-    uint64_t n = UINT64_C(1) << slow->secret.cost;
+    const struct ftk_span salt = {slow->secret.salt, USERS_SALT_BYTES};
 
-    if (!EVP_PBE_scrypt((const char *)slow->password, slow->password_size, slow->secret.salt,
-                        USERS_SALT_BYTES, n, SCRYPT_R, 1, n * 256 * SCRYPT_R, hash_out,
-                        USERS_HASH_BYTES))
-        return FTK_ANSWER(FTK_NOMEM, "out of memory for hashing the password");
-    return FTK_OK;
+    return ftk_openssl_scrypt(password_of(slow), salt, slow->secret.cost, hash_out,
+                              USERS_HASH_BYTES);
 }
 
 static ftk_status
