@@ -119,7 +119,8 @@ out:
     return rc;
 }
 
-/* The header has two slots, and each checkpoint replaces the envelope in one. */
+/* The header has two slots, and each checkpoint replaces the envelope in one.  If this ends after
+ * the first, the next open for writing replaces the other (header_settle). */
 ftk_status
 db_keys_change_apply(kiln_db *db, const uint8_t change[KEYS_CHANGE_BYTES])
 {

@@ -17,6 +17,9 @@
  *   2. Whoever has settled it, or made it, may write the next one, and this one with other flags.
  *   3. After an error the header is not settled.
  * Both slots are settled: checkpoint N+1 begins by overwriting the first copy of the other one.
+ *
+ * A change of the secret replaces the envelope in one slot at a time.  If it was interrupted, the
+ * older slot still opens with the old secret, so header_settle gives it the newest envelope.
  */
 #include <string.h>
 
@@ -265,10 +268,22 @@ header_authenticate(const struct header *header, struct ftk_cipher *cipher)
     return FTK_FAIL(FTK_CORRUPT, "header: it fails authentication, so it was altered");
 }
 
+static ftk_status
+slot_write(struct ftk_file *file, unsigned slot, const uint8_t *block)
+{
+    ftk_status rc = FTK_OK;
+
+    for (unsigned copy = 0; copy < HEADER_COPIES; copy++) {
+        FTK_TRY(ftk_file_write(file, block, HEADER_BLOCK_BYTES, block_offset(slot, copy)));
+        FTK_TRY(ftk_file_sync(file));
+    }
+out:
+    return rc;
+}
+
 ftk_status
 header_write(struct ftk_file *file, const struct header *header)
 {
-    unsigned slot = header->checkpoint % HEADER_SLOTS;
     struct header written = *header;
     uint8_t *block = NULL;
     ftk_status rc;
@@ -278,10 +293,7 @@ header_write(struct ftk_file *file, const struct header *header)
     if (file->pages != NULL)
         header_sign(&written, file->pages->cipher);
     encode(&written, block);
-    for (unsigned copy = 0; copy < HEADER_COPIES; copy++) {
-        FTK_TRY(ftk_file_write(file, block, HEADER_BLOCK_BYTES, block_offset(slot, copy)));
-        FTK_TRY(ftk_file_sync(file));
-    }
+    rc = slot_write(file, header->checkpoint % HEADER_SLOTS, block);
 out:
     ftk_free(block);
     return rc;
@@ -428,6 +440,39 @@ out:
     return rc;
 }
 
+/* Does a valid block of this slot have another envelope than `header`? */
+static bool
+envelope_is_stale(const struct found *found, unsigned slot, const struct header *header)
+{
+    for (unsigned copy = 0; copy < HEADER_COPIES && (header->flags & HEADER_ENCRYPTED); copy++)
+        if (found->number[slot][copy] != 0 &&
+            memcmp(found_block(found, slot, copy) + HEADER_ENVELOPE, header->envelope,
+                   ENVELOPE_BYTES) != 0)
+            return true;
+    return false;
+}
+
+/* Give a settled slot the envelope of `header`.  A block that was not authentic is not signed. */
+static ftk_status
+envelope_renew(struct ftk_file *file, struct found *found, unsigned slot,
+               const struct header *header)
+{
+    uint8_t *block = found_block(found, slot, copy_is_behind(found, slot, 0) ? 1 : 0);
+    struct header older;
+
+    FTK_ASSERT(file->pages != NULL && slot != header->checkpoint % HEADER_SLOTS);
+    if (decode(block, &older) == FTK_OK &&
+        header_authenticate(&older, file->pages->cipher) == FTK_OK) {
+        memcpy(older.envelope, header->envelope, ENVELOPE_BYTES);
+        header_sign(&older, file->pages->cipher);
+        encode(&older, block);
+    } else {
+        memcpy(block + HEADER_ENVELOPE, header->envelope, ENVELOPE_BYTES);
+        ftk_put_le64(block + HEADER_CHECKSUM, ftk_checksum(block, HEADER_CHECKSUM, 0));
+    }
+    return slot_write(file, slot, block);
+}
+
 ftk_status
 header_read(struct ftk_file *file, struct header *header_out, bool *whole_out)
 {
@@ -443,7 +488,7 @@ header_read(struct ftk_file *file, struct header *header_out, bool *whole_out)
     if (header_out->checkpoint % HEADER_SLOTS != slot)
         rc = FTK_FAIL(FTK_CORRUPT, "%s: the header of checkpoint %llu is in the wrong slot, %u",
                       file->path, (unsigned long long)header_out->checkpoint, slot);
-    *whole_out = true;
+    *whole_out = !envelope_is_stale(&found, 1 - slot, header_out);
     for (unsigned i = 0; i < HEADER_SLOTS * HEADER_COPIES; i++)
         *whole_out &= !copy_is_behind(&found, i / HEADER_COPIES, i % HEADER_COPIES);
 out:
@@ -476,6 +521,8 @@ header_settle(struct ftk_file *file, const struct ftk_log *log, const struct hea
         if (copy_is_behind(&found, i / HEADER_COPIES, i % HEADER_COPIES))
             ftk_log(log, FTK_LOG_WARNING, "%s: header slot %u copy %u repaired from the other copy",
                     file->path, i / HEADER_COPIES, i % HEADER_COPIES);
+    if (envelope_is_stale(&found, 1 - slot, header))
+        rc = envelope_renew(file, &found, 1 - slot, header);
 out:
     ftk_free(found.blocks);
     ftk_free(block);

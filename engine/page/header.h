@@ -60,7 +60,8 @@ ftk_status header_block_decode(const uint8_t *block, struct header *header_out);
  */
 ftk_status header_write(struct ftk_file *file, const struct header *header);
 /*
- * The newest valid header, as it can be read.  *whole_out: no copy is damaged, or behind its twin.
+ * The newest valid header, as it can be read.  *whole_out: no copy is damaged, is behind its twin,
+ * or has the envelope of an earlier secret.
  * If the file has its cipher already, the header is authenticated too.
  * errors: FTK_FOREIGN, FTK_VERSION, FTK_CORRUPT; FTK_IO: a copy cannot be read and its twin is not
  * whole.
@@ -68,8 +69,9 @@ ftk_status header_write(struct ftk_file *file, const struct header *header);
 ftk_status header_read(struct ftk_file *file, struct header *header_out, bool *whole_out);
 /*
  * Put all copies of what header_read gave on the device, damaged ones too, which is told to the
- * log: what is built on it from now on survives.  errors: those of header_read; FTK_IO: another
- * header is there now, or a write or sync failed.
+ * log: what is built on it from now on survives.  Then complete an interrupted change of the
+ * secret.  errors: those of header_read; FTK_IO: another header is there now, or a write or sync
+ * failed.
  */
 ftk_status header_settle(struct ftk_file *file, const struct ftk_log *log,
                          const struct header *header);

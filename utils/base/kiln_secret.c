@@ -292,6 +292,23 @@ utils_secret_new(const struct utils_call *call, const kiln_secret **secret_out)
 }
 
 ftk_status
+utils_secret_accept_new(const struct utils_call *call, const char *dir)
+{
+    const kiln_secret *old = NULL;
+    ftk_status rc = FTK_OK;
+
+    if (!utils_dir_is_encrypted(dir) ||
+        first_given(call, FROM_NEW_KEY_FILE, FROM_NEW_PASSPHRASE_FILE) == FROM_NOWHERE)
+        return FTK_OK;
+    FTK_TRY(utils_secret_of_dir(call, dir, UTILS_SECRET_OPENS, &old));
+    for (size_t i = 0; i < SOURCES; i++)
+        if (old == &held[i].secret)
+            FTK_TRY(utils_secret_new(call, &held[i].secret.fallback));
+out:
+    return rc;
+}
+
+ftk_status
 utils_secret_random(const kiln_secret **secret_out)
 {
     return source_get(NULL, FROM_RANDOM, true, secret_out);

@@ -42,6 +42,9 @@ ftk_status utils_secret_at_hand(const struct utils_shell *shell, const char *dir
                                 const kiln_secret **secret_out);
 /* That of --new-key-file, --new-passphrase-file or --ask-new-passphrase; NULL without them. */
 ftk_status utils_secret_new(const struct utils_call *call, const kiln_secret **secret_out);
+/* For a command that replaces the secret of `dir`: let a new secret from a file open it too, as the
+ * old one's fallback.  So the command can be repeated if it was killed after the replacement. */
+ftk_status utils_secret_accept_new(const struct utils_call *call, const char *dir);
 /* A random key for temporary databases, which no other process knows. */
 ftk_status utils_secret_random(const kiln_secret **secret_out);
 

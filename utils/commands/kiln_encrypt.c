@@ -100,6 +100,8 @@ utils_key_change(const struct utils_call *call)
         return utils_usage_fault(call, "the new key or passphrase is missing");
     if (secret_kind_of(dir) == SECRET_NONE)
         return utils_complain(call, "%s is not encrypted; see kiln help encrypt", dir);
+    if ((status = utils_secret_accept_new(call, dir)) != KILN_OK)
+        return utils_fail(call, status, dir);
     result = utils_begin_database(call, KILN_WRITE, &session);
     if (result != UTILS_OK)
         return result;
@@ -267,6 +269,8 @@ utils_encrypt(const struct utils_call *call)
         status = utils_secret_of_dir(call, dir, UTILS_SECRET_OPENS, &from);
     else
         status = utils_secret_of_dir(call, dir, UTILS_SECRET_ENCRYPTS, &to);
+    if (status == KILN_OK)
+        status = utils_secret_accept_new(call, dir);
     if (status == KILN_OK && has_new)
         status = utils_secret_new(call, &to);
     if (status != KILN_OK)

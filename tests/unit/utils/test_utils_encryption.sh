@@ -243,6 +243,11 @@ exec 3>&- 4<&-
 wait $! || fault "the shell has failed"
 encrypted db
 run 0 check db --key-file b.key
+# A command that was killed after the new key took effect can be repeated.
+run 0 key change db --key-file a.key --new-key-file b.key
+run 0 encrypt db --key-file a.key --new-key-file b.key
+run 7 key change db --key-file a.key --new-key-file before.key
+holds db --key-file b.key
 
 # ---- passphrases
 run 0 key change db --key-file b.key --new-passphrase-file pass.txt

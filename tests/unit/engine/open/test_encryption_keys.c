@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/engine/open/test_encryption_keys.c -- secrets, their change, and conversions. */
 #include "engine/backup/backup.h"
+#include "engine/open/secret.h"
 #include "engine/rescue/recrypt.h"
 #include "engine/rescue/rescue.h"
 #include "engine/txn/db_share.h"
@@ -155,6 +156,22 @@ state_keep(void *context, struct simdisk *disk, uint64_t step)
     states->disks[states->count++] = simdisk_clone(disk, step);
 }
 
+/* The number of header blocks whose envelope is not that of the open database. */
+static unsigned
+stale_envelopes(struct simdisk *disk, const kiln_db *db)
+{
+    uint8_t block[HEADER_BLOCK_BYTES];
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < HEADER_SLOTS * HEADER_COPIES; i++) {
+        REQUIRE(simdisk_peek(disk, "/db/data.kdb", header_block_offset(i / 2, i % 2), block,
+                             sizeof(block)));
+        count += block[HEADER_ENVELOPE] != 0 &&
+                 memcmp(block + HEADER_ENVELOPE, db->keys.envelope, ENVELOPE_BYTES) != 0;
+    }
+    return count;
+}
+
 /* After a power cut at each step, the database is whole under exactly one of the two secrets. */
 static void
 states_judge(struct states *states, const kiln_secret *old, const kiln_secret *new)
@@ -205,6 +222,118 @@ a_crash_during_a_change_leaves_one_of_the_two_secrets(void)
     contents_expect(disk, "/db", &second_secret, COUNT, 2);
     states_judge(&states, &first_secret, &second_secret);
     simdisk_free(disk);
+}
+
+/* An open for writing leaves only its own envelope on the device, without any checkpoint. */
+static void
+completion_check(struct simdisk *disk)
+{
+    kiln_secret either = second_secret;
+    kiln_db *db;
+
+    either.fallback = &first_secret;
+    db_abandon(secret_open(disk, 0, &either));
+    simdisk_crash_as(disk, SIMDISK_NONE, 0);
+    db = secret_open(disk, KILN_OPEN_READONLY, &either);
+    CHECK_EQ(stale_envelopes(disk, db), 0);
+    OK(kiln_close(db));
+    contents_expect(disk, "/db", &either, COUNT, 2);
+}
+
+/* Each state is checked after a kill, and after a power cut. */
+static void
+completions_check(struct states *states)
+{
+    while (states->count > 0) {
+        struct simdisk *killed = states->disks[--states->count];
+        struct simdisk *cut = simdisk_clone(killed, states->count);
+
+        simdisk_crash(cut, test_seed() + states->count);
+        simdisk_crash_as(killed, SIMDISK_ALL, 0);
+        completion_check(cut);
+        completion_check(killed);
+        simdisk_free(cut);
+        simdisk_free(killed);
+    }
+}
+
+/* Only the newer slot has the second secret.  The database was closed cleanly. */
+static struct simdisk *
+disk_half_changed(unsigned *older_slot_out)
+{
+    struct simdisk *disk = disk_with(&first_secret);
+    struct ftk_file *file;
+    struct header header;
+    kiln_db *db;
+    bool whole;
+
+    OK(kiln_close(secret_open(disk, 0, &first_secret)));
+    db = secret_open(disk, KILN_OPEN_READONLY, &first_secret);
+    REQUIRE_OK(ftk_file_open(simdisk_disk(disk), "/db/data.kdb", 0, &file));
+    file->pages = db->data->pages;
+    REQUIRE_OK(header_read(file, &header, &whole));
+    REQUIRE_OK(secret_envelope_make(&second_secret, db->keys.data, header.envelope));
+    REQUIRE_OK(header_write(file, &header));
+    ftk_file_close(file);
+    OK(kiln_close(db));
+    db = secret_open(disk, KILN_OPEN_READONLY, &second_secret);
+    REQUIRE(stale_envelopes(disk, db) == HEADER_COPIES);
+    *older_slot_out = (db->checkpoint + 1) % HEADER_SLOTS;
+    OK(kiln_close(db));
+    return disk;
+}
+
+static void
+an_open_for_writing_completes_an_interrupted_change(void)
+{
+    static struct states states;
+    struct simdisk *disk = disk_with(&first_secret);
+    kiln_db *db = secret_open(disk, 0, &first_secret);
+    unsigned slot;
+
+    simdisk_hook(disk, state_keep, &states);
+    OK(kiln_secret_change(db, &second_secret));
+    simdisk_hook(disk, NULL, NULL);
+    db_abandon(db);
+    simdisk_free(disk);
+    completions_check(&states);
+
+    disk = disk_half_changed(&slot); /* the open is interrupted too */
+    simdisk_hook(disk, state_keep, &states);
+    db = secret_open(disk, 0, &second_secret);
+    simdisk_hook(disk, NULL, NULL);
+    CHECK_EQ(stale_envelopes(disk, db), 0);
+    db_abandon(db);
+    simdisk_free(disk);
+    completions_check(&states);
+}
+
+static void
+completing_a_change_signs_only_an_authentic_header(void)
+{
+    for (unsigned altered = 0; altered < 2; altered++) {
+        unsigned slot;
+        struct simdisk *disk = disk_half_changed(&slot);
+        uint8_t block[HEADER_BLOCK_BYTES];
+        struct ftk_file *file;
+        struct header older;
+        kiln_db *db;
+
+        REQUIRE_OK(ftk_file_open(simdisk_disk(disk), "/db/data.kdb", 0, &file));
+        REQUIRE_OK(ftk_file_read(file, block, sizeof(block), header_block_offset(slot, 0)));
+        REQUIRE_OK(header_block_decode(block, &older));
+        older.wall_ns += altered;
+        header_block_encode(&older, block);
+        REQUIRE_OK(ftk_file_write(file, block, sizeof(block), header_block_offset(slot, 0)));
+        db = secret_open(disk, 0, &second_secret);
+        CHECK_EQ(stale_envelopes(disk, db), 0);
+        REQUIRE_OK(ftk_file_read(file, block, sizeof(block), header_block_offset(slot, 1)));
+        REQUIRE_OK(header_block_decode(block, &older));
+        CHECK_STATUS(header_authenticate(&older, db->keys.data), altered ? FTK_CORRUPT : FTK_OK);
+        ftk_file_close(file);
+        OK(kiln_close(db));
+        simdisk_free(disk);
+    }
 }
 
 static void
@@ -505,6 +634,8 @@ values_of_every_shape_survive_a_backup_and_a_rescue(void)
 TEST_MAIN("encryption_keys", TEST(a_wrong_or_missing_secret_is_named_and_changes_nothing),
           TEST(a_malformed_secret_is_invalid), TEST(a_key_file_is_raw_or_hexadecimal),
           TEST(a_passphrase_opens_it), TEST(a_crash_during_a_change_leaves_one_of_the_two_secrets),
+          TEST(an_open_for_writing_completes_an_interrupted_change),
+          TEST(completing_a_change_signs_only_an_authentic_header),
           TEST(a_change_needs_an_encrypted_writer_and_a_key),
           TEST(a_crash_during_a_conversion_leaves_the_old_or_the_new_database),
           TEST(a_conversion_without_space_or_key_keeps_the_database),
