@@ -31,6 +31,7 @@ enum ftk_cipher_use {
     FTK_CIPHER_FOR_BACKUP = 5,
     FTK_CIPHER_FOR_RING = 6,
     FTK_CIPHER_FOR_TEMP = 7,
+    FTK_CIPHER_FOR_SET = 8,
 };
 
 struct ftk_cipher; /* a key, and the state that uses it */
@@ -42,9 +43,10 @@ struct ftk_nonces {
     bool drawn;
 };
 
-/* `key` is copied; NULL: a random one.  errors: FTK_NOMEM, FTK_UNSUPPORTED (no OpenSSL 3). */
+/* `key` is copied; NULL: a random one.  errors: FTK_NOMEM, FTK_UNSUPPORTED (no OpenSSL). */
 ftk_status ftk_cipher_open(const uint8_t *key, struct ftk_cipher **cipher_out);
-/* The key is scrypt(passphrase, salt) with N = 2^cost, r = 8 and p = 1, which needs 2^cost KiB. */
+/* The key is scrypt(passphrase, salt) with N = 2^cost, r = 8 and p = 1, which needs 2^cost KiB.
+ * errors: FTK_NOMEM, FTK_UNSUPPORTED (no OpenSSL, or no scrypt in it). */
 ftk_status ftk_cipher_derive(struct ftk_span passphrase, struct ftk_span salt, uint32_t cost,
                              struct ftk_cipher **cipher_out);
 /* Add a reference.  The last ftk_cipher_close erases the key.  Both accept NULL. */

@@ -11,7 +11,7 @@
  *     12    4 flags        BACKUP_INCREMENTAL, BACKUP_COMPRESSED
  *     16    8 since        incremental: it has the pages born after this transaction; else 0
  *     24    8 begun_ns     wall clock
- *     32    8 file_number  inode number of data.kdb
+ *     32    8 file_number  inode number of data.kdb, or SET_PART_MARK (set_cipher.h)
  *     40    8 pages_used   that the checkpoint reaches: without headers and map pages
  *     48    8 since_history incremental: the history of `since`; else, and in version 1, 0
  *     56 4096 header       the checkpoint's header block (engine/page/page_format.h)

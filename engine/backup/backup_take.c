@@ -4,6 +4,7 @@
 
 #include "engine/backup/backup_internal.h"
 #include "engine/backup/backup_pace.h"
+#include "engine/backup/set_cipher.h"
 #include "engine/db/txn.h"
 #include "engine/open/durable_pin.h"
 #include "engine/open/history.h"
@@ -37,6 +38,8 @@ struct take {
 static ftk_status
 options_take(struct take *take, const kiln_backup_options *given)
 {
+    const uint32_t flags_known = KILN_BACKUP_NO_CHECKPOINT | KILN_BACKUP_URGENT |
+                                 (take->db->sink != NULL ? SET_BACKUP_MARKED : 0u);
     kiln_backup_options *options = &take->options;
     ftk_status rc = FTK_OK;
 
@@ -52,7 +55,7 @@ options_take(struct take *take, const kiln_backup_options *given)
         return FTK_FAIL(FTK_INVALID,
                         "a backup needs exactly one destination: a path, a descriptor or a "
                         "callback");
-    if ((options->flags & ~(uint32_t)(KILN_BACKUP_NO_CHECKPOINT | KILN_BACKUP_URGENT)) != 0)
+    if ((options->flags & ~flags_known) != 0)
         return FTK_FAIL(FTK_INVALID, "unknown flags %#x", options->flags);
     if (options->compression > 9 || options->threads > THREADS_MAX)
         return FTK_FAIL(FTK_INVALID,
@@ -125,6 +128,8 @@ manifest_make(struct take *take)
                                  .begun_ns = ftk_clock_wall_ns(),
                                  .file_number = take->pin.file->identity.inode,
                                  .header = take->pin.header};
+    if ((take->options.flags & SET_BACKUP_MARKED) && (manifest->header.flags & HEADER_ENCRYPTED))
+        manifest->file_number = SET_PART_MARK;
     if ((manifest->header.flags & HEADER_EXTERNAL_LOG) && db_is_replica(take->db))
         manifest->header.flags &= ~(uint32_t)HEADER_EXTERNAL_LOG;
     if (take->options.since != NULL)

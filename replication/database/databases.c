@@ -203,6 +203,12 @@ table_sweep(void *context, struct ftk_span catalog)
     ftk_buffer_release(&names);
 }
 
+const kiln_secret *
+databases_secret(const struct databases *set)
+{
+    return set->options.place.secret;
+}
+
 ftk_status
 databases_seed(struct databases *set, const struct catalog_database *entry, kiln_db *source,
                const kiln_restore_options *restore)

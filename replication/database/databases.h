@@ -42,7 +42,8 @@ ftk_status databases_close(struct databases *databases, bool checkpoint);
 /* A handle of the database with this id, to be released with kiln_close.
  * errors: FTK_WOULDBLOCK (this node has no replica of it yet). */
 ftk_status databases_acquire(struct databases *databases, uint32_t id, kiln_db **db_out);
-size_t databases_handles(struct databases *databases); /* that are not released */
+size_t databases_handles(struct databases *databases);                  /* that are not released */
+const kiln_secret *databases_secret(const struct databases *databases); /* the node's, or NULL */
 
 /* Write the first contents of a database that this node is about to create with `seeded`: a copy of
  * `source`, or if that is NULL a restore.  Only name and nonce of the entry are used. */

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "batch/partition_copy.h"
+#include "engine/backup/set_cipher.h"
 #include "ftk/mem.h"
 #include "replication/database/databases.h"
 #include "replication/server/server_snapshot.h"
@@ -45,6 +46,8 @@ struct backup_stream {
     uint64_t pin_set; /* not 0: the backup is of its checkpoint of `pin_group` */
     uint32_t pin_group;
 
+    struct ftk_buffer request; /* of SEAL or UNSEAL, which are streams of one command */
+
     struct catalog_database entry;
     struct changes_import *import;
     uint32_t older_member; /* node_older_member when the backup ended */
@@ -80,6 +83,7 @@ stream_free(struct backup_stream *stream)
         place = &(*place)->next;
     *place = stream->next;
     ftk_buffer_release(&stream->chunk);
+    ftk_buffer_release(&stream->request);
     ftk_free(stream);
 }
 
@@ -250,7 +254,7 @@ server__streams_close(struct server *server)
 
 /* ---- KILN.BACKUP ---- */
 
-/* From argument n on: [LEVEL n] [URGENT] [PIN id] [SINCE manifest].
+/* From argument n on: [LEVEL n] [URGENT] [SEALED] [PIN id] [SINCE manifest].
  * Returns false after writing the error. */
 static bool
 backup_options_take(struct command *command, size_t n, kiln_backup_options *options,
@@ -262,6 +266,10 @@ backup_options_take(struct command *command, size_t n, kiln_backup_options *opti
 
         if (server__is(word, "urgent")) {
             options->flags |= KILN_BACKUP_URGENT;
+            continue;
+        }
+        if (server__is(word, "sealed")) {
+            options->flags |= SET_BACKUP_MARKED;
             continue;
         }
         if (++n < command->count)
@@ -366,6 +374,58 @@ server__backup_next(struct command *command)
         return;
     server__checkpoint_unpin(command->server, stream->pin_set, stream->pin_group);
     stream->session = NULL;
+}
+
+/* ---- the manifest of a backup set ---- */
+
+static ftk_status
+seal_step(struct backup_stream *stream)
+{
+    return set_seal(databases_secret(stream->server->options.host.databases), stream->entry.name,
+                    ftk_buffer_span(&stream->request), &stream->chunk);
+}
+
+static ftk_status
+unseal_step(struct backup_stream *stream)
+{
+    return set_unseal(databases_secret(stream->server->options.host.databases), stream->entry.name,
+                      ftk_buffer_span(&stream->request), &stream->chunk);
+}
+
+/* The last two arguments are the name in the manifest, and the request. */
+static void
+manifest_serve(struct command *command, ftk_status (*step)(struct backup_stream *stream))
+{
+    const struct ftk_span request = command->arguments[command->count - 1].bytes;
+    struct backup_stream *stream = stream_of(command->session);
+    char scope[CATALOG_NAME_MAX + 1], name[CATALOG_NAME_MAX + 1];
+
+    if (stream == NULL || !stream->issued) {
+        if (!server__database_name(command, 2, scope) ||
+            !server__database_name(command, command->count - 2, name) ||
+            (stream = stream_new(command, users_span(scope), false)) == NULL)
+            return;
+        memcpy(stream->entry.name, name, sizeof(name));
+        ftk_buffer_add(&stream->request, request.bytes, request.size);
+    }
+    if (stream->request.failed)
+        resp_error(command->out, "NOMEM out of memory for the manifest");
+    else if (job_await(command, stream, step))
+        resp_bulk(command->out, stream->chunk.bytes, stream->chunk.size);
+    if (!command->again)
+        stream->session = NULL;
+}
+
+void
+server__backup_seal(struct command *command)
+{
+    manifest_serve(command, seal_step);
+}
+
+void
+server__restore_unseal(struct command *command)
+{
+    manifest_serve(command, unseal_step);
 }
 
 /* ---- KILN.RESTORE ---- */

@@ -530,6 +530,8 @@ void server__shell_close(struct session *session);
 void server__backup_database(struct command *command);
 void server__backup_redis(struct command *command);
 void server__backup_next(struct command *command);
+void server__backup_seal(struct command *command);
+void server__restore_unseal(struct command *command);
 void server__restore_begin(struct command *command);
 void server__restore_data(struct command *command);
 void server__restore_end(struct command *command);

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <openssl/evp.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -17,10 +18,15 @@
 #include "ftk/number.h"
 #include "utils/base/kiln_progress.h"
 #include "utils/base/kiln_terminal.h"
+#include "utils/cluster/kiln_set_seal.h"
 
 #define SET_MAGIC "kilnpart"
 
-enum { SET_VERSION = 1, SET_VERSION_SHARES = 2 }; /* the second is for a database that was split */
+enum {
+    SET_VERSION = 1,
+    SET_VERSION_SHARES = 2, /* for a database that was split */
+    SET_VERSION_SEALED = 3, /* for an encrypted one */
+};
 enum { MAGIC_BYTES = 8, MANIFEST_BYTES_MAX = 256 << 10 };
 
 /* ---- files ---- */
@@ -90,6 +96,10 @@ part_check(const struct utils_set *set, uint32_t partition, bool whole,
     else if (ftk_checksum(head_out, size, 0) != part->head)
         rc = FTK_FAIL(FTK_CORRUPT, "%.150s is damaged, or is not the file that the manifest lists",
                       path);
+    else if (!set->sealed && size == KILN_BACKUP_MANIFEST_BYTES && set_part_is_marked(head_out))
+        rc = FTK_FAIL(FTK_CORRUPT,
+                      "%.150s was saved with an encrypted manifest, which a plain one has replaced",
+                      path);
 out:
     return rc;
 }
@@ -103,24 +113,119 @@ utils_set_head(const struct utils_set *set, uint32_t partition,
 
 /* ---- the manifest ---- */
 
+/* All that precedes the message of a sealed set, or the checksum of another. */
+static void
+fields_encode(const struct utils_set *set, struct ftk_buffer *bytes)
+{
+    const bool has_shares = set->parts[0].share.modulus != 0;
+
+    ftk_buffer_add(bytes, SET_MAGIC, MAGIC_BYTES);
+    ftk_buffer_u32(bytes, set->sealed  ? SET_VERSION_SEALED
+                          : has_shares ? SET_VERSION_SHARES
+                                       : SET_VERSION);
+    ftk_buffer_u32(bytes, set->generation);
+    ftk_buffer_u32(bytes, set->count);
+    ftk_buffer_u32(bytes, set->copies);
+    ftk_buffer_u64(bytes, set->begun_ns);
+    ftk_buffer_u64(bytes, set->since);
+    ftk_buffer_u8(bytes, (uint8_t)strlen(set->database));
+    ftk_buffer_add(bytes, set->database, strlen(set->database));
+    if (set->sealed) {
+        ftk_buffer_add(bytes, set->base_digest, SET_DIGEST_BYTES);
+        ftk_buffer_u8(bytes, has_shares);
+    } else {
+        ftk_buffer_u32(bytes, (uint32_t)set->schema.size);
+        ftk_buffer_add(bytes, set->schema.bytes, set->schema.size);
+    }
+    for (uint32_t n = 0; n < set->count; n++) {
+        FTK_ASSERT(set->sealed || !set->parts[n].marked);
+        ftk_buffer_u32(bytes, set->parts[n].node);
+        ftk_buffer_u8(bytes, set->parts[n].incremental);
+        ftk_buffer_u64(bytes, set->parts[n].bytes);
+        ftk_buffer_u64(bytes, set->parts[n].head);
+        if (has_shares)
+            partition_share_write(set->parts[n].share, bytes);
+    }
+}
+
+static void
+manifest_encode(struct utils_set *set, struct ftk_buffer *bytes)
+{
+    fields_encode(set, bytes);
+    if (set->sealed) {
+        ftk_buffer_u32(bytes, (uint32_t)set->message.size);
+        ftk_buffer_add(bytes, set->message.bytes, set->message.size);
+    }
+    set->id = ftk_checksum(bytes->bytes, bytes->size, 0);
+    ftk_buffer_u64(bytes, set->id);
+}
+
+static ftk_status
+digest_compute(struct ftk_span bytes, uint8_t digest_out[SET_DIGEST_BYTES])
+{
+    if (!EVP_Digest(bytes.bytes, bytes.size, digest_out, NULL, EVP_sha256(), NULL))
+        return FTK_FAIL(FTK_UNSUPPORTED, "OpenSSL cannot compute the SHA-256 of a manifest");
+    return FTK_OK;
+}
+
+ftk_status
+utils_set_fields_digest(const struct utils_set *set, uint8_t digest_out[SET_DIGEST_BYTES])
+{
+    struct ftk_buffer bytes = {0};
+    ftk_status rc;
+
+    fields_encode(set, &bytes);
+    FTK_TRY(ftk_buffer_status(&bytes));
+    rc = digest_compute(ftk_buffer_span(&bytes), digest_out);
+out:
+    ftk_buffer_release(&bytes);
+    return rc;
+}
+
 static ftk_status
 damaged(const struct utils_set *set)
 {
     return FTK_FAIL(FTK_CORRUPT, "the manifest of %.150s is damaged", set->path);
 }
 
+/* The message authenticates the fields as they are encoded again, so no other encoding may pass. */
+static ftk_status
+encoding_check(struct ftk_span bytes, struct utils_set *set)
+{
+    struct ftk_buffer again = {0};
+    ftk_status rc;
+
+    manifest_encode(set, &again);
+    FTK_TRY(ftk_buffer_status(&again));
+    if (again.size != bytes.size || memcmp(again.bytes, bytes.bytes, bytes.size) != 0)
+        rc = damaged(set);
+out:
+    ftk_buffer_release(&again);
+    return rc;
+}
+
+static ftk_status
+sized_read(struct ftk_reader *reader, struct ftk_buffer *to)
+{
+    const struct ftk_span bytes = ftk_reader_span(reader, ftk_reader_u32(reader));
+
+    ftk_buffer_add(to, bytes.bytes, bytes.size);
+    return ftk_buffer_status(to);
+}
+
 static ftk_status
 manifest_decode(struct ftk_span bytes, struct utils_set *set)
 {
     struct ftk_reader reader = {.left = bytes};
-    struct ftk_span magic = ftk_reader_span(&reader, MAGIC_BYTES), schema;
+    struct ftk_span magic = ftk_reader_span(&reader, MAGIC_BYTES);
     uint32_t version = ftk_reader_u32(&reader);
+    bool has_shares = version == SET_VERSION_SHARES;
     struct partition_name name;
     ftk_status rc;
 
     if (reader.failed || memcmp(magic.bytes, SET_MAGIC, MAGIC_BYTES) != 0)
         return FTK_FAIL(FTK_FOREIGN, "%.150s is not a backup of a partitioned database", set->path);
-    if (version != SET_VERSION && version != SET_VERSION_SHARES)
+    if (version < SET_VERSION || version > SET_VERSION_SEALED)
         return FTK_FAIL(FTK_VERSION, "%.150s has format version %" PRIu32 ": upgrade kiln",
                         set->path, version);
     set->generation = ftk_reader_u32(&reader);
@@ -133,21 +238,30 @@ manifest_decode(struct ftk_span bytes, struct utils_set *set)
         set->copies > PARTITION_COPIES_MAX)
         return damaged(set);
     memcpy(set->database, name.database, sizeof(set->database));
-    schema = ftk_reader_span(&reader, ftk_reader_u32(&reader));
-    ftk_buffer_add(&set->schema, schema.bytes, schema.size);
-    FTK_TRY(ftk_buffer_status(&set->schema));
+    set->sealed = version == SET_VERSION_SEALED;
+    for (size_t i = 0; set->sealed && i < SET_DIGEST_BYTES; i++)
+        set->base_digest[i] = ftk_reader_u8(&reader);
+    if (set->sealed)
+        has_shares = ftk_reader_u8(&reader) != 0;
+    else
+        FTK_TRY(sized_read(&reader, &set->schema));
     FTK_TRY(FTK_NEW_ARRAY(&set->parts, set->count));
     for (uint32_t n = 0; n < set->count; n++) {
         set->parts[n].node = ftk_reader_u32(&reader);
         set->parts[n].incremental = ftk_reader_u8(&reader) != 0;
         set->parts[n].bytes = ftk_reader_u64(&reader);
         set->parts[n].head = ftk_reader_u64(&reader);
-        if (version == SET_VERSION_SHARES)
+        if (has_shares)
             set->parts[n].share = partition_share_read(&reader);
     }
+    if (set->sealed)
+        FTK_TRY(sized_read(&reader, &set->message));
     set->id = ftk_reader_u64(&reader);
     if (!ftk_reader_ended(&reader) || set->id != ftk_checksum(bytes.bytes, bytes.size - 8, 0))
-        rc = damaged(set);
+        FTK_TRY(damaged(set));
+    if (set->sealed)
+        FTK_TRY(encoding_check(bytes, set));
+    rc = digest_compute(bytes, set->digest);
 out:
     return rc;
 }
@@ -178,32 +292,6 @@ out:
     return rc;
 }
 
-static void
-manifest_encode(struct utils_set *set, struct ftk_buffer *bytes)
-{
-    ftk_buffer_add(bytes, SET_MAGIC, MAGIC_BYTES);
-    ftk_buffer_u32(bytes, set->parts[0].share.modulus != 0 ? SET_VERSION_SHARES : SET_VERSION);
-    ftk_buffer_u32(bytes, set->generation);
-    ftk_buffer_u32(bytes, set->count);
-    ftk_buffer_u32(bytes, set->copies);
-    ftk_buffer_u64(bytes, set->begun_ns);
-    ftk_buffer_u64(bytes, set->since);
-    ftk_buffer_u8(bytes, (uint8_t)strlen(set->database));
-    ftk_buffer_add(bytes, set->database, strlen(set->database));
-    ftk_buffer_u32(bytes, (uint32_t)set->schema.size);
-    ftk_buffer_add(bytes, set->schema.bytes, set->schema.size);
-    for (uint32_t n = 0; n < set->count; n++) {
-        ftk_buffer_u32(bytes, set->parts[n].node);
-        ftk_buffer_u8(bytes, set->parts[n].incremental);
-        ftk_buffer_u64(bytes, set->parts[n].bytes);
-        ftk_buffer_u64(bytes, set->parts[n].head);
-        if (set->parts[0].share.modulus != 0)
-            partition_share_write(set->parts[n].share, bytes);
-    }
-    set->id = ftk_checksum(bytes->bytes, bytes->size, 0);
-    ftk_buffer_u64(bytes, set->id);
-}
-
 ftk_status
 utils_set_write(struct utils_set *set)
 {
@@ -231,11 +319,22 @@ void
 utils_set_release(struct utils_set *set)
 {
     ftk_buffer_release(&set->schema);
+    ftk_buffer_release(&set->message);
     ftk_free(set->parts);
     set->parts = NULL;
 }
 
 /* ---- chains ---- */
+
+/* An unsealed set never follows a sealed one, so it cannot add a schema to a sealed set's data. */
+static bool
+is_based_on(const struct utils_set *set, const struct utils_set *base)
+{
+    if (set->since != base->id || set->count < base->count)
+        return false;
+    return set->sealed ? memcmp(set->base_digest, base->digest, SET_DIGEST_BYTES) == 0
+                       : !base->sealed;
+}
 
 ftk_status
 utils_chain_read(char *const *paths, size_t count, struct utils_chain *chain_out)
@@ -250,7 +349,7 @@ utils_chain_read(char *const *paths, size_t count, struct utils_chain *chain_out
         struct utils_set *set = &chain_out->sets[i];
 
         FTK_TRY(utils_set_read(paths[i], set));
-        if (i > 0 && (set->since != set[-1].id || set->count < set[-1].count))
+        if (i > 0 && !is_based_on(set, set - 1))
             FTK_TRY(
                 FTK_FAIL(FTK_INVALID,
                          "%.80s is not based on %.80s; list a full backup, then its incremental "
@@ -375,13 +474,52 @@ utils_set_info(const struct utils_call *call)
     return result;
 }
 
+/* A partition that a later set has in full leaves files that this chain does not need.  One that a
+ * split has added is not in the earlier sets. */
+static ftk_status
+partition_verify(struct utils_chain chain, uint32_t partition, const struct utils_secrets *secrets)
+{
+    ftk_status rc = FTK_OK;
+
+    for (; rc == FTK_OK && chain.count > 0 && partition < chain.sets[chain.count - 1].count;
+         chain.count = utils_chain_first(&chain, partition))
+        rc = utils_chain_restore(&chain, partition, secrets, NULL);
+    return rc;
+}
+
+static int
+chain_verify(const struct utils_call *call, struct utils_chain *chain,
+             const struct utils_secrets *secrets)
+{
+    const uint32_t count = chain->sets[chain->count - 1].count;
+    struct utils_progress progress = utils_progress_begin(call, "partitions");
+    int result = UTILS_OK;
+    ftk_status rc;
+
+    for (size_t i = 0; result == UTILS_OK && i < chain->count; i++)
+        if ((rc = utils_chain_unseal(call, chain, i, secrets->old)) == FTK_BAD_SECRET)
+            result = utils_fail(call, rc, "not verified");
+        else if (rc != FTK_OK)
+            result = utils_complain(call, "not verified: %s: %s", chain->sets[i].path,
+                                    ftk_error_last()->text);
+    for (uint32_t n = 0; result == UTILS_OK && n < count; n++) {
+        if ((rc = partition_verify(*chain, n, secrets)) == FTK_BAD_SECRET)
+            result = utils_fail(call, rc, "not verified");
+        else if (rc != FTK_OK)
+            result = utils_complain(call, "not verified: partition %" PRIu32 ": %s", n,
+                                    ftk_error_last()->text);
+        (void)utils_progress_show(&progress, n + 1, count);
+    }
+    utils_progress_end(&progress);
+    return result;
+}
+
 int
 utils_set_verify(const struct utils_call *call)
 {
-    struct utils_progress progress = utils_progress_begin(call, "partitions");
     struct utils_secrets secrets = {0};
     struct utils_chain chain;
-    int result = UTILS_OK;
+    int result;
     ftk_status rc;
 
     if (utils_given(call, UTILS_ARCHIVE) || utils_given(call, UTILS_LOST_LOG))
@@ -390,18 +528,8 @@ utils_set_verify(const struct utils_call *call)
         result = utils_complain(call, "not verified: %s", ftk_error_last()->text);
     else if ((rc = utils_chain_secrets(call, &chain, &secrets)) != FTK_OK)
         result = utils_fail(call, rc, "not verified");
-    for (uint32_t n = 0; result == UTILS_OK && n < chain.sets[0].count; n++) {
-        /* A partition that a later set has in full leaves files that this chain does not need. */
-        for (struct utils_chain rest = chain; result == UTILS_OK && rest.count > 0;
-             rest.count = utils_chain_first(&rest, n))
-            if ((rc = utils_chain_restore(&rest, n, &secrets, NULL)) == FTK_BAD_SECRET)
-                result = utils_fail(call, rc, "not verified");
-            else if (rc != FTK_OK)
-                result = utils_complain(call, "not verified: partition %" PRIu32 ": %s", n,
-                                        ftk_error_last()->text);
-        (void)utils_progress_show(&progress, n + 1, chain.sets[0].count);
-    }
-    utils_progress_end(&progress);
+    else
+        result = chain_verify(call, &chain, &secrets);
     if (result == UTILS_OK)
         result = set_show(call, &chain.sets[chain.count - 1], true);
     utils_secrets_release(&secrets);

@@ -8,12 +8,14 @@
 
 #include <limits.h>
 
+#include "engine/backup/set_cipher.h"
 #include "protocol/partitions/partition.h"
 #include "utils/cluster/kiln_staging.h"
 
 struct utils_set_part {
     uint32_t node; /* whose copy was read; only that copy can give an incremental backup */
     bool incremental;
+    bool marked;                  /* of a new part: see set_part_is_marked */
     struct partition_share share; /* all zero unless the database has been split */
     uint64_t bytes;
     uint64_t head; /* the checksum of the file's first KILN_BACKUP_MANIFEST_BYTES */
@@ -24,10 +26,15 @@ struct utils_set {
     char database[PARTITION_DATABASE_MAX + 1];
     uint32_t generation, count, copies;
     uint64_t begun_ns;
-    uint64_t id;    /* the checksum of the manifest */
-    uint64_t since; /* the id of its base; 0: it is a full backup */
-    struct ftk_buffer schema;
+    uint64_t id;              /* the checksum of the manifest */
+    uint64_t since;           /* the id of its base; 0: it is a full backup */
+    struct ftk_buffer schema; /* of a sealed set that was read: empty until it is unsealed */
     struct utils_set_part *parts;
+
+    bool sealed;                           /* kiln_set_seal.h */
+    struct ftk_buffer message;             /* sealed: the encrypted schema */
+    uint8_t digest[SET_DIGEST_BYTES];      /* of the manifest that was read */
+    uint8_t base_digest[SET_DIGEST_BYTES]; /* sealed: that of its base, or zeros */
 };
 
 bool utils_is_set(const char *path); /* it is a directory with a manifest */
@@ -35,6 +42,9 @@ bool utils_is_set(const char *path); /* it is a directory with a manifest */
 ftk_status utils_set_read(const char *path, struct utils_set *set_out);
 /* Write the manifest durably, and set the id. */
 ftk_status utils_set_write(struct utils_set *set);
+/* The digest of a sealed set's manifest up to its message. */
+ftk_status utils_set_fields_digest(const struct utils_set *set,
+                                   uint8_t digest_out[SET_DIGEST_BYTES]);
 void utils_set_release(struct utils_set *set);
 
 /* PARTITION_NONE gives the manifest's path. */
@@ -50,7 +60,9 @@ struct utils_chain {
     struct utils_set *sets;
 };
 
-/* It checks the order, and that each file has its size and head.  Release it in any case. */
+/* It checks the order, and that each file has its size and head.  It authenticates nothing, but
+ * once the last set is unsealed, the earlier manifests are authentic too.  Release it in any
+ * case. */
 ftk_status utils_chain_read(char *const *paths, size_t count, struct utils_chain *chain_out);
 void utils_chain_release(struct utils_chain *chain);
 /* The first set that a restore of this partition needs. */

@@ -35,7 +35,7 @@ chunk_count(struct utils_stream *stream, struct ftk_span chunk)
 ftk_status
 utils_stream_backup_begin(struct utils_stream *stream, const char *name, struct ftk_span since)
 {
-    const char *words[10] = {"KILN.BACKUP", name[0] != 0 ? "DATABASE" : "REDIS", name};
+    const char *words[11] = {"KILN.BACKUP", name[0] != 0 ? "DATABASE" : "REDIS", name};
     size_t count = name[0] != 0 ? 3 : 2;
     char pin[24];
 
@@ -43,6 +43,8 @@ utils_stream_backup_begin(struct utils_stream *stream, const char *name, struct 
     words[count++] = UTILS_WORD(stream->level);
     if (utils_given(stream->call, UTILS_URGENT))
         words[count++] = "URGENT";
+    if (stream->sealed)
+        words[count++] = "SEALED";
     if (stream->pin != 0) {
         words[count++] = "PIN";
         words[count++] = utils_word(pin, stream->pin);

@@ -20,6 +20,7 @@
 #include "utils/cluster/kiln_backup_set.h"
 #include "utils/cluster/kiln_partition_jobs.h"
 #include "utils/cluster/kiln_remote_backup.h"
+#include "utils/cluster/kiln_set_seal.h"
 #include "utils/mirror/kiln_mirror.h"
 
 enum {
@@ -79,8 +80,10 @@ chunk_note(struct utils_stream *stream, struct ftk_span chunk)
 
     if (part->bytes == 0 && chunk.size < KILN_BACKUP_MANIFEST_BYTES)
         return FTK_FAIL(FTK_CORRUPT, "%s has sent a truncated backup", job->channel.address);
-    if (part->bytes == 0)
+    if (part->bytes == 0) {
         part->head = ftk_checksum(chunk.bytes, KILN_BACKUP_MANIFEST_BYTES, 0);
+        part->marked = set_part_is_marked(chunk.bytes);
+    }
     part->bytes += chunk.size;
     return utils_job_moved(stream, chunk);
 }
@@ -130,6 +133,20 @@ failure_weigh(struct utils_job *job, bool incremental, ftk_status status)
     return FTK_FAIL(FTK_CONFLICT, "%s", cause.text);
 }
 
+/* A node of an earlier release replies ERR to SEALED. */
+static ftk_status
+stream_begin(struct utils_job *job, struct ftk_span since)
+{
+    ftk_status rc;
+
+    job->stream.sealed = true;
+    rc = utils_stream_backup_begin(&job->stream, job->name, since);
+    if (rc == FTK_OK || !utils_reply_is(job->channel.reply, "ERR"))
+        return rc;
+    job->stream.sealed = false;
+    return utils_stream_backup_begin(&job->stream, job->name, since);
+}
+
 static ftk_status
 partition_attempt(struct utils_job *job)
 {
@@ -146,9 +163,7 @@ partition_attempt(struct utils_job *job)
     job->stream.level = backup->level;
     job->stream.rate = backup->rate;
     job->stream.moved = chunk_note;
-    FTK_TRY(utils_stream_backup_begin(
-        &job->stream, job->name,
-        (struct ftk_span){part->incremental ? since : NULL, sizeof(since)}));
+    FTK_TRY(stream_begin(job, (struct ftk_span){part->incremental ? since : NULL, sizeof(since)}));
     utils_job_stream(job);
     FTK_TRY(utils_set_path(&backup->set, job->partition, path));
     descriptor = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
@@ -203,6 +218,30 @@ out:
     return rc;
 }
 
+/* A node marks a part if it is encrypted, and can then seal the set. */
+static ftk_status
+manifest_seal(struct backup *backup)
+{
+    const struct partition_map_node *node;
+    struct utils_set *set = &backup->set;
+    uint32_t n = 0;
+
+    while (n < set->count && !set->parts[n].marked)
+        n++;
+    set->sealed = n < set->count;
+    if (!set->sealed && backup->base.sealed)
+        return FTK_FAIL(FTK_VERSION,
+                        "the nodes run an earlier release than when %.150s was taken; take a full "
+                        "backup",
+                        backup->base.path);
+    if (!set->sealed)
+        return FTK_OK;
+    memcpy(set->base_digest, backup->base.digest, SET_DIGEST_BYTES);
+    node = node_find(backup->snapshot.map, set->parts[n].node, NULL);
+    return utils_set_seal(backup->jobs.call, backup->jobs.remote,
+                          node != NULL ? node->address : NULL, set);
+}
+
 /* ---- the directory ---- */
 
 /* It removes only the names that a backup writes. */
@@ -232,6 +271,7 @@ contents_write(struct backup *backup)
         fprintf(stderr, "note: the backup begins again: %s\n", ftk_error_last()->text);
     }
     FTK_TRY(rc);
+    FTK_TRY(manifest_seal(backup));
     rc = utils_set_write(&backup->set);
 out:
     return rc;
@@ -300,7 +340,9 @@ backup_run(struct backup *backup)
                              backup->base.path));
         set->since = backup->base.id;
     }
-    rc = set_create(backup, call->arguments[1]);
+    FTK_TRY(set_create(backup, call->arguments[1]));
+    if (!set->sealed)
+        utils_set_unsealed_warn(call, set);
 out:
     return rc;
 }

@@ -13,10 +13,12 @@
 
 #include "ftk/clock.h"
 #include "ftk/mem.h"
+#include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_backup_set.h"
 #include "utils/cluster/kiln_partition_jobs.h"
 #include "utils/cluster/kiln_remote_backup.h"
+#include "utils/cluster/kiln_set_seal.h"
 
 enum {
     RENEW_MS = 2000,
@@ -28,7 +30,7 @@ struct restore {
     struct utils_jobs jobs;
     struct utils_chain chain;
     struct utils_secrets secrets;
-    const struct utils_set *last;
+    struct utils_set *last;
     uint64_t copies;
     uint32_t generation; /* 0: the database is not created yet */
     uint64_t renew_ns;
@@ -177,8 +179,10 @@ secrets_prepare(struct restore *restore, bool stages)
     ftk_status rc;
 
     FTK_TRY(utils_set_path(&restore->chain.sets[0], 0, path));
-    FTK_TRY(stages ? utils_chain_secrets(call, &restore->chain, &restore->secrets)
-                   : utils_secret_option_check(call, path));
+    if (!stages)
+        FTK_TRY(utils_secret_option_check(call, path));
+    if (stages || utils_secret_given(call))
+        FTK_TRY(utils_chain_secrets(call, &restore->chain, &restore->secrets));
     restore->sends_plain = !utils_conversion_given(call) &&
                            kiln_backup_info_read(path, &info) == KILN_OK &&
                            (info.flags & KILN_BACKUP_ENCRYPTED) == 0;
@@ -204,9 +208,14 @@ restore_run(struct restore *restore)
                          call->arguments[1]));
     restore->last = &restore->chain.sets[restore->chain.count - 1];
     restore->copies = restore->copies != 0 ? restore->copies : restore->last->copies;
+    FTK_TRY(secrets_prepare(restore, stages));
+    if (stages || restore->secrets.old != NULL)
+        FTK_TRY(utils_chain_unseal(call, &restore->chain, restore->chain.count - 1,
+                                   restore->secrets.old));
+    else
+        FTK_TRY(utils_set_unseal_by_node(call, jobs->remote, restore->last));
     if (restore->last->schema.size > 0)
         schema = ftk_buffer_span(&restore->last->schema);
-    FTK_TRY(secrets_prepare(restore, stages));
     FTK_TRY(database_create(restore, schema));
     jobs->map = &restore->map;
     jobs->context = restore;
