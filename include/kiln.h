@@ -431,6 +431,28 @@ KILN_API kiln_status kiln_compact(kiln_db *db,
                                   int (*progress)(void *context, uint64_t done, uint64_t total),
                                   void *context);
 
+/*
+ * Compact as kiln_compact does, and erase deleted data from all files of the database.
+ *
+ * After KILN_OK no file holds a key, value or name that was deleted, replaced or rolled back before
+ * the call, and a crash does not bring one back.  Backups, archived log segments and blocks that
+ * the file system or the device has released are out of reach (docs/erasing.md).
+ * It finishes the tasks that free dropped data, and compresses values again with new dictionaries.
+ * Others read and write meanwhile, so the caller must have no transaction open.  After an error or
+ * a crash the contents are intact, but deleted data may remain: call it again.
+ * `progress` is as for kiln_compact.
+ *
+ * Returns:
+ *   KILN_STATE        a reader, secondary or backup still has an older snapshot after 5 seconds
+ *                     (15 if there are guests); a compaction is running; or the log is kept for an
+ *                     archive, and this open has no archive callback
+ *   KILN_UNSUPPORTED  the database is a replica, or has KILN_EXTERNAL_LOG
+ *   the errors of kiln_compact and kiln_tasks_wait
+ */
+KILN_API kiln_status kiln_erase(kiln_db *db,
+                                int (*progress)(void *context, uint64_t done, uint64_t total),
+                                void *context);
+
 /* ---- transactions ---------------------------------------------------------------------------- */
 
 /*

@@ -887,6 +887,13 @@ public:
         detail::Callback callback(progress);
         return callback.finish(kiln_compact(raw(), decltype(callback)::call, &callback));
     }
+    // The same for kiln_erase.
+    template <class Progress = detail::NoProgress>
+    bool erase(Progress progress = {}) const
+    {
+        detail::Callback callback(progress);
+        return callback.finish(kiln_erase(raw(), decltype(callback)::call, &callback));
+    }
     // The same for kiln_settle.
     template <class Progress = detail::NoProgress>
     bool settle(Progress progress = {}) const

@@ -240,15 +240,25 @@ rfl__append_close(struct rfl_log *log)
 }
 
 ftk_status
+rfl__append_skip_to(struct rfl_log *log, const struct rfl__segment *segment)
+{
+    ftk_status rc = FTK_OK;
+
+    FTK_ASSERT(segment != NULL);
+    while (rc == FTK_OK && log->buffers[log->active].segment != segment)
+        rc = log->failed ? rfl__failed(log) : segment_switch(log, true);
+    return rc;
+}
+
+ftk_status
 rfl__append_close_in_next(struct rfl_log *log)
 {
     const struct rfl__segment *next = log->buffers[log->active].segment->next;
     ftk_status rc = rfl__append_close(log); /* a filler has the salt of this open */
 
     ftk_mutex_lock(&log->mutex);
-    FTK_ASSERT(next != NULL);
-    while (rc == FTK_OK && log->buffers[log->active].segment != next)
-        rc = log->failed ? rfl__failed(log) : segment_switch(log, true);
+    if (rc == FTK_OK)
+        rc = rfl__append_skip_to(log, next);
     ftk_mutex_unlock(&log->mutex);
     return rc != FTK_OK ? rc : rfl__append_close(log);
 }

@@ -283,15 +283,9 @@ rfl__recycle(struct rfl_log *log)
     ftk_mutex_unlock(&log->mutex);
 }
 
-ftk_status
-rfl_archive_wait(struct rfl_log *log, uint64_t lsn)
+void
+rfl__recycle_wait(struct rfl_log *log, uint64_t lsn)
 {
-    ftk_status rc = rfl_commit(log, lsn, RFL_FULL);
-
-    if (rc != FTK_OK)
-        return rc;
-    ftk_mutex_lock(&log->mutex);
-    FTK_ASSERT(log->archive != NULL);
     for (bool used = true; used;) {
         while (log->recycling && log->oldest->lsn_end <= lsn)
             ftk_cond_wait(&log->recycled, &log->mutex);
@@ -306,6 +300,18 @@ rfl_archive_wait(struct rfl_log *log, uint64_t lsn)
     if (log->oldest->lsn_end >
         lsn) /* the keeper may have left later ones to this thread meanwhile */
         rfl__keeper_wake(log);
+}
+
+ftk_status
+rfl_archive_wait(struct rfl_log *log, uint64_t lsn)
+{
+    ftk_status rc = rfl_commit(log, lsn, RFL_FULL);
+
+    if (rc != FTK_OK)
+        return rc;
+    ftk_mutex_lock(&log->mutex);
+    FTK_ASSERT(log->archive != NULL);
+    rfl__recycle_wait(log, lsn);
     for (const struct rfl__segment *s = log->oldest; s->lsn_end <= lsn && rc == FTK_OK; s = s->next)
         if (!s->archived)
             rc = FTK_FAIL(FTK_IO, "%s was not archived, and is kept", s->path);

@@ -72,6 +72,7 @@ struct rfl__segment {
     bool covered;                 /* released and never synced: README.md, invariant 14 */
     bool leaving;                 /* being archived and recycled: no new readers */
     bool archived;                /* the archive has it; set by the holder of `recycling` */
+    bool erased;                  /* it is never recycled: README.md, invariant 18 */
     uint32_t users;               /* threads that use `file` without the mutex: it is not closed */
     uint32_t readers;
     char *path; /* the directory's and its name: for messages; the name is rfl__file_name */
@@ -306,6 +307,11 @@ ftk_status rfl__segment_retire(struct rfl_log *log, struct rfl__segment *segment
 void rfl__spares_trim(struct rfl_log *log);
 /* No other thread is there: a new file of so many bytes becomes the last segment. */
 ftk_status rfl__segment_add(struct rfl_log *log, uint64_t bytes);
+/* With the slot `preparing` and the mutex, which is dropped meanwhile: remove all spares, and let a
+ * new file become the last segment. */
+ftk_status rfl__segment_add_unused(struct rfl_log *log);
+/* Sync the log's directory.  A failure is final.  Not locked. */
+ftk_status rfl__dir_sync(struct rfl_log *log);
 
 /* The stored size of an owner's body. */
 static inline uint64_t
@@ -397,6 +403,8 @@ bool rfl__check(const struct rfl_log *log);
 ftk_status rfl__append_close(struct rfl_log *log);
 /* The same at the beginning of the next segment, which is there. */
 ftk_status rfl__append_close_in_next(struct rfl_log *log);
+/* With the mutex, dropped meanwhile: end segments with fillers until this one is the active one. */
+ftk_status rfl__append_skip_to(struct rfl_log *log, const struct rfl__segment *segment);
 
 /* ---- rfl_flush.c ---- */
 
@@ -429,6 +437,8 @@ ftk_status rfl__threads_start(struct rfl_log *log);
 void rfl__threads_stop(struct rfl_log *log);
 /* Archive and recycle what the owner has released. */
 void rfl__recycle(struct rfl_log *log);
+/* With the mutex, dropped meanwhile: return when each segment below lsn has left, or must stay. */
+void rfl__recycle_wait(struct rfl_log *log, uint64_t lsn);
 /* The flusher leaves the log in the system's memory for now.  With the mutex. */
 bool rfl__is_deferred(const struct rfl_log *log);
 void rfl__flusher_wake(struct rfl_log *log); /* with the mutex; so the others */

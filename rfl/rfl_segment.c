@@ -154,6 +154,12 @@ move_and_sync(struct rfl_log *log, const char *from, const char *to,
 }
 
 ftk_status
+rfl__dir_sync(struct rfl_log *log)
+{
+    return final(log, ftk_dir_sync(log->home));
+}
+
+ftk_status
 rfl__names_sync(struct rfl_log *log)
 {
     ftk_status rc = ftk_dir_sync(log->home);
@@ -613,7 +619,8 @@ bytes_wanted(const struct rfl_log *log)
 {
     uint64_t bytes = active_segment(log)->bytes * 2;
 
-    if (bytes < RFL_SEGMENT_BYTES_FIRST) /* behind a short one */
+    /* After a short one, and after an erasure, the sizes begin again. */
+    if (bytes < RFL_SEGMENT_BYTES_FIRST || active_segment(log)->erased)
         bytes = RFL_SEGMENT_BYTES_FIRST;
     return bytes < log->segment_bytes ? bytes : log->segment_bytes;
 }
@@ -746,6 +753,25 @@ rfl__segment_add(struct rfl_log *log, uint64_t bytes)
     return rc;
 }
 
+ftk_status
+rfl__segment_add_unused(struct rfl_log *log)
+{
+    FTK_ASSERT(log->preparing && log->last->erased);
+    while (log->spares != NULL) {
+        struct rfl__spare *spare = spare_take(log, log->spares->prewritten);
+
+        ftk_mutex_unlock(&log->mutex);
+        const ftk_status rc = rfl__file_remove(log, spare->path, &spare->identity);
+        ftk_mutex_lock(&log->mutex);
+        if (rc != FTK_OK && rc != FTK_NOTFOUND) {
+            spare_push(log, spare);
+            return rc;
+        }
+        rfl__spare_free(spare);
+    }
+    return prepare_step(log, true);
+}
+
 /* ---- leave ---- */
 
 /* The file goes, or has gone: an archive function may have moved it. */
@@ -807,6 +833,7 @@ rfl__segment_retire(struct rfl_log *log, struct rfl__segment *segment)
      * What is covered would be written by its next sync; removed, it never is.  But where the
      * reserve needs its space (README.md, invariant 9), somebody else might take that. */
     wanted = !segment->covered || (tight && rfl__segments_ready(log) <= RFL_RESERVE_SEGMENTS);
+    wanted = wanted && !segment->erased;
     keep = !log->archiving && wanted && spares_prewritten(log) < log->spare_segments &&
            !is_outgrown(log, segment, free_bytes) && segment->bytes <= log->segment_bytes;
     file_number = log->file_number_next++;

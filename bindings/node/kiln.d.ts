@@ -179,11 +179,13 @@ export interface Database {
     beginRead(): Transaction;
     beginWrite(options?: WriteOptions): Transaction;
 
-    /** These four run off the event loop.  Do not await them inside a write transaction. */
+    /** These five run off the event loop.  Do not await them inside a write transaction. */
     checkpoint(): Promise<void>;
     /** Merge the layers of every collection now, instead of when it becomes idle. */
     settle(): Promise<void>;
     compact(): Promise<void>;
+    /** Compact, and erase deleted data from all files of the database. */
+    erase(): Promise<void>;
     /** To a new file; gives the kiln_backup_info. */
     backup(path: string, options?: BackupOptions): Promise<Figures>;
     /**

@@ -470,6 +470,10 @@ class Database {
         return this.#connection.offloadLong(null, c.compact, 0, 0);
     }
 
+    erase() {
+        return this.#connection.offloadLong(null, c.erase, 0, 0);
+    }
+
     // A worker has no thread for this call.  It blocks, once none of its own writers is open.
     async changeSecret(secret) {
         const connection = this.#connection, memory = new Memory();

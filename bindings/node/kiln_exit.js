@@ -14,7 +14,7 @@ const {c, K, scope, check, handOver, cancelAtCleanup} = require('./kiln_native.j
 const CALLS = new Map([
     [c.txn_begin_with, K.CALL_BEGIN], [c.txn_commit, K.CALL_COMMIT],
     [c.checkpoint, K.CALL_CHECKPOINT], [c.compact, K.CALL_COMPACT], [c.settle, K.CALL_SETTLE],
-    [c.index_wait, K.CALL_INDEX_WAIT], [c.backup, K.CALL_BACKUP],
+    [c.index_wait, K.CALL_INDEX_WAIT], [c.backup, K.CALL_BACKUP], [c.erase, K.CALL_ERASE],
 ]);
 const REPLY_BYTES = 8;
 const running = new Map(); // tag -> resolve

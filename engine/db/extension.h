@@ -57,6 +57,8 @@ struct db_extension {
     bool (*may_have_tasks)(kiln_txn *read_txn);
     /* So many tasks free what was dropped; 0 also when that cannot be found out. */
     uint64_t (*drops_count)(kiln_txn *read_txn);
+    /* So many tasks have data to remove: of drops, of dropped fields and of failed indexes. */
+    ftk_status (*removals_count)(kiln_txn *read_txn, uint64_t *count_out);
     /* Do a step of a task, over about `work` items; *more_out false: there is none.  *job is what
      * it keeps from step to step: NULL at first, and set only inside the writer's turn. */
     ftk_status (*step)(kiln_db *db, struct extension_step *step, uint32_t work, void **job,

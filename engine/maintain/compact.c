@@ -466,13 +466,26 @@ file_cut(struct compaction *compaction)
 }
 
 ftk_status
-compact_run(kiln_db *db, const struct compact_options *options)
+compact_claim(kiln_db *db)
+{
+    if (atomic_exchange(&db->compacting, true))
+        return FTK_FAIL(FTK_STATE, "%s is already being compacted", db->path);
+    return FTK_OK;
+}
+
+void
+compact_unclaim(kiln_db *db)
+{
+    atomic_store(&db->compacting, false);
+}
+
+ftk_status
+compact_run_claimed(kiln_db *db, const struct compact_options *options)
 {
     struct compaction *compaction = NULL;
     ftk_status rc;
 
-    if (atomic_exchange(&db->compacting, true))
-        return FTK_FAIL(FTK_STATE, "%s is already being compacted", db->path);
+    FTK_ASSERT(atomic_load(&db->compacting));
     FTK_TRY(FTK_NEW(&compaction));
     compaction->db = db;
     compaction->options = options;
@@ -489,13 +502,26 @@ compact_run(kiln_db *db, const struct compact_options *options)
     compaction->live = pages_live(db);
     if (options->fills)
         FTK_TRY(leaves_fill(compaction));
+    if (options->filled != NULL)
+        FTK_TRY(options->filled(options->context));
     FTK_TRY(rounds_run(compaction));
     FTK_TRY(file_cut(compaction));
     (void)tell(compaction, 1, 1); /* the whole, exactly */
 out:
     space_pack_end(db->space);
     ftk_free(compaction);
-    atomic_store(&db->compacting, false);
+    return rc;
+}
+
+ftk_status
+compact_run(kiln_db *db, const struct compact_options *options)
+{
+    ftk_status rc = compact_claim(db);
+
+    if (rc != FTK_OK)
+        return rc;
+    rc = compact_run_claimed(db, options);
+    compact_unclaim(db);
     return rc;
 }
 
@@ -531,7 +557,7 @@ kiln_status
 kiln_compact(kiln_db *db, int (*progress)(void *context, uint64_t done, uint64_t total),
              void *context)
 {
-    struct compact_options options = {UINT64_MAX, UINT64_MAX, progress, context, true};
+    struct compact_options options = {UINT64_MAX, UINT64_MAX, progress, context, true, NULL};
     ftk_status rc = db_check_caller(db);
 
     if (db->guest != NULL)

@@ -11,9 +11,14 @@ struct compact_options {
     int (*progress)(void *context, uint64_t done, uint64_t total); /* may be NULL */
     void *context;
     bool fills; /* first all leaves are read, and sparse ones are filled */
+    ftk_status (*filled)(void *context); /* may be NULL; it runs before pages are moved */
 };
 /* As kiln_compact, of a database that is open for writing. */
 ftk_status compact_run(kiln_db *db, const struct compact_options *options);
+/* Its parts, for a caller that keeps other compactions out for longer.  errors: FTK_STATE. */
+ftk_status compact_claim(kiln_db *db);
+ftk_status compact_run_claimed(kiln_db *db, const struct compact_options *options);
+void compact_unclaim(kiln_db *db);
 /* Only fill the sparse leaves, without a checkpoint.  No other thread may use the database. */
 ftk_status compact_fill(kiln_db *db);
 

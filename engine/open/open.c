@@ -20,7 +20,7 @@
 #include "engine/open/open_internal.h"
 #include "engine/open/secondary.h"
 #include "engine/open/upgrade.h"
-#include "engine/page/node.h"
+#include "engine/page/node_scrub.h"
 #include "engine/page/page_checksum.h"
 #include "engine/recovery/early.h"
 #include "engine/recovery/recovery.h"
@@ -88,6 +88,7 @@ seal_page(void *context, uint64_t page_id, void *memory, uint64_t limit)
     if (node_birth(page) > limit)
         return false;
     FTK_ASSERT(node_birth(page) <= atomic_load(&db->window.above)); /* it cannot change meanwhile */
+    node_unused_clear((struct node){page, db->node_bytes});
     memset(page + db->node_bytes, 0, db->page_bytes - db->node_bytes);
     ftk_put_le64(page + PAGE_CHECKSUM, page_sum(db, page_id, page));
     return true;

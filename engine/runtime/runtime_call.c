@@ -11,6 +11,7 @@ call_make(uint32_t kind, void *const argument[3])
     case KILN_CALL_CHECKPOINT: return kiln_checkpoint(argument[0]);
     case KILN_CALL_COMPACT: return kiln_compact(argument[0], NULL, NULL);
     case KILN_CALL_SETTLE: return kiln_settle(argument[0], NULL, NULL);
+    case KILN_CALL_ERASE: return kiln_erase(argument[0], NULL, NULL);
     case KILN_CALL_BACKUP: return kiln_backup(argument[0], argument[1], argument[2]);
     default: break;
     }
@@ -21,7 +22,7 @@ call_make(uint32_t kind, void *const argument[3])
 kiln_status
 kiln_thread_call(int socket, uint32_t call, uint32_t tag, void *first, void *second, void *third)
 {
-    if (call < KILN_CALL_BEGIN || call > KILN_CALL_SETTLE)
+    if (call < KILN_CALL_BEGIN || call > KILN_CALL_ERASE)
         return FTK_FAIL(FTK_INVALID, "unknown call %u", call);
     return binding_call_start(socket,
                               (struct binding_call){call_make, call, tag, {first, second, third}});

@@ -317,6 +317,21 @@ host_begin_write(kiln_db *db, kiln_durability durability, uint32_t timeout_ms,
     return txn_begin_locked(db, durability, txn_out);
 }
 
+/* A guest that lacks these commits finds that they fail their checksums, as if the ring had
+ * overtaken it.  A new owner needs only those after `written`. */
+ftk_status
+host_erase(kiln_db *db)
+{
+    struct host *host = db->host;
+    const ftk_status rc = newest_publish(host);
+
+    FTK_ASSERT(db->unlocked == ring_release); /* no process can append */
+    if (rc != FTK_OK)
+        return rc;
+    memset(host->ring.shared->bytes, 0, RING_BYTES);
+    return ftk_file_sync(host->ring.file);
+}
+
 /* The commit enters the ring before the log, so the log has none that the guests lack. */
 ftk_status
 host_announce(kiln_txn *txn)

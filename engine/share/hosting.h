@@ -44,6 +44,7 @@ ftk_status host_flush(struct host *host, enum rfl_durability durability);
 void host_written_raise(struct host *host, uint64_t sequence);
 ftk_status host_begin_write(kiln_db *db, kiln_durability durability, uint32_t timeout_ms,
                             const _Atomic bool *ending, kiln_txn **txn_out);
+ftk_status host_erase(kiln_db *db);
 ftk_status host_announce(kiln_txn *txn);
 void host_logged(kiln_txn *txn, ftk_status status, uint64_t lsn_end);
 

@@ -11,6 +11,7 @@
  */
 #include <string.h>
 
+#include "engine/page/node_scrub.h"
 #include "engine/tree/layers.h"
 
 enum {
@@ -97,10 +98,15 @@ tree_node_put(kiln_txn *txn, struct node node, uint32_t pos, const void *key, ui
     return true;
 }
 
-/*
- * Write [0, at) of the source into scratch and [at, end) into right.  False: one does not fit.
- * An append leaves the left page as it is.
- */
+/* An append leaves the left page as it is, unless that has garbage (README.md, "Scrubbing", 4). */
+static bool
+split_keeps_left(const struct node_source *source, uint32_t at)
+{
+    return at == source->extra_pos && at == node_source_count(source) - 1 && !source->replace &&
+           !node_has_remains(source->node);
+}
+
+/* Write [0, at) of the source into scratch and [at, end) into right.  False: one does not fit. */
 static bool
 split_at(kiln_txn *txn, const struct node_source *source, uint32_t at, struct node right)
 {
@@ -111,7 +117,7 @@ split_at(kiln_txn *txn, const struct node_source *source, uint32_t at, struct no
         return false;
     if (!node_build(source, at, count, right, txn->writer.birth, NODE_PREFIX_BEST))
         return false;
-    if (at == source->extra_pos && at == count - 1 && !source->replace)
+    if (split_keeps_left(source, at))
         return true;
     if (!node_build(source, 0, at, left, txn->writer.birth, NODE_PREFIX_BEST))
         return false;
@@ -170,7 +176,7 @@ split_page(kiln_txn *txn, const struct tree *tree, const struct node_source *sou
             separator[size - 1] = left_size < size ? 0 : (uint8_t)(left_key[size - 1] + 1);
         *separator_size_out = size;
     }
-    if (!(at == pos && at == count - 1 && !source->replace))
+    if (!split_keeps_left(source, at))
         node_take(source->node, txn->writer.page_scratch);
     FTK_ASSERT(*separator_size_out > 0 && *separator_size_out <= NODE_KEY_MAX);
     FTK_DEBUG_ASSERT(node_count(source->node.page) == at);

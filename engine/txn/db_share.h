@@ -38,6 +38,8 @@ struct db_host_ops {
     void (*failed)(kiln_db *db);
     /* A checkpoint is durable.  Returns false if the log before it must stay for now. */
     bool (*checkpointed)(kiln_db *db);
+    /* In a write transaction without a window: overwrite the operations of all earlier commits. */
+    ftk_status (*erase)(kiln_db *db);
 
     /* The steps of a close; each does nothing without a host.  Between `pause` and `resume` it has
      * no transaction open.  `leave` follows `pause`, and returns true if guests remain. */
@@ -71,6 +73,7 @@ enum db_job_kind {
     DB_JOB_ARCHIVE,
     DB_JOB_TASKS, /* let the tasks advance briefly.  FTK_TIMEOUT: there may be more to do */
     DB_JOB_SECRET,
+    DB_JOB_ERASE,
 };
 struct db_job {
     enum db_job_kind kind;

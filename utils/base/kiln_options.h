@@ -37,6 +37,7 @@ UTILS_OPTION(DEFAULTS, "defaults", "JSON", "default values for fields that a new
 UTILS_OPTION(DRY_RUN, "dry-run", NULL, "read and verify everything, change nothing")
 UTILS_OPTION(DURABILITY, "durability", "LEVEL", "commit durability: full, os or lazy (full)")
 UTILS_OPTION(ENCODING, "encoding", "NAME", "input encoding, by its iconv name (detected, or UTF-8)")
+UTILS_OPTION(ERASE, "erase", NULL, "also erase deleted data from the files")
 UTILS_OPTION(ESCAPE, "escape", "STYLE",
              "of a quote in a cell: double, backslash or none (detected)")
 UTILS_OPTION(ESCAPE_FORMULAS, "escape-formulas", NULL,

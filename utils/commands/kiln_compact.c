@@ -6,7 +6,7 @@
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_progress.h"
 
-/* `work` is kiln_compact or kiln_settle. */
+/* `work` is kiln_compact, kiln_erase or kiln_settle. */
 static int
 run_alone(const struct utils_call *call,
           kiln_status (*work)(kiln_db *, int (*)(void *, uint64_t, uint64_t), void *),
@@ -34,22 +34,24 @@ utils_compact(const struct utils_call *call)
 {
     kiln_stat before = {.size = sizeof(before)}, after = {.size = sizeof(after)};
     char one[FTK_NUMBER_TEXT_MAX], other[FTK_NUMBER_TEXT_MAX];
-    bool may_ask = call->shell == NULL || !utils_given(call->shell->call, UTILS_READ_ONLY);
+    const bool erases = utils_given(call, UTILS_ERASE); /* as a guest, if there is an owner */
+    bool may_ask =
+        !erases && (call->shell == NULL || !utils_given(call->shell->call, UTILS_READ_ONLY));
     kiln_status status = may_ask ? utils_compact_by_owner(call, &before, &after) : KILN_NOTFOUND;
     int result = UTILS_OK;
 
     if (status != KILN_OK && status != KILN_NOTFOUND)
         return utils_fail(call, status, call->arguments[0]);
     if (status == KILN_NOTFOUND)
-        result = run_alone(call, kiln_compact, &before, &after);
+        result = run_alone(call, erases ? kiln_erase : kiln_compact, &before, &after);
     if (result != UTILS_OK)
         return result;
     if (utils_given(call, UTILS_JSON))
         return utils_json_print(call, json_pack("{so so}", "file_bytes_before",
                                                 ftk_json_count(before.file_bytes), "file_bytes",
                                                 ftk_json_count(after.file_bytes)));
-    printf("%s: from %s to %s\n", call->arguments[0], ftk_bytes_text(one, before.file_bytes),
-           ftk_bytes_text(other, after.file_bytes));
+    printf("%s: from %s to %s%s\n", call->arguments[0], ftk_bytes_text(one, before.file_bytes),
+           ftk_bytes_text(other, after.file_bytes), erases ? "; deleted data is erased" : "");
     return UTILS_OK;
 }
 

@@ -302,6 +302,13 @@ class Database:
         callbacks.check(self._handle.long_call(
             lib.kiln_compact, self._progress(callbacks, progress, c.kiln_compact_progress), None))
 
+    def erase(self, *, progress: Progress | None = None) -> None:
+        """Compact, and erase deleted data from all files of the database."""
+        self._handle.prepare_to_write()
+        callbacks = Callbacks()
+        callbacks.check(self._handle.long_call(
+            lib.kiln_erase, self._progress(callbacks, progress, c.kiln_erase_progress), None))
+
     def warm(self, size: int = 0, *, progress: Progress | None = None) -> None:
         """Read up to `size` bytes into the cache; with 0 as much as there is room for."""
         callbacks = Callbacks()

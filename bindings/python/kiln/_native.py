@@ -828,6 +828,9 @@ kiln_compact_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c_ui
 kiln_container_each_each = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_void_p)
 
 
+kiln_erase_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c_uint64)
+
+
 kiln_field_each_each = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_void_p)
 
 
@@ -938,6 +941,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
         ct.c_void_p]),
     "kiln_delete_range": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p,
         ct.c_void_p]),
+    "kiln_erase": (ct.c_int, [ct.c_void_p, kiln_erase_progress, ct.c_void_p]),
     "kiln_error_last": (ct.c_void_p, []),
     "kiln_field_describe": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
     "kiln_field_drop": (ct.c_int, [ct.c_void_p, ct.c_uint32]),

@@ -74,6 +74,7 @@ ftk_status task_of_index(struct records_txn *state, const struct dict_index *ind
                          struct task *task_out);
 bool tasks_may_be_there(kiln_txn *read_txn);
 uint64_t tasks_drops_count(kiln_txn *read_txn);
+ftk_status tasks_removals_count(kiln_txn *read_txn, uint64_t *count_out);
 
 /* ---- index_upgrade.c ------------------------------------------------------------------------- */
 

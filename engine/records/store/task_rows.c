@@ -132,6 +132,27 @@ tasks_drops_count(kiln_txn *read_txn)
     return count;
 }
 
+/* A build that has not failed holds no entry of a deleted record (rule 13). */
+ftk_status
+tasks_removals_count(kiln_txn *read_txn, uint64_t *count_out)
+{
+    struct records_txn *state;
+    struct task task = {0};
+    bool due;
+    ftk_status rc;
+
+    *count_out = 0;
+    while ((rc = task_next(read_txn, &task)) == FTK_OK) {
+        FTK_TRY(records_enter(read_txn, &state));
+        FTK_TRY(task_is_due(state, &task, &due));
+        *count_out += due && (task.kind != TASK_KIND_BUILD || task.failure != FTK_OK);
+    }
+    if (rc == FTK_NOTFOUND)
+        rc = FTK_OK;
+out:
+    return rc;
+}
+
 ftk_status
 task_of_index(struct records_txn *state, const struct dict_index *index, struct task *task)
 {

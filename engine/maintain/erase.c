@@ -1,0 +1,481 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/maintain/erase.c -- kiln_erase: engine/maintain/README.md, "Erasing". */
+#include "engine/db/compress.h"
+#include "engine/db/early_hooks.h"
+#include "engine/db/txn.h"
+#include "engine/maintain/compact.h"
+#include "engine/maintain/merger.h"
+#include "engine/space/space_wipe.h"
+#include "engine/tree/layers.h"
+#include "engine/tree/tree_scrub.h"
+#include "engine/txn/db_share.h"
+#include "engine/txn/events.h"
+#include "ftk/clock.h"
+#include "rfl/rfl_erase.h"
+
+enum {
+    CATALOG = 0,           /* as the number of a collection */
+    WIPE_BYTES = 64 << 20, /* under one hold of the writer lock */
+    RECLAIMS_MAX = 16,     /* a reader that begins may show an older snapshot for a moment */
+    NAP_MS = 10,
+    HOLDERS_WAIT_MS = 5000,
+    GUESTS_WAIT_MS = 15000, /* a busy guest keeps its view for up to ten seconds */
+};
+
+struct erasure {
+    kiln_db *db;
+    int (*progress)(void *context, uint64_t done, uint64_t total);
+    void *context;
+    uint64_t total;               /* bytes that were live at the beginning */
+    uint64_t compacted, scrubbed; /* of these; each counts for half of the work */
+};
+
+static ftk_status
+report(const struct erasure *erasure)
+{
+    const uint64_t total = erasure->total;
+    const uint64_t scrubbed = erasure->scrubbed < total ? erasure->scrubbed : total - 1;
+    const ftk_status rc = db_check_interrupted(erasure->db);
+
+    if (rc == FTK_OK && erasure->progress != NULL &&
+        erasure->progress(erasure->context, (erasure->compacted + scrubbed) / 2, total) != 0)
+        return FTK_FAIL(FTK_CANCELED, "erasing was canceled by its progress callback");
+    return rc;
+}
+
+static int
+settle_progress(void *context, uint64_t done, uint64_t total)
+{
+    return done < total && report(context) != FTK_OK;
+}
+
+static int
+compaction_progress(void *context, uint64_t done, uint64_t total)
+{
+    struct erasure *erasure = context;
+
+    if (done <= total && total > 0)
+        erasure->compacted = (uint64_t)((double)erasure->total * ((double)done / (double)total));
+    return report(erasure) != FTK_OK;
+}
+
+/* ---- deleted data that is still reachable ---------------------------------------------------- */
+
+static ftk_status
+tasks_look(kiln_db *db, void *context, bool *done_out)
+{
+    uint64_t removals = 0, conversions = 0;
+    kiln_txn *txn = NULL;
+    ftk_status rc;
+
+    FTK_TRY(report(context));
+    FTK_TRY(txn_begin(db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
+    FTK_TRY(db_extension_records.removals_count(txn, &removals));
+    FTK_TRY(extension_compress_tasks(txn, &conversions));
+    *done_out = removals + conversions == 0;
+out:
+    if (txn != NULL)
+        txn_abort(txn);
+    return rc;
+}
+
+static ftk_status
+dictionary_replace(kiln_txn *txn, kiln_coll coll)
+{
+    kiln_compression_info info = KILN_COMPRESSION_INFO_INIT;
+    struct tree *tree;
+    ftk_status rc;
+
+    FTK_TRY(txn_tree(txn, coll, &tree));
+    if (tree_is_compressed(tree))
+        FTK_TRY(extension_compression(txn, &coll, 1, KILN_MEASURE_NONE, &info));
+    if (info.enabled)
+        rc = extension_compress(txn, coll, KILN_COMPRESS_RETRAIN);
+out:
+    return rc;
+}
+
+/* Also where there is no dictionary yet: a training that is in flight has older samples. */
+static ftk_status
+dictionaries_replace(kiln_db *db)
+{
+    kiln_coll coll = UINT32_MAX;
+    kiln_txn *txn = NULL;
+    ftk_status rc;
+
+    FTK_TRY(txn_begin(db, KILN_WRITE, KILN_DURABILITY_DEFAULT, UINT32_MAX, &txn));
+    db->upkeep = true;
+    while ((rc = coll_before(txn, coll, &coll)) == FTK_OK && coll != CATALOG)
+        FTK_TRY(dictionary_replace(txn, coll));
+    FTK_TRY(rc);
+    rc = txn_commit(txn);
+    txn = NULL;
+out:
+    if (txn != NULL)
+        txn_abort(txn);
+    return rc;
+}
+
+static ftk_status
+contents_purge(struct erasure *erasure)
+{
+    kiln_db *db = erasure->db;
+    ftk_status rc;
+
+    /* A conversion that has begun may keep an old dictionary in use, so it ends first. */
+    FTK_TRY(extension_tasks_await(db, UINT32_MAX, tasks_look, erasure));
+    if (atomic_load(&db->compression.used)) {
+        FTK_TRY(dictionaries_replace(db));
+        FTK_TRY(extension_tasks_await(db, UINT32_MAX, tasks_look, erasure));
+    }
+    rc = merger_settle(db, settle_progress, erasure);
+out:
+    return rc;
+}
+
+/* ---- the log and the ring -------------------------------------------------------------------- */
+
+/* The transaction only keeps the writers of all processes out. */
+static ftk_status
+log_restart(kiln_db *db, uint64_t *lsn_out)
+{
+    kiln_txn *txn = NULL;
+    ftk_status rc;
+
+    FTK_TRY(txn_begin(db, KILN_WRITE, KILN_FULL, UINT32_MAX, &txn));
+    if (db_has_host(db))
+        FTK_TRY(db_host.erase(db));
+    rc = ftk_dir_remove(db->dir, SPOOL_FILE); /* of a guest that was killed */
+    FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
+    rc = rfl_erase_begin(db->log);
+    *lsn_out = rfl_lsn_end(db->log);
+    if (!rfl_has_failed(db->log)) /* else checkpoints would take the rest for a log to replay */
+        txn_log_pass(db, *lsn_out);
+out:
+    if (txn != NULL)
+        txn_abort(txn);
+    return rc;
+}
+
+static ftk_status
+log_replace(kiln_db *db)
+{
+    uint64_t lsn = 0;
+    ftk_status rc;
+
+    FTK_TRY(log_restart(db, &lsn));
+    FTK_TRY(db_checkpoint_interruptible(db, false));
+    FTK_ASSERT(atomic_load(&db->durable_lsn) >= lsn);
+    FTK_TRY(rfl_erase_end(db->log, lsn));
+    rc = ftk_dir_sync(db->dir); /* for the spool, or a stale ring that the open has removed */
+out:
+    return rc != FTK_OK && rfl_has_failed(db->log) ? db_fail(db, rc) : rc;
+}
+
+/* ---- live pages ------------------------------------------------------------------------------ */
+
+/* The scrubbing of one collection.  Each step covers one range of keys in all of its trees. */
+struct scrubbing {
+    kiln_coll coll;
+    struct tree_scrub_range range;
+    struct tree_move_key last; /* the highest key at the beginning; later ones are in new pages */
+};
+
+static ftk_status
+tree_of(kiln_txn *txn, kiln_coll coll, struct tree **tree_out)
+{
+    *tree_out = &txn->catalog;
+    return coll == CATALOG ? FTK_OK : txn_tree(txn, coll, tree_out);
+}
+
+static bool
+key_is_above(const struct tree_move_key *key, const struct tree_move_key *other)
+{
+    return ftk_bytes_compare(key->bytes, key->size, other->bytes, other->size) > 0;
+}
+
+static ftk_status
+step_find(struct erasure *erasure, struct scrubbing *scrubbing, bool *due_out)
+{
+    const struct tree *part;
+    struct tree_move_key last = {0};
+    uint64_t leaves = 0;
+    kiln_txn *txn = NULL;
+    struct tree *tree;
+    ftk_status rc;
+
+    *due_out = false;
+    scrubbing->range.high.size = 0;
+    FTK_TRY(txn_begin(erasure->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
+    FTK_TRY(tree_of(txn, scrubbing->coll, &tree));
+    for (uint32_t i = 0; (part = tree_part(tree, i)) != NULL; i++) {
+        if (scrubbing->range.low.size == 0)
+            FTK_TRY(tree_move_last(txn, part, &last));
+        if (key_is_above(&last, &scrubbing->last))
+            scrubbing->last = last;
+        FTK_TRY(tree_scrub_find(txn, part, &scrubbing->range, due_out, &leaves));
+    }
+    erasure->scrubbed += leaves * erasure->db->page_bytes;
+out:
+    if (txn != NULL)
+        txn_abort(txn);
+    return rc;
+}
+
+static ftk_status
+step_apply(kiln_db *db, const struct scrubbing *scrubbing)
+{
+    struct tree *tree, *part;
+    kiln_txn *txn = NULL;
+    ftk_status rc;
+
+    FTK_TRY(txn_begin_unlogged(db, db->options.txn_timeout_ms, &txn));
+    db->upkeep = true;
+    FTK_TRY(in_place_end(txn));
+    FTK_TRY(tree_of(txn, scrubbing->coll, &tree));
+    for (uint32_t i = 0; tree_part(tree, i) != NULL; i++) {
+        FTK_TRY(tree_part_own(txn, tree, i, &part));
+        FTK_TRY(tree_scrub_apply(txn, part, &scrubbing->range));
+    }
+    rc = txn_commit(txn);
+    txn = NULL;
+out:
+    if (txn != NULL)
+        txn_abort(txn);
+    return rc;
+}
+
+static ftk_status
+collection_scrub(struct erasure *erasure, kiln_coll coll)
+{
+    struct scrubbing scrubbing = {.coll = coll};
+    struct tree_scrub_range *range = &scrubbing.range;
+    bool due;
+    ftk_status rc;
+
+    do {
+        FTK_TRY(step_find(erasure, &scrubbing, &due));
+        if (due)
+            FTK_TRY(step_apply(erasure->db, &scrubbing));
+        FTK_TRY(report(erasure));
+        FTK_ASSERT(range->high.size == 0 || key_is_above(&range->high, &range->low));
+        range->low = range->high;
+    } while (range->low.size > 0 && !key_is_above(&range->low, &scrubbing.last));
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc; /* it was dropped meanwhile */
+}
+
+/* The catalog comes last, and has the names of dropped collections. */
+static ftk_status
+collections_scrub(struct erasure *erasure)
+{
+    kiln_coll coll = UINT32_MAX;
+    ftk_status rc = FTK_OK;
+
+    while (coll != CATALOG) {
+        kiln_txn *txn;
+
+        FTK_TRY(txn_begin(erasure->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
+        rc = coll_before(txn, coll, &coll);
+        txn_abort(txn);
+        FTK_TRY(rc);
+        FTK_TRY(collection_scrub(erasure, coll));
+    }
+out:
+    return rc;
+}
+
+/* ---- dead and free pages --------------------------------------------------------------------- */
+
+/* The checkpoint also finds which marks are gone. */
+static ftk_status
+dead_pages_free(kiln_db *db, uint64_t snapshot, bool *kept_out)
+{
+    ftk_status rc;
+
+    FTK_TRY(db_checkpoint_interruptible(db, false));
+    FTK_TRY(db_writer_lock(db, db->options.txn_timeout_ms));
+    snapshots_reclaim(db, SIZE_MAX);
+    *kept_out = space_keeps_dead(db->space, snapshot);
+    db_writer_unlock(db);
+out:
+    return rc;
+}
+
+static struct cache_slot *
+reader_before(kiln_db *db, uint64_t snapshot)
+{
+    for (struct cache_slot *slot = NULL; (slot = cache_slot_next(db->cache, slot)) != NULL;) {
+        const uint64_t id = atomic_load(&slot->snapshot);
+
+        if (id != 0 && id < snapshot)
+            return slot;
+    }
+    return NULL;
+}
+
+static bool
+is_marked_before(kiln_db *db, uint64_t snapshot)
+{
+    return snapshot > 1 && ftk_file_is_marked(db->data, 1, snapshot - 1);
+}
+
+/* Wait while a reader or a mark has an earlier snapshot.  The error names the one that stays. */
+static ftk_status
+holders_await(const struct erasure *erasure, uint64_t snapshot)
+{
+    kiln_db *db = erasure->db;
+    char label[KILN_LABEL_MAX + 1];
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t waited_ms = 0; rc == FTK_OK; waited_ms += NAP_MS) {
+        const struct cache_slot *reader = reader_before(db, snapshot);
+        const bool guests = reader == NULL && db_has_host(db) &&
+                            ftk_file_is_marked(db->data, SHARE_MARK, SHARE_MARK);
+        const bool overdue = db->manual || waited_ms >= (guests ? GUESTS_WAIT_MS : HOLDERS_WAIT_MS);
+
+        if (reader == NULL && !is_marked_before(db, snapshot))
+            break;
+        if (overdue && reader == NULL)
+            return FTK_FAIL(FTK_STATE,
+                            "cannot erase deleted data, because a backup, a secondary or a "
+                            "transaction of another process still reads it; try again after that");
+        if (overdue) {
+            holder_label_get(reader, label);
+            return FTK_FAIL(
+                FTK_STATE,
+                "cannot erase deleted data, because a read transaction of thread %u%s%s "
+                "still sees it; end that transaction and try again",
+                atomic_load(&reader->thread), label[0] != '\0' ? ", labeled " : "", label);
+        }
+        ftk_clock_sleep_ns(NAP_MS * UINT64_C(1000000));
+        rc = report(erasure);
+    }
+    return rc;
+}
+
+/* Called by the compaction, between filling and moving. */
+static ftk_status
+traces_free(void *context)
+{
+    struct erasure *erasure = context;
+    kiln_db *db = erasure->db;
+    bool kept;
+    ftk_status rc;
+
+    FTK_TRY(collections_scrub(erasure));
+    const uint64_t scrubbed = db_published_id(db);
+    FTK_TRY(dead_pages_free(db, scrubbed, &kept));
+    for (unsigned i = 0; kept && i < RECLAIMS_MAX; i++) {
+        FTK_TRY(holders_await(erasure, scrubbed));
+        FTK_TRY(dead_pages_free(db, scrubbed, &kept));
+    }
+    if (kept) /* nothing pins them, so snapshots_reclaim has lacked memory */
+        rc = FTK_FAIL(FTK_NOMEM, "cannot erase deleted data: out of memory to free its pages");
+out:
+    return rc;
+}
+
+/* Phase 5.  The first checkpoint leaves little for the one that keeps the writers waiting. */
+static ftk_status
+wipe_step(kiln_db *db, uint64_t *page_inout)
+{
+    ftk_status rc;
+
+    FTK_TRY(db_checkpoint_interruptible(db, false));
+    FTK_TRY(db_writer_lock(db, db->options.txn_timeout_ms));
+    rc = checkpointer_run(db->checkpointer, false);
+    if (rc == FTK_OK) {
+        rc = space_wipe(db->space, WIPE_BYTES, page_inout);
+        if (rc == FTK_IO)
+            rc = db_fail(db, rc);
+    }
+    db_writer_unlock(db);
+out:
+    return rc;
+}
+
+static ftk_status
+free_pages_wipe(const struct erasure *erasure)
+{
+    kiln_db *db = erasure->db;
+    ftk_status rc = FTK_OK;
+
+    for (uint64_t page = 0; page != UINT64_MAX;) {
+        FTK_TRY(report(erasure));
+        FTK_TRY(wipe_step(db, &page));
+    }
+    /* Only a checkpoint may sync the file, because it must see every error of its own writes. */
+    rc = db_checkpoint_interruptible(db, true);
+out:
+    return rc;
+}
+
+/* ---- the call -------------------------------------------------------------------------------- */
+
+static ftk_status
+erasure_run(struct erasure *erasure)
+{
+    const struct compact_options options = {.moved_bytes_max = UINT64_MAX,
+                                            .seen_bytes_max = UINT64_MAX,
+                                            .progress = compaction_progress,
+                                            .context = erasure,
+                                            .fills = true,
+                                            .filled = traces_free};
+    kiln_db *db = erasure->db;
+    struct space_stats space;
+    ftk_status rc;
+
+    space_stats(db->space, &space);
+    erasure->total = space.pages_live * db->page_bytes;
+    FTK_ASSERT(erasure->total > 0 && atomic_load(&db->compacting));
+    FTK_TRY(contents_purge(erasure));
+    if (db->log != NULL)
+        FTK_TRY(log_replace(db));
+    FTK_TRY(compact_run_claimed(db, &options));
+    FTK_TRY(free_pages_wipe(erasure));
+    if (erasure->progress != NULL)
+        (void)erasure->progress(erasure->context, erasure->total, erasure->total);
+out:
+    return rc;
+}
+
+static ftk_status
+erasable_check(kiln_db *db)
+{
+    if (db->sink != NULL || (db->options.flags & KILN_EXTERNAL_LOG) != 0)
+        return FTK_FAIL(FTK_UNSUPPORTED,
+                        "cannot erase deleted data of a replica, or of a database with an external "
+                        "log, because that log keeps it; kiln_compact returns the free space");
+    if (db->read_only)
+        return FTK_FAIL(FTK_READONLY, "the database is open read-only");
+    if (db->archiving && db->options.archive == NULL)
+        return FTK_FAIL(FTK_STATE, "cannot erase deleted data, because the log is kept for an "
+                                   "archive; open the database with its archive callback");
+    return FTK_OK;
+}
+
+kiln_status
+kiln_erase(kiln_db *db, int (*progress)(void *context, uint64_t done, uint64_t total),
+           void *context)
+{
+    struct erasure erasure = {.db = db, .progress = progress, .context = context};
+    ftk_status rc = db_check_caller(db);
+
+    if (db->guest != NULL)
+        return db_guest_call.job(
+            db, &(struct db_job){.kind = DB_JOB_ERASE, .progress = progress, .context = context});
+    if (rc == FTK_OK)
+        rc = erasable_check(db);
+    if (rc != FTK_OK)
+        return db_answer(db, rc);
+    atomic_fetch_add(&db->open_txns, 1);
+    FTK_TRY(early_wait(db));
+    FTK_TRY(compact_claim(db));
+    rc = erasure_run(&erasure);
+    compact_unclaim(db);
+out:
+    rc = db_answer(db, rc);
+    atomic_fetch_sub(&db->open_txns, 1);
+    return rc;
+}
