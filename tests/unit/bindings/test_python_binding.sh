@@ -1,7 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 # The package in bindings/python: its own tests with the system's Python, and its types.
-# KILN_TEST_MODULE selects modules of the tests.  Some have scripts of their own.
+# KILN_TEST_MODULE selects modules of the tests.  test_NAME.py is left to test_python_NAME.sh,
+# if there is such a script.
 set -u
 package=$KILN_SRC/bindings/python
 python=/usr/bin/python3
@@ -26,8 +27,9 @@ case ${KILN_SANITIZE:-} in
     exit 77
     ;;
 esac
-modules=$(basename -s .py "$package"/tests/test_*.py |
-    grep -v -x -e test_dbapi -e test_across -e test_splits -e test_partition_sql)
+modules=$(for module in $(basename -s .py "$package"/tests/test_*.py); do
+    [ -e "$KILN_SRC/tests/unit/bindings/test_python_${module#test_}.sh" ] || echo "$module"
+done)
 modules=${KILN_TEST_MODULE:-$modules}
 # shellcheck disable=SC2086
 PYTHONPATH=$package:$package/tests exec "$python" -X faulthandler -m unittest $modules
