@@ -69,7 +69,9 @@ def module_names(paths: List[str]) -> Names:
             elif isinstance(member, ast.AnnAssign):
                 names[f"{name}.{ast.unparse(member.target)}"] = []
             elif isinstance(member, ast.Assign):
-                names[f"{name}.{ast.unparse(member.targets[0])}"] = []
+                target = member.targets[0]
+                for each in target.elts if isinstance(target, ast.Tuple) else [target]:
+                    names[f"{name}.{ast.unparse(each)}"] = []
     return {name: [] if PROTOCOL.search(name) else words for name, words in names.items()
             if "._" not in name or PROTOCOL.search(name)}
 

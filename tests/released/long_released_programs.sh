@@ -5,6 +5,7 @@
 # leader is upgraded.  A partitioned database serves both releases' clients during a rolling upgrade.
 #
 # The release is built from the git history, unless KILN_RELEASE_TREE names a built checkout of it.
+# KILN_RELEASE names a later release, to which only the first three parts apply.
 # Arguments select some of the parts: libraries, old_clients, new_clients, half_upgraded,
 # rolling_upgrade, older_nodes.
 # shellcheck disable=SC2317,SC2034 # parts are called by name, and nodes.sh reads $kilnd
@@ -20,7 +21,7 @@ cc=${KILN_CC:-gcc}
 . "$KILN_SRC/tests/support/node_tools.sh"
 node_tools_install || exit 1
 
-release=b76a61b9
+release=${KILN_RELEASE:-b76a61b9}
 old=${KILN_RELEASE_TREE:-$PWD/release}
 if [ -z "${KILN_RELEASE_TREE:-}" ]; then
     if ! git -C "$KILN_SRC" cat-file -e "$release^{commit}" 2>/dev/null; then
@@ -28,7 +29,7 @@ if [ -z "${KILN_RELEASE_TREE:-}" ]; then
         exit 77
     fi
     mkdir -p release/build
-    git -C "$KILN_SRC" archive $release | tar -x -C release || exit 1
+    git -C "$KILN_SRC" archive "$release" | tar -x -C release || exit 1
     cp -r "$KILN_BUILD/libraft" release/build/ 2>/dev/null # saves the download
     env -u MAKEFLAGS make -s -j2 -C release BUILD=build OPT=-O1 >build.log 2>&1 ||
         fail "cannot build $release"
@@ -51,8 +52,10 @@ libraries() {
         must grep -x 'Rome 8' <(./binary)
     done
     # The old static engine cannot serve today's shared SQL library (docs/compatibility.md).
-    old_binary sql.c -lkiln-sql -l:libkiln.a -laio -lxxhash -lutf8proc -lz -lm
-    must grep 'link it again' <(./binary 2>&1)
+    if [ "$release" = b76a61b9 ]; then
+        old_binary sql.c -lkiln-sql -l:libkiln.a -laio -lxxhash -lutf8proc -lz -lm
+        must grep 'link it again' <(./binary 2>&1)
+    fi
     old_binary "$old/examples/replicated.c" -lkiln-cluster
     node_start 0 --new && free=$(address 0) && nodes_kill # finds a free port
     must grep Ann <(printf 'sign Ann\nlist\n' | timeout 120 ./binary book "$free" new)

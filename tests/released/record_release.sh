@@ -13,6 +13,8 @@ trap '[ -z "$node_pid" ] || kill -KILL "$node_pid"; rm -rf "$scratch"' EXIT
 . "$here/node.sh"
 # shellcheck source=tests/released/features.sh
 . "$here/features.sh"
+# shellcheck source=tests/released/storage.sh
+. "$here/storage.sh"
 node_pid=
 
 # pack ARCHIVE DIR NAME...
@@ -68,6 +70,56 @@ cluster_record() {
     node_end KILL
 }
 
+# put_and_kill DIR -- leaves a commit that only the log has
+put_and_kill() {
+    local line pid
+    coproc shell { exec "$kiln" shell "$1"; }
+    pid=$!
+    printf '%s\n' 'put notes last "only in the log"' 'get notes last' >&"${shell[1]}"
+    read -r line <&"${shell[0]}"
+    kill -KILL "$pid"
+    wait "$pid" || [ "$line" = 'only in the log' ]
+}
+
+# storage_record DIR -- a killed database with compression and SQL objects, and its backups
+storage_record() {
+    compressed_write "$1" >/dev/null
+    "$kiln" backup "$1" "$1.full" --compress
+    objects_write "$1"
+    put_and_kill "$1"
+    cp -r "$1" ../recovered
+    storage_read ../recovered >"$1.txt"
+    "$kiln" backup "$1" "$1.more" --since "$1.full" --compress
+    "$kiln" export ../recovered >"$1.export"
+    rm -r ../recovered
+}
+
+# parted_record NAME [NODE_OPTION...] -- a killed node whose database was split, and its backups
+parted_record() {
+    local at
+    node_start "$from/build/bin/kilnd" "$1" --new "${@:2}"
+    node_await OK SET key value
+    at=127.0.0.1:$node_port
+    "$kiln" cluster create "$at" parts --partitions 1 --copies 1
+    compressed_write "kiln://$at/parts" >/dev/null
+    "$kiln" cluster split "$at" parts
+    "$kiln" backup "kiln://$at/parts" "$1.full" --compress
+    members_write "kiln://$at/parts"
+    "$kiln" backup "kiln://$at/parts" "$1.more" --since "$1.full" --compress
+    "$kiln" export "kiln://$at/parts" >"$1.export"
+    parted_read "kiln://$at/parts" >"$1.txt"
+    node_end KILL
+}
+
+encryption_record() {
+    "$kiln" key create test.key
+    KILN_KEY_FILE=test.key storage_record encrypted
+    KILN_KEY_FILE=test.key parted_record parted-encrypted --key-file test.key
+    rm -r parted-encrypted # too large; tests/golden/node_encrypted1 has this format
+    echo 'a passphrase for tests' >test.passphrase
+    "$kiln" put passphrase notes key value --create --passphrase-file test.passphrase
+}
+
 mkdir -p "$to" "$scratch/data"
 [ -e "$to/interface.txt" ] || "$here/interface.py" list "$from" "$from/build" >"$to/interface.txt"
 pack sources.tar.gz "$from" include examples
@@ -90,6 +142,11 @@ if "$kiln" help all 2>/dev/null | grep -qe --partition-key; then
     layers_record
     features_record
     cluster_record
+fi
+if "$kiln" help all 2>/dev/null | grep -qe --key-file; then
+    storage_record compressed
+    parted_record parted
+    encryption_record
 fi
 find . \( -name '*.spare' -o -name '*.status' -o -type s \) -delete
 find . -type f -size +64k -exec fallocate --dig-holes {} \;

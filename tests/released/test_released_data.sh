@@ -11,6 +11,8 @@ kiln=$KILN_BUILD/bin/kiln
 . "$here/node.sh"
 # shellcheck source=tests/released/features.sh
 . "$here/features.sh"
+# shellcheck source=tests/released/storage.sh
+. "$here/storage.sh"
 read -ra cc <<<"${KILN_CC:-cc} ${KILN_SANITIZE:+-fsanitize=$KILN_SANITIZE} -std=c11"
 
 # try COMMAND...
@@ -94,10 +96,52 @@ cluster_serves() {
     return "$status"
 }
 
+# storage_works EXPECTED DIR
+storage_works() {
+    prints "$1" storage_read "$2" && "$kiln" check "$2" && "$kiln" index wait "$2" &&
+        prints "$1" storage_read "$2" && objects_change "$2" && compressed_change "$2" &&
+        "$kiln" check "$2"
+}
+
+# storage_try NAME -- the killed database, its rescue, its backups and its export
+storage_try() {
+    local database
+    try "$kiln" rescue "$1" "$1-rescued"
+    try "$kiln" restore "$1-restored" "$1.full" "$1.more"
+    try "$kiln" import "$1-imported" --create <"$1.export"
+    for database in "$1" "$1"-{rescued,restored,imported}; do
+        try storage_works "$1.txt" "$database"
+    done
+}
+
+# parted_works NAME DATABASE... -- also restores the backups and imports the export of NAME
+parted_works() {
+    local at=127.0.0.1:$node_port database
+    node_await OK SET key value && "$kiln" backup verify "$1.full" "$1.more" &&
+        "$kiln" restore "kiln://$at/restored" "$1.full" "$1.more" &&
+        "$kiln" cluster create "$at" imported --partitions 2 --copies 1 &&
+        "$kiln" import "kiln://$at/imported" <"$1.export" || return
+    for database in restored imported "${@:2}"; do
+        node_await 300 KILN.TXN "$database" COUNT events &&
+            prints "$1.txt" parted_read "kiln://$at/$database" &&
+            members_change "kiln://$at/$database" || return
+    done
+}
+
+# parted_serves NAME DATABASES [NODE_OPTION...]
+parted_serves() {
+    local status=0
+    node_start "$KILN_BUILD/bin/kilnd" "$1" --election 2s "${@:3}" || return
+    # shellcheck disable=SC2086 # a list
+    parted_works "$1" $2 || status=1
+    kill "$node_pid" && wait "$node_pid" && return "$status"
+}
+
 link "$here/stored.c" "$KILN_SRC/include" recompiled || exit 1
 for archive in "$KILN_SRC"/tests/golden/*/data.tar.gz; do
     release=$(basename "$(dirname "$archive")")
     releases=$((releases + 1))
+    echo "release $release"
     mkdir "$release" && cd "$release" || exit 1
     tar -xzf "$archive" && tar -xzf "${archive%/*}/sources.tar.gz" || exit 1
 
@@ -132,6 +176,15 @@ for archive in "$KILN_SRC"/tests/golden/*/data.tar.gz; do
     if [ -d cluster ] && [ -x "$KILN_BUILD/bin/kilnd" ]; then
         try cluster_serves
     fi
+    if [ -d compressed ]; then
+        storage_try compressed
+        KILN_KEY_FILE=test.key storage_try encrypted
+        try prints <(echo value) "$kiln" get passphrase notes key --passphrase-file test.passphrase
+    fi
+    if [ -d parted ] && [ -x "$KILN_BUILD/bin/kilnd" ]; then
+        try parted_serves parted parts
+        KILN_KEY_FILE=test.key try parted_serves parted-encrypted '' --new --key-file test.key
+    fi
 
     try "${cc[@]}" -fsyntax-only -I"$KILN_SRC/include" examples/*.c
     examples="first people cursors"
@@ -141,5 +194,5 @@ for archive in "$KILN_SRC"/tests/golden/*/data.tar.gz; do
     done
     cd .. && rm -rf "$release"
 done
-[ $releases -ge 3 ] || { echo "only $releases releases were found"; faults=1; }
+[ $releases -ge 4 ] || { echo "only $releases releases were found"; faults=1; }
 exit $faults

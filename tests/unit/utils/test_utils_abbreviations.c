@@ -39,14 +39,16 @@ is_among(const char *name, const char *const *names, size_t count)
 static struct options
 options_in(const struct options *listed, enum place place)
 {
-    static const char *const opening[] = {"--cache", "--rfl-dir", "--stale", "--wait",
-                                          "--durability"};
+    static const char *const opening[] = {
+        "--cache",      "--rfl-dir",  "--stale",           "--wait",
+        "--durability", "--key-file", "--passphrase-file", "--ask-passphrase"};
     static const char *const connecting[] = {"--user", "--password-file", "--tls-ca", "--tls-cert",
                                              "--tls-key"};
     struct options options = {0};
 
     for (size_t i = 0; i < listed->count; i++)
-        if (place != IN_SHELL || !is_among(listed->names[i], opening, 5))
+        if (place != IN_SHELL ||
+            !is_among(listed->names[i], opening, sizeof(opening) / sizeof(opening[0])))
             options.names[options.count++] = listed->names[i];
     for (size_t i = 0; place == WITH_ADDRESS && i < 5; i++)
         if (!is_among(connecting[i], options.names, options.count))

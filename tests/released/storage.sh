@@ -1,0 +1,102 @@
+# SPDX-License-Identifier: Apache-2.0
+# shellcheck shell=bash
+# Compression, SQL objects and JSON documents, in the manner of features.sh.  An encrypted database
+# gets its key from $KILN_KEY_FILE.
+# shellcheck disable=SC2154
+
+# compressed_write DB -- enough values to train a dictionary
+compressed_write() {
+    seq 400 | sed 's/.*/note&\tthe parcel number & left the depot and arrives on day &/' |
+        "$kiln" load "$1" notes --create --compress &&
+        seq 300 | sed 's/.*/{"n":&,"text":"the sensor in room & reports a normal temperature"}/' |
+        "$kiln" record load "$1" events --create --compress &&
+        "$kiln" record put "$1" documents --create '{"a":null,"b":["x"],"c":[],"d":[1,"two"]}' &&
+        "$kiln" index wait "$1"
+}
+
+# compressed_read DB
+compressed_read() (
+    set -o pipefail
+    "$kiln" dump "$1" notes | LC_ALL=C sort | sha256sum &&
+        "$kiln" record dump "$1" events --json | sha256sum &&
+        "$kiln" record dump "$1" documents --json
+)
+
+# compressed_change DB -- decompresses every value that the release wrote
+compressed_change() {
+    local before
+    before=$(compressed_read "$1") && "$kiln" compress "$1" notes --off &&
+        "$kiln" compress "$1" events --retrain && [ "$(compressed_read "$1")" = "$before" ]
+}
+
+# objects_write DB
+objects_write() {
+    "$kiln" sql "$1" "
+        CREATE TABLE shops(id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT COLLATE NOCASE UNIQUE,
+                           open BOOLEAN DEFAULT 1, since INSTANT, facts DOCUMENT, tags TEXT ARRAY);
+        CREATE TABLE sales(id INTEGER PRIMARY KEY, shop INT REFERENCES shops ON DELETE CASCADE,
+                           cents INT CHECK (cents > 0), twice INT AS (2 * cents), day DATE, other,
+                           CONSTRAINT compressed);
+        CREATE TABLE totals(shop INT PRIMARY KEY, cents NUMERIC) WITHOUT ROWID;
+        CREATE INDEX sales_month ON sales(substr(day, 1, 7));
+        CREATE UNIQUE INDEX sales_large ON sales(shop) WHERE cents > 1000;
+        CREATE VIEW takings AS SELECT name, cents FROM shops JOIN totals ON shop = id;
+        CREATE TRIGGER sold AFTER INSERT ON sales BEGIN
+            INSERT INTO totals VALUES (new.shop, new.cents)
+                ON CONFLICT DO UPDATE SET cents = cents + excluded.cents;
+        END;
+        PRAGMA user_version = 12;
+        INSERT INTO shops VALUES (1, 'Oslo', 0, '2024-02-29 13:05', '{\"a\":[1]}', '[\"x\"]');
+        INSERT INTO shops(name) VALUES ('Rome'), ('Closed');
+        DELETE FROM shops WHERE id = 3;
+        INSERT INTO sales(shop, cents, day, other) VALUES
+            (1, 1250, '2024-03-01', 'text'), (1, 80, '2024-04-02', 2.5), (2, 7, '2024-03-09', 3)"
+}
+
+# objects_read DB
+objects_read() {
+    local query
+    for query in 'SELECT * FROM shops ORDER BY id' 'SELECT * FROM sales ORDER BY id' \
+        'SELECT * FROM takings ORDER BY name' "SELECT id FROM shops WHERE name = 'ROME'" \
+        "SELECT id FROM sales WHERE substr(day, 1, 7) = '2024-03' ORDER BY id" \
+        'PRAGMA user_version'; do
+        "$kiln" sql "$1" "$query" --json || return
+    done
+}
+
+# objects_change DB -- the constraints, the counter of keys, the trigger and the cascade still apply
+objects_change() {
+    local row
+    for row in '9, 1' '2, 0' '1, 2000'; do
+        "$kiln" sql "$1" "PRAGMA foreign_keys = ON; INSERT INTO sales(shop, cents) VALUES ($row)" 2>&1 |
+            grep 'constraint failed' || return
+    done
+    [ "$("$kiln" sql "$1" "PRAGMA foreign_keys = ON;
+        INSERT INTO shops(name) VALUES ('Bern'); INSERT INTO sales(shop, cents) VALUES (4, 5);
+        DELETE FROM shops WHERE id = 1;
+        SELECT count(*) n, sum(twice) twice, (SELECT sum(cents) FROM takings) cents FROM sales" \
+        --json)" = '{"n":2,"twice":24,"cents":12}' ]
+}
+
+# storage_read DB
+storage_read() {
+    compressed_read "$1" && objects_read "$1"
+}
+
+# parted_read ADDRESS -- for a partitioned database
+parted_read() {
+    compressed_read "$1" &&
+        "$kiln" sql "$1" "SELECT * FROM members WHERE mail IN ('a', 'c') ORDER BY id" --json
+}
+
+# members_write ADDRESS -- on partitions, a unique column has a global index
+members_write() {
+    "$kiln" sql "$1" 'CREATE TABLE members(id INTEGER PRIMARY KEY, mail TEXT UNIQUE)' &&
+        "$kiln" sql "$1" "INSERT INTO members VALUES (1, 'a'), (2, 'b'), (3, 'c'), (4, 'd')"
+}
+
+# members_change ADDRESS
+members_change() {
+    "$kiln" sql "$1" "INSERT INTO members VALUES (5, 'b')" 2>&1 | grep 'constraint failed' &&
+        "$kiln" sql "$1" "INSERT INTO members VALUES (5, 'e')"
+}
