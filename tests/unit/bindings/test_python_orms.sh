@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 # SQLAlchemy, pandas and Django on kiln.dbapi.  KILN_TEST_PYTHON selects another interpreter, with
-# other versions of them.
+# other versions of them.  The arguments are those of `unittest discover`.
 set -u
 package=$KILN_SRC/bindings/python
 export KILN_LIBRARY=$KILN_BUILD/lib/libkiln.so PYTHONPATH=$package:$package/tests

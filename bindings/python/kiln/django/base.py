@@ -4,10 +4,12 @@
 
 Its vendor is still "sqlite", so that expressions are compiled for SQLite.
 """
+import contextlib
 import json
 import os
 import re
-from collections.abc import Iterable, Mapping
+import sqlite3
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Self
 
 from django.db.backends.base.client import BaseDatabaseClient
@@ -19,6 +21,9 @@ from .creation import DatabaseCreation, is_address, kept_open
 from .node_functions import expand
 
 _PLACEHOLDER = re.compile(r"(?<!%)%s")
+# Before version 5, Django's introspection writes this text in double quotes, which kiln refuses.
+_NAME_AS_TEXT = re.compile(
+    r"""(SELECT sql FROM sqlite_master WHERE type='(?:table' and|index' AND) name=)"(.*)\"""", re.S)
 
 
 class _Connection(dbapi.Connection):
@@ -35,6 +40,8 @@ class _Cursor(dbapi.Cursor):
         return _PLACEHOLDER.sub("?", sql).replace("%%", "%")
 
     def execute(self, query: str, params: Any = None) -> Self:
+        if params is None and (found := _NAME_AS_TEXT.fullmatch(query)):
+            query, params = found[1] + "%s", [found[2].replace('""', '"')]
         query, params = (query, ()) if params is None else (self._convert(query, params), params)
         if self.connection._target.kind == "address" and not isinstance(params, Mapping):
             query, params = expand(query, params)
@@ -54,6 +61,16 @@ class DatabaseFeatures(features.DatabaseFeatures):
 
 
 class DatabaseOperations(operations.DatabaseOperations):
+    def _quote_params_for_last_executed_query(self, params: Sequence[Any]) -> Any:
+        """With DEBUG, Django has the database quote each statement's parameters for its log.
+
+        A node is not asked, because a failure of that request would hide the statement's outcome.
+        """
+        if not is_address(self.connection.settings_dict["NAME"]):
+            return super()._quote_params_for_last_executed_query(params)
+        with contextlib.closing(sqlite3.connect(":memory:")) as local:
+            return tuple(local.execute("SELECT quote(?)", [each]).fetchone()[0] for each in params)
+
     def sql_flush(self, style: Any, tables: list[str], *, reset_sequences: bool = False,
                   allow_cascade: bool = False) -> Any:
         """Django's search for the referring tables needs REGEXP, which a node lacks."""
