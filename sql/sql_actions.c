@@ -251,11 +251,10 @@ action_compile(struct sql_reference *reference, enum sql_verb verb)
         if (action == SQL_CASCADE)
             sqlite3_str_appendf(text, "NEW.\"%w\"",
                                 reference->parent->columns[reference->to[i]].name);
+        else if (action == SQL_SET_DEFAULT)
+            sql_default_append(column, text);
         else
-            sqlite3_str_appendf(text, "(%s\n)",
-                                action == SQL_SET_DEFAULT && column->default_text != NULL
-                                    ? column->default_text
-                                    : "NULL");
+            sqlite3_str_appendall(text, "NULL");
     }
     sqlite3_str_appendall(text, " WHERE ");
     sql_reference_match(reference, true, text);

@@ -14,8 +14,6 @@
  *            (WITH kiln$values(c0, c1) AS (SELECT ...)
  *             SELECT kiln$keep(1, c0, c1) FROM kiln$values)
  */
-#include <assert.h>
-
 #include "sql/sql_write_internal.h"
 
 /* ---- compiling ------------------------------------------------------------------------------- */
@@ -35,6 +33,8 @@ row_name(const struct sql_head *head)
     return head->alias.size > 0 ? head->alias : head->table;
 }
 
+enum { NOT_EXCLUDED = -2, EXCLUDED_ROWID = -1 };
+
 static int
 excluded_column(const struct compiler *compiler, struct sql_token at)
 {
@@ -44,8 +44,9 @@ excluded_column(const struct compiler *compiler, struct sql_token at)
     if (compiler->write->verb != SQL_INSERT || dot.text[0] != '.' ||
         !sql_token_names(at, "excluded") || sql_token_names(row_name(compiler->head), "excluded") ||
         !sql_token_name(sql_token_after(dot), name))
-        return -1;
-    return sql_column_find(compiler->write->table, name);
+        return NOT_EXCLUDED;
+    int column = sql_column_find(compiler->write->table, name);
+    return column >= 0 || sql_token_names_rowid(sql_token_after(dot)) ? column : NOT_EXCLUDED;
 }
 
 /* The column kiln$row makes a subquery with excluded.x depend on the row. */
@@ -56,7 +57,7 @@ expression_append(const struct compiler *compiler, struct sql_span span)
     for (struct sql_token at = sql_token_at(span.text); at.text < span.end;
          at = sql_token_after(at)) {
         int column = excluded_column(compiler, at);
-        if (column < 0)
+        if (column == NOT_EXCLUDED)
             continue;
         sqlite3_str_appendf(compiler->query, "%.*s kiln$excluded(%d, " SQL_ROW_COLUMN ")",
                             (int)(at.text - span.text), span.text, column);
@@ -212,6 +213,12 @@ sql_assignment_compile(struct sql_write *write, const char *text, const struct s
     assignment->values = (sqlite3_value **)sql_alloc(count * sizeof(void *));
     if (assignment->given == NULL || assignment->values == NULL)
         return sql_no_memory(write->sql);
+    if (write->verb == SQL_INSERT &&
+        sql_names_source((struct sql_span){set.text, where.text != NULL ? where.end : set.end},
+                         "excluded") &&
+        !sql_token_names(row_name(head), "excluded"))
+        return sql_fail(write->sql, KILN_INVALID,
+                        "a table in DO UPDATE cannot be called excluded; give it another alias");
     SQL_TRY(query_write(&compiler, set, true, &assignment->text));
     if (where.text != NULL) {
         SQL_TRY(query_write(&compiler, where, false, &condition));
@@ -275,13 +282,13 @@ sql_assignment_evaluate(struct sql_assignment *assignment, const struct sql_row 
     writing->proposed = proposed;
     SQL_TRY(rc);
     if (assignment->condition != NULL) {
-        SQL_TRY(sql_one_row_step(row->sql, assignment->condition, row->old, row->old_id));
+        SQL_TRY(sql_one_row_step(row->sql, assignment->condition, row->old, row->old_id, NULL));
         row->skipped = sqlite3_column_int(assignment->condition, 0) == 0;
         if (row->skipped)
             goto out;
     }
-    SQL_TRY(sql_one_row_step(row->sql, assignment->statement, row->old, row->old_id));
-    assert(sqlite3_data_count(assignment->statement) > 0 && writing->shown == NULL);
+    SQL_TRY(sql_one_row_step(row->sql, assignment->statement, row->old, row->old_id, NULL));
+    SQL_ASSERT(sqlite3_data_count(assignment->statement) > 0 && writing->shown == NULL);
     for (uint32_t i = 0; i < assignment->target_count; i++) {
         const struct sql_target *target = &assignment->targets[i];
         sqlite3_value *value = sqlite3_column_value(assignment->statement, (int)target->result);
@@ -307,6 +314,8 @@ excluded_function(sqlite3_context *context, int argc, sqlite3_value **argv)
     kiln_datum value;
 
     (void)argc;
+    if (row != NULL && row->id != 0 && column == (uint32_t)EXCLUDED_ROWID)
+        sqlite3_result_int64(context, (int64_t)row->id);
     if (row == NULL || row->record == NULL || column >= row->table->column_count)
         return;
     kiln_status rc = sql_record_value(row->table, row->record, (int)column, &arena, &value);

@@ -191,6 +191,7 @@ static kiln_status
 tables_replace(kiln_sql *sql)
 {
     struct listing listing = {.sql = sql};
+    SQL_ASSERT(sql->depth == 0 && sql->txn != NULL);
     kiln_status rc = kiln_container_each(sql->txn, container_list, &listing);
 
     rc = rc == KILN_CANCELED ? listing.status : sql_kiln(sql, rc);
@@ -274,6 +275,10 @@ sql_vtab_new(kiln_sql *sql, struct sql_table *table, const char *declaration,
     if (vtab == NULL)
         return SQLITE_NOMEM;
     sqlite3_vtab_config(sql->sqlite, SQLITE_VTAB_CONSTRAINT_SUPPORT, 1);
+    /* Here the stored views are in main.  In a program's own connection they are temporary, so
+     * PRAGMA trusted_schema can still keep the views and triggers of its files from kiln. */
+    if (sql->owns_sqlite)
+        sqlite3_vtab_config(sql->sqlite, SQLITE_VTAB_INNOCUOUS);
     vtab->sql = sql;
     vtab->table = table;
     sql->references++;

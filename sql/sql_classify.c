@@ -31,7 +31,7 @@ kiln_sql_classify(const char *text, size_t *used_out)
             first = sql_token_after(first);
         return first.text < end ? KILN_SQL_READS : KILN_SQL_ROLLBACK;
     }
-    if (sql_pragma_writes(first.text))
+    if (sql_pragma_writes(first.text) || sql_token_is(first, "REINDEX"))
         return KILN_SQL_WRITES;
     first = sql_token_verb(first.text);
     struct sql_token second = sql_token_after(first);

@@ -68,6 +68,10 @@ struct sql_span {
 #define SQL_SPAN(span) (int)((span).end - (span).text), (span).text /* for "%.*s" */
 /* Appends the span up to its last token, because a comment after that may be unterminated. */
 void sql_span_append(sqlite3_str *text, struct sql_span span);
+/* Appends a name as a text in single quotes. */
+void sql_literal_append(sqlite3_str *text, struct sql_token name);
+/* Does a FROM or an UPDATE in the span have a table or an alias of this name? */
+bool sql_names_source(struct sql_span span, const char *name);
 /* The item that follows the "(" or "," at *at_inout, which moves to its end.  False at any
  * other. */
 bool sql_list_next(struct sql_token *at_inout, struct sql_span *item_out);
@@ -108,6 +112,29 @@ enum { SQL_PARAMETERS_MAX = 65536 };
 kiln_status sql_parameters_find(const char *text, struct sql_token **names_out, size_t *count_out);
 /* Appends one statement, with each parameter written as its number.  errors: as above. */
 kiln_status sql_parameters_number(const char *text, sqlite3_str *copy, uint32_t *count_out);
+
+/* ---- sql_clock.c ----------------------------------------------------------------------------- */
+
+/* The 'now' of all statements that a thread steps between sql_clock_enter and sql_clock_leave. */
+struct sql_clock {
+    int64_t time; /* as SQLite counts it; 0: the first reading sets it */
+    uint64_t readings;
+    struct sql_clock *outer;
+    const struct sql_foreign *foreign;
+};
+/* Makes a connection obey clocks.  False: the process has too many VFSs with their own time. */
+bool sql_clock_install(sqlite3 *sqlite);
+int64_t sql_clock_time_of(int64_t unix_ms);
+void sql_clock_enter(struct sql_clock *clock);
+void sql_clock_leave(struct sql_clock *clock);
+/* Sets the 'now' of all that kiln_sql_step runs in the session.  0 ends that. */
+void sql_clock_pin(kiln_sql *sql, int64_t unix_ms);
+
+/* ---- sql_triggers.c -------------------------------------------------------------------------- */
+
+/* Compile a stored trigger without running it.  The session must be in a transaction.
+ * errors: KILN_INVALID (the trigger would fail whenever it fires), with kiln_sql_error. */
+kiln_status sql_trigger_check(kiln_sql *sql, const char *name);
 
 /* ---- sql_errors.c, sql_values.c, sql_text.c -------------------------------------------------- */
 

@@ -164,7 +164,9 @@ upsert_apply(struct sql_row *row, struct conflict *conflict)
     for (uint32_t i = 0; i < row->write->upsert_count; i++) {
         struct sql_assignment *upsert = &row->write->upserts[i];
         uint64_t id = conflict->id;
-        if (upsert->target >= 0)
+        if (upsert->target == SQL_TARGET_ROWID)
+            id = conflict->of_rowid ? id : 0;
+        else if (upsert->target >= 0)
             SQL_TRY(conflict_in(row, &row->rules->uniques[upsert->target], conflict, &id));
         else if (upsert->text != NULL)
             SQL_TRY(conflict_first(row, conflict, &unique, &id));

@@ -30,6 +30,7 @@ sql_release(void *session)
 {
     kiln_sql *sql = session;
 
+    SQL_ASSERT(sql->references > 0);
     if (--sql->references > 0)
         return;
     if (!sql->external)
@@ -127,7 +128,7 @@ ddl_function(sqlite3_context *context, int argc, sqlite3_value **argv)
         if (sql_pragma_is_flexible(at))
             rc = sql_pragma_set(sql, at);
         else if (sql_token_at(at).kind != SQL_END)
-            rc = sql_ddl(sql, at);
+            rc = sql_ddl(sql, at, NULL, 0);
         at = next;
     }
     sqlite3_free(text);
@@ -262,6 +263,9 @@ sql_connect(sqlite3 *sqlite, bool owned, kiln_db *db, const kiln_sql_options *op
     if (engines_are_mixed())
         return sql_open_fail(KILN_VERSION, "this program contains an earlier libkiln, which the "
                                            "shared libkiln-sql cannot use: link it again");
+    if (!sql_clock_install(sqlite))
+        return sql_open_fail(KILN_UNSUPPORTED, "cannot attach: the process uses too many SQLite "
+                                               "VFSs that have a clock of their own");
     sql_random_reseed();
     sql = sql_alloc(sizeof(*sql));
     if (sql == NULL)

@@ -22,6 +22,8 @@ enum action {
 struct ddl {
     kiln_sql *sql;
     const char *text;
+    const kiln_datum *arguments;
+    uint32_t argument_count;
     enum action action;
     enum sql_object_type type;   /* of an object: a view or a trigger */
     bool conditional;            /* IF EXISTS or IF NOT EXISTS */
@@ -270,6 +272,18 @@ type_copy(kiln_sql *sql, const char *declared, const char *affinity, struct sql_
 }
 
 static kiln_status
+arguments_bind(const struct ddl *ddl, sqlite3_stmt *statement)
+{
+    int count = sqlite3_bind_parameter_count(statement), code = SQLITE_OK;
+
+    if ((uint32_t)count != ddl->argument_count)
+        return sql_fail(ddl->sql, KILN_INVALID, "kiln_ddl cannot run a text with parameters");
+    for (int i = 0; i < count && code == SQLITE_OK; i++)
+        code = sql_bind(statement, i + 1, &ddl->arguments[i], SQLITE_STATIC);
+    return sql_sqlite(ddl->sql, ddl->sql->sqlite, code);
+}
+
+static kiln_status
 table_create_as(const struct ddl *ddl)
 {
     kiln_sql *sql = ddl->sql;
@@ -284,8 +298,7 @@ table_create_as(const struct ddl *ddl)
     if (query == NULL)
         SQL_TRY(sql_no_memory(sql));
     SQL_TRY(sql_prepare(sql, query, &select));
-    if (sqlite3_bind_parameter_count(select) > 0)
-        SQL_TRY(sql_fail(sql, KILN_INVALID, "CREATE TABLE cannot have parameters"));
+    SQL_TRY(arguments_bind(ddl, select));
     SQL_TRY(sql_shadow_open(sql, &shadow));
     SQL_TRY(affinities_ask(sql, shadow, query, &types));
     for (int i = 0; i < sqlite3_column_count(select); i++) {
@@ -304,6 +317,7 @@ table_create_as(const struct ddl *ddl)
     select = NULL;
     SQL_TRY(sql_prepare_owned(sql, sqlite3_mprintf("INSERT INTO main.\"%w\" %s", ddl->name, query),
                               &select));
+    SQL_TRY(arguments_bind(ddl, select));
     rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(select));
     sqlite3_set_last_insert_rowid(sql->sqlite, last_id);
 out:
@@ -421,6 +435,40 @@ out:
     return rc;
 }
 
+/* Does IF EXISTS or IF NOT EXISTS leave the statement nothing to do?  As in SQLite, it then needs no
+ * writer lock.  Otherwise the condition is checked again under that lock. */
+static kiln_status
+done_check(const struct ddl *ddl, bool *done_out)
+{
+    kiln_sql *sql = ddl->sql;
+    bool drops = sql_token_is(sql_token_at(ddl->text), "DROP"), exists;
+    kiln_status rc;
+
+    *done_out = false;
+    SQL_TRY(sql_refresh(sql));
+    if (ddl->action == CREATE_INDEX || ddl->action == DROP_INDEX) {
+        kiln_index_info index = {.size = sizeof(index)};
+        SQL_TRY(sql_index_find(sql, ddl->name, &index));
+        struct sql_table *table =
+            index.index != 0 ? sql_table_of_container(sql, index.container) : NULL;
+        if (table != NULL && !drops)
+            SQL_TRY(sql_table_load(table));
+        /* The index of a constraint makes way for a new one of its name. */
+        exists = index.index != 0 &&
+                 (drops || (sql_table_find(sql, ddl->table) != NULL &&
+                            (table == NULL || sql_index_constraint(table, &index) == 0)));
+    } else if (ddl->type == SQL_TRIGGER) {
+        exists = sql_object_find(sql, SQL_TRIGGER, ddl->name) != NULL;
+    } else {
+        exists = sql_table_find(sql, ddl->name) != NULL ||
+                 sql_object_find(sql, SQL_VIEW, ddl->name) != NULL;
+    }
+    *done_out = drops ? !exists && ddl->rest.kind == SQL_END && ddl->name[0] != '\0'
+                      : exists && ddl->action != ALTER_TABLE;
+out:
+    return rc;
+}
+
 /* A SQLite savepoint makes the statement atomic.  Outside BEGIN, its release is the commit. */
 kiln_status
 sql_atomically(kiln_sql *sql, kiln_status (*change)(void *context), void *context)
@@ -508,6 +556,7 @@ native_run(const struct ddl *ddl)
     if (ddl->action != CREATE_TABLE && (ddl->action != CREATE_OBJECT || !sql->owns_sqlite))
         return sql_run(sql, sql->sqlite, ddl->text);
     SQL_TRY(sql_prepare(sql, ddl->text, &statement));
+    SQL_TRY(arguments_bind(ddl, statement));
     rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(statement));
 out:
     sqlite3_finalize(statement);
@@ -515,9 +564,10 @@ out:
 }
 
 kiln_status
-sql_ddl(kiln_sql *sql, const char *text)
+sql_ddl(kiln_sql *sql, const char *text, const kiln_datum *arguments, uint32_t count)
 {
-    struct ddl ddl = {.sql = sql, .text = text};
+    struct ddl ddl = {.sql = sql, .text = text, .arguments = arguments, .argument_count = count};
+    bool is_done = false;
 
     if (!sql_token_defines(sql_token_at(text)))
         return sql_fail(sql, KILN_INVALID, "kiln_ddl runs only CREATE, DROP and ALTER");
@@ -533,5 +583,8 @@ sql_ddl(kiln_sql *sql, const char *text)
         return sql_fail(sql, KILN_INVALID,
                         "kiln stores no virtual tables; create it in the schema temp, "
                         "where it lasts until the session ends");
-    return sql_atomically(sql, ddl_run, &ddl);
+    kiln_status rc = ddl.conditional ? done_check(&ddl, &is_done) : KILN_OK;
+    if (!sql->owns_sqlite)
+        sql_idle(sql);
+    return rc != KILN_OK || is_done ? rc : sql_atomically(sql, ddl_run, &ddl);
 }

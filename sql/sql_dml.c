@@ -5,8 +5,6 @@
  * SQLite refuses upserts and most of RETURNING on a virtual table.  So those clauses are cut off at
  * their keywords, and each is compiled as a statement on the table of one row (sql_one_row.c).
  */
-#include <assert.h>
-
 #include "sql/sql_write_internal.h"
 
 /* ---- the head -------------------------------------------------------------------------------- */
@@ -164,6 +162,17 @@ sql_head_names(const struct sql_head *head, const struct sql_table *table, int c
     return marking.found;
 }
 
+bool
+sql_head_is_single(const struct sql_head *head)
+{
+    struct sql_token at = head->rest.text[0] == '(' ? sql_token_skip(head->rest) : head->rest;
+    struct sql_token after = sql_token_skip(sql_token_after(at));
+
+    return (sql_token_is(at, "DEFAULT") || sql_token_is(at, "VALUES")) &&
+           (after.kind == SQL_END || after.text[0] == ';' || is_upsert(after) ||
+            sql_token_is(after, "RETURNING"));
+}
+
 /* ---- the parts ------------------------------------------------------------------------------- */
 
 struct source {
@@ -218,9 +227,41 @@ upsert_add(struct sql_write *write, struct sql_assignment **upsert_out)
 
     if (rc == KILN_OK) {
         *upsert_out = &write->upserts[write->upsert_count++];
-        **upsert_out = (struct sql_assignment){.target = -1};
+        **upsert_out = (struct sql_assignment){.target = SQL_TARGET_ANY};
     }
     return rc;
+}
+
+/* Is the list at `at` only a name of the rowid, which no column has taken? */
+static bool
+lists_rowid(const struct sql_table *table, struct sql_token at)
+{
+    struct sql_token name = sql_token_after(at);
+    char own[SQL_NAME_BYTES];
+
+    if (sql_token_after(name).text[0] == '.')
+        name = sql_token_after(sql_token_after(name));
+    if (table->without_rowid || !sql_token_names_rowid(name) || !sql_token_name(name, own) ||
+        sql_token_after(name).text[0] != ')')
+        return false;
+    int column = sql_column_find(table, own);
+    return column < 0 || table->columns[column].alias;
+}
+
+/* The key that the list at `at` names; SQL_TARGET_ANY if there is none. */
+static int
+upsert_target(const struct sql_table *table, struct sql_token at, const char *end)
+{
+    const struct sql_rules *rules = table->rules;
+    bool rowid = lists_rowid(table, at);
+
+    if (rowid && (table->key_column < 0 || !table->exact_rowid))
+        return SQL_TARGET_ROWID;
+    for (uint32_t i = 0; i < rules->unique_count; i++)
+        if (rowid ? rules->uniques[i].primary
+                  : sql_unique_matches(table, &rules->uniques[i], at, end))
+            return (int)i;
+    return SQL_TARGET_ANY;
 }
 
 /* `at_inout` moves from ON to the end of the clause.  SQLite compiles a clause without a target
@@ -238,7 +279,7 @@ upsert_compile(const struct source *source, struct sql_token *at_inout)
     struct sql_assignment *upsert;
     kiln_status rc;
 
-    if (write->upsert_count > 0 && write->upserts[write->upsert_count - 1].target < 0)
+    if (write->upsert_count > 0 && write->upserts[write->upsert_count - 1].target == SQL_TARGET_ANY)
         return sql_syntax_fail(sql, *at_inout);
     *at_inout = end;
     SQL_TRY(upsert_add(write, &upsert));
@@ -246,10 +287,8 @@ upsert_compile(const struct source *source, struct sql_token *at_inout)
         if (sql_token_skip(target).text != action.text &&
             !sql_token_is(sql_token_skip(target), "WHERE"))
             return sql_syntax_fail(sql, sql_token_skip(target));
-        for (uint32_t i = 0; i < rules->unique_count && upsert->target < 0; i++)
-            if (sql_unique_matches(write->table, &rules->uniques[i], target, action.text))
-                upsert->target = (int)i;
-        if (upsert->target < 0)
+        upsert->target = upsert_target(write->table, target, action.text);
+        if (upsert->target == SQL_TARGET_ANY)
             return sql_fail(
                 sql, KILN_INVALID,
                 "ON CONFLICT clause does not match any PRIMARY KEY or UNIQUE constraint");
@@ -263,7 +302,8 @@ upsert_compile(const struct source *source, struct sql_token *at_inout)
     if (where.text != NULL && !sql_token_is(after, "WHERE"))
         return sql_syntax_fail(sql, after);
     struct sql_span set = {next.text, after.text};
-    bool copies = upsert->target < 0 && has_subquery((struct sql_span){next.text, end.text});
+    bool copies =
+        upsert->target == SQL_TARGET_ANY && has_subquery((struct sql_span){next.text, end.text});
     SQL_TRY(sql_assignment_compile(write, source->text, &source->head, set, where, upsert));
     for (uint32_t i = 0; copies && i < rules->unique_count; i++) {
         SQL_TRY(upsert_add(write, &upsert));
@@ -273,19 +313,34 @@ out:
     return rc;
 }
 
-/* Does a part of the statement name its table, or a view, which may read that table? */
-static bool
-may_read_target(const struct sql_write *write, struct sql_span span)
+bool
+sql_may_read(const struct sql_table *table, struct sql_span span)
 {
     char name[SQL_NAME_BYTES];
 
     for (struct sql_token at = sql_token_at(span.text); at.text < span.end;
          at = sql_token_after(at))
         if (sql_token_name(at, name) && sql_token_after(at).text[0] != '.' &&
-            (sqlite3_stricmp(name, write->table->name) == 0 ||
-             sql_object_find(write->sql, SQL_VIEW, name) != NULL))
+            (sqlite3_stricmp(name, table->name) == 0 ||
+             sql_object_find(table->sql, SQL_VIEW, name) != NULL))
             return true;
-    return write->sql->has_native_names;
+    return false;
+}
+
+/* A temporary view may read the table too. */
+static bool
+may_read_target(const struct sql_write *write, struct sql_span span)
+{
+    return sql_may_read(write->table, span) || write->sql->has_native_names;
+}
+
+/* Might the span call a JSON function, or use the operator ->? */
+static bool
+has_json(struct sql_span span)
+{
+    const char *call = strcasestr(span.text, "json"), *arrow = strstr(span.text, "->");
+
+    return (call != NULL && call < span.end) || (arrow != NULL && arrow < span.end);
 }
 
 /* Since SQLite 3.46, a subquery on the statement's own table is evaluated for each row. */
@@ -302,6 +357,7 @@ returning_compile(const struct source *source, struct sql_span list)
     sql_span_append(text, list);
     sqlite3_str_appendf(text, "FROM %s AS \"%w\"", sql_row_name(write->table, row),
                         write->table->name);
+    write->returning_counts = sql_mentions(list.text, "last_insert_rowid");
     write->returning_reads = has_subquery(list);
     write->returning_restarts = write->returning_reads && sqlite3_libversion_number() >= 3046000 &&
                                 may_read_target(write, list);
@@ -337,6 +393,10 @@ update_compile(const struct source *source, sqlite3_str *text, const char **rest
         has_subquery(set) &&
         (cascades || may_read_target(write, set) ||
          may_read_target(write, (struct sql_span){source->text, source->head.start}));
+    /* SQLite passes the values through a temporary table, where JSON becomes a text. */
+    struct sql_token tail = tail_find(end);
+    write->again_always |=
+        has_json(set) && (rules->has_json || strcasestr(tail.text, "json") != NULL);
     if (write->again_always) {
         sqlite3_str_appendf(text, "%.*sSET \"%w\" = NULL ", (int)(first.text - *rest_inout),
                             *rest_inout, write->table->columns[0].name);
@@ -357,10 +417,9 @@ insert_begin(const struct source *source, sqlite3_str *text)
     struct sql_token at = source->head.rest;
     const char *separator = "(";
 
-    assert(at.text != NULL);
+    SQL_ASSERT(at.text != NULL);
     if (at.text[0] == '(') {
         names_visit(at, name_mark, &(struct marking){.table = table, .given = write->given});
-        at = sql_token_skip(at);
     } else if (!sql_token_is(at, "DEFAULT")) {
         for (uint32_t i = 0; i < table->column_count; i++) {
             write->given[i] = is_listed_by_default(&table->columns[i]);
@@ -371,9 +430,81 @@ insert_begin(const struct source *source, sqlite3_str *text)
         }
         sqlite3_str_appendall(text, separator[0] == ',' ? ") " : "");
     }
-    struct sql_token after = sql_token_skip(sql_token_after(at));
-    write->single = (sql_token_is(at, "DEFAULT") || sql_token_is(at, "VALUES")) &&
-                    (after.kind == SQL_END || is_upsert(after) || sql_token_is(after, "RETURNING"));
+    write->single = sql_head_is_single(&source->head);
+    write->copies_rows = !write->single && (table->rules->has_insert_trigger ||
+                                            sql_keyword_find(at, "RETURNING").kind != SQL_END);
+}
+
+/* If the table has triggers or the statement has a RETURNING, SQLite computes all rows of an INSERT
+ * before it stores the first.  Can the rows in this span tell the difference? */
+static bool
+rows_need_copy(const struct source *source, struct sql_span rows)
+{
+    const struct sql_write *write = source->write;
+    bool has_triggers = write->table->rules->has_insert_trigger;
+
+    if (!write->copies_rows)
+        return false;
+    for (struct sql_token at = sql_token_at(source->text); at.text < rows.end;
+         at = sql_token_after(at)) {
+        char name[SQL_NAME_BYTES];
+        if (at.text == source->head.table.text || at.text[0] == '\'' || !sql_token_name(at, name))
+            continue;
+        if (sqlite3_stricmp(name, "last_insert_rowid") == 0 ||
+            sqlite3_stricmp(name, "total_changes") == 0 ||
+            (has_triggers && (sql_table_find(write->sql, name) != NULL ||
+                              sql_object_find(write->sql, SQL_VIEW, name) != NULL)))
+            return true;
+    }
+    return write->sql->has_native_names && has_triggers;
+}
+
+/* `span` is from the list of columns, if there is one, to the end of the rows. */
+static void
+rows_append(const struct source *source, struct sql_span span, sqlite3_str *text)
+{
+    struct sql_token first = sql_token_at(span.text);
+    struct sql_span rows = {first.text[0] == '(' ? sql_token_skip(first).text : span.text,
+                            span.end};
+
+    if (!rows_need_copy(source, rows)) {
+        sqlite3_str_append(text, span.text, (int)(span.end - span.text));
+        return;
+    }
+    sqlite3_str_appendf(text, "%.*s WITH kiln$rows AS MATERIALIZED (", (int)(rows.text - span.text),
+                        span.text);
+    sql_span_append(text, rows);
+    sqlite3_str_appendall(text, ") SELECT * FROM kiln$rows ");
+}
+
+/*
+ * SQLite deletes from a virtual table in the order of the rowids, but from a native table WITHOUT
+ * ROWID in that of its key.  If the order can be seen, an UPDATE finds the rows instead, because
+ * that keeps the order of the scan.  *rest_inout moves to the WHERE.
+ */
+static bool
+delete_begin(const struct source *source, sqlite3_str *text, const char **rest_inout)
+{
+    struct sql_write *write = source->write;
+    const struct sql_head *head = &source->head;
+    const char *name = head->schema.size > 0 ? head->schema.text : head->table.text;
+    struct sql_token rest = head->rest;
+
+    write->finds_by_update =
+        write->verb == SQL_DELETE && write->table->without_rowid &&
+        sql_token_is(sql_token_after(sql_token_at(head->start)), "FROM") &&
+        (write->table->rules->triggers != NULL || sql_enforces_references(write->sql) ||
+         tail_find(rest).kind != SQL_END);
+    if (!write->finds_by_update)
+        return false;
+    while (rest.kind != SQL_END && !sql_token_is(rest, "WHERE") &&
+           !sql_token_is(rest, "RETURNING") && !is_order_or_limit(rest))
+        rest = sql_token_after(rest);
+    sqlite3_str_appendf(text, "%.*s UPDATE ", (int)(head->start - source->text), source->text);
+    sql_span_append(text, (struct sql_span){name, rest.text});
+    sqlite3_str_appendf(text, "SET \"%w\" = NULL ", write->table->columns[0].name);
+    *rest_inout = rest.text;
+    return true;
 }
 
 static kiln_status
@@ -388,12 +519,16 @@ parts_compile(const struct source *source, sqlite3_str *text)
     write->given = sql_alloc(write->table->column_count * sizeof(bool));
     if (write->given == NULL)
         return sql_no_memory(write->sql);
-    sqlite3_str_append(text, source->text, (int)(rest - source->text));
+    if (!delete_begin(source, text, &rest))
+        sqlite3_str_append(text, source->text, (int)(rest - source->text));
     if (write->verb == SQL_INSERT)
         insert_begin(source, text);
     else if (write->verb == SQL_UPDATE)
         SQL_TRY(update_compile(source, text, &rest));
-    sqlite3_str_append(text, rest, (int)(at.text - rest));
+    if (write->verb == SQL_INSERT)
+        rows_append(source, (struct sql_span){rest, at.text}, text);
+    else
+        sqlite3_str_append(text, rest, (int)(at.text - rest));
     while (write->verb == SQL_INSERT && is_upsert(at))
         SQL_TRY(upsert_compile(source, &at));
     if (sql_token_is(at, "RETURNING")) {

@@ -177,8 +177,12 @@ sql_index_columns_add(void *context, const kiln_index_info *index)
     kiln_field_info field = {.size = sizeof(field)};
     kiln_status rc = KILN_OK;
 
+    bool orders = table->without_rowid && sql_index_constraint(table, index) == 'p';
     for (uint32_t p = 0; p < index->part_count; p++) {
         kiln_field number = index->parts[p].field;
+        for (uint32_t i = 0; i < table->column_count && orders; i++)
+            if (table->columns[i].primary != 0 && table->columns[i].path[0] == number)
+                table->columns[i].primary_flags = index->parts[p].flags;
         SQL_KILN(table->sql, kiln_field_describe(table->sql->txn, number, &field));
         if ((field.flags & KILN_FIELD_COMPUTED) == 0 || sql_column_find(table, field.name) >= 0)
             continue;
@@ -189,6 +193,27 @@ sql_index_columns_add(void *context, const kiln_index_info *index)
     }
 out:
     return rc;
+}
+
+uint32_t
+sql_update_order(const struct sql_table *table, kiln_column order_out[KILN_INDEX_PARTS_MAX])
+{
+    uint32_t count = 0;
+
+    order_out[0] = (kiln_column){0};
+    for (uint32_t i = 0; i < table->column_count && table->without_rowid; i++) {
+        const struct sql_column *column = &table->columns[i];
+        if (column->primary == 0)
+            continue;
+        SQL_ASSERT(column->primary <= KILN_INDEX_PARTS_MAX);
+        order_out[column->primary - 1] =
+            (kiln_column){.flags = column->primary_flags & KILN_DESCENDING,
+                          .path = {.fields = column->path,
+                                   .count = 1,
+                                   .collation = column->primary_flags & KILN_TRANSFORM_MASK}};
+        count++;
+    }
+    return count > 0 ? count : 1;
 }
 
 /* ---- defining -------------------------------------------------------------------------------- */
@@ -302,6 +327,11 @@ part_read(struct mirror *mirror, sqlite3_stmt *row)
         return sql_fail(table->sql, KILN_INVALID,
                         "JSON column %s.%s cannot be indexed; index a field in it, as \"%s.name\"",
                         table->name, column.name, column.name);
+    if (column.json_of != 0 && table->columns[column.json_of - 1].type == KILN_GROUP)
+        return sql_fail(table->sql, KILN_INVALID,
+                        "%s cannot be indexed, because a key in it is also the name of a column "
+                        "of another type; index json_extract() of it instead",
+                        column.name);
     SQL_TRY(sql_transform_find(table->sql, collation, &transform));
     bool has_texts = column.type == KILN_TEXT || column.type == KILN_ANY;
     if (has_texts && transform == 0 && sqlite3_stricmp(collation, "BINARY") != 0)

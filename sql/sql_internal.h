@@ -11,6 +11,7 @@
 #include <stdatomic.h>
 
 #include "kiln_frontend.h"
+#include "sql/sql_assert.h"
 #include "sql/sql_partitions.h"
 
 #define SQL_TRY(call)                                                                              \
@@ -43,6 +44,7 @@ struct sql_column {
     uint32_t json_of;                     /* it is a path in this JSON column, counted from 1 */
     char *json_path;                      /* that path, if it has no field of its own */
     uint32_t primary;                     /* its place in the PRIMARY KEY, from 1 */
+    uint32_t primary_flags;               /* its direction and transform there */
     char *collation;                      /* NULL: the order of kiln's own comparisons */
     uint32_t transform;                   /* of the collation; 0: kiln does not have it */
     uint32_t indexed[SQL_TRANSFORMS_MAX]; /* the transforms of its index parts, then zeros */
@@ -55,6 +57,7 @@ struct sql_column {
     bool hidden;   /* a nested path, an alias, or a computed key of an index */
     bool alias;    /* rowid, oid or _rowid_, for the INTEGER PRIMARY KEY */
     bool not_null;
+    bool is_stored;  /* a generated column that is STORED */
     int null_action; /* its ON CONFLICT; 0: none */
     bool unique;     /* it is the only part of a unique index */
     bool in_unique;  /* it is any part of one */
@@ -88,7 +91,7 @@ struct sql_table {
     uint64_t sequence_epoch;
     uint64_t kept_epoch;     /* the session's epoch when sql_columns_keep last ran */
     uint64_t changes;        /* grows with each row that SQL writes */
-    sqlite3 *shadow;         /* evaluates DEFAULT; opened on demand */
+    sqlite3 *shadow;         /* evaluates JSON paths; opened on demand */
     struct sql_rules *rules; /* built by the first write */
     bool has_row_module;
     struct sql_plan *plans; /* the idle ones, most recently used first */
@@ -112,6 +115,17 @@ struct sql_object {
 struct sql_items {
     kiln_item *items;
     size_t count, capacity;
+};
+
+/* The running write that the program steps itself. */
+struct sql_foreign {
+    struct sql_clock clock;
+    bool is_open;            /* SQLite has reported its start, and will report its end */
+    bool returns;            /* it has a RETURNING */
+    sqlite3_stmt *statement; /* valid during a row, unless is_open; may be NULL */
+    uint64_t row_count;      /* so far, if is_open */
+    const char *insert;      /* its text, if it may read its rows while triggers write */
+    const struct sql_table *changed_source; /* they have changed this table, which it reads */
 };
 
 struct kiln_sql {
@@ -169,6 +183,10 @@ struct kiln_sql {
     uint32_t depth;              /* of nested writes */
     int64_t changes, total_changes;
     const char *compiling; /* the text that SQLite is compiling; NULL: unknown */
+
+    /* sql_clock.c */
+    struct sql_foreign foreign;
+    int64_t pinned_time; /* 0: none */
 
     uint64_t statement_epoch; /* grows when the last cursor closes */
     struct sql_plan *joins;   /* idle plans that hold a hash table */
@@ -285,6 +303,19 @@ void sql_release(void *sql);
 kiln_status sql_poll(kiln_sql *sql, uint64_t done, uint64_t total);
 uint64_t sql_now_ns(void);
 
+/* ---- sql_clock.c ----------------------------------------------------------------------------- */
+
+/* For the methods by which SQLite may report the start or the end of a statement. */
+void sql_foreign_open(kiln_sql *sql);
+void sql_foreign_close(kiln_sql *sql);
+/* Around an outermost row of a statement that the session does not run itself. */
+void sql_foreign_row_enter(kiln_sql *sql);
+void sql_foreign_row_leave(kiln_sql *sql);
+/* The next running statement that writes; `at` NULL gives the newest.  It is in sql_foreign.c. */
+sqlite3_stmt *sql_writer_next(sqlite3 *sqlite, sqlite3_stmt *at);
+/* Grows whenever SQLite reads the thread's innermost clock. */
+uint64_t sql_clock_readings(void);
+
 /* ---- sql_temp.c, sql_secrecy.c --------------------------------------------------------------- */
 
 #define SQL_TEMP_VFS "kiln-temp"
@@ -386,10 +417,15 @@ void sql_sequence_forget(kiln_sql *sql);
 kiln_status sql_views_install(kiln_sql *sql);
 /* For a program's own connection: would sql_views_install change anything? */
 bool sql_views_differ(kiln_sql *sql);
+bool sql_trusts_schema(const kiln_sql *sql);
+/* Refuses a stored expression that calls a function which SQLite forbids in a schema. */
+kiln_status sql_stored_calls_check(kiln_sql *sql, const char *text);
 /* Refuses a stored text that would reach beyond kiln's tables in a program's own connection. */
 kiln_status sql_stored_text_check(kiln_sql *sql, const char *text);
 /* The JSON column that a name such as "doc.a.b" begins with; -1: none. */
 int sql_path_owner(const struct sql_table *table, const char *name);
+/* '$."a"."b"' for "doc.a.b", a path in the column `owner`; NULL if memory is short. */
+char *sql_path_text(const struct sql_table *table, uint32_t owner, const char *name);
 /* Adds the hidden column of such a name.  With a field, that holds its value. */
 kiln_status sql_path_add(struct sql_table *table, const char *name, kiln_field field);
 /* Adds the paths that statements have named; in a program's own connection, those of a sample. */
@@ -440,9 +476,6 @@ kiln_status sql_shadow_ask(kiln_sql *sql, sqlite3 *shadow, const char *query, co
 /* Sets the name, declaration, columns (without fields) and constraints of a zeroed table from the
  * first table of a shadow database. */
 kiln_status sql_shadow_describe(sqlite3 *shadow, struct sql_table *table);
-/* The value is borrowed until the next call for this column. */
-kiln_status sql_default_value(struct sql_table *table, struct sql_column *column,
-                              sqlite3_value **value_out);
 /* Creates the table or view of this name in a shadow, with its indexes or all that it reads. */
 kiln_status sql_shadow_add(kiln_sql *sql, sqlite3 *shadow, const char *name);
 kiln_status sql_shadow_add_indexes(const struct sql_table *table, sqlite3 *shadow);
@@ -471,7 +504,11 @@ kiln_status sql_constraints_rename(const struct sql_table *table, const char *na
 kiln_status sql_index_name_free(kiln_sql *sql, const char *name);
 kiln_status sql_index_create(struct sql_table *table, const char *name, const char *text);
 kiln_status sql_index_drop(kiln_sql *sql, const kiln_index_info *index);
-/* Adds the hidden columns that hold the computed keys of an index. */
+/* The order in which an UPDATE visits the rows, as in SQLite: by record id, or by the PRIMARY KEY
+ * of a table WITHOUT ROWID.  Returns the number of keys. */
+uint32_t sql_update_order(const struct sql_table *table,
+                          kiln_column order_out[KILN_INDEX_PARTS_MAX]);
+/* Adds the hidden columns that hold the computed keys of an index, and notes a primary key. */
 kiln_status sql_index_columns_add(void *table, const kiln_index_info *index);
 
 /* ---- sql_index_use.c ------------------------------------------------------------------------- */
@@ -529,6 +566,17 @@ kiln_status sql_json_of_column(kiln_sql *sql, const struct sql_column *column,
 /* Parses a value of a JSON column into sql->part.  flags: 0 or KILN_JSON_DEFINE. */
 kiln_status sql_json_read(const struct sql_table *table, const struct sql_column *column,
                           sqlite3_value *value, uint32_t flags);
+
+/* ---- sql_members.c --------------------------------------------------------------------------- */
+
+/* Gives a substitute's name to each member that its column's field cannot hold.  *json_out is NULL
+ * if there is none.  errors: KILN_NOTFOUND (a substitute is missing, and `defines` is false). */
+kiln_status sql_members_rename(const struct sql_table *table, const char *json, bool defines,
+                               char **json_out);
+/* Adds the original keys to the items of such a text. */
+kiln_status sql_members_mark(const struct sql_table *table, struct sql_items *list);
+/* After sql_infer: makes the paths that have a substitute read the document's text. */
+kiln_status sql_members_resolve(struct sql_table *table);
 
 /* ---- writes; sql_write_internal.h has the rest ----------------------------------------------- */
 
@@ -601,8 +649,11 @@ kiln_status sql_name_check(kiln_sql *sql, const char *name);
 kiln_status sql_format_require(const struct sql_table *table, uint32_t first, const char *before);
 /* In untrusted SQL, refuses a text with too many queries; for a view, together with all others. */
 kiln_status sql_queries_check(kiln_sql *sql, const char *text, bool is_view);
-/* Runs one CREATE, DROP or ALTER statement, atomically. */
-kiln_status sql_ddl(kiln_sql *sql, const char *text);
+/* Runs one CREATE, DROP or ALTER statement, atomically.  The arguments are for CREATE TABLE AS. */
+kiln_status sql_ddl(kiln_sql *sql, const char *text, const kiln_datum *arguments, uint32_t count);
+/* Is it a REINDEX, or an ANALYZE with a name?  The second function runs those. */
+bool sql_is_reindex_or_analyze(const char *text);
+kiln_status sql_reindex_or_analyze(kiln_sql *sql, const char *text);
 /* `action` is the token after the table's name. */
 kiln_status sql_alter(struct sql_table *current, const char *text, struct sql_token action);
 kiln_status sql_guard(kiln_sql *sql);

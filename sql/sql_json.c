@@ -138,8 +138,9 @@ sql_json_of_column(kiln_sql *sql, const struct sql_column *column, const kiln_re
  * another one.  A declared array needs no brackets, and cannot hold a null or an array.
  */
 static kiln_status
-part_settle(kiln_sql *sql, kiln_field field, bool declared)
+part_settle(const struct sql_table *table, kiln_field field, bool declared, bool renamed)
 {
+    kiln_sql *sql = table->sql;
     struct sql_items *list = &sql->found;
     uint32_t arrays = 0;
     size_t kept = 0;
@@ -159,11 +160,14 @@ part_settle(kiln_sql *sql, kiln_field field, bool declared)
         if (!own_mark || (!declared && arrays > 0))
             list->items[kept++] = *item;
     }
-    if (kept < list->count) {
+    if (kept < list->count || renamed) {
         kiln_record *settled = NULL;
 
+        list->count = kept;
+        if (renamed)
+            SQL_TRY(sql_members_mark(table, list));
         rc = kiln_record_new(&settled);
-        rc = rc != KILN_OK ? rc : kiln_record_append(settled, list->items, kept);
+        rc = rc != KILN_OK ? rc : kiln_record_append(settled, list->items, list->count);
         rc = sql_kiln(sql, rc != KILN_OK ? rc : kiln_record_copy(sql->part, settled));
         kiln_record_free(settled);
     }
@@ -181,7 +185,7 @@ sql_json_read(const struct sql_table *table, const struct sql_column *column, sq
     kiln_field field = column->path[column->path_count - 1];
     char name[KILN_NAME_MAX + 1], key[6 * KILN_NAME_MAX + 3];
     const char *text = (const char *)sqlite3_value_text(value);
-    char *json = NULL;
+    char *json = NULL, *renamed = NULL;
     size_t size;
     kiln_status rc;
 
@@ -189,21 +193,27 @@ sql_json_read(const struct sql_table *table, const struct sql_column *column, sq
     SQL_KILN(sql, kiln_field_name(sql->txn, field, name, sizeof(name)));
     SQL_KILN(sql, kiln_item_to_json(&(kiln_item){.type = KILN_TEXT, .data = {name, strlen(name)}},
                                     key, sizeof(key), &size));
-    json = sqlite3_mprintf("{%s:%s}", key, text != NULL ? text : "");
+    if (table->declaration != NULL && text != NULL)
+        rc = sql_members_rename(table, text, flags != 0, &renamed);
+    json = sqlite3_mprintf("{%s:%s}", key, renamed != NULL ? renamed : text != NULL ? text : "");
     if (json == NULL)
         SQL_TRY(sql_no_memory(sql));
     kiln_record_clear(sql->part);
-    rc = sql_kiln(sql, kiln_record_from_json(sql->txn, json, strlen(json), &reading, sql->part));
+    if (rc == KILN_OK)
+        rc =
+            sql_kiln(sql, kiln_record_from_json(sql->txn, json, strlen(json), &reading, sql->part));
     if (rc == KILN_OK &&
         (reading.id != 0 || text == NULL || strlen(text) != (size_t)sqlite3_value_bytes(value)))
         rc = sql_fail(sql, KILN_INVALID, "it is not one JSON value");
     if (rc == KILN_OK)
-        rc = part_settle(sql, field, table->declaration != NULL && !column->hidden);
+        rc = part_settle(table, field, table->declaration != NULL && !column->hidden,
+                         renamed != NULL);
     if (rc == KILN_INVALID || rc == KILN_EXISTS)
         rc = sql_fail(sql, KILN_CONSTRAINT, "cannot store this JSON in %s%s column %s.%s: %s",
                       sql_type_name(column->type), column->repeated ? " ARRAY" : "", table->name,
                       column->name, sql->message);
 out:
+    sqlite3_free(renamed);
     sqlite3_free(json);
     return rc;
 }

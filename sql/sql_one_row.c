@@ -11,6 +11,7 @@ struct cursor {
     sqlite3_vtab_cursor base;
     const kiln_record *record; /* NULL: the end */
     uint64_t id;
+    const struct sql_row *source; /* may be NULL */
     struct sql_arena arena;
 };
 
@@ -75,6 +76,7 @@ row_next(sqlite3_vtab_cursor *base)
     sql_arena_reset(&cursor->arena);
     cursor->record = writing->shown;
     cursor->id = writing->shown_id;
+    cursor->source = writing->shown_source;
     writing->shown = NULL;
     return SQLITE_OK;
 }
@@ -109,6 +111,9 @@ row_column(sqlite3_vtab_cursor *base, sqlite3_context *context, int column)
         return sql_report(base->pVtab, sql_path_result(table, column, cursor->record, context));
     rc = sql_record_value(table, cursor->record, column, &cursor->arena, &value);
     sql_result(context, &value);
+    if (cursor->source != NULL && value.type == KILN_TEXT &&
+        sql_row_subtype(cursor->source, column) == SQL_JSON_SUBTYPE)
+        sqlite3_result_subtype(context, SQL_JSON_SUBTYPE);
     return sql_report(base->pVtab, rc);
 }
 
@@ -181,8 +186,11 @@ sql_one_row_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_ou
 }
 
 kiln_status
-sql_one_row_step(kiln_sql *sql, sqlite3_stmt *statement, const kiln_record *record, uint64_t id)
+sql_one_row_step(kiln_sql *sql, sqlite3_stmt *statement, const kiln_record *record, uint64_t id,
+                 const struct sql_row *source)
 {
+    SQL_ASSERT(sql->depth > 0 && (source == NULL || source->record == record));
+    sql->writing->shown_source = source;
     sql->writing->shown = record;
     sql->writing->shown_id = id;
     int code = sqlite3_step(statement);

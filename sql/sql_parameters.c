@@ -85,6 +85,20 @@ parameter_add(struct list *list, struct sql_token name, size_t number)
     return KILN_OK;
 }
 
+/* CREATE TABLE AS is the only definition that can have parameters. */
+static bool
+creates_from_query(struct sql_token at)
+{
+    at = sql_token_after(at);
+    if (sql_token_is(at, "TEMP") || sql_token_is(at, "TEMPORARY"))
+        at = sql_token_after(at);
+    if (!sql_token_is(at, "TABLE"))
+        return false;
+    while (at.kind != SQL_END && strchr("(;", at.text[0]) == NULL && !sql_token_is(at, "AS"))
+        at = sql_token_after(at);
+    return sql_token_is(at, "AS");
+}
+
 kiln_status
 sql_parameters_find(const char *text, struct sql_token **names_out, size_t *count_out)
 {
@@ -93,7 +107,7 @@ sql_parameters_find(const char *text, struct sql_token **names_out, size_t *coun
 
     for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
         const char *end = sql_statement_end(at.text);
-        bool defines = sql_token_defines(at); /* such a statement has no parameters */
+        bool defines = sql_token_defines(at) && !creates_from_query(at);
 
         list.first = list.count;
         for (; at.text < end; at = sql_token_after(at)) {

@@ -28,14 +28,13 @@ sql_path_owner(const struct sql_table *table, const char *name)
     return -1;
 }
 
-/* '$."a"."b"' for "doc.a.b"; NULL if memory is short. */
-static char *
-path_text(const struct sql_table *table, const char *name)
+char *
+sql_path_text(const struct sql_table *table, uint32_t owner, const char *name)
 {
     sqlite3_str *text = sqlite3_str_new(NULL);
 
     sqlite3_str_appendall(text, "$");
-    name += strlen(table->columns[sql_path_owner(table, name)].name);
+    name += strlen(table->columns[owner].name);
     for (size_t size; *name++ == '.'; name += size)
         sqlite3_str_appendf(text, ".\"%.*s\"", (int)(size = strcspn(name, ".")), name);
     return sqlite3_str_finish(text);
@@ -54,7 +53,7 @@ sql_path_add(struct sql_table *table, const char *name, kiln_field field)
     SQL_TRY(sql_column_add(table, &column));
     *column = (struct sql_column){.type = KILN_ANY, .hidden = true, .json_of = (uint32_t)owner + 1};
     SQL_TRY(sql_copy(table->sql, name, &column->name));
-    column->json_path = path_text(table, name);
+    column->json_path = sql_path_text(table, (uint32_t)owner, name);
     if (field != 0 && column->json_path != NULL) {
         column->expression = sqlite3_mprintf("json_extract(\"%w\", %Q)", table->columns[owner].name,
                                              column->json_path);
@@ -163,7 +162,7 @@ sql_path_assign(struct sql_table *table, int number, const kiln_record *record,
                 sqlite3_value *value, sqlite3_value **document_out)
 {
     const struct sql_column *column = &table->columns[number];
-    char *path = path_text(table, column->name);
+    char *path = sql_path_text(table, column->json_of - 1, column->name);
     sqlite3_stmt *statement = NULL;
     kiln_status rc = path != NULL ? KILN_OK : sql_no_memory(table->sql);
 

@@ -54,7 +54,7 @@ query_compile(const struct sql_plan *plan, enum sql_purpose purpose, kiln_query 
     const struct sql_choice *choice = &plan->choice;
     kiln_query_options options = sql_query_options(table->sql, table->container);
     kiln_term terms[5 * SQL_CONDITIONS_MAX + 1];
-    kiln_column order[SQL_ORDER_MAX], count = {.select = KILN_SELECT_COUNT};
+    kiln_column order[SQL_ORDER_MAX + KILN_INDEX_PARTS_MAX], count = {.select = KILN_SELECT_COUNT};
     uint32_t operands = 0;
 
     for (uint32_t i = 0; i < choice->condition_count; i++) {
@@ -80,10 +80,8 @@ query_compile(const struct sql_plan *plan, enum sql_purpose purpose, kiln_query 
     if (purpose == SQL_FOR_ORDERED ||
         (purpose == SQL_FOR_ROWS && (choice->flags & SQL_PLAN_GROUPS) == 0))
         options.order_count = choice->order_count;
-    if (choice->used == UINT64_MAX && choice->order_count == 0 && purpose == SQL_FOR_ROWS) {
-        order[0] = (kiln_column){0}; /* an UPDATE visits its rows by id, as in SQLite */
-        options.order_count = 1;
-    }
+    if (choice->used == UINT64_MAX && choice->order_count == 0 && purpose == SQL_FOR_ROWS)
+        options.order_count = sql_update_order(table, order);
     if ((choice->flags & SQL_PLAN_SORTS) != 0 && purpose == SQL_FOR_ROWS)
         options.flags |= KILN_QUERY_PAGED; /* the next portion begins at the position */
     return sql_kiln(table->sql, kiln_query_new(table->sql->txn, &options, query_out));

@@ -2,65 +2,23 @@
 /* sql/sql_record.c -- builds the record of a row from a statement's values, keys and defaults. */
 #include "sql/sql_write_internal.h"
 
-/* ---- statements of a program's own connection ------------------------------------------------ */
-
-/* The running statement that writes to the row's table; NULL if a native trigger does. */
-static sqlite3_stmt *
-foreign_statement(const struct sql_row *row, struct sql_head *head_out)
-{
-    sqlite3 *sqlite = row->sql->sqlite;
-
-    for (sqlite3_stmt *at = sqlite3_next_stmt(sqlite, NULL); at != NULL;
-         at = sqlite3_next_stmt(sqlite, at))
-        if (sqlite3_stmt_busy(at) && !sqlite3_stmt_readonly(at) && sqlite3_sql(at) != NULL &&
-            sql_head_read(sqlite3_sql(at), head_out) &&
-            sql_token_names(head_out->table, row->table->name))
-            return at;
-    return NULL;
-}
-
-/* SQLite passes null for a column that an INSERT omits, so only the statement's text shows the
- * difference.  In a native trigger, null counts as omitted. */
-bool
-sql_row_names(const struct sql_row *row, int column)
-{
-    struct sql_head head;
-
-    if (row->given != NULL)
-        return row->given[column];
-    if (foreign_statement(row, &head) != NULL)
-        return sql_head_names(&head, row->table, column);
-    return row->old_id != 0 && !sqlite3_value_nochange(row->values[column]);
-}
-
 unsigned
 sql_row_subtype(const struct sql_row *row, int column)
 {
+    if (column < SQL_COLUMNS_MAX && (row->is_json[column / 8] >> column % 8 & 1) != 0)
+        return SQL_JSON_SUBTYPE;
     if (row->values == NULL || (row->given != NULL && !row->given[column]))
         return 0;
-    return sqlite3_value_subtype(row->values[column]);
-}
-
-/* On a virtual table, SQLite's own RETURNING gives the values as the statement has them. */
-kiln_status
-sql_foreign_returning_check(const struct sql_row *row, const struct sql_column *column)
-{
-    struct sql_head head;
-    sqlite3_stmt *statement =
-        row->write == NULL && row->verb == SQL_INSERT && !row->sql->owns_sqlite
-            ? foreign_statement(row, &head)
-            : NULL;
-
-    if (statement == NULL || sqlite3_column_count(statement) == 0)
-        return KILN_OK;
-    const char *list = sql_keyword_find(head.rest, "RETURNING").text;
-    if (column != NULL && !sql_has_keyword(list, "*") && !sql_mentions(list, column->name) &&
-        !sql_mentions(list, "rowid") && !sql_mentions(list, "_rowid_") &&
-        !sql_mentions(list, "oid"))
-        return KILN_OK;
-    return sql_fail(row->sql, KILN_INVALID,
-                    "in the extension, RETURNING cannot report generated values or skipped rows; "
-                    "use last_insert_rowid(), or libkiln-sql");
+    unsigned subtype = sqlite3_value_subtype(row->values[column]);
+    if (row->verb == SQL_UPDATE)
+        return subtype == 0 && row->is_foreign && sql_foreign_assigns_json(row, column)
+                   ? SQL_JSON_SUBTYPE
+                   : subtype;
+    /* For a native table, such rows pass through a temporary table, which drops subtypes. */
+    if (subtype != 0 &&
+        (row->write != NULL ? row->write->copies_rows : sql_foreign_copies_rows(row)))
+        return 0;
+    return subtype;
 }
 
 /* ---- keys ------------------------------------------------------------------------------------ */
@@ -147,7 +105,7 @@ sql_key_choose(struct sql_row *row)
                          table->name));
     row->key = key + 1;
     row->lacks_key = false;
-    SQL_TRY(sql_foreign_returning_check(row, &table->columns[table->key_column]));
+    SQL_TRY(sql_foreign_returning_check(row, table->columns[table->key_column].name));
     SQL_KILN(sql,
              kiln_record_int(row->record, table->columns[table->key_column].path[0], row->key));
 out:
@@ -199,12 +157,27 @@ json_set(struct sql_row *row, const struct sql_column *column, sqlite3_value *va
         rc = sql_json_read(row->table, column, value, KILN_JSON_DEFINE);
     }
     SQL_TRY(rc);
+    SQL_TRY(sql_foreign_returning_check(row, column->name));
     rc = kiln_record_find(row->sql->part, column->path[column->path_count - 1], 0, &first);
     row->has_null |= rc != KILN_OK;
     (void)kiln_record_items_marked(row->sql->part, NULL, 0, &count); /* [] has only marks */
     rc = column_replace(row, column, NULL, count > 0 ? row->sql->part : NULL);
 out:
     return rc;
+}
+
+/* Would SQL read the item as another value than the one of this SQLite type that gave it? */
+static bool
+is_converted(int type, const kiln_item *item)
+{
+    switch (item->type) {
+    case KILN_BOOL:
+    case KILN_INT: return type != SQLITE_INTEGER;
+    case KILN_DOUBLE: return type != SQLITE_FLOAT;
+    case KILN_TEXT: return type != SQLITE_TEXT;
+    case KILN_BYTES: return type != SQLITE_BLOB;
+    default: return true;
+    }
 }
 
 /* `appends`: the record does not have the column yet. */
@@ -228,8 +201,12 @@ value_set(struct sql_row *row, const struct sql_column *column, sqlite3_value *v
                              table->name, column->name);
     if (sql_column_is_json(column))
         return json_set(row, column, value);
+    int type = sqlite3_value_type(value); /* the conversion may change it */
     kiln_status rc = sql_item_of_value(table, column, value, &item);
     if (rc != KILN_OK)
+        return rc;
+    if (row->is_foreign && is_converted(type, &item) &&
+        (rc = sql_foreign_returning_check(row, column->name)) != KILN_OK)
         return rc;
     if (is_key)
         row->key = item.integer;
@@ -244,12 +221,17 @@ sql_column_set(struct sql_row *row, const struct sql_column *column, sqlite3_val
 }
 
 kiln_status
-sql_default_set(struct sql_row *row, struct sql_column *column)
+sql_column_supply(struct sql_row *row, const struct sql_column *column, sqlite3_value *value)
 {
-    sqlite3_value *value;
-    kiln_status rc = sql_default_value(row->table, column, &value);
+    size_t number = (size_t)(column - row->table->columns);
 
-    return rc == KILN_OK ? value_set(row, column, value, row->appends) : rc;
+    SQL_ASSERT(number < row->table->column_count);
+    if (number < SQL_COLUMNS_MAX) {
+        unsigned bit = 1u << number % 8, others = row->is_json[number / 8] & ~bit;
+        row->is_json[number / 8] =
+            (uint8_t)(others | (sqlite3_value_subtype(value) == SQL_JSON_SUBTYPE ? bit : 0));
+    }
+    return value_set(row, column, value, row->appends);
 }
 
 static kiln_status
@@ -281,7 +263,7 @@ column_insert(struct sql_row *row, int number)
     if (column->json_of != 0)
         return path_set(row, number, value);
     if (column->expression != NULL && is_null && !sql_row_names(row, number))
-        return sql_foreign_returning_check(row, column);
+        return sql_foreign_returning_check(row, column->name);
     if (column->expression != NULL)
         return sql_fail(row->sql, KILN_INVALID, "cannot INSERT into generated column \"%s\"",
                         column->name);
@@ -293,9 +275,11 @@ column_insert(struct sql_row *row, int number)
         if (is_null) /* a BEFORE trigger may add rows first */
             return sql_triggers_exist(row, SQL_BEFORE) ? KILN_OK : sql_key_choose(row);
     }
-    if (!is_null || column->default_text == NULL || sql_row_names(row, number))
+    bool omitted = is_null && column->default_text != NULL;
+    if (omitted)
+        SQL_TRY(sql_row_omits(row, number, &omitted));
+    if (!omitted)
         return value_set(row, column, value, !column->hidden);
-    SQL_TRY(sql_foreign_returning_check(row, column));
     rc = sql_default_set(row, column);
 out:
     return rc;

@@ -107,6 +107,8 @@ listing_connect(sqlite3 *sqlite, void *session, int argc, const char *const *arg
     if (vtab == NULL)
         return code != SQLITE_OK ? code : SQLITE_NOMEM;
     vtab->own.sql = session;
+    if (vtab->own.sql->owns_sqlite) /* as in sql_vtab_new */
+        sqlite3_vtab_config(sqlite, SQLITE_VTAB_INNOCUOUS);
     vtab->own.sql->references++;
     vtab->listing = listing;
     vtab->anchors = strcmp(argv[2], "kiln$anchor") == 0;

@@ -37,6 +37,9 @@ rules_free(struct sql_rules *rules)
     sql_references_free(rules);
     sql_routines_free(rules->triggers);
     sqlite3_finalize(rules->check);
+    for (uint32_t i = 0; rules->defaults != NULL && i < rules->table->column_count; i++)
+        sqlite3_finalize(rules->defaults[i]);
+    sqlite3_free((void *)rules->defaults);
     while (rules->computed_count > 0)
         sqlite3_finalize(rules->computed[--rules->computed_count].statement);
     sqlite3_free(rules->computed);
@@ -51,6 +54,7 @@ sql_rules_drop(kiln_sql *sql)
 {
     struct sql_writing *writing = sql->writing;
 
+    SQL_ASSERT(sql->depth == 0); /* a row uses the rules of its table */
     sql->generation++;
     if (writing == NULL)
         return;
@@ -215,14 +219,30 @@ expression_append(const struct sql_table *table, struct sql_span expression, sql
     sqlite3_str_appendf(text, "%.*s\n)", SQL_SPAN(expression));
 }
 
-static kiln_status
-select_finish(struct sql_table *table, sqlite3_str *text, sqlite3_stmt **statement_out)
+/* Does it call a function that treats a JSON argument unlike a text? */
+static bool
+passes_json(const char *text)
 {
+    static const char *const functions[] = {"json_array", "json_insert", "json_object",
+                                            "json_quote", "json_set",    "json_replace",
+                                            "subtype",    NULL};
+
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
+        if (sql_token_among(at, functions) || sqlite3_strnicmp(at.text, "jsonb_", 6) == 0)
+            return true;
+    return false;
+}
+
+static kiln_status
+select_finish(struct sql_rules *rules, sqlite3_str *text, sqlite3_stmt **statement_out)
+{
+    struct sql_table *table = rules->table;
     char row[SQL_ROW_NAME_BYTES];
     kiln_status rc = sql_one_row_register(table);
 
     sqlite3_str_appendf(text, " FROM %s AS \"%w\"", sql_row_name(table, row), table->name);
     char *query = sqlite3_str_finish(text);
+    rules->has_json |= query != NULL && passes_json(query);
     if (rc == KILN_OK)
         return sql_prepare_owned(table->sql, query, statement_out);
     sqlite3_free(query);
@@ -246,7 +266,12 @@ check_load(struct sql_rules *rules)
         sqlite3_str_appendf(text, " THEN %u", i);
     }
     sqlite3_str_appendall(text, " END");
-    return select_finish(table, text, &rules->check);
+    if (!sql_trusts_schema(table->sql) && sqlite3_str_errcode(text) == SQLITE_OK &&
+        sql_stored_calls_check(table->sql, sqlite3_str_value(text)) != KILN_OK) {
+        sqlite3_free(sqlite3_str_finish(text));
+        return table->sql->status;
+    }
+    return select_finish(rules, text, &rules->check);
 }
 
 static bool
@@ -298,7 +323,7 @@ computed_load(struct sql_rules *rules)
             computed->column = (int)i;
             sqlite3_str_appendall(text, "SELECT ");
             expression_append(table, (struct sql_span){expression, strchr(expression, 0)}, text);
-            SQL_TRY(select_finish(table, text, &computed->statement));
+            SQL_TRY(select_finish(rules, text, &computed->statement));
         }
         if (rules->computed_count == before)
             return sql_fail(table->sql, KILN_INVALID, "generated column loop in %s", table->name);
@@ -319,6 +344,8 @@ triggers_load(struct sql_rules *rules)
         if (object->type != SQL_TRIGGER || sqlite3_stricmp(object->table, rules->table->name) != 0)
             continue;
         SQL_TRY(sql_routine_new(sql, object->name, object->text, &trigger));
+        rules->has_insert_trigger |= trigger->verb == SQL_INSERT;
+        rules->has_json |= trigger->has_json;
         trigger->next = rules->triggers;
         rules->triggers = trigger;
     }
@@ -376,6 +403,67 @@ sql_row_violates(struct sql_row *row, int action)
     return sql->status;
 }
 
+/* As in SQLite, a name alone is a text. */
+void
+sql_default_append(const struct sql_column *column, sqlite3_str *text)
+{
+    static const char *const values[] = {
+        "NULL", "TRUE", "FALSE", "CURRENT_TIME", "CURRENT_DATE", "CURRENT_TIMESTAMP", NULL};
+    const char *given = column->default_text != NULL ? column->default_text : "NULL";
+    struct sql_token first = sql_token_at(given);
+
+    if (sql_token_after(first).kind == SQL_END && first.kind != SQL_OTHER &&
+        strchr("'0123456789", first.text[0]) == NULL && !sql_token_among(first, values))
+        sql_literal_append(text, first);
+    else
+        sqlite3_str_appendf(text, "(%s\n)", given);
+}
+
+static kiln_status
+default_load(struct sql_rules *rules, const struct sql_column *column)
+{
+    struct sql_table *table = rules->table;
+    kiln_status rc = sql_stored_calls_check(table->sql, column->default_text);
+
+    if (rc != KILN_OK)
+        return rc;
+    if (rules->defaults == NULL)
+        rules->defaults = (sqlite3_stmt **)sql_alloc(table->column_count * sizeof(void *));
+    if (rules->defaults == NULL)
+        return sql_no_memory(table->sql);
+    sqlite3_str *text = sqlite3_str_new(NULL);
+    sqlite3_str_appendall(text, "SELECT ");
+    sql_default_append(column, text);
+    return sql_prepare_owned(table->sql, sqlite3_str_finish(text),
+                             &rules->defaults[column - table->columns]);
+}
+
+/* It runs on the session's connection, whose functions, counters and pragmas it may use. */
+kiln_status
+sql_default_set(struct sql_row *row, const struct sql_column *column)
+{
+    struct sql_rules *rules = row->rules;
+    ptrdiff_t number = column - row->table->columns;
+    kiln_sql *sql = row->sql;
+
+    SQL_ASSERT(column->default_text != NULL && rules->table == row->table);
+    kiln_status rc = sql_foreign_returning_check(row, column->name);
+    if (rc == KILN_OK && (rules->defaults == NULL || rules->defaults[number] == NULL))
+        rc = default_load(rules, column);
+    if (rc != KILN_OK)
+        return rc;
+    sqlite3_stmt *statement = rules->defaults[number];
+    if (sqlite3_stmt_busy(statement))
+        return sql_fail(sql, KILN_INVALID, "the DEFAULT of %s.%s writes to its own table",
+                        row->table->name, column->name);
+    rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(statement));
+    if (rc == KILN_OK)
+        rc = sql_column_supply(row, column, sqlite3_column_value(statement, 0));
+    sqlite3_reset(statement);
+    return rc;
+}
+
+/* A stored value that depends on the time would soon differ from its expression. */
 kiln_status
 sql_row_compute(struct sql_row *row)
 {
@@ -383,10 +471,17 @@ sql_row_compute(struct sql_row *row)
 
     for (uint32_t i = 0; i < row->rules->computed_count && rc == KILN_OK; i++) {
         const struct sql_computed *computed = &row->rules->computed[i];
-        rc = sql_one_row_step(row->sql, computed->statement, row->record, row->id);
+        const struct sql_column *column = &row->table->columns[computed->column];
+        uint64_t readings = sql_clock_readings();
+        /* A virtual column or a key must be what a query would compute from the stored row. */
+        rc = sql_one_row_step(row->sql, computed->statement, row->record, row->id,
+                              column->is_stored ? row : NULL);
+        if (rc == KILN_OK && sql_clock_readings() != readings)
+            rc =
+                sql_fail(row->sql, KILN_INVALID, "non-deterministic use of 'now' in %s of table %s",
+                         column->hidden ? "an index" : "a generated column", row->table->name);
         if (rc == KILN_OK)
-            rc = sql_column_set(row, &row->table->columns[computed->column],
-                                sqlite3_column_value(computed->statement, 0));
+            rc = sql_column_supply(row, column, sqlite3_column_value(computed->statement, 0));
         sqlite3_reset(computed->statement);
     }
     return rc;
@@ -431,7 +526,7 @@ check_apply(struct sql_row *row)
 {
     kiln_sql *sql = row->sql;
     sqlite3_stmt *check = row->rules->check;
-    kiln_status rc = sql_one_row_step(sql, check, row->record, row->id);
+    kiln_status rc = sql_one_row_step(sql, check, row->record, row->id, row);
     bool holds = rc != KILN_OK || sqlite3_column_type(check, 0) == SQLITE_NULL;
     uint32_t number = holds ? 0 : (uint32_t)sqlite3_column_int(check, 0);
     char name[SQL_NAME_BYTES];

@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/sql_run.c -- runs a compiled INSERT, UPDATE or DELETE to its end. */
-#include <assert.h>
-
 #include "sql/sql_write_internal.h"
 
 bool
@@ -87,7 +85,7 @@ sql_write_run(struct sql_write *write, int mode)
     struct sql_writing *writing = sql->writing;
     kiln_status rc;
 
-    assert(write->generation == sql->generation);
+    SQL_ASSERT(write->generation == sql->generation);
     write->mode = write->verb == SQL_DELETE ? 0 : mode != 0 ? mode : write->conflict;
     write->row_writes = writing->row_writes;
     write->changes = 0;

@@ -3,8 +3,7 @@
  * sql/sql_shadow.c -- private SQLite databases that interpret definitions.
  *
  * A *shadow* is an in-memory database with empty native copies of some tables.  DDL runs there
- * first, and pragmas then reveal what it meant.  A shadow also evaluates DEFAULT, which SQLite
- * ignores for virtual tables.
+ * first, and pragmas then reveal what it meant.
  */
 #include "sql/sql_internal.h"
 #include "sql/sql_rank.h"
@@ -96,7 +95,7 @@ stub_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 {
     (void)argc;
     (void)argv;
-    sqlite3_result_error(context, "a DEFAULT cannot call a function of the program", -1);
+    sqlite3_result_error(context, "a function of the program cannot be called here", -1);
 }
 
 /* Declares the program's functions that a text names.  They run on the session's connection. */
@@ -245,6 +244,7 @@ enum {
     INFO_GENERATED,
     INFO_PRIMARY
 };
+enum { GENERATED_STORED = 3 }; /* in the column `hidden` of table_xinfo */
 
 static const char *
 text_at(sqlite3_stmt *row, int column)
@@ -278,6 +278,7 @@ column_describe(sqlite3 *shadow, sqlite3_stmt *row, struct sql_table *table)
         if (column->expression == NULL)
             SQL_TRY(sql_no_memory(sql));
     }
+    column->is_stored = sqlite3_column_int(row, INFO_GENERATED) == GENERATED_STORED;
     column->primary = (uint32_t)sqlite3_column_int(row, INFO_PRIMARY);
     column->not_null = sqlite3_column_int(row, INFO_NOT_NULL) != 0;
     if (sqlite3_column_type(row, INFO_DEFAULT) != SQLITE_NULL)
@@ -349,43 +350,5 @@ sql_shadow_describe(sqlite3 *shadow, struct sql_table *table)
 out:
     sqlite3_finalize(columns);
     sqlite3_finalize(tables);
-    return rc;
-}
-
-/* ---- DEFAULT --------------------------------------------------------------------------------- */
-
-/* Takes over `text`, which is from sqlite3_mprintf. */
-static kiln_status
-rule_prepare(struct sql_table *table, char *text, sqlite3_stmt **statement_out)
-{
-    kiln_sql *sql = table->sql;
-    kiln_status rc = text != NULL ? KILN_OK : sql_no_memory(sql);
-
-    if (rc == KILN_OK && table->shadow == NULL)
-        rc = sql_shadow_open(sql, &table->shadow);
-    if (rc == KILN_OK)
-        rc = sql_shadow_ask(sql, table->shadow, text, NULL, statement_out);
-    sqlite3_free(text);
-    return rc;
-}
-
-kiln_status
-sql_default_value(struct sql_table *table, struct sql_column *column, sqlite3_value **value_out)
-{
-    kiln_status rc = KILN_OK;
-
-    if (column->default_value == NULL) {
-        const char *text = column->default_text;
-        rc = rule_prepare(table, sqlite3_mprintf("SELECT (%s\n)", text), &column->default_value);
-        char word[SQL_NAME_BYTES];
-        if (rc == KILN_INVALID && sql_token_at(text).size == strlen(text) &&
-            sql_token_name(sql_token_at(text), word)) /* DEFAULT word */
-            rc = rule_prepare(table, sqlite3_mprintf("SELECT %Q", word), &column->default_value);
-    }
-    if (rc != KILN_OK)
-        return rc;
-    sqlite3_reset(column->default_value);
-    rc = sql_sqlite(table->sql, table->shadow, sqlite3_step(column->default_value));
-    *value_out = sqlite3_column_value(column->default_value, 0);
     return rc;
 }

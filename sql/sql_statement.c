@@ -94,7 +94,7 @@ kind_of(const char *text)
 {
     struct sql_token first = sql_token_at(text);
 
-    if (sql_token_defines(first))
+    if (sql_token_defines(first) || sql_is_reindex_or_analyze(text))
         return DDL;
     if (sql_token_is(first, "BEGIN"))
         return sql_has_keyword(text, "IMMEDIATE") || sql_has_keyword(text, "EXCLUSIVE")
@@ -134,7 +134,7 @@ out:
     return rc;
 }
 
-/* No single part of the statement has all the names. */
+/* For a statement of several parts, or one that SQLite has not compiled yet. */
 static kiln_status
 names_keep(kiln_sql_statement *statement)
 {
@@ -145,6 +145,8 @@ names_keep(kiln_sql_statement *statement)
     statement->names = sql_alloc(count * (sizeof(char *) + 1) + strlen(statement->text));
     if (rc != KILN_OK || statement->names == NULL)
         SQL_TRY(sql_no_memory(statement->sql));
+    if (statement->kind == DDL)
+        statement->parameter_count = (uint32_t)count;
     char *at = (char *)(statement->names + count);
     for (size_t i = 0; i < count; at += names[i++].size + 1)
         statement->names[i] = names[i].size > 0 ? memcpy(at, names[i].text, names[i].size) : NULL;
@@ -185,6 +187,10 @@ statement_compile(kiln_sql_statement *statement)
     statement->changes_rows = statement->kind == PLAIN &&
                               !sqlite3_stmt_readonly(statement->compiled) &&
                               !sqlite3_stmt_isexplain(statement->compiled);
+    /* The rules were checked under the previous setting. */
+    if (sql_token_is(sql_token_at(statement->text), "PRAGMA") &&
+        sql_mentions(statement->text, "trusted_schema"))
+        sql->stamp_known = false;
     sql->has_attached |= sql_token_is(sql_token_at(statement->text), "ATTACH");
     sql->has_native_names |= sql->has_attached;
     sql->has_native_names |= sql_token_is(sql_token_at(statement->text), "ANALYZE");
@@ -253,6 +259,8 @@ kiln_sql_prepare(kiln_sql *sql, const char *text, size_t text_size, size_t *used
                                  sql_token_is(sql_token_at(statement->text), "RELEASE");
     if (statement->kind != DDL && !sets)
         SQL_TRY(statement_compile(statement));
+    if (statement->kind == DDL)
+        SQL_TRY(names_keep(statement));
     statement->bound = statement->parameter_count == 0;
     *statement_out = statement;
     statement = NULL;
@@ -378,7 +386,7 @@ kiln_sql_start(kiln_sql_statement *statement, const kiln_datum *values, uint32_t
     SQL_TRY(kiln_sql_reset(statement));
     statement->bound = false;
     sql_arena_reset(arena);
-    bool keeps = statement->direct != NULL || statement->write != NULL;
+    bool keeps = statement->direct != NULL || statement->write != NULL || statement->kind == DDL;
     if (keeps) {
         statement->arguments = sql_arena_take(arena, value_count * sizeof(*values));
         if (statement->arguments == NULL)
@@ -393,7 +401,7 @@ kiln_sql_start(kiln_sql_statement *statement, const kiln_datum *values, uint32_t
             SQL_TRY(sql_no_memory(sql));
         if (keeps)
             statement->arguments[i] = value;
-        if (statement->write != NULL)
+        if (statement->write != NULL || statement->kind == DDL)
             continue;
         int code = sql_bind(statement->compiled, (int)i + 1, &value, SQLITE_STATIC);
         if (code != SQLITE_OK)
@@ -480,7 +488,10 @@ ddl_step(kiln_sql_statement *statement)
 
     if (untrusted)
         kiln_interrupt_set(ddl_interrupted, sql);
-    kiln_status rc = sql_ddl(sql, statement->text);
+    kiln_status rc =
+        sql_is_reindex_or_analyze(statement->text)
+            ? sql_reindex_or_analyze(sql, statement->text)
+            : sql_ddl(sql, statement->text, statement->arguments, statement->parameter_count);
     if (untrusted)
         kiln_interrupt_set(NULL, NULL);
     if (rc == KILN_CANCELED && sql_poll(sql, 0, 0) == KILN_TIMEOUT)
@@ -597,9 +608,8 @@ direct_renew(kiln_sql_statement *statement)
         sql_direct_new(statement->sql, statement->text, kiln_sql_column_count(statement));
 }
 
-/* KILN_OK: there is a row. */
 static kiln_status
-row_next(kiln_sql_statement *statement)
+row_step(kiln_sql_statement *statement)
 {
     kiln_sql *sql = statement->sql;
     bool first = statement->state == READY, joined = sql->joined;
@@ -650,6 +660,21 @@ out:
     if (rc == KILN_NOTFOUND) /* something that the statement needs has been dropped */
         return KILN_INVALID;
     return rc == KILN_OK ? KILN_NOTFOUND : rc;
+}
+
+/* KILN_OK: there is a row.  Only a write has nested statements, which need its clock. */
+static kiln_status
+row_next(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+
+    if (statement->write == NULL && statement->kind == PLAIN && sql->pinned_time == 0)
+        return row_step(statement);
+    struct sql_clock clock = {.time = sql->pinned_time};
+    sql_clock_enter(&clock);
+    kiln_status rc = row_step(statement);
+    sql_clock_leave(&clock);
+    return rc;
 }
 
 static void

@@ -298,6 +298,8 @@ sql_table_load_from(struct sql_table *table, const struct sql_survey *survey)
         table->inferred |= table->columns[i].type == KILN_GROUP;
     if (table->inferred)
         SQL_TRY(sql_infer(table, survey));
+    if (table->inferred && table->declaration != NULL)
+        SQL_TRY(sql_members_resolve(table));
     table->inferred &= survey == NULL;
     if (table->declaration != NULL) {
         SQL_TRY(sql_indexes_visit(sql, table, sql_index_columns_add, table));

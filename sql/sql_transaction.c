@@ -10,8 +10,6 @@
  * savepoint flushes buffered records, so it is set only when a write follows.  It then *covers* all
  * levels that have been opened since the previous write.
  */
-#include <assert.h>
-
 #include "sql/sql_internal.h"
 
 static kiln_sql *
@@ -23,10 +21,18 @@ session_of(sqlite3_vtab *vtab)
 static void
 txn_set(kiln_sql *sql, kiln_txn *txn, bool writes)
 {
+    SQL_ASSERT(!sql->external && (txn != NULL || !writes));
     sql->txn = txn;
     sql->writes = writes;
     sql->pinned = false;
     sql->epoch++;
+}
+
+/* The changes are still there, but nothing may see or commit them. */
+static kiln_status
+doomed_fail(kiln_sql *sql)
+{
+    return sql_fail(sql, KILN_STATE, "an earlier error has rolled the transaction back");
 }
 
 kiln_status
@@ -167,6 +173,8 @@ sql_cursor_begin(sqlite3_vtab *vtab)
 
     if (sql->needs_temp_in_memory && sql->cursor_count == 0 && sql_temp_store_check(sql) != KILN_OK)
         return sql_report(vtab, sql->status);
+    if (sql->doomed && !sql->owns_sqlite)
+        return sql_report(vtab, doomed_fail(sql));
     /* The join fails on a read-only connection, where each statement then has its own snapshot. */
     if (inside && !sql->joined)
         (void)sql_join(sql);
@@ -185,6 +193,7 @@ sql_cursor_begin(sqlite3_vtab *vtab)
 void
 sql_cursor_end(kiln_sql *sql)
 {
+    SQL_ASSERT(sql->cursor_count > 0);
     if (--sql->cursor_count > 0)
         return;
     sql->statement_epoch++;
@@ -202,6 +211,8 @@ sql_before_write(kiln_sql *sql)
 
     if (!sql->writes && !sql->external)
         return sql_fail(sql, KILN_STATE, "the transaction has already ended");
+    if (sql->doomed && !sql->owns_sqlite)
+        return doomed_fail(sql);
     /* The failure of a nested or guarded statement is undone with the row or statement around
      * it. */
     if (sql->levels_covered >= sql->level_count || sql->depth > 0 || sql->guarded)
@@ -220,7 +231,7 @@ sql_guard_begin(kiln_sql *sql)
 {
     kiln_status rc = sql_sequence_save(sql);
 
-    assert(!sql->guarded);
+    SQL_ASSERT(!sql->guarded);
     if (rc == KILN_OK)
         rc = sql_kiln(sql, kiln_savepoint(sql->txn));
     sql->guarded = rc == KILN_OK;
@@ -262,7 +273,7 @@ static void
 levels_rollback(kiln_sql *sql, uint32_t level)
 {
     while (sql->mark_count > 0 && sql->levels_covered > level) {
-        assert(!sql->guarded);
+        SQL_ASSERT(!sql->guarded);
         savepoint_rollback(sql);
         sql->levels_covered = sql->marks[--sql->mark_count];
     }
@@ -282,6 +293,7 @@ sql_vtab_savepoint(sqlite3_vtab *vtab, int savepoint)
 {
     kiln_sql *sql = session_of(vtab);
 
+    sql_foreign_open(sql);
     if (sql->level_count < (uint32_t)savepoint + 2)
         sql->level_count = (uint32_t)savepoint + 2;
     return SQLITE_OK;
@@ -290,6 +302,7 @@ sql_vtab_savepoint(sqlite3_vtab *vtab, int savepoint)
 int
 sql_vtab_release(sqlite3_vtab *vtab, int savepoint)
 {
+    sql_foreign_close(session_of(vtab));
     levels_release(session_of(vtab), (uint32_t)(savepoint + 1));
     return SQLITE_OK;
 }
@@ -297,6 +310,7 @@ sql_vtab_release(sqlite3_vtab *vtab, int savepoint)
 int
 sql_vtab_rollback_to(sqlite3_vtab *vtab, int savepoint)
 {
+    sql_foreign_close(session_of(vtab));
     levels_rollback(session_of(vtab), (uint32_t)(savepoint + 1));
     tables_restore(session_of(vtab));
     return SQLITE_OK;
@@ -324,6 +338,8 @@ begin(sqlite3_vtab *vtab, bool writes)
             return code;
         }
     }
+    if (sqlite3_get_autocommit(sql->sqlite))
+        sql_foreign_open(sql);
     if (!sql->joined) {
         bool autocommit = sqlite3_get_autocommit(sql->sqlite);
         sql->joined = true;
@@ -353,15 +369,16 @@ sql_vtab_sync(sqlite3_vtab *vtab)
 {
     kiln_sql *sql = session_of(vtab);
 
+    sql_foreign_close(sql);
     if (sql->doomed)
-        return sql_report(
-            vtab, sql_fail(sql, KILN_STATE, "an earlier error has rolled the transaction back"));
+        return sql_report(vtab, doomed_fail(sql));
     kiln_status rc = sql_doubts_settle(sql, true);
     if (rc == KILN_OK)
         rc = sql_sequence_save(sql);
     if (rc != KILN_OK)
         return sql_report(vtab, rc);
     levels_release(sql, 0);
+    SQL_ASSERT(sql->mark_count == 0);
     if (!sql->writes)
         return SQLITE_OK;
     rc = sql_kiln(sql, kiln_txn_commit(sql->txn));
@@ -373,6 +390,7 @@ sql_vtab_sync(sqlite3_vtab *vtab)
 static int
 transaction_end(kiln_sql *sql, bool keeps_doubts)
 {
+    sql_foreign_close(sql);
     sql->joined = sql->pinned = sql->no_base = sql->defined = sql->doomed = false;
     sql->level_count = sql->levels_covered = sql->mark_count = 0;
     sql_doubts_forget(sql, !keeps_doubts);

@@ -15,6 +15,7 @@ struct use {
     bool is_subtype; /* the parameter is not the value, but its subtype */
     struct sql_token name;
     int column;
+    char *collation; /* NULL: BINARY */
 };
 
 struct sql_program {
@@ -84,6 +85,8 @@ program_free(struct sql_program *program)
     sql_arena_free(&program->arena);
     sqlite3_free((void *)program->steps);
     sqlite3_free(program->arguments);
+    for (uint32_t i = 0; i < program->use_count; i++)
+        sqlite3_free(program->uses[i].collation);
     sqlite3_free(program->uses);
     sqlite3_free(program);
 }
@@ -110,12 +113,21 @@ struct compiler {
     const struct sql_routine *routine;
     const struct sql_table *table; /* NULL: a view */
     struct sql_program *program;
+    const char *view; /* NULL: a table, or only the uses are wanted */
 };
 
-static bool
-is_row_name(struct sql_token at)
+static kiln_status
+collation_find(const struct compiler *compiler, struct use *use)
 {
-    return at.text[0] != '\'' && (sql_token_names(at, "OLD") || sql_token_names(at, "NEW"));
+    const struct sql_table *table = compiler->table;
+
+    if (compiler->view != NULL && !sql_token_names_rowid(use->name))
+        return sql_view_collation(compiler->sql, compiler->view, use->name, &use->collation);
+    if (table == NULL || use->column == ROWID || use->is_subtype)
+        return KILN_OK;
+    const struct sql_column *column = &table->columns[use->column];
+    const char *name = sql_column_is_instant(column) ? SQL_TIME_COLLATION : column->collation;
+    return name != NULL ? sql_copy(compiler->sql, name, &use->collation) : KILN_OK;
 }
 
 static kiln_status
@@ -151,170 +163,131 @@ use_add(const struct compiler *compiler, struct use use, uint32_t *number_out)
     SQL_TRY(use_resolve(compiler, &use));
     SQL_TRY(sql_grow(compiler->sql, (void *)&program->uses, sizeof(use), program->use_count,
                      &program->use_capacity));
+    SQL_TRY(collation_find(compiler, &use));
     program->uses[program->use_count++] = use;
 out:
     return rc;
 }
 
-/* Would a column on the left of a comparison decide the collation? */
 static bool
-follows_column(const struct sql_token before[4])
+is_use(const struct sql_operands *list, uint32_t at)
 {
-    size_t at = 0;
-
-    while (at < 2 && before[at].size > 0 &&
-           (strchr("=<>!", before[at].text[0]) != NULL || sql_token_is(before[at], "IS") ||
-            (at == 0 && sql_token_is(before[0], "NOT") && sql_token_is(before[1], "IS"))))
-        at++;
-    if (at == 0 || before[at].size == 0 || before[at].text[0] == '\'' ||
-        sql_token_is(before[at], "END"))
-        return false;
-    return before[at].kind == SQL_QUOTED ||
-           (before[at].kind == SQL_WORD && (before[at].text[0] < '0' || before[at].text[0] > '9'));
+    return sql_token_names_row(list->items[at].token) && list->items[at + 1].token.text[0] == '.';
 }
 
-/* Has the operand that follows a comparison a COLLATE of its own? */
+/* Only texts have a collation. */
 static bool
-operand_collates(struct sql_token at)
-{
-    static const char *const ends[] = {"AND",  "OR",    "THEN",  "WHEN",  "ELSE",  "END", "BEGIN",
-                                       "FROM", "WHERE", "ORDER", "GROUP", "LIMIT", NULL};
-    struct sql_token end = at;
-
-    while (end.kind != SQL_END && strchr(",);", end.text[0]) == NULL && !sql_token_among(end, ends))
-        end = sql_token_skip(end);
-    while (at.text < end.text && !sql_token_is(at, "COLLATE"))
-        at = sql_token_after(at);
-    return at.text < end.text;
-}
-
-/* A column's collation is implicit, and that of a parameter can only be explicit.  So it is added
- * where it decides: on a whole operand of a comparison, unless the other operand has precedence. */
-static bool
-needs_collation(const struct sql_column *column, const struct sql_token before[4],
-                struct sql_token next)
-{
-    static const char *const functions[] = {"min", "max", "nullif", NULL};
-
-    if ((column->type != KILN_TEXT && column->type != KILN_ANY) || sql_token_binds(next) ||
-        sql_token_binds(before[0]))
-        return false;
-    if (sql_token_compares(next) && !sql_token_is(before[0], "THEN"))
-        return !operand_collates(sql_token_after(next));
-    if (column->collation == NULL)
-        return false;
-    if (sql_token_is(before[0], "(") && sql_token_among(before[1], functions))
-        return true;
-    return sql_token_compares(before[0]) && !follows_column(before);
-}
-
-/* As in SQLite, only a rowid has an affinity.  `next` is the token after the use. */
-static void
-use_append(const struct compiler *compiler, uint32_t number, const struct sql_token before[4],
-           struct sql_token next, sqlite3_str *text)
+may_be_text(const struct compiler *compiler, const struct use *use)
 {
     const struct sql_table *table = compiler->table;
-    int at = compiler->program->uses[number - 1].column;
-    const struct sql_column *column = table != NULL && at != ROWID ? &table->columns[at] : NULL;
 
-    if (table != NULL && (column == NULL || column->alias || at == table->key_column))
-        sqlite3_str_appendf(text, "CAST(?%u AS INTEGER)", number);
-    else if (column != NULL && needs_collation(column, before, next))
-        sqlite3_str_appendf(text, "(?%u COLLATE \"%w\")", number,
-                            column->collation != NULL ? column->collation : "BINARY");
-    else
-        sqlite3_str_appendf(text, "?%u ", number);
+    if (table == NULL || use->column == ROWID)
+        return compiler->view != NULL;
+    const struct sql_column *column = &table->columns[use->column];
+    return column->type == KILN_TEXT || column->type == KILN_ANY || use->collation != NULL;
 }
 
-/* `at` is OLD or NEW.  A new value that comes from a JSON function stays JSON as an argument. */
+/* Numbers each OLD.x and NEW.x, and decides on its collation. */
 static kiln_status
-use_translate(const struct compiler *compiler, struct sql_token at,
-              const struct sql_token before[4], sqlite3_str *text)
+uses_find(const struct compiler *compiler, struct sql_span span, struct sql_operands *list)
 {
-    struct use use = {.old = sql_token_names(at, "OLD"),
-                      .name = sql_token_after(sql_token_after(at))};
-    struct sql_token next = sql_token_after(use.name);
-    uint32_t number, subtype;
-    kiln_status rc;
+    bool checked[2] = {false, false};
+    kiln_status rc = KILN_OK;
 
-    SQL_TRY(use_add(compiler, use, &number));
-    use.is_subtype = compiler->routine->has_json && compiler->table != NULL && !use.old &&
-                     compiler->program->uses[number - 1].column != ROWID &&
-                     (sql_token_is(before[0], "(") || sql_token_is(before[0], ",")) &&
-                     (next.text[0] == ')' || next.text[0] == ',');
-    if (use.is_subtype) {
-        SQL_TRY(use_add(compiler, use, &subtype));
-        sqlite3_str_appendf(text, "kiln$typed(?%u, ", subtype);
+    for (uint32_t at = 1; at + SQL_OPERANDS_PADDING + 2 < list->count; at++) {
+        struct sql_operand *item = &list->items[at];
+        if (!is_use(list, at))
+            continue;
+        bool old = sql_token_names(item->token, "OLD");
+        if (!checked[old] && sql_names_source(span, old ? "OLD" : "NEW"))
+            return sql_fail(compiler->sql, KILN_INVALID,
+                            "a table in a trigger cannot be called OLD or NEW");
+        checked[old] = true;
+        SQL_TRY(use_add(compiler, (struct use){.old = old, .name = item[2].token}, &item->use));
+        const struct use *use = &compiler->program->uses[item->use - 1];
+        item->collates =
+            may_be_text(compiler, use) && sql_operand_collates(list, at, use->collation == NULL);
+        at += 2;
     }
-    use_append(compiler, number, before, next, text);
-    sqlite3_str_appendall(text, use.is_subtype ? ")" : "");
+    if (list->is_refused)
+        rc = sql_fail(compiler->sql, KILN_INVALID,
+                      "a trigger cannot compare a text of OLD or NEW inside a function or CASE "
+                      "together with count(), random() or a window; add COLLATE after it");
 out:
     return rc;
 }
 
-static bool
-is_relation(kiln_sql *sql, struct sql_token at)
+/* As in SQLite, only a rowid has an affinity.  A new value from a JSON function stays JSON. */
+static kiln_status
+use_append(const struct compiler *compiler, const struct sql_operands *list, uint32_t at,
+           sqlite3_str *text)
 {
-    char name[SQL_NAME_BYTES];
+    const struct sql_table *table = compiler->table;
+    const struct sql_operand *item = &list->items[at];
+    struct use use = compiler->program->uses[item->use - 1];
+    bool is_rowid = table != NULL && (use.column == ROWID || use.column == table->key_column ||
+                                      table->columns[use.column].alias);
+    bool typed = compiler->routine->has_json && !use.old && !is_rowid && !item->collates &&
+                 item->parent != 0 && strchr("=<>", item[-1].token.text[0]) == NULL;
+    uint32_t subtype;
+    kiln_status rc = KILN_OK;
 
-    return at.size > 0 && sql_token_name(at, name) &&
-           (sql_table_find(sql, name) != NULL || sql_object_find(sql, SQL_VIEW, name) != NULL);
+    if (typed) {
+        SQL_TRY(use_add(compiler, (struct use){.is_subtype = true, .name = use.name}, &subtype));
+        sqlite3_str_appendf(text, "kiln$typed(?%u, ?%u)", subtype, item->use);
+    } else if (item->collates) {
+        sqlite3_str_appendf(text, "(?%u COLLATE \"%w\")", item->use,
+                            use.collation != NULL ? use.collation : "BINARY");
+    } else {
+        sqlite3_str_appendf(text, is_rowid ? "CAST(?%u AS INTEGER)" : "?%u ", item->use);
+    }
+    if (sql_operand_names_column(list, at))
+        sqlite3_str_appendf(text, " AS %.*s ", (int)use.name.size, use.name.text);
+out:
+    return rc;
 }
 
-/* Does OLD or NEW, without a column, name a table or subquery that would hide the row? */
-static bool
-hides_row(kiln_sql *sql, struct sql_token at, const struct sql_token before[4])
+/* Returns the last token that it has used.  As in SQLite, a name as the message is a text. */
+static uint32_t
+raise_append(const struct sql_operands *list, uint32_t at, sqlite3_str *text)
 {
-    struct sql_token source = sql_token_is(before[0], "AS") ? before[1] : before[0];
+    const struct sql_operand *item = &list->items[at];
 
-    return sql_token_is(before[0], "FROM") || sql_token_is(before[0], "JOIN") ||
-           sql_token_is(source, ")") || is_relation(sql, source) ||
-           (is_relation(sql, at) && !sql_token_is(before[0], "INTO"));
-}
-
-static bool
-qualifies(struct sql_span span, struct sql_token name)
-{
-    const char *word = sql_token_names(name, "OLD") ? "OLD" : "NEW";
-
-    for (struct sql_token at = sql_token_at(span.text); at.text < span.end;
-         at = sql_token_after(at))
-        if (sql_token_names(at, word) && sql_token_after(at).text[0] == '.')
-            return true;
-    return false;
+    sqlite3_str_appendf(text, "kiln$raise(%d", sql_conflict_of(item[2].token));
+    if (item[1].partner != at + 5 || item[4].token.kind == SQL_OTHER)
+        return at + 2;
+    sqlite3_str_appendall(text, ", ");
+    sql_literal_append(text, item[4].token);
+    return at + 4;
 }
 
 static kiln_status
 span_translate(const struct compiler *compiler, struct sql_span span, sqlite3_str *text)
 {
-    const struct sql_span whole = span;
-    struct sql_token before[4] = {0};
-    kiln_status rc = KILN_OK;
+    struct sql_operands list = {0};
+    kiln_status rc;
 
-    for (struct sql_token at = sql_token_at(span.text); at.text < span.end;
-         at = sql_token_after(at)) {
-        struct sql_token next = sql_token_after(at), last = sql_token_after(next);
-        bool uses = is_row_name(at) && next.text[0] == '.';
-
-        if (is_row_name(at) && !uses && hides_row(compiler->sql, at, before) &&
-            qualifies(whole, at))
-            return sql_fail(compiler->sql, KILN_INVALID,
-                            "a table in a trigger cannot be called OLD or NEW");
-        if (uses || (sql_token_is(at, "RAISE") && next.text[0] == '(')) {
-            sqlite3_str_append(text, span.text, (int)(at.text - span.text));
-            if (uses) {
-                SQL_TRY(use_translate(compiler, at, before, text));
-            } else {
-                sqlite3_str_appendf(text, "kiln$raise(%d", sql_conflict_of(last));
-            }
-            at = last;
-            span.text = at.text + at.size;
+    SQL_TRY(sql_operands_read(compiler->sql, span, &list));
+    SQL_TRY(uses_find(compiler, span, &list));
+    for (uint32_t at = 1; at + SQL_OPERANDS_PADDING < list.count; at++) {
+        const struct sql_operand *item = &list.items[at];
+        sqlite3_str_append(text, span.text, (int)(item->token.text - span.text));
+        sql_enclosures_begin(&list, at, text);
+        if (item->use != 0) {
+            SQL_TRY(use_append(compiler, &list, at, text));
+            at += 2;
+        } else if (sql_token_is(item->token, "RAISE") && item[1].token.text[0] == '(' &&
+                   sql_conflict_of(item[2].token) != 0) {
+            at = raise_append(&list, at, text);
+        } else {
+            sqlite3_str_append(text, item->token.text, (int)item->token.size);
         }
-        memmove(before + 1, before, 3 * sizeof(*before));
-        before[0] = at;
+        item = &list.items[at];
+        sql_enclosures_end(&list, at, text);
+        span.text = item->token.text + item->token.size;
     }
-    sqlite3_str_appendf(text, "%.*s\n", SQL_SPAN(span));
 out:
+    sqlite3_free(list.items);
     return rc;
 }
 
@@ -373,7 +346,7 @@ static kiln_status
 program_take(struct sql_routine *routine, const struct sql_row *row,
              struct sql_program **program_out)
 {
-    struct compiler compiler = {row->sql, routine, row->table, routine->programs};
+    struct compiler compiler = {row->sql, routine, row->table, routine->programs, routine->view};
 
     while (compiler.program != NULL && compiler.program->busy)
         compiler.program = compiler.program->next;
@@ -393,6 +366,39 @@ program_take(struct sql_routine *routine, const struct sql_row *row,
     return KILN_OK;
 }
 
+kiln_status
+sql_trigger_check(kiln_sql *sql, const char *name)
+{
+    struct sql_routine *routine = NULL;
+    struct sql_row row = {.sql = sql};
+    struct sql_program *program;
+    kiln_status rc;
+
+    sql->status = KILN_OK;
+    SQL_TRY(sql_refresh(sql));
+    SQL_TRY(sql_writing_begin(sql));
+    const struct sql_object *trigger = sql_object_find(sql, SQL_TRIGGER, name);
+    if (trigger == NULL)
+        SQL_TRY(sql_fail(sql, KILN_INVALID, "no such trigger: %s", name));
+    row.table = sql_table_find(sql, trigger->table);
+    if (row.table != NULL) {
+        row.table->references++;
+        SQL_TRY(sql_table_load(row.table));
+    }
+    SQL_TRY(sql_routine_new(sql, name, trigger->text, &routine));
+    routine->view = row.table == NULL ? trigger->table : NULL;
+    SQL_TRY(program_take(routine, &row, &program));
+    if (row.table == NULL && program->use_count > STUB_ARGUMENTS_MAX)
+        rc =
+            sql_fail(sql, KILN_INVALID, "a trigger on a view can use at most %d values of its rows",
+                     STUB_ARGUMENTS_MAX);
+out:
+    sql_routines_free(routine);
+    if (row.table != NULL)
+        sql_table_release(row.table);
+    return rc;
+}
+
 /* ---- running --------------------------------------------------------------------------------- */
 
 /* Before its insert, a row without a key has the rowid -1. */
@@ -403,6 +409,10 @@ argument_set(struct sql_program *program, uint32_t number, const struct sql_row 
     const struct sql_table *table = row->table;
     kiln_datum *value = &program->arguments[number];
 
+    if (table == NULL && use->is_subtype) {
+        *value = sql_integer_datum(sqlite3_value_subtype(row->values[number]));
+        return KILN_OK;
+    }
     if (table == NULL)
         return sql_datum_of_value(row->values[number], value) ? KILN_OK : sql_no_memory(row->sql);
     if (use->column == ROWID) {
@@ -460,6 +470,7 @@ sql_routine_run(struct sql_routine *routine, struct sql_row *row, int mode)
     kiln_status rc = program_take(routine, row, &program);
     if (rc != KILN_OK)
         return rc;
+    SQL_ASSERT(sql->depth > 0 && !program->busy);
     routine->running++;
     program->busy = true;
     rc = program_run(program, row, mode);
@@ -549,8 +560,13 @@ sql_trigger_stub(kiln_sql *sql, const struct sql_object *trigger, char **text_ou
     kiln_status rc;
 
     SQL_TRY(sql_routine_new(sql, trigger->name, trigger->text, &routine));
-    struct compiler compiler = {sql, routine, NULL, &program};
-    rc = span_translate(&compiler, (struct sql_span){routine->when.text, routine->body.end}, text);
+    struct compiler compiler = {sql, routine, NULL, &program, NULL};
+    rc = span_translate(&compiler, routine->when, text);
+    for (const char *at = routine->body.text; at < routine->body.end && rc == KILN_OK;) {
+        struct sql_span span = {at, sql_statement_end(at)};
+        rc = span_translate(&compiler, span, text);
+        at = span.end + 1;
+    }
     if (rc == KILN_OK && program.use_count > STUB_ARGUMENTS_MAX)
         rc =
             sql_fail(sql, KILN_INVALID, "a trigger on a view can use at most %d values of its rows",
@@ -594,6 +610,7 @@ view_trigger_run(struct sql_row *row, const char *name, uint32_t value_count)
         routine = routine->next;
     if (routine == NULL) {
         SQL_TRY(sql_routine_new(sql, object->name, object->text, &routine));
+        routine->view = object->table;
         routine->next = writing->view_triggers;
         writing->view_triggers = routine;
     }
@@ -615,10 +632,13 @@ fire_function(sqlite3_context *context, int argc, sqlite3_value **argv)
     kiln_status rc = sql_writing_begin(sql);
 
     if (rc == KILN_OK && sql->writing->halt_status == KILN_OK) {
+        uint64_t row_writes = sql->writing->row_writes;
         if ((rc = sql_row_enter(&row)) == KILN_OK)
             rc = view_trigger_run(&row, name != NULL ? name : "", (uint32_t)argc - 1);
         if (rc != KILN_OK && !sql_is_writing(sql)) {
             sql->doomed |= sql->action == SQLITE_ROLLBACK;
+            if (sql->action == SQLITE_FAIL)
+                sql_fail_abort(sql, row_writes);
             sql->action = 0;
         }
         rc = sql_row_halt(sql, sql_row_leave(&row, rc));
@@ -633,8 +653,11 @@ sql_writing_register(kiln_sql *sql)
 {
     kiln_status rc = sql_function_register(sql, "kiln$raise", -1, 0, raise_function);
 
-    rc = rc == KILN_OK ? sql_function_register(sql, "kiln$fire", -1, 0, fire_function) : rc;
+    if (rc == KILN_OK)
+        rc = sql_function_register(sql, "kiln$fire", -1, sql->owns_sqlite ? SQLITE_INNOCUOUS : 0,
+                                   fire_function);
     if (rc == KILN_OK)
         rc = sql_function_register(sql, "kiln$typed", 2, SQL_SETS_SUBTYPE, typed_function);
+    rc = rc == KILN_OK ? sql_collation_probe_register(sql) : rc;
     return rc == KILN_OK ? sql_assignments_register(sql) : rc;
 }

@@ -29,20 +29,61 @@ attempt(kiln_sql *sql, char *text)
 
 /* ---- what a stored text may name ------------------------------------------------------------- */
 
+bool
+sql_trusts_schema(const kiln_sql *sql)
+{
+    int trusts = 1;
+
+    sqlite3_db_config(sql->sqlite, SQLITE_DBCONFIG_TRUSTED_SCHEMA, -1, &trusts);
+    return trusts != 0;
+}
+
 static bool
-is_foreign(kiln_sql *sql, const char *name, bool is_call)
+is_call(struct sql_token at)
+{
+    return at.text[0] != '\'' && at.kind != SQL_OTHER && sql_token_after(at).text[0] == '(' &&
+           !(at.kind == SQL_WORD && sqlite3_keyword_check(at.text, (int)at.size));
+}
+
+/* Untrusted SQL has no functions of the program, and its authorizer refuses SQLite's unsafe ones. */
+kiln_status
+sql_stored_calls_check(kiln_sql *sql, const char *text)
+{
+    char name[SQL_NAME_BYTES];
+
+    if (sql->owns_sqlite && (sql->options.flags & KILN_SQL_UNTRUSTED) != 0)
+        return KILN_OK;
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
+        if (!is_call(at) || !sql_token_name(at, name) || sql_table_find(sql, name) != NULL ||
+            sql_object_find(sql, SQL_VIEW, name) != NULL)
+            continue;
+        char *query =
+            sqlite3_mprintf("SELECT 1 FROM pragma_function_list WHERE name = %Q COLLATE NOCASE AND "
+                            "(flags & %d OR (%d AND NOT builtin AND NOT flags & %d))",
+                            name, SQLITE_DIRECTONLY, !sql_trusts_schema(sql), SQLITE_INNOCUOUS);
+        int found = sql_ask(sql, query);
+        sqlite3_free(query);
+        if (found != 0)
+            return sql_fail(sql, KILN_INVALID,
+                            "unsafe use of %s(): a stored view, trigger or expression names it, "
+                            "and in this connection it is not a safe function",
+                            name);
+    }
+    return KILN_OK;
+}
+
+static bool
+is_foreign(kiln_sql *sql, const char *name, bool is_function)
 {
     bool own = sql_table_find(sql, name) != NULL || sql_object_find(sql, SQL_VIEW, name) != NULL;
 
-    if (!is_call && (own || !sql->owns_sqlite) && sql_name_is_native(sql, name))
+    if (!is_function && (own || !sql->owns_sqlite) && sql_name_is_native(sql, name))
         return true;
     if (own || sql->owns_sqlite || sql_name_is_reserved(name) ||
         sqlite3_strnicmp(name, "json", 4) == 0)
         return false;
-    char *text = sqlite3_mprintf(
-        "SELECT 1 FROM pragma_module_list WHERE name = %Q COLLATE NOCASE UNION ALL SELECT 1 FROM "
-        "pragma_function_list WHERE %d AND name = %Q COLLATE NOCASE AND flags & %d",
-        name, is_call, name, SQLITE_DIRECTONLY);
+    char *text =
+        sqlite3_mprintf("SELECT 1 FROM pragma_module_list WHERE name = %Q COLLATE NOCASE", name);
     bool found = sql_ask(sql, text) != 0;
     sqlite3_free(text);
     return found;
@@ -53,16 +94,18 @@ is_foreign(kiln_sql *sql, const char *name, bool is_call)
 kiln_status
 sql_stored_text_check(kiln_sql *sql, const char *text)
 {
+    struct sql_token at = sql_token_at(text), previous = at;
     char name[SQL_NAME_BYTES];
 
-    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
-        if (sql_token_name(at, name) && is_foreign(sql, name, sql_token_after(at).text[0] == '(') &&
+    for (; at.kind != SQL_END; previous = at, at = sql_token_after(at))
+        if (sql_token_name(at, name) &&
+            is_foreign(sql, name, is_call(at) && !sql_token_is(previous, "INTO")) &&
             !(at.kind == SQL_WORD && sqlite3_keyword_check(at.text, (int)at.size)))
             return sql_fail(sql, KILN_INVALID,
                             "a stored view, trigger or expression names %s, which in this "
                             "connection is not a table of kiln or a safe function",
                             name);
-    return KILN_OK;
+    return sql->owns_sqlite && sql_trusts_schema(sql) ? KILN_OK : sql_stored_calls_check(sql, text);
 }
 
 /* ---- views ----------------------------------------------------------------------------------- */
@@ -271,5 +314,72 @@ sql_views_install(kiln_sql *sql)
     sql->internal = false;
     sql->stepped = stepped;
     sql->views_known = rc == KILN_OK && (!sql->has_views || sqlite3_get_autocommit(sql->sqlite));
+    return rc;
+}
+
+/* ---- the collation of a view's column -------------------------------------------------------- */
+
+/* SQLite reveals a collation only to a virtual table whose column is compared.  So a query with
+ * this table is compiled, and never run. */
+static int
+probe_connect(sqlite3 *sqlite, void *sql, int argc, const char *const *argv,
+              sqlite3_vtab **vtab_out, char **error_out)
+{
+    (void)sqlite, (void)argc, (void)argv, (void)error_out;
+    return sql_vtab_new(sql, NULL, "CREATE TABLE x(other)", vtab_out);
+}
+
+static int
+probe_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
+{
+    struct sql_writing *writing = ((struct sql_vtab *)vtab)->sql->writing;
+
+    if (writing != NULL && info->nConstraint > 0)
+        sqlite3_snprintf(sizeof(writing->probed), writing->probed, "%s",
+                         sqlite3_vtab_collation(info, 0));
+    return SQLITE_OK;
+}
+
+static int
+probe_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **cursor_out)
+{
+    (void)vtab, (void)cursor_out;
+    return SQLITE_ERROR;
+}
+
+kiln_status
+sql_collation_probe_register(kiln_sql *sql)
+{
+    static const sqlite3_module module = {.xConnect = probe_connect,
+                                          .xBestIndex = probe_best_index,
+                                          .xDisconnect = sql_vtab_free,
+                                          .xOpen = probe_open};
+
+    return sql_module_register(sql, "kiln$probe", &module);
+}
+
+kiln_status
+sql_view_collation(kiln_sql *sql, const char *view, struct sql_token column, char **collation_out)
+{
+    char *probed = sql->writing->probed;
+    sqlite3_stmt *statement = NULL;
+    char *text = sqlite3_mprintf("SELECT 1 FROM (SELECT v.%.*s AS own FROM %s.\"%w\" v LIMIT 1) "
+                                 "CROSS JOIN kiln$probe WHERE own < other",
+                                 (int)column.size, column.text, schema_of(sql), view);
+    kiln_status rc = text != NULL ? KILN_OK : sql_no_memory(sql);
+
+    *collation_out = NULL;
+    probed[0] = '\0';
+    SQL_TRY(rc);
+    SQL_TRY(
+        sql_sqlite(sql, sql->sqlite, sqlite3_prepare_v2(sql->sqlite, text, -1, &statement, NULL)));
+    if (probed[0] == '\0')
+        rc = sql_fail(sql, KILN_INVALID, "cannot find the collation of %s.%.*s", view,
+                      (int)column.size, column.text);
+    else if (sqlite3_stricmp(probed, "BINARY") != 0)
+        rc = sql_copy(sql, probed, collation_out);
+out:
+    sqlite3_finalize(statement);
+    sqlite3_free(text);
     return rc;
 }

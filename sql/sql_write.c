@@ -6,8 +6,6 @@
  * atomic by itself.  All checks therefore come first, followed by one call of kiln.  A row that
  * needs more, such as triggers, is *guarded* by a kiln savepoint.
  */
-#include <assert.h>
-
 #include "sql/sql_write_internal.h"
 
 enum { POLL_RECORDS = 1024 };
@@ -65,6 +63,7 @@ record_store(struct sql_row *row)
     uint64_t previous = row->old_id != 0 ? row->old_id : row->replaced;
     kiln_status rc;
 
+    SQL_ASSERT(txn != NULL && (row->sql->writes || row->sql->external) && !row->skipped);
     if (previous != 0 && previous != row->id &&
         (rc = sql_remote_change(table, previous)) != KILN_OK)
         return rc;
@@ -91,7 +90,7 @@ row_return(struct sql_row *row)
     sqlite3_stmt *returning = row->write->returning;
     bool deletes = row->verb == SQL_DELETE;
     kiln_status rc = sql_one_row_step(row->sql, returning, deletes ? row->old : row->record,
-                                      deletes ? row->old_id : row->id);
+                                      deletes ? row->old_id : row->id, deletes ? NULL : row);
 
     if (rc == KILN_OK)
         rc = sql_write_return(row->write, returning);
@@ -109,15 +108,15 @@ row_apply(struct sql_row *row, bool fires)
     struct sql_write *write = row->write;
     kiln_sql *sql = row->sql;
     bool returns = write != NULL && write->returning != NULL;
+    bool returns_last = returns && (write->returning_reads || write->returning_counts);
     kiln_status rc = KILN_OK;
 
     fires = fires && sql_triggers_exist(row, SQL_AFTER);
     if (row->references)
         SQL_TRY(sql_references_before(row));
-    if (returns && !write->returning_reads)
+    if (returns && !returns_last)
         SQL_TRY(row_return(row));
-    if (fires || (returns && write->returning_reads) ||
-        (row->old_id != 0 && row->id != 0 && row->id != row->old_id))
+    if (fires || returns_last || (row->old_id != 0 && row->id != 0 && row->id != row->old_id))
         SQL_TRY(sql_row_guard(row));
     if (row->verb == SQL_DELETE) {
         table->key_epoch = 0;
@@ -126,6 +125,8 @@ row_apply(struct sql_row *row, bool fires)
     } else {
         SQL_TRY(record_store(row));
     }
+    if (sql->foreign.insert != NULL)
+        sql_foreign_source_note(row);
     table->changes++;
     sql->writing->row_writes++;
     if (write != NULL) {
@@ -137,7 +138,7 @@ row_apply(struct sql_row *row, bool fires)
                                       table->key_column >= 0 ? row->key : (int64_t)row->id);
     if (row->has_children)
         SQL_TRY(sql_references_after(row));
-    if (returns && write->returning_reads)
+    if (returns_last)
         SQL_TRY(row_return(row));
     if (fires)
         rc = sql_triggers_fire(row, SQL_AFTER);
@@ -205,7 +206,7 @@ row_insert(struct sql_row *row, sqlite3_value **argv)
         SQL_TRY(sql_row_compute(row));
         SQL_TRY(sql_triggers_fire(row, SQL_BEFORE));
         if (row->skipped)
-            goto out;
+            return sql_foreign_returning_check(row, NULL);
     }
     if (row->lacks_key || (table->key_column < 0 && table->exact_rowid && row->id == 0))
         SQL_TRY(sql_key_choose(row));
@@ -214,6 +215,8 @@ row_insert(struct sql_row *row, sqlite3_value **argv)
         SQL_TRY(sql_row_guard(row));
         SQL_TRY(sql_sequence_raise(table, row->key));
     }
+    if (row->is_foreign && sqlite3_value_type(argv[1]) == SQLITE_NULL)
+        SQL_TRY(sql_foreign_returning_check(row, "")); /* SQLite would return the rowid -1 */
     SQL_TRY(row_store(row));
     if (table->autoincrement)
         SQL_TRY(sql_sequence_raise(table, row->key));
@@ -391,6 +394,9 @@ sql_row_enter(struct sql_row *row)
     if (rc == KILN_OK && sql->depth >= SQL_DEPTH_MAX)
         rc = sql_fail(sql, KILN_TOOBIG, "too many levels of trigger recursion; the limit is %d",
                       SQL_DEPTH_MAX);
+    row->is_foreign = sql->depth == 0 && !sql->running && !sql_is_writing(sql);
+    if (row->is_foreign)
+        sql_foreign_row_enter(sql);
     sql->depth++;
     row->records_used = sql->writing->records_used;
     row->references = sql_enforces_references(sql);
@@ -404,7 +410,10 @@ sql_row_leave(struct sql_row *row, kiln_status rc)
     kiln_sql *sql = row->sql;
     struct sql_writing *writing = sql->writing;
 
+    SQL_ASSERT(sql->depth > 0 && writing->records_used >= row->records_used);
     writing->records_used = row->records_used;
+    if (row->is_foreign)
+        sql_foreign_row_leave(sql);
     if (--sql->depth > 0 || !writing->row_guarded)
         return rc;
     if (rc == KILN_OK || sql->action == SQLITE_FAIL) {
@@ -431,6 +440,18 @@ sql_row_halt(kiln_sql *sql, kiln_status rc)
         return KILN_OK;
     /* SQLite stores a counter only at the regular end of the statement. */
     return sql_sequence_set(writing->running->table, writing->running->sequence);
+}
+
+void
+sql_fail_abort(kiln_sql *sql, uint64_t row_writes)
+{
+    int code = sql->code;
+
+    if (sql->writing->row_writes != row_writes || sql->foreign.row_count > 0)
+        sql_message(sql, "%s (in the extension, FAIL also undoes the statement's earlier changes)",
+                    sql->message);
+    sql->code = code;
+    sql->action = 0;
 }
 
 /* SQLite applies its statement's OR to any violated constraint, so other failures need a code that
@@ -468,6 +489,8 @@ row_write(struct sql_row *row, sqlite3_value **argv)
                         table->name, table->refusal);
     SQL_TRY(sql_rules_load(table));
     row->rules = table->rules;
+    if (row->is_foreign)
+        SQL_TRY(sql_foreign_source_check(row));
     if (table->declaration == NULL && sql->remote == NULL && table->kept_epoch != sql->epoch) {
         SQL_TRY(sql_columns_keep(sql, table->name, table));
         table->kept_epoch = sql->epoch;
@@ -491,8 +514,10 @@ sql_vtab_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int6
                                                             : SQL_UPDATE;
     if (rc == KILN_OK && sql->writing->halt_status == KILN_OK) {
         struct sql_write *write = sql->writing->running;
+        uint64_t row_writes = sql->writing->row_writes;
         if (write != NULL && write->table == table) {
-            assert(write->verb == row.verb);
+            row.verb = write->finds_by_update ? SQL_DELETE : row.verb;
+            SQL_ASSERT(write->verb == row.verb);
             row.write = write;
             row.mode = write->mode;
             row.given = write->given;
@@ -500,7 +525,7 @@ sql_vtab_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int6
         if ((rc = sql_row_enter(&row)) == KILN_OK)
             rc = row_write(&row, argv);
         if (rc != KILN_OK && sql->action == SQLITE_FAIL && native != SQLITE_FAIL && write == NULL)
-            sql->action = 0;
+            sql_fail_abort(sql, row_writes);
         rc = sql_row_halt(sql, sql_row_leave(&row, rc));
     }
     *rowid_out = sqlite3_last_insert_rowid(sql->sqlite);

@@ -14,6 +14,7 @@ enum {
     SQL_DEPTH_MAX = 200
 }; /* of triggers and cascades; each level takes some kilobytes of stack */
 enum { SQL_SETS_SUBTYPE = 0x1000000 }; /* SQLITE_RESULT_SUBTYPE, which older versions ignore */
+enum { SQL_JSON_SUBTYPE = 'J' };
 enum sql_verb { SQL_INSERT, SQL_UPDATE, SQL_DELETE };
 enum sql_timing { SQL_BEFORE, SQL_AFTER, SQL_INSTEAD };
 
@@ -31,8 +32,12 @@ struct sql_head {
 int sql_conflict_of(struct sql_token token);
 /* False for any other statement. */
 bool sql_head_read(const char *text, struct sql_head *head_out);
+/* Is it an INSERT of one row of values? */
+bool sql_head_is_single(const struct sql_head *head);
 /* Does the list of an INSERT or a SET have this column? */
 bool sql_head_names(const struct sql_head *head, const struct sql_table *table, int column);
+/* Does the span name the table, or a view, which may read that table? */
+bool sql_may_read(const struct sql_table *table, struct sql_span span);
 /* The first such keyword outside parentheses, from `at` on; else the end. */
 struct sql_token sql_keyword_find(struct sql_token at, const char *word);
 
@@ -53,8 +58,9 @@ struct sql_assignment {
     uint32_t target_count, target_capacity;
     bool *given;            /* by column */
     sqlite3_value **values; /* likewise, for the current row */
-    int target;             /* in sql_rules.uniques; -1: any */
+    int target;             /* in sql_rules.uniques, or one of the following */
 };
+enum { SQL_TARGET_ANY = -1, SQL_TARGET_ROWID = -2 };
 
 /* A compiled statement.  It is valid while `generation` is the session's. */
 struct sql_write {
@@ -64,16 +70,19 @@ struct sql_write {
     bool writes, to_view;
     enum sql_verb verb;
     int conflict;
-    bool single;   /* it inserts one row */
-    bool is_split; /* `main` may lack some clauses, and has numbers for parameters */
+    bool single;      /* it inserts one row */
+    bool copies_rows; /* for a native table, SQLite would compute all its rows first */
+    bool is_split;    /* `main` may lack some clauses, and has numbers for parameters */
     sqlite3_stmt *main, *returning;
     bool returning_reads;    /* it has a subquery ... */
     bool returning_restarts; /* ... whose result must not be kept for the next row */
+    bool returning_counts;   /* it calls last_insert_rowid() */
     bool *given;
     struct sql_assignment *upserts, again; /* the second: the SET of an UPDATE */
     uint32_t upsert_count, upsert_capacity;
-    bool again_always; /* the SET may read changed rows, so `main` only finds the rows */
-    bool joins;        /* it is an UPDATE with FROM, which may find a row several times */
+    bool again_always;    /* the SET may read changed rows, so `main` only finds the rows */
+    bool finds_by_update; /* it is a DELETE, but `main` is an UPDATE */
+    bool joins;           /* it is an UPDATE with FROM, which may find a row several times */
     uint32_t parameter_count;
 
     /* of a run */
@@ -131,10 +140,13 @@ struct sql_rules {
     struct sql_table *table;
     struct sql_unique *uniques; /* in the order in which SQLite checks them */
     uint32_t unique_count, unique_capacity;
+    bool has_insert_trigger;
+    bool has_json;                 /* an expression or a trigger may call a JSON function */
     bool has_actions;              /* one of them has an ON CONFLICT */
     struct sql_computed *computed; /* each after those that it uses */
     uint32_t computed_count;
     sqlite3_stmt *check;
+    sqlite3_stmt **defaults;        /* by column, compiled on demand; may be NULL */
     struct sql_routine *triggers;   /* the newest first */
     bool has_parents, has_children; /* the lists below are loaded */
     struct sql_reference *parents;  /* the table's own foreign keys */
@@ -163,7 +175,9 @@ struct sql_row {
     bool claims_id;    /* the statement gives it a rowid that it did not have */
     bool key_is_new;   /* a remote has chosen its key, so no other row has that */
     bool skipped;
-    uint32_t records_used; /* before it began */
+    bool is_foreign; /* it has entered the clock of a statement that the program steps */
+    uint8_t is_json[(SQL_COLUMNS_MAX + 7) / 8]; /* a bit for each default or generated JSON value */
+    uint32_t records_used;                      /* before it began */
 };
 
 /* The foreign keys of some rows that may have no parent. */
@@ -178,11 +192,13 @@ struct sql_writing {
     struct sql_routine *view_triggers;
     const kiln_record *shown; /* by the tables of one row */
     uint64_t shown_id;
+    const struct sql_row *shown_source;
     struct sql_assignment *assignment; /* it is being evaluated ... */
     const struct sql_row *proposed;    /* ... with this row as `excluded` */
     kiln_record **records;             /* a stack */
     uint32_t record_count, record_capacity, records_used;
     uint64_t row_writes;
+    char probed[SQL_NAME_BYTES]; /* the result of sql_view_collation's probe */
     bool row_guarded;            /* the session's guard ends with the outermost row */
     struct sql_doubts doubts[2]; /* immediate, deferred */
     /* After FAIL the statement skips its other rows, and then reports this. */
@@ -197,6 +213,9 @@ kiln_status sql_writing_begin(kiln_sql *sql);
 kiln_status sql_rules_load(struct sql_table *table);
 /* The record is the caller's until it resets records_used. */
 kiln_status sql_record_take(kiln_sql *sql, kiln_record **record_out);
+/* Appends a column's DEFAULT as an expression; NULL if it has none. */
+void sql_default_append(const struct sql_column *column, sqlite3_str *text);
+kiln_status sql_default_set(struct sql_row *row, const struct sql_column *column);
 /* Sets the generated columns and the computed keys of indexes. */
 kiln_status sql_row_compute(struct sql_row *row);
 /* Applies NOT NULL and CHECK, and computes. */
@@ -214,9 +233,10 @@ bool sql_unique_matches(const struct sql_table *table, const struct sql_unique *
 kiln_status sql_one_row_register(struct sql_table *table);
 /* Compiles a query that must give one result for each row, so it refuses aggregates. */
 kiln_status sql_one_row_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out);
-/* Steps a query on the table of one row, which shows this record as its next row. */
+/* Steps a query on the table of one row, which shows this record as its next row.  If the record
+ * has the new values of a row, `source` says which of them are JSON.  Otherwise it is NULL. */
 kiln_status sql_one_row_step(kiln_sql *sql, sqlite3_stmt *statement, const kiln_record *record,
-                             uint64_t id);
+                             uint64_t id, const struct sql_row *source);
 
 /* ---- sql_assignments.c ----------------------------------------------------------------------- */
 
@@ -241,16 +261,65 @@ kiln_status sql_record_build(struct sql_row *row);
 kiln_status sql_key_choose(struct sql_row *row);
 kiln_status sql_column_set(struct sql_row *row, const struct sql_column *column,
                            sqlite3_value *value);
-kiln_status sql_default_set(struct sql_row *row, struct sql_column *column);
-/* Does the statement give or assign this column? */
-bool sql_row_names(const struct sql_row *row, int column);
+/* The same for a default or a generated value. */
+kiln_status sql_column_supply(struct sql_row *row, const struct sql_column *column,
+                              sqlite3_value *value);
 /* SQLite's subtype of the value that the statement gives a column, which marks JSON; else 0. */
 unsigned sql_row_subtype(const struct sql_row *row, int column);
-/* Refuses a foreign RETURNING of a value that kiln supplies, or with NULL of a skipped row. */
-kiln_status sql_foreign_returning_check(const struct sql_row *row, const struct sql_column *column);
 /* A text is borrowed from the record, or is in the arena. */
 kiln_status sql_record_value(const struct sql_table *table, const kiln_record *record, int column,
                              struct sql_arena *arena, kiln_datum *value_out);
+
+/* ---- sql_foreign.c --------------------------------------------------------------------------- */
+
+/* Does the statement give or assign this column? */
+bool sql_row_names(const struct sql_row *row, int column);
+/* Is the null in this column of an INSERT there because the statement omits the column? */
+kiln_status sql_row_omits(const struct sql_row *row, int column, bool *omits_out);
+/* Refuses a foreign RETURNING of a column or the rowid, if kiln supplies or converts its value.
+ * `name` is NULL for a skipped row. */
+kiln_status sql_foreign_returning_check(const struct sql_row *row, const char *name);
+/* Before each foreign row: refuses it if a trigger has changed the table that it comes from. */
+kiln_status sql_foreign_source_check(struct sql_row *row);
+/* For each row that is stored while sql->foreign.insert is set. */
+void sql_foreign_source_note(const struct sql_row *row);
+/* As sql_write.copies_rows. */
+bool sql_foreign_copies_rows(const struct sql_row *row);
+/* Does the UPDATE assign the result of a JSON function to this column? */
+bool sql_foreign_assigns_json(const struct sql_row *row, int column);
+
+/* ---- sql_operands.c -------------------------------------------------------------------------- */
+
+/* The tokens of a statement in a trigger.  A semicolon precedes them, and several follow. */
+enum { SQL_OPERANDS_PADDING = 4 };
+struct sql_operands {
+    struct sql_operand {
+        struct sql_token token;
+        uint32_t parent;        /* the "(" or CASE around it; 0: none */
+        uint32_t partner;       /* the other end of a "(" or CASE; otherwise itself */
+        uint32_t opens, closes; /* the subqueries to begin before it, and to end after it */
+        uint32_t enclosed_to;   /* the end of the last subquery that begins here */
+        uint32_t use;           /* OLD or NEW: its parameter, from 1 */
+        bool collates;
+    } * items;
+    uint32_t count, capacity;
+    bool is_refused; /* a subquery is needed where it would change the result */
+};
+/* Fills a zeroed list.  Free its items with sqlite3_free, also after an error. */
+kiln_status sql_operands_read(kiln_sql *sql, struct sql_span span, struct sql_operands *list);
+/* Does the OLD.x or NEW.x at `use` need its collation?  This may add subqueries around it. */
+bool sql_operand_collates(struct sql_operands *list, uint32_t use, bool binary);
+/* Append what those subqueries need before a token, and after it. */
+void sql_enclosures_begin(const struct sql_operands *list, uint32_t at, sqlite3_str *text);
+void sql_enclosures_end(const struct sql_operands *list, uint32_t at, sqlite3_str *text);
+/* Does it give its name to a column of a subquery in FROM or WITH? */
+bool sql_operand_names_column(const struct sql_operands *list, uint32_t use);
+
+static inline bool
+sql_token_names_row(struct sql_token at)
+{
+    return at.text[0] != '\'' && (sql_token_names(at, "OLD") || sql_token_names(at, "NEW"));
+}
 
 /* ---- sql_write.c, sql_conflicts.c ------------------------------------------------------------ */
 
@@ -266,6 +335,9 @@ kiln_status sql_row_enter(struct sql_row *row);
 kiln_status sql_row_leave(struct sql_row *row, kiln_status rc);
 /* Turns a FAIL into KILN_OK, if a statement of the session's own will report it at its end. */
 kiln_status sql_row_halt(kiln_sql *sql, kiln_status rc);
+/* Turns the FAIL of a foreign statement into an ABORT.  The message says so if changes are lost.
+ * `row_writes` is the session's count before the row. */
+void sql_fail_abort(kiln_sql *sql, uint64_t row_writes);
 /* Skips the row, replaces others, runs its upsert, or fails. */
 kiln_status sql_conflicts_resolve(struct sql_row *row);
 /* Do both records have this column, with equal values? */
@@ -285,6 +357,7 @@ kiln_status sql_remote_place(struct sql_row *row); /* sets row->id */
 struct sql_routine {
     struct sql_routine *next;
     const char *name; /* NULL: an action */
+    const char *view; /* NULL: it is on a table */
     enum sql_timing timing;
     enum sql_verb verb;
     struct sql_span event; /* the verb with its OF */
@@ -303,6 +376,13 @@ bool sql_triggers_exist(const struct sql_row *row, enum sql_timing timing);
 kiln_status sql_triggers_fire(struct sql_row *row, enum sql_timing timing);
 /* A native trigger that makes a view call a stored one.  Free it with sqlite3_free. */
 kiln_status sql_trigger_stub(kiln_sql *sql, const struct sql_object *trigger, char **text_out);
+
+/* ---- sql_views.c ----------------------------------------------------------------------------- */
+
+kiln_status sql_collation_probe_register(kiln_sql *sql);
+/* The collation of a column of a view, to be freed with sqlite3_free; NULL for BINARY. */
+kiln_status sql_view_collation(kiln_sql *sql, const char *view, struct sql_token column,
+                               char **collation_out);
 
 /* ---- sql_references.c, sql_actions.c --------------------------------------------------------- */
 

@@ -117,6 +117,7 @@ scripts_give_their_results(void)
     scripts_run("flexible_types.txt", 20);
     scripts_run("own_database.txt", 25);
     scripts_run("schemas.txt", 70);
+    scripts_run("writes.txt", 40);
 }
 
 static kiln_sql_statement *

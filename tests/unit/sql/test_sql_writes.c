@@ -6,6 +6,12 @@
  * each statement the results, the kind of error, the counters and all tables must be equal.  The
  * statements visit their rows in rowid order, because SQL defines no other.
  * SQL_WRITES_SEEDS=first-last selects the seeds.
+ *
+ * There are three suites:
+ * - constraints, conflicts and foreign keys;
+ * - the context of a statement: its clock, the connection's state, and the collations and JSON
+ *   values that reach defaults and triggers;
+ * - the same on a program's own connection, which is what the extension has.
  */
 #include <stdlib.h>
 
@@ -16,7 +22,7 @@ enum { SEEDS = 25, STATEMENTS = 200 };
 
 static struct ftk_random generator;
 static kiln_sql *sql;
-static sqlite3 *native;
+static sqlite3 *native, *attached; /* the second: NULL, or the connection of `sql` */
 static sqlite3_str *history;
 static unsigned compared, failed, excuses;
 static bool excused;
@@ -55,6 +61,23 @@ static const char *const rules[128] = {
             "ON CONFLICT(code) @u ON CONFLICT(id) @u|ON CONFLICT(n) WHERE n > 4 @u}",
     ['b'] = "{BEFORE|AFTER|AFTER}",
     ['R'] = "{RAISE(IGNORE)|RAISE(ABORT, 'no')|RAISE(FAIL, 'no')|RAISE(ROLLBACK, 'no')}",
+    ['N'] = "{CURRENT_TIMESTAMP|(datetime('now'))|(unixepoch())|(strftime('%s'))}",
+    ['D'] = "{@N|@N|(last_insert_rowid())|(twice(4))|('a' LIKE 'A')|word|\"two words\"|"
+            "('ab' = 'ba' COLLATE sized)|(json_array(1))}",
+    ['T'] = "{'a'|'A'|'a '|'b'|'B'|'c'}",
+    ['L'] = "{||COLLATE NOCASE|COLLATE NOCASE|COLLATE RTRIM}",
+    ['J'] = "{json_array(@k)|json_object('a', @T)|'[1]'|NULL}",
+    ['V'] = "{NEW.a|NEW.a|NEW.b|NEW.b|(NEW.a)|+NEW.b|CAST(NEW.a AS TEXT)}",
+    ['O'] = "{@V|@V|@V|@T|@T|s|(s)|z.t|s COLLATE BINARY|@T COLLATE NOCASE|lower(@V)|"
+            "(SELECT @V)|max(@V, @O)|min(@O, @V)|nullif(@V, @T)|iif(@E, @T, @T)|"
+            "CASE @O WHEN @V THEN @T ELSE @T END|CASE WHEN @E THEN @T ELSE s END}",
+    ['E'] = "{@V = @O|@O = @V|@O <> @O|@O <= @O|@O IS NOT @V|@V > @O|NOT @V IS @O|"
+            "@V {|NOT} IN (@T, @T)|@O IN (SELECT @V)|@V IN (SELECT {s|t} FROM z)|"
+            "@V BETWEEN @T AND {@T|s}|{@T|s} BETWEEN @V AND @V|(@V, 1) = (@O, 1)|(1, @O) = (1, @V)|"
+            "(SELECT x = @T FROM (SELECT @V AS x))|(SELECT a = @T FROM (SELECT NEW.a))|"
+            "(SELECT count(*) FROM (SELECT @V UNION SELECT @T)) = 1|CASE @V WHEN @O THEN 1 END}",
+    ['B'] = "BEGIN INSERT INTO log SELECT @E, @E, @E FROM z; END",
+    ['e'] = "({@T|@T|@N}, @T, @J)",
 };
 
 static const char *const schema[] = {
@@ -117,6 +140,62 @@ static const char *const statements[] = {
     "SELECT * FROM {v|pragma_foreign_key_check ORDER BY 1, 2, 4}",
 };
 
+static const char *const context_schema[] = {
+    "CREATE TABLE e(a TEXT @L, b @L, j, d DEFAULT @D, f DEFAULT @D"
+    "{|, g AS (json_array(j, f)) STORED}{|, h AS (json_array(j))}{|, CHECK (json_array(j) <> '[[3]]')})",
+    "CREATE TABLE w(a TEXT {|COLLATE NOCASE}, b INT, n INT UNIQUE, "
+    "PRIMARY KEY({a, b|b DESC, a|a COLLATE NOCASE DESC, b})) WITHOUT ROWID",
+    "CREATE TABLE z(s TEXT @L, t TEXT)",
+    "CREATE TABLE log(x, y, at DEFAULT @N)",
+    "CREATE VIEW ve AS SELECT {a|a|a COLLATE NOCASE|lower(a)} AS a, b, j FROM e",
+    "CREATE VIEW clock AS SELECT @N AS at",
+    "INSERT INTO z VALUES (@T, @T)",
+    "PRAGMA case_sensitive_like = {ON|OFF}",
+};
+
+static const char *const context_additions[] = {
+    "CREATE TRIGGER e1 @b INSERT ON e @B",
+    "CREATE TRIGGER e2 @b UPDATE ON e WHEN {NEW.a = OLD.b|@T = NEW.b|1} @B",
+    "CREATE TRIGGER e3 @b {INSERT|UPDATE} ON e BEGIN INSERT INTO log(x, y) "
+    "VALUES ({@N|(SELECT at FROM clock)}, json_array(NEW.j, coalesce(NEW.d, 0))); END",
+    "CREATE TRIGGER v1 INSTEAD OF INSERT ON ve @B",
+    "CREATE TRIGGER v2 INSTEAD OF UPDATE ON ve @B",
+    "CREATE TRIGGER w1 @b UPDATE ON w BEGIN INSERT INTO log(x, y) VALUES (OLD.a, OLD.b); END",
+    "CREATE INDEX IF NOT EXISTS by_b ON e(j)",
+};
+
+/* The extension can run the first FOREIGN_STATEMENTS of these. */
+enum { FOREIGN_STATEMENTS = 10 };
+static const char *const context_statements[] = {
+    "INSERT INTO e(a, b, j) VALUES @e{||, @e, @e}",
+    "INSERT INTO e(a, b) SELECT s, {t|@N} FROM z",
+    "UPDATE e SET {a = @T|b = @N|j = @J} WHERE rowid {=|<} @k",
+    "{INSERT INTO ve VALUES @e{|, @e}|UPDATE ve SET b = @T}",
+    "INSERT OR IGNORE INTO w VALUES (@T, @k, @k), (@T, @k, @k)",
+    "UPDATE {|OR IGNORE|OR REPLACE} w SET n = n {+|-} 1",
+    "{DELETE FROM log|DELETE FROM log|DELETE FROM e}",
+    "{BEGIN|COMMIT|ROLLBACK}",
+    "UPDATE z SET s = @T, t = @T",
+    "SELECT @N AS now",
+    "INSERT INTO e(a, b, j) VALUES @e{|, @e} RETURNING json_array(j, d) AS j, "
+    "{@N|last_insert_rowid()} AS x",
+    "UPDATE e SET j = @J WHERE rowid < @k RETURNING json_object('j', j) AS j",
+    "INSERT INTO e(rowid, a) VALUES (@k, @T) ON CONFLICT({rowid|oid}) "
+    "DO {NOTHING|UPDATE SET b = @N, a = excluded.rowid}",
+    "INSERT INTO e(a, b) {SELECT 'n', (SELECT count(*) FROM log WHERE log.rowid > k.column1) FROM "
+    "(VALUES (0), (1), (2)) k|VALUES ('r', last_insert_rowid()), ('r', last_insert_rowid())}",
+    "DELETE FROM w WHERE b > @k RETURNING a, b",
+    "{ANALYZE by_b|REINDEX by_b|REINDEX e|REINDEX w|REINDEX|REINDEX nothing}",
+    "SELECT count(*) AS n FROM ve",
+};
+
+struct suite {
+    const char *const *schema, *const *additions, *const *statements;
+    size_t schema_count, addition_count, statement_count;
+    const char *contents; /* a query for all rows */
+    bool attaches;
+};
+
 /* NOLINTEND(bugprone-suspicious-missing-comma) */
 
 /* The end of the alternative at `at`. */
@@ -147,6 +226,52 @@ expand(const char *at, sqlite3_str *text) /* NOLINT(misc-no-recursion) */
 
 /* ---- the two sides ---- */
 
+static const struct suite *suite;
+static int64_t clock_readings;
+
+/* Each reading is a second later.  Both sides start a script at the same time. */
+static int
+clock_read(sqlite3_vfs *vfs, sqlite3_int64 *time_out)
+{
+    (void)vfs;
+    *time_out = INT64_C(212600000000000) + (100 * (int64_t)compared + clock_readings++) * 1000;
+    return SQLITE_OK;
+}
+
+static void
+twice_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    (void)argc;
+    sqlite3_result_int(context, 2 * sqlite3_value_int(argv[0]));
+}
+
+static int
+sizes_compare(void *unused, int a_size, const void *a, int b_size, const void *b)
+{
+    (void)unused, (void)a, (void)b;
+    return a_size - b_size;
+}
+
+static void
+clock_install(void)
+{
+    static sqlite3_vfs vfs;
+
+    if (vfs.zName == NULL) {
+        vfs = *sqlite3_vfs_find(NULL);
+        vfs.zName = "ticking";
+        vfs.xCurrentTimeInt64 = clock_read;
+        REQUIRE_EQ(sqlite3_vfs_register(&vfs, 1), SQLITE_OK);
+    }
+}
+
+static void
+functions_add(sqlite3 *sqlite)
+{
+    sqlite3_create_function(sqlite, "twice", 1, SQLITE_UTF8, NULL, twice_function, NULL, NULL);
+    sqlite3_create_collation(sqlite, "sized", SQLITE_UTF8, NULL, sizes_compare);
+}
+
 static int
 row_append(void *text, int count, char **values, char **names)
 {
@@ -168,10 +293,23 @@ static char *
 native_run(const char *script)
 {
     sqlite3_str *text = sqlite3_str_new(NULL);
-    int code = sqlite3_exec(native, script, row_append, text, NULL);
 
+    clock_readings = 0;
+    int code = sqlite3_exec(native, script, row_append, text, NULL);
     failed += code != SQLITE_OK;
     return outcome_finish(text, code, !sqlite3_get_autocommit(native));
+}
+
+static char *
+attached_run(const char *script)
+{
+    sqlite3_str *text = sqlite3_str_new(NULL);
+    bool defines = strncmp(script, "CREATE", 6) == 0;
+    char *own = sqlite3_mprintf(defines ? "SELECT 1 WHERE kiln_ddl(%Q)" : "%s", script);
+    int code = sqlite3_exec(attached, own, row_append, text, NULL);
+
+    sqlite3_free(own);
+    return outcome_finish(text, code, !sqlite3_get_autocommit(attached));
 }
 
 static char *
@@ -242,9 +380,11 @@ native_is_wrong(const char *script, const char *wanted, const char *got)
 static bool
 agree(const char *script)
 {
-    char *wanted = native_run(script), *got = own_run(script);
-    bool same = strcmp(wanted, got) == 0;
+    char *wanted = native_run(script);
 
+    clock_readings = 0;
+    char *got = attached != NULL ? attached_run(script) : own_run(script);
+    bool same = strcmp(wanted, got) == 0;
     excused = !same && native_is_wrong(script, wanted, got);
     excuses += excused;
     if (!same && !excused)
@@ -266,20 +406,35 @@ statement_agrees(const char *template, bool defined)
     sqlite3_str_appendf(history, "%s;\n", script);
     bool same = agree(script);
     compared++;
-    if (same && defined && failed == failed_before && strchr("IUD", script[0]) != NULL)
+    if (same && defined && attached == NULL && failed == failed_before &&
+        strchr("IUD", script[0]) != NULL)
         same = agree("SELECT changes()");
     if (same && failed == failed_before && script[0] == 'I' && sqlite3_changes(native) > 0 &&
         strstr(script, "DO UPDATE") == NULL)
         same = agree("SELECT last_insert_rowid()");
     if (same && defined)
-        same = agree("SELECT rowid AS r, *, typeof(d), typeof(x), typeof(j) FROM p ORDER BY 1; "
-                     "SELECT rowid AS r, *, typeof(m) FROM c ORDER BY 1; "
-                     "SELECT rowid AS r, *, typeof(b) FROM log ORDER BY 1");
+        same = agree(suite->contents);
     sqlite3_free(script);
     return same;
 }
 
-#define COUNT(array) (sizeof(array) / sizeof(*(array)))
+static void
+sides_open(kiln_db *db)
+{
+    kiln_sql_options session = {.size = sizeof(session), .flags = KILN_SQL_SQLITE_TYPES};
+
+    clock_install();
+    attached = NULL;
+    if (suite->attaches) {
+        REQUIRE_EQ(sqlite3_open(":memory:", &attached), SQLITE_OK);
+        REQUIRE_EQ(kiln_sql_attach(attached, db, &session, &sql), KILN_OK);
+    } else {
+        REQUIRE_EQ(kiln_sql_open(db, &session, &sql), KILN_OK);
+    }
+    REQUIRE_EQ(sqlite3_open(":memory:", &native), SQLITE_OK);
+    functions_add(native);
+    functions_add(kiln_sql_sqlite(sql));
+}
 
 static bool
 seed_agrees(unsigned seed)
@@ -287,34 +442,35 @@ seed_agrees(unsigned seed)
     kiln_options options = {.size = sizeof(options), .flags = KILN_MEMORY};
     bool same = true;
     kiln_db *db;
-    kiln_sql_options session = {.size = sizeof(session), .flags = KILN_SQL_SQLITE_TYPES};
 
     ftk_random_seed(&generator, seed);
     history = sqlite3_str_new(NULL);
     REQUIRE_EQ(kiln_open(NULL, &options, &db), KILN_OK);
-    REQUIRE_EQ(kiln_sql_open(db, &session, &sql), KILN_OK);
-    REQUIRE_EQ(sqlite3_open(":memory:", &native), SQLITE_OK);
-    for (size_t i = 0; i < COUNT(schema) && same; i++)
-        same = statement_agrees(schema[i], false);
-    for (size_t i = 0; i < COUNT(additions) && same; i++)
-        same = ftk_random_next(&generator) % 3 != 0 || statement_agrees(additions[i], false);
+    sides_open(db);
+    for (size_t i = 0; i < suite->schema_count && same; i++)
+        same = statement_agrees(suite->schema[i], false);
+    for (size_t i = 0; i < suite->addition_count && same; i++)
+        same = ftk_random_next(&generator) % 3 != 0 || statement_agrees(suite->additions[i], false);
     for (unsigned i = 0; i < STATEMENTS && same; i++) {
-        uint64_t choice = ftk_random_next(&generator) % (3 * COUNT(statements) + 1);
-        same = statement_agrees(choice < 3 * COUNT(statements)
-                                    ? statements[choice % COUNT(statements)]
-                                    : additions[ftk_random_next(&generator) % COUNT(additions)],
-                                true);
+        uint64_t choice = ftk_random_next(&generator) % (3 * suite->statement_count + 1);
+        same = statement_agrees(
+            choice < 3 * suite->statement_count
+                ? suite->statements[choice % suite->statement_count]
+                : suite->additions[ftk_random_next(&generator) % suite->addition_count],
+            true);
     }
-    same = same && agree("SELECT type, name, tbl_name, sql FROM sqlite_master");
+    same = same && (attached != NULL || agree("SELECT type, name, tbl_name, sql FROM sqlite_master "
+                                              "WHERE name NOT LIKE 'sqlite_stat%'"));
     sqlite3_free(sqlite3_str_finish(history));
     sqlite3_close(native);
     kiln_sql_close(sql);
+    sqlite3_close(attached);
     CHECK_EQ(kiln_close(db), KILN_OK);
     return same || excused;
 }
 
 static void
-writes_agree_with_native_tables(void)
+suite_run(const struct suite *chosen)
 {
     const char *range = getenv("SQL_WRITES_SEEDS");
     char *end = NULL;
@@ -323,6 +479,8 @@ writes_agree_with_native_tables(void)
                     : *end == '-' ? (unsigned)strtoul(end + 1, NULL, 10)
                                   : first;
 
+    suite = chosen;
+    compared = failed = excuses = 0;
     for (unsigned seed = first; seed <= last; seed++)
         CHECK_MSG(seed_agrees(seed), "replay: SQL_WRITES_SEEDS=%u", seed);
     printf("    %u statements with SQLite %s; %u failed on both sides; SQLite was wrong in %u\n",
@@ -330,4 +488,41 @@ writes_agree_with_native_tables(void)
     CHECK(failed < compared / 2 + 100);
 }
 
-TEST_MAIN("sql_writes", TEST(writes_agree_with_native_tables))
+#define COUNT(array) (sizeof(array) / sizeof(*(array)))
+
+static void
+writes_agree_with_native_tables(void)
+{
+    suite_run(&(struct suite){
+        schema, additions, statements, COUNT(schema), COUNT(additions), COUNT(statements),
+        "SELECT rowid AS r, *, typeof(d), typeof(x), typeof(j) FROM p ORDER BY 1; "
+        "SELECT rowid AS r, *, typeof(m) FROM c ORDER BY 1; "
+        "SELECT rowid AS r, *, typeof(b) FROM log ORDER BY 1",
+        false});
+}
+
+static void
+context_run(bool attaches)
+{
+    suite_run(&(struct suite){context_schema, context_additions, context_statements,
+                              COUNT(context_schema), COUNT(context_additions),
+                              attaches ? FOREIGN_STATEMENTS : COUNT(context_statements),
+                              "SELECT rowid AS r, * FROM e ORDER BY 1; SELECT * FROM w ORDER BY n; "
+                              "SELECT rowid AS r, * FROM log ORDER BY 1",
+                              attaches});
+}
+
+static void
+a_statement_has_one_context(void)
+{
+    context_run(false);
+}
+
+static void
+a_statement_of_the_programs_connection_has_one_context(void)
+{
+    context_run(true);
+}
+
+TEST_MAIN("sql_writes", TEST(writes_agree_with_native_tables), TEST(a_statement_has_one_context),
+          TEST(a_statement_of_the_programs_connection_has_one_context))
