@@ -6,7 +6,7 @@
 # environment_isolate DIR -- change the environment of this shell.  DIR must outlast the tests.
 environment_isolate() {
     local name site
-    # Only the installation of npm packages uses it, to find the user's registry.
+    # Only the installation of packages uses it, to find the registries that the user has set.
     export KILN_TEST_USER_HOME=${KILN_TEST_USER_HOME:-${HOME:-/}}
 
     for name in $(compgen -e); do
