@@ -83,3 +83,16 @@ sql_text_adds(const char *text)
             return true;
     return false;
 }
+
+bool
+sql_text_is_conditional(const char *text)
+{
+    for (size_t used; kiln_sql_classify(text, &used) != KILN_SQL_EMPTY; text += used) {
+        struct sql_token verb = sql_token_at(text), kind = sql_token_after(verb);
+        if (sql_token_is(kind, "UNIQUE"))
+            kind = sql_token_after(kind);
+        if (!sql_token_defines(verb) || !sql_token_is(sql_token_after(kind), "IF"))
+            return false;
+    }
+    return true;
+}
