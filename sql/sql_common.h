@@ -100,6 +100,20 @@ struct sql_on_conflict {
 };
 bool sql_on_conflict_next(const char *declaration, struct sql_on_conflict *clause); /* likewise */
 
+/* ---- sql_hazards.c --------------------------------------------------------------------------- */
+
+enum {
+    /* A subquery has a COLLATE.  It decides an IN or the comparison of a row value, but
+     * sqlite3_vtab_collation reports that of the column. */
+    SQL_HAZARD_COLLATION = 1,
+    /* The ON of an outer join has <>, IS NOT, LIKE, GLOB or MATCH.  SQLite offers that to the outer
+     * table too, whose rows must all stay. */
+    SQL_HAZARD_OUTER_JOIN = 2,
+    SQL_HAZARDS = 3
+};
+/* Those of the hazards `sought` that the text may have. */
+uint32_t sql_text_hazards(const char *text, uint32_t sought);
+
 /* ---- sql_parameters.c ------------------------------------------------------------------------ */
 
 enum { SQL_PARAMETERS_MAX = 65536 };

@@ -16,11 +16,12 @@
 #define DIGITS_END ":"
 
 enum side {
-    SAME,    /* the operand is comparable with the column's values */
-    BELOW,   /* it is less than all of them */
-    ABOVE,   /* it is greater */
-    BETWEEN, /* it lies just below the converted operand, and equals no value */
-    UNKNOWN, /* only SQLite can compare */
+    SAME,        /* the operand is comparable with the column's values */
+    BELOW,       /* it is less than all of them */
+    ABOVE,       /* it is greater */
+    BETWEEN,     /* it lies just below the converted operand, and equals no value */
+    UNKNOWN,     /* only SQLite can compare */
+    UNCONVERTED, /* 'true' or 'false', in a comparison that sql_compare.c could not correct */
     IS_NULL,
     NO_MEMORY
 };
@@ -66,6 +67,9 @@ operand_convert(kiln_type type, sqlite3_value *value, kiln_datum *datum)
         return UNKNOWN;
     if (type >= SQL_NUMERIC)
         return SAME;
+    if (type == KILN_BOOL && datum->type == KILN_TEXT &&
+        sql_boolean_parse(datum->data, datum->size, &(int64_t){0}))
+        return UNCONVERTED;
     if (numeric)
         return number ? SAME : ABOVE;
     if (type == KILN_BYTES)
@@ -158,6 +162,10 @@ comparison_bind(kiln_sql *sql, kiln_type type, int relation, sqlite3_value *valu
             *op_out = order_satisfies(op, -1) ? KILN_OP_LT : KILN_OP_GE;
         break;
     case UNKNOWN: *op_out = SQL_ALWAYS; break;
+    case UNCONVERTED:
+        return sql_fail(sql, KILN_UNSUPPORTED,
+                        "cannot compare a BOOLEAN column with '%s' here; compare it with 0 or 1",
+                        (const char *)datum_out->data);
     case IS_NULL: *op_out = relation == SQLITE_INDEX_CONSTRAINT_IS ? SQL_MISSING : SQL_NEVER; break;
     case NO_MEMORY: return sql_no_memory(sql);
     default: *op_out = order_satisfies(op, side == BELOW ? 1 : -1) ? KILN_OP_EXISTS : SQL_NEVER;
@@ -249,8 +257,8 @@ sql_has_row_in(const char *text, const char *column)
     return false;
 }
 
-static bool
-names_view(kiln_sql *sql, const char *text)
+bool
+sql_names_view(kiln_sql *sql, const char *text)
 {
     for (uint32_t i = 0; i < sql->object_count; i++)
         if (sql->objects[i]->type == SQL_VIEW && sql_mentions(text, sql->objects[i]->name))
@@ -263,14 +271,22 @@ bool
 sql_may_be_in_row(kiln_sql *sql, const char *text, const char *column)
 {
     if (strchr(text, '(') == NULL || !sql_has_row_in(text, NULL))
-        return sql->has_row_in_views && names_view(sql, text);
+        return sql->has_row_in_views && sql_names_view(sql, text);
     struct sql_token previous = sql_token_at(text);
     for (struct sql_token at = previous; at.kind != SQL_END;
          previous = at, at = sql_token_after(at))
         if (at.text[0] == '(' && sql_token_is(sql_token_after(at), "SELECT") &&
             !sql_token_is(previous, "IN") && !sql_token_is(previous, "EXISTS"))
             return true;
-    return sql_has_row_in(text, column) || names_view(sql, text);
+    return sql_has_row_in(text, column) || sql_names_view(sql, text);
+}
+
+const char *
+sql_text_compiled(const kiln_sql *sql)
+{
+    if (sql->compiling == NULL && sql->running && sql->stepped != NULL)
+        return sqlite3_sql(sql->stepped);
+    return sql->compiling;
 }
 
 /* SQLite checks a part of a row value with the column's affinity alone, and so loses rows.  Where

@@ -219,6 +219,8 @@ register_all(kiln_sql *sql)
     SQL_TRY(sql_module_register(sql, "kiln_each", &sql_each_module));
     SQL_TRY(sql_module_register(sql, SQL_SEARCH_NAME, &sql_search_module));
     SQL_TRY(sql_function_register(sql, "kiln_refresh", 0, SQLITE_DIRECTONLY, refresh_function));
+    SQL_TRY(
+        sql_function_register(sql, SQL_STORED_FUNCTION, 4, SQL_STORED_FLAGS, sql_stored_function));
     if (!sql->owns_sqlite)
         SQL_TRY(sql_function_register(sql, "kiln_ddl", 1, SQLITE_DIRECTONLY, ddl_function));
 out:

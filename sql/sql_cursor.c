@@ -9,6 +9,7 @@
  *   GROUPS  all rows, hashed by the keys of a GROUP BY
  *   JOIN    one bucket of a hash join
  */
+#include "sql/sql_assert.h"
 #include "sql/sql_read_internal.h"
 
 enum source { DONE, QUERY, BLANK, GROUPS, JOIN };
@@ -36,6 +37,7 @@ struct cursor {
     struct sql_plan *plan;
     const char *code;
     kiln_query *query;  /* of the current run; NULL: it uses none */
+    uint32_t hazards;   /* of its statement, if xBestIndex has not seen that */
     bool last;          /* the query has no further batch */
     uint64_t delivered; /* rows that the query has returned since its start */
     uint64_t wanted;    /* LIMIT plus OFFSET; 0: unknown */
@@ -279,7 +281,7 @@ run_end(struct cursor *cursor)
 
 /* The values are copied, because a later query of the run needs them too. */
 static kiln_status
-conditions_bind(struct sql_plan *plan, sqlite3_value **argv, bool *never_out)
+conditions_bind(struct sql_plan *plan, sqlite3_value **argv, uint32_t hazards, bool *never_out)
 {
     struct sql_binding binding = {.sql = plan->table->sql, .arena = &plan->lists};
     kiln_status rc = KILN_OK;
@@ -297,7 +299,15 @@ conditions_bind(struct sql_plan *plan, sqlite3_value **argv, bool *never_out)
             SQL_TRY(sql_row_in_check(binding.sql, plan->table->columns[condition->column].name));
         if (!sql_arena_keep(&plan->lists, value))
             SQL_TRY(sql_no_memory(binding.sql));
-        if (condition->folded && plan->ops[i] == KILN_OP_EQ)
+        bool misdescribed =
+            hazards != 0 &&
+            (sql_condition_hazards(sql_type_of(plan->table, condition->column), condition) &
+             hazards);
+        if (misdescribed && condition->exact)
+            SQL_TRY(sql_fail(binding.sql, KILN_UNSUPPORTED,
+                             "the extension cannot search with MATCH while the ON of an outer join "
+                             "has <>, IS NOT, LIKE or MATCH on its outer table; use libkiln-sql"));
+        if ((condition->folded && plan->ops[i] == KILN_OP_EQ) || misdescribed)
             plan->ops[i] = SQL_ALWAYS;
         /* An id from 2^63 on appears in SQL as a negative rowid. */
         if (condition->column == SQL_ROWID && plan->ops[i] == KILN_OP_EQ &&
@@ -340,7 +350,7 @@ run_begin(struct cursor *cursor, sqlite3_value **argv)
     SQL_TRY(sql_read(cursor->sql));
     if (joins)
         sql_join_validate(plan);
-    SQL_TRY(conditions_bind(plan, argv, &never));
+    SQL_TRY(conditions_bind(plan, argv, cursor->hazards, &never));
     if (never)
         goto out;
     if (cursor->sql->remote != NULL)
@@ -429,6 +439,36 @@ cursor_close(sqlite3_vtab_cursor *base)
     return SQLITE_OK;
 }
 
+/* For a plan whose xBestIndex has not seen the statement.  A pushed condition checks its own value,
+ * so only further parameters need an inspection in each run. */
+static kiln_status
+statement_inspect(struct cursor *cursor, char *inspection)
+{
+    struct sql_plan *plan = cursor->plan;
+    const struct sql_choice *choice = &plan->choice;
+    kiln_sql *sql = cursor->sql;
+    bool first = *inspection == SQL_STATEMENT_UNSEEN;
+    uint32_t parameters = 0, pushed = 0, sought = 0;
+
+    if ((choice->flags & SQL_PLAN_CONVERTS) != 0 &&
+        (first || (*inspection & SQL_STATEMENT_BINDS) != 0)) {
+        kiln_status rc = sql_comparisons_check(sql, &parameters);
+        if (rc != KILN_OK)
+            return rc;
+    }
+    for (uint32_t i = 0; first && i < choice->condition_count; i++) {
+        kiln_type type = sql_type_of(plan->table, choice->conditions[i].column);
+        pushed += type == KILN_BOOL && !choice->conditions[i].literal;
+        sought |= sql_condition_hazards(type, &choice->conditions[i]);
+    }
+    if (first)
+        *inspection = (char)(SQL_STATEMENT_SEEN | (parameters > pushed ? SQL_STATEMENT_BINDS : 0) |
+                             (sought != 0 ? sql_statement_hazards(sql, NULL, sought) : 0));
+    SQL_ASSERT((*inspection & SQL_STATEMENT_SEEN) != 0);
+    cursor->hazards = (uint32_t)*inspection & SQL_HAZARDS;
+    return KILN_OK;
+}
+
 static int
 cursor_filter(sqlite3_vtab_cursor *base, int code_offset, const char *text, int argc,
               sqlite3_value **argv)
@@ -443,6 +483,9 @@ cursor_filter(sqlite3_vtab_cursor *base, int code_offset, const char *text, int 
     } else {
         plan_leave(cursor);
         SQL_TRY(sql_plan_take(((struct sql_vtab *)base->pVtab)->table, code, &cursor->plan));
+        cursor->hazards = 0;
+        if ((cursor->plan->choice.flags & (SQL_PLAN_CONVERTS | SQL_PLAN_DOUBTS)) != 0)
+            SQL_TRY(statement_inspect(cursor, (char *)(uintptr_t)code - 1));
         cursor->code = code;
     }
     rc = run_begin(cursor, argv);

@@ -548,6 +548,8 @@ native_run(const struct ddl *ddl)
 
     sql->has_native_names = true;
     sql->has_row_in_views |= ddl->action == CREATE_OBJECT && sql_has_row_in(ddl->text, NULL);
+    sql->view_hazards |=
+        ddl->action == CREATE_OBJECT ? sql_text_hazards(ddl->text, SQL_HAZARDS) : 0;
     if (ddl->action == DROP_TABLE && ddl->conditional && ddl->schema[0] != '\0' &&
         !sql_schema_has(sql, ddl->schema, ddl->name))
         return KILN_OK;

@@ -309,6 +309,40 @@ each_next(sqlite3_vtab_cursor *base)
     return SQLITE_OK;
 }
 
+/*
+ * Would a search find all that SQLite's comparison accepts?  `value` has no affinity and no
+ * collation, but the operand may have either.  A numeric affinity converts texts that look like
+ * numbers, which then sort before all other texts.
+ */
+static bool
+is_searchable(kiln_sql *sql, kiln_type type, int relation, sqlite3_value *operand)
+{
+    bool text = sqlite3_value_type(operand) == SQLITE_TEXT;
+    bool below = relation == SQLITE_INDEX_CONSTRAINT_LT || relation == SQLITE_INDEX_CONSTRAINT_LE;
+
+    if (type == KILN_GROUP || type == KILN_DATETIME || (type == KILN_BOOL && text))
+        return false;
+    if (type != KILN_TEXT && type != KILN_ANY)
+        return relation == SQL_IN ? type != KILN_BOOL
+                                  : !text || relation == SQLITE_INDEX_CONSTRAINT_EQ;
+    if (relation != SQLITE_INDEX_CONSTRAINT_EQ &&
+        sql_statement_hazards(sql, sql_text_compiled(sql), SQL_HAZARD_COLLATION) != 0)
+        return false;
+    if (type == KILN_ANY)
+        return relation == SQL_IN || (text && relation == SQLITE_INDEX_CONSTRAINT_EQ);
+    const unsigned char *bytes = text && below ? sqlite3_value_text(operand) : NULL;
+    return bytes == NULL || bytes[0] > '9';
+}
+
+static bool
+has_number(const kiln_datum *list)
+{
+    for (uint32_t i = 0; i < list->size; i++)
+        if (list->list[i].type == KILN_INT || list->list[i].type == KILN_DOUBLE)
+            return true;
+    return false;
+}
+
 static int
 each_filter(sqlite3_vtab_cursor *base, int unused, const char *code, int argc, sqlite3_value **argv)
 {
@@ -328,12 +362,13 @@ each_filter(sqlite3_vtab_cursor *base, int unused, const char *code, int argc, s
     for (size_t i = 0; i + 2 < (size_t)argc; i++) {
         kiln_type type = code[2 * i] == 'r' ? KILN_INT : cursor->type;
         int relation = code[2 * i + 1] - '0';
-        /* `value` has no affinity and no collation, so these types compare differently in SQL. */
-        bool text = sqlite3_value_type(argv[i + 2]) == SQLITE_TEXT;
         ops[i] = SQL_ALWAYS;
-        if (type != KILN_GROUP && type != KILN_DATETIME &&
-            (!text || type == KILN_TEXT || relation == SQLITE_INDEX_CONSTRAINT_EQ))
-            SQL_TRY(sql_condition_bind(&binding, type, relation, argv[i + 2], &ops[i], &values[i]));
+        if (is_searchable(sql, type, relation, argv[i + 2]))
+            SQL_TRY(sql_condition_bind(&binding, type == KILN_ANY ? SQL_INFERRED : type, relation,
+                                       argv[i + 2], &ops[i], &values[i]));
+        if (type == KILN_ANY && relation == SQL_IN && ops[i] == KILN_OP_IN &&
+            has_number(&values[i]))
+            ops[i] = SQL_ALWAYS;
         if (ops[i] == SQL_NEVER)
             goto out;
     }

@@ -166,16 +166,19 @@ struct kiln_sql {
     bool has_native_names;       /* a temporary or attached object may hide a table */
     bool has_attached;           /* a database has been attached */
     bool has_row_in_views;       /* a view has had a row value before IN */
+    uint32_t view_hazards;       /* those that any view has had */
     uint64_t join_keys;          /* grows with each equality that a plan may use for a join */
-    uint64_t instant_plans;      /* grows with each plan that reads instants */
+    uint64_t converting_plans;   /* grows with each plan that reads a column that converts */
+    bool has_plain_parameters;   /* none of the statement's will be 'true' or 'false' */
     uint64_t generation;         /* grows when the tables are replaced */
     struct sql_object **objects; /* in the order of creation */
     uint32_t object_count, object_capacity;
-    bool redefined;            /* the running DDL has changed the schema */
-    bool has_views;            /* the connection has had a stored view, or needs one */
-    bool views_known;          /* it has the right ones, and no rollback can remove them */
-    uint64_t views_generation; /* the columns of its views are those of these tables */
-    bool internal;             /* kiln itself is the author of the statement that is compiled */
+    bool redefined;             /* the running DDL has changed the schema */
+    bool has_views;             /* the connection has had a stored view, or needs one */
+    bool views_known;           /* it has the right ones, and no rollback can remove them */
+    uint64_t views_generation;  /* the columns of its views are those of these tables */
+    uint64_t views_corrections; /* a hash of their texts as corrected for those tables */
+    bool internal;              /* kiln itself is the author of the statement that is compiled */
     bool recompiles; /* the running statement has found a newer schema before it did anything */
 
     /* sql_write_internal.h */
@@ -220,6 +223,27 @@ static inline bool
 sql_column_is_instant(const struct sql_column *column)
 {
     return column->type == KILN_DATETIME && !column->repeated;
+}
+
+/* How a column of one of kiln's own types changes the values that it stores. */
+enum sql_conversion {
+    SQL_CONVERTS_NOTHING, /* beyond SQLite's affinity */
+    SQL_CONVERTS_BOOLEANS,
+    SQL_CONVERTS_INSTANTS,
+    SQL_CONVERTS_JSON
+};
+
+/* `column` may be NULL. */
+static inline enum sql_conversion
+sql_conversion_of(const struct sql_column *column)
+{
+    if (column == NULL)
+        return SQL_CONVERTS_NOTHING;
+    if (column->repeated || column->type == KILN_GROUP)
+        return SQL_CONVERTS_JSON;
+    if (column->type == KILN_BOOL)
+        return SQL_CONVERTS_BOOLEANS;
+    return column->type == KILN_DATETIME ? SQL_CONVERTS_INSTANTS : SQL_CONVERTS_NOTHING;
 }
 
 static inline bool
@@ -273,10 +297,29 @@ kiln_status sql_copy(kiln_sql *sql, const char *text, char **copy_out);
 kiln_status sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out);
 /* The same with a text from sqlite3_mprintf, which is freed; NULL is KILN_NOMEM. */
 kiln_status sql_prepare_owned(kiln_sql *sql, char *text, sqlite3_stmt **statement_out);
-/* Makes the comparisons of instants use their collation.  *text_out is NULL if nothing changes. */
-kiln_status sql_instants_correct(kiln_sql *sql, const char *text, char **text_out);
-/* The same for tables whose columns are set already.  It does not use the database. */
-kiln_status sql_instants_collate(kiln_sql *sql, const char *text, char **text_out);
+
+/* ---- sql_compare.c, sql_origin.c, sql_stored.c ----------------------------------------------- */
+
+#define SQL_STORED_FUNCTION "kiln$stored"
+/* Makes comparisons with kiln's own types convert.  *text_out is NULL if nothing changes. */
+kiln_status sql_comparisons_correct(kiln_sql *sql, const char *text, char **text_out);
+/* In a program's own connection, refuses running statements that would need a conversion.  The
+ * count is that of the parameters that a later run may bind to such a value. */
+kiln_status sql_comparisons_check(kiln_sql *sql, uint32_t *parameter_count_out);
+/* Before a stand-in for a column of a table or view, such as a parameter for NEW.x.  If the column
+ * converts, it appends a "(" with a comment that names it, and the caller appends the ")". */
+kiln_status sql_origin_note(kiln_sql *sql, const char *relation, struct sql_token column,
+                            sqlite3_str *text, bool *noted_out);
+bool sql_has_origin_note(const char *text);
+enum {
+    SQL_STORED_CHECKS = 1 << 9, /* a value that would change is an error */
+    SQL_STORED_FINDS = 1 << 10  /* so is one that is stored as null, because nothing equals it */
+};
+/* The rest of a call after its value; free it with sqlite3_free.  NULL if memory is short. */
+char *sql_stored_arguments(const struct sql_table *table, const struct sql_column *column,
+                           uint32_t flags);
+void sql_stored_function(sqlite3_context *context, int argc, sqlite3_value **argv);
+#define SQL_STORED_FLAGS (SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS)
 
 /* ---- sql_names.c ----------------------------------------------------------------------------- */
 
@@ -527,6 +570,8 @@ kiln_type sql_type_fixed(const char *declared);
 void sql_type_settle(struct sql_table *table, struct sql_column *column);
 /* Gives a described column the type of its field.  False if the declaration cannot have made it. */
 bool sql_type_adopt(const struct sql_table *table, struct sql_column *column, kiln_type type);
+/* 'true' and 'false', in any case. */
+bool sql_boolean_parse(const char *text, size_t size, int64_t *value_out);
 bool sql_time_parse(const char *text, size_t size, int64_t *time_out);
 /* The first instant that sorts after a text that is no date-time. */
 int64_t sql_time_after(const char *text, size_t size);
@@ -663,6 +708,8 @@ kiln_status sql_external_begin(kiln_sql *sql);
 
 /* Does the text have `(..., column, ...) IN` before a subquery or a table?  NULL is any column. */
 bool sql_has_row_in(const char *text, const char *column);
+/* For xBestIndex.  Returns the conversions of the columns that are used, a bit for each. */
+uint32_t sql_conversions_note(const struct sql_table *table, uint64_t used);
 void sql_plans_free(struct sql_table *table);
 /* Frees the hash tables of idle plans. */
 void sql_joins_free(kiln_sql *sql);

@@ -77,6 +77,7 @@ object_add(kiln_sql *sql, enum sql_object_type type, kiln_slice value)
     sql->objects[sql->object_count++] = object;
     sql->has_views |= type == SQL_VIEW;
     sql->has_row_in_views |= type == SQL_VIEW && sql_has_row_in(object->text, NULL);
+    sql->view_hazards |= type == SQL_VIEW ? sql_text_hazards(object->text, SQL_HAZARDS) : 0;
     return KILN_OK;
 }
 

@@ -43,7 +43,7 @@ row_connect(sqlite3 *sqlite, void *registered, int argc, const char *const *argv
 static int
 row_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
 {
-    (void)vtab;
+    (void)sql_conversions_note(((struct sql_vtab *)vtab)->table, info->colUsed);
     info->estimatedRows = 1;
     info->estimatedCost = 1;
     info->idxFlags = SQLITE_INDEX_SCAN_UNIQUE;

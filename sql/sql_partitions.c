@@ -141,11 +141,41 @@ sql_bare_guard(sqlite3 *sqlite, const kiln_sql_options *options, kiln_sql **sql_
     sql->sqlite = sqlite;
     sql->options = *options;
     sql->options.flags = KILN_SQL_UNTRUSTED | KILN_SQL_READONLY;
-    sql->running = true;
+    sql->running = sql->has_plain_parameters = true;
+    if (sqlite3_create_function(sqlite, SQL_STORED_FUNCTION, 4, SQLITE_UTF8 | SQL_STORED_FLAGS, sql,
+                                sql_stored_function, NULL, NULL) != SQLITE_OK)
+        return KILN_NOMEM;
     return sql_guard(sql);
 }
 
-/* ---- instants in a session without a database ---- */
+void
+sql_bare_parameter_note(kiln_sql *sql, const kiln_datum *value)
+{
+    int64_t number;
+
+    sql->has_plain_parameters &=
+        value->type != KILN_TEXT || !sql_boolean_parse(value->data, value->size, &number);
+}
+
+/* ---- comparisons in a session without a database ---- */
+
+/* `item` is the column's part of the declaration. */
+static struct sql_column
+bare_column(const struct sql_bare_column *given, struct sql_span item)
+{
+    struct sql_column column = {.name = (char *)(uintptr_t)given->name, .type = given->type};
+    struct sql_token type = sql_token_after(sql_token_at(item.text));
+    char name[SQL_NAME_BYTES];
+
+    for (struct sql_token at = type; at.kind != SQL_END && at.text < item.end;
+         at = sql_token_after(at)) {
+        column.repeated |= given->type == KILN_GROUP && sql_token_is(at, "ARRAY");
+        column.hidden |= sql_token_is(at, "HIDDEN");
+    }
+    if (column.repeated && sql_token_name(type, name))
+        column.type = sql_type_fixed(name);
+    return column;
+}
 
 /* Describe the columns as the session's tables, sorted by name as sql_table_find needs them.
  * Each array has room for `count` elements, and the names are borrowed. */
@@ -155,11 +185,16 @@ bare_tables_set(kiln_sql *sql, const struct sql_bare_column *given, size_t count
 {
     for (size_t first = 0, end = 0; first < count; first = end, table++) {
         size_t at = sql->table_count++;
+        struct sql_token list = sql_token_at(given[first].declaration);
+        struct sql_span item;
 
+        while (list.kind != SQL_END && list.text[0] != '(')
+            list = sql_token_after(list);
         for (; end < count && given[end].table == given[first].table; end++)
-            columns[end] = (struct sql_column){.name = (char *)(uintptr_t)given[end].name,
-                                               .type = given[end].is_instant ? KILN_DATETIME : 0};
+            columns[end] = bare_column(
+                &given[end], sql_list_next(&list, &item) ? item : (struct sql_span){"", ""});
         *table = (struct sql_table){.name = (char *)(uintptr_t)given[first].table,
+                                    .loaded = true,
                                     .columns = columns + first,
                                     .column_count = (uint32_t)(end - first)};
         for (; at > 0 && sqlite3_stricmp(sql->tables[at - 1]->name, table->name) > 0; at--)
@@ -174,7 +209,7 @@ bare_view_correct(kiln_sql *sql, const char *text)
     struct sql_token name = sql_token_after(sql_token_after(sql_token_at(text)));
     char *corrected = NULL, *drop = NULL;
     sqlite3_stmt *statement = NULL;
-    kiln_status rc = sql_instants_collate(sql, text, &corrected);
+    kiln_status rc = sql_comparisons_correct(sql, text, &corrected);
 
     if (rc != KILN_OK || corrected == NULL)
         return rc;
@@ -193,8 +228,8 @@ out:
 }
 
 kiln_status
-sql_bare_instants_correct(kiln_sql *sql, const struct sql_bare_column *columns, size_t count,
-                          kiln_slice views, const char *text, char **text_out)
+sql_bare_comparisons_correct(kiln_sql *sql, const struct sql_bare_column *columns, size_t count,
+                             kiln_slice views, const char *text, char **text_out)
 {
     const char *view = views.data;
     struct sql_table *tables = sql_alloc(count * sizeof(*tables));
@@ -209,7 +244,7 @@ sql_bare_instants_correct(kiln_sql *sql, const struct sql_bare_column *columns, 
     bare_tables_set(sql, columns, count, tables, described);
     for (size_t at = 0; at < views.size; at += strlen(view + at) + 1)
         SQL_TRY(bare_view_correct(sql, view + at));
-    rc = sql_instants_collate(sql, text, text_out);
+    rc = sql_comparisons_correct(sql, text, text_out);
 out:
     sqlite3_free((void *)sql->tables);
     sql->tables = NULL;

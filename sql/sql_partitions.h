@@ -128,18 +128,23 @@ kiln_status sql_bare_guard(sqlite3 *sqlite, const kiln_sql_options *options, kil
 
 struct sql_bare_column {
     const char *table, *name; /* the columns of a table are adjacent, and share its pointer */
-    bool is_instant;
+    const char *declaration;  /* of the table, from sql_table_declaration */
+    kiln_type type;           /* KILN_GROUP for any JSON */
 };
 
+/* Call it for each parameter first.  A node of release 0.2.0 cannot convert one, so a comparison
+ * with a boolean is corrected only if a parameter needs that. */
+void sql_bare_parameter_note(kiln_sql *sql, const kiln_datum *value);
+
 /*
- * Make the instants among these columns compare as they do in a session with a database.
+ * Make these columns compare as they do in a session with a database.
  * `views` has the connection's CREATE VIEW statements, each with a zero byte, and the views that
  * need it are created again.  *text_out is the corrected `text`, to be freed with sqlite3_free, or
  * NULL if that needs no change.
  */
-kiln_status sql_bare_instants_correct(kiln_sql *sql, const struct sql_bare_column *columns,
-                                      size_t count, kiln_slice views, const char *text,
-                                      char **text_out);
+kiln_status sql_bare_comparisons_correct(kiln_sql *sql, const struct sql_bare_column *columns,
+                                         size_t count, kiln_slice views, const char *text,
+                                         char **text_out);
 /* errors: KILN_INVALID (the statement is a PRAGMA that would not see kiln's tables). */
 kiln_status sql_pragma_check(kiln_sql *sql, const char *text);
 

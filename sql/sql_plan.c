@@ -322,15 +322,6 @@ collation_folds(const char *collation)
     return sqlite3_stricmp(collation, "NOCASE") == 0 || sqlite3_stricmp(collation, "RTRIM") == 0;
 }
 
-/* The statement that is being compiled; NULL if it is unknown. */
-static const char *
-text_of(const kiln_sql *sql)
-{
-    if (sql->compiling == NULL && sql->running && sql->stepped != NULL)
-        return sqlite3_sql(sql->stepped);
-    return sql->compiling;
-}
-
 /*
  * A constraint on a column with texts.  SQLite presents each part of `(a, b) IN (...)` as an
  * equality, with the collation of `a`.  So an equality whose value is unknown may have either the
@@ -345,7 +336,7 @@ texts_constraint_fits(const struct offer *offer, int number, struct sql_conditio
     bool binary = sqlite3_stricmp(collation, "BINARY") == 0, may_fold = type == KILN_TEXT;
 
     if (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ && !condition->literal) {
-        const char *text = text_of(offer->table->sql);
+        const char *text = sql_text_compiled(offer->table->sql);
         bool in_row = text != NULL && sql_may_be_in_row(offer->table->sql, text, column->name);
         if (type != SQL_NUMERIC && in_row)
             return false;
@@ -378,6 +369,10 @@ constraint_fits(struct offer *offer, int number, struct sql_condition *condition
             offer->choice.flags |= SQL_PLAN_REFUSED;
         return false;
     }
+    uint32_t hazards = sql_condition_hazards(type, condition);
+    const char *text = hazards != 0 ? sql_text_compiled(offer->table->sql) : NULL;
+    if (text != NULL && sql_statement_hazards(offer->table->sql, text, hazards) != 0)
+        return false;
     if (constraint->op == SQLITE_INDEX_CONSTRAINT_ISNULL ||
         constraint->op == SQLITE_INDEX_CONSTRAINT_ISNOTNULL)
         return condition->column != SQL_ROWID;
@@ -459,11 +454,15 @@ conditions_choose(struct offer *offer)
                              (condition->relation == SQLITE_INDEX_CONSTRAINT_LT ||
                               condition->relation == SQLITE_INDEX_CONSTRAINT_LE) &&
                              has_numeric_texts(offer->table->sql);
-        const char *text = text_of(offer->table->sql);
+        const char *text = sql_text_compiled(offer->table->sql);
         condition->casts = !condition->exact && !condition->literal &&
                            (text == NULL || strcasestr(text, "CAST") != NULL);
         if (sql_condition_is_key(condition))
             choice->flags |= SQL_PLAN_JOINS;
+        if (text == NULL && sql_condition_hazards(type, condition) != 0) {
+            choice->flags |= SQL_PLAN_DOUBTS; /* so a run may ignore it, except for a search */
+            condition->exact &= condition->relation == SQLITE_INDEX_CONSTRAINT_MATCH;
+        }
     }
     for (uint32_t i = 0; i < choice->condition_count; i++) {
         struct sql_condition *condition = &choice->conditions[i];
@@ -635,6 +634,19 @@ out:
     return rc;
 }
 
+uint32_t
+sql_conversions_note(const struct sql_table *table, uint64_t used)
+{
+    uint32_t conversions = 0;
+
+    for (uint32_t i = 0; i < table->column_count; i++)
+        if ((used >> (i < LAST_USED_BIT ? i : LAST_USED_BIT) & 1) != 0)
+            conversions |= 1u << sql_conversion_of(&table->columns[i]);
+    conversions &= ~(1u << SQL_CONVERTS_NOTHING);
+    table->sql->converting_plans += conversions != 0;
+    return conversions;
+}
+
 int
 sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
 {
@@ -644,9 +656,10 @@ sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     sqlite3_str *text;
     kiln_status rc;
 
-    for (uint32_t i = 0; i < table->column_count; i++)
-        table->sql->instant_plans += sql_column_is_instant(&table->columns[i]) &&
-                                     (info->colUsed >> (i < LAST_USED_BIT ? i : LAST_USED_BIT) & 1);
+    uint32_t conversions = sql_conversions_note(table, info->colUsed);
+    if (sql_text_compiled(table->sql) == NULL &&
+        (conversions & (1 << SQL_CONVERTS_BOOLEANS | 1 << SQL_CONVERTS_JSON)) != 0)
+        offer.choice.flags |= SQL_PLAN_CONVERTS;
     conditions_choose(&offer);
     for (uint32_t i = 0; i < offer.choice.condition_count; i++)
         table->sql->join_keys += sql_condition_is_key(&offer.choice.conditions[i]);
@@ -673,8 +686,9 @@ sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     info->estimatedCost =
         (offer.choice.flags & SQL_PLAN_JOINS) != 0 ? offer.cost * 0.75 : offer.cost;
     text = sqlite3_str_new(NULL);
-    sqlite3_str_appendf(text, "%s%s ", offer.text != NULL ? offer.text : "",
-                        (offer.choice.flags & SQL_PLAN_GROUPS) != 0 ? ", hash groups" : "");
+    sqlite3_str_appendf(text, "%s%s%c", offer.text != NULL ? offer.text : "",
+                        (offer.choice.flags & SQL_PLAN_GROUPS) != 0 ? ", hash groups" : "",
+                        SQL_STATEMENT_UNSEEN);
     info->idxNum = sqlite3_str_length(text); /* where the code begins */
     choice_write(&offer.choice, text);
     info->idxStr = sqlite3_str_finish(text);

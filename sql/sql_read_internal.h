@@ -121,6 +121,10 @@ kiln_status sql_operand_bind(const struct sql_binding *binding, const struct sql
                              uint8_t *op_out, kiln_datum *datum_out);
 /* Sets the last two of SQL_VALUES values. */
 void sql_digits_bind(kiln_datum *values);
+/* The statement that is being compiled; NULL if it is unknown. */
+const char *sql_text_compiled(const kiln_sql *sql);
+/* May the text name a stored or temporary view? */
+bool sql_names_view(kiln_sql *sql, const char *text);
 /* May the statement have the column in a row value before IN? */
 bool sql_may_be_in_row(kiln_sql *sql, const char *text, const char *column);
 /* In a connection of the program: refuses a running statement for which that is true. */
@@ -129,6 +133,13 @@ kiln_status sql_row_in_check(kiln_sql *sql, const char *column);
 bool sql_condition_holds(uint8_t op, const kiln_datum *value, const kiln_datum *operand);
 /* Appends the terms of a bound condition; at most two, or five with SQL_OR_DIGITS. */
 uint32_t sql_condition_terms(uint8_t op, kiln_path path, uint32_t parameter, kiln_term *terms);
+
+/* ---- sql_hazards.c --------------------------------------------------------------------------- */
+
+/* The hazards under which a condition on a column of this type must be left to SQLite. */
+uint32_t sql_condition_hazards(kiln_type type, const struct sql_condition *condition);
+/* sql_text_hazards for a statement with its views.  With NULL, for all that are running. */
+uint32_t sql_statement_hazards(kiln_sql *sql, const char *text, uint32_t sought);
 
 /* ---- sql_text.c ------------------------------------------------------------------------------ */
 
@@ -149,7 +160,18 @@ enum {
     SQL_PLAN_OFFSET = 8,    /* ... and then OFFSET */
     SQL_PLAN_JOINS = 16,    /* it may be the inner loop of a join on equality */
     SQL_PLAN_GROUP_BY = 32, /* the order is that of a GROUP BY, whatever provides it */
-    SQL_PLAN_REFUSED = 64   /* SQLite would compare a date-time column as a plain text */
+    SQL_PLAN_REFUSED = 64,  /* SQLite would compare a date-time column as a plain text */
+    /* With these two, xBestIndex has not seen the statement, so xFilter must inspect it. */
+    SQL_PLAN_CONVERTS = 128, /* it reads a boolean or JSON */
+    SQL_PLAN_DOUBTS = 256    /* a condition is open to a hazard */
+};
+
+/* The byte before the code of a plan, in the text that one compiled statement owns.  After the
+ * inspection it has SQL_STATEMENT_SEEN and the statement's hazards. */
+enum {
+    SQL_STATEMENT_UNSEEN = ' ',
+    SQL_STATEMENT_SEEN = 0x40,
+    SQL_STATEMENT_BINDS = 0x10 /* each run's parameters must be inspected */
 };
 
 /* What xBestIndex has decided. */

@@ -10,12 +10,11 @@
  * - SQLite asks for all columns in EXISTS (SELECT * ...), though it reads none.  The * becomes 1.
  * - SQLite offers a virtual table no equality that only follows from others, so some join orders
  *   cannot use an index.  Those between integer columns are added.
- * - Instants compare through a collation, which SQLite takes from the left operand and drops in
- *   functions.  So such an operand gets the collation explicitly.
+ * - Comparisons with kiln's own types convert the other operand (sql_compare.c).
  */
 #include "sql/sql_allowed.h"
 
-enum { OPERAND_DEPTH_MAX = 8, EQUAL_COLUMNS_MAX = 32 };
+enum { EQUAL_COLUMNS_MAX = 32 };
 enum { TUNED_BYTES_MAX = 16 << 10 }; /* a longer text gets no correction that only adds speed */
 
 struct rewrite {
@@ -91,136 +90,6 @@ stars_drop(char *text)
         if (rest.text[0] == ')')
             text[star.text - text] = '1';
     }
-}
-
-/* ---- instants -------------------------------------------------------------------------------- */
-
-static bool
-is_result_name(const char *text, const char *name)
-{
-    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
-        if (sql_token_is(at, "AS") && sql_token_names(sql_token_after(at), name))
-            return true;
-    return false;
-}
-
-/* Without a table that has the column, a subquery or view may pass it on. */
-static bool
-names_instant(const struct rewrite *rewrite, struct sql_token qualifier, struct sql_token token)
-{
-    const struct sql_sources *sources = &rewrite->sources;
-    const struct sql_source *source;
-    const struct sql_column *column = sql_sources_resolve(sources, qualifier, token, &source);
-    char name[SQL_NAME_BYTES];
-
-    if (column != NULL)
-        return sql_column_is_instant(column);
-    if (token.text[0] == '\'' || !sql_token_name(token, name))
-        return false;
-    for (source = sources->items; source < sources->items + sources->count; source++) {
-        int number = source->table != NULL ? sql_column_find(source->table, name) : -1;
-        if (number >= 0 && sql_column_is_instant(&source->table->columns[number]) &&
-            (token.text < source->scope.text || token.text >= source->scope.end))
-            return !is_result_name(rewrite->text, name);
-    }
-    return false;
-}
-
-/* The token after an operand that passes on the instants of a column.  Otherwise its text is
- * NULL. */
-static struct sql_token
-operand_end(const struct rewrite *rewrite, struct sql_token at, /* NOLINT(misc-no-recursion) */
-            int depth)
-{
-    static const char *const functions[] = {"min", "max", "coalesce", "ifnull", NULL};
-    const struct sql_token none = {SQL_END, NULL, 0};
-    struct sql_token next = sql_token_after(at), qualifier = {SQL_END, "", 0};
-    bool is_call = next.text[0] == '(' && sql_token_among(at, functions);
-
-    at = is_call ? next : at;
-    if (at.text[0] == '(') {
-        struct sql_token first = sql_token_after(at);
-        while (sql_token_is(first, "SELECT") || sql_token_is(first, "DISTINCT"))
-            first = sql_token_after(first);
-        next = depth < OPERAND_DEPTH_MAX ? operand_end(rewrite, first, depth + 1) : none;
-        if (next.text == NULL || !(next.text[0] == ')' || sql_token_is(next, "FROM") ||
-                                   sql_token_is(next, "AS") || (is_call && next.text[0] == ',')))
-            return none;
-        next = sql_token_skip(at);
-        return sql_token_binds(next) ? none : next;
-    }
-    if (next.text[0] == '.') {
-        qualifier = at;
-        at = sql_token_after(next);
-        next = sql_token_after(at);
-    }
-    return next.text[0] != '(' && !sql_token_binds(next) && names_instant(rewrite, qualifier, at)
-               ? next
-               : none;
-}
-
-/* `before` has the three previous tokens.  Returns where the collation goes, or NULL. */
-static const char *
-collation_place(const struct rewrite *rewrite, struct sql_token at, const struct sql_token *before)
-{
-    bool opens = at.text[0] == '(';
-    struct sql_token next = sql_token_after(at);
-
-    if (sql_token_binds(before[0]) || sql_token_is(before[0], "IN") ||
-        (opens && before[0].kind != SQL_OTHER &&
-         !sqlite3_keyword_check(before[0].text, (int)before[0].size)))
-        return NULL;
-    struct sql_token end = operand_end(rewrite, at, 0);
-    if (end.text == NULL)
-        return NULL;
-    if (sql_token_compares(end)) /* a column on the left has its collation */
-        return next.text[0] == '(' || (opens && sql_token_is(next, "SELECT")) ? end.text : NULL;
-    bool listed = sql_token_is(before[0], "SELECT") && sql_token_is(before[2], "IN");
-    return listed || sql_token_compares(before[0]) || sql_token_is(before[0], "AND") ? end.text
-                                                                                     : NULL;
-}
-
-static void
-instants_collate(struct rewrite *rewrite)
-{
-    struct sql_token at = sql_token_at(rewrite->text), before[3] = {at, at, at};
-    const char *places[64]; /* of the operands around `at`; the innermost is the last */
-    size_t count = 0;
-
-    for (;; at = sql_token_after(at)) {
-        for (; count > 0 && places[count - 1] <= at.text; count--)
-            replace(rewrite, at.text, at.text, " COLLATE " SQL_TIME_COLLATION " ");
-        if (at.kind == SQL_END)
-            return;
-        if (sql_token_is(at, "DISTINCT"))
-            continue;
-        if (count < 64 && (places[count] = collation_place(rewrite, at, before)) != NULL)
-            count++;
-        memmove(before + 1, before, 2 * sizeof(*before));
-        before[0] = at;
-    }
-}
-
-static int
-field_is_instant(void *context, const kiln_field_info *field)
-{
-    const struct sql_table *table = context;
-
-    return field->container == table->container && field->type == KILN_DATETIME;
-}
-
-/* Loading a table is costly, and the fields of a new one show whether it has instants. */
-static kiln_status
-instants_find(struct sql_table *table, bool *found_inout)
-{
-    kiln_status rc = KILN_OK;
-
-    if (!table->loaded && (sql_object_find(table->sql, SQL_TABLE, table->name) == NULL ||
-                           kiln_field_each(table->sql->txn, field_is_instant, table) != KILN_OK))
-        rc = sql_table_load(table);
-    for (uint32_t i = 0; i < table->column_count; i++)
-        *found_inout |= sql_column_is_instant(&table->columns[i]);
-    return rc;
 }
 
 /* ---- equalities that follow from others ------------------------------------------------------ */
@@ -364,37 +233,6 @@ sources_correct(kiln_sql *sql, const char *text, char **text_out)
     return rewrite_finish(&rewrite, rc, text_out);
 }
 
-kiln_status
-sql_instants_correct(kiln_sql *sql, const char *text, char **text_out)
-{
-    struct rewrite rewrite = {.sql = sql, .text = text};
-    kiln_status rc = sql_sources_find(sql, text, &rewrite.sources);
-    bool any = false;
-
-    SQL_TRY(rc == KILN_OK ? sql_read(sql) : rc);
-    for (uint32_t i = 0; i < rewrite.sources.count; i++)
-        if (rewrite.sources.items[i].table != NULL)
-            SQL_TRY(instants_find(rewrite.sources.items[i].table, &any));
-    for (uint32_t i = 0; i < rewrite.sources.count && any; i++)
-        if (rewrite.sources.items[i].table != NULL)
-            SQL_TRY(sql_table_load(rewrite.sources.items[i].table));
-    if (any)
-        instants_collate(&rewrite);
-out:
-    return rewrite_finish(&rewrite, rc, text_out);
-}
-
-kiln_status
-sql_instants_collate(kiln_sql *sql, const char *text, char **text_out)
-{
-    struct rewrite rewrite = {.sql = sql, .text = text};
-    kiln_status rc = sql_sources_find(sql, text, &rewrite.sources);
-
-    if (rc == KILN_OK)
-        instants_collate(&rewrite);
-    return rewrite_finish(&rewrite, rc, text_out);
-}
-
 static kiln_status
 joins_correct(kiln_sql *sql, const char *text, char **text_out)
 {
@@ -436,7 +274,7 @@ correct(kiln_sql *sql, kiln_status (*correction)(kiln_sql *sql, const char *text
 kiln_status
 sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
 {
-    uint64_t instant_plans = sql->instant_plans, join_keys = sql->join_keys;
+    uint64_t converting_plans = sql->converting_plans, join_keys = sql->join_keys;
     char *first = NULL, *second = NULL;
     kiln_status rc;
 
@@ -453,8 +291,9 @@ sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
     SQL_TRY(text_compile(sql, text, statement_out));
     if (is_short && sql->join_keys - join_keys >= 2)
         rc = correct(sql, joins_correct, text, &second);
-    if (rc == KILN_OK && sql->instant_plans != instant_plans)
-        rc = correct(sql, sql_instants_correct, text, &second);
+    if (rc == KILN_OK && (sql->converting_plans != converting_plans || sql_has_origin_note(text) ||
+                          sql_token_defines(sql_token_at(text))))
+        rc = correct(sql, sql_comparisons_correct, text, &second);
     if (rc != KILN_OK || second != NULL) {
         sqlite3_finalize(*statement_out);
         *statement_out = NULL;

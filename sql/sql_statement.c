@@ -213,14 +213,15 @@ only_statement_check(kiln_sql *sql, const char *rest, size_t size)
     return rc;
 }
 
-/* The internal functions would let a query write. */
+/* The internal functions would let a query write.  A client sends those of sql_compare.c. */
 static kiln_status
 names_check(kiln_sql *sql, const char *text)
 {
     if (strcasestr(text, "kiln$") == NULL)
         return KILN_OK;
     for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
-        if (at.text[0] != '\'' &&
+        if (at.text[0] != '\'' && !sql_token_is(at, SQL_STORED_FUNCTION) &&
+            !sql_token_is(at, "kiln$in") &&
             sqlite3_strnicmp(at.text + (at.kind == SQL_QUOTED), "kiln$", 5) == 0 &&
             sql_table_of_token(sql, at) == NULL && sql_token_after(at).text[0] == '(')
             return sql_fail(sql, KILN_INVALID, "names that begin with kiln$ are reserved");

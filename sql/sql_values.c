@@ -345,13 +345,19 @@ mismatch_fail(const struct sql_table *table, const struct sql_column *column, sq
                                "any value");
 }
 
+bool
+sql_boolean_parse(const char *text, size_t size, int64_t *value_out)
+{
+    *value_out = size == strlen("true");
+    return (size == strlen("true") || size == strlen("false")) &&
+           sqlite3_strnicmp(text, *value_out != 0 ? "true" : "false", (int)size) == 0;
+}
+
 static bool
 number_convert(kiln_type type, const kiln_datum *datum, kiln_item *item)
 {
-    if (type == KILN_BOOL && datum->type == KILN_TEXT) {
-        item->integer = sqlite3_stricmp(datum->data, "true") == 0;
-        return item->integer != 0 || sqlite3_stricmp(datum->data, "false") == 0;
-    }
+    if (type == KILN_BOOL && datum->type == KILN_TEXT)
+        return sql_boolean_parse(datum->data, datum->size, &item->integer);
     if (datum->type != KILN_INT && datum->type != KILN_DOUBLE)
         return false;
     if (type == KILN_DOUBLE) {

@@ -116,16 +116,48 @@ is_installed(const kiln_sql *sql, const struct sql_object *object)
     return object->type >= SQL_TRIGGER && sql_object_find(sql, SQL_VIEW, object->table) != NULL;
 }
 
-/* FNV-1a of the texts. */
+static bool
+is_left_out(kiln_status status)
+{
+    return status == KILN_INVALID || status == KILN_UNSUPPORTED || status == KILN_TOOBIG;
+}
+
+/* FNV-1a. */
+static uint64_t
+hash_add(uint64_t hash, const char *text)
+{
+    for (; *text != '\0'; text++)
+        hash = (hash ^ (uint8_t)*text) * UINT64_C(0x100000001b3);
+    return hash;
+}
+
+/* A view is created again when the types of its tables need other corrections. */
+static kiln_status
+corrections_hash(kiln_sql *sql)
+{
+    uint64_t hash = 0;
+
+    for (uint32_t i = 0; i < sql->object_count; i++) {
+        char *corrected = NULL;
+        kiln_status rc = sql->objects[i]->type == SQL_VIEW
+                             ? sql_comparisons_correct(sql, sql->objects[i]->text, &corrected)
+                             : KILN_OK;
+        hash = hash_add(hash, corrected != NULL ? corrected : is_left_out(rc) ? "-" : "");
+        sqlite3_free(corrected);
+        if (rc != KILN_OK && !is_left_out(rc))
+            return rc;
+    }
+    sql->views_corrections = hash;
+    return sql->status = KILN_OK;
+}
+
 static long long
 signature_of(const kiln_sql *sql)
 {
-    uint64_t hash = UINT64_C(0xcbf29ce484222325);
+    uint64_t hash = UINT64_C(0xcbf29ce484222325) ^ sql->views_corrections;
 
     for (uint32_t i = 0; i < sql->object_count; i++)
-        for (const char *at = is_installed(sql, sql->objects[i]) ? sql->objects[i]->text : "";
-             *at != '\0'; at++)
-            hash = (hash ^ (uint8_t)*at) * UINT64_C(0x100000001b3);
+        hash = hash_add(hash, is_installed(sql, sql->objects[i]) ? sql->objects[i]->text : "");
     return (long long)(hash >> 1);
 }
 
@@ -179,14 +211,9 @@ view_create(kiln_sql *sql, const struct sql_object *view)
         (!sql->owns_sqlite && sql_stored_text_check(sql, view->text) != KILN_OK))
         return KILN_INVALID;
     sqlite3_stmt *statement = NULL;
-    char *corrected = NULL;
-    kiln_status rc = sql_instants_correct(sql, view->text, &corrected);
-    if (rc != KILN_OK)
-        return rc;
     char *text = sqlite3_mprintf("CREATE %sVIEW %s", sql->owns_sqlite ? "" : "TEMP ",
-                                 (corrected != NULL ? corrected : view->text) + strlen(start));
-    sqlite3_free(corrected);
-    rc = sql_prepare_owned(sql, text, &statement);
+                                 view->text + strlen(start));
+    kiln_status rc = sql_prepare_owned(sql, text, &statement);
     if (rc == KILN_OK)
         rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(statement));
     sqlite3_finalize(statement);
@@ -227,7 +254,7 @@ views_create(kiln_sql *sql)
         if (rc == KILN_OK) {
             sqlite3_str_appendf(drops, "DROP VIEW IF EXISTS %s.\"%w\";", schema, view->name);
             rc = triggers_create(sql, view->name);
-        } else if (rc == KILN_INVALID) {
+        } else if (is_left_out(rc)) {
             rc = sql->status = KILN_OK;
         }
     }
@@ -301,6 +328,9 @@ sql_views_install(kiln_sql *sql)
         return KILN_OK;
     if (!sql->owns_sqlite)
         names_reserve(sql);
+    if (sql->has_views && sql->views_generation != sql->generation &&
+        (rc = corrections_hash(sql)) != KILN_OK)
+        return rc;
     int state = sql->has_views ? marker_ask(sql) : 1;
     sql->internal = true;
     sql->stepped = NULL;

@@ -234,7 +234,7 @@ values_take(struct client_sql *sql, struct ftk_reader *values)
 
 /* Set sql->corrected, and correct the views. */
 static ftk_status
-instants_correct(struct client_sql *sql)
+comparisons_correct(struct client_sql *sql)
 {
     struct ftk_buffer columns = {0};
     bool any = false;
@@ -243,19 +243,26 @@ instants_correct(struct client_sql *sql)
     for (const struct remote_table *table = sql->tables; table != NULL; table = table->next) {
         for (uint32_t i = 0; i < table->column_count; i++) {
             const struct sql_bare_column column = {table->name, table->columns[i].name,
-                                                   table->columns[i].type == KILN_DATETIME};
+                                                   table->declaration, table->columns[i].type};
 
-            any |= column.is_instant;
+            any |= column.type == KILN_DATETIME || column.type == KILN_BOOL ||
+                   column.type == KILN_GROUP;
             ftk_buffer_add(&columns, &column, sizeof(column));
         }
+    }
+    for (struct ftk_reader values = {.left = ftk_buffer_span(&sql->values)};
+         values.left.size > 0 && !values.failed;) {
+        const kiln_datum value = partition_datum_get(&values);
+
+        sql_bare_parameter_note(sql->session, &value);
     }
     if ((rc = ftk_buffer_status(&columns)) == FTK_OK && any)
         rc = client_sql_status(
             sql->reading, sql->session,
-            sql_bare_instants_correct(sql->session, (const void *)columns.bytes,
-                                      columns.size / sizeof(struct sql_bare_column),
-                                      (kiln_slice){sql->views.bytes, sql->views.size}, sql->text,
-                                      &sql->corrected));
+            sql_bare_comparisons_correct(sql->session, (const void *)columns.bytes,
+                                         columns.size / sizeof(struct sql_bare_column),
+                                         (kiln_slice){sql->views.bytes, sql->views.size}, sql->text,
+                                         &sql->corrected));
     ftk_buffer_release(&columns);
     return rc;
 }
@@ -266,7 +273,7 @@ running_compile(struct client_sql *sql, bool fully)
 {
     ftk_status rc;
 
-    FTK_TRY(instants_correct(sql));
+    FTK_TRY(comparisons_correct(sql));
     /* A partial aggregate would lose the collation of its column. */
     FTK_TRY(client_sql_split(sql, fully && (sql->tables == NULL || !sql->tables->collated)));
     if (sql->split.partial_count > 0)

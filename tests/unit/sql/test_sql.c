@@ -115,6 +115,7 @@ scripts_give_their_results(void)
     scripts_run("scripts.txt", 100);
     scripts_run("edge_cases.txt", 15);
     scripts_run("flexible_types.txt", 20);
+    scripts_run("own_types.txt", 30);
     scripts_run("own_database.txt", 25);
     scripts_run("schemas.txt", 70);
     scripts_run("writes.txt", 40);

@@ -9,16 +9,10 @@
  */
 #include <stdlib.h>
 
-#include "ftk/checksum.h"
-#include "tests/unit/sql/sql_testing.h"
-
-#define ONE_OF(...)                                                                                \
-    one_of((const char *const[]){__VA_ARGS__},                                                     \
-           sizeof((const char *[]){__VA_ARGS__}) / sizeof(char *))
+#include "tests/unit/sql/sql_comparing.h"
 
 enum { ROUND_STATEMENTS = 1000, QUICK_ROUNDS = 3, LONG_ROUNDS = 200 };
 
-static struct ftk_random generator;
 static sqlite3_str *out;
 static sqlite3_str *arguments;  /* of the parameters, each after a comma */
 static sqlite3_stmt *bound_row; /* 0, and then their values; NULL: there are none */
@@ -26,18 +20,6 @@ static bool sorting;            /* the statement orders or groups */
 static sqlite3 *native;
 static kiln_sql *sql;
 static uint64_t statement_count, failure_count, row_count;
-
-static uint32_t
-below(uint32_t count)
-{
-    return (uint32_t)ftk_random_below(&generator, count);
-}
-
-static const char *
-one_of(const char *const *choices, size_t count)
-{
-    return choices[below((uint32_t)count)];
-}
 
 /* ---- generating ------------------------------------------------------------------------------ */
 
@@ -381,108 +363,16 @@ statement(void)
 
 /* ---- comparing ------------------------------------------------------------------------------- */
 
-struct outcome {
-    bool failed;
-    uint64_t rows, digest, changes;
-};
-
-static void
-row_add(struct outcome *outcome, const kiln_datum *row, uint32_t width, bool ordered)
-{
-    uint64_t hash = 0;
-
-    for (uint32_t i = 0; i < width; i++) {
-        if (row[i].type == KILN_TEXT || row[i].type == KILN_BYTES)
-            hash = ftk_checksum(row[i].data, row[i].size, hash + row[i].type);
-        else
-            hash = ftk_checksum(&row[i].integer, sizeof(int64_t), hash + row[i].type);
-    }
-    outcome->digest = outcome->digest * (ordered ? 31 : 1) + hash;
-    outcome->rows++;
-}
-
-static kiln_datum
-native_value(sqlite3_stmt *prepared, int i)
-{
-    int type = sqlite3_column_type(prepared, i);
-
-    if (type == SQLITE_INTEGER)
-        return (kiln_datum){.type = KILN_INT, .integer = sqlite3_column_int64(prepared, i)};
-    if (type == SQLITE_FLOAT)
-        return (kiln_datum){.type = KILN_DOUBLE, .real = sqlite3_column_double(prepared, i)};
-    if (type == SQLITE_NULL)
-        return (kiln_datum){0};
-    const void *data = sqlite3_column_blob(prepared, i);
-    return (kiln_datum){.type = type == SQLITE_TEXT ? KILN_TEXT : KILN_BYTES,
-                        .size = (uint32_t)sqlite3_column_bytes(prepared, i),
-                        .data = data != NULL ? data : ""};
-}
-
-static struct outcome
-kiln_run(const char *statement_text, bool ordered)
-{
-    struct outcome outcome = {0};
-    kiln_sql_statement *prepared;
-    const kiln_datum *row;
-    kiln_status rc = kiln_sql_prepare(sql, statement_text, strlen(statement_text), NULL, &prepared);
-
-    if (rc == KILN_OK && bound_row != NULL) {
-        kiln_datum values[2];
-        uint32_t count = kiln_sql_parameter_count(prepared);
-        for (uint32_t i = 0; i < count; i++)
-            values[i] = native_value(bound_row, (int)i + 1);
-        rc = kiln_sql_start(prepared, values, count);
-    }
-    while (rc == KILN_OK && (rc = kiln_sql_step(prepared, &row)) == KILN_OK)
-        row_add(&outcome, row, kiln_sql_column_count(prepared), ordered);
-    outcome.failed = rc != KILN_NOTFOUND;
-    outcome.changes = outcome.failed ? 0 : kiln_sql_changes(prepared);
-    kiln_sql_finalize(prepared);
-    return outcome;
-}
-
-/* A native STRICT table keeps the earlier rows of a statement that fails on a type inside BEGIN,
- * so a savepoint undoes them here. */
-static struct outcome
-native_run(const char *statement_text, bool ordered)
-{
-    bool changes =
-        strchr("IU", statement_text[0]) != NULL || strncmp(statement_text, "DEL", 3) == 0;
-    struct outcome outcome = {0};
-    sqlite3_stmt *prepared;
-    kiln_datum row[16] = {{0}};
-    int code = sqlite3_prepare_v2(native, statement_text, -1, &prepared, NULL);
-
-    for (int i = 1; i <= sqlite3_bind_parameter_count(prepared); i++)
-        sqlite3_bind_value(prepared, i, sqlite3_column_value(bound_row, i));
-    if (changes)
-        sqlite3_exec(native, "SAVEPOINT own", NULL, NULL, NULL);
-    while (prepared != NULL && (code = sqlite3_step(prepared)) == SQLITE_ROW) {
-        for (int i = 0; i < sqlite3_column_count(prepared); i++)
-            row[i] = native_value(prepared, i);
-        row_add(&outcome, row, (uint32_t)sqlite3_column_count(prepared), ordered);
-    }
-    outcome.failed = code != SQLITE_DONE;
-    outcome.changes = changes && !outcome.failed ? (uint64_t)sqlite3_changes(native) : 0;
-    bool undo = sqlite3_extended_errcode(native) == SQLITE_CONSTRAINT_DATATYPE;
-    sqlite3_finalize(prepared);
-    if (changes)
-        sqlite3_exec(native, undo ? "ROLLBACK TO own; RELEASE own" : "RELEASE own", NULL, NULL,
-                     NULL);
-    return outcome;
-}
-
 static void
 both_run(const char *statement_text, bool ordered)
 {
-    struct outcome got = kiln_run(statement_text, ordered);
-    struct outcome wanted = native_run(statement_text, ordered);
+    struct outcome got = kiln_run(sql, statement_text, bound_row, ordered);
+    struct outcome wanted = native_run(native, statement_text, bound_row, ordered);
 
     if (getenv("KILN_SQL_ROUND") != NULL)
         printf("%s;\n", statement_text);
     REQUIRE_MSG(
-        got.failed == wanted.failed && got.rows == wanted.rows && got.digest == wanted.digest &&
-            got.changes == wanted.changes,
+        outcomes_agree(got, wanted),
         "statement %llu: %s\n  kiln: %llu rows, %s\n"
         "  native: %llu rows, %s",
         (unsigned long long)statement_count, statement_text,
