@@ -39,7 +39,10 @@ must() { "$@" >>output.log 2>&1 || fail "$*"; }
 says() { "${@:2}" 2>&1 | tee -a output.log | grep -E "$1" >/dev/null; } # PATTERN COMMAND...
 
 # old_binary SOURCE LIBRARY... -- ./binary, as the release linked it; it has no run path
-old_binary() { must "$cc" -I"$old/include" -o binary "$1" -L"$old/build/lib" "${@:2}" -pthread; }
+old_binary() {
+    must "$cc" -I"$old/include" -o binary "$1" -L"$old/build/lib" -Wl,-rpath-link,"$old/build/lib" \
+        "${@:2}" -pthread
+}
 
 libraries() {
     local library free
