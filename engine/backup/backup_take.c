@@ -130,6 +130,8 @@ manifest_make(struct take *take)
                                  .header = take->pin.header};
     if ((take->options.flags & SET_BACKUP_MARKED) && (manifest->header.flags & HEADER_ENCRYPTED))
         manifest->file_number = SET_PART_MARK;
+    if (manifest->header.flags & HEADER_EXTERNAL_LOG) /* see secret_held_name_check */
+        manifest->header.history.log_salt = 0;
     if ((manifest->header.flags & HEADER_EXTERNAL_LOG) && db_is_replica(take->db))
         manifest->header.flags &= ~(uint32_t)HEADER_EXTERNAL_LOG;
     if (take->options.since != NULL)

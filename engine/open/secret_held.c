@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "engine/open/keys.h"
+#include "ftk/checksum.h"
 #include "ftk/mem.h"
 #include "ftk/random.h"
 #include "ftk/thread.h"
@@ -238,4 +239,29 @@ secret_held_renew(kiln_db *db, const kiln_secret *secret)
         return FTK_OK;
     rc = db_keys_change_make(db, secret, change);
     return rc != FTK_OK ? rc : db_keys_change_apply(db, change);
+}
+
+/* The tag takes the place of the log's salt.  An empty database gets it with its first checkpoint,
+ * because until then it has nothing that could be shown in the wrong place. */
+ftk_status
+secret_held_name_check(kiln_db *db, const char *name)
+{
+    const uint32_t tag = (uint32_t)ftk_checksum(name, strlen(name), 0) | 1;
+    ftk_status rc = FTK_OK;
+
+    FTK_ASSERT(db->options.flags & KILN_EXTERNAL_LOG);
+    if (db->keys.data == NULL || db->history.log_salt == tag)
+        return FTK_OK;
+    if (db->history.log_salt != 0)
+        return FTK_FAIL(FTK_CORRUPT,
+                        "%.150s has the data file of another database; put its own back, or "
+                        "replace this node",
+                        db->path);
+    if (db->read_only)
+        return FTK_OK;
+    db->history.log_salt = tag;
+    for (unsigned slot = 0; slot < HEADER_SLOTS && db->durable_id != 0; slot++)
+        FTK_TRY(db_checkpoint_interruptible(db, true));
+out:
+    return rc;
 }

@@ -21,6 +21,14 @@ void secret_held_salt_adopt(kiln_secret *held, const uint8_t envelope[ENVELOPE_B
 /* Give a database that was just opened this secret and its salt, unless it has them or `held` is
  * NULL.  errors: those of kiln_secret_change. */
 ftk_status secret_held_renew(kiln_db *db, const kiln_secret *held);
+/*
+ * Tie an encrypted database without a log, which was just opened, to the name that its owner has
+ * for it.  So two databases with one secret cannot be swapped unnoticed.  The first open for writing
+ * stores a tag of the name in the header.  A backup, a copy and a restored database have no tag.
+ *
+ * errors: FTK_CORRUPT (it has the tag of another name), and those of kiln_checkpoint.
+ */
+ftk_status secret_held_name_check(kiln_db *db, const char *name);
 /* As secret_envelope_open, without the key.  Unless `may_block`, it returns FTK_WOULDBLOCK in place
  * of running scrypt. */
 ftk_status secret_held_check(const kiln_secret *held, const uint8_t envelope[ENVELOPE_BYTES],

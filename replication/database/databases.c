@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "engine/open/secret_held.h"
 #include "ftk/mem.h"
 #include "replication/database/database_internal.h"
 
@@ -426,6 +427,7 @@ database__engine_open(struct database *database, bool create)
                                       .release = engine_release,
                                       .pump = engine_pump};
     struct changes *changes;
+    struct ftk_error error;
     ftk_status rc;
 
     options.database.flags &=
@@ -441,6 +443,13 @@ database__engine_open(struct database *database, bool create)
     rc = changes_open(database->path, &options, &changes);
     if (rc != FTK_OK)
         return rc;
+    rc = secret_held_name_check(changes_db(changes), strrchr(database->path, '/') + 1);
+    if (rc != FTK_OK) {
+        ftk_error_copy(&error, rc);
+        (void)changes_close(changes, false);
+        ftk_error_set(&error);
+        return rc;
+    }
     ftk_mutex_lock(&database->mutex);
     changes_follow(changes, database->refusal);
     database->changes = changes;

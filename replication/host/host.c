@@ -136,6 +136,7 @@ directory_open(struct host *host)
     FTK_TRY(rc);
     FTK_TRY(log_key_open(streams.disk, host->dir, host->secret, &host->log_key));
     FTK_TRY(secret_held_renew(host->db, host->secret));
+    FTK_TRY(secret_held_name_check(host->db, ""));
     FTK_TRY(store_kiln_open(host->db, &host->store));
     FTK_TRY(machine_open(host->store, &host->machine));
     machine_refuse_unknown(host->machine);

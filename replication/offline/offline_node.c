@@ -56,6 +56,7 @@ offline__node_open(const char *dir, const kiln_secret *secret, struct offline_no
     else if (rc == FTK_NOTFOUND)
         rc = FTK_FAIL(FTK_INVALID, "%.150s is not the directory of a node", dir);
     FTK_TRY(rc);
+    FTK_TRY(secret_held_name_check(node->redis.db, ""));
     FTK_TRY(machine_catalog(node->redis.machine, &node->catalog));
     FTK_TRY(catalog_check(ftk_buffer_span(&node->catalog)));
     rc = catalog_layout(ftk_buffer_span(&node->catalog), &node->layout);

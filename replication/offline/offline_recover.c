@@ -3,8 +3,10 @@
 #include <errno.h>
 #include <ftw.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 
+#include "engine/open/secret_held.h"
 #include "ftk/mem.h"
 #include "replication/offline/offline_internal.h"
 
@@ -163,6 +165,7 @@ database_copy(const struct run *run, const struct offline_group *group, const ch
     reading.secret = run->place.secret;
     options.database.flags = KILN_NO_WARM | KILN_NO_COMPACT | KILN_NO_MONITOR;
     FTK_TRY(kiln_open(group->path, &reading, &source));
+    FTK_TRY(secret_held_name_check(source, strrchr(group->path, '/') + 1));
     FTK_TRY(changes_copy(path, &run->place, source));
     FTK_TRY(changes_open(path, &options, &replay.changes));
     FTK_TRY(log_apply(run, group, &replay, result));

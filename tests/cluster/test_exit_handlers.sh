@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Passphrases, keys, TLS, compression and collations in a program's exit handler.
 set -u
-# shellcheck source=/dev/null
+# shellcheck source=tests/cluster/support/nodes.sh
 . "$(dirname "$(realpath "$0")")/support/nodes.sh"
 export KILN_TLS_CA=tls/ca.pem
 

@@ -173,6 +173,34 @@ def check_a_wrong_key_is_refused_and_changes_nothing():
     node.stop()
 
 
+def swap(first, second):
+    for source, target in ((first, "swapping"), (second, first), ("swapping", second)):
+        os.rename(source, target)
+
+
+def check_swapped_data_files_are_refused():
+    cluster = Cluster(node := Node("swapped", *OLD, new=True))
+    for name in ("x", "y"):
+        cluster.manage("create", name)
+        kiln("put", cluster.url(name), "c", "k", "of " + name, "--create")
+    kiln("backup", cluster.url("y"), "y.backup")
+    kiln("restore", cluster.url("z"), "y.backup")
+    cluster.stop()
+    x, y, z = (glob.glob(f"swapped/databases/{name}.*/data.kdb")[0] for name in "xyz")
+    for other in (y, z, "swapped/db/data.kdb"):
+        swap(x, other)
+        assert node.attempt() is not None, node.log()
+        expect(node.log(), "has the data file of another database")
+        if other == y:
+            expect(kiln("cluster", "recover", "swapped", "unswapped", *OLD, status=6),
+                   "has the data file of another database")
+        swap(x, other)
+    node.start()
+    for name, value in (("x", "of x"), ("y", "of y"), ("z", "of y")):
+        expect(kiln("get", cluster.url(name), "c", "k"), value)
+    cluster.stop()
+
+
 def join_reply(cluster, node):
     own = dict(line.split(":", 1) for line in node.ask("KILN.NODE").decode().split())
     return cluster.nodes[0].ask("KILN.CLUSTER", "JOIN", own["uuid"], own["peer_address"],
