@@ -160,6 +160,7 @@ ftk__native_dir_open(struct ftk_disk *disk, const struct ftk_dir *in, const char
         rc = ftk__open_failed(in, path, err);
         goto out;
     }
+    ftk__scope_find(in, path, &dir->scope);
     *dir_out = &dir->base;
     dir = NULL;
 out:
@@ -174,6 +175,7 @@ void
 ftk__native_dir_close(struct ftk_dir *dir)
 {
     (void)close(native_dir(dir)->fd);
+    ftk__lease_unuse(native_dir(dir)->scope.lease);
     ftk_free(dir->path);
     ftk_free(dir);
 }
@@ -400,6 +402,9 @@ ftk__native_rename(struct ftk_disk *disk, const struct ftk_dir *dir, const char 
                    const char *to)
 {
     (void)disk;
+    ftk_status rc = ftk__name_guard(dir, from, "rename");
+    if (rc != FTK_OK)
+        return rc;
     int err = names_errno(dir);
     if (err == 0)
         err = rename_errno(dir, from, to);
@@ -414,6 +419,9 @@ ftk_status
 ftk__native_remove(struct ftk_disk *disk, const struct ftk_dir *dir, const char *path)
 {
     (void)disk;
+    ftk_status rc = ftk__name_guard(dir, path, "removal");
+    if (rc != FTK_OK)
+        return rc;
     int err = names_errno(dir);
     if (err == 0 && unlinkat(dir_fd(dir), path, 0) != 0)
         err = errno;
@@ -426,9 +434,14 @@ ftk_status
 ftk__native_mkdir(struct ftk_disk *disk, const struct ftk_dir *dir, const char *path)
 {
     (void)disk;
+    struct ftk__scope scope;
     int err = names_errno(dir);
     if (err == 0 && mkdirat(dir_fd(dir), path, 0777) != 0)
         err = errno;
+    ftk__scope_find(dir, path, &scope);
+    if (err == 0)
+        ftk__rights_give_dir(dir, path, &scope.rights);
+    ftk__lease_unuse(scope.lease);
     return err == 0 ? FTK_OK : path_failed("mkdir", dir, path, err);
 }
 

@@ -5,6 +5,23 @@
 
 #include "ftk/disk.h"
 
+struct ftk_lease;
+
+/* Those of a model file: ftk/rights.h. */
+struct ftk__rights {
+    bool known;
+    uint32_t uid, gid, mode;
+    uint32_t acl_size;       /* 0: it has no ACL, or a longer one */
+    uint8_t acl[4 + 64 * 8]; /* a version and 64 entries */
+};
+
+/* What a directory passes on to the directories and files that are opened in it. */
+struct ftk__scope {
+    struct ftk_lease *lease;   /* guards their changes; may be NULL */
+    bool drops_caches;         /* another lock domain has written them */
+    struct ftk__rights rights; /* for those that are created */
+};
+
 struct native_file {
     struct ftk_file base;
     int fd;
@@ -12,13 +29,26 @@ struct native_file {
     unsigned forks;                    /* ftk_forks() when it was opened */
     bool lockable;                     /* in the list of disk_lock.c, guarded by its mutex */
     struct native_file *lockable_next; /* likewise */
+    struct ftk_lease *lease;           /* a counted use; may be NULL */
+    bool holds_lease;                  /* its close ends the lease */
+    bool is_local;                     /* ftk_file_refresh has found that it needs none */
 };
 
 struct native_dir {
     struct ftk_dir base;
     int fd;
-    unsigned forks; /* ftk_forks() when it was opened */
+    unsigned forks;          /* ftk_forks() when it was opened */
+    struct ftk__scope scope; /* with a counted use of its lease */
+    /* The writer of another lock domain that ftk_lease_check has found, and its last answer. */
+    enum { FTK__HOLDER_NONE, FTK__HOLDER_UNASKED, FTK__HOLDER_SILENT } holder;
+    uint64_t holder_answer;
 };
+
+static inline struct native_dir *
+ftk__native_dir(struct ftk_dir *dir)
+{
+    return (struct native_dir *)dir;
+}
 
 static inline struct native_file *
 ftk__native_file(struct ftk_file *file)
@@ -108,6 +138,27 @@ void ftk__lockable_open(struct native_file *file, const struct ftk_dir *dir, con
 void ftk__lockable_make(struct native_file *file, int (*make)(void *context), void *context);
 /* Before its descriptor is closed, of any file: a lock is given back. */
 void ftk__lockable_end(struct native_file *file);
+
+/* disk_scope.c.  The caller ends the use of the scope's lease. */
+void ftk__scope_find(const struct ftk_dir *dir, const char *path, struct ftk__scope *scope_out);
+/* ftk__lease_guard for a change of this name. */
+ftk_status ftk__name_guard(const struct ftk_dir *dir, const char *path, const char *operation);
+void ftk__covers_remove(const struct ftk_lease *lease);
+
+/* lease.c.  The first three accept NULL.  The last use frees a lease, which must have ended. */
+struct ftk_lease *ftk__lease_use(struct ftk_lease *lease);
+void ftk__lease_unuse(struct ftk_lease *lease);
+/* May this process still write?  errors: FTK_IO. */
+ftk_status ftk__lease_guard(struct ftk_lease *lease, const char *operation, const char *path);
+void ftk__lease_end(struct ftk_lease *lease);
+/* lease_file.c: make the kernel fetch the file's size and contents again. */
+void ftk__caches_drop(int fd);
+
+/* disk_rights.c.  The first two are only for what this process has just created. */
+void ftk__rights_give(int fd, const struct ftk__rights *model);
+void ftk__rights_give_dir(const struct ftk_dir *dir, const char *path,
+                          const struct ftk__rights *model);
+void ftk__native_rights_take(struct ftk_file *file, struct ftk_file *model, enum ftk_rights how);
 
 /* disk_align.c: switch the file to direct I/O if it can, and find its alignment. */
 void ftk__direct_begin(struct native_file *file);

@@ -35,7 +35,7 @@ _Atomic unsigned ftk__forks;
 static pthread_mutex_t lockable_mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct native_file *lockable_first;
 
-enum { IN_CHILD_MAX = 8 };
+enum { IN_CHILD_MAX = 16 };
 static void (*in_child[IN_CHILD_MAX])(void); /* guarded by the mutex */
 
 static void

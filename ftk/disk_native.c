@@ -89,6 +89,34 @@ open_os(const struct ftk_dir *dir, const char *path, unsigned flags, struct nati
     return FTK_OK;
 }
 
+/* Only an exclusive creation shows that a file is new, and so may be given to another user. */
+static ftk_status
+open_in_scope(const struct ftk_dir *dir, const char *path, unsigned flags, struct native_file *file)
+{
+    struct ftk__scope scope;
+    struct stat about;
+    ftk_status rc = FTK_OK;
+
+    ftk__scope_find(dir, path, &scope);
+    file->lease = scope.lease;
+    if (flags & FTK_OPEN_CREATE)
+        FTK_TRY(ftk__lease_guard(scope.lease, "creation", file->base.path));
+    if ((flags & FTK_OPEN_CREATE) && !(flags & FTK_OPEN_PRIVATE) && scope.rights.known &&
+        fstatat(dir != NULL ? ((const struct native_dir *)dir)->fd : AT_FDCWD, path, &about,
+                AT_SYMLINK_NOFOLLOW) != 0) {
+        rc = open_os(dir, path, flags | FTK_OPEN_EXCLUSIVE, file);
+        if (rc == FTK_OK)
+            ftk__rights_give(file->fd, &scope.rights);
+        if (rc != FTK_EXISTS)
+            goto out;
+    }
+    FTK_TRY(open_os(dir, path, flags, file));
+    if (scope.drops_caches)
+        ftk__caches_drop(file->fd);
+out:
+    return rc;
+}
+
 static ftk_status
 native_open(struct ftk_disk *disk, const struct ftk_dir *dir, const char *path, unsigned flags,
             struct ftk_file **file_out)
@@ -100,7 +128,7 @@ native_open(struct ftk_disk *disk, const struct ftk_dir *dir, const char *path, 
     FTK_TRY(FTK_NEW(&file));
     file->fd = -1;
     FTK_TRY(ftk__path_shown(dir, path, &file->base.path));
-    FTK_TRY(open_os(dir, path, flags, file));
+    FTK_TRY(open_in_scope(dir, path, flags, file));
     file->base.disk = disk;
     file->base.io_align = 1;
     file->base.mem_align = 1;
@@ -116,6 +144,7 @@ out:
         ftk__lockable_end(file);
         if (file->fd >= 0)
             (void)close(file->fd);
+        ftk__lease_unuse(file->lease);
         ftk_free(file->base.path);
         ftk_free(file);
     }
@@ -127,6 +156,9 @@ native_close(struct ftk_file *base)
 {
     struct native_file *file = ftk__native_file(base);
 
+    if (file->holds_lease)
+        ftk__lease_end(file->lease);
+    ftk__lease_unuse(file->lease);
     ftk__lockable_end(file);
     if (file->fd >= 0)
         (void)close(file->fd); /* what matters was synced before */
@@ -140,6 +172,12 @@ static const char *
 op_name(enum ftk_io_op op)
 {
     return op == FTK_IO_READ ? "read" : "write";
+}
+
+static ftk_status
+lease_guard(struct ftk_file *file, const char *operation)
+{
+    return ftk__lease_guard(ftk__native_file(file)->lease, operation, file->path);
 }
 
 ftk_status
@@ -176,7 +214,7 @@ ftk__transfer_check(struct ftk_file *file, enum ftk_io_op op, const void *memory
         return FTK_FAIL_OS(FTK_IO, EIO,
                            "%s of %zu bytes at offset %" PRIu64 " of %s failed: injected fault",
                            op_name(op), size, offset, file->path);
-    return FTK_OK;
+    return op == FTK_IO_WRITE ? lease_guard(file, "write") : FTK_OK;
 }
 
 ftk_status
@@ -256,7 +294,8 @@ native_write(struct ftk_file *file, const void *memory, size_t size, uint64_t of
     ftk_status rc = ftk__transfer_check(file, FTK_IO_WRITE, memory, size, offset);
     if (rc != FTK_OK)
         return rc;
-    return ftk__transfer_finish(file, FTK_IO_WRITE, (void *)(uintptr_t)memory, size, offset, 0);
+    rc = ftk__transfer_finish(file, FTK_IO_WRITE, (void *)(uintptr_t)memory, size, offset, 0);
+    return rc != FTK_OK ? rc : lease_guard(file, "write");
 }
 
 static ftk_status
@@ -269,7 +308,7 @@ native_sync(struct ftk_file *file)
             return FTK_FAIL_OS(FTK_IO, errno, "sync of %s failed: %s", file->path,
                                ftk__errno_text(errno));
     }
-    return FTK_OK;
+    return lease_guard(file, "sync");
 }
 
 /* ---- size and space ------------------------------------------------------------------------- */
@@ -295,7 +334,11 @@ native_size(struct ftk_file *file, uint64_t *size_out)
 static ftk_status
 truncate_os(struct ftk_file *file, uint64_t size)
 {
+    ftk_status rc = lease_guard(file, "truncate");
     int failed;
+
+    if (rc != FTK_OK)
+        return rc;
     do
         failed = ftruncate(ftk__native_file(file)->fd, (off_t)size);
     while (failed != 0 && errno == EINTR);
@@ -316,7 +359,7 @@ resize_check(struct ftk_file *file, const char *operation, uint64_t end)
         return FTK_FAIL(FTK_READONLY, "%s of %s: opened read-only", operation, file->path);
     if (ftk_fault_due(FTK_FAULT_WRITE))
         return FTK_FAIL_OS(FTK_IO, EIO, "%s of %s failed: injected fault", operation, file->path);
-    return FTK_OK;
+    return lease_guard(file, operation);
 }
 
 static ftk_status
@@ -342,6 +385,7 @@ ftk__allocate_by_writing(struct ftk_file *file, uint64_t size_old, uint64_t size
     while (at < size_new) {
         uint64_t left = (size_new - at + align - 1) / align * align;
         size_t n = left < ZERO_CHUNK ? (size_t)left : ZERO_CHUNK;
+        FTK_TRY(lease_guard(file, "allocate"));
         FTK_TRY(ftk__transfer_finish(file, FTK_IO_WRITE, zeros, n, at, 0));
         at += n;
     }
@@ -437,28 +481,6 @@ native_written_end(struct ftk_file *file)
 }
 
 /* Errors mean that the file system does not take advice. */
-/* A group that is not the model's counts as others. */
-static void
-native_rights_take(struct ftk_file *file, struct ftk_file *model, enum ftk_rights how)
-{
-    const int fd = ftk__native_file(file)->fd;
-    const bool same = how == FTK_RIGHTS_SAME;
-    struct stat wanted, now;
-    mode_t mode;
-
-    if (fstat(ftk__native_file(model)->fd, &wanted) != 0 || fstat(fd, &now) != 0)
-        return;
-    if (same && now.st_gid != wanted.st_gid && fchown(fd, (uid_t)-1, wanted.st_gid) == 0)
-        now.st_gid = wanted.st_gid;
-    mode = wanted.st_mode & (S_IROTH | S_IWOTH);
-    mode |= now.st_gid == wanted.st_gid ? wanted.st_mode & (S_IRGRP | S_IWGRP) : mode << 3;
-    mode = same ? mode | S_IRUSR | S_IWUSR : (mode | S_IRWXU) & now.st_mode;
-    if (mode != (now.st_mode & (S_IRWXU | S_IRWXG | S_IRWXO)))
-        (void)fchmod(fd, mode);
-    if (same && now.st_uid != wanted.st_uid)
-        (void)!fchown(fd, wanted.st_uid, (gid_t)-1);
-}
-
 static void
 native_hint(struct ftk_file *file, enum ftk_hint hint, uint64_t offset, uint64_t size)
 {
@@ -522,7 +544,7 @@ ftk_disk_native(void)
         .aio_poll = native_aio_poll,
         .hint = native_hint,
         .written_end = native_written_end,
-        .rights_take = native_rights_take,
+        .rights_take = ftk__native_rights_take,
     };
     static struct ftk_disk disk = {.ops = &ops};
     return &disk;

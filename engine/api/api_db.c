@@ -15,6 +15,7 @@
 #include "ftk/clock.h"
 #include "ftk/dir_queue.h"
 #include "ftk/interrupt.h"
+#include "ftk/lease.h"
 #include "kiln.h"
 
 /*
@@ -85,6 +86,12 @@ kiln_status
 api_open_unbound(const char *path, const kiln_options *options, kiln_db **db_out)
 {
     return open_as(path, options, false, db_out);
+}
+
+kiln_status
+api_lease_cover(kiln_db *db, const char *path)
+{
+    return ftk_lease_cover(db->dir, path);
 }
 
 kiln_status

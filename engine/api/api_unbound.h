@@ -8,4 +8,7 @@
 /* As kiln_open, but kiln_thread_bind has no effect on the database. */
 kiln_status api_open_unbound(const char *path, const kiln_options *options, kiln_db **db_out);
 
+/* The lease of this database also guards the directory `path`: ftk_lease_cover. */
+kiln_status api_lease_cover(kiln_db *db, const char *path);
+
 #endif

@@ -10,6 +10,7 @@
 #include "engine/txn/db_share.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
+#include "ftk/rights.h"
 
 enum { PART_BYTES = 1 << 20 };
 
@@ -29,6 +30,7 @@ segment_copy(struct ftk_file *segment, uint64_t size, const char *path, uint8_t 
     FTK_TRY(backup__file_begin(segment->disk, path, 0, &copy));
     (void)ftk_file_mark(copy.file, RFL_ARCHIVE_MARK, true); /* without it a restore errs safely */
     ftk_file_rights_take(copy.file, segment, FTK_RIGHTS_NO_MORE);
+    ftk_file_owner_take(copy.file, copy.dir, copy.partial, segment);
     for (uint64_t at = 0; at < size; at += PART_BYTES) {
         size_t part = part_at(at, size);
         FTK_TRY(ftk_file_read(segment, memory, part, at));
@@ -116,12 +118,11 @@ backup_archive(struct ftk_disk *disk, const char *dir, const char *path)
 
     if (dir == NULL || *dir == 0 || path == NULL)
         return FTK_FAIL(FTK_INVALID, "archiving needs a directory and a segment");
-    rc = disk->ops->mkdir(disk, NULL, dir);
-    if (rc != FTK_OK && rc != FTK_EXISTS)
-        return rc;
+    FTK_TRY(ftk_file_open(disk, path, FTK_OPEN_READ_ONLY, &segment));
+    rc = ftk_dir_make_like(disk, dir, segment);
+    FTK_TRY(rc == FTK_EXISTS ? FTK_OK : rc);
     FTK_TRY(ftk_dir_open(disk, dir, &archive));
     FTK_TRY(ftk_dir_sync_name(archive));
-    FTK_TRY(ftk_file_open(disk, path, FTK_OPEN_READ_ONLY, &segment));
     FTK_TRY(ftk_file_size(segment, &size));
     FTK_TRY(rfl_archive_name(segment, name));
     FTK_TRY(ftk_alloc((size_t)2 * PART_BYTES, (void **)&memory));

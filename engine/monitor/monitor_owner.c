@@ -4,6 +4,7 @@
 
 #include "engine/monitor/monitor_internal.h"
 #include "ftk/clock.h"
+#include "ftk/lease.h"
 #include "ftk/mem.h"
 #include "ftk/process.h"
 
@@ -131,6 +132,7 @@ thread_run(void *context)
             continue;
         }
         atomic_store_explicit(&db->events.clock_ns, now_ns, memory_order_relaxed);
+        ftk_lease_poll(db->lock_file);
         monitor__page_make(db, &page, &since_ns);
         page_write(monitor, &page);
         monitor__watch_look(&monitor->watch, db, &page, since_ns);
@@ -223,6 +225,8 @@ out:
     if (rc != FTK_OK) {
         warn(db, "its monitor");
         monitor_end(db);
+        if (ftk_lease_thread_start(db->lock_file) != FTK_OK)
+            warn(db, "a thread that refuses writers of other mounts");
     }
 }
 

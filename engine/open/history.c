@@ -34,7 +34,6 @@ ancestors_spill(kiln_db *db, const struct db_history *history)
                      ftk_checksum(entry, ANCESTOR_BYTES, history->ancestors[i + 1].history));
     }
     FTK_TRY(ftk_file_open_in(db->dir, HISTORY_FILE, FTK_OPEN_CREATE, &file));
-    ftk_file_rights_take(file, db->data, FTK_RIGHTS_SAME);
     FTK_TRY(ftk_file_write(file, entries, sizeof(entries),
                            entry_offset(history->generation - history->ancestor_count)));
     FTK_TRY(ftk_file_sync(file));

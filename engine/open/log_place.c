@@ -20,19 +20,14 @@
 #include "engine/recovery/early.h"
 #include "engine/txn/events.h"
 #include "ftk/mem.h"
+#include "ftk/rights.h"
 
 #define LOG_DIR "rfl"
 #define LOG_GAP (UINT64_C(1) << 40)
 
 /* ---- the place ------------------------------------------------------------------------------- */
 
-/* The directory that names of the log's place are relative to. */
-static const struct ftk_dir *
-place_base(const kiln_db *db)
-{
-    return *db->log_place == '/' ? NULL : db->dir;
-}
-
+/* It is looked up in db->dir even if it is absolute, so that the log has the database's lease. */
 static const char *
 place_name(const kiln_db *db)
 {
@@ -141,7 +136,7 @@ place_compare(kiln_db *db, const char *path, bool *same_out)
     ftk_status rc = db->disk->ops->identify(db->disk, NULL, path, &asked);
 
     if (rc == FTK_OK)
-        rc = db->disk->ops->identify(db->disk, place_base(db), place_name(db), &remembered);
+        rc = db->disk->ops->identify(db->disk, db->dir, place_name(db), &remembered);
     *same_out =
         rc == FTK_OK ? ftk_identity_same(&asked, &remembered) : strcmp(path, db->log_place) == 0;
     return rc == FTK_NOTFOUND || *same_out ? FTK_OK : rc;
@@ -160,7 +155,7 @@ log_place_find(kiln_db *db, const struct header *header)
     memcpy(db->log_place, header->log_dir, sizeof(db->log_place));
     if (asked && (!known || (db->options.flags & KILN_LOG_MOVED) != 0)) {
         if (db->options.flags & KILN_WITHOUT_LOG)
-            rc = db->disk->ops->mkdir(db->disk, NULL, db->rfl_path);
+            rc = ftk_dir_make_like(db->disk, db->rfl_path, db->data);
         if (rc == FTK_OK || rc == FTK_EXISTS)
             rc = place_take(db, db->rfl_path);
         return rc == FTK_NOTFOUND
@@ -227,7 +222,7 @@ log_options(kiln_db *db)
     struct rfl_options options = {.disk = db->disk,
                                   .log = &db->log_to,
                                   .stalls = &db->stalls,
-                                  .parent = place_base(db),
+                                  .parent = db->dir,
                                   .dir = place_name(db),
                                   .model = db->data,
                                   .cipher = db->keys.data,
@@ -278,13 +273,13 @@ out:
 ftk_status
 log_place_identify(kiln_db *db, struct ftk_identity *identity_out)
 {
-    return db->disk->ops->identify(db->disk, place_base(db), place_name(db), identity_out);
+    return db->disk->ops->identify(db->disk, db->dir, place_name(db), identity_out);
 }
 
 ftk_status
 log_place_open(kiln_db *db, struct ftk_dir **dir_out)
 {
-    return db->disk->ops->dir_open(db->disk, place_base(db), place_name(db), dir_out);
+    return db->disk->ops->dir_open(db->disk, db->dir, place_name(db), dir_out);
 }
 
 ftk_status

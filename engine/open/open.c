@@ -29,8 +29,10 @@
 #include "ftk/clock.h"
 #include "ftk/disk_memory.h"
 #include "ftk/fork.h"
+#include "ftk/lease.h"
 #include "ftk/mem.h"
 #include "ftk/random.h"
+#include "ftk/rights.h"
 
 enum {
     CHECKPOINT_MS_DEFAULT = 60000,
@@ -179,7 +181,7 @@ options_check(const kiln_options *o)
 /*
  * The file "lock" keeps others out.  It must still have its name once it is locked: who removed it
  * (or removes it while the database is open) would let another in beside us, so data.kdb is locked
- * too, when it is open.
+ * too, when it is open.  The lease keeps out the processes that do not see these locks.
  */
 ftk_status
 db_lock(kiln_db *db)
@@ -189,6 +191,8 @@ db_lock(kiln_db *db)
     bool ours = false;
     ftk_status rc = FTK_OK;
 
+    if (!db->read_only && !ftk_dir_model_set(db->dir, DATA_FILE))
+        (void)ftk_dir_model_set(db->dir, DATA_FILE_REPLACED);
     while (rc == FTK_OK && !ours) {
         rc = ftk_file_open_in(db->dir, "lock", flags, &db->lock_file);
         if (rc == FTK_NOTFOUND && db->read_only) /* nobody ever wrote here */
@@ -207,7 +211,13 @@ db_lock(kiln_db *db)
             rc = FTK_OK;
         }
     }
-    return rc;
+    if (rc != FTK_OK)
+        return rc;
+    if (db->read_only)
+        return ftk_lease_check(db->dir, "lock", db->lock_file);
+    /* The monitor's thread polls the lease, unless a callback of the program could block it. */
+    return ftk_lease_take(db->dir, "lock", db->lock_file,
+                          db->may_share && !db_monitor.reports_to_program(&db->options));
 }
 
 static uint64_t
@@ -792,7 +802,9 @@ db_close(kiln_db *db)
                         (unsigned long long)open_txns);
     }
     const bool has_guests = db_host.leave(db); /* their writers wait for this close */
-    if (!has_guests)
+    if (has_guests)
+        ftk_lease_leave_to_domain(db->lock_file);
+    else
         worker_catch_up(db);
     db_monitor.end(db);
     warm_end(db);

@@ -9,6 +9,7 @@
 #include "engine/open/open.h"
 #include "ftk/clock.h"
 #include "ftk/interrupt.h"
+#include "ftk/lease.h"
 #include "ftk/mem.h"
 
 enum {
@@ -21,6 +22,33 @@ enum {
 };
 #define KEEPER_NS (250 * RING_MS)
 #define VIEW_AGE_NS_MAX (10000 * RING_MS)
+
+/* ---- the lease ---- */
+
+/* Guests keep other lock domains out while there is no owner, because a writer there would not use
+ * the ring. */
+static void
+lease_defend(struct guest *guest)
+{
+    uint64_t domain = atomic_load(&guest->domain);
+
+    if (!atomic_load(&guest->attached) || atomic_load(&guest->owner) != NULL)
+        return;
+    if (!ftk_lease_defend(guest->handle->dir, "lock", &domain))
+        atomic_store(&guest->displaced, true);
+    atomic_store(&guest->domain, domain);
+}
+
+ftk_status
+guest_displacement_check(const struct guest *guest)
+{
+    if (!atomic_load(&guest->displaced))
+        return FTK_OK;
+    return FTK_FAIL(FTK_FAILED,
+                    "%.100s was opened for writing through another mount or container: close it "
+                    "and open it again",
+                    guest->handle->path);
+}
 
 /* ---- the takeover ---- */
 
@@ -36,8 +64,12 @@ take_over(struct guest *guest)
 {
     const struct ftk_interrupt before = ftk_interrupt_set(NULL, NULL);
     kiln_db *handle = guest->handle, *owner;
-    ftk_status rc = share_owner_open(handle->path, &handle->options, handle, &owner);
+    ftk_status rc;
 
+    lease_defend(guest);
+    rc = guest_displacement_check(guest);
+    if (rc == FTK_OK)
+        rc = share_owner_open(handle->path, &handle->options, handle, &owner);
     (void)ftk_interrupt_set(before.interrupted, before.context);
     if (rc == FTK_OK) {
         db_monitor.begin(owner);
@@ -108,7 +140,7 @@ checkpoint_follow(struct guest *guest)
 
     if (view == NULL)
         return;
-    if (atomic_load(&guest->owner) != NULL)
+    if (atomic_load(&guest->owner) != NULL || atomic_load(&guest->displaced))
         drops = true;
     else if (!atomic_load(&guest->attached))
         drops = !used && guest_view_is_outdated(guest, view);
@@ -165,6 +197,7 @@ keeper_run(void *context)
     while (rest(guest)) {
         bool takes_over;
 
+        lease_defend(guest);
         ftk_mutex_lock(&guest->mutex);
         takes_over = tasks_lack_owner(guest);
         if (guest_views_reap(guest) < OLD_VIEWS_MAX || atomic_load(&guest->owner) != NULL)
@@ -309,6 +342,7 @@ guest_open(const char *path, const kiln_options *options, kiln_db **handle_out)
 
     FTK_TRY(db_new(path, options, NULL, &handle));
     FTK_TRY(guest_attach(handle));
+    lease_defend(handle->guest);
     FTK_TRY(guest_unlock_keys(handle));
     FTK_TRY(first_view_build(handle->guest));
     FTK_TRY(keeper_start(handle->guest));

@@ -54,6 +54,8 @@ struct guest {
     _Atomic bool used;              /* since the keeper last looked */
     _Atomic uint64_t unsynced;      /* its last commit below KILN_FULL */
     _Atomic bool blind;             /* its last writer was deferred to the end */
+    _Atomic uint64_t domain;        /* for ftk_lease_defend */
+    _Atomic bool displaced;         /* a process of another lock domain has taken the lease */
     struct ftk_mutex takeover;
 
     struct ftk_mutex mutex; /* held while `current` changes or catches up; guards the next three */
@@ -99,6 +101,8 @@ ftk_status guest_close(struct guest *guest);
 /* Give up the views and the ring.  Only the close may follow. */
 void guest_detach(struct guest *guest);
 bool guest_has_owner(const struct guest *guest);
+/* FTK_FAILED once a writer that does not see this guest's marks has opened the database. */
+ftk_status guest_displacement_check(const struct guest *guest);
 /* Become the owner if there is none, or return at once if another process is opening.
  * errors: FTK_FAILED (the owner refuses writes), and those of kiln_open. */
 ftk_status guest_owner_ensure(struct guest *guest);

@@ -3,6 +3,7 @@
 #include "engine/open/log_place.h"
 #include "engine/share/guest.h"
 #include "ftk/clock.h"
+#include "ftk/lease.h"
 #include "ftk/mem.h"
 
 enum { BUILDS_MAX = 32 }; /* each is overtaken by checkpoints or by a rejected commit */
@@ -51,8 +52,10 @@ guest_view_replace(struct guest *guest, bool unlocks)
 {
     const uint64_t births = guest->births;
     struct view *view;
-    ftk_status rc = view_take(guest, &view);
+    ftk_status rc = guest_displacement_check(guest);
 
+    if (rc == FTK_OK)
+        rc = view_take(guest, &view);
     if (rc != FTK_OK)
         return rc;
     log_hold(guest, true);
@@ -140,7 +143,8 @@ guest_view_is_outdated(struct guest *guest, const struct view *view)
 {
     uint64_t fence;
 
-    return guest_fence_read(guest, &fence) != FTK_OK || fence != view->fence;
+    return guest_fence_read(guest, &fence) != FTK_OK || fence != view->fence ||
+           ftk_lease_holder_may_run(view->db->dir, "lock");
 }
 
 ftk_status
@@ -152,6 +156,8 @@ guest_fence_read(struct guest *guest, uint64_t *fence_out)
 
     if (handle->lock_file == NULL)
         rc = ftk_file_open_in(handle->dir, "lock", FTK_OPEN_READ_ONLY, &handle->lock_file);
+    if (rc == FTK_OK)
+        ftk_file_refresh(handle->lock_file);
     if (rc == FTK_OK || rc == FTK_NOTFOUND)
         rc = log_fences_read(handle, fences);
     *fence_out = rc == FTK_OK ? fences[1] : 0;
@@ -177,7 +183,7 @@ rejoin(struct guest *guest)
         if (rc != FTK_NOTFOUND)
             return rc;
         rc = guest_view_replace(guest, false);
-    } while (rc == FTK_INUSE &&
+    } while (rc == FTK_INUSE && !ftk_lease_refused() &&
              (rc = share_owner_await(handle->dir, &handle->options, &patience)) == FTK_OK);
     return rc;
 }

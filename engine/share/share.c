@@ -11,6 +11,7 @@
 #include "engine/share/guest.h"
 #include "ftk/clock.h"
 #include "ftk/interrupt.h"
+#include "ftk/lease.h"
 
 enum {
     REFUSALS_MAX = 8,      /* a holder may have left just before its mark was looked for */
@@ -111,7 +112,7 @@ shared_open(const char *path, const kiln_options *options, kiln_db **db_out)
         rc = guest_open(path, options, db_out);
         if (rc == FTK_NOTFOUND && !(options->flags & KILN_OPEN_READONLY))
             rc = share_owner_open(path, options, NULL, db_out);
-        if (rc != FTK_INUSE)
+        if (rc != FTK_INUSE || ftk_lease_refused())
             break;
         in_use = *ftk_error_last();
         if (dir == NULL)
@@ -134,7 +135,7 @@ share_open(const char *path, const kiln_options *options, kiln_db **db_out)
     if (may_share && (options->flags & KILN_SHARED))
         return shared_open(path, options, db_out);
     rc = share_owner_open(path, options, NULL, db_out);
-    if (rc != FTK_INUSE || !may_share)
+    if (rc != FTK_INUSE || !may_share || ftk_lease_refused())
         return rc;
     in_use = *ftk_error_last();
     return refusal(&in_use, "to use it from several processes, open it with KILN_SHARED");

@@ -140,6 +140,7 @@ directory_open(struct host *host)
     FTK_TRY(store_kiln_open(host->db, &host->store));
     FTK_TRY(machine_open(host->store, &host->machine));
     machine_refuse_unknown(host->machine);
+    FTK_TRY(api_lease_cover(host->db, log_path));
     streams.dir = log_path;
     streams.cipher = host->log_key;
     streams.segment_bytes = host__segment_bytes(host);
@@ -192,6 +193,7 @@ databases_start(struct host *host)
     ftk_free(host->dir);
     host->dir = absolute;
     absolute = NULL;
+    FTK_TRY(api_lease_cover(host->db, path));
     options.dir = path;
     depth = depth > DATABASES_IO_DEPTH ? depth : DATABASES_IO_DEPTH;
     FTK_TRY(options.place.disk->ops->aio_open(options.place.disk, FTK_AIO_AUTO, depth, &host->aio));

@@ -33,6 +33,52 @@ head -c 12000000 /dev/zero >large
 run 0 put db c large --file large
 has %a:%u:%g "$(stat -c %a:%u:%g db/data.kdb)" db/rfl/0*
 
+# Whatever root creates in a database is as data.kdb is, even with a strict umask.
+like_data() {
+    local owner
+    owner=$(stat -c %u:%g db/data.kdb)
+    has %u:%g "$owner" db/* db/rfl/*
+    has %a 660 db/data.kdb db/lock db/rfl/rfl.lock db/rfl/0*
+}
+run 0 key create key
+run 0 delete db c large
+rm db/lock db/rfl/rfl.lock
+umask 077
+run 0 compact db
+like_data
+run 0 encrypt db --key-file key
+like_data
+run 0 decrypt db --key-file key
+like_data
+rm -r db/rfl
+run 0 recover db --without-log
+like_data
+has %a 770 db/rfl
+rm -r db/rfl
+run 0 recover db --without-log --log-moved --rfl-dir elsewhere
+has %a:%u:%g "770:$(stat -c %u:%g db/data.kdb)" elsewhere
+has %u:%g "$(stat -c %u:%g db/data.kdb)" elsewhere/*
+umask 022
+
+# A user who cannot give files away leaves the owner and the group their access.
+user() {
+    setpriv --reuid "$1" --regid "$1" --groups "$2" "$kiln" "${@:3}" >/dev/null 2>err.txt
+}
+if [ "$(id -u)" -eq 0 ] && chmod a+r key && user 65534 65534 help &&
+    python3 -c 'import os; os.getxattr(".", "system.posix_acl_access")' 2>&1 | grep -q 'No data'; then
+    run 0 put team c key value --create
+    chown -R 65534:4000 team && chmod -R ug+rwX,o= team
+    user 4001 4000 encrypt team --key-file key || fault "a member cannot encrypt: $(cat err.txt)"
+    user 65534 65534 put team c key 2 --key-file key || fault "the owner is locked out"
+    user 65534 65534 decrypt team --key-file key || fault "the owner cannot decrypt"
+    user 4002 4000 put team c key 3 || fault "the group is locked out"
+    run 0 encrypt team --key-file key
+    user 4002 4000 put team c key 4 --key-file key || fault "root has dropped the ACL"
+    chmod a+rx team
+    setpriv --reuid 4003 --regid 4003 --clear-groups head -c 1 team/data.kdb >/dev/null 2>&1 &&
+        fault "a stranger can read it"
+fi
+
 # The shell of who may not write reads.
 as=()
 chmod -R a+rX,a-w copied
