@@ -4,6 +4,7 @@
 
 #include "engine/page/node.h"
 #include "engine/page/page_checksum.h"
+#include "tests/support/forced_layers.h"
 #include "tests/unit/engine/maintain/erase_testing.h"
 
 enum { GROUPS = 60, PAGE = 4096 };
@@ -338,10 +339,10 @@ writer_run(void *context)
 }
 
 static void
-a_writer_continues_meanwhile(void)
+writer_round(uint32_t flags)
 {
     enum { MANY_GROUPS = 1000 };
-    struct writer writer = {.db = native_open(KILN_CREATE)};
+    struct writer writer = {.db = native_open(KILN_CREATE | flags)};
     struct ftk_thread thread = {0};
 
     plain_load(writer.db, MANY_GROUPS);
@@ -357,6 +358,17 @@ a_writer_continues_meanwhile(void)
     engine_check(writer.db);
     OK(kiln_close(writer.db));
     CHECK_STR(files_search(ftk_disk_native(), test_path("db"), NULL), "");
+    OK(kiln_remove(test_path("db"), NULL));
+}
+
+static void
+a_writer_continues_meanwhile(void)
+{
+    for (uint64_t round = 0; round < 2 * test_rounds(1); round++) {
+        (void)test_layers_choose(round % 2, test_seed() + round);
+        writer_round(round % 3 == 1 ? KILN_SHARED : 0);
+    }
+    test_layers_reset();
 }
 
 static void
