@@ -10,6 +10,7 @@
 #include "kiln_monitor.h"
 #include "sql/sql_allowed.h"
 #include "sql/sql_rows.h"
+#include "sql/sql_vacuum.h"
 
 #define PREFIX "pragma_"
 
@@ -401,16 +402,12 @@ out:
 kiln_status
 sql_pragma_route(kiln_sql *sql, char **text_inout, bool *sets_out)
 {
-    struct sql_token first = sql_token_at(*text_inout), second = sql_token_after(first);
+    struct sql_token first = sql_token_at(*text_inout);
     struct pragma pragma;
 
-    *sets_out = false;
-    if (sql_token_is(first, "VACUUM") &&
-        sql_token_is(sql_token_names(second, "main") ? sql_token_after(second) : second, "INTO"))
-        return sql_fail(sql, KILN_INVALID, "VACUUM INTO is not allowed; use kiln backup or copy");
-    if (sql_token_is(first, "VACUUM") && (sql->options.flags & KILN_SQL_UNTRUSTED) != 0)
-        return sql_fail(sql, KILN_INVALID,
-                        "VACUUM is not allowed in untrusted SQL; kiln reuses free space anyway");
+    *sets_out = sql_vacuum_is(*text_inout);
+    if (sql_token_is(first, "VACUUM"))
+        return sql_vacuum_check(sql, *text_inout);
     if (sql_token_is(first, "ANALYZE") && (sql->options.flags & KILN_SQL_UNTRUSTED) != 0) {
         sqlite3_free(*text_inout); /* kiln keeps no statistics, and there is no other table */
         return sql_copy(sql, "PRAGMA writable_schema = OFF", text_inout);
@@ -484,6 +481,8 @@ sql_pragma_set(kiln_sql *sql, const char *text)
     struct pragma pragma = {.sql = sql};
     kiln_status rc;
 
+    if (sql_vacuum_is(text))
+        return sql_vacuum(sql);
     if (pragma_read(text, &pragma) && is_stored(&pragma))
         return sql_atomically(sql, number_store, &pragma);
     if (is_named(&pragma, "flexible_types"))

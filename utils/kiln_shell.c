@@ -213,9 +213,10 @@ command_line_run(struct utils_shell *shell, const char *line, size_t size)
 static bool
 begins_sql(const char *line)
 {
-    static const char *const keywords[] = {
-        "alter",  "begin",  "commit",  "create",   "delete", "drop",   "end",    "explain",
-        "insert", "pragma", "replace", "rollback", "select", "update", "values", "with"};
+    static const char *const keywords[] = {"alter",   "begin",    "commit",  "create", "delete",
+                                           "drop",    "end",      "explain", "insert", "pragma",
+                                           "replace", "rollback", "select",  "update", "vacuum",
+                                           "values",  "with"};
     char word[16] = "", *words[] = {word};
     size_t size, end;
     bool is_keyword = false;

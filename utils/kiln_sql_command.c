@@ -478,14 +478,28 @@ session_run(struct script *script, const struct utils_session *session)
     return result;
 }
 
+/* A VACUUM cannot run in a transaction, so it must be the only statement. */
+static bool
+is_lone_vacuum(const struct script *script)
+{
+    size_t used;
+
+    (void)kiln_sql_classify(script->text, &used);
+    return !script->continues && sql_token_is(sql_token_at(script->text), "VACUUM") &&
+           kiln_sql_classify(script->text + used, &used) == KILN_SQL_EMPTY;
+}
+
 static int
 local_run(struct script *script, bool writes)
 {
     struct utils_session session;
     int result = utils_begin_database(script->call, writes ? KILN_WRITE : KILN_READ, &session);
 
-    return result != UTILS_OK ? result
-                              : utils_end(script->call, &session, session_run(script, &session));
+    if (result != UTILS_OK)
+        return result;
+    if (is_lone_vacuum(script) && !utils_is_served(script->call) && !utils_in_shell_txn(&session))
+        utils_txn_abort(&session);
+    return utils_end(script->call, &session, session_run(script, &session));
 }
 
 /* ---- on a node ---- */
@@ -622,7 +636,8 @@ utils_sql(const struct utils_call *call)
     if (result == UTILS_OK) {
         bool read_only = utils_given(call, UTILS_READ_ONLY);
         bool writes = kiln_sql_text_writes(script.text) || utils_given(call, UTILS_CREATE) ||
-                      (script.continues && !read_only);
+                      (script.continues && !read_only) ||
+                      (!remote && call->mirror == NULL && is_lone_vacuum(&script));
 
         if (call->argument_count == 1 && begins_by_creating(script.text))
             own.values[UTILS_CREATE] = "";

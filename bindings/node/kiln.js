@@ -22,6 +22,7 @@ const {nativeSecret} = require('./kiln_secret.js');
 const {Statement} = require('./kiln_statement.js');
 const {KeyFormat, typeNamed, integersOf} = require('./kiln_values.js');
 const {Batch, Client} = require('./kiln_client.js');
+const {isVacuum, AFTER_VACUUM} = require('./kiln_vacuum.js');
 
 const OPEN_FLAGS = {
     create: K.CREATE, exclusive: K.EXCLUSIVE, readOnly: K.OPEN_READONLY, secondary: K.SECONDARY,
@@ -417,6 +418,11 @@ class Database {
     }
 
     sql(text, parameters = [], options = {}) {
+        if (isVacuum(text)) {
+            this.write(() => {}); // it throws if this thread has the writer lock
+            check(c.erase(this.#connection.handle(), 0, 0));
+            return this.sql(AFTER_VACUUM, parameters, options);
+        }
         const run = (txn) => txn.sql(text, parameters, options);
         return sqlWrites(text) ? this.write(run) : this.read(run);
     }
@@ -425,6 +431,11 @@ class Database {
         const connection = this.#connection;
         const request = sqlRequest(connection, text, parameters, options, 'signal');
         const {signal} = options;
+        if (isVacuum(text)) {
+            signal?.throwIfAborted();
+            await this.erase();
+            return this.sqlAsync(AFTER_VACUUM, parameters, options);
+        }
         if (!sqlWrites(text))
             return connection.track(sqlReadAsync(connection, ...request, signal));
         return this.writeAsync((txn) => {

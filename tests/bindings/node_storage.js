@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Encrypted and compressed databases.
+// Encrypted, compressed and erased databases.
 'use strict';
 
 const assert = require('node:assert/strict');
 const {once} = require('node:events');
-const {writeFileSync} = require('node:fs');
+const {readFileSync, writeFileSync} = require('node:fs');
 const {test} = require('node:test');
 const {setTimeout: pause} = require('node:timers/promises');
 const {inspect} = require('node:util');
@@ -116,5 +116,24 @@ test('collections and containers are compressed, and report their ratio', async 
     await client.transact(new kiln.Batch().compress('r', true, {retrain: true}).keyCompress('k'));
     assert.deepEqual(db.read((txn) => both(txn).map((each) => each.compression().enabled)), [true, true]);
     await client.close();
+    db.close();
+});
+
+test('erase() and VACUUM remove deleted data', async () => {
+    const db = kiln.open(pathOf('erased'), {create: true});
+    const holds = () => readFileSync(`${pathOf('erased')}/data.kdb`).includes('forget me');
+    db.sql('CREATE TABLE t(v)');
+    for (const way of [() => db.erase(), () => db.sql('VACUUM'), () => db.sqlAsync('vacuum main;')]) {
+        db.sql("INSERT INTO t VALUES ('kept'), ('forget me')");
+        await db.checkpoint();
+        db.sql("DELETE FROM t WHERE v <> 'kept'");
+        assert.ok(holds());
+        assert.equal((await way())?.length ?? 0, 0);
+        assert.ok(!holds());
+    }
+    assert.throws(() => db.sql('SELECT 1; VACUUM'), /within a transaction/);
+    assert.throws(() => db.write((txn) => txn.sql('VACUUM')), /within a transaction/);
+    assert.throws(() => db.write(() => db.sql('VACUUM')), {code: 'KILN_STATE'});
+    assert.equal(db.sql('SELECT v FROM t').length, 3);
     db.close();
 });

@@ -28,6 +28,7 @@ from ._library import (Callbacks, CanceledError, CorruptError, NotFoundError, Pa
 from ._records import Container
 from ._secret import Secret, native_secret
 from ._sql import Parameters, Rows, run_sql, writes
+from ._vacuum import AFTER_VACUUM, VACUUM
 
 _SLICE_MS = 200  # a wait looks so often for signals and for the close
 
@@ -198,9 +199,12 @@ class Database:
         """Run SQL in a transaction of its own; the arguments are those of Transaction.sql().
 
         A write has committed when this returns.  A read holds its snapshot until its rows are
-        exhausted, closed or collected.
+        exhausted, closed or collected.  A text that is only VACUUM runs erase().
         """
         if not writes(text):
+            if VACUUM.fullmatch(text):
+                self.erase()
+                text = AFTER_VACUUM
             return run_sql(self.read(), text, parameters, owns=True)
         with self.write() as transaction:
             return run_sql(transaction, text, parameters, owns=False)

@@ -177,6 +177,15 @@ call_compact(struct scene *scene)
 }
 
 static kiln_status
+call_erase(struct scene *scene)
+{
+    const kiln_status status = kiln_erase(scene->db, progress, scene);
+
+    CHECK(status != KILN_OK || (scene->told > 0 && scene->done == scene->total));
+    return status;
+}
+
+static kiln_status
 call_commit_wait(struct scene *scene)
 {
     return kiln_commit_wait(scene->db, 1, 0, NULL);
@@ -308,6 +317,7 @@ static const struct call {
     {"kiln_warm", call_warm, false},
     {"kiln_settle", call_settle, true},
     {"kiln_compact", call_compact, true},
+    {"kiln_erase", call_erase, true},
     {"kiln_commit_wait", call_commit_wait, false},
     {"kiln_backup", call_backup, false},
     {"kiln_archive_now", call_archive_now, true},

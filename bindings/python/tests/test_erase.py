@@ -1,0 +1,117 @@
+# SPDX-License-Identifier: Apache-2.0
+"""erase() and VACUUM leave no deleted data in the files."""
+import contextlib
+import sqlite3
+import subprocess
+import sys
+from pathlib import Path
+
+import kiln
+import kiln.dbapi
+from support import Case
+
+MARK = "to be forgotten"
+FILL = ("CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT); CREATE INDEX by_v ON t(v);"
+        "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) INSERT INTO t "
+        f"SELECT i, iif(i % 100, printf('%d {MARK} %.200c', i, 'x'), 'kept') FROM n LIMIT 20000;")
+DELETE = "DELETE FROM t WHERE v <> 'kept'"
+# It writes and reads until its input ends.
+BUSY = """
+import select, sys, kiln.dbapi
+db = kiln.dbapi.connect("db", isolation_level=None, timeout=60)
+print(flush=True)
+while not select.select([sys.stdin], [], [], 0.005)[0]:
+    db.execute("UPDATE t SET v = 'kept' WHERE id = 100")
+    assert db.execute("SELECT count(*) FROM t WHERE v = 'kept'").fetchall() == [(200,)]
+"""
+
+
+def holders():
+    return [path.name for path in Path("db").rglob("*")
+            if path.is_file() and MARK.encode() in path.read_bytes()]
+
+
+class Erase(Case):
+    def connect(self, target="db", **options):
+        return self.enterContext(contextlib.closing(
+            kiln.dbapi.connect(target, isolation_level=None, **options)))
+
+    def deleted(self):
+        connection = self.connect()
+        connection.executescript(FILL + DELETE)
+        self.assertTrue(holders())
+        return connection
+
+    def test_each_way_erases(self):
+        with kiln.open("db", create=True) as db:
+            reports = []
+            for way in (lambda: db.erase(progress=lambda *report: reports.append(report)),
+                        lambda: self.assertEqual(list(db.sql("vacuum")), []),
+                        lambda: db.sql('/* a */ VACUUM "main"; -- b')):
+                db.sql("DROP TABLE IF EXISTS t;" + FILL + DELETE)
+                self.assertTrue(holders())
+                way()
+                self.assertEqual(holders(), [])
+                self.assertEqual(list(db.sql("SELECT count(*) FROM t")), [(200,)])
+            self.assertEqual(reports[-1][0], reports[-1][1])
+            db.sql("DELETE FROM t; -- vacuum")
+            for text in "SELECT 1; VACUUM", "/* a */ SELECT 1; /* b */ VACUUM":
+                self.assertRaisesRegex(kiln.Error, "within a transaction", db.sql, text)
+            with db.write() as txn:
+                self.assertRaisesRegex(kiln.Error, "within a transaction", txn.sql, "VACUUM")
+                self.assertRaises(kiln.Error, db.sql, "VACUUM")
+
+    def test_vacuum_returns_space(self):
+        connection = self.deleted()
+        before = Path("db/data.kdb").stat().st_size
+        connection.execute("VACUUM main")
+        self.assertEqual(holders(), [])
+        self.assertLess(Path("db/data.kdb").stat().st_size, before / 2)
+        self.assertEqual(connection.execute("SELECT count(*) FROM t").fetchall(), [(200,)])
+
+    def test_vacuum_while_another_process_works(self):
+        connection = self.deleted()
+        with subprocess.Popen([sys.executable, "-c", BUSY], stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE) as guest:
+            guest.stdout.readline()
+            connection.execute("VACUUM")
+            self.assertEqual(holders(), [])
+        self.assertEqual(guest.returncode, 0)
+
+    def test_vacuum_in_a_guest(self):
+        self.deleted()
+        subprocess.run([sys.executable, "-c",
+                        "import kiln.dbapi; kiln.dbapi.connect('db').execute('VACUUM')"], check=True)
+        self.assertEqual(holders(), [])
+
+    def test_refusals(self):
+        connection = self.deleted()
+
+        def refused(message, text="VACUUM", on=connection):
+            self.assertRaisesRegex(sqlite3.OperationalError, message, on.execute, text)
+
+        for begin in "BEGIN", "SAVEPOINT s":
+            connection.execute(begin)
+            refused("cannot VACUUM from within a transaction")
+            connection.execute("ROLLBACK")
+        rows = connection.execute("SELECT * FROM t, t AS u")
+        refused("SQL statements in progress")
+        rows.close()
+        connection.execute("BEGIN IMMEDIATE")
+        refused("database is locked", on=self.connect(timeout=0.01))
+        connection.execute("ROLLBACK")
+        refused("read-only", on=self.connect("file:db?mode=ro", uri=True))
+        refused("kiln backup", "VACUUM INTO 'copy'")
+        refused("kiln backup", "VACUUM [main] INTO 'copy'")
+        refused("syntax error", "VACUUM main now")
+        connection.execute("PRAGMA query_only = ON")
+        refused("query_only")
+        self.assertTrue(holders())
+
+    def test_an_attached_file_is_left_to_sqlite(self):
+        connection = self.deleted()
+        connection.executescript("ATTACH 'other' AS other; CREATE TABLE other.o(v);"
+                                 "INSERT INTO other.o VALUES (zeroblob(1000000));"
+                                 "DELETE FROM other.o; VACUUM other; VACUUM temp")
+        self.assertLess(Path("other").stat().st_size, 100000)
+        self.assertTrue(holders())
