@@ -23,8 +23,8 @@ void secret_held_salt_adopt(kiln_secret *held, const uint8_t envelope[ENVELOPE_B
 ftk_status secret_held_renew(kiln_db *db, const kiln_secret *held);
 /*
  * Tie an encrypted database without a log, which was just opened, to the name that its owner has
- * for it.  So two databases with one secret cannot be swapped unnoticed.  The first open for writing
- * stores a tag of the name in the header.  A backup, a copy and a restored database have no tag.
+ * for it.  So two databases with one secret cannot be swapped unnoticed.  The first open for
+ * writing stores a tag of the name in the header.  Backups, copies and restores have no tag.
  *
  * errors: FTK_CORRUPT (it has the tag of another name), and those of kiln_checkpoint.
  */
