@@ -59,8 +59,12 @@ expression_append(const struct compiler *compiler, struct sql_span span)
         int column = excluded_column(compiler, at);
         if (column == NOT_EXCLUDED)
             continue;
-        sqlite3_str_appendf(compiler->query, "%.*s kiln$excluded(%d, " SQL_ROW_COLUMN ")",
-                            (int)(at.text - span.text), span.text, column);
+        const struct sql_table *table = compiler->write->table;
+        sqlite3_str_appendf(compiler->query, "%.*s ", (int)(at.text - span.text), span.text);
+        bool noted =
+            column >= 0 && sql_column_note(table, &table->columns[column], compiler->query);
+        sqlite3_str_appendf(compiler->query, "kiln$excluded(%d, " SQL_ROW_COLUMN ")%s", column,
+                            noted ? ")" : "");
         at = sql_token_after(sql_token_after(at));
         span.text = at.text + at.size;
     }

@@ -33,6 +33,25 @@ has_collating_query(const char *text)
     return false;
 }
 
+/* SQLite makes `a = x OR a = y` into an IN, whatever the COLLATE of x and y. */
+static bool
+has_collating_alternative(const char *text)
+{
+    struct sql_token at = sql_token_at(text), previous = at;
+    bool collates = false, alternates = false, orders = false;
+
+    for (; at.kind != SQL_END; previous = at, at = sql_token_after(at)) {
+        if (at.kind != SQL_WORD && at.text[0] != ')')
+            continue;
+        orders = sql_token_is(at, "ORDER") ||
+                 (orders && at.text[0] != ')' && !sql_token_is(at, "SELECT"));
+        collates |= !orders && sql_token_is(at, "COLLATE");
+        alternates |= sql_token_is(at, "OR") && !sql_token_is(previous, "INSERT") &&
+                      !sql_token_is(previous, "UPDATE");
+    }
+    return collates && alternates;
+}
+
 /* Does an operator begin here that SQLite offers only to virtual tables? */
 static bool
 is_special_operator(struct sql_token at)
@@ -93,7 +112,7 @@ sql_text_hazards(const char *text, uint32_t sought)
     uint32_t found = 0;
 
     if ((sought & SQL_HAZARD_COLLATION) != 0 && strcasestr(text, "COLLATE") != NULL &&
-        has_collating_query(text))
+        (has_collating_query(text) || has_collating_alternative(text)))
         found |= SQL_HAZARD_COLLATION;
     if ((sought & SQL_HAZARD_OUTER_JOIN) != 0 && sqlite3_libversion_number() < SQLITE_KEEPS_ON &&
         strcasestr(text, "JOIN") != NULL && has_outer_condition(text))

@@ -306,10 +306,12 @@ kiln_status sql_comparisons_correct(kiln_sql *sql, const char *text, char **text
 /* In a program's own connection, refuses running statements that would need a conversion.  The
  * count is that of the parameters that a later run may bind to such a value. */
 kiln_status sql_comparisons_check(kiln_sql *sql, uint32_t *parameter_count_out);
-/* Before a stand-in for a column of a table or view, such as a parameter for NEW.x.  If the column
- * converts, it appends a "(" with a comment that names it, and the caller appends the ")". */
-kiln_status sql_origin_note(kiln_sql *sql, const char *relation, struct sql_token column,
-                            sqlite3_str *text, bool *noted_out);
+/* For a stand-in of a column, such as the parameter for NEW.x.  If the column converts, this appends
+ * a "(" with a comment that names it, and returns true.  The caller then appends the ")". */
+bool sql_column_note(const struct sql_table *table, const struct sql_column *column,
+                     sqlite3_str *text);
+kiln_status sql_view_column_note(kiln_sql *sql, const char *view, struct sql_token column,
+                                 sqlite3_str *text, bool *noted_out);
 bool sql_has_origin_note(const char *text);
 enum {
     SQL_STORED_CHECKS = 1 << 9, /* a value that would change is an error */

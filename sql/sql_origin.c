@@ -135,12 +135,21 @@ origin_merge(struct sql_origin *origin, struct sql_origin other)
 
 /* ---- notes ----------------------------------------------------------------------------------- */
 
-kiln_status
-sql_origin_note(kiln_sql *sql, const char *relation, struct sql_token column, sqlite3_str *text,
-                bool *noted_out)
+bool
+sql_column_note(const struct sql_table *table, const struct sql_column *column, sqlite3_str *text)
 {
-    char *query =
-        sqlite3_mprintf("SELECT %.*s FROM \"%w\"", (int)column.size, column.text, relation);
+    if (sql_conversion_of(column) == SQL_CONVERTS_NOTHING)
+        return false;
+    sqlite3_str_appendf(text, NOTE_START "%u %u*/", table->container,
+                        (unsigned)(column - table->columns));
+    return true;
+}
+
+kiln_status
+sql_view_column_note(kiln_sql *sql, const char *view, struct sql_token column, sqlite3_str *text,
+                     bool *noted_out)
+{
+    char *query = sqlite3_mprintf("SELECT %.*s FROM \"%w\"", (int)column.size, column.text, view);
     struct sql_tracer tracer = {0};
     struct sql_origin origin = {0};
     kiln_status rc = query != NULL ? sql_tracer_begin(sql, query, &tracer) : sql_no_memory(sql);
@@ -149,10 +158,7 @@ sql_origin_note(kiln_sql *sql, const char *relation, struct sql_token column, sq
         const char *name = query + strlen("SELECT ");
         rc = sql_origin_find(&tracer, (struct sql_span){name, name + column.size}, &origin);
     }
-    *noted_out = rc == KILN_OK && sql_conversion_of(origin.column) != SQL_CONVERTS_NOTHING;
-    if (*noted_out)
-        sqlite3_str_appendf(text, NOTE_START "%u %u*/", origin.table->container,
-                            (unsigned)(origin.column - origin.table->columns));
+    *noted_out = rc == KILN_OK && sql_column_note(origin.table, origin.column, text);
     sql_tracer_end(&tracer);
     sqlite3_free(query);
     return rc;

@@ -230,8 +230,13 @@ use_append(const struct compiler *compiler, const struct sql_operands *list, uin
     bool typed = compiler->routine->has_json && !use.old && !is_rowid && !item->collates &&
                  item->parent != 0 && strchr("=<>", item[-1].token.text[0]) == NULL;
     uint32_t subtype;
+    bool noted = false;
     kiln_status rc = KILN_OK;
 
+    if (table != NULL && !is_rowid)
+        noted = sql_column_note(table, &table->columns[use.column], text);
+    else if (compiler->view != NULL)
+        SQL_TRY(sql_view_column_note(compiler->sql, compiler->view, use.name, text, &noted));
     if (typed) {
         SQL_TRY(use_add(compiler, (struct use){.is_subtype = true, .name = use.name}, &subtype));
         sqlite3_str_appendf(text, "kiln$typed(?%u, ?%u)", subtype, item->use);
@@ -241,6 +246,7 @@ use_append(const struct compiler *compiler, const struct sql_operands *list, uin
     } else {
         sqlite3_str_appendf(text, is_rowid ? "CAST(?%u AS INTEGER)" : "?%u ", item->use);
     }
+    sqlite3_str_appendall(text, noted ? ")" : "");
     if (sql_operand_names_column(list, at))
         sqlite3_str_appendf(text, " AS %.*s ", (int)use.name.size, use.name.text);
 out:

@@ -264,6 +264,13 @@ comparison(bool joins)
         both("x.%c %s", name,
              ONE_OF("IS NULL", "NOT NULL", "IS NOT NULL", "LIKE 'a%'", "LIKE '1%'", "GLOB '1*'",
                     "LIKE '%.5'", "IS TRUE", "IS NOT FALSE"));
+    } else if (form == 18) { /* SQLite may make it an IN */
+        const char *same = collation(name);
+        for (uint32_t i = 0, count = 2 + below(2); i < count; i++) {
+            both("%sx.%c = ", i > 0 ? " OR " : "(", name);
+            literal_add(literal_of(name, false));
+            both("%s%s", below(4) != 0 ? same : collation(name), i + 1 == count ? ")" : "");
+        }
     } else if (form == 5) {
         both("CASE x.%c WHEN ", name);
         operand(name, joins);
