@@ -80,8 +80,8 @@ class Erase(Case):
 
     def test_vacuum_in_a_guest(self):
         self.deleted()
-        subprocess.run([sys.executable, "-c",
-                        "import kiln.dbapi; kiln.dbapi.connect('db').execute('VACUUM')"], check=True)
+        script = "import kiln.dbapi; kiln.dbapi.connect('db').execute('VACUUM')"
+        subprocess.run([sys.executable, "-c", script], check=True)
         self.assertEqual(holders(), [])
 
     def test_refusals(self):
