@@ -9,6 +9,8 @@
 enum { BATCH_SQL_MEMORY_MAX = 64 << 20 }; /* kiln_sql_options.memory_bytes_max */
 /* A continuation of SQLPAGE with an id, and the number of records in the next range. */
 enum { BATCH_SQL_RANGE_AFTER = 'r' };
+/* SQLPAGE's statement may begin with this comment, which has its 'now' in Unix milliseconds. */
+#define BATCH_SQL_NOW "/*now "
 
 /* Parse the two arguments of a parameter.  Its bytes are borrowed.  errors: FTK_INVALID. */
 ftk_status batch_sql_value_read(struct ftk_span type, struct ftk_span value, kiln_datum *datum);
@@ -24,6 +26,15 @@ ftk_status batch_sql_each(struct ftk_span text,
 /* Start a statement.  It takes its values from the front of `values`, which has them as
  * partition_datum_put writes them. */
 ftk_status batch_sql_start(kiln_sql *sql, kiln_sql_statement *statement, struct ftk_reader *values);
+
+/* ---- settings: the pragmas that last for a session, as one bit each (docs/wire.md) ---- */
+
+/* The setting that a statement plainly turns on or off; 0 if it is any other statement. */
+uint32_t batch_sql_setting_of(const char *statement);
+/* Change a session from one set of settings to another.  The session has the error message. */
+kiln_status batch_sql_settings_apply(kiln_sql *sql, uint32_t present, uint32_t wanted);
+/* After a statement has run, update the settings that it names.  Errors are as above. */
+kiln_status batch_sql_settings_read(kiln_sql *sql, const char *statement, uint32_t *settings_inout);
 
 /* ---- SQL that writes to partitions (client/sql/README.md); docs/wire.md has the bytes ---- */
 

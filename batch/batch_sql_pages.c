@@ -9,6 +9,7 @@
  *   - after a range of record ids, if rows are computed from several records.  The range is reduced
  *     until its rows fit in a page.  So each record counts once, even while others write.
  */
+#include <ctype.h>
 #include <inttypes.h>
 #include <string.h>
 
@@ -294,6 +295,22 @@ paths_add(struct session *session)
     return checked(session, sql_table_paths_add(session->sql, session->table, (char *)text->bytes));
 }
 
+/* The instant in a statement's first comment, or 0. */
+static int64_t
+now_of(struct ftk_span text)
+{
+    enum { DIGITS_MAX = 15 };
+    const size_t start = strlen(BATCH_SQL_NOW);
+    int64_t now_ms = 0;
+
+    if (text.size < start || memcmp(text.bytes, BATCH_SQL_NOW, start) != 0)
+        return 0;
+    for (size_t at = start; at < text.size && at < start + DIGITS_MAX && isdigit(text.bytes[at]);
+         at++)
+        now_ms = 10 * now_ms + (text.bytes[at] - '0');
+    return now_ms;
+}
+
 ftk_status
 batch__sql_page_run(struct batch_step *step)
 {
@@ -306,6 +323,7 @@ batch__sql_page_run(struct batch_step *step)
     if (!list.paged)
         return FTK_FAIL(FTK_INVALID, "PAGE must precede this operation");
     FTK_TRY(session_open(&session));
+    sql_clock_pin(session.sql, now_of(step->arguments[BEFORE]));
     session.declared = surveys.left.size > 0 && surveys.left.bytes[0] == 0;
     (void)ftk_reader_span(&surveys, session.declared);
     while (surveys.left.size > 0) {

@@ -22,6 +22,7 @@ struct client_call {
     bool stale;                      /* any copy may serve reads */
     const char *node;                /* only this copy may; or NULL */
     bool outdated;                   /* a request failed because `map` is of no use any more */
+    bool needs_workspace;            /* its SQL cannot be read in pages (client/sql/README.md) */
 
     /* See client_snapshot.h. */
     bool wants_snapshot, shares_snapshot;

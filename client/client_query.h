@@ -35,7 +35,8 @@ ftk_status client_query_operation(struct client_call *call, const struct ftk_spa
 ftk_status client_query_sql(struct client_call *call, const struct ftk_span *arguments,
                             size_t count, struct resp_out out);
 
-/* The same for a text that writes to a partitioned database.  It may replace the call's map. */
+/* The same in a workspace, for a text that writes or has set call->needs_workspace.  It may replace
+ * the call's map. */
 ftk_status client_sql_write(struct client_call *call, const struct ftk_span *arguments,
                             size_t count, kiln_reply **reply_out);
 /* Free a list of the databases in which it has run.  NULL is fine. */

@@ -303,6 +303,18 @@ sql_write(struct run *run, kiln_reply **reply_out)
 }
 
 static ftk_status
+sql_route(struct run *run, kiln_reply **reply_out)
+{
+    if (!run->writes && !run->call->needs_workspace) {
+        ftk_status rc = sql_gather(run, reply_out);
+
+        if (rc == FTK_OK || !run->call->needs_workspace)
+            return rc;
+    }
+    return sql_write(run, reply_out);
+}
+
+static ftk_status
 round_run(struct run *run, kiln_reply **reply_out)
 {
     const struct partition_map *map = run->call->map;
@@ -317,7 +329,7 @@ round_run(struct run *run, kiln_reply **reply_out)
     if (!map->partitioned || run->pinned != PARTITION_NONE)
         return whole_send(run, command, map->partitioned ? run->pinned : 0, reply_out);
     if (run->mode == CLIENT_RUN_SQL)
-        return run->writes ? sql_write(run, reply_out) : sql_gather(run, reply_out);
+        return sql_route(run, reply_out);
     if (run->scopes[BATCH_BY_SCHEMA] > 0)
         return schema_change(run, reply_out);
     if (map->partition_count == 1)

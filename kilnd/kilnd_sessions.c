@@ -18,10 +18,6 @@ enum { WORD_SQL, WORD_SETTINGS, WORD_LAST_ID, WORD_WAIT_MS, WORD_TEXT, WORD_VALU
 enum { TIME_MS = 5 * 60 * 1000, RESULT_BYTES_MAX = 256 << 20, FLUSH_BYTES = 64 << 10 };
 enum { STREAM_ROWS = 1, STREAM_HEAD = 2 };
 
-/* Bit n of a request's settings is the value of pragma n. */
-static const char *const pragmas[] = {"foreign_keys", "recursive_triggers", "legacy_alter_table"};
-enum { PRAGMA_COUNT = sizeof(pragmas) / sizeof(pragmas[0]) };
-
 struct run {
     const struct utils_request *request;
     kiln_sql *sql;
@@ -120,7 +116,6 @@ session_open(struct run *run, kiln_db *db)
 {
     static const char *const counters[] = {"changes", "total_changes"};
     kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
-    char text[64];
     ftk_status rc;
 
     options.flags =
@@ -132,11 +127,8 @@ session_open(struct run *run, kiln_db *db)
     options.progress = is_canceled;
     options.progress_context = run->request->canceled;
     FTK_TRY(sql_status(run, kiln_sql_open(db, &options, &run->sql)));
-    for (int i = 0; i < PRAGMA_COUNT; i++) {
-        snprintf(text, sizeof(text), "PRAGMA %s = ON", pragmas[i]);
-        if ((run->numbers[WORD_SETTINGS] & 1 << i) != 0)
-            FTK_TRY(sql_status(run, kiln_sql_exec(run->sql, text)));
-    }
+    FTK_TRY(sql_status(
+        run, batch_sql_settings_apply(run->sql, 0, (uint32_t)run->numbers[WORD_SETTINGS])));
     for (int i = 0; i < 2; i++)
         if (sqlite3_create_function(kiln_sql_sqlite(run->sql), counters[i], 0, SQLITE_UTF8, NULL,
                                     counter_refuse, NULL, NULL) != SQLITE_OK)
@@ -146,28 +138,14 @@ out:
     return rc;
 }
 
-/* Only a pragma that the statement names can have changed. */
 static ftk_status
 settings_read(struct run *run)
 {
-    int64_t *settings = &run->numbers[WORD_SETTINGS];
-    const char *statement_text = run->request->words[WORD_TEXT];
-    kiln_status status = KILN_OK;
+    uint32_t settings = (uint32_t)run->numbers[WORD_SETTINGS];
+    kiln_status status =
+        batch_sql_settings_read(run->sql, run->request->words[WORD_TEXT], &settings);
 
-    for (int i = 0; i < PRAGMA_COUNT && status == KILN_OK; i++) {
-        kiln_sql_statement *statement;
-        const kiln_datum *row;
-        char text[64];
-
-        if (strcasestr(statement_text, "PRAGMA") == NULL ||
-            strcasestr(statement_text, pragmas[i]) == NULL)
-            continue;
-        snprintf(text, sizeof(text), "PRAGMA %s", pragmas[i]);
-        status = kiln_sql_prepare(run->sql, text, strlen(text), NULL, &statement);
-        if (status == KILN_OK && (status = kiln_sql_step(statement, &row)) == KILN_OK)
-            *settings = (*settings & ~(1 << i)) | (row->integer != 0) << i;
-        kiln_sql_finalize(statement);
-    }
+    run->numbers[WORD_SETTINGS] = settings;
     return sql_status(run, status);
 }
 

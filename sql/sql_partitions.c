@@ -110,7 +110,7 @@ kiln_status
 sql_bare_connect(const char *path, sqlite3 **sqlite_out)
 {
     sql_random_reseed();
-    if (sql_sqlite_open(path, true, sqlite_out) != SQLITE_OK ||
+    if (sql_sqlite_open(path, true, sqlite_out) != SQLITE_OK || !sql_clock_install(*sqlite_out) ||
         sqlite3_create_collation(*sqlite_out, SQL_TIME_COLLATION, SQLITE_UTF8, NULL,
                                  sql_time_collate) != SQLITE_OK)
         return KILN_NOMEM;

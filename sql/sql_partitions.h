@@ -203,8 +203,15 @@ struct sql_remote {
 
 /* Before kiln_sql_use.  The remote is borrowed until the session is closed. */
 void sql_remote_use(kiln_sql *sql, const struct sql_remote *remote);
-/* Set changes(), total_changes() and last_insert_rowid(). */
-void sql_remote_reset(kiln_sql *sql, int64_t last_id);
+
+/* The results of changes(), total_changes() and last_insert_rowid(). */
+struct sql_counters {
+    int64_t changes, total_changes, last_id;
+};
+/* These also serve a session of sql_bare_guard. */
+struct sql_counters sql_counters_get(const kiln_sql *sql);
+void sql_counters_set(kiln_sql *sql, struct sql_counters counters);
+
 /* errors: KILN_CONSTRAINT (a deferred foreign key is violated); the transaction stays usable. */
 kiln_status sql_deferred_check(kiln_sql *sql);
 

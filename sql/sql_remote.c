@@ -19,11 +19,19 @@ sql_remote_use(kiln_sql *sql, const struct sql_remote *remote)
     sql->remote = remote;
 }
 
-void
-sql_remote_reset(kiln_sql *sql, int64_t last_id)
+struct sql_counters
+sql_counters_get(const kiln_sql *sql)
 {
-    sql->changes = sql->total_changes = 0;
-    sqlite3_set_last_insert_rowid(sql->sqlite, last_id);
+    return (struct sql_counters){sql->changes, sql->total_changes,
+                                 sqlite3_last_insert_rowid(sql->sqlite)};
+}
+
+void
+sql_counters_set(kiln_sql *sql, struct sql_counters counters)
+{
+    sql->changes = counters.changes;
+    sql->total_changes = counters.total_changes;
+    sqlite3_set_last_insert_rowid(sql->sqlite, counters.last_id);
 }
 
 kiln_status

@@ -196,7 +196,7 @@ steps_open(kiln_client_cursor *cursor, const struct client_sql_arguments *argume
         cursor->sql = NULL;
         FTK_TRY(cursor->local != NULL
                     ? client_sql_local_start(cursor->local, statement, &reader)
-                    : client_sql_open(&cursor->reading, statement, &reader, &cursor->sql));
+                    : client_sql_open(&cursor->reading, statement, &reader, NULL, &cursor->sql));
         do {
             kiln_client_reply_free(cursor->first);
             cursor->first = NULL;
@@ -235,6 +235,8 @@ remote_open(kiln_client_cursor *cursor, const struct client_sql_arguments *argum
         }
         call->outdated = false;
         rc = steps_open(cursor, arguments);
+        if (rc != FTK_OK && call->needs_workspace)
+            return whole_open(cursor, arguments, PARTITION_NONE);
         if (rc == FTK_OK || round == ROUNDS_MAX ||
             !(call->outdated || (round == 0 && call->map->partitioned && client_map_may_cause(rc))))
             break;

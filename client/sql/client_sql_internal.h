@@ -22,7 +22,9 @@ enum remote_survey {
 
 struct remote_column {
     const char *name;
-    uint32_t type; /* a kiln_type; KILN_GROUP for any JSON; 0: its values have any type */
+    uint32_t type;     /* a kiln_type; KILN_GROUP for any JSON; 0: its values have any type */
+    bool converts;     /* it has type 0 and a numeric affinity */
+    bool may_sort_nan; /* it can hold a double, and is a key of the split's ORDER BY */
 };
 
 /* A table whose rows are in the partitions. */
@@ -38,12 +40,13 @@ struct remote_table {
     const char *declaration;
     struct remote_column *columns;
     uint32_t column_count;
-    bool collated;             /* CREATE TABLE has given a column a collation */
-    const char *rowid;         /* a name of the record id that no column hides */
-    bool declared;             /* the partitions have its CREATE TABLE */
-    bool is_plain;             /* and that gives all its columns, so it needs no survey */
-    int id_column;             /* the INTEGER PRIMARY KEY that gives the record id; -1: none */
-    int key_column;            /* the partition key; -1: none */
+    bool collated;     /* CREATE TABLE has given a column a collation */
+    const char *rowid; /* a name of the record id that no column hides */
+    bool hides_id;     /* here that name is a column, which repeats the INTEGER PRIMARY KEY */
+    bool declared;     /* the partitions have its CREATE TABLE */
+    bool is_plain;     /* and that gives all its columns, so it needs no survey */
+    int id_column;     /* the INTEGER PRIMARY KEY that gives the record id; -1: none */
+    int key_column;    /* the partition key; -1: none */
     struct client_guard guard; /* empty if the map lacks the container */
     uint64_t records;          /* an estimate */
 };
@@ -69,10 +72,20 @@ struct split {
     uint64_t rows_expected; /* 0: all */
     bool has_where, uses_rowid;
     bool versioned; /* the partitions must have the client's version of SQLite */
+    bool has_dates; /* they may read 'now', so they get the statement's instant */
+    bool has_now;   /* they do read it, so they must be able to take that instant */
+};
+
+/* What a statement inherits from its caller. */
+struct client_sql_context {
+    struct sql_counters counters;
+    bool shows_record_ids; /* oid is the record's id, even in a table with an INTEGER PRIMARY KEY */
 };
 
 struct client_sql {
     struct client_reading *reading;
+    struct client_sql_context context;
+    int64_t now_ms; /* its 'now', here and in all partitions */
     sqlite3 *sqlite;
     kiln_sql *session;
     sqlite3 *scratch; /* for the rows of inner loops; opened on demand */
@@ -93,6 +106,10 @@ struct client_sql {
     bool returned;            /* a row */
     bool mixed;               /* a partition may have another version of SQLite */
     struct ftk_buffer views;  /* their CREATE statements, each with a zero byte */
+    struct ftk_buffer texts;  /* likewise `text`, and the views that it may use */
+    bool has_collate, has_or, has_in_query, has_row_in; /* in those texts */
+    bool needs_catalog; /* they name an index or a schema, which this connection lacks */
+    uint32_t cursor_count;
 };
 
 /* ---- client_sql_arguments.c, client_sql_reply.c ---- */
@@ -151,9 +168,15 @@ void client_sql_local_close(struct client_sql_local *local); /* a paused one, or
 /* ---- client_sql_statement.c ---- */
 
 /* Plan one statement.  It takes the values of its parameters from the front of `values`, which has
- * them as partition_datum_put writes them. */
+ * them as partition_datum_put writes them.  `context` may be NULL. */
 ftk_status client_sql_open(struct client_reading *reading, struct ftk_span text,
-                           struct ftk_reader *values, struct client_sql **sql_out);
+                           struct ftk_reader *values, const struct client_sql_context *context,
+                           struct client_sql **sql_out);
+/* Fail, because only a session with a database can run the statement.  With partitions, this sets
+ * call->needs_workspace.  No row may have been returned. */
+ftk_status client_sql_decline(const struct client_sql *sql, const char *cause);
+/* Is it in the name space of SQLite's own tables and table-valued pragmas? */
+bool client_sql_is_builtin(const char *name);
 /* Write the entries `columns` and `rows` of a result's map.  It stops after the row that reaches
  * `bytes`.  After an error, only close the statement. */
 ftk_status client_sql_rows(struct client_sql *sql, size_t bytes, struct resp_out out,
@@ -167,6 +190,8 @@ void client_sql_close(struct client_sql *sql); /* NULL is fine */
 
 /* Compile a text and bind the statement's parameters.  NULL: it is invalid, or memory is short. */
 sqlite3_stmt *client_sql_try(struct client_sql *sql, const struct ftk_buffer *text);
+/* sqlite3_step at the statement's instant. */
+int client_sql_statement_step(const struct client_sql *sql, sqlite3_stmt *statement);
 /* Bind as many encoded values as the statement has parameters.  They are copied. */
 int client_sql_bind(sqlite3_stmt *statement, struct ftk_span values);
 
@@ -219,15 +244,30 @@ void client_sql_split_clear(struct split *split);
 /* Give the connection the database's stored views.  It must not be guarded yet. */
 ftk_status client_sql_views_create(struct client_sql *sql);
 
-/* Add hidden columns for the paths in JSON columns that the statement and the views name. */
-ftk_status client_sql_paths_add(struct remote_table *table);
+/* Add hidden columns for the paths in JSON columns that the statement and the views name.  If they
+ * name oid, add that too, as an alias of column number `key`; -1: the table has no such aliases. */
+ftk_status client_sql_hidden_add(struct remote_table *table, int key);
+
+/* ---- client_sql_pushdown.c: what may move to the partitions ---- */
+
+/* Set sql->texts, and the facts about them. */
+ftk_status client_sql_texts_examine(struct client_sql *sql);
+/* Does the statement, or a view that it may use, have this name? */
+bool client_sql_mentions(const struct client_sql *sql, const char *name);
+/* Is xBestIndex told all about how this constraint compares texts? */
+bool client_sql_constraint_is_plain(const struct client_sql *sql, sqlite3_index_info *info,
+                                    int number);
+/* Do the calls in this part of sql->split give the same values in a partition as here?  It adds to
+ * has_dates and has_now. */
+bool client_sql_calls_can_move(struct client_sql *sql, const struct ftk_buffer *part);
 
 /* ---- client_sql_versions.c ---- */
 
 /* Could the partitions' part of the split give another result with another version of SQLite? */
 bool client_sql_depends_on_version(const struct client_sql *sql);
-/* Append a condition that is true with the client's version, and an error with any other. */
-void client_sql_version_check_write(struct ftk_buffer *text);
+/* Append a condition that is true with the client's version, and an error with any other.  With
+ * split.has_now, it is also an error in a node that has not taken the statement's instant. */
+void client_sql_version_check_write(const struct client_sql *sql, struct ftk_buffer *text);
 
 /* ---- client_sql_scan.c ---- */
 

@@ -69,7 +69,7 @@ sequence_find(struct client_workspace *workspace, kiln_container container,
 
 /* ---- reserving a block ---- */
 
-/* Over partitions, oid is the record's id, and _rowid_ the INTEGER PRIMARY KEY if there is one. */
+/* Here oid is the record's id, and _rowid_ the INTEGER PRIMARY KEY if there is one. */
 static ftk_status
 highest_read(struct client_workspace *workspace, const struct partition_container *container,
              int64_t *highest_out)
@@ -91,7 +91,8 @@ highest_read(struct client_workspace *workspace, const struct partition_containe
     do {
         struct client_sql *sql = NULL;
 
-        rc = client_sql_open(&workspace->reading, ftk_buffer_span(&text), &none, &sql);
+        rc = client_sql_open(&workspace->reading, ftk_buffer_span(&text), &none,
+                             &(struct client_sql_context){.shows_record_ids = true}, &sql);
         if (rc == FTK_OK && (rc = client_sql_step(sql, &more)) == FTK_OK && more)
             *highest_out = sqlite3_column_int64(sql->running, 0);
         client_sql_close(sql);
@@ -211,7 +212,8 @@ keys_equal(const kiln_item *a, const kiln_item *b)
                : ftk_bytes_compare(a->data.data, a->data.size, b->data.data, b->data.size) == 0;
 }
 
-/* A row keeps its id while its partition key stays.  A new rowid is in the slot of that key. */
+/* A row keeps its id while its partition key stays.  A new rowid is in the slot of that key.  So
+ * the key can change only where the id is not the rowid, or the statement gives a new rowid too. */
 static ftk_status
 keyed_place(struct client_workspace *workspace, struct numbering numbering,
             struct sql_placing *placing)
@@ -237,6 +239,11 @@ keyed_place(struct client_workspace *workspace, struct numbering numbering,
         placing->id = WORKSPACE_PROVISIONAL_ID + workspace->txn.provisional_ids++;
         return FTK_OK;
     }
+    if (placing->old != NULL && !placing->claims_id)
+        return FTK_FAIL(FTK_UNSUPPORTED,
+                        "an UPDATE cannot change the partition key %.48s.%.48s, because the row "
+                        "would get another rowid; delete the row and insert it again",
+                        numbering.container->name, field->name);
     FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
     numbering.stride = partition_slots(partition_map_modulus(workspace->reading.call->map));
     slot = key.type == KILN_INT ? partition_of_integer(key.integer, (uint32_t)numbering.stride)

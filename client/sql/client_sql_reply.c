@@ -31,7 +31,7 @@ statement_run(void *context, struct ftk_span text, struct resp_out out)
     bool more = false;
     ftk_status rc;
 
-    FTK_TRY(client_sql_open(&reading, text, &script->values, &sql));
+    FTK_TRY(client_sql_open(&reading, text, &script->values, NULL, &sql));
     resp_map(out, 4);
     FTK_TRY(client_sql_rows(sql, BATCH_REPLY_MAX, out, &more));
     resp_text(out, "changes");

@@ -32,6 +32,7 @@ struct condition {
     int column;
     int op;          /* SQLITE_INDEX_CONSTRAINT_* */
     bool list;       /* IN */
+    bool literal;    /* its operand is one, and so has no affinity */
     char *collation; /* NULL: the column's own */
 };
 
@@ -93,6 +94,18 @@ static uint32_t
 type_of(const struct scan *scan, int column)
 {
     return column == ROWID ? KILN_INT : scan->table->columns[column].type;
+}
+
+static bool
+has_texts(uint32_t type)
+{
+    return type == 0 || type == KILN_TEXT || type == KILN_DATETIME;
+}
+
+static bool
+converts(const struct scan *scan, int column)
+{
+    return column != ROWID && scan->table->columns[column].converts;
 }
 
 static bool
@@ -223,27 +236,55 @@ struct request {
     bool aggregates; /* so a page covers a range of ids */
 };
 
+/* A partition may sort a stored NaN above infinity, but sends it as NULL.  So the rows of an ORDER
+ * BY with LIMIT get a further value for each key that may be one: 1 if it is.  kiln's own
+ * filter IS NULL does not select a NaN. */
+static void
+nan_tests_write(const struct scan *scan, struct ftk_buffer *text)
+{
+    const struct remote_table *table = scan->table;
+
+    for (uint32_t i = 0; i < table->column_count; i++) {
+        if (!is_used(scan, i) || !table->columns[i].may_sort_nan)
+            continue;
+        ftk_buffer_printf(text, ", CASE WHEN ");
+        client_sql_name_write(text, table->columns[i].name);
+        ftk_buffer_printf(text, " IS NULL THEN NOT EXISTS (SELECT 1 FROM ");
+        client_sql_name_write(text, table->name);
+        ftk_buffer_printf(text, " WHERE %s = \"kiln:id\" AND ", table->rowid);
+        client_sql_name_write(text, table->columns[i].name);
+        ftk_buffer_printf(text, " IS NULL) END");
+    }
+}
+
 /*
  * The row of a group has the id and the columns of one of its records.  So the client can evaluate
  * GROUP BY, and any expression outside of an aggregate, as the statement has them.
  */
 static void
-split_write(const struct scan *scan, bool checks_version, struct request *request)
+split_write(const struct scan *scan, bool is_sent, struct request *request)
 {
     const struct split *split = &scan->table->sql->split;
     const char *rowid = scan->table->rowid;
     bool has_record = split->kind != SPLIT_GROUPS || split->uses_rowid || uses_columns(scan);
+    bool checks_version = is_sent && split->versioned;
 
-    if (split->kind == SPLIT_TOP)
-        ftk_buffer_printf(request->before, "SELECT * FROM (SELECT %s AS \"kiln:id\"", rowid);
-    else
+    if (is_sent && split->has_dates)
+        ftk_buffer_printf(request->before, BATCH_SQL_NOW "%" PRId64 "*/", scan->table->sql->now_ms);
+    if (split->kind == SPLIT_TOP) {
+        ftk_buffer_printf(request->before, "SELECT *");
+        if (is_sent)
+            nan_tests_write(scan, request->before);
+        ftk_buffer_printf(request->before, " FROM (SELECT %s AS \"kiln:id\"", rowid);
+    } else {
         ftk_buffer_printf(request->before, "SELECT %s", has_record ? rowid : "0");
+    }
     columns_write(scan, ", ", request->before);
     client_sql_append(request->before, &split->partials);
     client_sql_append(request->before, &split->source);
     if (checks_version) {
         ftk_buffer_printf(request->before, split->has_where ? " AND " : " WHERE ");
-        client_sql_version_check_write(request->before);
+        client_sql_version_check_write(scan->table->sql, request->before);
     }
     client_sql_append(split->kind == SPLIT_TOP ? request->before : request->after, &split->tail);
     if (split->kind == SPLIT_TOP) {
@@ -267,7 +308,7 @@ request_write(const struct scan *scan, struct cursor *cursor, uint32_t mask,
     const struct remote_table *table = scan->table;
 
     if (table->sql->split.kind != SPLIT_NONE) {
-        split_write(scan, cursor != NULL && table->sql->split.versioned, request);
+        split_write(scan, cursor != NULL, request);
         return;
     }
     ftk_buffer_printf(request->before, "SELECT %s", table->rowid);
@@ -288,8 +329,10 @@ condition_add(struct scan *scan, sqlite3_index_info *info, int number)
     const struct sqlite3_index_constraint *offered = &info->aConstraint[number];
     struct condition *condition = &scan->conditions[scan->count++];
     const char *collation = sqlite3_vtab_collation(info, number);
+    sqlite3_value *value;
     uint32_t type;
 
+    condition->literal = sqlite3_vtab_rhs_value(info, number, &value) == SQLITE_OK;
     condition->column = offered->iColumn < 0 ? ROWID : offered->iColumn;
     condition->op = offered->op;
     condition->list = offered->op == SQLITE_INDEX_CONSTRAINT_EQ &&
@@ -297,8 +340,7 @@ condition_add(struct scan *scan, sqlite3_index_info *info, int number)
                       sqlite3_vtab_in(info, number, 1);
     info->aConstraintUsage[number].argvIndex = (int)scan->count;
     type = type_of(scan, condition->column);
-    if ((type != 0 && type != KILN_TEXT && type != KILN_DATETIME) || !has_operand(offered->op) ||
-        is_search(offered->op) ||
+    if (!has_texts(type) || !has_operand(offered->op) || is_search(offered->op) ||
         (!scan->table->collated &&
          sqlite3_stricmp(collation, type == KILN_DATETIME ? SQL_TIME_COLLATION : "BINARY") == 0))
         return FTK_OK;
@@ -343,10 +385,11 @@ conditions_choose(struct scan *scan, sqlite3_index_info *info)
 
     for (int i = 0; i < info->nConstraint && scan->count < CONDITIONS_MAX && rc == FTK_OK; i++) {
         const struct sqlite3_index_constraint *offered = &info->aConstraint[i];
+        uint32_t type = type_of(scan, offered->iColumn < 0 ? ROWID : offered->iColumn);
 
-        if (offered->usable && operator_text(offered->op) != NULL &&
+        if (offered->usable && operator_text(offered->op) != NULL && type != KILN_GROUP &&
             (scan->table->kind != REMOTE_EACH || offered->iColumn < EACH_ARGUMENTS) &&
-            type_of(scan, offered->iColumn < 0 ? ROWID : offered->iColumn) != KILN_GROUP)
+            (!has_texts(type) || client_sql_constraint_is_plain(scan->table->sql, info, i)))
             rc = condition_add(scan, info, i);
     }
     return rc;
@@ -412,6 +455,35 @@ out:
 
 /* ---- operands ---- */
 
+/* Does the statement read a column with numeric affinity that can hold a text? */
+static bool
+reads_numeric_texts(const struct client_sql *sql)
+{
+    for (size_t n = 0; n < sql->scans.size / sizeof(void *); n++) {
+        const struct scan *scan = ((struct scan **)(void *)sql->scans.bytes)[n];
+
+        for (uint32_t i = 0; i < scan->table->column_count; i++)
+            if (converts(scan, (int)i) && is_used(scan, i))
+                return true;
+    }
+    return false;
+}
+
+/* A text from a column with numeric affinity makes SQLite compare '5' as 5, which is below any
+ * text.  All texts that look like numbers sort below ':', so a greater bound has them anyway. */
+static bool
+may_miss_numbers(const struct cursor *cursor, const struct condition *condition,
+                 sqlite3_value *value, const kiln_datum *text)
+{
+    return (condition->op == SQLITE_INDEX_CONSTRAINT_LT ||
+            condition->op == SQLITE_INDEX_CONSTRAINT_LE) &&
+           !condition->literal && !sqlite3_value_frombind(value) &&
+           !converts(cursor->scan, condition->column) &&
+           (condition->collation != NULL || text->size == 0 ||
+            *(const uint8_t *)text->data < ':') &&
+           reads_numeric_texts(cursor->sql);
+}
+
 /* A parameter has no affinity, so only a value of the column's own class is sure to compare alike.
  * An untyped column may have texts that the other side converts to numbers. */
 static ftk_status
@@ -428,6 +500,16 @@ operand_add(struct cursor *cursor, uint32_t n, sqlite3_value *value)
     fits = numeric              ? datum.type == KILN_INT || datum.type == KILN_DOUBLE
            : type == KILN_BYTES ? datum.type == KILN_BYTES
                                 : datum.type == KILN_TEXT;
+    if (type == KILN_DATETIME && (datum.type == KILN_INT || datum.type == KILN_DOUBLE) &&
+        !condition->literal && !condition->list && !sqlite3_value_frombind(value) &&
+        cursor->sql->cursor_count > 1) /* as sql/sql_conditions.c does */
+        return FTK_FAIL(FTK_UNSUPPORTED,
+                        "cannot compare date-time column %.64s.%.64s with a number that may come "
+                        "from a column; use CAST(... AS TEXT)",
+                        cursor->scan->table->name,
+                        cursor->scan->table->columns[condition->column].name);
+    if (fits && datum.type == KILN_TEXT && type != KILN_DATETIME)
+        fits = !may_miss_numbers(cursor, condition, value, &datum);
     if ((!fits && datum.type != KILN_DATUM_NULL) ||
         (is_search(condition->op) && type != KILN_TEXT) ||
         ++cursor->at[n].count > LIST_VALUES_MAX ||
@@ -611,6 +693,10 @@ row_next(struct cursor *cursor)
     for (uint32_t i = 0; i < count + cursor->sql->split.partial_count && !cursor->row.ended; i++)
         if (i >= count || is_used(scan, i))
             cursor->columns[i] = partition_datum_get(&row);
+    while (cursor->sql->split.kind == SPLIT_TOP && !cursor->row.ended && row.left.size > 0 &&
+           !row.failed)
+        if (partition_datum_get(&row).integer != 0) /* see nan_tests_write */
+            return client_sql_decline(cursor->sql, "a stored NaN among its sort keys");
     if (row.failed)
         rc = client_answer_malformed();
 out:
@@ -683,7 +769,8 @@ cache_fill(struct cursor *cursor)
 
     ftk_buffer_printf(&text, "CREATE TABLE t%u(id, bytes", number);
     for (uint32_t n = 0; n < scan->count; n++)
-        ftk_buffer_printf(&text, ", v%u", n);
+        ftk_buffer_printf(&text, ", v%u%s", n,
+                          converts(scan, scan->conditions[n].column) ? " NUMERIC" : "");
     ftk_buffer_u8(&text, ')');
     FTK_TRY(scratch_run(sql, &text, NULL));
     ftk_buffer_printf(&text, "INSERT INTO t%u VALUES (?, ?", number);
@@ -838,6 +925,7 @@ scan_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **cursor_out)
 
     if (rc == FTK_OK) {
         cursor->sql = table->sql;
+        cursor->sql->cursor_count++;
         *cursor_out = &cursor->base;
     }
     return report(table->sql, rc);
@@ -848,6 +936,8 @@ scan_close(sqlite3_vtab_cursor *base)
 {
     struct cursor *cursor = (struct cursor *)base;
 
+    FTK_ASSERT(cursor->sql->cursor_count > 0);
+    cursor->sql->cursor_count--;
     stream_close(cursor);
     ftk_buffer_release(&cursor->operands);
     ftk_buffer_release(&cursor->surveys);

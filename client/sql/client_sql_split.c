@@ -165,43 +165,6 @@ tokens_read(struct select *select, struct ftk_buffer *array)
 
 /* ---- clauses ---- */
 
-/* Is any parameter a modifier of dates that depends on the time zone? */
-static bool
-binds_time_zone(const struct client_sql *sql)
-{
-    struct ftk_reader values = {.left = ftk_buffer_span(&sql->values)};
-
-    while (values.left.size > 0 && !values.failed) {
-        kiln_datum value = partition_datum_get(&values);
-
-        if (value.type == KILN_TEXT &&
-            ((value.size == 9 && sqlite3_strnicmp(value.data, "localtime", 9) == 0) ||
-             (value.size == 3 && sqlite3_strnicmp(value.data, "utc", 3) == 0)))
-            return true;
-    }
-    return false;
-}
-
-/* Could a date function depend on the time zone?  The nodes may have another than the client. */
-static bool
-uses_time_zone(const struct select *select)
-{
-    static const char *const functions[] = {"date",      "time",      "datetime",
-                                            "julianday", "unixepoch", "strftime"};
-    bool is_bound = binds_time_zone(select->sql);
-    uint32_t end = 0; /* of the outermost call */
-
-    for (uint32_t at = 0; at < select->count; at++) {
-        if (at < end && (is_named(select, at, "localtime") || is_named(select, at, "utc") ||
-                         (is_bound && select->tokens[at].parameter != 0)))
-            return true;
-        for (size_t i = 0; i < sizeof(functions) / sizeof(functions[0]) && at >= end; i++)
-            if (is(select, at + 1, "(") && is_named(select, at, functions[i]))
-                end = select->tokens[at + 1].close;
-    }
-    return false;
-}
-
 /* Returns false if the statement has a subquery, or is compound. */
 static bool
 features_find(struct select *select, uint32_t first)
@@ -571,7 +534,7 @@ limit_find(const struct select *select)
     ftk_buffer_printf(&text, first.end < all.end ? ", " : ", 0");
     range_write(select, (struct range){first.end + 1, all.end}, &text);
     statement = client_sql_try(select->sql, &text);
-    if (statement != NULL && sqlite3_step(statement) == SQLITE_ROW &&
+    if (statement != NULL && client_sql_statement_step(select->sql, statement) == SQLITE_ROW &&
         sqlite3_column_type(statement, 0) == SQLITE_INTEGER &&
         sqlite3_column_type(statement, 1) == SQLITE_INTEGER) {
         limit = sqlite3_column_int64(statement, at);
@@ -604,13 +567,50 @@ source_write(struct select *select)
     client_sql_append(&text, &split->source);
     select->sql->probe = &split->partitions;
     statement = client_sql_try(select->sql, &text);
-    valid = statement != NULL && sqlite3_step(statement) == SQLITE_DONE;
+    valid = statement != NULL && client_sql_statement_step(select->sql, statement) == SQLITE_DONE;
     select->sql->probe = NULL;
     if (select->is_random)
         memset(&split->partitions, UINT8_MAX, sizeof(split->partitions));
     sqlite3_finalize(statement);
     ftk_buffer_release(&text);
     return valid;
+}
+
+static void
+nan_keys_mark(const struct select *select)
+{
+    const struct ftk_buffer *tail = &select->split->tail;
+
+    for (uint32_t i = 0; i < select->table->column_count && !tail->failed; i++) {
+        struct remote_column *column = &select->table->columns[i];
+
+        column->may_sort_nan = (column->type == KILN_DOUBLE || column->type == 0) &&
+                               sql_mentions((const char *)tail->bytes, column->name);
+    }
+}
+
+/* The partitions take 1 and 1.0 in an untyped column for duplicates.  Has a result of DISTINCT an
+ * expression of such a column, as in typeof(x)? */
+static bool
+may_tell_equals_apart(const struct select *select)
+{
+    struct range all = select->clauses[RESULTS], item;
+
+    for (uint32_t begin = all.begin; begin < all.end; begin = item.end + 1) {
+        bool is_untyped = false, is_computed = false;
+
+        item = item_at(select, begin, all.end);
+        for (uint32_t at = item.begin; at < item.end; at++) {
+            const struct remote_column *column = column_of(select, at);
+
+            is_untyped |= column != NULL && column->type == 0;
+            is_computed |= select->tokens[at].text.kind == SQL_OTHER && !is(select, at, ".");
+            is_computed |= is(select, at, "LIKE") || is(select, at, "GLOB");
+        }
+        if (is_untyped && is_computed)
+            return true;
+    }
+    return false;
 }
 
 /* Returns the kind; it is valid unless select->refused is set. */
@@ -634,13 +634,14 @@ statements_write(struct select *select, uint64_t rows, bool fully)
             ftk_buffer_printf(&split->tail, " GROUP BY NULL");
         client_sql_append(&split->tail, &select->keys);
     } else if (fully && distinct) {
-        kind = split->uses_rowid ? SPLIT_FILTER : SPLIT_DISTINCT;
+        kind = split->uses_rowid || may_tell_equals_apart(select) ? SPLIT_FILTER : SPLIT_DISTINCT;
     } else if (fully && has(select, ORDER) && rows > 0 && rows <= TOP_ROWS_MAX) {
         const char *direction = terms_write(select, ORDER, &split->tail) ? " DESC" : "";
 
         kind = SPLIT_TOP; /* both sides break ties alike; "+" rules out an alias */
         ftk_buffer_printf(&split->tail, ", %s%s LIMIT %" PRIu64, select->table->rowid, direction,
                           rows);
+        nan_keys_mark(select);
         ftk_buffer_printf(&split->final, ", +%s%s", select->table->rowid, direction);
     } else if (!has(select, ORDER)) {
         split->rows_expected = rows;
@@ -654,6 +655,9 @@ partitions_can_run(const struct select *select)
 {
     struct ftk_buffer text = {0};
 
+    if (!client_sql_calls_can_move(select->sql, &select->split->partials) ||
+        !client_sql_calls_can_move(select->sql, &select->split->tail))
+        return false;
     ftk_buffer_printf(&text, "SELECT 0");
     client_sql_append(&text, &select->split->partials);
     client_sql_append(&text, &select->split->source);
@@ -688,10 +692,12 @@ client_sql_split(struct client_sql *sql, bool fully)
     uint64_t rows;
     ftk_status rc;
 
-    if (sql->tables == NULL || sql->tables->next != NULL || sql->tables->kind != REMOTE_RECORDS)
+    if (sql->tables == NULL || sql->tables->next != NULL || sql->tables->kind != REMOTE_RECORDS ||
+        sql->tables->hides_id)
         return FTK_OK;
     FTK_TRY(tokens_read(&select, &tokens));
-    if (!clauses_find(&select) || uses_time_zone(&select) || !source_write(&select))
+    if (!clauses_find(&select) || !source_write(&select) ||
+        !client_sql_calls_can_move(sql, &sql->split.source))
         goto out;
     rows = limit_find(&select);
     kind = statements_write(&select, rows, fully && !select.is_random && !select.has_window);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_statement.c -- compiles and runs one statement in the client's SQLite. */
 #include "client/sql/client_sql_internal.h"
+#include "ftk/clock.h"
 #include "ftk/mem.h"
 
 static ftk_status
@@ -44,6 +45,37 @@ client_sql_try(struct client_sql *sql, const struct ftk_buffer *text)
         return NULL;
     }
     return statement;
+}
+
+int
+client_sql_statement_step(const struct client_sql *sql, sqlite3_stmt *statement)
+{
+    struct sql_clock clock = {.time = sql_clock_time_of(sql->now_ms)};
+
+    sql_clock_enter(&clock);
+    int code = sqlite3_step(statement);
+    sql_clock_leave(&clock);
+    return code;
+}
+
+ftk_status
+client_sql_decline(const struct client_sql *sql, const char *cause)
+{
+    struct client_call *call = sql->reading->call;
+
+    FTK_ASSERT(!sql->returned);
+    call->needs_workspace = call->map->partitioned;
+    return FTK_FAIL(FTK_TOOBIG,
+                    "a statement with %.64s is limited to the 8 MiB and 5 seconds of one request; "
+                    "select less",
+                    cause);
+}
+
+bool
+client_sql_is_builtin(const char *name)
+{
+    return sqlite3_strlike("sqlite\\_%", name, '\\') == 0 ||
+           sqlite3_strlike("pragma\\_%", name, '\\') == 0;
 }
 
 /* ---- compiling ---- */
@@ -143,6 +175,8 @@ original_compile(struct client_sql *sql)
         if (sqlite3_stricmp(sql->wanted, "kiln_search") == 0 &&
             !client_sql_schema_has(sql, "kiln_search", false))
             return search_refuse(sql);
+        if (client_sql_is_builtin(sql->wanted) && !client_sql_schema_has(sql, sql->wanted, false))
+            return client_sql_decline(sql, sql->wanted);
         rc = sql->wanted[0] != 0 ? client_sql_table_add(sql, sql->wanted) : error_resolve(sql);
         if (rc != FTK_OK)
             return rc;
@@ -170,51 +204,27 @@ may_be_table(const struct client_sql *sql, const char *name)
     char container[SQL_NAME_BYTES];
 
     if (sqlite3_stricmp(name, "kiln_each") == 0 || client_sql_lists_schema(name) ||
-        sqlite3_stricmp(name, "kiln_search") == 0 || client_sql_schema_has(sql, name, false))
+        sqlite3_stricmp(name, "kiln_search") == 0 || client_sql_is_builtin(name) ||
+        client_sql_schema_has(sql, name, false))
         return true;
     if (colon != NULL)
         sqlite3_snprintf(sizeof(container), container, "%.*s", (int)(colon - name), name);
     return colon != NULL && client_sql_schema_has(sql, container, false);
 }
 
-/* Does a list of one literal text follow? */
-static bool
-has_literal_argument(struct sql_token function)
-{
-    struct sql_token open = sql_token_after(function), argument = sql_token_after(open);
-
-    return sql_token_is(open, "(") && argument.text[0] == '\'' &&
-           sql_token_is(sql_token_after(argument), ")");
-}
-
-/* Give each possible table a placeholder.  The functions pragma_table_info and pragma_table_xinfo
- * look for their table only when they run, so it is added now. */
+/* Give each possible table a placeholder.  Those of SQLite's own tables keep it from answering
+ * about this connection's empty database. */
 static ftk_status
-tables_prepare(struct client_sql *sql, const char *text)
+placeholders_add(struct client_sql *sql, const char *text)
 {
     static const sqlite3_module placeholder = {.xConnect = placeholder_connect};
-    struct sql_token at = sql_token_at(text);
     char name[SQL_NAME_BYTES];
-    bool describes = false;
-    ftk_status rc = FTK_OK;
 
-    for (; at.kind != SQL_END; at = sql_token_after(at)) {
-        if (!sql_token_name(at, name))
-            continue;
-        bool is_function = sqlite3_strlike("pragma_table_%info", name, 0) == 0;
-
-        if (is_function && !has_literal_argument(at))
-            FTK_TRY(client_sql_tables_add_all(sql));
-        describes |= is_function || sql_token_is(at, "PRAGMA");
-        if (!may_be_table(sql, name) || client_sql_table_find(sql, name) != NULL)
-            continue;
-        if (describes && client_sql_schema_has(sql, name, false))
-            FTK_TRY(client_sql_table_add(sql, name));
-        else if (sqlite3_create_module(sql->sqlite, name, &placeholder, sql) != SQLITE_OK)
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
+        if (sql_token_name(at, name) && may_be_table(sql, name) &&
+            sqlite3_create_module(sql->sqlite, name, &placeholder, sql) != SQLITE_OK)
             return FTK_FAIL(FTK_NOMEM, "out of memory for a table");
-    }
-out:
-    return rc;
+    return FTK_OK;
 }
 
 static ftk_status
@@ -320,26 +330,49 @@ partitions_asked(const struct client_sql *sql)
     return NULL;
 }
 
+/* Only a query runs here.  No setting changes the result of one, so setting it does nothing. */
+static ftk_status
+text_take(struct client_sql *sql, struct ftk_span text)
+{
+    static const char *const verbs[] = {"SELECT", "VALUES", NULL};
+    ftk_status rc;
+
+    FTK_TRY(ftk_zalloc(text.size + 1, (void **)&sql->text));
+    memcpy(sql->text, text.bytes, text.size);
+    FTK_TRY(client_sql_text_check(sql->text));
+    if (kiln_sql_text_writes(sql->text))
+        return FTK_FAIL(FTK_READONLY, "a statement that writes cannot be read in pages");
+    if (batch_sql_setting_of(sql->text) != 0) {
+        ftk_free(sql->text);
+        return ftk_strdup("PRAGMA recursive_triggers = OFF", &sql->text);
+    }
+    struct sql_token first = sql_token_at(sql->text);
+
+    while (sql_token_is(first, ";") || sql_token_is(first, "EXPLAIN") ||
+           sql_token_is(first, "QUERY") || sql_token_is(first, "PLAN"))
+        first = sql_token_after(first);
+    if (!sql_token_among(sql_token_verb(first.text), verbs))
+        rc = client_sql_decline(sql, "a PRAGMA or another command");
+out:
+    return rc;
+}
+
 static ftk_status
 connection_open(struct client_sql *sql, struct ftk_span text)
 {
     kiln_sql_options options = client_sql_options(sql->reading);
     ftk_status rc;
 
-    FTK_TRY(ftk_zalloc(text.size + 1, (void **)&sql->text));
-    memcpy(sql->text, text.bytes, text.size);
-    FTK_TRY(client_sql_text_check(sql->text));
+    FTK_TRY(text_take(sql, text));
     if ((rc = sql_bare_redirect(sql->text)) != FTK_OK)
         return FTK_FAIL(rc, rc == FTK_NOMEM ? "out of memory for a statement"
                                             : "the statement is nested too deeply");
-    if (kiln_sql_text_writes(sql->text))
-        return FTK_FAIL(FTK_READONLY, "a statement that writes cannot be read in pages");
     if (sql_bare_connect(":memory:", &sql->sqlite) != KILN_OK)
         return FTK_FAIL(FTK_NOMEM, "out of memory for a statement");
     FTK_TRY(client_sql_views_create(sql));
     if (sql_bare_guard(sql->sqlite, &options, &sql->session) != KILN_OK)
         return FTK_FAIL(FTK_NOMEM, "out of memory for a statement");
-    rc = client_sql_status(sql->reading, sql->session, sql_pragma_check(sql->session, sql->text));
+    sql_counters_set(sql->session, sql->context.counters);
 out:
     return rc;
 }
@@ -366,7 +399,7 @@ out:
 
 ftk_status
 client_sql_open(struct client_reading *reading, struct ftk_span text, struct ftk_reader *values,
-                struct client_sql **sql_out)
+                const struct client_sql_context *context, struct client_sql **sql_out)
 {
     struct client_sql *sql = NULL;
     bool changed = false;
@@ -375,6 +408,8 @@ client_sql_open(struct client_reading *reading, struct ftk_span text, struct ftk
     *sql_out = NULL;
     FTK_TRY(FTK_NEW(&sql));
     sql->reading = reading;
+    sql->context = context != NULL ? *context : (struct client_sql_context){0};
+    sql->now_ms = (int64_t)(ftk_clock_wall_ns() / 1000000);
     reading->doubts_schema = false;
     if (reading->call->map->partitioned) { /* its schema has the views */
         FTK_TRY(client_sql_schema_load(sql));
@@ -383,9 +418,11 @@ client_sql_open(struct client_reading *reading, struct ftk_span text, struct ftk
     FTK_TRY(connection_open(sql, text));
     if (!reading->call->map->partitioned)
         FTK_TRY(client_sql_schema_load(sql));
-    for (size_t at = 0; at < sql->views.size; at += strlen((char *)sql->views.bytes + at) + 1)
-        FTK_TRY(tables_prepare(sql, (char *)sql->views.bytes + at));
-    FTK_TRY(tables_prepare(sql, sql->text));
+    FTK_TRY(client_sql_texts_examine(sql));
+    if (sql->needs_catalog)
+        FTK_TRY(client_sql_decline(sql, "INDEXED BY or the schema temp"));
+    for (size_t at = 0; at < sql->texts.size; at += strlen((char *)sql->texts.bytes + at) + 1)
+        FTK_TRY(placeholders_add(sql, (char *)sql->texts.bytes + at));
     FTK_TRY(original_compile(sql));
     FTK_TRY(values_take(sql, values));
     FTK_TRY(running_compile(sql, true));
@@ -412,6 +449,7 @@ client_sql_close(struct client_sql *sql)
     client_sql_split_clear(&sql->split);
     ftk_buffer_release(&sql->values);
     ftk_buffer_release(&sql->views);
+    ftk_buffer_release(&sql->texts);
     ftk_free(sql->text);
     ftk_free(sql);
 }
@@ -428,7 +466,7 @@ needs_rows(const struct client_sql *sql, ftk_status status)
 {
     const struct client_call *call = sql->reading->call;
 
-    if (sql->returned || call->outdated)
+    if (sql->returned || call->outdated || call->needs_workspace)
         return false;
     return sql->split.kind == SPLIT_GROUPS
                ? status == FTK_INVALID
@@ -438,19 +476,19 @@ needs_rows(const struct client_sql *sql, ftk_status status)
 ftk_status
 client_sql_step(struct client_sql *sql, bool *more_out)
 {
-    int code = sqlite3_step(sql->running);
+    int code = client_sql_statement_step(sql, sql->running);
     ftk_status rc = checked(sql, code);
 
     if (rc == FTK_INVALID && sql->split.versioned && !sql->returned &&
         !sql->reading->call->outdated) { /* any other error recurs in the client */
         sql->mixed = true;
         FTK_TRY(compile_again(sql, true));
-        code = sqlite3_step(sql->running);
+        code = client_sql_statement_step(sql, sql->running);
         rc = checked(sql, code);
     }
     if (needs_rows(sql, rc)) {
         FTK_TRY(compile_again(sql, false));
-        code = sqlite3_step(sql->running);
+        code = client_sql_statement_step(sql, sql->running);
         rc = checked(sql, code);
     }
     if (rc == FTK_OK)

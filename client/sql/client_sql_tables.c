@@ -156,6 +156,57 @@ has_collation(const char *declaration)
     return false;
 }
 
+/* SQLite's rule, for the tokens of a declared type.  Without one, there is no affinity. */
+static bool
+has_numeric_affinity(struct sql_token first, const char *end)
+{
+    static const char *const others[] = {"%CHAR%", "%CLOB%", "%TEXT%", "%BLOB%"};
+    char word[SQL_NAME_BYTES];
+    bool is_numeric = false, is_other = false;
+
+    for (struct sql_token at = first; at.text < end && !sql_token_is(at, "COLLATE");
+         at = sql_token_after(at)) {
+        (void)sql_token_name(at, word);
+        if (sqlite3_strlike("%INT%", word, 0) == 0)
+            return true;
+        for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++)
+            is_other |= sqlite3_strlike(others[i], word, 0) == 0;
+        is_numeric = true;
+    }
+    return is_numeric && !is_other;
+}
+
+static void
+affinities_find(struct remote_table *table)
+{
+    struct sql_token list = sql_token_at(table->declaration);
+    struct sql_span item;
+
+    while (list.kind != SQL_END && !sql_token_is(list, "("))
+        list = sql_token_after(list);
+    for (uint32_t i = 0; i < table->column_count && sql_list_next(&list, &item); i++)
+        table->columns[i].converts =
+            table->columns[i].type == 0 &&
+            has_numeric_affinity(sql_token_after(sql_token_at(item.text)), item.end);
+}
+
+/* The INTEGER PRIMARY KEY, if the column rowid or _rowid_ is an alias of it; otherwise -1. */
+static int
+aliased_column(const kiln_reply *list)
+{
+    for (size_t last = list->count; last-- > 0;) {
+        const kiln_reply *alias = list->elements[last].elements;
+
+        if (sqlite3_stricmp(alias[0].data, "rowid") != 0 &&
+            sqlite3_stricmp(alias[0].data, "_rowid_") != 0)
+            continue;
+        for (size_t i = 0; i < last && alias[2].integer != 0; i++)
+            if (list->elements[i].elements[2].integer == alias[2].integer)
+                return (int)i;
+    }
+    return -1;
+}
+
 /* Take the reply to SQLTABLE ... COLUMNS or DECLARED. */
 static ftk_status
 columns_take(struct remote_table *table, struct ftk_span bytes)
@@ -191,7 +242,8 @@ columns_take(struct remote_table *table, struct ftk_span bytes)
         if (list->elements[table->column_count].count != 3)
             FTK_TRY(client_answer_malformed());
         table->columns[table->column_count] = (struct remote_column){
-            column[0].data, column[1].integer != KILN_ANY ? (uint32_t)column[1].integer : 0};
+            .name = column[0].data,
+            .type = column[1].integer != KILN_ANY ? (uint32_t)column[1].integer : 0};
         if (container == NULL || column[2].integer == 0) /* an alias follows its column */
             continue;
         if (container->key == column[2].integer && table->key_column < 0)
@@ -199,7 +251,9 @@ columns_take(struct remote_table *table, struct ftk_span bytes)
         if (container->id_field == column[2].integer && table->id_column < 0)
             table->id_column = (int)table->column_count;
     }
-    FTK_TRY(partitioned && !table->declared ? FTK_OK : client_sql_paths_add(table));
+    affinities_find(table);
+    FTK_TRY(partitioned && !table->declared ? FTK_OK
+                                            : client_sql_hidden_add(table, aliased_column(list)));
     if (container != NULL)
         client_guard_init(&table->guard, container, NULL);
     table->rowid = rowid_name(table);
@@ -490,18 +544,20 @@ client_sql_table_find(const struct client_sql *sql, const char *name)
 static ftk_status
 builtin_load(struct remote_table *table)
 {
-    static const struct remote_column each[] = {{"record", KILN_INT},
-                                                {"position", KILN_INT},
-                                                {"value", 0},
-                                                {"table_name", KILN_TEXT},
-                                                {"path", KILN_TEXT}};
-    static const struct remote_column schema[] = {
-        {"type", KILN_TEXT}, {"name", KILN_TEXT}, {"tbl_name", KILN_TEXT}, {"sql", KILN_TEXT}};
-    static const struct remote_column master[] = {{"type", KILN_TEXT},
-                                                  {"name", KILN_TEXT},
-                                                  {"tbl_name", KILN_TEXT},
-                                                  {"rootpage", KILN_INT},
-                                                  {"sql", KILN_TEXT}};
+    static const struct remote_column each[] = {{"record", .type = KILN_INT},
+                                                {"position", .type = KILN_INT},
+                                                {"value", .type = 0},
+                                                {"table_name", .type = KILN_TEXT},
+                                                {"path", .type = KILN_TEXT}};
+    static const struct remote_column schema[] = {{"type", .type = KILN_TEXT},
+                                                  {"name", .type = KILN_TEXT},
+                                                  {"tbl_name", .type = KILN_TEXT},
+                                                  {"sql", .type = KILN_TEXT}};
+    static const struct remote_column master[] = {{"type", .type = KILN_TEXT},
+                                                  {"name", .type = KILN_TEXT},
+                                                  {"tbl_name", .type = KILN_TEXT},
+                                                  {"rootpage", .type = KILN_INT},
+                                                  {"sql", .type = KILN_TEXT}};
     bool is_each = table->kind == REMOTE_EACH, is_master = strchr(table->name, '$') != NULL;
     ftk_status rc;
 

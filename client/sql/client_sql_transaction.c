@@ -54,6 +54,28 @@ client_sql_session_close(struct client_sql_session *session)
 
 /* ---- statements ---- */
 
+/* As in SQLite, a setting and the counters outlast a rollback. */
+static void
+state_keep(struct client_workspace *workspace)
+{
+    if (workspace->txn.handle == NULL)
+        return;
+    workspace->counters = sql_counters_get(workspace->sql);
+    workspace->settings = workspace->applied;
+}
+
+/* SQLite ignores it inside a transaction.  The workspace is always in one, so it cannot tell. */
+static bool
+sets_foreign_keys(struct sql_token verb)
+{
+    struct sql_token name = sql_token_after(verb);
+
+    if (sql_token_is(sql_token_after(name), "."))
+        name = sql_token_after(sql_token_after(name));
+    return sql_token_is(verb, "PRAGMA") && sql_token_names(name, "foreign_keys") &&
+           (sql_token_is(sql_token_after(name), "=") || sql_token_is(sql_token_after(name), "("));
+}
+
 static ftk_status
 statement_execute(struct client_sql_session *session)
 {
@@ -101,6 +123,8 @@ alone_run(void *context)
         return client_sql_failure_check(workspace, rc);
     if ((rc = client_sql_commit(workspace)) != FTK_OK) {
         session->result.code = 0;
+        sql_counters_set(workspace->sql, (struct sql_counters){0, workspace->counters.total_changes,
+                                                               workspace->counters.last_id});
         return rc;
     }
     if (status != FTK_OK)
@@ -123,25 +147,20 @@ inside_run(void *context)
     return rc;
 }
 
-/* A query on rows, outside a transaction, is that of a cursor.  So it may read any amount. */
+/* A query on rows, outside a transaction, is that of a cursor.  So it may read any amount.  The
+ * workspace has the schema, so it answers a query about that with fewer requests. */
 static bool
-needs_workspace(const struct client_sql_session *session, kiln_sql_kind kind)
+is_query(const struct client_sql_session *session, kiln_sql_kind kind)
 {
     static const char *const verbs[] = {"SELECT", "WITH", "EXPLAIN", NULL};
-    static const char *const names[] = {"sqlite\\_%", "pragma\\_%", "last\\_insert\\_rowid",
-                                        "changes", "total\\_changes"};
     char name[SQL_NAME_BYTES];
 
     if (kind != KILN_SQL_READS || !sql_token_among(session->verb, verbs))
-        return true;
-    for (struct sql_token at = session->verb; at.kind != SQL_END; at = sql_token_after(at)) {
-        bool is_call = sql_token_is(sql_token_after(at), "(");
-
-        for (size_t i = 0; i < (is_call ? 5U : 2U) && at.text[0] != '\''; i++)
-            if (sql_token_name(at, name) && sqlite3_strlike(names[i], name, '\\') == 0)
-                return true;
-    }
-    return false;
+        return false;
+    for (struct sql_token at = session->verb; at.kind != SQL_END; at = sql_token_after(at))
+        if (at.text[0] != '\'' && sql_token_name(at, name) && client_sql_is_builtin(name))
+            return false;
+    return true;
 }
 
 static ftk_status
@@ -154,8 +173,9 @@ query_try(struct client_sql_session *session)
     ftk_status rc;
 
     client_sql_result_clear(result);
-    FTK_TRY(
-        client_sql_open(&session->workspace->reading, client__text(session->text), &values, &sql));
+    FTK_TRY(client_sql_open(&session->workspace->reading, client__text(session->text), &values,
+                            &(struct client_sql_context){.counters = session->workspace->counters},
+                            &sql));
     if (values.left.size > 0)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "the statement has more values than parameters"));
     FTK_TRY(client_sql_rows_take(sql, RESULT_BYTES_MAX, &result->rows, &result->row_count, &more));
@@ -185,7 +205,7 @@ query_run(struct client_sql_session *session)
     FTK_TRY(client__map_take(call, CLIENT_SCHEMA_AGE_MS));
     do {
         rc = query_try(session);
-        call->outdated |= round == 0 && client_map_may_cause(rc);
+        call->outdated |= round == 0 && client_map_may_cause(rc) && !call->needs_workspace;
     } while (client_workspace_follow(session->workspace, round++, &rc));
 out:
     return rc;
@@ -243,8 +263,7 @@ transaction_step(struct client_sql_session *session)
         return ftk_buffer_status(&session->savepoints);
     rc = workspace->txn.handle != NULL ? inside_run(session)
                                        : client_sql_attempts(workspace, false, inside_run, session);
-    if (workspace->txn.handle != NULL)
-        workspace->last_id = kiln_sql_last_id(workspace->sql);
+    state_keep(workspace);
     if (rc == FTK_OK && names && saves)
         ftk_buffer_add(&session->savepoints, name, SQL_NAME_BYTES);
     else if (rc == FTK_OK && number > 0)
@@ -301,14 +320,15 @@ statement_route(struct client_sql_session *session)
     if (!session->in_txn && sql_token_is(session->verb, "SAVEPOINT"))
         session->in_txn = session->by_savepoint = true;
     if (session->in_txn)
-        return transaction_step(session);
-    if (!needs_workspace(session, kind))
-        return query_run(session);
-    rc = client_sql_attempts(workspace, true, alone_run, session);
-    if (workspace->txn.handle != NULL && rc == FTK_OK) {
-        workspace->last_id = kiln_sql_last_id(workspace->sql);
-        workspace->settings = workspace->applied;
+        return sets_foreign_keys(session->verb) ? FTK_OK : transaction_step(session);
+    if (is_query(session, kind)) {
+        if ((rc = query_run(session)) == FTK_OK || !workspace->reading.call->needs_workspace)
+            return rc;
+        workspace->only_queries = true;
     }
+    rc = client_sql_attempts(workspace, true, alone_run, session);
+    workspace->only_queries = false;
+    state_keep(workspace);
     client_workspace_end(workspace);
     return rc;
 }
@@ -338,7 +358,7 @@ reply_write(struct client_sql_session *session, ftk_status status, struct resp_o
     number_write(out, "error_code", code);
     number_write(out, "in_transaction", session->in_txn);
     number_write(out, "changes", (int64_t)changes);
-    number_write(out, "last_id", session->workspace->last_id);
+    number_write(out, "last_id", session->workspace->counters.last_id);
     client_sql_list_write(out, "columns", result->width, &result->columns);
     client_sql_list_write(out, "types", result->width, &result->types);
     client_sql_list_write(out, "rows", result->row_count, &result->rows);

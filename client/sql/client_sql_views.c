@@ -82,7 +82,7 @@ client_sql_views_create(struct client_sql *sql)
     return rc;
 }
 
-/* ---- paths ---- */
+/* ---- hidden columns ---- */
 
 /* Does the name continue that of an untyped column?  The node knows whether that has documents. */
 static bool
@@ -106,6 +106,15 @@ is_new_path(const struct remote_table *table, const char *name)
     return continues;
 }
 
+static bool
+has_column(const struct remote_table *table, const char *name)
+{
+    for (uint32_t i = 0; i < table->column_count; i++)
+        if (sqlite3_stricmp(name, table->columns[i].name) == 0)
+            return true;
+    return false;
+}
+
 static void
 paths_find(struct remote_table *table, const char *text, uint32_t *count_inout)
 {
@@ -121,9 +130,9 @@ paths_find(struct remote_table *table, const char *text, uint32_t *count_inout)
 }
 
 ftk_status
-client_sql_paths_add(struct remote_table *table)
+client_sql_hidden_add(struct remote_table *table, int key)
 {
-    const struct ftk_buffer *views = &table->sql->views;
+    const struct ftk_buffer *texts = &table->sql->texts;
     struct ftk_buffer declaration = {0};
     struct remote_column *columns;
     const char *name;
@@ -131,11 +140,12 @@ client_sql_paths_add(struct remote_table *table)
     ftk_status rc;
 
     ftk_buffer_clear(&table->paths);
-    paths_find(table, table->sql->text, &count);
-    for (size_t at = 0; at < views->size; at += strlen((char *)views->bytes + at) + 1)
-        paths_find(table, (char *)views->bytes + at, &count);
+    for (size_t at = 0; at < texts->size; at += strlen((char *)texts->bytes + at) + 1)
+        paths_find(table, (char *)texts->bytes + at, &count);
     FTK_TRY(ftk_buffer_status(&table->paths));
-    if (count == 0)
+    table->hides_id = key >= 0 && !table->sql->context.shows_record_ids &&
+                      client_sql_mentions(table->sql, "oid") && !has_column(table, "oid");
+    if (count == 0 && !table->hides_id)
         goto out;
     ftk_buffer_printf(&declaration, "%.*s", (int)strlen(table->declaration) - 1,
                       table->declaration);
@@ -145,15 +155,19 @@ client_sql_paths_add(struct remote_table *table)
         client_sql_name_write(&declaration, name);
         ftk_buffer_printf(&declaration, " BLOB HIDDEN");
     }
+    if (table->hides_id)
+        ftk_buffer_printf(&declaration, ", oid INTEGER HIDDEN");
     ftk_buffer_add(&declaration, ")", sizeof(")"));
     client_sql_append(&table->paths, &declaration);
     FTK_TRY(ftk_buffer_status(&table->paths));
-    FTK_TRY(FTK_NEW_ARRAY(&columns, table->column_count + count));
+    FTK_TRY(FTK_NEW_ARRAY(&columns, table->column_count + count + 1));
     memcpy(columns, table->columns, table->column_count * sizeof(*columns));
     ftk_free(table->columns);
     table->columns = columns;
     for (name = (const char *)table->paths.bytes; count > 0; count--, name += strlen(name) + 1)
-        columns[table->column_count++] = (struct remote_column){name, 0};
+        columns[table->column_count++] = (struct remote_column){.name = name};
+    if (table->hides_id) /* the partitions know it by the key's name */
+        columns[table->column_count++] = columns[key];
     table->declaration = name;
 out:
     ftk_buffer_release(&declaration);

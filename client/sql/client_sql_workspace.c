@@ -13,10 +13,6 @@
 enum { MEMORY_BYTES_MAX = 512 << 20, RESULT_BYTES_MAX = 256 << 20, SURVEY_AGE_MS = 5000 };
 enum { ROUNDS_MAX = 32, ROUND_PAUSE_NS = 20 * 1000 * 1000 }; /* each round has a newer map */
 
-/* Bit n of workspace.settings is the value of pragma n. */
-static const char *const pragmas[] = {"foreign_keys", "recursive_triggers"};
-enum { PRAGMA_COUNT = sizeof(pragmas) / sizeof(pragmas[0]) };
-
 /* ---- words ---- */
 
 void
@@ -216,6 +212,21 @@ out:
 
 /* ---- the callbacks that concern the schema ---- */
 
+/* Records may have gained a field since the map was fetched. */
+static ftk_status
+survey_check(const struct client_workspace *workspace)
+{
+    const struct sql_survey_node *nodes = (const void *)workspace->nodes.bytes;
+
+    for (size_t i = 0; i < workspace->nodes.size / sizeof(*nodes); i++) {
+        if (partition_field_of(&workspace->schema, nodes[i].field) != NULL)
+            continue;
+        client__map_expire(workspace->reading.call->client);
+        return client_workspace_conflict("the schema");
+    }
+    return FTK_OK;
+}
+
 static kiln_status
 survey_take(void *context, kiln_container container, const char *table, bool thorough,
             struct sql_survey *survey_out)
@@ -231,6 +242,7 @@ survey_take(void *context, kiln_container container, const char *table, bool tho
             rc = client_sql_survey_fetch(&workspace->reading, table, thorough, &workspace->nodes);
         while (client_workspace_follow(workspace, round++, &rc));
         FTK_TRY(rc);
+        FTK_TRY(survey_check(workspace));
     }
     if (workspace->survey_ms == 0)
         workspace->survey_ms = client__now_ms();
@@ -377,50 +389,15 @@ client_workspaces_free(struct client_workspace *first)
 
 /* ---- transactions ---- */
 
-/* Run "PRAGMA name" with this suffix, and return its value; -1 after an error. */
-static int
-pragma_run(struct client_workspace *workspace, int number, const char *suffix)
-{
-    sqlite3_stmt *statement = NULL;
-    char text[64];
-    int code, value;
-
-    snprintf(text, sizeof(text), "PRAGMA %s%s", pragmas[number], suffix);
-    code = sqlite3_prepare_v2(kiln_sql_sqlite(workspace->sql), text, -1, &statement, NULL);
-    code = code == SQLITE_OK ? sqlite3_step(statement) : code;
-    value = code == SQLITE_ROW ? sqlite3_column_int(statement, 0) : code == SQLITE_DONE ? 0 : -1;
-    sqlite3_finalize(statement);
-    return value;
-}
-
-ftk_status
-client_workspace_settings_read(struct client_workspace *workspace)
-{
-    workspace->applied = 0;
-    for (int i = 0; i < PRAGMA_COUNT; i++) {
-        int value = pragma_run(workspace, i, "");
-
-        workspace->is_stale |= value < 0;
-        if (value < 0)
-            return FTK_FAIL(FTK_NOMEM, "out of memory for a pragma");
-        workspace->applied |= (uint32_t)(value != 0) << i;
-    }
-    return FTK_OK;
-}
-
 static ftk_status
 settings_apply(struct client_workspace *workspace)
 {
-    for (int i = 0; i < PRAGMA_COUNT; i++) {
-        uint32_t bit = UINT32_C(1) << i;
+    kiln_status status =
+        batch_sql_settings_apply(workspace->sql, workspace->applied, workspace->settings);
 
-        if (((workspace->applied ^ workspace->settings) & bit) == 0)
-            continue;
-        if (pragma_run(workspace, i, workspace->settings & bit ? "=ON" : "=OFF") < 0)
-            return FTK_FAIL(FTK_NOMEM, "out of memory for a pragma");
-        workspace->applied ^= bit;
-    }
-    return FTK_OK;
+    workspace->applied = workspace->settings;
+    workspace->is_stale |= status != KILN_OK;
+    return client_sql_status(&workspace->reading, workspace->sql, status);
 }
 
 ftk_status
@@ -443,7 +420,7 @@ client_workspace_begin(struct client_workspace *workspace, uint64_t age_ms)
         FTK_TRY(database_open(workspace, state.version));
     }
     FTK_TRY(settings_apply(workspace));
-    sql_remote_reset(workspace->sql, workspace->last_id);
+    sql_counters_set(workspace->sql, workspace->counters);
     workspace->txn = (struct workspace_txn){.begin_ms = client__now_ms()};
     FTK_TRY(kiln_txn_begin(workspace->db, KILN_WRITE, &workspace->txn.handle));
     rc = client_sql_status(&workspace->reading, workspace->sql,

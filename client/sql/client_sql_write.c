@@ -3,6 +3,7 @@
  * a conflict. */
 #include <stdio.h>
 
+#include "client/client_snapshot.h"
 #include "client/sql/client_sql_write_internal.h"
 #include "ftk/clock.h"
 #include "kiln_frontend.h"
@@ -123,8 +124,11 @@ client_sql_execute(struct client_workspace *workspace, struct ftk_span text,
     if (txn->defines)
         txn->has_defined |=
             is_pragma || kiln_dictionary_stamp(txn->handle, &after) != KILN_OK || after != before;
-    if (is_pragma)
-        rc = client_workspace_settings_read(workspace);
+    if (is_pragma) {
+        rc = checked(workspace, result,
+                     batch_sql_settings_read(workspace->sql, first.text, &workspace->applied));
+        workspace->is_stale |= rc != FTK_OK;
+    }
 out:
     kiln_sql_finalize(statement);
     txn->defines = false;
@@ -217,6 +221,7 @@ struct script {
     struct workspace_result result;
     struct ftk_buffer bytes;
     kiln_reply *reply;
+    bool needs_older_rows; /* the call reads a snapshot that an earlier call has taken */
 };
 
 static ftk_status
@@ -253,6 +258,10 @@ script_run(void *context)
                            (struct resp_out){&script->bytes, true}));
     if (script->values.left.size > 0)
         return FTK_FAIL(FTK_INVALID, "there are more values than parameters");
+    if (script->needs_older_rows && script->workspace->reads.size > 0)
+        return FTK_FAIL(FTK_UNSUPPORTED,
+                        "a snapshot of partitions cannot serve a statement that reads rows and "
+                        "has a pragma or sorts a stored NaN; use a call without that snapshot");
     FTK_TRY(client_sql_settle(script->workspace, &script->result));
     FTK_TRY(client_reply_parse(ftk_buffer_span(&script->bytes), &script->reply));
     return client_sql_commit(script->workspace);
@@ -297,21 +306,25 @@ client_sql_write(struct client_call *call, const struct ftk_span *arguments, siz
                  kiln_reply **reply_out)
 {
     struct script script = {.text = arguments[0], .result.bytes_max = BATCH_REPLY_MAX};
+    bool only_queries = call->needs_workspace && !call->wants_snapshot;
     struct ftk_buffer values = {0};
     ftk_status rc;
 
     if (count % 2 == 0)
         return FTK_FAIL(FTK_INVALID, "each parameter needs a type and a value");
-    if (call->id_client.size > 0)
+    if (call->id_client.size > 0 && !call->needs_workspace)
         return FTK_FAIL(FTK_UNSUPPORTED, "SQL that writes to a partitioned database cannot have a "
                                          "request id; omit it, or use KILN.TXN");
-    call->stale = call->may_defer = false;
+    script.needs_older_rows = call->needs_workspace && call->shares_snapshot;
+    client__snapshot_end(call); /* the check of the reads takes its place */
+    call->stale = call->may_defer = call->wants_snapshot = false;
     call->node = NULL;
     call->snapshot = NULL;
     FTK_TRY(client_sql_values_encode(arguments + 1, count - 1, &values));
     script.all_values = ftk_buffer_span(&values);
     FTK_TRY(workspace_take(call->client, &script.workspace));
     script.workspace->reading = (struct client_reading){.call = call};
+    script.workspace->only_queries = only_queries;
     rc = client_sql_attempts(script.workspace, true, script_run, &script);
     workspace_return(call->client, script.workspace);
     if (rc == FTK_OK) {

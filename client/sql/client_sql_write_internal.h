@@ -65,10 +65,11 @@ struct client_workspace {
     struct client_workspace *next; /* while it is idle */
     struct client_reading reading; /* it has the current call */
     bool may_write;
-    uint32_t settings, applied; /* the pragmas that last, as bits: wanted, and those of `sql` */
+    bool only_queries; /* it stands in for a cursor, whose reads need no check at the end */
+    uint32_t settings, applied; /* as in batch_sql.h: those wanted, and those of `sql` */
     uint32_t collisions;        /* consecutive commits that may have failed because of a new key */
-    int64_t last_id;
-    struct ftk_buffer sequences; /* client_sql_keys.c */
+    struct sql_counters counters; /* with which the next transaction begins */
+    struct ftk_buffer sequences;  /* client_sql_keys.c */
 
     /* These are replaced when the schema changes. */
     kiln_db *db;
@@ -105,8 +106,6 @@ ftk_status client_workspace_new(bool may_write, struct client_workspace **worksp
 ftk_status client_workspace_begin(struct client_workspace *workspace, uint64_t age_ms);
 /* Discard the transaction, if there is one.  It keeps the thread's last error. */
 void client_workspace_end(struct client_workspace *workspace);
-/* Set workspace->applied, after a PRAGMA. */
-ftk_status client_workspace_settings_read(struct client_workspace *workspace);
 /* Give the call a map.  errors: FTK_CONFLICT (it is that of another database). */
 ftk_status client_workspace_map(struct client_workspace *workspace, uint64_t age_ms);
 /* Call it after attempt `round` of a request, from 0, has returned *status_inout.  Returns true if

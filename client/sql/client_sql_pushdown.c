@@ -1,0 +1,297 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/sql/client_sql_pushdown.c -- decides which constraints and calls may move to partitions.
+ *
+ * SQLite tells a virtual table too little about some constraints, and nothing about calls.  So this
+ * file reads the tokens of the statement and its views.  A doubt keeps the work in the client,
+ * which costs time but never changes the result.
+ */
+#include <stdlib.h>
+
+#include "client/sql/client_sql_internal.h"
+
+enum { LISTS_REPORTED = 32 }; /* sqlite3_vtab_in knows only about so many constraints */
+
+/* ---- the texts of a statement ---- */
+
+static const char *
+text_next(const struct ftk_buffer *texts, const char *previous)
+{
+    const char *first = (const char *)texts->bytes;
+    const char *next = previous != NULL ? previous + strlen(previous) + 1 : first;
+
+    return next != NULL && next < first + texts->size ? next : NULL;
+}
+
+bool
+client_sql_mentions(const struct client_sql *sql, const char *name)
+{
+    const char *text = text_next(&sql->texts, NULL);
+
+    while (text != NULL && !sql_mentions(text, name))
+        text = text_next(&sql->texts, text);
+    return text != NULL;
+}
+
+static bool
+has_text(const struct client_sql *sql, const char *wanted)
+{
+    const char *text = text_next(&sql->texts, NULL);
+
+    while (text != NULL && strcmp(text, wanted) != 0)
+        text = text_next(&sql->texts, text);
+    return text != NULL;
+}
+
+/* Add the views that the texts name.  Returns false if there is no further one. */
+static bool
+views_add(struct client_sql *sql)
+{
+    size_t size = sql->texts.size;
+    char name[SQL_NAME_BYTES];
+
+    for (const char *view = NULL; (view = text_next(&sql->views, view)) != NULL;) {
+        struct sql_token token = sql_token_after(sql_token_after(sql_token_at(view)));
+
+        if ((!sql_token_name(token, name) || client_sql_mentions(sql, name)) &&
+            !has_text(sql, view))
+            ftk_buffer_add(&sql->texts, view, strlen(view) + 1);
+    }
+    return sql->texts.size > size;
+}
+
+static bool
+names_table(const struct client_sql *sql, struct sql_token dot)
+{
+    char name[SQL_NAME_BYTES];
+
+    return sql_token_is(dot, ".") && sql_token_name(sql_token_after(dot), name) &&
+           client_sql_schema_has(sql, name, false);
+}
+
+/* The collations of the outermost ORDER BY compare nothing with a table. */
+static void
+facts_note(struct client_sql *sql, const char *text)
+{
+    static const char *const queries[] = {"SELECT", "VALUES", "WITH", NULL};
+    bool is_ordering = false;
+    int depth = 0;
+
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
+        depth += (at.text[0] == '(') - (at.text[0] == ')');
+        is_ordering |= depth == 0 && sql_token_is(at, "ORDER");
+        sql->has_collate |= sql_token_is(at, "COLLATE") && (depth > 0 || !is_ordering);
+        sql->has_or |= sql_token_is(at, "OR");
+        sql->needs_catalog |=
+            (sql_token_is(at, "INDEXED") && sql_token_is(sql_token_after(at), "BY")) ||
+            (sql_token_is(at, "temp") && names_table(sql, sql_token_after(at)));
+        if (!sql_token_is(at, "IN"))
+            continue;
+        struct sql_token open = sql_token_after(at), first = sql_token_after(open);
+
+        sql->has_in_query |=
+            open.text[0] != '(' || first.text[0] == '(' || sql_token_among(first, queries);
+    }
+}
+
+/* Does IN follow a list in parentheses? */
+static bool
+has_row_in(const char *text)
+{
+    uint64_t lists = 0; /* a bit for each open parenthesis; the innermost is bit 0 */
+
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
+        if (at.text[0] == '(')
+            lists <<= 1;
+        lists |= at.text[0] == ',';
+        if (at.text[0] != ')')
+            continue;
+        struct sql_token next = sql_token_after(at);
+
+        if ((lists & 1) != 0 && sql_token_is(next, "IN"))
+            return true;
+        lists = lists >> 1 | (lists & (next.text[0] == ')')); /* as in ((a, b)) */
+    }
+    return false;
+}
+
+ftk_status
+client_sql_texts_examine(struct client_sql *sql)
+{
+    ftk_buffer_add(&sql->texts, sql->text, strlen(sql->text) + 1);
+    while (views_add(sql))
+        continue;
+    for (const char *text = NULL; (text = text_next(&sql->texts, text)) != NULL;) {
+        facts_note(sql, text);
+        sql->has_row_in |= sql->has_in_query && has_row_in(text);
+    }
+    return ftk_buffer_status(&sql->texts);
+}
+
+/* ---- constraints ---- */
+
+/* May a list compare with another collation than that of its column?  That of a subquery can, and
+ * so can one that SQLite makes from equalities with OR. */
+static bool
+lists_may_collate(const struct client_sql *sql)
+{
+    if (sql->has_collate && (sql->has_in_query || sql->has_or))
+        return true;
+    /* A correction of the statement or a view gives an instant its collation. */
+    bool is_corrected = sql->corrected != NULL || sql->texts.size > strlen(sql->text) + 1;
+
+    for (const struct remote_table *table = sql->tables; table != NULL; table = table->next) {
+        if (table->collated && sql->has_or)
+            return true;
+        for (uint32_t i = 0; i < table->column_count && is_corrected; i++)
+            if (table->columns[i].type == KILN_DATETIME && (sql->has_in_query || sql->has_or))
+                return true;
+    }
+    return false;
+}
+
+/* SQLite presents each part of `(a, b) IN (...)` as an equality with the collation of `a`.  If the
+ * table takes that, SQLite also checks it with the wrong affinity. */
+bool
+client_sql_constraint_is_plain(const struct client_sql *sql, sqlite3_index_info *info, int number)
+{
+    sqlite3_value *value;
+
+    if (info->aConstraint[number].op != SQLITE_INDEX_CONSTRAINT_EQ)
+        return true;
+    if (number >= LISTS_REPORTED)
+        return false;
+    if (sqlite3_vtab_in(info, number, -1))
+        return !lists_may_collate(sql);
+    return !sql->has_row_in || sqlite3_vtab_rhs_value(info, number, &value) == SQLITE_OK;
+}
+
+/* ---- calls ---- */
+
+/* The value of a literal text, or of a parameter that a split has numbered.  Otherwise, or if the
+ * parameter is no text, it is empty.  Returns false for any other token. */
+static bool
+constant_read(const struct client_sql *sql, struct sql_token token, char text_out[SQL_NAME_BYTES])
+{
+    struct ftk_reader values = {.left = ftk_buffer_span(&sql->values)};
+    kiln_datum value = {0};
+
+    text_out[0] = 0;
+    if (token.text[0] == '\'')
+        (void)sql_token_name(token, text_out);
+    if (token.text[0] != '?')
+        return token.text[0] == '\'';
+    for (long number = strtol(token.text + 1, NULL, 10); number > 0; number--)
+        value = partition_datum_get(&values);
+    if ((value.type == KILN_TEXT || value.type == KILN_BYTES) && value.size > 0)
+        sqlite3_snprintf(SQL_NAME_BYTES, text_out, "%.*s", (int)value.size,
+                         (const char *)value.data);
+    return true;
+}
+
+/* A modifier is surely not 'localtime' or 'utc' if it is another constant, or is joined with || to
+ * a text that is no part of those words, as in n || ' days'. */
+static bool
+ignores_time_zone(const struct client_sql *sql, struct sql_span modifier)
+{
+    struct sql_token first = sql_token_at(modifier.text), second = sql_token_after(first);
+    char text[SQL_NAME_BYTES];
+    bool joins = false, has_other = false;
+
+    second = first.text[0] == '?' ? sql_token_after(second) : second;
+    if (second.text == modifier.end && constant_read(sql, first, text))
+        return sqlite3_stricmp(text, "localtime") != 0 && sqlite3_stricmp(text, "utc") != 0;
+    for (struct sql_token at = first; at.text < modifier.end; at = sql_token_skip(at)) {
+        if (sql_token_is(at, "CASE") || at.text[0] == '>')
+            return false;
+        joins |= strncmp(at.text, "||", 2) == 0;
+        has_other |= constant_read(sql, at, text) && strcasestr("localtime utc", text) == NULL;
+    }
+    return joins && has_other;
+}
+
+static bool
+names_now(const struct client_sql *sql, struct sql_span argument)
+{
+    char text[SQL_NAME_BYTES];
+
+    for (struct sql_token at = sql_token_at(argument.text); at.text < argument.end;
+         at = sql_token_after(at))
+        if (constant_read(sql, at, text) &&
+            (sqlite3_stricmp(text, "now") == 0 || sqlite3_strnicmp(text, "subsec", 6) == 0))
+            return true;
+    return argument.text == argument.end;
+}
+
+/* The nodes may have another time zone than the client. */
+static bool
+date_call_can_move(struct client_sql *sql, struct sql_token name)
+{
+    int time_first = sql_token_names(name, "strftime");
+    int time_last = time_first + sql_token_names(name, "timediff"), number = 0;
+    struct sql_token list = sql_token_after(name);
+    struct sql_span argument;
+
+    sql->split.has_dates = true;
+    for (; sql_list_next(&list, &argument); number++) {
+        if (number > time_last && !ignores_time_zone(sql, argument))
+            return false;
+        sql->split.has_now |= number >= time_first && names_now(sql, argument);
+    }
+    sql->split.has_now |= number <= time_first;
+    return true;
+}
+
+/* `names` has a space before and after each. */
+static bool
+is_listed(struct sql_token token, const char *names)
+{
+    char name[SQL_NAME_BYTES], word[SQL_NAME_BYTES + 2];
+
+    return sql_token_name(token, name) && strchr(name, ' ') == NULL &&
+           strcasestr(names, sqlite3_snprintf(sizeof(word), word, " %s ", name)) != NULL;
+}
+
+/* The list has the random functions, and those that depend only on their arguments and on SQLite's
+ * version. */
+static bool
+call_can_move(struct client_sql *sql, struct sql_token name)
+{
+    static const char functions[] =
+        " abs acos acosh asin asinh atan atan2 atanh avg ceil ceiling char coalesce concat "
+        "concat_ws cos cosh count degrees exp floor format glob hex if ifnull iif instr json "
+        "json_array json_array_length json_error_position json_extract json_insert json_object "
+        "json_patch json_pretty json_quote json_remove json_replace json_set json_type json_valid "
+        "jsonb jsonb_array jsonb_extract jsonb_insert jsonb_object jsonb_patch jsonb_remove "
+        "jsonb_replace jsonb_set kiln$stored length like likelihood likely ln log log10 log2 lower "
+        "ltrim max min mod nullif octet_length pi pow power printf quote radians random randomblob "
+        "replace round rtrim sign sin sinh soundex sqlite_version sqrt substr substring sum tan "
+        "tanh total trim trunc typeof unhex unicode unistr unlikely upper zeroblob ";
+
+    if (is_listed(name, " date time datetime julianday unixepoch strftime timediff "))
+        return date_call_can_move(sql, name);
+    return is_listed(name, functions) ||
+           (name.kind == SQL_WORD && sqlite3_keyword_check(name.text, (int)name.size));
+}
+
+bool
+client_sql_calls_can_move(struct client_sql *sql, const struct ftk_buffer *part)
+{
+    struct ftk_buffer text = {0};
+    struct sql_token previous = {SQL_END, "", 0};
+
+    client_sql_append(&text, part);
+    ftk_buffer_u8(&text, 0);
+    bool can_move = !text.failed;
+
+    for (struct sql_token at = sql_token_at(can_move ? (const char *)text.bytes : "");
+         at.kind != SQL_END && can_move; previous = at, at = sql_token_after(at)) {
+        if (is_listed(at, " current_time current_date current_timestamp "))
+            sql->split.has_dates = sql->split.has_now = true;
+        else if (at.kind != SQL_OTHER && sql_token_after(at).text[0] == '(' &&
+                 !sql_token_is(previous, "AS")) /* a type, such as VARCHAR(9) */
+            can_move = call_can_move(sql, at);
+    }
+    ftk_buffer_release(&text);
+    return can_move;
+}
