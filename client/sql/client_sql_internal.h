@@ -109,6 +109,7 @@ struct client_sql {
     struct ftk_buffer texts;  /* likewise `text`, and the views that it may use */
     bool has_collate, has_or, has_in_query, has_row_in; /* in those texts */
     bool needs_catalog; /* they name an index or a schema, which this connection lacks */
+    uint32_t hazards;   /* of sql_text_hazards */
     uint32_t cursor_count;
 };
 
@@ -254,9 +255,9 @@ ftk_status client_sql_hidden_add(struct remote_table *table, int key);
 ftk_status client_sql_texts_examine(struct client_sql *sql);
 /* Does the statement, or a view that it may use, have this name? */
 bool client_sql_mentions(const struct client_sql *sql, const char *name);
-/* Is xBestIndex told all about how this constraint compares texts? */
+/* Is xBestIndex told all about this constraint?  `has_texts`: its column can hold one. */
 bool client_sql_constraint_is_plain(const struct client_sql *sql, sqlite3_index_info *info,
-                                    int number);
+                                    int number, bool has_texts);
 /* Do the calls in this part of sql->split give the same values in a partition as here?  It adds to
  * has_dates and has_now. */
 bool client_sql_calls_can_move(struct client_sql *sql, const struct ftk_buffer *part);

@@ -123,6 +123,7 @@ client_sql_texts_examine(struct client_sql *sql)
         continue;
     for (const char *text = NULL; (text = text_next(&sql->texts, text)) != NULL;) {
         facts_note(sql, text);
+        sql->hazards |= sql_text_hazards(text, SQL_HAZARD_COLLATION | SQL_HAZARD_OUTER_JOIN);
         sql->has_row_in |= sql->has_in_query && has_row_in(text);
     }
     return ftk_buffer_status(&sql->texts);
@@ -152,18 +153,31 @@ lists_may_collate(const struct client_sql *sql)
 
 /* SQLite presents each part of `(a, b) IN (...)` as an equality with the collation of `a`.  If the
  * table takes that, SQLite also checks it with the wrong affinity. */
-bool
-client_sql_constraint_is_plain(const struct client_sql *sql, sqlite3_index_info *info, int number)
+static bool
+equality_is_plain(const struct client_sql *sql, sqlite3_index_info *info, int number)
 {
-    sqlite3_value *value;
-
-    if (info->aConstraint[number].op != SQLITE_INDEX_CONSTRAINT_EQ)
-        return true;
     if (number >= LISTS_REPORTED)
         return false;
-    if (sqlite3_vtab_in(info, number, -1))
-        return !lists_may_collate(sql);
-    return !sql->has_row_in || sqlite3_vtab_rhs_value(info, number, &value) == SQLITE_OK;
+    return sqlite3_vtab_in(info, number, -1) ? !lists_may_collate(sql) : !sql->has_row_in;
+}
+
+bool
+client_sql_constraint_is_plain(const struct client_sql *sql, sqlite3_index_info *info, int number,
+                               bool has_texts)
+{
+    sqlite3_value *value;
+    bool is_simple = !has_texts || sqlite3_vtab_rhs_value(info, number, &value) == SQLITE_OK;
+
+    switch (info->aConstraint[number].op) {
+    case SQLITE_INDEX_CONSTRAINT_EQ: return is_simple || equality_is_plain(sql, info, number);
+    case SQLITE_INDEX_CONSTRAINT_LE: /* it may be the first part of a row value */
+    case SQLITE_INDEX_CONSTRAINT_GE: return is_simple || (sql->hazards & SQL_HAZARD_COLLATION) == 0;
+    case SQLITE_INDEX_CONSTRAINT_LT:
+    case SQLITE_INDEX_CONSTRAINT_GT:
+    case SQLITE_INDEX_CONSTRAINT_IS:
+    case SQLITE_INDEX_CONSTRAINT_ISNULL: return true;
+    default: return (sql->hazards & SQL_HAZARD_OUTER_JOIN) == 0;
+    }
 }
 
 /* ---- calls ---- */

@@ -389,7 +389,7 @@ conditions_choose(struct scan *scan, sqlite3_index_info *info)
 
         if (offered->usable && operator_text(offered->op) != NULL && type != KILN_GROUP &&
             (scan->table->kind != REMOTE_EACH || offered->iColumn < EACH_ARGUMENTS) &&
-            (!has_texts(type) || client_sql_constraint_is_plain(scan->table->sql, info, i)))
+            client_sql_constraint_is_plain(scan->table->sql, info, i, has_texts(type)))
             rc = condition_add(scan, info, i);
     }
     return rc;

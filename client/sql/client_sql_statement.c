@@ -284,6 +284,8 @@ running_compile(struct client_sql *sql, bool fully)
     ftk_status rc;
 
     FTK_TRY(comparisons_correct(sql));
+    if (sql->corrected != NULL)
+        sql->hazards |= sql_text_hazards(sql->corrected, SQL_HAZARD_COLLATION);
     /* A partial aggregate would lose the collation of its column. */
     FTK_TRY(client_sql_split(sql, fully && (sql->tables == NULL || !sql->tables->collated)));
     if (sql->split.partial_count > 0)

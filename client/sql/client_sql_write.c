@@ -198,11 +198,14 @@ client_sql_attempts(struct client_workspace *workspace, bool commits,
     ftk_status rc;
 
     for (uint32_t attempts = 0;; attempts++) {
-        FTK_TRY(client_workspace_begin(workspace, commits ? UINT64_MAX : CLIENT_SCHEMA_AGE_MS));
-        workspace->txn.is_blind = commits && attempts == 0;
-        workspace->txn.is_repeatable = true;
-        rc = run(context);
-        workspace->txn.is_repeatable = false;
+        /* Even this can meet a conflict, because it surveys the tables of some views. */
+        rc = client_workspace_begin(workspace, commits ? UINT64_MAX : CLIENT_SCHEMA_AGE_MS);
+        if (rc == FTK_OK) {
+            workspace->txn.is_blind = commits && attempts == 0;
+            workspace->txn.is_repeatable = true;
+            rc = run(context);
+            workspace->txn.is_repeatable = false;
+        }
         if (rc != FTK_CONFLICT)
             break;
         client_workspace_end(workspace);
