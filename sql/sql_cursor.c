@@ -116,6 +116,7 @@ blank_end(struct cursor *cursor)
     uint64_t skipped = cursor->blank_count - cursor->left;
     kiln_status rc = sql_read(cursor->sql);
 
+    SQL_ASSERT(cursor->left <= cursor->blank_count && !cursor->touched);
     cursor->source = QUERY;
     while (rc == KILN_OK && (rc = query_next(cursor, 0)) == KILN_OK && cursor->left > 0 &&
            cursor->left <= skipped)
@@ -309,6 +310,9 @@ conditions_bind(struct sql_plan *plan, sqlite3_value **argv, uint32_t hazards, b
                              "has <>, IS NOT, LIKE or MATCH on its outer table; use libkiln-sql"));
         if ((condition->folded && plan->ops[i] == KILN_OP_EQ) || misdescribed)
             plan->ops[i] = SQL_ALWAYS;
+        /* Invariant 5: SQLite checks each condition that a run ignores or widens. */
+        SQL_ASSERT(!condition->exact ||
+                   (plan->ops[i] != SQL_ALWAYS && plan->ops[i] < SQL_OR_DIGITS));
         /* An id from 2^63 on appears in SQL as a negative rowid. */
         if (condition->column == SQL_ROWID && plan->ops[i] == KILN_OP_EQ &&
             value->type == KILN_INT && value->integer < 0)
@@ -477,7 +481,6 @@ cursor_filter(sqlite3_vtab_cursor *base, int code_offset, const char *text, int 
     const char *code = text + code_offset;
     kiln_status rc = KILN_OK;
 
-    (void)argc;
     if (cursor->code == code) {
         (void)run_end(cursor);
     } else {
@@ -488,6 +491,7 @@ cursor_filter(sqlite3_vtab_cursor *base, int code_offset, const char *text, int 
             SQL_TRY(statement_inspect(cursor, (char *)(uintptr_t)code - 1));
         cursor->code = code;
     }
+    SQL_ASSERT(cursor->sql->cursor_count > 0 && argc >= (int)cursor->plan->choice.condition_count);
     rc = run_begin(cursor, argv);
 out:
     return sql_report(base->pVtab, rc);

@@ -408,6 +408,7 @@ sql_direct_end(struct sql_direct *direct)
 {
     kiln_sql *sql = direct->vtab.sql;
 
+    SQL_ASSERT(sql->cursor_count > 0 && direct->query != NULL);
     /* Inside BEGIN, a short run is likely to be repeated on the same snapshot. */
     if (!sql->pinned || sql->writes || direct->rows.last == 0 ||
         direct->delivered >= SHORT_RUN_ROWS)

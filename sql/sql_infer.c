@@ -55,6 +55,7 @@ node_find(struct tree *tree, uint32_t parent, uint32_t previous, kiln_field fiel
         .field = field, .parent = parent, .sibling = *link, .previous = previous, .id = tree->id};
     *link = *node_out = tree->count++;
     tree->top_count += parent == 0;
+    SQL_ASSERT(tree->count <= SQL_SURVEY_NODES_MAX);
     return KILN_OK;
 }
 

@@ -39,8 +39,8 @@ hash_drop(struct sql_plan *plan)
 {
     if (plan->hashed) {
         struct sql_plan **link = &plan->table->sql->joins;
-        while (*link != plan)
-            link = &(*link)->next_join;
+        for (; *link != plan; link = &(*link)->next_join)
+            SQL_ASSERT(*link != NULL);
         *link = plan->next_join;
     }
     sql_buckets_free(&plan->buckets);
@@ -322,6 +322,9 @@ sql_join_find(struct sql_plan *plan)
 {
     kiln_datum key[SQL_CONDITIONS_MAX];
 
+    /* The hash table has the data that this run must see. */
+    SQL_ASSERT(plan->hashed && plan->epoch == plan->table->sql->epoch &&
+               plan->changes == plan->table->changes);
     key_make(plan, 0, NULL, key);
     return sql_buckets_find(&plan->buckets, key);
 }

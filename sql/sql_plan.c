@@ -222,6 +222,8 @@ choice_read(char *at, struct sql_choice *choice)
     choice->condition_count = (uint32_t)number_read(&at);
     choice->order_count = (uint32_t)number_read(&at);
     choice->descending = (uint32_t)number_read(&at);
+    SQL_ASSERT(choice->condition_count <= SQL_CONDITIONS_MAX &&
+               choice->order_count <= SQL_ORDER_MAX);
     for (uint32_t i = 0; i < choice->condition_count; i++) {
         choice->conditions[i].column = (int)number_read(&at) - 1;
         choice->conditions[i].relation = (int)number_read(&at);
@@ -265,6 +267,8 @@ sql_plan_take(struct sql_table *table, const char *code, struct sql_plan **plan_
     plan->table = table;
     SQL_TRY(sql_copy(table->sql, code, &plan->code));
     choice_read(plan->code, &plan->choice);
+    for (uint32_t i = 0; i < plan->choice.condition_count; i++) /* invariant 3 */
+        SQL_ASSERT(plan->choice.conditions[i].column < (int)table->column_count);
     SQL_TRY(columns_select(plan));
     *plan_out = plan;
     plan = NULL;
@@ -470,6 +474,8 @@ conditions_choose(struct offer *offer)
          * A hash join leaves text searches to SQLite. */
         condition->exact &= condition->relation != SQL_IN &&
                             (condition->collation == 0 || (choice->flags & SQL_PLAN_JOINS) == 0);
+        SQL_ASSERT(!condition->exact || !(condition->folded || condition->guarded ||
+                                          condition->casts)); /* invariant 5 */
         info->aConstraintUsage[offer->constraints[i]].argvIndex = (int)i + 1;
         info->aConstraintUsage[offer->constraints[i]].omit = condition->exact;
         if (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ && condition->exact &&
@@ -656,6 +662,7 @@ sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     sqlite3_str *text;
     kiln_status rc;
 
+    SQL_ASSERT(table->loaded && table->references > 0);
     uint32_t conversions = sql_conversions_note(table, info->colUsed);
     if (sql_text_compiled(table->sql) == NULL &&
         (conversions & (1 << SQL_CONVERTS_BOOLEANS | 1 << SQL_CONVERTS_JSON)) != 0)

@@ -55,6 +55,7 @@ sql_table_release(void *released)
 {
     struct sql_table *table = released;
 
+    SQL_ASSERT(table->references > 0); /* invariant 7 */
     if (--table->references > 0)
         return;
     sql_table_unload(table);
@@ -308,6 +309,7 @@ sql_table_load_from(struct sql_table *table, const struct sql_survey *survey)
     if (table->exact_rowid && table->key_column >= 0)
         SQL_TRY(aliases_add(table, survey != NULL));
     SQL_KILN(sql, kiln_index_each(sql->txn, index_note, table));
+    SQL_ASSERT(table->column_count > 0 && table->key_column < (int)table->column_count);
     table->loaded = true;
 out:
     if (rc != KILN_OK)

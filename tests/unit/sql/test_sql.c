@@ -588,7 +588,25 @@ a_session_without_sqlite_types_creates_the_released_types(void)
     finish();
 }
 
-TEST_MAIN("sql", TEST(a_session_without_sqlite_types_creates_the_released_types),
+static void
+nested_keys_hide_no_column(void)
+{
+    char json[64];
+    kiln_txn *txn;
+
+    start(NULL);
+    REQUIRE_EQ(kiln_txn_begin(db, KILN_WRITE, &txn), KILN_OK);
+    for (int i = 0; i < 8100; i++)
+        json_add(txn, "carts", sqlite3_snprintf(sizeof(json), json, "{\"items\":{\"p%d\":1}}", i));
+    json_add(txn, "carts", "{\"coupon\":\"SPRING\"}");
+    REQUIRE_EQ(kiln_txn_commit(txn), KILN_OK);
+    CHECK_STR(ask(sql, "SELECT * FROM carts WHERE items IS NULL"), "SPRING|NULL");
+    CHECK_HAS(ask(sql, "SELECT \"items.p8099\" FROM carts"), "no such column");
+    finish();
+}
+
+TEST_MAIN("sql", TEST(nested_keys_hide_no_column),
+          TEST(a_session_without_sqlite_types_creates_the_released_types),
           TEST(a_chain_of_common_tables_is_bounded_in_untrusted_sql),
           TEST(a_stopped_statement_keeps_the_earlier_ones_and_their_deferred_keys),
           TEST(a_parameter_may_be_named_like_a_keyword),
