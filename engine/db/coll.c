@@ -11,6 +11,7 @@
 #include "engine/db/layer_rows.h"
 #include "engine/db/trees.h"
 #include "engine/db/txn.h"
+#include "engine/page/compress_format.h"
 #include "engine/tree/cursor.h"
 #include "ftk/mem.h"
 
@@ -21,6 +22,17 @@ number_key(kiln_coll coll, uint8_t key[5])
 {
     key[0] = 'c';
     ftk_put_be32(key + 1, coll);
+}
+
+/* Each store of dictionaries has its own side of the file.  Returns a value of tree.side. */
+static uint8_t
+side_of(const uint8_t *name, size_t name_size)
+{
+    static_assert((int)COMPRESS_STORES == (int)SPACE_SIDES, "a side for each store");
+    if (name_size != sizeof(COMPRESS_STORE_NAME) ||
+        memcmp(name, COMPRESS_STORE_NAME, name_size - 1) != 0)
+        return 0;
+    return name[name_size - 1] == '0' ? 1 : 2;
 }
 
 /* The caller releases tree->layers. */
@@ -38,6 +50,7 @@ tree_decode(kiln_txn *txn, kiln_coll coll, const uint8_t *entry, uint32_t size, 
     *tree = (struct tree){.id = coll,
                           .flags = entry[CATALOG_FLAGS] & CATALOG_FLAGS_KNOWN,
                           .reserved = entry[CATALOG_NAME] == COLL_RESERVED_NAME_BYTE,
+                          .side = side_of(entry + CATALOG_NAME, size - CATALOG_NAME),
                           .height = entry[CATALOG_HEIGHT],
                           .root = page_ref_get(entry + CATALOG_ROOT),
                           .keys = ftk_get_le64(entry + CATALOG_KEYS)};
@@ -191,6 +204,7 @@ create(kiln_txn *txn, void *context)
     struct tree tree = {.id = wanted->coll,
                         .flags = wanted->flags | CATALOG_ALL_SMALL,
                         .reserved = *(const uint8_t *)wanted->name == COLL_RESERVED_NAME_BYTE,
+                        .side = side_of(wanted->name, wanted->name_size),
                         .renewal = txn->reader.renewals};
     struct tree none = {.id = wanted->coll, .dropped = true, .renewal = txn->reader.renewals};
     size_t entry_size = entry_encode(&tree, wanted->name, wanted->name_size, entry);
@@ -201,6 +215,10 @@ create(kiln_txn *txn, void *context)
     memcpy(name_key + 1, wanted->name, wanted->name_size);
     ftk_put_le32(number, wanted->coll);
     txn->writer.grows |= !txn->writer.removes;
+    if (tree.side != 0) {
+        space_sides_use(txn->db->space);
+        txn->writer.prepared = 0; /* the next pages are ensured with room for the sides */
+    }
     FTK_TRY(txn_log_reserve(txn, log_op_bytes(OP_COLL_CREATE, wanted->name_size, 0)));
     FTK_TRY(trees_reserve(txn));
     FTK_TRY(catalog_put(txn, key, sizeof(key), entry, (uint32_t)entry_size));

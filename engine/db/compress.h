@@ -18,6 +18,8 @@
  *    existed when the dictionary ceased to be the method.
  * 4. While compression is on, the pass includes the bare range.
  * 5. Whether the task has work follows from the state row and the number of keys alone.
+ * 6. Each store lies on its own side of the file (engine/space/space_sides.h), unless the disk was
+ *    full when it was written.  A store gets no layers.
  */
 #ifndef ENGINE_COMPRESS_H
 #define ENGINE_COMPRESS_H
@@ -89,6 +91,12 @@ ftk_status compress_check(kiln_txn *txn, const struct extension_check_calls *cal
  * are lost have names with the prefix. */
 ftk_status compress_mend(kiln_txn *txn, const char *unplaced_prefix,
                          const struct extension_mend_calls *calls);
+
+/* ---- compress_place.c ---- */
+
+/* Establish invariant 6, at an open or a close.  It only logs its errors.  It does nothing if
+ * another writer has the lock, or during a background replay. */
+void compress_stores_place(kiln_db *db);
 
 /* ---- compress_memory.c ---- */
 

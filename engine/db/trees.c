@@ -233,6 +233,7 @@ trees_recall(kiln_txn *txn, kiln_coll coll, struct tree *tree_out)
                               .layers = layers,
                               .flags = left->flags,
                               .reserved = left->reserved,
+                              .side = left->side,
                               .height = left->height,
                               .root = left->root,
                               .keys = left->keys,

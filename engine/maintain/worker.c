@@ -445,6 +445,7 @@ worker_begin(kiln_db *db)
     kiln_txn *txn = NULL;
     bool some = true; /* what cannot be found out here, the thread finds out */
 
+    compress_stores_place(db);
     merger_begin(db);
     if (!worker_has_thread(db))
         return;
@@ -499,6 +500,7 @@ worker_catch_up(kiln_db *db)
     bool more = true;
     ftk_status rc = FTK_OK;
 
+    compress_stores_place(db);
     if (!worker_has_thread(db) || !worker->wanted || db->sink != NULL || db->memory_disk != NULL ||
         atomic_load(&db->failed) != FTK_OK)
         return;

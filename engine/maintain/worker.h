@@ -28,7 +28,8 @@
 void worker_init(kiln_db *db);
 /* Tasks are done without the program. */
 bool worker_has_thread(const kiln_db *db);
-/* The database is open and its log replayed: tasks of an earlier open go on. */
+/* The database is open and its log replayed: tasks of an earlier open go on.  This and
+ * worker_catch_up also call compress_stores_place. */
 void worker_begin(kiln_db *db);
 /* Look for tasks: this replica has become the leader, or another writer has created one. */
 void worker_wake(kiln_db *db);

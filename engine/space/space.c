@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "engine/space/space_internal.h"
+#include "engine/space/space_sides.h"
 #include "ftk/mem.h"
 
 enum {
@@ -271,6 +272,9 @@ space_must_grow(const struct space *space, uint32_t count, bool reserve)
 
     if (FTK_UNLIKELY(space__packs(space)))
         return free_pages(space) < count + keep;
+    if (reserve && !space->grow_failed &&
+        atomic_load_explicit(&space->has_sides, memory_order_relaxed))
+        keep = RESERVE_PAGES;
     /* Scattered pages count only when the file cannot grow: else they are passed over. */
     return space->grow_failed ? free_pages(space) < count + keep
                               : space__end_room(space) < more + keep;
@@ -321,7 +325,9 @@ space_ensure(struct space *space, uint32_t count, bool reserve)
         if (rc != FTK_OK && space_must_grow(space, count, reserve))
             return rc;
     }
-    return groups_reserve(space, count + UINT64_C(64) * SPACE_LANES); /* each may open a word */
+    /* Each lane may open a word, and a side may skip ahead within the file. */
+    return groups_reserve(space, space->pages_file - space->pages_end + count +
+                                     UINT64_C(64) * SPACE_LANES);
 }
 
 /* A lane goes on at the end of the file, up to the end of a word of the map. */
@@ -344,6 +350,12 @@ space_alloc(struct space *space, uint32_t lane)
     uint64_t page;
 
     FTK_ASSERT(free_pages(space) > 0); /* space_ensure saw to it */
+    if (FTK_UNLIKELY(lane >= SPACE_LANE_SIDES)) {
+        page = space__side_alloc(space, lane - SPACE_LANE_SIDES);
+        if (page != UINT64_MAX)
+            return page;
+        lane = 0;
+    }
     if (FTK_UNLIKELY(space__packs(space)) && space->pages_avail > 0) {
         page = space__first_free(space, 1);
         avail_clear(space, page);
@@ -493,6 +505,27 @@ run_room(struct space *space, uint32_t count)
     while (rc == FTK_OK && end_place(space, count) + count > space->pages_file)
         rc = grow_now(space);
     return rc == FTK_OK ? groups_reserve(space, 2 * (uint64_t)count) : rc;
+}
+
+ftk_status
+space__reach(struct space *space, uint64_t end)
+{
+    ftk_status rc = FTK_OK;
+
+    while (rc == FTK_OK && end > space->pages_file)
+        rc = grow_now(space);
+    return rc != FTK_OK || end <= space->pages_end ? rc
+                                                   : groups_reserve(space, end - space->pages_end);
+}
+
+void
+space__take(struct space *space, uint64_t page, uint32_t count)
+{
+    FTK_ASSERT(page + count <= space->pages_file);
+    while (space->pages_end < page + count)
+        space__give(space, end_take(space, 1), 1, false);
+    for (uint32_t i = 0; i < count; i++)
+        avail_clear(space, page + i);
 }
 
 static ftk_status

@@ -99,6 +99,7 @@ struct space {
     bool grow_failed;
     _Atomic bool refused; /* the disk had no space to grow; space_refusal_take clears it */
     _Atomic bool packs;   /* rule 6; it orders nothing, and may end at any moment */
+    _Atomic bool has_sides; /* see space_sides_use */
     uint64_t low_word;    /* no word of `avail` before this one has a free page */
     struct space_grower grower;
     struct space_batches limbo, held;
@@ -153,6 +154,13 @@ uint64_t space__run_next(const uint64_t *bits, uint64_t *page_inout, uint64_t en
 uint64_t space__first_free(struct space *space, uint32_t count);
 /* Pages of one group are free; hot: likely to be in the cache, and so the next to be given out. */
 void space__give(struct space *space, uint64_t page, uint32_t count, bool hot);
+/* Grow the file to at least `end` pages, and reserve the memory of their groups. */
+ftk_status space__reach(struct space *space, uint64_t end);
+/* Allocate these pages of one group.  They are free and not hot, or the file has them past
+ * pages_end.  The pages that this skips become free. */
+void space__take(struct space *space, uint64_t page, uint32_t count);
+/* One page on the side, without growing the file.  UINT64_MAX: there is none. */
+uint64_t space__side_alloc(struct space *space, uint32_t side);
 /* False: no memory to note it. */
 bool space__hot_push(struct space *space, uint64_t page);
 /* UINT64_MAX: the lane has none. */

@@ -393,7 +393,7 @@ single_tick(kiln_txn *txn, struct tree *tree, const struct writes *writes)
     if (usage->layered)
         episode_end(usage);
     (void)usage_due_take(&usage->counted_due, writes->count);
-    if (txn->db->read_only || layers_forbidden)
+    if (txn->db->read_only || layers_forbidden || tree->side != 0) /* layers have no side */
         return;
     if (layers_are_forced(txn)) {
         if (layers_draw(txn, 4) != 0)

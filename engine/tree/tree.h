@@ -507,6 +507,7 @@ struct value_writer {
     uint64_t run_done;
     uint32_t part; /* bytes handed out to be filled, 0: none */
     bool open;     /* the run is not complete */
+    uint32_t lane; /* of its tree */
     uint32_t listed, list_count;
     uint8_t list[VALUE_LIST_MAX * LARGE_ID_BYTES];
 };

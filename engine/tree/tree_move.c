@@ -249,6 +249,14 @@ tree_move_find(kiln_txn *txn, const struct tree *tree, struct tree_move *move)
 
 /* ---- the writer ------------------------------------------------------------------------------ */
 
+/* The tree can get so many runs of `count` pages before page `end`. */
+static bool
+fits_before(kiln_txn *txn, const struct tree *tree, uint32_t runs, uint32_t count, uint64_t end)
+{
+    return space_fits_before(txn->db->space, runs, count, end) &&
+           (tree->side == 0 || space_side_fits_before(txn->db->space, tree->side - 1U, count, end));
+}
+
 /* Its checksums have page ids and birth in them: it is written anew, as a put would. */
 static ftk_status
 value_move(kiln_txn *txn, struct tree *tree, struct tree_move *move, kiln_slice key,
@@ -262,7 +270,7 @@ value_move(kiln_txn *txn, struct tree *tree, struct tree_move *move, kiln_slice 
 
     FTK_TRY(value_each_run(txn, ref, spread_add, &spread));
     if (!value_is_due(move, &spread) ||
-        !space_fits_before(txn->db->space, spread.runs, spread.run_pages, spread.last))
+        !fits_before(txn, tree, spread.runs, spread.run_pages, spread.last))
         goto out;
     FTK_TRY(value_writer_begin(txn, tree, value_ref_size(ref), &writer));
     while (writer.done < writer.size) {
@@ -293,7 +301,7 @@ path_move(kiln_txn *txn, struct tree *tree, struct tree_move *move, struct tree_
         if (path->page[d] > last)
             last = path->page[d];
     }
-    if (behind == 0 || !space_fits_before(txn->db->space, path->depth, 1, last))
+    if (behind == 0 || !fits_before(txn, tree, path->depth, 1, last))
         return;
     tree_own_path(txn, tree, path);
     move->moved += behind;

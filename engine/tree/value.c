@@ -153,8 +153,10 @@ value_writer_begin(kiln_txn *txn, struct tree *tree, uint64_t size, struct value
 
     if (rc != FTK_OK)
         return rc;
-    *writer = (struct value_writer){
-        .size = size, .birth = txn->writer.birth, .born = txn->writer.born.list.count};
+    *writer = (struct value_writer){.size = size,
+                                    .birth = txn->writer.birth,
+                                    .born = txn->writer.born.list.count,
+                                    .lane = txn_lane(tree, 0)};
     if (size > KILN_VALUE_MAX)
         return FTK_FAIL(FTK_TOOBIG, "a value of %llu bytes exceeds KILN_VALUE_MAX",
                         (unsigned long long)size);
@@ -169,7 +171,7 @@ static ftk_status
 run_open(kiln_txn *txn, struct value_writer *writer, uint64_t bytes)
 {
     struct value_run run = run_of(txn->db, 0, bytes, writer->birth);
-    ftk_status rc = txn_run_alloc(txn, run.pages, &run.first);
+    ftk_status rc = txn_run_alloc(txn, writer->lane, run.pages, &run.first);
 
     if (rc == FTK_OK && run.tail_at < run.pages)
         rc = txn_run_pages(txn, run.first + run.tail_at, run.pages - run.tail_at);

@@ -561,7 +561,7 @@ out:
 }
 
 ftk_status
-txn_run_alloc(kiln_txn *txn, uint32_t count, uint64_t *page_out)
+txn_run_alloc(kiln_txn *txn, uint32_t lane, uint32_t count, uint64_t *page_out)
 {
     uint64_t page = 0;
     ftk_status rc;
@@ -569,10 +569,10 @@ txn_run_alloc(kiln_txn *txn, uint32_t count, uint64_t *page_out)
     FTK_TRY(in_place_end(txn));
     FTK_TRY(txn_born_ensure(&txn->writer.born, 1));
     txn->writer.prepared = 0; /* the run may take what was ensured */
-    rc = space_alloc_run(txn->db->space, count, txn->writer.reserve, &page);
+    rc = space_alloc_run_on(txn->db->space, lane, count, txn->writer.reserve, &page);
     if (rc == FTK_NOSPACE && !txn->db->read_only) {
         FTK_TRY(reclaim_by_checkpoint(txn->db));
-        rc = space_alloc_run(txn->db->space, count, txn->writer.reserve, &page);
+        rc = space_alloc_run_on(txn->db->space, lane, count, txn->writer.reserve, &page);
     }
     for (uint64_t id = page; rc == FTK_OK && id < page + count && id < txn->fast->pages_max; id++)
         if (is_in_use(txn, id)) /* the run is not given back: that would free the page */

@@ -11,6 +11,7 @@
 #ifndef ENGINE_TXN_STATE_H
 #define ENGINE_TXN_STATE_H
 
+#include "engine/space/space_sides.h"
 #include "engine/page/node.h"
 #include "engine/txn/db_state.h"
 #include "engine/txn/events.h"
@@ -29,6 +30,7 @@ struct tree {
     bool reserved;         /* an extension's: programs that guess its number may not change it */
     bool part;             /* it is a tree of a layer, not a collection */
     bool shrunk;           /* a delete of this transaction may have removed keys from it */
+    uint8_t side;          /* 0, or 1 + the side of the file for its pages (space_sides.h) */
     uint8_t layer_rows;    /* that the transaction's catalog has for it */
     struct layers *layers; /* NULL: none; otherwise this tree is empty (engine/tree/layers.h) */
     struct page_ref root;  /* none: empty */
@@ -262,6 +264,8 @@ txn_walk(const kiln_txn *txn, const struct tree *tree)
 static inline uint32_t
 txn_lane(const struct tree *tree, uint32_t level)
 {
+    if (FTK_UNLIKELY(tree->side != 0))
+        return SPACE_LANE_SIDES + tree->side - 1U;
     return level > 0 ? 0 : 1 + tree->id % (SPACE_LANES - 1);
 }
 
@@ -441,7 +445,7 @@ void txn_scope_take_back(kiln_txn *txn, const struct txn_scope *scope);
 ftk_status txn_retire_reserve(kiln_txn *txn, size_t count);
 /* Ids of a run for a large value, then, some at a time, its pages: to be filled and made dirty.
  * Both may do I/O (outside an epoch). */
-ftk_status txn_run_alloc(kiln_txn *txn, uint32_t count, uint64_t *page_out);
+ftk_status txn_run_alloc(kiln_txn *txn, uint32_t lane, uint32_t count, uint64_t *page_out);
 ftk_status txn_run_pages(kiln_txn *txn, uint64_t first, uint32_t count);
 static inline bool
 txn_page_mine(const kiln_txn *txn, uint64_t birth)

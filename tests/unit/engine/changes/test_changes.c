@@ -5,6 +5,7 @@
  */
 #include "engine/changes/changes.h"
 #include "engine/changes/changes_format.h"
+#include "engine/db/compress_internal.h"
 #include "engine/db/txn.h"
 #include "engine/txn/db_sink.h"
 #include "ftk/clock.h"
@@ -319,6 +320,18 @@ texts_write(kiln_db *db, uint64_t seed, void (*commit)(void))
     while_waiting = NULL;
 }
 
+/* Each replica keeps the two copies of its dictionaries apart by itself. */
+static void
+stores_check(kiln_txn *txn)
+{
+    for (uint32_t store = 0; store < COMPRESS_STORES; store++) {
+        struct tree *tree;
+
+        REQUIRE_OK(store_open(txn, store, false, &tree));
+        CHECK(space_is_on_side(txn->db->space, store, page_ref_id(tree->root), 1));
+    }
+}
+
 static kiln_compression_info
 texts_check(kiln_db *db, uint64_t seed)
 {
@@ -336,6 +349,7 @@ texts_check(kiln_db *db, uint64_t seed)
         REQUIRE(got.size == text.size && memcmp(got.data, text.data, text.size) == 0);
     }
     REQUIRE_OK(kiln_coll_compression(txn, coll, KILN_MEASURE_ALL, &info));
+    stores_check(txn);
     kiln_txn_abort(txn);
     CHECK_OK(kiln_check(db, NULL));
     return info;
