@@ -156,25 +156,86 @@ candidate_read(const struct repair *repair, struct candidate from, uint8_t row,
     return rc != FTK_OK ? rc : row_read(repair->txn, source, from.coll, row, out);
 }
 
-/* Store a dictionary that any source has intact.  If there is none, the state forgets it. */
+/*
+ * Make `copy` the dictionary, if it and `other` are damaged in different places.  Each region in
+ * which they differ is right in one of them, and the hash shows the right choice.
+ */
+static bool
+copies_join(struct dictionary_id id, uint8_t *copy, uint8_t *other)
+{
+    enum { BLOCK_BYTES = 256, REGIONS_MAX = 14 }; /* there are 2^regions choices */
+    struct {
+        size_t from, to;
+    } regions[REGIONS_MAX];
+    uint32_t count = 0;
+
+    for (size_t at = 0, end; at < id.size; at = end) {
+        end = at + BLOCK_BYTES < id.size ? at + BLOCK_BYTES : id.size;
+        if (memcmp(copy + at, other + at, end - at) == 0)
+            continue;
+        if (count == 0 || regions[count - 1].to != at) {
+            if (count == REGIONS_MAX)
+                return false;
+            regions[count++].from = at;
+        }
+        regions[count - 1].to = end;
+    }
+    for (uint32_t choice = 1; choice < 1U << count; choice++) { /* a Gray code: one swap each */
+        const int region = __builtin_ctz(choice);
+
+        for (size_t at = regions[region].from; at < regions[region].to; at++) {
+            const uint8_t byte = copy[at];
+
+            copy[at] = other[at];
+            other[at] = byte;
+        }
+        if (dictionary_is(id, (struct ftk_span){copy, id.size}))
+            return true;
+    }
+    return false;
+}
+
+/* Read a dictionary that any source has intact, or two have between them.  errors: FTK_NOTFOUND. */
 static ftk_status
-dictionary_restore(const struct repair *repair, struct compress_state *state, uint8_t method,
+dictionary_salvage(const struct repair *repair, struct dictionary_id id, uint8_t method,
                    struct ftk_buffer *bytes)
 {
-    const struct dictionary_id id = state->dictionaries[method];
+    struct ftk_buffer damaged = {0};
+    ftk_status rc;
 
     for (size_t i = 0; i < candidates_count(repair) && id.size > 0; i++) {
         const struct candidate from = candidate_at(repair, i);
-        ftk_status rc;
 
         if (from.coll != repair->tried.coll)
             continue;
         rc = candidate_read(repair, from, method, bytes);
-        if (rc == FTK_OK && dictionary_is(id, ftk_buffer_span(bytes)))
-            return dictionary_write(repair->txn, state, method, ftk_buffer_span(bytes));
-        if (rc != FTK_OK && rc != FTK_NOTFOUND && rc != FTK_CORRUPT)
-            return rc;
+        if (rc == FTK_NOTFOUND || rc == FTK_CORRUPT || (rc == FTK_OK && bytes->size != id.size))
+            continue;
+        FTK_TRY(rc);
+        if (dictionary_is(id, ftk_buffer_span(bytes)) ||
+            (damaged.size > 0 && copies_join(id, bytes->bytes, damaged.bytes)))
+            goto out;
+        ftk_buffer_clear(&damaged);
+        ftk_buffer_add(&damaged, bytes->bytes, bytes->size);
+        FTK_TRY(ftk_buffer_status(&damaged));
     }
+    rc = FTK_ANSWER(FTK_NOTFOUND, "the dictionary is lost");
+out:
+    ftk_buffer_release(&damaged);
+    return rc;
+}
+
+/* Store the dictionary in both stores.  If it is lost, the state forgets it. */
+static ftk_status
+dictionary_restore(const struct repair *repair, struct compress_state *state, uint8_t method,
+                   struct ftk_buffer *bytes)
+{
+    const ftk_status rc = dictionary_salvage(repair, state->dictionaries[method], method, bytes);
+
+    if (rc == FTK_OK)
+        return dictionary_write(repair->txn, state, method, ftk_buffer_span(bytes));
+    if (rc != FTK_NOTFOUND)
+        return rc;
     if (method == state->method) {
         state->method = METHOD_ZSTD;
         state->train_keys = 0;
@@ -282,6 +343,24 @@ state_restore(struct repair *repair)
     return rows_restore(repair);
 }
 
+/* Older values may have come back where the pass has been.  Its end would drop their dictionary. */
+static ftk_status
+pass_restart(const struct repair *repair)
+{
+    struct compress_state state;
+    struct bound end;
+    ftk_status rc;
+
+    FTK_TRY(state_read(repair->txn, repair->tree->id, &state));
+    if (state.pass_end.size == 0)
+        goto out;
+    FTK_TRY(bound_set_after_last(repair->txn, repair->tree, &end));
+    state_pass_widen(&state, (kiln_slice){"", 0}, end.size > 0 ? &end : &state.pass_end);
+    rc = state_write(repair->txn, &state);
+out:
+    return rc;
+}
+
 static ftk_status
 coll_mend(void *context, kiln_coll coll, const struct tree *listed, const uint8_t *name,
           size_t name_size)
@@ -302,7 +381,8 @@ coll_mend(void *context, kiln_coll coll, const struct tree *listed, const uint8_
     }
     FTK_TRY(rc);
     FTK_TRY(coll_compressed_set(repair->txn, repair->tree, true));
-    rc = values_mend(repair);
+    FTK_TRY(values_mend(repair));
+    rc = pass_restart(repair);
 out:
     return rc;
 }

@@ -8,7 +8,7 @@
 
 #include "engine/db/compress.h"
 #include "engine/db/layer_rows.h"
-#include "engine/rescue/rescue_internal.h"
+#include "engine/rescue/rescue_older.h"
 #include "engine/txn/db_sink.h"
 #include "ftk/mem.h"
 
@@ -168,7 +168,7 @@ stages_run(struct rescue *rescue, const char *new_path)
     FTK_TRY(draft_begin(&rescue->draft, new_path, &model));
     FTK_TRY(header_walk(rescue));
     FTK_TRY(rescue__scan(rescue, &scan));
-    FTK_TRY(rescue__layers_count(rescue));
+    FTK_TRY(rescue__layers_finish(rescue));
     FTK_TRY(draft_commit(&rescue->draft));
     FTK_TRY(rescue__replay(rescue));
     if (scan != NULL)
@@ -176,6 +176,7 @@ stages_run(struct rescue *rescue, const char *new_path)
     rescue__holes_end(rescue, true);
     FTK_TRY(draft_commit(&rescue->draft));
     FTK_TRY(compress_mend(rescue->draft.txn, RESCUE_UNPLACED, &calls));
+    FTK_TRY(rescue__older_review(rescue));
     calls.lost = rescue->result.losses > 0;
     FTK_TRY(db_extension_records.mend(rescue->draft.txn, &calls));
     FTK_TRY(draft_commit(&rescue->draft));
@@ -186,6 +187,7 @@ stages_run(struct rescue *rescue, const char *new_path)
 out:
     rescue__scan_free(scan);
     rescue__holes_end(rescue, false);
+    rescue__older_free(rescue);
     draft_release(&rescue->draft);
     return rc;
 }

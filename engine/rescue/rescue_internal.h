@@ -36,6 +36,8 @@ struct rescue_hole {
     char text[FTK_ERROR_TEXT_MAX];
 };
 
+struct rescue_history; /* rescue_older.h */
+
 /* A tree of the source, and the collection of the draft that gets its pairs. */
 struct rescue_tree {
     struct rescue_tree *next; /* of those that have holes */
@@ -51,6 +53,7 @@ struct rescue_tree {
     uint64_t keys_seen;       /* in whole leaves */
     uint64_t hole_count;      /* also of those that were told already */
     struct rescue_hole *holes;
+    struct rescue_history *history; /* of a layer's puts or deletes; otherwise NULL */
     char name[KILN_COLLECTION_NAME_MAX + 1];
 };
 
@@ -74,6 +77,8 @@ struct rescue {
     uint64_t layer_rows;            /* in those leaves */
     struct rescue_layered *layered; /* collections with layers */
     struct rescue_tree *holed;      /* the other trees that have holes */
+    struct rescue_history *histories;
+    uint32_t marks_numbers; /* collection numbers that they have taken */
     struct draft draft;
     struct room *trial; /* not NULL: there is no draft, and the pairs of a walk are counted here */
 };
@@ -137,8 +142,9 @@ ftk_status rescue__layers_expect(struct rescue *rescue, const struct rescue_tree
 ftk_status rescue__layer_take(struct rescue *rescue, kiln_slice key, const struct node_entry *row);
 /* Report the collections that lack layers, if `report` is set.  The list is freed either way. */
 void rescue__layers_end(struct rescue *rescue, bool report);
-/* Add their keys to the result.  A key may be in several layers, so the walks do not count. */
-ftk_status rescue__layers_count(struct rescue *rescue);
+/* No further layer will be found.  Add the collections' keys to the result: a key may be in several
+ * layers, so the walks do not count. */
+ftk_status rescue__layers_finish(struct rescue *rescue);
 /* Some layers that an entry names have not been found. */
 bool rescue__layers_missing(const struct rescue *rescue);
 

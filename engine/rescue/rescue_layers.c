@@ -3,16 +3,19 @@
  * engine/rescue/rescue_layers.c -- the layers of a collection are applied to the draft, oldest
  * first.  Rule 9 of engine/rescue/README.md.
  */
-#include "engine/rescue/rescue_internal.h"
+#include "engine/rescue/rescue_older.h"
 #include "engine/tree/layers.h"
 #include "ftk/mem.h"
 
 struct rescue_layered {
     struct rescue_layered *next;
     struct rescue_tree tree; /* as its entry describes it */
-    uint32_t count;          /* of its layers; 0: no row has been found */
+    struct rescue_history *history;
+    uint32_t count; /* of its layers; 0: no row has been found */
     uint32_t applied;
-    uint32_t position; /* the lowest that may still be applied */
+    uint32_t position;   /* the lowest that may still be applied */
+    uint32_t inputs_end; /* the position after the inputs of the last merge */
+    enum older_role inputs_role;
 };
 
 ftk_status
@@ -26,7 +29,18 @@ rescue__layers_expect(struct rescue *rescue, const struct rescue_tree *tree)
     layered->tree = *tree;
     layered->next = rescue->layered;
     rescue->layered = layered;
-    return FTK_OK;
+    return rescue__older_begin(rescue, tree, &layered->history);
+}
+
+/* The layers below position `end` that have not been applied are lost. */
+static ftk_status
+layers_skip(const struct rescue_layered *layered, uint32_t end)
+{
+    if (layered->position >= end)
+        return FTK_OK;
+    rescue__older_layer(layered->history, (uint8_t)layered->position, OLDER_IDLE);
+    rescue__older_lost(layered->history, OLDER_UNKNOWN);
+    return rescue__older_uncover(layered->history, (struct rescue_range){0});
 }
 
 static bool
@@ -45,8 +59,9 @@ row_is_formed(const struct node_entry *row)
 
 /* Deletes come before puts.  The filter is walked so that a scan does not take it for lost data. */
 static ftk_status
-trees_take(struct rescue *rescue, struct rescue_tree tree, const uint8_t *row)
+trees_take(struct rescue *rescue, const struct rescue_layered *layered, const uint8_t *row)
 {
+    struct rescue_tree tree = layered->tree;
     ftk_status rc = FTK_OK;
 
     for (uint32_t kind = LAYER_TREES; kind-- > 0 && rc == FTK_OK;) {
@@ -54,6 +69,7 @@ trees_take(struct rescue *rescue, struct rescue_tree tree, const uint8_t *row)
 
         tree.of_layer = true;
         tree.kind = (enum layer_tree)kind;
+        tree.history = kind == LAYER_FILTER ? NULL : layered->history;
         tree.flags = head[CATALOG_FLAGS];
         tree.keys_listed = ftk_get_le64(head + CATALOG_KEYS);
         if (head[CATALOG_HEIGHT] > 0)
@@ -77,16 +93,24 @@ rescue__layer_take(struct rescue *rescue, kiln_slice key, const struct node_entr
         layered = layered->next;
     if (layered == NULL || bytes[5] < layered->position) /* an index, or its entry is lost */
         goto out;
+    FTK_TRY(layers_skip(layered, bytes[5]));
+    rescue__older_layer(layered->history, bytes[5],
+                        bytes[5] < layered->inputs_end ? layered->inputs_role : OLDER_IDLE);
+    if (row->value[LAYER_INPUTS] > 0) {
+        layered->inputs_end = bytes[5] + 1U + row->value[LAYER_INPUTS];
+        layered->inputs_role =
+            (row->value[LAYER_FLAGS] & LAYER_ABSORBS) != 0 ? OLDER_ABSORBED : OLDER_INPUT;
+    }
     layered->count = row->value[LAYER_COUNT];
     layered->position = bytes[5] + 1u;
     layered->applied++;
-    rc = trees_take(rescue, layered->tree, row->value);
+    rc = trees_take(rescue, layered, row->value);
 out:
     return rc;
 }
 
 ftk_status
-rescue__layers_count(struct rescue *rescue)
+rescue__layers_finish(struct rescue *rescue)
 {
     ftk_status rc = FTK_OK;
 
@@ -95,7 +119,9 @@ rescue__layers_count(struct rescue *rescue)
         struct tree *tree;
         uint64_t keys = 0;
 
-        rc = txn_tree(rescue->draft.txn, layered->tree.coll, &tree);
+        rc = layers_skip(layered, layered->count);
+        if (rc == FTK_OK)
+            rc = txn_tree(rescue->draft.txn, layered->tree.coll, &tree);
         if (rc == FTK_OK)
             rc = tree_keys(rescue->draft.txn, tree, &keys);
         rescue->result.keys += keys;

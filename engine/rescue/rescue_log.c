@@ -7,7 +7,7 @@
  * that are gone.  So each transaction is one of the draft, each operation is applied by itself, and
  * one that finds nothing to change is no error.
  */
-#include "engine/rescue/rescue_internal.h"
+#include "engine/rescue/rescue_older.h"
 #include "rfl/rfl_salvage.h"
 
 struct replay {
@@ -153,12 +153,14 @@ op_key(struct replay *replay, const struct log_operation *op)
     kiln_slice key = {bytes, op->key_size}, value = {op->value, (size_t)op->value_size};
     uint64_t size;
     struct tree *tree;
+    bool uncovered;
     ftk_status rc;
 
     if (op->key_size == 0 || op->key_size > NODE_KEY_MAX || op->value_size > KILN_VALUE_MAX)
         return malformed(replay);
     memcpy(bytes, op->key, op->key_size);
     FTK_TRY(tree_get_for(replay, op, op->op == OP_PUT || op->op == OP_LARGE, &tree));
+    FTK_TRY(rescue__older_logged(replay->rescue, tree, key, op->op == OP_SPLICE, &uncovered));
     replay->chunk.size = 0;
     if (log_op_deletes_key(op->op))
         rc = logged_delete(draft->txn, tree, key);
@@ -170,8 +172,8 @@ op_key(struct replay *replay, const struct log_operation *op)
         rc = draft_put(draft, op->coll, key, value);
     else
         rc = draft_put_read(draft, op->coll, key, op->value_size, &source);
-    if (rc == FTK_INVALID && op->op == OP_SPLICE && !replay->rescue->headed)
-        rc = FTK_OK; /* it is repeated, and the pages have a shorter value of a later commit */
+    if (rc == FTK_INVALID && op->op == OP_SPLICE && (uncovered || !replay->rescue->headed))
+        rc = FTK_OK; /* the pages have a shorter value: of an older layer, or of a later commit */
     if (rc == FTK_CANCELED) {
         ftk_error_set(&replay->error);
         rc = replay->error.status;

@@ -8,7 +8,7 @@
  */
 #include <stdlib.h>
 
-#include "engine/rescue/rescue_internal.h"
+#include "engine/rescue/rescue_older.h"
 #include "ftk/mem.h"
 
 enum {
@@ -377,6 +377,8 @@ old_entry_try(struct rescue_scan *scan, struct rescue_entry *entry)
     entry->root = witness.ref;
     entry->height = witness.level + 1;
     rc = rescue__entry_take(scan->rescue, entry);
+    if (rc == FTK_OK && (entry->tree.flags & CATALOG_KEYS_ONLY) == 0)
+        rc = rescue__older_nameless(scan->rescue, &entry->tree);
     if (rc == FTK_OK)
         rescue__loss(scan->rescue, (kiln_loss){.coll = entry->tree.coll, .name = entry->tree.name},
                      "its name is taken from an older catalog that has some of its pages; if it "

@@ -5,7 +5,7 @@
  */
 #include <stdio.h>
 
-#include "engine/rescue/rescue_internal.h"
+#include "engine/rescue/rescue_older.h"
 #include "ftk/mem.h"
 
 /* ---- holes ----------------------------------------------------------------------------------- */
@@ -154,8 +154,22 @@ struct large {
     uint64_t size, birth, offset;
     uint8_t list[VALUE_LIST_MAX * LARGE_ID_BYTES + LARGE_ID_BYTES]; /* first pages of the pieces */
     uint8_t *piece;
+    bool unverified;        /* it is a damaged dictionary, of which any bytes are wanted */
     struct ftk_error error; /* why it could not be read */
 };
+
+/* Pages that cannot be read become zeros. */
+static ftk_status
+run_salvage(struct large *large, const struct value_run *run)
+{
+    const kiln_db *source = large->rescue->source;
+
+    if (run->first >= large->rescue->pages || run->pages > large->rescue->pages - run->first)
+        return FTK_FAIL(FTK_CORRUPT, "a dictionary lies past the end of the file");
+    (void)ftk_file_read_around(source->data, large->piece, (size_t)run->pages * source->page_bytes,
+                               run->first * source->page_bytes);
+    return FTK_OK;
+}
 
 static ftk_status
 run_load(struct large *large, uint64_t first, uint64_t bytes)
@@ -164,10 +178,13 @@ run_load(struct large *large, uint64_t first, uint64_t bytes)
     struct value_run run = value_run_make(rescue->source, first, bytes, large->birth);
     ftk_status rc;
 
-    FTK_TRY(rescue__read(rescue, first, run.pages, large->piece));
+    if (large->unverified)
+        FTK_TRY(run_salvage(large, &run));
+    else
+        FTK_TRY(rescue__read(rescue, first, run.pages, large->piece));
     for (uint32_t i = 0; i < run.pages && !large->tree->stale; i++)
         rescue->marks[first + i] |= MARK_REACHED;
-    for (uint32_t i = 0; i < run.data_pages; i++)
+    for (uint32_t i = 0; i < run.data_pages && !large->unverified; i++)
         if (!value_page_is_sealed(rescue->source, &run, large->piece, i))
             FTK_TRY(FTK_FAIL(FTK_CORRUPT, "page %llu of a large value fails its checksum",
                              (unsigned long long)(first + i)));
@@ -225,10 +242,12 @@ large_count(struct large *large, kiln_slice key)
 }
 
 static ftk_status
-large_put(struct rescue *rescue, const struct rescue_tree *tree, kiln_slice key, const uint8_t *ref)
+large_put(struct rescue *rescue, const struct rescue_tree *tree, kiln_slice key, const uint8_t *ref,
+          bool unverified)
 {
     struct large large = {.rescue = rescue,
                           .tree = tree,
+                          .unverified = unverified,
                           .size = value_ref_size(ref),
                           .birth = ftk_get_le64(ref + LARGE_REF_BIRTH)};
     struct value_source source = {.read = large_read, .context = &large};
@@ -300,6 +319,7 @@ rescue__tree_take(struct rescue *rescue, const struct rescue_tree *model, struct
     *tree = *model;
     rc = rescue__walk(rescue, tree, root, height - 1, (struct rescue_range){0});
     if (tree->holes != NULL) {
+        rescue__older_lost(tree->history, tree->keys_listed - tree->keys_seen);
         tree->next = rescue->holed;
         rescue->holed = tree;
         tree = NULL;
@@ -385,6 +405,14 @@ out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
+static bool
+is_dictionary(const struct rescue_tree *tree, kiln_slice key, const uint8_t *ref)
+{
+    return extension_name_is_engines(tree->name, strlen(tree->name)) && key.size == ROW_KEY_BYTES &&
+           ((const uint8_t *)key.data)[4] >= METHOD_DICTIONARY &&
+           value_ref_size(ref) <= DICTIONARY_BYTES_MAX;
+}
+
 static ftk_status
 pair_take(struct rescue *rescue, struct rescue_tree *tree, kiln_slice key,
           const struct node_entry *item)
@@ -395,7 +423,7 @@ pair_take(struct rescue *rescue, struct rescue_tree *tree, kiln_slice key,
     if (tree->kind != LAYER_PUTS)
         return tree->kind == LAYER_DELETES ? key_delete(rescue, tree, key) : FTK_OK;
     if (item->large)
-        rc = large_put(rescue, tree, key, item->value);
+        rc = large_put(rescue, tree, key, item->value, false);
     else if (rescue->trial != NULL)
         rc = room_count(rescue->trial, key, item->value_size);
     else
@@ -413,8 +441,30 @@ pair_take(struct rescue *rescue, struct rescue_tree *tree, kiln_slice key,
                                  .low = key,
                                  .count = 1},
                      "%s", ftk_error_last()->text);
+    if (is_dictionary(tree, key, item->value)) { /* compress_mend may join the two copies */
+        rc = large_put(rescue, tree, key, item->value, true);
+        if (rc != FTK_CORRUPT)
+            return rc;
+    }
     /* The value in an older layer must not stand in for the lost one. */
     return tree->of_layer ? key_delete(rescue, tree, key) : FTK_OK;
+}
+
+/* A sample of the keys in lost+found is enough to recognize a layer. */
+static ftk_status
+pair_follow(struct rescue *rescue, struct rescue_tree *tree, kiln_slice key,
+            const struct node_entry *item)
+{
+    enum { SAMPLE_FIRST = 64, SAMPLE_STRIDE = 256 };
+    ftk_status rc = FTK_OK;
+
+    if (tree->unplaced && (tree->keys_seen < SAMPLE_FIRST || tree->keys_seen % SAMPLE_STRIDE == 0))
+        FTK_TRY(rescue__older_unplaced(rescue, key));
+    FTK_TRY(rescue__older_before(tree->history, key));
+    FTK_TRY(pair_take(rescue, tree, key, item));
+    rc = rescue__older_after(tree->history, key);
+out:
+    return rc;
 }
 
 static ftk_status
@@ -430,7 +480,7 @@ leaf_walk(struct rescue *rescue, struct rescue_tree *tree, struct node leaf)
         if (tree == &rescue->catalog)
             FTK_TRY(catalog_item_take(rescue, leaf, pos, key));
         else
-            FTK_TRY(pair_take(rescue, tree, key, &item));
+            FTK_TRY(pair_follow(rescue, tree, key, &item));
         FTK_TRY(draft_commit_if_due(&rescue->draft));
     }
 out:
@@ -513,6 +563,8 @@ rescue__walk(struct rescue *rescue, struct rescue_tree *tree, struct page_ref re
         *mark |= MARK_REACHED;
     if (rc != FTK_OK) {
         rc = rc == FTK_CORRUPT ? rescue__hole_add(rescue, tree, level, range) : rc;
+        if (rc == FTK_OK)
+            rc = rescue__older_uncover(tree->history, range);
         goto out;
     }
     if (!tree->unplaced && node_birth(node.page) > rescue->birth_max)

@@ -10,12 +10,15 @@
  * 4. It has every pair whose leaf and value are whole, and every commit in front of the damage.
  * 5. It has told of each pair and each commit that it lacks.
  *
+ * A second case damages databases whose layers hold values in several forms: damages_history.h.
+ *
  * KILN_DAMAGES=n: so many (make damages).  KILN_DAMAGE=i: that one of the seed alone, with what the
  * rescue tells.
  */
 #include <errno.h>
 
 #include "rfl/rfl_format.h"
+#include "tests/sim/damages_history.h"
 #include "tests/support/forced_encryption.h"
 #include "tests/support/forced_layers.h"
 #include "tests/unit/engine/rescue/rescue_testing.h"
@@ -359,6 +362,7 @@ was_there(const struct sample *sample, const struct pair *pair)
         for (size_t i = 0; i < state->count; i++)
             if (state->pairs[i].key_hash == pair->key_hash &&
                 (state->pairs[i].value_hash == pair->value_hash ||
+                 state->pairs[i].kind == 'z' || /* its hash leaves out the progress */
                  (test_compresses && state->pairs[i].kind == 'p'))) /* it was unpacked */
                 return true;
     return false;
@@ -488,4 +492,32 @@ every_damage_is_found_or_harmless_and_all_else_is_rescued(void)
            (unsigned long long)unplaced);
 }
 
-TEST_MAIN("damages", TEST(every_damage_is_found_or_harmless_and_all_else_is_rescued))
+static void
+a_rescue_invents_no_value_after_conversions(void)
+{
+    static struct history history;
+    const uint64_t only = variable("KILN_DAMAGE", UINT64_MAX);
+    const uint64_t first = only != UINT64_MAX ? only : 0;
+    const uint64_t end = only != UINT64_MAX ? only + 1 : variable("KILN_DAMAGES", DAMAGES) / 3;
+    uint64_t saved = 0;
+
+    test_compression_set(false);
+    for (uint64_t number = first; number < end;) {
+        const uint64_t n = number / DAMAGES_OF_A_HISTORY;
+
+        (void)test_encryption_choose(n);
+        (void)test_layers_choose(4 * n + 1, test_seed());
+        history_make(&history, test_seed() + n);
+        layers_test_seed = 0;
+        for (; number < end && number / DAMAGES_OF_A_HISTORY == n; number++)
+            saved += history_damage(&history, number, only != UINT64_MAX);
+        simdisk_free(history.disk);
+    }
+    test_layers_reset();
+    printf("%llu rescues saved %llu pairs\n", (unsigned long long)(end - first),
+           (unsigned long long)saved);
+    CHECK(end - first < 100 || saved > (end - first) * HISTORY_KEYS / 4);
+}
+
+TEST_MAIN("damages", TEST(every_damage_is_found_or_harmless_and_all_else_is_rescued),
+          TEST(a_rescue_invents_no_value_after_conversions))

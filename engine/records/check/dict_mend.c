@@ -30,8 +30,9 @@ struct mend {
     uint64_t version; /* 0: its header is lost */
     bool changed;     /* a row was made up */
     uint32_t field_next, container_next, index_next;
-    uint32_t field_gaps;                                         /* as the header says */
-    uint32_t fields;                                             /* that have a row */
+    uint64_t next_sum;   /* of those three, as the header says */
+    uint32_t field_gaps; /* as the header says */
+    uint32_t fields;     /* that have a row */
     uint8_t *types; /* by number: FIELD_UNKNOWN, FIELD_KNOWN, or the type that was made up */
     bool unusual;   /* something needs DICT_FORMAT */
     uint32_t state_count;
@@ -58,6 +59,13 @@ next_raise(uint32_t *next, uint32_t number)
 {
     if (number >= *next && number < UINT32_MAX)
         *next = number + 1;
+}
+
+/* It grows if a row is newer than the header, which a hole in a layer can cause. */
+static uint64_t
+next_sum(const struct mend *mend)
+{
+    return (uint64_t)mend->field_next + mend->container_next + mend->index_next;
 }
 
 static ftk_status
@@ -358,6 +366,7 @@ rows_look(struct mend *mend)
             next_raise(&mend->field_next, ftk_get_le32(row->field_next) - 1);
             next_raise(&mend->container_next, ftk_get_le32(row->container_next) - 1);
             next_raise(&mend->index_next, ftk_get_le32(row->index_next) - 1);
+            mend->next_sum = next_sum(mend);
         }
     }
 out:
@@ -382,7 +391,8 @@ header_write(struct mend *mend)
     }
     header.field_next = mend->field_next;
     header.field_gaps = mend->field_next - 1 - mend->fields;
-    if (mend->changed || mend->version == 0 || header.field_gaps != mend->field_gaps)
+    if (mend->changed || mend->version == 0 || header.field_gaps != mend->field_gaps ||
+        next_sum(mend) != mend->next_sum)
         FTK_TRY(dict_header_write(mend->txn, mend->coll, &header));
     if (mend->unusual)
         rc = dict_format_raise(mend->txn, mend->coll);

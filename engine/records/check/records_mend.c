@@ -244,18 +244,37 @@ out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
-/* The builds of indexes that are gone. */
+/* Remove the builds of indexes that are gone or ready.  A hole in a layer can revive their rows. */
 static ftk_status
 tasks_sift(struct records_txn *state)
 {
     struct task task = {0};
     ftk_status rc;
 
-    while ((rc = task_next(state->txn, &task)) == FTK_OK)
-        if (task.kind == TASK_KIND_BUILD && dict_index_of(state->dict, task.number) == NULL)
+    while ((rc = task_next(state->txn, &task)) == FTK_OK) {
+        const struct dict_index *index = dict_index_of(state->dict, task.number);
+
+        if (task.kind == TASK_KIND_BUILD && (index == NULL || index->state == DICT_INDEX_READY))
             FTK_TRY(task_remove(state->txn, task.kind, task.number));
+    }
 out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* Older records may have come back where the sweep has been, also after it has ended. */
+static ftk_status
+sweep_restart(struct records_txn *state, bool lost)
+{
+    struct task task;
+    ftk_status rc = task_get(state->txn, TASK_KIND_SWEEP, 0, &task);
+
+    if (rc == FTK_NOTFOUND && !(lost && state->dict->types.dropped_count > 0))
+        return FTK_OK;
+    FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
+    FTK_TRY(task_plan(state, TASK_KIND_SWEEP, 0, 0, &task));
+    rc = task.total > 0 ? task_put(state->txn, &task) : task_remove(state->txn, TASK_KIND_SWEEP, 0);
+out:
+    return rc;
 }
 
 /* ---- indexes --------------------------------------------------------------------------------- */
@@ -366,6 +385,7 @@ records_mend(kiln_txn *txn, const struct extension_mend_calls *calls)
         FTK_TRY(index_mend(&mend, index));
         FTK_TRY(records_enter_write(txn, &mend.state));
     }
+    rc = sweep_restart(mend.state, calls->lost);
 out:
     record_release(&mend.record);
     return extension_answer(txn, rc);

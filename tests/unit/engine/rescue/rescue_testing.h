@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "engine/page/compress_format.h"
 #include "engine/rescue/rescue.h"
 #include "engine/tree/cursor.h"
 #include "engine/tree/layers.h"
@@ -50,6 +51,9 @@ listing_add_pair(struct listing *listing, struct pair pair, kiln_cursor *cursor)
         return rc;
     pair.key_hash = ftk_checksum(key.data, key.size, 0);
     pair.value_hash = ftk_checksum(value.data, value.size, 0);
+    if (pair.kind == 'z' && ((const uint8_t *)key.data)[4] == ROW_STATE) /* without its progress */
+        pair.value_hash = ftk_checksum((const uint8_t *)value.data + STATE_GENERATION,
+                                       STATE_BOUNDS - STATE_GENERATION, ftk_get_le16(value.data));
     pair.key = memcpy(malloc(key.size), key.data, pair.key_size = key.size);
     pair.value_size = value.size;
     source = cursor_source(cursor);
