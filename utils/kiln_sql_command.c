@@ -509,7 +509,8 @@ local_run(struct script *script, bool writes)
 static void
 pragmas_note(struct utils_shell *shell, const char *text)
 {
-    static const char *const names[] = {"foreign_keys", "recursive_triggers", "legacy_alter_table"};
+    static const char *const names[] = {"foreign_keys", "recursive_triggers", "legacy_alter_table",
+                                        "flexible_types"};
     static_assert(sizeof(names) / sizeof(*names) ==
                       sizeof(shell->pragmas) / sizeof(*shell->pragmas),
                   "one statement for each name");

@@ -111,7 +111,7 @@ struct utils_shell {
     bool ended;
     bool continues;                /* a SQL statement awaits its next line */
     struct kiln_sql *sql;          /* kept between commands, if it `owns` */
-    char pragmas[3][64];           /* with a link: the SQL settings, which each command repeats */
+    char pragmas[4][64];           /* with a link: the SQL settings, which each command repeats */
     struct utils_link *link;       /* to the database, if DIR is an address */
     struct utils_service *service; /* in kilnd */
 };

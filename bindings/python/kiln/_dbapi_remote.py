@@ -24,6 +24,13 @@ _FORMAT = re.compile(r"(?:[=<>(,]|\b(?:AND|BETWEEN|IN|IS|LIKE|LIMIT|OR|SELECT))\
 _REQUEST_BYTES = 400 << 10  # of the values that executemany() sends at once
 _VALUES_BYTES_MAX, _TEXT_BYTES_MAX = 16 << 20, 1 << 20  # of kiln_client_session_sql
 _PARAMETERS_MAX = 250_000  # as in SQLite
+# What getlimit() reports: a node's own limits (sql/sql_guard.c), then SQLite's defaults.
+LIMITS = {sqlite3.SQLITE_LIMIT_LENGTH: _VALUES_BYTES_MAX, sqlite3.SQLITE_LIMIT_ATTACHED: 0,
+          sqlite3.SQLITE_LIMIT_SQL_LENGTH: _TEXT_BYTES_MAX, sqlite3.SQLITE_LIMIT_VDBE_OP: 250_000,
+          sqlite3.SQLITE_LIMIT_LIKE_PATTERN_LENGTH: 256,
+          sqlite3.SQLITE_LIMIT_COLUMN: 2000, sqlite3.SQLITE_LIMIT_EXPR_DEPTH: 1000,
+          sqlite3.SQLITE_LIMIT_COMPOUND_SELECT: 500, sqlite3.SQLITE_LIMIT_FUNCTION_ARG: 127,
+          sqlite3.SQLITE_LIMIT_VARIABLE_NUMBER: 32766}
 
 
 def _parameter_names(text: str) -> list[str | None]:

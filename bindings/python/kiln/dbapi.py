@@ -28,7 +28,7 @@ from ._database import Database
 from ._dbapi_cursor import Cursor, Row
 from ._dbapi_functions import Functions, sqlite
 from ._dbapi_local import LocalSession, open_directory, open_memory
-from ._dbapi_remote import RemoteSession
+from ._dbapi_remote import LIMITS, RemoteSession
 from ._dbapi_session import BadSecretError, InDoubtError, Session, Text, failure, parse, translated
 from ._secret import Secret, checked_secret
 
@@ -121,7 +121,9 @@ class Connection(sqlite3.Connection):
                  check_same_thread: bool = True, factory: object = None,
                  cached_statements: int = 128, uri: bool = False, *,
                  autocommit: int = LEGACY_TRANSACTION_CONTROL, secret: Secret | None = None,
-                 **credentials: Any) -> None:
+                 flexible_types: bool = False, **credentials: Any) -> None:
+        if not isinstance(flexible_types, bool):
+            raise TypeError("flexible_types must be True or False")
         self._target, self._credentials = _target(database, uri), credentials
         self._secret = checked_secret(secret)
         if secret is not None and self._target.kind in ("address", "open"):
@@ -136,8 +138,17 @@ class Connection(sqlite3.Connection):
         self._settings: dict[object, Callable[[Connection], object]] = {}  # to repeat after a fork
         self._has_temporaries = self._had_transaction = False
         self._open()
+        if flexible_types:
+            self._choose_flexible_types()
         if autocommit is False:
             self._control("BEGIN")
+
+    def _choose_flexible_types(self) -> None:
+        try:
+            Cursor(self)._run_unbound(parse("PRAGMA flexible_types = ON"))
+        except BaseException:
+            self.close()
+            raise
 
     def _open(self) -> None:
         kind, place, mode = self._target
@@ -361,6 +372,8 @@ class Connection(sqlite3.Connection):
         return int(self._local("total_changes").call(sqlite.total_changes64))
 
     def getlimit(self, category: int, /) -> int:
+        if isinstance(self._current(), RemoteSession) and category in LIMITS:
+            return LIMITS[category]
         return self.setlimit(category, -1)
 
     def setlimit(self, category: int, limit: int, /) -> int:
@@ -391,8 +404,9 @@ def connect(database: _library.Path | Database, timeout: float = 5.0, detect_typ
         that of a node in this program.  A missing database is created, unless an address or a
         "file:" URI ends with "?mode=rw" or "?mode=ro".
     timeout: seconds to wait for the writer lock.
-    keywords: autocommit, as in Python 3.12.  For a directory also secret, and for an address user,
-        password, tls_ca, tls_cert and tls_key, as in kiln.connect().
+    keywords: autocommit, as in Python 3.12.  With flexible_types=True, the columns that the
+        connection creates take any value, as in SQLite.  For a directory also secret, and for an
+        address user, password, tls_ca, tls_cert and tls_key, as in kiln.connect().
     """
     if isinstance(factory, type) and not issubclass(factory, Connection):
         raise TypeError("factory must be a subclass of kiln.dbapi.Connection")

@@ -10,7 +10,7 @@ import urllib.parse
 from collections.abc import Callable
 from typing import Any
 
-from sqlalchemy import exc, pool
+from sqlalchemy import exc, pool, util
 from sqlalchemy.dialects import registry
 from sqlalchemy.dialects.sqlite.pysqlite import SQLiteDialect_pysqlite
 
@@ -43,15 +43,17 @@ class KilnDialect(SQLiteDialect_pysqlite):
         return pool.QueuePool if cls._is_url_file_db(url) else super().get_pool_class(url)
 
     def create_connect_args(self, url: Any) -> tuple[list[Any], dict[str, Any]]:
-        """A query may add `key_file` for a directory.  For a host it may add
+        """A query may add `flexible_types`, and `key_file` for a directory.  For a host it may add
         `hosts=host:port,...`, `mode`, `timeout` and the files for TLS."""
         if (url.password and not url.host) or any(map(_SECRET_NAME.fullmatch, url.query)):
             raise exc.ArgumentError(
                 "a kiln URL cannot hold a key or a passphrase, because URLs are logged; add "
                 "?key_file=PATH, or pass connect_args={'secret': kiln.Secret(...)}")
         secret = Secret(key_file=url.query["key_file"]) if "key_file" in url.query else None
-        url = url.difference_update_query(["key_file"])
-        arguments, options = self._place(url)
+        arguments, options = self._place(
+            url.difference_update_query(["key_file", "flexible_types"]))
+        if "flexible_types" in url.query:
+            options["flexible_types"] = util.asbool(url.query["flexible_types"])
         return arguments, options if secret is None else {**options, "secret": secret}
 
     def _place(self, url: Any) -> tuple[list[Any], dict[str, Any]]:
