@@ -30,10 +30,31 @@ is_remote(const struct utils_call *call)
     return call->shell != NULL ? call->shell->link != NULL : utils_is_url(call->arguments[0]);
 }
 
+/* Copy the file, and report its conversions if that succeeds. */
+static ftk_status
+file_copy(const struct utils_call *call, sqlite3 *file, kiln_db *db, kiln_txn *txn,
+          const char *stage, uint64_t *rows_out)
+{
+    struct utils_progress progress = utils_progress_begin(call, "rows");
+    struct ftk_buffer notes = {0};
+    ftk_status status;
+
+    progress.stage = stage != NULL ? stage : progress.stage;
+    status = utils_sqlite_file_copy(file, db, txn, &progress, &notes, rows_out);
+    utils_progress_end(&progress);
+    for (size_t at = 0, size; status == FTK_OK && at < notes.size; at += size + 1) {
+        const char *line = (const char *)notes.bytes + at;
+
+        size = (size_t)((const char *)memchr(line, '\n', notes.size - at) - line);
+        utils_complain(call, "%.*s", (int)size, line);
+    }
+    ftk_buffer_release(&notes);
+    return status;
+}
+
 static int
 local_copy(const struct utils_call *call, sqlite3 *file)
 {
-    struct utils_progress progress = utils_progress_begin(call, "rows");
     struct utils_session session;
     uint64_t rows;
     ftk_status status;
@@ -41,8 +62,7 @@ local_copy(const struct utils_call *call, sqlite3 *file)
 
     if (result != UTILS_OK)
         return result;
-    status = utils_sqlite_file_copy(file, session.db, session.txn, &progress, &rows);
-    utils_progress_end(&progress);
+    status = file_copy(call, file, session.db, session.txn, NULL, &rows);
     result = utils_end(call, &session,
                        status == FTK_OK ? UTILS_OK : utils_fail(call, status, UNCHANGED));
     return result != UTILS_OK ? result : utils_change_answer(call, "count", rows);
@@ -52,7 +72,6 @@ static ftk_status
 file_convert(const struct utils_call *call, sqlite3 *file, const char *dir, FILE *export,
              bool encrypted)
 {
-    struct utils_progress progress = utils_progress_begin(call, "rows");
     kiln_options options = KILN_OPTIONS_INIT;
     kiln_db *db = NULL;
     kiln_txn *txn = NULL;
@@ -61,16 +80,14 @@ file_convert(const struct utils_call *call, sqlite3 *file, const char *dir, FILE
 
     options.flags = KILN_CREATE | KILN_MANUAL_TASKS;
     options.durability = KILN_LAZY;
-    progress.stage = "converting ";
     if (encrypted)
         FTK_TRY(utils_secret_random(&options.secret));
     FTK_TRY(kiln_open(dir, &options, &db));
     FTK_TRY(kiln_txn_begin(db, KILN_WRITE, &txn));
-    FTK_TRY(utils_sqlite_file_copy(file, db, txn, &progress, &rows));
+    FTK_TRY(file_copy(call, file, db, txn, "converting ", &rows));
     FTK_TRY(kiln_records_flush(txn));
     rc = utils_export_write(txn, export, NULL, NULL, 1);
 out:
-    utils_progress_end(&progress);
     kiln_txn_abort(txn);
     if (db != NULL)
         (void)kiln_close(db); /* it is discarded */

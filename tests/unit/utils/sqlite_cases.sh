@@ -64,6 +64,61 @@ moves_check() {
     contents_check "$2"
 }
 
+# conversions_check DATABASE -- which does not exist yet
+conversions_check() {
+    local query
+    rm -f odd.db
+    sqlite3 odd.db >/dev/null <<'SCRIPT'
+.dbconfig dqs_ddl on
+.dbconfig dqs_dml on
+CREATE TABLE "notes"("body" TEXT DEFAULT "none" CHECK ("body" <> "bad"), loud AS ("body" || "'!"));
+CREATE TABLE log(what TEXT, done BOOLEAN DEFAULT 'true');
+CREATE TABLE defaults(n INTEGER DEFAULT '', fits REAL DEFAULT '1.5', b BOOL DEFAULT 'f');
+CREATE INDEX by_body ON notes("body" || "z", "typo") WHERE "body" <> "q";
+CREATE VIEW labels AS SELECT "body", "a""b" FROM notes WHERE "body" <> "secret";
+CREATE VIEW nested AS WITH c AS (SELECT "hi" UNION SELECT 'z') SELECT "hi" FROM c;
+CREATE VIEW broken AS SELECT * FROM gone;
+CREATE TRIGGER added AFTER INSERT ON notes WHEN new."body" <> "quiet" BEGIN
+    SELECT RAISE(ABORT, "not that") WHERE new.body = "stop";
+    UPDATE labels SET body = "x" WHERE body = new.body;
+END;
+CREATE TRIGGER relabeled INSTEAD OF UPDATE ON labels BEGIN
+    INSERT INTO log VALUES ("saw " || old.body, 1);
+END;
+CREATE TRIGGER lost AFTER DELETE ON notes BEGIN DELETE FROM gone; END;
+INSERT INTO notes VALUES ('a'), ('secret');
+CREATE TABLE mixed(id INTEGER PRIMARY KEY AUTOINCREMENT, n INTEGER, t TEXT, r REAL, b BLOB);
+INSERT INTO mixed(n, t, r, b) VALUES (1, 'a', 1, x'00'), ('one', x'ff', '', 'text'), (1.5, 2, 3, 4);
+CREATE TABLE flags(v BOOLEAN); INSERT INTO flags VALUES (1), ('true');
+CREATE TABLE derived(a, v BOOLEAN AS ('true')); INSERT INTO derived VALUES (1);
+CREATE TABLE times(v INSTANT); INSERT INTO times VALUES ('2024-03-01T12:00:00+01:00');
+CREATE TABLE docs(v DOCUMENT, w TEXT ARRAY); INSERT INTO docs VALUES ('{ "a" : 1 }', '[]');
+CREATE TABLE ids(_rowid_); INSERT INTO ids(rowid, _rowid_) VALUES (7, 'x');
+SCRIPT
+    run 0 import "$1" odd.db
+    says err.txt "table notes: single quotes now enclose \"none\", \"bad\", \"'!\""
+    says err.txt 'index by_body: single quotes now enclose "z", "typo", "q"'
+    says err.txt 'view broken: warning: it does not work in the SQLite file either: no such table'
+    says err.txt 'trigger lost: warning: it does not work in the SQLite file either: no such table'
+    says err.txt 'table defaults: warning: the default of n, b does not fit'
+    says err.txt 'table mixed: it gets flexible types, for a value in row 2'
+    [ "$(grep -c 'single quotes' err.txt) $(grep -c 'gets flex' err.txt) $(grep -c warning err.txt)" = \
+        '6 5 3' ] || { fault "other conversions were reported:"; cat err.txt; }
+    for query in 'quote(n) || quote(t) || quote(r) || quote(b) FROM mixed' '+v FROM flags' \
+        'v FROM derived' 'v FROM times' 'hex(v || w) FROM docs' 'rowid FROM ids' 'loud FROM notes' \
+        'hi FROM nested' "hex(name) FROM pragma_table_info('labels')"; do
+        rows "$1" "SELECT $query" "$(sqlite3 -cmd '.output /dev/null' -cmd '.dbconfig dqs_dml on' \
+            -cmd .output odd.db "SELECT $query" | paste -s -d ' ')"
+    done
+    rows "$1" "INSERT INTO notes DEFAULT VALUES; SELECT what FROM log" 'saw a saw none'
+    run 1 sql "$1" "INSERT INTO notes VALUES ('stop')"
+    says err.txt 'not that'
+    run 1 sql "$1" "INSERT INTO notes VALUES ('bad')"
+    says err.txt CHECK
+    rows "$1" "INSERT INTO mixed(n) VALUES ('two') RETURNING id, n" 4,two
+    run 1 sql "$1" "INSERT INTO log VALUES ('still strict', 'maybe')"
+}
+
 # statements_check DATABASE -- after moves_check
 statements_check() {
     local orphan='INSERT INTO "the ""book"(author) VALUES (77);'

@@ -11,6 +11,7 @@ kiln=$KILN_BUILD/bin/kiln
 moves_check imported dumped
 statements_check imported
 loads_check imported
+conversions_check converted
 long_script_check long 18
 rm -r long
 
@@ -28,9 +29,30 @@ run 1 sql absent
 sqlite3 virtual.db .dump >in.txt
 run 1 sql piped
 : >in.txt
-sqlite3 loose.db "CREATE TABLE loose(n INTEGER); INSERT INTO loose VALUES (1), ('one')"
+sqlite3 loose.db "CREATE TABLE loose(t TEXT); INSERT INTO loose VALUES (1), (CAST(x'e9' AS TEXT))"
 run 1 import piped loose.db
-says err.txt "table loose: row 2: cannot store TEXT value 'one' in INTEGER column loose.n"
+says err.txt 'table loose: row 2: '
+says err.txt 'invalid UTF-8'
+
+# refused SCRIPT MESSAGE -- kiln import refuses the file that the script creates
+refused() {
+    rm -f refused.db
+    sqlite3 refused.db "$1" >/dev/null
+    run 1 import piped refused.db
+    says err.txt "$2"
+}
+refused 'CREATE TABLE loose(a); INSERT INTO loose(rowid) VALUES (0), (1)' \
+    'table loose: it has the rowid 0'
+refused 'CREATE TABLE loose(_rowid_); INSERT INTO loose(rowid) VALUES (-3)' 'it has the rowid -3'
+refused 'CREATE TABLE new(a);
+    CREATE TRIGGER hidden AFTER DELETE ON new BEGIN SELECT new.a FROM new; END' \
+    'trigger hidden: it works in SQLite, but not in kiln'
+refused 'CREATE VIEW pages AS SELECT * FROM pragma_page_count' 'view pages: '
+for value in "'12'" 4.0; do # a type that was edited after the rows were written
+    refused "CREATE TABLE loose(n); INSERT INTO loose VALUES ($value); PRAGMA writable_schema = ON;
+        UPDATE sqlite_master SET sql = 'CREATE TABLE loose(n NUMERIC)'" \
+        'row 1: the type of column n would change its value'
+done
 head -c 5000 loose.db >short.db
 run 1 import piped short.db
 says err.txt truncated
