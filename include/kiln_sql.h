@@ -136,6 +136,9 @@ KILN_API int64_t kiln_sql_last_id(const kiln_sql *sql);
  */
 KILN_API void kiln_sql_interrupt(kiln_sql *sql);
 
+/* Replace the option time_ms_max, for the runs that start later. */
+KILN_API void kiln_sql_time_limit(kiln_sql *sql, uint32_t time_ms_max);
+
 /* Limit the heap that SQLite and all sessions use in this process; 0 removes the limit.  A
  * statement that needs more is KILN_NOMEM.  It also applies to the program's own use of SQLite. */
 KILN_API void kiln_sql_heap_limit(uint64_t bytes);

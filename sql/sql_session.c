@@ -125,6 +125,12 @@ kiln_sql_interrupt(kiln_sql *sql)
     atomic_store_explicit(&sql->interrupted, true, memory_order_relaxed);
 }
 
+void
+kiln_sql_time_limit(kiln_sql *sql, uint32_t time_ms_max)
+{
+    sql->options.time_ms_max = time_ms_max;
+}
+
 bool
 kiln_sql_complete(const char *text)
 {

@@ -436,8 +436,13 @@ class Database {
             await this.erase();
             return this.sqlAsync(AFTER_VACUUM, parameters, options);
         }
-        if (!sqlWrites(text))
+        const writes = sqlWrites(text);
+        if (!writes && !connection.sql.needsMain(request[0]))
             return connection.track(sqlReadAsync(connection, ...request, signal));
+        if (!writes) {
+            signal?.throwIfAborted();
+            return this.read((txn) => sqlAll(accessOf(txn), ...request));
+        }
         return this.writeAsync((txn) => {
             signal?.throwIfAborted();
             return sqlWriteAsync(accessOf(txn), ...request);

@@ -176,7 +176,8 @@ const clusterPrototypes = {
 const sqlPrototypes = {
     sql_open: 'u32 ptr ptr ptr', sql_close: 'void ptr', sql_use: 'u32 ptr ptr',
     sql_error: 'ptr ptr', sql_in_transaction: 'u8 ptr', sql_last_id: 'i64 ptr',
-    sql_interrupt: 'void ptr', sql_classify: 'u32 ptr ptr', sql_text_writes: 'u8 ptr',
+    sql_interrupt: 'void ptr', sql_time_limit: 'void ptr u32',
+    sql_classify: 'u32 ptr ptr', sql_text_writes: 'u8 ptr',
     sql_exec: 'u32 ptr ptr', sql_step: 'u32 ptr ptr', sql_reset: 'u32 ptr',
     sql_prepare: 'u32 ptr ptr u64 ptr ptr', sql_finalize: 'void ptr', sql_changes: 'u64 ptr',
     sql_parameter_count: 'u32 ptr', sql_parameter_name: 'ptr ptr u32', sql_start: 'u32 ptr ptr u32',

@@ -9,6 +9,7 @@ const {K, Memory, KilnError} = require('./kiln_native.js');
 const {onThreadExit} = require('./kiln_exit.js');
 const {closeAtCleanup} = require('./kiln_client_hooks.js');
 const {callHere} = require('./kiln_client_worker.js');
+const {ClientState} = require('./kiln_sql_state.js');
 
 const WORKER = require.resolve('./kiln_client_worker.js');
 const exiting = new Memory(8).word(); // not 0: the calls of all pools are interrupted
@@ -90,6 +91,7 @@ class Pool {
 // The native side of a client (rule 1).  No handle is closed while a call is in flight (rule 5).
 class Link {
     static open = new Set();
+    sql = new ClientState();
     #pool;
     #connection; // of the attached database, if there is one
     #self; // the client's handle

@@ -28,7 +28,7 @@ class Execution {
 
     /** @param {Link} link  @param {SqlText} text */
     static start(link, text, parameters, {int, ...options}) {
-        return link.call('sqlOpen', [options, text.source, ...argumentsOf(text, parameters)],
+        return link.call('sqlOpen', [options, link.sql.sourceFor(text), ...argumentsOf(text, parameters)],
             {writes: text.mayWrite, adopt: (first) => new Execution(link, text, int, first)});
     }
 
@@ -38,6 +38,7 @@ class Execution {
         this.#int = int;
         this.#page = page;
         this.#cursor = cursor && link.own('client_sql_close', cursor);
+        link.sql.note(text);
     }
 
     #rows(rows) {

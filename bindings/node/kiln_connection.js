@@ -8,6 +8,7 @@ const {setTimeout: pause} = require('node:timers/promises');
 const {isMainThread} = require('node:worker_threads');
 const {c, K, KilnError, check, unless, errorOf} = require('./kiln_native.js');
 const {startCall, onThreadExit} = require('./kiln_exit.js');
+const {DatabaseState} = require('./kiln_sql_state.js');
 
 const FOREVER = 0xffffffff;
 const EXIT_PATIENCE_MS = 1000; // for a writer that waits for the lock in the pool
@@ -58,7 +59,7 @@ class Connection {
     pending = new Set(); // promises of asynchronous work
     inPool = 0; // calls that other threads are making
     writer = new Turn(1);
-    sqlSessions = []; // idle ones (kiln_sql.js)
+    sql = new DatabaseState();
     sqlRuns = new Set(); // statements of sqlAsync
     closers = 0; // calls of closeAsync that wait
     clients = new Set(); // the Links of attached clients
@@ -162,8 +163,7 @@ class Connection {
             watch.wake();
         for (const link of this.clients)
             link.release();
-        for (const session of this.sqlSessions.splice(0))
-            session.close();
+        this.sql.close();
         return c.close;
     }
 

@@ -2,7 +2,9 @@
 // SQL, through libkiln-sql, which is loaded at its first use.
 //
 // A statement runs in a session of the library.  A session remembers the columns of the tables, and
-// keeps prepared statements compiled, so a connection keeps a few idle ones.
+// keeps prepared statements compiled, so a connection keeps a few idle ones, and the main session of
+// kiln_sql_state.js.  The main session's rows are fetched at once, so only a write of sqlAsync holds
+// it between calls.
 'use strict';
 
 const {setImmediate: yieldToLoop} = require('node:timers/promises');
@@ -14,6 +16,7 @@ const {commitMustBlock} = require('./kiln_connection.js');
 const {integersOf} = require('./kiln_values.js');
 const {namedValue, parameterCopy, parameterItem, distinctNames, sqlResult} =
     require('./kiln_sql_shared.js');
+const {effectsOf, setsSomething} = require('./kiln_sql_state.js');
 
 const IDLE_SESSIONS_MAX = 4;
 const COMPILED_MAX = 1024; // statements in one session; the least recently used one is freed
@@ -82,22 +85,38 @@ class Run {
     #columns;
     done = false;
 
-    constructor(connection, settings) {
-        const idle = connection.sqlSessions, {timeoutMs} = settings;
-        const at = idle.findLastIndex((session) => session.timeoutMs === timeoutMs);
+    constructor(connection, settings, isMain = false) {
+        const state = connection.sql;
         this.#connection = connection;
         this.#settings = settings;
-        this.#session = at >= 0 ? idle.splice(at, 1)[0] : scope((memory) => {
-            const options = memory.sized(
-                'kiln_sql_options', {flags: K.SQL_SQLITE_TYPES, time_ms_max: timeoutMs});
+        if (isMain && state.main?.isTaken)
+            connection.finishWriter?.();
+        const session = (isMain ? state.main : state.idle.pop()) ?? this.#open();
+        if (session.isTaken)
+            throw new KilnError(K.STATE, 'cannot run this SQL from inside another statement');
+        if (isMain)
+            state.main = session;
+        this.#session = session;
+        session.isTaken = true;
+        if (session.timeoutMs !== settings.timeoutMs)
+            c.sql_time_limit(session.address, session.timeoutMs = settings.timeoutMs);
+    }
+
+    #open() {
+        return scope((memory) => {
+            const options = memory.sized('kiln_sql_options', {flags: K.SQL_SQLITE_TYPES});
             const out = memory.word(), own = new Memory(64);
-            this.#check(c.sql_open(connection.handle(), options.address, out.address));
+            this.#check(c.sql_open(this.#connection.handle(), options.address, out.address));
             const address = out.read('ptr');
             return {
-                address, timeoutMs, compiled: new Map(), close: () => c.sql_close(address),
-                memory: own, rows: own.array('kiln_rows', 1), row: own.word(),
+                address, timeoutMs: 0, isTaken: false, settings: new Map(), compiled: new Map(),
+                close: () => c.sql_close(address), memory: own, rows: own.array('kiln_rows', 1), row: own.word(),
             };
         });
+    }
+
+    #exec(source) {
+        return scope((memory) => c.sql_exec(this.#session.address, memory.name(source)));
     }
 
     #check(status) {
@@ -105,8 +124,41 @@ class Run {
             throw new KilnError(status, textAt(c.sql_error(this.#session?.address ?? 0)));
     }
 
-    use(txn) {
-        this.#check(c.sql_use(this.#session.address, txn));
+    // Without a transaction, each statement has one of its own.
+    join(txn) {
+        const session = this.#session, wanted = this.#connection.sql.settings;
+        if (txn !== undefined)
+            this.#check(c.sql_use(session.address, txn));
+        if (session.settings === wanted)
+            return;
+        for (const [name, setting] of wanted) {
+            const status = session.settings.get(name) === setting ? K.OK : this.#exec(setting.source);
+            if (status !== K.INVALID) // a pragma that only an attached file has
+                this.#check(status);
+        }
+        session.settings = wanted;
+    }
+
+    // Leaves a writer, which checks the deferred foreign keys.
+    leave() {
+        this.#release();
+        this.#check(c.sql_use(this.#session.address, 0));
+    }
+
+    // One statement of the text has succeeded.
+    note(text, source = this.#source) {
+        if (this.#session === this.#connection.sql.main && effectsOf(text).settings.length > 0)
+            this.#connection.sql.note(source);
+    }
+
+    learnNames() {
+        const rows = [];
+        this.#release();
+        this.#settings = {int: Number};
+        this.prepare('PRAGMA table_list');
+        while (!this.done)
+            rows.push(...this.next());
+        this.#connection.sql.setNames(rows);
     }
 
     // A kept statement leaves the session's map while it runs, and returns as the newest.
@@ -155,9 +207,11 @@ class Run {
     // Runs all statements except the last, and starts that.
     start(text, parameters, mayBeSeveral) {
         const statements = this.#settings.keep ? [text.source] : statementsOf(text, mayBeSeveral);
-        const last = statements.pop(), earlier = statements.join('');
-        if (earlier !== '')
-            scope((memory) => this.#check(c.sql_exec(this.#session.address, memory.name(earlier))));
+        const last = statements.pop();
+        for (const source of statements) {
+            this.#check(this.#exec(source));
+            this.note(text, source);
+        }
         this.prepare(last);
         this.bind(parameters);
     }
@@ -220,16 +274,21 @@ class Run {
     }
 
     close() {
-        const session = this.#session, idle = this.#connection.sqlSessions;
+        const session = this.#session, state = this.#connection.sql, {idle} = state;
         while (session.row.read('ptr') === STEPPING) { // at the exit, and for rule 6
             this.interrupt();
             Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1);
         }
         this.#release();
-        if (c.sql_use(session.address, 0) !== K.OK || c.sql_in_transaction(session.address))
+        session.isTaken = false;
+        // The first call may fail for a deferred foreign key, and still leave the transaction.
+        if ((c.sql_use(session.address, 0) !== K.OK && c.sql_use(session.address, 0) !== K.OK) ||
+            c.sql_in_transaction(session.address)) {
             session.close();
-        else if (idle.push(session) > IDLE_SESSIONS_MAX)
+            state.main = session === state.main ? undefined : state.main;
+        } else if (session !== state.main && idle.push(session) > IDLE_SESSIONS_MAX) {
             idle.shift().close();
+        }
     }
 }
 
@@ -245,11 +304,11 @@ async function statusOf(work) {
 const isEmpty = (parameters) => (parameters.length ?? parameters.size) === 0;
 
 // Returns a run, and the owner that ends it with the transaction at the latest.
-function runIn(access, settings) {
-    const txn = access.handle(), run = new Run(access.session.connection, settings);
+function runIn(access, settings, isMain) {
+    const txn = access.handle(), run = new Run(access.session.connection, settings, isMain);
     const owned = access.own(txn, () => run.close());
     try {
-        run.use(txn);
+        run.join(txn);
     } catch (error) {
         owned.close();
         throw error;
@@ -257,8 +316,16 @@ function runIn(access, settings) {
     return {run, owned};
 }
 
+// Only a prepared statement says whether it `writes`.  Its query stays compiled in the pool.
+const usesMain = ({session}, text, {writes = true}) =>
+    session.connection.sql.needsMain(text) || (writes && session.writes);
+
+// SQLite applies most settings when it compiles them, so those are compiled only to be run.
 function sqlCompile(access, text, settings) {
-    const {run, owned} = runIn(access, settings);
+    if (setsSomething(text))
+        return;
+    const isMain = usesMain(access, text, settings) || (settings.writes && !access.session.connection.sql.main?.isTaken);
+    const {run, owned} = runIn(access, settings, isMain);
     try {
         run.prepare(text.source);
     } finally {
@@ -267,13 +334,25 @@ function sqlCompile(access, text, settings) {
 }
 
 function sqlAll(access, text, parameters, settings, firstOnly = false) {
-    const {run, owned} = runIn(access, settings);
+    const isMain = usesMain(access, text, settings);
+    const namesChange = isMain && access.session.connection.sql.mayChangeNames(text);
+    const {run, owned} = runIn(access, isMain && setsSomething(text) ? {...settings, keep: false} : settings, isMain);
     try {
-        run.start(text, parameters, isEmpty(parameters));
-        const rows = run.next(Number(firstOnly));
-        while (!run.done && !firstOnly)
-            rows.push(...run.next());
-        return run.result(text, rows);
+        let result;
+        try {
+            run.start(text, parameters, isEmpty(parameters));
+            const rows = run.next(Number(firstOnly));
+            while (!run.done && !firstOnly)
+                rows.push(...run.next());
+            run.note(text);
+            result = run.result(text, rows);
+        } finally {
+            if (namesChange)
+                run.learnNames();
+        }
+        if (isMain)
+            run.leave();
+        return result;
     } finally {
         owned.close();
     }
@@ -281,7 +360,14 @@ function sqlAll(access, text, parameters, settings, firstOnly = false) {
 
 // With `pause` it yields once, without a row, when the parameters are bound.
 function* sqlEach(access, text, parameters, settings, pause = false) {
-    const {run, owned} = runIn(access, settings);
+    if (usesMain(access, text, settings)) {
+        const rows = sqlAll(access, text, parameters, settings);
+        if (pause)
+            yield;
+        yield* rows.values();
+        return;
+    }
+    const {run, owned} = runIn(access, settings, false);
     try {
         run.start(text, parameters, isEmpty(parameters));
         if (pause)
@@ -301,6 +387,7 @@ async function sqlReadAsync(connection, text, parameters, settings, signal) {
     const timer = signal && setInterval(() => signal.aborted && run.interrupt(), INTERRUPT_MS);
     connection.sqlRuns.add(run);
     try {
+        run.join();
         run.start(text, parameters, false);
         while (!run.done && !signal?.aborted)
             rows.push(...await run.nextAsync());
@@ -333,8 +420,10 @@ function redo(access, work) {
 // A synchronous writer cannot wait for the event loop, so it calls `finishWriter` instead (rule 6).
 async function sqlWriteAsync(access, text, parameters, settings) {
     const {connection} = access.session, statements = statementsOf(text, isEmpty(parameters));
+    if (connection.sql.isPrivate(text)) // its effects could not be undone and repeated
+        return sqlAll(access, text, parameters, settings);
     check(c.savepoint(access.handle()));
-    const {run, owned} = runIn(access, settings);
+    const {run, owned} = runIn(access, settings, true);
     let rows, outcome;
     connection.finishWriter = () => {
         connection.finishWriter = undefined;
@@ -350,8 +439,10 @@ async function sqlWriteAsync(access, text, parameters, settings) {
                 return outcome();
             while (!run.done)
                 rows.push(...run.next());
+            run.note(text);
         }
         rows = run.result(text, rows);
+        run.leave();
     } catch (error) {
         if (outcome)
             return outcome();

@@ -21,6 +21,7 @@ const isObject = (value) => Object.prototype.toString.call(value) === '[object O
 class SqlText {
     #inserts;
     #writes;
+    effects; // kept here by kiln_sql_state.js
 
     /** @param {string} source */
     constructor(source) {
@@ -30,7 +31,7 @@ class SqlText {
     }
 
     /** @returns {Generator<string>} the tokens, without comments */
-    *#tokens() {
+    *tokens() {
         for (const [token, comment] of this.source.matchAll(TOKEN)) {
             if (comment === undefined)
                 yield token;
@@ -40,7 +41,7 @@ class SqlText {
     /** @param {RegExp} keywords  A word before "(" is a function, such as replace(). */
     #has(keywords) {
         let previous = '';
-        for (const token of this.#tokens()) {
+        for (const token of this.tokens()) {
             if (keywords.test(previous) && token !== '(')
                 return true;
             previous = token;
@@ -58,7 +59,7 @@ class SqlText {
 
     requireOneStatement() {
         let count = 0, previous = ';';
-        for (const token of this.#tokens()) {
+        for (const token of this.tokens()) {
             count += Number(previous === ';' && token !== ';');
             previous = token;
         }
@@ -70,7 +71,7 @@ class SqlText {
     /** @returns {(string | undefined)[]} the name of each parameter, numbered as SQLite does */
     parameterNames() {
         const names = [], seen = new Set();
-        for (const token of this.#tokens()) {
+        for (const token of this.tokens()) {
             if (token === '?')
                 names.push(undefined);
             else if (token[0] === '?')

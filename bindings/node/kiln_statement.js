@@ -26,8 +26,8 @@ class Statement {
     constructor(host, connection, source, options) {
         this.#host = host;
         this.#text = new SqlText(source).requireOneStatement();
-        this.#settings = {...sqlSettings(connection, options), keep: true};
-        this.#writes = sqlWrites(source);
+        this.#settings = {...sqlSettings(connection, options), keep: true, writes: sqlWrites(source)};
+        this.#writes = this.#settings.writes;
         this.#within(false, (access) => sqlCompile(access, this.#text, this.#settings));
     }
 

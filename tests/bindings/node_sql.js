@@ -209,3 +209,59 @@ test('an exit cancels; a worker can use it', async () => {
         require('node:worker_threads').parentPort.postMessage(rows[0].n));`), {eval: true});
     assert.deepEqual(await once(worker, 'message'), [7n]);
 });
+
+// Five open results take the idle sessions, so that the next query gets a new one.
+function occupied(db, work) {
+    const open = Array.from({length: 5}, () => db.prepare('SELECT id FROM t').iterate());
+    return Promise.resolve().then(work).finally(() => open.forEach((rows) => rows.return()));
+}
+
+const WAYS = {
+    sql: async (db, text) => db.sql(text),
+    sqlAsync: (db, text) => db.sqlAsync(text),
+    prepare: async (db, text) => db.prepare(text).all(),
+    iterate: async (db, text) => [...db.prepare(text).iterate()],
+    timeout: async (db, text) => db.write((txn) => txn.sql(text, [], {timeoutMs: 60000})),
+};
+
+for (const [name, set] of Object.entries(WAYS)) {
+    test(`the state that ${name} sets belongs to the database`, filled(async (db) => {
+        db.sql('CREATE TABLE kids(p REFERENCES t); CREATE TABLE later(p REFERENCES t DEFERRABLE INITIALLY DEFERRED)');
+        for (const text of ['PRAGMA foreign_keys = ON', 'pragma /* ; */ main.case_sensitive_like(1)',
+            'CREATE TEMP TABLE "my ids" AS SELECT 7 id', "ATTACH ':memory:' AS other", 'CREATE TABLE other.seen(id)'])
+            await occupied(db, () => set(db, text));
+        await assert.rejects(set(db, 'PRAGMA defer_foreign_keys = ON'), /one call/);
+        for (const run of Object.values(WAYS)) {
+            await occupied(db, async () => {
+                await assert.rejects(run(db, 'INSERT INTO kids VALUES (-1)'), /FOREIGN KEY/);
+                await assert.rejects(run(db, 'INSERT INTO later VALUES (-1)'), /FOREIGN KEY/);
+                assert.deepEqual([...await run(db, "SELECT 'a' LIKE 'A' same")], [{same: 0n}]);
+                await run(db, 'INSERT INTO seen SELECT id FROM [My Ids]');
+                const {lastId} = await db.sqlAsync("INSERT INTO t(v) VALUES ('a'), ('b')");
+                assert.deepEqual([...await run(db, 'SELECT last_insert_rowid() id, changes() n')], [{id: lastId, n: 2n}]);
+            });
+        }
+        assert.deepEqual([...db.sql('SELECT sum(id) n FROM seen')], [{n: 35n}]);
+        await set(db, 'PRAGMA case_sensitive_like = 0');
+        assert.deepEqual([...await db.sqlAsync("SELECT 'a' LIKE 'A' same")], [{same: 1n}]);
+    }));
+}
+
+test('a prepared pragma takes effect at each run, and not before', filled((db) => {
+    const [on, off] = ['ON', 'OFF'].map((value) => db.prepare(`PRAGMA case_sensitive_like = ${value}`));
+    const like = db.prepare("SELECT 'a' LIKE 'A' same");
+    const seen = [undefined, on, off, on].map((pragma) => {
+        pragma?.run();
+        return [like.get().same, db.write(() => like.get().same)].join();
+    });
+    assert.deepEqual(seen, ['1,1', '0,0', '1,1', '0,0']);
+}));
+
+test('a query of the main session finishes a write of sqlAsync', filled(async (db) => {
+    db.sql('CREATE TEMP TABLE one AS SELECT 1 x');
+    const writing = db.sqlAsync(`${COUNTING} INSERT INTO t(v) SELECT 'w' FROM n LIMIT 20000`);
+    await new Promise(setImmediate);
+    assert.equal(db.sql('SELECT x FROM one')[0].x, 1n);
+    assert.equal((await writing).changes, 20000);
+    assert.equal(count(db), 23000n);
+}));

@@ -103,6 +103,22 @@ function cases(kind) {
         target.close?.();
     });
 
+    it('keeps a lone pragma, and refuses the counters of an earlier call', async () => {
+        const own = kiln.connect(target, PATIENT), insert = own.prepare('INSERT INTO pets VALUES (?)');
+        await own.sql('CREATE TABLE owners(id INTEGER PRIMARY KEY); CREATE TABLE pets(p REFERENCES owners)');
+        await own.sql('PRAGMA foreign_keys = ON; SELECT 1');
+        await insert.run(1);
+        await own.sql('PRAGMA foreign_keys = ON');
+        await assert.rejects(insert.run(2), /FOREIGN KEY/);
+        await own.sql('PRAGMA foreign_keys = OFF; INSERT INTO pets VALUES (3)');
+        await assert.rejects(own.sql('INSERT INTO pets VALUES (4)'), /FOREIGN KEY/);
+        await assert.rejects(own.sql('PRAGMA defer_foreign_keys = ON'), /one call/);
+        await assert.rejects(own.sql('SELECT changes()'), /earlier call/);
+        assert.deepEqual(await own.sql('INSERT INTO owners VALUES (7); SELECT last_insert_rowid() id'), [{id: 7n}]);
+        await own.sql('DROP TABLE pets; DROP TABLE owners');
+        await own.close();
+    });
+
     it('runs the first program', async () => {
         await assert.rejects(client.create(), {code: 'KILN_EXISTS'});
         await client.transact(new Batch().defineContainer('orders'));

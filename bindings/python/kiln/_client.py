@@ -22,6 +22,7 @@ from ._library import (Bytes, Error, ExistsError, InvalidError, NotFoundError, P
                        as_name, as_path, lib, milliseconds, sized, unsigned)
 from ._secret import Secret, native_secret
 from ._sql import Parameters, Rows
+from ._sql_state import Settings
 
 _PAGE = 1000  # rows
 _SNAPSHOT_ROWS = 100000  # the longest page: a snapshot lasts for one call
@@ -101,8 +102,8 @@ class Client:
     After any error except InDoubtError, a transaction has had no effect.
     """
 
-    def __init__(self, owner: Owner, call: c.kiln_client_call) -> None:
-        self._owner, self._handle, self._call = owner, owner.handle, call
+    def __init__(self, owner: Owner, call: c.kiln_client_call, settings: Settings) -> None:
+        self._owner, self._handle, self._call, self._settings = owner, owner.handle, call, settings
 
     def options(self, *, stale: bool = False, timeout: float | None = None,
                 partition: int | None = None, node: str | None = None,
@@ -119,7 +120,8 @@ class Client:
         return Client(self._owner, sized(
             c.kiln_client_call, flags=flags | c.KILN_CLIENT_PARTITION * (partition is not None),
             timeout_ms=0 if timeout is None else max(1, milliseconds(timeout)),
-            partition=unsigned(partition or 0, 32), node=None if node is None else as_name(node)))
+            partition=unsigned(partition or 0, 32), node=None if node is None else as_name(node)),
+            self._settings)
 
     def close(self) -> None:
         """Calls in progress, loaders and SQL iterators finish first.  A Database stays open."""
@@ -306,9 +308,10 @@ class Client:
         """Run SQL in a transaction of its own, as Database.sql() does.
 
         `parameters` is a sequence for `?`, or a mapping for `:name`.  A write has committed when
-        this returns.
+        this returns.  A PRAGMA that is sent alone lasts until the close, and one that precedes
+        another statement lasts for the call.
         """
-        return run_sql(self._owner, self._call, text, parameters)
+        return run_sql(self._owner, self._settings, self._call, text, parameters)
 
 
 def connect(url: Path | Database, *, timeout: float = 30, user: str | None = None,
@@ -340,4 +343,4 @@ def connect(url: Path | Database, *, timeout: float = 30, user: str | None = Non
     except BaseException:
         handle.close()
         raise
-    return Client(owner, sized(c.kiln_client_call))
+    return Client(owner, sized(c.kiln_client_call), Settings())

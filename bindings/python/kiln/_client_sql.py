@@ -10,6 +10,7 @@ from ._client_handles import Handle, Owner, Result
 from ._library import address, as_name, lib
 from ._sql import (TOKEN, Parameters, Row, Rows, _row_class, check_parameters, encode, parameter,
                    writes)
+from ._sql_state import Settings, client_text
 
 
 def _names(text: str, parameters: Mapping[str, object]) -> list[str]:
@@ -68,7 +69,8 @@ class _Cursor:
         self._handle.close()
 
 
-def run_sql(client: Owner, options: c.kiln_client_call, text: str, parameters: Parameters) -> Rows:
+def run_sql(client: Owner, settings: Settings, options: c.kiln_client_call, text: str,
+            parameters: Parameters) -> Rows:
     encoded, call = encode(text), c.kiln_client_call.from_buffer_copy(options)
     check_parameters(parameters)
     call.flags |= c.KILN_CLIENT_WRITE
@@ -80,5 +82,10 @@ def run_sql(client: Owner, options: c.kiln_client_call, text: str, parameters: P
     items = (c.kiln_item * len(kept))(*(_item(kind, value) for kind, value in kept))
     if client.handle.database is not None and writes(text):
         client.handle.database.prepare_to_write()
-    return client.handle.call(
+    repeated, lasting = client_text(settings, encoded)
+    encoded = b"".join([*(setting.text for setting in repeated), encoded])
+    rows = client.handle.call(
         lambda native: _Cursor(client).start(native, encoded, items, len(items), ct.byref(call)))
+    for setting in lasting:
+        settings.add(setting)
+    return rows

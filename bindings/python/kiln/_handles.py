@@ -36,6 +36,7 @@ from typing import Any, TypeVar, cast
 from . import _native as c
 from ._accelerate import TxnFields
 from ._library import StateError, TimedOutError, check, interrupts, lib
+from ._sql_state import DatabaseState
 
 Method = TypeVar("Method", bound=Callable[..., Any])
 Result = TypeVar("Result")
@@ -182,7 +183,7 @@ class DbHandle:
         self.writers = Writers()
         self.shared = False  # its calls may wait for another process or node
         self.wakers: set[Callable[[], None]] = set()  # the close calls them (_commit_wait.py)
-        self.sql_sessions: list[Any] = []  # idle ones (_sql.py)
+        self.sql = DatabaseState()
         self.end_clients: Callable[[DbHandle], bool] = lambda db: True  # _client_handles.py
         self.place: tuple[int, bytes, bool] | None = None  # native thread, path, read-only
         self.archive_dir: bytes | None = None  # the library reads it until the close
@@ -271,8 +272,7 @@ class DbHandle:
                     if time.monotonic() > deadline:
                         return
                     time.sleep(0.001)
-                while self.sql_sessions:
-                    self.sql_sessions.pop().close()
+                self.sql.close()
                 pointer, self.pointer.value = self.pointer.value, None
                 status = self.close_pointer(pointer) if pointer else c.KILN_OK
                 if status == c.KILN_STATE:
@@ -302,7 +302,7 @@ def _forget_all() -> None:
             txn.pointer.value, txn.busy, txn.ended = None, 0, _FORKED
             txn.is_taken = True
             txn.create_lock()
-        db.sql_sessions.clear()
+        db.sql = DatabaseState()
         db.pointer.value, db.lock, db.ended = None, threading.RLock(), _FORKED
     databases.clear()
     _writers.clear()

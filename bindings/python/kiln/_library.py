@@ -338,10 +338,17 @@ class Callbacks:
 
     def wrap(self, prototype: Any, function: Callable[..., object]) -> Any:
         """A C function of this type that passes all arguments but the context to `function`."""
+        arguments = type("Arguments", (BaseException,), {})
+        self._last = arguments, function
+        self.restart()
+        return ct.cast(ct.CFUNCTYPE(ct.c_int, *prototype._argtypes_)(arguments), prototype)
+
+    def restart(self) -> None:
+        """Make the last wrapped function usable again after an exception."""
+        arguments, function = self._last
         server = self._serve(function)
         next(server)
-        arguments = type("Arguments", (BaseException,), {"__index__": property(server.send)})
-        return ct.cast(ct.CFUNCTYPE(ct.c_int, *prototype._argtypes_)(arguments), prototype)
+        setattr(arguments, "__index__", property(server.send))
 
     def _serve(self, function: Callable[..., object]) -> Generator[Callable[[], int], Any, None]:
         go_on, cancel = c.KILN_OK.__int__, c.KILN_CANCELED.__int__

@@ -2,8 +2,11 @@
 """SQL, through libkiln-sql, which is loaded at its first use.
 
 A statement runs in a *session* of the library.  A session remembers the columns of the tables, so a
-database keeps a few idle ones.  A *lease* lends one to a transaction for one statement.
+database keeps a few idle ones, and the main session of _sql_state.py.  A *lease* lends one to a
+transaction for one statement.  The main session's rows are fetched at once, so that it is free
+between calls.
 """
+import contextlib
 import ctypes as ct
 import functools
 import operator
@@ -16,13 +19,15 @@ from typing import Any, ClassVar, Protocol, Self
 from . import _library
 from . import _native as c
 from ._handles import Child, DbHandle, TxnHandle, reading
-from ._library import (Callbacks, CanceledError, InvalidError, StateError, address, as_bytes,
-                       decode, error_of, interrupts, lib, microseconds, signed, sized)
+from ._library import (Callbacks, CanceledError, Error, InvalidError, StateError, address,
+                       as_bytes, decode, error_of, interrupts, lib, microseconds, signed, sized)
+from ._sql_state import Setting, Statements, Text, refuse_lone_deferral
 
 Parameters = Sequence[object] | Mapping[str, object]
 
 _DATUM, _REAL_DATUM = struct.Struct("IIq"), struct.Struct("IId")  # kiln_datum
 _IDLE_SESSIONS_MAX = 4
+_CACHED_TEXT_MAX = 4096  # characters
 # A string, a quoted name, a comment, a parameter with its name, or a word.
 TOKEN = re.compile(r"""'[^']*'|"[^"]*"|`[^`]*`|\[[^]]*]|--[^\n]*|/\*.*?(?:\*/|\Z)
                         |\?([0-9]+)|[:@$#]((?:[\w$]|[^\0-\x7f]|::)+)|(?:[\w$]|[^\0-\x7f])+""",
@@ -36,7 +41,14 @@ def encode(text: str) -> bytes:
     return encoded
 
 
+@functools.lru_cache(maxsize=256)
+def _parse_short(text: str) -> Text:
+    return Text(text, encode(text))
+
+
 def writes(text: str) -> bool:
+    if len(text) <= _CACHED_TEXT_MAX:
+        return _parse_short(text).writes
     return bool(lib.kiln_sql_text_writes(encode(text)))
 
 
@@ -121,6 +133,8 @@ class _Session:
                 raise CanceledError("the database is being closed")
 
         self.pointer, self.callbacks, self.spent = ct.c_void_p(), Callbacks(), False
+        self.lease: _Lease | None = None
+        self.settings: dict[bytes, Setting] = {}  # those that it has run
         self.options = sized(c.kiln_sql_options, flags=c.KILN_SQL_SQLITE_TYPES,
                              wait_ms=_library.FOREVER,
                              progress=self.callbacks.wrap(c.kiln_sql_options_progress, poll))
@@ -129,42 +143,70 @@ class _Session:
         if status == c.KILN_OK:
             return
         if self.callbacks.error is not None or status == c.KILN_CANCELED:
-            self.spent = True  # its callback cancels everything from now on
+            self.spent = True  # its callback cancels everything until it is restarted
             self.callbacks.check(c.KILN_OK)
         interrupts.raise_pending()
         raise error_of(status)(lib.kiln_sql_error(self.pointer).decode(errors="replace"))
 
+    def join(self, txn: TxnHandle) -> None:
+        if self.spent or self.callbacks.error is not None:
+            self.callbacks.restart()
+            self.callbacks.error, self.spent = None, False
+        if not self.pointer:
+            self.settings = {}
+            self.check(lib.kiln_sql_open(txn.db.pointer, ct.byref(self.options),
+                                         ct.byref(self.pointer)))
+        self.check(lib.kiln_sql_use(self.pointer, txn.pointer))
+        wanted = txn.db.sql.settings.current
+        if self.settings is not wanted:
+            for name, setting in wanted.items():
+                if self.settings.get(name) is not setting:
+                    status = lib.kiln_sql_exec(self.pointer, setting.text)
+                    if status != c.KILN_INVALID:  # a pragma that only an attached file has
+                        self.check(status)
+            self.settings = wanted
+
     def close(self) -> None:
         pointer, self.pointer.value = self.pointer.value, None
-        lib.kiln_sql_close(pointer)
+        if pointer:
+            lib.kiln_sql_close(pointer)
 
 
 class _Lease(Child):
     """Its pointer is the statement.  It ends before its transaction does."""
+    has_left = False  # the session is out of the transaction already
 
-    def __init__(self, txn: TxnHandle) -> None:
+    def __init__(self, txn: TxnHandle, is_main: bool) -> None:
         self.session: _Session | None = None
         super().__init__(txn, lib.kiln_sql_finalize)
         txn.leases.add(self)
-        try:
-            self.session = session = txn.db.sql_sessions.pop()
-        except IndexError:
-            self.session = session = _Session(txn.db)
-            session.check(lib.kiln_sql_open(txn.db.pointer, ct.byref(session.options),
-                                            ct.byref(session.pointer)))
-        session.check(lib.kiln_sql_use(session.pointer, txn.pointer))
+        state = txn.db.sql
+        if is_main:
+            session = state.main = state.main or _Session(txn.db)
+        else:
+            try:
+                session = state.idle.pop()
+            except IndexError:
+                session = _Session(txn.db)
+        if session.lease is not None:
+            raise StateError("cannot run this SQL from inside another statement that writes, or "
+                             "that uses a pragma or a temporary object")
+        self.session, session.lease = session, self
+        session.join(txn)
 
     def close(self, txn: TxnHandle) -> None:
         super().close(txn)
-        session = self.session
-        if session is not None and session.pointer and txn.pointer:
-            failed = lib.kiln_sql_use(session.pointer, None)
-            self.session = None
-            if (failed or session.spent or session.callbacks.error is not None
-                    or len(txn.db.sql_sessions) >= _IDLE_SESSIONS_MAX):
+        session, state = self.session, txn.db.sql
+        if session is not None and session.lease is self and txn.pointer:
+            # The first call may fail for a deferred foreign key, and still leave the transaction.
+            if (not self.has_left and session.pointer and lib.kiln_sql_use(session.pointer, None)
+                    and lib.kiln_sql_use(session.pointer, None)):
                 session.close()
-            else:
-                txn.db.sql_sessions.append(session)
+            session.lease = None
+            if session is not state.main and len(state.idle) < _IDLE_SESSIONS_MAX:
+                state.idle.append(session)
+            elif session is not state.main:
+                session.close()
         self.session = None
         txn.leases.discard(self)
 
@@ -183,23 +225,20 @@ class _Run:
             self._handle.dropped.append(self._lease)
 
     @reading
-    def start(self, text: bytes, parameters: Parameters) -> None:
-        used = ct.c_size_t()
-        check_parameters(parameters)
-        start = end = 0  # of the last statement
-        while lib.kiln_sql_classify(ct.c_char_p(address(text) + end), ct.byref(used)):
-            start, end = end, end + used.value
-        if start > 0 and len(parameters) > 0:
-            raise InvalidError("a text with parameters must be one statement")
+    def start(self, statements: Statements, parameters: Parameters, is_main: bool,
+              has_settings: bool = False) -> None:
+        """Run all statements except the last, and start that."""
         interrupts.start()
-        lease = self._lease = _Lease(self._handle)
-        session = lease.session
+        lease = self._lease = _Lease(self._handle, is_main)
+        session, state, last = lease.session, self._handle.db.sql, statements[-1][0]
         assert session is not None
-        session.check(lib.kiln_sql_exec(session.pointer, text[:start]))
-        session.check(lib.kiln_sql_prepare(session.pointer, text[start:end], end - start, None,
+        for text, _ in statements[:-1]:
+            session.check(lib.kiln_sql_exec(session.pointer, text))
+            if has_settings:
+                state.note(text)
+                session.settings = state.settings.current
+        session.check(lib.kiln_sql_prepare(session.pointer, last, len(last), None,
                                            ct.byref(lease.pointer)))
-        if not lease.pointer:
-            raise InvalidError("the text contains no SQL statement")
         if isinstance(parameters, Mapping):
             names = [decode(lib.kiln_sql_parameter_name(lease.pointer, index) or b"?")
                      for index in range(lib.kiln_sql_parameter_count(lease.pointer))]
@@ -232,6 +271,9 @@ class _Run:
         width = len(self.columns)
         values = _values(ct.string_at(rows.values, rows.count * width * _DATUM.size))
         kind = _row_class(self.columns)
+        if self.done and self._handle.write:  # this checks the deferred foreign keys
+            lease.session.check(lib.kiln_sql_use(lease.session.pointer, None))
+            lease.has_left = True
         return [kind(values[at:at + width]) for at in range(0, len(values), width or 1)]
 
     @reading
@@ -304,16 +346,66 @@ class Rows:
         self.close()
 
 
-def run_sql(transaction: Any, text: str, parameters: Parameters, owns: bool) -> Rows:
-    run = _Run(transaction, owns)
+def _learn_names(transaction: Any) -> None:
+    run = _Run(transaction, owns=False)
     try:
-        run.start(encode(text), parameters)
-        batch = run.next()
-        while transaction._handle.write and not run.done:  # the caller may write between rows
-            batch += run.next()
-    except BaseException:
+        run.start([(b"PRAGMA table_list", c.KILN_SQL_READS)], (), is_main=True)
+        transaction._handle.db.sql.set_names(row[:2] for row in _rows(run, []))
+    finally:
         run.close()
+
+
+def _run_in_main(transaction: Any, text: Text, parameters: Parameters) -> tuple[_Run, list[Row]]:
+    state, run = transaction._handle.db.sql, _Run(transaction, owns=False)
+    statements, has_settings, last = text.statements, text.may_set, text.statements[-1][0]
+    if has_settings:
+        refuse_lone_deferral(last)
+    with state.lock:
+        try:
+            run.start(statements, parameters, True, has_settings)
+            batch = run.next()
+            while not run.done:
+                batch += run.next()
+            if has_settings:
+                state.note(last)
+                state.main.settings = state.settings.current
+        except BaseException:
+            run.close()
+            if len(statements) > 1 and state.may_change_names(text):
+                with contextlib.suppress(Error):  # the first error is the one to report
+                    _learn_names(transaction)
+            raise
+        if state.may_change_names(text):
+            _learn_names(transaction)
+    return run, batch
+
+
+def run_sql(transaction: Any, text: str, parameters: Parameters, owns: bool) -> Rows:
+    """A writer fetches all rows at once, because the caller may write between them."""
+    handle, run = transaction._handle, None
+    try:
+        check_parameters(parameters)
+        parsed = _parse_short(text) if len(text) <= _CACHED_TEXT_MAX else Text(text, encode(text))
+        statements = parsed.statements
+        if not statements:
+            raise InvalidError("the text contains no SQL statement")
+        if len(statements) > 1 and len(parameters) > 0:
+            raise InvalidError("a text with parameters must be one statement")
+        if handle.write or handle.db.sql.needs_main(parsed):
+            run, batch = _run_in_main(transaction, parsed, parameters)
+            if owns:
+                handle.end()
+        else:
+            run = _Run(transaction, owns)
+            run.start(statements, parameters, is_main=False)
+            batch = run.next()
+    except BaseException:
+        if owns:
+            handle.end()
+        elif run is not None:
+            run.close()
         raise
-    if run.last_id and not any(token[0].upper() == "INTO" for token in TOKEN.finditer(text)):
+    if (run.last_id and text[:7].upper() != "INSERT "
+            and not any(token[0].upper() == "INTO" for token in TOKEN.finditer(text))):
         run.last_id = 0  # the session remembers the insert of an earlier text
     return Rows(run, batch)

@@ -220,6 +220,33 @@ class Cases:
         self.assertEqual(list(sql(enforce + "SELECT * FROM parents WHERE id = ?", [1])), [(1,)])
         self.assertRaises(kiln.InvalidError, sql, enforce + "SELECT 1; SELECT ?", [1])
 
+    def test_a_lone_pragma_lasts(self):
+        sql = self.client.sql
+        sql("CREATE TABLE owners(id INTEGER PRIMARY KEY); CREATE TABLE pets(p REFERENCES owners)")
+        sql("PRAGMA foreign_keys = ON; SELECT 1")
+        sql("INSERT INTO pets VALUES (1)")
+        self.addCleanup(sql, "PRAGMA foreign_keys = OFF")
+        sql("PRAGMA foreign_keys = ON")
+        self.assertRaises(kiln.InvalidError, sql, "PRAGMA cache_size = 5")
+        self.assertRaisesRegex(kiln.InvalidError, "one call", sql, "PRAGMA defer_foreign_keys = 1")
+        self.assertRaisesRegex(kiln.InvalidError, "no SQL", sql, " ")
+        with self.assertRaisesRegex(kiln.ConstraintError, "FOREIGN KEY"):
+            self.client.options(timeout=TIMEOUT).sql("INSERT INTO pets VALUES (?)", [2])
+        sql("PRAGMA foreign_keys = OFF; INSERT INTO pets VALUES (3)")
+        self.assertRaises(kiln.ConstraintError, sql, "INSERT INTO pets VALUES (4)")
+        self.assertEqual(list(sql("SELECT p FROM pets ORDER BY p")), [(1,), (3,)])
+
+    def test_state_of_an_earlier_call_is_refused(self):
+        sql = self.client.sql
+        sql("CREATE TABLE changes(n INTEGER PRIMARY KEY)")
+        sql("INSERT INTO changes(n) VALUES (5)")
+        for text in ("SELECT changes()", "INSERT INTO changes VALUES (last_insert_rowid() + 1)"):
+            self.assertRaisesRegex(kiln.InvalidError, "earlier call", sql, text)
+        for text in ("CREATE TEMP TABLE t(x)", "ATTACH ':memory:' AS other"):
+            self.assertRaises(kiln.Error, sql, text)
+        self.assertEqual(list(sql("INSERT INTO changes VALUES (7); SELECT last_insert_rowid()")),
+                         [(7,)])
+
     def test_rows_of_several_pages(self):
         text = f"{COUNTING} SELECT i, zeroblob({self.large // 500}) FROM n LIMIT 500"
         self.assertEqual([row.i for row in self.client.sql(text)], list(range(1, 501)))
