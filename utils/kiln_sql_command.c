@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "ftk/text_decode.h"
+#include "sql/sql_classify.h"
 #include "sql/sql_common.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_sql_options.h"
@@ -489,12 +490,38 @@ is_lone_vacuum(const struct script *script)
            kiln_sql_classify(script->text + used, &used) == KILN_SQL_EMPTY;
 }
 
+/* Definitions with IF succeed in a reader if they have nothing to do. */
+static int
+reader_try(const struct script *script, bool *done_out)
+{
+    kiln_sql_options options = utils_sql_options();
+    struct utils_session session;
+    kiln_sql *sql = NULL;
+    int result = utils_begin_database(script->call, KILN_READ, &session);
+
+    if (result != UTILS_OK)
+        return result;
+    *done_out = kiln_sql_open(session.db, &options, &sql) == KILN_OK &&
+                kiln_sql_use(sql, session.txn) == KILN_OK &&
+                kiln_sql_exec(sql, script->text) == KILN_OK;
+    kiln_sql_close(sql);
+    return utils_end(script->call, &session, UTILS_OK);
+}
+
 static int
 local_run(struct script *script, bool writes)
 {
+    const struct utils_call *call = script->call;
     struct utils_session session;
-    int result = utils_begin_database(script->call, writes ? KILN_WRITE : KILN_READ, &session);
+    bool done = false;
+    int result = UTILS_OK;
 
+    if (writes && call->shell == NULL && call->argument_count == 2 &&
+        !utils_given(call, UTILS_CREATE) && sql_text_is_conditional(script->text))
+        result = reader_try(script, &done);
+    if (result != UTILS_OK || done)
+        return result;
+    result = utils_begin_database(call, writes ? KILN_WRITE : KILN_READ, &session);
     if (result != UTILS_OK)
         return result;
     if (is_lone_vacuum(script) && !utils_is_served(script->call) && !utils_in_shell_txn(&session))

@@ -15,7 +15,7 @@ const {runScope, runAsyncScope, enclosingTransaction, guardNesting} = require('.
 const {Collection} = require('./kiln_collections.js');
 const {measure} = require('./kiln_compression.js');
 const {Fields, Container, Index} = require('./kiln_records.js');
-const {sqlWrites, sqlSettings, sqlAll, sqlEach, sqlReadAsync, sqlWriteAsync} =
+const {sqlWrites, sqlIsConditional, sqlSettings, sqlAll, sqlEach, sqlReadAsync, sqlWriteAsync} =
     require('./kiln_sql.js');
 const {SqlText, plainParameters} = require('./kiln_sql_shared.js');
 const {nativeSecret} = require('./kiln_secret.js');
@@ -424,7 +424,16 @@ class Database {
             return this.sql(AFTER_VACUUM, parameters, options);
         }
         const run = (txn) => txn.sql(text, parameters, options);
-        return sqlWrites(text) ? this.write(run) : this.read(run);
+        if (!sqlWrites(text))
+            return this.read(run);
+        try {
+            if (sqlIsConditional(text) && !this.#connection.sql.isPrivate(new SqlText(text)))
+                return this.read(run);
+        } catch (error) {
+            if (error.code !== 'KILN_READONLY')
+                throw error;
+        }
+        return this.write(run);
     }
 
     async sqlAsync(text, parameters = [], options = {}) {
@@ -442,6 +451,13 @@ class Database {
         if (!writes) {
             signal?.throwIfAborted();
             return this.read((txn) => sqlAll(accessOf(txn), ...request));
+        }
+        try {
+            if (sqlIsConditional(text) && !connection.sql.needsMain(request[0]))
+                return await connection.track(sqlReadAsync(connection, ...request, signal));
+        } catch (error) {
+            if (!['KILN_READONLY', 'KILN_INVALID'].includes(error.code)) // or several statements
+                throw error;
         }
         return this.writeAsync((txn) => {
             signal?.throwIfAborted();

@@ -29,6 +29,14 @@ function sqlWrites(text) {
     return scope((memory) => c.sql_text_writes(memory.name(text, 'the SQL')) !== 0);
 }
 
+// CREATE and DROP with IF need no writer lock if they have nothing to do, so a reader tries them
+// first.  A failed attempt must leave the session unchanged.
+function sqlIsConditional(text) {
+    const start = /^(?:\s|--.*\n|\/\*(?:[^*]|\*(?!\/))*\*\/|PRAGMA\s[^;]*;)*/i.exec(text)[0];
+    return /^(?:CREATE|DROP)\s+(?:UNIQUE\s+)?\w+\s+IF\s/i.test(text.slice(start.length)) &&
+        !/\b(?:TEMP|TEMPORARY|ATTACH|DETACH)\b/i.test(text);
+}
+
 function sqlSettings(connection, options, ...others) {
     const {timeoutMs, integers} = known(options, ['timeoutMs', 'integers', ...others]);
     declareSql();
@@ -456,4 +464,7 @@ async function sqlWriteAsync(access, text, parameters, settings) {
     return rows;
 }
 
-module.exports = {sqlWrites, sqlSettings, sqlCompile, sqlAll, sqlEach, sqlReadAsync, sqlWriteAsync};
+module.exports = {
+    sqlWrites, sqlIsConditional, sqlSettings, sqlCompile, sqlAll, sqlEach, sqlReadAsync,
+    sqlWriteAsync,
+};

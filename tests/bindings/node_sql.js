@@ -37,6 +37,16 @@ test('values and names', filled((db) => {
     assert.deepEqual([changes, lastId], [1, 3001n]);
 }));
 
+test('a condition with nothing to do needs no writer', filled(async (db) => {
+    const start = 'CREATE TABLE IF NOT EXISTS t(a); CREATE INDEX IF NOT EXISTS by_v ON t(v)';
+    db.sql(start);
+    await db.sqlAsync('CREATE TABLE IF NOT EXISTS u(a)');
+    const writer = db.beginWrite();
+    db.sql(start);
+    await db.sqlAsync('CREATE TABLE IF NOT EXISTS u(a)');
+    writer.abort();
+}));
+
 test('bad input changes nothing', filled((db) => {
     refused('INVALID', () => db.sql('SELECT ?'));
     refused('INVALID', () => db.sql('SELECT :toString', {}));
@@ -264,4 +274,12 @@ test('a query of the main session finishes a write of sqlAsync', filled(async (d
     assert.equal(db.sql('SELECT x FROM one')[0].x, 1n);
     assert.equal((await writing).changes, 20000);
     assert.equal(count(db), 23000n);
+}));
+
+test('a condition sees the temporary tables', filled(async (db) => {
+    db.sql('CREATE TEMP TABLE one(x); CREATE TEMP TABLE two(x)');
+    db.sql('DROP TABLE IF EXISTS absent; INSERT INTO two VALUES (1); DELETE FROM t');
+    await db.sqlAsync('DROP TABLE IF EXISTS one');
+    refused('INVALID', () => db.sql('SELECT * FROM one'));
+    assert.equal(db.sql('SELECT * FROM two').length, 1);
 }));
