@@ -13,12 +13,13 @@ mapfile -t code < <(bash mk/lint_files.sh "$1" '\.c$' | grep -v -E '(^|/)tests/'
 # it returns.  What outlives a frame is clang-analyzer-core.StackAddressEscape's to find.
 # internalAstError: it cannot parse atomic_load in an initialiser, and leaves that file out.
 # Uninitialised variables are left to clang-tidy, for cppcheck takes out-parameters for them.
+# With -D it checks one configuration of the macros, where it would otherwise try twelve.
 echo "lint: cppcheck on ${#code[@]} files"
 cppcheck --quiet --std=c11 --enable=warning,performance,portability --inline-suppr -j "$jobs" \
     --error-exitcode=1 --suppress=missingIncludeSystem --suppress=unknownMacro \
     --suppress=autoVariables --suppress=internalAstError --suppress=uninitvar \
     --suppress=legacyUninitvar --suppress=uninitStructMember \
-    -I. -Iinclude "${code[@]}" || bad=1
+    --suppressions-list=mk/cppcheck.supp -D_GNU_SOURCE -I. -Iinclude "${code[@]}" || bad=1
 
 [ "$bad" -eq 0 ] && echo "lint: nothing found"
 exit "$bad"
