@@ -363,6 +363,7 @@ sql_references_release(struct sql_table *table)
     struct sql_row row = {.sql = sql, .table = table};
     kiln_record_cursor *cursor = NULL;
     bool referred = false;
+    int64_t count = 0;
     uint64_t id;
     kiln_status rc = sql_enforces_references(sql) ? sql_children_load(table) : KILN_OK;
 
@@ -378,7 +379,10 @@ sql_references_release(struct sql_table *table)
     while ((rc = kiln_record_cursor_next(cursor, &id, sql->record)) == KILN_OK) {
         SQL_TRY(sql_poll(sql, 0, 0));
         SQL_TRY(sql_row_remove(&row, id, false));
+        count++;
     }
+    sql->changes = count; /* as in SQLite, it counts as a DELETE */
+    sql->total_changes += count;
     rc = rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
 out:
     kiln_record_cursor_close(cursor);

@@ -283,6 +283,17 @@ arguments_bind(const struct ddl *ddl, sqlite3_stmt *statement)
     return sql_sqlite(ddl->sql, ddl->sql->sqlite, code);
 }
 
+/* The rows of CREATE TABLE AS do not change last_insert_rowid(), so such a query runs first. */
+static char *
+copy_text(const char *table, const char *query)
+{
+    return sqlite3_mprintf(sql_mentions(query, "last_insert_rowid")
+                               ? "INSERT INTO main.\"%w\" WITH kiln$rows AS MATERIALIZED (%s) "
+                                 "SELECT * FROM kiln$rows"
+                               : "INSERT INTO main.\"%w\" %s",
+                           table, query);
+}
+
 static kiln_status
 table_create_as(const struct ddl *ddl)
 {
@@ -315,8 +326,7 @@ table_create_as(const struct ddl *ddl)
     int64_t last_id = sqlite3_last_insert_rowid(sql->sqlite);
     sqlite3_finalize(select);
     select = NULL;
-    SQL_TRY(sql_prepare_owned(sql, sqlite3_mprintf("INSERT INTO main.\"%w\" %s", ddl->name, query),
-                              &select));
+    SQL_TRY(sql_prepare_owned(sql, copy_text(ddl->name, query), &select));
     SQL_TRY(arguments_bind(ddl, select));
     rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(select));
     sqlite3_set_last_insert_rowid(sql->sqlite, last_id);
@@ -547,6 +557,9 @@ native_run(const struct ddl *ddl)
     kiln_status rc;
 
     sql->has_native_names = true;
+    /* A compiled write must find its table again if that gets hidden, or appears again. */
+    if (ddl->action == ALTER_TABLE || sql_table_find(sql, ddl->name) != NULL)
+        sql->stamp_known = false;
     sql->has_row_in_views |= ddl->action == CREATE_OBJECT && sql_has_row_in(ddl->text, NULL);
     sql->view_hazards |=
         ddl->action == CREATE_OBJECT ? sql_text_hazards(ddl->text, SQL_HAZARDS) : 0;

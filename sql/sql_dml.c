@@ -357,7 +357,8 @@ returning_compile(const struct source *source, struct sql_span list)
     sql_span_append(text, list);
     sqlite3_str_appendf(text, "FROM %s AS \"%w\"", sql_row_name(write->table, row),
                         write->table->name);
-    write->returning_counts = sql_mentions(list.text, "last_insert_rowid");
+    write->returning_counts =
+        sql_mentions(list.text, "last_insert_rowid") || sql_mentions(list.text, "total_changes");
     write->returning_reads = has_subquery(list);
     write->returning_restarts = write->returning_reads && sqlite3_libversion_number() >= 3046000 &&
                                 may_read_target(write, list);

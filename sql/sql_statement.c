@@ -172,12 +172,12 @@ statement_compile(kiln_sql_statement *statement)
     kiln_status rc = KILN_OK;
 
     sql->cursor_count++;
-    for (bool again = true, first = true; again; first = false) {
+    for (bool again = true, is_first = true; again; is_first = false) {
         if (statement->kind == PLAIN)
             SQL_TRY(sql_refresh(sql));
         rc = text_compile(statement);
-        again =
-            first && rc == KILN_INVALID && sql_look_harder(sql, statement->text, blamed(statement));
+        again = is_first && rc == KILN_INVALID &&
+                sql_look_harder(sql, statement->text, blamed(statement));
     }
     if (rc == KILN_INVALID)
         sql_suggest(sql, statement->text);
@@ -187,13 +187,14 @@ statement_compile(kiln_sql_statement *statement)
     statement->changes_rows = statement->kind == PLAIN &&
                               !sqlite3_stmt_readonly(statement->compiled) &&
                               !sqlite3_stmt_isexplain(statement->compiled);
-    /* The rules were checked under the previous setting. */
-    if (sql_token_is(sql_token_at(statement->text), "PRAGMA") &&
-        sql_mentions(statement->text, "trusted_schema"))
+    /* The rules were compiled without the attached names, or under the previous setting. */
+    struct sql_token first = sql_token_at(statement->text);
+    if (sql_token_is(first, "ATTACH") ||
+        (sql_token_is(first, "PRAGMA") && sql_mentions(statement->text, "trusted_schema")))
         sql->stamp_known = false;
-    sql->has_attached |= sql_token_is(sql_token_at(statement->text), "ATTACH");
+    sql->has_attached |= sql_token_is(first, "ATTACH");
     sql->has_native_names |= sql->has_attached;
-    sql->has_native_names |= sql_token_is(sql_token_at(statement->text), "ANALYZE");
+    sql->has_native_names |= sql_token_is(first, "ANALYZE");
     statement->direct = sql_direct_new(sql, statement->text, kiln_sql_column_count(statement));
 out:
     sql_cursor_end(sql);

@@ -435,6 +435,20 @@ argument_set(struct sql_program *program, uint32_t number, const struct sql_row 
                             value);
 }
 
+/* SQLite compiles a statement again by itself, and may then find a new native table that hides one
+ * of kiln's.  The failure undoes the step. */
+static kiln_status
+step_recheck(const struct sql_write *step)
+{
+    if (sqlite3_stmt_status(step->main, SQLITE_STMTSTATUS_REPREPARE, false) == 0)
+        return KILN_OK;
+    kiln_status rc = step->sql->owns_sqlite && !step->sql->has_native_names
+                         ? KILN_OK
+                         : sql_stored_text_check(step->sql, sqlite3_sql(step->main));
+    (void)sqlite3_stmt_status(step->main, SQLITE_STMTSTATUS_REPREPARE, rc == KILN_OK);
+    return rc;
+}
+
 static kiln_status
 program_run(struct sql_program *program, struct sql_row *row, int mode)
 {
@@ -450,7 +464,8 @@ program_run(struct sql_program *program, struct sql_row *row, int mode)
         int code = sqlite3_step(program->when->main);
         rc = sql_sqlite(sql, sql->sqlite, code);
         sqlite3_reset(program->when->main);
-        if (code != SQLITE_ROW)
+        rc = rc == KILN_OK ? step_recheck(program->when) : rc;
+        if (code != SQLITE_ROW || rc != KILN_OK)
             goto out;
     }
     for (uint32_t i = 0; i < program->step_count; i++) {
@@ -458,6 +473,7 @@ program_run(struct sql_program *program, struct sql_row *row, int mode)
         if (program->steps[i]->writes)
             SQL_TRY(sql_row_guard(row));
         SQL_TRY(sql_write_run(program->steps[i], mode));
+        SQL_TRY(step_recheck(program->steps[i]));
     }
 out:
     return rc;

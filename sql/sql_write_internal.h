@@ -76,7 +76,7 @@ struct sql_write {
     sqlite3_stmt *main, *returning;
     bool returning_reads;    /* it has a subquery ... */
     bool returning_restarts; /* ... whose result must not be kept for the next row */
-    bool returning_counts;   /* it calls last_insert_rowid() */
+    bool returning_counts;   /* it calls last_insert_rowid() or total_changes() */
     bool *given;
     struct sql_assignment *upserts, again; /* the second: the SET of an UPDATE */
     uint32_t upsert_count, upsert_capacity;

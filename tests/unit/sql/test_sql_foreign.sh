@@ -63,6 +63,12 @@ refused("INSERT INTO posts(given) SELECT at FROM audit", "while a trigger change
 rows("WITH old AS MATERIALIZED (SELECT at FROM audit) INSERT INTO posts(given) SELECT * FROM old")
 assert rows("SELECT count(*) FROM audit") == [(10000,)]
 
+# A native table that appears later does not get the rows of a trigger.
+rows("CREATE TEMP TABLE audit(at)")
+for _ in range(2):
+    refused("INSERT INTO posts(given) VALUES (1)", "names audit")
+assert rows("SELECT * FROM temp.audit") == []
+
 # FAIL and ROLLBACK say what they cannot do.
 define("""CREATE TABLE u(n); CREATE TRIGGER stop BEFORE INSERT ON u BEGIN
     SELECT CASE new.n WHEN 2 THEN RAISE(FAIL, 'two') WHEN 3 THEN RAISE(ROLLBACK, 'three') END; END""")
