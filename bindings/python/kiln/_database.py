@@ -17,14 +17,15 @@ from ._backup import BackupInfo, write_backup
 from ._collections import Collection, members
 from ._commit_wait import wait_for_commit
 from ._compression import Compression, measure
+from ._conditional import is_conditional
 from ._dictionary import Dictionary, Type, as_type, by_name
 from ._events import Event, Inbox
 from ._exit import watch_forked_child
 from ._handles import GREENLET_POLL, DbHandle, TxnHandle, databases, reading, writing
 from ._indexes import Index, Part
 from ._library import (Callbacks, CanceledError, CorruptError, NotFoundError, Path, Progress,
-                       StateError, address, as_name, as_path, check, decode, found, interrupts, lib,
-                       milliseconds, number, sized, unsigned)
+                       ReadOnlyError, StateError, address, as_name, as_path, check, decode, found,
+                       interrupts, lib, milliseconds, number, sized, unsigned)
 from ._records import Container
 from ._secret import Secret, native_secret
 from ._sql import Parameters, Rows, run_sql, writes
@@ -206,6 +207,9 @@ class Database:
                 self.erase()
                 text = AFTER_VACUUM
             return run_sql(self.read(), text, parameters, owns=True)
+        if is_conditional(text):
+            with contextlib.suppress(ReadOnlyError):
+                return run_sql(self.read(), text, parameters, owns=True)
         with self.write() as transaction:
             return run_sql(transaction, text, parameters, owns=False)
 

@@ -44,6 +44,16 @@ class Sql(Case):
                 self.db.sql(text, parameters)
         self.assertEqual(self.count(), 3000)
 
+    def test_a_condition_with_nothing_to_do_needs_no_writer(self) -> None:
+        start = "CREATE TABLE IF NOT EXISTS t(a); CREATE INDEX IF NOT EXISTS by_v ON t(v)"
+        self.db.sql(start)
+        with self.db.write():
+            self.db.sql(f"-- start\n{start}; DROP VIEW IF EXISTS missing")
+        self.db.sql(f"{start}; DROP INDEX IF EXISTS by_v; DELETE FROM t WHERE id > 1")
+        self.assertEqual(self.count(), 1)
+        self.db.sql("CREATE TABLE IF NOT EXISTS u AS SELECT :n AS n", {"n": 7})
+        self.assertEqual(list(self.db.sql("SELECT n FROM u")), [(7,)])
+
     def test_it_shares_a_transaction(self) -> None:
         with self.db.write() as txn:
             txn.container("t").add({"id": 5000, "v": "added"})
