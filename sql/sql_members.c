@@ -20,9 +20,16 @@
 static const char *
 string_end(const char *at)
 {
-    for (at++; *at != '"' && *at != '\0'; at++)
-        at += *at == '\\' && at[1] != '\0';
-    return at + (*at == '"');
+    for (;;) {
+        const char *quote = strchr(at + 1, '"'), *escapes = quote;
+        if (quote == NULL)
+            return strchr(at, '\0');
+        while (escapes[-1] == '\\')
+            escapes--;
+        if ((quote - escapes) % 2 == 0)
+            return quote + 1;
+        at = quote;
+    }
 }
 
 static const char *
@@ -37,7 +44,6 @@ static bool
 scalar_fits(const char *at, kiln_type type)
 {
     enum { EXACT_DIGITS = 15, INTEGER_DIGITS = 18 };
-    size_t size = strspn(at, "+-.0123456789eE");
 
     if (*at == '"' || *at == 't' || *at == 'f')
         return type == (*at == '"' ? KILN_TEXT : KILN_BOOL);
@@ -45,6 +51,7 @@ scalar_fits(const char *at, kiln_type type)
         return type == KILN_GROUP ||
                ((type == KILN_DATETIME || type == KILN_BYTES) &&
                 strncmp(blanks_skip(at + 1), type == KILN_BYTES ? "\"$bytes" : "\"$date", 6) == 0);
+    size_t size = strspn(at, "+-.0123456789eE");
     bool whole = strspn(at, "-0123456789") == size;
     return size == 0 || (type == KILN_INT && whole && size <= INTEGER_DIGITS) ||
            (type == KILN_DOUBLE && (!whole || size <= EXACT_DIGITS));
@@ -56,6 +63,8 @@ value_fits(const char *at, kiln_type type)
 {
     uint32_t arrays = 0, objects = 0;
 
+    if (*at != '[')
+        return scalar_fits(at, type);
     do {
         at = blanks_skip(at);
         if (objects == 0 && strchr("[],", *at) == NULL && !scalar_fits(at, type))
@@ -76,8 +85,6 @@ key_is(kiln_sql *sql, struct sql_span key, const char *name)
 {
     size_t size = (size_t)(key.end - key.text) - 2;
 
-    if (key.text[1] != name[0] && key.text[1] != '\\')
-        return false;
     if (memchr(key.text, '\\', size + 1) == NULL)
         return strlen(name) == size && memcmp(key.text + 1, name, size) == 0;
     char *text = sqlite3_mprintf("SELECT json_extract('%.*q', '$') = %Q", SQL_SPAN(key), name);
@@ -92,7 +99,8 @@ column_opposed(const struct sql_table *table, struct sql_span key, const char *v
 {
     for (uint32_t i = 0; i < table->column_count && !table->columns[i].hidden; i++) {
         const struct sql_column *column = &table->columns[i];
-        if (column->type == KILN_ANY && column->expression == NULL)
+        if ((key.text[1] != column->name[0] && key.text[1] != '\\') ||
+            (column->type == KILN_ANY && column->expression == NULL))
             continue;
         if (key_is(table->sql, key, column->name))
             return column->expression != NULL || !value_fits(value, column->type) ? column : NULL;

@@ -37,9 +37,11 @@ rules_free(struct sql_rules *rules)
     sql_references_free(rules);
     sql_routines_free(rules->triggers);
     sqlite3_finalize(rules->check);
-    for (uint32_t i = 0; rules->defaults != NULL && i < rules->table->column_count; i++)
-        sqlite3_finalize(rules->defaults[i]);
-    sqlite3_free((void *)rules->defaults);
+    for (uint32_t i = 0; rules->defaults != NULL && i < rules->table->column_count; i++) {
+        sqlite3_finalize(rules->defaults[i].statement);
+        sqlite3_value_free(rules->defaults[i].constant);
+    }
+    sqlite3_free(rules->defaults);
     while (rules->computed_count > 0)
         sqlite3_finalize(rules->computed[--rules->computed_count].statement);
     sqlite3_free(rules->computed);
@@ -428,14 +430,17 @@ default_load(struct sql_rules *rules, const struct sql_column *column)
     if (rc != KILN_OK)
         return rc;
     if (rules->defaults == NULL)
-        rules->defaults = (sqlite3_stmt **)sql_alloc(table->column_count * sizeof(void *));
+        rules->defaults = sql_alloc(table->column_count * sizeof(*rules->defaults));
     if (rules->defaults == NULL)
         return sql_no_memory(table->sql);
     sqlite3_str *text = sqlite3_str_new(NULL);
     sqlite3_str_appendall(text, "SELECT ");
     sql_default_append(column, text);
-    return sql_prepare_owned(table->sql, sqlite3_str_finish(text),
-                             &rules->defaults[column - table->columns]);
+    struct sql_default *own = &rules->defaults[column - table->columns];
+    struct sql_token first = sql_token_at(column->default_text);
+    own->is_constant =
+        sql_token_after(first).kind == SQL_END && sqlite3_strnicmp(first.text, "CURRENT_", 8) != 0;
+    return sql_prepare_owned(table->sql, sqlite3_str_finish(text), &own->statement);
 }
 
 /* It runs on the session's connection, whose functions, counters and pragmas it may use. */
@@ -448,15 +453,20 @@ sql_default_set(struct sql_row *row, const struct sql_column *column)
 
     SQL_ASSERT(column->default_text != NULL && rules->table == row->table);
     kiln_status rc = sql_foreign_returning_check(row, column->name);
-    if (rc == KILN_OK && (rules->defaults == NULL || rules->defaults[number] == NULL))
+    if (rc == KILN_OK && (rules->defaults == NULL || rules->defaults[number].statement == NULL))
         rc = default_load(rules, column);
     if (rc != KILN_OK)
         return rc;
-    sqlite3_stmt *statement = rules->defaults[number];
+    struct sql_default *own = &rules->defaults[number];
+    sqlite3_stmt *statement = own->statement;
+    if (own->constant != NULL)
+        return sql_column_supply(row, column, own->constant);
     if (sqlite3_stmt_busy(statement))
         return sql_fail(sql, KILN_INVALID, "the DEFAULT of %s.%s writes to its own table",
                         row->table->name, column->name);
     rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(statement));
+    if (rc == KILN_OK && own->is_constant) /* without memory, the next row evaluates it again */
+        own->constant = sqlite3_value_dup(sqlite3_column_value(statement, 0));
     if (rc == KILN_OK)
         rc = sql_column_supply(row, column, sqlite3_column_value(statement, 0));
     sqlite3_reset(statement);

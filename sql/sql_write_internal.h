@@ -134,6 +134,12 @@ struct sql_computed {
     sqlite3_stmt *statement;
 };
 
+struct sql_default {
+    sqlite3_stmt *statement;
+    bool is_constant;
+    sqlite3_value *constant; /* once it has been evaluated */
+};
+
 /* What a write to a table must obey.  All rules are dropped together when the schema changes. */
 struct sql_rules {
     struct sql_rules *next;
@@ -146,7 +152,7 @@ struct sql_rules {
     struct sql_computed *computed; /* each after those that it uses */
     uint32_t computed_count;
     sqlite3_stmt *check;
-    sqlite3_stmt **defaults;        /* by column, compiled on demand; may be NULL */
+    struct sql_default *defaults;   /* by column, compiled on demand; may be NULL */
     struct sql_routine *triggers;   /* the newest first */
     bool has_parents, has_children; /* the lists below are loaded */
     struct sql_reference *parents;  /* the table's own foreign keys */
