@@ -616,6 +616,8 @@ kiln_status sql_json_read(const struct sql_table *table, const struct sql_column
 
 /* ---- sql_members.c --------------------------------------------------------------------------- */
 
+/* Might a column's field have changed one of these parsed members? */
+bool sql_members_may_differ(const struct sql_table *table, const struct sql_items *list);
 /* Gives a substitute's name to each member that its column's field cannot hold.  *json_out is NULL
  * if there is none.  errors: KILN_NOTFOUND (a substitute is missing, and `defines` is false). */
 kiln_status sql_members_rename(const struct sql_table *table, const char *json, bool defines,

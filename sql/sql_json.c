@@ -175,45 +175,60 @@ out:
     return rc;
 }
 
-kiln_status
-sql_json_read(const struct sql_table *table, const struct sql_column *column, sqlite3_value *value,
-              uint32_t flags)
+/* Parses a text into sql->part.  `renamed`: it is from sql_members_rename. */
+static kiln_status
+part_parse(const struct sql_table *table, const struct sql_column *column, const char *text,
+           uint32_t flags, bool renamed)
 {
     kiln_sql *sql = table->sql;
     kiln_json_reading reading = {
         .size = sizeof(reading), .container = table->container, .flags = flags};
     kiln_field field = column->path[column->path_count - 1];
     char name[KILN_NAME_MAX + 1], key[6 * KILN_NAME_MAX + 3];
-    const char *text = (const char *)sqlite3_value_text(value);
-    char *json = NULL, *renamed = NULL;
+    char *json = NULL;
     size_t size;
     kiln_status rc;
 
-    SQL_TRY(overflow_check(sql, column));
     SQL_KILN(sql, kiln_field_name(sql->txn, field, name, sizeof(name)));
     SQL_KILN(sql, kiln_item_to_json(&(kiln_item){.type = KILN_TEXT, .data = {name, strlen(name)}},
                                     key, sizeof(key), &size));
-    if (table->declaration != NULL && text != NULL)
-        rc = sql_members_rename(table, text, flags != 0, &renamed);
-    json = sqlite3_mprintf("{%s:%s}", key, renamed != NULL ? renamed : text != NULL ? text : "");
+    json = sqlite3_mprintf("{%s:%s}", key, text);
     if (json == NULL)
         SQL_TRY(sql_no_memory(sql));
     kiln_record_clear(sql->part);
-    if (rc == KILN_OK)
-        rc =
-            sql_kiln(sql, kiln_record_from_json(sql->txn, json, strlen(json), &reading, sql->part));
-    if (rc == KILN_OK &&
-        (reading.id != 0 || text == NULL || strlen(text) != (size_t)sqlite3_value_bytes(value)))
-        rc = sql_fail(sql, KILN_INVALID, "it is not one JSON value");
-    if (rc == KILN_OK)
-        rc = part_settle(table, field, table->declaration != NULL && !column->hidden,
-                         renamed != NULL);
+    SQL_KILN(sql, kiln_record_from_json(sql->txn, json, strlen(json), &reading, sql->part));
+    if (reading.id != 0)
+        SQL_TRY(sql_fail(sql, KILN_INVALID, "it is not one JSON value"));
+    rc = part_settle(table, field, table->declaration != NULL && !column->hidden, renamed);
+out:
+    sqlite3_free(json);
+    return rc;
+}
+
+kiln_status
+sql_json_read(const struct sql_table *table, const struct sql_column *column, sqlite3_value *value,
+              uint32_t flags)
+{
+    kiln_sql *sql = table->sql;
+    const char *text = (const char *)sqlite3_value_text(value);
+    bool is_whole = text != NULL && strlen(text) == (size_t)sqlite3_value_bytes(value);
+    char *renamed = NULL;
+    kiln_status rc;
+
+    SQL_TRY(overflow_check(sql, column));
+    rc = is_whole ? part_parse(table, column, text, flags, false)
+                  : sql_fail(sql, KILN_INVALID, "it is not one JSON value");
+    if (is_whole && table->declaration != NULL &&
+        (rc == KILN_OK ? sql_members_may_differ(table, &sql->found) : rc == KILN_INVALID)) {
+        kiln_status renaming = sql_members_rename(table, text, flags != 0, &renamed);
+        if (renaming != KILN_OK || renamed != NULL)
+            rc = renaming == KILN_OK ? part_parse(table, column, renamed, flags, true) : renaming;
+    }
     if (rc == KILN_INVALID || rc == KILN_EXISTS)
         rc = sql_fail(sql, KILN_CONSTRAINT, "cannot store this JSON in %s%s column %s.%s: %s",
                       sql_type_name(column->type), column->repeated ? " ARRAY" : "", table->name,
                       column->name, sql->message);
 out:
     sqlite3_free(renamed);
-    sqlite3_free(json);
     return rc;
 }

@@ -108,6 +108,22 @@ column_opposed(const struct sql_table *table, struct sql_span key, const char *v
     return NULL;
 }
 
+/* A field of texts or groups refuses what it cannot hold.  The others may convert a string. */
+bool
+sql_members_may_differ(const struct sql_table *table, const struct sql_items *list)
+{
+    for (uint32_t i = 0; i < table->column_count && !table->columns[i].hidden; i++) {
+        const struct sql_column *column = &table->columns[i];
+        if (column->expression == NULL &&
+            (column->type == KILN_TEXT || column->type == KILN_GROUP || column->type == KILN_ANY))
+            continue;
+        for (size_t at = 0; at < list->count; at++)
+            if (list->items[at].field == column->path[0] && list->items[at].depth > 0)
+                return true;
+    }
+    return false;
+}
+
 static int
 index_nests(void *field, const kiln_index_info *index)
 {
