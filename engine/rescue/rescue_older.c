@@ -28,7 +28,7 @@ struct rescue_history {
     struct rescue *rescue;
     kiln_coll coll, marks; /* marks 0: there is none yet */
     char name[KILN_COLLECTION_NAME_MAX + 1];
-    bool converts;  /* the database may have used compression */
+    bool converts;  /* it may have been compressed */
     bool has_parts; /* the values are parts of records */
     bool nameless;  /* its flags are those of an older catalog, */
     bool changed;   /* and its tree is no longer that catalog's */
@@ -151,6 +151,8 @@ ftk_status
 rescue__older_begin(struct rescue *rescue, const struct rescue_tree *tree,
                     struct rescue_history **history_out)
 {
+    /* Of the reserved collections, only records ('c') and their parts ('p') can be compressed. */
+    const bool reserved = tree->name[0] == COLL_RESERVED_NAME_BYTE;
     struct rescue_history *history;
     ftk_status rc;
 
@@ -161,8 +163,9 @@ rescue__older_begin(struct rescue *rescue, const struct rescue_tree *tree,
     history->rescue = rescue;
     history->coll = tree->coll;
     memcpy(history->name, tree->name, sizeof(history->name));
-    history->converts = !rescue->headed || (rescue->header.flags & HEADER_COMPRESSED) != 0;
-    history->has_parts = tree->name[0] == COLL_RESERVED_NAME_BYTE && tree->name[1] == 'p';
+    history->has_parts = reserved && tree->name[1] == 'p';
+    history->converts = (!reserved || tree->name[1] == 'c' || history->has_parts) &&
+                        (!rescue->headed || (rescue->header.flags & HEADER_COMPRESSED) != 0);
     history->next = rescue->histories;
     *history_out = rescue->histories = history;
 out:

@@ -257,6 +257,27 @@ a_pass_starts_again(void)
     values_expect(disk, db, false, UINT64_C(3) * LEAF_KEYS_MAX);
 }
 
+/* An older catalog names the stores.  The logged state row begins with a zero byte, like a tag. */
+static void
+a_state_row_is_not_taken_for_a_tagged_value(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = values_open(disk, true, false);
+    uint64_t catalog;
+    kiln_txn *txn;
+
+    OK(kiln_checkpoint(db));
+    txn = engine_begin(db, KILN_WRITE);
+    OK(engine_put(txn, engine_coll(txn, "later"), "key", "value"));
+    OK(kiln_txn_commit(txn));
+    OK(kiln_checkpoint(db));
+    catalog = page_ref_id(db->newest.catalog_root);
+    txn = engine_begin(db, KILN_WRITE);
+    OK(kiln_coll_compress(txn, engine_coll(txn, "values"), KILN_COMPRESS_OFF));
+    OK(kiln_txn_commit(txn));
+    values_expect(disk, rescue_without(disk, db, catalog), false, 0);
+}
+
 static void
 large_put(kiln_txn *txn, int byte)
 {
@@ -394,5 +415,6 @@ TEST_MAIN("rescue_older", TEST(a_conversion_in_either_direction_invents_nothing)
           TEST(a_conversion_that_is_lost_completely_invents_nothing),
           TEST(the_end_of_a_descending_conversion_invents_nothing),
           TEST(a_collection_without_conversions_keeps_its_values), TEST(a_pass_starts_again),
+          TEST(a_state_row_is_not_taken_for_a_tagged_value),
           TEST(the_log_does_not_append_to_an_older_value),
           TEST(a_record_gets_no_parts_of_two_versions), TEST(the_sweep_starts_again))
