@@ -302,22 +302,31 @@ datum_read(sqlite3_stmt *row, int column, kiln_datum *datum_out)
     return data != NULL || sqlite3_errcode(sqlite3_db_handle(row)) != SQLITE_NOMEM;
 }
 
+/* It may say so wrongly.  It rejects a date or a word within a few bytes. */
+static bool
+may_be_number(const char *text, size_t size)
+{
+    for (size_t i = 0; i < size; i++)
+        if (text[i] == '-' ? i > 0 && text[i - 1] >= '0' && text[i - 1] <= '9'
+                           : text[i] == '/' || text[i] == ',' ||
+                                 ((uint8_t)text[i] > '9' && (text[i] | 0x20) != 'e'))
+            return false;
+    return size > 0;
+}
+
 /* A file has such a value for SQLite's own affinities only if its schema was edited. */
 static bool
-may_change(enum conversion conversion, const kiln_datum *value, sqlite3_stmt *row, int column)
+may_change(enum conversion conversion, const kiln_datum *value)
 {
-    kiln_datum number;
-
+    if (value->type == KILN_INT)
+        return conversion == TO_TEXT;
     if (value->type == KILN_DOUBLE && conversion == TO_NUMBER)
         return value->real == trunc(value->real);
     if (value->type == KILN_DOUBLE)
         return conversion == TO_TEXT || conversion == OF_KILN;
-    if (value->type != KILN_TEXT)
-        return conversion == TO_TEXT && value->type == KILN_INT;
-    return conversion == OF_KILN ||
-           ((conversion == TO_NUMBER || conversion == TO_REAL) &&
-            (!sql_number_of_value(sqlite3_column_value(row, column), &number) ||
-             number.type != KILN_TEXT));
+    if (value->type != KILN_TEXT || conversion == NONE || conversion == TO_TEXT)
+        return false;
+    return conversion == OF_KILN || may_be_number(value->data, value->size);
 }
 
 static bool
@@ -341,15 +350,15 @@ row_copy(struct copy *copy, const struct rows *rows)
     for (int i = 0; i < rows->count; i++) {
         if (!datum_read(rows->select, i, &rows->values[i]))
             return FTK_FAIL(FTK_NOMEM, "out of memory for a value");
-        if (may_change(rows->conversions[i], &rows->values[i], rows->select, i))
+        if (may_change(rows->conversions[i], &rows->values[i]))
             insert = rows->echo;
     }
     FTK_TRY(session_status(copy, kiln_sql_start(insert, rows->values, (uint32_t)rows->given)));
     while ((rc = kiln_sql_step(insert, &stored)) == KILN_OK)
         for (uint32_t i = 0; i < kiln_sql_column_count(insert); i++)
             if (!is_same(&stored[i], &rows->values[i]))
-                return FTK_FAIL(FTK_CONSTRAINT, "the type of column %.64s would change its value",
-                                sqlite3_column_name(rows->select, (int)i));
+                FTK_TRY(FTK_FAIL(FTK_CONSTRAINT, "the type of column %.64s would change its value",
+                                 sqlite3_column_name(rows->select, (int)i)));
     FTK_TRY(rc == KILN_NOTFOUND ? FTK_OK : session_status(copy, rc));
     (void)utils_progress_show(copy->progress, ++copy->done, copy->total);
     rc = utils_interrupt_status();
@@ -442,8 +451,8 @@ defaults_note(struct copy *copy, const char *table)
     static const char query[] =
         "SELECT group_concat(name, ', ') FROM (SELECT name, type, substr(dflt_value, 2, "
         "length(dflt_value) - 2) t FROM pragma_table_xinfo(%Q) WHERE dflt_value GLOB '[''\"]*' OR "
-        "dflt_value LIKE 'CURRENT%%') WHERE CASE WHEN type LIKE '%%ARRAY' OR type LIKE '%%]' THEN 0 "
-        "WHEN type LIKE '%%INT%%' OR type LIKE '%%REAL%%' OR type LIKE '%%FLOA%%' OR type LIKE "
+        "dflt_value LIKE 'CURRENT%%') WHERE CASE WHEN type LIKE '%%ARRAY' OR type LIKE '%%]' "
+        "THEN 0 WHEN type LIKE '%%INT%%' OR type LIKE '%%REAL%%' OR type LIKE '%%FLOA%%' OR type LIKE "
         "'%%DOUB%%' THEN CAST(t AS NUMERIC) <> t WHEN type LIKE 'BOOL%%' THEN lower(t) NOT IN "
         "('0', '1', 'false', 'true') ELSE type LIKE '%%BLOB%%' END";
     sqlite3_stmt *names = NULL;

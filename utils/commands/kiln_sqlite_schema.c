@@ -129,7 +129,7 @@ event_of(const char *trigger)
     return at;
 }
 
-/* Other triggers may write to a view, so its trigger leaves an empty one.  That fails on a table. */
+/* Other triggers may write to a view, so its trigger leaves an empty one.  A table gets none. */
 static void
 stub_add(struct trial *trial, const struct utils_sqlite_object *trigger)
 {

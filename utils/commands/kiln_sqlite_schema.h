@@ -29,7 +29,7 @@ ftk_status utils_sqlite_model_add(sqlite3 *model, const struct utils_sqlite_obje
  * the indexes, then the views, and then the triggers.
  *
  * A text in double quotes gets single quotes.  A line in `notes` reports the conversion, or that
- * the definition does not compile in SQLite.  In that case it is unchanged, and *works_out is false.
+ * the definition does not compile in SQLite.  Then it is unchanged, and *works_out is false.
  *
  * errors: FTK_UNSUPPORTED (no conversion keeps its meaning), FTK_NOMEM.
  */
