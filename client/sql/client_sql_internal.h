@@ -11,6 +11,9 @@
 #include "protocol/partitions/partition_schema.h"
 #include "sql/sql_partitions.h"
 
+/* It is 0, but a node without flexible types does not compile it. */
+#define CLIENT_SQL_FLEXIBLE_CHECK "(SELECT 0 FROM pragma_flexible_types)"
+
 enum remote_kind { REMOTE_RECORDS, REMOTE_EACH, REMOTE_SCHEMA };
 
 /* How current a table's columns are. */
@@ -44,6 +47,7 @@ struct remote_table {
     const char *rowid; /* a name of the record id that no column hides */
     bool hides_id;     /* here that name is a column, which repeats the INTEGER PRIMARY KEY */
     bool declared;     /* the partitions have its CREATE TABLE */
+    bool is_flexible;  /* it was created with flexible types, which release 0.2.0 misreads */
     bool is_plain;     /* and that gives all its columns, so it needs no survey */
     int id_column;     /* the INTEGER PRIMARY KEY that gives the record id; -1: none */
     int key_column;    /* the partition key; -1: none */

@@ -75,7 +75,7 @@ bool
 client_sql_is_builtin(const char *name)
 {
     return sqlite3_strlike("sqlite\\_%", name, '\\') == 0 ||
-           sqlite3_strlike("pragma\\_%", name, '\\') == 0;
+           sqlite3_strlike("pragma\\_%", name, '\\') == 0 || sqlite3_stricmp(name, "dbstat") == 0;
 }
 
 /* ---- compiling ---- */

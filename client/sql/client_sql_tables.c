@@ -365,6 +365,27 @@ out:
     return rc;
 }
 
+/* A node of release 0.2.0 would give a table with flexible types other columns. */
+static ftk_status
+flexible_check(const struct remote_table *table, const struct client_partitions *partitions)
+{
+    struct ftk_span words[CLIENT_STREAM_WORDS_MAX] = {client__text("SQLPAGE")};
+    struct client_stream_options options = {
+        .words = words, .count = CLIENT_STREAM_WORDS_MAX, .partitions = partitions};
+    struct client_stream *stream = NULL;
+    ftk_status rc;
+
+    words[3] = client__text("SELECT 1, " CLIENT_SQL_FLEXIBLE_CHECK);
+    rc = client_stream_open(table->sql->reading, &options, &stream);
+    client_stream_close(stream);
+    if (rc != FTK_INVALID)
+        return rc;
+    return FTK_FAIL(FTK_VERSION,
+                    "table %.64s has flexible types, which a node of an earlier release cannot "
+                    "read; upgrade all nodes",
+                    table->name);
+}
+
 static ftk_status
 columns_ask(struct remote_table *table)
 {
@@ -378,6 +399,8 @@ columns_ask(struct remote_table *table)
     struct ftk_buffer bytes = {0};
     ftk_status rc;
 
+    if (table->is_flexible && (rc = flexible_check(table, &first)) != FTK_OK)
+        return rc;
     rc = client_ask(table->sql->reading, &first, words, 4, NULL, &answers);
     if (rc == FTK_INVALID && !partitioned)
         rc = FTK_FAIL(FTK_TOOBIG,
@@ -504,6 +527,7 @@ out:
 static void
 declaration_find(struct remote_table *table)
 {
+    static const char flexible[] = "\n;VALUES('flexible types')"; /* as sql/sql_table.c adds it */
     const struct partition_schema *schema = &table->sql->schema;
     size_t size = strlen(table->name);
 
@@ -514,6 +538,8 @@ declaration_find(struct remote_table *table)
             sqlite3_strnicmp((const char *)text->key.bytes + 1, table->name, (int)size) != 0)
             continue;
         table->declared = table->is_plain = true;
+        table->is_flexible =
+            memmem(text->value.bytes, text->value.size, flexible, strlen(flexible)) != NULL;
         for (uint32_t f = 0; f < schema->field_count; f++)
             if (schema->fields[f].type == PARTITION_GROUP &&
                 (schema->fields[f].container == text->container ||

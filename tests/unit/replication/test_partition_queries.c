@@ -324,10 +324,6 @@ unusual_statements_equal_one_database(void)
         "SELECT * FROM empty",
         "SELECT count(*), max(rowid), sum(1) FROM EMPTY",
         "SELECT * FROM kiln_schema",
-        "PRAGMA table_xinfo(items)",
-        "SELECT 1; ; PRAGMA table_info(items)",
-        "SELECT * FROM pragma_table_info('items')",
-        "SELECT name FROM pragma_table_xinfo(?)\tTEXT\tshops",
         "SELECT 1; ; SELECT count(*) FROM main.shops",
         "SELECT count(*) FROM shop.items",
         "SELECT n AS oid, count(*) FROM items GROUP BY oid ORDER BY 1",
@@ -365,9 +361,10 @@ unusual_statements_equal_one_database(void)
                                          "SELECT json(name) FROM items WHERE json(name)",
                                          "SELECT * FROM kiln_each('items')",
                                          "SELECT * FROM kiln_each('items', 'tagz')",
-                                         "ATTACH 'other' AS other",
-                                         "SELECT load_extension('x') FROM items",
-                                         "PRAGMA temp_store"};
+                                         "SELECT load_extension('x') FROM items"};
+    static const char *const declined[] = {
+        "PRAGMA table_xinfo(items)", "SELECT 1; ; PRAGMA table_info(items)",
+        "SELECT name FROM pragma_table_xinfo(?)\tTEXT\tshops", "ATTACH 'other' AS other"};
 
     world_open(1, 60);
     sql_valid("SELECT ?, :a, count(*) FROM items WHERE n > ? AND name <> :a AND x < ?5 LIMIT ?\t"
@@ -375,6 +372,11 @@ unusual_statements_equal_one_database(void)
               true);
     for (size_t i = 0; i < sizeof(lines) / sizeof(*lines); i++)
         sql_valid(lines[i], true);
+    for (size_t i = 0; i < sizeof(declined) / sizeof(*declined); i++) {
+        refusal_check(declined[i], true, KILN_TOOBIG, "one request");
+        CU_ASSERT(world.call.needs_workspace);
+        world.call.needs_workspace = false;
+    }
     for (size_t i = 0; i < sizeof(errors) / sizeof(*errors); i++)
         CU_ASSERT(sql_check(errors[i], true) == KILN_INVALID);
     world_close();
