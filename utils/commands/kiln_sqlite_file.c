@@ -452,9 +452,9 @@ defaults_note(struct copy *copy, const char *table)
         "SELECT group_concat(name, ', ') FROM (SELECT name, type, substr(dflt_value, 2, "
         "length(dflt_value) - 2) t FROM pragma_table_xinfo(%Q) WHERE dflt_value GLOB '[''\"]*' OR "
         "dflt_value LIKE 'CURRENT%%') WHERE CASE WHEN type LIKE '%%ARRAY' OR type LIKE '%%]' "
-        "THEN 0 WHEN type LIKE '%%INT%%' OR type LIKE '%%REAL%%' OR type LIKE '%%FLOA%%' OR type LIKE "
-        "'%%DOUB%%' THEN CAST(t AS NUMERIC) <> t WHEN type LIKE 'BOOL%%' THEN lower(t) NOT IN "
-        "('0', '1', 'false', 'true') ELSE type LIKE '%%BLOB%%' END";
+        "THEN 0 WHEN type LIKE '%%INT%%' OR type LIKE '%%REAL%%' OR type LIKE '%%FLOA%%' "
+        "OR type LIKE '%%DOUB%%' THEN CAST(t AS NUMERIC) <> t WHEN type LIKE 'BOOL%%' "
+        "THEN lower(t) NOT IN ('0', '1', 'false', 'true') ELSE type LIKE '%%BLOB%%' END";
     sqlite3_stmt *names = NULL;
     ftk_status rc;
 

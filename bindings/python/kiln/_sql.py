@@ -19,8 +19,9 @@ from typing import Any, ClassVar, Protocol, Self
 from . import _library
 from . import _native as c
 from ._handles import Child, DbHandle, TxnHandle, reading
-from ._library import (Callbacks, CanceledError, Error, InvalidError, StateError, address,
-                       as_bytes, decode, error_of, interrupts, lib, microseconds, signed, sized)
+from ._library import (Callbacks, CanceledError, Error, InvalidError, ReadOnlyError, StateError,
+                       address, as_bytes, decode, error_of, interrupts, lib, microseconds, signed,
+                       sized)
 from ._sql_state import Setting, Statements, Text, refuse_lone_deferral
 
 Parameters = Sequence[object] | Mapping[str, object]
@@ -391,6 +392,9 @@ def run_sql(transaction: Any, text: str, parameters: Parameters, owns: bool) -> 
             raise InvalidError("the text contains no SQL statement")
         if len(statements) > 1 and len(parameters) > 0:
             raise InvalidError("a text with parameters must be one statement")
+        if owns and parsed.writes and handle.db.sql.is_named_in(parsed):
+            # Database.sql() tries some texts in a reader, and could not undo this attempt.
+            raise ReadOnlyError("a write to a temporary or attached table needs a writer")
         if handle.write or handle.db.sql.needs_main(parsed):
             run, batch = _run_in_main(transaction, parsed, parameters)
             if owns:

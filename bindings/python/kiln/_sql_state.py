@@ -158,9 +158,10 @@ class DatabaseState:
             self.settings.add(Setting(b"kiln_refresh", b"", b"SELECT kiln_refresh();"))
 
     def needs_main(self, text: Text) -> bool:
-        """It may say so needlessly, for example for a name in a string."""
-        if not text.is_plain_query or not self._names:
-            return not text.is_plain_query
+        return not text.is_plain_query or (bool(self._names) and self.is_named_in(text))
+
+    def is_named_in(self, text: Text) -> bool:
+        """Does it name a temporary or attached object?  A name in a string counts too."""
         return not self._names.isdisjoint([b"", *_WORD.findall(text.encoded.lower())])
 
     def may_change_names(self, text: Text) -> bool:

@@ -106,6 +106,11 @@ class State(Case):
         self.assertEqual(self.values("SELECT * FROM posts"), [])
         self.assertRaises(kiln.InvalidError, self.db.sql, "SELECT * FROM seen")
 
+    def test_a_conditional_text_writes_a_temporary_table_once(self):
+        self.db.sql("CREATE TEMP TABLE once(x)")
+        self.db.sql("DROP TABLE IF EXISTS absent; INSERT INTO once VALUES (1); DELETE FROM users")
+        self.assertEqual(self.values("SELECT * FROM once"), [1])
+
     def test_counters(self):
         [before] = self.values("SELECT total_changes()")
         self.occupy()

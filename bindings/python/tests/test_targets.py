@@ -232,9 +232,17 @@ class Cases:
         self.assertRaisesRegex(kiln.InvalidError, "no SQL", sql, " ")
         with self.assertRaisesRegex(kiln.ConstraintError, "FOREIGN KEY"):
             self.client.options(timeout=TIMEOUT).sql("INSERT INTO pets VALUES (?)", [2])
+        self.assertEqual(list(sql("PRAGMA foreign_keys")), [(1,)])
         sql("PRAGMA foreign_keys = OFF; INSERT INTO pets VALUES (3)")
         self.assertRaises(kiln.ConstraintError, sql, "INSERT INTO pets VALUES (4)")
         self.assertEqual(list(sql("SELECT p FROM pets ORDER BY p")), [(1,), (3,)])
+
+    def test_flexible_types_last(self):
+        self.addCleanup(self.client.sql, "PRAGMA flexible_types = OFF")
+        self.client.sql("PRAGMA flexible_types = ON")
+        self.client.sql("CREATE TABLE loose(n INTEGER)")
+        self.client.sql("INSERT INTO loose VALUES ('one')")
+        self.assertEqual(list(self.client.sql("SELECT n FROM loose")), [("one",)])
 
     def test_state_of_an_earlier_call_is_refused(self):
         sql = self.client.sql
