@@ -423,11 +423,8 @@ erasure_run(struct erasure *erasure)
                                             .fills = true,
                                             .filled = traces_free};
     kiln_db *db = erasure->db;
-    struct space_stats space;
     ftk_status rc;
 
-    space_stats(db->space, &space);
-    erasure->total = space.pages_live * db->page_bytes;
     FTK_ASSERT(erasure->total > 0 && atomic_load(&db->compacting));
     FTK_TRY(contents_purge(erasure));
     if (db->log != NULL)
@@ -436,6 +433,22 @@ erasure_run(struct erasure *erasure)
     FTK_TRY(free_pages_wipe(erasure));
     if (erasure->progress != NULL)
         (void)erasure->progress(erasure->context, erasure->total, erasure->total);
+out:
+    return rc;
+}
+
+/* A compaction that is running gets as much time to end as a reader does. */
+static ftk_status
+compaction_await(const struct erasure *erasure)
+{
+    ftk_status rc;
+
+    for (uint32_t waited_ms = 0; (rc = compact_claim(erasure->db)) != FTK_OK; waited_ms += NAP_MS) {
+        if (erasure->db->manual || waited_ms >= HOLDERS_WAIT_MS)
+            break;
+        ftk_clock_sleep_ns(NAP_MS * UINT64_C(1000000));
+        FTK_TRY(report(erasure));
+    }
 out:
     return rc;
 }
@@ -460,6 +473,7 @@ kiln_erase(kiln_db *db, int (*progress)(void *context, uint64_t done, uint64_t t
            void *context)
 {
     struct erasure erasure = {.db = db, .progress = progress, .context = context};
+    struct space_stats space;
     ftk_status rc = db_check_caller(db);
 
     if (db->guest != NULL)
@@ -471,7 +485,9 @@ kiln_erase(kiln_db *db, int (*progress)(void *context, uint64_t done, uint64_t t
         return db_answer(db, rc);
     atomic_fetch_add(&db->open_txns, 1);
     FTK_TRY(early_wait(db));
-    FTK_TRY(compact_claim(db));
+    space_stats(db->space, &space);
+    erasure.total = space.pages_live * db->page_bytes;
+    FTK_TRY(compaction_await(&erasure));
     rc = erasure_run(&erasure);
     compact_unclaim(db);
 out:

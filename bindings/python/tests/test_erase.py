@@ -4,11 +4,14 @@ import contextlib
 import sqlite3
 import subprocess
 import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import kiln
 import kiln.dbapi
 from support import Case
+from test_cluster import free_addresses
 
 MARK = "to be forgotten"
 FILL = ("CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT); CREATE INDEX by_v ON t(v);"
@@ -83,6 +86,53 @@ class Erase(Case):
         script = "import kiln.dbapi; kiln.dbapi.connect('db').execute('VACUUM')"
         subprocess.run([sys.executable, "-c", script], check=True)
         self.assertEqual(holders(), [])
+
+    def test_vacuum_succeeds_while_another_connection_reads(self):
+        connection = self.connect()
+        connection.executescript(FILL)
+        rows = self.connect().execute("SELECT v FROM t")
+        rows.fetchone()
+        connection.executescript(DELETE + "; VACUUM")
+        self.assertEqual(sum(MARK in v for v, in rows), 19799)
+        connection.execute("VACUUM")
+        self.assertEqual(holders(), [])
+
+    def test_vacuum_waits_for_a_compaction(self):
+        self.deleted().close()
+        running, met = threading.Event(), threading.Event()
+
+        def hold(done, total):
+            running.set()
+            met.wait(60)
+
+        with kiln.open("db") as db, ThreadPoolExecutor() as pool:
+            compaction = pool.submit(db.compact, progress=hold)
+            running.wait(60)
+            connection = self.connect(db, timeout=60)
+            threading.Timer(0.3, met.set).start()
+            connection.execute("VACUUM")
+            compaction.result()
+            self.assertEqual(holders(), [])
+
+    def shrinks(self, connection, directory):
+        data = Path(directory, "data.kdb")
+        before = data.stat().st_size
+        connection.execute("VACUUM")
+        self.assertLess(data.stat().st_size, before / 2)
+        self.assertEqual(connection.execute("SELECT count(*) FROM t").fetchall(), [(200,)])
+
+    def test_vacuum_compacts_without_the_archive_of_the_log(self):
+        Path("archive").mkdir()
+        kiln.open("db", archive_dir="archive").close()
+        self.shrinks(self.deleted(), "db")
+
+    def test_vacuum_compacts_a_replica(self):
+        with (kiln.open_node("node", *free_addresses(1), found=True) as node,
+              node.database("d", create=True) as db):
+            connection = self.connect(db)
+            connection.executescript(FILL + DELETE)
+            self.shrinks(connection, *Path("node/databases").glob("d*"))
+            self.assertRaisesRegex(kiln.Error, "replica", db.erase)
 
     def test_refusals(self):
         connection = self.deleted()
