@@ -3,6 +3,7 @@
 import contextlib
 import difflib
 import os
+import sqlite3
 import subprocess
 import sys
 import tempfile
@@ -10,6 +11,7 @@ import textwrap
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
+import kiln.dbapi
 from test_cluster import free_addresses
 from test_dbapi import TIMEOUT, start_kilnd
 
@@ -62,6 +64,29 @@ class Schema(unittest.TestCase):
                 cursor.execute("INSERT INTO t VALUES (%s)", ["it's"])
             print(django.db.connection.queries[-1]["sql"])""")
         self.assertEqual(self.python("-c", program), "INSERT INTO t VALUES ('it''s')\n")
+
+    def test_limits(self):
+        """Django 6 asks for them, to divide its statements."""
+        for name in "site.db", self.start_node():
+            with contextlib.closing(kiln.dbapi.connect(name, timeout=TIMEOUT)) as db:
+                columns = db.getlimit(sqlite3.SQLITE_LIMIT_COLUMN)
+                self.assertEqual(len(db.execute("SELECT 1" + ", 1" * (columns - 1)).fetchone()),
+                                 columns)
+                last = db.getlimit(sqlite3.SQLITE_LIMIT_VARIABLE_NUMBER)
+                self.assertEqual(db.execute(f"SELECT ?{last}", [7] * last).fetchall(), [(7,)])
+
+    def test_flexible_types(self):
+        program = textwrap.dedent("""
+            import sys, django.conf, django.db
+            django.conf.settings.configure(DATABASES={"default": {
+                "ENGINE": "kiln.django", "NAME": sys.argv[1],
+                "OPTIONS": {"flexible_types": True, "timeout": 120}}})
+            cursor = django.db.connection.cursor()
+            cursor.execute("CREATE TABLE t(a INTEGER)")
+            cursor.execute("INSERT INTO t VALUES ('seven')")
+            print(cursor.execute("SELECT a FROM t").fetchall())""")
+        for name in "site.db", self.start_node():
+            self.assertEqual(self.python("-c", program, name), "[('seven',)]\n")
 
     def test_unsupported_versions(self):
         said = self.python("-c", textwrap.dedent("""
