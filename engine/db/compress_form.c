@@ -112,6 +112,7 @@ form_reading_of(kiln_txn *txn, const struct tree *tree, kiln_slice key,
         goto out;
     reading_out->method = method;
     reading_out->ambiguous &= method != METHOD_ZSTD; /* it has been unpacked, and needs no state */
+    reading_out->zero_first = method == METHOD_PLAIN && head.size > 1 && head.bytes[1] == 0;
     if (method == METHOD_PLAIN)
         rc = plain_would_shrink(txn, tree, key, &reading_out->unlikely);
 out:

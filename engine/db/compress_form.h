@@ -36,8 +36,9 @@ bool form_is_converted(const struct form_head *before, const struct form_head *a
 /* How the collection's present state reads a value. */
 struct form_reading {
     uint8_t method;
-    bool ambiguous; /* another state would read other bytes from it, without an error */
-    bool unlikely;  /* the present state would have stored these bytes differently */
+    bool ambiguous;  /* another state would read other bytes from it, without an error */
+    bool zero_first; /* with METHOD_PLAIN: the plain value begins with a zero byte */
+    bool unlikely;   /* the present state would have stored these bytes differently */
 };
 /* The value has passed compress_mend.  errors: FTK_NOTFOUND, and those of a read. */
 ftk_status form_reading_of(kiln_txn *txn, const struct tree *tree, kiln_slice key,

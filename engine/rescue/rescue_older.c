@@ -8,13 +8,15 @@
 #include "ftk/mem.h"
 
 enum { POSITIONS = UINT8_MAX + 1, RECORD_ID_BYTES = 8 };
+enum { ZERO_FIRST_PART = 16 }; /* of the values: far more than random bytes give */
 
 enum {
     KEY_REPLACED = 1,   /* a newer layer or the log has written it */
     KEY_ANCHOR = 2,     /* a conversion has been here */
     KEY_FORM_KNOWN = 4, /* its value is the result of that conversion */
     KEY_UNCOVERED = 8,
-    KEY_SPLICED = 16, /* by the log, while it was uncovered */
+    KEY_SPLICED = 16,  /* by the log, while it was uncovered */
+    KEY_OPEN_LOW = 32, /* a hole at the low end of a layer uncovers it */
 };
 
 struct mark {
@@ -203,7 +205,7 @@ rescue__older_uncover(struct rescue_history *history, struct rescue_range range)
         if ((mark.flags & KEY_UNCOVERED) == 0)
             mark.first = history->position;
         mark.last = history->position;
-        mark.flags |= KEY_UNCOVERED;
+        mark.flags |= KEY_UNCOVERED | (range.low.data == NULL ? KEY_OPEN_LOW : 0);
         if (history->role == OLDER_ABSORBED && range.low.data == NULL)
             mark.flags |= KEY_ANCHOR;
         FTK_TRY(mark_put(history, copy.key, mark));
@@ -361,6 +363,7 @@ struct review {
     kiln_coll target; /* in lost+found; 0: there is none yet */
     char name[KILN_COLLECTION_NAME_MAX + 1];
     uint64_t moved;
+    uint64_t plain, zero_first; /* uncovered values with the plain tag; those of form_reading */
 
     /* Of one scan: */
     bool descends;
@@ -505,7 +508,9 @@ mark_judge(struct review *review, kiln_slice key, struct mark mark)
     if (!doubtful && (uncovered || unsure) && history->converts) {
         FTK_TRY(form_reading_of(history->rescue->draft.txn, review->tree, key, &reading));
         const bool skips = reading.method == FORM_NO_TAG && !review->descends;
-        const bool near = unsure || excess <= (skips ? FORM_BATCH_VALUES : 0);
+        const bool concealed = reading.method == METHOD_PLAIN && (mark.flags & KEY_OPEN_LOW) != 0 &&
+                               review->zero_first * ZERO_FIRST_PART >= review->plain;
+        const bool near = unsure || concealed || excess <= (skips ? FORM_BATCH_VALUES : 0);
 
         doubtful = reading.unlikely || (near && form_is_doubtful(review, mark, reading));
     }
@@ -519,14 +524,17 @@ out:
 static ftk_status
 mark_survey(struct review *review, kiln_slice key, struct mark mark)
 {
-    struct form_head head;
-    bool found = true;
-    ftk_status rc = FTK_OK;
+    struct rescue_history *history = review->history;
+    struct form_reading reading;
+    ftk_status rc;
 
-    if ((mark.flags & KEY_UNCOVERED) != 0 && !review->unreadable)
-        rc = head_read(review->history, key, &head, &found);
-    review->unreadable |= !found;
-    return rc;
+    if ((mark.flags & KEY_UNCOVERED) == 0 || !history->converts)
+        return FTK_OK;
+    rc = form_reading_of(history->rescue->draft.txn, review->tree, key, &reading);
+    review->unreadable |= rc == FTK_NOTFOUND;
+    review->plain += reading.method == METHOD_PLAIN;
+    review->zero_first += reading.zero_first;
+    return rc == FTK_NOTFOUND ? edge_mark(history, key) : rc;
 }
 
 static ftk_status

@@ -22,6 +22,10 @@
  * An uncovered value that close to an anchor moves to lost+found, if its form is ambiguous.
  * A descending conversion may leave up to one batch between the anchor and the stale entries.
  *
+ * If a layer has lost its first entries, the earlier anchors of a conversion to tagged values may
+ * all be merged away.  Its stale values then either cannot be unpacked, which makes them anchors,
+ * or all begin with a zero byte.  So if such values are common, that whole hole counts as close.
+ *
  * The *history* of a collection holds what the rescue has seen of its layers.  It has a *mark* for
  * each key that was replaced or uncovered, in a temporary collection of the draft.
  */

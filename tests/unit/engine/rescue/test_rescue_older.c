@@ -175,6 +175,8 @@ a_conversion_in_either_direction_invents_nothing(void)
 {
     for (uint32_t round = 0; round < 16; round++) {
         const bool on = round & 1, noise = round & 2, half = round & 4, at_end = round & 8;
+        const bool concealed = !on && noise && half && at_end; /* the layer's first leaf is lost */
+        const uint64_t batch = on && !half ? 0 : PASS_VALUES;
         const uint64_t count = half ? KEYS / 2 : KEYS, nth = at_end ? count - 1 : count / 2;
         struct simdisk *disk = simdisk_new(NULL);
         kiln_db *db = values_open(disk, !on, noise);
@@ -182,7 +184,7 @@ a_conversion_in_either_direction_invents_nothing(void)
         convert(db, on ? KILN_COMPRESS_ON : KILN_COMPRESS_OFF, half ? KEYS / 2 : 0);
         db = rescue_without_key(disk, db, on ? nth : KEYS - 1 - nth);
         values_expect(disk, db, noise,
-                      UINT64_C(3) * LEAF_KEYS_MAX + (on && !half ? 0 : PASS_VALUES));
+                      UINT64_C(3) * LEAF_KEYS_MAX + (concealed ? KEYS / 2 : batch));
     }
 }
 
@@ -191,12 +193,32 @@ static void
 a_conversion_that_is_lost_completely_invents_nothing(void)
 {
     struct simdisk *disk = simdisk_new(NULL);
-    kiln_db *db = values_open(disk, false, true);
+    kiln_db *db = values_open(disk, true, false);
 
-    convert(db, KILN_COMPRESS_ON, KEYS / 2);
+    convert(db, KILN_COMPRESS_OFF, KEYS / 2);
     OK(kiln_settle(db, NULL, NULL));
     convert(db, MODE_STAYS, 10);
-    values_expect(disk, rescue_without_key(disk, db, KEYS / 2), true, 40 + PASS_VALUES);
+    values_expect(disk, rescue_without_key(disk, db, KEYS / 2 - 1), false, 40 + PASS_VALUES);
+}
+
+/* Keys are appended during the conversion, so its last values lie in the middle. */
+static void
+the_end_of_an_ascending_conversion_invents_nothing(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = values_open(disk, true, true);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    uint8_t key[8];
+
+    for (uint64_t i = KEYS / 2; i < KEYS / 2 + 5; i++) { /* as before the conversion */
+        engine_key(i, key);
+        REQUIRE_OK(logged_put(txn, tree_named(txn, "values"), (kiln_slice){key, sizeof(key)},
+                              value_of(i, true), KILN_PUT_REPLACE));
+    }
+    layer_add(txn, "values");
+    values_put(txn, KEYS / 2, KEYS / 2 + 5, true);
+    OK(kiln_txn_commit(txn));
+    values_expect(disk, rescue_without_key(disk, db, KEYS / 2), true, KEYS);
 }
 
 /* The last batch is stored in ascending order, and all but its highest keys are merged. */
@@ -225,7 +247,7 @@ the_end_of_a_descending_conversion_invents_nothing(void)
 static void
 a_collection_without_conversions_keeps_its_values(void)
 {
-    for (uint32_t round = 0; round < 4; round++) {
+    for (uint32_t round = 0; round < 3; round++) { /* compressed noise is the case above */
         const bool compressed = round & 1, noise = round & 2;
         struct simdisk *disk = simdisk_new(NULL);
         kiln_db *db = values_open(disk, compressed, noise);
@@ -413,6 +435,7 @@ the_sweep_starts_again(void)
 
 TEST_MAIN("rescue_older", TEST(a_conversion_in_either_direction_invents_nothing),
           TEST(a_conversion_that_is_lost_completely_invents_nothing),
+          TEST(the_end_of_an_ascending_conversion_invents_nothing),
           TEST(the_end_of_a_descending_conversion_invents_nothing),
           TEST(a_collection_without_conversions_keeps_its_values), TEST(a_pass_starts_again),
           TEST(a_state_row_is_not_taken_for_a_tagged_value),
