@@ -565,6 +565,7 @@ out:
 static bool
 returned_next(kiln_sql_statement *statement)
 {
+    SQL_ASSERT(statement->write != NULL);
     statement->state = RETURNING;
     statement->returned += kiln_sql_column_count(statement);
     return statement->returned > 0 && statement->returned <= statement->write->rows.count;

@@ -224,6 +224,8 @@ use_append(const struct compiler *compiler, const struct sql_operands *list, uin
 {
     const struct sql_table *table = compiler->table;
     const struct sql_operand *item = &list->items[at];
+
+    SQL_ASSERT(compiler->program->uses != NULL && item->use <= compiler->program->use_count);
     struct use use = compiler->program->uses[item->use - 1];
     bool is_rowid = table != NULL && (use.column == ROWID || use.column == table->key_column ||
                                       table->columns[use.column].alias);

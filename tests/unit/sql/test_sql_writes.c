@@ -142,7 +142,8 @@ static const char *const statements[] = {
 
 static const char *const context_schema[] = {
     "CREATE TABLE e(a TEXT @L, b @L, j, d DEFAULT @D, f DEFAULT @D"
-    "{|, g AS (json_array(j, f)) STORED}{|, h AS (json_array(j))}{|, CHECK (json_array(j) <> '[[3]]')})",
+    "{|, g AS (json_array(j, f)) STORED}"
+    "{|, h AS (json_array(j))}{|, CHECK (json_array(j) <> '[[3]]')})",
     "CREATE TABLE w(a TEXT {|COLLATE NOCASE}, b INT, n INT UNIQUE, "
     "PRIMARY KEY({a, b|b DESC, a|a COLLATE NOCASE DESC, b})) WITHOUT ROWID",
     "CREATE TABLE z(s TEXT @L, t TEXT)",
