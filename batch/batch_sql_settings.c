@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "batch/batch_sql.h"
-#include "sql/sql_common.h"
+#include "sql/sql_partitions.h"
 
 enum { TEXT_BYTES = 64 };
 
