@@ -115,6 +115,6 @@ sql_allowed_module(kiln_sql *sql, struct sql_token using)
 bool
 sql_allowed_needs_check(const char *text)
 {
-    return strcasestr(text, PRAGMA_PREFIX) != NULL || strcasestr(text, "dbstat") != NULL ||
-           strcasestr(text, "sqlite_") != NULL;
+    return sql_contains(text, PRAGMA_PREFIX) || sql_contains(text, "dbstat") ||
+           sql_contains(text, "sqlite_");
 }

@@ -10,6 +10,8 @@ SQLITE_EXTENSION_INIT3
 #include <sqlite3.h>
 #endif
 
+#include <string.h>
+
 #include "kiln_sql.h"
 
 #define SQL_TIME_COLLATION "kiln_time"
@@ -26,9 +28,24 @@ struct sql_token {
 bool sql_is_word_byte(char byte);
 /* The first token at or after `at`, which is zero-terminated. */
 struct sql_token sql_token_at(const char *at);
-struct sql_token sql_token_after(struct sql_token token);
+/* Does the text have these two or more characters anywhere, in any case?  It is faster than
+ * strcasestr for a statement. */
+bool sql_contains(const char *text, const char *word);
+
+static inline struct sql_token
+sql_token_after(struct sql_token token)
+{
+    return sql_token_at(token.text + token.size);
+}
+
 /* Is it this unquoted keyword, or this punctuation? */
-bool sql_token_is(struct sql_token token, const char *word);
+static inline bool
+sql_token_is(struct sql_token token, const char *word)
+{
+    return token.size > 0 && (token.text[0] | 0x20) == (word[0] | 0x20) &&
+           token.size == strlen(word) && sqlite3_strnicmp(token.text, word, (int)token.size) == 0;
+}
+
 /* Is it one of these keywords?  The list ends with NULL. */
 bool sql_token_among(struct sql_token token, const char *const *words);
 /* Is it part of an operator that binds more tightly than a comparison; or of a comparison? */

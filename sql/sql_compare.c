@@ -173,9 +173,12 @@ part_convert(struct corrector *corrector, struct part *part, const struct sql_or
     char word[SQL_NAME_BYTES];
     int64_t value;
 
-    if (part->origin.settled || (booleans && part->origin.no_text) ||
-        (booleans && corrector->sql->has_plain_parameters && is_parameter(token)))
+    if (part->origin.settled || (booleans && part->origin.no_text))
         return KILN_OK;
+    if (booleans && corrector->sql->has_plain_parameters && is_parameter(token)) {
+        corrector->sql->unconverted_parameters++;
+        return KILN_OK;
+    }
     if (booleans && token.text[0] == '\'') {
         if (!sql_token_name(token, word) || !sql_boolean_parse(word, strlen(word), &value))
             return KILN_OK;

@@ -88,8 +88,7 @@ queries_count(const char *text)
 kiln_status
 sql_queries_check(kiln_sql *sql, const char *text, bool is_view)
 {
-    if ((sql->options.flags & KILN_SQL_UNTRUSTED) == 0 ||
-        (!is_view && strcasestr(text, "WITH") == NULL))
+    if ((sql->options.flags & KILN_SQL_UNTRUSTED) == 0 || (!is_view && !sql_contains(text, "WITH")))
         return KILN_OK;
     uint64_t count = queries_count(text);
     for (uint32_t i = 0; is_view && i < sql->object_count; i++)
@@ -232,11 +231,16 @@ out:
 static bool
 engines_are_mixed(void)
 {
+    static atomic_bool checked; /* dladdr is slow, and its result never changes */
     Dl_info older, newer;
 
-    return dladdr((const void *)kiln_savepoint_rollback, &older) != 0 &&
-           dladdr((const void *)kiln_temp_must_encrypt, &newer) != 0 &&
-           older.dli_fbase != newer.dli_fbase;
+    if (atomic_load_explicit(&checked, memory_order_relaxed))
+        return false;
+    bool mixed = dladdr((const void *)kiln_savepoint_rollback, &older) != 0 &&
+                 dladdr((const void *)kiln_temp_must_encrypt, &newer) != 0 &&
+                 older.dli_fbase != newer.dli_fbase;
+    atomic_store_explicit(&checked, !mixed, memory_order_relaxed);
+    return mixed;
 }
 
 /* SQLite notices a fork only when it opens a file, and these connections open none. */

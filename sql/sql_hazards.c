@@ -111,11 +111,11 @@ sql_text_hazards(const char *text, uint32_t sought)
 {
     uint32_t found = 0;
 
-    if ((sought & SQL_HAZARD_COLLATION) != 0 && strcasestr(text, "COLLATE") != NULL &&
+    if ((sought & SQL_HAZARD_COLLATION) != 0 && sql_contains(text, "COLLATE") &&
         (has_collating_query(text) || has_collating_alternative(text)))
         found |= SQL_HAZARD_COLLATION;
     if ((sought & SQL_HAZARD_OUTER_JOIN) != 0 && sqlite3_libversion_number() < SQLITE_KEEPS_ON &&
-        strcasestr(text, "JOIN") != NULL && has_outer_condition(text))
+        sql_contains(text, "JOIN") && has_outer_condition(text))
         found |= SQL_HAZARD_OUTER_JOIN;
     return found;
 }

@@ -163,15 +163,16 @@ struct kiln_sql {
     size_t table_count;
     uint64_t stamp;
     bool stamp_known;
-    bool has_native_names;       /* a temporary or attached object may hide a table */
-    bool has_attached;           /* a database has been attached */
-    bool has_row_in_views;       /* a view has had a row value before IN */
-    uint32_t view_hazards;       /* those that any view has had */
-    uint64_t join_keys;          /* grows with each equality that a plan may use for a join */
-    uint64_t converting_plans;   /* grows with each plan that reads a column that converts */
-    bool has_plain_parameters;   /* none of the statement's will be 'true' or 'false' */
-    uint64_t generation;         /* grows when the tables are replaced */
-    struct sql_object **objects; /* in the order of creation */
+    bool has_native_names;           /* a temporary or attached object may hide a table */
+    bool has_attached;               /* a database has been attached */
+    bool has_row_in_views;           /* a view has had a row value before IN */
+    uint32_t view_hazards;           /* those that any view has had */
+    uint64_t join_keys;              /* grows with each equality that a plan may use for a join */
+    uint64_t converting_plans;       /* grows with each plan that reads a column that converts */
+    bool has_plain_parameters;       /* none of the statement's will be 'true' or 'false' */
+    uint64_t unconverted_parameters; /* grows with each comparison that relies on that */
+    uint64_t generation;             /* grows when the tables are replaced */
+    struct sql_object **objects;     /* in the order of creation */
     uint32_t object_count, object_capacity;
     bool redefined;             /* the running DDL has changed the schema */
     bool has_views;             /* the connection has had a stored view, or needs one */

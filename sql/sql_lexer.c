@@ -7,24 +7,28 @@
  */
 #include "sql/sql_internal.h"
 
+static const bool word_bytes[256] = {['a' ... 'z'] = true, ['A' ... 'Z'] = true,
+                                     ['0' ... '9'] = true, ['_'] = true,
+                                     ['$'] = true,         [0x80 ... 0xff] = true};
+
 bool
 sql_is_word_byte(char byte)
 {
-    return (byte >= 'a' && byte <= 'z') || (byte >= 'A' && byte <= 'Z') ||
-           (byte >= '0' && byte <= '9') || byte == '_' || byte == '$' || (byte & 0x80) != 0;
+    return word_bytes[(uint8_t)byte];
 }
 
 static const char *
 blanks_skip(const char *at)
 {
     for (;;) {
-        at += strspn(at, " \t\n\f\r");
+        while (*at == ' ' || (*at >= '\t' && *at <= '\r' && *at != '\v'))
+            at++;
         if (at[0] == '-' && at[1] == '-') {
             at += strcspn(at, "\n");
         } else if (at[0] == '/' && at[1] == '*') {
             const char *end = strstr(at + 2, "*/");
             at = end != NULL ? end + 2 : at + strlen(at);
-        } else if (strncmp(at, "\xef\xbb\xbf", 3) == 0) { /* a byte order mark */
+        } else if (at[0] == '\xef' && at[1] == '\xbb' && at[2] == '\xbf') { /* a byte order mark */
             at += 3;
         } else {
             return at;
@@ -32,24 +36,12 @@ blanks_skip(const char *at)
     }
 }
 
-struct sql_token
-sql_token_at(const char *at)
+static struct sql_token
+quoted_read(const char *first)
 {
-    const char *first = blanks_skip(at), *end = first + 1;
-
-    if (*first == '\0')
-        return (struct sql_token){SQL_END, first, 0};
-    bool is_parameter =
-        *first == ':' || *first == '@' || *first == '#'; /* its name is no keyword */
-    if (is_parameter || sql_is_word_byte(*first)) {
-        while (sql_is_word_byte(*end))
-            end++;
-        return (struct sql_token){is_parameter ? SQL_OTHER : SQL_WORD, first,
-                                  (size_t)(end - first)};
-    }
-    if (strchr("'\"`[", *first) == NULL)
-        return (struct sql_token){SQL_OTHER, first, 1};
     int close = *first == '[' ? ']' : *first;
+    const char *end = first + 1;
+
     while ((end = strchr(end, close)) != NULL && close != ']' && end[1] == close)
         end += 2;
     if (end == NULL)
@@ -58,24 +50,43 @@ sql_token_at(const char *at)
 }
 
 struct sql_token
-sql_token_after(struct sql_token token)
+sql_token_at(const char *at)
 {
-    return sql_token_at(token.text + token.size);
+    const char *first = blanks_skip(at), *end = first + 1;
+    bool is_word = word_bytes[(uint8_t)*first];
+
+    if (is_word || *first == ':' || *first == '@' || *first == '#') {
+        while (word_bytes[(uint8_t)*end])
+            end++;
+        /* The name of a parameter is no keyword. */
+        return (struct sql_token){is_word ? SQL_WORD : SQL_OTHER, first, (size_t)(end - first)};
+    }
+    if (*first == '\'' || *first == '"' || *first == '`' || *first == '[')
+        return quoted_read(first);
+    return (struct sql_token){*first == '\0' ? SQL_END : SQL_OTHER, first, *first != '\0'};
 }
 
 bool
-sql_token_is(struct sql_token token, const char *word)
+sql_contains(const char *text, const char *word)
 {
-    return token.size > 0 && (token.text[0] | 0x20) == (word[0] | 0x20) &&
-           token.size == strlen(word) && sqlite3_strnicmp(token.text, word, (int)token.size) == 0;
+    const size_t size = strlen(word);
+
+    for (const char first = (char)(word[0] | 0x20); *text != '\0'; text++)
+        if ((*text | 0x20) == first && (text[1] | 0x20) == (word[1] | 0x20) &&
+            sqlite3_strnicmp(text, word, (int)size) == 0)
+            return true;
+    return false;
 }
 
 bool
 sql_token_among(struct sql_token token, const char *const *words)
 {
-    while (token.kind == SQL_WORD && *words != NULL && !sql_token_is(token, *words))
+    if (token.kind != SQL_WORD)
+        return false;
+    const int first = token.text[0] | 0x20;
+    while (*words != NULL && ((**words | 0x20) != first || !sql_token_is(token, *words)))
         words++;
-    return token.kind == SQL_WORD && *words != NULL;
+    return *words != NULL;
 }
 
 bool

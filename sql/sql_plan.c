@@ -460,7 +460,7 @@ conditions_choose(struct offer *offer)
                              has_numeric_texts(offer->table->sql);
         const char *text = sql_text_compiled(offer->table->sql);
         condition->casts = !condition->exact && !condition->literal &&
-                           (text == NULL || strcasestr(text, "CAST") != NULL);
+                           (text == NULL || sql_contains(text, "CAST"));
         if (sql_condition_is_key(condition))
             choice->flags |= SQL_PLAN_JOINS;
         if (text == NULL && sql_condition_hazards(type, condition) != 0) {

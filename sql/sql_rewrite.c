@@ -220,8 +220,8 @@ static kiln_status
 sources_correct(kiln_sql *sql, const char *text, char **text_out)
 {
     struct rewrite rewrite = {.sql = sql, .text = text};
-    bool may_need = sql->has_native_names || strcasestr(text, "INDEXED") != NULL ||
-                    strcasestr(text, "temp") != NULL || sql_allowed_needs_check(text) ||
+    bool may_need = sql->has_native_names || sql_contains(text, "INDEXED") ||
+                    sql_contains(text, "temp") || sql_allowed_needs_check(text) ||
                     (strchr(text, '.') != NULL && !sql_token_is(sql_token_at(text), "SELECT"));
     kiln_status rc =
         may_need && sql->owns_sqlite ? sql_sources_find(sql, text, &rewrite.sources) : KILN_OK;
@@ -283,7 +283,7 @@ sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
     if (sql->owns_sqlite)
         SQL_TRY(correct(sql, sql_master_redirect, text, &first));
     bool is_short = strnlen(text, TUNED_BYTES_MAX) < TUNED_BYTES_MAX;
-    if (is_short && strchr(text, '*') != NULL && strcasestr(text, "EXISTS") != NULL) {
+    if (is_short && strchr(text, '*') != NULL && sql_contains(text, "EXISTS")) {
         SQL_TRY(first != NULL ? KILN_OK : sql_copy(sql, text, &first));
         stars_drop(first);
     }

@@ -253,7 +253,7 @@ sql_master_redirect(kiln_sql *sql, const char *text, char **text_out)
     kiln_status rc = KILN_OK;
 
     *text_out = NULL;
-    if (strcasestr(text, "sqlite_") == NULL)
+    if (!sql_contains(text, "sqlite_"))
         return KILN_OK;
     SQL_TRY(sql_sources_find(sql, text, &sources));
     for (const struct sql_source *at = sources.items; at < sources.items + sources.count; at++) {

@@ -31,6 +31,8 @@ struct kiln_sql_statement {
     enum kind kind;
     enum state state;
     bool changes_rows, bound;
+    bool may_convert;     /* a parameter is compared with a BOOLEAN, and is not converted ... */
+    bool converts;        /* ... until a run has given it 'true' or 'false' */
     bool names_savepoint; /* it is SAVEPOINT or RELEASE */
     uint32_t parameter_count;
     uint64_t deadline_ns, result_bytes, changes;
@@ -175,7 +177,11 @@ statement_compile(kiln_sql_statement *statement)
     for (bool again = true, is_first = true; again; is_first = false) {
         if (statement->kind == PLAIN)
             SQL_TRY(sql_refresh(sql));
+        uint64_t unconverted = sql->unconverted_parameters;
+        sql->has_plain_parameters = !statement->converts;
         rc = text_compile(statement);
+        sql->has_plain_parameters = false;
+        statement->may_convert = sql->unconverted_parameters != unconverted;
         again = is_first && rc == KILN_INVALID &&
                 sql_look_harder(sql, statement->text, blamed(statement));
     }
@@ -218,7 +224,7 @@ only_statement_check(kiln_sql *sql, const char *rest, size_t size)
 static kiln_status
 names_check(kiln_sql *sql, const char *text)
 {
-    if (strcasestr(text, "kiln$") == NULL)
+    if (!sql_contains(text, "kiln$"))
         return KILN_OK;
     for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
         if (at.text[0] != '\'' && !sql_token_is(at, SQL_STORED_FUNCTION) &&
@@ -375,6 +381,32 @@ kiln_sql_reset(kiln_sql_statement *statement)
     return running ? sql_sqlite(sql, sql->sqlite, sqlite3_reset(statement->compiled)) : KILN_OK;
 }
 
+/* Most programs bind numbers for booleans, and do not pay for their conversion. */
+static kiln_status
+conversions_compile(kiln_sql_statement *statement, const kiln_datum *values)
+{
+    kiln_sql_statement before = *statement;
+    int64_t number;
+
+    for (uint32_t i = 0; i < statement->parameter_count; i++)
+        statement->converts |= values[i].type == KILN_TEXT &&
+                               sql_boolean_parse(values[i].data, values[i].size, &number);
+    if (!statement->converts)
+        return KILN_OK;
+    statement->original = NULL;
+    statement->direct = NULL;
+    kiln_status rc = statement_compile(statement);
+    if (rc != KILN_OK && statement->write == before.write) {
+        *statement = before;
+        return rc;
+    }
+    if (before.write == NULL)
+        sqlite3_finalize(before.compiled);
+    sqlite3_finalize(before.original);
+    sql_direct_free(before.direct);
+    return rc;
+}
+
 kiln_status
 kiln_sql_start(kiln_sql_statement *statement, const kiln_datum *values, uint32_t value_count)
 {
@@ -387,6 +419,8 @@ kiln_sql_start(kiln_sql_statement *statement, const kiln_datum *values, uint32_t
                         statement->parameter_count, value_count);
     SQL_TRY(kiln_sql_reset(statement));
     statement->bound = false;
+    if (statement->may_convert)
+        SQL_TRY(conversions_compile(statement, values));
     sql_arena_reset(arena);
     bool keeps = statement->direct != NULL || statement->write != NULL || statement->kind == DDL;
     if (keeps) {

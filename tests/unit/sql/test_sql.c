@@ -605,7 +605,33 @@ nested_keys_hide_no_column(void)
     finish();
 }
 
-TEST_MAIN("sql", TEST(nested_keys_hide_no_column),
+static void
+a_later_run_may_bind_a_word_for_a_boolean(void)
+{
+    static const char *const texts[] = {"SELECT id FROM t WHERE NOT keep <> ?",
+                                        "UPDATE t SET id = id WHERE keep = ? RETURNING id"};
+    const kiln_datum values[] = {{.type = KILN_INT, .integer = 0},
+                                 {.type = KILN_TEXT, .size = 4, .data = "true"},
+                                 {.type = KILN_INT, .integer = 0}};
+    const kiln_datum *row;
+
+    start(NULL);
+    CHECK_STR(ask(sql, "CREATE TABLE t(id INTEGER PRIMARY KEY, keep BOOLEAN);"
+                       "INSERT INTO t VALUES (1, 'false'), (2, 'true')"),
+              "");
+    for (size_t t = 0; t < 2; t++) {
+        kiln_sql_statement *statement = prepare(sql, texts[t]);
+        for (int64_t run = 0; run < 3; run++) {
+            REQUIRE_EQ(kiln_sql_start(statement, &values[run], 1), KILN_OK);
+            REQUIRE_EQ(kiln_sql_step(statement, &row), KILN_OK);
+            CHECK_EQ(row[0].integer, 1 + run % 2);
+        }
+        kiln_sql_finalize(statement);
+    }
+    finish();
+}
+
+TEST_MAIN("sql", TEST(a_later_run_may_bind_a_word_for_a_boolean), TEST(nested_keys_hide_no_column),
           TEST(a_session_without_sqlite_types_creates_the_released_types),
           TEST(a_chain_of_common_tables_is_bounded_in_untrusted_sql),
           TEST(a_stopped_statement_keeps_the_earlier_ones_and_their_deferred_keys),
