@@ -176,7 +176,8 @@ class Statements(Case):
                 ("day > date('now', '-1 day') AND day < CURRENT_DATE", [], True),
                 ("date(day, n || ' days', ?) > CAST(k AS VARCHAR(9))", ["start of year"], True),
                 ("date(day, ?) > k", ["LocalTime"], False), ("date(day, zone) > k", [], False),
-                ("date(day, 'local' || 'time') > k", [], False), ("n + 0 > changes()", [], False),
+                ("date(day, 'local' || 'time') > k", [], False),
+                ("k || zone > sqlite_source_id()", [], False),
                 ("strftime('%H', day, CASE n WHEN 1 THEN zone || '' END) > k", [], False),
             ]:
                 plan = way.client.sql(
