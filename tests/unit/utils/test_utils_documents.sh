@@ -98,4 +98,21 @@ for db in sample imported rescued copied; do
     says err.txt "computed field 'twice'"
 done
 
+# ---- a flexible table, and a document with a key that is the name of its column
+mkdir -p flexible/rfl
+zcat "$golden/flexible1/data.kdb.gz" >flexible/data.kdb
+zcat "$golden"/flexible1/*.rfl.gz >flexible/rfl/0000000000000002.rfl
+run 0 export flexible
+cp out.txt in.txt
+run 0 import flexible_imported --create
+: >in.txt
+for db in flexible flexible_imported; do
+    run 0 sql $db "INSERT INTO loose VALUES (3, 'three', 3.5); SELECT group_concat(quote(n) || quote(s)) v FROM loose"
+    prints out.txt "{\"v\":\"'one'X'FF',2'2','three''3.5'\"}"
+    run 1 sql $db "INSERT INTO loose(n) VALUES ('bad')"
+    says err.txt "CHECK constraint failed"
+    run 0 sql $db 'SELECT address FROM people'
+    prints out.txt '{"address":{"address":"1 Main St"}}'
+done
+
 exit $((faults > 0))
