@@ -234,17 +234,31 @@ operand_core(const struct sql_operands *list, struct range range)
     return range;
 }
 
+/* The first COLLATE that leaks out of a range; 0: none.  Of a row value, only the first part leaks. */
+static uint32_t
+collate_find(const struct sql_operands *list, struct range range)
+{
+    for (uint32_t at = range.first; at <= range.last; at++) {
+        uint32_t open = list->items[at].parent;
+        if (is_word(list, at, "COLLATE"))
+            return at;
+        if (is_query(list, at))
+            at = list->items[at].partner;
+        else if (sign_of(list, at) == ',' && is_grouping(list, open) &&
+                 list->items[open].partner > at)
+            at = list->items[open].partner;
+    }
+    return 0;
+}
+
 static enum operand
 operand_kind(const struct sql_operands *list, struct range range)
 {
     static const char *const literals[] = {
         "NULL", "TRUE", "FALSE", "CURRENT_TIME", "CURRENT_DATE", "CURRENT_TIMESTAMP", NULL};
 
-    for (uint32_t at = range.first; at <= range.last; at++) {
-        if (is_word(list, at, "COLLATE"))
-            return EXPLICIT;
-        at = is_query(list, at) ? list->items[at].partner : at;
-    }
+    if (collate_find(list, range) != 0)
+        return EXPLICIT;
     range = operand_core(list, range);
     if (range.first > range.last || is_among(list, range.first, literals) ||
         strchr("'0123456789", list->items[range.first].token.text[0]) != NULL)
@@ -454,10 +468,8 @@ sql_enclosures_end(const struct sql_operands *list, uint32_t at, sqlite3_str *te
             first--;
             opened += (int64_t)list->items[first].opens - list->items[first].closes;
         }
-        uint32_t own = first;
-        while (own < at && !is_word(list, own, "COLLATE"))
-            own = (is_query(list, own) ? list->items[own].partner : own) + 1;
-        if (own < at)
+        uint32_t own = collate_find(list, (struct range){first, at});
+        if (own != 0)
             sqlite3_str_appendf(text, ") COLLATE %.*s)", (int)list->items[own + 1].token.size,
                                 list->items[own + 1].token.text);
         else
