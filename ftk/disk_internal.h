@@ -158,6 +158,8 @@ void ftk__caches_drop(int fd);
 void ftk__rights_give(int fd, const struct ftk__rights *model);
 void ftk__rights_give_dir(const struct ftk_dir *dir, const char *path,
                           const struct ftk__rights *model);
+/* The group's bits of a mode that gives a new name in this directory no more than `model` has. */
+uint32_t ftk__rights_group_mode(int dir_fd, struct ftk_file *model);
 void ftk__native_rights_take(struct ftk_file *file, struct ftk_file *model, enum ftk_rights how);
 
 /* disk_align.c: switch the file to direct I/O if it can, and find its alignment. */

@@ -13,6 +13,7 @@
 /* The kernel's form of an ACL: a version of 4 bytes, then entries in the order of their tags.  An
  * entry has a tag and permissions of 2 bytes each, and an id of 4. */
 #define ACL_NAME "system.posix_acl_access"
+#define ACL_DEFAULT_NAME "system.posix_acl_default" /* of a directory, for what is created in it */
 enum { ACL_VERSION = 2, ACL_HEAD = 4, ACL_ENTRY = 8, ACL_PERMISSIONS = 2, ACL_ID = 4 };
 enum {
     TAG_OWNER = 1,
@@ -31,7 +32,8 @@ rights_read(int fd, struct ftk__rights *rights_out)
     struct stat about;
     ssize_t size;
 
-    rights_out->known = fstat(fd, &about) == 0 && S_ISREG(about.st_mode);
+    rights_out->known =
+        fstat(fd, &about) == 0 && (S_ISREG(about.st_mode) || S_ISBLK(about.st_mode));
     if (!rights_out->known)
         return;
     rights_out->uid = about.st_uid;
@@ -98,13 +100,39 @@ acl_give(int fd, const struct ftk__rights *model, const struct stat *now)
     (void)fsetxattr(fd, ACL_NAME, acl, size, 0);
 }
 
+/* With an ACL, the group's bits of a mode are the mask, which may exceed the group's own entry.  A
+ * file without an ACL must get only that entry.  One with an ACL needs the mask for its named users.
+ * `fd` has the file's ACL under `acl_name`. */
+static mode_t
+group_mode(const struct ftk__rights *model, int fd, const char *acl_name)
+{
+    const mode_t mask = model->mode & S_IRWXG;
+    mode_t own = mask;
+
+    for (size_t at = ACL_HEAD; at < model->acl_size; at += ACL_ENTRY)
+        if (ftk_get_le16(model->acl + at) == TAG_OWN_GROUP)
+            own &= (mode_t)ftk_get_le16(model->acl + at + ACL_PERMISSIONS) << 3;
+    return own == mask || fgetxattr(fd, acl_name, NULL, 0) > 0 ? mask : own;
+}
+
+uint32_t
+ftk__rights_group_mode(int dir_fd, struct ftk_file *model)
+{
+    struct ftk__rights rights;
+
+    rights_read(ftk__native_file(model)->fd, &rights);
+    return rights.known ? group_mode(&rights, dir_fd, ACL_DEFAULT_NAME) : 0;
+}
+
 /* Permissions for group and others.  A group that is not the model's counts as others. */
 static mode_t
-shared_mode(const struct ftk__rights *model, const struct stat *now)
+shared_mode(const struct ftk__rights *model, int fd, const struct stat *now)
 {
     const mode_t others = model->mode & (S_IROTH | S_IWOTH);
 
-    return others | (now->st_gid == model->gid ? model->mode & (S_IRGRP | S_IWGRP) : others << 3);
+    if (now->st_gid != model->gid)
+        return others | others << 3;
+    return others | (group_mode(model, fd, ACL_NAME) & (S_IRGRP | S_IWGRP));
 }
 
 void
@@ -117,7 +145,7 @@ ftk__rights_give(int fd, const struct ftk__rights *model)
         return;
     if (now.st_gid != model->gid && fchown(fd, (uid_t)-1, model->gid) == 0)
         now.st_gid = model->gid;
-    mode = shared_mode(model, &now) | S_IRUSR | S_IWUSR;
+    mode = shared_mode(model, fd, &now) | S_IRUSR | S_IWUSR;
     if (S_ISDIR(now.st_mode))
         mode |= (mode & (S_IRUSR | S_IRGRP | S_IROTH)) >> 2 | (now.st_mode & S_ISGID);
     if (mode != (now.st_mode & ~(mode_t)S_IFMT))
@@ -156,7 +184,7 @@ ftk__native_rights_take(struct ftk_file *file, struct ftk_file *model, enum ftk_
     }
     if (!rights.known || fstat(fd, &now) != 0)
         return;
-    mode = (shared_mode(&rights, &now) | S_IRWXU) & now.st_mode;
+    mode = (shared_mode(&rights, fd, &now) | S_IRWXU) & now.st_mode;
     if (mode != (now.st_mode & (S_IRWXU | S_IRWXG | S_IRWXO)))
         (void)fchmod(fd, mode);
 }
@@ -178,10 +206,13 @@ ftk_status
 ftk_dir_make_like(struct ftk_disk *disk, const char *path, struct ftk_file *model)
 {
     ftk_status rc = disk->ops->mkdir(disk, NULL, path);
-    struct ftk__rights rights;
+    struct ftk__rights rights = {0};
+    struct stat made;
 
     if (rc == FTK_OK && disk == ftk_disk_native() && model != NULL && model->disk == disk) {
         rights_read(ftk__native_file(model)->fd, &rights);
+        if (stat(path, &made) != 0 || !(made.st_mode & S_IWOTH))
+            rights.mode &= ~(uint32_t)S_IWOTH;
         ftk__rights_give_dir(NULL, path, &rights);
     }
     return rc;

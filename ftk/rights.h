@@ -19,7 +19,9 @@
  * file. */
 bool ftk_dir_model_set(struct ftk_dir *dir, const char *name);
 
-/* Create the directory `path` for the users of `model`.  Errors are those of mkdir. */
+/* Create the directory `path` for the users of `model`.  Others may write it only if the umask
+ * allows that, because a private directory may be what protects the model.  Errors are those of
+ * mkdir. */
 ftk_status ftk_dir_make_like(struct ftk_disk *disk, const char *path, struct ftk_file *model);
 
 /* If `dir` belongs to the owner of `model`, give that owner the file, whose only name is `name`. */

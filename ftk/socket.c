@@ -150,7 +150,7 @@ rights_copy(const struct ftk_dir *dir, const char *name, struct ftk_file *model,
         return;
     if (now.st_gid != wanted.st_gid && fchownat(at, name, (uid_t)-1, wanted.st_gid, flags) == 0)
         now.st_gid = wanted.st_gid;
-    if (now.st_gid == wanted.st_gid && (wanted.st_mode >> 3 & needed) == needed)
+    if (now.st_gid == wanted.st_gid && (ftk__rights_group_mode(at, model) >> 3 & needed) == needed)
         mode |= given << 3;
     if ((wanted.st_mode & needed) == needed)
         mode |= given;

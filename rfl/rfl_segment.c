@@ -421,13 +421,16 @@ static ftk_status
 spare_create(struct rfl_log *log, uint64_t file_number, uint64_t bytes,
              struct rfl__spare **spare_out)
 {
+    /* Private at first, so that it gets the model's present rights and not those at the open. */
+    const unsigned flags =
+        FTK_OPEN_CREATE | FTK_OPEN_EXCLUSIVE | (log->model != NULL ? FTK_OPEN_PRIVATE : 0);
     struct rfl__spare *spare = NULL;
     struct ftk_file *file = NULL;
     ftk_status rc;
 
     FTK_TRY(FTK_NEW(&spare));
     FTK_TRY(rfl__name_path(log->dir, file_number, RFL_NEW_SUFFIX, &spare->path));
-    FTK_TRY(rfl__file_open(log, spare->path, FTK_OPEN_CREATE | FTK_OPEN_EXCLUSIVE, NULL, &file));
+    FTK_TRY(rfl__file_open(log, spare->path, flags, NULL, &file));
     spare->identity = file->identity;
     ftk_file_rights_take(file, log->model, FTK_RIGHTS_SAME);
     rc = ftk_file_allocate(file, 0, bytes);
