@@ -7,6 +7,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "ftk/checksum.h"
 #include "ftk/clock.h"
 #include "ftk/disk_internal.h"
 #include "ftk/fork.h"
@@ -29,9 +30,9 @@ struct ftk_lease {
     _Atomic uint64_t users;      /* directories and files */
     _Atomic uint64_t renewed_ns; /* by holder_clock_ns; 0 once it is lost */
     unsigned forks;
-    struct ftk_thread thread;
 
     struct ftk_mutex mutex; /* guards the rest; held across the I/O of the records */
+    struct ftk_thread thread;
     struct ftk_cond changed;
     struct lease_file file;
     struct lease_record own;
@@ -102,12 +103,16 @@ is_foreign(const struct lease_file *file, const struct lease_record *holder)
     return file->domain == LEASE_DOMAIN_UNKNOWN || domain_of_holder(holder) != file->domain;
 }
 
+static bool
+is_challenged(const struct lease_records *records)
+{
+    return records->request.kind == LEASE_CHALLENGE && records->answer.sum != records->request.sum;
+}
+
 static int
 challenge_answer(const struct lease_file *file, const struct lease_records *records)
 {
-    if (records->request.kind != LEASE_CHALLENGE || records->answer.sum == records->request.sum)
-        return 0;
-    return ftk__lease_write(file, LEASE_ANSWER, &records->request);
+    return is_challenged(records) ? ftk__lease_write(file, LEASE_ANSWER, &records->request) : 0;
 }
 
 /* ---- the holder ---- */
@@ -264,10 +269,10 @@ ftk_lease_poll(struct ftk_file *lock)
 {
     struct ftk_lease *lease = held_by(lock);
 
-    if (lease == NULL || lease->thread.running)
+    if (lease == NULL)
         return;
     ftk_mutex_lock(&lease->mutex);
-    if (!lease->lost)
+    if (!lease->lost && !lease->thread.running)
         (void)renew(lease);
     ftk_mutex_unlock(&lease->mutex);
 }
@@ -276,10 +281,24 @@ ftk_status
 ftk_lease_thread_start(struct ftk_file *lock)
 {
     struct ftk_lease *lease = held_by(lock);
+    ftk_status rc = FTK_OK;
 
-    if (lease == NULL || lease->thread.running)
-        return FTK_OK;
-    return ftk_thread_start(&lease->thread, "kiln-lease", holder_run, lease);
+    if (lease == NULL)
+        return rc;
+    ftk_mutex_lock(&lease->mutex);
+    FTK_ASSERT(!lease->ended);
+    if (!lease->thread.running)
+        rc = ftk_thread_start(&lease->thread, "kiln-lease", holder_run, lease);
+    ftk_mutex_unlock(&lease->mutex);
+    return rc;
+}
+
+uint64_t
+ftk_lease_poll_ns(struct ftk_file *lock)
+{
+    const struct ftk_lease *lease = held_by(lock);
+
+    return lease != NULL && lease->file.domain == LEASE_DOMAIN_LOCAL ? tick_ns : 0;
 }
 
 void
@@ -365,10 +384,12 @@ claim(const struct ftk_dir *dir, struct ftk_lease *lease, const struct lease_rec
     const uint64_t start_ns = holder_clock_ns();
     struct lease_record own = {
         .kind = LEASE_CLAIMED, .token = token_new(), .predecessor = found->holder.sum};
+    struct lease_record request = own;
     struct lease_records now;
     ftk_status rc;
 
-    FTK_TRY(io_status(dir->path, ftk__lease_write(file, LEASE_REQUEST, &own)));
+    request.domain = was_silent ? LEASE_DOMAIN_UNKNOWN : file->domain; /* rule 6 */
+    FTK_TRY(io_status(dir->path, ftk__lease_write(file, LEASE_REQUEST, &request)));
     FTK_TRY(io_status(dir->path, ftk__lease_read(file, &now)));
     FTK_TRY(overtaken_if(now.holder.sum != found->holder.sum));
     FTK_TRY(io_status(dir->path, ftk__lease_write(file, LEASE_HOLDER, &own)));
@@ -449,14 +470,12 @@ out:
 
 /* ---- processes that do not hold it ---- */
 
-/* Opens the file for writing if that is allowed.  Returns false, with errno, if it cannot. */
+/* Use O_RDWR only in order to write, because file watchers take its close for a change. */
 static bool
-visit_begin(const struct ftk_dir *dir, const char *name, struct lease_file *file_out)
+visit_begin(const struct ftk_dir *dir, const char *name, int access, struct lease_file *file_out)
 {
-    int fd = ftk__open_at(dir, name, O_RDWR | O_NONBLOCK);
+    const int fd = ftk__open_at(dir, name, access | O_NONBLOCK);
 
-    if (fd < 0)
-        fd = ftk__open_at(dir, name, O_RDONLY | O_NONBLOCK);
     if (fd >= 0)
         ftk__lease_file_open(dir, name, fd, false, file_out);
     return fd >= 0;
@@ -467,6 +486,33 @@ visit_end(struct lease_file *file)
 {
     ftk__lease_file_close(file);
     (void)close(file->fd);
+}
+
+/* Rule 7: the predecessor of a challenge that records the silence of this holder. */
+static uint64_t
+silence_of(const struct lease_records *records)
+{
+    return ftk_checksum(&records->holder.sum, sizeof(uint64_t), records->answer.sum) | 1;
+}
+
+/* Wait for the holder's silence, and record it.  `*found_out` is as in contend. */
+static ftk_status
+silence_await(struct ftk_dir *dir, const char *name, struct lease_records *found_out)
+{
+    struct lease_file file;
+    ftk_status rc;
+
+    if (!visit_begin(dir, name, O_RDWR, &file))
+        return FTK_ANSWER(FTK_READONLY, "cannot write a challenge");
+    rc = contend(dir, &file, NULL, found_out);
+    if (rc == FTK_OK && may_be_alive(&file, &found_out->holder)) {
+        const struct lease_record request = {
+            .kind = LEASE_CHALLENGE, .token = token_new(), .predecessor = silence_of(found_out)};
+
+        (void)ftk__lease_write(&file, LEASE_REQUEST, &request);
+    }
+    visit_end(&file);
+    return rc;
 }
 
 ftk_status
@@ -487,13 +533,12 @@ ftk_lease_check(struct ftk_dir *dir, const char *name, struct ftk_file *lock)
         file.domain != LEASE_DOMAIN_LOCAL && is_foreign(&file, &found.holder);
     may_run = may_be_alive(&file, &found.holder);
     native->holder = may_run ? FTK__HOLDER_UNASKED : FTK__HOLDER_NONE;
-    if (may_run && visit_begin(dir, name, &file)) {
-        rc = contend(dir, &file, NULL, &found);
-        if (rc == FTK_OK) {
-            native->holder = FTK__HOLDER_SILENT;
-            native->holder_answer = found.answer.sum;
-        }
-        visit_end(&file);
+    if (may_run &&
+        (found.request.kind != LEASE_CHALLENGE || found.request.predecessor != silence_of(&found)))
+        rc = silence_await(dir, name, &found);
+    if (may_run && rc == FTK_OK) {
+        native->holder = FTK__HOLDER_SILENT;
+        native->holder_answer = found.answer.sum;
     }
     if (native->scope.drops_caches)
         ftk__caches_drop(ftk__native_file(lock)->fd);
@@ -511,7 +556,7 @@ ftk_lease_holder_may_run(const struct ftk_dir *dir, const char *name)
 
     if (dir->disk != ftk_disk_native() || native->holder == FTK__HOLDER_NONE)
         return false;
-    if (native->holder == FTK__HOLDER_UNASKED || !visit_begin(dir, name, &file))
+    if (native->holder == FTK__HOLDER_UNASKED || !visit_begin(dir, name, O_RDONLY, &file))
         return true;
     may_run = ftk__lease_read(&file, &now) != 0 || now.answer.sum != native->holder_answer;
     visit_end(&file);
@@ -524,9 +569,9 @@ ftk_lease_defend(const struct ftk_dir *dir, const char *name, uint64_t *domain_i
 {
     struct lease_records now;
     struct lease_file file;
-    bool kept = true;
+    bool kept = true, answers = false;
 
-    if (dir->disk != ftk_disk_native() || !visit_begin(dir, name, &file))
+    if (dir->disk != ftk_disk_native() || !visit_begin(dir, name, O_RDONLY, &file))
         return true;
     for (unsigned i = 0; i < READS_MAX && file.domain != LEASE_DOMAIN_UNKNOWN; i++) {
         kept = true;
@@ -534,12 +579,15 @@ ftk_lease_defend(const struct ftk_dir *dir, const char *name, uint64_t *domain_i
             break;
         if (!is_foreign(&file, &now.holder)) {
             *domain_inout = file.domain;
-            if (now.holder.kind == LEASE_HELD)
-                (void)challenge_answer(&file, &now);
+            answers = now.holder.kind == LEASE_HELD && is_challenged(&now);
             break;
         }
         kept = *domain_inout != file.domain;
     }
     visit_end(&file);
+    if (answers && visit_begin(dir, name, O_RDWR, &file)) {
+        (void)challenge_answer(&file, &now);
+        visit_end(&file);
+    }
     return kept;
 }

@@ -18,6 +18,11 @@
  *    checks that the holder record is unchanged, claims it, and checks that the request is its own.
  *    A loser's claim can replace the winner's record.  So a claim names no domain, and the winner
  *    ignores a claim that has the same predecessor as its own.
+ * 6. While the request is the claimant's own, no other contender has won.  Such a claim therefore
+ *    counts as a holder of the request's domain, and a crash in an open delays no later one.  The
+ *    request names no domain if the previous holder was only silent, because it may resume.
+ * 7. A reader takes nothing.  After 4 silent ticks it leaves a new challenge that records the
+ *    silence.  Until the holder record or the answer changes, later readers do not wait.
  *
  * A write that is delayed for over 2.5 ticks between its check and the file system still takes
  * place, although it returns an error.  Only the storage could prevent that.
@@ -50,6 +55,8 @@ ftk_status ftk_lease_take(struct ftk_dir *dir, const char *name, struct ftk_file
 /* Both do nothing if `lock` holds no lease, or the lease has a thread.  errors: FTK_NOMEM. */
 void ftk_lease_poll(struct ftk_file *lock);
 ftk_status ftk_lease_thread_start(struct ftk_file *lock);
+/* The length of a tick if `lock` holds a lease on a local file system; else 0. */
+uint64_t ftk_lease_poll_ns(struct ftk_file *lock);
 
 /* For a reader, whose lock is shared: challenge a holder of another domain, but take nothing.
  * Errors are as above.  A reader that may not write the file cannot challenge, and succeeds. */

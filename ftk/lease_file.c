@@ -36,6 +36,12 @@ is_local(const struct statfs *about)
         0x24051905, /* UBIFS */
         0x4d44,     /* FAT */
         0x2011bab0, /* exFAT */
+        0x7366746e, /* NTFS3 */
+        0x52654973, /* ReiserFS */
+        0x72b6,     /* JFFS2 */
+        0x73717368, /* SquashFS */
+        0xe0f5e1e2, /* EROFS */
+        0x9660,     /* ISO 9660 */
     };
 
     for (size_t i = 0; i < sizeof(magics) / sizeof(magics[0]); i++)
@@ -174,6 +180,9 @@ ftk__lease_read(const struct lease_file *file, struct lease_records *records_out
     records_out->holder = record_decode(block, LEASE_HOLDER);
     records_out->answer = record_decode(block, LEASE_ANSWER);
     records_out->request = record_decode(block, LEASE_REQUEST);
+    if (records_out->holder.kind == LEASE_CLAIMED && records_out->request.kind == LEASE_CLAIMED &&
+        records_out->holder.token == records_out->request.token) /* rule 6 */
+        records_out->holder.domain = records_out->request.domain;
     return 0;
 }
 
@@ -188,7 +197,8 @@ ftk__lease_write(const struct lease_file *file, enum lease_sector sector,
     ssize_t size;
 
     FTK_ASSERT(sector < LEASE_SECTORS);
-    FTK_ASSERT(record->kind != LEASE_CLAIMED || record->domain == LEASE_DOMAIN_UNKNOWN);
+    FTK_ASSERT(sector != LEASE_HOLDER || record->kind != LEASE_CLAIMED ||
+               record->domain == LEASE_DOMAIN_UNKNOWN);
     if (record->kind != LEASE_NONE) {
         memcpy(bytes + LEASE_MAGIC_AT, LEASE_MAGIC, sizeof(LEASE_MAGIC) - 1);
         ftk_put_le64(bytes + LEASE_KIND, record->kind);

@@ -13,6 +13,7 @@
 
 #include "ftk/clock.h"
 #include "ftk/mem.h"
+#include "rfl/rfl_alarm.h"
 #include "rfl/rfl_internal.h"
 
 /* ---- flusher ---- */
@@ -127,7 +128,32 @@ rfl_defer(struct rfl_log *log)
     ftk_mutex_unlock(&log->mutex);
 }
 
-/* Sleep until a wake-up, the deadline (0: none) or the watermark's deadline. */
+void
+rfl_alarm_set(struct rfl_log *log, uint64_t delay_ns, void (*alarm)(void *context), void *context)
+{
+    ftk_mutex_lock(&log->mutex);
+    FTK_ASSERT(log->flusher.running && log->alarm == NULL);
+    log->alarm = alarm;
+    log->alarm_context = context;
+    log->alarm_ns = ftk_clock_ns() + delay_ns;
+    rfl__flusher_wake(log);
+    ftk_mutex_unlock(&log->mutex);
+}
+
+/* With the mutex, dropped meanwhile. */
+static void
+alarm_call(struct rfl_log *log)
+{
+    void (*alarm)(void *context) = log->alarm;
+    void *context = log->alarm_context;
+
+    log->alarm = NULL;
+    ftk_mutex_unlock(&log->mutex);
+    alarm(context);
+    ftk_mutex_lock(&log->mutex);
+}
+
+/* Sleep until a wake-up, the deadline (0: none), the watermark's deadline or the alarm. */
 static void
 flusher_wait(struct rfl_log *log, uint64_t deadline_ns)
 {
@@ -135,6 +161,8 @@ flusher_wait(struct rfl_log *log, uint64_t deadline_ns)
 
     if (watermark_ns != 0 && (deadline_ns == 0 || watermark_ns < deadline_ns))
         deadline_ns = watermark_ns;
+    if (log->alarm != NULL && (deadline_ns == 0 || log->alarm_ns < deadline_ns))
+        deadline_ns = log->alarm_ns;
     if (deadline_ns != 0)
         (void)ftk_cond_wait_until(&log->flusher_wake, &log->mutex, deadline_ns);
     else
@@ -148,7 +176,9 @@ flusher_run(void *context)
 
     ftk_mutex_lock(&log->mutex);
     while (!log->stop) {
-        if (log->failed) {
+        if (log->alarm != NULL && (log->failed || ftk_clock_ns() >= log->alarm_ns)) {
+            alarm_call(log);
+        } else if (log->failed) {
             ftk_cond_wait(&log->flusher_wake, &log->mutex);
         } else if (lazy_due(log)) {
             log->lazy_deadline_ns = 0; /* who commits from here on sets a new one */

@@ -212,6 +212,9 @@ struct rfl_log {
     struct ftk_thread flusher, keeper;
     struct ftk_cond flusher_wake, keeper_wake;
     bool stop;
+    void (*alarm)(void *context); /* rfl/rfl_alarm.h; NULL: none is set */
+    void *alarm_context;
+    uint64_t alarm_ns;
     uint64_t lazy_deadline_ns; /* 0: nothing lazy is waiting */
     uint64_t defer_ns;         /* until then: rfl_defer */
     /* or until then, while lsn_deferred is not durable: rfl_defer_hold */

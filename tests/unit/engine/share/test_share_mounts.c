@@ -5,10 +5,12 @@
  * A thread chooses its mount.  The library is linked statically, so it calls the fstatfs, flock and
  * fcntl of this file, which give each mount other than LOCAL the locks of a FUSE mount.
  */
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdarg.h>
 #include <sys/file.h>
+#include <sys/inotify.h>
 #include <sys/vfs.h>
 
 #include "engine/api/api_unbound.h"
@@ -17,8 +19,8 @@
 #include "ftk/lease_format.h"
 #include "tests/unit/engine/share/share_testing.h"
 
-enum mount { LOCAL, FUSE_A, FUSE_B, LOCKLESS };
-enum { FUSE_MAGIC = 0x65735546 };
+enum mount { LOCAL, FUSE_A, FUSE_B, LOCKLESS, IMAGE };
+enum { FUSE_MAGIC = 0x65735546, IMAGE_MAGIC = 0x73717368 /* SquashFS */ };
 /* A holder has 4 ticks to answer, also on a busy machine. */
 #define TICK_NS UINT64_C(100000000)
 #define TICK_NS_REAL UINT64_C(1000000000) /* which the threads of monitors and guests rely on */
@@ -34,7 +36,7 @@ fstatfs(int fd, struct statfs *about)
     const int result = (int)syscall(SYS_fstatfs, fd, about);
 
     if (result == 0 && mount != LOCAL) {
-        about->f_type = FUSE_MAGIC;
+        about->f_type = mount == IMAGE ? IMAGE_MAGIC : FUSE_MAGIC;
         memset(&about->f_fsid, (int)mount, sizeof(about->f_fsid));
     }
     return result;
@@ -93,6 +95,7 @@ posix_fadvise(int fd, off_t offset, off_t size, int advice)
 /* Runs once, just before this thread writes that sector of the lease. */
 static _Thread_local void (*interference)(void);
 static _Thread_local enum lease_sector interference_sector;
+static _Thread_local unsigned challenges; /* that this thread has written */
 
 ssize_t
 pwrite(int fd, const void *bytes, size_t size, off_t at)
@@ -104,6 +107,8 @@ pwrite(int fd, const void *bytes, size_t size, off_t at)
         interference = NULL;
         run();
     }
+    if (at == LEASE_AT + LEASE_REQUEST * LEASE_SECTOR_BYTES && size == LEASE_SECTOR_BYTES)
+        challenges += ftk_get_le64((const uint8_t *)bytes + LEASE_KIND) == LEASE_CHALLENGE;
     return syscall(SYS_pwrite64, fd, bytes, size, at);
 }
 /* NOLINTEND(readability-inconsistent-declaration-parameter-name) */
@@ -183,6 +188,80 @@ an_idle_owner_and_its_guests_keep_another_mount_out(void)
     files_check(1, 1);
 }
 
+static bool
+lease_has_thread(void)
+{
+    DIR *tasks = opendir("/proc/self/task");
+    bool found = false;
+
+    INSIST(tasks != NULL);
+    for (const struct dirent *task; !found && (task = readdir(tasks)) != NULL;) {
+        char name[300], text[32] = "";
+        int fd;
+
+        (void)snprintf(name, sizeof(name), "/proc/self/task/%s/comm", task->d_name);
+        fd = open(name, O_RDONLY);
+        found = fd >= 0 && read(fd, text, sizeof(text) - 1) > 0 && strstr(text, "kiln-lease");
+        if (fd >= 0)
+            (void)close(fd);
+    }
+    (void)closedir(tasks);
+    return found;
+}
+
+static void
+message_ignore(void *context, kiln_log_level level, const char *text)
+{
+    (void)context, (void)level, (void)text;
+}
+
+/* The monitor's thread cannot be relied on to answer for either kind of open. */
+static void
+a_local_writer_starts_its_thread_only_after_a_tick(void)
+{
+    mounts_begin(TICK_NS);
+    for (unsigned i = 0; i < 4; i++) {
+        kiln_options options = options_with(KILN_CREATE | (i % 2 ? KILN_NO_MONITOR : 0));
+        const bool is_brief = i < 2;
+        kiln_db *db;
+
+        options.log = i % 2 ? NULL : message_ignore;
+        ftk_lease_tick_set(is_brief ? TICK_NS_ENDLESS : TICK_NS);
+        mount = LOCAL;
+        MUST(kiln_open(path, &options, &db));
+        if (is_brief) {
+            MUST(store_try(db, 1, 1, 8, KILN_FULL));
+            CHECK(!lease_has_thread());
+        } else {
+            AWAIT(lease_has_thread());
+            refused_at(FUSE_A, 0);
+        }
+        mount = LOCAL;
+        MUST(kiln_close(db));
+        AWAIT(!lease_has_thread());
+    }
+}
+
+/* File watchers take the close of a writable descriptor for a change. */
+static void
+an_idle_guest_does_not_open_the_lock_for_writing(void)
+{
+    kiln_db *owner, *guest;
+    int watch;
+
+    mounts_begin(TICK_NS_REAL);
+    owner = open_owner();
+    guest = open_guest(0);
+    watch = inotify_init1(IN_CLOEXEC);
+    INSIST(inotify_add_watch(watch, file_path("lock"), IN_CLOSE | IN_ONESHOT) >= 0);
+    struct inotify_event event;
+    INSIST(read(watch, &event, sizeof(event)) == sizeof(event));
+    CHECK_EQ(event.mask, IN_CLOSE_NOWRITE);
+    (void)close(watch);
+    MUST(kiln_close(guest));
+    MUST(kiln_close(owner));
+}
+
 /* ---- a writer that has gone ---- */
 
 static enum mount child_mount;
@@ -221,6 +300,65 @@ no_open_waits_after_a_close_or_in_the_same_mount(void)
 }
 
 static void
+stay_for_ever(void)
+{
+    stay(*stage + 1);
+}
+
+/* The first write of the holder record is the claim. */
+static void
+stay_after_claim(void)
+{
+    interference = stay_for_ever;
+}
+
+static void
+claiming_body(void)
+{
+    interference = stay_after_claim;
+    interference_sector = LEASE_HOLDER;
+    (void)open_at(child_mount, 0);
+}
+
+/* Opens and closes the database without writing a challenge. */
+static void
+opens_at_once(enum mount place, uint32_t flags)
+{
+    challenges = 0;
+    MUST(kiln_close(open_at(place, flags)));
+    CHECK_EQ(challenges, 0);
+}
+
+static void
+no_open_waits_after_a_crash_in_an_open_of_the_same_mount(void)
+{
+    mounts_begin(TICK_NS / 4);
+    MUST(kiln_close(open_with(KILN_CREATE)));
+    for (child_mount = LOCAL; child_mount <= FUSE_A; child_mount++) {
+        const unsigned before = *stage;
+        const pid_t child = child_start(claiming_body);
+
+        AWAIT(*stage > before);
+        child_kill(child);
+        opens_at_once(child_mount, KILN_OPEN_READONLY);
+        opens_at_once(child_mount, 0);
+    }
+}
+
+/* As after the reboot of an NFS client.  No reader takes the lease, so its record stays. */
+static void
+only_the_first_reader_waits_for_a_crashed_writer(void)
+{
+    mounts_begin(TICK_NS / 4);
+    crash_at(FUSE_A);
+    MUST(kiln_close(open_at(FUSE_B, KILN_OPEN_READONLY)));
+    opens_at_once(FUSE_B, KILN_OPEN_READONLY);
+    opens_at_once(LOCAL, KILN_OPEN_READONLY);
+    files_check(1, *stage);
+    CHECK(challenges > 0); /* a writer does not rely on it */
+}
+
+static void
 a_crashed_writer_of_another_mount_is_replaced(void)
 {
     static const enum mount pairs[][2] = {{FUSE_A, FUSE_B}, {LOCAL, FUSE_A}, {LOCKLESS, LOCAL}};
@@ -241,6 +379,7 @@ caches_are_dropped_after_another_mount_has_written(void)
     cache_drops = 0;
     MUST(kiln_close(open_at(FUSE_A, 0)));
     MUST(kiln_close(open_at(LOCAL, 0)));
+    MUST(kiln_close(open_at(IMAGE, KILN_OPEN_READONLY)));
     CHECK_EQ(cache_drops, 0);
     MUST(kiln_close(open_at(FUSE_A, KILN_OPEN_READONLY)));
     CHECK(cache_drops > 0);
@@ -346,6 +485,7 @@ a_reader_notices_that_a_stopped_writer_resumes(void)
     AWAIT(*stage == 3);
     status = kiln_txn_begin(reader, KILN_READ, &txn);
     GIVES(status, KILN_INUSE);
+    refused_at(LOCAL, KILN_OPEN_READONLY);
     child_kill(child);
     INSIST(load(reader, 1) == 2);
     MUST(kiln_close(reader));
@@ -455,7 +595,11 @@ a_secondary_of_another_mount_returns_no_wrong_value(void)
 
 TEST_MAIN("share_mounts", TEST(a_second_writer_is_refused),
           TEST(an_idle_owner_and_its_guests_keep_another_mount_out),
+          TEST(a_local_writer_starts_its_thread_only_after_a_tick),
+          TEST(an_idle_guest_does_not_open_the_lock_for_writing),
           TEST(no_open_waits_after_a_close_or_in_the_same_mount),
+          TEST(no_open_waits_after_a_crash_in_an_open_of_the_same_mount),
+          TEST(only_the_first_reader_waits_for_a_crashed_writer),
           TEST(a_crashed_writer_of_another_mount_is_replaced),
           TEST(caches_are_dropped_after_another_mount_has_written),
           TEST(a_stopped_writer_never_writes_again),
