@@ -101,8 +101,8 @@ acl_give(int fd, const struct ftk__rights *model, const struct stat *now)
 }
 
 /* With an ACL, the group's bits of a mode are the mask, which may exceed the group's own entry.  A
- * file without an ACL must get only that entry.  One with an ACL needs the mask for its named users.
- * `fd` has the file's ACL under `acl_name`. */
+ * file without an ACL must get only that entry.  One with an ACL needs the mask for its named
+ * users.  `fd` has the file's ACL under `acl_name`. */
 static mode_t
 group_mode(const struct ftk__rights *model, int fd, const char *acl_name)
 {

@@ -12,8 +12,8 @@
  *   16      8     token: a random number, new for each challenge and each attempt to take the lease
  *   24      8     domain: the lock domain of the process that wrote it; 0 in a challenge, and in a
  *                 claim in the holder's sector
- *   32      8     predecessor: XXH3 of the 48 bytes of the holder record that this one replaces.  In
- *                 a challenge, 0 or a hash of the holder record and the answer that stayed unchanged
+ *   32      8     predecessor: XXH3 of the 48 bytes of the holder record that this one replaces.
+ *                 In a challenge, 0 or a hash of a silent holder's record and last answer
  *   40      8     XXH3 of the bytes before it
  *
  * The rest of a sector is zero.  Any other bytes, such as zeros, mean that there is no record.
