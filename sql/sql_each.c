@@ -228,6 +228,8 @@ arguments_resolve(struct cursor *cursor, sqlite3_value **argv)
     SQL_TRY(sql_remote_fetch_all(table));
     SQL_KILN(sql, kiln_container_id_last(sql->txn, table->container, &cursor->id_last));
     SQL_TRY(path_resolve(cursor, name, path));
+    if (cursor->path.count > 1)
+        SQL_TRY(sql_members_path_check(table, cursor->path));
     SQL_TRY(sql_copy(sql, name, &cursor->table_name));
     rc = sql_copy(sql, path, &cursor->path_name);
 out:

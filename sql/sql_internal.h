@@ -627,6 +627,8 @@ kiln_status sql_members_rename(const struct sql_table *table, const char *json, 
 kiln_status sql_members_mark(const struct sql_table *table, struct sql_items *list);
 /* After sql_infer: makes the paths that have a substitute read the document's text. */
 kiln_status sql_members_resolve(struct sql_table *table);
+/* errors: KILN_UNSUPPORTED (the values of the path may lie in two fields). */
+kiln_status sql_members_path_check(const struct sql_table *table, kiln_path path);
 
 /* ---- writes; sql_write_internal.h has the rest ----------------------------------------------- */
 

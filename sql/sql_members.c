@@ -283,6 +283,24 @@ out:
     return rc;
 }
 
+kiln_status
+sql_members_path_check(const struct sql_table *table, kiln_path path)
+{
+    struct sql_column column = {.path_count = path.count};
+    sqlite3_str *name = sqlite3_str_new(NULL);
+    bool splits;
+
+    memcpy(column.path, path.fields, path.count * sizeof(*path.fields));
+    kiln_status rc = path_read(table, &column, name, &splits);
+    if (rc == KILN_OK && splits)
+        rc = sql_fail(table->sql, KILN_UNSUPPORTED,
+                      "kiln_each cannot read %s, because a key of that path is also the name of a "
+                      "column of %s; use json_each",
+                      sqlite3_str_value(name), table->name);
+    sqlite3_free(sqlite3_str_finish(name));
+    return rc;
+}
+
 static int
 field_is_substitute(void *context, const kiln_field_info *field)
 {
