@@ -332,6 +332,11 @@ sql_operand_bind(const struct sql_binding *binding, const struct sql_table *tabl
             *op_out |= is_number(&datum_out->list[i]) ? SQL_OR_DIGITS : 0;
         return rc;
     }
+    if (type == KILN_DATETIME && condition->casts && value != NULL &&
+        sqlite3_value_type(value) <= SQLITE_FLOAT) { /* in a CAST, a number is no year */
+        *op_out = SQL_ALWAYS;
+        return rc;
+    }
     if (value == NULL ||
         (sqlite3_value_frombind(value) && (!condition->casts || type == KILN_DATETIME)))
         return rc;

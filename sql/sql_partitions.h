@@ -145,8 +145,6 @@ void sql_bare_parameter_note(kiln_sql *sql, const kiln_datum *value);
 kiln_status sql_bare_comparisons_correct(kiln_sql *sql, const struct sql_bare_column *columns,
                                          size_t count, kiln_slice views, const char *text,
                                          char **text_out);
-/* errors: KILN_INVALID (the statement is a PRAGMA that would not see kiln's tables). */
-kiln_status sql_pragma_check(kiln_sql *sql, const char *text);
 
 /* ---- in the client: a session that writes ---- */
 

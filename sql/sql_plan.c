@@ -459,8 +459,14 @@ conditions_choose(struct offer *offer)
                               condition->relation == SQLITE_INDEX_CONSTRAINT_LE) &&
                              has_numeric_texts(offer->table->sql);
         const char *text = sql_text_compiled(offer->table->sql);
-        condition->casts = !condition->exact && !condition->literal &&
-                           (text == NULL || sql_contains(text, "CAST"));
+        if (type == KILN_DATETIME) {
+            condition->casts = relation_has_value(condition->relation) && text != NULL &&
+                               sql_contains(text, "CAST");
+            condition->exact &= !condition->casts;
+        } else {
+            condition->casts = !condition->exact && !condition->literal &&
+                               (text == NULL || sql_contains(text, "CAST"));
+        }
         if (sql_condition_is_key(condition))
             choice->flags |= SQL_PLAN_JOINS;
         if (text == NULL && sql_condition_hazards(type, condition) != 0) {

@@ -380,26 +380,6 @@ is_setting(const struct pragma *pragma, const struct sql_listing *listing)
 }
 
 kiln_status
-sql_pragma_check(kiln_sql *sql, const char *text)
-{
-    struct pragma pragma;
-    char *copy = NULL;
-    kiln_status rc = KILN_OK;
-
-    bool is_pragma = pragma_read(text, &pragma);
-    if (is_pragma)
-        SQL_TRY(effect_check(sql, &pragma));
-    SQL_TRY(sql_master_redirect(sql, text, &copy));
-    if (copy != NULL ||
-        (is_pragma && listing_of(&pragma) != NULL && listing_of(&pragma)->fill != columns_fill))
-        rc = sql_fail(sql, KILN_INVALID,
-                      "this statement does not see the tables here; query the table kiln_schema");
-out:
-    sqlite3_free(copy);
-    return rc;
-}
-
-kiln_status
 sql_pragma_route(kiln_sql *sql, char **text_inout, bool *sets_out)
 {
     struct sql_token first = sql_token_at(*text_inout);

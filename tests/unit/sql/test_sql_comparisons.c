@@ -187,9 +187,9 @@ operand(char name, bool joins)
 
     if (joins && form < 5) {
         partner("z", name);
-    } else if (form == 8 && !is_own(name)) {
+    } else if (form == 8 && (!is_own(name) || name == 'a')) {
         both("CAST(");
-        literal_add(literal_of(name, false));
+        literal_add(literal_of(name == 'a' ? 'i' : name, false));
         both(" AS %s)", ONE_OF("INTEGER", "TEXT", "REAL", "NUMERIC"));
     } else if (form == 9 || form == 10) {
         both(form == 9 ? "(SELECT " : "iif(x.k, ");
