@@ -400,8 +400,7 @@ difference_apply(struct sql_table *table, struct sql_table *after, sqlite3 *shad
             sql_format_require(after, count, table->declaration != NULL ? table->declaration : ""));
     SQL_TRY(sql_columns_keep(sql, table->name, NULL));
     if (table->declaration != NULL || adds || (!renames && same == count))
-        SQL_TRY(sql_declaration_put(sql, after->name, after->declaration,
-                                    table->flexible || after->flexible));
+        SQL_TRY(sql_declaration_put(sql, after->name, after->declaration, after->flexible));
     else
         SQL_TRY(sql_columns_keep(sql, after->name, after));
     SQL_TRY(dependents_store(sql, shadow));
@@ -460,6 +459,7 @@ sql_alter(struct sql_table *current, const char *text, struct sql_token action)
     SQL_TRY(sql_shadow_run(sql, shadow, text));
     if (adds && table.columns[0].path_count == 0)
         SQL_TRY(placeholder_drop(&table, shadow));
+    after.flexible = table.flexible;
     SQL_TRY(sql_shadow_describe(shadow, &after));
     SQL_TRY(sql_remote_table_check(&after));
     rc = difference_apply(&table, &after, shadow);

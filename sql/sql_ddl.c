@@ -308,6 +308,7 @@ table_create_as(const struct ddl *ddl)
     query = sqlite3_mprintf("SELECT * FROM (%s\n)", ddl->rest.text + ddl->rest.size);
     if (query == NULL)
         SQL_TRY(sql_no_memory(sql));
+    uint64_t flexible_plans = sql->flexible_plans;
     SQL_TRY(sql_prepare(sql, query, &select));
     SQL_TRY(arguments_bind(ddl, select));
     SQL_TRY(sql_shadow_open(sql, &shadow));
@@ -321,7 +322,11 @@ table_create_as(const struct ddl *ddl)
         column->type = KILN_ANY;
     }
     text = sql_table_text(&table, SQL_FORM_VISIBLE);
-    SQL_TRY(text != NULL ? table_create(sql, text) : sql_no_memory(sql));
+    bool flexible = sql->flexible_types;
+    sql->flexible_types |= sql->flexible_plans != flexible_plans; /* it must take their values */
+    rc = text != NULL ? table_create(sql, text) : sql_no_memory(sql);
+    sql->flexible_types = flexible;
+    SQL_TRY(rc);
     SQL_TRY(sql_sync(sql, NULL));
     int64_t last_id = sqlite3_last_insert_rowid(sql->sqlite);
     sqlite3_finalize(select);

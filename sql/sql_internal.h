@@ -169,6 +169,7 @@ struct kiln_sql {
     uint32_t view_hazards;           /* those that any view has had */
     uint64_t join_keys;              /* grows with each equality that a plan may use for a join */
     uint64_t converting_plans;       /* grows with each plan that reads a column that converts */
+    uint64_t flexible_plans;         /* likewise for a flexible table */
     bool has_plain_parameters;       /* none of the statement's will be 'true' or 'false' */
     uint64_t unconverted_parameters; /* grows with each comparison that relies on that */
     uint64_t generation;             /* grows when the tables are replaced */

@@ -65,6 +65,19 @@ struct sql_column_info {
 #define SQL_TEXT_PREFIX "sql:"
 #define SQL_TEXT_DECLARATION "d"
 #define SQL_TEXT_OBJECT "o"
+/* It follows the stored statement of a flexible table.  Release 0.2.0 takes it for a query, and so
+ * makes the table read-only instead of ignoring its constraints. */
+#define SQL_FLEXIBLE_MARK "\n;VALUES('flexible types')"
+
+static inline bool
+sql_declaration_is_flexible(const void *value, size_t size)
+{
+    const size_t mark_size = strlen(SQL_FLEXIBLE_MARK);
+
+    return size > mark_size &&
+           memcmp((const char *)value + size - mark_size, SQL_FLEXIBLE_MARK, mark_size) == 0;
+}
+
 /* Before kiln_sql_use.  The name is borrowed. */
 void sql_partition_use(kiln_sql *sql, const char *collection);
 

@@ -669,6 +669,7 @@ sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     kiln_status rc;
 
     SQL_ASSERT(table->loaded && table->references > 0);
+    table->sql->flexible_plans += table->flexible;
     uint32_t conversions = sql_conversions_note(table, info->colUsed);
     if (sql_text_compiled(table->sql) == NULL &&
         (conversions & (1 << SQL_CONVERTS_BOOLEANS | 1 << SQL_CONVERTS_JSON)) != 0)

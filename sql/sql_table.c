@@ -97,15 +97,11 @@ sql_table_text(const struct sql_table *table, enum sql_form form)
 
 /* ---- declarations ---------------------------------------------------------------------------- */
 
-/* It follows the statement of a flexible table.  Release 0.2.0 takes it for a query, and so makes
- * the table read-only instead of ignoring its constraints. */
-#define FLEXIBLE_MARK "\n;VALUES('flexible types')"
-
 kiln_status
 sql_declaration_put(kiln_sql *sql, const char *name, const char *text, bool flexible)
 {
     char *value =
-        text != NULL ? sqlite3_mprintf("%s%s", text, flexible ? FLEXIBLE_MARK : "") : NULL;
+        text != NULL ? sqlite3_mprintf("%s%s", text, flexible ? SQL_FLEXIBLE_MARK : "") : NULL;
     kiln_coll coll;
 
     if (text != NULL && value == NULL)
@@ -123,7 +119,7 @@ sql_declaration_put(kiln_sql *sql, const char *name, const char *text, bool flex
 static kiln_status
 declaration_read(const struct sql_table *table, char **text_out, bool *flexible_out)
 {
-    const size_t mark_size = strlen(FLEXIBLE_MARK);
+    const size_t mark_size = strlen(SQL_FLEXIBLE_MARK);
     kiln_sql *sql = table->sql;
     kiln_slice value;
     kiln_coll coll;
@@ -141,8 +137,7 @@ declaration_read(const struct sql_table *table, char **text_out, bool *flexible_
     if (rc != KILN_OK)
         return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
     const char *text = value.data;
-    *flexible_out = value.size > mark_size &&
-                    memcmp(text + value.size - mark_size, FLEXIBLE_MARK, mark_size) == 0;
+    *flexible_out = sql_declaration_is_flexible(text, value.size);
     *text_out = sqlite3_mprintf("%.*s", (int)(value.size - (*flexible_out ? mark_size : 0)), text);
     return *text_out != NULL ? KILN_OK : sql_no_memory(sql);
 }

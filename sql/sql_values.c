@@ -139,7 +139,7 @@ sql_type_settle(struct sql_table *table, struct sql_column *column)
     const kiln_sql *sql = table->sql;
     kiln_type type = column->type, fixed = sql_type_fixed(column->declared);
 
-    if (sql->flexible_types) {
+    if (sql->flexible_types || table->flexible) {
         if (!table->strict && column - table->columns != table->key_column &&
             !is_partition_key(table, column))
             type = KILN_ANY;

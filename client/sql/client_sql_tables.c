@@ -527,7 +527,6 @@ out:
 static void
 declaration_find(struct remote_table *table)
 {
-    static const char flexible[] = "\n;VALUES('flexible types')"; /* as sql/sql_table.c adds it */
     const struct partition_schema *schema = &table->sql->schema;
     size_t size = strlen(table->name);
 
@@ -538,8 +537,7 @@ declaration_find(struct remote_table *table)
             sqlite3_strnicmp((const char *)text->key.bytes + 1, table->name, (int)size) != 0)
             continue;
         table->declared = table->is_plain = true;
-        table->is_flexible =
-            memmem(text->value.bytes, text->value.size, flexible, strlen(flexible)) != NULL;
+        table->is_flexible = sql_declaration_is_flexible(text->value.bytes, text->value.size);
         for (uint32_t f = 0; f < schema->field_count; f++)
             if (schema->fields[f].type == PARTITION_GROUP &&
                 (schema->fields[f].container == text->container ||

@@ -38,6 +38,7 @@ struct copy {
     struct ftk_buffer working; /* a byte for each view and trigger: does it compile in SQLite? */
     struct utils_progress *progress;
     uint64_t done, total; /* rows */
+    int64_t has_words;    /* the schema has the text 'true' or 'false' */
 };
 
 /* ---- the two databases ----------------------------------------------------------------------- */
@@ -430,43 +431,41 @@ may_be_about_types(ftk_status status)
     return status == FTK_CONSTRAINT || status == FTK_INVALID || status == FTK_EXISTS;
 }
 
+/* Would a later INSERT fail on a default text that the strict type refuses? */
+static ftk_status
+defaults_misfit(struct copy *copy, const char *table, int64_t *count_out)
+{
+    static const char query[] =
+        "SELECT count(*) FROM (SELECT type, substr(dflt_value, 2, length(dflt_value) - 2) t FROM "
+        "pragma_table_xinfo(%Q) WHERE dflt_value GLOB '[''\"]*' OR dflt_value LIKE 'CURRENT%%') "
+        "WHERE CASE WHEN type LIKE '%%ARRAY' OR type LIKE '%%]' THEN 0 WHEN type LIKE '%%INT%%' OR "
+        "type LIKE '%%REAL%%' OR type LIKE '%%FLOA%%' OR type LIKE '%%DOUB%%' OR type LIKE "
+        "'BOOL%%' THEN CAST(t AS NUMERIC) <> t ELSE type LIKE '%%BLOB%%' END";
+
+    return file_integer(copy->file, sqlite3_mprintf(query, table), count_out);
+}
+
 static ftk_status
 table_create(struct copy *copy, const struct utils_sqlite_object *table)
 {
+    static const char query[] =
+        "SELECT count(*) FROM pragma_table_xinfo(%Q) WHERE type LIKE 'BOOL%%'";
+    int64_t booleans = 0, misfits;
     bool works;
     ftk_status rc;
 
     FTK_TRY(utils_sqlite_model_convert(copy->model, table, &copy->text, copy->notes, &works));
-    rc = text_run(copy);
-    if (may_be_about_types(rc))
+    if (copy->has_words != 0)
+        FTK_TRY(file_integer(copy->file, sqlite3_mprintf(query, table->name), &booleans));
+    FTK_TRY(defaults_misfit(copy, table->name, &misfits));
+    if (booleans != 0) /* a default, view or trigger would get other results */
+        rc = flexible_create(copy, table->name,
+                             "its BOOLEAN, because the schema has the text 'true' or 'false'");
+    else if (misfits != 0)
+        rc = flexible_create(copy, table->name, "a default that its strict type refuses");
+    else if (may_be_about_types(rc = text_run(copy)))
         rc = flexible_create(copy, table->name, "its definition");
 out:
-    return rc;
-}
-
-/* The rows fit the strict types, but a later one that takes a default text may not. */
-static ftk_status
-defaults_note(struct copy *copy, const char *table)
-{
-    static const char query[] =
-        "SELECT group_concat(name, ', ') FROM (SELECT name, type, substr(dflt_value, 2, "
-        "length(dflt_value) - 2) t FROM pragma_table_xinfo(%Q) WHERE dflt_value GLOB '[''\"]*' OR "
-        "dflt_value LIKE 'CURRENT%%') WHERE CASE WHEN type LIKE '%%ARRAY' OR type LIKE '%%]' "
-        "THEN 0 WHEN type LIKE '%%INT%%' OR type LIKE '%%REAL%%' OR type LIKE '%%FLOA%%' "
-        "OR type LIKE '%%DOUB%%' THEN CAST(t AS NUMERIC) <> t WHEN type LIKE 'BOOL%%' "
-        "THEN lower(t) NOT IN ('0', '1', 'false', 'true') ELSE type LIKE '%%BLOB%%' END";
-    sqlite3_stmt *names = NULL;
-    ftk_status rc;
-
-    FTK_TRY(file_prepare(copy->file, sqlite3_mprintf(query, table), &names));
-    FTK_TRY(file_status(copy->file, sqlite3_step(names)));
-    if (sqlite3_column_text(names, 0) != NULL)
-        ftk_buffer_printf(copy->notes,
-                          "table %s: warning: the default of %s does not fit its strict type, so "
-                          "an INSERT must give a value\n",
-                          table, (const char *)sqlite3_column_text(names, 0));
-out:
-    sqlite3_finalize(names);
     return rc;
 }
 
@@ -475,13 +474,14 @@ table_fill(struct copy *copy, const struct utils_sqlite_object *table)
 {
     struct ftk_buffer repeated = {0}; /* notes that table_create has written already */
     uint64_t done = copy->done;
-    char reason[48];
+    char reason[256];
     bool works;
     ftk_status rc = rows_copy(copy, table->name);
 
     if (!may_be_about_types(rc))
-        return rc == FTK_OK ? defaults_note(copy, table->name) : rc;
-    (void)snprintf(reason, sizeof(reason), "a value in row %" PRIu64, copy->done - done + 1);
+        return rc;
+    const char *cause = ftk_error_last()->text; /* it begins with the row, and may end in advice */
+    (void)snprintf(reason, sizeof(reason), "a value in %.*s", (int)strcspn(cause, ";\n"), cause);
     copy->done = done;
     FTK_TRY(session_run(copy, sqlite3_mprintf("DROP TABLE \"%w\"", table->name), NULL));
     FTK_TRY(utils_sqlite_model_convert(copy->model, table, &copy->text, &repeated, &works));
@@ -602,6 +602,11 @@ utils_sqlite_file_copy(sqlite3 *file, kiln_db *db, kiln_txn *txn, struct utils_p
     FTK_TRY(number_copy(&copy, "user_version"));
     FTK_TRY(number_copy(&copy, "application_id"));
     FTK_TRY(encoding_note(&copy));
+    FTK_TRY(file_integer(file,
+                         sqlite3_mprintf("SELECT count(*) FROM sqlite_schema WHERE lower(sql) GLOB "
+                                         "'*[''\"]true[''\"]*' OR lower(sql) GLOB "
+                                         "'*[''\"]false[''\"]*'"),
+                         &copy.has_words));
     FTK_TRY(utils_sqlite_model_open(&copy.model));
     FTK_TRY(objects_visit(&copy, ALL("table"), table_create));
     FTK_TRY(objects_visit(&copy, ALL("table"), table_fill));

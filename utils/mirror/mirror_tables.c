@@ -226,6 +226,21 @@ placement_find(struct planning *planning, kiln_container container, struct sql_p
     return rc == FTK_OK ? rc : FTK_FAIL(rc, "%s", kiln_sql_error(planning->sql));
 }
 
+static ftk_status
+table_try(struct planning *planning, struct ftk_span declaration)
+{
+    ftk_status rc;
+
+    if (!sql_declaration_is_flexible(declaration.bytes, declaration.size))
+        return statement_try(planning, declaration);
+    declaration.size -= strlen(SQL_FLEXIBLE_MARK);
+    FTK_TRY(statement_try(planning, mirror__text("PRAGMA flexible_types = ON")));
+    FTK_TRY(statement_try(planning, declaration));
+    rc = statement_try(planning, mirror__text("PRAGMA flexible_types = OFF"));
+out:
+    return rc;
+}
+
 /* A table without any object is from the release b76a61b9, which imported only its records. */
 static ftk_status
 table_plan(struct planning *planning, kiln_container container)
@@ -249,7 +264,7 @@ table_plan(struct planning *planning, kiln_container container)
         goto out;
     }
     FTK_TRY(declaration_get(planning->txn, planning->table, &declaration));
-    FTK_TRY(statement_try(planning, declaration));
+    FTK_TRY(table_try(planning, declaration));
     FTK_TRY(objects_visit(planning, index_try));
     FTK_TRY(placement_find(planning, container, &placement));
     FTK_TRY(key_choose(planning, container, &placement));

@@ -84,6 +84,19 @@ class PartitionImport(Case):
         for place in places[1:]:
             self.assertEqual(self.outcomes(place, CHANGES), expected, place)
 
+    def test_a_flexible_table_moves_to_partitions_and_back(self):
+        self.kiln("sql", "first", "--create", "PRAGMA flexible_types = ON;"
+                  "CREATE TABLE t(id INTEGER PRIMARY KEY, n INT CHECK (n <> 'bad'), s TEXT UNIQUE);"
+                  "INSERT INTO t VALUES (1, 'one', x'00'), (2, '2', 2)")
+        texts = ["SELECT * FROM t ORDER BY id", "INSERT INTO t VALUES (3, 'bad', 3)",
+                 "UPDATE t SET n = 'two' WHERE s = 2 RETURNING n"]
+        places = ["first", self.partitions("loose", 2), "last"]
+        self.copy(places[0], places[1])
+        self.copy(places[1], places[2], "--create")
+        expected = self.outcomes("first", texts)
+        for place in places[1:]:
+            self.assertEqual(self.outcomes(place, texts), expected, place)
+
     def test_tables_from_partitions_join_those_of_the_target(self):
         source, target = self.partitions("source", 4), self.partitions("target", 2)
         self.kiln("sql", source, SCHEMA)

@@ -72,7 +72,7 @@ conversions_check() {
 .dbconfig dqs_ddl on
 .dbconfig dqs_dml on
 CREATE TABLE "notes"("body" TEXT DEFAULT "none" CHECK ("body" <> "bad"), loud AS ("body" || "'!"));
-CREATE TABLE log(what TEXT, done BOOLEAN DEFAULT 'true');
+CREATE TABLE log(what TEXT, done BOOLEAN DEFAULT 1);
 CREATE TABLE defaults(n INTEGER DEFAULT '', fits REAL DEFAULT '1.5', b BOOL DEFAULT 'f');
 CREATE INDEX by_body ON notes("body" || "z", "typo") WHERE "body" <> "q";
 CREATE VIEW labels AS SELECT "body", "a""b" FROM notes WHERE "body" <> "secret";
@@ -90,7 +90,7 @@ INSERT INTO notes VALUES ('a'), ('secret');
 CREATE TABLE mixed(id INTEGER PRIMARY KEY AUTOINCREMENT, n INTEGER, t TEXT, r REAL, b BLOB);
 INSERT INTO mixed(n, t, r, b) VALUES (1, 'a', 1, x'00'), ('one', x'ff', '', 'text'), (1.5, 2, 3, 4);
 CREATE TABLE flags(v BOOLEAN); INSERT INTO flags VALUES (1), ('true');
-CREATE TABLE derived(a, v BOOLEAN AS ('true')); INSERT INTO derived VALUES (1);
+CREATE TABLE derived(a, v BOOLEAN AS ('tr' || 'ue')); INSERT INTO derived VALUES (1);
 CREATE TABLE times(v INSTANT); INSERT INTO times VALUES ('2024-03-01T12:00:00+01:00');
 CREATE TABLE docs(v DOCUMENT, w TEXT ARRAY); INSERT INTO docs VALUES ('{ "a" : 1 }', '[]');
 CREATE TABLE ids(_rowid_); INSERT INTO ids(rowid, _rowid_) VALUES (7, 'x');
@@ -100,10 +100,10 @@ SCRIPT
     says err.txt 'index by_body: single quotes now enclose "z", "typo", "q"'
     says err.txt 'view broken: warning: it does not work in the SQLite file either: no such table'
     says err.txt 'trigger lost: warning: it does not work in the SQLite file either: no such table'
-    says err.txt 'table defaults: warning: the default of n, b does not fit'
-    says err.txt 'table mixed: it gets flexible types, for a value in row 2'
+    says err.txt 'table defaults: it gets flexible types, for a default'
+    says err.txt 'table mixed: it gets flexible types, for a value in row 2: cannot store TEXT'
     [ "$(grep -c 'single quotes' err.txt) $(grep -c 'gets flex' err.txt) $(grep -c warning err.txt)" = \
-        '6 5 3' ] || { fault "other conversions were reported:"; cat err.txt; }
+        '6 6 2' ] || { fault "other conversions were reported:"; cat err.txt; }
     for query in 'quote(n) || quote(t) || quote(r) || quote(b) FROM mixed' '+v FROM flags' \
         'v FROM derived' 'v FROM times' 'hex(v || w) FROM docs' 'rowid FROM ids' 'loud FROM notes' \
         'hi FROM nested' "hex(name) FROM pragma_table_info('labels')"; do
@@ -116,7 +116,16 @@ SCRIPT
     run 1 sql "$1" "INSERT INTO notes VALUES ('bad')"
     says err.txt CHECK
     rows "$1" "INSERT INTO mixed(n) VALUES ('two') RETURNING id, n" 4,two
+    rows "$1" "INSERT INTO defaults DEFAULT VALUES RETURNING fits, b" 1.5,f
     run 1 sql "$1" "INSERT INTO log VALUES ('still strict', 'maybe')"
+
+    # In SQLite, a stored 1 does not equal 'true'.
+    rm -f words.db
+    sqlite3 words.db "CREATE TABLE doctors(active BOOLEAN); INSERT INTO doctors VALUES (1);
+        CREATE VIEW present AS SELECT * FROM doctors WHERE active = 'true'"
+    run 0 import "$1" words.db
+    says err.txt 'table doctors: it gets flexible types, for its BOOLEAN'
+    rows "$1" 'SELECT count(*) FROM present' 0
 }
 
 # statements_check DATABASE -- after moves_check
