@@ -17,6 +17,7 @@ read -ra cc <<<"${KILN_CC:-cc} ${KILN_SANITIZE:+-fsanitize=$KILN_SANITIZE} -std=
 
 # try COMMAND...
 try() {
+    echo "$SECONDS s: $release: $*" # also tells the runner that the test makes progress
     "$@" >said.txt 2>&1 && return
     echo "$release: failed: $*"
     cat said.txt
@@ -141,7 +142,6 @@ link "$here/stored.c" "$KILN_SRC/include" recompiled || exit 1
 for archive in "$KILN_SRC"/tests/golden/*/data.tar.gz; do
     release=$(basename "$(dirname "$archive")")
     releases=$((releases + 1))
-    echo "release $release"
     mkdir "$release" && cd "$release" || exit 1
     tar -xzf "$archive" && tar -xzf "${archive%/*}/sources.tar.gz" || exit 1
 
