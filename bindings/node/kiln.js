@@ -15,7 +15,7 @@ const {runScope, runAsyncScope, enclosingTransaction, guardNesting} = require('.
 const {Collection} = require('./kiln_collections.js');
 const {measure} = require('./kiln_compression.js');
 const {Fields, Container, Index} = require('./kiln_records.js');
-const {sqlWrites, sqlIsConditional, sqlSettings, sqlAll, sqlEach, sqlReadAsync, sqlWriteAsync} =
+const {sqlWrites, sqlIsConditional, sqlIsSingle, sqlSettings, sqlAll, sqlEach, sqlReadAsync, sqlWriteAsync} =
     require('./kiln_sql.js');
 const {SqlText, plainParameters} = require('./kiln_sql_shared.js');
 const {nativeSecret} = require('./kiln_secret.js');
@@ -448,15 +448,17 @@ class Database {
         const writes = sqlWrites(text);
         if (!writes && !connection.sql.needsMain(request[0]))
             return connection.track(sqlReadAsync(connection, ...request, signal));
-        if (!writes) {
+        const readNow = () => {
             signal?.throwIfAborted();
             return this.read((txn) => sqlAll(accessOf(txn), ...request));
-        }
-        try {
-            if (sqlIsConditional(text) && !connection.sql.needsMain(request[0]))
-                return await connection.track(sqlReadAsync(connection, ...request, signal));
+        };
+        if (!writes)
+            return readNow();
+        try { // sqlReadAsync has no transaction, so the statement would begin a writer of its own
+            if (sqlIsConditional(text) && sqlIsSingle(request[0]) && !connection.sql.needsMain(request[0]))
+                return readNow();
         } catch (error) {
-            if (!['KILN_READONLY', 'KILN_INVALID'].includes(error.code)) // or several statements
+            if (error.code !== 'KILN_READONLY')
                 throw error;
         }
         return this.writeAsync((txn) => {

@@ -83,6 +83,8 @@ function statementsOf(text, mayBeSeveral) {
     return statements;
 }
 
+const sqlIsSingle = (text) => statementsOf(text, true).length === 1;
+
 // The run of a text, and the session that it has borrowed.
 class Run {
     #connection;
@@ -465,6 +467,6 @@ async function sqlWriteAsync(access, text, parameters, settings) {
 }
 
 module.exports = {
-    sqlWrites, sqlIsConditional, sqlSettings, sqlCompile, sqlAll, sqlEach, sqlReadAsync,
-    sqlWriteAsync,
+    sqlWrites, sqlIsConditional, sqlIsSingle, sqlSettings, sqlCompile, sqlAll, sqlEach,
+    sqlReadAsync, sqlWriteAsync,
 };

@@ -20,6 +20,8 @@ const HINT = /pragma|temp|tach|changes|last_insert_rowid|kiln_refresh/i;
 const WORD = /[\w$\x80-\uffff]+/g;
 // These pragmas take an argument, but act on a database and not on the session.
 const NO_SETTING = /^(\w+_(x?info|list|check|version)|application_id|optimize|wal_checkpoint|incremental_vacuum)$/;
+// With these words a text may list temporary or attached objects, or drop an index or a trigger of them.
+const MAY_BE_PRIVATE = /^(pragma(_|$)|sqlite_(temp_|master$|schema$)|drop$)/;
 const COUNTERS = ['changes', 'total_changes', 'last_insert_rowid'];
 const DEFINING = ['create', 'drop', 'alter', 'attach', 'detach'];
 // The settings of a client that no query depends on.
@@ -114,7 +116,7 @@ class DatabaseState {
     /** Does it use state that only the main session has?  A name in a string counts too. */
     isPrivate(text) {
         return effectsOf(text).isPrivate || (this.#names.size > 0 && ['', ...wordsOf(text.source)].some(
-            (word) => this.#names.has(word) || /^(pragma(_|$)|sqlite_temp_)/.test(word)));
+            (word) => this.#names.has(word) || MAY_BE_PRIVATE.test(word)));
     }
 
     needsMain(text) {

@@ -276,6 +276,28 @@ test('a query of the main session finishes a write of sqlAsync', filled(async (d
     assert.equal(count(db), 23000n);
 }));
 
+test('temporary indexes and triggers are listed and dropped', filled(async (db) => {
+    db.sql('CREATE TEMP TABLE one(x)');
+    for (const run of [(text) => db.sql(text), (text) => db.sqlAsync(text)]) {
+        const names = async () => (await run('SELECT name FROM temp.sqlite_master')).map(({name}) => name);
+        db.sql('CREATE INDEX by_x ON one(x); CREATE TRIGGER watch AFTER INSERT ON one BEGIN SELECT 1; END');
+        assert.deepEqual(await names(), ['one', 'by_x', 'watch']);
+        await run('DROP INDEX IF EXISTS by_x');
+        await run('DROP TRIGGER IF EXISTS watch');
+        assert.deepEqual(await names(), ['one']);
+    }
+}));
+
+test('a condition of sqlAsync that has work to do waits for the writer lock', filled(async (db) => {
+    const writer = db.beginWrite();
+    await db.sqlAsync('CREATE TABLE IF NOT EXISTS t(x)');
+    const creating = db.sqlAsync('CREATE TABLE IF NOT EXISTS fresh(x)');
+    await db.sqlAsync(`${COUNTING} SELECT count(*) FROM (SELECT i FROM n LIMIT 200000)`);
+    writer.commit();
+    await creating;
+    assert.equal(db.sql('SELECT * FROM fresh').length, 0);
+}));
+
 test('a condition sees the temporary tables', filled(async (db) => {
     db.sql('CREATE TEMP TABLE one(x); CREATE TEMP TABLE two(x)');
     db.sql('DROP TABLE IF EXISTS absent; INSERT INTO two VALUES (1); DELETE FROM t');

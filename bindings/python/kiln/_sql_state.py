@@ -178,6 +178,8 @@ class DatabaseState:
         private = [(schema, name) for schema, name in tables if schema != "main"]
         names = ({schema for schema, _ in private if schema != "temp"}
                  | {name for _, name in private if not name.startswith("sqlite_")})
+        if names:  # these may follow "temp."
+            names |= {"sqlite_master", "sqlite_schema"}
         self._names = frozenset(
             [*_WORD.findall(name.encode(errors="surrogateescape").lower()), b""][0]
             for name in names)

@@ -135,3 +135,8 @@ class State(Case):
         self.db.sql("CREATE TEMP TABLE one AS SELECT 1")
         with self.db.sql(f"{COUNTING} SELECT i AS changes, i AS temp FROM n") as endless:
             self.assertEqual(next(endless), (1, 1))
+
+    def test_the_temporary_schema_is_listed(self):
+        self.db.sql("CREATE TEMP TABLE one(x)")
+        for table in ("temp.sqlite_master", '"TEMP" . [sqlite_schema]', "sqlite_temp_master"):
+            self.assertEqual(self.values(f"SELECT name FROM {table}"), ["one"])
