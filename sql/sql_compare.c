@@ -180,9 +180,12 @@ part_convert(struct corrector *corrector, struct part *part, const struct sql_or
         return KILN_OK;
     }
     if (booleans && token.text[0] == '\'') {
-        if (!sql_token_name(token, word) || !sql_boolean_parse(word, strlen(word), &value))
+        bool named = sql_token_name(token, word);
+        bool parsed = named && sql_boolean_parse(word, strlen(word), &value);
+        /* The other side is converted too, which makes a number of its '0' or '1'. */
+        if (!parsed && !(named && to->mixed && strlen(word) == 1))
             return KILN_OK;
-        if ((flags & SQL_STORED_CHECKS) == 0 && !corrector->only_checks)
+        if (parsed && (flags & SQL_STORED_CHECKS) == 0 && !corrector->only_checks)
             return edit_add(corrector, part->span, true, sqlite3_mprintf(" %d ", (int)value));
     }
     char *arguments = sql_stored_arguments(
@@ -214,6 +217,45 @@ instants_collate(struct corrector *corrector, struct part *left, struct part *ri
                         sqlite3_mprintf(" COLLATE " SQL_TIME_COLLATION " "));
 }
 
+static bool
+is_column(const struct part *part)
+{
+    struct sql_token at = sql_token_at(part->span.text != NULL ? part->span.text : "");
+
+    while (at.text < part->span.end &&
+           (sql_token_is_name(at) || at.text[0] == '.' || sql_token_is(at, "COLLATE")))
+        at = sql_token_after(at);
+    return part->span.text != NULL && part->origin.column != NULL && at.text >= part->span.end;
+}
+
+/* A call would remove the left column's collation and affinity from its other comparisons.  So a
+ * subquery around the right column checks it, which keeps that column's affinity. */
+static kiln_status
+column_check(struct corrector *corrector, const struct part *left, struct part *right,
+             uint32_t flags)
+{
+    char *arguments =
+        sql_stored_arguments(right->origin.table, right->origin.column, flags | SQL_STORED_CHECKS);
+
+    if (arguments == NULL)
+        return sql_no_memory(corrector->sql);
+    return part_enclose(corrector, right, sqlite3_mprintf(" (SELECT "),
+                        sqlite3_mprintf(" WHERE typeof(" SQL_STORED_FUNCTION "(%.*s%z) <> '') ",
+                                        SQL_SPAN(left->span), arguments));
+}
+
+/* An empty array is stored as NULL, so `a = '[]'` misses it, unless `OR a IS NULL` goes with it. */
+static bool
+may_miss_null(const struct sql_comparison *comparison, const struct part *column)
+{
+    if (!comparison->finds || column->origin.mixed)
+        return false;
+    return sql_conversion_of(column->origin.column) != SQL_CONVERTS_JSON ||
+           comparison->kind != SQL_COMPARES_PAIR || !is_column(column) ||
+           !sql_contains(comparison->chain, "NULL") ||
+           !sql_chain_accepts_null(comparison->chain, column->span);
+}
+
 /* `shared`: the left part is compared with others too, so it may be edited only once. */
 static kiln_status
 pair_correct(struct corrector *corrector, struct part *left, struct part *right,
@@ -228,13 +270,18 @@ pair_correct(struct corrector *corrector, struct part *left, struct part *right,
         return instants_collate(corrector, left, right, listed);
     if (own == SQL_CONVERTS_NOTHING && others == SQL_CONVERTS_NOTHING)
         return KILN_OK;
-    const struct sql_origin to = own != SQL_CONVERTS_NOTHING ? left->origin : right->origin;
-    uint32_t flags = comparison->finds && !to.mixed ? SQL_STORED_FINDS : 0;
+    const struct part *column = own != SQL_CONVERTS_NOTHING ? left : right;
+    const struct sql_origin to = column->origin;
+    uint32_t flags = may_miss_null(comparison, column) ? SQL_STORED_FINDS : 0;
     if (others == SQL_CONVERTS_NOTHING || right->origin.mixed)
         rc = part_convert(corrector, right, &to, flags);
     if (rc != KILN_OK || (own != SQL_CONVERTS_NOTHING && !left->origin.mixed))
         return rc;
     bool checks = shared && own == SQL_CONVERTS_NOTHING;
+    if (checks && !corrector->only_checks && !to.mixed && !left->origin.no_text &&
+        !left->origin.settled && is_column(left) && is_column(right) &&
+        (!right->origin.collated || others == SQL_CONVERTS_BOOLEANS))
+        return column_check(corrector, left, right, flags);
     rc = part_convert(corrector, left, &to, flags | (checks ? SQL_STORED_CHECKS : 0));
     left->origin.settled = true;
     return rc;
@@ -267,6 +314,7 @@ table_side_open(struct corrector *corrector, struct side *side)
 static kiln_status
 side_open(struct corrector *corrector, struct sql_span span, bool rows, struct side *side)
 {
+    struct sql_span bare = rows ? span : sql_expression_bare(span);
     struct sql_token at = sql_token_at(span.text);
     kiln_status rc = KILN_OK;
 
@@ -275,8 +323,8 @@ side_open(struct corrector *corrector, struct sql_span span, bool rows, struct s
         rc = table_side_open(corrector, side);
     else if (sql_opens_query(at) && sql_token_skip(at).text >= span.end)
         rc = sql_origins_of_query(&corrector->tracer, at, &side->origins);
-    else if (is_row_value(span))
-        side->list = at;
+    else if (is_row_value(bare))
+        side->list = sql_token_at(bare.text);
     if (rows || side->origins.count > 1)
         side->results = sqlite3_str_new(NULL);
     return rc;
@@ -374,7 +422,7 @@ list_correct(struct corrector *corrector, const struct sql_comparison *compariso
     struct side side = {0};
     struct part left = {.side = &side, .span = comparison->left}, right = {.side = &side};
     struct sql_token at = sql_token_at(comparison->right.text);
-    bool rows = is_row_value(left.span);
+    bool rows = is_row_value(sql_expression_bare(left.span));
     kiln_status rc = sql_origin_find(&corrector->tracer, left.span, &left.origin);
 
     while (rc == KILN_OK && at.kind != SQL_END && strchr("(,", at.text[0]) != NULL) {
@@ -464,6 +512,54 @@ comparison_correct(void *context, const struct sql_comparison *comparison)
                          comparison->kind == SQL_COMPARES_IN);
 }
 
+/* The first `count` edits are in order.  Is one of them in the span? */
+static bool
+is_edited(const struct corrector *corrector, uint32_t count, struct sql_span span)
+{
+    uint32_t low = 0;
+
+    for (uint32_t high = count; low < high;) {
+        uint32_t middle = low + (high - low) / 2;
+        if (corrector->edits[middle].span.text < span.text)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low < count && corrector->edits[low].span.text < span.end;
+}
+
+/* SQLite names a result column after its text, so an edited one gets its old text as an alias. */
+static kiln_status
+names_keep(struct corrector *corrector, const char *text)
+{
+    static const char *const quantifiers[] = {"DISTINCT", "ALL", NULL};
+    const uint32_t count = corrector->edit_count;
+    kiln_status rc = KILN_OK;
+
+    qsort(corrector->edits, count, sizeof(struct edit), edit_order);
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
+        if (!sql_token_is(at, "SELECT"))
+            continue;
+        struct sql_token next =
+            sql_token_among(sql_token_after(at), quantifiers) ? sql_token_after(at) : at;
+        do {
+            struct sql_token alias;
+            struct sql_span result;
+
+            next = sql_result_read(sql_token_after(next), &result, &alias);
+            next = next.text[0] == '*' ? sql_token_after(next) : next;
+            if (alias.size > 0 || !is_edited(corrector, count, result))
+                continue;
+            char *name = sqlite3_mprintf("%.*s", SQL_SPAN(result));
+            char *clause = name != NULL ? sqlite3_mprintf(" AS \"%w\" ", name) : NULL;
+            sqlite3_free(name);
+            SQL_TRY(edit_add(corrector, (struct sql_span){result.end, result.end}, false, clause));
+        } while (next.text[0] == ',');
+    }
+out:
+    return rc;
+}
+
 static kiln_status
 corrector_run(struct corrector *corrector, const char *text, char **text_out)
 {
@@ -475,8 +571,10 @@ corrector_run(struct corrector *corrector, const char *text, char **text_out)
     SQL_TRY(sql_tracer_begin(sql, text, &corrector->tracer));
     SQL_TRY(sql_comparisons_visit(sql, text, comparison_correct, corrector));
     SQL_ASSERT(!corrector->only_checks || corrector->edit_count == 0);
-    if (corrector->edit_count > 0)
+    if (corrector->edit_count > 0) {
+        SQL_TRY(names_keep(corrector, text));
         rc = edits_apply(corrector, text, text_out);
+    }
 out:
     while (corrector->edit_count > 0)
         sqlite3_free(corrector->edits[--corrector->edit_count].text);

@@ -18,6 +18,7 @@ struct parser {
     const char *end; /* of the token before `at` */
     uint32_t depth;
     kiln_status status;
+    const char *chain; /* the start of the innermost expression */
 };
 
 static void
@@ -63,6 +64,7 @@ report(struct parser *parser, struct sql_comparison comparison)
     if (parser->visit == NULL || parser->status != KILN_OK ||
         comparison.right.text >= comparison.right.end)
         return;
+    comparison.chain = parser->chain;
     kiln_status rc = parser->visit(parser->context, &comparison);
     if (rc != KILN_OK)
         stop(parser, rc);
@@ -128,7 +130,7 @@ case_read(struct parser *parser)
     while (take(parser, "WHEN")) {
         struct sql_span value = expression_read(parser);
         if (base.text != NULL)
-            report(parser, (struct sql_comparison){SQL_COMPARES_SHARED, base, value, true});
+            report(parser, (struct sql_comparison){SQL_COMPARES_SHARED, base, value, true, NULL});
         if (take(parser, "THEN"))
             (void)expression_read(parser);
     }
@@ -146,7 +148,7 @@ call_read(struct parser *parser, struct sql_token name)
     if (parser->visit != NULL && sql_token_is(name, "nullif")) {
         struct sql_span first = sql_expression_at(sql_token_after(open));
         struct sql_span second = sql_expression_at(sql_token_after(sql_token_at(first.end)));
-        report(parser, (struct sql_comparison){SQL_COMPARES_SHARED, first, second, false});
+        report(parser, (struct sql_comparison){SQL_COMPARES_SHARED, first, second, false, NULL});
     }
     if (sql_token_after(parser->at).text[0] == '(' && take(parser, "FILTER"))
         group_read(parser);
@@ -180,6 +182,8 @@ primary_read(struct parser *parser)
                 (parser->end[-1] == '.' && parser->at.kind == SQL_WORD)));
     } else {
         advance(parser);
+        while (strchr("$:@#", first.text[0]) != NULL && *parser->end == ':') /* as in $a::b */
+            advance(parser);
         while (first.kind != SQL_OTHER && sign_take(parser, "."))
             advance(parser);
         if (first.kind != SQL_OTHER && parser->at.text[0] == '(')
@@ -232,7 +236,8 @@ ordering_read(struct parser *parser)
     while (strncmp(parser->at.text, "<>", 2) != 0 &&
            (sign_take(parser, "<=") || sign_take(parser, ">=") || sign_take(parser, "<") ||
             sign_take(parser, ">"))) {
-        report(parser, (struct sql_comparison){SQL_COMPARES_PAIR, left, value_read(parser), false});
+        report(parser,
+               (struct sql_comparison){SQL_COMPARES_PAIR, left, value_read(parser), false, NULL});
         left = span_from(parser, left.text);
     }
     return left;
@@ -251,14 +256,14 @@ negatable_read(struct parser *parser, struct sql_span left)
     if (take(parser, "IN")) {
         const char *start = parser->at.text;
         primary_read(parser);
-        report(parser,
-               (struct sql_comparison){SQL_COMPARES_IN, left, span_from(parser, start), !negated});
+        report(parser, (struct sql_comparison){SQL_COMPARES_IN, left, span_from(parser, start),
+                                               !negated, NULL});
     } else if (take(parser, "BETWEEN")) {
-        report(parser,
-               (struct sql_comparison){SQL_COMPARES_SHARED, left, equality_read(parser), false});
+        report(parser, (struct sql_comparison){SQL_COMPARES_SHARED, left, equality_read(parser),
+                                               false, NULL});
         (void)take(parser, "AND");
-        report(parser,
-               (struct sql_comparison){SQL_COMPARES_SHARED, left, ordering_read(parser), false});
+        report(parser, (struct sql_comparison){SQL_COMPARES_SHARED, left, ordering_read(parser),
+                                               false, NULL});
     } else if (sql_token_among(parser->at, patterns)) {
         advance(parser);
         (void)ordering_read(parser);
@@ -289,8 +294,8 @@ equality_read(struct parser *parser)
                 (void)take(parser, "FROM");
         }
         if (finds || sign_take(parser, "<>") || sign_take(parser, "!="))
-            report(parser,
-                   (struct sql_comparison){SQL_COMPARES_PAIR, left, ordering_read(parser), finds});
+            report(parser, (struct sql_comparison){SQL_COMPARES_PAIR, left, ordering_read(parser),
+                                                   finds, NULL});
         else if (parser->at.kind != SQL_WORD || !negatable_read(parser, left))
             break;
     }
@@ -301,11 +306,13 @@ equality_read(struct parser *parser)
 static struct sql_span
 expression_read(struct parser *parser)
 {
-    const char *start = parser->at.text;
+    const char *start = parser->at.text, *outer = parser->chain;
 
+    parser->chain = start;
     do
         (void)equality_read(parser);
     while (take(parser, "AND") || take(parser, "OR"));
+    parser->chain = outer;
     return span_from(parser, start);
 }
 
@@ -328,13 +335,17 @@ static void
 sequence_read(struct parser *parser)
 {
     static const char *const lists[] = {"ORDER", "GROUP", "PARTITION", NULL};
+    static const char *const joins[] = {"JOIN",  "LEFT",  "RIGHT", "FULL",
+                                        "INNER", "OUTER", "CROSS", NULL};
 
     while (parser->at.kind != SQL_END && parser->at.text[0] != ')') {
         struct sql_token at = parser->at;
 
         if (take(parser, "SET")) {
             assignments_read(parser);
-        } else if (take(parser, "USING") || take(parser, "NATURAL")) {
+        } else if (take(parser, "USING") ||
+                   (sql_token_is(at, "NATURAL") && sql_token_among(sql_token_after(at), joins) &&
+                    take(parser, "NATURAL"))) {
             bool listed = sql_token_is(at, "USING");
             report(parser, (struct sql_comparison){
                                .kind = SQL_COMPARES_USING,
@@ -354,7 +365,7 @@ sequence_read(struct parser *parser)
 kiln_status
 sql_comparisons_visit(kiln_sql *sql, const char *text, sql_comparison_visit *visit, void *context)
 {
-    struct parser parser = {sql, visit, context, sql_token_at(text), text, 0, KILN_OK};
+    struct parser parser = {sql, visit, context, sql_token_at(text), text, 0, KILN_OK, text};
 
     while (parser.at.kind != SQL_END) {
         sequence_read(&parser);
@@ -369,4 +380,61 @@ sql_expression_at(struct sql_token at) /* NOLINT(misc-no-recursion): it visits n
     struct parser parser = {.at = at, .end = at.text};
 
     return begins_expression(at) ? expression_read(&parser) : (struct sql_span){at.text, at.text};
+}
+
+static bool
+tests_null(struct sql_span term, struct sql_span operand)
+{
+    size_t size = (size_t)(operand.end - operand.text);
+
+    if ((size_t)(term.end - term.text) <= size ||
+        sqlite3_strnicmp(term.text, operand.text, (int)size) != 0 ||
+        sql_is_word_byte(term.text[size]))
+        return false;
+    struct sql_token at = sql_token_at(term.text + size);
+    bool is = sql_token_is(at, "IS");
+    at = is ? sql_token_after(at) : at;
+    return sql_token_is(at, is ? "NULL" : "ISNULL") && at.text + at.size == term.end;
+}
+
+bool
+sql_chain_accepts_null(const char *chain, struct sql_span operand)
+{
+    struct parser parser = {.at = sql_token_at(chain), .end = chain};
+
+    for (bool starts = true;;) {
+        struct sql_span term = equality_read(&parser);
+        bool ends = !take(&parser, "AND");
+
+        if (starts && ends && tests_null(term, operand))
+            return true;
+        if (ends && !take(&parser, "OR"))
+            return false;
+        starts = ends;
+    }
+}
+
+struct sql_token
+sql_result_read(struct sql_token at, struct sql_span *expression_out, struct sql_token *name_out)
+{
+    *expression_out = sql_expression_at(at);
+    at = sql_token_at(expression_out->end);
+    at = sql_token_is(at, "AS") ? sql_token_after(at) : at;
+    *name_out = sql_token_is_name(at) ? at : (struct sql_token){SQL_END, "", 0};
+    return name_out->size > 0 ? sql_token_after(at) : at;
+}
+
+struct sql_span
+sql_expression_bare(struct sql_span span)
+{
+    for (struct sql_token at; (at = sql_token_at(span.text)).text[0] == '(';) {
+        if (sql_opens_query(at))
+            break;
+        struct sql_span inner = sql_expression_at(sql_token_after(at));
+        struct sql_token close = sql_token_at(inner.end);
+        if (close.text[0] != ')' || close.text + 1 != span.end)
+            break;
+        span = inner;
+    }
+    return span;
 }

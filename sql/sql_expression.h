@@ -22,6 +22,8 @@ struct sql_comparison {
     enum sql_comparison_kind kind;
     struct sql_span left, right;
     bool finds; /* it is true for equal operands alone, or it is IS NOT */
+    /* The start of the chain of AND and OR that it is in. */
+    const char *chain;
 };
 
 typedef kiln_status sql_comparison_visit(void *context, const struct sql_comparison *comparison);
@@ -31,6 +33,13 @@ kiln_status sql_comparisons_visit(kiln_sql *sql, const char *text, sql_compariso
                                   void *context);
 /* The expression that begins at a token.  It is empty if none does. */
 struct sql_span sql_expression_at(struct sql_token at);
+/* Does the chain of a comparison have the alternative `operand IS NULL`, spelled the same? */
+bool sql_chain_accepts_null(const char *chain, struct sql_span operand);
+/* Reads a result column.  *name_out has size 0 if it has no alias.  Returns the next token. */
+struct sql_token sql_result_read(struct sql_token at, struct sql_span *expression_out,
+                                 struct sql_token *name_out);
+/* The expression without the parentheses around it, except those of a subquery or a row value. */
+struct sql_span sql_expression_bare(struct sql_span span);
 /* Is it the "(" of a subquery? */
 bool sql_opens_query(struct sql_token at);
 

@@ -496,17 +496,6 @@ out:
     return rc;
 }
 
-/* Reads a result column.  *name_out has size 0 if it has no alias.  Returns the next token. */
-static struct sql_token
-result_read(struct sql_token at, struct sql_span *expression_out, struct sql_token *name_out)
-{
-    *expression_out = sql_expression_at(at);
-    at = sql_token_at(expression_out->end);
-    at = sql_token_is(at, "AS") ? sql_token_after(at) : at;
-    *name_out = sql_token_is_name(at) ? at : (struct sql_token){SQL_END, "", 0};
-    return name_out->size > 0 ? sql_token_after(at) : at;
-}
-
 /* The last name of a column, or a token of size 0 if the expression is none. */
 static struct sql_token
 column_read(struct sql_span span, struct sql_token *qualifier_out)
@@ -539,8 +528,9 @@ results_list(struct sql_tracer *tracer, struct sql_token at, struct list *list)
         struct sql_span expression;
         struct sql_origin origin;
 
-        at = result_read(first, &expression, &alias);
-        name = first.text[0] == '*' ? first : column_read(expression, &qualifier);
+        at = sql_result_read(first, &expression, &alias);
+        name =
+            first.text[0] == '*' ? first : column_read(sql_expression_bare(expression), &qualifier);
         if (name.text[0] == '*') {
             SQL_TRY(star_expand(tracer, qualifier, name, list));
             at = sql_token_after(name);
@@ -617,7 +607,7 @@ alias_find(const char *scope, struct sql_token name, const char *text,
     if (sql_token_is(sql_token_after(at), "DISTINCT") || sql_token_is(sql_token_after(at), "ALL"))
         at = sql_token_after(at);
     while (at.text < name.text && (at.text[0] == ',' || !sql_token_is(at, "FROM"))) {
-        at = result_read(sql_token_after(at), &expression, &alias);
+        at = sql_result_read(sql_token_after(at), &expression, &alias);
         if (expression_out->text == NULL && alias.size > 0 && sql_token_names(alias, text))
             *expression_out = expression;
     }
@@ -672,27 +662,71 @@ out:
     return rc;
 }
 
-/* The first argument decides. */
+/* Adds an expression that the value may come from. */
+static kiln_status
+choice_trace(struct sql_tracer *tracer, struct sql_span expression, bool first,
+             struct sql_origin *origin_inout)
+{
+    struct sql_origin other;
+    kiln_status rc = sql_origin_find(tracer, expression, first ? origin_inout : &other);
+
+    if (rc == KILN_OK && !first)
+        origin_merge(origin_inout, other);
+    origin_inout->direct = false;
+    return rc;
+}
+
+/* A bit for each argument that the function may return.  The last stands for all later ones too. */
+static uint32_t
+arguments_passed(struct sql_token name)
+{
+    static const char *const any[] = {"min", "max", "coalesce", "ifnull", NULL};
+    static const char *const first[] = {"nullif",      "likely",     "unlikely",  "likelihood",
+                                        "first_value", "last_value", "nth_value", NULL};
+    static const char *const shifting[] = {"lag", "lead", NULL};
+
+    if (sql_token_among(name, any))
+        return UINT32_MAX;
+    if (sql_token_among(name, shifting))
+        return 1 << 0 | 1 << 2;
+    return sql_token_is(name, "iif") ? 1 << 1 | 1 << 2 : sql_token_among(name, first);
+}
+
 static kiln_status
 call_trace(struct sql_tracer *tracer, struct sql_token name, struct sql_origin *origin_out)
 {
-    static const char *const passing[] = {"min", "max", "coalesce", "ifnull", NULL};
     struct sql_token at = sql_token_after(name);
-    struct sql_origin other;
+    uint32_t passed = arguments_passed(name), count = 0;
     struct sql_span argument;
     kiln_status rc = KILN_OK;
 
     origin_out->settled = sql_token_is(name, SQL_STORED_FUNCTION);
-    for (bool first = true; sql_token_among(name, passing) && sql_list_next(&at, &argument);
-         first = false) {
+    for (; rc == KILN_OK && passed != 0 && sql_list_next(&at, &argument);
+         passed = passed >> 1 | (passed & UINT32_C(1) << 31)) {
         struct sql_token start = sql_token_at(argument.text);
         start = sql_token_is(start, "DISTINCT") ? sql_token_after(start) : start;
-        SQL_TRY(sql_origin_find(tracer, sql_expression_at(start), first ? origin_out : &other));
-        if (!first)
-            origin_merge(origin_out, other);
+        if ((passed & 1) != 0)
+            rc = choice_trace(tracer, sql_expression_at(start), count++ == 0, origin_out);
     }
-    origin_out->direct = false;
-out:
+    return rc;
+}
+
+/* *at_inout is the CASE, and then the token after its END.  With no tracer it is only skipped. */
+static kiln_status
+case_trace(struct sql_tracer *tracer, struct sql_token *at_inout, struct sql_origin *origin_out)
+{
+    static const char *const words[] = {"WHEN", "THEN", "ELSE", NULL};
+    struct sql_token at = *at_inout;
+    uint32_t count = 0;
+    kiln_status rc = KILN_OK;
+
+    do {
+        struct sql_span part = sql_expression_at(sql_token_after(at));
+        if (tracer != NULL && (sql_token_is(at, "THEN") || sql_token_is(at, "ELSE")))
+            rc = choice_trace(tracer, part, count++ == 0, origin_out);
+        at = sql_token_at(part.end);
+    } while (rc == KILN_OK && sql_token_among(at, words));
+    *at_inout = sql_token_after(at);
     return rc;
 }
 
@@ -714,6 +748,10 @@ primary_skip(struct sql_token at)
 {
     bool calls = at.text[0] != '(' && sql_token_after(at).text[0] == '(';
 
+    if (sql_token_is(at, "CASE")) {
+        (void)case_trace(NULL, &at, NULL);
+        return at;
+    }
     at = sql_token_skip(calls ? sql_token_after(at) : at);
     while (calls ? sql_token_is(at, "FILTER") || sql_token_is(at, "OVER") : at.text[0] == '.')
         at = sql_token_skip(sql_token_after(at));
@@ -737,6 +775,8 @@ primary_trace(struct sql_tracer *tracer, struct sql_span span, struct sql_origin
         if (!note_read(tracer->sources.sql, at, origin_out) &&
             sql_token_at(inner.end).text[0] == ')')
             rc = sql_origin_find(tracer, inner, origin_out);
+    } else if (sql_token_is(at, "CASE")) {
+        rc = case_trace(tracer, &at, origin_out);
     } else if (sql_token_after(at).text[0] == '(') {
         rc = call_trace(tracer, at, origin_out);
     } else if (sql_token_is(at, "NULL")) {

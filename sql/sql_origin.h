@@ -3,7 +3,8 @@
  * sql/sql_origin.h -- finds the column of a kiln table whose values an expression passes on.
  *
  * That column is the expression's *origin*.  It is followed through parentheses, COLLATE, a unary
- * plus, subqueries, WITH, views, result names, and the functions min, max, coalesce and ifnull.
+ * plus, subqueries, WITH, views, result names, CASE, and the functions that return one of their
+ * arguments, such as max, coalesce and lag.
  */
 #ifndef BINDINGS_SQL_ORIGIN_H
 #define BINDINGS_SQL_ORIGIN_H

@@ -13,6 +13,7 @@ struct level {
     const char *scope;
     uint32_t common_count; /* the tables of WITH that were defined outside it */
     uint32_t subquery;     /* the source that it is, from 1; 0: none */
+    uint32_t source_count; /* those before it */
     bool in_from, is_join;
 };
 
@@ -197,6 +198,7 @@ level_enter(struct finder *finder, struct sql_token previous, struct sql_token a
         (struct level){.scope = is_join ? outer->scope : at.text,
                        .common_count = finder->common_count,
                        .subquery = is_source && !is_join ? finder->sources->count : 0,
+                       .source_count = finder->sources->count,
                        .in_from = is_join,
                        .is_join = is_join};
     *expected_inout = is_join;
@@ -207,9 +209,15 @@ static void
 level_leave(struct finder *finder, struct sql_token at)
 {
     const struct level *level = finder->level--;
+    struct sql_source join = {0};
 
-    if (!level->is_join)
+    if (level->is_join)
+        alias_read(&join, sql_token_after(at));
+    else
         scope_end(finder->sources, level->scope, at.text);
+    for (uint32_t i = level->source_count; join.alias.size > 0 && i < finder->sources->count; i++)
+        if (finder->sources->items[i].scope.text == level->scope)
+            finder->sources->items[i].join_alias = join.alias;
     if (level->subquery != 0)
         alias_read(&finder->sources->items[level->subquery - 1], sql_token_after(at));
     finder->common_count = level->common_count;
@@ -296,7 +304,8 @@ sql_source_is_named(const struct sql_source *source, struct sql_token qualifier)
 
     return qualifier.size == 0 ||
            (sql_token_name(qualifier, name) &&
-            sql_token_names(source->alias.size > 0 ? source->alias : source->name, name));
+            (sql_token_names(source->alias.size > 0 ? source->alias : source->name, name) ||
+             (source->join_alias.size > 0 && sql_token_names(source->join_alias, name))));
 }
 
 const struct sql_column *

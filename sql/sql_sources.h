@@ -14,6 +14,7 @@ enum { SQL_NESTING_MAX = 1000 }; /* of parentheses; SQLite has the same limit fo
 struct sql_source {
     struct sql_token schema, name, alias; /* size 0: absent.  The name of a subquery is its "(" */
     struct sql_token rest;                /* the next token */
+    struct sql_token join_alias;          /* of a join in parentheses around it; size 0: absent */
     struct sql_table *table;              /* NULL: it is not one of kiln's */
     struct sql_token query;   /* the "(" of a subquery, or of a table of WITH; else text is NULL */
     struct sql_token columns; /* the "(" of the names that WITH gives; else text is NULL */

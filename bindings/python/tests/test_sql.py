@@ -106,3 +106,12 @@ class Sql(Case):
             assert list(kiln.open().sql('CREATE TABLE t(a INT); SELECT count(*) FROM t')) == [(0,)]
             assert 'libkiln-cluster' not in open('/proc/self/maps').read()"""],
                        check=True, env=os.environ | {"KILN_LIBRARY": library})
+
+
+class Conversions(Case):
+    def test_parameter_names_and_result_names_survive(self):
+        self.db.sql("CREATE TABLE p(tags TEXT ARRAY); INSERT INTO p VALUES ('[\"a\"]')")
+        rows = self.db.sql("SELECT tags = $a::b FROM p", ['[ "a" ]'])
+        self.assertEqual((rows.columns, list(rows)), (["tags = $a::b"], [(1,)]))
+        rows = self.db.sql("DELETE FROM p RETURNING tags <> 'b'")
+        self.assertEqual((rows.columns, list(rows)), (["tags <> 'b'"], [(1,)]))
