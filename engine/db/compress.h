@@ -95,7 +95,7 @@ ftk_status compress_mend(kiln_txn *txn, const char *unplaced_prefix,
 /* ---- compress_place.c ---- */
 
 /* Establish invariant 6, at an open or a close.  It only logs its errors.  It does nothing if
- * another writer has the lock, or during a background replay. */
+ * another writer has the lock, during a background replay, or on a replicated database. */
 void compress_stores_place(kiln_db *db);
 
 /* ---- compress_memory.c ---- */

@@ -119,6 +119,8 @@ compress_stores_place(kiln_db *db)
     if (db->read_only || !atomic_load(&db->compression.used) || atomic_load(&db->failed) != FTK_OK)
         return;
     space_sides_use(db->space);
+    if (db->sink != NULL) /* the commit would wait for a node that has not started */
+        return;
     for (uint32_t store = 0; store < COMPRESS_STORES && early_is_done(db); store++)
         if (store_is_misplaced(db, store) && store_place(db, store) != FTK_OK)
             ftk_log(&db->log_to, FTK_LOG_WARNING,
