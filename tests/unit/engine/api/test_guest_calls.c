@@ -311,22 +311,14 @@ static const struct call {
     kiln_status (*run)(struct scene *scene);
     bool writes;
 } calls[] = {
-    {"kiln_txn_begin_with", call_begin, false},
-    {"kiln_checkpoint", call_checkpoint, true},
-    {"kiln_refresh", call_refresh, false},
-    {"kiln_warm", call_warm, false},
-    {"kiln_settle", call_settle, true},
-    {"kiln_compact", call_compact, true},
-    {"kiln_erase", call_erase, true},
-    {"kiln_commit_wait", call_commit_wait, false},
-    {"kiln_backup", call_backup, false},
-    {"kiln_archive_now", call_archive_now, true},
-    {"kiln_check", call_check, false},
-    {"kiln_stat_get", call_stat, false},
-    {"kiln_report_get", call_report, false},
-    {"kiln_copy", call_copy, false},
-    {"kiln_tasks_step", call_tasks_step, true},
-    {"kiln_tasks_wait", call_tasks_wait, true},
+    {"kiln_txn_begin_with", call_begin, false}, {"kiln_checkpoint", call_checkpoint, true},
+    {"kiln_refresh", call_refresh, false},      {"kiln_warm", call_warm, false},
+    {"kiln_settle", call_settle, true},         {"kiln_compact", call_compact, true},
+    {"kiln_erase", call_erase, true},           {"kiln_commit_wait", call_commit_wait, false},
+    {"kiln_backup", call_backup, false},        {"kiln_archive_now", call_archive_now, true},
+    {"kiln_check", call_check, false},          {"kiln_stat_get", call_stat, false},
+    {"kiln_report_get", call_report, false},    {"kiln_copy", call_copy, false},
+    {"kiln_tasks_step", call_tasks_step, true}, {"kiln_tasks_wait", call_tasks_wait, true},
     {"kiln_index_wait", call_index_wait, true},
 };
 #define CALLS_END (calls + sizeof(calls) / sizeof(calls[0]))
