@@ -96,7 +96,7 @@ acl_give(int fd, const struct ftk__rights *model, const struct stat *now)
     FTK_ASSERT(size <= sizeof(acl));
     for (size_t at = ACL_HEAD + ACL_PERMISSIONS; S_ISDIR(now->st_mode) && at < size;
          at += ACL_ENTRY)
-        acl[at] |= (acl[at] & MAY_READ) >> 2; /* a reader may also search it */
+        acl[at] |= (uint8_t)((acl[at] & MAY_READ) >> 2); /* a reader may also search it */
     (void)fsetxattr(fd, ACL_NAME, acl, size, 0);
 }
 

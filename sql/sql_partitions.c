@@ -126,7 +126,7 @@ sql_bare_redirect(char *text)
     kiln_status rc = sql_master_redirect(&sql, text, &redirected);
 
     if (redirected != NULL)
-        memcpy(text, redirected, strlen(redirected));
+        memcpy(text, redirected, strlen(redirected) + 1);
     sqlite3_free(redirected);
     return rc;
 }

@@ -39,9 +39,9 @@ mark_fill(uint32_t mark, void *memory, size_t size)
     uint8_t *bytes = memory;
 
     for (size_t i = 0; i < size; i++)
-        bytes[i] = i >= MARK_BYTES ? bytes[i - MARK_BYTES]
-                   : i == 0        ? '#'
-                                   : (uint8_t)('a' + (bits >> 4 * (i - 1) & 15));
+        bytes[i] = (uint8_t)(i >= MARK_BYTES ? bytes[i - MARK_BYTES]
+                             : i == 0        ? '#'
+                                             : 'a' + (bits >> 4 * (i - 1) & 15));
 }
 
 static inline uint64_t
