@@ -120,7 +120,7 @@ bool sql_on_conflict_next(const char *declaration, struct sql_on_conflict *claus
 /* ---- sql_hazards.c --------------------------------------------------------------------------- */
 
 enum {
-    /* A COLLATE in a subquery or an OR decides an IN or the comparison of a row value, but
+    /* A COLLATE in a subquery, an OR or a row value decides an IN or the comparison of a row value, but
      * sqlite3_vtab_collation reports that of the column. */
     SQL_HAZARD_COLLATION = 1,
     /* The ON of an outer join has <>, IS NOT, LIKE, GLOB or MATCH.  SQLite offers that to the outer

@@ -52,6 +52,30 @@ has_collating_alternative(const char *text)
     return collates && alternates;
 }
 
+/* SQLite reports one collation for all parts of a row value, as in (a, b) < (x, y COLLATE z). */
+static bool
+has_ordered_row(const char *text)
+{
+    uint64_t lists = 0, calls = 0; /* a bit for each open parenthesis; the innermost is bit 0 */
+    struct sql_token at = sql_token_at(text), previous = at;
+
+    for (; at.kind != SQL_END; previous = at, at = sql_token_after(at)) {
+        lists |= at.text[0] == ',';
+        if (at.text[0] == '(') {
+            lists <<= 1;
+            calls = calls << 1 | (sql_token_is_name(previous) && !sql_token_is(previous, "BY"));
+        } else if (at.text[0] == ')') {
+            struct sql_token next = sql_token_after(at);
+            if ((lists & ~calls & 1) != 0 &&
+                (next.text[0] == '<' || next.text[0] == '>' || sql_token_is(next, "BETWEEN")))
+                return true;
+            lists = lists >> 1 | (lists & ~calls & (next.text[0] == ')'));
+            calls >>= 1;
+        }
+    }
+    return false;
+}
+
 /* Does an operator begin here that SQLite offers only to virtual tables? */
 static bool
 is_special_operator(struct sql_token at)
@@ -112,7 +136,7 @@ sql_text_hazards(const char *text, uint32_t sought)
     uint32_t found = 0;
 
     if ((sought & SQL_HAZARD_COLLATION) != 0 && sql_contains(text, "COLLATE") &&
-        (has_collating_query(text) || has_collating_alternative(text)))
+        (has_collating_query(text) || has_collating_alternative(text) || has_ordered_row(text)))
         found |= SQL_HAZARD_COLLATION;
     if ((sought & SQL_HAZARD_OUTER_JOIN) != 0 && sqlite3_libversion_number() < SQLITE_KEEPS_ON &&
         sql_contains(text, "JOIN") && has_outer_condition(text))

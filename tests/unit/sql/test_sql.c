@@ -631,7 +631,40 @@ a_later_run_may_bind_a_word_for_a_boolean(void)
     finish();
 }
 
-TEST_MAIN("sql", TEST(a_later_run_may_bind_a_word_for_a_boolean), TEST(nested_keys_hide_no_column),
+static int
+first_keep(void *number, int count, char **values, char **names)
+{
+    (void)count, (void)names;
+    *(long *)number = strtol(values[0], NULL, 10);
+    return 0;
+}
+
+static void
+the_programs_own_connection_keeps_misdescribed_conditions(void)
+{
+    sqlite3 *sqlite;
+    long count = 0;
+
+    start(NULL);
+    CHECK_STR(ask(sql, "CREATE TABLE t(s TEXT, n INT); INSERT INTO t VALUES ('A', 0), ('b', 1)"),
+              "");
+    REQUIRE_EQ(sqlite3_open(":memory:", &sqlite), SQLITE_OK);
+    REQUIRE_EQ(kiln_sql_attach(sqlite, db, NULL, NULL), KILN_OK);
+    CHECK_EQ(sqlite3_exec(sqlite, "SELECT count(*) FROM t WHERE s IN (SELECT 'a' COLLATE NOCASE)",
+                          first_keep, &count, NULL),
+             SQLITE_OK);
+    CHECK_EQ(count, 1);
+    CHECK_EQ(sqlite3_exec(sqlite,
+                          "SELECT count(*) FROM t a LEFT JOIN t b ON b.s = a.s AND a.n <> 0",
+                          first_keep, &count, NULL),
+             SQLITE_OK);
+    CHECK_EQ(count, 2);
+    CHECK_EQ(sqlite3_close(sqlite), SQLITE_OK);
+    finish();
+}
+
+TEST_MAIN("sql", TEST(the_programs_own_connection_keeps_misdescribed_conditions),
+          TEST(a_later_run_may_bind_a_word_for_a_boolean), TEST(nested_keys_hide_no_column),
           TEST(a_session_without_sqlite_types_creates_the_released_types),
           TEST(a_chain_of_common_tables_is_bounded_in_untrusted_sql),
           TEST(a_stopped_statement_keeps_the_earlier_ones_and_their_deferred_keys),

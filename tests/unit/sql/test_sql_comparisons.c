@@ -27,7 +27,7 @@ enum mode {
 
 static enum mode mode;
 static sqlite3_str *own, *model, *arguments;
-static uint32_t argument_count;
+static uint32_t argument_count, compared; /* the second has a bit for each letter */
 static sqlite3 *native, *attached;
 static kiln_sql *sql;
 static uint64_t statement_count, refusal_count, failure_count, row_count;
@@ -63,11 +63,21 @@ letter_of(const char *letters)
     return letters[below((uint32_t)strlen(letters))];
 }
 
-/* A program's own connection compares an instant as a text in some places. */
+/*
+ * A program's own connection compares an instant as a text in some places.  It also cannot refuse
+ * two spellings that SQLite finds contradictory, because then no table is read.  So there a
+ * statement has each of kiln's types only once.
+ */
 static char
 column_any(void)
 {
-    return letter_of(mode == ATTACHED ? PLAIN "ssffjy" : PLAIN "ssff" OWN);
+    char name = letter_of(mode == ATTACHED ? PLAIN "ssffjy" : PLAIN "ssff" OWN);
+    uint32_t bit = mode == ATTACHED && is_own(name) ? 1u << (name - 'a') : 0;
+
+    if ((compared & bit) != 0)
+        return 's';
+    compared |= bit;
+    return name;
 }
 
 static struct literal
@@ -413,7 +423,7 @@ both_run(void)
     sqlite3_str_reset(own);
     sqlite3_str_reset(model);
     sqlite3_str_reset(arguments);
-    argument_count = 0;
+    argument_count = compared = 0;
 }
 
 /* Takes over a text from sqlite3_mprintf. */
@@ -500,6 +510,10 @@ comparisons_give_the_results_of_native_tables(void)
         statement_count = round * ROUND_STATEMENTS;
         if (only == NULL || strtoull(only, NULL, 10) == round)
             round_run();
+        if (round % 100 == 99) { /* the runner ends a test that is silent for long */
+            printf("    %llu statements\n", (unsigned long long)statement_count);
+            (void)fflush(stdout);
+        }
     }
     sqlite3_free(sqlite3_str_finish(own));
     sqlite3_free(sqlite3_str_finish(model));
