@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "sql/sql_internal.h"
+#include "sql/sql_pooled.h"
 #include "sql/sql_rank.h"
 
 enum { SQLITE_VERSION_MIN = 3038000, MEMORY_BYTES_MIN = 1 << 20, UNTRUSTED_QUERIES_MAX = 2000 };
@@ -169,8 +170,8 @@ options_read(const kiln_sql_options *given, kiln_sql_options *options_out)
     for (size_t i = sizeof(*given); i < given->size; i++)
         if (((const char *)given)[i] != 0)
             return sql_open_fail(KILN_INVALID, "kiln_sql_options has members of a later version");
-    if ((given->flags &
-         ~(uint32_t)(KILN_SQL_READONLY | KILN_SQL_UNTRUSTED | KILN_SQL_SQLITE_TYPES)) != 0 ||
+    if ((given->flags & ~(uint32_t)(KILN_SQL_READONLY | KILN_SQL_UNTRUSTED | KILN_SQL_SQLITE_TYPES |
+                                    SQL_POOLED)) != 0 ||
         (unsigned)given->durability > KILN_LAZY)
         return sql_open_fail(KILN_INVALID, "kiln_sql_options has an unknown flag or durability");
     if (given->memory_bytes_max != 0 && given->memory_bytes_max < MEMORY_BYTES_MIN)

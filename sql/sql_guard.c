@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/sql_guard.c -- limits and permissions of a session's own SQLite connection. */
 #include "sql/sql_internal.h"
+#include "sql/sql_pooled.h"
 
 enum {
     PROGRESS_STEPS = 8192, /* of SQLite's virtual machine, between two polls */
@@ -97,6 +98,32 @@ changes_function(sqlite3_context *context, int argc, sqlite3_value **argv)
     sqlite3_result_int64(context, *(const int64_t *)sqlite3_user_data(context));
 }
 
+static void
+absent_counter_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    (void)argc;
+    (void)argv;
+    sqlite3_result_error(context, "unsafe use of a counter in a pooled session", -1);
+}
+
+static void
+counters_register(kiln_sql *sql)
+{
+    static const char *const names[] = {"changes", "total_changes", "last_insert_rowid"};
+
+    if ((sql->options.flags & SQL_POOLED) != 0) {
+        /* With SQLITE_DIRECTONLY the query fails when it is compiled, before any row. */
+        for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
+            sqlite3_create_function(sql->sqlite, names[i], 0, SQLITE_UTF8 | SQLITE_DIRECTONLY, NULL,
+                                    absent_counter_function, NULL, NULL);
+        return;
+    }
+    sqlite3_create_function(sql->sqlite, "changes", 0, SQLITE_UTF8 | SQLITE_INNOCUOUS,
+                            &sql->changes, changes_function, NULL, NULL);
+    sqlite3_create_function(sql->sqlite, "total_changes", 0, SQLITE_UTF8 | SQLITE_INNOCUOUS,
+                            &sql->total_changes, changes_function, NULL, NULL);
+}
+
 kiln_status
 sql_guard(kiln_sql *sql)
 {
@@ -106,10 +133,7 @@ sql_guard(kiln_sql *sql)
     kiln_status rc = sql_run(sql, sqlite, "PRAGMA temp_store = FILE");
 
     sqlite3_extended_result_codes(sqlite, 1);
-    sqlite3_create_function(sqlite, "changes", 0, SQLITE_UTF8 | SQLITE_INNOCUOUS, &sql->changes,
-                            changes_function, NULL, NULL);
-    sqlite3_create_function(sqlite, "total_changes", 0, SQLITE_UTF8 | SQLITE_INNOCUOUS,
-                            &sql->total_changes, changes_function, NULL, NULL);
+    counters_register(sql);
     sqlite3_db_config(sqlite, SQLITE_DBCONFIG_DEFENSIVE, 1, NULL);
     sqlite3_db_config(sqlite, SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 0, NULL);
     /* A misspelled name in double quotes must be an error, not a string. */

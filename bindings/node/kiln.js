@@ -18,6 +18,7 @@ const {Fields, Container, Index} = require('./kiln_records.js');
 const {sqlWrites, sqlIsConditional, sqlIsSingle, sqlSettings, sqlAll, sqlEach, sqlReadAsync, sqlWriteAsync} =
     require('./kiln_sql.js');
 const {SqlText, plainParameters} = require('./kiln_sql_shared.js');
+const {movesToMain} = require('./kiln_sql_state.js');
 const {nativeSecret} = require('./kiln_secret.js');
 const {Statement} = require('./kiln_statement.js');
 const {KeyFormat, typeNamed, integersOf} = require('./kiln_values.js');
@@ -446,12 +447,14 @@ class Database {
             return this.sqlAsync(AFTER_VACUUM, parameters, options);
         }
         const writes = sqlWrites(text);
-        if (!writes && !connection.sql.needsMain(request[0]))
-            return connection.track(sqlReadAsync(connection, ...request, signal));
         const readNow = () => {
             signal?.throwIfAborted();
             return this.read((txn) => sqlAll(accessOf(txn), ...request));
         };
+        if (!writes && !connection.sql.needsMain(request[0])) {
+            return connection.track(sqlReadAsync(connection, ...request, signal)).catch(
+                (error) => movesToMain(request[0], error) ? readNow() : Promise.reject(error));
+        }
         if (!writes)
             return readNow();
         try { // sqlReadAsync has no transaction, so the statement would begin a writer of its own

@@ -16,8 +16,9 @@ const {commitMustBlock} = require('./kiln_connection.js');
 const {integersOf} = require('./kiln_values.js');
 const {namedValue, parameterCopy, parameterItem, distinctNames, sqlResult} =
     require('./kiln_sql_shared.js');
-const {effectsOf, setsSomething} = require('./kiln_sql_state.js');
+const {effectsOf, movesToMain, setsSomething} = require('./kiln_sql_state.js');
 
+const POOLED = 1 << 24; // sql/sql_pooled.h
 const IDLE_SESSIONS_MAX = 4;
 const COMPILED_MAX = 1024; // statements in one session; the least recently used one is freed
 const INTERRUPT_MS = 10; // it is repeated, because it does not affect a run that starts later
@@ -101,7 +102,7 @@ class Run {
         this.#settings = settings;
         if (isMain && state.main?.isTaken)
             connection.finishWriter?.();
-        const session = (isMain ? state.main : state.idle.pop()) ?? this.#open();
+        const session = (isMain ? state.main : state.idle.pop()) ?? this.#open(isMain ? 0 : POOLED);
         if (session.isTaken)
             throw new KilnError(K.STATE, 'cannot run this SQL from inside another statement');
         if (isMain)
@@ -112,9 +113,9 @@ class Run {
             c.sql_time_limit(session.address, session.timeoutMs = settings.timeoutMs);
     }
 
-    #open() {
+    #open(flags) {
         return scope((memory) => {
-            const options = memory.sized('kiln_sql_options', {flags: K.SQL_SQLITE_TYPES});
+            const options = memory.sized('kiln_sql_options', {flags: K.SQL_SQLITE_TYPES | flags});
             const out = memory.word(), own = new Memory(64);
             this.#check(c.sql_open(this.#connection.handle(), options.address, out.address));
             const address = out.read('ptr');
@@ -338,6 +339,9 @@ function sqlCompile(access, text, settings) {
     const {run, owned} = runIn(access, settings, isMain);
     try {
         run.prepare(text.source);
+    } catch (error) {
+        if (isMain || !movesToMain(text, error))
+            throw error;
     } finally {
         owned.close();
     }
@@ -363,9 +367,13 @@ function sqlAll(access, text, parameters, settings, firstOnly = false) {
         if (isMain)
             run.leave();
         return result;
+    } catch (error) {
+        if (isMain || !movesToMain(text, error))
+            throw error;
     } finally {
         owned.close();
     }
+    return sqlAll(access, text, parameters, settings, firstOnly);
 }
 
 // With `pause` it yields once, without a row, when the parameters are bound.
@@ -382,13 +390,19 @@ function* sqlEach(access, text, parameters, settings, pause = false) {
         run.start(text, parameters, isEmpty(parameters));
         if (pause)
             yield;
+        pause = false;
         while (!run.done) {
             access.handle();
             yield* run.next();
         }
+        return;
+    } catch (error) {
+        if (!movesToMain(text, error))
+            throw error;
     } finally {
         owned.close();
     }
+    yield* sqlEach(access, text, parameters, settings, pause);
 }
 
 // The statement has a snapshot of its own, which no other thread can end.

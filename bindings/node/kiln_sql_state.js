@@ -90,6 +90,14 @@ function effectsOf(text) {
 
 const setsSomething = (text) => effectsOf(text).settings.some(Boolean);
 
+/** Has a view called a counter in the pool (sql/sql_pooled.h)?  Then the text moves to the main session. */
+function movesToMain(text, error) {
+    if (!(error instanceof KilnError) || !error.message.includes('unsafe use of'))
+        return false;
+    text.effects = {...effectsOf(text), isPrivate: true};
+    return true;
+}
+
 /** A copy of the map with the setting as its newest entry. */
 function withSetting(settings, setting) {
     return setting.name === 'defer_foreign_keys' ? settings
@@ -182,4 +190,4 @@ class ClientState {
     }
 }
 
-module.exports = {DatabaseState, ClientState, effectsOf, setsSomething};
+module.exports = {DatabaseState, ClientState, effectsOf, movesToMain, setsSomething};

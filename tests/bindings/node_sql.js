@@ -234,6 +234,14 @@ const WAYS = {
     timeout: async (db, text) => db.write((txn) => txn.sql(text, [], {timeoutMs: 60000})),
 };
 
+test('a view sees the counters of the database', filled(async (db) => {
+    db.sql('CREATE VIEW latest AS SELECT last_insert_rowid() id, changes() n');
+    for (const run of Object.values(WAYS)) {
+        const {lastId} = db.sql("INSERT INTO t(v) VALUES ('a'), ('b')");
+        assert.deepEqual([...await run(db, 'SELECT * FROM latest')], [{id: lastId, n: 2n}]);
+    }
+}));
+
 for (const [name, set] of Object.entries(WAYS)) {
     test(`the state that ${name} sets belongs to the database`, filled(async (db) => {
         db.sql('CREATE TABLE kids(p REFERENCES t); CREATE TABLE later(p REFERENCES t DEFERRABLE INITIALLY DEFERRED)');

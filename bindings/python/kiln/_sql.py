@@ -27,6 +27,7 @@ from ._sql_state import Setting, Statements, Text, refuse_lone_deferral
 Parameters = Sequence[object] | Mapping[str, object]
 
 _DATUM, _REAL_DATUM = struct.Struct("IIq"), struct.Struct("IId")  # kiln_datum
+_POOLED, _NEEDS_MAIN = 1 << 24, "unsafe use of"  # sql/sql_pooled.h
 _IDLE_SESSIONS_MAX = 4
 _CACHED_TEXT_MAX = 4096  # characters
 # A string, a quoted name, a comment, a parameter with its name, or a word.
@@ -128,7 +129,7 @@ def _values(data: bytes) -> list[Any]:
 class _Session:
     """Its progress callback runs the signal handlers, and notices that the database is closing."""
 
-    def __init__(self, db: DbHandle) -> None:
+    def __init__(self, db: DbHandle, flags: int = 0) -> None:
         def poll(done: int, total: int) -> None:
             if db.closing:
                 raise CanceledError("the database is being closed")
@@ -136,7 +137,7 @@ class _Session:
         self.pointer, self.callbacks, self.spent = ct.c_void_p(), Callbacks(), False
         self.lease: _Lease | None = None
         self.settings: dict[bytes, Setting] = {}  # those that it has run
-        self.options = sized(c.kiln_sql_options, flags=c.KILN_SQL_SQLITE_TYPES,
+        self.options = sized(c.kiln_sql_options, flags=c.KILN_SQL_SQLITE_TYPES | flags,
                              wait_ms=_library.FOREVER,
                              progress=self.callbacks.wrap(c.kiln_sql_options_progress, poll))
 
@@ -188,7 +189,7 @@ class _Lease(Child):
             try:
                 session = state.idle.pop()
             except IndexError:
-                session = _Session(txn.db)
+                session = _Session(txn.db, _POOLED)
         if session.lease is not None:
             raise StateError("cannot run this SQL from inside another statement that writes, or "
                              "that uses a pragma or a temporary object")
@@ -278,7 +279,7 @@ class _Run:
         return [kind(values[at:at + width]) for at in range(0, len(values), width or 1)]
 
     @reading
-    def _release(self) -> None:
+    def release(self) -> None:
         if self._lease is not None:
             self._lease.close(self._handle)
 
@@ -286,7 +287,7 @@ class _Run:
         if self._owns:
             self._handle.end()
         elif self._lease in self._handle.leases and not self._handle.is_taken:
-            self._release()
+            self.release()
 
     def next(self) -> list[Row]:
         """A batch.  The last one, or an error, ends the run."""
@@ -395,14 +396,22 @@ def run_sql(transaction: Any, text: str, parameters: Parameters, owns: bool) -> 
         if owns and parsed.writes and handle.db.sql.is_named_in(parsed):
             # Database.sql() tries some texts in a reader, and could not undo this attempt.
             raise ReadOnlyError("a write to a temporary or attached table needs a writer")
-        if handle.write or handle.db.sql.needs_main(parsed):
+        if not (handle.write or handle.db.sql.needs_main(parsed)):
+            run = _Run(transaction, owns)
+            try:
+                run.start(statements, parameters, is_main=False)
+                batch = run.batch()
+            except Error as error:
+                if _NEEDS_MAIN not in str(error):
+                    raise
+                run.release()
+                run = None
+        if run is None:
             run, batch = _run_in_main(transaction, parsed, parameters)
             if owns:
                 handle.end()
-        else:
-            run = _Run(transaction, owns)
-            run.start(statements, parameters, is_main=False)
-            batch = run.next()
+        elif run.done:
+            run.close()
     except BaseException:
         if owns:
             handle.end()

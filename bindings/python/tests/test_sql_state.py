@@ -121,6 +121,17 @@ class State(Case):
         self.db.sql("INSERT INTO posts VALUES (last_insert_rowid())")
         self.assertEqual(self.values("SELECT * FROM posts"), [5001])
 
+    def test_counters_in_a_view(self):
+        self.db.sql("CREATE VIEW latest AS SELECT last_insert_rowid() id, changes() n")
+        self.db.sql("CREATE VIEW above AS SELECT id FROM users WHERE id >= (SELECT id FROM latest)")
+        self.db.sql("CREATE VIEW total AS SELECT total_changes()")
+        self.db.sql("INSERT INTO users VALUES (5000, 0), (5001, 0)")
+        self.occupy()
+        self.assertEqual(list(self.db.sql("SELECT * FROM latest")), [(5001, 2)])
+        self.assertEqual(self.values("SELECT * FROM total"), self.values("SELECT total_changes()"))
+        with self.db.read() as txn:
+            self.assertEqual(list(txn.sql("SELECT * FROM above WHERE id > ?", [0])), [(5001,)])
+
     def test_state_outlasts_an_interrupt(self):
         self.db.sql("CREATE TEMP TABLE one AS SELECT 1")
         self.addCleanup(signal.signal, signal.SIGALRM,
