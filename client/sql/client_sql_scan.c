@@ -32,7 +32,7 @@ struct condition {
     int column;
     int op;          /* SQLITE_INDEX_CONSTRAINT_* */
     bool list;       /* IN */
-    bool literal;    /* its operand is one, and so has no affinity */
+    bool literal;    /* its operand is a literal, and so has no affinity */
     char *collation; /* NULL: the column's own */
 };
 

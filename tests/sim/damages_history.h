@@ -64,7 +64,7 @@ history_change(struct history *history, kiln_txn *txn, uint32_t key, bool delete
     kiln_record_free(record);
 }
 
-/* A value is put anew with another byte, and then gets two more pieces of that byte. */
+/* A value is replaced by one of another byte, and then gets two more pieces of that byte. */
 static void
 history_grow(struct history *history, kiln_txn *txn)
 {

@@ -30,7 +30,7 @@ struct mend {
     uint64_t version; /* 0: its header is lost */
     bool changed;     /* a row was made up */
     uint32_t field_next, container_next, index_next;
-    uint64_t next_sum;   /* of those three, as the header says */
+    uint64_t next_sum;   /* next_sum() when the header was read */
     uint32_t field_gaps; /* as the header says */
     uint32_t fields;     /* that have a row */
     uint8_t *types; /* by number: FIELD_UNKNOWN, FIELD_KNOWN, or the type that was made up */
@@ -61,7 +61,8 @@ next_raise(uint32_t *next, uint32_t number)
         *next = number + 1;
 }
 
-/* It grows if a row is newer than the header, which a hole in a layer can cause. */
+/* The sum of the next free ids.  It grows if a row is newer than the header, which a lost part of a
+ * layer can cause. */
 static uint64_t
 next_sum(const struct mend *mend)
 {
