@@ -74,6 +74,22 @@ bench-sql: $(SQLBENCH)
 	@directory=$$(mktemp -d '$(abspath $(BUILD))/sqlbench.XXXXXX') || exit; \
 	'$(SQLBENCH)' tests/bench/sql "$$directory" $(BENCH_ARGS); rc=$$?; rm -rf "$$directory"; exit $$rc
 
+# kiln from Python against the module sqlite3: tests/bench/python/README.md.
+# SQLITE_PREFIX selects another SQLite than the system's, also for `make figures`.
+BENCH_PYTHON ?= $(firstword $(wildcard /usr/bin/python3) python3)
+WITH_SQLITE   = $(if $(SQLITE_PREFIX),$(if $(wildcard $(SQLITE_PREFIX)/lib/libsqlite3.so.0), \
+                LD_LIBRARY_PATH='$(abspath $(SQLITE_PREFIX))/lib', \
+                $(error SQLITE_PREFIX: there is no $(SQLITE_PREFIX)/lib/libsqlite3.so.0)))
+PYBENCH       = KILN_BUILD='$(abspath $(BUILD))' TMPDIR='$(abspath $(BUILD))/tmp' $(WITH_SQLITE) $(BENCH_PYTHON) -B
+.PHONY: bench-python bench-python-programs
+bench-python-programs:
+	@$(MAKE) --no-print-directory deps
+	@sh mk/deps.sh python3 python3-pandas
+	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/lib/libkiln.so sql python
+	@mkdir -p '$(BUILD)/tmp'
+bench-python: bench-python-programs
+	@$(PYBENCH) tests/bench/python/driverbench.py $(BENCH_ARGS)
+
 # Several processes on one database, beside SQLite and LMDB: tests/bench/sharing/README.md.
 SHAREBENCH := $(BUILD)/tests/bench/sharing/sharebench
 $(SHAREBENCH): $(call obj,$(wildcard tests/bench/sharing/*.c)) $(BUILD)/lib/libkiln.so
@@ -166,7 +182,7 @@ bench-split:
 # Measure, and rewrite docs/performance.md: tests/bench/figures/README.md.  FIGURES selects sections.
 # Only the programs and peers of those sections are built and installed.
 FIGURES ?=
-FIGURES_RUN = python3 -B tests/bench/figures/figures.py '$(BUILD)' $(FIGURES)
+FIGURES_RUN = $(WITH_SQLITE) $(BENCH_PYTHON) -B tests/bench/figures/figures.py '$(BUILD)' $(FIGURES)
 .PHONY: figures figures-programs
 figures:
 	@sh mk/deps.sh python3
@@ -179,7 +195,7 @@ figures-programs:
 	$(if $(call figures_need,peerbench storagebench),$(if $(ROCKSDB_PREFIX),, \
 	    $(error these figures need RocksDB 11.8 or later: set ROCKSDB_PREFIX, see tests/bench/figures/README.md)))
 	@$(MAKE) --no-print-directory deps
-	@sh mk/deps.sh sqlite3 libsqlite3-dev liblmdb-dev $(if $(call figures_need,peerbench),$(DEPS_PEERS)) \
+	@sh mk/deps.sh sqlite3 libsqlite3-dev liblmdb-dev python3-pandas $(if $(call figures_need,peerbench),$(DEPS_PEERS)) \
 	    $(if $(call figures_need,storagebench),libsqlcipher-dev)
 	@$(if $(call figures_need,clusterbench_load acrossbench_postgres),sh tests/bench/cluster/clusterbench_peers.sh)
 	@$(MAKE) --no-print-directory $(PAR) $(filter-out peerbench,$(FIGURES_TARGETS))

@@ -26,6 +26,20 @@ GIGATEST = "build/bin/gigatest {} --cache 1G --durability os"
 GIGATEST_HEAD = ("|records|time|records/s|last 5% against first|bytes per record|pages written|"
                  "peak memory")
 VERSUS = "; baseline|kiln|baseline|lead"
+PYTHON_ROWS = {
+    "insert": "INSERT in a transaction", "update": "UPDATE by key in a transaction",
+    "select": "SELECT by key in a transaction", "select-alone": "SELECT by key, no transaction",
+    "select-db.sql": "SELECT by key through `Database.sql`",
+    "commit": "UPDATE with a durable commit", "executemany": "`executemany`",
+    "to_sql": "pandas `to_sql` of a million rows", "fetchall": "`fetchall`, four columns",
+    "fetchall-narrow": "`fetchall`, one column", "loop": "a loop over rows, four columns",
+    "loop-narrow": "a loop over rows, one column", "first-row": "the first row of a large result",
+    "create": "CREATE TABLE with an index, among 300 tables",
+    "fk-check": "`foreign_key_check` of 300 tables",
+    "fk-check-altered": "ADD COLUMN, then `foreign_key_check`",
+    "key-scan": "a scan of keys, one by one", "key-scan-batch": "a scan of keys with `scan`",
+    "key-put": "puts, one by one", "key-put-batch": "puts with `put_many`",
+    "key-get": "random gets, one by one", "key-get-batch": "random gets with `get_many`"}
 
 
 def settled_load(workload: str) -> Rows:
@@ -178,12 +192,10 @@ SECTIONS = {
                 lambda output: [f"{max(output.every('peak resident MiB: #'))[0]:.0f} MiB"],
             "size on disk with an idle guest, against none": guest("idle", "{:cost}")}}),
     "python": Section(
-        ["tests/bench/usable/usable_python.py"],
-        {"entries/s|in batches|one by one|`sqlite3`|lead in batches|lead one by one": {
-            title: line(f"{call} # one by one # sqlite3 #", lambda batch, single, peer: [
-                *map(short, (batch, single, peer)), lead(batch / peer), lead(single / peer)])
-            for title, call in (("puts", "put_many"), ("ascending gets", "get_many"),
-                                ("random gets", "get_many, random"), ("scan", "scan"))}}),
+        ["tests/bench/python/driverbench.py"],
+        {"µs of CPU time for each statement, row or key|kiln|`sqlite3`|lead": {
+            title: line(f"{name} # # # ", lambda own, peer, ratio: costs(own, peer))
+            for name, title in PYTHON_ROWS.items()}}),
     "client": Section(
         [BENCH + "client/clientbench DIR"],
         {"CPU time of the client / `kiln.h`|median round|worst round": {
