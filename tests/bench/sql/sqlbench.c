@@ -268,12 +268,35 @@ pick_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 
     for (const char *at = words[0]; count < 128 && (at = strchr(at, ',')) != NULL;)
         words[count++] = ++at;
-    for (uint64_t i = 0; i < argument(argv, 2); i++) {
-        const char *word = words[draw(argument(argv, 0), argument(argv, 1) + 50 * i) % count];
+    for (uint64_t i = 0; i < argument(argv, 2) && count > 0; i++) {
+        size_t chosen = draw(argument(argv, 0), argument(argv, 1) + 100 * i) % count;
+        const char *word = words[chosen];
+        words[chosen] = words[--count];
         sqlite3_str_appendchar(text, i > 0, ' ');
         sqlite3_str_append(text, word, (int)strcspn(word, ","));
     }
     sqlite3_result_text(context, sqlite3_str_finish(text), -1, sqlite3_free);
+}
+
+static void
+excerpt_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    static char *prose;
+    static size_t size;
+
+    (void)argc;
+    if (prose == NULL) {
+        struct statement statement = prepare(NATIVE, "SELECT text FROM prose");
+        const kiln_datum *row = step(&statement);
+        require(row != NULL, "the table prose is empty");
+        size = row->size;
+        prose = strndup(row->data, size);
+        require(prose != NULL, "out of memory");
+        finalize(&statement);
+    }
+    uint64_t x = draw(argument(argv, 0), argument(argv, 1)), min = argument(argv, 2);
+    uint64_t length = min + (x >> 32) % (argument(argv, 3) - min + 1);
+    sqlite3_result_text(context, prose + x % (size - length), (int)length, SQLITE_STATIC);
 }
 
 static void
@@ -304,6 +327,7 @@ warehouse_load(void)
     OK(sqlite3_create_function(native, "scaled", 1, flags, NULL, number_function, NULL, NULL));
     OK(sqlite3_create_function(native, "draw", 4, flags, NULL, number_function, NULL, NULL));
     OK(sqlite3_create_function(native, "pick", 4, flags, NULL, pick_function, NULL, NULL));
+    OK(sqlite3_create_function(native, "excerpt", 4, flags, NULL, excerpt_function, NULL, NULL));
     both_execute("BEGIN");
     both_execute(sections_read("schema")[0]);
     for (char **section = sections_read("data"); *section != NULL; section++)
@@ -373,20 +397,22 @@ queries_measure(void)
     for (char **query = sections_read("queries"); *query != NULL; query++)
         if (is_wanted(*query + strlen("-- ")))
             query_measure(*query, totals);
-    printf("%-43s %9.1f %9.1f %6.2f (target 0.6; each 1.5)\n", "total", totals[NATIVE] * 1e3,
+    printf("%-43s %9.1f %9.1f %6.2f (target 0.5; each 1.5)\n", "total", totals[NATIVE] * 1e3,
            totals[KILN] * 1e3, totals[KILN] / totals[NATIVE]);
     both_close();
 }
 
 /* ---- short statements ------------------------------------------------------------------------ */
 
-/* Runs a statement for the numbers [0, times).  ?1 is a key below key_count, ?2 an address that is
- * made from it, and ?3 is the number.  Returns the CPU time. */
+/* Runs a statement for the numbers [0, times).  ?1 is a key up to key_count, ?2 an address that is
+ * made from it, and ?3 is the number.  A query has one parameter: the address if it compares
+ * `email`, and else the key.  Returns the CPU time. */
 static double
 repeat(enum side side, const char *text, uint64_t times, uint64_t key_count, struct digest *digest)
 {
     struct statement statement = prepare(side, text);
     char address[] = "............@example.org";
+    bool by_address = strstr(text, "email =") != NULL;
     double begin = cpu_seconds();
 
     for (uint64_t i = 0; i < times; i++) {
@@ -397,7 +423,7 @@ repeat(enum side side, const char *text, uint64_t times, uint64_t key_count, str
                                {.type = KILN_TEXT, .size = sizeof(address) - 1, .data = address},
                                {.type = KILN_INT, .integer = (int64_t)(draw(i, 3) >> 34)}};
         if (statement.width > 0)
-            start(&statement, values + 1, 1);
+            start(&statement, values + by_address, 1);
         else
             start(&statement, values, 3);
         rows_digest(&statement, digest);
@@ -445,6 +471,71 @@ points_measure(uint64_t count)
                  count / 5, count, 1.3);
 }
 
+/* Reads up to row_max rows, `times` times.  Returns the CPU time. */
+static double
+fetch(enum side side, const char *text, uint64_t times, uint64_t row_max)
+{
+    struct statement statement = prepare(side, text);
+    double begin = cpu_seconds();
+
+    for (uint64_t i = 0; i < times; i++) {
+        start(&statement, NULL, 0);
+        for (uint64_t row = 0; row < row_max && step(&statement) != NULL;)
+            row++;
+    }
+    double seconds = cpu_seconds() - begin;
+    finalize(&statement);
+    return seconds;
+}
+
+/* With row_max 0, the query finds one of `count` keys.  A time is the least of the rounds. */
+static void
+select_measure(const char *name, const char *text, bool in_transaction, uint64_t count,
+               uint64_t row_max)
+{
+    double least[SIDES] = {INFINITY, INFINITY};
+    struct digest digests[SIDES] = {{0}};
+
+    for (long round = 0; round < rounds; round++) {
+        for (enum side side = kiln_only ? KILN : NATIVE; side < SIDES; side++) {
+            execute(side, in_transaction ? "BEGIN" : "");
+            double seconds = row_max == 0 ? repeat(side, text, count - 1, count, &digests[side])
+                                          : fetch(side, text, count / row_max, row_max);
+            least[side] = fmin(least[side], seconds);
+            execute(side, in_transaction ? "COMMIT" : "");
+        }
+    }
+    if (!kiln_only)
+        digests_compare(digests, name);
+    printf("%-43s %9.2f %9.2f %6.2f\n", name, least[NATIVE] * 1e6 / (double)count,
+           least[KILN] * 1e6 / (double)count, least[NATIVE] / least[KILN]);
+}
+
+static void
+selects_measure(uint64_t count)
+{
+    static const char by_id[] = "SELECT * FROM people WHERE id = ?";
+    static const char by_email[] = "SELECT * FROM people WHERE email = ?";
+    static const char computed[] = "SELECT id, at + 1, upper(city) FROM people p WHERE id = ?";
+
+    both_execute("CREATE TABLE people(id INTEGER PRIMARY KEY, email TEXT UNIQUE, city TEXT,"
+                 " at INTEGER, weight REAL); BEGIN");
+    for (enum side side = NATIVE; side < SIDES; side++)
+        (void)repeat(side, "INSERT INTO people VALUES (?1, ?2, substr(?2, 1, 8), ?3, ?3 / 7.0)",
+                     count, count, &(struct digest){0});
+    both_execute("COMMIT");
+    OK(kiln_checkpoint(db));
+    select_measure("SELECT by id, in a transaction", by_id, true, count, 0);
+    select_measure("SELECT by id, by itself", by_id, false, count, 0);
+    select_measure("SELECT by a unique text, in a transaction", by_email, true, count, 0);
+    select_measure("SELECT by a unique text, by itself", by_email, false, count, 0);
+    select_measure("SELECT of expressions by id", computed, true, count, 0);
+    select_measure("SELECT of all rows, for each row", "SELECT * FROM people", false, count, count);
+    select_measure("SELECT of all rows with expressions", "SELECT id + 1, email, city FROM people",
+                   false, count, count);
+    select_measure("SELECT of all rows, the first only", "SELECT * FROM people", false, count, 1);
+}
+
 static void
 table_compare(const char *query)
 {
@@ -467,6 +558,8 @@ statements_measure(void)
     printf("%-43s %9s %9s %6s\n", "CPU time per statement, us", "SQLite", "kiln", "rate");
     if (is_wanted("point"))
         points_measure(count);
+    if (is_wanted("SELECT"))
+        selects_measure(count / 10);
     if (is_wanted("upsert")) {
         both_execute("CREATE TABLE visits(email TEXT UNIQUE, hits INTEGER, last INTEGER)");
         rate_measure("upsert",
@@ -528,7 +621,7 @@ main(int argc, char **argv)
     printf("scale %g, indexes %ld, SQLite %s\n", scale, index_sets, sqlite3_libversion());
     if (only == NULL || strpbrk(only, "0123456789") != NULL)
         queries_measure();
-    if (is_wanted("point") || is_wanted("upsert") || is_wanted("INSERT"))
+    if (is_wanted("point") || is_wanted("SELECT") || is_wanted("upsert") || is_wanted("INSERT"))
         statements_measure();
     return 0;
 }
