@@ -92,6 +92,7 @@ help:
 	@echo '  bench-client        a get through the client on a directory, and through kiln.h'
 	@echo '  bench-sql           queries in the shape of TPC-H and short statements, against SQLite'
 	@echo '  bench-python        everyday calls from Python, against sqlite3; SQLITE_PREFIX, BENCH_ARGS=--help'
+	@echo '  bench-tpcc          TPC-C from Python with one and four processes, against sqlite3'
 	@echo '  bench-sharing       several processes on one database, beside SQLite and LMDB'
 	@echo '  bench-storage       compression and encryption, beside RocksDB and SQLCipher; BENCH_ARGS=--help'
 	@echo '  bench-cluster       compare a cluster with etcd and Redis; BENCH_ARGS=--help'

@@ -192,10 +192,13 @@ SECTIONS = {
                 lambda output: [f"{max(output.every('peak resident MiB: #'))[0]:.0f} MiB"],
             "size on disk with an idle guest, against none": guest("idle", "{:cost}")}}),
     "python": Section(
-        ["tests/bench/python/driverbench.py"],
+        ["tests/bench/python/driverbench.py", "tests/bench/python/tpcc.py"],
         {"µs of CPU time for each statement, row or key|kiln|`sqlite3`|lead": {
             title: line(f"{name} # # # ", lambda own, peer, ratio: costs(own, peer))
-            for name, title in PYTHON_ROWS.items()}}),
+            for name, title in PYTHON_ROWS.items()},
+         "TPC-C, transactions/s|kiln|`sqlite3`|lead": {
+            title: line(f"processes {count}: transactions/s kiln # sqlite3 #", rates)
+            for count, title in ((1, "one process"), (4, "four processes"))}}),
     "client": Section(
         [BENCH + "client/clientbench DIR"],
         {"CPU time of the client / `kiln.h`|median round|worst round": {
