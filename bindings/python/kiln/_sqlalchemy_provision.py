@@ -11,7 +11,7 @@ from sqlalchemy import event, pool
 from sqlalchemy.dialects.sqlite import provision as _registers_sqlite_hooks  # noqa: F401
 from sqlalchemy.testing import provision
 
-from . import dbapi
+from . import _sqlalchemy_aio, dbapi
 
 for _name in ("temp_table_keyword_args", "upsert", "post_configure_testing_engine"):
     if _hook := getattr(provision, _name, None):  # SQLAlchemy 1.4 has only the first
@@ -20,7 +20,7 @@ for _name in ("temp_table_keyword_args", "upsert", "post_configure_testing_engin
 
 @provision.generate_driver_url.for_db("kiln")
 def _driver_url(url: Any, driver: str, query: str) -> Any:
-    return url if driver == "kiln" else None
+    return url if driver in ("kiln", "aio") else None
 
 
 @provision.post_configure_engine.for_db("kiln")
@@ -35,8 +35,8 @@ def _attach_schema(url: Any, engine: Any, follower: object) -> None:
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
 
     @event.listens_for(pool.Pool, "connect")  # some tests create another engine
-    def attach(connection: object, record: object) -> None:
-        if isinstance(connection, dbapi.Connection):
+    def attach(connection: Any, record: object) -> None:
+        if isinstance(connection, dbapi.Connection | _sqlalchemy_aio._Connection):
             connection.execute("ATTACH ? AS test_schema", [os.path.join(folder, "schema.sqlite")])
 
 

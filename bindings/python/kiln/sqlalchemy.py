@@ -3,7 +3,7 @@
 """The dialect for SQLAlchemy 1.4 and 2: kiln:///directory, or kiln://host:port/database.
 
 It is SQLAlchemy's dialect for SQLite on kiln.dbapi.  Its name is still "sqlite", so that options
-such as sqlite_where, and tools such as Alembic, apply to it.
+such as sqlite_where, and tools such as Alembic, apply to it.  kiln+aio:// is its form for asyncio.
 """
 import re
 import urllib.parse
@@ -31,6 +31,12 @@ class KilnDialect(SQLiteDialect_pysqlite):
         return _dbapi
 
     dbapi = import_dbapi  # its name in SQLAlchemy 1.4
+
+    @classmethod
+    def get_async_dialect_cls(cls, url: Any) -> Any:
+        """With it, create_async_engine() of SQLAlchemy 2 also takes a kiln:// URL."""
+        from ._sqlalchemy_aio import KilnAioDialect
+        return cls if cls.is_async else KilnAioDialect
 
     @classmethod
     def load_provisioning(cls) -> None:
@@ -95,4 +101,6 @@ class KilnDialect(SQLiteDialect_pysqlite):
         return getattr(connection, "_sqlalchemy_level", "SERIALIZABLE")
 
 
-registry.register("kiln", __name__, "KilnDialect")  # an installed package has an entry point too
+# An installed package has entry points too.
+registry.register("kiln", __name__, "KilnDialect")
+registry.register("kiln.aio", "kiln._sqlalchemy_aio", "KilnAioDialect")

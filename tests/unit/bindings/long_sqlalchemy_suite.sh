@@ -23,15 +23,18 @@ passed() {
         sed 's/\.::/./' | sort -u >"$2"
 }
 passed sqlite:// sqlite
-passed kiln:///suite.db kiln
-
-comm -23 sqlite kiln >missing
-total=$(wc -l <sqlite) lacking=$(wc -l <missing) faults=0
-echo "kiln passes $((total - lacking)) of the $total tests that SQLite passes"
+total=$(wc -l <sqlite) faults=0
 [ "$total" -ge 300 ] || { tail -n 30 sqlite.log; faults=1; }
-[ $((lacking * 50)) -le "$total" ] || faults=1
-while read -r name; do
-    grep -q -F "\`$name\`" "$KILN_SRC/docs/orms.md" ||
-        { echo "the manual does not list $name"; faults=1; }
-done < <(sed 's/\[.*//' missing | sort -u)
+
+for dialect in kiln kiln+aio; do
+    passed "$dialect:///$dialect.db" "$dialect"
+    comm -23 sqlite "$dialect" >missing
+    lacking=$(wc -l <missing)
+    echo "$dialect passes $((total - lacking)) of the $total tests that SQLite passes"
+    [ $((lacking * 50)) -le "$total" ] || faults=1
+    while read -r name; do
+        grep -q -F "\`$name\`" "$KILN_SRC/docs/orms.md" ||
+            { echo "the manual does not list $name"; faults=1; }
+    done < <(sed 's/\[.*//' missing | sort -u)
+done
 exit $faults
