@@ -39,7 +39,7 @@ deb: deps
 	@$(MAKE) --no-print-directory -s '$(RAFT)'
 	@RAFT_DIR='$(abspath $(RAFT_DIR))' JOBS='$(JOBS)' sh packaging/make_deb.sh '$(PACKAGES)'
 
-# WAYS: some of pip, minimal, npm, cmake, prefix and deb; all by default.
+# WAYS: some of pip, pyinstaller, minimal, npm, cmake, prefix and deb; all by default.
 test-packages: deps
 	@sh mk/deps.sh $(DEPS_PACKAGE_TESTS)
 	@command -v npm >/dev/null || sh mk/deps.sh nodejs npm

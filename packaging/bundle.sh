@@ -38,6 +38,9 @@ if links_with -lc; then
 else
     missing=" a working C compiler ($CC)"
 fi
+if [ -n "${BUNDLE_PYTHON:-}" ] && [ ! -f "$(variable PYTHON_INCLUDE)/Python.h" ]; then
+    missing="${missing:+$missing, and} the header Python.h of Python 3.11 or later"
+fi
 [ -z "$missing" ] || refuse "$missing" "$(variable DEPS_PRODUCT)"
 
 case ${MAKEFLAGS:-} in *jobserver*) jobs= ;; *) jobs=-j$(variable JOBS) ;; esac

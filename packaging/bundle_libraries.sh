@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# packaging/bundle_libraries.sh DIR RAFT_DIR -- make the files in DIR need only the C library.
+# packaging/bundle_libraries.sh DIR RAFT_DIR -- make the files in DIR need only glibc and
+# GCC's runtime libraries.
 #
 # Each library that they use is copied to DIR as kiln-SONAME, so that the loader never takes it for
 # another copy in the process, or the reverse.  The licences go to DIR/licenses.  It needs patchelf,
@@ -14,7 +15,9 @@ unset LD_LIBRARY_PATH LD_PRELOAD
 # shellcheck disable=SC2086 # CC may be several words
 openssl=$(echo OPENSSL_SHLIB_VERSION | ${CC:-gcc} -E -P -imacros openssl/opensslv.h - | tr -d '[:space:]')
 loaded_later=("libcrypto.so.$openssl" libzstd.so.1)
-glibc='^(ld-linux.*|ld64|lib(c|m|dl|rt|pthread|resolv))\.so'
+# Every manylinux system has glibc and GCC's runtime libraries (PEP 600).  Copies of the latter,
+# which jemalloc uses, would need a newer glibc than kiln does.
+system='^(ld-linux.*|ld64|lib(c|m|dl|rt|pthread|resolv|gcc_s|stdc\+\+))\.so'
 
 fail() {
     echo "kiln cannot bundle its libraries: $1" >&2
@@ -48,7 +51,7 @@ file_redirect() {
     local names name
     names=$(patchelf --print-needed "$1")
     for name in $names; do
-        [[ ! $name =~ $glibc && $name != libkiln* ]] || continue
+        [[ ! $name =~ $system && $name != libkiln* ]] || continue
         [ -e "kiln-$name" ] || library_add "$name"
         patchelf --replace-needed "$name" "kiln-$name" "$1"
     done

@@ -2,9 +2,9 @@
 """The build backend (PEP 517) of the Python package.  It needs only the standard library.
 
 A wheel contains the package, its libraries and the commands, built by make.  With
-BUNDLE_LIBRARIES=1 in the environment, it needs no system library but glibc.
+BUNDLE_LIBRARIES=1 in the environment, it needs only the libraries of every manylinux system.
 An sdist contains kiln's source tree.  If this folder has been copied out of the tree, the wheel
-contains the package alone, which then uses the system's libkiln.
+contains only the package and its accelerator, which then use the system's libkiln.
 
 `python3 kiln_build.py DIR` writes both to DIR.
 """
@@ -13,6 +13,7 @@ import hashlib
 import io
 import os
 import re
+import shlex
 import stat
 import subprocess
 import sys
@@ -29,6 +30,9 @@ BUNDLE = ROOT / "packaging" / "bundle.sh"
 COMMAND = ROOT / "packaging" / "wheel_command.py"
 PROJECT = tomllib.loads((HERE / "pyproject.toml").read_text("utf-8"))["project"]
 STEM = f"{PROJECT['name']}-{PROJECT['version']}"
+ACCELERATOR = "_accelerator.abi3.so"
+# Other interpreters cannot load the accelerator.  Their package has no SQL.
+HAS_STABLE_ABI = sys.implementation.name == "cpython" and "t" not in sys.abiflags
 
 
 def _metadata() -> bytes:
@@ -54,21 +58,38 @@ def _platform(folder: Path) -> str:
 
 
 def _build_environment() -> dict[str, str]:
-    """Ask for the accelerator, and offer this interpreter's headers if they have the stable ABI."""
-    environment, include = dict(os.environ, BUNDLE_PYTHON="1"), sysconfig.get_path("include")
-    if (sys.implementation.name == "cpython" and not sys.abiflags
-            and Path(include, "Python.h").exists()):
+    """Ask for the accelerator.  This interpreter's headers come before those of the system."""
+    environment, include = dict(os.environ), sysconfig.get_path("include")
+    if HAS_STABLE_ABI or environment.get("BUNDLE_LIBRARIES"):
+        environment["BUNDLE_PYTHON"] = "1"
+    if HAS_STABLE_ABI and Path(include, "Python.h").exists():
         environment.setdefault("PYTHON_INCLUDE", include)
     return environment
 
 
+def _accelerator_command(folder: str, environment: dict[str, str]) -> list[str]:
+    """How to compile the accelerator outside the tree, with the headers of an installed kiln."""
+    include = environment.get("PYTHON_INCLUDE", "")
+    if not Path(include, "Python.h").exists():
+        sys.exit("kiln cannot be built: this system lacks the header Python.h of Python 3.11 or "
+                 "later.\nOn Debian or Ubuntu, run: sudo apt-get install libpython3-dev")
+    flags = subprocess.getoutput("pkg-config --silence-errors --cflags kiln 2>/dev/null")
+    return [*shlex.split(environment.get("CC", "cc")), "-std=c11", "-D_GNU_SOURCE", "-O2", "-fPIC",
+            "-shared", "-isystem", include, *shlex.split(flags), *map(str, sorted(HERE.glob("*.c"))),
+            "-o", os.path.join(folder, ACCELERATOR)]
+
+
 def _native_files() -> tuple[dict[str, bytes], str]:
     """Build the native files.  Return them by their paths in the wheel, and the platform's tag."""
+    if not BUNDLE.exists() and not HAS_STABLE_ABI:
+        return {}, "any"
     with tempfile.TemporaryDirectory() as name:
+        environment = _build_environment()
+        command = (["sh", str(BUNDLE), name] if BUNDLE.exists()
+                   else _accelerator_command(name, environment))
         # The descriptors stay open for make's job server.
-        if subprocess.run(["sh", BUNDLE, name], check=False, close_fds=False,
-                          env=_build_environment()).returncode != 0:
-            sys.exit("kiln: the build of the library failed; the cause is printed above")
+        if subprocess.run(command, check=False, close_fds=False, env=environment).returncode != 0:
+            sys.exit("kiln: the build of the native files failed; the cause is printed above")
         folder, files = Path(name), {}
         for path in sorted(folder.glob("licenses/*")):
             files[f"{STEM}.dist-info/licenses/{path.name}"] = path.read_bytes()
@@ -87,11 +108,12 @@ def _record_line(name: str, data: bytes) -> str:
 def build_wheel(wheel_directory: str, config_settings: object = None,
                 metadata_directory: str | None = None) -> str:
     """Write the wheel and return its file name."""
-    native, platform = _native_files() if BUNDLE.exists() else ({}, "any")
-    tag, info = f"py3-none-{platform}", f"{STEM}.dist-info"
+    native, platform = _native_files()
+    interpreter = "cp311-abi3" if f"kiln/{ACCELERATOR}" in native else "py3-none"
+    tag, info = f"{interpreter}-{platform}", f"{STEM}.dist-info"
     sources = [*sorted((HERE / "kiln").rglob("*.py")), HERE / "kiln" / "py.typed"]
     files = {str(path.relative_to(HERE)): path.read_bytes() for path in sources} | native
-    if native:
+    if BUNDLE.exists():
         files[f"{info}/LICENSE"] = (ROOT / "LICENSE").read_bytes()
     files[f"{info}/METADATA"] = _metadata()
     files[f"{info}/entry_points.txt"] = (HERE / "entry_points.txt").read_bytes()

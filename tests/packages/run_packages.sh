@@ -44,6 +44,7 @@ python_runs() {
             assert list(txn.sql("SELECT name FROM people")) == [("Ada",)]
         with kiln.connect("python.db") as client:
             assert list(client.sql("SELECT name FROM people")) == [("Ada",)]
+        assert kiln.dbapi.connect("python.db").execute("SELECT 6 * 7").fetchone() == (42,)
         assert sys.prefix in kiln._library.lib._name
         assert importlib.metadata.version("kiln") == kiln.__version__'
 }
@@ -52,6 +53,7 @@ way_pip() {
     local source
     /usr/bin/python3 -m venv venv
     make -s -C "$repo" -o deps wheel PACKAGES="$PWD/dist"
+    [ -f "$(echo dist/kiln-*-cp311-abi3-manylinux_*.whl)" ]
     for source in dist/*.whl dist/*.tar.gz "git+file://$repo"; do
         venv/bin/pip install -q "$source"
         python_runs venv/bin/python
@@ -65,6 +67,21 @@ way_pip() {
     if CC=$PWD/cc_without_aio venv/bin/pip install dist/*.tar.gz >refused.txt 2>&1; then false; fi
     grep 'lacks the development files of libaio' refused.txt
     grep 'apt-get install.* libaio-dev' refused.txt
+}
+
+way_pyinstaller() {
+    if ! command -v micromamba; then
+        echo "no micromamba: no program was bundled with PyInstaller" >>"$work/note"
+        return
+    fi
+    micromamba create -y -q -p "$PWD/conda" -c conda-forge 'python>=3.11' pip pyinstaller \
+        sqlalchemy greenlet
+    make -s -C "$repo" -o deps wheel PACKAGES="$PWD/dist"
+    conda/bin/python -m pip install -q --target wheel dist/*.whl
+    bash "$here/pyinstaller.sh" conda/bin/python wheel wheel --onefile
+    make -s -C "$repo" -j "$JOBS" install PREFIX="$PWD/private" PYTHONDIR="$PWD/private/python" \
+        LDCONFIG=true
+    bash "$here/pyinstaller.sh" conda/bin/python private/python private --onedir
 }
 
 way_minimal() {
@@ -186,7 +203,7 @@ mkdir "$repo"
 git -C "$repo" init -q -b main && git -C "$repo" add -A &&
     git -C "$repo" -c user.name=test -c user.email=test@test.invalid commit -qm copy || exit 1
 
-[ $# -gt 0 ] || set -- pip minimal npm cmake prefix deb
+[ $# -gt 0 ] || set -- pip pyinstaller minimal npm cmake prefix deb
 passed=0 failed=0
 for way in "$@"; do
     mkdir "$work/$way"

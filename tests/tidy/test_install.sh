@@ -12,6 +12,13 @@ make_quietly() {
         >make.txt 2>&1 || { cat make.txt; faults=1; }
 }
 
+# Without Python.h the Python package is refused by name, unless it is left out.
+if (make_quietly install PYTHON_INCLUDE= >refused.txt; exit "$faults") || ! grep -q 'Python\.h' refused.txt; then
+    echo "a missing Python.h is not reported"; faults=1
+fi
+make_quietly install PYTHON_INCLUDE= PYTHONDIR=
+[ -z "$(find "$stage" -name '*.py')" ] || { echo "PYTHONDIR= installs the Python package"; faults=1; }
+
 make_quietly install
 for file in include/kiln.h lib/libkiln.a lib/libkiln.so lib/pkgconfig/kiln.pc \
     share/bash-completion/completions/kiln share/zsh/site-functions/_kiln; do
@@ -73,6 +80,16 @@ if [ -z "${KILN_SANITIZE:-}${CFLAGS:-}" ]; then
     PYTHONPATH=$stage/usr/lib/python3/dist-packages /usr/bin/python3 -c \
         'import sqlalchemy; sqlalchemy.create_engine("kiln://").connect(); import kiln.django.base' ||
         { echo "SQLAlchemy or Django does not find kiln"; faults=1; }
+    PYTHONPATH=$stage/usr/lib/python3/dist-packages /usr/bin/python3 - <<'END' ||
+import importlib.metadata, os, runpy, sqlalchemy
+assert sqlalchemy.engine.make_url("kiln+aio://").get_dialect().is_async
+entry, = importlib.metadata.distribution("kiln").entry_points.select(group="pyinstaller40")
+hook = runpy.run_path(os.path.join(*entry.load()(), "hook-kiln.py"))
+assert {os.path.basename(path).split(".")[0] for path, _ in hook["binaries"]} == {
+    "libkiln", "libkiln-sql", "libkiln-client", "libkiln-cluster", "_accelerator", "libzstd", "libuv"}
+assert {"kiln.aio", "kiln.dbapi", "kiln.django.base"} <= set(hook["hiddenimports"])
+END
+        { echo "the asynchronous dialect or PyInstaller's hook is incomplete"; faults=1; }
     cat >user.c <<'END'
 #include <kiln.h>
 int
