@@ -102,5 +102,5 @@ test-long:
 test-node:
 	@$(MAKE) --no-print-directory deps
 	@sh mk/deps.sh $(DEPS_NODE)
-	@$(MAKE) --no-print-directory $(PAR) sql $(BUILD)/bin/kiln kilnd client
+	@$(MAKE) --no-print-directory $(PAR) sql $(BUILD)/bin/kiln kilnd client node
 	@$(RUN_ENV) mk/run_tests.sh $(wildcard tests/bindings/test_node_*.sh)
