@@ -193,7 +193,7 @@ run_plan(struct kiln_query *query, kiln_txn *txn, const kiln_query_args *args, b
     ftk_buffer_clear(&query->folded);
     query_arena_reset(&query->run);
     FTK_TRY(args_read(args, &known));
-    FTK_TRY(query_bind(query, explains && known.values == NULL ? NULL : &known));
+    FTK_TRY(query_bind(query, &known, explains));
     FTK_TRY(after_take(query, known.after));
     query->skip = known.offset;
     query->left = known.limit == 0 ? UINT64_MAX : known.limit;
@@ -304,6 +304,8 @@ batch_target(const struct kiln_query *query, uint32_t row_max)
 
     if (target == 0)
         target = row_max == 0 ? BATCH_ROWS_FIRST : row_max;
+    else if (target < BATCH_ROWS_FIRST && row_max == 0)
+        target = BATCH_ROWS_FIRST;
     else if (target > BATCH_ROWS_GROWN)
         target = BATCH_ROWS_GROWN;
     target = row_max > target ? row_max : target;

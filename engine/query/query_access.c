@@ -21,6 +21,8 @@ enum {
 FTK_INLINE ftk_status
 match_take(struct kiln_query *query)
 {
+    if (FTK_LIKELY(query->plan.plain_rows))
+        return query_row_add_plain(query);
     return query->grouped ? query_groups_add(query) : query_row_add(query);
 }
 
@@ -481,6 +483,8 @@ index_step(struct kiln_query *query)
     uint64_t id;
     ftk_status rc;
 
+    if (plan->walk.range->spans == NULL) /* a repeated plan has guessed in vain */
+        FTK_TRY(query_range_renew(query, plan->walk.range, &(bool){false}));
     FTK_TRY(query_walk_begin(query, &plan->walk));
     do {
         rc = query_walk_next(query, &plan->walk, &key, &id);
@@ -659,6 +663,8 @@ access_open(struct kiln_query *query)
     query->fetch.wanted = wanted < FETCH_FIRST ? (uint32_t)wanted : FETCH_FIRST;
     query->records.stepping = false;
     plan->opened = true;
+    plan->plain_rows = !query->grouped && !query->has_lists && !plan->spools &&
+                       (query->options.flags & KILN_QUERY_PAGED) == 0 && query->skip == 0;
     plan->sieve = plan->access != ACCESS_INDEX ? sieve_choose(query) : NULL;
     plan->exhausted = plan->access == ACCESS_NOTHING || plan->id_low > plan->id_high;
     return plan->access == ACCESS_IDS && !plan->exhausted ? stream_open(query) : FTK_OK;

@@ -21,6 +21,8 @@ atom_add(struct query_atoms *atoms, const struct query_cond *cond, const struct 
             atom_add(atoms, child, within, conjunct);
     } else if (is_impossible(cond)) {
         atoms->impossible = true;
+    } else if (cond->needs_missing && atoms->missing_count < QUERY_MISSING_MAX) {
+        atoms->missing[atoms->missing_count++] = (struct query_atom){cond, within, conjunct};
     } else if (cond->op != KILN_OP_NOT && atoms->count < QUERY_ATOMS_MAX) {
         atoms->at[atoms->count++] = (struct query_atom){cond, within, conjunct};
     }
@@ -31,7 +33,7 @@ query_atoms_collect(const struct query_cond *first, bool alone, struct query_ato
 {
     uint64_t conjunct = 1;
 
-    atoms_out->count = 0;
+    atoms_out->count = atoms_out->missing_count = 0;
     atoms_out->conjuncts = 0;
     atoms_out->complete = true;
     atoms_out->impossible = false;
@@ -42,6 +44,28 @@ query_atoms_collect(const struct query_cond *first, bool alone, struct query_ato
         atoms_out->conjuncts |= conjunct;
         conjunct <<= 1;
     }
+}
+
+bool
+query_atoms_need_entry(const struct query_atoms *atoms, const struct query_index *index)
+{
+    for (uint32_t p = 0; p < index->index->part_count; p++) {
+        if ((index->index->parts[p].flags & KILN_REQUIRED) != 0)
+            return true;
+        for (uint32_t i = 0; i < atoms->count && index->slots[p] != 0; i++)
+            if (atoms->at[i].cond->slot == index->slots[p])
+                return true;
+    }
+    return query_index_is_total(index);
+}
+
+const struct query_atom *
+query_missing_find(const struct query_atoms *atoms, uint32_t slot)
+{
+    for (uint32_t i = 0; i < atoms->missing_count; i++)
+        if (atoms->missing[i].cond->child->slot == slot)
+            return &atoms->missing[i];
+    return NULL;
 }
 
 bool

@@ -330,12 +330,13 @@ out:
 }
 
 ftk_status
-query_bind(struct kiln_query *query, const kiln_query_args *args)
+query_bind(struct kiln_query *query, const kiln_query_args *args, bool estimates)
 {
+    const bool typical = estimates && args->values == NULL;
     struct binding binding = {.query = query};
     ftk_status rc = FTK_OK;
 
-    if (args != NULL && query->parameter_count > (args->values == NULL ? 0 : args->value_count))
+    if (!typical && query->parameter_count > (args->values == NULL ? 0 : args->value_count))
         return FTK_FAIL(FTK_INVALID, "query: the filter has %u parameters, but %u were given",
                         query->parameter_count, args->values == NULL ? 0 : args->value_count);
     for (uint32_t i = 0; i < query->cond_count && rc == FTK_OK; i++) {
@@ -345,7 +346,7 @@ query_bind(struct kiln_query *query, const kiln_query_args *args)
         cond->test = TEST_TYPICAL;
         cond->count = 1;
         cond->list_has_null = false;
-        if (args != NULL && args->values != NULL)
+        if (args->values != NULL && !(estimates && args->values[cond->parameter].type == KILN_ANY))
             rc = cond_bind(&binding, cond, &args->values[cond->parameter]);
     }
     return rc;

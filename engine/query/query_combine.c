@@ -49,7 +49,7 @@ index_ranges_add(struct kiln_query *query, struct query_index *index,
                  const struct query_atoms *atoms, struct query_range **ranges_inout)
 {
     uint32_t leads = 0;
-    bool mentioned = false;
+    bool mentioned = query_missing_find(atoms, index->slots[0]) != NULL;
     ftk_status rc = FTK_OK;
 
     for (uint32_t i = 0; i < atoms->count && leads < LEADS_MAX; i++) {

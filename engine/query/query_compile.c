@@ -66,6 +66,10 @@ slot_add(struct kiln_query *query, uint32_t parent, kiln_field field, uint8_t ty
         .base = type == KILN_ANY ? query->dict->types.bases[field] : 0,
         .size_max = query_type_is_text(type) ? RECORD_BYTES_MAX : 8,
     };
+    struct query_slot *added = &slots[query->slot_count];
+    added->plain = type == KILN_ANY ? added->base : type;
+    if (added->plain != 0 && added->plain < KILN_GROUP)
+        added->plain_end = query_type_is_text(added->plain) ? RECORD_BYTES_MAX : 8 + 1;
     if (query->slot_count != QUERY_SLOT_ID) {
         slots[query->slot_count].depth = slots[parent].depth + 1;
         slots[query->slot_count].sibling = slots[parent].child;
@@ -438,13 +442,25 @@ reads_repeats(const struct kiln_query *query)
 
     for (uint32_t i = 0; i < query->cond_count; i++)
         repeats |= query->conds[i].op == KILN_OP_WITHIN;
-    for (uint32_t i = 0; i < query->columns.count; i++)
-        repeats |= query->columns.at[i].select == KILN_SELECT_ALL;
     for (uint32_t i = 0; i < query->aggregates.count; i++)
         repeats |= query->aggregates.at[i].slot != QUERY_SLOT_ID;
     for (uint32_t i = 1; i < query->slot_count; i++)
         repeats |= query->slots[i].depth > 1;
-    return repeats;
+    return repeats || query->has_lists;
+}
+
+/* Below a WITHIN, a field may be missing in one occurrence only. */
+static void
+missing_mark(struct kiln_query *query)
+{
+    struct query_cond *end = query->conds + query->cond_count;
+
+    for (const struct query_cond *cond = query->conds; cond < end; cond++)
+        if (cond->op == KILN_OP_WITHIN)
+            return;
+    for (struct query_cond *cond = query->conds; cond < end; cond++)
+        cond->needs_missing = cond->op == KILN_OP_NOT && cond->child->op == KILN_OP_EXISTS &&
+                              cond->child->slot != QUERY_SLOT_ID;
 }
 
 static ftk_status
@@ -460,6 +476,8 @@ cells_prepare(struct kiln_query *query)
     FTK_TRY(QUERY_NEW(&query->compiled, &query->cells, query->slot_count));
     for (uint32_t slot = slots[QUERY_SLOT_ID].child; slot != 0; slot = slots[slot].sibling)
         query->roots[slots[slot].field] = slot;
+    for (uint32_t i = 0; i < query->columns.count; i++)
+        query->has_lists |= query->columns.at[i].select == KILN_SELECT_ALL;
     query->roots_needed = reads_repeats(query) ? UINT32_MAX : query->slot_count - 1;
     query->cells[QUERY_SLOT_ID] = (struct query_cell){query->id, sizeof(query->id), 1, 0};
     for (uint32_t slot = 0; slot < query->slot_count; slot++)
@@ -552,6 +570,7 @@ query_compile(struct kiln_query *query, const kiln_query_options *options)
     FTK_TRY(slot_add(query, QUERY_SLOT_ID, 0, KILN_DATUM_ID));
     FTK_TRY(filter_compile(query, options));
     FTK_TRY(columns_compile(query, options));
+    missing_mark(query);
     scan_order_choose(query);
     FTK_TRY(cells_prepare(query));
     query->signature = signature_of(query);

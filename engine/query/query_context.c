@@ -83,6 +83,7 @@ query_context_release(struct kiln_query *query)
     query->indexes = NULL;
     query->index_count = 0;
     query->favourite = NULL;
+    query->repeat.range.index = NULL;
     query->dict = NULL;
 }
 
@@ -162,16 +163,27 @@ is_flushed(const struct records_txn *state, const struct query_index *index)
 }
 
 ftk_status
+query_index_flush(struct kiln_query *query, struct query_index *index)
+{
+    ftk_status rc = FTK_OK;
+
+    if (query->state->write)
+        FTK_TRY(records_flush_index(query->state,
+                                    dict_index_of(query->state->dict, index->index->number)));
+    FTK_DEBUG_ASSERT(!query->state->write || is_flushed(query->state, index)); /* invariant 4 */
+    index->flush_epoch = query->epoch;
+out:
+    return rc;
+}
+
+ftk_status
 query_index_prepare(struct kiln_query *query, struct query_index *index)
 {
     ftk_status rc = FTK_OK;
 
     if (FTK_LIKELY(index->traits_epoch == query->epoch))
         return rc;
-    if (query->state->write)
-        FTK_TRY(records_flush_index(query->state,
-                                    dict_index_of(query->state->dict, index->index->number)));
-    FTK_DEBUG_ASSERT(!query->state->write || is_flushed(query->state, index)); /* invariant 4 */
+    FTK_TRY(query_index_flush(query, index));
     FTK_TRY(index_traits_read(query->state, index->index->number, &index->traits));
     traits_adapt(index->index, &index->traits);
     index->traits_epoch = query->epoch;
@@ -200,7 +212,8 @@ indexes_revisit(struct kiln_query *query)
         struct index_traits before = index->traits;
         if (!index->used)
             continue;
-        rc = query_index_prepare(query, index);
+        rc = query->plan.reads_records ? query_index_flush(query, index)
+                                       : query_index_prepare(query, index);
         if (!index_traits_cover(&before, &index->traits))
             query_plan_distrust(&query->plan);
     }

@@ -74,13 +74,33 @@ text_satisfies(uint32_t op, struct ftk_span text, struct ftk_span other)
     return (order < 0) == (op == KILN_OP_LT || op == KILN_OP_LE);
 }
 
-static int
-value_order(const void *a, const void *b)
+/* keycode_any_compare, without a call for the usual pairs. */
+FTK_INLINE int
+any_order(const kiln_datum *a, const kiln_datum *b)
 {
+    const int64_t exact = INT64_C(1) << 53;
+
+    if (a->type == KILN_TEXT && b->type == KILN_TEXT)
+        return ftk_bytes_compare(a->data, a->size, b->data, b->size);
+    if (a->type == KILN_INT && b->type == KILN_INT)
+        return (a->integer > b->integer) - (a->integer < b->integer);
+    if (a->type == KILN_DOUBLE &&
+        (b->type == KILN_DOUBLE ||
+         (b->type == KILN_INT && b->integer < exact && b->integer > -exact))) {
+        const double other = b->type == KILN_DOUBLE ? b->real : (double)b->integer;
+        if (a->real < other || a->real > other)
+            return a->real < other ? -1 : 1;
+    }
     return keycode_any_compare(a, b);
 }
 
-static bool
+static int
+value_order(const void *a, const void *b)
+{
+    return any_order(a, b);
+}
+
+FTK_INLINE bool
 any_satisfies(const struct query_cond *cond, uint32_t type, struct ftk_span payload)
 {
     kiln_datum value;
@@ -89,7 +109,7 @@ any_satisfies(const struct query_cond *cond, uint32_t type, struct ftk_span payl
     query_payload_value(type, payload.bytes, (uint32_t)payload.size, &value);
     if (cond->op == KILN_OP_IN)
         return bsearch(&value, cond->values, cond->count, sizeof(value), value_order) != NULL;
-    order = keycode_any_compare(&value, cond->values);
+    order = any_order(&value, cond->values);
     if (order == 0)
         return cond->op == KILN_OP_EQ || cond->op == KILN_OP_LE || cond->op == KILN_OP_GE;
     return cond->op == KILN_OP_NE ||
@@ -97,7 +117,7 @@ any_satisfies(const struct query_cond *cond, uint32_t type, struct ftk_span payl
             (order < 0) == (cond->op == KILN_OP_LT || cond->op == KILN_OP_LE));
 }
 
-static bool
+FTK_INLINE bool
 value_satisfies(const struct query_cond *cond, uint32_t type, struct ftk_span payload)
 {
     uint64_t rank;
@@ -124,6 +144,13 @@ value_satisfies(const struct query_cond *cond, uint32_t type, struct ftk_span pa
     if (cond->test == TEST_RANKS)
         return ranks_have(cond, rank);
     return (rank >= cond->low && rank <= cond->high) == (cond->test == TEST_INSIDE);
+}
+
+bool
+query_cell_satisfies(const struct query_cond *cond, const struct query_cell *cell)
+{
+    FTK_DEBUG_ASSERT(cond->test >= TEST_NEVER && cell->count == 1);
+    return value_satisfies(cond, cell->type, (struct ftk_span){cell->at, cell->size});
 }
 
 /* A comparison or EXISTS.  It is not inlined, so that the recursion does not hold its walk. */

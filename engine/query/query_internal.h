@@ -29,6 +29,8 @@ struct query_slot {
     uint32_t parent, child, sibling; /* child, sibling: 0 if there is none */
     uint32_t depth;                  /* fields in its path */
     uint32_t size_max;               /* of a well-formed payload */
+    uint32_t plain_end;              /* an item that is shorter and no group is of type `plain` */
+    uint8_t plain;
     uint8_t type;
     uint8_t base; /* of a KILN_ANY field: its base type (records_format.h, 3) */
     bool output;  /* a column, order key or group key reads it */
@@ -62,7 +64,8 @@ struct query_cond {
     uint8_t type; /* of the slot */
     uint8_t test; /* enum query_test */
     bool list_has_null;
-    uint8_t text_type; /* of texts[0], if the field is KILN_ANY */
+    bool needs_missing; /* it is NOT EXISTS, in a filter without WITHIN */
+    uint8_t text_type;  /* of texts[0], if the field is KILN_ANY */
     uint32_t slot, parameter, collation;
     struct query_cond *child, *child_last, *next;
     uint32_t depth;
@@ -103,6 +106,7 @@ struct query_index {
     uint32_t slots[KILN_INDEX_PARTS_MAX]; /* by part; 0: the query does not use the part */
     struct index_traits traits;           /* as query_index_prepare adapts them to transforms */
     uint64_t traits_epoch;                /* query->epoch when they were read */
+    uint64_t flush_epoch;                 /* and when its buffered changes were applied */
     bool used;                            /* by the plan of this run */
     uint8_t guesses_missed;               /* runs since a key was last found to be the id */
     struct query_cursor cursor;
@@ -114,6 +118,14 @@ query_part_serves(const struct query_index *index, uint32_t part, uint32_t slot,
 {
     return index->slots[part] == slot &&
            text_number(index->index->parts[part].transform) == collation;
+}
+
+/* Has it an entry also for a record that lacks all of its parts? */
+static inline bool
+query_index_is_total(const struct query_index *index)
+{
+    (void)index;
+    return false;
 }
 
 enum { QUERY_FETCH_MAX = 256 };
@@ -154,6 +166,7 @@ struct kiln_query {
     struct query_columns scan_order; /* the order in which the plan should deliver records */
     bool grouped;
     bool counts_only;   /* every aggregate counts records, and there is no group key */
+    bool has_lists;     /* a column selects all occurrences */
     bool extreme_only;  /* the first record in scan_order decides the only aggregate */
     bool wide_sums;     /* query_merging_sums_widen */
     uint64_t signature; /* of container and order, for positions */
@@ -174,6 +187,7 @@ struct kiln_query {
     /* The run. */
     struct query_arena run; /* parameters and plan */
     struct query_plan plan;
+    struct query_repeat repeat;
     const struct query_index *favourite; /* the last run read few entries, of this index alone */
     uint64_t record_count;               /* of the container, when a plan last needed it */
     enum { RUN_NONE, RUN_PLANNED, RUN_READING, RUN_DRAINING, RUN_DONE } phase;
@@ -248,7 +262,9 @@ const char *query_slot_name(const struct kiln_query *query, uint32_t slot);
 /* Begin a call that reads the transaction.  At the start of a run the query moves to the
  * transaction's dictionary.  errors: FTK_STATE (something that it uses was dropped). */
 ftk_status query_enter(struct kiln_query *query, kiln_txn *txn, bool starts);
-/* Apply the buffered changes of an index, and bring its traits up to date. */
+/* Apply the buffered changes of an index. */
+ftk_status query_index_flush(struct kiln_query *query, struct query_index *index);
+/* The same, and bring its traits up to date. */
 ftk_status query_index_prepare(struct kiln_query *query, struct query_index *index);
 /* Bring query->record_count up to date.  It reads no records. */
 ftk_status query_records_count(struct kiln_query *query);
@@ -259,8 +275,9 @@ void query_context_release(struct kiln_query *query);
 
 /* ---- query_bind.c ---------------------------------------------------------------------------- */
 
-/* Give every comparison its test.  `args` NULL: TEST_TYPICAL.  errors: as kiln_query_start. */
-ftk_status query_bind(struct kiln_query *query, const kiln_query_args *args);
+/* Give every comparison its test.  With `estimates`, that is TEST_TYPICAL if there are no values,
+ * or if the value is of type KILN_ANY.  errors: as kiln_query_start. */
+ftk_status query_bind(struct kiln_query *query, const kiln_query_args *args, bool estimates);
 
 /* ---- query_invariants.c ---------------------------------------------------------------------- */
 
@@ -281,6 +298,8 @@ enum {
 
 /* Add the current record or group to the batch, or to the sorter. */
 ftk_status query_row_add(struct kiln_query *query);
+/* The same without groups, lists, a sorter, an offset or positions. */
+ftk_status query_row_add_plain(struct kiln_query *query);
 /* Move the next row of the sorter to the batch.  errors: FTK_NOTFOUND at the end. */
 ftk_status query_row_unspool(struct kiln_query *query);
 /* Empty the batch, and prepare it for `target` rows. */

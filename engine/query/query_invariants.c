@@ -71,7 +71,7 @@ range_check(const struct kiln_query *query, const struct query_range *range)
 
     /* 4 */
     FTK_ASSERT(dict_index_serves_queries(index->index));
-    FTK_ASSERT(index->used && index->traits_epoch == query->epoch);
+    FTK_ASSERT(index->used && index->flush_epoch == query->epoch);
     FTK_ASSERT((query->options.flags & KILN_QUERY_NO_INDEX) == 0);
     FTK_ASSERT(query->options.index == 0 || query->options.index == index->index->number);
 

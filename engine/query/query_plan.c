@@ -6,6 +6,9 @@
  * a cost, which includes its sort and the early end that a limit allows.  Three cases need no
  * estimates: a record id, a whole key of a unique index, and a restart of a short index search.
  *
+ * Indexes show how many records satisfy their conjuncts.  For the other conjuncts an estimate takes
+ * a sample.  A run guesses, and samples only if it may end early but the best plan is still costly.
+ *
  * A whole index is a candidate only if it is *complete*: every matching record has an entry.  Often
  * only equal counts of entries and records show that.  If the count of an index with layers is an
  * estimate, its plan is *unproven* and pays for counting the entries.  They are counted only if
@@ -18,7 +21,11 @@
  */
 #include "engine/query/query_internal.h"
 
-enum { STEADY_ROWS = 100, GUESSES_MISSED_MAX = 4 };
+enum {
+    STEADY_ROWS = 100,
+    SAMPLED_ROWS_MIN = 4, /* that an index must leave, for an estimate to need a sample */
+    SAMPLE_PAYS = 8       /* a plan must cost this many samples, for a run to take one */
+};
 
 /* What is known about the query before any candidate is considered. */
 struct planner {
@@ -164,14 +171,6 @@ needs_steady_choice(const struct kiln_query *query, const struct query_plan *pla
            !query_order_ties_by_id(query, plan->walk.range);
 }
 
-static bool
-is_unique_key(const struct query_range *range)
-{
-    const struct dict_index *index = range->index->index;
-
-    return (index->flags & KILN_UNIQUE) != 0 && range->single == (1u << index->part_count) - 1;
-}
-
 /* ---- the candidates -------------------------------------------------------------------------- */
 
 static void
@@ -224,20 +223,6 @@ stream_offer(struct planner *planner, struct query_stream *stream)
                     stream->cost * planner->id_share + each * fetched);
 }
 
-/* Does the filter, or the index itself, require a value in some part? */
-static bool
-value_is_required(const struct planner *planner, const struct query_index *index)
-{
-    for (uint32_t p = 0; p < index->index->part_count; p++) {
-        if ((index->index->parts[p].flags & KILN_REQUIRED) != 0)
-            return true;
-        for (uint32_t i = 0; i < planner->atoms.count && index->slots[p] != 0; i++)
-            if (planner->atoms.at[i].cond->slot == index->slots[p])
-                return true;
-    }
-    return false;
-}
-
 /* No part of the index is repeated.  It reads no keys. */
 static ftk_status
 completeness_find(const struct planner *planner, const struct query_index *index,
@@ -248,7 +233,8 @@ completeness_find(const struct planner *planner, const struct query_index *index
     bool exact;
     ftk_status rc = FTK_OK;
 
-    *completeness_out = value_is_required(planner, index) ? INDEX_COMPLETE : INDEX_INCOMPLETE;
+    *completeness_out =
+        query_atoms_need_entry(&planner->atoms, index) ? INDEX_COMPLETE : INDEX_INCOMPLETE;
     if (*completeness_out == INDEX_COMPLETE || index->index->container == 0)
         goto out;
     FTK_TRY(extension_count_estimate(planner->query->txn, index->index->coll, &entries, &exact));
@@ -303,15 +289,12 @@ static ftk_status
 gap_offer(struct planner *planner, struct query_index *index)
 {
     struct kiln_query *query = planner->query;
-    const struct query_cond *cond = query->conjuncts;
     struct query_stream *stream;
     uint64_t absent;
     ftk_status rc = FTK_OK;
 
-    while (cond != NULL && !(cond->op == KILN_OP_NOT && cond->child->op == KILN_OP_EXISTS &&
-                             cond->child->slot == index->slots[0]))
-        cond = cond->next;
-    if (cond == NULL || index->slots[0] == 0)
+    if (query_missing_find(&planner->atoms, index->slots[0]) == NULL ||
+        query_atoms_need_entry(&planner->atoms, index))
         return rc;
     FTK_TRY(query_absent_count(query, index, true, &absent));
     if (absent > QUERY_ABSENT_MAX)
@@ -323,6 +306,20 @@ out:
     return rc;
 }
 
+/* Has the index a part for each value of the result? */
+static bool
+may_cover(const struct kiln_query *query, const struct query_index *index)
+{
+    for (uint32_t slot = 1; slot < query->slot_count; slot++) {
+        bool found = !query->slots[slot].output;
+        for (uint32_t p = 0; p < index->index->part_count; p++)
+            found |= index->slots[p] == slot;
+        if (!found)
+            return false;
+    }
+    return true;
+}
+
 /* A whole index may give the order, or be smaller than the records. */
 static ftk_status
 whole_index_offer(struct planner *planner, struct query_index *index)
@@ -331,8 +328,11 @@ whole_index_offer(struct planner *planner, struct query_index *index)
     const struct query_columns *order = &planner->query->scan_order;
     enum completeness completeness = INDEX_INCOMPLETE;
     struct query_range *range;
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
+    if (order->count == 0 && planner->query->options.index == 0 &&
+        !may_cover(planner->query, index))
+        return rc;
     FTK_TRY(query_range_build(planner->query, index, &none, NULL, &range));
     if (range->once)
         FTK_TRY(completeness_find(planner, index, &completeness));
@@ -427,30 +427,59 @@ out:
     return rc;
 }
 
+static double
+share_guess(const struct kiln_query *query, uint64_t known)
+{
+    double share = 1;
+
+    for (const struct query_cond *cond = query->conjuncts; cond != NULL; cond = cond->next) {
+        share *= (known & 1) != 0 ? 1 : query_cond_selectivity(cond);
+        known >>= 1;
+    }
+    return share;
+}
+
+/* The number of rows decides whether an index that gives the order finds the first ones soon. */
+static bool
+sample_pays(const struct planner *planner, uint64_t known)
+{
+    const struct kiln_query *query = planner->query;
+
+    return (planner->atoms.conjuncts & ~known) != 0 && query->index_count > 0 &&
+           query->scan_order.count > 0 &&
+           (query->wanted != UINT64_MAX || query->expected != 0 || query->extreme_only) &&
+           query->plan.cost > SAMPLE_PAYS * query_sample_cost(query);
+}
+
 static ftk_status
 candidates_compare(struct planner *planner, struct query_range *ranges, bool estimates)
 {
     struct kiln_query *query = planner->query;
     struct query_stream *stream;
     uint64_t known, entries;
-    double share;
+    double share, rows;
     ftk_status rc;
 
     FTK_TRY(records_estimate(planner));
     FTK_TRY(query_stream_choose(query, &planner->atoms, ranges, &stream, &share, &known));
     known |= planner->id_exact;
-    for (const struct query_cond *cond = query->conjuncts; cond != NULL; cond = cond->next) {
-        share *= (known & 1) != 0 ? 1 : query_cond_selectivity(cond);
-        known >>= 1;
-    }
-    planner->rows = (double)query->record_count * planner->id_share * share;
+    rows = (double)query->record_count * planner->id_share * share;
+    planner->rows = rows * share_guess(query, known);
     for (struct query_range *range = ranges; range != NULL; range = range->next) {
-        if (is_unique_key(range)) { /* as a run would choose, however small the container */
+        if (query_range_is_unique(range)) { /* as a run would choose, however small the container */
             index_offer(planner, range, false);
             goto out;
         }
     }
-    FTK_TRY(candidates_offer(planner, ranges, stream));
+    if (!estimates)
+        FTK_TRY(candidates_offer(planner, ranges, stream));
+    if (estimates ? rows >= SAMPLED_ROWS_MIN : sample_pays(planner, known)) {
+        FTK_TRY(query_sample_share(query, known, &share));
+        planner->rows = rows * share;
+        planner->chosen = false;
+    }
+    if (!planner->chosen)
+        FTK_TRY(candidates_offer(planner, ranges, stream));
     FTK_ASSERT(planner->chosen);
     if (estimates || !query->plan.unproven)
         goto out;
@@ -463,23 +492,6 @@ out:
     return rc;
 }
 
-/* The integer key of a unique index often is the record's id, as in the tables of SQL.  Reading
- * that record first then saves the search of the index.  After some misses it is rarely tried. */
-static const struct query_cond *
-guess_find(const struct planner *planner, struct query_index *index)
-{
-    const struct records_txn *state = planner->query->state;
-
-    if (index->index->part_count > 1 || index->index->parts[0].type != KILN_INT ||
-        index->traits.repeated != 0 || (state->write && state->suspect_count > 0) ||
-        index->guesses_missed++ >= GUESSES_MISSED_MAX)
-        return NULL;
-    for (const struct query_cond *cond = planner->query->conjuncts; cond != NULL; cond = cond->next)
-        if (cond->op == KILN_OP_EQ && cond->slot == index->slots[0] && cond->test == TEST_INSIDE)
-            return cond;
-    return NULL;
-}
-
 /* Take a range without estimating it, if that is safe.  A restart is wrong at worst by the ratio of
  * fetching a record to scanning it, because no other index competes. */
 static bool
@@ -489,10 +501,13 @@ shortcut_take(struct planner *planner, struct query_range *ranges)
     struct query_plan plan;
 
     for (struct query_range *range = ranges; range != NULL; range = range->next) {
-        if (is_unique_key(range)) {
+        if (query_range_is_unique(range)) {
             index_candidate(planner, range, &plan);
-            plan.guess = plan.reads_records ? guess_find(planner, range->index) : NULL;
+            plan.guess = query_guess_find(&plan);
             query->plan = plan;
+            query_repeat_keep(query, true);
+            if (plan.guess != NULL && !query_guess_is_due(query, range->index))
+                query->plan.guess = NULL;
             return true;
         }
     }
@@ -510,6 +525,7 @@ shortcut_take(struct planner *planner, struct query_range *ranges)
     if (plan.sorts && !query->grouped && (query->wanted != UINT64_MAX || query->expected != 0))
         return false;
     query->plan = plan;
+    query_repeat_keep(query, false);
     return true;
 }
 
@@ -556,9 +572,15 @@ query_plan_choose(struct kiln_query *query, bool estimates)
 {
     struct query_plan *plan = &query->plan;
     struct planner planner;
-    ftk_status rc;
+    bool repeats = false;
+    ftk_status rc = FTK_OK;
 
     FTK_ASSERT(plan->loaded == NULL); /* the last run has released its streams */
+    if (!estimates && query->repeat.range.index != NULL)
+        rc = query_repeat_take(query, &repeats);
+    if (rc != FTK_OK || repeats)
+        return rc;
+    query->repeat.range.index = NULL;
     planner.query = query;
     planner.id_exact = 0;
     planner.id_share = 1;

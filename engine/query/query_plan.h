@@ -4,6 +4,7 @@
  *
  * Terms
  *   atom       a condition that every matching record satisfies, and that an index may serve.
+ *              One that needs a field to be *missing* is listed apart from those that need a value.
  *   range      the entries of one index that some atoms select, as spans of keys.
  *   id stream  record ids in ascending order, with a seek.  Streams can be intersected and united.
  *   gap        the records that lack the first field of an index.  They sort before its range.
@@ -14,6 +15,7 @@
 #ifndef ENGINE_QUERY_PLAN_H
 #define ENGINE_QUERY_PLAN_H
 
+#include "engine/records/store/index_traits.h"
 #include "ftk/buffer.h"
 #include "kiln.h"
 
@@ -31,7 +33,7 @@ struct query_index;
 #define COST_SORT 4.0       /* a row that is sorted */
 #define COST_TOP 0.8        /* a row that is compared with the last one within the limit */
 
-enum { QUERY_ATOMS_MAX = 64, QUERY_ABSENT_MAX = 4096 };
+enum { QUERY_ATOMS_MAX = 64, QUERY_MISSING_MAX = 8, QUERY_ABSENT_MAX = 4096 };
 
 struct query_atom {
     const struct query_cond *cond;
@@ -40,11 +42,12 @@ struct query_atom {
 };
 
 struct query_atoms {
-    uint32_t count;
+    uint32_t count, missing_count;
     uint64_t conjuncts; /* all that have a bit */
     bool complete;      /* every conjunct has a bit */
     bool impossible;    /* some atom cannot be true */
     struct query_atom at[QUERY_ATOMS_MAX];
+    struct query_atom missing[QUERY_MISSING_MAX];
 };
 
 struct query_span {
@@ -57,14 +60,16 @@ struct query_range {
     struct query_range *next; /* among the candidates */
     struct query_span *spans; /* in the order of the index; NULL when planning without values */
     uint32_t span_count;
-    uint32_t fixed;  /* leading parts that have one value in each span */
-    uint32_t single; /* the parts, as bits, that have the same value in all spans */
-    uint32_t bounds; /* conditions on the part after the fixed ones */
-    bool narrowed;   /* it is not the whole index */
-    bool once;       /* no record has two entries in it */
+    uint32_t fixed;   /* leading parts that have one value in each span */
+    uint32_t single;  /* the parts, as bits, that have the same value in all spans */
+    uint32_t missing; /* those of them that have no value */
+    uint32_t bounds;  /* conditions on the part after the fixed ones */
+    bool narrowed;    /* it is not the whole index */
+    bool once;        /* no record has two entries in it */
     uint64_t used, exact;
-    double entries;                               /* an estimate */
-    struct ftk_span points[KILN_INDEX_PARTS_MAX]; /* of the single parts, as in a key */
+    double entries;                                       /* an estimate */
+    struct ftk_span points[KILN_INDEX_PARTS_MAX];         /* of the single parts, as in a key */
+    const struct query_cond *conds[KILN_INDEX_PARTS_MAX]; /* of the fixed parts */
 };
 
 /* A traversal of a range.  It shrinks the current span as it goes, which is its place. */
@@ -135,10 +140,20 @@ struct query_plan {
     bool in_gap, gap_opened, gap_scans, half_done;
 
     bool opened, exhausted;
+    bool plain_rows;                /* query_row_add_plain suffices */
     const struct query_cond *sieve; /* a scan tests it before the whole filter; may be NULL */
     uint32_t sieve_pause;
     size_t set_bytes; /* memory of the streams */
     struct query_stream *loaded;
+};
+
+/* A plan that searches one index for equalities, kept so that later runs only build its key. */
+struct query_repeat {
+    struct query_plan plan;   /* before its run; `guess` is set even if that run did not guess */
+    struct query_range range; /* `index` is NULL if no plan is kept */
+    struct index_traits traits;
+    uint64_t wanted, expected; /* of the run that chose it */
+    bool unique;               /* it has the whole key of a unique index */
 };
 
 /* ---- query_plan.c ---------------------------------------------------------------------------- */
@@ -148,6 +163,17 @@ ftk_status query_plan_choose(struct kiln_query *query, bool estimates);
 /* The index no longer tells enough about the records: read them. */
 void query_plan_distrust(struct query_plan *plan);
 
+/* ---- query_repeat.c -------------------------------------------------------------------------- */
+
+/* Keep query->plan, which was chosen without estimates, if later runs can repeat it. */
+void query_repeat_keep(struct kiln_query *query, bool unique);
+/* Set query->plan to the kept one, if that suits this run. */
+ftk_status query_repeat_take(struct kiln_query *query, bool *taken_out);
+/* The equality on a unique index whose value may be the record's id; NULL: there is none. */
+const struct query_cond *query_guess_find(const struct query_plan *plan);
+/* Should this run try the guess? */
+bool query_guess_is_due(const struct kiln_query *query, struct query_index *index);
+
 /* ---- query_atoms.c --------------------------------------------------------------------------- */
 
 /* The atoms of a conjunction: `first` and those linked to it, or with `alone` only `first`. */
@@ -155,17 +181,36 @@ void query_atoms_collect(const struct query_cond *first, bool alone, struct quer
 /* Can it be tested on the id and the parts of this index?  `index` may be NULL. */
 bool query_cond_is_covered(const struct query_cond *cond, const struct query_index *index);
 bool query_slot_is_covered(uint32_t slot, const struct query_index *index);
+/* Has every record that satisfies the atoms an entry, by the definition of the index? */
+bool query_atoms_need_entry(const struct query_atoms *atoms, const struct query_index *index);
+/* The atom that needs this slot to be missing; NULL: there is none. */
+const struct query_atom *query_missing_find(const struct query_atoms *atoms, uint32_t slot);
 /* A guess at the share of the records that satisfy it. */
 double query_cond_selectivity(const struct query_cond *cond);
+
+/* ---- query_sample.c -------------------------------------------------------------------------- */
+
+/* The cost of the smallest sample of the container. */
+double query_sample_cost(const struct kiln_query *query);
+/* Estimate the share of the records that satisfy all conjuncts except those in `known`. */
+ftk_status query_sample_share(struct kiln_query *query, uint64_t known, double *share_out);
+/* Estimates that all queries remember while the data is about the same.  `subject` is a hash of
+ * what was estimated.  The first returns a negative number if there is none.  The second rounds. */
+double query_memo_get(const struct kiln_query *query, uint64_t subject);
+void query_memo_put(const struct kiln_query *query, uint64_t subject, double *estimate_inout);
 
 /* ---- query_range.c --------------------------------------------------------------------------- */
 
 /* Is it an equality or an IN with at least one value? */
 bool query_atom_has_points(const struct query_atom *atom);
+/* Has it one value for each part of a unique index? */
+bool query_range_is_unique(const struct query_range *range);
 /* The range that the atoms select.  `lead`, if not NULL, is the atom for the first part. */
 ftk_status query_range_build(struct kiln_query *query, struct query_index *index,
                              const struct query_atoms *atoms, const struct query_atom *lead,
                              struct query_range **range_out);
+/* Give a range of equalities the span for this run's values.  *cut_out: a text was truncated. */
+ftk_status query_range_renew(struct kiln_query *query, struct query_range *range, bool *cut_out);
 ftk_status query_range_estimate(struct kiln_query *query, struct query_range *range);
 
 /* ---- query_order.c --------------------------------------------------------------------------- */

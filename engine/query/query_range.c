@@ -3,11 +3,13 @@
  * engine/query/query_range.c -- from atoms to the spans of an index, and their size.
  *
  * Equalities and IN lists fix leading parts, with one span for each combination of their values.
+ * So does a missing field, if the index has entries for such records.
  * Inequalities and prefixes then bound the next part.  Two bounds on a repeated field may be
  * satisfied by different occurrences, so only one of them narrows the range.
  */
 #include "engine/query/query_record.h"
 #include "engine/records/search/index_range.h"
+#include "ftk/checksum.h"
 
 enum {
     SPANS_MAX = 4096,   /* unless a single list is longer */
@@ -24,7 +26,6 @@ struct builder {
     const struct dict_index *index;
     bool typical; /* there are no values */
     bool cut;     /* a text of the current atom is too long for a key */
-    const struct query_cond *points[KILN_INDEX_PARTS_MAX]; /* of the fixed parts */
     /* The bounds of the next part.  The first byte stands for the fixed parts: 0 for their key, and
      * 1 for the least key above all that begin with it. */
     kiln_key start, end;
@@ -103,8 +104,14 @@ value_append(struct builder *builder, uint32_t part, const struct query_cond *co
 static void
 point_append(struct builder *builder, uint32_t part, uint32_t nth, kiln_key *key)
 {
-    const struct query_cond *cond = builder->points[part];
+    const struct query_cond *cond = builder->range->conds[part];
 
+    if (cond->needs_missing) {
+        appended(builder, part, key,
+                 keycode_missing_put(key->data + key->size,
+                                     (kiln_type)builder->index->parts[part].type));
+        return;
+    }
     FTK_ASSERT(nth < cond->count && (cond->test != TEST_INSIDE || cond->low == cond->high));
     if (is_descending(builder->index, part))
         nth = cond->count - 1 - nth;
@@ -139,9 +146,20 @@ query_atom_has_points(const struct query_atom *atom)
     return atom->cond->op == KILN_OP_EQ || atom->cond->op == KILN_OP_IN;
 }
 
+bool
+query_range_is_unique(const struct query_range *range)
+{
+    const struct dict_index *index = range->index->index;
+
+    return (index->flags & KILN_UNIQUE) != 0 && range->missing == 0 &&
+           range->single == (1u << index->part_count) - 1;
+}
+
 static uint32_t
 point_count(const struct query_cond *cond)
 {
+    if (cond->needs_missing)
+        return 1;
     return cond->test == TEST_TYPICAL && cond->op == KILN_OP_IN ? TYPICAL_LIST : cond->count;
 }
 
@@ -167,7 +185,7 @@ points_find(const struct builder *builder, uint32_t part)
 static bool
 points_are_cut(struct builder *builder, uint32_t part)
 {
-    const struct query_cond *cond = builder->points[part];
+    const struct query_cond *cond = builder->range->conds[part];
     kiln_key key;
 
     if (!has_values(cond) || cond->test == TEST_TYPICAL)
@@ -183,6 +201,35 @@ points_are_cut(struct builder *builder, uint32_t part)
     return false;
 }
 
+static bool
+has_many_keys(const struct dict_index *index)
+{
+    for (uint32_t part = 0; part < index->part_count; part++)
+        if (text_has_many_keys(index->parts[part].transform))
+            return true;
+    return false;
+}
+
+/* Fix the next part to "missing", if an atom asks for that. */
+static bool
+missing_fix(struct builder *builder)
+{
+    struct query_range *range = builder->range;
+    const uint32_t part = range->fixed;
+    const struct query_atom *atom = query_missing_find(builder->atoms, range->index->slots[part]);
+
+    if (atom == NULL || has_many_keys(builder->index) ||
+        !query_atoms_need_entry(builder->atoms, range->index))
+        return false;
+    range->conds[range->fixed++] = atom->cond;
+    range->single |= 1u << part;
+    range->missing |= 1u << part;
+    range->narrowed = true;
+    range->used |= atom->conjunct;
+    range->exact |= atom->conjunct;
+    return true;
+}
+
 static void
 parts_fix(struct builder *builder, const struct query_atom *lead)
 {
@@ -193,10 +240,12 @@ parts_fix(struct builder *builder, const struct query_atom *lead)
             part == 0 && lead != NULL ? lead : points_find(builder, part);
         uint32_t count = atom != NULL ? point_count(atom->cond) : 0;
 
+        if (atom == NULL && missing_fix(builder))
+            continue;
         if (count == 0 ||
             (count > 1 && range->span_count > 1 && (uint64_t)count * range->span_count > SPANS_MAX))
             break;
-        builder->points[range->fixed++] = atom->cond;
+        builder->range->conds[range->fixed++] = atom->cond;
         builder->cut = points_are_cut(builder, part);
         range->span_count *= count;
         range->single |= (uint32_t)(count == 1) << part;
@@ -349,8 +398,7 @@ spans_make(struct builder *builder)
 
         fixed.size = 0;
         for (uint32_t part = 0; part < range->fixed; part++) {
-            FTK_ASSERT(builder->points[part] != NULL);
-            uint32_t count = builder->points[part]->count;
+            uint32_t count = point_count(range->conds[part]);
             starts[part] = fixed.size;
             if (count > 1)
                 stride /= count;
@@ -385,7 +433,6 @@ query_range_build(struct kiln_query *query, struct query_index *index,
     *range_out = range;
     range->index = index;
     range->span_count = 1;
-    memset((void *)builder.points, 0, sizeof(builder.points));
     builder.query = query;
     builder.atoms = atoms;
     builder.range = range;
@@ -400,6 +447,36 @@ query_range_build(struct kiln_query *query, struct query_index *index,
         (index->traits.repeated & ~range->single & ((1u << index->index->part_count) - 1)) == 0;
     if (!builder.typical)
         rc = spans_make(&builder);
+out:
+    return rc;
+}
+
+ftk_status
+query_range_renew(struct kiln_query *query, struct query_range *range, bool *cut_out)
+{
+    struct builder builder;
+    struct query_span *span;
+    kiln_key key;
+    ftk_status rc;
+
+    FTK_ASSERT(range->span_count == 1 && range->bounds == 0 && range->fixed > 0);
+    builder.query = query;
+    builder.range = range;
+    builder.index = range->index->index;
+    builder.cut = false;
+    key.size = 0;
+    for (uint32_t part = 0; part < range->fixed; part++)
+        point_append(&builder, part, 0, &key);
+    *cut_out = builder.cut;
+    FTK_TRY(query_arena_alloc(&query->run, sizeof(*span) + 2 * key.size, (void **)&span));
+    uint8_t *start = memcpy(span + 1, key.data, key.size), *end = start + key.size;
+    *span = (struct query_span){
+        {start, key.size}, {end, ftk_bytes_prefix_end(start, key.size, end)}, key.size};
+    range->spans = span;
+    if (span->end.size == 0) {
+        index_key_set(&builder.end, "\1", 1);
+        rc = edge_make(&builder, &key, &builder.end, &span->end);
+    }
 out:
     return rc;
 }
@@ -453,9 +530,17 @@ typical_estimate(struct kiln_query *query, const struct query_range *range, doub
                          .bytes_capacity = sizeof(bytes),
                          .offsets = offsets,
                          .capacity = KEYS_SAMPLED};
+    const uint32_t parts[] = {range->index->index->number, range->fixed};
+    const uint64_t subject = ftk_checksum(parts, sizeof(parts), 0);
     double inverse_sum = 0, entries;
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
+    *entries_out = (range->index->index->flags & KILN_UNIQUE) != 0 && range->missing == 0 &&
+                           range->fixed == range->index->index->part_count
+                       ? 1
+                       : query_memo_get(query, subject);
+    if (*entries_out >= 0)
+        return rc;
     FTK_TRY(extension_keys_sample(query->txn, range->index->index->coll, &keys));
     for (size_t i = 0; i < keys.count; i++) {
         struct ftk_span key = {bytes + offsets[2 * i], offsets[2 * i + 1] - offsets[2 * i]};
@@ -463,6 +548,7 @@ typical_estimate(struct kiln_query *query, const struct query_range *range, doub
         inverse_sum += 1 / (entries < 1 ? 1 : entries);
     }
     *entries_out = keys.count > 0 ? (double)keys.count / inverse_sum : 1;
+    query_memo_put(query, subject, entries_out);
 out:
     return rc;
 }

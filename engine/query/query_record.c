@@ -27,6 +27,12 @@ query_group_split(struct kiln_query *query, uint32_t group, const uint8_t *at, u
     return true;
 }
 
+bool
+query_root_add(struct kiln_query *query, uint32_t slot, const uint8_t *at, struct query_item item)
+{
+    return query_cell_add(query, slot, at, &item);
+}
+
 /* The type of an occurrence of a KILN_ANY field.  A boxed value loses its box. */
 static uint32_t
 any_unbox(uint32_t base, bool group, struct ftk_span *payload_inout)

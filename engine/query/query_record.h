@@ -149,6 +149,10 @@ query_cell_add(struct kiln_query *query, uint32_t slot, const uint8_t *at,
     return item->size <= query->slots[slot].size_max;
 }
 
+/* The same, not inlined, for the rare items at the top of a record. */
+bool query_root_add(struct kiln_query *query, uint32_t slot, const uint8_t *at,
+                    struct query_item item);
+
 /* Make a body the current record, and fill the cells.  False: it is malformed. */
 FTK_INLINE bool
 query_record_split(struct kiln_query *query, const uint8_t *at, size_t size)
@@ -156,11 +160,13 @@ query_record_split(struct kiln_query *query, const uint8_t *at, size_t size)
     const uint8_t *end = at + size;
     const uint32_t *roots = query->roots;
     const uint32_t root_count = query->root_count;
+    const struct query_slot *slots = query->slots;
+    struct query_cell *cells = query->cells;
     uint32_t needed = query->roots_needed;
 
     query->body = (struct ftk_span){at, size};
-    for (uint32_t slot = 1; slot < query->slot_count; slot++)
-        query->cells[slot].count = 0;
+    for (struct query_cell *cell = cells + query->slot_count; --cell > cells;)
+        cell->count = 0;
     while (at < end) {
         struct query_item item;
         uint32_t slot;
@@ -169,9 +175,12 @@ query_record_split(struct kiln_query *query, const uint8_t *at, size_t size)
         if (FTK_UNLIKELY(at == NULL))
             return false;
         if (item.field < root_count && (slot = roots[item.field]) != 0) {
-            if (FTK_UNLIKELY(!query_cell_add(query, slot, at, &item)))
+            if (FTK_LIKELY(cells[slot].count == 0 && !item.group &&
+                           item.size < slots[slot].plain_end))
+                cells[slot] = (struct query_cell){at, item.size, 1, slots[slot].plain};
+            else if (!query_root_add(query, slot, at, item))
                 return false;
-            if (query->cells[slot].count == 1 && --needed == 0)
+            if (cells[slot].count == 1 && --needed == 0)
                 break;
         }
         at += item.size;
@@ -182,6 +191,8 @@ query_record_split(struct kiln_query *query, const uint8_t *at, size_t size)
 /* query_filter.c */
 enum query_truth { TRUTH_FALSE, TRUTH_UNKNOWN, TRUTH_TRUE };
 enum query_truth query_cond_truth(const struct kiln_query *query, const struct query_cond *cond);
+/* For a comparison with a value that is not null, and a field that occurs once. */
+bool query_cell_satisfies(const struct query_cond *cond, const struct query_cell *cell);
 
 /* Is the condition true of the current record? */
 FTK_INLINE bool
@@ -193,6 +204,8 @@ query_cond_holds(const struct kiln_query *query, const struct query_cond *cond)
         return query_rank(cond->type, query_payload_number(cond->type, cell->at, cell->size)) -
                    cond->low <=
                cond->high - cond->low;
+    if (cond->test >= TEST_NEVER && cell->count == 1)
+        return query_cell_satisfies(cond, cell);
     return query_cond_truth(query, cond) == TRUTH_TRUE;
 }
 

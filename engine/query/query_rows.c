@@ -43,6 +43,28 @@ out:
     return rc;
 }
 
+/* A zero byte follows the copy, so that SQL can return it as it is. */
+FTK_INLINE ftk_status
+text_keep(struct query_batch *batch, const uint8_t *text, size_t size, const void **copy_out)
+{
+    uint8_t *copy;
+    ftk_status rc = query_arena_alloc(&batch->arena, size + 1, (void **)&copy);
+
+    if (FTK_UNLIKELY(rc != FTK_OK))
+        return rc;
+    if (size > 16) {
+        memcpy(copy, text, size);
+    } else if (size >= 8) {
+        memcpy(copy, text, 8);
+        memcpy(copy + size - 8, text + size - 8, 8);
+    } else {
+        ftk_put_le64(copy, query_payload_bits(text, (uint32_t)size));
+    }
+    copy[size] = 0;
+    *copy_out = copy;
+    return FTK_OK;
+}
+
 /* Make a text, or the texts of a list in the batch's arena, independent of their source. */
 FTK_INLINE ftk_status
 value_keep(struct query_batch *batch, kiln_datum *value)
@@ -51,11 +73,11 @@ value_keep(struct query_batch *batch, kiln_datum *value)
     ftk_status rc = FTK_OK;
 
     if (query_type_is_text(value->type))
-        return query_arena_copy(&batch->arena, value->size, &value->data);
+        return text_keep(batch, value->data, value->size, &value->data);
     if (FTK_UNLIKELY(value->type == KILN_DATUM_LIST))
         for (uint32_t i = 0; i < value->size && rc == FTK_OK; i++)
             if (query_type_is_text(list[i].type))
-                rc = query_arena_copy(&batch->arena, list[i].size, &list[i].data);
+                rc = text_keep(batch, list[i].data, list[i].size, &list[i].data);
     return rc;
 }
 
@@ -294,4 +316,36 @@ query_row_add(struct kiln_query *query)
     rc = batch_row_end(query, row_id(query), ftk_buffer_span(&query->key));
 out:
     return rc;
+}
+
+ftk_status
+query_row_add_plain(struct kiln_query *query)
+{
+    const struct query_column *column = query->columns.at, *end = column + query->columns.count;
+    const struct query_cell *cells = query->cells;
+    struct query_batch *batch = &query->batch;
+
+    FTK_DEBUG_ASSERT(query->plan.plain_rows && query->skip == 0 && query->after.size == 0);
+    if (FTK_UNLIKELY(query->left == 0))
+        return FTK_OK;
+    for (kiln_datum *value = batch_row(query); column < end; column++, value++) {
+        const struct query_cell cell = cells[column->slot];
+
+        if (cell.count == 0) {
+            *value = (kiln_datum){0};
+        } else if (cell.type == KILN_INT) {
+            query_payload_value(KILN_INT, cell.at, cell.size, value);
+        } else if (query_type_is_text(cell.type)) {
+            value->type = cell.type;
+            value->size = cell.size;
+            ftk_status rc = text_keep(batch, cell.at, cell.size, &value->data);
+            if (FTK_UNLIKELY(rc != FTK_OK))
+                return rc;
+        } else {
+            query_payload_value(cell.type, cell.at, cell.size, value);
+        }
+    }
+    batch->ids[batch->count++] = ftk_get_le64(query->id);
+    query->source_done |= --query->left == 0;
+    return FTK_OK;
 }

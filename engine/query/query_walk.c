@@ -21,8 +21,8 @@ query_walk_begin(struct kiln_query *query, struct query_walk *walk)
     struct query_index *index = walk->range->index;
     ftk_status rc = query_cursor_open(query, &index->cursor, index->index->coll);
 
-    FTK_ASSERT(walk->range->spans != NULL);                         /* it was planned with values */
-    FTK_ASSERT(index->used && index->traits_epoch == query->epoch); /* invariant 4 */
+    FTK_ASSERT(walk->range->spans != NULL);                        /* it was planned with values */
+    FTK_ASSERT(index->used && index->flush_epoch == query->epoch); /* invariant 4 */
     index->cursor.stepping = rc == FTK_OK && walk->steps > 0 && index->cursor.stepping &&
                              extension_cursor_placed(index->cursor.handle);
     return rc;

@@ -659,7 +659,7 @@ a_broken_plan_fails_an_assertion(void)
     query_invariants_check(query);
     CHECK_DIES(plan_skips_the_records, query, "query_slot_is_covered");
     CHECK_DIES(plan_orders_by_a_truncated_part, query, "key_is_ordered");
-    CHECK_DIES(plan_misses_buffered_changes, query, "traits_epoch");
+    CHECK_DIES(plan_misses_buffered_changes, query, "flush_epoch");
     kiln_query_free(query);
     database_close();
 }
