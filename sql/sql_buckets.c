@@ -93,6 +93,25 @@ sql_value_order(const kiln_datum *a, const kiln_datum *b)
     return sql_datum_compare(a, b);
 }
 
+static inline bool
+values_equal(const kiln_datum *a, const kiln_datum *b)
+{
+    if (a->type == b->type && has_bytes(a))
+        return a->size == b->size && (a->size == 0 || memcmp(a->data, b->data, a->size) == 0);
+    return sql_value_order(a, b) == 0;
+}
+
+static inline int
+keys_order(const kiln_datum *a, const kiln_datum *b, uint32_t count, uint32_t descending)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        int order = sql_value_order(&a[i], &b[i]);
+        if (order != 0)
+            return (order > 0) == ((descending >> i & 1) == 0) ? 1 : -1;
+    }
+    return 0;
+}
+
 /* Equal numbers have equal bits, whatever their types. */
 static uint64_t
 number_bits(const kiln_datum *datum)
@@ -132,8 +151,7 @@ slot_find(const struct sql_buckets *buckets, uint64_t hash, const kiln_datum *ke
             return slot;
         if ((*slot)->hash != hash)
             continue;
-        while (equal < buckets->key_count &&
-               sql_value_order(&(*slot)->key[equal], &key[equal]) == 0)
+        while (equal < buckets->key_count && values_equal(&(*slot)->key[equal], &key[equal]))
             equal++;
         if (equal == buckets->key_count)
             return slot;
@@ -143,24 +161,30 @@ slot_find(const struct sql_buckets *buckets, uint64_t hash, const kiln_datum *ke
 struct sql_bucket *
 sql_buckets_find(const struct sql_buckets *buckets, const kiln_datum *key)
 {
+    SQL_ASSERT(buckets->slots != NULL || buckets->count == 0);
     return buckets->count > 0 ? *slot_find(buckets, key_hash(buckets, key), key) : NULL;
 }
 
-static bool
-slots_grow(struct sql_buckets *buckets)
+/* The buckets are visited in the order of their memory. */
+bool
+sql_buckets_hash(struct sql_buckets *buckets)
 {
-    size_t count = buckets->slot_count > 0 ? 2 * buckets->slot_count : SLOTS_MIN;
-    struct sql_bucket **slots = (struct sql_bucket **)sql_alloc(count * sizeof(void *));
+    size_t count = SLOTS_MIN;
 
+    if (buckets->count < buckets->slot_count / 2)
+        return true;
+    while (buckets->count >= count / 2)
+        count *= 2;
+    struct sql_bucket **slots = (struct sql_bucket **)sql_alloc(count * sizeof(void *));
     if (slots == NULL)
         return false;
-    for (size_t i = 0; i < buckets->slot_count; i++) {
-        if (buckets->slots[i] == NULL)
-            continue;
-        size_t at = buckets->slots[i]->hash & (count - 1);
+    for (struct sql_bucket *bucket = buckets->newest; bucket != NULL; bucket = bucket->older) {
+        if (buckets->slots == NULL)
+            bucket->hash = key_hash(buckets, bucket->key);
+        size_t at = bucket->hash & (count - 1);
         while (slots[at] != NULL)
             at = (at + 1) & (count - 1);
-        slots[at] = buckets->slots[i];
+        slots[at] = bucket;
     }
     sqlite3_free((void *)buckets->slots);
     buckets->slots = slots;
@@ -192,7 +216,7 @@ chunk_new(struct sql_buckets *buckets, uint32_t capacity)
 }
 
 static struct sql_bucket *
-bucket_new(struct sql_buckets *buckets, uint64_t hash, const kiln_datum *key)
+bucket_new(struct sql_buckets *buckets, uint64_t hash, const kiln_datum *key, uint32_t row_count)
 {
     struct sql_bucket *bucket =
         sql_arena_take(&buckets->arena, sizeof(*bucket) + buckets->key_count * sizeof(*key));
@@ -200,7 +224,7 @@ bucket_new(struct sql_buckets *buckets, uint64_t hash, const kiln_datum *key)
     if (bucket == NULL || !datums_keep(buckets, bucket->key, key, buckets->key_count))
         return NULL;
     bucket->hash = hash;
-    bucket->first = bucket->last = chunk_new(buckets, 1);
+    bucket->first = bucket->last = chunk_new(buckets, row_count);
     if (bucket->first == NULL)
         return NULL;
     bucket->older = buckets->newest;
@@ -209,29 +233,56 @@ bucket_new(struct sql_buckets *buckets, uint64_t hash, const kiln_datum *key)
     return bucket;
 }
 
+/* Keys often come in order, and then need no hash table. */
+static struct sql_bucket *
+bucket_get(struct sql_buckets *buckets, const kiln_datum *key, uint32_t row_count)
+{
+    if (buckets->slots == NULL) {
+        int order =
+            buckets->count > 0 ? keys_order(key, buckets->newest->key, buckets->key_count, 0) : 1;
+        if (order >= 0)
+            return order == 0 ? buckets->newest : bucket_new(buckets, 0, key, row_count);
+    }
+    if (buckets->count >= buckets->slot_count / 2 && !sql_buckets_hash(buckets))
+        return NULL;
+    uint64_t hash = key_hash(buckets, key);
+    struct sql_bucket **slot = slot_find(buckets, hash, key);
+    if (*slot == NULL)
+        *slot = bucket_new(buckets, hash, key, row_count);
+    return *slot;
+}
+
+bool
+sql_buckets_load(struct sql_buckets *buckets, const kiln_datum *key, const uint64_t *ids,
+                 const kiln_datum *values, uint32_t count, uint32_t stride)
+{
+    struct sql_bucket *bucket = bucket_get(buckets, key, count);
+
+    if (bucket == NULL)
+        return false;
+    for (uint32_t i = 0; i < count; i++) {
+        struct sql_chunk *chunk = bucket->last;
+        if (chunk->count == chunk->capacity) {
+            chunk = chunk_new(buckets,
+                              chunk->count < CHUNK_ROWS_MAX ? 2 * chunk->count : CHUNK_ROWS_MAX);
+            if (chunk == NULL)
+                return false;
+            bucket->last->next = chunk;
+            bucket->last = chunk;
+        }
+        chunk->ids[chunk->count] = ids[i];
+        if (!datums_keep(buckets, sql_chunk_values(chunk) + (size_t)chunk->count++ * buckets->width,
+                         values + (size_t)i * stride, buckets->width))
+            return false;
+    }
+    return true;
+}
+
 bool
 sql_buckets_add(struct sql_buckets *buckets, const kiln_datum *key, uint64_t id,
                 const kiln_datum *values)
 {
-    if (buckets->count >= buckets->slot_count / 2 && !slots_grow(buckets))
-        return false;
-    uint64_t hash = key_hash(buckets, key);
-    struct sql_bucket **slot = slot_find(buckets, hash, key);
-    if (*slot == NULL)
-        *slot = bucket_new(buckets, hash, key);
-    if (*slot == NULL)
-        return false;
-    struct sql_chunk *chunk = (*slot)->last;
-    if (chunk->count == chunk->capacity) {
-        chunk = chunk_new(buckets, chunk->count < CHUNK_ROWS_MAX ? 2 * chunk->count : chunk->count);
-        if (chunk == NULL)
-            return false;
-        (*slot)->last->next = chunk;
-        (*slot)->last = chunk;
-    }
-    chunk->ids[chunk->count] = id;
-    return datums_keep(buckets, sql_chunk_values(chunk) + (size_t)chunk->count++ * buckets->width,
-                       values, buckets->width);
+    return sql_buckets_hash(buckets) && sql_buckets_load(buckets, key, &id, values, 1, 0);
 }
 
 struct key_order {
@@ -245,30 +296,28 @@ bucket_order(const void *left, const void *right, void *context)
     const struct sql_bucket *b = *(struct sql_bucket *const *)right;
     const struct key_order *keys = context;
 
-    for (uint32_t i = 0; i < keys->count; i++) {
-        int order = sql_value_order(&a->key[i], &b->key[i]);
-        if (order != 0)
-            return (order > 0) == ((keys->descending >> i & 1) == 0) ? 1 : -1;
-    }
-    return 0;
+    return keys_order(a->key, b->key, keys->count, keys->descending);
 }
 
-void
+bool
 sql_buckets_sort(struct sql_buckets *buckets, uint32_t descending)
 {
     struct key_order keys = {buckets->key_count, descending};
-    size_t count = buckets->count, at = count;
-    bool sorted = true;
+    bool sorted = buckets->slots == NULL && descending == 0;
+    size_t at = buckets->count;
 
-    /* Keys often arrive in order, and the buckets lie in memory in the order of their creation. */
-    for (struct sql_bucket *bucket = buckets->newest; bucket != NULL; bucket = bucket->older) {
-        buckets->slots[--at] = bucket;
-        sorted = sorted &&
-                 (bucket->older == NULL ||
-                  bucket_order((const void *)&bucket->older, (const void *)&bucket, &keys) < 0);
+    if (buckets->slots == NULL) {
+        buckets->slot_count = buckets->count + 1;
+        buckets->slots = (struct sql_bucket **)sql_alloc(buckets->slot_count * sizeof(void *));
+        if (buckets->slots == NULL)
+            return false;
     }
+    for (struct sql_bucket *bucket = buckets->newest; bucket != NULL; bucket = bucket->older)
+        buckets->slots[--at] = bucket;
+    SQL_ASSERT(at == 0);
     if (!sorted)
-        qsort_r((void *)buckets->slots, count, sizeof(void *), bucket_order, &keys);
+        qsort_r((void *)buckets->slots, buckets->count, sizeof(void *), bucket_order, &keys);
+    return true;
 }
 
 uint64_t

@@ -18,6 +18,7 @@ enum {
     FIRST_BATCH_ROWS_MAX = 1024,
     INNER_LIST_MAX = 64,
     SHORT_RUN_READS = 256,
+    PROBE_ROWS = 2, /* a driver that wants one row may read one ahead */
     PORTION_GROWTH = 32,
     PORTION_ROWS_MAX = 1 << 17
 };
@@ -29,6 +30,7 @@ struct cursor {
     const uint64_t *id;
     uint32_t width;
     bool touched;       /* SQLite has read from a row of this run */
+    bool may_keep;      /* the statement may be an UPDATE of this table */
     uint32_t key_count; /* so many slots are in `key` instead of the row */
     const kiln_datum *key;
     const int *slots;
@@ -209,8 +211,14 @@ groups_begin(struct cursor *cursor)
         const kiln_datum *row = cursor->row;
         bool fits =
             sql_buckets_bytes(buckets) <= (bytes_max != 0 ? bytes_max : SQL_BUCKETS_BYTES_DEFAULT);
-        for (uint64_t i = 0; i < cursor->left && fits; i++, row += plan->width)
-            fits = sql_buckets_add(buckets, row, cursor->id[i], row + key_count);
+        for (uint32_t i = 0, run; i < cursor->left && fits; i += run) {
+            const kiln_datum *first = row;
+            for (run = 1, row += plan->width;
+                 i + run < cursor->left && sql_keys_same(first, row, key_count); run++)
+                row += plan->width;
+            fits = sql_buckets_load(buckets, first, cursor->id + i, first + key_count, run,
+                                    plan->width);
+        }
         if (!fits) {
             sql_buckets_free(buckets);
             rc = query_begin(cursor, SQL_FOR_ORDERED);
@@ -218,7 +226,8 @@ groups_begin(struct cursor *cursor)
         }
         SQL_TRY(query_next(cursor, 0));
     }
-    sql_buckets_sort(buckets, plan->choice.descending);
+    if (!sql_buckets_sort(buckets, plan->choice.descending))
+        SQL_TRY(sql_no_memory(cursor->sql));
     cursor->source = GROUPS;
     cursor->key_count = key_count;
     cursor->width = buckets->width;
@@ -272,6 +281,9 @@ run_end(struct cursor *cursor)
             sql_join_account(plan, cursor->query) < SHORT_RUN_READS && cursor->source == QUERY;
         plan->first_rows = few && cursor->left > 0 && cursor->delivered == cursor->left;
         is_short |= few;
+    } else if (cursor->source == QUERY && plan->choice.order_count == 0) {
+        bool abandoned = cursor->left > 0 && cursor->delivered - cursor->left < PROBE_ROWS;
+        plan->first_rows = abandoned ? PROBE_ROWS : 0;
     }
     is_short |= cursor->source == JOIN;
     cursor->query = NULL;
@@ -345,6 +357,7 @@ run_begin(struct cursor *cursor, sqlite3_value **argv)
     cursor->width = plan->width;
     cursor->key_count = 0;
     cursor->touched = false;
+    cursor->may_keep = plan->choice.used == UINT64_MAX;
     cursor->wanted = rows_wanted(&plan->choice, argv);
     if ((plan->choice.flags & SQL_PLAN_REFUSED) != 0)
         SQL_TRY(sql_fail(cursor->sql, KILN_UNSUPPORTED,
@@ -497,7 +510,7 @@ out:
     return sql_report(base->pVtab, rc);
 }
 
-static int
+__attribute__((noinline)) static int
 cursor_refill(struct cursor *cursor)
 {
     if (cursor->source == QUERY)
@@ -532,7 +545,7 @@ cursor_eof(sqlite3_vtab_cursor *base)
     return ((struct cursor *)base)->left == 0;
 }
 
-static int
+__attribute__((noinline)) static int
 first_touch(struct cursor *cursor)
 {
     kiln_status rc = cursor->source == BLANK ? blank_end(cursor) : KILN_OK;
@@ -544,7 +557,7 @@ first_touch(struct cursor *cursor)
 }
 
 /* A value that the query does not have: JSON, or the text of a MATCH. */
-static int
+__attribute__((noinline)) static int
 record_column(struct cursor *cursor, sqlite3_context *context, int column)
 {
     struct sql_table *table = cursor->plan->table;
@@ -587,16 +600,19 @@ cursor_column(sqlite3_vtab_cursor *base, sqlite3_context *context, int column)
         if (code != SQLITE_OK)
             return code;
     }
-    if (cursor->plan->choice.used == UINT64_MAX && sqlite3_vtab_nochange(context))
+    if (cursor->may_keep && sqlite3_vtab_nochange(context))
         return SQLITE_OK; /* an UPDATE keeps the column */
     if (slot < 0)
         return record_column(cursor, context, column);
     const kiln_datum *value = (uint32_t)slot < cursor->key_count
                                   ? &cursor->key[slot]
                                   : &cursor->row[(uint32_t)slot - cursor->key_count];
-    if (value->type == KILN_GROUP)
+    if (value->type == KILN_INT)
+        sqlite3_result_int64(context, value->integer);
+    else if (value->type == KILN_GROUP)
         return record_column(cursor, context, column);
-    sql_result(context, value);
+    else
+        sql_result(context, value);
     return SQLITE_OK;
 }
 

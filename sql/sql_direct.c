@@ -6,12 +6,13 @@
  *
  *     SELECT {* | count(*) | min(column) | column, ...} FROM table
  *     [WHERE column {= | < | <= | > | >=} operand [AND ...]]
- *     [[ORDER BY column [ASC | DESC], ...] LIMIT operand]
+ *     [[ORDER BY column [ASC | DESC], ...] LIMIT operand [OFFSET operand]]
  *
- * A column may be qualified, and count() and min() may have an alias.  SQLite offers a virtual
- * table no order for min(), so only a direct run takes it from an index.
+ * A column may be qualified, results and the table may have aliases, and conditions may be in
+ * parentheses.  SQLite offers a virtual table no order for min(), so only a direct run takes it
+ * from an index.
  *
- * An operand is a ?, an integer or a short text.  Such a statement is exactly one kiln_query.
+ * An operand is a parameter, an integer or a short text.  Such a statement is one kiln_query.
  * SQLite still does any run in which an operand needs a conversion, or the table has changed.
  */
 #include <math.h>
@@ -20,9 +21,11 @@
 #include "sql/sql_read_internal.h"
 
 enum { DIGITS_MAX = 18, FIRST_BATCH_ROWS_MAX = 1024, SHORT_RUN_ROWS = 64 };
+enum { PROBE_ROWS = 2 }; /* a driver that wants one row may read one ahead */
 
 struct operand {
-    int parameter; /* -1: a literal */
+    int parameter;        /* -1: a literal */
+    struct sql_span name; /* of a parameter, while the statement is matched */
     kiln_type type;
     kiln_datum literal;
 };
@@ -33,16 +36,17 @@ struct sql_direct {
     kiln_query_options options;
     kiln_term terms[SQL_CONDITIONS_MAX + 2];
     kiln_column order[SQL_ORDER_MAX];
-    struct operand operands[SQL_CONDITIONS_MAX + 1]; /* that of LIMIT is the last */
-    uint32_t operand_count, value_bytes_max;
-    bool limited;
+    struct operand operands[SQL_CONDITIONS_MAX + 2]; /* of conditions, LIMIT and OFFSET */
+    uint32_t operand_count, condition_count, value_bytes_max;
     bool minimum;      /* the query has the values in order, and the result is the first or null */
     kiln_query *query; /* compiled by the first run */
 
     /* The run. */
-    kiln_rows rows; /* from the current one on */
+    kiln_rows rows;         /* from the current one on */
+    struct sql_arena times; /* the date-times of the current row, as texts */
     uint32_t row_max;
     uint64_t delivered;
+    bool was_short; /* the last run had few rows, and they were all read */
 };
 
 /* ---- matching -------------------------------------------------------------------------------- */
@@ -52,6 +56,7 @@ struct match {
     const struct sql_table *table;
     struct sql_token at;
     int parameter_count;
+    bool renames; /* a result has an alias, which a name in ORDER BY would mean first */
 };
 
 static bool
@@ -64,13 +69,28 @@ take(struct match *match, const char *word)
     return found;
 }
 
+/* SQLite has compiled the statement, so another keyword is a name where the pattern has one. */
 static bool
 is_identifier(struct sql_token token)
 {
+    static const char *const others[] = {
+        "NULL",     "CURRENT_DATE", "CURRENT_TIME", "CURRENT_TIMESTAMP",
+        "DISTINCT", "ALL",          "NOT",          NULL};
+
     if (token.kind == SQL_QUOTED)
         return token.text[0] != '\'';
     return token.kind == SQL_WORD && strchr("0123456789$", token.text[0]) == NULL &&
-           !sqlite3_keyword_check(token.text, (int)token.size);
+           !sql_token_among(token, others);
+}
+
+static bool
+alias_take(struct match *match)
+{
+    bool found = take(match, "AS");
+
+    if (found)
+        match->at = sql_token_after(match->at);
+    return found;
 }
 
 static bool
@@ -99,6 +119,28 @@ column_take(struct match *match, bool compared)
     return column;
 }
 
+/* Numbers a parameter as SQLite does.  `token` is its first. */
+static void
+parameter_take(struct match *match, struct sql_token token, struct operand *operand)
+{
+    const char *end = token.text + token.size;
+
+    operand->parameter = match->parameter_count;
+    if (token.text[0] == '?' && strspn(end, "0123456789") > 0) {
+        operand->parameter = (int)strtol(end, NULL, 10) - 1;
+        match->at = sql_token_at(end + strspn(end, "0123456789"));
+    } else if (token.text[0] != '?') {
+        for (const struct operand *other = match->direct->operands; other < operand; other++)
+            if (other->name.text != NULL &&
+                other->name.end - other->name.text == end - token.text &&
+                memcmp(other->name.text, token.text, token.size) == 0)
+                operand->parameter = other->parameter;
+        operand->name = (struct sql_span){token.text, end};
+    }
+    if (operand->parameter >= match->parameter_count)
+        match->parameter_count = operand->parameter + 1;
+}
+
 static bool
 operand_take(struct match *match, kiln_type type)
 {
@@ -108,8 +150,8 @@ operand_take(struct match *match, kiln_type type)
 
     *operand = (struct operand){.parameter = -1, .type = type};
     match->at = sql_token_after(token);
-    if (sql_token_is(token, "?")) {
-        operand->parameter = match->parameter_count++;
+    if (token.kind != SQL_END && strchr("?:@$", token.text[0]) != NULL) {
+        parameter_take(match, token, operand);
         return true;
     }
     if (token.kind == SQL_WORD) {
@@ -128,8 +170,7 @@ aggregate_end(struct match *match)
 {
     bool closed = take(match, ")");
 
-    if (take(match, "AS"))
-        match->at = sql_token_after(match->at);
+    (void)alias_take(match);
     return closed;
 }
 
@@ -175,6 +216,7 @@ columns_take(struct match *match, kiln_column *columns, uint32_t width)
         if (column < 0 || count == width)
             return false;
         columns[count++] = (kiln_column){.path = sql_path_of(table, column)};
+        match->renames |= alias_take(match);
     } while (take(match, ","));
     return count == width;
 }
@@ -183,9 +225,11 @@ static bool
 conditions_take(struct match *match)
 {
     struct sql_direct *direct = match->direct;
-    uint32_t count = direct->options.where_count;
+    uint32_t count = direct->options.where_count, depth = 0;
 
     do {
+        while (take(match, "("))
+            depth++;
         int column = column_take(match, true);
         if (column < 0 || direct->operand_count == SQL_CONDITIONS_MAX)
             return false;
@@ -200,10 +244,13 @@ conditions_take(struct match *match)
             term->op = KILN_OP_EQ;
         if (term->op == 0 || !operand_take(match, sql_type_of(match->table, column)))
             return false;
+        while (depth > 0 && take(match, ")"))
+            depth--;
     } while (take(match, "AND"));
+    direct->condition_count = direct->operand_count;
     direct->terms[count] = (kiln_term){.op = KILN_OP_AND, .operands = count};
     direct->options.where_count = count + (count > 1);
-    return true;
+    return depth == 0;
 }
 
 static bool
@@ -212,6 +259,8 @@ order_take(struct match *match)
     struct sql_direct *direct = match->direct;
 
     do {
+        if (match->renames && !sql_token_is(sql_token_after(match->at), "."))
+            return false;
         int column = column_take(match, true);
         if (column < 0 || direct->options.order_count == SQL_ORDER_MAX)
             return false;
@@ -236,6 +285,9 @@ select_take(struct match *match, uint32_t width)
     if (columns == NULL || !columns_take(match, columns, width) || !take(match, "FROM"))
         return false;
     match->at = sql_token_after(match->at);
+    if (!alias_take(match) && is_identifier(match->at) &&
+        !sqlite3_keyword_check(match->at.text, (int)match->at.size))
+        match->at = sql_token_after(match->at);
     if (take(match, "WHERE") && !conditions_take(match))
         return false;
     if (direct->minimum)
@@ -243,8 +295,10 @@ select_take(struct match *match, uint32_t width)
     if (take(match, "ORDER") && (columns[0].select == KILN_SELECT_COUNT || !take(match, "BY") ||
                                  !order_take(match) || !sql_token_is(match->at, "LIMIT")))
         return false;
-    direct->limited = take(match, "LIMIT");
-    return (!direct->limited || operand_take(match, KILN_INT)) && match->at.kind == SQL_END;
+    if (take(match, "LIMIT") && (!operand_take(match, KILN_INT) ||
+                                 (take(match, "OFFSET") && !operand_take(match, KILN_INT))))
+        return false;
+    return match->at.kind == SQL_END;
 }
 
 struct sql_direct *
@@ -282,6 +336,7 @@ sql_direct_free(struct sql_direct *direct)
         return;
     kiln_query_free(direct->query);
     sql_arena_free(&direct->arena);
+    sql_arena_free(&direct->times);
     sqlite3_free(direct->vtab.base.zErrMsg);
     sql_table_release(direct->vtab.table);
     sqlite3_free(direct);
@@ -320,12 +375,12 @@ sql_direct_begin(struct sql_direct *direct, const kiln_datum *parameters)
         const struct operand *operand = &direct->operands[i];
         const kiln_datum *value =
             operand->parameter < 0 ? &operand->literal : &parameters[operand->parameter];
-        if (!direct->limited || i + 1 < direct->operand_count) {
+        if (i < direct->condition_count) {
             if (!is_comparable(operand->type, value))
                 return false;
             values[args.value_count++] = *value;
-        } else if (value->type == KILN_INT && value->integer > 0) {
-            args.limit = (uint64_t)value->integer;
+        } else if (value->type == KILN_INT && value->integer >= (i == direct->condition_count)) {
+            *(i == direct->condition_count ? &args.limit : &args.offset) = (uint64_t)value->integer;
         } else {
             return false;
         }
@@ -336,13 +391,15 @@ sql_direct_begin(struct sql_direct *direct, const kiln_datum *parameters)
                  (direct->query != NULL ||
                   kiln_query_new(sql->txn, &direct->options, &direct->query) == KILN_OK);
     if (ready)
-        kiln_query_expect(direct->query, args.limit);
+        kiln_query_expect(direct->query, args.limit + args.offset);
     if (!ready || kiln_query_start(direct->query, sql->txn, &args) != KILN_OK) {
         sql_cursor_end(sql);
         return false;
     }
     direct->rows = (kiln_rows){0};
     direct->row_max = args.limit <= FIRST_BATCH_ROWS_MAX ? (uint32_t)args.limit : 0;
+    if (direct->row_max == 0 && !direct->was_short)
+        direct->row_max = PROBE_ROWS;
     direct->delivered = 0;
     return true;
 }
@@ -361,44 +418,53 @@ sql_direct_next(struct sql_direct *direct)
     if (rc != KILN_OK)
         return rc;
     rc = kiln_query_next(direct->query, sql->txn, direct->row_max, &direct->rows);
+    if (direct->row_max == PROBE_ROWS)
+        direct->row_max = 0;
     if (rc == KILN_NOTFOUND && direct->minimum && direct->delivered == 0) {
         static const kiln_datum null;
         direct->rows = (kiln_rows){.values = &null, .count = 1, .last = 1};
         rc = KILN_OK;
     }
+    direct->rows.last |= rc == KILN_NOTFOUND;
     direct->delivered += direct->rows.count;
     return rc == KILN_NOTFOUND ? rc : sql_query_status(sql, rc);
 }
 
 /* The values are those that SQLite would return: a text is followed by a zero, and NaN is null. */
 kiln_status
-sql_direct_read(const struct sql_direct *direct, struct sql_arena *arena, kiln_datum *row_out)
+sql_direct_read(struct sql_direct *direct, struct sql_arena *arena, kiln_datum *row_out)
 {
+    const kiln_datum *from = direct->rows.values, *end = from + direct->options.column_count;
     char time[SQL_TIME_BYTES];
 
-    for (uint32_t i = 0; i < direct->options.column_count; i++) {
-        kiln_datum value = direct->rows.values[i];
+    if (direct->times.block != NULL)
+        sql_arena_reset(&direct->times);
+    for (; from < end; from++) {
+        struct sql_arena *home = arena;
+        kiln_datum value = *from;
         if (value.type == KILN_DATETIME) {
             value.size = (uint32_t)sql_time_format(value.integer, time);
             value.type = KILN_TEXT;
             value.data = time;
+            home = arena != NULL ? arena : &direct->times;
         }
         if (value.type == KILN_TEXT || value.type == KILN_BYTES) {
             if (value.size > direct->value_bytes_max)
                 return sql_fail(direct->vtab.sql, KILN_TOOBIG, "%s", sqlite3_errstr(SQLITE_TOOBIG));
-            char *copy = sql_arena_take(arena, (size_t)value.size + 1);
-            if (copy == NULL)
-                return sql_no_memory(direct->vtab.sql);
-            if (value.size > 0)
-                memcpy(copy, value.data, value.size);
-            copy[value.size] = '\0';
-            value.data = copy;
+            if (home != NULL) {
+                char *copy = sql_arena_take(home, (size_t)value.size + 1);
+                if (copy == NULL)
+                    return sql_no_memory(direct->vtab.sql);
+                value.data = memcpy(copy, value.data, value.size);
+                copy[value.size] = '\0';
+            }
+            SQL_ASSERT(((const char *)value.data)[value.size] == '\0');
         } else if (value.type == KILN_BOOL) {
             value.type = KILN_INT;
         } else if (value.type == KILN_DOUBLE && isnan(value.real)) {
             value = (kiln_datum){0};
         }
-        row_out[i] = value;
+        *row_out++ = value;
     }
     return KILN_OK;
 }
@@ -410,8 +476,8 @@ sql_direct_end(struct sql_direct *direct)
 
     SQL_ASSERT(sql->cursor_count > 0 && direct->query != NULL);
     /* Inside BEGIN, a short run is likely to be repeated on the same snapshot. */
-    if (!sql->pinned || sql->writes || direct->rows.last == 0 ||
-        direct->delivered >= SHORT_RUN_ROWS)
+    direct->was_short = direct->rows.last != 0 && direct->delivered < SHORT_RUN_ROWS;
+    if (!sql->pinned || sql->writes || !direct->was_short)
         kiln_query_stop(direct->query);
     sql_cursor_end(sql);
 }

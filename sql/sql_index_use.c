@@ -74,20 +74,11 @@ key_find(const struct sql_table *table, struct sql_span operand)
     return NULL;
 }
 
-static bool
-has_stored_index(const kiln_sql *sql)
-{
-    for (uint32_t i = 0; i < sql->object_count; i++)
-        if (sql->objects[i]->type == SQL_INDEX)
-            return true;
-    return false;
-}
-
 kiln_status
 sql_index_keys_substitute(kiln_sql *sql, const char *text, char **text_out)
 {
     struct sql_table *table = NULL;
-    struct sql_token at = has_stored_index(sql) ? where_find(sql, text, &table) : sql_token_at("");
+    struct sql_token at = where_find(sql, text, &table);
     const char *rest = text;
 
     *text_out = NULL;

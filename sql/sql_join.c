@@ -177,12 +177,18 @@ static kiln_status
 rows_hash(struct sql_plan *plan, const kiln_rows *rows, uint64_t bytes_max)
 {
     static const kiln_datum no_values[1];
-    kiln_datum key[SQL_CONDITIONS_MAX];
+    const uint32_t width = plan->width;
+    kiln_datum key[SQL_CONDITIONS_MAX] = {{0}}, next[SQL_CONDITIONS_MAX];
 
-    for (size_t i = 0; i < rows->count; i++) {
-        const kiln_datum *row = plan->width > 0 ? rows->values + i * plan->width : no_values;
+    for (uint32_t i = 0, run; i < rows->count; i += run) {
+        const kiln_datum *row = width > 0 ? rows->values + (size_t)i * width : no_values;
         key_make(plan, rows->ids[i], row, key);
-        if (!sql_buckets_add(&plan->buckets, key, rows->ids[i], row))
+        for (run = 1; i + run < rows->count && key[0].type == KILN_INT && !plan->loose; run++) {
+            key_make(plan, rows->ids[i + run], row + (size_t)run * width, next);
+            if (!sql_keys_same(key, next, plan->buckets.key_count))
+                break;
+        }
+        if (!sql_buckets_load(&plan->buckets, key, rows->ids + i, row, run, width))
             return sql_no_memory(plan->table->sql);
     }
     if (bytes_max != 0 && sql_buckets_bytes(&plan->buckets) > bytes_max)
@@ -238,8 +244,10 @@ table_hash(struct sql_plan *plan, bool required)
                          "create an index on the columns of the join",
                          plan->table->name, (unsigned long long)bytes_max));
     plan->due = UINT64_MAX;
-    plan->hashed =
-        fits && (required || count / (plan->buckets.count + 1) <= plan->spent / plan->runs);
+    fits = fits && (required || count / (plan->buckets.count + 1) <= plan->spent / plan->runs);
+    if (fits && !sql_buckets_hash(&plan->buckets))
+        SQL_TRY(sql_no_memory(sql));
+    plan->hashed = fits;
     if (plan->hashed) {
         plan->next_join = sql->joins;
         sql->joins = plan;

@@ -8,8 +8,9 @@
 #include <stdlib.h>
 
 #include "sql/sql_read_internal.h"
+#include "sql/sql_sources.h"
 
-enum { IDLE_PLANS_MAX = 32, LAST_USED_BIT = 63, FOLDED_ROWS = 10 };
+enum { IDLE_PLANS_MAX = 32, LAST_USED_BIT = 63, FOLDED_ROWS = 10, PATTERNS_MAX = 4 };
 
 /* ---- compiling ------------------------------------------------------------------------------- */
 
@@ -284,7 +285,7 @@ sql_plan_return(struct sql_plan *plan, bool stop)
         if (plan->compiled[purpose].query != NULL)
             kiln_query_stop(plan->compiled[purpose].query);
     sql_arena_reset(&plan->lists);
-    if (!plan->hashed && plan->buckets.slots != NULL)
+    if (!plan->hashed && plan->buckets.key_count > 0)
         sql_buckets_free(&plan->buckets);
     plan->next = plan->table->plans;
     plan->table->plans = plan;
@@ -299,6 +300,11 @@ struct offer {
     sqlite3_value *literals[SQL_CONDITIONS_MAX]; /* NULL: the value is not known yet */
     int constraints[SQL_CONDITIONS_MAX];
     double share; /* of the rows that pass the constraints that only SQLite evaluates */
+    struct {
+        int column;
+        kiln_datum text;
+    } patterns[PATTERNS_MAX]; /* of such constraints: the column contains the text */
+    uint32_t pattern_count;
     double rows, cost;
     bool sorts;
     char *text;
@@ -339,6 +345,9 @@ texts_constraint_fits(const struct offer *offer, int number, struct sql_conditio
     const char *collation = sqlite3_vtab_collation(offer->info, number), *own = collation;
     bool binary = sqlite3_stricmp(collation, "BINARY") == 0, may_fold = type == KILN_TEXT;
 
+    /* Texts that differ by any collation have different bytes.  A partial index may need this. */
+    if (condition->relation == SQLITE_INDEX_CONSTRAINT_NE)
+        return condition->literal;
     if (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ && !condition->literal) {
         const char *text = sql_text_compiled(offer->table->sql);
         bool in_row = text != NULL && sql_may_be_in_row(offer->table->sql, text, column->name);
@@ -420,6 +429,25 @@ relation_has_value(int relation)
            relation != SQLITE_INDEX_CONSTRAINT_ISNOTNULL;
 }
 
+/* A sample can show about how many rows pass a LIKE or GLOB that only SQLite evaluates. */
+static bool
+pattern_note(struct offer *offer, const struct sql_condition *condition, sqlite3_value *literal)
+{
+    uint8_t op = SQL_ALWAYS;
+
+    if ((condition->relation != SQLITE_INDEX_CONSTRAINT_LIKE &&
+         condition->relation != SQLITE_INDEX_CONSTRAINT_GLOB) ||
+        literal == NULL || offer->pattern_count == PATTERNS_MAX ||
+        !sql_type_has_texts(sql_type_of(offer->table, condition->column)) ||
+        sql_column_is_json(&offer->table->columns[condition->column]) ||
+        sql_search_bind(offer->table->sql, condition->relation, literal, &op,
+                        &offer->patterns[offer->pattern_count].text) != KILN_OK ||
+        op != KILN_OP_CONTAINS)
+        return false;
+    offer->patterns[offer->pattern_count++].column = condition->column;
+    return true;
+}
+
 static void
 conditions_choose(struct offer *offer)
 {
@@ -441,7 +469,8 @@ conditions_choose(struct offer *offer)
             *literal = NULL;
         condition->literal = *literal != NULL;
         if (!constraint_fits(offer, i, condition)) {
-            offer->share *= constraint->usable ? constraint_share(constraint->op) : 1;
+            if (constraint->usable && !pattern_note(offer, condition, *literal))
+                offer->share *= constraint_share(constraint->op);
             continue;
         }
         offer->constraints[choice->condition_count++] = i;
@@ -450,8 +479,10 @@ conditions_choose(struct offer *offer)
         condition->exact = (type != KILN_TEXT && type < SQL_UNTYPED) ||
                            !relation_has_value(condition->relation) ||
                            (*literal != NULL && sqlite3_value_type(*literal) == SQLITE_TEXT);
-        condition->exact &= !condition->folded &&
-                            (type != SQL_INFERRED || !relation_has_value(condition->relation));
+        condition->exact &=
+            !condition->folded &&
+            !(condition->relation == SQLITE_INDEX_CONSTRAINT_NE && sql_type_has_texts(type)) &&
+            (type != SQL_INFERRED || !relation_has_value(condition->relation));
         if (condition->collation != 0)
             condition->exact = condition->relation == SQLITE_INDEX_CONSTRAINT_MATCH;
         condition->guarded = !condition->exact && !condition->literal &&
@@ -531,12 +562,11 @@ order_choose(struct offer *offer)
     choice->order_count = (uint32_t)info->nOrderBy;
 }
 
-/* Sets the conditions of a plan for an estimate.  Returns true if all values are known. */
-static bool
+/* Sets the conditions of a plan for an estimate.  KILN_ANY stands for a value that is unknown. */
+static void
 literals_bind(const struct offer *offer, struct sql_plan *plan)
 {
     struct sql_binding binding = {.sql = offer->table->sql};
-    bool known = true;
 
     for (uint32_t i = 0; i < plan->choice.condition_count; i++) {
         const struct sql_condition *condition = &plan->choice.conditions[i];
@@ -549,9 +579,17 @@ literals_bind(const struct offer *offer, struct sql_plan *plan)
                                &plan->values[i]) == KILN_OK)
             continue;
         plan->ops[i] = sql_op_of(condition->relation);
-        known = false;
+        plan->values[i] = (kiln_datum){.type = KILN_ANY};
     }
-    return known;
+    for (uint32_t i = 0; i < offer->pattern_count; i++) {
+        uint32_t at = plan->choice.condition_count;
+        if (at == SQL_CONDITIONS_MAX)
+            break;
+        plan->choice.conditions[plan->choice.condition_count++] =
+            (struct sql_condition){.column = offer->patterns[i].column, .collation = KILN_FOLD};
+        plan->ops[at] = KILN_OP_CONTAINS;
+        plan->values[at] = offer->patterns[i].text;
+    }
 }
 
 static kiln_status
@@ -559,13 +597,12 @@ estimate(struct offer *offer)
 {
     kiln_sql *sql = offer->table->sql;
     struct sql_plan plan = {.table = offer->table, .choice = offer->choice};
-    kiln_query_args args = {.size = sizeof(args)};
+    kiln_query_args args = sql_plan_args(&plan);
     kiln_plan found = {.size = sizeof(found)};
     kiln_query *query;
     kiln_status rc;
 
-    if (literals_bind(offer, &plan))
-        args = sql_plan_args(&plan);
+    literals_bind(offer, &plan);
     args.limit = (plan.choice.flags & SQL_PLAN_SORTS) != 0 ? SQL_ORDERED_ROWS : 0;
     SQL_TRY(columns_select(&plan));
     SQL_TRY(sql_plan_query(&plan, SQL_FOR_ROWS, &query));
@@ -609,10 +646,64 @@ out:
     return rc;
 }
 
+/* Does a GROUP BY of the text begin with this column, or with the number of a result? */
+static bool
+text_groups_by(const char *text, const char *column)
+{
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
+        if (!sql_token_is(at, "GROUP"))
+            continue;
+        struct sql_token key = sql_token_after(sql_token_after(at));
+        if (sql_token_is(sql_token_after(key), "."))
+            key = sql_token_after(sql_token_after(key));
+        if (sql_token_names(key, column) || (key.text[0] >= '1' && key.text[0] <= '9'))
+            return true;
+    }
+    return false;
+}
+
+/* SQLite presents a GROUP BY as a plain order if the ORDER BY has the same keys.  Hashing serves
+ * both, because the groups are sorted. */
+static bool
+order_is_grouping(const struct offer *offer)
+{
+    const struct sql_choice *choice = &offer->choice;
+    const char *text = sql_text_compiled(offer->table->sql);
+    int distinct = sqlite3_vtab_distinct(offer->info);
+
+    if (distinct != 0 || choice->order_count == 0 || text == NULL || choice->order[0] == SQL_ROWID)
+        return distinct == 1;
+    for (uint32_t i = 0; i < choice->order_count; i++)
+        if (!column_is_comparable(offer->table, choice->order[i]))
+            return false;
+    return sql_contains(text, "GROUP") && !sql_has_keyword(text, "LIMIT") &&
+           text_groups_by(text, offer->table->columns[choice->order[0]].name);
+}
+
+/* In a join, hashing the groups is wasted in an inner loop.  In the outer loop, it makes SQLite
+ * prefer that table early in its search, and lose the orders that begin with a better filter. */
+static bool
+may_be_joined(const struct offer *offer)
+{
+    const char *text = sql_text_compiled(offer->table->sql);
+    struct sql_sources sources;
+
+    for (int i = 0; i < offer->info->nConstraint; i++)
+        if (!offer->info->aConstraint[i].usable &&
+            offer->info->aConstraint[i].op == SQLITE_INDEX_CONSTRAINT_EQ)
+            return true;
+    if ((offer->choice.flags & SQL_PLAN_JOINS) == 0 || text == NULL)
+        return false;
+    bool joins =
+        sql_sources_find(offer->table->sql, text, &sources) == KILN_OK && sources.count > 1;
+    sqlite3_free(sources.items);
+    return joins;
+}
+
 /*
  * The order is consumed in these cases:
  * - An index gives it, or gives its leading keys, so that the first rows are cheap.
- * - It is that of a GROUP BY.
+ * - It is that of a GROUP BY, outside of a join.
  * - There is a LIMIT.
  * SQLite does any other sort, because in a join it sorts only once.
  */
@@ -620,14 +711,18 @@ static kiln_status
 order_decide(struct offer *offer)
 {
     struct sql_choice *choice = &offer->choice;
-    bool groups = sqlite3_vtab_distinct(offer->info) == 1;
+    bool groups = order_is_grouping(offer);
     kiln_status rc;
 
     choice->flags |= groups ? SQL_PLAN_GROUP_BY : 0;
     SQL_TRY(estimate(offer));
     if (choice->order_count == 0 || (!offer->sorts && !groups))
         goto out;
-    if (groups) {
+    if (groups && may_be_joined(offer)) {
+        if (!offer->sorts)
+            goto out;
+        choice->order_count = 0;
+    } else if (groups) {
         double ordered_cost = offer->sorts ? -1 : offer->cost;
         choice->flags |= SQL_PLAN_GROUPS;
         SQL_TRY(estimate(offer));

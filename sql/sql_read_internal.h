@@ -43,7 +43,9 @@ struct sql_bucket {
 struct sql_buckets {
     uint32_t key_count, width;
     struct sql_arena arena;
-    struct sql_bucket **slots; /* a hash table; after sql_buckets_sort, `count` in key order */
+    /* A hash table, which is NULL while the keys come in ascending order.  After sql_buckets_sort,
+     * `count` buckets in key order. */
+    struct sql_bucket **slots;
     size_t slot_count, count;
     struct sql_bucket *newest;
 };
@@ -56,12 +58,27 @@ sql_chunk_values(struct sql_chunk *chunk)
 
 /* SQLite's order: null, numbers, texts, bytes. */
 int sql_value_order(const kiln_datum *a, const kiln_datum *b);
-/* Copies a key of key_count values and a row of `width`.  False if memory is short. */
+/* Copies a key of key_count values and a row of `width`.  These four return false if memory is
+ * short. */
 bool sql_buckets_add(struct sql_buckets *buckets, const kiln_datum *key, uint64_t id,
                      const kiln_datum *values);
-struct sql_bucket *sql_buckets_find(const struct sql_buckets *buckets, const kiln_datum *key);
+/* The same for `count` rows with one key, which begin `stride` values apart. */
+bool sql_buckets_load(struct sql_buckets *buckets, const kiln_datum *key, const uint64_t *ids,
+                      const kiln_datum *values, uint32_t count, uint32_t stride);
+/* Between sql_buckets_load and sql_buckets_find. */
+bool sql_buckets_hash(struct sql_buckets *buckets);
 /* Bit i of `descending` reverses key i.  Nothing can be added or found afterwards. */
-void sql_buckets_sort(struct sql_buckets *buckets, uint32_t descending);
+bool sql_buckets_sort(struct sql_buckets *buckets, uint32_t descending);
+struct sql_bucket *sql_buckets_find(const struct sql_buckets *buckets, const kiln_datum *key);
+/* A shortcut that may be false for equal keys: are both the same integers? */
+static inline bool
+sql_keys_same(const kiln_datum *a, const kiln_datum *b, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (a[i].type != KILN_INT || b[i].type != KILN_INT || a[i].integer != b[i].integer)
+            return false;
+    return true;
+}
 uint64_t sql_buckets_bytes(const struct sql_buckets *buckets);
 void sql_buckets_free(struct sql_buckets *buckets);
 
@@ -296,8 +313,9 @@ bool sql_direct_is_stale(const struct sql_direct *direct);
 bool sql_direct_begin(struct sql_direct *direct, const kiln_datum *parameters);
 /* Moves to the next row; KILN_NOTFOUND after the last. */
 kiln_status sql_direct_next(struct sql_direct *direct);
-/* Copies the current row, with its texts in the arena. */
-kiln_status sql_direct_read(const struct sql_direct *direct, struct sql_arena *arena,
+/* Copies the current row, with its texts in the arena.  Without an arena, they are borrowed until
+ * the next call. */
+kiln_status sql_direct_read(struct sql_direct *direct, struct sql_arena *arena,
                             kiln_datum *row_out);
 void sql_direct_end(struct sql_direct *direct);
 
