@@ -75,8 +75,8 @@ def _accelerator_command(folder: str, environment: dict[str, str]) -> list[str]:
                  "later.\nOn Debian or Ubuntu, run: sudo apt-get install libpython3-dev")
     flags = subprocess.getoutput("pkg-config --silence-errors --cflags kiln 2>/dev/null")
     return [*shlex.split(environment.get("CC", "cc")), "-std=c11", "-D_GNU_SOURCE", "-O2", "-fPIC",
-            "-shared", "-isystem", include, *shlex.split(flags), *map(str, sorted(HERE.glob("*.c"))),
-            "-o", os.path.join(folder, ACCELERATOR)]
+            "-shared", "-isystem", include, *shlex.split(flags),
+            *map(str, sorted(HERE.glob("*.c"))), "-o", os.path.join(folder, ACCELERATOR)]
 
 
 def _native_files() -> tuple[dict[str, bytes], str]:

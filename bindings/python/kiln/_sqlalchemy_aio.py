@@ -81,8 +81,9 @@ class _Driver:
 
     async def open(self, *arguments: Any, **keywords: Any) -> None:
         def connect() -> None:
-            self.connection = _dbapi.connect(*arguments, **{**keywords, "check_same_thread": False})
+            self.connection = _dbapi.connect(*arguments, **keywords)
 
+        keywords["check_same_thread"] = False  # attributes are read on the event loop's thread
         try:
             await self.run(connect)
         except BaseException:
@@ -224,7 +225,8 @@ class _Module:
     def __getattr__(self, name: str) -> Any:
         return getattr(_dbapi, name)
 
-    def connect(self, *arguments: Any, async_creator_fn: Any = None, **keywords: Any) -> _Connection:
+    def connect(self, *arguments: Any, async_creator_fn: Any = None,
+                **keywords: Any) -> _Connection:
         driver = _Driver()
         if async_creator_fn is None:
             await_only(driver.open(*arguments, **keywords))

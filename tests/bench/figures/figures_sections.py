@@ -2,8 +2,8 @@
 """The sections of docs/performance.md: their commands, and the rows of their tables."""
 from typing import NamedTuple, Union
 
-from figures_rows import (Reader, client_gets, costs, engines_head, gigatest, joined, lead, line,
-                          lost_queries, metric, pattern_costs, rates, shared_commits, short, versus)
+from figures_rows import (Reader, client_gets, costs, engines_head, gigatest, joined, line,
+                          lost_queries, metric, pattern_costs, rates, shared_commits, versus)
 
 Rows = dict[str, Reader]  # by title
 

@@ -185,7 +185,8 @@ class Terminal:
     def requests(self, count: int) -> list[Request]:
         """Draw from shuffled decks with the minimum mix of clause 5.2.3."""
         deck = [transaction for transaction, share in MIX.items() for _ in range(share)]
-        drawn = [each for _ in range(0, count, len(deck)) for each in self.r.sample(deck, len(deck))]
+        drawn = [each for _ in range(0, count, len(deck))
+                 for each in self.r.sample(deck, len(deck))]
         start = datetime.fromisoformat(LOAD_DATE)
         return [(each, self._arguments(each, str(start + timedelta(seconds=second))))
                 for second, each in enumerate(drawn[:count], 1)]
