@@ -36,6 +36,7 @@ static_assert(sizeof(struct record_item) == 16, "small: four in a cache line");
 /* How the record that was read last is stored; zero after kiln_record_clear. */
 struct record_stored {
     uint64_t version; /* 0: its container keeps none */
+    uint64_t changes; /* those of the transaction at kiln_record_get, plus 1; else 0 */
     bool in_parts;
     bool pruned;              /* it has items of dropped fields, which were left out */
     uint32_t directory_bytes; /* not 0: the record is empty, and its body has the directory */

@@ -29,7 +29,9 @@ struct probe {
     const struct kiln_record *record;
     const struct index_scan *scan; /* of the record */
     kiln_container container;
-    uint64_t id; /* whose entries are ignored */
+    uint64_t id;     /* whose entries are ignored */
+    kiln_index only; /* 0: every unique index is searched */
+    bool explains;   /* a conflict gets a message */
     struct index_combination combination;
     kiln_slice values; /* of the combination, as in a key */
     /* The buffered changes with these values; CHAIN_MAX: there may be more. */
@@ -165,7 +167,7 @@ tree_search(struct probe *probe, const struct index_batch *batch)
 
     FTK_TRY(kiln_cursor_open(probe->state->txn, probe->index->coll, 0, &cursor));
     rc = kiln_cursor_seek(cursor, probe->values.data, probe->values.size);
-    for (; rc == FTK_OK && probe->other == 0; rc = kiln_cursor_next(cursor)) {
+    for (; rc == FTK_OK; rc = kiln_cursor_next(cursor)) {
         bool buffered = false;
         FTK_TRY(kiln_cursor_item(cursor, &key, NULL));
         if (!key_has_values(probe, key))
@@ -174,6 +176,8 @@ tree_search(struct probe *probe, const struct index_batch *batch)
             buffered |= change_has_key(batch, probe->chain[i], key);
         if (!buffered)
             FTK_TRY(key_note(probe, key));
+        if (probe->other != 0)
+            break;
     }
     if (rc == FTK_NOTFOUND)
         rc = FTK_OK;
@@ -281,7 +285,6 @@ value_show(kiln_item item, char *text)
     return text_add(text_add(text, "...", cut ? 3 : 0), quote, 1);
 }
 
-/* Each upsert that updates a row comes here, so the message is not built with printf. */
 static ftk_status
 conflict_fail(const struct probe *probe)
 {
@@ -320,10 +323,59 @@ index_probe(struct probe *probe, const struct index_plan_use *use)
     for (uint32_t n = 0; more && n < INDEX_COMBINATIONS_MAX; n++) {
         FTK_TRY(combination_probe(probe));
         if (probe->other != 0)
-            FTK_TRY(conflict_fail(probe));
+            FTK_TRY(probe->explains ? conflict_fail(probe) : FTK_EXISTS);
         more = index_combination_next(scan, use, &probe->combination);
     }
 out:
+    return rc;
+}
+
+static ftk_status
+record_probe(kiln_txn *txn, struct probe *probe, uint64_t *other_out)
+{
+    const struct dict_container *found;
+    const struct index_plan *plan;
+    struct kiln_record completed = {0};
+    struct index_scan own;
+    ftk_status rc;
+
+    *other_out = 0;
+    FTK_TRY(record_closed_check(probe->record));
+    FTK_TRY(records_enter_write(txn, &probe->state));
+    FTK_TRY(records_container(probe->state, probe->container, &found));
+    if (found->defaults.size > 0 && probe->id == 0 && probe->only == 0) {
+        FTK_TRY(records_defaults_add(probe->state, found, &probe->record));
+        FTK_TRY(kiln_record_copy(&completed, probe->record)); /* a flush may free the original */
+        probe->record = &completed;
+    }
+    plan = dict_plan_of(probe->state->dict, found);
+    own = probe->state->scan; /* likewise */
+    probe->state->scan = (struct index_scan){0};
+    probe->scan = &own;
+    rc = (probe->only == 0 ? index_scan : index_scan_values)(&own, probe->state->dict, plan,
+                                                             probe->record);
+    bool searched = probe->only == 0;
+    for (uint32_t u = 0; u < plan->use_count && rc == FTK_OK; u++) {
+        const struct dict_index *index = plan->uses[u].index;
+        if ((index->flags & KILN_UNIQUE) == 0 || index->state != DICT_INDEX_READY ||
+            (probe->only != 0 && index->number != probe->only))
+            continue;
+        searched = true;
+        rc = index_probe(probe, &plan->uses[u]);
+    }
+    if (rc == FTK_OK && !searched)
+        rc = FTK_FAIL(FTK_STATE, "index %u is no ready unique index of container '%s'", probe->only,
+                      found->name);
+    if (rc == FTK_EXISTS && probe->other_container == probe->container)
+        *other_out = probe->other;
+    if (probe->state->scan.slots != NULL)
+        index_scan_release(&probe->state->scan);
+    probe->state->scan = own;
+out:
+    if (completed.body != NULL || completed.items != NULL)
+        record_release(&completed);
+    probe->record = NULL;
+    probe->scan = NULL;
     return rc;
 }
 
@@ -331,38 +383,19 @@ kiln_status
 kiln_record_check_unique(kiln_txn *txn, kiln_container container, uint64_t id,
                          const kiln_record *record, uint64_t *other_out)
 {
-    const struct dict_container *found;
-    const struct index_plan *plan;
-    struct probe probe = {.container = container, .id = id, .record = record};
-    struct kiln_record completed = {0};
-    struct index_scan own = {0};
-    ftk_status rc;
+    struct probe probe = {.container = container, .id = id, .record = record, .explains = true};
 
-    *other_out = 0;
-    FTK_TRY(record_closed_check(record));
-    FTK_TRY(records_enter_write(txn, &probe.state));
-    FTK_TRY(records_container(probe.state, container, &found));
-    if (found->defaults.size > 0 && id == 0) {
-        FTK_TRY(records_defaults_add(probe.state, found, &probe.record));
-        FTK_TRY(kiln_record_copy(&completed, probe.record)); /* a flush may free the original */
-        probe.record = &completed;
-    }
-    plan = dict_plan_of(probe.state->dict, found);
-    own = probe.state->scan; /* likewise */
-    probe.state->scan = (struct index_scan){0};
-    probe.scan = &own;
-    rc = index_scan(&own, probe.state->dict, plan, probe.record);
-    for (uint32_t u = 0; u < plan->use_count && rc == FTK_OK; u++) {
-        const struct dict_index *index = plan->uses[u].index;
-        if ((index->flags & KILN_UNIQUE) != 0 && index->state == DICT_INDEX_READY)
-            rc = index_probe(&probe, &plan->uses[u]);
-    }
-    if (rc == FTK_EXISTS && probe.other_container == container)
-        *other_out = probe.other;
-    if (probe.state->scan.slots != NULL)
-        index_scan_release(&probe.state->scan);
-    probe.state->scan = own;
-out:
-    record_release(&completed);
-    return extension_answer(txn, rc);
+    return extension_answer(txn, record_probe(txn, &probe, other_out));
+}
+
+kiln_status
+kiln_record_find_unique(kiln_txn *txn, kiln_container container, kiln_index index, uint64_t id,
+                        const kiln_record *record, uint64_t *other_out)
+{
+    struct probe probe = {.container = container, .id = id, .record = record, .only = index};
+    ftk_status rc = record_probe(txn, &probe, other_out);
+
+    if (rc == FTK_OK)
+        rc = FTK_ANSWER(FTK_NOTFOUND, "no record has these values");
+    return extension_answer(txn, rc == FTK_EXISTS ? FTK_OK : rc);
 }

@@ -429,10 +429,13 @@ out:
 
 /* ---- update, delete -------------------------------------------------------------------------- */
 
-ftk_status
-records_old_read(struct records_txn *state, const struct dict_container *container, uint64_t id,
-                 uint64_t version)
+/* `known` is from kiln_record_get, or NULL. */
+static ftk_status
+old_read(struct records_txn *state, const struct dict_container *container, uint64_t id,
+         uint64_t version, const struct kiln_record *known)
 {
+    bool is_current =
+        known != NULL && known->stored.changes == state->changes + 1 && !known->stored.in_parts;
     const struct record_gather *gather;
     ftk_status rc;
 
@@ -443,7 +446,8 @@ records_old_read(struct records_txn *state, const struct dict_container *contain
         FTK_TRY(records_absent_fail(container, id));
     if (gather != NULL && id >= ftk_get_be64(&gather->keys[0])) /* it changes in the collection */
         FTK_TRY(records_flush_container(state, container));
-    rc = records_read_head(state, container, id, &state->record_old);
+    rc = is_current ? (ftk_status)kiln_record_copy(&state->record_old, known)
+                    : records_read_head(state, container, id, &state->record_old);
     if (rc == FTK_NOTFOUND)
         rc = records_absent_fail(container, id);
     if (rc == FTK_OK && version != 0 && version != state->record_old.stored.version)
@@ -453,6 +457,44 @@ records_old_read(struct records_txn *state, const struct dict_container *contain
                       (unsigned long long)version);
 out:
     return rc;
+}
+
+ftk_status
+records_old_read(struct records_txn *state, const struct dict_container *container, uint64_t id,
+                 uint64_t version)
+{
+    return old_read(state, container, id, version, NULL);
+}
+
+/* The next item at the top level that an index looks at; NULL: there is none. */
+static const struct record_item *
+indexed_next(const struct index_plan *plan, const struct kiln_record *record, uint32_t *at_inout)
+{
+    while (*at_inout < record->item_count) {
+        const struct record_item *item = &record->items[(*at_inout)++];
+        for (uint32_t e = 1; item->depth == 0 && e <= plan->edge_count; e++)
+            if (plan->edges[e].field == item->field && plan->edges[e].node == 0)
+                return item;
+    }
+    return NULL;
+}
+
+/* Do the records have the same bytes in all fields that an index looks at? */
+static bool
+keys_are_kept(const struct index_plan *plan, const struct kiln_record *old,
+              const struct kiln_record *record)
+{
+    if (old->stored.in_parts || plan->refusing != NULL)
+        return false;
+    for (uint32_t old_at = 0, at = 0;;) {
+        const struct record_item *a = indexed_next(plan, old, &old_at);
+        const struct record_item *b = indexed_next(plan, record, &at);
+        if (a == NULL || b == NULL)
+            return a == b;
+        if (a->field != b->field || a->type != b->type || a->bytes != b->bytes ||
+            memcmp(old->body + a->offset, record->body + b->offset, a->bytes) != 0)
+            return false;
+    }
 }
 
 /* The values of record_old into scan_old.  Its parts are read only if there is an index. */
@@ -477,6 +519,8 @@ records_replace(struct records_txn *state, const struct dict_container *containe
 
     FTK_TRY(dict_record_scope_check(state->dict, container->number, record));
     FTK_TRY(record_scan(state, container, &record));
+    if (keys_are_kept(dict_plan_of(state->dict, container), &state->record_old, record))
+        return records_write(state, container, id, record, &state->record_old.stored, version);
     FTK_TRY(old_scan(state, container, id));
     rc = records_indexes_begin(state, container, id, NULL);
     if (rc == FTK_OK)
@@ -486,9 +530,9 @@ out:
     return rc;
 }
 
-kiln_status
-kiln_record_update_if(kiln_txn *txn, kiln_container container, uint64_t id,
-                      const kiln_record *record, uint64_t *version_inout)
+static kiln_status
+update(kiln_txn *txn, kiln_container container, uint64_t id, const kiln_record *known,
+       const kiln_record *record, uint64_t *version_inout)
 {
     uint64_t version = version_inout != NULL ? *version_inout : 0;
     const struct dict_container *found;
@@ -498,13 +542,20 @@ kiln_record_update_if(kiln_txn *txn, kiln_container container, uint64_t id,
     FTK_TRY(record_closed_check(record));
     FTK_TRY(records_enter_write(txn, &state));
     FTK_TRY(records_container(state, container, &found));
-    FTK_TRY(records_old_read(state, found, id, version));
+    FTK_TRY(old_read(state, found, id, version, known));
     FTK_TRY(records_version_next(found, state->record_old.stored.version, &version));
     FTK_TRY(records_replace(state, found, id, record, version));
     if (version_inout != NULL)
         *version_inout = version;
 out:
     return extension_answer(txn, rc);
+}
+
+kiln_status
+kiln_record_update_if(kiln_txn *txn, kiln_container container, uint64_t id,
+                      const kiln_record *record, uint64_t *version_inout)
+{
+    return update(txn, container, id, NULL, record, version_inout);
 }
 
 kiln_status
@@ -532,16 +583,31 @@ keep_high(struct records_txn *state, const struct dict_container *container,
     return rc;
 }
 
+ftk_status
+records_high_keep(struct records_txn *state, const struct dict_container *container)
+{
+    struct record_gather *gather = &state->gathers[container->position];
+    ftk_status rc;
+
+    FTK_TRY(gather_begin(state, container));
+    if (!gather->known)
+        FTK_TRY(gather_learn(state, container, gather));
+    if (gather->kept < gather->high)
+        rc = keep_high(state, container, gather);
+out:
+    return rc;
+}
+
 static ftk_status
 remove_record(struct records_txn *state, const struct dict_container *container, uint64_t id,
-              uint64_t version)
+              uint64_t version, const struct kiln_record *known)
 {
     struct record_gather *gather = &state->gathers[container->position];
     const struct index_plan *plan = dict_plan_of(state->dict, container);
     const struct record_stored *old = &state->record_old.stored;
     ftk_status rc;
 
-    FTK_TRY(records_old_read(state, container, id, version));
+    FTK_TRY(old_read(state, container, id, version, known));
     FTK_TRY(old_scan(state, container, id));
     if (!gather->known)
         FTK_TRY(gather_learn(state, container, gather));
@@ -572,7 +638,7 @@ kiln_record_delete_if(kiln_txn *txn, kiln_container container, uint64_t id, uint
 
     FTK_TRY(records_enter_write(txn, &state));
     FTK_TRY(records_container(state, container, &found));
-    FTK_TRY(remove_record(state, found, id, version));
+    FTK_TRY(remove_record(state, found, id, version, NULL));
 out:
     return extension_answer(txn, rc);
 }
@@ -581,6 +647,23 @@ kiln_status
 kiln_record_delete(kiln_txn *txn, kiln_container container, uint64_t id)
 {
     return kiln_record_delete_if(txn, container, id, 0);
+}
+
+kiln_status
+kiln_record_replace(kiln_txn *txn, kiln_container container, uint64_t id, const kiln_record *old,
+                    const kiln_record *record)
+{
+    const struct dict_container *found;
+    struct records_txn *state;
+    ftk_status rc;
+
+    if (record != NULL)
+        return update(txn, container, id, old, record, NULL);
+    FTK_TRY(records_enter_write(txn, &state));
+    FTK_TRY(records_container(state, container, &found));
+    FTK_TRY(remove_record(state, found, id, 0, old));
+out:
+    return extension_answer(txn, rc);
 }
 
 /* ---- get, count ------------------------------------------------------------------------------ */
@@ -601,6 +684,8 @@ kiln_record_get(kiln_txn *txn, kiln_container container, uint64_t id, kiln_recor
                  : records_read(state, found, id, record);
     if (rc == FTK_NOTFOUND)
         rc = records_absent_fail(found, id);
+    if (rc == FTK_OK)
+        record->stored.changes = state->changes + 1;
 out:
     return extension_answer(txn, rc);
 }
@@ -637,7 +722,6 @@ kiln_status
 kiln_container_id_last(kiln_txn *txn, kiln_container container, uint64_t *id_out)
 {
     const struct dict_container *found;
-    const struct record_gather *gather;
     struct records_txn *state;
     uint64_t kept;
     ftk_status rc;
@@ -647,9 +731,11 @@ kiln_container_id_last(kiln_txn *txn, kiln_container container, uint64_t *id_out
     *id_out = 0;
     FTK_TRY(records_enter(txn, &state));
     FTK_TRY(records_container(state, container, &found));
-    gather = records_gathered(state, found);
-    if (gather != NULL)
-        *id_out = gather->high;
+    struct record_gather recalled;
+    if (state->write && state->gathers[found->position].known)
+        *id_out = state->gathers[found->position].high;
+    else if (state->write && records_high_recall(state, found->number, &recalled))
+        *id_out = recalled.high;
     else
         FTK_TRY(high_read(state, found, &kept, id_out));
 out:

@@ -255,6 +255,8 @@ struct records_edits {
 ftk_status records_add(struct records_txn *state, const struct dict_container *container,
                        const struct kiln_record *record, const uint64_t *restored,
                        uint64_t *id_inout);
+/* Before the record with the highest id is deleted: store that id in row 0. */
+ftk_status records_high_keep(struct records_txn *state, const struct dict_container *container);
 /* Before a record changes: its head into state->record_old.  version: the one that it must have, or
  * 0.  errors: FTK_NOTFOUND, FTK_CONFLICT, FTK_STATE ... */
 ftk_status records_old_read(struct records_txn *state, const struct dict_container *container,
