@@ -50,6 +50,14 @@ $(SQL_EXTENSION): $(SQL_EXTENSION_OBJ) $(ENGINE).link.so
 	$(call say,LD,$@)
 	$(Q)$(LINK_SHARED) -Wl,-z,nodelete -Wl,-soname,$(@F) $(SQL_EXTENSION_OBJ) $(USE_ENGINE) -lm
 
+# Short writes against native SQLite tables: tests/bench/sql/README.md.
+WRITEBENCH := $(BUILD)/tests/bench/sql/writebench
+build-tests: $(WRITEBENCH)
+.PHONY: bench-sql-writes
+bench-sql-writes: $(WRITEBENCH)
+	@directory=$$(mktemp -d '$(abspath $(BUILD))/writebench.XXXXXX') || exit; \
+	'$(WRITEBENCH)' "$$directory" $(BENCH_ARGS); rc=$$?; rm -rf "$$directory"; exit $$rc
+
 .PHONY: install-sql uninstall-sql
 install: install-sql
 install-sql: all

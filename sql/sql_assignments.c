@@ -279,9 +279,17 @@ sql_assignment_evaluate(struct sql_assignment *assignment, const struct sql_row 
                         struct sql_row *row, sqlite3_value **rowid_out)
 {
     struct sql_writing *writing = row->sql->writing;
-    kiln_status rc = assignment->running ? KILN_OK : assignment_begin(row->write, assignment);
 
     *rowid_out = NULL;
+    row->given = assignment->given;
+    /* Only SQLite passes on that a value of `excluded` is JSON, and only its functions could tell. */
+    if (assignment->terms.count > 0 &&
+        (row->write->returning == NULL || row->write->returned != NULL) &&
+        sql_terms_evaluate(row->write, &assignment->terms, row->old, proposed->record)) {
+        row->items = assignment->terms.items;
+        return KILN_OK;
+    }
+    kiln_status rc = assignment->running ? KILN_OK : assignment_begin(row->write, assignment);
     writing->assignment = assignment;
     writing->proposed = proposed;
     SQL_TRY(rc);
@@ -301,7 +309,6 @@ sql_assignment_evaluate(struct sql_assignment *assignment, const struct sql_row 
         *(target->column >= 0 ? &assignment->values[target->column] : rowid_out) = value;
     }
     row->values = assignment->values;
-    row->given = assignment->given;
 out:
     writing->assignment = NULL;
     writing->proposed = NULL;

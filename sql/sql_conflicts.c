@@ -54,12 +54,14 @@ conflict_find(struct sql_row *row, uint64_t ignored, struct conflict *conflict_o
     *conflict_out = (struct conflict){.exists = rc == KILN_OK, .of_rowid = true, .id = row->id};
     if (rc != KILN_NOTFOUND)
         return sql_kiln(sql, rc);
-    if (!row->table->has_unique || !row->checks_unique)
-        return KILN_OK;
-    rc = kiln_record_check_unique(sql->txn, container, ignored, row->record, &conflict_out->id);
-    conflict_out->exists = rc == KILN_EXISTS;
+    bool checks = row->checks_unique;
+    rc = !checks && row->checks_key ? sql_key_may_exist(row, &checks) : KILN_OK;
+    if (!row->table->has_unique || !checks || rc != KILN_OK)
+        return rc;
+    rc = kiln_record_find_unique(sql->txn, container, 0, ignored, row->record, &conflict_out->id);
+    conflict_out->exists = rc == KILN_OK;
     conflict_out->of_rowid = false;
-    return rc == KILN_EXISTS ? KILN_OK : sql_kiln(sql, rc);
+    return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
 }
 
 /* The record that has the row's key in one index; 0: none.  kiln names only one conflict, so any

@@ -305,6 +305,7 @@ upsert_compile(const struct source *source, struct sql_token *at_inout)
     bool copies =
         upsert->target == SQL_TARGET_ANY && has_subquery((struct sql_span){next.text, end.text});
     SQL_TRY(sql_assignment_compile(write, source->text, &source->head, set, where, upsert));
+    sql_direct_upsert_match(write, &source->head, set, upsert);
     for (uint32_t i = 0; copies && i < rules->unique_count; i++) {
         SQL_TRY(upsert_add(write, &upsert));
         SQL_TRY(sql_assignment_compile(write, source->text, &source->head, set, where, upsert));
@@ -366,6 +367,8 @@ out:
     rc = sql_text_finish(write->sql, text, rc, &query);
     if (rc == KILN_OK)
         rc = sql_one_row_prepare(write->sql, query, &write->returning);
+    if (rc == KILN_OK)
+        sql_direct_returning_match(write, list);
     sqlite3_free(query);
     return rc;
 }
@@ -522,6 +525,9 @@ parts_compile(const struct source *source, sqlite3_str *text)
         return sql_no_memory(write->sql);
     if (!delete_begin(source, text, &rest))
         sqlite3_str_append(text, source->text, (int)(rest - source->text));
+    write->clears = write->verb == SQL_DELETE && source->head.rest.kind == SQL_END;
+    if (write->clears) /* the text may end inside a comment */
+        sqlite3_str_appendall(text, "/**/\n WHERE " SQL_CLEAR_FUNCTION "()");
     if (write->verb == SQL_INSERT)
         insert_begin(source, text);
     else if (write->verb == SQL_UPDATE)
@@ -610,6 +616,8 @@ sql_write_compile(kiln_sql *sql, const char *text, struct sql_write **write_out)
     SQL_TRY(sql_prepare(sql, main != NULL ? main : text, &write->main));
     if (!write->is_split)
         write->parameter_count = (uint32_t)sqlite3_bind_parameter_count(write->main);
+    if (write->writes && write->table != NULL)
+        sql_direct_write_match(write, source.text, &source.head);
     *write_out = write;
     write = NULL;
 out:
@@ -630,6 +638,7 @@ sql_write_free(struct sql_write *write)
         sql_assignment_free(&write->upserts[--write->upsert_count]);
     sql_assignment_free(&write->again);
     sql_rows_free(&write->rows);
+    sql_arena_free(&write->arena);
     sqlite3_free(write->upserts);
     sqlite3_free(write->given);
     if (write->table != NULL)

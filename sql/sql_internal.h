@@ -139,6 +139,7 @@ struct kiln_sql {
     const char *partition;           /* see sql_partition_use; NULL: the database is none */
     const struct sql_remote *remote; /* NULL: the database has all records */
     bool flexible_types;             /* the pragma */
+    bool has_query_only;             /* a statement has named that pragma */
     bool syncs_fully;                /* PRAGMA synchronous has asked for KILN_FULL */
 
     /* sql_transaction.c */
@@ -584,6 +585,9 @@ kiln_datum sql_datum_of_item(const kiln_item *item);
 /* Converts a value that is not null for a scalar column, or refuses it. */
 kiln_status sql_item_of_value(const struct sql_table *table, const struct sql_column *column,
                               sqlite3_value *value, kiln_item *item_out);
+/* The same without SQLite.  False if the conversion needs it, or the value does not fit. */
+bool sql_item_of_datum(const struct sql_column *column, const kiln_datum *datum,
+                       kiln_item *item_out);
 /* Of values of one type, numbers, or nulls, which come first. */
 int sql_datum_compare(const kiln_datum *a, const kiln_datum *b);
 bool sql_double_is_integer(double real, int64_t *integer_out);

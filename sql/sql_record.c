@@ -2,6 +2,9 @@
 /* sql/sql_record.c -- builds the record of a row from a statement's values, keys and defaults. */
 #include "sql/sql_write_internal.h"
 
+/* Reading the highest key costs about as much as so many checks of a given one. */
+enum { KEYS_CHECKED_MAX = 8 };
+
 unsigned
 sql_row_subtype(const struct sql_row *row, int column)
 {
@@ -27,6 +30,7 @@ sql_row_subtype(const struct sql_row *row, int column)
 static kiln_status
 key_max_read(struct sql_table *table, bool *any_out)
 {
+    kiln_query **query = &table->rules->key_query;
     kiln_sql *sql = table->sql;
     kiln_path path = {.fields = table->columns[table->key_column].path, .count = 1};
     kiln_term exists = {.op = KILN_OP_EXISTS, .path = path};
@@ -40,19 +44,42 @@ key_max_read(struct sql_table *table, bool *any_out)
                                   .order = &order,
                                   .order_count = 1};
     kiln_query_args args = {.size = sizeof(args), .limit = 1};
-    kiln_query *query = NULL;
     kiln_rows rows;
     kiln_status rc;
 
-    SQL_KILN(sql, kiln_query_new(sql->txn, &options, &query));
-    SQL_KILN(sql, kiln_query_start(query, sql->txn, &args));
-    rc = kiln_query_next(query, sql->txn, 1, &rows);
+    if (*query == NULL)
+        SQL_KILN(sql, kiln_query_new(sql->txn, &options, query));
+    SQL_KILN(sql, kiln_query_start(*query, sql->txn, &args));
+    rc = kiln_query_next(*query, sql->txn, 1, &rows);
     *any_out = rc == KILN_OK;
     table->key_max = rc == KILN_OK ? rows.values[0].integer : 0;
     rc = rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
+    kiln_query_stop(*query);
 out:
-    kiln_query_free(query);
     return rc;
+}
+
+/* Keys usually ascend, and one above all others needs no search. */
+kiln_status
+sql_key_may_exist(const struct sql_row *row, bool *may_out)
+{
+    struct sql_rules *rules = row->rules;
+    bool any;
+
+    *may_out = true;
+    if (rules->bound_epoch != row->sql->epoch)
+        rules->keys_checked = 0;
+    rules->bound_epoch = row->sql->epoch;
+    if (rules->keys_checked < KEYS_CHECKED_MAX) {
+        if (++rules->keys_checked < KEYS_CHECKED_MAX)
+            return KILN_OK;
+        kiln_status rc = key_max_read(row->table, &any);
+        rules->key_bound = rc == KILN_OK ? row->table->key_max : INT64_MAX;
+        if (rc != KILN_OK)
+            return rc;
+    }
+    *may_out = row->key <= rules->key_bound;
+    return KILN_OK;
 }
 
 /* Reads the highest record id, which is 0 in an empty table. */
@@ -114,8 +141,8 @@ out:
 
 /* ---- setting a column ------------------------------------------------------------------------ */
 
-static kiln_status
-item_append(kiln_record *record, const kiln_item *item)
+kiln_status
+sql_item_append(kiln_record *record, const kiln_item *item)
 {
     switch (item->type) {
     case KILN_INT: return kiln_record_int(record, item->field, item->integer);
@@ -123,6 +150,17 @@ item_append(kiln_record *record, const kiln_item *item)
     case KILN_TEXT: return kiln_record_text(record, item->field, item->data.data, item->data.size);
     default: return kiln_record_append(record, item, 1);
     }
+}
+
+bool
+sql_items_are_identical(const kiln_item *a, const kiln_item *b)
+{
+    if (a->type != b->type)
+        return false;
+    if (a->type != KILN_TEXT && a->type != KILN_BYTES)
+        return a->type == KILN_DOUBLE ? a->real == b->real : a->integer == b->integer;
+    return a->data.size == b->data.size &&
+           (a->data.size == 0 || memcmp(a->data.data, b->data.data, a->data.size) == 0);
 }
 
 /* Replaces all occurrences of the column with an item or with the fields of `values`.  With
@@ -180,38 +218,64 @@ is_converted(int type, const kiln_item *item)
     }
 }
 
-/* `appends`: the record does not have the column yet. */
+/* An UPDATE that stores a key again cannot make it conflict.  Programs often set all columns. */
+static bool
+keeps_value(const struct sql_row *row, const struct sql_column *column, const kiln_item *item)
+{
+    kiln_item old;
+
+    return row->old != NULL && item != NULL && column->path_count == 1 &&
+           kiln_record_find(row->record, column->path[0], 0, &old) == KILN_OK &&
+           sql_items_are_identical(&old, item);
+}
+
+/* `item` NULL is null.  `appends`: the record does not have the column yet. */
+static kiln_status
+item_set(struct sql_row *row, const struct sql_column *column, const kiln_item *item, bool appends)
+{
+    struct sql_table *table = row->table;
+    bool is_key = column - table->columns == table->key_column;
+
+    if (is_key && row->verb == SQL_INSERT && row->sql->remote == NULL)
+        row->checks_key = true;
+    else if (column->in_unique && !keeps_value(row, column, item))
+        row->checks_unique = true;
+    if (item == NULL && is_key)
+        return sql_violation(row->sql, SQLITE_MISMATCH, 0, "NOT NULL constraint failed: %s.%s",
+                             table->name, column->name);
+    if (item == NULL) {
+        row->has_null |= column->not_null;
+        return appends ? KILN_OK : column_replace(row, column, NULL, NULL);
+    }
+    if (is_key)
+        row->key = item->integer;
+    return appends ? sql_kiln(row->sql, sql_item_append(row->record, item))
+                   : column_replace(row, column, item, NULL);
+}
+
 static kiln_status
 value_set(struct sql_row *row, const struct sql_column *column, sqlite3_value *value, bool appends)
 {
     struct sql_table *table = row->table;
-    bool is_key = column - table->columns == table->key_column;
+    int type = sqlite3_value_type(value); /* the conversion may change it */
     kiln_item item;
 
     if (column->path_count == 0 || (column->hidden && column->repeated))
         return sql_fail(row->sql, KILN_INVALID, "column %s.%s is read-only", table->name,
                         column->name);
-    row->checks_unique |= column->in_unique;
-    if (sqlite3_value_type(value) == SQLITE_NULL && !is_key) {
-        row->has_null |= column->not_null;
-        return appends ? KILN_OK : column_replace(row, column, NULL, NULL);
-    }
-    if (sqlite3_value_type(value) == SQLITE_NULL)
-        return sql_violation(row->sql, SQLITE_MISMATCH, 0, "NOT NULL constraint failed: %s.%s",
-                             table->name, column->name);
-    if (sql_column_is_json(column))
+    if (type == SQLITE_NULL)
+        return item_set(row, column, NULL, appends);
+    if (sql_column_is_json(column)) {
+        row->checks_unique |= column->in_unique;
         return json_set(row, column, value);
-    int type = sqlite3_value_type(value); /* the conversion may change it */
+    }
     kiln_status rc = sql_item_of_value(table, column, value, &item);
     if (rc != KILN_OK)
         return rc;
     if (row->is_foreign && is_converted(type, &item) &&
         (rc = sql_foreign_returning_check(row, column->name)) != KILN_OK)
         return rc;
-    if (is_key)
-        row->key = item.integer;
-    return appends ? sql_kiln(row->sql, item_append(row->record, &item))
-                   : column_replace(row, column, &item, NULL);
+    return item_set(row, column, &item, appends);
 }
 
 kiln_status
@@ -249,15 +313,23 @@ path_set(struct sql_row *row, int column, sqlite3_value *value)
 
 /* ---- building the record --------------------------------------------------------------------- */
 
+static const kiln_item *
+item_of(const struct sql_row *row, int column)
+{
+    return row->items[column].type != 0 ? &row->items[column] : NULL;
+}
+
 static kiln_status
 column_insert(struct sql_row *row, int number)
 {
     struct sql_table *table = row->table;
     struct sql_column *column = &table->columns[number];
-    sqlite3_value *value = row->values[number];
-    bool is_null = sqlite3_value_type(value) == SQLITE_NULL;
+    sqlite3_value *value = row->values != NULL ? row->values[number] : NULL;
     kiln_status rc;
 
+    if (value == NULL && item_of(row, number) != NULL)
+        return item_set(row, column, item_of(row, number), true);
+    bool is_null = value == NULL || sqlite3_value_type(value) == SQLITE_NULL;
     if (column->alias || (is_null && (column->hidden || column->path_count == 0)))
         return KILN_OK;
     if (column->json_of != 0)
@@ -268,10 +340,10 @@ column_insert(struct sql_row *row, int number)
         return sql_fail(row->sql, KILN_INVALID, "cannot INSERT into generated column \"%s\"",
                         column->name);
     if (number == table->key_column) {
-        for (uint32_t i = table->column_count - 1; is_null && table->columns[i].alias; i--)
+        for (uint32_t i = table->column_count - 1;
+             is_null && value != NULL && table->columns[i].alias; i--)
             is_null = sqlite3_value_type(value = row->values[i]) == SQLITE_NULL;
         row->lacks_key = is_null;
-        row->checks_unique |= !is_null;
         if (is_null) /* a BEFORE trigger may add rows first */
             return sql_triggers_exist(row, SQL_BEFORE) ? KILN_OK : sql_key_choose(row);
     }
@@ -279,7 +351,8 @@ column_insert(struct sql_row *row, int number)
     if (omitted)
         SQL_TRY(sql_row_omits(row, number, &omitted));
     if (!omitted)
-        return value_set(row, column, value, !column->hidden);
+        return is_null ? item_set(row, column, NULL, true)
+                       : value_set(row, column, value, !column->hidden);
     rc = sql_default_set(row, column);
 out:
     return rc;
@@ -328,6 +401,9 @@ column_update(struct sql_row *row, int number)
 {
     struct sql_table *table = row->table;
     const struct sql_column *column = &table->columns[number];
+
+    if (row->values == NULL)
+        return row->given[number] ? item_set(row, column, item_of(row, number), false) : KILN_OK;
     sqlite3_value *value = row->values[number];
     bool old = row->given != NULL ? !row->given[number] : sqlite3_value_nochange(value);
     kiln_status rc = KILN_OK;
@@ -353,6 +429,7 @@ sql_record_build(struct sql_row *row)
     kiln_item key;
     kiln_status rc = KILN_OK;
 
+    SQL_ASSERT((row->values != NULL) != (row->items != NULL));
     row->checks_unique = table->inferred;
     row->appends = row->verb == SQL_INSERT;
     if (row->appends) {

@@ -37,6 +37,7 @@ rules_free(struct sql_rules *rules)
     sql_references_free(rules);
     sql_routines_free(rules->triggers);
     sqlite3_finalize(rules->check);
+    kiln_query_free(rules->key_query);
     for (uint32_t i = 0; rules->defaults != NULL && i < rules->table->column_count; i++) {
         sqlite3_finalize(rules->defaults[i].statement);
         sqlite3_value_free(rules->defaults[i].constant);
@@ -67,6 +68,8 @@ sql_rules_drop(kiln_sql *sql)
     }
     sql_routines_free(writing->view_triggers);
     writing->view_triggers = NULL;
+    sqlite3_finalize(writing->join);
+    writing->join = NULL;
 }
 
 void
@@ -105,7 +108,8 @@ unique_add(void *context, const kiln_index_info *index)
 {
     struct sql_rules *rules = context;
     const struct sql_table *table = rules->table;
-    struct sql_unique unique = {.text = sql_index_stored(table, index->name),
+    struct sql_unique unique = {.index = index->index,
+                                .text = sql_index_stored(table, index->name),
                                 .primary = sql_index_constraint(table, index) == 'p',
                                 .count = index->part_count};
 
@@ -515,7 +519,7 @@ nulls_check(struct sql_row *row, bool computed)
         struct sql_column *column = &table->columns[i];
         if (!column->not_null || (column->expression != NULL) != computed ||
             !is_null(row, column) ||
-            (row->verb == SQL_UPDATE && row->values != NULL && !computed &&
+            (row->verb == SQL_UPDATE && (row->values != NULL || row->items != NULL) && !computed &&
              !sql_row_names(row, (int)i)))
             continue;
         int action = row->mode != 0 ? row->mode : column->null_action;

@@ -20,12 +20,23 @@ sql_write_bind(const struct sql_write *write, sqlite3_stmt *part)
 }
 
 kiln_status
-sql_write_return(struct sql_write *write, sqlite3_stmt *statement)
+sql_write_limit_check(const struct sql_write *write)
 {
     kiln_sql *sql = write->sql;
     uint64_t limit = sql->options.result_bytes_max != 0 ? sql->options.result_bytes_max
                                                         : sql->options.memory_bytes_max;
-    kiln_status rc = KILN_OK;
+
+    if (limit == 0 || write->rows.bytes <= limit)
+        return KILN_OK;
+    return sql_fail(sql, KILN_TOOBIG, "the result exceeds the limit of %llu bytes; use LIMIT",
+                    (unsigned long long)limit);
+}
+
+kiln_status
+sql_write_return(struct sql_write *write, sqlite3_stmt *statement)
+{
+    kiln_sql *sql = write->sql;
+    kiln_status rc;
 
     for (int i = 0; i < sqlite3_data_count(statement); i++) {
         kiln_datum value;
@@ -33,9 +44,7 @@ sql_write_return(struct sql_write *write, sqlite3_stmt *statement)
                     ? sql_rows_add(sql, &write->rows, &value, 1)
                     : sql_no_memory(sql));
     }
-    if (limit != 0 && write->rows.bytes > limit)
-        rc = sql_fail(sql, KILN_TOOBIG, "the result exceeds the limit of %llu bytes; use LIMIT",
-                      (unsigned long long)limit);
+    rc = sql_write_limit_check(write);
 out:
     return rc;
 }
@@ -52,10 +61,11 @@ static kiln_status
 main_run(struct sql_write *write)
 {
     kiln_sql *sql = write->sql;
-    struct sql_writing *writing = sql->writing;
-    kiln_status rc = KILN_OK;
+    kiln_status rc;
     int code;
 
+    SQL_TRY(sql_write_bind(write, write->main));
+    SQL_TRY(sql_write_bind(write, write->returning));
     while ((code = sqlite3_step(write->main)) == SQLITE_ROW) {
         if (sql->depth == 0 && (rc = sql_write_return(write, write->main)) != KILN_OK) {
             main_abort(write);
@@ -65,6 +75,16 @@ main_run(struct sql_write *write)
     if (rc == KILN_OK)
         rc = sql_sqlite(sql, sql->sqlite, code);
     sqlite3_reset(write->main);
+out:
+    return rc;
+}
+
+static kiln_status
+run_end(struct sql_write *write, kiln_status rc)
+{
+    kiln_sql *sql = write->sql;
+    struct sql_writing *writing = sql->writing;
+
     if (write->returning != NULL)
         sqlite3_reset(write->returning);
     sql_assignment_end(&write->again);
@@ -78,8 +98,8 @@ main_run(struct sql_write *write)
     return rc;
 }
 
-kiln_status
-sql_write_run(struct sql_write *write, int mode)
+static kiln_status
+run(struct sql_write *write, int mode, bool is_direct)
 {
     kiln_sql *sql = write->sql;
     struct sql_writing *writing = sql->writing;
@@ -91,11 +111,13 @@ sql_write_run(struct sql_write *write, int mode)
     write->changes = 0;
     write->has_sequence = false;
     sql_rows_clear(&write->rows);
-    SQL_TRY(sql_write_bind(write, write->main));
-    SQL_TRY(sql_write_bind(write, write->returning));
     write->outer = writing->running;
     writing->running = write;
-    rc = main_run(write);
+    if (!is_direct || !sql_direct_write_run(write, &rc)) {
+        sql->stepped = is_direct ? write->main : sql->stepped;
+        rc = main_run(write);
+    }
+    rc = run_end(write, rc);
     writing->running = write->outer;
     if (write->table == NULL && write->writes)
         write->changes = (uint64_t)sqlite3_changes64(sql->sqlite);
@@ -103,8 +125,24 @@ sql_write_run(struct sql_write *write, int mode)
         sql->changes = rc == KILN_OK || sql->action == SQLITE_FAIL ? (int64_t)write->changes : 0;
         sql->total_changes += sql->changes;
     }
-out:
     return rc;
+}
+
+kiln_status
+sql_write_run(struct sql_write *write, int mode)
+{
+    return run(write, mode, false);
+}
+
+/* Takes the writer lock, as xBegin would. */
+static kiln_status
+writer_join(const struct sql_write *write)
+{
+    kiln_sql *sql = write->sql;
+    kiln_status rc = sql_writer_join(sql);
+
+    sql->recompiles = rc == KILN_OK && write->generation != sql->generation;
+    return sql->recompiles ? sql_fail(sql, KILN_STATE, "the schema has changed") : rc;
 }
 
 /* Inside BEGIN, SQLite's savepoint for a statement has ended before its foreign keys are checked.
@@ -122,10 +160,7 @@ statement_guard(struct sql_write *write)
         needed = write->table->rules->triggers != NULL || write->returning_reads;
     if (!needed && (write->table == NULL || !references))
         return KILN_OK;
-    SQL_TRY(sql_writer_join(sql));
-    sql->recompiles = write->generation != sql->generation;
-    if (sql->recompiles)
-        return sql_fail(sql, KILN_STATE, "the schema has changed");
+    SQL_TRY(writer_join(write));
     if (!needed)
         SQL_TRY(sql_references_involve(write, &needed));
     if (needed) {
@@ -140,12 +175,17 @@ kiln_status
 sql_write_execute(struct sql_write *write)
 {
     kiln_sql *sql = write->sql;
-    bool nested = sql->guarded || sql->depth > 0; /* in a function of the program */
-    kiln_status rc = statement_guard(write);
+    bool nested = sql->guarded || sql->depth > 0;     /* in a function of the program */
+    bool is_direct = sql_direct_write_applies(write); /* then one row guards itself */
+    kiln_status rc = KILN_OK;
 
-    sql->stepped = write->main;
+    if (!is_direct)
+        rc = statement_guard(write);
+    else if (!sql->joined || !(sql->writes || sql->external))
+        rc = writer_join(write);
+    sql->stepped = is_direct ? NULL : write->main;
     if (rc == KILN_OK)
-        rc = sql_write_run(write, 0);
+        rc = run(write, 0, is_direct);
     if (nested)
         return rc;
     sql->stepped = NULL;

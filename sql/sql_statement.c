@@ -198,6 +198,8 @@ statement_compile(kiln_sql_statement *statement)
     if (sql_token_is(first, "ATTACH") ||
         (sql_token_is(first, "PRAGMA") && sql_mentions(statement->text, "trusted_schema")))
         sql->stamp_known = false;
+    sql->has_query_only |=
+        sql_token_is(first, "PRAGMA") && sql_mentions(statement->text, "query_only");
     sql->has_attached |= sql_token_is(first, "ATTACH");
     sql->has_native_names |= sql->has_attached;
     sql->has_native_names |= sql_token_is(first, "ANALYZE");
@@ -653,8 +655,6 @@ row_step(kiln_sql_statement *statement)
     int code = SQLITE_DONE;
     kiln_status rc = KILN_OK;
 
-    if (statement->state == FINISHED)
-        return KILN_NOTFOUND;
     if (statement->state == RETURNING && returned_next(statement))
         return KILN_OK;
     sql->status = KILN_OK;
@@ -705,6 +705,8 @@ row_next(kiln_sql_statement *statement)
 {
     kiln_sql *sql = statement->sql;
 
+    if (statement->state == FINISHED)
+        return KILN_NOTFOUND;
     if (statement->write == NULL && statement->kind == PLAIN && sql->pinned_time == 0)
         return row_step(statement);
     struct sql_clock clock = {.time = sql->pinned_time};

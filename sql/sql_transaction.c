@@ -10,7 +10,7 @@
  * savepoint flushes buffered records, so it is set only when a write follows.  It then *covers* all
  * levels that have been opened since the previous write.
  */
-#include "sql/sql_internal.h"
+#include "sql/sql_write_internal.h"
 
 static kiln_sql *
 session_of(sqlite3_vtab *vtab)
@@ -62,7 +62,17 @@ sql_idle(kiln_sql *sql)
 kiln_status
 sql_join(kiln_sql *sql)
 {
-    return sql->joined ? KILN_OK : sql_run(sql, sql->sqlite, "DELETE FROM kiln_schema WHERE 0");
+    static const char text[] = "DELETE FROM kiln_schema WHERE 0";
+
+    if (sql->joined)
+        return KILN_OK;
+    if (!sql->owns_sqlite || sql_writing_begin(sql) != KILN_OK)
+        return sql_run(sql, sql->sqlite, text);
+    sqlite3_stmt **join = &sql->writing->join;
+    int code = *join == NULL ? sqlite3_prepare_v2(sql->sqlite, text, -1, join, NULL) : SQLITE_OK;
+    kiln_status rc = sql_sqlite(sql, sql->sqlite, code == SQLITE_OK ? sqlite3_step(*join) : code);
+    sqlite3_reset(*join);
+    return rc;
 }
 
 /*

@@ -683,5 +683,6 @@ sql_writing_register(kiln_sql *sql)
     if (rc == KILN_OK)
         rc = sql_function_register(sql, "kiln$typed", 2, SQL_SETS_SUBTYPE, typed_function);
     rc = rc == KILN_OK ? sql_collation_probe_register(sql) : rc;
+    rc = rc == KILN_OK ? sql_clear_register(sql) : rc;
     return rc == KILN_OK ? sql_assignments_register(sql) : rc;
 }

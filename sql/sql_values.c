@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "sql/sql_assert.h"
-#include "sql/sql_internal.h"
+#include "sql/sql_read_internal.h"
 
 enum { SHOWN_CHARACTERS_MAX = 40 };
 
@@ -392,51 +392,67 @@ any_convert(const struct sql_column *column, const kiln_datum *datum, kiln_item 
 
 /* It converts a copy, because SQLite may use the value again. */
 static bool
-number_write(kiln_sql *sql, sqlite3_value *value, kiln_item *item)
+number_write(kiln_sql *sql, sqlite3_value *value, kiln_datum *text_out)
 {
     sqlite3_value *copy = sqlite3_value_dup(value);
     const unsigned char *text = copy != NULL ? sqlite3_value_text(copy) : NULL;
 
     sqlite3_snprintf(sizeof(sql->number), sql->number, "%s", text);
-    item->data = (kiln_slice){sql->number, strlen(sql->number)};
+    *text_out =
+        (kiln_datum){.type = KILN_TEXT, .size = (uint32_t)strlen(sql->number), .data = sql->number};
     sqlite3_value_free(copy);
     return text != NULL;
 }
 
-/* The conversions are those of SQLite's STRICT tables. */
+static bool
+needs_writing(const struct sql_column *column, const kiln_datum *datum)
+{
+    return (datum->type == KILN_INT || datum->type == KILN_DOUBLE) && sql_column_is_textual(column);
+}
+
+/* The conversions are those of SQLite's STRICT tables.  False: the value does not fit. */
+static bool
+item_convert(const struct sql_column *column, const kiln_datum *datum, kiln_item *item)
+{
+    kiln_type type = column->type;
+
+    item->field = column->path[column->path_count - 1];
+    item->type = type;
+    item->depth = 0;
+    if (type == KILN_INT || type == KILN_DOUBLE || type == KILN_BOOL)
+        return number_convert(type, datum, item);
+    if (type == KILN_ANY) {
+        any_convert(column, datum, item);
+        return true;
+    }
+    if (type == KILN_DATETIME)
+        return datum->type == KILN_TEXT && sql_time_parse(datum->data, datum->size, &item->integer);
+    item->data = (kiln_slice){datum->data, datum->size};
+    return datum->type == type;
+}
+
+bool
+sql_item_of_datum(const struct sql_column *column, const kiln_datum *datum, kiln_item *item_out)
+{
+    if (datum->type == KILN_TEXT && sql_column_is_numeric(column) && sql_may_be_number(datum))
+        return false;
+    return !needs_writing(column, datum) && item_convert(column, datum, item_out);
+}
+
 kiln_status
 sql_item_of_value(const struct sql_table *table, const struct sql_column *column,
                   sqlite3_value *value, kiln_item *item_out)
 {
-    kiln_type type = column->type;
-    bool numeric = type == KILN_INT || type == KILN_DOUBLE || type == KILN_BOOL, fits;
     kiln_datum datum;
 
     if (!(sql_column_is_numeric(column) ? sql_number_of_value(value, &datum)
                                         : sql_datum_of_value(value, &datum)))
         return sql_no_memory(table->sql);
-    item_out->field = column->path[column->path_count - 1];
-    item_out->type = type;
-    item_out->depth = 0;
-    if (numeric) {
-        fits = number_convert(type, &datum, item_out);
-    } else if (sql_column_is_textual(column) &&
-               (datum.type == KILN_INT || datum.type == KILN_DOUBLE)) {
-        item_out->type = KILN_TEXT;
-        if (!number_write(table->sql, value, item_out))
-            return sql_no_memory(table->sql);
-        fits = true;
-    } else if (type == KILN_ANY) {
-        any_convert(column, &datum, item_out);
-        fits = true;
-    } else if (type == KILN_DATETIME) {
-        fits =
-            datum.type == KILN_TEXT && sql_time_parse(datum.data, datum.size, &item_out->integer);
-    } else {
-        item_out->data = (kiln_slice){datum.data, datum.size};
-        fits = datum.type == type;
-    }
-    return fits ? KILN_OK : mismatch_fail(table, column, value, (kiln_type)datum.type);
+    if (needs_writing(column, &datum) && !number_write(table->sql, value, &datum))
+        return sql_no_memory(table->sql);
+    if (item_convert(column, &datum, item_out))
+        return KILN_OK;
+    return mismatch_fail(table, column, value, (kiln_type)datum.type);
 }
 
 /* ---- from kiln ------------------------------------------------------------------------------- */

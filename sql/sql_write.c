@@ -70,7 +70,9 @@ record_store(struct sql_row *row)
     if ((rc = sql_remote_change(table, row->id)) != KILN_OK)
         return rc;
     kiln_txn_computes(txn, true);
-    if (previous != 0 && previous == row->id)
+    if (row->old != NULL && row->old_id == row->id)
+        rc = kiln_record_replace(txn, table->container, row->id, row->old, row->record);
+    else if (previous != 0 && previous == row->id)
         rc = kiln_record_update(txn, table->container, row->id, row->record);
     else if ((rc = kiln_record_add(txn, table->container, row->record, &row->id)) == KILN_OK &&
              previous != 0)
@@ -81,7 +83,36 @@ record_store(struct sql_row *row)
         table->key_epoch = 0;
     if (rc == KILN_OK && key > table->key_max)
         table->key_max = key;
+    if (key > row->rules->key_bound)
+        row->rules->key_bound = key;
     return sql_kiln(row->sql, rc);
+}
+
+static kiln_status
+record_delete(struct sql_row *row)
+{
+    struct sql_table *table = row->table;
+    kiln_sql *sql = row->sql;
+    kiln_status rc = sql_remote_change(table, row->old_id);
+
+    table->key_epoch = 0;
+    if (rc != KILN_OK)
+        return rc;
+    return sql_kiln(
+        sql, row->old != NULL
+                 ? kiln_record_replace(sql->txn, table->container, row->old_id, row->old, NULL)
+                 : kiln_record_delete(sql->txn, table->container, row->old_id));
+}
+
+void
+sql_rows_count(struct sql_table *table, struct sql_write *write, uint64_t count)
+{
+    table->changes += count;
+    table->sql->writing->row_writes += count;
+    if (write != NULL) {
+        write->row_writes += count;
+        write->changes += count;
+    }
 }
 
 static kiln_status
@@ -89,9 +120,13 @@ row_return(struct sql_row *row)
 {
     sqlite3_stmt *returning = row->write->returning;
     bool deletes = row->verb == SQL_DELETE;
-    kiln_status rc = sql_one_row_step(row->sql, returning, deletes ? row->old : row->record,
-                                      deletes ? row->old_id : row->id, deletes ? NULL : row);
+    const kiln_record *record = deletes ? row->old : row->record;
+    kiln_status rc;
 
+    if (row->write->returned != NULL && sql_direct_return(row->write, record, &rc))
+        return rc == KILN_OK ? sql_write_limit_check(row->write) : rc;
+    rc = sql_one_row_step(row->sql, returning, record, deletes ? row->old_id : row->id,
+                          deletes ? NULL : row);
     if (rc == KILN_OK)
         rc = sql_write_return(row->write, returning);
     if (row->write->returning_restarts)
@@ -118,21 +153,10 @@ row_apply(struct sql_row *row, bool fires)
         SQL_TRY(row_return(row));
     if (fires || returns_last || (row->old_id != 0 && row->id != 0 && row->id != row->old_id))
         SQL_TRY(sql_row_guard(row));
-    if (row->verb == SQL_DELETE) {
-        table->key_epoch = 0;
-        SQL_TRY(sql_remote_change(table, row->old_id));
-        SQL_KILN(sql, kiln_record_delete(sql->txn, table->container, row->old_id));
-    } else {
-        SQL_TRY(record_store(row));
-    }
+    SQL_TRY(row->verb == SQL_DELETE ? record_delete(row) : record_store(row));
     if (sql->foreign.insert != NULL)
         sql_foreign_source_note(row);
-    table->changes++;
-    sql->writing->row_writes++;
-    if (write != NULL) {
-        write->row_writes++;
-        write->changes++;
-    }
+    sql_rows_count(table, write, 1);
     if (row->verb == SQL_INSERT && !table->without_rowid)
         sqlite3_set_last_insert_rowid(sql->sqlite,
                                       table->key_column >= 0 ? row->key : (int64_t)row->id);
@@ -188,14 +212,15 @@ rowid_read(struct sql_row *row, sqlite3_value *value)
     return KILN_OK;
 }
 
+/* `rowid` may be NULL. */
 static kiln_status
-row_insert(struct sql_row *row, sqlite3_value **argv)
+row_insert(struct sql_row *row, sqlite3_value *rowid)
 {
     struct sql_table *table = row->table;
     kiln_status rc;
 
-    row->values = argv + 2;
-    SQL_TRY(rowid_read(row, argv[1]));
+    if (rowid != NULL)
+        SQL_TRY(rowid_read(row, rowid));
     SQL_TRY(sql_record_take(row->sql, &row->record));
     if (table->autoincrement && row->write != NULL && !row->write->has_sequence) {
         SQL_TRY(sql_sequence_get(table, &row->write->sequence));
@@ -215,7 +240,7 @@ row_insert(struct sql_row *row, sqlite3_value **argv)
         SQL_TRY(sql_row_guard(row));
         SQL_TRY(sql_sequence_raise(table, row->key));
     }
-    if (row->is_foreign && sqlite3_value_type(argv[1]) == SQLITE_NULL)
+    if (row->is_foreign && sqlite3_value_type(rowid) == SQLITE_NULL)
         SQL_TRY(sql_foreign_returning_check(row, "")); /* SQLite would return the rowid -1 */
     SQL_TRY(row_store(row));
     if (table->autoincrement)
@@ -226,7 +251,7 @@ out:
     return rc;
 }
 
-/* row->old has been read, and row->values are set.  `rowid` NULL keeps it. */
+/* row->old has been read, and the new values are set.  `rowid` NULL keeps it. */
 static kiln_status
 row_update(struct sql_row *row, sqlite3_value *rowid)
 {
@@ -369,7 +394,6 @@ row_change(struct sql_row *row, sqlite3_value **argv)
     SQL_TRY(record_read(row, row->old));
     if (row->skipped)
         goto out;
-    row->values = argv + 2;
     if (row->verb == SQL_DELETE)
         rc = row_delete(row, true);
     else if (write != NULL && write->joins)
@@ -495,9 +519,24 @@ row_write(struct sql_row *row, sqlite3_value **argv)
         SQL_TRY(sql_columns_keep(sql, table->name, table));
         table->kept_epoch = sql->epoch;
     }
-    rc = row->verb == SQL_INSERT ? row_insert(row, argv) : row_change(row, argv);
+    row->values = row->verb != SQL_DELETE ? argv + 2 : NULL;
+    rc = row->verb == SQL_INSERT ? row_insert(row, argv[1]) : row_change(row, argv);
 out:
     return rc;
+}
+
+kiln_status
+sql_row_run(struct sql_row *row)
+{
+    kiln_status rc = sql_row_enter(row);
+
+    SQL_ASSERT(!row->is_foreign && (row->old == NULL) == (row->verb == SQL_INSERT));
+    row->rules = row->table->rules;
+    if (rc == KILN_OK)
+        rc = row->verb == SQL_INSERT   ? row_insert(row, NULL)
+             : row->verb == SQL_UPDATE ? row_update(row, NULL)
+                                       : row_delete(row, true);
+    return sql_row_halt(row->sql, sql_row_leave(row, rc));
 }
 
 int

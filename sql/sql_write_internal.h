@@ -41,6 +41,16 @@ bool sql_may_read(const struct sql_table *table, struct sql_span span);
 /* The first such keyword outside parentheses, from `at` on; else the end. */
 struct sql_token sql_keyword_find(struct sql_token at, const char *word);
 
+/* Columns with scalars (sql_scalars.c). */
+struct sql_terms {
+    struct sql_term {
+        int column;
+        const struct sql_scalar *value;
+    } * list;
+    uint32_t count;
+    kiln_item *items; /* by column: the values of the last evaluation; type 0 is null */
+};
+
 /* One column that a SET assigns. */
 struct sql_target {
     int column;          /* -1: the rowid */
@@ -58,6 +68,7 @@ struct sql_assignment {
     uint32_t target_count, target_capacity;
     bool *given;            /* by column */
     sqlite3_value **values; /* likewise, for the current row */
+    struct sql_terms terms; /* the whole SET, if it has only scalars; else empty */
     int target;             /* in sql_rules.uniques, or one of the following */
 };
 enum { SQL_TARGET_ANY = -1, SQL_TARGET_ROWID = -2 };
@@ -83,7 +94,16 @@ struct sql_write {
     bool again_always;    /* the SET may read changed rows, so `main` only finds the rows */
     bool finds_by_update; /* it is a DELETE, but `main` is an UPDATE */
     bool joins;           /* it is an UPDATE with FROM, which may find a row several times */
+    bool clears;          /* it is a DELETE of all rows, whose `main` calls SQL_CLEAR_FUNCTION */
     uint32_t parameter_count;
+
+    /* sql_direct_write.c */
+    bool is_direct;
+    struct sql_arena arena;
+    struct sql_terms values, conditions;
+    const struct sql_unique *key; /* the conditions include it */
+    const kiln_field *returned;   /* NULL: RETURNING has more than columns */
+    uint32_t returned_count;
 
     /* of a run */
     const kiln_datum *arguments;
@@ -116,11 +136,63 @@ kiln_status sql_write_run(struct sql_write *write, int mode);
 kiln_status sql_write_execute(struct sql_write *write);
 /* Appends the current row of a statement to write->rows, within the session's limits. */
 kiln_status sql_write_return(struct sql_write *write, sqlite3_stmt *statement);
+kiln_status sql_write_limit_check(const struct sql_write *write);
+
+/* ---- sql_scalars.c --------------------------------------------------------------------------- */
+
+/* A position in the text of a write.  After a read has failed, it has no meaning. */
+struct sql_reader {
+    struct sql_write *write;
+    struct sql_token at;
+    bool has_columns;         /* a scalar may name one */
+    uint32_t parameter_count; /* so far */
+    uint32_t operand_count;   /* of the current scalar */
+};
+/* Moves past this keyword or punctuation, if it comes next. */
+bool sql_reader_take(struct sql_reader *reader, const char *word);
+/* Is it visible, and one value of one field? */
+bool sql_column_is_plain(const struct sql_column *column);
+/* Reads a plain column, which may be qualified.  Returns its number, or -1. */
+int sql_reader_column(struct sql_reader *reader);
+/* False if memory is short. */
+bool sql_terms_begin(struct sql_write *write, struct sql_terms *terms);
+bool sql_terms_have(const struct sql_terms *terms, int column);
+/* Reads a scalar for a column.  False also if the column is -1, generated or repeated. */
+bool sql_term_read(struct sql_reader *reader, int column, struct sql_terms *terms);
+/* Sets terms->items, which borrow from the records and the arguments.  Those of write->conditions
+ * are integers, texts or bytes, and have not been converted.  False: SQLite must evaluate them. */
+bool sql_terms_evaluate(const struct sql_write *write, const struct sql_terms *terms,
+                        const kiln_record *record, const kiln_record *excluded);
+/* The value as SQL shows it.  False if that needs a conversion. */
+bool sql_scalar_of_field(const kiln_record *record, kiln_field field, kiln_datum *value_out);
+
+static inline bool
+sql_size_is_allowed(const kiln_sql *sql, uint32_t size)
+{
+    return size == 0 || size <= (uint32_t)sqlite3_limit(sql->sqlite, SQLITE_LIMIT_LENGTH, -1);
+}
+
+/* ---- sql_direct_write.c, sql_clear.c --------------------------------------------------------- */
+
+/* Each sets its members of the write or the upsert, after SQLite has compiled that part. */
+void sql_direct_upsert_match(struct sql_write *write, const struct sql_head *head,
+                             struct sql_span set, struct sql_assignment *upsert);
+void sql_direct_returning_match(struct sql_write *write, struct sql_span list);
+void sql_direct_write_match(struct sql_write *write, const char *text, const struct sql_head *head);
+/* May the next run be direct?  Outside BEGIN it may not, because SQLite's step commits. */
+bool sql_direct_write_applies(const struct sql_write *write);
+/* These return false if SQLite must do the work.  The first needs sql_writer_join. */
+bool sql_direct_write_run(struct sql_write *write, kiln_status *rc_out);
+bool sql_direct_return(struct sql_write *write, const kiln_record *record, kiln_status *rc_out);
+
+#define SQL_CLEAR_FUNCTION "kiln$clear"
+kiln_status sql_clear_register(kiln_sql *sql);
 
 /* ---- sql_rules.c ----------------------------------------------------------------------------- */
 
 struct sql_unique {
     char name[KILN_NAME_MAX + 1];
+    kiln_index index;
     const char *text; /* its CREATE INDEX; NULL: none is stored */
     bool primary;
     int action; /* its ON CONFLICT; 0: none */
@@ -159,6 +231,12 @@ struct sql_rules {
     uint32_t parent_count, parent_capacity;
     struct sql_reference **children; /* those that refer to it, the newest first */
     uint32_t child_count, child_capacity;
+    kiln_query *key_query; /* for the highest INTEGER PRIMARY KEY; compiled on demand */
+    /* Of the session's epoch `bound_epoch`: the given keys that were checked, up to a limit.  From
+     * then on, no key is above key_bound. */
+    uint64_t bound_epoch;
+    uint32_t keys_checked;
+    int64_t key_bound;
 };
 
 /* A row that is being inserted, updated or deleted. */
@@ -169,17 +247,20 @@ struct sql_row {
     struct sql_write *write; /* NULL: the statement is not the session's own */
     enum sql_verb verb;
     int mode;               /* as in sql_write */
-    sqlite3_value **values; /* by column */
+    sqlite3_value **values; /* by column; NULL: it has `items`, or no statement gives values */
+    const kiln_item *items; /* by column, as in sql_terms */
     const bool *given;      /* by column; NULL: unknown */
     kiln_record *record, *old;
     uint64_t id, old_id; /* 0: kiln chooses; an insert */
     uint64_t replaced;   /* the one record that OR REPLACE removes; 0: none */
     int64_t key, old_key;
-    bool lacks_key, appends, has_null, checks_unique;
-    bool references;   /* foreign keys are on */
-    bool has_children; /* rows refer to its old key */
-    bool claims_id;    /* the statement gives it a rowid that it did not have */
-    bool key_is_new;   /* a remote has chosen its key, so no other row has that */
+    bool lacks_key, appends, has_null;
+    bool checks_unique; /* another row may have one of its unique keys ... */
+    bool checks_key;    /* ... or only its INTEGER PRIMARY KEY */
+    bool references;    /* foreign keys are on */
+    bool has_children;  /* rows refer to its old key */
+    bool claims_id;     /* the statement gives it a rowid that it did not have */
+    bool key_is_new;    /* a remote has chosen its key, so no other row has that */
     bool skipped;
     bool is_foreign; /* it has entered the clock of a statement that the program steps */
     uint8_t is_json[(SQL_COLUMNS_MAX + 7) / 8]; /* a bit for each default or generated JSON value */
@@ -203,7 +284,8 @@ struct sql_writing {
     const struct sql_row *proposed;    /* ... with this row as `excluded` */
     kiln_record **records;             /* a stack */
     uint32_t record_count, record_capacity, records_used;
-    uint64_t row_writes;
+    uint64_t row_writes, direct_runs;
+    sqlite3_stmt *join;          /* of sql_join; it is dropped with the rules */
     char probed[SQL_NAME_BYTES]; /* the result of sql_view_collation's probe */
     bool row_guarded;            /* the session's guard ends with the outermost row */
     struct sql_doubts doubts[2]; /* immediate, deferred */
@@ -261,10 +343,15 @@ kiln_status sql_assignments_register(kiln_sql *sql);
 
 /* ---- sql_record.c ---------------------------------------------------------------------------- */
 
-/* Applies row->values.  For an update, row->record must be the current record. */
+/* Applies row->values or row->items.  For an update, row->record must be the current record. */
 kiln_status sql_record_build(struct sql_row *row);
 /* Sets the next INTEGER PRIMARY KEY, or else record id. */
 kiln_status sql_key_choose(struct sql_row *row);
+/* Might another row have the INTEGER PRIMARY KEY of this new one? */
+kiln_status sql_key_may_exist(const struct sql_row *row, bool *may_out);
+/* The errors of the first are those of libkiln. */
+kiln_status sql_item_append(kiln_record *record, const kiln_item *item);
+bool sql_items_are_identical(const kiln_item *a, const kiln_item *b);
 kiln_status sql_column_set(struct sql_row *row, const struct sql_column *column,
                            sqlite3_value *value);
 /* The same for a default or a generated value. */
@@ -336,6 +423,10 @@ kiln_status sql_row_remove(struct sql_row *row, uint64_t id, bool fires);
 /* Updates a record by an assignment.  `row` has the proposed values.  `record` may be NULL. */
 kiln_status sql_row_assign(struct sql_row *row, struct sql_assignment *assignment, uint64_t id,
                            kiln_record *record);
+/* Writes a row whose items, and unless it is new whose old record, are set. */
+kiln_status sql_row_run(struct sql_row *row);
+/* After rows have been written.  `write` may be NULL. */
+void sql_rows_count(struct sql_table *table, struct sql_write *write, uint64_t count);
 /* For xUpdate and its like.  The first counts the depth and sets a savepoint that is due. */
 kiln_status sql_row_enter(struct sql_row *row);
 kiln_status sql_row_leave(struct sql_row *row, kiln_status rc);

@@ -7,15 +7,18 @@
  * statements visit their rows in rowid order, because SQL defines no other.
  * SQL_WRITES_SEEDS=first-last selects the seeds.
  *
- * There are three suites:
+ * There are four suites:
  * - constraints, conflicts and foreign keys;
+ * - writes of one row with parameters, most of which run without SQLite's virtual machine;
  * - the context of a statement: its clock, the connection's state, and the collations and JSON
  *   values that reach defaults and triggers;
  * - the same on a program's own connection, which is what the extension has.
  */
+#include <math.h>
 #include <stdlib.h>
 
 #include "ftk/random.h"
+#include "sql/sql_write_internal.h"
 #include "tests/unit/sql/sql_testing.h"
 
 enum { SEEDS = 25, STATEMENTS = 200 };
@@ -25,6 +28,7 @@ static kiln_sql *sql;
 static sqlite3 *native, *attached; /* the second: NULL, or the connection of `sql` */
 static sqlite3_str *history;
 static unsigned compared, failed, excuses;
+static uint64_t direct_runs;
 static bool excused;
 
 /* ---- texts ---- */
@@ -78,6 +82,18 @@ static const char *const rules[128] = {
             "(SELECT count(*) FROM (SELECT @V UNION SELECT @T)) = 1|CASE @V WHEN @O THEN 1 END}",
     ['B'] = "BEGIN INSERT INTO log SELECT @E, @E, @E FROM z; END",
     ['e'] = "({@T|@T|@N}, @T, @J)",
+    ['i'] =
+        "{@k|@k|:key|:key|$other|-3|0|@k + 1|(:key * 2 - 1)|{'4'|2.0|NULL|4611686018427387904}}",
+    ['y'] = "{@T|@T|:text|:text|:text|NULL|''|'it''s'}",
+    ['z'] = "{@i|:number|:number|:number * :key|NULL|:key - -1}",
+    ['Z'] = "{@z|@y|:any|:any|:any + 1}",
+    ['f'] =
+        "{id = @i|(k.id = @i)|id IN (@i)|code = @y AND id > 0|id = @i AND n = @i|(a = @i AND (\"code\" = @y))|"
+        "x = {@i|:any}|id = @i AND x = :any|id = @i OR a = 1 AND 0|id = @i = 1 AND a IS 1|tag = @y}",
+    ['g'] =
+        "{n = n + @z|n = @z, r = r * @z|r = n - r|a = @i|id = @i|code = @y, a = a|x = @Z, d = @Z|"
+        "tag = code, code = tag|x = d, d = x + 1|n = 1, n = 2|r = @z|n = n * n * n * 9999999999}",
+    ['h'] = "{|||RETURNING *|RETURNING k.id, x AS y, r|RETURNING n + 1 AS m}",
 };
 
 static const char *const schema[] = {
@@ -140,6 +156,44 @@ static const char *const statements[] = {
     "SELECT * FROM {v|pragma_foreign_key_check ORDER BY 1, 2, 4}",
 };
 
+static const char *const direct_schema[] = {
+    "PRAGMA flexible_types = ON",
+    "CREATE TABLE k(id INTEGER {PRIMARY KEY|PRIMARY KEY AUTOINCREMENT|UNIQUE}, a INT, "
+    "code TEXT {|UNIQUE @C}, n INT {|NOT NULL @C} DEFAULT 3 {|CHECK (n <> 9)}, r REAL DEFAULT 0.5, "
+    "x UNIQUE, d NUMERIC, tag TEXT {|COLLATE NOCASE} UNIQUE {|, g AS (a + 1)} "
+    ", UNIQUE(code, a))",
+    "CREATE TABLE c(id INTEGER PRIMARY KEY, kid INT REFERENCES k(id) @A)",
+    "CREATE TABLE log(what TEXT, a, b)",
+    "PRAGMA foreign_keys = {ON|OFF}",
+    "BEGIN",
+};
+
+static const char *const direct_additions[] = {
+    "CREATE INDEX IF NOT EXISTS by_n ON k(n, r)",
+    "CREATE INDEX IF NOT EXISTS by_kid ON c(kid)",
+    "CREATE UNIQUE INDEX IF NOT EXISTS high ON k(a) WHERE n > 4",
+    "CREATE TRIGGER k1 @b {INSERT|UPDATE} ON k BEGIN INSERT INTO log VALUES ('w', NEW.a, NEW.x); END",
+    "CREATE TRIGGER k2 @b DELETE ON k BEGIN INSERT INTO log VALUES ('d', OLD.id, OLD.r); END",
+    "CREATE TRIGGER k3 BEFORE UPDATE OF n ON k BEGIN UPDATE k SET a = 7 WHERE id = OLD.id; END",
+    "CREATE TRIGGER k4 @b {INSERT|UPDATE} ON k WHEN NEW.a = 8 BEGIN SELECT @R; END",
+    "CREATE TRIGGER c1 AFTER INSERT ON c WHEN NEW.id = 5 BEGIN DELETE FROM log; END",
+};
+
+static const char *const direct_statements[] = {
+    "INSERT @o INTO k VALUES (@i, @i, @y, @z, @z, @Z, @Z, @y) @h",
+    "INSERT @o INTO k{(code, a) VALUES (@y, @i)|(x, id) VALUES (@Z, @i)|(d) VALUES (@Z)} @h",
+    "INSERT INTO k(id, a, x) VALUES (@i, @i, @Z) ON CONFLICT {|(id)} DO {NOTHING|UPDATE SET @g|"
+    "UPDATE SET n = k.n + excluded.a, x = excluded.x|UPDATE SET n = 1 WHERE a > 2} @h",
+    "INSERT @o INTO c VALUES ({@i|NULL|:rising}, @i)",
+    "INSERT INTO c(id) VALUES (:rising)",
+    "UPDATE @o k SET @g WHERE @f @h",
+    "UPDATE @o k SET @g WHERE @f @h",
+    "UPDATE c SET {kid = @i|id = :rising + 1} WHERE id = @i",
+    "DELETE FROM {k WHERE @f @h|c WHERE id = @i}",
+    "{DELETE FROM {k|c|log} {|-- all|/* rows}|SAVEPOINT t|ROLLBACK TO {s|t}|RELEASE s|"
+    "{COMMIT|ROLLBACK}; BEGIN|BEGIN; SAVEPOINT s}",
+};
+
 static const char *const context_schema[] = {
     "CREATE TABLE e(a TEXT @L, b @L, j, d DEFAULT @D, f DEFAULT @D"
     "{|, g AS (json_array(j, f)) STORED}"
@@ -195,6 +249,7 @@ struct suite {
     size_t schema_count, addition_count, statement_count;
     const char *contents; /* a query for all rows */
     bool attaches;
+    bool binds; /* its statements have parameters */
 };
 
 /* NOLINTEND(bugprone-suspicious-missing-comma) */
@@ -273,6 +328,34 @@ functions_add(sqlite3 *sqlite)
     sqlite3_create_collation(sqlite, "sized", SQLITE_UTF8, NULL, sizes_compare);
 }
 
+/* The value of a parameter in the current statement. */
+static kiln_datum
+parameter_value(const char *name)
+{
+    static const kiln_datum values[] = {{.type = KILN_TEXT, .size = 1, .data = "a"},
+                                        {.type = KILN_TEXT, .size = 1, .data = "B"},
+                                        {.type = KILN_TEXT, .size = 2, .data = "12"},
+                                        {.type = KILN_TEXT, .size = 4, .data = " 1.5"},
+                                        {.type = KILN_BYTES, .size = 1, .data = "a"},
+                                        {.type = KILN_DATUM_NULL},
+                                        {.type = KILN_INT, .integer = 2},
+                                        {.type = KILN_INT, .integer = INT64_MAX},
+                                        {.type = KILN_BOOL, .integer = 1},
+                                        {.type = KILN_DOUBLE, .real = 2},
+                                        {.type = KILN_DOUBLE, .real = -0.25},
+                                        {.type = KILN_DOUBLE, .real = NAN},
+                                        {.type = KILN_DOUBLE, .real = INFINITY}};
+    uint64_t hash = ((compared * UINT64_C(131) + (uint8_t)name[1]) * 0x9e3779b97f4a7c15U) >> 40;
+
+    switch (name[1]) {
+    case 't': return values[hash % 3];
+    case 'n': return values[6 + hash % 7];
+    case 'a': return values[hash % 13];
+    case 'r': return sql_integer_datum(20 + compared % 1000 / 16);
+    default: return sql_integer_datum(1 + (int64_t)(hash % 9));
+    }
+}
+
 static int
 row_append(void *text, int count, char **values, char **names)
 {
@@ -290,13 +373,52 @@ outcome_finish(sqlite3_str *text, int code, bool inside)
     return sqlite3_str_finish(text);
 }
 
+/* In RETURNING, older versions of SQLite show a whole REAL as an integer. */
+static void
+value_append(sqlite3_str *text, const char *name, const kiln_datum *value)
+{
+    sqlite3_str_appendf(text, "%s=", name);
+    if (value->type == KILN_BYTES)
+        sqlite3_str_append(text, value->data, (int)value->size);
+    else if (value->type == KILN_DOUBLE && suite->binds)
+        sqlite3_str_appendf(text, "%.16g", value->real + 0.0);
+    else
+        datum_print(text, value);
+    sqlite3_str_appendall(text, "|");
+}
+
+static int
+native_run_bound(const char *script, sqlite3_str *text)
+{
+    sqlite3_stmt *statement;
+    kiln_datum value;
+    int code = SQLITE_OK;
+
+    while (code == SQLITE_OK && *script != '\0' &&
+           (code = sqlite3_prepare_v2(native, script, -1, &statement, &script)) == SQLITE_OK) {
+        for (int i = 1; i <= sqlite3_bind_parameter_count(statement); i++) {
+            value = parameter_value(sqlite3_bind_parameter_name(statement, i));
+            sql_bind(statement, i, &value, SQLITE_STATIC);
+        }
+        while (sqlite3_step(statement) == SQLITE_ROW) {
+            for (int i = 0; i < sqlite3_column_count(statement); i++) {
+                REQUIRE(sql_datum_of_value(sqlite3_column_value(statement, i), &value));
+                value_append(text, sqlite3_column_name(statement, i), &value);
+            }
+        }
+        code = sqlite3_finalize(statement);
+    }
+    return code;
+}
+
 static char *
 native_run(const char *script)
 {
     sqlite3_str *text = sqlite3_str_new(NULL);
 
     clock_readings = 0;
-    int code = sqlite3_exec(native, script, row_append, text, NULL);
+    int code = suite->binds ? native_run_bound(script, text)
+                            : sqlite3_exec(native, script, row_append, text, NULL);
     failed += code != SQLITE_OK;
     return outcome_finish(text, code, !sqlite3_get_autocommit(native));
 }
@@ -324,15 +446,15 @@ own_run(const char *script)
         kiln_sql_statement *statement;
         const kiln_datum *row;
         rc = kiln_sql_prepare(sql, script, strlen(script), &used, &statement);
+        kiln_datum values[8];
+        uint32_t count = statement != NULL ? kiln_sql_parameter_count(statement) : 0;
+        for (uint32_t i = 0; i < count; i++)
+            values[i] = parameter_value(kiln_sql_parameter_name(statement, i));
+        if (count > 0)
+            REQUIRE_EQ(kiln_sql_start(statement, values, count), KILN_OK);
         while (statement != NULL && (rc = kiln_sql_step(statement, &row)) == KILN_OK) {
-            for (uint32_t i = 0; i < kiln_sql_column_count(statement); i++) {
-                sqlite3_str_appendf(text, "%s=", kiln_sql_column_name(statement, i));
-                if (row[i].type == KILN_BYTES)
-                    sqlite3_str_append(text, row[i].data, (int)row[i].size);
-                else
-                    datum_print(text, &row[i]);
-                sqlite3_str_appendall(text, "|");
-            }
+            for (uint32_t i = 0; i < kiln_sql_column_count(statement); i++)
+                value_append(text, kiln_sql_column_name(statement, i), &row[i]);
         }
         code = rc == KILN_NOTFOUND || rc == KILN_OK ? SQLITE_OK : kiln_sql_error_code(sql);
         kiln_sql_finalize(statement);
@@ -464,6 +586,8 @@ seed_agrees(unsigned seed)
                                               "WHERE name NOT LIKE 'sqlite_stat%'"));
     sqlite3_free(sqlite3_str_finish(history));
     sqlite3_close(native);
+    direct_runs += sql->writing != NULL ? sql->writing->direct_runs : 0;
+    CHECK_EQ(kiln_check(db, NULL), KILN_OK);
     kiln_sql_close(sql);
     sqlite3_close(attached);
     CHECK_EQ(kiln_close(db), KILN_OK);
@@ -482,6 +606,7 @@ suite_run(const struct suite *chosen)
 
     suite = chosen;
     compared = failed = excuses = 0;
+    direct_runs = 0;
     for (unsigned seed = first; seed <= last; seed++)
         CHECK_MSG(seed_agrees(seed), "replay: SQL_WRITES_SEEDS=%u", seed);
     printf("    %u statements with SQLite %s; %u failed on both sides; SQLite was wrong in %u\n",
@@ -499,7 +624,21 @@ writes_agree_with_native_tables(void)
         "SELECT rowid AS r, *, typeof(d), typeof(x), typeof(j) FROM p ORDER BY 1; "
         "SELECT rowid AS r, *, typeof(m) FROM c ORDER BY 1; "
         "SELECT rowid AS r, *, typeof(b) FROM log ORDER BY 1",
-        false});
+        false, false});
+}
+
+static void
+direct_writes_agree_with_native_tables(void)
+{
+    suite_run(&(struct suite){
+        direct_schema, direct_additions, direct_statements, COUNT(direct_schema),
+        COUNT(direct_additions), COUNT(direct_statements),
+        "SELECT *, typeof(a), typeof(n), typeof(r), typeof(x), typeof(d), typeof(code) FROM k "
+        "ORDER BY rowid; SELECT * FROM c ORDER BY 1; SELECT * FROM log ORDER BY 1, 2, 3; "
+        "SELECT count(*) AS n FROM k WHERE n >= 0; SELECT count(*) AS n FROM c WHERE kid > 0",
+        false, true});
+    printf("    %llu runs were direct\n", (unsigned long long)direct_runs);
+    CHECK(direct_runs > compared / 5);
 }
 
 static void
@@ -510,7 +649,7 @@ context_run(bool attaches)
                               attaches ? FOREIGN_STATEMENTS : COUNT(context_statements),
                               "SELECT rowid AS r, * FROM e ORDER BY 1; SELECT * FROM w ORDER BY n; "
                               "SELECT rowid AS r, * FROM log ORDER BY 1",
-                              attaches});
+                              attaches, false});
 }
 
 static void
@@ -525,5 +664,6 @@ a_statement_of_the_programs_connection_has_one_context(void)
     context_run(true);
 }
 
-TEST_MAIN("sql_writes", TEST(writes_agree_with_native_tables), TEST(a_statement_has_one_context),
+TEST_MAIN("sql_writes", TEST(writes_agree_with_native_tables),
+          TEST(direct_writes_agree_with_native_tables), TEST(a_statement_has_one_context),
           TEST(a_statement_of_the_programs_connection_has_one_context))
