@@ -29,6 +29,27 @@ KILN_API kiln_status kiln_txn_continues(kiln_txn *txn, uint64_t reader_id);
  */
 KILN_API kiln_status kiln_dictionary_stamp(kiln_txn *txn, uint64_t *stamp_out);
 
+/* One version of a dictionary.  It outlives its transaction and its database. */
+typedef struct kiln_dictionary kiln_dictionary;
+
+/*
+ * Report how the transaction's dictionary differs from an earlier one, in no particular order.
+ *
+ * With `field` 0, `each` reports a container that was defined, dropped or renamed, or whose settings
+ * or indexes differ.  Container 0 stands for the indexes over all containers.  Otherwise it reports
+ * a field that differs, with the container that it is local to, or 0.  `is_new` says that the
+ * earlier dictionary lacks the field.  `each` must not use the transaction, and may see a container
+ * more than once.  If `earlier` is NULL, it reports all containers and nothing else.
+ *
+ * Versions that one process has derived from each other share their entries, so the cost then
+ * depends on the differences.  *current_out is owned: free it with kiln_dictionary_release.
+ */
+KILN_API kiln_status kiln_dictionary_compare(kiln_txn *txn, const kiln_dictionary *earlier,
+                                             void (*each)(void *context, kiln_container container,
+                                                          kiln_field field, bool is_new),
+                                             void *context, kiln_dictionary **current_out);
+KILN_API void kiln_dictionary_release(kiln_dictionary *dictionary); /* NULL is fine */
+
 /*
  * The format of the dictionary, and the highest that the transaction may store.  Format 2 is for
  * KILN_ANY fields, computed fields and marks.  A replicated database cannot get it while a member

@@ -6,7 +6,7 @@
  * local field is renamed or dropped in the dictionary alone.  Other containers may use a shared
  * field, and groups may contain any field, so in those cases the records are rewritten instead.
  */
-#include "sql/sql_internal.h"
+#include "sql/sql_schema_internal.h"
 
 enum { POLL_RECORDS = 1024 };
 
@@ -284,18 +284,16 @@ out:
 static kiln_status
 dependents_add(kiln_sql *sql, sqlite3 *shadow, const char *name)
 {
-    char *text = NULL;
     kiln_status rc = KILN_OK;
 
     for (size_t i = 0; i < sql->table_count; i++) {
-        sqlite3_free(text);
-        SQL_TRY(sql_declaration_get(sql->tables[i], &text));
-        if (text != NULL && sql_has_keyword(text, "REFERENCES") && sql_mentions(text, name))
+        bool refers;
+        SQL_TRY(sql_table_may_refer(sql->tables[i], name, &refers));
+        if (refers)
             SQL_TRY(sql_shadow_add(sql, shadow, sql->tables[i]->name));
     }
     rc = objects_add(sql, shadow, name);
 out:
-    sqlite3_free(text);
     return rc;
 }
 
@@ -428,6 +426,7 @@ sql_alter(struct sql_table *current, const char *text, struct sql_token action)
     struct sql_table table = {.sql = sql, .container = current->container};
     struct sql_table after = {.sql = sql};
     bool adds = sql_token_is(action, "ADD");
+    struct sql_definition *definition;
     sqlite3 *shadow = NULL;
     kiln_status rc;
 
@@ -460,8 +459,10 @@ sql_alter(struct sql_table *current, const char *text, struct sql_token action)
     if (adds && table.columns[0].path_count == 0)
         SQL_TRY(placeholder_drop(&table, shadow));
     after.flexible = table.flexible;
-    SQL_TRY(sql_shadow_describe(shadow, &after));
+    SQL_TRY(sql_definition_of_shadow(sql, shadow, &definition));
+    SQL_TRY(sql_table_describe(&after, definition));
     SQL_TRY(sql_remote_table_check(&after));
+    sql_table_outdate(current);
     rc = difference_apply(&table, &after, shadow);
 out:
     sqlite3_close(shadow);

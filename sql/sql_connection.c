@@ -5,9 +5,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "sql/sql_internal.h"
 #include "sql/sql_pooled.h"
 #include "sql/sql_rank.h"
+#include "sql/sql_schema_internal.h"
 
 enum { SQLITE_VERSION_MIN = 3038000, MEMORY_BYTES_MIN = 1 << 20, UNTRUSTED_QUERIES_MAX = 2000 };
 
@@ -47,6 +47,9 @@ sql_release(void *session)
     sqlite3_free(sql->marks);
     sqlite3_free(sql->spare_cursor);
     sqlite3_free((void *)sql->tables);
+    sqlite3_free((void *)sql->tables_by_container);
+    kiln_dictionary_release(sql->dictionary);
+    sqlite3_close(sql->checker);
     sqlite3_free(sql);
 }
 
@@ -147,8 +150,10 @@ refresh_function(sqlite3_context *context, int argc, sqlite3_value **argv)
         SQL_TRY(sql_fail(sql, KILN_INVALID, "kiln_refresh() cannot be called during a write"));
     SQL_KILN(sql, kiln_refresh(sql->db));
     SQL_TRY(sql_refresh(sql));
-    for (size_t i = 0; i < sql->table_count; i++)
+    for (size_t i = 0; i < sql->table_count; i++) {
         sql->tables[i]->thorough = true;
+        sql_table_outdate(sql->tables[i]);
+    }
     sql->stamp_known = false;
     SQL_TRY(sql_refresh(sql));
     sqlite3_result_int64(context, (int64_t)sql->table_count);

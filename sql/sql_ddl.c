@@ -3,10 +3,11 @@
  * sql/sql_ddl.c -- CREATE and DROP.
  *
  * The first words of a statement decide whether it concerns kiln or SQLite's own temporary and
- * attached tables.  A statement for kiln runs on a shadow (sql_shadow.c), and its effect there is
- * then repeated in the dictionary.
+ * attached tables.  A statement for kiln is interpreted (sql_definition.c) or runs on a shadow
+ * (sql_shadow.c), and its effect is then repeated in the dictionary.
  */
 #include "sql/sql_allowed.h"
+#include "sql/sql_schema_internal.h"
 
 enum action {
     CREATE_TABLE,
@@ -201,7 +202,7 @@ out:
 }
 
 static kiln_status
-table_define(struct sql_table *table, sqlite3 *shadow)
+table_define(struct sql_table *table)
 {
     kiln_sql *sql = table->sql;
     kiln_status rc;
@@ -217,7 +218,7 @@ table_define(struct sql_table *table, sqlite3 *shadow)
                                                   column->type, flags, column->path));
     }
     SQL_TRY(sql_format_require(table, 0, ""));
-    SQL_TRY(sql_constraints_define(table, shadow));
+    SQL_TRY(sql_constraints_define(table));
     SQL_TRY(sql_objects_purge(sql, table->name));
     SQL_TRY(sql_object_put(sql, (struct sql_object){SQL_TABLE, 0, table->name, table->name, ""}));
     rc = sql_declaration_put(sql, table->name, table->declaration, table->flexible);
@@ -229,22 +230,20 @@ static kiln_status
 table_create(kiln_sql *sql, const char *text)
 {
     struct sql_table table = {.sql = sql};
-    sqlite3 *shadow = NULL;
+    struct sql_definition *definition;
     char *shortened = NULL;
     kiln_status rc;
 
     SQL_TRY(sql_compression_take(sql, text, &shortened));
-    SQL_TRY(sql_shadow_open(sql, &shadow));
-    SQL_TRY(sql_shadow_run(sql, shadow, shortened != NULL ? shortened : text));
-    SQL_TRY(sql_shadow_describe(shadow, &table));
-    SQL_TRY(table_define(&table, shadow));
+    SQL_TRY(sql_definition_read(sql, shortened != NULL ? shortened : text, false, &definition));
+    SQL_TRY(sql_table_describe(&table, definition));
+    SQL_TRY(table_define(&table));
     if (shortened != NULL)
         rc = sql_compression_set(&table, true);
 out:
     sqlite3_free(shortened);
     sql_table_unload(&table);
     sqlite3_free(table.name);
-    sqlite3_close(shadow);
     return rc;
 }
 
@@ -431,9 +430,9 @@ ddl_run(void *context)
     kiln_sql *sql = ddl->sql;
     kiln_status rc;
 
-    SQL_TRY(sql_refresh(sql));
+    SQL_TRY(sql_refresh_for(sql, ddl->text));
     uint64_t stamp = sql->stamp;
-    sql->defined = true;
+    sql->defined = sql->defines = true;
     sql->redefined = ddl->action == ALTER_TABLE;
     rc = dictionary_change(ddl);
     if (rc == KILN_INVALID && (ddl->action == CREATE_INDEX || ddl->action == ALTER_TABLE) &&
@@ -447,6 +446,7 @@ ddl_run(void *context)
     sql->stamp_known = false; /* a declaration may have changed after the last sync */
     rc = sql_refresh(sql);
 out:
+    sql->defines = false;
     return rc;
 }
 
@@ -561,7 +561,7 @@ native_run(const struct ddl *ddl)
     sqlite3_stmt *statement = NULL;
     kiln_status rc;
 
-    sql->has_native_names = true;
+    sql->has_native_names = sql->has_temp_names = true;
     /* A compiled write must find its table again if that gets hidden, or appears again. */
     if (ddl->action == ALTER_TABLE || sql_table_find(sql, ddl->name) != NULL)
         sql->stamp_known = false;

@@ -7,7 +7,7 @@
  */
 #include <stdlib.h>
 
-#include "sql/sql_internal.h"
+#include "sql/sql_schema_internal.h"
 
 #define KEY_FIELD "$x" /* and a number */
 
@@ -258,7 +258,7 @@ index_define(const struct sql_table *table, kiln_index_options *options)
     return rc;
 }
 
-/* An index of a shadow on its way to the dictionary. */
+/* One of SQLite's indexes on its way to the dictionary. */
 struct mirror {
     const struct sql_table *table;
     kiln_index_part parts[KILN_INDEX_PARTS_MAX];
@@ -308,14 +308,12 @@ part_take(struct mirror *mirror, kiln_index_part **part_out)
     return KILN_OK;
 }
 
-enum { PART_COLUMN, PART_DESCENDING, PART_COLLATION };
-
 static kiln_status
-part_read(struct mirror *mirror, sqlite3_stmt *row)
+part_read(struct mirror *mirror, const struct sql_key_part *given)
 {
     const struct sql_table *table = mirror->table;
-    const char *collation = (const char *)sqlite3_column_text(row, PART_COLLATION);
-    int number = sqlite3_column_int(row, PART_COLUMN);
+    const char *collation = given->collation;
+    int number = given->column;
     struct sql_column column = {.type = KILN_ANY};
     kiln_index_part *part;
     uint32_t transform;
@@ -323,6 +321,8 @@ part_read(struct mirror *mirror, sqlite3_stmt *row)
 
     if (number >= 0)
         column = table->columns[number];
+    if (collation == NULL)
+        collation = column.collation != NULL ? column.collation : "BINARY";
     if (column.type == KILN_GROUP)
         return sql_fail(table->sql, KILN_INVALID,
                         "JSON column %s.%s cannot be indexed; index a field in it, as \"%s.name\"",
@@ -344,75 +344,60 @@ part_read(struct mirror *mirror, sqlite3_stmt *row)
         SQL_TRY(computed_define(mirror, column.name, &part->field));
     else
         *part = part_of(&table->columns[number], false);
-    part->flags = sqlite3_column_int(row, PART_DESCENDING) != 0 ? KILN_DESCENDING : 0;
+    part->flags = given->descending ? KILN_DESCENDING : 0;
     if (has_texts || transform != KILN_NOCASE) /* SQLite ignores that elsewhere */
         part->flags |= transform;
 out:
     return rc;
 }
 
-enum { INDEX_NAME, INDEX_UNIQUE, INDEX_ORIGIN, INDEX_PARTIAL, INDEX_TEXT };
-static const char indexes_query[] =
-    "SELECT name, \"unique\", unicode(origin), partial, (SELECT sql FROM sqlite_master m WHERE "
-    "m.name = l.name) FROM pragma_index_list(?1) l ORDER BY seq DESC";
-
+/* `text` is its CREATE INDEX statement, or NULL. */
 static kiln_status
-index_mirror(struct mirror *mirror, sqlite3 *shadow, sqlite3_stmt *index)
+index_mirror(struct mirror *mirror, const struct sql_key *key, const char *text)
 {
     const struct sql_table *table = mirror->table;
-    kiln_sql *sql = table->sql;
-    kiln_index_options options = {.name = (const char *)sqlite3_column_text(index, INDEX_NAME),
-                                  .parts = mirror->parts};
-    int origin = sqlite3_column_int(index, INDEX_ORIGIN), code;
+    kiln_index_options options = {
+        .name = key->name, .parts = mirror->parts, .flags = key->unique ? KILN_UNIQUE : 0};
     char name[SQL_NAME_BYTES];
-    sqlite3_stmt *rows = NULL;
     kiln_index_part *part;
-    kiln_status rc;
+    kiln_status rc = KILN_OK;
 
-    SQL_TRY(sql_shadow_ask(sql, shadow,
-                           "SELECT cid, desc, coll FROM pragma_index_xinfo(?1) WHERE key",
-                           options.name, &rows));
-    while ((code = sqlite3_step(rows)) == SQLITE_ROW)
-        SQL_TRY(part_read(mirror, rows));
-    SQL_TRY(sql_sqlite(sql, shadow, code));
-    if (origin != 'c') {
-        SQL_TRY(constraint_name(sql, table->name,
-                                origin == 'u' ? table->columns[mirror->first].name : NULL, name));
+    for (uint32_t i = 0; i < key->count; i++)
+        SQL_TRY(part_read(mirror, &key->parts[i]));
+    if (key->origin != 'c') {
+        SQL_TRY(constraint_name(table->sql, table->name,
+                                key->origin == 'u' ? table->columns[mirror->first].name : NULL,
+                                name));
         options.name = name;
     }
-    options.flags = sqlite3_column_int(index, INDEX_UNIQUE) != 0 ? KILN_UNIQUE : 0;
-    if (options.flags != 0 && sqlite3_column_int(index, INDEX_PARTIAL) != 0) {
+    if (key->unique && key->partial) {
         SQL_TRY(part_take(mirror, &part));
         SQL_TRY(computed_define(mirror, NULL, &part->field));
     }
     options.part_count = mirror->count;
+    (void)text;
     rc = index_define(table, &options);
 out:
-    sqlite3_finalize(rows);
     return rc;
 }
 
+/* The list of keys has the newest first. */
 kiln_status
-sql_constraints_define(const struct sql_table *table, sqlite3 *shadow)
+sql_constraints_define(const struct sql_table *table)
 {
-    sqlite3_stmt *indexes = NULL;
-    char name[SQL_NAME_BYTES];
-    kiln_status rc;
-    int code;
+    const struct sql_key *first = table->definition->keys;
+    struct sql_key_part part = {.column = table->key_column, .collation = "BINARY"};
+    const struct sql_key primary = {.origin = 'p', .unique = true, .parts = &part, .count = 1};
+    kiln_status rc = KILN_OK;
 
-    if (table->key_column >= 0) {
-        kiln_index_part part = part_of(&table->columns[table->key_column], false);
-        SQL_TRY(constraint_name(table->sql, table->name, NULL, name));
-        SQL_TRY(index_define(
-            table, &(kiln_index_options){
-                       .name = name, .parts = &part, .part_count = 1, .flags = KILN_UNIQUE}));
+    if (table->key_column >= 0)
+        SQL_TRY(index_mirror(&(struct mirror){.table = table}, &primary, NULL));
+    for (const struct sql_key *done = NULL, *key; done != first; done = key) {
+        for (key = first; key->next != done;)
+            key = key->next;
+        SQL_TRY(index_mirror(&(struct mirror){.table = table}, key, NULL));
     }
-    SQL_TRY(sql_shadow_ask(table->sql, shadow, indexes_query, table->name, &indexes));
-    while ((code = sqlite3_step(indexes)) == SQLITE_ROW)
-        SQL_TRY(index_mirror(&(struct mirror){.table = table}, shadow, indexes));
-    rc = sql_sqlite(table->sql, shadow, code);
 out:
-    sqlite3_finalize(indexes);
     return rc;
 }
 
@@ -479,22 +464,13 @@ sql_index_create(struct sql_table *table, const char *name, const char *text)
     kiln_sql *sql = table->sql;
     kiln_container container = table->container;
     struct mirror mirror = {.table = table};
-    sqlite3_stmt *index = NULL;
-    sqlite3 *shadow = NULL;
+    struct sql_arena arena = {0};
+    struct sql_key *key;
     kiln_status rc;
 
     SQL_TRY(sql_table_load(table));
-    SQL_TRY(sql_shadow_open(sql, &shadow));
-    sqlite3_db_config(shadow, SQLITE_DBCONFIG_DQS_DDL, 0, NULL);
-    sql_collations_offer(shadow, SQL_COLLATIONS_INDEX);
-    SQL_TRY(sql_run_owned(sql, shadow, sql_table_text(table, SQL_FORM_ALL)));
-    SQL_TRY(sql_shadow_run(sql, shadow, text));
-    SQL_TRY(sql_shadow_ask(sql, shadow, indexes_query, table->name, &index));
-    SQL_TRY(sql_sqlite(sql, shadow, sqlite3_step(index)));
-    SQL_TRY(index_mirror(&mirror, shadow, index));
-    text = (const char *)sqlite3_column_text(index, INDEX_TEXT);
-    if (text == NULL)
-        SQL_TRY(sql_no_memory(sql));
+    SQL_TRY(sql_key_read(table, text, &arena, &key, &text));
+    SQL_TRY(index_mirror(&mirror, key, text));
     mirror.foreign |= table->declaration == NULL || names_hidden_column(table, text);
     if (mirror.foreign && mirror.expressions)
         SQL_TRY(sql_fail(sql, KILN_INVALID,
@@ -507,8 +483,7 @@ sql_index_create(struct sql_table *table, const char *name, const char *text)
         rc = sql_records_rewrite(sql_table_of_container(sql, container), -1, false);
     }
 out:
-    sqlite3_finalize(index);
-    sqlite3_close(shadow);
+    sql_arena_free(&arena);
     return rc;
 }
 

@@ -6,35 +6,16 @@
  * nested or repeated.  So the records are read: all of a small container, and evenly spaced runs of
  * a large one.  Their paths form a tree of nodes.
  */
-#include "sql/sql_internal.h"
+#include <stdlib.h>
+
+#include "sql/sql_schema_internal.h"
 
 enum { SAMPLE_RUNS = 64, FEW_DIVISOR = 16 };
-
-/* Node 0 is the record itself, so as a link 0 means none. */
-struct node {
-    kiln_field field;
-    uint32_t parent, child, sibling;
-    uint32_t previous; /* its earlier sibling in the first record that has it ... */
-    uint64_t id;       /* ... and that record */
-    uint64_t visit;    /* the occurrence of the parent in which it was seen last */
-    bool repeated;
-};
-
-struct tree {
-    struct sql_table *table;
-    struct node *nodes;
-    uint32_t count, capacity;
-    uint32_t top_count; /* the nodes whose parent is the record */
-    bool is_given;      /* a survey is being copied, which an earlier release may have made */
-    uint64_t visits;
-    uint64_t id;        /* of the record that is being read */
-    kiln_status status; /* of a callback */
-};
 
 /* A new node goes after `previous`, the sibling before it in this record, which keeps the columns
  * in the order of the records.  *node_out is 0 if the tree is full. */
 static kiln_status
-node_find(struct tree *tree, uint32_t parent, uint32_t previous, kiln_field field,
+node_find(struct sql_sample *tree, uint32_t parent, uint32_t previous, kiln_field field,
           uint32_t *node_out)
 {
     uint32_t at = previous != 0 ? tree->nodes[previous].sibling : 0;
@@ -51,7 +32,7 @@ node_find(struct tree *tree, uint32_t parent, uint32_t previous, kiln_field fiel
     if (rc != KILN_OK)
         return rc;
     uint32_t *link = previous != 0 ? &tree->nodes[previous].sibling : &tree->nodes[parent].child;
-    tree->nodes[tree->count] = (struct node){
+    tree->nodes[tree->count] = (struct sql_node){
         .field = field, .parent = parent, .sibling = *link, .previous = previous, .id = tree->id};
     *link = *node_out = tree->count++;
     tree->top_count += parent == 0;
@@ -59,8 +40,26 @@ node_find(struct tree *tree, uint32_t parent, uint32_t previous, kiln_field fiel
     return KILN_OK;
 }
 
+static int
+field_compare(const void *field, const void *item)
+{
+    kiln_field a = *(const kiln_field *)field, b = ((const struct sql_new_field *)item)->field;
+
+    return (a > b) - (a < b);
+}
+
+void
+sql_new_field_note(struct sql_new_fields *fields, kiln_field field)
+{
+    struct sql_new_field *found =
+        bsearch(&field, fields->items, fields->count, sizeof(*found), field_compare);
+
+    if (found != NULL)
+        found->is_found = true;
+}
+
 static kiln_status
-record_learn(struct tree *tree, const kiln_record *record)
+record_learn(struct sql_sample *tree, const kiln_record *record)
 {
     struct {
         uint32_t node, previous;
@@ -75,12 +74,16 @@ record_learn(struct tree *tree, const kiln_record *record)
     for (const kiln_item *item = list->items; item < list->items + list->count; item++) {
         bool opens = item->type == KILN_MARK && item->integer == KILN_MARK_OPEN && item->field != 0;
         uint32_t depth = item->depth, at = 0;
+        if (tree->sought != NULL)
+            sql_new_field_note(tree->sought, item->field);
         if (item->type == KILN_MARK && !opens)
             continue;
         if (depth == 0 || groups[depth].node != 0)
             SQL_TRY(node_find(tree, groups[depth].node, groups[depth].previous, item->field, &at));
         if (at != 0) {
-            tree->nodes[at].repeated |= opens || tree->nodes[at].visit == groups[depth].visit;
+            bool repeats = opens || tree->nodes[at].visit == groups[depth].visit;
+            tree->repeated_count += repeats && !tree->nodes[at].repeated && at < tree->shown_count;
+            tree->nodes[at].repeated |= repeats;
             tree->nodes[at].visit = groups[depth].visit;
             groups[depth].previous = at;
         }
@@ -94,28 +97,35 @@ out:
     return rc;
 }
 
-static kiln_status
-records_learn(struct tree *tree, enum sql_survey_extent extent)
+kiln_status
+sql_sample_extend(struct sql_sample *tree, enum sql_survey_extent extent)
 {
     uint64_t run_records =
         SQL_SAMPLE_RECORDS / SAMPLE_RUNS / (extent == SQL_SURVEY_FEW ? FEW_DIVISOR : 1);
     struct sql_table *table = tree->table;
     kiln_sql *sql = table->sql;
     kiln_record_cursor *cursor = NULL;
-    uint64_t id = 0, first = 0, last = 0;
+    uint64_t id = 0, first = 0, last = 0, count;
     kiln_status rc;
 
-    SQL_KILN(sql, kiln_container_count(sql->txn, table->container, &table->record_count));
+    SQL_KILN(sql, kiln_container_count(sql->txn, table->container, &count));
     SQL_KILN(sql, kiln_container_id_last(sql->txn, table->container, &last));
+    if (tree->id_last == 0)
+        tree->record_count = count;
+    if (last <= tree->id_last)
+        goto out;
+    count = count < last - tree->id_last ? count : last - tree->id_last;
     SQL_KILN(sql, kiln_record_cursor_open(sql->txn, table->container, 0, &cursor));
-    bool sample = extent != SQL_SURVEY_ALL && table->record_count > SAMPLE_RUNS * run_records;
+    if (tree->id_last != 0)
+        SQL_KILN(sql, kiln_record_cursor_seek(cursor, tree->id_last + 1, KILN_SEEK_BEFORE));
+    bool sample = extent != SQL_SURVEY_ALL && count > SAMPLE_RUNS * run_records;
     for (uint64_t n = 1; (rc = kiln_record_cursor_next(cursor, &id, sql->record)) == KILN_OK; n++) {
         tree->id = id;
         SQL_TRY(record_learn(tree, sql->record));
         first = n == 1 ? id : first;
         if (n % run_records != 0)
             continue;
-        SQL_TRY(sql_poll(sql, n, table->record_count));
+        SQL_TRY(sql_poll(sql, n, count));
         uint64_t runs = n / run_records, next = first + (last - first) / SAMPLE_RUNS * runs;
         if (sample && runs >= SAMPLE_RUNS - 1)
             next = last - run_records + 1; /* the newest records */
@@ -124,12 +134,14 @@ records_learn(struct tree *tree, enum sql_survey_extent extent)
     }
     rc = rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
 out:
+    if (rc == KILN_OK)
+        tree->id_last = last;
     kiln_record_cursor_close(cursor);
     return rc;
 }
 
 static uint32_t
-last_child(const struct tree *tree, uint32_t parent)
+last_child(const struct sql_sample *tree, uint32_t parent)
 {
     uint32_t at = tree->nodes[parent].child;
 
@@ -142,7 +154,7 @@ last_child(const struct tree *tree, uint32_t parent)
 static int
 index_learn(void *context, const kiln_index_info *index)
 {
-    struct tree *tree = context;
+    struct sql_sample *tree = context;
     kiln_status rc = KILN_OK;
 
     for (uint32_t p = 0; p < index->part_count && index->container == tree->table->container; p++) {
@@ -175,6 +187,16 @@ kept_get(kiln_sql *sql, const char *name, kiln_slice *value_out)
     return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
 }
 
+static uint64_t
+kept_hash(kiln_slice kept)
+{
+    uint64_t hash = kept.size;
+
+    for (size_t i = 0; i < kept.size; i++)
+        hash = (hash ^ ((const uint8_t *)kept.data)[i]) * UINT64_C(0x100000001b3);
+    return hash;
+}
+
 kiln_status
 sql_columns_keep(kiln_sql *sql, const char *name, const struct sql_table *table)
 {
@@ -194,6 +216,8 @@ sql_columns_keep(kiln_sql *sql, const char *name, const struct sql_table *table)
     const char *value = size > 0 ? sqlite3_str_value(text) : "";
     SQL_TRY(sqlite3_str_errcode(text) == SQLITE_OK ? kept_get(sql, name, &old)
                                                    : sql_no_memory(sql));
+    if (table != NULL && table->sample != NULL)
+        table->sample->kept_hash = kept_hash((kiln_slice){value, size});
     if (old.size == size && memcmp(old.data, value, size) == 0)
         goto out;
     SQL_KILN(sql, kiln_coll_open(sql->txn, SQL_DECLARATIONS, KILN_COLL_CREATE, &coll));
@@ -207,9 +231,9 @@ out:
     return rc;
 }
 
-/* A name that is no longer a field is skipped. */
+/* A name that is no longer a field is skipped.  *count_out is the number of the others. */
 static kiln_status
-kept_learn(struct tree *tree)
+kept_learn(struct sql_sample *tree, uint32_t *count_out)
 {
     const struct sql_table *table = tree->table;
     kiln_sql *sql = table->sql;
@@ -218,7 +242,9 @@ kept_learn(struct tree *tree)
     kiln_slice kept;
     kiln_status rc;
 
+    *count_out = 0;
     SQL_TRY(kept_get(sql, table->name, &kept));
+    tree->kept_hash = kept_hash(kept);
     copy = sql_alloc(kept.size + 1);
     if (copy == NULL)
         return sql_no_memory(sql);
@@ -230,7 +256,9 @@ kept_learn(struct tree *tree)
             continue;
         SQL_KILN(sql, rc);
         SQL_TRY(node_find(tree, 0, node, field, &node));
+        tree->repeated_count += node != 0 && *at == '*' && !tree->nodes[node].repeated;
         tree->nodes[node].repeated |= node != 0 && *at == '*';
+        *count_out += node != 0;
     }
     rc = KILN_OK;
 out:
@@ -238,16 +266,36 @@ out:
     return rc;
 }
 
+kiln_status
+sql_kept_compare(struct sql_table *table)
+{
+    struct sql_sample *sample = table->sample;
+    uint64_t repeated_count = sample->repeated_count;
+    uint32_t top_count = sample->top_count, kept_count;
+    kiln_slice kept;
+    kiln_status rc;
+
+    SQL_TRY(kept_get(table->sql, table->name, &kept));
+    if (table->stored.text != NULL || kept_hash(kept) == sample->kept_hash)
+        goto out;
+    SQL_TRY(kept_learn(sample, &kept_count));
+    table->outdated |= sample->top_count != top_count || sample->repeated_count != repeated_count;
+    if (kept_count < sample->top_count)
+        sql_table_outdate(table);
+out:
+    return rc;
+}
+
 /* ---- surveys (sql_partitions.h) -------------------------------------------------------------- */
 
 static kiln_status
-tree_open(struct tree *tree)
+tree_open(struct sql_sample *tree)
 {
     kiln_status rc =
         sql_grow(tree->table->sql, (void *)&tree->nodes, sizeof(*tree->nodes), 0, &tree->capacity);
 
     if (rc == KILN_OK)
-        tree->nodes[tree->count++] = (struct node){0};
+        tree->nodes[tree->count++] = (struct sql_node){0};
     return rc;
 }
 
@@ -255,15 +303,15 @@ kiln_status
 sql_infer_survey(struct sql_table *table, enum sql_survey_extent extent,
                  struct sql_survey *survey_out)
 {
-    struct tree tree = {.table = table};
+    struct sql_sample tree = {.table = table};
     kiln_status rc;
 
     SQL_TRY(tree_open(&tree));
-    SQL_TRY(records_learn(&tree, extent));
+    SQL_TRY(sql_sample_extend(&tree, extent));
     survey_out->nodes = sql_alloc(tree.count * sizeof(*survey_out->nodes));
     if (survey_out->nodes == NULL)
         SQL_TRY(sql_no_memory(table->sql));
-    for (const struct node *at = tree.nodes + 1; at < tree.nodes + tree.count; at++)
+    for (const struct sql_node *at = tree.nodes + 1; at < tree.nodes + tree.count; at++)
         survey_out->nodes[survey_out->count++] = (struct sql_survey_node){
             at->id, at->parent, at->field, tree.nodes[at->previous].field, at->repeated};
 out:
@@ -273,7 +321,7 @@ out:
 
 /* The survey comes from a client, so it is checked. */
 static kiln_status
-survey_learn(struct tree *tree, const struct sql_survey *survey)
+survey_learn(struct sql_sample *tree, const struct sql_survey *survey)
 {
     kiln_sql *sql = tree->table->sql;
     kiln_status rc = KILN_OK;
@@ -303,8 +351,24 @@ out:
 
 /* ---- from nodes to columns ------------------------------------------------------------------- */
 
+/* A Bloom filter of the names of the columns, which spares most searches for a namesake. */
+struct names {
+    uint64_t bits[1024];
+};
+
+/* Returns true if the name may have been there. */
+static bool
+name_note(struct names *names, const char *name)
+{
+    uint64_t hash = sql_name_hash(name), *word = &names->bits[(hash >> 12) % 1024];
+    uint64_t mask = UINT64_C(1) << (hash & 63) | UINT64_C(1) << (hash >> 6 & 63), before = *word;
+
+    *word |= mask;
+    return *word == before;
+}
+
 static kiln_status
-column_of_node(struct tree *tree, uint32_t node)
+column_of_node(struct sql_sample *tree, struct names *names, uint32_t node)
 {
     struct sql_table *table = tree->table;
     kiln_sql *sql = table->sql;
@@ -327,7 +391,7 @@ column_of_node(struct tree *tree, uint32_t node)
         if (column->name == NULL)
             SQL_TRY(sql_no_memory(sql));
     }
-    while (column->name != NULL &&
+    while (column->name != NULL && name_note(names, column->name) &&
            sql_column_find(table, column->name) != (int)table->column_count - 1)
         column->name = sqlite3_mprintf("%z:%u", column->name, tree->nodes[node].field);
     if (column->name == NULL)
@@ -339,13 +403,13 @@ out:
 /* If there are too many fields, the last column stands for the rest.  Reading it is an error, so
  * SELECT * omits nothing silently. */
 static kiln_status
-top_columns_add(struct tree *tree)
+top_columns_add(struct sql_sample *tree, struct names *names)
 {
     struct sql_table *table = tree->table;
     kiln_status rc = KILN_OK;
 
     for (uint32_t at = tree->nodes[0].child; at != 0; at = tree->nodes[at].sibling) {
-        SQL_TRY(column_of_node(tree, at));
+        SQL_TRY(column_of_node(tree, names, at));
         if (table->column_count == SQL_COLUMNS_MAX && tree->nodes[at].sibling != 0) {
             struct sql_column *rest = &table->columns[SQL_COLUMNS_MAX - 1];
 
@@ -362,7 +426,7 @@ out:
 
 /* Does the node lie in a top-level column?  It inherits that column's repetition. */
 static bool
-node_is_reachable(struct tree *tree, uint32_t node)
+node_is_reachable(struct sql_sample *tree, uint32_t node)
 {
     const struct sql_table *table = tree->table;
 
@@ -377,42 +441,100 @@ node_is_reachable(struct tree *tree, uint32_t node)
     return false;
 }
 
-kiln_status
-sql_infer(struct sql_table *table, const struct sql_survey *survey)
+static kiln_status
+columns_add(struct sql_sample *tree)
 {
-    struct tree tree = {.table = table};
-    kiln_sql *sql = table->sql;
+    struct sql_table *table = tree->table;
+    struct names names = {{0}};
     struct sql_column *column;
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t i = 0; i < table->column_count; i++)
+        (void)name_note(&names, table->columns[i].name);
+    if (table->declaration == NULL)
+        SQL_TRY(top_columns_add(tree, &names));
+    for (uint32_t at = 1; at < tree->count && table->column_count < SQL_COLUMNS_MAX; at++)
+        if (tree->nodes[at].parent != 0 && node_is_reachable(tree, at))
+            SQL_TRY(column_of_node(tree, &names, at));
+    if (table->column_count == 0) { /* SQLite needs a column; this one is the record id */
+        SQL_TRY(sql_column_add(table, &column));
+        column->type = KILN_INT;
+        SQL_TRY(sql_copy(table->sql, "$id", &column->name));
+    }
+    tree->shown_count = tree->count;
+    table->record_count = tree->record_count;
+out:
+    return rc;
+}
+
+static kiln_status
+sample_take(struct sql_sample *tree, const struct sql_survey *survey)
+{
+    struct sql_table *table = tree->table;
+    kiln_sql *sql = table->sql;
     struct sql_survey merged;
+    uint32_t kept_count;
     kiln_status rc;
 
-    SQL_TRY(tree_open(&tree));
+    SQL_TRY(tree_open(tree));
     if (survey == NULL && sql->remote != NULL) {
         SQL_KILN(sql, sql->remote->survey(sql->remote->context, table->container, table->name,
                                           table->thorough, &merged));
         survey = &merged;
-        table->record_count = UINT64_MAX / 2; /* fetched records are no reason to infer again */
+        tree->record_count = UINT64_MAX / 2; /* it is not known */
     }
     if (table->declaration == NULL && survey == NULL)
-        SQL_TRY(kept_learn(&tree));
+        SQL_TRY(kept_learn(tree, &kept_count));
     SQL_TRY(survey != NULL
-                ? survey_learn(&tree, survey)
-                : records_learn(&tree, table->thorough ? SQL_SURVEY_ALL : SQL_SURVEY_SAMPLE));
+                ? survey_learn(tree, survey)
+                : sql_sample_extend(tree, table->thorough ? SQL_SURVEY_ALL : SQL_SURVEY_SAMPLE));
     SQL_KILN(sql, kiln_container_defaults(sql->txn, table->container, sql->record));
-    SQL_TRY(record_learn(&tree, sql->record));
-    rc = kiln_index_each(sql->txn, index_learn, &tree);
-    SQL_TRY(rc == KILN_CANCELED ? tree.status : sql_kiln(sql, rc));
-    if (table->declaration == NULL)
-        SQL_TRY(top_columns_add(&tree));
-    for (uint32_t at = 1; at < tree.count && table->column_count < SQL_COLUMNS_MAX; at++)
-        if (tree.nodes[at].parent != 0 && node_is_reachable(&tree, at))
-            SQL_TRY(column_of_node(&tree, at));
-    if (table->column_count == 0) { /* SQLite needs a column; this one is the record id */
-        SQL_TRY(sql_column_add(table, &column));
-        column->type = KILN_INT;
-        SQL_TRY(sql_copy(sql, "$id", &column->name));
-    }
+    SQL_TRY(record_learn(tree, sql->record));
+    rc = kiln_index_each(sql->txn, index_learn, tree);
+    rc = rc == KILN_CANCELED ? tree->status : sql_kiln(sql, rc);
 out:
-    sqlite3_free(tree.nodes);
+    return rc;
+}
+
+void
+sql_sample_free(struct sql_sample *sample)
+{
+    if (sample == NULL)
+        return;
+    if (sample->link != NULL)
+        *sample->link = sample->next;
+    if (sample->next != NULL)
+        sample->next->link = sample->link;
+    sqlite3_free(sample->nodes);
+    sqlite3_free(sample);
+}
+
+/* Only the session's current tables keep their samples. */
+kiln_status
+sql_infer(struct sql_table *table, const struct sql_survey *survey)
+{
+    kiln_sql *sql = table->sql;
+    kiln_status rc;
+
+    if (table->sample != NULL && survey == NULL)
+        return columns_add(table->sample);
+    struct sql_sample *sample = sql_alloc(sizeof(*sample));
+    if (sample == NULL)
+        return sql_no_memory(sql);
+    sample->table = table;
+    sql_sample_free(table->sample);
+    table->sample = NULL;
+    SQL_TRY(sample_take(sample, survey));
+    SQL_TRY(columns_add(sample));
+    if (sample->is_given || sql_table_of_container(sql, table->container) != table)
+        goto out;
+    sample->link = &sql->samples;
+    sample->next = sql->samples;
+    if (sample->next != NULL)
+        sample->next->link = &sample->next;
+    sql->samples = table->sample = sample;
+    sample = NULL;
+out:
+    sql_sample_free(sample);
     return rc;
 }

@@ -30,8 +30,13 @@ enum {
     SQL_TRANSFORMS_MAX = 8,
 };
 
+struct sql_definition;
+struct sql_entries;
+struct sql_key;
+struct sql_object_index;
 struct sql_plan;
 struct sql_rules;
+struct sql_sample;
 struct sql_write;
 
 enum sql_affinity { SQL_AFFINITY_NONE, SQL_AFFINITY_NUMERIC, SQL_AFFINITY_REAL, SQL_AFFINITY_TEXT };
@@ -63,17 +68,27 @@ struct sql_column {
     bool in_unique;  /* it is any part of one */
 };
 
-/* One version of a container as a table.  A change of the dictionary replaces it. */
+/* One version of a container as a table.  A change that concerns it replaces it. */
 struct sql_table {
     kiln_sql *sql;
     uint32_t references;
     kiln_container container;
     char *name;
-    bool registered;   /* as a module */
-    bool thorough;     /* infer the columns from all records, not from a sample */
-    bool loaded;       /* the members below are set */
-    bool imposed;      /* from a client's survey */
-    char *declaration; /* NULL: the columns are inferred */
+    bool registered; /* as a module */
+    bool outdated;   /* the next sql_sync replaces it */
+    bool thorough;   /* infer the columns from all records, not from a sample */
+    struct {
+        bool is_known, is_flexible;
+        char *text;              /* NULL: there is none */
+        uint64_t parents;        /* a bit for the hash of each name after REFERENCES */
+    } stored;                    /* its row in SQL_DECLARATIONS */
+    struct sql_sample *sample;   /* NULL: it has no inferred columns, or they come from a survey */
+    struct sql_entries *entries; /* its rows of sqlite_master; NULL: not listed yet */
+
+    bool loaded;                       /* the members below are set */
+    bool imposed;                      /* from a client's survey */
+    char *declaration;                 /* NULL: the columns are inferred */
+    struct sql_definition *definition; /* of that */
     struct sql_column *columns;
     uint32_t column_count, column_capacity;
     bool inferred;         /* some columns come from the records */
@@ -161,23 +176,31 @@ struct kiln_sql {
 
     /* sql_catalog.c */
     struct sql_table **tables; /* by name, ignoring case */
-    size_t table_count;
-    uint64_t stamp;
-    bool stamp_known;
-    bool has_native_names;           /* a temporary or attached object may hide a table */
-    bool has_attached;               /* a database has been attached */
-    bool has_row_in_views;           /* a view has had a row value before IN */
-    uint32_t view_hazards;           /* those that any view has had */
-    uint64_t join_keys;              /* grows with each equality that a plan may use for a join */
-    uint64_t converting_plans;       /* grows with each plan that reads a column that converts */
-    uint64_t flexible_plans;         /* likewise for a flexible table */
-    bool has_plain_parameters;       /* none of the statement's will be 'true' or 'false' */
+    struct sql_table **tables_by_container;
+    size_t table_count, table_capacity;
+    kiln_dictionary *dictionary; /* that the tables are of; NULL: list them all again */
+    uint64_t stamp;              /* of that */
+    bool stamp_known;            /* false: the next sql_sync compares the schema in any case */
+    bool defines;               /* only the running DDL has changed the schema since the last one */
+    bool has_numbered_names;    /* a table's name ends with the number of its container */
+    struct sql_sample *samples; /* those of all tables */
+    sqlite3 *checker;           /* an empty shadow; opened on demand */
+    bool has_temp_names;        /* a temporary object may hide a table */
+    bool has_native_names;      /* a temporary or attached object may hide a table */
+    bool has_attached;          /* a database has been attached */
+    bool has_row_in_views;      /* a view has had a row value before IN */
+    uint32_t view_hazards;      /* those that any view has had */
+    uint64_t join_keys;         /* grows with each equality that a plan may use for a join */
+    uint64_t converting_plans;  /* grows with each plan that reads a column that converts */
+    uint64_t flexible_plans;    /* likewise for a flexible table */
+    bool has_plain_parameters;  /* none of the statement's will be 'true' or 'false' */
     uint64_t unconverted_parameters; /* grows with each comparison that relies on that */
-    uint64_t generation;             /* grows when the tables are replaced */
-    struct sql_object **objects;     /* in the order of creation */
+    uint64_t generation;             /* grows when the schema has changed */
+    struct sql_object **objects;     /* the views and triggers, in the order of creation */
     uint32_t object_count, object_capacity;
-    bool redefined;             /* the running DDL has changed the schema */
-    bool has_views;             /* the connection has had a stored view, or needs one */
+    struct sql_object_index *object_index; /* of all objects; may be NULL */
+    bool redefined;                        /* the running DDL has changed the schema */
+    bool has_views;                        /* the connection has had a stored view, or needs one */
     bool views_known;           /* it has the right ones, and no rollback can remove them */
     uint64_t views_generation;  /* the columns of its views are those of these tables */
     uint64_t views_corrections; /* a hash of their texts as corrected for those tables */
@@ -415,6 +438,10 @@ int sql_vtab_rollback_to(sqlite3_vtab *vtab, int savepoint);
 kiln_status sql_sync(kiln_sql *sql, bool *changed_out);
 /* The same outside of a statement; it also notices tables that have outgrown their sample. */
 kiln_status sql_refresh(kiln_sql *sql);
+/* The same before a text is compiled, which may need columns for new fields. */
+kiln_status sql_refresh_for(kiln_sql *sql, const char *text);
+/* Has the next sql_sync replace the table, and infer its columns anew. */
+void sql_table_outdate(struct sql_table *table);
 bool sql_name_is_reserved(const char *name);
 /* Does this schema of SQLite's have such a table or view? */
 bool sql_schema_has(kiln_sql *sql, const char *schema, const char *name);
@@ -436,9 +463,7 @@ void sql_function_end(sqlite3_context *context, kiln_sql *sql, kiln_status rc);
 
 /* ---- sql_objects.c --------------------------------------------------------------------------- */
 
-/* sql->objects changes only here, not with the following calls. */
-kiln_status sql_objects_load(kiln_sql *sql);
-void sql_objects_free(kiln_sql *sql);
+/* It sees the changes of the following calls only after the next sql_sync. */
 const struct sql_object *sql_object_find(const kiln_sql *sql, enum sql_object_type type,
                                          const char *name);
 /* An order of 0 puts it last. */
@@ -502,7 +527,7 @@ enum sql_form {
 /* A CREATE TABLE statement without constraints; NULL if memory is short. */
 char *sql_table_text(const struct sql_table *table, enum sql_form form);
 /* *text_out is NULL if the table has no declaration. */
-kiln_status sql_declaration_get(const struct sql_table *table, char **text_out);
+kiln_status sql_declaration_get(struct sql_table *table, char **text_out);
 /* Stores a table's CREATE TABLE statement; NULL deletes it. */
 kiln_status sql_declaration_put(kiln_sql *sql, const char *name, const char *text, bool flexible);
 /* Adds the columns that the records have: all, or for a declared table the nested ones. */
@@ -521,9 +546,6 @@ kiln_status sql_shadow_run(kiln_sql *sql, sqlite3 *shadow, const char *text);
 /* Prepares a query and binds `name` to ?1. */
 kiln_status sql_shadow_ask(kiln_sql *sql, sqlite3 *shadow, const char *query, const char *name,
                            sqlite3_stmt **rows_out);
-/* Sets the name, declaration, columns (without fields) and constraints of a zeroed table from the
- * first table of a shadow database. */
-kiln_status sql_shadow_describe(sqlite3 *shadow, struct sql_table *table);
 /* Creates the table or view of this name in a shadow, with its indexes or all that it reads. */
 kiln_status sql_shadow_add(kiln_sql *sql, sqlite3 *shadow, const char *name);
 kiln_status sql_shadow_add_indexes(const struct sql_table *table, sqlite3 *shadow);
@@ -547,7 +569,7 @@ kiln_status sql_index_text(const struct sql_table *table, const kiln_index_info 
 /* Does it serve a PRIMARY KEY ('p') or a UNIQUE constraint ('u') of a loaded table?  Else 0. */
 int sql_index_constraint(const struct sql_table *table, const kiln_index_info *index);
 /* Defines the indexes of the constraints of a new table. */
-kiln_status sql_constraints_define(const struct sql_table *table, sqlite3 *shadow);
+kiln_status sql_constraints_define(const struct sql_table *table);
 kiln_status sql_constraints_rename(const struct sql_table *table, const char *name);
 kiln_status sql_index_name_free(kiln_sql *sql, const char *name);
 kiln_status sql_index_create(struct sql_table *table, const char *name, const char *text);

@@ -153,7 +153,7 @@ may_be_missed(void *context, const char *column, const char *field)
 {
     const struct sql_table *table = context;
 
-    return sql_column_find(table, column) < 0 &&
+    return (table->inferred || table->imposed) && sql_column_find(table, column) < 0 &&
            kiln_field_each(table->sql->txn, field_match, (void *)&field) == KILN_CANCELED;
 }
 
@@ -179,16 +179,21 @@ paths_note(struct sql_table *table, const char *text)
 bool
 sql_look_harder(kiln_sql *sql, const char *text, int offset)
 {
+    const struct sql_table *previous = NULL;
     bool again = false;
 
-    for (size_t i = 0; i < sql->table_count && sql->txn != NULL; i++) {
-        struct sql_table *table = sql->tables[i];
-        struct sql_token at = sql_token_at(table->loaded ? text : "");
-        while (at.kind != SQL_END && sql_table_of_token(sql, at) != table)
-            at = sql_token_after(at);
-        if (at.kind != SQL_END && sql_blamed_each(text, offset, may_be_missed, table))
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END && sql->txn != NULL;
+         at = sql_token_after(at)) {
+        struct sql_table *table = sql_table_of_token(sql, at);
+        if (table == NULL || !table->loaded || table == previous)
+            continue;
+        previous = table;
+        if (sql_blamed_each(text, offset, may_be_missed, table)) {
             again = table->thorough = true;
-        again |= at.kind != SQL_END && paths_note(table, text);
+            sql_table_outdate(table);
+        }
+        if (paths_note(table, text))
+            again = table->outdated = true;
     }
     sql->stamp_known &= !again;
     return again;

@@ -9,7 +9,7 @@
 
 #include "kiln_monitor.h"
 #include "sql/sql_allowed.h"
-#include "sql/sql_rows.h"
+#include "sql/sql_schema_internal.h"
 #include "sql/sql_vacuum.h"
 
 #define PREFIX "pragma_"
@@ -79,21 +79,45 @@ is_native(struct sql_scan *scan, const char *name)
     return (scan->schema == NULL || !scan->sql->owns_sqlite) && sql_name_is_native(scan->sql, name);
 }
 
+/* *table_out is NULL unless the name is that of one of kiln's tables. */
 static kiln_status
-table_fill(struct sql_scan *scan)
+table_take(struct sql_scan *scan, const char *name, struct sql_table **table_out)
 {
-    if (is_native(scan, scan->argument))
+    *table_out = is_native(scan, name) ? NULL : sql_table_find(scan->sql, name);
+    return *table_out != NULL ? sql_table_load(*table_out) : KILN_OK;
+}
+
+static kiln_status
+indexes_fill(struct sql_scan *scan)
+{
+    struct sql_table *table;
+    bool is_done = false;
+    kiln_status rc = table_take(scan, scan->argument, &table);
+
+    if (rc == KILN_OK && table == NULL)
         return pragma_ask(scan, scan->sql->sqlite, scan->schema);
-    return shadow_fill(scan, scan->argument);
+    if (rc == KILN_OK)
+        rc = sql_indexes_list(table, scan->rows, &is_done);
+    return rc == KILN_OK && !is_done ? shadow_fill(scan, scan->argument) : rc;
+}
+
+static kiln_status
+foreign_keys_fill(struct sql_scan *scan)
+{
+    struct sql_table *table;
+    kiln_status rc = table_take(scan, scan->argument, &table);
+
+    if (rc == KILN_OK && table == NULL)
+        return pragma_ask(scan, scan->sql->sqlite, scan->schema);
+    return rc == KILN_OK ? sql_foreign_keys_list(table, scan->rows) : rc;
 }
 
 /* The virtual table also shows the nested fields of a table without a declaration. */
 static kiln_status
 columns_fill(struct sql_scan *scan)
 {
-    struct sql_table *table =
-        is_native(scan, scan->argument) ? NULL : sql_table_find(scan->sql, scan->argument);
-    kiln_status rc = table != NULL ? sql_table_load(table) : KILN_OK;
+    struct sql_table *table;
+    kiln_status rc = table_take(scan, scan->argument, &table);
 
     if (rc != KILN_OK)
         return rc;
@@ -104,7 +128,7 @@ columns_fill(struct sql_scan *scan)
         return KILN_OK;
     if (table == NULL || table->declaration == NULL)
         return pragma_ask(scan, scan->sql->sqlite, scan->schema);
-    return shadow_fill(scan, scan->argument);
+    return sql_columns_list(table, scan->listing->width, scan->rows);
 }
 
 static kiln_status
@@ -112,7 +136,8 @@ index_fill(struct sql_scan *scan)
 {
     static const char automatic[] = "sqlite_autoindex_";
     const char *name = scan->argument != NULL ? scan->argument : "";
-    const struct sql_table *owner;
+    struct sql_table *owner, *found;
+    bool is_done = false;
     char table[SQL_NAME_BYTES];
     kiln_index_info index;
     kiln_status rc = sql_index_find(scan->sql, name, &index);
@@ -125,30 +150,32 @@ index_fill(struct sql_scan *scan)
         const char *first = name + sizeof(automatic) - 1, *end = strrchr(first, '_');
         sqlite3_snprintf(sizeof(table), table, "%.*s", end != NULL ? (int)(end - first) : 0, first);
     }
-    if (is_native(scan, table))
+    rc = table_take(scan, table, &found);
+    if (rc == KILN_OK && found == NULL)
         return pragma_ask(scan, scan->sql->sqlite, scan->schema);
-    return shadow_fill(scan, table);
+    if (rc == KILN_OK)
+        rc = sql_index_parts_list(found, name, scan->listing->width, scan->rows, &is_done);
+    return rc == KILN_OK && !is_done ? shadow_fill(scan, table) : rc;
 }
 
 static kiln_status
 tables_fill(struct sql_scan *scan)
 {
     kiln_sql *sql = scan->sql;
-    sqlite3 *shadow = NULL;
+    const kiln_datum sequence[] = {sql_text_datum("main"),  sql_text_datum("sqlite_sequence"),
+                                   sql_text_datum("table"), sql_integer_datum(2),
+                                   sql_integer_datum(0),    sql_integer_datum(0)};
+    bool has_sequence = false;
     kiln_status rc = KILN_OK;
 
-    if (!is_other_schema(scan->schema)) {
-        SQL_TRY(sql_shadow_open(sql, &shadow));
-        for (size_t i = 0; i < sql->table_count; i++)
-            if (scan->argument == NULL ||
-                sqlite3_stricmp(scan->argument, sql->tables[i]->name) == 0)
-                SQL_TRY(sql_shadow_add(sql, shadow, sql->tables[i]->name));
-        SQL_TRY(rows_ask(scan, shadow,
-                         sqlite3_mprintf("SELECT * FROM pragma_table_list WHERE name <> "
-                                         "'sqlite_schema' AND schema = 'main' AND "
-                                         "name = coalesce(%Q, name) COLLATE NOCASE",
-                                         scan->argument)));
+    for (size_t i = sql->table_count; i-- > 0 && !is_other_schema(scan->schema);) {
+        if (scan->argument != NULL && sqlite3_stricmp(scan->argument, sql->tables[i]->name) != 0)
+            continue;
+        SQL_TRY(sql_table_list(sql->tables[i], scan->rows));
+        has_sequence |= sql->tables[i]->autoincrement && scan->argument == NULL;
     }
+    if (has_sequence)
+        SQL_TRY(sql_rows_add(sql, scan->rows, sequence, scan->listing->width));
     uint32_t kept = scan->rows->count, first = kept;
     SQL_TRY(pragma_ask(scan, sql->sqlite, scan->schema));
     for (uint32_t at = first; at < scan->rows->count; at += scan->listing->width) {
@@ -160,7 +187,6 @@ tables_fill(struct sql_scan *scan)
     }
     scan->rows->count = kept;
 out:
-    sqlite3_close(shadow);
     return rc;
 }
 
@@ -244,11 +270,11 @@ checkpoint_fill(struct sql_scan *scan)
 const struct sql_listing sql_pragma_listings[] = {
     {PREFIX "table_info", TABLE_INFO, 6, true, columns_fill, NULL},
     {PREFIX "table_xinfo", TABLE_INFO ", hidden", 7, true, columns_fill, NULL},
-    {PREFIX "index_list", "seq, name, \"unique\", origin, partial", 5, true, table_fill, NULL},
+    {PREFIX "index_list", "seq, name, \"unique\", origin, partial", 5, true, indexes_fill, NULL},
     {PREFIX "index_info", "seqno, cid, name", 3, true, index_fill, NULL},
     {PREFIX "index_xinfo", "seqno, cid, name, desc, coll, key", 6, true, index_fill, NULL},
     {PREFIX "foreign_key_list", "id, seq, \"table\", \"from\", \"to\", on_update, on_delete, match",
-     8, true, table_fill, NULL},
+     8, true, foreign_keys_fill, NULL},
     {PREFIX "foreign_key_check", "\"table\", rowid, parent, fkid", 4, true, orphans_fill, NULL},
     {PREFIX "table_list", "schema, name, type, ncol, wr, strict, arg HIDDEN", 6, false, tables_fill,
      NULL},

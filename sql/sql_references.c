@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/sql_references.c -- reads foreign keys, and looks up parents and children. */
+#include "sql/sql_schema_internal.h"
 #include "sql/sql_write_internal.h"
 
 /* ---- loading --------------------------------------------------------------------------------- */
@@ -25,20 +26,19 @@ sql_references_free(struct sql_rules *rules)
 }
 
 static enum sql_action
-action_of(const unsigned char *name)
+action_of(const char *name)
 {
     static const char *const names[] = {"NO ACTION", "RESTRICT", "SET NULL", "SET DEFAULT",
                                         "CASCADE"};
     enum sql_action action = SQL_CASCADE;
 
-    while (action > SQL_NO_ACTION && sqlite3_stricmp((const char *)name, names[action]) != 0)
+    while (action > SQL_NO_ACTION && sqlite3_stricmp(name, names[action]) != 0)
         action--;
     return action;
 }
 
-/* `name` NULL means that part of the primary key. */
-static int
-parent_column(const struct sql_table *parent, const char *name, uint32_t part)
+int
+sql_parent_column(const struct sql_table *parent, const char *name, uint32_t part)
 {
     for (uint32_t i = 0; parent != NULL && i < parent->column_count; i++) {
         const struct sql_column *column = &parent->columns[i];
@@ -71,41 +71,29 @@ is_key(const struct sql_reference *reference)
     return false;
 }
 
-enum { KEY_PART, KEY_TABLE, KEY_FROM, KEY_TO, KEY_ON_UPDATE, KEY_ON_DELETE };
-
 static kiln_status
-part_add(struct sql_rules *rules, sqlite3_stmt *row)
+reference_set(struct sql_reference *reference, const struct sql_foreign_key *key)
 {
-    struct sql_table *child = rules->table;
-    kiln_sql *sql = child->sql;
-    struct sql_reference *reference;
+    kiln_sql *sql = reference->child->sql;
     kiln_status rc = KILN_OK;
 
-    if (sqlite3_column_int(row, KEY_PART) == 0) {
-        SQL_TRY(sql_grow(sql, (void *)&rules->parents, sizeof(*reference), rules->parent_count,
-                         &rules->parent_capacity));
-        reference = &rules->parents[rules->parent_count];
-        *reference = (struct sql_reference){.child = child, .number = rules->parent_count++};
-        reference->deferred = sql_reference_is_deferred(child->declaration, reference->number);
-        reference->actions[SQL_UPDATE] = action_of(sqlite3_column_text(row, KEY_ON_UPDATE));
-        reference->actions[SQL_DELETE] = action_of(sqlite3_column_text(row, KEY_ON_DELETE));
-        sqlite3_snprintf(SQL_NAME_BYTES, reference->parent_name, "%s",
-                         sqlite3_column_text(row, KEY_TABLE));
-        reference->parent = sql_table_find(sql, reference->parent_name);
-        if (reference->parent != NULL)
-            SQL_TRY(sql_rules_load(reference->parent));
-    }
-    reference = &rules->parents[rules->parent_count - 1];
-    if (reference->count == KILN_INDEX_PARTS_MAX)
+    if (key->count > KILN_INDEX_PARTS_MAX)
         return sql_fail(sql, KILN_TOOBIG, "a foreign key can have at most %d columns",
                         KILN_INDEX_PARTS_MAX);
-    const char *from = (const char *)sqlite3_column_text(row, KEY_FROM);
-    if (from == NULL)
-        return sql_no_memory(sql);
-    reference->from[reference->count] = sql_column_find(child, from);
-    reference->to[reference->count] = parent_column(
-        reference->parent, (const char *)sqlite3_column_text(row, KEY_TO), reference->count);
-    reference->count++;
+    reference->deferred =
+        sql_reference_is_deferred(reference->child->declaration, reference->number);
+    reference->actions[SQL_UPDATE] = action_of(key->on_update);
+    reference->actions[SQL_DELETE] = action_of(key->on_delete);
+    sqlite3_snprintf(SQL_NAME_BYTES, reference->parent_name, "%s", key->parent);
+    reference->parent = sql_table_find(sql, reference->parent_name);
+    if (reference->parent != NULL)
+        SQL_TRY(sql_rules_load(reference->parent));
+    for (uint32_t i = 0; i < key->count; i++) {
+        reference->from[i] = key->parts[i].from;
+        reference->to[i] = sql_parent_column(reference->parent, key->parts[i].to, i);
+    }
+    reference->count = key->count;
+    reference->mismatched = reference->parent == NULL || !is_key(reference);
 out:
     return rc;
 }
@@ -113,36 +101,28 @@ out:
 kiln_status
 sql_parents_load(struct sql_table *table)
 {
-    kiln_sql *sql = table->sql;
-    sqlite3_stmt *rows = NULL;
-    sqlite3 *shadow = NULL;
     kiln_status rc = sql_rules_load(table);
-    int code = SQLITE_DONE;
+    uint32_t count = 0;
 
     if (rc != KILN_OK || table->rules->has_parents)
         return rc;
     struct sql_rules *rules = table->rules;
-    if (table->declaration != NULL && sql_has_keyword(table->declaration, "REFERENCES")) {
-        SQL_TRY(sql_shadow_open(sql, &shadow));
-        sql_collations_offer(shadow, SQL_COLLATIONS_STORED);
-        SQL_TRY(sql_shadow_run(sql, shadow, table->declaration));
-        SQL_TRY(sql_shadow_ask(sql, shadow,
-                               "SELECT seq, \"table\", \"from\", \"to\", on_update, on_delete "
-                               "FROM pragma_foreign_key_list(?1) ORDER BY id DESC, seq",
-                               table->name, &rows));
-        while ((code = sqlite3_step(rows)) == SQLITE_ROW)
-            SQL_TRY(part_add(rules, rows));
-        SQL_TRY(sql_sqlite(sql, shadow, code));
-    }
-    for (uint32_t i = 0; i < rules->parent_count; i++)
-        rules->parents[i].mismatched =
-            rules->parents[i].parent == NULL || !is_key(&rules->parents[i]);
+    const struct sql_foreign_key *keys =
+        table->definition != NULL ? table->definition->foreign_keys : NULL;
+    for (const struct sql_foreign_key *key = keys; key != NULL; key = key->next)
+        count++;
+    if (count > 0)
+        SQL_TRY(sql_grow(table->sql, (void *)&rules->parents, sizeof(*rules->parents), count - 1,
+                         &rules->parent_capacity));
+    for (; rules->parent_count < count; rules->parent_count++)
+        rules->parents[rules->parent_count] =
+            (struct sql_reference){.child = table, .number = rules->parent_count};
+    for (const struct sql_foreign_key *key = keys; key != NULL; key = key->next)
+        SQL_TRY(reference_set(&rules->parents[--count], key));
     rules->has_parents = true;
 out:
     if (rc != KILN_OK)
         parents_free(rules);
-    sqlite3_finalize(rows);
-    sqlite3_close(shadow);
     return rc;
 }
 
@@ -177,21 +157,19 @@ kiln_status
 sql_children_load(struct sql_table *table)
 {
     kiln_sql *sql = table->sql;
-    char *text = NULL;
     kiln_status rc = sql_rules_load(table);
 
     if (rc != KILN_OK || table->rules->has_children)
         return rc;
     table->rules->child_count = 0;
     for (size_t i = 0; i < sql->table_count; i++) {
-        sqlite3_free(text);
-        SQL_TRY(sql_declaration_get(sql->tables[i], &text));
-        if (text != NULL && sql_has_keyword(text, "REFERENCES") && sql_mentions(text, table->name))
+        bool refers;
+        SQL_TRY(sql_table_may_refer(sql->tables[i], table->name, &refers));
+        if (refers)
             SQL_TRY(children_add(table->rules, sql->tables[i]));
     }
     table->rules->has_children = true;
 out:
-    sqlite3_free(text);
     return rc;
 }
 
@@ -367,37 +345,4 @@ sql_orphans_query(const struct sql_reference *reference, sqlite3_stmt **query_ou
         sqlite3_str_appendall(text, ")");
     }
     return sql_prepare_owned(child->sql, sqlite3_str_finish(text), query_out);
-}
-
-kiln_status
-sql_orphans_list(struct sql_table *table, struct sql_rows *rows)
-{
-    char *text = NULL;
-    uint64_t count;
-    kiln_status rc;
-
-    if (table->rules == NULL || !table->rules->has_parents) {
-        SQL_TRY(sql_declaration_get(table, &text));
-        if (text == NULL || !sql_has_keyword(text, "REFERENCES"))
-            goto out;
-        SQL_TRY(sql_parents_load(table));
-    }
-    SQL_TRY(sql_remote_fetch_all(table));
-    SQL_KILN(table->sql, kiln_container_count(table->sql->txn, table->container, &count));
-    if (table->refusal != NULL)
-        SQL_TRY(sql_fail(table->sql, KILN_INVALID, "table %s: %s", table->name, table->refusal));
-    for (uint32_t i = table->rules->parent_count; i-- > 0 && rc == KILN_OK;) {
-        const struct sql_reference *reference = &table->rules->parents[i];
-        sqlite3_stmt *query = NULL;
-        if (reference->parent != NULL)
-            SQL_TRY(sql_reference_check(reference));
-        if (count == 0)
-            continue;
-        SQL_TRY(sql_orphans_query(reference, &query));
-        rc = sql_rows_collect(table->sql, rows, query);
-        sqlite3_finalize(query);
-    }
-out:
-    sqlite3_free(text);
-    return rc;
 }

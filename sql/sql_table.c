@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/sql_table.c -- the columns of a table, from its declaration or its records. */
-#include "sql/sql_internal.h"
+#include <stdlib.h>
+
+#include "sql/sql_schema_internal.h"
 
 kiln_status
 sql_column_add(struct sql_table *table, struct sql_column **column_out)
@@ -22,6 +24,13 @@ sql_column_find(const struct sql_table *table, const char *name)
     return -1;
 }
 
+static void
+declaration_forget(struct sql_table *table)
+{
+    sqlite3_free(table->stored.text);
+    memset(&table->stored, 0, sizeof(table->stored));
+}
+
 void
 sql_table_unload(struct sql_table *table)
 {
@@ -38,6 +47,10 @@ sql_table_unload(struct sql_table *table)
     }
     sqlite3_free(table->columns);
     sqlite3_free(table->declaration);
+    sql_definition_free(table->definition);
+    sql_entries_free(table);
+    if (!table->registered)
+        declaration_forget(table);
     sqlite3_free(table->refusal);
     sqlite3_close(table->shadow);
     *table = (struct sql_table){.sql = table->sql,
@@ -45,7 +58,10 @@ sql_table_unload(struct sql_table *table)
                                 .container = table->container,
                                 .name = table->name,
                                 .registered = table->registered,
+                                .outdated = table->outdated,
                                 .thorough = table->thorough,
+                                .stored = table->stored,
+                                .sample = table->sample,
                                 .paths = table->paths,
                                 .key_column = -1};
 }
@@ -59,6 +75,8 @@ sql_table_release(void *released)
     if (--table->references > 0)
         return;
     sql_table_unload(table);
+    sql_sample_free(table->sample);
+    declaration_forget(table);
     sql_release(table->sql);
     sqlite3_free(table->paths);
     sqlite3_free(table->name);
@@ -102,10 +120,15 @@ sql_declaration_put(kiln_sql *sql, const char *name, const char *text, bool flex
 {
     char *value =
         text != NULL ? sqlite3_mprintf("%s%s", text, flexible ? SQL_FLEXIBLE_MARK : "") : NULL;
+    struct sql_table *table = sql_table_find(sql, name);
     kiln_coll coll;
 
     if (text != NULL && value == NULL)
         return sql_no_memory(sql);
+    if (table != NULL) {
+        sql_table_outdate(table);
+        declaration_forget(table);
+    }
     kiln_status rc =
         kiln_coll_open(sql->txn, SQL_DECLARATIONS, text != NULL ? KILN_COLL_CREATE : 0, &coll);
     if (rc == KILN_OK && text != NULL)
@@ -116,38 +139,169 @@ sql_declaration_put(kiln_sql *sql, const char *name, const char *text, bool flex
     return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
 }
 
+/* The text is borrowed from the transaction.  Its data is NULL if there is none. */
 static kiln_status
-declaration_read(const struct sql_table *table, char **text_out, bool *flexible_out)
+declaration_find(const struct sql_table *table, kiln_slice *text_out, bool *flexible_out)
 {
-    const size_t mark_size = strlen(SQL_FLEXIBLE_MARK);
     kiln_sql *sql = table->sql;
-    kiln_slice value;
+    char prefixed[SQL_NAME_BYTES + sizeof(SQL_TEXT_PREFIX SQL_TEXT_DECLARATION)];
+    const char *key = table->name;
     kiln_coll coll;
-    char key[SQL_NAME_BYTES + sizeof(SQL_TEXT_PREFIX SQL_TEXT_DECLARATION)];
     kiln_status rc = kiln_coll_open(
         sql->txn, sql->partition != NULL ? sql->partition : SQL_DECLARATIONS, 0, &coll);
 
-    *text_out = NULL;
-    *flexible_out = false;
-    sqlite3_snprintf(sizeof(key), key, "%s%s",
-                     sql->partition != NULL ? SQL_TEXT_PREFIX SQL_TEXT_DECLARATION : "",
-                     table->name);
+    if (sql->partition != NULL)
+        key = sqlite3_snprintf(sizeof(prefixed), prefixed,
+                               SQL_TEXT_PREFIX SQL_TEXT_DECLARATION "%s", key);
     if (rc == KILN_OK)
-        rc = kiln_get(sql->txn, coll, key, strlen(key), &value);
-    if (rc != KILN_OK)
-        return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
-    const char *text = value.data;
-    *flexible_out = sql_declaration_is_flexible(text, value.size);
-    *text_out = sqlite3_mprintf("%.*s", (int)(value.size - (*flexible_out ? mark_size : 0)), text);
-    return *text_out != NULL ? KILN_OK : sql_no_memory(sql);
+        rc = kiln_get(sql->txn, coll, key, strlen(key), text_out);
+    if (rc != KILN_OK || text_out->size == 0)
+        *text_out = (kiln_slice){rc == KILN_OK ? "" : NULL, 0};
+    *flexible_out = sql_declaration_is_flexible(text_out->data, text_out->size);
+    text_out->size -= *flexible_out ? strlen(SQL_FLEXIBLE_MARK) : 0;
+    return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
+}
+
+static uint64_t
+name_bit(const char *name)
+{
+    return UINT64_C(1) << (sql_name_hash(name) & 63);
 }
 
 kiln_status
-sql_declaration_get(const struct sql_table *table, char **text_out)
+sql_declaration_peek(struct sql_table *table, const char **text_out)
 {
-    bool flexible;
+    char name[SQL_NAME_BYTES];
+    kiln_slice text;
+    kiln_status rc = KILN_OK;
 
-    return declaration_read(table, text_out, &flexible);
+    if (table->stored.is_known)
+        goto out;
+    SQL_TRY(declaration_find(table, &text, &table->stored.is_flexible));
+    if (text.data != NULL) {
+        table->stored.text = sql_alloc(text.size + 1);
+        if (table->stored.text == NULL)
+            SQL_TRY(sql_no_memory(table->sql));
+        for (struct sql_token at = sql_token_at(memcpy(table->stored.text, text.data, text.size));
+             at.kind != SQL_END; at = sql_token_after(at))
+            if (sql_token_is(at, "REFERENCES"))
+                table->stored.parents |=
+                    sql_token_name(sql_token_after(at), name) ? name_bit(name) : UINT64_MAX;
+    }
+    table->stored.is_known = true;
+out:
+    *text_out = table->stored.text;
+    return rc;
+}
+
+kiln_status
+sql_declaration_get(struct sql_table *table, char **text_out)
+{
+    const char *text;
+    kiln_status rc = sql_declaration_peek(table, &text);
+
+    *text_out = NULL;
+    return rc == KILN_OK && text != NULL ? sql_copy(table->sql, text, text_out) : rc;
+}
+
+kiln_status
+sql_declaration_compare(struct sql_table *table)
+{
+    const char *known = table->stored.text;
+    kiln_slice text;
+    bool flexible;
+    kiln_status rc = declaration_find(table, &text, &flexible);
+
+    SQL_ASSERT(table->stored.is_known);
+    if (rc == KILN_OK &&
+        (known == NULL || text.data == NULL
+             ? known != text.data
+             : flexible != table->stored.is_flexible || strlen(known) != text.size ||
+                   memcmp(known, text.data, text.size) != 0))
+        sql_table_outdate(table);
+    return rc;
+}
+
+kiln_status
+sql_table_may_refer(struct sql_table *table, const char *parent, bool *may_out)
+{
+    const char *text;
+    kiln_status rc = sql_declaration_peek(table, &text);
+
+    *may_out = false;
+    if (table->stored.parents == 0 || (table->stored.parents & name_bit(parent)) == 0)
+        return rc;
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END && !*may_out;
+         at = sql_token_after(at))
+        *may_out = sql_token_is(at, "REFERENCES") && sql_token_names(sql_token_after(at), parent);
+    return rc;
+}
+
+static kiln_status
+column_describe(struct sql_table *table, const struct sql_defined_column *defined)
+{
+    kiln_sql *sql = table->sql;
+    struct sql_span expression;
+    struct sql_column *column;
+    kiln_status rc;
+
+    SQL_TRY(sql_column_add(table, &column));
+    SQL_TRY(sql_copy(sql, defined->name, &column->name));
+    SQL_TRY(sql_copy(sql, defined->type, &column->declared));
+    if (sql_has_keyword(column->declared, "HIDDEN"))
+        SQL_TRY(
+            sql_fail(sql, KILN_INVALID, "the type of column %s cannot be HIDDEN", column->name));
+    sql_type_choose(column, table->strict);
+    if (defined->generated != 0) {
+        if (!sql_generated_find(table->declaration, table->column_count - 1, &expression) ||
+            sql_column_is_json(column))
+            SQL_TRY(sql_fail(sql, KILN_INVALID, "column %s.%s cannot be generated", table->name,
+                             column->name));
+        column->expression = sqlite3_mprintf("%.*s", SQL_SPAN(expression));
+        if (column->expression == NULL)
+            SQL_TRY(sql_no_memory(sql));
+    }
+    column->is_stored = defined->generated == SQL_GENERATED_STORED;
+    column->primary = defined->primary;
+    column->not_null = defined->not_null;
+    if (defined->default_text != NULL)
+        SQL_TRY(sql_copy(sql, defined->default_text, &column->default_text));
+    if (sqlite3_stricmp(defined->collation, "BINARY") != 0 &&
+        (column->type == KILN_TEXT || column->type == KILN_ANY || table->flexible ||
+         sql->flexible_types)) {
+        SQL_TRY(sql_transform_find(sql, defined->collation, &column->transform));
+        rc = sql_copy(sql, defined->collation, &column->collation);
+    }
+out:
+    return rc;
+}
+
+kiln_status
+sql_table_describe(struct sql_table *table, struct sql_definition *definition)
+{
+    kiln_sql *sql = table->sql;
+    kiln_status rc;
+
+    SQL_ASSERT(table->definition == NULL && table->column_count == 0);
+    table->definition = definition;
+    if (table->name == NULL)
+        SQL_TRY(sql_copy(sql, definition->name, &table->name));
+    if (sqlite3_stricmp(table->name, definition->name) != 0)
+        SQL_TRY(sql_fail(sql, KILN_INVALID, "the statement creates another table"));
+    SQL_TRY(sql_copy(sql, definition->text, &table->declaration));
+    table->key_column = definition->key_column;
+    table->strict = definition->strict;
+    table->without_rowid = definition->without_rowid;
+    table->autoincrement = definition->autoincrement;
+    for (const struct sql_key *key = definition->keys; key != NULL; key = key->next) {
+        const char *number = strrchr(key->name, '_');
+        if (number != NULL && (!table->without_rowid || key->origin != 'p'))
+            table->autoindexes |= UINT64_C(1) << (strtoul(number + 1, NULL, 10) & 63);
+    }
+    for (uint32_t i = 0; i < definition->column_count; i++)
+        SQL_TRY(column_describe(table, &definition->columns[i]));
+out:
+    return rc;
 }
 
 static kiln_status
@@ -179,18 +333,16 @@ out:
 static kiln_status
 declared_load(struct sql_table *table)
 {
-    sqlite3 *shadow = NULL;
-    char *text = NULL;
-    kiln_status rc;
+    struct sql_definition *definition;
+    const char *text;
+    kiln_status rc = sql_declaration_peek(table, &text);
 
-    SQL_TRY(declaration_read(table, &text, &table->flexible));
-    if (text == NULL)
-        goto out;
-    SQL_TRY(sql_shadow_open(table->sql, &shadow));
-    sql_collations_offer(shadow, SQL_COLLATIONS_STORED);
-    rc = sql_shadow_run(table->sql, shadow, text);
+    if (rc != KILN_OK || text == NULL)
+        return rc;
+    table->flexible = table->stored.is_flexible;
+    rc = sql_definition_read(table->sql, text, true, &definition);
     if (rc == KILN_OK)
-        rc = sql_shadow_describe(shadow, table);
+        rc = sql_table_describe(table, definition);
     table->exact_rowid = sql_object_find(table->sql, SQL_TABLE, table->name) != NULL;
     if (rc == KILN_OK)
         rc = fields_find(table);
@@ -199,9 +351,6 @@ declared_load(struct sql_table *table)
         rc = rc == KILN_INVALID ? sql_copy(table->sql, table->sql->message, &table->refusal)
                                 : KILN_OK;
     }
-out:
-    sqlite3_close(shadow);
-    sqlite3_free(text);
     return rc;
 }
 
@@ -281,6 +430,7 @@ kiln_status
 sql_table_load_from(struct sql_table *table, const struct sql_survey *survey)
 {
     kiln_sql *sql = table->sql;
+    uint64_t stamp;
     kiln_status rc;
 
     if (table->loaded)
@@ -305,6 +455,9 @@ sql_table_load_from(struct sql_table *table, const struct sql_survey *survey)
         SQL_TRY(aliases_add(table, survey != NULL));
     SQL_KILN(sql, kiln_index_each(sql->txn, index_note, table));
     SQL_ASSERT(table->column_count > 0 && table->key_column < (int)table->column_count);
+    SQL_KILN(sql, kiln_dictionary_stamp(sql->txn, &stamp));
+    if (stamp != sql->stamp) /* sql_sync knows only the differences from its own dictionary */
+        sql_table_outdate(table);
     table->loaded = true;
 out:
     if (rc != KILN_OK)

@@ -204,6 +204,55 @@ out:
     return rc;
 }
 
+/* ---- compare --------------------------------------------------------------------------------- */
+
+struct visitor {
+    void (*visit)(void *context, uint32_t key, const void *before, const void *after);
+    void *context;
+};
+
+/* An entry counts as a node that has only this entry. */
+static struct slot
+slot_below(struct slot slot, uint32_t level, uint32_t number)
+{
+    if (slot.kind == SLOT_NODE)
+        return slot.node->slots[number];
+    if (slot.kind == SLOT_ENTRY && slot_number(slot.key, level) == number)
+        return slot;
+    return (struct slot){.kind = SLOT_FREE};
+}
+
+/* NOLINTBEGIN(misc-no-recursion): DICT_MAP_LEVELS deep at most */
+static void
+slots_compare(const struct visitor *visitor, struct slot a, struct slot b, uint32_t level)
+{
+    if (a.kind == b.kind && a.entry == b.entry && a.key == b.key)
+        return;
+    if (a.kind == SLOT_NODE || b.kind == SLOT_NODE ||
+        (a.kind == SLOT_ENTRY && b.kind == SLOT_ENTRY && a.key != b.key)) {
+        for (uint32_t i = 0; i < SLOTS; i++)
+            slots_compare(visitor, slot_below(a, level, i), slot_below(b, level, i), level + 1);
+        return;
+    }
+    FTK_ASSERT(a.entry != NULL || b.entry != NULL);
+    visitor->visit(visitor->context, a.kind == SLOT_ENTRY ? a.key : b.key, a.entry, b.entry);
+}
+/* NOLINTEND(misc-no-recursion) */
+
+static struct slot
+root_slot(const struct dict_map *map)
+{
+    return (struct slot){.node = map->root, .kind = map->root != NULL ? SLOT_NODE : SLOT_FREE};
+}
+
+void
+dict_map_compare(const struct dict_map *before, const struct dict_map *after,
+                 void (*visit)(void *context, uint32_t key, const void *before, const void *after),
+                 void *context)
+{
+    slots_compare(&(struct visitor){visit, context}, root_slot(before), root_slot(after), 0);
+}
+
 /* ---- walk ------------------------------------------------------------------------------------ */
 
 struct dict_walk

@@ -40,6 +40,13 @@ void *dict_map_get(const struct dict_map *map, uint32_t key);
 ftk_status dict_map_put(struct dict_map *map, uint32_t key, struct dict_entry *entry);
 ftk_status dict_map_remove(struct dict_map *map, uint32_t key);
 
+/* Visit each key for which the maps do not share an entry.  A missing entry is NULL.  The cost
+ * depends only on the nodes that they do not share. */
+void dict_map_compare(const struct dict_map *before, const struct dict_map *after,
+                      void (*visit)(void *context, uint32_t key, const void *before,
+                                    const void *after),
+                      void *context);
+
 /* All entries, in no particular order.  The map does not change meanwhile. */
 enum { DICT_MAP_LEVELS = 8 };
 struct dict_walk {

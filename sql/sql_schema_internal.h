@@ -1,0 +1,196 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/sql_schema_internal.h -- definitions of tables, and how a session follows their changes. */
+#ifndef BINDINGS_SQL_SCHEMA_INTERNAL_H
+#define BINDINGS_SQL_SCHEMA_INTERNAL_H
+
+#include "sql/sql_rows.h"
+
+/* FNV-1a.  Names that differ only in case have the same hash. */
+static inline uint64_t
+sql_name_hash(const char *name)
+{
+    uint64_t hash = UINT64_C(0xcbf29ce484222325);
+
+    for (; *name != '\0'; name++)
+        hash = (hash ^ ((uint8_t)*name | 0x20u)) * UINT64_C(0x100000001b3);
+    return hash ^ hash >> 32;
+}
+
+/* ---- sql_definition.c, sql_plain.c ----------------------------------------------------------- */
+
+enum { SQL_GENERATED_VIRTUAL = 2, SQL_GENERATED_STORED = 3 }; /* as in PRAGMA table_xinfo */
+
+struct sql_defined_column {
+    const char *name, *type, *collation;
+    const char *default_text; /* NULL: none */
+    uint32_t primary;         /* its place in the PRIMARY KEY, from 1 */
+    uint32_t generated;       /* SQL_GENERATED_*; 0: it is not */
+    bool not_null;
+};
+
+struct sql_key_part {
+    int column; /* negative: an expression */
+    bool descending;
+    const char *collation; /* NULL: that of the column */
+};
+
+/* An index as SQLite would have it. */
+struct sql_key {
+    struct sql_key *next;
+    const char *name;
+    int origin; /* 'p' for a PRIMARY KEY, 'u' for UNIQUE, 'c' for CREATE INDEX */
+    bool unique, partial;
+    struct sql_key_part *parts;
+    uint32_t count;
+};
+
+struct sql_foreign_part {
+    int from;       /* a column of the child */
+    const char *to; /* NULL: that part of the parent's primary key */
+};
+
+struct sql_foreign_key {
+    struct sql_foreign_key *next;
+    const char *parent;
+    const char *on_update, *on_delete; /* "NO ACTION" and so on */
+    struct sql_foreign_part *parts;
+    uint32_t count;
+};
+
+/* What a CREATE TABLE statement says.  The arena holds everything. */
+struct sql_definition {
+    struct sql_arena arena;
+    const char *name;
+    const char *text; /* as sqlite_master shows it */
+    struct sql_defined_column *columns;
+    uint32_t column_count;
+    int key_column;                       /* the INTEGER PRIMARY KEY; -1: none */
+    struct sql_key *keys;                 /* of its constraints, as in PRAGMA index_list */
+    struct sql_foreign_key *foreign_keys; /* the last one first, as in PRAGMA foreign_key_list */
+    bool strict, without_rowid, autoincrement;
+    bool has_expressions; /* only SQLite can validate them */
+};
+
+/* Interprets a CREATE TABLE statement.  `is_stored`: it has been valid before.  Free the result with
+ * sql_definition_free.  errors: KILN_INVALID, with SQLite's message. */
+kiln_status sql_definition_read(kiln_sql *sql, const char *text, bool is_stored,
+                                struct sql_definition **definition_out);
+/* The same for the first table of a shadow. */
+kiln_status sql_definition_of_shadow(kiln_sql *sql, sqlite3 *shadow,
+                                     struct sql_definition **definition_out);
+void sql_definition_free(struct sql_definition *definition); /* NULL is fine */
+/* Interprets a CREATE INDEX statement for a loaded table.  *text_out is the statement as
+ * sqlite_master shows it.  The arena holds the results. */
+kiln_status sql_key_read(const struct sql_table *table, const char *text, struct sql_arena *arena,
+                         struct sql_key **key_out, const char **text_out);
+/* A copy with a terminating zero; NULL if memory is short. */
+char *sql_arena_text(struct sql_arena *arena, const char *text, size_t size);
+
+/* These two read the *plain* statements without SQLite.  They return false for any other, and if
+ * memory is short.  The definition must be zeroed. */
+bool sql_plain_table_read(const char *text, struct sql_definition *definition);
+bool sql_plain_index_read(const struct sql_table *table, const char *text, struct sql_arena *arena,
+                          struct sql_key **key_out, const char **text_out);
+
+/* ---- sql_table.c ----------------------------------------------------------------------------- */
+
+/* Sets the name, declaration, columns (without fields) and constraints of a zeroed table.  The
+ * definition is moved, also after an error. */
+kiln_status sql_table_describe(struct sql_table *table, struct sql_definition *definition);
+/* As sql_declaration_get, but the text is borrowed until the next change of the schema. */
+kiln_status sql_declaration_peek(struct sql_table *table, const char **text_out);
+/* Makes the table outdated if its stored declaration is no longer the one that it has read. */
+kiln_status sql_declaration_compare(struct sql_table *table);
+/* False if no foreign key of the table can refer to a table of this name. */
+kiln_status sql_table_may_refer(struct sql_table *table, const char *parent, bool *may_out);
+
+/* ---- sql_objects.c --------------------------------------------------------------------------- */
+
+/* Makes the session's objects match the stored ones.  Nothing else changes them. */
+kiln_status sql_objects_sync(kiln_sql *sql);
+void sql_objects_free(kiln_sql *sql);
+/* Has any index had a WHERE? */
+bool sql_objects_have_partial_index(const kiln_sql *sql);
+
+/* ---- sql_infer.c, sql_sample.c --------------------------------------------------------------- */
+
+/* A path in the records.  Node 0 is the record itself, so as a link 0 means none. */
+struct sql_node {
+    kiln_field field;
+    uint32_t parent, child, sibling;
+    uint32_t previous; /* its earlier sibling in the first record that has it ... */
+    uint64_t id;       /* ... and that record */
+    uint64_t visit;    /* the occurrence of the parent in which it was seen last */
+    bool repeated;
+};
+
+/* Fields that are new in the dictionary, in ascending order. */
+struct sql_new_fields {
+    struct sql_new_field {
+        kiln_field field;
+        kiln_container container; /* that it is local to; 0: none */
+        bool is_found;            /* in a record */
+    } * items;
+    uint32_t count, capacity;
+};
+
+/* The paths that have been seen in a container.  A table passes it on to its next version. */
+struct sql_sample {
+    struct sql_sample *next, **link; /* in the session's list; link NULL: it is in none */
+    struct sql_table *table;
+    struct sql_node *nodes;
+    uint32_t count, capacity;
+    uint32_t top_count; /* the nodes whose parent is the record */
+    bool is_given;      /* it is a copy of a survey, which an earlier release may have made */
+    uint64_t visits;
+    uint64_t id;                   /* of the record that is being read */
+    uint64_t id_last;              /* no record above this one has been considered */
+    uint64_t record_count;         /* when the container was sampled */
+    uint64_t repeated_count;       /* shown nodes that have turned out to repeat */
+    uint64_t kept_hash;            /* of the kept columns that it has learned */
+    uint32_t shown_count;          /* the nodes from which the table has its columns */
+    kiln_field doubted;            /* the nodes may lack the fields from this one on; 0: none */
+    struct sql_new_fields *sought; /* may be NULL */
+    kiln_status status;            /* of a callback */
+};
+
+/* Notes that a record has this field, which may be one of them. */
+void sql_new_field_note(struct sql_new_fields *fields, kiln_field field);
+void sql_sample_free(struct sql_sample *sample); /* NULL is fine */
+/* Reads the records above sample->id_last, or a part of them. */
+kiln_status sql_sample_extend(struct sql_sample *sample, enum sql_survey_extent extent);
+/* Makes the table outdated if another session has dropped or renamed one of its kept columns. */
+kiln_status sql_kept_compare(struct sql_table *table);
+/* Makes the inferred tables outdated whose columns the new fields change. */
+kiln_status sql_samples_follow(kiln_sql *sql, struct sql_new_fields *fields);
+/* Makes the tables outdated that may lack a column which the text needs.  NULL stands for the
+ * compiled statements, the views and the triggers.  Returns true if there is such a table. */
+bool sql_samples_require(kiln_sql *sql, const char *text);
+/* Does the table have this field, at any depth? */
+bool sql_table_has_field(const struct sql_table *table, kiln_field field);
+
+/* ---- sql_describe.c -------------------------------------------------------------------------- */
+
+/* These add the rows of PRAGMA table_list, table_info or table_xinfo, and foreign_key_list. */
+kiln_status sql_table_list(struct sql_table *table, struct sql_rows *rows);
+kiln_status sql_columns_list(const struct sql_table *table, uint32_t width, struct sql_rows *rows);
+kiln_status sql_foreign_keys_list(const struct sql_table *table, struct sql_rows *rows);
+/* Likewise for index_list, and index_info or index_xinfo.  They add nothing if only a shadow can
+ * tell, and then leave *is_done_out false. */
+kiln_status sql_indexes_list(const struct sql_table *table, struct sql_rows *rows,
+                             bool *is_done_out);
+kiln_status sql_index_parts_list(const struct sql_table *table, const char *name, uint32_t width,
+                                 struct sql_rows *rows, bool *is_done_out);
+
+/* ---- sql_references.c ------------------------------------------------------------------------ */
+
+/* The column that a part of a foreign key refers to; -1: none.  `name` NULL means that part of the
+ * primary key.  `parent` may be NULL. */
+int sql_parent_column(const struct sql_table *parent, const char *name, uint32_t part);
+
+/* ---- sql_schema.c ---------------------------------------------------------------------------- */
+
+/* Frees the table's rows of sqlite_master. */
+void sql_entries_free(struct sql_table *table);
+
+#endif

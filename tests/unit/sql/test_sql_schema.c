@@ -1,0 +1,408 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tests/unit/sql/test_sql_schema.c -- definitions mean what they mean in SQLite, and a session
+ * follows a change of the schema by replacing only the tables that it concerns.
+ */
+#include <stdlib.h>
+
+#include "kiln_json.h"
+#include "sql/sql_schema_internal.h"
+#include "tests/unit/sql/sql_testing.h"
+
+#define COUNT(array) (sizeof(array) / sizeof(*(array)))
+
+static kiln_db *db;
+static kiln_sql *sql, *other;
+static uint32_t seed;
+
+static kiln_sql *
+session_open(void)
+{
+    kiln_sql *session;
+
+    REQUIRE_EQ(kiln_sql_open(db, NULL, &session), KILN_OK);
+    return session;
+}
+
+static void
+start(void)
+{
+    kiln_options options = {.size = sizeof(options), .flags = KILN_MEMORY};
+
+    REQUIRE_EQ(kiln_open(NULL, &options, &db), KILN_OK);
+    sql = session_open();
+    other = session_open();
+}
+
+static void
+finish(void)
+{
+    kiln_sql_close(sql);
+    kiln_sql_close(other);
+    CHECK_EQ(kiln_close(db), KILN_OK);
+}
+
+static uint32_t
+random_below(size_t bound)
+{
+    seed = seed * 1103515245 + 12345;
+    return (uint32_t)((seed >> 8) % bound);
+}
+
+#define PICK(array) (array)[random_below(COUNT(array))]
+
+/* ---- definitions ----------------------------------------------------------------------------- */
+
+static const char *const descriptions[] = {
+    "SELECT type, name, tbl_name, sql FROM sqlite_master",
+    "SELECT p.* FROM sqlite_master m, pragma_table_xinfo(m.name) p WHERE m.type = 'table' AND "
+    "m.name <> 'sqlite_sequence'",
+    "SELECT p.* FROM sqlite_master m, pragma_table_info(m.name) p WHERE m.type = 'table' AND "
+    "m.name <> 'sqlite_sequence'",
+    "SELECT p.* FROM sqlite_master m, pragma_foreign_key_list(m.name) p",
+    "SELECT p.* FROM sqlite_master m, pragma_index_list(m.name) p",
+    "SELECT p.* FROM sqlite_master m, pragma_index_xinfo(m.name) p WHERE m.type = 'index'",
+    "SELECT p.* FROM sqlite_master m, pragma_index_info(m.name) p WHERE m.type = 'index'",
+    "SELECT * FROM pragma_table_list WHERE type = 'table' AND name NOT LIKE '%schema' ORDER BY 2"};
+
+static int
+row_append(void *text, int count, char **values, char **names)
+{
+    (void)names;
+    for (int i = 0; i < count; i++) {
+        sqlite3_str_appendall(text, i > 0 ? "|" : sqlite3_str_length(text) > 0 ? ";" : "");
+        sqlite3_str_appendall(text, values[i] != NULL ? values[i] : "NULL");
+    }
+    return 0;
+}
+
+/* Returns true if the statement succeeds, which it must on both sides or on neither. */
+static bool
+same(sqlite3 *native, const char *text)
+{
+    sqlite3_str *wanted = sqlite3_str_new(NULL);
+    bool succeeds = sqlite3_exec(native, text, row_append, wanted, NULL) == SQLITE_OK;
+    const char *rows = sqlite3_str_length(wanted) > 0 ? sqlite3_str_value(wanted) : "";
+    const char *found = ask(sql, text);
+
+    CHECK_MSG(succeeds ? strcmp(found, rows) == 0 : strstr(found, "INVALID") != NULL,
+              "%s\n kiln: %s\n SQLite: %s", text, found, succeeds ? rows : sqlite3_errmsg(native));
+    sqlite3_free(sqlite3_str_finish(wanted));
+    return succeeds;
+}
+
+static char *
+random_table(void)
+{
+    /* clang-format off */
+    static const char *const heads[] = {
+        "CREATE TABLE t", "create  table \"t\" ", "CREATE TABLE IF NOT EXISTS [t]/**/",
+        "CREATE TABLE `T`", "CREATE TABLE main.t"};
+    static const char *const names[][3] = {
+        {"a", "\"a\"", "A"}, {"b", "[b]", "'b'"}, {"c", "`c`", "c"}, {"\"d \"\"e\"", "key", "a"}};
+    static const char *const types[] = {
+        "", "INTEGER", "integer", "integer", "Int", "text", "varchar(30)", "DECIMAL ( 10, -2 )",
+        "double  precision", "bigint /* x */ unsigned", "integer(5)", "\"INTEGER\"", "any", "Real"};
+    static const char *const constraints[] = {
+        "NOT NULL", "NOT NULL", "NULL", "PRIMARY KEY", "PRIMARY KEY AUTOINCREMENT",
+        "PRIMARY KEY DESC", "UNIQUE", "CONSTRAINT u UNIQUE", "UNIQUE ON CONFLICT REPLACE",
+        "DEFAULT 0", "DEFAULT - 1.5", "DEFAULT 1e3", "DEFAULT 'it''s'", "DEFAULT x'00'",
+        "DEFAULT ( 1 + 2 /* c */ )", "DEFAULT current_date", "DEFAULT (a)", "COLLATE nocase",
+        "COLLATE \"BINARY\"", "CHECK (a > 0)", "CHECK (z > 0)", "REFERENCES p", "REFERENCES p(x, y)",
+        "REFERENCES \"p\" (\"x\") DEFERRABLE INITIALLY DEFERRED",
+        "REFERENCES t(a) ON DELETE SET NULL ON UPDATE CASCADE NOT DEFERRABLE",
+        "REFERENCES p ON DELETE NO ACTION NOT NULL", "AS (1)", "CONSTRAINT n"};
+    static const char *const tails[] = {
+        "", "", "", ", PRIMARY KEY (a)", ", PRIMARY KEY(b, a)", ", UNIQUE (a)", ", UNIQUE(a, a)",
+        ", CONSTRAINT \"k\" UNIQUE (\"b\", \"a\")", ", UNIQUE (b DESC)", ", CHECK (b <> '')",
+        ", FOREIGN KEY (B, a) REFERENCES p (y, x) ON UPDATE RESTRICT", ", UNIQUE (z)",
+        ", FOREIGN KEY (a) REFERENCES p ON DELETE SET DEFAULT", " -- last\n"};
+    static const char *const ends[] = {")", ")", ")", ")", ") ", ") /**/", ") WITHOUT ROWID"};
+    /* clang-format on */
+    sqlite3_str *text = sqlite3_str_new(NULL);
+
+    sqlite3_str_appendall(text, PICK(heads));
+    for (uint32_t i = 0, count = 2 + random_below(3); i < count; i++) {
+        sqlite3_str_appendf(text, "%s%s", i > 0 ? ", " : "(", PICK(names[i]));
+        sqlite3_str_appendf(text, " %s", PICK(types));
+        for (uint32_t left = random_below(3); left > 0; left--)
+            sqlite3_str_appendf(text, " %s", PICK(constraints));
+    }
+    for (int i = 0; i < 2; i++)
+        sqlite3_str_appendall(text, PICK(tails));
+    sqlite3_str_appendall(text, PICK(ends));
+    return sqlite3_str_finish(text);
+}
+
+static void
+definitions_mean_what_they_do_in_sqlite(void)
+{
+    static const char *const indexes[] = {"CREATE INDEX i ON t(a)",
+                                          "create unique index \"j\" on \"T\" (b DESC, [a] ASC) ",
+                                          "CREATE INDEX IF NOT EXISTS k ON t(b COLLATE NOCASE)",
+                                          "CREATE INDEX l ON t(a, a) -- twice",
+                                          "CREATE INDEX m ON t(a) WHERE b > 0",
+                                          "CREATE INDEX n ON t(z)",
+                                          "CREATE INDEX t ON t(a)",
+                                          "CREATE INDEX sqlite_i ON t(a)",
+                                          "CREATE INDEX select ON t(a)"};
+    int plain_count = 0, valid_count = 0;
+
+    seed = 1;
+    start();
+    for (int round = 0; round < 1500; round++) {
+        struct sql_definition definition = {0};
+        char *text = random_table();
+        sqlite3 *native;
+
+        REQUIRE_EQ(sqlite3_open(":memory:", &native), SQLITE_OK);
+        if (same(native, text)) {
+            valid_count++;
+            plain_count += sql_plain_table_read(text, &definition);
+            for (int i = 0; i < 2; i++)
+                (void)same(native, PICK(indexes));
+            for (size_t i = 0; i < COUNT(descriptions); i++)
+                (void)same(native, descriptions[i]);
+            CHECK_STR(ask(sql, "DROP TABLE t"), "");
+        }
+        sql_arena_free(&definition.arena);
+        sqlite3_close(native);
+        sqlite3_free(text);
+    }
+    CHECK_MSG(plain_count > 50 && valid_count > plain_count + 50, "%d plain of %d", plain_count,
+              valid_count);
+    finish();
+}
+
+/* ---- changes --------------------------------------------------------------------------------- */
+
+/* Is the table loaded after the session has seen the newest schema? */
+static bool
+is_loaded(kiln_sql *session, const char *name)
+{
+    CHECK_STR(ask(session, "SELECT 1"), "1");
+    return sql_table_find(session, name)->loaded;
+}
+
+static void
+ddl_keeps_the_other_tables_loaded(void)
+{
+    static const char *const changes[] = {"CREATE TABLE t(id INTEGER PRIMARY KEY, a UNIQUE, b)",
+                                          "CREATE INDEX i ON t(b)",
+                                          "ALTER TABLE t ADD COLUMN c REFERENCES kept",
+                                          "ALTER TABLE t RENAME c TO d",
+                                          "ALTER TABLE t DROP COLUMN d",
+                                          "CREATE VIEW v AS SELECT 1",
+                                          "CREATE TRIGGER r AFTER DELETE ON t BEGIN SELECT 1; END",
+                                          "BEGIN; DROP TABLE t; ROLLBACK",
+                                          "ALTER TABLE t RENAME TO u",
+                                          "DROP INDEX i",
+                                          "DROP TABLE u"};
+
+    start();
+    CHECK_STR(ask(sql, "CREATE TABLE kept(id INTEGER PRIMARY KEY); SELECT * FROM kept"), "");
+    CHECK_STR(ask(other, "SELECT * FROM kept"), "");
+    for (size_t i = 0; i < COUNT(changes); i++) {
+        CHECK_STR(ask(sql, changes[i]), "");
+        CHECK_MSG(is_loaded(sql, "kept") && is_loaded(other, "kept"), "%s", changes[i]);
+    }
+    finish();
+}
+
+static void
+random_change(kiln_sql *session)
+{
+    static const char *const formats[] = {
+        "CREATE TABLE t%d(id INTEGER PRIMARY KEY, c0 UNIQUE, c1 REFERENCES t%d(c0))",
+        "CREATE TABLE t%d(c%d TEXT PRIMARY KEY, c9) WITHOUT ROWID",
+        "DROP TABLE t%d",
+        "ALTER TABLE t%d RENAME TO t%d",
+        "ALTER TABLE t%d RENAME c%d TO c2",
+        "ALTER TABLE t%d ADD COLUMN c%d DEFAULT 5",
+        "ALTER TABLE t%d DROP COLUMN c%d",
+        "CREATE INDEX i%d ON t%d(c1)",
+        "CREATE UNIQUE INDEX i%d ON t%d(c1 + 1)",
+        "DROP INDEX i%d",
+        "CREATE VIEW v%d AS SELECT * FROM t%d",
+        "DROP VIEW v%d",
+        "CREATE TRIGGER r%d AFTER INSERT ON t%d BEGIN SELECT 1; END",
+        "DROP TRIGGER r%d"};
+    int first = (int)random_below(3), second = (int)random_below(3);
+    char text[128];
+
+    (void)ask(session, sqlite3_snprintf(sizeof(text), text, PICK(formats), first, second));
+}
+
+static void
+views_compare(kiln_sql *fresh, const char *text)
+{
+    char *wanted = sqlite3_mprintf("%s", ask(fresh, text));
+
+    CHECK_STR(ask(sql, text), wanted);
+    CHECK_STR(ask(other, text), wanted);
+    sqlite3_free(wanted);
+}
+
+static void
+old_sessions_see_what_a_new_one_does(void)
+{
+    static const char *const queries[] = {"EXPLAIN QUERY PLAN SELECT c0 FROM t0 WHERE c1 + 1 = 2",
+                                          "SELECT count(c2) FROM t1", "SELECT count(c0) FROM v2",
+                                          "PRAGMA foreign_key_check"};
+
+    seed = 2;
+    start();
+    for (int round = 0; round < 300; round++) {
+        kiln_sql *session = random_below(2) != 0 ? sql : other;
+        CHECK_STR(ask(session, "BEGIN"), "");
+        for (uint32_t left = 1 + random_below(3); left > 0; left--) {
+            CHECK_STR(ask(session, "SAVEPOINT s"), "");
+            random_change(session);
+            (void)ask(session, descriptions[1]);
+            CHECK_STR(ask(session, random_below(5) == 0 ? "ROLLBACK TO s" : "RELEASE s"), "");
+        }
+        CHECK_STR(ask(session, random_below(5) == 0 ? "ROLLBACK" : "COMMIT"), "");
+        kiln_sql *fresh = session_open();
+        for (size_t i = 0; i < COUNT(descriptions); i++)
+            views_compare(fresh, descriptions[i]);
+        for (size_t i = 0; i < COUNT(queries); i++)
+            views_compare(fresh, queries[i]);
+        kiln_sql_close(fresh);
+    }
+    finish();
+}
+
+static void
+container_change(const char *name, bool defines)
+{
+    kiln_container container;
+    kiln_txn *txn;
+
+    REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+    REQUIRE_OK(kiln_container_define(txn, name, &container));
+    if (!defines)
+        REQUIRE_OK(kiln_container_drop(txn, container));
+    REQUIRE_OK(kiln_txn_commit(txn));
+}
+
+static void
+names_that_differ_in_case_are_numbered(void)
+{
+    start();
+    container_change("a", true);
+    CHECK_STR(ask(sql, "SELECT name FROM sqlite_master"), "a");
+    container_change("A", true);
+    CHECK_STR(ask(sql, "SELECT name FROM sqlite_master"), "a;A:2");
+    container_change("a", false);
+    CHECK_STR(ask(sql, "SELECT name FROM sqlite_master"), "A");
+    finish();
+}
+
+static void
+a_small_table_is_checked_without_its_rules(void)
+{
+    start();
+    CHECK_STR(ask(sql, "CREATE TABLE p(id INTEGER PRIMARY KEY, name TEXT UNIQUE);"
+                       "CREATE TABLE c(id INTEGER REFERENCES p, name TEXT REFERENCES p(name));"
+                       "INSERT INTO p VALUES (1, 'a'), (-2, 'b');"
+                       "INSERT INTO c VALUES (1, 'b'), (1, NULL), (-2, 'b')"),
+              "");
+    CHECK_STR(ask(other, "PRAGMA foreign_key_check"), "");
+    CHECK(sql_table_find(other, "c")->rules == NULL);
+    CHECK_STR(ask(sql, "INSERT INTO c VALUES (3, 'a'), (1, 'B'); PRAGMA foreign_key_check"),
+              "c|5|p|0;c|4|p|1");
+    CHECK(strstr(ask(sql, "DELETE FROM c; DROP INDEX p_name_key; PRAGMA foreign_key_check"),
+                 "foreign key mismatch") != NULL);
+    finish();
+}
+
+/* ---- documents ------------------------------------------------------------------------------- */
+
+/* With id 0 it adds `count` copies. */
+static void
+document_store(const char *container, uint64_t id, int count, const char *json)
+{
+    kiln_json_reading reading = {.size = sizeof(reading), .flags = KILN_JSON_DEFINE};
+    kiln_record *record;
+    kiln_txn *txn;
+
+    REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+    REQUIRE_OK(kiln_container_define(txn, container, &reading.container));
+    REQUIRE_OK(kiln_record_new(&record));
+    REQUIRE_OK(kiln_record_from_json(txn, json, strlen(json), &reading, record));
+    if (id != 0)
+        REQUIRE_OK(kiln_record_update(txn, reading.container, id, record));
+    for (int i = 0; i < count; i++)
+        REQUIRE_OK(kiln_record_add(txn, reading.container, record, &(uint64_t){0}));
+    REQUIRE_OK(kiln_txn_commit(txn));
+    kiln_record_free(record);
+}
+
+/* Runs a query, and checks that the table has not been sampled again. */
+static void
+check_cheap(const char *text, const char *wanted)
+{
+    enum { MARK = 1 << 30 };
+    struct sql_sample *sample = sql_table_find(sql, "carts")->sample;
+
+    REQUIRE(sample != NULL);
+    uint64_t visits = sample->visits += MARK;
+    CHECK_STR(ask(sql, text), wanted);
+    sample = sql_table_find(sql, "carts")->sample;
+    CHECK_MSG(sample != NULL && sample->visits - visits < 10, "%s", text);
+}
+
+static void
+a_new_key_does_not_read_the_table(void)
+{
+    start();
+    document_store("carts", 0, 100, "{\"n\":1,\"items\":{\"a\":1}}");
+    CHECK_STR(ask(sql, "SELECT n FROM carts WHERE rowid = 5"), "1");
+    document_store("carts", 0, 1, "{\"n\":2,\"items\":{\"b\":7}}");
+    check_cheap("SELECT * FROM carts WHERE rowid = 5", "1|{\"a\":1}");
+    check_cheap("SELECT \"items.b\" FROM carts WHERE rowid = 101", "7");
+    document_store("carts", 0, 1, "{\"n\":3,\"note\":\"x\"}");
+    check_cheap("SELECT * FROM carts WHERE rowid = 102", "3|x|NULL");
+    document_store("users", 0, 1, "{\"name\":\"Ada\"}");
+    check_cheap("SELECT * FROM carts WHERE rowid = 102", "3|x|NULL");
+    CHECK_STR(ask(other, "CREATE TABLE t(a)"), "");
+    check_cheap("SELECT * FROM carts WHERE rowid = 102", "3|x|NULL");
+    document_store("carts", 7, 0, "{\"n\":4,\"items\":{\"c\":8}}");
+    check_cheap("SELECT n, count(*) FROM carts WHERE rowid = 7", "4|1");
+    CHECK_STR(ask(sql, "SELECT \"items.c\" FROM carts WHERE rowid = 7"), "8");
+    finish();
+}
+
+static void
+a_key_from_an_update_becomes_a_column(void)
+{
+    kiln_sql_statement *all;
+    const kiln_datum *row;
+
+    start();
+    document_store("carts", 0, 100, "{\"n\":1}");
+    CHECK_STR(ask(sql, "CREATE TABLE t(b); INSERT INTO t VALUES (0); SELECT max(n) FROM carts"),
+              "1");
+    document_store("carts", 1, 0, "{\"n\":1,\"a\":2}");
+    CHECK_STR(ask(sql, "SELECT * FROM carts WHERE rowid = 1"), "1|2");
+    document_store("carts", 1, 0, "{\"n\":1,\"a\":2,\"b\":3}");
+    CHECK_STR(ask(sql, "SELECT (SELECT b FROM carts WHERE rowid = 1) FROM t"), "3");
+    REQUIRE_EQ(kiln_sql_prepare(sql, "SELECT * FROM carts", 19, NULL, &all), KILN_OK);
+    document_store("carts", 1, 0, "{\"n\":1,\"a\":2,\"b\":3,\"c\":4}");
+    CHECK_EQ(kiln_sql_step(all, &row), KILN_OK);
+    CHECK_EQ(kiln_sql_column_count(all), 4);
+    kiln_sql_finalize(all);
+    CHECK_STR(ask(sql, "CREATE VIEW v AS SELECT * FROM carts WHERE rowid = 1; SELECT n FROM v"),
+              "1");
+    document_store("carts", 1, 0, "{\"n\":1,\"a\":2,\"b\":3,\"c\":4,\"d\":5}");
+    CHECK_STR(ask(sql, "SELECT d FROM v"), "5");
+    CHECK_STR(ask(other, "ALTER TABLE carts DROP COLUMN a"), "");
+    CHECK_STR(ask(sql, "SELECT * FROM carts WHERE rowid = 1"), "1|3|4|5");
+    finish();
+}
+
+TEST_MAIN("sql_schema", TEST(definitions_mean_what_they_do_in_sqlite),
+          TEST(ddl_keeps_the_other_tables_loaded), TEST(old_sessions_see_what_a_new_one_does),
+          TEST(names_that_differ_in_case_are_numbered),
+          TEST(a_small_table_is_checked_without_its_rules), TEST(a_new_key_does_not_read_the_table),
+          TEST(a_key_from_an_update_becomes_a_column))
