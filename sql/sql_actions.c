@@ -204,6 +204,8 @@ key_leaves(const struct sql_row *row, const struct sql_reference *reference, kil
         return row->verb == SQL_DELETE || names_any(row, reference->to, reference->count)
                    ? sql_reference_check(reference)
                    : KILN_OK;
+    if (row->verb == SQL_UPDATE && !row->checks_unique && row->rules->triggers == NULL)
+        return KILN_OK; /* no unique key has changed */
     *leaves_out = !key_is_kept(row, reference->to, reference->count, true) &&
                   key_read(row->table, row->old, reference->to, reference->count, key_out);
     return KILN_OK;

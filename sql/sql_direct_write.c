@@ -224,7 +224,8 @@ row_find(const struct sql_write *write, struct sql_row *row)
         return UNDECIDED;
     enum finding finding = key_read(write, row);
     for (uint32_t i = 0; i < conditions->count && finding == FOUND; i++)
-        finding = condition_test(write, conditions->list[i].column, row->old);
+        if (conditions->count > 1 || conditions->list[i].column != write->table->key_column)
+            finding = condition_test(write, conditions->list[i].column, row->old);
     return finding;
 }
 

@@ -138,6 +138,10 @@ sql_guard(kiln_sql *sql)
     sqlite3_db_config(sqlite, SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 0, NULL);
     /* A misspelled name in double quotes must be an error, not a string. */
     sqlite3_db_config(sqlite, SQLITE_DBCONFIG_DQS_DML, 0, NULL);
+    /* Only for PRAGMA busy_timeout, which reports the wait for the writer lock. */
+    if (sql->options.wait_ms != UINT32_MAX)
+        sqlite3_busy_timeout(sqlite, sql->options.wait_ms < INT32_MAX ? (int)sql->options.wait_ms
+                                                                      : INT32_MAX);
     sqlite3_progress_handler(sqlite, PROGRESS_STEPS, progress, sql);
     if ((sql->options.flags & KILN_SQL_UNTRUSTED) != 0)
         untrusted_set(sql);

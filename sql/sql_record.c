@@ -8,7 +8,7 @@ enum { KEYS_CHECKED_MAX = 8 };
 unsigned
 sql_row_subtype(const struct sql_row *row, int column)
 {
-    if (column < SQL_COLUMNS_MAX && (row->is_json[column / 8] >> column % 8 & 1) != 0)
+    if (row->is_json != NULL && row->is_json[column])
         return SQL_JSON_SUBTYPE;
     if (row->values == NULL || (row->given != NULL && !row->given[column]))
         return 0;
@@ -290,11 +290,12 @@ sql_column_supply(struct sql_row *row, const struct sql_column *column, sqlite3_
     size_t number = (size_t)(column - row->table->columns);
 
     SQL_ASSERT(number < row->table->column_count);
-    if (number < SQL_COLUMNS_MAX) {
-        unsigned bit = 1u << number % 8, others = row->is_json[number / 8] & ~bit;
-        row->is_json[number / 8] =
-            (uint8_t)(others | (sqlite3_value_subtype(value) == SQL_JSON_SUBTYPE ? bit : 0));
-    }
+    bool is_json = sqlite3_value_subtype(value) == SQL_JSON_SUBTYPE;
+    if (is_json && row->is_json == NULL &&
+        (row->is_json = sql_alloc(row->table->column_count * sizeof(bool))) == NULL)
+        return sql_no_memory(row->sql);
+    if (row->is_json != NULL)
+        row->is_json[number] = is_json;
     return value_set(row, column, value, row->appends);
 }
 
@@ -440,7 +441,8 @@ sql_record_build(struct sql_row *row)
         row->key = row->old_key = key.integer;
     }
     for (int i = 0; i < (int)table->column_count && rc == KILN_OK; i++)
-        rc = row->appends ? column_insert(row, i) : column_update(row, i);
+        if (row->items == NULL || row->given[i] || !table->columns[i].alias)
+            rc = row->appends ? column_insert(row, i) : column_update(row, i);
     row->appends = false;
     return rc;
 }

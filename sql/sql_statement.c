@@ -439,7 +439,8 @@ kiln_sql_start(kiln_sql_statement *statement, const kiln_datum *values, uint32_t
             SQL_TRY(sql_no_memory(sql));
         if (keeps)
             statement->arguments[i] = value;
-        if (statement->write != NULL || statement->kind == DDL)
+        if (statement->write != NULL || statement->kind == DDL ||
+            (keeps && sql_size_is_allowed(sql, value.size)))
             continue;
         int code = sql_bind(statement->compiled, (int)i + 1, &value, SQLITE_STATIC);
         if (code != SQLITE_OK)
@@ -636,6 +637,17 @@ direct_step(kiln_sql_statement *statement)
     return rc;
 }
 
+/* For a run that was expected to be direct. */
+static kiln_status
+arguments_bind(const kiln_sql_statement *statement)
+{
+    int code = SQLITE_OK;
+
+    for (uint32_t i = 0; i < statement->parameter_count && code == SQLITE_OK; i++)
+        code = sql_bind(statement->compiled, (int)i + 1, &statement->arguments[i], SQLITE_STATIC);
+    return sql_sqlite(statement->sql, statement->sql->sqlite, code);
+}
+
 /* SQLite's first step has compiled the statement again if its table was replaced. */
 static void
 direct_renew(kiln_sql_statement *statement)
@@ -664,6 +676,8 @@ row_step(kiln_sql_statement *statement)
         SQL_TRY(run_begin(statement));
         bool direct =
             statement->direct != NULL && sql_direct_begin(statement->direct, statement->arguments);
+        if (!direct && statement->direct != NULL)
+            SQL_TRY(arguments_bind(statement));
         statement->state = direct ? RUNNING_DIRECT : RUNNING;
         sql->status = KILN_OK;
     }
@@ -742,10 +756,9 @@ row_read(kiln_sql_statement *statement, uint32_t count, uint32_t width, bool kee
                width * sizeof(kiln_datum));
         return KILN_OK;
     }
-    if (direct && !keep)
-        sql_arena_reset(&statement->batch);
     if (direct)
-        SQL_TRY(sql_direct_read(statement->direct, &statement->batch, statement->values + count));
+        SQL_TRY(sql_direct_read(statement->direct, keep ? &statement->batch : NULL,
+                                statement->values + count));
     for (uint32_t i = 0; i < width; i++) {
         kiln_datum *value = &statement->values[count + i];
         if (!direct &&

@@ -302,6 +302,7 @@ sql_row_assign(struct sql_row *row, struct sql_assignment *assignment, uint64_t 
     if (!target.skipped)
         rc = row_update(&target, rowid);
 out:
+    sqlite3_free(target.is_json);
     return rc;
 }
 
@@ -413,6 +414,7 @@ kiln_status
 sql_row_enter(struct sql_row *row)
 {
     kiln_sql *sql = row->sql;
+    struct sql_writing *writing = sql->writing;
     kiln_status rc = sql_before_write(sql);
 
     if (rc == KILN_OK && sql->depth >= SQL_DEPTH_MAX)
@@ -422,8 +424,12 @@ sql_row_enter(struct sql_row *row)
     if (row->is_foreign)
         sql_foreign_row_enter(sql);
     sql->depth++;
-    row->records_used = sql->writing->records_used;
-    row->references = sql_enforces_references(sql);
+    row->records_used = writing->records_used;
+    /* The pragma has no effect inside a transaction, but a program can configure its connection. */
+    if (writing->references_epoch != sql->epoch || !sql->owns_sqlite)
+        writing->references = sql_enforces_references(sql);
+    writing->references_epoch = sql->epoch;
+    row->references = writing->references;
     return rc;
 }
 
@@ -436,6 +442,9 @@ sql_row_leave(struct sql_row *row, kiln_status rc)
 
     SQL_ASSERT(sql->depth > 0 && writing->records_used >= row->records_used);
     writing->records_used = row->records_used;
+    if (row->is_json != NULL)
+        sqlite3_free(row->is_json);
+    row->is_json = NULL;
     if (row->is_foreign)
         sql_foreign_row_leave(sql);
     if (--sql->depth > 0 || !writing->row_guarded)

@@ -263,8 +263,8 @@ struct sql_row {
     bool key_is_new;    /* a remote has chosen its key, so no other row has that */
     bool skipped;
     bool is_foreign; /* it has entered the clock of a statement that the program steps */
-    uint8_t is_json[(SQL_COLUMNS_MAX + 7) / 8]; /* a bit for each default or generated JSON value */
-    uint32_t records_used;                      /* before it began */
+    bool *is_json;   /* by column, for defaults and generated values; owned; NULL: none is JSON */
+    uint32_t records_used; /* before it began */
 };
 
 /* The foreign keys of some rows that may have no parent. */
@@ -285,6 +285,8 @@ struct sql_writing {
     kiln_record **records;             /* a stack */
     uint32_t record_count, record_capacity, records_used;
     uint64_t row_writes, direct_runs;
+    bool references;             /* foreign keys are on, ... */
+    uint64_t references_epoch;   /* ... as of this epoch of the session */
     sqlite3_stmt *join;          /* of sql_join; it is dropped with the rules */
     char probed[SQL_NAME_BYTES]; /* the result of sql_view_collation's probe */
     bool row_guarded;            /* the session's guard ends with the outermost row */

@@ -295,6 +295,42 @@ head_lower_bound_near(const uint8_t *page, uint32_t low, uint32_t count, uint32_
     return head_lower_bound(page, low, count, head);
 }
 
+/* Up to 8 bytes as a number, padded with zeros.  The 8 bytes before their end must be readable. */
+static inline uint64_t
+padded_rank(const uint8_t *bytes, uint32_t size)
+{
+    return ftk_get_be64(bytes + size - 8) << (32 - 4 * size) << (32 - 4 * size);
+}
+
+/* The search of a run of equal heads in an inner page, for a suffix of 8 bytes.  Every record id
+ * takes it in the root.  The child's reference comes before a key, so padded_rank may read there. */
+static uint32_t
+inner_run_lower_bound(const uint8_t *page, uint32_t low, uint32_t high, const uint8_t *suffix,
+                      bool *exact_out)
+{
+    const uint32_t head_bytes = page[PAGE_HEAD_BYTES];
+    const uint64_t sought = ftk_get_be64(suffix) << 8 * head_bytes | 8;
+    const uint8_t *offsets = page + node_heads_at(page) + node_capacity(page) * head_bytes;
+    bool exact = false;
+
+    /* A rank has the bytes of the rest, and in its last byte the size.  No branch depends on it. */
+    for (uint32_t n = high - low; n > 0;) {
+        const uint32_t half = n / 2;
+        const uint8_t *body = page + ftk_get_le16(offsets + 2 * (size_t)(low + half));
+        uint32_t size;
+        const uint8_t *rest = key_length_get(body + PAGE_REF_BYTES, &size);
+        const uint32_t known = size < head_bytes ? head_bytes : size > 8 ? 8 : size;
+        const uint64_t rank = padded_rank(rest, known - head_bytes) | (size > 8 ? 9 : size);
+        const uint32_t below = -(uint32_t)(rank < sought);
+
+        exact |= rank == sought;
+        low += (half + 1) & below;
+        n = half - (~n & 1 & below);
+    }
+    *exact_out = exact;
+    return low;
+}
+
 /* First entry with a suffix >= the given one; low: the first whose head is not below that one's.
  * wanted: so is the body behind its key. */
 static inline uint32_t
@@ -315,7 +351,10 @@ run_lower_bound(const uint8_t *page, uint32_t low, const uint8_t *suffix, uint32
     /* A run of equal heads: mostly one entry. */
     high = low + 1;
     if (high < count && node_head(page, high) == head)
-        high = head == UINT32_MAX ? count : head_lower_bound(page, high, count, head + 1);
+        high = node_head(page, count - 1) == head ? count
+                                                  : head_lower_bound(page, high, count, head + 1);
+    if (size == 8 && page[PAGE_TYPE] == PAGE_INNER)
+        return inner_run_lower_bound(page, low, high, suffix, exact_out);
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
         int order = compare_rest(page, middle, suffix, size);

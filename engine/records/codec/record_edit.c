@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "ftk/bytes.h"
+#include "ftk/bytes_short.h"
 
 enum { LENGTH_GROWTH_MAX = 4 }; /* the length of a group has 1 to 5 bytes */
 
@@ -612,10 +613,51 @@ edit_is_small(const kiln_edit *edit)
            (!record_type_has_data(edit->items->type) || edit->items->data.size <= SMALL_DATA_BYTES);
 }
 
-ftk_status
-record_edit_apply(struct kiln_record *record, const kiln_edit *edit)
+/* The only occurrence that a small edit replaces, in a record without marks; NULL: there is none. */
+static struct record_item *
+sole_target(const struct kiln_record *record, const kiln_edit *edit)
 {
-    const bool small = edit_is_small(edit);
+    const kiln_field field = edit->path->field;
+    struct record_item *found = NULL;
+
+    if (edit->kind != KILN_EDIT_SET || edit->path->nth != KILN_EVERY || record->marked ||
+        edit->items->depth != 0 || (edit->items->field != 0 && edit->items->field != field))
+        return NULL;
+    for (uint32_t i = 0; i < record->item_count; i++) {
+        if (record->items[i].field != field || record->items[i].depth != 0)
+            continue;
+        if (found != NULL || record->items[i].type == KILN_GROUP)
+            return NULL;
+        found = &record->items[i];
+    }
+    return found;
+}
+
+/* Encodes the value at the end of the record, and moves it to the place of item `number`. */
+static ftk_status
+sole_replace(struct kiln_record *record, uint32_t number, const kiln_item *value)
+{
+    const size_t end = record->body_bytes, start = record_item_start(record, number);
+    uint8_t encoded[SMALL_BODY_BYTES];
+    ftk_status rc = item_append(record, record->items[number].field, value);
+
+    if (rc != FTK_OK)
+        return rc;
+    const size_t bytes = record->body_bytes - end;
+    struct record_item *old = &record->items[number], item = record->items[--record->item_count];
+    FTK_ASSERT(bytes <= sizeof(encoded));
+    ftk_short_copy(encoded, record->body + end, bytes);
+    record->body_bytes = end;
+    tail_move(record, old->offset + old->bytes, start + bytes, number + 1);
+    ftk_short_copy(record->body + start, encoded, bytes);
+    item.offset = (uint32_t)(item.offset - end + start);
+    *old = item;
+    return FTK_OK;
+}
+
+FTK_NOINLINE ftk_status
+edit_splice(struct kiln_record *record, const kiln_edit *edit, bool small)
+{
     uint8_t body[SMALL_BODY_BYTES];
     struct record_item items[SMALL_ITEMS];
     struct kiln_record values;
@@ -655,19 +697,29 @@ out:
     return rc;
 }
 
+ftk_status
+record_edit_apply(struct kiln_record *record, const kiln_edit *edit)
+{
+    const bool small = edit_is_small(edit);
+    const struct record_item *target = small ? sole_target(record, edit) : NULL;
+
+    if (target != NULL && record->item_count < RECORD_ITEMS_MAX &&
+        record->body_bytes < RECORD_BYTES_MAX - SMALL_BODY_BYTES)
+        return sole_replace(record, (uint32_t)(target - record->items), edit->items);
+    return edit_splice(record, edit, small);
+}
+
 kiln_status
 kiln_record_edit(kiln_record *record, const kiln_edit *edits, size_t count)
 {
     struct kiln_record copy, before;
-    ftk_status rc;
+    ftk_status rc = record_closed_check(record);
 
+    if (rc == FTK_OK)
+        rc = record_edits_check(edits, count);
+    if (rc != FTK_OK || count <= 1)
+        return rc != FTK_OK || count == 0 ? rc : record_edit_apply(record, edits);
     record_init(&copy);
-    FTK_TRY(record_closed_check(record));
-    FTK_TRY(record_edits_check(edits, count));
-    if (count <= 1) {
-        rc = count == 0 ? FTK_OK : record_edit_apply(record, edits);
-        goto out;
-    }
     FTK_TRY(kiln_record_copy(&copy, record));
     for (size_t i = 0; i < count; i++)
         FTK_TRY(record_edit_apply(&copy, &edits[i]));

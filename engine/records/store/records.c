@@ -172,6 +172,40 @@ batches_cut(struct records_txn *state, const struct index_plan *plan)
         index_batch_cut(&state->batches[plan->uses[i].index->position]);
 }
 
+/* What needs no sort gains nothing from a large buffer.  A small one stays in the processor's cache,
+ * and its reuse takes no page faults. */
+enum { GATHER_BYTES_MAX = 256 << 10 };
+
+static bool
+batch_ascends(const struct index_batch *batch)
+{
+    for (uint32_t i = 1; i < batch->count; i++) {
+        const struct index_change *change = &batch->changes[i], *before = change - 1;
+        if (!ftk_short_below(batch->keys + before->offset, before->key_bytes,
+                             batch->keys + change->offset, change->key_bytes))
+            return false;
+    }
+    return true;
+}
+
+/* Apply the container's new records, and those of its batches whose keys ascend. */
+FTK_NOINLINE ftk_status
+sorted_flush(struct records_txn *state, const struct dict_container *container)
+{
+    const struct index_plan *plan = dict_plan_of(state->dict, container);
+    ftk_status rc = records_flush_container(state, container);
+
+    for (uint32_t u = 0; u < plan->use_count && rc == FTK_OK; u++) {
+        const struct dict_index *index = plan->uses[u].index;
+        struct index_batch *batch = &state->batches[index->position];
+        if (index->container != container->number || !batch_ascends(batch))
+            continue;
+        state->entries_flushed += batch->count;
+        rc = index_flush_tallied(state, index, batch);
+    }
+    return rc;
+}
+
 /* Before anything of the container is gathered: flush when much is.  Not after it: the call would
  * fail with its record gathered. */
 static ftk_status
@@ -180,6 +214,9 @@ gather_begin(struct records_txn *state, const struct dict_container *container)
     if (!state->gathers[container->position].used)
         records_use(state, container);
     state->changes++;
+    if (FTK_UNLIKELY(state->gathers[container->position].bodies_bytes >= GATHER_BYTES_MAX) &&
+        state->pending_bytes < RECORDS_PENDING_BYTES_MAX)
+        return sorted_flush(state, container);
     return FTK_UNLIKELY(state->pending_bytes >= RECORDS_PENDING_BYTES_MAX) ? records_flush(state)
                                                                            : FTK_OK;
 }
