@@ -156,6 +156,34 @@ conflict_fail(struct sql_row *row, struct conflict *conflict, const struct sql_u
                          0, "%s", sql->message);
 }
 
+kiln_status
+sql_index_violation(const struct sql_table *table, const kiln_index_options *index,
+                    const char *text)
+{
+    kiln_sql *sql = table->sql;
+    sqlite3_str *keys = sqlite3_str_new(NULL);
+    struct sql_span key;
+
+    for (uint32_t p = 0; p < index->part_count; p++) {
+        int column = sql_column_of_part(table, &index->parts[p]);
+        if (text != NULL && !sql_index_part(text, (int)p, &key)) /* the part for its condition */
+            break;
+        if (column < 0 || table->columns[column].hidden) {
+            sqlite3_str_reset(keys);
+            sqlite3_str_appendf(keys, "index '%s'", index->name);
+            break;
+        }
+        sqlite3_str_appendf(keys, "%s%s.%s", p > 0 ? ", " : "", table->name,
+                            table->columns[column].name);
+    }
+    char *names = sqlite3_str_finish(keys);
+    kiln_status rc =
+        sql_violation(sql, SQLITE_CONSTRAINT_UNIQUE, 0, "UNIQUE constraint failed: %s (%s)",
+                      names != NULL ? names : table->name, sql->message);
+    sqlite3_free(names);
+    return rc;
+}
+
 /* Runs the first clause whose target has a conflict.  The row then counts as skipped. */
 static kiln_status
 upsert_apply(struct sql_row *row, struct conflict *conflict)

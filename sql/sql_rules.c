@@ -91,8 +91,8 @@ sql_writing_free(kiln_sql *sql)
 
 /* ---- loading --------------------------------------------------------------------------------- */
 
-static int
-column_of_part(const struct sql_table *table, const kiln_index_part *part)
+int
+sql_column_of_part(const struct sql_table *table, const kiln_index_part *part)
 {
     for (uint32_t i = 0; i < table->column_count && part->path_count == 0; i++) {
         const struct sql_column *column = &table->columns[i];
@@ -116,7 +116,7 @@ unique_add(void *context, const kiln_index_info *index)
     if ((index->flags & KILN_UNIQUE) == 0 || index->state != KILN_INDEX_READY)
         return KILN_OK;
     for (uint32_t p = 0; p < index->part_count; p++) {
-        unique.columns[p] = column_of_part(table, &index->parts[p]);
+        unique.columns[p] = sql_column_of_part(table, &index->parts[p]);
         unique.transforms[p] = index->parts[p].flags & KILN_TRANSFORM_MASK;
         if (unique.columns[p] < 0)
             return KILN_OK;

@@ -299,6 +299,8 @@ struct sql_writing {
 
 /* Sets sql->writing. */
 kiln_status sql_writing_begin(kiln_sql *sql);
+/* The column that has the field of an index part; -1: none. */
+int sql_column_of_part(const struct sql_table *table, const kiln_index_part *part);
 /* Sets table->rules. */
 kiln_status sql_rules_load(struct sql_table *table);
 /* The record is the caller's until it resets records_used. */
@@ -439,6 +441,10 @@ kiln_status sql_row_halt(kiln_sql *sql, kiln_status rc);
 void sql_fail_abort(kiln_sql *sql, uint64_t row_writes);
 /* Skips the row, replaces others, runs its upsert, or fails. */
 kiln_status sql_conflicts_resolve(struct sql_row *row);
+/* Puts SQLite's message before the session's, which is about a unique index that could not be
+ * built.  `text` is its CREATE INDEX, or NULL.  Returns KILN_EXISTS. */
+kiln_status sql_index_violation(const struct sql_table *table, const kiln_index_options *index,
+                                const char *text);
 /* Do both records have this column, with equal values? */
 bool sql_values_equal(const kiln_record *a, const kiln_record *b, kiln_field field,
                       uint32_t transform);

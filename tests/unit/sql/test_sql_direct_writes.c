@@ -111,6 +111,19 @@ a_prepared_write_sees_another_sessions_schema(void)
 }
 
 static void
+a_session_reports_its_wait(void)
+{
+    kiln_sql_options options = {.size = sizeof(options), .wait_ms = 7000};
+    kiln_sql *other;
+
+    start();
+    REQUIRE_EQ(kiln_sql_open(db, &options, &other), KILN_OK);
+    CHECK_STR(ask(other, "PRAGMA busy_timeout; PRAGMA busy_timeout = 5"), "7000;5");
+    kiln_sql_close(other);
+    finish();
+}
+
+static void
 ascending_keys_stay_unique(void)
 {
     start();
@@ -218,6 +231,6 @@ records_keep_a_shared_index_right(void)
 
 TEST_MAIN("sql_direct_writes", TEST(usual_writes_are_direct),
           TEST(a_direct_write_obeys_the_session),
-          TEST(a_prepared_write_sees_another_sessions_schema), TEST(ascending_keys_stay_unique),
-          TEST(deleting_all_rows_visits_none), TEST(rows_are_visited_if_something_needs_them),
-          TEST(records_keep_a_shared_index_right))
+          TEST(a_prepared_write_sees_another_sessions_schema), TEST(a_session_reports_its_wait),
+          TEST(ascending_keys_stay_unique), TEST(deleting_all_rows_visits_none),
+          TEST(rows_are_visited_if_something_needs_them), TEST(records_keep_a_shared_index_right))
