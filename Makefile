@@ -39,6 +39,7 @@ include mk/engine.mk
 include mk/test.mk
 include mk/campaigns.mk
 include mk/bench.mk
+include mk/bench_schema.mk
 include mk/lint.mk
 include mk/install.mk
 include mk/cluster.mk
@@ -95,6 +96,8 @@ help:
 	@echo '  bench-node          the Node binding, against better-sqlite3'
 	@echo '  bench-python        everyday calls from Python, against sqlite3; SQLITE_PREFIX, BENCH_ARGS=--help'
 	@echo '  bench-tpcc          TPC-C from Python with one and four processes, against sqlite3'
+	@echo '  bench-schema        DDL and introspection among 300 and 5,000 tables, against sqlite3'
+	@echo '  bench-django        the tests of Django, against sqlite3; DJANGO_SOURCE=DIR, BENCH_ARGS=--short'
 	@echo '  bench-sharing       several processes on one database, beside SQLite and LMDB'
 	@echo '  bench-storage       compression and encryption, beside RocksDB and SQLCipher; BENCH_ARGS=--help'
 	@echo '  bench-cluster       compare a cluster with etcd and Redis; BENCH_ARGS=--help'
