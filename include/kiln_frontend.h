@@ -53,7 +53,8 @@ KILN_API void kiln_dictionary_release(kiln_dictionary *dictionary); /* NULL is f
 /*
  * The format of the dictionary, and the highest that the transaction may store.  Format 2 is for
  * KILN_ANY fields, computed fields and marks.  A replicated database cannot get it while a member
- * of the cluster runs a release that reads only format 1.  Either pointer may be NULL.
+ * of the cluster runs a release that reads only format 1.  Likewise format 3 is for total and
+ * partial indexes, and for more than 1,024 indexes.  Either pointer may be NULL.
  */
 KILN_API kiln_status kiln_dictionary_format(kiln_txn *txn, uint32_t *format_out,
                                             uint32_t *format_max_out);
@@ -61,6 +62,70 @@ KILN_API kiln_status kiln_dictionary_format(kiln_txn *txn, uint32_t *format_out,
 /* Give the dictionary format 2, so that earlier releases refuse the records.  Nothing happens if
  * nothing has been defined.  Returns KILN_VERSION if a member of the cluster is too old. */
 KILN_API kiln_status kiln_dictionary_raise(kiln_txn *txn);
+
+/*
+ * Internal.  List the numbers of some indexes, in ascending order.  The cost does not depend on the
+ * other indexes.  With a name, they are those that have it, in any case of its ASCII letters.  With
+ * name NULL, they are those over this container and those over all containers.
+ *
+ * numbers_out needs KILN_CONTAINER_INDEXES_MAX elements; further matches are left out.
+ */
+#define KILN_CONTAINER_INDEXES_MAX 1024
+KILN_API kiln_status kiln_index_numbers(kiln_txn *txn, kiln_container container, const char *name,
+                                        kiln_index *numbers_out, uint32_t *count_out);
+
+/*
+ * Internal, for kiln_index_options.flags.  A *total* index also has an entry for a record that lacks
+ * all of its parts.  Only queries see such entries; index cursors and counts leave them out.  It
+ * needs dictionary format 3, and one container, and has no words or trigrams.
+ */
+enum { KILN_INDEX_TOTAL = 1 << 30 };
+
+/*
+ * One test of an index's *condition*.  Consecutive tests that `or_next` joins are a *clause*.  A
+ * record satisfies the condition if it passes some test of every clause.  It passes a comparison if
+ * any occurrence of the field does, in the order of KILN_ANY values.
+ */
+typedef struct kiln_index_test {
+    kiln_field field; /* a top-level field */
+    uint16_t op;      /* KILN_OP_EQ to KILN_OP_GE; KILN_OP_EXISTS; KILN_OP_NOT: it is missing */
+    uint16_t or_next; /* 1 or 0 */
+    kiln_datum value; /* of a comparison; not a null, a group or a list */
+} kiln_index_test;
+#define KILN_INDEX_TESTS_MAX 64
+#define KILN_INDEX_TEST_TEXTS_MAX 1024 /* bytes in the values of all tests together */
+
+/*
+ * Internal.  Give an index a condition, make it total, and build it again inside this transaction.
+ * With tests it is *partial*: it has entries only for the records that satisfy the condition, and a
+ * query uses it only if its filter implies that.  Nothing happens if the index is ready, total and
+ * has this condition.  The tests are copied.
+ *
+ * Returns those of kiln_index_define, and:
+ *   KILN_INVALID  a test is malformed, or the index has words or trigrams or no single container
+ *   KILN_TOOBIG   a limit above is exceeded
+ *   KILN_VERSION  a member of the cluster cannot read dictionary format 3
+ */
+KILN_API kiln_status kiln_index_restrict(kiln_txn *txn, kiln_index index,
+                                         const kiln_index_test *tests, uint32_t test_count);
+
+/*
+ * Internal.  As kiln_record_get, but a large record may lack other top-level fields than these,
+ * whose pages are then not read.  With `fields` NULL it is an *outline*: it has all items, but large
+ * top-level texts and bytes may be replaced by empty values.  Neither may be stored again.
+ */
+KILN_API kiln_status kiln_record_get_fields(kiln_txn *txn, kiln_container container, uint64_t id,
+                                            const kiln_field *fields, uint32_t field_count,
+                                            kiln_record *record);
+
+/*
+ * Internal.  A hash that identifies the records with ids from id_first to id_last.  Within one
+ * process, equal stamps of a range mean equal records.  A change of nearby records may change the
+ * stamp too.  It is 0 if the transaction's own changes may lie in the range.  The call reads a few
+ * pages, however long the range is.
+ */
+KILN_API kiln_status kiln_container_stamp(kiln_txn *txn, kiln_container container,
+                                          uint64_t id_first, uint64_t id_last, uint64_t *stamp_out);
 
 /* For kiln_container_field_define and kiln_field_info: a local field whose values SQL computes. */
 enum { KILN_FIELD_COMPUTED = 4 };

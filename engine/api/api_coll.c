@@ -207,8 +207,8 @@ kiln_get_many(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t coun
     }
     FTK_TRY(api_lent_copy(txn, &lent, count));
     if (tree_is_compressed(tree))
-        rc =
-            compress_get_many(txn, tree, (struct tree_gets){lent.keys, count, each, context, NULL});
+        rc = compress_get_many(txn, tree,
+                               (struct tree_gets){lent.keys, count, each, context, NULL, 0});
     else
         rc = tree_get_many(txn, tree, lent.keys, count, each, context);
 out:

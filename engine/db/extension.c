@@ -50,9 +50,14 @@ extension_page_bytes(const kiln_txn *txn)
 }
 
 uint32_t
-extension_older_member(const kiln_txn *txn)
+extension_older_member(const kiln_txn *txn, uint32_t format)
 {
-    return txn->db->sink != NULL ? atomic_load(&txn->db->sink->older_member) : 0;
+    struct db_sink *sink = txn->db->sink;
+
+    FTK_ASSERT(format == 2 || format == 3);
+    if (sink == NULL)
+        return 0;
+    return atomic_load(format == 2 ? &sink->older_member : &sink->format_2_member);
 }
 
 uint64_t

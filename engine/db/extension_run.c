@@ -3,6 +3,7 @@
 #include "engine/db/extension_run.h"
 
 #include "engine/db/compress.h"
+#include "engine/db/txn.h"
 #include "engine/page/node_run.h"
 #include "engine/tree/cursor_handle.h"
 
@@ -51,6 +52,34 @@ extension_cursor_tails(kiln_cursor *cursor, uint32_t most, uint32_t key_size, st
     if (cursor->keyed && count > 0)
         cursor->key_size = node_key(cursor->leaf, *pos, cursor->key);
     return count;
+}
+
+uint64_t
+extension_cursor_large_bytes(kiln_cursor *cursor)
+{
+    struct node_entry entry;
+
+    cursor = cursor_resolve(cursor);
+    FTK_ASSERT(cursor->positioned && !cursor->deleted);
+    cursor_entry(cursor, &entry);
+    return entry.large ? value_ref_size(entry.value) : 0;
+}
+
+ftk_status
+extension_get_many(kiln_txn *txn, kiln_coll coll, const struct extension_gets *gets)
+{
+    const struct tree_gets wanted = {.keys = gets->keys,
+                                     .count = gets->count,
+                                     .each = gets->each,
+                                     .context = gets->context,
+                                     .value_bytes_max = gets->bytes_max};
+    struct tree *tree;
+    ftk_status rc = txn_tree(txn, coll, &tree);
+
+    if (rc != FTK_OK)
+        return rc;
+    return tree_is_compressed(tree) ? compress_get_many(txn, tree, wanted)
+                                    : tree_get_many_with(txn, tree, &wanted);
 }
 
 void

@@ -22,6 +22,21 @@ uint32_t extension_cursor_run(kiln_cursor *cursor, uint32_t most, uint64_t *keys
 uint32_t extension_cursor_tails(kiln_cursor *cursor, uint32_t most, uint32_t key_size,
                                 struct ftk_span end, uint32_t *tails_out);
 
+/* The stored bytes of the current value if that is large, else 0.  It reads none of them.  The call
+ * follows a successful move. */
+uint64_t extension_cursor_large_bytes(kiln_cursor *cursor);
+
+/* As kiln_get_many, but a large value of more than `bytes_max` stored bytes is not read.  `each` gets
+ * it with size SIZE_MAX. */
+struct extension_gets {
+    const kiln_slice *keys;
+    size_t count;
+    uint64_t bytes_max;
+    int (*each)(void *context, size_t index, kiln_slice value);
+    void *context;
+};
+ftk_status extension_get_many(kiln_txn *txn, kiln_coll coll, const struct extension_gets *gets);
+
 /* After a seek: only a few items will be read, so the next step prefetches nothing. */
 void extension_cursor_expect_few(kiln_cursor *cursor);
 

@@ -245,6 +245,8 @@ struct tree_gets {
     ftk_status (*unpack)(kiln_txn *txn, const struct tree *tree, kiln_slice key,
                          const struct node_entry *entry, struct lent_run *run_out,
                          kiln_slice *value_out);
+    /* Not 0: a large value of more stored bytes is not read, and is shown with size SIZE_MAX. */
+    uint64_t value_bytes_max;
 };
 ftk_status tree_get_many_with(kiln_txn *txn, const struct tree *tree, const struct tree_gets *gets);
 ftk_status tree_range_estimate(kiln_txn *txn, const struct tree *tree, kiln_slice low,

@@ -307,9 +307,16 @@ group_call(kiln_txn *txn, int (*each)(void *context, size_t index, kiln_slice va
     return stop;
 }
 
+static bool
+is_skipped(const struct tree_gets *gets, const struct node_entry *entry)
+{
+    return entry->large && gets->value_bytes_max != 0 &&
+           value_ref_size(entry->value) > gets->value_bytes_max;
+}
+
 /* The large value of key `at` is absent: read it together with those of the next keys. */
 static void
-group_values_read(const struct get_group *group, uint32_t at)
+group_values_read(const struct get_group *group, uint32_t at, const struct tree_gets *gets)
 {
     kiln_txn *txn = group->txn;
     struct value_batch batch;
@@ -320,7 +327,7 @@ group_values_read(const struct get_group *group, uint32_t at)
         if (!group->exact[i])
             continue;
         node_entry(tree_node(txn, group->page[i]), group->pos[i], &entry);
-        if (entry.large && !value_batch_add(txn, &batch, entry.value))
+        if (entry.large && !is_skipped(gets, &entry) && !value_batch_add(txn, &batch, entry.value))
             break;
     }
     if (batch.count > 1)
@@ -342,9 +349,11 @@ group_deliver(struct get_group *group, size_t base, const struct tree_gets *gets
             struct node_entry entry;
             node_entry(tree_node(txn, group->page[i]), group->pos[i], &entry);
             value = (kiln_slice){entry.value, entry.value_size};
-            if (entry.large && value_is_absent(txn, entry.value))
-                group_values_read(group, i);
-            if (FTK_UNLIKELY(gets->unpack != NULL))
+            if (entry.large && !is_skipped(gets, &entry) && value_is_absent(txn, entry.value))
+                group_values_read(group, i, gets);
+            if (FTK_UNLIKELY(is_skipped(gets, &entry)))
+                value.size = SIZE_MAX;
+            else if (FTK_UNLIKELY(gets->unpack != NULL))
                 rc = gets->unpack(txn, group->tree, group->keys[i], &entry, &run, &value);
             else if (entry.large)
                 rc = value_borrow(txn, entry.value, &run, &value);
@@ -450,7 +459,7 @@ ftk_status
 tree_get_many(kiln_txn *txn, const struct tree *tree, const kiln_slice *keys, size_t count,
               int (*each)(void *context, size_t index, kiln_slice value), void *context)
 {
-    return tree_get_many_with(txn, tree, &(struct tree_gets){keys, count, each, context, NULL});
+    return tree_get_many_with(txn, tree, &(struct tree_gets){keys, count, each, context, NULL, 0});
 }
 
 ftk_status

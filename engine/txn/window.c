@@ -127,9 +127,22 @@ window_check(kiln_db *db)
 void
 window_init(kiln_db *db, window_copy *copy)
 {
+    static _Atomic uint64_t identity_last;
+
+    db->window.identity = atomic_fetch_add(&identity_last, 1) + 1;
     db->window.copy = copy;
     atomic_store(&db->window.above, UINT64_MAX);
     ftk_mutex_init(&db->window.mutex);
+}
+
+uint64_t
+window_keep(kiln_db *db, uint64_t snapshot_id)
+{
+    uint64_t kept = atomic_load(&db->window.kept);
+
+    while (kept < snapshot_id && !atomic_compare_exchange_weak(&db->window.kept, &kept, snapshot_id))
+        continue;
+    return db->window.identity;
 }
 
 void
@@ -361,7 +374,7 @@ window_open(kiln_txn *txn)
     kiln_db *db = txn->db;
     struct window *window = txn->window;
     uint64_t pages = cache_limit() / db->page_bytes / CACHE_PART;
-    uint64_t above;
+    uint64_t above, kept;
 
     if (memory_get(db) != FTK_OK) {
         window_shut(window, WINDOW_UNTRIED);
@@ -371,6 +384,8 @@ window_open(kiln_txn *txn)
     ftk_mutex_lock(&window->mutex);
     window_must_move(window, WINDOW_UNTRIED, WINDOW_OPEN); /* announced: now look */
     above = pins_highest(db);
+    kept = atomic_load(&window->kept); /* after the pins, because it is raised under one */
+    above = above > kept ? above : kept;
     if (above >= window->base || db_published_id(db) != window->base) {
         window_shut(window, WINDOW_OPEN);
         txn->window = NULL;

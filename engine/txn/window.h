@@ -107,6 +107,8 @@ struct window {
     _Atomic uint32_t waiting; /* for the mutex, while leaves are returned */
     _Atomic uint32_t rest;    /* so many transactions do without: readers come often */
     _Atomic uint64_t above;   /* births above this may be changed; UINT64_MAX: none */
+    _Atomic uint64_t kept;    /* window_keep: `above` is never below it */
+    uint64_t identity;        /* no other open database of the process has had it */
     window_copy *copy;
 
     /* T's own, and under the mutex while there is a window */
@@ -153,6 +155,10 @@ bool db_try_pin(kiln_db *db, struct cache_slot *slot, struct db_snapshot *snapsh
  * window, and there is none until checkpoint_pin is a number again.  errors: of reading the parents
  * of leaves; nothing is pinned, and the caller puts back the number that was there. */
 ftk_status window_pin_all(kiln_db *db);
+
+/* No leaf of this snapshot is changed in place from now on, as if it stayed pinned.  The caller has
+ * it pinned, or is a writer that began from it and has no window.  Returns the window's identity. */
+uint64_t window_keep(kiln_db *db, uint64_t snapshot_id);
 
 /* ---- for readers that began beside a window; outside an epoch ---- */
 

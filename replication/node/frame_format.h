@@ -25,8 +25,10 @@
  * on; it is not a cluster version, because it changes nothing that is stored.  Version 6 adds
  * NOTE, SPLIT, and free space and repair in REPORT and OVERVIEW.  It also shows that a node reads
  * dictionary format 2, a schema with a field of type any, and compressed values.  Only it has
- * samples of secrets. */
-#define FRAME_VERSION_MAX 6
+ * samples of secrets.  Version 7 has the same frames, and shows that a node reads dictionary
+ * format 3. */
+#define FRAME_VERSION_MAX 7
+#define FRAME_VERSION_CONDITIONS 7
 #define FRAME_VERSION_ANY 6
 #define FRAME_VERSION_NOTES 6
 #define FRAME_VERSION_REPAIR 6

@@ -120,7 +120,8 @@ older_member_tell(const struct group *group)
     const struct node_machine *machine = &group->machine;
 
     if (machine->ops != NULL && machine->ops->older_member != NULL)
-        machine->ops->older_member(machine->state, group->node->older_member);
+        machine->ops->older_member(machine->state, group->node->older_member,
+                                   group->node->format_2_member);
 }
 
 uint32_t
@@ -131,18 +132,26 @@ node_older_member(const struct node *node)
 
 /* A member that has not greeted since this node started does not count.  Otherwise one stopped node
  * would change how a cluster of this release stores documents. */
+static uint32_t
+member_below(const struct node *node, uint32_t version)
+{
+    for (const struct peer *peer = node->peers; peer < node->peers + node->peer_end; peer++) {
+        if (peer->wanted && peer->version != 0 && peer->version < version)
+            return peer->id;
+    }
+    return 0;
+}
+
 void
 databases_older_member_renew(struct node *node)
 {
-    uint32_t older = 0;
+    const uint32_t older = member_below(node, FRAME_VERSION_ANY);
+    const uint32_t format_2 = member_below(node, FRAME_VERSION_CONDITIONS);
 
-    for (const struct peer *peer = node->peers; peer < node->peers + node->peer_end; peer++) {
-        if (older == 0 && peer->wanted && peer->version != 0 && peer->version < FRAME_VERSION_ANY)
-            older = peer->id;
-    }
-    if (older == node->older_member)
+    if (older == node->older_member && format_2 == node->format_2_member)
         return;
-    if (older != 0)
+    node->format_2_member = format_2;
+    if (older != 0 && older != node->older_member)
         ftk_log(
             node->options.log, FTK_LOG_WARNING,
             "node %" PRIu32 " runs an earlier release; until it is upgraded, databases keep "
@@ -558,7 +567,7 @@ database_turn(struct group *group)
 {
     if (group->consensus == NULL)
         return;
-    if (group->node->older_member != 0) /* the replica may be new */
+    if (group->node->format_2_member != 0) /* the replica may be new */
         older_member_tell(group);
     health_turn(group);
     loans_turn(group);

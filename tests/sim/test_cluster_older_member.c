@@ -9,8 +9,9 @@
 #include "tests/support/test.h"
 
 static bool is_upgraded;
+static uint32_t version_offered = FRAME_VERSION_ANY - 1;
 
-/* Greetings to and from host 2, which is node 3, offer the version before dictionary format 2. */
+/* Greetings to and from host 2, which is node 3, offer an earlier version. */
 static bool
 greeting_lower(struct sim *sim, uint32_t from, uint32_t to, uint8_t *bytes, size_t size)
 {
@@ -19,7 +20,7 @@ greeting_lower(struct sim *sim, uint32_t from, uint32_t to, uint8_t *bytes, size
     (void)sim;
     REQUIRE_OK(frame_decode((struct ftk_span){bytes, size}, &frame));
     if (frame.kind == FRAME_HELLO && (from == 2 || to == 2) && !is_upgraded) {
-        ftk_put_le64(bytes + FRAME_HEADER_BYTES + 8, FRAME_VERSION_ANY - 1);
+        ftk_put_le64(bytes + FRAME_HEADER_BYTES + 8, version_offered);
         frame_end(&(struct ftk_buffer){.bytes = bytes, .size = size}, 0);
     }
     return true;
@@ -73,12 +74,10 @@ compression_try(struct sim *sim)
     return status;
 }
 
-static void
-documents_keep_the_first_format_until_the_last_upgrade(void)
+/* Three nodes with the database "shop", which host 0 leads. */
+static struct sim *
+cluster_form(void)
 {
-    static const char *const refused[] = {"{\"n\":[[1]]}", "{\"n\":true}", "{\"\":[null,1]}",
-                                          "{\"g\":{\"$id\":1}}"};
-    static const char nulls[] = "{\"a\":null,\"b\":[\"x\"],\"c\":[],\"g\":[{\"n\":[1,null]}]}";
     struct sim_plan plan = sim_plan_quiet(1, 3);
     struct sim *sim;
 
@@ -91,6 +90,17 @@ documents_keep_the_first_format_until_the_last_upgrade(void)
     CHECK_OK(node_database_create(sim->hosts[0].node, &(struct catalog_database){.name = "shop"}));
     sim_run_for(sim, SIM_SECOND);
     REQUIRE(sim_leader(sim, SIM_DATABASE) == sim->hosts);
+    return sim;
+}
+
+static void
+documents_keep_the_first_format_until_the_last_upgrade(void)
+{
+    static const char *const refused[] = {"{\"n\":[[1]]}", "{\"n\":true}", "{\"\":[null,1]}",
+                                          "{\"g\":{\"$id\":1}}"};
+    static const char nulls[] = "{\"a\":null,\"b\":[\"x\"],\"c\":[],\"g\":[{\"n\":[1,null]}]}";
+    struct sim *sim = cluster_form();
+
     CHECK_STR(stored(sim, nulls), "{\"b\":\"x\",\"g\":{\"n\":1}}");
     CHECK_STR(stored(sim, "{\"n\":\"7\",\"d\":-0.0}"), "{\"n\":7,\"d\":{\"$double\":\"-0\"}}");
     for (size_t i = 0; i < sizeof(refused) / sizeof(*refused); i++)
@@ -159,5 +169,41 @@ an_older_member_stays_a_learner_after_compression(void)
     sim_close(sim);
 }
 
+/* Returns the highest format that the leader may store. */
+static uint32_t
+total_index_try(struct sim *sim, kiln_status expected)
+{
+    kiln_index_part part = {0};
+    kiln_index_options options = {sizeof(options), "i", 0, &part, 1, KILN_INDEX_TOTAL};
+    uint32_t format_max;
+    kiln_txn *txn;
+
+    REQUIRE_OK(
+        kiln_txn_begin(sim_database_replica(sim_leader(sim, SIM_DATABASE)), KILN_WRITE, &txn));
+    REQUIRE_OK(kiln_container_define(txn, "c", &options.container));
+    REQUIRE_OK(kiln_field_define(txn, "f", KILN_ANY, &part.field));
+    REQUIRE_OK(kiln_dictionary_format(txn, NULL, &format_max));
+    CHECK_EQ(kiln_index_define(txn, &options, &(kiln_index){0}), expected);
+    kiln_txn_abort(txn);
+    return format_max;
+}
+
+static void
+the_third_format_waits_for_the_last_upgrade(void)
+{
+    is_upgraded = false;
+    version_offered = FRAME_VERSION_CONDITIONS - 1;
+    struct sim *sim = cluster_form();
+
+    CHECK_EQ(total_index_try(sim, KILN_VERSION), 2);
+    sim_host_halt(&sim->hosts[2], SIM_KILL);
+    is_upgraded = true;
+    sim_host_start(&sim->hosts[2]);
+    sim_run_for(sim, 5 * SIM_SECOND);
+    CHECK_EQ(total_index_try(sim, KILN_OK), 3);
+    sim_close(sim);
+}
+
 TEST_MAIN("cluster_older_member", TEST(documents_keep_the_first_format_until_the_last_upgrade),
-          TEST(an_older_member_stays_a_learner_after_compression))
+          TEST(an_older_member_stays_a_learner_after_compression),
+          TEST(the_third_format_waits_for_the_last_upgrade))

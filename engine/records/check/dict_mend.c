@@ -34,7 +34,7 @@ struct mend {
     uint32_t field_gaps; /* as the header says */
     uint32_t fields;     /* that have a row */
     uint8_t *types; /* by number: FIELD_UNKNOWN, FIELD_KNOWN, or the type that was made up */
-    bool unusual;   /* something needs DICT_FORMAT */
+    bool unusual;   /* something needs DICT_FORMAT_ANY */
     uint32_t state_count;
     uint32_t versioned; /* the container that was last seen to keep versions */
     struct kiln_record record;
@@ -455,6 +455,8 @@ indexes_sift(struct mend *mend)
     }
     for (uint32_t i = 0; rc == FTK_OK && i < dict->index_count; i++) {
         const struct dict_index *index = dict->indexes[i];
+        if (index != NULL && (index->total || i >= DICT_FORMAT_ANY_INDEXES))
+            FTK_TRY(dict_format_require(mend->txn, mend->coll, DICT_FORMAT));
         if (index == NULL || !has_made_up_field(mend, index))
             continue;
         snprintf(why, sizeof(why), "index '%s' has a field whose type is lost", index->name);

@@ -178,6 +178,29 @@ record_part_occurrences(const struct record_part *part, kiln_field field)
     return run.first <= field && field <= run.last ? (uint32_t)run.count : 0;
 }
 
+kiln_field
+record_part_field(const struct record_part *part)
+{
+    struct ftk_span fields = part->fields;
+    struct run run = {0, 0, 0};
+
+    return run_next(&fields, &run) ? (kiln_field)run.first : 0;
+}
+
+bool
+record_part_has(const struct record_part *part,
+                bool (*matches)(const void *context, kiln_field field), const void *context)
+{
+    struct ftk_span fields = part->fields;
+    struct run run = {0, 0, 0};
+
+    while (fields.size > 0 && run_next(&fields, &run))
+        for (uint64_t field = run.first; field <= run.last; field++)
+            if (matches(context, (kiln_field)field))
+                return true;
+    return false;
+}
+
 /* Sums of these tell two lists of fields apart, in whatever order they are. */
 static inline uint64_t
 field_mix(uint64_t field)

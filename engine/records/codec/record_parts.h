@@ -38,6 +38,11 @@ struct record_part {
 bool record_part_next(struct ftk_span *directory_inout, struct record_part *part_out);
 /* How often the part has the field at the top level. */
 uint32_t record_part_occurrences(const struct record_part *part, kiln_field field);
+/* The lowest of its top-level fields. */
+kiln_field record_part_field(const struct record_part *part);
+/* Has it a top-level field for which the callback returns true? */
+bool record_part_has(const struct record_part *part,
+                     bool (*matches)(const void *context, kiln_field field), const void *context);
 /* Are these bytes whole items, and those that the entry describes? */
 bool record_part_fits(const struct record_part *part, const uint8_t *bytes, size_t size);
 /* Add the entry of the part that is items [first, end).  errors: FTK_NOMEM. */

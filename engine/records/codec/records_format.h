@@ -29,8 +29,9 @@
  *
  *    Header row, 32 bytes:
  *      OFFSET SIZE FIELD            MEANING
- *      0      4    format           DICT_FORMAT_FIRST; DICT_FORMAT from the first field of type
- *                                   any, computed field or mark (3) on
+ *      0      4    format           DICT_FORMAT_FIRST; DICT_FORMAT_ANY from the first field of type
+ *                                   any, computed field or mark (3) on; DICT_FORMAT from the first
+ *                                   total index, or index beyond DICT_FORMAT_ANY_INDEXES, on
  *      4      4    field_gaps       so many numbers below field_next that no field has
  *      8      8    version          grows by one with every change of the dictionary
  *      16     4    field_next       the next number of a field ...
@@ -58,10 +59,11 @@
  *    Index row:
  *      0      1    form             DICT_ROW_FORM; DICT_INDEX_FORM_TEXT if a part has a transform
  *      1      1    state            0 ready, 1 building, 2 suspended, 3 failed (7)
- *      2      1    flags            1 unique; 2 it was ready, and is being rebuilt
+ *      2      1    flags            1 unique; 2 it was ready, and is being rebuilt; 4 total
+ *                                   (kiln_frontend.h), from DICT_FORMAT on
  *      3      1    part_count       1..16
  *      4      2    text_limit       bytes of key that one text or bytes part may take (4)
- *      6      2    reserved         zero
+ *      6      2    test_count       of its condition, 0..64; 0 unless it is total
  *      8      4    container        0: all containers
  *      12     4    reserved         zero
  *      16     8    position         zero: how far a build has come is in its task (7)
@@ -76,6 +78,12 @@
  *                  transform   1 byte of size, 1..63, and its name (kiln_transforms.h)
  *                  version     1 byte of size, 0..31, and its version, in printable ASCII
  *                  digest      8 bytes (engine/text/text_transform.h); 0: the entries are lost
+ *                  then test_count tests (kiln_frontend.h), each:
+ *                  op          1 byte: 1 to 6 (=, <>, <, <=, >, >=), 11 exists, 34 is missing
+ *                  or_next     1 byte: 1 if the next test is an alternative, else 0
+ *                  field       varint
+ *                  type        of a comparison only, as the next one: 1 byte, 1..6
+ *                  value       text, bytes: a varint of size, and the bytes; else 8 bytes
  *
  *    Settings row:
  *      0      1    form             DICT_ROW_FORM
@@ -237,11 +245,14 @@
 
 /* 2. */
 #define DICT_FORMAT_FIRST 1u
-#define DICT_FORMAT 2u
+#define DICT_FORMAT_ANY 2u
+#define DICT_FORMAT 3u
+#define DICT_FORMAT_ANY_INDEXES 1024u
 #define DICT_INFERRED_BIT 0x80000000u
 #define DICT_ROW_FORM 1u
 #define DICT_INDEX_FORM_TEXT 2u
 #define DICT_INDEX_REBUILDING 2u
+#define DICT_INDEX_TOTAL 4u
 
 enum {
     DICT_KIND_HEADER = 0,
@@ -301,7 +312,7 @@ struct dict_index_row {
     uint8_t flags;
     uint8_t part_count;
     uint8_t text_limit[2];
-    uint8_t reserved_6[2];
+    uint8_t test_count[2];
     uint8_t container[4];
     uint8_t reserved_12[4];
     uint8_t position[8];
@@ -333,8 +344,8 @@ struct dict_traits_row {
 static_assert(sizeof(struct dict_traits_row) == 7, "frozen");
 
 /* An index row at its largest: header, name, and parts of 3 bytes, 33 numbers of 5 bytes and a
- * transform of 64 + 32 + 8. */
-#define DICT_ROW_BYTES_MAX (25 + 255 + KILN_INDEX_PARTS_MAX * (3 + 33 * 5 + 104))
+ * transform of 64 + 32 + 8; then 64 tests of 2 + 5 + 1 + 8 bytes, and their texts. */
+#define DICT_ROW_BYTES_MAX (25 + 255 + KILN_INDEX_PARTS_MAX * (3 + 33 * 5 + 104) + 64 * 16 + 1024)
 static_assert(sizeof(struct dict_settings_row) + KILN_DEFAULTS_BYTES_MAX <= DICT_ROW_BYTES_MAX,
               "no row is larger");
 

@@ -18,6 +18,7 @@
 #include <string.h>
 
 #include "engine/db/extension.h"
+#include "engine/records/dict/index_condition.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 
@@ -67,6 +68,7 @@ dict_copy(const struct dict *dict, struct dict **dict_out)
     copy->types_own = copy->bases_own = NULL;
     copy->dropped_own = NULL;
     copy->indexes = NULL;
+    copy->index_owners = NULL;
     dict_entry_retain(&copy->plan->entry);
     dict_map_copy(&copy->fields, &dict->fields);
     dict_map_copy(&copy->containers, &dict->containers);
@@ -76,7 +78,8 @@ dict_copy(const struct dict *dict, struct dict **dict_out)
     copy->index_capacity = dict->index_count + INDEXES_MORE;
     FTK_TRY(ftk_alloc(copy->field_capacity, (void **)&copy->types_own));
     FTK_TRY(ftk_alloc(copy->field_capacity, (void **)&copy->bases_own));
-    FTK_TRY(FTK_NEW_ARRAY(&copy->indexes, copy->index_capacity));
+    FTK_TRY(ftk_alloc(copy->index_capacity * sizeof(*dict->indexes), (void **)&copy->indexes));
+    FTK_TRY(ftk_alloc(copy->index_capacity * sizeof(uint32_t), (void **)&copy->index_owners));
     copy->types.types = copy->types_own;
     copy->types.bases = copy->bases_own;
     if (dict->types.count > 0) {
@@ -88,8 +91,10 @@ dict_copy(const struct dict *dict, struct dict **dict_out)
         memcpy(copy->dropped_own, dict->dropped_own, dict->types.dropped_count * sizeof(uint32_t));
     }
     copy->types.dropped = copy->dropped_own;
-    if (dict->index_count > 0)
+    if (dict->index_count > 0) {
         memcpy(copy->indexes, dict->indexes, dict->index_count * sizeof(*dict->indexes));
+        memcpy(copy->index_owners, dict->index_owners, dict->index_count * sizeof(uint32_t));
+    }
     *dict_out = copy;
     copy = NULL;
 out:
@@ -126,6 +131,7 @@ dict_release(struct dict *dict)
     ftk_free(dict->bases_own);
     ftk_free(dict->dropped_own);
     ftk_free(dict->indexes);
+    ftk_free(dict->index_owners);
     ftk_free(dict);
 }
 
@@ -140,10 +146,23 @@ name_end(struct dict_entry *entry)
         dict_entry_release(&next->entry);
 }
 
+static char
+letter_fold(char letter)
+{
+    return letter >= 'A' && letter <= 'Z' ? (char)(letter - 'A' + 'a') : letter;
+}
+
+/* Names of indexes that differ only in case have one hash, for dict_indexes_named. */
 static uint32_t
 name_hash(int kind, const char *name, size_t name_bytes)
 {
-    return (uint32_t)ftk_checksum(name, name_bytes, (uint64_t)kind);
+    char folded[KILN_NAME_MAX];
+
+    if (kind != DICT_KIND_INDEX || name_bytes > sizeof(folded))
+        return (uint32_t)ftk_checksum(name, name_bytes, (uint64_t)kind);
+    for (size_t i = 0; i < name_bytes; i++)
+        folded[i] = letter_fold(name[i]);
+    return (uint32_t)ftk_checksum(folded, name_bytes, (uint64_t)kind);
 }
 
 /* What identifies a name, in addition to its text. */
@@ -188,6 +207,25 @@ dict_find(const struct dict *dict, int kind, const char *text, size_t text_bytes
     const struct name_key model = name_key(kind, 0, text, text_bytes);
 
     return name_find(dict, &model, text);
+}
+
+uint32_t
+dict_indexes_named(const struct dict *dict, const char *text, uint32_t *numbers_out,
+                   uint32_t count_max)
+{
+    const struct dict_name *name =
+        dict_map_get(&dict->names, map_key(name_hash(DICT_KIND_INDEX, text, strlen(text)), 0));
+    uint32_t count = 0;
+
+    for (; name != NULL && count < count_max; name = name->next) {
+        size_t same = 0;
+
+        while (text[same] != '\0' && letter_fold(text[same]) == letter_fold(name->name[same]))
+            same++;
+        if (name->kind == DICT_KIND_INDEX && text[same] == '\0' && same == name->name_bytes)
+            numbers_out[count++] = name->number;
+    }
+    return count;
 }
 
 uint32_t
@@ -628,18 +666,21 @@ index_keys_assess(struct dict_index *index)
         index->upgrade = DICT_UPGRADE_NONE;
 }
 
-/* With copies of its paths behind it. */
+/* Copies of its tests, its paths and the texts of its tests follow the struct. */
 static ftk_status
 index_new(const struct dict_index *model, struct dict_name *named, struct dict_index **index_out)
 {
     struct dict_index *index;
+    kiln_index_test *tests;
     uint32_t *path;
     size_t paths = 0;
     ftk_status rc;
 
     for (uint32_t i = 0; i < model->part_count; i++)
         paths += model->parts[i].path_count;
-    FTK_TRY(ftk_alloc(sizeof(*index) + paths * sizeof(*path), (void **)&index));
+    FTK_TRY(ftk_alloc(sizeof(*index) + model->test_count * sizeof(*tests) + paths * sizeof(*path) +
+                          index_tests_text_bytes(model->tests, model->test_count),
+                      (void **)&index));
     *index = *model;
     atomic_init(&index->entry.references, 1);
     index->entry.end = index_end;
@@ -647,7 +688,9 @@ index_new(const struct dict_index *model, struct dict_name *named, struct dict_i
     dict_entry_retain(&named->entry);
     index->named = named;
     index->name = named->name;
-    path = (uint32_t *)(void *)(index + 1);
+    index->tests = tests = (kiln_index_test *)(void *)(index + 1);
+    path = (uint32_t *)(void *)(tests + model->test_count);
+    index_tests_copy(model->tests, model->test_count, tests, (uint8_t *)(path + paths));
     for (uint32_t i = 0; i < model->part_count; i++) {
         const struct dict_part *part = &model->parts[i];
         index->parts[i].path = path;
@@ -676,7 +719,7 @@ dict_index_uses(const struct dict_index *index, uint32_t field)
             if ((i < part->path_count ? part->path[i] : part->field) == field)
                 return true;
     }
-    return false;
+    return index != NULL && index_tests_use(index->tests, index->test_count, field);
 }
 
 /* In place of the one that has its number, if there is one. */
@@ -692,12 +735,14 @@ index_put(struct dict *dict, const struct dict_index *model, uint32_t position)
                      model->name, model->number, &named));
     FTK_TRY(index_new(model, named, &index));
     index->position = position;
+    dict->outdated_count += dict_index_is_outdated(index);
     rc = dict_map_put(&dict->index_map, index->number, &index->entry);
     if (rc != FTK_OK) {
         dict_entry_release(&index->entry);
         goto out;
     }
     dict->indexes[position] = index;
+    dict->index_owners[position] = index->container;
     if (position == dict->index_count)
         dict->index_count++;
 out:
@@ -707,12 +752,14 @@ out:
 ftk_status
 dict_add_index(struct dict *dict, const struct dict_index *model)
 {
-    uint32_t position = 0;
+    uint32_t position = dict->index_map.count == dict->index_count ? dict->index_count : 0;
+    uint32_t capacity = dict->index_capacity;
     ftk_status rc;
 
     FTK_ASSERT(dict_index_of(dict, model->number) == NULL);
     while (position < dict->index_count && dict->indexes[position] != NULL)
         position++;
+    FTK_TRY(array_grow((void **)&dict->index_owners, position, &capacity, sizeof(uint32_t)));
     FTK_TRY(array_grow((void **)&dict->indexes, position, &dict->index_capacity,
                        sizeof(struct dict_index *)));
     rc = index_put(dict, model, position);
@@ -727,6 +774,7 @@ dict_replace_index(struct dict *dict, const struct dict_index *model)
     ftk_status rc;
 
     FTK_ASSERT(old != NULL && old->container == model->container);
+    dict->outdated_count -= dict_index_is_outdated(old);
     FTK_TRY(name_remove(dict, old->named)); /* the index holds its name until it is replaced */
     rc = index_put(dict, model, old->position);
 out:
@@ -741,6 +789,7 @@ dict_remove_index(struct dict *dict, uint32_t number)
 
     FTK_ASSERT(index != NULL && dict->indexes[index->position] == index);
     dict->indexes[index->position] = NULL;
+    dict->index_owners[index->position] = UINT32_MAX;
     dict->outdated_count -= dict_index_is_outdated(index);
     FTK_TRY(name_remove(dict, index->named));
     rc = dict_map_remove(&dict->index_map, number);
@@ -750,13 +799,27 @@ out:
 
 /* ---- plans ----------------------------------------------------------------------------------- */
 
-static bool
-has_own_index(const struct dict *dict, uint32_t container)
+/* A load calls this for every container, so it skips other containers' indexes in blocks, with a
+ * loop that the compiler vectorizes. */
+uint32_t
+dict_indexes_over(const struct dict *dict, uint32_t container,
+                  uint32_t positions_out[INDEX_PLAN_USES_MAX])
 {
-    for (uint32_t i = 0; i < dict->index_count; i++)
-        if (dict->indexes[i] != NULL && dict->indexes[i]->container == container)
-            return true;
-    return false;
+    enum { BLOCK = 64 };
+    uint32_t count = 0;
+
+    for (uint32_t first = 0; first < dict->index_count; first += BLOCK) {
+        const uint32_t *owners = dict->index_owners + first;
+        uint32_t size = dict->index_count - first, found = size < BLOCK;
+
+        if (size >= BLOCK)
+            for (size_t i = 0; i < BLOCK; i++)
+                found |= (uint32_t)(owners[i] == container) | (uint32_t)(owners[i] == 0);
+        for (uint32_t i = 0; found != 0 && i < BLOCK && i < size; i++)
+            if ((owners[i] == container || owners[i] == 0) && count++ < INDEX_PLAN_USES_MAX)
+                positions_out[count - 1] = first + i;
+    }
+    return count;
 }
 
 static ftk_status
@@ -767,8 +830,7 @@ container_plan(struct dict *dict, uint32_t number)
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(container != NULL);
-    if (has_own_index(dict, number))
-        FTK_TRY(index_plan_make(dict, number, &plan));
+    FTK_TRY(index_plan_make(dict, number, &plan));
     rc = container_put(dict, container, plan);
 out:
     return rc;
@@ -781,9 +843,6 @@ dict_plan(struct dict *dict, uint32_t container)
     struct index_plan *plan;
     ftk_status rc;
 
-    dict->outdated_count = 0;
-    for (uint32_t i = 0; i < dict->index_count; i++)
-        dict->outdated_count += dict_index_is_outdated(dict->indexes[i]);
     if (container != 0)
         return container_plan(dict, container);
     FTK_TRY(index_plan_make(dict, 0, &plan));

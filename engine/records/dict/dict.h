@@ -24,6 +24,7 @@
 #include "engine/records/dict/index_plan.h"
 #include "engine/text/text_transform.h"
 #include "ftk/status.h"
+#include "kiln_frontend.h"
 
 struct dict_part {
     uint32_t field;
@@ -77,8 +78,11 @@ struct dict_index {
     uint8_t upgrade;    /* DICT_UPGRADE_*; not stored */
     bool rebuilding;    /* it was ready until a transform changed */
     bool transformed;   /* some part has a transform; not stored */
+    bool total;         /* a record that lacks all parts has an entry too */
     uint8_t part_count;
     uint16_t text_limit; /* of the key bytes of one text part */
+    uint32_t test_count; /* of its condition; 0: it is not partial */
+    const kiln_index_test *tests;
     struct dict_part parts[KILN_INDEX_PARTS_MAX];
 };
 
@@ -118,8 +122,9 @@ struct dict {
     struct dict_map names;        /* by hash of kind, container and name: the first of a chain */
     uint32_t container_positions; /* given out; those of dropped containers are not given again */
     struct dict_index **indexes;  /* by position; NULL: free */
+    uint32_t *index_owners;       /* by position: the index's container; UINT32_MAX: free */
     uint32_t index_count, index_capacity;
-    uint32_t outdated_count; /* indexes that are dict_index_is_outdated; set with the plans */
+    uint32_t outdated_count; /* indexes that are dict_index_is_outdated */
     struct index_plan *plan; /* of containers that have no index of their own */
 };
 
@@ -142,6 +147,13 @@ ftk_status dict_version_read(kiln_txn *txn, kiln_coll coll, uint64_t *version_ou
 
 /* The number behind a name; 0: none.  kind: DICT_KIND_*. */
 uint32_t dict_find(const struct dict *dict, int kind, const char *name, size_t name_bytes);
+/* The numbers of the indexes that have this name, in any case of its ASCII letters. */
+uint32_t dict_indexes_named(const struct dict *dict, const char *name, uint32_t *numbers_out,
+                            uint32_t count_max);
+/* The positions of the indexes over this container and over all, ascending.  Returns their number,
+ * of which INDEX_PLAN_USES_MAX at most are stored. */
+uint32_t dict_indexes_over(const struct dict *dict, uint32_t container,
+                           uint32_t positions_out[INDEX_PLAN_USES_MAX]);
 /* The field of this name that belongs to exactly this container (0: shared); 0: none.  dict_find
  * sees only shared fields. */
 uint32_t dict_local_find(const struct dict *dict, uint32_t container, const char *name,
@@ -185,7 +197,7 @@ void dict_field_computed_set(struct dict *dict, uint32_t number);
 void dict_field_widen(struct dict *dict, uint32_t number);
 ftk_status dict_add_container(struct dict *dict, uint32_t number, kiln_coll coll, const char *name,
                               size_t name_bytes);
-/* model's number, coll and what describes the index; model->name and paths are copied. */
+/* model's number, coll and what describes the index; name, paths and tests are copied. */
 ftk_status dict_add_index(struct dict *dict, const struct dict_index *model);
 /* Of a container that is there; the defaults are copied. */
 ftk_status dict_set_settings(struct dict *dict, uint32_t number,
@@ -253,7 +265,7 @@ dict_index_any_parts(const struct dict_index *index)
         parts |= (uint32_t)(index->parts[p].type == KILN_ANY) << p;
     return parts;
 }
-/* Is the field one of its parts, or on the path to one?  index may be NULL. */
+/* Is the field one of its parts, on the path to one, or tested?  index may be NULL. */
 bool dict_index_uses(const struct dict_index *index, uint32_t field);
 /* Make the plan of a container anew, 0: of all (after an index of it was added or removed). */
 ftk_status dict_plan(struct dict *dict, uint32_t container);
@@ -276,10 +288,12 @@ uint16_t dict_text_limit(const struct dict_index *index);
 
 /* Write the header row; dict->version grows by one. */
 ftk_status dict_header_write(kiln_txn *txn, kiln_coll coll, struct dict *dict);
-/* The format of the stored header, and its change to DICT_FORMAT, which is never taken back.
+/* The format of the stored header, and its change to DICT_FORMAT_ANY, which is never taken back.
  * errors: FTK_NOTFOUND (there is no header), FTK_VERSION (a member of the cluster is too old). */
 ftk_status dict_format_read(kiln_txn *txn, kiln_coll coll, uint32_t *format_out);
 ftk_status dict_format_raise(kiln_txn *txn, kiln_coll coll);
+/* The same for any format. */
+ftk_status dict_format_require(kiln_txn *txn, kiln_coll coll, uint32_t format);
 /* Key of a row: into 5 bytes. */
 void dict_key_put(uint8_t key[5], int kind, uint32_t number);
 /* The row of an index; room for DICT_ROW_BYTES_MAX.  Returns its size. */

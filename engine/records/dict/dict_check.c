@@ -2,7 +2,7 @@
 /* engine/records/dict/dict_check.c -- the invariants of the dictionary, for debug builds. */
 #include <string.h>
 
-#include "engine/records/dict/dict.h"
+#include "engine/records/dict/index_condition.h"
 #include "ftk/invariant.h"
 
 static uint32_t
@@ -39,14 +39,16 @@ fields_check(const struct dict *dict)
 static uint32_t
 plan_check(const struct dict *dict, const struct index_plan *plan, uint32_t container)
 {
+    uint32_t positions[INDEX_PLAN_USES_MAX], count = dict_indexes_over(dict, container, positions);
     uint32_t wanted = 0, own = 0;
 
-    for (uint32_t i = 0; i < dict->index_count; i++) {
-        const struct dict_index *index = dict->indexes[i];
+    FTK_ASSERT(count <= INDEX_PLAN_USES_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct dict_index *index = dict->indexes[positions[i]];
         bool used = dict_index_concerns(index, container);
-        FTK_ASSERT(index == NULL || (index_plan_use_of(plan, index) != NULL) == used);
+        FTK_ASSERT((index_plan_use_of(plan, index) != NULL) == used);
         wanted += used;
-        own += index != NULL && container != 0 && index->container == container;
+        own += container != 0 && index->container == container;
     }
     FTK_ASSERT(plan->use_count == wanted && plan->edge_count <= INDEX_EDGES_MAX);
     for (uint32_t u = 0; u < plan->use_count; u++)
@@ -78,13 +80,17 @@ containers_check(const struct dict *dict)
 static void
 indexes_check(const struct dict *dict)
 {
-    uint32_t count = 0;
+    uint32_t count = 0, outdated = 0;
 
     FTK_ASSERT(dict->index_count <= dict->index_capacity && dict->index_count <= INDEX_COUNT_MAX);
     for (uint32_t i = 0; i < dict->index_count; i++) {
         const struct dict_index *index = dict->indexes[i];
+        FTK_ASSERT(dict->index_owners[i] == (index != NULL ? index->container : UINT32_MAX));
         if (index == NULL)
             continue;
+        outdated += dict_index_is_outdated(index);
+        FTK_ASSERT(index->total ? index_condition_check(dict, index) == FTK_OK
+                                : index->test_count == 0);
         FTK_ASSERT(index->position == i && dict_index_of(dict, index->number) == index);
         FTK_ASSERT(index->number < dict->index_next && index->coll != 0);
         FTK_ASSERT(dict_find(dict, DICT_KIND_INDEX, index->name, strlen(index->name)) ==
@@ -99,7 +105,7 @@ indexes_check(const struct dict *dict)
                    (index->keys == DICT_KEYS_CURRENT && (index->flags & KILN_UNIQUE) == 0));
         count++;
     }
-    FTK_ASSERT(count == dict->index_map.count);
+    FTK_ASSERT(count == dict->index_map.count && outdated == dict->outdated_count);
 }
 
 void

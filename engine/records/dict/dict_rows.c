@@ -7,7 +7,7 @@
 
 #include "engine/db/extension.h"
 #include "engine/records/codec/record_utf8.h"
-#include "engine/records/dict/dict.h"
+#include "engine/records/dict/index_condition.h"
 #include "ftk/bytes.h"
 
 /* What is being read. */
@@ -98,23 +98,29 @@ dict_format_read(kiln_txn *txn, kiln_coll coll, uint32_t *format_out)
 
 /* The version stays, because struct dict does not hold the format. */
 ftk_status
-dict_format_raise(kiln_txn *txn, kiln_coll coll)
+dict_format_require(kiln_txn *txn, kiln_coll coll, uint32_t format)
 {
     static const uint8_t key[1] = {DICT_KIND_HEADER};
-    const uint32_t older = extension_older_member(txn);
+    const uint32_t older = extension_older_member(txn, format);
     struct dict_header_row row;
     ftk_status rc = header_row_read(txn, coll, &row);
 
-    if (rc != FTK_OK || ftk_get_le32(row.format) == DICT_FORMAT)
+    if (rc != FTK_OK || ftk_get_le32(row.format) >= format)
         return rc;
     if (older != 0)
         return FTK_FAIL(FTK_VERSION,
                         "this value or definition needs dictionary format %u, which node %u of the "
                         "cluster cannot read; upgrade that node",
-                        DICT_FORMAT, older);
-    ftk_put_le32(row.format, DICT_FORMAT);
+                        format, older);
+    ftk_put_le32(row.format, format);
     return extension_put(txn, coll, (kiln_slice){key, sizeof(key)}, (kiln_slice){&row, sizeof(row)},
                          KILN_PUT_REPLACE);
+}
+
+ftk_status
+dict_format_raise(kiln_txn *txn, kiln_coll coll)
+{
+    return dict_format_require(txn, coll, DICT_FORMAT_ANY);
 }
 
 ftk_status
@@ -339,11 +345,26 @@ out:
     return rc;
 }
 
+/* The values of the tests are borrowed from the row. */
+static ftk_status
+condition_take(struct row_reader *reader, struct dict_index *index, kiln_index_test *tests)
+{
+    struct ftk_reader bytes = {.left = {reader->at, (size_t)(reader->end - reader->at)}};
+
+    index->tests = tests;
+    index_tests_get(&bytes, index->test_count, tests);
+    if (bytes.failed || !index->total || index_condition_check(reader->dict, index) != FTK_OK)
+        return row_fail(reader, "index", "malformed condition");
+    reader->at = bytes.left.bytes;
+    return FTK_OK;
+}
+
 static ftk_status
 index_row(struct row_reader *reader)
 {
     const struct dict_index_row *row = (const void *)reader->at;
     uint32_t paths[KILN_INDEX_PARTS_MAX][KILN_RECORD_DEPTH_MAX];
+    kiln_index_test tests[KILN_INDEX_TESTS_MAX];
     char name_text[KILN_NAME_MAX + 1];
     struct dict_index index = {.number = reader->number};
     const char *name = NULL;
@@ -352,8 +373,9 @@ index_row(struct row_reader *reader)
     if (reader->end - reader->at < (ptrdiff_t)sizeof(*row) ||
         (row->form != DICT_ROW_FORM && row->form != DICT_INDEX_FORM_TEXT) ||
         row->state > DICT_INDEX_FAILED ||
-        (row->flags & ~(KILN_UNIQUE | DICT_INDEX_REBUILDING)) != 0 || row->part_count == 0 ||
-        row->part_count > KILN_INDEX_PARTS_MAX || ftk_get_le16(row->reserved_6) != 0 ||
+        (row->flags & ~(KILN_UNIQUE | DICT_INDEX_REBUILDING | DICT_INDEX_TOTAL)) != 0 || row->part_count == 0 ||
+        row->part_count > KILN_INDEX_PARTS_MAX ||
+        ftk_get_le16(row->test_count) > KILN_INDEX_TESTS_MAX ||
         ftk_get_le32(row->reserved_12) != 0 || ftk_get_le64(row->position) != 0 ||
         reader->dict->index_map.count == INDEX_COUNT_MAX)
         return row_fail(reader, "index", "malformed row");
@@ -365,11 +387,15 @@ index_row(struct row_reader *reader)
     index.name = name_text;
     index.flags = row->flags & KILN_UNIQUE;
     index.rebuilding = (row->flags & DICT_INDEX_REBUILDING) != 0;
+    index.total = (row->flags & DICT_INDEX_TOTAL) != 0;
     index.state = row->state;
     index.container = ftk_get_le32(row->container);
     index.text_limit = ftk_get_le16(row->text_limit);
     index.part_count = row->part_count;
+    index.test_count = ftk_get_le16(row->test_count);
     FTK_TRY(parts_take(reader, row->form, &index, paths));
+    if (index.total || index.test_count > 0)
+        FTK_TRY(condition_take(reader, &index, tests));
     if (reader->at != reader->end || reader->number >= reader->dict->index_next ||
         index.text_limit > dict_text_limit(&index) || index.text_limit < KEYCODE_TEXT_LIMIT_MIN ||
         (index.container != 0 && dict_container_of(reader->dict, index.container) == NULL)) {
@@ -403,8 +429,10 @@ dict_index_row_put(uint8_t *row_bytes, const struct dict_index *index)
     row->form = DICT_ROW_FORM;
     row->state = index->state;
     row->flags = (uint8_t)(index->flags | (index->rebuilding ? DICT_INDEX_REBUILDING : 0));
+    row->flags |= index->total ? DICT_INDEX_TOTAL : 0;
     row->part_count = index->part_count;
     ftk_put_le16(row->text_limit, index->text_limit);
+    ftk_put_le16(row->test_count, (uint16_t)index->test_count);
     ftk_put_le32(row->container, index->container);
     row->name_bytes = (uint8_t)name_bytes;
     memcpy(to, index->name, name_bytes);
@@ -424,6 +452,7 @@ dict_index_row_put(uint8_t *row_bytes, const struct dict_index *index)
             to += 8;
         }
     }
+    to = index_tests_put(to, index->tests, index->test_count);
     FTK_ASSERT((size_t)(to - row_bytes) <= DICT_ROW_BYTES_MAX);
     return (size_t)(to - row_bytes);
 }
@@ -585,7 +614,8 @@ dict_load_or_blame(kiln_txn *txn, kiln_coll coll, uint8_t key_out[5], struct dic
         rc = FTK_FAIL(FTK_CORRUPT, "dictionary: a field's row is missing");
         goto out;
     }
-    FTK_TRY(dict_plan(reader.dict, 0));
+    rc = dict_plan(reader.dict, 0);
+    FTK_TRY(rc == FTK_NOSPACE ? FTK_FAIL(FTK_CORRUPT, "dictionary: too many indexes") : rc);
     FTK_DEBUG_ASSERT((dict_check(reader.dict), true));
     *dict_out = reader.dict;
     reader.dict = NULL;

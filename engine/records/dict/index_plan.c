@@ -7,6 +7,8 @@
 #include "engine/records/dict/dict.h"
 #include "ftk/mem.h"
 
+enum { ROOTS_MIN = 64 }; /* so that the fields of most containers have a chain each */
+
 uint32_t
 index_plan_edge_find(const struct index_plan *plan, uint32_t node, uint32_t field)
 {
@@ -101,85 +103,125 @@ former_plan(struct index_plan *plan, struct index_plan_use *use, struct index_pl
 }
 
 static void
-refusal_note(struct index_plan *plan, const struct dict_index *index, uint32_t container)
+refusal_note(struct index_plan *plan, const struct dict_index *index)
 {
-    if (index == NULL || index->state == DICT_INDEX_FAILED ||
-        (index->container != 0 && index->container != container))
+    if (index->state == DICT_INDEX_FAILED)
         return;
     if (index->keys == DICT_KEYS_UNAVAILABLE ||
         (plan->refusing == NULL && index->rebuilding && (index->flags & KILN_UNIQUE) != 0))
         plan->refusing = index;
 }
 
-/* The plan, empty, with room for what its indexes may need. */
+/* The indexes that apply to a container, in whatever state. */
+struct applying {
+    uint32_t container, count;
+    uint32_t positions[INDEX_PLAN_USES_MAX];
+};
+
+/* The plan, empty, with room for what its indexes may need.  The slots of tests follow `root`. */
 static ftk_status
-plan_new(const struct dict *dict, uint32_t container, struct index_plan **plan_out)
+plan_new(const struct dict *dict, const struct applying *applying, struct index_plan **plan_out)
 {
-    size_t edges = 1, uses = 0, derived = 0;
-    uint32_t root_count = 0;
+    size_t edges = 1, uses = 0, derived = 0, tests = 0, roots = ROOTS_MIN;
     struct index_plan *plan;
     ftk_status rc;
 
-    for (uint32_t i = 0; i < dict->index_count; i++) {
-        const struct dict_index *index = dict->indexes[i];
-        if (!dict_index_concerns(index, container))
+    for (uint32_t i = 0; i < applying->count; i++) {
+        const struct dict_index *index = dict->indexes[applying->positions[i]];
+        if (!dict_index_concerns(index, applying->container))
             continue;
         uses += index->upgrade == DICT_UPGRADE_RUNNING ? 2 : 1;
+        tests += index->test_count;
         for (uint32_t p = 0; p < index->part_count; p++) {
-            const struct dict_part *part = &index->parts[p];
-            uint32_t top = part->path_count > 0 ? part->path[0] : part->field;
-            edges += part->path_count + 1u;
-            derived += part->transform != NULL;
+            edges += index->parts[p].path_count + 1u;
+            derived += index->parts[p].transform != NULL;
             derived += index->upgrade == DICT_UPGRADE_RUNNING;
-            root_count = top >= root_count ? top + 1 : root_count;
         }
     }
-    if (edges > INDEX_EDGES_MAX + 1)
-        edges = INDEX_EDGES_MAX + 1;
+    edges = edges + tests > INDEX_EDGES_MAX ? INDEX_EDGES_MAX + 1 : edges + tests;
+    while (roots < 2 * edges)
+        roots *= 2;
     FTK_TRY(ftk_zalloc(sizeof(*plan) + uses * sizeof(*plan->uses) +
                            derived * sizeof(*plan->derived) + edges * sizeof(*plan->edges) +
-                           root_count * sizeof(*plan->root),
+                           (roots + tests) * sizeof(*plan->root),
                        (void **)&plan));
     atomic_init(&plan->entry.references, 1);
     plan->uses = (struct index_plan_use *)(void *)(plan + 1);
     plan->derived = (struct index_plan_derived *)(void *)(plan->uses + uses);
     plan->edges = (struct index_plan_edge *)(void *)(plan->derived + derived);
     plan->root = (uint16_t *)(void *)(plan->edges + edges);
-    plan->root_count = root_count;
+    plan->root_mask = (uint32_t)roots - 1;
     plan->node_count = 1;
     *plan_out = plan;
 out:
     return rc;
 }
 
+/* `tested` has an element for each test of the index. */
+static ftk_status
+use_add(struct index_plan *plan, const struct dict_index *index, uint16_t *tested)
+{
+    struct index_plan_use *use = &plan->uses[plan->use_count++];
+    ftk_status rc = FTK_OK;
+
+    use->index = index;
+    use->tested = index->test_count > 0 ? tested : NULL;
+    for (uint32_t p = 0; p < index->part_count; p++) {
+        FTK_TRY(part_slot(plan, &index->parts[p], &use->sources[p]));
+        use->slots[p] = derived_slot(plan, use->sources[p], dict_part_rules(index, p));
+    }
+    for (uint32_t t = 0; t < index->test_count; t++)
+        FTK_TRY(part_slot(plan, &(struct dict_part){.field = index->tests[t].field}, &tested[t]));
+out:
+    return rc;
+}
+
+static void
+roots_link(struct index_plan *plan)
+{
+    for (uint32_t i = 1; i <= plan->edge_count; i++) {
+        uint16_t *first = &plan->root[plan->edges[i].field & plan->root_mask];
+
+        if (plan->edges[i].node != 0)
+            continue;
+        plan->edges[i].next = *first;
+        *first = (uint16_t)i;
+    }
+}
+
 ftk_status
 index_plan_make(const struct dict *dict, uint32_t container, struct index_plan **plan_out)
 {
     struct index_plan *plan = NULL;
-    ftk_status rc;
+    struct applying applying;
+    bool needed = container == 0;
+    uint16_t *tested;
+    ftk_status rc = FTK_OK;
 
     *plan_out = NULL;
-    FTK_TRY(plan_new(dict, container, &plan));
-    for (uint32_t i = 0; i < dict->index_count; i++) {
-        const struct dict_index *index = dict->indexes[i];
-        struct index_plan_use *use = &plan->uses[plan->use_count];
-        refusal_note(plan, index, container);
+    applying.container = container;
+    applying.count = dict_indexes_over(dict, container, applying.positions);
+    if (applying.count > INDEX_PLAN_USES_MAX)
+        return FTK_FAIL(FTK_NOSPACE, "too many indexes: the limit is %d for one container",
+                        INDEX_PLAN_USES_MAX);
+    for (uint32_t i = 0; i < applying.count; i++)
+        needed |= dict->index_owners[applying.positions[i]] == container;
+    if (!needed)
+        return rc;
+    FTK_TRY(plan_new(dict, &applying, &plan));
+    tested = plan->root + plan->root_mask + 1;
+    for (uint32_t i = 0; i < applying.count; i++) {
+        const struct dict_index *index = dict->indexes[applying.positions[i]];
+        refusal_note(plan, index);
         if (!dict_index_concerns(index, container))
             continue;
-        use->index = index;
-        for (uint32_t p = 0; p < index->part_count; p++) {
-            FTK_TRY(part_slot(plan, &index->parts[p], &use->sources[p]));
-            use->slots[p] = derived_slot(plan, use->sources[p], dict_part_rules(index, p));
-        }
-        plan->use_count++;
+        FTK_TRY(use_add(plan, index, tested));
+        tested += index->test_count;
     }
     for (uint32_t u = 0, twin = plan->use_count; u < plan->use_count; u++)
         if (plan->uses[u].index->upgrade == DICT_UPGRADE_RUNNING)
             former_plan(plan, &plan->uses[u], &plan->uses[twin++]);
-    for (uint32_t i = 1; i <= plan->edge_count; i++) {
-        if (plan->edges[i].node == 0)
-            plan->root[plan->edges[i].field] = (uint16_t)i;
-    }
+    roots_link(plan);
     plan->round = dict->plan == NULL ? 1 : dict->plan->round + (container == 0);
     *plan_out = plan;
     plan = NULL;

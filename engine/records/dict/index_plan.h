@@ -27,13 +27,14 @@ struct index_plan_edge {
     uint16_t node;  /* from */
     uint16_t child; /* the group's node; 0: no index looks into it */
     uint16_t slot;  /* 0: none */
-    uint16_t reserved;
+    uint16_t next;  /* from node 0: the next edge of its chain in `root`; 0: none */
 };
 
 struct index_plan_use {
     const struct dict_index *index;
     uint16_t slots[KILN_INDEX_PARTS_MAX];   /* by part */
     uint16_t sources[KILN_INDEX_PARTS_MAX]; /* likewise, before the part's transform */
+    const uint16_t *tested;                 /* by test of its condition; NULL: it has none */
     /* While the index is upgraded: the slots of the keys that the former rules gave.  Else NULL. */
     const struct index_plan_use *former;
 };
@@ -47,8 +48,8 @@ struct index_plan_derived {
 struct index_plan {
     struct dict_entry entry;
     uint32_t round; /* grows with every plan for all containers */
-    uint16_t *root; /* by field number: edge from node 0; 0: none */
-    uint32_t root_count;
+    uint16_t *root; /* by field number & root_mask: a chain of edges from node 0; 0: none */
+    uint32_t root_mask;
     struct index_plan_edge *edges; /* 1..edge_count */
     uint32_t edge_count;
     uint32_t node_count; /* with node 0 */
@@ -60,14 +61,28 @@ struct index_plan {
     const struct dict_index *refusing; /* an index that forbids writes (invariant 19), or NULL */
 };
 
-/* Indexes of a database, at most: 16 parts each with 33 edges fit 16 bits. */
-#define INDEX_COUNT_MAX 1024
+/* Indexes of a database, at most.  A definition copies 12 bytes for each. */
+#define INDEX_COUNT_MAX 65536
+/* Indexes that apply to one container, at most. */
+#define INDEX_PLAN_USES_MAX 1024
 #define INDEX_EDGES_MAX 65535
 
-/* Make the plan of a container; 0: of all that have no index of their own.
- * errors: FTK_NOMEM; FTK_TOOBIG: more than INDEX_EDGES_MAX. */
+/* Make the plan of a container; 0: of all that have no index of their own.  For such a container
+ * it is NULL.  errors: FTK_NOMEM; FTK_TOOBIG: more than INDEX_EDGES_MAX; FTK_NOSPACE: more than
+ * INDEX_PLAN_USES_MAX. */
 ftk_status index_plan_make(const struct dict *dict, uint32_t container,
                            struct index_plan **plan_out);
+
+/* The edge from the record itself; 0: none. */
+static inline uint32_t
+index_plan_root_find(const struct index_plan *plan, uint32_t field)
+{
+    uint32_t edge = plan->root[field & plan->root_mask];
+
+    while (edge != 0 && plan->edges[edge].field != field)
+        edge = plan->edges[edge].next;
+    return edge;
+}
 
 /* The edge from a node that is not 0; 0: none. */
 uint32_t index_plan_edge_find(const struct index_plan *plan, uint32_t node, uint32_t field);

@@ -342,7 +342,9 @@ kiln_dictionary_format(kiln_txn *txn, uint32_t *format_out, uint32_t *format_max
     FTK_TRY(records_enter(txn, &state));
     if (state->dict->version > 0)
         FTK_TRY(dict_format_read(txn, state->dict_coll, &format));
-    format_max = extension_older_member(txn) != 0 ? format : DICT_FORMAT;
+    for (format_max = format; format_max < DICT_FORMAT; format_max++)
+        if (extension_older_member(txn, format_max + 1) != 0)
+            break;
 out:
     if (format_out != NULL)
         *format_out = format;

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/records/schema/index_define.c -- indexes: define, find, drop, count. */
+/* engine/records/schema/index_define.c -- indexes: define, restrict, find, drop. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "engine/records/codec/first_layouts.h"
+#include "engine/records/dict/index_condition.h"
 #include "engine/records/schema/records_schema.h"
 #include "engine/records/store/task.h"
 
@@ -83,7 +85,7 @@ options_read(const struct dict *dict, const kiln_index_options *options, struct 
     ftk_status rc;
 
     memset(index, 0, sizeof(*index));
-    if ((options->flags & ~(uint32_t)(KILN_UNIQUE | KILN_BACKGROUND)) != 0) {
+    if ((options->flags & ~(uint32_t)(KILN_UNIQUE | KILN_BACKGROUND | KILN_INDEX_TOTAL)) != 0) {
         rc = FTK_FAIL(FTK_INVALID, "index '%s': unknown flags 0x%x", options->name, options->flags);
         goto out;
     }
@@ -106,6 +108,9 @@ options_read(const struct dict *dict, const kiln_index_options *options, struct 
     for (uint32_t i = 0; i < options->part_count; i++)
         FTK_TRY(part_check(dict, index->container, &options->parts[i], i, &index->parts[i]));
     FTK_TRY(many_keys_check(index));
+    index->total = (options->flags & KILN_INDEX_TOTAL) != 0;
+    if (index->total)
+        FTK_TRY(index_condition_check(dict, index));
     index->text_limit = dict_text_limit(index);
     FTK_ASSERT(index->text_limit >= KEYCODE_TEXT_LIMIT_MIN);
 out:
@@ -135,6 +140,16 @@ struct definition {
     struct dict_index *model; /* gets its number */
 };
 
+static ftk_status
+row_define(struct records_txn *state, struct dict_index *model)
+{
+    ftk_status rc = FTK_OK;
+
+    if (model->total || state->dict->index_map.count >= DICT_FORMAT_ANY_INDEXES)
+        rc = dict_format_require(state->txn, state->dict_coll, DICT_FORMAT);
+    return rc == FTK_OK ? dict_index_define(state, model) : rc;
+}
+
 /* Define and build; the records may not allow it. */
 static ftk_status
 define(kiln_txn *txn, void *context)
@@ -144,7 +159,7 @@ define(kiln_txn *txn, void *context)
     ftk_status rc;
 
     FTK_ASSERT(wanted->state->txn == txn);
-    FTK_TRY(dict_index_define(wanted->state, wanted->model));
+    FTK_TRY(row_define(wanted->state, wanted->model));
     FTK_TRY(records_index(wanted->state, wanted->model->number, &index));
     FTK_ASSERT(same_meaning(index, wanted->model) && index->coll == wanted->model->coll);
     rc = index_build(wanted->state, index);
@@ -164,7 +179,7 @@ define_for_later(kiln_txn *txn, void *context)
     FTK_TRY(task_plan(wanted->state, TASK_KIND_BUILD, 0, wanted->model->container, &task));
     if (task.total == 0)
         wanted->model->state = DICT_INDEX_READY;
-    FTK_TRY(dict_index_define(wanted->state, wanted->model));
+    FTK_TRY(row_define(wanted->state, wanted->model));
     task.number = wanted->model->number;
     if (task.total > 0)
         rc = task_add(wanted->state, &task);
@@ -222,7 +237,82 @@ out:
     return extension_answer(txn, rc);
 }
 
-/* ---- find, drop, count ----------------------------------------------------------------------- */
+/* ---- restrict -------------------------------------------------------------------------------- */
+
+static ftk_status
+restriction_make(kiln_txn *txn, void *context)
+{
+    const struct definition *wanted = context;
+    struct records_txn *state = wanted->state;
+    const struct dict_index *index;
+    ftk_status rc;
+
+    FTK_TRY(records_dict_change(state));
+    FTK_TRY(dict_format_require(txn, state->dict_coll, DICT_FORMAT));
+    FTK_TRY(index_entries_discard(state, wanted->model, false));
+    FTK_TRY(dict_index_replace(state, wanted->model));
+    FTK_TRY(records_index(state, wanted->model->number, &index));
+    rc = index_build(state, index);
+out:
+    return rc;
+}
+
+kiln_status
+kiln_index_restrict(kiln_txn *txn, kiln_index index, const kiln_index_test *tests,
+                    uint32_t test_count)
+{
+    const struct dict_index *found;
+    struct records_txn *state;
+    struct dict_index model;
+    ftk_status rc;
+
+    FTK_TRY(records_enter_write(txn, &state));
+    FTK_TRY(records_index_any(state, index, &found));
+    dict_index_model(found, &model); /* records_define retains the dictionary that it borrows from */
+    model.total = true;
+    model.tests = tests;
+    model.test_count = test_count;
+    FTK_TRY(index_condition_check(state->dict, &model));
+    if (found->keys == DICT_KEYS_UNAVAILABLE)
+        rc = index_stale_fail(found);
+    else if (!dict_index_is_usable(found) || !index_conditions_equal(found, &model))
+        rc = records_define(state, restriction_make, &(struct definition){state, &model});
+out:
+    return extension_answer(txn, rc);
+}
+
+/* ---- find, drop ------------------------------------------------------------------------------ */
+
+static int
+number_order(const void *left, const void *right)
+{
+    kiln_index a = *(const kiln_index *)left, b = *(const kiln_index *)right;
+
+    return (a > b) - (a < b);
+}
+
+kiln_status
+kiln_index_numbers(kiln_txn *txn, kiln_container container, const char *name,
+                   kiln_index *numbers_out, uint32_t *count_out)
+{
+    struct records_txn *state;
+    ftk_status rc;
+
+    static_assert(KILN_CONTAINER_INDEXES_MAX == INDEX_PLAN_USES_MAX, "all of a container fit");
+    *count_out = 0;
+    FTK_TRY(records_enter(txn, &state));
+    if (name != NULL) {
+        *count_out = dict_indexes_named(state->dict, name, numbers_out, KILN_CONTAINER_INDEXES_MAX);
+    } else if (container != UINT32_MAX) {
+        *count_out = dict_indexes_over(state->dict, container, numbers_out);
+        FTK_ASSERT(*count_out <= KILN_CONTAINER_INDEXES_MAX);
+        for (uint32_t i = 0; i < *count_out; i++)
+            numbers_out[i] = state->dict->indexes[numbers_out[i]]->number;
+    }
+    qsort(numbers_out, *count_out, sizeof(*numbers_out), number_order);
+out:
+    return extension_answer(txn, rc);
+}
 
 kiln_status
 kiln_index_find(kiln_txn *txn, const char *name, kiln_index *index_out)
@@ -251,23 +341,5 @@ kiln_index_drop(kiln_txn *txn, kiln_index index)
 
     if (rc == FTK_OK)
         rc = dict_index_drop(state, index);
-    return extension_answer(txn, rc);
-}
-
-kiln_status
-kiln_index_count(kiln_txn *txn, kiln_index index, uint64_t *count_out)
-{
-    const struct dict_index *found;
-    struct records_txn *state;
-    ftk_status rc;
-
-    if (count_out == NULL)
-        return extension_answer(txn, FTK_FAIL(FTK_INVALID, "count_out is NULL"));
-    *count_out = 0;
-    FTK_TRY(records_enter(txn, &state));
-    FTK_TRY(records_index(state, index, &found));
-    FTK_TRY(records_flush_index(state, found));
-    FTK_TRY(kiln_coll_count(txn, found->coll, count_out));
-out:
     return extension_answer(txn, rc);
 }

@@ -257,6 +257,36 @@ key_is_beyond(const struct index_span *span, kiln_slice key, bool backward)
     return backward ? key_is_below(key, &span->start) : !key_is_below(key, &span->end);
 }
 
+void
+index_blank_span(const struct dict_index *index, struct index_span *span_out)
+{
+    uint8_t *to = span_out->start.data;
+
+    for (uint32_t p = 0; p < index->part_count; p++)
+        to = index_value_put(to, NULL, index, p, INDEX_NO_ITEM);
+    span_out->start.size = (size_t)(to - span_out->start.data);
+    index_key_set(&span_out->end, span_out->start.data, span_out->start.size);
+    index_key_pass(&span_out->end);
+}
+
+/* If the key is that of a record which lacks all parts, move past all such keys. */
+static ftk_status
+blanks_skip(kiln_index_cursor *cursor, const struct index_move *move, kiln_slice *key_inout)
+{
+    struct index_span blank;
+    ftk_status rc = FTK_OK;
+
+    index_blank_span(move->index, &blank);
+    if (key_is_below(*key_inout, &blank.start) || !key_is_below(*key_inout, &blank.end))
+        return rc;
+    FTK_TRY(move->backward
+                ? kiln_cursor_seek_before(cursor->below, blank.start.data, blank.start.size)
+                : kiln_cursor_seek(cursor->below, blank.end.data, blank.end.size));
+    rc = kiln_cursor_item(cursor->below, key_inout, NULL);
+out:
+    return rc;
+}
+
 /* ---- entries --------------------------------------------------------------------------------- */
 
 /* The whole values of the entry, from its record.  FTK_NOTFOUND: they are not in the range. */
@@ -347,6 +377,9 @@ index_cursor_move(kiln_index_cursor *cursor, struct index_move *move)
     for (;; steps = true) {
         rc = steps ? extension_cursor_step(cursor->below, move->backward, &key)
                    : key_search(cursor, move, &key);
+        if (rc == FTK_OK && move->index->total && key.size > 0 &&
+            (uint8_t)(*(const uint8_t *)key.data + 1) <= 1) /* a missing part begins 00 or ff */
+            rc = blanks_skip(cursor, move, &key);
         if (rc == FTK_OK && key_is_beyond(&cursor->range->span, key, move->backward))
             rc = FTK_ANSWER(FTK_NOTFOUND, "no further entry");
         if (rc != FTK_OK)

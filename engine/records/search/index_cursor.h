@@ -67,6 +67,11 @@ ftk_status index_cursor_open(kiln_txn *txn, kiln_index index, const kiln_index_r
 void index_cursor_close(kiln_index_cursor *cursor); /* NULL is fine */
 /* errors: FTK_NOTFOUND (the end), and those of reads. */
 ftk_status index_cursor_move(kiln_index_cursor *cursor, struct index_move *move);
+/* The keys of a total index for the records that lack all parts.  Programs do not see them. */
+void index_blank_span(const struct dict_index *index, struct index_span *span_out);
+/* Subtract those that lie in a span, or with NULL all, from a count of keys. */
+ftk_status index_blanks_subtract(kiln_txn *txn, const struct dict_index *index,
+                                 const struct index_span *span, bool exact, uint64_t *count_inout);
 /* Put it at a place; it forgets what it was reading ahead. */
 void index_cursor_place(kiln_index_cursor *cursor, enum place_side side, const void *key,
                         size_t key_size);

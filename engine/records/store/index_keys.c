@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "engine/records/codec/keycode.h"
+#include "engine/records/dict/index_condition.h"
 #include "ftk/bytes.h"
 #include "ftk/mem.h"
 
@@ -122,7 +123,7 @@ index_scan_values(struct index_scan *scan, const struct dict *dict, const struct
             (rc = unusual_check(scan, dict, i)) != FTK_OK)
             return rc;
         if (item->depth == 0)
-            found = item->field < plan->root_count ? plan->root[item->field] : 0;
+            found = index_plan_root_find(plan, item->field);
         else
             found = nodes[item->depth] == 0
                         ? 0
@@ -178,6 +179,39 @@ index_scan_stored(struct index_scan *scan, const struct dict *dict, const struct
 
 /* ---- combinations ---------------------------------------------------------------------------- */
 
+static bool
+test_passes(const struct index_scan *scan, const kiln_index_test *test, struct index_slot slot)
+{
+    if (!index_test_compares(test))
+        return (slot.count > 0) == (test->op == KILN_OP_EXISTS);
+    for (uint32_t at = slot.first; slot.count > 0; at = --slot.count > 0 ? scan->next[at] : at) {
+        kiln_item item;
+        kiln_datum value;
+
+        record_item_value(scan->record, &scan->record->items[at], &item);
+        value = keycode_datum_of(&item);
+        if (index_test_accepts(test, &value))
+            return true;
+    }
+    return false;
+}
+
+static bool
+condition_holds(const struct index_scan *scan, const struct index_plan_use *use)
+{
+    bool passed = false;
+
+    for (uint32_t t = 0; t < use->index->test_count; t++) {
+        const kiln_index_test *test = &use->index->tests[t];
+
+        passed = passed || test_passes(scan, test, scan->slots[use->tested[t]]);
+        if (test->or_next == 0 && !passed)
+            return false;
+        passed = passed && test->or_next != 0;
+    }
+    return true;
+}
+
 bool
 index_combination_first(const struct index_scan *scan, const struct index_plan_use *use,
                         struct index_combination *combination)
@@ -189,7 +223,7 @@ index_combination_first(const struct index_scan *scan, const struct index_plan_u
         combination->items[p] = slot->count == 0 ? INDEX_NO_ITEM : slot->first;
         any |= slot->count != 0;
     }
-    return any;
+    return !use->index->total ? any : condition_holds(scan, use);
 }
 
 /* The last part turns fastest. */
@@ -535,7 +569,7 @@ index_keys_push(struct index_batch *batch, const struct index_scan *scan,
 {
     uint8_t *values_end = NULL;
 
-    if (!scan->repeats && batch_has_room(batch, KILN_KEY_MAX))
+    if (!scan->repeats && use->tested == NULL && batch_has_room(batch, KILN_KEY_MAX))
         values_end = usual_values_put(batch->keys + batch->keys_bytes, scan, use);
     if (values_end == NULL)
         return combinations_push(batch, scan, use, container, id, flags);

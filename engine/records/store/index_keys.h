@@ -66,7 +66,8 @@ ftk_status index_scan_derive(struct index_scan *scan, const struct index_plan *p
 struct index_combination {
     uint32_t items[KILN_INDEX_PARTS_MAX]; /* INDEX_NO_ITEM: missing */
 };
-/* false: there is none (no part has a value), or no further one. */
+/* false: there is none, or no further one.  A record has none if no part has a value.  In a total
+ * index, it has none only if it does not satisfy the condition. */
 bool index_combination_first(const struct index_scan *scan, const struct index_plan_use *use,
                              struct index_combination *combination);
 bool index_combination_next(const struct index_scan *scan, const struct index_plan_use *use,
@@ -123,6 +124,7 @@ struct index_batch {
     struct index_traits traits_stored; /* the cache of index_traits_add */
     uint64_t *slots; /* a hash table of the first hashed_count changes: search/records_probe.c */
     uint32_t slot_count, hashed_count;
+    bool used;          /* its position is in batches_used of records_txn */
     bool flush_begun;   /* index_tally.c has set the next two */
     bool entries_exact; /* entries_before is no estimate */
     uint64_t entries_before;

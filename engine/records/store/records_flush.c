@@ -84,7 +84,8 @@ records_flush(struct records_txn *state)
     /* Records first: a unique index may have to look at them. */
     for (uint32_t i = 0; i < state->used_count; i++)
         FTK_TRY(records_flush_container(state, state->gathers[state->used[i]].container));
-    for (uint32_t i = 0; i < dict->index_count; i++) {
+    for (uint32_t used = 0; used < state->batches_used_count; used++) {
+        const uint32_t i = state->batches_used[used];
         state->entries_flushed += state->batches[i].count;
         if (state->batches[i].count > 0)
             FTK_TRY(index_flush_tallied(state, dict->indexes[i], &state->batches[i]));

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/records/store/records_state.h"
+#include "engine/records/store/records_select.h"
 #include "ftk/mem.h"
 
 enum { FETCH_PARTS = 256 }; /* are asked for together */
@@ -135,9 +135,35 @@ records_parts_fetch(struct records_txn *state, const struct dict_container *cont
 
 /* ---- read ------------------------------------------------------------------------------------ */
 
+/* Copy the entries of the parts that have a wanted field. */
+static ftk_status
+directory_select(const struct dict_container *container, uint64_t id, struct ftk_span directory,
+                 struct records_selection *selection, struct ftk_buffer *entries)
+{
+    struct record_part part;
+    ftk_status rc = FTK_OK;
+
+    while (directory.size > 0) {
+        FTK_TRY(records_part_next(container, id, &directory, &part));
+        if (record_part_has(&part, selection->wants, selection->context))
+            ftk_buffer_add(entries, part.entry.bytes, part.entry.size);
+        else
+            selection->skipped = true;
+    }
+out:
+    return rc;
+}
+
 ftk_status
 records_parts_read(struct records_txn *state, const struct dict_container *container, uint64_t id,
                    struct kiln_record *record)
+{
+    return records_parts_select(state, container, id, NULL, record);
+}
+
+ftk_status
+records_parts_select(struct records_txn *state, const struct dict_container *container, uint64_t id,
+                     struct records_selection *selection, struct kiln_record *record)
 {
     struct record_stored stored = record->stored;
     struct ftk_buffer copy = {0};
@@ -146,11 +172,15 @@ records_parts_read(struct records_txn *state, const struct dict_container *conta
     struct fetch fetch;
     size_t bytes = 0;
     kiln_coll coll;
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
     FTK_ASSERT(stored.in_parts && stored.directory_bytes > 0 && record->item_count == 0);
-    ftk_buffer_add(&copy, record->body, stored.directory_bytes);
+    if (selection != NULL)
+        rc = directory_select(container, id, record_directory(record), selection, &copy);
+    else
+        ftk_buffer_add(&copy, record->body, stored.directory_bytes);
     kiln_record_clear(record);
+    FTK_TRY(rc);
     FTK_TRY(ftk_buffer_status(&copy));
     FTK_TRY(records_parts_coll(state, container, false, &coll));
     fetch_begin(&fetch, state);
@@ -161,7 +191,11 @@ records_parts_read(struct records_txn *state, const struct dict_container *conta
             (void)fetch_end(&fetch, state, coll);
         }
         FTK_TRY(records_part_next(container, id, &directory, &part));
-        FTK_TRY(records_part_read(state, container, id, &part, record, &bytes));
+        if (part.items == 1 && records_outline_empties(state, selection, record_part_field(&part),
+                                                       (uint64_t)part.units * RECORD_PART_UNIT))
+            FTK_TRY(records_outline_put(record, record_part_field(&part), &bytes));
+        else
+            FTK_TRY(records_part_read(state, container, id, &part, record, &bytes));
     }
     FTK_TRY(records_body_decode(state, container, id, (kiln_slice){record->body, bytes}, record));
     record->stored = (struct record_stored){

@@ -65,6 +65,10 @@ records_edits_touch(const struct records_edits *edits, const struct dict_index *
             if (edit_touches(&edits->edits[e], &index->parts[p]))
                 return true;
     }
+    for (uint32_t t = 0; t < index->test_count; t++)
+        for (size_t e = 0; e < edits->count; e++)
+            if (edit_touches(&edits->edits[e], &(struct dict_part){.field = index->tests[t].field}))
+                return true;
     return false;
 }
 
@@ -235,6 +239,9 @@ index_pieces_read(struct patch *patch, const struct dict_index *index)
         struct piece *piece = piece_at(patch, at);
         for (uint32_t p = 0; p < index->part_count && piece->record == NULL; p++)
             if (piece_occurrences(piece, part_step(&index->parts[p], 0)) > 0)
+                FTK_TRY(piece_read(patch, piece));
+        for (uint32_t t = 0; t < index->test_count && piece->record == NULL; t++)
+            if (piece_occurrences(piece, index->tests[t].field) > 0)
                 FTK_TRY(piece_read(patch, piece));
     }
 out:

@@ -98,6 +98,8 @@ records_memory_release(struct records_txn *state)
         gather_release(&state->gathers[i]);
     for (uint32_t i = 0; i < state->batch_capacity; i++)
         index_batch_release(&state->batches[i]);
+    for (uint32_t i = 0; i < state->batches_used_count; i++)
+        state->batches[state->batches_used[i]].used = true;
     state->idle_bytes = 0;
     index_scan_release(&state->scan);
     index_scan_release(&state->scan_old);
@@ -123,6 +125,7 @@ state_free(struct records_txn *state)
     ftk_free(state->gathers);
     ftk_free(state->used);
     ftk_free(state->batches);
+    ftk_free(state->batches_used);
     ftk_free(state->scopes);
     ftk_free(state);
 }
@@ -181,8 +184,8 @@ records_memory(const struct records_txn *state)
 
     for (uint32_t i = 0; i < state->used_count; i++)
         bytes += gather_bytes(&state->gathers[state->used[i]]);
-    for (uint32_t i = 0; i < state->batch_capacity; i++)
-        bytes += batch_memory(&state->batches[i]);
+    for (uint32_t i = 0; i < state->batches_used_count; i++)
+        bytes += batch_memory(&state->batches[state->batches_used[i]]);
     return bytes;
 }
 
@@ -207,6 +210,22 @@ records_txn_end(kiln_txn *txn)
         state_free(state);
 }
 
+static void
+batches_use(struct records_txn *state, const struct index_plan *plan)
+{
+    for (uint32_t u = 0; u < plan->use_count; u++) {
+        const uint32_t position = plan->uses[u].index->position;
+        struct index_batch *batch = &state->batches[position];
+
+        if (batch->used) /* an index over all containers */
+            continue;
+        FTK_ASSERT(batch->count == 0 && state->idle_bytes >= batch_memory(batch));
+        batch->used = true;
+        state->idle_bytes -= batch_memory(batch);
+        state->batches_used[state->batches_used_count++] = position;
+    }
+}
+
 void
 records_use(struct records_txn *state, const struct dict_container *container)
 {
@@ -221,6 +240,7 @@ records_use(struct records_txn *state, const struct dict_container *container)
     gather->used = true;
     state->idle_bytes -= gather_bytes(gather);
     state->used[state->used_count++] = container->position;
+    batches_use(state, dict_plan_of(state->dict, container));
 }
 
 /* ---- what is given once ---------------------------------------------------------------------- */
@@ -318,8 +338,13 @@ records_forget(struct records_txn *state)
         state->idle_bytes += gather_bytes(gather);
     }
     state->used_count = 0;
-    for (uint32_t i = 0; i < state->batch_capacity; i++)
-        index_batch_clear(&state->batches[i]);
+    for (uint32_t i = 0; i < state->batches_used_count; i++) {
+        struct index_batch *batch = &state->batches[state->batches_used[i]];
+        index_batch_clear(batch);
+        batch->used = false;
+        state->idle_bytes += batch_memory(batch);
+    }
+    state->batches_used_count = 0;
     state->pending_bytes = 0;
     dict_release(state->dict);
     state->dict = NULL;
@@ -591,6 +616,9 @@ records_positions_room(struct records_txn *state)
     }
     if (state->dict->index_count > state->batch_capacity) {
         capacity = state->dict->index_count + state->dict->index_count / 4;
+        memory = state->batches_used;
+        FTK_TRY(ftk_realloc(&memory, capacity * sizeof(*state->batches_used)));
+        state->batches_used = memory;
         memory = state->batches;
         FTK_TRY(ftk_realloc(&memory, capacity * sizeof(*state->batches)));
         state->batches = memory;

@@ -110,9 +110,11 @@ struct records_txn {
     uint32_t gather_capacity;
     uint32_t *used; /* gather_capacity: the positions of the used_count that are used */
     uint32_t used_count;
-    size_t idle_bytes; /* memory of the gathers that are not */
+    size_t idle_bytes; /* memory of the gathers and batches that are not */
     struct index_batch *batches;
     uint32_t batch_capacity;
+    uint32_t *batches_used; /* batch_capacity: the positions of the indexes of used containers */
+    uint32_t batches_used_count;
     size_t pending_bytes; /* gathered, all together */
     uint64_t read_id;     /* the record that was read last */
     uint64_t entries_flushed; /* changes of indexes, in this transaction */

@@ -90,6 +90,7 @@ records_state_check(const struct records_txn *state)
     for (uint32_t i = 0; i < state->batch_capacity; i++) {
         batch_check(&state->batches[i]);
         FTK_ASSERT(i < indexes || state->batches[i].count == 0);
+        FTK_ASSERT(state->batches[i].used || state->batches[i].count == 0);
         gathered += index_batch_bytes(&state->batches[i]);
     }
     suspects_check(state);

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/records/store/records_select.h -- reads some fields of a large record. */
+#ifndef ENGINE_RECORDS_SELECT_H
+#define ENGINE_RECORDS_SELECT_H
+
+#include "engine/records/store/records_state.h"
+
+/* A stored value of up to so many bytes is read whole.  Skipping would save few of its pages. */
+enum { RECORDS_SELECT_BYTES = 16 << 10 };
+
+struct records_selection {
+    bool (*wants)(const void *context, kiln_field field); /* a top-level field */
+    const void *context;
+    bool outlines; /* large texts and bytes become empty values */
+    bool skipped;  /* set when something is left out */
+};
+
+/* As records_read, but the record may lack the fields that are not wanted, and their marks.  It must
+ * not be stored again. */
+ftk_status records_select(struct records_txn *state, const struct dict_container *container,
+                          uint64_t id, struct records_selection *selection,
+                          struct kiln_record *record);
+/* Should an item of this field and size, which is no group, be left empty? */
+bool records_outline_empties(const struct records_txn *state,
+                             const struct records_selection *selection, kiln_field field,
+                             uint64_t bytes);
+/* Append an item without a payload to the first *bytes_inout of record->body. */
+ftk_status records_outline_put(struct kiln_record *record, kiln_field field, size_t *bytes_inout);
+/* records_parts.c: records_parts_read for the parts that have a wanted field; NULL: for all. */
+ftk_status records_parts_select(struct records_txn *state, const struct dict_container *container,
+                                uint64_t id, struct records_selection *selection,
+                                struct kiln_record *record);
+
+#endif
