@@ -23,7 +23,7 @@ struct sql_scorer {
     double weights[SQL_SCORER_COLUMNS_MAX];
     kiln_slice pattern;
 
-    kiln_query *reader;  /* the documents after an id */
+    kiln_query *reader;  /* the documents in a range of ids */
     kiln_query *finder;  /* the document with a rowid */
     kiln_query *matcher; /* the documents that match */
     double length_mean;  /* in words */
@@ -47,6 +47,13 @@ kiln_status sql_scorer_each(struct sql_scorer *scorer,
 /* Visit one record, if it exists and matches. */
 kiln_status sql_scorer_one(struct sql_scorer *scorer, int64_t rowid,
                            kiln_status (*visit)(void *context, struct sql_hit hit), void *context);
+/* Visit the documents in a range of ids in order, up to `limit` of them unless that is 0. */
+kiln_status sql_scorer_lengths(struct sql_scorer *scorer, uint64_t id_first, uint64_t id_last,
+                               uint64_t limit,
+                               kiln_status (*visit)(void *context, uint64_t id, uint64_t words),
+                               void *context);
+/* sql_rank_mean.c.  Set length_mean, for a table of so many records. */
+kiln_status sql_scorer_mean_find(struct sql_scorer *scorer, uint64_t records);
 /* Free its queries and zero it. */
 void sql_scorer_clear(struct sql_scorer *scorer);
 

@@ -10,7 +10,7 @@
  * average.  Only the phrases of matching alternatives are summed.
  *
  * No statistic is stored.  Queries in the statement's transaction count N and n, and the documents
- * themselves give the rest.
+ * themselves give the rest.  sql_rank_mean.c keeps what it needs for the mean in memory.
  */
 #include <math.h>
 
@@ -20,12 +20,7 @@
 #define B 0.75
 #define IDF_MIN 1e-6
 
-enum {
-    MEAN_RECORDS_MAX = 100000, /* the mean of a larger table comes from a sample of up to so many */
-    SAMPLE_RUN_RECORDS = 32,
-    MEANS_KEPT = 8,
-    POLL_BYTES = 1 << 20, /* of texts and patterns, between two checks of the time limit */
-};
+enum { POLL_BYTES = 1 << 20 }; /* of texts and patterns, between two checks of the time limit */
 
 /* ---- documents ------------------------------------------------------------------------------- */
 
@@ -159,90 +154,30 @@ document_score(struct sql_scorer *scorer, uint64_t id, const kiln_datum *documen
     return rc == KILN_OK && matches && id <= scorer->id_last ? visit(context, hit) : rc;
 }
 
-/* ---- the mean length ------------------------------------------------------------------------- */
-
-/* A sample reads a run of records, and then skips as many ids as stride - 1 runs would have. */
-static kiln_status
-mean_measure(struct sql_scorer *scorer, uint64_t records)
+kiln_status
+sql_scorer_lengths(struct sql_scorer *scorer, uint64_t id_first, uint64_t id_last, uint64_t limit,
+                   kiln_status (*visit)(void *context, uint64_t id, uint64_t words), void *context)
 {
-    uint64_t stride = (records + MEAN_RECORDS_MAX - 1) / MEAN_RECORDS_MAX;
-    uint64_t limit = stride > 1 ? SAMPLE_RUN_RECORDS : 0;
-    uint64_t read = 0, words = 0, before, id = 0;
+    const kiln_term between[] = {
+        {.op = KILN_OP_GE}, {.op = KILN_OP_LE, .parameter = 1}, {.op = KILN_OP_AND, .operands = 2}};
+    const kiln_datum bounds[] = {{KILN_DATUM_ID, .integer = (int64_t)id_first},
+                                 {KILN_DATUM_ID, .integer = (int64_t)id_last}};
     kiln_rows rows;
     kiln_status rc;
 
-    do {
-        before = read;
-        SQL_TRY(query_start(scorer, scorer->reader,
-                            &(kiln_datum){KILN_DATUM_ID, .integer = (int64_t)id}, 1, limit));
-        while ((rc = query_next(scorer, scorer->reader, &rows)) == KILN_OK && rows.count > 0) {
-            for (size_t i = 0; i < rows.count; i++)
-                SQL_TRY(document_count(scorer, document_at(scorer, &rows, i), NULL, &words));
-            read += rows.count;
-            id = rows.ids[rows.count - 1];
+    if (scorer->reader == NULL)
+        SQL_TRY(query_new(scorer, between, 3, false, &scorer->reader));
+    SQL_TRY(query_start(scorer, scorer->reader, bounds, 2, limit));
+    while ((rc = query_next(scorer, scorer->reader, &rows)) == KILN_OK && rows.count > 0) {
+        for (size_t i = 0; i < rows.count; i++) {
+            uint64_t words = 0;
+
+            SQL_TRY(document_count(scorer, document_at(scorer, &rows, i), NULL, &words));
+            SQL_TRY(visit(context, rows.ids[i], words));
         }
-        SQL_TRY(rc);
-        SQL_TRY(sql_poll(scorer->sql, 0, 0));
-    } while (limit != 0 && read > before && !__builtin_add_overflow(id, limit * (stride - 1), &id));
-    /* A sample may miss every text, although a record matches. */
-    scorer->length_mean = fmax((double)words, 1) / fmax((double)read, 1);
-out:
-    return rc;
-}
-
-/* The means of recent snapshots, for all sessions of the process, because a node opens one for each
- * request.  A thread that finds them in use does without, so none waits, also after a fork. */
-static struct {
-    atomic_flag used;
-    uint32_t next;
-    struct mean {
-        const kiln_db *db;
-        uint64_t stamp,
-            snapshot; /* the stamp tells a database from an earlier one at its address */
-        kiln_container container;
-        struct sql_scorer_path paths[SQL_SCORER_COLUMNS_MAX];
-        double length;
-    } at[MEANS_KEPT];
-} means = {.used = ATOMIC_FLAG_INIT};
-
-/* Look up the scorer's mean, or store it if it is known.  A writer's data may differ from that of
- * every snapshot. */
-static void
-mean_share(struct sql_scorer *scorer)
-{
-    kiln_sql *sql = scorer->sql;
-    uint64_t snapshot = kiln_txn_id(sql->txn), stamp;
-
-    if (kiln_txn_continues(sql->txn, snapshot) != KILN_READONLY ||
-        kiln_dictionary_stamp(sql->txn, &stamp) != KILN_OK || atomic_flag_test_and_set(&means.used))
-        return;
-    if (scorer->length_mean > 0) {
-        struct mean *mean = &means.at[means.next++ % MEANS_KEPT];
-
-        *mean = (struct mean){sql->db, stamp, snapshot, scorer->container,
-                              .length = scorer->length_mean};
-        memcpy(mean->paths, scorer->paths, sizeof(mean->paths));
     }
-    for (const struct mean *mean = means.at; mean < means.at + MEANS_KEPT; mean++)
-        if (mean->db == sql->db && mean->stamp == stamp && mean->snapshot == snapshot &&
-            mean->container == scorer->container &&
-            memcmp(mean->paths, scorer->paths, sizeof(mean->paths)) == 0)
-            scorer->length_mean = mean->length;
-    atomic_flag_clear(&means.used);
-}
-
-static kiln_status
-mean_find(struct sql_scorer *scorer, uint64_t records)
-{
-    kiln_term later = {.op = KILN_OP_GT};
-    kiln_status rc;
-
-    mean_share(scorer);
-    if (scorer->length_mean > 0)
-        return KILN_OK;
-    SQL_TRY(query_new(scorer, &later, 1, false, &scorer->reader));
-    SQL_TRY(mean_measure(scorer, records));
-    mean_share(scorer);
+    SQL_TRY(rc);
+    rc = sql_poll(scorer->sql, 0, 0);
 out:
     return rc;
 }
@@ -331,7 +266,7 @@ sql_scorer_prepare(struct sql_scorer *scorer)
     SQL_TRY(matcher_compile(scorer));
     SQL_TRY(idfs_count(scorer, records));
     if (scorer->length_mean == 0)
-        rc = mean_find(scorer, records);
+        rc = sql_scorer_mean_find(scorer, records);
 out:
     return rc;
 }

@@ -339,6 +339,60 @@ a_large_table_samples_its_mean_length(void)
     finish();
 }
 
+static uint64_t
+pages_visited(void)
+{
+    kiln_stat stat = {.size = sizeof(stat)};
+
+    REQUIRE_OK(kiln_stat_get(db, &stat));
+    return stat.cache_hits;
+}
+
+/* A census belongs to one list of columns.  So with one more column,
+ * which is always null, the mean is measured from the start. */
+static void
+a_commit_does_not_make_the_search_read_the_table(void)
+{
+    static const char search[] = "SELECT score FROM kiln_search('t', 'a', 'x')";
+    static const char *const changes[] = {
+        "INSERT INTO other VALUES (1)",
+        "CREATE TABLE third(a)",
+        "UPDATE t SET a = 'b c d e f g' WHERE rowid = 9000",
+        "UPDATE t SET a = 'b-c-d-e-fgh' WHERE rowid = 9000",
+        "INSERT INTO t(a) VALUES ('b c d')",
+        "DELETE FROM t WHERE rowid BETWEEN 300 AND 400",
+        "UPDATE t SET a = 'b c', pad = zeroblob(50000) WHERE rowid = 5",
+        "BEGIN; UPDATE t SET a = 'b c d e' WHERE rowid = 12000",
+        "UPDATE t SET a = 'b c def' WHERE rowid = 12000",
+        "ROLLBACK"};
+    char got[64];
+
+    for (uint64_t round = 0; round < 2; round++) {
+        const bool layers = test_layers_choose(round, test_seed());
+
+        start("CREATE TABLE other(a); CREATE TABLE t(a TEXT, pad BLOB, n0 TEXT, n1 TEXT, n2 TEXT, "
+              "n3 TEXT, n4 TEXT, n5 TEXT, n6 TEXT, n7 TEXT, n8 TEXT, n9 TEXT);"
+              "CREATE INDEX words ON t(a COLLATE words);" NUMBERS(
+                  20000) "INSERT INTO t(a, pad) SELECT iif(i = 1, 'x', 'a'), zeroblob(400) FROM n");
+        uint64_t before = pages_visited();
+        CHECK_HAS(ask(sql, search), "9.");
+        const uint64_t table_pages = pages_visited() - before;
+        for (int i = 0; i < (int)(sizeof(changes) / sizeof(*changes)); i++) {
+            char *fresh = sqlite3_mprintf("SELECT score FROM kiln_search('t', 'a, n%d', 'x')", i);
+
+            REQUIRE_STR(ask(sql, changes[i]), "");
+            before = pages_visited();
+            (void)snprintf(got, sizeof(got), "%s", ask(sql, search));
+            CHECK_MSG(layers || pages_visited() - before < table_pages / 5, "%s: %d of %d pages",
+                      changes[i], (int)(pages_visited() - before), (int)table_pages);
+            CHECK_STR(got, ask(sql, fresh));
+            sqlite3_free(fresh);
+        }
+        finish();
+    }
+    test_layers_reset();
+}
+
 static void
 phrases_are_listed_and_counted(void)
 {
@@ -362,4 +416,6 @@ phrases_are_listed_and_counted(void)
 TEST_MAIN("sql_rank", TEST(scores_are_those_of_fts5), TEST(words_may_be_in_different_columns),
           TEST(any_join_order_gives_the_same_scores), TEST(nested_and_repeated_fields_are_searched),
           TEST(bad_arguments_are_refused), TEST(more_matches_than_fit_come_in_order),
-          TEST(a_large_table_samples_its_mean_length), TEST(phrases_are_listed_and_counted))
+          TEST(a_large_table_samples_its_mean_length),
+          TEST(a_commit_does_not_make_the_search_read_the_table),
+          TEST(phrases_are_listed_and_counted))
