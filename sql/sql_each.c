@@ -285,7 +285,8 @@ record_next(struct cursor *cursor)
     cursor->id = cursor->rows.ids[cursor->row++];
     if (cursor->id > cursor->id_last)
         return KILN_OK;
-    rc = kiln_record_get(sql->txn, cursor->container, cursor->id, cursor->record);
+    rc = kiln_record_get_fields(sql->txn, cursor->container, cursor->id, cursor->path.fields,
+                                cursor->path.count > 0, cursor->record);
     if (rc == KILN_NOTFOUND)
         return KILN_OK;
     SQL_KILN(sql, rc);

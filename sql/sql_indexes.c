@@ -2,88 +2,83 @@
 /*
  * sql/sql_indexes.c -- kiln's indexes for SQL's.
  *
- * A key that is an expression is a computed field.  A partial index has all rows.  If it is unique,
- * its last key is computed, and is missing in the rows that must not conflict.
+ * A key that is an expression is a computed field.  A partial index has a condition in the engine
+ * (sql_partial.c).  If it is unique, its last key is computed, and is missing in the rows that must
+ * not conflict.
  */
-#include <stdlib.h>
+#include "sql/sql_indexes.h"
 
+#include "sql/sql_partial.h"
 #include "sql/sql_schema_internal.h"
 
 #define KEY_FIELD "$x" /* and a number */
 
 /* ---- finding and describing ------------------------------------------------------------------ */
 
-struct index_search {
-    const char *name;
-    kiln_index_info *found;
-};
-
-static int
-index_match(void *context, const kiln_index_info *info)
-{
-    const struct index_search *search = context;
-
-    if (sqlite3_stricmp(search->name, info->name) != 0)
-        return 0;
-    *search->found = *info;
-    return strcmp(search->name, info->name) == 0;
-}
-
 kiln_status
 sql_index_find(kiln_sql *sql, const char *name, kiln_index_info *info_out)
 {
+    kiln_index numbers[KILN_CONTAINER_INDEXES_MAX];
+    uint32_t count;
+    kiln_status rc;
+
     info_out->index = 0;
-    kiln_status rc = kiln_index_each(sql->txn, index_match, &(struct index_search){name, info_out});
-    return rc == KILN_CANCELED ? KILN_OK : sql_kiln(sql, rc);
+    SQL_KILN(sql, kiln_index_numbers(sql->txn, 0, name, numbers, &count));
+    for (uint32_t i = 0; i < count && (i == 0 || strcmp(name, info_out->name) != 0); i++) {
+        info_out->size = sizeof(*info_out);
+        SQL_KILN(sql, kiln_index_describe(sql->txn, numbers[i], info_out));
+    }
+out:
+    return rc;
 }
 
-struct numbers {
-    kiln_sql *sql;
-    const struct sql_table *table;
-    kiln_index *items;
-    uint32_t count, capacity;
+struct visiting {
+    kiln_status (*visit)(void *context, const kiln_index_info *index);
+    void *context;
+    kiln_status status;
 };
 
 static int
-number_add(void *context, const kiln_index_info *info)
+any_visit(void *context, const kiln_index_info *index)
 {
-    struct numbers *list = context;
+    struct visiting *visiting = context;
 
-    if (list->table != NULL && info->container != list->table->container)
-        return 0;
-    if (sql_grow(list->sql, (void *)&list->items, sizeof(kiln_index), list->count,
-                 &list->capacity) != KILN_OK)
-        return 1;
-    list->items[list->count++] = info->index;
-    return 0;
+    visiting->status = visiting->visit(visiting->context, index);
+    return visiting->status != KILN_OK;
+}
+
+kiln_status
+sql_indexes_each(const struct sql_table *table,
+                 int (*each)(void *context, const kiln_index_info *index), void *context)
+{
+    kiln_index numbers[KILN_CONTAINER_INDEXES_MAX];
+    kiln_index_info index = {.size = sizeof(index)};
+    uint32_t count;
+    kiln_status rc = kiln_index_numbers(table->sql->txn, table->container, NULL, numbers, &count);
+
+    for (uint32_t i = 0; i < count && rc == KILN_OK; i++) {
+        rc = kiln_index_describe(table->sql->txn, numbers[i], &index);
+        if (rc == KILN_OK && each(context, &index) != 0)
+            rc = KILN_CANCELED;
+    }
+    return rc;
 }
 
 static int
-number_order(const void *left, const void *right)
+own_visit(void *context, const kiln_index_info *index)
 {
-    kiln_index a = *(const kiln_index *)left, b = *(const kiln_index *)right;
-
-    return (a > b) - (a < b);
+    return index->container != 0 && any_visit(context, index);
 }
 
 kiln_status
 sql_indexes_visit(kiln_sql *sql, const struct sql_table *table,
                   kiln_status (*visit)(void *context, const kiln_index_info *index), void *context)
 {
-    struct numbers list = {.sql = sql, .table = table};
-    kiln_index_info index = {.size = sizeof(index)};
-    kiln_status rc = kiln_index_each(sql->txn, number_add, &list);
+    struct visiting visiting = {visit, context, KILN_OK};
+    kiln_status rc = table != NULL ? sql_indexes_each(table, own_visit, &visiting)
+                                   : kiln_index_each(sql->txn, any_visit, &visiting);
 
-    SQL_TRY(rc == KILN_CANCELED ? KILN_NOMEM : sql_kiln(sql, rc));
-    if (list.count > 1)
-        qsort(list.items, list.count, sizeof(kiln_index), number_order);
-    for (uint32_t i = 0; i < list.count; i++) {
-        SQL_KILN(sql, kiln_index_describe(sql->txn, list.items[i], &index));
-        SQL_TRY(visit(context, &index));
-    }
-out:
-    sqlite3_free(list.items);
-    return rc;
+    return visiting.status != KILN_OK ? visiting.status : sql_kiln(sql, rc);
 }
 
 const char *
@@ -244,14 +239,16 @@ part_of(const struct sql_column *column, bool descending)
                              .flags = descending ? KILN_DESCENDING : 0};
 }
 
+/* `text` is its CREATE INDEX statement, or NULL. */
 static kiln_status
-index_define(const struct sql_table *table, kiln_index_options *options)
+index_define(const struct sql_table *table, kiln_index_options *options, const char *text)
 {
     kiln_sql *sql = table->sql;
     kiln_index index;
 
     options->size = sizeof(*options);
     options->container = table->container;
+    (void)text;
     kiln_status rc = sql_kiln(sql, kiln_index_define(sql->txn, options, &index));
     if (rc == KILN_EXISTS && (options->flags & KILN_UNIQUE) != 0)
         sql_duplicate_explain(table, options);
@@ -375,8 +372,7 @@ index_mirror(struct mirror *mirror, const struct sql_key *key, const char *text)
         SQL_TRY(computed_define(mirror, NULL, &part->field));
     }
     options.part_count = mirror->count;
-    (void)text;
-    rc = index_define(table, &options);
+    rc = index_define(table, &options, text);
 out:
     return rc;
 }
