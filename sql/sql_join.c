@@ -259,7 +259,8 @@ out:
     return rc;
 }
 
-/* Updates plan->fixed.  The first run has no part in it, so that a single lookup copies nothing. */
+/* Updates plan->fixed.  The first run has no part in it, so that a single lookup copies nothing.
+ * Literals may change too: loops that differ only in them share a plan, as the branches of an OR. */
 static kiln_status
 values_compare(struct sql_plan *plan)
 {
@@ -275,7 +276,7 @@ values_compare(struct sql_plan *plan)
             plan->first_values[i] = plan->values[i];
             if (!sql_arena_keep(&plan->firsts, &plan->first_values[i]))
                 return sql_no_memory(plan->table->sql);
-        } else if ((plan->fixed >> i & 1) != 0 && !condition->literal &&
+        } else if ((plan->fixed >> i & 1) != 0 &&
                    (plan->ops[i] != plan->first_ops[i] ||
                     sql_value_order(&plan->values[i], &plan->first_values[i]) != 0)) {
             plan->fixed &= ~(1u << i);

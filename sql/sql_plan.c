@@ -11,6 +11,7 @@
 #include "sql/sql_sources.h"
 
 enum { IDLE_PLANS_MAX = 32, LAST_USED_BIT = 63, FOLDED_ROWS = 10, PATTERNS_MAX = 4 };
+enum { COST_BY_ID = 8 }; /* in the unit of kiln_plan.cost; no index is searched */
 
 /* ---- compiling ------------------------------------------------------------------------------- */
 
@@ -741,6 +742,18 @@ out:
     return rc;
 }
 
+static bool
+finds_by_id(const struct offer *offer)
+{
+    for (uint32_t i = 0; i < offer->choice.condition_count; i++) {
+        const struct sql_condition *condition = &offer->choice.conditions[i];
+        if (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ &&
+            (condition->column == SQL_ROWID || condition->column == offer->table->key_column))
+            return true;
+    }
+    return false;
+}
+
 uint32_t
 sql_conversions_note(const struct sql_table *table, uint64_t used)
 {
@@ -784,6 +797,8 @@ sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     SQL_TRY(rc);
     if (table->sql->remote != NULL)
         offer.rows = offer.cost = sql_remote_rows(table, &offer.choice);
+    else if (finds_by_id(&offer))
+        offer.cost = COST_BY_ID;
     offer.rows *= offer.share;
     if ((info->idxFlags & SQLITE_INDEX_SCAN_UNIQUE) != 0 || offer.rows < 1)
         offer.rows = 1;
