@@ -562,11 +562,14 @@ record_column(struct cursor *cursor, sqlite3_context *context, int column)
 {
     struct sql_table *table = cursor->plan->table;
     kiln_sql *sql = cursor->sql;
+    const struct sql_column *owner = &table->columns[column];
     char *json;
     kiln_status rc;
 
+    owner = owner->json_path != NULL ? &table->columns[owner->json_of - 1] : owner;
     SQL_TRY(sql_read(sql));
-    rc = kiln_record_get(sql->txn, table->container, *cursor->id, sql->record);
+    rc = kiln_record_get_fields(sql->txn, table->container, *cursor->id, owner->path, 1,
+                                sql->record);
     if (rc == KILN_NOTFOUND)
         return SQLITE_OK; /* it was deleted while the statement was open */
     SQL_KILN(sql, rc);

@@ -10,9 +10,11 @@
  * - SQLite asks for all columns in EXISTS (SELECT * ...), though it reads none.  The * becomes 1.
  * - SQLite offers a virtual table no equality that only follows from others, so some join orders
  *   cannot use an index.  Those between integer columns are added.
+ * - Conditions that a partial index may serve get a spelling that SQLite offers (sql_partial.c).
  * - Comparisons with kiln's own types convert the other operand (sql_compare.c).
  */
 #include "sql/sql_allowed.h"
+#include "sql/sql_partial.h"
 
 enum { EQUAL_COLUMNS_MAX = 32 };
 enum { TUNED_BYTES_MAX = 16 << 10 }; /* a longer text gets no correction that only adds speed */
@@ -291,6 +293,8 @@ sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
     SQL_TRY(text_compile(sql, text, statement_out));
     if (is_short && sql->join_keys - join_keys >= 2)
         rc = correct(sql, joins_correct, text, &second);
+    if (rc == KILN_OK && is_short)
+        rc = correct(sql, sql_partial_correct, text, &second);
     if (rc == KILN_OK && (sql->converting_plans != converting_plans || sql_has_origin_note(text) ||
                           sql_token_defines(sql_token_at(text))))
         rc = correct(sql, sql_comparisons_correct, text, &second);

@@ -5,6 +5,7 @@
  * They go into main, or in a program's own connection into temp.  A rollback may remove them or
  * bring old ones back.  So a further view, the *marker*, says which are there and how to drop them.
  */
+#include "sql/sql_partial.h"
 #include "sql/sql_write_internal.h"
 
 enum { RESERVED_NAMES_MAX = 1000 };
@@ -144,6 +145,11 @@ corrections_hash(kiln_sql *sql)
                              : KILN_OK;
         hash = hash_add(hash, corrected != NULL ? corrected : is_left_out(rc) ? "-" : "");
         sqlite3_free(corrected);
+        if (rc == KILN_OK && sql->objects[i]->type == SQL_VIEW) {
+            rc = sql_partial_correct(sql, sql->objects[i]->text, &corrected);
+            hash = hash_add(hash, corrected != NULL ? corrected : "");
+            sqlite3_free(corrected);
+        }
         if (rc != KILN_OK && !is_left_out(rc))
             return rc;
     }

@@ -8,6 +8,7 @@
  * each call reads only as much as fills a batch.
  */
 #include "engine/query/query_internal.h"
+#include "engine/query/query_partial.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
 #include "kiln_frontend.h"
@@ -200,6 +201,8 @@ run_plan(struct kiln_query *query, kiln_txn *txn, const kiln_query_args *args, b
     if (__builtin_add_overflow(query->left, query->skip, &query->wanted))
         query->wanted = UINT64_MAX;
     FTK_TRY(query_enter(query, txn, true));
+    if (query->partial_count > 0)
+        query_partial_sift(query);
     FTK_TRY(query_plan_choose(query, explains));
     FTK_ASSERT(explains || !query->plan.unproven); /* invariant 3 */
     FTK_DEBUG_ASSERT((query_invariants_check(query), true));

@@ -33,9 +33,9 @@ query_absent_count(struct kiln_query *query, struct query_index *index, bool est
     *count_out = UINT64_MAX;
     FTK_TRY(query_index_prepare(query, index));
     FTK_TRY(extension_count_estimate(query->txn, defined->coll, &entries, &exact));
-    if (!exact || defined->container == 0 || index->traits.repeated != 0)
+    if (!exact || defined->container == 0 || index->traits.repeated != 0 || defined->test_count > 0)
         goto out;
-    if (defined->part_count > 1) { /* another part may have given such a record an entry */
+    if (defined->part_count > 1 || defined->total) { /* such a record may have an entry */
         uint8_t *after = keycode_missing_put(start.data, (kiln_type)defined->parts[0].type);
         if ((defined->parts[0].flags & KILN_DESCENDING) != 0)
             keycode_invert(start.data, after);

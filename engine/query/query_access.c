@@ -6,6 +6,7 @@
  * Without the record, only the conjuncts that the plan does not guarantee are tested.
  */
 #include "engine/db/extension_run.h"
+#include "engine/query/query_large.h"
 #include "engine/query/query_record.h"
 
 enum {
@@ -51,11 +52,10 @@ FTK_NOINLINE ftk_status
 large_visit(struct kiln_query *query)
 {
     struct kiln_record *record = &query->large;
-    ftk_status rc = records_read(query->state, query->container, ftk_get_le64(query->id), record);
+    ftk_status rc = query_large_read(query);
 
     if (rc != FTK_OK)
         return rc == FTK_NOTFOUND ? FTK_OK : rc;
-    query->work += (uint32_t)(record->body_bytes / 256);
     return body_visit(query, record->body != NULL ? record->body : query->id, record->body_bytes);
 }
 
@@ -140,7 +140,7 @@ id_pass(struct query_plan *plan, uint64_t id)
         plan->id_low = id + 1;
 }
 
-/* Move to the next record.  A value too large to be borrowed has no bytes. */
+/* Move to the next record.  A value that is left to large_visit has no bytes. */
 static ftk_status
 scan_move(struct kiln_query *query, uint64_t *id_out, struct ftk_span *value_out)
 {
@@ -160,7 +160,9 @@ scan_move(struct kiln_query *query, uint64_t *id_out, struct ftk_span *value_out
                                                                               sizeof(first)));
         cursor->stepping = true;
     }
-    rc = kiln_cursor_item(cursor->handle, &key, &value);
+    rc = extension_cursor_large_bytes(cursor->handle) > query_large_bytes(query)
+             ? FTK_TOOBIG
+             : kiln_cursor_item(cursor->handle, &key, &value);
     if (rc == FTK_TOOBIG) {
         value = (kiln_slice){0};
         rc = kiln_cursor_item(cursor->handle, &key, NULL);
@@ -389,8 +391,10 @@ fetch_read(struct kiln_query *query)
         fetch->sizes[i] = SIZE_UNREAD;
     }
     if (fetch->count > 1) {
-        rc = kiln_get_many(query->txn, query->container->coll, keys, fetch->count, value_store,
-                           fetch);
+        rc = extension_get_many(query->txn, query->container->coll,
+                                &(struct extension_gets){keys, fetch->count,
+                                                         query_large_bytes(query), value_store,
+                                                         fetch});
     } else if (fetch->count == 1) {
         rc = extension_peek(query->txn, query->container->coll, keys[0], &peek);
         if (rc == FTK_OK) {

@@ -81,7 +81,7 @@ query_context_release(struct kiln_query *query)
     ftk_free(query->indexes);
     dict_release(query->dict);
     query->indexes = NULL;
-    query->index_count = 0;
+    query->index_count = query->partial_count = query->excluded_count = 0;
     query->favourite = NULL;
     query->repeat.range.index = NULL;
     query->dict = NULL;
@@ -103,14 +103,16 @@ dictionary_adopt(struct kiln_query *query)
     dict_retain(query->dict);
     for (uint32_t u = 0; u < use_count; u++) {
         struct query_index *index = &indexes[query->index_count];
-        bool helps = false;
+        bool helps = plan->uses[u].index->test_count > 0;
 
         index->index = plan->uses[u].index;
         for (uint32_t p = 0; p < index->index->part_count; p++) {
             index->slots[p] = slot_of_part(query, &index->index->parts[p]);
             helps |= index->slots[p] != 0;
         }
-        query->index_count += helps && index_is_allowed(query, index->index);
+        helps = helps && index_is_allowed(query, index->index);
+        query->index_count += helps;
+        query->partial_count += helps && index->index->test_count > 0;
     }
 out:
     return rc;

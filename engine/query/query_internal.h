@@ -124,8 +124,7 @@ query_part_serves(const struct query_index *index, uint32_t part, uint32_t slot,
 static inline bool
 query_index_is_total(const struct query_index *index)
 {
-    (void)index;
-    return false;
+    return index->index->total;
 }
 
 enum { QUERY_FETCH_MAX = 256 };
@@ -175,6 +174,7 @@ struct kiln_query {
     struct dict *dict;
     struct query_index *indexes;
     uint32_t index_count;
+    uint32_t partial_count, excluded_count; /* query_partial.h; the excluded follow index_count */
     struct query_cursor records;
 
     /* The transaction of the current or last call. */
@@ -213,6 +213,7 @@ struct kiln_query {
     uint8_t id[8]; /* little-endian: the payload of QUERY_SLOT_ID */
     struct ftk_span body;
     struct kiln_record large; /* holds one that does not lie in a leaf */
+    bool names_large;         /* the query needed much of the last such record */
 };
 
 static inline bool

@@ -19,7 +19,7 @@
  * them by id, as most indexes do.  If a candidate orders them otherwise, the choice is *steady*: it
  * depends neither on the limit nor on earlier runs.
  */
-#include "engine/query/query_internal.h"
+#include "engine/query/query_partial.h"
 
 enum {
     STEADY_ROWS = 100,
@@ -330,7 +330,7 @@ whole_index_offer(struct planner *planner, struct query_index *index)
     struct query_range *range;
     ftk_status rc = FTK_OK;
 
-    if (order->count == 0 && planner->query->options.index == 0 &&
+    if (order->count == 0 && planner->query->options.index == 0 && index->index->test_count == 0 &&
         !may_cover(planner->query, index))
         return rc;
     FTK_TRY(query_range_build(planner->query, index, &none, NULL, &range));
@@ -465,6 +465,7 @@ candidates_compare(struct planner *planner, struct query_range *ranges, bool est
     known |= planner->id_exact;
     rows = (double)query->record_count * planner->id_share * share;
     planner->rows = rows * share_guess(query, known);
+    FTK_TRY(query_partial_bound(query, &planner->rows));
     for (struct query_range *range = ranges; range != NULL; range = range->next) {
         if (query_range_is_unique(range)) { /* as a run would choose, however small the container */
             index_offer(planner, range, false);
@@ -476,6 +477,7 @@ candidates_compare(struct planner *planner, struct query_range *ranges, bool est
     if (estimates ? rows >= SAMPLED_ROWS_MIN : sample_pays(planner, known)) {
         FTK_TRY(query_sample_share(query, known, &share));
         planner->rows = rows * share;
+        FTK_TRY(query_partial_bound(query, &planner->rows));
         planner->chosen = false;
     }
     if (!planner->chosen)
@@ -512,6 +514,7 @@ shortcut_take(struct planner *planner, struct query_range *ranges)
         }
     }
     if (ranges == NULL || ranges->next != NULL || !ranges->once ||
+        query->partial_count - query->excluded_count > (ranges->index->index->test_count > 0) ||
         (ranges->index != query->favourite && query->expected == 0))
         return false;
     for (uint32_t i = 0; i < planner->atoms.count; i++)

@@ -22,7 +22,7 @@ query_guess_find(const struct query_plan *plan)
     const struct query_range *range = plan->walk.range;
     const struct query_index *index = range->index;
 
-    if (!plan->reads_records || index->index->part_count > 1 ||
+    if (!plan->reads_records || index->index->part_count > 1 || index->index->test_count > 0 ||
         index->index->parts[0].type != KILN_INT || index->traits.repeated != 0)
         return NULL;
     return range->conds[0]->op == KILN_OP_EQ ? range->conds[0] : NULL;

@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/query/query_large.c -- reads what a query needs of a large record.
+ *
+ * The fields of the filter come first, so that a record which fails it costs none of its result.
+ */
+#include "engine/query/query_large.h"
+
+#include "engine/query/query_record.h"
+#include "engine/records/store/records_select.h"
+
+static uint32_t
+root_of(const struct kiln_query *query, uint32_t slot)
+{
+    while (query->slots[slot].depth > 1)
+        slot = query->slots[slot].parent;
+    return slot;
+}
+
+static bool
+is_named(const void *context, kiln_field field)
+{
+    const struct kiln_query *query = context;
+    uint32_t slot = query->slots[QUERY_SLOT_ID].child;
+
+    while (slot != 0 && query->slots[slot].field != field)
+        slot = query->slots[slot].sibling;
+    return slot != 0;
+}
+
+static bool
+is_tested(const void *context, kiln_field field)
+{
+    const struct kiln_query *query = context;
+
+    for (uint32_t i = 0; i < query->cond_count; i++)
+        if (query->conds[i].slot != QUERY_SLOT_ID &&
+            query->slots[root_of(query, query->conds[i].slot)].field == field)
+            return true;
+    return false;
+}
+
+static bool
+filters_first(const struct kiln_query *query)
+{
+    uint32_t slot = query->slots[QUERY_SLOT_ID].child;
+
+    while (slot != 0 && is_tested(query, query->slots[slot].field))
+        slot = query->slots[slot].sibling;
+    return slot != 0 && query->conjuncts != NULL;
+}
+
+static ftk_status
+fields_read(struct kiln_query *query, bool (*wants)(const void *context, kiln_field field),
+            bool *whole_out)
+{
+    struct records_selection selection = {.wants = wants, .context = query};
+    ftk_status rc = records_select(query->state, query->container, ftk_get_le64(query->id),
+                                   &selection, &query->large);
+
+    *whole_out = !selection.skipped;
+    query->work += (uint32_t)(query->large.body_bytes / 256) + 16;
+    return rc;
+}
+
+/* A malformed record passes, so that the caller reports it. */
+static bool
+filter_passes(struct kiln_query *query)
+{
+    const struct kiln_record *record = &query->large;
+
+    if (!query_record_split(query, record->body != NULL ? record->body : query->id,
+                            record->body_bytes))
+        return true;
+    for (const struct query_cond *cond = query->conjuncts; cond != NULL; cond = cond->next)
+        if (!query_cond_holds(query, cond))
+            return false;
+    return true;
+}
+
+ftk_status
+query_large_read(struct kiln_query *query)
+{
+    bool whole;
+    ftk_status rc;
+
+    if (filters_first(query)) {
+        FTK_TRY(fields_read(query, is_tested, &whole));
+        if (!filter_passes(query))
+            return FTK_ANSWER(FTK_NOTFOUND, "the record fails the filter");
+        if (whole)
+            return rc;
+    }
+    FTK_TRY(fields_read(query, is_named, &whole));
+    query->names_large = query->large.body_bytes > RECORDS_SELECT_BYTES;
+out:
+    return rc;
+}
+
+/* Whole values of a moderate size are read in batches, which is faster if they are needed. */
+uint64_t
+query_large_bytes(const struct kiln_query *query)
+{
+    return query->names_large && query->conjuncts == NULL ? RECORDS_WHOLE_BYTES_MAX
+                                                          : RECORDS_SELECT_BYTES;
+}

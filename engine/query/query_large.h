@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/query/query_large.h -- reads what a query needs of a large record. */
+#ifndef ENGINE_QUERY_LARGE_H
+#define ENGINE_QUERY_LARGE_H
+
+#include "engine/query/query_internal.h"
+
+/* Read the record with the current id into query->large.  It may lack the fields that the query
+ * does not name.  errors: FTK_NOTFOUND, also for a record that fails the filter. */
+ftk_status query_large_read(struct kiln_query *query);
+/* A stored value of more bytes is to be read by query_large_read, and not as a whole. */
+uint64_t query_large_bytes(const struct kiln_query *query);
+
+#endif
