@@ -6,6 +6,7 @@
  * local field is renamed or dropped in the dictionary alone.  Other containers may use a shared
  * field, and groups may contain any field, so in those cases the records are rewritten instead.
  */
+#include "sql/sql_indexes.h"
 #include "sql/sql_schema_internal.h"
 
 enum { POLL_RECORDS = 1024 };
@@ -105,7 +106,7 @@ static kiln_status
 indexes_collect(struct move *move)
 {
     kiln_sql *sql = move->table->sql;
-    kiln_status rc = kiln_index_each(sql->txn, index_collect, move);
+    kiln_status rc = sql_indexes_each(move->table, index_collect, move);
 
     return rc == KILN_CANCELED ? move->status : sql_kiln(sql, rc);
 }

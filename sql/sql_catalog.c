@@ -356,6 +356,7 @@ out:
 static void
 users_outdate(kiln_sql *sql, kiln_field field)
 {
+    sql_rules_drop(sql);
     for (size_t i = 0; i < sql->table_count; i++) {
         sql_entries_free(sql->tables[i]);
         if (field == 0 || sql_table_has_field(sql->tables[i], field))
@@ -469,7 +470,7 @@ schema_follow(kiln_sql *sql)
     SQL_TRY(sql_objects_sync(sql));
     SQL_TRY(declarations_compare(sql));
     SQL_TRY(sql_samples_follow(sql, &changes.fields));
-    (void)sql_samples_require(sql, NULL);
+    SQL_TRY(sql_samples_require(sql, NULL, &(bool){false}));
     for (size_t i = 0; i < sql->table_count; i++)
         if (sql->tables[i]->outdated)
             SQL_TRY(table_renew(sql->tables[i]));
@@ -533,12 +534,13 @@ sql_refresh(kiln_sql *sql)
 kiln_status
 sql_refresh_for(kiln_sql *sql, const char *text)
 {
+    bool found = false;
     kiln_status rc = sql_refresh(sql);
 
-    if (rc != KILN_OK || !sql_samples_require(sql, text))
-        return rc;
-    sql->stamp_known = false;
-    return sql_refresh(sql);
+    if (rc == KILN_OK && sql->depth == 0)
+        rc = sql_samples_require(sql, text, &found);
+    sql->stamp_known &= !found;
+    return rc == KILN_OK && found ? sql_refresh(sql) : rc;
 }
 
 /* ---- instances ------------------------------------------------------------------------------- */

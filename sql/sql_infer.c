@@ -8,9 +8,10 @@
  */
 #include <stdlib.h>
 
+#include "sql/sql_indexes.h"
 #include "sql/sql_schema_internal.h"
 
-enum { SAMPLE_RUNS = 64, FEW_DIVISOR = 16 };
+enum { FEW_DIVISOR = 16, POLL_RECORDS = 256 };
 
 /* A new node goes after `previous`, the sibling before it in this record, which keeps the columns
  * in the order of the records.  *node_out is 0 if the tree is full. */
@@ -48,8 +49,8 @@ field_compare(const void *field, const void *item)
     return (a > b) - (a < b);
 }
 
-void
-sql_new_field_note(struct sql_new_fields *fields, kiln_field field)
+static void
+new_field_note(struct sql_new_fields *fields, kiln_field field)
 {
     struct sql_new_field *found =
         bsearch(&field, fields->items, fields->count, sizeof(*found), field_compare);
@@ -75,7 +76,7 @@ record_learn(struct sql_sample *tree, const kiln_record *record)
         bool opens = item->type == KILN_MARK && item->integer == KILN_MARK_OPEN && item->field != 0;
         uint32_t depth = item->depth, at = 0;
         if (tree->sought != NULL)
-            sql_new_field_note(tree->sought, item->field);
+            new_field_note(tree->sought, item->field);
         if (item->type == KILN_MARK && !opens)
             continue;
         if (depth == 0 || groups[depth].node != 0)
@@ -97,11 +98,44 @@ out:
     return rc;
 }
 
+static kiln_status
+outline_learn(struct sql_sample *tree, uint64_t id)
+{
+    kiln_sql *sql = tree->table->sql;
+    kiln_status rc = sql_kiln(
+        sql, kiln_record_get_fields(sql->txn, tree->table->container, id, NULL, 0, sql->record));
+
+    tree->id = id;
+    return rc == KILN_OK ? record_learn(tree, sql->record) : rc;
+}
+
+kiln_status
+sql_sample_read(struct sql_sample *tree, uint64_t first, uint64_t last, uint64_t count_max)
+{
+    kiln_sql *sql = tree->table->sql;
+    kiln_record_cursor *cursor = NULL;
+    uint64_t id;
+    kiln_status rc;
+
+    SQL_KILN(sql, kiln_record_cursor_open(sql->txn, tree->table->container, first, &cursor));
+    for (uint64_t n = 1; n <= count_max &&
+                         (rc = kiln_record_cursor_next(cursor, &id, NULL)) == KILN_OK && id <= last;
+         n++) {
+        SQL_TRY(outline_learn(tree, id));
+        if (n % POLL_RECORDS == 0)
+            SQL_TRY(sql_poll(sql, 0, 0));
+    }
+    rc = rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
+out:
+    kiln_record_cursor_close(cursor);
+    return rc;
+}
+
 kiln_status
 sql_sample_extend(struct sql_sample *tree, enum sql_survey_extent extent)
 {
     uint64_t run_records =
-        SQL_SAMPLE_RECORDS / SAMPLE_RUNS / (extent == SQL_SURVEY_FEW ? FEW_DIVISOR : 1);
+        SQL_SAMPLE_RECORDS / SQL_SAMPLE_RUNS / (extent == SQL_SURVEY_FEW ? FEW_DIVISOR : 1);
     struct sql_table *table = tree->table;
     kiln_sql *sql = table->sql;
     kiln_record_cursor *cursor = NULL;
@@ -115,19 +149,16 @@ sql_sample_extend(struct sql_sample *tree, enum sql_survey_extent extent)
     if (last <= tree->id_last)
         goto out;
     count = count < last - tree->id_last ? count : last - tree->id_last;
-    SQL_KILN(sql, kiln_record_cursor_open(sql->txn, table->container, 0, &cursor));
-    if (tree->id_last != 0)
-        SQL_KILN(sql, kiln_record_cursor_seek(cursor, tree->id_last + 1, KILN_SEEK_BEFORE));
-    bool sample = extent != SQL_SURVEY_ALL && count > SAMPLE_RUNS * run_records;
-    for (uint64_t n = 1; (rc = kiln_record_cursor_next(cursor, &id, sql->record)) == KILN_OK; n++) {
-        tree->id = id;
-        SQL_TRY(record_learn(tree, sql->record));
+    SQL_KILN(sql, kiln_record_cursor_open(sql->txn, table->container, tree->id_last + 1, &cursor));
+    bool sample = extent != SQL_SURVEY_ALL && count > SQL_SAMPLE_RUNS * run_records;
+    for (uint64_t n = 1; (rc = kiln_record_cursor_next(cursor, &id, NULL)) == KILN_OK; n++) {
+        SQL_TRY(outline_learn(tree, id));
         first = n == 1 ? id : first;
         if (n % run_records != 0)
             continue;
         SQL_TRY(sql_poll(sql, n, count));
-        uint64_t runs = n / run_records, next = first + (last - first) / SAMPLE_RUNS * runs;
-        if (sample && runs >= SAMPLE_RUNS - 1)
+        uint64_t runs = n / run_records, next = first + (last - first) / SQL_SAMPLE_RUNS * runs;
+        if (sample && runs >= SQL_SAMPLE_RUNS - 1)
             next = last - run_records + 1; /* the newest records */
         if (sample && next > id)
             SQL_KILN(sql, kiln_record_cursor_seek(cursor, next, KILN_SEEK_BEFORE));
@@ -490,7 +521,7 @@ sample_take(struct sql_sample *tree, const struct sql_survey *survey)
                 : sql_sample_extend(tree, table->thorough ? SQL_SURVEY_ALL : SQL_SURVEY_SAMPLE));
     SQL_KILN(sql, kiln_container_defaults(sql->txn, table->container, sql->record));
     SQL_TRY(record_learn(tree, sql->record));
-    rc = kiln_index_each(sql->txn, index_learn, tree);
+    rc = sql_indexes_each(table, index_learn, tree);
     rc = rc == KILN_CANCELED ? tree->status : sql_kiln(sql, rc);
 out:
     return rc;
@@ -528,6 +559,7 @@ sql_infer(struct sql_table *table, const struct sql_survey *survey)
     SQL_TRY(columns_add(sample));
     if (sample->is_given || sql_table_of_container(sql, table->container) != table)
         goto out;
+    SQL_TRY(sql_sample_stamp(sample));
     sample->link = &sql->samples;
     sample->next = sql->samples;
     if (sample->next != NULL)

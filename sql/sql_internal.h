@@ -28,6 +28,7 @@ enum {
     SQL_COLUMNS_MAX = 2000,
     SQL_MESSAGE_BYTES = 768,
     SQL_TRANSFORMS_MAX = 8,
+    SQL_TEMPLATES_MAX = 128,
 };
 
 struct sql_definition;
@@ -212,6 +213,11 @@ struct kiln_sql {
     uint32_t depth;              /* of nested writes */
     int64_t changes, total_changes;
     const char *compiling; /* the text that SQLite is compiling; NULL: unknown */
+
+    /* sql_index_use.c */
+    uint64_t templates[SQL_TEMPLATES_MAX]; /* of the expression indexes that the session has met */
+    uint32_t template_count, hint_count;   /* the latter counts the registered functions */
+    uint64_t keyed_plans;                  /* grows with each plan for a table that has one */
 
     /* sql_clock.c */
     struct sql_foreign foreign;

@@ -301,15 +301,6 @@ sql_members_path_check(const struct sql_table *table, kiln_path path)
     return rc;
 }
 
-static int
-field_is_substitute(void *context, const kiln_field_info *field)
-{
-    const struct sql_table *table = context;
-
-    return field->container == table->container &&
-           strncmp(field->name, PREFIX, strlen(PREFIX)) == 0;
-}
-
 /* A path through an array gets no column, so naming it is an error. */
 kiln_status
 sql_members_resolve(struct sql_table *table)
@@ -317,8 +308,6 @@ sql_members_resolve(struct sql_table *table)
     uint32_t count = table->column_count, kept = 0;
     kiln_status rc = KILN_OK;
 
-    if (kiln_field_each(table->sql->txn, field_is_substitute, table) != KILN_CANCELED)
-        return KILN_OK;
     for (uint32_t i = 0; i < count; i++) {
         struct sql_column column = table->columns[i];
         sqlite3_str *text = sqlite3_str_new(NULL);

@@ -11,7 +11,7 @@
 #include "sql/sql_schema_internal.h"
 #include "sql/sql_write_internal.h"
 
-enum { PROBE_ROWS_MAX = 1024 };
+enum { PROBE_ROWS_MAX = 256 };
 
 static int
 datum_order(const void *left, const void *right)
@@ -19,17 +19,20 @@ datum_order(const void *left, const void *right)
     return sql_datum_compare(left, right);
 }
 
-/* Runs a query, and reads its first rows.  Free *query_out, also after a failure. */
+/* An INTEGER PRIMARY KEY is usually its record's id. */
 static bool
-rows_read(kiln_sql *sql, const kiln_query_options *options, const kiln_datum *parameter,
-          kiln_query **query_out, kiln_rows *rows_out)
+is_found_by_id(const struct sql_table *parent, const struct sql_column *column,
+               const kiln_datum *value)
 {
-    kiln_query_args args = {
-        .size = sizeof(args), .values = parameter, .value_count = parameter != NULL};
+    kiln_sql *sql = parent->sql;
+    kiln_item item;
 
-    return kiln_query_new(sql->txn, options, query_out) == KILN_OK &&
-           kiln_query_start(*query_out, sql->txn, &args) == KILN_OK &&
-           kiln_query_next(*query_out, sql->txn, PROBE_ROWS_MAX, rows_out) == KILN_OK;
+    return column - parent->columns == parent->key_column && value->type == KILN_INT &&
+           value->integer > 0 &&
+           kiln_record_get_fields(sql->txn, parent->container, (uint64_t)value->integer,
+                                  column->path, 1, sql->record) == KILN_OK &&
+           kiln_record_find(sql->record, column->path[0], 0, &item) == KILN_OK &&
+           item.type == KILN_INT && item.integer == value->integer;
 }
 
 /* Does the parent's unique column have each of these values, of which none is null? */
@@ -41,6 +44,8 @@ values_exist(const struct sql_table *parent, const struct sql_column *column, ki
     const kiln_column counted = {.select = KILN_SELECT_COUNT};
     kiln_query_options options = sql_query_options(parent->sql, parent->container);
     kiln_datum list = {.type = KILN_DATUM_LIST, .list = values};
+    const kiln_query_args args = {.size = sizeof(args), .values = &list, .value_count = 1};
+    kiln_txn *txn = parent->sql->txn;
     kiln_query *query = NULL;
     kiln_rows rows;
 
@@ -51,7 +56,9 @@ values_exist(const struct sql_table *parent, const struct sql_column *column, ki
     options.where = &term;
     options.columns = &counted;
     options.where_count = options.column_count = 1;
-    bool exist = rows_read(parent->sql, &options, &list, &query, &rows) &&
+    bool exist = kiln_query_new(txn, &options, &query) == KILN_OK &&
+                 kiln_query_start(query, txn, &args) == KILN_OK &&
+                 kiln_query_next(query, txn, 1, &rows) == KILN_OK &&
                  rows.values[0].integer == list.size;
     kiln_query_free(query);
     return exist;
@@ -62,26 +69,33 @@ static bool
 rows_probe(const struct sql_table *child, const struct sql_column *from, uint32_t count,
            const struct sql_table *parent, const struct sql_column *to)
 {
-    const kiln_column selected = {.path = {.fields = from->path, .count = 1}};
-    kiln_query_options options = sql_query_options(child->sql, child->container);
-    kiln_datum *values = sqlite3_malloc64(count * sizeof(*values));
-    kiln_query *query = NULL;
-    uint32_t kept = 0;
-    kiln_rows rows;
+    kiln_sql *sql = child->sql;
+    kiln_record_cursor *cursor = NULL;
+    struct sql_rows sought = {0};
+    int64_t found = 0; /* the last key that was found by id */
+    bool holds = kiln_record_cursor_open(sql->txn, child->container, 0, &cursor) == KILN_OK;
 
-    options.columns = &selected;
-    options.column_count = 1;
-    bool holds = values != NULL && rows_read(child->sql, &options, NULL, &query, &rows) &&
-                 rows.count == count;
     for (uint32_t i = 0; holds && i < count; i++) {
-        if (rows.values[i].type == KILN_DATUM_NULL)
+        kiln_item item;
+        uint64_t id;
+        holds = kiln_record_cursor_next(cursor, &id, NULL) == KILN_OK &&
+                kiln_record_get_fields(sql->txn, child->container, id, from->path, 1, sql->part) ==
+                    KILN_OK;
+        if (!holds || kiln_record_find(sql->part, from->path[0], 0, &item) != KILN_OK)
             continue;
-        values[kept++] = rows.values[i];
-        holds = values[0].type == rows.values[i].type && values[0].type != KILN_DOUBLE;
+        kiln_datum value = sql_datum_of_item(&item);
+        if (value.type == KILN_INT &&
+            ((found != 0 && value.integer == found) || is_found_by_id(parent, to, &value)))
+            found = value.integer;
+        else
+            holds =
+                (value.type == KILN_INT || value.type == KILN_TEXT || value.type == KILN_BYTES) &&
+                (sought.count == 0 || sought.values[0].type == value.type) &&
+                sql_rows_add(sql, &sought, &value, 1) == KILN_OK;
     }
-    holds = holds && (kept == 0 || values_exist(parent, to, values, kept));
-    kiln_query_free(query);
-    sqlite3_free(values);
+    kiln_record_cursor_close(cursor);
+    holds = holds && (sought.count == 0 || values_exist(parent, to, sought.values, sought.count));
+    sql_rows_free(&sought);
     return holds;
 }
 

@@ -58,16 +58,23 @@ sql_rows_free(struct sql_rows *rows)
 
 enum { USED_BITS = 8 }; /* of idxNum; the arguments follow */
 
+/* The rows of one scan.  Several cursors may read them. */
+struct result {
+    struct sql_rows rows;
+    uint32_t references;
+    uint64_t generation, used;
+};
+
 struct vtab {
     struct sql_vtab own;
     const struct sql_listing *listing;
-    bool anchors;         /* its end is that of the connection */
-    struct sql_rows rows; /* of the last scan, if the listing can be changed */
+    bool anchors;        /* its end is that of the connection */
+    struct result *last; /* of sqlite_master, or a listing that can be changed; may be NULL */
 };
 
 struct cursor {
     sqlite3_vtab_cursor base;
-    struct sql_rows rows;
+    struct result *result; /* NULL: no scan has succeeded */
     uint32_t row;
     sqlite3_value *arguments[2];
 };
@@ -89,6 +96,19 @@ bool
 sql_name_is_listing(const char *name)
 {
     return sql_listing_find(name) != NULL;
+}
+
+/* `result` may be NULL. */
+static void
+result_set(struct result **place, struct result *result)
+{
+    if (result != NULL)
+        result->references++;
+    if (*place != NULL && --(*place)->references == 0) {
+        sql_rows_free(&(*place)->rows);
+        sqlite3_free(*place);
+    }
+    *place = result;
 }
 
 static int
@@ -124,7 +144,7 @@ listing_disconnect(sqlite3_vtab *base)
 
     if (vtab->anchors)
         sql_rules_drop(vtab->own.sql);
-    sql_rows_free(&vtab->rows);
+    result_set(&vtab->last, NULL);
     return sql_vtab_free(base);
 }
 
@@ -174,11 +194,36 @@ listing_close(sqlite3_vtab_cursor *base)
     struct cursor *cursor = (struct cursor *)base;
 
     sql_cursor_end(((struct sql_vtab *)base->pVtab)->sql);
-    sql_rows_free(&cursor->rows);
+    result_set(&cursor->result, NULL);
     sqlite3_value_free(cursor->arguments[0]);
     sqlite3_value_free(cursor->arguments[1]);
     sqlite3_free(cursor);
     return SQLITE_OK;
+}
+
+/* A scan of sqlite_master gets the columns of the earlier ones too, so that they can take turns. */
+static kiln_status
+result_take(struct vtab *vtab, struct sql_scan *scan, struct result **result_out)
+{
+    bool is_master = vtab->listing->fill == sql_master_fill;
+    bool is_current =
+        is_master && vtab->last != NULL && vtab->last->generation == scan->sql->generation;
+
+    if (is_current && (scan->used & ~vtab->last->used) == 0) {
+        result_set(result_out, vtab->last);
+        return KILN_OK;
+    }
+    result_set(result_out, sql_alloc(sizeof(**result_out)));
+    if (*result_out == NULL)
+        return sql_no_memory(scan->sql);
+    scan->used |= is_current ? vtab->last->used : 0;
+    scan->rows = &(*result_out)->rows;
+    (*result_out)->used = scan->used;
+    (*result_out)->generation = scan->sql->generation;
+    kiln_status rc = vtab->listing->fill(scan);
+    if (rc == KILN_OK && (is_master || vtab->listing->change != NULL))
+        result_set(&vtab->last, *result_out);
+    return rc;
 }
 
 static int
@@ -187,15 +232,12 @@ listing_filter(sqlite3_vtab_cursor *base, int number, const char *unused, int ar
 {
     struct cursor *cursor = (struct cursor *)base;
     struct vtab *vtab = (struct vtab *)base->pVtab;
-    struct sql_scan scan = {.sql = vtab->own.sql,
-                            .listing = vtab->listing,
-                            .used = (uint64_t)number,
-                            .rows = &cursor->rows};
+    struct sql_scan scan = {.sql = vtab->own.sql, .listing = vtab->listing, .used = (uint64_t)number};
     kiln_status rc;
 
     (void)unused;
     (void)argc;
-    sql_rows_clear(&cursor->rows);
+    result_set(&cursor->result, NULL);
     cursor->row = 0;
     for (int i = 0; i < 2; i++) {
         if ((number >> (USED_BITS + i) & 1) == 0)
@@ -205,11 +247,7 @@ listing_filter(sqlite3_vtab_cursor *base, int number, const char *unused, int ar
         *(i == 0 ? &scan.argument : &scan.schema) = (const char *)sqlite3_value_text(*argv++);
     }
     SQL_TRY(sql_read(scan.sql));
-    SQL_TRY(vtab->listing->fill(&scan));
-    if (vtab->listing->change != NULL) {
-        sql_rows_clear(&vtab->rows);
-        rc = sql_rows_add(scan.sql, &vtab->rows, cursor->rows.values, cursor->rows.count);
-    }
+    rc = result_take(vtab, &scan, &cursor->result);
 out:
     return sql_report(base->pVtab, rc);
 }
@@ -226,17 +264,21 @@ listing_eof(sqlite3_vtab_cursor *base)
 {
     const struct cursor *cursor = (struct cursor *)base;
 
-    return cursor->row * ((struct vtab *)base->pVtab)->listing->width >= cursor->rows.count;
+    return cursor->result == NULL || cursor->row * ((struct vtab *)base->pVtab)->listing->width >= cursor->result->rows.count;
 }
 
 static int
 listing_column(sqlite3_vtab_cursor *base, sqlite3_context *context, int column)
 {
     const struct cursor *cursor = (struct cursor *)base;
-    uint32_t width = ((struct vtab *)base->pVtab)->listing->width, at = (uint32_t)column;
+    const struct vtab *vtab = (struct vtab *)base->pVtab;
+    uint32_t width = vtab->listing->width, at = (uint32_t)column;
+    const kiln_datum *row = cursor->result->rows.values + (size_t)cursor->row * width;
 
+    if (at + 1 == width && vtab->listing->fill == sql_master_fill)
+        return sql_report(base->pVtab, sql_master_text(vtab->own.sql, row, context));
     if (at < width)
-        sql_result(context, &cursor->rows.values[cursor->row * width + at]);
+        sql_result(context, &row[at]);
     else if (cursor->arguments[at - width] != NULL)
         sqlite3_result_value(context, cursor->arguments[at - width]);
     return SQLITE_OK;
@@ -259,10 +301,10 @@ listing_update(sqlite3_vtab *base, int argc, sqlite3_value **argv, sqlite3_int64
     kiln_status rc;
 
     *rowid_out = 0;
-    if (listing->change == NULL || end > vtab->rows.count)
+    if (listing->change == NULL || end > (vtab->last != NULL ? vtab->last->rows.count : 0))
         SQL_TRY(sql_fail(sql, KILN_INVALID, "table %s may not be modified", listing->name));
     SQL_TRY(sql_before_write(sql));
-    rc = listing->change(sql, end > 0 ? vtab->rows.values + end - listing->width : NULL,
+    rc = listing->change(sql, end > 0 ? vtab->last->rows.values + end - listing->width : NULL,
                          argc > 1 ? argv + 2 : NULL);
 out:
     return sql_report(base, rc);

@@ -54,6 +54,11 @@ struct sql_listing {
     kiln_status (*change)(kiln_sql *sql, const kiln_datum *old, sqlite3_value **values);
 };
 
+/* The rows of sqlite_master depend only on the schema, so they serve until that changes.  The one
+ * exception is the compression of a table, which sql_master_text adds to the last value of a row. */
+kiln_status sql_master_fill(struct sql_scan *scan);
+kiln_status sql_master_text(kiln_sql *sql, const kiln_datum *row, sqlite3_context *context);
+
 /* Each ends with a listing without a name. */
 extern const struct sql_listing sql_schema_listings[], sql_sequence_listings[],
     sql_pragma_listings[];

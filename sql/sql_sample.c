@@ -7,14 +7,15 @@
  *
  * - A new column at the top level replaces the table at once.
  * - A new nested column does so when a statement names it.
- * - A field that no new record has is *doubted*: an update may have put it in any record.  The
- *   container is sampled again when a statement names the field, or asks for all columns.
+ * - A field that no new record has is *doubted*: an update may have put it in any record.  When a
+ *   statement names the field or asks for all columns, the sample is *reviewed*.  That reads the
+ *   ranges of ids whose stamps have changed.
  */
 #include <stdlib.h>
 
 #include "sql/sql_schema_internal.h"
 
-enum { NEWEST_RECORDS = 64 };
+enum { RANGE_RECORDS_MIN = 64 };
 
 bool
 sql_table_has_field(const struct sql_table *table, kiln_field field)
@@ -41,60 +42,36 @@ first_missing(const struct sql_new_fields *fields, kiln_container container)
     return 0;
 }
 
+/* Adding to either count changes the visible columns. */
+static uint64_t
+shape_of(const struct sql_sample *sample)
+{
+    return sample->top_count + sample->repeated_count;
+}
+
+static enum sql_survey_extent
+extent_of(const struct sql_sample *sample)
+{
+    return sample->table->thorough ? SQL_SURVEY_ALL : SQL_SURVEY_SAMPLE;
+}
+
 static kiln_status
 sample_follow(struct sql_sample *sample, struct sql_new_fields *fields)
 {
     struct sql_table *table = sample->table;
-    uint64_t repeated_count = sample->repeated_count;
-    uint32_t top_count = sample->top_count;
+    uint64_t shape = shape_of(sample);
 
+    for (uint32_t i = 0; i < fields->count; i++) {
+        fields->items[i].is_found = false;
+        table->outdated |= fields->items[i].container == table->container; /* sql_members.c */
+    }
     sample->sought = fields;
-    kiln_status rc =
-        sql_sample_extend(sample, table->thorough ? SQL_SURVEY_ALL : SQL_SURVEY_SAMPLE);
+    kiln_status rc = sql_sample_extend(sample, extent_of(sample));
     sample->sought = NULL;
-    table->outdated |= sample->top_count != top_count || sample->repeated_count != repeated_count;
-    for (uint32_t i = 0; i < fields->count; i++) /* it may be a substitute (sql_members.c) */
-        table->outdated |= fields->items[i].container == table->container;
-    return rc;
-}
-
-static kiln_status
-newest_read(const struct sql_table *table, struct sql_new_fields *fields)
-{
-    kiln_sql *sql = table->sql;
-    kiln_record_cursor *cursor = NULL;
-    uint64_t id;
-    kiln_status rc;
-
-    SQL_KILN(sql, kiln_container_id_last(sql->txn, table->container, &id));
-    SQL_KILN(sql, kiln_record_cursor_open(sql->txn, table->container, 0, &cursor));
-    if (id > NEWEST_RECORDS)
-        SQL_KILN(sql, kiln_record_cursor_seek(cursor, id - NEWEST_RECORDS + 1, KILN_SEEK_BEFORE));
-    while ((rc = kiln_record_cursor_next(cursor, &id, sql->record)) == KILN_OK) {
-        SQL_TRY(sql_items_get(sql, sql->record, &sql->found));
-        for (size_t i = 0; i < sql->found.count; i++)
-            sql_new_field_note(fields, sql->found.items[i].field);
-    }
-    rc = rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
-out:
-    kiln_record_cursor_close(cursor);
-    return rc;
-}
-
-/* Looks for the missing fields in the containers of documents that have no sample. */
-static kiln_status
-others_read(kiln_sql *sql, struct sql_new_fields *fields)
-{
-    kiln_status rc = KILN_OK;
-
-    for (size_t i = 0; i < sql->table_count && first_missing(fields, 0) != 0; i++) {
-        const char *declaration;
-        SQL_TRY(sql_declaration_peek(sql->tables[i], &declaration));
-        if (sql->tables[i]->sample == NULL &&
-            (declaration == NULL || sql_contains(declaration, "DOCUMENT")))
-            SQL_TRY(newest_read(sql->tables[i], fields));
-    }
-out:
+    table->outdated |= shape_of(sample) != shape;
+    kiln_field missing = first_missing(fields, table->container);
+    if (missing != 0 && (sample->doubted == 0 || missing < sample->doubted))
+        sample->doubted = missing;
     return rc;
 }
 
@@ -114,15 +91,71 @@ sql_samples_follow(kiln_sql *sql, struct sql_new_fields *fields)
     if (fields->count == 0 || sql->samples == NULL)
         return KILN_OK;
     qsort(fields->items, fields->count, sizeof(*fields->items), field_order);
-    for (struct sql_sample *sample = sql->samples; sample != NULL; sample = sample->next)
-        SQL_TRY(sample_follow(sample, fields));
-    SQL_TRY(others_read(sql, fields));
-    for (struct sql_sample *sample = sql->samples; sample != NULL; sample = sample->next) {
-        kiln_field missing = first_missing(fields, sample->table->container);
-        if (missing != 0 && (sample->doubted == 0 || missing < sample->doubted))
-            sample->doubted = missing;
+    for (struct sql_sample *at = sql->samples; at != NULL && rc == KILN_OK; at = at->next)
+        rc = sample_follow(at, fields);
+    return rc;
+}
+
+/* ---- updated records ------------------------------------------------------------------------- */
+
+static kiln_status
+range_stamp(const struct sql_sample *sample, uint32_t number, uint64_t *first_out,
+            uint64_t *stamp_out)
+{
+    const struct sql_table *table = sample->table;
+
+    *first_out = number > 0 ? sample->ranges[number - 1].id_last + 1 : 1;
+    return sql_kiln(table->sql, kiln_container_stamp(table->sql->txn, table->container, *first_out,
+                                                     sample->ranges[number].id_last, stamp_out));
+}
+
+kiln_status
+sql_sample_stamp(struct sql_sample *sample)
+{
+    const struct sql_table *table = sample->table;
+    kiln_record_cursor *cursor = NULL;
+    uint64_t first = 0, unused;
+    kiln_status rc;
+
+    sample->range_count = 0;
+    SQL_KILN(table->sql, kiln_record_cursor_open(table->sql->txn, table->container, 0, &cursor));
+    rc = kiln_record_cursor_next(cursor, &first, NULL);
+    SQL_KILN(table->sql, rc == KILN_NOTFOUND ? KILN_OK : rc);
+    if (first == 0 || first > sample->id_last)
+        goto out;
+    uint64_t step = (sample->id_last - first) / SQL_SAMPLE_RUNS + 1;
+    step = step > RANGE_RECORDS_MIN ? step : RANGE_RECORDS_MIN;
+    for (uint64_t end = first - 1; end < sample->id_last; sample->range_count++) {
+        SQL_ASSERT(sample->range_count < SQL_SAMPLE_RUNS);
+        struct sql_range *range = &sample->ranges[sample->range_count];
+        range->id_last = end = sample->id_last - end > step ? end + step : sample->id_last;
+        SQL_TRY(range_stamp(sample, sample->range_count, &unused, &range->stamp));
     }
 out:
+    kiln_record_cursor_close(cursor);
+    return rc;
+}
+
+/* Of a large container it reads as much of each range as a new sample would. */
+static kiln_status
+sample_review(struct sql_sample *sample)
+{
+    bool reads_all = sample->table->thorough || sample->record_count <= SQL_SAMPLE_RECORDS;
+    uint64_t shape = shape_of(sample), first, stamp;
+    kiln_status rc;
+
+    for (uint32_t i = 0; i < sample->range_count; i++) {
+        SQL_TRY(range_stamp(sample, i, &first, &stamp));
+        if (stamp == 0 || stamp != sample->ranges[i].stamp)
+            SQL_TRY(sql_sample_read(sample, first, sample->ranges[i].id_last,
+                                    reads_all ? UINT64_MAX : SQL_SAMPLE_RECORDS / SQL_SAMPLE_RUNS));
+    }
+    sample->id_last = sample->range_count > 0 ? sample->ranges[sample->range_count - 1].id_last : 0;
+    SQL_TRY(sql_sample_extend(sample, extent_of(sample)));
+    SQL_TRY(sql_sample_stamp(sample));
+    sample->doubted = 0;
+out:
+    sample->table->outdated |= shape_of(sample) != shape;
     return rc;
 }
 
@@ -210,21 +243,27 @@ session_need(const struct sql_sample *sample)
     return need;
 }
 
-bool
-sql_samples_require(kiln_sql *sql, const char *text)
+static enum need
+need_of(const struct sql_sample *sample, const char *text)
 {
-    bool found = false;
+    if (full_need(sample) == NEEDS_NOTHING)
+        return NEEDS_NOTHING;
+    return text != NULL ? text_need(sample, text) : session_need(sample);
+}
 
-    for (struct sql_sample *sample = sql->samples, *next; sample != NULL; sample = next) {
-        struct sql_table *table = sample->table;
-        next = sample->next;
-        if (full_need(sample) == NEEDS_NOTHING)
-            continue;
-        enum need need = text != NULL ? text_need(sample, text) : session_need(sample);
-        if (need == NEEDS_RECORDS)
-            sql_table_outdate(table);
-        table->outdated |= need == NEEDS_NODES && table->loaded;
-        found |= table->outdated;
+kiln_status
+sql_samples_require(kiln_sql *sql, const char *text, bool *found_out)
+{
+    kiln_status rc = KILN_OK;
+
+    for (struct sql_sample *at = sql->samples; at != NULL && rc == KILN_OK; at = at->next) {
+        enum need need = need_of(at, text);
+        if (need == NEEDS_RECORDS) {
+            rc = sample_review(at);
+            need = need_of(at, text);
+        }
+        at->table->outdated |= need == NEEDS_NODES && at->table->loaded;
+        *found_out |= at->table->outdated;
     }
-    return found;
+    return rc;
 }

@@ -28,7 +28,7 @@ struct sql_entries {
     uint32_t count, capacity, own_count;
 };
 
-/* The table of a sample is loaded only here. */
+/* A table without a declaration is sampled only if its text is wanted. */
 static kiln_status
 table_text(struct sql_table *table, char **text_out)
 {
@@ -39,12 +39,12 @@ table_text(struct sql_table *table, char **text_out)
         SQL_TRY(sql_declaration_get(table, text_out));
     else
         *text_out = sql_table_text(table, SQL_FORM_VISIBLE);
-    rc = *text_out != NULL ? sql_compression_show(table, text_out) : sql_no_memory(table->sql);
+    rc = *text_out != NULL ? KILN_OK : sql_no_memory(table->sql);
 out:
     return rc;
 }
 
-/* The columns that the statement does not use stay null. */
+/* After the type and the name, the texts that the statement does not use stay null. */
 static kiln_status
 row_add(struct sql_scan *scan, const struct entry *entry)
 {
@@ -56,9 +56,11 @@ row_add(struct sql_scan *scan, const struct entry *entry)
 
     if (entry->table != NULL && (scan->used >> last & 1) != 0)
         SQL_TRY(table_text(entry->table, &text));
+    if (text != NULL && last != MASTER_WIDTH - 1)
+        SQL_TRY(sql_compression_show(entry->table, &text));
     texts[last] = text != NULL ? text : entry->text;
     for (uint32_t i = 0; i <= last; i++)
-        row[i] = sql_text_datum((scan->used >> i & 1) != 0 ? texts[i] : NULL);
+        row[i] = sql_text_datum(i < 2 || (scan->used >> i & 1) != 0 ? texts[i] : NULL);
     if (last == MASTER_WIDTH - 1)
         row[last - 1] = sql_integer_datum(entry->page);
     rc = sql_rows_add(scan->sql, scan->rows, row, last + 1);
@@ -303,8 +305,8 @@ ranked_sort(struct ranked **sorted, uint32_t count)
 
 /* The rows are in the order of creation.  One without a stored order stays after its predecessor,
  * which for an index is the one with the next lower number. */
-static kiln_status
-master_fill(struct sql_scan *scan)
+kiln_status
+sql_master_fill(struct sql_scan *scan)
 {
     struct ranking ranking = {.sql = scan->sql};
     struct ranked **sorted = NULL;
@@ -327,6 +329,28 @@ out:
     sqlite3_free((void *)sorted);
     sqlite3_free(ranking.items);
     return rc;
+}
+
+/* The table may have been dropped during the scan.  sqlite_sequence has the page of another. */
+kiln_status
+sql_master_text(kiln_sql *sql, const kiln_datum *row, sqlite3_context *context)
+{
+    const kiln_datum *stored = &row[MASTER_WIDTH - 1];
+    bool is_table = row[0].size == strlen("table") && memcmp(row[0].data, "table", 5) == 0;
+    const struct sql_table *table =
+        is_table ? sql_table_of_container(sql, (kiln_container)row[3].integer) : NULL;
+
+    if (table == NULL || stored->type != KILN_TEXT || strlen(table->name) != row[1].size ||
+        memcmp(table->name, row[1].data, row[1].size) != 0) {
+        sql_result(context, stored);
+        return KILN_OK;
+    }
+    char *text = sqlite3_mprintf("%.*s", (int)stored->size, (const char *)stored->data);
+    kiln_status rc = text != NULL ? sql_read(sql) : sql_no_memory(sql);
+    if (rc == KILN_OK)
+        rc = sql_compression_show(table, &text);
+    sqlite3_result_text(context, text, -1, sqlite3_free);
+    return rc == KILN_NOTFOUND ? sql->status = KILN_OK : rc;
 }
 
 /* ---- the listings ---------------------------------------------------------------------------- */
@@ -354,8 +378,8 @@ nothing_change(kiln_sql *sql, const kiln_datum *old, sqlite3_value **values)
 const struct sql_listing sql_schema_listings[] = {
     {"kiln_schema", SCHEMA_COLUMNS, 4, false, schema_fill, NULL},
     {"kiln$anchor", SCHEMA_COLUMNS, 4, false, schema_fill, NULL},
-    {"sqlite$master", MASTER_COLUMNS, MASTER_WIDTH, false, master_fill, NULL},
-    {"sqlite$schema", MASTER_COLUMNS, MASTER_WIDTH, false, master_fill, NULL},
+    {"sqlite$master", MASTER_COLUMNS, MASTER_WIDTH, false, sql_master_fill, NULL},
+    {"sqlite$schema", MASTER_COLUMNS, MASTER_WIDTH, false, sql_master_fill, NULL},
     {"sqlite_stat1", "tbl, idx, stat", 3, false, nothing_fill, nothing_change},
     {"sqlite_stat4", "tbl, idx, neq, nlt, ndlt, sample", 6, false, nothing_fill, nothing_change},
     {0},

@@ -134,6 +134,13 @@ struct sql_new_fields {
     uint32_t count, capacity;
 };
 
+enum { SQL_SAMPLE_RUNS = 64 };
+
+/* The records up to this id, after those of the range before. */
+struct sql_range {
+    uint64_t id_last, stamp; /* kiln_container_stamp when they were considered */
+};
+
 /* The paths that have been seen in a container.  A table passes it on to its next version. */
 struct sql_sample {
     struct sql_sample *next, **link; /* in the session's list; link NULL: it is in none */
@@ -143,29 +150,34 @@ struct sql_sample {
     uint32_t top_count; /* the nodes whose parent is the record */
     bool is_given;      /* it is a copy of a survey, which an earlier release may have made */
     uint64_t visits;
-    uint64_t id;                   /* of the record that is being read */
-    uint64_t id_last;              /* no record above this one has been considered */
-    uint64_t record_count;         /* when the container was sampled */
-    uint64_t repeated_count;       /* shown nodes that have turned out to repeat */
-    uint64_t kept_hash;            /* of the kept columns that it has learned */
-    uint32_t shown_count;          /* the nodes from which the table has its columns */
-    kiln_field doubted;            /* the nodes may lack the fields from this one on; 0: none */
+    uint64_t id;             /* of the record that is being read */
+    uint64_t id_last;        /* no record above this one has been considered */
+    uint64_t record_count;   /* when the container was sampled */
+    uint64_t repeated_count; /* shown nodes that have turned out to repeat */
+    uint64_t kept_hash;      /* of the kept columns that it has learned */
+    uint32_t shown_count;    /* the nodes from which the table has its columns */
+    kiln_field doubted;      /* the nodes may lack the fields from this one on; 0: none */
+    struct sql_range ranges[SQL_SAMPLE_RUNS];
+    uint32_t range_count;
     struct sql_new_fields *sought; /* may be NULL */
     kiln_status status;            /* of a callback */
 };
 
-/* Notes that a record has this field, which may be one of them. */
-void sql_new_field_note(struct sql_new_fields *fields, kiln_field field);
 void sql_sample_free(struct sql_sample *sample); /* NULL is fine */
 /* Reads the records above sample->id_last, or a part of them. */
 kiln_status sql_sample_extend(struct sql_sample *sample, enum sql_survey_extent extent);
+/* Reads at most count_max records with ids from `first` to `last`. */
+kiln_status sql_sample_read(struct sql_sample *sample, uint64_t first, uint64_t last,
+                            uint64_t count_max);
+/* Divides the records up to sample->id_last into ranges, and takes their stamps. */
+kiln_status sql_sample_stamp(struct sql_sample *sample);
 /* Makes the table outdated if another session has dropped or renamed one of its kept columns. */
 kiln_status sql_kept_compare(struct sql_table *table);
 /* Makes the inferred tables outdated whose columns the new fields change. */
 kiln_status sql_samples_follow(kiln_sql *sql, struct sql_new_fields *fields);
-/* Makes the tables outdated that may lack a column which the text needs.  NULL stands for the
- * compiled statements, the views and the triggers.  Returns true if there is such a table. */
-bool sql_samples_require(kiln_sql *sql, const char *text);
+/* Makes the tables outdated that lack a column which the text may need, and then sets *found_out.
+ * A text of NULL stands for the compiled statements, the views and the triggers. */
+kiln_status sql_samples_require(kiln_sql *sql, const char *text, bool *found_out);
 /* Does the table have this field, at any depth? */
 bool sql_table_has_field(const struct sql_table *table, kiln_field field);
 

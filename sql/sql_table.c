@@ -2,6 +2,7 @@
 /* sql/sql_table.c -- the columns of a table, from its declaration or its records. */
 #include <stdlib.h>
 
+#include "sql/sql_indexes.h"
 #include "sql/sql_schema_internal.h"
 
 kiln_status
@@ -453,7 +454,7 @@ sql_table_load_from(struct sql_table *table, const struct sql_survey *survey)
     }
     if (table->exact_rowid && table->key_column >= 0)
         SQL_TRY(aliases_add(table, survey != NULL));
-    SQL_KILN(sql, kiln_index_each(sql->txn, index_note, table));
+    SQL_KILN(sql, sql_indexes_each(table, index_note, table));
     SQL_ASSERT(table->column_count > 0 && table->key_column < (int)table->column_count);
     SQL_KILN(sql, kiln_dictionary_stamp(sql->txn, &stamp));
     if (stamp != sql->stamp) /* sql_sync knows only the differences from its own dictionary */

@@ -56,8 +56,12 @@ class _Cursor(dbapi.Cursor):
 
 
 class DatabaseFeatures(features.DatabaseFeatures):
-    test_db_allows_multiple_connections = True
     max_query_params = 999  # a node cannot be asked for its limit
+
+    @property
+    def test_db_allows_multiple_connections(self) -> bool:
+        """Django never closes its connection to a database in memory, which such tests do."""
+        return not self.connection.is_in_memory_db()
 
 
 class DatabaseOperations(operations.DatabaseOperations):
