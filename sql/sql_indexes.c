@@ -10,6 +10,7 @@
 
 #include "sql/sql_partial.h"
 #include "sql/sql_schema_internal.h"
+#include "sql/sql_write_internal.h"
 
 #define KEY_FIELD "$x" /* and a number */
 
@@ -244,14 +245,22 @@ static kiln_status
 index_define(const struct sql_table *table, kiln_index_options *options, const char *text)
 {
     kiln_sql *sql = table->sql;
+    struct sql_partial partial;
     kiln_index index;
 
     options->size = sizeof(*options);
     options->container = table->container;
-    (void)text;
-    kiln_status rc = sql_kiln(sql, kiln_index_define(sql->txn, options, &index));
-    if (rc == KILN_EXISTS && (options->flags & KILN_UNIQUE) != 0)
+    kiln_status rc = sql_partial_read(table, text, options, &partial);
+    options->flags |= partial.total ? KILN_INDEX_TOTAL : 0;
+    options->flags |= partial.count > 0 ? KILN_BACKGROUND : 0; /* so that it is built only once */
+    if (rc == KILN_OK)
+        rc = sql_kiln(sql, kiln_index_define(sql->txn, options, &index));
+    if (rc == KILN_OK && partial.count > 0)
+        rc = sql_kiln(sql, kiln_index_restrict(sql->txn, index, partial.tests, partial.count));
+    if (rc == KILN_EXISTS && (options->flags & KILN_UNIQUE) != 0) {
         sql_duplicate_explain(table, options);
+        rc = sql_index_violation(table, options, text);
+    }
     return rc;
 }
 

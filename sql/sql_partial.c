@@ -270,6 +270,14 @@ holds_only_numbers(const struct sql_column *column)
            (column->type == KILN_INT || column->type == KILN_DOUBLE || column->type == KILN_BOOL);
 }
 
+/* In a column of type any, a text may be false too.  But a true value is not 0, and a false one is
+ * not 1. */
+static bool
+has_truth_terms(const struct sql_column *column)
+{
+    return holds_only_numbers(column) || (!column->repeated && column->type == KILN_ANY);
+}
+
 /* ---- the condition of an index --------------------------------------------------------------- */
 
 /* While a clause is built, all of its tests have `or_next`. */
@@ -348,7 +356,7 @@ term_column(const struct sql_table *table, const struct term *term)
          sqlite3_stricmp(column->collation, "BINARY") != 0))
         return -1;
     if (term->relation == IS_TRUE || term->relation == IS_FALSE)
-        return holds_only_numbers(column) ? number : -1;
+        return has_truth_terms(column) ? number : -1;
     return number;
 }
 
@@ -356,7 +364,7 @@ term_column(const struct sql_table *table, const struct term *term)
 static bool
 term_add(struct translation *translation, const struct term *term)
 {
-    const struct sql_span zero = {"0", &"0"[1]};
+    const struct sql_span zero = {"0", &"0"[1]}, one = {"1", &"1"[1]};
     const int column = term_column(translation->table, term);
     struct sql_token at = sql_token_at(term->operand.text != NULL ? term->operand.text : "");
     struct sql_span item;
@@ -371,7 +379,10 @@ term_add(struct translation *translation, const struct term *term)
                                                                          : KILN_OP_EXISTS,
                         (kiln_datum){0});
     case IS_TRUE: return comparison_add(translation, column, SQLITE_INDEX_CONSTRAINT_NE, zero);
-    case IS_FALSE: return comparison_add(translation, column, SQLITE_INDEX_CONSTRAINT_EQ, zero);
+    case IS_FALSE:
+        if (holds_only_numbers(&translation->table->columns[column]))
+            return comparison_add(translation, column, SQLITE_INDEX_CONSTRAINT_EQ, zero);
+        return comparison_add(translation, column, SQLITE_INDEX_CONSTRAINT_NE, one);
     case BETWEEN:
         return comparison_add(translation, column, SQLITE_INDEX_CONSTRAINT_GE, term->operand);
     case NOT_IN:
@@ -538,14 +549,16 @@ term_respell(struct respelling *respelling, struct sql_span span, const struct t
     struct sql_span item;
 
     /* A column of an outer query may be hidden by an alias, and any by that of a subquery. */
-    if (column == NULL || term->relation == SQL_IN ||
-        (tests_truth && !holds_only_numbers(column)) ||
+    if (column == NULL || term->relation == SQL_IN || (tests_truth && !has_truth_terms(column)) ||
         source->scope.text + 1 < respelling->level ||
         (term->qualifier.size == 0 && !has_only_tables(&respelling->sources, source)))
         return;
     sqlite3_str_appendf(copy, "%.*s(", (int)(span.text - respelling->copied), respelling->copied);
     respelling->copied = span.end;
-    if (tests_truth) {
+    if (tests_truth && !holds_only_numbers(column)) {
+        sqlite3_str_appendf(copy, "%.*s AND %.*s <> %d", SQL_SPAN(span), SQL_SPAN(term->column),
+                            term->relation == IS_FALSE);
+    } else if (tests_truth) {
         sqlite3_str_appendf(copy, "%.*s %s 0", SQL_SPAN(term->column),
                             term->relation == IS_TRUE ? "<>" : "=");
     } else if (term->relation == NOT_IN) {

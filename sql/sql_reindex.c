@@ -4,15 +4,16 @@
  *
  * kiln keeps no statistics, so ANALYZE only checks its name.  An index can differ from its rows
  * only if its key calls a function of the program that has changed.  So REINDEX computes the keys
- * of expression indexes again.
+ * of expression indexes again.  It also gives an index the rows that CREATE INDEX would give it now
+ * (sql_partial_read).  One from an import or an earlier release has others.
  */
-#include "sql/sql_internal.h"
+#include "sql/sql_partial.h"
 
 struct request {
     kiln_sql *sql;
     kiln_container container; /* 0: all */
-    bool writes;              /* false: only set has_keys */
-    bool has_keys;
+    bool writes;              /* false: only set has_work */
+    bool has_work;
 };
 
 bool
@@ -34,6 +35,27 @@ has_computed_key(const struct sql_table *table)
 }
 
 static kiln_status
+index_restrict(void *context, const kiln_index_info *index)
+{
+    struct request *request = context;
+    kiln_sql *sql = request->sql;
+    const struct sql_table *table = sql_table_of_container(sql, index->container);
+    const kiln_index_options options = {
+        .parts = index->parts, .part_count = index->part_count, .flags = index->flags};
+    struct sql_partial partial;
+    kiln_status rc;
+
+    if (table->declaration == NULL && sql_index_stored(table, index->name) == NULL)
+        return KILN_OK; /* a program has defined it */
+    SQL_TRY(sql_partial_read(table, sql_index_stored(table, index->name), &options, &partial));
+    request->has_work |= partial.total;
+    if (request->writes && partial.total)
+        SQL_KILN(sql, kiln_index_restrict(sql->txn, index->index, partial.tests, partial.count));
+out:
+    return rc;
+}
+
+static kiln_status
 keys_compute(void *context)
 {
     struct request *request = context;
@@ -46,10 +68,13 @@ keys_compute(void *context)
         if (request->container != 0 && table->container != request->container)
             continue;
         SQL_TRY(sql_table_load(table));
-        request->has_keys |= has_computed_key(table);
+        request->has_work |= has_computed_key(table);
         if (request->writes && has_computed_key(table))
             SQL_TRY(sql_records_rewrite(table, -1, false));
     }
+    for (size_t i = 0; i < sql->table_count; i++) /* this makes the tables stale, so it is last */
+        if (request->container == 0 || sql->tables[i]->container == request->container)
+            SQL_TRY(sql_indexes_visit(sql, sql->tables[i], index_restrict, request));
 out:
     return rc;
 }
@@ -119,7 +144,7 @@ sql_reindex_or_analyze(kiln_sql *sql, const char *text)
     request.container = table != NULL ? table->container : 0;
     SQL_TRY(keys_compute(&request));
     request.writes = true;
-    if (request.has_keys)
+    if (request.has_work)
         rc = sql_atomically(sql, keys_compute, &request);
 out:
     return rc;
