@@ -28,12 +28,25 @@ query_guess_find(const struct query_plan *plan)
     return range->conds[0]->op == KILN_OP_EQ ? range->conds[0] : NULL;
 }
 
-/* Until its commit, a writer may have two records with one key. */
+/* Until its commit, a writer may have two records with one key (index_suspects.c). */
+static bool
+may_have_duplicates(const struct records_txn *state, kiln_index number)
+{
+    for (uint32_t i = 0; i < state->suspect_count; i++) {
+        const struct index_suspects *suspects = &state->suspects[i];
+
+        for (uint32_t s = 0; s < suspects->scope_count && suspects->number == number; s++)
+            if (suspects->scopes[s].all || suspects->values.count > 0)
+                return true;
+    }
+    return false;
+}
+
 bool
 query_guess_is_due(const struct kiln_query *query, struct query_index *index)
 {
     FTK_ASSERT(index->flush_epoch == query->epoch); /* the flush finds such records */
-    return !(query->state->write && query->state->suspect_count > 0) &&
+    return !may_have_duplicates(query->state, index->index->number) &&
            index->guesses_missed++ < GUESSES_MISSED_MAX;
 }
 

@@ -123,6 +123,87 @@ run(kiln_query *query, kiln_query_args args, const char *plan_text, uint64_t row
     return stat;
 }
 
+/* The rows that the planner expects without indexes. */
+static double
+rows_expected(const kiln_term *terms, uint32_t term_count, const kiln_datum *values)
+{
+    const kiln_query_args args = args_of(values, 2);
+    kiln_plan plan = {.size = sizeof(plan)};
+    kiln_query *query;
+
+    REQUIRE_OK(compile((kiln_query_options){.flags = KILN_QUERY_NO_INDEX,
+                                            .where = terms,
+                                            .where_count = term_count},
+                       &query));
+    REQUIRE_OK(kiln_query_plan(query, txn, &args, &plan));
+    kiln_query_free(query);
+    return plan.rows;
+}
+
+static void
+estimates_come_from_a_sample(void)
+{
+    const kiln_term common = compare(SKEWED, KILN_OP_EQ, 0), tenth = compare(TENS, KILN_OP_EQ, 0);
+    const kiln_term single = compare(SERIAL, KILN_OP_EQ, 0);
+    const kiln_term both[] = {
+        tenth, compare(SERIAL, KILN_OP_LT, 1), {.op = KILN_OP_AND, .operands = 2}};
+    const kiln_datum unknown = {.type = KILN_ANY};
+    uint64_t id;
+
+    database_open(RECORDS);
+    CHECK(rows_expected(&common, 1, (kiln_datum[]){integer(-1), {0}}) > 0.9 * RECORDS);
+    CHECK(rows_expected(&common, 1, (kiln_datum[]){integer(5000), {0}}) < 0.005 * RECORDS);
+    CHECK(fabs(rows_expected(&tenth, 1, NULL) - 0.1 * RECORDS) < 0.04 * RECORDS);
+    CHECK(rows_expected(&single, 1, NULL) < 2);
+    CHECK(fabs(rows_expected(both, 3, (kiln_datum[]){unknown, integer(RECORDS * 3 / 4)}) -
+               0.075 * RECORDS) < 0.04 * RECORDS);
+    for (id = 1; id <= RECORDS / 2; id++) { /* what was remembered no longer holds */
+        record_fill((int64_t)(RECORDS + id) * 1000);
+        REQUIRE_OK(kiln_record_update(txn, container, id, record));
+    }
+    CHECK(rows_expected(&common, 1, (kiln_datum[]){integer(-1), {0}}) < 0.7 * RECORDS);
+    database_close();
+}
+
+static uint64_t
+rows_found(kiln_query *query, kiln_datum value)
+{
+    const kiln_query_args args = args_of(&value, 1);
+    uint64_t count;
+
+    REQUIRE_OK(kiln_query_start(query, txn, &args));
+    REQUIRE_OK(drain(query, &count));
+    return count;
+}
+
+static void
+a_repeated_lookup_follows_its_values_and_the_data(void)
+{
+    const kiln_column tens = {.path = path(TENS)};
+    const kiln_term term = compare(SERIAL, KILN_OP_EQ, 0);
+    kiln_query *query;
+
+    database_open(100);
+    REQUIRE_OK(compile(
+        (kiln_query_options){.where = &term, .where_count = 1, .columns = &tens, .column_count = 1},
+        &query));
+    CHECK_EQ(rows_found(query, integer(7)), 1);
+    CHECK(query->repeat.range.index != NULL);
+    CHECK_EQ(rows_found(query, integer(8)), 1);
+    CHECK_EQ(query->stat.entries_read, 0);
+    CHECK_EQ(rows_found(query, integer(500)), 0);
+    CHECK_EQ(rows_found(query, (kiln_datum){.type = KILN_DOUBLE, .real = 8.5}), 0);
+    CHECK_EQ(rows_found(query, (kiln_datum){0}), 0);
+    CHECK_EQ(rows_found(query, integer(8)), 1);
+    for (int64_t serial = 500; serial > 0; serial -= 492) { /* a writer may have a key twice */
+        record_fill(serial);
+        REQUIRE_OK(kiln_record_add(txn, container, record, &(uint64_t){0}));
+        CHECK_EQ(rows_found(query, integer(serial)), serial == 8 ? 2 : 1);
+    }
+    kiln_query_free(query);
+    database_close();
+}
+
 static void
 the_plan_follows_the_values(void)
 {
@@ -717,7 +798,8 @@ a_malformed_record_is_reported(void)
     database_close();
 }
 
-TEST_MAIN("query_calls", TEST(the_plan_follows_the_values), TEST(traits_follow_the_records),
+TEST_MAIN("query_calls", TEST(the_plan_follows_the_values), TEST(estimates_come_from_a_sample),
+          TEST(a_repeated_lookup_follows_its_values_and_the_data), TEST(traits_follow_the_records),
           TEST(a_text_longer_than_a_key_is_compared_whole), TEST(the_check_finds_a_missing_trait),
           TEST(large_records_come_in_small_batches), TEST(ids_beyond_the_budget_become_a_scan),
           TEST(bad_queries_are_refused), TEST(bad_arguments_are_refused),

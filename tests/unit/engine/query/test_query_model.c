@@ -352,7 +352,10 @@ condition_add(uint32_t depth, const kiln_path *scope)
         comparison_add(path, 0);
         return;
     }
-    if (kind == 3 || kind == 4) {
+    if (kind == 6 && chance(40)) { /* a field is missing */
+        comparison_add(path, path->count > 0 ? KILN_OP_EXISTS : 0);
+        term = (kiln_term){.op = KILN_OP_NOT};
+    } else if (kind == 3 || kind == 4) {
         term = (kiln_term){.op = kind == 3 ? KILN_OP_NOT : KILN_OP_WITHIN, .path = *path};
         while (kind == 4 && term.path.count > (scope != NULL ? scope->count : 1) && chance(60))
             term.path.count--;
@@ -716,6 +719,28 @@ values_check(kiln_query *query)
         fault_check(query, &args, stat.bytes_spilled > 0);
 }
 
+/* Runs that follow each other may repeat a plan, which kiln_query_plan prevents. */
+static void
+repeats_check(kiln_query *query)
+{
+    kiln_query_args args = {
+        .size = sizeof(args), .values = q.parameters, .value_count = q.options.where_count};
+
+    (void)snprintf(q.plan, sizeof(q.plan), "not planned");
+    for (uint32_t i = 0; i < 4; i++) {
+        size_t place = 0;
+
+        if (w.writes && chance(30))
+            records_change(1 + below(5));
+        parameters_make();
+        rows_expect();
+        if (q.overflow)
+            return;
+        REQUIRE_OK(run_check(query, &args, true, &place));
+        seen_clear();
+    }
+}
+
 static void
 query_check(void)
 {
@@ -731,6 +756,8 @@ query_check(void)
             records_change(1 + below(5));
         values_check(query);
     } while (q.options.where_count > 0 && chance(45));
+    if (query->repeat.range.index != NULL || query->favourite != NULL)
+        repeats_check(query);
     kiln_query_free(query);
 }
 
