@@ -385,7 +385,7 @@ sql_direct_begin(struct sql_direct *direct, const kiln_datum *parameters)
             return false;
         }
     }
-    if (sql->has_native_names || sql_cursor_begin(&direct->vtab.base) != SQLITE_OK)
+    if (sql->has_temp_names || sql_cursor_begin(&direct->vtab.base) != SQLITE_OK)
         return false;
     bool ready = !sql_direct_is_stale(direct) &&
                  (direct->query != NULL ||

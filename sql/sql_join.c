@@ -25,6 +25,8 @@
 enum { READS_PER_ROW = 2, READS_PER_RUN = 8, WASTED_MIN = 64, NUMBER_TEXT_MAX = 512 };
 /* In the unit of kiln_plan.cost. */
 enum { COST_RUN = 12, COST_FETCH = 7, COST_HASHED_ROW = 3, SPENT_MIN = 512 };
+/* A larger hash table exceeds the processor's cache, and each further row costs so much more. */
+enum { CACHED_ROWS = 1 << 14, COST_UNCACHED_ROW = 5 };
 
 static void
 runs_forget(struct sql_plan *plan)
@@ -297,7 +299,9 @@ due_estimate(struct sql_plan *plan)
 
     SQL_TRY(fixed_query(plan, &query));
     SQL_KILN(sql, kiln_query_plan(query, sql->txn, &args, &found));
-    plan->due = (uint64_t)(1.5 * (found.cost + COST_HASHED_ROW * found.rows));
+    double uncached = found.rows > CACHED_ROWS ? found.rows - CACHED_ROWS : 0;
+    plan->due = (uint64_t)(1.5 * (found.cost + COST_HASHED_ROW * found.rows +
+                                  COST_UNCACHED_ROW * uncached));
 out:
     return rc;
 }

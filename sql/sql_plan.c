@@ -7,6 +7,7 @@
  */
 #include <stdlib.h>
 
+#include "sql/sql_index_use.h"
 #include "sql/sql_read_internal.h"
 #include "sql/sql_sources.h"
 
@@ -767,12 +768,11 @@ sql_conversions_note(const struct sql_table *table, uint64_t used)
     return conversions;
 }
 
-int
-sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
+static int
+best_index(sqlite3_vtab *vtab, sqlite3_index_info *info, uint64_t used)
 {
     struct sql_table *table = ((struct sql_vtab *)vtab)->table;
-    struct offer offer = {
-        .table = table, .info = info, .share = 1, .choice = {.used = info->colUsed}};
+    struct offer offer = {.table = table, .info = info, .share = 1, .choice = {.used = used}};
     sqlite3_str *text;
     kiln_status rc;
 
@@ -823,4 +823,32 @@ out:
     sqlite3_free(offer.text);
     sql_idle(table->sql);
     return sql_report(vtab, rc);
+}
+
+/* The choice is made on a copy of the constraints, in which hints are conditions on keys. */
+int
+sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
+{
+    struct sql_table *table = ((struct sql_vtab *)vtab)->table;
+    struct sqlite3_index_constraint *given = info->aConstraint, *copy = NULL;
+    const size_t bytes = (size_t)info->nConstraint * sizeof(*given);
+    uint64_t used = info->colUsed;
+
+    sql_templates_note(table);
+    for (int i = 0; i < info->nConstraint; i++) {
+        if (given[i].op < SQLITE_INDEX_CONSTRAINT_FUNCTION)
+            continue;
+        if (copy == NULL) {
+            if ((copy = sqlite3_malloc64(bytes)) == NULL)
+                return SQLITE_NOMEM;
+            info->aConstraint = memcpy(copy, given, bytes);
+        }
+        if (sql_hint_resolve(table, &copy[i]))
+            used |=
+                UINT64_C(1) << (copy[i].iColumn < LAST_USED_BIT ? copy[i].iColumn : LAST_USED_BIT);
+    }
+    int code = best_index(vtab, info, used);
+    info->aConstraint = given;
+    sqlite3_free(copy);
+    return code;
 }

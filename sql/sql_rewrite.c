@@ -12,8 +12,10 @@
  *   cannot use an index.  Those between integer columns are added.
  * - Conditions that a partial index may serve get a spelling that SQLite offers (sql_partial.c).
  * - Comparisons with kiln's own types convert the other operand (sql_compare.c).
+ * - Comparisons of indexed expressions get hints (sql_index_use.h).
  */
 #include "sql/sql_allowed.h"
+#include "sql/sql_index_use.h"
 #include "sql/sql_partial.h"
 
 enum { EQUAL_COLUMNS_MAX = 32 };
@@ -241,7 +243,8 @@ joins_correct(kiln_sql *sql, const char *text, char **text_out)
     struct rewrite rewrite = {.sql = sql, .text = text};
     kiln_status rc = sql_sources_find(sql, text, &rewrite.sources);
 
-    if (rc == KILN_OK && rewrite.sources.count >= 3 && !sql->has_native_names && sql->owns_sqlite)
+    if (rc == KILN_OK && rewrite.sources.count >= 3 && !sql->has_attached && !sql->has_temp_names &&
+        sql->owns_sqlite)
         equalities_complete(&rewrite);
     return rewrite_finish(&rewrite, rc, text_out);
 }
@@ -272,11 +275,30 @@ correct(kiln_sql *sql, kiln_status (*correction)(kiln_sql *sql, const char *text
     return rc;
 }
 
+/* Replaces the statement if hints apply.  They only add speed, so any failure leaves it. */
+static bool
+hinted_compile(kiln_sql *sql, const char *text, sqlite3_stmt **statement_inout)
+{
+    sqlite3_stmt *statement = NULL;
+    char *hinted = NULL;
+
+    if (!sql_token_defines(sql_token_at(text)) && sql_hints_add(sql, text, &hinted) == KILN_OK &&
+        hinted != NULL && text_compile(sql, hinted, &statement) == KILN_OK) {
+        sqlite3_finalize(*statement_inout);
+        *statement_inout = statement;
+    }
+    sqlite3_free(hinted);
+    sql->status = KILN_OK;
+    sql->reported = false;
+    return statement != NULL;
+}
+
 /* The first compilation loads the tables, and shows which corrections may apply. */
 kiln_status
 sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
 {
     uint64_t converting_plans = sql->converting_plans, join_keys = sql->join_keys;
+    uint64_t keyed_plans = sql->keyed_plans;
     char *first = NULL, *second = NULL;
     kiln_status rc;
 
@@ -298,6 +320,9 @@ sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
     if (rc == KILN_OK && (sql->converting_plans != converting_plans || sql_has_origin_note(text) ||
                           sql_token_defines(sql_token_at(text))))
         rc = correct(sql, sql_comparisons_correct, text, &second);
+    if (rc == KILN_OK && is_short && sql->keyed_plans != keyed_plans &&
+        hinted_compile(sql, second != NULL ? second : text, statement_out))
+        goto out;
     if (rc != KILN_OK || second != NULL) {
         sqlite3_finalize(*statement_out);
         *statement_out = NULL;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/sql_statement.c -- the public calls on a statement. */
+#include "sql/sql_index_use.h"
 #include "sql/sql_write_internal.h"
 
 enum kind {
@@ -114,29 +115,26 @@ text_compile(kiln_sql_statement *statement)
     kiln_sql *sql = statement->sql;
     struct sql_write *write = NULL;
     struct sql_head head;
-    char *text = NULL;
     kiln_status rc;
 
-    SQL_TRY(sql_index_keys_substitute(sql, statement->text, &text));
     if (!sql_head_read(statement->text, &head)) {
-        SQL_TRY(sql_prepare(sql, text != NULL ? text : statement->text, &statement->compiled));
+        SQL_TRY(sql_prepare(sql, statement->text, &statement->compiled));
         statement->parameter_count = (uint32_t)sqlite3_bind_parameter_count(statement->compiled);
         const char *compiled = sqlite3_sql(statement->compiled);
-        if (text == NULL && compiled != NULL && strcmp(compiled, statement->text) != 0)
+        if (compiled != NULL && strcmp(compiled, statement->text) != 0)
             (void)sqlite3_prepare_v2(sql->sqlite, statement->text, -1, &statement->original, NULL);
         goto out;
     }
-    SQL_TRY(sql_write_compile(sql, text != NULL ? text : statement->text, &write));
+    SQL_TRY(sql_write_compile(sql, statement->text, &write));
     sql_write_free(statement->write);
     statement->write = write;
     statement->compiled = write->main;
     statement->parameter_count = write->parameter_count;
 out:
-    sqlite3_free(text);
     return rc;
 }
 
-/* For a statement of several parts, or one that SQLite has not compiled yet. */
+/* For a statement of several parts or with hints, or one that SQLite has not compiled yet. */
 static kiln_status
 names_keep(kiln_sql_statement *statement)
 {
@@ -188,7 +186,8 @@ statement_compile(kiln_sql_statement *statement)
     if (rc == KILN_INVALID)
         sql_suggest(sql, statement->text);
     SQL_TRY(rc);
-    if (statement->write != NULL && statement->write->is_split && statement->names == NULL)
+    if (statement->names == NULL && ((statement->write != NULL && statement->write->is_split) ||
+                                     sql_has_hints(statement->compiled)))
         SQL_TRY(names_keep(statement));
     statement->changes_rows = statement->kind == PLAIN &&
                               !sqlite3_stmt_readonly(statement->compiled) &&

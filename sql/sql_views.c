@@ -5,6 +5,7 @@
  * They go into main, or in a program's own connection into temp.  A rollback may remove them or
  * bring old ones back.  So a further view, the *marker*, says which are there and how to drop them.
  */
+#include "sql/sql_index_use.h"
 #include "sql/sql_partial.h"
 #include "sql/sql_write_internal.h"
 
@@ -145,8 +146,9 @@ corrections_hash(kiln_sql *sql)
                              : KILN_OK;
         hash = hash_add(hash, corrected != NULL ? corrected : is_left_out(rc) ? "-" : "");
         sqlite3_free(corrected);
-        if (rc == KILN_OK && sql->objects[i]->type == SQL_VIEW) {
-            rc = sql_partial_correct(sql, sql->objects[i]->text, &corrected);
+        for (int step = 0; step < 2 && rc == KILN_OK && sql->objects[i]->type == SQL_VIEW; step++) {
+            rc = step == 0 ? sql_partial_correct(sql, sql->objects[i]->text, &corrected)
+                           : sql_index_view_correct(sql, sql->objects[i]->text, &corrected);
             hash = hash_add(hash, corrected != NULL ? corrected : "");
             sqlite3_free(corrected);
         }
@@ -217,9 +219,15 @@ view_create(kiln_sql *sql, const struct sql_object *view)
         (!sql->owns_sqlite && sql_stored_text_check(sql, view->text) != KILN_OK))
         return KILN_INVALID;
     sqlite3_stmt *statement = NULL;
-    char *text = sqlite3_mprintf("CREATE %sVIEW %s", sql->owns_sqlite ? "" : "TEMP ",
-                                 view->text + strlen(start));
-    kiln_status rc = sql_prepare_owned(sql, text, &statement);
+    char *keyed = NULL;
+    kiln_status rc = sql_index_view_correct(sql, view->text, &keyed);
+    if (rc == KILN_OK)
+        rc =
+            sql_prepare_owned(sql,
+                              sqlite3_mprintf("CREATE %sVIEW %s", sql->owns_sqlite ? "" : "TEMP ",
+                                              (keyed != NULL ? keyed : view->text) + strlen(start)),
+                              &statement);
+    sqlite3_free(keyed);
     if (rc == KILN_OK)
         rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(statement));
     sqlite3_finalize(statement);

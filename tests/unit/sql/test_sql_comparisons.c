@@ -174,6 +174,8 @@ subject(char name)
         both("(SELECT x.%c)", name);
     else if (form == 3 && strchr("sc", name) != NULL)
         both("lower(x.%c)", name);
+    else if (form > 12 && !is_own(name))
+        both("coalesce(x.%c, 1)", name);
     else
         both("x.%c%s", name, form == 4 ? collation(name) : "");
 }
@@ -455,8 +457,10 @@ tables_create(kiln_sql *session)
                                         t, t));
     }
     for (uint32_t n = below(10); n > 0; n--) {
-        const char *key = ONE_OF("i", "r", "s", "s", "c", "b", "n", "u", "f", "a", "s, i", "u, s",
-                                 "s COLLATE NOCASE", "c COLLATE BINARY", "lower(s)", "lower(c)");
+        const char *key =
+            ONE_OF("i", "r", "s", "s", "c", "b", "n", "u", "f", "a", "s, i", "u, s",
+                   "s COLLATE NOCASE", "c COLLATE BINARY", "lower(s)", "lower(c)", "coalesce(u, 1)",
+                   "coalesce(s, 1)", "coalesce(i, 1)", "coalesce(c, 1)", "coalesce(n, 1)");
         define(session, sqlite3_mprintf("CREATE INDEX n%u ON t%u(%s)", n, below(2), key));
     }
 }

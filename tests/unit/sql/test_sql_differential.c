@@ -278,29 +278,39 @@ simple_select(void)
     char first = column_plain(), second = column_plain();
     bool ordered = below(2) == 0;
 
-    if (ordered)
+    if (ordered && below(4) == 0) /* each name in ORDER BY then means the other column */
+        sqlite3_str_appendf(out, "SELECT %c AS %c, %c AS %c", first, second, second, first);
+    else if (ordered)
         sqlite3_str_appendf(out, "SELECT %c, \"%c\"", first, second);
     else
-        text(ONE_OF("SELECT *", "SELECT c, k", "SELECT count(*)", "SELECT 'k'", "SELECT k u"));
-    sqlite3_str_appendf(out, " FROM t%u", below(2));
+        text(ONE_OF("SELECT *", "SELECT c, k", "SELECT count(*)", "SELECT 'k'", "SELECT k u",
+                    "SELECT k AS u, i AS j", "SELECT DISTINCT i", "SELECT NULL"));
+    sqlite3_str_appendf(out, " FROM t%u%s", below(2), ONE_OF("", "", " x", " AS x"));
+    uint32_t parameters = 0;
     for (uint32_t i = 0, count = below(3); i < count; i++) {
         char name = column_any();
         text(i == 0 ? " WHERE " : below(10) == 0 ? " OR " : " AND ");
-        sqlite3_str_appendf(out, "%c %s ", name, ONE_OF("=", "=", "<", "<=", ">", ">=", "<>"));
+        bool enclosed = below(4) == 0;
+        sqlite3_str_appendf(out, "%s%c %s ", enclosed ? "(" : "", name,
+                            ONE_OF("=", "=", "<", "<=", ">", ">=", "<>"));
         bool bound = below(2) == 0;
         sqlite3_str *statement_text = out;
         if (bound) {
-            text("?");
+            uint32_t form = below(3);
+            sqlite3_str_appendf(out, form == 0 ? "?" : form == 1 ? "?%u" : ":p%u", ++parameters);
             out = arguments;
             text(", ");
         }
         value(below(8) == 0 ? column_any() : name);
         out = statement_text;
+        text(enclosed ? ")" : "");
     }
     if (ordered) {
         sqlite3_str_appendf(out, " ORDER BY %c%s", first, ONE_OF("", " ASC", " DESC"));
         sqlite3_str_appendf(out, ", %c%s", second, ONE_OF("", " DESC"));
         sqlite3_str_appendf(out, " LIMIT %u", below(80));
+        if (below(3) == 0)
+            sqlite3_str_appendf(out, " OFFSET %u", below(9));
     }
     return ordered;
 }

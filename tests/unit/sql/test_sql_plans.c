@@ -426,6 +426,192 @@ joins_use_equalities_that_follow_from_others(void)
 }
 
 static void
+branches_of_an_or_do_not_share_their_literals(void)
+{
+    start();
+    same("CREATE TABLE a(k INT, n INT); CREATE TABLE b(k INTEGER PRIMARY KEY, kind INT);"
+         "%s INSERT INTO a SELECT i %% 50, i FROM n; %s INSERT INTO b SELECT i, i %% 3 FROM n",
+         NUMBERS(3000), NUMBERS(50));
+    same("SELECT count(*) FROM a CROSS JOIN b WHERE (b.k = a.k AND kind = 1 AND n > 2000) OR"
+         " (b.k = a.k AND kind = 2 AND n > 2500)");
+    same("SELECT sum((SELECT count(*) FROM b WHERE b.k = a.k AND kind = 1 AND n < 2000) +"
+         " (SELECT count(*) FROM b WHERE b.k = a.k AND kind = 2 AND n > 2000)) FROM a");
+    finish();
+}
+
+/* The table of EXPLAIN QUERY PLAN's first loop. */
+static void
+begins_with(const char *table, const char *query)
+{
+    char text[512], wanted[64];
+
+    (void)snprintf(text, sizeof(text), "EXPLAIN QUERY PLAN %s", query);
+    (void)snprintf(wanted, sizeof(wanted), "SCAN %s ", table);
+    const char *plan = ask(sql, text), *first = strstr(plan, "SCAN ");
+    CHECK_MSG(first != NULL && strncmp(first, wanted, strlen(wanted)) == 0, "%s: %s", query, plan);
+    same("%s", query);
+}
+
+/* Both filters look alike, so only the rows show which one is rare. */
+static void
+a_join_begins_with_its_rarest_filter(void)
+{
+    static const char join[] = "SELECT count(*) FROM a, b, ab WHERE ab.a = a.id AND ab.b = b.id";
+    char text[256];
+
+    start();
+    same("CREATE TABLE a(id INTEGER PRIMARY KEY, tag TEXT);"
+         "CREATE TABLE b(id INTEGER PRIMARY KEY, tag TEXT); CREATE TABLE ab(a INT, b INT);"
+         "%s INSERT INTO a SELECT i, iif(i %% 499 = 0, 'north', 'south') FROM n;"
+         "INSERT INTO b SELECT id, iif(tag = 'north', 'south', 'north') FROM a;"
+         "%s INSERT INTO ab SELECT 1 + i %% 2000, 1 + i * 7 %% 2000 FROM n;"
+         "CREATE INDEX by_a ON ab(a); CREATE INDEX by_b ON ab(b)",
+         NUMBERS(2000), NUMBERS(20000));
+    for (int i = 0; i < 4; i++) {
+        const char *tag = i % 2 == 0 ? "north" : "south", *op = i < 2 ? "=" : "LIKE";
+        (void)snprintf(text, sizeof(text), "%s AND a.tag %s '%s' AND b.tag %s '%s'", join, op, tag,
+                       op, tag);
+        begins_with(i % 2 == 0 ? "a" : "b", text);
+    }
+    begins_with("a", "SELECT b.tag, count(*) FROM a, b, ab WHERE ab.a = a.id AND ab.b = b.id AND "
+                     "a.tag = 'north' GROUP BY b.tag");
+    finish();
+}
+
+static void
+a_sample_shows_that_an_order_ends_early(void)
+{
+    posts_create();
+    same("ALTER TABLE posts ADD a INT DEFAULT 1; ALTER TABLE posts ADD b INT DEFAULT 2;"
+         "ALTER TABLE posts ADD c INT DEFAULT 3");
+    cheap("SELECT at FROM posts WHERE a = 1 AND b = 2 AND c = 3 ORDER BY at LIMIT 50");
+    finish();
+}
+
+static void
+groups_are_hashed_in_any_order_of_their_keys(void)
+{
+    static const char *const keys[] = {"i / 4", "i / 4 % 700", "iif(i = 2900, 3, i / 4)", "-i / 3",
+                                       "nullif(i / 9, 5)"};
+
+    start();
+    for (size_t i = 0; i < COUNT(keys); i++) {
+        same("DROP TABLE IF EXISTS t; CREATE TABLE t(k INT, s TEXT, n INT);"
+             "%s INSERT INTO t SELECT %s, 's' || (i %% 3), i FROM n",
+             NUMBERS(3000), keys[i]);
+        same("SELECT k, count(*), sum(n) FROM t GROUP BY k ORDER BY k");
+        same("SELECT k, s, min(n) FROM t GROUP BY k, s ORDER BY k DESC, s");
+        same("SELECT count(*), sum(a.n * b.n) FROM t a JOIN t b ON a.k = b.k");
+    }
+    CHECK_HAS(ask(sql, "EXPLAIN QUERY PLAN SELECT s, sum(n) FROM t GROUP BY s ORDER BY s"),
+              "hash groups");
+    finish();
+}
+
+/* ---- expression indexes ---------------------------------------------------------------------- */
+
+static void
+people_create(void)
+{
+    start();
+    same("CREATE TABLE people(id INTEGER PRIMARY KEY, mail TEXT, nick TEXT, a INT, b INT);"
+         "CREATE TABLE notes(id INTEGER PRIMARY KEY, mail TEXT, loose TEXT COLLATE NOCASE, n INT);"
+         "%s INSERT INTO people SELECT i, iif(i = 9, NULL, 'M' || i), 'N' || i, i, i %% 5 FROM n;"
+         "INSERT INTO notes VALUES (1, 'm7', 'M7', 7), (2, '10', 'm8', 10), (3, NULL, NULL, NULL);"
+         "CREATE VIEW everyone AS SELECT * FROM people WHERE id > 0;"
+         "CREATE VIEW folded AS SELECT id, lower(mail) AS address, lower(nick) FROM people;"
+         "CREATE VIEW written AS SELECT p.id FROM notes n JOIN people p ON lower(p.mail) = n.mail;"
+         "CREATE INDEX by_mail ON people(lower(mail)); CREATE INDEX by_sum ON people(a + b);"
+         "CREATE INDEX by_nick ON people(coalesce(nick, 'none'))",
+         NUMBERS(20000));
+}
+
+static const char *const served[] = {
+    "SELECT id FROM people WHERE 'm7' = LOWER(\"mail\")",
+    "SELECT id FROM people WHERE lower(mail) = lower('M7') OR a + b = 10 ORDER BY 1",
+    "SELECT id FROM people WHERE lower(mail) IN ('m7', 'M8', 'm10') ORDER BY 1",
+    "SELECT id FROM people WHERE a + b BETWEEN 10 AND 14 AND 12 < (a + b) ORDER BY 1",
+    "SELECT p.id FROM notes n JOIN people p ON lower(p.mail) = n.mail",
+    "SELECT p.id FROM people p, notes n WHERE p.a + p.b = n.n ORDER BY 1",
+    "SELECT n.id, p.id FROM notes n LEFT JOIN people p ON lower(p.mail) = lower(n.loose)",
+    "SELECT (SELECT id FROM people WHERE lower(mail) = notes.mail) FROM notes",
+    "SELECT id FROM everyone WHERE lower(mail) = 'm7'",
+    "SELECT * FROM (SELECT id, mail AS other FROM everyone) WHERE lower(other) = 'm7'",
+    "SELECT * FROM folded WHERE address = 'm7'",
+    "SELECT f.id FROM notes n JOIN folded f ON f.address = n.mail",
+    "SELECT * FROM written",
+    "UPDATE people SET nick = 'seven' WHERE lower(mail) = 'm7'"};
+
+static void
+expression_indexes_serve_joins_and_views(void)
+{
+    people_create();
+    for (size_t i = 0; i < COUNT(served); i++)
+        cheap(served[i]);
+    same("DROP INDEX by_mail; DROP INDEX by_sum; CREATE INDEX other ON people(upper(nick))");
+    for (size_t i = 0; i < COUNT(served); i++)
+        same("%s", served[i]);
+    finish();
+}
+
+static void
+an_expression_index_changes_no_result(void)
+{
+    static const char *const queries[] = {
+        "SELECT p.id FROM notes n JOIN people p ON lower(p.mail) = n.loose",
+        "SELECT p.id FROM notes n JOIN people p ON p.a + p.b = n.mail",
+        "SELECT p.id FROM notes n JOIN people p ON p.a + p.b = CAST(n.n AS TEXT)",
+        "SELECT p.id FROM notes n JOIN people p ON p.a + n.n = 14 OR a + n.id = 3",
+        "SELECT count(*) FROM people p, people q WHERE p.id < 9 AND q.id < 9 AND p.a + q.b = 7",
+        "SELECT id FROM people WHERE lower(mail) = 'M7' COLLATE NOCASE",
+        "SELECT id FROM people WHERE lower(nick) = 'n7'",
+        "SELECT count(*) FROM people WHERE NOT lower(mail) = 'm7'",
+        "SELECT count(*) FROM people WHERE NOT (lower(mail) = 'm7')",
+        "SELECT count(*) FROM people WHERE lower(mail) = 'm7' IS NOT 1",
+        "SELECT count(*) FROM people WHERE lower(mail) NOT IN ('m7') AND a + b NOT BETWEEN 1 AND 9",
+        "SELECT count(*) FROM people WHERE 0 BETWEEN 0 AND a + b < 5",
+        "SELECT count(*) FROM people WHERE lower(mail) IS NOT 'm7' AND lower(mail) <> 'm8'",
+        "SELECT id FROM people WHERE lower(mail) IS NULL",
+        "SELECT count(*), count(n.id) FROM people p LEFT JOIN notes n ON lower(p.mail) = 'm7'",
+        "SELECT n.id FROM notes n LEFT JOIN people p ON p.id = n.n WHERE "
+        "coalesce(p.nick, 'none') = 'none'",
+        "SELECT f.id FROM notes n JOIN folded f ON n.loose = f.address",
+        "SELECT f.id FROM notes n JOIN folded f ON f.address = n.loose"};
+
+    people_create();
+    for (size_t i = 0; i < COUNT(queries); i++)
+        same("%s ORDER BY 1", queries[i]);
+    finish();
+}
+
+static void
+a_statement_outlives_its_expression_index(void)
+{
+    static const char text[] = "SELECT id FROM everyone WHERE id > ? AND lower(mail) IN (?, ?)";
+    const kiln_datum values[] = {
+        {.type = KILN_INT}, {KILN_TEXT, 2, {.data = "M1"}}, {KILN_TEXT, 2, {.data = "m7"}}};
+    kiln_sql_statement *statement;
+    const kiln_datum *row;
+
+    people_create();
+    REQUIRE_OK(kiln_sql_prepare(sql, text, strlen(text), NULL, &statement));
+    CHECK(kiln_sql_parameter_name(statement, 2) == NULL);
+    for (int dropped = 0; dropped < 2; dropped++) {
+        calls = 0;
+        REQUIRE_OK(kiln_sql_start(statement, values, 3));
+        REQUIRE_OK(kiln_sql_step(statement, &row));
+        CHECK_EQ(row->integer, 7);
+        CHECK_EQ(kiln_sql_step(statement, &row), KILN_NOTFOUND);
+        CHECK_EQ(calls > 0, dropped);
+        same("DROP INDEX by_mail; CREATE INDEX by_mail ON people(upper(mail))");
+    }
+    kiln_sql_finalize(statement);
+    finish();
+}
+
+/* ---- others ---------------------------------------------------------------------------------- */
+
+static void
 exists_reads_no_column(void)
 {
     start();
@@ -515,7 +701,13 @@ a_foreign_key_check_does_not_scan_the_parents_for_each_child(void)
 }
 
 TEST_MAIN("sql_plans", TEST(joins_use_equalities_that_follow_from_others),
-          TEST(exists_reads_no_column), TEST(ascending_keys_are_still_checked_for_duplicates),
+          TEST(branches_of_an_or_do_not_share_their_literals),
+          TEST(a_join_begins_with_its_rarest_filter), TEST(a_sample_shows_that_an_order_ends_early),
+          TEST(groups_are_hashed_in_any_order_of_their_keys),
+          TEST(expression_indexes_serve_joins_and_views),
+          TEST(an_expression_index_changes_no_result),
+          TEST(a_statement_outlives_its_expression_index), TEST(exists_reads_no_column),
+          TEST(ascending_keys_are_still_checked_for_duplicates),
           TEST(a_row_value_compares_each_column_by_its_own_rules),
           TEST(the_programs_connection_refuses_a_row_value_that_would_lose_rows),
           TEST(columns_of_any_type_compare_as_in_sqlite),
