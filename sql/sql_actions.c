@@ -173,6 +173,41 @@ names_any(const struct sql_row *row, const int *columns, uint32_t count)
     return false;
 }
 
+/* Finds the usual parent without a nested statement, and without a flush of its index.  False: the
+ * key needs a conversion or is a record id, or the parent was not found. */
+static bool
+parent_is_indexed(const struct sql_reference *reference, const kiln_datum *key)
+{
+    const struct sql_table *parent = reference->parent;
+    const struct sql_rules *rules = parent->rules;
+    kiln_sql *sql = parent->sql;
+    kiln_item item;
+    uint64_t id = 0;
+
+    if (sql->remote != NULL || reference->to[0] == parent->key_column)
+        return false;
+    kiln_record_clear(sql->row);
+    for (uint32_t i = 0; i < reference->count; i++) {
+        const struct sql_column *column = &parent->columns[reference->to[i]];
+        if ((key[i].type != KILN_INT && key[i].type != KILN_TEXT) || column->collation != NULL ||
+            !sql_column_is_plain(column) || !sql_item_of_datum(column, &key[i], &item) ||
+            item.type != key[i].type || sql_item_append(sql->row, &item) != KILN_OK)
+            return false;
+    }
+    for (uint32_t u = 0; u < rules->unique_count; u++) {
+        const struct sql_unique *unique = &rules->uniques[u];
+        uint32_t matched = 0;
+        for (uint32_t p = 0; p < unique->count; p++)
+            for (uint32_t i = 0; i < reference->count; i++)
+                matched += reference->to[i] == unique->columns[p] && unique->transforms[p] == 0;
+        if (matched == unique->count && matched == reference->count)
+            return kiln_record_find_unique(sql->txn, parent->container, unique->index, 0, sql->row,
+                                           &id) == KILN_OK &&
+                   id != 0;
+    }
+    return false;
+}
+
 static kiln_status
 parent_check(struct sql_row *row, struct sql_reference *reference)
 {
@@ -185,7 +220,8 @@ parent_check(struct sql_row *row, struct sql_reference *reference)
          key_is_kept(row, reference->from, reference->count, false)))
         return KILN_OK;
     SQL_TRY(sql_reference_check(reference));
-    if (!key_read(row->table, row->record, reference->from, reference->count, key))
+    if (!key_read(row->table, row->record, reference->from, reference->count, key) ||
+        parent_is_indexed(reference, key))
         return KILN_OK;
     SQL_TRY(sql_parent_exists(reference, key, &exists));
     if (!exists)

@@ -238,7 +238,7 @@ item_set(struct sql_row *row, const struct sql_column *column, const kiln_item *
 
     if (is_key && row->verb == SQL_INSERT && row->sql->remote == NULL)
         row->checks_key = true;
-    else if (column->in_unique && !keeps_value(row, column, item))
+    else if (column->in_unique && (item != NULL || !appends) && !keeps_value(row, column, item))
         row->checks_unique = true;
     if (item == NULL && is_key)
         return sql_violation(row->sql, SQLITE_MISMATCH, 0, "NOT NULL constraint failed: %s.%s",

@@ -509,9 +509,8 @@ indexed_next(const struct index_plan *plan, const struct kiln_record *record, ui
 {
     while (*at_inout < record->item_count) {
         const struct record_item *item = &record->items[(*at_inout)++];
-        for (uint32_t e = 1; item->depth == 0 && e <= plan->edge_count; e++)
-            if (plan->edges[e].field == item->field && plan->edges[e].node == 0)
-                return item;
+        if (item->depth == 0 && index_plan_root_find(plan, item->field) != 0)
+            return item;
     }
     return NULL;
 }

@@ -162,7 +162,8 @@ static const char *const direct_schema[] = {
     "code TEXT {|UNIQUE @C}, n INT {|NOT NULL @C} DEFAULT 3 {|CHECK (n <> 9)}, r REAL DEFAULT 0.5, "
     "x UNIQUE, d NUMERIC, tag TEXT {|COLLATE NOCASE} UNIQUE {|, g AS (a + 1)} "
     ", UNIQUE(code, a))",
-    "CREATE TABLE c(id INTEGER PRIMARY KEY, kid INT REFERENCES k(id) @A)",
+    "CREATE TABLE c(id INTEGER PRIMARY KEY, kid INT REFERENCES k(id) @A, a {INT|TEXT|}, code TEXT, "
+    "FOREIGN KEY(a, code) REFERENCES k(a, code) @A)",
     "CREATE TABLE log(what TEXT, a, b)",
     "PRAGMA foreign_keys = {ON|OFF}",
     "BEGIN",
@@ -184,7 +185,8 @@ static const char *const direct_statements[] = {
     "INSERT @o INTO k{(code, a) VALUES (@y, @i)|(x, id) VALUES (@Z, @i)|(d) VALUES (@Z)} @h",
     "INSERT INTO k(id, a, x) VALUES (@i, @i, @Z) ON CONFLICT {|(id)} DO {NOTHING|UPDATE SET @g|"
     "UPDATE SET n = k.n + excluded.a, x = excluded.x|UPDATE SET n = 1 WHERE a > 2} @h",
-    "INSERT @o INTO c VALUES ({@i|NULL|:rising}, @i)",
+    "INSERT @o INTO c(id, kid) VALUES ({@i|NULL|:rising}, @i)",
+    "INSERT INTO c(a, code) {VALUES (@i, @y)|SELECT a, code FROM k WHERE id = @k}",
     "INSERT INTO c(id) VALUES (:rising)",
     "UPDATE @o k SET @g WHERE @f @h",
     "UPDATE @o k SET @g WHERE @f @h",
@@ -479,7 +481,7 @@ native_has_orphan(void)
  *   parent.
  * - After a failed statement, it may refuse a COMMIT although every row has its parent.
  * - After REPLACE has deleted a row, it may find a conflict with the row itself, in a partial
- *   index or one on an expression.
+ *   index or one on an expression, or if foreign keys are on.
  */
 static bool
 native_is_wrong(const char *script, const char *wanted, const char *got)
@@ -489,6 +491,8 @@ native_is_wrong(const char *script, const char *wanted, const char *got)
     if (strstr(got, " code 0") != NULL && strstr(wanted, " code 19") == wanted) {
         if (strcmp(script, "COMMIT") == 0)
             return !native_has_orphan();
+        if (strncmp(script, "UPDATE OR REPLACE k ", 20) == 0)
+            return strstr(message, "UNIQUE constraint failed: k.") == message;
         return (strcmp(message, "UNIQUE constraint failed: p.n") == 0 ||
                 (strcmp(message, "UNIQUE constraint failed: index 'day'") == 0 &&
                  strstr(script, " d = ") == NULL)) &&
