@@ -81,7 +81,8 @@ struct kiln_client {
     char *path;          /* absolute */
     kiln_secret *secret; /* for `path`, from secret_hold; or NULL */
     struct client_spare *_Atomic spare;
-    struct client_snapshot *shared; /* see client_snapshot_share; or NULL */
+    struct client_sql_local *_Atomic idle_sql; /* see client/sql/client_sql_local.c */
+    struct client_snapshot *shared;            /* see client_snapshot_share; or NULL */
 
     struct ftk_mutex mutex;             /* guards the rest, and the references of views */
     struct client_directory *directory; /* of `path`; a change also needs the table's mutex */
@@ -357,7 +358,8 @@ void client__fetch_init(const kiln_client *client, struct client_job *job, uint6
 kiln_reply *client__local_run(const struct client_call *call, const struct client_request *request,
                               uint64_t deadline_ms);
 kiln_reply *client__local_job_run(const struct client_call *call, const struct client_job *job);
-void client__spare_free(struct client_spare *spare); /* NULL is fine */
+void client__spare_free(struct client_spare *spare);        /* NULL is fine */
+void client_sql_local_free(struct client_sql_local *local); /* NULL is fine */
 
 extern unsigned client__forks; /* how often this process is the child of a fork */
 

@@ -233,6 +233,7 @@ kiln_client_close(kiln_client *client)
     if (client == NULL || client->forks != client__forks || --client->references > 0)
         return;
     client__enter();
+    client_sql_local_free(client->idle_sql);
     if (client->path != NULL)
         client__directory_close(client);
     client__connections_close(client);

@@ -21,6 +21,15 @@ sql_partition_use(kiln_sql *sql, const char *collection)
     sql->partition = collection;
 }
 
+bool
+sql_has_inferred_table(const kiln_sql *sql)
+{
+    for (size_t i = 0; i < sql->table_count; i++)
+        if (sql->tables[i]->loaded && sql->tables[i]->inferred)
+            return true;
+    return false;
+}
+
 kiln_status
 sql_table_container(kiln_sql *sql, const char *name, kiln_container *container_out)
 {

@@ -120,6 +120,9 @@ kiln_status sql_key_last(kiln_txn *txn, kiln_container container, kiln_record *s
 
 /* ---- in the client ---- */
 
+/* Has the session inferred a table's columns from records?  A new session may then find others. */
+bool sql_has_inferred_table(const kiln_sql *sql);
+
 /* The key of kiln_each identifies a row, which SQLite needs to combine the branches of an OR. */
 #define SQL_EACH_DECLARATION                                                                       \
     "CREATE TABLE x(record INTEGER, position INTEGER, value, table_name HIDDEN, path HIDDEN, "     \

@@ -259,7 +259,9 @@ source_open(kiln_client_cursor *cursor, const char *text,
     if (!is_local)
         return remote_open(cursor, arguments);
     FTK_TRY(client_sql_local_open(&cursor->reading, &cursor->local));
-    rc = steps_open(cursor, arguments);
+    FTK_TRY(steps_open(cursor, arguments));
+    if (cursor->ended)
+        client_sql_local_finish(cursor->local);
 out:
     client_sql_local_pause(cursor->local);
     snapshot_release(cursor);

@@ -168,6 +168,8 @@ ftk_status client_sql_local_start(struct client_sql_local *local, struct ftk_spa
                                   struct ftk_reader *values);
 ftk_status client_sql_local_rows(struct client_sql_local *local, size_t bytes, struct resp_out out,
                                  bool *more_out);
+/* The last statement has ended without an error, so the session may serve another call. */
+void client_sql_local_finish(struct client_sql_local *local);
 void client_sql_local_close(struct client_sql_local *local); /* a paused one, or NULL */
 
 /* ---- client_sql_statement.c ---- */
