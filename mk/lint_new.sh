@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # mk/lint_new.sh BUILD CPPFLAG... -- lint every source file that mk/lint_files.sh prints.
 #
-# Tests are linted too.  Python and TypeScript outside the tests are also type-checked.
+# Tests are linted too.  Python, TypeScript and JavaScript outside the tests are also type-checked.
 # Exit code 0: nothing was found.
 set -u
 build=$1
@@ -51,6 +51,14 @@ tsc() {
             --typeRoots "$build/lint/node_modules/@types" "$@"
 }
 
+# JavaScript has its types in JSDoc.  A file with the comment @ts-check is checked, and what it imports is not.
+# shellcheck disable=SC2317 # called through check
+tsc_js() {
+    local files
+    mapfile -t files < <(grep -l '^// @ts-check' "$@")
+    [ ${#files[@]} -eq 0 ] || tsc --allowJs --skipLibCheck "${files[@]}"
+}
+
 # One process for each file, because scripts in different folders may share a module name.  Only
 # the named file is judged: what it imports may be exempt.
 # shellcheck disable=SC2317 # called through check
@@ -67,6 +75,7 @@ flags=("$@")
 for flag in $(pkg-config --cflags-only-I python3); do # for the Python binding's accelerator
     flags+=(-idirafter "${flag#-I}")
 done
+flags+=(-idirafter "$(make -s --no-print-directory print-NODE_INCLUDE)") # for the Node binding's addon
 # shellcheck disable=SC2317 # called through check
 tidy() {
     printf '%s\0' "$@" | xargs -0 -P "$jobs" -I '{}' bash mk/tidy_file.sh "$build" '{}' "${flags[@]}"
@@ -82,5 +91,6 @@ check flake8 '\.py$' "$none" flake8 --isolated --max-line-length 100 \
 check mypy '\.py$' "$tests" mypy_each
 check eslint '\.[cm]?js$' "$none" eslint
 check tsc '\.ts$' "$tests" tsc
+check tsc '\.js$' "$tests" tsc_js
 [ "$bad" -eq 0 ] && echo "lint: nothing found in new files"
 exit "$bad"

@@ -141,6 +141,8 @@ export interface RunResult {
  * database is closed, each method is KILN_STATE.
  */
 export interface Statement<R = SqlRow> {
+    /** Does it return rows?  A query does, and so does a write with RETURNING. */
+    readonly reader: boolean;
     run(...parameters: StatementArguments): RunResult;
     /** The first row. */
     get(...parameters: StatementArguments): R | undefined;
@@ -581,8 +583,9 @@ export type ClientValue = null | string | bigint | number | Uint8Array;
  */
 export type ClientRows<R = Record<string, ClientValue>> = Promise<SqlResult<R>> & AsyncGenerator<R>;
 
-/** As Statement.  Each run is a transaction.  The database compiles and checks the text in each run. */
+/** As Statement.  Each run is a transaction.  An error in the text comes from the run. */
 export interface ClientStatement<R = SqlRow> {
+    readonly reader: boolean;
     run(...parameters: StatementArguments): Promise<RunResult>;
     get(...parameters: StatementArguments): Promise<R | undefined>;
     all(...parameters: StatementArguments): Promise<SqlResult<R>>;

@@ -48,6 +48,9 @@ function durabilityOf(name) {
 class Session {
     #address;
     #owned = new Set();
+    parked; // these three are for kiln_sql_pool.js
+    failure;
+    checkedWrites = 0;
 
     constructor(connection, address, writes, scoped) {
         this.#address = address;
@@ -64,6 +67,9 @@ class Session {
     handle() {
         if (this.#address === 0)
             throw new KilnError(K.STATE, 'the transaction has ended');
+        this.parked?.unpark();
+        if (this.failure !== undefined)
+            throw this.failure;
         return this.#address;
     }
 
@@ -78,7 +84,8 @@ class Session {
 
     // Ends it here, and hands the kiln_txn to a function that ends it in the library.
     end(finish) {
-        const address = this.handle();
+        const address = this.#address;
+        this.parked?.unpark();
         for (const owned of this.#owned)
             owned.close();
         this.#address = 0;
@@ -92,6 +99,12 @@ class Session {
     }
 
     commit(offload) {
+        try {
+            this.handle();
+        } catch (error) {
+            this.abort();
+            throw error;
+        }
         return this.end((address) => this.connection.commit(address, offload, this));
     }
 

@@ -29,9 +29,8 @@ const constants = {
     CALL_BEGIN: 1, CALL_COMMIT: 2, CALL_CHECKPOINT: 3, CALL_COMPACT: 4, CALL_INDEX_WAIT: 5,
     CALL_BACKUP: 6, CALL_SETTLE: 7, CALL_ERASE: 8,
     NODE_FOUND: 1, LEAD_ASK: 1, LEADER: 1, DB_NAME_MAX: 63, EVENT_LEADER: 11,
-    SQL_EMPTY: 0, SQL_SQLITE_TYPES: 4, CLIENT_STALE: 1, CLIENT_WRITE: 4, CLIENT_SNAPSHOT: 8,
-    REPLY_NULL: 0, REPLY_INT: 1, REPLY_DOUBLE: 2, REPLY_ARRAY: 5, REPLY_MAP: 6, REPLY_ERROR: 7,
-    REPLY_BLOB: 8,
+    SQL_EMPTY: 0, SQL_READONLY: 1, SQL_SQLITE_TYPES: 4,
+    CLIENT_STALE: 1, CLIENT_WRITE: 4, CLIENT_SNAPSHOT: 8,
     COMPRESS_OFF: 0, COMPRESS_ON: 1, COMPRESS_RETRAIN: 2, MEASURE_SAMPLE: 1, MEASURE_ALL: 2,
     LOG_ERROR: 0, LOG_WARNING: 1, LOG_INFO: 2,
 };
@@ -53,8 +52,6 @@ const declarations = {
     kiln_values: 'u64 size ptr bytes u64 bytes_capacity ptr offsets u64 bytes_needed',
     kiln_key: 'u64 size u8 data[1024]',
     kiln_item: `u32 field type depth i64 integer f64 real ptr data.data u64 data.size reserved[2]`,
-    kiln_reply: 'i32 type status i64 integer f64 real ptr data u64 size ptr elements u64 count',
-    kiln_client_call: 'u64 size u32 flags timeout_ms partition reserved ptr node names',
     kiln_client_options: `u64 size u32 timeout_ms hedge_ms connections_max reserved
         ptr user password password_file tls_ca tls_cert tls_key secret`,
     kiln_step: 'u32 field nth',
@@ -96,10 +93,7 @@ const declarations = {
     kiln_group_info: `u64 size u32 id leader role cluster_version u64 term lag_ms snapshots
         u32 member_count members[1056]`,
     kiln_token: 'u64 term sequence',
-    kiln_datum: 'u32 type size i64 integer',
     kiln_rows: 'ptr values ids u32 count last',
-    kiln_sql_options: `u64 size u32 flags durability wait_ms time_ms_max
-        u64 memory_bytes_max result_bytes_max ptr progress progress_context`,
 };
 
 // The result, then the parameters; names are without their kiln_ prefix.
@@ -116,10 +110,8 @@ const prototypes = {
     savepoint: 'u32 ptr', savepoint_release: 'u32 ptr', savepoint_rollback: 'u32 ptr',
     coll_open: 'u32 ptr ptr u32 ptr', coll_drop: 'u32 ptr u32', coll_clear: 'u32 ptr u32',
     coll_next: 'u32 ptr u32 ptr u64 ptr', coll_count: 'u32 ptr u32 ptr',
-    get: 'u32 ptr u32 ptr u64 ptr', put: 'u32 ptr u32 ptr u64 ptr u64 u32',
-    delete: 'u32 ptr u32 ptr u64', put_many: 'u32 ptr u32 ptr ptr u64 u32 ptr',
+    put_many: 'u32 ptr u32 ptr ptr u64 u32 ptr',
     get_many_into: 'u32 ptr u32 ptr u64 ptr', delete_many: 'u32 ptr u32 ptr u64 ptr',
-    value_size: 'u32 ptr u32 ptr u64 ptr', value_read: 'u32 ptr u32 ptr u64 u64 ptr u64 ptr',
     compare_swap: 'u32 ptr u32 ptr u64 ptr ptr', counter_add: 'u32 ptr u32 ptr u64 i64 ptr',
     delete_range: 'u32 ptr u32 ptr ptr ptr', range_count: 'u32 ptr u32 ptr ptr ptr',
     cursor_open: 'u32 ptr u32 u32 ptr', cursor_close: 'void ptr',
@@ -172,31 +164,12 @@ const clusterPrototypes = {
     inbox_new: 'u32 ptr ptr', inbox_take: 'u32 ptr u32 ptr ptr', inbox_free: 'void ptr',
 };
 
-// Those of libkiln-sql.
+// Those of libkiln-sql that the addon does not make.
 const sqlPrototypes = {
-    sql_open: 'u32 ptr ptr ptr', sql_close: 'void ptr', sql_use: 'u32 ptr ptr',
-    sql_error: 'ptr ptr', sql_in_transaction: 'u8 ptr', sql_last_id: 'i64 ptr',
+    sql_error: 'ptr ptr', sql_last_id: 'i64 ptr', sql_changes: 'u64 ptr',
     sql_interrupt: 'void ptr', sql_time_limit: 'void ptr u32',
     sql_classify: 'u32 ptr ptr', sql_text_writes: 'u8 ptr',
-    sql_exec: 'u32 ptr ptr', sql_step: 'u32 ptr ptr', sql_reset: 'u32 ptr',
-    sql_prepare: 'u32 ptr ptr u64 ptr ptr', sql_finalize: 'void ptr', sql_changes: 'u64 ptr',
-    sql_parameter_count: 'u32 ptr', sql_parameter_name: 'ptr ptr u32', sql_start: 'u32 ptr ptr u32',
-    sql_column_count: 'u32 ptr', sql_column_name: 'ptr ptr u32', sql_next: 'u32 ptr u32 ptr',
-};
-
-// Those of libkiln-client.
-const clientPrototypes = {
-    client_error: 'ptr', client_reply_free: 'void ptr', client_open: 'u32 ptr ptr ptr',
-    client_attach: 'u32 ptr ptr ptr',
-    client_close: 'void ptr', client_create: 'u32 ptr u32 u32', client_drop: 'u32 ptr',
-    client_partitions: 'u32 ptr ptr', client_where: 'u32 ptr ptr u64 u64 ptr',
-    client_batch_new: 'u32 ptr', client_batch_free: 'void ptr',
-    client_batch_words: 'u32 ptr u64 ptr ptr',
-    client_transact: 'u32 ptr ptr ptr ptr', client_split: 'u32 ptr ptr ptr ptr',
-    client_sql_open: 'u32 ptr ptr ptr u64 ptr ptr', client_sql_next: 'u32 ptr ptr',
-    client_sql_close: 'void ptr', client_loader_open: 'u32 ptr ptr ptr',
-    client_loader_add: 'u32 ptr ptr', client_loader_flush: 'u32 ptr',
-    client_loader_close: 'void ptr',
+    sql_step: 'u32 ptr ptr', sql_next: 'u32 ptr u32 ptr',
 };
 
 const WIDTHS = {u8: 1, u32: 4, i32: 4, u64: 8, i64: 8, f64: 8, ptr: 8};
@@ -228,5 +201,4 @@ module.exports = {
     structs: mapValues(declarations, layOut), functions: mapValues(prototypes, words),
     clusterFunctions: mapValues(clusterPrototypes, words),
     sqlFunctions: mapValues(sqlPrototypes, words),
-    clientFunctions: mapValues(clientPrototypes, words),
 };

@@ -6,17 +6,20 @@
 const {K, KilnError, integer, known, isUint8Array, wellFormed} = require('./kiln_native.js');
 const {exact, integersOf} = require('./kiln_values.js');
 const {SqlText, plainParameters} = require('./kiln_sql_shared.js');
-const {Link, errorFrom} = require('./kiln_client_link.js');
+const {Link, OPERATIONS} = require('./kiln_client_link.js');
 const {compressionMode} = require('./kiln_compression.js');
 const {plainSecret} = require('./kiln_secret.js');
 const {Rows, ClientStatement} = require('./kiln_client_sql.js');
 const {toJson, conditionToJson, recordFromJson, rowFromJson, asBuffer, asText} =
     require('./kiln_client_values.js');
 
+const TEXTS_MAX = 256, TEXT_LENGTH_MAX = 4096; // of the SQL that a client remembers
 const PAGE_ROWS = 1000;
 const SNAPSHOT_ROWS = 100000; // the longest page: a snapshot lasts for one call
 // The operations that never wait for the writer lock.  This only selects a queue of the pool.
 const READS = /^((KEY)?(GET|COUNT|EXPECT)|KEY(REV)?RANGE|KEYEQUALS|SCAN|SEARCH|ENTRIES|QUERY|SCHEMA|TOKEN|AFTER|ACROSS)$/i;
+// The reads whose work is small, and how many of them may run on the event loop.
+const LOOKUPS = ['GET', 'KEYGET'], LOOKUPS_MAX = 64;
 
 function count32(value, what) {
     if (integer(value, what) > 0xffffffff)
@@ -40,6 +43,8 @@ function signed(value, what) {
 function plain(reply, int) {
     if (reply instanceof Map)
         return Object.fromEntries([...reply].map(([name, value]) => [name, plain(value, int)]));
+    if (reply instanceof KilnError)
+        return {status: reply.status, message: reply.message};
     if (Array.isArray(reply))
         return reply.map((element) => plain(element, int));
     return isUint8Array(reply) ? asBuffer(reply) : typeof reply === 'bigint' ? int(reply) : reply;
@@ -47,18 +52,20 @@ function plain(reply, int) {
 
 const nothing = () => undefined;
 const orUndefined = (read) => (reply, int) => reply === null ? undefined : read(reply, int);
-const contents = new WeakMap(); // Batch -> {words, readers, writes}
+const contents = new WeakMap(); // Batch -> {words, readers, writes, onlyLooksUp}
 
 function append(batch, reader, ...words) {
-    contents.get(batch).words.push(...words.map(word));
-    contents.get(batch).readers.push(reader);
-    contents.get(batch).writes ||= !READS.test(words[0]);
+    const content = contents.get(batch), looksUp = LOOKUPS.includes(words[0]);
+    content.words.push(...words.map(word));
+    content.readers.push(reader);
+    content.writes ||= !looksUp && !READS.test(words[0]);
+    content.onlyLooksUp &&= looksUp && content.readers.length <= LOOKUPS_MAX;
     return batch;
 }
 
 class Batch {
     constructor() {
-        contents.set(this, {words: [], readers: [], writes: false});
+        contents.set(this, {words: [], readers: [], writes: false, onlyLooksUp: true});
     }
 
     get length() { return contents.get(this).readers.length; }
@@ -100,8 +107,8 @@ class Batch {
 function snapshot(batch) {
     if (!contents.has(batch))
         throw new TypeError('expected a Batch');
-    const {words, readers, writes} = contents.get(batch);
-    return {words: [...words], readers: [...readers], writes};
+    const {words, readers, writes, onlyLooksUp} = contents.get(batch);
+    return {words: [...words], readers: [...readers], writes, onlyLooksUp};
 }
 
 function callOptions(options, others = []) {
@@ -114,14 +121,17 @@ const attachedTo = new WeakMap(); // Client -> its Database, which must not be c
 class Client {
     #link;
     #int;
+    #texts = new Map();
 
     // `target` is a string, or the Connection of `database`.
     constructor(target, options, database) {
         const {timeoutMs = 0, threads = 8, integers, user, password, tlsCa, tlsCert, tlsKey, secret} = known(options,
             ['timeoutMs', 'threads', 'integers', 'user', 'password', 'tlsCa', 'tlsCert', 'tlsKey', 'secret']);
         this.#int = integersOf(integers, target.int);
-        this.#link = new Link(target, Math.max(1, count32(threads, 'threads')), count32(timeoutMs, 'timeoutMs'),
-            {user, password, tls_ca: tlsCa, tls_cert: tlsCert, tls_key: tlsKey}, plainSecret(secret));
+        this.#link = new Link(target, Math.max(1, count32(threads, 'threads')), {
+            timeoutMs: count32(timeoutMs, 'timeoutMs'), secret: plainSecret(secret),
+            texts: {user, password, tls_ca: tlsCa, tls_cert: tlsCert, tls_key: tlsKey},
+        });
         attachedTo.set(this, database);
     }
 
@@ -132,39 +142,43 @@ class Client {
     async create(options = {}) {
         const {partitions = 0, copies = 0, existOk} = known(options, ['partitions', 'copies', 'existOk']);
         try {
-            await this.#link.call('create', [count32(partitions, 'partitions'), count32(copies, 'copies')],
-                {writes: true});
+            const values = [count32(partitions, 'partitions'), count32(copies, 'copies')];
+            await this.#link.call({operation: OPERATIONS.CREATE, values, writes: true});
         } catch (error) {
             if (!existOk || error.status !== K.EXISTS)
                 throw error;
         }
     }
 
-    drop() { return this.#link.call('drop', [], {writes: true}); }
-    partitions() { return this.#link.call('partitions'); }
+    async drop() { await this.#link.call({operation: OPERATIONS.DROP, writes: true}); }
+    partitions() { return this.#link.call({operation: OPERATIONS.PARTITIONS}); }
 
     async where(target) {
         const {key, id} = known(target, ['key', 'id']);
         if ((key === undefined) === (id === undefined))
             throw new TypeError('where takes either a key or an id');
         const text = typeof key === 'bigint' || typeof key === 'number' ? String(integer(key, 'a key', true)) : key;
-        const [partition, nodes] =
-            await this.#link.call('where', [text === undefined ? text : word(text), integer(id ?? 0, 'an id')]);
+        const values = [text === undefined ? null : word(text), BigInt.asIntN(64, BigInt(integer(id ?? 0, 'an id')))];
+        const [partition, nodes] = await this.#link.call({operation: OPERATIONS.WHERE, values});
         return {partition: Number(partition), nodes: nodes.map(asText)};
     }
 
-    async #run(name, batch, options) {
-        const {words, readers, writes} = snapshot(batch);
-        const replies = readers.length === 0 ? [] : await this.#link.call(name, [options, words], {writes});
-        return replies.map((reply, n) => reply?.status ? errorFrom(reply) : readers[n](reply, this.#int));
+    async #run(operation, batch, options) {
+        const {words, readers, writes, onlyLooksUp} = snapshot(batch), link = this.#link;
+        if (readers.length === 0)
+            return [];
+        const request = {operation, values: words, options, writes};
+        const isShort = onlyLooksUp && operation === OPERATIONS.TRANSACT; // a split would not fail as a whole
+        const replies = await ((isShort ? link.attempt(request) : undefined) ?? link.call(request));
+        return replies.map((reply, n) => reply instanceof KilnError ? reply : readers[n](reply, this.#int));
     }
 
     async transact(batch, options = {}) {
-        return this.#run('transact', batch, callOptions(options));
+        return this.#run(OPERATIONS.TRANSACT, batch, callOptions(options));
     }
 
     async split(batch, options = {}) {
-        const results = await this.#run('split', batch, callOptions(options, ['returnErrors']));
+        const results = await this.#run(OPERATIONS.SPLIT, batch, callOptions(options, ['returnErrors']));
         const errors = results.filter((result) => result instanceof KilnError);
         if (errors.length > 0 && !options.returnErrors)
             throw errors.find(({status}) => status === K.IN_DOUBT) ?? errors[0];
@@ -202,11 +216,21 @@ class Client {
     }
 
     #sqlSettings(options) {
-        return {...callOptions(options, ['integers']), int: integersOf(options.integers, this.#int)};
+        return {options: callOptions(options, ['integers']), int: integersOf(options.integers, this.#int)};
+    }
+
+    // A text that is known spares its analysis, and may run on the event loop.
+    #textOf(source) {
+        const text = this.#texts.get(source) ?? new SqlText(source);
+        if (this.#texts.size === TEXTS_MAX)
+            this.#texts.clear();
+        if (source.length <= TEXT_LENGTH_MAX)
+            this.#texts.set(source, text);
+        return text;
     }
 
     sql(text, parameters = [], options = {}) {
-        return new Rows(this.#link, () => new SqlText(String(text)), () => plainParameters(parameters),
+        return new Rows(this.#link, () => this.#textOf(String(text)), () => plainParameters(parameters),
             () => this.#sqlSettings(options));
     }
 
@@ -215,12 +239,12 @@ class Client {
     }
 
     async load(batches, options = {}) {
-        const link = this.#link, adopt = (address) => link.own('client_loader_close', address);
-        const handle = await link.call('loaderOpen', [callOptions(options)], {adopt});
+        const link = this.#link, adopt = (address) => link.own(address);
+        const handle = await link.call({operation: OPERATIONS.LOADER_OPEN, options: callOptions(options), adopt});
         try {
             for await (const batch of batches)
-                await link.call('loaderAdd', [snapshot(batch).words], {handle, writes: true});
-            await link.call('loaderFlush', [], {handle, writes: true});
+                await link.call({operation: OPERATIONS.LOADER_ADD, values: snapshot(batch).words, handle, writes: true});
+            await link.call({operation: OPERATIONS.LOADER_FLUSH, handle, writes: true});
         } finally {
             handle.close();
         }

@@ -1,117 +1,157 @@
 // SPDX-License-Identifier: Apache-2.0
-// The owner of a client's handle, its cursors and loaders, and the threads that make its calls.
+// The owner of a client's handle and of its cursors and loaders, and the queues of its calls.
+// @ts-check
 'use strict';
 
 const {existsSync} = require('node:fs');
 const {isAbsolute} = require('node:path');
-const {Worker} = require('node:worker_threads');
+const {performance} = require('node:perf_hooks');
+const {setImmediate: yieldToLoop} = require('node:timers/promises');
 const {K, Memory, KilnError} = require('./kiln_native.js');
+const {addon, linkClient} = require('./kiln_addon.js');
 const {onThreadExit} = require('./kiln_exit.js');
-const {closeAtCleanup} = require('./kiln_client_hooks.js');
-const {callHere} = require('./kiln_client_worker.js');
+const {nativeSecret} = require('./kiln_secret.js');
 const {ClientState} = require('./kiln_sql_state.js');
 
-const WORKER = require.resolve('./kiln_client_worker.js');
-const exiting = new Memory(8).word(); // not 0: the calls of all pools are interrupted
-const loading = new Set(); // for each new thread, a flag that it sets once it has loaded the libraries
-const LOAD_WAIT_MS = 30000;
-const errorFrom = ({status, message}) => new KilnError(status, message);
+/** @typedef {InstanceType<typeof import('./kiln_connection.js').Connection>} Connection */
+/** @typedef {{address: number, close: () => void}} Handle */
+/** @typedef {{stale?: boolean, snapshot?: boolean, timeoutMs?: number}} CallOptions */
 
-// Worker threads that each make one blocking call at a time.  Idle ones do not keep the process alive.
-// Writes may all be waiting for one lock or one disk, so they leave the last thread to reads.
-class Pool {
-    #idle = [];
+/**
+ * @typedef {object} Request  one call; addon_client.c lists the values of each operation
+ * @property {number} operation
+ * @property {import('./kiln_addon.js').Argument[]} [values]
+ * @property {CallOptions} [options]
+ * @property {Handle} [handle]  without it, the client's
+ * @property {boolean} [writes]  it may wait for the writer lock
+ * @property {(result: any) => any} [adopt]  takes over a handle in the result before the client can close
+ */
+
+const OPERATIONS = Object.freeze({
+    OPEN: 0, ATTACH: 1, CLOSE: 2, CREATE: 3, DROP: 4, PARTITIONS: 5, WHERE: 6, TRANSACT: 7, SPLIT: 8, SQL_OPEN: 9,
+    SQL_NEXT: 10, LOADER_OPEN: 11, LOADER_ADD: 12, LOADER_FLUSH: 13,
+});
+const ATTEMPT_MS = 3; // the time limit of a read on the event loop
+const TURN_MS = 1; // after this time, the results of such reads wait for a turn of the event loop
+
+/** @param {Request} request */
+const flagsOf = ({operation, options}) => (operation === OPERATIONS.SQL_OPEN ? K.CLIENT_WRITE : 0) |
+    (options?.stale ? K.CLIENT_STALE : 0) | (options?.snapshot ? K.CLIENT_SNAPSHOT : 0);
+
+/** @param {Request} request  @param {number} address  @returns {Promise<any>} */
+const onThread = (request, address) => new Promise((resolve, reject) => {
+    addon.client(request.operation, address, flagsOf(request), request.options?.timeoutMs ?? 0, request.values ?? [],
+        (error, result) => error ? reject(error) : resolve(result));
+});
+
+let turnStartMs = 0;
+/** @type {Promise<void> | undefined} */
+let nextTurn;
+
+// A loop that awaits only settled promises would keep timers and sockets from running.
+/** @template T  @param {T} result  @returns {T | Promise<T>} */
+function fairly(result) {
+    if (nextTurn === undefined && performance.now() - turnStartMs < TURN_MS)
+        return result;
+    nextTurn ??= yieldToLoop().then(() => {
+        nextTurn = undefined;
+        turnStartMs = performance.now();
+    });
+    return nextTurn.then(() => result);
+}
+
+// Limits the calls that have a thread.  Writes may all be waiting for one lock or one disk, so they
+// leave the last thread to reads.
+class Queue {
+    /** @typedef {{start: () => void, arrival: number}} Waiter */
+    /** @type {Waiter[]} */
     #reads = [];
+    /** @type {Waiter[]} */
     #writes = [];
     #arrivals = 0;
-    #spare;
+    #free;
     #writesFree;
 
     /** @param {number} threads */
     constructor(threads) {
-        this.#spare = threads;
+        this.#free = threads;
         this.#writesFree = Math.max(1, threads - 1);
     }
 
-    get hasIdleThread() {
-        return this.#idle.length > 0;
-    }
-
-    /** @param {unknown[]} request  @param {boolean} writes */
-    call(request, writes) {
-        return new Promise((resolve, reject) => {
-            const job = {request, writes, resolve, reject, arrival: this.#arrivals++};
-            (writes ? this.#writes : this.#reads).push(job);
+    /** @param {Request} request  @param {number} address */
+    call(request, address) {
+        const writes = Number(request.writes ?? false);
+        return new Promise((resolve) => {
+            const start = () => {
+                this.#free--;
+                this.#writesFree -= writes;
+                resolve(onThread(request, address).finally(() => {
+                    this.#free++;
+                    this.#writesFree += writes;
+                    this.#next();
+                }));
+            };
+            (writes ? this.#writes : this.#reads).push({start, arrival: this.#arrivals++});
             this.#next();
         });
     }
 
     #next() {
         const [read] = this.#reads, write = this.#writesFree > 0 ? this.#writes[0] : undefined;
-        if (!(read ?? write) || (this.#idle.length === 0 && this.#spare === 0))
-            return;
-        const thread = this.#idle.pop() ?? this.#start();
-        thread.job = (!write || read?.arrival < write.arrival ? this.#reads : this.#writes).shift();
-        this.#writesFree -= Number(thread.job.writes);
-        thread.worker.ref();
-        thread.worker.postMessage(thread.job.request);
+        if (this.#free > 0)
+            (!write || read?.arrival < write.arrival ? this.#reads : this.#writes).shift()?.start();
     }
+}
 
-    #start() {
-        const loaded = new Int32Array(new SharedArrayBuffer(4));
-        const workerData = {file: WORKER, exiting: exiting.address, loaded};
-        const thread = {worker: new Worker(WORKER, {workerData, execArgv: []})};
-        const finish = (error, result) => {
-            loading.delete(loaded);
-            this.#writesFree += Number(thread.job.writes);
-            if (error)
-                thread.job.reject(error);
-            else
-                thread.job.resolve(result);
-            this.#next();
-        };
-        this.#spare--;
-        loading.add(loaded);
-        thread.worker.on('message', ({result, failure, error}) => {
-            thread.worker.unref();
-            this.#idle.push(thread);
-            finish(failure ? errorFrom(failure) : error, result);
-        }).on('error', (error) => {
-            this.#spare++;
-            finish(error);
-        });
-        return thread;
-    }
+/** @typedef {{timeoutMs: number, texts: Record<string, string | undefined>, secret: unknown}} OpenOptions */
 
-    close() {
-        return Promise.all(this.#idle.splice(0).map(({worker}) => worker.terminate()));
-    }
+/** @param {InstanceType<typeof Memory>} memory  @param {OpenOptions} options  @returns {number} */
+function nativeOptions(memory, {timeoutMs, texts, secret}) {
+    const options = memory.sized('kiln_client_options', {timeout_ms: timeoutMs, secret: nativeSecret(memory, secret)});
+    for (const [name, text] of Object.entries(texts).filter(([, value]) => value !== undefined))
+        options.set({[name]: memory.name(text, name)});
+    return options.address;
 }
 
 // The native side of a client (rule 1).  No handle is closed while a call is in flight (rule 5).
 class Link {
+    /** @type {Set<Link>} */
     static open = new Set();
     sql = new ClientState();
-    #pool;
+    #queue;
     #connection; // of the attached database, if there is one
-    #self; // the client's handle
-    #openRequest; // of a directory, which the first call opens
+    #isLocal; // a read needs no network
+    #isReady = false; // the last call on a thread has succeeded, so the database is open
+    /** @type {Handle | undefined} */
+    #self;
+    /** @type {{path: string, options: OpenOptions} | undefined} a directory, which the first call opens */
+    #unopened;
+    /** @type {Promise<void> | undefined} */
     #opening;
-    #childrenOpening = 0; // calls in flight that may return a cursor or loader
-    #unhook;
-    #handles = new Set(); // the client's, followed by those of its cursors and loaders
-    #pending = new Set(); // promises of calls
+    /** @type {Set<Handle>} the client's, followed by those of its cursors and loaders */
+    #handles = new Set();
+    /** @type {Set<Promise<unknown>>} */
+    #pending = new Set();
+    /** @type {Promise<void> | undefined} */
     #closing;
 
-    /** @param {string | import('./kiln_connection.js').Connection} target */
-    constructor(target, threads, timeoutMs, texts, secret) {
-        this.#pool = new Pool(threads);
+    /** @param {string | Connection} target  @param {number} threads  @param {OpenOptions} options */
+    constructor(target, threads, options) {
+        linkClient();
+        this.#queue = new Queue(threads);
         this.#connection = typeof target === 'string' ? undefined : target;
-        if (!this.#connection && existsSync(target)) {
+        this.#isLocal = typeof target === 'string' ? !target.startsWith('kiln://') : !('isReplica' in target && target.isReplica);
+        if (typeof target === 'string' && existsSync(target)) {
             const path = isAbsolute(target) ? target : `${process.cwd()}/${target}`;
-            this.#openRequest = ['open', path, timeoutMs, {}, secret];
+            this.#unopened = {path, options: {...options, texts: {}}};
         } else {
-            this.#adopt(callHere('open', this.#connection?.handle() ?? target, timeoutMs, texts, secret));
+            this.#self = this.own(new Memory().scope((/** @type {InstanceType<typeof Memory>} */ memory) => {
+                const native = nativeOptions(memory, options);
+                if (typeof target !== 'string')
+                    return addon.client(OPERATIONS.ATTACH, 0, 0, 0, [target.handle(), native]);
+                memory.name(target, 'the address');
+                return addon.client(OPERATIONS.OPEN, 0, 0, 0, [target, native]);
+            }));
         }
         this.#connection?.clients.add(this);
         Link.open.add(this);
@@ -119,53 +159,32 @@ class Link {
 
     // Opening a directory may run its recovery, so a thread does it.  After a failure the next call
     // tries again.
-    #open() {
-        return this.#opening ??= this.#pool.call(this.#openRequest, false)
-            .then((address) => this.#adopt(address))
-            .finally(() => { this.#opening = undefined; });
-    }
-
-    #adopt(address) {
-        this.#openRequest = undefined; // it may hold a secret
-        this.#self = this.own('client_close', address);
-        this.#updateHook();
-    }
-
-    // A client must be closed after its cursors, and a terminated worker cannot close those.  So the
-    // hook is set only while there can be none.
-    #updateHook() {
-        if (this.#childrenOpening === 0 && this.#handles.size === 1 && this.#handles.has(this.#self)) {
-            this.#unhook ??= closeAtCleanup(this.#self.address);
-        } else {
-            this.#unhook?.();
-            this.#unhook = undefined;
+    /** @param {{path: string, options: OpenOptions}} directory */
+    async #open({path, options}) {
+        const memory = new Memory();
+        try {
+            const values = [path, nativeOptions(memory, options)];
+            this.#self = this.own(await this.#queue.call({operation: OPERATIONS.OPEN, values}, 0));
+            this.#unopened = undefined; // it may hold a secret
+        } finally {
+            memory.erase();
         }
     }
 
-    /** @param {string} close  the function that frees the handle  @param {number} address */
-    own(close, address) {
+    /** @param {number} address  of a client, a cursor or a loader  @returns {Handle} */
+    own(address) {
         const handle = {
             address,
             close: () => {
-                if (!this.#handles.delete(handle))
-                    return;
-                if (handle === this.#self)
-                    this.#updateHook();
-                callHere('free', close, address);
-                this.#updateHook();
+                if (this.#handles.delete(handle))
+                    addon.client(OPERATIONS.CLOSE, address, 0, 0, []);
             },
         };
         this.#handles.add(handle);
         return handle;
     }
 
-    /**
-     * Makes a call of kiln_client_worker.js on `handle`, or else on the client.  A call that may
-     * return a handle has `adopt`, which gets the result before the client can close.
-     * @param {string} name
-     * @param {unknown[]} parameters
-     */
-    async call(name, parameters = [], {handle, writes = false, adopt} = {}) {
+    #requireOpen() {
         const connection = this.#connection;
         if (this.#closing)
             throw new KilnError(K.STATE, 'the client is closed');
@@ -173,15 +192,48 @@ class Link {
             throw new KilnError(K.STATE, 'the database is being closed');
         if (!Link.open.has(this))
             throw new KilnError(K.STATE, 'the client is closed');
-        const send = () => this.#pool.call([name, (handle ?? this.#self).address, ...parameters], writes);
-        this.#childrenOpening += Number(Boolean(adopt));
-        this.#updateHook();
-        const started = (this.#self ? send() : this.#open().then(send)).then(adopt);
-        const promise = (connection?.share(started) ?? started).finally(() => {
-            this.#pending.delete(promise);
-            this.#childrenOpening -= Number(Boolean(adopt));
-            this.#updateHook();
-        });
+    }
+
+    /**
+     * Tries a short read of a database in this process on the event loop, because the way to a thread
+     * and back takes much longer.  After any failure it returns nothing, and `call` must repeat it.
+     * @param {Request} request
+     */
+    attempt(request) {
+        this.#requireOpen();
+        if (!this.#isLocal || !this.#isReady || this.#self === undefined)
+            return undefined;
+        try {
+            const result =
+                addon.client(request.operation, this.#self.address, flagsOf(request), ATTEMPT_MS, request.values ?? []);
+            return fairly(request.adopt ? request.adopt(result) : result);
+        } catch {
+            return undefined;
+        }
+    }
+
+    /** @param {Request} request */
+    async #send(request) {
+        if (this.#unopened !== undefined)
+            await (this.#opening ??= this.#open(this.#unopened).finally(() => { this.#opening = undefined; }));
+        const handle = request.handle ?? this.#self;
+        if (handle === undefined || !this.#handles.has(handle))
+            throw new KilnError(K.STATE, 'the statement has ended');
+        let result;
+        try {
+            result = await this.#queue.call(request, handle.address);
+        } finally {
+            this.#isReady = result !== undefined && request.operation !== OPERATIONS.DROP;
+        }
+        return request.adopt ? request.adopt(result) : result;
+    }
+
+    /** Makes a call on a thread.  @param {Request} request  @returns {Promise<any>} */
+    async call(request) {
+        this.#requireOpen();
+        const started = this.#send(request);
+        /** @type {Promise<unknown>} */
+        const promise = (this.#connection?.share(started) ?? started).finally(() => this.#pending.delete(promise));
         this.#pending.add(promise);
         return promise;
     }
@@ -192,19 +244,21 @@ class Link {
             handle.close();
         this.#connection?.clients.delete(this);
         Link.open.delete(this);
-        return this.#pool.close();
     }
 
-    // Closing a directory writes a checkpoint, so a thread does it.  Without one it was never opened.
+    // Closing a directory writes a checkpoint, so a thread does it.
     async #close() {
         await Promise.allSettled(this.#pending);
-        if (!this.#connection && this.#pool.hasIdleThread && this.#handles.delete(this.#self)) {
-            this.#updateHook();
+        const self = this.#self;
+        if (!this.#connection && self !== undefined && this.#handles.delete(self)) {
             for (const handle of this.#handles)
                 handle.close();
-            await this.#pool.call(['free', 'client_close', this.#self.address], false);
+            await new Promise((resolve) => {
+                if (addon.client(OPERATIONS.CLOSE, self.address, 0, 0, [], resolve) !== undefined)
+                    resolve(undefined); // it has got no thread
+            });
         }
-        await this.release();
+        this.release();
     }
 
     close() {
@@ -217,13 +271,10 @@ class Link {
     }
 }
 
-// The exit terminates all threads, and koffi aborts the process if it is still loading in one of them.
 onThreadExit(() => {
-    exiting.write('u32', 1);
-    for (const loaded of loading)
-        Atomics.wait(loaded, 0, 0, LOAD_WAIT_MS);
+    addon.clientsStop();
     for (const link of Link.open)
         link.closeAtExit();
 });
 
-module.exports = {Link, errorFrom};
+module.exports = {Link, OPERATIONS};

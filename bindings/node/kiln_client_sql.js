@@ -2,21 +2,27 @@
 // SQL through a client: results, and prepared statements.  The contracts are in kiln.d.ts.
 'use strict';
 
-const {K, KilnError, isUint8Array} = require('./kiln_native.js');
-const {asBuffer} = require('./kiln_client_values.js');
+const {K, KilnError} = require('./kiln_native.js');
+const {OPERATIONS} = require('./kiln_client_link.js');
+const {objectRows} = require('./kiln_rows.js');
 const {statementParameters, parameterCopy, distinctNames, sqlResult, runResult} =
     require('./kiln_sql_shared.js');
 
 /** @typedef {import('./kiln_client_link.js').Link} Link */
 /** @typedef {InstanceType<typeof import('./kiln_sql_shared.js').SqlText>} SqlText */
 
-// As for a database, a name that the text does not use may have any value.
-function argumentsOf(text, parameters) {
-    const names = Array.isArray(parameters) ? undefined
-        : [...new Set(text.parameterNames())].filter((name) => parameters.has(name));
-    const values = names?.map((name) => parameters.get(name)) ?? parameters;
-    return [values.map((value, i) => parameterCopy(value, `parameter ${i + 1}`)), names];
+const RUNS_AFTER_FAILURE = 64; // on a thread, after an attempt on the event loop has failed
+
+// What SQL_OPEN takes.  As for a database, a name that the text does not use may have any value.
+function valuesOf(source, text, parameters) {
+    if (Array.isArray(parameters))
+        return [source, 0, ...parameters.map(parameterCopy)];
+    const names = [...new Set(text.parameterNames())].filter((name) => parameters.has(name));
+    return [source, 1, ...names, ...names.map((name, i) => parameterCopy(parameters.get(name), i))];
 }
+
+const pageOf = ([columns, rows, more, changes, lastId]) =>
+    ({columns: distinctNames(columns), rows, more, changes, lastId});
 
 // A statement that has started.  `cursor` is set if the first page is not the last.
 class Execution {
@@ -26,51 +32,77 @@ class Execution {
     #page;
     #cursor;
 
-    /** @param {Link} link  @param {SqlText} text */
-    static start(link, text, parameters, {int, ...options}) {
-        return link.call('sqlOpen', [options, link.sql.sourceFor(text), ...argumentsOf(text, parameters)],
-            {writes: text.mayWrite, adopt: (first) => new Execution(link, text, int, first)});
+    /**
+     * Returns an Execution, or a promise of one.  A query's first run is on a thread, because the
+     * session may have to read the schema, which no time limit ends.
+     * @param {Link} link
+     * @param {SqlText} text
+     */
+    static start(link, text, parameters, {int, options}) {
+        const source = link.sql.sourceFor(text);
+        const request = {
+            operation: OPERATIONS.SQL_OPEN, options, values: valuesOf(source, text, parameters), writes: text.mayWrite,
+            adopt: (first) => new Execution(link, text, int, first),
+        };
+        if (text.isQuery && !text.mayWrite && text.runsOnThread-- <= 0) {
+            const execution = link.attempt(request);
+            text.runsOnThread = execution ? 0 : RUNS_AFTER_FAILURE;
+            return execution ?? link.call(request);
+        }
+        return link.call(request);
     }
 
-    constructor(link, text, int, {page, cursor}) {
+    constructor(link, text, int, first) {
         this.#link = link;
         this.#text = text;
         this.#int = int;
-        this.#page = page;
-        this.#cursor = cursor && link.own('client_sql_close', cursor);
+        this.#page = pageOf(first);
+        this.#cursor = first[5] === 0 ? undefined : link.own(first[5]);
         link.sql.note(text);
     }
 
-    #rows(rows) {
-        const columns = distinctNames(this.#page.columns);
-        const valueOf = (value) => typeof value === 'bigint' ? this.#int(value)
-            : isUint8Array(value) ? asBuffer(value) : value;
-        return rows.map((row) => Object.fromEntries(columns.map((name, i) => [name, valueOf(row[i])])));
+    #rows() {
+        const rowOf = objectRows(this.#page.columns);
+        return this.#page.rows.map(
+            (row) => rowOf(row.map((value) => typeof value === 'bigint' ? this.#int(value) : value), 0));
     }
 
     // A page may be short or empty before the end.
     async* pages() {
         try {
-            yield this.#rows(this.#page.rows);
+            yield this.#rows();
             while (this.#page.more) {
-                this.#page = await this.#link.call('sqlNext', [], {handle: this.#cursor});
-                yield this.#rows(this.#page.rows);
+                this.#page = pageOf(await this.#link.call({operation: OPERATIONS.SQL_NEXT, handle: this.#cursor}));
+                yield this.#rows();
             }
         } finally {
             this.close();
         }
     }
 
-    /** With `firstOnly` the result has at most one row. */
-    async result(firstOnly = false) {
+    async #collect(firstOnly) {
         const pages = [];
         for await (const page of this.pages()) {
-            pages.push(firstOnly ? page.slice(0, 1) : page);
+            pages.push(page);
             if (firstOnly && page.length > 0)
                 break;
         }
-        return sqlResult(pages.flat(), this.#text, this.#int,
-            {...this.#page, columns: distinctNames(this.#page.columns)});
+        return pages.flat();
+    }
+
+    /** The first row, or a promise of it. */
+    first() {
+        return this.#page.more ? this.#collect(true).then((rows) => rows[0]) : this.#rows()[0];
+    }
+
+    /** The result, or a promise of it.  With `firstOnly` it may lack all rows but the first. */
+    result(firstOnly = false) {
+        const finish = (rows) => sqlResult(rows, this.#text, this.#int, this.#page);
+        return this.#page.more ? this.#collect(firstOnly).then(finish) : finish(this.#rows());
+    }
+
+    get hasCursor() {
+        return this.#cursor !== undefined;
     }
 
     close() {
@@ -83,10 +115,11 @@ const unread = new FinalizationRegistry(closeWhenStarted);
 
 // Programs that await the result of `sql` may still use it as an asynchronous generator.
 function withGenerator(rows) {
-    const generator = (async function* () { yield* rows.values(); })();
+    let started;
+    const generator = () => started ??= (async function* () { yield* rows.values(); })();
     for (const name of ['next', 'return', 'throw'])
-        Object.defineProperty(rows, name, {value: generator[name].bind(generator)});
-    return Object.defineProperty(rows, Symbol.asyncIterator, {value: () => generator});
+        Object.defineProperty(rows, name, {value: (value) => generator()[name](value)});
+    return Object.defineProperty(rows, Symbol.asyncIterator, {value: generator});
 }
 
 // The result of a statement that is already running: a promise of all rows, and a generator of each.
@@ -103,9 +136,15 @@ class Rows {
      * @param {() => SqlText} textOf  the errors of these three functions are the statement's
      */
     constructor(link, textOf, parametersOf, settingsOf) {
-        let text;
-        const start = async () => Execution.start(link, text = textOf(), parametersOf(), settingsOf());
-        const started = this.#started = start();
+        let text, first;
+        try {
+            first = Execution.start(link, text = textOf(), parametersOf(), settingsOf());
+        } catch (error) {
+            first = Promise.reject(error);
+        }
+        const started = this.#started = Promise.resolve(first);
+        if (first instanceof Execution && !first.hasCursor)
+            return;
         unread.register(this, started, this);
         started.catch((error) => setImmediate(() => {
             if (this.#isRead)
@@ -175,7 +214,7 @@ class Rows {
     }
 }
 
-// The text travels with each run, and the database compiles it then.
+// The text travels with each run.
 class ClientStatement {
     #link;
     #text;
@@ -188,21 +227,24 @@ class ClientStatement {
         this.#settings = settings;
     }
 
-    async #execute(given, firstOnly) {
-        const parameters = statementParameters(this.#text, given);
-        return (await Execution.start(this.#link, this.#text, parameters, this.#settings)).result(firstOnly);
+    get reader() {
+        return this.#text.returnsRows;
+    }
+
+    #start(given) {
+        return Execution.start(this.#link, this.#text, statementParameters(this.#text, given), this.#settings);
     }
 
     async run(...given) {
-        return runResult(await this.#execute(given, true));
+        return runResult(await (await this.#start(given)).result(true));
     }
 
     async get(...given) {
-        return (await this.#execute(given, true))[0];
+        return (await this.#start(given)).first();
     }
 
-    all(...given) {
-        return this.#execute(given, false);
+    async all(...given) {
+        return (await this.#start(given)).result();
     }
 
     iterate(...given) {

@@ -2,8 +2,9 @@
 // Collections: ordered maps of byte strings.
 'use strict';
 
-const {c, K, scope, copyOf, check, unless, found, integer, known, isUint8Array} =
+const {c, K, scope, check, unless, found, integer, known, isUint8Array, wellFormed} =
     require('./kiln_native.js');
+const {addon, gotten} = require('./kiln_addon.js');
 const {nativeMode, measure} = require('./kiln_compression.js');
 
 const GET_BYTES_FIRST = 1 << 16, GET_BYTES_MAX = 1 << 28; // of the buffer of getMany
@@ -65,6 +66,13 @@ function begun(loop) {
     return loop;
 }
 
+function requireBytes(value, what) {
+    if (typeof value === 'string')
+        wellFormed(value);
+    else if (!isUint8Array(value))
+        throw new TypeError(`${what} must be a string, a Buffer or a Uint8Array`);
+}
+
 const snapshot = (bytes) => isUint8Array(bytes) ? new Uint8Array(bytes) : bytes;
 const keysOf = (keys) => listOf(keys, 'the keys', Array.isArray(keys) ? undefined : snapshot);
 
@@ -97,30 +105,19 @@ class Collection {
     }
 
     get(key) {
-        return scope((memory) => {
-            const {address, size} = memory.bytes(key, 'a key');
-            const lent = memory.block(16);
-            const status = this.#call(c.get, address, size, lent.address);
-            if (status !== K.TOOBIG)
-                return found(status) ? copyOf(lent.read('ptr'), lent.read('u64', 8)) : undefined;
-            const value = memory.block(this.#ask(memory, c.value_size, address, size).read('u64'));
-            this.#ask(memory, c.value_read, address, size, 0, value.address, value.size);
-            return value.copy(0, value.size);
-        });
+        requireBytes(key, 'a key');
+        return gotten(addon.get(this.#session.handle(), this.#number, key));
     }
 
     has(key) {
-        return scope((memory) => {
-            const {address, size} = memory.bytes(key, 'a key');
-            return found(this.#call(c.value_size, address, size, memory.word().address));
-        });
+        requireBytes(key, 'a key');
+        return addon.has(this.#session.handle(), this.#number, key);
     }
 
     #put(key, value, flags) {
-        return scope((memory) => {
-            const k = memory.bytes(key, 'a key'), v = memory.bytes(value, 'a value');
-            return unless(K.EXISTS, this.#call(c.put, k.address, k.size, v.address, v.size, flags));
-        });
+        requireBytes(key, 'a key');
+        requireBytes(value, 'a value');
+        return addon.put(this.#session.handle(), this.#number, key, value, flags);
     }
 
     put(key, value) {
@@ -132,10 +129,8 @@ class Collection {
     }
 
     delete(key) {
-        return scope((memory) => {
-            const {address, size} = memory.bytes(key, 'a key');
-            return found(this.#call(c.delete, address, size));
-        });
+        requireBytes(key, 'a key');
+        return addon.delete(this.#session.handle(), this.#number, key);
     }
 
     compareSwap(key, expected, desired) {

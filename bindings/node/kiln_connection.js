@@ -64,6 +64,7 @@ class Connection {
     closers = 0; // calls of closeAsync that wait
     clients = new Set(); // the Links of attached clients
     commitWatches = new Map(); // kiln_commit_wait.js
+    /** @type {(() => void) | undefined} */
     finishWriter; // set while sqlAsync writes (rule 6)
     hasStatements = false; // the program has called `prepare`
 
@@ -269,7 +270,10 @@ class Connection {
     }
 
     // A call in the pool keeps its database open (rule 5), so a checkpoint saves the lazy commits.
+    // A SQL function that calls process.exit() is still inside a statement, so nothing can be done.
     closeAtExit() {
+        if ([...this.sessions].some((session) => session.isBusy))
+            return;
         this.stopWork();
         if (this.inPool === 0 && this.sqlRuns.size === 0) {
             this.pending.clear();

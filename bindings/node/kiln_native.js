@@ -9,9 +9,9 @@ const {existsSync, realpathSync} = require('node:fs');
 const {dirname, join} = require('node:path');
 const {isUint8Array} = require('node:util').types;
 const koffi = require('koffi');
+const {packagedFolders} = require('./kiln_folders.js');
 const {
-    SONAME, constants: K, structs, functions, clusterFunctions, sqlFunctions, clientFunctions,
-    mapValues,
+    SONAME, constants: K, structs, functions, clusterFunctions, sqlFunctions, mapValues,
 } = require('./kiln_abi.js');
 
 if (koffi.sizeof('void *') !== 8 || require('node:os').endianness() !== 'LE')
@@ -28,8 +28,9 @@ try {
 // binds them to the libuv and OpenSSL that they were linked with, rather than to Node's own.  It
 // would also bypass a preloaded allocator.
 const LOAD_OPTIONS = {deep: !process.env.LD_PRELOAD};
-const bundled = join(__dirname, 'native', SONAME);
-const libraryName = process.env.KILN_LIBRARY || (existsSync(bundled) ? bundled : SONAME);
+const packaged = packagedFolders();
+const libraryName = process.env.KILN_LIBRARY ||
+    (packaged.map((each) => join(each, SONAME)).find(existsSync) ?? SONAME);
 
 // Links are resolved, because a library finds the others in its own folder.  They all use the first
 // libkiln that the process has loaded, which is also the one that its SONAME selects.
@@ -77,7 +78,7 @@ function loadSibling(sibling, table) {
 
 const declareCluster = () => loadSibling('libkiln-cluster', clusterFunctions);
 const declareSql = () => loadSibling('libkiln-sql', sqlFunctions);
-const declareClient = () => loadSibling('libkiln-client', clientFunctions);
+const declareClient = () => loadSibling('libkiln-client', {});
 
 // The C library is among those that libkiln needs.  memmove returns its first argument.
 const memmove = library.func('memmove', 'uintptr_t', ['void *', 'uintptr_t', 'size_t']);
@@ -88,6 +89,14 @@ function copyOf(address, size) {
     if (size !== 0)
         memmove(copy, address, size);
     return copy;
+}
+
+// Where the addon may be: in the package, or with the library.  Dl_info begins with the file's name.
+function nativeFolders() {
+    const info = Buffer.alloc(32);
+    library.func('dladdr', 'int', ['void *', 'void *'])(library.symbol('kiln_version', 'void *'), info);
+    const loaded = dirname(textAt(Number(info.readBigUInt64LE())));
+    return [...new Set([...packaged, folder || loaded, loaded])];
 }
 
 const addressOfFunction = (name) => koffi.address(library.symbol(name, 'void *'));
@@ -381,5 +390,5 @@ function cancelAtCleanup(key) {
 module.exports = {
     c, K, Block, Memory, KilnError, scope, copyOf, textAt, check, unless, found, errorOf, integer,
     known, isUint8Array, handOver, cancelAtCleanup, declareCluster, declareSql, declareClient,
-    wellFormed, addressOfFunction,
+    wellFormed, addressOfFunction, nativeFolders,
 };

@@ -18,11 +18,18 @@ let storageUsers = 0;
 let calling; // the scopes of a callback that is on the stack, and does not use the storage
 
 // A scope is {connection, txn, queued}.  `queued`: it is a writeAsync.
-const enclosing = () => calling ?? storage.getStore() ?? [];
+const NONE = [];
+const enclosing = () => calling ?? (storageUsers === 0 ? NONE : storage.getStore() ?? NONE);
 const nested = (scope) => [...enclosing().filter((outer) => outer.txn.isOpen), scope];
 
-const enclosingTransaction = (connection) =>
-    enclosing().findLast((each) => each.connection === connection && each.txn.isOpen)?.txn;
+function enclosingTransaction(connection) {
+    const scopes = enclosing();
+    for (let i = scopes.length - 1; i >= 0; i--) {
+        if (scopes[i].connection === connection && scopes[i].txn.isOpen)
+            return scopes[i].txn;
+    }
+    return undefined;
+}
 
 function callWith(scopes, work, txn) {
     const outer = calling;

@@ -54,6 +54,8 @@ class Fields {
 
     // After a rollback, which may have taken definitions back.
     forget() {
+        if (this.#cache.byName.size + this.#cache.byNumber.size === 0)
+            return;
         this.#cache.byName.clear();
         this.#cache.byNumber.clear();
     }

@@ -10,7 +10,7 @@ const CHAIN_MAX = 8; // as in kiln_encryption.h
 
 const isText = (value) => typeof value === 'string' && value !== '' && !value.includes('\0');
 
-// A checked copy that can be sent to a worker: its paths are absolute, and its functions are called.
+// A checked copy for later use: its paths are absolute, and its functions are called.
 function plainSecret(secret, count = 1) {
     if (secret === undefined)
         return undefined;

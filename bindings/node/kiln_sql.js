@@ -1,32 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
-// SQL, through libkiln-sql, which is loaded at its first use.
+// Runs of any text of SQL: with several statements, row by row, or in libuv's pool.
 //
-// A statement runs in a session of the library.  A session remembers the columns of the tables, and
-// keeps prepared statements compiled, so a connection keeps a few idle ones, and the main session of
-// kiln_sql_state.js.  The main session's rows are fetched at once, so only a write of sqlAsync holds
-// it between calls.
+// A run takes a session from kiln_sql_pool.js.  The main session's rows are fetched at once, so only a
+// write of sqlAsync holds it between calls.
 'use strict';
 
 const {setImmediate: yieldToLoop} = require('node:timers/promises');
 const {isMainThread} = require('node:worker_threads');
-const {c, K, Block, Memory, KilnError, scope, copyOf, textAt, check, integer, known, declareSql} =
-    require('./kiln_native.js');
-const {structs} = require('./kiln_abi.js');
+const {c, K, Memory, KilnError, scope, copyOf, textAt, check, integer, known} = require('./kiln_native.js');
+const {addon, linkSql, outcome, RESET, DONE, DISCARD} = require('./kiln_addon.js');
 const {commitMustBlock} = require('./kiln_connection.js');
 const {integersOf} = require('./kiln_values.js');
-const {namedValue, parameterCopy, parameterItem, distinctNames, sqlResult} =
-    require('./kiln_sql_shared.js');
+const {appendRows} = require('./kiln_rows.js');
+const {PooledSession, conversionOf, shapeOf} = require('./kiln_sql_pool.js');
+const {boundValues, distinctNames, sqlResult} = require('./kiln_sql_shared.js');
 const {effectsOf, movesToMain, setsSomething} = require('./kiln_sql_state.js');
 
-const POOLED = 1 << 24; // sql/sql_pooled.h
 const IDLE_SESSIONS_MAX = 4;
-const COMPILED_MAX = 1024; // statements in one session; the least recently used one is freed
+const BATCH_ROWS = 1024;
 const INTERRUPT_MS = 10; // it is repeated, because it does not affect a run that starts later
 const STEPPING = 1; // kiln_sql_step replaces this with an address or NULL as its last action
-const DATUM_BYTES = structs.kiln_datum.bytes, VALUE_AT = structs.kiln_datum.members.integer.offset;
 
 function sqlWrites(text) {
-    declareSql();
+    linkSql();
     return scope((memory) => c.sql_text_writes(memory.name(text, 'the SQL')) !== 0);
 }
 
@@ -40,124 +36,67 @@ function sqlIsConditional(text) {
 
 function sqlSettings(connection, options, ...others) {
     const {timeoutMs, integers} = known(options, ['timeoutMs', 'integers', ...others]);
-    declareSql();
+    linkSql();
     return {
         timeoutMs: integer(timeoutMs ?? 0, 'timeoutMs'), int: integersOf(integers, connection.int),
     };
 }
 
-function datumArray(memory, values) {
-    const array = memory.array('kiln_datum', values.length);
-    values.forEach((value, i) => {
-        const what = `parameter ${i + 1}`, at = i * DATUM_BYTES + VALUE_AT;
-        const item = parameterItem(memory, parameterCopy(value, what), what);
-        array.set({type: item.type, size: item['data.size'] ?? 0}, i);
-        if (item.type === K.DOUBLE)
-            array.write('f64', item.real, at);
-        else
-            array.write('i64', item.integer ?? item['data.data'] ?? 0, at);
-    });
-    return array;
-}
-
-function valueAt(data, i, int) {
-    const type = data.get('type', i), at = i * DATUM_BYTES + VALUE_AT;
-    if (type === K.INT)
-        return int(data.read('i64', at));
-    if (type !== K.TEXT && type !== K.BYTES)
-        return type === 0 ? null : data.read('f64', at);
-    const bytes = copyOf(data.read('ptr', at), data.get('size', i));
-    return type === K.TEXT ? bytes.toString() : bytes;
-}
-
-// The statements of a text.  Only one without parameters may have several.
-function statementsOf(text, mayBeSeveral) {
-    const statements = scope((memory) => {
+/** @param {string} source  @returns {string[]} */
+function statementsOf(source) {
+    linkSql();
+    return scope((memory) => {
         const used = memory.word(), list = [];
-        let at = memory.name(text.source);
+        let at = memory.name(source);
         for (; c.sql_classify(at, used.address) !== K.SQL_EMPTY; at += used.read('u64'))
             list.push(copyOf(at, used.read('u64')).toString());
         return list;
     });
+}
+
+// Only a text without parameters may have several statements.
+function checkedStatements(text, mayBeSeveral) {
+    const statements = statementsOf(text.source);
     if (statements.length === 0 || (statements.length > 1 && !mayBeSeveral))
         throw new KilnError(K.INVALID, 'the text must be one statement');
     return statements;
 }
 
-const sqlIsSingle = (text) => statementsOf(text, true).length === 1;
+const sqlIsSingle = (text) => checkedStatements(text, true).length === 1;
 
 // The run of a text, and the session that it has borrowed.
 class Run {
     #connection;
     #settings;
     #session;
-    #statement = 0;
-    #source;
-    #columns;
+    #compiled;
+    #results; // the memory that a step in the pool writes to
     done = false;
 
     constructor(connection, settings, isMain = false) {
-        const state = connection.sql;
         this.#connection = connection;
         this.#settings = settings;
-        if (isMain && state.main?.isTaken)
-            connection.finishWriter?.();
-        const session = (isMain ? state.main : state.idle.pop()) ?? this.#open(isMain ? 0 : POOLED);
-        if (session.isTaken)
-            throw new KilnError(K.STATE, 'cannot run this SQL from inside another statement');
-        if (isMain)
-            state.main = session;
-        this.#session = session;
-        session.isTaken = true;
-        if (session.timeoutMs !== settings.timeoutMs)
-            c.sql_time_limit(session.address, session.timeoutMs = settings.timeoutMs);
-    }
-
-    #open(flags) {
-        return scope((memory) => {
-            const options = memory.sized('kiln_sql_options', {flags: K.SQL_SQLITE_TYPES | flags});
-            const out = memory.word(), own = new Memory(64);
-            this.#check(c.sql_open(this.#connection.handle(), options.address, out.address));
-            const address = out.read('ptr');
-            return {
-                address, timeoutMs: 0, isTaken: false, settings: new Map(), compiled: new Map(),
-                close: () => c.sql_close(address), memory: own, rows: own.array('kiln_rows', 1), row: own.word(),
-            };
-        });
-    }
-
-    #exec(source) {
-        return scope((memory) => c.sql_exec(this.#session.address, memory.name(source)));
-    }
-
-    #check(status) {
-        if (status !== K.OK)
-            throw new KilnError(status, textAt(c.sql_error(this.#session?.address ?? 0)));
+        this.#session = PooledSession.of(connection, isMain);
+        this.#session.isTaken = true;
+        if (!isMain)
+            connection.sql.idle.pop();
     }
 
     // Without a transaction, each statement has one of its own.
     join(txn) {
-        const session = this.#session, wanted = this.#connection.sql.settings;
         if (txn !== undefined)
-            this.#check(c.sql_use(session.address, txn));
-        if (session.settings === wanted)
-            return;
-        for (const [name, setting] of wanted) {
-            const status = session.settings.get(name) === setting ? K.OK : this.#exec(setting.source);
-            if (status !== K.INVALID) // a pragma that only an attached file has
-                this.#check(status);
-        }
-        session.settings = wanted;
+            addon.use(this.#session.address, txn);
+        this.#session.adjust(this.#settings.timeoutMs);
     }
 
     // Leaves a writer, which checks the deferred foreign keys.
     leave() {
         this.#release();
-        this.#check(c.sql_use(this.#session.address, 0));
+        addon.use(this.#session.address, 0);
     }
 
     // One statement of the text has succeeded.
-    note(text, source = this.#source) {
+    note(text, source = this.#compiled.source) {
         if (this.#session === this.#connection.sql.main && effectsOf(text).settings.length > 0)
             this.#connection.sql.note(source);
     }
@@ -165,140 +104,120 @@ class Run {
     learnNames() {
         const rows = [];
         this.#release();
-        this.#settings = {int: Number};
+        this.#settings = {};
         this.prepare('PRAGMA table_list');
+        this.bind([]);
         while (!this.done)
             rows.push(...this.next());
         this.#connection.sql.setNames(rows);
     }
 
-    // A kept statement leaves the session's map while it runs, and returns as the newest.
     prepare(source) {
-        const {address, compiled} = this.#session, {keep} = this.#settings;
         this.#release();
-        this.#source = source;
-        this.#statement = (keep && compiled.get(source)) || scope((memory) => {
-            const bytes = memory.bytes(source), out = memory.word();
-            this.#check(c.sql_prepare(address, bytes.address, bytes.size, 0, out.address));
-            return out.read('ptr');
-        });
-        if (keep)
-            compiled.delete(source);
-        this.#columns = undefined;
+        this.#compiled = this.#session.take(source, Boolean(this.#settings.keep));
         this.done = false;
     }
 
     #release() {
-        const {compiled} = this.#session, statement = this.#statement;
-        this.#statement = 0;
-        if (statement === 0)
+        const compiled = this.#compiled;
+        this.#compiled = undefined;
+        if (compiled === undefined)
             return;
-        if (!this.#settings.keep || c.sql_reset(statement) !== K.OK) {
-            c.sql_finalize(statement);
-        } else if (compiled.set(this.#source, statement).size > COMPILED_MAX) {
-            const [[source, oldest]] = compiled;
-            compiled.delete(source);
-            c.sql_finalize(oldest);
-        }
+        compiled.reset();
+        this.#session.give(compiled);
     }
 
     bind(parameters) {
-        const values = Array.isArray(parameters) ? parameters : this.#named(parameters);
-        scope((memory) => this.#check(
-            c.sql_start(this.#statement, datumArray(memory, values).address, values.length)));
-    }
-
-    #named(parameters) {
-        return Array.from({length: c.sql_parameter_count(this.#statement)}, (_, i) => {
-            const address = c.sql_parameter_name(this.#statement, i);
-            return namedValue(parameters, address === 0 ? '?' : textAt(address));
-        });
+        this.#compiled.start(boundValues(this.#compiled.parameters, parameters), DISCARD, 0);
     }
 
     // Runs all statements except the last, and starts that.
     start(text, parameters, mayBeSeveral) {
-        const statements = this.#settings.keep ? [text.source] : statementsOf(text, mayBeSeveral);
+        const statements = this.#settings.keep ? [text.source] : checkedStatements(text, mayBeSeveral);
         const last = statements.pop();
         for (const source of statements) {
-            this.#check(this.#exec(source));
+            addon.exec(this.#session.address, source);
             this.note(text, source);
         }
         this.prepare(last);
         this.bind(parameters);
     }
 
-    // The `count` rows at `address`, which the library has just returned with this status.
-    #rows(status, address, count) {
-        if (status !== K.NOTFOUND)
-            this.#check(status);
+    #rows(values) {
+        return appendRows([], values, this.#compiled.columns.length, shapeOf(this.#compiled).rowOf);
+    }
+
+    next(firstOnly = false) {
+        const flags = conversionOf(this.#settings.int) | (firstOnly ? RESET : 0);
+        const values = this.#compiled.next(flags, firstOnly ? 1 : BATCH_ROWS);
+        this.done = outcome[DONE] !== 0;
+        return this.#rows(values);
+    }
+
+    #poolResults() {
+        const memory = this.#results?.memory ?? new Memory(64);
+        return this.#results ??= {memory, rows: memory.array('kiln_rows', 1), row: memory.word()};
+    }
+
+    // The `count` rows at `address`, which a step in the pool has returned with this status.
+    #poolRows(status, address, count) {
+        if (status !== K.OK && status !== K.NOTFOUND)
+            throw new KilnError(status, textAt(c.sql_error(this.#session.handle)));
         this.done = status === K.NOTFOUND;
-        const columns = this.#columns ??= distinctNames(Array.from(
-            {length: c.sql_column_count(this.#statement)},
-            (_, i) => textAt(c.sql_column_name(this.#statement, i))));
-        const buffer = copyOf(address, count * columns.length * DATUM_BYTES), {int} = this.#settings;
-        const data = new Block({buffer, address: 0}, 0, buffer.length, structs.kiln_datum);
-        return Array.from({length: count}, (_, row) => Object.fromEntries(
-            columns.map((name, i) => [name, valueAt(data, row * columns.length + i, int)])));
-    }
-
-    #batch(status) {
-        const {rows} = this.#session, batch = this.#rows(status, rows.get('values'), rows.get('count'));
-        this.done ||= rows.get('last') !== 0;
-        return batch;
-    }
-
-    next(rowsMax = 0) {
-        return this.#batch(c.sql_next(this.#statement, rowsMax, this.#session.rows.address));
+        const {length} = this.#compiled.columns = addon.columns(this.#compiled.address, 0);
+        return this.#rows(addon.values(address, count * length, conversionOf(this.#settings.int)));
     }
 
     // A worker cannot use the pool (kiln_exit.js), so it only yields between batches.
     async nextAsync() {
         if (!isMainThread)
             return yieldToLoop().then(() => this.next());
-        const {memory, rows} = this.#session;
+        const {memory, rows} = this.#poolResults();
         const work = () =>
-            this.#connection.offload(memory, c.sql_next, this.#statement, 0, rows.address);
-        return this.#batch(await statusOf(() => this.#connection.long(work)));
+            this.#connection.offload(memory, c.sql_next, this.#compiled.handle, 0, rows.address);
+        const status = await statusOf(() => this.#connection.long(work));
+        const batch = this.#poolRows(status, rows.get('values'), rows.get('count'));
+        this.done ||= rows.get('last') !== 0;
+        return batch;
     }
 
     // A statement makes all its changes in its first step.  Like a commit, that step holds the writer
     // lock, so it cannot wait for a free thread (rule 4).  Returns nothing if the run was closed.
     async firstAsync() {
-        const {memory, row} = this.#session, offload = isMainThread && !commitMustBlock();
+        const {memory, row} = this.#poolResults(), offload = isMainThread && !commitMustBlock();
         row.write('ptr', STEPPING);
         const status = await statusOf(() =>
-            this.#connection.runNow(offload, memory, c.sql_step, this.#statement, row.address));
-        if (this.#statement === 0)
+            this.#connection.runNow(offload, memory, c.sql_step, this.#compiled.handle, row.address));
+        if (this.#compiled === undefined)
             return undefined;
-        return this.#rows(status, row.read('ptr'), Number(status === K.OK));
+        return this.#poolRows(status, row.read('ptr'), Number(status === K.OK));
     }
 
     interrupt() {
-        c.sql_interrupt(this.#session.address);
+        c.sql_interrupt(this.#session.handle);
     }
 
     result(text, rows) {
-        const changes = c.sql_changes(this.#statement);
+        const changes = c.sql_changes(this.#compiled.handle);
         return sqlResult(rows, text, this.#settings.int, {
-            columns: this.#columns, changes, lastId: changes && c.sql_last_id(this.#session.address),
+            columns: distinctNames(this.#compiled.columns), changes,
+            lastId: changes && c.sql_last_id(this.#session.handle),
         });
     }
 
     close() {
-        const session = this.#session, state = this.#connection.sql, {idle} = state;
-        while (session.row.read('ptr') === STEPPING) { // at the exit, and for rule 6
+        const session = this.#session, state = this.#connection.sql;
+        while (this.#results?.row.read('ptr') === STEPPING) { // at the exit, and for rule 6
             this.interrupt();
             Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1);
         }
         this.#release();
         session.isTaken = false;
-        // The first call may fail for a deferred foreign key, and still leave the transaction.
-        if ((c.sql_use(session.address, 0) !== K.OK && c.sql_use(session.address, 0) !== K.OK) ||
-            c.sql_in_transaction(session.address)) {
-            session.close();
-            state.main = session === state.main ? undefined : state.main;
-        } else if (session !== state.main && idle.push(session) > IDLE_SESSIONS_MAX) {
-            idle.shift().close();
+        session.unpark();
+        if (session.address !== 0 && session !== state.main && state.idle.push(session) > IDLE_SESSIONS_MAX) {
+            const oldest = state.idle.shift();
+            oldest.unpark();
+            oldest.close();
         }
     }
 }
@@ -327,15 +246,13 @@ function runIn(access, settings, isMain) {
     return {run, owned};
 }
 
-// Only a prepared statement says whether it `writes`.  Its query stays compiled in the pool.
-const usesMain = ({session}, text, {writes = true}) =>
-    session.connection.sql.needsMain(text) || (writes && session.writes);
+const usesMain = ({session}, text) => session.writes || session.connection.sql.needsMain(text);
 
 // SQLite applies most settings when it compiles them, so those are compiled only to be run.
 function sqlCompile(access, text, settings) {
     if (setsSomething(text))
         return;
-    const isMain = usesMain(access, text, settings) || (settings.writes && !access.session.connection.sql.main?.isTaken);
+    const isMain = usesMain(access, text) || (settings.writes && !access.session.connection.sql.main?.isTaken);
     const {run, owned} = runIn(access, settings, isMain);
     try {
         run.prepare(text.source);
@@ -348,14 +265,14 @@ function sqlCompile(access, text, settings) {
 }
 
 function sqlAll(access, text, parameters, settings, firstOnly = false) {
-    const isMain = usesMain(access, text, settings);
+    const isMain = usesMain(access, text);
     const namesChange = isMain && access.session.connection.sql.mayChangeNames(text);
     const {run, owned} = runIn(access, isMain && setsSomething(text) ? {...settings, keep: false} : settings, isMain);
     try {
         let result;
         try {
             run.start(text, parameters, isEmpty(parameters));
-            const rows = run.next(Number(firstOnly));
+            const rows = run.next(firstOnly);
             while (!run.done && !firstOnly)
                 rows.push(...run.next());
             run.note(text);
@@ -378,7 +295,7 @@ function sqlAll(access, text, parameters, settings, firstOnly = false) {
 
 // With `pause` it yields once, without a row, when the parameters are bound.
 function* sqlEach(access, text, parameters, settings, pause = false) {
-    if (usesMain(access, text, settings)) {
+    if (usesMain(access, text)) {
         const rows = sqlAll(access, text, parameters, settings);
         if (pause)
             yield;
@@ -443,7 +360,7 @@ function redo(access, work) {
 // Runs a text in the pool, in a writer that the program cannot reach.  The caller commits or aborts.
 // A synchronous writer cannot wait for the event loop, so it calls `finishWriter` instead (rule 6).
 async function sqlWriteAsync(access, text, parameters, settings) {
-    const {connection} = access.session, statements = statementsOf(text, isEmpty(parameters));
+    const {connection} = access.session, statements = checkedStatements(text, isEmpty(parameters));
     if (connection.sql.isPrivate(text)) // its effects could not be undone and repeated
         return sqlAll(access, text, parameters, settings);
     check(c.savepoint(access.handle()));
@@ -482,5 +399,5 @@ async function sqlWriteAsync(access, text, parameters, settings) {
 
 module.exports = {
     sqlWrites, sqlIsConditional, sqlIsSingle, sqlSettings, sqlCompile, sqlAll, sqlEach,
-    sqlReadAsync, sqlWriteAsync,
+    sqlReadAsync, sqlWriteAsync, statementsOf,
 };

@@ -26,6 +26,7 @@ const COUNTERS = ['changes', 'total_changes', 'last_insert_rowid'];
 const DEFINING = ['create', 'drop', 'alter', 'attach', 'detach'];
 // The settings of a client that no query depends on.
 const FOR_WRITES = ['foreign_keys', 'recursive_triggers', 'legacy_alter_table', 'flexible_types'];
+const OFF = ['0', 'off', 'no', 'false'];
 const PLAIN = {settings: [], isPrivate: false};
 
 const nameOf = (token = '') => token.replace(/^['"`[]|['"`\]]$/g, '').toLowerCase();
@@ -62,7 +63,7 @@ function settingOf(tokens) {
 
 // SQLite resets this setting at each commit, and the end of a call is one.
 function refuseLoneDeferral(last) {
-    if (last?.name === 'defer_foreign_keys' && !['0', 'off', 'no', 'false'].includes(last.value)) {
+    if (last?.name === 'defer_foreign_keys' && !OFF.includes(last.value)) {
         throw new KilnError(K.INVALID,
             'PRAGMA defer_foreign_keys lasts for one call; put the statements that need it after it in the same text');
     }
@@ -88,7 +89,7 @@ function effectsOf(text) {
     return text.effects ??= PLAIN;
 }
 
-const setsSomething = (text) => effectsOf(text).settings.some(Boolean);
+const setsSomething = (text) => effectsOf(text) !== PLAIN && text.effects.settings.some(Boolean);
 
 /** Has a view called a counter in the pool (sql/sql_pooled.h)?  Then the text moves to the main session. */
 function movesToMain(text, error) {
@@ -105,11 +106,21 @@ function withSetting(settings, setting) {
 }
 
 class DatabaseState {
-    idle = []; // the pool's sessions (kiln_sql.js)
+    /** @type {any[]} the pool's sessions (kiln_sql_pool.js) */
+    idle = [];
+    /** @type {any} */
     main;
     /** @type {Map<string, Setting>} the oldest first; it is replaced and never changed */
     settings = new Map();
     #names = new Set();
+
+    get hasPrivateTables() {
+        return this.#names.size > 0;
+    }
+
+    get mayEnforceKeys() {
+        return this.settings.size > 0 && !OFF.includes(this.settings.get('foreign_keys')?.value ?? 'off');
+    }
 
     /** Remember what one statement has done to the main session. */
     note(source) {
@@ -174,10 +185,13 @@ class ClientState {
 
     /** The text to send. */
     sourceFor(text) {
-        const {settings, isPrivate: mayCount} = effectsOf(text), repeated = [...this.#settings.values()];
+        const {settings, isPrivate: mayCount} = effectsOf(text);
         if (mayCount)
             refuseCounters(text);
-        const matters = repeated.length > 0 && (settings.length > 0 || text.mayWrite ||
+        if (this.#settings.size === 0)
+            return text.source;
+        const repeated = [...this.#settings.values()];
+        const matters = (settings.length > 0 || text.mayWrite ||
             repeated.some(({name}) => !FOR_WRITES.includes(name))) && text.tokens().next().done === false;
         return matters ? repeated.map(({source}) => source).join('') + text.source : text.source;
     }

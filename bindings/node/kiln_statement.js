@@ -2,12 +2,14 @@
 // Prepared statements of a database.  The contracts are in kiln.d.ts.
 //
 // A Statement holds no handle of the library.  Each SQL session keeps the compiled form of the texts
-// that it has run (kiln_sql.js), so a Statement needs no close, and may run while it is iterated.
+// that it has run (kiln_sql_session.js), so a Statement needs no close, and may run while it is iterated.
 'use strict';
 
 const {begun} = require('./kiln_collections.js');
 const {sqlWrites, sqlCompile, sqlAll, sqlEach, sqlSettings} = require('./kiln_sql.js');
 const {SqlText, statementParameters, runResult} = require('./kiln_sql_shared.js');
+const {PooledSession} = require('./kiln_sql_pool.js');
+const {movesToMain} = require('./kiln_sql_state.js');
 
 /**
  * @typedef {object} Host  where a statement runs; `access` is the Access of a transaction
@@ -18,6 +20,8 @@ const {SqlText, statementParameters, runResult} = require('./kiln_sql_shared.js'
 
 class Statement {
     #host;
+    #connection;
+    #isPlain;
     #text;
     #settings;
     #writes;
@@ -25,10 +29,16 @@ class Statement {
     /** @param {Host} host  @param {string} source */
     constructor(host, connection, source, options) {
         this.#host = host;
+        this.#connection = connection;
         this.#text = new SqlText(source).requireOneStatement();
         this.#settings = {...sqlSettings(connection, options), keep: true, writes: sqlWrites(source)};
         this.#writes = this.#settings.writes;
+        this.#isPlain = this.#text.isPlain;
         this.#within(false, (access) => sqlCompile(access, this.#text, this.#settings));
+    }
+
+    get reader() {
+        return this.#text.returnsRows;
     }
 
     #within(writes, work) {
@@ -36,26 +46,45 @@ class Statement {
         return access ? work(access) : this.#host.transact(writes, work);
     }
 
-    // A statement that writes always runs to its end.
-    #execute(given, firstOnly) {
-        const parameters = statementParameters(this.#text, given);
-        return this.#within(this.#writes, (access) => {
-            if (this.#writes)
-                access.fields.forget();
-            return sqlAll(access, this.#text, parameters, this.#settings, firstOnly && !this.#writes);
-        });
+    /** @param {unknown[]} given  @param {'run' | 'get' | 'all'} method */
+    #execute(given, method) {
+        const parameters = statementParameters(this.#text, given), access = this.#host.current();
+        if (access !== undefined || (this.#isPlain && !this.#writes))
+            return this.#executeIn(access, parameters, method);
+        return this.#host.transact(this.#writes, (own) => this.#executeIn(own, parameters, method));
+    }
+
+    // A plain query needs no transaction.  A statement that writes always runs to its end.
+    #executeIn(access, parameters, method) {
+        const text = this.#text, connection = this.#connection, host = access?.session;
+        if (this.#writes)
+            access.fields.forget();
+        if (this.#isPlain && !connection.sql.needsMain(text)) {
+            if (host?.parked === undefined)
+                (host ?? connection).handle();
+            const isMain = host?.writes === true;
+            try {
+                return PooledSession.of(connection, isMain, host).runPlain(host, text, parameters, this.#settings, method);
+            } catch (error) {
+                if (isMain || !movesToMain(text, error))
+                    throw error;
+            }
+        }
+        const run = (within) => sqlAll(within, text, parameters, this.#settings, method !== 'all' && !this.#writes);
+        const rows = access ? run(access) : this.#host.transact(false, run);
+        return method === 'all' ? rows : method === 'get' ? rows[0] : runResult(rows);
     }
 
     run(...given) {
-        return runResult(this.#execute(given, true));
+        return this.#execute(given, 'run');
     }
 
     get(...given) {
-        return this.#execute(given, true)[0];
+        return this.#execute(given, 'get');
     }
 
     all(...given) {
-        return this.#execute(given, false);
+        return this.#execute(given, 'all');
     }
 
     // A writer fetches all rows first, because the program may write between them.

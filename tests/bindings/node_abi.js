@@ -2,7 +2,7 @@
 // Prints C++ that compiles only if bindings/node/kiln_abi.js agrees with the headers.
 'use strict';
 
-const {SONAME, constants, structs, functions, clusterFunctions, sqlFunctions, clientFunctions} =
+const {SONAME, constants, structs, functions, clusterFunctions, sqlFunctions} =
     require('../../bindings/node/kiln_abi.js');
 const {version} = require('../../bindings/node/package.json');
 
@@ -40,7 +40,7 @@ version.split('.').forEach((number, i) =>
     holds(`KILN_VERSION_${['MAJOR', 'MINOR', 'PATCH'][i]} == ${number}`));
 for (const [name, value] of Object.entries(constants))
     holds(`KILN_${name} == ${value}`);
-const all = {...functions, ...clusterFunctions, ...sqlFunctions, ...clientFunctions};
+const all = {...functions, ...clusterFunctions, ...sqlFunctions};
 for (const [name, types] of Object.entries(all))
     holds(`fits<${types.map((type) => `${type}_`)}>(kiln_${name})`);
 for (const [struct, {bytes, members}] of Object.entries(structs)) {

@@ -86,10 +86,11 @@ test('a timeout or a signal cancels', filled(async (db) => {
 }));
 
 test('a prepared statement is compiled once, and follows the schema', filled((db) => {
-    const {c} = require(join(require.resolve('kiln'), '../kiln_native.js')), compile = c.sql_prepare;
+    const {addon} = require(join(require.resolve('kiln'), '../kiln_addon.js')), compile = addon.prepare;
     const select = db.prepare('SELECT * FROM t WHERE id = ?');
     const insert = db.prepare('INSERT INTO t(v) VALUES (:v)');
-    c.sql_prepare = () => assert.fail('compiled again');
+    db.write(() => select.get(1)); // a writer has its own session
+    addon.prepare = () => assert.fail('compiled again');
     try {
         for (let id = 3001n; id < 3004n; id++) {
             assert.deepEqual(insert.run({v: 'new'}), {changes: 1, lastInsertRowid: id});
@@ -97,7 +98,7 @@ test('a prepared statement is compiled once, and follows the schema', filled((db
             refused('INVALID', () => select.get());
         }
     } finally {
-        c.sql_prepare = compile;
+        addon.prepare = compile;
     }
     db.sql('ALTER TABLE t ADD COLUMN w INT DEFAULT 7');
     assert.deepEqual(select.all(1), [{id: 1n, v: 'v1', w: 7n}]);

@@ -20,8 +20,11 @@ assert(db.read((txn) => txn.container('letters').compression().ratio) > 3);
 assert.deepEqual(db.sql('SELECT count(*) AS n FROM letters'), [{n: 5000}]);
 db.close();
 
+const Database = require('node:module').createRequire(resolve('program.js'))('kiln-db/better-sqlite3');
+assert.equal(new Database().function('twice', (n) => 2 * n).prepare('SELECT twice(4)').pluck().get(), 8);
+
 const maps = readFileSync('/proc/self/maps', 'utf8');
 for (const name of ['libaio', 'libcrypto', 'libsqlite3', 'libzstd'])
     assert(maps.includes(`${native}/kiln-${name}.so`), name);
-for (const file of ['kiln_sqlite.so', 'licenses/INDEX.txt', 'licenses/libraft.txt'])
+for (const file of ['kiln.node', 'kiln_sqlite.so', 'licenses/INDEX.txt', 'licenses/libraft.txt'])
     assert(existsSync(`${native}/${file}`), file);

@@ -1,21 +1,53 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck shell=bash
-# The npm packages that bindings/node/package.json names: koffi and TypeScript.
+# The npm packages that the tests and the benchmark of the Node binding need, and the binding itself.
 
 node_tools=$KILN_BUILD/node
 
-# Installs them in $node_tools once, and makes Node prefer them to any that the machine has.
-node_tools_install() {
-    local wanted=$KILN_SRC/bindings/node/package.json
-    export NODE_PATH=$node_tools/node_modules
+# npm_install_once DIR PACKAGE_JSON [COMMAND...] -- the command finishes the installation
+npm_install_once() {
     (
         flock 8 || exit
-        cmp -s "$wanted" "$node_tools/installed.json" && exit
-        rm -rf "$node_tools" && mkdir -p "$node_tools" && cd "$node_tools" && cp "$wanted" . &&
-            HOME=${KILN_TEST_USER_HOME:-$HOME} npm install --no-package-lock --no-audit --no-fund \
-                --ignore-scripts --include=dev --loglevel=error &&
-            cp "$wanted" installed.json
-    ) 8>"$node_tools.lock" && return
+        cmp -s "$2" "$1/installed.json" && exit
+        export HOME=${KILN_TEST_USER_HOME:-$HOME}
+        rm -rf "$1" && mkdir -p "$1" && cd "$1" && cp "$2" package.json &&
+            npm install --no-package-lock --no-audit --no-fund --ignore-scripts --include=dev \
+                --loglevel=error && "${@:3}" && cp "$2" installed.json
+    ) 8>"$1.lock"
+}
+
+# Installs koffi and TypeScript, and makes Node prefer them to any that the machine has.
+node_tools_install() {
+    export NODE_PATH=$node_tools/node_modules
+    npm_install_once "$node_tools" "$KILN_SRC/bindings/node/package.json" && return
     echo "cannot install koffi and TypeScript from the npm registry"
     return 1
+}
+
+# peer_build FLAGS -- with Node's own headers, which node-gyp would otherwise download
+# shellcheck disable=SC2317 # called through npm_install_once
+peer_build() {
+    local prefix
+    prefix=$(dirname "$(realpath "$(command -v node)")")/..
+    [ ! -f "$prefix/include/node/common.gypi" ] || export npm_config_nodedir=$prefix
+    CFLAGS=$1 CXXFLAGS=$1 MAKEFLAGS='' npm run --prefix node_modules/better-sqlite3-peer build-release \
+        >build.log 2>&1 || { tail -20 build.log; return 1; }
+}
+
+# node_peers_install NAME FLAGS -- installs node_peers.json in $KILN_BUILD/NAME, and adds it to
+# NODE_PATH.  FLAGS follow better-sqlite3's own: with -O0 it compiles in a fraction of the time.
+node_peers_install() {
+    NODE_PATH=$NODE_PATH:$KILN_BUILD/$1/node_modules
+    npm_install_once "$KILN_BUILD/$1" "$KILN_SRC/tests/support/node_peers.json" peer_build "$2" && return
+    echo "cannot install better-sqlite3 and the query builders from the npm registry"
+    return 1
+}
+
+# Unpacks the package in ./node_modules, as npm packs it.
+node_package_install() {
+    local archive
+    archive=$(npm pack --silent "$KILN_SRC/bindings/node") && mkdir -p node_modules/kiln &&
+        tar -xzf "$archive" -C node_modules/kiln --strip-components=1 &&
+        ln -s kiln node_modules/kiln-db # the name in the README
+    NODE_PATH=$PWD/node_modules:$NODE_PATH
 }

@@ -25,6 +25,7 @@ struct statement {
     kiln_sql_statement *compiled;
     char *names; /* of the columns that JavaScript knows, each with its zero byte */
     uint32_t width;
+    bool is_unchecked; /* the run has not compared its columns with those */
 };
 
 /* ---- sessions ---- */
@@ -265,6 +266,7 @@ js_prepare(napi_env env, napi_callback_info info)
     }
     statement->session = session;
     statement->compiled = compiled;
+    statement->is_unchecked = true;
     addon_link_add(&session->statements, &statement->link);
     const napi_value result[] = {addon_address(env, statement), addon_address(env, compiled),
                                  addon_number(env, lib->kiln_sql_writes(compiled)),
@@ -354,6 +356,7 @@ columns_update(struct statement *statement)
     const char *known = width == statement->width ? statement->names : NULL;
     size_t size = 1;
 
+    statement->is_unchecked = false;
     for (uint32_t i = 0; i < width && known != NULL; i++)
         known = strcmp(known, column_name(statement, i)) == 0 ? known + strlen(known) + 1 : NULL;
     if (known != NULL)
@@ -409,7 +412,7 @@ rows_fetch(struct statement *statement, uint32_t flags, uint32_t rows_max, struc
         status = lib->kiln_sql_step(statement->compiled, keeps ? &row : NULL);
         if (status != KILN_OK && status != KILN_NOTFOUND)
             break;
-        if (count == 0 && keeps && (flags & RUN_START) != 0)
+        if (keeps && statement->is_unchecked)
             has_new_columns = columns_update(statement);
         if (status == KILN_OK && keeps && !row_add(statement, batch, row, flags))
             return false;
@@ -433,7 +436,7 @@ rows_fetch(struct statement *statement, uint32_t flags, uint32_t rows_max, struc
 }
 
 static bool
-run_start(const struct statement *statement, uint32_t flags, size_t count, const napi_value *argv)
+run_start(struct statement *statement, uint32_t flags, size_t count, const napi_value *argv)
 {
     struct addon *addon = statement->session->addon;
     struct addon_values *values = &addon->arguments;
@@ -445,6 +448,7 @@ run_start(const struct statement *statement, uint32_t flags, size_t count, const
     if (status == KILN_OK)
         status = addon->lib.kiln_sql_start(statement->compiled, values->datums, values->count);
     addon_values_trim(values);
+    statement->is_unchecked = true;
     if (status != KILN_OK)
         session_throw(statement->session, status);
     return status == KILN_OK;

@@ -73,6 +73,7 @@ cp "$KILN_SRC"/bindings/node/kiln*.js package/node/
 cp "$lib"/libkiln{,-sql,-client,-cluster}.so.0 package/kiln/
 cp "$lib/_accelerator.abi3.so" package/kiln/
 ln package/kiln/*.so.0 package/node/native/
+cp "$lib/kiln.node" package/node/native/
 
 works='0 invalid invalid'
 both "$works"

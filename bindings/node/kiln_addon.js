@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+// Loads the native addon (addon/), and declares its calls.
+// @ts-check
+'use strict';
+
+const {existsSync} = require('node:fs');
+const {join} = require('node:path');
+const {SONAME} = require('./kiln_abi.js');
+const {K, KilnError, nativeFolders, declareSql, declareClient} = require('./kiln_native.js');
+
+/** @typedef {null | number | bigint | string | Buffer} Value  of a row */
+/** @typedef {Value | undefined | boolean | Date | Uint8Array} Argument */
+/** @typedef {(status: number, message: string | null, code: number) => Error} ErrorOf */
+/** @typedef {string | Uint8Array} Bytes */
+
+/**
+ * A handle is an address.  Each call throws its error.
+ * @typedef {object} Addon
+ * @property {number} revision
+ * @property {(pack: Function, errorOf: ErrorOf, mapOf: Function) => ArrayBuffer} setup
+ * @property {(soname: string) => string | null} link  returns the name of what is missing
+ * @property {(txn: number, coll: number, key: Bytes) => false | number | Buffer} get
+ * @property {(txn: number, coll: number, key: Bytes) => boolean} has
+ * @property {(txn: number, coll: number, key: Bytes, value: Bytes, flags: number) => boolean} put
+ * @property {(txn: number, coll: number, key: Bytes) => boolean} delete
+ * @property {(db: number, flags: number, waitMs: number, inWorker: number, errorOf: ErrorOf) =>
+ *     [session: number, sql: number]} open
+ * @property {(session: number) => void} close  it frees the statements too
+ * @property {(session: number, txn: number) => void} use
+ * @property {(session: number) => boolean} inTransaction
+ * @property {(session: number, source: string) => void} exec
+ * @property {(session: number, source: string) => [statement: number, compiled: number,
+ *     writes: number, width: number, parameters: (string | null)[]]} prepare
+ * @property {(statement: number, types: number) => string[]} columns
+ * @property {(session: number, query: string) => string | (string | null)[][]} origins  or why not
+ * @property {(statement: number, flags: number, rowsMax: number, ...values: unknown[]) =>
+ *     Value[] | undefined} run
+ * @property {(datums: number, count: number, flags: number) => Value[]} values
+ * @property {(statement: number) => void} reset
+ * @property {(statement: number) => void} finalize
+ * @property {(session: number, name: string, kind: number, argumentCount: number, sqliteFlags: number,
+ *     flags: number, callback: (event: number, group: number, ...values: Value[]) => unknown) => void} define
+ * @property {(operation: number, handle: number, flags: number, timeoutMs: number, values: Argument[],
+ *     done?: (error: Error | undefined, result: any) => void) => any} client  with `done`, on a thread
+ * @property {() => void} clientsStop  interrupts the calls on threads, and waits for them
+ */
+
+const REVISION = 1;
+const FILE = 'kiln.node';
+
+// Flags of conversions and of `run`, as in addon.h and addon_sql.c.
+const SAFE_NUMBERS = 1, ALL_NUMBERS = 2, BIND_DOUBLES = 4;
+const START = 8, ARRAY = 16, RESET = 32, DISCARD = 64, REFRESH = 128;
+const ARGUMENTS_MAX = 32; // values of `run` without ARRAY
+
+// process.dlopen hides the file from bundlers, which cannot include it.
+function load() {
+    const file = nativeFolders().map((folder) => join(folder, FILE)).find(existsSync);
+    if (file === undefined) {
+        throw new Error(`cannot find ${FILE} in ${nativeFolders().join(' or ')}. ` +
+            'kiln builds it if Node\'s headers are installed (libnode-dev on Debian)');
+    }
+    const loaded = {exports: /** @type {Addon} */ ({})};
+    process.dlopen(loaded, file);
+    if (loaded.exports.revision !== REVISION)
+        throw new Error(`cannot use ${file}: it comes from another version of kiln than this binding`);
+    return loaded.exports;
+}
+
+const addon = load();
+
+/** @type {ErrorOf} */
+const errorOf = (status, message, errno) => new KilnError(status, message ?? undefined, errno);
+
+/** @param {unknown[]} list  names and values in turn */
+const mapOf = (list) => new Map(list.flatMap((name, n) => n % 2 === 0 ? [[String(name), list[n + 1]]] : []));
+
+// struct addon_outcome
+const memory = addon.setup(/** @param {unknown[]} values */ (...values) => values, errorOf, mapOf);
+const outcome = new Float64Array(memory, 0, 4), exactLastId = new BigInt64Array(memory, 32, 1);
+const smallValue = Buffer.from(memory, 40);
+const DONE = 0, CHANGES = 1, LAST_ID = 2, HAS_NEW_COLUMNS = 3;
+
+/** The session's last id after a `run`.  @param {number} flags  of the conversion */
+function lastId(flags) {
+    const id = outcome[LAST_ID];
+    return flags & ALL_NUMBERS || (flags & SAFE_NUMBERS && Number.isSafeInteger(id)) ? id : exactLastId[0];
+}
+
+/** The value for a result of `addon.get`.  @param {false | number | Buffer} result */
+function gotten(result) {
+    if (typeof result !== 'number')
+        return result || undefined;
+    const value = Buffer.allocUnsafe(result);
+    if (result > 32) {
+        smallValue.copy(value, 0, 0, result);
+    } else {
+        for (let i = 0; i < result; i++)
+            value[i] = smallValue[i];
+    }
+    return value;
+}
+
+/**
+ * @param {string} library
+ * @param {() => void} declare  loads it
+ * @returns {() => void} a function that makes the library's calls available, once
+ */
+function linker(library, declare) {
+    let isLinked = false;
+    return () => {
+        if (isLinked)
+            return;
+        declare();
+        const missing = addon.link(SONAME.replace('libkiln', library));
+        if (missing !== null)
+            throw new KilnError(K.UNSUPPORTED, `cannot use ${library}: ${missing} is missing`);
+        isLinked = true;
+    };
+}
+
+linker('libkiln', () => {})();
+const linkSql = linker('libkiln-sql', declareSql), linkClient = linker('libkiln-client', declareClient);
+
+module.exports = {
+    addon, linkSql, linkClient, outcome, lastId, gotten, SAFE_NUMBERS, ALL_NUMBERS, BIND_DOUBLES, START, ARRAY,
+    RESET, DISCARD, REFRESH, ARGUMENTS_MAX, DONE, CHANGES, HAS_NEW_COLUMNS,
+};
