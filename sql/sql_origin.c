@@ -188,53 +188,21 @@ note_read(const kiln_sql *sql, struct sql_token open, struct sql_origin *origin_
 
 /* ---- tables ---------------------------------------------------------------------------------- */
 
-struct field_search {
-    const struct sql_table *table;
-    const char *name;
-    bool found, converts;
-};
-
-static int
-field_inspect(void *context, const kiln_field_info *field)
-{
-    struct field_search *search = context;
-
-    if (field->container != search->table->container)
-        return 0;
-    search->converts |= sql_conversion_of(&(struct sql_column){.type = field->type}) != 0;
-    search->found |= sqlite3_stricmp(field->name, search->name) == 0;
-    return 0;
-}
-
-/* Loading a table is costly, and all views are traced when a session begins.  The fields of a table
- * with an exact rowid show whether it has a column that converts, except for an array. */
 static kiln_status
 table_search(struct sql_table *table, const char *name, struct sql_origin *origin_out,
              bool *found_out)
 {
-    struct field_search search = {.table = table, .name = name};
-    kiln_sql *sql = table->sql;
-    char *text = NULL;
-    kiln_status rc = KILN_OK;
+    kiln_status rc = sql_table_load(table);
 
-    if (!table->loaded && sql_object_find(sql, SQL_TABLE, table->name) != NULL) {
-        SQL_KILN(sql, kiln_field_each(sql->txn, field_inspect, &search));
-        SQL_TRY(sql_declaration_get(table, &text));
-        *found_out = search.found;
-        if (text != NULL && search.found && !search.converts && strchr(text, '[') == NULL &&
-            strcasestr(text, "ARRAY") == NULL)
-            goto out;
-    }
-    SQL_TRY(sql_table_load(table));
+    if (rc != KILN_OK)
+        return rc;
     int number = sql_column_find(table, name);
     *found_out = number >= 0;
     if (number >= 0) {
         *origin_out = origin_of_column(table, &table->columns[number]);
         origin_out->direct = true;
     }
-out:
-    sqlite3_free(text);
-    return rc;
+    return KILN_OK;
 }
 
 static kiln_status
