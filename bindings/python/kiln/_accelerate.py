@@ -1,47 +1,51 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Load the accelerator (accelerator.c), which is optional."""
+"""Load the accelerator, the package's C module (accelerator.h)."""
 import os
 import sys
 from collections.abc import Callable
 from importlib.machinery import ExtensionFileLoader, ModuleSpec
-from types import ModuleType
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import Any, TypeVar, cast
 
-from ._library import lib, library_folder
+from ._library import interrupts, lib, library_folder
 
-Method = TypeVar("Method", bound=Callable[..., Any])
+Declared = TypeVar("Declared", bound=Callable[..., Any])
 
-_FILE = "_accelerator.abi3.so"
-_INTERFACE_VERSION = 1  # as in accelerator.c
+# The stable ABI does not cover free-threaded builds, which compile a module of their own.
+_FILE = "_accelerator.free-threaded.so" if "t" in sys.abiflags else "_accelerator.abi3.so"
+_INTERFACE_VERSION = 2  # as in accelerator.c
+_problems: list[str] = []
 
 
-def _load() -> ModuleType | None:
+def _load() -> Any:
     """An installed package contains the accelerator.  A build tree has it in libkiln's folder."""
-    if sys.implementation.name != "cpython" or "t" in sys.abiflags:
-        return None  # the stable ABI does not cover free-threaded builds
     for folder in filter(None, (os.path.dirname(__file__), library_folder)):
         name, path = "kiln._accelerator", os.path.join(folder, _FILE)
         loader = ExtensionFileLoader(name, path)
         try:
             module = loader.create_module(ModuleSpec(name, loader, origin=path))
             loader.exec_module(module)
-        except ImportError:
+        except ImportError as error:
+            _problems.append(str(error))
             continue
         if module.INTERFACE_VERSION == _INTERFACE_VERSION:
-            module.bind(lib.kiln_put, lib.kiln_get, lib.kiln_delete, lib.kiln_value_size)
+            module.bind_engine(lambda name: lib[name])
             return module
+        _problems.append(f"{path} is from another version of kiln")
     return None
 
 
 accelerator = _load()
-
-if TYPE_CHECKING or accelerator is None:
-    class TxnFields:
-        """The base class of TxnHandle.  The accelerator's version stores some attributes in C."""
-else:
-    TxnFields = accelerator.TxnFields
+if accelerator is None:
+    raise ImportError(f"cannot load kiln's C module: {'; '.join(_problems)}. Install CPython's "
+                      "headers (libpython3-dev), and build or install kiln again")
+interrupts.set_callback = accelerator.interrupt_set
 
 
-def accelerated(method: Method) -> Method:
-    """Return the method's equivalent in C, or the method itself if there is no accelerator."""
-    return method if accelerator is None else cast(Method, getattr(accelerator, method.__name__))
+def accelerated(declared: Declared) -> Declared:
+    """Return the accelerator's function or class of the same name."""
+    return cast(Declared, getattr(accelerator, declared.__name__))
+
+
+@accelerated
+class TxnFields:
+    """The base class of TxnHandle, which stores some of its attributes in C."""

@@ -6,8 +6,9 @@ from collections.abc import Iterator
 from typing import Any
 
 from . import _native as c
+from ._accelerate import accelerator
 from ._batch import Batch
-from ._library import Error, decode, error_of, interrupts, lib
+from ._library import Error, error_of, interrupts, lib
 
 
 def _failure(status: int) -> Error | None:
@@ -29,22 +30,13 @@ def check(status: int) -> None:
             del error  # its traceback refers to this frame, and so to the caller's handles
 
 
-def _value(address: int, texts: bool) -> Any:
-    reply = c.kiln_reply.from_address(address)
-    kind = reply.type
-    if kind in (c.KILN_REPLY_ARRAY, c.KILN_REPLY_MAP):
-        first, size = reply.elements or 0, ct.sizeof(reply)
-        items = [_value(first + n * size, texts) for n in range(reply.count)]
-        return items if kind == c.KILN_REPLY_ARRAY else {
-            name if texts else name.decode(): item for name, item in zip(items[::2], items[1::2])}
-    if kind == c.KILN_REPLY_NULL:
-        return None
-    if kind in (c.KILN_REPLY_INT, c.KILN_REPLY_DOUBLE):
-        return reply.integer if kind == c.KILN_REPLY_INT else reply.real
-    data = ct.string_at(ct.c_void_p.from_address(address + c.kiln_reply.data.offset), reply.size)
-    if kind == c.KILN_REPLY_ERROR:
-        return error_of(reply.status)(data.decode(errors="replace"))
-    return decode(data) if texts and kind != c.KILN_REPLY_BLOB else data
+def _error(status: int, message: str) -> Error:
+    return error_of(status)(message)
+
+
+def reply_value(reply: ct.c_void_p, texts: bool) -> Any:
+    """None for a NULL pointer.  An error in the reply is returned, not raised."""
+    return accelerator.reply(reply, texts, _error)
 
 
 def ask(function: Any, *arguments: object, texts: bool = False, partly: bool = False) -> Any:
@@ -56,7 +48,7 @@ def ask(function: Any, *arguments: object, texts: bool = False, partly: bool = F
     try:
         status = function(*arguments, ct.byref(out))
         check(c.KILN_OK if partly and out.value else status)
-        return _value(out.value, texts) if out.value else None
+        return reply_value(out, texts)
     finally:
         lib.kiln_client_reply_free(out)
 

@@ -3,16 +3,17 @@
 import ctypes as ct
 import io
 import operator
+import weakref
 from array import array
 from collections.abc import (Callable, ItemsView, Iterable, Iterator, Mapping, MutableMapping,
                              ValuesView)
 from itertools import accumulate, islice, pairwise
-from typing import TYPE_CHECKING, Any, BinaryIO, Self, TypeVar, overload
+from typing import TYPE_CHECKING, Any, BinaryIO, NoReturn, Self, TypeVar, overload
 
 from . import _native as c
-from ._accelerate import accelerated
+from ._accelerate import accelerated, accelerator
 from ._compression import Compression, compression_mode, measure
-from ._handles import Child, reading, writing
+from ._handles import Child, TxnHandle, reading, writing
 from ._library import (Bytes, Callbacks, InvalidError, Slice, StateError, address, as_bytes,
                        as_name, check, found, lib, number, signed, sized, unsigned)
 
@@ -25,8 +26,12 @@ Bounds = tuple[bytes | None, bytes | None]
 
 _BATCH = 4096  # entries in one call of the library
 _BATCH_BYTES = 1 << 18
+_SCAN_BATCH = 512  # more pairs at once would start the garbage collector
+_FIRST, _LAST, _NEXT, _PREV, _SEEK, _SEEK_BEFORE = range(6)  # as in accelerator_keys.c
 _ABSENT = ct.c_size_t(-1).value  # KILN_ABSENT
 _SIZE_T = "L"  # the code of array for size_t and for pointers
+_move: Callable[..., Pair | None] = accelerator.move
+_entries: Callable[[ct.c_void_p], list[Any]] = accelerator.entries
 
 
 def batches(things: Iterable[T], size: int) -> Iterator[list[T]]:
@@ -70,9 +75,10 @@ class _Entries:
         self._bytes = ct.create_string_buffer(min(256 * capacity, _BATCH_BYTES))
         self._entries = sized(c.kiln_entries, flags=flags, capacity=capacity,
                               offsets=self._offsets.buffer_info()[0])
+        self.capacity = capacity
 
-    def fill(self, function: Any, *arguments: object) -> list[bytes]:
-        """Keys and values in turns; none at the end."""
+    def fill(self, function: Any, *arguments: object) -> list[Any]:
+        """Pairs, or keys with KILN_ENTRIES_KEYS; none at the end."""
         entries = self._entries
         while True:
             entries.bytes, entries.bytes_capacity = ct.addressof(self._bytes), len(self._bytes)
@@ -80,11 +86,11 @@ class _Entries:
             if status != c.KILN_TRUNCATED:
                 break
             self._bytes = ct.create_string_buffer(entries.bytes_needed)
-        if not found(status) or entries.count == 0:
-            return []
-        offsets = self._offsets[:2 * entries.count + 1].tolist()
-        data = bytes(memoryview(self._bytes)[:offsets[-1]])
-        return [data[begin:end] for begin, end in pairwise(offsets)]
+        return _entries(ct.c_void_p(ct.addressof(entries))) if found(status) else []
+
+
+def _key_of(item: bytes | Pair) -> bytes:
+    return item if isinstance(item, bytes) else item[0]
 
 
 def _bounds(start: Bytes | None, stop: Bytes | None, prefix: Bytes | None) -> Bounds:
@@ -331,13 +337,13 @@ class Collection(MutableMapping[bytes, bytes]):
     def scan(self, start: Bytes | None = None, stop: Bytes | None = None, *,
              prefix: Bytes | None = None, reverse: bool = False) -> Iterator[Pair]:
         """The (key, value) pairs of a range."""
-        return Cursor(self, _bounds(start, stop, prefix), c.KILN_CURSOR_SCAN)._pairs(reverse, 0)
+        return Cursor(self, _bounds(start, stop, prefix), c.KILN_CURSOR_SCAN)._items(reverse, 0)
 
     def scan_keys(self, start: Bytes | None = None, stop: Bytes | None = None, *,
                   prefix: Bytes | None = None, reverse: bool = False) -> Iterator[bytes]:
         """The keys of a range; no value is read."""
         cursor = Cursor(self, _bounds(start, stop, prefix), c.KILN_CURSOR_SCAN)
-        return (key for key, _ in cursor._pairs(reverse, c.KILN_ENTRIES_KEYS))
+        return cursor._items(reverse, c.KILN_ENTRIES_KEYS)
 
     def __iter__(self) -> Iterator[bytes]:
         return self.scan_keys()
@@ -385,7 +391,7 @@ class Collection(MutableMapping[bytes, bytes]):
         points = [] if pieces == 1 else _Entries(pieces - 1).fill(
             lib.kiln_range_split, self._txn, self._coll, ct.byref(Slice(low)),
             ct.byref(Slice(high)))
-        return list(pairwise([low, *points[::2], high]))
+        return list(pairwise([low, *map(operator.itemgetter(0), points), high]))
 
     # ---- a new value of the old one ----
 
@@ -498,6 +504,47 @@ class _ValueFile(io.RawIOBase):
         return count
 
 
+@accelerated
+class Place:
+    """The base class of _Place, which stores some of its attributes in C."""
+
+
+class _Place(Place, Child):
+    """A cursor's handle.  The accelerator moves it, and leaves the rarer cases to its methods."""
+    is_reverse: bool
+
+    def __init__(self, collection: Collection, bounds: Bounds) -> None:
+        self._handle, self._coll, self._bounds = collection._handle, collection._coll, bounds
+        self._collection = weakref.ref(collection)  # a handle holds no public object
+        self.key: bytes | None = None  # the last that was returned; None at an end
+        Child.__init__(self, self._handle, lib.kiln_cursor_close)
+
+    def meets(self, coll: int, keys: list[bytes]) -> bool:
+        return (coll == self._coll and self.key is not None
+                and _lies_ahead(keys, self._bounds, self.key, self.is_reverse))
+
+    @reading
+    def _refuse(self, key: object = None) -> None:
+        raise AssertionError("the transaction is usable")
+
+    def _arrive(self, status: int) -> Pair | None:
+        collection = self._collection()
+        if collection is None or not self.pointer:
+            raise StateError("the cursor is closed")
+        if not collection._has(status):
+            self.key = None
+            self._handle.scans.pop(self, None)
+            return None
+        pair: Pair = _Entries(1, c.KILN_ENTRIES_HERE).fill(lib.kiln_cursor_next_many,
+                                                           self.pointer)[0]
+        self.key, self._handle.scans[self] = pair[0], self.meets
+        return pair
+
+    def close(self, txn: TxnHandle) -> None:
+        txn.scans.pop(self, None)
+        Child.close(self, txn)
+
+
 class Cursor:
     """A place in a range of a collection.  Each move returns (key, value), or None at an end.
 
@@ -505,7 +552,7 @@ class Cursor:
     and after renew() they go on from the key that was given last.  The cursor is closed by close(),
     by `with`, with its transaction, or when it is collected.
     """
-    _child: Child | None = None
+    _child: _Place | None = None
     _changes = 0  # those of the transaction when it moved last
 
     def __init__(self, collection: Collection, bounds: Bounds, flags: int) -> None:
@@ -514,7 +561,7 @@ class Cursor:
 
     @reading
     def _open(self, flags: int) -> None:
-        self._child = Child(self._handle, lib.kiln_cursor_close)
+        self._child = _Place(self._collection, self._bounds)
         self._pointer = self._child.pointer
         check(lib.kiln_cursor_open(self._handle.pointer, self._collection._coll, flags,
                                    ct.byref(self._pointer)))
@@ -540,47 +587,35 @@ class Cursor:
             raise StateError("the cursor is closed")
         return self._pointer
 
-    def _arrive(self, status: int, reverse: bool) -> Pair | None:
-        child, own, bounds = self._child, self._collection._coll, self._bounds
-        if child is None:  # close() does not wait for a call of another thread
-            raise StateError("the cursor is closed")
-        if not self._collection._has(status):
-            self._handle.scans.pop(child, None)
-            return None
-        key, value = _Entries(1, c.KILN_ENTRIES_HERE).fill(lib.kiln_cursor_next_many, self._pointer)
-        self._handle.scans[child] = lambda coll, keys: (
-            coll == own and _lies_ahead(keys, bounds, key, reverse))
-        return key, value
-
     @reading
-    def _move(self, reverse: bool, function: Any, *arguments: object) -> Pair | None:
-        return self._arrive(function(self._alive(), *arguments), reverse)
+    def _closed(self) -> NoReturn:
+        raise StateError("the cursor is closed")
 
     def first(self) -> Pair | None:
         """To the first pair of the range."""
-        return self._move(False, lib.kiln_cursor_first)
+        return _move(self._child or self._closed(), _FIRST)
 
     def last(self) -> Pair | None:
         """To the last pair of the range."""
-        return self._move(True, lib.kiln_cursor_last)
+        return _move(self._child or self._closed(), _LAST)
 
     def next(self) -> Pair | None:
         """To the following pair."""
-        return self._move(False, lib.kiln_cursor_next)
+        return _move(self._child or self._closed(), _NEXT)
 
     def prev(self) -> Pair | None:
         """To the preceding pair."""
-        return self._move(True, lib.kiln_cursor_prev)
+        return _move(self._child or self._closed(), _PREV)
 
     def seek(self, key: Bytes) -> Pair | None:
         """To the first pair whose key is not below this one."""
         key = as_bytes(key)
-        return self._move(False, lib.kiln_cursor_seek, key, len(key))
+        return _move(self._child or self._closed(), _SEEK, key)
 
     def seek_before(self, key: Bytes) -> Pair | None:
         """To the last pair whose key is not above this one."""
         key = as_bytes(key)
-        return self._move(True, lib.kiln_cursor_seek_before, key, len(key))
+        return _move(self._child or self._closed(), _SEEK_BEFORE, key)
 
     @writing
     def delete(self) -> None:
@@ -588,7 +623,7 @@ class Cursor:
         check(lib.kiln_cursor_delete(self._alive()))
 
     @reading
-    def _fill(self, entries: _Entries, reverse: bool, last: bytes | None) -> list[bytes]:
+    def _fill(self, entries: _Entries, reverse: bool, last: bytes | None) -> list[Any]:
         """The batch behind the key `last`; after a change the cursor may be anywhere."""
         step = lib.kiln_cursor_prev_many if reverse else lib.kiln_cursor_next_many
         if last is not None and self._changes != self._handle.changes:
@@ -596,34 +631,33 @@ class Cursor:
             check(lib.kiln_cursor_bounds(self._pointer, Slice(low if reverse else last),
                                          Slice(last if reverse else high)))
         self._changes = self._handle.changes
-        strings = entries.fill(step, self._pointer)
-        if strings and strings[0] == last:
-            strings = strings[2:] or entries.fill(step, self._pointer)
-        if not strings:
+        items = entries.fill(step, self._pointer)
+        if items and _key_of(items[0]) == last:
+            items = items[1:] or entries.fill(step, self._pointer)
+        if not items:
             self._collection._has(c.KILN_NOTFOUND)
-        return strings
+        return items
 
-    def _pairs(self, reverse: bool, flags: int) -> Iterator[Pair]:
+    def _items(self, reverse: bool, flags: int) -> Iterator[Any]:
         """Batches grow while they are used, and what was read ahead of a change is read again."""
-        handle, child, own = self._handle, self._child, self._collection._coll
-        bounds, capacity = self._bounds, 16
-        last: bytes | None = None
-
-        def meets(coll: int, keys: list[bytes]) -> bool:
-            return coll == own and last is not None and _lies_ahead(keys, bounds, last, reverse)
-
-        assert child is not None
+        handle, place, entries = self._handle, self._child, _Entries(16, flags)
+        assert place is not None
         try:
-            handle.scans[child] = meets
-            while strings := self._fill(_Entries(capacity, flags), reverse, last):
-                turns, last = iter(strings), strings[-2]
+            place.is_reverse, handle.scans[place] = reverse, place.meets
+            while items := self._fill(entries, reverse, place.key):
+                changes = self._changes
                 if handle.write:
-                    for last, value in zip(turns, turns):
-                        yield last, value
-                        if handle.changes != self._changes:
+                    for item in items:
+                        place.key = item if flags else item[0]
+                        yield item
+                        if handle.changes != changes:
                             break
                 else:
-                    yield from zip(turns, turns)
-                capacity = 2 if handle.changes != self._changes else min(4 * capacity, _BATCH)
+                    place.key = _key_of(items[-1])
+                    yield from items
+                capacity = 2 if handle.changes != changes else min(4 * entries.capacity,
+                                                                   _SCAN_BATCH)
+                if capacity != entries.capacity:
+                    entries = _Entries(capacity, flags)
         finally:
             self.close()

@@ -28,7 +28,7 @@ from ._library import (Callbacks, CanceledError, CorruptError, NotFoundError, Pa
                        interrupts, lib, milliseconds, number, sized, unsigned)
 from ._records import Container
 from ._secret import Secret, native_secret
-from ._sql import Parameters, Rows, run_sql, writes
+from ._sql import Parameters, Rows, run_query, run_sql, writes
 from ._vacuum import AFTER_VACUUM, VACUUM
 
 _SLICE_MS = 200  # a wait looks so often for signals and for the close
@@ -203,6 +203,8 @@ class Database:
         exhausted, closed or collected.  A text that is only VACUUM runs erase().
         """
         if not writes(text):
+            if (rows := run_query(self, text, parameters)) is not None:
+                return rows
             if VACUUM.fullmatch(text):
                 self.erase()
                 text = AFTER_VACUUM

@@ -9,11 +9,12 @@ from collections.abc import Iterable
 from typing import Any
 
 from . import _native as c
+from ._accelerate import accelerator
 from ._client import connect
-from ._client_calls import _failure, _value, check
+from ._client_calls import _failure, check, reply_value
 from ._client_handles import Handle, Owner, canceled_by
 from ._client_sql import _item
-from ._dbapi_session import Datum, Text, Value, failure, translated
+from ._dbapi_session import Datum, Text, failure, translated
 from ._library import CanceledError, Error, NotFoundError, lib, milliseconds, sized
 from ._sql import TOKEN
 
@@ -97,9 +98,6 @@ class RemoteSession:
     def interrupt(self) -> None:
         self._interrupted.set()
 
-    def prepare(self, text: Text) -> "RemoteStatement":
-        return RemoteStatement(self, text)
-
     def request(self, text: Text, values: list[Datum]) -> dict[str, Any]:
         if len(text.encoded) > _TEXT_BYTES_MAX or _size(values) > _VALUES_BYTES_MAX:
             # The library's own refusal would end the transaction.
@@ -142,7 +140,7 @@ class RemoteSession:
             finally:
                 if out.value:
                     try:
-                        reply = _value(out.value, True)
+                        reply = reply_value(out, True)
                     finally:
                         lib.kiln_client_reply_free(out)
                     self.in_transaction, self._is_lost = reply["in_transaction"] == 1, False
@@ -157,21 +155,20 @@ class RemoteSession:
 
 class RemoteStatement:
     """The node compiles it for each request, and returns all its rows at once."""
-    done = has_bad_text = True
 
     def __init__(self, session: RemoteSession, text: Text) -> None:
-        self._session, self._text, self.changes = session, text, 0
-        self._reply: dict[str, Any] = {}
+        self._session, self._text = session, text
         _check_format(source := text.encoded.decode())
-        self.names = _parameter_names(source)
+        self._names = tuple(_parameter_names(source))
 
-    def run(self, values: list[Datum]) -> list[tuple[Value, ...]]:
-        self._reply = self._session.request(self._text, values)
-        self.changes = self._reply["changes"]
-        return [tuple(row) for row in self._reply.pop("rows")]
+    def run(self, parameters: object) -> dict[str, Any]:
+        return self._session.request(self._text, accelerator.parameters(self._names, parameters))
 
-    def run_many(self, sets: Iterable[list[Datum]]) -> None:
-        """In a transaction, one request has many sets of values."""
+    def run_unbound(self) -> None:
+        self._session.request(self._text, [(0, 0)] * len(self._names))
+
+    def run_many(self, sets: Iterable[object]) -> int:
+        """Return the count of changes.  In a transaction, one request has many sets of values."""
         waiting: list[Datum] = []
         total = size = 0
 
@@ -181,7 +178,8 @@ class RemoteStatement:
             total += self._session.request(self._text, sent)["changes"]
 
         try:
-            for values in sets:
+            for parameters in sets:
+                values = accelerator.parameters(self._names, parameters)
                 if size + (added := _size(values)) > _REQUEST_BYTES and waiting:
                     send()
                 waiting += values
@@ -191,16 +189,4 @@ class RemoteStatement:
         finally:  # the sets before a bad one take effect, as they do on a directory
             if waiting:
                 send()
-        self.changes = total
-
-    def more(self) -> list[tuple[Value, ...]]:
-        return []
-
-    def columns(self) -> list[str]:
-        return list(self._reply["columns"])
-
-    def types(self) -> list[str]:
-        return list(self._reply["types"])
-
-    def release(self) -> None:
-        self._reply = {}
+        return total

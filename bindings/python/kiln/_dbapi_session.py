@@ -1,16 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What kiln.dbapi needs of a SQL session, in this process or on a node, and its errors."""
+"""The errors of kiln.dbapi, and what it knows of a statement's text."""
 import ctypes as ct
 import functools
 import re
 import sqlite3
 from collections.abc import Iterable
-from typing import NamedTuple, Protocol
+from typing import NamedTuple
 
 from . import _library
 from . import _native as c
 
-Value = None | int | float | str | bytes
 Datum = tuple[int, int | float | bytes]  # a kiln_type (0 for NULL) and a value
 
 _FIRST_WORD = re.compile(r"(?:\s|--[^\n]*|/\*.*?\*/)*+(\w*)", re.DOTALL)
@@ -75,19 +74,6 @@ def translated(error: _library.Error) -> Exception:
     return failure(error.status, str(error))
 
 
-def datum(value: object) -> Datum:
-    """Raises TypeError unless it is None, a number, a string or a buffer."""
-    if value is None:
-        return 0, 0
-    if isinstance(value, str):
-        return c.KILN_TEXT, str.encode(value)
-    if isinstance(value, int):
-        return c.KILN_INT, _library.signed(value)
-    if isinstance(value, float):
-        return c.KILN_DOUBLE, value
-    return c.KILN_BYTES, _library.as_bytes(value)  # type: ignore[arg-type]
-
-
 class Text(NamedTuple):
     """One statement."""
     encoded: bytes
@@ -120,32 +106,3 @@ def _parse(sql: str) -> Text:
     if next(texts, None) is not None:
         raise sqlite3.ProgrammingError("You can only execute one statement at a time.")
     return first
-
-
-class Statement(Protocol):
-    """A prepared statement, which one cursor uses until it calls release()."""
-    names: list[str | None]  # of the parameters, with their first character
-    changes: int             # of the last run() or run_many()
-    done: bool
-    has_bad_text: bool       # a string of the last rows may have surrogates for invalid UTF-8
-
-    def run(self, values: list[Datum]) -> list[tuple[Value, ...]]:
-        """Start it, and return the first rows; all of them if it writes."""
-
-    def run_many(self, sets: Iterable[list[Datum]]) -> None: ...
-    def more(self) -> list[tuple[Value, ...]]: ...
-    def columns(self) -> list[str]: ...
-    def types(self) -> list[str]: ...
-
-    def release(self) -> None:
-        """A finalizer may call it, on any thread and inside any call."""
-
-
-class Session(Protocol):
-    @property
-    def in_transaction(self) -> bool: ...
-    @property
-    def last_id(self) -> int: ...
-    def prepare(self, text: Text) -> Statement: ...
-    def interrupt(self) -> None: ...
-    def close(self) -> None: ...

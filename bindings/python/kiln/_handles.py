@@ -51,7 +51,7 @@ class Writers:
     """This process's open write transactions on a database, and the waiting greenlets."""
 
     def __init__(self) -> None:
-        self.open: set[TxnHandle] = set()
+        self.open: set[Any] = set()
         self.greenlets: deque[object] = deque()  # rule 8
 
 
@@ -94,6 +94,13 @@ class TxnHandle(TxnFields):
         self.lock = threading.RLock()
         self.acquire, self.release = self.lock.acquire, self.lock.release  # for the accelerator
 
+    def forget(self) -> None:
+        """In the child of a fork (rule 6)."""
+        for child in self.children:
+            child.pointer.value = None
+        self.pointer.value, self.busy = None, 0
+        self.create_lock()
+
     def commit_pointer(self) -> None:
         pointer, self.pointer.value = self.pointer.value, None
         check(lib.kiln_txn_commit(pointer))
@@ -134,7 +141,7 @@ class TxnHandle(TxnFields):
 
 
 def _guard(method: Method, changes: int) -> Method:
-    """accelerator.c takes the same steps for operations on a single key."""
+    """accelerator_keys.c takes the same steps for operations on a single key."""
     @functools.wraps(method)
     def guarded(self: Any, /, *arguments: Any, **keywords: Any) -> Any:
         txn, me = self._handle, threading.get_ident()
@@ -179,7 +186,7 @@ class DbHandle:
         self.closing = False
         self.ended = "the database is closed"
         self.calls: dict[object, int] = {}  # the thread of each
-        self.transactions: set[TxnHandle] = set()
+        self.transactions: set[Any] = set()  # TxnHandles, and the sessions of kiln.dbapi
         self.writers = Writers()
         self.shared = False  # its calls may wait for another process or node
         self.wakers: set[Callable[[], None]] = set()  # the close calls them (_commit_wait.py)
@@ -297,11 +304,8 @@ class DbHandle:
 def _forget_all() -> None:
     for db in databases:
         for txn in db.transactions:
-            for child in txn.children:
-                child.pointer.value = None
-            txn.pointer.value, txn.busy, txn.ended = None, 0, _FORKED
-            txn.is_taken = True
-            txn.create_lock()
+            txn.ended, txn.is_taken = _FORKED, True
+            txn.forget()
         db.sql = DatabaseState()
         db.pointer.value, db.lock, db.ended = None, threading.RLock(), _FORKED
     databases.clear()

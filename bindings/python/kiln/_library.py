@@ -386,6 +386,7 @@ class Interrupts:
         self._callbacks = Callbacks()
         self._function: Any = None
         self.poll: Callable[[], None] = lambda: None  # may raise, to cancel the call
+        self.set_callback: Callable[[Any], None]  # from _accelerate.py
 
     def start(self) -> None:
         """Called before a long call; it does nothing on other threads than the main one."""
@@ -400,7 +401,7 @@ class Interrupts:
         function = callbacks.wrap(c.kiln_interrupt_set_interrupted, lambda: self.poll())
         # The old callback must live until the library has the new one, whenever a signal raises.
         self._replaced = self._function, function
-        lib.kiln_interrupt_set(function, None)
+        self.set_callback(function)
         self._callbacks, self._function = callbacks, function
 
     def raise_pending(self) -> None:

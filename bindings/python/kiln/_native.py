@@ -119,13 +119,6 @@ KILN_PUT_UPDATE = 2
 KILN_READ = 0
 KILN_READONLY = 11
 KILN_RECORD_DEPTH_MAX = 32
-KILN_REPLY_ARRAY = 5
-KILN_REPLY_BLOB = 8
-KILN_REPLY_DOUBLE = 2
-KILN_REPLY_ERROR = 7
-KILN_REPLY_INT = 1
-KILN_REPLY_MAP = 6
-KILN_REPLY_NULL = 0
 KILN_REQUIRED = 2
 KILN_RESTORE_DRY_RUN = 1
 KILN_RESTORE_TIME = 1
@@ -585,19 +578,6 @@ class kiln_prune_options(ct.Structure):
     ]
 
 
-class kiln_reply(ct.Structure):
-    _fields_ = [
-        ("type", ct.c_int),
-        ("status", ct.c_int),
-        ("integer", ct.c_int64),
-        ("real", ct.c_double),
-        ("data", ct.c_char_p),
-        ("size", ct.c_size_t),
-        ("elements", ct.c_void_p),
-        ("count", ct.c_size_t),
-    ]
-
-
 kiln_rescue_options_loss = ct.CFUNCTYPE(None, ct.c_void_p, ct.c_void_p)
 
 
@@ -667,15 +647,6 @@ class kiln_restore_report(ct.Structure):
     ]
 
 
-class kiln_rows(ct.Structure):
-    _fields_ = [
-        ("values", ct.c_void_p),
-        ("ids", ct.c_void_p),
-        ("count", ct.c_uint32),
-        ("last", ct.c_uint32),
-    ]
-
-
 kiln_secret_callback = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_void_p)
 
 
@@ -687,23 +658,6 @@ class kiln_secret(ct.Structure):
         ("callback", kiln_secret_callback),
         ("context", ct.c_void_p),
         ("fallback", ct.c_void_p),
-    ]
-
-
-kiln_sql_options_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c_uint64)
-
-
-class kiln_sql_options(ct.Structure):
-    _fields_ = [
-        ("size", ct.c_size_t),
-        ("flags", ct.c_uint32),
-        ("durability", ct.c_int),
-        ("wait_ms", ct.c_uint32),
-        ("time_ms_max", ct.c_uint32),
-        ("memory_bytes_max", ct.c_uint64),
-        ("result_bytes_max", ct.c_uint64),
-        ("progress", kiln_sql_options_progress),
-        ("progress_context", ct.c_void_p),
     ]
 
 
@@ -926,15 +880,9 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_cursor_bounds": (ct.c_int, [ct.c_void_p, kiln_slice, kiln_slice]),
     "kiln_cursor_close": (None, [ct.c_void_p]),
     "kiln_cursor_delete": (ct.c_int, [ct.c_void_p]),
-    "kiln_cursor_first": (ct.c_int, [ct.c_void_p]),
-    "kiln_cursor_last": (ct.c_int, [ct.c_void_p]),
-    "kiln_cursor_next": (ct.c_int, [ct.c_void_p]),
     "kiln_cursor_next_many": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_cursor_open": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, ct.c_void_p]),
-    "kiln_cursor_prev": (ct.c_int, [ct.c_void_p]),
     "kiln_cursor_prev_many": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
-    "kiln_cursor_seek": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t]),
-    "kiln_cursor_seek_before": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t]),
     "kiln_delete": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t]),
     "kiln_delete_blind": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t]),
     "kiln_delete_many": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
@@ -1062,31 +1010,8 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_secret_change": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_secret_key_copy": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_settle": (ct.c_int, [ct.c_void_p, kiln_settle_progress, ct.c_void_p]),
-    "kiln_sql_changes": (ct.c_uint64, [ct.c_void_p]),
     "kiln_sql_classify": (ct.c_int, [ct.c_char_p, ct.c_void_p]),
-    "kiln_sql_close": (None, [ct.c_void_p]),
-    "kiln_sql_column_count": (ct.c_uint32, [ct.c_void_p]),
-    "kiln_sql_column_name": (ct.c_char_p, [ct.c_void_p, ct.c_uint32]),
-    "kiln_sql_column_type": (ct.c_char_p, [ct.c_void_p, ct.c_uint32]),
-    "kiln_sql_error": (ct.c_char_p, [ct.c_void_p]),
-    "kiln_sql_error_code": (ct.c_int, [ct.c_void_p]),
-    "kiln_sql_exec": (ct.c_int, [ct.c_void_p, ct.c_char_p]),
-    "kiln_sql_finalize": (None, [ct.c_void_p]),
-    "kiln_sql_in_transaction": (ct.c_bool, [ct.c_void_p]),
-    "kiln_sql_interrupt": (None, [ct.c_void_p]),
-    "kiln_sql_last_id": (ct.c_int64, [ct.c_void_p]),
-    "kiln_sql_next": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
-    "kiln_sql_open": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
-    "kiln_sql_parameter_count": (ct.c_uint32, [ct.c_void_p]),
-    "kiln_sql_parameter_name": (ct.c_char_p, [ct.c_void_p, ct.c_uint32]),
-    "kiln_sql_prepare": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_size_t, ct.c_void_p,
-        ct.c_void_p]),
-    "kiln_sql_reset": (ct.c_int, [ct.c_void_p]),
-    "kiln_sql_sqlite": (ct.c_void_p, [ct.c_void_p]),
-    "kiln_sql_start": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_uint32]),
     "kiln_sql_text_writes": (ct.c_bool, [ct.c_char_p]),
-    "kiln_sql_use": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
-    "kiln_sql_writes": (ct.c_bool, [ct.c_void_p]),
     "kiln_stat_get": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_status_text": (ct.c_char_p, [ct.c_int]),
     "kiln_tasks_wait": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
@@ -1128,11 +1053,5 @@ OPTIONAL = {"kiln_client_attach", "kiln_client_batch_free", "kiln_client_batch_n
     "kiln_node_db", "kiln_node_db_drop", "kiln_node_db_import", "kiln_node_db_next",
     "kiln_node_db_restore", "kiln_node_demote", "kiln_node_info", "kiln_node_lead",
     "kiln_node_members", "kiln_node_open", "kiln_node_promote", "kiln_node_reload",
-    "kiln_node_remove", "kiln_sql_changes", "kiln_sql_classify", "kiln_sql_close",
-    "kiln_sql_column_count", "kiln_sql_column_name", "kiln_sql_column_type", "kiln_sql_error",
-    "kiln_sql_error_code", "kiln_sql_exec", "kiln_sql_finalize", "kiln_sql_in_transaction",
-    "kiln_sql_interrupt", "kiln_sql_last_id", "kiln_sql_next", "kiln_sql_open",
-    "kiln_sql_parameter_count", "kiln_sql_parameter_name", "kiln_sql_prepare", "kiln_sql_reset",
-    "kiln_sql_sqlite", "kiln_sql_start", "kiln_sql_text_writes", "kiln_sql_use", "kiln_sql_writes",
-    "kiln_token_wait", "kiln_txn_begin_after", "kiln_txn_begin_linearizable",
-    "kiln_txn_commit_token"}
+    "kiln_node_remove", "kiln_sql_classify", "kiln_sql_text_writes", "kiln_token_wait",
+    "kiln_txn_begin_after", "kiln_txn_begin_linearizable", "kiln_txn_commit_token"}

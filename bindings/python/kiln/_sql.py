@@ -3,8 +3,9 @@
 
 A statement runs in a *session* of the library.  A session remembers the columns of the tables, so a
 database keeps a few idle ones, and the main session of _sql_state.py.  A *lease* lends one to a
-transaction for one statement.  The main session's rows are fetched at once, so that it is free
-between calls.
+transaction for one statement.  A query of Database.sql() needs no lease, because an idle session
+begins its own reader.  The main session's rows are fetched at once, so that it is free between
+calls.
 """
 import contextlib
 import ctypes as ct
@@ -19,16 +20,16 @@ from typing import Any, ClassVar, Protocol, Self
 from . import _library
 from . import _native as c
 from ._handles import Child, DbHandle, TxnHandle, reading
-from ._library import (Callbacks, CanceledError, Error, InvalidError, ReadOnlyError, StateError,
-                       address, as_bytes, decode, error_of, interrupts, lib, microseconds, signed,
-                       sized)
+from ._library import (CanceledError, Error, InvalidError, ReadOnlyError, StateError, as_bytes,
+                       error_of, interrupts, lib, microseconds, signed)
+from ._session import Query, Session, load_sql
 from ._sql_state import Setting, Statements, Text, refuse_lone_deferral
 
 Parameters = Sequence[object] | Mapping[str, object]
 
-_DATUM, _REAL_DATUM = struct.Struct("IIq"), struct.Struct("IId")  # kiln_datum
+_DATUM = struct.Struct("IIq")  # kiln_datum
 _POOLED, _NEEDS_MAIN = 1 << 24, "unsafe use of"  # sql/sql_pooled.h
-_IDLE_SESSIONS_MAX = 4
+_IDLE_SESSIONS_MAX, _STATEMENTS_MAX = 4, 64  # the latter are cached in each session
 _CACHED_TEXT_MAX = 4096  # characters
 # A string, a quoted name, a comment, a parameter with its name, or a word.
 TOKEN = re.compile(r"""'[^']*'|"[^"]*"|`[^`]*`|\[[^]]*]|--[^\n]*|/\*.*?(?:\*/|\Z)
@@ -46,6 +47,10 @@ def encode(text: str) -> bytes:
 @functools.lru_cache(maxsize=256)
 def _parse_short(text: str) -> Text:
     return Text(text, encode(text))
+
+
+def _parse(text: str) -> Text:
+    return _parse_short(text) if len(text) <= _CACHED_TEXT_MAX else Text(text, encode(text))
 
 
 def writes(text: str) -> bool:
@@ -111,85 +116,94 @@ def parameter(value: Any) -> tuple[int, Any]:
     return c.KILN_INT, signed(value)
 
 
-def _datum(kind: int, value: Any) -> bytes:
-    """It borrows the bytes of `value`."""
-    if isinstance(value, bytes):
-        return _DATUM.pack(kind, _library.unsigned(len(value), 32), address(value))
-    return (_REAL_DATUM if kind == c.KILN_DOUBLE else _DATUM).pack(kind, 0, value)
-
-
-def _values(data: bytes) -> list[Any]:
-    return [number if kind == c.KILN_INT
-            else ct.string_at(number, size).decode(errors="surrogateescape") if kind == c.KILN_TEXT
-            else _REAL_DATUM.unpack_from(data, at * _DATUM.size)[2] if kind == c.KILN_DOUBLE
-            else ct.string_at(number, size) if kind == c.KILN_BYTES else None
-            for at, (kind, size, number) in enumerate(_DATUM.iter_unpack(data))]
-
-
-class _Session:
-    """Its progress callback runs the signal handlers, and notices that the database is closing."""
-
+class _Session(Session):
     def __init__(self, db: DbHandle, flags: int = 0) -> None:
-        def poll(done: int, total: int) -> None:
-            if db.closing:
-                raise CanceledError("the database is being closed")
-
-        self.pointer, self.callbacks, self.spent = ct.c_void_p(), Callbacks(), False
+        self._db, self._state, self._flags = db, db.sql, c.KILN_SQL_SQLITE_TYPES | flags
         self.lease: _Lease | None = None
         self.settings: dict[bytes, Setting] = {}  # those that it has run
-        self.options = sized(c.kiln_sql_options, flags=c.KILN_SQL_SQLITE_TYPES | flags,
-                             wait_ms=_library.FOREVER,
-                             progress=self.callbacks.wrap(c.kiln_sql_options_progress, poll))
 
-    def check(self, status: int) -> None:
-        if status == c.KILN_OK:
-            return
-        if self.callbacks.error is not None or status == c.KILN_CANCELED:
-            self.spent = True  # its callback cancels everything until it is restarted
-            self.callbacks.check(c.KILN_OK)
-        interrupts.raise_pending()
-        raise error_of(status)(lib.kiln_sql_error(self.pointer).decode(errors="replace"))
+    def _error(self, status: int, message: str | None, code: int) -> Exception:
+        return error_of(status)(message or self._db.ended)
 
-    def join(self, txn: TxnHandle) -> None:
-        if self.spent or self.callbacks.error is not None:
-            self.callbacks.restart()
-            self.callbacks.error, self.spent = None, False
-        if not self.pointer:
+    def _poll(self) -> None:
+        """Entering Python runs the signal handlers."""
+        if self._db.closing:
+            raise CanceledError("the database is being closed")
+
+    def _arguments(self, names: tuple[str | None, ...],
+                   parameters: Parameters) -> tuple[tuple[int, Any], ...]:
+        if isinstance(parameters, Mapping):
+            keys = [name or "?" for name in names]
+            if missing := [key for key in keys if key[1:] not in parameters]:
+                raise InvalidError(f"the parameter {missing[0]} has no value")
+            parameters = [parameters[key[1:]] for key in keys]
+        return tuple([parameter(value) for value in parameters])
+
+    def run(self, statement: bytes) -> None:
+        query = self.query(statement.decode(), ())
+        while not query.done:
+            query.fetch()
+
+    def join(self, txn: TxnHandle | None) -> None:
+        """Without a transaction, each query begins its own."""
+        if not self.is_open:
+            load_sql()
             self.settings = {}
-            self.check(lib.kiln_sql_open(txn.db.pointer, ct.byref(self.options),
-                                         ct.byref(self.pointer)))
-        self.check(lib.kiln_sql_use(self.pointer, txn.pointer))
-        wanted = txn.db.sql.settings.current
+            self._state.sessions.add(self)
+            self.open(self._db.pointer, self._flags, _library.FOREVER, _STATEMENTS_MAX)
+        if txn is not None:
+            self.use(txn.pointer)
+        wanted = self._state.settings.current
         if self.settings is not wanted:
             for name, setting in wanted.items():
                 if self.settings.get(name) is not setting:
-                    status = lib.kiln_sql_exec(self.pointer, setting.text)
-                    if status != c.KILN_INVALID:  # a pragma that only an attached file has
-                        self.check(status)
+                    with contextlib.suppress(InvalidError):  # only an attached file has the pragma
+                        self.run(setting.text)
             self.settings = wanted
 
-    def close(self) -> None:
-        pointer, self.pointer.value = self.pointer.value, None
-        if pointer:
-            lib.kiln_sql_close(pointer)
+    def leave(self) -> None:
+        """The first attempt may fail for a deferred foreign key, and still end the transaction."""
+        for _ in range(2):
+            with contextlib.suppress(Error):
+                return self.use(None)
+        self.close()
+
+    def start_alone(self, db: ct.c_void_p, text: str, parameters: Parameters) -> Query:
+        if not self.is_open or self.settings is not self._state.settings.current:
+            self.join(None)
+        return self.query(text, parameters)
+
+    def give_back(self) -> None:
+        state = self._state
+        if self is not state.main and len(state.idle) < _IDLE_SESSIONS_MAX:
+            state.idle.append(self)
+        elif self is not state.main:
+            self.close()
+            state.sessions.discard(self)
+
+
+def _pooled_session(db: DbHandle) -> _Session:
+    try:
+        session: _Session = db.sql.idle.pop()
+    except IndexError:
+        session = _Session(db, _POOLED)
+    return session
 
 
 class _Lease(Child):
-    """Its pointer is the statement.  It ends before its transaction does."""
+    """It ends before its transaction does."""
     has_left = False  # the session is out of the transaction already
+    session: _Session | None = None
+    query: Query | None = None
 
     def __init__(self, txn: TxnHandle, is_main: bool) -> None:
-        self.session: _Session | None = None
-        super().__init__(txn, lib.kiln_sql_finalize)
+        super().__init__(txn, id)  # it has no pointer to free
         txn.leases.add(self)
         state = txn.db.sql
         if is_main:
             session = state.main = state.main or _Session(txn.db)
         else:
-            try:
-                session = state.idle.pop()
-            except IndexError:
-                session = _Session(txn.db, _POOLED)
+            session = _pooled_session(txn.db)
         if session.lease is not None:
             raise StateError("cannot run this SQL from inside another statement that writes, or "
                              "that uses a pragma or a temporary object")
@@ -197,30 +211,31 @@ class _Lease(Child):
         session.join(txn)
 
     def close(self, txn: TxnHandle) -> None:
-        super().close(txn)
-        session, state = self.session, txn.db.sql
+        if self.query is not None:
+            self.query.close()
+        txn.children.discard(self)
+        session = self.session
         if session is not None and session.lease is self and txn.pointer:
-            # The first call may fail for a deferred foreign key, and still leave the transaction.
-            if (not self.has_left and session.pointer and lib.kiln_sql_use(session.pointer, None)
-                    and lib.kiln_sql_use(session.pointer, None)):
-                session.close()
+            if not self.has_left:
+                session.leave()
             session.lease = None
-            if session is not state.main and len(state.idle) < _IDLE_SESSIONS_MAX:
-                state.idle.append(session)
-            elif session is not state.main:
-                session.close()
+            session.give_back()
         self.session = None
         txn.leases.discard(self)
 
 
+def _fetch(query: Query) -> list[Row]:
+    return list(map(_row_class(query.columns), query.fetch()))
+
+
 class _Run:
     """One statement.  It keeps its transaction from the garbage collector."""
+    _lease: _Lease | None = None
+    columns: tuple[str, ...] = ()
+    changes, last_id, done = 0, 0, False
 
     def __init__(self, transaction: Any, owns: bool) -> None:
         self._transaction, self._handle, self._owns = transaction, transaction._handle, owns
-        self._lease: _Lease | None = None
-        self.columns: tuple[str, ...] = ()
-        self.changes, self.last_id, self.done = 0, 0, False
 
     def __del__(self) -> None:
         if self._lease in self._handle.leases:
@@ -228,55 +243,34 @@ class _Run:
 
     @reading
     def start(self, statements: Statements, parameters: Parameters, is_main: bool,
-              has_settings: bool = False) -> None:
-        """Run all statements except the last, and start that."""
+              has_settings: bool = False) -> list[Row]:
+        """Run all statements except the last, and return the first batch of that."""
         interrupts.start()
         lease = self._lease = _Lease(self._handle, is_main)
-        session, state, last = lease.session, self._handle.db.sql, statements[-1][0]
+        session, state = lease.session, self._handle.db.sql
         assert session is not None
         for text, _ in statements[:-1]:
-            session.check(lib.kiln_sql_exec(session.pointer, text))
+            session.run(text)
             if has_settings:
                 state.note(text)
                 session.settings = state.settings.current
-        session.check(lib.kiln_sql_prepare(session.pointer, last, len(last), None,
-                                           ct.byref(lease.pointer)))
-        if isinstance(parameters, Mapping):
-            names = [decode(lib.kiln_sql_parameter_name(lease.pointer, index) or b"?")
-                     for index in range(lib.kiln_sql_parameter_count(lease.pointer))]
-            if missing := [name for name in names if name[1:] not in parameters]:
-                raise InvalidError(f"the parameter {missing[0]} has no value")
-            parameters = [parameters[name[1:]] for name in names]
-        kept = [parameter(value) for value in parameters]
-        data = [_datum(kind, value) for kind, value in kept]
-        session.check(lib.kiln_sql_start(lease.pointer, b"".join(data), len(data)))
+        query = lease.query = session.query(statements[-1][0].decode(), parameters)
+        self.columns, self.changes, self.last_id = query.columns, query.changes, query.last_id
+        return self._batch()
 
-    @reading
-    def batch(self) -> list[Row]:
-        lease, rows = self._lease, c.kiln_rows()
-        if lease is None or lease.session is None:
+    def _batch(self) -> list[Row]:
+        lease = self._lease
+        if lease is None or lease.session is None or lease.query is None:
             raise StateError("the statement has ended: it was closed, or its reader was renewed")
-        status = lib.kiln_sql_next(lease.pointer, 0, ct.byref(rows))
-        if status != c.KILN_NOTFOUND:
-            lease.session.check(status)
-        lease.session.callbacks.error, late = None, lease.session.callbacks.error
-        if late is not None:
-            lease.session.spent = True
-            raise late
-        self.columns = self.columns or tuple(
-            decode(lib.kiln_sql_column_name(lease.pointer, index))
-            for index in range(lib.kiln_sql_column_count(lease.pointer)))
-        self.done = status == c.KILN_NOTFOUND or rows.last != 0
+        rows, self.done = _fetch(lease.query), lease.query.done
         if self.done:
-            self.changes = lib.kiln_sql_changes(lease.pointer)
-            self.last_id = lib.kiln_sql_last_id(lease.session.pointer) if self.changes else 0
-        width = len(self.columns)
-        values = _values(ct.string_at(rows.values, rows.count * width * _DATUM.size))
-        kind = _row_class(self.columns)
-        if self.done and self._handle.write:  # this checks the deferred foreign keys
-            lease.session.check(lib.kiln_sql_use(lease.session.pointer, None))
-            lease.has_left = True
-        return [kind(values[at:at + width]) for at in range(0, len(values), width or 1)]
+            if self._handle.write:  # this checks the deferred foreign keys
+                lease.session.use(None)
+                lease.has_left = True
+            lease.close(self._handle)
+        return rows
+
+    batch = reading(_batch)
 
     @reading
     def release(self) -> None:
@@ -301,6 +295,35 @@ class _Run:
         return rows
 
 
+class _LoneRun:
+    """The rest of a query that has its own reader.  It keeps its database open."""
+    changes, last_id, done = 0, 0, False
+
+    def __init__(self, database: Any, session: _Session, query: Query) -> None:
+        self._database, self._query, self.columns = database, query, query.columns
+        self._sessions = [session]  # the thread that pops it returns it to the pool
+
+    def close(self) -> None:
+        self._query.close()
+        with contextlib.suppress(IndexError):
+            self._sessions.pop().give_back()
+
+    __del__ = close
+
+    def next(self) -> list[Row]:
+        try:
+            rows = self._database._handle.call(lambda _: _fetch(self._query))
+        except BaseException:
+            self.close()
+            raise
+        if not self._sessions:
+            raise StateError("the statement has ended: it was closed")
+        self.done = self._query.done
+        if self.done:
+            self.close()
+        return list(rows)
+
+
 class Statement(Protocol):
     """A statement that has started, in a transaction or through a client."""
     columns: tuple[str, ...]
@@ -308,11 +331,11 @@ class Statement(Protocol):
     last_id: int
     done: bool
 
-    def next(self) -> list[Row]: ...
     def close(self) -> None: ...
 
 
-def _rows(run: Statement, batch: list[Row]) -> Generator[Row, None, None]:
+def _rows(run: Any, batch: list[Row]) -> Generator[Row, None, None]:
+    """A statement that is not done has the method next(), which returns a batch."""
     yield from batch
     while not run.done:
         yield from run.next()
@@ -351,8 +374,8 @@ class Rows:
 def _learn_names(transaction: Any) -> None:
     run = _Run(transaction, owns=False)
     try:
-        run.start([(b"PRAGMA table_list", c.KILN_SQL_READS)], (), is_main=True)
-        transaction._handle.db.sql.set_names(row[:2] for row in _rows(run, []))
+        batch = run.start([(b"PRAGMA table_list", c.KILN_SQL_READS)], (), is_main=True)
+        transaction._handle.db.sql.set_names(row[:2] for row in _rows(run, batch))
     finally:
         run.close()
 
@@ -364,8 +387,7 @@ def _run_in_main(transaction: Any, text: Text, parameters: Parameters) -> tuple[
         refuse_lone_deferral(last)
     with state.lock:
         try:
-            run.start(statements, parameters, True, has_settings)
-            batch = run.next()
+            batch = run.start(statements, parameters, True, has_settings)
             while not run.done:
                 batch += run.next()
             if has_settings:
@@ -382,12 +404,32 @@ def _run_in_main(transaction: Any, text: Text, parameters: Parameters) -> tuple[
     return run, batch
 
 
+def run_query(database: Any, text: str, parameters: Parameters) -> Rows | None:
+    """Run a text that is one query, which any session can serve.  For another, return None."""
+    db, parsed = database._handle, _parse(text)
+    if len(parsed.statements) != 1 or db.sql.needs_main(parsed):
+        return None
+    check_parameters(parameters)
+    session = _pooled_session(db)
+    try:
+        query = db.call(session.start_alone, text, parameters)
+    except BaseException as error:
+        session.give_back()
+        if isinstance(error, Error) and _NEEDS_MAIN in str(error):
+            return None
+        raise
+    if not query.done:
+        return Rows(_LoneRun(database, session, query), _fetch(query))
+    session.give_back()
+    return Rows(query, _fetch(query))
+
+
 def run_sql(transaction: Any, text: str, parameters: Parameters, owns: bool) -> Rows:
     """A writer fetches all rows at once, because the caller may write between them."""
     handle, run = transaction._handle, None
     try:
         check_parameters(parameters)
-        parsed = _parse_short(text) if len(text) <= _CACHED_TEXT_MAX else Text(text, encode(text))
+        parsed = _parse(text)
         statements = parsed.statements
         if not statements:
             raise InvalidError("the text contains no SQL statement")
@@ -399,8 +441,7 @@ def run_sql(transaction: Any, text: str, parameters: Parameters, owns: bool) -> 
         if not (handle.write or handle.db.sql.needs_main(parsed)):
             run = _Run(transaction, owns)
             try:
-                run.start(statements, parameters, is_main=False)
-                batch = run.batch()
+                batch = run.start(statements, parameters, is_main=False)
             except Error as error:
                 if _NEEDS_MAIN not in str(error):
                     raise

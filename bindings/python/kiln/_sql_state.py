@@ -143,7 +143,8 @@ class DatabaseState:
     """`lock` is held while a statement runs in the main session."""
 
     def __init__(self) -> None:
-        self.idle: list[Any] = []  # the pool's sessions (_sql.py)
+        self.sessions: set[Any] = set()  # all that are open (_sql.py)
+        self.idle: list[Any] = []        # those of the pool that are free
         self.main: Any = None
         self.lock = threading.RLock()
         self.settings = Settings()
@@ -185,10 +186,8 @@ class DatabaseState:
             for name in names)
 
     def close(self) -> None:
-        while self.idle:
-            self.idle.pop().close()
-        if self.main is not None:
-            self.main.close()
+        while self.sessions:
+            self.sessions.pop().close()
 
 
 def _refuse_counters(statements: Statements) -> None:

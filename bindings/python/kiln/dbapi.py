@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# mypy: disable-error-code="empty-body"
 """The Python DB-API 2.0 (PEP 249), with the interface of the standard module sqlite3.
 
 >>> import kiln.dbapi
@@ -9,6 +10,7 @@
 The exception classes, adapters and converters are those of sqlite3 itself, so a library that uses
 them works unchanged.  docs/orms.md lists the differences.
 """
+import ctypes as ct
 import os
 import re
 import sqlite3
@@ -24,13 +26,14 @@ from typing import Any, Literal, NamedTuple, NoReturn, Self
 
 from . import _library
 from . import _native as c
+from ._accelerate import accelerator
 from ._database import Database
-from ._dbapi_cursor import Cursor, Row
-from ._dbapi_functions import Functions, sqlite
+from ._dbapi_cursor import Cursor, Row, describe
 from ._dbapi_local import LocalSession, open_directory, open_memory
-from ._dbapi_remote import LIMITS, RemoteSession
-from ._dbapi_session import BadSecretError, InDoubtError, Session, Text, failure, parse, translated
+from ._dbapi_remote import LIMITS, RemoteSession, RemoteStatement
+from ._dbapi_session import BadSecretError, InDoubtError, Text, failure, parse, split, translated
 from ._secret import Secret, checked_secret
+from ._session import Session, load_sql
 
 __all__ = [
     "BadSecretError", "Binary", "Connection", "Cursor", "DataError", "DatabaseError", "Date",
@@ -44,13 +47,14 @@ __all__ = [
 
 apilevel, paramstyle = "2.0", "qmark"
 threadsafety = 2  # threads may share a connection, but not a cursor
-sqlite_version = _library.decode(sqlite.libversion())
+sqlite_version = _library.decode(ct.CFUNCTYPE(ct.c_char_p)(("sqlite3_libversion", load_sql()))())
 sqlite_version_info = tuple(int(part) for part in sqlite_version.split("."))
 LEGACY_TRANSACTION_CONTROL = -1
 globals().update({name: value for name, value in vars(sqlite3).items()
                   if name.startswith("SQLITE_")})
 
 _CREDENTIALS = frozenset(("user", "password", "tls_ca", "tls_cert", "tls_key"))
+_DML = frozenset(("INSERT", "UPDATE", "DELETE", "REPLACE"))
 _SETTING = re.compile(rb"PRAGMA\s+([\w.]+)\s*(?:=|\(\s*(?:on|off|true|false|\d+)\s*\))", re.I)
 _TEMPORARY = re.compile(rb"\bTEMP(ORARY)?\b", re.I)
 _forks = 0  # between the process that imported the module and this one
@@ -113,7 +117,8 @@ class Connection(sqlite3.Connection):
     NotSupportedError = NotSupportedError
     row_factory: Any = None
     text_factory: Any = str
-    _session: Session | None = None
+    _session: LocalSession | RemoteSession | None = None
+    _native = Session()  # of a LocalSession; see accelerator_connection.c
     _skips_functions = False  # on an address, ignore the Python functions that an ORM registers
 
     def __init__(self, database: _library.Path | Database, timeout: float = 5.0,
@@ -121,7 +126,7 @@ class Connection(sqlite3.Connection):
                  check_same_thread: bool = True, factory: object = None,
                  cached_statements: int = 128, uri: bool = False, *,
                  autocommit: int = LEGACY_TRANSACTION_CONTROL, secret: Secret | None = None,
-                 flexible_types: bool = False, **credentials: Any) -> None:
+                 flexible_types: bool = False, cache_bytes: int = 0, **credentials: Any) -> None:
         if not isinstance(flexible_types, bool):
             raise TypeError("flexible_types must be True or False")
         self._target, self._credentials = _target(database, uri), credentials
@@ -129,6 +134,10 @@ class Connection(sqlite3.Connection):
         if secret is not None and self._target.kind in ("address", "open"):
             raise ProgrammingError("a connection to an address or to an open database takes no "
                                    "secret; give it to the nodes, or to kiln.open()")
+        self._cache_bytes = _library.unsigned(cache_bytes)
+        if cache_bytes and self._target.kind in ("address", "open"):
+            raise ProgrammingError("a connection to an address or to an open database takes no "
+                                   "cache_bytes; give it to the nodes, or to kiln.open()")
         if unknown := credentials.keys() - (_CREDENTIALS if self._target.kind == "address" else ()):
             raise TypeError(f"connect() got an unexpected keyword argument {min(unknown)!r}")
         self._timeout, self._detect_types = max(float(timeout), 0), detect_types
@@ -136,7 +145,7 @@ class Connection(sqlite3.Connection):
         self._isolation_level = self._checked_level(isolation_level)
         self._autocommit = self._checked_autocommit(autocommit)
         self._settings: dict[object, Callable[[Connection], object]] = {}  # to repeat after a fork
-        self._has_temporaries = self._had_transaction = False
+        self._has_temporaries = False
         self._open()
         if flexible_types:
             self._choose_flexible_types()
@@ -145,7 +154,7 @@ class Connection(sqlite3.Connection):
 
     def _choose_flexible_types(self) -> None:
         try:
-            Cursor(self)._run_unbound(parse("PRAGMA flexible_types = ON"))
+            self._control("PRAGMA flexible_types = ON")
         except BaseException:
             self.close()
             raise
@@ -156,11 +165,15 @@ class Connection(sqlite3.Connection):
             if kind == "address":
                 self._session = RemoteSession(place, mode, self._timeout, self._credentials)
             else:
-                database = (open_directory(place, mode, self._timeout, self._secret)
+                secret, cache = self._secret, self._cache_bytes
+                database = (open_directory(place, mode, self._timeout, secret, cache)
                             if kind == "directory"
-                            else open_memory(place, self._secret) if kind == "memory" else place)
-                self._session = LocalSession(database, self._timeout, mode == "ro", self._cached)
-                self._functions = Functions(self._session)
+                            else open_memory(place, secret, cache) if kind == "memory" else place)
+                session = LocalSession(database, self._timeout, mode == "ro", self._cached)
+                session.handle.serve_dbapi(database._handle.writers.open, self._checks_thread,
+                                           self._detect_types or 0)
+                session.handle.begins = self._begin_text()
+                self._session, self._native = session, session.handle
         except (_library.NotFoundError, _library.InvalidError, _library.DiskError) as error:
             hint = ("; a kiln database is a directory, and `kiln import` converts a SQLite file"
                     if kind == "directory" and os.path.isfile(place) else "")
@@ -170,7 +183,7 @@ class Connection(sqlite3.Connection):
             raise translated(error) from None
         self._forks, self._thread = _forks, threading.get_native_id()
 
-    def _current(self) -> Session:
+    def _current(self) -> LocalSession | RemoteSession:
         if self._session is None:
             raise ProgrammingError("Cannot operate on a closed database.")
         if self._forks != _forks:
@@ -184,9 +197,11 @@ class Connection(sqlite3.Connection):
                                    "unless it has check_same_thread=False")
 
     def _reopen(self) -> None:
+        had_transaction = (self._session.in_transaction if isinstance(self._session, RemoteSession)
+                           else self._native.in_transaction)
         obstacle = ("its database is in memory" if self._target.kind == "memory"
                     else "it was given an open database" if self._target.kind == "open"
-                    else "it had an open transaction" if self._had_transaction
+                    else "it had an open transaction" if had_transaction
                     else "it has temporary or attached objects" if self._has_temporaries else "")
         if obstacle:
             raise ProgrammingError(f"cannot use a connection after a fork, because {obstacle}; "
@@ -199,17 +214,14 @@ class Connection(sqlite3.Connection):
             self.close()
             raise
 
-    def _note(self, text: Text) -> None:
+    def _note(self, sql: str) -> None:
         """Remember what a forked child needs to know of a statement that has succeeded."""
-        if text.verb in ("SELECT", "INSERT", "UPDATE", "DELETE"):
-            return
-        assert self._session is not None
-        self._had_transaction = self._session.in_transaction
+        text = parse(sql)
         self._has_temporaries |= text.verb == "ATTACH" or (
             text.verb == "CREATE" and _TEMPORARY.search(text.encoded.split(b"(")[0]) is not None)
-        if text.verb == "PRAGMA" and text.kind == c.KILN_SQL_READS and not self._had_transaction:
+        if text.verb == "PRAGMA" and text.kind == c.KILN_SQL_READS and not self.in_transaction:
             if setting := _SETTING.search(text.encoded):
-                self._settings[setting[1].lower()] = lambda self: Cursor(self)._run_unbound(text)
+                self._settings[setting[1].lower()] = lambda self: self._control(sql)
 
     def close(self) -> None:
         """Roll back.  The last connection of a process to a directory also closes the database."""
@@ -246,6 +258,7 @@ class Connection(sqlite3.Connection):
     @isolation_level.setter
     def isolation_level(self, level: str | None) -> None:
         self._isolation_level = self._checked_level(level)
+        self._native.begins = self._begin_text()
         if level is None:
             self.commit()
 
@@ -256,73 +269,82 @@ class Connection(sqlite3.Connection):
     @autocommit.setter
     def autocommit(self, value: int) -> None:
         self._autocommit = self._checked_autocommit(value)
-        if value is self.in_transaction:
-            self._control("COMMIT" if value else "BEGIN")
+        self._current()
+        self._native.begins = self._begin_text()
+        if isinstance(value, bool):
+            self._control("COMMIT" if value else "BEGIN", value)
 
-    def _control(self, sql: str) -> None:
-        try:
-            Cursor(self)._run_unbound(parse(sql))
-        finally:
-            self._had_transaction = self.in_transaction
-
-    def _begin_implicitly(self) -> None:
-        if (self._isolation_level is not None and self._autocommit == LEGACY_TRANSACTION_CONTROL
-                and not self.in_transaction):
-            self._control(f"BEGIN {self._isolation_level}")
-
-    def _commit_implicitly(self) -> None:
-        if self._autocommit == LEGACY_TRANSACTION_CONTROL:
-            self._end("COMMIT")
-
-    def _end(self, sql: str) -> None:
-        try:
-            if self.in_transaction and self._autocommit is not True:
-                self._control(sql)
-        finally:
-            if self._autocommit is False and not self.in_transaction:
-                self._control("BEGIN")
-
-    def commit(self) -> None:
-        """On a replicated database it raises InDoubtError if the outcome is unknown."""
-        self._end("COMMIT")
-
-    def rollback(self) -> None:
-        self._end("ROLLBACK")
+    def _begin_text(self) -> str | None:
+        """The statement that begins a transaction before a write, if one does."""
+        if self._isolation_level is None or self._autocommit != LEGACY_TRANSACTION_CONTROL:
+            return None
+        return f"BEGIN {self._isolation_level}"
 
     def __enter__(self) -> Self:
         self._current()
         return self
 
-    def __exit__(self, kind: object, *exception: object) -> Literal[False]:
-        try:
-            if kind is None:
-                self.commit()
-                return False
-        except Error:
-            self.rollback()
-            raise
-        self.rollback()
-        return False
+    # These are written in C (accelerator_connection.c); this declares their types.
 
-    # Statements
+    def __exit__(self, kind: object, *exception: object) -> Literal[False]: ...
+    def commit(self) -> None: ...
+    def rollback(self) -> None: ...
 
     def cursor(self, factory: Callable[[Any], Any] = Cursor) -> Cursor:  # type: ignore[override]
-        self._current()
-        cursor = factory(self)
-        if not isinstance(cursor, Cursor):
-            raise TypeError(f"factory must return a kiln.dbapi.Cursor, not {type(cursor).__name__}")
-        if self.row_factory is not None:
-            cursor.row_factory = self.row_factory
-        return cursor
+        ...
 
-    def execute(self, sql: str, parameters: Any = (), /) -> Cursor:  # type: ignore[override]
-        return self.cursor().execute(sql, parameters)
+    def execute(self, sql: str, parameters: Any = (), /) -> Cursor: ...  # type: ignore[override]
+    def executescript(self, script: str, /) -> Cursor: ...  # type: ignore[override]
 
     def executemany(self, sql: str, sets: Iterable[Any], /) -> Cursor:  # type: ignore[override]
-        return self.cursor().executemany(sql, sets)
+        ...
 
-    def executescript(self, script: str, /) -> Cursor:  # type: ignore[override]
-        return self.cursor().executescript(script)
+    def _control(self, sql: str, in_transaction: bool = ..., /) -> None:
+        """Run a statement without parameters; if `in_transaction` is given, only in that state."""
+
+    # What those leave to Python
+
+    def _run_script(self, script: str) -> None:
+        if not isinstance(script, str):
+            raise TypeError(f"the script must be a str, not {type(script).__name__}")
+        if "\0" in script:
+            raise ValueError("embedded null character")
+        if self._autocommit == LEGACY_TRANSACTION_CONTROL:
+            self._control("COMMIT", True)
+        for text in split(script.encode()):
+            self._control(text.encoded.decode())
+
+    def _remote(self, text: Text, begins: bool) -> tuple[RemoteSession, RemoteStatement]:
+        session = self._current()
+        assert isinstance(session, RemoteSession)
+        statement = RemoteStatement(session, text)
+        if begins and text.verb in _DML and (begin := self._begin_text()):
+            self._control(begin, False)
+        return session, statement
+
+    def _control_remote(self, sql: str, in_transaction: bool | None) -> None:
+        if in_transaction in (None, self.in_transaction):
+            self._remote(parse(sql), False)[1].run_unbound()
+            self._note(sql)
+
+    def _execute_remote(self, sql: str, parameters: object) -> tuple[Any, ...] | None:
+        if (text := parse(sql)).kind == c.KILN_SQL_EMPTY:
+            accelerator.parameters((), parameters)
+            return None
+        session, statement = self._remote(text, True)
+        reply = statement.run(parameters)
+        self._note(sql)
+        return (list(map(tuple, reply["rows"])),
+                describe(tuple(reply["columns"]), tuple(reply["types"]), self._detect_types or 0),
+                reply["changes"] if text.verb in _DML else -1, session.last_id)
+
+    def _execute_many_remote(self, sql: str, sets: Iterable[object]) -> int:
+        if (text := parse(sql)).kind != c.KILN_SQL_WRITES:
+            raise ProgrammingError("executemany() can only execute DML statements.")
+        changes = self._remote(text, True)[1].run_many(sets)
+        return changes if text.verb in _DML else -1
+
+    # Other calls
 
     def interrupt(self) -> None:
         """Stop the running statement.  Any thread may call it."""
@@ -345,31 +367,36 @@ class Connection(sqlite3.Connection):
                                     "statements run on a node")
         return session
 
-    def _register(self, key: object, add: Callable[[Functions], None]) -> None:
+    def _register(self, key: object, add: Callable[[LocalSession], None]) -> None:
         if not (self._skips_functions and self._target.kind == "address"):
-            self._local("a Python function or collation")
-            add(self._functions)
-            self._settings[key] = lambda self: add(self._functions)
+            add(self._local("a Python function or collation"))
+            self._settings[key] = lambda self: add(self._local("a Python function"))
 
     def create_function(self, name: str, narg: int, func: Any, *,
                         deterministic: bool = False) -> None:
-        self._register((name.lower(), narg), lambda functions: functions.add_function(
+        self._register((name.lower(), narg), lambda session: session.add_function(
             "function", name, narg, func, deterministic))
 
     def create_aggregate(self, name: str, n_arg: int, aggregate_class: Any) -> None:
-        self._register((name.lower(), n_arg), lambda functions: functions.add_function(
+        self._register((name.lower(), n_arg), lambda session: session.add_function(
             "aggregate", name, n_arg, aggregate_class))
 
     def create_window_function(self, name: str, num_params: int, aggregate_class: Any, /) -> None:
-        self._register((name.lower(), num_params), lambda functions: functions.add_function(
+        self._register((name.lower(), num_params), lambda session: session.add_function(
             "window", name, num_params, aggregate_class))
 
     def create_collation(self, name: str, callback: Any, /) -> None:
-        self._register(name.lower(), lambda functions: functions.add_collation(name, callback))
+        self._register(name.lower(), lambda session: session.add_collation(name, callback))
+
+    def set_progress_handler(self, progress_handler: Callable[[], object] | None, n: int) -> None:
+        """Call the handler about once for each `n` instructions.  A true result interrupts."""
+        self._local("a progress handler").set_progress(progress_handler, n)
+        self._settings[None] = lambda self: self.set_progress_handler(progress_handler, n)
 
     @property
     def total_changes(self) -> int:
-        return int(self._local("total_changes").call(sqlite.total_changes64))
+        query = self._local("total_changes").handle.query("SELECT total_changes()", ())
+        return int(query.fetch()[0][0])
 
     def getlimit(self, category: int, /) -> int:
         if isinstance(self._current(), RemoteSession) and category in LIMITS:
@@ -377,7 +404,7 @@ class Connection(sqlite3.Connection):
         return self.setlimit(category, -1)
 
     def setlimit(self, category: int, limit: int, /) -> int:
-        before = int(self._local("a limit").call(sqlite.limit, category, min(limit, 2**31 - 1)))
+        before = self._local("a limit").handle.limit(category, max(min(limit, 2**31 - 1), -1))
         if before < 0:
             raise ProgrammingError("'category' is out of bounds")
         if limit >= 0:
@@ -385,9 +412,9 @@ class Connection(sqlite3.Connection):
         return before
 
 
+accelerator.connection_methods(Connection)
 for _names, _remedy in (
         ("backup serialize deserialize", "; use kiln.Database.backup() or copy()"),
-        ("set_progress_handler", "; use interrupt()"),
         ("blobopen set_authorizer set_trace_callback enable_load_extension load_extension "
          "getconfig setconfig", "")):
     for _name in _names.split():
@@ -405,8 +432,9 @@ def connect(database: _library.Path | Database, timeout: float = 5.0, detect_typ
         "file:" URI ends with "?mode=rw" or "?mode=ro".
     timeout: seconds to wait for the writer lock.
     keywords: autocommit, as in Python 3.12.  With flexible_types=True, the columns that the
-        connection creates take any value, as in SQLite.  For a directory also secret, and for an
-        address user, password, tls_ca, tls_cert and tls_key, as in kiln.connect().
+        connection creates take any value, as in SQLite.  For a directory also secret and
+        cache_bytes, as in kiln.open().  For an address user, password, tls_ca, tls_cert and
+        tls_key, as in kiln.connect().
     """
     if isinstance(factory, type) and not issubclass(factory, Connection):
         raise TypeError("factory must be a subclass of kiln.dbapi.Connection")

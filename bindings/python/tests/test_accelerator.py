@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Operations on a single key behave the same with and without the accelerator.
-
-test_python_fallback.sh runs these cases without it, and sets KILN_TEST_FALLBACK.
-"""
+"""Operations on a single key, which the accelerator runs."""
 import contextlib
 import gc
 import importlib.util
@@ -23,8 +20,6 @@ from unittest import mock
 import kiln
 from kiln import _accelerate, _library
 from support import Case
-
-FALLBACK = "KILN_TEST_FALLBACK" in os.environ
 
 
 def operations(coll: kiln.Collection) -> list[Callable[[Any], object]]:
@@ -50,7 +45,7 @@ class SingleKeys(Case):
         with mock.patch.multiple(_library.lib, **spies):
             for operation in operations(self.coll):
                 operation(b"k")
-        self.assertEqual([spy.called for spy in spies.values()], [FALLBACK] * 4)
+        self.assertEqual([spy.called for spy in spies.values()], [False] * 4)
 
     def test_an_unusable_accelerator_is_ignored(self) -> None:
         with mock.patch.object(_accelerate, "_INTERFACE_VERSION", 0):

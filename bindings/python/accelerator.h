@@ -1,0 +1,134 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * kiln._accelerator: the parts of the Python package that run for each statement, row or key.
+ *
+ * The module is not linked with kiln's libraries.  It receives the addresses that ctypes has
+ * resolved, so both use the same engine.  Python code builds the exceptions, and converts the
+ * rarer types.
+ *
+ * A function that returns false or NULL has set an exception, unless its comment says otherwise.
+ * Any allocation may run a finalizer, and any finalizer may call this module again.
+ */
+#ifndef KILN_ACCELERATOR_H
+#define KILN_ACCELERATOR_H
+
+#include <pyconfig.h>
+#ifndef Py_GIL_DISABLED           /* a free-threaded CPython has no stable ABI */
+#define Py_LIMITED_API 0x030b0000 /* one binary for CPython 3.11 and later */
+#endif
+#include <Python.h>
+#include <structmember.h>
+
+#include <assert.h>
+#include <sqlite3.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <string.h>
+
+#include "kiln.h"
+#include "kiln_collections.h"
+#include "kiln_runtime.h"
+#include "kiln_sql.h"
+
+/* clang-format off */
+#define ENGINE_FUNCTIONS(X) \
+    X(kiln_put) X(kiln_get) X(kiln_delete) X(kiln_value_size) X(kiln_txn_begin) X(kiln_txn_id) \
+    X(kiln_txn_abort) X(kiln_cursor_first) X(kiln_cursor_last) X(kiln_cursor_next) \
+    X(kiln_cursor_prev) X(kiln_cursor_seek) X(kiln_cursor_seek_before) X(kiln_cursor_item) \
+    X(kiln_interrupt_set)
+#define SQL_FUNCTIONS(X) \
+    X(kiln_sql_open) X(kiln_sql_close) X(kiln_sql_use) X(kiln_sql_error) X(kiln_sql_error_code) \
+    X(kiln_sql_sqlite) X(kiln_sql_in_transaction) X(kiln_sql_last_id) X(kiln_sql_interrupt) \
+    X(kiln_sql_classify) X(kiln_sql_prepare) X(kiln_sql_finalize) X(kiln_sql_writes) \
+    X(kiln_sql_parameter_count) X(kiln_sql_parameter_name) X(kiln_sql_column_count) \
+    X(kiln_sql_column_name) X(kiln_sql_column_type) X(kiln_sql_start) X(kiln_sql_next) \
+    X(kiln_sql_reset) X(kiln_sql_changes) X(kiln_sql_step) X(sqlite3_strnicmp) \
+    X(sqlite3_limit) X(sqlite3_errmsg) X(sqlite3_user_data) \
+    X(sqlite3_aggregate_context) X(sqlite3_create_function) X(sqlite3_create_window_function) \
+    X(sqlite3_create_collation) X(sqlite3_value_type) X(sqlite3_value_int64) \
+    X(sqlite3_value_double) X(sqlite3_value_text) X(sqlite3_value_blob) X(sqlite3_value_bytes) \
+    X(sqlite3_result_int64) X(sqlite3_result_double) X(sqlite3_result_text64) \
+    X(sqlite3_result_blob64) X(sqlite3_result_error)
+
+/* The attributes and methods that this module uses. */
+#define NAMES(X) \
+    X(_handle) X(_coll) X(_put) X(_lookup) X(_discard) X(_contains) X(_check) X(_get_failed) \
+    X(_has) X(_refuse) X(_arrive) X(get_ident) X(_error) X(_poll) X(_before_write) X(_arguments) \
+    X(_current) X(_note) X(_autocommit) X(_execute_remote) X(_execute_many_remote) \
+    X(_control_remote) X(_run_script) X(row_factory) X(text_factory) X(execute) X(executemany) \
+    X(executescript) X(commit) X(rollback) X(step) X(inverse) X(value) X(finalize) X(__getitem__) \
+    X(BEGIN) X(COMMIT) X(ROLLBACK)
+
+/* What kiln.dbapi supplies from Python: see kiln/_dbapi_cursor.py. */
+#define IMPORTS(X) \
+    X(ProgrammingError) X(OperationalError) X(PrepareProtocol) X(Mapping) X(Row) \
+    X(SqliteRow) X(adapt) X(adapters) X(converters) X(describe) X(float_text) X(stand_in) \
+    X(getsignal) X(default_int_handler)
+
+#define FUNCTION_MEMBER(name) __typeof__(name) *(name);
+#define NAME_INDEX(name) NAME_##name,
+#define IMPORT_INDEX(name) IMPORT_##name,
+struct library { ENGINE_FUNCTIONS(FUNCTION_MEMBER) SQL_FUNCTIONS(FUNCTION_MEMBER) };
+enum name { NAMES(NAME_INDEX) NAME_COUNT };
+enum import { IMPORTS(IMPORT_INDEX) IMPORT_COUNT };
+/* clang-format on */
+
+enum type { TYPE_TXN_FIELDS, TYPE_PLACE, TYPE_SESSION, TYPE_QUERY, TYPE_CURSOR, TYPE_COUNT };
+
+struct state {
+    PyObject *types[TYPE_COUNT];
+    PyObject *names[NAME_COUNT];
+    PyObject *imports[IMPORT_COUNT]; /* NULL until kiln.dbapi is imported */
+    PyObject *zero, *one, *no_arguments;
+    PyObject *threading;
+};
+
+/* A process has one engine, so all instances of the module share these. */
+extern struct library lib;
+
+#define METHOD(function) ((PyCFunction)(void (*)(void))(function))
+#define NONE Py_NewRef(Py_None) /* in newer headers, Py_RETURN_NONE assumes that None is immortal */
+#define CALL_METHOD(state, object, name, ...)                                                      \
+    PyObject_CallMethodObjArgs((PyObject *)(object), (state)->names[NAME_##name], __VA_ARGS__)
+
+/* Replace a reference.  `value` is moved, and may be NULL. */
+static inline void
+reference_set(PyObject **reference, PyObject *value)
+{
+    PyObject *old = *reference;
+    *reference = value;
+    Py_XDECREF(old);
+}
+
+/* Release the result of a call, and return whether there was one. */
+static inline bool
+succeeded(PyObject *result)
+{
+    Py_XDECREF(result);
+    return result != NULL;
+}
+
+/* ---- accelerator.c --------------------------------------------------------------------------- */
+
+/* Copy the pointer that a ctypes object holds. */
+bool pointer_read(PyObject *object, void *pointer_out);
+
+bool arguments_check(const char *name, Py_ssize_t count, Py_ssize_t count_min,
+                     Py_ssize_t count_max);
+
+/* `format` has one %U, for the name of the object's type.  Returns false. */
+bool type_error_raise(const char *format, PyObject *object);
+
+/* The state of the module that has created `type` or one of its bases.  `dealloc` identifies it. */
+struct state *state_of_type(PyTypeObject *type, destructor dealloc);
+
+/* Take the current exception, with its traceback; and raise one, which is moved.  Both allow NULL. */
+PyObject *exception_take(void);
+void exception_raise(PyObject *exception);
+
+/* ---- the other files ------------------------------------------------------------------------- */
+
+extern PyType_Spec txn_fields_spec, place_spec, session_spec, query_spec, cursor_spec;
+extern PyMethodDef key_functions[], value_functions[], session_functions[], connection_functions[];
+
+#endif

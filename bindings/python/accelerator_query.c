@@ -1,0 +1,133 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Query: one run of a statement for Database.sql() and Transaction.sql(). */
+#include "accelerator_sql.h"
+
+enum { QUERY_BATCH_ROWS = 1024 };
+
+struct query {
+    PyObject base;
+    struct result result;
+    PyObject *columns;
+    long long changes, last_id;
+};
+
+static bool
+query_start(struct query *query, struct result *result, const struct parameters *parameters)
+{
+    struct statement *statement = result->statement;
+    struct call call;
+
+    if (!call_enter(&call, result->session))
+        return false;
+    if (statement_run(&call, statement, parameters, QUERY_BATCH_ROWS, result) &&
+        statement_columns_update(statement, false)) {
+        query->columns = Py_NewRef(statement->names);
+        query->changes = (long long)lib.kiln_sql_changes(statement->compiled);
+        query->last_id = query->changes != 0 ? lib.kiln_sql_last_id(call.session->sql) : 0;
+    }
+    return call_leave(&call);
+}
+
+/* `args` is (text, parameters). */
+PyObject *
+session_query(PyObject *self, PyObject *const *args, Py_ssize_t count)
+{
+    struct session *session = (struct session *)self;
+    struct parameters parameters;
+
+    if (!arguments_check("query", count, 2, 2))
+        return NULL;
+    PyObject *object = PyType_GenericAlloc((PyTypeObject *)session->state->types[TYPE_QUERY], 0);
+    struct result result = {.session = (struct session *)Py_NewRef(self)};
+    bool ok = object != NULL && statement_acquire(session, NULL, args[0], &result.statement);
+    if (ok && result.statement == NULL)
+        ok = succeeded(PyErr_Format(PyExc_ValueError, "the text contains no SQL statement"));
+    parameters_init(&parameters);
+    ok = ok &&
+         parameters_add_plain(&parameters, session, result.statement->parameter_names, args[1]);
+    ok = ok && query_start((struct query *)object, &result, &parameters);
+    parameters_clear(&parameters);
+    if (ok)
+        result_move(&((struct query *)object)->result, &result);
+    else
+        reference_set(&object, NULL);
+    result_free(&result);
+    return object;
+}
+
+static PyObject *
+query_fetch(PyObject *self, PyObject *unused)
+{
+    struct result *result = &((struct query *)self)->result;
+
+    (void)unused;
+    return result_refill(result, QUERY_BATCH_ROWS) >= 0 ? result_take(result) : NULL;
+}
+
+static PyObject *
+query_close(PyObject *self, PyObject *unused)
+{
+    (void)unused;
+    result_clear(&((struct query *)self)->result);
+    return NONE;
+}
+
+static PyObject *
+query_get_done(PyObject *self, void *unused)
+{
+    const struct result *result = &((struct query *)self)->result;
+
+    (void)unused;
+    return PyBool_FromLong(result->statement == NULL && result->error == NULL);
+}
+
+static int
+query_traverse(PyObject *self, visitproc visit, void *arg)
+{
+    Py_VISIT(Py_TYPE(self));
+    return result_traverse(&((struct query *)self)->result, visit, arg);
+}
+
+static void
+query_dealloc(PyObject *self)
+{
+    struct query *query = (struct query *)self;
+    PyObject *type = (PyObject *)Py_TYPE(self);
+
+    PyObject_GC_UnTrack(self);
+    result_free(&query->result);
+    Py_XDECREF(query->columns);
+    PyObject_GC_Del(self);
+    Py_DECREF(type);
+}
+
+static PyMethodDef query_methods[] = {
+    {"fetch", query_fetch, METH_NOARGS, NULL},
+    {"close", query_close, METH_NOARGS, NULL},
+    {NULL, NULL, 0, NULL},
+};
+
+static PyMemberDef query_members[] = {
+    {"columns", T_OBJECT_EX, offsetof(struct query, columns), READONLY, NULL},
+    {"changes", T_LONGLONG, offsetof(struct query, changes), READONLY, NULL},
+    {"last_id", T_LONGLONG, offsetof(struct query, last_id), READONLY, NULL},
+    {NULL, 0, 0, 0, NULL},
+};
+
+static PyGetSetDef query_properties[] = {
+    {"done", query_get_done, NULL, NULL, NULL},
+    {NULL, NULL, NULL, NULL, NULL},
+};
+
+static PyType_Slot query_slots[] = {
+    {Py_tp_methods, query_methods},         {Py_tp_members, query_members},
+    {Py_tp_getset, query_properties},       {Py_tp_traverse, (void *)query_traverse},
+    {Py_tp_dealloc, (void *)query_dealloc}, {0, NULL},
+};
+
+PyType_Spec query_spec = {
+    .name = "kiln._accelerator.Query",
+    .basicsize = sizeof(struct query),
+    .flags = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_HAVE_GC | Py_TPFLAGS_DISALLOW_INSTANTIATION,
+    .slots = query_slots,
+};
