@@ -49,7 +49,9 @@ sql_arena_keep(struct sql_arena *arena, kiln_datum *datum)
 {
     if (!has_bytes(datum))
         return true;
-    void *copy = sql_arena_take(arena, datum->size);
+    char *copy = sql_arena_take(arena, (size_t)datum->size + 1);
+    if (copy != NULL)
+        copy[datum->size] = '\0';
     if (copy != NULL && datum->size > 0)
         memcpy(copy, datum->data, datum->size);
     datum->data = copy;

@@ -18,7 +18,8 @@ enum {
     FIRST_BATCH_ROWS_MAX = 1024,
     INNER_LIST_MAX = 64,
     SHORT_RUN_READS = 256,
-    PROBE_ROWS = 2, /* a driver that wants one row may read one ahead */
+    SQLITE_TERMINATES = 3043000, /* from this version on, that needs no allocation */
+    PROBE_ROWS = 2,              /* a driver that wants one row may read one ahead */
     PORTION_GROWTH = 32,
     PORTION_ROWS_MAX = 1 << 17
 };
@@ -30,6 +31,7 @@ struct cursor {
     const uint64_t *id;
     uint32_t width;
     bool touched;       /* SQLite has read from a row of this run */
+    bool terminates;    /* SQLite would allocate again to add a zero to a text */
     bool may_keep;      /* the statement may be an UPDATE of this table */
     uint32_t key_count; /* so many slots are in `key` instead of the row */
     const kiln_datum *key;
@@ -424,7 +426,8 @@ cursor_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **cursor_out)
         return SQLITE_NOMEM;
     }
     sql->spare_cursor = NULL;
-    *cursor = (struct cursor){.sql = sql};
+    *cursor =
+        (struct cursor){.sql = sql, .terminates = sqlite3_libversion_number() < SQLITE_TERMINATES};
     *cursor_out = &cursor->base;
     return SQLITE_OK;
 }
@@ -614,6 +617,8 @@ cursor_column(sqlite3_vtab_cursor *base, sqlite3_context *context, int column)
         sqlite3_result_int64(context, value->integer);
     else if (value->type == KILN_GROUP)
         return record_column(cursor, context, column);
+    else if (value->type == KILN_TEXT && cursor->terminates && strlen(value->data) == value->size)
+        sqlite3_result_text(context, value->data, -1, SQLITE_TRANSIENT);
     else
         sql_result(context, value);
     return SQLITE_OK;

@@ -32,7 +32,8 @@ static void
 runs_forget(struct sql_plan *plan)
 {
     plan->runs = plan->wasted = plan->spent = 0;
-    plan->due = SPENT_MIN;
+    /* An estimate is costly, and the last one hardly ever is this much too high. */
+    plan->due = plan->due_last / 8 > SPENT_MIN ? plan->due_last / 8 : SPENT_MIN;
     plan->record_count = UINT64_MAX;
 }
 
@@ -302,6 +303,7 @@ due_estimate(struct sql_plan *plan)
     double uncached = found.rows > CACHED_ROWS ? found.rows - CACHED_ROWS : 0;
     plan->due = (uint64_t)(1.5 * (found.cost + COST_HASHED_ROW * found.rows +
                                   COST_UNCACHED_ROW * uncached));
+    plan->due_last = plan->due;
 out:
     return rc;
 }

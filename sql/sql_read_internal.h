@@ -19,7 +19,7 @@ struct sql_arena {
 };
 /* Aligned to 8 bytes; NULL if memory is short. */
 void *sql_arena_take(struct sql_arena *arena, size_t size);
-/* Makes the datum own its text or bytes. */
+/* Makes the datum own its text or bytes, with a zero after them. */
 bool sql_arena_keep(struct sql_arena *arena, kiln_datum *datum);
 /* Empties it, and keeps one small block. */
 void sql_arena_reset(struct sql_arena *arena);
@@ -233,10 +233,11 @@ struct sql_plan {
     /* sql_join.c.  These are valid while the three numbers are those of the session and table. */
     uint64_t statement_epoch, epoch, changes;
     uint64_t runs, record_count;
-    uint64_t wasted; /* reads of the runs that gave no row */
-    uint64_t spent;  /* the cost of the runs, in the unit of kiln_plan.cost */
-    uint64_t due;    /* at this cost a hash table is considered */
-    uint32_t fixed;  /* the conditions, as bits, that have had one value in all runs */
+    uint64_t wasted;   /* reads of the runs that gave no row */
+    uint64_t spent;    /* the cost of the runs, in the unit of kiln_plan.cost */
+    uint64_t due;      /* at this cost a hash table is considered */
+    uint64_t due_last; /* its last estimate, which may be that of an earlier statement */
+    uint32_t fixed;    /* the conditions, as bits, that have had one value in all runs */
     uint8_t first_ops[SQL_CONDITIONS_MAX];
     kiln_datum first_values[SQL_CONDITIONS_MAX];
     struct sql_arena firsts;

@@ -13,6 +13,8 @@ enum {
     SIEVE_PAUSE = 15,          /* steps of a scan */
     FETCH_VALUE_MAX = 8 << 10, /* a larger record is not kept in a batch, but read when it is due */
     FETCH_FIRST = 64,
+    NEIGHBOUR_GAP_MAX = 4,
+    NEIGHBOUR_RETRY = 64,
     SIZE_ABSENT = UINT32_MAX,
     SIZE_UNREAD = UINT32_MAX - 1,
 };
@@ -362,6 +364,7 @@ value_store(void *context, size_t i, kiln_slice value)
 {
     struct query_fetch *fetch = context;
 
+    i += fetch->first;
     if (value.data == NULL) {
         fetch->sizes[i] = SIZE_ABSENT;
     } else if (value.size <= FETCH_VALUE_MAX) {
@@ -370,6 +373,52 @@ value_store(void *context, size_t i, kiln_slice value)
         ftk_buffer_add(&fetch->values, value.data, value.size);
     }
     return 0;
+}
+
+/* Records that were added together, such as the lines of an order, need only one search.  This
+ * copies those of the first ids that lie close together in one leaf, and sets fetch->first. */
+static ftk_status
+neighbours_read(struct kiln_query *query)
+{
+    struct query_fetch *fetch = &query->fetch;
+    uint64_t ids[QUERY_RUN_MAX];
+    struct ftk_span values[QUERY_RUN_MAX];
+    uint32_t near = 1, count = 1, done = 0;
+    uintptr_t ahead;
+    kiln_slice key, value;
+    uint8_t first[8];
+    ftk_status rc = FTK_OK;
+
+    while (near < fetch->count && fetch->ids[near] - fetch->ids[near - 1] - 1 < NEIGHBOUR_GAP_MAX &&
+           fetch->ids[near] - fetch->ids[0] < QUERY_RUN_MAX)
+        near++;
+    if (near < 2 || near < fetch->count / 2 || query->plan.gap != NULL)
+        return rc;
+    if (fetch->misses++ % NEIGHBOUR_RETRY > 2) /* layers and compression allow no such read */
+        return rc;
+    FTK_TRY(query_cursor_open(query, &query->records, query->container->coll));
+    kiln_cursor *cursor = query->records.handle;
+    query->records.stepping = false;
+    ftk_put_be64(first, fetch->ids[0]);
+    extension_cursor_scans(cursor, false);
+    FTK_TRY(kiln_cursor_seek(cursor, first, sizeof(first)));
+    if (extension_cursor_large_bytes(cursor) > 0)
+        goto out;
+    FTK_TRY(kiln_cursor_item(cursor, &key, &value));
+    if (key.size != sizeof(first))
+        goto out;
+    ids[0] = ftk_get_be64(key.data);
+    values[0] = (struct ftk_span){value.data, value.size};
+    extension_cursor_expect_few(cursor);
+    count += extension_cursor_run(cursor, (uint32_t)(fetch->ids[near - 1] - fetch->ids[0]), ids + 1,
+                                  values + 1, &ahead);
+    for (uint32_t i = 0; i < count && done < near && values[i].bytes != NULL; i++)
+        if (ids[i] == fetch->ids[done])
+            value_store(fetch, done++, (kiln_slice){values[i].bytes, values[i].size});
+    fetch->first = done;
+    fetch->misses = done > 1 ? 0 : fetch->misses;
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
 /* Copy the records of fetch->ids.  The searches overlap, in memory and on the device. */
@@ -390,11 +439,14 @@ fetch_read(struct kiln_query *query)
         keys[i] = (kiln_slice){bytes[i], sizeof(bytes[i])};
         fetch->sizes[i] = SIZE_UNREAD;
     }
-    if (fetch->count > 1) {
-        rc = extension_get_many(query->txn, query->container->coll,
-                                &(struct extension_gets){keys, fetch->count,
-                                                         query_large_bytes(query), value_store,
-                                                         fetch});
+    fetch->first = 0;
+    if (fetch->count > 1 && (rc = neighbours_read(query)) != FTK_OK)
+        return rc;
+    if (fetch->count > 1 && fetch->first < fetch->count) {
+        rc = extension_get_many(
+            query->txn, query->container->coll,
+            &(struct extension_gets){keys + fetch->first, fetch->count - fetch->first,
+                                     query_large_bytes(query), value_store, fetch});
     } else if (fetch->count == 1) {
         rc = extension_peek(query->txn, query->container->coll, keys[0], &peek);
         if (rc == FTK_OK) {

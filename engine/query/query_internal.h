@@ -132,6 +132,8 @@ enum { QUERY_FETCH_MAX = 256 };
 /* Records that are read together by id, and then visited in the order of `ids`. */
 struct query_fetch {
     uint32_t count, next;
+    uint32_t first;  /* the ids before it have been read from one leaf */
+    uint32_t misses; /* such reads in a row that have saved no search, and rounds since then */
     uint32_t wanted; /* ids for the next round */
     uint64_t ids[QUERY_FETCH_MAX];
     uint32_t offsets[QUERY_FETCH_MAX], sizes[QUERY_FETCH_MAX]; /* in `values` */

@@ -494,8 +494,22 @@ out:
     return rc;
 }
 
+/* The range that serves every conjunct that any other does, and more; NULL: there is none. */
+static struct query_range *
+narrowest_find(struct query_range *ranges)
+{
+    struct query_range *best = ranges;
+
+    for (struct query_range *range = ranges; range != NULL; range = range->next)
+        best = (best->used & ~range->used) == 0 ? range : best;
+    for (struct query_range *range = ranges; range != NULL; range = range->next)
+        if (range != best && ((range->used & ~best->used) != 0 || range->used == best->used))
+            return NULL;
+    return best;
+}
+
 /* Take a range without estimating it, if that is safe.  A restart is wrong at worst by the ratio of
- * fetching a record to scanning it, because no other index competes. */
+ * fetching a record to scanning it, because no other index serves another conjunct. */
 static bool
 shortcut_take(struct planner *planner, struct query_range *ranges)
 {
@@ -513,7 +527,9 @@ shortcut_take(struct planner *planner, struct query_range *ranges)
             return true;
         }
     }
-    if (ranges == NULL || ranges->next != NULL || !ranges->once ||
+    const bool alone = ranges != NULL && ranges->next == NULL;
+    ranges = narrowest_find(ranges);
+    if (ranges == NULL || !ranges->once ||
         query->partial_count - query->excluded_count > (ranges->index->index->test_count > 0) ||
         (ranges->index != query->favourite && query->expected == 0))
         return false;
@@ -522,8 +538,10 @@ shortcut_take(struct planner *planner, struct query_range *ranges)
             query_op_searches(planner->atoms.at[i].cond->op))
             return false;
     index_candidate(planner, ranges, &plan);
-    if (needs_steady_choice(query, &plan) ? ranges->exact != planner->atoms.conjuncts
-                                          : ranges->index != query->favourite)
+    /* With several ranges, one of the others might make the choice steady. */
+    if (needs_steady_choice(query, &plan) || (!alone && query->expected != 0)
+            ? ranges->exact != planner->atoms.conjuncts
+            : ranges->index != query->favourite)
         return false;
     if (plan.sorts && !query->grouped && (query->wanted != UINT64_MAX || query->expected != 0))
         return false;

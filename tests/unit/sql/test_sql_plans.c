@@ -371,6 +371,30 @@ nulls_do_not_turn_an_order_into_a_scan(void)
     finish();
 }
 
+/* Even the first search reads only the entries that it needs. */
+static void
+is_null_uses_an_index(void)
+{
+    start();
+    same("CREATE TABLE t(id INTEGER PRIMARY KEY, a INT, b TEXT, c REAL, u INT UNIQUE);"
+         "CREATE INDEX by_a ON t(a); CREATE INDEX by_b_c ON t(b DESC, c);"
+         "%s INSERT INTO t SELECT i, iif(i %% 2, i, NULL), iif(i %% 2, NULL, 'b'),"
+         " iif(i %% 5000 < 2, NULL, i), iif(i %% 3000, i, NULL) FROM n",
+         NUMBERS(30000));
+    cheap("SELECT count(*) FROM t WHERE a IS NULL AND id > 29990");
+    cheap("SELECT id FROM t WHERE b IS NULL AND c = 77");
+    cheap("SELECT id FROM t WHERE b IS NULL AND c IS NULL ORDER BY id");
+    cheap("SELECT id FROM t WHERE b = 'b' AND c IS NULL ORDER BY id");
+    cheap("SELECT c FROM t WHERE b IS NULL ORDER BY c DESC LIMIT 3");
+    cheap("SELECT id, a FROM t WHERE u IS NULL ORDER BY id");
+    cheap("SELECT id, a FROM t WHERE u IS (SELECT NULL) ORDER BY id");
+    cheap("SELECT id FROM t WHERE u IS NULL OR u = 5 ORDER BY id");
+    CHECK_HAS(ask(sql, "EXPLAIN QUERY PLAN SELECT count(*) FROM t WHERE a IS NULL"), "by_a (a =)");
+    same("UPDATE t SET a = id WHERE id NOT IN (4, 15000)");
+    cheap("SELECT * FROM t WHERE a IS NULL ORDER BY id");
+    finish();
+}
+
 /* ---- joins ----------------------------------------------------------------------------------- */
 
 static void
@@ -706,8 +730,8 @@ TEST_MAIN("sql_plans", TEST(joins_use_equalities_that_follow_from_others),
           TEST(groups_are_hashed_in_any_order_of_their_keys),
           TEST(expression_indexes_serve_joins_and_views),
           TEST(an_expression_index_changes_no_result),
-          TEST(a_statement_outlives_its_expression_index), TEST(exists_reads_no_column),
-          TEST(ascending_keys_are_still_checked_for_duplicates),
+          TEST(a_statement_outlives_its_expression_index), TEST(is_null_uses_an_index),
+          TEST(exists_reads_no_column), TEST(ascending_keys_are_still_checked_for_duplicates),
           TEST(a_row_value_compares_each_column_by_its_own_rules),
           TEST(the_programs_connection_refuses_a_row_value_that_would_lose_rows),
           TEST(columns_of_any_type_compare_as_in_sqlite),
