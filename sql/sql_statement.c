@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/sql_statement.c -- the public calls on a statement. */
 #include "sql/sql_index_use.h"
+#include "sql/sql_pooled.h"
 #include "sql/sql_write_internal.h"
 
 enum kind {
@@ -494,7 +495,7 @@ run_begin(kiln_sql_statement *statement)
     statement->result_bytes = statement->changes = 0;
     if (sql->external) { /* the program may have changed anything */
         sql->savepoint[0] = '\0';
-        sql->epoch++;
+        sql->epoch += (sql->options.flags & SQL_SOLE_WRITER) == 0;
         SQL_TRY(sql_external_begin(sql));
     }
     /* No method of a table may be called before a rolled back definition or a view is used. */
