@@ -35,11 +35,11 @@ typedef struct kiln_dictionary kiln_dictionary;
 /*
  * Report how the transaction's dictionary differs from an earlier one, in no particular order.
  *
- * With `field` 0, `each` reports a container that was defined, dropped or renamed, or whose settings
- * or indexes differ.  Container 0 stands for the indexes over all containers.  Otherwise it reports
- * a field that differs, with the container that it is local to, or 0.  `is_new` says that the
- * earlier dictionary lacks the field.  `each` must not use the transaction, and may see a container
- * more than once.  If `earlier` is NULL, it reports all containers and nothing else.
+ * With `field` 0, `each` reports a container that was defined, dropped or renamed, or whose
+ * settings or indexes differ.  Container 0 stands for the indexes over all containers.  Otherwise
+ * it reports a field that differs, with the container that it is local to, or 0.  `is_new` says
+ * that the earlier dictionary lacks the field.  `each` must not use the transaction, and may see a
+ * container more than once.  If `earlier` is NULL, it reports all containers and nothing else.
  *
  * Versions that one process has derived from each other share their entries, so the cost then
  * depends on the differences.  *current_out is owned: free it with kiln_dictionary_release.
@@ -75,9 +75,9 @@ KILN_API kiln_status kiln_index_numbers(kiln_txn *txn, kiln_container container,
                                         kiln_index *numbers_out, uint32_t *count_out);
 
 /*
- * Internal, for kiln_index_options.flags.  A *total* index also has an entry for a record that lacks
- * all of its parts.  Only queries see such entries; index cursors and counts leave them out.  It
- * needs dictionary format 3, and one container, and has no words or trigrams.
+ * Internal, for kiln_index_options.flags.  A *total* index also has an entry for a record that
+ * lacks all of its parts.  Only queries see such entries; index cursors and counts leave them out.
+ * It needs dictionary format 3, and one container, and has no words or trigrams.
  */
 enum { KILN_INDEX_TOTAL = 1 << 30 };
 
@@ -111,8 +111,8 @@ KILN_API kiln_status kiln_index_restrict(kiln_txn *txn, kiln_index index,
 
 /*
  * Internal.  As kiln_record_get, but a large record may lack other top-level fields than these,
- * whose pages are then not read.  With `fields` NULL it is an *outline*: it has all items, but large
- * top-level texts and bytes may be replaced by empty values.  Neither may be stored again.
+ * whose pages are then not read.  With `fields` NULL it is an *outline*: it has all items, but
+ * large top-level texts and bytes may be replaced by empty values.  Neither may be stored again.
  */
 KILN_API kiln_status kiln_record_get_fields(kiln_txn *txn, kiln_container container, uint64_t id,
                                             const kiln_field *fields, uint32_t field_count,

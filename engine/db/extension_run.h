@@ -26,8 +26,8 @@ uint32_t extension_cursor_tails(kiln_cursor *cursor, uint32_t most, uint32_t key
  * follows a successful move. */
 uint64_t extension_cursor_large_bytes(kiln_cursor *cursor);
 
-/* As kiln_get_many, but a large value of more than `bytes_max` stored bytes is not read.  `each` gets
- * it with size SIZE_MAX. */
+/* As kiln_get_many, but a large value of more than `bytes_max` stored bytes is not read.  `each`
+ * gets it with size SIZE_MAX. */
 struct extension_gets {
     const kiln_slice *keys;
     size_t count;

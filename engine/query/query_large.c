@@ -87,9 +87,9 @@ query_large_read(struct kiln_query *query)
     if (filters_first(query)) {
         FTK_TRY(fields_read(query, is_tested, &whole));
         if (!filter_passes(query))
-            return FTK_ANSWER(FTK_NOTFOUND, "the record fails the filter");
+            FTK_TRY(FTK_ANSWER(FTK_NOTFOUND, "the record fails the filter"));
         if (whole)
-            return rc;
+            goto out;
     }
     FTK_TRY(fields_read(query, is_named, &whole));
     query->names_large = query->large.body_bytes > RECORDS_SELECT_BYTES;

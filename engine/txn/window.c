@@ -140,7 +140,8 @@ window_keep(kiln_db *db, uint64_t snapshot_id)
 {
     uint64_t kept = atomic_load(&db->window.kept);
 
-    while (kept < snapshot_id && !atomic_compare_exchange_weak(&db->window.kept, &kept, snapshot_id))
+    while (kept < snapshot_id &&
+           !atomic_compare_exchange_weak(&db->window.kept, &kept, snapshot_id))
         continue;
     return db->window.identity;
 }

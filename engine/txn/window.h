@@ -157,7 +157,8 @@ bool db_try_pin(kiln_db *db, struct cache_slot *slot, struct db_snapshot *snapsh
 ftk_status window_pin_all(kiln_db *db);
 
 /* No leaf of this snapshot is changed in place from now on, as if it stayed pinned.  The caller has
- * it pinned, or is a writer that began from it and has no window.  Returns the window's identity. */
+ * it pinned, or is a writer that began from it and has no window.  Returns the window's
+ * identity. */
 uint64_t window_keep(kiln_db *db, uint64_t snapshot_id);
 
 /* ---- for readers that began beside a window; outside an epoch ---- */

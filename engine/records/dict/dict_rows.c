@@ -373,8 +373,8 @@ index_row(struct row_reader *reader)
     if (reader->end - reader->at < (ptrdiff_t)sizeof(*row) ||
         (row->form != DICT_ROW_FORM && row->form != DICT_INDEX_FORM_TEXT) ||
         row->state > DICT_INDEX_FAILED ||
-        (row->flags & ~(KILN_UNIQUE | DICT_INDEX_REBUILDING | DICT_INDEX_TOTAL)) != 0 || row->part_count == 0 ||
-        row->part_count > KILN_INDEX_PARTS_MAX ||
+        (row->flags & ~(KILN_UNIQUE | DICT_INDEX_REBUILDING | DICT_INDEX_TOTAL)) != 0 ||
+        row->part_count == 0 || row->part_count > KILN_INDEX_PARTS_MAX ||
         ftk_get_le16(row->test_count) > KILN_INDEX_TESTS_MAX ||
         ftk_get_le32(row->reserved_12) != 0 || ftk_get_le64(row->position) != 0 ||
         reader->dict->index_map.count == INDEX_COUNT_MAX)

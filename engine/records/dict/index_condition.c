@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/records/dict/index_condition.c -- the tests of a partial index: their meaning and bytes. */
+/* engine/records/dict/index_condition.c -- the meaning and bytes of an index's tests. */
 #include "engine/records/dict/index_condition.h"
 
 #include <string.h>

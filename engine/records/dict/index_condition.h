@@ -19,7 +19,8 @@ index_test_compares(const kiln_index_test *test)
 
 /* Does a record pass the test if its field has this value? */
 bool index_test_accepts(const kiln_index_test *test, const kiln_datum *value);
-/* Does it accept every value for which `value op operand` is true?  op: KILN_OP_EQ to KILN_OP_GE. */
+/* Does it accept every value for which `value op operand` is true?  op: KILN_OP_EQ to
+ * KILN_OP_GE. */
 bool index_test_follows(const kiln_index_test *test, uint32_t op, const kiln_datum *operand);
 bool index_tests_use(const kiln_index_test *tests, uint32_t count, kiln_field field);
 

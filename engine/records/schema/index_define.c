@@ -268,7 +268,7 @@ kiln_index_restrict(kiln_txn *txn, kiln_index index, const kiln_index_test *test
 
     FTK_TRY(records_enter_write(txn, &state));
     FTK_TRY(records_index_any(state, index, &found));
-    dict_index_model(found, &model); /* records_define retains the dictionary that it borrows from */
+    dict_index_model(found, &model); /* records_define retains what it borrows */
     model.total = true;
     model.tests = tests;
     model.test_count = test_count;

@@ -138,7 +138,7 @@ item_measure(struct ftk_span rest, kiln_field *field_out, bool *scalar_out)
 static ftk_status
 value_skim(struct skim *skim, struct records_selection *selection)
 {
-    struct record_stored stored;
+    struct record_stored stored = {0};
     struct ftk_span rest;
     kiln_slice body;
     uint64_t at;
@@ -147,7 +147,7 @@ value_skim(struct skim *skim, struct records_selection *selection)
     FTK_TRY(window_move(skim, 0, &rest));
     body = (kiln_slice){rest.bytes, rest.size};
     if (skim->size > RECORD_BYTES_MAX + RECORD_MARKS_BYTES_MAX || !record_marks_get(&body, &stored))
-        return malformed_fail(skim);
+        FTK_TRY(malformed_fail(skim));
     at = stored.in_parts ? skim->size : rest.size - body.size;
     FTK_TRY(bytes_keep(skim, 0, rest, (size_t)at));
     for (uint64_t size; at < skim->size; at += size) {
@@ -157,7 +157,7 @@ value_skim(struct skim *skim, struct records_selection *selection)
         FTK_TRY(window_move(skim, at, &rest));
         size = item_measure(rest, &field, &scalar);
         if (size == 0 || size > skim->size - at)
-            return malformed_fail(skim);
+            FTK_TRY(malformed_fail(skim));
         if (scalar && records_outline_empties(skim->state, selection, field, size))
             FTK_TRY(records_outline_put(skim->record, field, &skim->kept));
         else if (selection->wants(selection->context, field))
@@ -180,8 +180,10 @@ head_select(struct skim *skim, uint64_t id, struct records_selection *selection)
     if (gather == NULL || id < ftk_get_be64(&gather->keys[0]))
         FTK_TRY(kiln_value_size(state->txn, skim->container->coll, skim->key, sizeof(skim->key),
                                 &skim->size));
-    if (skim->size <= RECORDS_SELECT_BYTES)
-        return records_read_head(state, skim->container, id, skim->record);
+    if (skim->size <= RECORDS_SELECT_BYTES) {
+        rc = records_read_head(state, skim->container, id, skim->record);
+        goto out;
+    }
     state->read_id = id;
     FTK_TRY(value_skim(skim, selection));
     rc = records_head_decode(state, skim->container, id,
@@ -237,7 +239,8 @@ kiln_record_get_fields(kiln_txn *txn, kiln_container container, uint64_t id,
 
     FTK_TRY(records_enter(txn, &state));
     FTK_TRY(records_container(state, container, &found));
-    rc = id != 0 ? records_select(state, found, id, &selection, record) : FTK_NOTFOUND;
+    rc = id != 0 ? records_select(state, found, id, &selection, record)
+                 : FTK_ANSWER(FTK_NOTFOUND, "record id 0 is invalid");
     if (rc == FTK_NOTFOUND)
         rc = records_absent_fail(found, id);
 out:

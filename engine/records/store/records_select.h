@@ -15,8 +15,8 @@ struct records_selection {
     bool skipped;  /* set when something is left out */
 };
 
-/* As records_read, but the record may lack the fields that are not wanted, and their marks.  It must
- * not be stored again. */
+/* As records_read, but the record may lack the fields that are not wanted, and their marks.  It
+ * must not be stored again. */
 ftk_status records_select(struct records_txn *state, const struct dict_container *container,
                           uint64_t id, struct records_selection *selection,
                           struct kiln_record *record);

@@ -320,7 +320,8 @@ each_run_decides_by_its_parameters(void)
     start(
         TABLE
         "; CREATE INDEX p ON t(k) WHERE s = 'new'; CREATE INDEX q ON t(k) WHERE s = 'old';" NUMBERS(
-            600) "INSERT INTO t(k, s, n) SELECT i % 100, substr('newoldoldanyanyany', 1 + (i - 1) / 100 * 3, 3), 0 FROM n");
+            600) "INSERT INTO t(k, s, n) SELECT i % 100, iif(i <= 100, 'new', "
+                 "iif(i <= 300, 'old', 'any')), 0 FROM n");
     REQUIRE_OK(kiln_sql_prepare(sql, text, strlen(text), NULL, &statement));
     for (int run = 0; run < 18; run++) {
         const int which = run / 3 % 3;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/records/test_index_limits.c -- many indexes, and conditions that are refused. */
+/* tests/unit/engine/records/test_index_limits.c -- many indexes; conditions that are refused. */
 #include <stdio.h>
 
 #include "kiln_frontend.h"
