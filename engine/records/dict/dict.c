@@ -68,18 +68,17 @@ dict_copy(const struct dict *dict, struct dict **dict_out)
     copy->types_own = copy->bases_own = NULL;
     copy->dropped_own = NULL;
     copy->indexes = NULL;
-    copy->index_owners = NULL;
     dict_entry_retain(&copy->plan->entry);
     dict_map_copy(&copy->fields, &dict->fields);
     dict_map_copy(&copy->containers, &dict->containers);
     dict_map_copy(&copy->index_map, &dict->index_map);
+    dict_map_copy(&copy->index_lists, &dict->index_lists);
     dict_map_copy(&copy->names, &dict->names);
     copy->field_capacity = dict->types.count + FIELDS_MORE;
     copy->index_capacity = dict->index_count + INDEXES_MORE;
     FTK_TRY(ftk_alloc(copy->field_capacity, (void **)&copy->types_own));
     FTK_TRY(ftk_alloc(copy->field_capacity, (void **)&copy->bases_own));
     FTK_TRY(ftk_alloc(copy->index_capacity * sizeof(*dict->indexes), (void **)&copy->indexes));
-    FTK_TRY(ftk_alloc(copy->index_capacity * sizeof(uint32_t), (void **)&copy->index_owners));
     copy->types.types = copy->types_own;
     copy->types.bases = copy->bases_own;
     if (dict->types.count > 0) {
@@ -91,10 +90,8 @@ dict_copy(const struct dict *dict, struct dict **dict_out)
         memcpy(copy->dropped_own, dict->dropped_own, dict->types.dropped_count * sizeof(uint32_t));
     }
     copy->types.dropped = copy->dropped_own;
-    if (dict->index_count > 0) {
+    if (dict->index_count > 0)
         memcpy(copy->indexes, dict->indexes, dict->index_count * sizeof(*dict->indexes));
-        memcpy(copy->index_owners, dict->index_owners, dict->index_count * sizeof(uint32_t));
-    }
     *dict_out = copy;
     copy = NULL;
 out:
@@ -124,6 +121,7 @@ dict_release(struct dict *dict)
     dict_map_release(&dict->fields);
     dict_map_release(&dict->containers);
     dict_map_release(&dict->index_map);
+    dict_map_release(&dict->index_lists);
     dict_map_release(&dict->names);
     if (dict->plan != NULL)
         dict_entry_release(&dict->plan->entry);
@@ -131,7 +129,6 @@ dict_release(struct dict *dict)
     ftk_free(dict->bases_own);
     ftk_free(dict->dropped_own);
     ftk_free(dict->indexes);
-    ftk_free(dict->index_owners);
     ftk_free(dict);
 }
 
@@ -742,9 +739,52 @@ index_put(struct dict *dict, const struct dict_index *model, uint32_t position)
         goto out;
     }
     dict->indexes[position] = index;
-    dict->index_owners[position] = index->container;
     if (position == dict->index_count)
         dict->index_count++;
+out:
+    return rc;
+}
+
+/* An entry of dict->index_lists.  The positions ascend. */
+struct index_list {
+    struct dict_entry entry;
+    uint32_t count;
+    uint32_t positions[];
+};
+static const struct index_list no_index;
+
+static const struct index_list *
+index_list_of(const struct dict *dict, uint32_t container)
+{
+    const struct index_list *list = dict_map_get(&dict->index_lists, container);
+
+    return list != NULL ? list : &no_index;
+}
+
+/* Add a position to the list of a container, or remove it if it is there. */
+static ftk_status
+index_list_toggle(struct dict *dict, uint32_t container, uint32_t position)
+{
+    const struct index_list *old = index_list_of(dict, container);
+    struct index_list *list;
+    uint32_t at = 0;
+    ftk_status rc;
+
+    if (old->count == 1 && old->positions[0] == position)
+        return dict_map_remove(&dict->index_lists, container);
+    FTK_TRY(ftk_zalloc(sizeof(*list) + (old->count + 1) * sizeof(uint32_t), (void **)&list));
+    atomic_init(&list->entry.references, 1);
+    while (at < old->count && old->positions[at] < position)
+        list->positions[list->count++] = old->positions[at++];
+    if (at < old->count && old->positions[at] == position)
+        at++;
+    else
+        list->positions[list->count++] = position;
+    while (at < old->count)
+        list->positions[list->count++] = old->positions[at++];
+    rc = dict_map_put(&dict->index_lists, container, &list->entry);
+    if (rc != FTK_OK)
+        dict_entry_release(&list->entry);
 out:
     return rc;
 }
@@ -753,13 +793,12 @@ ftk_status
 dict_add_index(struct dict *dict, const struct dict_index *model)
 {
     uint32_t position = dict->index_map.count == dict->index_count ? dict->index_count : 0;
-    uint32_t capacity = dict->index_capacity;
     ftk_status rc;
 
     FTK_ASSERT(dict_index_of(dict, model->number) == NULL);
     while (position < dict->index_count && dict->indexes[position] != NULL)
         position++;
-    FTK_TRY(array_grow((void **)&dict->index_owners, position, &capacity, sizeof(uint32_t)));
+    FTK_TRY(index_list_toggle(dict, model->container, position));
     FTK_TRY(array_grow((void **)&dict->indexes, position, &dict->index_capacity,
                        sizeof(struct dict_index *)));
     rc = index_put(dict, model, position);
@@ -789,8 +828,8 @@ dict_remove_index(struct dict *dict, uint32_t number)
 
     FTK_ASSERT(index != NULL && dict->indexes[index->position] == index);
     dict->indexes[index->position] = NULL;
-    dict->index_owners[index->position] = UINT32_MAX;
     dict->outdated_count -= dict_index_is_outdated(index);
+    FTK_TRY(index_list_toggle(dict, index->container, index->position));
     FTK_TRY(name_remove(dict, index->named));
     rc = dict_map_remove(&dict->index_map, number);
 out:
@@ -799,25 +838,21 @@ out:
 
 /* ---- plans ----------------------------------------------------------------------------------- */
 
-/* A load calls this for every container, so it skips other containers' indexes in blocks, with a
- * loop that the compiler vectorizes. */
 uint32_t
 dict_indexes_over(const struct dict *dict, uint32_t container,
                   uint32_t positions_out[INDEX_PLAN_USES_MAX])
 {
-    enum { BLOCK = 64 };
-    uint32_t count = 0;
+    const struct index_list *lists[] = {container != 0 ? index_list_of(dict, container) : &no_index,
+                                        index_list_of(dict, 0)};
+    const uint32_t count = lists[0]->count + lists[1]->count;
+    uint32_t at[2] = {0, 0};
 
-    for (uint32_t first = 0; first < dict->index_count; first += BLOCK) {
-        const uint32_t *owners = dict->index_owners + first;
-        uint32_t size = dict->index_count - first, found = size < BLOCK;
+    for (uint32_t i = 0; i < count && i < INDEX_PLAN_USES_MAX; i++) {
+        const bool second =
+            at[0] == lists[0]->count ||
+            (at[1] < lists[1]->count && lists[1]->positions[at[1]] < lists[0]->positions[at[0]]);
 
-        if (size >= BLOCK)
-            for (size_t i = 0; i < BLOCK; i++)
-                found |= (uint32_t)(owners[i] == container) | (uint32_t)(owners[i] == 0);
-        for (uint32_t i = 0; found != 0 && i < BLOCK && i < size; i++)
-            if ((owners[i] == container || owners[i] == 0) && count++ < INDEX_PLAN_USES_MAX)
-                positions_out[count - 1] = first + i;
+        positions_out[i] = lists[second]->positions[at[second]++];
     }
     return count;
 }

@@ -122,7 +122,7 @@ struct dict {
     struct dict_map names;        /* by hash of kind, container and name: the first of a chain */
     uint32_t container_positions; /* given out; those of dropped containers are not given again */
     struct dict_index **indexes;  /* by position; NULL: free */
-    uint32_t *index_owners;       /* by position: the index's container; UINT32_MAX: free */
+    struct dict_map index_lists;  /* by container, or 0 for all: the positions of its indexes */
     uint32_t index_count, index_capacity;
     uint32_t outdated_count; /* indexes that are dict_index_is_outdated */
     struct index_plan *plan; /* of containers that have no index of their own */

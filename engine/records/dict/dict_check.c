@@ -45,6 +45,8 @@ plan_check(const struct dict *dict, const struct index_plan *plan, uint32_t cont
     FTK_ASSERT(count <= INDEX_PLAN_USES_MAX);
     for (uint32_t i = 0; i < count; i++) {
         const struct dict_index *index = dict->indexes[positions[i]];
+        FTK_ASSERT(index != NULL && (index->container == 0 || index->container == container));
+        FTK_ASSERT(i == 0 || positions[i - 1] < positions[i]);
         bool used = dict_index_concerns(index, container);
         FTK_ASSERT((index_plan_use_of(plan, index) != NULL) == used);
         wanted += used;
@@ -62,11 +64,13 @@ containers_check(const struct dict *dict)
 {
     struct dict_walk walk = dict_walk_begin(&dict->containers);
     const struct dict_container *container;
+    uint32_t positions[INDEX_PLAN_USES_MAX], listed = dict_indexes_over(dict, 0, positions);
     uint32_t count = 0;
 
     (void)plan_check(dict, dict->plan, 0);
     for (; (container = dict_walk_next(&walk)) != NULL; count++) {
         uint32_t own = plan_check(dict, dict_plan_of(dict, container), container->number);
+        listed += own;
         FTK_ASSERT((own > 0) == (container->plan != NULL));
         FTK_ASSERT(container->position < dict->container_positions);
         FTK_ASSERT(container->number < dict->container_next && container->coll != 0);
@@ -74,7 +78,7 @@ containers_check(const struct dict *dict)
         FTK_ASSERT(dict_find(dict, DICT_KIND_CONTAINER, container->name, strlen(container->name)) ==
                    container->number);
     }
-    FTK_ASSERT(count == dict->containers.count);
+    FTK_ASSERT(count == dict->containers.count && listed == dict->index_map.count);
 }
 
 static void
@@ -85,7 +89,6 @@ indexes_check(const struct dict *dict)
     FTK_ASSERT(dict->index_count <= dict->index_capacity && dict->index_count <= INDEX_COUNT_MAX);
     for (uint32_t i = 0; i < dict->index_count; i++) {
         const struct dict_index *index = dict->indexes[i];
-        FTK_ASSERT(dict->index_owners[i] == (index != NULL ? index->container : UINT32_MAX));
         if (index == NULL)
             continue;
         outdated += dict_index_is_outdated(index);

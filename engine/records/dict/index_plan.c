@@ -205,7 +205,7 @@ index_plan_make(const struct dict *dict, uint32_t container, struct index_plan *
         return FTK_FAIL(FTK_NOSPACE, "too many indexes: the limit is %d for one container",
                         INDEX_PLAN_USES_MAX);
     for (uint32_t i = 0; i < applying.count; i++)
-        needed |= dict->index_owners[applying.positions[i]] == container;
+        needed |= dict->indexes[applying.positions[i]]->container == container;
     if (!needed)
         return rc;
     FTK_TRY(plan_new(dict, &applying, &plan));

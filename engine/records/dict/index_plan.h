@@ -61,7 +61,7 @@ struct index_plan {
     const struct dict_index *refusing; /* an index that forbids writes (invariant 19), or NULL */
 };
 
-/* Indexes of a database, at most.  A definition copies 12 bytes for each. */
+/* Indexes of a database, at most.  A definition copies 8 bytes for each. */
 #define INDEX_COUNT_MAX 65536
 /* Indexes that apply to one container, at most. */
 #define INDEX_PLAN_USES_MAX 1024

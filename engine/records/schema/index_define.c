@@ -303,7 +303,7 @@ kiln_index_numbers(kiln_txn *txn, kiln_container container, const char *name,
     FTK_TRY(records_enter(txn, &state));
     if (name != NULL) {
         *count_out = dict_indexes_named(state->dict, name, numbers_out, KILN_CONTAINER_INDEXES_MAX);
-    } else if (container != UINT32_MAX) {
+    } else {
         *count_out = dict_indexes_over(state->dict, container, numbers_out);
         FTK_ASSERT(*count_out <= KILN_CONTAINER_INDEXES_MAX);
         for (uint32_t i = 0; i < *count_out; i++)
