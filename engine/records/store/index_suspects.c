@@ -287,17 +287,17 @@ index_unique_note(struct records_txn *state, const struct dict_index *index,
                   const struct index_batch *batch, const struct index_sort_entry *order,
                   uint32_t count)
 {
-    struct index_suspects *suspects;
-    struct suspects_scope *scope;
+    struct index_suspects *suspects = suspects_find(state, index->number);
+    struct suspects_scope *scope = NULL;
     const struct index_change *last = NULL;
     kiln_cursor *cursor = NULL;
     bool other;
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
     FTK_ASSERT((index->flags & KILN_UNIQUE) != 0 && count <= batch->count);
-    FTK_TRY(suspects_of(state, index->number, &suspects));
-    FTK_TRY(scope_of(suspects, extension_txn_depth(state->txn), &scope));
-    if (scope->all)
+    if (suspects != NULL)
+        FTK_TRY(scope_of(suspects, extension_txn_depth(state->txn), &scope));
+    if (scope != NULL && scope->all)
         goto out;
     for (uint32_t i = 0; i < count; i++) {
         const struct index_change *change = &batch->changes[order[i].change];
@@ -313,10 +313,15 @@ index_unique_note(struct records_txn *state, const struct dict_index *index,
         if (cursor == NULL)
             FTK_TRY(kiln_cursor_open(state->txn, index->coll, 0, &cursor));
         FTK_TRY(index_unique_shared(state, index, cursor, values, &other));
+        if (other && scope == NULL) { /* every savepoint visits the indexes that are listed */
+            FTK_TRY(suspects_of(state, index->number, &suspects));
+            FTK_TRY(scope_of(suspects, extension_txn_depth(state->txn), &scope));
+        }
         if (other)
             FTK_TRY(index_batch_values(&suspects->values, batch, change));
     }
-    rc = suspects_bound(state, index, suspects);
+    if (scope != NULL)
+        rc = suspects_bound(state, index, suspects);
 out:
     kiln_cursor_close(cursor);
     return rc;
