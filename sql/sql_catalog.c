@@ -191,6 +191,7 @@ table_add(struct sql_table *table)
     kiln_sql *sql = table->sql;
 
     sql_rules_drop(sql);
+    sql_views_note(sql, table->name);
     if (tables_grow(sql) != KILN_OK) {
         sql_table_release(table);
         return sql->status;
@@ -214,6 +215,7 @@ table_remove(struct sql_table *table)
     char name[SQL_ROW_NAME_BYTES];
 
     sql_rules_drop(sql);
+    sql_views_note(sql, table->name);
     sql_table_outdate(table);
     array_remove(sql->tables, sql->table_count, name_place(sql, table->name), table);
     array_remove(sql->tables_by_container, sql->table_count, container_place(sql, table->container),
@@ -498,6 +500,8 @@ sql_sync(kiln_sql *sql, bool *changed_out)
     SQL_TRY(sql_sequence_save(sql));
     if (!sql->stamp_known)
         sql_rules_drop(sql);
+    if (!sql->stamp_known && !sql->defines) /* a temporary table may now hide one of kiln's */
+        sql_views_note(sql, NULL);
     rc = schema_follow(sql);
     sql->stamp = stamp;
     sql->stamp_known = rc == KILN_OK;

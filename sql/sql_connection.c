@@ -40,6 +40,7 @@ sql_release(void *session)
         sql->db_release(sql->db);
     sql_writing_free(sql);
     sql_objects_free(sql);
+    sql_views_free(sql);
     kiln_record_free(sql->record);
     kiln_record_free(sql->part);
     kiln_record_free(sql->row);
@@ -204,6 +205,13 @@ sql_function_register(kiln_sql *sql, const char *name, int argc, int flags,
                                                  function, NULL, NULL, sql_release));
 }
 
+static int
+commit_note(void *session)
+{
+    ((kiln_sql *)session)->views_uncommitted = false;
+    return 0;
+}
+
 static kiln_status
 register_all(kiln_sql *sql)
 {
@@ -212,6 +220,8 @@ register_all(kiln_sql *sql)
 
     if (sql->owns_sqlite && (sql->options.flags & KILN_SQL_UNTRUSTED) != 0)
         sqlite3_drop_modules(sql->sqlite, harmless);
+    if (sql->owns_sqlite)
+        sqlite3_commit_hook(sql->sqlite, commit_note, sql);
     SQL_KILN(sql, kiln_record_new(&sql->record));
     SQL_KILN(sql, kiln_record_new(&sql->part));
     SQL_KILN(sql, kiln_record_new(&sql->row));

@@ -38,6 +38,7 @@ struct sql_object_index;
 struct sql_plan;
 struct sql_rules;
 struct sql_sample;
+struct sql_views;
 struct sql_write;
 
 enum sql_affinity { SQL_AFFINITY_NONE, SQL_AFFINITY_NUMERIC, SQL_AFFINITY_REAL, SQL_AFFINITY_TEXT };
@@ -202,10 +203,11 @@ struct kiln_sql {
     struct sql_object_index *object_index; /* of all objects; may be NULL */
     bool redefined;                        /* the running DDL has changed the schema */
     bool has_views;                        /* the connection has had a stored view, or needs one */
-    bool views_known;           /* it has the right ones, and no rollback can remove them */
-    uint64_t views_generation;  /* the columns of its views are those of these tables */
-    uint64_t views_corrections; /* a hash of their texts as corrected for those tables */
-    bool internal;              /* kiln itself is the author of the statement that is compiled */
+    bool views_known;          /* it has the right ones, and no rollback can remove them */
+    uint64_t views_generation; /* the columns of its views are those of these tables */
+    struct sql_views *views;   /* their copies; may be NULL */
+    bool views_uncommitted;    /* a rollback may undo the last change of those */
+    bool internal;             /* kiln itself is the author of the statement that is compiled */
     bool recompiles; /* the running statement has found a newer schema before it did anything */
 
     /* sql_write_internal.h */
@@ -586,11 +588,6 @@ uint32_t sql_update_order(const struct sql_table *table,
                           kiln_column order_out[KILN_INDEX_PARTS_MAX]);
 /* Adds the hidden columns that hold the computed keys of an index, and notes a primary key. */
 kiln_status sql_index_columns_add(void *table, const kiln_index_info *index);
-
-/* ---- sql_index_use.c ------------------------------------------------------------------------- */
-
-/* Lets a query on one table use its expression indexes.  *text_out is NULL if nothing changes. */
-kiln_status sql_index_keys_substitute(kiln_sql *sql, const char *text, char **text_out);
 
 /* ---- sql_values.c ---------------------------------------------------------------------------- */
 

@@ -123,6 +123,8 @@ users_outdate(kiln_sql *sql, const struct sql_object *object)
     sql_rules_drop(sql);
     if (table != NULL)
         sql_table_outdate(table);
+    if (object->type == SQL_VIEW)
+        sql_views_note(sql, object->name);
 }
 
 static void

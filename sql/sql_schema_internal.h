@@ -181,6 +181,52 @@ kiln_status sql_samples_require(kiln_sql *sql, const char *text, bool *found_out
 /* Does the table have this field, at any depth? */
 bool sql_table_has_field(const struct sql_table *table, kiln_field field);
 
+/* ---- sql_views.c, sql_view_list.c ------------------------------------------------------------ */
+
+/* A stored view, and its copy in the connection. */
+struct sql_view {
+    const struct sql_object *object; /* NULL: it is gone, and its copy is to be dropped */
+    char *name;
+    uint64_t name_hash, text_hash;
+    uint64_t *names; /* the hashes of those in its text */
+    uint32_t name_count;
+    bool is_stale;         /* its corrections are to be found again */
+    uint64_t corrections;  /* a hash of its corrected texts */
+    uint64_t wanted, made; /* hashes of all that its copy needs, and has; 0: no copy */
+};
+
+enum { SQL_VIEW_CHANGES_MAX = 32 };
+struct sql_views {
+    struct sql_view *items;
+    uint32_t count, capacity;
+    int64_t made; /* the marker's signature while the copies are as listed; 0: they are unknown */
+    uint64_t corrections;                   /* of all */
+    uint64_t changes[SQL_VIEW_CHANGES_MAX]; /* the hashes of the names that have changed */
+    uint32_t change_count;                  /* beyond the maximum: any name may have */
+};
+
+/* FNV-1a. */
+static inline uint64_t
+sql_hash_add(uint64_t hash, const char *text)
+{
+    for (; *text != '\0'; text++)
+        hash = (hash ^ (uint8_t)*text) * UINT64_C(0x100000001b3);
+    return hash;
+}
+
+/* Is a view with this error left out of the connection? */
+static inline bool
+sql_view_is_left_out(kiln_status status)
+{
+    return status == KILN_INVALID || status == KILN_UNSUPPORTED || status == KILN_TOOBIG;
+}
+
+/* Notes that the table or view of this name has changed.  NULL: any may have. */
+void sql_views_note(kiln_sql *sql, const char *name);
+/* Makes sql->views list the stored views, with what their copies need. */
+kiln_status sql_views_list(kiln_sql *sql);
+void sql_views_free(kiln_sql *sql);
+
 /* ---- sql_describe.c -------------------------------------------------------------------------- */
 
 /* These add the rows of PRAGMA table_list, table_info or table_xinfo, and foreign_key_list. */

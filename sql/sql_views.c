@@ -4,9 +4,10 @@
  *
  * They go into main, or in a program's own connection into temp.  A rollback may remove them or
  * bring old ones back.  So a further view, the *marker*, says which are there and how to drop them.
+ * While the marker is the one that the session has made last, only changed views are replaced.
  */
 #include "sql/sql_index_use.h"
-#include "sql/sql_partial.h"
+#include "sql/sql_schema_internal.h"
 #include "sql/sql_write_internal.h"
 
 enum { RESERVED_NAMES_MAX = 1000 };
@@ -118,66 +119,34 @@ is_installed(const kiln_sql *sql, const struct sql_object *object)
     return object->type >= SQL_TRIGGER && sql_object_find(sql, SQL_VIEW, object->table) != NULL;
 }
 
-static bool
-is_left_out(kiln_status status)
-{
-    return status == KILN_INVALID || status == KILN_UNSUPPORTED || status == KILN_TOOBIG;
-}
-
-/* FNV-1a. */
-static uint64_t
-hash_add(uint64_t hash, const char *text)
-{
-    for (; *text != '\0'; text++)
-        hash = (hash ^ (uint8_t)*text) * UINT64_C(0x100000001b3);
-    return hash;
-}
-
-/* A view is created again when the types of its tables need other corrections. */
-static kiln_status
-corrections_hash(kiln_sql *sql)
-{
-    uint64_t hash = 0;
-
-    for (uint32_t i = 0; i < sql->object_count; i++) {
-        char *corrected = NULL;
-        kiln_status rc = sql->objects[i]->type == SQL_VIEW
-                             ? sql_comparisons_correct(sql, sql->objects[i]->text, &corrected)
-                             : KILN_OK;
-        hash = hash_add(hash, corrected != NULL ? corrected : is_left_out(rc) ? "-" : "");
-        sqlite3_free(corrected);
-        for (int step = 0; step < 2 && rc == KILN_OK && sql->objects[i]->type == SQL_VIEW; step++) {
-            rc = step == 0 ? sql_partial_correct(sql, sql->objects[i]->text, &corrected)
-                           : sql_index_view_correct(sql, sql->objects[i]->text, &corrected);
-            hash = hash_add(hash, corrected != NULL ? corrected : "");
-            sqlite3_free(corrected);
-        }
-        if (rc != KILN_OK && !is_left_out(rc))
-            return rc;
-    }
-    sql->views_corrections = hash;
-    return sql->status = KILN_OK;
-}
-
-static long long
+static int64_t
 signature_of(const kiln_sql *sql)
 {
-    uint64_t hash = UINT64_C(0xcbf29ce484222325) ^ sql->views_corrections;
+    uint64_t hash = sql->views != NULL ? sql->views->corrections : 0;
 
     for (uint32_t i = 0; i < sql->object_count; i++)
-        hash = hash_add(hash, is_installed(sql, sql->objects[i]) ? sql->objects[i]->text : "");
-    return (long long)(hash >> 1);
+        if (sql->objects[i]->type == SQL_VIEW || is_installed(sql, sql->objects[i]))
+            hash = sql_hash_add(hash + (sql_table_find(sql, sql->objects[i]->table) != NULL),
+                                sql->objects[i]->text);
+    return (int64_t)(hash >> 1 | 1);
 }
 
-/* 1 if the connection has the right views, 0 if it has others, and -1 if it has none. */
-static int
+/* The signature of the views that the connection has; -1 if it has none. */
+static int64_t
 marker_ask(kiln_sql *sql)
 {
-    char text[96];
+    sqlite3_stmt *marker = NULL;
+    bool internal = sql->internal;
+    int64_t signature = -1;
+    char text[64];
 
-    return sql_ask(sql, sqlite3_snprintf(sizeof(text), text,
-                                         "SELECT signature = %lld FROM %s.kiln$views",
-                                         signature_of(sql), schema_of(sql)));
+    sql->internal = true;
+    sqlite3_snprintf(sizeof(text), text, "SELECT signature FROM %s.kiln$views", schema_of(sql));
+    if (sqlite3_prepare_v2(sql->sqlite, text, -1, &marker, NULL) == SQLITE_OK)
+        signature = sqlite3_step(marker) == SQLITE_ROW ? sqlite3_column_int64(marker, 0) : 0;
+    sqlite3_finalize(marker);
+    sql->internal = internal;
+    return signature;
 }
 
 bool
@@ -185,9 +154,9 @@ sql_views_differ(kiln_sql *sql)
 {
     if (!sql->has_views || sql->views_known)
         return false;
-    int state = marker_ask(sql);
-    sql->views_known = state == 1 && sqlite3_get_autocommit(sql->sqlite);
-    return state == 0;
+    int64_t found = marker_ask(sql), wanted = signature_of(sql);
+    sql->views_known = found == wanted && sqlite3_get_autocommit(sql->sqlite);
+    return found >= 0 && found != wanted;
 }
 
 static kiln_status
@@ -252,30 +221,59 @@ triggers_create(kiln_sql *sql, const char *view)
     return rc;
 }
 
-/* After a failure the marker has no signature, so the next attempt starts again. */
+/* A view that has been left out is tried again. */
 static kiln_status
-views_create(kiln_sql *sql)
+copy_renew(kiln_sql *sql, struct sql_view *view)
 {
-    sqlite3_str *drops = sqlite3_str_new(NULL);
-    const char *schema = schema_of(sql);
     kiln_status rc = KILN_OK;
 
-    for (uint32_t i = 0; i < sql->object_count && rc == KILN_OK; i++) {
-        const struct sql_object *view = sql->objects[i];
-        if (view->type != SQL_VIEW || !is_installed(sql, view))
-            continue;
-        rc = view_create(sql, view);
-        if (rc == KILN_OK) {
+    if (view->made != 0)
+        SQL_TRY(sql_run_owned(
+            sql, sql->sqlite,
+            sqlite3_mprintf("DROP VIEW IF EXISTS %s.\"%w\"", schema_of(sql), view->name)));
+    view->made = 0;
+    if (view->object == NULL)
+        goto out;
+    rc = view_create(sql, view->object);
+    view->made = rc == KILN_OK ? view->wanted : 0;
+    if (rc == KILN_OK)
+        rc = triggers_create(sql, view->name);
+    else if (sql_view_is_left_out(rc))
+        rc = sql->status = KILN_OK;
+out:
+    return rc;
+}
+
+/* `found` is the marker's signature.  After a failure it has none, so the next attempt starts again. */
+static kiln_status
+copies_renew(kiln_sql *sql, int64_t found, int64_t wanted)
+{
+    struct sql_views *views = sql->views;
+    const char *schema = schema_of(sql);
+    bool is_listed = found > 0 && found == views->made;
+    kiln_status rc = KILN_OK;
+
+    views->made = 0;
+    sql->views_uncommitted = true;
+    if (found >= 0)
+        rc = is_listed ? sql_run_owned(sql, sql->sqlite,
+                                       sqlite3_mprintf("DROP VIEW %s.kiln$views", schema))
+                       : views_drop(sql);
+    if (rc != KILN_OK)
+        return rc;
+    sqlite3_str *drops = sqlite3_str_new(NULL);
+    for (struct sql_view *view = views->items; view < views->items + views->count; view++) {
+        view->made = is_listed ? view->made : 0;
+        if (view->made != view->wanted && rc == KILN_OK)
+            rc = copy_renew(sql, view);
+        if (view->made != 0)
             sqlite3_str_appendf(drops, "DROP VIEW IF EXISTS %s.\"%w\";", schema, view->name);
-            rc = triggers_create(sql, view->name);
-        } else if (is_left_out(rc)) {
-            rc = sql->status = KILN_OK;
-        }
     }
     sqlite3_str_appendf(drops, "DROP VIEW %s.kiln$views", schema);
     char *script = sqlite3_str_finish(drops);
+    views->made = rc == KILN_OK ? wanted : 0;
     attempt(sql, sqlite3_mprintf("CREATE VIEW %s.kiln$views(signature, script) AS SELECT %lld, %Q",
-                                 schema, rc == KILN_OK ? signature_of(sql) : 0, script));
+                                 schema, (long long)views->made, script));
     sqlite3_free(script);
     return rc;
 }
@@ -343,21 +341,20 @@ sql_views_install(kiln_sql *sql)
     if (!sql->owns_sqlite)
         names_reserve(sql);
     if (sql->has_views && sql->views_generation != sql->generation &&
-        (rc = corrections_hash(sql)) != KILN_OK)
+        (rc = sql_views_list(sql)) != KILN_OK)
         return rc;
-    int state = sql->has_views ? marker_ask(sql) : 1;
+    int64_t wanted = signature_of(sql), found = sql->has_views ? marker_ask(sql) : wanted;
     sql->internal = true;
     sql->stepped = NULL;
     if (sql->views_generation != sql->generation && (sql->has_views || sql->has_native_names))
         columns_forget(sql);
     sql->views_generation = sql->generation;
-    if (state == 0)
-        rc = views_drop(sql);
-    if (state != 1 && rc == KILN_OK)
-        rc = views_create(sql);
+    if (found != wanted)
+        rc = copies_renew(sql, found, wanted);
     sql->internal = false;
     sql->stepped = stepped;
-    sql->views_known = rc == KILN_OK && (!sql->has_views || sqlite3_get_autocommit(sql->sqlite));
+    sql->views_known = rc == KILN_OK && (!sql->has_views || sqlite3_get_autocommit(sql->sqlite) ||
+                                         (sql->owns_sqlite && !sql->views_uncommitted));
     return rc;
 }
 

@@ -224,6 +224,8 @@ random_change(kiln_sql *session)
         "CREATE UNIQUE INDEX i%d ON t%d(c1 + 1)",
         "DROP INDEX i%d",
         "CREATE VIEW v%d AS SELECT * FROM t%d",
+        "CREATE VIEW v%d AS SELECT * FROM v%d",
+        "CREATE TRIGGER r%d INSTEAD OF DELETE ON v%d BEGIN SELECT 1; END",
         "DROP VIEW v%d",
         "CREATE TRIGGER r%d AFTER INSERT ON t%d BEGIN SELECT 1; END",
         "DROP TRIGGER r%d"};
@@ -247,8 +249,11 @@ static void
 old_sessions_see_what_a_new_one_does(void)
 {
     static const char *const queries[] = {"EXPLAIN QUERY PLAN SELECT c0 FROM t0 WHERE c1 + 1 = 2",
-                                          "SELECT count(c2) FROM t1", "SELECT count(c0) FROM v2",
-                                          "PRAGMA foreign_key_check"};
+                                          "SELECT count(c2) FROM t1",
+                                          "SELECT count(c0) FROM v2",
+                                          "PRAGMA foreign_key_check",
+                                          "DELETE FROM v0 WHERE 0",
+                                          "SELECT count(c2) FROM v1"};
 
     seed = 2;
     start();
@@ -269,6 +274,38 @@ old_sessions_see_what_a_new_one_does(void)
             views_compare(fresh, queries[i]);
         kiln_sql_close(fresh);
     }
+    finish();
+}
+
+/* Each copy that is created raises the version of SQLite's own schema. */
+static void
+a_new_view_leaves_the_others_alone(void)
+{
+    char text[64];
+
+    start();
+    for (int i = 0; i < 20; i++)
+        CHECK_STR(ask(sql, sqlite3_snprintf(sizeof(text), text, "CREATE VIEW v%d AS SELECT 1", i)),
+                  "");
+    int before = sql_ask(sql, "PRAGMA schema_version");
+    CHECK_STR(ask(sql, "CREATE VIEW w AS SELECT * FROM v3; DROP VIEW v4; CREATE TABLE t(a)"), "");
+    CHECK(sql_ask(sql, "PRAGMA schema_version") - before <= 6);
+    CHECK_STR(ask(sql, "BEGIN; SELECT * FROM w"), "1");
+    CHECK(sql->views_known);
+    CHECK_STR(ask(sql, "DROP VIEW w; ROLLBACK; SELECT * FROM w"), "1");
+    CHECK_STR(ask(other, "BEGIN; SELECT * FROM w; ROLLBACK; SELECT * FROM w"), "1;1");
+    finish();
+}
+
+static void
+a_view_follows_the_types_behind_another_view(void)
+{
+    start();
+    CHECK_STR(ask(sql, "CREATE TABLE t(a TEXT); CREATE VIEW inner_view AS SELECT a FROM t;"
+                       "CREATE VIEW v AS SELECT count(*) FROM inner_view WHERE a = 'true';"
+                       "DROP TABLE t; CREATE TABLE t(a BOOLEAN); INSERT INTO t VALUES (1);"
+                       "SELECT * FROM v"),
+              "1");
     finish();
 }
 
@@ -405,6 +442,8 @@ a_key_from_an_update_becomes_a_column(void)
 
 TEST_MAIN("sql_schema", TEST(definitions_mean_what_they_do_in_sqlite),
           TEST(ddl_keeps_the_other_tables_loaded), TEST(old_sessions_see_what_a_new_one_does),
+          TEST(a_new_view_leaves_the_others_alone),
+          TEST(a_view_follows_the_types_behind_another_view),
           TEST(names_that_differ_in_case_are_numbered),
           TEST(a_small_table_is_checked_without_its_rules), TEST(a_new_key_does_not_read_the_table),
           TEST(a_key_from_an_update_becomes_a_column))
