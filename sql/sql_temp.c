@@ -16,6 +16,7 @@
 #include <assert.h>
 #include <pthread.h>
 
+#include "sql/sql_fork.h"
 #include "sql/sql_internal.h"
 
 enum { BLOCK_BYTES = 4096, STORED_BYTES = BLOCK_BYTES + KILN_TEMP_TRAILER_BYTES, NO_BLOCK = -1 };
@@ -278,11 +279,12 @@ sql_sqlite_open(const char *path, bool encrypts, sqlite3 **sqlite_out)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX;
-    int code = encrypts ? sqlite3_initialize() : SQLITE_OK;
+    int code = sqlite3_initialize();
 
     *sqlite_out = NULL;
     if (code != SQLITE_OK)
         return code;
+    sql_fork_watch();
     if (encrypts)
         (void)pthread_once(&once, vfs_register);
     return sqlite3_open_v2(path, sqlite_out, flags, encrypts ? SQL_TEMP_VFS : NULL);

@@ -143,7 +143,7 @@ sets_run(const struct result *result, const struct parameters *parameters, size_
 
     if (!call_enter(&call, result->session))
         return false;
-    if (run_prepare(&call, result->statement, false)) {
+    if (run_prepare(&call, result->statement, true)) {
         call.is_fragile = result->session->in_transaction;
         (void)statement_run_many(&call, result->statement, parameters, set_count, changes_inout);
     }

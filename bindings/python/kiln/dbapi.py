@@ -129,6 +129,7 @@ class Connection(sqlite3.Connection):
                  flexible_types: bool = False, cache_bytes: int = 0, **credentials: Any) -> None:
         if not isinstance(flexible_types, bool):
             raise TypeError("flexible_types must be True or False")
+        Connection.close(self)  # if it is initialized again
         self._target, self._credentials = _target(database, uri), credentials
         self._secret = checked_secret(secret)
         if secret is not None and self._target.kind in ("address", "open"):
