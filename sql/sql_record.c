@@ -314,12 +314,7 @@ path_set(struct sql_row *row, int column, sqlite3_value *value)
 
 /* ---- building the record --------------------------------------------------------------------- */
 
-static const kiln_item *
-item_of(const struct sql_row *row, int column)
-{
-    return row->items[column].type != 0 ? &row->items[column] : NULL;
-}
-
+/* row->values is NULL only for a column whose item is null. */
 static kiln_status
 column_insert(struct sql_row *row, int number)
 {
@@ -328,8 +323,6 @@ column_insert(struct sql_row *row, int number)
     sqlite3_value *value = row->values != NULL ? row->values[number] : NULL;
     kiln_status rc;
 
-    if (value == NULL && item_of(row, number) != NULL)
-        return item_set(row, column, item_of(row, number), true);
     bool is_null = value == NULL || sqlite3_value_type(value) == SQLITE_NULL;
     if (column->alias || (is_null && (column->hidden || column->path_count == 0)))
         return KILN_OK;
@@ -402,9 +395,6 @@ column_update(struct sql_row *row, int number)
 {
     struct sql_table *table = row->table;
     const struct sql_column *column = &table->columns[number];
-
-    if (row->values == NULL)
-        return row->given[number] ? item_set(row, column, item_of(row, number), false) : KILN_OK;
     sqlite3_value *value = row->values[number];
     bool old = row->given != NULL ? !row->given[number] : sqlite3_value_nochange(value);
     kiln_status rc = KILN_OK;
@@ -421,6 +411,27 @@ column_update(struct sql_row *row, int number)
         return sql_fail(row->sql, KILN_INVALID, "cannot UPDATE generated column \"%s\"",
                         column->name);
     return sql_column_set(row, column->alias ? &table->columns[table->key_column] : column, value);
+}
+
+static kiln_status
+items_apply(struct sql_row *row)
+{
+    const struct sql_table *table = row->table;
+    const bool appends = row->appends;
+    kiln_status rc = KILN_OK;
+
+    for (int i = 0; i < (int)table->column_count && rc == KILN_OK; i++) {
+        const struct sql_column *column = &table->columns[i];
+        const kiln_item *item = row->items[i].type != 0 ? &row->items[i] : NULL;
+
+        if (appends && item != NULL && !column->in_unique && i != table->key_column)
+            rc = sql_kiln(row->sql, sql_item_append(row->record, item));
+        else if (appends ? item != NULL : row->given[i])
+            rc = item_set(row, column, item, appends);
+        else if (appends && !column->hidden)
+            rc = column_insert(row, i);
+    }
+    return rc;
 }
 
 kiln_status
@@ -440,9 +451,10 @@ sql_record_build(struct sql_row *row)
                    KILN_OK) {
         row->key = row->old_key = key.integer;
     }
-    for (int i = 0; i < (int)table->column_count && rc == KILN_OK; i++)
-        if (row->items == NULL || row->given[i] || !table->columns[i].alias)
-            rc = row->appends ? column_insert(row, i) : column_update(row, i);
+    if (row->items != NULL)
+        rc = items_apply(row);
+    for (int i = 0; row->items == NULL && i < (int)table->column_count && rc == KILN_OK; i++)
+        rc = row->appends ? column_insert(row, i) : column_update(row, i);
     row->appends = false;
     return rc;
 }

@@ -273,6 +273,29 @@ scalar_evaluate(const struct sql_scalar *scalar, const struct inputs *inputs, ki
     }
 }
 
+/* The usual term is a parameter of the column's own type. */
+static bool
+parameter_fits(const struct sql_write *write, const struct sql_term *term, kiln_item *item_out)
+{
+    const struct sql_column *column = &write->table->columns[term->column];
+
+    if (term->value->kind != PARAMETER)
+        return false;
+    const kiln_datum *value = &write->arguments[term->value->number];
+    if (value->type != column->type)
+        return false;
+    item_out->field = column->path[0];
+    item_out->type = column->type;
+    if (value->type == KILN_INT) {
+        item_out->integer = value->integer;
+        return true;
+    }
+    if (value->type != KILN_TEXT)
+        return false;
+    item_out->data = (kiln_slice){value->data, value->size};
+    return sql_size_is_allowed(write->sql, value->size);
+}
+
 bool
 sql_terms_evaluate(const struct sql_write *write, const struct sql_terms *terms,
                    const kiln_record *record, const kiln_record *excluded)
@@ -284,6 +307,8 @@ sql_terms_evaluate(const struct sql_write *write, const struct sql_terms *terms,
         kiln_item *item = &terms->items[term->column];
         kiln_datum value;
 
+        if (parameter_fits(write, term, item))
+            continue;
         if (!scalar_evaluate(term->value, &inputs, &value) ||
             ((value.type == KILN_TEXT || value.type == KILN_BYTES) &&
              !sql_size_is_allowed(write->sql, value.size)))

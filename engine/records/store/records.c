@@ -758,6 +758,7 @@ kiln_status
 kiln_container_id_last(kiln_txn *txn, kiln_container container, uint64_t *id_out)
 {
     const struct dict_container *found;
+    struct record_gather *gather;
     struct records_txn *state;
     uint64_t kept;
     ftk_status rc;
@@ -767,13 +768,16 @@ kiln_container_id_last(kiln_txn *txn, kiln_container container, uint64_t *id_out
     *id_out = 0;
     FTK_TRY(records_enter(txn, &state));
     FTK_TRY(records_container(state, container, &found));
-    struct record_gather recalled;
-    if (state->write && state->gathers[found->position].known)
-        *id_out = state->gathers[found->position].high;
-    else if (state->write && records_high_recall(state, found->number, &recalled))
-        *id_out = recalled.high;
-    else
-        FTK_TRY(high_read(state, found, &kept, id_out));
+    if (!state->write) {
+        rc = high_read(state, found, &kept, id_out);
+        goto out;
+    }
+    gather = &state->gathers[found->position];
+    if (!gather->known) { /* the writer is about to add a record, which needs this too */
+        records_use(state, found);
+        FTK_TRY(gather_learn(state, found, gather));
+    }
+    *id_out = gather->high;
 out:
     return extension_answer(txn, rc);
 }
