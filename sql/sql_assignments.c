@@ -282,7 +282,7 @@ sql_assignment_evaluate(struct sql_assignment *assignment, const struct sql_row 
 
     *rowid_out = NULL;
     row->given = assignment->given;
-    /* Only SQLite passes on that a value of `excluded` is JSON, and only its functions could tell. */
+    /* A scalar forgets that a value of `excluded` is JSON, which a function could notice. */
     if (assignment->terms.count > 0 &&
         (row->write->returning == NULL || row->write->returned != NULL) &&
         sql_terms_evaluate(row->write, &assignment->terms, row->old, proposed->record)) {

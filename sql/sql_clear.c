@@ -2,9 +2,9 @@
 /*
  * sql/sql_clear.c -- a DELETE without a condition, which need not visit the rows.
  *
- * Such a statement gets the condition `WHERE kiln$clear()`.  The function counts as deterministic, so
- * SQLite calls it once, after xBegin and before the scan.  If nothing needs the rows, it empties the
- * container and returns 0, so that there is no scan.  Otherwise it returns 1.
+ * Such a statement gets the condition `WHERE kiln$clear()`.  The function counts as deterministic,
+ * so SQLite calls it once, after xBegin and before the scan.  If nothing needs the rows, it empties
+ * the container and returns 0, so that there is no scan.  Otherwise it returns 1.
  */
 #include "sql/sql_write_internal.h"
 

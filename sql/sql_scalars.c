@@ -2,8 +2,8 @@
 /*
  * sql/sql_scalars.c -- evaluates the simplest expressions of a write without SQLite.
  *
- * A *scalar* is a parameter, NULL, an integer, a short text or a column, or it combines scalars with
- * +, - and *.  A *term* is a column with a scalar: its new value, or the value that it must equal.
+ * A *scalar* is a parameter, NULL, an integer, a short text or a column, or it combines scalars
+ * with +, - and *.  A *term* is a column with a scalar: its new value, or one that it must equal.
  *
  * SQLite has compiled the statement, so the readers here only recognize and never report an error.
  * An evaluation gives up wherever SQLite would convert a value: at a text in a sum, for example, or

@@ -303,7 +303,7 @@ padded_rank(const uint8_t *bytes, uint32_t size)
 }
 
 /* The search of a run of equal heads in an inner page, for a suffix of 8 bytes.  Every record id
- * takes it in the root.  The child's reference comes before a key, so padded_rank may read there. */
+ * takes it in the root.  padded_rank may read the child's reference, which precedes a key. */
 static uint32_t
 inner_run_lower_bound(const uint8_t *page, uint32_t low, uint32_t high, const uint8_t *suffix,
                       bool *exact_out)

@@ -613,7 +613,7 @@ edit_is_small(const kiln_edit *edit)
            (!record_type_has_data(edit->items->type) || edit->items->data.size <= SMALL_DATA_BYTES);
 }
 
-/* The only occurrence that a small edit replaces, in a record without marks; NULL: there is none. */
+/* The only occurrence that a small edit replaces, in a record without marks; else NULL. */
 static struct record_item *
 sole_target(const struct kiln_record *record, const kiln_edit *edit)
 {

@@ -323,7 +323,7 @@ index_probe(struct probe *probe, const struct index_plan_use *use)
     for (uint32_t n = 0; more && n < INDEX_COMBINATIONS_MAX; n++) {
         FTK_TRY(combination_probe(probe));
         if (probe->other != 0)
-            FTK_TRY(probe->explains ? conflict_fail(probe) : FTK_EXISTS);
+            FTK_TRY(probe->explains ? conflict_fail(probe) : FTK_ANSWER(FTK_EXISTS, "a conflict"));
         more = index_combination_next(scan, use, &probe->combination);
     }
 out:

@@ -172,8 +172,8 @@ batches_cut(struct records_txn *state, const struct index_plan *plan)
         index_batch_cut(&state->batches[plan->uses[i].index->position]);
 }
 
-/* What needs no sort gains nothing from a large buffer.  A small one stays in the processor's cache,
- * and its reuse takes no page faults. */
+/* What needs no sort gains nothing from a large buffer.  A small one stays in the processor's
+ * cache, and its reuse takes no page faults. */
 enum { GATHER_BYTES_MAX = 256 << 10 };
 
 static bool
@@ -522,6 +522,9 @@ keys_are_kept(const struct index_plan *plan, const struct kiln_record *old,
 {
     if (old->stored.in_parts || plan->refusing != NULL)
         return false;
+    for (uint32_t u = 0; u < plan->use_count; u++) /* such an index may refuse the old values */
+        if (plan->uses[u].index->state != DICT_INDEX_READY || plan->uses[u].former != NULL)
+            return false;
     for (uint32_t old_at = 0, at = 0;;) {
         const struct record_item *a = indexed_next(plan, old, &old_at);
         const struct record_item *b = indexed_next(plan, record, &at);
@@ -555,8 +558,10 @@ records_replace(struct records_txn *state, const struct dict_container *containe
 
     FTK_TRY(dict_record_scope_check(state->dict, container->number, record));
     FTK_TRY(record_scan(state, container, &record));
-    if (keys_are_kept(dict_plan_of(state->dict, container), &state->record_old, record))
-        return records_write(state, container, id, record, &state->record_old.stored, version);
+    if (keys_are_kept(dict_plan_of(state->dict, container), &state->record_old, record)) {
+        rc = records_write(state, container, id, record, &state->record_old.stored, version);
+        goto out;
+    }
     FTK_TRY(old_scan(state, container, id));
     rc = records_indexes_begin(state, container, id, NULL);
     if (rc == FTK_OK)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/records/store/records_clear.c -- deletes all records of a container without reading them. */
+/* engine/records/store/records_clear.c -- deletes all records of a container by ranges. */
 #include "engine/records/store/records_state.h"
 
 struct clearing {

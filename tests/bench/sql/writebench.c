@@ -59,7 +59,8 @@ static const struct workload workloads[] = {
     {"INSERT-child", MODEL CHILD, {{"INSERT INTO c(name, t_id) VALUES (?, ?) RETURNING id", "tr"}},
      .divisor = 1, .loads = true},
     {"INSERT-child-composite", "PRAGMA foreign_keys = ON; CREATE TABLE t(id INT, name TEXT, n INT, "
-     "PRIMARY KEY(id, name)); CREATE TABLE c(id INT, name TEXT, FOREIGN KEY(id, name) REFERENCES t)",
+     "PRIMARY KEY(id, name)); CREATE TABLE c(id INT, name TEXT, "
+     "FOREIGN KEY(id, name) REFERENCES t)",
      {{"INSERT INTO c VALUES (?, ?)", "rs"}}, .divisor = 1, .loads = true},
     {"UPDATE", PLAIN, {UPDATE}, .divisor = 1, .loads = true},
     {"UPDATE-model", MODEL CHILD, {{"UPDATE t SET name = ?, n = ? WHERE t.id = ?", "tnr"}},

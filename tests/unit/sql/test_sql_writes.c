@@ -87,9 +87,9 @@ static const char *const rules[128] = {
     ['y'] = "{@T|@T|:text|:text|:text|NULL|''|'it''s'}",
     ['z'] = "{@i|:number|:number|:number * :key|NULL|:key - -1}",
     ['Z'] = "{@z|@y|:any|:any|:any + 1}",
-    ['f'] =
-        "{id = @i|(k.id = @i)|id IN (@i)|code = @y AND id > 0|id = @i AND n = @i|(a = @i AND (\"code\" = @y))|"
-        "x = {@i|:any}|id = @i AND x = :any|id = @i OR a = 1 AND 0|id = @i = 1 AND a IS 1|tag = @y}",
+    ['f'] = "{id = @i|(k.id = @i)|id IN (@i)|code = @y AND id > 0|id = @i AND n = @i|"
+            "(a = @i AND (\"code\" = @y))|x = {@i|:any}|id = @i AND x = :any|"
+            "id = @i OR a = 1 AND 0|id = @i = 1 AND a IS 1|tag = @y}",
     ['g'] =
         "{n = n + @z|n = @z, r = r * @z|r = n - r|a = @i|id = @i|code = @y, a = a|x = @Z, d = @Z|"
         "tag = code, code = tag|x = d, d = x + 1|n = 1, n = 2|r = @z|n = n * n * n * 9999999999}",
@@ -173,7 +173,8 @@ static const char *const direct_additions[] = {
     "CREATE INDEX IF NOT EXISTS by_n ON k(n, r)",
     "CREATE INDEX IF NOT EXISTS by_kid ON c(kid)",
     "CREATE UNIQUE INDEX IF NOT EXISTS high ON k(a) WHERE n > 4",
-    "CREATE TRIGGER k1 @b {INSERT|UPDATE} ON k BEGIN INSERT INTO log VALUES ('w', NEW.a, NEW.x); END",
+    "CREATE TRIGGER k1 @b {INSERT|UPDATE} ON k "
+    "BEGIN INSERT INTO log VALUES ('w', NEW.a, NEW.x); END",
     "CREATE TRIGGER k2 @b DELETE ON k BEGIN INSERT INTO log VALUES ('d', OLD.id, OLD.r); END",
     "CREATE TRIGGER k3 BEFORE UPDATE OF n ON k BEGIN UPDATE k SET a = 7 WHERE id = OLD.id; END",
     "CREATE TRIGGER k4 @b {INSERT|UPDATE} ON k WHEN NEW.a = 8 BEGIN SELECT @R; END",
