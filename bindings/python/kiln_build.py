@@ -30,9 +30,11 @@ BUNDLE = ROOT / "packaging" / "bundle.sh"
 COMMAND = ROOT / "packaging" / "wheel_command.py"
 PROJECT = tomllib.loads((HERE / "pyproject.toml").read_text("utf-8"))["project"]
 STEM = f"{PROJECT['name']}-{PROJECT['version']}"
-ACCELERATOR = "_accelerator.abi3.so"
-# Other interpreters cannot load the accelerator.  Their package has no SQL.
-HAS_STABLE_ABI = sys.implementation.name == "cpython" and "t" not in sys.abiflags
+# The stable ABI does not cover a free-threaded CPython, which gets an accelerator of its own.
+IS_FREE_THREADED = "t" in sys.abiflags
+ACCELERATOR = f"_accelerator.{'free-threaded' if IS_FREE_THREADED else 'abi3'}.so"
+VERSION_TAG = f"cp{sys.version_info.major}{sys.version_info.minor}"
+PYTHON_TAG = f"{VERSION_TAG}-{VERSION_TAG}{sys.abiflags}" if IS_FREE_THREADED else "cp311-abi3"
 
 
 def _metadata() -> bytes:
@@ -57,39 +59,43 @@ def _platform(folder: Path) -> str:
     return platform.replace("linux", f"manylinux_2_{minor}", 1)
 
 
-def _build_environment() -> dict[str, str]:
-    """Ask for the accelerator.  This interpreter's headers come before those of the system."""
-    environment, include = dict(os.environ), sysconfig.get_path("include")
-    if HAS_STABLE_ABI or environment.get("BUNDLE_LIBRARIES"):
-        environment["BUNDLE_PYTHON"] = "1"
-    if HAS_STABLE_ABI and Path(include, "Python.h").exists():
-        environment.setdefault("PYTHON_INCLUDE", include)
-    return environment
+def _run(command: list[str], **variables: str) -> None:
+    """The descriptors stay open for make's job server."""
+    if subprocess.run(command, check=False, close_fds=False, env=os.environ | variables).returncode:
+        sys.exit("kiln: the build of the native files failed; the cause is printed above")
 
 
-def _accelerator_command(folder: str, environment: dict[str, str]) -> list[str]:
-    """How to compile the accelerator outside the tree, with the headers of an installed kiln."""
-    include = environment.get("PYTHON_INCLUDE", "")
+def _accelerator_command(folder: str, include: str) -> list[str]:
+    """How to compile the accelerator without make.  Outside the tree it needs an installed kiln."""
     if not Path(include, "Python.h").exists():
-        sys.exit("kiln cannot be built: this system lacks the header Python.h of Python 3.11 or "
-                 "later.\nOn Debian or Ubuntu, run: sudo apt-get install libpython3-dev")
-    flags = subprocess.getoutput("pkg-config --silence-errors --cflags kiln 2>/dev/null")
-    return [*shlex.split(environment.get("CC", "cc")), "-std=c11", "-D_GNU_SOURCE", "-O2", "-fPIC",
-            "-shared", "-isystem", include, *shlex.split(flags),
-            *map(str, sorted(HERE.glob("*.c"))), "-o", os.path.join(folder, ACCELERATOR)]
+        sys.exit(f"kiln cannot be built: this system lacks the header Python.h in {include}.\n"
+                 "On Debian or Ubuntu, run: sudo apt-get install libpython3-dev")
+    flags = ([f"-I{ROOT / 'include'}"] if BUNDLE.exists()
+             else shlex.split(subprocess.getoutput("pkg-config --cflags kiln 2>/dev/null")))
+    return [*shlex.split(os.environ.get("CC", "cc")), "-std=c11", "-D_GNU_SOURCE", "-O2", "-s",
+            "-fPIC", "-fvisibility=hidden", "-shared", "-isystem", include, *flags,
+            *map(str, sorted(HERE.glob("accelerator*.c"))), "-o", os.path.join(folder, ACCELERATOR)]
+
+
+def _build_into(folder: str) -> None:
+    """This interpreter's headers come before those of the system, which make finds."""
+    if sys.implementation.name != "cpython":
+        sys.exit(f"kiln cannot be built for {sys.implementation.name}: its C module needs CPython")
+    include = os.environ.get("PYTHON_INCLUDE") or sysconfig.get_path("include")
+    if BUNDLE.exists() and not IS_FREE_THREADED:
+        headers = {"PYTHON_INCLUDE": include} if Path(include, "Python.h").exists() else {}
+        _run(["sh", str(BUNDLE), folder], BUNDLE_PYTHON="1", **headers)
+        return
+    command = _accelerator_command(folder, include)
+    if BUNDLE.exists():
+        _run(["sh", str(BUNDLE), folder])
+    _run(command)
 
 
 def _native_files() -> tuple[dict[str, bytes], str]:
     """Build the native files.  Return them by their paths in the wheel, and the platform's tag."""
-    if not BUNDLE.exists() and not HAS_STABLE_ABI:
-        return {}, "any"
     with tempfile.TemporaryDirectory() as name:
-        environment = _build_environment()
-        command = (["sh", str(BUNDLE), name] if BUNDLE.exists()
-                   else _accelerator_command(name, environment))
-        # The descriptors stay open for make's job server.
-        if subprocess.run(command, check=False, close_fds=False, env=environment).returncode != 0:
-            sys.exit("kiln: the build of the native files failed; the cause is printed above")
+        _build_into(name)
         folder, files = Path(name), {}
         for path in sorted(folder.glob("licenses/*")):
             files[f"{STEM}.dist-info/licenses/{path.name}"] = path.read_bytes()
@@ -109,8 +115,7 @@ def build_wheel(wheel_directory: str, config_settings: object = None,
                 metadata_directory: str | None = None) -> str:
     """Write the wheel and return its file name."""
     native, platform = _native_files()
-    interpreter = "cp311-abi3" if f"kiln/{ACCELERATOR}" in native else "py3-none"
-    tag, info = f"{interpreter}-{platform}", f"{STEM}.dist-info"
+    tag, info = f"{PYTHON_TAG}-{platform}", f"{STEM}.dist-info"
     sources = [*sorted((HERE / "kiln").rglob("*.py")), HERE / "kiln" / "py.typed"]
     files = {str(path.relative_to(HERE)): path.read_bytes() for path in sources} | native
     if BUNDLE.exists():
@@ -118,7 +123,7 @@ def build_wheel(wheel_directory: str, config_settings: object = None,
     files[f"{info}/METADATA"] = _metadata()
     files[f"{info}/entry_points.txt"] = (HERE / "entry_points.txt").read_bytes()
     files[f"{info}/WHEEL"] = (f"Wheel-Version: 1.0\nGenerator: kiln_build\nTag: {tag}\n"
-                              f"Root-Is-Purelib: {'false' if native else 'true'}\n").encode()
+                              "Root-Is-Purelib: false\n").encode()
     record = "".join(_record_line(name, data) for name, data in files.items())
     files[f"{info}/RECORD"] = f"{record}{info}/RECORD,,\n".encode()
 

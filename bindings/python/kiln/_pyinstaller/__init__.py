@@ -5,7 +5,7 @@ import os
 import pkgutil
 import re
 
-from .. import _library
+from .. import _accelerate, _library
 
 _PACKAGE = os.path.dirname(os.path.dirname(__file__))
 # PyInstaller asks ldd what a library is linked with.  Compression loads zstd at run time, and
@@ -45,7 +45,7 @@ def binaries() -> list[tuple[str, str]]:
     assert engine is not None  # the package has loaded it
     folder = os.path.dirname(os.path.realpath(engine))
     names = [_library._SONAME.replace("libkiln", "libkiln" + part)
-             for part in ("", "-sql", "-client", "-cluster")] + ["_accelerator.abi3.so"]
+             for part in ("", "-sql", "-client", "-cluster")] + [_accelerate._FILE]
     places = [[os.path.join(each, name) for each in (_PACKAGE, folder)] for name in names]
     found = [(path, "kiln") for paths in places
              if (path := next(filter(os.path.exists, paths), None))]
