@@ -23,6 +23,8 @@ const {K, KilnError, nativeFolders, declareSql, declareClient} = require('./kiln
  * @property {(txn: number, coll: number, key: Bytes) => boolean} has
  * @property {(txn: number, coll: number, key: Bytes, value: Bytes, flags: number) => boolean} put
  * @property {(txn: number, coll: number, key: Bytes) => boolean} delete
+ * @property {(record: number, pairs: Argument[]) => void} fill
+ * @property {(record: number, flags: number) => (Value | boolean)[] | undefined} fields
  * @property {(db: number, flags: number, waitMs: number, inWorker: number, errorOf: ErrorOf) =>
  *     [session: number, sql: number]} open
  * @property {(session: number) => void} close  it frees the statements too
@@ -34,7 +36,7 @@ const {K, KilnError, nativeFolders, declareSql, declareClient} = require('./kiln
  * @property {(statement: number, types: number) => string[]} columns
  * @property {(session: number, query: string) => string | (string | null)[][]} origins  or why not
  * @property {(statement: number, flags: number, rowsMax: number, ...values: unknown[]) =>
- *     Value[] | undefined} run
+ *     Value[] | string | undefined} run  see `valuesOf`
  * @property {(datums: number, count: number, flags: number) => Value[]} values
  * @property {(statement: number) => void} reset
  * @property {(statement: number) => void} finalize
@@ -45,13 +47,15 @@ const {K, KilnError, nativeFolders, declareSql, declareClient} = require('./kiln
  * @property {() => void} clientsStop  interrupts the calls on threads, and waits for them
  */
 
-const REVISION = 1;
+const REVISION = 2;
 const FILE = 'kiln.node';
 
 // Flags of conversions and of `run`, as in addon.h and addon_sql.c.
 const SAFE_NUMBERS = 1, ALL_NUMBERS = 2, BIND_DOUBLES = 4;
 const START = 8, ARRAY = 16, RESET = 32, DISCARD = 64, REFRESH = 128;
 const ARGUMENTS_MAX = 32; // values of `run` without ARRAY
+const ROW_WIDTH_MAX = 64;
+const {TEXT, INT, DOUBLE} = K;
 
 // process.dlopen hides the file from bundlers, which cannot include it.
 function load() {
@@ -78,13 +82,40 @@ const mapOf = (list) => new Map(list.flatMap((name, n) => n % 2 === 0 ? [[String
 // struct addon_outcome
 const memory = addon.setup(/** @param {unknown[]} values */ (...values) => values, errorOf, mapOf);
 const outcome = new Float64Array(memory, 0, 4), exactLastId = new BigInt64Array(memory, 32, 1);
-const smallValue = Buffer.from(memory, 40);
+const rowWidth = new Float64Array(memory, 40, 1), smallValue = Buffer.from(memory, 48 + 16 * ROW_WIDTH_MAX);
+const rowWords = new Int32Array(memory, 48), rowReals = new Float64Array(memory, 48), rowBigs = new BigInt64Array(memory, 48);
 const DONE = 0, CHANGES = 1, LAST_ID = 2, HAS_NEW_COLUMNS = 3;
 
+/** Does the conversion return an integer as this, its nearest number?  @param {number} number  @param {number} flags */
+const isNumber = (number, flags) => (flags & ALL_NUMBERS) !== 0 || ((flags & SAFE_NUMBERS) !== 0 && Number.isSafeInteger(number));
+
 /** The session's last id after a `run`.  @param {number} flags  of the conversion */
-function lastId(flags) {
-    const id = outcome[LAST_ID];
-    return flags & ALL_NUMBERS || (flags & SAFE_NUMBERS && Number.isSafeInteger(id)) ? id : exactLastId[0];
+const lastId = (flags) => isNumber(outcome[LAST_ID], flags) ? outcome[LAST_ID] : exactLastId[0];
+
+/**
+ * The values for a result of `addon.run`.  A string has the texts of one row of kiln_datum in the outcome.
+ * @param {Value[] | string | undefined} result  @param {number} flags  of the conversion
+ */
+function valuesOf(result, flags) {
+    if (typeof result !== 'string')
+        return result;
+    /** @type {Value[]} */
+    const values = new Array(rowWidth[0] | 0);
+    for (let i = 0, at = 0; i < values.length; i++) {
+        const type = rowWords[4 * i];
+        if (type === TEXT) {
+            values[i] = result.substring(at, at += rowWords[4 * i + 1]);
+        } else if (type === DOUBLE) {
+            values[i] = rowReals[2 * i + 1];
+        } else if (type === INT) {
+            const low = rowWords[4 * i + 2], high = rowWords[4 * i + 3];
+            const number = high === low >> 31 ? low : high * 2 ** 32 + (low >>> 0);
+            values[i] = isNumber(number, flags) ? number : rowBigs[2 * i + 1];
+        } else {
+            values[i] = null;
+        }
+    }
+    return values;
 }
 
 /** The value for a result of `addon.get`.  @param {false | number | Buffer} result */
@@ -123,6 +154,6 @@ linker('libkiln', () => {})();
 const linkSql = linker('libkiln-sql', declareSql), linkClient = linker('libkiln-client', declareClient);
 
 module.exports = {
-    addon, linkSql, linkClient, outcome, lastId, gotten, SAFE_NUMBERS, ALL_NUMBERS, BIND_DOUBLES, START, ARRAY,
+    addon, linkSql, linkClient, outcome, lastId, valuesOf, gotten, SAFE_NUMBERS, ALL_NUMBERS, BIND_DOUBLES, START, ARRAY,
     RESET, DISCARD, REFRESH, ARGUMENTS_MAX, DONE, CHANGES, HAS_NEW_COLUMNS,
 };

@@ -3,11 +3,12 @@
 'use strict';
 
 const {structs} = require('./kiln_abi.js');
-const {c, K, Block, KilnError, scope, copyOf, textAt, check, unless, found, integer, known} =
-    require('./kiln_native.js');
+const {c, K, Block, KilnError, scope, copyOf, textAt, check, unless, found, integer, known,
+    isUint8Array, wellFormed} = require('./kiln_native.js');
+const {addon} = require('./kiln_addon.js');
 const {nativeMode, measure} = require('./kiln_compression.js');
 const {begun, listOf} = require('./kiln_collections.js');
-const {typeNamed, typeOf, itemOf, valueOf, itemArray} = require('./kiln_values.js');
+const {typeNamed, typeOf, itemOf, valueOf, itemArray, conversionOf} = require('./kiln_values.js');
 
 const ITEMS_FIRST = 32;
 const IDS_FIRST = 256;
@@ -27,6 +28,19 @@ const isPlain = (values) =>
     values.length > 1 && !values.some((each) => each === null || Array.isArray(each));
 const hasValue = (given, nesting = 0) => Array.isArray(given) && nesting <= K.JSON_DEPTH_MAX
     ? given.some((each) => hasValue(each, nesting + 1)) : given != null;
+
+const FLAT_ITEMS_MAX = 64;
+
+// The type of a value that a flat record may have, or 0.
+function flatTypeOf(value) {
+    switch (typeof value) {
+    case 'string': return K.TEXT;
+    case 'number': return K.DOUBLE;
+    case 'boolean': return K.BOOL;
+    case 'bigint': return BigInt.asIntN(64, value) === value ? K.INT : 0;
+    default: return isUint8Array(value) ? K.BYTES : 0;
+    }
+}
 
 // The members of the kiln_item of a mark (kiln_json.h).
 function markOf(memory, kind, depth, text = '') {
@@ -198,12 +212,12 @@ class Fields {
         return undefined;
     }
 
-    #flattenObject(memory, object, place) {
+    #flattenObject(memory, object, place, entries) {
         if (typeOf(object, 'a record') !== K.GROUP)
             throw new TypeError('a record must be an object');
         if (place.depth > K.RECORD_DEPTH_MAX)
             throw new KilnError(K.TOOBIG, `groups are nested more than ${K.RECORD_DEPTH_MAX} deep`);
-        for (const [key, given] of Object.entries(object)) {
+        for (const [key, given] of entries ?? Object.entries(object)) {
             if (given !== undefined)
                 this.#flattenMember(memory, key, given, place);
         }
@@ -218,18 +232,42 @@ class Fields {
     }
 
     // It starts again if a value has hidden a field that an earlier one may have used.
-    flatten(memory, object) {
+    // `entries` are the object's, if the caller has read them.
+    flatten(memory, object, entries) {
         for (;;) {
             const {hidden} = this.#cache, items = [];
-            this.#flattenObject(memory, object, {items, depth: 0, nesting: 1});
+            this.#flattenObject(memory, object, {items, depth: 0, nesting: 1}, entries);
             if (this.#cache.hidden === hidden)
                 return items;
         }
     }
 
+    // What the addon takes for a flat record (addon_records.c), if each value fits a known field.
+    #flatPairs(entries) {
+        const named = this.#named(), pairs = [];
+        for (const [name, value] of entries) {
+            const field = named.get(name), type = flatTypeOf(value);
+            if (field?.type === K.INT && Number.isSafeInteger(value))
+                pairs.push(field.number, BigInt(value));
+            else if (type !== 0 && (field?.type === type || field?.type === K.ANY))
+                pairs.push(field.number, type === K.TEXT ? wellFormed(value) : value);
+            else
+                return undefined;
+        }
+        return pairs;
+    }
+
     // Fills the record, and returns it.
     encode(memory, object) {
-        return this.fill(memory, this.flatten(memory, object));
+        if (typeOf(object, 'a record') !== K.GROUP)
+            throw new TypeError('a record must be an object');
+        const entries = Object.entries(object);
+        const pairs = entries.length <= FLAT_ITEMS_MAX && this.#flatPairs(entries);
+        if (!pairs)
+            return this.fill(memory, this.flatten(memory, object, entries));
+        const record = this.record();
+        addon.fill(record, pairs);
+        return record;
     }
 
     fill(memory, items) {
@@ -241,7 +279,14 @@ class Fields {
 
     // What the record holds, as an object.
     decode(memory, shape) {
-        const record = this.record(), count = memory.word(ITEMS_FIRST);
+        const record = this.record(), pairs = addon.fields(record, conversionOf(shape.int));
+        if (pairs !== undefined) {
+            const member = new Member({}, shape);
+            for (let i = 0; i < pairs.length; i += 2)
+                member.take(this.numbered(pairs[i]).name, pairs[i + 1]);
+            return member.group;
+        }
+        const count = memory.word(ITEMS_FIRST);
         let items, capacity;
         do {
             capacity = count.read('u64');

@@ -10,9 +10,9 @@ const {isMainThread} = require('node:worker_threads');
 const {c, K, Memory, KilnError, scope, copyOf, textAt, check, integer, known} = require('./kiln_native.js');
 const {addon, linkSql, outcome, RESET, DONE, DISCARD} = require('./kiln_addon.js');
 const {commitMustBlock} = require('./kiln_connection.js');
-const {integersOf} = require('./kiln_values.js');
+const {integersOf, conversionOf} = require('./kiln_values.js');
 const {appendRows} = require('./kiln_rows.js');
-const {PooledSession, conversionOf, shapeOf} = require('./kiln_sql_pool.js');
+const {PooledSession, shapeOf} = require('./kiln_sql_pool.js');
 const {boundValues, distinctNames, sqlResult} = require('./kiln_sql_shared.js');
 const {effectsOf, movesToMain, setsSomething} = require('./kiln_sql_state.js');
 

@@ -11,11 +11,11 @@
 'use strict';
 
 const {c, K, KilnError} = require('./kiln_native.js');
-const {addon, outcome, lastId, SAFE_NUMBERS, RESET, DISCARD, REFRESH, CHANGES} = require('./kiln_addon.js');
+const {addon, outcome, lastId, RESET, DISCARD, REFRESH, CHANGES} = require('./kiln_addon.js');
 const {SqlSession, ALL_ROWS} = require('./kiln_sql_session.js');
 const {objectRows} = require('./kiln_rows.js');
 const {distinctNames, boundValues, sqlResult} = require('./kiln_sql_shared.js');
-const {exact} = require('./kiln_values.js');
+const {conversionOf} = require('./kiln_values.js');
 
 /** @typedef {InstanceType<typeof import('./kiln_sql_session.js').Compiled>} Compiled */
 /** @typedef {InstanceType<typeof import('./kiln_connection.js').Connection>} Connection */
@@ -33,16 +33,13 @@ const {exact} = require('./kiln_values.js');
  * @property {number} checkedWrites  statements that have ended with a check of deferred foreign keys
  */
 
-const POOLED = 1 << 24; // sql/sql_pooled.h
+const POOLED = 1 << 24, SOLE_WRITER = 1 << 25; // sql/sql_pooled.h
 const DEFAULT_WAIT = 0xffffffff;
 const CHECKED_WRITES_MIN = 16; // then it pays to search the schema, and again at each power of 2
 const DEFERRED_KEYS = 'SELECT 1 FROM sqlite_master WHERE instr(lower(sql), \'deferred\')';
 
 /** @type {import('./kiln_addon.js').ErrorOf} */
 const errorOf = (status, message) => new KilnError(status, message ?? undefined);
-
-/** @param {Settings['int']} int */
-const conversionOf = (int) => int === exact ? SAFE_NUMBERS : 0;
 
 /** How a Database returns the rows of a statement.  @param {Compiled} compiled */
 function shapeOf(compiled) {
@@ -63,7 +60,7 @@ class PooledSession extends SqlSession {
 
     /** @param {Connection} connection  @param {boolean} isMain */
     constructor(connection, isMain) {
-        super(connection.handle(), isMain ? 0 : POOLED, DEFAULT_WAIT, errorOf);
+        super(connection.handle(), isMain ? SOLE_WRITER : SOLE_WRITER | POOLED, DEFAULT_WAIT, errorOf);
         this.#state = connection.sql;
     }
 
@@ -215,4 +212,4 @@ function resultOf(compiled, values, text, settings, flags, method) {
         {columns: distinctNames(compiled.columns), changes: outcome[CHANGES], lastId: lastId(0)});
 }
 
-module.exports = {PooledSession, conversionOf, shapeOf};
+module.exports = {PooledSession, shapeOf};

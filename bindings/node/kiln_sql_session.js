@@ -9,7 +9,7 @@
 
 const {isMainThread} = require('node:worker_threads');
 const {K} = require('./kiln_native.js');
-const {addon, linkSql, outcome, START, ARRAY, ARGUMENTS_MAX, DONE, HAS_NEW_COLUMNS} = require('./kiln_addon.js');
+const {addon, linkSql, outcome, valuesOf, START, ARRAY, ARGUMENTS_MAX, DONE, HAS_NEW_COLUMNS} = require('./kiln_addon.js');
 const {appendRows} = require('./kiln_rows.js');
 
 /** @typedef {import('./kiln_rows.js').RowOf} RowOf */
@@ -70,14 +70,14 @@ class Compiled {
         const first = values.length <= ARGUMENTS_MAX ? addon.run(this.address, flags | START, rowsMax, ...values)
             : addon.run(this.address, flags | START | ARRAY, rowsMax, values);
         this.#noteColumns();
-        return first;
+        return valuesOf(first, flags);
     }
 
     /** @param {number} flags  @param {number} rowsMax */
     next(flags, rowsMax) {
         const values = addon.run(this.address, flags, rowsMax);
         this.#noteColumns();
-        return values;
+        return valuesOf(values, flags);
     }
 
     #noteColumns() {

@@ -4,6 +4,7 @@
 
 const {isDate} = require('node:util').types;
 const {c, K, KilnError, scope, copyOf, check, integer, isUint8Array} = require('./kiln_native.js');
+const {SAFE_NUMBERS} = require('./kiln_addon.js');
 
 const TYPES = new Map([
     ['text', K.TEXT], ['int', K.INT], ['double', K.DOUBLE], ['bool', K.BOOL], ['bytes', K.BYTES],
@@ -73,6 +74,9 @@ function integersOf(name, inherited = INTEGERS.get('bigint')) {
         throw new TypeError(`the option integers must be 'bigint' or 'number', not ${String(name)}`);
     return INTEGERS.get(name) ?? inherited;
 }
+
+// The addon's flags for such a function.
+const conversionOf = (int) => int === exact ? SAFE_NUMBERS : 0;
 
 // The value of one of an array of kiln_item: of a group an empty object, without a type null.
 function valueOf(items, i, {microseconds, int}) {
@@ -155,4 +159,5 @@ class KeyFormat {
     }
 }
 
-module.exports = {KeyFormat, typeNamed, typeOf, itemOf, valueOf, itemArray, exact, integersOf};
+module.exports = {KeyFormat, typeNamed, typeOf, itemOf, valueOf, itemArray, exact, integersOf,
+    conversionOf};

@@ -50,8 +50,26 @@ test('values of every size come back', () => {
             assert.ok(keys.get(Buffer.from(`k${size}`)).equals(b));
         }
     });
+    const limits = db.prepare('SELECT ?1 n, ?1 || ?2 t, NULL e');
+    for (const n of [0n, -1n, 2n ** 31n, -(2n ** 31n) - 1n, 2n ** 32n, 2n ** 53n - 1n, 2n ** 53n, 1n - 2n ** 53n, -(2n ** 53n), -(2n ** 63n)]) {
+        for (const pad of ['', 'x'.repeat(500), 'x'.repeat(520)])
+            assert.deepEqual(limits.get(n, pad), {n: Number.isSafeInteger(Number(n)) ? Number(n) : n, t: `${n}${pad}`, e: null});
+    }
     const values = [...Array(5000).keys()];
     assert.deepEqual(column(db.prepare(`VALUES ${values.map(() => '(?)')}`).all(values)), values);
+    db.close();
+});
+
+test('flat records pass through the addon, and equal the others', async () => {
+    const db = table(), flat = {a: 'é', b: 2n ** 62n, c: -0, d: false, e: Buffer.from([0]), f: '', ['__proto__']: NaN};
+    const wide = Object.fromEntries([...Array(65).keys()].map((n) => [`w${n}`, n]));
+    const fills = await callsOf('fill', () => db.write((txn) => {
+        const things = txn.container('things', {create: true});
+        for (const record of [flat, flat, wide, wide, {...flat, a: 1}, {...flat, a: true}, {b: 7}, {c: [1, 2]}])
+            assert.deepEqual(things.get(things.add(record)), record);
+        assert.throws(() => things.add({f: '\ud800'}), TypeError);
+    }));
+    assert.equal(fills.length, 3);
     db.close();
 });
 

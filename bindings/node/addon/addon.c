@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { REVISION = 1 }; /* of the calls; kiln_addon.js refuses another one */
+enum { REVISION = 2 }; /* of the calls; kiln_addon.js refuses another one */
 
 struct addon *
 addon_enter(napi_env env, napi_callback_info info, size_t count, napi_value *argv)
@@ -69,6 +69,22 @@ napi_value
 addon_no_memory(const struct addon *addon)
 {
     return addon_throw(addon, addon->error_of, KILN_NOMEM, "out of memory", 0);
+}
+
+napi_value
+addon_engine_result(struct addon *addon, kiln_status status, kiln_status no)
+{
+    napi_value result = NULL;
+
+    addon_values_trim(&addon->arguments);
+    if (status == KILN_OK || status == no) {
+        napi_get_boolean(addon->env, status == KILN_OK, &result);
+        return result;
+    }
+    const kiln_error *error = addon->lib.kiln_error_last();
+    bool matches = error->status == status;
+    return addon_throw(addon, addon->error_of, status, matches ? error->text : NULL,
+                       matches ? error->os_errno : 0);
 }
 
 /* Returns the name of a function that the library lacks, or NULL. */
@@ -141,9 +157,13 @@ environment_end(void *context)
 NAPI_MODULE_INIT()
 {
     static const struct addon_export own[] = {{"link", js_link}, {"setup", js_setup}, {0}};
-    const struct addon_export *const lists[] = {
-        own, addon_key_exports, addon_sql_exports, addon_function_exports, addon_client_exports,
-        NULL};
+    const struct addon_export *const lists[] = {own,
+                                                addon_key_exports,
+                                                addon_record_exports,
+                                                addon_sql_exports,
+                                                addon_function_exports,
+                                                addon_client_exports,
+                                                NULL};
     struct addon *addon = calloc(1, sizeof(*addon));
 
     if (addon == NULL) {

@@ -16,6 +16,7 @@
 #include <stdatomic.h>
 
 #include "kiln_client.h"
+#include "kiln_frontend.h"
 #include "kiln_runtime.h"
 #include "kiln_sql.h"
 
@@ -24,6 +25,7 @@
 /* clang-format off */
 #define ADDON_ENGINE_CALLS(X) \
     X(kiln_delete) X(kiln_error_last) X(kiln_get) X(kiln_interrupt_set) X(kiln_put) \
+    X(kiln_record_append) X(kiln_record_clear) X(kiln_record_items_marked) \
     X(kiln_txn_abort) X(kiln_txn_begin) X(kiln_txn_id) X(kiln_value_read) X(kiln_value_size)
 #define ADDON_SQL_CALLS(X) \
     X(kiln_sql_changes) X(kiln_sql_close) X(kiln_sql_column_count) X(kiln_sql_column_name) \
@@ -73,11 +75,15 @@ struct addon_values {
     size_t bytes_size, bytes_capacity;
 };
 
+enum { ADDON_ROW_WIDTH_MAX = 64 };
+
 /* Memory that JavaScript reads after a call, which is cheaper than returning an object. */
 struct addon_outcome {
     double done, changes, last_id, has_new_columns;
     int64_t exact_last_id;
-    uint8_t bytes[4096]; /* a small value of `get` */
+    double row_width;                    /* 0 unless `row` has the result */
+    kiln_datum row[ADDON_ROW_WIDTH_MAX]; /* its texts are the result of the call, as one string */
+    uint8_t bytes[4096];                 /* a small value of `get` */
 };
 
 /* A member of a circular list, or its head. */
@@ -123,6 +129,8 @@ napi_value addon_error(const struct addon *addon, napi_ref error_of, kiln_status
 napi_value addon_throw(const struct addon *addon, napi_ref error_of, kiln_status status,
                        const char *message, int code);
 napi_value addon_no_memory(const struct addon *addon);
+/* End a call of kiln.h: true for KILN_OK, and false for the status `no`.  Any other is thrown. */
+napi_value addon_engine_result(struct addon *addon, kiln_status status, kiln_status no);
 
 /* ---- addon_values.c ---- */
 
@@ -131,7 +139,9 @@ void *addon_pointer(napi_env env, napi_value value);
 napi_value addon_address(napi_env env, const void *pointer);
 napi_value addon_number(napi_env env, double number);
 napi_value addon_text(napi_env env, const char *text); /* NULL becomes null */
+bool addon_is_ascii(const uint8_t *bytes, size_t size);
 napi_value addon_value(const struct addon *addon, const kiln_datum *datum, uint32_t flags);
+kiln_item addon_item(const kiln_datum *datum);
 /* Replace the contents of `values`. */
 bool addon_values_read(const struct addon *addon, struct addon_values *values, size_t count,
                        const napi_value *argv, uint32_t flags);
@@ -147,8 +157,8 @@ struct addon_export {
     const char *name;
     napi_callback call;
 };
-extern const struct addon_export addon_key_exports[], addon_sql_exports[], addon_function_exports[],
-    addon_client_exports[];
+extern const struct addon_export addon_key_exports[], addon_record_exports[], addon_sql_exports[],
+    addon_function_exports[], addon_client_exports[];
 
 /* The session with this address.  It throws if the session is busy. */
 struct addon_session *addon_session_of(const struct addon *addon, napi_value address);

@@ -114,20 +114,6 @@ batch_run(struct job *job, kiln_client_batch **batch_out)
         job->handle.client, *batch_out, &job->options, &job->reply);
 }
 
-static kiln_item
-item_of(const kiln_datum *datum)
-{
-    kiln_item item = {.type = datum->type};
-
-    if (datum->type == KILN_TEXT || datum->type == KILN_BYTES)
-        item.data = (kiln_slice){datum->data, datum->size};
-    else if (datum->type == KILN_DOUBLE)
-        item.real = datum->real;
-    else
-        item.integer = datum->integer;
-    return item;
-}
-
 /* Read the first page, and keep the cursor only if there are more. */
 static kiln_status
 sql_open(struct job *job)
@@ -143,7 +129,7 @@ sql_open(struct job *job)
     const char **names = (const char **)(items + count);
     for (size_t i = 0; i < count; i++) {
         names[i] = has_names ? given[i].data : NULL;
-        items[i] = item_of(&given[has_names ? count + i : i]);
+        items[i] = addon_item(&given[has_names ? count + i : i]);
     }
     job->options.names = has_names ? names : NULL;
     kiln_status status = lib->kiln_client_sql_open(job->handle.client, text->data, items, count,

@@ -27,23 +27,6 @@ call_read(napi_env env, napi_callback_info info, size_t value_count, struct key_
     return ok;
 }
 
-/* True for KILN_OK, and false for the status `no`.  Any other status is thrown. */
-static napi_value
-call_end(struct addon *addon, kiln_status status, kiln_status no)
-{
-    napi_value result = NULL;
-
-    addon_values_trim(&addon->arguments);
-    if (status == KILN_OK || status == no) {
-        napi_get_boolean(addon->env, status == KILN_OK, &result);
-        return result;
-    }
-    const kiln_error *error = addon->lib.kiln_error_last();
-    bool matches = error->status == status;
-    return addon_throw(addon, addon->error_of, status, matches ? error->text : NULL,
-                       matches ? error->os_errno : 0);
-}
-
 /* A value that is too large to be borrowed. */
 static napi_value
 large_get(const struct key_call *call)
@@ -61,7 +44,7 @@ large_get(const struct key_call *call)
     if (status == KILN_OK)
         status = lib->kiln_value_read(call->txn, call->coll, key->data, key->size, 0, bytes, size,
                                       &read);
-    return status == KILN_OK ? buffer : call_end(call->addon, status, KILN_OK);
+    return status == KILN_OK ? buffer : addon_engine_result(call->addon, status, KILN_OK);
 }
 
 /* A Buffer from Node's pool is much cheaper than a new one, and only JavaScript can take it.  So a
@@ -80,7 +63,7 @@ js_get(napi_env env, napi_callback_info info)
     if (status == KILN_TOOBIG)
         return large_get(&call);
     if (status != KILN_OK)
-        return call_end(addon, status, KILN_NOTFOUND);
+        return addon_engine_result(addon, status, KILN_NOTFOUND);
     if (value.size > sizeof(addon->outcome->bytes))
         return addon_value(addon,
                            &(kiln_datum){KILN_BYTES, (uint32_t)value.size, .data = value.data}, 0);
@@ -99,7 +82,7 @@ js_has(napi_env env, napi_callback_info info)
         return NULL;
     kiln_status status =
         call.addon->lib.kiln_value_size(call.txn, call.coll, call.key->data, call.key->size, &size);
-    return call_end(call.addon, status, KILN_NOTFOUND);
+    return addon_engine_result(call.addon, status, KILN_NOTFOUND);
 }
 
 static napi_value
@@ -113,7 +96,7 @@ js_put(napi_env env, napi_callback_info info)
     kiln_status status =
         call.addon->lib.kiln_put(call.txn, call.coll, key->data, key->size, value->data,
                                  value->size, (uint32_t)flags->integer);
-    return call_end(call.addon, status, KILN_EXISTS);
+    return addon_engine_result(call.addon, status, KILN_EXISTS);
 }
 
 static napi_value
@@ -125,7 +108,7 @@ js_delete(napi_env env, napi_callback_info info)
         return NULL;
     kiln_status status =
         call.addon->lib.kiln_delete(call.txn, call.coll, call.key->data, call.key->size);
-    return call_end(call.addon, status, KILN_NOTFOUND);
+    return addon_engine_result(call.addon, status, KILN_NOTFOUND);
 }
 
 const struct addon_export addon_key_exports[] = {

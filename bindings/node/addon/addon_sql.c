@@ -3,7 +3,8 @@
  * bindings/node/addon/addon_sql.c -- sessions and statements of libkiln-sql.
  *
  * Setting a property through Node-API costs more than reading a row.  So the values of many rows go
- * to JavaScript as the arguments of one call, which returns them as one array.
+ * to JavaScript as the arguments of one call, which returns them as one array.  Even that call is a
+ * large part of a lookup, so a single small row goes through the outcome instead.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -18,6 +19,7 @@ enum {                   /* flags of `run`, in addition to those of a conversion
        RUN_REFRESH = 128 /* the session has no transaction: see session_refresh */
 };
 enum { RUN_ARGUMENTS_MAX = 3 + 32, BATCH_VALUES_MAX = 2048, BATCH_BYTES_MAX = 1 << 20 };
+enum { SMALL_TEXT_BYTES_MAX = 512 }; /* of a row; each of its strings may keep them all in memory */
 
 struct statement {
     struct addon_link link; /* first */
@@ -375,6 +377,8 @@ columns_update(struct statement *statement)
 struct batch {
     napi_value *values;
     size_t count, bytes;
+    napi_value texts; /* of a small row, which is in `small` and not in `values` */
+    kiln_datum small[ADDON_ROW_WIDTH_MAX];
     napi_value fixed[BATCH_VALUES_MAX];
 };
 
@@ -397,6 +401,29 @@ row_add(const struct statement *statement, struct batch *batch, const kiln_datum
     return true;
 }
 
+/* Returns false if the row has bytes, a text that is not ASCII, or too much. */
+static bool
+small_row_add(const struct statement *statement, struct batch *batch, const kiln_datum *row)
+{
+    uint8_t texts[SMALL_TEXT_BYTES_MAX];
+    size_t size = 0;
+
+    if (statement->width > ADDON_ROW_WIDTH_MAX)
+        return false;
+    for (uint32_t i = 0; i < statement->width; i++) {
+        if (row[i].type == KILN_BYTES || row[i].size > sizeof(texts) - size)
+            return false;
+        if (row[i].type == KILN_TEXT && row[i].size > 0) {
+            memcpy(texts + size, row[i].data, row[i].size);
+            size += row[i].size;
+        }
+        batch->small[i] = row[i];
+    }
+    return addon_is_ascii(texts, size) &&
+           napi_create_string_latin1(statement->session->addon->env, (const char *)texts, size,
+                                     &batch->texts) == napi_ok;
+}
+
 /* Returns false after an error.  The outcome is set last, because a callback may change it. */
 static bool
 rows_fetch(struct statement *statement, uint32_t flags, uint32_t rows_max, struct batch *batch)
@@ -414,6 +441,8 @@ rows_fetch(struct statement *statement, uint32_t flags, uint32_t rows_max, struc
             break;
         if (keeps && statement->is_unchecked)
             has_new_columns = columns_update(statement);
+        if (status == KILN_OK && keeps && rows_max == 1 && small_row_add(statement, batch, row))
+            break;
         if (status == KILN_OK && keeps && !row_add(statement, batch, row, flags))
             return false;
         if (batch->count + statement->width > BATCH_VALUES_MAX || batch->bytes > BATCH_BYTES_MAX)
@@ -428,6 +457,8 @@ rows_fetch(struct statement *statement, uint32_t flags, uint32_t rows_max, struc
     }
     struct addon_outcome *outcome = session->addon->outcome;
     outcome->done = status == KILN_NOTFOUND;
+    outcome->row_width = batch->texts != NULL ? statement->width : 0;
+    memcpy(outcome->row, batch->small, (size_t)outcome->row_width * sizeof(kiln_datum));
     outcome->has_new_columns = has_new_columns;
     outcome->changes = (double)lib->kiln_sql_changes(statement->compiled);
     outcome->exact_last_id = lib->kiln_sql_last_id(session->sql);
@@ -473,6 +504,7 @@ js_run(napi_env env, napi_callback_info info)
         return NULL;
     batch.values = batch.fixed;
     batch.count = batch.bytes = 0;
+    batch.texts = NULL;
     statement->session->busy = true;
     if (((flags & RUN_START) != 0 && !run_start(statement, flags, count - 3, argv + 3)) ||
         !rows_fetch(statement, flags, addon_uint32(env, argv[2]), &batch)) {
@@ -481,6 +513,8 @@ js_run(napi_env env, napi_callback_info info)
         statement->names = NULL;
     } else if (batch.count > 0) {
         result = addon_call(addon, addon->pack, batch.count, batch.values);
+    } else {
+        result = batch.texts;
     }
     statement->session->busy = false;
     if (batch.values != batch.fixed)

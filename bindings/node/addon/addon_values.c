@@ -54,8 +54,8 @@ addon_text(napi_env env, const char *text)
     return value;
 }
 
-static bool
-is_ascii(const uint8_t *bytes, size_t size)
+bool
+addon_is_ascii(const uint8_t *bytes, size_t size)
 {
     uint8_t bits = 0;
 
@@ -85,10 +85,11 @@ addon_value(const struct addon *addon, const kiln_datum *datum, uint32_t flags)
 
     switch (datum->type) {
     case KILN_INT: status = integer_create(env, datum->integer, flags, &value); break;
+    case KILN_BOOL: status = napi_get_boolean(env, datum->integer != 0, &value); break;
     case KILN_DOUBLE: status = napi_create_double(env, datum->real, &value); break;
     case KILN_BYTES: status = napi_create_buffer_copy(env, datum->size, data, NULL, &value); break;
     case KILN_TEXT:
-        status = is_ascii(data, datum->size)
+        status = addon_is_ascii(data, datum->size)
                      ? napi_create_string_latin1(env, data, datum->size, &value)
                      : napi_create_string_utf8(env, data, datum->size, &value);
         break;
@@ -100,6 +101,20 @@ addon_value(const struct addon *addon, const kiln_datum *datum, uint32_t flags)
 }
 
 /* ---- from JavaScript ---- */
+
+kiln_item
+addon_item(const kiln_datum *datum)
+{
+    kiln_item item = {.type = datum->type};
+
+    if (datum->type == KILN_TEXT || datum->type == KILN_BYTES)
+        item.data = (kiln_slice){datum->data, datum->size};
+    else if (datum->type == KILN_DOUBLE)
+        item.real = datum->real;
+    else
+        item.integer = datum->integer;
+    return item;
+}
 
 static bool
 bytes_reserve(const struct addon *addon, struct addon_values *values, size_t size)
