@@ -86,22 +86,56 @@ out:
     return rc;
 }
 
+/* Without the ring's lock, a later commit could still be withdrawn: see host_logged. */
+static ftk_status
+catch_up_unlocked(struct guest *guest, uint64_t published)
+{
+    uint64_t awaited;
+    ftk_status rc;
+
+    ftk_mutex_lock(&guest->mutex);
+    rc = guest_advance(guest, published, true, &awaited);
+    ftk_mutex_unlock(&guest->mutex);
+    return rc == FTK_WOULDBLOCK ? FTK_OK : rc;
+}
+
 /* Other writers wait while the holder of the lock catches up. */
 static ftk_status
 catch_up_early(struct guest *guest)
 {
     const uint64_t published = atomic_load(&guest->ring.shared->published);
     struct view *view = atomic_load(&guest->current);
-    uint64_t awaited;
-    ftk_status rc;
 
     if (view != NULL && (atomic_load(&guest->blind) ||
                          !ring_is_much(&guest->ring, atomic_load(&view->applied), published)))
         return FTK_OK;
-    ftk_mutex_lock(&guest->mutex);
-    rc = guest_advance(guest, published, true, &awaited);
-    ftk_mutex_unlock(&guest->mutex);
-    return rc == FTK_WOULDBLOCK ? FTK_OK : rc;
+    return catch_up_unlocked(guest, published);
+}
+
+/* An error is ignored, because the transaction catches up again once it has the lock. */
+static void
+catch_up_in_queue(void *context)
+{
+    struct guest *guest = context;
+    const uint64_t published = atomic_load(&guest->ring.shared->published);
+    struct view *view = atomic_load(&guest->current);
+
+    if (view != NULL && atomic_load(&view->applied) < published &&
+        atomic_load(&guest->owner) == NULL)
+        (void)catch_up_unlocked(guest, published);
+}
+
+/* Catching up in the queue costs a wake-up and a transaction, which small commits do not repay. */
+static ftk_status
+lock_take(struct guest *guest, uint32_t timeout_ms)
+{
+    enum { RECENT_COMMITS = 4 };
+    const struct ring_preparation preparation = {catch_up_in_queue, guest};
+    const uint64_t head = atomic_load(&guest->ring.shared->head);
+    const bool prepares = !atomic_load(&guest->blind) && head >= RECENT_COMMITS &&
+                          ring_is_much(&guest->ring, head - RECENT_COMMITS, head);
+
+    return ring_lock(&guest->ring, guest->handle, timeout_ms, NULL, prepares ? &preparation : NULL);
 }
 
 static uint32_t
@@ -147,7 +181,7 @@ guest_begin_write(kiln_db *handle, kiln_durability durability, uint32_t timeout_
     FTK_TRY(owner_find(guest, since_ns, timeout_ms));
     while (atomic_load(&guest->owner) == NULL) {
         FTK_TRY(catch_up_early(guest));
-        FTK_TRY(ring_lock(&guest->ring, handle, ms_left(since_ns, timeout_ms), NULL));
+        FTK_TRY(lock_take(guest, ms_left(since_ns, timeout_ms)));
         while ((rc = begin_on_view(guest, durability, &awaited, txn_out)) == FTK_WOULDBLOCK &&
                atomic_load(&guest->owner) == NULL) {
             if (ms_left(since_ns, timeout_ms) == 0)

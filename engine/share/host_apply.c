@@ -294,7 +294,7 @@ host_begin_write(kiln_db *db, kiln_durability durability, uint32_t timeout_ms,
 {
     const uint64_t since_ns = timeout_ms != UINT32_MAX ? ftk_clock_ns() : 0;
     struct host *host = db->host;
-    ftk_status rc = ring_lock(&host->ring, db, timeout_ms, ending);
+    ftk_status rc = ring_lock(&host->ring, db, timeout_ms, ending, NULL);
 
     if (rc != FTK_OK)
         return rc;

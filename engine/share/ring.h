@@ -94,10 +94,17 @@ void ring_call_owner(struct ring *ring); /* there is work for it */
 
 /* ---- ring_lock.c ---- */
 
+/* Work that a waiter does shortly before its turn.  It may run any number of times, or never. */
+struct ring_preparation {
+    void (*run)(void *context);
+    void *context;
+};
+
 /* Take the writer lock of all processes, in order of arrival.  `ending` is NULL for a thread of the
- * program, which polls db for interrupts.  errors: FTK_TIMEOUT, FTK_CANCELED. */
+ * program, which polls db for interrupts.  `preparation` may be NULL.
+ * errors: FTK_TIMEOUT, FTK_CANCELED. */
 ftk_status ring_lock(struct ring *ring, kiln_db *db, uint32_t timeout_ms,
-                     const _Atomic bool *ending);
+                     const _Atomic bool *ending, const struct ring_preparation *preparation);
 bool ring_lock_try(struct ring *ring); /* out of turn, for a moment */
 void ring_unlock(struct ring *ring);
 

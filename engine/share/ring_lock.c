@@ -6,6 +6,9 @@
  * them, so a waiter that dies or is stopped does no harm: it loses its place when it leaves a free
  * lock untaken.  The lock of a dead holder is released by a waiter.  Nothing needs repair then,
  * because a commit enters the ring with a single store.
+ *
+ * A waiter may have a preparation: work that it would otherwise do while it holds the lock.  It
+ * then also listens for the offer to the waiter before it, and prepares during that one's turn.
  */
 #include "engine/share/ring.h"
 #include "ftk/clock.h"
@@ -24,12 +27,14 @@ struct waiter {
     uint64_t name; /* for `holder`: twice the token, plus 1 for a step of a task */
     uint64_t ticket;
     uint32_t place;
+    const struct ring_preparation *preparation; /* may be NULL */
 };
 
 struct front {
     uint32_t place; /* of the first waiter */
     uint32_t ahead; /* the waiters with a lower ticket than the one asked about */
     uint64_t ticket;
+    uint32_t previous; /* the place of the last of those ahead */
 };
 
 static uint32_t
@@ -42,7 +47,8 @@ static struct front
 front_find(struct ring_shared *shared, uint64_t ticket)
 {
     const uint32_t used = atomic_load(&shared->waiters_used);
-    struct front front = {.place = NOWHERE};
+    struct front front = {.place = NOWHERE, .previous = NOWHERE};
+    uint64_t previous_ticket = 0;
 
     for (uint32_t i = 0; i < used && i < RING_WAITERS; i++) {
         const uint64_t other = atomic_load(&shared->waiters[i]);
@@ -50,6 +56,10 @@ front_find(struct ring_shared *shared, uint64_t ticket)
         if (other == 0)
             continue;
         front.ahead += other < ticket;
+        if (other < ticket && other > previous_ticket) {
+            front.previous = i;
+            previous_ticket = other;
+        }
         if (front.place == NOWHERE || other < front.ticket) {
             front.place = i;
             front.ticket = other;
@@ -151,6 +161,19 @@ give_up(const struct waiter *waiter, uint32_t timeout_ms)
     return FTK_FAIL(FTK_TIMEOUT, "timed out after %u ms waiting for the writer lock", timeout_ms);
 }
 
+/* Sleep unless the bell has changed.  It may return early. */
+static void
+offer_await(const struct waiter *waiter, struct front front, uint32_t bell, uint64_t wait_ns)
+{
+    uint32_t bits = place_bit(waiter->place);
+
+    if (waiter->preparation != NULL && front.ahead <= 1)
+        waiter->preparation->run(waiter->preparation->context);
+    if (waiter->preparation != NULL && front.ahead > 0)
+        bits |= place_bit(front.previous);
+    ftk_shared_wait(&waiter->ring->shared->lock_bell, bell, bits, wait_ns);
+}
+
 static ftk_status
 queue_wait(struct waiter *waiter, kiln_db *db, uint32_t timeout_ms, const _Atomic bool *ending)
 {
@@ -162,10 +185,12 @@ queue_wait(struct waiter *waiter, kiln_db *db, uint32_t timeout_ms, const _Atomi
         uint64_t limit_ns = timeout_ms == UINT32_MAX ? UINT64_MAX : timeout_ms * RING_MS;
         uint64_t wait_ns, slept_ns;
         uint32_t bell, ahead;
+        struct front front;
 
         queue_join(waiter);
         bell = atomic_load(&shared->lock_bell);
-        ahead = front_find(shared, waiter->ticket).ahead;
+        front = front_find(shared, waiter->ticket);
+        ahead = front.ahead;
         if (ahead == 0 && lock_try(waiter, now_ns == since_ns ? now_ns + SPIN_NS : 0))
             break;
         if (ahead == 0 && atomic_load(&shared->holder) % 2 == 1 && limit_ns < TASK_STEP_NS)
@@ -175,7 +200,7 @@ queue_wait(struct waiter *waiter, kiln_db *db, uint32_t timeout_ms, const _Atomi
         wait_ns = ahead < WATCHERS || atomic_load(&shared->holder) == 0 ? RING_POLL_NS : REST_NS;
         if (wait_ns > limit_ns - (now_ns - since_ns))
             wait_ns = limit_ns - (now_ns - since_ns);
-        ftk_shared_wait(&shared->lock_bell, bell, place_bit(waiter->place), wait_ns);
+        offer_await(waiter, front, bell, wait_ns);
         slept_ns = ftk_clock_ns() - now_ns;
         now_ns += slept_ns;
         if (slept_ns < RING_POLL_NS)
@@ -190,9 +215,10 @@ queue_wait(struct waiter *waiter, kiln_db *db, uint32_t timeout_ms, const _Atomi
 }
 
 ftk_status
-ring_lock(struct ring *ring, kiln_db *db, uint32_t timeout_ms, const _Atomic bool *ending)
+ring_lock(struct ring *ring, kiln_db *db, uint32_t timeout_ms, const _Atomic bool *ending,
+          const struct ring_preparation *preparation)
 {
-    struct waiter waiter = {ring, 2 * ring->token + (ending != NULL), 0, NOWHERE};
+    struct waiter waiter = {ring, 2 * ring->token + (ending != NULL), 0, NOWHERE, preparation};
     struct ring_shared *shared = ring->shared;
     uint64_t since_ns;
     ftk_status rc;

@@ -15,7 +15,7 @@ commit_forge(kiln_db *guest, const void *ops, size_t size, uint32_t flags)
     struct ring *ring = &guest->guest->ring;
     struct ring_commit commit = {.flags = flags | KILN_OS | RING_GROWS, .ops = {ops, size}};
 
-    MUST(ring_lock(ring, guest, PATIENCE_MS, NULL));
+    MUST(ring_lock(ring, guest, PATIENCE_MS, NULL, NULL));
     commit.sequence = ring->shared->head + 1;
     commit.generation = ring->shared->generation;
     ring_append(ring, &commit);

@@ -227,10 +227,75 @@ a_polling_writer_does_not_starve_the_queue(void)
     MUST(kiln_close(owner));
 }
 
+static void *
+slow_writer_run(void *db)
+{
+    kiln_txn *txn = begin(db, KILN_WRITE);
+
+    *stage = 1;
+    AWAIT(*stage == 2);
+    kiln_txn_abort(txn);
+    return NULL;
+}
+
+/* The owner commits, and the guest waits behind one more writer.  Returns false if the guest has
+ * passed that writer, which loses its place if it gets no CPU for a while. */
+static bool
+queue_round(kiln_db *owner, kiln_db *guest, uint64_t number)
+{
+    struct job job;
+    pthread_t slow;
+    kiln_txn *txn;
+    uint64_t head;
+    bool waits;
+
+    *stage = 0;
+    MUST(store_try(owner, 1, number, 20 << 10, KILN_OS));
+    txn = begin(guest, KILN_WRITE); /* a guest whose writers only put does not catch up */
+    CHECK_EQ(get(txn, 1), number);
+    kiln_txn_abort(txn);
+
+    txn = begin(owner, KILN_WRITE);
+    MUST(put_try(txn, 2, number, 8));
+    INSIST(pthread_create(&slow, NULL, slow_writer_run, owner) == 0);
+    AWAIT(waiters_count(guest) == 1);
+    job_start(&job, guest, 3, number, 8);
+    AWAIT(waiters_count(guest) == 2);
+    head = atomic_load(&ring_of(guest)->head) + 1;
+    MUST(kiln_txn_commit(txn));
+    AWAIT(*stage == 1);
+    waits = atomic_load(&ring_of(guest)->head) == head;
+    if (waits)
+        AWAIT(atomic_load(&atomic_load(&guest->guest->current)->applied) == head);
+    *stage = 2;
+    INSIST(pthread_join(slow, NULL) == 0);
+    MUST(job_join(&job));
+    CHECK(load(owner, 3) == number && load(guest, 2) == number);
+    return waits;
+}
+
+static void
+a_guest_catches_up_while_it_waits(void)
+{
+    kiln_db *owner, *guest;
+    unsigned rounds = 0;
+
+    case_begin();
+    owner = open_owner();
+    guest = open_guest(0);
+    for (unsigned i = 0; i < 4; i++)
+        both_write(owner, guest);
+    for (uint64_t number = 1; number < 100 && rounds < 3; number++)
+        rounds += queue_round(owner, guest, number);
+    CHECK_EQ(rounds, 3);
+    MUST(kiln_close(guest));
+    MUST(kiln_close(owner));
+}
+
 TEST_MAIN("share_lock", TEST(a_second_writer_times_out),
           TEST(writers_are_served_in_order_of_arrival),
           TEST(only_the_death_of_the_holder_frees_the_lock),
           TEST(the_spool_of_a_killed_guest_is_removed),
           TEST(the_owner_times_out_behind_a_large_commit),
           TEST(a_stopped_waiter_is_passed_and_served_later),
-          TEST(a_polling_writer_does_not_starve_the_queue))
+          TEST(a_polling_writer_does_not_starve_the_queue), TEST(a_guest_catches_up_while_it_waits))
