@@ -92,7 +92,7 @@ help:
 	@echo '  bench-usable        ranges, patches, backups, compaction; USABLE, BENCH_ARGS=--small'
 	@echo '  bench-patterns      compare layers with one B+tree; BENCH_ARGS=--help'
 	@echo '  bench-client        a get through the client on a directory, and through kiln.h'
-	@echo '  bench-sql           queries in the shape of TPC-H and short statements, against SQLite'
+	@echo '  bench-sql           TPC-H and short statements, against SQLite'
 	@echo '  bench-node          the Node binding, against better-sqlite3'
 	@echo '  bench-python        everyday calls from Python, against sqlite3; SQLITE_PREFIX, BENCH_ARGS=--help'
 	@echo '  bench-tpcc          TPC-C from Python with one and four processes, against sqlite3'

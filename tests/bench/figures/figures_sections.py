@@ -148,7 +148,7 @@ SECTIONS = {
     "sql": Section(
         [BENCH + "sql/sqlbench tests/bench/sql DIR"],
         {"CPU time|kiln|SQLite|lead": {
-            "22 queries in the shape of TPC-H, s":
+            "TPC-H's 22 queries, s":
                 line("total # # ", lambda peer, own: costs(own / 1000, peer / 1000)),
             "the queries that kiln loses": lost_queries,
             **{f"{name}, µs": statement(name) for name in (
