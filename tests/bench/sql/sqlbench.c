@@ -10,6 +10,7 @@
 #include "kiln_sql.h"
 
 enum side { NATIVE, KILN, SIDES };
+enum { ROUNDS_MAX = 100 };
 enum { WIDTH_MAX = 16, SECTIONS_MAX = 32, FILE_BYTES_MAX = 1 << 16, PATH_BYTES = 1024 };
 
 static double scale = 0.1;
@@ -356,23 +357,33 @@ plan_print(enum side side, const char *query)
     sqlite3_free(text);
 }
 
+/* Over the queries. */
+struct totals {
+    double least[SIDES], rounds[ROUNDS_MAX][SIDES];
+    double worst; /* the highest ratio of a query in any round */
+};
+
 /* The least time of each side, with its prepare. */
 static void
-query_measure(const char *query, double *totals)
+query_measure(const char *query, struct totals *totals)
 {
     double least[SIDES] = {INFINITY, INFINITY};
     struct digest digests[SIDES] = {{0}};
     const char *name = query + strlen("-- ");
 
     for (long round = 0; round < rounds; round++) {
+        double seconds[SIDES] = {INFINITY, INFINITY};
         for (enum side side = kiln_only ? KILN : NATIVE; side < SIDES; side++) {
             double begin = cpu_seconds();
             struct statement statement = prepare(side, query);
             digests[side] = (struct digest){0};
             rows_digest(&statement, &digests[side]);
             finalize(&statement);
-            least[side] = fmin(least[side], cpu_seconds() - begin);
+            seconds[side] = cpu_seconds() - begin;
+            least[side] = fmin(least[side], seconds[side]);
+            totals->rounds[round][side] += seconds[side];
         }
+        totals->worst = fmax(totals->worst, seconds[KILN] / seconds[NATIVE]);
         if (!kiln_only)
             digests_compare(digests, query);
     }
@@ -380,7 +391,7 @@ query_measure(const char *query, double *totals)
            (unsigned long long)digests[KILN].rows, least[NATIVE] * 1e3, least[KILN] * 1e3,
            least[KILN] / least[NATIVE]);
     for (enum side side = NATIVE; side < SIDES; side++) {
-        totals[side] += least[side];
+        totals->least[side] += least[side];
         if (explains)
             plan_print(side, query);
     }
@@ -389,16 +400,20 @@ query_measure(const char *query, double *totals)
 static void
 queries_measure(void)
 {
-    double totals[SIDES] = {0};
+    struct totals totals = {0};
+    double worst = 0;
 
     if (both_open("warehouse"))
         warehouse_load();
     printf("%-36s %6s %9s %9s %6s\n", "CPU time, ms", "rows", "SQLite", "kiln", "ratio");
     for (char **query = sections_read("queries"); *query != NULL; query++)
         if (is_wanted(*query + strlen("-- ")))
-            query_measure(*query, totals);
-    printf("%-43s %9.1f %9.1f %6.2f (target 0.5; each 1.5)\n", "total", totals[NATIVE] * 1e3,
-           totals[KILN] * 1e3, totals[KILN] / totals[NATIVE]);
+            query_measure(*query, &totals);
+    printf("%-43s %9.1f %9.1f %6.2f (target 0.5; each 1.5)\n", "total", totals.least[NATIVE] * 1e3,
+           totals.least[KILN] * 1e3, totals.least[KILN] / totals.least[NATIVE]);
+    for (long round = 0; round < rounds && !kiln_only; round++)
+        worst = fmax(worst, totals.rounds[round][KILN] / totals.rounds[round][NATIVE]);
+    printf("in the worst round: %.2f for all queries, and %.2f for one\n", worst, totals.worst);
     both_close();
 }
 
@@ -608,9 +623,9 @@ main(int argc, char **argv)
             valid = false;
     }
     if (!valid || !(scale >= 0.001 && scale <= 10) || index_sets < 0 || index_sets > 2 ||
-        rounds < 1) {
+        rounds < 1 || rounds > ROUNDS_MAX) {
         (void)fputs("usage: sqlbench SOURCE DIRECTORY [--scale 0.001..10] [--indexes 0..2] "
-                    "[--rounds N] [--only NAME,...] [--explain] [--kiln-only]\n",
+                    "[--rounds 1..100] [--only NAME,...] [--explain] [--kiln-only]\n",
                     stderr);
         return 2;
     }

@@ -201,6 +201,10 @@ a_repeated_lookup_follows_its_values_and_the_data(void)
         CHECK_EQ(rows_found(query, integer(serial)), serial == 8 ? 2 : 1);
     }
     kiln_query_free(query);
+    REQUIRE_OK(compile((kiln_query_options){.where = &term, .where_count = 1}, &query));
+    CHECK_EQ(rows_found(query, integer(7)), 1); /* from the index alone */
+    CHECK_EQ(rows_found(query, (kiln_datum){0}), 0);
+    kiln_query_free(query);
     database_close();
 }
 
