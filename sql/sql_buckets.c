@@ -146,6 +146,7 @@ key_hash(const struct sql_buckets *buckets, const kiln_datum *key)
 static inline struct sql_bucket **
 slot_find(const struct sql_buckets *buckets, uint64_t hash, const kiln_datum *key)
 {
+    SQL_ASSERT(buckets->slots != NULL);
     for (size_t at = hash;; at++) {
         struct sql_bucket **slot = &buckets->slots[at & (buckets->slot_count - 1)];
         uint32_t equal = 0;
@@ -163,7 +164,6 @@ slot_find(const struct sql_buckets *buckets, uint64_t hash, const kiln_datum *ke
 struct sql_bucket *
 sql_buckets_find(const struct sql_buckets *buckets, const kiln_datum *key)
 {
-    SQL_ASSERT(buckets->slots != NULL || buckets->count == 0);
     return buckets->count > 0 ? *slot_find(buckets, key_hash(buckets, key), key) : NULL;
 }
 
