@@ -466,6 +466,10 @@ writes_check(void)
         "DELETE FROM w WHERE a = 'y'",
         "DELETE FROM w WHERE 0",
         "CREATE INDEX by_b ON w(b)",
+        "CREATE INDEX high ON w(a) WHERE b > 2",
+        "UPDATE w SET b = 5 - b WHERE b < 5",
+        "SELECT a FROM w WHERE b > 2 ORDER BY a",
+        "SELECT a FROM w WHERE a > '' ORDER BY a",
         "ALTER TABLE w ADD COLUMN c INT",
         "DROP TABLE none",
         "SELECT * FROM w"};

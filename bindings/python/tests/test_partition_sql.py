@@ -30,6 +30,7 @@ CREATE TABLE orders(id INTEGER PRIMARY KEY,
                     sku TEXT REFERENCES stock DEFERRABLE INITIALLY DEFERRED, UNIQUE (who, sku));
 CREATE TABLE log(what TEXT, amount NUMERIC);
 CREATE INDEX by_age ON users(age DESC);
+CREATE INDEX unnoted ON users(email) WHERE note IS NULL;
 CREATE VIEW buyers AS SELECT email, sku FROM users JOIN orders ON who = users.id;
 CREATE TRIGGER logged AFTER UPDATE OF n ON stock BEGIN INSERT INTO log VALUES (new.sku, new.n); END;
 """
@@ -57,6 +58,7 @@ STATEMENTS = [
     "DELETE FROM log WHERE amount > :n OR what LIKE :sku",
     "SELECT * FROM users WHERE id = :id",
     "SELECT * FROM users WHERE note = :any OR email = upper(:email)",
+    "SELECT id FROM users WHERE note IS NULL AND email > :email",
     "SELECT * FROM buyers WHERE sku >= :sku",
     "SELECT count(*), sum(n), max(sku) FROM stock",
     "SELECT sku, count(id) FROM stock LEFT JOIN orders USING (sku) GROUP BY 1",

@@ -314,6 +314,7 @@ static void
 each_run_decides_by_its_parameters(void)
 {
     static const char text[] = "SELECT count(n) FROM t WHERE s = ? AND k = 1";
+    static const char *const states[] = {"new", "old", "any"};
     kiln_sql_statement *statement;
     const kiln_datum *row;
 
@@ -326,8 +327,8 @@ each_run_decides_by_its_parameters(void)
     for (int run = 0; run < 18; run++) {
         const int which = run / 3 % 3;
 
-        REQUIRE_OK(kiln_sql_start(statement,
-                                  &(kiln_datum){KILN_TEXT, 3, .data = &"newoldany"[3 * which]}, 1));
+        REQUIRE_OK(
+            kiln_sql_start(statement, &(kiln_datum){KILN_TEXT, 3, .data = states[which]}, 1));
         REQUIRE_OK(kiln_sql_step(statement, &row));
         CHECK_EQ(row[0].integer, which + 1);
         CHECK_STATUS(kiln_sql_step(statement, &row), KILN_NOTFOUND);
