@@ -288,7 +288,7 @@ listing_sort(struct listing *listing)
     return KILN_OK;
 }
 
-/* Removes the container's table if that has lost its name, and lists the one that takes its place. */
+/* Removes the container's table if that has lost its name, and lists its successor. */
 static kiln_status
 container_follow(struct listing *listing, kiln_container container)
 {

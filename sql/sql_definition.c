@@ -2,7 +2,7 @@
 /*
  * sql/sql_definition.c -- what a CREATE TABLE or CREATE INDEX statement says.
  *
- * sql_plain.c reads the usual statements.  Any other runs on a shadow, whose pragmas then describe it.
+ * sql_plain.c reads the usual statements.  Any other runs on a shadow, whose pragmas describe it.
  */
 #include "sql/sql_schema_internal.h"
 

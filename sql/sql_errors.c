@@ -176,6 +176,9 @@ sql_grow(kiln_sql *sql, void *array_inout, size_t element_size, uint32_t count,
 kiln_status
 sql_copy(kiln_sql *sql, const char *text, char **copy_out)
 {
-    *copy_out = text != NULL ? sqlite3_mprintf("%s", text) : NULL;
-    return *copy_out != NULL ? KILN_OK : sql_no_memory(sql);
+    size_t size = text != NULL ? strlen(text) + 1 : 0;
+    char *copy = text != NULL ? sqlite3_malloc64(size) : NULL;
+
+    *copy_out = copy != NULL ? memcpy(copy, text, size) : NULL;
+    return copy != NULL ? KILN_OK : sql_no_memory(sql);
 }

@@ -2,7 +2,7 @@
 /*
  * sql/sql_plain.c -- reads plain definitions without SQLite.
  *
- * A shadow needs about fifty times as long for a table, and a session may load thousands.  A *plain*
+ * A shadow is a database of its own, and a session may load thousands of tables.  A *plain*
  * statement has only the forms whose meaning is evident from their tokens.  These are not plain:
  *
  * - generated columns, STRICT, WITHOUT ROWID, ON CONFLICT and MATCH

@@ -201,7 +201,7 @@ listing_close(sqlite3_vtab_cursor *base)
     return SQLITE_OK;
 }
 
-/* A scan of sqlite_master gets the columns of the earlier ones too, so that they can take turns. */
+/* A scan of sqlite_master also gets the columns of the earlier ones, which may be repeated. */
 static kiln_status
 result_take(struct vtab *vtab, struct sql_scan *scan, struct result **result_out)
 {
@@ -232,7 +232,8 @@ listing_filter(sqlite3_vtab_cursor *base, int number, const char *unused, int ar
 {
     struct cursor *cursor = (struct cursor *)base;
     struct vtab *vtab = (struct vtab *)base->pVtab;
-    struct sql_scan scan = {.sql = vtab->own.sql, .listing = vtab->listing, .used = (uint64_t)number};
+    struct sql_scan scan = {
+        .sql = vtab->own.sql, .listing = vtab->listing, .used = (uint64_t)number};
     kiln_status rc;
 
     (void)unused;
@@ -264,7 +265,8 @@ listing_eof(sqlite3_vtab_cursor *base)
 {
     const struct cursor *cursor = (struct cursor *)base;
 
-    return cursor->result == NULL || cursor->row * ((struct vtab *)base->pVtab)->listing->width >= cursor->result->rows.count;
+    return cursor->result == NULL ||
+           cursor->row * ((struct vtab *)base->pVtab)->listing->width >= cursor->result->rows.count;
 }
 
 static int

@@ -54,8 +54,8 @@ struct sql_listing {
     kiln_status (*change)(kiln_sql *sql, const kiln_datum *old, sqlite3_value **values);
 };
 
-/* The rows of sqlite_master depend only on the schema, so they serve until that changes.  The one
- * exception is the compression of a table, which sql_master_text adds to the last value of a row. */
+/* The rows of sqlite_master depend only on the schema, so they serve until that changes.  The
+ * exception is a table's compression, which sql_master_text adds to the last value of a row. */
 kiln_status sql_master_fill(struct sql_scan *scan);
 kiln_status sql_master_text(kiln_sql *sql, const kiln_datum *row, sqlite3_context *context);
 

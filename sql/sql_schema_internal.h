@@ -71,8 +71,8 @@ struct sql_definition {
     bool has_expressions; /* only SQLite can validate them */
 };
 
-/* Interprets a CREATE TABLE statement.  `is_stored`: it has been valid before.  Free the result with
- * sql_definition_free.  errors: KILN_INVALID, with SQLite's message. */
+/* Interprets a CREATE TABLE statement.  `is_stored`: it has been valid before.  Free the result
+ * with sql_definition_free.  errors: KILN_INVALID, with SQLite's message. */
 kiln_status sql_definition_read(kiln_sql *sql, const char *text, bool is_stored,
                                 struct sql_definition **definition_out);
 /* The same for the first table of a shadow. */

@@ -2,9 +2,9 @@
 /*
  * sql/sql_view_list.c -- finds the views whose copies must be created again.
  *
- * A copy depends on the view's text, its triggers, and the corrections that the types and indexes of
- * its tables require.  Finding the corrections is costly.  It is repeated only for a view that names
- * a changed table or view, directly or through other views.
+ * A copy depends on the view's text, its triggers, and the corrections that the types and indexes
+ * of its tables require.  Finding the corrections is costly.  It is repeated only for a view that
+ * names a changed table or view, directly or through other views.
  */
 #include "sql/sql_index_use.h"
 #include "sql/sql_partial.h"

@@ -244,7 +244,7 @@ out:
     return rc;
 }
 
-/* `found` is the marker's signature.  After a failure it has none, so the next attempt starts again. */
+/* `found` is the marker's signature.  A failure leaves it 0, so the next attempt starts again. */
 static kiln_status
 copies_renew(kiln_sql *sql, int64_t found, int64_t wanted)
 {
@@ -292,20 +292,27 @@ names_reserve(kiln_sql *sql)
     attempt(sql, sqlite3_mprintf("CREATE TABLE IF NOT EXISTS main.kiln$names(x)"));
     if (sql_prepare(sql,
                     "SELECT name FROM main.sqlite_master WHERE tbl_name = 'kiln$names' AND "
-                    "type = 'index'",
+                    "type = 'index' ORDER BY name COLLATE NOCASE",
                     &query) == KILN_OK)
         (void)sql_rows_collect(sql, &names, query);
     sqlite3_finalize(query);
-    for (uint32_t i = 0; i < names.count; i++) {
+    size_t count = sql->table_count < RESERVED_NAMES_MAX ? sql->table_count : RESERVED_NAMES_MAX;
+    for (size_t i = 0, t = 0; i < names.count || t < count;) { /* both lists are sorted */
         char name[SQL_NAME_BYTES];
-        sqlite3_snprintf(sizeof(name), name, "%.*s", (int)names.values[i].size,
-                         (const char *)names.values[i].data);
-        if (sql_table_find(sql, name) == NULL)
+        if (i < names.count)
+            sqlite3_snprintf(sizeof(name), name, "%.*s", (int)names.values[i].size,
+                             (const char *)names.values[i].data);
+        int order = i == names.count ? 1
+                    : t == count     ? -1
+                                     : sqlite3_stricmp(name, sql->tables[t]->name);
+        if (order < 0 && sql_table_find(sql, name) == NULL)
             attempt(sql, sqlite3_mprintf("DROP INDEX main.\"%w\"", name));
+        if (order > 0)
+            attempt(sql, sqlite3_mprintf("CREATE INDEX IF NOT EXISTS main.\"%w\" ON kiln$names(x)",
+                                         sql->tables[t]->name));
+        i += order <= 0;
+        t += order >= 0;
     }
-    for (size_t i = 0; i < sql->table_count && i < RESERVED_NAMES_MAX; i++)
-        attempt(sql, sqlite3_mprintf("CREATE INDEX IF NOT EXISTS main.\"%w\" ON kiln$names(x)",
-                                     sql->tables[i]->name));
     sql_rows_free(&names);
 }
 

@@ -108,8 +108,8 @@ random_table(void)
         "PRIMARY KEY DESC", "UNIQUE", "CONSTRAINT u UNIQUE", "UNIQUE ON CONFLICT REPLACE",
         "DEFAULT 0", "DEFAULT - 1.5", "DEFAULT 1e3", "DEFAULT 'it''s'", "DEFAULT x'00'",
         "DEFAULT ( 1 + 2 /* c */ )", "DEFAULT current_date", "DEFAULT (a)", "COLLATE nocase",
-        "COLLATE \"BINARY\"", "CHECK (a > 0)", "CHECK (z > 0)", "REFERENCES p", "REFERENCES p(x, y)",
-        "REFERENCES \"p\" (\"x\") DEFERRABLE INITIALLY DEFERRED",
+        "COLLATE \"BINARY\"", "CHECK (a > 0)", "CHECK (z > 0)", "REFERENCES p",
+        "REFERENCES p(x, y)", "REFERENCES \"p\" (\"x\") DEFERRABLE INITIALLY DEFERRED",
         "REFERENCES t(a) ON DELETE SET NULL ON UPDATE CASCADE NOT DEFERRABLE",
         "REFERENCES p ON DELETE NO ACTION NOT NULL", "AS (1)", "CONSTRAINT n"};
     static const char *const tails[] = {
@@ -209,6 +209,24 @@ ddl_keeps_the_other_tables_loaded(void)
     finish();
 }
 
+/* Nothing in the dictionary shows that the child's declaration has changed. */
+static void
+a_child_follows_its_renamed_parent(void)
+{
+    static const char parents[] = "SELECT \"table\" FROM pragma_foreign_key_list('c')";
+
+    start();
+    CHECK_STR(ask(sql, "CREATE TABLE p(id INTEGER PRIMARY KEY); CREATE TABLE c(p REFERENCES p)"),
+              "");
+    CHECK_STR(ask(other, parents), "p");
+    CHECK_STR(ask(sql, "ALTER TABLE p RENAME TO q; BEGIN; ALTER TABLE q RENAME TO r"), "");
+    CHECK_STR(ask(other, parents), "q");
+    CHECK_STR(ask(sql, parents), "r");
+    CHECK_STR(ask(sql, "ROLLBACK"), "");
+    CHECK_STR(ask(sql, parents), "q");
+    finish();
+}
+
 static void
 random_change(kiln_sql *session)
 {
@@ -259,6 +277,10 @@ old_sessions_see_what_a_new_one_does(void)
     start();
     for (int round = 0; round < 300; round++) {
         kiln_sql *session = random_below(2) != 0 ? sql : other;
+        if (round % 10 == 0) /* a view without its table would prevent every RENAME */
+            CHECK_STR(ask(session,
+                          "DROP VIEW IF EXISTS v0; DROP VIEW IF EXISTS v1; DROP VIEW IF EXISTS v2"),
+                      "");
         CHECK_STR(ask(session, "BEGIN"), "");
         for (uint32_t left = 1 + random_below(3); left > 0; left--) {
             CHECK_STR(ask(session, "SAVEPOINT s"), "");
@@ -441,8 +463,8 @@ a_key_from_an_update_becomes_a_column(void)
 }
 
 TEST_MAIN("sql_schema", TEST(definitions_mean_what_they_do_in_sqlite),
-          TEST(ddl_keeps_the_other_tables_loaded), TEST(old_sessions_see_what_a_new_one_does),
-          TEST(a_new_view_leaves_the_others_alone),
+          TEST(ddl_keeps_the_other_tables_loaded), TEST(a_child_follows_its_renamed_parent),
+          TEST(old_sessions_see_what_a_new_one_does), TEST(a_new_view_leaves_the_others_alone),
           TEST(a_view_follows_the_types_behind_another_view),
           TEST(names_that_differ_in_case_are_numbered),
           TEST(a_small_table_is_checked_without_its_rules), TEST(a_new_key_does_not_read_the_table),
