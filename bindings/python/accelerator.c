@@ -55,9 +55,22 @@ type_error_raise(const char *format, PyObject *object)
 struct state *
 state_of_type(PyTypeObject *type, destructor dealloc)
 {
-    while (PyType_GetSlot(type, Py_tp_dealloc) != (void *)dealloc)
+    while (type != NULL && PyType_GetSlot(type, Py_tp_dealloc) != (void *)dealloc)
         type = PyType_GetSlot(type, Py_tp_base);
-    return PyType_GetModuleState(type);
+    return type != NULL ? PyType_GetModuleState(type) : NULL;
+}
+
+PyObject *
+methods_add(PyObject *type, PyMethodDef *methods)
+{
+    bool ok = PyType_Check(type) || type_error_raise("expected a class, not %U", type);
+
+    for (PyMethodDef *method = methods; ok && method->ml_name != NULL; method++) {
+        PyObject *descriptor = PyDescr_NewMethod((PyTypeObject *)type, method);
+        ok = descriptor != NULL && PyObject_SetAttrString(type, method->ml_name, descriptor) == 0;
+        Py_XDECREF(descriptor);
+    }
+    return ok ? NONE : NULL;
 }
 
 PyObject *
@@ -165,6 +178,7 @@ accelerator_exec(PyObject *module)
             PyModule_AddType(module, (PyTypeObject *)state->types[i]) != 0)
             return -1;
     }
+    state->minus_one = PyLong_FromLong(-1);
     state->zero = PyLong_FromLong(0);
     state->one = PyLong_FromLong(1);
     state->no_arguments = PyTuple_New(0);
@@ -183,6 +197,7 @@ accelerator_traverse(PyObject *module, visitproc visit, void *arg)
     const struct state *state = PyModule_GetState(module);
 
     Py_VISIT(state->threading);
+    Py_VISIT(state->connection_type);
     for (size_t i = 0; i < TYPE_COUNT; i++)
         Py_VISIT(state->types[i]);
     for (size_t i = 0; i < IMPORT_COUNT; i++)
@@ -201,10 +216,12 @@ accelerator_free(void *module)
         reference_set(&state->types[i], NULL);
     for (size_t i = 0; i < IMPORT_COUNT; i++)
         reference_set(&state->imports[i], NULL);
+    reference_set(&state->minus_one, NULL);
     reference_set(&state->zero, NULL);
     reference_set(&state->one, NULL);
     reference_set(&state->no_arguments, NULL);
     reference_set(&state->threading, NULL);
+    reference_set(&state->connection_type, NULL);
 }
 
 static PyMethodDef methods[] = {

@@ -55,7 +55,7 @@
     X(_handle) X(_coll) X(_put) X(_lookup) X(_discard) X(_contains) X(_check) X(_get_failed) \
     X(_has) X(_refuse) X(_arrive) X(get_ident) X(_error) X(_poll) X(_before_write) X(_arguments) \
     X(_current) X(_note) X(_autocommit) X(_execute_remote) X(_execute_many_remote) \
-    X(_control_remote) X(_run_script) X(row_factory) X(text_factory) X(execute) X(executemany) \
+    X(_control_remote) X(_run_script) X(row_factory) X(text_factory) X(cursor) X(execute) X(executemany) \
     X(executescript) X(commit) X(rollback) X(step) X(inverse) X(value) X(finalize) X(__getitem__) \
     X(BEGIN) X(COMMIT) X(ROLLBACK)
 
@@ -79,8 +79,8 @@ struct state {
     PyObject *types[TYPE_COUNT];
     PyObject *names[NAME_COUNT];
     PyObject *imports[IMPORT_COUNT]; /* NULL until kiln.dbapi is imported */
-    PyObject *zero, *one, *no_arguments;
-    PyObject *threading;
+    PyObject *minus_one, *zero, *one, *no_arguments;
+    PyObject *threading, *connection_type;
 };
 
 /* A process has one engine, so all instances of the module share these. */
@@ -119,8 +119,12 @@ bool arguments_check(const char *name, Py_ssize_t count, Py_ssize_t count_min,
 /* `format` has one %U, for the name of the object's type.  Returns false. */
 bool type_error_raise(const char *format, PyObject *object);
 
-/* The state of the module that has created `type` or one of its bases.  `dealloc` identifies it. */
+/* The state of the module that has created `type` or one of its bases, which `dealloc` identifies.
+ * NULL, with no exception, if `type` has no such base. */
 struct state *state_of_type(PyTypeObject *type, destructor dealloc);
+
+/* Set methods that are written in C on a class that is written in Python.  Returns None. */
+PyObject *methods_add(PyObject *type, PyMethodDef *methods);
 
 /* Take the current exception, with its traceback; and raise one, which is moved.  Both allow NULL. */
 PyObject *exception_take(void);

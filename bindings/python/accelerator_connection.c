@@ -10,8 +10,8 @@
 
 enum condition { ALWAYS = -1, OUTSIDE_TRANSACTION = 0, IN_TRANSACTION = 1 };
 
-/* A method finds the module's state through `_native`, so these cannot be part of that state. */
-static PyObject *native_name, *cursor_name;
+/* A method finds the module's state through this attribute, so it cannot be part of that state. */
+static PyObject *native_name;
 
 static bool
 is_usable(const struct session *session)
@@ -243,15 +243,10 @@ connection_exit(PyObject *self, PyObject *const *args, Py_ssize_t count)
 
 /* ---- cursors --------------------------------------------------------------------------------- */
 
-/* `factory` may be NULL. */
+/* `factory` may be NULL.  `session` is moved. */
 static PyObject *
-cursor_make(PyObject *self, PyObject *factory)
+cursor_make(PyObject *self, struct state *state, struct session *session, PyObject *factory)
 {
-    struct session *session;
-    struct state *state = connection_enter(self, &session);
-
-    if (state == NULL)
-        return NULL;
     PyObject *cursor = factory == NULL ? cursor_create(state, self, session)
                                        : PyObject_CallFunctionObjArgs(factory, self, NULL);
     Py_XDECREF((PyObject *)session);
@@ -280,32 +275,35 @@ connection_cursor(PyObject *self, PyObject *const *args, Py_ssize_t count, PyObj
         PyUnicode_CompareWithASCIIString(PyTuple_GetItem(keywords, 0), "factory") != 0)
         return PyErr_Format(PyExc_TypeError, "cursor() got an unexpected keyword argument %R",
                             PyTuple_GetItem(keywords, 0));
-    return cursor_make(self, count + keyword_count == 1 ? args[0] : NULL);
+    struct session *session;
+    struct state *state = connection_enter(self, &session);
+    PyObject *factory = count + keyword_count == 1 ? args[0] : NULL;
+    return state != NULL ? cursor_make(self, state, session, factory) : NULL;
 }
 
-/* self.cursor().method(*args), where a subclass may have replaced either method. */
+/* self.cursor().method(*args).  A subclass may have replaced either method. */
 static PyObject *
 cursor_call(PyObject *self, enum name method, PyObject *const *args, Py_ssize_t count)
 {
-    PyObject *cursor = PyObject_CallMethodObjArgs(self, cursor_name, NULL), *result;
     struct session *session;
+    struct state *state = connection_enter(self, &session);
+    PyObject *cursor = NULL, *result = NULL;
+    bool is_exact = state != NULL && (PyObject *)Py_TYPE(self) == state->connection_type;
 
-    if (cursor == NULL)
-        return NULL;
-    if (method == NAME_execute && cursor_is_exact(cursor)) {
-        result = cursor_execute(cursor, args, count);
-    } else {
-        session = session_get(self);
-        PyObject *second = count == 2 ? args[1]
-                           : method == NAME_execute && session != NULL
-                               ? session->state->no_arguments
-                               : NULL;
-        result = session != NULL ? PyObject_CallMethodObjArgs(cursor, session->state->names[method],
-                                                              args[0], second, NULL)
-                                 : NULL;
+    if (is_exact) {
+        cursor = cursor_make(self, state, session, NULL);
+    } else if (state != NULL) {
         Py_XDECREF((PyObject *)session);
+        cursor = CALL_METHOD(state, self, cursor, NULL);
     }
-    Py_DECREF(cursor);
+    if (cursor != NULL && is_exact && method == NAME_execute) {
+        result = cursor_execute(cursor, args, count);
+    } else if (cursor != NULL) {
+        PyObject *absent = method == NAME_execute ? state->no_arguments : NULL;
+        result = PyObject_CallMethodObjArgs(cursor, state->names[method], args[0],
+                                            count == 2 ? args[1] : absent, NULL);
+    }
+    Py_XDECREF(cursor);
     return result;
 }
 
@@ -351,22 +349,12 @@ static PyMethodDef methods[] = {
 static PyObject *
 accelerator_connection_methods(PyObject *module, PyObject *type)
 {
-    (void)module;
-    if (!PyType_Check(type))
-        return type_error_raise("expected a class, not %U", type) ? NONE : NULL;
-    for (PyMethodDef *method = methods; method->ml_name != NULL; method++) {
-        PyObject *descriptor = PyDescr_NewMethod((PyTypeObject *)type, method);
-        bool ok =
-            descriptor != NULL && PyObject_SetAttrString(type, method->ml_name, descriptor) == 0;
-        Py_XDECREF(descriptor);
-        if (!ok)
-            return NULL;
-    }
-    if (native_name == NULL) {
+    struct state *state = PyModule_GetState(module);
+
+    reference_set(&state->connection_type, Py_NewRef(type));
+    if (native_name == NULL)
         native_name = PyUnicode_InternFromString("_native");
-        cursor_name = PyUnicode_InternFromString("cursor");
-    }
-    return native_name != NULL && cursor_name != NULL ? Py_NewRef(type) : NULL;
+    return native_name != NULL ? methods_add(type, methods) : NULL;
 }
 
 PyMethodDef connection_functions[] = {

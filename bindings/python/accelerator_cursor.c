@@ -26,10 +26,11 @@ cursor_reset(struct cursor *cursor)
 {
     if (!cursor_check(cursor))
         return false;
-    result_clear(&cursor->result);
+    if (cursor->result.session != NULL || cursor->result.rows != NULL)
+        result_clear(&cursor->result);
     reference_set(&cursor->description, NULL);
     reference_set(&cursor->converters, NULL);
-    reference_set(&cursor->rowcount, PyLong_FromLong(-1));
+    reference_set(&cursor->rowcount, Py_NewRef(cursor->state->minus_one));
     return true;
 }
 
@@ -298,14 +299,6 @@ cursor_dealloc(PyObject *self)
     Py_DECREF(type);
 }
 
-bool
-cursor_is_exact(PyObject *object)
-{
-    /* A subclass in Python has another function. */
-    return PyType_GetSlot(Py_TYPE(object), Py_tp_dealloc) == (void *)cursor_dealloc &&
-           ((struct cursor *)object)->dict == NULL;
-}
-
 static PyObject *
 cursor_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
 {
@@ -324,7 +317,7 @@ cursor_connect(struct cursor *cursor, PyObject *connection)
 {
     cursor->connection = Py_NewRef(connection);
     reference_set(&cursor->arraysize, Py_NewRef(cursor->state->one));
-    reference_set(&cursor->rowcount, PyLong_FromLong(-1));
+    reference_set(&cursor->rowcount, Py_NewRef(cursor->state->minus_one));
 }
 
 /* A running method borrows the connection, so that is never replaced. */

@@ -26,21 +26,32 @@ static const struct {
     [MOVE] = {NAME__refuse, NAME__arrive, false},
 };
 
+/* A method finds the module's state through this attribute, so it cannot be part of that state. */
+static PyObject *child_name;
+
 /*
  * TxnFields, the base class of TxnHandle.  It stores the attributes that every call needs, because
  * looking them up by name takes longer than a put.  Python code uses them as it does any attribute.
  */
-enum field { ACQUIRE, RELEASE, POINTER, BUSY, IS_TAKEN, CHANGES, FIELD_COUNT };
+enum field { ACQUIRE, RELEASE, BUSY, IS_TAKEN, CHANGES, FIELD_COUNT };
+
+/* A ctypes pointer, and where it keeps its value.  That place is fixed for the object's life. */
+struct pointer {
+    PyObject *object; /* NULL until it is set */
+    const void *address;
+};
 
 struct txn_fields {
     PyObject base;
     PyObject *fields[FIELD_COUNT];
+    struct pointer pointer;
 };
 
 /* Place, the base class of a cursor's handle. */
 struct place {
     PyObject base;
-    PyObject *handle, *pointer;
+    PyObject *handle;
+    struct pointer pointer;
     PyObject *key; /* the one that the last move has returned; None at an end */
     char is_reverse;
 };
@@ -53,8 +64,44 @@ struct call {
     PyObject *key, *value, *flags; /* borrowed; only PUT has the last two */
     PyObject *thread;              /* owned: the caller's id */
     PyObject **fields;             /* those of the collection's TxnHandle */
+    const struct pointer *pointer; /* likewise */
     kiln_txn *txn;                 /* NULL unless this call has set `busy` */
 };
+
+static void *
+pointer_value(const struct pointer *pointer)
+{
+    void *value = NULL;
+
+    if (pointer->object != NULL)
+        memcpy(&value, pointer->address, sizeof(value));
+    return value;
+}
+
+/* The attribute `pointer` of both types.  `offset` points to that of its struct pointer. */
+static PyObject *
+pointer_get(PyObject *self, void *offset)
+{
+    PyObject *object = ((struct pointer *)((char *)self + *(size_t *)offset))->object;
+
+    return object != NULL ? Py_NewRef(object) : PyErr_Format(PyExc_AttributeError, "pointer");
+}
+
+static int
+pointer_set(PyObject *self, PyObject *object, void *offset)
+{
+    struct pointer *pointer = (struct pointer *)((char *)self + *(size_t *)offset);
+    Py_buffer view;
+    void *value;
+
+    if (!pointer_read(object != NULL ? object : Py_None, &value) ||
+        PyObject_GetBuffer(object, &view, PyBUF_SIMPLE) != 0)
+        return -1;
+    pointer->address = view.buf;
+    PyBuffer_Release(&view);
+    reference_set(&pointer->object, Py_NewRef(object));
+    return 0;
+}
 
 static bool
 uint32_read(PyObject *object, uint32_t *number_out)
@@ -63,12 +110,19 @@ uint32_read(PyObject *object, uint32_t *number_out)
     return *number_out != UINT32_MAX || PyErr_Occurred() == NULL;
 }
 
-static bool
-method_run(PyObject *method)
+/* The methods of a lock are usually written in C, and a general call would double their cost. */
+static PyObject *
+function_call(const struct state *state, PyObject *function)
 {
-    PyObject *result = PyObject_CallNoArgs(method);
-    Py_XDECREF(result);
-    return result != NULL;
+    int flags = Py_IS_TYPE(function, &PyCFunction_Type) ? PyCFunction_GetFlags(function) : 0;
+
+    if (flags != METH_NOARGS && flags != (METH_VARARGS | METH_KEYWORDS))
+        return PyObject_CallNoArgs(function);
+    PyCFunction code = PyCFunction_GetFunction(function);
+    PyObject *self = PyCFunction_GetSelf(function);
+    if (flags == METH_NOARGS)
+        return code(self, NULL);
+    return ((PyCFunctionWithKeywords)(void (*)(void))code)(self, state->no_arguments, NULL);
 }
 
 /* threading.get_ident is looked up each time, because gevent replaces it. */
@@ -76,8 +130,9 @@ static PyObject *
 thread_id(const struct state *state)
 {
     PyObject *globals = PyModule_GetDict(state->threading);
-    PyObject *function = PyObject_GetItem(globals, state->names[NAME_get_ident]);
-    PyObject *id = function == NULL ? NULL : PyObject_CallNoArgs(function);
+    PyObject *function = Py_XNewRef(PyDict_GetItemWithError(globals, state->names[NAME_get_ident]));
+    PyObject *id = function != NULL ? function_call(state, function)
+                                    : CALL_METHOD(state, state->threading, get_ident, NULL);
     Py_XDECREF(function);
     return id;
 }
@@ -199,12 +254,11 @@ call_cursor(const struct call *call)
 {
     struct place *place = (struct place *)call->collection;
     kiln_slice key = {0}, value = {0};
-    kiln_cursor *cursor = NULL;
+    kiln_cursor *cursor = pointer_value(&place->pointer);
     Py_ssize_t size = 0;
     char *sought = NULL;
 
-    if (!pointer_read(place->pointer, &cursor) ||
-        (call->key != NULL && PyBytes_AsStringAndSize(call->key, &sought, &size) != 0))
+    if (call->key != NULL && PyBytes_AsStringAndSize(call->key, &sought, &size) != 0)
         return NULL;
     if (cursor == NULL)
         return call_handler(call, KILN_STATE);
@@ -228,8 +282,7 @@ call_locked(struct call *call)
 {
     PyObject **fields = call->fields;
     bool is_free = fields[BUSY] == call->state->zero && fields[IS_TAKEN] == Py_False;
-    if (is_free && !pointer_read(fields[POINTER], &call->txn))
-        return NULL;
+    call->txn = is_free ? pointer_value(call->pointer) : NULL;
     if (call->txn == NULL)
         return call_fallback(call); /* raises StateError; the lock is reentrant */
     reference_set(&fields[BUSY], Py_NewRef(call->thread));
@@ -251,7 +304,7 @@ static PyObject *
 call_guarded(struct call *call, PyObject *acquire, PyObject *release)
 {
     const struct state *state = call->state;
-    if (!method_run(acquire))
+    if (!succeeded(function_call(state, acquire)))
         return NULL;
     PyObject *result = call_locked(call);
     PyObject *type = NULL, *error = NULL, *traceback = NULL;
@@ -259,7 +312,7 @@ call_guarded(struct call *call, PyObject *acquire, PyObject *release)
         PyErr_Fetch(&type, &error, &traceback);
     if (call->txn != NULL)
         reference_set(&call->fields[BUSY], Py_NewRef(state->zero));
-    if (!method_run(release)) {
+    if (!succeeded(function_call(state, release))) {
         /* As in a `with` statement, the later exception wins. */
         Py_CLEAR(result);
         Py_XDECREF(type);
@@ -280,6 +333,7 @@ call_with(struct call *call, PyObject *handle)
     call->fields = handle != NULL ? fields_of(call->state, handle) : NULL;
     call->thread = call->fields != NULL ? thread_id(call->state) : NULL;
     if (call->thread != NULL) {
+        call->pointer = &((struct txn_fields *)handle)->pointer;
         /* A fork in a signal handler replaces these fields during the call. */
         PyObject *acquire = Py_NewRef(call->fields[ACQUIRE]);
         PyObject *release = Py_NewRef(call->fields[RELEASE]);
@@ -336,25 +390,66 @@ accelerator_contains(PyObject *module, PyObject *const *args, Py_ssize_t count)
     return call_run(module, FIND, args, count);
 }
 
-/* `args` is (place, move), and for a seek (place, move, key). */
-static PyObject *
-accelerator_move(PyObject *module, PyObject *const *args, Py_ssize_t count)
-{
-    const struct state *state = PyModule_GetState(module);
+static void place_dealloc(PyObject *self);
 
-    if (!arguments_check("move", count, 2, 3))
-        return NULL;
-    const struct place *place = (struct place *)args[0];
-    long move = PyLong_AsLong(args[1]);
-    if (!PyObject_TypeCheck(args[0], (PyTypeObject *)state->types[TYPE_PLACE]) ||
-        place->handle == NULL || place->pointer == NULL || move < 0 || move >= MOVE_COUNT)
-        return PyErr_Format(PyExc_TypeError, "expected an initialized Place and a move");
-    struct call call = {.state = state,
-                        .operation = MOVE,
-                        .move = (enum move)move,
-                        .collection = args[0],
-                        .key = count == 3 ? args[2] : NULL};
-    return call_with(&call, Py_NewRef(place->handle));
+/* `self` is a Cursor of kiln/_collections.py.  `key` may be NULL. */
+static PyObject *
+cursor_call(PyObject *self, enum move move, PyObject *key)
+{
+    PyObject *child = PyObject_GetAttr(self, child_name), *result = NULL;
+    const struct place *place = (struct place *)child;
+    const struct state *state = child != NULL ? state_of_type(Py_TYPE(child), place_dealloc) : NULL;
+
+    if (state != NULL && place->handle != NULL) {
+        struct call call = {
+            .state = state, .operation = MOVE, .move = move, .collection = child, .key = key};
+        result = call_with(&call, Py_NewRef(place->handle));
+    } else if (child != NULL) {
+        result = PyObject_CallMethod(self, "_closed", NULL);
+    }
+    Py_XDECREF(child);
+    return result;
+}
+
+static PyObject *
+cursor_forward(PyObject *self, PyObject *unused)
+{
+    (void)unused;
+    return cursor_call(self, NEXT, NULL);
+}
+
+static PyObject *
+cursor_backward(PyObject *self, PyObject *unused)
+{
+    (void)unused;
+    return cursor_call(self, PREV, NULL);
+}
+
+/* `args` is (move), and for a seek (move, key). */
+static PyObject *
+cursor_go(PyObject *self, PyObject *const *args, Py_ssize_t count)
+{
+    long move = arguments_check("_move", count, 1, 2) ? PyLong_AsLong(args[0]) : -1;
+
+    if (move < 0 || move >= MOVE_COUNT)
+        return PyErr_Format(PyExc_TypeError, "expected a move, and a key for a seek");
+    return cursor_call(self, (enum move)move, count == 2 ? args[1] : NULL);
+}
+
+static PyObject *
+accelerator_cursor_methods(PyObject *module, PyObject *type)
+{
+    static PyMethodDef methods[] = {
+        {"next", cursor_forward, METH_NOARGS, "next($self)\n--\n\nTo the following pair."},
+        {"prev", cursor_backward, METH_NOARGS, "prev($self)\n--\n\nTo the preceding pair."},
+        {"_move", METHOD(cursor_go), METH_FASTCALL, NULL},
+        {NULL, NULL, 0, NULL},
+    };
+
+    (void)module;
+    if (child_name == NULL)
+        child_name = PyUnicode_InternFromString("_child");
+    return child_name != NULL ? methods_add(type, methods) : NULL;
 }
 
 /* Take a filled kiln_entries, and return its pairs, or its keys if it has KILN_ENTRIES_KEYS. */
@@ -395,6 +490,7 @@ txn_fields_dealloc(PyObject *self)
     PyObject_GC_UnTrack(self);
     for (size_t i = 0; i < FIELD_COUNT; i++)
         Py_CLEAR(((struct txn_fields *)self)->fields[i]);
+    Py_XDECREF(((struct txn_fields *)self)->pointer.object);
     PyObject_GC_Del(self);
     Py_DECREF(type);
 }
@@ -402,14 +498,21 @@ txn_fields_dealloc(PyObject *self)
 static PyMemberDef txn_fields_members[] = {
     {"acquire", T_OBJECT_EX, offsetof(struct txn_fields, fields[ACQUIRE]), 0, NULL},
     {"release", T_OBJECT_EX, offsetof(struct txn_fields, fields[RELEASE]), 0, NULL},
-    {"pointer", T_OBJECT_EX, offsetof(struct txn_fields, fields[POINTER]), 0, NULL},
     {"busy", T_OBJECT_EX, offsetof(struct txn_fields, fields[BUSY]), 0, NULL},
     {"is_taken", T_OBJECT_EX, offsetof(struct txn_fields, fields[IS_TAKEN]), 0, NULL},
     {"changes", T_OBJECT_EX, offsetof(struct txn_fields, fields[CHANGES]), 0, NULL},
     {NULL, 0, 0, 0, NULL},
 };
 
+static size_t txn_fields_pointer_offset = offsetof(struct txn_fields, pointer);
+
+static PyGetSetDef txn_fields_properties[] = {
+    {"pointer", pointer_get, pointer_set, NULL, &txn_fields_pointer_offset},
+    {NULL, NULL, NULL, NULL, NULL},
+};
+
 static PyType_Slot txn_fields_slots[] = {
+    {Py_tp_getset, txn_fields_properties},
     {Py_tp_members, txn_fields_members},
     {Py_tp_traverse, (void *)txn_fields_traverse},
     {Py_tp_dealloc, (void *)txn_fields_dealloc},
@@ -439,21 +542,28 @@ place_dealloc(PyObject *self)
 
     PyObject_GC_UnTrack(self);
     Py_XDECREF(place->handle);
-    Py_XDECREF(place->pointer);
     Py_XDECREF(place->key);
+    Py_XDECREF(place->pointer.object);
     PyObject_GC_Del(self);
     Py_DECREF(type);
 }
 
 static PyMemberDef place_members[] = {
     {"_handle", T_OBJECT_EX, offsetof(struct place, handle), 0, NULL},
-    {"pointer", T_OBJECT_EX, offsetof(struct place, pointer), 0, NULL},
     {"key", T_OBJECT_EX, offsetof(struct place, key), 0, NULL},
     {"is_reverse", T_BOOL, offsetof(struct place, is_reverse), 0, NULL},
     {NULL, 0, 0, 0, NULL},
 };
 
+static size_t place_pointer_offset = offsetof(struct place, pointer);
+
+static PyGetSetDef place_properties[] = {
+    {"pointer", pointer_get, pointer_set, NULL, &place_pointer_offset},
+    {NULL, NULL, NULL, NULL, NULL},
+};
+
 static PyType_Slot place_slots[] = {
+    {Py_tp_getset, place_properties},
     {Py_tp_members, place_members},
     {Py_tp_traverse, (void *)place_traverse},
     {Py_tp_dealloc, (void *)place_dealloc},
@@ -472,7 +582,7 @@ PyMethodDef key_functions[] = {
     {"_lookup", METHOD(accelerator_lookup), METH_FASTCALL, NULL},
     {"_discard", METHOD(accelerator_discard), METH_FASTCALL, NULL},
     {"_contains", METHOD(accelerator_contains), METH_FASTCALL, NULL},
-    {"move", METHOD(accelerator_move), METH_FASTCALL, NULL},
+    {"cursor_methods", accelerator_cursor_methods, METH_O, NULL},
     {"entries", accelerator_entries, METH_O, NULL},
     {NULL, NULL, 0, NULL},
 };

@@ -12,40 +12,84 @@ struct query {
 };
 
 static bool
-query_start(struct query *query, struct result *result, const struct parameters *parameters)
+query_run(struct call *call, struct query *query, struct result *result,
+          const struct parameters *parameters, uint32_t row_max)
 {
     struct statement *statement = result->statement;
+
+    if (!statement_run(call, statement, parameters, row_max, result) ||
+        !statement_columns_update(statement, false))
+        return false;
+    query->columns = Py_NewRef(statement->names);
+    query->changes = (long long)lib.kiln_sql_changes(statement->compiled);
+    query->last_id = query->changes != 0 ? lib.kiln_sql_last_id(call->session->sql) : 0;
+    return true;
+}
+
+static bool
+query_start(struct query *query, struct result *result, const struct parameters *parameters,
+            kiln_txn *txn)
+{
     struct call call;
 
     if (!call_enter(&call, result->session))
         return false;
-    if (statement_run(&call, statement, parameters, QUERY_BATCH_ROWS, result) &&
-        statement_columns_update(statement, false)) {
-        query->columns = Py_NewRef(statement->names);
-        query->changes = (long long)lib.kiln_sql_changes(statement->compiled);
-        query->last_id = query->changes != 0 ? lib.kiln_sql_last_id(call.session->sql) : 0;
+    if (txn == NULL) {
+        (void)query_run(&call, query, result, parameters, QUERY_BATCH_ROWS);
+        return call_leave(&call);
     }
+    if (session_use_txn(&call, txn))
+        (void)query_run(&call, query, result, parameters, ALL_ROWS);
+    if (result->statement->is_running) { /* its rows could not be converted */
+        statement_release(call.session, result->statement);
+        result->statement = NULL;
+        statements_collect(&call);
+    }
+    /* The first attempt may fail for a deferred foreign key, and still leave the transaction. */
+    if (!session_use_txn(&call, NULL))
+        (void)session_use_txn(&call, NULL);
     return call_leave(&call);
 }
 
-/* `args` is (text, parameters). */
+/* A text that is not cached must be compiled with the transaction's schema. */
+static bool
+statement_acquire_in(struct session *session, kiln_txn *txn, PyObject *text,
+                     struct statement **statement_out)
+{
+    struct call call;
+
+    *statement_out = PyUnicode_CheckExact(text) ? statement_cached(session, text) : NULL;
+    if (*statement_out != NULL)
+        return true;
+    if (!call_enter(&call, session))
+        return false;
+    if (session_use_txn(&call, txn))
+        (void)statement_acquire(session, &call, text, statement_out);
+    (void)session_use_txn(&call, NULL);
+    return call_leave(&call);
+}
+
+/* `args` is (text, parameters), or (text, parameters, txn). */
 PyObject *
 session_query(PyObject *self, PyObject *const *args, Py_ssize_t count)
 {
     struct session *session = (struct session *)self;
     struct parameters parameters;
+    kiln_txn *txn = NULL;
 
-    if (!arguments_check("query", count, 2, 2))
+    if (!arguments_check("query", count, 2, 3) || (count == 3 && !pointer_read(args[2], &txn)))
         return NULL;
     PyObject *object = PyType_GenericAlloc((PyTypeObject *)session->state->types[TYPE_QUERY], 0);
     struct result result = {.session = (struct session *)Py_NewRef(self)};
-    bool ok = object != NULL && statement_acquire(session, NULL, args[0], &result.statement);
+    bool ok = object != NULL &&
+              (txn != NULL ? statement_acquire_in(session, txn, args[0], &result.statement)
+                           : statement_acquire(session, NULL, args[0], &result.statement));
     if (ok && result.statement == NULL)
         ok = succeeded(PyErr_Format(PyExc_ValueError, "the text contains no SQL statement"));
     parameters_init(&parameters);
     ok = ok &&
          parameters_add_plain(&parameters, session, result.statement->parameter_names, args[1]);
-    ok = ok && query_start((struct query *)object, &result, &parameters);
+    ok = ok && query_start((struct query *)object, &result, &parameters, txn);
     parameters_clear(&parameters);
     if (ok)
         result_move(&((struct query *)object)->result, &result);

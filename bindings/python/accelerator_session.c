@@ -424,6 +424,22 @@ session_close(PyObject *self, PyObject *unused)
     return call_leave(&call) ? NONE : NULL;
 }
 
+bool
+session_use_txn(struct call *call, kiln_txn *txn)
+{
+    PyObject *pending = exception_take();
+    bool was_fragile = call->is_fragile;
+
+    call->is_fragile = true;
+    call_detach(call);
+    kiln_status status = lib.kiln_sql_use(call->session->sql, txn);
+    call_attach(call);
+    call->is_fragile = was_fragile;
+    bool ok = call_check(call, status);
+    exception_raise(pending);
+    return ok;
+}
+
 static PyObject *
 session_use(PyObject *self, PyObject *pointer)
 {
@@ -433,11 +449,7 @@ session_use(PyObject *self, PyObject *pointer)
     if ((pointer != Py_None && !pointer_read(pointer, &txn)) ||
         !call_enter(&call, (struct session *)self))
         return NULL;
-    call.is_fragile = true;
-    call_detach(&call);
-    kiln_status status = lib.kiln_sql_use(call.session->sql, txn);
-    call_attach(&call);
-    (void)call_check(&call, status);
+    (void)session_use_txn(&call, txn);
     return call_leave(&call) ? NONE : NULL;
 }
 
@@ -551,11 +563,7 @@ session_dealloc(PyObject *self)
 bool
 session_is_instance(PyObject *object)
 {
-    PyTypeObject *type = Py_TYPE(object);
-
-    while (type != NULL && PyType_GetSlot(type, Py_tp_dealloc) != (void *)session_dealloc)
-        type = PyType_GetSlot(type, Py_tp_base);
-    return type != NULL;
+    return state_of_type(Py_TYPE(object), session_dealloc) != NULL;
 }
 
 static PyObject *

@@ -25,6 +25,7 @@
 enum {
     BATCH_ROWS_FIRST = 2, /* enough to see the end of a result of one row */
     BATCH_ROWS_MAX = 256,
+    ALL_ROWS = 0,
     PARAMETERS_INLINE = 32,
     PARSE_DECLTYPES = 1 /* of the module sqlite3 */
 };
@@ -159,6 +160,9 @@ void call_attach(struct call *call);
 /* Record a failure of the library or of a callback.  Returns false, with no exception, after one. */
 bool call_check(struct call *call, kiln_status status);
 
+/* As kiln_sql_use, with call_check.  It keeps a pending exception. */
+bool session_use_txn(struct call *call, kiln_txn *txn);
+
 /* Take the recorded failure as an exception.  This runs Python code. */
 PyObject *call_failure_take(struct call *call);
 
@@ -182,6 +186,9 @@ bool session_signals_check(struct session *session);
  * caller's own, or NULL; with one, a failure may be recorded there instead of raised. */
 bool statement_acquire(struct session *session, struct call *call, PyObject *text,
                        struct statement **statement_out);
+
+/* Likewise, for an exact str.  NULL, with no exception, unless the cache has an unused one. */
+struct statement *statement_cached(struct session *session, PyObject *text);
 
 /* A finalizer may call it, on any thread and inside any call.  It keeps a pending exception. */
 void statement_release(struct session *session, struct statement *statement);
@@ -253,7 +260,6 @@ static_assert(offsetof(struct cursor, dict) + sizeof(PyObject *) ==
                   offsetof(struct cursor, weak_references),
               "`references` covers the named ones");
 
-bool cursor_is_exact(PyObject *object);
 PyObject *cursor_execute(PyObject *self, PyObject *const *args, Py_ssize_t count);
 PyObject *cursor_create(struct state *state, PyObject *connection, struct session *session);
 

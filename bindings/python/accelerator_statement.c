@@ -281,8 +281,8 @@ statement_compile(struct call *call, struct statement *statement, size_t size)
     return statement;
 }
 
-static struct statement *
-cache_take(struct session *session, PyObject *text)
+struct statement *
+statement_cached(struct session *session, PyObject *text)
 {
     PyObject *address = PyDict_GetItemWithError(session->cache, text);
     struct statement *statement = address != NULL ? PyLong_AsVoidPtr(address) : NULL;
@@ -314,7 +314,7 @@ statement_acquire(struct session *session, struct call *call, PyObject *text,
         Py_XDECREF(exact);
         return ok;
     }
-    *statement_out = cache_take(session, text);
+    *statement_out = statement_cached(session, text);
     if (*statement_out != NULL)
         return true;
     struct statement *statement = statement_parse(session, text, &size);
@@ -440,6 +440,7 @@ bool
 statement_run(struct call *call, struct statement *statement, const struct parameters *parameters,
               uint32_t row_max, struct result *result)
 {
+    bool takes_all = statement->writes || row_max == ALL_ROWS;
     kiln_rows batch = {0};
 
     assert(statement->is_used && result->rows == NULL && result->statement == statement);
@@ -448,14 +449,14 @@ statement_run(struct call *call, struct statement *statement, const struct param
     call_detach(call);
     kiln_status status = run_start(call, statement, parameters->values, parameters->count);
     if (status == KILN_OK)
-        status = lib.kiln_sql_next(statement->compiled, statement->writes ? 0 : row_max, &batch);
+        status = lib.kiln_sql_next(statement->compiled, takes_all ? 0 : row_max, &batch);
     call_attach(call);
     call->has_written |= statement->writes && (status == KILN_OK || status == KILN_NOTFOUND);
     if (status == KILN_NOTFOUND)
         return call_check(call, status);
     result->rows = batch_convert(call, statement, status, &batch, &result->has_bad_text);
     bool ok = result->rows != NULL;
-    while (ok && statement->writes && statement->is_running)
+    while (ok && takes_all && statement->is_running)
         ok = statement_fetch(call, statement, 0);
     return ok;
 }

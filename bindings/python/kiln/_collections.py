@@ -27,10 +27,9 @@ Bounds = tuple[bytes | None, bytes | None]
 _BATCH = 4096  # entries in one call of the library
 _BATCH_BYTES = 1 << 18
 _SCAN_BATCH = 512  # more pairs at once would start the garbage collector
-_FIRST, _LAST, _NEXT, _PREV, _SEEK, _SEEK_BEFORE = range(6)  # as in accelerator_keys.c
+_FIRST, _LAST, _SEEK, _SEEK_BEFORE = 0, 1, 4, 5  # as in accelerator_keys.c
 _ABSENT = ct.c_size_t(-1).value  # KILN_ABSENT
 _SIZE_T = "L"  # the code of array for size_t and for pointers
-_move: Callable[..., Pair | None] = accelerator.move
 _entries: Callable[[ct.c_void_p], list[Any]] = accelerator.entries
 
 
@@ -593,29 +592,26 @@ class Cursor:
 
     def first(self) -> Pair | None:
         """To the first pair of the range."""
-        return _move(self._child or self._closed(), _FIRST)
+        return self._move(_FIRST)
 
     def last(self) -> Pair | None:
         """To the last pair of the range."""
-        return _move(self._child or self._closed(), _LAST)
+        return self._move(_LAST)
 
-    def next(self) -> Pair | None:
-        """To the following pair."""
-        return _move(self._child or self._closed(), _NEXT)
-
-    def prev(self) -> Pair | None:
-        """To the preceding pair."""
-        return _move(self._child or self._closed(), _PREV)
+    # These three are written in C (accelerator_keys.c); this declares their types.
+    def next(self) -> Pair | None: ...
+    def prev(self) -> Pair | None: ...
+    def _move(self, move: int, key: bytes = ..., /) -> Pair | None: ...
 
     def seek(self, key: Bytes) -> Pair | None:
         """To the first pair whose key is not below this one."""
         key = as_bytes(key)
-        return _move(self._child or self._closed(), _SEEK, key)
+        return self._move(_SEEK, key)
 
     def seek_before(self, key: Bytes) -> Pair | None:
         """To the last pair whose key is not above this one."""
         key = as_bytes(key)
-        return _move(self._child or self._closed(), _SEEK_BEFORE, key)
+        return self._move(_SEEK_BEFORE, key)
 
     @writing
     def delete(self) -> None:
@@ -661,3 +657,6 @@ class Cursor:
                     entries = _Entries(capacity, flags)
         finally:
             self.close()
+
+
+accelerator.cursor_methods(Cursor)

@@ -28,7 +28,7 @@ from ._library import (Callbacks, CanceledError, CorruptError, NotFoundError, Pa
                        interrupts, lib, milliseconds, number, sized, unsigned)
 from ._records import Container
 from ._secret import Secret, native_secret
-from ._sql import Parameters, Rows, run_query, run_sql, writes
+from ._sql import Parameters, Rows, run_query, run_simple, run_sql, writes
 from ._vacuum import AFTER_VACUUM, VACUUM
 
 _SLICE_MS = 200  # a wait looks so often for signals and for the close
@@ -213,7 +213,8 @@ class Database:
             with contextlib.suppress(ReadOnlyError):
                 return run_sql(self.read(), text, parameters, owns=True)
         with self.write() as transaction:
-            return run_sql(transaction, text, parameters, owns=False)
+            return (run_simple(transaction, text, parameters)
+                    or run_sql(transaction, text, parameters, owns=False))
 
     def _begin(self, options: c.kiln_txn_options, timeout: float | None,
                label: str | None) -> "Transaction":
@@ -474,6 +475,8 @@ class Transaction:
         have several statements, and the result is that of the last.  A reader fetches its rows in
         batches while they are iterated; a writer fetches all at once.
         """
+        if self._handle.write and (rows := run_simple(self, text, parameters)) is not None:
+            return rows
         changes = self._handle.write and writes(text)
         several = changes and ";" in text.rstrip("; \t\n")
         try:

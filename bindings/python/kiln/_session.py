@@ -67,8 +67,11 @@ class Session:
     def use(self, txn: ct.c_void_p | None, /) -> None:
         """As kiln_sql_use."""
 
-    def query(self, text: str, parameters: Any, /) -> Query:
-        """Start one statement, and fetch its first batch; all rows if it writes."""
+    def query(self, text: str, parameters: Any, txn: ct.c_void_p = ..., /) -> Query:
+        """Start one statement, and fetch its first batch; all rows if it writes.
+
+        With `txn`, it runs to its end inside that transaction, which the session then leaves.
+        """
 
     def interrupt(self) -> None:
         """Any thread may call it."""

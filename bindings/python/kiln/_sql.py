@@ -139,6 +139,11 @@ class _Session(Session):
             parameters = [parameters[key[1:]] for key in keys]
         return tuple([parameter(value) for value in parameters])
 
+    def check_free(self) -> None:
+        if self.lease is not None or self.holder == "self":
+            raise StateError("cannot run this SQL from inside another statement that writes, or "
+                             "that uses a pragma or a temporary object")
+
     def run(self, statement: bytes) -> None:
         query = self.query(statement.decode(), ())
         while not query.done:
@@ -204,9 +209,7 @@ class _Lease(Child):
             session = state.main = state.main or _Session(txn.db)
         else:
             session = _pooled_session(txn.db)
-        if session.lease is not None:
-            raise StateError("cannot run this SQL from inside another statement that writes, or "
-                             "that uses a pragma or a temporary object")
+        session.check_free()
         self.session, session.lease = session, self
         session.join(txn)
 
@@ -225,7 +228,8 @@ class _Lease(Child):
 
 
 def _fetch(query: Query) -> list[Row]:
-    return list(map(_row_class(query.columns), query.fetch()))
+    rows = query.fetch()
+    return list(map(_row_class(query.columns), rows)) if rows else []
 
 
 class _Run:
@@ -404,6 +408,44 @@ def _run_in_main(transaction: Any, text: Text, parameters: Parameters) -> tuple[
     return run, batch
 
 
+@reading
+def _run_simple(transaction: Any, text: str, parameters: Parameters) -> Query:
+    """A writer's commonest texts start and end in one call of the main session, without a lease."""
+    handle = transaction._handle
+    state = handle.db.sql
+    with state.lock:
+        session = state.main = state.main or _Session(handle.db)
+        session.check_free()
+        if not session.is_open or session.settings is not state.settings.current:
+            session.join(None)
+        query: Query = session.query(text, parameters, handle.pointer)
+    return query
+
+
+def run_simple(transaction: Any, text: str, parameters: Parameters) -> Rows | None:
+    """Run one SELECT, INSERT, UPDATE or DELETE in a writer.  For another text, return None."""
+    parsed = _parse(text)
+    if not parsed.is_simple:
+        return None
+    check_parameters(parameters)
+    try:
+        query = _run_simple(transaction, text, parameters)
+    finally:
+        if parsed.writes:
+            transaction._jump()
+    rows = Rows(query, _fetch(query))
+    if rows.last_id and not _inserts(text):
+        rows.last_id = 0
+    return rows
+
+
+def _inserts(text: str) -> bool:
+    """Otherwise `last_id` is from an earlier text of the session."""
+    upper = text.upper()
+    return upper.startswith("INSERT ") or ("INTO" in upper and any(
+        token[0] == "INTO" for token in TOKEN.finditer(upper)))
+
+
 def run_query(database: Any, text: str, parameters: Parameters) -> Rows | None:
     """Run a text that is one query, which any session can serve.  For another, return None."""
     db, parsed = database._handle, _parse(text)
@@ -459,7 +501,6 @@ def run_sql(transaction: Any, text: str, parameters: Parameters, owns: bool) -> 
         elif run is not None:
             run.close()
         raise
-    if (run.last_id and text[:7].upper() != "INSERT "
-            and not any(token[0].upper() == "INTO" for token in TOKEN.finditer(text))):
-        run.last_id = 0  # the session remembers the insert of an earlier text
+    if run.last_id and not _inserts(text):
+        run.last_id = 0
     return Rows(run, batch)

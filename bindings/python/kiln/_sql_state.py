@@ -55,7 +55,7 @@ def split(text: bytes) -> Statements:
 
 class Text:
     """What is known of a text without a database.  The keywords are matched generously."""
-    may_set = may_add_names = False
+    may_set = may_add_names = is_simple = False
 
     def __init__(self, text: str, encoded: bytes) -> None:
         lowered = str.lower(text)
@@ -63,7 +63,7 @@ class Text:
         if kind and ";" not in lowered:  # this spares the call of the library
             self.statements = [(encoded, kind)]
             self.writes = kind == c.KILN_SQL_WRITES
-            self.is_plain_query = not self.writes
+            self.is_plain_query, self.is_simple = not self.writes, True
         else:
             self.statements = split(encoded)
             self.writes = any(kind == c.KILN_SQL_WRITES for _, kind in self.statements)
@@ -71,7 +71,7 @@ class Text:
                 _QUERY.match(each) for each, _ in self.statements)
             self.may_add_names = "temp" in lowered or "attach" in lowered
         if "pragma" in lowered or "_refresh" in lowered:
-            self.may_set = True
+            self.may_set, self.is_simple = True, False
         if self.is_plain_query and (self.may_set or "changes" in lowered or "_rowid" in lowered
                                     or "_temp_" in lowered):
             self.is_plain_query = not _STATEFUL.search(encoded.lower())

@@ -56,6 +56,7 @@ globals().update({name: value for name, value in vars(sqlite3).items()
 _CREDENTIALS = frozenset(("user", "password", "tls_ca", "tls_cert", "tls_key"))
 _DML = frozenset(("INSERT", "UPDATE", "DELETE", "REPLACE"))
 _SETTING = re.compile(rb"PRAGMA\s+([\w.]+)\s*(?:=|\(\s*(?:on|off|true|false|\d+)\s*\))", re.I)
+_LASTING = re.compile(r"temp|attach|=|\(\s*(?:on|off|true|false|\d+)\s*\)", re.I)  # may it be noted?
 _TEMPORARY = re.compile(rb"\bTEMP(ORARY)?\b", re.I)
 _forks = 0  # between the process that imported the module and this one
 
@@ -217,6 +218,8 @@ class Connection(sqlite3.Connection):
 
     def _note(self, sql: str) -> None:
         """Remember what a forked child needs to know of a statement that has succeeded."""
+        if not _LASTING.search(sql):
+            return
         text = parse(sql)
         self._has_temporaries |= text.verb == "ATTACH" or (
             text.verb == "CREATE" and _TEMPORARY.search(text.encoded.split(b"(")[0]) is not None)
