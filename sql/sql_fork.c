@@ -48,10 +48,26 @@ mutexes_leave(void)
         sqlite3_mutex_leave(mutex_at(i));
 }
 
+/* libkiln-sql and libkiln-client each have a copy of this file, and a second set of handlers would
+ * wait for the first.  So the first copy leaves a mark in SQLite: another name for the default VFS. */
 static void
 handlers_register(void)
 {
-    (void)pthread_atfork(mutexes_enter, mutexes_leave, mutexes_leave);
+    static const char name[] = "kiln-fork";
+    static sqlite3_vfs mark;
+    sqlite3_mutex *mutex = sqlite3_mutex_alloc(SQLITE_MUTEX_STATIC_VFS2);
+    const sqlite3_vfs *usual = sqlite3_vfs_find(NULL);
+    bool is_first = false;
+
+    sqlite3_mutex_enter(mutex);
+    if (usual != NULL && sqlite3_vfs_find(name) == NULL) {
+        mark = *usual;
+        mark.zName = name;
+        is_first = sqlite3_vfs_register(&mark, 0) == SQLITE_OK;
+    }
+    sqlite3_mutex_leave(mutex);
+    if (is_first)
+        (void)pthread_atfork(mutexes_enter, mutexes_leave, mutexes_leave);
 }
 
 void
