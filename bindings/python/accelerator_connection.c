@@ -72,6 +72,7 @@ run_prepare(struct call *call, const struct statement *statement, bool begins)
     if (!results_read_ahead(call, statement))
         return false;
     call->is_fragile = statement->writes && session->writer != 0;
+    call->skips_progress = statement->kind != KILN_SQL_READS && statement->kind != KILN_SQL_WRITES;
     if (!begins || !needs_begin(session, statement))
         return true;
     PyObject *text = Py_NewRef(session->begins);
@@ -80,21 +81,18 @@ run_prepare(struct call *call, const struct statement *statement, bool begins)
     return ok;
 }
 
-/* As with sqlite3, the transaction begins even if the parameters are wrong. */
+/* The method records which thread writes, and waits for other greenlets that write. */
 bool
-write_prepare(struct session *session, const struct statement *statement, bool begins)
+write_prepare(struct session *session, const struct statement *statement)
 {
-    struct call call;
+    uint64_t me = thread_serial();
 
-    if (statement->writes && session->writer != thread_serial() &&
-        !succeeded(CALL_METHOD(session->state, session, _before_write, NULL)))
-        return false;
-    if (!begins || !needs_begin(session, statement))
+    if (!statement->writes || (session->announced == me &&
+                               (session->writer == me || !greenlets_are_used(session->state))))
         return true;
-    if (!call_enter(&call, session))
-        return false;
-    (void)run_prepare(&call, statement, true);
-    return call_leave(&call);
+    bool ok = succeeded(CALL_METHOD(session->state, session, _before_write, NULL));
+    session->announced = ok ? me : 0;
+    return ok;
 }
 
 bool
@@ -112,6 +110,7 @@ holds(const struct session *session, enum condition condition)
     return condition == ALWAYS || session->in_transaction == (condition == IN_TRANSACTION);
 }
 
+/* `connection` may be NULL for a BEGIN. */
 static bool
 control_local(PyObject *connection, struct session *session, PyObject *text,
               enum condition condition)
@@ -123,12 +122,24 @@ control_local(PyObject *connection, struct session *session, PyObject *text,
         return true;
     bool ok = statement_acquire(session, NULL, text, &statement);
     if (ok && statement != NULL) {
-        ok = write_prepare(session, statement, false) && call_enter(&call, session);
+        ok = write_prepare(session, statement) && call_enter(&call, session);
         if (ok && holds(session, condition) && run_prepare(&call, statement, false))
             (void)statement_run_unbound(&call, statement);
         ok = ok && call_leave(&call) && run_note(connection, session, statement);
     }
     statement_release(session, statement);
+    return ok;
+}
+
+/* As with sqlite3, the transaction begins even if the parameters are wrong. */
+bool
+transaction_prepare(struct session *session, const struct statement *statement)
+{
+    if (!needs_begin(session, statement))
+        return true;
+    PyObject *text = Py_NewRef(session->begins);
+    bool ok = control_local(NULL, session, text, OUTSIDE_TRANSACTION);
+    Py_DECREF(text);
     return ok;
 }
 

@@ -82,7 +82,7 @@ execute_bound(struct cursor *cursor, struct result *result, const struct paramet
     long long rowcount = -1, last_id = 0;
     struct call call;
 
-    if (!call_enter(&call, session))
+    if (!write_prepare(session, statement) || !call_enter(&call, session))
         return false;
     if (run_prepare(&call, statement, true) &&
         statement_run(&call, statement, parameters, BATCH_ROWS_FIRST, result) &&
@@ -111,7 +111,7 @@ execute_local(struct cursor *cursor, PyObject *text, PyObject *given)
     struct statement *statement = result.statement;
 
     parameters_init(&parameters);
-    ok = ok && (statement == NULL || write_prepare(session, statement, true)) &&
+    ok = ok && (statement == NULL || transaction_prepare(session, statement)) &&
          parameters_add_dbapi(
              &parameters, cursor->state,
              statement != NULL ? statement->parameter_names : cursor->state->no_arguments, given) &&
@@ -142,7 +142,7 @@ sets_run(const struct result *result, const struct parameters *parameters, size_
 {
     struct call call;
 
-    if (!call_enter(&call, result->session))
+    if (!write_prepare(result->session, result->statement) || !call_enter(&call, result->session))
         return false;
     if (run_prepare(&call, result->statement, true)) {
         call.is_fragile = result->session->in_transaction;
@@ -197,7 +197,7 @@ execute_many_local(struct cursor *cursor, PyObject *text, PyObject *iterator, bo
         ok = succeeded(PyErr_Format(cursor->state->imports[IMPORT_ProgrammingError],
                                     "executemany() can only execute DML statements."));
     ok =
-        ok && write_prepare(session, result.statement, true) &&
+        ok && transaction_prepare(session, result.statement) &&
         sets_iterate(&result, iterator, is_list, &changes) &&
         number_set(&cursor->rowcount, result.statement->verb == VERB_DML ? (long long)changes : -1);
     result_free(&result);
@@ -322,21 +322,38 @@ cursor_connect(struct cursor *cursor, PyObject *connection)
 
 /* A running method borrows the connection, so that is never replaced. */
 static int
-cursor_init(PyObject *self, PyObject *args, PyObject *keywords)
+cursor_set_connection(PyObject *self, PyObject *connection, void *unused)
 {
-    static char connection_name[] = "connection", *names[] = {connection_name, NULL};
     struct cursor *cursor = (struct cursor *)self;
-    PyObject *connection;
 
-    if (!PyArg_ParseTupleAndKeywords(args, keywords, "O:Cursor", names, &connection))
-        return -1;
-    if (cursor->connection == NULL)
+    (void)unused;
+    if (cursor->connection == NULL && connection != NULL)
         cursor_connect(cursor, connection);
     if (cursor->connection == connection)
         return 0;
     PyErr_SetString(cursor->state->imports[IMPORT_ProgrammingError],
                     "cannot move a cursor to another connection");
     return -1;
+}
+
+static PyObject *
+cursor_get_connection(PyObject *self, void *unused)
+{
+    PyObject *connection = ((struct cursor *)self)->connection;
+
+    (void)unused;
+    return connection != NULL ? Py_NewRef(connection) : NONE;
+}
+
+static int
+cursor_init(PyObject *self, PyObject *args, PyObject *keywords)
+{
+    static char connection_name[] = "connection", *names[] = {connection_name, NULL};
+    PyObject *connection;
+
+    if (!PyArg_ParseTupleAndKeywords(args, keywords, "O:Cursor", names, &connection))
+        return -1;
+    return cursor_set_connection(self, connection, NULL);
 }
 
 PyObject *
@@ -374,7 +391,6 @@ static PyMethodDef cursor_methods[] = {
 };
 
 static PyMemberDef cursor_members[] = {
-    {"connection", T_OBJECT, offsetof(struct cursor, connection), READONLY, NULL},
     {"description", T_OBJECT, offsetof(struct cursor, description), 0, NULL},
     {"row_factory", T_OBJECT, offsetof(struct cursor, row_factory), 0, NULL},
     {"rowcount", T_OBJECT, offsetof(struct cursor, rowcount), 0, NULL},
@@ -386,6 +402,7 @@ static PyMemberDef cursor_members[] = {
 };
 
 static PyGetSetDef cursor_properties[] = {
+    {"connection", cursor_get_connection, cursor_set_connection, NULL, NULL},
     {"__dict__", PyObject_GenericGetDict, PyObject_GenericSetDict, NULL, NULL},
     {NULL, NULL, NULL, NULL, NULL},
 };

@@ -34,6 +34,7 @@ query_start(struct query *query, struct result *result, const struct parameters 
 
     if (!call_enter(&call, result->session))
         return false;
+    call.skips_progress = true; /* kiln.dbapi runs only queries of its own here */
     if (txn == NULL) {
         (void)query_run(&call, query, result, parameters, QUERY_BATCH_ROWS);
         return call_leave(&call);

@@ -29,6 +29,33 @@ thread_serial(void)
     return own_serial;
 }
 
+bool
+greenlets_are_used(const struct state *state)
+{
+    PyObject *function =
+        PyDict_GetItem(PyModule_GetDict(state->threading), state->names[NAME_get_ident]);
+
+    return function != NULL && !Py_IS_TYPE(function, &PyCFunction_Type);
+}
+
+static PyObject *
+greenlet_id(const struct state *state)
+{
+    return CALL_METHOD(state, state->threading, get_ident, NULL);
+}
+
+/* Let the other greenlets run, as rule 8 of kiln/_handles.py says. */
+static bool
+greenlet_pause(void)
+{
+    static const double seconds = 0.001;
+    PyObject *time = PyImport_ImportModule("time");
+    bool ok = time != NULL && succeeded(PyObject_CallMethod(time, "sleep", "d", seconds));
+
+    Py_XDECREF(time);
+    return ok;
+}
+
 static void
 fork_count(void)
 {
@@ -70,20 +97,46 @@ error_new(struct session *session, kiln_status status, PyObject *message, int co
     return error != NULL ? error : exception_take();
 }
 
-/* Returns false, with no exception, if this thread holds the mutex already. */
 static bool
-session_lock(struct session *session)
+misuse_raise(struct session *session, const char *message)
+{
+    exception_raise(error_new(session, KILN_STATE,
+                              message != NULL ? PyUnicode_FromString(message) : NONE, MISUSE));
+    return false;
+}
+
+/* Returns 1 if the caller is inside one of the session's calls, 0 if not, or -1. */
+static int
+caller_is_holder(const struct session *session)
+{
+    if (session->holder != thread_serial() || session->greenlet == NULL)
+        return session->holder == thread_serial();
+    PyObject *holder = Py_NewRef(session->greenlet), *caller = greenlet_id(session->state);
+    int is_holder = caller != NULL ? PyObject_RichCompareBool(caller, holder, Py_EQ) : -1;
+    Py_XDECREF(caller);
+    Py_DECREF(holder);
+    return is_holder;
+}
+
+/* `refusal` is the message for a caller that holds the mutex already. */
+static bool
+session_lock(struct session *session, const char *refusal)
 {
     uint64_t me = thread_serial();
 
-    if (session->holder == me)
-        return false;
+    while (session->holder == me) {
+        int is_holder = caller_is_holder(session);
+        if (is_holder != 0)
+            return is_holder > 0 && misuse_raise(session, refusal);
+        if (!greenlet_pause())
+            return false;
+    }
     if (pthread_mutex_trylock(&session->mutex) != 0) {
         PyThreadState *saved = PyEval_SaveThread();
         pthread_mutex_lock(&session->mutex);
         PyEval_RestoreThread(saved);
     }
-    assert(session->holder == 0);
+    assert(session->holder == 0 && session->greenlet == NULL);
     session->holder = me;
     return true;
 }
@@ -91,16 +144,9 @@ session_lock(struct session *session)
 static void
 session_unlock(struct session *session)
 {
+    reference_set(&session->greenlet, NULL);
     session->holder = 0;
     pthread_mutex_unlock(&session->mutex);
-}
-
-static bool
-misuse_raise(struct session *session, const char *message)
-{
-    exception_raise(error_new(session, KILN_STATE,
-                              message != NULL ? PyUnicode_FromString(message) : NONE, MISUSE));
-    return false;
 }
 
 bool
@@ -118,8 +164,8 @@ call_enter(struct call *call, struct session *session)
 {
     if (!session_is_open(session))
         return misuse_raise(session, NULL);
-    if (!session_lock(session))
-        return misuse_raise(session, "cannot use a connection from inside one of its own calls");
+    if (!session_lock(session, "cannot use a connection from inside one of its own calls"))
+        return false;
     if (!session_is_open(session)) {
         session_unlock(session);
         return misuse_raise(session, NULL);
@@ -230,6 +276,12 @@ callback_enter(void)
 
     assert(call != NULL);
     call_attach(call);
+    if (!call->has_called_back && greenlets_are_used(call->session->state)) {
+        call->session->greenlet = greenlet_id(call->session->state);
+        if (call->session->greenlet == NULL)
+            callback_fail(call, true);
+    }
+    call->has_called_back = true;
     return call;
 }
 
@@ -314,13 +366,18 @@ call_poll(struct call *call, int64_t steps)
 {
     struct session *session = call->session;
     bool is_due = !call->is_fragile && poll_is_due(session), cancels = false;
+    bool counts =
+        !call->skips_progress && atomic_load_explicit(&session->has_progress, memory_order_relaxed);
 
-    if (!is_due && !atomic_load_explicit(&session->has_progress, memory_order_relaxed))
+    assert(call == detached);
+    if (!is_due && !counts)
         return false;
-    call_attach(call);
-    if (session->progress != NULL) {
+    if (counts) {
+        (void)callback_enter();
         session->steps += steps;
         cancels = progress_call(call);
+    } else {
+        call_attach(call);
     }
     if (is_due && !cancels) {
         cancels = session->is_dbapi ? !signals_check(session->state)
@@ -408,10 +465,8 @@ session_close(PyObject *self, PyObject *unused)
     (void)unused;
     if (session_is_inherited(session))
         return NONE;
-    if (!session_lock(session)) {
-        (void)misuse_raise(session, "cannot close a connection from inside one of its own calls");
+    if (!session_lock(session, "cannot close a connection from inside one of its own calls"))
         return NULL;
-    }
     kiln_sql *sql = session->sql;
     session->sql = NULL;
     session->progress = NULL;
@@ -532,7 +587,8 @@ session_get_holder(PyObject *self, void *unused)
     (void)unused;
     if (session->holder == 0 || session_is_inherited(session))
         return NONE;
-    return PyUnicode_FromString(session->holder == thread_serial() ? "self" : "other");
+    int is_holder = caller_is_holder(session);
+    return is_holder >= 0 ? PyUnicode_FromString(is_holder ? "self" : "other") : NULL;
 }
 
 static int
@@ -556,6 +612,7 @@ session_dealloc(PyObject *self)
     Py_XDECREF(session->cache);
     Py_XDECREF(session->writers);
     Py_XDECREF(session->begins);
+    Py_XDECREF(session->greenlet);
     PyObject_GC_Del(self);
     Py_DECREF(type);
 }

@@ -6,7 +6,8 @@
  * a session's mutex.  A *result* buffers the rows of one run of a statement, as tuples.
  *
  * 1. Only the holder of the mutex calls libkiln-sql, except for kiln_sql_interrupt.  A second call
- *    on the holder's thread is refused, and one on another thread waits without the GIL.
+ *    on the holder's thread is refused, and one on another thread waits without the GIL.  Under
+ *    gevent a callback may let another greenlet of that thread run, which waits in Python.
  * 2. The GIL protects all members below.  It is released during every library call that can wait or
  *    call back, so a callback always has to take it.
  * 3. Parameters are converted before a call, and exceptions are built after it.  So the program's
@@ -40,7 +41,8 @@ struct session {
     kiln_sql *sql; /* NULL before the open and after the close */
     unsigned forks;
     pthread_mutex_t mutex;
-    uint64_t holder; /* the thread_serial() of the current call, or 0 */
+    uint64_t holder;    /* the thread_serial() of the current call, or 0 */
+    PyObject *greenlet; /* the id of that call's greenlet, from its first callback; or NULL */
 
     PyObject *cache;                   /* a dict from a text to the address of its statement */
     struct statement *newest, *oldest; /* all statements, by their last use */
@@ -54,10 +56,11 @@ struct session {
     bool is_dbapi;
 
     /* Only for kiln.dbapi. */
-    uint64_t thread;   /* the only one that may use it, or 0 */
-    uint64_t writer;   /* the thread that has last written in the open transaction, or 0 */
-    PyObject *writers; /* a set that contains the session while `writer` is not 0 */
-    PyObject *begins;  /* the BEGIN that precedes a write, or None */
+    uint64_t thread;    /* the only one that may use it, or 0 */
+    uint64_t writer;    /* the thread that has last written in the open transaction, or 0 */
+    uint64_t announced; /* the thread that has last called the method _before_write, or 0 */
+    PyObject *writers;  /* a set that contains the session while `writer` is not 0 */
+    PyObject *begins;   /* the BEGIN that precedes a write, or None */
     int detect_types;
     PyObject *progress;       /* borrowed from the session's owner; may be NULL */
     atomic_bool has_progress; /* read without the GIL */
@@ -101,7 +104,9 @@ struct call {
     struct session *session;
     PyThreadState *thread_state; /* while the GIL is released */
     bool has_written;
-    bool is_fragile; /* to cancel it could roll back the program's earlier writes */
+    bool has_called_back;
+    bool is_fragile;     /* to cancel it could roll back the program's earlier writes */
+    bool skips_progress; /* the progress handler does not see it */
     /* The first failure. */
     kiln_status status;
     int code;
@@ -142,6 +147,9 @@ PyObject *text_decode(const char *text, size_t size); /* with surrogates for inv
 
 /* A number for the calling thread.  Unlike its id, it is never used again. */
 uint64_t thread_serial(void);
+
+/* Has gevent or eventlet replaced the threads of the module threading with greenlets? */
+bool greenlets_are_used(const struct state *state);
 
 bool session_is_instance(PyObject *object);
 bool session_is_open(const struct session *session);
@@ -268,9 +276,11 @@ PyObject *cursor_create(struct state *state, PyObject *connection, struct sessio
 bool connection_check(const struct state *state, PyObject *connection,
                       struct session **session_inout);
 
-/* The steps around a statement of kiln.dbapi: before its call, inside it, and after its success.
- * With `begins`, a write first begins a transaction if the connection's mode says so. */
-bool write_prepare(struct session *session, const struct statement *statement, bool begins);
+/* The steps around a statement of kiln.dbapi: before its parameters are converted, just before its
+ * call, inside that, and after its success.  The first, and the third with `begins`, begin a
+ * transaction for a write if the connection's mode says so. */
+bool transaction_prepare(struct session *session, const struct statement *statement);
+bool write_prepare(struct session *session, const struct statement *statement);
 bool run_prepare(struct call *call, const struct statement *statement, bool begins);
 bool run_note(PyObject *connection, const struct session *session,
               const struct statement *statement);

@@ -385,6 +385,16 @@ run_start(struct call *call, const struct statement *statement, const kiln_datum
     return lib.kiln_sql_start(statement->compiled, values, (uint32_t)count);
 }
 
+/* A write that fails for its values has taken the writer lock, and OR FAIL keeps its earlier rows. */
+static void
+write_note(struct call *call, const struct statement *statement, kiln_status status)
+{
+    call->has_written |=
+        statement->writes &&
+        (status == KILN_OK || status == KILN_NOTFOUND || status == KILN_EXISTS ||
+         status == KILN_CONSTRAINT || status == KILN_INVALID || status == KILN_TOOBIG);
+}
+
 /* Returns the rows of a batch as a new list.  The run ends with a failure. */
 static PyObject *
 batch_convert(struct call *call, struct statement *statement, kiln_status status,
@@ -451,7 +461,7 @@ statement_run(struct call *call, struct statement *statement, const struct param
     if (status == KILN_OK)
         status = lib.kiln_sql_next(statement->compiled, takes_all ? 0 : row_max, &batch);
     call_attach(call);
-    call->has_written |= statement->writes && (status == KILN_OK || status == KILN_NOTFOUND);
+    write_note(call, statement, status);
     if (status == KILN_NOTFOUND)
         return call_check(call, status);
     result->rows = batch_convert(call, statement, status, &batch, &result->has_bad_text);
@@ -474,10 +484,9 @@ statement_run_many(struct call *call, struct statement *statement,
         status = run_start(call, statement, parameters->values + i * width, width);
         while (status == KILN_OK)
             status = lib.kiln_sql_step(statement->compiled, NULL);
-        if (status == KILN_NOTFOUND) {
+        if (status == KILN_NOTFOUND)
             *changes_inout += lib.kiln_sql_changes(statement->compiled);
-            call->has_written |= statement->writes;
-        }
+        write_note(call, statement, status);
     }
     call_attach(call);
     return call_check(call, status);

@@ -83,11 +83,15 @@ class Row(sqlite3.Row, Sequence[Any]):
     keys, __getitem__ = sqlite3.Row.keys, sqlite3.Row.__getitem__  # type: ignore[assignment]
     __iter__, __len__ = sqlite3.Row.__iter__, sqlite3.Row.__len__  # type: ignore[assignment]
 
-    def __new__(cls, cursor: Any, values: tuple[Any, ...], *others: object) -> Self:
+    def __new__(cls, cursor: Any, values: tuple[Any, ...], *others: object,
+                **keywords: object) -> Self:
         return super().__new__(cls, _stand_in(cursor.description), tuple(values))  # type: ignore
 
     def __init__(self, cursor: Any, values: tuple[Any, ...]) -> None:
-        """A subclass may call it."""
+        """A subclass may call it, but the values are already set."""
+        if type(self).__new__ is Row.__new__ and type(self).__init__ is not Row.__init__ and (
+                tuple(values) != tuple(sqlite3.Row.__iter__(self))):
+            raise TypeError("__init__ cannot change the values of a row; override __new__ instead")
 
     def __reduce__(self) -> Any:
         return (_restored, (type(self), tuple(sqlite3.Row.keys(self)),

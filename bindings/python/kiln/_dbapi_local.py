@@ -160,7 +160,7 @@ class LocalSession:
 
         def open_session(db: ct.c_void_p) -> None:
             handle.db.transactions.add(handle)
-            handle.open(db, flags, milliseconds(timeout), min(cached, sys.maxsize))
+            handle.open(db, flags, milliseconds(timeout), int(min(cached, sys.maxsize)))
 
         handle.db.call(open_session)
 

@@ -142,7 +142,8 @@ class Connection(sqlite3.Connection):
                                    "cache_bytes; give it to the nodes, or to kiln.open()")
         if unknown := credentials.keys() - (_CREDENTIALS if self._target.kind == "address" else ()):
             raise TypeError(f"connect() got an unexpected keyword argument {min(unknown)!r}")
-        self._timeout, self._detect_types = max(float(timeout), 0), detect_types
+        self._timeout = max(float(timeout), 0)
+        self._detect_types = (detect_types or 0) & (PARSE_DECLTYPES | PARSE_COLNAMES)
         self._cached, self._checks_thread = max(cached_statements, 0), check_same_thread
         self._isolation_level = self._checked_level(isolation_level)
         self._autocommit = self._checked_autocommit(autocommit)
@@ -173,7 +174,7 @@ class Connection(sqlite3.Connection):
                             else open_memory(place, secret, cache) if kind == "memory" else place)
                 session = LocalSession(database, self._timeout, mode == "ro", self._cached)
                 session.handle.serve_dbapi(database._handle.writers.open, self._checks_thread,
-                                           self._detect_types or 0)
+                                           self._detect_types)
                 session.handle.begins = self._begin_text()
                 self._session, self._native = session, session.handle
         except (_library.NotFoundError, _library.InvalidError, _library.DiskError) as error:
@@ -232,7 +233,7 @@ class Connection(sqlite3.Connection):
         if self._session is not None and self._forks == _forks:
             self._check_thread()
             self._session.close()
-        self._session = None
+        self._session, self._native = None, Connection._native
 
     # Transactions
 
@@ -339,7 +340,7 @@ class Connection(sqlite3.Connection):
         reply = statement.run(parameters)
         self._note(sql)
         return (list(map(tuple, reply["rows"])),
-                describe(tuple(reply["columns"]), tuple(reply["types"]), self._detect_types or 0),
+                describe(tuple(reply["columns"]), tuple(reply["types"]), self._detect_types),
                 reply["changes"] if text.verb in _DML else -1, session.last_id)
 
     def _execute_many_remote(self, sql: str, sets: Iterable[object]) -> int:

@@ -2,6 +2,7 @@
 """The C code of kiln.dbapi: signals, threads, forks, misuse, and what it caches."""
 import contextlib
 import gc
+import importlib.util
 import itertools
 import os
 import pickle
@@ -137,6 +138,22 @@ class Threads(Case):
             self.assertRaisesRegex(dbapi.OperationalError, "interrupted", query.result)
             close.result()
 
+    def test_a_failed_write_counts_for_the_deadlock_check(self):
+        database = self.db._session.database
+        for values in "(1, 1), (1, 1)", "(1, 'x')", "(1, 1), (2, abs(-9223372036854775808))":
+            self.assertRaises(dbapi.Error, self.db.execute, f"INSERT INTO t VALUES {values}")
+            self.assertRaisesRegex(kiln.StateError, "deadlock", database.write)
+            self.db.rollback()
+
+    def test_the_writer_is_the_thread_that_has_last_written(self):
+        database = self.db._session.database
+        with ThreadPoolExecutor(1) as pool:
+            for _ in range(2):
+                pool.submit(self.fill, 1).result()
+                self.db.execute("DELETE FROM t")
+                self.assertRaisesRegex(kiln.StateError, "deadlock", database.write)
+                self.db.commit()
+
     def test_threads_misuse_one_cursor_until_a_close(self):
         self.fill(700)
         cursor, started = self.db.cursor(), threading.Barrier(4)
@@ -156,6 +173,47 @@ class Threads(Case):
             started.wait(TIMEOUT)
             self.db.close()
         list(results)
+
+
+@unittest.skipUnless(importlib.util.find_spec("gevent"), "gevent is not installed")
+class Greenlets(unittest.TestCase):
+    def run_together(self, *calls):
+        """pause() lets the next greenlet run."""
+        subprocess.run([sys.executable, "-c", f"""if True:
+            import gevent.monkey; gevent.monkey.patch_all()
+            import contextlib, kiln.dbapi
+            pause = lambda: gevent.sleep(0.01) or 1
+            class Slow:
+                __conform__ = lambda self, protocol: pause()
+            database = kiln.open()
+            database.sql("CREATE TABLE t(n NOT NULL)")
+            db, other = [kiln.dbapi.connect(database, 10) for _ in range(2)]
+            db.create_function("pause", 0, pause)
+            INSERT = "INSERT INTO t VALUES (?)"
+            def write():
+                with other:
+                    other.execute(INSERT, [1])
+                    pause(), pause()
+            def fail():
+                with contextlib.suppress(kiln.dbapi.IntegrityError):
+                    db.execute(INSERT, [None])
+            gevent.joinall([gevent.spawn(eval, call, globals()) for call in {calls!r}],
+                           raise_error=True)
+            """], check=True, timeout=TIMEOUT)
+
+    def test_another_begins_to_write_while_the_parameters_are_produced(self):
+        for call in ("db.execute(INSERT, [Slow()])", "db.executemany(INSERT, [[Slow()]])",
+                     "db.executemany(INSERT, ([pause()] for _ in range(2)))"):
+            self.run_together(call, "write()")
+
+    def test_a_failed_write_keeps_the_writer_lock(self):
+        self.run_together("fail(), pause(), db.commit()", "write()")
+
+    def test_others_wait_for_a_callback_that_sleeps(self):
+        self.run_together("db.execute('SELECT pause()')", "db.execute('SELECT pause()')",
+                          "db.close()")
+        self.run_together("db.set_progress_handler(lambda: not pause(), 9), db.execute('SELECT 1')",
+                          "database.close()")
 
 
 class Results(Case):
@@ -257,6 +315,19 @@ class Results(Case):
             self.assertEqual(getattr(row, "double", lambda: 8)(), 8)
         self.assertIs(row.connection, self.db)
 
+    def test_a_subclass_of_row_with_other_values(self):
+        class Early(dbapi.Row):
+            def __new__(cls, cursor, values):
+                return super().__new__(cls, cursor, [value + 1 for value in values])
+
+        class Late(dbapi.Row):
+            def __init__(self, cursor, values, *, added):
+                super().__init__(cursor, [value + added for value in values] if added else values)
+
+        cursor = self.db.execute("SELECT 1")
+        self.assertEqual([*Early(cursor, (1,)), *Late(cursor, (1,), added=0)], [2, 1])
+        self.assertRaisesRegex(TypeError, "__new__", Late, cursor, (1,), added=1)
+
 
 class Options(Case):
     def test_a_progress_handler(self):
@@ -279,6 +350,22 @@ class Options(Case):
         self.db.set_progress_handler(None, 1)
         self.assertEqual(self.count(), 0)
 
+    def test_a_progress_handler_does_not_stop_the_end_of_a_transaction(self):
+        for end in self.db.commit, self.db.rollback:
+            self.db.set_progress_handler(None, 0)
+            self.db.execute("INSERT INTO t(n) VALUES (1)")
+            self.db.set_progress_handler(lambda: True, 10)
+            end()
+        self.assertEqual((self.db.total_changes, self.count(self.connect())), (2, 1))
+
+    def test_numbers_of_any_size_and_type(self):
+        self.assertEqual(self.count(self.connect(cached_statements=1e3, detect_types=1 << 40)), 0)
+
+    def test_a_closed_connection_forgets_its_session(self):
+        session = weakref.ref(self.db._native)
+        self.db.close()
+        self.assertIsNone(session())  # or it would serve an address after another __init__
+
     def test_the_size_of_the_cache(self):
         self.assertRaisesRegex(dbapi.ProgrammingError, "share", self.connect, cache_bytes=32 << 20)
         self.db.close()
@@ -294,6 +381,10 @@ class Options(Case):
 
     def test_subclasses_replace_methods(self):
         class Logging(dbapi.Cursor):
+            def __init__(self, connection):
+                super().__init__(connection)
+                self.connection = connection
+
             def execute(self, sql, parameters):
                 log.append(sql)
                 return super().execute(sql, parameters)
@@ -325,6 +416,8 @@ class Misuse(Case):
         self.assertRaises(dbapi.ProgrammingError, dbapi.Cursor.__new__(dbapi.Cursor).fetchall)
         self.assertRaises(dbapi.ProgrammingError, dbapi.Connection.__new__(dbapi.Connection).cursor)
         self.assertRaises(dbapi.ProgrammingError, cursor.__init__, self.connect())
+        self.assertRaises(dbapi.ProgrammingError, setattr, cursor, "connection", self.connect())
+        self.assertRaises(dbapi.ProgrammingError, delattr, cursor, "connection")
         cursor.execute("SELECT 1").row_factory = sqlite3.Row
         cursor.description = 5
         self.assertRaises(TypeError, cursor.fetchone)
