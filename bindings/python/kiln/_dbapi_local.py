@@ -31,7 +31,6 @@ _OWN_FUNCTIONS, _OWN_COLLATIONS = {"like", "glob", "match", "count"}, {"binary",
 # Connections share it only if they have the same secret, so that a wrong one is always refused.
 _open = weakref.WeakValueDictionary[object, Database]()
 _open_lock = threading.RLock()
-_cache_sizes = weakref.WeakKeyDictionary[Database, int]()  # 0: the default
 # The encrypted data keys that a database's header had when its passphrase was last accepted.
 _accepted = weakref.WeakKeyDictionary[Database, bytes]()
 _ENVELOPE_OFFSETS, _ENVELOPE_BYTES = range(3232, 65536, 16384), 96  # docs/format.md
@@ -46,21 +45,16 @@ def _after_fork() -> None:
 os.register_at_fork(after_in_child=_after_fork)
 
 
-def _shared(key: Callable[[], object], opener: Callable[[], Database],
-            cache_bytes: int) -> Database:
-    database = None
+def _shared(key: Callable[[], object], opener: Callable[[], Database]) -> Database:
     with _open_lock, contextlib.suppress(OSError, KeyError):
-        database = _open[key()]
-    if database is None or database.closed:
-        opened = opener()
-        with _open_lock:
-            database = _open.get(key())
-            if database is None or database.closed:
-                _open[key()], _cache_sizes[opened], database = opened, cache_bytes, opened
-    if cache_bytes not in (0, _cache_sizes[database]):
-        raise sqlite3.ProgrammingError(
-            "cannot set cache_bytes: another connection of this process has the database open with "
-            f"{_cache_sizes[database] or 'the default'}, and they share one cache")
+        if not (database := _open[key()]).closed:
+            return database
+    database = opener()
+    with _open_lock:
+        other = _open.get(key())
+        if other is not None and not other.closed:
+            return other
+        _open[key()] = database
     return database
 
 
@@ -74,8 +68,7 @@ def _envelopes(path: str) -> bytes | None:
         return None
 
 
-def open_directory(path: str, mode: str, timeout: float, secret: Secret | None,
-                   cache_bytes: int) -> Database:
+def open_directory(path: str, mode: str, timeout: float, secret: Secret | None) -> Database:
     """The secret must be the current one, even if another connection has the database open."""
     opened = None
 
@@ -86,13 +79,13 @@ def open_directory(path: str, mode: str, timeout: float, secret: Secret | None,
     def opener() -> Database:
         nonlocal opened
         opened = _database.open(path, shared=True, create=mode == "rwc", readonly=mode == "ro",
-                                wait=timeout, secret=secret, cache_bytes=cache_bytes)
+                                wait=timeout, secret=secret)
         return opened
 
     # Only a passphrase is slow to check.  A key file or a function may give another key each time.
     is_slow = secret is not None and secret._kind == "passphrase" and secret._fallback is None
     envelopes = _envelopes(path) if is_slow else None
-    database = _shared(key, opener, cache_bytes)
+    database = _shared(key, opener)
     if secret is not None and opened is None and (envelopes is None
                                                   or envelopes != _accepted.get(database)):
         _database.open(path, secondary=True, secret=secret).close()  # it reads the current header
@@ -101,10 +94,10 @@ def open_directory(path: str, mode: str, timeout: float, secret: Secret | None,
     return database
 
 
-def open_memory(name: str | None, secret: Secret | None, cache_bytes: int) -> Database:
+def open_memory(name: str | None, secret: Secret | None) -> Database:
     """A database without a name is private."""
-    opener = functools.partial(_database.open, secret=secret, cache_bytes=cache_bytes)
-    return opener() if name is None else _shared(lambda: (name, secret), opener, cache_bytes)
+    opener = functools.partial(_database.open, secret=secret)
+    return opener() if name is None else _shared(lambda: (name, secret), opener)
 
 
 class _SessionHandle(Session):

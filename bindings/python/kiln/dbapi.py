@@ -27,7 +27,7 @@ from typing import Any, Literal, NamedTuple, NoReturn, Self
 from . import _library
 from . import _native as c
 from ._accelerate import accelerator
-from ._database import Database
+from ._database import Database, cache_limit
 from ._dbapi_cursor import Cursor, Row, describe
 from ._dbapi_local import LocalSession, open_directory, open_memory
 from ._dbapi_remote import LIMITS, RemoteSession, RemoteStatement
@@ -137,9 +137,9 @@ class Connection(sqlite3.Connection):
             raise ProgrammingError("a connection to an address or to an open database takes no "
                                    "secret; give it to the nodes, or to kiln.open()")
         self._cache_bytes = _library.unsigned(cache_bytes)
-        if cache_bytes and self._target.kind in ("address", "open"):
-            raise ProgrammingError("a connection to an address or to an open database takes no "
-                                   "cache_bytes; give it to the nodes, or to kiln.open()")
+        if cache_bytes and self._target.kind == "address":
+            raise ProgrammingError("a connection to an address takes no cache_bytes; give it to "
+                                   "the nodes")
         if unknown := credentials.keys() - (_CREDENTIALS if self._target.kind == "address" else ()):
             raise TypeError(f"connect() got an unexpected keyword argument {min(unknown)!r}")
         self._timeout = max(float(timeout), 0)
@@ -168,10 +168,11 @@ class Connection(sqlite3.Connection):
             if kind == "address":
                 self._session = RemoteSession(place, mode, self._timeout, self._credentials)
             else:
-                secret, cache = self._secret, self._cache_bytes
-                database = (open_directory(place, mode, self._timeout, secret, cache)
+                if self._cache_bytes:
+                    cache_limit(self._cache_bytes)
+                database = (open_directory(place, mode, self._timeout, self._secret)
                             if kind == "directory"
-                            else open_memory(place, secret, cache) if kind == "memory" else place)
+                            else open_memory(place, self._secret) if kind == "memory" else place)
                 session = LocalSession(database, self._timeout, mode == "ro", self._cached)
                 session.handle.serve_dbapi(database._handle.writers.open, self._checks_thread,
                                            self._detect_types)
@@ -437,9 +438,9 @@ def connect(database: _library.Path | Database, timeout: float = 5.0, detect_typ
         "file:" URI ends with "?mode=rw" or "?mode=ro".
     timeout: seconds to wait for the writer lock.
     keywords: autocommit, as in Python 3.12.  With flexible_types=True, the columns that the
-        connection creates take any value, as in SQLite.  For a directory also secret and
-        cache_bytes, as in kiln.open().  For an address user, password, tls_ca, tls_cert and
-        tls_key, as in kiln.connect().
+        connection creates take any value, as in SQLite.  cache_bytes calls kiln.cache_limit(), which
+        applies to the whole process.  For a directory also secret, as in kiln.open().  For an
+        address user, password, tls_ca, tls_cert and tls_key, as in kiln.connect().
     """
     if isinstance(factory, type) and not issubclass(factory, Connection):
         raise TypeError("factory must be a subclass of kiln.dbapi.Connection")

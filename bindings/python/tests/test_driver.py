@@ -367,11 +367,11 @@ class Options(Case):
         self.assertIsNone(session())  # or it would serve an address after another __init__
 
     def test_the_size_of_the_cache(self):
-        self.assertRaisesRegex(dbapi.ProgrammingError, "share", self.connect, cache_bytes=32 << 20)
-        self.db.close()
-        db = self.connect(cache_bytes=32 << 20)
-        self.assertEqual(db._session.database.stat()["cache_limit_bytes"], 32 << 20)
-        self.assertEqual(self.count(self.connect()) + self.count(self.connect(cache_bytes=32 << 20)), 0)
+        database = self.db._session.database
+        self.addCleanup(kiln.cache_limit, database.stat()["cache_limit_bytes"])
+        for size in 32 << 20, 48 << 20, 0:
+            self.connect(cache_bytes=size)
+            self.assertEqual(database.stat()["cache_limit_bytes"], size or 48 << 20)
 
     def test_total_changes_and_the_timeout(self):
         self.fill(3)
