@@ -186,6 +186,7 @@ accelerator_exec(PyObject *module)
     if (state->threading == NULL || PyModule_AddFunctions(module, key_functions) != 0 ||
         PyModule_AddFunctions(module, value_functions) != 0 ||
         PyModule_AddFunctions(module, session_functions) != 0 ||
+        PyModule_AddFunctions(module, finalizer_functions) != 0 ||
         PyModule_AddFunctions(module, connection_functions) != 0)
         return -1;
     return PyModule_AddIntMacro(module, INTERFACE_VERSION);

@@ -134,5 +134,6 @@ void exception_raise(PyObject *exception);
 
 extern PyType_Spec txn_fields_spec, place_spec, session_spec, query_spec, cursor_spec;
 extern PyMethodDef key_functions[], value_functions[], session_functions[], connection_functions[];
+extern PyMethodDef finalizer_functions[];
 
 #endif

@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterator
 from typing import TypeVar
 
 from . import _native as c
+from ._finalizer import finalized
 from ._handles import NO_POLL, DbHandle, call_is_canceled
 from ._library import CanceledError, StateError, interrupts, lib
 
@@ -108,6 +109,7 @@ class Handle:
         return [self, *self._children]
 
 
+@finalized
 class Owner:
     """Closes a handle when the last public object that uses it is collected."""
 

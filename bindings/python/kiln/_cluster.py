@@ -14,6 +14,7 @@ from ._backup import Source, read_backups, restore_options
 from ._database import Database, Transaction, tune
 from ._events import Event, Inbox
 from ._exit import watch_forked_child
+from ._finalizer import finalized
 from ._handles import DbHandle, TxnHandle, databases
 from ._library import (InDoubtError, InvalidError, Path, Progress, as_name, as_path, check,
                        decode, found, lib, milliseconds, number, sized, unsigned)
@@ -166,6 +167,7 @@ class ReplicatedDatabase(Database):
             lib.kiln_token_wait, _native_token(token), timeout_ms), timeout))
 
 
+@finalized
 class Node:
     """A running node, from open_node().  Any number of threads may use it.
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, BinaryIO, NoReturn, Self, TypeVar, overlo
 from . import _native as c
 from ._accelerate import accelerated, accelerator
 from ._compression import Compression, compression_mode, measure
+from ._finalizer import finalized
 from ._handles import Child, TxnHandle, reading, writing
 from ._library import (Bytes, Callbacks, InvalidError, Slice, StateError, address, as_bytes,
                        as_name, check, found, lib, number, signed, sized, unsigned)
@@ -544,6 +545,7 @@ class _Place(Place, Child):
         Child.close(self, txn)
 
 
+@finalized
 class Cursor:
     """A place in a range of a collection.  Each move returns (key, value), or None at an end.
 
@@ -635,28 +637,27 @@ class Cursor:
         return items
 
     def _items(self, reverse: bool, flags: int) -> Iterator[Any]:
-        """Batches grow while they are used, and what was read ahead of a change is read again."""
+        """Batches grow while they are used, and what was read ahead of a change is read again.
+
+        The finalizer closes the cursor.  A `finally` here would discard a signal's exception.
+        """
         handle, place, entries = self._handle, self._child, _Entries(16, flags)
         assert place is not None
-        try:
-            place.is_reverse, handle.scans[place] = reverse, place.meets
-            while items := self._fill(entries, reverse, place.key):
-                changes = self._changes
-                if handle.write:
-                    for item in items:
-                        place.key = item if flags else item[0]
-                        yield item
-                        if handle.changes != changes:
-                            break
-                else:
-                    place.key = _key_of(items[-1])
-                    yield from items
-                capacity = 2 if handle.changes != changes else min(4 * entries.capacity,
-                                                                   _SCAN_BATCH)
-                if capacity != entries.capacity:
-                    entries = _Entries(capacity, flags)
-        finally:
-            self.close()
+        place.is_reverse, handle.scans[place] = reverse, place.meets
+        while items := self._fill(entries, reverse, place.key):
+            changes = self._changes
+            if handle.write:
+                for item in items:
+                    place.key = item if flags else item[0]
+                    yield item
+                    if handle.changes != changes:
+                        break
+            else:
+                place.key = _key_of(items[-1])
+                yield from items
+            capacity = 2 if handle.changes != changes else min(4 * entries.capacity, _SCAN_BATCH)
+            if capacity != entries.capacity:
+                entries = _Entries(capacity, flags)
 
 
 accelerator.cursor_methods(Cursor)

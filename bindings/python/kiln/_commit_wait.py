@@ -8,12 +8,14 @@ import time
 from collections.abc import Iterator
 
 from . import _native as c
+from ._finalizer import finalized
 from ._handles import DbHandle
 from ._library import TimedOutError, check, lib, milliseconds, unsigned
 
 _POLL_SECONDS_MAX = 86400.0  # poll(2) takes its milliseconds as an int
 
 
+@finalized
 class _Waker:
     """A pipe that the close of a handle makes readable, even if the database stays open.
 
@@ -28,7 +30,8 @@ class _Waker:
         os.write(self.ends[1], b"!")
 
     def __del__(self) -> None:
-        for end in self.ends:
+        while self.ends:
+            end, self.ends = self.ends[0], self.ends[1:]
             os.close(end)
 
 

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Self
 
 from ._accelerate import accelerated, accelerator
+from ._finalizer import finalized
 
 if TYPE_CHECKING:
     from .dbapi import Connection
@@ -56,6 +57,7 @@ class _Real(float):
     """An adapter for float does not apply to it."""
 
 
+@finalized
 class _Scratch(sqlite3.Connection):
     """A connection of the module sqlite3 itself, which is closed when it is collected."""
 

@@ -19,6 +19,7 @@ from . import _database
 from . import _native as c
 from ._database import Database
 from ._dbapi_session import failure, translated
+from ._finalizer import finalized
 from ._handles import DbHandle
 from ._library import Error, as_name, lib, milliseconds
 from ._secret import Secret
@@ -138,6 +139,7 @@ class _SessionHandle(Session):
         self.thread, self.native_thread = threading.current_thread(), threading.get_native_id()
 
 
+@finalized
 class LocalSession:
     """It owns the handle, and the callbacks that the handle borrows.
 
@@ -158,7 +160,8 @@ class LocalSession:
         handle.db.call(open_session)
 
     def __del__(self) -> None:
-        self.handle.end()
+        if hasattr(self, "handle"):  # a signal can interrupt __init__
+            self.handle.end()
 
     def close(self) -> None:
         self.handle.end()

@@ -19,6 +19,7 @@ from typing import Any, ClassVar, Protocol, Self
 
 from . import _library
 from . import _native as c
+from ._finalizer import finalized
 from ._handles import Child, DbHandle, TxnHandle, reading
 from ._library import (CanceledError, Error, InvalidError, ReadOnlyError, StateError, as_bytes,
                        error_of, interrupts, lib, microseconds, signed)
@@ -232,6 +233,7 @@ def _fetch(query: Query) -> list[Row]:
     return list(map(_row_class(query.columns), rows)) if rows else []
 
 
+@finalized
 class _Run:
     """One statement.  It keeps its transaction from the garbage collector."""
     _lease: _Lease | None = None
@@ -242,7 +244,7 @@ class _Run:
         self._transaction, self._handle, self._owns = transaction, transaction._handle, owns
 
     def __del__(self) -> None:
-        if self._lease in self._handle.leases:
+        if self._lease is not None and self._lease in self._handle.leases:
             self._handle.dropped.append(self._lease)
 
     @reading
@@ -299,6 +301,7 @@ class _Run:
         return rows
 
 
+@finalized
 class _LoneRun:
     """The rest of a query that has its own reader.  It keeps its database open."""
     changes, last_id, done = 0, 0, False

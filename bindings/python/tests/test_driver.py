@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """The C code of kiln.dbapi: signals, threads, forks, misuse, and what it caches."""
+import _thread
 import contextlib
+import functools
 import gc
 import importlib.util
 import itertools
+import operator
 import os
 import pickle
 import signal
@@ -56,6 +59,28 @@ class Signals(Case):
                 for _ in range(10**6):
                     self.db.execute("SELECT n FROM t WHERE id = 1").fetchall()
                     self.db.execute("SELECT n FROM t").fetchone()
+
+    def test_no_interrupt_is_lost_in_a_finalizer(self):
+        self.fill(1100)
+        database = self.db._session.database
+        with database.write() as writer:
+            writer.collection("c", create=True).put_many({b"a": b"", b"b": b""})
+        reader = self.enterContext(database.read())
+        collection = reader.collection("c")
+        for create in (collection.cursor, lambda: reader.sql("SELECT id FROM t"),
+                       lambda: database.sql("SELECT id FROM t"), lambda: dbapi.connect(database),
+                       lambda: next(scan := collection.scan()) and scan):
+            self.assert_interrupted_when_dropped([create()])
+        self.assertEqual(database._handle.transactions, {self.db._native, reader._handle})
+
+    def assert_interrupted_when_dropped(self, objects):
+        def timeout(*_):
+            raise TimeoutError
+
+        self.handle(signal.SIGALRM, timeout)
+        with self.assertRaises(TimeoutError):  # no Python code runs between the first two steps
+            list(map(operator.call, (functools.partial(_thread.interrupt_main, signal.SIGALRM),
+                                     objects.clear, lambda: None)))
 
     def test_ctrl_c_stops_a_query_and_a_wait(self):
         self.handle(signal.SIGTERM, print)  # so that only SIGINT is examined
