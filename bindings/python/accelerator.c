@@ -142,6 +142,15 @@ accelerator_bind_sql(PyObject *module, PyObject *resolve)
 }
 
 static PyObject *
+accelerator_bind_client(PyObject *module, PyObject *resolve)
+{
+    static const struct function_entry entries[] = {CLIENT_FUNCTIONS(FUNCTION_ENTRY){NULL, 0}};
+
+    (void)module;
+    return functions_bind(resolve, entries);
+}
+
+static PyObject *
 accelerator_bind_dbapi(PyObject *module, PyObject *imports)
 {
     static const char *const texts[] = {IMPORTS(NAME_TEXT)};
@@ -185,6 +194,7 @@ accelerator_exec(PyObject *module)
     state->threading = PyImport_ImportModule("threading");
     if (state->threading == NULL || PyModule_AddFunctions(module, key_functions) != 0 ||
         PyModule_AddFunctions(module, value_functions) != 0 ||
+        PyModule_AddFunctions(module, client_functions) != 0 ||
         PyModule_AddFunctions(module, session_functions) != 0 ||
         PyModule_AddFunctions(module, finalizer_functions) != 0 ||
         PyModule_AddFunctions(module, connection_functions) != 0)
@@ -228,6 +238,7 @@ accelerator_free(void *module)
 static PyMethodDef methods[] = {
     {"bind_engine", accelerator_bind_engine, METH_O, NULL},
     {"bind_sql", accelerator_bind_sql, METH_O, NULL},
+    {"bind_client", accelerator_bind_client, METH_O, NULL},
     {"bind_dbapi", accelerator_bind_dbapi, METH_O, NULL},
     {NULL, NULL, 0, NULL},
 };

@@ -26,6 +26,7 @@
 #include <string.h>
 
 #include "kiln.h"
+#include "kiln_client.h"
 #include "kiln_collections.h"
 #include "kiln_runtime.h"
 #include "kiln_sql.h"
@@ -36,6 +37,10 @@
     X(kiln_txn_abort) X(kiln_cursor_first) X(kiln_cursor_last) X(kiln_cursor_next) \
     X(kiln_cursor_prev) X(kiln_cursor_seek) X(kiln_cursor_seek_before) X(kiln_cursor_item) \
     X(kiln_interrupt_set)
+#define CLIENT_FUNCTIONS(X) \
+    X(kiln_client_batch_new) X(kiln_client_batch_words) X(kiln_client_batch_free) \
+    X(kiln_client_reply_free) X(kiln_client_sql_open) X(kiln_client_sql_next) \
+    X(kiln_client_sql_close)
 #define SQL_FUNCTIONS(X) \
     X(kiln_sql_open) X(kiln_sql_close) X(kiln_sql_use) X(kiln_sql_error) X(kiln_sql_error_code) \
     X(kiln_sql_sqlite) X(kiln_sql_in_transaction) X(kiln_sql_last_id) X(kiln_sql_interrupt) \
@@ -68,7 +73,10 @@
 #define FUNCTION_MEMBER(name) __typeof__(name) *(name);
 #define NAME_INDEX(name) NAME_##name,
 #define IMPORT_INDEX(name) IMPORT_##name,
-struct library { ENGINE_FUNCTIONS(FUNCTION_MEMBER) SQL_FUNCTIONS(FUNCTION_MEMBER) };
+struct library {
+    ENGINE_FUNCTIONS(FUNCTION_MEMBER) CLIENT_FUNCTIONS(FUNCTION_MEMBER)
+    SQL_FUNCTIONS(FUNCTION_MEMBER)
+};
 enum name { NAMES(NAME_INDEX) NAME_COUNT };
 enum import { IMPORTS(IMPORT_INDEX) IMPORT_COUNT };
 /* clang-format on */
@@ -134,6 +142,6 @@ void exception_raise(PyObject *exception);
 
 extern PyType_Spec txn_fields_spec, place_spec, session_spec, query_spec, cursor_spec;
 extern PyMethodDef key_functions[], value_functions[], session_functions[], connection_functions[];
-extern PyMethodDef finalizer_functions[];
+extern PyMethodDef client_functions[], finalizer_functions[];
 
 #endif

@@ -126,6 +126,8 @@ struct parameters {
 
 /* ---- accelerator_values.c -------------------------------------------------------------------- */
 
+bool is_base_type(const PyTypeObject *type); /* None, bool, int, float, str or bytes */
+
 void parameters_init(struct parameters *parameters);
 void parameters_truncate(struct parameters *parameters, size_t count);
 void parameters_clear(struct parameters *parameters); /* it can be used again */

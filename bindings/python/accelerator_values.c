@@ -1,12 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Conversions between Python's objects and parameters, rows and a client's replies. */
+/* Conversions between Python's objects and the parameters and rows of SQL. */
 #include "accelerator_sql.h"
-
-#include "kiln_client.h"
 
 /* ---- from Python ----------------------------------------------------------------------------- */
 
-static bool
+bool
 is_base_type(const PyTypeObject *type)
 {
     return type == &PyLong_Type || type == &PyUnicode_Type || type == &PyFloat_Type ||
@@ -357,72 +355,7 @@ accelerator_parameters(PyObject *module, PyObject *args)
     return list;
 }
 
-/* ---- a client's replies ---------------------------------------------------------------------- */
-
-static PyObject *reply_convert(const kiln_reply *reply, bool texts, PyObject *error_new);
-
-/* The client library limits the depth of a reply. */
-static PyObject *
-elements_convert(const kiln_reply *reply, bool texts, PyObject *error_new) /* NOLINT(*recursion) */
-{
-    bool is_map = reply->type == KILN_REPLY_MAP;
-    size_t count = is_map ? reply->count / 2 : reply->count;
-    PyObject *all = is_map ? PyDict_New() : PyList_New((Py_ssize_t)count);
-
-    for (size_t i = 0; all != NULL && i < count; i++) {
-        PyObject *item = reply_convert(&reply->elements[is_map ? 2 * i + 1 : i], texts, error_new);
-        PyObject *key = NULL;
-        if (item != NULL && is_map)
-            key = reply_convert(&reply->elements[2 * i], true, error_new);
-        bool ok = is_map ? key != NULL && PyDict_SetItem(all, key, item) == 0
-                         : item != NULL && PyList_SetItem(all, (Py_ssize_t)i, Py_NewRef(item)) == 0;
-        Py_XDECREF(key);
-        Py_XDECREF(item);
-        if (!ok)
-            reference_set(&all, NULL);
-    }
-    return all;
-}
-
-static PyObject *
-reply_convert(const kiln_reply *reply, bool texts, PyObject *error_new) /* NOLINT(*recursion) */
-{
-    Py_ssize_t size = (Py_ssize_t)reply->size;
-
-    switch (reply->type) {
-    case KILN_REPLY_ARRAY:
-    case KILN_REPLY_MAP: return elements_convert(reply, texts, error_new);
-    case KILN_REPLY_NULL: return NONE;
-    case KILN_REPLY_INT: return PyLong_FromLongLong(reply->integer);
-    case KILN_REPLY_DOUBLE: return PyFloat_FromDouble(reply->real);
-    case KILN_REPLY_ERROR:
-        return PyObject_CallFunction(error_new, "iN", (int)reply->status,
-                                     PyUnicode_DecodeUTF8(reply->data, size, "replace"));
-    default:
-        return texts && reply->type != KILN_REPLY_BLOB
-                   ? text_decode(reply->data, reply->size)
-                   : PyBytes_FromStringAndSize(reply->data, size);
-    }
-}
-
-/* Take a pointer to a kiln_reply; whether to decode its strings, except SQL blobs; and a function
- * from a status and a message to an exception. */
-static PyObject *
-accelerator_reply(PyObject *module, PyObject *args)
-{
-    PyObject *pointer, *error_new;
-    const kiln_reply *reply;
-    int texts;
-
-    (void)module;
-    if (!PyArg_ParseTuple(args, "OpO", &pointer, &texts, &error_new) ||
-        !pointer_read(pointer, &reply))
-        return NULL;
-    return reply != NULL ? reply_convert(reply, texts != 0, error_new) : NONE;
-}
-
 PyMethodDef value_functions[] = {
     {"parameters", accelerator_parameters, METH_VARARGS, NULL},
-    {"reply", accelerator_reply, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };
