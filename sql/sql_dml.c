@@ -527,7 +527,7 @@ parts_compile(const struct source *source, sqlite3_str *text)
         sqlite3_str_append(text, source->text, (int)(rest - source->text));
     write->clears = write->verb == SQL_DELETE && source->head.rest.kind == SQL_END;
     if (write->clears) /* the text may end inside a comment */
-        sqlite3_str_appendall(text, "/**/\n WHERE " SQL_CLEAR_FUNCTION "()");
+        sqlite3_str_appendall(text, " /**/\n WHERE " SQL_CLEAR_FUNCTION "()");
     if (write->verb == SQL_INSERT)
         insert_begin(source, text);
     else if (write->verb == SQL_UPDATE)

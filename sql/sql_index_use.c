@@ -11,6 +11,8 @@
 enum { HINT_EQ, HINT_LT, HINT_LE, HINT_GT, HINT_GE, HINT_IS, HINT_OPS };
 enum { KEYS_MAX = (256 - SQLITE_INDEX_CONSTRAINT_FUNCTION) / HINT_OPS }; /* of one table */
 enum { LIST_MAX = 500, NESTING_MAX = 64, HINT_NAME_BYTES = 32 };
+/* Hints deepen an expression.  A statement can drop them if SQLite refuses that, but a view cannot. */
+enum { VIEW_HINTS_MAX = 64 };
 
 /* ---- templates ------------------------------------------------------------------------------- */
 
@@ -191,6 +193,17 @@ sql_has_hints(sqlite3_stmt *statement)
     return text != NULL && strstr(text, HINT_PREFIX) != NULL;
 }
 
+bool
+sql_names_have_hints(sqlite3_stmt *statement)
+{
+    for (int i = 0; i < sqlite3_column_count(statement); i++) {
+        const char *name = sqlite3_column_name(statement, i);
+        if (name == NULL || strstr(name, HINT_PREFIX) != NULL)
+            return true;
+    }
+    return false;
+}
+
 /* The constraint's code has the operator, and the number of a key that has the template. */
 int
 sql_hint_find(const struct sql_table *table, const char *name,
@@ -240,6 +253,7 @@ struct hinter {
     const char *text;
     struct sql_tracer tracer;
     bool is_view, has_left_join;
+    uint32_t hint_count;
     sqlite3_str *copy;  /* NULL: no change so far */
     const char *copied; /* the end of the text in `copy` */
 };
@@ -504,7 +518,9 @@ static kiln_status
 claim_write(struct hinter *hinter, const struct claim *claim, const struct template *template)
 {
     const struct sql_column *first;
-    bool fits = claim->count > 0 && place_fits(hinter, claim->whole, claim->expression) &&
+    bool fits = claim->count > 0 &&
+                (!hinter->is_view || hinter->hint_count + claim->count <= VIEW_HINTS_MAX) &&
+                place_fits(hinter, claim->whole, claim->expression) &&
                 (!template->has_others || source_of(hinter, claim->expression, &first) != NULL);
     kiln_status rc = KILN_OK;
 
@@ -512,6 +528,7 @@ claim_write(struct hinter *hinter, const struct claim *claim, const struct templ
         SQL_TRY(operand_fits(hinter, claim->expression, claim->terms[i].operand, &fits));
     if (!fits)
         goto out;
+    hinter->hint_count += claim->count;
     text_pass(hinter, claim->whole.end, claim->whole.end);
     for (uint32_t i = 0; i < claim->count; i++) {
         sqlite3_str_appendall(hinter->copy, i == 0 ? " AND (" : claim->any ? " OR " : " AND ");

@@ -30,6 +30,10 @@ kiln_status sql_hints_add(kiln_sql *sql, const char *text, char **text_out);
 kiln_status sql_index_view_correct(kiln_sql *sql, const char *text, char **text_out);
 /* If so, SQLite has names for parameters that the caller has written as ?. */
 bool sql_has_hints(sqlite3_stmt *statement);
+/* Has a hint become a part of the name of a result? */
+bool sql_names_have_hints(sqlite3_stmt *statement);
+/* sql_rewrite.c: as sql_prepare, for a caller that takes the results' names from the original text. */
+kiln_status sql_prepare_unnamed(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out);
 /* xFindFunction for hints. */
 int sql_hint_find(const struct sql_table *table, const char *name,
                   void (**function_out)(sqlite3_context *, int, sqlite3_value **));

@@ -528,30 +528,57 @@ struct respelling {
     const char *level;  /* the byte after the "(" of the query that is read */
 };
 
-/* Is everything in the FROM of this source a table of kiln? */
-static bool
-has_only_tables(const struct sql_sources *sources, const struct sql_source *source)
+/* The column of a term; NULL: its type is not certain.  A column of an outer query may be hidden by
+ * an alias, and that of a USING may take its value from either table. */
+static const struct sql_column *
+column_resolve(const struct respelling *respelling, const struct term *term)
 {
-    for (uint32_t i = 0; i < sources->count; i++)
-        if (sources->items[i].scope.text == source->scope.text && sources->items[i].table == NULL)
-            return false;
-    return true;
+    const struct sql_sources *sources = &respelling->sources;
+    const struct sql_column *found = NULL;
+    const struct sql_source *first = NULL;
+    char name[SQL_NAME_BYTES];
+
+    if (sql_sources_resolve(sources, term->qualifier, term->name, &first) == NULL ||
+        first->scope.text + 1 < respelling->level || !sql_token_name(term->name, name))
+        return NULL;
+    for (const struct sql_source *at = sources->items; at < sources->items + sources->count; at++) {
+        if (at->scope.text != first->scope.text || at->follows_into ||
+            !sql_source_is_named(at, term->qualifier))
+            continue;
+        if (!sql_source_is_own(sources->sql, at))
+            return NULL;
+        const int number = at->follows_in ? -1 : sql_column_find(at->table, name);
+        const struct sql_column *column = number >= 0 ? &at->table->columns[number] : found;
+        if (found != NULL && (column->type != found->type || column->repeated != found->repeated))
+            return NULL;
+        found = column;
+    }
+    return found;
+}
+
+/* A table takes only so many conditions, and each one adds to the depth of the expression. */
+static bool
+list_is_short(const struct term *term)
+{
+    struct sql_token at = sql_token_at(term->operand.text);
+    struct sql_span item;
+    uint32_t count = 0;
+
+    while (count <= SQL_CONDITIONS_MAX && sql_list_next(&at, &item))
+        count++;
+    return count <= SQL_CONDITIONS_MAX;
 }
 
 static void
 term_respell(struct respelling *respelling, struct sql_span span, const struct term *term)
 {
-    const struct sql_source *source = NULL;
-    const struct sql_column *column =
-        sql_sources_resolve(&respelling->sources, term->qualifier, term->name, &source);
+    const struct sql_column *column = column_resolve(respelling, term);
     const bool tests_truth = term->relation == IS_TRUE || term->relation == IS_FALSE;
     sqlite3_str *copy = respelling->copy;
     struct sql_span item;
 
-    /* A column of an outer query may be hidden by an alias, and any by that of a subquery. */
     if (column == NULL || term->relation == SQL_IN || (tests_truth && !has_truth_terms(column)) ||
-        source->scope.text + 1 < respelling->level ||
-        (term->qualifier.size == 0 && !has_only_tables(&respelling->sources, source)))
+        (term->relation == NOT_IN && !list_is_short(term)))
         return;
     sqlite3_str_appendf(copy, "%.*s(", (int)(span.text - respelling->copied), respelling->copied);
     respelling->copied = span.end;

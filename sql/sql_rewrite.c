@@ -277,25 +277,26 @@ correct(kiln_sql *sql, kiln_status (*correction)(kiln_sql *sql, const char *text
 
 /* Replaces the statement if hints apply.  They only add speed, so any failure leaves it. */
 static bool
-hinted_compile(kiln_sql *sql, const char *text, sqlite3_stmt **statement_inout)
+hinted_compile(kiln_sql *sql, const char *text, bool keeps_names, sqlite3_stmt **statement_inout)
 {
     sqlite3_stmt *statement = NULL;
     char *hinted = NULL;
 
-    if (!sql_token_defines(sql_token_at(text)) && sql_hints_add(sql, text, &hinted) == KILN_OK &&
-        hinted != NULL && text_compile(sql, hinted, &statement) == KILN_OK) {
-        sqlite3_finalize(*statement_inout);
-        *statement_inout = statement;
-    }
+    bool replaces = !sql_token_defines(sql_token_at(text)) &&
+                    sql_hints_add(sql, text, &hinted) == KILN_OK && hinted != NULL &&
+                    text_compile(sql, hinted, &statement) == KILN_OK &&
+                    !(keeps_names && sql_names_have_hints(statement));
+    sqlite3_finalize(replaces ? *statement_inout : statement);
+    *statement_inout = replaces ? statement : *statement_inout;
     sqlite3_free(hinted);
     sql->status = KILN_OK;
     sql->reported = false;
-    return statement != NULL;
+    return replaces;
 }
 
 /* The first compilation loads the tables, and shows which corrections may apply. */
-kiln_status
-sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
+static kiln_status
+prepare(kiln_sql *sql, const char *text, bool keeps_names, sqlite3_stmt **statement_out)
 {
     uint64_t converting_plans = sql->converting_plans, join_keys = sql->join_keys;
     uint64_t keyed_plans = sql->keyed_plans;
@@ -321,7 +322,7 @@ sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
                           sql_token_defines(sql_token_at(text))))
         rc = correct(sql, sql_comparisons_correct, text, &second);
     if (rc == KILN_OK && is_short && sql->keyed_plans != keyed_plans &&
-        hinted_compile(sql, second != NULL ? second : text, statement_out))
+        hinted_compile(sql, second != NULL ? second : text, keeps_names, statement_out))
         goto out;
     if (rc != KILN_OK || second != NULL) {
         sqlite3_finalize(*statement_out);
@@ -332,6 +333,18 @@ out:
     sqlite3_free(first);
     sqlite3_free(second);
     return rc;
+}
+
+kiln_status
+sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
+{
+    return prepare(sql, text, true, statement_out);
+}
+
+kiln_status
+sql_prepare_unnamed(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
+{
+    return prepare(sql, text, false, statement_out);
 }
 
 kiln_status

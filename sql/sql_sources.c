@@ -298,6 +298,15 @@ sql_sources_find(kiln_sql *sql, const char *text, struct sql_sources *sources)
 }
 
 bool
+sql_source_is_own(kiln_sql *sql, const struct sql_source *source)
+{
+    if (source->table == NULL || source->schema.size > 0)
+        return source->table != NULL && sql_token_names(source->schema, "main");
+    return sql->db == NULL || !sql_token_names(source->name, source->table->name) ||
+           !sql_name_is_native(sql, source->table->name);
+}
+
+bool
 sql_source_is_named(const struct sql_source *source, struct sql_token qualifier)
 {
     char name[SQL_NAME_BYTES];

@@ -38,6 +38,8 @@ sql_source_is_visible(const struct sql_source *source, const char *place)
     return source->scope.text <= place && place < source->scope.end && !source->follows_in;
 }
 
+/* Is it a table of kiln that no temporary or attached one hides? */
+bool sql_source_is_own(kiln_sql *sql, const struct sql_source *source);
 /* Does the qualifier of a column name the source?  One of size 0 names any. */
 bool sql_source_is_named(const struct sql_source *source, struct sql_token qualifier);
 /* The column of the innermost loaded table that has this name; NULL: none has.  The qualifier may

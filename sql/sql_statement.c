@@ -32,14 +32,15 @@ struct kiln_sql_statement {
     char *text;
     enum kind kind;
     enum state state;
-    bool changes_rows, bound;
+    bool is_query, changes_rows, bound;
     bool may_convert;     /* a parameter is compared with a BOOLEAN, and is not converted ... */
     bool converts;        /* ... until a run has given it 'true' or 'false' */
     bool names_savepoint; /* it is SAVEPOINT or RELEASE */
     uint32_t parameter_count;
+    uint64_t generation; /* of the schema that a query was compiled for */
     uint64_t deadline_ns, result_bytes, changes;
     struct sql_arena parameters, batch;
-    kiln_datum *arguments; /* for `direct` and `write`; in `parameters` */
+    kiln_datum *arguments; /* in `parameters` */
     kiln_datum *values;    /* the current row or batch */
     uint32_t value_capacity;
 };
@@ -119,7 +120,7 @@ text_compile(kiln_sql_statement *statement)
     kiln_status rc;
 
     if (!sql_head_read(statement->text, &head)) {
-        SQL_TRY(sql_prepare(sql, statement->text, &statement->compiled));
+        SQL_TRY(sql_prepare_unnamed(sql, statement->text, &statement->compiled));
         statement->parameter_count = (uint32_t)sqlite3_bind_parameter_count(statement->compiled);
         const char *compiled = sqlite3_sql(statement->compiled);
         if (compiled != NULL && strcmp(compiled, statement->text) != 0)
@@ -193,8 +194,11 @@ statement_compile(kiln_sql_statement *statement)
     statement->changes_rows = statement->kind == PLAIN &&
                               !sqlite3_stmt_readonly(statement->compiled) &&
                               !sqlite3_stmt_isexplain(statement->compiled);
-    /* The rules were compiled without the attached names, or under the previous setting. */
     struct sql_token first = sql_token_at(statement->text);
+    statement->is_query = statement->write == NULL && !sql_token_is(first, "PRAGMA") &&
+                          sqlite3_column_count(statement->compiled) > 0;
+    statement->generation = sql->generation;
+    /* The rules were compiled without the attached names, or under the previous setting. */
     if (sql_token_is(first, "ATTACH") ||
         (sql_token_is(first, "PRAGMA") && sql_mentions(statement->text, "trusted_schema")))
         sql->stamp_known = false;
@@ -383,22 +387,19 @@ kiln_sql_reset(kiln_sql_statement *statement)
     return running ? sql_sqlite(sql, sql->sqlite, sqlite3_reset(statement->compiled)) : KILN_OK;
 }
 
-/* Most programs bind numbers for booleans, and do not pay for their conversion. */
+/* After a failure the statement is as it was. */
 static kiln_status
-conversions_compile(kiln_sql_statement *statement, const kiln_datum *values)
+statement_recompile(kiln_sql_statement *statement)
 {
     kiln_sql_statement before = *statement;
-    int64_t number;
 
-    for (uint32_t i = 0; i < statement->parameter_count; i++)
-        statement->converts |= values[i].type == KILN_TEXT &&
-                               sql_boolean_parse(values[i].data, values[i].size, &number);
-    if (!statement->converts)
-        return KILN_OK;
     statement->original = NULL;
     statement->direct = NULL;
     kiln_status rc = statement_compile(statement);
     if (rc != KILN_OK && statement->write == before.write) {
+        if (before.write == NULL && statement->compiled != before.compiled)
+            sqlite3_finalize(statement->compiled);
+        sqlite3_finalize(statement->original);
         *statement = before;
         return rc;
     }
@@ -407,6 +408,18 @@ conversions_compile(kiln_sql_statement *statement, const kiln_datum *values)
     sqlite3_finalize(before.original);
     sql_direct_free(before.direct);
     return rc;
+}
+
+/* Most programs bind numbers for booleans, and do not pay for their conversion. */
+static kiln_status
+conversions_compile(kiln_sql_statement *statement, const kiln_datum *values)
+{
+    int64_t number;
+
+    for (uint32_t i = 0; i < statement->parameter_count; i++)
+        statement->converts |= values[i].type == KILN_TEXT &&
+                               sql_boolean_parse(values[i].data, values[i].size, &number);
+    return statement->converts ? statement_recompile(statement) : KILN_OK;
 }
 
 kiln_status
@@ -424,12 +437,9 @@ kiln_sql_start(kiln_sql_statement *statement, const kiln_datum *values, uint32_t
     if (statement->may_convert)
         SQL_TRY(conversions_compile(statement, values));
     sql_arena_reset(arena);
-    bool keeps = statement->direct != NULL || statement->write != NULL || statement->kind == DDL;
-    if (keeps) {
-        statement->arguments = sql_arena_take(arena, value_count * sizeof(*values));
-        if (statement->arguments == NULL)
-            SQL_TRY(sql_no_memory(sql));
-    }
+    if (value_count > 0 &&
+        (statement->arguments = sql_arena_take(arena, value_count * sizeof(*values))) == NULL)
+        SQL_TRY(sql_no_memory(sql));
     for (uint32_t i = 0; i < value_count; i++) {
         kiln_datum value = values[i];
         if (value.type > KILN_DATETIME)
@@ -437,10 +447,9 @@ kiln_sql_start(kiln_sql_statement *statement, const kiln_datum *values, uint32_t
                              value.type));
         if (!sql_arena_keep(arena, &value))
             SQL_TRY(sql_no_memory(sql));
-        if (keeps)
-            statement->arguments[i] = value;
+        statement->arguments[i] = value;
         if (statement->write != NULL || statement->kind == DDL ||
-            (keeps && sql_size_is_allowed(sql, value.size)))
+            (statement->direct != NULL && sql_size_is_allowed(sql, value.size)))
             continue;
         int code = sql_bind(statement->compiled, (int)i + 1, &value, SQLITE_STATIC);
         if (code != SQLITE_OK)
@@ -471,6 +480,36 @@ savepoint_commits(const kiln_sql_statement *statement)
     return false;
 }
 
+/* For a run that was expected to be direct, or whose statement is new. */
+static kiln_status
+arguments_bind(const kiln_sql_statement *statement)
+{
+    int code = SQLITE_OK;
+
+    for (uint32_t i = 0; i < statement->parameter_count && code == SQLITE_OK; i++)
+        code = sql_bind(statement->compiled, (int)i + 1, &statement->arguments[i], SQLITE_STATIC);
+    return sql_sqlite(statement->sql, statement->sql->sqlite, code);
+}
+
+/* SQLite would compile the corrected text again, but the corrections depend on the schema too. */
+static kiln_status
+query_renew(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+    kiln_status rc;
+
+    SQL_TRY(sql_refresh(sql));
+    sql->cursor_count++; /* the run reads the snapshot that it is compiled on */
+    rc = statement_recompile(statement);
+    if (rc == KILN_OK && statement->may_convert)
+        rc = conversions_compile(statement, statement->arguments);
+    sql->cursor_count--;
+    kiln_status bound = arguments_bind(statement);
+    rc = rc == KILN_OK ? bound : rc;
+out:
+    return rc;
+}
+
 static kiln_status
 run_begin(kiln_sql_statement *statement)
 {
@@ -498,12 +537,17 @@ run_begin(kiln_sql_statement *statement)
         sql->epoch += (sql->options.flags & SQL_SOLE_WRITER) == 0;
         SQL_TRY(sql_external_begin(sql));
     }
-    /* No method of a table may be called before a rolled back definition or a view is used. */
-    if (statement->kind == PLAIN && (sql->external || sql->defined || sql->has_views)) {
+    /* These must be checked against the schema before any method of a table is called: a rolled back
+     * definition, a view, a corrected text, and a name that a temporary table may now hide. */
+    if (statement->kind == PLAIN &&
+        (sql->external || sql->defined || sql->has_views || statement->original != NULL ||
+         (sql->has_temp_names && !sql->stamp_known))) {
         SQL_TRY(sql_read(sql));
         SQL_TRY(sql_sync(sql, NULL));
         SQL_TRY(sql_views_install(sql));
     }
+    if (statement->is_query && statement->generation != sql->generation)
+        SQL_TRY(query_renew(statement));
     if (statement->names_savepoint
             ? savepoint_commits(statement)
             : statement->kind == END && !sql_token_is(sql_token_at(statement->text), "ROLLBACK"))
@@ -635,17 +679,6 @@ direct_step(kiln_sql_statement *statement)
         statement->state = FINISHED;
     }
     return rc;
-}
-
-/* For a run that was expected to be direct. */
-static kiln_status
-arguments_bind(const kiln_sql_statement *statement)
-{
-    int code = SQLITE_OK;
-
-    for (uint32_t i = 0; i < statement->parameter_count && code == SQLITE_OK; i++)
-        code = sql_bind(statement->compiled, (int)i + 1, &statement->arguments[i], SQLITE_STATIC);
-    return sql_sqlite(statement->sql, statement->sql->sqlite, code);
 }
 
 /* SQLite's first step has compiled the statement again if its table was replaced. */
