@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from . import _native as c
 from ._batch import Batch, Word, as_word
-from ._client_calls import ask, check, native_batch
+from ._client_calls import ask, check, native_batch, transact
 from ._client_handles import Handle, Owner
 from ._client_sql import run_sql
 from ._collections import Pair, _bounds
@@ -169,9 +169,7 @@ class Client:
             return []
         if self._handle.database is not None and batch._writes():
             self._handle.database.prepare_to_write()
-        with native_batch(batch) as native:
-            replies = self._handle.call(partial(ask, function, partly=return_errors), native,
-                                        ct.byref(self._call))
+        replies = self._handle.call(transact, function, batch, self._call, return_errors)
         return [reply if isinstance(reply, Error) else read(reply)
                 for read, reply in zip(batch._readers, replies)]
 

@@ -2,6 +2,8 @@
 """Calls of libkiln-client, which is loaded at its first use: errors, replies and batches."""
 import contextlib
 import ctypes as ct
+import functools
+import os
 from collections.abc import Iterator
 from typing import Any
 
@@ -9,6 +11,14 @@ from . import _native as c
 from ._accelerate import accelerator
 from ._batch import Batch
 from ._library import Error, error_of, interrupts, lib
+
+
+@functools.cache
+def load_client() -> None:
+    """Load libkiln-client, for the accelerator too."""
+    _ = lib.kiln_client_error  # the first use of a function loads its library
+    library = ct.CDLL(f"libkiln-client.so.{c.KILN_VERSION_MAJOR}", os.RTLD_NOLOAD)
+    accelerator.bind_client(lambda name: library[name])
 
 
 def _failure(status: int) -> Error | None:
@@ -30,13 +40,13 @@ def check(status: int) -> None:
             del error  # its traceback refers to this frame, and so to the caller's handles
 
 
-def _error(status: int, message: str) -> Error:
+def reply_error(status: int, message: str) -> Error:
     return error_of(status)(message)
 
 
 def reply_value(reply: ct.c_void_p, texts: bool) -> Any:
     """None for a NULL pointer.  An error in the reply is returned, not raised."""
-    return accelerator.reply(reply, texts, _error)
+    return accelerator.reply(reply, texts, reply_error)
 
 
 def ask(function: Any, *arguments: object, texts: bool = False, partly: bool = False) -> Any:
@@ -51,6 +61,15 @@ def ask(function: Any, *arguments: object, texts: bool = False, partly: bool = F
         return reply_value(out, texts)
     finally:
         lib.kiln_client_reply_free(out)
+
+
+def transact(client: ct.c_void_p, function: Any, batch: Batch, call: c.kiln_client_call,
+             partly: bool) -> Any:
+    """The replies of a batch.  partly: an error is raised only without them."""
+    load_client()
+    status, replies = accelerator.transact(client, function, batch._operations, call, reply_error)
+    check(c.KILN_OK if partly and replies is not None else status)
+    return replies
 
 
 @contextlib.contextmanager

@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """SQL through a client.  Parameters and rows are those of _sql.py."""
 import ctypes as ct
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
+from functools import partial
 from typing import Any
 
 from . import _native as c
-from ._client_calls import ask, check
-from ._client_handles import Handle, Owner, Result
+from ._accelerate import accelerator
+from ._client_calls import ask, check, load_client, reply_error
+from ._client_handles import Handle, Owner
 from ._library import address, as_name, lib
 from ._sql import (TOKEN, Parameters, Row, Rows, _row_class, check_parameters, encode, parameter,
                    writes)
@@ -29,44 +31,51 @@ def _item(kind: int, value: Any) -> c.kiln_item:
 
 
 class _Cursor:
-    """One statement, whose rows arrive in pages."""
+    """One statement, whose rows arrive in pages.  It has a handle only if there are several."""
+    _handle: Handle | None = None
+    columns: tuple[str, ...] = ()
+    changes, last_id, done = 0, 0, False
 
-    def __init__(self, client: Owner) -> None:
-        self._handle = Handle("statement", lib.kiln_client_sql_close, client.handle)
-        self._owner = Owner(self._handle, client)
-        self.columns: tuple[str, ...] = ()
-        self.changes, self.last_id, self.done = 0, 0, False
-
-    def start(self, client: ct.c_void_p, *arguments: object) -> Rows:
+    def start(self, native: ct.c_void_p, client: Owner, text: bytes, values: tuple[object, ...],
+              call: c.kiln_client_call) -> Rows:
         """The first page is read within the same call, so a write cannot lose its result."""
-        def run(cursor: ct.c_void_p) -> Rows:
-            check(lib.kiln_client_sql_open(client, *arguments, ct.byref(cursor)))
-            return Rows(self, self._page(cursor))
-
-        return self._guarded(run)
-
-    def _guarded(self, function: Callable[[ct.c_void_p], Result]) -> Result:
+        load_client()
+        cursor = ct.c_void_p()
         try:
-            return self._handle.call(function)
-        except BaseException:
-            self.close()
-            raise
+            status, page = accelerator.client_sql(native, text, values, parameter, call, cursor,
+                                                  reply_error)
+            check(status)
+            if cursor:
+                handle = Handle("statement", lib.kiln_client_sql_close, client.handle)
+                self._handle, self._owner = handle, Owner(handle, client)
+                handle.pointer.value, cursor.value = cursor.value, None
+                if client.handle.canceled:  # before the handle was its child
+                    handle.end(client.handle.ended)
+            return Rows(self, self._rows(page))
+        finally:
+            if cursor:
+                lib.kiln_client_sql_close(cursor)
 
-    def _page(self, cursor: ct.c_void_p) -> list[Row]:
-        page = ask(lib.kiln_client_sql_next, cursor, texts=True)
+    def _rows(self, page: dict[str, Any]) -> list[Row]:
         self.columns, self.done = self.columns or tuple(page["columns"]), not page["more"]
         self.changes, self.last_id = page["changes"], page["last_id"]
-        if self.done:
-            self.close()
-        kind = _row_class(self.columns)
-        return [kind(values) for values in page["rows"]]
+        return list(map(_row_class(self.columns), page["rows"]))
 
     def next(self) -> list[Row]:
         """A page.  The last one, or an error, ends the statement."""
-        return self._guarded(self._page)
+        assert self._handle is not None
+        try:
+            rows = self._rows(self._handle.call(partial(ask, lib.kiln_client_sql_next, texts=True)))
+        except BaseException:
+            self.close()
+            raise
+        if self.done:
+            self.close()
+        return rows
 
     def close(self) -> None:
-        self._handle.close()
+        if self._handle is not None:
+            self._handle.close()
 
 
 def run_sql(client: Owner, settings: Settings, options: c.kiln_client_call, text: str,
@@ -74,18 +83,16 @@ def run_sql(client: Owner, settings: Settings, options: c.kiln_client_call, text
     encoded, call = encode(text), c.kiln_client_call.from_buffer_copy(options)
     check_parameters(parameters)
     call.flags |= c.KILN_CLIENT_WRITE
-    if isinstance(parameters, Mapping):
+    if not isinstance(parameters, (tuple, list)) and isinstance(parameters, Mapping):
         names = _names(text, parameters)
         array = (ct.c_char_p * (len(names) + 1))(*(as_name(name) for name in names))
         call.names, parameters = ct.addressof(array), [parameters[name] for name in names]
-    kept = [parameter(value) for value in parameters]
-    items = (c.kiln_item * len(kept))(*(_item(kind, value) for kind, value in kept))
     if client.handle.database is not None and writes(text):
         client.handle.database.prepare_to_write()
     repeated, lasting = client_text(settings, encoded)
-    encoded = b"".join([*(setting.text for setting in repeated), encoded])
-    rows = client.handle.call(
-        lambda native: _Cursor(client).start(native, encoded, items, len(items), ct.byref(call)))
+    if repeated:
+        encoded = b"".join([*(setting.text for setting in repeated), encoded])
+    rows = client.handle.call(_Cursor().start, client, encoded, tuple(parameters), call)
     for setting in lasting:
         settings.add(setting)
     return rows

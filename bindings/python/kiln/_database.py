@@ -21,6 +21,7 @@ from ._conditional import is_conditional
 from ._dictionary import Dictionary, Type, as_type, by_name
 from ._events import Event, Inbox
 from ._exit import watch_forked_child
+from ._finalizer import finalized
 from ._handles import GREENLET_POLL, DbHandle, TxnHandle, databases, reading, writing
 from ._indexes import Index, Part
 from ._library import (Callbacks, CanceledError, CorruptError, NotFoundError, Path, Progress,
@@ -134,6 +135,7 @@ def cache_limit(size: int) -> None:
     check(lib.kiln_cache_limit(unsigned(size)))
 
 
+@finalized
 class Database:
     """An open database, made by open().  Any number of threads may use it.
 
@@ -402,6 +404,7 @@ class Database:
                 return check(status)
 
 
+@finalized
 class Transaction:
     """A transaction, made by Database.read() or write().
 
