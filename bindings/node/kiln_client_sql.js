@@ -21,8 +21,14 @@ function valuesOf(source, text, parameters) {
     return [source, 1, ...names, ...names.map((name, i) => parameterCopy(parameters.get(name), i))];
 }
 
-const pageOf = ([columns, rows, more, changes, lastId]) =>
-    ({columns: distinctNames(columns), rows, more, changes, lastId});
+const shapes = new WeakMap(); // SqlText -> the column names and the rowOf of its last page
+
+function pageOf(text, [names, rows, more, changes, lastId]) {
+    let shape = shapes.get(text);
+    if (shape?.names.length !== names.length || shape.names.some((name, i) => name !== names[i]))
+        shapes.set(text, shape = {names, rowOf: objectRows(distinctNames(names))});
+    return {shape, rows, more, changes, lastId};
+}
 
 // A statement that has started.  `cursor` is set if the first page is not the last.
 class Execution {
@@ -56,13 +62,13 @@ class Execution {
         this.#link = link;
         this.#text = text;
         this.#int = int;
-        this.#page = pageOf(first);
+        this.#page = pageOf(text, first);
         this.#cursor = first[5] === 0 ? undefined : link.own(first[5]);
         link.sql.note(text);
     }
 
     #rows() {
-        const rowOf = objectRows(this.#page.columns);
+        const {rowOf} = this.#page.shape;
         return this.#page.rows.map(
             (row) => rowOf(row.map((value) => typeof value === 'bigint' ? this.#int(value) : value), 0));
     }
@@ -72,7 +78,8 @@ class Execution {
         try {
             yield this.#rows();
             while (this.#page.more) {
-                this.#page = pageOf(await this.#link.call({operation: OPERATIONS.SQL_NEXT, handle: this.#cursor}));
+                const next = await this.#link.call({operation: OPERATIONS.SQL_NEXT, handle: this.#cursor});
+                this.#page = pageOf(this.#text, next);
                 yield this.#rows();
             }
         } finally {
@@ -97,7 +104,10 @@ class Execution {
 
     /** The result, or a promise of it.  With `firstOnly` it may lack all rows but the first. */
     result(firstOnly = false) {
-        const finish = (rows) => sqlResult(rows, this.#text, this.#int, this.#page);
+        const finish = (rows) => {
+            const {shape, changes, lastId} = this.#page;
+            return sqlResult(rows, this.#text, this.#int, {columns: distinctNames(shape.names), changes, lastId});
+        };
         return this.#page.more ? this.#collect(firstOnly).then(finish) : finish(this.#rows());
     }
 

@@ -32,6 +32,7 @@ enum operation {              /* its handle, and its values */
                  LOADER_ADD,  /* a loader; words */
                  LOADER_FLUSH /* a loader */
 };
+enum { SHORT_ARRAY_MAX = 64 };
 enum { STACK_BYTES = 8 << 20 }; /* SQLite's recursion needs as much as in a main thread */
 
 struct handle {
@@ -206,6 +207,27 @@ thread_main(void *context)
 
 /* ---- results ---- */
 
+static napi_value reply_convert(const struct addon *addon, const kiln_reply *reply, bool is_sql);
+
+/* One call of JavaScript creates a short array faster than Node-API fills it. */
+static napi_value
+elements_convert(const struct addon *addon, const kiln_reply *reply, /* NOLINT(misc-no-recursion) */
+                 bool is_sql)
+{
+    napi_value values[SHORT_ARRAY_MAX], list = NULL;
+    size_t count = reply->count < SHORT_ARRAY_MAX ? reply->count : SHORT_ARRAY_MAX;
+
+    for (size_t i = 0; i < count; i++)
+        if ((values[i] = reply_convert(addon, &reply->elements[i], is_sql)) == NULL)
+            return NULL;
+    list = addon_call(addon, addon->pack, count, values);
+    for (size_t i = count; list != NULL && i < reply->count; i++)
+        if (napi_set_element(addon->env, list, (uint32_t)i,
+                             reply_convert(addon, &reply->elements[i], is_sql)) != napi_ok)
+            return NULL;
+    return list;
+}
+
 /* With `is_sql`, KILN_REPLY_BYTES is a text.  The client limits the depth of a reply. */
 static napi_value
 reply_convert(const struct addon *addon, const kiln_reply *reply, /* NOLINT(misc-no-recursion) */
@@ -221,14 +243,10 @@ reply_convert(const struct addon *addon, const kiln_reply *reply, /* NOLINT(misc
     case KILN_REPLY_ERROR:
         return addon_error(addon, addon->error_of, reply->status, reply->data, 0);
     case KILN_REPLY_BLOB: break;
-    case KILN_REPLY_ARRAY:
+    case KILN_REPLY_ARRAY: return elements_convert(addon, reply, is_sql);
     case KILN_REPLY_MAP:
-        napi_create_array(addon->env, &list);
-        for (uint32_t i = 0; i < reply->count; i++)
-            if (napi_set_element(addon->env, list, i,
-                                 reply_convert(addon, &reply->elements[i], is_sql)) != napi_ok)
-                return NULL;
-        return reply->type == KILN_REPLY_MAP ? addon_call(addon, addon->map_of, 1, &list) : list;
+        list = elements_convert(addon, reply, is_sql);
+        return list != NULL ? addon_call(addon, addon->map_of, 1, &list) : NULL;
     default: datum.type = is_sql ? KILN_TEXT : KILN_BYTES;
     }
     return addon_value(addon, &datum, 0);
