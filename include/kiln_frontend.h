@@ -33,7 +33,7 @@ KILN_API kiln_status kiln_dictionary_stamp(kiln_txn *txn, uint64_t *stamp_out);
 typedef struct kiln_dictionary kiln_dictionary;
 
 /*
- * Report how the transaction's dictionary differs from an earlier one, in no particular order.
+ * Internal.  Report how the transaction's dictionary differs from an earlier one, in any order.
  *
  * With `field` 0, `each` reports a container that was defined, dropped or renamed, or whose
  * settings or indexes differ.  Container 0 stands for the indexes over all containers.  Otherwise
@@ -157,8 +157,8 @@ KILN_API kiln_status kiln_record_check_unique(kiln_txn *txn, kiln_container cont
                                               const kiln_record *record, uint64_t *other_out);
 
 /*
- * Find the record that kiln_record_check_unique would name, without the cost of a message.  With
- * `index` other than 0, only that unique index is searched, and `record` needs only its fields.
+ * Internal.  Find the record that kiln_record_check_unique would name, without building a message.
+ * With `index` other than 0, only that unique index is searched, and `record` needs only its parts.
  *
  * Returns KILN_NOTFOUND if there is no such record, KILN_STATE if the index is not a ready unique
  * one of the container, or an error of kiln_record_check_unique.
@@ -168,16 +168,16 @@ KILN_API kiln_status kiln_record_find_unique(kiln_txn *txn, kiln_container conta
                                              const kiln_record *record, uint64_t *other_out);
 
 /*
- * kiln_record_update, or with `record` NULL kiln_record_delete, for a caller that has the stored
- * record.  `old` must be from kiln_record_get of this id in this transaction, and unmodified.  The
- * record is read again only if the transaction has changed any record since.
+ * Internal.  kiln_record_update, or with `record` NULL kiln_record_delete, for a caller that has
+ * the stored record.  `old` must be from kiln_record_get of this id in this transaction, and
+ * unmodified.  The record is read again only if the transaction has changed any record since.
  */
 KILN_API kiln_status kiln_record_replace(kiln_txn *txn, kiln_container container, uint64_t id,
                                          const kiln_record *old, const kiln_record *record);
 
 /*
- * Delete all records of a container, and count them.  Whole pages are unlinked, and no record is
- * read.  The ids stay used.  After an error nothing has been deleted.
+ * Internal.  Delete all records of a container, and count them.  Whole pages are unlinked, and no
+ * record is read.  The ids stay used.  After an error nothing has been deleted.
  *
  * Returns KILN_UNSUPPORTED if the container keeps versions, or has an index that is not ready or
  * covers all containers.  Otherwise the errors are those of kiln_delete_range.
