@@ -54,6 +54,8 @@ def stamp(options: Options, commit: str = "") -> str:
 
 
 def resolve(word: str, build: Path) -> str:
+    if word == "DJANGO_SOURCE":
+        return os.path.abspath(os.environ.get(word, word))
     first, _, rest = word.partition("/")
     return str(build / rest) if first == "build" else str(ROOT / word) if first == "tests" else word
 
@@ -70,7 +72,8 @@ def run(command: str, build: Path, saved: Path) -> None:
             words[:0] = [sys.executable, "-B"]
         print("$", command, file=file, flush=True)
         done = subprocess.run(words, cwd=scratch, stdout=file,
-                              env=dict(os.environ, KILN_BUILD=str(build), TMPDIR=scratch))
+                              env=dict(os.environ, KILN_SRC=str(ROOT), KILN_BUILD=str(build),
+                                       TMPDIR=scratch))
         if report.exists():
             print("\n" + report.read_text(), file=file)
     if done.returncode != 0:

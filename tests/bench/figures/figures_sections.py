@@ -2,7 +2,7 @@
 """The sections of docs/performance.md: their commands, and the rows of their tables."""
 from typing import NamedTuple, Union
 
-from figures_rows import (Reader, client_gets, costs, engines_head, gigatest, joined, line,
+from figures_rows import (Reader, client_gets, costs, engines_head, gigatest, joined, lead, line,
                           lost_queries, metric, pattern_costs, rates, shared_commits, versus)
 
 Rows = dict[str, Reader]  # by title
@@ -199,6 +199,24 @@ SECTIONS = {
          "TPC-C, transactions/s|kiln|`sqlite3`|lead": {
             title: line(f"processes {count}: transactions/s kiln # sqlite3 #", rates)
             for count, title in ((1, "one process"), (4, "four processes"))}}),
+    "node": Section(
+        ["tests/bench/node/nodebench.sh"],
+        {**{f"{title}, µs of CPU time|kiln|better-sqlite3|lead: median round|worst round": {
+            name: line(f"{heading} ... {name} # # # #", lambda own, peer, median, worst: [
+                *costs(own, peer)[:2], lead(1 / median), lead(1 / worst)])
+            for name in ("prepared INSERT", "SELECT by key", "SELECT by key in a transaction",
+                         "a row of a large SELECT", "a row of iterate")}
+            for title, heading in (("`db.prepare`", "db.prepare /"),
+                                   ("`kiln-db/better-sqlite3`", "kiln-db/better-sqlite3 /"))},
+         "`connect` on a directory|µs of CPU time|times the synchronous call: median round|"
+         "worst round": {
+             name: line(f"connect on ... {name} # # # #", "{0}|{2:.1f}|{3:.1f}")
+             for name in ("get", "prepared SELECT by key")}}),
+    "django": Section(
+        ["tests/bench/schema/djangobench.py DJANGO_SOURCE"],
+        {"CPU time, s|kiln|`sqlite3`|lead": {
+            "Django's own tests of its database apps": lambda output: costs(
+                output.first("kiln # s of CPU")[0], output.first("sqlite3 # s of CPU")[0])}}),
     "client": Section(
         [BENCH + "client/clientbench DIR"],
         {"CPU time of the client / `kiln.h`|median round|worst round": {
@@ -346,7 +364,7 @@ SECTIONS = {
                 line(f"{name}: median # ms, worst #", "{0:.0f} ms, at worst {1:.0f} ms")
                 for name in ("idle", "export", "backup"))}}),
 }
-ONLY_IF_NAMED = {"largest", "billions", "billions-random"}
+ONLY_IF_NAMED = {"django", "largest", "billions", "billions-random"}
 
 # The README's rows and the chart's panels: a section, a prefix for the title, and the start of a
 # row's title.  The last row that starts so is taken.
