@@ -94,8 +94,9 @@ pointer_set(PyObject *self, PyObject *object, void *offset)
     Py_buffer view;
     void *value;
 
-    if (!pointer_read(object != NULL ? object : Py_None, &value) ||
-        PyObject_GetBuffer(object, &view, PyBUF_SIMPLE) != 0)
+    if (object == NULL)
+        object = Py_None; /* a deletion, which fails below */
+    if (!pointer_read(object, &value) || PyObject_GetBuffer(object, &view, PyBUF_SIMPLE) != 0)
         return -1;
     pointer->address = view.buf;
     PyBuffer_Release(&view);

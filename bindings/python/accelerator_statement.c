@@ -389,10 +389,9 @@ run_start(struct call *call, const struct statement *statement, const kiln_datum
 static void
 write_note(struct call *call, const struct statement *statement, kiln_status status)
 {
-    call->has_written |=
-        statement->writes &&
-        (status == KILN_OK || status == KILN_NOTFOUND || status == KILN_EXISTS ||
-         status == KILN_CONSTRAINT || status == KILN_INVALID || status == KILN_TOOBIG);
+    call->has_written |= statement->writes && (status == KILN_OK || status == KILN_NOTFOUND ||
+                                               status == KILN_EXISTS || status == KILN_CONSTRAINT ||
+                                               status == KILN_INVALID || status == KILN_TOOBIG);
 }
 
 /* Returns the rows of a batch as a new list.  The run ends with a failure. */

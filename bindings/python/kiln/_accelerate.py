@@ -38,6 +38,9 @@ accelerator = _load()
 if accelerator is None:
     raise ImportError(f"cannot load kiln's C module: {'; '.join(_problems)}. Install CPython's "
                       "headers (libpython3-dev), and build or install kiln again")
+# Loading the module turns the GIL of a free-threaded build on, unless the user has forbidden that.
+if not getattr(sys, "_is_gil_enabled", lambda: True)():
+    raise ImportError("kiln's C module needs the GIL; run Python without PYTHON_GIL=0 or -X gil=0")
 interrupts.set_callback = accelerator.interrupt_set
 
 

@@ -420,7 +420,7 @@ class Transaction:
         self._savepoints: tuple[object, ...] = ()  # those that are open, the outermost first
 
     def __del__(self) -> None:
-        if self._txn:
+        if getattr(self, "_txn", None):  # a signal can interrupt __init__
             self._handle.end()
 
     @reading

@@ -4,6 +4,7 @@ import ctypes as ct
 import enum
 import logging
 import os
+import sys
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -57,7 +58,15 @@ class Inbox:
                                   if logger.isEnabledFor(level)), c.KILN_LOG_ERROR)
         self._opener, self._ended = threading.get_native_id(), threading.Event()
         self._thread = threading.Thread(target=self._run, name="kiln-inbox", daemon=True)
-        self._thread.start()
+        # An interpreter that is ending may refuse a new thread, or never run it.
+        self._has_thread = not sys.is_finalizing()
+        try:
+            if self._has_thread:
+                self._thread.start()
+        except RuntimeError:
+            if threading.main_thread().is_alive():
+                raise
+            self._has_thread = False
 
     def _run(self) -> None:
         event, level = ct.POINTER(c.kiln_event)(), ct.c_int()
@@ -94,7 +103,9 @@ class Inbox:
         lib.kiln_inbox_end(self._pointer)
         self._ended.set()
         self._leave()
+        if not self._has_thread:
+            self._run()
 
     def drain(self) -> None:
-        if self._thread is not threading.current_thread():
+        if self._has_thread and self._thread is not threading.current_thread():
             self._thread.join(_PATIENCE)

@@ -315,7 +315,9 @@ class _LoneRun:
         with contextlib.suppress(IndexError):
             self._sessions.pop().give_back()
 
-    __del__ = close
+    def __del__(self) -> None:
+        if hasattr(self, "_sessions"):  # a signal can interrupt __init__
+            self.close()
 
     def next(self) -> list[Row]:
         try:

@@ -56,7 +56,8 @@ globals().update({name: value for name, value in vars(sqlite3).items()
 _CREDENTIALS = frozenset(("user", "password", "tls_ca", "tls_cert", "tls_key"))
 _DML = frozenset(("INSERT", "UPDATE", "DELETE", "REPLACE"))
 _SETTING = re.compile(rb"PRAGMA\s+([\w.]+)\s*(?:=|\(\s*(?:on|off|true|false|\d+)\s*\))", re.I)
-_LASTING = re.compile(r"temp|attach|=|\(\s*(?:on|off|true|false|\d+)\s*\)", re.I)  # may it be noted?
+# A quick test of whether _note() needs to parse a statement.
+_LASTING = re.compile(r"temp|attach|=|\(\s*(?:on|off|true|false|\d+)\s*\)", re.I)
 _TEMPORARY = re.compile(rb"\bTEMP(ORARY)?\b", re.I)
 _forks = 0  # between the process that imported the module and this one
 
@@ -438,8 +439,8 @@ def connect(database: _library.Path | Database, timeout: float = 5.0, detect_typ
         "file:" URI ends with "?mode=rw" or "?mode=ro".
     timeout: seconds to wait for the writer lock.
     keywords: autocommit, as in Python 3.12.  With flexible_types=True, the columns that the
-        connection creates take any value, as in SQLite.  cache_bytes calls kiln.cache_limit(), which
-        applies to the whole process.  For a directory also secret, as in kiln.open().  For an
+        connection creates take any value, as in SQLite.  cache_bytes calls kiln.cache_limit(),
+        which applies to the whole process.  For a directory also secret, as in kiln.open().  For an
         address user, password, tls_ca, tls_cert and tls_key, as in kiln.connect().
     """
     if isinstance(factory, type) and not issubclass(factory, Connection):

@@ -69,6 +69,7 @@ class Signals(Case):
         collection = reader.collection("c")
         for create in (collection.cursor, lambda: reader.sql("SELECT id FROM t"),
                        lambda: database.sql("SELECT id FROM t"), lambda: dbapi.connect(database),
+                       database.read,
                        lambda: next(scan := collection.scan()) and scan):
             self.assert_interrupted_when_dropped([create()])
         self.assertEqual(database._handle.transactions, {self.db._native, reader._handle})
@@ -230,6 +231,10 @@ class Greenlets(unittest.TestCase):
         for call in ("db.execute(INSERT, [Slow()])", "db.executemany(INSERT, [[Slow()]])",
                      "db.executemany(INSERT, ([pause()] for _ in range(2)))"):
             self.run_together(call, "write()")
+
+    def test_each_transaction_waits_for_the_other_writer(self):
+        self.run_together("db.execute(INSERT, [1]), db.commit(), pause(), db.execute(INSERT, [2])",
+                          "write()")
 
     def test_a_failed_write_keeps_the_writer_lock(self):
         self.run_together("fail(), pause(), db.commit()", "write()")
@@ -446,6 +451,11 @@ class Misuse(Case):
         cursor.execute("SELECT 1").row_factory = sqlite3.Row
         cursor.description = 5
         self.assertRaises(TypeError, cursor.fetchone)
+
+    def test_an_interpreter_without_the_gil_is_refused(self):
+        done = subprocess.run([sys.executable, "-c", "import sys; sys._is_gil_enabled = bool; "
+                               "import kiln"], capture_output=True, text=True, timeout=TIMEOUT)
+        self.assertRegex(done.stderr, "ImportError: .*PYTHON_GIL")
 
     def test_every_callback_may_close_or_reuse_anything(self):
         class Adapted:

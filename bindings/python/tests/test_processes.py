@@ -42,6 +42,16 @@ class Programs(Case):
             atexit.register(put, b"late")
             """), "early late")
 
+    def test_an_open_while_the_interpreter_ends(self):
+        self.assertEqual(self.keys_after("""
+            import kiln
+            class Late:
+                def __del__(self, open=kiln.open):
+                    with open("db") as db, db.write() as txn:
+                        txn.collection("c", create=True)[b"finalizer"] = b""
+            late = Late()
+            """), "finalizer")
+
     def test_children_of_multiprocessing_close(self):
         self.assertEqual(self.keys_after("""
             import atexit, multiprocessing, threading
