@@ -33,7 +33,7 @@ bool
 greenlets_are_used(const struct state *state)
 {
     PyObject *function =
-        PyDict_GetItem(PyModule_GetDict(state->threading), state->names[NAME_get_ident]);
+        PyDict_GetItemWithError(PyModule_GetDict(state->threading), state->names[NAME_get_ident]);
 
     return function != NULL && !Py_IS_TYPE(function, &PyCFunction_Type);
 }

@@ -43,11 +43,14 @@ def disturbed(call, intruder, is_due):
                 and is_due()):
             intruder()
 
-    sys.setprofile(profile)
-    try:
-        quietly(call)
-    finally:
-        sys.setprofile(None)
+    def profiled():
+        sys.setprofile(profile)
+        try:
+            quietly(call)
+        finally:
+            sys.setprofile(None)
+
+    quietly(profiled)  # an exception in a finalizer is raised after it
 
 
 class Scene:
