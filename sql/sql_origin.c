@@ -237,16 +237,6 @@ names_ask(struct sql_tracer *tracer, char *query, int column, struct list *list)
     return rc;
 }
 
-/* Is it a table of kiln that no temporary or attached one hides? */
-static bool
-is_own_table(kiln_sql *sql, const struct sql_source *source)
-{
-    if (source->table == NULL || source->schema.size > 0)
-        return source->table != NULL && sql_token_names(source->schema, "main");
-    return sql->db == NULL || !sql_token_names(source->name, source->table->name) ||
-           !sql_name_is_native(sql, source->table->name);
-}
-
 /* The CREATE VIEW statement of a source; NULL: it is no view. */
 static kiln_status
 view_find(struct sql_tracer *tracer, const struct sql_source *source, const char *name,
@@ -390,7 +380,7 @@ sql_origins_of_source(struct sql_tracer *tracer, const struct sql_source *source
     }
     name = sqlite3_mprintf("%.*s", (int)(source->name.text + source->name.size - start), start);
     SQL_TRY(name != NULL ? known_take(tracer, NULL, name, &known, &is_new) : sql_no_memory(sql));
-    if (is_new && is_own_table(sql, source)) {
+    if (is_new && sql_source_is_own(sql, source)) {
         rc = table_list(tracer, source->table, &list);
         known->origins = list.origins;
     } else if (is_new) {
@@ -589,7 +579,7 @@ source_search(struct sql_tracer *tracer, const struct sql_source *source, const 
 {
     struct sql_origins origins;
 
-    if (is_own_table(tracer->sources.sql, source))
+    if (sql_source_is_own(tracer->sources.sql, source))
         return table_search(source->table, name, origin_out, found_out);
     kiln_status rc = sql_origins_of_source(tracer, source, &origins);
     const struct sql_origin *origin = sql_origins_named(origins, name);

@@ -151,19 +151,19 @@ a_prepared_query_follows_a_new_definition(void)
 
     for (size_t i = 0; i < WAYS * sizeof(redefined) / sizeof(*redefined); i++) {
         start();
-        kiln_sql *other = session_open();
+        kiln_sql *other = session_open(), *definer = i % WAYS == OTHER_SESSION ? other : sql;
         CHECK_STR(ask_long("CREATE TABLE x(v %s)", redefined[i / WAYS].before, 1), "");
         kiln_sql_statement *statement = prepared(redefined[i / WAYS].query);
         REQUIRE_OK(kiln_sql_start(statement, &(kiln_datum){KILN_INT, .integer = 7}, 1));
         CHECK_EQ(rows_of(statement), 0);
         if (i % WAYS != TEMPORARY)
-            RUN("DROP TABLE x");
+            CHECK_STR(ask(definer, "DROP TABLE x"), "");
         if (i % WAYS == OWN)
             CHECK_EQ(rows_of(statement), -1);
         char *script = sqlite3_mprintf("CREATE %s TABLE x(v %s); INSERT INTO x VALUES (%s)",
                                        i % WAYS == TEMPORARY ? "TEMP" : "",
                                        redefined[i / WAYS].after, redefined[i / WAYS].value);
-        CHECK_STR(ask(i % WAYS == OTHER_SESSION ? other : sql, script), "");
+        CHECK_STR(ask(definer, script), "");
         CHECK_MSG(rows_of(statement) == 1, "%s", script);
         sqlite3_free(script);
         kiln_sql_finalize(statement);
