@@ -5,6 +5,7 @@
 
 const {existsSync} = require('node:fs');
 const {join} = require('node:path');
+const {isMainThread} = require('node:worker_threads');
 const {SONAME} = require('./kiln_abi.js');
 const {K, KilnError, nativeFolders, declareSql, declareClient} = require('./kiln_native.js');
 
@@ -19,13 +20,14 @@ const {K, KilnError, nativeFolders, declareSql, declareClient} = require('./kiln
  * @property {number} revision
  * @property {(pack: Function, errorOf: ErrorOf, mapOf: Function) => ArrayBuffer} setup
  * @property {(soname: string) => string | null} link  returns the name of what is missing
+ * @property {() => void} watchTermination  the end of this worker then interrupts its SQL and its waits
  * @property {(txn: number, coll: number, key: Bytes) => false | number | Buffer} get
  * @property {(txn: number, coll: number, key: Bytes) => boolean} has
  * @property {(txn: number, coll: number, key: Bytes, value: Bytes, flags: number) => boolean} put
  * @property {(txn: number, coll: number, key: Bytes) => boolean} delete
  * @property {(record: number, pairs: Argument[]) => void} fill
  * @property {(record: number, flags: number) => (Value | boolean)[] | undefined} fields
- * @property {(db: number, flags: number, waitMs: number, inWorker: number, errorOf: ErrorOf) =>
+ * @property {(db: number, flags: number, waitMs: number, errorOf: ErrorOf) =>
  *     [session: number, sql: number]} open
  * @property {(session: number) => void} close  it frees the statements too
  * @property {(session: number, txn: number) => void} use
@@ -47,7 +49,7 @@ const {K, KilnError, nativeFolders, declareSql, declareClient} = require('./kiln
  * @property {() => void} clientsStop  interrupts the calls on threads, and waits for them
  */
 
-const REVISION = 2;
+const REVISION = 3;
 const FILE = 'kiln.node';
 
 // Flags of conversions and of `run`, as in addon.h and addon_sql.c.
@@ -151,6 +153,8 @@ function linker(library, declare) {
 }
 
 linker('libkiln', () => {})();
+if (!isMainThread)
+    addon.watchTermination();
 const linkSql = linker('libkiln-sql', declareSql), linkClient = linker('libkiln-client', declareClient);
 
 module.exports = {

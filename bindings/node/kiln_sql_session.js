@@ -7,7 +7,6 @@
 // @ts-check
 'use strict';
 
-const {isMainThread} = require('node:worker_threads');
 const {K} = require('./kiln_native.js');
 const {addon, linkSql, outcome, valuesOf, START, ARRAY, ARGUMENTS_MAX, DONE, HAS_NEW_COLUMNS} = require('./kiln_addon.js');
 const {appendRows} = require('./kiln_rows.js');
@@ -107,7 +106,7 @@ class SqlSession {
      */
     constructor(db, flags, waitMs, errorOf) {
         linkSql();
-        const [address, handle] = addon.open(db, K.SQL_SQLITE_TYPES | flags, waitMs, Number(!isMainThread), errorOf);
+        const [address, handle] = addon.open(db, K.SQL_SQLITE_TYPES | flags, waitMs, errorOf);
         this.address = address; // 0 once it is closed
         this.handle = handle; // the kiln_sql
     }

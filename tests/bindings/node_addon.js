@@ -175,6 +175,28 @@ test('a worker may be terminated, or exit, anywhere in SQL', LIMIT, async () => 
     assert.equal(status, 3, String(stderr));
 });
 
+test('a worker may be terminated while it blocks on a lock of its parent', LIMIT, async () => {
+    const shared = pathOf('awaited'), own = pathOf('owned'), forever = 0x7fffffff;
+    const holder = new Database(shared).exec('CREATE TABLE t(a); BEGIN IMMEDIATE'), owner = kiln.open(own, {create: true});
+    const compatible = `const db = new Database(${JSON.stringify(shared)}, {timeout: ${forever}}); ready();`;
+    const native = `const db = kiln.open(${JSON.stringify(shared)}, {shared: true}); ready();`;
+    for (const text of [
+        `${compatible} db.exec('BEGIN IMMEDIATE');`,
+        `${compatible} db.prepare('INSERT INTO t VALUES (1)').run();`,
+        `${native} db.write(() => {});`,
+        `${native} db.sql('INSERT INTO t VALUES (1)');`,
+        `ready(); kiln.open(${JSON.stringify(own)}, {waitMs: ${forever}});`,
+    ]) {
+        const worker = new Worker(program(text), {eval: true});
+        await once(worker, 'message');
+        await pause(50);
+        assert.equal(await worker.terminate(), 1, text);
+    }
+    assert.deepEqual(holder.exec('INSERT INTO t VALUES (2); COMMIT').prepare('SELECT a FROM t').pluck().all(), [2]);
+    holder.close();
+    owner.close();
+});
+
 test('rows need no generated code', () => {
     const {stdout} = spawnSync(process.execPath, ['--disallow-code-generation-from-strings', '-e',
         program('console.log(JSON.stringify(new Database().prepare("SELECT 1 a, 2 __proto__").all()))')], LIMIT);

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { REVISION = 2 }; /* of the calls; kiln_addon.js refuses another one */
+enum { REVISION = 3 }; /* of the calls; kiln_addon.js refuses another one */
 
 struct addon *
 addon_enter(napi_env env, napi_callback_info info, size_t count, napi_value *argv)
@@ -135,6 +135,29 @@ js_setup(napi_env env, napi_callback_info info)
     return buffer;
 }
 
+/* Node-API refuses this call once the worker is being terminated. */
+int
+addon_is_terminated(void *env)
+{
+    napi_value undefined = NULL;
+    bool result = false;
+
+    napi_is_exception_pending(env, &result);
+    napi_get_undefined(env, &undefined);
+    return !result && napi_strict_equals(env, undefined, undefined, &result) != napi_ok;
+}
+
+/* A worker cannot end while it blocks in the library, as in a wait for its parent's writer lock. */
+static napi_value
+js_watch_termination(napi_env env, napi_callback_info info)
+{
+    struct addon *addon = addon_enter(env, info, 0, NULL);
+
+    addon->is_in_worker = true;
+    addon->lib.kiln_interrupt_set(addon_is_terminated, env);
+    return NULL;
+}
+
 /* A terminated worker runs no more JavaScript.  Its databases close later, when its thread exits. */
 static void
 environment_end(void *context)
@@ -144,6 +167,8 @@ environment_end(void *context)
                                    addon->outcome_buffer};
     napi_handle_scope scope = NULL;
 
+    if (addon->is_in_worker)
+        addon->lib.kiln_interrupt_set(NULL, NULL);
     napi_open_handle_scope(addon->env, &scope);
     addon_clients_close(addon);
     addon_sessions_close(addon);
@@ -156,7 +181,8 @@ environment_end(void *context)
 
 NAPI_MODULE_INIT()
 {
-    static const struct addon_export own[] = {{"link", js_link}, {"setup", js_setup}, {0}};
+    static const struct addon_export own[] = {
+        {"link", js_link}, {"setup", js_setup}, {"watchTermination", js_watch_termination}, {0}};
     const struct addon_export *const lists[] = {own,
                                                 addon_key_exports,
                                                 addon_record_exports,

@@ -101,6 +101,7 @@ struct addon {
     struct addon_link sessions, handles, jobs; /* the newest first */
     napi_threadsafe_function finished;         /* delivers the result of a job */
     atomic_bool stopping;                      /* interrupts all jobs */
+    bool is_in_worker;
 };
 
 struct addon_session {
@@ -129,6 +130,8 @@ napi_value addon_error(const struct addon *addon, napi_ref error_of, kiln_status
 napi_value addon_throw(const struct addon *addon, napi_ref error_of, kiln_status status,
                        const char *message, int code);
 napi_value addon_no_memory(const struct addon *addon);
+/* Is the worker of this napi_env being terminated?  Only its own thread may ask. */
+int addon_is_terminated(void *env);
 /* End a call of kiln.h: true for KILN_OK, and false for the status `no`.  Any other is thrown. */
 napi_value addon_engine_result(struct addon *addon, kiln_status status, kiln_status no);
 

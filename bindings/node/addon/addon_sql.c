@@ -60,26 +60,19 @@ session_throw(const struct addon_session *session, kiln_status status)
                        lib->kiln_sql_error_code(session->sql));
 }
 
-/* Node-API refuses this call once the worker is being terminated. */
 static int
-is_terminated(void *context, uint64_t done, uint64_t total)
+is_terminated(void *env, uint64_t done, uint64_t total)
 {
-    napi_env env = context;
-    napi_value undefined = NULL;
-    bool result = false;
-
     (void)done, (void)total;
-    napi_is_exception_pending(env, &result);
-    napi_get_undefined(env, &undefined);
-    return !result && napi_strict_equals(env, undefined, undefined, &result) != napi_ok;
+    return addon_is_terminated(env);
 }
 
 /* Only a worker polls, because the statements of the main thread may run in libuv's pool. */
 static napi_value
 js_open(napi_env env, napi_callback_info info)
 {
-    napi_value argv[5];
-    struct addon *addon = addon_enter(env, info, 5, argv);
+    napi_value argv[4];
+    struct addon *addon = addon_enter(env, info, 4, argv);
     struct addon_session *session = calloc(1, sizeof(*session));
     kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
 
@@ -90,9 +83,9 @@ js_open(napi_env env, napi_callback_info info)
     session->statements = (struct addon_link){&session->statements, &session->statements};
     options.flags = addon_uint32(env, argv[1]);
     options.wait_ms = addon_uint32(env, argv[2]);
-    options.progress = addon_uint32(env, argv[3]) != 0 ? is_terminated : NULL;
+    options.progress = addon->is_in_worker ? is_terminated : NULL;
     options.progress_context = env;
-    napi_create_reference(env, argv[4], 1, &session->error_of);
+    napi_create_reference(env, argv[3], 1, &session->error_of);
     kiln_status status = addon->lib.kiln_sql_open(session->db, &options, &session->sql);
     if (status != KILN_OK) {
         addon_throw(addon, session->error_of, status, addon->lib.kiln_sql_error(NULL),
