@@ -217,7 +217,8 @@ parent_check(struct sql_row *row, struct sql_reference *reference)
 
     if (row->verb == SQL_UPDATE && !names_any(row, reference->from, reference->count) &&
         (row->rules->computed_count == 0 ||
-         key_is_kept(row, reference->from, reference->count, false)))
+         key_is_kept(row, reference->from, reference->count, false) ||
+         !key_read(row->table, row->record, reference->from, reference->count, key)))
         return KILN_OK;
     SQL_TRY(sql_reference_check(reference));
     if (!key_read(row->table, row->record, reference->from, reference->count, key) ||

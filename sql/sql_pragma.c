@@ -131,31 +131,41 @@ columns_fill(struct sql_scan *scan)
     return sql_columns_list(table, scan->listing->width, scan->rows);
 }
 
+/* A temporary index hides one of kiln's, but a temporary table does not hide a table's indexes. */
 static kiln_status
 index_fill(struct sql_scan *scan)
 {
     static const char automatic[] = "sqlite_autoindex_";
     const char *name = scan->argument != NULL ? scan->argument : "";
-    struct sql_table *owner, *found;
+    kiln_sql *sql = scan->sql;
+    bool may_be_hidden = scan->schema == NULL && sql->owns_sqlite && sql->has_temp_names;
     bool is_done = false;
     char table[SQL_NAME_BYTES];
     kiln_index_info index;
-    kiln_status rc = sql_index_find(scan->sql, name, &index);
+    kiln_status rc = may_be_hidden ? pragma_ask(scan, sql->sqlite, "temp") : KILN_OK;
 
-    if (rc != KILN_OK)
+    if (rc != KILN_OK || scan->rows->count > 0)
         return rc;
-    owner = index.index != 0 ? sql_table_of_container(scan->sql, index.container) : NULL;
+    SQL_TRY(sql_index_find(sql, name, &index));
+    struct sql_table *owner =
+        index.index != 0 ? sql_table_of_container(sql, index.container) : NULL;
     sqlite3_snprintf(sizeof(table), table, "%s", owner != NULL ? owner->name : name);
     if (sqlite3_strnicmp(name, automatic, sizeof(automatic) - 1) == 0) {
         const char *first = name + sizeof(automatic) - 1, *end = strrchr(first, '_');
         sqlite3_snprintf(sizeof(table), table, "%.*s", end != NULL ? (int)(end - first) : 0, first);
+        owner = sql_table_find(sql, table);
     }
-    rc = table_take(scan, table, &found);
-    if (rc == KILN_OK && found == NULL)
-        return pragma_ask(scan, scan->sql->sqlite, scan->schema);
-    if (rc == KILN_OK)
-        rc = sql_index_parts_list(found, name, scan->listing->width, scan->rows, &is_done);
-    return rc == KILN_OK && !is_done ? shadow_fill(scan, table) : rc;
+    if (may_be_hidden && owner != NULL)
+        SQL_TRY(sql_table_load(owner));
+    else
+        SQL_TRY(table_take(scan, table, &owner));
+    if (owner == NULL)
+        return pragma_ask(scan, sql->sqlite, scan->schema);
+    SQL_TRY(sql_index_parts_list(owner, name, scan->listing->width, scan->rows, &is_done));
+    if (!is_done)
+        rc = shadow_fill(scan, table);
+out:
+    return rc;
 }
 
 static kiln_status
