@@ -7,6 +7,10 @@
  * lock untaken.  The lock of a dead holder is released by a waiter.  Nothing needs repair then,
  * because a commit enters the ring with a single store.
  *
+ * A program's waiter does not time out behind short steps of background tasks, whether they hold
+ * the lock or wait for it.  The first places of `waiters` are for those, so every process can tell
+ * them apart.  A wrong place only lengthens or shortens such a wait.
+ *
  * A waiter may have a preparation: work that it would otherwise do while it holds the lock.  It
  * then also listens for the offer to the waiter before it, and prepares during that one's turn.
  */
@@ -18,6 +22,7 @@ enum {
     NOWHERE = RING_WAITERS,
     SPIN_NS = 50000, /* a short transaction ends sooner than a sleeping waiter would wake */
     WATCHERS = 3,    /* so many waiters at the front look for dead processes often */
+    TASK_PLACES = 4,
 };
 #define REST_NS (100 * RING_MS)
 #define TASK_STEP_NS (1000 * RING_MS) /* a waiter does not time out behind a step this short */
@@ -35,6 +40,7 @@ struct front {
     uint32_t ahead; /* the waiters with a lower ticket than the one asked about */
     uint64_t ticket;
     uint32_t previous; /* the place of the last of those ahead */
+    bool has_program;  /* one of those ahead is not a task */
 };
 
 static uint32_t
@@ -56,6 +62,7 @@ front_find(struct ring_shared *shared, uint64_t ticket)
         if (other == 0)
             continue;
         front.ahead += other < ticket;
+        front.has_program |= other < ticket && i >= TASK_PLACES;
         if (other < ticket && other > previous_ticket) {
             front.previous = i;
             previous_ticket = other;
@@ -94,7 +101,7 @@ queue_join(struct waiter *waiter)
 
     if (place != NOWHERE && atomic_load(&shared->waiters[place]) == waiter->ticket)
         return;
-    for (place = 0; place < RING_WAITERS; place++) {
+    for (place = waiter->name % 2 == 1 ? 0 : TASK_PLACES; place < RING_WAITERS; place++) {
         if (word_swap(&shared->waiters[place], 0, waiter->ticket))
             break;
     }
@@ -174,6 +181,14 @@ offer_await(const struct waiter *waiter, struct front front, uint32_t bell, uint
     ftk_shared_wait(&waiter->ring->shared->lock_bell, bell, bits, wait_ns);
 }
 
+static bool
+awaits_only_tasks(const struct ring_shared *shared, struct front front)
+{
+    const uint64_t holder = atomic_load(&shared->holder);
+
+    return !front.has_program && (holder == 0 || holder % 2 == 1);
+}
+
 static ftk_status
 queue_wait(struct waiter *waiter, kiln_db *db, uint32_t timeout_ms, const _Atomic bool *ending)
 {
@@ -193,7 +208,7 @@ queue_wait(struct waiter *waiter, kiln_db *db, uint32_t timeout_ms, const _Atomi
         ahead = front.ahead;
         if (ahead == 0 && lock_try(waiter, now_ns == since_ns ? now_ns + SPIN_NS : 0))
             break;
-        if (ahead == 0 && atomic_load(&shared->holder) % 2 == 1 && limit_ns < TASK_STEP_NS)
+        if (limit_ns < TASK_STEP_NS && awaits_only_tasks(shared, front))
             limit_ns = TASK_STEP_NS;
         if (now_ns - since_ns >= limit_ns)
             return give_up(waiter, timeout_ms);

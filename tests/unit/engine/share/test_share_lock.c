@@ -40,6 +40,42 @@ a_second_writer_times_out(void)
         MUST(kiln_close(dbs[i]));
 }
 
+/* Takes the lock as the owner's thread does for a step of a task. */
+static void *
+task_step(void *context)
+{
+    static const _Atomic bool ending;
+    struct job *job = context;
+    struct ring *ring = &job->db->guest->ring;
+
+    MUST(ring_lock(ring, job->db, UINT32_MAX, &ending, NULL));
+    ring_unlock(ring);
+    return NULL;
+}
+
+static void
+a_writer_does_not_time_out_behind_a_waiting_task(void)
+{
+    kiln_db *dbs[2];
+
+    case_begin();
+    dbs[0] = open_owner();
+    dbs[1] = open_guest(0);
+    for (unsigned round = 0; round < 100; round++) {
+        kiln_txn *txn = begin(dbs[round % 2], KILN_WRITE);
+        struct job job = {.db = dbs[1]};
+
+        INSIST(pthread_create(&job.thread, NULL, task_step, &job) == 0);
+        AWAIT(waiters_count(dbs[1]) > 0);
+        kiln_txn_abort(txn);
+        MUST(write_try(dbs[round % 2], KILN_OS, 0, &txn));
+        kiln_txn_abort(txn);
+        MUST(job_join(&job));
+    }
+    MUST(kiln_close(dbs[1]));
+    MUST(kiln_close(dbs[0]));
+}
+
 /* Key 1 gets the job's number as its last decimal digit. */
 static void *
 digit_append(void *context)
@@ -193,7 +229,7 @@ a_stopped_waiter_is_passed_and_served_later(void)
     waiter = stopped_waiter_start(&owner, &guest, &txn);
     kiln_txn_abort(txn);
     both_write(guest, owner);
-    CHECK_EQ(waiters_count(guest), 0);
+    AWAIT(waiters_count(guest) == 0); /* a task may be waiting too */
     INSIST(kill(waiter, SIGCONT) == 0);
     child_join(waiter);
     CHECK_EQ(load(guest, 2), 2);
@@ -293,6 +329,7 @@ a_guest_catches_up_while_it_waits(void)
 }
 
 TEST_MAIN("share_lock", TEST(a_second_writer_times_out),
+          TEST(a_writer_does_not_time_out_behind_a_waiting_task),
           TEST(writers_are_served_in_order_of_arrival),
           TEST(only_the_death_of_the_holder_frees_the_lock),
           TEST(the_spool_of_a_killed_guest_is_removed),
