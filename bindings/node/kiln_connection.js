@@ -269,11 +269,14 @@ class Connection {
         return true;
     }
 
-    // A call in the pool keeps its database open (rule 5), so a checkpoint saves the lazy commits.
+    // A call in the pool (rule 5), or a statement whose callback exits, keeps its database open.  A
+    // checkpoint then saves the lazy commits.
     // A SQL function that calls process.exit() is still inside a statement, so nothing can be done.
     closeAtExit() {
-        if ([...this.sessions].some((session) => session.isBusy))
+        if ([...this.sessions].some((session) => session.isBusy)) {
+            c.checkpoint(this.handle());
             return;
+        }
         this.stopWork();
         if (this.inPool === 0 && this.sqlRuns.size === 0) {
             this.pending.clear();

@@ -197,6 +197,19 @@ test('a worker may be terminated while it blocks on a lock of its parent', LIMIT
     owner.close();
 });
 
+test('an exit from inside a SQL function keeps the lazy commits', LIMIT, () => {
+    for (const [n, text] of ['SELECT f()', 'INSERT INTO t VALUES (2), (f())', 'BEGIN; DELETE FROM t; SELECT f()'].entries()) {
+        const path = pathOf(`lazy${n}`);
+        const {status, stderr} = spawnSync(process.execPath, ['-e', program(`
+            new Database(${JSON.stringify(path)}, {kiln: {durability: 'lazy', lazyMs: 60000}})
+                .exec('CREATE TABLE t(a); INSERT INTO t VALUES (1)').function('f', () => process.exit(3)).exec('${text}');`)], LIMIT);
+        assert.equal(status, 3, String(stderr));
+        const db = new Database(path);
+        assert.deepEqual(db.prepare('SELECT a FROM t').pluck().all(), [1], text);
+        db.close();
+    }
+});
+
 test('rows need no generated code', () => {
     const {stdout} = spawnSync(process.execPath, ['--disallow-code-generation-from-strings', '-e',
         program('console.log(JSON.stringify(new Database().prepare("SELECT 1 a, 2 __proto__").all()))')], LIMIT);
