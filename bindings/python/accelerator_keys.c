@@ -47,7 +47,7 @@ struct txn_fields {
     struct pointer pointer;
 };
 
-/* Place, the base class of a cursor's handle. */
+/* CursorFields, the base class of a cursor's handle. */
 struct place {
     PyObject base;
     PyObject *handle;
@@ -60,7 +60,7 @@ struct call {
     const struct state *state;
     enum operation operation;
     enum move move;
-    PyObject *collection;          /* borrowed; for MOVE it is the Place */
+    PyObject *collection;          /* borrowed; for MOVE it is the place */
     PyObject *key, *value, *flags; /* borrowed; only PUT has the last two */
     PyObject *thread;              /* owned: the caller's id */
     PyObject **fields;             /* those of the collection's TxnHandle */
@@ -572,7 +572,7 @@ static PyType_Slot place_slots[] = {
 };
 
 PyType_Spec place_spec = {
-    .name = "kiln._accelerator.Place",
+    .name = "kiln._accelerator.CursorFields",
     .basicsize = sizeof(struct place),
     .flags = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_BASETYPE | Py_TPFLAGS_HAVE_GC,
     .slots = place_slots,

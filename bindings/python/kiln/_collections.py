@@ -505,11 +505,11 @@ class _ValueFile(io.RawIOBase):
 
 
 @accelerated
-class Place:
+class CursorFields:
     """The base class of _Place, which stores some of its attributes in C."""
 
 
-class _Place(Place, Child):
+class _Place(CursorFields, Child):
     """A cursor's handle.  The accelerator moves it, and leaves the rarer cases to its methods."""
     is_reverse: bool
 
