@@ -231,12 +231,28 @@ out:
     return rc;
 }
 
+kiln_status
+sql_references_add(struct sql_row *row, int column)
+{
+    const enum sql_verb verb = row->verb;
+    kiln_status rc = sql_parents_load(row->table);
+
+    row->verb = SQL_INSERT; /* the key counts as new */
+    for (uint32_t i = 0; i < row->rules->parent_count && rc == KILN_OK; i++)
+        if (row->rules->parents[i].from[0] == column)
+            rc = parent_check(row, &row->rules->parents[i]);
+    row->verb = verb;
+    return rc;
+}
+
 /* Does the row give up a key that children may have?  Sets that key. */
 static kiln_status
 key_leaves(const struct sql_row *row, const struct sql_reference *reference, kiln_datum *key_out,
            bool *leaves_out)
 {
     *leaves_out = false;
+    if (reference->mismatched && row->sql->defines)
+        return KILN_OK; /* as in SQLite, DROP TABLE ignores it */
     if (reference->mismatched)
         return row->verb == SQL_DELETE || names_any(row, reference->to, reference->count)
                    ? sql_reference_check(reference)

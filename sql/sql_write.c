@@ -597,11 +597,8 @@ record_rewrite(struct sql_row *row, struct sql_column *added, bool checks)
         goto out;
     SQL_TRY(sql_conflicts_resolve(row));
     SQL_TRY(record_store(row));
-    if (added != NULL && sql_enforces_references(sql)) {
-        row->verb = SQL_INSERT; /* all its foreign keys count as new */
-        rc = sql_references_before(row);
-        row->verb = SQL_UPDATE;
-    }
+    if (added != NULL && sql_enforces_references(sql))
+        rc = sql_references_add(row, (int)(added - row->table->columns));
 out:
     return rc;
 }

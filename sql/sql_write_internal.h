@@ -525,6 +525,8 @@ kiln_status sql_orphans_query(const struct sql_reference *reference, sqlite3_stm
 /* Before and after a row is stored or deleted. */
 kiln_status sql_references_before(struct sql_row *row);
 kiln_status sql_references_after(struct sql_row *row);
+/* Checks the foreign keys of a column that ALTER TABLE has added. */
+kiln_status sql_references_add(struct sql_row *row, int column);
 /* Might the statement need a check at its end, or cascade? */
 kiln_status sql_references_involve(const struct sql_write *write, bool *involved_out);
 
