@@ -55,6 +55,8 @@ def failure(status: int, message: str, code: int = 0) -> Exception:
     primary = dict(enumerate(_PRIMARY, 1)).get(code & 0xFF, "ERROR")
     if primary == "BUSY":
         message = f"database is locked: {message}"
+    elif status == c.KILN_CANCELED:
+        message = "interrupted"  # programs such as Datasette compare the whole text
     kind = _CLASSES.get(primary, sqlite3.OperationalError)
     if status == c.KILN_IN_DOUBT:
         kind = InDoubtError

@@ -161,7 +161,7 @@ class Threads(Case):
             started.wait(TIMEOUT)
             close = pool.submit(self.db.close)
             self.db.interrupt()
-            self.assertRaisesRegex(dbapi.OperationalError, "interrupted", query.result)
+            self.assertRaisesRegex(dbapi.OperationalError, "^interrupted$", query.result)
             close.result()
 
     def test_a_failed_write_counts_for_the_deadlock_check(self):
@@ -370,6 +370,7 @@ class Options(Case):
             with self.assertRaises(dbapi.OperationalError) as caught:
                 self.db.execute(ENDLESS)
             self.assertEqual(caught.exception.sqlite_errorname, "SQLITE_INTERRUPT")
+            self.assertEqual(caught.exception.args, ("interrupted",))
         counts = []
         for steps in 1000, 100_000:
             calls.clear()
