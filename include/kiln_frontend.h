@@ -29,6 +29,9 @@ KILN_API kiln_status kiln_txn_continues(kiln_txn *txn, uint64_t reader_id);
  */
 KILN_API kiln_status kiln_dictionary_stamp(kiln_txn *txn, uint64_t *stamp_out);
 
+/* Internal.  A number that every committed change of the dictionary raises.  It is stored. */
+KILN_API kiln_status kiln_dictionary_version(kiln_txn *txn, uint64_t *version_out);
+
 /* One version of a dictionary.  It outlives its transaction and its database. */
 typedef struct kiln_dictionary kiln_dictionary;
 

@@ -226,6 +226,26 @@ number_fill(struct sql_scan *scan)
     return rc == KILN_OK ? sql_rows_add(scan->sql, scan->rows, &number, 1) : rc;
 }
 
+/* Over partitions, the session's dictionary is only a copy. */
+static kiln_status
+version_fill(struct sql_scan *scan)
+{
+    kiln_sql *sql = scan->sql;
+    uint64_t version = 0;
+    kiln_status rc;
+
+    if (!sql->owns_sqlite)
+        return pragma_ask(scan, sql->sqlite, NULL);
+    if (sql->remote != NULL)
+        return sql_fail(sql, KILN_UNSUPPORTED,
+                        "PRAGMA schema_version does not apply to a partitioned database");
+    SQL_KILN(sql, kiln_dictionary_version(sql->txn, &version));
+    kiln_datum number = sql_integer_datum((int64_t)version);
+    rc = sql_rows_add(sql, scan->rows, &number, 1);
+out:
+    return rc;
+}
+
 static kiln_status
 flexible_fill(struct sql_scan *scan)
 {
@@ -290,6 +310,7 @@ const struct sql_listing sql_pragma_listings[] = {
      NULL},
     {PREFIX "user_version", "user_version", 1, false, number_fill, NULL},
     {PREFIX "application_id", "application_id", 1, false, number_fill, NULL},
+    {PREFIX "schema_version", "schema_version", 1, false, version_fill, NULL},
     {PREFIX "flexible_types", "flexible_types", 1, false, flexible_fill, NULL},
     {PREFIX "journal_mode", "journal_mode", 1, true, property_fill, NULL},
     {PREFIX "locking_mode", "locking_mode", 1, true, property_fill, NULL},
@@ -399,7 +420,7 @@ is_listed(const struct pragma *pragma, const struct sql_listing *listing)
 {
     return listing != NULL && (is_about_kiln(pragma) ||
                                (listing->fill != number_fill && listing->fill != property_fill &&
-                                listing->fill != checkpoint_fill));
+                                listing->fill != checkpoint_fill && listing->fill != version_fill));
 }
 
 /* Must sql_pragma_set run it?  Of the properties, only the modes report their value when set. */
@@ -433,6 +454,8 @@ sql_pragma_route(kiln_sql *sql, char **text_inout, bool *sets_out)
     const struct sql_listing *listing = listing_of(&pragma);
     if (listing != NULL && !pragma.well_formed)
         return sql_fail(sql, KILN_INVALID, "PRAGMA %s: syntax error", pragma.name);
+    if (pragma.has_value && is_listed(&pragma, listing) && listing->fill == version_fill)
+        return sql_fail(sql, KILN_INVALID, "PRAGMA schema_version cannot be set");
     *sets_out = is_setting(&pragma, listing);
     if (pragma.has_value && is_named(&pragma, "busy_timeout") &&
         (sql->options.flags & KILN_SQL_UNTRUSTED) == 0)
@@ -444,7 +467,8 @@ sql_pragma_route(kiln_sql *sql, char **text_inout, bool *sets_out)
     sqlite3_str_appendf(query, "SELECT * FROM %s WHERE 1", listing->name);
     if (pragma.has_value && listing->fill != property_fill)
         sqlite3_str_appendf(query, " AND arg = %Q", pragma.value);
-    if (pragma.schema[0] != '\0' && listing->fill != number_fill && listing->fill != flexible_fill)
+    if (pragma.schema[0] != '\0' && listing->fill != number_fill &&
+        listing->fill != flexible_fill && listing->fill != version_fill)
         sqlite3_str_appendf(query, " AND schema = %Q", pragma.schema);
     sqlite3_free(*text_inout);
     *text_inout = sqlite3_str_finish(query);

@@ -404,6 +404,23 @@ class Options(Case):
             self.connect(cache_bytes=size)
             self.assertEqual(database.stat()["cache_limit_bytes"], size or 48 << 20)
 
+    def test_the_schema_version_grows_for_every_connection(self):
+        def version(db):
+            return db.execute("PRAGMA main.schema_version").fetchone()[0]
+
+        other = self.connect()
+        for sql in ("CREATE VIEW v AS SELECT 1", "DROP VIEW v", "ALTER TABLE t ADD m",
+                    "CREATE INDEX i ON t(n)",
+                    "CREATE TRIGGER g AFTER DELETE ON t BEGIN SELECT 1; END",
+                    "DROP TRIGGER g", "ALTER TABLE t RENAME m TO k", "DROP TABLE t"):
+            before = version(other)
+            self.fill(2)
+            self.assertEqual(version(other), before)
+            self.db.executescript(sql)
+            self.assertGreater(version(other), before, sql)
+            self.assertEqual(version(self.db), version(other))
+        self.assertRaises(dbapi.DatabaseError, self.db.execute, "PRAGMA schema_version = 1")
+
     def test_total_changes_and_the_timeout(self):
         self.fill(3)
         self.db.execute("UPDATE t SET n = 7 WHERE id = 1")

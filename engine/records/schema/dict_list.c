@@ -333,6 +333,16 @@ kiln_dictionary_stamp(kiln_txn *txn, uint64_t *stamp_out)
 }
 
 kiln_status
+kiln_dictionary_version(kiln_txn *txn, uint64_t *version_out)
+{
+    struct records_txn *state = NULL;
+    ftk_status rc = records_enter(txn, &state);
+
+    *version_out = rc == FTK_OK ? state->dict->version : 0;
+    return extension_answer(txn, rc);
+}
+
+kiln_status
 kiln_dictionary_format(kiln_txn *txn, uint32_t *format_out, uint32_t *format_max_out)
 {
     uint32_t format = DICT_FORMAT_FIRST, format_max = DICT_FORMAT_FIRST;
