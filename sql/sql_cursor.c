@@ -10,6 +10,7 @@
  *   JOIN    one bucket of a hash join
  */
 #include "sql/sql_assert.h"
+#include "sql/sql_index_use.h"
 #include "sql/sql_read_internal.h"
 
 enum source { DONE, QUERY, BLANK, GROUPS, JOIN };
@@ -634,18 +635,21 @@ cursor_rowid(sqlite3_vtab_cursor *base, sqlite3_int64 *rowid_out)
     return code;
 }
 
+/* The client's tables share sql_vtab_find_function, but they are not a struct sql_vtab. */
+static int
+function_find(sqlite3_vtab *vtab, int argc, const char *name,
+              void (**function_out)(sqlite3_context *, int, sqlite3_value **), void **context_out)
+{
+    if (sql_vtab_find_function(vtab, argc, name, function_out, context_out) != 0)
+        return 1;
+    *context_out = NULL;
+    return argc == 2 ? sql_hint_find(((struct sql_vtab *)vtab)->table, name, function_out) : 0;
+}
+
 const sqlite3_module sql_table_module = {
-    SQL_TRANSACTION_METHODS,
-    .xConnect = table_connect,
-    .xBestIndex = sql_vtab_best_index,
-    .xDisconnect = sql_vtab_free,
-    .xOpen = cursor_open,
-    .xClose = cursor_close,
-    .xFilter = cursor_filter,
-    .xNext = cursor_next,
-    .xEof = cursor_eof,
-    .xColumn = cursor_column,
-    .xRowid = cursor_rowid,
-    .xUpdate = sql_vtab_update,
-    .xFindFunction = sql_vtab_find_function,
+    SQL_TRANSACTION_METHODS,        .xConnect = table_connect, .xBestIndex = sql_vtab_best_index,
+    .xDisconnect = sql_vtab_free,   .xOpen = cursor_open,      .xClose = cursor_close,
+    .xFilter = cursor_filter,       .xNext = cursor_next,      .xEof = cursor_eof,
+    .xColumn = cursor_column,       .xRowid = cursor_rowid,    .xUpdate = sql_vtab_update,
+    .xFindFunction = function_find,
 };

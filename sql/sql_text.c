@@ -5,7 +5,6 @@
  * A transform is a collation of the same name.  "words" and "trigrams" exist only in the shadow
  * that interprets CREATE INDEX, because they cannot compare.
  */
-#include "sql/sql_index_use.h"
 #include "sql/sql_read_internal.h"
 
 enum { LITERAL_BYTES_MIN = 3 };
@@ -94,12 +93,11 @@ sql_vtab_find_function(sqlite3_vtab *vtab, int argc, const char *name,
                        void (**function_out)(sqlite3_context *, int, sqlite3_value **),
                        void **context_out)
 {
-    if (argc != 2)
+    (void)vtab;
+    if (argc != 2 || sqlite3_stricmp(name, "match") != 0)
         return 0;
-    *context_out = NULL;
-    if (sqlite3_stricmp(name, "match") != 0)
-        return sql_hint_find(((struct sql_vtab *)vtab)->table, name, function_out);
     *function_out = match_function;
+    *context_out = NULL;
     return 1;
 }
 

@@ -99,7 +99,8 @@ class Signals(Case):
         self.db.execute("INSERT INTO t VALUES (1, 1)")
         with self.assertRaises(KeyboardInterrupt):
             signal.setitimer(signal.ITIMER_VIRTUAL, 0.01)
-            self.db.execute(f"UPDATE t SET n = ({COUNTING.format('LIMIT 2e6')}SELECT max(i) FROM n)")
+            slow = COUNTING.format("LIMIT 2e6") + "SELECT max(i) FROM n"
+            self.db.execute(f"UPDATE t SET n = ({slow})")
             time.sleep(TIMEOUT)
         self.db.commit()
         self.assertEqual(self.count(), 1)
@@ -458,7 +459,8 @@ class Misuse(Case):
                                 (cursor.executescript, (b"",)), (cursor.fetchmany, ("1",)),
                                 (self.db.cursor, (str,)), (self.db.execute, ()),
                                 (self.db.set_progress_handler, (None, "1")),
-                                (dbapi.Connection.commit, (1,)), (dbapi.Cursor.fetchall, (self.db,))):
+                                (dbapi.Connection.commit, (1,)),
+                                (dbapi.Cursor.fetchall, (self.db,))):
             self.assertRaises(TypeError, call, *arguments)
         self.assertRaises(AttributeError, dbapi.Cursor(None).execute, "SELECT 1")
         self.assertRaises(dbapi.ProgrammingError, dbapi.Cursor.__new__(dbapi.Cursor).fetchall)
@@ -554,7 +556,8 @@ class Misuse(Case):
                 db.execute(f"SELECT f(?), ?, {at} AS '[x]'", [text, blob]).fetchall()
                 db.executemany("INSERT INTO t(n) VALUES (length(:a))", [{"a": text}] * 3)
                 db.execute("SELECT n, ? FROM t", (text,)).fetchone()
-                for sql, values in ("SELECT ?, ?", [text, []]), ("oops", ()), ("SELECT f(1, 2)", ()):
+                for sql, values in (("SELECT ?, ?", [text, []]), ("oops", ()),
+                                    ("SELECT f(1, 2)", ())):
                     with contextlib.suppress(dbapi.Error):
                         db.execute(sql, values)
                 db.rollback()
