@@ -15,13 +15,16 @@ Class = TypeVar("Class", bound=type)
 
 
 def _on_collect_error(self: Any, error: BaseException) -> bool:
-    """If a signal handler has raised `error`, complete the finalizer and return True.
+    """If a signal handler has raised `error`, complete the finalizer.  Return whether to raise it.
 
-    A failure of the finalizer itself is one of kiln's errors, or occurs again.
+    A failure of the finalizer itself is one of kiln's errors, or occurs again.  Only the exceptions
+    that a program expects at any point are raised later.  CPython reports the others as usual.
     """
     if isinstance(error, (Error, MemoryError)) or threading.get_native_id() != os.getpid():
         return False
     self._on_collect()
+    if not isinstance(error, (KeyboardInterrupt, SystemExit, TimeoutError)):
+        return False
     error.__traceback__ = None  # it would keep the object alive
     return True
 

@@ -43,14 +43,11 @@ def disturbed(call, intruder, is_due):
                 and is_due()):
             intruder()
 
-    def profiled():
-        sys.setprofile(profile)
-        try:
-            quietly(call)
-        finally:
-            sys.setprofile(None)
-
-    quietly(profiled)  # an exception in a finalizer is raised after it
+    sys.setprofile(profile)
+    try:
+        quietly(call)
+    finally:
+        sys.setprofile(None)
 
 
 class Scene:
