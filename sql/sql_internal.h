@@ -448,7 +448,7 @@ kiln_status sql_sync(kiln_sql *sql, bool *changed_out);
 kiln_status sql_refresh(kiln_sql *sql);
 /* The same before a text is compiled, which may need columns for new fields. */
 kiln_status sql_refresh_for(kiln_sql *sql, const char *text);
-/* Has the next sql_sync replace the table, and infer its columns anew. */
+/* Make the next sql_sync replace the table and infer its columns again. */
 void sql_table_outdate(struct sql_table *table);
 bool sql_name_is_reserved(const char *name);
 /* Does this schema of SQLite's have such a table or view? */

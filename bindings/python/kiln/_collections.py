@@ -525,6 +525,7 @@ class _Place(CursorFields, Child):
 
     @reading
     def _refuse(self, key: object = None) -> None:
+        """The accelerator calls it if the transaction is unusable, so that `reading` raises."""
         raise AssertionError("the transaction is usable")
 
     def _arrive(self, status: int) -> Pair | None:
