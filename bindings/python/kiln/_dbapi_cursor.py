@@ -83,7 +83,7 @@ class Row(sqlite3.Row, Sequence[Any]):
     """As sqlite3.Row: a row whose values also have the names of their columns, in any case."""
     __slots__ = ()
     keys, __getitem__ = sqlite3.Row.keys, sqlite3.Row.__getitem__  # type: ignore[assignment]
-    __iter__, __len__ = sqlite3.Row.__iter__, sqlite3.Row.__len__  # type: ignore[assignment]
+    __iter__, __len__ = sqlite3.Row.__iter__, sqlite3.Row.__len__
 
     def __new__(cls, cursor: Any, values: tuple[Any, ...], *others: object,
                 **keywords: object) -> Self:

@@ -13,9 +13,10 @@ export PYTHONPATH=$package PYTHONDONTWRITEBYTECODE=1
 
 case ${KILN_SANITIZE:-} in
 '')
-    # The check reads no installed package or stub, and no configuration file.
+    # The check reads no installed package or stub, and no configuration file.  It has no cache,
+    # because mypy 1.0 reports an unused "type: ignore" only when it first reads a file.
     [ -n "${KILN_TEST_MODULE:-}" ] ||
-        mypy --strict --no-site-packages --config-file= --cache-dir "$KILN_BUILD/mypy" "$package/kiln" || exit 1
+        mypy --strict --no-site-packages --config-file= --cache-dir /dev/null "$package/kiln" || exit 1
     ;;
 *address*)
     # shellcheck source=tests/support/sanitized_python.sh
