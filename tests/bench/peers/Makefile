@@ -65,6 +65,7 @@ ROCKSDB_VERSION := $(shell sed -n 's/^.define ROCKSDB_\(MAJOR\|MINOR\|PATCH\) */
                      $(or $(ROCKSDB_PREFIX),/usr)/include/rocksdb/version.h 2>/dev/null | paste -sd.)
 ifneq ($(ROCKSDB_VERSION),)
 CFLAGS_ALL += -DPEER_ROCKSDB_VERSION='"$(ROCKSDB_VERSION)"'
+CFLAGS_ALL += -DPEER_ROCKSDB_MAJOR=$(firstword $(subst ., ,$(ROCKSDB_VERSION)))
 endif
 
 SOURCES := peer_common.c $(wildcard peerbench_*.c) $(foreach p,$(PEERS),peer_$(p).c)

@@ -32,6 +32,8 @@ struct peer_options {
     bool ascending;        /* every key put will be above all before it */
     bool direct_io;        /* bypass the page cache of the OS, if the engine can */
     bool bulk;             /* use the engine's bulk-load recipe (PEER_CAN_BULK) */
+    bool single_operations; /* a transaction is one get, scan, put or put_many */
+    bool statistics;        /* keep the counters that `stat` reports, even if they cost time */
 };
 
 struct peer_slice {
@@ -46,7 +48,7 @@ struct peer_record {
 
 struct peer_stat {
     uint64_t written_bytes; /* by the engine's own count, 0 when it keeps none */
-    char note[160];         /* what that count includes */
+    char note[240];         /* what that count includes */
 };
 
 struct peer_db;      /* each driver's own; open to close */
@@ -58,6 +60,7 @@ typedef bool peer_visit(void *ctx, struct peer_slice key, struct peer_slice valu
 #define PEER_CAN_SNAPSHOT 1u /* a read transaction may stay open for long while others write */
 #define PEER_CAN_DIRTY 2u    /* can keep a whole load unwritten until told to checkpoint */
 #define PEER_CAN_BULK 4u     /* has settings for a bulk load, which `settle` completes */
+#define PEER_CAN_DIRECT 8u   /* bypasses the page cache of the OS with direct_io */
 
 /*
  * Rules for drivers.
@@ -97,6 +100,7 @@ struct peer_ops {
     int (*del_blind)(struct peer_session *session, const struct peer_slice *keys, size_t count);
     int (*checkpoint)(struct peer_db *db);
     int (*settle)(struct peer_db *db); /* NULL, or: background work done, ready for reading */
+    int (*compact)(struct peer_db *db); /* NULL, or shrink the files as far as possible */
     int (*stat)(struct peer_db *db, struct peer_stat *stat_out);
 };
 

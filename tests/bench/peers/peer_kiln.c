@@ -12,6 +12,7 @@
 struct peer_db {
     kiln_db *db;
     kiln_coll coll;
+    bool keeps_readers; /* a read transaction is renewed, instead of ended and begun */
 };
 
 struct peer_session {
@@ -80,9 +81,11 @@ kiln_peer_open(const char *dir, const struct peer_options *options, struct peer_
     *db_out = NULL;
     if (db == NULL)
         return peer_fail("kiln", "calloc", "out of memory");
+    db->keeps_readers = !options->single_operations;
     kiln_options_init(&kiln);
     kiln.flags = KILN_CREATE;
-    kiln.cache_bytes = options->cache_bytes;
+    if (options->cache_bytes != 0)
+        kiln.cache_bytes = options->cache_bytes;
     kiln.durability = options->durability == PEER_FULL ? KILN_FULL : KILN_OS;
     if (!options->checkpoint_auto) {
         kiln.rfl_bytes_max = (uint64_t)1 << 50;
@@ -137,6 +140,9 @@ kiln_begin(struct peer_session *session, bool write)
         rc = kiln_txn_begin(session->db->db, KILN_WRITE, &session->txn);
         return result_of("kiln_txn_begin", rc);
     }
+    if (!session->db->keeps_readers)
+        return result_of("kiln_txn_begin",
+                         kiln_txn_begin(session->db->db, KILN_READ, &session->txn));
     rc = session->reader != NULL ? kiln_txn_renew(session->reader)
                                  : kiln_txn_begin(session->db->db, KILN_READ, &session->reader);
     session->txn = session->reader;
@@ -316,6 +322,12 @@ kiln_peer_settle(struct peer_db *db)
 }
 
 static int
+kiln_peer_compact(struct peer_db *db)
+{
+    return result_of("kiln_compact", kiln_compact(db->db, NULL, NULL));
+}
+
+static int
 kiln_peer_stat(struct peer_db *db, struct peer_stat *stat_out)
 {
     kiln_stat stat = {.size = sizeof stat};
@@ -328,7 +340,7 @@ kiln_peer_stat(struct peer_db *db, struct peer_stat *stat_out)
 
 const struct peer_ops peer_kiln = {
     .name = "kiln",
-    .flags = PEER_CAN_SNAPSHOT | PEER_CAN_DIRTY,
+    .flags = PEER_CAN_SNAPSHOT | PEER_CAN_DIRTY | PEER_CAN_DIRECT,
     .version = kiln_peer_version,
     .open = kiln_peer_open,
     .close = kiln_peer_close,
@@ -347,5 +359,6 @@ const struct peer_ops peer_kiln = {
     .del_blind = kiln_peer_del_blind,
     .checkpoint = kiln_peer_checkpoint,
     .settle = kiln_peer_settle,
+    .compact = kiln_peer_compact,
     .stat = kiln_peer_stat,
 };

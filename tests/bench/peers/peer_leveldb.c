@@ -13,6 +13,7 @@ struct peer_db {
     leveldb_writeoptions_t *write_options;
     leveldb_cache_t *cache;
     leveldb_filterpolicy_t *filter;
+    bool snapshots; /* a single get or scan is consistent without one */
 };
 
 struct peer_session {
@@ -21,6 +22,7 @@ struct peer_session {
     leveldb_readoptions_t *read_options;
     const leveldb_snapshot_t *snapshot; /* of the open read transaction */
     char *value;                        /* lent out by get */
+    bool writing;
 };
 
 static int
@@ -49,6 +51,7 @@ options_make(struct peer_db *db, const struct peer_options *options)
     if (!options->checkpoint_auto && memtable < options->dirty_bytes)
         memtable = options->dirty_bytes < options->cache_bytes ? options->dirty_bytes
                                                                : options->cache_bytes;
+    db->snapshots = !options->single_operations;
     db->options = leveldb_options_create();
     leveldb_options_set_create_if_missing(db->options, 1);
     leveldb_options_set_compression(db->options, leveldb_no_compression);
@@ -143,7 +146,8 @@ ldb_session_close(struct peer_session *session)
 static int
 ldb_txn_begin(struct peer_session *session, bool write)
 {
-    if (!write) {
+    session->writing = write;
+    if (!write && session->db->snapshots) {
         session->snapshot = leveldb_create_snapshot(session->db->db);
         leveldb_readoptions_set_snapshot(session->read_options, session->snapshot);
     }
@@ -155,7 +159,7 @@ ldb_txn_commit(struct peer_session *session)
 {
     char *error = NULL;
 
-    if (session->snapshot == NULL)
+    if (session->writing)
         leveldb_write(session->db->db, session->db->write_options, session->batch, &error);
     ldb_txn_abort(session); /* what the transaction held; the batch has been applied */
     return error == NULL ? PEER_OK : fail("leveldb_write", error);
@@ -279,5 +283,6 @@ const struct peer_ops peer_leveldb = {
     .del = ldb_del,
     .checkpoint = ldb_checkpoint,
     .settle = ldb_settle,
+    .compact = ldb_settle,
     .stat = ldb_stat,
 };

@@ -11,6 +11,11 @@
 
 #define BATCH_MAX 256 /* keys handed to one batched get */
 
+/* Older C APIs lack some of the settings for single operations. */
+#if defined(PEER_ROCKSDB_MAJOR) && PEER_ROCKSDB_MAJOR >= 11
+#define HAVE_CURRENT_API 1
+#endif
+
 struct peer_db {
     rocksdb_t *db;
     rocksdb_column_family_handle_t *family;
@@ -18,6 +23,8 @@ struct peer_db {
     rocksdb_writeoptions_t *write_options;
     rocksdb_cache_t *cache;
     bool compacts_fully; /* to settle; otherwise it waits for its own compactions */
+    bool snapshots;      /* a single get or scan is consistent without one */
+    uint64_t memory_bytes; /* not 0: the cache has this size, less the indexes and filters */
 };
 
 struct peer_session {
@@ -26,6 +33,8 @@ struct peer_session {
     rocksdb_readoptions_t *read_options;
     const rocksdb_snapshot_t *snapshot; /* of the open read transaction */
     rocksdb_pinnableslice_t *pinned;    /* the value lent out by get */
+    rocksdb_iterator_t *iterator; /* without snapshots: kept, and refreshed for the next scan */
+    bool writing;
 };
 
 static int
@@ -75,6 +84,51 @@ memtable_options(rocksdb_options_t *o, const struct peer_options *options)
                : 32 << 20;
 }
 
+/*
+ * Settings for single gets and puts.  The memtables are charged to the block cache, which therefore
+ * has all the memory that they do not use.  Indexes and filters stay outside it, and are never
+ * evicted; cache_fit subtracts their size.
+ */
+static void
+single_operations_tune(struct peer_db *db, const struct peer_options *options,
+                       rocksdb_block_based_table_options_t *table)
+{
+#ifdef HAVE_CURRENT_API
+    rocksdb_write_buffer_manager_t *manager;
+
+    rocksdb_cache_destroy(db->cache);
+    db->memory_bytes = options->cache_bytes;
+    db->cache = rocksdb_cache_create_hyper_clock(db->memory_bytes, 0);
+    manager = rocksdb_write_buffer_manager_create_with_cache(db->memory_bytes / 2, db->cache, false);
+    rocksdb_options_set_write_buffer_manager(db->options, manager);
+    rocksdb_write_buffer_manager_destroy(manager);
+    rocksdb_options_set_write_buffer_size(db->options,
+                                          clamp_u64(db->memory_bytes / 4, 1 << 20, 64 << 20));
+#else
+    (void)options;
+#endif
+    rocksdb_options_set_memtable_prefix_bloom_size_ratio(db->options, 0.02);
+    rocksdb_options_set_memtable_whole_key_filtering(db->options, 1);
+    rocksdb_block_based_options_set_data_block_index_type(
+        table, rocksdb_block_based_table_data_block_index_type_binary_search_and_hash);
+}
+
+static uint64_t
+index_and_filter_bytes(struct peer_db *db)
+{
+    uint64_t bytes = 0;
+
+    (void)rocksdb_property_int(db->db, "rocksdb.estimate-table-readers-mem", &bytes);
+    return bytes;
+}
+
+static void
+cache_fit(struct peer_db *db)
+{
+    if (db->memory_bytes != 0)
+        rocksdb_cache_set_capacity(db->cache, db->memory_bytes - clamp_u64(index_and_filter_bytes(db), 0, db->memory_bytes / 2));
+}
+
 static void
 options_make(struct peer_db *db, const struct peer_options *options)
 {
@@ -93,6 +147,11 @@ options_make(struct peer_db *db, const struct peer_options *options)
     rocksdb_options_set_stats_dump_period_sec(o, 0);
     rocksdb_options_set_max_subcompactions(o, 2);
     db->cache = rocksdb_cache_create_lru(memtable_options(o, options));
+    db->snapshots = !options->single_operations;
+    if (options->single_operations)
+        single_operations_tune(db, options, table);
+    if (options->statistics)
+        rocksdb_options_enable_statistics(o);
     rocksdb_block_based_options_set_block_cache(table, db->cache);
     rocksdb_block_based_options_set_filter_policy(table,
                                                   rocksdb_filterpolicy_create_bloom_full(10));
@@ -163,6 +222,7 @@ rocks_session_open(struct peer_db *db, struct peer_session **session_out)
     *session_out = session;
     if (session == NULL)
         return peer_fail("rocksdb", "calloc", "out of memory");
+    cache_fit(db);
     session->db = db;
     session->batch = rocksdb_writebatch_create();
     session->read_options = rocksdb_readoptions_create();
@@ -193,6 +253,8 @@ static void
 rocks_session_close(struct peer_session *session)
 {
     rocks_txn_abort(session);
+    if (session->iterator != NULL)
+        rocksdb_iter_destroy(session->iterator);
     rocksdb_writebatch_destroy(session->batch);
     rocksdb_readoptions_destroy(session->read_options);
     free(session);
@@ -201,7 +263,8 @@ rocks_session_close(struct peer_session *session)
 static int
 rocks_txn_begin(struct peer_session *session, bool write)
 {
-    if (!write) {
+    session->writing = write;
+    if (!write && session->db->snapshots) {
         session->snapshot = rocksdb_create_snapshot(session->db->db);
         rocksdb_readoptions_set_snapshot(session->read_options, session->snapshot);
     }
@@ -213,7 +276,7 @@ rocks_txn_commit(struct peer_session *session)
 {
     char *error = NULL;
 
-    if (session->snapshot == NULL)
+    if (session->writing)
         rocksdb_write(session->db->db, session->db->write_options, session->batch, &error);
     rocks_txn_abort(session); /* what the transaction held; the batch has been applied */
     return error == NULL ? PEER_OK : fail("rocksdb_write", error);
@@ -298,12 +361,29 @@ rocks_get_many(struct peer_session *session, const struct peer_slice *keys, size
     return rc;
 }
 
+/* The kept iterator at the newest state, or else a new one. */
+static rocksdb_iterator_t *
+iterator_take(struct peer_session *session, char **error)
+{
+#ifdef HAVE_CURRENT_API
+    if (session->iterator != NULL)
+        rocksdb_iter_refresh(session->iterator, error);
+    else if (!session->db->snapshots)
+        session->iterator = rocksdb_create_iterator(session->db->db, session->read_options);
+#else
+    (void)error;
+#endif
+    return session->iterator != NULL
+               ? session->iterator
+               : rocksdb_create_iterator(session->db->db, session->read_options);
+}
+
 static int
 rocks_scan(struct peer_session *session, struct peer_slice from, uint64_t limit, peer_visit *visit,
            void *ctx)
 {
-    rocksdb_iterator_t *it = rocksdb_create_iterator(session->db->db, session->read_options);
     char *error = NULL;
+    rocksdb_iterator_t *it = iterator_take(session, &error);
 
     if (from.size == 0)
         rocksdb_iter_seek_to_first(it);
@@ -320,7 +400,8 @@ rocks_scan(struct peer_session *session, struct peer_slice from, uint64_t limit,
             rocksdb_iter_next(it);
     }
     rocksdb_iter_get_error(it, &error);
-    rocksdb_iter_destroy(it);
+    if (it != session->iterator)
+        rocksdb_iter_destroy(it);
     return error == NULL ? PEER_OK : fail("rocksdb_iter", error);
 }
 
@@ -388,17 +469,46 @@ rocks_settle(struct peer_db *db)
 }
 
 static int
+rocks_compact(struct peer_db *db)
+{
+    rocksdb_compact_range(db->db, NULL, 0, NULL, 0);
+    return PEER_OK;
+}
+
+static unsigned long long
+ticker(const char *statistics, const char *name)
+{
+    const char *line = strstr(statistics, name);
+    const char *colon = line != NULL ? strchr(line, ':') : NULL;
+
+    return colon != NULL ? strtoull(colon + 1, NULL, 10) : 0;
+}
+
+static int
 rocks_stat(struct peer_db *db, struct peer_stat *stat_out)
 {
-    (void)db;
+    char *text = rocksdb_options_statistics_get_string(db->options);
+
     stat_out->written_bytes = 0;
-    snprintf(stat_out->note, sizeof stat_out->note, "statistics are left off, as by default");
+    if (text == NULL) {
+        snprintf(stat_out->note, sizeof stat_out->note, "statistics are left off, as by default");
+        return PEER_OK;
+    }
+    snprintf(stat_out->note, sizeof(stat_out->note),
+             "cache misses: %llu of data, %llu of indexes, %llu of filters; %.1f MiB of indexes "
+             "and filters, %.1f MiB of cache and memtables",
+             ticker(text, "rocksdb.block.cache.data.miss "),
+             ticker(text, "rocksdb.block.cache.index.miss "),
+             ticker(text, "rocksdb.block.cache.filter.miss "),
+             (double)index_and_filter_bytes(db) / (1 << 20),
+             (double)rocksdb_cache_get_usage(db->cache) / (1 << 20));
+    rocksdb_free(text);
     return PEER_OK;
 }
 
 const struct peer_ops peer_rocksdb = {
     .name = "rocksdb",
-    .flags = PEER_CAN_DIRTY | PEER_CAN_BULK,
+    .flags = PEER_CAN_DIRTY | PEER_CAN_BULK | PEER_CAN_DIRECT,
     .version = rocksdb_version,
     .open = rocks_open,
     .close = rocks_close,
@@ -417,5 +527,6 @@ const struct peer_ops peer_rocksdb = {
     .del_blind = rocks_del_blind,
     .checkpoint = rocks_checkpoint,
     .settle = rocks_settle,
+    .compact = rocks_compact,
     .stat = rocks_stat,
 };

@@ -12,12 +12,14 @@
 struct peer_db {
     WT_CONNECTION *connection;
     WT_SESSION *control; /* checkpoints and statistics */
+    bool autocommit;     /* a single operation is its own transaction */
 };
 
 struct peer_session {
     WT_SESSION *session;
     WT_CURSOR *cursor;
     bool open; /* a transaction is */
+    bool autocommit;
 };
 
 static int
@@ -76,6 +78,7 @@ wt_open(const char *dir, const struct peer_options *options, struct peer_db **db
     *db_out = NULL;
     if (db == NULL)
         return peer_fail("wiredtiger", "calloc", "out of memory");
+    db->autocommit = options->single_operations;
     config_make(config, sizeof config, options);
     rc = wiredtiger_open(dir, NULL, config, &db->connection);
     if (rc == 0)
@@ -111,6 +114,7 @@ wt_session_open(struct peer_db *db, struct peer_session **session_out)
     *session_out = NULL;
     if (session == NULL)
         return peer_fail("wiredtiger", "calloc", "out of memory");
+    session->autocommit = db->autocommit;
     rc =
         db->connection->open_session(db->connection, NULL, "isolation=snapshot", &session->session);
     if (rc == 0)
@@ -127,9 +131,12 @@ wt_session_open(struct peer_db *db, struct peer_session **session_out)
 static int
 wt_txn_begin(struct peer_session *session, bool write)
 {
-    int rc = session->session->begin_transaction(session->session, NULL);
+    int rc;
 
     (void)write;
+    if (session->autocommit)
+        return PEER_OK;
+    rc = session->session->begin_transaction(session->session, NULL);
     session->open = rc == 0;
     return rc == 0 ? PEER_OK : fail("begin_transaction", rc);
 }
@@ -148,6 +155,8 @@ wt_txn_commit(struct peer_session *session)
     int rc;
 
     (void)session->cursor->reset(session->cursor);
+    if (session->autocommit)
+        return PEER_OK;
     session->open = false;
     rc = session->session->commit_transaction(session->session, NULL);
     return rc == 0 ? PEER_OK : fail("commit_transaction", rc);
@@ -272,6 +281,14 @@ wt_checkpoint(struct peer_db *db)
 }
 
 static int
+wt_compact(struct peer_db *db)
+{
+    int rc = db->control->compact(db->control, TABLE, NULL);
+
+    return rc == 0 ? PEER_OK : fail("compact", rc);
+}
+
+static int
 wt_stat(struct peer_db *db, struct peer_stat *stat_out)
 {
     (void)db;
@@ -298,5 +315,6 @@ const struct peer_ops peer_wiredtiger = {
     .scan = wt_scan,
     .del = wt_del,
     .checkpoint = wt_checkpoint,
+    .compact = wt_compact,
     .stat = wt_stat,
 };

@@ -122,6 +122,9 @@ struct pb_plan {
     unsigned run_max;
 };
 
+/* peerbench_main.c: adds the engines of a list, or all for NULL.  False if one is unknown. */
+bool pb_engines_choose(struct pb_plan *plan, const char *list);
+
 /* peerbench_run.c: runs everything of the plan; returns the number of failed runs. */
 unsigned pb_run_all(const struct pb_options *options, struct pb_plan *plan);
 void pb_interrupt(int signal_number);

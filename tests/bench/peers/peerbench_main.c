@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* peerbench_main.c -- options of the comparison program. */
-#include "peerbench.h"
+#include "peerbench_suite.h"
 
 #include <getopt.h>
 #include <signal.h>
@@ -39,6 +39,7 @@ static const char *const all_names[] = {"kiln",       "lmdb", "rocksdb", "leveld
 
 static const char usage_text[] =
     "usage: peerbench [options]\n"
+    "       peerbench ycsb|sizes|footprint [options]    (each has its own --help)\n"
     "  --engines LIST     kiln,lmdb,rocksdb,leveldb,wiredtiger,bdb,sqlite (all compiled in)\n"
     "  --workloads LIST   names, or beginnings of names (default: all); --list shows them\n"
     "  --rounds R         rounds, engines alternating in each (3)\n"
@@ -231,8 +232,8 @@ is_compiled(const char *name, const struct peer_ops **ops_out)
     return false;
 }
 
-static bool
-engines_choose(struct pb_plan *plan, const char *list)
+bool
+pb_engines_choose(struct pb_plan *plan, const char *list)
 {
     char names[256];
     char *rest = names;
@@ -433,6 +434,8 @@ main(int argc, char **argv)
     };
     struct pb_plan plan = {0};
 
+    if (argc > 1 && argv[1][0] != '-')
+        return pb_suite_main(argc - 1, argv + 1);
     command_store(&a.options, argc, argv);
     if (!arguments_parse(&a, argc, argv) || !arguments_check(&a)) {
         fputs(usage_text, stderr);
@@ -448,7 +451,7 @@ main(int argc, char **argv)
         return pb_selftest();
     if (!a.seed_given && getrandom(&a.options.seed, sizeof a.options.seed, 0) > 0)
         a.options.seed >>= 16; /* short enough to type */
-    if (!engines_choose(&plan, a.engines) || !names_known(a.workloads))
+    if (!pb_engines_choose(&plan, a.engines) || !names_known(a.workloads))
         return 2;
     workloads_choose(&plan, a.workloads);
     return plan_run(&a, &plan);

@@ -1,0 +1,326 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* peerbench_suite.c -- what the suites share: options, and a child process for each store. */
+#include "peerbench_suite.h"
+
+#include <errno.h>
+#include <getopt.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define CACHE_BYTES_MIN (8 << 20)
+#define ENGINES_DEFAULT "kiln,lmdb,rocksdb,leveldb,wiredtiger"
+
+static const char usage_text[] =
+    "usage: peerbench ycsb|sizes|footprint [options]\n"
+    "  --engines LIST       those of " ENGINES_DEFAULT " that are compiled in\n"
+    "  --sizes LIST         bytes of a value, 16 to 1M (100,1024,4096; 22 sizes; 100)\n"
+    "  --data BYTES         keys and values in the cache (96M; 64M; 62000000)\n"
+    "  --cache BYTES        the cache for them (2G; 1G; 256M)\n"
+    "  --seconds S          of a cell; of the gets; of the updates (0.4; 0.2; 8)\n"
+    "  --rounds R           the report has kiln's worst (1)\n"
+    "  --dir DIR            where the stores go, in a folder of their own ($TMPDIR, or /tmp)\n"
+    "  --touch BYTES        memory touched and freed before each store, as in peerbench (0)\n"
+    "  --seed N             (1)\n"
+    "ycsb:\n"
+    "  --workloads LIST     load,A,B,C,D,E,F; without load, the records are loaded in batches\n"
+    "  --threads LIST       1 to 16 (1,2,8)\n"
+    "  --places LIST        cached,beyond\n"
+    "  --small-cache BYTES  the cache of beyond, whose data is ten times as large (64M)\n"
+    "  --unsettled          do not settle the store after the load\n"
+    "  --keep DIR           keep the stores in DIR, and reuse those that are there\n"
+    "  --statistics         turn on RocksDB's statistics, and print each engine's memory\n"
+    "footprint:\n"
+    "  --idle S             how long kiln is idle after the updates (60)\n"
+    "  --databases N        small databases, which are idle for a quarter of that (200)\n";
+
+static const struct kind {
+    const char *name;
+    bool (*run)(const struct pb_suite *suite);
+    const char *sizes;
+    uint64_t data_bytes, cache_bytes;
+    double seconds;
+} kinds[] = {
+    {"ycsb", pb_ycsb, "100,1024,4096", 96 << 20, 2ull << 30, 0.4},
+    /* Most sizes are just above 1/5, 1/4, 1/3, 1/2, 1 and 2 pages of 4, 16 and 32 KiB. */
+    {"sizes", pb_sizes,
+     "16,100,300,830,1030,1100,1370,2050,2100,3300,4100,4200,5500,6600,8200,11000,16400,20000,"
+     "32800,65600,256K,1M",
+     64 << 20, 1 << 30, 0.2},
+    {"footprint", pb_footprint, "100", 62000000, 256 << 20, 8},
+};
+
+static const struct option long_options[] = {
+    {"engines", 1, NULL, 'e'},     {"sizes", 1, NULL, 's'},     {"data", 1, NULL, 'd'},
+    {"cache", 1, NULL, 'c'},       {"seconds", 1, NULL, 'S'},   {"rounds", 1, NULL, 'r'},
+    {"dir", 1, NULL, 'D'},         {"seed", 1, NULL, 'x'},      {"workloads", 1, NULL, 'w'},
+    {"threads", 1, NULL, 't'},     {"places", 1, NULL, 'p'},    {"keep", 1, NULL, 'k'},
+    {"small-cache", 1, NULL, 'C'}, {"unsettled", 0, NULL, 'u'}, {"statistics", 0, NULL, 'T'},
+    {"databases", 1, NULL, 'n'},   {"idle", 1, NULL, 'i'},      {"help", 0, NULL, 'h'},
+    {"touch", 1, NULL, 'm'},       {NULL, 0, NULL, 0},
+};
+
+static volatile sig_atomic_t interrupted;
+
+/* ---- options --------------------------------------------------------------------------------- */
+
+bool
+pb_list_has(const char *list, const char *name)
+{
+    for (const char *at = list;; at++) {
+        size_t length = strcspn(at, ",");
+
+        if (length == strlen(name) && strncasecmp(at, name, length) == 0)
+            return true;
+        at += length;
+        if (*at == '\0')
+            return false;
+    }
+}
+
+static bool
+names_among(const char *list, const char *known)
+{
+    char copy[256], *rest = copy;
+
+    snprintf(copy, sizeof(copy), "%s", list);
+    for (const char *name; (name = strsep(&rest, ",")) != NULL;) {
+        if (!pb_list_has(known, name))
+            return false;
+    }
+    return true;
+}
+
+static bool
+numbers_parse(const char *text, uint64_t low, uint64_t high, struct pb_list *list)
+{
+    char copy[512], *rest = copy;
+
+    snprintf(copy, sizeof(copy), "%s", text);
+    list->count = 0;
+    for (const char *word; (word = strsep(&rest, ",")) != NULL;) {
+        uint64_t number;
+
+        if (list->count == PB_LIST_MAX || !pb_parse_bytes(word, &number) || number < low ||
+            number > high)
+            return false;
+        list->items[list->count++] = number;
+    }
+    return true;
+}
+
+static bool
+seconds_parse(const char *text, double *seconds_out)
+{
+    char *end;
+
+    *seconds_out = strtod(text, &end);
+    return end != text && *end == '\0' && *seconds_out > 0 && *seconds_out <= 86400;
+}
+
+static bool
+option_store(struct pb_suite *suite, int option, const char *text)
+{
+    struct pb_options *o = &suite->options;
+    uint64_t rounds = 0;
+
+    switch (option) {
+    case 'e': suite->plan.engine_count = 0; return pb_engines_choose(&suite->plan, text);
+    case 's': return numbers_parse(text, PB_SIZED_MIN, PB_SIZED_MAX, &suite->sizes);
+    case 't': return numbers_parse(text, 1, PB_THREADS_MAX, &suite->threads);
+    case 'd': return pb_parse_bytes(text, &suite->data_bytes) && suite->data_bytes > 0;
+    case 'c': return pb_parse_bytes(text, &o->cache_bytes) && o->cache_bytes >= CACHE_BYTES_MIN;
+    case 'C':
+        return pb_parse_bytes(text, &suite->small_cache_bytes) &&
+               suite->small_cache_bytes >= CACHE_BYTES_MIN;
+    case 'S': return seconds_parse(text, &o->seconds);
+    case 'i': return seconds_parse(text, &suite->idle_seconds);
+    case 'm': return pb_parse_bytes(text, &o->touch_bytes);
+    case 'x': return pb_parse_count(text, &o->seed);
+    case 'n': return pb_parse_count(text, &suite->databases);
+    case 'w': suite->workloads = text; return names_among(text, "load,A,B,C,D,E,F");
+    case 'p': suite->places = text; return names_among(text, "cached,beyond");
+    case 'u': suite->unsettled = true; return true;
+    case 'T': suite->statistics = true; return true;
+    case 'k':
+    case 'D':
+        suite->keep = option == 'k';
+        return snprintf(o->dir, sizeof(o->dir), "%s", text) < 350;
+    default:
+        if (!pb_parse_count(text, &rounds) || rounds < 1 || rounds > PB_ROUNDS_MAX)
+            return false;
+        o->rounds = (unsigned)rounds;
+        return true;
+    }
+}
+
+static void
+defaults_set(struct pb_suite *suite, const struct kind *kind)
+{
+    const char *temporary = getenv("TMPDIR");
+    struct pb_plan all = {0};
+
+    *suite = (struct pb_suite){
+        .options = {.seed = 1,
+                    .rounds = 1,
+                    .seconds = kind->seconds,
+                    .cache_bytes = kind->cache_bytes},
+        .threads = {3, {1, 2, 8}},
+        .workloads = "load,A,B,C,D,E,F",
+        .places = "cached,beyond",
+        .data_bytes = kind->data_bytes,
+        .small_cache_bytes = 64 << 20,
+        .databases = 200,
+        .idle_seconds = 60,
+    };
+    (void)option_store(suite, 's', kind->sizes);
+    (void)option_store(suite, 'D', temporary != NULL ? temporary : "/tmp");
+    (void)pb_engines_choose(&all, NULL);
+    for (unsigned e = 0; e < all.engine_count; e++) {
+        if (pb_list_has(ENGINES_DEFAULT, all.engines[e]->name))
+            suite->plan.engines[suite->plan.engine_count++] = all.engines[e];
+    }
+}
+
+/* Returns the exit status, or -1 if the suite is to run. */
+static int
+options_parse(struct pb_suite *suite, const struct kind *kind, int argc, char **argv)
+{
+    int option, index = 0;
+
+    defaults_set(suite, kind);
+    while ((option = getopt_long(argc, argv, "", long_options, &index)) != -1) {
+        if (option == 'h' || option == '?') {
+            fputs(usage_text, option == 'h' ? stdout : stderr);
+            return option == 'h' ? 0 : 2;
+        }
+        if (!option_store(suite, option, optarg) || (suite->keep && kind->run != pb_ycsb)) {
+            fprintf(stderr, "peerbench: --%s %s is not valid for %s; see --help\n",
+                    long_options[index].name, optarg, kind->name);
+            return 2;
+        }
+    }
+    if (optind == argc)
+        return -1;
+    fprintf(stderr, "peerbench: unexpected argument %s\n", argv[optind]);
+    return 2;
+}
+
+/* ---- stores and processes -------------------------------------------------------------------- */
+
+void *
+pb_shared(size_t size)
+{
+    void *memory = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+
+    if (memory == MAP_FAILED) {
+        perror("peerbench: mmap");
+        exit(1);
+    }
+    return memory;
+}
+
+struct peer_options
+pb_suite_store(const struct pb_suite *suite)
+{
+    return (struct peer_options){.cache_bytes = suite->options.cache_bytes,
+                                 .data_bytes_max = ((uint64_t)16 << 30) + 16 * suite->data_bytes,
+                                 .durability = PEER_OS,
+                                 .sessions_max = PB_THREADS_MAX,
+                                 .checkpoint_auto = true,
+                                 .statistics = suite->statistics};
+}
+
+int
+pb_suite_close(struct pb_ctx *ctx, struct peer_db *db, int rc)
+{
+    /* After a failure a transaction may still be open, and the process ends anyway. */
+    return rc == PEER_OK ? ctx->ops->close(db) : rc;
+}
+
+bool
+pb_suite_run(const struct pb_suite *suite, const struct peer_ops *ops, const char *store,
+             pb_suite_job *job, void *arg)
+{
+    struct pb_ctx ctx = {.options = &suite->options, .ops = ops};
+    int status = -1;
+    pid_t pid;
+
+    if (interrupted)
+        return false;
+    snprintf(ctx.dir, sizeof(ctx.dir), "%.380s/%s-%s", suite->options.dir, ops->name, store);
+    (void)mkdir(ctx.dir, 0755);
+    pb_memory_touch(suite->options.touch_bytes);
+    pid = fork();
+    if (pid == 0) {
+        (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+        if (job(&ctx, suite, arg) == PEER_OK)
+            _exit(0);
+        fprintf(stderr, "peerbench: %s\n", peer_error());
+        _exit(1);
+    }
+    while (pid > 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR)
+        (void)kill(pid, SIGKILL);
+    if (!suite->keep)
+        pb_dir_remove(ctx.dir);
+    if (status != 0)
+        fprintf(stderr, "peerbench: %s failed on the store %s: %s\n", ops->name, store,
+                pid > 0 && WIFSIGNALED(status) ? strsignal(WTERMSIG(status)) : "an error");
+    return status == 0;
+}
+
+static void
+interrupt(int signal_number)
+{
+    interrupted = signal_number;
+}
+
+static int
+suite_run(struct pb_suite *suite, const struct kind *kind)
+{
+    struct sigaction action = {.sa_handler = interrupt};
+    char *dir = suite->options.dir;
+    bool good;
+
+    if (!suite->keep)
+        snprintf(dir + strlen(dir), sizeof(suite->options.dir) - strlen(dir), "/peerbench.XXXXXX");
+    if (suite->keep ? mkdir(dir, 0755) != 0 && errno != EEXIST : mkdtemp(dir) == NULL) {
+        fprintf(stderr, "peerbench: cannot create %s: %s\n", dir, strerror(errno));
+        return 1;
+    }
+    (void)sigaction(SIGINT, &action, NULL);
+    (void)sigaction(SIGTERM, &action, NULL);
+    (void)setvbuf(stdout, NULL, _IOLBF, 0); /* the children print too */
+    for (unsigned e = 0; e < suite->plan.engine_count; e++) {
+        char version[64];
+
+        suite->plan.engines[e]->version(version, sizeof(version));
+        printf("engine %s %s\n", suite->plan.engines[e]->name, version);
+    }
+    pb_sized_init();
+    good = kind->run(suite);
+    if (!suite->keep)
+        pb_dir_remove(dir);
+    return good ? 0 : 1;
+}
+
+int
+pb_suite_main(int argc, char **argv)
+{
+    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+        struct pb_suite suite;
+        int status;
+
+        if (strcmp(argv[0], kinds[i].name) != 0)
+            continue;
+        status = options_parse(&suite, &kinds[i], argc, argv);
+        return status >= 0 ? status : suite_run(&suite, &kinds[i]);
+    }
+    fprintf(stderr, "peerbench: there is no suite %s\n%s", argv[0], usage_text);
+    return 2;
+}

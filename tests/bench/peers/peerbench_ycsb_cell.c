@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * peerbench_ycsb_cell.c -- one YCSB workload on an open store, with any number of threads.
+ *
+ * Records are numbered in the order of their inserts, and a key is a hash of the number.  Threads
+ * commit their inserts in any order, so reads only choose among the *acknowledged* records: those
+ * below the lowest number whose insert is still in flight.
+ */
+#include "peerbench_suite.h"
+
+#include <stdlib.h>
+
+#define SCAN_LENGTH_MAX 100
+#define WARM_UP 0.15 /* of the measured time */
+#define NO_RECORD UINT64_MAX
+
+const struct pb_ycsb_workload pb_ycsb_workloads[PB_YCSB_WORKLOADS] = {
+    {.name = "load"},
+    {.name = "A", .read = 50, .update = 50},
+    {.name = "B", .read = 95, .update = 5},
+    {.name = "C", .read = 100},
+    {.name = "F", .read = 50, .modify = 50},
+    {.name = "D", .read = 95, .latest = true},
+    {.name = "E", .scan = 95},
+};
+
+struct client {
+    _Alignas(64) _Atomic uint64_t inserting; /* at most the number in flight, or NO_RECORD */
+    _Alignas(64) struct cell *cell;
+    struct pb_sized store;
+    struct pb_rng rng;
+    struct pb_zipf scrambled, latest;
+    uint8_t *buffer;
+    uint64_t version; /* of the last write; each run has a higher range than the one before */
+    uint64_t updated; /* the record of the last update, or NO_RECORD */
+    struct pb_hist hist;
+};
+
+struct cell {
+    struct pb_ycsb_store *store;
+    const struct pb_ycsb_workload *workload;
+    unsigned threads;
+    uint64_t from_ns, until_ns; /* the measured time */
+    uint64_t records_max;
+    _Alignas(64) _Atomic uint64_t next; /* the number of the next insert */
+    _Alignas(64) _Atomic uint64_t acknowledged;
+    struct client clients[PB_THREADS_MAX];
+};
+
+static struct cell the_cell; /* too large for a stack; a process runs one cell at a time */
+
+static void
+acknowledge(struct cell *cell)
+{
+    uint64_t bound = atomic_load(&cell->next);
+    uint64_t known = atomic_load(&cell->acknowledged);
+
+    for (unsigned i = 0; i < cell->threads; i++) {
+        uint64_t inserting = atomic_load(&cell->clients[i].inserting);
+
+        bound = inserting < bound ? inserting : bound;
+    }
+    while (known < bound && !atomic_compare_exchange_weak(&cell->acknowledged, &known, bound))
+        continue;
+}
+
+/* Returns PEER_NOTFOUND when the load is complete. */
+static int
+insert(struct client *client)
+{
+    struct cell *cell = client->cell;
+    uint64_t number;
+    int rc;
+
+    if (cell->workload->latest)
+        atomic_store(&client->inserting, atomic_load(&cell->next));
+    number = atomic_fetch_add(&cell->next, 1);
+    if (number >= cell->records_max)
+        return PEER_NOTFOUND;
+    rc = pb_sized_put(&client->store, client->buffer, number, ++client->version);
+    if (cell->workload->latest) {
+        atomic_store(&client->inserting, NO_RECORD);
+        acknowledge(cell);
+    }
+    return rc;
+}
+
+static int
+read_one(struct client *client, uint64_t number, uint64_t *version_out)
+{
+    const struct peer_ops *ops = client->store.ctx->ops;
+    int rc = ops->txn_begin(client->store.session, false);
+
+    if (rc == PEER_OK)
+        rc = pb_sized_get(&client->store, number, version_out);
+    return rc == PEER_OK ? ops->txn_commit(client->store.session) : rc;
+}
+
+static int
+operate(struct client *client)
+{
+    struct cell *cell = client->cell;
+    const struct pb_ycsb_workload *mix = cell->workload;
+    uint64_t choice = pb_rng_below(&client->rng, 100);
+    uint64_t number, version;
+    int rc = PEER_OK;
+
+    if (choice >= mix->read + mix->update + mix->modify + mix->scan)
+        return insert(client);
+    if (mix->latest)
+        number = pb_zipf_latest(&client->latest, &client->rng, atomic_load(&cell->acknowledged));
+    else
+        number = pb_zipf_scrambled(&client->scrambled, &client->rng, cell->store->loaded);
+    if (choice < mix->read)
+        return read_one(client, number, &version);
+    if (choice < mix->read + mix->scan)
+        return pb_sized_scan(&client->store, number,
+                             1 + pb_rng_below(&client->rng, SCAN_LENGTH_MAX));
+    if (choice < mix->read + mix->scan + mix->modify)
+        rc = read_one(client, number, &version);
+    client->updated = number;
+    return rc == PEER_OK ? pb_sized_put(&client->store, client->buffer, number, ++client->version)
+                         : rc;
+}
+
+/* Another thread may have updated the record again, but no earlier run can have. */
+static int
+last_update_check(struct client *client)
+{
+    uint64_t version = 0;
+    int rc;
+
+    if (client->updated == NO_RECORD)
+        return PEER_OK;
+    rc = read_one(client, client->updated, &version);
+    if (rc == PEER_OK && (client->cell->threads == 1 ? version != client->version
+                                                     : version >> 32 != client->version >> 32))
+        return pb_wrong(client->store.ctx, "record %llu has lost an update",
+                        (unsigned long long)client->updated);
+    return rc;
+}
+
+static int
+client_run(struct pb_worker *worker)
+{
+    struct cell *cell = &the_cell;
+    struct client *client = &cell->clients[worker->index];
+    uint64_t start = pb_now_ns();
+    int rc = PEER_OK;
+
+    client->store.session = worker->session;
+    client->buffer = malloc(client->store.size);
+    if (client->buffer == NULL)
+        return peer_fail("peerbench", "malloc", "out of memory");
+    while (start < cell->until_ns && !atomic_load(worker->stop) &&
+           (rc = operate(client)) == PEER_OK) {
+        uint64_t end = pb_now_ns();
+
+        if (end >= cell->from_ns)
+            pb_hist_add(&client->hist, end - start);
+        start = end;
+    }
+    free(client->buffer);
+    return rc == PEER_OK || rc == PEER_NOTFOUND ? last_update_check(client) : rc;
+}
+
+/* With `seconds` of 0, the cell ends when the store has `records_max` records. */
+static int
+cell_run(struct pb_ycsb_store *store, const struct pb_ycsb_workload *workload, unsigned threads,
+         double seconds, uint64_t records_max, struct pb_ycsb_result *result)
+{
+    struct cell *cell = &the_cell;
+    struct pb_worker workers[PB_THREADS_MAX];
+    int rc;
+
+    store->runs++;
+    for (unsigned i = 0; i < threads; i++) {
+        struct client *client = &cell->clients[i];
+
+        *client = (struct client){
+            .inserting = NO_RECORD,
+            .cell = cell,
+            .store = {.ctx = store->ctx, .size = store->size},
+            .rng = {pb_mix(store->ctx->options->seed + store->runs * PB_THREADS_MAX + i)},
+            .version = store->runs << 32,
+            .updated = NO_RECORD};
+        pb_zipf_init(&client->scrambled, PB_ZIPF_SCRAMBLED_ITEMS);
+        workers[i] = (struct pb_worker){.run = client_run};
+    }
+    cell->store = store;
+    cell->workload = workload;
+    cell->threads = threads;
+    cell->records_max = records_max;
+    cell->next = cell->acknowledged = store->records;
+    cell->from_ns = pb_now_ns() + (uint64_t)(seconds * WARM_UP * 1e9);
+    cell->until_ns = seconds > 0 ? cell->from_ns + (uint64_t)(seconds * 1e9) : UINT64_MAX;
+    rc = pb_workers_run(store->ctx, store->db, workers, threads, 0);
+    result->seconds += pb_seconds_since(cell->from_ns);
+    for (unsigned i = 0; i < threads; i++)
+        pb_hist_merge(&result->hist, &cell->clients[i].hist);
+    store->records = cell->next < records_max ? cell->next : records_max;
+    return rc;
+}
+
+int
+pb_ycsb_run(struct pb_ycsb_store *store, const struct pb_ycsb_workload *workload, unsigned threads,
+            double seconds, struct pb_ycsb_result *result)
+{
+    return cell_run(store, workload, threads, seconds, UINT64_MAX, result);
+}
+
+int
+pb_ycsb_insert(struct pb_ycsb_store *store, uint64_t count, unsigned threads,
+               struct pb_ycsb_result *result)
+{
+    return cell_run(store, &pb_ycsb_workloads[PB_YCSB_LOAD], threads, 0, count, result);
+}
