@@ -8,12 +8,9 @@
  * 3. The first error of a step is final: no checkpoint begins after it, throttle and run return it.
  *    A shortage of memory passes, and so does any error of `begin` but FTK_FAILED, for nothing was
  *    written: who asked for that checkpoint gets the error, and whatever it was wanted for, it is
- *    tried again when one is asked for, or after RETRY_NS; until then nothing else starts one, and
- *    the thread sleeps.
+ *    tried again when one is asked for, or after RETRY_NS; until then nothing else starts one.
  * 4. The mutex is taken under the pool's mutex (the pressure hook); nothing that takes the pool's
  *    mutex is called under it.
- * 5. A cache that only spills (cache_spill_from) seldom writes.  Without an interval, its thread
- *    starts at the first request.  If that fails, the next request tries again.
  *
  * The throttle.  Let hard be the dirty bytes that must not be exceeded (7/8 of what pages may use),
  * soft a mark between the one that starts a checkpoint and hard, and x = (dirty - soft) / (hard -
@@ -34,6 +31,7 @@
 #include "ftk/clock.h"
 #include "ftk/fork.h"
 #include "ftk/interrupt.h"
+#include "ftk/job.h"
 #include "ftk/mem.h"
 
 #define DEBT_NS 200000u         /* sleeps shorter than this are saved up */
@@ -51,11 +49,10 @@ struct checkpointer {
     uint64_t dirty_bytes_max;
     uint64_t interval_ns;
     bool threaded;
-    struct ftk_thread thread;
+    struct ftk_job job; /* open if `threaded` */
 
     struct ftk_mutex turn;  /* without thread: one checkpoint at a time */
     struct ftk_mutex mutex; /* guards what follows, down to stats */
-    struct ftk_cond wake;   /* the thread: there may be something to do */
     struct ftk_cond served_more;
     uint64_t asked, served;
     uint64_t succeeded; /* tickets up to this one are served by a checkpoint that succeeded */
@@ -308,7 +305,7 @@ is_due(struct checkpointer *self)
     return self->kicked || dirty_due(self) || interval_due(self, now_ns);
 }
 
-/* When the thread looks again by itself; 0: when it is woken. */
+/* When the job looks again by itself; 0: when it is woken. */
 static uint64_t
 next_look_ns(struct checkpointer *self)
 {
@@ -321,36 +318,21 @@ next_look_ns(struct checkpointer *self)
     return self->interval_ns != 0 && changed_ns != 0 ? changed_ns + self->interval_ns : 0;
 }
 
-static void
-thread_run(void *context)
+static uint64_t
+job_run(void *context)
 {
     struct checkpointer *self = context;
+    uint64_t look_ns;
 
     ftk_mutex_lock(&self->mutex);
-    while (!self->closing || (self->asked > self->served && self->error.status == FTK_OK)) {
-        if (is_due(self)) {
-            checkpoint(self);
-            continue;
-        }
-        uint64_t look_ns = next_look_ns(self);
-        if (look_ns != 0)
-            (void)ftk_cond_wait_until(&self->wake, &self->mutex, look_ns);
-        else
-            ftk_cond_wait(&self->wake, &self->mutex);
-    }
+    while (is_due(self) && (!self->closing || self->asked > self->served))
+        checkpoint(self);
+    look_ns = next_look_ns(self);
     ftk_mutex_unlock(&self->mutex);
+    return look_ns;
 }
 
 /* ---- asking for one -------------------------------------------------------------------------- */
-
-/* Rule 5.  The mutex is held. */
-static ftk_status
-thread_ensure(struct checkpointer *self)
-{
-    if (!self->threaded || self->closing || self->thread.running)
-        return FTK_OK;
-    return ftk_thread_start(&self->thread, "kiln-checkpoint", thread_run, self);
-}
 
 static void
 pressed(void *context)
@@ -363,12 +345,8 @@ checkpointer_kick(struct checkpointer *self)
 {
     ftk_mutex_lock(&self->mutex);
     if (!self->kicked) {
-        const struct ftk_error before = *ftk_error_last();
-
-        self->kicked = thread_ensure(self) == FTK_OK;
-        if (!self->kicked)
-            ftk_error_set(&before);
-        ftk_cond_signal(&self->wake);
+        self->kicked = true;
+        (void)ftk_job_wake(&self->job);
     }
     ftk_mutex_unlock(&self->mutex);
 }
@@ -424,14 +402,9 @@ ftk_status
 checkpointer_run_polling(struct checkpointer *self, bool forced, ftk_status (*check)(void *context),
                          void *context)
 {
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
     ftk_mutex_lock(&self->mutex);
-    rc = thread_ensure(self);
-    if (rc != FTK_OK) {
-        ftk_mutex_unlock(&self->mutex);
-        return rc;
-    }
     uint64_t ticket = ++self->asked;
     if (forced)
         self->forced = ticket;
@@ -440,7 +413,7 @@ checkpointer_run_polling(struct checkpointer *self, bool forced, ftk_status (*ch
         run_here(self);
         ftk_mutex_lock(&self->mutex);
     } else {
-        ftk_cond_signal(&self->wake);
+        (void)ftk_job_wake(&self->job);
         rc = await_ticket(self, ticket, check, context);
     }
     if (rc == FTK_OK)
@@ -516,16 +489,13 @@ pay(struct checkpointer *self, uint64_t owed)
 static void
 note_change(struct checkpointer *self)
 {
-    uint64_t none = 0;
+    uint64_t none = 0, now_ns;
 
     if (self->interval_ns == 0 || atomic_load(&self->changed_ns) != 0)
         return;
-    if (atomic_compare_exchange_strong(&self->changed_ns, &none, ftk_clock_ns()) &&
-        self->threaded) {
-        ftk_mutex_lock(&self->mutex); /* so that the thread sets its alarm */
-        ftk_cond_signal(&self->wake);
-        ftk_mutex_unlock(&self->mutex);
-    }
+    now_ns = ftk_clock_ns();
+    if (atomic_compare_exchange_strong(&self->changed_ns, &none, now_ns))
+        ftk_job_wake_at(&self->job, now_ns + self->interval_ns);
 }
 
 /* Without a thread.  What passes is nothing to the caller, as if the thread had met it. */
@@ -587,10 +557,9 @@ checkpointer_open(const struct checkpointer_options *options,
     self->threaded = options->thread;
     ftk_mutex_init(&self->turn);
     ftk_mutex_init(&self->mutex);
-    ftk_cond_init(&self->wake);
     ftk_cond_init(&self->served_more);
-    if (self->cache->spill_open == NULL || self->interval_ns != 0)
-        rc = thread_ensure(self);
+    if (self->threaded)
+        rc = ftk_job_open(&self->job, "kiln-checkpoint", FTK_JOB_ESSENTIAL, job_run, self);
     if (rc != FTK_OK) {
         ftk_free(self);
         return rc;
@@ -608,9 +577,10 @@ checkpointer_stop(struct checkpointer *self)
     cache__pressure_hook(self->cache, NULL, NULL);
     ftk_mutex_lock(&self->mutex);
     self->closing = true;
-    ftk_cond_signal(&self->wake);
     ftk_mutex_unlock(&self->mutex);
-    ftk_thread_join(&self->thread);
+    ftk_job_stop(&self->job);
+    if (self->threaded) /* the stop may have dropped the wake-up for a ticket */
+        (void)job_run(self);
     FTK_ASSERT(atomic_load(&self->state) == CHECKPOINTER_IDLE);
 }
 
@@ -626,10 +596,10 @@ checkpointer_close(struct checkpointer *self)
     if (self == NULL)
         return;
     checkpointer_stop(self);
+    ftk_job_close(&self->job);
     dirty_share(self, 0);
     ftk_mutex_release(&self->turn);
     ftk_mutex_release(&self->mutex);
-    ftk_cond_release(&self->wake);
     ftk_cond_release(&self->served_more);
     ftk_free(self);
 }

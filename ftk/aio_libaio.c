@@ -14,6 +14,10 @@
  *    refused I/O is done by plain system calls on the submitting thread.
  * 6. Without direct I/O, io_submit does the transfer before it returns.  A small read of such a
  *    file is therefore completed on the submitting thread, which saves two thread switches.
+ * 7. The kernel's context and the completion thread exist only together, as one run of a job
+ *    (ftk/job.h).  It ends after a second without I/O, because all processes share a limit on
+ *    contexts.  The next I/O starts it again.  An I/O that finds it ending, or cannot start it,
+ *    goes to a thread pool (aio_threads.c).
  */
 #include <errno.h>
 #include <libaio.h>
@@ -22,8 +26,9 @@
 
 #include "ftk/clock.h"
 #include "ftk/disk_internal.h"
+#include "ftk/fork.h"
+#include "ftk/job.h"
 #include "ftk/mem.h"
-#include "ftk/thread.h"
 
 #define EVENTS_MAX 64
 #define SUBMIT_MAX 64
@@ -36,20 +41,138 @@ _Static_assert(sizeof(struct iocb) <= FTK__IO_LINK * sizeof(uint64_t),
                "an iocb fits ftk_io.backend");
 _Static_assert(_Alignof(struct iocb) <= _Alignof(uint64_t), "and may lie there");
 
+enum context_state { CONTEXT_NONE, CONTEXT_READY, CONTEXT_ENDING };
+
 struct libaio {
     struct native_aio native;
-    io_context_t kernel;
+    io_context_t kernel; /* constant while the state is not CONTEXT_NONE */
     unsigned depth;
-    int wake_fd; /* an empty file in memory: a read of it completes at once; -1 if none */
-    struct ftk_thread thread;
+    struct ftk_job job;
+    struct ftk_aio *pool; /* rule 7 */
     _Atomic uint64_t published;
-    _Atomic bool closing;
 
     struct ftk_mutex mutex;
     struct ftk_cond room; /* under_way fell */
     unsigned under_way;   /* guarded by mutex, as what follows */
     unsigned room_waiters;
+    enum context_state state;
+    bool closing;
 };
+
+/* What the contexts of the process share.  The mutex is a leaf. */
+static struct {
+    struct ftk_mutex mutex;
+    unsigned depth; /* of all contexts */
+    int wake_fd;    /* an empty file in memory: a read of it completes at once; -1 if none */
+} process = {.mutex = FTK_MUTEX_INIT, .wake_fd = -1};
+
+static void
+process_forget(void)
+{
+    if (process.wake_fd >= 0)
+        (void)close(process.wake_fd);
+    ftk_mutex_init(&process.mutex);
+    process.depth = 0;
+    process.wake_fd = -1;
+}
+
+FTK_AT_LOAD
+fork_watch(void)
+{
+    ftk_fork_in_child(process_forget);
+}
+
+static ftk_status
+process_enter(unsigned depth)
+{
+    bool fits;
+
+    ftk_mutex_lock(&process.mutex);
+    fits = process.depth == 0 || process.depth + depth <= PROCESS_DEPTH_MAX;
+    if (fits)
+        process.depth += depth;
+    if (process.wake_fd < 0 && !ftk_fault_due(FTK_FAULT_DESCRIPTOR)) {
+        ftk__fill_standard();
+        process.wake_fd = ftk__fd_above(memfd_create("kiln-aio-wake", MFD_CLOEXEC));
+    }
+    ftk_mutex_unlock(&process.mutex);
+    return fits ? FTK_OK
+                : FTK_FAIL(FTK_UNSUPPORTED, "kernel AIO is limited to %u I/Os per process",
+                           PROCESS_DEPTH_MAX);
+}
+
+static void
+process_leave(unsigned depth)
+{
+    int fd;
+
+    ftk_mutex_lock(&process.mutex);
+    FTK_ASSERT(process.depth >= depth);
+    process.depth -= depth;
+    fd = process.wake_fd;
+    if (process.depth == 0 && fd >= 0) {
+        process.wake_fd = -1; /* first: a child that is forked now must not close another file */
+        (void)close(fd);
+    }
+    ftk_mutex_unlock(&process.mutex);
+}
+
+/* ---- the context ---- */
+
+static void
+context_end(struct libaio *aio)
+{
+    if (aio->kernel != NULL)
+        (void)io_destroy(aio->kernel);
+    aio->kernel = NULL;
+    process_leave(aio->depth);
+}
+
+/* Rule 5: each call once, with nothing to do. */
+static ftk_status
+context_probe(struct libaio *aio)
+{
+    struct timespec instant = {.tv_nsec = 1}; /* with 0, libaio does not enter the kernel */
+    struct iocb *none[1] = {NULL};
+    struct io_event event;
+    int result = io_submit(aio->kernel, 0, none);
+
+    if (result >= 0)
+        result = io_getevents(aio->kernel, 0, 1, &event, &instant);
+    if (result >= 0 || result == -EINTR)
+        return FTK_OK;
+    return FTK_FAIL_OS(FTK_UNSUPPORTED, -result, "asynchronous I/O is not available: %s",
+                       ftk__errno_text(-result));
+}
+
+/* The mutex is held.  The thread comes first, because a context takes long to destroy. */
+static ftk_status
+context_begin(struct libaio *aio)
+{
+    ftk_status rc;
+    int failed;
+
+    FTK_ASSERT(aio->state == CONTEXT_NONE && aio->kernel == NULL);
+    if (!ftk_job_wake(&aio->job))
+        return FTK_FAIL_OS(FTK_NOMEM, EAGAIN, "cannot start thread kiln-aio: %s",
+                           ftk__errno_text(EAGAIN));
+    rc = process_enter(aio->depth);
+    if (rc != FTK_OK)
+        return rc;
+    failed = io_setup((int)aio->depth + 1, &aio->kernel);
+    if (failed != 0)
+        rc = FTK_FAIL_OS(failed == -ENOMEM ? FTK_NOMEM : FTK_UNSUPPORTED, -failed,
+                         "io_setup for %u I/Os failed: %s", aio->depth, ftk__errno_text(-failed));
+    if (rc == FTK_OK)
+        rc = context_probe(aio);
+    if (rc == FTK_OK)
+        aio->state = CONTEXT_READY;
+    else
+        context_end(aio);
+    return rc;
+}
+
+/* ---- I/O ---- */
 
 static struct iocb *
 iocb_of(struct ftk_io *io)
@@ -80,31 +203,70 @@ libaio_event(struct ftk_io *io, long result)
     ftk__io_complete(io, status);
 }
 
+/* Complete I/Os until none has ended for a while, or the close wakes this thread. */
 static void
+events_serve(struct libaio *aio)
+{
+    const uint64_t idle_ns = ftk_job_linger_ns() / 2;
+    struct io_event events[EVENTS_MAX];
+
+    for (;;) {
+        struct timespec idle = {(time_t)(idle_ns / 1000000000), (long)(idle_ns % 1000000000)};
+        const int got = io_getevents(aio->kernel, 1, EVENTS_MAX, events, &idle);
+
+        FTK_ASSERT(got >= 0 || got == -EINTR);
+        (void)atomic_load_explicit(&aio->published, memory_order_acquire);
+        if (got <= 0 || events[0].data == NULL) /* at the close nothing else is in flight */
+            return;
+        for (int i = 0; i < got; i++)
+            libaio_event(events[i].data, (long)events[i].res);
+        libaio_left(aio, (unsigned)got);
+    }
+}
+
+/* Rule 7. */
+static uint64_t
 libaio_run(void *context)
 {
     struct libaio *aio = context;
-    struct io_event events[EVENTS_MAX];
-    bool stop = false;
 
-    while (!stop) {
-        struct timespec second = {.tv_sec = 1}; /* the close may be unable to wake this thread */
-        int got = io_getevents(aio->kernel, 1, EVENTS_MAX, events, &second);
-        FTK_ASSERT(got >= 0 || got == -EINTR);
-        (void)atomic_load_explicit(&aio->published, memory_order_acquire);
-        stop = got == 0 && atomic_load(&aio->closing);
-        unsigned count = 0;
-        for (int i = 0; i < got; i++) {
-            if (events[i].data == NULL) {
-                stop = true; /* from libaio_close: nothing else is under way */
-                continue;
-            }
-            libaio_event(events[i].data, (long)events[i].res);
-            count++;
+    ftk_mutex_lock(&aio->mutex);
+    while (aio->state == CONTEXT_READY) {
+        if (!aio->closing) {
+            ftk_mutex_unlock(&aio->mutex);
+            events_serve(aio);
+            ftk_mutex_lock(&aio->mutex);
         }
-        if (count > 0)
-            libaio_left(aio, count);
+        if (aio->under_way > 0)
+            continue;
+        aio->state = CONTEXT_ENDING;
+        ftk_mutex_unlock(&aio->mutex);
+        context_end(aio);
+        ftk_mutex_lock(&aio->mutex);
+        aio->state = CONTEXT_NONE;
     }
+    ftk_mutex_unlock(&aio->mutex);
+    return 0;
+}
+
+/* Make the context ready, if possible.  It stays so while the caller counts in `under_way`. */
+static bool
+context_ensure(struct libaio *aio)
+{
+    if (aio->state == CONTEXT_NONE) {
+        const struct ftk_error before = *ftk_error_last();
+
+        if (context_begin(aio) != FTK_OK)
+            ftk_error_set(&before);
+    }
+    return aio->state == CONTEXT_READY;
+}
+
+/* Rule 6. */
+static bool
+is_inline(const struct ftk_io *io)
+{
+    return !io->file->direct && io->op == FTK_IO_READ && io->size <= INLINE_READ_BYTES_MAX;
 }
 
 /* Hand iocbs to the kernel; what it refuses is done here (rule 5). */
@@ -128,9 +290,9 @@ libaio_push(struct libaio *aio, struct iocb **iocbs, unsigned count)
     }
 }
 
-/* Room for up to `wanted` I/Os; sleeps until there is some. */
+/* Room for up to `wanted` of `ios`; sleeps until there is some.  *ready_out: there is a context. */
 static unsigned
-libaio_enter(struct libaio *aio, size_t wanted)
+libaio_enter(struct libaio *aio, struct ftk_io **ios, size_t wanted, bool *ready_out)
 {
     ftk_mutex_lock(&aio->mutex);
     while (aio->under_way == aio->depth) {
@@ -144,6 +306,10 @@ libaio_enter(struct libaio *aio, size_t wanted)
     if (room > wanted)
         room = (unsigned)wanted;
     aio->under_way += room;
+    unsigned first = 0;
+    while (first < room && is_inline(ios[first]))
+        first++;
+    *ready_out = first < room && context_ensure(aio);
     ftk_mutex_unlock(&aio->mutex);
     return room;
 }
@@ -155,16 +321,21 @@ libaio_submit(struct ftk_aio *base, struct ftk_io **ios, size_t count)
     struct iocb *iocbs[SUBMIT_MAX];
 
     while (count > 0) {
-        unsigned entered = libaio_enter(aio, count);
+        bool ready;
+        unsigned entered = libaio_enter(aio, ios, count, &ready);
         unsigned good = 0;
         for (unsigned i = 0; i < entered; i++) {
             struct ftk_io *io = ios[i];
+            if (!ready && !is_inline(io)) {
+                aio->pool->disk->ops->aio_submit(aio->pool, &io, 1);
+                continue;
+            }
             ftk_status rc = ftk__io_check(io);
             if (rc != FTK_OK) {
                 ftk__io_complete(io, rc);
                 continue;
             }
-            if (!io->file->direct && io->op == FTK_IO_READ && io->size <= INLINE_READ_BYTES_MAX) {
+            if (is_inline(io)) {
                 ftk__io_complete(io, ftk__io_finish(io, 0));
                 continue;
             }
@@ -186,62 +357,46 @@ libaio_submit(struct ftk_aio *base, struct ftk_io **ios, size_t count)
     }
 }
 
-static _Atomic unsigned process_depth; /* of all contexts */
+/* ---- open, close ---- */
 
+/* The mutex is held.  If the kernel refuses the read, the thread's wait times out. */
 static void
-libaio_free(struct libaio *aio)
+completions_interrupt(struct libaio *aio)
 {
-    if (aio == NULL)
-        return;
-    if (aio->kernel != NULL)
-        (void)io_destroy(aio->kernel);
-    atomic_fetch_sub(&process_depth, aio->depth);
-    if (aio->wake_fd >= 0)
-        close(aio->wake_fd);
-    ftk_cond_release(&aio->room);
-    ftk_mutex_release(&aio->mutex);
-    ftk_free(aio);
+    static char nothing[1];
+    struct iocb wake;
+    struct iocb *wakes[1] = {&wake};
+    int fd;
+
+    ftk_mutex_lock(&process.mutex);
+    fd = process.wake_fd;
+    ftk_mutex_unlock(&process.mutex);
+    io_prep_pread(&wake, fd, nothing, sizeof(nothing), 0);
+    if (fd >= 0)
+        (void)io_submit(aio->kernel, 1, wakes);
 }
 
 static void
 libaio_close(struct ftk_aio *base)
 {
     struct libaio *aio = (struct libaio *)base;
-    struct iocb wake;
-    struct iocb *wakes[1] = {&wake};
-    char nothing[1];
 
     ftk_mutex_lock(&aio->mutex);
     aio->room_waiters++;
     while (aio->under_way > 0)
         ftk_cond_wait(&aio->room, &aio->mutex);
+    aio->closing = true;
+    if (aio->state == CONTEXT_READY)
+        completions_interrupt(aio);
     ftk_mutex_unlock(&aio->mutex);
-
-    atomic_store(&aio->closing, true);
-    if (aio->wake_fd >= 0) {
-        io_prep_pread(&wake, aio->wake_fd, nothing, sizeof(nothing), 0);
-        wake.data = NULL;
-        (void)io_submit(aio->kernel, 1, wakes); /* if refused, the thread's wait times out */
-    }
-    ftk_thread_join(&aio->thread);
-    libaio_free(aio);
-}
-
-/* Rule 5: each call once, with nothing to do. */
-static ftk_status
-libaio_probe(struct libaio *aio)
-{
-    struct timespec instant = {.tv_nsec = 1}; /* with 0, libaio does not enter the kernel */
-    struct iocb *none[1] = {NULL};
-    struct io_event event;
-    int result = io_submit(aio->kernel, 0, none);
-
-    if (result >= 0)
-        result = io_getevents(aio->kernel, 0, 1, &event, &instant);
-    if (result >= 0 || result == -EINTR)
-        return FTK_OK;
-    return FTK_FAIL_OS(FTK_UNSUPPORTED, -result, "asynchronous I/O is not available: %s",
-                       ftk__errno_text(-result));
+    if (aio->pool != NULL)
+        aio->pool->disk->ops->aio_close(aio->pool);
+    ftk_job_close(&aio->job);
+    if (aio->state == CONTEXT_READY) /* the job was closed before its run began */
+        context_end(aio);
+    ftk_cond_release(&aio->room);
+    ftk_mutex_release(&aio->mutex);
+    ftk_free(aio);
 }
 
 ftk_status
@@ -260,25 +415,15 @@ ftk__libaio_open(struct ftk_disk *disk, unsigned depth, struct ftk_aio **aio_out
     aio->native.base.name = "libaio";
     aio->native.ops = &ops;
     aio->depth = depth;
-    aio->wake_fd = -1; /* it may stay so, for want of a descriptor */
-    unsigned others = atomic_fetch_add(&process_depth, depth);
-    if (others > 0 && others + depth > PROCESS_DEPTH_MAX)
-        FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED, "kernel AIO is limited to %u I/Os per process",
-                         PROCESS_DEPTH_MAX));
-    if (!ftk_fault_due(FTK_FAULT_DESCRIPTOR)) {
-        ftk__fill_standard();
-        aio->wake_fd = ftk__fd_above(memfd_create("kiln-aio-wake", MFD_CLOEXEC));
-    }
-
-    int failed = io_setup((int)depth + 1, &aio->kernel);
-    if (failed != 0)
-        FTK_TRY(FTK_FAIL_OS(failed == -ENOMEM ? FTK_NOMEM : FTK_UNSUPPORTED, -failed,
-                            "io_setup for %u I/Os failed: %s", depth, ftk__errno_text(-failed)));
-    FTK_TRY(libaio_probe(aio));
-    FTK_TRY(ftk_thread_start(&aio->thread, "kiln-aio", libaio_run, aio));
-    *aio_out = &aio->native.base;
-    aio = NULL;
-out:
-    libaio_free(aio);
+    (void)ftk_job_open(&aio->job, "kiln-aio", FTK_JOB_OPTIONAL, libaio_run, aio);
+    rc = ftk__aio_threads_open(disk, depth, &aio->pool);
+    ftk_mutex_lock(&aio->mutex);
+    if (rc == FTK_OK)
+        rc = context_begin(aio);
+    ftk_mutex_unlock(&aio->mutex);
+    if (rc == FTK_OK)
+        *aio_out = &aio->native.base;
+    else
+        libaio_close(&aio->native.base);
     return rc;
 }

@@ -5,32 +5,34 @@
  * 1. I/Os are started in the order of their submission and end in any.
  * 2. under_way counts what was let in and whose callback has not returned; it never passes depth.
  * 3. Callbacks run on the pool's threads, except as in 4 and 5, and never with the mutex held.
- * 4. The pool starts empty, and gets a thread when more I/Os are in flight than it has threads.
- *    While not even one can be started, the submitting thread does the I/O.
+ * 4. The pool is a set of jobs (ftk/job.h).  Another one is woken when more I/Os are in flight than
+ *    jobs are busy.  While not even one gets a thread, the submitting thread does the I/O.
  * 5. If the kernel has cached a read of a read-only file, the submitting thread completes it.
  */
-#include <stdio.h>
-
 #include "ftk/disk_internal.h"
+#include "ftk/job.h"
 #include "ftk/mem.h"
-#include "ftk/thread.h"
 
 #define THREADS_MAX 8
+
+struct server {
+    struct aio_threads *aio;
+    struct ftk_job job;
+    bool busy; /* it will look at the queue; guarded by the mutex */
+};
 
 struct aio_threads {
     struct native_aio native;
     unsigned depth;
-    unsigned threads_count;
-    struct ftk_thread threads[THREADS_MAX];
+    struct server servers[THREADS_MAX];
 
     struct ftk_mutex mutex;
-    struct ftk_cond work; /* the queue has grown, or closing */
     struct ftk_cond room; /* under_way fell */
     struct ftk_io *head;  /* guarded by mutex, as what follows */
     struct ftk_io *tail;
     unsigned under_way;
     unsigned room_waiters;
-    bool closing;
+    unsigned busy_count;
 };
 
 static struct ftk_io *
@@ -74,37 +76,34 @@ queue_serve(struct aio_threads *aio)
         ftk_cond_broadcast(&aio->room);
 }
 
-static void
-aio_threads_run(void *context)
+static uint64_t
+server_run(void *context)
 {
-    struct aio_threads *aio = context;
+    struct server *server = context;
+    struct aio_threads *aio = server->aio;
 
     ftk_mutex_lock(&aio->mutex);
-    for (;;) {
-        while (aio->head == NULL && !aio->closing)
-            ftk_cond_wait(&aio->work, &aio->mutex);
-        if (aio->head == NULL)
-            break;
+    FTK_ASSERT(server->busy && aio->busy_count > 0);
+    while (aio->head != NULL)
         queue_serve(aio);
-    }
+    server->busy = false;
+    aio->busy_count--;
     ftk_mutex_unlock(&aio->mutex);
+    return 0;
 }
 
-/* Rule 4; the mutex is held.  If no thread can be started, those that exist do the work. */
+/* Rule 4; the mutex is held. */
 static void
 pool_grow(struct aio_threads *aio)
 {
-    struct ftk_error before;
-    char name[16];
+    struct server *server = aio->servers;
 
-    if (aio->under_way <= aio->threads_count || aio->threads_count == THREADS_MAX || aio->closing)
+    if (aio->under_way <= aio->busy_count || aio->busy_count == THREADS_MAX)
         return;
-    before = *ftk_error_last();
-    snprintf(name, sizeof(name), "kiln-aio-%u", aio->threads_count % 100);
-    if (ftk_thread_start(&aio->threads[aio->threads_count], name, aio_threads_run, aio) == FTK_OK)
-        aio->threads_count++;
-    else
-        ftk_error_set(&before);
+    while (server->busy)
+        server++;
+    server->busy = ftk_job_wake(&server->job);
+    aio->busy_count += server->busy;
 }
 
 /* Rule 5.  Two thread switches would cost more than the copy. */
@@ -146,9 +145,7 @@ queue_add(struct aio_threads *aio, struct ftk_io **ios, size_t count)
         aio->tail = ios[i];
         aio->under_way++;
         pool_grow(aio);
-        if (aio->threads_count > 0)
-            ftk_cond_signal(&aio->work);
-        else
+        if (aio->busy_count == 0)
             queue_serve(aio);
     }
     ftk_mutex_unlock(&aio->mutex);
@@ -171,13 +168,12 @@ aio_threads_close(struct ftk_aio *base)
     struct aio_threads *aio = (struct aio_threads *)base;
 
     ftk_mutex_lock(&aio->mutex);
-    aio->closing = true; /* the threads end when the queue is empty */
-    ftk_cond_broadcast(&aio->work);
+    aio->room_waiters++;
+    while (aio->under_way > 0)
+        ftk_cond_wait(&aio->room, &aio->mutex);
     ftk_mutex_unlock(&aio->mutex);
-    for (unsigned i = 0; i < aio->threads_count; i++)
-        ftk_thread_join(&aio->threads[i]);
-    FTK_ASSERT(aio->under_way == 0);
-    ftk_cond_release(&aio->work);
+    for (unsigned i = 0; i < THREADS_MAX; i++)
+        ftk_job_close(&aio->servers[i].job);
     ftk_cond_release(&aio->room);
     ftk_mutex_release(&aio->mutex);
     ftk_free(aio);
@@ -195,12 +191,15 @@ ftk__aio_threads_open(struct ftk_disk *disk, unsigned depth, struct ftk_aio **ai
     if (rc != FTK_OK)
         return rc;
     ftk_mutex_init(&aio->mutex);
-    ftk_cond_init(&aio->work);
     ftk_cond_init(&aio->room);
     aio->native.base.disk = disk;
     aio->native.base.name = "threads";
     aio->native.ops = &ops;
     aio->depth = depth;
+    for (struct server *server = aio->servers; server < aio->servers + THREADS_MAX; server++) {
+        server->aio = aio;
+        (void)ftk_job_open(&server->job, "kiln-aio", FTK_JOB_OPTIONAL, server_run, server);
+    }
     *aio_out = &aio->native.base;
     return FTK_OK;
 }

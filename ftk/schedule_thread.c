@@ -6,12 +6,15 @@
  * mutex that is let go belongs to nobody: who comes first has it, as with POSIX threads.  A signal
  * wakes one waiter, by chance which; now and then a wait ends for no reason, as POSIX allows.
  */
+#include <string.h>
+
 #include "ftk/process.h"
 #include "ftk/schedule_internal.h"
 
 #include "ftk/clock.h"
+#include "ftk/mem.h"
 #include "ftk/random.h"
-#include "ftk/thread.h"
+#include "ftk/thread_internal.h"
 
 #undef ftk_mutex_lock
 #undef ftk_mutex_try_lock
@@ -175,6 +178,28 @@ ftk_thread_start(struct ftk_thread *thread, const char *name, void (*run)(void *
     thread->running = true;
     ftk__schedule_step();
     return FTK_OK;
+}
+
+ftk_status
+ftk__thread_start(struct ftk_thread *thread, struct ftk__thread_start *start)
+{
+    if (ftk_fault_due(FTK_FAULT_THREAD))
+        return FTK_FAIL(FTK_NOMEM, "cannot start thread %s: injected fault", start->name);
+    return ftk_thread_start(thread, start->name, start->run, start->context);
+}
+
+void
+ftk__thread_rename(const char *name)
+{
+    struct ftk_schedule_thread *self = ftk__schedule_self();
+
+    strncpy(self->name, name, sizeof(self->name) - 1);
+}
+
+bool
+ftk__thread_expects_callbacks(void)
+{
+    return false;
 }
 
 void

@@ -11,6 +11,7 @@
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "ftk/stall.h"
+#include "ftk/thread_internal.h"
 
 void
 ftk_mutex_init(struct ftk_mutex *mutex)
@@ -111,23 +112,24 @@ ftk_cond_broadcast(struct ftk_cond *cond)
     FTK_ASSERT(err == 0);
 }
 
-struct thread_start {
-    void (*run)(void *);
-    void *context;
-    char name[16];
-};
+void
+ftk__thread_rename(const char *name)
+{
+#ifdef __linux__
+    (void)pthread_setname_np(pthread_self(), name);
+#endif
+}
 
 /* The join frees the argument: a thread's first free would make the allocator map an arena. */
 static void *
 thread_main(void *argument)
 {
-    const struct thread_start start = *(struct thread_start *)argument;
-#ifdef __linux__
-    (void)pthread_setname_np(pthread_self(), start.name);
-#endif
+    const struct ftk__thread_start start = *(struct ftk__thread_start *)argument;
+
+    ftk__thread_rename(start.name);
     ftk_stall_thread_is_own();
     start.run(start.context);
-    return argument;
+    return start.allocated ? argument : NULL;
 }
 
 static atomic_bool callbacks_expected;
@@ -138,8 +140,14 @@ ftk_thread_expect_callbacks(void)
     atomic_store(&callbacks_expected, true);
 }
 
+bool
+ftk__thread_expects_callbacks(void)
+{
+    return atomic_load(&callbacks_expected);
+}
+
 static int
-thread_create(pthread_t *thread, struct thread_start *start)
+thread_create(pthread_t *thread, struct ftk__thread_start *start)
 {
     pthread_attr_t attributes;
     size_t default_bytes = 0;
@@ -148,7 +156,7 @@ thread_create(pthread_t *thread, struct thread_start *start)
     if (err != 0)
         return err;
     (void)pthread_attr_getstacksize(&attributes, &default_bytes);
-    if (!atomic_load(&callbacks_expected) || default_bytes < FTK_STACK_BYTES)
+    if (!start->for_callbacks || default_bytes < FTK_STACK_BYTES)
         err = pthread_attr_setstacksize(&attributes, FTK_STACK_BYTES);
     if (err == 0)
         err = pthread_create(thread, &attributes, thread_main, start);
@@ -158,18 +166,9 @@ thread_create(pthread_t *thread, struct thread_start *start)
 }
 
 ftk_status
-ftk_thread_start(struct ftk_thread *thread, const char *name, void (*run)(void *), void *context)
+ftk__thread_start(struct ftk_thread *thread, struct ftk__thread_start *start)
 {
-    struct thread_start *start = NULL;
     sigset_t all, before;
-
-    thread->running = false;
-    ftk_status rc = FTK_NEW(&start);
-    if (rc != FTK_OK)
-        return rc;
-    start->run = run;
-    start->context = context;
-    strncpy(start->name, name, sizeof(start->name) - 1);
 
     /* Signals are the application's: our threads take none but those they cause themselves. */
     static const int own[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGABRT, SIGSYS, SIGPROF};
@@ -179,12 +178,31 @@ ftk_thread_start(struct ftk_thread *thread, const char *name, void (*run)(void *
     pthread_sigmask(SIG_SETMASK, &all, &before);
     int err = ftk_fault_due(FTK_FAULT_THREAD) ? EAGAIN : thread_create(&thread->os, start);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (err != 0) {
-        ftk_free(start);
-        return FTK_FAIL_OS(FTK_NOMEM, err, "cannot start thread %s: %s", name, strerror(err));
-    }
-    thread->running = true;
+    thread->running = err == 0;
+    if (err != 0)
+        return FTK_FAIL_OS(FTK_NOMEM, err, "cannot start thread %s: %s", start->name,
+                           strerror(err));
     return FTK_OK;
+}
+
+ftk_status
+ftk_thread_start(struct ftk_thread *thread, const char *name, void (*run)(void *), void *context)
+{
+    struct ftk__thread_start *start = NULL;
+    ftk_status rc = FTK_NEW(&start);
+
+    thread->running = false;
+    if (rc != FTK_OK)
+        return rc;
+    *start = (struct ftk__thread_start){.run = run,
+                                        .context = context,
+                                        .for_callbacks = ftk__thread_expects_callbacks(),
+                                        .allocated = true};
+    strncpy(start->name, name, sizeof(start->name) - 1);
+    rc = ftk__thread_start(thread, start);
+    if (rc != FTK_OK)
+        ftk_free(start);
+    return rc;
 }
 
 void
