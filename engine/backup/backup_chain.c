@@ -235,9 +235,9 @@ piece_check(const struct reading *reading, const struct backup_piece *piece, con
     if (birth <= in->manifest.since || birth > in->manifest.header.snapshot.id)
         FTK_TRY(backup__in_malformed(in, "a page is outside the manifest's transaction range"));
     if (piece->value_bytes == 0)
-        rc = node_validate(memory,
+        rc = page_validate(memory,
                            page_node_bytes(reading->seal.page_bytes, reading->seal.encrypted),
-                           piece->first, true);
+                           piece->first);
 out:
     return rc;
 }

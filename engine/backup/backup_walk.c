@@ -2,7 +2,8 @@
 /*
  * engine/backup/backup_walk.c -- a checkpoint is walked from its root, but read in the order of the
  * file: the catalog, then the inner pages of all trees a level at a time, then all leaves in one
- * pass, and the large values that they name (README.md, rules 2 to 4).
+ * pass, and the large values that they name (README.md, rules 2 to 4).  The slab table comes after
+ * the catalog, and the slabs that it lists are read with the leaves.
  *
  * What is still to be read is a set of page ids.  The births and levels that the references name
  * are not kept one by one: a hash of each is added to the balance of its 64 pages, and taken off
@@ -14,6 +15,7 @@
 #include "engine/backup/backup_internal.h"
 #include "engine/page/node.h"
 #include "engine/page/page_checksum.h"
+#include "engine/page/slab_format.h"
 #include "ftk/buffer.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
@@ -34,6 +36,10 @@ struct walk {
     bool catalog;           /* its pages are what arrives */
     uint64_t *roots;        /* inner pages that the catalog names */
     struct ftk_buffer runs; /* of struct backup_piece */
+
+    struct page_ref table_root; /* of the slab table */
+    uint32_t table_height;
+    bool table; /* its pages are what arrives */
 };
 
 static ftk_status
@@ -115,6 +121,40 @@ value_note(struct walk *walk, uint64_t leaf, const uint8_t *ref)
     return run_note(walk, &run);
 }
 
+/* The table names the slabs.  A value must only not refer to a free page. */
+static ftk_status
+pieces_check(const struct walk *walk, uint64_t leaf, struct node node, const uint8_t *ref)
+{
+    struct slab_value value;
+
+    if (slab_ref_decode(ref, node.bytes, &value) != FTK_OK)
+        return damaged(walk, leaf, "has an invalid reference to a large value");
+    for (uint32_t i = 0; i < value.count; i++) {
+        const uint64_t page = page_ref_id(value.pieces[i].slab);
+
+        if (page >= walk->options->header->pages_end || !backup__has(walk->options->live, page))
+            return damaged(walk, page, "is free but still referenced");
+    }
+    return FTK_OK;
+}
+
+static ftk_status
+table_look(struct walk *walk, uint64_t page, struct node leaf)
+{
+    struct slab_cell cells[SLAB_ROW_PAGES];
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t pos = 0; pos < node_count(leaf.page); pos++) {
+        if (!slab_row_decode(leaf, pos, cells))
+            return damaged(walk, page, "has a malformed row of the slab table");
+        for (const struct slab_cell *cell = cells; cell < cells + SLAB_ROW_PAGES; cell++)
+            if (cell->live > 0)
+                FTK_TRY(ref_note(walk, page_ref_make(cell->page, cell->birth), 0, walk->leaves));
+    }
+out:
+    return rc;
+}
+
 static ftk_status
 list_look(struct walk *walk, const struct backup_piece *list, const uint8_t *memory)
 {
@@ -144,7 +184,10 @@ catalog_look(struct walk *walk, uint64_t page, struct node leaf)
             return damaged(walk, page, "has a malformed catalog entry");
         for (const uint8_t *head = entry.value; trees-- > 0 && rc == FTK_OK; head += CATALOG_NAME) {
             uint32_t height = head[CATALOG_HEIGHT];
-            if (height > 0)
+            if (key[0] == SLAB_TABLE_KEY) {
+                walk->table_root = page_ref_get(head + CATALOG_ROOT);
+                walk->table_height = height;
+            } else if (height > 0)
                 rc = ref_note(walk, page_ref_get(head + CATALOG_ROOT), height - 1,
                               height > 1 ? walk->roots : walk->leaves);
         }
@@ -180,22 +223,28 @@ page_look(struct walk *walk, uint64_t page, struct node node)
 {
     const uint32_t level = node_level(node.page), count = node_count(node.page);
     struct node_entry entry;
+    const bool inner_rounds = walk->catalog || walk->table; /* they include the leaves */
     ftk_status rc;
 
-    if (!walk->catalog && leads_nowhere(node))
+    if (!inner_rounds && node.page[PAGE_TYPE] == PAGE_SLAB)
+        return page_validate(node.page, node.bytes, page);
+    if (!inner_rounds && leads_nowhere(node))
         return FTK_OK;
     FTK_TRY(node_validate(node.page, node.bytes, page, true));
     if (node.page[PAGE_TYPE] == PAGE_INNER) {
-        uint64_t *set = level > 1 || walk->catalog ? walk->next : walk->leaves;
+        uint64_t *set = level > 1 || inner_rounds ? walk->next : walk->leaves;
         for (uint32_t pos = 0; pos < count; pos++)
             FTK_TRY(ref_note(walk, node_child(node.page, pos), level - 1, set));
         goto out;
     }
+    if (walk->table)
+        FTK_TRY(table_look(walk, page, node));
     if (walk->catalog)
         FTK_TRY(catalog_look(walk, page, node));
     for (uint32_t pos = 0; (pos = node_next_large(node, pos)) < count; pos++) {
         node_entry(node, pos, &entry);
-        FTK_TRY(value_note(walk, page, entry.value));
+        FTK_TRY(slab_ref_is(entry.value) ? pieces_check(walk, page, node, entry.value)
+                                         : value_note(walk, page, entry.value));
     }
 out:
     return rc;
@@ -345,6 +394,11 @@ walk_run(struct walk *walk)
         FTK_TRY(ref_note(walk, snapshot->catalog_root, snapshot->catalog_height - 1, walk->next));
     FTK_TRY(rounds_run(walk));
     walk->catalog = false;
+    walk->table = true;
+    if (walk->table_height > 0)
+        FTK_TRY(ref_note(walk, walk->table_root, walk->table_height - 1, walk->next));
+    FTK_TRY(rounds_run(walk));
+    walk->table = false;
     FTK_TRY(round_run(walk, walk->roots));
     FTK_TRY(rounds_run(walk));
     FTK_TRY(round_run(walk, walk->leaves));

@@ -622,6 +622,7 @@ changes__fall_back(struct changes *changes, enum commit_state outcome)
     back.snapshot.id = db_birth_take(db);
     back.snapshot.coll_next = db->coll_next;
     space_revert(db->space, back.published_id, &born, back.snapshot.id, fall_back_install, &back);
+    slab_tail_close(&db->slabs, 0, UINT64_MAX);
     db_publish(db, &back.snapshot);
     changes__pending_end(changes, outcome);
     (void)merger_recount(db); /* the lost commits may have added or merged layers */

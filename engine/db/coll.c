@@ -13,6 +13,7 @@
 #include "engine/db/txn.h"
 #include "engine/page/compress_format.h"
 #include "engine/tree/cursor.h"
+#include "engine/tree/slab.h"
 #include "ftk/mem.h"
 
 enum { CATALOG_ENTRY_MAX = CATALOG_NAME + KILN_COLLECTION_NAME_MAX, NAME_KEY_MAX = 256 };
@@ -360,7 +361,7 @@ coll_entries_due(const kiln_txn *txn)
             (tree->layers != NULL && layer_rows_due(tree->layers)))
             return true;
     }
-    return false;
+    return slab_table_is_due(txn);
 }
 
 /* The first dirty tree from *at on, clean now; its entry up to the name.  NULL: none is left. */
@@ -412,7 +413,9 @@ coll_write_entries(kiln_txn *txn)
     ftk_status rc;
 
     FTK_ASSERT(txn->write && txn->writer.savepoint_count == 0); /* no rollback takes `dirty` back */
-    rc = layers_write(txn);
+    rc = slab_table_write(txn);
+    if (rc == FTK_OK)
+        rc = layers_write(txn);
     if (rc != FTK_OK)
         return rc;
     for (size_t i = 0; (tree = dirty_next(txn, &i, head)) != NULL; i++) {

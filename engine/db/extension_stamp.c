@@ -43,6 +43,13 @@ ref_mix(struct stamping *stamping, struct page_ref ref)
     bytes_mix(stamping, &ref.bits, sizeof(ref.bits));
 }
 
+/* A slab gives no byte out twice, so a value there has its reference to itself, even if undone. */
+static bool
+is_own_run(const struct stamping *stamping, const uint8_t *ref)
+{
+    return !slab_ref_is(ref) && ftk_get_le64(ref + LARGE_REF_BIRTH) > stamping->txn->snapshot.id;
+}
+
 /* The entries [from, to) of a page. */
 static void
 entries_mix(struct stamping *stamping, struct node node, uint32_t from, uint32_t to)
@@ -58,8 +65,7 @@ entries_mix(struct stamping *stamping, struct node node, uint32_t from, uint32_t
         }
         node_entry(node, pos, &entry);
         stamping->unknown |=
-            entry.large && stamping->txn->write &&
-            ftk_get_le64(entry.value + LARGE_REF_BIRTH) > stamping->txn->snapshot.id;
+            entry.large && stamping->txn->write && is_own_run(stamping, entry.value);
         bytes_mix(stamping, key, node_key(node, pos, key));
         bytes_mix(stamping, entry.value, entry.value_size);
     }

@@ -197,6 +197,7 @@ struct shape {
     kiln_txn *txn;
     kiln_coll_stat *stat;
     bool has_pairs; /* the tree is neither a filter nor one of deleted keys */
+    uint64_t slab_bytes; /* of its values in slabs */
 };
 
 static ftk_status
@@ -233,7 +234,9 @@ shape_page(void *context, struct page_ref ref, uint32_t level)
         node_entry(node, i, &entry);
         stat->key_bytes += node_prefix_bytes(node.page) + entry.suffix_size;
         stat->value_bytes += entry.large ? value_ref_size(entry.value) : entry.value_size;
-        if (entry.large)
+        if (entry.large && slab_ref_is(entry.value))
+            shape->slab_bytes += slab_ref_size(entry.value);
+        else if (entry.large)
             rc = value_each_run(txn, entry.value, shape_run, shape);
     }
     cache_unpin(txn->fast, page_id);
@@ -245,7 +248,7 @@ kiln_coll_stat_get(kiln_txn *txn, kiln_coll coll, kiln_coll_stat *stat_inout)
 {
     size_t size = stat_inout->size;
     kiln_coll_stat stat = {.size = sizeof(stat)};
-    struct shape shape = {txn, &stat, true};
+    struct shape shape = {txn, &stat, true, 0};
     const struct tree *part;
     struct tree *tree;
     ftk_status rc;
@@ -263,6 +266,8 @@ kiln_coll_stat_get(kiln_txn *txn, kiln_coll coll, kiln_coll_stat *stat_inout)
         if (!page_ref_is_none(part->root))
             FTK_TRY(tree_each_page(txn, part->root, part->height - 1u, shape_page, &shape));
     }
+    if (shape.slab_bytes > 0) /* other collections may share the pages */
+        stat.large_pages += (shape.slab_bytes - 1) / slab_content_bytes(txn->db->node_bytes) + 1;
     memcpy(stat_inout, &stat, size < sizeof(stat) ? size : sizeof(stat));
     stat_inout->size = size;
 out:

@@ -3,8 +3,9 @@
  * engine/maintain/check.c -- is everything what it says?  Walks one snapshot of a live database.
  *
  * Checked: every page's checksum and structure (when it is read), order of keys inside and across
- * pages against the separators above, levels, key counts, large values, that no page is reached
- * twice, and the space map against what is reached; then records and indexes.
+ * pages against the separators above, levels, key counts, large values, the slab table against the
+ * pieces, that no page is reached twice, and the space map against what is reached; then records
+ * and indexes.
  */
 #include <stdarg.h>
 #include <stdio.h>
@@ -14,6 +15,8 @@
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"
 #include "engine/tree/layers.h"
+#include "engine/tree/slab.h"
+#include "ftk/checksum.h"
 #include "ftk/mem.h"
 
 enum { SPACE_FINDINGS = 10 }; /* of the space map: the first ones tell */
@@ -24,6 +27,8 @@ struct check {
     const kiln_check_options *options;
     uint64_t *seen;   /* bitmap by page id */
     uint64_t *cached; /* the same, of pages that were in the cache when the check began */
+    /* For each 64 pages: a hash of the pieces in their slabs, less that of the table's counts. */
+    uint32_t *balances;
     uint64_t pages_end;
     uint64_t done, total; /* pages, then records and entries */
     uint64_t findings;
@@ -101,6 +106,65 @@ check_run(void *context, const struct value_run *run)
     return rc == FTK_OK ? check_progress(check, run->pages) : rc;
 }
 
+/* ---- slabs ----------------------------------------------------------------------------------- */
+
+static uint32_t
+slab_weight(struct page_ref slab)
+{
+    return (uint32_t)ftk_checksum(&slab.bits, sizeof(slab.bits), 0) | 1;
+}
+
+static ftk_status
+pieces_count(struct check *check, const uint8_t *ref)
+{
+    struct slab_value value;
+    ftk_status rc = slab_locate(check->db, ref, &value);
+
+    for (uint32_t i = 0; rc == FTK_OK && i < value.count; i++) {
+        const struct slab_piece *piece = &value.pieces[i];
+        const uint64_t page = page_ref_id(piece->slab);
+
+        if (page >= check->pages_end)
+            return FTK_FAIL(FTK_CORRUPT, "invalid reference to a large value at page %llu",
+                            (unsigned long long)page);
+        check->balances[page / 64] += slab_weight(piece->slab) * piece->bytes;
+    }
+    return rc;
+}
+
+static ftk_status
+slab_row_check(void *context, const struct slab_cell *cells)
+{
+    struct check *check = context;
+    uint64_t pages[SLAB_ROW_PAGES];
+    size_t count = 0;
+    ftk_status rc = FTK_OK;
+
+    for (const struct slab_cell *cell = cells; cell < cells + SLAB_ROW_PAGES; cell++)
+        if (cell->live > 0 && cell->page < check->pages_end)
+            pages[count++] = cell->page;
+    (void)cache_fetch_many(check->txn->cache, pages, count, CACHE_SCAN);
+    for (const struct slab_cell *cell = cells; cell < cells + SLAB_ROW_PAGES; cell++) {
+        const struct page_ref slab = page_ref_make(cell->page, cell->birth);
+
+        if (cell->live > 0)
+            reach(check, cell->page, 1);
+        if (cell->live == 0 || cell->page >= check->pages_end)
+            continue;
+        check->balances[cell->page / 64] -= slab_weight(slab) * cell->live;
+        rc = slab_pin(check->txn, slab);
+        if (rc == FTK_OK)
+            cache_unpin(check->txn->fast, cell->page);
+        else if (rc == FTK_CORRUPT)
+            finding(check, "%s", ftk_error_last()->text);
+        else
+            return rc;
+    }
+    return check_progress(check, count);
+}
+
+/* ---- trees ----------------------------------------------------------------------------------- */
+
 /* The bounds a page's keys must keep, from the separators above it; NULL: none. */
 struct bounds {
     const uint8_t *low, *high;
@@ -118,11 +182,12 @@ check_leaf(struct check *check, struct node node, uint64_t page_id)
         ftk_status rc;
         node_entry(node, i, &entry);
         check->large = true;
-        if (ahead == 0 && value_is_absent(check->txn, entry.value))
+        if (ahead == 0 && !slab_ref_is(entry.value) && value_is_absent(check->txn, entry.value))
             ahead = value_batch_leaf(check->txn, node, i, node_count(node.page) - 1, UINT32_MAX);
         if (ahead > 0)
             ahead--;
-        rc = value_each_run(check->txn, entry.value, check_run, check);
+        rc = slab_ref_is(entry.value) ? pieces_count(check, entry.value)
+                                      : value_each_run(check->txn, entry.value, check_run, check);
         if (rc == FTK_CORRUPT)
             finding(check, "page %llu entry %u: %s", (unsigned long long)page_id, i,
                     ftk_error_last()->text);
@@ -304,6 +369,27 @@ check_coll(void *context, kiln_coll coll, const struct tree *tree, const uint8_t
     return tree->layers != NULL ? check_layers(check, tree) : check_tree(check, tree, text);
 }
 
+/* After the collections.  If a tree is damaged, its pieces are missing from the balances. */
+static ftk_status
+check_slabs(struct check *check)
+{
+    struct tree *table;
+    ftk_status rc = slab_table(check->txn, &table);
+
+    if (rc == FTK_OK)
+        rc = check_tree(check, table, "slab table");
+    if (rc == FTK_OK)
+        rc = slab_rows_each(check->txn, slab_row_check, check);
+    if (rc == FTK_CORRUPT)
+        finding(check, "%s", ftk_error_last()->text);
+    for (uint64_t word = 0; rc == FTK_OK && check->findings == 0 && word <= check->pages_end / 64;
+         word++)
+        if (check->balances[word] != 0)
+            finding(check, "the slab table does not match the large values in pages %llu to %llu",
+                    (unsigned long long)word * 64, (unsigned long long)word * 64 + 63);
+    return rc == FTK_CORRUPT ? FTK_OK : rc;
+}
+
 static bool
 is_reached(const struct check *check, uint64_t page)
 {
@@ -358,9 +444,11 @@ kiln_check(kiln_db *db, const kiln_check_options *options)
     check.total += space.pages_live;
     FTK_TRY(FTK_NEW_ARRAY(&check.seen, check.pages_end / 64 + 1));
     FTK_TRY(FTK_NEW_ARRAY(&check.cached, check.pages_end / 64 + 1));
+    FTK_TRY(FTK_NEW_ARRAY(&check.balances, check.pages_end / 64 + 1));
     cached_note(&check);
     FTK_TRY(check_tree(&check, &check.txn->catalog, "catalog"));
     FTK_TRY(coll_each(check.txn, check_coll, &check));
+    FTK_TRY(check_slabs(&check));
     check_space(&check);
     check.done = space.pages_live; /* also those that no tree reaches */
     if ((known.flags & KILN_CHECK_PAGES) == 0 && (rc = compress_check(check.txn, &calls)) == FTK_OK)
@@ -370,6 +458,7 @@ kiln_check(kiln_db *db, const kiln_check_options *options)
     if (rc == FTK_OK && known.progress != NULL) /* the whole, exactly */
         known.progress(known.progress_context, check.total, check.total);
 out:
+    ftk_free(check.balances);
     ftk_free(check.cached);
     ftk_free(check.seen);
     if (rc == FTK_OK && check.findings > 0)

@@ -5,6 +5,7 @@
 #include "engine/db/txn.h"
 #include "engine/maintain/compact.h"
 #include "engine/maintain/merger.h"
+#include "engine/maintain/repack.h"
 #include "engine/space/space_wipe.h"
 #include "engine/tree/layers.h"
 #include "engine/tree/tree_scrub.h"
@@ -41,6 +42,12 @@ report(const struct erasure *erasure)
         erasure->progress(erasure->context, (erasure->compacted + scrubbed) / 2, total) != 0)
         return FTK_FAIL(FTK_CANCELED, "erasing was canceled by its progress callback");
     return rc;
+}
+
+static ftk_status
+repack_poll(void *erasure)
+{
+    return report(erasure);
 }
 
 static int
@@ -363,6 +370,7 @@ traces_free(void *context)
     bool kept;
     ftk_status rc;
 
+    FTK_TRY(repack_traces(db, &(struct repack_options){.poll = repack_poll, .context = erasure}));
     FTK_TRY(collections_scrub(erasure));
     const uint64_t scrubbed = db_published_id(db);
     FTK_TRY(dead_pages_free(db, scrubbed, &kept));

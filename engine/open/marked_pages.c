@@ -107,6 +107,17 @@ out:
     return rc;
 }
 
+static ftk_status
+slabs_add(struct search *search, const uint8_t *ref)
+{
+    struct slab_value value;
+    ftk_status rc = slab_ref_decode(ref, search->db->node_bytes, &value);
+
+    for (uint32_t i = 0; rc == FTK_OK && i < value.count; i++)
+        rc = pages_add(search, page_ref_id(value.pieces[i].slab), 1);
+    return rc;
+}
+
 static ftk_status subtree_add(struct search *search, uint64_t page, uint32_t height,
                               enum tree_kind kind);
 
@@ -120,7 +131,8 @@ entry_add(struct search *search, struct node leaf, uint32_t pos, enum tree_kind 
 
     node_entry(leaf, pos, &entry);
     if (entry.large)
-        return value_add(search, entry.value);
+        return slab_ref_is(entry.value) ? slabs_add(search, entry.value)
+                                        : value_add(search, entry.value);
     trees = kind != TREE_CATALOG || node_key(leaf, pos, key) == 0 ? 0 : catalog_row_trees(key[0]);
     if (trees > 0 && entry.value_size <= trees * CATALOG_NAME)
         return unknown();

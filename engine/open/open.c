@@ -71,7 +71,7 @@ verify_page(void *context, uint64_t page_id, const void *memory)
         return FTK_FAIL(FTK_CORRUPT, "%s: page %llu has the invalid transaction number %llu",
                         db->data->path, (unsigned long long)page_id,
                         (unsigned long long)node_birth(page));
-    rc = node_validate(page, db->node_bytes, page_id, true);
+    rc = page_validate(page, db->node_bytes, page_id);
     if (rc != FTK_OK || page[PAGE_TYPE] != PAGE_INNER)
         return rc;
     for (uint32_t i = 0; i < node_count(page); i++)
@@ -91,7 +91,10 @@ seal_page(void *context, uint64_t page_id, void *memory, uint64_t limit)
     if (node_birth(page) > limit)
         return false;
     FTK_ASSERT(node_birth(page) <= atomic_load(&db->window.above)); /* it cannot change meanwhile */
-    node_unused_clear((struct node){page, db->node_bytes});
+    if (page[PAGE_TYPE] == PAGE_SLAB)
+        slab_seal(&db->slabs, page_id, (struct node){page, db->node_bytes});
+    else
+        node_unused_clear((struct node){page, db->node_bytes});
     memset(page + db->node_bytes, 0, db->page_bytes - db->node_bytes);
     ftk_put_le64(page + PAGE_CHECKSUM, page_sum(db, page_id, page));
     return true;
@@ -319,6 +322,18 @@ out:
     return rc;
 }
 
+/*
+ * A database of an earlier release keeps its format until a compaction converts its values.  A
+ * replica may have to send its pages to such a release, so its node decides.
+ */
+static bool
+slabs_are_allowed(const kiln_db *db, const struct header *header)
+{
+    return (header->flags & HEADER_SLABS) != 0 ||
+           ((db->options.flags & KILN_EXTERNAL_LOG) == 0 &&
+            memcmp(header->identity + IDENTITY_TAG_AT, IDENTITY_TAG, IDENTITY_TAG_BYTES) == 0);
+}
+
 void
 db_header_adopt(kiln_db *db, const struct header *header)
 {
@@ -340,6 +355,8 @@ db_header_adopt(kiln_db *db, const struct header *header)
     db_publish(db, &header->snapshot);
     db->compression.stored = (header->flags & HEADER_COMPRESSED) != 0;
     atomic_store(&db->compression.used, db->compression.stored);
+    atomic_store(&db->slabs.used, (header->flags & HEADER_SLABS) != 0);
+    atomic_store(&db->slabs.allowed, slabs_are_allowed(db, header));
 }
 
 /*
@@ -698,6 +715,7 @@ db_free(kiln_db *db)
     ftk_mutex_release(&db->queue_mutex);
     ftk_mutex_release(&db->publish_mutex);
     ftk_mutex_release(&db->error_mutex);
+    ftk_mutex_release(&db->slabs.mutex);
     compress_db_free(db);
     ftk_cond_release(&db->early.lookup_ended);
     ftk_mutex_release(&db->early.mutex);
@@ -744,6 +762,7 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
     ftk_mutex_init(&db->publish_mutex);
     ftk_mutex_init(&db->error_mutex);
     ftk_mutex_init(&db->compression.mutex);
+    ftk_mutex_init(&db->slabs.mutex);
     ftk_cond_init(&db->early.lookup_ended);
     ftk_mutex_init(&db->early.mutex);
     db->early.hooks = &early_replay_hooks;

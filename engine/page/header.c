@@ -56,7 +56,9 @@ history_encode(const struct db_history *history, uint8_t *block)
 static uint32_t
 version_needed(uint32_t flags)
 {
-    return flags & HEADER_FLAGS_NEWEST ? FILE_VERSION : FILE_VERSION_PLAIN;
+    if (flags & HEADER_SLABS)
+        return FILE_VERSION;
+    return flags & (HEADER_ENCRYPTED | HEADER_COMPRESSED) ? FILE_VERSION_CODED : FILE_VERSION_PLAIN;
 }
 
 static void
@@ -159,7 +161,7 @@ flags_decode(const uint8_t *block, struct header *header)
 
     if ((flags & ~(uint32_t)HEADER_FLAGS_KNOWN) != 0)
         return FTK_FAIL(FTK_VERSION, "header: unknown flags %#x", flags);
-    if ((version == FILE_VERSION) != (version_needed(flags) == FILE_VERSION))
+    if ((version > FILE_VERSION_PLAIN ? version : FILE_VERSION_PLAIN) != version_needed(flags))
         return FTK_FAIL(FTK_VERSION, "header: unknown flags %#x for version %u", flags, version);
     if (!is_zero(block + reserved, HEADER_CHECKSUM - reserved))
         return FTK_FAIL(FTK_CORRUPT, "header: reserved bytes are not zero");

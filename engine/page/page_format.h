@@ -47,7 +47,7 @@ enum { PAGE_REF_BYTES = 8, PAGE_REF_ID_BITS = 40 };
  * OFFSET SIZE FIELD          MEANING
  *      0    8 checksum       XXH3-64 of bytes 8..P-1, seeded with page id ^ the database's salt
  *      8    8 birth          number of the transaction that made the page
- *     16    1 type           PAGE_LEAF, PAGE_INNER, PAGE_MAP
+ *     16    1 type           PAGE_LEAF, PAGE_INNER, PAGE_MAP; PAGE_SLAB: see slab_format.h
  *     17    1 flags          PAGE_KEYS_ONLY (leaf: no values)
  *     18    1 level          0: leaf
  *     19    1 head_bytes     2 or 4: bytes of each key kept in the slot
@@ -101,7 +101,7 @@ enum {
 };
 
 /*
- * large_ref: where a large value lives
+ * large_ref: where a large value lives, unless it shares its pages (slab_format.h)
  * OFFSET SIZE FIELD     MEANING
  *      0    6 page      first page of the run
  *      6    8 size      bytes of the value
@@ -133,7 +133,8 @@ enum { MAP_CHECKPOINT = 32, MAP_GROUP = 40, MAP_RESERVED = 48, MAP_BITS = 64 };
  *      0    8 magic         "kiln.kdb"
  *      8    4 version       FILE_VERSION
  *     12    4 page_bytes
- *     16   16 identity      random, made with the database; seeds all checksums
+ *     16   16 identity      random, made with the database; seeds all checksums.  Since
+ *                           format 9 it ends with IDENTITY_TAG: the database may get slabs
  *     32    8 checkpoint    number of this checkpoint; slot = checkpoint mod 2
  *     40    8 txn           number of the snapshot's last transaction
  *     48    8 lsn           the log is replayed from here
@@ -161,9 +162,13 @@ enum { MAP_CHECKPOINT = 32, MAP_GROUP = 40, MAP_RESERVED = 48, MAP_BITS = 64 };
  *   4088    8 checksum      XXH3-64 of bytes 0..4087, seed 0
  */
 #define HEADER_MAGIC "kiln.kdb"
+#define IDENTITY_TAG "\x9f\x51\xab\x09"
+enum { IDENTITY_TAG_AT = 12, IDENTITY_TAG_BYTES = 4 };
 enum {
-    FILE_VERSION = 8,
-    FILE_VERSION_PLAIN = 7,  /* is written unless the header has one of HEADER_FLAGS_NEWEST */
+    /* A header has the lowest of these versions that its flags allow. */
+    FILE_VERSION = 9,        /* with HEADER_SLABS */
+    FILE_VERSION_CODED = 8,  /* with HEADER_ENCRYPTED or HEADER_COMPRESSED */
+    FILE_VERSION_PLAIN = 7,
     FILE_VERSION_OLDEST = 3, /* that is read: later versions only add to it */
     HEADER_MAGIC_AT = 0,
     HEADER_VERSION = 8,
@@ -201,9 +206,9 @@ enum {
     HEADER_LOG_PLACE = 4, /* log_dir says where the log is */
     HEADER_ENCRYPTED = 8,
     HEADER_COMPRESSED = 16, /* a collection has been compressed; it is never cleared */
-    HEADER_FLAGS_NEWEST = HEADER_ENCRYPTED | HEADER_COMPRESSED, /* those that need FILE_VERSION */
-    HEADER_FLAGS_KNOWN =
-        HEADER_EXTERNAL_LOG | HEADER_ARCHIVING | HEADER_LOG_PLACE | HEADER_FLAGS_NEWEST,
+    HEADER_SLABS = 32,      /* a value has been stored in a slab; it is never cleared */
+    HEADER_FLAGS_KNOWN = HEADER_EXTERNAL_LOG | HEADER_ARCHIVING | HEADER_LOG_PLACE |
+                         HEADER_ENCRYPTED | HEADER_COMPRESSED | HEADER_SLABS,
     HEADER_LOG_DIR_MAX = 1024,
     HEADER_ANCESTORS_MAX = 128,
 };
@@ -285,6 +290,7 @@ enum {
  *   key 'c' + collection number (4, big-endian) -> catalog entry
  *   key 'l' + collection number (4, big-endian) + position (1) -> layer row
  *   key 'n' + name -> collection number (4)
+ *   key 's' -> the slab table (slab_format.h)
  * Catalog entry
  * OFFSET SIZE FIELD   MEANING
  *      0    8 root    page_ref, 0: empty
@@ -293,7 +299,7 @@ enum {
  *     10    8 keys    number of keys
  *     18      name    the rest
  */
-enum { TREE_HEIGHT_MAX = 24 };
+enum { TREE_HEIGHT_MAX = 24, SLAB_TABLE_KEY = 's' };
 enum {
     CATALOG_ROOT = 0,
     CATALOG_HEIGHT = 8,
@@ -364,7 +370,7 @@ enum { FILTER_LINE_BYTES = 64, FILTER_PROBES = 6 };
 static inline uint32_t
 catalog_row_trees(uint8_t kind)
 {
-    return kind == 'c' ? 1 : kind == 'l' ? LAYER_TREES : 0;
+    return kind == 'c' || kind == SLAB_TABLE_KEY ? 1 : kind == 'l' ? LAYER_TREES : 0;
 }
 
 /*

@@ -91,7 +91,8 @@ undo_note_replace(struct undo_log *log, uint32_t *chain, uint32_t pos, const str
 {
     struct undo_entry *entry = note(log, chain, UNDO_REPLACE, pos);
 
-    FTK_ASSERT(!old->large && old->value_size <= UINT16_MAX);
+    FTK_ASSERT(old->value_size <= UINT16_MAX);
+    entry->large = old->large;
     entry->value_size = (uint16_t)old->value_size;
     keep_bytes(log, old->value, old->value_size);
 }
@@ -104,7 +105,8 @@ undo_note_delete(struct undo_log *log, uint32_t *chain, struct node node, uint32
     struct node_entry old;
 
     node_entry(node, pos, &old);
-    FTK_ASSERT(!old.large && old.value_size <= UINT16_MAX);
+    FTK_ASSERT(old.value_size <= UINT16_MAX);
+    entry->large = old.large;
     entry->key_size = (uint16_t)node_key(node, pos, key);
     entry->value_size = (uint16_t)old.value_size;
     keep_bytes(log, key, entry->key_size);
@@ -138,7 +140,8 @@ take_back(const struct undo_log *log, const struct undo_entry *entry, struct nod
         return;
     }
     key = log->bytes + entry->bytes_at;
-    value = (struct node_value){.data = key + entry->key_size, .size = entry->value_size};
+    value = (struct node_value){
+        .data = key + entry->key_size, .size = entry->value_size, .large = entry->large};
     if (entry->kind == UNDO_REPLACE)
         ok = node_replace(node, entry->pos, &value, scratch);
     else

@@ -22,6 +22,7 @@ struct undo_entry {
     uint32_t pos;
     uint16_t key_size, value_size;
     uint16_t kind;
+    bool large; /* the old value is a reference */
 };
 
 struct undo_log {

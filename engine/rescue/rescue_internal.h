@@ -75,6 +75,7 @@ struct rescue {
     struct rescue_tree catalog;
     uint64_t entries, names;        /* keys of both kinds in its whole leaves */
     uint64_t layer_rows;            /* in those leaves */
+    bool has_slabs;                 /* they have the row of the slab table */
     struct rescue_layered *layered; /* collections with layers */
     struct rescue_tree *holed;      /* the other trees that have holes */
     struct rescue_history *histories;

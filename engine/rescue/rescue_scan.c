@@ -78,6 +78,8 @@ is_like_catalog(struct node leaf, uint32_t *entries_out)
         uint32_t size = node_key(leaf, pos, key);
         if (size == LAYER_KEY_BYTES && key[0] == 'l' && item.value_size == LAYER_ROW_BYTES)
             continue;
+        if (size == 1 && key[0] == SLAB_TABLE_KEY && item.value_size == SLAB_TABLE_ROW_BYTES)
+            continue;
         if (size < 2 || key[0] != 'n' || item.value_size != 4)
             return false;
     }
@@ -158,6 +160,7 @@ static ftk_status
 orphan_get(struct rescue_scan *scan, uint64_t page, uint32_t level, struct orphan *orphan)
 {
     struct node top = node_at(scan, level), leaf = node_at(scan, 0), last;
+    struct slab_cell cells[SLAB_ROW_PAGES];
     uint32_t entries;
     ftk_status rc;
 
@@ -166,6 +169,8 @@ orphan_get(struct rescue_scan *scan, uint64_t page, uint32_t level, struct orpha
     if (node_level(top.page) != level)
         FTK_TRY(FTK_ANSWER(FTK_CORRUPT, "the page changed between two reads"));
     FTK_TRY(leaf_find(scan, level));
+    if (slab_row_decode(leaf, 0, cells))
+        FTK_TRY(FTK_ANSWER(FTK_CORRUPT, "the slab table has no data"));
     orphan->birth = node_birth(top.page);
     orphan->ref = page_ref_make(page, orphan->birth);
     orphan->level = level;

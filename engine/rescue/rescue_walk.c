@@ -241,6 +241,53 @@ large_count(struct large *large, kiln_slice key)
     return rc != FTK_OK ? rc : room_count(large->rescue->trial, key, large->size);
 }
 
+/* Join the pieces of a value in `to`.  `page` has room for one page. */
+static ftk_status
+pieces_load(struct rescue *rescue, const struct rescue_tree *tree, const struct slab_value *value,
+            uint8_t *page, uint8_t *to)
+{
+    ftk_status rc = FTK_OK;
+
+    for (const struct slab_piece *piece = value->pieces; piece < value->pieces + value->count;
+         piece++) {
+        const uint64_t id = page_ref_id(piece->slab);
+
+        FTK_TRY(rescue__read(rescue, id, 1, page));
+        if (!db_page_is_sealed(rescue->source, id, page) || !slab_page_fits(page, piece->slab) ||
+            piece->offset + piece->bytes > slab_filled(page))
+            FTK_TRY(FTK_FAIL(FTK_CORRUPT, "page %llu of a large value fails its checksum",
+                             (unsigned long long)id));
+        if (!tree->stale)
+            rescue->marks[id] |= MARK_REACHED;
+        memcpy(to, page + SLAB_HEADER_BYTES + piece->offset, piece->bytes);
+        to += piece->bytes;
+        FTK_TRY(rescue__step(rescue, piece->bytes));
+    }
+out:
+    return rc;
+}
+
+/* The slab table is not needed, because a reference names all of its pieces. */
+static ftk_status
+slab_value_put(struct rescue *rescue, const struct rescue_tree *tree, kiln_slice key,
+               const uint8_t *ref)
+{
+    const uint32_t page_bytes = rescue->source->page_bytes, size = slab_ref_size(ref);
+    struct slab_value value;
+    uint8_t *memory = NULL;
+    ftk_status rc;
+
+    FTK_TRY(slab_ref_decode(ref, rescue->source->node_bytes, &value));
+    FTK_TRY(ftk_alloc((size_t)page_bytes + size, (void **)&memory));
+    FTK_TRY(pieces_load(rescue, tree, &value, memory, memory + page_bytes));
+    rc = rescue->trial != NULL
+             ? room_count(rescue->trial, key, size)
+             : draft_put(&rescue->draft, tree->coll, key, (kiln_slice){memory + page_bytes, size});
+out:
+    ftk_free(memory);
+    return rc;
+}
+
 static ftk_status
 large_put(struct rescue *rescue, const struct rescue_tree *tree, kiln_slice key, const uint8_t *ref,
           bool unverified)
@@ -255,6 +302,8 @@ large_put(struct rescue *rescue, const struct rescue_tree *tree, kiln_slice key,
     struct value_run longest;
     ftk_status rc;
 
+    if (slab_ref_is(ref))
+        return slab_value_put(rescue, tree, key, ref);
     if (large.size == 0 || large.size > KILN_VALUE_MAX)
         return FTK_FAIL(FTK_CORRUPT, "large value of %llu bytes", (unsigned long long)large.size);
     longest = value_run_make(rescue->source, 0, pieces > 1 ? LARGE_PIECE_BYTES : large.size, 0);
@@ -354,7 +403,8 @@ rescue__catalog_is_whole(const struct rescue *rescue)
     if (rescue__layers_missing(rescue))
         return false;
     if (rescue->headed)
-        return rescue->entries * 2 + rescue->layer_rows == rescue->header.snapshot.catalog_keys;
+        return rescue->entries * 2 + rescue->layer_rows + rescue->has_slabs ==
+               rescue->header.snapshot.catalog_keys;
     return rescue->entries > 0 && rescue->entries == rescue->names &&
            rescue->catalog.hole_count <= 1;
 }
@@ -369,6 +419,10 @@ catalog_item_take(struct rescue *rescue, struct node leaf, uint32_t pos, kiln_sl
 
     if (*(const uint8_t *)key.data == 'n') {
         rescue->names++;
+        return FTK_OK;
+    }
+    if (key.size == 1 && *(const uint8_t *)key.data == SLAB_TABLE_KEY) {
+        rescue->has_slabs = true;
         return FTK_OK;
     }
     if (*(const uint8_t *)key.data == 'l') {

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "engine/open/new_place.h"
+#include "engine/page/slab_format.h"
 
 enum {
     /* Of an entry of a leaf (page_format.h): its offset, and a byte of lengths. */
@@ -69,7 +70,7 @@ room_count(struct room *room, kiln_slice key, uint64_t value_size)
     room->key_size = key.size;
     if (key.size + value_size > room->page_bytes / 4 && value_size > LARGE_REF_BYTES) {
         uint64_t pages = (value_size + room->page_bytes - 1) / room->page_bytes;
-        room->least += pages * room->page_bytes;
+        room->least += pages <= SLAB_VALUE_PAGES ? value_size : pages * room->page_bytes;
         room->runs += (pages + 1 + pages * sizeof(uint64_t) / room->page_bytes) * room->page_bytes;
         value_size = LARGE_REF_BYTES;
     }

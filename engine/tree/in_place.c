@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/tree/in_place.c -- leaves of older transactions changed in place: engine/txn/window.h. */
-#include "engine/tree/tree.h"
+#include "engine/tree/slab.h"
 
 /* ---- changes --------------------------------------------------------------------------------- */
 
@@ -15,6 +15,17 @@ leaf_touch(kiln_txn *txn, struct tree *tree, uint64_t page)
     tree->changes++;
 }
 
+/* An entry can be replaced or removed here if its value is small or in slabs.  `ref` gets the
+ * reference of the latter, whose release is prepared. */
+static bool
+may_drop(kiln_txn *txn, const struct node_entry *old, uint8_t *ref)
+{
+    if (FTK_LIKELY(!old->large))
+        return true;
+    memcpy(ref, old->value, LARGE_REF_BYTES);
+    return slab_ref_is(ref) && slab_release_prepare(txn, ref) == FTK_OK;
+}
+
 static bool
 replace_here(kiln_txn *txn, struct tree *tree, const struct tree_path *path,
              struct window_leaf *leaf, const struct node_value *value)
@@ -22,10 +33,11 @@ replace_here(kiln_txn *txn, struct tree *tree, const struct tree_path *path,
     struct undo_log *log = &txn->window->undo;
     uint32_t pos = path->pos[path->depth - 1];
     struct node node = tree_node(txn, leaf->page);
+    uint8_t ref[LARGE_REF_BYTES];
     struct node_entry old;
 
     node_entry(node, pos, &old);
-    if (old.large || !undo_room(log, old.value_size))
+    if (!may_drop(txn, &old, ref) || !undo_room(log, old.value_size))
         return false;
     undo_note_replace(log, &leaf->undo, pos, &old);
     leaf_touch(txn, tree, leaf->page);
@@ -33,6 +45,8 @@ replace_here(kiln_txn *txn, struct tree *tree, const struct tree_path *path,
         undo_drop_last(log, &leaf->undo);
         return false;
     }
+    if (old.large)
+        slab_release(txn, ref);
     leaf->changes++;
     return true;
 }
@@ -81,7 +95,8 @@ in_place_put(kiln_txn *txn, struct tree *tree, struct tree_path *path, const voi
     const kiln_slice key_slice = {key, key_size};
     struct window_leaf *leaf;
 
-    if (txn->window == NULL || value->large || goes_on_appending(txn, path))
+    if (txn->window == NULL || (value->large && !slab_ref_is(value->data)) ||
+        goes_on_appending(txn, path))
         return false;
     leaf = window_leaf_take(txn, tree, path);
     if (leaf == NULL)
@@ -129,6 +144,7 @@ in_place_delete(kiln_txn *txn, struct tree *tree, struct tree_path *path)
     uint32_t pos = path->pos[path->depth - 1];
     struct node node = tree_node(txn, page);
     struct window_leaf *leaf = window_leaf_take(txn, tree, path);
+    uint8_t ref[LARGE_REF_BYTES];
     struct undo_log *log;
     struct node_entry old;
 
@@ -136,7 +152,7 @@ in_place_delete(kiln_txn *txn, struct tree *tree, struct tree_path *path)
         return false;
     log = &txn->window->undo;
     node_entry(node, pos, &old);
-    if (old.large || node_count(node.page) == 1 ||
+    if (!may_drop(txn, &old, ref) || node_count(node.page) == 1 ||
         (path->depth > 1 && node_entry_bytes(node) < node.bytes / 4 + old.body_bytes + 8) ||
         !undo_room(log, node_prefix_bytes(node.page) + old.suffix_size + (size_t)old.value_size))
         return false;
@@ -144,6 +160,8 @@ in_place_delete(kiln_txn *txn, struct tree *tree, struct tree_path *path)
     leaf->changes++;
     leaf_touch(txn, tree, page);
     node_remove(node, pos);
+    if (old.large)
+        slab_release(txn, ref);
     tree->keys--;
     txn_walk(txn, tree)->leaf = 0;
     return true;

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "engine/tree/layers_usage.h"
+#include "engine/tree/slab.h"
 #include "ftk/mem.h"
 
 ftk_status
@@ -155,6 +156,29 @@ check_presence(kiln_txn *txn, const struct tree *tree, kiln_slice key, uint32_t 
                       : FTK_ANSWER(FTK_NOTFOUND, "no such key");
 }
 
+/* A value in memory that goes to slabs is logged in one part, after its change like a small one. */
+static ftk_status
+slab_put(kiln_txn *txn, struct tree *tree, kiln_slice key, kiln_slice value)
+{
+    uint8_t ref[LARGE_REF_BYTES];
+    const struct node_value entry = {.data = ref, .size = sizeof(ref), .large = true};
+    ftk_status rc;
+
+    FTK_TRY(txn_log_reserve(txn, log_op_bytes(OP_LARGE, key.size, 0) +
+                                     log_op_bytes(OP_CHUNK, 0, value.size)));
+    FTK_TRY(slab_write(txn, tree, value, ref));
+    rc = tree_put(txn, tree, key.data, key.size, &entry, KILN_PUT_REPLACE);
+    if (rc != FTK_OK) {
+        slab_release(txn, ref);
+        goto out;
+    }
+    txn_log_large(txn, tree->id, key.data, key.size, value.size);
+    txn_log_chunk(txn, value.data, value.size);
+    layers_note_write(txn, tree, txn_walk(txn, tree), 1, layers_weight(key.size, &entry));
+out:
+    return rc;
+}
+
 ftk_status
 logged_put_large(kiln_txn *txn, struct tree *tree, kiln_slice key, uint64_t size,
                  const struct value_source *source, uint32_t flags)
@@ -169,6 +193,8 @@ logged_put_large(kiln_txn *txn, struct tree *tree, kiln_slice key, uint64_t size
     rc = tree_gather_apply(txn); /* of the same batch */
     if (rc == FTK_OK)
         rc = check_presence(txn, tree, key, flags);
+    if (rc == FTK_OK && source->data != NULL && slab_takes(txn->db, tree, size))
+        return slab_put(txn, tree, key, (kiln_slice){source->data, (size_t)size});
     if (rc == FTK_OK)
         rc = large_write(txn, tree, key, size, source, &large);
     if (rc != FTK_OK)

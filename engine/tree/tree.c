@@ -13,6 +13,7 @@
 
 #include "engine/page/node_scrub.h"
 #include "engine/tree/layers.h"
+#include "engine/tree/slab.h"
 
 enum {
     APPEND_AHEAD = 512, /* bytes */
@@ -421,11 +422,23 @@ tree_append_many(kiln_txn *txn, struct tree *tree, const struct node_new *puts, 
     return done;
 }
 
-/* Deletes work on a full disk, and change the catalog. */
+/* Deletes work on a full disk, and change the catalog and the slab table. */
 static bool
 takes_last_pages(const kiln_txn *txn, const struct tree *tree)
 {
-    return txn->writer.removes || (tree == &txn->catalog && !txn->writer.grows);
+    return txn->writer.removes ||
+           ((tree == &txn->catalog || tree->id == SLAB_TABLE_COLL) && !txn->writer.grows);
+}
+
+bool
+tree_value_drop(kiln_txn *txn, const struct tree_path *path, uint8_t *ref)
+{
+    if (FTK_LIKELY(!tree_large_at(txn, path, ref)))
+        return true;
+    if (!slab_ref_is(ref) || slab_release_prepare(txn, ref) != FTK_OK)
+        return false;
+    slab_release(txn, ref);
+    return true;
 }
 
 /* The put behind its descent.  Inside an epoch, which is left; pages prepared. */
@@ -446,7 +459,7 @@ put_on_path(kiln_txn *txn, struct tree *tree, struct tree_path *path, const void
         txn_leave(txn);
         return rc;
     }
-    if (path->exact && FTK_UNLIKELY(tree_large_at(txn, path, old_ref))) {
+    if (path->exact && !tree_value_drop(txn, path, old_ref)) {
         txn_leave(txn);
         return tree_put_over_large(txn, tree, (kiln_slice){key, key_size}, value, old_ref);
     }

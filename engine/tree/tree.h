@@ -165,6 +165,9 @@ bool tree_insert_at(kiln_txn *txn, struct tree *tree, struct tree_path *path, co
 /* Likewise. */
 bool tree_replace_at(kiln_txn *txn, struct tree *tree, struct tree_path *path, const void *key,
                      size_t key_size, const struct node_value *value);
+/* The entry at the end of the path is about to be replaced or removed.  A value in slabs is
+ * released.  False: its large value, copied to `ref`, needs value_retire_prepare instead. */
+bool tree_value_drop(kiln_txn *txn, const struct tree_path *path, uint8_t *ref);
 bool tree_large_at(kiln_txn *txn, const struct tree_path *path, uint8_t *ref);
 uint32_t tree_pages_needed(const struct tree *tree);
 /* The path leads to the last leaf. */
@@ -478,11 +481,15 @@ struct value_run {
     uint32_t data_pages, tail_at, pages;
 };
 /* The value lies in the cache in one piece, so it can be borrowed there.  In an encrypted database
- * each page has a header and a trailer, and value_read must copy a value of several pages. */
+ * each page has a header and a trailer, and value_read must copy a value of several pages.  The
+ * same holds for slabs. */
 static inline bool
-value_is_contiguous(const kiln_db *db, uint64_t size)
+value_is_contiguous(const kiln_db *db, const uint8_t *ref)
 {
-    return db->keys.data == NULL || size <= db->node_bytes - VALUE_PAGE_HEADER_BYTES;
+    if (slab_ref_is(ref))
+        return page_ref_id(page_ref_get(ref + SLAB_REF_REST)) == 0;
+    return db->keys.data == NULL ||
+           ftk_get_le64(ref + LARGE_REF_SIZE) <= db->node_bytes - VALUE_PAGE_HEADER_BYTES;
 }
 /* For who reads a run past the cache, all of it into `memory`: its shape, of 1 to LARGE_PIECE_BYTES
  * bytes; and whether a page of its data has its checksum. */
@@ -510,6 +517,8 @@ struct value_writer {
     uint32_t part; /* bytes handed out to be filled, 0: none */
     bool open;     /* the run is not complete */
     uint32_t lane; /* of its tree */
+    struct tree *slab_tree;            /* not NULL: the value goes to slabs, at its end */
+    uint8_t slab_ref[LARGE_REF_BYTES]; /* from then on */
     uint32_t listed, list_count;
     uint8_t list[VALUE_LIST_MAX * LARGE_ID_BYTES];
 };
@@ -523,7 +532,7 @@ void value_writer_filled(kiln_txn *txn, struct value_writer *writer);
 ftk_status value_writer_end(kiln_txn *txn, struct value_writer *writer, uint8_t *ref);
 void value_runs_drop(kiln_txn *txn, const struct value_writer *writer);
 
-/* Calls each for every run of a value. */
+/* Calls each for every run of a value that is not in slabs. */
 ftk_status value_each_run(kiln_txn *txn, const uint8_t *ref,
                           ftk_status (*each)(void *context, const struct value_run *run),
                           void *context);
@@ -545,15 +554,23 @@ ftk_status value_pin(kiln_txn *txn, const uint8_t *ref, struct lent_run *run_out
 static inline uint64_t
 value_ref_size(const uint8_t *ref)
 {
-    return ftk_get_le64(ref + LARGE_REF_SIZE);
+    return slab_ref_is(ref) ? slab_ref_size(ref) : ftk_get_le64(ref + LARGE_REF_SIZE);
 }
-/* Its first page would have to be read; as of now. */
+static inline uint64_t
+value_ref_page(const uint8_t *ref)
+{
+    return slab_ref_is(ref) ? page_ref_id(page_ref_get(ref + SLAB_REF_FIRST))
+                            : page_get_le48(ref + LARGE_REF_PAGE);
+}
+/* Its first page, or that of its second piece, would have to be read; as of now. */
 static inline bool
 value_is_absent(const kiln_txn *txn, const uint8_t *ref)
 {
-    uint64_t page = page_get_le48(ref + LARGE_REF_PAGE);
+    const uint64_t page = value_ref_page(ref);
+    const uint64_t rest = slab_ref_is(ref) ? page_ref_id(page_ref_get(ref + SLAB_REF_REST)) : 0;
 
-    return page < txn->fast->pages_max && cache_is_absent(txn->fast, page);
+    return (page < txn->fast->pages_max && cache_is_absent(txn->fast, page)) ||
+           (rest != 0 && rest < txn->fast->pages_max && cache_is_absent(txn->fast, rest));
 }
 
 /* Values that are going to be wanted, to be read together (engine/tree/README.md, rule 4). */

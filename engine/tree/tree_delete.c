@@ -235,7 +235,7 @@ tree_delete(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size)
         txn_leave(txn);
         return FTK_OK;
     }
-    old_large = tree_large_at(txn, &path, old_ref);
+    old_large = !tree_value_drop(txn, &path, old_ref);
     if (old_large) {
         txn_leave(txn);
         rc = tree_descend_to_large(txn, tree, (kiln_slice){key, key_size}, old_ref, true, &path);

@@ -142,7 +142,7 @@ value_borrow(kiln_txn *txn, const uint8_t *ref, struct lent_run *run_out, kiln_s
     struct lent_copy *copy = NULL;
     ftk_status rc;
 
-    if (FTK_LIKELY(value_is_contiguous(txn->db, size)))
+    if (FTK_LIKELY(value_is_contiguous(txn->db, ref)))
         return value_pin(txn, ref, run_out, value_out);
     FTK_TRY(txn_check_borrowable(size));
     FTK_TRY(lent_copy_new(&txn->copies, (size_t)size, &copy));

@@ -2,6 +2,8 @@
 /* engine/tree/tree_move.c -- a tree leaves the end of the file.  See engine/tree/tree_move.h. */
 #include "engine/tree/tree_move.h"
 
+#include "engine/tree/slab.h"
+
 enum {
     SEEN_PAGES = 2048, /* by one search: it pins a snapshot, and cannot be canceled */
     KEYS_MIN = 16,     /* of a step, before it gives way to a writer who waits */
@@ -41,6 +43,7 @@ struct spread {
     uint64_t pages;
     uint64_t last, end;       /* the run that lies last in the file */
     uint32_t runs, run_pages; /* those of more than one page, and the longest */
+    bool repacks;             /* it moves to slabs wherever it lies */
 };
 
 static ftk_status
@@ -59,10 +62,40 @@ spread_add(void *context, const struct value_run *run)
     return FTK_OK;
 }
 
+/* A value in slabs counts as a run of the pages that it would fill. */
+static ftk_status
+spread_find(kiln_txn *txn, const struct tree *tree, const struct tree_move *move,
+            const uint8_t *ref, struct spread *spread)
+{
+    struct slab_value value;
+    ftk_status rc;
+
+    if (!slab_ref_is(ref)) {
+        FTK_TRY(value_each_run(txn, ref, spread_add, spread));
+        spread->repacks =
+            move->converts && tree->side == 0 && slab_saves(txn->db, value_ref_size(ref));
+        goto out;
+    }
+    FTK_TRY(slab_locate(txn->db, ref, &value));
+    for (uint32_t i = 0; i < value.count; i++) {
+        const uint64_t page = page_ref_id(value.pieces[i].slab);
+
+        spread->repacks = spread->repacks || tree_move_is_victim(move, page);
+        spread->last = page > spread->last ? page : spread->last;
+    }
+    spread->end = spread->last + 1;
+    spread->runs = 1;
+    spread->pages = spread->run_pages =
+        (slab_ref_size(ref) - 1) / slab_content_bytes(txn->db->node_bytes) + 1;
+out:
+    return rc;
+}
+
 static bool
 value_is_due(const struct tree_move *move, const struct spread *spread)
 {
-    return spread->end > move->cut && move->moved + spread->pages <= move->moved_max;
+    return spread->repacks ||
+           (spread->end > move->cut && move->moved + spread->pages <= move->moved_max);
 }
 
 /* ---- the reader ------------------------------------------------------------------------------ */
@@ -149,7 +182,7 @@ run_read(void *context, const struct value_run *run)
     return value_check_run(context, run);
 }
 
-/* Those of a pinned leaf from pos on that begin behind the cut are read together. */
+/* Read the values of a pinned leaf that are to move, from pos on, together. */
 static void
 values_read(struct search *search, struct node leaf, uint32_t pos)
 {
@@ -158,8 +191,11 @@ values_read(struct search *search, struct node leaf, uint32_t pos)
 
     value_batch_init(search->txn, &batch, search->pages_max);
     for (; pos < node_count(leaf.page); pos++) {
+        struct spread spread = {0};
         node_entry(leaf, pos, &entry);
-        if (entry.large && page_get_le48(entry.value + LARGE_REF_PAGE) >= search->move->cut &&
+        if (entry.large && value_ref_size(entry.value) < CACHE_RUN_SHORT_BYTES &&
+            spread_find(search->txn, search->tree, search->move, entry.value, &spread) == FTK_OK &&
+            (spread.repacks || spread.last >= search->move->cut) &&
             !value_batch_add(search->txn, &batch, entry.value))
             break;
     }
@@ -181,7 +217,7 @@ values_search(struct search *search, struct node leaf, uint32_t pos, bool *full_
         node_entry(leaf, pos, &entry);
         if (!entry.large)
             continue;
-        FTK_TRY(value_each_run(search->txn, entry.value, spread_add, &spread));
+        FTK_TRY(spread_find(search->txn, search->tree, move, entry.value, &spread));
         if (!value_is_due(move, &spread))
             continue;
         move->next.size = node_key(leaf, pos, move->next.bytes);
@@ -191,7 +227,9 @@ values_search(struct search *search, struct node leaf, uint32_t pos, bool *full_
         key_note(move, true, spread.pages);
         if (value_is_absent(search->txn, entry.value))
             values_read(search, leaf, pos);
-        if (value_ref_size(entry.value) <= cache_limit() / CACHE_PART)
+        if (slab_ref_is(entry.value))
+            FTK_TRY(slab_read(search->txn, entry.value, 0, NULL, value_ref_size(entry.value)));
+        else if (value_ref_size(entry.value) <= cache_limit() / CACHE_PART)
             FTK_TRY(value_each_run(search->txn, entry.value, run_read, search->txn));
     }
 out:
@@ -266,12 +304,16 @@ value_move(kiln_txn *txn, struct tree *tree, struct tree_move *move, kiln_slice 
     struct node_value value = {.data = moved, .size = sizeof(moved), .large = true};
     struct value_writer writer;
     struct spread spread = {0};
+    const size_t born = txn->writer.born.list.count;
     ftk_status rc;
 
-    FTK_TRY(value_each_run(txn, ref, spread_add, &spread));
+    FTK_TRY(spread_find(txn, tree, move, ref, &spread));
     if (!value_is_due(move, &spread) ||
-        !fits_before(txn, tree, spread.runs, spread.run_pages, spread.last))
+        (!spread.repacks && !fits_before(txn, tree, spread.runs, spread.run_pages, spread.last)))
         goto out;
+    if (spread.repacks)
+        atomic_store(&txn->db->slabs.allowed, true);
+    slab_tail_close(&txn->db->slabs, move->cut, UINT64_MAX);
     FTK_TRY(value_writer_begin(txn, tree, value_ref_size(ref), &writer));
     while (writer.done < writer.size) {
         uint8_t *part;
@@ -281,6 +323,8 @@ value_move(kiln_txn *txn, struct tree *tree, struct tree_move *move, kiln_slice 
         value_writer_filled(txn, &writer);
     }
     FTK_TRY(value_writer_end(txn, &writer, moved));
+    if (slab_ref_is(moved)) /* it counts with the slabs that it has added */
+        spread.pages = txn->writer.born.list.count > born ? spread.pages : 0;
     FTK_TRY(tree_put_over_large(txn, tree, key, &value, ref));
     move->moved += spread.pages;
 out:

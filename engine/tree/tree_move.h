@@ -23,6 +23,10 @@ struct tree_move {
     uint64_t moved_max;   /* a large value stays that would bring `moved` beyond this */
     uint64_t seen, moved; /* pages, of all steps */
     void *pack_memory;    /* for filling: of node_pack_memory */
+    /* For repacking (engine/maintain/repack.h).  These values move wherever they lie. */
+    const uint64_t *victims; /* those with a piece in these slabs: a bit for each page id */
+    uint64_t victims_end;    /* below this one */
+    bool converts;           /* those in a run that would be smaller in slabs */
 
     struct tree_move_key next; /* where the search goes on */
     bool ended;                /* it has come to the end of the tree */
@@ -31,6 +35,12 @@ struct tree_move {
     uint64_t pages;            /* and the pages that they stand for */
     struct tree_move_key keys[TREE_MOVE_KEYS];
 };
+
+static inline bool
+tree_move_is_victim(const struct tree_move *move, uint64_t page)
+{
+    return page < move->victims_end && (move->victims[page / 64] >> page % 64 & 1) != 0;
+}
 
 /* To the leaf of a key, as tree_descend. */
 ftk_status tree_move_descend(kiln_txn *txn, const struct tree *tree,

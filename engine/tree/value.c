@@ -20,11 +20,13 @@
  * 5. In an encrypted database a run is *framed*: each page has its own header and checksum
  *    (engine/page/value_page.h), and there is no tail.  A part is filled in one piece, and is
  *    spread over its pages when it is closed.
+ * 6. A value that would waste much of its last page goes to slabs instead (engine/tree/slab.h).
+ *    The calls of this file pass it on.
  */
 #include <string.h>
 
 #include "engine/page/value_page.h"
-#include "engine/tree/tree.h"
+#include "engine/tree/slab.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 
@@ -146,11 +148,24 @@ value_run_unframe(const kiln_db *db, const struct value_run *run, uint8_t *memor
 
 /* ---- write ----------------------------------------------------------------------------------- */
 
+/* A value for slabs has one part, which is staged in memory until its end. */
+static ftk_status
+staging_begin(kiln_txn *txn, struct tree *tree, uint64_t size, struct value_writer *writer)
+{
+    *writer = (struct value_writer){.size = size, .slab_tree = tree};
+    if (txn->slabs.staged != NULL)
+        return FTK_OK;
+    return ftk_alloc((size_t)SLAB_VALUE_PAGES * txn->db->page_bytes, (void **)&txn->slabs.staged);
+}
+
 ftk_status
 value_writer_begin(kiln_txn *txn, struct tree *tree, uint64_t size, struct value_writer *writer)
 {
-    ftk_status rc = in_place_end(txn); /* who returns leaves makes pages */
+    ftk_status rc;
 
+    if (slab_takes(txn->db, tree, size))
+        return staging_begin(txn, tree, size, writer);
+    rc = in_place_end(txn); /* who returns leaves makes pages */
     if (rc != FTK_OK)
         return rc;
     *writer = (struct value_writer){.size = size,
@@ -295,6 +310,11 @@ value_writer_next(kiln_txn *txn, struct value_writer *writer, uint8_t **memory_o
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(left > 0);
+    if (writer->slab_tree != NULL) {
+        *memory_out = txn->slabs.staged;
+        *size_out = writer->part = (uint32_t)left;
+        return FTK_OK;
+    }
     if (!writer->open)
         rc = run_open(txn, writer, left < LARGE_PIECE_BYTES ? left : LARGE_PIECE_BYTES);
     if (rc == FTK_OK)
@@ -311,6 +331,8 @@ void
 value_writer_filled(kiln_txn *txn, struct value_writer *writer)
 {
     writer->done += writer->part;
+    if (writer->slab_tree != NULL)
+        return;
     part_close(txn, writer);
     if (writer->open)
         return;
@@ -334,6 +356,12 @@ value_writer_end(kiln_txn *txn, struct value_writer *writer, uint8_t *ref)
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(writer->done == writer->size && writer->listed == writer->list_count);
+    if (writer->slab_tree != NULL) {
+        FTK_TRY(slab_write(txn, writer->slab_tree, (kiln_slice){txn->slabs.staged, writer->size},
+                           writer->slab_ref));
+        memcpy(ref, writer->slab_ref, LARGE_REF_BYTES);
+        goto out;
+    }
     if (writer->list_count > 1) {
         FTK_TRY(run_open(txn, writer, bytes));
         FTK_TRY(part_open(txn, writer));
@@ -350,6 +378,11 @@ value_runs_drop(kiln_txn *txn, const struct value_writer *writer)
 {
     struct txn_born *born = &txn->writer.born;
 
+    if (writer->slab_tree != NULL) {
+        if (slab_ref_is(writer->slab_ref))
+            slab_release(txn, writer->slab_ref);
+        return;
+    }
     FTK_ASSERT(writer->born <= born->list.count);
     txn_pages_give_back(txn, &born->list, writer->born);
     txn_born_cut(born, writer->born);
@@ -503,7 +536,7 @@ run_find(kiln_txn *txn, const uint8_t *ref, uint64_t offset, struct value_run *r
 
     if (size > KILN_VALUE_MAX || size == 0)
         return FTK_FAIL(FTK_CORRUPT, "large value of %llu bytes", (unsigned long long)size);
-    FTK_ASSERT(offset < size);
+    FTK_ASSERT(offset < size && !slab_ref_is(ref));
     if (list_count(size) > 1) {
         struct value_run list = list_run(txn, ref);
         uint8_t id[LARGE_ID_BYTES];
@@ -525,6 +558,8 @@ value_read(kiln_txn *txn, const uint8_t *ref, uint64_t offset, void *buffer, siz
     uint64_t page = content_bytes(txn->db);
     uint8_t *to = buffer;
 
+    if (slab_ref_is(ref))
+        return slab_read(txn, ref, offset, buffer, size);
     while (size > 0) {
         struct value_run run;
         uint64_t at = offset % LARGE_PIECE_BYTES, most;
@@ -555,6 +590,8 @@ value_pin(kiln_txn *txn, const uint8_t *ref, struct lent_run *run_out, kiln_slic
     struct value_run run;
     ftk_status rc;
 
+    if (slab_ref_is(ref))
+        return slab_value_pin(txn, ref, run_out, value_out);
     if (size > LARGE_PIECE_BYTES || size > cache_limit() / 8)
         return FTK_FAIL(FTK_TOOBIG,
                         "a value of %llu bytes is too large to borrow: read it in pieces",
@@ -565,7 +602,7 @@ value_pin(kiln_txn *txn, const uint8_t *ref, struct lent_run *run_out, kiln_slic
     if (rc != FTK_OK)
         return rc;
     *run_out = (struct lent_run){run.first, run.pages, NULL};
-    FTK_ASSERT(value_is_contiguous(txn->db, size));
+    FTK_ASSERT(value_is_contiguous(txn->db, ref));
     *value_out = (kiln_slice){
         run_memory(txn, &run) + (is_framed(txn->db) ? VALUE_PAGE_HEADER_BYTES : 0), (size_t)size};
     return FTK_OK;
@@ -579,6 +616,19 @@ only_run(const kiln_txn *txn, const uint8_t *ref)
 {
     return run_of(txn->db, page_get_le48(ref + LARGE_REF_PAGE), value_ref_size(ref),
                   ref_birth(ref));
+}
+
+/* The pages that a value adds to a batch; 0: its reference is invalid. */
+static uint32_t
+batch_pages(const kiln_txn *txn, const uint8_t *ref)
+{
+    struct slab_value value;
+    struct value_run run;
+
+    if (slab_ref_is(ref))
+        return slab_locate(txn->db, ref, &value) == FTK_OK ? value.count : 0;
+    run = only_run(txn, ref);
+    return run_check(txn, &run) == FTK_OK ? run.pages : 0;
 }
 
 void
@@ -595,17 +645,17 @@ bool
 value_batch_add(const kiln_txn *txn, struct value_batch *batch, const uint8_t *ref)
 {
     uint64_t size = value_ref_size(ref);
-    struct value_run run;
+    uint32_t pages;
 
     if (size == 0 || size >= CACHE_RUN_SHORT_BYTES || !value_is_absent(txn, ref))
         return true;
-    run = only_run(txn, ref);
-    if (run_check(txn, &run) != FTK_OK || run.pages > batch->pages_max)
+    pages = batch_pages(txn, ref);
+    if (pages == 0 || pages > batch->pages_max)
         return true;
-    if (batch->count == CACHE_RUNS_MAX || batch->pages + run.pages > batch->pages_max)
+    if (batch->count == CACHE_RUNS_MAX || batch->pages + pages > batch->pages_max)
         return false;
     memcpy(batch->refs[batch->count++], ref, LARGE_REF_BYTES);
-    batch->pages += run.pages;
+    batch->pages += pages;
     return true;
 }
 
@@ -615,18 +665,24 @@ value_batch_read(kiln_txn *txn, const struct value_batch *batch)
     struct value_run runs[CACHE_RUNS_MAX];
     struct verify verifies[CACHE_RUNS_MAX];
     struct cache_run spans[CACHE_RUNS_MAX];
+    uint32_t i = 0;
 
     if (batch->count == 0 || txn->reader.nowait)
         return;
-    for (uint32_t i = 0; i < batch->count; i++) {
-        runs[i] = only_run(txn, batch->refs[i]);
+    slab_batch_read(txn, batch);
+    for (uint32_t at = 0; at < batch->count; at++) {
+        if (slab_ref_is(batch->refs[at]))
+            continue;
+        runs[i] = only_run(txn, batch->refs[at]);
         verifies[i] = (struct verify){txn, &runs[i]};
         spans[i] = (struct cache_run){.first = runs[i].first,
                                       .count = runs[i].pages,
                                       .verify = page_verify,
                                       .context = &verifies[i]};
+        i++;
     }
-    cache_read_runs(txn->cache, spans, batch->count);
+    if (i > 0)
+        cache_read_runs(txn->cache, spans, i);
 }
 
 uint32_t
@@ -713,6 +769,11 @@ value_retire_prepare(kiln_txn *txn, const uint8_t *ref, uint32_t pages, bool res
     ftk_status rc;
 
     txn->writer.going.count = 0;
+    memcpy(txn->slabs.going, ref, LARGE_REF_BYTES);
+    if (slab_ref_is(ref)) {
+        rc = slab_release_prepare(txn, ref);
+        return rc != FTK_OK ? rc : txn_prepare(txn, pages, reserve);
+    }
     FTK_TRY(in_place_end(txn));
     FTK_TRY(value_each_run(txn, ref, going_add, txn));
     FTK_TRY(txn_prepare(txn, pages, reserve));
@@ -726,6 +787,10 @@ value_retire(kiln_txn *txn)
 {
     struct space_extents *going = &txn->writer.going;
 
+    if (slab_ref_is(txn->slabs.going)) {
+        slab_release(txn, txn->slabs.going);
+        return;
+    }
     FTK_ASSERT(going->count > 0);
     for (size_t i = 0; i < going->count; i++)
         txn_page_retire(txn, space_extent_page(going->items[i]),

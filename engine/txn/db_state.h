@@ -17,6 +17,7 @@
 #include "engine/page/header.h"
 #include "engine/page/page_format.h"
 #include "engine/space/space.h"
+#include "engine/txn/slab_tail.h"
 #include "engine/txn/usage.h"
 #include "engine/txn/walk.h"
 #include "engine/txn/window.h"
@@ -299,6 +300,7 @@ struct kiln_db {
     struct db_watch watch;
     struct db_warm warm;
     struct db_compression compression;
+    struct db_slabs slabs;
     struct db_worker worker;
     struct db_merger merger;
     struct db_secondary *secondary; /* NULL but with KILN_SECONDARY: engine/open/secondary.h */

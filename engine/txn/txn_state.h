@@ -65,6 +65,31 @@ struct txn_named {
     uint64_t changes, renewals;
 };
 
+/* Bytes that a slab has gained or lost: engine/tree/slab.h. */
+struct slab_change {
+    struct page_ref slab;
+    uint64_t birth; /* of the slab; 0 for a loss */
+    int32_t bytes;
+};
+
+/* The part of struct txn_slabs that a rollback restores. */
+struct slab_mark {
+    size_t count, applied; /* changes; the table has the first `applied` of them */
+    size_t kept;           /* so many were listed before the innermost scope */
+    bool opened;           /* a writer has read the next three from the catalog */
+    struct tree table;
+    struct page_ref listed_root; /* what the catalog says of the table */
+    uint64_t listed_keys;
+};
+
+struct txn_slabs {
+    struct slab_mark now;
+    struct slab_change *changes;
+    size_t capacity;
+    uint8_t going[LARGE_REF_BYTES]; /* the value that is about to be retired, if it is in slabs */
+    uint8_t *staged; /* collects a value that arrives in parts; NULL until one does */
+};
+
 /*
  * What the pages of a transaction were before a scope of it: a savepoint's, or that of a call that
  * takes itself back when it fails.  Pages made before the scope stay as they are until it is kept,
@@ -74,6 +99,7 @@ struct txn_scope {
     size_t born, dead, retired_own; /* how many there were in each list */
     uint64_t birth_floor;           /* of the scope around it, */
     size_t scope_born;              /* and where that begins */
+    struct slab_mark slabs;
 };
 
 /* What a rollback restores: set aside so that restoring it cannot fail. */
@@ -210,6 +236,7 @@ struct kiln_txn {
     kiln_coll excess_coll;
 
     struct txn_writer writer;
+    struct txn_slabs slabs;
     uint64_t misses;               /* pages and values fetched alone, in all lives of the object */
     bool values_missed;            /* large ones, lately; a hint */
     void *extension;               /* state of engine/db/extension.h */

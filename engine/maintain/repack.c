@@ -1,0 +1,419 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/maintain/repack.c -- see engine/maintain/repack.h. */
+#include "engine/maintain/repack.h"
+
+#include "engine/db/txn.h"
+#include "engine/tree/layers.h"
+#include "engine/tree/slab.h"
+#include "engine/tree/tree_move.h"
+#include "ftk/mem.h"
+
+enum {
+    FILL_STEPS = 20,   /* rows are classed by their fill, in steps of 5 % */
+    SPARSE_STEPS = 17, /* a row is sparse below 85 % */
+    PASSES_MAX = 16,   /* a merge of layers can carry a value past the pass that looks for it */
+};
+
+struct repack {
+    kiln_db *db;
+    const struct repack_options *options;
+    kiln_txn *reader;                    /* during a scan of the table */
+    uint64_t live_bytes[FILL_STEPS + 1]; /* of the rows in each class */
+    uint64_t pages[FILL_STEPS + 1];
+    uint32_t victim_steps; /* rows of the classes below this one are victims */
+    uint64_t *victims;     /* a bit for each page id below move.victims_end */
+    uint64_t victim_count;
+    uint64_t born_max; /* no victim is younger; a later slab may have the same page id */
+    struct tree_move move;
+    struct tree_move_key last; /* the highest key of the tree when the pass came to it */
+};
+
+static ftk_status
+poll_caller(const struct repack *repack)
+{
+    const struct repack_options *options = repack->options;
+
+    return options != NULL && options->poll != NULL ? options->poll(options->context) : FTK_OK;
+}
+
+/* ---- choosing the victims -------------------------------------------------------------------- */
+
+static ftk_status
+table_scan(struct repack *repack, ftk_status (*each)(void *context, const struct slab_cell *cells))
+{
+    ftk_status rc = txn_begin(repack->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &repack->reader);
+
+    if (rc != FTK_OK)
+        return rc;
+    rc = txn_catch_up(repack->reader);
+    if (rc == FTK_OK)
+        rc = slab_rows_each(repack->reader, each, repack);
+    txn_abort(repack->reader);
+    return rc;
+}
+
+struct row_fill {
+    uint64_t pages, live_bytes;
+    uint32_t step;
+};
+
+static struct row_fill
+row_fill_of(const kiln_db *db, const struct slab_cell *cells)
+{
+    struct row_fill fill = {.step = FILL_STEPS};
+
+    for (uint32_t i = 0; i < SLAB_ROW_PAGES; i++) {
+        fill.pages += cells[i].live > 0;
+        fill.live_bytes += cells[i].live;
+    }
+    const uint64_t content = fill.pages * slab_content_bytes(db->node_bytes);
+
+    if (fill.live_bytes < content)
+        fill.step = (uint32_t)(fill.live_bytes * FILL_STEPS / content);
+    return fill;
+}
+
+static ftk_status
+row_count(void *context, const struct slab_cell *cells)
+{
+    struct repack *repack = context;
+    const struct row_fill fill = row_fill_of(repack->db, cells);
+
+    repack->live_bytes[fill.step] += fill.live_bytes;
+    repack->pages[fill.step] += fill.pages;
+    return FTK_OK;
+}
+
+/* Whole pages that emptying the classes below `steps` would save. */
+static uint64_t
+pages_freed(const struct repack *repack, uint32_t steps)
+{
+    const uint32_t content = slab_content_bytes(repack->db->node_bytes);
+    uint64_t pages = 0, live_bytes = 0;
+
+    for (uint32_t step = 0; step < steps; step++) {
+        pages += repack->pages[step];
+        live_bytes += repack->live_bytes[step];
+    }
+    return pages - (live_bytes + content - 1) / content;
+}
+
+static void
+victim_add(struct repack *repack, const struct slab_cell *cell)
+{
+    if (cell->page >= repack->move.victims_end)
+        return;
+    repack->victims[cell->page / 64] |= UINT64_C(1) << cell->page % 64;
+    repack->victim_count++;
+}
+
+/* Rows of the last class are taken while the budget lasts. */
+static ftk_status
+row_choose(void *context, const struct slab_cell *cells)
+{
+    struct repack *repack = context;
+    const struct row_fill fill = row_fill_of(repack->db, cells);
+    uint64_t *budget = &repack->live_bytes[fill.step];
+
+    if (fill.step >= repack->victim_steps || *budget < fill.live_bytes)
+        return FTK_OK;
+    *budget -= fill.live_bytes;
+    for (uint32_t i = 0; i < SLAB_ROW_PAGES; i++)
+        if (cells[i].live > 0)
+            victim_add(repack, &cells[i]);
+    return FTK_OK;
+}
+
+/* Half of what the file and its disk have free. */
+static uint64_t
+room_bytes(kiln_db *db)
+{
+    uint64_t disk_free = UINT64_MAX, disk_total;
+    struct space_stats space;
+
+    space_stats(db->space, &space);
+    if (db->dir == NULL || ftk_dir_space(db->dir, &disk_free, &disk_total) != FTK_OK)
+        disk_free = UINT64_MAX; /* a pass that meets the limit fails with FTK_NOSPACE */
+    return disk_free / 2 +
+           (space.pages_avail + space.pages_file - space.pages_end) * db->page_bytes / 2;
+}
+
+/* Take the classes from the sparsest up.  Returns false if the budget does not cover them all. */
+static bool
+classes_choose(struct repack *repack, uint64_t budget)
+{
+    for (repack->victim_steps = 0; repack->victim_steps < SPARSE_STEPS;) {
+        uint64_t *live_bytes = &repack->live_bytes[repack->victim_steps++];
+
+        if (*live_bytes > budget) {
+            *live_bytes = budget;
+            return false;
+        }
+        budget -= *live_bytes;
+    }
+    return true;
+}
+
+/* Close the tail, so that no victim gains bytes, and note which slabs exist by then. */
+static ftk_status
+victims_begin(struct repack *repack)
+{
+    kiln_db *db = repack->db;
+    struct space_stats space;
+    kiln_txn *txn;
+    ftk_status rc;
+
+    FTK_TRY(txn_begin_unlogged(db, db->options.txn_timeout_ms, &txn));
+    slab_tail_close(&db->slabs, 0, UINT64_MAX);
+    repack->born_max = txn->snapshot.id;
+    txn_abort(txn);
+    space_stats(db->space, &space);
+    FTK_TRY(FTK_NEW_ARRAY(&repack->victims, space.pages_end / 64 + 1));
+    repack->move.victims = repack->victims;
+    repack->move.victims_end = space.pages_end;
+out:
+    return rc;
+}
+
+/* ---- the pass -------------------------------------------------------------------------------- */
+
+/* Returns FTK_NOTFOUND if the collection has no such tree. */
+static ftk_status
+step_find(struct repack *repack, kiln_coll coll, uint32_t part)
+{
+    struct tree_move *move = &repack->move;
+    kiln_txn *txn = NULL;
+    struct tree *owner;
+    ftk_status rc;
+
+    FTK_TRY(txn_begin(repack->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
+    FTK_TRY(txn_tree(txn, coll, &owner));
+    const struct tree *tree = tree_part(owner, part);
+
+    move->count = move->applied = 0;
+    move->ended = true;
+    if (tree == NULL)
+        FTK_TRY(FTK_ANSWER(FTK_NOTFOUND, "the collection has no more trees"));
+    if ((tree->flags & (CATALOG_ALL_SMALL | CATALOG_KEYS_ONLY)) != 0)
+        goto out;
+    if (move->next.size == 0)
+        FTK_TRY(tree_move_last(txn, tree, &repack->last));
+    rc = tree_move_find(txn, tree, move);
+out:
+    if (txn != NULL)
+        txn_abort(txn);
+    return rc;
+}
+
+static ftk_status
+step_apply(struct repack *repack, kiln_coll coll, uint32_t part)
+{
+    kiln_db *db = repack->db;
+    kiln_txn *txn = NULL;
+    struct tree *tree;
+    ftk_status rc;
+
+    FTK_TRY(txn_begin_unlogged(db, db->options.txn_timeout_ms, &txn));
+    db->upkeep = true;
+    FTK_TRY(in_place_end(txn));
+    FTK_TRY(txn_tree(txn, coll, &tree));
+    FTK_TRY(tree_part_own(txn, tree, part, &tree));
+    FTK_TRY(tree_move_apply(txn, tree, &repack->move));
+    rc = txn_commit(txn);
+    txn = NULL;
+out:
+    if (txn != NULL)
+        txn_abort(txn);
+    return rc;
+}
+
+static ftk_status
+pass_tree(struct repack *repack, kiln_coll coll, uint32_t part)
+{
+    struct tree_move *move = &repack->move;
+    const struct tree_move_key *last = &repack->last;
+    ftk_status rc;
+
+    move->next.size = 0;
+    do {
+        FTK_TRY(step_find(repack, coll, part));
+        while (move->applied < move->count)
+            FTK_TRY(step_apply(repack, coll, part));
+        FTK_TRY(poll_caller(repack));
+    } while (!move->ended &&
+             ftk_bytes_compare(move->next.bytes, move->next.size, last->bytes, last->size) <= 0);
+out:
+    return rc;
+}
+
+static ftk_status
+pass(struct repack *repack)
+{
+    ftk_status rc = FTK_OK;
+
+    repack->move.cut = repack->move.moved_max = UINT64_MAX;
+    repack->move.all_leaves = true;
+    for (kiln_coll coll = UINT32_MAX; rc == FTK_OK;) {
+        kiln_txn *txn;
+
+        FTK_TRY(txn_begin(repack->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
+        rc = coll_before(txn, coll, &coll);
+        txn_abort(txn);
+        if (coll == 0)
+            break;
+        for (uint32_t part = 0; rc == FTK_OK; part++)
+            rc = pass_tree(repack, coll, part);
+        if (rc == FTK_NOTFOUND) /* it has no more trees, or was dropped meanwhile */
+            rc = FTK_OK;
+    }
+out:
+    return rc;
+}
+
+/* ---- sparse slabs ---------------------------------------------------------------------------- */
+
+static ftk_status
+repack_new(kiln_db *db, const struct repack_options *options, struct repack **repack_out)
+{
+    const ftk_status rc = FTK_NEW(repack_out);
+
+    if (rc == FTK_OK) {
+        (*repack_out)->db = db;
+        (*repack_out)->options = options;
+    }
+    return rc;
+}
+
+static void
+repack_free(struct repack *repack)
+{
+    if (repack != NULL)
+        ftk_free(repack->victims);
+    ftk_free(repack);
+}
+
+ftk_status
+repack_estimate(kiln_db *db, uint64_t *freed_bytes_out)
+{
+    struct repack *repack = NULL;
+    ftk_status rc = FTK_OK;
+
+    *freed_bytes_out = 0;
+    if (!atomic_load(&db->slabs.used))
+        goto out;
+    FTK_TRY(repack_new(db, NULL, &repack));
+    FTK_TRY(table_scan(repack, row_count));
+    *freed_bytes_out = pages_freed(repack, SPARSE_STEPS) * db->page_bytes;
+out:
+    repack_free(repack);
+    return rc;
+}
+
+/* A replica may send its pages to a node of an earlier release, so its node allows the slabs. */
+static bool
+may_convert(const kiln_db *db)
+{
+    return atomic_load(&db->slabs.allowed) || (db->options.flags & KILN_EXTERNAL_LOG) == 0;
+}
+
+ftk_status
+repack_run(kiln_db *db, const struct repack_options *options, bool *more_out)
+{
+    const bool converts = options->converts && may_convert(db);
+    const uint64_t room = room_bytes(db);
+    struct repack *repack = NULL;
+    bool complete = true;
+    ftk_status rc = FTK_OK;
+
+    *more_out = false;
+    if (!converts && !atomic_load(&db->slabs.used))
+        goto out;
+    FTK_TRY(repack_new(db, options, &repack));
+    FTK_TRY(table_scan(repack, row_count));
+    const bool sparse = pages_freed(repack, SPARSE_STEPS) > 0;
+
+    if (!sparse && !converts)
+        goto out;
+    FTK_TRY(victims_begin(repack));
+    if (sparse) {
+        const bool cramped = room < options->moved_bytes_max;
+
+        complete = classes_choose(repack, cramped ? room : options->moved_bytes_max) || !cramped;
+        FTK_TRY(table_scan(repack, row_choose));
+    }
+    repack->move.converts = converts;
+    rc = pass(repack);
+    *more_out = repack->move.moved > 0 && (!complete || rc == FTK_NOSPACE);
+out:
+    repack_free(repack);
+    return rc;
+}
+
+/* ---- slabs with traces ----------------------------------------------------------------------- */
+
+static bool
+is_old_slab(const struct repack *repack, const struct slab_cell *cell)
+{
+    return cell->live > 0 && cell->birth <= repack->born_max;
+}
+
+static ftk_status
+row_traces_find(void *context, const struct slab_cell *cells)
+{
+    struct repack *repack = context;
+    kiln_txn *txn = repack->reader;
+    uint64_t pages[SLAB_ROW_PAGES];
+    size_t count = 0;
+    ftk_status rc;
+
+    for (const struct slab_cell *cell = cells; cell < cells + SLAB_ROW_PAGES; cell++)
+        if (is_old_slab(repack, cell))
+            pages[count++] = cell->page;
+    FTK_TRY(txn_fetch_many(txn, pages, count, 0));
+    for (const struct slab_cell *cell = cells; cell < cells + SLAB_ROW_PAGES; cell++) {
+        if (!is_old_slab(repack, cell))
+            continue;
+        FTK_TRY(slab_pin(txn, page_ref_make(cell->page, cell->birth)));
+        if (slab_filled(cache_address(txn->fast, cell->page)) > cell->live)
+            victim_add(repack, cell);
+        cache_unpin(txn->fast, cell->page);
+    }
+    rc = poll_caller(repack);
+out:
+    return rc;
+}
+
+static ftk_status
+row_victims_count(void *context, const struct slab_cell *cells)
+{
+    struct repack *repack = context;
+
+    for (const struct slab_cell *cell = cells; cell < cells + SLAB_ROW_PAGES; cell++)
+        repack->victim_count +=
+            is_old_slab(repack, cell) && tree_move_is_victim(&repack->move, cell->page);
+    return FTK_OK;
+}
+
+ftk_status
+repack_traces(kiln_db *db, const struct repack_options *options)
+{
+    struct repack *repack = NULL;
+    ftk_status rc = FTK_OK;
+
+    if (!atomic_load(&db->slabs.used))
+        goto out;
+    FTK_TRY(repack_new(db, options, &repack));
+    FTK_TRY(victims_begin(repack));
+    FTK_TRY(table_scan(repack, row_traces_find));
+    for (uint32_t passes = 0; repack->victim_count > 0; passes++) {
+        if (passes == PASSES_MAX)
+            FTK_TRY(FTK_FAIL(FTK_STATE, "cannot erase deleted data, because other writers keep "
+                                        "moving large values between layers; try again"));
+        FTK_TRY(pass(repack));
+        repack->victim_count = 0;
+        FTK_TRY(table_scan(repack, row_victims_count));
+    }
+out:
+    repack_free(repack);
+    return rc;
+}

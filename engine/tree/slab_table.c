@@ -1,0 +1,356 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/tree/slab_table.c -- counts the live bytes of each slab: engine/tree/slab.h. */
+#include <stdlib.h>
+
+#include "engine/tree/cursor.h"
+#include "engine/tree/slab.h"
+#include "ftk/mem.h"
+
+enum {
+    CHANGES_MANY = 4096, /* unapplied ones, before a value is written */
+    CHANGES_SORTED_IN_PLACE = 16,
+};
+
+static const uint8_t TABLE_KEY[] = {SLAB_TABLE_KEY};
+
+/* ---- the table's row in the catalog ---------------------------------------------------------- */
+
+static ftk_status
+table_decode(const kiln_txn *txn, const struct tree_look *look, struct tree *table)
+{
+    const uint8_t *row = look->buffer;
+
+    if (look->large || look->size != SLAB_TABLE_ROW_BYTES || row[CATALOG_HEIGHT] == 0 ||
+        row[CATALOG_HEIGHT] > TREE_HEIGHT_MAX ||
+        page_ref_is_none(page_ref_get(row + CATALOG_ROOT)) ||
+        page_ref_id(page_ref_get(row + CATALOG_ROOT)) >= txn->fast->pages_max)
+        return FTK_FAIL(FTK_CORRUPT, "the catalog entry of the slab table is malformed");
+    table->root = page_ref_get(row + CATALOG_ROOT);
+    table->height = row[CATALOG_HEIGHT];
+    table->keys = ftk_get_le64(row + CATALOG_KEYS);
+    return FTK_OK;
+}
+
+ftk_status
+slab_table(kiln_txn *txn, struct tree **table_out)
+{
+    struct slab_mark *now = &txn->slabs.now;
+    struct tree table = {.id = SLAB_TABLE_COLL, .flags = CATALOG_ALL_SMALL, .reserved = true};
+    uint8_t row[SLAB_TABLE_ROW_BYTES];
+    struct tree_look look = {.buffer = row, .buffer_size = sizeof(row)};
+    ftk_status rc;
+
+    *table_out = &now->table;
+    if (txn->write && now->opened)
+        return FTK_OK;
+    rc = tree_look(txn, &txn->catalog, (kiln_slice){TABLE_KEY, sizeof(TABLE_KEY)}, &look);
+    FTK_TRY(rc == FTK_OK ? table_decode(txn, &look, &table) : rc == FTK_NOTFOUND ? FTK_OK : rc);
+    now->table = table;
+    now->listed_root = table.root;
+    now->listed_keys = table.keys;
+    now->opened = txn->write;
+out:
+    return rc;
+}
+
+bool
+slab_table_is_due(const kiln_txn *txn)
+{
+    return txn->slabs.now.opened && txn->slabs.now.table.dirty;
+}
+
+/* A change in place leaves the root as it is, so most small commits skip the catalog. */
+static ftk_status
+table_row_write(kiln_txn *txn)
+{
+    struct slab_mark *now = &txn->slabs.now;
+    uint8_t row[SLAB_TABLE_ROW_BYTES] = {0};
+
+    txn_window_hold(txn); /* a thread that restores a leaf changes the root */
+    const struct tree table = now->table;
+
+    now->table.dirty = false;
+    txn_window_let(txn);
+    if (table.root.bits == now->listed_root.bits && table.keys == now->listed_keys)
+        return FTK_OK;
+    now->listed_root = table.root;
+    now->listed_keys = table.keys;
+    if (table.height == 0)
+        return tree_delete(txn, &txn->catalog, TABLE_KEY, sizeof(TABLE_KEY));
+    page_ref_put(row + CATALOG_ROOT, table.root);
+    row[CATALOG_HEIGHT] = table.height;
+    row[CATALOG_FLAGS] = table.flags;
+    ftk_put_le64(row + CATALOG_KEYS, table.keys);
+    return tree_put(txn, &txn->catalog, TABLE_KEY, sizeof(TABLE_KEY),
+                    &(struct node_value){.data = row, .size = sizeof(row)}, KILN_PUT_REPLACE);
+}
+
+/* ---- the list of changes --------------------------------------------------------------------- */
+
+ftk_status
+slab_changes_reserve(kiln_txn *txn, size_t count)
+{
+    struct txn_slabs *slabs = &txn->slabs;
+    const size_t capacity = 2 * (slabs->now.count + count);
+
+    if (FTK_LIKELY(slabs->now.count + count <= slabs->capacity))
+        return FTK_OK;
+    const ftk_status rc = ftk_realloc((void **)&slabs->changes, capacity * sizeof(*slabs->changes));
+
+    if (rc == FTK_OK)
+        slabs->capacity = capacity;
+    return rc;
+}
+
+void
+slab_change_add(kiln_txn *txn, struct slab_piece piece, uint64_t birth)
+{
+    struct txn_slabs *slabs = &txn->slabs;
+
+    FTK_ASSERT(slabs->now.count < slabs->capacity && piece.bytes > 0);
+    slabs->changes[slabs->now.count++] = (struct slab_change){
+        piece.slab, birth, birth != 0 ? (int32_t)piece.bytes : -(int32_t)piece.bytes};
+}
+
+ftk_status
+slab_release_prepare(kiln_txn *txn, const uint8_t *ref)
+{
+    struct slab_value value;
+    const ftk_status rc = slab_locate(txn->db, ref, &value);
+
+    return rc != FTK_OK ? rc : slab_changes_reserve(txn, value.count);
+}
+
+void
+slab_release(kiln_txn *txn, const uint8_t *ref)
+{
+    struct slab_value value;
+    const ftk_status rc = slab_ref_decode(ref, txn->db->node_bytes, &value);
+
+    FTK_ASSERT(rc == FTK_OK);
+    for (uint32_t i = 0; i < value.count; i++)
+        slab_change_add(txn, value.pieces[i], 0);
+}
+
+/* ---- applying them --------------------------------------------------------------------------- */
+
+static uint64_t
+page_of(const struct slab_change *change)
+{
+    return page_ref_id(change->slab);
+}
+
+static int
+change_compare(const void *left, const void *right)
+{
+    const uint64_t left_page = page_of(left), right_page = page_of(right);
+
+    return ftk_u64_order(&left_page, &right_page);
+}
+
+static void
+changes_sort(struct slab_change *changes, size_t count)
+{
+    if (count > CHANGES_SORTED_IN_PLACE) {
+        qsort(changes, count, sizeof(*changes), change_compare);
+        return;
+    }
+    for (size_t i = 1; i < count; i++) {
+        const struct slab_change change = changes[i];
+        size_t to = i;
+
+        for (; to > 0 && page_of(&changes[to - 1]) > page_of(&change); to--)
+            changes[to] = changes[to - 1];
+        changes[to] = change;
+    }
+}
+
+/* One row while it is changed, and the changes that are left. */
+struct applying {
+    const struct slab_change *next, *end;
+    uint8_t row[SLAB_ROW_BYTES];
+    struct slab_cell dead[SLAB_ROW_PAGES];
+    uint32_t dead_count;
+};
+
+/* Apply the changes of the next page to its cell. */
+static ftk_status
+cell_apply(const kiln_db *db, struct applying *applying)
+{
+    const struct slab_change *first = applying->next;
+    const uint64_t page = page_of(first);
+    uint8_t *cell = applying->row + page % SLAB_ROW_PAGES * SLAB_CELL_BYTES;
+    int64_t live = ftk_get_le16(cell + SLAB_CELL_LIVE);
+    uint64_t birth = ftk_get_le64(cell + SLAB_CELL_BIRTH);
+    bool same = true;
+
+    for (; applying->next < applying->end && page_of(applying->next) == page; applying->next++) {
+        live += applying->next->bytes;
+        birth = birth != 0 ? birth : applying->next->birth;
+        same = same && applying->next->slab.bits == first->slab.bits;
+    }
+    if (!same || birth == 0 || birth >= db_births(db) || !page_ref_means(first->slab, birth) ||
+        live < 0 || live > slab_content_bytes(db->node_bytes))
+        return FTK_FAIL(FTK_CORRUPT, "the slab table does not match the large values in page %llu",
+                        (unsigned long long)page);
+    if (live == 0)
+        applying->dead[applying->dead_count++] = (struct slab_cell){.page = page, .birth = birth};
+    ftk_put_le16(cell + SLAB_CELL_LIVE, (uint16_t)live);
+    ftk_put_le64(cell + SLAB_CELL_BIRTH, live > 0 ? birth : 0);
+    return FTK_OK;
+}
+
+/* Copy a row, or zeros if there is none, and note its place for the put that follows. */
+static ftk_status
+row_read(kiln_txn *txn, const struct tree *table, kiln_slice key, uint8_t *row,
+         struct tree_place *place_out)
+{
+    const struct tree_path *path = &place_out->path;
+    struct node_entry entry;
+    ftk_status rc = tree_descend(txn, table, key.data, key.size, 0, &place_out->path);
+
+    if (rc != FTK_OK)
+        return rc;
+    place_out->changes = table->changes;
+    memset(row, 0, SLAB_ROW_BYTES);
+    if (path->depth > 0 && path->exact) {
+        node_entry(tree_node(txn, path->page[path->depth - 1]), path->pos[path->depth - 1], &entry);
+        if (!entry.large && entry.value_size == SLAB_ROW_BYTES)
+            memcpy(row, entry.value, SLAB_ROW_BYTES);
+        else
+            rc = FTK_FAIL(FTK_CORRUPT, "a row of the slab table is malformed");
+    }
+    txn_leave(txn);
+    return rc;
+}
+
+static ftk_status
+dead_retire(kiln_txn *txn, const struct applying *applying)
+{
+    const ftk_status rc = txn_prepare(txn, applying->dead_count, true);
+
+    if (rc != FTK_OK)
+        return rc;
+    txn_window_hold(txn);
+    for (const struct slab_cell *dead = applying->dead;
+         dead < applying->dead + applying->dead_count; dead++) {
+        slab_tail_close(&txn->db->slabs, dead->page, dead->page);
+        txn_page_retire(txn, dead->page, 1, dead->birth);
+    }
+    txn_window_let(txn);
+    return txn_check_ended(txn);
+}
+
+/* Apply the changes of the next row. */
+static ftk_status
+row_apply(kiln_txn *txn, struct tree *table, struct applying *applying)
+{
+    static const uint8_t empty[SLAB_ROW_BYTES];
+    const struct node_value value = {.data = applying->row, .size = SLAB_ROW_BYTES};
+    const uint64_t row = page_of(applying->next) / SLAB_ROW_PAGES;
+    uint8_t key_bytes[SLAB_ROW_KEY_BYTES];
+    const kiln_slice key = {key_bytes, sizeof(key_bytes)};
+    struct tree_place place;
+    ftk_status rc;
+
+    slab_row_key(page_of(applying->next), key_bytes);
+    FTK_TRY(row_read(txn, table, key, applying->row, &place));
+    applying->dead_count = 0;
+    while (applying->next < applying->end && page_of(applying->next) / SLAB_ROW_PAGES == row)
+        FTK_TRY(cell_apply(txn->db, applying));
+    if (applying->dead_count == 0 || memcmp(applying->row, empty, sizeof(empty)) != 0)
+        FTK_TRY(tree_put_at(txn, table, key, &value, &place));
+    else if (place.path.depth > 0 && place.path.exact)
+        FTK_TRY(tree_delete(txn, table, key.data, key.size));
+    if (applying->dead_count > 0)
+        rc = dead_retire(txn, applying);
+out:
+    return rc;
+}
+
+/* This sorts `changes`.  After an error the caller must undo what has been applied. */
+static ftk_status
+changes_apply(kiln_txn *txn, struct slab_change *changes, size_t count)
+{
+    struct applying applying;
+    struct tree *table;
+    ftk_status rc = slab_table(txn, &table);
+
+    changes_sort(changes, count);
+    applying.next = changes;
+    applying.end = changes + count;
+    while (rc == FTK_OK && applying.next < applying.end)
+        rc = row_apply(txn, table, &applying);
+    return rc;
+}
+
+ftk_status
+slab_changes_trim(kiln_txn *txn)
+{
+    struct txn_slabs *slabs = &txn->slabs;
+    const size_t count = slabs->now.count - slabs->now.applied;
+    struct slab_change *copy = NULL;
+    struct txn_scope scope;
+    ftk_status rc;
+
+    if (FTK_LIKELY(count < CHANGES_MANY))
+        return FTK_OK;
+    FTK_TRY(in_place_end(txn));
+    FTK_TRY(FTK_NEW_ARRAY(&copy, count));
+    memcpy(copy, slabs->changes + slabs->now.applied, count * sizeof(*copy));
+    txn_scope_begin(txn, &scope);
+    rc = changes_apply(txn, copy, count);
+    if (rc != FTK_OK) {
+        txn_scope_take_back(txn, &scope);
+        goto out;
+    }
+    txn_scope_keep(txn, &scope);
+    FTK_ASSERT(slabs->now.kept <= slabs->now.count);
+    slabs->now.applied = slabs->now.count = slabs->now.kept;
+out:
+    ftk_free(copy);
+    return rc;
+}
+
+ftk_status
+slab_table_write(kiln_txn *txn)
+{
+    struct txn_slabs *slabs = &txn->slabs;
+    struct slab_mark *now = &slabs->now;
+    ftk_status rc = FTK_OK;
+
+    FTK_ASSERT(now->kept == 0 && now->applied <= now->count);
+    if (now->applied < now->count)
+        FTK_TRY(changes_apply(txn, slabs->changes + now->applied, now->count - now->applied));
+    now->applied = now->count = 0;
+    if (now->opened)
+        rc = table_row_write(txn);
+out:
+    return rc;
+}
+
+/* ---- listing --------------------------------------------------------------------------------- */
+
+ftk_status
+slab_rows_each(kiln_txn *txn, ftk_status (*each)(void *context, const struct slab_cell *cells),
+               void *context)
+{
+    struct slab_cell cells[SLAB_ROW_PAGES];
+    kiln_cursor *cursor = NULL;
+    struct tree *table;
+    ftk_status rc;
+
+    FTK_ASSERT(!txn->write);
+    FTK_TRY(slab_table(txn, &table));
+    FTK_TRY(cursor_open_tree(txn, table, KILN_CURSOR_SCAN, &cursor));
+    for (rc = cursor_first(cursor); rc == FTK_OK; rc = cursor_next(cursor)) {
+        if (!slab_row_decode(cursor->leaf, cursor->path.pos[cursor->path.depth - 1], cells))
+            FTK_TRY(FTK_FAIL(FTK_CORRUPT, "a row of the slab table is malformed"));
+        FTK_TRY(each(context, cells));
+    }
+    if (rc == FTK_NOTFOUND)
+        rc = FTK_OK;
+out:
+    cursor_close(cursor);
+    return rc;
+}
