@@ -138,7 +138,9 @@ trees_add(kiln_txn *txn, const struct tree *tree, const struct tree *was)
     if (txn->tree_count > SCANNED)
         txn->tree_slots[find_slot(txn, tree->id)] = (uint32_t)txn->tree_count;
     added->noted = 0;
-    FTK_ASSERT(added->committed == 0);
+    FTK_ASSERT(added->committed == 0 && (txn->write || !added->dirty));
+    if (!txn->write)
+        added->committed = txn->snapshot.id;
     if (txn->writer.savepoint_count > 0)
         before_push(&txn->writer, added, was);
     FTK_DEBUG_ASSERT(trees_find(txn, tree->id) == added);

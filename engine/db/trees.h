@@ -10,9 +10,10 @@
  *    So setting a savepoint costs the same with one tree open or 100,000, and a rollback puts back
  *    what its scope used, and nothing else, without reading anything.
  * 3. A tree object stays where it is until the transaction ends: cursors point to it.
- * 4. The objects stay for the next transaction.  A commit marks them with the snapshot that it has
- *    made, and opening a tree takes the mark off its object.  So who begins with that snapshot, and
- *    opens the same trees in the same order, need not look them up.  Their layers are kept too.
+ * 4. The objects stay for the next transaction, marked with the snapshot that they describe.  A
+ *    reader marks a tree when it opens it.  A writer clears the mark then, and sets it at its
+ *    commit.  So a transaction with that snapshot, which opens the same trees in the same order,
+ *    need not look them up.  Their layers are kept too.
  */
 #ifndef ENGINE_TREES_H
 #define ENGINE_TREES_H

@@ -63,18 +63,34 @@ layers_release(kiln_txn *txn, struct layers *layers)
     ftk_free(layers);
 }
 
+/* The next reader of the same snapshot need not read the rows of these layers again. */
+static void
+reader_keep(kiln_txn *txn)
+{
+    layers_forget(txn);
+    for (size_t i = 0; i < txn->tree_count; i++) {
+        struct tree *tree = txn->trees[i];
+
+        /* After a renewal, a tree that was not used again describes an older snapshot. */
+        if (tree->layers != NULL && tree->committed == txn->snapshot.id)
+            layers_keep(txn, tree->layers);
+    }
+}
+
 void
 layers_end(kiln_txn *txn)
 {
     usage_flush(txn);
     sorted_txn_end(txn);
+    if (!txn->write && txn->snapshot.id != 0)
+        reader_keep(txn);
     list_free(&txn->layers);
 }
 
 void
 layers_keep(kiln_txn *txn, struct layers *layers)
 {
-    FTK_ASSERT(txn->write && layers->references > 0);
+    FTK_ASSERT(layers->references > 0);
     list_remove(&txn->layers, layers);
     list_add(&txn->layers_kept, layers);
     txn->layers_kept_id = txn->snapshot.id;

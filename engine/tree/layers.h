@@ -117,8 +117,8 @@ layers_weight(size_t key_size, const struct node_value *value)
 /* No layers yet, and one reference.  errors: FTK_NOMEM. */
 ftk_status layers_new(kiln_txn *txn, uint32_t capacity, struct layers **layers_out);
 void layers_release(kiln_txn *txn, struct layers *layers); /* one reference; NULL is ignored */
-void layers_end(kiln_txn *txn);                            /* frees all of the transaction */
-/* The transaction has committed these layers.  They stay with its object until layers_forget. */
+void layers_end(kiln_txn *txn);                            /* frees them; a reader keeps some */
+/* The transaction's snapshot has these layers.  They stay with its object until layers_forget. */
 void layers_keep(kiln_txn *txn, struct layers *layers);
 /* Take the collection's kept layers, if the transaction has their snapshot.  NULL: it has not. */
 struct layers *layers_recall(kiln_txn *txn, kiln_coll coll);
