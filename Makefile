@@ -40,6 +40,7 @@ include mk/test.mk
 include mk/campaigns.mk
 include mk/bench.mk
 include mk/bench_schema.mk
+include mk/bench_ycsb.mk
 include mk/lint.mk
 include mk/install.mk
 include mk/cluster.mk
@@ -89,6 +90,7 @@ help:
 	@echo 'Measure (docs/performance.md):'
 	@echo '  bench               microbenchmarks; BENCH_ARGS'
 	@echo '  bench-peers         compare with LMDB, RocksDB, LevelDB, WiredTiger, Berkeley DB, SQLite'
+	@echo '  bench-ycsb          YCSB against LMDB, RocksDB, LevelDB and WiredTiger; BENCH_ARGS=--help'
 	@echo '  bench-usable        ranges, patches, backups, compaction; USABLE, BENCH_ARGS=--small'
 	@echo '  bench-patterns      compare layers with one B+tree; BENCH_ARGS=--help'
 	@echo '  bench-client        a get through the client on a directory, and through kiln.h'

@@ -66,7 +66,8 @@ def run(command: str, build: Path, saved: Path) -> None:
     with tempfile.TemporaryDirectory(dir=build) as scratch, saved.open("a") as file:
         words = [scratch if word == "DIR" else resolve(word, build) for word in command.split()]
         program, report = Path(words[0]), Path(scratch, "report.json")
-        if program.name in JSON_OPTIONS:
+        is_suite = program.name == "peerbench" and "".join(words[1:2]).isalpha()  # prints only text
+        if program.name in JSON_OPTIONS and not is_suite:
             words += [*JSON_OPTIONS[program.name], str(report)]
         if program.suffix == ".py":
             words[:0] = [sys.executable, "-B"]

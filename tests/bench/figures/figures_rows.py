@@ -77,6 +77,8 @@ class Output:
     def versions(self) -> list[str]:
         """The peers that a text report names."""
         found = [] if self.reports else re.findall(VERSION, self.text)
+        found += [f"{ENGINES[key]} {version}"
+                  for key, version in re.findall(r"^engine (?!kiln)(\w+) (\S+)$", self.text, re.M)]
         return list(dict.fromkeys(version.replace(")", "") for version in found))
 
 

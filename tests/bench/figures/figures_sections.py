@@ -4,6 +4,7 @@ from typing import NamedTuple, Union
 
 from figures_rows import (Reader, client_gets, costs, engines_head, gigatest, joined, lead, line,
                           lost_queries, metric, pattern_costs, rates, shared_commits, versus)
+from figures_suites import FOOTPRINT, FOOTPRINT_ENGINES, SWEEP, YCSB
 
 Rows = dict[str, Reader]  # by title
 
@@ -122,6 +123,10 @@ SECTIONS = {
                         "scans of 100 keys/s during the load": metric("outgrow_reads", "scans")}}),
     "largest": Section([OUTGROW.format("outgrow_load,outgrow_bulk", "100m", "1G")],
                        {engines_head: settled_load("outgrow_load")}),
+    "ycsb": Section([PEERBENCH + "ycsb --touch 512M"], YCSB),
+    "sizes": Section([PEERBENCH + "sizes --engines kiln,lmdb,rocksdb --touch 512M"], SWEEP),
+    "footprint": Section([PEERBENCH + "footprint --engines " + ",".join(FOOTPRINT_ENGINES)],
+                         FOOTPRINT),
     "patterns": Section(
         [BENCH + "patterns/patterns"],
         {"layers / one tree|best|median|patterns and sizes where layers lose": {

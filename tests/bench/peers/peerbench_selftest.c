@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* peerbench_selftest.c -- checks of the measuring tools themselves, canaries included. */
-#include "peerbench.h"
+#include "peerbench_suite.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -171,6 +171,7 @@ pb_selftest(void)
     wrong_scans_are_noticed();
     percentiles_are_right();
     numbers_are_parsed();
+    failures += pb_suite_selftest();
     own_cost_print();
     printf("selftest: %s\n", failures == 0 ? "passed" : "FAILED");
     return failures == 0 ? 0 : 1;

@@ -59,6 +59,9 @@ struct peer_options pb_suite_store(const struct pb_suite *suite);
 /* Closes the store.  Returns `rc`, or the result of the close if `rc` is PEER_OK. */
 int pb_suite_close(struct pb_ctx *ctx, struct peer_db *db, int rc);
 
+/* peerbench_suite_selftest.c: returns the number of failed checks. */
+int pb_suite_selftest(void);
+
 bool pb_ycsb(const struct pb_suite *suite);
 bool pb_sizes(const struct pb_suite *suite);
 bool pb_footprint(const struct pb_suite *suite);

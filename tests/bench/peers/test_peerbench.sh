@@ -18,6 +18,20 @@ make -C "$here" BUILD="$build" \
     --touch 16M --max-seconds 60 --disk-max 2G --dir "$PWD" --json out.json --html out.html \
     --workloads raw_sync_1t,seq,rand,get,scan,cold,commit,mixed,latency,paced,recovery,killed,file,big,single,outgrow_r
 
+suite() { "$build/bin/peerbench" "$@" --engines kiln --seconds 0.02 --cache 64M --dir "$PWD"; }
+suite ycsb --places cached --sizes 100,4096 --data 512K --threads 1,3 >suites.txt
+suite ycsb --places beyond --sizes 64K --small-cache 8M --threads 2 --workloads B,E >>suites.txt
+[ "$(grep -c '^run .* kiln: [1-9][0-9]* ops/s' suites.txt)" -eq 30 ] || { cat suites.txt; exit 1; }
+suite sizes --sizes 16,1100,1M --data 1M >>suites.txt
+suite footprint --data 1M --idle 0.1 --databases 3 >>suites.txt
+for line in 'scaling of A, cached 4096 kiln: 3 threads' 'run 1048576 kiln: load' 'idle 100 kiln' 'small 3 databases'; do
+    grep -q "^$line" suites.txt || { echo "the suites printed no line '$line'"; exit 1; }
+done
+for wrong in nosuch 'ycsb --workloads G' 'ycsb --threads 17' 'sizes --sizes 15' 'sizes --keep kept'; do
+    # shellcheck disable=SC2086
+    ! "$build/bin/peerbench" $wrong 2>/dev/null || { echo "'$wrong' passed"; exit 1; }
+done
+
 grep -q '"kiln"' out.json
 grep -q '</html>' out.html
 left=$(find . -maxdepth 1 -name 'peerbench.*' | wc -l)
