@@ -31,7 +31,7 @@ static const char usage_text[] =
     "  --workloads LIST     load,A,B,C,D,E,F; without load, the records are loaded in batches\n"
     "  --threads LIST       1 to 16 (1,2,8)\n"
     "  --places LIST        cached,beyond\n"
-    "  --small-cache BYTES  the cache of beyond, whose data is ten times as large (64M)\n"
+    "  --small-cache BYTES  the cache of beyond, whose data is ten times as large (32M)\n"
     "  --unsettled          do not settle the store after the load\n"
     "  --keep DIR           keep the stores in DIR, and reuse those that are there\n"
     "  --statistics         turn on RocksDB's statistics, and print each engine's memory\n"
@@ -174,7 +174,7 @@ defaults_set(struct pb_suite *suite, const struct kind *kind)
         .workloads = "load,A,B,C,D,E,F",
         .places = "cached,beyond",
         .data_bytes = kind->data_bytes,
-        .small_cache_bytes = 64 << 20,
+        .small_cache_bytes = 32 << 20,
         .databases = 200,
         .idle_seconds = 60,
     };
