@@ -6,9 +6,11 @@
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"
 #include "engine/maintain/merger.h"
+#include "engine/maintain/repack.h"
 #include "engine/maintain/worker.h"
 #include "engine/page/node_pack.h"
 #include "engine/tree/layers.h"
+#include "engine/tree/slab.h"
 #include "engine/tree/tree_move.h"
 #include "engine/txn/db_share.h"
 #include "ftk/clock.h"
@@ -117,6 +119,8 @@ rest(struct compaction *compaction, uint64_t commits_own)
 static ftk_status
 tree_of(kiln_txn *txn, kiln_coll coll, struct tree **tree_out)
 {
+    if (coll == SLAB_TABLE_COLL)
+        return slab_table(txn, tree_out);
     *tree_out = &txn->catalog;
     return coll == CATALOG ? FTK_OK : txn_tree(txn, coll, tree_out);
 }
@@ -255,7 +259,8 @@ pass_collection(struct compaction *compaction, kiln_coll coll)
     return rc == FTK_NOTFOUND ? FTK_OK : rc; /* it has no more trees, or was dropped meanwhile */
 }
 
-/* Collections are taken from the newest down, which is likely to lie last; then the catalog. */
+/* Collections are taken from the newest down, which is likely to lie last; then the slab table,
+ * which their values change, and the catalog. */
 static ftk_status
 pass(struct compaction *compaction, bool all_leaves)
 {
@@ -268,6 +273,8 @@ pass(struct compaction *compaction, bool all_leaves)
         FTK_TRY(txn_begin(compaction->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
         rc = coll_before(txn, coll, &coll);
         txn_abort(txn);
+        if (rc == FTK_OK && coll == CATALOG && atomic_load(&compaction->db->slabs.used))
+            rc = pass_collection(compaction, SLAB_TABLE_COLL);
         if (rc == FTK_OK)
             rc = pass_collection(compaction, coll);
     }
@@ -423,6 +430,32 @@ out:
 }
 
 static ftk_status
+repack_poll(void *compaction)
+{
+    rest(compaction, 1);
+    return tell_again(compaction);
+}
+
+/* On a full disk, the slabs that one pass has emptied make room for the next. */
+static ftk_status
+slabs_repack(struct compaction *compaction)
+{
+    const struct repack_options options = {.moved_bytes_max = compaction->options->moved_bytes_max,
+                                           .converts = compaction->options->converts,
+                                           .poll = repack_poll,
+                                           .context = compaction};
+    bool more;
+    ftk_status rc;
+
+    do {
+        FTK_TRY(settle(compaction));
+        rc = repack_run(compaction->db, &options, &more);
+    } while (more && (rc == FTK_OK || rc == FTK_NOSPACE));
+out:
+    return rc == FTK_NOSPACE ? FTK_OK : rc;
+}
+
+static ftk_status
 rounds_run(struct compaction *compaction)
 {
     const struct space_plan *plan = &compaction->plan;
@@ -500,6 +533,10 @@ compact_run_claimed(kiln_db *db, const struct compact_options *options)
     space_pack_begin(db->space);
     db_writer_unlock(db);
     compaction->live = pages_live(db);
+    compaction->filling = true; /* for the progress */
+    if (options->converts || (options->fills && atomic_load(&db->slabs.used)))
+        FTK_TRY(slabs_repack(compaction));
+    compaction->filling = false;
     if (options->fills)
         FTK_TRY(leaves_fill(compaction));
     if (options->filled != NULL)
@@ -557,7 +594,7 @@ kiln_status
 kiln_compact(kiln_db *db, int (*progress)(void *context, uint64_t done, uint64_t total),
              void *context)
 {
-    struct compact_options options = {UINT64_MAX, UINT64_MAX, progress, context, true, NULL};
+    struct compact_options options = {UINT64_MAX, UINT64_MAX, progress, context, true, NULL, true};
     ftk_status rc = db_check_caller(db);
 
     if (db->guest != NULL)

@@ -12,6 +12,7 @@ struct compact_options {
     void *context;
     bool fills; /* first all leaves are read, and sparse ones are filled */
     ftk_status (*filled)(void *context); /* may be NULL; it runs before pages are moved */
+    bool converts;                       /* see struct repack_options */
 };
 /* As kiln_compact, of a database that is open for writing. */
 ftk_status compact_run(kiln_db *db, const struct compact_options *options);

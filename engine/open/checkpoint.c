@@ -178,6 +178,7 @@ db_header_flags(const kiln_db *db)
     return (db->options.flags & KILN_EXTERNAL_LOG ? HEADER_EXTERNAL_LOG : 0u) |
            (db->archiving ? HEADER_ARCHIVING : 0u) |
            (atomic_load(&db->compression.used) ? HEADER_COMPRESSED : 0u) |
+           (atomic_load(&db->slabs.used) ? HEADER_SLABS : 0u) |
            (db->keys.data != NULL ? HEADER_ENCRYPTED : 0u);
 }
 

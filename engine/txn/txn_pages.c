@@ -445,7 +445,9 @@ txn_scope_begin(kiln_txn *txn, struct txn_scope *scope)
                                 .dead = writer->dead.count,
                                 .retired_own = writer->retired_own.count,
                                 .birth_floor = writer->birth_floor,
-                                .scope_born = writer->scope_born};
+                                .scope_born = writer->scope_born,
+                                .slabs = txn->slabs.now};
+    txn->slabs.now.kept = txn->slabs.now.count;
     writer->birth = writer->birth_floor = db_birth_take(txn->db);
     writer->scope_born = scope->born;
 }
@@ -461,6 +463,7 @@ txn_scope_keep(kiln_txn *txn, const struct txn_scope *scope)
     FTK_ASSERT(kept <= retired->count);
     writer->birth_floor = scope->birth_floor;
     writer->scope_born = scope->scope_born;
+    txn->slabs.now.kept = scope->slabs.kept;
     for (size_t i = kept; i < retired->count; i++) {
         struct space_extent extent = retired->items[i];
         if (extent.birth < writer->birth_floor || !txn_page_drop(txn, extent))
@@ -482,6 +485,7 @@ txn_scope_take_back(kiln_txn *txn, const struct txn_scope *scope)
     writer->retired_own.count = scope->retired_own;
     writer->birth_floor = scope->birth_floor;
     writer->scope_born = scope->scope_born;
+    txn->slabs.now = scope->slabs;
 }
 
 void
