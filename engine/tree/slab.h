@@ -45,6 +45,9 @@ ftk_status slab_pin(kiln_txn *txn, struct page_ref slab);
 ftk_status slab_read(kiln_txn *txn, const uint8_t *ref, uint64_t offset, void *buffer, size_t size);
 /* Prefetch the slabs of a batch's values.  Errors appear when a value is read. */
 void slab_batch_read(kiln_txn *txn, const struct value_batch *batch);
+/* A forward scan of a snapshot has reached a large value at `pos`.  Prefetch the next values of the
+ * pinned leaf into the processor's cache.  This starts no I/O, and ignores invalid references. */
+void slab_prefetch_next(const kiln_txn *txn, struct node leaf, uint32_t pos);
 /* As value_pin, for a value of one piece. */
 ftk_status slab_value_pin(kiln_txn *txn, const uint8_t *ref, struct lent_run *run_out,
                           kiln_slice *value_out);

@@ -10,6 +10,7 @@ enum {
      * two pieces copies them, and may wait for two reads. */
     DIVIDE_PART = 10,
     PIECE_BYTES_MIN = 64,
+    PREFETCH_BYTES = 1152, /* of a piece; the processor continues by itself after that many */
 };
 
 bool
@@ -233,6 +234,49 @@ piece_bytes(const kiln_txn *txn, const struct slab_piece *piece)
     return cache_address(txn->fast, page_ref_id(piece->slab)) + SLAB_HEADER_BYTES + piece->offset;
 }
 
+/* Without this a read waits for the slab's header, and then for each piece in turn. */
+static void
+pieces_prefetch(const kiln_txn *txn, const struct slab_value *value)
+{
+    for (uint32_t i = 0; i < value->count; i++) {
+        const struct slab_piece *piece = &value->pieces[i];
+        const uint8_t *slab = cache_address_hint(txn->fast, page_ref_id(piece->slab));
+        const uint32_t from = SLAB_HEADER_BYTES + piece->offset;
+        const uint32_t to = from + (piece->bytes < PREFETCH_BYTES ? piece->bytes : PREFETCH_BYTES);
+
+        FTK_PREFETCH(slab);
+        for (uint32_t at = from - from % 64; at < to; at += 64)
+            FTK_PREFETCH(slab + at);
+    }
+}
+
+/* The slab_ref of a leaf's entry, or NULL. */
+static const uint8_t *
+ref_at(struct node leaf, uint32_t pos)
+{
+    struct node_entry entry;
+
+    if (pos >= node_count(leaf.page))
+        return NULL;
+    node_entry(leaf, pos, &entry);
+    return entry.large && slab_ref_is(entry.value) ? entry.value : NULL;
+}
+
+/* A slab's address is in the cache's table, so that entry is prefetched one step earlier. */
+void
+slab_prefetch_next(const kiln_txn *txn, struct node leaf, uint32_t pos)
+{
+    const uint8_t *next = ref_at(leaf, pos + 1), *later = ref_at(leaf, pos + 2);
+    struct slab_value value;
+
+    FTK_ASSERT(!txn->write);
+    if (later != NULL)
+        FTK_PREFETCH(
+            cache_entry_checked(txn->fast, page_ref_id(page_ref_get(later + SLAB_REF_FIRST))));
+    if (next != NULL && slab_locate(txn->db, next, &value) == FTK_OK)
+        pieces_prefetch(txn, &value);
+}
+
 /* Reduce the value to its bytes [offset, offset + size). */
 static void
 pieces_narrow(struct slab_value *value, uint64_t offset, size_t size)
@@ -284,6 +328,8 @@ slab_read(kiln_txn *txn, const uint8_t *ref, uint64_t offset, void *buffer, size
 
     FTK_TRY(slab_locate(txn->db, ref, &value));
     pieces_narrow(&value, offset, size);
+    if (buffer != NULL)
+        pieces_prefetch(txn, &value);
     FTK_TRY(pieces_fetch(txn, &value));
     for (const struct slab_piece *piece = value.pieces; piece < value.pieces + value.count;
          piece++) {
@@ -324,6 +370,7 @@ slab_value_pin(kiln_txn *txn, const uint8_t *ref, struct lent_run *run_out, kiln
 
     FTK_TRY(slab_locate(txn->db, ref, &value));
     FTK_ASSERT(value.count == 1);
+    pieces_prefetch(txn, &value);
     FTK_TRY(slab_pin(txn, value.pieces[0].slab));
     *run_out = (struct lent_run){page_ref_id(value.pieces[0].slab), 1, NULL};
     *value_out = (kiln_slice){piece_bytes(txn, &value.pieces[0]), value.pieces[0].bytes};

@@ -41,7 +41,7 @@ void
 lent_run_unpin(struct cache *cache, struct lent_run run)
 {
     if (run.copy != NULL)
-        lent_copy_drop(NULL, run.copy);
+        lent_copy_drop(run.copy->owner, run.copy);
     else
         cache_unpin_run(cache, run.first, run.pages);
 }

@@ -25,6 +25,7 @@ lent_copy_new(struct lent_copies *copies, size_t size, struct lent_copy **copy_o
     }
     copy->references = 1;
     copy->size = size;
+    copy->owner = copies;
     copies->used = true;
     *copy_out = copy;
 out:
@@ -36,7 +37,7 @@ lent_copy_drop(struct lent_copies *copies, struct lent_copy *copy)
 {
     if (copy == NULL)
         return;
-    FTK_ASSERT(copy->references > 0);
+    FTK_ASSERT(copy->references > 0 && (copies == NULL || copies == copy->owner));
     if (--copy->references > 0)
         return;
     if (copies != NULL && copies->spare == NULL && copy->capacity <= SPARE_BYTES_MAX)

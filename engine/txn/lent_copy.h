@@ -26,6 +26,7 @@ enum { LENT_COPIES_MAX = 64 };
 struct lent_copy {
     uint32_t references;
     size_t size, capacity;
+    struct lent_copies *owner; /* of the transaction that made it, which it does not outlive */
     _Alignas(16) uint8_t bytes[];
 };
 
