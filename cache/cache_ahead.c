@@ -8,8 +8,7 @@
  *
  * 1. There is one request; a new one takes the place of what has not been begun.
  * 2. Nobody relies on it: who needs a page fetches it.
- * 3. The thread begins with the first request, or, when it could not be started, with a later one:
- *    such a shortage passes.  It ends with the cache.
+ * 3. A job does the work (ftk/job.h).  If it gets no thread, the next request tries again.
  * 4. Between reads it populates frames (cache_frames.c, rule 4).
  * 5. How many of the pages that are read ahead are used costs nothing to know where pages are used
  *    often: such a page becomes RESIDENT without REF, so that its first use goes through
@@ -42,18 +41,17 @@ read_some(struct cache *cache, struct cache__ahead *ahead, struct cache_fill **f
     ftk_mutex_lock(&ahead->mutex);
 }
 
-static void
+static uint64_t
 ahead_run(void *context)
 {
     struct cache *cache = context;
     struct cache__ahead *ahead = &cache->ahead;
-    struct cache_fill *fill = NULL;
 
     ftk_mutex_lock(&ahead->mutex);
     while (!ahead->ending) {
         FTK_ASSERT(ahead->at <= ahead->count && ahead->count <= CACHE__AHEAD_MAX);
         if (ahead->at < ahead->count) {
-            read_some(cache, ahead, &fill);
+            read_some(cache, ahead, &ahead->fill);
         } else if (ahead->populate) {
             ahead->populate = false;
             ftk_mutex_unlock(&ahead->mutex);
@@ -61,21 +59,20 @@ ahead_run(void *context)
             ftk_mutex_lock(&ahead->mutex);
             ahead->populate |= more;
         } else {
-            ftk_cond_wait(&ahead->asked, &ahead->mutex);
+            break;
         }
     }
+    ahead->awake = false;
     ftk_mutex_unlock(&ahead->mutex);
-    (void)cache_fill_end(fill);
+    return 0;
 }
 
 /* The mutex is held. */
 static void
-wake(struct cache *cache, struct cache__ahead *ahead)
+wake(struct cache__ahead *ahead)
 {
-    if (FTK_UNLIKELY(!ahead->started)) /* without it all is the writer's */
-        ahead->started =
-            ftk_thread_start(&ahead->thread, "kiln-reader", ahead_run, cache) == FTK_OK;
-    ftk_cond_signal(&ahead->asked);
+    if (!ahead->awake)
+        ahead->awake = ftk_job_wake(&ahead->job);
 }
 
 void
@@ -85,7 +82,7 @@ cache__populate_soon(struct cache *cache)
 
     ftk_mutex_lock(&ahead->mutex);
     ahead->populate = true;
-    wake(cache, ahead);
+    wake(ahead);
     ftk_mutex_unlock(&ahead->mutex);
 }
 
@@ -109,7 +106,7 @@ ask(struct cache *cache, const uint64_t *ids, size_t count, bool scan)
     ahead->count = count < CACHE__AHEAD_MAX ? count : CACHE__AHEAD_MAX;
     ahead->at = 0;
     memcpy(ahead->ids, ids, ahead->count * sizeof(*ids));
-    wake(cache, ahead);
+    wake(ahead);
     ftk_mutex_unlock(&ahead->mutex);
 }
 
@@ -161,7 +158,7 @@ void
 cache__ahead_init(struct cache *cache)
 {
     ftk_mutex_init(&cache->ahead.mutex);
-    ftk_cond_init(&cache->ahead.asked);
+    (void)ftk_job_open(&cache->ahead.job, "kiln-reader", FTK_JOB_OPTIONAL, ahead_run, cache);
 }
 
 void
@@ -171,9 +168,8 @@ cache__ahead_end(struct cache *cache)
 
     ftk_mutex_lock(&ahead->mutex);
     ahead->ending = true;
-    ftk_cond_signal(&ahead->asked);
     ftk_mutex_unlock(&ahead->mutex);
-    ftk_thread_join(&ahead->thread);
-    ftk_cond_release(&ahead->asked);
+    ftk_job_close(&ahead->job);
+    (void)cache_fill_end(ahead->fill);
     ftk_mutex_release(&ahead->mutex);
 }

@@ -8,6 +8,7 @@
 #include <assert.h>
 
 #include "cache/cache.h"
+#include "ftk/job.h"
 #include "ftk/thread.h"
 
 enum {
@@ -97,9 +98,9 @@ struct cache__board { /* slots: see cache_slots.c */
 
 struct cache__ahead { /* what the reading thread is asked for */
     struct ftk_mutex mutex;
-    struct ftk_cond asked;
-    struct ftk_thread thread;
-    bool started; /* the thread; guarded by the mutex, as what follows */
+    struct ftk_job job;
+    struct cache_fill *fill; /* the job's own */
+    bool awake;              /* the job will see a request; guarded by the mutex, as what follows */
     bool ending;
     bool scan; /* that is who asked */
     size_t at, count;

@@ -174,7 +174,8 @@ out:
 void
 ftk__native_dir_close(struct ftk_dir *dir)
 {
-    (void)close(native_dir(dir)->fd);
+    if (native_dir(dir)->fd >= 0)
+        (void)close(native_dir(dir)->fd);
     ftk__lease_unuse(native_dir(dir)->scope.lease);
     ftk_free(dir->path);
     ftk_free(dir);

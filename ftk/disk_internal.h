@@ -6,6 +6,7 @@
 #include "ftk/disk.h"
 
 struct ftk_lease;
+struct ftk__park;
 
 /* Those of a model file: ftk/rights.h. */
 struct ftk__rights {
@@ -32,6 +33,7 @@ struct native_file {
     struct ftk_lease *lease;           /* a counted use; may be NULL */
     bool holds_lease;                  /* its close ends the lease */
     bool is_local;                     /* ftk_file_refresh has found that it needs none */
+    struct ftk__park *park;            /* NULL: `fd` is always valid (ftk/park.h) */
 };
 
 struct native_dir {
@@ -42,6 +44,8 @@ struct native_dir {
     /* The writer of another lock domain that ftk_lease_check has found, and its last answer. */
     enum { FTK__HOLDER_NONE, FTK__HOLDER_UNASKED, FTK__HOLDER_SILENT } holder;
     uint64_t holder_answer;
+    struct ftk__park *park; /* as in a file */
+    bool parks_files;
 };
 
 static inline struct native_dir *
@@ -139,6 +143,10 @@ void ftk__lockable_make(struct native_file *file, int (*make)(void *context), vo
 /* Before its descriptor is closed, of any file: a lock is given back. */
 void ftk__lockable_end(struct native_file *file);
 
+/* Close its descriptor, but keep its lock and marks in a mapping.  If `*anchor_inout` is NULL, that
+ * is created.  Returns false, and changes nothing, if it cannot be. */
+bool ftk__lockable_park(struct native_file *file, void **anchor_inout);
+
 /* disk_scope.c.  The caller ends the use of the scope's lease. */
 void ftk__scope_find(const struct ftk_dir *dir, const char *path, struct ftk__scope *scope_out);
 /* ftk__lease_guard for a change of this name. */
@@ -176,6 +184,14 @@ int ftk__holes_allocate(int fd, uint64_t from, uint64_t to);
 /* disk_native.c.  Where fallocate is missing: zeros from the present end to the new one.  Holes
  * inside the file stay holes. */
 ftk_status ftk__allocate_by_writing(struct ftk_file *file, uint64_t size_old, uint64_t size_new);
+
+/* disk_native.c: the operations that need a valid descriptor.  park_ops.c has the whole table. */
+extern const struct ftk_disk_ops ftk__native_ops;
+ftk_status ftk__native_aio_open(struct ftk_disk *disk, enum ftk_aio_kind kind, unsigned depth,
+                                struct ftk_aio **aio_out);
+void ftk__native_aio_close(struct ftk_aio *aio);
+void ftk__native_aio_submit(struct ftk_aio *aio, struct ftk_io **ios, size_t count);
+bool ftk__native_aio_poll(struct ftk_aio *aio);
 
 /* An asynchronous backend of the native disk. */
 struct native_aio_ops {

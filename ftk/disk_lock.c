@@ -22,6 +22,7 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <sys/file.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -255,18 +256,56 @@ ftk__lockable_make(struct native_file *file, int (*make)(void *context), void *c
     errno = err;
 }
 
+/* The mutex is held. */
+static void
+lockable_remove(struct native_file *file)
+{
+    struct native_file **link = &lockable_first;
+
+    while (*link != file)
+        link = &(*link)->lockable_next;
+    *link = file->lockable_next;
+    file->lockable = false;
+}
+
 void
 ftk__lockable_end(struct native_file *file)
 {
     (void)pthread_mutex_lock(&lockable_mutex);
     if (file->lockable) {
-        struct native_file **link = &lockable_first;
-        while (*link != file)
-            link = &(*link)->lockable_next;
-        *link = file->lockable_next;
-        file->lockable = false;
+        lockable_remove(file);
         (void)lock_os(file->fd, F_UNLCK);
         (void)range_ask(file->fd, F_OFD_SETLK, 0, INT64_MAX, &(struct flock){.l_type = F_UNLCK});
     }
     (void)pthread_mutex_unlock(&lockable_mutex);
+}
+
+/* Rule 2: no fork comes between the mapping and the advice. */
+static void *
+anchor_map(int fd)
+{
+    void *anchor = mmap(NULL, 1, PROT_NONE, MAP_PRIVATE, fd, 0);
+
+    if (anchor == MAP_FAILED)
+        return NULL;
+    if (madvise(anchor, 1, MADV_DONTFORK) == 0)
+        return anchor;
+    (void)munmap(anchor, 1);
+    return NULL;
+}
+
+bool
+ftk__lockable_park(struct native_file *file, void **anchor_inout)
+{
+    (void)pthread_mutex_lock(&lockable_mutex);
+    if (*anchor_inout == NULL)
+        *anchor_inout = anchor_map(file->fd);
+    if (*anchor_inout != NULL) {
+        if (file->lockable)
+            lockable_remove(file);
+        (void)close(file->fd);
+        file->fd = -1;
+    }
+    (void)pthread_mutex_unlock(&lockable_mutex);
+    return *anchor_inout != NULL;
 }

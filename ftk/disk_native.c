@@ -256,7 +256,7 @@ ftk__io_check(const struct ftk_io *io)
     FTK_ASSERT(io->part_count > 0 && io->part_count <= FTK_IO_PARTS_MAX);
     for (uint32_t i = 0; i < io->part_count; i++)
         size += io->parts[i].iov_len;
-    FTK_ASSERT(size == io->size);
+    FTK_ASSERT(size == io->size && ftk__native_file(io->file)->park == NULL);
     return ftk__transfer_check(io->file, io->op, io->parts[0].iov_base, io->size, io->offset);
 }
 
@@ -437,8 +437,8 @@ ftk__io_complete(struct ftk_io *io, ftk_status status)
     io->done(io); /* the owner may free io from here on */
 }
 
-static ftk_status
-native_aio_open(struct ftk_disk *disk, enum ftk_aio_kind kind, unsigned depth,
+ftk_status
+ftk__native_aio_open(struct ftk_disk *disk, enum ftk_aio_kind kind, unsigned depth,
                 struct ftk_aio **aio_out)
 {
     *aio_out = NULL;
@@ -453,14 +453,14 @@ native_aio_open(struct ftk_disk *disk, enum ftk_aio_kind kind, unsigned depth,
     return rc;
 }
 
-static void
-native_aio_close(struct ftk_aio *aio)
+void
+ftk__native_aio_close(struct ftk_aio *aio)
 {
     ((struct native_aio *)aio)->ops->close(aio);
 }
 
-static void
-native_aio_submit(struct ftk_aio *aio, struct ftk_io **ios, size_t count)
+void
+ftk__native_aio_submit(struct ftk_aio *aio, struct ftk_io **ios, size_t count)
 {
     ((struct native_aio *)aio)->ops->submit(aio, ios, count);
 }
@@ -502,50 +502,39 @@ native_hint(struct ftk_file *file, enum ftk_hint hint, uint64_t offset, uint64_t
     }
 }
 
-static bool
-native_aio_poll(struct ftk_aio *aio)
+bool
+ftk__native_aio_poll(struct ftk_aio *aio)
 {
     (void)aio;
     return false; /* the backends have threads of their own */
 }
 
-struct ftk_disk *
-ftk_disk_native(void)
-{
-    static const struct ftk_disk_ops ops = {
-        .open = native_open,
-        .close = native_close,
-        .read = native_read,
-        .write = native_write,
-        .sync = native_sync,
-        .size = native_size,
-        .truncate = native_truncate,
-        .allocate = native_allocate,
-        .lock = ftk__native_lock,
-        .mark = ftk__native_mark,
-        .is_marked = ftk__native_is_marked,
-        .dir_open = ftk__native_dir_open,
-        .dir_close = ftk__native_dir_close,
-        .dir_sync = ftk__native_dir_sync,
-        .dir_sync_all = ftk__native_dir_sync_all,
-        .dir_list = ftk__native_dir_list,
-        .dir_space = ftk__native_dir_space,
-        .dir_locate = ftk__native_dir_locate,
-        .dir_holds = ftk__native_dir_holds,
-        .dir_writable = ftk__native_dir_writable,
-        .rename = ftk__native_rename,
-        .remove = ftk__native_remove,
-        .mkdir = ftk__native_mkdir,
-        .identify = ftk__native_identify,
-        .is_link = ftk__native_is_link,
-        .aio_open = native_aio_open,
-        .aio_close = native_aio_close,
-        .aio_submit = native_aio_submit,
-        .aio_poll = native_aio_poll,
-        .hint = native_hint,
-        .written_end = native_written_end,
-        .rights_take = ftk__native_rights_take,
-    };
-    static struct ftk_disk disk = {.ops = &ops};
-    return &disk;
-}
+const struct ftk_disk_ops ftk__native_ops = {
+    .open = native_open,
+    .close = native_close,
+    .read = native_read,
+    .write = native_write,
+    .sync = native_sync,
+    .size = native_size,
+    .truncate = native_truncate,
+    .allocate = native_allocate,
+    .lock = ftk__native_lock,
+    .mark = ftk__native_mark,
+    .is_marked = ftk__native_is_marked,
+    .dir_open = ftk__native_dir_open,
+    .dir_close = ftk__native_dir_close,
+    .dir_sync = ftk__native_dir_sync,
+    .dir_sync_all = ftk__native_dir_sync_all,
+    .dir_list = ftk__native_dir_list,
+    .dir_space = ftk__native_dir_space,
+    .dir_locate = ftk__native_dir_locate,
+    .dir_holds = ftk__native_dir_holds,
+    .rename = ftk__native_rename,
+    .remove = ftk__native_remove,
+    .mkdir = ftk__native_mkdir,
+    .identify = ftk__native_identify,
+    .is_link = ftk__native_is_link,
+    .hint = native_hint,
+    .written_end = native_written_end,
+    .rights_take = ftk__native_rights_take,
+};

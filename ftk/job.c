@@ -95,6 +95,12 @@ link_remove(struct ftk_job_link *link)
 
 /* ---- states; the mutex is held ---- */
 
+static bool
+is_periodic(const struct ftk_job *job)
+{
+    return job->kind == FTK_JOB_PERIODIC || job->kind == FTK_JOB_POLLING;
+}
+
 static void
 timer_advance(uint64_t deadline_ns)
 {
@@ -109,7 +115,7 @@ timer_advance(uint64_t deadline_ns)
 static void
 timed_insert(struct ftk_job *job)
 {
-    struct ftk_job_link *list = job->kind == FTK_JOB_PERIODIC ? &pool.periodic : &pool.timed;
+    struct ftk_job_link *list = is_periodic(job) ? &pool.periodic : &pool.timed;
     struct ftk_job_link *before = list->previous;
 
     FTK_ASSERT(job->due_ns != 0 && job->kind != FTK_JOB_OPTIONAL);
@@ -275,7 +281,7 @@ idle_take(const struct ftk_job *job)
             continue;
         if (chosen == NULL || worker->name == job->name)
             chosen = worker;
-        if (chosen->name == job->name || job->kind == FTK_JOB_PERIODIC)
+        if (chosen->name == job->name || is_periodic(job))
             break;
     }
     if (chosen != NULL)
@@ -320,9 +326,9 @@ essential_run(void)
     for (struct ftk_job_link *link = pool.queued.next; link != &pool.queued; link = link->next) {
         struct ftk_job *job = (struct ftk_job *)link;
 
-        if (job->kind == FTK_JOB_DELAYABLE)
+        if (job->kind != FTK_JOB_ESSENTIAL && job->kind != FTK_JOB_PERIODIC)
             continue;
-        if (job->kind == FTK_JOB_PERIODIC) /* no worker goes on to the next one */
+        if (is_periodic(job)) /* no worker goes on to the next one */
             pool.periodic_ns = 0;
         state_set(job, JOB_RUNNING);
         if (job_run(job)) /* after the others, which would starve otherwise */
@@ -481,7 +487,7 @@ ftk_job_wake(struct ftk_job *job)
         return false;
     if (job->state == JOB_RUNNING) {
         job->again = true;
-    } else if (!job->stopped && job->state != JOB_QUEUED && !job_place(job) &&
+    } else if (!job->stopped && !job_place(job) && job->state != JOB_QUEUED &&
                job->kind != FTK_JOB_OPTIONAL) {
         state_set(job, JOB_QUEUED);
         timer_advance(0);

@@ -33,6 +33,8 @@ enum ftk_job_kind {
     /* An essential job that may miss its deadline a little.  Those that are due together run one
      * after the other on one worker, and get another worker for each 10 ms that they take. */
     FTK_JOB_PERIODIC,
+    /* Deadlines as for a periodic job, but without a thread it waits for one. */
+    FTK_JOB_POLLING,
 };
 
 struct ftk_job_link {

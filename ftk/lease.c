@@ -12,10 +12,10 @@
 #include "ftk/disk_internal.h"
 #include "ftk/fork.h"
 #include "ftk/interrupt.h"
+#include "ftk/job.h"
 #include "ftk/lease_internal.h"
 #include "ftk/mem.h"
 #include "ftk/random.h"
-#include "ftk/thread.h"
 
 enum {
     SILENT_TICKS = 4,
@@ -30,10 +30,9 @@ struct ftk_lease {
     _Atomic uint64_t users;      /* directories and files */
     _Atomic uint64_t renewed_ns; /* by holder_clock_ns; 0 once it is lost */
     unsigned forks;
+    struct ftk_job renewal;
 
     struct ftk_mutex mutex; /* guards the rest; held across the I/O of the records */
-    struct ftk_thread thread;
-    struct ftk_cond changed;
     struct lease_file file;
     struct lease_record own;
     bool lost, ended, left_to_domain;
@@ -185,20 +184,20 @@ ftk__lease_guard(struct ftk_lease *lease, const char *operation, const char *pat
     return FTK_OK;
 }
 
-static void
-holder_run(void *context)
+static uint64_t
+renewal_run(void *context)
 {
     struct ftk_lease *lease = context;
+    const uint64_t next_ns = ftk_job_next_tick(tick_ns);
+    bool lost;
 
     ftk_mutex_lock(&lease->mutex);
-    while (!lease->ended && !lease->lost) {
-        const bool woken =
-            ftk_cond_wait_until(&lease->changed, &lease->mutex, ftk_clock_ns() + tick_ns);
-
-        if (!woken && !lease->ended && !lease->lost)
-            (void)renew(lease); /* after an error, the next write tries again and reports it */
-    }
+    FTK_ASSERT(!lease->ended);
+    if (!lease->lost)
+        (void)renew(lease); /* after an error, the next write tries again and reports it */
+    lost = lease->lost;
     ftk_mutex_unlock(&lease->mutex);
+    return lost ? 0 : next_ns;
 }
 
 /* On a local file system, an open that has failed leaves the same bytes as it found.  Elsewhere the
@@ -224,13 +223,12 @@ ftk__lease_end(struct ftk_lease *lease)
 {
     if (lease->forks == ftk_forks()) {
         ftk__covers_remove(lease);
+        ftk_job_close(&lease->renewal);
         ftk_mutex_lock(&lease->mutex);
         FTK_ASSERT(!lease->ended);
         lease->ended = true;
-        ftk_cond_signal(&lease->changed);
         release(lease);
         ftk_mutex_unlock(&lease->mutex);
-        ftk_thread_join(&lease->thread);
     }
     ftk__lease_file_close(&lease->file);
 }
@@ -250,7 +248,6 @@ ftk__lease_unuse(struct ftk_lease *lease)
         return;
     if (lease->forks == ftk_forks()) {
         FTK_ASSERT(lease->ended);
-        ftk_cond_release(&lease->changed);
         ftk_mutex_release(&lease->mutex);
     }
     ftk_free(lease);
@@ -262,43 +259,6 @@ held_by(struct ftk_file *lock)
     const struct native_file *file = ftk__native_file(lock);
 
     return lock->disk == ftk_disk_native() && file->holds_lease ? file->lease : NULL;
-}
-
-void
-ftk_lease_poll(struct ftk_file *lock)
-{
-    struct ftk_lease *lease = held_by(lock);
-
-    if (lease == NULL)
-        return;
-    ftk_mutex_lock(&lease->mutex);
-    if (!lease->lost && !lease->thread.running)
-        (void)renew(lease);
-    ftk_mutex_unlock(&lease->mutex);
-}
-
-ftk_status
-ftk_lease_thread_start(struct ftk_file *lock)
-{
-    struct ftk_lease *lease = held_by(lock);
-    ftk_status rc = FTK_OK;
-
-    if (lease == NULL)
-        return rc;
-    ftk_mutex_lock(&lease->mutex);
-    FTK_ASSERT(!lease->ended);
-    if (!lease->thread.running)
-        rc = ftk_thread_start(&lease->thread, "kiln-lease", holder_run, lease);
-    ftk_mutex_unlock(&lease->mutex);
-    return rc;
-}
-
-uint64_t
-ftk_lease_poll_ns(struct ftk_file *lock)
-{
-    const struct ftk_lease *lease = held_by(lock);
-
-    return lease != NULL && lease->file.domain == LEASE_DOMAIN_LOCAL ? tick_ns : 0;
 }
 
 void
@@ -429,7 +389,7 @@ contend(struct ftk_dir *dir, const struct lease_file *file, struct ftk_lease *le
 }
 
 ftk_status
-ftk_lease_take(struct ftk_dir *dir, const char *name, struct ftk_file *lock, bool polled)
+ftk_lease_take(struct ftk_dir *dir, const char *name, struct ftk_file *lock)
 {
     struct native_file *file = ftk__native_file(lock);
     struct lease_records found = {0};
@@ -444,7 +404,6 @@ ftk_lease_take(struct ftk_dir *dir, const char *name, struct ftk_file *lock, boo
     FTK_TRY(FTK_NEW(&lease));
     lease->forks = ftk_forks();
     ftk_mutex_init(&lease->mutex);
-    ftk_cond_init(&lease->changed);
     ftk__lease_use(lease);
     ftk__lease_file_open(dir, name, file->fd, true, &lease->file);
     rc = contend(dir, &lease->file, lease, &found);
@@ -461,8 +420,8 @@ ftk_lease_take(struct ftk_dir *dir, const char *name, struct ftk_file *lock, boo
     scope->lease = ftk__lease_use(lease);
     if (scope->drops_caches)
         ftk__caches_drop(file->fd);
-    if (!polled || lease->file.domain != LEASE_DOMAIN_LOCAL)
-        rc = ftk_lease_thread_start(lock);
+    FTK_TRY(ftk_job_open(&lease->renewal, "kiln-lease", FTK_JOB_PERIODIC, renewal_run, lease));
+    ftk_job_wake_at(&lease->renewal, ftk_clock_ns() + tick_ns);
 out:
     ftk__lease_unuse(lease);
     return rc;

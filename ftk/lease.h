@@ -41,22 +41,14 @@
  * A directory that another lease covers needs none of its own.  On a local file system, a lease
  * that cannot be written is omitted, so that a full disk does not prevent the open.
  *
- * A thread renews the lease.  With `polled`, a lease on a local file system saves that thread, and
- * the caller either calls ftk_lease_poll once a tick or calls ftk_lease_thread_start.  Until then
- * only its writes answer challenges.
+ * A periodic job renews the lease (ftk/job.h).
  *
  * Returns:
  *   FTK_INUSE     another domain has a writer; see ftk_lease_refused
  *   FTK_CANCELED  the thread was interrupted while it waited for an answer
  *   FTK_NOMEM, FTK_IO, FTK_NOSPACE
  */
-ftk_status ftk_lease_take(struct ftk_dir *dir, const char *name, struct ftk_file *lock,
-                          bool polled);
-/* Both do nothing if `lock` holds no lease, or the lease has a thread.  errors: FTK_NOMEM. */
-void ftk_lease_poll(struct ftk_file *lock);
-ftk_status ftk_lease_thread_start(struct ftk_file *lock);
-/* The length of a tick if `lock` holds a lease on a local file system; else 0. */
-uint64_t ftk_lease_poll_ns(struct ftk_file *lock);
+ftk_status ftk_lease_take(struct ftk_dir *dir, const char *name, struct ftk_file *lock);
 
 /* For a reader, whose lock is shared: challenge a holder of another domain, but take nothing.
  * Errors are as above.  A reader that may not write the file cannot challenge, and succeeds. */

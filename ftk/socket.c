@@ -7,22 +7,16 @@
 #include <limits.h>
 #include <poll.h>
 #include <stdio.h>
-#include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
 
 #include "ftk/clock.h"
-#include "ftk/disk_internal.h"
 #include "ftk/mem.h"
+#include "ftk/socket_internal.h"
 
 enum { BACKLOG = 128, POLL_PAUSE_NS = 10000000 };
-
-/* Of the file only the descriptor is used, and the place in the list that a fork goes through. */
-struct ftk_socket {
-    struct native_file file;
-};
 
 static int
 dir_fd(const struct ftk_dir *dir)
@@ -74,15 +68,8 @@ accepted_make(void *context)
     return accept4(listener->file.fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 }
 
-static int
-bell_make(void *context)
-{
-    (void)context;
-    return eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-}
-
-static ftk_status
-socket_new(int (*make)(void *context), void *context, struct ftk_socket **socket_out)
+ftk_status
+ftk__socket_new(int (*make)(void *context), void *context, struct ftk_socket **socket_out)
 {
     struct ftk_socket *made = NULL;
     ftk_status rc;
@@ -109,6 +96,7 @@ ftk_socket_close(struct ftk_socket *socket)
 {
     if (socket == NULL)
         return;
+    ftk__socket_unwatch(socket);
     if (socket->file.fd >= 0) /* a child that is being forked now may keep a copy */
         (void)shutdown(socket->file.fd, SHUT_RDWR);
     ftk__lockable_end(&socket->file);
@@ -197,7 +185,7 @@ ftk_status
 ftk_socket_listen(const struct ftk_dir *dir, const char *name, struct ftk_file *model,
                   struct ftk_socket **socket_out)
 {
-    ftk_status rc = socket_new(stream_make, NULL, socket_out);
+    ftk_status rc = ftk__socket_new(stream_make, NULL, socket_out);
     int err;
 
     if (rc != FTK_OK)
@@ -213,13 +201,13 @@ ftk_socket_listen(const struct ftk_dir *dir, const char *name, struct ftk_file *
 ftk_status
 ftk_socket_accept(struct ftk_socket *listener, struct ftk_socket **socket_out)
 {
-    return socket_new(accepted_make, listener, socket_out);
+    return ftk__socket_new(accepted_make, listener, socket_out);
 }
 
 ftk_status
 ftk_socket_connect(const struct ftk_dir *dir, const char *name, struct ftk_socket **socket_out)
 {
-    ftk_status rc = socket_new(stream_make, NULL, socket_out);
+    ftk_status rc = ftk__socket_new(stream_make, NULL, socket_out);
     struct sockaddr_un address;
     int err;
 
@@ -258,26 +246,6 @@ ftk_socket_receive(struct ftk_socket *socket, void *bytes, size_t size, size_t *
 {
     FTK_ASSERT(size > 0);
     return transferred("receiving", recv(socket->file.fd, bytes, size, 0), received_out);
-}
-
-ftk_status
-ftk_bell_open(struct ftk_socket **bell_out)
-{
-    return socket_new(bell_make, NULL, bell_out);
-}
-
-void
-ftk_bell_ring(struct ftk_socket *bell)
-{
-    (void)eventfd_write(bell->file.fd, 1);
-}
-
-void
-ftk_bell_silence(struct ftk_socket *bell)
-{
-    eventfd_t rings;
-
-    (void)eventfd_read(bell->file.fd, &rings);
 }
 
 void

@@ -13,6 +13,7 @@
 
 #include "ftk/disk.h"
 
+struct ftk_job;
 struct ftk_socket;
 
 /*
@@ -37,12 +38,6 @@ ftk_status ftk_socket_send(struct ftk_socket *socket, const void *bytes, size_t 
 ftk_status ftk_socket_receive(struct ftk_socket *socket, void *bytes, size_t size,
                               size_t *received_out);
 
-/* A bell is waited for like a socket: it is readable from a ring, by any thread, until it is
- * silenced.  Closed by ftk_socket_close.  errors: FTK_NOMEM, FTK_IO. */
-ftk_status ftk_bell_open(struct ftk_socket **bell_out);
-void ftk_bell_ring(struct ftk_socket *bell);
-void ftk_bell_silence(struct ftk_socket *bell);
-
 enum { FTK_SOCKET_READ = 1, FTK_SOCKET_WRITE = 2, FTK_SOCKET_CLOSED = 4 };
 enum { FTK_SOCKET_WATCHES_MAX = 64 };
 
@@ -53,6 +48,13 @@ struct ftk_socket_watch {
 };
 /* Until one is ready or the time is over; it may return earlier. */
 void ftk_socket_wait(struct ftk_socket_watch *watches, size_t count, uint64_t wait_ns);
+
+/*
+ * Wake `job` once, as soon as the socket is ready for `wanted` or its other end has closed.  The
+ * job must stay open until the socket's close.  Returns false after a shortage; the caller then
+ * checks the socket at short intervals.
+ */
+bool ftk_socket_notify(struct ftk_socket *socket, unsigned wanted, struct ftk_job *job);
 
 /* Make an empty file under a name that is free, which this process may write and those may read who
  * may read `model`.  errors: as of ftk_socket_listen. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * rfl/rfl_background.c -- the two threads of a log, and leaving segments.
+ * rfl/rfl_background.c -- the two jobs of a log (ftk/job.h), and leaving segments.
  *
  *   flusher   writes a long stream out while it is appended, syncs full segments and the
  *             watermark, serves RFL_LAZY
@@ -13,7 +13,6 @@
 
 #include "ftk/clock.h"
 #include "ftk/mem.h"
-#include "rfl/rfl_alarm.h"
 #include "rfl/rfl_internal.h"
 
 /* ---- flusher ---- */
@@ -21,7 +20,7 @@
 void
 rfl__flusher_wake(struct rfl_log *log)
 {
-    ftk_cond_signal(&log->flusher_wake);
+    (void)ftk_job_wake(&log->flusher);
 }
 
 /* End of the newest segment that is full, written and not synced; 0 when there is none. */
@@ -128,59 +127,25 @@ rfl_defer(struct rfl_log *log)
     ftk_mutex_unlock(&log->mutex);
 }
 
-void
-rfl_alarm_set(struct rfl_log *log, uint64_t delay_ns, void (*alarm)(void *context), void *context)
+/* The earlier of this deadline and the watermark's; 0: there is none. */
+static uint64_t
+next_run_ns(const struct rfl_log *log, uint64_t deadline_ns)
 {
-    ftk_mutex_lock(&log->mutex);
-    FTK_ASSERT(log->flusher.running && log->alarm == NULL);
-    log->alarm = alarm;
-    log->alarm_context = context;
-    log->alarm_ns = ftk_clock_ns() + delay_ns;
-    rfl__flusher_wake(log);
-    ftk_mutex_unlock(&log->mutex);
+    const uint64_t watermark_ns = log->watermark_deadline_ns;
+
+    return watermark_ns != 0 && (deadline_ns == 0 || watermark_ns < deadline_ns) ? watermark_ns
+                                                                                 : deadline_ns;
 }
 
-/* With the mutex, dropped meanwhile. */
-static void
-alarm_call(struct rfl_log *log)
-{
-    void (*alarm)(void *context) = log->alarm;
-    void *context = log->alarm_context;
-
-    log->alarm = NULL;
-    ftk_mutex_unlock(&log->mutex);
-    alarm(context);
-    ftk_mutex_lock(&log->mutex);
-}
-
-/* Sleep until a wake-up, the deadline (0: none), the watermark's deadline or the alarm. */
-static void
-flusher_wait(struct rfl_log *log, uint64_t deadline_ns)
-{
-    uint64_t watermark_ns = log->watermark_deadline_ns;
-
-    if (watermark_ns != 0 && (deadline_ns == 0 || watermark_ns < deadline_ns))
-        deadline_ns = watermark_ns;
-    if (log->alarm != NULL && (deadline_ns == 0 || log->alarm_ns < deadline_ns))
-        deadline_ns = log->alarm_ns;
-    if (deadline_ns != 0)
-        (void)ftk_cond_wait_until(&log->flusher_wake, &log->mutex, deadline_ns);
-    else
-        ftk_cond_wait(&log->flusher_wake, &log->mutex);
-}
-
-static void
+static uint64_t
 flusher_run(void *context)
 {
     struct rfl_log *log = context;
+    uint64_t next_ns = 0;
 
     ftk_mutex_lock(&log->mutex);
-    while (!log->stop) {
-        if (log->alarm != NULL && (log->failed || ftk_clock_ns() >= log->alarm_ns)) {
-            alarm_call(log);
-        } else if (log->failed) {
-            ftk_cond_wait(&log->flusher_wake, &log->mutex);
-        } else if (lazy_due(log)) {
+    while (!log->stop && !log->failed) {
+        if (lazy_due(log)) {
             log->lazy_deadline_ns = 0; /* who commits from here on sets a new one */
             sync_to(log, log->lsn_end);
         } else if (log->watermark_deadline_ns != 0 &&
@@ -190,16 +155,19 @@ flusher_run(void *context)
             (void)rfl__write(log); /* a failure is in log->error */
             log->stream_wanted = false;
         } else if (rfl__is_deferred(log)) {
-            flusher_wait(log, defer_end_ns(log));
+            next_ns = next_run_ns(log, defer_end_ns(log));
+            break;
         } else if (log->writeback_wanted) {
             writeback(log);
         } else if (full_unsynced(log) > log->lsn_durable) {
             sync_to(log, full_unsynced(log));
         } else {
-            flusher_wait(log, log->lazy_deadline_ns);
+            next_ns = next_run_ns(log, log->lazy_deadline_ns);
+            break;
         }
     }
     ftk_mutex_unlock(&log->mutex);
+    return next_ns;
 }
 
 /* ---- archive, recycle ---- */
@@ -355,7 +323,7 @@ void
 rfl__keeper_wake(struct rfl_log *log)
 {
     log->keeper_wanted = true;
-    ftk_cond_signal(&log->keeper_wake);
+    (void)ftk_job_wake(&log->keeper);
 }
 
 void
@@ -397,17 +365,13 @@ prepare_ahead(struct rfl_log *log)
     ftk_mutex_lock(&log->mutex);
 }
 
-static void
+static uint64_t
 keeper_run(void *context)
 {
     struct rfl_log *log = context;
 
     ftk_mutex_lock(&log->mutex);
-    while (!log->stop) {
-        if (!log->keeper_wanted) {
-            ftk_cond_wait(&log->keeper_wake, &log->mutex);
-            continue;
-        }
+    while (!log->stop && log->keeper_wanted) {
         log->keeper_wanted = false;
         if (log->failed)
             continue;
@@ -418,6 +382,7 @@ keeper_run(void *context)
         recycle(log);
     }
     ftk_mutex_unlock(&log->mutex);
+    return 0;
 }
 
 ftk_status
@@ -427,9 +392,17 @@ rfl__threads_start(struct rfl_log *log)
 
     if (!log->background)
         return FTK_OK;
-    rc = ftk_thread_start(&log->flusher, "rfl-flusher", flusher_run, log);
+    rc = ftk_job_open(&log->flusher, "rfl-flusher", FTK_JOB_ESSENTIAL, flusher_run, log);
     if (rc == FTK_OK)
-        rc = ftk_thread_start(&log->keeper, "rfl-keeper", keeper_run, log);
+        rc = ftk_job_open(&log->keeper, "rfl-keeper", FTK_JOB_DELAYABLE, keeper_run, log);
+    if (rc != FTK_OK)
+        return rc;
+    ftk_mutex_lock(&log->mutex); /* the open may have left work for them */
+    if (log->keeper_wanted)
+        rfl__keeper_wake(log);
+    if (log->watermark_deadline_ns != 0 || full_unsynced(log) > log->lsn_durable)
+        rfl__flusher_wake(log);
+    ftk_mutex_unlock(&log->mutex);
     return rc;
 }
 
@@ -438,11 +411,9 @@ rfl__threads_stop(struct rfl_log *log)
 {
     ftk_mutex_lock(&log->mutex);
     log->stop = true;
-    ftk_cond_broadcast(&log->flusher_wake);
-    ftk_cond_broadcast(&log->keeper_wake);
     ftk_mutex_unlock(&log->mutex);
-    ftk_thread_join(&log->flusher);
-    ftk_thread_join(&log->keeper);
+    ftk_job_stop(&log->flusher);
+    ftk_job_stop(&log->keeper);
 }
 
 /* ---- release ---- */

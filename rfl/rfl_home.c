@@ -6,6 +6,7 @@
  */
 #include "ftk/bytes.h"
 #include "ftk/checksum.h"
+#include "ftk/park.h"
 #include "rfl/rfl_internal.h"
 
 /* From here on the directory is known by its descriptor alone. */
@@ -94,6 +95,8 @@ rfl__home_open(struct rfl_log *log, const struct rfl_options *options, bool crea
     ftk_status rc;
 
     FTK_TRY(home_find(log, options, create));
+    if (log->background)
+        ftk_dir_allow_parking(log->home, options->parent);
     FTK_TRY(home_lock(log));
     rc = fence_read(log);
 out:

@@ -21,7 +21,7 @@
 #include <string.h>
 
 #include "ftk/buffer.h"
-#include "ftk/thread.h"
+#include "ftk/job.h"
 #include "rfl/rfl.h"
 #include "rfl/rfl_format.h"
 
@@ -208,13 +208,9 @@ struct rfl_log {
     uint64_t watermark_sync_ns;     /* when it is to be synced; 0: it is unchanged */
     uint64_t watermark_deadline_ns; /* when the flusher next writes or syncs it; 0: never */
 
-    /* Threads. */
-    struct ftk_thread flusher, keeper;
-    struct ftk_cond flusher_wake, keeper_wake;
+    /* Background work. */
+    struct ftk_job flusher, keeper;
     bool stop;
-    void (*alarm)(void *context); /* rfl/rfl_alarm.h; NULL: none is set */
-    void *alarm_context;
-    uint64_t alarm_ns;
     uint64_t lazy_deadline_ns; /* 0: nothing lazy is waiting */
     uint64_t defer_ns;         /* until then: rfl_defer */
     /* or until then, while lsn_deferred is not durable: rfl_defer_hold */

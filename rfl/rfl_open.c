@@ -516,8 +516,8 @@ rfl__log_free(struct rfl_log *log)
     ftk_cond_release(&log->prepared);
     ftk_cond_release(&log->recycled);
     ftk_cond_release(&log->turn);
-    ftk_cond_release(&log->flusher_wake);
-    ftk_cond_release(&log->keeper_wake);
+    ftk_job_close(&log->flusher);
+    ftk_job_close(&log->keeper);
     ftk_mutex_release(&log->mutex);
     ftk_free(log);
 }
@@ -534,8 +534,6 @@ rfl__log_new(const struct rfl_options *options, struct rfl_log **log_out)
     ftk_cond_init(&log->prepared);
     ftk_cond_init(&log->recycled);
     ftk_cond_init(&log->turn);
-    ftk_cond_init(&log->flusher_wake);
-    ftk_cond_init(&log->keeper_wake);
     log->disk = options->disk;
     log->messages = options->log;
     log->stalls = options->stalls;

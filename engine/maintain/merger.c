@@ -113,7 +113,7 @@ out:
     return rc;
 }
 
-/* Sleep for `ns`, or without limit if that is 0.  True: a commit has changed some layers. */
+/* Sleep for `ns`.  True: a commit has changed some layers. */
 static bool
 nap(struct db_merger *merger, uint64_t ns, bool wakes)
 {
@@ -122,9 +122,7 @@ nap(struct db_merger *merger, uint64_t ns, bool wakes)
 
     ftk_mutex_lock(&merger->mutex);
     while (!atomic_load(&merger->ending) && !(wakes && merger->wanted)) {
-        if (ns == 0)
-            ftk_cond_wait(&merger->changed, &merger->mutex);
-        else if (!ftk_cond_wait_until(&merger->changed, &merger->mutex, deadline_ns))
+        if (!ftk_cond_wait_until(&merger->changed, &merger->mutex, deadline_ns))
             break;
     }
     wanted = merger->wanted;
@@ -133,7 +131,21 @@ nap(struct db_merger *merger, uint64_t ns, bool wakes)
     return wanted;
 }
 
-static void
+/* False: a commit has changed some layers since the last nap. */
+static bool
+run_ends(struct db_merger *merger)
+{
+    bool ends;
+
+    ftk_mutex_lock(&merger->mutex);
+    ends = !merger->wanted;
+    merger->running = !ends;
+    ftk_mutex_unlock(&merger->mutex);
+    return ends;
+}
+
+/* It returns when no collection has layers. */
+static uint64_t
 run(void *context)
 {
     kiln_db *db = context;
@@ -143,6 +155,8 @@ run(void *context)
     uint64_t nap_ns = NAP_NS_MIN, retry_ns = 0, round_ns = ftk_clock_ns() + ROUND_NS;
     ftk_status rc = early_wait(db);
 
+    for (kiln_coll slot = 0; slot < USAGE_SLOTS; slot++)
+        watch.slots[slot].writes = writes_since(&watch, slot);
     while (rc != FTK_FAILED && !atomic_load(&merger->ending)) {
         rc = merge_pool_step(db, &step);
         if (rc == FTK_OK && ftk_clock_ns() >= round_ns) {
@@ -166,13 +180,16 @@ run(void *context)
             const bool sleeps = nap_ns >= ROUND_NS && atomic_load(&merger->layers) == 0;
             if (nap_ns >= ROUND_NS)
                 merge_pool_trim(db);
-            if (nap(merger, sleeps && !step.layered ? 0 : nap_ns, true))
+            if (sleeps && !step.layered && run_ends(merger))
+                break;
+            if (nap(merger, nap_ns, true))
                 nap_ns = NAP_NS_MIN;
             else if (nap_ns < ROUND_NS)
                 nap_ns *= 2;
         }
     }
     atomic_store(&merger->paces, false);
+    return 0;
 }
 
 /* If no thread can be started, writers merge once the layers pile up. */
@@ -184,7 +201,7 @@ wake(kiln_db *db)
     ftk_mutex_lock(&merger->mutex);
     merger->wanted = true;
     if (merger->begun && !merger->running && !atomic_load(&merger->ending))
-        merger->running = ftk_thread_start(&merger->thread, "kiln-merge", run, db) == FTK_OK;
+        merger->running = ftk_job_wake(&merger->job);
     ftk_cond_signal(&merger->changed);
     ftk_mutex_unlock(&merger->mutex);
 }
@@ -297,6 +314,7 @@ merger_init(kiln_db *db)
     ftk_mutex_init(&db->merger.mutex);
     ftk_mutex_init(&db->merger.sorting);
     ftk_cond_init(&db->merger.changed);
+    (void)ftk_job_open(&db->merger.job, "kiln-merge", FTK_JOB_OPTIONAL, run, db);
     db->merger.wake = wake;
     db->merger.pace = merge_pool_pace;
     layers_policy_init(db);
@@ -339,7 +357,7 @@ merger_stop(kiln_db *db)
     ftk_cond_signal(&merger->changed);
     ftk_mutex_unlock(&merger->mutex);
     db_writer_wake_worker(db);
-    ftk_thread_join(&merger->thread);
+    ftk_job_stop(&merger->job);
     merge_pool_join(db);
 }
 
@@ -352,6 +370,7 @@ merger_resume(kiln_db *db)
     ftk_mutex_lock(&merger->mutex);
     was_running = merger->running || merger->wanted;
     merger->running = false;
+    ftk_job_resume(&merger->job);
     atomic_store(&merger->ending, false);
     ftk_mutex_unlock(&merger->mutex);
     if (was_running)
@@ -361,6 +380,7 @@ merger_resume(kiln_db *db)
 void
 merger_release(kiln_db *db)
 {
+    ftk_job_close(&db->merger.job);
     merge_pool_release(db);
     prefix_filters_drop(db, 0);
     ftk_cond_release(&db->merger.changed);

@@ -6,6 +6,7 @@
 #include "engine/monitor/monitor_client.h"
 #include "engine/open/monitor_door.h"
 #include "ftk/buffer.h"
+#include "ftk/job.h"
 #include "ftk/socket.h"
 
 enum {
@@ -53,8 +54,8 @@ void monitor__answer_begin(struct ftk_buffer *answer);
 
 struct monitor_jobs {
     kiln_db *db;
-    struct ftk_socket *bell; /* is rung when a job is done; may be NULL */
-    struct ftk_mutex mutex;  /* guards what follows */
+    struct ftk_job *server; /* is woken when a job is done; may be NULL */
+    struct ftk_mutex mutex; /* guards what follows */
     struct ftk_cond fewer;
     uint32_t running[CONTROL_LAST + 1]; /* by request */
     uint32_t compacting_thread;         /* 0: none, or it has not begun */
@@ -74,7 +75,7 @@ struct monitor_job {
 };
 
 ftk_status monitor__job_do(kiln_db *db, const struct db_job *job); /* on the calling thread */
-void monitor__jobs_init(struct monitor_jobs *jobs, kiln_db *db, struct ftk_socket *bell);
+void monitor__jobs_init(struct monitor_jobs *jobs, kiln_db *db, struct ftk_job *server);
 void monitor__jobs_release(struct monitor_jobs *jobs);
 /* As db_monitor.pause and .resume; they nest. */
 void monitor__jobs_pause(struct monitor_jobs *jobs);
@@ -107,13 +108,12 @@ struct monitor_client;
 
 struct monitor {
     kiln_db *db;
-    struct ftk_thread thread;
-    struct ftk_socket *bell;
-    _Atomic bool ending;
+    struct ftk_job server; /* kiln-monitor */
     struct monitor_jobs jobs;
 
-    /* The thread's own, while it runs. */
+    /* The server's own, until it is stopped. */
     struct monitor_watch watch;
+    uint64_t look_ns; /* the time of the next look */
     struct ftk_file *page_file; /* NULL: none */
     bool page_written;          /* the file has `page_bytes` */
     uint8_t page_bytes[STATUS_BYTES];
@@ -123,8 +123,9 @@ struct monitor {
     struct monitor_client *clients[MONITOR_CLIENTS];
 };
 
-/* Wait for the bell or a socket, so long at most, and do what can be done for clients. */
-void monitor__serve(struct monitor *monitor, uint64_t wait_ns);
+/* Do what can be done for clients without waiting.  Their sockets then wake the server.  Returns
+ * when it must run even without a wake-up, or UINT64_MAX. */
+uint64_t monitor__serve(struct monitor *monitor);
 /* No job runs.  Answers go out as far as they can without waiting; all clients are closed. */
 void monitor__serve_end(struct monitor *monitor);
 

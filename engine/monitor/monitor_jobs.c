@@ -157,10 +157,10 @@ progress_note(void *context, uint64_t done, uint64_t total)
 
     atomic_store(&job->progress_total, total);
     atomic_store(&job->progress_done, done);
-    if (now_ns - job->progress_ns >= PROGRESS_NS && job->jobs->bell != NULL) {
+    if (now_ns - job->progress_ns >= PROGRESS_NS && job->jobs->server != NULL) {
         job->progress_ns = now_ns;
         atomic_store(&job->progress_due, true);
-        ftk_bell_ring(job->jobs->bell);
+        (void)ftk_job_wake(job->jobs->server);
     }
     return is_interrupted(job);
 }
@@ -214,8 +214,8 @@ job_run(void *context)
     monitor__answer_end(&job->answer, rc);
     count_out(jobs, code);
     atomic_store(&job->done, true);
-    if (jobs->bell != NULL)
-        ftk_bell_ring(jobs->bell);
+    if (jobs->server != NULL)
+        (void)ftk_job_wake(jobs->server);
 }
 
 ftk_status
@@ -276,9 +276,9 @@ monitor__jobs_resume(struct monitor_jobs *jobs)
 }
 
 void
-monitor__jobs_init(struct monitor_jobs *jobs, kiln_db *db, struct ftk_socket *bell)
+monitor__jobs_init(struct monitor_jobs *jobs, kiln_db *db, struct ftk_job *server)
 {
-    *jobs = (struct monitor_jobs){.db = db, .bell = bell};
+    *jobs = (struct monitor_jobs){.db = db, .server = server};
     ftk_mutex_init(&jobs->mutex);
     ftk_cond_init(&jobs->fewer);
 }

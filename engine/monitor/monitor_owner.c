@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/monitor/monitor_owner.c -- the owner's side: its two files and its thread. */
+/* engine/monitor/monitor_owner.c -- the owner's side: its two files, and the job kiln-monitor. */
 #include <string.h>
 
 #include "engine/monitor/monitor_internal.h"
+#include "engine/txn/db_share.h"
 #include "ftk/clock.h"
-#include "ftk/lease.h"
 #include "ftk/mem.h"
+#include "ftk/park.h"
 #include "ftk/process.h"
 
 static void
@@ -47,6 +48,7 @@ page_open(struct monitor *monitor)
     FTK_TRY(name_free(db, STATUS_FILE));
     FTK_TRY(ftk_file_make_like(db->dir, STATUS_FILE, db->data));
     FTK_TRY(ftk_file_open_in(db->dir, STATUS_FILE, FTK_OPEN_LOCKABLE, &file));
+    ftk_file_allow_parking(file, db->dir);
     FTK_TRY(ftk_file_lock(file, true));
     monitor->page_file = file;
     file = NULL;
@@ -114,32 +116,32 @@ page_write(struct monitor *monitor, const struct monitor_page *page)
     monitor->page_written = ftk_file_write(monitor->page_file, bytes, STATUS_BYTES, 0) == FTK_OK;
 }
 
-/* ---- the thread ------------------------------------------------------------------------------ */
+/* ---- the server ------------------------------------------------------------------------------ */
 
 static void
-thread_run(void *context)
+look(struct monitor *monitor)
+{
+    kiln_db *db = monitor->db;
+    struct monitor_page page;
+    uint64_t since_ns;
+
+    atomic_store_explicit(&db->events.clock_ns, ftk_clock_ns(), memory_order_relaxed);
+    monitor->look_ns = ftk_job_next_tick(monitor->watch.period_ns);
+    monitor__page_make(db, &page, &since_ns);
+    page_write(monitor, &page);
+    monitor__watch_look(&monitor->watch, db, &page, since_ns);
+}
+
+static uint64_t
+server_run(void *context)
 {
     struct monitor *monitor = context;
-    kiln_db *db = monitor->db;
-    uint64_t look_ns = atomic_load(&db->events.clock_ns) + monitor->watch.period_ns;
+    uint64_t serve_ns;
 
-    while (!atomic_load(&monitor->ending)) {
-        uint64_t now_ns = ftk_clock_ns(), since_ns;
-        struct monitor_page page;
-
-        if (now_ns < look_ns) {
-            monitor__serve(monitor, look_ns - now_ns);
-            continue;
-        }
-        atomic_store_explicit(&db->events.clock_ns, now_ns, memory_order_relaxed);
-        ftk_lease_poll(db->lock_file);
-        monitor__page_make(db, &page, &since_ns);
-        page_write(monitor, &page);
-        monitor__watch_look(&monitor->watch, db, &page, since_ns);
-        look_ns = now_ns + monitor->watch.period_ns;
-        monitor__serve(monitor, 0); /* also when a look takes longer than its period */
-    }
-    monitor__watch_end(&monitor->watch, db);
+    if (ftk_clock_ns() >= monitor->look_ns)
+        look(monitor);
+    serve_ns = monitor__serve(monitor);
+    return serve_ns < monitor->look_ns ? serve_ns : monitor->look_ns;
 }
 
 /* ---- the door -------------------------------------------------------------------------------- */
@@ -167,13 +169,12 @@ monitor_end(kiln_db *db)
         return;
     struct ftk_error before = *ftk_error_last(); /* the close may be about to return it */
     monitor__jobs_pause(&monitor->jobs);
-    atomic_store(&monitor->ending, true);
-    ftk_bell_ring(monitor->bell);
-    ftk_thread_join(&monitor->thread);
+    ftk_job_stop(&monitor->server);
+    monitor__watch_end(&monitor->watch, db);
     files_close(monitor);
     monitor__serve_end(monitor);
     monitor__jobs_release(&monitor->jobs);
-    ftk_socket_close(monitor->bell);
+    ftk_job_close(&monitor->server);
     atomic_store(&db->events.clock_ns, 0);
     db->monitor = NULL;
     ftk_free(monitor);
@@ -187,13 +188,14 @@ monitor_new(kiln_db *db)
     ftk_status rc;
 
     FTK_TRY(FTK_NEW(&monitor));
-    FTK_TRY(ftk_bell_open(&monitor->bell));
+    FTK_TRY(ftk_job_open(&monitor->server, "kiln-monitor", FTK_JOB_PERIODIC, server_run, monitor));
     monitor->db = db;
     db->events.opened_wall_ns = ftk_clock_wall_ns();
     ftk_thread_name(ftk_process_id(), db->events.program);
-    monitor__jobs_init(&monitor->jobs, db, monitor->bell);
+    monitor__jobs_init(&monitor->jobs, db, &monitor->server);
     monitor__watch_init(&monitor->watch, db);
     atomic_store(&db->events.clock_ns, ftk_clock_ns());
+    monitor->look_ns = ftk_clock_ns() + monitor->watch.period_ns;
     db->monitor = monitor;
     monitor = NULL;
 out:
@@ -210,24 +212,21 @@ monitor_begin(kiln_db *db)
         options->event != NULL || options->reader_age_ms != 0 || options->space_low_bytes != 0;
     struct monitor_page page;
     uint64_t since_ns;
-    ftk_status rc;
 
     FTK_ASSERT(db->monitor == NULL);
     if (db->read_only || !(publishes || watches))
         return;
-    FTK_TRY(monitor_new(db));
+    if (monitor_new(db) != FTK_OK) {
+        warn(db, "its monitor");
+        return;
+    }
     if (publishes)
         files_open(db->monitor);
     monitor__page_make(db, &page, &since_ns);
     page_write(db->monitor, &page);
-    rc = ftk_thread_start(&db->monitor->thread, "kiln-monitor", thread_run, db->monitor);
-out:
-    if (rc != FTK_OK) {
-        warn(db, "its monitor");
-        monitor_end(db);
-        if (ftk_lease_thread_start(db->lock_file) != FTK_OK)
-            warn(db, "a thread that refuses writers of other mounts");
-    }
+    (void)ftk_job_wake(&db->monitor->server);
+    if (db_has_host(db)) /* a guest may have attached before it could say so on the socket */
+        (void)db_host.invite(db);
 }
 
 const struct db_monitor_ops db_monitor = {.begin = monitor_begin,

@@ -6,12 +6,16 @@
  *     ASKING --whole request--> WAITING --its job is done--> ANSWERED --all is sent--> closed
  *        +--a report, or an error--------------------------------^
  */
+#include <string.h>
+
 #include "engine/monitor/monitor_internal.h"
+#include "engine/txn/db_share.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 
 #define CLIENT_NS UINT64_C(10000000000) /* for a request to come, and for an answer to be taken */
 #define ACCEPT_PAUSE_NS 100000000u
+#define UNWATCHED_NS 20000000u /* between checks of a socket that cannot wake the server */
 enum { ACCEPTS_IN_A_TURN = 4 };
 
 enum client_state { CLIENT_ASKING, CLIENT_WAITING, CLIENT_ANSWERED };
@@ -74,14 +78,17 @@ request_take(struct monitor *monitor, struct monitor_client *client)
     rc = monitor__request_decode(client->request, client->received, &job->request);
     if (rc == FTK_OK && job->request.code == 0)
         return true;
-    if (rc == FTK_OK && job->request.code != CONTROL_REPORT)
+    if (rc == FTK_OK && job->request.code == CONTROL_SHARE && db_has_host(monitor->db) &&
+        atomic_load(&monitor->jobs.pauses) == 0)
+        rc = db_host.invite(monitor->db); /* it does not wait then, and every guest asks */
+    else if (rc == FTK_OK && job->request.code != CONTROL_REPORT)
         rc = monitor__job_start(&monitor->jobs, job);
     if (job->thread.running) {
         state_set(client, CLIENT_WAITING);
         return true;
     }
     monitor__answer_begin(&job->answer);
-    if (rc == FTK_OK)
+    if (rc == FTK_OK && job->request.code == CONTROL_REPORT)
         report_add(monitor->db, &job->answer);
     monitor__answer_end(&job->answer, rc);
     state_set(client, CLIENT_ANSWERED);
@@ -210,35 +217,51 @@ clients_accept(struct monitor *monitor)
         monitor->accept_ns = ftk_clock_ns() + ACCEPT_PAUSE_NS;
 }
 
-void
-monitor__serve(struct monitor *monitor, uint64_t wait_ns)
+enum { LISTENER = MONITOR_CLIENTS, WATCHES };
+
+static void
+watches_fill(const struct monitor *monitor, struct ftk_socket_watch watches_out[WATCHES])
 {
-    enum { BELL = MONITOR_CLIENTS, LISTENER, WATCHES };
     static const unsigned wanted[] = {
         [CLIENT_ASKING] = FTK_SOCKET_READ, [CLIENT_ANSWERED] = FTK_SOCKET_WRITE};
-    struct ftk_socket_watch watches[WATCHES] = {[BELL] = {monitor->bell, FTK_SOCKET_READ, 0}};
 
+    memset(watches_out, 0, WATCHES * sizeof(*watches_out));
     for (size_t i = 0; i < MONITOR_CLIENTS; i++) {
         const struct monitor_client *client = monitor->clients[i];
 
         if (client != NULL)
-            watches[i] = (struct ftk_socket_watch){client->socket, wanted[client->state], 0};
+            watches_out[i] = (struct ftk_socket_watch){client->socket, wanted[client->state], 0};
         if (client != NULL && may_cancel(client))
-            watches[i].wanted = FTK_SOCKET_READ;
+            watches_out[i].wanted = FTK_SOCKET_READ;
     }
+    if (monitor->accept_ns == 0)
+        watches_out[LISTENER] = (struct ftk_socket_watch){monitor->listener, FTK_SOCKET_READ, 0};
+}
+
+uint64_t
+monitor__serve(struct monitor *monitor)
+{
+    struct ftk_socket_watch watches[WATCHES];
+    uint64_t next_ns;
+
     if (ftk_clock_ns() >= monitor->accept_ns)
-        watches[LISTENER] = (struct ftk_socket_watch){monitor->listener, FTK_SOCKET_READ, 0};
-    else if (wait_ns > ACCEPT_PAUSE_NS)
-        wait_ns = ACCEPT_PAUSE_NS;
-    ftk_socket_wait(watches, WATCHES, wait_ns);
-    if (watches[BELL].ready != 0) /* before the jobs are looked at: a later one rings again */
-        ftk_bell_silence(monitor->bell);
+        monitor->accept_ns = 0;
+    watches_fill(monitor, watches);
+    ftk_socket_wait(watches, WATCHES, 0);
     for (size_t i = 0; i < MONITOR_CLIENTS; i++)
         if (monitor->clients[i] != NULL &&
             !client_step(monitor, monitor->clients[i], watches[i].ready))
             client_free(&monitor->clients[i]);
     if (watches[LISTENER].ready != 0)
         clients_accept(monitor);
+
+    next_ns = monitor->accept_ns != 0 ? monitor->accept_ns : UINT64_MAX;
+    watches_fill(monitor, watches);
+    for (size_t i = 0; i < WATCHES; i++)
+        if (watches[i].socket != NULL &&
+            !ftk_socket_notify(watches[i].socket, watches[i].wanted, &monitor->server))
+            next_ns = ftk_clock_ns() + UNWATCHED_NS;
+    return next_ns;
 }
 
 void

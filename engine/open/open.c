@@ -33,7 +33,6 @@
 #include "ftk/mem.h"
 #include "ftk/random.h"
 #include "ftk/rights.h"
-#include "rfl/rfl_alarm.h"
 
 enum {
     CHECKPOINT_MS_DEFAULT = 60000,
@@ -182,34 +181,6 @@ options_check(const kiln_options *o)
     return FTK_OK;
 }
 
-/* The monitor's thread polls the lease, unless a callback of the program could block it. */
-static bool
-monitor_polls_lease(const kiln_db *db)
-{
-    return db->may_share && !db_monitor.reports_to_program(&db->options);
-}
-
-/* Otherwise the lease needs a thread.  The log's flusher starts it after a tick, so that a short
- * open does not pay for it. */
-static bool
-flusher_starts_lease(const kiln_db *db)
-{
-    return (db->may_share || (db->options.flags & KILN_NO_MONITOR)) && db_has_log(db) &&
-           !db->manual && !monitor_polls_lease(db);
-}
-
-static void
-lease_thread_start(void *context)
-{
-    kiln_db *db = context;
-
-    ftk_lease_poll(db->lock_file);
-    if (ftk_lease_thread_start(db->lock_file) != FTK_OK)
-        ftk_log(&db->log_to, FTK_LOG_WARNING,
-                "%s runs without a thread that refuses writers of other mounts: %s", db->path,
-                ftk_error_last()->text);
-}
-
 /*
  * The file "lock" keeps others out.  It must still have its name once it is locked: who removed it
  * (or removes it while the database is open) would let another in beside us, so data.kdb is locked
@@ -247,8 +218,7 @@ db_lock(kiln_db *db)
         return rc;
     if (db->read_only)
         return ftk_lease_check(db->dir, "lock", db->lock_file);
-    return ftk_lease_take(db->dir, "lock", db->lock_file,
-                          monitor_polls_lease(db) || flusher_starts_lease(db));
+    return ftk_lease_take(db->dir, "lock", db->lock_file);
 }
 
 static uint64_t
@@ -557,8 +527,6 @@ open_log(kiln_db *db, struct header *header)
         FTK_TRY(db_host.find(db));
     if (db_has_log(db))
         FTK_TRY(log_open(db, header));
-    if (!db->read_only && flusher_starts_lease(db) && ftk_lease_poll_ns(db->lock_file) != 0)
-        rfl_alarm_set(db->log, ftk_lease_poll_ns(db->lock_file), lease_thread_start, db);
     if (db_has_host(db))
         FTK_TRY(db_host.match(db));
     if (db->checkpoint == checkpoint)

@@ -21,10 +21,8 @@ struct db_secondary {
     struct ftk_file *lock_file; /* carries the root marks; NULL: it cannot be read */
     char *data_path;            /* of data.kdb as the program named it, made absolute */
 
-    struct ftk_thread thread;
-    struct ftk_mutex rest_mutex; /* guards `ending` */
-    struct ftk_cond ended;
-    bool ending;
+    struct ftk_job follower;
+    ftk_status followed; /* the result of its last refresh */
 };
 
 static ftk_status
@@ -110,8 +108,6 @@ secondary_open(kiln_db *db, struct header *header_out)
     FTK_TRY(FTK_NEW(&db->secondary));
     secondary = db->secondary;
     ftk_mutex_init(&secondary->mutex);
-    ftk_mutex_init(&secondary->rest_mutex);
-    ftk_cond_init(&secondary->ended);
     FTK_TRY(marked_ensure(secondary));
     FTK_TRY(data_path_make(db, &secondary->data_path));
     rc = ftk_file_open_in(db->dir, "lock", FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE,
@@ -254,43 +250,36 @@ kiln_refresh(kiln_db *db)
     return rc;
 }
 
-/* False: the database closes. */
-static bool
-rest(struct db_secondary *secondary, uint64_t ns)
+static uint64_t
+follow_ns(const kiln_db *db)
 {
-    uint64_t deadline_ns = ftk_clock_ns() + ns;
-    bool ending;
-
-    ftk_mutex_lock(&secondary->rest_mutex);
-    while (!secondary->ending &&
-           ftk_cond_wait_until(&secondary->ended, &secondary->rest_mutex, deadline_ns))
-        continue;
-    ending = secondary->ending;
-    ftk_mutex_unlock(&secondary->rest_mutex);
-    return !ending;
+    return db->options.checkpoint_ms * UINT64_C(1000000);
 }
 
-static void
+static uint64_t
 follow_run(void *context)
 {
     kiln_db *db = context;
-    ftk_status before = FTK_OK;
+    const ftk_status rc = refresh(db);
 
-    while (rest(db->secondary, db->options.checkpoint_ms * UINT64_C(1000000))) {
-        ftk_status rc = refresh(db);
-        if (rc != FTK_OK && rc != before)
-            ftk_log(&db->log_to, FTK_LOG_WARNING, "%s stays at an older checkpoint: %s", db->path,
-                    ftk_error_last()->text);
-        before = rc;
-    }
+    if (rc != FTK_OK && rc != db->secondary->followed)
+        ftk_log(&db->log_to, FTK_LOG_WARNING, "%s stays at an older checkpoint: %s", db->path,
+                ftk_error_last()->text);
+    db->secondary->followed = rc;
+    return ftk_job_next_tick(follow_ns(db));
 }
 
 ftk_status
 secondary_follow(kiln_db *db)
 {
+    struct ftk_job *follower = &db->secondary->follower;
+    ftk_status rc;
+
     if (db->manual || db->options.checkpoint_ms == UINT32_MAX)
         return FTK_OK;
-    return ftk_thread_start(&db->secondary->thread, "kiln-follow", follow_run, db);
+    rc = ftk_job_open(follower, "kiln-follow", FTK_JOB_PERIODIC, follow_run, db);
+    ftk_job_wake_at(follower, ftk_clock_ns() + follow_ns(db));
+    return rc;
 }
 
 void
@@ -300,13 +289,7 @@ secondary_close(kiln_db *db)
 
     if (secondary == NULL)
         return;
-    ftk_mutex_lock(&secondary->rest_mutex);
-    secondary->ending = true;
-    ftk_cond_signal(&secondary->ended);
-    ftk_mutex_unlock(&secondary->rest_mutex);
-    ftk_thread_join(&secondary->thread);
-    ftk_cond_release(&secondary->ended);
-    ftk_mutex_release(&secondary->rest_mutex);
+    ftk_job_close(&secondary->follower);
     ftk_mutex_release(&secondary->mutex);
     ftk_file_close(secondary->lock_file);
     ftk_free(secondary->data_path);

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/share/guest.c -- a guest's open and close, its thread kiln-guest, and the takeover. */
+/* engine/share/guest.c -- a guest's open and close, its job kiln-guest, and the takeover. */
 #include "engine/share/guest.h"
 
 #include "engine/db/extension.h"
+#include "engine/monitor/monitor_client.h"
 #include "engine/open/durable_pin.h"
 #include "engine/open/keys.h"
 #include "engine/open/monitor_door.h"
@@ -19,6 +20,7 @@ enum {
     VIEW_NS_PER_BYTE = 20,
     FAR_BYTES_MIN = 1 << 20, /* of log that a view has not applied */
     REFILL_PART = 8,         /* a byte of log costs about as much as refilling so many of cache */
+    WAKE_MS = 50,            /* for the owner to confirm that it serves this guest */
 };
 #define KEEPER_NS (250 * RING_MS)
 #define VIEW_AGE_NS_MAX (10000 * RING_MS)
@@ -175,55 +177,29 @@ tasks_lack_owner(struct guest *guest)
     return some;
 }
 
-static bool
-rest(struct guest *guest)
-{
-    const uint64_t deadline_ns = ftk_clock_ns() + KEEPER_NS;
-    bool ending;
-
-    ftk_mutex_lock(&guest->rest_mutex);
-    while (!guest->ending && ftk_cond_wait_until(&guest->ended, &guest->rest_mutex, deadline_ns))
-        continue;
-    ending = guest->ending;
-    ftk_mutex_unlock(&guest->rest_mutex);
-    return !ending;
-}
-
-static void
+static uint64_t
 keeper_run(void *context)
 {
     struct guest *guest = context;
+    bool takes_over;
 
-    while (rest(guest)) {
-        bool takes_over;
-
-        lease_defend(guest);
-        ftk_mutex_lock(&guest->mutex);
-        takes_over = tasks_lack_owner(guest);
-        if (guest_views_reap(guest) < OLD_VIEWS_MAX || atomic_load(&guest->owner) != NULL)
-            checkpoint_follow(guest);
-        (void)guest_views_reap(guest);
-        ftk_mutex_unlock(&guest->mutex);
-        if (takes_over)
-            (void)guest_owner_ensure(guest);
-    }
-}
-
-static ftk_status
-keeper_start(struct guest *guest)
-{
-    guest->ending = false;
-    return ftk_thread_start(&guest->keeper, "kiln-guest", keeper_run, guest);
+    lease_defend(guest);
+    ftk_mutex_lock(&guest->mutex);
+    takes_over = tasks_lack_owner(guest);
+    if (guest_views_reap(guest) < OLD_VIEWS_MAX || atomic_load(&guest->owner) != NULL)
+        checkpoint_follow(guest);
+    (void)guest_views_reap(guest);
+    ftk_mutex_unlock(&guest->mutex);
+    if (takes_over)
+        (void)guest_owner_ensure(guest);
+    return ftk_job_next_tick(KEEPER_NS);
 }
 
 static void
-keeper_stop(struct guest *guest)
+keeper_start(struct guest *guest)
 {
-    ftk_mutex_lock(&guest->rest_mutex);
-    guest->ending = true;
-    ftk_cond_signal(&guest->ended);
-    ftk_mutex_unlock(&guest->rest_mutex);
-    ftk_thread_join(&guest->keeper);
+    ftk_job_resume(&guest->keeper);
+    ftk_job_wake_at(&guest->keeper, ftk_clock_ns() + KEEPER_NS);
 }
 
 /* ---- open and close ---- */
@@ -245,9 +221,8 @@ guest_free(kiln_db *handle)
     if (guest != NULL) {
         const struct ftk_error before = *ftk_error_last();
 
+        ftk_job_close(&guest->keeper);
         guest_detach(guest);
-        ftk_cond_release(&guest->ended);
-        ftk_mutex_release(&guest->rest_mutex);
         ftk_mutex_release(&guest->mutex);
         ftk_mutex_release(&guest->takeover);
         ftk_free(guest);
@@ -267,9 +242,7 @@ guest_new(kiln_db *handle)
     guest->handle = handle;
     ftk_mutex_init(&guest->takeover);
     ftk_mutex_init(&guest->mutex);
-    ftk_mutex_init(&guest->rest_mutex);
-    ftk_cond_init(&guest->ended);
-    return FTK_OK;
+    return ftk_job_open(&guest->keeper, "kiln-guest", FTK_JOB_POLLING, keeper_run, guest);
 }
 
 /* The mark comes first: from then on every new owner has a ring. */
@@ -334,6 +307,17 @@ out:
     return rc;
 }
 
+/* An owner without guests has no thread for them (host_thread.c).  One that does not reply now
+ * finds this guest's commits later. */
+static ftk_status
+owner_wake(struct guest *guest)
+{
+    if (!guest->ring.writable || !atomic_load(&guest->attached) ||
+        monitor_call.ask(guest->handle->dir, CONTROL_SHARE, WAKE_MS) != FTK_NOMEM)
+        return FTK_OK;
+    return FTK_NOMEM;
+}
+
 ftk_status
 guest_open(const char *path, const kiln_options *options, kiln_db **handle_out)
 {
@@ -344,8 +328,9 @@ guest_open(const char *path, const kiln_options *options, kiln_db **handle_out)
     FTK_TRY(guest_attach(handle));
     lease_defend(handle->guest);
     FTK_TRY(guest_unlock_keys(handle));
+    FTK_TRY(owner_wake(handle->guest));
     FTK_TRY(first_view_build(handle->guest));
-    FTK_TRY(keeper_start(handle->guest));
+    keeper_start(handle->guest);
     *handle_out = handle;
     handle = NULL;
 out:
@@ -374,9 +359,9 @@ guest_close(struct guest *guest)
     kiln_db *owner;
     ftk_status rc = FTK_OK;
 
-    keeper_stop(guest);
+    ftk_job_stop(&guest->keeper);
     if (views_in_use(guest) + atomic_load(&guest->handle->open_txns) > 0) {
-        (void)keeper_start(guest); /* without it the guest only keeps its checkpoint for longer */
+        keeper_start(guest);
         return FTK_FAIL(FTK_STATE, "transactions are still active");
     }
     if (atomic_load(&guest->owner) == NULL)
@@ -385,7 +370,7 @@ guest_close(struct guest *guest)
     if (owner != NULL)
         rc = share_owner_close(owner);
     if (rc == FTK_STATE)
-        (void)keeper_start(guest);
+        keeper_start(guest);
     else
         guest_free(guest->handle);
     return rc;

@@ -63,11 +63,8 @@ struct guest {
     uint64_t births;      /* of the last view, when it was built */
     uint32_t log_readers; /* views that are being built */
 
-    struct ftk_thread keeper;
-    uint64_t taskless;           /* the last commit in which the keeper has found no task */
-    struct ftk_mutex rest_mutex; /* guards `ending` */
-    struct ftk_cond ended;
-    bool ending;
+    struct ftk_job keeper;
+    uint64_t taskless; /* the last commit in which the keeper has found no task */
 };
 
 static inline struct view *

@@ -1,5 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/share/host_thread.c -- kiln-host: commits for the guests, in groups that share a sync. */
+/*
+ * engine/share/host_thread.c -- kiln-host: commits for the guests, in groups that share a sync.
+ *
+ * Guests wake it with a futex, so it keeps its thread while any process is attached to the ring.
+ * A guest that may write first marks the ring, and then sends CONTROL_SHARE, which wakes the job.
+ * So either the job sees the mark before it ends, or it runs again.  The request can be lost, for
+ * example if the owner has no socket.  The sentinel then finds the guest's work within a second.
+ */
 #include "engine/share/hosting.h"
 #include "ftk/clock.h"
 #include "ftk/shared_map.h"
@@ -11,11 +18,10 @@ enum {
 #define REST_NS (1000 * RING_MS)
 
 struct pace {
-    uint32_t committers;    /* so many commits were waiting around the last sync */
-    uint64_t sync_ns;       /* a moving average */
-    uint32_t failures;      /* gatherings in a row that took too long */
-    uint32_t skips;         /* so many syncs do without one */
-    uint64_t checkpoint_ns; /* when it last started one for a guest */
+    uint32_t committers; /* so many commits were waiting around the last sync */
+    uint64_t sync_ns;    /* a moving average */
+    uint32_t failures;   /* gatherings in a row that took too long */
+    uint32_t skips;      /* so many syncs do without one */
     uint64_t swept_ns;
 };
 
@@ -88,7 +94,7 @@ commits_serve(struct host *host, struct pace *pace)
 
 /* A guest's open replays the log since the last checkpoint, so a long log makes opens slow. */
 static void
-checkpoint_serve(struct host *host, struct pace *pace)
+checkpoint_serve(struct host *host)
 {
     struct checkpointer_stats stats;
     uint64_t pause_ns;
@@ -97,10 +103,10 @@ checkpoint_serve(struct host *host, struct pace *pace)
         return;
     checkpointer_stats(host->db->checkpointer, &stats);
     pause_ns = CHECKPOINT_SHARE * stats.last_total_ns;
-    if (pace->checkpoint_ns != 0 &&
-        ftk_clock_ns() - pace->checkpoint_ns < (pause_ns > REST_NS ? pause_ns : REST_NS))
+    if (host->checkpoint_ns != 0 &&
+        ftk_clock_ns() - host->checkpoint_ns < (pause_ns > REST_NS ? pause_ns : REST_NS))
         return;
-    pace->checkpoint_ns = ftk_clock_ns();
+    host->checkpoint_ns = ftk_clock_ns();
     checkpointer_kick(host->db->checkpointer);
     atomic_store(&host->ring.shared->checkpoint_wanted, 0);
 }
@@ -139,43 +145,96 @@ has_work(struct host *host)
            (unapplied(host) > 0 || atomic_load(&host->unsettled) > 0 || sync_is_wanted(host));
 }
 
-static void
+static uint64_t
 run(void *context)
 {
     struct host *host = context;
     struct ring_shared *shared = host->ring.shared;
     struct pace pace = {0};
+    uint64_t attached_ns = 0; /* when another process was last seen */
 
-    while (!atomic_load(&host->ending)) {
+    while (!atomic_load(&host->ending) && atomic_load(&host->db->failed) == FTK_OK) {
         const uint32_t bell = atomic_load(&shared->work_bell);
+        bool is_alone = false;
 
-        if (!has_work(host)) {
+        if (ftk_clock_coarse_ns() - attached_ns >= REST_NS / 2) {
+            is_alone = !ring_is_attached_elsewhere(&host->ring);
+            attached_ns = ftk_clock_coarse_ns();
+        }
+        if (is_alone) { /* this is the last round */
+            pace.swept_ns = 0;
+        } else if (!has_work(host)) {
             atomic_store(&shared->wake_at, 1);
             if (!has_work(host) && !atomic_load(&host->ending))
                 ftk_shared_wait(&shared->work_bell, bell, UINT32_MAX, REST_NS);
             atomic_store(&shared->wake_at, 0);
         }
         if (atomic_load(&host->db->failed) != FTK_OK)
-            continue;
+            break;
         commits_serve(host, &pace);
         (void)host_flush(host, sync_is_wanted(host) ? RFL_FULL : RFL_OS);
-        checkpoint_serve(host, &pace);
+        checkpoint_serve(host);
         spool_sweep(host, &pace);
+        if (is_alone)
+            break;
     }
+    return 0;
+}
+
+static uint64_t
+sentinel_run(void *context)
+{
+    struct host *host = context;
+
+    if (has_work(host) || atomic_load(&host->ring.shared->checkpoint_wanted) != 0)
+        (void)ftk_job_wake(&host->job);
+    return ftk_job_next_tick(REST_NS);
 }
 
 ftk_status
-host_thread_start(struct host *host)
+host_jobs_open(struct host *host)
 {
-    atomic_store(&host->ending, false);
-    return ftk_thread_start(&host->thread, "kiln-host", run, host);
+    ftk_status rc = ftk_job_open(&host->job, "kiln-host", FTK_JOB_DELAYABLE, run, host);
+
+    ftk_job_stop(&host->job);
+    if (rc == FTK_OK)
+        rc = ftk_job_open(&host->sentinel, "kiln-host", FTK_JOB_PERIODIC, sentinel_run, host);
+    return rc;
 }
 
 void
-host_thread_stop(struct host *host)
+host_jobs_start(struct host *host)
+{
+    atomic_store(&host->ending, false);
+    ftk_job_resume(&host->job);
+    ftk_job_resume(&host->sentinel);
+    ftk_job_wake_at(&host->sentinel, ftk_job_next_tick(REST_NS));
+    (void)host_wake(host);
+}
+
+ftk_status
+host_wake(struct host *host)
+{
+    if (!ring_is_attached_elsewhere(&host->ring) || ftk_job_wake(&host->job) ||
+        atomic_load(&host->ending))
+        return FTK_OK;
+    return FTK_FAIL(FTK_NOMEM, "the owner of %s cannot start a thread for other processes",
+                    host->db->path);
+}
+
+void
+host_jobs_stop(struct host *host)
 {
     atomic_store(&host->ending, true);
     ftk_shared_wake(&host->ring.shared->work_bell, UINT32_MAX);
     db_writer_wake_worker(host->db);
-    ftk_thread_join(&host->thread);
+    ftk_job_stop(&host->sentinel);
+    ftk_job_stop(&host->job);
+}
+
+void
+host_jobs_close(struct host *host)
+{
+    ftk_job_close(&host->sentinel);
+    ftk_job_close(&host->job);
 }

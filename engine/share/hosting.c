@@ -21,6 +21,7 @@ host_new(kiln_db *db, struct host **host_out)
     if (rc == FTK_OK) {
         (*host_out)->db = db;
         ftk_mutex_init(&(*host_out)->mutex);
+        rc = host_jobs_open(*host_out);
     }
     return rc;
 }
@@ -33,12 +34,13 @@ host_free(struct host *host)
     if (host->ring.shared != NULL) {
         uint64_t token = host->ring.token;
 
-        host_thread_stop(host);
+        host_jobs_stop(host);
         if (host->retires)
             ring_retire(&host->ring, host->db);
         (void)atomic_compare_exchange_strong(&host->ring.shared->owner, &token, 0);
         ring_wake_all(&host->ring);
     }
+    host_jobs_close(host);
     ring_detach(&host->ring);
     recovery_stream_close(host->replay);
     ftk_buffer_release(&host->ops);
@@ -83,12 +85,12 @@ host_create(kiln_db *db)
     atomic_store(&host->applied, sequence);
     checkpoint_announce(host);
     atomic_store(&host->ring.shared->owner, host->ring.token);
-    FTK_TRY(host_thread_start(host));
     FTK_TRY(ring_admit(&host->ring));
     host->retires = false;
     txn_sequence_pass(db, sequence);
     db->host = host;
     db_publish(db, &db->newest);
+    host_jobs_start(host);
     host = NULL;
 out:
     host_free(host);
@@ -103,7 +105,8 @@ host_invite(kiln_db *db)
     if (rc != FTK_OK)
         return rc;
     if (db_has_host(db))
-        return ring_is_named(&db->host->ring, db) ? FTK_OK : ring_broken(&db->host->ring);
+        return ring_is_named(&db->host->ring, db) ? host_wake(db->host)
+                                                  : ring_broken(&db->host->ring);
     if (!db->may_share)
         return FTK_FAIL(FTK_INUSE, "%s has no log of its own, so processes cannot share it",
                         db->path);
@@ -226,7 +229,7 @@ host_take_over(struct host *host)
     ftk_mutex_unlock(&host->mutex);
     FTK_TRY(rc);
     FTK_TRY(host_settle(host));
-    FTK_TRY(host_thread_start(host));
+    host_jobs_start(host);
     atomic_store(&host->ring.shared->owner, host->ring.token);
 out:
     return rc;
@@ -317,16 +320,14 @@ static void
 host_pause(kiln_db *db)
 {
     if (db_has_host(db))
-        host_thread_stop(db->host);
+        host_jobs_stop(db->host);
 }
 
 static void
 host_resume(kiln_db *db)
 {
-    ftk_status rc = db_has_host(db) ? host_thread_start(db->host) : FTK_OK;
-
-    if (rc != FTK_OK) /* the guests would wait for ever */
-        (void)db_fail(db, rc);
+    if (db_has_host(db))
+        host_jobs_start(db->host);
 }
 
 /* Commits that are still in the ring wait for the next owner. */

@@ -5,6 +5,7 @@
 
 #include "engine/db/txn.h"
 #include "engine/share/ring.h"
+#include "ftk/job.h"
 
 struct host {
     kiln_db *db;
@@ -28,8 +29,10 @@ struct host {
     _Atomic uint32_t unsettled; /* so many of which wait for their durability */
     bool syncs;                 /* one of them is KILN_FULL */
 
-    struct ftk_thread thread;
+    struct ftk_job job;      /* kiln-host; it runs while other processes are attached */
+    struct ftk_job sentinel; /* wakes it for a guest whose request has not arrived */
     _Atomic bool ending;
+    uint64_t checkpoint_ns; /* when kiln-host last started one for a guest */
 };
 
 /* ---- host_apply.c ---- */
@@ -50,7 +53,12 @@ void host_logged(kiln_txn *txn, ftk_status status, uint64_t lsn_end);
 
 /* ---- host_thread.c ---- */
 
-ftk_status host_thread_start(struct host *host);
-void host_thread_stop(struct host *host);
+/* The jobs are opened stopped.  errors: FTK_NOMEM. */
+ftk_status host_jobs_open(struct host *host);
+void host_jobs_start(struct host *host);
+void host_jobs_stop(struct host *host);
+void host_jobs_close(struct host *host);
+/* A guest has attached, or is about to.  errors: FTK_NOMEM (no thread can serve it). */
+ftk_status host_wake(struct host *host);
 
 #endif

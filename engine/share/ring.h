@@ -37,6 +37,7 @@ ftk_status ring_inherit(struct ring *ring, kiln_db *db);
 ftk_status ring_admit(struct ring *ring);
 /* By a guest.  errors: FTK_NOTFOUND (no ring is in use), FTK_VERSION, and those of an open. */
 ftk_status ring_attach(struct ring *ring, kiln_db *db);
+bool ring_is_attached_elsewhere(const struct ring *ring); /* by another open */
 /* By the owner: stop admitting, unless another process is attached.  Returns true if one is. */
 bool ring_has_others(struct ring *ring);
 /* By the owner: remove the file.  Processes that still use it get an error. */

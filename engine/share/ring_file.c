@@ -11,6 +11,7 @@
 #include "engine/open/durable_pin.h"
 #include "engine/share/ring.h"
 #include "ftk/clock.h"
+#include "ftk/park.h"
 #include "ftk/random.h"
 #include "ftk/shared_map.h"
 
@@ -74,8 +75,8 @@ file_map(struct ring *ring, const kiln_db *db)
                           (void **)&ring->shared);
 }
 
-static bool
-others_are_attached(const struct ring *ring)
+bool
+ring_is_attached_elsewhere(const struct ring *ring)
 {
     return ftk_file_is_marked(ring->file, RING_TOKEN_MIN, INT64_MAX);
 }
@@ -118,6 +119,7 @@ ring_create(struct ring *ring, kiln_db *db, uint64_t sequence, uint64_t lsn)
     FTK_TRY(ftk_file_allocate(file, 0, sizeof(*shared)));
     FTK_TRY(file_open(ring, db));
     FTK_TRY(file_map(ring, db));
+    ftk_file_allow_parking(ring->file, db->dir);
     shared = ring->shared;
     shared->label = label_make(db);
     ring_lsn_set(ring, sequence, lsn);
@@ -152,7 +154,7 @@ ring_inherit(struct ring *ring, kiln_db *db)
 
     if (rc == FTK_OK)
         rc = label_check(ring, db);
-    if (rc == FTK_VERSION && !others_are_attached(ring))
+    if (rc == FTK_VERSION && !ring_is_attached_elsewhere(ring))
         rc = FTK_ANSWER(FTK_NOTFOUND, "no other process uses " RING_FILE);
     if (rc == FTK_OK)
         rc = file_map(ring, db);
@@ -163,7 +165,9 @@ ring_inherit(struct ring *ring, kiln_db *db)
         rc = ring_broken(ring);
     if (rc == FTK_NOTFOUND && ring->file != NULL)
         ring_retire(ring, db);
-    if (rc != FTK_OK)
+    if (rc == FTK_OK)
+        ftk_file_allow_parking(ring->file, db->dir);
+    else
         ring_detach(ring);
     return rc;
 }
@@ -181,7 +185,7 @@ ring_attach(struct ring *ring, kiln_db *db)
     ftk_status rc;
 
     FTK_TRY(file_open(ring, db));
-    if (!others_are_attached(ring))
+    if (!ring_is_attached_elsewhere(ring))
         FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "%s is not in use", ring->file->path));
     FTK_TRY(locality_check(db));
     FTK_TRY(label_check(ring, db));
@@ -200,7 +204,7 @@ bool
 ring_has_others(struct ring *ring)
 {
     atomic_store(&ring->shared->admits, 0);
-    if (!others_are_attached(ring))
+    if (!ring_is_attached_elsewhere(ring))
         return false;
     atomic_store(&ring->shared->admits, 1);
     return true;

@@ -80,27 +80,26 @@ file_extend(struct space *space, uint64_t bytes, uint64_t step)
     return ftk_file_allocate(space->file, bytes, step);
 }
 
-static void
+static uint64_t
 grower_run(void *context)
 {
     struct space *space = context;
     struct space_grower *grower = &space->grower;
+    uint64_t bytes, step;
+    ftk_status rc;
 
     ftk_mutex_lock(&grower->mutex);
-    while (!grower->ending) {
-        uint64_t bytes = grower->bytes, step = grower->step;
-        if (!grower->asked) {
-            ftk_cond_wait(&grower->changed, &grower->mutex);
-            continue;
-        }
-        ftk_mutex_unlock(&grower->mutex);
-        ftk_status rc = file_extend(space, bytes, step);
-        ftk_mutex_lock(&grower->mutex);
-        grower->added = rc == FTK_OK ? step : 0;
-        grower->asked = false;
-        ftk_cond_broadcast(&grower->changed);
-    }
+    FTK_ASSERT(grower->asked);
+    bytes = grower->bytes;
+    step = grower->step;
     ftk_mutex_unlock(&grower->mutex);
+    rc = file_extend(space, bytes, step);
+    ftk_mutex_lock(&grower->mutex);
+    grower->added = rc == FTK_OK ? step : 0;
+    grower->asked = false;
+    ftk_cond_broadcast(&grower->changed);
+    ftk_mutex_unlock(&grower->mutex);
+    return 0;
 }
 
 void
@@ -123,13 +122,9 @@ space__grow_soon(struct space *space)
     ftk_mutex_lock(&grower->mutex);
     if (!grower->by_writer) {
         FTK_ASSERT(!grower->asked && grower->added == 0); /* rule 2: taken over since */
-        if (!grower->started)
-            grower->started =
-                ftk_thread_start(&grower->thread, "kiln-grower", grower_run, space) == FTK_OK;
         step_choose(grower, bytes);
-        grower->asked = grower->started;
+        grower->asked = ftk_job_wake(&grower->job);
         grower->tried = true;
-        ftk_cond_broadcast(&grower->changed);
     }
     ftk_mutex_unlock(&grower->mutex);
 }
@@ -227,6 +222,7 @@ space__grower_init(struct space *space)
 {
     ftk_mutex_init(&space->grower.mutex);
     ftk_cond_init(&space->grower.changed);
+    (void)ftk_job_open(&space->grower.job, "kiln-grower", FTK_JOB_OPTIONAL, grower_run, space);
 }
 
 void
@@ -234,12 +230,8 @@ space_grower_end(struct space *space)
 {
     struct space_grower *grower = &space->grower;
 
-    ftk_mutex_lock(&grower->mutex);
-    grower->ending = true;
-    ftk_cond_broadcast(&grower->changed);
-    ftk_mutex_unlock(&grower->mutex);
-    ftk_thread_join(&grower->thread);
-    grower->started = grower->enabled = grower->asked = false;
+    ftk_job_stop(&grower->job);
+    grower->enabled = grower->asked = false;
     space->pages_file += grower->added >> space->page_shift; /* it is there, and is to be cut off */
     grower->added = 0;
 }
@@ -247,6 +239,7 @@ space_grower_end(struct space *space)
 void
 space__grower_release(struct space *space)
 {
+    ftk_job_close(&space->grower.job);
     ftk_cond_release(&space->grower.changed);
     ftk_mutex_release(&space->grower.mutex);
 }

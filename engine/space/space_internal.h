@@ -4,6 +4,7 @@
 #define ENGINE_SPACE_INTERNAL_H
 
 #include "engine/space/space.h"
+#include "ftk/job.h"
 
 enum { SPACE__RESERVE_PAGES = 512 }; /* for deletes and checkpoints on a full disk */
 
@@ -40,10 +41,10 @@ struct space_hot {
 struct space_grower { /* space_grow.c */
     struct ftk_mutex mutex;
     struct ftk_cond changed;
-    struct ftk_thread thread;
-    bool enabled, started, tried; /* the writer's */
+    struct ftk_job job;
+    bool enabled, tried; /* the writer's */
     bool small_steps;             /* of space_options */
-    bool ending, asked;           /* guarded by the mutex, as what follows */
+    bool asked;                   /* guarded by the mutex, as what follows */
     bool by_writer;               /* he grows the file: from space_grow to space_grown */
     uint64_t bytes;               /* length of the file that is to grow */
     uint64_t step, asked_ns;      /* by so much; and when that was asked for */

@@ -22,6 +22,7 @@
 #include "engine/txn/walk.h"
 #include "engine/txn/window.h"
 #include "ftk/disk_cipher.h"
+#include "ftk/job.h"
 #include "ftk/stall.h"
 #include "ftk/thread.h"
 #include "kiln.h"
@@ -80,7 +81,7 @@ struct db_merger {
     void (*pace)(kiln_db *db); /* without locks: wait while the merges are behind */
     struct ftk_mutex mutex;
     struct ftk_cond changed;
-    struct ftk_thread thread;
+    struct ftk_job job;
     bool begun, running, wanted; /* guarded by the mutex */
     _Atomic bool ending;         /* changed under the mutex */
     struct merge_pool *pool;     /* engine/maintain/merge_pool.h; NULL before the first step */

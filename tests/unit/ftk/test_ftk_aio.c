@@ -5,9 +5,10 @@
 #include <unistd.h>
 
 #include "ftk/disk.h"
+#include "ftk/job.h"
 #include "ftk/mem.h"
 #include "ftk/thread.h"
-#include "tests/support/test.h"
+#include "tests/support/process_testing.h"
 
 #define IOS 200
 #define BYTES 8192u
@@ -176,6 +177,39 @@ every_io_ends_once_if_no_thread_can_start(void)
 }
 
 static void
+an_idle_queue_releases_its_context_and_thread(void)
+{
+    struct ftk_disk *disk = ftk_disk_native();
+    static struct collector collector;
+    struct ftk_aio *aio;
+    struct ftk_file *file;
+    char *memory;
+
+    ftk_job_linger_set(20000000);
+    collector_init(&collector);
+    REQUIRE_OK(ftk_alloc_aligned(4096, IOS * BYTES, (void **)&memory));
+    REQUIRE_OK(ftk_file_open(disk, test_path("f"), FTK_OPEN_DIRECT | FTK_OPEN_CREATE, &file));
+    REQUIRE_OK(disk->ops->aio_open(disk, FTK_AIO_LIBAIO, 7, &aio));
+    for (unsigned round = 1; round <= 4; round++) {
+        EVENTUALLY(process_aio_contexts() == 0 && process_threads() == 0);
+        if (round % 2 == 0)
+            ftk_fault_arm(FTK_FAULT_THREAD, 1, UINT64_MAX);
+        memset(memory, (int)round, IOS * BYTES);
+        run(&collector, aio, file, FTK_IO_WRITE, memory, 20);
+        memset(memory, 0, IOS * BYTES);
+        run(&collector, aio, file, FTK_IO_READ, memory, 20);
+        ftk_fault_disarm();
+        CHECK_EQ(memory[19 * BYTES], round);
+    }
+    disk->ops->aio_close(aio);
+    CHECK_EQ(process_aio_contexts(), 0);
+    ftk_file_close(file);
+    ftk_free(memory);
+    collector_release(&collector);
+    ftk_job_linger_set(0);
+}
+
+static void
 close_waits_for_what_is_under_way(void)
 {
     static const enum ftk_aio_kind kinds[] = {FTK_AIO_LIBAIO, FTK_AIO_THREADS};
@@ -261,4 +295,5 @@ a_queue_opens_wholly_or_not_at_all(void)
 
 TEST_MAIN("ftk_aio", TEST(every_io_of_libaio_ends_once), TEST(every_io_of_the_threads_ends_once),
           TEST(every_io_ends_once_if_no_thread_can_start), TEST(close_waits_for_what_is_under_way),
+          TEST(an_idle_queue_releases_its_context_and_thread),
           TEST(threads_take_over_where_libaio_is_refused), TEST(a_queue_opens_wholly_or_not_at_all))

@@ -15,7 +15,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cache/cache_internal.h"
 #include "ftk/clock.h"
+#include "tests/support/process_testing.h"
 #include "tests/unit/engine/engine_testing.h"
 
 enum { BATCH_KEYS = 20, VALUE_BYTES = 500, LARGE_BYTES = 200000, BATCHES = 6 };
@@ -434,38 +436,17 @@ an_open_database_works_without_descriptors(void)
 
 /* ---- a thread that is wanted later ----------------------------------------------------------- */
 
-/* Is there a thread of this name? */
+/* Has kiln-reader begun the reads that it was last asked for? */
 static bool
-thread_is_there(const char *name)
+reader_has_begun(kiln_db *db)
 {
-    DIR *dir = opendir("/proc/self/task");
-    struct dirent *entry;
-    bool found = false;
+    struct cache__ahead *ahead = &db->cache->ahead;
+    bool begun;
 
-    REQUIRE(dir != NULL);
-    while ((entry = readdir(dir)) != NULL) {
-        char path[300], comm[32] = "";
-        snprintf(path, sizeof path, "/proc/self/task/%s/comm", entry->d_name);
-        FILE *file = fopen(path, "r");
-        if (file == NULL)
-            continue;
-        if (fgets(comm, sizeof comm, file) != NULL)
-            found = found || strncmp(comm, name, strlen(name)) == 0;
-        fclose(file);
-    }
-    closedir(dir);
-    return found;
-}
-
-/* It comes, or goes, in time: a thread names itself, and a joined one may still be listed. */
-static bool
-thread_becomes(const char *name, bool there)
-{
-    uint64_t deadline = ftk_clock_ns() + SETTLE_NS;
-
-    while (thread_is_there(name) != there && ftk_clock_ns() < deadline)
-        ftk_thread_yield();
-    return thread_is_there(name) == there;
+    ftk_mutex_lock(&ahead->mutex);
+    begun = ahead->at > 0;
+    ftk_mutex_unlock(&ahead->mutex);
+    return begun;
 }
 
 /* Every `step`th key of a collection whose leaves are not in the cache. */
@@ -503,17 +484,20 @@ a_reader_that_could_not_start_starts_with_the_next_batch(void)
     OK(engine_series(txn, engine_coll(txn, "many"), 0, 20000, 200));
     OK(kiln_txn_commit(txn));
     OK(kiln_close(db));
+    ftk_job_linger_set(2000000);
     OK(open_as(path_db, KILN_NO_WARM, &db));
     ftk_fault_arm(FTK_FAULT_THREAD, 1, UINT64_MAX);
+    EVENTUALLY(process_threads() == 1); /* the timer thread */
     OK(batch_beyond_the_cache(db, 0, 50));
     CHECK(ftk_fault_hits(FTK_FAULT_THREAD) > 0);
     ftk_fault_disarm();
-    CHECK(!thread_is_there("kiln-reader"));
+    CHECK(!reader_has_begun(db));
     OK(batch_beyond_the_cache(db, 10000, 50));
-    CHECK(thread_becomes("kiln-reader", true));
+    EVENTUALLY(reader_has_begun(db));
     engine_check(db);
     OK(kiln_close(db));
-    CHECK(thread_becomes("kiln-reader", false));
+    EVENTUALLY(process_threads() == 0);
+    ftk_job_linger_set(0);
 }
 
 TEST_MAIN("engine_system_shortages", TEST(an_open_without_memory_leaves_nothing),

@@ -188,57 +188,28 @@ an_idle_owner_and_its_guests_keep_another_mount_out(void)
     files_check(1, 1);
 }
 
-static bool
-lease_has_thread(void)
-{
-    DIR *tasks = opendir("/proc/self/task");
-    bool found = false;
-
-    INSIST(tasks != NULL);
-    for (const struct dirent *task; !found && (task = readdir(tasks)) != NULL;) {
-        char name[300], text[32] = "";
-        int fd;
-
-        (void)snprintf(name, sizeof(name), "/proc/self/task/%s/comm", task->d_name);
-        fd = open(name, O_RDONLY);
-        found = fd >= 0 && read(fd, text, sizeof(text) - 1) > 0 && strstr(text, "kiln-lease");
-        if (fd >= 0)
-            (void)close(fd);
-    }
-    (void)closedir(tasks);
-    return found;
-}
-
 static void
 message_ignore(void *context, kiln_log_level level, const char *text)
 {
     (void)context, (void)level, (void)text;
 }
 
-/* The monitor's thread cannot be relied on to answer for either kind of open. */
+/* The lease depends neither on the monitor, nor on callbacks that return. */
 static void
-a_local_writer_starts_its_thread_only_after_a_tick(void)
+an_idle_local_writer_answers_other_mounts(void)
 {
     mounts_begin(TICK_NS);
-    for (unsigned i = 0; i < 4; i++) {
+    for (unsigned i = 0; i < 2; i++) {
         kiln_options options = options_with(KILN_CREATE | (i % 2 ? KILN_NO_MONITOR : 0));
-        const bool is_brief = i < 2;
         kiln_db *db;
 
         options.log = i % 2 ? NULL : message_ignore;
-        ftk_lease_tick_set(is_brief ? TICK_NS_ENDLESS : TICK_NS);
         mount = LOCAL;
         MUST(kiln_open(path, &options, &db));
-        if (is_brief) {
-            MUST(store_try(db, 1, 1, 8, KILN_FULL));
-            CHECK(!lease_has_thread());
-        } else {
-            AWAIT(lease_has_thread());
-            refused_at(FUSE_A, 0);
-        }
+        refused_at(FUSE_A, 0);
+        refused_at(FUSE_A, 0);
         mount = LOCAL;
         MUST(kiln_close(db));
-        AWAIT(!lease_has_thread());
     }
 }
 
@@ -595,7 +566,7 @@ a_secondary_of_another_mount_returns_no_wrong_value(void)
 
 TEST_MAIN("share_mounts", TEST(a_second_writer_is_refused),
           TEST(an_idle_owner_and_its_guests_keep_another_mount_out),
-          TEST(a_local_writer_starts_its_thread_only_after_a_tick),
+          TEST(an_idle_local_writer_answers_other_mounts),
           TEST(an_idle_guest_does_not_open_the_lock_for_writing),
           TEST(no_open_waits_after_a_close_or_in_the_same_mount),
           TEST(no_open_waits_after_a_crash_in_an_open_of_the_same_mount),

@@ -1,0 +1,463 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * ftk/park.c -- see ftk/park.h.
+ *
+ * Locks and marks belong to an open file description, which a mapping keeps alive as a descriptor
+ * does.  So a parked file has an *anchor*: one inaccessible page that is mapped from it.  The anchor
+ * also keeps the inode in memory, with its number and with any error of a write-back that the next
+ * sync must report.  A forked child does not inherit it.
+ *
+ * 1. `users` counts the operations in flight.  Only a file without users is parked.
+ * 2. A file is opened again only if the name leads to the same inode.
+ * 3. A lock cannot move to the new descriptor, so a locked file keeps its anchor until the close.
+ * 4. A mark does move, because a file must not see its own mark as that of another open.  A file
+ *    with several marks, or with a mark and a lock, is not parked.
+ * 5. Locks: a file's mutex, then its directory's, then the list's, then that of the lockable files.
+ *    Under the list's mutex, a file's is only tried.
+ */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include "ftk/clock.h"
+#include "ftk/fork.h"
+#include "ftk/job.h"
+#include "ftk/mem.h"
+#include "ftk/park_internal.h"
+
+#define IDLE_NS 250000000u /* a file is parked after one to two such periods without a use */
+#define SHORTAGE_PAUSE_NS 10000000u
+#define PARKED 0x80000000u /* in `users` */
+enum {
+    BURST = 32, /* beyond so many further descriptors, each new file parks another at once */
+    SHORTAGE_TRIES = 100,
+};
+
+struct ftk__park {
+    struct native_file *file; /* NULL for a directory */
+    int *fd;
+    const struct ftk_dir *parent;
+    const char *path; /* its last part was the name */
+    struct ftk_identity identity;
+    unsigned forks;
+    struct ftk_job job;
+    _Atomic uint32_t users;
+    _Atomic bool used; /* since the job's last run */
+
+    struct ftk_mutex mutex; /* guards what follows, and changes of PARKED */
+    void *anchor;           /* NULL: none */
+    bool lockable, locked, marked, stays;
+    uint64_t mark;
+
+    struct ftk__park *previous, *next; /* guarded by the list's mutex */
+};
+
+/* Those that have a descriptor, the oldest first. */
+static struct {
+    struct ftk_mutex mutex;
+    struct ftk__park *first, *last;
+    _Atomic unsigned count;
+} list = {.mutex = FTK_MUTEX_INIT};
+static unsigned kept = FTK_PARK_KEPT;
+
+static void
+list_forget(void)
+{
+    ftk_mutex_init(&list.mutex);
+    list.first = list.last = NULL;
+    atomic_store(&list.count, 0);
+}
+
+FTK_AT_LOAD
+fork_watch(void)
+{
+    ftk_fork_in_child(list_forget);
+}
+
+void
+ftk_park_kept_set(unsigned count)
+{
+    FTK_ASSERT(atomic_load(&list.count) == 0);
+    kept = count;
+}
+
+static void
+list_add(struct ftk__park *park)
+{
+    bool too_many;
+
+    ftk_mutex_lock(&list.mutex);
+    park->previous = list.last;
+    park->next = NULL;
+    *(list.last != NULL ? &list.last->next : &list.first) = park;
+    list.last = park;
+    too_many = atomic_fetch_add(&list.count, 1) >= kept;
+    ftk_mutex_unlock(&list.mutex);
+    if (too_many)
+        ftk_job_wake_at(&park->job, ftk_job_next_tick(IDLE_NS));
+}
+
+/* The list's mutex is held. */
+static void
+list_remove(struct ftk__park *park)
+{
+    *(park->previous != NULL ? &park->previous->next : &list.first) = park->next;
+    *(park->next != NULL ? &park->next->previous : &list.last) = park->previous;
+    atomic_fetch_sub(&list.count, 1);
+}
+
+/* ---- parking ---- */
+
+static void
+anchor_drop(struct ftk__park *park)
+{
+    if (park->anchor != NULL)
+        (void)munmap(park->anchor, 1);
+    park->anchor = NULL;
+}
+
+static bool
+descriptor_close(struct ftk__park *park)
+{
+    struct stat about;
+
+    if (park->stays || fstat(*park->fd, &about) != 0 || about.st_nlink == 0)
+        return false;
+    if (park->file != NULL)
+        return ftk__lockable_park(park->file, &park->anchor);
+    (void)close(*park->fd);
+    *park->fd = -1;
+    return true;
+}
+
+/* Rule 1.  The list's mutex is held, and the file is in the list. */
+static bool
+park_try(struct ftk__park *park)
+{
+    uint32_t none = 0;
+    bool parked = false;
+
+    if (!ftk_mutex_try_lock(&park->mutex))
+        return false;
+    if (atomic_compare_exchange_strong(&park->users, &none, PARKED)) {
+        parked = descriptor_close(park);
+        if (parked)
+            list_remove(park);
+        else
+            atomic_fetch_and(&park->users, ~PARKED);
+    }
+    ftk_mutex_unlock(&park->mutex);
+    return parked;
+}
+
+/* Returns false if no file can be parked now. */
+static bool
+oldest_park(void)
+{
+    struct ftk__park *park;
+
+    ftk_mutex_lock(&list.mutex);
+    for (park = list.first; park != NULL && !park_try(park); park = park->next)
+        continue;
+    ftk_mutex_unlock(&list.mutex);
+    return park != NULL;
+}
+
+static uint64_t
+job_run(void *context)
+{
+    struct ftk__park *park = context;
+    bool again;
+
+    ftk_mutex_lock(&list.mutex);
+    again = atomic_load(&list.count) > kept && !(atomic_load(&park->users) & PARKED) &&
+            (atomic_exchange(&park->used, false) || !park_try(park));
+    ftk_mutex_unlock(&list.mutex);
+    return again ? ftk_job_next_tick(IDLE_NS) : 0;
+}
+
+/* ---- opening again ---- */
+
+static int
+parent_fd(const struct ftk__park *park)
+{
+    return ((const struct native_dir *)park->parent)->fd;
+}
+
+static bool
+is_same(const struct ftk__park *park, const struct stat *about)
+{
+    return about->st_dev == park->identity.device && about->st_ino == park->identity.inode;
+}
+
+static bool
+has_name(const struct ftk__park *park, const char *name)
+{
+    struct stat about;
+
+    return fstatat(parent_fd(park), name, &about, 0) == 0 && is_same(park, &about);
+}
+
+static const char *
+first_name(const struct ftk__park *park)
+{
+    const char *slash = strrchr(park->path, '/');
+
+    return slash != NULL ? slash + 1 : park->path;
+}
+
+static void
+reopen_undo(struct ftk__park *park)
+{
+    if (park->file != NULL)
+        ftk__lockable_end(park->file);
+    (void)close(*park->fd);
+    *park->fd = -1;
+}
+
+/* Rule 2.  This and the next two return 0 or an errno. */
+static int
+name_open(struct ftk__park *park, const char *name)
+{
+    const int flags = park->file == NULL      ? O_RDONLY | O_DIRECTORY
+                      : park->file->read_only ? O_RDONLY | O_NONBLOCK
+                                              : O_RDWR | O_NONBLOCK;
+    struct stat about;
+
+    if (park->lockable)
+        ftk__lockable_open(park->file, park->parent, name, flags);
+    else
+        *park->fd = ftk__open_at(park->parent, name, flags);
+    if (*park->fd < 0)
+        return errno;
+    if (fstat(*park->fd, &about) == 0 && is_same(park, &about))
+        return 0;
+    reopen_undo(park);
+    return ENOENT;
+}
+
+static int
+renamed_open(struct ftk__park *park)
+{
+    const int fd = ftk__open_at(park->parent, ".", O_RDONLY | O_DIRECTORY);
+    DIR *stream = fd >= 0 ? fdopendir(fd) : NULL;
+    const struct dirent *entry;
+    int err = stream != NULL ? ENOENT : errno;
+
+    if (stream == NULL) {
+        if (fd >= 0)
+            (void)close(fd);
+        return err;
+    }
+    while (err == ENOENT && (entry = readdir(stream)) != NULL)
+        if (has_name(park, entry->d_name))
+            err = name_open(park, entry->d_name);
+    closedir(stream);
+    return err;
+}
+
+/* A failed write of the log stops a database, so shortages and other processes' leases get time. */
+static int
+descriptor_open(struct ftk__park *park)
+{
+    int err = 0;
+
+    for (unsigned i = 0; i < SHORTAGE_TRIES; i++) {
+        err = name_open(park, first_name(park));
+        if (err == ENOENT || err == ENOTDIR || err == EISDIR)
+            err = renamed_open(park);
+        if (err != EMFILE && err != ENFILE && err != ENOMEM && err != EWOULDBLOCK)
+            break;
+        if (err == EWOULDBLOCK || !oldest_park())
+            ftk_clock_sleep_ns(SHORTAGE_PAUSE_NS);
+    }
+    return err;
+}
+
+/* The file's mutex is held. */
+static ftk_status
+unpark(struct ftk__park *park)
+{
+    struct ftk__park *parent = ((const struct native_dir *)park->parent)->park;
+    ftk_status rc = ftk__park_enter(parent);
+    int err;
+
+    if (rc != FTK_OK)
+        return rc;
+    err = descriptor_open(park);
+    ftk__park_leave(parent);
+    if (err == EMFILE || err == ENFILE)
+        return ftk__open_failed(NULL, park->path, err);
+    if (err != 0)
+        return FTK_FAIL_OS(FTK_IO, err, "%s was closed while idle, and cannot be opened again: %s",
+                           park->path,
+                           err == ENOENT ? "it was removed or moved" : ftk__errno_text(err));
+    if (park->marked && (rc = ftk__native_mark(&park->file->base, park->mark, true)) != FTK_OK) {
+        reopen_undo(park);
+        return rc;
+    }
+    if (!park->locked) /* rules 3 and 4 */
+        anchor_drop(park);
+    atomic_fetch_and(&park->users, ~PARKED);
+    list_add(park);
+    return FTK_OK;
+}
+
+/* ---- uses ---- */
+
+ftk_status
+ftk__park_enter(struct ftk__park *park)
+{
+    ftk_status rc = FTK_OK;
+
+    if (park == NULL)
+        return rc;
+    atomic_store_explicit(&park->used, true, memory_order_relaxed);
+    if (FTK_LIKELY(!(atomic_fetch_add(&park->users, 1) & PARKED)) || park->forks != ftk_forks())
+        return rc;
+    ftk_mutex_lock(&park->mutex);
+    if (atomic_load(&park->users) & PARKED)
+        rc = unpark(park);
+    ftk_mutex_unlock(&park->mutex);
+    if (rc != FTK_OK)
+        ftk__park_leave(park);
+    return rc;
+}
+
+void
+ftk__park_leave(struct ftk__park *park)
+{
+    if (park != NULL) {
+        const uint32_t before = atomic_fetch_sub(&park->users, 1);
+
+        FTK_ASSERT((before & ~PARKED) > 0);
+    }
+}
+
+void
+ftk__park_locked(struct ftk__park *park)
+{
+    if (park == NULL)
+        return;
+    ftk_mutex_lock(&park->mutex);
+    park->locked = true;
+    park->stays |= park->marked;
+    ftk_mutex_unlock(&park->mutex);
+}
+
+void
+ftk__park_marked(struct ftk__park *park, uint64_t number, bool set)
+{
+    if (park == NULL)
+        return;
+    ftk_mutex_lock(&park->mutex);
+    park->stays |= park->locked || (park->marked && park->mark != number);
+    park->marked = set;
+    park->mark = number;
+    ftk_mutex_unlock(&park->mutex);
+}
+
+/* ---- begin and end ---- */
+
+/* On others, such as OverlayFS, a mapping does not keep the description that has the locks. */
+static bool
+mapping_keeps_locks(int fd)
+{
+    static const uint32_t magics[] = {
+        0xef53,     /* ext2, ext3, ext4 */
+        0x58465342, /* XFS */
+        0x9123683e, /* Btrfs */
+        0x01021994, /* tmpfs */
+        0x2fc12fc1, /* ZFS */
+        0xf2f52010, /* F2FS */
+    };
+    struct statfs about;
+
+    if (fstatfs(fd, &about) != 0)
+        return false;
+    for (size_t i = 0; i < sizeof(magics) / sizeof(magics[0]); i++)
+        if ((uint32_t)about.f_type == magics[i])
+            return true;
+    return false;
+}
+
+/* After a shortage it returns NULL, and the file simply keeps its descriptor. */
+static struct ftk__park *
+park_new(const struct ftk__park *model)
+{
+    const struct ftk_error before = *ftk_error_last();
+    struct ftk__park *park = NULL;
+
+    if (FTK_NEW(&park) == FTK_OK) {
+        *park = *model;
+        if (ftk_job_open(&park->job, "kiln-park", FTK_JOB_PERIODIC, job_run, park) == FTK_OK) {
+            park->forks = ftk_forks();
+            atomic_init(&park->used, true);
+            ftk_mutex_init(&park->mutex);
+            if (atomic_load(&list.count) >= kept + BURST)
+                (void)oldest_park();
+            list_add(park);
+            return park;
+        }
+    }
+    ftk_free(park);
+    ftk_error_set(&before);
+    return NULL;
+}
+
+void
+ftk_file_allow_parking(struct ftk_file *base, const struct ftk_dir *dir)
+{
+    struct native_file *file = ftk__native_file(base);
+
+    if (base->disk != ftk_disk_native() || file->park != NULL || base->direct ||
+        !mapping_keeps_locks(file->fd))
+        return;
+    FTK_ASSERT(dir->disk == base->disk && !file->holds_lease);
+    file->park = park_new(&(struct ftk__park){.file = file,
+                                              .fd = &file->fd,
+                                              .parent = dir,
+                                              .path = base->path,
+                                              .identity = base->identity,
+                                              .lockable = file->lockable});
+}
+
+void
+ftk_dir_allow_parking(struct ftk_dir *base, const struct ftk_dir *parent)
+{
+    struct native_dir *dir = ftk__native_dir(base);
+    struct ftk__park model = {.parent = parent, .path = base->path};
+    struct stat about;
+
+    if (base->disk != ftk_disk_native() || !mapping_keeps_locks(dir->fd))
+        return;
+    FTK_ASSERT(!dir->parks_files);
+    dir->parks_files = true;
+    if (parent == NULL || fstat(dir->fd, &about) != 0)
+        return;
+    model.fd = &dir->fd;
+    model.identity = (struct ftk_identity){.device = about.st_dev, .inode = about.st_ino};
+    if (has_name(&model, first_name(&model)))
+        dir->park = park_new(&model);
+}
+
+void
+ftk__park_end(struct ftk__park *park)
+{
+    if (park != NULL && park->forks == ftk_forks()) {
+        ftk_job_close(&park->job);
+        ftk_mutex_lock(&list.mutex);
+        FTK_ASSERT((atomic_load(&park->users) & ~PARKED) == 0);
+        if (!(atomic_load(&park->users) & PARKED))
+            list_remove(park);
+        ftk_mutex_unlock(&list.mutex);
+        anchor_drop(park);
+        ftk_mutex_release(&park->mutex);
+    }
+    ftk_free(park);
+}

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* ftk/park_internal.h -- how the operations of park_ops.c use park.c. */
+#ifndef FTK_PARK_INTERNAL_H
+#define FTK_PARK_INTERNAL_H
+
+#include "ftk/disk_internal.h"
+#include "ftk/park.h"
+
+/* All accept NULL, which stands for a file that is never parked. */
+
+/* Make the descriptor valid until ftk__park_leave.  errors: FTK_NOMEM, FTK_IO. */
+ftk_status ftk__park_enter(struct ftk__park *park);
+void ftk__park_leave(struct ftk__park *park);
+/* Between those two: the descriptor has got a lock, or its mark has changed. */
+void ftk__park_locked(struct ftk__park *park);
+void ftk__park_marked(struct ftk__park *park, uint64_t number, bool set);
+/* Before the close.  It releases the lock and the mark of a file that has been parked. */
+void ftk__park_end(struct ftk__park *park);
+
+#endif

@@ -1,0 +1,162 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tests/unit/engine/share/test_share_idle.c -- an idle database has no thread, no kernel AIO context
+ * and four descriptors, and still does all that it did.
+ */
+#include "engine/share/hosting.h"
+#include "ftk/disk_internal.h"
+#include "ftk/job.h"
+#include "ftk/park.h"
+#include "rfl/rfl_internal.h"
+#include "tests/support/process_testing.h"
+#include "tests/unit/engine/share/share_testing.h"
+
+enum {
+    SHARED_THREADS = 3,     /* the timer, kiln-poll, and the worker of a tick */
+    SHARED_DESCRIPTORS = 2, /* of kiln-poll */
+};
+
+static unsigned descriptors;
+
+static void
+idle_begin(void)
+{
+    case_begin();
+    ftk_job_linger_set(20000000);
+    ftk_park_kept_set(0);
+    descriptors = process_descriptors() + SHARED_DESCRIPTORS;
+}
+
+static void
+idle_await(kiln_db *db, unsigned count)
+{
+    const bool parks = ftk__native_file(db->host->ring.file)->park != NULL;
+
+    EVENTUALLY(process_threads() <= SHARED_THREADS && process_aio_contexts() == 0 &&
+               process_descriptors() <= descriptors + count * (parks ? 4 : 9));
+}
+
+/* Also the worker of the last tick has ended. */
+static void
+threads_refuse(void)
+{
+    ftk_fault_arm(FTK_FAULT_THREAD, 1, UINT64_MAX);
+    EVENTUALLY(process_threads() < SHARED_THREADS);
+}
+
+static void
+many_databases_share_their_threads(void)
+{
+    enum { COUNT = 12 };
+    kiln_db *dbs[COUNT];
+    char name[16];
+
+    idle_begin();
+    for (unsigned i = 0; i < COUNT; i++) {
+        snprintf(name, sizeof(name), "%u", i);
+        path = test_path(name);
+        dbs[i] = open_owner();
+    }
+    for (uint64_t round = 1; round <= 2; round++) {
+        for (unsigned i = 0; i < COUNT; i++) {
+            MUST(store_try(dbs[i], round, i, 8, i % 2 == 0 ? KILN_FULL : KILN_LAZY));
+            if (i % 3 == 0)
+                MUST(kiln_checkpoint(dbs[i]));
+        }
+        idle_await(dbs[0], COUNT);
+    }
+    for (unsigned i = 0; i < COUNT; i++)
+        MUST(kiln_close(dbs[i]));
+    CHECK_EQ(process_descriptors(), descriptors - SHARED_DESCRIPTORS);
+    EVENTUALLY(process_threads() == 0);
+    dbs[0] = open_owner();
+    CHECK(load(dbs[0], 1) == COUNT - 1 && load(dbs[0], 2) == COUNT - 1);
+    MUST(kiln_close(dbs[0]));
+}
+
+static void
+other_processes_reach_an_idle_owner(void)
+{
+    kiln_report report = {.size = sizeof(report)};
+    kiln_db *owner, *guest;
+    kiln_owner *client;
+
+    idle_begin();
+    owner = open_owner();
+    STORE(owner, 1, 1);
+    idle_await(owner, 1);
+    MUST(kiln_report_read(path, &report, NULL));
+    CHECK_EQ(report.alive, 1);
+    GIVES(open_try(0, &guest), KILN_INUSE);
+    MUST(kiln_owner_open(path, PATIENCE_MS, &client));
+    MUST(kiln_owner_checkpoint(client));
+    kiln_owner_close(client);
+
+    ftk_job_stop(&owner->host->sentinel); /* so only a guest's request can wake the host */
+    for (unsigned round = 0; round < 2; round++) {
+        idle_await(owner, 1);
+        guest = open_guest(0);
+        both_write(guest, owner);
+        MUST(kiln_close(guest));
+    }
+    idle_await(owner, 1);
+    MUST(kiln_close(owner));
+    CHECK(!file_exists(RING_FILE));
+}
+
+static void
+a_guest_is_served_without_the_socket(void)
+{
+    kiln_db *owner, *guest;
+
+    idle_begin();
+    owner = open_owner();
+    idle_await(owner, 1);
+    INSIST(unlink(file_path("data.kdb.socket")) == 0);
+    guest = open_guest(0);
+    both_write(guest, owner);
+    MUST(kiln_close(guest));
+    MUST(kiln_close(owner));
+}
+
+static void
+no_duty_is_lost_while_no_thread_can_start(void)
+{
+    kiln_report report = {.size = sizeof(report)};
+    kiln_db *owner, *guest;
+    kiln_owner *client;
+
+    idle_begin();
+    owner = open_owner();
+    idle_await(owner, 1);
+    threads_refuse();
+    MUST(store_try(owner, 1, 1, 8, KILN_LAZY));
+    EVENTUALLY(atomic_load(&owner->log->lsn_durable) >= owner->newest.lsn);
+    for (uint64_t key = 2; key < 8; key++) /* several segments */
+        MUST(store_try(owner, key, key, LARGE_BYTES, KILN_OS));
+    MUST(kiln_checkpoint(owner));
+    MUST(kiln_owner_open(path, PATIENCE_MS, &client));
+    MUST(kiln_owner_report(client, &report, NULL));
+    kiln_owner_close(client);
+    CHECK(report.checkpoint_txn_id >= owner->newest.id);
+    if (open_try(KILN_SHARED, &guest) == KILN_OK) /* the owner's reply came too late */
+        MUST(kiln_close(guest));
+    else
+        ERROR_HAS("cannot start a thread");
+    ftk_fault_disarm();
+    guest = open_guest(0);
+    both_write(guest, owner);
+    MUST(kiln_close(guest));
+
+    idle_await(owner, 1);
+    threads_refuse();
+    MUST(kiln_close(owner));
+    ftk_fault_disarm();
+    owner = open_owner();
+    CHECK_EQ(load(owner, 7), 7);
+    MUST(kiln_close(owner));
+}
+
+TEST_MAIN("share_idle", TEST(many_databases_share_their_threads),
+          TEST(other_processes_reach_an_idle_owner), TEST(a_guest_is_served_without_the_socket),
+          TEST(no_duty_is_lost_while_no_thread_can_start))
