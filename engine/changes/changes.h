@@ -82,9 +82,10 @@ void changes_stop(struct changes *changes, const char *refusal);
  * Index builds pause while there is a limit. */
 void changes_limit(struct changes *changes, uint64_t transaction_bytes_max, bool refuses_data);
 /* Member `id` of the cluster reads only dictionary format 1, and `format_2_id` at most format 2.
- * No writer may raise the format above that.  0: there is no such member.  Any thread may call
- * it. */
-void changes_older_member_set(struct changes *changes, uint32_t id, uint32_t format_2_id);
+ * No writer may raise the format above that.  0: there is no such member.  all_current: every
+ * member is known to read data format 9.  Any thread may call it. */
+void changes_older_member_set(struct changes *changes, uint32_t id, uint32_t format_2_id,
+                              bool all_current);
 /* Has the database ever had a compressed collection?  Any thread may call it. */
 bool changes_db_has_compression(const kiln_db *db);
 /*

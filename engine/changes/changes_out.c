@@ -287,8 +287,10 @@ changes_limit(struct changes *changes, uint64_t transaction_bytes_max, bool refu
 }
 
 void
-changes_older_member_set(struct changes *changes, uint32_t id, uint32_t format_2_id)
+changes_older_member_set(struct changes *changes, uint32_t id, uint32_t format_2_id,
+                         bool all_current)
 {
+    atomic_store(&changes->sink.members_current, all_current);
     atomic_store_explicit(&changes->sink.format_2_member, format_2_id, memory_order_relaxed);
     atomic_store_explicit(&changes->sink.older_member, id, memory_order_relaxed);
 }

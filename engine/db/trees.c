@@ -252,6 +252,8 @@ trees_start(kiln_txn *txn)
     txn->tree_count = 0;
     txn->writer.before_count = 0;
     txn->tree_last = NULL;
+    txn->slabs.now.count = txn->slabs.now.applied = txn->slabs.now.kept = 0;
+    txn->slabs.now.opened = false;
 }
 
 void
@@ -265,6 +267,9 @@ trees_release(kiln_txn *txn)
     layers_forget(txn);
     ftk_free(txn->tree_slots);
     ftk_free(writer->before);
+    ftk_free(txn->slabs.changes);
+    ftk_free(txn->slabs.staged);
+    txn->slabs = (struct txn_slabs){0};
     txn->trees = NULL;
     txn->tree_slots = NULL;
     writer->before = NULL;

@@ -20,6 +20,7 @@
 #include "ftk/mem.h"
 
 enum { SPACE_FINDINGS = 10 }; /* of the space map: the first ones tell */
+enum { SLABS_AHEAD = 256 };
 
 struct check {
     kiln_db *db;
@@ -29,6 +30,8 @@ struct check {
     uint64_t *cached; /* the same, of pages that were in the cache when the check began */
     /* For each 64 pages: a hash of the pieces in their slabs, less that of the table's counts. */
     uint32_t *balances;
+    struct page_ref slabs[SLABS_AHEAD]; /* to be read together */
+    uint32_t slab_count;
     uint64_t pages_end;
     uint64_t done, total; /* pages, then records and entries */
     uint64_t findings;
@@ -133,17 +136,33 @@ pieces_count(struct check *check, const uint8_t *ref)
 }
 
 static ftk_status
+slabs_verify(struct check *check)
+{
+    const uint32_t count = check->slab_count;
+    uint64_t pages[SLABS_AHEAD] = {0};
+
+    check->slab_count = 0;
+    for (uint32_t i = 0; i < count; i++)
+        pages[i] = page_ref_id(check->slabs[i]);
+    (void)cache_fetch_many(check->txn->cache, pages, count, CACHE_SCAN);
+    for (uint32_t i = 0; i < count; i++) {
+        const ftk_status rc = slab_pin(check->txn, check->slabs[i]);
+
+        if (rc == FTK_OK)
+            cache_unpin(check->txn->fast, pages[i]);
+        else if (rc == FTK_CORRUPT)
+            finding(check, "%s", ftk_error_last()->text);
+        else
+            return rc;
+    }
+    return check_progress(check, count);
+}
+
+static ftk_status
 slab_row_check(void *context, const struct slab_cell *cells)
 {
     struct check *check = context;
-    uint64_t pages[SLAB_ROW_PAGES];
-    size_t count = 0;
-    ftk_status rc = FTK_OK;
 
-    for (const struct slab_cell *cell = cells; cell < cells + SLAB_ROW_PAGES; cell++)
-        if (cell->live > 0 && cell->page < check->pages_end)
-            pages[count++] = cell->page;
-    (void)cache_fetch_many(check->txn->cache, pages, count, CACHE_SCAN);
     for (const struct slab_cell *cell = cells; cell < cells + SLAB_ROW_PAGES; cell++) {
         const struct page_ref slab = page_ref_make(cell->page, cell->birth);
 
@@ -152,15 +171,13 @@ slab_row_check(void *context, const struct slab_cell *cells)
         if (cell->live == 0 || cell->page >= check->pages_end)
             continue;
         check->balances[cell->page / 64] -= slab_weight(slab) * cell->live;
-        rc = slab_pin(check->txn, slab);
-        if (rc == FTK_OK)
-            cache_unpin(check->txn->fast, cell->page);
-        else if (rc == FTK_CORRUPT)
-            finding(check, "%s", ftk_error_last()->text);
-        else
-            return rc;
+        check->slabs[check->slab_count++] = slab;
     }
-    return check_progress(check, count);
+    /* They must stay in the cache until they are looked at. */
+    if (check->slab_count + SLAB_ROW_PAGES <= SLABS_AHEAD &&
+        (uint64_t)check->slab_count * check->db->page_bytes < cache_limit() / 16)
+        return FTK_OK;
+    return slabs_verify(check);
 }
 
 /* ---- trees ----------------------------------------------------------------------------------- */
@@ -380,6 +397,8 @@ check_slabs(struct check *check)
         rc = check_tree(check, table, "slab table");
     if (rc == FTK_OK)
         rc = slab_rows_each(check->txn, slab_row_check, check);
+    if (rc == FTK_OK)
+        rc = slabs_verify(check);
     if (rc == FTK_CORRUPT)
         finding(check, "%s", ftk_error_last()->text);
     for (uint64_t word = 0; rc == FTK_OK && check->findings == 0 && word <= check->pages_end / 64;

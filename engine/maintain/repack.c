@@ -309,17 +309,11 @@ out:
     return rc;
 }
 
-/* A replica may send its pages to a node of an earlier release, so its node allows the slabs. */
-static bool
-may_convert(const kiln_db *db)
-{
-    return atomic_load(&db->slabs.allowed) || (db->options.flags & KILN_EXTERNAL_LOG) == 0;
-}
-
 ftk_status
 repack_run(kiln_db *db, const struct repack_options *options, bool *more_out)
 {
-    const bool converts = options->converts && may_convert(db);
+    const bool converts =
+        options->converts && (atomic_load(&db->slabs.used) || slabs_may_begin(db));
     const uint64_t room = room_bytes(db);
     struct repack *repack = NULL;
     bool complete = true;

@@ -65,8 +65,10 @@ creation_take_up(kiln_db *db)
                       db->data->path);
         goto out;
     }
-    if (!again)
-        ftk_random_system(identity, sizeof(identity));
+    if (!again) {
+        ftk_random_system(identity, IDENTITY_TAG_AT);
+        memcpy(identity + IDENTITY_TAG_AT, IDENTITY_TAG, IDENTITY_TAG_BYTES);
+    }
     memcpy(db->identity, identity, sizeof(identity));
     if (size == 0)
         goto out;

@@ -292,18 +292,6 @@ out:
     return rc;
 }
 
-/*
- * A database of an earlier release keeps its format until a compaction converts its values.  A
- * replica may have to send its pages to such a release, so its node decides.
- */
-static bool
-slabs_are_allowed(const kiln_db *db, const struct header *header)
-{
-    return (header->flags & HEADER_SLABS) != 0 ||
-           ((db->options.flags & KILN_EXTERNAL_LOG) == 0 &&
-            memcmp(header->identity + IDENTITY_TAG_AT, IDENTITY_TAG, IDENTITY_TAG_BYTES) == 0);
-}
-
 void
 db_header_adopt(kiln_db *db, const struct header *header)
 {
@@ -326,7 +314,8 @@ db_header_adopt(kiln_db *db, const struct header *header)
     db->compression.stored = (header->flags & HEADER_COMPRESSED) != 0;
     atomic_store(&db->compression.used, db->compression.stored);
     atomic_store(&db->slabs.used, (header->flags & HEADER_SLABS) != 0);
-    atomic_store(&db->slabs.allowed, slabs_are_allowed(db, header));
+    atomic_store(&db->slabs.tagged,
+                 memcmp(header->identity + IDENTITY_TAG_AT, IDENTITY_TAG, IDENTITY_TAG_BYTES) == 0);
 }
 
 /*

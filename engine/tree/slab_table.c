@@ -8,6 +8,7 @@
 
 enum {
     CHANGES_MANY = 4096, /* unapplied ones, before a value is written */
+    CACHE_PART = 16,     /* or as many as this part of the cache has pages: each may free one */
     CHANGES_SORTED_IN_PLACE = 16,
 };
 
@@ -69,6 +70,7 @@ table_row_write(kiln_txn *txn)
     txn_window_hold(txn); /* a thread that restores a leaf changes the root */
     const struct tree table = now->table;
 
+    txn->catalog.dirty = txn->catalog.dirty || table.dirty; /* there is a new snapshot */
     now->table.dirty = false;
     txn_window_let(txn);
     if (table.root.bits == now->listed_root.bits && table.keys == now->listed_keys)
@@ -293,7 +295,8 @@ slab_changes_trim(kiln_txn *txn)
     struct txn_scope scope;
     ftk_status rc;
 
-    if (FTK_LIKELY(count < CHANGES_MANY))
+    if (FTK_LIKELY(count < CHANGES_MANY &&
+                   count * txn->db->page_bytes < cache_limit() / CACHE_PART))
         return FTK_OK;
     FTK_TRY(in_place_end(txn));
     FTK_TRY(FTK_NEW_ARRAY(&copy, count));
@@ -324,7 +327,12 @@ slab_table_write(kiln_txn *txn)
         FTK_TRY(changes_apply(txn, slabs->changes + now->applied, now->count - now->applied));
     now->applied = now->count = 0;
     if (now->opened)
-        rc = table_row_write(txn);
+        FTK_TRY(table_row_write(txn));
+    if (FTK_UNLIKELY(slabs->capacity > (size_t)4 * CHANGES_MANY)) {
+        ftk_free(slabs->changes);
+        slabs->changes = NULL;
+        slabs->capacity = 0;
+    }
 out:
     return rc;
 }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "engine/tree/slab.h"
+#include "engine/txn/db_sink.h"
 
 enum {
     WASTE_PART = 6, /* a run may waste this part of its value's size */
@@ -24,12 +25,27 @@ slab_saves(const kiln_db *db, uint64_t size)
     return (run_bytes - size) * WASTE_PART > size;
 }
 
+bool
+slabs_may_begin(const kiln_db *db)
+{
+    return db->sink == NULL || atomic_load(&db->sink->members_current);
+}
+
+/* Whoever keeps an external log may send the pages to an earlier release. */
+static bool
+puts_may_begin_slabs(const kiln_db *db)
+{
+    return atomic_load(&db->slabs.tagged) && slabs_may_begin(db) &&
+           (db->sink != NULL || (db->options.flags & KILN_EXTERNAL_LOG) == 0);
+}
+
 /* The two copies of a dictionary must lie apart, so they share no page. */
 bool
 slab_takes(const kiln_db *db, const struct tree *tree, uint64_t size)
 {
-    return atomic_load_explicit(&db->slabs.allowed, memory_order_relaxed) && tree->side == 0 &&
-           slab_saves(db, size);
+    return (atomic_load_explicit(&db->slabs.used, memory_order_relaxed) ||
+            puts_may_begin_slabs(db)) &&
+           tree->side == 0 && slab_saves(db, size);
 }
 
 /* ---- writing --------------------------------------------------------------------------------- */

@@ -312,7 +312,7 @@ value_move(kiln_txn *txn, struct tree *tree, struct tree_move *move, kiln_slice 
         (!spread.repacks && !fits_before(txn, tree, spread.runs, spread.run_pages, spread.last)))
         goto out;
     if (spread.repacks)
-        atomic_store(&txn->db->slabs.allowed, true);
+        atomic_store(&txn->db->slabs.used, true);
     slab_tail_close(&txn->db->slabs, move->cut, UINT64_MAX);
     FTK_TRY(value_writer_begin(txn, tree, value_ref_size(ref), &writer));
     while (writer.done < writer.size) {

@@ -46,6 +46,7 @@ struct db_sink {
     _Atomic bool cramped; /* this replica or a quorum is short of disk space, so builds wait */
     bool borrows;         /* it accepts writers as a follower too */
     _Atomic uint32_t older_member, format_2_member; /* changes_older_member_set */
+    _Atomic bool members_current;                   /* likewise */
 
     /* Guarded by the writer lock. */
     bool forwards; /* the open transaction commits on the leader, so its pages here are dropped */

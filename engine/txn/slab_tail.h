@@ -22,8 +22,8 @@
 #include "ftk/thread.h"
 
 struct db_slabs {
-    _Atomic bool allowed;   /* new values may go to slabs */
-    _Atomic bool used;      /* headers get HEADER_SLABS */
+    _Atomic bool tagged;    /* the identity has IDENTITY_TAG, so a put may create the first slab */
+    _Atomic bool used;      /* new values may go to slabs, and headers get HEADER_SLABS */
     struct ftk_mutex mutex; /* guards the tail and its content; no lock is taken inside */
     uint64_t tail;          /* a page id; 0: none */
     uint64_t tail_birth;

@@ -459,6 +459,7 @@ struct node {
     uint64_t catalog_term, catalog_index;   /* of the last one that this node proposed */
     uint32_t older_member;                  /* one that reads only dictionary format 1, or 0 */
     uint32_t format_2_member;               /* one that reads at most format 2, or 0 */
+    bool members_current;                   /* all are known to read data format 9 */
     struct node_note notes[NODE_NOTES_MAX]; /* received, and not taken yet */
     uint32_t note_count;
     uint64_t version_greeted; /* the highest cluster version in an accepted greeting */

@@ -121,7 +121,7 @@ older_member_tell(const struct group *group)
 
     if (machine->ops != NULL && machine->ops->older_member != NULL)
         machine->ops->older_member(machine->state, group->node->older_member,
-                                   group->node->format_2_member);
+                                   group->node->format_2_member, group->node->members_current);
 }
 
 uint32_t
@@ -142,14 +142,28 @@ member_below(const struct node *node, uint32_t version)
     return 0;
 }
 
+/* Here a member that has not greeted does count.  It only delays a more compact layout. */
+static bool
+members_have(const struct node *node, uint32_t version)
+{
+    for (const struct peer *peer = node->peers; peer < node->peers + node->peer_end; peer++) {
+        if (peer->wanted && peer->version < version)
+            return false;
+    }
+    return true;
+}
+
 void
 databases_older_member_renew(struct node *node)
 {
     const uint32_t older = member_below(node, FRAME_VERSION_ANY);
     const uint32_t format_2 = member_below(node, FRAME_VERSION_CONDITIONS);
+    const bool current = members_have(node, FRAME_VERSION_CONDITIONS);
 
-    if (older == node->older_member && format_2 == node->format_2_member)
+    if (older == node->older_member && format_2 == node->format_2_member &&
+        current == node->members_current)
         return;
+    node->members_current = current;
     node->format_2_member = format_2;
     if (older != 0 && older != node->older_member)
         ftk_log(

@@ -67,7 +67,8 @@ page_place(const struct sample *sample, uint64_t page)
     if (page < first + 2)
         return page < first ? HEADER : MAP;
     for (const struct pair *pair = state->pairs; pair < state->pairs + state->count; pair++)
-        if (pair->leaf == page || page - pair->run < pair->run_pages)
+        if (pair->leaf == page || page - pair->run < pair->run_pages ||
+            page - pair->rest < pair->rest_pages)
             return pair->leaf == page ? LEAF : VALUE;
     (void)simdisk_peek(sample->disk, DATA_PATH, page * sample->page_bytes + PAGE_TYPE, &type, 1);
     if (encrypted) /* the type cannot be read, and it only selects a row of the summary */
@@ -317,7 +318,8 @@ pair_is_whole(const struct sample *sample, const struct pair *pair)
         bool same = of_record ? (old->kind == 'c' || old->kind == 'p') &&
                                     memcmp(old->key, pair->key, 8) == 0
                               : old->coll == pair->coll && old->key_hash == pair->key_hash;
-        if (same && (hits(sample, old->leaf, 1) || hits(sample, old->run, old->run_pages)))
+        if (same && (hits(sample, old->leaf, 1) || hits(sample, old->run, old->run_pages) ||
+                     hits(sample, old->rest, old->rest_pages)))
             return false;
     }
     return true;

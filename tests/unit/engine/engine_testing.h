@@ -48,6 +48,13 @@ engine_open(struct simdisk *disk, uint32_t flags)
     return db;
 }
 
+/* Until it is closed, a new database puts all large values into runs, as an earlier one does. */
+static inline void
+engine_without_slabs(kiln_db *db)
+{
+    atomic_store(&db->slabs.tagged, false);
+}
+
 static inline kiln_txn *
 engine_begin(kiln_db *db, uint32_t kind)
 {

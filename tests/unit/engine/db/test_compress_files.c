@@ -59,15 +59,15 @@ the_version_is_raised_before_the_log_has_a_compressed_value(void)
     texts_commit(db, KILN_COMPRESS_ON, 0, 0);
     db_abandon(db);
     simdisk_crash_as(disk, SIMDISK_NONE, 0);
-    CHECK_EQ(version_of(disk, paths[0]), FILE_VERSION);
+    CHECK_EQ(version_of(disk, paths[0]), FILE_VERSION_CODED);
     db = engine_open(disk, 0);
     OK(kiln_tasks_wait(db, UINT32_MAX));
     db = engine_reopen(disk, db);
-    CHECK_EQ(version_of(disk, paths[0]), FILE_VERSION);
+    CHECK_EQ(version_of(disk, paths[0]), FILE_VERSION_CODED);
     OK(kiln_backup(db, &backup, NULL));
     OK(kiln_close(db));
     REQUIRE_OK(backup_restore("/restored", &restore, &environment, &report));
-    CHECK_EQ(version_of(disk, "/restored/data.kdb"), FILE_VERSION);
+    CHECK_EQ(version_of(disk, "/restored/data.kdb"), FILE_VERSION_CODED);
     db = open_at(disk, "/restored");
     texts_expect_compressed(db, SOME);
     engine_end(disk, db);

@@ -117,6 +117,7 @@ only_an_encrypted_database_gets_the_new_versions(void)
         struct simdisk *disk = simdisk_new(NULL);
         kiln_db *db = secret_open(disk, KILN_CREATE, encrypted ? &first_secret : NULL);
 
+        engine_without_slabs(db);
         contents_put(db, COUNT, 1);
         OK(kiln_backup(db, &backup, NULL));
         CHECK_EQ(version_at(disk, paths[0], 8), 7 + encrypted);

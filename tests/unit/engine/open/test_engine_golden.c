@@ -599,6 +599,7 @@ check(const char *version, const char *kind)
             check_layered(db);
             OK(kiln_settle(db, NULL, NULL));
         }
+        CHECK_EQ(atomic_load(&db->slabs.used), strcmp(version, "v9") >= 0);
         txn = engine_begin(db, KILN_READ);
         check_texts(txn);
         check_large(txn);
@@ -642,6 +643,57 @@ databases_of_every_format_version_can_be_read(void)
     check("v6", "crashed");
     check("v7", "closed");
     check("v7", "crashed");
+    check("v9", "closed");
+    check("v9", "crashed");
+}
+
+static uint32_t
+version_after_close(kiln_db *db, const char *dir)
+{
+    kiln_options options = engine_options(KILN_OPEN_READONLY);
+    uint8_t block[HEADER_BLOCK_BYTES];
+    char path[600];
+
+    engine_check(db);
+    OK(kiln_close(db));
+    OK(kiln_open(dir, &options, &db));
+    snprintf(path, sizeof path, "%s/data.kdb", dir);
+    FILE *file = fopen(path, "rb");
+    REQUIRE(file != NULL);
+    REQUIRE(fseek(file, (long)header_block_offset(db->checkpoint % HEADER_SLOTS, 0), SEEK_SET) == 0);
+    REQUIRE(fread(block, sizeof block, 1, file) == 1);
+    fclose(file);
+    OK(kiln_close(db));
+    return ftk_get_le32(block + HEADER_VERSION);
+}
+
+static void
+an_earlier_database_gets_slabs_when_it_is_compacted(void)
+{
+    enum { COUNT = 500, SIZE = 1100 };
+    kiln_options options = engine_options(0);
+    char dir[512];
+    kiln_txn *txn;
+    kiln_db *db;
+
+    snprintf(dir, sizeof dir, "%s", test_path("converted"));
+    fetch("v7", "crashed", dir);
+    OK(kiln_open(dir, &options, &db));
+    txn = engine_begin(db, KILN_WRITE);
+    OK(engine_series(txn, engine_coll(txn, "mid"), 0, COUNT, SIZE));
+    OK(kiln_txn_commit(txn));
+    CHECK_EQ(engine_coll_stat(db, "mid").large_pages, COUNT);
+    CHECK_EQ(version_after_close(db, dir), 7);
+    OK(kiln_open(dir, &options, &db));
+    OK(kiln_compact(db, NULL, NULL));
+    CHECK_EQ(version_after_close(db, dir), 9);
+    OK(kiln_open(dir, &options, &db));
+    txn = engine_begin(db, KILN_WRITE);
+    OK(engine_series(txn, engine_coll(txn, "mid"), COUNT, 2 * COUNT, SIZE));
+    check_large(txn);
+    OK(kiln_txn_commit(txn));
+    CHECK(engine_coll_stat(db, "mid").large_pages < 2 * COUNT * SIZE / 4000);
+    CHECK_EQ(version_after_close(db, dir), 9);
 }
 
 /* ---- from version 3 to 4 ---- */
@@ -752,4 +804,5 @@ the_upgrade_may_fail_or_lose_power_anywhere(void)
 }
 
 TEST_MAIN("engine_golden", TEST(databases_of_every_format_version_can_be_read),
+          TEST(an_earlier_database_gets_slabs_when_it_is_compacted),
           TEST(the_upgrade_may_fail_or_lose_power_anywhere))

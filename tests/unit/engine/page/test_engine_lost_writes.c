@@ -10,6 +10,7 @@
 
 #include "engine/page/node.h"
 #include "ftk/checksum.h"
+#include "engine/tree/slab.h"
 #include "tests/unit/engine/engine_testing.h"
 
 enum { PAGE = 4096, KEYS = 2000, ROUNDS = 8, DATA_MAX = 8 << 20, VALUE_MAX = 30000 };
@@ -199,6 +200,14 @@ read_in_order(kiln_txn *txn, uint64_t page)
     return refused + (rc == KILN_CORRUPT);
 }
 
+static ftk_status
+row_pass(void *context, const struct slab_cell *cells)
+{
+    (void)context;
+    (void)cells;
+    return FTK_OK;
+}
+
 /* What a database gives whose page is not the one meant. */
 static void
 expect_refused(struct simdisk *disk, uint64_t page, bool live)
@@ -221,6 +230,7 @@ expect_refused(struct simdisk *disk, uint64_t page, bool live)
         refused = read_keys(txn, page) + read_in_order(txn, page);
     else
         refused = 1;
+    refused += slab_rows_each(txn, row_pass, NULL) == FTK_CORRUPT; /* only writers need these */
     kiln_txn_abort(txn);
     rc = kiln_check(db, &check);
     REQUIRE_MSG(rc == (live ? KILN_CORRUPT : KILN_OK), "page %llu changed: check says %s",

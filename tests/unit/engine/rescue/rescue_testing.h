@@ -30,6 +30,7 @@ struct pair {
     size_t key_size, value_size;
     uint8_t *key;
     uint64_t leaf, run, run_pages; /* where it lies */
+    uint64_t rest, rest_pages;     /* its slabs after the first, which is `run` */
 };
 
 struct listing {
@@ -59,7 +60,15 @@ listing_add_pair(struct listing *listing, struct pair pair, kiln_cursor *cursor)
     source = cursor_source(cursor);
     pair.leaf = source->pinned;
     node_entry(source->leaf, source->path.pos[source->path.depth - 1], &entry);
-    if (entry.large) {
+    if (entry.large && slab_ref_is(entry.value)) {
+        struct slab_value pieces;
+
+        OK(slab_ref_decode(entry.value, listing->txn->db->node_bytes, &pieces));
+        pair.run = page_ref_id(pieces.pieces[0].slab);
+        pair.run_pages = 1;
+        pair.rest_pages = pieces.count - 1;
+        pair.rest = pieces.count > 1 ? page_ref_id(pieces.pieces[1].slab) : 0;
+    } else if (entry.large) {
         pair.run = page_get_le48(entry.value + LARGE_REF_PAGE);
         pair.run_pages = value_run_make(listing->txn->db, 0, value.size, 0).pages;
     }

@@ -119,7 +119,7 @@ what_cannot_fit_is_refused_and_what_runs_out_was_warned_of(void)
     sweep(small, 4096, 8000 * 600);
     sweep(small, 0, 8000 * 600);
     sweep(large, 0, 300 * 17000);
-    sweep(large, 65536, 300 * 65536);
+    sweep(large, 65536, 300 * 17000);
     simdisk_free(small);
     simdisk_free(large);
 }
@@ -142,7 +142,7 @@ static void
 what_is_damaged_needs_no_room(void)
 {
     static struct rescued rescued;
-    struct simdisk *disk = source_make(500, 17000, 1);
+    struct simdisk *disk = source_make(500, 19000, 1);
     kiln_db *db = engine_open(disk, KILN_OPEN_READONLY);
     struct listing listing;
 

@@ -336,7 +336,7 @@ short_values_of_long_keys_stay_in_their_leaves(void)
         }
         OK(kiln_get(txn, coll, key, sizeof key, &got));
         CHECK(got.size == size && memcmp(got.data, value, size) == 0);
-        CHECK_EQ(shape().large_pages, size == 22 ? 0 : COUNT);
+        CHECK_EQ(shape().large_pages, size == 22 ? 0 : COUNT * size / 4072 + 1);
         end();
     }
 }

@@ -299,6 +299,7 @@ damaged_values_are_corrupt_every_time(void)
         /* First byte, one in the middle, the last, and a checksum. */
         const uint64_t places[] = {0, size / 2, size - 1, sums + 3};
         begin();
+        engine_without_slabs(db);
         OK(stream_put("k", size, UINT64_MAX));
         OK(kiln_txn_commit(txn));
         txn = NULL;
@@ -342,6 +343,7 @@ older_value_in_the_same_pages_is_not_the_one_that_is_meant(void)
     kiln_slice got;
 
     begin();
+    engine_without_slabs(db);
     for (;; round++) {
         REQUIRE(round < ROUNDS);
         piece_fill(value, (uint64_t)(round + 2) << 20, SIZE);

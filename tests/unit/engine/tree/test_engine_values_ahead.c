@@ -30,6 +30,8 @@ values_put(size_t size)
     struct ftk_random random = test_random();
     kiln_txn *txn = engine_begin(db, KILN_WRITE);
 
+    if (size == THREE_PAGES) /* the smaller ones share slabs */
+        engine_without_slabs(db);
     value_size = size;
     for (size_t i = 0; i < sizeof(bytes); i++)
         bytes[i] = (uint8_t)ftk_random_below(&random, 256);
@@ -113,7 +115,7 @@ a_compaction_reads_values_together(void)
     db = engine_open(disk, KILN_NO_WARM | KILN_NO_COMPACT);
     before = engine_stat(db).file_bytes;
     OK(kiln_compact(db, NULL, NULL));
-    CHECK(engine_stat(db).file_bytes < before - COUNT / 2 * 4096);
+    CHECK(engine_stat(db).file_bytes < before - COUNT / 2 * ONE_PAGE);
     few_waits_then_cold("compaction");
     engine_end(disk, db);
 }
