@@ -336,11 +336,13 @@ private:
 
 struct Compression : kiln_compression_info {
     Compression() noexcept { kiln_compression_info_init(this); }
-    // plain_bytes / stored_bytes, or 1 if nothing is stored.
+    // plain_space_bytes / stored_space_bytes, or 1 if nothing is stored.
     double ratio() const noexcept
     {
-        return stored_bytes != 0
-                   ? static_cast<double>(plain_bytes) / static_cast<double>(stored_bytes) : 1;
+        // A library of an earlier release reports only the sizes of the values.
+        const auto plain = stored_space_bytes != 0 ? plain_space_bytes : plain_bytes;
+        const auto stored = stored_space_bytes != 0 ? stored_space_bytes : stored_bytes;
+        return stored != 0 ? static_cast<double>(plain) / static_cast<double>(stored) : 1;
     }
 };
 

@@ -5,7 +5,8 @@
  * The guide is docs/compression.md.
  *
  * Each value is compressed with zstd and a dictionary, which kiln trains on the collection's own
- * values.  Keys and indexes are not compressed.  Every other call takes and returns plain values.
+ * values, and replaces when they change their nature.  Keys and indexes are not compressed.
+ * Every other call takes and returns plain values.
  */
 #ifndef KILN_COMPRESSION_H
 #define KILN_COMPRESSION_H
@@ -43,7 +44,7 @@ KILN_API kiln_status kiln_container_compress(kiln_txn *txn, kiln_container conta
                                              uint32_t mode);
 
 enum { /* how the sizes are measured */
-    KILN_MEASURE_NONE = 0,   /* not at all: plain_bytes and stored_bytes are 0 */
+    KILN_MEASURE_NONE = 0,   /* not at all: all sizes but dictionary_bytes are 0 */
     KILN_MEASURE_SAMPLE = 1, /* estimated from up to 4,096 values in 256 places */
     KILN_MEASURE_ALL = 2     /* exactly, by reading every leaf */
 };
@@ -55,6 +56,10 @@ typedef struct kiln_compression_info {
     uint64_t plain_bytes;      /* of all values, without their keys */
     uint64_t stored_bytes;     /* of the same values as they are stored */
     uint64_t dictionary_bytes; /* of its dictionaries; each is stored twice and counted once */
+    /* The space of the keys and values in full pages, as after a compaction: without compression,
+     * and as they are stored, with the dictionaries.  The first over the second is the ratio. */
+    uint64_t plain_space_bytes;
+    uint64_t stored_space_bytes;
 } kiln_compression_info;
 #define KILN_COMPRESSION_INFO_INIT {.size = sizeof(kiln_compression_info)}
 static inline void kiln_compression_info_init(kiln_compression_info *info) { KILN_SIZED(info); }

@@ -291,7 +291,11 @@ export interface Compression {
     plainBytes: Integer;
     storedBytes: Integer;
     dictionaryBytes: Integer;
-    /** plainBytes / storedBytes, or 1 if nothing is stored. */
+    /** The pages that the keys and values would take without compression, after a compaction. */
+    plainSpaceBytes: Integer;
+    /** The same as they are stored, with the dictionaries. */
+    storedSpaceBytes: Integer;
+    /** plainSpaceBytes / storedSpaceBytes, or 1 if nothing is stored. */
     ratio: number;
 }
 

@@ -82,7 +82,7 @@ const declarations = {
         checkpoint_wall_ns checkpoints_held checkpoint_held_txn_id checkpoint_has_all commits_full
         archive_waiting archive_failures layers merges merged_bytes encrypted`,
     kiln_compression_info: `u64 size u32 enabled pending
-        u64 plain_bytes stored_bytes dictionary_bytes`,
+        u64 plain_bytes stored_bytes dictionary_bytes plain_space_bytes stored_space_bytes`,
     kiln_event: 'u64 size u32 kind status ptr text name',
     kiln_restore_options: `u64 size u32 flags target u64 target_value ptr paths u64 count
         ptr read progress context i32 descriptor ptr archive_dir lost_rfl_dir rfl_dir secret`,

@@ -23,7 +23,8 @@ function measure(call, options = {}) {
         const info = memory.sized('kiln_compression_info');
         check(call(exact ? K.MEASURE_ALL : K.MEASURE_SAMPLE, info.address));
         const {enabled, pending, ...sizes} = info.numbers();
-        const ratio = sizes.storedBytes === 0 ? 1 : Number(sizes.plainBytes) / Number(sizes.storedBytes);
+        const stored = Number(sizes.storedSpaceBytes);
+        const ratio = stored === 0 ? 1 : Number(sizes.plainSpaceBytes) / stored;
         return {enabled: enabled !== 0, pending: pending !== 0, ...sizes, ratio};
     });
 }

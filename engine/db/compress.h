@@ -17,7 +17,8 @@
  * 3. A dictionary never changes.  It is dropped at the end of a pass that has seen every key that
  *    existed when the dictionary ceased to be the method.
  * 4. While compression is on, the pass includes the bare range.
- * 5. Whether the task has work follows from the state row and the number of keys alone.
+ * 5. Whether the task has work follows from the state row and the number of keys alone.  Writers
+ *    record in that row what makes a review due (compress_drift.c).
  * 6. Each store lies on its own side of the file (engine/space/space_sides.h), unless the disk was
  *    full when it was written.  A store gets no layers.
  */
@@ -77,6 +78,8 @@ struct compress_worker {
 };
 extern const struct compress_worker compress_worker;
 
+/* Any collection may have work, as after a commit of another process or member. */
+void compress_tasks_rescan(kiln_db *db);
 /* One step, as db_extension.step.  The caller has no transaction.  A collection that cannot be
  * converted is skipped, and its error is returned once no other has work.  Collections up to
  * *skipped_inout are not tried again until then; a caller that keeps nothing passes 0. */

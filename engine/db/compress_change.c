@@ -70,8 +70,8 @@ compress_splice(kiln_txn *txn, struct tree *tree, struct value_splice splice, ui
         splice.offset += old.tag_bytes;
         rc = value_splice(txn, tree, splice, &stored_size);
     } else if (splice.bytes.size > 0) {
-        FTK_TRY(pack_store(old.open, &plain, &target));
-        train_note(old.open, tree, 1, plain.size);
+        FTK_TRY(pack_store(old.open, &plain, &target, &stored_size));
+        train_note(old.open, tree, (struct written){1, plain.size, stored_size});
     }
     if (rc == FTK_OK)
         *size_out = plain.size;

@@ -11,6 +11,7 @@
 
 #define TRAIN_NEVER UINT64_MAX
 enum { TRAIN_KEYS_MIN = 8, LOAD_BYTES = 64 << 10 }; /* see compress_train.c */
+enum { VALUE_OVERHEAD_BYTES = 8 }; /* stands for a value's key and slot where sizes are compared */
 
 /* ---- compress_state.c: the rows ---- */
 
@@ -46,12 +47,21 @@ struct dictionary_id {
 };
 bool dictionary_is(struct dictionary_id id, struct ftk_span bytes);
 
+/* compress_drift.c defines the terms. */
+struct drift {
+    uint8_t share, mean; /* the baseline in 255ths, and the mean size of a value; 0: unknown */
+    uint8_t ticks, loss; /* since the last training */
+    uint8_t haste, idle; /* recent reviews in quick succession, and without a result */
+    bool mature;         /* it has had a training on a complete sample */
+};
+
 /* The state row, decoded. */
 struct compress_state {
     kiln_coll coll;
     bool on;
     uint8_t method;
     uint64_t sequence, generation, train_keys;
+    struct drift drift;
     struct dictionary_id dictionaries[METHODS]; /* by method */
     struct bound bare_low, bare_high, pass_next, pass_end;
 };
@@ -124,25 +134,37 @@ struct compress_stamp {
 
 /* An open compressed collection.  It is borrowed until another is opened outside a callback. */
 struct compressed {
-    struct compressed *next; /* in order of last use */
+    struct compressed *next; /* in its bucket */
+    uint64_t used;           /* compress_txn.switches at its last use */
     kiln_txn *txn;
     struct compress_stamp stamp; /* for which `state` was read */
     struct compress_dictionary *dictionaries[METHODS];
-    /* What the present write transaction has put, until the last training. */
+    /* What the present write transaction has put, until the collection is mature. */
     struct compress_load {
         uint64_t birth; /* of that transaction */
         uint64_t values, bytes;
         uint64_t trained_keys;           /* at its last training, even if that was rolled back */
+        uint64_t ticks_reported;         /* also when it is mature */
         bool woke, failed;               /* it has woken the task; a builder's training failed */
         struct ftk_zstd_samples samples; /* of a bulk builder, whose values cannot be read */
     } load;
+    /* What this object's write transactions have put, and not yet added to the state row. */
+    struct drift_meter {
+        bool begun;
+        uint64_t bytes, plain_bytes, stored_bytes; /* of the present tick */
+        uint64_t ticks, loss;
+    } meter;
     struct compress_state state;
 };
 
 enum { PACK_THREADS_MAX = 4 }; /* for one batch, with the caller's */
 
 struct compress_txn {
-    struct compressed *open;
+    struct compressed *open;     /* the last one used, or NULL */
+    struct compressed **buckets; /* all open ones, by their numbers */
+    uint32_t bucket_count, open_count;
+    uint64_t switches; /* of `open` */
+    uint64_t swept_id; /* of the stamp at the last search for stale ones */
     struct ftk_zstd zstd, helpers[PACK_THREADS_MAX - 1];
     struct ftk_buffer entry;        /* a stored value, copied from its leaf */
     struct ftk_buffer block, piece; /* a piece as it is stored, and plain */
@@ -170,6 +192,7 @@ void dictionary_release(kiln_db *db, struct compress_dictionary *dictionary);
 void dictionary_discard(kiln_db *db, struct compress_dictionary *dictionary);
 void samples_release(struct ftk_zstd_samples *samples);
 void compressed_free(struct compressed *open);
+struct compressed *compressed_find(const struct compress_txn *memory, kiln_coll coll); /* or NULL */
 /* The collection's rows have changed: the next open reads them again. */
 void compressed_forget(kiln_txn *txn, kiln_coll coll);
 ftk_status compressed_open(kiln_txn *txn, const struct tree *tree, struct compressed **open_out);
@@ -255,8 +278,9 @@ struct pack_target {
 };
 /* What precedes a value of several pieces if it is stored plain: a tag, the escape or nothing. */
 ftk_status plain_prefix(const struct plain *plain, enum form form, struct ftk_span *prefix_out);
+/* `stored_size_out` may be NULL. */
 ftk_status pack_store(struct compressed *open, const struct plain *plain,
-                      const struct pack_target *target);
+                      const struct pack_target *target, uint64_t *stored_size_out);
 
 /* ---- compress_sample.c ---- */
 
@@ -264,34 +288,89 @@ ftk_status pack_store(struct compressed *open, const struct plain *plain,
 enum { SAMPLE_PLACES = 256 };
 typedef ftk_status sample_visitor(void *context, const struct stored *stored, uint32_t place,
                                   bool *full_out);
+/* Divide the tree into ranges of about equally many keys.  It need not be compressed. */
+struct sampling;
+ftk_status sampling_open(kiln_txn *txn, struct tree *tree, struct sampling **sampling_out);
+void sampling_close(struct sampling *sampling); /* NULL is fine */
 /* Visit the first values of each range; the last range has the number SAMPLE_PLACES - 1.
- * *all_out: no value was left out.  The tree need not be compressed. */
-ftk_status sample_each(kiln_txn *txn, struct tree *tree, sample_visitor *each, void *context,
-                       bool *all_out);
+ * *all_out: no value was left out. */
+ftk_status sampling_visit(struct sampling *sampling, sample_visitor *each, void *context,
+                          bool *all_out);
+/* The cursor, which a visitor finds at its value. */
+kiln_cursor *sampling_cursor(const struct sampling *sampling);
+
+/* The values that a training uses.  Begin with all zeros. */
+struct training_sample {
+    struct ftk_zstd_samples train; /* to make a dictionary of */
+    struct ftk_zstd_samples trial; /* other values, to compare dictionaries on */
+    uint64_t mean_bytes;           /* of a value, with VALUE_OVERHEAD_BYTES */
+};
+enum {
+    SAMPLE_BYTES = 16 * DICTIONARY_BYTES_MAX,
+    SAMPLE_VALUE_BYTES_MAX = 8 << 10, /* of a longer value only the beginning is trained on */
+};
+/* The caller releases both parts, also after an error. */
+ftk_status sample_take(kiln_txn *txn, struct tree *tree, bool with_trial,
+                       struct training_sample *sample);
+/* Room for a value of this size.  NULL: there is no memory. */
+uint8_t *samples_add(struct ftk_zstd_samples *samples, size_t size);
+static inline size_t
+samples_count(const struct ftk_zstd_samples *samples)
+{
+    return samples->sizes.size / sizeof(size_t);
+}
+static inline uint64_t
+samples_weight(const struct ftk_zstd_samples *samples)
+{
+    return samples->bytes.size + samples_count(samples) * VALUE_OVERHEAD_BYTES;
+}
 
 /* ---- compress_train.c ---- */
 
+enum outcome { OUTCOME_KEEP, OUTCOME_REPLACE, OUTCOME_DROP }; /* for the present dictionary */
 struct training {
     kiln_coll coll;
-    uint64_t generation;          /* of the state that it was made for */
-    uint64_t keys;                /* that the collection had */
-    bool last;                    /* the sample was complete, so no training follows */
-    struct ftk_buffer dictionary; /* empty: none is worthwhile */
+    uint64_t generation; /* of the state that it was made for */
+    struct drift drift;  /* likewise */
+    uint64_t keys;       /* that the collection had */
+    bool complete;       /* the sample had its full size */
+    bool reviews;        /* the new dictionary had to beat the present one */
+    enum outcome outcome;
+    uint64_t plain_bytes, stored_bytes; /* of some values, after the outcome */
+    uint64_t mean_bytes;
+    struct ftk_buffer dictionary; /* with OUTCOME_REPLACE */
 };
 /* Sample the tree and train.  The caller releases training_out->dictionary, also after an error. */
 ftk_status train_on_tree(kiln_txn *txn, struct tree *tree, struct training *training_out);
 /* Store the result, unless the state has changed since. */
 ftk_status train_install(kiln_txn *txn, const struct training *training);
-/* After each write of so many values and bytes: wake the task, or train now if this is a load. */
-void train_note(struct compressed *open, struct tree *tree, uint64_t values, uint64_t bytes);
-void train_note_bulk(struct compressed *open, kiln_slice key, kiln_slice value);
+
+struct written {
+    uint64_t values, plain_bytes, stored_bytes;
+};
+/* After each write: wake the task, or train now if this is a load.  It may change open->state. */
+void train_note(struct compressed *open, struct tree *tree, struct written written);
+void train_note_bulk(struct compressed *open, kiln_slice key, kiln_slice value,
+                     uint64_t stored_size);
 /* A load is about to get its first dictionary, so short values are not worth compressing yet. */
 static inline bool
 train_is_near(const struct compressed *open)
 {
-    return open->load.bytes >= LOAD_BYTES && open->state.train_keys != TRAIN_NEVER &&
-           open->load.woke;
+    return open->load.bytes >= LOAD_BYTES && !open->state.drift.mature && open->load.woke;
 }
+
+/* ---- compress_drift.c ---- */
+
+bool drift_is_due(const struct drift *drift);
+/* Begin to count for the next review. */
+void drift_restart(struct drift *drift, const struct training *training);
+/* Count a write to a collection that has so many keys.  It may write the state row. */
+void drift_note(struct compressed *open, uint64_t keys, const struct written *written);
+
+/* ---- compress_task.c ---- */
+
+/* The transaction gives this collection work for the task. */
+ftk_status task_wake(kiln_txn *txn, kiln_coll coll);
 
 /* ---- compress_check.c ---- */
 

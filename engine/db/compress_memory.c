@@ -148,14 +148,25 @@ compressed_free(struct compressed *open)
     ftk_free(open);
 }
 
+struct compressed *
+compressed_find(const struct compress_txn *memory, kiln_coll coll)
+{
+    struct compressed *open = NULL;
+
+    if (memory != NULL && memory->bucket_count > 0)
+        open = memory->buckets[coll % memory->bucket_count];
+    while (open != NULL && open->state.coll != coll)
+        open = open->next;
+    return open;
+}
+
 void
 compressed_forget(kiln_txn *txn, kiln_coll coll)
 {
-    struct compressed *open = txn->compress != NULL ? txn->compress->open : NULL;
+    struct compressed *open = compressed_find(txn->compress, coll);
 
-    for (; open != NULL; open = open->next)
-        if (open->state.coll == coll)
-            open->stamp.id = 0;
+    if (open != NULL)
+        open->stamp.id = 0;
 }
 
 void
@@ -165,12 +176,13 @@ compress_txn_free(kiln_txn *txn)
 
     if (memory == NULL)
         return;
-    while (memory->open != NULL) {
-        struct compressed *open = memory->open;
-
-        memory->open = open->next;
-        compressed_free(open);
+    for (uint32_t i = 0; i < memory->bucket_count; i++) {
+        for (struct compressed *open = memory->buckets[i], *next; open != NULL; open = next) {
+            next = open->next;
+            compressed_free(open);
+        }
     }
+    ftk_free(memory->buckets);
     ftk_zstd_release(&memory->zstd);
     for (size_t i = 0; i < PACK_THREADS_MAX - 1; i++)
         ftk_zstd_release(&memory->helpers[i]);

@@ -9,6 +9,7 @@
 #include "ftk/mem.h"
 
 enum { STALE_MAX = 64 }; /* collections that stay open from earlier transactions */
+enum { BUCKETS_MIN = 7 };
 
 static struct compress_stamp
 stamp_of(const kiln_txn *txn)
@@ -24,48 +25,78 @@ is_current(const struct compressed *open, struct compress_stamp stamp)
            open->stamp.write == stamp.write && stamp.id != 0;
 }
 
-/* A call whose callback is running uses only a current one. */
 static void
-stale_close(kiln_txn *txn)
+bucket_add(struct compress_txn *memory, struct compressed *open)
 {
-    struct compressed **link = &txn->compress->open;
-    uint32_t stale = 0;
+    struct compressed **bucket = &memory->buckets[open->state.coll % memory->bucket_count];
 
-    while (*link != NULL) {
-        struct compressed *open = *link;
-
-        if (is_current(open, stamp_of(txn)) || ++stale <= STALE_MAX) {
-            link = &open->next;
-        } else {
-            *link = open->next;
-            compressed_free(open);
-        }
-    }
+    open->next = *bucket;
+    *bucket = open;
+    memory->open_count++;
 }
 
-/* Find or add the collection, and move it to the front of the list. */
-static ftk_status
-front_take(kiln_txn *txn, kiln_coll coll)
+/* A call whose callback is running uses only a current one. */
+static bool
+stays_open(const struct compressed *open)
 {
-    struct compressed **link, *open;
+    return is_current(open, stamp_of(open->txn)) ||
+           open->txn->compress->switches - open->used < STALE_MAX;
+}
+
+/* Close the stale collections, and make a table that has room for as many again as stay. */
+static ftk_status
+stale_close(kiln_txn *txn)
+{
+    struct compress_txn *memory = txn->compress;
+    struct compressed **old = memory->buckets, **buckets;
+    const uint32_t old_count = memory->bucket_count;
+    uint32_t count = BUCKETS_MIN;
+    ftk_status rc;
+
+    for (uint32_t i = 0; i < old_count; i++)
+        for (const struct compressed *open = old[i]; open != NULL; open = open->next)
+            count += stays_open(open) ? 2 : 0;
+    FTK_TRY(FTK_NEW_ARRAY(&buckets, count));
+    memory->buckets = buckets;
+    memory->bucket_count = count;
+    memory->open_count = 0;
+    memory->swept_id = stamp_of(txn).id;
+    for (uint32_t i = 0; i < old_count; i++) {
+        for (struct compressed *open = old[i], *next; open != NULL; open = next) {
+            next = open->next;
+            if (stays_open(open))
+                bucket_add(memory, open);
+            else
+                compressed_free(open);
+        }
+    }
+    ftk_free(old);
+out:
+    return rc;
+}
+
+/* Find or add the collection, and make it the last one used. */
+static ftk_status
+open_switch(kiln_txn *txn, kiln_coll coll)
+{
+    struct compress_txn *memory;
+    struct compressed *open;
     ftk_status rc = FTK_OK;
 
     if (txn->compress == NULL)
         FTK_TRY(FTK_NEW(&txn->compress));
-    link = &txn->compress->open;
-    while (*link != NULL && (*link)->state.coll != coll)
-        link = &(*link)->next;
-    open = *link;
-    if (open != NULL) {
-        *link = open->next;
-    } else {
-        stale_close(txn);
+    memory = txn->compress;
+    open = compressed_find(memory, coll);
+    if (open == NULL) {
+        if (memory->open_count == memory->bucket_count || memory->swept_id != stamp_of(txn).id)
+            FTK_TRY(stale_close(txn));
         FTK_TRY(FTK_NEW(&open));
         open->txn = txn;
         open->state.coll = coll;
+        bucket_add(memory, open);
     }
-    open->next = txn->compress->open;
-    txn->compress->open = open;
+    open->used = ++memory->switches;
+    memory->open = open;
 out:
     return rc;
 }
@@ -123,7 +154,7 @@ compressed_open(kiln_txn *txn, const struct tree *tree, struct compressed **open
     FTK_ASSERT(tree_is_compressed(tree));
     *open_out = NULL;
     if (memory == NULL || memory->open == NULL || memory->open->state.coll != tree->id)
-        FTK_TRY(front_take(txn, tree->id));
+        FTK_TRY(open_switch(txn, tree->id));
     if (!is_current(txn->compress->open, stamp_of(txn)))
         FTK_TRY(refresh(txn->compress->open));
     *open_out = txn->compress->open;

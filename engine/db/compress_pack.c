@@ -330,7 +330,8 @@ bytes_store(kiln_txn *txn, const struct pack_target *target, kiln_slice bytes)
 }
 
 static ftk_status
-pieces_store(struct compressed *open, const struct plain *plain, const struct pack_target *target)
+pieces_store(struct compressed *open, const struct plain *plain, const struct pack_target *target,
+             uint64_t *stored_size_out)
 {
     struct packer packer = {.open = open, .plain = plain};
     const struct value_source source = {.read = packer_read, .context = &packer};
@@ -363,30 +364,36 @@ pieces_store(struct compressed *open, const struct plain *plain, const struct pa
         rc = packer.error.status;
     }
 out:
+    *stored_size_out = packer.compresses ? packer.stored_size : plain->size;
     ftk_free(packer.piece);
     ftk_buffer_release(&packer.head);
     return rc;
 }
 
 ftk_status
-pack_store(struct compressed *open, const struct plain *plain, const struct pack_target *target)
+pack_store(struct compressed *open, const struct plain *plain, const struct pack_target *target,
+           uint64_t *stored_size_out)
 {
     struct ftk_buffer *scratch = &open->txn->compress->value;
     const size_t size = (size_t)plain->size;
     struct ftk_span value;
     size_t stored_size;
+    uint64_t unused;
     ftk_status rc;
 
+    stored_size_out = stored_size_out != NULL ? stored_size_out : &unused;
+    *stored_size_out = 0;
     FTK_ASSERT(plain->stream == NULL ||
                (size >= LONG_VALUE_BYTES && plain->bytes.size == PIECE_BYTES));
     if (plain->size > KILN_VALUE_MAX)
         return FTK_FAIL(FTK_TOOBIG, "a value of %zu bytes exceeds KILN_VALUE_MAX", size);
     if (size > PIECE_BYTES)
-        return pieces_store(open, plain, target);
+        return pieces_store(open, plain, target, stored_size_out);
     FTK_TRY(scratch_reserve(scratch, 2 * size + 1)); /* stored, then plain */
     FTK_TRY(plain_get(plain, 0, size, scratch->bytes + size + 1, &value));
     FTK_TRY(pack_short(open, target->form, (kiln_slice){value.bytes, size}, scratch->bytes,
                        &stored_size));
+    *stored_size_out = stored_size;
     rc = bytes_store(open->txn, target, (kiln_slice){scratch->bytes, stored_size});
 out:
     return rc;

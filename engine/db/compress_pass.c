@@ -119,7 +119,7 @@ pieces_convert(struct pass *pass)
 
     FTK_TRY(stored_find(pass->open->txn, pass->tree, target.key, &old));
     if (!is_converted(pass, &old))
-        rc = pack_store(old.open, &(struct plain){.size = old.size, .old = &old}, &target);
+        rc = pack_store(old.open, &(struct plain){.size = old.size, .old = &old}, &target, NULL);
 out:
     return rc;
 }

@@ -6,6 +6,7 @@
 #include "ftk/checksum.h"
 
 enum { STORE_NAME_BYTES = sizeof(COMPRESS_STORE_NAME) }; /* with its digit */
+enum { GENERATION_MASK = (1 << 8 * (STATE_DRIFT - STATE_GENERATION)) - 1 };
 
 /* ---- bounds ---------------------------------------------------------------------------------- */
 
@@ -72,8 +73,10 @@ state_free_method(const struct compress_state *state)
 bool
 state_trains(const struct compress_state *state, const struct tree *tree)
 {
-    return state->on && state->train_keys != TRAIN_NEVER &&
-           tree_keys_estimate(tree) >= state->train_keys && state_free_method(state) != 0;
+    const uint64_t keys = state->drift.mature ? 0 : tree_keys_estimate(tree);
+
+    return state->on && (keys >= state->train_keys || drift_is_due(&state->drift)) &&
+           state_free_method(state) != 0;
 }
 
 bool
@@ -145,6 +148,36 @@ bound_decode(struct ftk_reader *reader, struct bound *bound)
     }
 }
 
+static void
+generation_decode(struct ftk_reader *reader, struct compress_state *state)
+{
+    uint8_t bytes[STATE_TRAIN_KEYS - STATE_GENERATION] = {0};
+    const uint8_t *drift = bytes + STATE_DRIFT - STATE_GENERATION;
+
+    ftk_reader_copy(reader, bytes, sizeof(bytes));
+    state->generation = ftk_get_le32(bytes) & GENERATION_MASK;
+    state->drift = (struct drift){.share = drift[0],
+                                  .mean = drift[1],
+                                  .ticks = drift[2],
+                                  .loss = drift[3],
+                                  .haste = drift[4] & 3,
+                                  .idle = drift[4] >> 2 & 7,
+                                  .mature = (drift[4] >> 5 & 1) != 0};
+}
+
+static void
+generation_encode(struct ftk_buffer *row, const struct compress_state *state)
+{
+    const struct drift *drift = &state->drift;
+    const uint8_t bytes[] = {drift->share, drift->mean, drift->ticks, drift->loss,
+                             (uint8_t)(drift->haste | drift->idle << 2 | drift->mature << 5)};
+    uint8_t generation[4];
+
+    ftk_put_le32(generation, (uint32_t)state->generation);
+    ftk_buffer_add(row, generation, STATE_DRIFT - STATE_GENERATION);
+    ftk_buffer_add(row, bytes, sizeof(bytes));
+}
+
 ftk_status
 state_decode(struct ftk_span row, kiln_coll coll, struct compress_state *state)
 {
@@ -155,8 +188,9 @@ state_decode(struct ftk_span row, kiln_coll coll, struct compress_state *state)
     state->on = (head & 1) != 0;
     state->method = (uint8_t)(head >> 8 * STATE_METHOD);
     state->sequence = head >> 8 * STATE_SEQUENCE;
-    state->generation = ftk_reader_u64(&reader);
+    generation_decode(&reader, state);
     state->train_keys = ftk_reader_u64(&reader);
+    state->drift.mature |= state->train_keys == TRAIN_NEVER;
     memset(state->dictionaries, 0, sizeof(state->dictionaries));
     for (unsigned method = METHOD_DICTIONARY; method < METHODS; method++) {
         state->dictionaries[method].size = ftk_reader_u32(&reader);
@@ -177,7 +211,7 @@ state_encode(const struct compress_state *state, struct ftk_buffer *row)
     FTK_ASSERT(state_is_sound(state));
     ftk_buffer_u64(row, (uint64_t)state->on | (uint64_t)state->method << 8 * STATE_METHOD |
                             (state->sequence + 1) << 8 * STATE_SEQUENCE);
-    ftk_buffer_u64(row, state->generation);
+    generation_encode(row, state);
     ftk_buffer_u64(row, state->train_keys);
     for (unsigned method = METHOD_DICTIONARY; method < METHODS; method++) {
         ftk_buffer_u32(row, state->dictionaries[method].size);

@@ -3,6 +3,10 @@
  * engine/db/compress_task.c -- the steps of the task that trains and converts.
  *
  * All progress is in the state rows, so a crash or a change of leader loses at most the last steps.
+ *
+ * A step reads only the rows of the *candidates*: a range of collections that may have work.  It is
+ * kept in memory, and begins as all collections.  A step narrows it while it holds the writer lock,
+ * so it has seen the commit of each writer that has widened it.
  */
 #include "engine/db/compress_internal.h"
 #include "engine/txn/db_sink.h"
@@ -12,6 +16,103 @@ enum {
     STEP_BYTES_MAX = 8 << 20,
     CLOSING_BYTES = 3 << 20, /* a close has four steps: enough for the first values of a load */
 };
+
+/* ---- the candidates -------------------------------------------------------------------------- */
+
+struct candidates {
+    kiln_coll first, last; /* 0: there are none */
+};
+
+static void
+candidates_add(kiln_db *db, struct candidates added)
+{
+    struct db_compression *shared = &db->compression;
+
+    FTK_ASSERT(added.first <= added.last);
+    ftk_mutex_lock(&shared->mutex);
+    if (added.first != 0 && (shared->work_first == 0 || added.first < shared->work_first))
+        shared->work_first = added.first;
+    if (added.last > shared->work_last)
+        shared->work_last = added.last;
+    ftk_mutex_unlock(&shared->mutex);
+}
+
+/* With `takes` the caller has to add those again that it does not find without work. */
+static struct candidates
+candidates_get(kiln_db *db, bool takes)
+{
+    struct db_compression *shared = &db->compression;
+    struct candidates candidates = {1, UINT32_MAX};
+
+    ftk_mutex_lock(&shared->mutex);
+    if (shared->scanned)
+        candidates = (struct candidates){shared->work_first, shared->work_last};
+    if (takes) {
+        shared->scanned = true;
+        shared->work_first = shared->work_last = 0;
+    }
+    ftk_mutex_unlock(&shared->mutex);
+    return candidates;
+}
+
+void
+compress_tasks_rescan(kiln_db *db)
+{
+    candidates_add(db, (struct candidates){1, UINT32_MAX});
+}
+
+ftk_status
+task_wake(kiln_txn *txn, kiln_coll coll)
+{
+    candidates_add(txn->db, (struct candidates){coll, coll});
+    return compress_worker.tasks_wake(txn);
+}
+
+/* The first pending collection above *coll_inout and up to `last`; as state_next. */
+static ftk_status
+pending_next(kiln_txn *txn, kiln_coll last, kiln_coll *coll_inout, struct tree **tree_out,
+             struct compress_state *state_out)
+{
+    ftk_status rc = FTK_OK;
+
+    while (*coll_inout < last) {
+        rc = state_next(txn, coll_inout, tree_out, state_out);
+        if (rc != FTK_OK || *tree_out == NULL || state_is_pending(state_out, *tree_out))
+            return rc;
+    }
+    *tree_out = NULL;
+    return rc;
+}
+
+/* A caller that waits for a task it has counted must not wait in vain, whoever caused that task. */
+ftk_status
+extension_compress_tasks(kiln_txn *txn, uint64_t *count_out)
+{
+    struct compress_state state;
+    kiln_coll coll = 0;
+    struct tree *tree;
+    ftk_status rc;
+
+    *count_out = 0;
+    while ((rc = pending_next(txn, UINT32_MAX, &coll, &tree, &state)) == FTK_OK && tree != NULL) {
+        candidates_add(txn->db, (struct candidates){coll, coll});
+        ++*count_out;
+    }
+    return rc;
+}
+
+bool
+extension_compress_is_busy(kiln_txn *txn)
+{
+    const struct candidates candidates = candidates_get(txn->db, false);
+    kiln_coll coll = candidates.first > 0 ? candidates.first - 1 : 0;
+    struct compress_state state;
+    struct tree *tree;
+
+    return pending_next(txn, candidates.last, &coll, &tree, &state) == FTK_OK && tree != NULL;
+}
+
+/* ---- the steps ------------------------------------------------------------------------------- */
 
 /* Sample and train in a snapshot, without the writer lock. */
 static ftk_status
@@ -61,6 +162,29 @@ convert_step(kiln_txn *txn, struct extension_step *step, struct tree *tree)
     return rc;
 }
 
+/* As pending_next, among the candidates.  Those that it passes cease to be candidates, unless the
+ * search begins after a collection that was skipped. */
+static ftk_status
+candidate_next(kiln_txn *txn, kiln_coll *coll_inout, struct tree **tree_out,
+               struct compress_state *state_out)
+{
+    struct candidates left = candidates_get(txn->db, true);
+    const bool skips = *coll_inout != 0;
+    ftk_status rc;
+
+    if (*coll_inout < left.first)
+        *coll_inout = left.first - 1;
+    rc = pending_next(txn, left.last, coll_inout, tree_out, state_out);
+    if (!skips && rc == FTK_OK && *tree_out == NULL)
+        return FTK_OK;
+    if (!skips && *coll_inout > left.first) {
+        left.first = *coll_inout;
+        left.last = left.last > left.first ? left.last : left.first;
+    }
+    candidates_add(txn->db, left);
+    return rc;
+}
+
 /* Work on the first pending collection above *coll_inout, which becomes the last one examined. */
 static ftk_status
 pending_step(kiln_db *db, struct extension_step *step, kiln_coll *coll_inout, bool *found_out)
@@ -73,9 +197,7 @@ pending_step(kiln_db *db, struct extension_step *step, kiln_coll *coll_inout, bo
 
     *found_out = false;
     FTK_TRY(compress_worker.step_write(step, false, &txn));
-    do {
-        FTK_TRY(state_next(txn, coll_inout, &tree, &state));
-    } while (tree != NULL && !state_is_pending(&state, tree));
+    FTK_TRY(candidate_next(txn, coll_inout, &tree, &state));
     if (tree == NULL)
         goto out;
     *found_out = true;

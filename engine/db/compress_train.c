@@ -2,8 +2,9 @@
 /*
  * engine/db/compress_train.c -- when and how a collection gets a dictionary.
  *
- * The task trains a small collection again each time that its keys have grown fourfold.  The first
- * training on a complete sample is the last, unless the program asks for another.
+ * The task trains a small collection again each time that its keys have grown fourfold.  After the
+ * first training on a complete sample the collection is *mature*.  From then on a training is a
+ * review (compress_drift.c): its dictionary must save an eighth on values that it has not seen.
  *
  * The task cannot see an open transaction, and a load outruns it.  So a writer that has put
  * LOAD_BYTES does a training that is due by itself, if it expects a complete sample.  Only the
@@ -14,124 +15,140 @@
 #include "engine/db/compress_internal.h"
 
 enum {
-    SAMPLE_BYTES = 16 * DICTIONARY_BYTES_MAX,
     SAMPLE_BYTES_COMPLETE = SAMPLE_BYTES / 4 * 3,
     SAMPLE_BYTES_MIN = 8 << 10,
-    SAMPLE_VALUE_BYTES_MAX = 8 << 10, /* of a longer value only the beginning is taken */
-    SAMPLE_VALUE_COST = 8,            /* added to each size, so that empty values end a sample */
-    SMALL_DICTIONARY_PART = 32,       /* of a sample that is not complete */
+    SMALL_DICTIONARY_PART = 32, /* of a sample that is not complete */
     DICTIONARY_BYTES_MIN = 1024,
     GROWTH = 4,
-    TRIAL_VALUES = 256,
-    TRIAL_PERCENT_MAX = 85, /* the dictionary holds 6 % of the sample, so random bytes give 94 */
+    TRIED_VALUES = 256,     /* of the training's own */
+    TRIED_PERCENT_MAX = 85, /* the dictionary holds up to 8 % of the sample, so noise gives 92 */
+    REVIEW_GAIN_PART = 8,
+    USELESS_PERCENT = 97,
 };
-
-/* ---- samples --------------------------------------------------------------------------------- */
-
-static uint64_t
-samples_weight(const struct ftk_zstd_samples *samples)
-{
-    return samples->bytes.size + samples->sizes.size / sizeof(size_t) * SAMPLE_VALUE_COST;
-}
-
-/* Room for a sample of a value of *size_inout bytes.  NULL: there is no memory. */
-static uint8_t *
-sample_add(struct ftk_zstd_samples *samples, size_t *size_inout)
-{
-    uint8_t *to;
-
-    if (*size_inout > SAMPLE_VALUE_BYTES_MAX)
-        *size_inout = SAMPLE_VALUE_BYTES_MAX;
-    to = ftk_buffer_reserve(&samples->bytes, *size_inout + 1);
-    ftk_buffer_add(&samples->sizes, size_inout, sizeof(*size_inout));
-    if (to == NULL || samples->sizes.failed)
-        return NULL;
-    samples->bytes.size += *size_inout;
-    return to;
-}
-
-static ftk_status
-sample_take(void *context, const struct stored *stored, uint32_t place, bool *full_out)
-{
-    struct ftk_zstd_samples *samples = context;
-    size_t size = (size_t)stored->size;
-    uint8_t *to = sample_add(samples, &size);
-
-    if (to == NULL)
-        return FTK_FAIL(FTK_NOMEM, "no memory for the samples of a compression dictionary");
-    *full_out = samples_weight(samples) >= (place + UINT64_C(1)) * (SAMPLE_BYTES / SAMPLE_PLACES);
-    return stored_read(stored, 0, to, size);
-}
 
 /* ---- training -------------------------------------------------------------------------------- */
 
-/* Compress some of the samples with the new dictionary, and discard it if it gains too little. */
+/* Compress every value of `samples` whose number is a multiple of `stride`.  `bytes` is a
+ * dictionary, or empty for none.  The result includes VALUE_OVERHEAD_BYTES in both sizes. */
 static ftk_status
-dictionary_try(struct ftk_zstd *zstd, const struct ftk_zstd_samples *samples,
-               struct ftk_buffer *bytes)
+samples_pack(struct ftk_zstd *zstd, const struct ftk_zstd_samples *samples, size_t stride,
+             const struct ftk_buffer *bytes, struct written *result_out)
 {
-    const size_t count = samples->sizes.size / sizeof(size_t), stride = count / TRIAL_VALUES + 1;
     struct ftk_span sample = {samples->bytes.bytes, 0}, block;
     struct ftk_zstd_dictionary *dictionary = NULL;
-    uint64_t plain = 0, packed = 0;
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
-    FTK_TRY(ftk_zstd_dictionary_new(ftk_buffer_span(bytes), &dictionary));
-    FTK_TRY(ftk_zstd_dictionary_prepare(dictionary));
-    for (size_t i = 0; i < count; i++) {
+    *result_out = (struct written){0};
+    if (bytes->size > 0) {
+        FTK_TRY(ftk_zstd_dictionary_new(ftk_buffer_span(bytes), &dictionary));
+        FTK_TRY(ftk_zstd_dictionary_prepare(dictionary));
+    }
+    for (size_t i = 0; i < samples_count(samples); i++) {
         sample.bytes += sample.size;
         memcpy(&sample.size, samples->sizes.bytes + i * sizeof(size_t), sizeof(size_t));
         if (i % stride != 0)
             continue;
         FTK_TRY(ftk_zstd_pack(zstd, dictionary, sample, &block));
-        plain += sample.size;
-        packed += block.size > 0 ? block.size : sample.size;
+        result_out->values++;
+        result_out->plain_bytes += sample.size + VALUE_OVERHEAD_BYTES;
+        result_out->stored_bytes +=
+            (block.size > 0 ? block.size : sample.size) + VALUE_OVERHEAD_BYTES;
     }
-    if (packed * 100 >= plain * TRIAL_PERCENT_MAX)
-        bytes->size = 0;
 out:
     ftk_zstd_dictionary_free(dictionary);
     return rc;
 }
 
+static void
+outcome_set(struct training *training, enum outcome outcome, const struct written *sizes)
+{
+    training->outcome = outcome;
+    training->plain_bytes = sizes->plain_bytes;
+    training->stored_bytes = sizes->stored_bytes;
+}
+
+/* Make a dictionary.  It is discarded if it gains too little on the values that it was made of. */
 static ftk_status
 train(const struct compressed *open, const struct ftk_zstd_samples *samples,
       struct training *training)
 {
     size_t capacity = samples->bytes.size / SMALL_DICTIONARY_PART;
+    struct written tried;
+    uint64_t overhead;
     ftk_status rc;
 
     training->coll = open->state.coll;
     training->generation = open->state.generation;
-    training->last = samples_weight(samples) >= SAMPLE_BYTES_COMPLETE;
+    training->drift = open->state.drift;
+    training->complete = samples_weight(samples) >= SAMPLE_BYTES_COMPLETE;
+    if (open->state.train_keys == 0) /* the program wants to be rid of the old one */
+        training->outcome = OUTCOME_DROP;
     if (samples->bytes.size < SAMPLE_BYTES_MIN)
         return FTK_OK;
-    if (training->last)
-        capacity = samples_weight(samples) / (SAMPLE_BYTES / DICTIONARY_BYTES_MAX);
+    if (training->complete) /* with a little less, zstd chooses parameters that lose 2 % */
+        capacity = DICTIONARY_BYTES_MAX;
     capacity = capacity < DICTIONARY_BYTES_MIN ? DICTIONARY_BYTES_MIN : capacity;
-    capacity = capacity > DICTIONARY_BYTES_MAX ? DICTIONARY_BYTES_MAX : capacity;
     FTK_TRY(ftk_zstd_train(samples, capacity, &training->dictionary));
-    if (training->dictionary.size > 0)
-        rc = dictionary_try(&open->txn->compress->zstd, samples, &training->dictionary);
+    FTK_TRY(samples_pack(&open->txn->compress->zstd, samples,
+                         samples_count(samples) / TRIED_VALUES + 1, &training->dictionary, &tried));
+    overhead = tried.values * VALUE_OVERHEAD_BYTES;
+    if ((tried.stored_bytes - overhead) * 100 >= (tried.plain_bytes - overhead) * TRIED_PERCENT_MAX)
+        training->dictionary.size = 0;
+    outcome_set(training, training->dictionary.size > 0 ? OUTCOME_REPLACE : training->outcome,
+                &tried);
 out:
+    return rc;
+}
+
+/* Decide between the present dictionary and the new one.  The loaded copy of the present one
+ * cannot be used, because only a writer may prepare it. */
+static ftk_status
+review(const struct compressed *open, const struct ftk_zstd_samples *trial,
+       struct training *training)
+{
+    struct ftk_zstd *zstd = &open->txn->compress->zstd;
+    struct ftk_buffer bytes = {0};
+    struct written present, fresh;
+    ftk_status rc;
+
+    if (open->state.method != METHOD_ZSTD)
+        FTK_TRY(dictionary_read(open->txn, &open->state, open->state.method, &bytes));
+    FTK_TRY(samples_pack(zstd, trial, 1, &bytes, &present));
+    fresh = present;
+    if (training->dictionary.size > 0)
+        FTK_TRY(samples_pack(zstd, trial, 1, &training->dictionary, &fresh));
+    if (fresh.stored_bytes < present.stored_bytes - present.stored_bytes / REVIEW_GAIN_PART)
+        outcome_set(training, OUTCOME_REPLACE, &fresh);
+    else if (bytes.size > 0 && present.stored_bytes * 100 > present.plain_bytes * USELESS_PERCENT)
+        outcome_set(training, OUTCOME_DROP, &present);
+    else
+        outcome_set(training, OUTCOME_KEEP, &present);
+out:
+    ftk_buffer_release(&bytes);
     return rc;
 }
 
 ftk_status
 train_on_tree(kiln_txn *txn, struct tree *tree, struct training *training_out)
 {
-    struct ftk_zstd_samples samples = {0};
+    const uint64_t keys = tree_keys_estimate(tree);
+    struct training_sample sample = {0};
     struct compressed *open;
-    bool all;
     ftk_status rc;
 
-    *training_out = (struct training){.keys = tree_keys_estimate(tree)};
+    *training_out = (struct training){.keys = keys};
     FTK_TRY(tree_gather_apply(txn));
-    FTK_TRY(sample_each(txn, tree, sample_take, &samples, &all));
     FTK_TRY(compressed_open(txn, tree, &open));
-    rc = train(open, &samples, training_out);
+    training_out->reviews =
+        open->state.train_keys != 0 && (open->state.drift.mature || keys < open->state.train_keys);
+    FTK_TRY(sample_take(txn, tree, training_out->reviews, &sample));
+    training_out->mean_bytes = sample.mean_bytes;
+    FTK_TRY(train(open, &sample.train, training_out));
+    if (training_out->reviews)
+        rc = review(open, &sample.trial, training_out);
 out:
-    samples_release(&samples);
+    samples_release(&sample.train);
+    samples_release(&sample.trial);
     return rc;
 }
 
@@ -148,27 +165,28 @@ install(kiln_txn *txn, void *context)
     struct compress_state *state = &installation->state;
     const struct training *training = installation->training;
     const uint8_t before = state->method;
+    const bool left_plain = before == METHOD_ZSTD && !state->drift.mature; /* see train_is_near */
     ftk_status rc = FTK_OK;
 
-    if (training->dictionary.size > 0) {
+    if (training->outcome == OUTCOME_REPLACE) {
         state->method = state_free_method(state);
         FTK_TRY(
             dictionary_write(txn, state, state->method, ftk_buffer_span(&training->dictionary)));
-    } else if (state->train_keys == 0) { /* the program wants to be rid of the old one */
+    } else if (training->outcome == OUTCOME_DROP) {
         state->method = METHOD_ZSTD;
     }
     state->generation++;
-    state->train_keys = training->last || training->keys > TRAIN_NEVER / GROWTH
-                            ? TRAIN_NEVER
-                            : training->keys * GROWTH;
+    drift_restart(&state->drift, training);
+    state->train_keys =
+        training->keys > TRAIN_NEVER / GROWTH ? TRAIN_NEVER : training->keys * GROWTH;
     if (state->train_keys < TRAIN_KEYS_MIN)
         state->train_keys = TRAIN_KEYS_MIN;
     if (installation->end.size == 0) /* a pass must run, because its end drops old dictionaries */
         bound_set_after(&installation->end, (kiln_slice){"", 0});
-    if (state->method != before || before == METHOD_ZSTD) /* a load may have left values plain */
+    if (state->method != before || left_plain)
         state_pass_widen(state, (kiln_slice){"", 0}, &installation->end);
     FTK_TRY(state_write(txn, state));
-    rc = compress_worker.tasks_wake(txn);
+    rc = task_wake(txn, state->coll);
 out:
     return rc;
 }
@@ -209,16 +227,15 @@ train_install(kiln_txn *txn, const struct training *training)
 static bool
 writer_may_train(const struct compressed *open)
 {
-    return open->state.train_keys != TRAIN_NEVER && open->state.on && !open->txn->db->unnamed &&
-           !open->txn->writer.removes;
+    return open->state.on && !open->txn->db->unnamed && !open->txn->writer.removes;
 }
 
 /* After an error the next write tries again. */
 static void
-task_wake(struct compressed *open)
+load_wake(struct compressed *open)
 {
     if (!open->load.woke)
-        open->load.woke = compress_worker.tasks_wake(open->txn) == FTK_OK;
+        open->load.woke = task_wake(open->txn, open->state.coll) == FTK_OK;
 }
 
 /* Recompress the first values of a load, so that the rest of it reuses their pages. */
@@ -236,53 +253,92 @@ first_values_convert(kiln_txn *txn, void *context)
 }
 
 /* An error is not the put's: the task trains after the commit, and reports its own. */
-void
-train_note(struct compressed *open, struct tree *tree, uint64_t values, uint64_t bytes)
+static void
+load_train(struct compressed *open, struct tree *tree)
 {
-    struct compress_load *load = &open->load;
-    const uint64_t most = values * SAMPLE_VALUE_BYTES_MAX, keys = tree_keys_estimate(tree);
     struct training training;
 
-    if (FTK_LIKELY(!writer_may_train(open)))
-        return;
-    load->values += values;
-    load->bytes += (bytes < most ? bytes : most) + values * SAMPLE_VALUE_COST;
-    if (keys >= open->state.train_keys || open->txn->writer.gathered != NULL)
-        task_wake(open);
-    if (load->bytes < LOAD_BYTES || !state_trains(&open->state, tree) ||
-        keys / GROWTH < load->trained_keys || keys < SAMPLE_BYTES / (load->bytes / load->values))
-        return;
-    load->trained_keys = keys;
     /* If the other values are shorter than this transaction's, the sample is not complete. */
     if (train_on_tree(open->txn, tree, &training) == FTK_OK &&
-        train_install(open->txn, &training) == FTK_OK && training.last &&
-        training.dictionary.size > 0)
+        train_install(open->txn, &training) == FTK_OK && training.complete &&
+        training.outcome == OUTCOME_REPLACE)
         (void)txn_statement(open->txn, first_values_convert, &training.coll);
     ftk_buffer_release(&training.dictionary);
 }
 
-void
-train_note_bulk(struct compressed *open, kiln_slice key, kiln_slice value)
+/* Count a write to a collection that is not mature.  true: the writer is to train now. */
+static bool
+load_note(struct compressed *open, const struct tree *tree, const struct written *written)
 {
     struct compress_load *load = &open->load;
+    const uint64_t most = written->values * SAMPLE_VALUE_BYTES_MAX, keys = tree_keys_estimate(tree);
+
+    load->values += written->values;
+    load->bytes += (written->plain_bytes < most ? written->plain_bytes : most) +
+                   written->values * VALUE_OVERHEAD_BYTES;
+    if (keys >= open->state.train_keys || open->txn->writer.gathered != NULL)
+        load_wake(open);
+    if (load->bytes < LOAD_BYTES || !state_trains(&open->state, tree) ||
+        keys / GROWTH < load->trained_keys || keys < SAMPLE_BYTES / (load->bytes / load->values))
+        return false;
+    load->trained_keys = keys;
+    return true;
+}
+
+/* No dictionary affects a long value. */
+static bool
+is_long(const struct written *written)
+{
+    return written->values == 1 && written->plain_bytes >= LONG_VALUE_BYTES;
+}
+
+void
+train_note(struct compressed *open, struct tree *tree, struct written written)
+{
+    if (!writer_may_train(open))
+        return;
+    if (FTK_UNLIKELY(!open->state.drift.mature) && load_note(open, tree, &written))
+        load_train(open, tree);
+    else if (!is_long(&written))
+        drift_note(open, tree_keys_estimate(tree), &written);
+}
+
+/* A builder's values cannot be read, so the first ones are kept for its training. */
+static void
+bulk_sample(struct compressed *open, kiln_slice key, kiln_slice value)
+{
+    const size_t size = value.size < SAMPLE_VALUE_BYTES_MAX ? value.size : SAMPLE_VALUE_BYTES_MAX;
+    struct compress_load *load = &open->load;
     struct training training = {0};
-    size_t size = value.size;
     uint8_t *to;
 
-    if (FTK_LIKELY(!writer_may_train(open)))
-        return;
-    task_wake(open);
+    load_wake(open);
     if (load->failed || state_free_method(&open->state) == 0)
         return;
-    to = sample_add(&load->samples, &size);
+    to = samples_add(&load->samples, size);
     if (to != NULL && size > 0)
         memcpy(to, value.data, size);
-    load->values++;
-    load->bytes += size + SAMPLE_VALUE_COST;
+    load->bytes += size + VALUE_OVERHEAD_BYTES;
     if (to != NULL && samples_weight(&load->samples) < SAMPLE_BYTES)
         return;
+    training.keys = load->values;
+    training.mean_bytes = load->bytes / load->values;
     load->failed = to == NULL || train(open, &load->samples, &training) != FTK_OK ||
                    install_up_to(open->txn, &training, key) != FTK_OK;
     samples_release(&load->samples);
     ftk_buffer_release(&training.dictionary);
+}
+
+void
+train_note_bulk(struct compressed *open, kiln_slice key, kiln_slice value, uint64_t stored_size)
+{
+    const struct written written = {1, value.size, stored_size};
+
+    if (!writer_may_train(open))
+        return;
+    open->load.values++;
+    if (!open->state.drift.mature)
+        bulk_sample(open, key, value);
+    else if (!is_long(&written))
+        drift_note(open, open->load.values, &written);
 }

@@ -12,13 +12,15 @@ ftk_status
 compress_put(kiln_txn *txn, struct tree *tree, kiln_slice key, kiln_slice value, uint32_t flags)
 {
     struct pack_target target = {.tree = tree, .key = key, .flags = flags};
+    struct written written = {1, value.size, 0};
     struct compressed *open;
     ftk_status rc;
 
     FTK_TRY(compressed_open(txn, tree, &open));
     target.form = form_of(&open->state, key);
-    FTK_TRY(pack_store(open, &(struct plain){.size = value.size, .bytes = value}, &target));
-    train_note(open, tree, 1, value.size);
+    FTK_TRY(pack_store(open, &(struct plain){.size = value.size, .bytes = value}, &target,
+                       &written.stored_bytes));
+    train_note(open, tree, written);
 out:
     return rc;
 }
@@ -28,12 +30,14 @@ compress_bulk_add(kiln_bulk *bulk, kiln_slice key, kiln_slice value)
 {
     struct pack_target target = {.tree = bulk_tree(bulk), .key = key, .bulk = bulk};
     struct compressed *open;
+    uint64_t stored_size;
     ftk_status rc;
 
     FTK_TRY(compressed_open(bulk_txn(bulk), target.tree, &open));
     target.form = form_of(&open->state, key);
-    FTK_TRY(pack_store(open, &(struct plain){.size = value.size, .bytes = value}, &target));
-    train_note_bulk(open, key, value);
+    FTK_TRY(pack_store(open, &(struct plain){.size = value.size, .bytes = value}, &target,
+                       &stored_size));
+    train_note_bulk(open, key, value, stored_size);
 out:
     return rc;
 }
@@ -57,6 +61,7 @@ static ftk_status
 slice_put(kiln_txn *txn, struct tree *tree, struct logged_batch slice, size_t bytes,
           size_t *done_out)
 {
+    struct written written = {slice.count, bytes, 0};
     kiln_slice *values = NULL;
     struct compressed *open;
     ftk_status rc;
@@ -66,7 +71,9 @@ slice_put(kiln_txn *txn, struct tree *tree, struct logged_batch slice, size_t by
     FTK_TRY(pack_many(open, &slice, bytes, (uint8_t *)(values + slice.count), values));
     slice.values = values;
     FTK_TRY(logged_put_many(txn, tree, &slice, done_out));
-    train_note(open, tree, slice.count, bytes);
+    for (size_t i = 0; i < slice.count; i++)
+        written.stored_bytes += values[i].size;
+    train_note(open, tree, written);
 out:
     ftk_free(values);
     return rc;
@@ -133,7 +140,7 @@ compress_put_streamed(kiln_txn *txn, struct tree *tree, kiln_slice key, uint64_t
     FTK_TRY(compressed_open(txn, tree, &open));
     target.form = form_of(&open->state, key);
     rc = pack_store(open, &(struct plain){.size = size, .bytes = {first, ahead}, .stream = source},
-                    &target);
+                    &target, NULL);
 out:
     ftk_free(first);
     return rc;

@@ -201,6 +201,8 @@ ftk_status extension_compression(kiln_txn *txn, const kiln_coll *colls, size_t c
                                  uint32_t measure, kiln_compression_info *info_inout);
 /* The number of collections whose compression has a task. */
 ftk_status extension_compress_tasks(kiln_txn *txn, uint64_t *count_out);
+/* true: that number is not 0.  false proves nothing.  Unlike a count, it reads few rows. */
+bool extension_compress_is_busy(kiln_txn *txn);
 /* Is this the name of one of the engine's own collections?  extension_colls_each skips those. */
 bool extension_name_is_engines(const void *name, size_t name_size);
 /* Grows when a read of a key waits for a page that comes alone. */

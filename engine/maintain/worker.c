@@ -171,6 +171,10 @@ step_run(struct extension_step *step, uint32_t work, bool *more_out)
 
     if (rc != FTK_OK || *more_out || !atomic_load(&db->compression.used))
         return rc;
+    rc = compress_step(db, step, &step->skipped, more_out);
+    if (rc != FTK_OK || *more_out || step->paced)
+        return rc;
+    compress_tasks_rescan(db); /* a caller relies on the answer that no task is left */
     return compress_step(db, step, &step->skipped, more_out);
 }
 
@@ -279,6 +283,7 @@ extension_tasks_wake(kiln_txn *txn)
 void
 worker_wake(kiln_db *db)
 {
+    compress_tasks_rescan(db);
     ftk_mutex_lock(&db->worker.mutex);
     (void)wake(db); /* after an error the next task, or a wait for one, starts the thread */
     ftk_mutex_unlock(&db->worker.mutex);

@@ -175,6 +175,8 @@ struct db_compression {
     bool stored;            /* the header on disk has it; guarded by the writer lock */
     struct ftk_mutex mutex; /* guards the list and its reference counts; no lock is taken inside */
     struct compress_dictionary *dictionaries; /* those that transaction objects have loaded */
+    bool scanned;                     /* false: any collection may have work for the task */
+    kiln_coll work_first, work_last;  /* otherwise only these; 0: none.  The mutex guards all three */
 };
 
 struct kiln_db {

@@ -23,6 +23,8 @@ cluster_open(int count, uint32_t flags, const kiln_secret *secret)
     embedded_found(count);
 }
 
+static const char *line_state = "shipped";
+
 /* The value of key 0 is large. */
 static kiln_slice
 value_of(uint32_t n)
@@ -31,8 +33,9 @@ value_of(uint32_t n)
     size_t size = 0;
 
     for (uint32_t i = 0; size < (n == 0 ? LARGE_BYTES : VALUE_BYTES); i++)
-        size += (size_t)snprintf(text + size, sizeof(text) - size,
-                                 "{\"order\":%u,\"state\":\"shipped\",\"line\":%u}", n * 7, i);
+        size +=
+            (size_t)snprintf(text + size, sizeof(text) - size,
+                             "{\"order\":%u,\"state\":\"%s\",\"line\":%u}", n * 7, line_state, i);
     return (kiln_slice){text, size};
 }
 
@@ -227,7 +230,30 @@ compression_is_replicated_between_encrypted_nodes(void)
     compression_run(&ours);
 }
 
+/* A follower writes the new values, and the leader changes in the middle of their conversion. */
+static void
+a_new_dictionary_reaches_every_replica(void)
+{
+    const char *const usual = line_state;
+    uint64_t drifted_bytes;
+
+    cluster_open(3, KILN_SHARED | KILN_MANUAL_TASKS, NULL);
+    values_put(embedded[0].db, KILN_COMPRESS_ON, 0, VALUES);
+    tasks_run(0, UINT32_MAX);
+    line_state = "waiting for the customs office, which has asked for a certificate of origin";
+    values_put(embedded[1].db, -1, 0, VALUES);
+    drifted_bytes = values_check(embedded[1].db, VALUES).stored_bytes;
+    tasks_run(0, 3);
+    CHECK(values_check(embedded[0].db, VALUES).pending);
+    tasks_run(2, UINT32_MAX);
+    replicas_check(2, VALUES, true);
+    CHECK(values_check(embedded[1].db, VALUES).stored_bytes < drifted_bytes / 2);
+    embedded_close();
+    line_state = usual;
+}
+
 TEST_MAIN("cluster_stored_forms", TEST(a_node_with_another_secret_is_not_added),
           TEST(a_plain_cluster_does_not_add_an_encrypted_node),
           TEST(imports_and_restores_get_the_secret_of_the_node), TEST(compression_is_replicated),
-          TEST(compression_is_replicated_between_encrypted_nodes))
+          TEST(compression_is_replicated_between_encrypted_nodes),
+          TEST(a_new_dictionary_reaches_every_replica))

@@ -25,7 +25,9 @@ void utils_gain_release(struct utils_gain *gain);
 static inline double
 utils_compression_ratio(const kiln_compression_info *info)
 {
-    return info->stored_bytes > 0 ? (double)info->plain_bytes / (double)info->stored_bytes : 1;
+    return info->stored_space_bytes > 0
+               ? (double)info->plain_space_bytes / (double)info->stored_space_bytes
+               : 1;
 }
 
 /* After a commit, run tasks until no value awaits its conversion.  In a transaction of the shell or

@@ -33,10 +33,10 @@ sizes_print(const struct utils_call *call, const struct utils_session *session)
                  ? kiln_container_compression(txn, session->container, KILN_MEASURE_SAMPLE, &info)
                  : kiln_coll_compression(txn, session->coll, KILN_MEASURE_SAMPLE, &info);
     kiln_txn_abort(txn);
-    if (status == KILN_OK && info.stored_bytes < info.plain_bytes)
-        printf("%s: about %s of values are stored in %s; kiln compact returns the free space\n",
-               call->arguments[1], ftk_bytes_text(plain, info.plain_bytes),
-               ftk_bytes_text(stored, info.stored_bytes));
+    if (status == KILN_OK && info.stored_space_bytes < info.plain_space_bytes)
+        printf("%s: about %s of data are stored in %s; kiln compact returns the free space\n",
+               call->arguments[1], ftk_bytes_text(plain, info.plain_space_bytes),
+               ftk_bytes_text(stored, info.stored_space_bytes));
 }
 
 int

@@ -154,6 +154,8 @@ compression_add(struct sheet *sheet, const kiln_compression_info *info)
     NUMBER_ADD(object, info, plain_bytes);
     NUMBER_ADD(object, info, stored_bytes);
     NUMBER_ADD(object, info, dictionary_bytes);
+    NUMBER_ADD(object, info, plain_space_bytes);
+    NUMBER_ADD(object, info, stored_space_bytes);
     add(sheet, object, "ratio", json_real(utils_compression_ratio(info)));
 }
 

@@ -66,8 +66,8 @@ compression_write(const kiln_compression_info *info)
     if (!info->enabled && !info->pending)
         return;
     line_begin("compression");
-    printf("%.1f times: about %s of values in %s%s\n", utils_compression_ratio(info),
-           ftk_bytes_text(a, info->plain_bytes), ftk_bytes_text(b, info->stored_bytes),
+    printf("%.1f times: about %s of pages in %s%s\n", utils_compression_ratio(info),
+           ftk_bytes_text(a, info->plain_space_bytes), ftk_bytes_text(b, info->stored_space_bytes),
            info->pending ? "; the conversion is not finished" : "");
 }
 

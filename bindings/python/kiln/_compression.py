@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The compression of a collection or a container (kiln_compression(3))."""
 import ctypes as ct
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from . import _native as c
@@ -13,16 +13,22 @@ class Compression:
     """The setting, and the sizes of the values without their keys.
 
     pending: a background task has yet to convert values; see Database.wait_for_tasks().
+    plain_space_bytes, stored_space_bytes: the pages that the keys and values take after a
+    compaction, without compression and with it.  The second includes the dictionaries.
     """
     enabled: bool
     pending: bool
     plain_bytes: int
     stored_bytes: int
     dictionary_bytes: int
+    plain_space_bytes: int = field(default=0, compare=False)
+    stored_space_bytes: int = field(default=0, compare=False)
 
     @property
     def ratio(self) -> float:
-        """plain_bytes / stored_bytes, or 1 if nothing is stored."""
+        """How many times less space the data takes, or 1 if nothing is stored."""
+        if self.stored_space_bytes:
+            return self.plain_space_bytes / self.stored_space_bytes
         return self.plain_bytes / self.stored_bytes if self.stored_bytes else 1.0
 
 
@@ -40,4 +46,4 @@ def measure(function: Any, txn: ct.c_void_p, number: int, exact: bool) -> Compre
     check(function(txn, number, c.KILN_MEASURE_ALL if exact else c.KILN_MEASURE_SAMPLE,
                    ct.byref(info)))
     return Compression(bool(info.enabled), bool(info.pending), info.plain_bytes, info.stored_bytes,
-                       info.dictionary_bytes)
+                       info.dictionary_bytes, info.plain_space_bytes, info.stored_space_bytes)

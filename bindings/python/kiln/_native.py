@@ -257,6 +257,8 @@ class kiln_compression_info(ct.Structure):
         ("plain_bytes", ct.c_uint64),
         ("stored_bytes", ct.c_uint64),
         ("dictionary_bytes", ct.c_uint64),
+        ("plain_space_bytes", ct.c_uint64),
+        ("stored_space_bytes", ct.c_uint64),
     ]
 
 

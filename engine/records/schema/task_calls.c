@@ -45,12 +45,13 @@ static ftk_status
 tasks_look(kiln_db *db, void *context, bool *done_out)
 {
     kiln_txn *txn = NULL;
-    uint64_t count;
+    uint64_t count = 1;
     ftk_status rc;
 
     (void)context;
     FTK_TRY(kiln_txn_begin(db, KILN_READ, &txn));
-    FTK_TRY(kiln_tasks_count(txn, &count));
+    if (!extension_compress_is_busy(txn))
+        FTK_TRY(kiln_tasks_count(txn, &count));
     *done_out = count == 0;
 out:
     kiln_txn_abort(txn);

@@ -53,7 +53,7 @@ a_writer_trains_only_after_the_keys_have_grown(void)
     longer_texts_put(txn);
     CHECK_EQ(texts_state(txn).generation, generation);
     texts_put(txn, SOME, UINT64_C(8) * SOME);
-    CHECK_EQ(texts_state(txn).train_keys, TRAIN_NEVER);
+    CHECK(texts_state(txn).drift.mature);
     CHECK(texts_state(txn).generation <= generation + 2);
     OK(kiln_txn_commit(txn));
     engine_end(disk, db);
@@ -157,6 +157,71 @@ a_replaced_dictionary_is_freed(void)
         OK(kiln_tasks_wait(db, UINT32_MAX));
     }
     CHECK(dictionaries_count(db) <= 3);
+    engine_end(disk, db);
+}
+
+/* ---- many collections ---- */
+
+static void
+customers_compress(kiln_db *db, unsigned from, unsigned to)
+{
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    char name[16];
+
+    for (unsigned n = from; n < to; n++) {
+        (void)snprintf(name, sizeof(name), "c%u", n);
+        OK(engine_series(txn, engine_coll(txn, name), 0, 3, 100));
+        OK(kiln_coll_compress(txn, engine_coll(txn, name), KILN_COMPRESS_ON));
+        OK(engine_series(txn, engine_coll(txn, name), 3, 5, 100));
+    }
+    OK(kiln_txn_commit(txn));
+}
+
+/* The pages that the conversion of so many collections visits. */
+static uint64_t
+conversion_work(uint32_t flags, unsigned count)
+{
+    const kiln_options options = engine_options(KILN_CREATE | KILN_MEMORY | flags);
+    uint64_t work;
+    kiln_db *db;
+
+    OK(kiln_open(NULL, &options, &db));
+    customers_compress(db, 0, count);
+    OK(kiln_tasks_wait(db, UINT32_MAX));
+    work = engine_stat(db).cache_hits;
+    engine_check(db);
+    OK(kiln_close(db));
+    return work;
+}
+
+static void
+the_work_grows_with_the_number_of_collections(void)
+{
+    for (uint32_t flags = 0; flags <= KILN_MANUAL_TASKS; flags += KILN_MANUAL_TASKS) {
+        const uint64_t few = conversion_work(flags, 100), many = conversion_work(flags, 400);
+
+        CHECK_MSG(few > 0 && many < 7 * few, "%llu and %llu pages", (unsigned long long)few,
+                  (unsigned long long)many);
+    }
+}
+
+static void
+a_step_reads_only_the_collection_that_has_work(void)
+{
+    enum { FINISHED = 300 };
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = engine_open(disk, KILN_CREATE);
+    uint64_t work;
+    bool more;
+
+    customers_compress(db, 0, FINISHED);
+    OK(kiln_tasks_wait(db, UINT32_MAX));
+    for (more = true; more;)
+        OK(kiln_tasks_step(db, 0, &more));
+    customers_compress(db, FINISHED, FINISHED + 1);
+    work = engine_stat(db).cache_hits;
+    OK(kiln_tasks_step(db, 0, &more));
+    CHECK(more && engine_stat(db).cache_hits - work < FINISHED);
     engine_end(disk, db);
 }
 
@@ -328,6 +393,8 @@ TEST_MAIN("compress_work", TEST(a_writer_trains_only_after_the_keys_have_grown),
           TEST(a_training_that_is_rolled_back_is_left_to_the_task),
           TEST(collections_that_are_used_in_turn_keep_their_dictionaries),
           TEST(idle_dictionaries_are_freed_in_order_of_last_use),
+          TEST(the_work_grows_with_the_number_of_collections),
+          TEST(a_step_reads_only_the_collection_that_has_work),
           TEST(a_replaced_dictionary_is_freed), TEST(a_long_value_gives_the_task_no_work),
           TEST(values_at_the_limit_and_with_the_escape_keep_their_bytes),
           TEST(a_damaged_collection_does_not_block_later_ones),
