@@ -438,6 +438,13 @@ ftk_status cache_fetch_many(struct cache *cache, const uint64_t *ids, size_t cou
 /* The same for the writer; where memory is short, page by page in room taken before. */
 ftk_status cache_fetch_many_in(struct cache *cache, const uint64_t *ids, size_t count,
                                unsigned flags, struct cache_room *room);
+/*
+ * Outside an epoch: a reader needs ids[0], and is likely to need the others.  Read the absent ones
+ * together and wait for them.  Best effort: errors and a lack of memory are left to the fetch.
+ * count <= CACHE_WITH_MAX.  Returns whether ids[0] was among the pages read.
+ */
+enum { CACHE_WITH_MAX = 64 };
+bool cache_read_with(struct cache *cache, const uint64_t *ids, size_t count);
 /* Let another thread read absent pages, about in this order; best effort.  What was asked before
  * and has not been begun is forgotten.  Legal anywhere. */
 void cache_read_ahead(struct cache *cache, const uint64_t *ids, size_t count);
@@ -570,6 +577,9 @@ struct cache_write_stats {
 ftk_status cache_write_dirty(struct cache *cache, uint64_t limit,
                              struct cache_write_stats *stats_out);
 
+/* Whether this thread does background work, whose reads yield to those of readers
+ * (cache/cache_yield.c).  Returns the previous setting. */
+bool cache_thread_background(bool background);
 /* Somebody is about to wait for the device, not through the cache: for a while write passes keep
  * little under way, as they do beside reads.  Any thread. */
 void cache_device_wanted(struct cache *cache);

@@ -14,6 +14,11 @@
  *    page found EVICTING after the wait was marked before it.
  * 5. A prefetch may be called inside an epoch and must not wait for its own slot: it begins a
  *    batch, and a later one finishes it when the slots have left (cache__evict_soon).
+ * 6. REF alone cannot tell a page that is used often from one that was just read.  So the hand
+ *    keeps a *heat* for each page.  The first REF that it finds is that of the read, and earns
+ *    nothing.  Each later one earns the page some *reprieves*: rounds that it survives without REF.
+ * 7. Each evicted page allows the hand a few reprieves, up to one for each cached page.  So when
+ *    all pages are hot, an eviction takes at most one round more than without heat.
  */
 #include <assert.h>
 
@@ -24,7 +29,35 @@
 #define SCAN_KEEP 3072u /* pages: more than any read-ahead */
 #define DEAD_WORDS 512u /* with dead pages, that one batch looks at: all may be dirty */
 
+enum {
+    HEAT_SEEN = 1, /* the hand has passed the page; each unit above this is a reprieve */
+    HEAT_GAIN = 8,
+    HEAT_MAX = 32,
+    REPRIEVES_EARNED = 4,
+};
+
 #define NOT_EVICTABLE (CACHE_DIRTY | CACHE_SEALING | CACHE_WRITING | CACHE_WAITED)
+
+/* The hand passes a page that could be evicted.  Returns whether the page stays. */
+static bool
+heat_update(struct cache *cache, uint64_t page_id, bool referenced)
+{
+    _Atomic uint8_t *at = cache__heat(cache, page_id);
+    uint32_t heat = atomic_load_explicit(at, memory_order_relaxed);
+
+    FTK_ASSERT(heat <= HEAT_MAX);
+    if (referenced) {
+        heat += heat == 0 ? HEAT_SEEN : HEAT_GAIN;
+    } else if (heat > HEAT_SEEN && cache->reprieves > 0) {
+        heat--;
+        cache->reprieves--;
+        cache->batch.reprieved = true;
+    } else {
+        return false;
+    }
+    atomic_store_explicit(at, heat < HEAT_MAX ? (uint8_t)heat : HEAT_MAX, memory_order_relaxed);
+    return true;
+}
 
 /* RESIDENT -> EVICTING, or take the second chance away, which a dead page has not. */
 static void
@@ -40,10 +73,10 @@ mark(struct cache *cache, struct cache__batch *batch, uint64_t page_id, bool dea
             return;
         unused = unused || ((state & CACHE_REF) == 0 && cache__unused_end(cache, page_id));
         bool chance = !dead && (state & (CACHE_SCANNED | CACHE_FREE)) == 0 &&
-                      ((state & CACHE_REF) != 0 || unused);
+                      (unused || heat_update(cache, page_id, (state & CACHE_REF) != 0));
         uint32_t wanted = chance ? state & ~(uint32_t)CACHE_REF
                                  : (state & ~(uint32_t)CACHE_STATE_MASK) | CACHE_EVICTING;
-        if (!cache__move(word, &state, wanted))
+        if (wanted != state && !cache__move(word, &state, wanted))
             continue;
         if (!chance) {
             FTK_ASSERT(batch->count < batch->want);
@@ -231,6 +264,7 @@ discard_all(struct cache *cache, struct cache__batch *batch)
     cache__memory_give(cache, batch->ids, batch->count);
     for (uint64_t i = 0; i < batch->count; i++) {
         cache__bits_clear(&cache->resident, batch->ids[i]);
+        atomic_store_explicit(cache__heat(cache, batch->ids[i]), 0, memory_order_relaxed);
         uint32_t before =
             cache__state_move(cache, batch->ids[i], ~(uint32_t)CACHE_FREE, CACHE_ABSENT);
         /* Nobody has come to it meanwhile. */
@@ -253,6 +287,7 @@ batch_mark(struct cache *cache, uint64_t want, bool *wrapped_out)
 
     FTK_ASSERT(batch->count == 0); /* rule 4 */
     batch->want = want < CACHE__EVICT_PAGES ? want : CACHE__EVICT_PAGES;
+    batch->reprieved = false;
     mark_dead(cache, batch);
     mark_hinted(cache, batch);
     if (batch->count < batch->want / 4) /* else leave the others their second chance */
@@ -270,6 +305,9 @@ batch_finish(struct cache *cache)
     seize_all(cache, batch);
     uint64_t total = batch->count;
     discard_all(cache, batch);
+    cache->reprieves += REPRIEVES_EARNED * total;
+    if (cache->reprieves > atomic_load_explicit(&cache->used_pages, memory_order_relaxed))
+        cache->reprieves = atomic_load_explicit(&cache->used_pages, memory_order_relaxed);
     cache__uncharge(cache, total);
     atomic_fetch_add_explicit(&cache->evictions, total, memory_order_relaxed);
     batch->count = 0;

@@ -7,8 +7,8 @@
  * 2. A page is verified before it becomes RESIDENT, a page of a large value by a function of who
  *    fetches it.  One that could not be read or verified is ABSENT again, its memory given back; so
  *    is one that was freed meanwhile.
- * 3. A single page is read on the caller's thread.  Several go through the buffer manager, adjacent
- *    ones as one I/O.
+ * 3. A single page is read on the caller's thread, and so is one short run of a reader.  Others go
+ *    through the buffer manager, adjacent ones as one I/O.
  * 4. What is to be pinned becomes RESIDENT with its pin, where this thread reads it: nobody evicts
  *    it in between, and memory charged once is enough.
  */
@@ -16,6 +16,9 @@
 
 #include "cache/cache_internal.h"
 #include "ftk/bytes.h"
+#include "ftk/mem.h"
+
+enum { HERE_BYTES_MAX = 128 << 10, HERE_ALIGN = 4096 };
 
 void
 cache__read_init(struct cache__read *read, struct cache *cache, bool scan)
@@ -51,13 +54,19 @@ read_drop(struct cache *cache, uint64_t page_id)
     cache__uncharge(cache, 1);
 }
 
+static bool
+is_ahead(const struct cache__read *read, uint64_t page_id)
+{
+    return read->ahead && (read->needed == NULL || *read->needed != page_id);
+}
+
 /* READING -> RESIDENT, or ABSENT if it could not be read or was freed meanwhile. */
 static void
 read_finish(const struct cache__read *read, uint64_t page_id, bool ok)
 {
     struct cache *cache = read->cache;
-    bool pins = read->pinned != NULL;
-    uint32_t flags = (read->ahead ? 0u : CACHE_REF) | (read->scan ? CACHE_SCANNED : 0u) |
+    bool pins = read->pinned != NULL, ahead = is_ahead(read, page_id);
+    uint32_t flags = (ahead ? 0u : CACHE_REF) | (read->scan ? CACHE_SCANNED : 0u) |
                      (read->raw ? CACHE_RAW : 0u) |
                      (pins ? CACHE_PIN_ONE : 0u); /* there was none: it was not resident */
 
@@ -66,7 +75,7 @@ read_finish(const struct cache__read *read, uint64_t page_id, bool ok)
         return;
     }
     cache__bits_set(&cache->resident, page_id);
-    if (read->ahead)
+    if (ahead)
         cache__unused_set(cache, page_id);
     ok = cache__state_move_unless(cache, page_id, CACHE_FREE, CACHE_STATE_MASK,
                                   CACHE_RESIDENT | flags);
@@ -108,6 +117,14 @@ read_failed(struct cache *cache, uint64_t page_id, ftk_status status)
                     cache->file->path, (unsigned long long)page_id, (unsigned long long)size);
 }
 
+/* The caller is about to wait for this read. */
+static void
+read_announce(const struct cache__read *read)
+{
+    if (!read->scan && !read->writer)
+        cache__reader_waits(read->cache);
+}
+
 /* The page is READING and ours. */
 static ftk_status
 read_one(const struct cache__read *read, uint64_t page_id)
@@ -115,9 +132,11 @@ read_one(const struct cache__read *read, uint64_t page_id)
     struct cache *cache = read->cache;
     uint8_t *page = read_memory(read, page_id);
     uint64_t since_ns = ftk_clock_ns();
-    ftk_status rc = ftk_file_read(cache__file(cache, page_id), page, cache->page_bytes,
-                                  page_id << cache->fast.page_shift);
+    ftk_status rc;
 
+    read_announce(read);
+    rc = ftk_file_read(cache__file(cache, page_id), page, cache->page_bytes,
+                       page_id << cache->fast.page_shift);
     ftk_stall_end(cache->stalls, FTK_STALL_READ, since_ns);
     if (rc != FTK_OK)
         rc = read_failed(cache, page_id, rc);
@@ -347,36 +366,6 @@ read_done(void *context, const struct ftk_io *io)
         atomic_fetch_sub(&cache->loose_pending, 1);
 }
 
-/* Sorted, each once, in range, and only those that are ABSENT now and not FREE. */
-static size_t
-pick_absent(struct cache *cache, const uint64_t *ids, size_t count, uint64_t *picked)
-{
-    size_t n = 0, kept = 0;
-
-    for (size_t i = 0; i < count; i++)
-        if (ids[i] < cache->fast.pages_max &&
-            atomic_load_explicit(cache_state(&cache->fast, ids[i]), memory_order_relaxed) ==
-                CACHE_ABSENT)
-            picked[n++] = ids[i];
-    if (n > 1)
-        qsort(picked, n, sizeof(*picked), ftk_u64_order);
-    for (size_t i = 0; i < n; i++)
-        if (kept == 0 || picked[kept - 1] != picked[i])
-            picked[kept++] = picked[i];
-    return kept;
-}
-
-/* Length of the run of adjacent ids at the front, as long as one I/O may be. */
-static size_t
-run_length(struct cache *cache, const uint64_t *ids, size_t count)
-{
-    size_t n = 1;
-    while (n < count && n < cache->run_pages && ids[n] == ids[0] + n && ids[n] != cache->spill_from)
-        n++;
-    FTK_ASSERT(ids[n - 1] == ids[0] + n - 1);
-    return n;
-}
-
 /* The run is READING; buf holds bytes for it. */
 static void
 submit_run(struct cache *cache, struct ftk_iobuf *buf, uint64_t first, size_t count,
@@ -404,6 +393,7 @@ cache__batch_pages(struct cache *cache)
 struct reads {
     struct cache__read read;
     struct ftk_iogroup group;
+    bool alone;         /* no other batch follows before the wait */
     size_t started;     /* pages, since the last wait */
     uint64_t submit_ns; /* spent since then to submit them, which may wait for buffers; 0: none */
 };
@@ -413,6 +403,7 @@ reads_init(struct reads *reads, struct cache *cache, bool scan)
 {
     cache__read_init(&reads->read, cache, scan);
     ftk_iogroup_init(&reads->group, cache->bufs);
+    reads->alone = true;
     reads->started = 0;
     reads->submit_ns = 0;
 }
@@ -428,8 +419,11 @@ static ftk_status
 reads_wait(struct reads *reads)
 {
     uint64_t since_ns = reads->submit_ns > 0 ? ftk_clock_ns() - reads->submit_ns : 0;
-    ftk_status rc = ftk_iogroup_wait(&reads->group);
+    ftk_status rc;
 
+    if (reads->submit_ns > 0)
+        read_announce(&reads->read);
+    rc = ftk_iogroup_wait(&reads->group);
     if (reads->submit_ns > 0)
         ftk_stall_end(reads->read.cache->stalls, FTK_STALL_READ, since_ns);
     reads->submit_ns = 0;
@@ -443,18 +437,23 @@ reads_wait(struct reads *reads)
 
 /* Mark READING what is still ABSENT of pages that are charged; what is not is dropped from the
  * list.  Their number. */
-static size_t
-claim(const struct cache__read *read, uint64_t *picked, size_t count)
+size_t
+cache__claim(const struct cache__read *read, uint64_t *picked, size_t count)
 {
     struct cache *cache = read->cache;
-    size_t kept = 0;
+    size_t kept = 0, ahead = 0;
 
-    for (size_t i = 0; i < count; i++)
-        if (mark_reading(cache, picked[i], read->raw))
-            picked[kept++] = picked[i];
+    for (size_t i = 0; i < count; i++) {
+        if (!mark_reading(cache, picked[i], read->raw))
+            continue;
+        ahead += is_ahead(read, picked[i]);
+        picked[kept++] = picked[i];
+    }
     room_return(read, count - kept);
-    atomic_fetch_add_explicit(read->ahead ? &cache->prefetches : &cache->misses, kept,
-                              memory_order_relaxed);
+    if (ahead > 0)
+        atomic_fetch_add_explicit(&cache->prefetches, ahead, memory_order_relaxed);
+    if (kept > ahead)
+        atomic_fetch_add_explicit(&cache->misses, kept - ahead, memory_order_relaxed);
     return kept;
 }
 
@@ -473,15 +472,15 @@ batch_buffer(struct cache *cache, struct ftk_iobatch *batch, uint64_t pages)
     return buf;
 }
 
-static void
-submit_claimed(struct cache *cache, const uint64_t *picked, size_t claimed,
-               struct ftk_iogroup *group, struct cache__read *read)
+void
+cache__submit_claimed(struct cache *cache, const uint64_t *picked, size_t claimed,
+                      struct ftk_iogroup *group, struct cache__read *read)
 {
     struct ftk_iobatch batch;
 
     batch.count = 0;
     for (size_t i = 0; i < claimed;) {
-        size_t n = run_length(cache, &picked[i], claimed - i);
+        size_t n = cache__run_length(cache, &picked[i], claimed - i);
         struct ftk_iobuf *buf = batch_buffer(cache, &batch, n);
         submit_run(cache, buf, picked[i], n, group, read);
         i += n;
@@ -489,12 +488,46 @@ submit_claimed(struct cache *cache, const uint64_t *picked, size_t claimed,
     ftk_iobatch_push(&batch);
 }
 
+/*
+ * Read a run that is READING on the caller's thread, which saves two switches of threads.  Frames
+ * are not adjacent, so the pages are copied from a buffer.  False: there is no memory for that.
+ */
+static bool
+read_here(struct cache__read *read, uint64_t first, size_t count)
+{
+    struct cache *cache = read->cache;
+    struct ftk_io io = {.offset = first << cache->fast.page_shift,
+                        .size = count << cache->fast.page_shift};
+    uint64_t since_ns = ftk_clock_ns();
+    uint8_t *buffer = read->raw ? read_memory(read, first) : NULL;
+
+    FTK_ASSERT(!read->loose && count <= cache->run_pages);
+    if (!read->raw && ftk_alloc_aligned(HERE_ALIGN, io.size, (void **)&buffer) != FTK_OK)
+        return false;
+    read_announce(read);
+    io.status = ftk_file_read(cache__file(cache, first), buffer, io.size, io.offset);
+    ftk_stall_end(cache->stalls, FTK_STALL_READ, since_ns);
+    for (size_t i = 0; i < count && !read->raw && io.status == FTK_OK; i++)
+        memcpy(read_memory(read, first + i), buffer + i * cache->page_bytes, cache->page_bytes);
+    if (!read->raw)
+        ftk_free(buffer);
+    read_done(read, &io);
+    return true;
+}
+
+static bool
+is_short_run(const struct cache__read *read, const uint64_t *picked, size_t count)
+{
+    return count > 0 && count << read->cache->fast.page_shift <= HERE_BYTES_MAX &&
+           cache__run_length(read->cache, picked, count) == count;
+}
+
 static void
 reads_submit(struct reads *reads, const uint64_t *picked, size_t claimed)
 {
     uint64_t since_ns = ftk_clock_ns();
 
-    submit_claimed(reads->read.cache, picked, claimed, &reads->group, &reads->read);
+    cache__submit_claimed(reads->read.cache, picked, claimed, &reads->group, &reads->read);
     reads_submitted(reads, since_ns);
 }
 
@@ -505,7 +538,7 @@ reads_start(struct reads *reads, const uint64_t *ids, size_t count)
 {
     struct cache *cache = reads->read.cache;
     uint64_t picked[CACHE__BATCH_PAGES];
-    size_t wanted = pick_absent(cache, ids, count, picked);
+    size_t wanted = cache__pick_absent(cache, ids, count, picked);
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(count <= CACHE__BATCH_PAGES);
@@ -516,11 +549,13 @@ reads_start(struct reads *reads, const uint64_t *ids, size_t count)
             FTK_TRY(reads_wait(reads));
             FTK_TRY(cache__charge(cache, n, reads->read.writer));
         }
-        size_t claimed = claim(&reads->read, picked + at, n);
+        size_t claimed = cache__claim(&reads->read, picked + at, n);
         reads->started += claimed;
         if (reads->started == 1 && claimed == 1 && wanted == 1) /* alone, as far as can be seen */
             rc = read_one(&reads->read, picked[at]);
-        else if (claimed > 0)
+        else if (claimed > 0 && !(reads->alone && claimed == wanted &&
+                                  is_short_run(&reads->read, picked, claimed) &&
+                                  read_here(&reads->read, picked[0], claimed)))
             reads_submit(reads, picked + at, claimed);
         if (rc != FTK_OK)
             goto out;
@@ -529,29 +564,22 @@ out:
     return rc;
 }
 
+/* Read pages that are charged and may be needed, and wait for them.  Errors are left to a fetch. */
 void
-cache__read_start(struct cache *cache, const uint64_t *ids, size_t count, bool scan)
+cache__read_now(struct cache *cache, uint64_t *picked, size_t count, const uint64_t *needed,
+                bool scan)
 {
-    uint64_t picked[CACHE__BATCH_PAGES];
-    size_t n = cache__charge_some(cache, pick_absent(cache, ids, count, picked)); /* best effort */
+    struct reads reads;
 
-    n = claim(&cache->loose_read[scan], picked, n);
-    submit_claimed(cache, picked, n, &cache->loose, &cache->loose_read[scan]);
-}
-
-bool
-cache__fill_start(struct cache__read *read, struct ftk_iogroup *group, const uint64_t *ids,
-                  size_t count)
-{
-    struct cache *cache = read->cache;
-    uint64_t picked[CACHE__BATCH_PAGES];
-    size_t n = pick_absent(cache, ids, count, picked);
-
-    if (!cache__charge_spare(cache, n))
-        return false;
-    n = claim(read, picked, n);
-    submit_claimed(cache, picked, n, group, read);
-    return true;
+    reads_init(&reads, cache, scan);
+    reads.read.ahead = true;
+    reads.read.needed = needed;
+    count = cache__claim(&reads.read, picked, count);
+    if (count == 0 ||
+        (is_short_run(&reads.read, picked, count) && read_here(&reads.read, picked[0], count)))
+        return;
+    reads_submit(&reads, picked, count);
+    (void)reads_wait(&reads);
 }
 
 /* Batches follow each other without a wait, up to a part of the cache: those that are read cannot
@@ -571,6 +599,7 @@ cache_fetch_many_in(struct cache *cache, const uint64_t *ids, size_t count, unsi
     reads_init(&reads, cache, (flags & CACHE_SCAN) != 0);
     reads.read.room = room;
     reads.read.writer = room != NULL;
+    reads.alone = count <= batch;
     for (size_t i = 0; i < count && rc == FTK_OK; i += batch) {
         if (reads.started + batch > most)
             rc = reads_wait(&reads);
@@ -662,12 +691,15 @@ read_whole(struct reads *reads, uint64_t first, uint64_t count, bool *pinned_out
         return FTK_OK;
     }
     atomic_fetch_add_explicit(&cache->misses, count, memory_order_relaxed);
-    since_ns = ftk_clock_ns();
-    ftk_iobuf_acquire_for(cache->bufs, count << cache->fast.page_shift, &buf);
     reads->read.pinned = pinned;
     reads->read.pinned_first = first;
-    submit_run(cache, buf, first, count, &reads->group, &reads->read);
-    reads_submitted(reads, since_ns);
+    if (count << cache->fast.page_shift > HERE_BYTES_MAX ||
+        !read_here(&reads->read, first, count)) {
+        since_ns = ftk_clock_ns();
+        ftk_iobuf_acquire_for(cache->bufs, count << cache->fast.page_shift, &buf);
+        submit_run(cache, buf, first, count, &reads->group, &reads->read);
+        reads_submitted(reads, since_ns);
+    }
     rc = reads_wait(reads);
     reads->read.pinned = NULL;
     if (rc != FTK_OK)
@@ -938,9 +970,10 @@ cache_prefetch(struct cache *cache, const uint64_t *ids, size_t count, unsigned 
     size_t batch = cache__batch_pages(cache);
 
     for (size_t i = 0; i < count; i += batch) {
-        size_t n = pick_absent(cache, ids + i, count - i < batch ? count - i : batch, picked);
+        size_t n =
+            cache__pick_absent(cache, ids + i, count - i < batch ? count - i : batch, picked);
         for (size_t k = 0; k < n;) {
-            size_t run = run_length(cache, &picked[k], n - k);
+            size_t run = cache__run_length(cache, &picked[k], n - k);
             if (!prefetch_run(cache, &picked[k], run, (flags & CACHE_SCAN) != 0))
                 return;
             k += run;

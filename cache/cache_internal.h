@@ -16,6 +16,8 @@ enum {
     CACHE__BATCH_PAGES = 256,   /* pages of one fetch_many round; a 1 MiB run of 4 KiB pages */
     CACHE__AHEAD_MAX = 1024,    /* pages asked for ahead */
     CACHE__EVICT_PAGES = 128,   /* pages marked per eviction batch: one epoch wait for them all */
+    CACHE__BURST_BYTES = 512 << 10, /* cache_yield.c */
+    CACHE__BURST_IOS = 32,
     CACHE__HINTS = 8192,        /* ring of page ids to be evicted first; a power of two */
     CACHE__META_PAGES = 1024,   /* pages whose entries are charged together */
     CACHE__WAIT_BUCKETS = 16,   /* a power of two */
@@ -66,6 +68,7 @@ struct cache__ring {
 struct cache__batch { /* pages marked EVICTING together */
     uint64_t ids[CACHE__EVICT_PAGES];
     uint64_t count, want;
+    bool reprieved; /* the hand has passed over a page for its heat */
     uint64_t epoch; /* who entered before it may still see them resident */
 };
 
@@ -79,6 +82,7 @@ struct cache__read {
     struct cache *cache;
     bool scan, raw, loose;   /* loose: counted in cache->loose_pending */
     bool ahead;              /* nobody has asked for the pages yet */
+    const uint64_t *needed;  /* the one page that is an exception to that; may be NULL */
     bool writer;             /* reads; the reserve is his */
     struct cache_room *room; /* charged already; NULL: none */
     bool *pinned; /* NULL, or of each page from pinned_first on: it became RESIDENT, with a pin */
@@ -190,6 +194,7 @@ struct cache {
     struct cache__bits resident;
     struct cache__bits dead;   /* see cache_dead; perhaps not resident any more */
     struct cache_table unused; /* a bit per page: read ahead, and nobody has come to it since */
+    struct cache_table heat;   /* a byte per page: cache_evict.c, rule 6 */
     struct cache_table meta;   /* per CACHE__META_PAGES pages: 1 when their states were charged */
     _Atomic uint64_t meta_bytes;
 
@@ -211,6 +216,7 @@ struct cache {
     _Atomic uint64_t misses, evictions, rescues, prefetches, prefetches_used;
     _Atomic uint64_t device_wanted; /* see cache_device_wanted; only its change matters */
     _Atomic uint64_t short_txns;    /* see cache_short_txn; likewise */
+    _Atomic uint64_t reader_waits;  /* cache_yield.c; likewise */
 
     struct cache__ring freed, scanned;
     struct cache__bucket buckets[CACHE__WAIT_BUCKETS];
@@ -230,6 +236,7 @@ struct cache {
     struct cache *next;
     uint64_t hand;      /* page id where the clock goes on */
     uint64_t dead_word; /* and of the dead pages, in words of 64 */
+    uint64_t reprieves; /* that the hand may still grant: cache_evict.c, rule 7 */
     struct cache__batch batch;
     void (*pressure)(void *context);
     void *pressure_context;
@@ -271,6 +278,12 @@ static inline _Atomic uint8_t *
 cache__meta(const struct cache *cache, uint64_t page_id)
 {
     return cache_table_at(&cache->meta, page_id, page_id / CACHE__META_PAGES);
+}
+
+static inline _Atomic uint8_t *
+cache__heat(const struct cache *cache, uint64_t page_id)
+{
+    return cache_table_at(&cache->heat, page_id, page_id);
 }
 
 static inline uint32_t
@@ -407,6 +420,16 @@ void cache__evict_these(struct cache *cache, const uint64_t *ids, size_t count);
 /* How pages that are not RAW are read. */
 void cache__read_init(struct cache__read *read, struct cache *cache, bool scan);
 size_t cache__batch_pages(struct cache *cache);
+/* The steps of reading several pages that are charged; the definitions describe them. */
+size_t cache__claim(const struct cache__read *read, uint64_t *picked, size_t count);
+void cache__submit_claimed(struct cache *cache, const uint64_t *picked, size_t claimed,
+                           struct ftk_iogroup *group, struct cache__read *read);
+void cache__read_now(struct cache *cache, uint64_t *picked, size_t count, const uint64_t *needed,
+                     bool scan);
+
+/* ---- cache_pick.c ---- */
+size_t cache__pick_absent(struct cache *cache, const uint64_t *ids, size_t count, uint64_t *picked);
+size_t cache__run_length(struct cache *cache, const uint64_t *ids, size_t count);
 /* Read what is absent of up to CACHE__BATCH_PAGES pages, without waiting for the reads; outside
  * epochs. */
 void cache__read_start(struct cache *cache, const uint64_t *ids, size_t count, bool scan);
@@ -421,6 +444,19 @@ ftk_status cache__fill_begin(struct cache *cache, bool scan, struct cache_fill *
 /* Begin to read the megabyte around each of these that is absent.  False: no memory is free; fill
  * may be NULL: the same. */
 bool cache__fill_blocks(struct cache_fill *fill, const uint64_t *ids, size_t count);
+
+/* ---- cache_yield.c ---- */
+struct cache__yield {      /* of one source of background I/O; zero at first */
+    uint64_t reader_waits; /* the cache's, when the last burst began */
+    uint64_t since_ns;     /* likewise */
+    uint32_t bursts;       /* that follow even if no reader misses a page */
+};
+/* Of this thread's reads; NULL: it is not in the background. */
+struct cache__yield *cache__thread_yield(void);
+void cache__reader_waits(struct cache *cache);
+/* True: the next I/Os must be a burst, after whose completion the caller calls cache__burst_end. */
+bool cache__burst_begin(struct cache *cache, struct cache__yield *yield);
+void cache__burst_end(struct cache *cache, struct cache__yield *yield); /* it may sleep */
 
 /* ---- cache_check.c ---- */
 /* What holds of each state by itself, at any time. */

@@ -47,6 +47,7 @@
 #define NAP_NS_MIN 50000u
 #define NAP_NS_MAX 2000000u
 #define SWEEP_AGAIN_NS 10000000u /* something may have been unpinned */
+#define META_BYTES (CACHE__META_PAGES * (sizeof(struct cache_entry) + 1)) /* and the heat */
 #define MACHINE_BYTES_MIN (UINT64_C(256) << 20)
 #define BUDGET_BYTES_MAX (UINT64_C(1) << 42) /* 2^30 frames of 4 KiB */
 
@@ -205,8 +206,8 @@ cache__charge_meta(struct cache *cache, uint64_t page_id)
     if (FTK_LIKELY(atomic_load_explicit(group, memory_order_relaxed) != 0) ||
         atomic_exchange(group, 1) != 0)
         return;
-    atomic_fetch_add(&cache->meta_bytes, CACHE__META_PAGES * sizeof(uint32_t[2]));
-    atomic_fetch_add(&pool.meta_bytes, CACHE__META_PAGES * sizeof(uint32_t[2]));
+    atomic_fetch_add(&cache->meta_bytes, META_BYTES);
+    atomic_fetch_add(&pool.meta_bytes, META_BYTES);
 }
 
 /* In the child of a fork: rule 8. */
@@ -394,8 +395,8 @@ evict_somewhere(void)
         FTK_ASSERT(pool.turn != NULL);
         uint64_t pages = cache__evict(pool.turn, cache__evict_pages(pool.turn), &wrapped);
         if (wrapped) {
+            rounds -= !pool.turn->batch.reprieved; /* the reprieves run out */
             pool.turn = pool.turn->next;
-            rounds--;
         }
         if (pages > 0)
             return pages;
@@ -433,7 +434,7 @@ evict_own(struct cache *cache)
         bool wrapped = false;
         if (cache__evict(cache, cache__evict_pages(cache), &wrapped) > 0)
             return true;
-        rounds += wrapped;
+        rounds += wrapped && !cache->batch.reprieved;
     }
     return false;
 }

@@ -461,6 +461,8 @@ cache_free(struct cache *cache, uint64_t page_id)
     uint32_t kind = state & CACHE_STATE_MASK;
     if (kind == CACHE_ABSENT)
         cache__charge_meta(cache, page_id); /* its state may be the first of its page of states */
+    else
+        atomic_store_explicit(cache__heat(cache, page_id), 0, memory_order_relaxed);
     if (kind == CACHE_RESIDENT || kind == CACHE_FRESH) {
         uint64_t at = atomic_load_explicit(&cache->freed.head, memory_order_relaxed);
         atomic_store_explicit(&cache->freed.ids[at % CACHE__HINTS], page_id + 1,

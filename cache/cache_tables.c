@@ -4,7 +4,7 @@
  *
  * Threads use the tables without a lock, so an entry never moves.  The tables grow by chunks:
  * the first chunk has the ids below 2^14, and chunk k has those from 2^k up to 2^(k+1).  One
- * mapping holds a chunk of every table, about 9 bytes per page id.  Only the parts that are
+ * mapping holds a chunk of every table, about 10 bytes per page id.  Only the parts that are
  * touched take memory.
  *
  * A chunk is complete before pages_max covers it, and it stays until the cache is closed.
@@ -12,7 +12,7 @@
 #include "cache/cache_internal.h"
 #include "ftk/mem.h"
 
-enum { TABLES = 11, TABLE_ALIGN = 64, PAGE_ID_BITS = 48 };
+enum { TABLES = 12, TABLE_ALIGN = 64, PAGE_ID_BITS = 48 };
 
 struct shape {
     struct cache_table *table;
@@ -31,6 +31,7 @@ shapes_list(struct cache *cache, struct shape shapes[TABLES])
         shapes[n++] = (struct shape){&sets[i]->summary, UINT64_C(64) * 64, sizeof(uint64_t)};
     }
     shapes[n++] = (struct shape){&cache->unused, 64, sizeof(uint64_t)};
+    shapes[n++] = (struct shape){&cache->heat, 1, 1};
     shapes[n++] = (struct shape){&cache->meta, CACHE__META_PAGES, 1};
     shapes[n++] =
         (struct shape){&cache->zones.table, CACHE__ZONE_PAGES_MIN, sizeof(struct cache__zone)};

@@ -21,6 +21,7 @@
  * 7. The first error ends the pass; pages whose I/O failed stay DIRTY.
  * 8. A read, or the sync of a commit, waits behind all that the device has been given before.  So
  *    while others use the device the pass keeps little under way, and leaves them half the buffers.
+ *    While readers miss the cache, it writes in bursts (cache_yield.c).
  * 9. Long and queued I/Os make work for the kernel on whichever processor has the device's
  *    interrupt, a hundred microseconds at a time.  So beside short transactions the pass has one
  *    shorter run under way, or a few pages, unless dirty pages fill half of the cache.
@@ -47,6 +48,9 @@ struct pass {
     uint64_t shared_until, gentle_until; /* of stats.ios */
     uint64_t short_txns;                 /* the cache's, at the last look */
     uint64_t run_pages;                  /* of the next run, at most */
+    struct cache__yield yield;
+    bool bursting;
+    uint64_t burst_bytes, burst_ios; /* of stats, when the burst began */
 };
 
 /* The write of a page failed: true if it is DIRTY again, false if its life is over. */
@@ -108,6 +112,23 @@ is_gentle(struct pass *pass)
            cache_dirty_bytes(pass->cache) < cache_limit() / 2;
 }
 
+/* Rule 8.  Returns whether the next run belongs to a burst. */
+static bool
+burst_continue(struct pass *pass)
+{
+    if (pass->bursting) {
+        if (pass->stats.bytes - pass->burst_bytes < CACHE__BURST_BYTES &&
+            pass->stats.ios - pass->burst_ios < CACHE__BURST_IOS)
+            return true;
+        ftk_iogroup_wait_below(&pass->group, 0);
+        cache__burst_end(pass->cache, &pass->yield);
+    }
+    pass->bursting = cache__burst_begin(pass->cache, &pass->yield);
+    pass->burst_bytes = pass->stats.bytes;
+    pass->burst_ios = pass->stats.ios;
+    return pass->bursting;
+}
+
 /* Rule 2: the one place where a pass waits for the buffer manager. */
 static void
 need_buffer(struct pass *pass)
@@ -124,7 +145,10 @@ need_buffer(struct pass *pass)
         pass->shared_until = pass->stats.ios + SHARED_RUNS;
     cache->pass_others = others;
     pass->run_pages = cache->run_pages;
-    if (is_gentle(pass)) {
+    if (burst_continue(pass)) {
+        pass->run_pages = (CACHE__BURST_BYTES - (pass->stats.bytes - pass->burst_bytes)) >>
+                          cache->fast.page_shift;
+    } else if (is_gentle(pass)) {
         pass->run_pages = GENTLE_RUN_BYTES >> cache->fast.page_shift;
         ftk_iogroup_wait_below(&pass->group, GENTLE_BYTES);
     } else if (pass->stats.ios < pass->shared_until) {
@@ -288,6 +312,7 @@ cache_write_dirty(struct cache *cache, uint64_t limit, struct cache_write_stats 
 
     ftk_mutex_lock(&cache->pass);
     pass.short_txns = atomic_load_explicit(&cache->short_txns, memory_order_relaxed);
+    pass.yield.reader_waits = atomic_load_explicit(&cache->reader_waits, memory_order_relaxed);
     ftk_iogroup_init(&pass.group, cache->bufs);
     ftk_status rc = spill_file_ensure(cache);
     if (rc == FTK_OK) {

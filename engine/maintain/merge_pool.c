@@ -748,6 +748,7 @@ ftk_status
 merge_pool_step(kiln_db *db, struct merge_step *step)
 {
     struct db_merger *merger = &db->merger;
+    const bool was_background = cache_thread_background(true);
     struct merge_pool *pool;
     struct slot *ready;
     ftk_status rc = FTK_OK;
@@ -780,6 +781,7 @@ merge_pool_step(kiln_db *db, struct merge_step *step)
     }
 out:
     ftk_mutex_unlock(&merger->mutex);
+    (void)cache_thread_background(was_background);
     return rc;
 }
 
