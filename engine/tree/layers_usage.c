@@ -296,10 +296,19 @@ is_rarely_read(const kiln_txn *txn, const struct tree *tree, const struct writes
     return 2 * (cache.hits - before) < 3 * writes->count * tree->height;
 }
 
+/*
+ * The leaves that these writes may read or copy without being wasteful.  A large value adds only
+ * its reference to a leaf.  But if it is so large that layers look up its key, they save no read.
+ */
 static uint64_t
 leaves_allowed(const kiln_txn *txn, const struct writes *writes)
 {
-    return AMPLIFICATION_MIN * writes->bytes / txn->db->page_bytes;
+    const uint64_t page_bytes = txn->db->page_bytes, each = writes->bytes / writes->count;
+    const uint64_t leaves = AMPLIFICATION_MIN * writes->bytes / page_bytes;
+
+    if (each >= LAYERS_ERASED_PAGES * page_bytes || each < page_bytes / AMPLIFICATION_MIN / 2)
+        return leaves;
+    return writes->count / (value_is_large(txn->db, 0, each) ? SHARED_WRITES : 2);
 }
 
 static bool

@@ -33,6 +33,9 @@ enum {
     COST_READ_NS = 6000,  /* fetch a page */
 };
 
+/* The put of a value of this many pages looks up its key, to free the old value at once. */
+enum { LAYERS_ERASED_PAGES = 4 };
+
 static inline struct coll_usage *
 usage_of(const kiln_txn *txn, kiln_coll coll)
 {

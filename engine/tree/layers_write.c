@@ -13,7 +13,6 @@
 
 enum {
     SLICE_BYTES = 1 << 20, /* of a batch that go to one front */
-    ERASED_PAGES = 4,      /* a value of this size frees the one that it replaces at once */
     LOOKUP_KEYS = 256,     /* whose pages are read together */
     BLIND_KEYS = 16384,    /* deleted from a single tree before layers may start */
 };
@@ -51,7 +50,11 @@ ftk_status
 layers_put(kiln_txn *txn, struct tree *tree, kiln_slice key, const struct node_value *value,
            uint32_t flags)
 {
-    const bool counts = flags == LAYERS_PUT_COUNTED || value->large;
+    /* The policy counts hidden entries, not their pages. */
+    const bool erases = value->large && (layers_are_forced(txn) ||
+                                         value_ref_size(value->data) >=
+                                             (uint64_t)LAYERS_ERASED_PAGES * txn->db->page_bytes);
+    const bool counts = flags == LAYERS_PUT_COUNTED || erases;
     const bool looks =
         flags == KILN_PUT_INSERT || flags == KILN_PUT_UPDATE || counts || keeps_count(txn, tree, 1);
     bool found = false;
@@ -79,10 +82,7 @@ layers_put(kiln_txn *txn, struct tree *tree, kiln_slice key, const struct node_v
         tree->layers->keys += !found;
     else
         unchecked_add(tree->layers, added);
-    /* The policy counts hidden entries, not their pages.  After an error they just stay hidden. */
-    if (found && added > 0 && value->large &&
-        (layers_are_forced(txn) ||
-         value_ref_size(value->data) >= (uint64_t)ERASED_PAGES * txn->db->page_bytes))
+    if (found && added > 0 && erases) /* after an error the old puts just stay hidden */
         (void)key_erase(txn, tree, key, tree->layers->count - 1);
 out:
     return rc;
