@@ -4,9 +4,11 @@
 
 #include <string.h>
 
+#include "engine/tree/cursor_ahead.h"
 #include "engine/tree/cursor_step.h"
 #include "engine/tree/layers_scan.h"
 #include "engine/tree/layers_usage.h"
+#include "engine/tree/slab.h"
 #include "ftk/mem.h"
 
 enum {
@@ -342,6 +344,11 @@ step_leaf(kiln_cursor *cursor, bool forward, uint64_t *next_out)
         }
         path->page[d + 1] = child;
         path->ref[d + 1] = ref;
+        cursor->leaves_passed += level == 0;
+        if (level == 0 && cursor_predicts(cursor) && FTK_UNLIKELY(!tree_is_resident(txn, child))) {
+            cursor_leaves_read(cursor, forward);
+            txn_enter(txn);
+        }
         if (FTK_UNLIKELY(level == 0 && txn_is_beside(txn))) {
             cache_leave(txn->slot);
             rc = window_settle(txn, child);
@@ -427,15 +434,24 @@ cursor_bounds(kiln_cursor *cursor, kiln_slice low, kiln_slice high)
 
 /* ---- moves ----------------------------------------------------------------------------------- */
 
+/* The direction is that in which the cursor is likely to move next. */
 static ftk_status
-seek_raw(kiln_cursor *cursor, const void *key, size_t key_size)
+seek_raw(kiln_cursor *cursor, const void *key, size_t key_size, bool forward)
 {
+    struct tree_path *path = &cursor->path;
+    const bool predicts = cursor_predicts(cursor) && cursor->tree->height > 1;
     ftk_status rc;
 
     if (page_ref_is_none(cursor->tree->root))
         return nothing(cursor);
     unpin(cursor);
-    rc = tree_descend(cursor->txn, cursor->tree, key, key_size, fetch_flags(cursor), &cursor->path);
+    cursor_scan_end(cursor, forward);
+    rc = tree_descend(cursor->txn, cursor->tree, key, key_size,
+                      predicts ? TREE_SKIP_ABSENT_LEAF : fetch_flags(cursor), path);
+    if (rc == FTK_OK && predicts && FTK_UNLIKELY(path->page[path->depth - 1] == 0)) {
+        cursor_leaves_read(cursor, forward);
+        rc = tree_descend(cursor->txn, cursor->tree, key, key_size, 0, path);
+    }
     return rc == FTK_OK ? settle(cursor) : rc;
 }
 
@@ -459,7 +475,7 @@ cursor_seek(kiln_cursor *cursor, const void *key, size_t key_size)
     }
     if (FTK_UNLIKELY(cursor->tree->layers != NULL))
         return layers_cursor_seek(cursor, (kiln_slice){key, key_size}, LAYERS_AT_OR_AFTER);
-    rc = seek_raw(cursor, key, key_size);
+    rc = seek_raw(cursor, key, key_size, true);
     if (rc == FTK_OK)
         rc = normalize(cursor, true);
     cursor->scanned = cursor->scan_on = 0;
@@ -497,7 +513,7 @@ cursor_seek_before(kiln_cursor *cursor, const void *key, size_t key_size)
         return cursor_last(cursor);
     if (FTK_UNLIKELY(cursor->tree->layers != NULL))
         return layers_cursor_seek(cursor, (kiln_slice){key, key_size}, LAYERS_AT_OR_BEFORE);
-    rc = seek_raw(cursor, key, key_size);
+    rc = seek_raw(cursor, key, key_size, false);
     if (rc == FTK_OK)
         rc = cursor->path.exact ? arrived(cursor) : step_back(cursor);
     return seek_end(cursor, rc);
@@ -522,7 +538,7 @@ cursor_last(kiln_cursor *cursor)
                                                    : (kiln_slice){0},
                                   LAYERS_BEFORE);
     if (cursor->has_high) {
-        rc = seek_raw(cursor, cursor->high, cursor->high_size);
+        rc = seek_raw(cursor, cursor->high, cursor->high_size, false);
         if (rc == FTK_OK)
             rc = step_back(cursor);
         return seek_end(cursor, rc);
@@ -530,6 +546,7 @@ cursor_last(kiln_cursor *cursor)
     if (page_ref_is_none(cursor->tree->root))
         return nothing(cursor);
     unpin(cursor);
+    cursor_scan_end(cursor, false);
     rc = tree_descend_edge(cursor->txn, cursor->tree, true, fetch_flags(cursor), &cursor->path);
     if (rc == FTK_OK)
         rc = settle(cursor);
@@ -551,7 +568,7 @@ refresh(kiln_cursor *cursor, bool *at_out)
     *at_out = false;
     if (page_ref_is_none(cursor->tree->root))
         return FTK_ANSWER(FTK_NOTFOUND, "no further item");
-    rc = seek_raw(cursor, cursor->key, cursor->key_size);
+    rc = seek_raw(cursor, cursor->key, cursor->key_size, true);
     if (rc == FTK_OK)
         *at_out = cursor->path.exact;
     return rc;
@@ -630,46 +647,6 @@ cursor_prev(kiln_cursor *cursor)
     return step_end(cursor, false, step_back(cursor));
 }
 
-/* The last entry of its leaf that the cursor can come to in this direction. */
-static uint32_t
-leaf_last(const kiln_cursor *cursor, bool backward)
-{
-    struct node leaf = leaf_node(cursor);
-    uint32_t count = node_count(leaf.page), last = backward ? 0 : count - 1;
-    bool exact;
-
-    if (backward && cursor->has_low)
-        last = node_lower_bound(leaf, cursor->low, cursor->low_size, &exact);
-    if (!backward && cursor->has_high)
-        last = node_lower_bound(leaf, cursor->high, cursor->high_size, &exact) - 1;
-    return last < count ? last : count - 1; /* a damaged leaf may be out of order */
-}
-
-/* A scan is asked for this large value.  If it is absent, the next ones are read with it: twice as
- * many as last time if most of those were asked for, else half as many.  The direction is told from
- * the places of the values, so that steps have nothing to note. */
-static void
-values_ahead(kiln_cursor *cursor, const uint8_t *ref)
-{
-    struct cursor_values *values = &cursor->values;
-    uint32_t pos = *leaf_pos(cursor);
-
-    if (values->leaf == cursor->pinned && pos != values->pos)
-        values->backward = pos < values->pos;
-    values->leaf = cursor->pinned;
-    values->pos = pos;
-    if (value_is_absent(cursor->txn, ref)) {
-        if (values->asked <= values->batched / 2 || values->window == 0)
-            values->window = values->window > 1 ? values->window / 2 : 1;
-        else if (values->window < CACHE_RUNS_MAX)
-            values->window *= 2;
-        values->batched = value_batch_leaf(cursor->txn, leaf_node(cursor), pos,
-                                           leaf_last(cursor, values->backward), values->window);
-        values->asked = 0;
-    }
-    values->asked++;
-}
-
 ftk_status
 cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out)
 {
@@ -713,8 +690,9 @@ cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out)
         return FTK_OK;
     if (cursor->held_first == 0) {
         struct lent_run run;
-        if (cursor->flags & KILN_CURSOR_SCAN)
-            values_ahead(cursor, entry.value);
+        cursor_values_read(cursor, entry.value);
+        if (cursor->scanning && cursor->plain)
+            slab_prefetch_next(cursor->txn, cursor->leaf, *leaf_pos(cursor));
         rc = value_borrow(cursor->txn, entry.value, &run, value_out);
         if (rc != FTK_OK)
             return rc;
@@ -754,8 +732,7 @@ cursor_entry(const kiln_cursor *cursor, struct node_entry *entry_out)
 void
 cursor_value_ahead(kiln_cursor *cursor, const uint8_t *ref)
 {
-    if (cursor->flags & KILN_CURSOR_SCAN)
-        values_ahead(cursor->tree->layers == NULL ? cursor : source_of(cursor), ref);
+    cursor_values_read(cursor->tree->layers == NULL ? cursor : source_of(cursor), ref);
 }
 
 /* ---- many items in one call ------------------------------------------------------------------ */
@@ -797,8 +774,7 @@ item_copy(kiln_cursor *cursor, kiln_entries *entries)
     to = (uint8_t *)entries->bytes + offsets[0];
     memcpy(to, key.data, key.size);
     if (FTK_UNLIKELY(entry.large)) {
-        if (cursor->flags & KILN_CURSOR_SCAN)
-            values_ahead(cursor, entry.value);
+        cursor_values_read(cursor, entry.value);
         FTK_TRY(value_read(cursor->txn, entry.value, 0, to + key.size, value_size));
     } else if (value_size > 0) {
         memcpy(to + key.size, entry.value, value_size);
@@ -940,6 +916,7 @@ void
 cursor_detach(kiln_cursor *cursor)
 {
     unpin(cursor);
+    cursor_scan_end(cursor, true);
     if (FTK_UNLIKELY(cursor->unpacked != NULL))
         lent_copy_drop(&cursor->txn->copies, cursor->unpacked);
     cursor->unpacked = NULL;

@@ -26,6 +26,8 @@ struct cursor_values {
     uint32_t window;  /* so many the last batch could have, */
     uint32_t batched; /* so many it had, */
     uint64_t asked;   /* and so many were asked for since */
+    uint32_t streak;  /* of consecutive entries, the last one included */
+    bool missed;      /* one of the streak was not cached */
 };
 
 struct kiln_cursor {
@@ -64,6 +66,11 @@ struct kiln_cursor {
     uint32_t ahead_pos;
     uint32_t scanned; /* leaves, one after the other */
     uint32_t scan_on; /* when it is so many, more are read ahead */
+    /* engine/tree/cursor_ahead.h */
+    uint32_t leaves_passed;   /* since the last seek */
+    bool leaves_missed;       /* a leaf since then was not cached */
+    uint32_t scale;           /* of a run: its collection has so many times its keys; otherwise 0 */
+    const kiln_cursor *outer; /* of a run: the cursor that has the bounds; may be NULL */
     uint32_t key_size;
     uint64_t prefix_page; /* whose prefix key[] begins with, 0: unknown */
     uint8_t key[NODE_KEY_BUFFER];

@@ -46,6 +46,7 @@ scan_seek(kiln_cursor *cursor, kiln_slice key, bool forward)
     for (uint32_t i = 0; i < scan->count; i++) {
         struct layers_run *run = &scan->runs[i];
         run->cursor->flags = cursor->flags;
+        run->cursor->outer = cursor;
         if (cursor->txn->write && i + 2 >= scan->count) {
             cursor_unposition(run->cursor);
             run->tree = front->trees[run->kind];

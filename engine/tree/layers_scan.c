@@ -441,9 +441,12 @@ runs_tune(struct layers_scan *scan)
 
     for (uint32_t i = 0; i < scan->count; i++)
         keys += scan->runs[i].tree.keys;
-    for (uint32_t i = 0; i < scan->count; i++)
-        scan->runs[i].ahead_max =
-            1 + (uint32_t)((double)ahead * (double)scan->runs[i].tree.keys / (double)keys);
+    for (struct layers_run *run = scan->runs; run < scan->runs + scan->count; run++) {
+        const double share = (double)run->tree.keys / (double)keys;
+
+        run->ahead_max = 1 + (uint32_t)((double)ahead * share);
+        run->cursor->scale = share * UINT8_MAX > 1 ? (uint32_t)(1 / share + 0.5) : UINT8_MAX;
+    }
     for (const kiln_cursor *other = txn->cursors; other != NULL && pins <= pins_max;
          other = other->next)
         pins++;

@@ -2,6 +2,7 @@
 /* engine/tree/tree_path.c -- from the root to a leaf. */
 #include <string.h>
 
+#include "engine/tree/cursor_ahead.h"
 #include "engine/tree/tree.h"
 #include "ftk/invariant.h"
 #include "ftk/mem.h"
@@ -162,6 +163,10 @@ restart:
             goto restart;
         }
         if (FTK_UNLIKELY(!cache_use_entry(txn->fast, entry, id))) {
+            if (level == 0 && (fetch_flags & TREE_SKIP_ABSENT_LEAF) != 0) {
+                path->page[d] = 0;
+                goto done;
+            }
             rc = walk_fetch(txn, tree, id, fetch_flags, &walk);
             if (rc != FTK_OK)
                 goto fail;
@@ -193,6 +198,7 @@ restart:
     cache_hit(txn->slot, walk.rounds < path->depth ? path->depth - walk.rounds : 0);
     if (txn->write && path->depth > 0)
         tree_walk_look(txn, tree, path);
+done:
     if (FTK_UNLIKELY(walk.turn))
         walk_end(txn, tree, &walk, FTK_OK);
     return FTK_OK;

@@ -12,7 +12,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { USAGE_SLOTS = 512 };
+enum { USAGE_SLOTS = 512, SCAN_HISTORY = 16 };
+
+/* The lengths of the last scans that missed the cache: engine/tree/cursor_ahead.h. */
+struct scan_history {
+    _Atomic uint8_t steps[SCAN_HISTORY];
+    _Atomic uint8_t next; /* the entry to be replaced */
+};
 
 struct coll_usage {
     /* Any transaction changes these. */
@@ -21,6 +27,7 @@ struct coll_usage {
     _Atomic uint32_t counted_due;   /* writes that look their key up, to keep the count exact */
     _Atomic uint32_t erased_due;    /* deletes that remove the key instead of hiding it */
     _Atomic bool scanned, searched; /* by a cursor and by a lookup, since the last plan */
+    struct scan_history leaves, values;
 
     /* The writer changes these.  The merge thread also reads `writes`. */
     bool layered;            /* the fields of an episode are set */

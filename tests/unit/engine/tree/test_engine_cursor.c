@@ -532,7 +532,8 @@ a_step_that_fails_leaves_the_cursor_where_it_was(void)
         engine_key(0, low);
         if (form & 4)
             OK(kiln_cursor_bounds(cursor, (kiln_slice){low, 8}, (kiln_slice){"\xff", 1}));
-        walk((form & 8) == 0, form & 2 ? 5 : 100); /* a scan has most read ahead, many at once */
+        /* Scans and readers read most leaves ahead, many at once. */
+        walk((form & 8) == 0, (form & 3) == 1 ? 100 : 5);
         end();
     }
 }
