@@ -7,6 +7,7 @@
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
 #include "ftk/random.h"
+#include "ftk/spin.h"
 #include "rfl/rfl_cipher.h"
 #include "rfl/rfl_internal.h"
 
@@ -187,7 +188,7 @@ append_public(struct rfl_log *log, uint32_t stream, uint8_t kind, const struct r
     size = rfl__body_bytes(log, size);
     header.body_size = (uint32_t)size;
     header.flags = log->cipher != NULL ? RFL_FLAG_ENCRYPTED : 0;
-    ftk_mutex_lock(&log->mutex);
+    ftk_spin_lock(&log->mutex);
     rc = append(log, &header, parts, part_count, reserved, lsn_out);
     if (rc == FTK_OK)
         log->lsn_owned = *lsn_end_out = *lsn_out + rfl__record_bytes(size);

@@ -20,6 +20,7 @@
 #include <string.h>
 
 #include "ftk/clock.h"
+#include "ftk/spin.h"
 #include "rfl/rfl_internal.h"
 
 /* The page cache keeps a long write in one piece, and each small commit pays for all of that. */
@@ -161,6 +162,15 @@ buffer_pad(struct rfl_log *log, struct rfl__buffer *buffer)
     return (size_t)size;
 }
 
+/* This open has written zeros past the buffer's end, and its blocks are in the kernel's cache.
+ * Then a write without a sync needs only the new records (README.md, invariant 4). */
+static bool
+ends_in_zeros(const struct rfl_log *log, const struct rfl__buffer *buffer)
+{
+    return !log->syncing && buffer->lsn_end < log->lsn_prewritten &&
+           log->lsn_written >= buffer->lsn_base && !log->tail_unclean;
+}
+
 /* The slot `writing` is given up; rc: of the write. */
 static ftk_status
 writing_end(struct rfl_log *log, struct rfl__segment *segment, ftk_status rc)
@@ -181,7 +191,7 @@ rfl__write(struct rfl_log *log)
 {
     struct rfl__buffer *buffer;
     struct ftk_file *file;
-    size_t size;
+    size_t from = 0, size;
     ftk_status rc;
 
     while (log->writing && !log->failed)
@@ -194,7 +204,13 @@ rfl__write(struct rfl_log *log)
             buffer_turn(log, buffer);
         return FTK_OK;
     }
-    size = buffer_pad(log, buffer);
+    if (ends_in_zeros(log, buffer)) {
+        from = (size_t)(log->lsn_written - buffer->lsn_base);
+        size = (size_t)(buffer->lsn_end - log->lsn_written);
+        buffer->zero_to = 0; /* records may now lie where it was last padded */
+    } else {
+        size = buffer_pad(log, buffer);
+    }
     buffer_turn(log, buffer);
     log->writing = true;
     log->tail_unclean = false;
@@ -207,10 +223,10 @@ rfl__write(struct rfl_log *log)
     ftk_mutex_unlock(&log->mutex);
 
     rc = size == 0 ? FTK_OK
-                   : ftk_file_write(file, buffer->memory, size,
-                                    rfl__offset(buffer->segment, buffer->lsn_base));
+                   : ftk_file_write(file, buffer->memory + from, size,
+                                    rfl__offset(buffer->segment, buffer->lsn_base) + from);
 
-    ftk_mutex_lock(&log->mutex);
+    ftk_spin_lock(&log->mutex);
     rc = writing_end(log, buffer->segment, rc);
     if (rc != FTK_OK)
         return rc;
@@ -256,13 +272,27 @@ prewrite_ahead(struct rfl_log *log)
     return writing_end(log, segment, rc);
 }
 
+/* A short write ends sooner than a thread wakes, so the first wait for one is a spin. */
+static void
+write_spin(struct rfl_log *log)
+{
+    const uint64_t lsn = atomic_load_explicit(&log->lsn_written, memory_order_relaxed);
+
+    ftk_mutex_unlock(&log->mutex);
+    for (unsigned turn = 0; turn < FTK_SPIN_BRIEF && rfl_lsn_written(log) == lsn; turn++)
+        ftk_cpu_relax();
+    ftk_spin_lock(&log->mutex);
+}
+
 static ftk_status
 commit_os(struct rfl_log *log, uint64_t lsn_end)
 {
     uint64_t since_ns = ftk_clock_coarse_ns();
     ftk_status rc = FTK_OK;
 
-    ftk_mutex_lock(&log->mutex);
+    ftk_spin_lock(&log->mutex);
+    if (log->writing)
+        write_spin(log);
     while (rc == FTK_OK && log->lsn_written < lsn_end) {
         if (log->failed)
             rc = rfl__failed(log);

@@ -230,30 +230,29 @@ full_commits_in_a_raw_segment_survive(void)
     end();
 }
 
-/* Each commit writes one or two blocks, and the first in each 64 KiB also the rest of those. */
+/* The first commit in each 64 KiB writes all of it, and the others write only their records.  For
+ * 256 KiB after a sync, each commit writes one or two blocks. */
 static void
 short_writes_without_syncs_pad_each_chunk_once_and_lose_nothing(void)
 {
     enum { SHORT_BYTES = 2000, COMMITS = 2500 };
     struct ftk_random random = test_random();
     struct rfl_stats stats;
-    uint64_t unpadded = 0;
 
     begin();
     durable = 0;
     for (unsigned i = 0; i < COMMITS; i++) { /* into the third segment */
-        uint64_t lsn = rfl_lsn_end(log_), lsn_end;
+        uint64_t lsn_end;
 
         simdisk_hook(disk, i % 50 == 0 ? crash_now_and_then : NULL, &random);
         REQUIRE_OK(testing_append(log_, appended++, SHORT_BYTES, &lsn_end));
         REQUIRE_OK(rfl_commit(log_, lsn_end, i % 1000 == 999 ? RFL_FULL : RFL_OS));
         durable = i % 1000 == 999 ? appended : durable;
-        unpadded += (lsn_end / RFL_BLOCK - lsn / RFL_BLOCK + 1) * RFL_BLOCK;
     }
     simdisk_hook(disk, NULL, NULL);
     rfl_stats(log_, &stats);
-    CHECK(stats.flush_bytes > unpadded + stats.append_bytes / 2);
-    CHECK(stats.flush_bytes < unpadded + stats.append_bytes);
+    CHECK(stats.flush_bytes > stats.append_bytes * 2);
+    CHECK(stats.flush_bytes < stats.append_bytes * 5 / 2);
     end();
 }
 
