@@ -25,6 +25,7 @@
 enum {
     RECLAIM_EXTENTS = 128, /* of dead pages that a begin looks at, above its share */
     BATCH_KEPT = 2 << 20,  /* bytes of memory for batches that stay with an idle object */
+    IDLE_READERS = DB_IDLE_TXNS - DB_IDLE_WRITERS,
 };
 
 /* ---- objects --------------------------------------------------------------------------------- */
@@ -59,23 +60,50 @@ txn_free(kiln_txn *txn)
     ftk_free(txn);
 }
 
+/*
+ * Each thread searches the places from its own one on.  So it usually gets back the object that it
+ * used last, which is still in its processor's cache.
+ */
+FTK_INLINE kiln_txn *
+idle_take(_Atomic(kiln_txn *) *places, uint32_t count)
+{
+    for (uint32_t n = 0; n < count; n += DB_IDLE_STRIDE) {
+        const uint32_t i = (ftk_thread_id() * DB_IDLE_STRIDE + n) % count;
+        kiln_txn *txn = atomic_load_explicit(&places[i], memory_order_relaxed);
+
+        if (txn != NULL && (txn = atomic_exchange(&places[i], NULL)) != NULL)
+            return txn;
+    }
+    return NULL;
+}
+
+/* False: all places are taken. */
+FTK_INLINE bool
+idle_put(_Atomic(kiln_txn *) *places, uint32_t count, kiln_txn *txn)
+{
+    for (uint32_t n = 0; n < count; n += DB_IDLE_STRIDE) {
+        const uint32_t i = (ftk_thread_id() * DB_IDLE_STRIDE + n) % count;
+        kiln_txn *none = NULL;
+
+        if (atomic_load_explicit(&places[i], memory_order_relaxed) == NULL &&
+            atomic_compare_exchange_strong(&places[i], &none, txn))
+            return true;
+    }
+    return false;
+}
+
 static ftk_status
 txn_object(kiln_db *db, bool write, kiln_txn **txn_out)
 {
-    kiln_txn *txn = NULL;
+    kiln_txn *txn = write ? idle_take(db->idle, DB_IDLE_WRITERS)
+                          : idle_take(db->idle + DB_IDLE_WRITERS, IDLE_READERS);
     ftk_status rc;
 
-    for (size_t i = write ? 0 : DB_IDLE_WRITERS; i < (write ? DB_IDLE_WRITERS : DB_IDLE_TXNS);
-         i++) {
-        if (atomic_load_explicit(&db->idle[i], memory_order_relaxed) == NULL)
-            continue;
-        txn = atomic_exchange(&db->idle[i], NULL);
-        if (txn != NULL) {
-            FTK_ASSERT(txn->db == db && atomic_load(&txn->slot->snapshot) == 0);
-            holder_begin(db, txn->slot);
-            *txn_out = txn;
-            return FTK_OK;
-        }
+    if (txn != NULL) {
+        FTK_ASSERT(txn->db == db && atomic_load(&txn->slot->snapshot) == 0);
+        holder_begin(db, txn->slot);
+        *txn_out = txn;
+        return FTK_OK;
     }
     FTK_TRY(FTK_NEW(&txn));
     txn->db = db;
@@ -116,15 +144,13 @@ txn_idle(kiln_txn *txn)
     atomic_store(&txn->slot->snapshot, 0);
     if (FTK_UNLIKELY(txn->early.counted))
         early_forget(txn);
-    for (size_t i = txn->write ? 0 : DB_IDLE_WRITERS; i < DB_IDLE_TXNS; i++) {
-        kiln_txn *none = NULL;
-        if (txn->write && i == DB_IDLE_WRITERS) /* readers, which may be many, need none of it */
-            writer_release(&txn->writer);
-        if (atomic_load_explicit(&db->idle[i], memory_order_relaxed) == NULL &&
-            atomic_compare_exchange_strong(&db->idle[i], &none, txn))
+    if (txn->write) {
+        if (idle_put(db->idle, DB_IDLE_WRITERS, txn))
             return;
+        writer_release(&txn->writer); /* readers, which may be many, need none of it */
     }
-    txn_free(txn);
+    if (!idle_put(db->idle + DB_IDLE_WRITERS, IDLE_READERS, txn))
+        txn_free(txn);
 }
 
 static void

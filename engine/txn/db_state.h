@@ -21,6 +21,7 @@
 #include "engine/txn/usage.h"
 #include "engine/txn/walk.h"
 #include "engine/txn/window.h"
+#include "engine/txn/writer_mode.h"
 #include "ftk/disk_cipher.h"
 #include "ftk/job.h"
 #include "ftk/stall.h"
@@ -28,7 +29,11 @@
 #include "kiln.h"
 #include "rfl/rfl.h"
 
-enum { DB_IDLE_WRITERS = 8, DB_IDLE_TXNS = 64 };
+enum {
+    DB_IDLE_STRIDE = 8, /* one place of kiln_db.idle in each cache line is used */
+    DB_IDLE_WRITERS = 8 * DB_IDLE_STRIDE,
+    DB_IDLE_TXNS = 64 * DB_IDLE_STRIDE,
+};
 
 struct db_published {
     _Atomic uint64_t sequence; /* odd while it changes */
@@ -41,12 +46,23 @@ struct db_promise {
     uint64_t lsn_os;   /* to be written */
 };
 
+/* Keeps fields that different threads write out of one cache line. */
+struct db_gap {
+    char bytes[64];
+};
+
+/* A thread that waits for the writer lock: engine/txn/writer_queue.c. */
 struct writer_wait {
     struct writer_wait *next;
     struct ftk_cond cond;
-    uint64_t ticket; /* queue_asked when it arrived */
+    uint64_t ticket;   /* queue_asked when it entered the queue */
+    uint64_t due_ns;   /* from this time on, no other thread may overtake it */
+    uint64_t first_ns; /* by this time it expects to be the first */
+    uint64_t wake_ns;  /* its sleep ends by this time; 0: it is awake or has been signalled */
     uint32_t thread;
-    bool granted;
+    uint32_t returns[2]; /* queue_returns when it last began to sleep */
+    int processor;       /* where it ran last */
+    _Atomic bool granted;
     bool worker; /* the thread for tasks */
     bool guest;  /* see db_writer_guest */
 };
@@ -241,14 +257,23 @@ struct kiln_db {
     uint8_t identity[16];
     uint64_t salt;
 
-    /* writer queue */
+    struct db_gap gap_queue;
+
+    /* The writer lock.  These fields change only under queue_mutex. */
     struct ftk_mutex queue_mutex;
     struct writer_wait *queue_first, *queue_last;
-    bool queue_busy;
-    bool queue_unbidden;      /* the thread for tasks has the turn, or the guest */
-    uint32_t queue_guest;     /* a thread; 0: none */
-    uint64_t queue_asked;     /* so often others have asked for it */
-    uint32_t queue_dismissed; /* this thread does not wait for the turn; 0: none */
+    _Atomic bool queue_busy;
+    bool queue_unbidden;           /* the thread for tasks has the turn, or the guest */
+    uint32_t queue_guest;          /* a thread; 0: none */
+    _Atomic uint32_t queue_grants; /* times that it was acquired */
+    int queue_processor;           /* where the last holder acquired it; -1: unknown */
+    uint32_t queue_holders[2];     /* the last thread that acquired it, and the last other one */
+    uint32_t queue_returns[2];     /* times that a thread acquired it while it was one of these */
+    uint64_t queue_free_ns;        /* the waiters have not seen it free since */
+    uint64_t queue_asked;          /* so often others have asked for it */
+    uint32_t queue_dismissed;      /* this thread does not wait for the turn; 0: none */
+    struct writer_mode queue_mode;
+    struct db_gap gap_writer;
 
     /* under the writer lock */
     struct db_snapshot newest;
@@ -268,8 +293,9 @@ struct kiln_db {
     struct tree_walk walks[DB_WALKS];
 
     struct db_replay replay;
-    struct db_published published;
     struct ftk_mutex publish_mutex;
+    struct db_gap gap_published;
+    struct db_published published;
     struct window window;
 
     /* checkpointing: the checkpointer's thread only */
@@ -295,9 +321,10 @@ struct kiln_db {
     struct ftk_error archive_error; /* of the archive function's last call (error_mutex) */
     _Atomic uint64_t archive_failures; /* its calls that have failed in a row */
 
-    _Atomic(kiln_txn *)
-        idle[DB_IDLE_TXNS]; /* transaction objects to be used again, with their slot; the first
-                               DB_IDLE_WRITERS with a writer's memory, the others without */
+    /* Transaction objects to be used again, with their slot.  The first DB_IDLE_WRITERS have a
+     * writer's memory, and the others do not. */
+    struct db_gap gap_idle;
+    _Atomic(kiln_txn *) idle[DB_IDLE_TXNS];
 
     struct db_early early;
     struct db_watch watch;
@@ -311,7 +338,9 @@ struct kiln_db {
 
     void *extension; /* what the extension shares among transactions; NULL at first */
 
+    struct db_gap gap_open;
     _Atomic uint64_t open_txns; /* and calls that wait beside them: nobody closes it meanwhile */
+    struct db_gap gap_counts;
     _Atomic uint64_t commits, commits_full, aborts;
     _Atomic uint64_t recovered_txns, recovered_ops, recovery_ns;
 };
@@ -433,7 +462,7 @@ ftk_status db_writer_lock_background(kiln_db *db, const _Atomic bool *ending);
 void db_writer_wake_worker(kiln_db *db);
 uint64_t db_writer_asked(kiln_db *db); /* grows with each db_writer_lock */
 void db_writer_unlock(kiln_db *db);
-/* Somebody waits for the turn that the caller has. */
+/* Whether a thread waits for the lock that the caller holds.  If so, it gets the lock next. */
 bool db_writer_is_awaited(kiln_db *db);
 /* This thread (ftk_thread_id; 0: none) works for another process, of which the program knows
  * nothing: neither times out because of the other. */

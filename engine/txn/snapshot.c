@@ -22,7 +22,7 @@ db_publish(kiln_db *db, const struct db_snapshot *snapshot)
     struct db_published *p = &db->published;
     uint64_t both = (uint64_t)snapshot->catalog_height << 32 | snapshot->coll_next;
 
-    ftk_mutex_lock(&db->publish_mutex);
+    ftk_spin_lock(&db->publish_mutex);
     uint64_t id = atomic_load_explicit(&p->words[0], memory_order_relaxed);
     if (snapshot->id > id ||
         (snapshot->id == id && snapshot->sequence > db_published_sequence(db))) {

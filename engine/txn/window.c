@@ -18,8 +18,9 @@ enum {
     RETURN_SOME = 4,            /* leaves with an operation of the writer */
     RETURN_BATCH = 8,           /* leaves before others may have the mutex */
     WAITING_TURNS = 500,        /* they get so many turns of a loop to take it */
-    REST = 256,                 /* transactions, after a reader came in */
-    SLOTS_PER_TXN = 128,        /* looked at, see pins_highest */
+    REST_MIN = 4,               /* transactions without a window, see `rests` */
+    REST_MAX = 256,
+    SLOTS_PER_TXN = 128, /* looked at, see pins_highest */
 };
 
 /* ---- states ---------------------------------------------------------------------------------- */
@@ -193,6 +194,12 @@ mutex_lock(kiln_db *db)
     ftk_stall_end(&db->stalls, FTK_STALL_WINDOW, since_ns);
 }
 
+static uint32_t
+rest_more(const struct window *window)
+{
+    return atomic_load_explicit(&window->rest_more, memory_order_relaxed);
+}
+
 /* A reader has announced its pin.  False: a commit is being decided. */
 static bool
 reader_looks(kiln_db *db, struct window **beside_out)
@@ -202,13 +209,11 @@ reader_looks(kiln_db *db, struct window **beside_out)
 
     *beside_out = NULL;
     state = ask(window);
-    if (state == WINDOW_COMMITTING)
-        return false;
-    if (state == WINDOW_ASKED) {
+    if (has_leaves(state))
+        atomic_store_explicit(&window->rest, REST_MIN + rest_more(window), memory_order_relaxed);
+    if (state == WINDOW_ASKED)
         *beside_out = window;
-        atomic_store_explicit(&window->rest, REST, memory_order_relaxed);
-    }
-    return true;
+    return state != WINDOW_COMMITTING;
 }
 
 bool
@@ -224,11 +229,25 @@ db_try_pin(kiln_db *db, struct cache_slot *slot, struct db_snapshot *snapshot,
     return true;
 }
 
+/* A small commit ends sooner than a thread wakes.  True: it has ended. */
+static bool
+commit_spin(const struct window *window)
+{
+    for (unsigned turn = 0; turn < FTK_SPIN_BRIEF; turn++) {
+        if (window_state(window) != WINDOW_COMMITTING)
+            return true;
+        ftk_cpu_relax();
+    }
+    return false;
+}
+
 void
 db_pin(kiln_db *db, struct cache_slot *slot, struct db_snapshot *snapshot,
        struct window **beside_out)
 {
     while (!db_try_pin(db, slot, snapshot, beside_out)) {
+        if (commit_spin(&db->window))
+            continue;
         mutex_lock(db); /* until the commit is published */
         ftk_mutex_unlock(&db->window.mutex);
     }
@@ -311,17 +330,34 @@ leaf_add(struct window *window, struct tree *tree, const struct tree_path *path,
 
 /* ---- begin, open, shut ----------------------------------------------------------------------- */
 
+/*
+ * A window that meets a reader costs more than it saves.  Each meeting doubles the number of
+ * transactions that do without one after the next, and each commit in a window reduces it.
+ */
+static bool
+rests(struct window *window)
+{
+    const bool resting = atomic_load_explicit(&window->rest, memory_order_relaxed) > 0;
+
+    if (resting && !window->resting) {
+        uint32_t more = 2 * rest_more(window) + REST_MIN;
+
+        more = more < REST_MAX - REST_MIN ? more : REST_MAX - REST_MIN;
+        atomic_store_explicit(&window->rest_more, more, memory_order_relaxed);
+    }
+    if (resting)
+        atomic_fetch_sub(&window->rest, 1); /* only the holder of the writer lock takes from it */
+    window->resting = resting;
+    return resting;
+}
+
 void
 window_begin(kiln_txn *txn, bool allowed)
 {
     struct window *window = &txn->db->window;
 
     FTK_ASSERT(txn->window == NULL && window->txn == NULL);
-    if (atomic_load_explicit(&window->rest, memory_order_relaxed) > 0) {
-        atomic_fetch_sub(&window->rest, 1); /* only the holder of the writer's turn takes from it */
-        allowed = false;
-    }
-    if (!allowed)
+    if (rests(window) || !allowed)
         return;
     window->txn = txn;
     window->base = txn->snapshot.id;
@@ -766,6 +802,7 @@ window_commit_end(kiln_txn *txn)
     FTK_ASSERT(window->held && window_state(window) == WINDOW_COMMITTING);
     FTK_ASSERT(db_published_id(txn->db) > window->base);
     atomic_fetch_add_explicit(&window->changes, window->undo.count, memory_order_relaxed);
+    atomic_store_explicit(&window->rest_more, rest_more(window) * 7 / 8, memory_order_relaxed);
     window_shut(window, WINDOW_COMMITTING);
     FTK_DEBUG_ASSERT((check_held(txn->db), true));
     window->held = false;

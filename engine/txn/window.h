@@ -103,19 +103,22 @@ typedef bool window_copy(kiln_txn *txn, const struct window_leaf *leaf, uint64_t
 
 struct window {
     struct ftk_mutex mutex;
-    _Atomic uint32_t state;   /* enum window_state; moved by window_move alone */
-    _Atomic uint32_t waiting; /* for the mutex, while leaves are returned */
-    _Atomic uint32_t rest;    /* so many transactions do without: readers come often */
-    _Atomic uint64_t above;   /* births above this may be changed; UINT64_MAX: none */
-    _Atomic uint64_t kept;    /* window_keep: `above` is never below it */
-    uint64_t identity;        /* no other open database of the process has had it */
+    _Atomic uint32_t state;     /* enum window_state; moved by window_move alone */
+    _Atomic uint32_t waiting;   /* for the mutex, while leaves are returned */
+    _Atomic uint32_t rest;      /* so many transactions do without: readers come often */
+    _Atomic uint32_t rest_more; /* a reader that meets a window sets `rest` to this and REST_MIN */
+    _Atomic uint64_t above;     /* births above this may be changed; UINT64_MAX: none */
+    _Atomic uint64_t kept;      /* window_keep: `above` is never below it */
+    uint64_t identity;          /* no other open database of the process has had it */
     window_copy *copy;
+    char gap[64]; /* readers load `state`, so what follows lies in other cache lines */
 
     /* T's own, and under the mutex while there is a window */
     kiln_txn *txn;
     bool held;                 /* by T's thread, which alone looks */
     uint64_t base;             /* the snapshot that T began from */
     _Atomic uint32_t reserved; /* of the prepared pages: for the copies */
+    bool resting;              /* the last transaction did without because of `rest` */
     uint32_t leaves_max, leaf_count, leaf_capacity;
     uint32_t returned; /* so many leaves */
     uint32_t next;     /* all before this one are returned */

@@ -214,6 +214,41 @@ every_way_of_reading_sees_the_state_before(void)
     }
 }
 
+/* One small commit.  If `meets`, a reader begins during it.  True: it had a window. */
+static bool
+commit_has_window(struct place *place, bool meets)
+{
+    uint8_t key[8], data[VALUE] = {0};
+    kiln_txn *txn = engine_begin(place->db, KILN_WRITE);
+    bool open;
+
+    scattered_key(0, key);
+    OK(kiln_put(txn, place->coll, key, 8, data, sizeof(data), KILN_PUT_REPLACE));
+    open = window_state(&place->db->window) == WINDOW_OPEN;
+    if (meets)
+        kiln_txn_abort(engine_begin(place->db, KILN_READ));
+    OK(kiln_txn_commit(txn));
+    return open;
+}
+
+static void
+frequent_readers_end_windows_and_a_rare_one_costs_few(void)
+{
+    struct place place = place_new();
+    unsigned windows = 0;
+
+    for (unsigned i = 0; i < 1000; i++)
+        windows += commit_has_window(&place, true);
+    CHECK(windows > 0 && windows < 15);
+    for (unsigned i = 0; i < 300; i++)
+        (void)commit_has_window(&place, false);
+    windows = 0;
+    for (unsigned i = 0; i < 1000; i++)
+        windows += commit_has_window(&place, i % 100 == 0);
+    CHECK(windows > 900);
+    place_free(&place);
+}
+
 /* The last leaves are returned by the steps of the commit itself, or just before it. */
 static void
 a_commit_has_what_its_own_steps_returned(void)
@@ -389,6 +424,7 @@ TEST_MAIN("engine_window", TEST(a_limit_that_falls_writes_nothing_of_a_window),
           TEST(a_checkpoint_leaves_its_number_as_the_pin),
           TEST(a_reader_begins_without_returning_leaves),
           TEST(every_way_of_reading_sees_the_state_before),
+          TEST(frequent_readers_end_windows_and_a_rare_one_costs_few),
           TEST(a_commit_has_what_its_own_steps_returned),
           TEST(a_leaf_takes_a_bounded_number_of_changes),
           TEST(appends_and_changes_beside_readers_that_begin),
