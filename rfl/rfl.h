@@ -48,6 +48,7 @@ struct rfl_options {
     uint32_t buffer_bytes;   /* of each of the two buffers in flight; default 2 MiB */
     uint32_t spare_segments; /* segments kept ready; default 2 */
     uint32_t lazy_ms;        /* default 100 */
+    bool proportional;       /* segments follow the owner's size, up to segment_bytes: rfl_size.h */
     bool read_only;          /* no append, no repair; works on a read-only file system */
     bool background;         /* a thread prepares segments ahead and serves RFL_LAZY; false: the
                                    caller's threads do it (simulation) */

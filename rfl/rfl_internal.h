@@ -4,6 +4,7 @@
  *
  *   rfl_format.c      bytes
  *   rfl_segment.c     files: make, pre-write, activate, retire
+ *   rfl_size.c        the size of new segments; shrinking
  *   rfl_scan.c        sequential reading of records, shared by open and readers
  *   rfl_open.c        open, find the end, close
  *   rfl_append.c      records into the buffers
@@ -30,11 +31,8 @@
 #define RFL_BUFFER_BYTES_MIN ((1u << 20) + (64u << 10)) /* RFL_BODY_MAX, headers, a tail block */
 #define RFL_SPARE_SEGMENTS_DEFAULT 2u
 #define RFL_LAZY_MS_DEFAULT 100u
-/* A new log begins with a segment of this size, each next one doubles it up to segment_bytes: a
- * small database has a small log and opens at once. */
+/* The smallest usual segment.  Each next one doubles it, up to rfl__bytes_max. */
 #define RFL_SEGMENT_BYTES_FIRST (4u << 20)
-/* On a disk with less free a close gives nothing back that the next open may need. */
-#define RFL_SHRINK_FREE_BYTES (64u << 20)
 /* Segments ready beyond the open one that, on a full disk, only rfl_append_reserved may use. */
 #define RFL_RESERVE_SEGMENTS 1u
 /* A sync over pre-written blocks saves 70 to 140 us, and pre-writing takes up to 2 us for each KiB.
@@ -141,6 +139,7 @@ struct rfl_log {
     uint64_t filler_bytes; /* that records leave at the end of a segment */
     uint32_t spare_segments;
     uint64_t lazy_ns;
+    bool proportional;
     bool read_only;
     bool background;
     bool may_be_covered;
@@ -157,6 +156,7 @@ struct rfl_log {
     uint32_t spare_count;
     uint32_t segments_begun;   /* since the open */
     uint64_t file_number_next; /* for names of spares; above every number seen */
+    uint64_t owner_bytes;      /* of rfl_owner_bytes_set */
     uint64_t kept_bytes;       /* of rfl_shrink; 0: the close keeps segments as they are */
     bool preparing;            /* slot: one thread makes segments and raw spares */
     bool recycling;            /* slot: one thread retires segments */
@@ -304,11 +304,14 @@ ftk_status rfl__segment_retire(struct rfl_log *log, struct rfl__segment *segment
 /* At close: raw spares are of no use to the next open, and of the others no more are likely to be
  * than this one has used. */
 void rfl__spares_trim(struct rfl_log *log);
-/* No other thread is there: a new file of so many bytes becomes the last segment. */
-ftk_status rfl__segment_add(struct rfl_log *log, uint64_t bytes);
 /* With the slot `preparing` and the mutex, which is dropped meanwhile: remove all spares, and let a
  * new file become the last segment. */
 ftk_status rfl__segment_add_unused(struct rfl_log *log);
+/* With the slot `preparing` and the mutex, which is dropped meanwhile: a new file of so many bytes
+ * becomes the last segment.  A close has no other thread, and needs no slot. */
+ftk_status rfl__segment_add_sized(struct rfl_log *log, uint64_t bytes);
+/* Likewise: one spare of about so many bytes remains, or none below RFL_SEGMENT_BYTES_PAIRED. */
+void rfl__spares_fit(struct rfl_log *log, uint64_t bytes);
 /* Sync the log's directory.  A failure is final.  Not locked. */
 ftk_status rfl__dir_sync(struct rfl_log *log);
 
@@ -318,6 +321,14 @@ rfl__body_bytes(const struct rfl_log *log, uint64_t size)
 {
     return log->cipher != NULL ? size + RFL_CIPHER_BYTES : size;
 }
+
+/* ---- rfl_size.c ---- */
+
+/* The size of a new log's segment.  Not locked. */
+uint64_t rfl__bytes_first(const struct rfl_log *log);
+/* With the mutex: the size up to which segments double, and that of a segment created now. */
+uint64_t rfl__bytes_max(const struct rfl_log *log);
+uint64_t rfl__bytes_wanted(const struct rfl_log *log);
 
 /* ---- rfl_scan.c ---- */
 

@@ -556,6 +556,7 @@ rfl__log_new(const struct rfl_options *options, struct rfl_log **log_out)
         options->spare_segments != 0 ? options->spare_segments : RFL_SPARE_SEGMENTS_DEFAULT;
     log->lazy_ns =
         (options->lazy_ms != 0 ? options->lazy_ms : RFL_LAZY_MS_DEFAULT) * UINT64_C(1000000);
+    log->proportional = options->proportional;
     log->read_only = options->read_only;
     log->background = options->background && !options->read_only;
     log->archiving = options->archiving || options->archive != NULL;
@@ -680,43 +681,6 @@ out:
         rfl__log_free(log);
     }
     return rc;
-}
-
-/* It is too long; or short, and so full that deletes on a full disk would find no room. */
-static bool
-tail_is_unfit(const struct rfl_log *log, const struct rfl__segment *tail, uint64_t bytes)
-{
-    return tail->bytes > 2 * bytes ||
-           (bytes < RFL_SEGMENT_BYTES_MIN && tail->lsn_end - log->lsn_end < bytes / 2);
-}
-
-ftk_status
-rfl_shrink(struct rfl_log *log, uint64_t bytes, uint64_t *lsn_out)
-{
-    struct rfl__segment *tail;
-    uint64_t free_bytes = 0, total_bytes;
-    ftk_status rc = FTK_OK;
-
-    *lsn_out = 0;
-    FTK_ASSERT(!log->read_only);
-    bytes = RFL_ALIGN_DOWN(bytes < RFL_SEGMENT_BYTES_SHORT ? RFL_SEGMENT_BYTES_SHORT : bytes,
-                           RFL_BLOCK);
-    (void)ftk_dir_space(log->home, &free_bytes, &total_bytes);
-    if (log->archiving || bytes >= log->segment_bytes || free_bytes < RFL_SHRINK_FREE_BYTES)
-        return FTK_OK;
-    rfl__threads_stop(log);
-    log->background = false;
-    log->kept_bytes = bytes;
-    tail = log->buffers[log->active].segment;
-    if (!tail_is_unfit(log, tail, bytes))
-        return FTK_OK;
-    FTK_TRY(rfl__segments_cut(log, tail));
-    FTK_TRY(rfl__segment_add(log, bytes));
-    FTK_TRY(rfl__append_close_in_next(log));
-    FTK_TRY(rfl__sync(log, log->lsn_end, false));
-    *lsn_out = log->lsn_end;
-out:
-    return rfl_has_failed(log) ? rc : FTK_OK;
 }
 
 static ftk_status

@@ -26,6 +26,7 @@
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "rfl/rfl_internal.h"
+#include "rfl/rfl_size.h"
 
 #define PREWRITE_BYTES (1u << 20)
 
@@ -253,7 +254,7 @@ other_load(struct rfl_log *log, uint64_t other)
     }
     spare->bytes = RFL_ALIGN_DOWN(size, RFL_BLOCK);
     spare->prewritten = true; /* or taken for it, see rule 4 */
-    if (size < RFL_SEGMENT_BYTES_MIN || size > UINT32_MAX ||
+    if (size < RFL_SEGMENT_BYTES_SHORT || size > UINT32_MAX ||
         log->spare_count >= log->spare_segments + 1) {
         rc = ftk_dir_remove(log->home, rfl__file_name(spare->path));
         goto out;
@@ -567,14 +568,11 @@ ftk_status
 rfl__segment_first_room(struct rfl_log *log)
 {
     struct rfl__spare *spare = NULL;
-    uint64_t bytes = log->segment_bytes;
     ftk_status rc = FTK_OK;
 
     if (spares_prewritten(log) > 0)
         return FTK_OK;
-    if (bytes > RFL_SEGMENT_BYTES_FIRST)
-        bytes = RFL_SEGMENT_BYTES_FIRST;
-    FTK_TRY(spare_create(log, log->file_number_next++, bytes, &spare));
+    FTK_TRY(spare_create(log, log->file_number_next++, rfl__bytes_first(log), &spare));
     FTK_TRY(spare_prewrite(log, log->file_number_next++, spare));
     spare_push(log, spare);
     spare = NULL;
@@ -616,18 +614,6 @@ rfl__segments_ready(const struct rfl_log *log)
     return ready;
 }
 
-/* Size of a segment made now: each doubles the one before, up to the size asked for. */
-static uint64_t
-bytes_wanted(const struct rfl_log *log)
-{
-    uint64_t bytes = active_segment(log)->bytes * 2;
-
-    /* After a short one, and after an erasure, the sizes begin again. */
-    if (bytes < RFL_SEGMENT_BYTES_FIRST || active_segment(log)->erased)
-        bytes = RFL_SEGMENT_BYTES_FIRST;
-    return bytes < log->segment_bytes ? bytes : log->segment_bytes;
-}
-
 /* With the slot `preparing` and the mutex, which is dropped meanwhile: one segment more behind the
  * last, or one raw spare.  Metadata only. */
 static ftk_status
@@ -638,7 +624,7 @@ prepare_step(struct rfl_log *log, bool activate)
     uint64_t number = log->last->number + 1;
     uint64_t lsn_begin = log->last->lsn_end;
     uint64_t file_number = log->file_number_next++;
-    uint64_t bytes = bytes_wanted(log);
+    uint64_t bytes = rfl__bytes_wanted(log);
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(log->preparing && log->last->next == NULL);
@@ -670,7 +656,7 @@ prepare_step(struct rfl_log *log, bool activate)
 static uint64_t
 lead_wanted(const struct rfl_log *log)
 {
-    if (log->lead > 2 && !log->no_space && bytes_wanted(log) == log->segment_bytes &&
+    if (log->lead > 2 && !log->no_space && rfl__bytes_wanted(log) == log->segment_bytes &&
         ftk_clock_ns() < log->defer_ns)
         return log->lead;
     return log->hurry ? 2 : 1;
@@ -736,23 +722,31 @@ rfl__reserve_make(struct rfl_log *log)
 }
 
 ftk_status
-rfl__segment_add(struct rfl_log *log, uint64_t bytes)
+rfl__segment_add_sized(struct rfl_log *log, uint64_t bytes)
 {
+    const uint64_t file_number = log->file_number_next++;
+    const uint64_t number = log->last->number + 1, lsn_begin = log->last->lsn_end;
+    struct rfl__segment *segment = NULL;
     struct rfl__spare *spare = NULL;
-    struct ftk_error why;
-    ftk_status rc = spare_create(log, log->file_number_next++, bytes, &spare);
+    ftk_status rc;
 
-    if (rc != FTK_OK)
-        return rc;
-    rc = segment_activate(log, spare, log->last->number + 1, log->last->lsn_end, &log->last->next);
-    if (rc == FTK_OK) {
-        log->last = log->last->next;
-    } else {
-        why = *ftk_error_last();
+    ftk_mutex_unlock(&log->mutex);
+    rc = spare_create(log, file_number, bytes, &spare);
+    if (rc == FTK_OK)
+        rc = segment_activate(log, spare, number, lsn_begin, &segment);
+    if (rc != FTK_OK && spare != NULL) {
+        const struct ftk_error why = *ftk_error_last();
+
         (void)rfl__file_remove(log, spare->path, &spare->identity); /* or the next open does */
         ftk_error_set(&why);
     }
     rfl__spare_free(spare);
+    ftk_mutex_lock(&log->mutex);
+    FTK_ASSERT(log->last->number + 1 == number);
+    if (rc == FTK_OK) {
+        log->last->next = segment;
+        log->last = segment;
+    }
     return rc;
 }
 
@@ -810,12 +804,19 @@ has_one_name(const struct rfl_log *log, const struct rfl__segment *segment)
            there.names == 1;
 }
 
-/* A small segment gives way to a larger one, unless the disk has no room for that. */
+/* A segment of the wrong size gives way to a new one, unless the disk has no room for that.  The
+ * sizes of a proportional log vary, so it accepts half and twice the size. */
 static bool
-is_outgrown(const struct rfl_log *log, const struct rfl__segment *segment, uint64_t free_bytes)
+is_misfit(const struct rfl_log *log, const struct rfl__segment *segment, uint64_t free_bytes)
 {
-    return segment->bytes < RFL_SEGMENT_BYTES_MIN ||
-           (segment->bytes < bytes_wanted(log) && free_bytes >= bytes_wanted(log));
+    const uint64_t wanted = rfl__bytes_wanted(log), slack = log->proportional ? 2 : 1;
+
+    if (segment->bytes > log->segment_bytes)
+        return true;
+    if (segment->bytes > slack * rfl__bytes_max(log))
+        return free_bytes >= RFL_SHRINK_FREE_BYTES;
+    return (segment->bytes < RFL_SEGMENT_BYTES_MIN || slack * segment->bytes < wanted) &&
+           free_bytes >= wanted;
 }
 
 ftk_status
@@ -838,7 +839,7 @@ rfl__segment_retire(struct rfl_log *log, struct rfl__segment *segment)
     wanted = !segment->covered || (tight && rfl__segments_ready(log) <= RFL_RESERVE_SEGMENTS);
     wanted = wanted && !segment->erased;
     keep = !log->archiving && wanted && spares_prewritten(log) < log->spare_segments &&
-           !is_outgrown(log, segment, free_bytes) && segment->bytes <= log->segment_bytes;
+           !is_misfit(log, segment, free_bytes);
     file_number = log->file_number_next++;
     ftk_mutex_unlock(&log->mutex);
     ftk_file_close(file);
@@ -866,16 +867,73 @@ out:
     return rc;
 }
 
-/* What a spare has means nothing, so a cut need not be durable, nor succeed. */
-static void
-spare_cut(struct rfl_log *log, const struct rfl__spare *spare, uint64_t bytes)
+/* What a spare has means nothing, so a cut need not be durable.  False: its size is unknown. */
+static bool
+spare_cut(struct rfl_log *log, struct rfl__spare *spare, uint64_t bytes)
 {
     struct ftk_file *file;
 
     if (rfl__file_open(log, spare->path, 0, &spare->identity, &file) != FTK_OK)
-        return;
-    (void)ftk_file_truncate(file, bytes);
+        return true;
+    const bool cut = ftk_file_truncate(file, bytes) == FTK_OK;
     ftk_file_close(file);
+    spare->bytes = bytes;
+    return cut;
+}
+
+static void
+spare_remove(struct rfl_log *log, struct rfl__spare *spare)
+{
+    (void)rfl__file_remove(log, spare->path, &spare->identity); /* the next close tries again */
+    rfl__spare_free(spare);
+}
+
+/* A new spare that an open keeps.  NULL: it could not be created. */
+static struct rfl__spare *
+spare_create_kept(struct rfl_log *log, uint64_t file_number, uint64_t bytes)
+{
+    struct rfl__spare *spare = NULL;
+    char *path = NULL;
+
+    if (spare_create(log, file_number, bytes, &spare) != FTK_OK)
+        return NULL;
+    if (rfl__name_path(log->dir, file_number, RFL_SPARE_SUFFIX, &path) != FTK_OK ||
+        move_and_sync(log, spare->path, path, &spare->identity) != FTK_OK) {
+        ftk_free(path);
+        spare_remove(log, spare);
+        return NULL;
+    }
+    ftk_free(spare->path);
+    spare->path = path;
+    spare->prewritten = true; /* or taken for it, see rule 4 */
+    return spare;
+}
+
+void
+rfl__spares_fit(struct rfl_log *log, uint64_t bytes)
+{
+    const uint64_t file_number = log->file_number_next++;
+    const bool wanted = bytes >= RFL_SEGMENT_BYTES_PAIRED && !log->failed;
+    struct rfl__spare *rest = log->spares, *kept = NULL;
+
+    log->spares = NULL;
+    log->spare_count = 0;
+    ftk_mutex_unlock(&log->mutex);
+    while (rest != NULL) {
+        struct rfl__spare *spare = rest;
+
+        rest = spare->next;
+        if (wanted && kept == NULL && spare->prewritten && 2 * spare->bytes >= bytes &&
+            (spare->bytes <= 2 * bytes || spare_cut(log, spare, bytes)))
+            kept = spare;
+        else
+            spare_remove(log, spare);
+    }
+    if (wanted && kept == NULL)
+        kept = spare_create_kept(log, file_number, bytes);
+    ftk_mutex_lock(&log->mutex);
+    if (kept != NULL)
+        spare_push(log, kept);
 }
 
 void
@@ -888,16 +946,14 @@ rfl__spares_trim(struct rfl_log *log)
 
     if (keep > log->spare_segments)
         keep = log->spare_segments;
-    if (log->kept_bytes != 0)
-        keep = log->kept_bytes < RFL_SEGMENT_BYTES_MIN ? 0 : RFL_RESERVE_SEGMENTS;
-    while ((spare = spare_take(log, false)) != NULL ||
-           (spares_prewritten(log) > keep && (spare = spare_take(log, true)) != NULL)) {
-        (void)rfl__file_remove(log, spare->path, &spare->identity); /* the next close tries again */
-        rfl__spare_free(spare);
+    if (log->kept_bytes != 0) {
+        ftk_mutex_lock(&log->mutex);
+        rfl__spares_fit(log, log->kept_bytes);
+        ftk_mutex_unlock(&log->mutex);
     }
-    for (spare = log->spares; spare != NULL && log->kept_bytes != 0; spare = spare->next)
-        if (spare->bytes > 2 * log->kept_bytes)
-            spare_cut(log, spare, log->kept_bytes);
+    while ((spare = spare_take(log, false)) != NULL ||
+           (spares_prewritten(log) > keep && (spare = spare_take(log, true)) != NULL))
+        spare_remove(log, spare);
     ftk_error_set(&first);
 }
 

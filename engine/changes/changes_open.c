@@ -46,7 +46,6 @@ changes_open(const char *path, const struct changes_options *options, struct cha
     struct db_environment environment = {.disk = options->place.disk,
                                          .manual = options->place.manual,
                                          .aio = options->aio,
-                                         .small_steps = true,
                                          .external_log = true};
     struct changes *changes = NULL;
     ftk_status rc;

@@ -3,6 +3,7 @@
 #include "engine/db/recovery_time.h"
 
 #include "engine/db/early_hooks.h"
+#include "engine/db/footprint.h"
 
 /* What a replay costs the processor; `larger recover` compares it with real times.  Pages
  * are read as fast as the checkpointer has found that they are written. */
@@ -106,7 +107,8 @@ recovery_time_add(kiln_db *db, const struct txn_writer *writer)
          checkpointer_device_ns(db->checkpointer, replay->pages_read * db->page_bytes);
     atomic_store_explicit(&replay->ns, ns, memory_order_relaxed);
     checkpointer_news(db->checkpointer, log_bytes);
-    if (FTK_UNLIKELY(is_due(db, ns, log_bytes)) && atomic_load(&replay->due) == NOT_DUE)
+    if (FTK_UNLIKELY(footprint_add(db, writer) || is_due(db, ns, log_bytes)) &&
+        atomic_load(&replay->due) == NOT_DUE)
         atomic_store(&replay->due, DUE);
 }
 

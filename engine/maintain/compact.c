@@ -4,7 +4,10 @@
 
 #include "engine/db/early_hooks.h"
 #include "engine/db/extension.h"
+#include "engine/db/footprint.h"
 #include "engine/db/txn.h"
+#include "engine/maintain/idle.h"
+#include "engine/maintain/log_trim.h"
 #include "engine/maintain/merger.h"
 #include "engine/maintain/repack.h"
 #include "engine/maintain/worker.h"
@@ -15,6 +18,7 @@
 #include "engine/txn/db_share.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
+#include "rfl/rfl_size.h"
 
 enum {
     ROUNDS_MAX = 4,
@@ -48,13 +52,31 @@ struct compaction {
     uint64_t seen_max;         /* or with so many of move.seen */
 };
 
+/* A program has asked for it; otherwise a close or an idle database runs it. */
+static bool
+is_requested(const struct compact_options *options)
+{
+    return options->fills && options->yielding == NULL;
+}
+
+static ftk_status
+yield_check(kiln_db *db, const struct compact_options *options)
+{
+    if (options->yielding != NULL &&
+        (atomic_load(options->yielding) || atomic_load(&db->changed_id) != options->changed_id))
+        return FTK_ANSWER(FTK_CANCELED, "the database is no longer idle");
+    return FTK_OK;
+}
+
 static ftk_status
 tell_again(const struct compaction *compaction)
 {
     const struct compact_options *options = compaction->options;
     uint64_t page_bytes = compaction->db->page_bytes, total = compaction->live;
 
-    if (options->fills && db_check_canceled(compaction->db) != FTK_OK) /* not that of a close */
+    if (options->yielding != NULL)
+        return yield_check(compaction->db, options);
+    if (is_requested(options) && db_check_canceled(compaction->db) != FTK_OK)
         return FTK_FAIL(FTK_CANCELED, "the compaction was canceled");
     if (options->progress == NULL ||
         options->progress(options->context, compaction->done * page_bytes, total * page_bytes) == 0)
@@ -73,22 +95,51 @@ tell(struct compaction *compaction, uint64_t part, uint64_t parts)
     return tell_again(compaction);
 }
 
-/* The compaction of a close cannot be interrupted. */
-static ftk_status
-checkpoint(const struct compaction *compaction, bool forced)
-{
-    kiln_db *db = compaction->db;
+struct yield_poll {
+    kiln_db *db;
+    const struct compact_options *options;
+};
 
-    return compaction->options->fills ? db_checkpoint_interruptible(db, forced)
-                                      : checkpointer_run(db->checkpointer, forced);
+static ftk_status
+yield_poll(void *context)
+{
+    const struct yield_poll *poll = context;
+
+    return yield_check(poll->db, poll->options);
+}
+
+/* The compaction of a close cannot be interrupted. */
+ftk_status
+compact_checkpoint(kiln_db *db, const struct compact_options *options, bool forced)
+{
+    struct yield_poll poll = {db, options};
+
+    if (options->yielding != NULL)
+        return checkpointer_run_polling(db->checkpointer, forced, yield_poll, &poll);
+    return is_requested(options) ? db_checkpoint_interruptible(db, forced)
+                                 : checkpointer_run(db->checkpointer, forced);
+}
+
+ftk_status
+compact_writer_lock(kiln_db *db, const struct compact_options *options)
+{
+    ftk_status rc;
+
+    FTK_TRY(db_check_failed(db));
+    if (options->yielding == NULL)
+        return db_writer_lock(db, db->options.txn_timeout_ms);
+    FTK_TRY(db_writer_lock_background(db, options->yielding));
+    rc = yield_check(db, options);
+    if (rc != FTK_OK)
+        db_writer_unlock(db);
+out:
+    return rc;
 }
 
 static ftk_status
-turn_take(kiln_db *db)
+turn_take(const struct compaction *compaction)
 {
-    ftk_status rc = db_check_failed(db);
-
-    return rc != FTK_OK ? rc : db_writer_lock(db, db->options.txn_timeout_ms);
+    return compact_writer_lock(compaction->db, compaction->options);
 }
 
 static uint64_t
@@ -108,7 +159,8 @@ rest(struct compaction *compaction, uint64_t commits_own)
     uint64_t commits = atomic_load(&compaction->db->commits);
     uint64_t rest_ns = (ftk_clock_ns() - compaction->rested_ns) * REST_TIMES;
 
-    if (commits - compaction->commits > commits_own && !compaction->db->manual)
+    if (commits - compaction->commits > commits_own && !compaction->db->manual &&
+        compaction->options->yielding == NULL)
         ftk_clock_sleep_ns(rest_ns < REST_NS_MAX ? rest_ns : REST_NS_MAX);
     compaction->commits = commits;
     compaction->rested_ns = ftk_clock_ns();
@@ -166,7 +218,8 @@ step_apply(struct compaction *compaction, kiln_coll coll)
     struct tree *tree;
     ftk_status rc;
 
-    FTK_TRY(txn_begin_unlogged(compaction->db, compaction->db->options.txn_timeout_ms, &txn));
+    FTK_TRY(turn_take(compaction));
+    FTK_TRY(txn_begin_unlogged_locked(compaction->db, &txn));
     compaction->db->upkeep = true;
     FTK_TRY(in_place_end(txn));
     FTK_TRY(tree_of(txn, coll, &tree));
@@ -284,8 +337,8 @@ out:
 
 /* ---- rounds ---------------------------------------------------------------------------------- */
 
-static bool
-is_read_before(kiln_db *db, uint64_t snapshot)
+bool
+compact_is_read_before(kiln_db *db, uint64_t snapshot)
 {
     for (struct cache_slot *slot = NULL; (slot = cache_slot_next(db->cache, slot)) != NULL;) {
         uint64_t id = atomic_load(&slot->snapshot);
@@ -307,7 +360,7 @@ holders_await(struct compaction *compaction, uint64_t snapshot)
     space_stats(db->space, &space);
     marked = space.marks > 0 && space.mark_oldest < snapshot;
     for (unsigned naps = 0; compaction->patient; naps++) {
-        if (!is_read_before(db, snapshot) &&
+        if (!compact_is_read_before(db, snapshot) &&
             !(marked && ftk_file_is_marked(db->data, 1, snapshot - 1)))
             return marked ? checkpointer_run(db->checkpointer, false)
                           : FTK_OK; /* it looks at marks */
@@ -330,15 +383,15 @@ settle(struct compaction *compaction)
     struct space_stats space;
     ftk_status rc;
 
-    FTK_TRY(checkpoint(compaction, false));
+    FTK_TRY(compact_checkpoint(db, compaction->options, false));
     FTK_TRY(holders_await(compaction, snapshot));
     space_stats(db->space, &space);
     for (uint64_t turns = space.pages_pending / RECLAIM_EXTENTS + 1; turns > 0; turns--) {
-        FTK_TRY(turn_take(db));
+        FTK_TRY(turn_take(compaction));
         snapshots_reclaim(db, RECLAIM_EXTENTS);
         db_writer_unlock(db);
     }
-    FTK_TRY(turn_take(db));
+    FTK_TRY(turn_take(compaction));
     space_retreat(db->space);
     compaction->plan = space_plan(db->space, most > moved ? most - moved : 0);
     db_writer_unlock(db);
@@ -364,7 +417,7 @@ drops_look(kiln_db *db, void *context, bool *done_out)
     if (*done_out)
         return FTK_OK;
     if (commits == compaction->commits) { /* the program may keep the turn from the task */
-        FTK_TRY(turn_take(db));
+        FTK_TRY(turn_take(compaction));
         db_writer_unlock(db);
     }
     compaction->commits = commits;
@@ -420,6 +473,8 @@ leaves_fill(struct compaction *compaction)
         FTK_TRY(settle(compaction));
         rc = pass(compaction, false);
     } while (rc == FTK_NOSPACE && pages_live(compaction->db) < before);
+    if (rc == FTK_OK)
+        atomic_store(&compaction->db->footprint->loose, 0);
     if (rc == FTK_NOSPACE)
         rc = FTK_OK;
 out:
@@ -427,6 +482,12 @@ out:
     move->seen = 0;
     ftk_free(move->pack_memory);
     return rc;
+}
+
+static ftk_status
+repack_lock(void *compaction)
+{
+    return turn_take(compaction);
 }
 
 static ftk_status
@@ -442,6 +503,7 @@ slabs_repack(struct compaction *compaction)
 {
     const struct repack_options options = {.moved_bytes_max = compaction->options->moved_bytes_max,
                                            .converts = compaction->options->converts,
+                                           .lock = repack_lock,
                                            .poll = repack_poll,
                                            .context = compaction};
     bool more;
@@ -478,22 +540,35 @@ out:
     return rc;
 }
 
+void
+compact_reserve_shorten(kiln_db *db, bool wanted)
+{
+    uint64_t free_bytes = 0, total_bytes;
+
+    if (wanted && db_has_log(db))
+        (void)ftk_dir_space(db->dir, &free_bytes, &total_bytes);
+    space_reserve_shorten(db->space, free_bytes >= RFL_SHRINK_FREE_BYTES);
+}
+
 static ftk_status
 file_cut(struct compaction *compaction)
 {
     kiln_db *db = compaction->db;
-    ftk_status rc = checkpoint(compaction, true); /* engine/space/README.md, rule 8 */
+    ftk_status rc = compact_checkpoint(db, compaction->options, true); /* engine/space/README.md, rule 8 */
     bool done = false;
 
     if (rc == FTK_OK)
-        rc = turn_take(db);
+        rc = turn_take(compaction);
     if (rc != FTK_OK)
         return rc;
+    compact_reserve_shorten(db, compaction->options->yielding == NULL);
     space_cut_begin(db->space);
     db_writer_unlock(db);
     while (rc == FTK_OK && !done) {
         rest(compaction, 0);
         rc = space_cut(db->space, &done);
+        if (rc == FTK_OK && !done)
+            rc = yield_check(db, compaction->options);
     }
     return rc;
 }
@@ -503,6 +578,7 @@ compact_claim(kiln_db *db)
 {
     if (atomic_exchange(&db->compacting, true))
         return FTK_FAIL(FTK_STATE, "%s is already being compacted", db->path);
+    idle_exclude(db);
     return FTK_OK;
 }
 
@@ -518,23 +594,24 @@ compact_run_claimed(kiln_db *db, const struct compact_options *options)
     struct compaction *compaction = NULL;
     ftk_status rc;
 
-    FTK_ASSERT(atomic_load(&db->compacting));
+    FTK_ASSERT(atomic_load(&db->compacting) || options->yielding != NULL);
     FTK_TRY(FTK_NEW(&compaction));
     compaction->db = db;
     compaction->options = options;
-    compaction->patient = options->fills && !db->manual; /* a close waits for nobody */
-    if (compaction->patient && worker_has_thread(db))
+    /* A close waits for no reader. */
+    compaction->patient = (options->fills || options->yielding != NULL) && !db->manual;
+    if (is_requested(options) && worker_has_thread(db))
         FTK_TRY(drops_await(compaction));
-    if (options->fills)
+    if (is_requested(options))
         FTK_TRY(layers_merge(compaction));
     compaction->commits = atomic_load(&db->commits);
     compaction->rested_ns = ftk_clock_ns();
-    FTK_TRY(turn_take(db));
+    FTK_TRY(turn_take(compaction));
     space_pack_begin(db->space);
     db_writer_unlock(db);
     compaction->live = pages_live(db);
     compaction->filling = true; /* for the progress */
-    if (options->converts || (options->fills && atomic_load(&db->slabs.used)))
+    if (options->converts || ((options->fills || options->repacks) && atomic_load(&db->slabs.used)))
         FTK_TRY(slabs_repack(compaction));
     compaction->filling = false;
     if (options->fills)
@@ -558,6 +635,9 @@ compact_run(kiln_db *db, const struct compact_options *options)
     if (rc != FTK_OK)
         return rc;
     rc = compact_run_claimed(db, options);
+    if (rc == FTK_OK && is_requested(options) && db->log != NULL &&
+        db->options.rfl_segment_bytes == 0)
+        rc = log_trim(db, options);
     compact_unclaim(db);
     return rc;
 }
@@ -579,7 +659,7 @@ compact_fill(kiln_db *db)
     compaction->move.pack_memory = memory;
     compaction->commits = atomic_load(&db->commits);
     compaction->rested_ns = ftk_clock_ns();
-    FTK_TRY(turn_take(db));
+    FTK_TRY(turn_take(compaction));
     space_pack_begin(db->space);
     db_writer_unlock(db);
     rc = pass(compaction, false);
@@ -594,7 +674,12 @@ kiln_status
 kiln_compact(kiln_db *db, int (*progress)(void *context, uint64_t done, uint64_t total),
              void *context)
 {
-    struct compact_options options = {UINT64_MAX, UINT64_MAX, progress, context, true, NULL, true};
+    struct compact_options options = {.moved_bytes_max = UINT64_MAX,
+                                      .seen_bytes_max = UINT64_MAX,
+                                      .progress = progress,
+                                      .context = context,
+                                      .fills = true,
+                                      .converts = true};
     ftk_status rc = db_check_caller(db);
 
     if (db->guest != NULL)

@@ -13,6 +13,11 @@ struct compact_options {
     bool fills; /* first all leaves are read, and sparse ones are filled */
     ftk_status (*filled)(void *context); /* may be NULL; it runs before pages are moved */
     bool converts;                       /* see struct repack_options */
+    bool repacks;                        /* sparse slabs are emptied, even without `fills` */
+    /* Not NULL: the compaction of an idle database.  It ends with FTK_CANCELED when this is set, or
+     * when db->changed_id differs. */
+    const _Atomic bool *yielding;
+    uint64_t changed_id;
 };
 /* As kiln_compact, of a database that is open for writing. */
 ftk_status compact_run(kiln_db *db, const struct compact_options *options);
@@ -22,6 +27,13 @@ ftk_status compact_run_claimed(kiln_db *db, const struct compact_options *option
 void compact_unclaim(kiln_db *db);
 /* Only fill the sparse leaves, without a checkpoint.  No other thread may use the database. */
 ftk_status compact_fill(kiln_db *db);
+/* Take the writer lock, or a checkpoint, with the wait that suits this kind of compaction. */
+ftk_status compact_writer_lock(kiln_db *db, const struct compact_options *options);
+ftk_status compact_checkpoint(kiln_db *db, const struct compact_options *options, bool forced);
+/* A reader of this process has a snapshot below this one. */
+bool compact_is_read_before(kiln_db *db, uint64_t snapshot);
+/* The next truncation keeps only the small reserve, if `wanted` and the disk has free space. */
+void compact_reserve_shorten(kiln_db *db, bool wanted);
 
 /* ---- compact_close.c ---- */
 

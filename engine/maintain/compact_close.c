@@ -7,17 +7,23 @@
  * process never pays for the work of earlier ones.
  */
 #include "cache/cache_portion.h"
+#include "engine/db/footprint.h"
 #include "engine/maintain/compact.h"
+#include "engine/maintain/repack.h"
 #include "engine/txn/txn_state.h"
 
 enum {
-    BYTES_MIN = 32 << 20, /* a smaller gap is not closed, and a smaller database not filled */
+    BYTES_MIN = 1 << 20, /* a smaller gap is not closed, and a smaller database not filled */
+    SMALL_BYTES_MAX = 128 << 20, /* a small database is filled after any changes, cached or not */
+    HALF_EMPTY_GAP_BYTES = 32 << 20, /* is closed even in a replica, or with layers */
     HALF_EMPTY_MOVED_BYTES = 128 << 20,
     HALF_EMPTY_SEEN_BYTES = 1 << 30,
     MOVED_BYTES_MIN = 512 << 20,
     REWRITTEN_BYTES_MAX = 1 << 30, /* that are filled, or moved without a merge */
     MERGED_GAP_PART = 16,          /* of the live pages: the smallest gap that is worth closing */
     WRITTEN_GAP_PART = 4,
+    REPACK_CHANGES_PART = 16, /* slabs are examined after one operation for so many pages */
+    REPACK_FREED_PART = 8,
 };
 
 static const uint64_t MERGED_MOVED_BYTES_MAX = UINT64_C(2) << 30;
@@ -31,24 +37,29 @@ may_rewrite(kiln_db *db)
            !ftk_file_is_marked(db->data, 1, db_published_id(db));
 }
 
-/* Random inserts leave the leaves two thirds full.  Most of them are still dirty after a load, so
- * filling them first also shortens the checkpoint. */
+/* Random inserts leave the leaves two thirds full, and deletes and shorter values any less.  Most
+ * of them are still dirty then, so filling them first also shortens the checkpoint. */
 bool
 compact_before_close(kiln_db *db)
 {
-    struct space_stats space;
-    uint64_t live_bytes;
+    const uint64_t portion = cache_portion(db->cache);
+    struct space_stats before, after;
 
-    space_stats(db->space, &space);
-    live_bytes = space.pages_live * db->page_bytes;
-    if (db->halved < space.pages_live / 2 || live_bytes < BYTES_MIN ||
-        live_bytes > REWRITTEN_BYTES_MAX || live_bytes > cache_portion(db->cache) ||
-        !may_rewrite(db))
+    space_stats(db->space, &before);
+
+    const uint64_t live_bytes = before.pages_live * db->page_bytes;
+    const uint64_t changes =
+        live_bytes <= SMALL_BYTES_MAX ? atomic_load(&db->footprint->loose) : db->halved;
+
+    if (changes < before.pages_live / 2 || live_bytes < BYTES_MIN ||
+        live_bytes > REWRITTEN_BYTES_MAX ||
+        (live_bytes > portion && live_bytes > SMALL_BYTES_MAX) || !may_rewrite(db))
         return false;
     if (compact_fill(db) != FTK_OK)
         ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: leaves not filled: %s", db->path,
                 ftk_error_last()->text);
-    return true;
+    space_stats(db->space, &after);
+    return after.pages_live != before.pages_live;
 }
 
 /* Only the part of the gap counts that moving `moved_bytes` can close. */
@@ -75,6 +86,19 @@ moved_bytes_of(const kiln_db *db, uint64_t most)
     return portion > MOVED_BYTES_MIN / 2 ? 2 * portion : MOVED_BYTES_MIN;
 }
 
+/* Updates and deletes leave slabs sparse.  Repacking reads the leaves, as a fill does. */
+static bool
+repack_is_due(kiln_db *db, const struct space_stats *space)
+{
+    const uint64_t live_bytes = space->pages_live * db->page_bytes;
+    uint64_t freed_bytes = 0;
+
+    return atomic_load(&db->slabs.used) && live_bytes <= REWRITTEN_BYTES_MAX &&
+           atomic_load(&db->footprint->loose) >= space->pages_live / REPACK_CHANGES_PART &&
+           may_rewrite(db) && repack_estimate(db, &freed_bytes) == FTK_OK &&
+           freed_bytes >= BYTES_MIN && freed_bytes >= live_bytes / REPACK_FREED_PART;
+}
+
 /* All zero: nothing is due.  Filling clean leaves extends the file, so a move must follow it. */
 static struct compact_options
 options_choose(kiln_db *db, bool filled)
@@ -86,13 +110,18 @@ options_choose(kiln_db *db, bool filled)
 
     space_stats(db->space, &space);
     checkpointer_stats(db->checkpointer, &checkpoints);
+    if (repack_is_due(db, &space))
+        return (struct compact_options){
+            .moved_bytes_max = written, .seen_bytes_max = 2 * written, .repacks = true};
     if (atomic_load(&db->merger.layers) == 0 &&
         gap_is_due(db, &space, merged, atomic_load(&db->merger.merged_bytes), MERGED_GAP_PART))
         return (struct compact_options){.moved_bytes_max = merged, .seen_bytes_max = 2 * merged};
     if (filled || (gap_is_due(db, &space, written, 2 * checkpoints.bytes, WRITTEN_GAP_PART) &&
                    may_rewrite(db)))
         return (struct compact_options){.moved_bytes_max = written, .seen_bytes_max = 2 * written};
-    if (gap_is_due(db, &space, UINT64_MAX, UINT64_MAX, 1))
+    if (gap_is_due(db, &space, UINT64_MAX, UINT64_MAX, 1) &&
+        (may_rewrite(db) ||
+         (space.pages_end - space.pages_live) * db->page_bytes >= HALF_EMPTY_GAP_BYTES))
         return (struct compact_options){.moved_bytes_max = HALF_EMPTY_MOVED_BYTES,
                                         .seen_bytes_max = HALF_EMPTY_SEEN_BYTES};
     return (struct compact_options){0};
@@ -103,6 +132,7 @@ compact_at_close(kiln_db *db, bool filled)
 {
     const struct compact_options options = options_choose(db, filled);
 
+    compact_reserve_shorten(db, true);
     if ((db->options.flags & KILN_NO_COMPACT) || options.moved_bytes_max == 0 ||
         compact_run(db, &options) == FTK_OK)
         return space_trim(db->space);

@@ -29,6 +29,19 @@ struct repack {
 };
 
 static ftk_status
+write_begin(const struct repack *repack, kiln_txn **txn_out)
+{
+    const struct repack_options *options = repack->options;
+
+    *txn_out = NULL;
+    if (options == NULL || options->lock == NULL)
+        return txn_begin_unlogged(repack->db, repack->db->options.txn_timeout_ms, txn_out);
+
+    const ftk_status rc = options->lock(options->context);
+    return rc != FTK_OK ? rc : txn_begin_unlogged_locked(repack->db, txn_out);
+}
+
+static ftk_status
 poll_caller(const struct repack *repack)
 {
     const struct repack_options *options = repack->options;
@@ -163,7 +176,7 @@ victims_begin(struct repack *repack)
     kiln_txn *txn;
     ftk_status rc;
 
-    FTK_TRY(txn_begin_unlogged(db, db->options.txn_timeout_ms, &txn));
+    FTK_TRY(write_begin(repack, &txn));
     slab_tail_close(&db->slabs, 0, UINT64_MAX);
     repack->born_max = txn->snapshot.id;
     txn_abort(txn);
@@ -213,7 +226,7 @@ step_apply(struct repack *repack, kiln_coll coll, uint32_t part)
     struct tree *tree;
     ftk_status rc;
 
-    FTK_TRY(txn_begin_unlogged(db, db->options.txn_timeout_ms, &txn));
+    FTK_TRY(write_begin(repack, &txn));
     db->upkeep = true;
     FTK_TRY(in_place_end(txn));
     FTK_TRY(txn_tree(txn, coll, &tree));

@@ -17,6 +17,7 @@ struct repack_options {
     uint64_t moved_bytes_max; /* about; the sparsest rows are first */
     /* Also move values from runs to slabs.  This gives an earlier database data format 9. */
     bool converts;
+    ftk_status (*lock)(void *context); /* takes the writer lock; NULL: db_writer_lock */
     /* Called between steps, without a lock.  Its error ends the call.  May be NULL. */
     ftk_status (*poll)(void *context);
     void *context;

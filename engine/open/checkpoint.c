@@ -12,7 +12,9 @@
  *    log's transactions (engine/txn/README.md, rule 3), so a checkpoint in the middle of a replay
  *    only flushes: it writes dirty pages to free the cache, and neither a map nor a header.
  */
+#include "engine/db/footprint.h"
 #include "engine/db/recovery_time.h"
+#include "engine/maintain/log_trim.h"
 #include "engine/maintain/warm.h"
 #include "engine/open/keys.h"
 #include "engine/open/log_place.h"
@@ -50,10 +52,12 @@ pin_newest(void *context)
 
     FTK_ASSERT(db->newest.id >= db->durable_id && db->newest.coll_next >= db->durable_coll_next);
     db->checkpoint_of = db->newest;
-    if (is_mid_replay(db))
+    if (is_mid_replay(db)) {
         recovery_time_postpone(db);
-    else
+    } else {
+        footprint_restart(db);
         recovery_time_restart(db);
+    }
     atomic_store(&db->checkpoint_pin, db->newest.id);
     return db->newest.id;
 }
@@ -213,8 +217,10 @@ end(void *context, ftk_status status)
     kiln_db *db = context;
 
     space_checkpoint_end(db->space, status == FTK_OK && !only_flushes(db));
-    if (db->log != NULL)
+    if (db->log != NULL) {
         rfl_defer_hold(db->log, false);
+        log_follow(db);
+    }
     if (status != FTK_OK) {
         (void)db_fail_if_final(db, status);
         return;

@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "engine/db/txn.h"
+#include "engine/maintain/log_trim.h"
 #include "engine/recovery/early.h"
 #include "engine/txn/events.h"
 #include "ftk/mem.h"
@@ -227,6 +228,7 @@ log_options(kiln_db *db)
                                   .model = db->data,
                                   .cipher = db->keys.data,
                                   .segment_bytes = db->options.rfl_segment_bytes,
+                                  .proportional = db->options.rfl_segment_bytes == 0,
                                   .lazy_ms = db->options.lazy_ms,
                                   .read_only = db->read_only,
                                   .background = !db->manual,
@@ -516,18 +518,12 @@ log_open(kiln_db *db, const struct header *header)
 ftk_status
 log_shrink(kiln_db *db)
 {
-    enum { LOG_PART = 16 };
-    struct space_stats space;
-    uint64_t live, bytes, lsn;
+    uint64_t lsn;
     ftk_status rc;
 
     if (db->log == NULL || checkpointer_is_stopped(db->checkpointer)) /* a compaction has failed */
         return FTK_OK;
-    space_stats(db->space, &space);
-    live = space.pages_live * db->page_bytes;
-    live -= live > HEADER_REGION_BYTES ? HEADER_REGION_BYTES : live;
-    bytes = 2 * live < RFL_SEGMENT_BYTES_MIN ? 2 * live : RFL_SEGMENT_BYTES_MIN;
-    rc = rfl_shrink(db->log, live / LOG_PART > bytes ? live / LOG_PART : bytes, &lsn);
+    rc = rfl_shrink(db->log, log_rest_bytes(db, true), &lsn);
     if (rc != FTK_OK || lsn == 0)
         return rc;
     txn_log_pass(db, lsn);

@@ -9,9 +9,11 @@
 
 #include "engine/db/compress.h"
 #include "engine/db/extension.h"
+#include "engine/db/footprint.h"
 #include "engine/db/recovery_time.h"
 #include "engine/db/txn.h"
 #include "engine/maintain/compact.h"
+#include "engine/maintain/idle.h"
 #include "engine/maintain/warm.h"
 #include "engine/maintain/worker.h"
 #include "engine/open/durable_pin.h"
@@ -116,8 +118,6 @@ options_resolve(kiln_db *db, const kiln_options *options)
         o->durability = KILN_FULL;
     if (o->lazy_ms == 0)
         o->lazy_ms = LAZY_MS_DEFAULT;
-    if (o->rfl_segment_bytes == 0)
-        o->rfl_segment_bytes = RFL_SEGMENT_BYTES_DEFAULT;
     if (o->flags & KILN_MEMORY) { /* nothing is recovered: pages are written to make room alone */
         o->flags |= KILN_CREATE | KILN_NO_WARM;
         o->checkpoint_ms = UINT32_MAX;
@@ -167,7 +167,8 @@ options_check(const kiln_options *o)
         return FTK_FAIL(FTK_INVALID, "KILN_LOG_MOVED needs rfl_dir, the log's new location");
     if ((o->flags & (KILN_OPEN_READONLY | KILN_SECONDARY)) && (o->flags & KILN_CREATE))
         return FTK_FAIL(FTK_INVALID, "a database cannot be created read-only");
-    if (o->rfl_segment_bytes < RFL_SEGMENT_BYTES_MIN || o->rfl_segment_bytes % 4096 != 0)
+    if (o->rfl_segment_bytes != 0 &&
+        (o->rfl_segment_bytes < RFL_SEGMENT_BYTES_MIN || o->rfl_segment_bytes % 4096 != 0))
         return FTK_FAIL(FTK_INVALID,
                         "invalid log segment size %u: must be a multiple of 4096, at least %u",
                         o->rfl_segment_bytes, RFL_SEGMENT_BYTES_MIN);
@@ -278,8 +279,7 @@ db_storage_open(kiln_db *db, const struct header *header)
                                   .pages_end = header->pages_end,
                                   .checkpoint = header->checkpoint,
                                   .map_hash = header->map_hash,
-                                  .read_only = db->read_only,
-                                  .small_steps = db->small_steps};
+                                  .read_only = db->read_only};
     ftk_status rc;
 
     FTK_TRY(db_cache_open(db));
@@ -502,6 +502,7 @@ db_open_end(kiln_db *db)
         space_grow_ahead(db->space);
     warm_begin(db);
     worker_begin(db);
+    idle_begin(db);
 }
 
 /* The log, and what it has beyond the header.  From here on the log may grow. */
@@ -652,8 +653,10 @@ db_free(kiln_db *db)
         return;
     db_monitor.end(db);
     db_host.pause(db);
+    idle_stop(db);
     worker_stop(db);
     early_end(db);
+    idle_end(db);
     /* A checkpoint needs the log, and the log's archive function may ask for statistics of all. */
     checkpointer_stop(db->checkpointer);
     (void)rfl_abandon(db->log); /* only a database that has not failed closes its log */
@@ -680,6 +683,7 @@ db_free(kiln_db *db)
     window_release(db);
     commit_watch_release(&db->watch);
     ftk_cipher_close(db->keys.data);
+    footprint_close(db);
     ftk_free(db->path);
     ftk_free(db->rfl_path);
     ftk_free(db);
@@ -738,7 +742,6 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
         db->model = environment->model;
         db->aio_kind = environment->aio_kind;
         db->aio = environment->aio;
-        db->small_steps = environment->small_steps;
         db->filling = environment->filling;
         db->early_bytes_min = environment->early_bytes_min;
         db->may_share = environment->shares;
@@ -755,6 +758,7 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
         db->sink = environment->sink;
     }
     FTK_TRY(options_check(&db->options));
+    FTK_TRY(footprint_open(db));
     FTK_TRY(path_trimmed(path, &db->path));
     if (db->options.rfl_dir != NULL)
         FTK_TRY(path_trimmed(db->options.rfl_dir, &db->rfl_path));
@@ -799,11 +803,13 @@ db_close(kiln_db *db)
         return FTK_FAIL(FTK_STATE, "transactions are still active");
     rc = early_wait(db); /* the replay's transactions count as open, too */
     worker_stop(db);     /* and so do those of tasks */
+    idle_stop(db);
     db_host.pause(db);
     uint64_t open_txns = atomic_load(&db->open_txns);
     if (open_txns > 0) {
         db_host.resume(db);
         worker_resume(db);
+        idle_resume(db);
         return FTK_FAIL(FTK_STATE, "%llu transactions or checkpoints are still active",
                         (unsigned long long)open_txns);
     }

@@ -25,7 +25,6 @@ struct db_environment {
     bool manual;           /* no threads; checkpoints run in the writer */
     enum ftk_aio_kind aio_kind;
     struct ftk_aio *aio;        /* an I/O queue that other databases use too; may be NULL */
-    bool small_steps;           /* space_options.small_steps */
     uint64_t early_bytes_min;   /* of a log that is replayed behind the open; 0: the default */
     struct db_filling *filling; /* NULL: a new database is empty */
     bool unnamed; /* one that is made stays a creation that was interrupted, until db_name */

@@ -290,13 +290,14 @@ host_failed(kiln_db *db)
 static bool
 log_has_room(kiln_db *db)
 {
+    const uint32_t asked = db->options.rfl_segment_bytes;
     uint64_t free_bytes = 0, total_bytes;
     struct ftk_dir *dir = NULL;
 
     if (log_place_open(db, &dir) == FTK_OK)
         (void)ftk_dir_space(dir, &free_bytes, &total_bytes);
     ftk_dir_close(dir);
-    return free_bytes / LOG_HOLDS_MAX > db->options.rfl_segment_bytes;
+    return free_bytes / LOG_HOLDS_MAX > (asked != 0 ? asked : RFL_SEGMENT_BYTES_DEFAULT);
 }
 
 static bool

@@ -10,6 +10,9 @@
 
 enum {
     RESERVE_PAGES = SPACE__RESERVE_PAGES,
+    RESERVE_PAGES_MIN = 16,   /* for what one operation is promised beyond its need */
+    SHORT_RESERVE_PAGES = 48, /* the short reserve has so many, */
+    SHORT_RESERVE_PART = 64,  /* or this part of the live pages */
     LANES_FROM = 4096,     /* pages: a smaller file stays small instead */
     HOT_PAGES_MANY = 4096, /* free pages that one rather looks through for a run than grows */
 };
@@ -113,6 +116,52 @@ static uint64_t
 free_pages(const struct space *space)
 {
     return space->hot_count + space->pages_avail + space__end_room(space);
+}
+
+/* A delete copies a page once between two checkpoints, so a small file needs few. */
+uint64_t
+space_reserve_for(const struct space *space, uint64_t pages)
+{
+    const uint64_t fixed = space__first_page(space) + 2;
+    const uint64_t reserve = RESERVE_PAGES_MIN + (pages > fixed ? 2 * (pages - fixed) : 0);
+
+    return reserve < RESERVE_PAGES ? reserve : RESERVE_PAGES;
+}
+
+uint64_t
+space__reserve(const struct space *space)
+{
+    if (atomic_load_explicit(&space->has_sides, memory_order_relaxed))
+        return RESERVE_PAGES;
+    return space_reserve_for(space, space->pages_end);
+}
+
+uint64_t
+space__reserve_kept(const struct space *space)
+{
+    const uint64_t whole = space_reserve_for(space, space->pages_live);
+    const uint64_t part = space->pages_live / SHORT_RESERVE_PART;
+    const uint64_t little = part > SHORT_RESERVE_PAGES ? part : SHORT_RESERVE_PAGES;
+
+    return space->reserve_is_short && little < whole ? little : whole;
+}
+
+void
+space_reserve_shorten(struct space *space, bool shortened)
+{
+    space->reserve_is_short = shortened;
+}
+
+uint64_t
+space_pages_end(const struct space *space)
+{
+    return space->pages_end;
+}
+
+uint64_t
+space_pages_live(const struct space *space)
+{
+    return space->pages_live;
 }
 
 static ftk_status
@@ -267,7 +316,7 @@ end_take(struct space *space, uint32_t count)
 bool
 space_must_grow(const struct space *space, uint32_t count, bool reserve)
 {
-    uint64_t keep = reserve ? 0 : RESERVE_PAGES;
+    uint64_t keep = reserve ? 0 : space__reserve(space);
     uint64_t more = count > space->hot_count ? count - space->hot_count : 0;
 
     if (FTK_UNLIKELY(space__packs(space)))
@@ -562,7 +611,7 @@ space_alloc_run(struct space *space, uint32_t count, bool reserve, uint64_t *pag
     ftk_status rc;
 
     FTK_ASSERT(count > 0 && count < (UINT64_C(1) << space->group_shift) - 2);
-    while (!reserve && free_pages(space) < (uint64_t)count + RESERVE_PAGES) {
+    while (!reserve && free_pages(space) < count + space__reserve(space)) {
         rc = grow_now(space);
         if (rc != FTK_OK)
             return rc;
@@ -628,7 +677,6 @@ space_open(const struct space_options *options, struct space **space_out)
     FTK_TRY(FTK_NEW(&space));
     ftk_mutex_init(&space->mutex);
     space__grower_init(space);
-    space->grower.small_steps = options->small_steps;
     space->file = options->file;
     space->cache = options->cache;
     space->page_bytes = options->page_bytes;
@@ -718,18 +766,6 @@ space_close(struct space *space)
     ftk_free(space);
 }
 
-/* A delete copies a page once between two checkpoints, so a small file needs few. */
-static uint64_t
-reserve_kept(const struct space *space)
-{
-    enum { RESERVE_PAGES_MIN = 16 }; /* for what one operation is promised beyond its need */
-    uint64_t pages = RESERVE_PAGES_MIN;
-
-    if (space->pages_live > space__first_page(space) + 2)
-        pages += 2 * (space->pages_live - space__first_page(space) - 2);
-    return pages < RESERVE_PAGES ? pages : RESERVE_PAGES;
-}
-
 ftk_status
 space_trim(struct space *space)
 {
@@ -749,7 +785,7 @@ space_trim(struct space *space)
         last = space__map_page(space, space->durable_group_count - 1, 1) + 1;
     /* The header's pages_end stays: ids above `last` are free and read as nothing.  The reserve
      * stays too: the next open may find the disk full. */
-    pages = last + reserve_kept(space);
+    pages = last + space__reserve_kept(space);
     if (pages >= space->pages_file)
         return FTK_OK;
     return ftk_file_truncate(space->file, pages << space->page_shift);

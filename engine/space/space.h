@@ -76,7 +76,6 @@ struct space_options {
     uint64_t checkpoint; /* number of the header's checkpoint */
     uint64_t map_hash;   /* from the header */
     bool read_only;
-    bool small_steps; /* a small file grows by a quarter, not by 16 MiB: a process has many */
 };
 
 /* errors: FTK_CORRUPT (a map page is damaged, or the maps are not those of the header). */
@@ -156,6 +155,12 @@ void space_reclaim(struct space *space, uint64_t published, const uint64_t *pinn
 bool space_reclaim_due(const struct space *space, uint64_t published);
 /* Few pages are left that can be had without growing the file, and the file cannot grow. */
 bool space_is_full(const struct space *space);
+/* The pages that a database of so many pages keeps free for deletes.  Any thread. */
+uint64_t space_reserve_for(const struct space *space, uint64_t pages);
+/* The number of page ids that have been given out at some time. */
+uint64_t space_pages_end(const struct space *space);
+/* Under the mutex, as in a `publish` callback: the number of live pages. */
+uint64_t space_pages_live(const struct space *space);
 /* The free pages, including the reserve, if the file could not grow.  Otherwise UINT64_MAX. */
 uint64_t space_room(const struct space *space);
 /* The free pages of a full disk that only deletes and a replay get.  A merge may borrow the rest of
@@ -201,6 +206,8 @@ uint64_t space_live_next(struct space *space, uint64_t first, uint64_t end);
 bool space_fits_before(struct space *space, uint32_t runs, uint32_t count, uint64_t end);
 /* Between two transactions: the free pages at the end, and their groups, leave the map. */
 void space_retreat(struct space *space);
+/* Whether space_cut_begin and space_trim keep only the small reserve (rule 4). */
+void space_reserve_shorten(struct space *space, bool shortened);
 /* Between two transactions, behind a checkpoint that began after the last retreat: what the file
  * has beyond its pages and the reserve is given up. */
 void space_cut_begin(struct space *space);

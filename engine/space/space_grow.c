@@ -19,25 +19,27 @@
 #include "engine/space/space_internal.h"
 
 enum {
-    GROW_PART = 64, /* of the file: up to two such steps are unused */
-    GROW_BYTES_MIN = 16 << 20,
-    GROW_BYTES_MAX = 1 << 30,
-    GROW_BYTES_LAST = 1 << 20,   /* on a nearly full disk */
-    FAST_BYTES_FROM = 128 << 20, /* a file from this length on */
-    FAST_STEP_MAX = 512 << 20,   /* has its step doubled, up to this, */
+    GROW_BYTES_MIN = 256 << 10,  /* also on a nearly full disk; steps are multiples of it */
+    AHEAD_BYTES_FROM = 16 << 20, /* a smaller file is not worth a thread */
+    FAST_BYTES_FROM = 256 << 20, /* a file from this length on */
+    FAST_STEP_MAX = 512 << 20,   /* has its step doubled, up to this */
+    FAST_PART = 4,               /* and to this part of the file, */
     FAST_NS = 500000000,         /* when it has used up the last one in this time */
 };
 
-/* So much is added to a file of so many bytes. */
+/* So much is added to a file of so many bytes.  Up to two such steps are unused. */
 static uint64_t
-grow_step(const struct space_grower *grower, uint64_t bytes)
+grow_step(uint64_t bytes)
 {
-    uint64_t step = bytes / GROW_PART, least = GROW_BYTES_MIN;
+    static const struct {
+        uint32_t part, most;
+    } rules[] = {{4, 4 << 20}, {32, 16 << 20}, {64, 1 << 30}};
+    uint64_t step = GROW_BYTES_MIN;
 
-    if (grower->small_steps && bytes / 4 < least)
-        least = bytes / 4 < GROW_BYTES_LAST ? GROW_BYTES_LAST : bytes / 4;
-    step = step < least ? least : step > GROW_BYTES_MAX ? GROW_BYTES_MAX : step;
-    return step & ~(uint64_t)(GROW_BYTES_LAST - 1);
+    for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++)
+        if (bytes / rules[i].part > step)
+            step = bytes / rules[i].part < rules[i].most ? bytes / rules[i].part : rules[i].most;
+    return step - step % GROW_BYTES_MIN;
 }
 
 /* The thread's step has to last until its next one is made, behind a checkpoint's writes and sync.
@@ -49,8 +51,10 @@ step_choose(struct space_grower *grower, uint64_t bytes)
 
     if (bytes >= FAST_BYTES_FROM && now_ns - grower->asked_ns < FAST_NS)
         fast = 2 * grower->step < FAST_STEP_MAX ? 2 * grower->step : FAST_STEP_MAX;
+    if (fast > bytes / FAST_PART)
+        fast = bytes / FAST_PART - bytes / FAST_PART % GROW_BYTES_MIN;
     grower->bytes = bytes;
-    grower->step = fast > grow_step(grower, bytes) ? fast : grow_step(grower, bytes);
+    grower->step = fast > grow_step(bytes) ? fast : grow_step(bytes);
     grower->asked_ns = now_ns;
 }
 
@@ -113,11 +117,12 @@ space__grow_soon(struct space *space)
 {
     struct space_grower *grower = &space->grower;
     uint64_t bytes = space->pages_file << space->page_shift;
-    uint64_t step = grow_step(grower, bytes), lead = grower->step > step ? grower->step : step;
+    uint64_t step = grow_step(bytes), lead = grower->step > step ? grower->step : step;
 
-    if (!grower->enabled || grower->tried || (space__end_room(space) << space->page_shift) > lead)
+    if (!grower->enabled || grower->tried ||
+        space__end_room(space) > (lead >> space->page_shift) + SPACE__RESERVE_PAGES)
         return;
-    if (grower->small_steps && bytes < GROW_BYTES_MIN) /* not worth a thread yet */
+    if (bytes < AHEAD_BYTES_FROM)
         return;
     ftk_mutex_lock(&grower->mutex);
     if (!grower->by_writer) {
@@ -150,14 +155,14 @@ static ftk_status
 allocate(struct space *space, uint64_t *bytes_out)
 {
     uint64_t bytes = space->pages_file << space->page_shift;
-    uint64_t step = grow_step(&space->grower, bytes);
+    uint64_t step = grow_step(bytes);
     ftk_status rc = FTK_OK;
 
     for (;;) {
         rc = file_extend(space, bytes, step);
-        if (rc != FTK_NOSPACE || step <= GROW_BYTES_LAST)
+        if (rc != FTK_NOSPACE || step <= GROW_BYTES_MIN)
             break;
-        step = step / 2 < GROW_BYTES_LAST ? GROW_BYTES_LAST : step / 2;
+        step = step / 2 < GROW_BYTES_MIN ? GROW_BYTES_MIN : step / 2 - step / 2 % PAGE_BYTES_MAX;
     }
     *bytes_out = rc == FTK_OK ? step : 0;
     return rc;

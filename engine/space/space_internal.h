@@ -6,7 +6,7 @@
 #include "engine/space/space.h"
 #include "ftk/job.h"
 
-enum { SPACE__RESERVE_PAGES = 512 }; /* for deletes and checkpoints on a full disk */
+enum { SPACE__RESERVE_PAGES = 512 }; /* at most, for deletes and checkpoints on a full disk */
 
 struct space_group {
     uint64_t copy_checkpoint[2]; /* number in each map copy; 0: never written */
@@ -42,8 +42,7 @@ struct space_grower { /* space_grow.c */
     struct ftk_mutex mutex;
     struct ftk_cond changed;
     struct ftk_job job;
-    bool enabled, tried; /* the writer's */
-    bool small_steps;             /* of space_options */
+    bool enabled, tried;          /* the writer's */
     bool asked;                   /* guarded by the mutex, as what follows */
     bool by_writer;               /* he grows the file: from space_grow to space_grown */
     uint64_t bytes;               /* length of the file that is to grow */
@@ -98,6 +97,7 @@ struct space {
     uint64_t run_group;
     uint32_t run_count;
     bool grow_failed;
+    bool reserve_is_short; /* of space_reserve_shorten */
     _Atomic bool refused; /* the disk had no space to grow; space_refusal_take clears it */
     _Atomic bool packs;   /* rule 6; it orders nothing, and may end at any moment */
     _Atomic bool has_sides; /* see space_sides_use */
@@ -148,6 +148,9 @@ space__end_room(const struct space *space)
     FTK_ASSERT(from <= to);
     return to - from - (space__maps_before(space, to) - space__maps_before(space, from));
 }
+/* The reserve of a file that is being written, and what a truncation leaves of it: rule 4. */
+uint64_t space__reserve(const struct space *space);
+uint64_t space__reserve_kept(const struct space *space);
 /* The first run of set bits that begins or goes on at *page_inout or behind it, and before `end`:
  * where it begins, and how long it is there; 0: none. */
 uint64_t space__run_next(const uint64_t *bits, uint64_t *page_inout, uint64_t end);

@@ -14,6 +14,10 @@ enum {
      * many free pages are left for that, and this part of those that are moved. */
     SLACK_PAGES = 16,
     SLACK_PART = 32,
+    /* Beyond a whole reserve, so that a few small commits need not grow the file again. */
+    HEADROOM_PAGES = 64,
+    HEADROOM_PART = 16, /* of the live pages in addition, */
+    HEADROOM_PAGES_MORE = 512,
     CUT_BYTES = 16 << 20, /* at a time: writes to the file wait while they are freed */
 };
 
@@ -129,8 +133,11 @@ space_retreat(struct space *space)
 void
 space_cut_begin(struct space *space)
 {
-    uint64_t pages = space->pages_end + SPACE__RESERVE_PAGES + 2; /* two may be map pages */
+    uint64_t pages = space->pages_end + space__reserve_kept(space) + 2; /* two may be map pages */
+    const uint64_t part = space->pages_live / HEADROOM_PART;
 
+    if (!space->reserve_is_short)
+        pages += HEADROOM_PAGES + (part < HEADROOM_PAGES_MORE ? part : HEADROOM_PAGES_MORE);
     space__grower_wait(space);
     if (space->pages_file > pages) {
         space->pages_file = pages;

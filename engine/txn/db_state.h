@@ -217,7 +217,6 @@ struct kiln_db {
     bool made;              /* by this open: it is a database when that succeeds */
     bool replay_spares;     /* with room, not with time: engine/recovery/recovery.c */
     bool replay_short;      /* one that did not has found the disk full */
-    bool small_steps;       /* of db_environment, like `aio` */
     enum ftk_aio_kind aio_kind;
     struct ftk_aio *aio;
     uint64_t early_bytes_min; /* a shorter log is replayed by the open itself */
@@ -334,6 +333,7 @@ struct kiln_db {
     struct db_worker worker;
     struct db_merger merger;
     struct db_secondary *secondary; /* NULL but with KILN_SECONDARY: engine/open/secondary.h */
+    struct db_footprint *footprint; /* engine/db/footprint.h */
     _Atomic bool compacting;        /* one at a time: engine/maintain/compact.c */
 
     void *extension; /* what the extension shares among transactions; NULL at first */

@@ -6,6 +6,7 @@
 #include "ftk/mem.h"
 
 enum {
+    PREPARE_PAGES_FEW = 32,
     PREPARE_PAGES = 256, /* at a time, */
     PREPARE_PART = 32,   /* but no more than this part of the cache */
     SPILL_PAGES_MIN =
@@ -322,12 +323,15 @@ prepare_under_window(kiln_txn *txn, uint32_t want, bool reserve)
 static uint32_t
 pages_at_a_time(const kiln_txn *txn)
 {
+    const uint64_t in_file = space_pages_end(txn->db->space) / PREPARE_PART;
     uint64_t limit = cache_limit() / PREPARE_PART / txn->db->page_bytes;
     uint64_t part = atomic_load_explicit(&txn->writer.spill_due, memory_order_relaxed) /
                     (PREPARE_PART / 4); /* the share is a quarter, or less */
 
     if (part > limit)
         part = limit;
+    if (part > PREPARE_PAGES_FEW + in_file) /* a small file would grow for them */
+        part = PREPARE_PAGES_FEW + in_file;
     return part < PREPARE_PAGES ? (uint32_t)part : PREPARE_PAGES;
 }
 

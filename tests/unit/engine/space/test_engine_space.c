@@ -630,19 +630,20 @@ the_file_grows_before_it_is_full(void)
     for (unsigned full = 0; full < 2; full++) {
         begin();
         grower = &db->space->grower;
-        put_megabytes(1);
-        CHECK(!grower->started);
+        while (db->space->pages_file < 4096 || space__end_room(db->space) > 1024)
+            put_megabytes(1);
+        CHECK(!grower->tried);
         if (full)
             simdisk_fail(disk, SIMDISK_ALLOCATE, 1, 1, ENOSPC);
         space_grow_ahead(db->space);
         OK(engine_series(txn, coll, 0, 1000, 100)); /* little for the log, which allocates, too */
         OK(kiln_txn_commit(txn));
         txn = engine_begin(db, KILN_WRITE);
-        REQUIRE(grower->started);
+        REQUIRE(grower->tried);
         ftk_mutex_lock(&grower->mutex);
         while (grower->asked)
             ftk_cond_wait(&grower->changed, &grower->mutex);
-        CHECK_EQ(grower->added, full ? 0 : 16 << 20);
+        CHECK_EQ(grower->added, full ? 0 : 4 << 20);
         ftk_mutex_unlock(&grower->mutex);
         simdisk_fail_clear(disk);
         OK(ftk_file_size(db->data, &size));

@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/db/footprint.h -- keeps the files of a busy database in proportion to its data.
+ *
+ * The *overhead* is the space that only a checkpoint releases: the log since the last one, and the
+ * pages of the last one that commits have replaced.  A checkpoint starts when the overhead passes a
+ * *mark* that follows the live pages, unless one of these holds:
+ *
+ * - The program has set an option that says when checkpoints start.
+ * - The database is being loaded.  It is about to need that space anyway.
+ * - The overhead has grown so fast that checkpoints would keep the device busy.
+ *
+ * So writers never wait for the sake of space, and very fast ones have larger files.
+ *
+ * The struct also has the state of engine/maintain/idle.h, which commits wake.
+ */
+#ifndef ENGINE_FOOTPRINT_H
+#define ENGINE_FOOTPRINT_H
+
+#include "engine/txn/txn_state.h"
+#include "ftk/job.h"
+
+struct db_footprint {
+    /* guarded by the space mutex */
+    uint64_t replaced_pages;          /* of the checkpoint that began last */
+    uint64_t half_ns;                 /* when the overhead passed half of the mark; 0: not yet */
+    uint64_t sample_lsn, sample_live; /* when `loading` was last decided */
+    bool loading;
+    bool armed;       /* a look is due, so a commit need not request one */
+    uint64_t commits; /* also those that only lengthen the log */
+
+    _Atomic uint64_t loose; /* operations that may have left a leaf sparse, since the last fill */
+
+    /* engine/maintain/idle.h */
+    struct ftk_job job;
+    struct ftk_mutex working; /* held during a look */
+    _Atomic bool ending, yielding;
+    uint64_t commits_seen, visits_seen; /* at the last look; these three are guarded by `working` */
+    uint64_t commits_done;              /* at the end of the last complete pass */
+};
+
+#define FOOTPRINT_IDLE_NS UINT64_C(10000000000) /* without a commit: the database is idle */
+
+/* errors: FTK_NOMEM. */
+ftk_status footprint_open(kiln_db *db);
+void footprint_close(kiln_db *db);
+/* Under the space mutex, when db->newest has been set.  True: a checkpoint is due.
+ * writer: NULL where the log alone grew. */
+bool footprint_add(kiln_db *db, const struct txn_writer *writer);
+/* Under the space mutex: a checkpoint begins. */
+void footprint_restart(kiln_db *db);
+
+#endif

@@ -1,0 +1,447 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tests/unit/engine/maintain/test_engine_footprint.c -- files in proportion to the data. */
+#include <errno.h>
+
+#include "engine/maintain/idle.h"
+#include "ftk/clock.h"
+#include "tests/unit/engine/maintain/compact_testing.h"
+
+enum { KEY_BYTES = 16, VALUE_BYTES = 100, KEYS = 45000, FEW_KEYS = 5000, BATCH = 1000 };
+
+/* Only commits advance the clock. */
+static uint64_t now_ns = 1, commit_ns = 100000000;
+
+static uint64_t
+clock_read(void *context)
+{
+    (void)context;
+    return now_ns;
+}
+
+static void
+clock_sleep(void *context, uint64_t ns)
+{
+    (void)context;
+    now_ns += ns;
+}
+
+static kiln_db *
+open_with(struct simdisk *disk, kiln_options options)
+{
+    static const struct ftk_clock_ops clock = {clock_read, clock_read, clock_sleep};
+    kiln_db *db = NULL;
+
+    ftk_clock_use(&clock, NULL);
+    options.flags |= options.flags & KILN_SECONDARY ? 0 : KILN_CREATE | KILN_REPLAY_FIRST;
+    options.cache_bytes = 256 * MIB;
+    REQUIRE_OK(engine_try_open(disk, &options, &db));
+    return db;
+}
+
+static kiln_db *
+open_plain(struct simdisk *disk)
+{
+    return open_with(disk, (kiln_options)KILN_OPTIONS_INIT);
+}
+
+/* Keys [from, to) in random order.  value_bytes 0: they are deleted. */
+static void
+change(kiln_db *db, uint64_t from, uint64_t to, uint64_t batch, size_t value_bytes)
+{
+    uint8_t key[KEY_BYTES] = {0}, value[512] = {0};
+
+    for (uint64_t first = from; first < to; first += batch) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        const kiln_coll coll = engine_coll(txn, "c");
+
+        for (uint64_t i = first; i < first + batch && i < to; i++) {
+            engine_key(ftk_random_at(1, i), key);
+            ftk_put_le64(value, i);
+            OK(value_bytes > 0 ? kiln_put(txn, coll, key, sizeof(key), value, value_bytes, 0)
+                               : kiln_delete(txn, coll, key, sizeof(key)));
+        }
+        now_ns += commit_ns / BATCH * batch;
+        OK(kiln_txn_commit(txn));
+    }
+}
+
+static void
+keys_check(kiln_db *db, uint64_t count)
+{
+    kiln_txn *txn = engine_begin(db, KILN_READ);
+    const kiln_coll coll = engine_coll(txn, "c");
+    uint8_t key[KEY_BYTES] = {0};
+    kiln_slice value;
+    uint64_t found;
+
+    for (uint64_t i = 0; i < count; i++) {
+        engine_key(ftk_random_at(1, i), key);
+        OK(kiln_get(txn, coll, key, sizeof(key), &value));
+        REQUIRE(ftk_get_le64(value.data) == i);
+    }
+    OK(kiln_coll_count(txn, coll, &found));
+    CHECK_EQ(found, count);
+    kiln_txn_abort(txn);
+}
+
+#define CHECK_USED(disk, most)                                                                     \
+    CHECK_MSG(simdisk_used(disk) <= (most), "%llu bytes, above %llu",                              \
+              (unsigned long long)simdisk_used(disk), (unsigned long long)(most))
+
+static uint64_t
+idle_bound(uint64_t keys)
+{
+    return keys * (KEY_BYTES + VALUE_BYTES) * 3 / 2 + UINT64_C(4) * MIB;
+}
+
+/* Each look stands for ten seconds. */
+static void
+idle_for_a_minute(kiln_db *db)
+{
+    for (unsigned looks = 0; looks < 5 && idle_look(db) != 0; looks++)
+        continue;
+}
+
+static uint64_t
+calls_of(struct simdisk *disk)
+{
+    return simdisk_steps(disk) + simdisk_count(disk, SIMDISK_READ);
+}
+
+/* Its leaves are sparse, its file has a gap, and its log is long. */
+static kiln_db *
+wasteful(struct simdisk *disk, uint64_t keys)
+{
+    kiln_db *db = open_plain(disk);
+
+    change(db, 0, 2 * keys, BATCH, VALUE_BYTES);
+    OK(kiln_checkpoint(db));
+    change(db, keys, 2 * keys, BATCH, 0);
+    REQUIRE(simdisk_used(disk) > idle_bound(keys));
+    return db;
+}
+
+/* ---- open and busy --------------------------------------------------------------------------- */
+
+static void
+an_open_database_of_a_few_rows_is_small(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = open_plain(disk);
+
+    change(db, 0, 100, 1, VALUE_BYTES);
+    CHECK_USED(disk, 3 * MIB / 2);
+
+    const uint64_t calls = calls_of(disk);
+    idle_for_a_minute(db);
+    CHECK_EQ(calls_of(disk), calls);
+    engine_end(disk, db);
+}
+
+static void
+sustained_updates_keep_the_files_in_proportion(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = open_plain(disk);
+
+    for (unsigned round = 0; round < 12; round++) {
+        change(db, 0, KEYS, BATCH, VALUE_BYTES);
+        CHECK_USED(disk, 3 * KEYS * (KEY_BYTES + VALUE_BYTES) + 32 * MIB);
+    }
+    engine_end(disk, db);
+}
+
+static void
+a_very_fast_writer_gets_few_checkpoints(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = open_plain(disk);
+    const uint64_t checkpoints = engine_stat(db).checkpoints, usual_ns = commit_ns;
+
+    commit_ns /= 200;
+    for (unsigned round = 0; round < 8; round++)
+        change(db, 0, KEYS, BATCH, VALUE_BYTES);
+    commit_ns = usual_ns;
+    CHECK_EQ(engine_stat(db).checkpoints, checkpoints);
+    change(db, 0, KEYS / 4, BATCH, VALUE_BYTES);
+    CHECK_EQ(engine_stat(db).checkpoints, checkpoints + 1);
+    engine_end(disk, db);
+}
+
+static void
+a_load_starts_no_checkpoint_for_space(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = open_plain(disk);
+    const uint64_t checkpoints = engine_stat(db).checkpoints;
+
+    change(db, 0, KEYS, BATCH, 500);
+    CHECK_EQ(engine_stat(db).checkpoints, checkpoints);
+    engine_end(disk, db);
+}
+
+static void
+explicit_options_keep_their_meaning(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_options options = KILN_OPTIONS_INIT;
+
+    options.rfl_bytes_max = UINT64_C(1) << 30;
+    options.rfl_segment_bytes = 16 * MIB;
+    options.checkpoint_ms = UINT32_MAX;
+
+    kiln_db *db = open_with(disk, options);
+    const uint64_t checkpoints = engine_stat(db).checkpoints;
+    uint64_t bytes = 0;
+
+    for (unsigned round = 0; round < 12; round++)
+        change(db, 0, 5000, BATCH, 500);
+    idle_for_a_minute(db);
+    CHECK_EQ(engine_stat(db).checkpoints, checkpoints);
+    REQUIRE(simdisk_size(disk, "/db/rfl/0000000000000004.rfl", &bytes));
+    CHECK_EQ(bytes, 16 * MIB);
+    engine_end(disk, db);
+}
+
+/* ---- closed ---------------------------------------------------------------------------------- */
+
+static void
+a_close_and_a_compaction_pack_a_small_database(void)
+{
+    enum { DATA_BYTES = 5000000 };
+
+    for (size_t value_bytes = 100; value_bytes <= 300; value_bytes += 200) {
+        const uint64_t keys = DATA_BYTES / (KEY_BYTES + value_bytes);
+        struct simdisk *disk = simdisk_new(NULL);
+        kiln_db *db = open_plain(disk);
+
+        change(db, 0, keys, value_bytes == 100 ? BATCH : 1, value_bytes);
+        OK(kiln_close(db));
+        CHECK_USED(disk, DATA_BYTES / 2 * 3);
+        db = open_plain(disk);
+        change(db, 0, keys, BATCH, value_bytes);
+        OK(kiln_compact(db, NULL, NULL));
+        CHECK_USED(disk, DATA_BYTES / 4 * 5);
+        keys_check(db, keys);
+        engine_end(disk, db);
+    }
+}
+
+/* ---- idle ------------------------------------------------------------------------------------ */
+
+static void
+an_idle_database_returns_space_and_then_does_nothing(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = wasteful(disk, KEYS);
+    uint64_t calls = calls_of(disk);
+
+    CHECK(idle_look(db) != 0); /* there have been commits since the last look */
+    CHECK_EQ(calls_of(disk), calls);
+    idle_for_a_minute(db);
+    CHECK_USED(disk, idle_bound(KEYS));
+    calls = calls_of(disk);
+    CHECK_EQ(idle_look(db), 0);
+    CHECK_EQ(calls_of(disk), calls);
+
+    change(db, 0, 10, 1, VALUE_BYTES);
+    calls = calls_of(disk);
+    idle_for_a_minute(db);
+    CHECK_EQ(calls_of(disk), calls);
+    CHECK_USED(disk, idle_bound(KEYS));
+    keys_check(db, KEYS);
+    engine_end(disk, db);
+}
+
+static void
+busy_readers_and_the_flag_postpone_it(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = wasteful(disk, KEYS);
+    const uint64_t bytes = simdisk_used(disk);
+
+    for (unsigned looks = 0; looks < 3; looks++) {
+        for (unsigned round = 0; round < 3; round++)
+            keys_check(db, KEYS);
+        CHECK(idle_look(db) != 0);
+    }
+    db->options.flags |= KILN_NO_COMPACT;
+    idle_for_a_minute(db);
+    CHECK_EQ(simdisk_used(disk), bytes);
+    engine_end(disk, db);
+}
+
+static void
+pages_are_not_moved_while_a_reader_or_secondary_holds_them(void)
+{
+    for (unsigned remote = 0; remote < 2; remote++) {
+        struct simdisk *disk = simdisk_new(NULL);
+        kiln_db *db = wasteful(disk, FEW_KEYS), *secondary = NULL;
+        kiln_options options = KILN_OPTIONS_INIT;
+        kiln_txn *reader = NULL;
+        const uint64_t bytes = data_bytes(disk);
+
+        options.flags = KILN_SECONDARY;
+        if (remote)
+            secondary = open_with(disk, options);
+        else
+            reader = engine_begin(db, KILN_READ);
+        idle_for_a_minute(db);
+        CHECK_EQ(data_bytes(disk), bytes);
+
+        const uint64_t calls = calls_of(disk);
+        CHECK(idle_look(db) != 0);
+        CHECK_EQ(calls_of(disk), calls);
+        if (remote)
+            OK(kiln_close(secondary));
+        else
+            kiln_txn_abort(reader);
+        idle_for_a_minute(db);
+        CHECK_USED(disk, idle_bound(FEW_KEYS));
+        engine_end(disk, db);
+    }
+}
+
+struct arrival {
+    kiln_db *db;
+    uint64_t steps_left, commits;
+};
+
+/* What a commit of the program shows to a pass. */
+static void
+writer_arrive(void *context, struct simdisk *disk, uint64_t step)
+{
+    struct arrival *arrival = context;
+
+    (void)disk;
+    (void)step;
+    if (--arrival->steps_left != 0)
+        return;
+    atomic_fetch_add(&arrival->db->changed_id, 1);
+    arrival->commits = atomic_load(&arrival->db->commits);
+}
+
+static void
+a_pass_yields_to_a_writer_and_continues_later(void)
+{
+    bool arrived = true;
+
+    for (uint64_t steps = 1; arrived; steps += 5) {
+        struct simdisk *disk = simdisk_new(NULL);
+        struct arrival arrival = {wasteful(disk, FEW_KEYS), steps, 0};
+        kiln_db *db = arrival.db;
+
+        (void)idle_look(db);
+        simdisk_hook(disk, writer_arrive, &arrival);
+        (void)idle_look(db);
+        simdisk_hook(disk, NULL, NULL);
+        arrived = arrival.commits != 0;
+        CHECK(!arrived || atomic_load(&db->commits) <= arrival.commits + 1);
+        change(db, FEW_KEYS, FEW_KEYS + 10, 1, VALUE_BYTES);
+        idle_for_a_minute(db);
+        CHECK_USED(disk, idle_bound(FEW_KEYS));
+        keys_check(db, FEW_KEYS + 10);
+        engine_end(disk, db);
+    }
+}
+
+static void
+all_can_be_deleted_on_a_disk_that_fills_after_a_pass(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = wasteful(disk, KEYS);
+
+    idle_for_a_minute(db);
+    simdisk_capacity(disk, simdisk_used(disk));
+    change(db, 0, KEYS, 200, 0);
+    simdisk_kill(disk, test_seed());
+    db_abandon(db);
+    db = open_plain(disk);
+    keys_check(db, 0);
+    engine_end(disk, db);
+}
+
+static void
+all_can_be_deleted_on_a_disk_that_fills_after_a_close(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = wasteful(disk, FEW_KEYS);
+
+    OK(kiln_close(db));
+    simdisk_capacity(disk, simdisk_used(disk));
+    db = open_plain(disk);
+    change(db, 0, FEW_KEYS, 20, 0);
+    keys_check(db, 0);
+    engine_end(disk, db);
+}
+
+static void
+survivor_check(struct simdisk *disk)
+{
+    kiln_db *db = open_plain(disk);
+
+    keys_check(db, FEW_KEYS);
+    change(db, FEW_KEYS, FEW_KEYS + 1, 1, VALUE_BYTES);
+    simdisk_crash(disk, test_seed());
+    db_abandon(db);
+    db = open_plain(disk);
+    keys_check(db, FEW_KEYS + 1);
+    engine_end(disk, db);
+}
+
+static void
+crash_here(void *context, struct simdisk *disk, uint64_t step)
+{
+    struct simdisk *clone = simdisk_clone(disk, step);
+
+    simdisk_crash(clone, ftk_random_next(context));
+    survivor_check(clone);
+}
+
+static void
+the_power_may_fail_at_each_step_of_a_pass(void)
+{
+    struct ftk_random random = test_random();
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = wasteful(disk, FEW_KEYS);
+
+    simdisk_hook(disk, crash_here, &random);
+    idle_for_a_minute(db);
+    simdisk_hook(disk, NULL, NULL);
+    CHECK_USED(disk, idle_bound(FEW_KEYS));
+    simdisk_crash(disk, test_seed());
+    db_abandon(db);
+    survivor_check(disk);
+}
+
+static void
+each_call_of_a_pass_may_fail(void)
+{
+    bool hit = true;
+
+    for (uint64_t nth = 1; hit; nth++) {
+        struct simdisk *disk = simdisk_new(NULL);
+        kiln_db *db = wasteful(disk, FEW_KEYS);
+
+        simdisk_fail(disk, SIMDISK_ANY, nth, 1, (nth + test_seed()) % 2 ? EIO : ENOSPC);
+        idle_for_a_minute(db);
+        hit = simdisk_failed(disk) > 0;
+        simdisk_fail_clear(disk);
+        keys_check(db, FEW_KEYS);
+        (void)kiln_close(db);
+        survivor_check(disk);
+    }
+}
+
+TEST_MAIN("engine_footprint", TEST(an_open_database_of_a_few_rows_is_small),
+          TEST(sustained_updates_keep_the_files_in_proportion),
+          TEST(a_very_fast_writer_gets_few_checkpoints),
+          TEST(a_load_starts_no_checkpoint_for_space), TEST(explicit_options_keep_their_meaning),
+          TEST(a_close_and_a_compaction_pack_a_small_database),
+          TEST(an_idle_database_returns_space_and_then_does_nothing),
+          TEST(busy_readers_and_the_flag_postpone_it),
+          TEST(pages_are_not_moved_while_a_reader_or_secondary_holds_them),
+          TEST(a_pass_yields_to_a_writer_and_continues_later),
+          TEST(all_can_be_deleted_on_a_disk_that_fills_after_a_pass),
+          TEST(all_can_be_deleted_on_a_disk_that_fills_after_a_close),
+          TEST(the_power_may_fail_at_each_step_of_a_pass), TEST(each_call_of_a_pass_may_fail))
