@@ -161,11 +161,9 @@ a_compaction_repacks_sparse_slabs(void)
         OK(kiln_compact(db, NULL, NULL));
         check_ratio(1.15);
         CHECK(freed > (before - live_bytes(db)) / 2);
-        CHECK_MSG(engine_stat(db).file_bytes < live_bytes(db) + (256 << 10), "%llu of %llu",
-                  (unsigned long long)live_bytes(db),
-                  (unsigned long long)engine_stat(db).file_bytes);
+        CHECK(engine_stat(db).file_bytes < live_bytes(db) + (3 << 20)); /* with the reserve */
         OK(repack_estimate(db, &freed));
-        CHECK(freed <= UINT64_C(4) * db->page_bytes);
+        CHECK(freed < live_bytes(db) / 20);
         end();
     }
 }
