@@ -176,6 +176,19 @@ ftk_area_commit(uint8_t *address, size_t size)
 }
 
 void
+ftk_area_populate(uint8_t *address, size_t size)
+{
+#ifdef MADV_POPULATE_WRITE
+    const size_t skipped = (uintptr_t)address % ftk_system_page_bytes();
+
+    (void)madvise(address - skipped, size + skipped, MADV_POPULATE_WRITE);
+#else
+    (void)address;
+    (void)size;
+#endif
+}
+
+void
 ftk_area_release(uint8_t *area, size_t size)
 {
     ftk_area_set_owner(area, size, NULL);

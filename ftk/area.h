@@ -25,6 +25,9 @@ uint8_t *ftk_area_reserve(size_t size);
 uint8_t *ftk_area_reserve_near(size_t size, uintptr_t center, uint64_t reach);
 /* Make a part readable and writable.  Returns false if the system refuses. */
 bool ftk_area_commit(uint8_t *address, size_t size);
+/* Give memory to a committed part that is about to be written, in one call instead of a fault for
+ * each page.  Best effort. */
+void ftk_area_populate(uint8_t *address, size_t size);
 void ftk_area_release(uint8_t *area, size_t size);
 /* Whether `size` more bytes could be reserved and committed now. */
 bool ftk_area_available(size_t size);

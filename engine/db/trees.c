@@ -253,7 +253,7 @@ trees_start(kiln_txn *txn)
     txn->writer.before_count = 0;
     txn->tree_last = NULL;
     txn->slabs.now.count = txn->slabs.now.applied = txn->slabs.now.kept = 0;
-    txn->slabs.now.opened = false;
+    txn->slabs.now.opened = txn->slabs.moves = false;
 }
 
 void

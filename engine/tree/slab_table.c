@@ -110,6 +110,8 @@ slab_change_add(kiln_txn *txn, struct slab_piece piece, uint64_t birth)
     struct txn_slabs *slabs = &txn->slabs;
 
     FTK_ASSERT(slabs->now.count < slabs->capacity && piece.bytes > 0);
+    if (!slabs->moves)
+        atomic_store_explicit(&txn->db->slabs.changed, txn->writer.birth, memory_order_relaxed);
     slabs->changes[slabs->now.count++] = (struct slab_change){
         piece.slab, birth, birth != 0 ? (int32_t)piece.bytes : -(int32_t)piece.bytes};
 }

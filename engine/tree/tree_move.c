@@ -357,6 +357,7 @@ tree_move_apply(kiln_txn *txn, struct tree *tree, struct tree_move *move)
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(txn->write && txn->window == NULL);
+    txn->slabs.moves = true;
     if (tree->height == 0)
         move->applied = move->count;
     for (uint32_t i = 0; move->applied < move->count; i++) {

@@ -27,12 +27,14 @@
 
 #include "engine/page/value_page.h"
 #include "engine/tree/slab.h"
+#include "ftk/area.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 
 enum {
     HOLD_BYTES_MAX = 4 << 20, /* read at a time, */
     HOLD_PART = 16,           /* but no more than this part of the cache */
+    POPULATE_BYTES_MIN = 8192,
 };
 
 /* ---- a run ----------------------------------------------------------------------------------- */
@@ -324,6 +326,8 @@ value_writer_next(kiln_txn *txn, struct value_writer *writer, uint8_t **memory_o
     *memory_out = run_memory(txn, &writer->run) +
                   writer->run_done / content_bytes(txn->db) * txn->db->page_bytes;
     *size_out = writer->part;
+    if (writer->part >= POPULATE_BYTES_MIN)
+        ftk_area_populate(*memory_out, writer->part);
     return FTK_OK;
 }
 

@@ -86,6 +86,7 @@ struct txn_slabs {
     struct slab_mark now;
     struct slab_change *changes;
     size_t capacity;
+    bool moves;                     /* its changes only move values */
     uint8_t going[LARGE_REF_BYTES]; /* the value that is about to be retired, if it is in slabs */
     uint8_t *staged; /* collects a value that arrives in parts; NULL until one does */
 };

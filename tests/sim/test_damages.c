@@ -357,7 +357,8 @@ is_unplaced(const struct pair *pair, const struct pair *stored)
 static bool
 was_there(const struct sample *sample, const struct pair *pair)
 {
-    if (pair->value_size == 0 || (pair->key[0] == 'n' && pair->value_size == 4))
+    if (pair->value_size == 0 || (pair->key[0] == 'n' && pair->value_size == 4) ||
+        (pair->key_size == 1 && pair->key[0] == SLAB_TABLE_KEY))
         return true;
     for (const struct listing *state = sample->states; state <= sample->states + sample->commits;
          state++)

@@ -37,12 +37,8 @@ a_compaction_leaves_what_an_erasure_removes(void)
     CHECK_HAS(db_search(db), "data.kdb");
     CHECK_HAS(db_search(db), ".rfl");
     erase_expect(db, GROUPS);
-    uint64_t commits = 0;
-    /* A value that has moved out of a slab leaves a copy in the neighbour with its other piece. */
-    for (unsigned i = 0; i < 8 && commits != engine_stat(db).commits; i++) {
-        commits = engine_stat(db).commits;
-        erase_expect(db, GROUPS);
-    }
+    const uint64_t commits = engine_stat(db).commits;
+    erase_expect(db, GROUPS);
     CHECK_EQ(engine_stat(db).commits, commits); /* no page has traces */
     engine_end(disk, engine_reopen(disk, db));
 }
@@ -56,14 +52,14 @@ unused_bytes_of_pages_on_disk_are_cleared(void)
     const uint64_t salt = db->salt;
     uint8_t page[PAGE];
 
+    engine_without_slabs(db);
     plain_load(db, GROUPS);
     OK(kiln_erase(db, NULL, NULL));
     OK(kiln_close(db));
     const uint32_t mark = mark_new();
     mark_is_dead[mark] = true;
     for (uint64_t id = 18; simdisk_peek(disk, "/db/data.kdb", id * PAGE, page, PAGE); id++) {
-        if (ftk_get_le64(page) != page_checksum(page, PAGE, id, salt) ||
-            page[PAGE_TYPE] == PAGE_SLAB)
+        if (ftk_get_le64(page) != page_checksum(page, PAGE, id, salt))
             continue;
         const uint32_t from = node_arrays_end(page);
         mark_fill(mark, page + from, node_heap_at((struct node){page, PAGE}) - from);
