@@ -654,14 +654,28 @@ stack_of(unsigned number)
     return stacks[number] + GUARD_BYTES;
 }
 
+/* The workers of jobs come and go, so a long schedule reuses the places of joined threads. */
+static unsigned
+number_take(void)
+{
+    unsigned number = 1;
+
+    if (run.count < THREADS_MAX)
+        return run.count++;
+    while (number < THREADS_MAX && !run.threads[number].joined)
+        number++;
+    FTK_ASSERT(number < THREADS_MAX);
+    return number;
+}
+
 struct ftk_schedule_thread *
 ftk__schedule_new(const char *name, void (*body)(void *), void *argument)
 {
-    FTK_ASSERT(run.count < THREADS_MAX);
-    struct ftk_schedule_thread *thread = &run.threads[run.count];
+    const unsigned number = number_take();
+    struct ftk_schedule_thread *thread = &run.threads[number];
 
     memset(thread, 0, sizeof(*thread));
-    thread->number = run.count;
+    thread->number = number;
     strncpy(thread->name, name, sizeof(thread->name) - 1);
     thread->run = body;
     thread->argument = argument;
@@ -669,10 +683,9 @@ ftk__schedule_new(const char *name, void (*body)(void *), void *argument)
     thread->priority = (int64_t)(ftk_random_next(&run.random) >> 2) + 1;
     int err = getcontext(&thread->context);
     FTK_ASSERT(err == 0);
-    thread->context.uc_stack.ss_sp = stack_of(run.count);
+    thread->context.uc_stack.ss_sp = stack_of(number);
     thread->context.uc_stack.ss_size = STACK_BYTES;
     makecontext(&thread->context, thread_main, 0);
-    run.count++;
     return thread;
 }
 
