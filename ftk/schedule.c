@@ -654,8 +654,9 @@ stack_of(unsigned number)
     return stacks[number] + GUARD_BYTES;
 }
 
-/* The workers of jobs come and go, so a long schedule reuses the places of joined threads. */
-static unsigned
+/* The workers of jobs come and go, so a long schedule reuses the places of joined threads.  It is
+ * not inlined, because the compiler takes its caller's getcontext for a setjmp. */
+__attribute__((noinline)) static unsigned
 number_take(void)
 {
     unsigned number = 1;
