@@ -152,7 +152,8 @@ client_run(struct pb_worker *worker)
     client->buffer = malloc(client->store.size);
     if (client->buffer == NULL)
         return peer_fail("peerbench", "malloc", "out of memory");
-    while (start < cell->until_ns && !atomic_load(worker->stop) &&
+    /* A thread that is stalled for the whole cell still completes one operation. */
+    while ((start < cell->until_ns || client->hist.count == 0) && !atomic_load(worker->stop) &&
            (rc = operate(client)) == PEER_OK) {
         uint64_t end = pb_now_ns();
 
