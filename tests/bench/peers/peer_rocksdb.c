@@ -99,7 +99,8 @@ single_operations_tune(struct peer_db *db, const struct peer_options *options,
     rocksdb_cache_destroy(db->cache);
     db->memory_bytes = options->cache_bytes;
     db->cache = rocksdb_cache_create_hyper_clock(db->memory_bytes, 0);
-    manager = rocksdb_write_buffer_manager_create_with_cache(db->memory_bytes / 2, db->cache, false);
+    manager =
+        rocksdb_write_buffer_manager_create_with_cache(db->memory_bytes / 2, db->cache, false);
     rocksdb_options_set_write_buffer_manager(db->options, manager);
     rocksdb_write_buffer_manager_destroy(manager);
     rocksdb_options_set_write_buffer_size(db->options,
@@ -125,8 +126,12 @@ index_and_filter_bytes(struct peer_db *db)
 static void
 cache_fit(struct peer_db *db)
 {
-    if (db->memory_bytes != 0)
-        rocksdb_cache_set_capacity(db->cache, db->memory_bytes - clamp_u64(index_and_filter_bytes(db), 0, db->memory_bytes / 2));
+    uint64_t outside;
+
+    if (db->memory_bytes == 0)
+        return;
+    outside = clamp_u64(index_and_filter_bytes(db), 0, db->memory_bytes / 2);
+    rocksdb_cache_set_capacity(db->cache, db->memory_bytes - outside);
 }
 
 static void

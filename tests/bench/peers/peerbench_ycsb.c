@@ -53,7 +53,7 @@ figure_store(const struct pb_ycsb_store *store, struct group *group, unsigned wo
            (double)result->hist.max_ns / 1e3);
 }
 
-/* The thread counts take turns, forwards and backwards, so that each sees all sizes of the store. */
+/* The thread counts take turns, forwards and backwards, so each sees all sizes of the store. */
 static int
 load_measured(struct pb_ycsb_store *store, const struct pb_list *threads, struct group *group)
 {
