@@ -4,6 +4,14 @@
 
 /* ---- changes --------------------------------------------------------------------------------- */
 
+/* A transaction reads the catalog's state without the window's mutex.  So only its commit changes
+ * the catalog in place (tree_overwrite). */
+static struct window_leaf *
+leaf_take(kiln_txn *txn, struct tree *tree, const struct tree_path *path)
+{
+    return tree == &txn->catalog ? NULL : window_leaf_take(txn, tree, path);
+}
+
 /* The leaf is going to change. */
 FTK_INLINE void
 leaf_touch(kiln_txn *txn, struct tree *tree, uint64_t page)
@@ -98,7 +106,7 @@ in_place_put(kiln_txn *txn, struct tree *tree, struct tree_path *path, const voi
     if (txn->window == NULL || (value->large && !slab_ref_is(value->data)) ||
         goes_on_appending(txn, path))
         return false;
-    leaf = window_leaf_take(txn, tree, path);
+    leaf = leaf_take(txn, tree, path);
     if (leaf == NULL)
         return false;
     return path->exact ? replace_here(txn, tree, path, leaf, value)
@@ -116,7 +124,7 @@ in_place_weave(kiln_txn *txn, struct tree *tree, const struct tree_path *path,
 
     if (txn->window == NULL || goes_on_appending(txn, path))
         return false;
-    leaf = window_leaf_take(txn, tree, path);
+    leaf = leaf_take(txn, tree, path);
     if (leaf == NULL || window_leaf_room(leaf) < woven->count)
         return false;
     log = &txn->window->undo;
@@ -143,7 +151,7 @@ in_place_delete(kiln_txn *txn, struct tree *tree, struct tree_path *path)
     uint64_t page = path->page[path->depth - 1];
     uint32_t pos = path->pos[path->depth - 1];
     struct node node = tree_node(txn, page);
-    struct window_leaf *leaf = window_leaf_take(txn, tree, path);
+    struct window_leaf *leaf = leaf_take(txn, tree, path);
     uint8_t ref[LARGE_REF_BYTES];
     struct undo_log *log;
     struct node_entry old;

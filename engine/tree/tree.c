@@ -592,6 +592,35 @@ out:
     return rc;
 }
 
+/*
+ * Overwrite the start of a value without copying its leaf.  This is for the catalog's rows, at the
+ * end of a commit that has changed its trees in place.  False: the leaf must be copied.
+ */
+static bool
+overwrite_here(kiln_txn *txn, struct tree *tree, const struct tree_path *path, const void *head,
+               uint32_t size)
+{
+    const struct node node = tree_node(txn, path->page[path->depth - 1]);
+    const uint32_t pos = path->pos[path->depth - 1];
+    struct window_leaf *leaf;
+    struct node_entry old;
+
+    node_entry(node, pos, &old);
+    if (old.large || old.value_size <= size)
+        return false;
+    if (memcmp(old.value, head, size) == 0)
+        return true;
+    /* A row must not refer to a root that is younger than the row's leaf. */
+    if (!txn_holds_window(txn) || txn->writer.born.list.count > 0)
+        return false;
+    leaf = window_leaf_take(txn, tree, path);
+    if (leaf == NULL || !undo_room(&txn->window->undo, old.value_size))
+        return false;
+    undo_note_replace(&txn->window->undo, &leaf->undo, pos, &old);
+    leaf->changes++;
+    return node_overwrite(node, pos, head, size);
+}
+
 ftk_status
 tree_overwrite(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size, const void *head,
                uint32_t size)
@@ -609,6 +638,12 @@ tree_overwrite(kiln_txn *txn, struct tree *tree, const void *key, size_t key_siz
     if (!path.exact) {
         txn_leave(txn);
         return FTK_ANSWER(FTK_NOTFOUND, "no such key");
+    }
+    if (overwrite_here(txn, tree, &path, head, size)) {
+        tree->dirty = true; /* the commit makes a new snapshot */
+        tree->changes++;
+        txn_leave(txn);
+        return FTK_OK;
     }
     leaf = path.depth - 1;
     tree_own_path(txn, tree, &path);

@@ -456,8 +456,7 @@ window_leaf_take(kiln_txn *txn, struct tree *tree, const struct tree_path *path)
     uint32_t slot;
 
     /* A page is written once with a birth (engine/txn/README.md, rule 3). */
-    if (txn->window == NULL || txn_page_mine(txn, birth) || tree == &txn->catalog ||
-        !cache_is_dirty(txn->fast, page))
+    if (txn->window == NULL || txn_page_mine(txn, birth) || !cache_is_dirty(txn->fast, page))
         return NULL;
     if (window_state(txn->window) == WINDOW_UNTRIED)
         window_open(txn);
@@ -798,10 +797,13 @@ void
 window_commit_end(kiln_txn *txn)
 {
     struct window *window = txn->window;
+    uint64_t changes = 0;
 
     FTK_ASSERT(window->held && window_state(window) == WINDOW_COMMITTING);
     FTK_ASSERT(db_published_id(txn->db) > window->base);
-    atomic_fetch_add_explicit(&window->changes, window->undo.count, memory_order_relaxed);
+    for (uint32_t i = 0; i < window->leaf_count; i++)
+        changes += window->leaves[i].tree == &txn->catalog ? 0 : window->leaves[i].changes;
+    atomic_fetch_add_explicit(&window->changes, changes, memory_order_relaxed);
     atomic_store_explicit(&window->rest_more, rest_more(window) * 7 / 8, memory_order_relaxed);
     window_shut(window, WINDOW_COMMITTING);
     FTK_DEBUG_ASSERT((check_held(txn->db), true));

@@ -6,6 +6,7 @@
  * A leaf that is changed in place is its snapshot's: written out before the commit it would outlive
  * an abort.  Each case opens a window on purpose and comes with what could write.
  */
+#include "engine/db/coll.h"
 #include "ftk/clock.h"
 #include "tests/unit/engine/txn/window_testing.h"
 
@@ -249,6 +250,62 @@ frequent_readers_end_windows_and_a_rare_one_costs_few(void)
     place_free(&place);
 }
 
+static void
+expect_count(kiln_txn *reader, kiln_coll coll, uint64_t wanted)
+{
+    uint64_t count = 0;
+
+    OK(kiln_coll_count(reader, coll, &count));
+    CHECK_EQ(count, wanted);
+    kiln_txn_abort(reader);
+}
+
+static void
+a_commit_in_place_does_not_copy_the_catalog(void)
+{
+    struct place place = place_new();
+    const uint64_t root = place.db->newest.catalog_root.bits, id = place.db->newest.id;
+    uint8_t key[8];
+    kiln_txn *txn;
+
+    CHECK(commit_has_window(&place, false));
+    txn = engine_begin(place.db, KILN_WRITE);
+    scattered_key(0, key);
+    OK(kiln_delete(txn, place.coll, key, sizeof(key)));
+    OK(kiln_txn_commit(txn));
+    CHECK_EQ(place.db->newest.catalog_root.bits, root);
+    CHECK_EQ(place.db->newest.id, id + 2);
+    expect_count(engine_begin(place.db, KILN_READ), place.coll, KEYS - 1);
+    OK(kiln_check(place.db, NULL));
+    place_free(&place);
+}
+
+/* The commit has written the collection's row, and is not decided yet. */
+static void
+a_row_changed_in_place_is_undone_for_a_reader_or_an_abort(void)
+{
+    for (unsigned variant = 0; variant < 4; variant++) {
+        const bool reads = variant & 1, commits = variant & 2;
+        struct place place = place_new();
+        kiln_txn *txn = engine_begin(place.db, KILN_WRITE);
+        uint8_t key[8];
+
+        scattered_key(0, key);
+        OK(kiln_delete(txn, place.coll, key, sizeof(key)));
+        REQUIRE_OK(coll_write_entries(txn));
+        CHECK_EQ(place.db->window.leaf_count, 2);
+        if (reads)
+            expect_count(engine_begin(place.db, KILN_READ), place.coll, KEYS);
+        if (commits)
+            OK(kiln_txn_commit(txn));
+        else
+            kiln_txn_abort(txn);
+        expect_count(engine_begin(place.db, KILN_READ), place.coll, KEYS - commits);
+        OK(kiln_check(place.db, NULL));
+        place_free(&place);
+    }
+}
+
 /* The last leaves are returned by the steps of the commit itself, or just before it. */
 static void
 a_commit_has_what_its_own_steps_returned(void)
@@ -425,6 +482,8 @@ TEST_MAIN("engine_window", TEST(a_limit_that_falls_writes_nothing_of_a_window),
           TEST(a_reader_begins_without_returning_leaves),
           TEST(every_way_of_reading_sees_the_state_before),
           TEST(frequent_readers_end_windows_and_a_rare_one_costs_few),
+          TEST(a_commit_in_place_does_not_copy_the_catalog),
+          TEST(a_row_changed_in_place_is_undone_for_a_reader_or_an_abort),
           TEST(a_commit_has_what_its_own_steps_returned),
           TEST(a_leaf_takes_a_bounded_number_of_changes),
           TEST(appends_and_changes_beside_readers_that_begin),

@@ -200,7 +200,7 @@ a_waiter_that_becomes_due_while_the_lock_is_free_is_not_overtaken(void)
     waiters_replace(&waiter, 1, db);
     db_writer_unlock(db);
     CHECK(!waiter.stand_in.granted);
-    atomic_fetch_add(&time_ns, 1000 * US);
+    atomic_fetch_add(&time_ns, UINT64_C(1000) * US);
     CHECK_EQ(db_writer_lock(db, 0), FTK_TIMEOUT);
     REQUIRE(waiter.stand_in.granted);
     ftk_cond_release(&waiter.stand_in.cond);
