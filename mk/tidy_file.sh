@@ -17,9 +17,10 @@ checks+=',-clang-analyzer-optin.performance.Padding'
 # This check reports the size of an element of an array of pointers as a mistake.
 checks+=',-bugprone-sizeof-expression'
 
+# The atomic operations of a schedule build need GCC; FTK_SCHEDULE_QUIET keeps the plain ones.
 case $file in
 *.cc) set -- -std=c++17 "$@" ;;
-ftk/schedule* | tests/schedules/*) set -- -std=c11 "$@" -DFTK_SCHEDULE=1 ;;
+ftk/schedule* | tests/schedules/*) set -- -std=c11 "$@" -DFTK_SCHEDULE=1 -DFTK_SCHEDULE_QUIET ;;
 *) set -- -std=c11 "$@" ;;
 esac
 key=$({ clang "$@" -E "$file" 2>&1; clang-tidy --version; echo "$checks"; } | sha256sum)
