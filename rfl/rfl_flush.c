@@ -128,7 +128,7 @@ chunk_claim(struct rfl_log *log, const struct rfl__buffer *buffer, uint64_t size
     const uint64_t end = buffer->lsn_base + size, left = buffer->segment->lsn_end - end;
     uint64_t offset, more;
 
-    if (end <= log->lsn_prewritten || size > CHUNK_BYTES / 2 || log->syncing ||
+    if (size > CHUNK_BYTES / 2 || log->syncing ||
         buffer->lsn_end - log->lsn_durable < 4 * CHUNK_BYTES ||
         buffer->lsn_end == buffer->segment->lsn_end)
         return size;

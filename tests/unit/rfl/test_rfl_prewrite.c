@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/rfl/test_rfl_prewrite.c -- raw and pre-written segments: who gets which. */
 #include "ftk/thread.h"
+#include "rfl/rfl_internal.h"
 #include "tests/unit/rfl/rfl_testing.h"
 
 #define RECORD_BYTES 100000u
@@ -256,10 +257,38 @@ short_writes_without_syncs_pad_each_chunk_once_and_lose_nothing(void)
     end();
 }
 
+/* Invariant 4, also where a sync follows writes that had no padding. */
+static void
+zeros_follow_the_end_after_every_commit(void)
+{
+    static const uint8_t zeros[RFL_BLOCK];
+    struct ftk_random random = test_random();
+
+    begin();
+    for (unsigned i = 1; i <= 2000; i++) {
+        const uint32_t bytes = 100 + (uint32_t)ftk_random_below(&random, 20000);
+        const struct rfl__segment *segment;
+        uint8_t tail[RFL_BLOCK];
+        uint64_t lsn_end;
+        size_t size;
+
+        REQUIRE_OK(testing_append(log_, appended++, bytes, &lsn_end));
+        REQUIRE_OK(rfl_commit(log_, lsn_end, i % 40 == 0 ? RFL_FULL : RFL_OS));
+        segment = log_->buffers[log_->active].segment;
+        if (lsn_end <= segment->lsn_begin || lsn_end == segment->lsn_end)
+            continue;
+        size = RFL_BLOCK - lsn_end % RFL_BLOCK;
+        REQUIRE_OK(ftk_file_read(segment->file, tail, size, rfl__offset(segment, lsn_end)));
+        REQUIRE(memcmp(tail, zeros, size) == 0);
+    }
+    end();
+}
+
 TEST_MAIN("rfl_prewrite", TEST(a_stream_without_syncs_is_never_prewritten),
           TEST(a_sync_now_and_then_is_no_reason_to_prewrite),
           TEST(large_commits_are_no_reason_either),
           TEST(small_commits_have_the_open_segment_prewritten_and_lose_nothing),
           TEST(short_writes_without_syncs_pad_each_chunk_once_and_lose_nothing),
+          TEST(zeros_follow_the_end_after_every_commit),
           TEST(a_raw_segment_comes_back_as_a_prewritten_one),
           TEST(raw_spares_do_not_outlive_the_log), TEST(full_commits_in_a_raw_segment_survive))
