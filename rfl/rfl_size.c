@@ -2,12 +2,14 @@
 /* rfl/rfl_size.c -- the size of new segments, and shrinking a log: README.md, invariant 15. */
 #include "rfl/rfl_size.h"
 
+#include "ftk/clock.h"
 #include "rfl/rfl_internal.h"
 
 enum {
     NEW_LOG_BYTES = 512 << 10, /* the first segment of a proportional log */
     OWNER_PART = 16,           /* a segment is at most this part of the owner, */
-    NEEDED_PART = 4,           /* or of the records that are not released */
+    NEEDED_PART = 8,           /* or of the records that are not released, */
+    BULK_PART = 2,             /* or this part of them in a bulk load */
     SURPLUS_TIMES = 3,         /* a log of up to so many small segments is not trimmed */
 };
 
@@ -50,7 +52,8 @@ uint64_t
 rfl__bytes_max(const struct rfl_log *log)
 {
     const uint64_t from = log->lsn_release > log->lsn_start ? log->lsn_release : log->lsn_start;
-    const uint64_t needed = (log->lsn_end - from) / NEEDED_PART;
+    const bool bulk = log->defer_ns != 0 && ftk_clock_ns() < log->defer_ns;
+    const uint64_t needed = (log->lsn_end - from) / (bulk ? BULK_PART : NEEDED_PART);
     const uint64_t owned = log->owner_bytes / OWNER_PART;
     uint64_t bytes = RFL_SEGMENT_BYTES_FIRST;
 

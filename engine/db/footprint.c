@@ -74,15 +74,26 @@ is_tuned(const kiln_options *options)
            options->recovery_ms != 0 || options->checkpoint_ms == UINT32_MAX;
 }
 
+/* The overhead has reached the mark. */
 static bool
-is_affordable(kiln_db *db, uint64_t live_bytes, uint64_t log_bytes, uint64_t lasted_ns)
+is_affordable(kiln_db *db, uint64_t live_bytes, uint64_t log_bytes)
 {
+    struct db_footprint *footprint = db->footprint;
     const uint64_t dirty_bytes = cache_dirty_bytes(db->cache);
     const uint64_t ns = SYNCS_NS + checkpointer_device_ns(db->checkpointer, dirty_bytes);
+    const uint64_t lasted_ns = ftk_clock_coarse_ns() - footprint->half_ns;
+    const uint64_t logged = db->newest.lsn - footprint->half_lsn;
 
-    if (dirty_bytes < live_bytes / 100 * DIRTY_PERCENT)
-        return lasted_ns >= PAUSE_TIMES * ns;
-    return log_bytes >= live_bytes / 2 && lasted_ns >= DIRTY_PAUSE_TIMES * ns;
+    if (dirty_bytes < live_bytes / 100 * DIRTY_PERCENT) {
+        footprint->leisurely = lasted_ns >= PAUSE_TIMES * ns;
+        return footprint->leisurely;
+    }
+    /* A load leaves a long log, which a slow writer would take a long time to repeat. */
+    footprint->leisurely = log_bytes >= live_bytes / 2 && lasted_ns >= ns / 4 &&
+                           (double)logged * DIRTY_PAUSE_TIMES * (double)ns <
+                               (double)lasted_ns * (double)live_bytes / 4;
+    return footprint->leisurely ||
+           (log_bytes >= live_bytes / 2 && lasted_ns >= DIRTY_PAUSE_TIMES * ns);
 }
 
 bool
@@ -107,18 +118,22 @@ footprint_add(kiln_db *db, const struct txn_writer *writer)
     const uint64_t overhead = log_bytes + footprint->replaced_pages * db->page_bytes;
     const uint64_t mark = live_bytes / 100 * MARK_PERCENT + MARK_BYTES;
 
-    if (footprint->loading || overhead < mark / 2)
+    if (footprint->loading || overhead < mark / 2) {
         footprint->half_ns = 0;
-    else if (footprint->half_ns == 0)
+    } else if (footprint->half_ns == 0) {
         footprint->half_ns = ftk_clock_coarse_ns();
+        footprint->half_lsn = db->newest.lsn;
+    }
     /* A replay, a merge and a compaction have their own checkpoints. */
     return footprint->half_ns != 0 && overhead >= mark && writer != NULL && writer->logs &&
-           is_affordable(db, live_bytes, log_bytes, ftk_clock_coarse_ns() - footprint->half_ns);
+           is_affordable(db, live_bytes, log_bytes);
 }
 
 void
 footprint_restart(kiln_db *db)
 {
+    space_holes_fill(db->space, db->footprint->leisurely);
+    db->footprint->leisurely = false;
     db->footprint->replaced_pages = 0;
     db->footprint->half_ns = 0;
 }

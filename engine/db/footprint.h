@@ -10,7 +10,8 @@
  * - The database is being loaded.  It is about to need that space anyway.
  * - The overhead has grown so fast that checkpoints would keep the device busy.
  *
- * So writers never wait for the sake of space, and very fast ones have larger files.
+ * After such a checkpoint the device has time to spare, so scattered free pages are reused too.
+ * Writers never wait for the sake of space, and very fast ones have larger files.
  *
  * The struct also has the state of engine/maintain/idle.h, which commits wake.
  */
@@ -24,6 +25,8 @@ struct db_footprint {
     /* guarded by the space mutex */
     uint64_t replaced_pages;          /* of the checkpoint that began last */
     uint64_t half_ns;                 /* when the overhead passed half of the mark; 0: not yet */
+    uint64_t half_lsn;                /* where the log ended then */
+    bool leisurely;                   /* the checkpoint that is due keeps the overhead small */
     uint64_t sample_lsn, sample_live; /* when `loading` was last decided */
     bool loading;
     bool armed;       /* a look is due, so a commit need not request one */

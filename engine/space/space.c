@@ -152,6 +152,12 @@ space_reserve_shorten(struct space *space, bool shortened)
     space->reserve_is_short = shortened;
 }
 
+void
+space_holes_fill(struct space *space, bool fills)
+{
+    atomic_store_explicit(&space->fills_holes, fills, memory_order_relaxed);
+}
+
 uint64_t
 space_pages_end(const struct space *space)
 {
@@ -190,14 +196,15 @@ avail_clear(struct space *space, uint64_t page)
  * random leave holes of one or two pages; a checkpoint that fills those writes 4 KiB here and
  * there, a tenth of what the device does in long runs.  So crowded words are passed over and the
  * file grows instead, until so much of it is free that holes are what there is: a file under random
- * updates settles at about 3/8 free.
+ * updates settles at about 3/8 free.  Writers that leave the device time to spare fill every hole.
  */
 static uint32_t
 word_threshold(const struct space *space)
 {
     uint64_t free_pages = space->pages_avail;
 
-    if (space->grow_failed || free_pages >= space->pages_end / 2)
+    if (space->grow_failed || free_pages >= space->pages_end / 2 ||
+        atomic_load_explicit(&space->fills_holes, memory_order_relaxed))
         return 1;
     if (free_pages >= space->pages_end / 8 * 3)
         return 12;

@@ -157,6 +157,8 @@ bool space_reclaim_due(const struct space *space, uint64_t published);
 bool space_is_full(const struct space *space);
 /* The pages that a database of so many pages keeps free for deletes.  Any thread. */
 uint64_t space_reserve_for(const struct space *space, uint64_t pages);
+/* Whether scattered free pages are used before the file grows.  That slows checkpoints. */
+void space_holes_fill(struct space *space, bool fills);
 /* The number of page ids that have been given out at some time. */
 uint64_t space_pages_end(const struct space *space);
 /* Under the mutex, as in a `publish` callback: the number of live pages. */

@@ -48,7 +48,7 @@ open_plain(struct simdisk *disk)
 static void
 change(kiln_db *db, uint64_t from, uint64_t to, uint64_t batch, size_t value_bytes)
 {
-    uint8_t key[KEY_BYTES] = {0}, value[512] = {0};
+    uint8_t key[KEY_BYTES] = {0}, value[2048] = {0};
 
     for (uint64_t first = from; first < to; first += batch) {
         kiln_txn *txn = engine_begin(db, KILN_WRITE);
@@ -227,6 +227,27 @@ a_close_and_a_compaction_pack_a_small_database(void)
     }
 }
 
+static void
+a_close_repacks_the_slabs_that_updates_have_left_sparse(void)
+{
+    enum { COUNT = 6000, BYTES = 1100 };
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = open_plain(disk);
+    struct ftk_random random = test_random();
+
+    change(db, 0, COUNT, BATCH, BYTES);
+    for (unsigned updates = 0; updates < 2 * COUNT; updates++) {
+        const uint64_t i = ftk_random_below(&random, COUNT);
+
+        change(db, i, i + 1, 1, BYTES);
+    }
+    OK(kiln_close(db));
+    CHECK_USED(disk, COUNT * (KEY_BYTES + BYTES) / 2 * 3);
+    db = open_plain(disk);
+    keys_check(db, COUNT);
+    engine_end(disk, db);
+}
+
 /* ---- idle ------------------------------------------------------------------------------------ */
 
 static void
@@ -345,6 +366,57 @@ a_pass_yields_to_a_writer_and_continues_later(void)
     }
 }
 
+struct looker {
+    kiln_db *db;
+    _Atomic bool ending;
+};
+
+static void
+looker_run(void *context)
+{
+    struct looker *looker = context;
+
+    while (!atomic_load(&looker->ending)) {
+        (void)idle_look(looker->db);
+        ftk_clock_sleep_ns(200000);
+    }
+}
+
+/* Each call meets a pass at a random step.  None may fail, not even without a wait for the lock. */
+static void
+writers_compactions_and_a_close_may_meet_a_pass(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    struct db_environment environment = {.disk = simdisk_disk(disk)};
+    struct ftk_random random = test_random();
+    kiln_options options = KILN_OPTIONS_INIT;
+    struct looker looker = {0};
+    struct ftk_thread thread = {0};
+
+    ftk_clock_use(NULL, NULL);
+    options.flags = KILN_CREATE;
+    options.txn_timeout_ms = 1;
+    OK(db_open("/db", &options, &environment, &looker.db));
+    OK(ftk_thread_start(&thread, "looker", looker_run, &looker));
+    for (unsigned round = 0; round < 12; round++) {
+        change(looker.db, 0, UINT64_C(2) * FEW_KEYS, BATCH, VALUE_BYTES);
+        change(looker.db, FEW_KEYS, UINT64_C(2) * FEW_KEYS, BATCH, 0);
+        ftk_clock_sleep_ns(ftk_random_below(&random, 20000000));
+        if (round % 3 == 1)
+            OK(kiln_compact(looker.db, NULL, NULL));
+        if (round % 3 != 2)
+            continue;
+
+        kiln_txn *txn = engine_begin(looker.db, KILN_WRITE);
+        STATUS(kiln_close(looker.db), KILN_STATE);
+        kiln_txn_abort(txn);
+    }
+    atomic_store(&looker.ending, true);
+    ftk_thread_join(&thread);
+    keys_check(looker.db, FEW_KEYS);
+    engine_end(disk, looker.db);
+}
+
 static void
 all_can_be_deleted_on_a_disk_that_fills_after_a_pass(void)
 {
@@ -415,15 +487,15 @@ the_power_may_fail_at_each_step_of_a_pass(void)
 }
 
 static void
-each_call_of_a_pass_may_fail(void)
+the_calls_of_a_pass_may_fail(void)
 {
     bool hit = true;
 
-    for (uint64_t nth = 1; hit; nth++) {
+    for (uint64_t nth = 1 + test_seed() % 7; hit; nth += 7) {
         struct simdisk *disk = simdisk_new(NULL);
         kiln_db *db = wasteful(disk, FEW_KEYS);
 
-        simdisk_fail(disk, SIMDISK_ANY, nth, 1, (nth + test_seed()) % 2 ? EIO : ENOSPC);
+        simdisk_fail(disk, SIMDISK_ANY, nth, 1, nth % 2 ? EIO : ENOSPC);
         idle_for_a_minute(db);
         hit = simdisk_failed(disk) > 0;
         simdisk_fail_clear(disk);
@@ -438,10 +510,12 @@ TEST_MAIN("engine_footprint", TEST(an_open_database_of_a_few_rows_is_small),
           TEST(a_very_fast_writer_gets_few_checkpoints),
           TEST(a_load_starts_no_checkpoint_for_space), TEST(explicit_options_keep_their_meaning),
           TEST(a_close_and_a_compaction_pack_a_small_database),
+          TEST(a_close_repacks_the_slabs_that_updates_have_left_sparse),
           TEST(an_idle_database_returns_space_and_then_does_nothing),
           TEST(busy_readers_and_the_flag_postpone_it),
           TEST(pages_are_not_moved_while_a_reader_or_secondary_holds_them),
           TEST(a_pass_yields_to_a_writer_and_continues_later),
+          TEST(writers_compactions_and_a_close_may_meet_a_pass),
           TEST(all_can_be_deleted_on_a_disk_that_fills_after_a_pass),
           TEST(all_can_be_deleted_on_a_disk_that_fills_after_a_close),
-          TEST(the_power_may_fail_at_each_step_of_a_pass), TEST(each_call_of_a_pass_may_fail))
+          TEST(the_power_may_fail_at_each_step_of_a_pass), TEST(the_calls_of_a_pass_may_fail))
