@@ -401,14 +401,19 @@ row_victims_count(void *context, const struct slab_cell *cells)
     return FTK_OK;
 }
 
+/* Moving a value leaves a copy of live data in a slab that stays.  That is no trace yet, so an
+ * erasure that is tried again has nothing to move. */
 ftk_status
 repack_traces(kiln_db *db, const struct repack_options *options)
 {
+    const uint64_t erased = atomic_load(&db->slabs.erased);
     struct repack *repack = NULL;
     ftk_status rc = FTK_OK;
 
-    if (!atomic_load(&db->slabs.used))
+    if (!atomic_load(&db->slabs.used) || (erased != 0 && atomic_load(&db->slabs.changed) <= erased))
         goto out;
+    const uint64_t published = db_published_id(db); /* the scan sees at least this snapshot */
+
     FTK_TRY(repack_new(db, options, &repack));
     FTK_TRY(victims_begin(repack));
     FTK_TRY(table_scan(repack, row_traces_find));
@@ -420,6 +425,7 @@ repack_traces(kiln_db *db, const struct repack_options *options)
         repack->victim_count = 0;
         FTK_TRY(table_scan(repack, row_victims_count));
     }
+    atomic_store(&db->slabs.erased, published);
 out:
     repack_free(repack);
     return rc;
