@@ -30,6 +30,7 @@ enum {
     NAPS_MAX = 100,          /* which is four times as long as a secondary takes to follow */
     WALK_TIMES =
         4,       /* a walk sees no more than so many times the pages that its tree can have had */
+    SAMPLE_LEAVES = 256, /* of a tree: see compact_fill */
     CATALOG = 0, /* as the number of a collection */
 };
 
@@ -41,6 +42,7 @@ struct compaction {
     uint64_t total;         /* pages that the first round was to move */
     uint64_t live;          /* pages at the beginning */
     bool filling;           /* this pass fills leaves; else it moves pages */
+    bool samples;           /* see compact_fill */
     uint64_t done;          /* pages, as they were told last */
     uint64_t drops;         /* that were still to be freed at the last look */
     bool patient;           /* it waits for who holds an older state, until that was in vain */
@@ -159,8 +161,7 @@ rest(struct compaction *compaction, uint64_t commits_own)
     uint64_t commits = atomic_load(&compaction->db->commits);
     uint64_t rest_ns = (ftk_clock_ns() - compaction->rested_ns) * REST_TIMES;
 
-    if (commits - compaction->commits > commits_own && !compaction->db->manual &&
-        compaction->options->yielding == NULL)
+    if (commits - compaction->commits > commits_own && !compaction->db->manual)
         ftk_clock_sleep_ns(rest_ns < REST_NS_MAX ? rest_ns : REST_NS_MAX);
     compaction->commits = commits;
     compaction->rested_ns = ftk_clock_ns();
@@ -287,12 +288,14 @@ static ftk_status
 pass_tree(struct compaction *compaction, kiln_coll coll)
 {
     struct tree_move *move = &compaction->move;
+    uint64_t sample_end = compaction->samples ? move->seen + SAMPLE_LEAVES : UINT64_MAX;
     ftk_status rc;
 
     FTK_TRY(walk_begin(compaction, coll));
-    while (!walk_has_ended(compaction) && goes_on(compaction)) {
+    while (!walk_has_ended(compaction) && goes_on(compaction) && move->seen < sample_end) {
         bool due = false;
         FTK_TRY(step_find(compaction, coll, &due));
+        sample_end = due ? UINT64_MAX : sample_end;
         for (; due; due = !compaction->filling && move->applied < move->count)
             FTK_TRY(step_apply(compaction, coll));
         FTK_TRY(compaction->filling ? tell(compaction, move->seen, compaction->live)
@@ -554,7 +557,8 @@ static ftk_status
 file_cut(struct compaction *compaction)
 {
     kiln_db *db = compaction->db;
-    ftk_status rc = compact_checkpoint(db, compaction->options, true); /* engine/space/README.md, rule 8 */
+    /* engine/space/README.md, rule 8 */
+    ftk_status rc = compact_checkpoint(db, compaction->options, true);
     bool done = false;
 
     if (rc == FTK_OK)
@@ -643,7 +647,7 @@ compact_run(kiln_db *db, const struct compact_options *options)
 }
 
 ftk_status
-compact_fill(kiln_db *db)
+compact_fill(kiln_db *db, bool samples)
 {
     static const struct compact_options options = {0};
     struct compaction *compaction = NULL;
@@ -656,6 +660,7 @@ compact_fill(kiln_db *db)
     compaction->db = db;
     compaction->options = &options;
     compaction->filling = true;
+    compaction->samples = samples;
     compaction->move.pack_memory = memory;
     compaction->commits = atomic_load(&db->commits);
     compaction->rested_ns = ftk_clock_ns();

@@ -25,8 +25,9 @@ ftk_status compact_run(kiln_db *db, const struct compact_options *options);
 ftk_status compact_claim(kiln_db *db);
 ftk_status compact_run_claimed(kiln_db *db, const struct compact_options *options);
 void compact_unclaim(kiln_db *db);
-/* Only fill the sparse leaves, without a checkpoint.  No other thread may use the database. */
-ftk_status compact_fill(kiln_db *db);
+/* Only fill the sparse leaves, without a checkpoint.  No other thread may use the database.
+ * samples: a tree is skipped if its first few hundred leaves are full. */
+ftk_status compact_fill(kiln_db *db, bool samples);
 /* Take the writer lock, or a checkpoint, with the wait that suits this kind of compaction. */
 ftk_status compact_writer_lock(kiln_db *db, const struct compact_options *options);
 ftk_status compact_checkpoint(kiln_db *db, const struct compact_options *options, bool forced);

@@ -55,7 +55,7 @@ compact_before_close(kiln_db *db)
         live_bytes > REWRITTEN_BYTES_MAX ||
         (live_bytes > portion && live_bytes > SMALL_BYTES_MAX) || !may_rewrite(db))
         return false;
-    if (compact_fill(db) != FTK_OK)
+    if (compact_fill(db, live_bytes > portion) != FTK_OK)
         ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: leaves not filled: %s", db->path,
                 ftk_error_last()->text);
     space_stats(db->space, &after);

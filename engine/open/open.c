@@ -680,10 +680,10 @@ db_free(kiln_db *db)
     ftk_cond_release(&db->early.lookup_ended);
     ftk_mutex_release(&db->early.mutex);
     ftk_cond_release(&db->early.changed);
+    footprint_close(db);
     window_release(db);
     commit_watch_release(&db->watch);
     ftk_cipher_close(db->keys.data);
-    footprint_close(db);
     ftk_free(db->path);
     ftk_free(db->rfl_path);
     ftk_free(db);

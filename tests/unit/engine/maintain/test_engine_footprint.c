@@ -386,7 +386,7 @@ looker_run(void *context)
 static void
 writers_compactions_and_a_close_may_meet_a_pass(void)
 {
-    struct simdisk *disk = simdisk_new(NULL);
+    struct simdisk *disk = simdisk_new(&(struct simdisk_options){.device = true});
     struct db_environment environment = {.disk = simdisk_disk(disk)};
     struct ftk_random random = test_random();
     kiln_options options = KILN_OPTIONS_INIT;
