@@ -559,6 +559,8 @@ void cache_dirty_run(struct cache *cache, uint64_t first, uint64_t count);
 /* RAW runs of the writer begin here: cache_new for each, flagged RAW, out of what was reserved.
  * Outside an epoch.  errors: FTK_NOMEM (no such address). */
 ftk_status cache_new_run(struct cache *cache, uint64_t first, uint64_t count);
+/* The new page `to` replaces the resident page `from`, and takes over its heat. */
+void cache_copied(struct cache *cache, uint64_t from, uint64_t to);
 /* Nobody comes to these pages before their next life: they are evicted before all others, and while
  * memory is plenty too, when new pages need frames. */
 void cache_dead(struct cache *cache, uint64_t first, uint64_t count);

@@ -59,6 +59,18 @@ heat_update(struct cache *cache, uint64_t page_id, bool referenced)
     return true;
 }
 
+/* The hand skips dirty pages, so a page that is changed often would never gain heat. */
+void
+cache_copied(struct cache *cache, uint64_t from, uint64_t to)
+{
+    const uint32_t heat = atomic_load_explicit(cache__heat(cache, from), memory_order_relaxed);
+
+    if (heat > 0)
+        atomic_store_explicit(cache__heat(cache, to),
+                              heat + HEAT_GAIN < HEAT_MAX ? (uint8_t)(heat + HEAT_GAIN) : HEAT_MAX,
+                              memory_order_relaxed);
+}
+
 /* RESIDENT -> EVICTING, or take the second chance away, which a dead page has not. */
 static void
 mark(struct cache *cache, struct cache__batch *batch, uint64_t page_id, bool dead)

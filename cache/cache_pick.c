@@ -59,7 +59,8 @@ cache__read_start(struct cache *cache, const uint64_t *ids, size_t count, bool s
     struct cache__yield *yield = cache__thread_yield();
     const size_t burst = CACHE__BURST_BYTES >> cache->fast.page_shift;
     uint64_t picked[CACHE__BATCH_PAGES];
-    size_t n = cache__charge_some(cache, cache__pick_absent(cache, ids, count, picked)); /* best effort */
+    size_t n =
+        cache__charge_some(cache, cache__pick_absent(cache, ids, count, picked)); /* best effort */
     size_t at = 0;
 
     for (size_t some; at < n && yield != NULL && cache__burst_begin(cache, yield); at += some) {

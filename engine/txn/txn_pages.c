@@ -552,6 +552,7 @@ txn_page_own(kiln_txn *txn, uint64_t page_id, uint32_t lane)
     cache_dirty(txn->cache, txn->fast, page);
     memcpy(to + PAGE_TYPE, from + PAGE_TYPE, arrays - PAGE_TYPE);
     memcpy(to + bytes - heap, from + bytes - heap, heap);
+    cache_copied(txn->cache, page_id, page);
     txn_page_replaced(txn, page_id, birth);
     return page;
 }
