@@ -7,7 +7,7 @@
 enum {
     LEAVES_BYTES_MAX = 256 << 10, /* of one read: a sixteenth of the smallest cache */
     SAMPLES_MIN = 2,              /* scans of the history that got as far, for a prediction */
-    SCALE_MAX = 4,                /* a smaller layer neither uses nor changes the history */
+    SCALE_MAX = 4,                /* a smaller layer does not change the history */
 };
 
 /* ---- the history ----------------------------------------------------------------------------- */
@@ -51,7 +51,7 @@ history_forecast(const struct scan_history *history, uint32_t steps, uint32_t sc
 {
     uint32_t further[SCAN_HISTORY], count = 0; /* ascending */
 
-    for (uint32_t i = 0; i < SCAN_HISTORY && scale <= SCALE_MAX; i++) {
+    for (uint32_t i = 0; i < SCAN_HISTORY; i++) {
         const uint32_t other =
             atomic_load_explicit(&history->steps[i], memory_order_relaxed) / scale;
         uint32_t at = count;

@@ -263,6 +263,7 @@ struct layers_piece {
     struct ftk_buffer output[2]; /* puts and deletes: leaves, or records if it absorbs */
     struct ftk_buffer filter;    /* records */
     struct ftk_buffer dead;      /* large_refs of values that newer entries hide */
+    struct ftk_buffer values;    /* copies of values in slabs: engine/tree/layers_values.h */
     struct ftk_buffer sort;      /* memory for sorting an unsorted layer */
     uint64_t charged;            /* see layers_piece_charge */
 };

@@ -8,6 +8,7 @@
  * range and as many keys inside it as they took.
  */
 #include "engine/tree/layers.h"
+#include "engine/tree/layers_values.h"
 #include "ftk/mem.h"
 
 enum { BATCH_KEYS = 512, TESTED_PIECES = 3, CATALOG_PAGES = 16, FULL_PIECE_PAGES_MIN = 8 };
@@ -144,6 +145,7 @@ output_fill(kiln_txn *txn, struct layer *output, const struct layers_piece *piec
 {
     struct tree *puts = &output->trees[LAYER_PUTS];
     const uint64_t keys_before = puts->keys;
+    struct ftk_buffer moved = {0};
     ftk_status rc;
 
     FTK_ASSERT(output->stamp == piece->stamp && output->inputs == piece->inputs);
@@ -155,12 +157,14 @@ output_fill(kiln_txn *txn, struct layer *output, const struct layers_piece *piec
         FTK_TRY(records_apply(txn, puts, &piece->output[LAYER_PUTS], false));
         output->bytes = keys_before == 0 ? piece->bytes : output->bytes / keys_before * puts->keys;
     } else {
-        FTK_TRY(leaves_append(txn, puts, &piece->output[LAYER_PUTS]));
+        FTK_TRY(layers_values_store(txn, puts, piece, &moved));
+        FTK_TRY(leaves_append(txn, puts, moved.size > 0 ? &moved : &piece->output[LAYER_PUTS]));
         FTK_TRY(leaves_append(txn, &output->trees[LAYER_DELETES], &piece->output[LAYER_DELETES]));
         FTK_TRY(records_apply(txn, &output->trees[LAYER_FILTER], &piece->filter, false));
         output->bytes += piece->bytes;
     }
 out:
+    ftk_buffer_release(&moved);
     return rc;
 }
 

@@ -10,6 +10,7 @@
 #include "engine/tree/layers_sample.h"
 #include "engine/tree/layers_short.h"
 #include "engine/tree/layers_unsorted.h"
+#include "engine/tree/layers_values.h"
 #include "ftk/bytes_short.h"
 #include "ftk/mem.h"
 
@@ -18,6 +19,7 @@ enum {
     ABSORBED_KEYS_MIN = 16,
     ABSORBED_KEY_BYTES = 1024, /* what each counts for, so that a small piece needs few pages */
     SAMPLED_PART = 64,         /* of the keys: so many must be unchecked before a sample is taken */
+    COPIED_TIMES = 2,          /* the size of a piece: the most that it copies of values */
     RECORD_HEAD_BYTES = 5,     /* key size (2), value size (2), large (1) */
 };
 
@@ -28,6 +30,7 @@ struct builder {
     uint32_t position; /* of the output */
     bool filtered;
     uint64_t keys;
+    uint64_t copied_max;       /* bytes of values; 0: it copies no more */
     struct node_pack packs[2]; /* by kind */
     struct filter_builder filter;
     uint8_t last[NODE_KEY_BUFFER]; /* the key that was taken last */
@@ -151,6 +154,9 @@ entry_take(struct builder *builder, struct layers_run *run, bool newest)
     piece->read_bytes += layers_weight(key.size, &value);
     if (!newest && value.large)
         ftk_buffer_add(&piece->dead, value.data, LARGE_REF_BYTES);
+    if (newest && value.large && builder->copied_max > 0 &&
+        !layers_value_copy(run->cursor, value.data, builder->copied_max, piece))
+        builder->copied_max = 0;
     if (newest && (run->kind == LAYER_PUTS || builder->position > 0 || piece->absorbs))
         FTK_TRY(entry_keep(builder, run->kind, key, &value));
     rc = layers_scan_pop(builder->scan);
@@ -346,6 +352,7 @@ piece_begin(struct layers_piece *piece, const struct layer *output)
     ftk_buffer_clear(&piece->output[LAYER_DELETES]);
     ftk_buffer_clear(&piece->filter);
     ftk_buffer_clear(&piece->dead);
+    ftk_buffer_clear(&piece->values);
 }
 
 static uint64_t
@@ -385,6 +392,9 @@ layers_piece_build(kiln_txn *txn, const struct tree *tree, uint32_t position, ui
                                 .piece = piece,
                                 .position = position,
                                 .filtered = (output->flags & LAYER_FILTERED) != 0};
+    if (!piece->absorbs && !space_is_full(txn->db->space) &&
+        (layers_are_forced(txn) || layers_values_weight(txn, output) > 0))
+        builder->copied_max = COPIED_TIMES * bytes;
     pack_init(builder, output, LAYER_PUTS);
     pack_init(builder, output, LAYER_DELETES);
     if (layer_is_unsorted(output + 1)) {
@@ -419,7 +429,7 @@ layers_piece_charge(struct layers_piece *piece)
 {
     const uint64_t bytes = piece->output[LAYER_PUTS].capacity +
                            piece->output[LAYER_DELETES].capacity + piece->filter.capacity +
-                           piece->dead.capacity + piece->sort.capacity;
+                           piece->dead.capacity + piece->values.capacity + piece->sort.capacity;
 
     cache_charge_buffers((int64_t)bytes - (int64_t)piece->charged);
     piece->charged = bytes;
@@ -435,6 +445,7 @@ layers_piece_free(struct layers_piece *piece)
     ftk_buffer_release(&piece->output[LAYER_DELETES]);
     ftk_buffer_release(&piece->filter);
     ftk_buffer_release(&piece->dead);
+    ftk_buffer_release(&piece->values);
     ftk_buffer_release(&piece->sort);
     ftk_free(piece);
 }

@@ -35,6 +35,7 @@ enum {
     TIER_SLACK = 16,              /* layers beyond the fan-in, before writers help to merge */
     SEALED_MAX = LAYERS_MAX - 16, /* with more layers the front just grows */
     ABSORB_PART = 4,              /* of the base: the most that absorbed layers may touch or add */
+    UNORDERED_PART = 8,           /* of its keys, for large values, which stay where they are */
     FULL_CUT_PAGES = 128,        /* on a full disk, for the paths that a piece cuts in its inputs */
     FINISHED_ENTRIES_MAX = 1024, /* that are merged under the writer lock, to end the layers */
     FULL_OWED_BYTES = 32 << 20,
@@ -224,7 +225,9 @@ base_absorbs(kiln_txn *txn, const struct layers *layers, uint32_t count)
     FTK_ASSERT(count > 1 && count < layers->count);
     if (layers_are_forced(txn))
         return layers_draw(txn, 2) == 0;
-    if (entries < leaves || (space_is_full(txn->db->space) && only_replaces(txn, layers, count)))
+    if ((entries < leaves &&
+         ((base->flags & CATALOG_ALL_SMALL) != 0 || entries < base->keys / UNORDERED_PART)) ||
+        (space_is_full(txn->db->space) && only_replaces(txn, layers, count)))
         return true;
     if (entries * ABSORB_PART >= base->keys)
         return false;

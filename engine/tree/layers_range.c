@@ -4,9 +4,10 @@
  *
  * Each separator in a parent of leaves begins one leaf.  So the range up to the n-th separator of
  * all inputs together covers about n leaves, however the keys are distributed.  The tiny trees of
- * tests have no separators, so their keys are counted instead.
+ * tests have no separators, so their keys are counted instead.  So are those of a merge that
+ * moves values, since a leaf then stands for many pages.
  */
-#include "engine/tree/layers.h"
+#include "engine/tree/layers_values.h"
 #include "ftk/mem.h"
 
 enum { TEST_KEY_BYTES = 64 }; /* what a key counts for */
@@ -125,8 +126,10 @@ layers_range_choose(kiln_txn *txn, const struct tree *tree, uint32_t position, u
 {
     const struct layer *output = &tree->layers->items[position];
     const uint64_t test = txn->db->merger.test_seed;
-    const uint32_t level = test != 0 && (test + bytes) % 4 != 0 ? 0 : 1;
-    const uint64_t steps = bytes / (level == 0 ? TEST_KEY_BYTES : txn->db->page_bytes);
+    const uint64_t key_bytes =
+        test != 0 && (test + bytes) % 4 != 0 ? TEST_KEY_BYTES : layers_values_weight(txn, output);
+    const uint32_t level = key_bytes > 0 ? 0 : 1;
+    const uint64_t steps = bytes / (level == 0 ? key_bytes : txn->db->page_bytes);
     struct mark *marks = NULL;
     uint32_t count = 0;
     ftk_status rc;

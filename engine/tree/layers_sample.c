@@ -2,6 +2,8 @@
 /* engine/tree/layers_sample.c -- see engine/tree/layers_sample.h. */
 #include "engine/tree/layers_sample.h"
 
+#include "engine/page/slab_format.h"
+
 enum { SAMPLES = 8 };
 
 static const double SPREAD_UNKNOWN = 1e18;
@@ -29,7 +31,16 @@ sample_tree_bytes(kiln_txn *txn, const struct tree *tree)
     if (tree->height == 0 || sample_edge(txn, tree, false, &path) != FTK_OK)
         return 0;
     leaf = tree_node(txn, path.page[path.depth - 1]);
-    bytes = tree->keys * (node_entry_bytes(leaf) / node_count(leaf.page));
+    bytes = node_entry_bytes(leaf);
+    for (uint32_t pos = 0; (tree->flags & CATALOG_ALL_SMALL) == 0 && pos < node_count(leaf.page);
+         pos++) {
+        struct node_entry entry;
+
+        node_entry(leaf, pos, &entry);
+        if (entry.large && slab_ref_is(entry.value)) /* merges move these too */
+            bytes += slab_ref_size(entry.value);
+    }
+    bytes = tree->keys * (bytes / node_count(leaf.page));
     txn_leave(txn);
     return bytes;
 }

@@ -5,6 +5,7 @@
 #include "cache/cache_portion.h"
 #include "engine/tree/layers_sample.h"
 #include "engine/tree/layers_testing.h"
+#include "engine/tree/slab.h"
 
 /* A constant named X_PART is a divisor: 8 means an eighth. */
 enum {
@@ -16,6 +17,7 @@ enum {
     WASTED_PAGES_MAX = 2048,     /* the waste needed is half the collection's pages, up to this */
     INDEX_BASE_BYTES = 16 << 20, /* an index of this size may get layers in any cache */
     INDEX_RESHAPED_PART = 8,     /* if its reshaped leaves exceed this part of the written bytes */
+    SCATTERED_LEAVES = 32,       /* reshaped, before values in slabs start layers */
     DB_LAYERS_MAX = 1024, /* no further collection gets any: the merge thread visits them all */
     SAVING_NS_MIN = 1000, /* the least saving that is assumed for a write */
 
@@ -97,6 +99,7 @@ episode_begin(struct coll_usage *usage, uint64_t saving_ns, uint64_t excess_ns)
     usage->allowance_ns = usage->tick_ns = usage->first_excess_ns = excess_ns;
     usage->first_writes = writes_of(usage);
     usage->settle_ns = usage->waste_ns = usage->unread_bytes = usage->probe_bytes = 0;
+    usage->scattered = 0;
 }
 
 /* Layers that an earlier process has left are assumed to save a read and a write. */
@@ -354,6 +357,26 @@ is_index_load(const kiln_txn *txn, const struct tree *tree, const struct writes 
     return usage->unread_bytes > 0 && usage->unread_bytes >= txn->db->merger.tick_bytes;
 }
 
+/* New keys with values in slabs arrive between old ones, and the database exceeds the cache.  Only
+ * merges put these values in key order (engine/tree/layers_values.h). */
+static bool
+scatters_values(const kiln_txn *txn, const struct tree *tree, const struct writes *writes)
+{
+    struct coll_usage *usage = usage_of(txn, tree->id);
+    const uint64_t each = writes->bytes / writes->count;
+    struct space_stats space;
+
+    if (writes->reshaped == 0 || (tree->flags & CATALOG_ALL_SMALL) != 0 ||
+        each >= (uint64_t)LAYERS_ERASED_PAGES * txn->db->page_bytes ||
+        !value_is_large(txn->db, 0, each) || !slab_takes(txn->db, tree, each))
+        return false;
+    space_stats(txn->db->space, &space);
+    if (space.pages_live * txn->db->page_bytes <= cache_portion(txn->cache))
+        return false;
+    usage->scattered += writes->reshaped;
+    return usage->scattered >= SCATTERED_LEAVES + usage->hold_ns / COST_WRITE_NS;
+}
+
 /* The database can afford layers for a collection of this size. */
 static bool
 has_resources(const kiln_txn *txn, uint64_t bytes)
@@ -371,16 +394,19 @@ start_decide(kiln_txn *txn, const struct tree *tree, const struct writes *writes
 {
     struct coll_usage *usage = usage_of(txn, tree->id);
     const bool loads = is_index_load(txn, tree, writes), wastes = is_wasteful(txn, tree, writes);
+    const bool scatters = scatters_values(txn, tree, writes);
     const uint64_t cost = writes->read * COST_READ_NS + writes->copied * COST_WRITE_NS;
     uint64_t bytes, pages;
 
     usage->waste_ns = wastes || loads ? usage->waste_ns + cost : usage->waste_ns / 2;
-    if ((!wastes && !loads) || usage->waste_ns < usage->hold_ns)
+    if (!scatters && ((!wastes && !loads) || usage->waste_ns < usage->hold_ns))
         return 0;
     bytes = sample_tree_bytes(txn, tree);
     pages = bytes / txn->db->page_bytes;
     if (!has_resources(txn, bytes))
         return 0;
+    if (scatters && bytes >= cache_portion(txn->cache) / 2)
+        return bytes;
     if (loads && bytes >= least(INDEX_BASE_BYTES, cache_portion(txn->cache) / BASE_CACHE_PART))
         return bytes;
     if (bytes < cache_portion(txn->cache) / BASE_CACHE_PART &&

@@ -44,6 +44,7 @@ struct coll_usage {
     uint64_t settle_ns;                     /* the cost of the episode's automatic settling */
     uint64_t waste_ns;                      /* without layers: the cost of scattered writes */
     uint64_t hold_ns;                       /* more of it is needed, after episodes that lost */
+    uint64_t scattered;                     /* leaves that puts of values in slabs have reshaped */
     uint64_t probe_bytes;                   /* put since `dense` was last decided */
     uint64_t unread_bytes; /* put between the keys of an index since a cursor read it */
 };

@@ -270,6 +270,20 @@ pages_that_are_used_often_outlast_those_used_once(void)
         key_get(txn, (uint64_t)i * 200);
     CHECK_MSG(cost_since(before).pages < 10, "%u misses", (unsigned)cost_since(before).pages);
     kiln_txn_abort(txn);
+
+    txn = engine_begin(world.db, KILN_WRITE); /* the copies of their leaves are hot too */
+    for (unsigned i = 0; i < 100; i++)
+        key_put(txn, (uint64_t)i * 200);
+    OK(kiln_txn_commit(txn));
+    OK(kiln_checkpoint(world.db));
+    txn = engine_begin(world.db, KILN_READ);
+    for (unsigned i = 0; i < 4000; i++)
+        key_get(txn, draw(world.keys));
+    before = cost_now();
+    for (unsigned i = 0; i < 100; i++)
+        key_get(txn, (uint64_t)i * 200);
+    CHECK_MSG(cost_since(before).pages < 10, "%u misses", (unsigned)cost_since(before).pages);
+    kiln_txn_abort(txn);
     world_end();
 }
 
@@ -280,7 +294,7 @@ scattered_puts_of_any_size_stop_reading_their_leaves(void)
     static const size_t sizes[] = {1000, 1024};
 
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
-        uint64_t layered = 0;
+        struct cost before = {0};
 
         world_fill(sizes[i]);
         for (unsigned put = 0; put < 8000; put++) {
@@ -288,18 +302,42 @@ scattered_puts_of_any_size_stop_reading_their_leaves(void)
 
             key_put(txn, draw(world.keys));
             OK(kiln_txn_commit(txn));
-            layered += put % 100 == 0 && engine_stat(world.db).layers > 0;
+            before = put == 4000 ? cost_now() : before;
         }
-        CHECK_MSG(layered > 40, "values of %zu bytes: layers at %u of 80 times", sizes[i],
-                  (unsigned)layered);
+        CHECK_MSG(cost_since(before).waits < 1000, "values of %zu bytes: %u waits in 4,000 puts",
+                  sizes[i], (unsigned)cost_since(before).waits);
         world_end();
     }
+}
+
+static void
+everything_check(void)
+{
+    scan(world.keys - 1, 0);
+    engine_check(world.db);
+}
+
+/* In the order of the puts, a scan of 50 values would read about 55 pages. */
+static void
+merges_put_values_in_key_order(void)
+{
+    world_begin(1100);
+    keys_put(7919, 50);
+    everything_check();
+    OK(kiln_settle(world.db, NULL, NULL));
+    scans_cost(100, 0, (struct cost){50, 180});
+    everything_check();
+    keys_put(7901, 50); /* so that merges meet hidden values too */
+    OK(kiln_settle(world.db, NULL, NULL));
+    world.db = engine_reopen(world.disk, world.db);
+    everything_check();
+    world_end();
 }
 
 TEST_MAIN("engine_misses", TEST(short_scans_read_their_leaves_together),
           TEST(seeks_read_one_leaf_after_the_scans_have_ended),
           TEST(no_leaf_beyond_the_bounds_is_read), TEST(a_long_scan_reads_more_and_more),
           TEST(short_scans_read_large_values_together),
-          TEST(a_failed_read_of_several_leaves_is_no_error),
+          TEST(a_failed_read_of_several_leaves_is_no_error), TEST(merges_put_values_in_key_order),
           TEST(pages_that_are_used_often_outlast_those_used_once),
           TEST(scattered_puts_of_any_size_stop_reading_their_leaves))
