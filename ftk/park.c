@@ -12,7 +12,10 @@
  * 3. A lock cannot move to the new descriptor, so a locked file keeps its anchor until the close.
  * 4. A mark does move, because a file must not see its own mark as that of another open.  A file
  *    with several marks, or with a mark and a lock, is not parked.
- * 5. Locks: a file's mutex, then its directory's, then the list's, then that of the lockable files.
+ * 5. Beyond the kept descriptors, a job parks each file that has been unused for a period.  A burst
+ *    of opens does not wait for that, and parks the oldest file for each new descriptor.  It spares
+ *    *hot* files, which were needed again within a period of being parked.
+ * 6. Locks: a file's mutex, then its directory's, then the list's, then that of the lockable files.
  *    Under the list's mutex, a file's is only tried.
  */
 #include <dirent.h>
@@ -34,7 +37,7 @@
 #define SHORTAGE_PAUSE_NS 10000000u
 #define PARKED 0x80000000u /* in `users` */
 enum {
-    BURST = 32, /* beyond so many further descriptors, each new file parks another at once */
+    BURST = 32, /* descriptors beyond the kept ones, before rule 5 parks files at once */
     SHORTAGE_TRIES = 100,
 };
 
@@ -53,8 +56,10 @@ struct ftk__park {
     void *anchor;           /* NULL: none */
     bool lockable, locked, marked, stays;
     uint64_t mark;
+    uint64_t parked_ns;
 
-    struct ftk__park *previous, *next; /* guarded by the list's mutex */
+    struct ftk__park *previous, *next; /* guarded by the list's mutex, as what follows */
+    bool hot;
 };
 
 /* Those that have a descriptor, the oldest first. */
@@ -87,11 +92,12 @@ ftk_park_kept_set(unsigned count)
 }
 
 static void
-list_add(struct ftk__park *park)
+list_add(struct ftk__park *park, bool hot)
 {
     bool too_many;
 
     ftk_mutex_lock(&list.mutex);
+    park->hot = hot;
     park->previous = list.last;
     park->next = NULL;
     *(list.last != NULL ? &list.last->next : &list.first) = park;
@@ -146,6 +152,7 @@ park_try(struct ftk__park *park)
         return false;
     if (atomic_compare_exchange_strong(&park->users, &none, PARKED)) {
         parked = descriptor_close(park);
+        park->parked_ns = ftk_clock_coarse_ns();
         if (parked)
             list_remove(park);
         else
@@ -157,15 +164,24 @@ park_try(struct ftk__park *park)
 
 /* Returns false if no file can be parked now. */
 static bool
-oldest_park(void)
+oldest_park(bool spares_hot)
 {
     struct ftk__park *park;
 
     ftk_mutex_lock(&list.mutex);
-    for (park = list.first; park != NULL && !park_try(park); park = park->next)
-        continue;
+    park = list.first;
+    while (park != NULL && ((spares_hot && park->hot) || !park_try(park)))
+        park = park->next;
     ftk_mutex_unlock(&list.mutex);
     return park != NULL;
+}
+
+/* Rule 5, before another file enters the list. */
+static void
+burst_limit(void)
+{
+    if (atomic_load(&list.count) >= kept + BURST)
+        (void)oldest_park(true);
 }
 
 static uint64_t
@@ -273,7 +289,7 @@ descriptor_open(struct ftk__park *park)
             err = renamed_open(park);
         if (err != EMFILE && err != ENFILE && err != ENOMEM && err != EWOULDBLOCK)
             break;
-        if (err == EWOULDBLOCK || !oldest_park())
+        if (err == EWOULDBLOCK || !oldest_park(false))
             ftk_clock_sleep_ns(SHORTAGE_PAUSE_NS);
     }
     return err;
@@ -304,7 +320,8 @@ unpark(struct ftk__park *park)
     if (!park->locked) /* rules 3 and 4 */
         anchor_drop(park);
     atomic_fetch_and(&park->users, ~PARKED);
-    list_add(park);
+    burst_limit();
+    list_add(park, ftk_clock_coarse_ns() - park->parked_ns < IDLE_NS);
     return FTK_OK;
 }
 
@@ -399,9 +416,8 @@ park_new(const struct ftk__park *model)
             park->forks = ftk_forks();
             atomic_init(&park->used, true);
             ftk_mutex_init(&park->mutex);
-            if (atomic_load(&list.count) >= kept + BURST)
-                (void)oldest_park();
-            list_add(park);
+            burst_limit();
+            list_add(park, false);
             return park;
         }
     }

@@ -187,6 +187,10 @@ a_use_at_the_limit_of_descriptors_parks_another_file(void)
         CHECK(process_descriptors() < descriptors + COUNT / 2);
     }
     EVENTUALLY(process_descriptors() <= descriptors + KEPT);
+    ftk_clock_sleep_ns(300000000); /* so that none counts as hot */
+    for (unsigned i = 0; i < COUNT; i++)
+        CHECK(byte_of(files[i]) == (char)i && process_descriptors() < descriptors + COUNT / 2);
+    EVENTUALLY(process_descriptors() <= descriptors + KEPT);
     REQUIRE(getrlimit(RLIMIT_NOFILE, &before) == 0);
     low = before;
     low.rlim_cur = 200;
