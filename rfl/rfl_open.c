@@ -438,6 +438,7 @@ buffers_open(struct rfl_log *log, const struct end *end)
         rc = ftk_alloc_aligned(RFL_BLOCK, log->buffer_bytes + (size_t)2 * RFL_BLOCK, &memory);
         if (rc != FTK_OK)
             return rc;
+        ftk_region_trim(memory, log->buffer_bytes); /* a small database uses little of it */
         log->buffers[i].memory = memory;
     }
     buffer->lsn_base = RFL_ALIGN_DOWN(end->lsn, RFL_BLOCK);

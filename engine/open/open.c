@@ -719,6 +719,7 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
     if (path == NULL || *path == 0)
         return FTK_FAIL(FTK_INVALID, "no path");
     FTK_TRY(FTK_NEW(&db));
+    ftk_region_trim(db, sizeof(*db)); /* most of it stays zero, and then takes no memory */
     ftk_mutex_init(&db->queue_mutex);
     ftk_mutex_init(&db->publish_mutex);
     ftk_mutex_init(&db->error_mutex);
