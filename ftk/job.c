@@ -51,9 +51,7 @@ static struct pool {
     struct ftk_job_link idle; /* workers, the most recently used first */
     struct worker *ended;     /* to be joined */
 
-    struct ftk_thread timer;
-    struct ftk__thread_start timer_start;
-    struct ftk_cond timer_wake;
+    struct worker *timer; /* counted in `workers`; NULL: no job has needed it */
     uint64_t timer_ns;    /* the timer thread looks at the lists by then; 0: it is awake */
     uint64_t periodic_ns; /* periodic jobs get no further worker before this time */
 } pool;
@@ -104,10 +102,10 @@ is_periodic(const struct ftk_job *job)
 static void
 timer_advance(uint64_t deadline_ns)
 {
-    FTK_ASSERT(pool.timer.running);
+    FTK_ASSERT(pool.timer != NULL);
     if (deadline_ns < pool.timer_ns) {
         pool.timer_ns = 0;
-        ftk_cond_signal(&pool.timer_wake);
+        ftk_cond_signal(&pool.timer->wake);
     }
 }
 
@@ -225,10 +223,23 @@ worker_await(struct worker *worker)
         link_remove(&worker->link);
 }
 
+/* The last that a thread does.  It releases the mutex. */
+static void
+worker_end(struct worker *worker)
+{
+    struct worker *earlier = pool.ended;
+
+    pool.ended = worker;
+    if (--pool.workers == 0)
+        ftk_cond_broadcast(&changed);
+    ftk_mutex_unlock(&mutex);
+    worker_free(earlier);
+}
+
 static void
 worker_run(void *context)
 {
-    struct worker *worker = context, *earlier;
+    struct worker *worker = context;
 
     ftk_mutex_lock(&mutex);
     for (; worker->job != NULL; worker_await(worker)) {
@@ -237,35 +248,32 @@ worker_run(void *context)
         while (job_run(worker->job))
             continue;
     }
-    earlier = pool.ended;
-    pool.ended = worker;
-    if (--pool.workers == 0)
-        ftk_cond_broadcast(&changed);
-    ftk_mutex_unlock(&mutex);
-    worker_free(earlier);
+    worker_end(worker);
 }
 
-/* A worker belongs to no database, so ftk_mem_bytes does not count it. */
-static struct worker *
-worker_start(const char *name)
+/* A worker belongs to no database, so ftk_mem_bytes does not count it.  errors: FTK_NOMEM. */
+static ftk_status
+worker_start(const char *name, void (*run)(void *), struct worker **worker_out)
 {
-    const struct ftk_error before = *ftk_error_last();
     struct worker *worker = calloc(1, sizeof(*worker));
+    ftk_status rc;
 
+    *worker_out = NULL;
     if (worker == NULL)
-        return NULL;
+        return FTK_FAIL(FTK_NOMEM, "cannot start thread %s: out of memory", name);
     ftk_cond_init(&worker->wake);
     worker->name = name;
     worker->start = (struct ftk__thread_start){
-        .run = worker_run, .context = worker, .for_callbacks = ftk__thread_expects_callbacks()};
+        .run = run, .context = worker, .for_callbacks = ftk__thread_expects_callbacks()};
     snprintf(worker->start.name, sizeof(worker->start.name), "%s", name);
-    if (ftk__thread_start(&worker->thread, &worker->start) != FTK_OK) {
+    rc = ftk__thread_start(&worker->thread, &worker->start);
+    if (rc != FTK_OK) {
         worker_free(worker);
-        ftk_error_set(&before);
-        return NULL;
+        return rc;
     }
     pool.workers++;
-    return worker;
+    *worker_out = worker;
+    return FTK_OK;
 }
 
 /* A busy job keeps its worker, and so that worker's processor and standing with the scheduler. */
@@ -295,8 +303,14 @@ job_place(struct ftk_job *job)
 {
     struct worker *worker = idle_take(job);
 
-    if (worker == NULL && (worker = worker_start(job->name)) == NULL)
-        return false;
+    if (worker == NULL) {
+        const struct ftk_error before = *ftk_error_last();
+
+        if (worker_start(job->name, worker_run, &worker) != FTK_OK) {
+            ftk_error_set(&before);
+            return false;
+        }
+    }
     FTK_ASSERT(worker->job == NULL);
     state_set(job, JOB_RUNNING);
     worker->job = job;
@@ -354,12 +368,14 @@ timer_next_ns(uint64_t now_ns)
 static void
 timer_run(void *context)
 {
-    (void)context;
+    struct worker *self = context;
+
     ftk_mutex_lock(&mutex);
-    while (!pool.ending) {
+    while (!pool.ending && pool.timer == self) {
         const uint64_t now_ns = ftk_clock_ns();
         struct ftk_job *job;
 
+        pool.timer_ns = 0;
         due_jobs_queue(now_ns);
         while ((job = list_first(&pool.queued)) != NULL && job_place(job))
             continue;
@@ -367,21 +383,31 @@ timer_run(void *context)
             continue;
         pool.timer_ns = timer_next_ns(now_ns);
         if (pool.timer_ns == UINT64_MAX)
-            ftk_cond_wait(&pool.timer_wake, &mutex);
+            ftk_cond_wait(&self->wake, &mutex);
         else
-            (void)ftk_cond_wait_until(&pool.timer_wake, &mutex, pool.timer_ns);
-        pool.timer_ns = 0;
+            (void)ftk_cond_wait_until(&self->wake, &mutex, pool.timer_ns);
     }
-    ftk_mutex_unlock(&mutex);
+    if (!pool.ending) /* its successor takes over what this thread has queued */
+        timer_advance(0);
+    worker_end(self);
 }
 
-/* It may have to run the jobs of a later database that has callbacks. */
+/* The timer thread may have to run jobs with callbacks, so one that is not fit is replaced. */
 static ftk_status
-timer_start(void)
+timer_ensure(void)
 {
-    pool.timer_start =
-        (struct ftk__thread_start){.run = timer_run, .name = "kiln-timer", .for_callbacks = true};
-    return ftk__thread_start(&pool.timer, &pool.timer_start);
+    struct worker *successor;
+    ftk_status rc;
+
+    if (pool.timer != NULL && is_fit(pool.timer))
+        return FTK_OK;
+    rc = worker_start("kiln-timer", timer_run, &successor);
+    if (rc != FTK_OK)
+        return rc;
+    if (pool.timer != NULL)
+        ftk_cond_signal(&pool.timer->wake);
+    pool.timer = successor;
+    return FTK_OK;
 }
 
 /* ---- the pool ---- */
@@ -400,7 +426,6 @@ pool_enter(void)
     list_init(&pool.periodic);
     list_init(&pool.queued);
     list_init(&pool.idle);
-    ftk_cond_init(&pool.timer_wake);
 }
 
 /* The mutex is held, but not while threads are joined. */
@@ -413,16 +438,15 @@ pool_leave(void)
     FTK_ASSERT(list_first(&pool.timed) == NULL && list_first(&pool.periodic) == NULL);
     FTK_ASSERT(list_first(&pool.queued) == NULL);
     pool.ending = true;
-    ftk_cond_signal(&pool.timer_wake);
+    if (pool.timer != NULL)
+        ftk_cond_signal(&pool.timer->wake);
     for (struct ftk_job_link *link = pool.idle.next; link != &pool.idle; link = link->next)
         ftk_cond_signal(&((struct worker *)link)->wake);
     while (pool.workers > 0)
         ftk_cond_wait(&changed, &mutex);
     ftk_mutex_unlock(&mutex);
-    ftk_thread_join(&pool.timer);
     worker_free(pool.ended);
     ftk_mutex_lock(&mutex);
-    ftk_cond_release(&pool.timer_wake);
     pool = (struct pool){0};
     ftk_cond_broadcast(&changed);
 }
@@ -463,8 +487,8 @@ ftk_job_open(struct ftk_job *job, const char *name, enum ftk_job_kind kind,
     FTK_ASSERT(job->state == JOB_CLOSED && run != NULL);
     ftk_mutex_lock(&mutex);
     pool_enter();
-    if (kind != FTK_JOB_OPTIONAL && !pool.timer.running)
-        rc = timer_start();
+    if (kind != FTK_JOB_OPTIONAL)
+        rc = timer_ensure();
     if (rc == FTK_OK)
         *job = (struct ftk_job){.name = name,
                                 .run = run,

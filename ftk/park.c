@@ -3,9 +3,9 @@
  * ftk/park.c -- see ftk/park.h.
  *
  * Locks and marks belong to an open file description, which a mapping keeps alive as a descriptor
- * does.  So a parked file has an *anchor*: one inaccessible page that is mapped from it.  The anchor
- * also keeps the inode in memory, with its number and with any error of a write-back that the next
- * sync must report.  A forked child does not inherit it.
+ * does.  So a parked file has an *anchor*: one inaccessible page that is mapped from it.  The
+ * anchor also keeps the inode in memory, with its number and with any error of a write-back that
+ * the next sync must report.  A forked child does not inherit it.
  *
  * 1. `users` counts the operations in flight.  Only a file without users is parked.
  * 2. A file is opened again only if the name leads to the same inode.

@@ -2,9 +2,9 @@
 /*
  * tests/schedules/world_job.c -- jobs against the start and the end of their threads.
  *
- * Each user opens a job, gives it work by wake-ups and deadlines, waits for the work, and closes the
- * job with a wake-up pending.  Workers end almost at once, thread starts fail by chance, and one
- * user's open meets the close that ends the pool.  A lost wake-up is a deadlock.
+ * Each user opens a job, gives it work by wake-ups and deadlines, waits for the work, and closes
+ * the job with a wake-up pending.  Workers end almost at once, thread starts fail by chance, and
+ * one user's open meets the close that ends the pool.  A lost wake-up is a deadlock.
  */
 #include "ftk/clock.h"
 #include "ftk/job.h"

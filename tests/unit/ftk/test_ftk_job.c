@@ -230,24 +230,43 @@ a_forked_child_has_its_own_threads(void)
 #endif
 }
 
+static uint32_t
+thread_of_run(struct probe *probe)
+{
+    const unsigned before = probe->ended;
+
+    (void)ftk_job_wake(&probe->job);
+    EVENTUALLY(probe->ended > before);
+    ftk_job_stop(&probe->job); /* waits for the end of the run */
+    ftk_job_resume(&probe->job);
+    return probe->thread;
+}
+
 /* The last case, because it changes the process for good. */
 static void
 callbacks_never_get_a_worker_with_a_small_stack(void)
 {
-    struct probe probe;
-    uint32_t small;
+    struct probe early, late;
+    uint32_t small_worker, small_timer;
 
-    probe_open(&probe, FTK_JOB_OPTIONAL);
-    CHECK(ftk_job_wake(&probe.job));
-    EVENTUALLY(probe.ended == 1);
-    small = probe.thread;
-    ftk_job_stop(&probe.job); /* waits for the end of the run */
-    ftk_job_resume(&probe.job);
+    ftk_job_linger_set(HOUR);
+    probe_open(&early, FTK_JOB_ESSENTIAL);
+    ftk_fault_arm(FTK_FAULT_THREAD, 1, UINT64_MAX);
+    small_timer = thread_of_run(&early);
+    ftk_fault_disarm();
+    small_worker = thread_of_run(&early);
+    CHECK(small_worker != small_timer);
+
     ftk_thread_expect_callbacks();
-    CHECK(ftk_job_wake(&probe.job));
-    EVENTUALLY(probe.ended == 2);
-    CHECK(probe.thread != small && probe.stack_bytes >= FTK_STACK_BYTES);
-    ftk_job_close(&probe.job);
+    probe_open(&late, FTK_JOB_ESSENTIAL);
+    ftk_fault_arm(FTK_FAULT_THREAD, 1, UINT64_MAX);
+    CHECK(thread_of_run(&late) != small_timer && late.thread != small_worker);
+    ftk_fault_disarm();
+    CHECK(thread_of_run(&late) != small_worker && late.stack_bytes >= FTK_STACK_BYTES);
+    ftk_job_close(&early.job);
+    ftk_job_close(&late.job);
+    EVENTUALLY(process_threads() == 0);
+    ftk_job_linger_set(0);
 }
 
 TEST_MAIN("ftk_job", TEST(a_thread_starts_at_a_wake_up_and_ends_when_idle),

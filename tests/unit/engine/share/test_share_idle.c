@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/share/test_share_idle.c -- an idle database has no thread, no kernel AIO context
- * and four descriptors, and still does all that it did.
+ * tests/unit/engine/share/test_share_idle.c -- an idle database has no thread, no kernel AIO
+ * context and four descriptors, and still does all that it did.
  */
 #include "engine/share/hosting.h"
 #include "ftk/disk_internal.h"
