@@ -288,14 +288,16 @@ ftk_status pack_store(struct compressed *open, const struct plain *plain,
 enum { SAMPLE_PLACES = 256 };
 typedef ftk_status sample_visitor(void *context, const struct stored *stored, uint32_t place,
                                   bool *full_out);
-/* Divide the tree into ranges of about equally many keys.  It need not be compressed. */
+/* Called after a range, with its visited values and all its keys.  Those may be an estimate. */
+typedef void sample_range_end(void *context, uint32_t place, uint64_t visited, uint64_t keys);
+/* Divide the tree into ranges, which differ in their numbers of keys.  It need not be compressed. */
 struct sampling;
 ftk_status sampling_open(kiln_txn *txn, struct tree *tree, struct sampling **sampling_out);
 void sampling_close(struct sampling *sampling); /* NULL is fine */
 /* Visit the first values of each range; the last range has the number SAMPLE_PLACES - 1.
- * *all_out: no value was left out. */
-ftk_status sampling_visit(struct sampling *sampling, sample_visitor *each, void *context,
-                          bool *all_out);
+ * `end` may be NULL. */
+ftk_status sampling_visit(struct sampling *sampling, sample_visitor *each, sample_range_end *end,
+                          void *context);
 /* The cursor, which a visitor finds at its value. */
 kiln_cursor *sampling_cursor(const struct sampling *sampling);
 

@@ -13,9 +13,9 @@
 enum { MEASURED_PER_PLACE = 16 };
 
 struct layout {
-    uint64_t value_bytes;
-    uint64_t space_bytes; /* of the full leaves, and of large values */
-    uint32_t leaf_used;   /* of the last leaf; 0: it has no entry yet */
+    uint64_t value_bytes, space_bytes; /* of the values seen in the present range */
+    double value_sum, space_sum;       /* of the earlier ranges, with their unseen values */
+    uint32_t leaf_used;                /* of the last leaf; 0: it has no entry yet */
 };
 
 struct measure {
@@ -24,7 +24,7 @@ struct measure {
     kiln_compression_info sum;
     /* Of the present collection. */
     const kiln_cursor *cursor;
-    uint64_t values;
+    uint64_t values, keys; /* seen; estimated from the ranges */
     struct layout plain, stored;
 };
 
@@ -43,11 +43,12 @@ layout_add(struct layout *layout, const kiln_cursor *cursor, uint64_t size)
     value.size = value.large ? LARGE_REF_BYTES : (uint32_t)size;
     cost = node_cost(leaf.page, entry.suffix_size, &value);
     if (layout->leaf_used + cost > leaf.bytes) {
-        layout->space_bytes += db->page_bytes;
+        layout->space_bytes += db->page_bytes - layout->leaf_used;
         layout->leaf_used = 0;
     }
-    layout->leaf_used += cost + (layout->leaf_used == 0 ? node_heads_at(leaf.page) : 0);
-    layout->space_bytes += value.large ? value_space(db, cursor->tree, size) : 0;
+    cost += layout->leaf_used == 0 ? node_heads_at(leaf.page) : 0;
+    layout->leaf_used += cost;
+    layout->space_bytes += cost + (value.large ? value_space(db, cursor->tree, size) : 0);
     layout->value_bytes += size;
 }
 
@@ -65,13 +66,29 @@ value_measure(void *context, const struct stored *stored, uint32_t place, bool *
 }
 
 static void
+range_measure(void *context, uint32_t place, uint64_t visited, uint64_t keys)
+{
+    struct measure *measure = context;
+    struct layout *const layouts[] = {&measure->plain, &measure->stored};
+    const double scale = (double)keys / (double)visited;
+
+    (void)place;
+    measure->keys += keys;
+    for (size_t i = 0; i < 2; i++) {
+        layouts[i]->value_sum += (double)layouts[i]->value_bytes * scale;
+        layouts[i]->space_sum += (double)layouts[i]->space_bytes * scale;
+        layouts[i]->value_bytes = layouts[i]->space_bytes = 0;
+    }
+}
+
+static void
 layout_sum(const struct measure *measure, const struct layout *layout, double scale,
            uint64_t *value_bytes_inout, uint64_t *space_bytes_inout)
 {
     const uint64_t page_bytes = measure->txn->db->page_bytes;
-    const uint64_t space = (uint64_t)((double)(layout->space_bytes + layout->leaf_used) * scale);
+    const uint64_t space = (uint64_t)(layout->space_sum * scale);
 
-    *value_bytes_inout += (uint64_t)((double)layout->value_bytes * scale);
+    *value_bytes_inout += (uint64_t)(layout->value_sum * scale + 0.5);
     *space_bytes_inout += (space + page_bytes - 1) / page_bytes * page_bytes;
 }
 
@@ -81,16 +98,15 @@ values_measure(struct measure *measure, struct tree *tree)
     kiln_compression_info *sum = &measure->sum;
     struct sampling *sampling = NULL;
     double scale = 1;
-    bool all;
     ftk_status rc;
 
     FTK_TRY(sampling_open(measure->txn, tree, &sampling));
     measure->cursor = sampling_cursor(sampling);
-    measure->values = 0;
+    measure->values = measure->keys = 0;
     measure->plain = measure->stored = (struct layout){0};
-    FTK_TRY(sampling_visit(sampling, value_measure, measure, &all));
-    if (!all && tree_keys_estimate(tree) > measure->values)
-        scale = (double)tree_keys_estimate(tree) / (double)measure->values;
+    FTK_TRY(sampling_visit(sampling, value_measure, range_measure, measure));
+    if (measure->keys > measure->values && tree_keys_estimate(tree) > measure->values)
+        scale = (double)tree_keys_estimate(tree) / (double)measure->keys;
     layout_sum(measure, &measure->plain, scale, &sum->plain_bytes, &sum->plain_space_bytes);
     layout_sum(measure, &measure->stored, scale, &sum->stored_bytes, &sum->stored_space_bytes);
 out:

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/db/compress_sample.c -- values from all over a collection, to train or to measure. */
 #include "engine/db/compress_internal.h"
+#include "engine/tree/tree_points.h"
 #include "ftk/mem.h"
 
 struct sampling {
     kiln_cursor *cursor;
     struct compressed *open;
     sample_visitor *each;
+    sample_range_end *end;
     void *context;
-    bool all;
     size_t count; /* of the keys between the ranges */
     size_t offsets[2 * SAMPLE_PLACES - 1];
     uint8_t keys[(SAMPLE_PLACES - 1) * KILN_KEY_MAX];
@@ -17,6 +18,8 @@ struct sampling {
 static ftk_status
 range_visit(struct sampling *sampling, kiln_slice low, kiln_slice high, uint32_t place)
 {
+    const kiln_slice first = low.data != NULL ? low : (kiln_slice){"", 0};
+    uint64_t visited = 0, keys = 0;
     struct stored stored;
     bool full = false;
     kiln_slice key;
@@ -26,10 +29,15 @@ range_visit(struct sampling *sampling, kiln_slice low, kiln_slice high, uint32_t
     while ((rc = cursor_next(sampling->cursor)) == FTK_OK && !full) {
         FTK_TRY(stored_at(sampling->cursor, sampling->open, &key, &stored));
         FTK_TRY(sampling->each(sampling->context, &stored, place, &full));
+        visited++;
     }
-    sampling->all &= rc == FTK_NOTFOUND;
+    if (rc == FTK_OK && sampling->end != NULL)
+        rc = tree_range_estimate(sampling->cursor->txn, sampling->cursor->tree, first, high, &keys);
+    FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
+    if (sampling->end != NULL && visited > 0)
+        sampling->end(sampling->context, place, visited, keys > visited ? keys : visited);
 out:
-    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    return rc;
 }
 
 ftk_status
@@ -48,7 +56,7 @@ sampling_open(kiln_txn *txn, struct tree *tree, struct sampling **sampling_out)
     FTK_TRY(txn_tree(txn, tree->id, &tree)); /* it applies buffered puts */
     if (tree_is_compressed(tree))
         FTK_TRY(compressed_open(txn, tree, &sampling->open));
-    FTK_TRY(tree_points(txn, tree, (kiln_slice){"", 0}, (kiln_slice){NULL, 0}, &points));
+    FTK_TRY(tree_points_rough(txn, tree, &points));
     FTK_TRY(cursor_open_tree(txn, tree, 0, &sampling->cursor));
     sampling->count = points.count;
     *sampling_out = sampling;
@@ -73,7 +81,8 @@ sampling_cursor(const struct sampling *sampling)
 }
 
 ftk_status
-sampling_visit(struct sampling *sampling, sample_visitor *each, void *context, bool *all_out)
+sampling_visit(struct sampling *sampling, sample_visitor *each, sample_range_end *end,
+               void *context)
 {
     const kiln_slice open_end = {NULL, 0};
     kiln_slice low = open_end;
@@ -81,7 +90,7 @@ sampling_visit(struct sampling *sampling, sample_visitor *each, void *context, b
 
     sampling->each = each;
     sampling->context = context;
-    sampling->all = true;
+    sampling->end = end;
     for (size_t i = 0; i <= sampling->count; i++) {
         const size_t *at = sampling->offsets + 2 * i;
         const kiln_slice high =
@@ -92,7 +101,6 @@ sampling_visit(struct sampling *sampling, sample_visitor *each, void *context, b
         low = high;
     }
 out:
-    *all_out = sampling->all;
     return rc;
 }
 
@@ -108,19 +116,20 @@ out:
  */
 enum {
     SURVEYED_PER_PLACE = 4,
-    TRIAL_PER_PLACE_MAX = 8,
-    TRIAL_PLACE_BYTES = 8 << 10,
+    TRIAL_BYTES = 256 << 10,
     TRIAL_PART = 8, /* of a small collection */
 };
 
 struct taking {
     struct training_sample *sample;
-    uint32_t place, seen;           /* the present range, and its values so far */
-    uint32_t ranges;                /* that have been begun */
-    uint32_t trial_per_place;       /* 0: there is no trial */
-    uint64_t quota;                 /* for the weight of the training's values, so far */
-    uint64_t values, bytes;         /* of the survey */
-    uint64_t weight[SAMPLE_PLACES]; /* of a value in each range; then the sum up to that range */
+    /* The survey. */
+    uint64_t surveyed, range_weight, range_bytes; /* of the values seen in the present range */
+    uint64_t keys, bytes;                         /* estimates for the collection */
+    uint64_t weight[SAMPLE_PLACES];               /* of each range; then the sum up to that range */
+    /* The sample. */
+    uint32_t place, ranges;            /* the present range; the ranges that have been begun */
+    uint64_t trial_weight, trial_goal; /* a goal of 0: there is no trial */
+    uint64_t train_quota, trial_quota; /* for the weights so far */
 };
 
 uint8_t *
@@ -141,15 +150,10 @@ size_at_most(const struct stored *stored, size_t size_max)
     return stored->size < size_max ? (size_t)stored->size : size_max;
 }
 
-static void
-taking_advance(struct taking *taking, uint32_t place)
+static uint64_t
+weight_of(const struct stored *stored)
 {
-    if (taking->ranges == 0 || place != taking->place) {
-        taking->ranges++;
-        taking->place = place;
-        taking->seen = 0;
-    }
-    taking->seen++;
+    return size_at_most(stored, SAMPLE_VALUE_BYTES_MAX) + VALUE_OVERHEAD_BYTES;
 }
 
 static ftk_status
@@ -157,14 +161,42 @@ value_survey(void *context, const struct stored *stored, uint32_t place, bool *f
 {
     struct taking *taking = context;
 
-    taking_advance(taking, place);
-    taking->weight[place] += size_at_most(stored, SAMPLE_VALUE_BYTES_MAX) + VALUE_OVERHEAD_BYTES;
-    if (stored->size < LONG_VALUE_BYTES) {
-        taking->values++;
-        taking->bytes += stored->size + VALUE_OVERHEAD_BYTES;
-    }
-    *full_out = taking->seen == SURVEYED_PER_PLACE;
+    (void)place;
+    taking->range_weight += weight_of(stored);
+    taking->range_bytes +=
+        (stored->size < LONG_VALUE_BYTES ? stored->size : 0) + VALUE_OVERHEAD_BYTES;
+    *full_out = ++taking->surveyed == SURVEYED_PER_PLACE;
     return FTK_OK;
+}
+
+static void
+range_survey(void *context, uint32_t place, uint64_t visited, uint64_t keys)
+{
+    struct taking *taking = context;
+
+    taking->weight[place] = taking->range_weight * keys / visited;
+    taking->bytes += taking->range_bytes * keys / visited;
+    taking->keys += keys;
+    taking->surveyed = taking->range_weight = taking->range_bytes = 0;
+}
+
+static bool
+range_has_trial(const struct taking *taking)
+{
+    return taking->trial_goal > 0 && taking->ranges % 2 == 0;
+}
+
+static void
+range_begin(struct taking *taking, uint32_t place)
+{
+    const double part = (double)taking->weight[place] / (double)taking->weight[SAMPLE_PLACES - 1];
+
+    taking->ranges++;
+    taking->place = place;
+    if (range_has_trial(taking))
+        taking->trial_quota = (uint64_t)(part * (double)taking->trial_goal);
+    else
+        taking->train_quota = (uint64_t)(part * SAMPLE_BYTES);
 }
 
 static ftk_status
@@ -172,16 +204,15 @@ value_take(void *context, const struct stored *stored, uint32_t place, bool *ful
 {
     struct taking *taking = context;
     struct training_sample *sample = taking->sample;
-    bool has_trial, for_trial;
+    bool for_trial;
     size_t size;
     uint8_t *to;
 
-    taking_advance(taking, place);
-    has_trial = taking->trial_per_place > 0 && taking->ranges % 2 == 0;
-    for_trial = has_trial && taking->seen <= taking->trial_per_place;
-    if (!has_trial)
-        taking->quota = SAMPLE_BYTES * taking->weight[place] / taking->weight[SAMPLE_PLACES - 1];
-    *full_out = !for_trial && samples_weight(&sample->train) >= taking->quota;
+    if (taking->ranges == 0 || place != taking->place)
+        range_begin(taking, place);
+    for_trial = range_has_trial(taking) && taking->trial_weight < taking->trial_quota;
+    taking->trial_weight += for_trial ? weight_of(stored) : 0;
+    *full_out = !for_trial && samples_weight(&sample->train) >= taking->train_quota;
     if (*full_out || (for_trial && stored->size >= LONG_VALUE_BYTES))
         return FTK_OK;
     size = size_at_most(stored, for_trial ? PIECE_BYTES : SAMPLE_VALUE_BYTES_MAX);
@@ -191,35 +222,25 @@ value_take(void *context, const struct stored *stored, uint32_t place, bool *ful
     return stored_read(stored, 0, to, size);
 }
 
-static uint32_t
-trial_per_place(uint64_t keys, uint64_t mean_bytes)
-{
-    uint64_t count = keys / (SAMPLE_PLACES / 2) / TRIAL_PART;
-
-    if (count * mean_bytes > TRIAL_PLACE_BYTES)
-        count = TRIAL_PLACE_BYTES / mean_bytes;
-    return count < 1 ? 1 : count < TRIAL_PER_PLACE_MAX ? (uint32_t)count : TRIAL_PER_PLACE_MAX;
-}
-
 ftk_status
 sample_take(kiln_txn *txn, struct tree *tree, bool with_trial, struct training_sample *sample)
 {
     struct taking taking = {.sample = sample};
     struct sampling *sampling = NULL;
-    bool all;
+    uint64_t part;
     ftk_status rc;
 
     FTK_TRY(sampling_open(txn, tree, &sampling));
-    FTK_TRY(sampling_visit(sampling, value_survey, &taking, &all));
-    if (taking.values == 0)
+    FTK_TRY(sampling_visit(sampling, value_survey, range_survey, &taking));
+    if (taking.keys == 0)
         goto out;
-    sample->mean_bytes = taking.bytes / taking.values;
+    sample->mean_bytes = taking.bytes / taking.keys;
     for (uint32_t place = 1; place < SAMPLE_PLACES; place++)
         taking.weight[place] += taking.weight[place - 1];
-    taking.ranges = 0;
+    part = taking.weight[SAMPLE_PLACES - 1] / TRIAL_PART;
     if (with_trial)
-        taking.trial_per_place = trial_per_place(tree_keys_estimate(tree), sample->mean_bytes);
-    rc = sampling_visit(sampling, value_take, &taking, &all);
+        taking.trial_goal = part < TRIAL_BYTES ? part : TRIAL_BYTES;
+    rc = sampling_visit(sampling, value_take, NULL, &taking);
 out:
     sampling_close(sampling);
     return rc;

@@ -9,13 +9,15 @@
  *
  * A collection with layers takes such points from each layer as samples, and picks among those.
  */
+#include "engine/tree/tree_points.h"
+
 #include <string.h>
 
 #include "engine/tree/layers_scan.h"
 #include "ftk/mem.h"
 
 /* The two entries at the ends of a row reach out of the range: an eighth of a piece at most. */
-enum { GRAINS = 16 };
+enum { GRAINS = 16, ROUGH_GRAINS = 1 };
 enum { PIECE_SAMPLES = 4, KEY_BYTES_LIKELY = 32 }; /* of a collection with layers */
 
 /* Entries [from, to) of one page. */
@@ -34,6 +36,7 @@ struct row {
 struct parting {
     kiln_txn *txn;
     kiln_slice low, high;
+    uint32_t grains;
     struct row row;
 };
 
@@ -179,10 +182,8 @@ out:
 }
 
 static ftk_status
-single_points(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice high,
-              kiln_entries *points)
+single_points(struct parting parting, const struct tree *tree, kiln_entries *points)
 {
-    struct parting parting = {.txn = txn, .low = low, .high = high};
     struct row *row = &parting.row;
     ftk_status rc;
 
@@ -193,7 +194,7 @@ single_points(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice
     row->stretches[row->count++].page = tree->root;
     row->level = tree->height - 1u;
     FTK_TRY(row_measure(&parting));
-    while (row->level > 0 && row->entries < GRAINS * (points->capacity + 1)) {
+    while (row->level > 0 && row->entries < parting.grains * (points->capacity + 1)) {
         FTK_TRY(row_descend(&parting));
         FTK_TRY(row_measure(&parting));
     }
@@ -218,7 +219,7 @@ samples_add(const struct parting *parting, const struct tree *puts, size_t wante
     while (needed > points.bytes_capacity) {
         FTK_TRY(ftk_realloc(&points.bytes, needed));
         points.bytes_capacity = needed;
-        FTK_TRY(single_points(parting->txn, puts, parting->low, parting->high, &points));
+        FTK_TRY(single_points(*parting, puts, &points));
         needed = points.offsets[2 * points.count];
     }
     for (const size_t *at = points.offsets; at < points.offsets + 2 * points.count; at += 2)
@@ -293,11 +294,13 @@ sampled_points(const struct parting *parting, const struct layers *layers, struc
     FTK_TRY(samples_take(parting, layers, PIECE_SAMPLES * pieces + layers->count, &samples, &sorted,
                          &count));
     for (size_t piece = 1; piece < pieces && count >= pieces; piece++) {
-        FTK_TRY(layers_scan_seek(scan, sorted[count * piece / pieces], true));
+        const kiln_slice sample = sorted[count * piece / pieces];
+
+        if (ftk_bytes_compare(sample.data, sample.size, last.data, last.size) <= 0)
+            continue;
+        FTK_TRY(layers_scan_seek(scan, sample, true));
         FTK_TRY(layers_scan_visible(scan, parting->high));
         visible_add(parting, scan, &last, memory, points);
-        if (points->count < piece)
-            break;
     }
 out:
     ftk_free(sorted);
@@ -336,33 +339,30 @@ out:
 }
 
 static ftk_status
-layered_points(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice high,
-               kiln_entries *points)
+layered_points(struct parting parting, const struct tree *tree, kiln_entries *points)
 {
-    const struct parting parting = {.txn = txn, .low = low, .high = high};
     struct layers_scan *scan = NULL;
     ftk_status rc;
 
-    FTK_TRY(layers_scan_open(txn, tree->layers, 0, tree->layers->count, 0, &scan));
+    FTK_TRY(layers_scan_open(parting.txn, tree->layers, 0, tree->layers->count, 0, &scan));
     FTK_TRY(sampled_points(&parting, tree->layers, scan, points));
-    if (points->count < points->capacity)
+    if (points->count < (parting.grains == GRAINS ? points->capacity : points->capacity / 4))
         rc = counted_points(&parting, tree, scan, points);
 out:
     layers_scan_close(scan);
     return rc;
 }
 
-ftk_status
-tree_points(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice high,
-            kiln_entries *points)
+static ftk_status
+points_find(struct parting parting, const struct tree *tree, kiln_entries *points)
 {
     ftk_status rc;
 
-    FTK_ASSERT(low.data != NULL && points->capacity <= KILN_POINTS_MAX);
+    FTK_ASSERT(parting.low.data != NULL && points->capacity <= KILN_POINTS_MAX);
     points->offsets[0] = points->count = 0;
-    FTK_TRY(in_place_end(txn));
-    FTK_TRY(tree->layers != NULL ? layered_points(txn, tree, low, high, points)
-                                 : single_points(txn, tree, low, high, points));
+    FTK_TRY(in_place_end(parting.txn));
+    FTK_TRY(tree->layers != NULL ? layered_points(parting, tree, points)
+                                 : single_points(parting, tree, points));
     if (points->offsets[2 * points->count] > points->bytes_capacity) {
         points->bytes_needed = points->offsets[2 * points->count];
         rc = FTK_FAIL(FTK_TRUNCATED, "the points need %zu bytes", points->bytes_needed);
@@ -371,4 +371,17 @@ out:
     if (rc != FTK_OK)
         points->count = 0;
     return rc;
+}
+
+ftk_status
+tree_points(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice high,
+            kiln_entries *points)
+{
+    return points_find((struct parting){txn, low, high, .grains = GRAINS}, tree, points);
+}
+
+ftk_status
+tree_points_rough(kiln_txn *txn, const struct tree *tree, kiln_entries *points)
+{
+    return points_find((struct parting){txn, {"", 0}, .grains = ROUGH_GRAINS}, tree, points);
 }

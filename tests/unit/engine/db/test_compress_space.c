@@ -84,6 +84,26 @@ the_same_with_encryption_and_larger_pages(void)
     sizes_compare(&options);
 }
 
+/* The sample's ranges have equally many leaves, so most of them have only the longer values. */
+static void
+a_sample_is_right_where_sizes_differ_between_ranges(void)
+{
+    enum { LONGER = 20000, SHORTER = 60000 };
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = engine_open(disk, KILN_CREATE);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    kiln_compression_info all, sampled;
+
+    OK(engine_series(txn, texts_coll(txn), 0, LONGER, 900));
+    OK(engine_series(txn, texts_coll(txn), LONGER, LONGER + SHORTER, 20));
+    OK(kiln_txn_commit(txn));
+    all = texts_info(db, KILN_MEASURE_ALL);
+    sampled = texts_info(db, KILN_MEASURE_SAMPLE);
+    near_expect(sampled.plain_bytes, all.plain_bytes, 900);
+    near_expect(sampled.plain_space_bytes, all.plain_space_bytes, 900);
+    engine_end(disk, db);
+}
+
 static void
 a_caller_with_the_shorter_struct_gets_only_its_fields(void)
 {
@@ -103,4 +123,5 @@ a_caller_with_the_shorter_struct_gets_only_its_fields(void)
 
 TEST_MAIN("compress_space", TEST(the_reported_space_is_real_for_every_size),
           TEST(the_same_with_encryption_and_larger_pages),
+          TEST(a_sample_is_right_where_sizes_differ_between_ranges),
           TEST(a_caller_with_the_shorter_struct_gets_only_its_fields))
