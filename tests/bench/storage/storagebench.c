@@ -436,7 +436,7 @@ static const struct row {
     bool is_size;
 } rows[] = {
     {"load", KILN_ZSTD, ROCKS_ZSTD, loads_measure, 1, false},
-    {"size-loaded", KILN_ZSTD, ROCKS_ZSTD, loaded_sizes_measure, 0, true},
+    {"size-loaded", KILN_ZSTD, ROCKS_ZSTD, loaded_sizes_measure, 1.1, true},
     {"size", KILN_ZSTD, ROCKS_ZSTD, sizes_measure, 1, true},
     {"size-dictionary", KILN_ZSTD, ROCKS_DICTIONARY, sizes_measure, 0, true},
     {"size-plain", KILN_ZSTD, KILN, sizes_measure, 0, true},
