@@ -238,7 +238,7 @@ no_spot_at_a_store_loses_the_collection(void)
     static struct extents stores[COMPRESS_STORES];
     static struct rescued rescued;
     struct simdisk *disk = simdisk_new(NULL);
-    kiln_db *db = texts_open(disk, PAGE_BYTES_MIN);
+    kiln_db *db = engine_reopen(disk, texts_open(disk, PAGE_BYTES_MIN)); /* a close moves pages */
 
     for (uint32_t store = 0; store < COMPRESS_STORES; store++)
         extents_read(db, store, &stores[store]);
