@@ -226,7 +226,7 @@ a_few_long_values_count_as_much_as_many_short_ones(void)
         memcpy(&size, sample.train.sizes.bytes + i * sizeof(size), sizeof(size));
         long_bytes += size == LONG_BYTES ? size : 0;
     }
-    CHECK(long_bytes > SAMPLE_BYTES / 3 && long_bytes < SAMPLE_BYTES / 3 * 2);
+    CHECK(long_bytes > SAMPLE_BYTES / 3 && long_bytes < SAMPLE_BYTES - SAMPLE_BYTES / 3);
     samples_release(&sample.train);
     OK(kiln_txn_commit(txn));
     CHECK(texts_info(db, KILN_MEASURE_NONE).pending);

@@ -343,8 +343,10 @@ file_cut(struct simdisk *disk, const char *path, uint64_t size)
 static inline void
 sample_make(struct sample *sample, uint64_t seed)
 {
-    kiln_options options = engine_options(KILN_CREATE | KILN_NO_WARM);
+    /* The pages are noted before the close, so it must not move them. */
+    kiln_options options = engine_options(KILN_CREATE | KILN_NO_WARM | KILN_NO_COMPACT);
     struct space_stats space;
+    uint64_t size;
     kiln_db *db;
 
     ftk_random_seed(&sample->random, seed);
@@ -372,6 +374,9 @@ sample_make(struct sample *sample, uint64_t seed)
     simdisk_crash_as(sample->disk, SIMDISK_ALL, 0);
     if (!sample->closed) /* it has grown far ahead, and zeros would be all that scans read */
         file_cut(sample->disk, DATA_PATH, (sample->pages_end + 8) * sample->page_bytes);
+    REQUIRE(simdisk_size(sample->disk, DATA_PATH, &size));
+    if (sample->pages_end > size / sample->page_bytes) /* the close has cut off free pages */
+        sample->pages_end = size / sample->page_bytes;
 }
 
 static inline void
