@@ -413,6 +413,8 @@ prewrite(struct rfl_log *log, struct ftk_file *file, uint64_t bytes)
     }
     rc = final(log, ftk_file_sync(file));
 out:
+    if (zeros != NULL) /* the heap would keep it resident */
+        ftk_region_trim(zeros, PREWRITE_BYTES);
     ftk_free(zeros);
     return rc;
 }

@@ -16,6 +16,9 @@ enum {
      * their size is worth a checkpoint, and after a longer pause. */
     DIRTY_PERCENT = 75,
     DIRTY_PAUSE_TIMES = 8,
+    /* At any rate, a log of so many times the live pages costs more than their checkpoint. */
+    LONG_LOG_TIMES = 4,
+    LONG_LOG_BYTES = 64 << 20,
 };
 
 ftk_status
@@ -84,6 +87,8 @@ is_affordable(kiln_db *db, uint64_t live_bytes, uint64_t log_bytes)
     const uint64_t lasted_ns = ftk_clock_coarse_ns() - footprint->half_ns;
     const uint64_t logged = db->newest.lsn - footprint->half_lsn;
 
+    if (log_bytes >= LONG_LOG_TIMES * live_bytes + LONG_LOG_BYTES)
+        return true;
     if (dirty_bytes < live_bytes / 100 * DIRTY_PERCENT) {
         footprint->leisurely = lasted_ns >= PAUSE_TIMES * ns;
         return footprint->leisurely;

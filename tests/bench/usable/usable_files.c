@@ -4,7 +4,7 @@
  *
  *     usable_files [--small] [KEYS VALUE_BYTES BATCH RATE LOG_MIB SECONDS]
  *
- * Each row loads random keys into a new database, updates random ones for a second, and then
+ * Each row loads random keys into a new database, updates random ones for SECONDS / 2, and then
  * measures while it continues.  Commits have KILN_OS.  RATE limits the updates per second, and
  * LOG_MIB sets rfl_bytes_max; 0 leaves either out.  The target is 3 times the data and 32 MiB.
  */
@@ -129,7 +129,7 @@ row_run(const char *path, const struct row *row)
     check(kiln_open(path, &options, &db), "kiln_open");
     for (uint64_t first = 0; first < row->keys; first += row->batch)
         batch_put(db, row, first, NULL);
-    (void)updates_run(db, path, row, 1);
+    (void)updates_run(db, path, row, row->seconds / 2);
     check(kiln_stat_get(db, &before), "kiln_stat_get");
 
     const struct result result = updates_run(db, path, row, row->seconds);
@@ -147,7 +147,7 @@ row_run(const char *path, const struct row *row)
 int
 main(int argc, char **argv)
 {
-    static const uint64_t settings[][2] = {{20000, 0}, {0, 0}, {0, 32}, {0, 128}, {0, 1024}};
+    static const uint64_t settings[][2] = {{5000, 0}, {20000, 0}, {50000, 0}, {0, 0}, {0, 32}};
     const char *top = getenv("TMPDIR");
     const bool small = argc == 2 && strcmp(argv[1], "--small") == 0;
     char path[4096];
@@ -166,9 +166,8 @@ main(int argc, char **argv)
         row_run(path, &row);
         return 0;
     }
-    for (uint64_t batch = 1; batch <= 100; batch *= 100)
-        for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++)
-            row_run(path, &(struct row){small ? 50000 : 500000, 100, batch, settings[i][0],
-                                        settings[i][1], small ? 0.2 : 4});
+    for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++)
+        row_run(path, &(struct row){small ? 50000 : 500000, 100, 1, settings[i][0], settings[i][1],
+                                    small ? 0.2 : 6});
     return 0;
 }

@@ -169,6 +169,21 @@ a_very_fast_writer_gets_few_checkpoints(void)
 }
 
 static void
+the_log_of_the_fastest_writer_is_bounded(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = open_plain(disk);
+    const uint64_t usual_ns = commit_ns;
+
+    commit_ns = 0;
+    for (unsigned round = 0; round < 130; round++)
+        change(db, 0, BATCH, BATCH, 900);
+    commit_ns = usual_ns;
+    CHECK(db->newest.lsn - db->replay.lsn < UINT64_C(75) * MIB);
+    engine_end(disk, db);
+}
+
+static void
 a_load_starts_no_checkpoint_for_space(void)
 {
     struct simdisk *disk = simdisk_new(NULL);
@@ -508,6 +523,7 @@ the_calls_of_a_pass_may_fail(void)
 TEST_MAIN("engine_footprint", TEST(an_open_database_of_a_few_rows_is_small),
           TEST(sustained_updates_keep_the_files_in_proportion),
           TEST(a_very_fast_writer_gets_few_checkpoints),
+          TEST(the_log_of_the_fastest_writer_is_bounded),
           TEST(a_load_starts_no_checkpoint_for_space), TEST(explicit_options_keep_their_meaning),
           TEST(a_close_and_a_compaction_pack_a_small_database),
           TEST(a_close_repacks_the_slabs_that_updates_have_left_sparse),
