@@ -151,7 +151,15 @@ move_and_sync(struct rfl_log *log, const char *from, const char *to,
     if (rc == FTK_EXISTS)
         rc = FTK_FAIL(FTK_EXISTS, "%s: the name is taken by a file that does not belong to the log",
                       to);
-    return rc != FTK_OK ? rc : final(log, ftk_dir_sync(log->home));
+    if (rc != FTK_OK)
+        return rc;
+    rc = ftk_dir_sync(log->home);
+    if (rc != FTK_OK) { /* even a shortage is final: the log's lists still have the old name */
+        ftk_mutex_lock(&log->mutex);
+        rfl__fail(log);
+        ftk_mutex_unlock(&log->mutex);
+    }
+    return rc;
 }
 
 ftk_status

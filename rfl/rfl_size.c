@@ -106,6 +106,8 @@ rfl_shrink(struct rfl_log *log, uint64_t bytes, uint64_t *lsn_out)
     if (log->archiving || bytes >= log->segment_bytes || !disk_has_room(log))
         return FTK_OK;
     rfl__threads_stop(log);
+    if (log->failed) /* the keeper may have left a segment that the list lacks */
+        return rfl__failed(log);
     log->background = false;
     log->kept_bytes = bytes;
     tail = active_of(log);

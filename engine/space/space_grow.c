@@ -32,12 +32,12 @@ static uint64_t
 grow_step(uint64_t bytes)
 {
     static const struct {
-        uint32_t part, most;
-    } rules[] = {{4, 4 << 20}, {32, 16 << 20}, {64, 1 << 30}};
+        uint32_t from, part, most;
+    } rules[] = {{2 << 20, 1, 4 << 20}, {128 << 20, 32, 16 << 20}, {1 << 30, 64, 1 << 30}};
     uint64_t step = GROW_BYTES_MIN;
 
     for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++)
-        if (bytes / rules[i].part > step)
+        if (bytes >= rules[i].from)
             step = bytes / rules[i].part < rules[i].most ? bytes / rules[i].part : rules[i].most;
     return step - step % GROW_BYTES_MIN;
 }

@@ -242,6 +242,27 @@ a_close_and_a_compaction_pack_a_small_database(void)
     }
 }
 
+/* A new segment has its name, but the log does not know it. */
+static void
+a_log_that_has_failed_does_not_shrink(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = open_plain(disk);
+    uint64_t lsn;
+
+    change(db, 0, FEW_KEYS, BATCH, VALUE_BYTES);
+    simdisk_fail(disk, SIMDISK_SYNC_DIR, 1, 1, EIO);
+    CHECK_STATUS(rfl_segment_end(db->log, &lsn), FTK_IO);
+
+    const uint64_t calls = calls_of(disk);
+    CHECK_STATUS(rfl_shrink(db->log, 0, &lsn), FTK_FAILED);
+    CHECK_EQ(calls_of(disk), calls);
+    db_abandon(db);
+    db = open_plain(disk);
+    keys_check(db, FEW_KEYS);
+    engine_end(disk, db);
+}
+
 static void
 a_close_repacks_the_slabs_that_updates_have_left_sparse(void)
 {
@@ -526,6 +547,7 @@ TEST_MAIN("engine_footprint", TEST(an_open_database_of_a_few_rows_is_small),
           TEST(the_log_of_the_fastest_writer_is_bounded),
           TEST(a_load_starts_no_checkpoint_for_space), TEST(explicit_options_keep_their_meaning),
           TEST(a_close_and_a_compaction_pack_a_small_database),
+          TEST(a_log_that_has_failed_does_not_shrink),
           TEST(a_close_repacks_the_slabs_that_updates_have_left_sparse),
           TEST(an_idle_database_returns_space_and_then_does_nothing),
           TEST(busy_readers_and_the_flag_postpone_it),
