@@ -312,10 +312,11 @@ out:
 static ftk_status
 owner_wake(struct guest *guest)
 {
-    if (!guest->ring.writable || !atomic_load(&guest->attached) ||
-        monitor_call.ask(guest->handle->dir, CONTROL_SHARE, WAKE_MS) != FTK_NOMEM)
-        return FTK_OK;
-    return FTK_NOMEM;
+    ftk_status rc = FTK_OK;
+
+    if (guest->ring.writable && atomic_load(&guest->attached))
+        rc = monitor_call.ask(guest->handle->dir, CONTROL_SHARE, WAKE_MS);
+    return rc == FTK_NOMEM ? rc : FTK_OK;
 }
 
 ftk_status
