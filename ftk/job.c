@@ -340,6 +340,7 @@ essential_run(void)
     for (struct ftk_job_link *link = pool.queued.next; link != &pool.queued; link = link->next) {
         struct ftk_job *job = (struct ftk_job *)link;
 
+        FTK_ASSERT(job != NULL && job->state == JOB_QUEUED);
         if (job->kind != FTK_JOB_ESSENTIAL && job->kind != FTK_JOB_PERIODIC)
             continue;
         if (is_periodic(job)) /* no worker goes on to the next one */

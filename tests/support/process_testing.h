@@ -23,9 +23,10 @@ process_entries(const char *path)
     unsigned count = 0;
 
     REQUIRE(dir != NULL);
-    for (const struct dirent *entry; (entry = readdir(dir)) != NULL;)
+    for (const struct dirent *entry; dir != NULL && (entry = readdir(dir)) != NULL;)
         count += entry->d_name[0] != '.';
-    closedir(dir);
+    if (dir != NULL)
+        closedir(dir);
     return count;
 }
 
@@ -43,7 +44,7 @@ process_threads(void)
     unsigned count = 0;
 
     REQUIRE(dir != NULL);
-    for (const struct dirent *entry; (entry = readdir(dir)) != NULL;) {
+    for (const struct dirent *entry; dir != NULL && (entry = readdir(dir)) != NULL;) {
         char path[300], name[32] = "";
         FILE *file;
 
@@ -54,7 +55,8 @@ process_threads(void)
             count += strncmp(name, "kiln-", 5) == 0 || strncmp(name, "rfl-", 4) == 0;
         fclose(file);
     }
-    closedir(dir);
+    if (dir != NULL)
+        closedir(dir);
     return count;
 }
 

@@ -141,7 +141,7 @@ static void
 a_forked_child_does_not_keep_the_lock(void)
 {
 #ifndef __SANITIZE_THREAD__ /* it refuses threads after a fork */
-    int alive[2], status;
+    int alive[2] = {-1, -1}, status = -1;
     pid_t owner;
     char byte;
 
@@ -151,7 +151,7 @@ a_forked_child_does_not_keep_the_lock(void)
     REQUIRE(rmdir(test_path("dir")) == 0 && pipe(alive) == 0);
     owner = fork();
     if (owner == 0) {
-        int started[2];
+        int started[2] = {-1, -1};
 
         close(alive[1]);
         REQUIRE(scene_begin(0));
