@@ -480,8 +480,11 @@ static inline void kiln_txn_options_init(kiln_txn_options *options)
 }
 
 /*
- * Begin a transaction.  Writers: one at a time, first come first served.  Readers: any number, they
- * see the newest commit and keep seeing it.  They never take the writer lock, only brief mutexes.
+ * Begin a transaction.  Readers: any number, they see the newest commit and keep seeing it.  They
+ * never take the writer lock, only brief mutexes.
+ * Writers: one at a time, and those that wait are served in order of arrival.  Among short
+ * transactions, a running thread may go ahead of a waiter during the first millisecond of its wait,
+ * and for half a millisecond more for each waiter before it.
  * errors: KILN_TIMEOUT, KILN_READONLY, KILN_FAILED, KILN_NOMEM, KILN_WOULDBLOCK.
  */
 KILN_API kiln_status kiln_txn_begin(kiln_db *db, uint32_t kind, kiln_txn **txn_out);
