@@ -588,6 +588,8 @@ ftk_status
 cache_fetch_many_in(struct cache *cache, const uint64_t *ids, size_t count, unsigned flags,
                     struct cache_room *room)
 {
+    /* The writer does not pause, because it holds the writer lock. */
+    struct cache__yield *yield = room == NULL ? cache__thread_yield() : NULL;
     size_t batch = cache__batch_pages(cache);
     uint64_t most = (cache_limit() >> cache->fast.page_shift) / 16;
     struct reads reads;
@@ -600,11 +602,19 @@ cache_fetch_many_in(struct cache *cache, const uint64_t *ids, size_t count, unsi
     reads.read.room = room;
     reads.read.writer = room != NULL;
     reads.alone = count <= batch;
-    for (size_t i = 0; i < count && rc == FTK_OK; i += batch) {
+    for (size_t i = 0, some; i < count && rc == FTK_OK; i += some) {
+        const bool bursts = yield != NULL && cache__burst_begin(cache, yield);
+
+        some = bursts && batch > CACHE__BURST_IOS ? CACHE__BURST_IOS : batch;
+        some = count - i < some ? count - i : some;
         if (reads.started + batch > most)
             rc = reads_wait(&reads);
         if (rc == FTK_OK)
-            rc = reads_start(&reads, ids + i, count - i < batch ? count - i : batch);
+            rc = reads_start(&reads, ids + i, some);
+        if (bursts) {
+            FTK_KEEP_FIRST(reads_wait(&reads));
+            cache__burst_end(cache, yield);
+        }
     }
     FTK_KEEP_FIRST(reads_wait(&reads));
     for (size_t i = 0; i < count && rc == FTK_OK; i++) { /* those that others are reading */

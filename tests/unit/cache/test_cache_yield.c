@@ -90,5 +90,25 @@ background_read_ahead_waits_for_each_burst(void)
     fixture_close(&fixture);
 }
 
+static void
+scattered_background_reads_go_in_bursts(void)
+{
+    uint64_t ids[4 * CACHE__BURST_IOS];
+    struct ftk_iobufs_stats stats;
+
+    begin(READER);
+    for (uint64_t i = 0; i < 4 * CACHE__BURST_IOS; i++)
+        ids[i] = 1024 + 2 * i;
+    miss();
+    miss(); /* so that the count differs from the one that this thread saw in another case */
+    (void)cache_thread_background(true);
+    REQUIRE_OK(cache_fetch_many(fixture.cache, ids, 4 * CACHE__BURST_IOS, 0));
+    (void)cache_thread_background(false);
+    ftk_iobufs_stats(fixture.bufs, &stats);
+    CHECK(stats.reads == 4 * CACHE__BURST_IOS && stats.pending_max <= CACHE__BURST_IOS);
+    fixture_close(&fixture);
+}
+
 TEST_MAIN("cache_yield", TEST(a_pass_yields_only_to_readers),
-          TEST(background_read_ahead_waits_for_each_burst))
+          TEST(background_read_ahead_waits_for_each_burst),
+          TEST(scattered_background_reads_go_in_bursts))
