@@ -38,6 +38,7 @@ static ftk_status
 scan_seek(kiln_cursor *cursor, kiln_slice key, bool forward)
 {
     const struct layer *front = layers_front(cursor->tree->layers);
+    const uint64_t misses = cursor->txn->misses;
     struct layers_scan *scan;
     ftk_status rc;
 
@@ -53,6 +54,7 @@ scan_seek(kiln_cursor *cursor, kiln_slice key, bool forward)
         }
     }
     FTK_TRY(layers_scan_seek(scan, key, forward));
+    usage_note_waits(cursor->txn, cursor->tree->id, misses);
     scan->changes = cursor->tree->changes;
     scan->placed = true;
 out:

@@ -82,6 +82,7 @@ visible_descend(kiln_txn *txn, const struct layers *layers, uint32_t count, kiln
         txn_leave(txn);
     if (!samples) {
         usage_flag_set(&usage_of(txn, coll_of(layers))->searched);
+        usage_note_waits(txn, coll_of(layers), misses);
         usage_charge(txn, coll_of(layers),
                      searches * COST_SEARCH_NS + usage_misses_ns(txn, misses));
     }

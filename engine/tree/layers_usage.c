@@ -30,6 +30,7 @@ enum {
 
     /* Draining begins when the excess exceeds the savings by the slack. */
     SLACK_NS_MIN = 200000,
+    FORGIVEN_NS = 6000,          /* for each wait: about an eighth of an SSD's latency */
     SLACK_PART = 4,              /* of the cost of settling, in addition to the minimum */
     DRAIN_TICK_NS = 5000000,     /* the excess between two runs of the policy while draining */
     DRAIN_BYTES_MIN = 128 << 10, /* the least that a writer merges at a time */
@@ -99,7 +100,8 @@ episode_begin(struct coll_usage *usage, uint64_t saving_ns, uint64_t excess_ns)
     usage->allowance_ns = usage->tick_ns = usage->first_excess_ns = excess_ns;
     usage->first_writes = writes_of(usage);
     usage->settle_ns = usage->waste_ns = usage->unread_bytes = usage->probe_bytes = 0;
-    usage->scattered = 0;
+    usage->scattered = usage->forgiven_ns = 0;
+    atomic_store_explicit(&usage->waits, 0, memory_order_relaxed);
 }
 
 /* Layers that an earlier process has left are assumed to save a read and a write. */
@@ -118,7 +120,8 @@ static void
 episode_end(struct coll_usage *usage)
 {
     const uint64_t cost = excess_of(usage) - usage->first_excess_ns + usage->settle_ns;
-    const uint64_t saved = (writes_of(usage) - usage->first_writes) * usage->saving_ns;
+    const uint64_t saved =
+        (writes_of(usage) - usage->first_writes) * usage->saving_ns + usage->forgiven_ns;
 
     FTK_ASSERT(usage->layered);
     usage->layered = usage->draining = false;
@@ -217,7 +220,12 @@ account_drains(const kiln_txn *txn, const struct tree *tree)
     struct coll_usage *usage = episode_of(txn, tree);
     const uint64_t excess = excess_of(usage);
     const uint64_t slack = SLACK_NS_MIN + settle_cost_ns(txn, tree->layers) / SLACK_PART;
+    const int64_t waits = atomic_exchange_explicit(&usage->waits, 0, memory_order_relaxed);
 
+    if (waits > 0 && !usage->draining) {
+        usage->forgiven_ns += (uint64_t)waits * FORGIVEN_NS;
+        usage->allowance_ns += (uint64_t)waits * FORGIVEN_NS;
+    }
     usage->allowance_ns = least(usage->allowance_ns, excess + slack);
     usage->draining = excess > usage->allowance_ns + (usage->draining ? 0 : slack);
     usage->tick_ns = usage->draining ? excess + DRAIN_TICK_NS : usage->allowance_ns + slack;

@@ -13,6 +13,8 @@
  *   than they put.
  * - The *excess* of a read is its work beyond a read of one tree: more trees to search, hidden
  *   entries to pass, more pages to fetch, or all keys to count.
+ * - A read that waits once for the device would do so in one tree too.  A small part of that wait
+ *   counts as a saving, so that a few percent of excess do not cause a rewrite of the collection.
  * - Each entry of a sealed front has saved what a write cost before the episode.  Writes in key
  *   order save nothing, and count as excess.
  *
@@ -67,6 +69,19 @@ static inline uint64_t
 usage_misses_ns(const kiln_txn *txn, uint64_t misses)
 {
     return txn->misses > misses ? (txn->misses - misses - 1) * COST_READ_NS : 0;
+}
+
+/* Record the waits of a search since txn->misses was `misses`.  A search with more than one wait
+ * loses much more than the others are forgiven. */
+static inline void
+usage_note_waits(const kiln_txn *txn, kiln_coll coll, uint64_t misses)
+{
+    enum { CANCELED_WAITS = 8 };
+
+    if (txn->misses > misses)
+        atomic_fetch_add_explicit(&usage_of(txn, coll)->waits,
+                                  txn->misses == misses + 1 ? 1 : -CANCELED_WAITS,
+                                  memory_order_relaxed);
 }
 
 /* A request that lasts for `count` writes.  Most renewals change no memory that threads share. */

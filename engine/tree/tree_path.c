@@ -131,6 +131,31 @@ leaf_ahead(const kiln_txn *txn, const struct tree *tree, const uint8_t *leaf)
         FTK_PREFETCH(leaf + at);
 }
 
+static inline uint32_t
+edge_pos(const uint8_t *leaf, enum edge edge)
+{
+    return edge == EDGE_FIRST || node_count(leaf) == 0 ? 0 : node_count(leaf) - 1;
+}
+
+/* As window_settle, from inside an epoch. */
+static inline ftk_status
+leaf_settle(kiln_txn *txn, uint64_t leaf)
+{
+    ftk_status rc;
+
+    cache_leave(txn->slot);
+    rc = window_settle(txn, leaf);
+    cache_enter(txn->fast, txn->slot);
+    return rc;
+}
+
+static inline void
+leaf_missed(kiln_txn *txn, const struct tree *tree, uint32_t level, uint64_t page)
+{
+    if (level == 0 && txn->write)
+        tree_walk_missing(txn_walk(txn, tree), page);
+}
+
 static inline ftk_status
 descend(kiln_txn *txn, const struct tree *tree, const void *key, size_t key_size, enum edge edge,
         unsigned fetch_flags, struct tree_path *path)
@@ -154,10 +179,8 @@ restart:
         uint32_t level = tree->height - 1u - d;
         uint64_t id = page_ref_id(ref);
         if (FTK_UNLIKELY(level == 0 && txn_is_beside(txn) && id != settled)) {
-            cache_leave(txn->slot);
-            rc = window_settle(txn, id);
+            rc = leaf_settle(txn, id);
             settled = id;
-            cache_enter(txn->fast, txn->slot);
             if (rc != FTK_OK)
                 goto fail;
             goto restart;
@@ -170,8 +193,7 @@ restart:
             rc = walk_fetch(txn, tree, id, fetch_flags, &walk);
             if (rc != FTK_OK)
                 goto fail;
-            if (level == 0 && txn->write)
-                tree_walk_missing(txn_walk(txn, tree), id);
+            leaf_missed(txn, tree, level, id);
             goto restart;
         }
         struct node node = {cache_frame_address(txn->fast, cache_entry_frame(entry)), node_bytes};
@@ -190,8 +212,7 @@ restart:
         } else if (edge == EDGE_NONE) {
             path->pos[d] = node_lower_bound(node, key, (uint32_t)key_size, &path->exact);
         } else {
-            uint32_t count = node_count(node.page);
-            path->pos[d] = edge == EDGE_FIRST || count == 0 ? 0 : count - 1;
+            path->pos[d] = edge_pos(node.page, edge);
         }
     }
     FTK_DEBUG_ASSERT(tree_path_check(txn, tree, path));

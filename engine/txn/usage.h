@@ -23,6 +23,7 @@ struct scan_history {
 struct coll_usage {
     /* Any transaction changes these. */
     _Atomic uint64_t excess_ns;     /* what reads have cost beyond those of one tree */
+    _Atomic int64_t waits;          /* see usage_note_waits */
     _Atomic uint32_t sorted_due;    /* keys for sorted fronts, before unsorted layers resume */
     _Atomic uint32_t counted_due;   /* writes that look their key up, to keep the count exact */
     _Atomic uint32_t erased_due;    /* deletes that remove the key instead of hiding it */
@@ -42,6 +43,7 @@ struct coll_usage {
     uint64_t saving_ns;      /* what a write cost in one tree, when the episode began */
     uint64_t first_excess_ns, first_writes; /* at that time */
     uint64_t settle_ns;                     /* the cost of the episode's automatic settling */
+    uint64_t forgiven_ns;                   /* of its excess, for reads that waited anyway */
     uint64_t waste_ns;                      /* without layers: the cost of scattered writes */
     uint64_t hold_ns;                       /* more of it is needed, after episodes that lost */
     uint64_t scattered;                     /* leaves that puts of values in slabs have reshaped */

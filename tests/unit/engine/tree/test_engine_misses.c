@@ -334,10 +334,31 @@ merges_put_values_in_key_order(void)
     world_end();
 }
 
+/* Nearly every scan waits for one read of the base, and the layers add little to that. */
+static void
+scans_that_wait_anyway_keep_the_layers(void)
+{
+    uint64_t without = 0;
+
+    world_fill(100);
+    for (unsigned put = 0; put < 3500; put++) {
+        kiln_txn *txn = engine_begin(world.db, KILN_WRITE);
+
+        key_put(txn, draw(world.keys));
+        OK(kiln_txn_commit(txn));
+        for (unsigned i = 0; i < 20 && put >= 3000; i++)
+            scan(1 + draw(20), 0);
+        without += put >= 3000 && engine_stat(world.db).layers == 0;
+    }
+    CHECK_EQ(without, 0);
+    world_end();
+}
+
 TEST_MAIN("engine_misses", TEST(short_scans_read_their_leaves_together),
           TEST(seeks_read_one_leaf_after_the_scans_have_ended),
           TEST(no_leaf_beyond_the_bounds_is_read), TEST(a_long_scan_reads_more_and_more),
           TEST(short_scans_read_large_values_together),
           TEST(a_failed_read_of_several_leaves_is_no_error), TEST(merges_put_values_in_key_order),
+          TEST(scans_that_wait_anyway_keep_the_layers),
           TEST(pages_that_are_used_often_outlast_those_used_once),
           TEST(scattered_puts_of_any_size_stop_reading_their_leaves))
