@@ -473,12 +473,12 @@ static void
 all_can_be_deleted_on_a_disk_that_fills_after_a_close(void)
 {
     struct simdisk *disk = simdisk_new(NULL);
-    kiln_db *db = wasteful(disk, FEW_KEYS);
+    kiln_db *db = wasteful(disk, KEYS / 2);
 
     OK(kiln_close(db));
     simdisk_capacity(disk, simdisk_used(disk));
     db = open_plain(disk);
-    change(db, 0, FEW_KEYS, 20, 0);
+    change(db, 0, KEYS / 2, 20, 0);
     keys_check(db, 0);
     engine_end(disk, db);
 }
