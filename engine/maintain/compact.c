@@ -125,9 +125,10 @@ compact_checkpoint(kiln_db *db, const struct compact_options *options, bool forc
 ftk_status
 compact_writer_lock(kiln_db *db, const struct compact_options *options)
 {
-    ftk_status rc;
+    ftk_status rc = db_check_failed(db);
 
-    FTK_TRY(db_check_failed(db));
+    if (rc != FTK_OK)
+        return rc;
     if (options->yielding == NULL)
         return db_writer_lock(db, db->options.txn_timeout_ms);
     FTK_TRY(db_writer_lock_background(db, options->yielding));
