@@ -158,7 +158,7 @@ enum { /* kiln_options.flags */
     KILN_NO_WARM = 512,     /* what was in the cache when the database was closed is not read again
                                in the background, nor is it remembered what is there now: for a
                                program that is done soon */
-    KILN_NO_COMPACT = 1024, /* kiln_close does not compact the file */
+    KILN_NO_COMPACT = 1024, /* neither kiln_close nor an idle database compacts the file */
     KILN_REPLAY_FIRST = 2048, /* kiln_open returns when the log is replayed, however long it is */
     KILN_SECONDARY = 4096,    /* read-only, beside the open that writes: see kiln_refresh */
     KILN_MEMORY = 8192,       /* a new database in this process's memory: see kiln_open */
@@ -186,9 +186,10 @@ typedef struct kiln_options {
                                    names the same log: KILN_INUSE while the other one is open, and
                                    KILN_FOREIGN when the other one has been open for writing since
                                    this one was (KILN_LOG_MOVED, KILN_WITHOUT_LOG) */
-    uint32_t rfl_segment_bytes; /* default 64 MiB, at least 2 MiB; a log begins with smaller ones */
+    uint32_t rfl_segment_bytes; /* at least 2 MiB; a log begins with smaller ones.  By default they
+                                   follow the size of the database, up to 64 MiB */
     uint64_t rfl_bytes_max;     /* a checkpoint starts when the log since the last one is this long;
-                                   default 1 GiB */
+                                   default 1 GiB, or less for a small database */
     uint64_t dirty_bytes_max;   /* ... or this much of the cache is dirty; default half the limit,
                                    three quarters where these pages have changed little */
     uint32_t checkpoint_ms;     /* ... or this long after the first change; default 60000;
@@ -307,8 +308,8 @@ KILN_API kiln_status kiln_open(const char *path, const kiln_options *options, ki
  * open.
  * The files are left in proportion to what is in use: below 256 KiB together for an empty database;
  * a log of up to 8 MiB or a quarter of the data, and two or three segments at most, unless it is
- * archived.  (While it is open, a database of one key takes 36 MiB: its files grow ahead.)
- * When at least half of data.kdb is free, and that is 32 MiB or more, it is compacted as by
+ * archived.  (While it is open, a database of one key takes about 1 MiB.)
+ * When at least half of data.kdb is free, and that is 1 MiB or more, it is compacted as by
  * kiln_compact, unless KILN_NO_COMPACT.  At most 1 GiB is searched, and about
  * 128 MiB are moved; a later close continues.  After merges it may move twice this database's
  * part of the cache, from 512 MiB to 2 GiB, and search twice that.  It does so if that can shrink
