@@ -100,7 +100,8 @@ compaction_run(struct monitor_job *job)
                                             .seen_bytes_max = UINT64_MAX,
                                             .progress = is_canceled,
                                             .context = job,
-                                            .fills = true};
+                                            .fills = true,
+                                            .converts = true};
     ftk_status rc = FTK_OK;
 
     ftk_mutex_lock(&jobs->mutex);
