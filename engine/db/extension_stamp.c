@@ -32,22 +32,30 @@ bytes_mix(struct stamping *stamping, const void *bytes, size_t size)
 }
 
 /* A reference has only the low bits of a birth, so an old page may pass for the writer's own. */
+static bool
+may_be_own(const kiln_txn *txn, struct page_ref ref)
+{
+    const uint64_t mask = UINT64_MAX >> PAGE_REF_ID_BITS, base = txn->snapshot.id;
+
+    return txn->write &&
+           (((ref.bits >> PAGE_REF_ID_BITS) - base - 1) & mask) < txn->writer.birth - base;
+}
+
 static void
 ref_mix(struct stamping *stamping, struct page_ref ref)
 {
-    const kiln_txn *txn = stamping->txn;
-    const uint64_t mask = UINT64_MAX >> PAGE_REF_ID_BITS, base = txn->snapshot.id;
-
-    stamping->unknown |= txn->write && (((ref.bits >> PAGE_REF_ID_BITS) - base - 1) & mask) <
-                                           txn->writer.birth - base;
+    stamping->unknown |= may_be_own(stamping->txn, ref);
     bytes_mix(stamping, &ref.bits, sizeof(ref.bits));
 }
 
-/* A slab gives no byte out twice, so a value there has its reference to itself, even if undone. */
+/* After a rollback, another value may get the same reference.  That cannot happen to a value that
+ * begins in a slab of an earlier transaction, because a slab gives no byte out twice. */
 static bool
-is_own_run(const struct stamping *stamping, const uint8_t *ref)
+is_own_value(const kiln_txn *txn, const uint8_t *ref)
 {
-    return !slab_ref_is(ref) && ftk_get_le64(ref + LARGE_REF_BIRTH) > stamping->txn->snapshot.id;
+    if (slab_ref_is(ref))
+        return may_be_own(txn, page_ref_get(ref + SLAB_REF_FIRST));
+    return txn->write && ftk_get_le64(ref + LARGE_REF_BIRTH) > txn->snapshot.id;
 }
 
 /* The entries [from, to) of a page. */
@@ -64,8 +72,7 @@ entries_mix(struct stamping *stamping, struct node node, uint32_t from, uint32_t
             continue;
         }
         node_entry(node, pos, &entry);
-        stamping->unknown |=
-            entry.large && stamping->txn->write && is_own_run(stamping, entry.value);
+        stamping->unknown |= entry.large && is_own_value(stamping->txn, entry.value);
         bytes_mix(stamping, key, node_key(node, pos, key));
         bytes_mix(stamping, entry.value, entry.value_size);
     }

@@ -21,9 +21,9 @@ struct repack {
     uint64_t live_bytes[FILL_STEPS + 1]; /* of the rows in each class */
     uint64_t pages[FILL_STEPS + 1];
     uint32_t victim_steps; /* rows of the classes below this one are victims */
-    uint64_t *victims;     /* a bit for each page id below move.victims_end */
     uint64_t victim_count;
-    uint64_t born_max; /* no victim is younger; a later slab may have the same page id */
+    uint64_t room_bytes; /* that a pass may move */
+    uint64_t born_max;   /* no victim is younger; a later slab may have the same page id */
     struct tree_move move;
     struct tree_move_key last; /* the highest key of the tree when the pass came to it */
 };
@@ -116,7 +116,7 @@ victim_add(struct repack *repack, const struct slab_cell *cell)
 {
     if (cell->page >= repack->move.victims_end)
         return;
-    repack->victims[cell->page / 64] |= UINT64_C(1) << cell->page % 64;
+    tree_move_victim_add(&repack->move, cell->page);
     repack->victim_count++;
 }
 
@@ -137,7 +137,8 @@ row_choose(void *context, const struct slab_cell *cells)
     return FTK_OK;
 }
 
-/* Half of what the file and its disk have free. */
+/* Half of what the file and its disk have free beyond the pages that only deletes get.  The caller
+ * has the writer lock. */
 static uint64_t
 room_bytes(kiln_db *db)
 {
@@ -147,8 +148,13 @@ room_bytes(kiln_db *db)
     space_stats(db->space, &space);
     if (db->dir == NULL || ftk_dir_space(db->dir, &disk_free, &disk_total) != FTK_OK)
         disk_free = UINT64_MAX; /* a pass that meets the limit fails with FTK_NOSPACE */
-    return disk_free / 2 +
-           (space.pages_avail + space.pages_file - space.pages_end) * db->page_bytes / 2;
+    uint64_t pages =
+        disk_free / db->page_bytes + space.pages_avail + space.pages_file - space.pages_end;
+
+    (void)space_ensure(db->space, 1, false); /* space_room knows a limit once the file has met it */
+    if (space_is_full(db->space) && pages > space_room(db->space))
+        pages = space_room(db->space);
+    return pages > SPACE_KEPT_PAGES ? (pages - SPACE_KEPT_PAGES) * (db->page_bytes / 2) : 0;
 }
 
 /* Take the classes from the sparsest up.  Returns false if the budget does not cover them all. */
@@ -179,10 +185,10 @@ victims_begin(struct repack *repack)
     FTK_TRY(write_begin(repack, &txn));
     slab_tail_close(&db->slabs, 0, UINT64_MAX);
     repack->born_max = txn->snapshot.id;
+    repack->room_bytes = room_bytes(db);
     txn_abort(txn);
     space_stats(db->space, &space);
-    FTK_TRY(FTK_NEW_ARRAY(&repack->victims, space.pages_end / 64 + 1));
-    repack->move.victims = repack->victims;
+    FTK_TRY(FTK_NEW_ARRAY(&repack->move.victims, space.pages_end / 64 + 1));
     repack->move.victims_end = space.pages_end;
 out:
     return rc;
@@ -301,7 +307,7 @@ static void
 repack_free(struct repack *repack)
 {
     if (repack != NULL)
-        ftk_free(repack->victims);
+        ftk_free(repack->move.victims);
     ftk_free(repack);
 }
 
@@ -322,17 +328,36 @@ out:
     return rc;
 }
 
-ftk_status
-repack_run(kiln_db *db, const struct repack_options *options, bool *more_out)
+static uint64_t
+pages_live(kiln_db *db)
 {
-    const bool converts =
-        options->converts && (atomic_load(&db->slabs.used) || slabs_may_begin(db));
-    const uint64_t room = room_bytes(db);
+    struct space_stats space;
+
+    space_stats(db->space, &space);
+    return space.pages_live;
+}
+
+static bool
+has_room_for_all(const struct repack *repack)
+{
+    uint64_t live_bytes = 0;
+
+    for (uint32_t step = 0; step <= FILL_STEPS; step++)
+        live_bytes += repack->live_bytes[step];
+    return live_bytes <= repack->room_bytes;
+}
+
+/* Only a pass that frees pages asks for another, so the caller's loop ends. */
+static ftk_status
+pass_run(kiln_db *db, const struct repack_options *options, bool converts, bool *more_out,
+         bool *ordered_out)
+{
+    const uint64_t pages_before = pages_live(db);
     struct repack *repack = NULL;
     bool complete = true;
     ftk_status rc = FTK_OK;
 
-    *more_out = false;
+    *more_out = *ordered_out = false;
     if (!converts && !atomic_load(&db->slabs.used))
         goto out;
     FTK_TRY(repack_new(db, options, &repack));
@@ -342,17 +367,34 @@ repack_run(kiln_db *db, const struct repack_options *options, bool *more_out)
     if (!sparse && !converts)
         goto out;
     FTK_TRY(victims_begin(repack));
+    repack->move.orders = converts && has_room_for_all(repack);
     if (sparse) {
+        const uint64_t room = repack->room_bytes;
         const bool cramped = room < options->moved_bytes_max;
 
         complete = classes_choose(repack, cramped ? room : options->moved_bytes_max) || !cramped;
         FTK_TRY(table_scan(repack, row_choose));
     }
     repack->move.converts = converts;
+    repack->move.borrows = true;
     rc = pass(repack);
-    *more_out = repack->move.moved > 0 && (!complete || rc == FTK_NOSPACE);
+    *more_out = (!complete || rc == FTK_NOSPACE) && pages_live(db) < pages_before;
+    *ordered_out = repack->move.scattered > 0;
 out:
     repack_free(repack);
+    return rc;
+}
+
+ftk_status
+repack_run(kiln_db *db, const struct repack_options *options, bool *more_out)
+{
+    const bool converts =
+        options->converts && (atomic_load(&db->slabs.used) || slabs_may_begin(db));
+    bool ordered;
+    ftk_status rc = pass_run(db, options, converts, more_out, &ordered);
+
+    if (rc == FTK_OK && ordered && !*more_out) /* the values that stay have left sparse slabs */
+        rc = pass_run(db, options, false, more_out, &ordered);
     return rc;
 }
 

@@ -15,7 +15,8 @@
 
 struct repack_options {
     uint64_t moved_bytes_max; /* about; the sparsest rows are first */
-    /* Also move values from runs to slabs.  This gives an earlier database data format 9. */
+    /* Also move values from runs to slabs, which gives an earlier database data format 9.  If there
+     * is space for a copy of all slabs, also put the values of scattered puts in key order. */
     bool converts;
     ftk_status (*lock)(void *context); /* takes the writer lock; NULL: db_writer_lock */
     /* Called between steps, without a lock.  Its error ends the call.  May be NULL. */
@@ -27,7 +28,8 @@ struct repack_options {
 ftk_status repack_estimate(kiln_db *db, uint64_t *freed_bytes_out);
 /*
  * One pass.  It moves no more than half of the free space can hold, and the victims are reused only
- * after a checkpoint.  *more_out: the pass made progress but left work, for lack of space.
+ * after a checkpoint.  On a full disk it borrows from the reserve for deletes.
+ * *more_out: the pass has freed pages but left work, for lack of space.
  */
 ftk_status repack_run(kiln_db *db, const struct repack_options *options, bool *more_out);
 /* Empty every slab that now has bytes of a replaced, deleted or rolled-back value. */

@@ -156,7 +156,8 @@ check_presence(kiln_txn *txn, const struct tree *tree, kiln_slice key, uint32_t 
                       : FTK_ANSWER(FTK_NOTFOUND, "no such key");
 }
 
-/* A value in memory that goes to slabs is logged in one part, after its change like a small one. */
+/* A value in memory that goes to slabs is logged in one part, after its change like a small one.
+ * So it must not be borrowed from a page, which that change may rearrange. */
 static ftk_status
 slab_put(kiln_txn *txn, struct tree *tree, kiln_slice key, kiln_slice value)
 {
@@ -193,7 +194,8 @@ logged_put_large(kiln_txn *txn, struct tree *tree, kiln_slice key, uint64_t size
     rc = tree_gather_apply(txn); /* of the same batch */
     if (rc == FTK_OK)
         rc = check_presence(txn, tree, key, flags);
-    if (rc == FTK_OK && source->data != NULL && slab_takes(txn->db, tree, size))
+    if (rc == FTK_OK && source->data != NULL && slab_takes(txn->db, tree, size) &&
+        !cache_contains(txn->fast, source->data))
         return slab_put(txn, tree, key, (kiln_slice){source->data, (size_t)size});
     if (rc == FTK_OK)
         rc = large_write(txn, tree, key, size, source, &large);

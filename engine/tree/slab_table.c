@@ -9,6 +9,7 @@
 enum {
     CHANGES_MANY = 4096, /* unapplied ones, before a value is written */
     CACHE_PART = 16,     /* or as many as this part of the cache has pages: each may free one */
+    CHANGES_FEW = 16,    /* on a full disk, a replay must not need more pages than the writer did */
     CHANGES_SORTED_IN_PLACE = 16,
 };
 
@@ -297,7 +298,8 @@ slab_changes_trim(kiln_txn *txn)
     struct txn_scope scope;
     ftk_status rc;
 
-    if (FTK_LIKELY(count < CHANGES_MANY &&
+    if (FTK_LIKELY(count < (txn->writer.reserve && txn->db->replay_spares ? CHANGES_FEW
+                                                                          : CHANGES_MANY) &&
                    count * txn->db->page_bytes < cache_limit() / CACHE_PART))
         return FTK_OK;
     FTK_TRY(in_place_end(txn));

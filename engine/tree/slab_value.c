@@ -176,7 +176,7 @@ slab_write(kiln_txn *txn, struct tree *tree, kiln_slice value, uint8_t *ref)
     FTK_ASSERT(slab_saves(db, value.size));
     FTK_TRY(slab_changes_trim(txn));
     FTK_TRY(slab_changes_reserve(txn, (size_t)2 * SLAB_PIECES_MAX));
-    FTK_TRY(txn_prepare(txn, pages_for(db, appending.left), false));
+    FTK_TRY(txn_prepare(txn, pages_for(db, appending.left), txn->writer.removes));
     if (!atomic_load_explicit(&db->slabs.used, memory_order_relaxed))
         atomic_store(&db->slabs.used, true);
     tree->flags &= (uint8_t)~CATALOG_ALL_SMALL; /* the put of its reference makes the tree dirty */

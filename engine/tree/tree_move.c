@@ -8,6 +8,8 @@ enum {
     SEEN_PAGES = 2048, /* by one search: it pins a snapshot, and cannot be canceled */
     KEYS_MIN = 16,     /* of a step, before it gives way to a writer who waits */
     CACHE_PART = 16,   /* no more of the cache is read before it is needed */
+    SCATTERED_MIN = 4, /* values of a leaf that are out of order, before it is rewritten */
+    ORDERED_PAGES = 2, /* a larger value gains little from lying next to its neighbours */
 };
 
 ftk_status
@@ -203,6 +205,49 @@ values_read(struct search *search, struct node leaf, uint32_t pos)
         value_batch_read(search->txn, &batch);
 }
 
+/* The pieces of an entry whose value is in slabs, and small enough to gain from key order. */
+static bool
+ordered_value_at(const struct search *search, struct node leaf, uint32_t pos,
+                 struct slab_value *value_out)
+{
+    struct node_entry entry;
+
+    node_entry(leaf, pos, &entry);
+    return entry.large && slab_ref_is(entry.value) &&
+           slab_ref_size(entry.value) <= ORDERED_PAGES * leaf.bytes &&
+           slab_locate(search->txn->db, entry.value, value_out) == FTK_OK;
+}
+
+/* Most values from pos on do not share a slab with the one before.  A value at the start of a slab
+ * does not count, because it could be there in key order too. */
+static bool
+values_are_scattered(const struct search *search, struct node leaf, uint32_t pos)
+{
+    uint32_t together = 0, apart = 0;
+    struct slab_value value;
+    uint64_t before = 0;
+
+    for (; pos < node_count(leaf.page); pos++) {
+        if (!ordered_value_at(search, leaf, pos, &value))
+            continue;
+        if (before != 0 && value.pieces[0].offset > 0)
+            *(page_ref_id(value.pieces[0].slab) == before ? &together : &apart) += 1;
+        before = page_ref_id(value.pieces[value.count - 1].slab);
+    }
+    return apart >= SCATTERED_MIN && apart > together;
+}
+
+static void
+scattered_victims_add(struct search *search, struct node leaf, uint32_t pos)
+{
+    struct slab_value value;
+
+    search->move->scattered++;
+    for (; pos < node_count(leaf.page); pos++)
+        if (ordered_value_at(search, leaf, pos, &value))
+            tree_move_victim_add(search->move, page_ref_id(value.pieces[0].slab));
+}
+
 /* The large values of a pinned leaf from pos on.  *full_out: the next step goes on in it. */
 static ftk_status
 values_search(struct search *search, struct node leaf, uint32_t pos, bool *full_out)
@@ -211,6 +256,8 @@ values_search(struct search *search, struct node leaf, uint32_t pos, bool *full_
     ftk_status rc = FTK_OK;
 
     *full_out = false;
+    if (move->orders && values_are_scattered(search, leaf, pos))
+        scattered_victims_add(search, leaf, pos);
     for (; pos < node_count(leaf.page); pos++) {
         struct spread spread = {0};
         struct node_entry entry;
@@ -308,7 +355,7 @@ value_move(kiln_txn *txn, struct tree *tree, struct tree_move *move, kiln_slice 
     ftk_status rc;
 
     FTK_TRY(spread_find(txn, tree, move, ref, &spread));
-    if (!value_is_due(move, &spread) ||
+    if (!value_is_due(move, &spread) || (txn->writer.removes && !slab_ref_is(ref)) ||
         (!spread.repacks && !fits_before(txn, tree, spread.runs, spread.run_pages, spread.last)))
         goto out;
     if (spread.repacks)
@@ -325,7 +372,7 @@ value_move(kiln_txn *txn, struct tree *tree, struct tree_move *move, kiln_slice 
     FTK_TRY(value_writer_end(txn, &writer, moved));
     if (slab_ref_is(moved)) /* it counts with the slabs that it has added */
         spread.pages = txn->writer.born.list.count > born ? spread.pages : 0;
-    FTK_TRY(tree_put_over_large(txn, tree, key, &value, ref));
+    FTK_TRY(tree_put(txn, tree, key.data, key.size, &value, KILN_PUT_REPLACE));
     move->moved += spread.pages;
 out:
     return rc;
@@ -351,6 +398,23 @@ path_move(kiln_txn *txn, struct tree *tree, struct tree_move *move, struct tree_
     move->moved += behind;
 }
 
+/* Find space for one more key.  A step whose first key finds none borrows from the reserve, which
+ * the emptied slabs repay.  errors: FTK_NOSPACE if too little would be left for deletes. */
+static ftk_status
+key_space_ensure(kiln_txn *txn, const struct tree *tree, bool first)
+{
+    const uint32_t pages = tree_pages_needed(tree) + SLAB_PIECES_MAX;
+
+    if (!txn->writer.removes) {
+        const ftk_status rc = txn_space_ensure(txn, pages, false);
+
+        if (rc != FTK_NOSPACE || !first)
+            return rc;
+        txn->writer.removes = true;
+    }
+    return txn_space_ensure(txn, SPACE_KEPT_PAGES + pages, true);
+}
+
 ftk_status
 tree_move_apply(kiln_txn *txn, struct tree *tree, struct tree_move *move)
 {
@@ -363,10 +427,14 @@ tree_move_apply(kiln_txn *txn, struct tree *tree, struct tree_move *move)
     for (uint32_t i = 0; move->applied < move->count; i++) {
         if (i >= KEYS_MIN && db_writer_is_awaited(txn->db))
             break;
+        rc = move->borrows ? key_space_ensure(txn, tree, i == 0) : FTK_OK;
+        if (rc == FTK_NOSPACE && i > 0)
+            return FTK_OK;
+        FTK_TRY(rc);
         const struct tree_move_key *key = &move->keys[move->applied++];
         uint8_t ref[LARGE_REF_BYTES];
         struct tree_path path;
-        FTK_TRY(txn_prepare(txn, tree_pages_needed(tree), false));
+        FTK_TRY(txn_prepare(txn, tree_pages_needed(tree), txn->writer.removes));
         FTK_TRY(tree_move_descend(txn, tree, key, &path));
         bool large = key->value && path.exact && tree_large_at(txn, &path, ref);
         if (!large)

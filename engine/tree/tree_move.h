@@ -24,9 +24,12 @@ struct tree_move {
     uint64_t seen, moved; /* pages, of all steps */
     void *pack_memory;    /* for filling: of node_pack_memory */
     /* For repacking (engine/maintain/repack.h).  These values move wherever they lie. */
-    const uint64_t *victims; /* those with a piece in these slabs: a bit for each page id */
-    uint64_t victims_end;    /* below this one */
-    bool converts;           /* those in a run that would be smaller in slabs */
+    uint64_t *victims;    /* those with a piece in these slabs: a bit for each page id */
+    uint64_t victims_end; /* below this one */
+    bool converts;        /* those in a run that would be smaller in slabs */
+    bool orders;          /* the slabs of a leaf whose values are out of order become victims */
+    uint64_t scattered;   /* the number of such leaves */
+    bool borrows;         /* on a full disk, values in slabs may take half of the reserve */
 
     struct tree_move_key next; /* where the search goes on */
     bool ended;                /* it has come to the end of the tree */
@@ -35,6 +38,13 @@ struct tree_move {
     uint64_t pages;            /* and the pages that they stand for */
     struct tree_move_key keys[TREE_MOVE_KEYS];
 };
+
+static inline void
+tree_move_victim_add(struct tree_move *move, uint64_t page)
+{
+    if (page < move->victims_end)
+        move->victims[page / 64] |= UINT64_C(1) << page % 64;
+}
 
 static inline bool
 tree_move_is_victim(const struct tree_move *move, uint64_t page)
@@ -53,7 +63,8 @@ ftk_status tree_move_last(kiln_txn *txn, const struct tree *tree, struct tree_mo
 ftk_status tree_move_find(kiln_txn *txn, const struct tree *tree, struct tree_move *move);
 /* By a writer without a window, while the space map packs: what these keys lead to now is moved,
  * where it lies behind the cut and there is room in front of it.  Logs nothing.  It ends early when
- * another writer waits: move->applied tells.  After an error the transaction must be aborted. */
+ * another writer waits, or it can borrow no more: move->applied tells.  After an error the
+ * transaction must be aborted. */
 ftk_status tree_move_apply(kiln_txn *txn, struct tree *tree, struct tree_move *move);
 
 /* By a reader: the leaves from move->next on are read, and those that are full enough are passed.

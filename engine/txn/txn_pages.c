@@ -572,16 +572,17 @@ out:
 ftk_status
 txn_run_alloc(kiln_txn *txn, uint32_t lane, uint32_t count, uint64_t *page_out)
 {
+    const bool reserve = txn->writer.reserve || (txn->writer.removes && txn->slabs.moves);
     uint64_t page = 0;
     ftk_status rc;
 
     FTK_TRY(in_place_end(txn));
     FTK_TRY(txn_born_ensure(&txn->writer.born, 1));
     txn->writer.prepared = 0; /* the run may take what was ensured */
-    rc = space_alloc_run_on(txn->db->space, lane, count, txn->writer.reserve, &page);
+    rc = space_alloc_run_on(txn->db->space, lane, count, reserve, &page);
     if (rc == FTK_NOSPACE && !txn->db->read_only) {
         FTK_TRY(reclaim_by_checkpoint(txn->db));
-        rc = space_alloc_run_on(txn->db->space, lane, count, txn->writer.reserve, &page);
+        rc = space_alloc_run_on(txn->db->space, lane, count, reserve, &page);
     }
     for (uint64_t id = page; rc == FTK_OK && id < page + count && id < txn->fast->pages_max; id++)
         if (is_in_use(txn, id)) /* the run is not given back: that would free the page */
