@@ -170,6 +170,9 @@ slab_row_check(void *context, const struct slab_cell *cells)
             reach(check, cell->page, 1);
         if (cell->live == 0 || cell->page >= check->pages_end)
             continue;
+        if (cell->birth > check->txn->snapshot.id) /* a reference has only its low bits */
+            finding(check, "the slab table has an invalid transaction number for page %llu",
+                    (unsigned long long)cell->page);
         check->balances[cell->page / 64] -= slab_weight(slab) * cell->live;
         check->slabs[check->slab_count++] = slab;
     }

@@ -15,6 +15,7 @@
 
 #include "engine/db/txn.h"
 #include "engine/open/open.h"
+#include "engine/page/slab_format.h"
 #include "engine/rescue/rescue.h"
 #include "ftk/checksum.h"
 #include "ftk/random.h"
@@ -30,13 +31,14 @@ enum {
     SPECIAL_MAX = 64, /* pages of the catalog, the dictionary, and the space map */
     CHANGES_MAX = 16,
     COLLS = 70,
+    KIND_SLABS = 0x70, /* a change with these bits goes to a page of `slab_pages` */
     STEPS_MAX = 4000, /* of one walk */
 };
 #define PATH "/db/data.kdb"
 
 static struct simdisk *closed, *crashed;
-static uint64_t pages[PAGES_MAX], special[SPECIAL_MAX];
-static uint32_t page_count, special_count;
+static uint64_t pages[PAGES_MAX], special[SPECIAL_MAX], slab_pages[SPECIAL_MAX];
+static uint32_t page_count, special_count, slab_page_count;
 static uint64_t answers; /* of calls, by status: so that none is left out as unused */
 
 static void
@@ -185,6 +187,7 @@ colls_make(kiln_txn *txn)
     series_put(txn, coll, 0, 4, 9000);
     series_put(txn, coll, 4, 6, 150000);
     series_put(txn, coll, 6, 30, 700);
+    series_put(txn, coll, 30, 50, 1500);
     for (int i = 0; i < COLLS; i++) {
         snprintf(name, sizeof name, "collection of number %d", i);
         must(kiln_coll_open(txn, name, KILN_COLL_CREATE, &coll) == KILN_OK);
@@ -233,6 +236,22 @@ is_special(const uint8_t *page)
            key[0] == 0;
 }
 
+/* A slab, a leaf of the slab table, or a leaf that refers to slabs. */
+static bool
+is_about_slabs(const uint8_t *page)
+{
+    const struct node node = {(uint8_t *)(uintptr_t)page, PAGE};
+    struct slab_cell cells[SLAB_ROW_PAGES];
+    struct node_entry entry;
+
+    for (uint32_t pos = 0; page[PAGE_TYPE] == PAGE_LEAF && pos < node_count(page); pos++) {
+        node_entry(node, pos, &entry);
+        if (entry.large ? slab_ref_is(entry.value) : slab_row_decode(node, pos, cells))
+            return true;
+    }
+    return page[PAGE_TYPE] == PAGE_SLAB;
+}
+
 static void
 pages_note(const struct forge *forge)
 {
@@ -246,13 +265,16 @@ pages_note(const struct forge *forge)
          id++) {
         forge_read(forge, id, page);
         if ((map[MAP_BITS + id / 8] >> id % 8 & 1) == 0 ||
-            (page[PAGE_TYPE] != PAGE_MAP && node_validate(page, PAGE, id, true) != FTK_OK))
+            (page[PAGE_TYPE] != PAGE_MAP && page_validate(page, PAGE, id) != FTK_OK))
             continue;
         pages[page_count++] = id;
+        if (slab_page_count < SPECIAL_MAX && is_about_slabs(page) &&
+            (page[PAGE_TYPE] != PAGE_SLAB || id % 8 == 0)) /* so that the leaves are not rare */
+            slab_pages[slab_page_count++] = id;
         if (special_count < SPECIAL_MAX && (page[PAGE_TYPE] == PAGE_MAP || is_special(page)))
             special[special_count++] = id;
     }
-    must(page_count > 100 && special_count > 2);
+    must(page_count > 100 && special_count > 2 && slab_page_count > 2);
 }
 
 int
@@ -404,6 +426,8 @@ change_do(const struct forge *forge, const struct change *change)
         forge_headers(forge, header_change, (void *)(uintptr_t)change);
         return;
     }
+    if ((change->kind & KIND_SLABS) == KIND_SLABS)
+        id = slab_pages[change->page % slab_page_count];
     forge_read(forge, id, page);
     switch (change->kind >> 1 & 7) {
     case 0: page[8 + change->place % (PAGE - 8)] ^= (uint8_t)(1u << change->value % 8); break;

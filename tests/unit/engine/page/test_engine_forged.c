@@ -6,6 +6,7 @@
  */
 #include "tests/support/record_testing.h"
 
+#include "engine/page/slab_format.h"
 #include "tests/support/forge.h"
 #include "tests/unit/engine/engine_testing.h"
 
@@ -721,6 +722,98 @@ leaf_splits_whatever_its_entries_are(void)
         }
 }
 
+/* ---- slabs ----------------------------------------------------------------------------------- */
+
+enum { SLAB_KEYS = 12, SLAB_KEY_OF_TWO_PIECES = 2 };
+
+static void
+slab_answer_check(kiln_status rc)
+{
+    CHECK_MSG(rc == KILN_OK || rc == KILN_CORRUPT, "%s", kiln_status_name(rc));
+}
+
+/* Read, check, delete from and compact a copy with one byte changed.  Returns whether the check has
+ * found the change. */
+static bool
+slab_byte_forge(uint64_t id, size_t at, uint8_t mask)
+{
+    struct simdisk *copy = simdisk_clone(disk, 1);
+    const struct forge forged = forge_of(copy, "/db/data.kdb");
+    kiln_check_options options = KILN_CHECK_OPTIONS_INIT;
+    uint8_t page[PAGE], key[8];
+    kiln_slice value;
+
+    forge_read(&forged, id, page);
+    page[at] ^= mask;
+    forge_write(&forged, id, page);
+    kiln_db *db = engine_open(copy, 0);
+    const kiln_status checked = kiln_check(db, &options);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    const kiln_coll coll = series(txn);
+
+    slab_answer_check(checked);
+    for (uint64_t i = 0; i < SLAB_KEYS; i++) {
+        engine_key(i, key);
+        const kiln_status rc = kiln_get(txn, coll, key, sizeof key, &value);
+
+        if (rc == KILN_OK && i % 2 == 0)
+            (void)kiln_delete(txn, coll, key, sizeof key);
+    }
+    (void)kiln_txn_commit(txn);
+    slab_answer_check(kiln_compact(db, NULL, NULL));
+    db_abandon(db);
+    simdisk_free(copy);
+    return checked == KILN_CORRUPT;
+}
+
+/* The offset in its leaf of the value at this key. */
+static size_t
+value_offset(const uint8_t *key, uint32_t key_size, uint8_t *page, uint64_t *id_out)
+{
+    const struct node leaf = {page, PAGE};
+    struct node_entry entry;
+    bool exact;
+
+    *id_out = forge_find(&forge, PAGE_LEAF, key, key_size, page);
+    REQUIRE(*id_out != 0);
+    node_entry(leaf, node_lower_bound(leaf, key, key_size, &exact), &entry);
+    return (size_t)(entry.value - page);
+}
+
+static void
+any_byte_of_a_slab_reference_header_or_count_gets_an_answer(void)
+{
+    uint8_t page[PAGE], key[SLAB_ROW_KEY_BYTES];
+    uint64_t leaf, table;
+
+    disk = simdisk_new(NULL);
+    kiln_db *db = engine_open(disk, KILN_CREATE);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+    engine_series(txn, engine_coll(txn, "series"), 0, SLAB_KEYS, 1500);
+    OK(kiln_txn_commit(txn));
+    OK(kiln_close(db));
+    forge = forge_of(disk, "/db/data.kdb");
+    engine_key(SLAB_KEY_OF_TWO_PIECES, key);
+    const size_t ref = value_offset(key, 8, page, &leaf);
+    const uint64_t slab = page_ref_id(page_ref_get(page + ref + SLAB_REF_REST));
+
+    REQUIRE(slab_ref_is(page + ref) && slab != 0);
+    slab_row_key(slab, key);
+    const size_t cell =
+        value_offset(key, sizeof key, page, &table) + slab % SLAB_ROW_PAGES * SLAB_CELL_BYTES;
+
+    for (unsigned mask = 1; mask <= 0x80; mask += 0x7f) {
+        for (size_t at = 0; at < LARGE_REF_BYTES; at++)
+            CHECK_MSG(slab_byte_forge(leaf, ref + at, (uint8_t)mask), "reference byte %zu", at);
+        for (size_t at = 0; at < SLAB_CELL_BYTES; at++)
+            CHECK_MSG(slab_byte_forge(table, cell + at, (uint8_t)mask), "cell byte %zu", at);
+        for (size_t at = PAGE_BIRTH; at < SLAB_HEADER_BYTES; at++)
+            (void)slab_byte_forge(slab, at, (uint8_t)mask);
+    }
+    simdisk_free(disk);
+}
+
 TEST_MAIN("engine_forged", TEST(catalog_name_of_number_0_is_corrupt),
           TEST(list_of_a_catalog_that_goes_back_is_corrupt),
           TEST(container_in_the_dictionary_s_collection_is_corrupt),
@@ -736,4 +829,5 @@ TEST_MAIN("engine_forged", TEST(catalog_name_of_number_0_is_corrupt),
           TEST(header_that_ends_before_a_map_is_corrupt),
           TEST(header_of_the_last_number_is_corrupt), TEST(records_that_come_again_end_a_cursor),
           TEST(record_behind_the_last_one_cannot_be_deleted),
-          TEST(leaf_splits_whatever_its_entries_are))
+          TEST(leaf_splits_whatever_its_entries_are),
+          TEST(any_byte_of_a_slab_reference_header_or_count_gets_an_answer))
