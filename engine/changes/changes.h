@@ -88,6 +88,8 @@ void changes_older_member_set(struct changes *changes, uint32_t id, uint32_t for
                               bool all_current);
 /* Has the database ever had a compressed collection?  Any thread may call it. */
 bool changes_db_has_compression(const kiln_db *db);
+/* Do its pages have data format 9?  Any thread may call it. */
+bool changes_db_has_slabs(const kiln_db *db);
 /*
  * After changes_follow: undo the pending commits, so that a checkpoint is possible.  They return
  * FTK_IN_DOUBT, and take effect if their entries are applied later.  The owner continues as after

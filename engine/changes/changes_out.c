@@ -301,6 +301,12 @@ changes_db_has_compression(const kiln_db *db)
     return atomic_load(&db->compression.used);
 }
 
+bool
+changes_db_has_slabs(const kiln_db *db)
+{
+    return atomic_load(&db->slabs.used);
+}
+
 ftk_status
 changes__limits_check(struct changes *changes, const kiln_txn *txn)
 {

@@ -130,6 +130,12 @@ node_older_member(const struct node *node)
     return node->older_member;
 }
 
+uint32_t
+node_member_without_slabs(const struct node *node)
+{
+    return node->format_2_member;
+}
+
 /* A member that has not greeted since this node started does not count.  Otherwise one stopped node
  * would change how a cluster of this release stores documents. */
 static uint32_t
@@ -581,8 +587,7 @@ database_turn(struct group *group)
 {
     if (group->consensus == NULL)
         return;
-    if (group->node->format_2_member != 0) /* the replica may be new */
-        older_member_tell(group);
+    older_member_tell(group); /* the replica may be new */
     health_turn(group);
     loans_turn(group);
     database_role_turn(group);

@@ -3,6 +3,7 @@
  * the cluster cannot read format 2, and such a member gets no vote once compression is used. */
 #include <string.h>
 
+#include "engine/txn/db_state.h"
 #include "kiln_frontend.h"
 #include "replication/node/frame_format.h"
 #include "tests/sim/cluster/sim_database.h"
@@ -204,6 +205,49 @@ the_third_format_waits_for_the_last_upgrade(void)
     sim_close(sim);
 }
 
+/* The leader puts a value that slabs would take.  Returns whether they did. */
+static bool
+leader_uses_slabs(struct sim *sim)
+{
+    static const uint8_t value[1500];
+    kiln_db *db = sim_database_replica(sim_leader(sim, SIM_DATABASE));
+    kiln_coll coll;
+    kiln_txn *txn;
+
+    REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+    REQUIRE_OK(kiln_coll_open(txn, "k", KILN_COLL_CREATE, &coll));
+    REQUIRE_OK(kiln_put(txn, coll, "k", 1, value, sizeof(value), 0));
+    kiln_txn_abort(txn);
+    return atomic_load(&db->slabs.used);
+}
+
+static void
+slabs_wait_for_the_last_upgrade(void)
+{
+    is_upgraded = false;
+    version_offered = FRAME_VERSION_CONDITIONS - 1;
+    struct sim *sim = cluster_form();
+
+    CHECK(!leader_uses_slabs(sim));
+    sim_host_halt(&sim->hosts[2], SIM_KILL);
+    is_upgraded = true;
+    sim_host_start(&sim->hosts[2]);
+    sim_run_for(sim, 5 * SIM_SECOND);
+    CHECK(leader_uses_slabs(sim));
+    sim_close(sim);
+}
+
+static void
+a_new_database_of_a_current_cluster_gets_slabs(void)
+{
+    is_upgraded = true;
+    struct sim *sim = cluster_form();
+
+    CHECK(leader_uses_slabs(sim));
+    sim_close(sim);
+}
+
 TEST_MAIN("cluster_older_member", TEST(documents_keep_the_first_format_until_the_last_upgrade),
           TEST(an_older_member_stays_a_learner_after_compression),
-          TEST(the_third_format_waits_for_the_last_upgrade))
+          TEST(the_third_format_waits_for_the_last_upgrade), TEST(slabs_wait_for_the_last_upgrade),
+          TEST(a_new_database_of_a_current_cluster_gets_slabs))

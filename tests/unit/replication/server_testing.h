@@ -234,6 +234,13 @@ node_schema_report(struct node *node, uint32_t group, uint64_t version)
 }
 
 uint32_t
+node_member_without_slabs(const struct node *node)
+{
+    (void)node;
+    return 0;
+}
+
+uint32_t
 node_older_member(const struct node *node)
 {
     (void)node;
