@@ -346,9 +346,10 @@ scans_that_wait_anyway_keep_the_layers(void)
 
         key_put(txn, draw(world.keys));
         OK(kiln_txn_commit(txn));
-        for (unsigned i = 0; i < 20 && put >= 3000; i++)
+        for (unsigned i = 0; i < 60 && put >= 3000; i++)
             scan(1 + draw(20), 0);
-        without += put >= 3000 && engine_stat(world.db).layers == 0;
+        without += put >= 3000 && (engine_stat(world.db).layers == 0 ||
+                                   world.db->merger.usage[world.coll % USAGE_SLOTS].draining);
     }
     CHECK_EQ(without, 0);
     world_end();
