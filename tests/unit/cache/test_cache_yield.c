@@ -5,6 +5,8 @@
 
 enum { COLD = 2048, WRITTEN = 2048, BURST_PAGES = CACHE__BURST_BYTES / PAGE_BYTES };
 
+enum { ADJACENT = 2 * BURST_PAGES, SCATTERED = 4 * CACHE__BURST_IOS }; /* pages */
+
 enum misser { NOBODY, READER, SCANNER, BACKGROUND };
 
 static struct fixture fixture;
@@ -73,19 +75,19 @@ a_pass_yields_only_to_readers(void)
 static void
 background_read_ahead_waits_for_each_burst(void)
 {
-    uint64_t ids[2 * BURST_PAGES];
+    uint64_t ids[ADJACENT];
     struct ftk_iobufs_stats stats;
 
     begin(READER);
-    for (uint64_t i = 0; i < 2 * BURST_PAGES; i++)
+    for (uint64_t i = 0; i < ADJACENT; i++)
         ids[i] = 1024 + i;
     miss();
     (void)cache_thread_background(true);
-    cache_scan_begin(fixture.cache, ids, 2 * BURST_PAGES);
+    cache_scan_begin(fixture.cache, ids, ADJACENT);
     (void)cache_thread_background(false);
     ftk_iobufs_stats(fixture.bufs, &stats);
     CHECK(stats.reads == 2 && stats.pending_max == 1 && stats.pending == 0);
-    for (uint64_t i = 0; i < 2 * BURST_PAGES; i++)
+    for (uint64_t i = 0; i < ADJACENT; i++)
         CHECK_EQ(fixture_state(&fixture, ids[i]) & CACHE_STATE_MASK, CACHE_RESIDENT);
     fixture_close(&fixture);
 }
@@ -93,19 +95,19 @@ background_read_ahead_waits_for_each_burst(void)
 static void
 scattered_background_reads_go_in_bursts(void)
 {
-    uint64_t ids[4 * CACHE__BURST_IOS];
+    uint64_t ids[SCATTERED];
     struct ftk_iobufs_stats stats;
 
     begin(READER);
-    for (uint64_t i = 0; i < 4 * CACHE__BURST_IOS; i++)
+    for (uint64_t i = 0; i < SCATTERED; i++)
         ids[i] = 1024 + 2 * i;
     miss();
     miss(); /* so that the count differs from the one that this thread saw in another case */
     (void)cache_thread_background(true);
-    REQUIRE_OK(cache_fetch_many(fixture.cache, ids, 4 * CACHE__BURST_IOS, 0));
+    REQUIRE_OK(cache_fetch_many(fixture.cache, ids, SCATTERED, 0));
     (void)cache_thread_background(false);
     ftk_iobufs_stats(fixture.bufs, &stats);
-    CHECK(stats.reads == 4 * CACHE__BURST_IOS && stats.pending_max <= CACHE__BURST_IOS);
+    CHECK(stats.reads == SCATTERED && stats.pending_max <= CACHE__BURST_IOS);
     fixture_close(&fixture);
 }
 
