@@ -6,7 +6,7 @@
  * with a piece in a victim to the tail, in key order.  It logs nothing.
  *
  * A value may have a second piece in another slab, which loses those bytes.  To keep that loss
- * small, the unit of choice is a row of the table, whose slabs were mostly filled one after another.
+ * small, the unit of choice is a row of the table, whose slabs were mostly filled in sequence.
  */
 #ifndef ENGINE_REPACK_H
 #define ENGINE_REPACK_H

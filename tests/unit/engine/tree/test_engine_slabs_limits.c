@@ -279,7 +279,7 @@ checkpoints_run(void *failures)
     }
 }
 
-/* An append to a slab that is being written would fail its checksum, or be missing from the file. */
+/* An append to a slab that is being written would fail its checksum, or miss the file. */
 static void
 the_tail_is_appended_to_while_checkpoints_write_it(void)
 {
