@@ -35,7 +35,8 @@ giga_figures_make(struct giga_figures *figures, struct giga_run *run)
     figures->checkpoint_sync_seconds = giga_series_sync_seconds(&run->series, stat);
     figures->compression_ratio =
         results->compression.stored_space_bytes > 0
-            ? (double)results->compression.plain_space_bytes / (double)results->compression.stored_space_bytes
+            ? (double)results->compression.plain_space_bytes /
+                  (double)results->compression.stored_space_bytes
             : 1;
     giga_machine_learn(&figures->machine, run->options->db);
     figures->reads_per_object = giga_reads_per_object(stat, atomic_load(&run->gauges.work));
@@ -75,7 +76,8 @@ stat_text(struct giga_run *run, const struct giga_figures *figures, FILE *out)
             stat->encrypted ? "; encrypted" : "");
     if (results->compression.enabled)
         fprintf(out, "compression %.2f times: about %s of records in %s\n",
-                figures->compression_ratio, ftk_bytes_text(a, results->compression.plain_space_bytes),
+                figures->compression_ratio,
+                ftk_bytes_text(a, results->compression.plain_space_bytes),
                 ftk_bytes_text(b, results->compression.stored_space_bytes));
     fprintf(out, "device      %s written", ftk_bytes_text(a, results->device_bytes_written));
     if (results->device_rate > 0)

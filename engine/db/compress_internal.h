@@ -290,7 +290,7 @@ typedef ftk_status sample_visitor(void *context, const struct stored *stored, ui
                                   bool *full_out);
 /* Called after a range, with its visited values and all its keys.  Those may be an estimate. */
 typedef void sample_range_end(void *context, uint32_t place, uint64_t visited, uint64_t keys);
-/* Divide the tree into ranges, which differ in their numbers of keys.  It need not be compressed. */
+/* Divide the tree into ranges, whose numbers of keys differ.  It need not be compressed. */
 struct sampling;
 ftk_status sampling_open(kiln_txn *txn, struct tree *tree, struct sampling **sampling_out);
 void sampling_close(struct sampling *sampling); /* NULL is fine */

@@ -9,8 +9,8 @@
  *     slab 7                      slab 12                     slab 13
  *     | header | A    | B ...     | header | ... B | C ...    | header | ... C |        |
  *
- * A slab has the checksum and birth of a tree page, the type PAGE_SLAB, and level 0.  PAGE_COUNT has
- * the number of content bytes that were ever appended.  The content starts at SLAB_HEADER_BYTES.
+ * A slab has the checksum and birth of a tree page, the type PAGE_SLAB, and level 0.  PAGE_COUNT
+ * has the number of content bytes that were appended.  The content starts at SLAB_HEADER_BYTES.
  *
  * slab_ref: it takes the place of a large_ref in a leaf
  * OFFSET SIZE FIELD    MEANING
@@ -22,7 +22,7 @@
  *                      next pages, which have the same birth.  All of these start at offset 0.
  *
  * The *slab table* is a tree that owns the slabs.  The catalog row with the key SLAB_TABLE_KEY has
- * its first CATALOG_NAME bytes like a catalog entry, then one zero byte.  An empty table has no row.
+ * its first CATALOG_NAME bytes like a catalog entry, then a zero byte.  An empty table has no row.
  *   key    SLAB_ROW_PREFIX, then page id / SLAB_ROW_PAGES (5, big-endian)
  *   value  for each of these pages: bytes of live pieces (2), birth (8); zeros if it is no slab
  */

@@ -192,7 +192,7 @@ struct db_compression {
     struct ftk_mutex mutex; /* guards the list and its reference counts; no lock is taken inside */
     struct compress_dictionary *dictionaries; /* those that transaction objects have loaded */
     bool scanned;                     /* false: any collection may have work for the task */
-    kiln_coll work_first, work_last;  /* otherwise only these; 0: none.  The mutex guards all three */
+    kiln_coll work_first, work_last;  /* otherwise only these; 0: none.  The mutex guards all 3 */
 };
 
 struct kiln_db {

@@ -179,7 +179,8 @@ what_was_missed_is_a_hit_the_next_time(void)
     }
     CHECK(stat[1].cache_misses > stat[0].cache_misses);
     CHECK_EQ(stat[2].cache_misses, stat[1].cache_misses);
-    CHECK_EQ(stat[2].cache_hits - stat[1].cache_hits,
+    /* The second reader has the tree from the first, and skips the catalog's page. */
+    CHECK_EQ(stat[2].cache_hits - stat[1].cache_hits + 1,
              stat[1].cache_hits - stat[0].cache_hits + stat[1].cache_misses - stat[0].cache_misses);
     engine_end(disk, db);
 }
