@@ -392,7 +392,7 @@ layers_piece_build(kiln_txn *txn, const struct tree *tree, uint32_t position, ui
                                 .piece = piece,
                                 .position = position,
                                 .filtered = (output->flags & LAYER_FILTERED) != 0};
-    if (!piece->absorbs && !space_is_full(txn->db->space) &&
+    if (!piece->absorbs && !(txn->write && space_is_full(txn->db->space)) && /* it needs the lock */
         (layers_are_forced(txn) || layers_values_weight(txn, output) > 0))
         builder->copied_max = COPIED_TIMES * bytes;
     pack_init(builder, output, LAYER_PUTS);

@@ -294,12 +294,12 @@ slab_changes_trim(kiln_txn *txn)
 {
     struct txn_slabs *slabs = &txn->slabs;
     const size_t count = slabs->now.count - slabs->now.applied;
+    const bool spares = txn->writer.reserve && txn->db->replay_spares;
     struct slab_change *copy = NULL;
     struct txn_scope scope;
     ftk_status rc;
 
-    if (FTK_LIKELY(count < (txn->writer.reserve && txn->db->replay_spares ? CHANGES_FEW
-                                                                          : CHANGES_MANY) &&
+    if (FTK_LIKELY(count < (spares ? CHANGES_FEW : CHANGES_MANY) &&
                    count * txn->db->page_bytes < cache_limit() / CACHE_PART))
         return FTK_OK;
     FTK_TRY(in_place_end(txn));

@@ -17,7 +17,7 @@ enum {
 bool
 slab_saves(const kiln_db *db, uint64_t size)
 {
-    if (size > (uint64_t)SLAB_VALUE_PAGES * slab_content_bytes(db->node_bytes) ||
+    if (size == 0 || size > (uint64_t)SLAB_VALUE_PAGES * slab_content_bytes(db->node_bytes) ||
         size > VALUE_PART_BYTES)
         return false;
     const uint64_t run_bytes = (uint64_t)value_run_make(db, 0, size, 0).pages * db->page_bytes;

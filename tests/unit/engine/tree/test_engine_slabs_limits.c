@@ -89,6 +89,15 @@ a_stamp_does_not_cover_a_slab_of_its_own_transaction(void)
     end();
 }
 
+/* A merge asks this about the size in a reference from disk. */
+static void
+a_forged_size_of_zero_saves_nothing(void)
+{
+    begin();
+    CHECK(!slab_saves(db, 0));
+    end();
+}
+
 /* ---- a full disk ----------------------------------------------------------------------------- */
 
 /* Put values under ascending keys of a collection until the disk is full.  Returns their number. */
@@ -306,6 +315,7 @@ the_tail_is_appended_to_while_checkpoints_write_it(void)
 
 TEST_MAIN("engine_slabs_limits", TEST(a_value_borrowed_from_a_leaf_is_logged_as_it_was),
           TEST(a_stamp_does_not_cover_a_slab_of_its_own_transaction),
+          TEST(a_forged_size_of_zero_saves_nothing),
           TEST(a_compaction_frees_deleted_bytes_on_a_full_disk),
           TEST(repacking_ends_when_it_frees_nothing),
           TEST(a_replay_on_a_full_disk_reuses_its_slabs),
