@@ -17,6 +17,8 @@
  *    *hot* files, which were needed again within a period of being parked.
  * 6. Locks: a file's mutex, then its directory's, then the list's, then that of the lockable files.
  *    Under the list's mutex, a file's is only tried.
+ * 7. When closes leave fewer than the kept descriptors, parked files get theirs back, one after the
+ *    other.  So in a shortage a parked file finds another one to trade with.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -60,13 +62,17 @@ struct ftk__park {
 
     struct ftk__park *previous, *next; /* guarded by the list's mutex, as what follows */
     bool hot;
+    bool refused; /* rule 7 has failed to open it */
 };
 
-/* Those that have a descriptor, the oldest first. */
+struct chain {
+    struct ftk__park *first, *last; /* the oldest first */
+};
+
 static struct {
     struct ftk_mutex mutex;
-    struct ftk__park *first, *last;
-    _Atomic unsigned count;
+    struct chain open, parked;
+    _Atomic unsigned count; /* of `open` */
 } list = {.mutex = FTK_MUTEX_INIT};
 static unsigned kept = FTK_PARK_KEPT;
 
@@ -74,7 +80,7 @@ static void
 list_forget(void)
 {
     ftk_mutex_init(&list.mutex);
-    list.first = list.last = NULL;
+    list.open = list.parked = (struct chain){0};
     atomic_store(&list.count, 0);
 }
 
@@ -91,30 +97,56 @@ ftk_park_kept_set(unsigned count)
     kept = count;
 }
 
+/* For this and the next two, the list's mutex is held. */
+static void
+chain_append(struct chain *chain, struct ftk__park *park)
+{
+    park->previous = chain->last;
+    park->next = NULL;
+    *(chain->last != NULL ? &chain->last->next : &chain->first) = park;
+    chain->last = park;
+    if (chain == &list.open)
+        atomic_fetch_add(&list.count, 1);
+}
+
+static void
+chain_remove(struct chain *chain, struct ftk__park *park)
+{
+    FTK_ASSERT((park->previous == NULL) == (chain->first == park));
+    *(park->previous != NULL ? &park->previous->next : &chain->first) = park->next;
+    *(park->next != NULL ? &park->next->previous : &chain->last) = park->previous;
+    if (chain == &list.open)
+        atomic_fetch_sub(&list.count, 1);
+}
+
+/* Rule 7. */
+static void
+refill_at(uint64_t deadline_ns)
+{
+    struct ftk__park *park = atomic_load(&list.count) < kept ? list.parked.first : NULL;
+
+    while (park != NULL && park->refused)
+        park = park->next;
+    if (park != NULL)
+        ftk_job_wake_at(&park->job, deadline_ns);
+}
+
+/* The file has got a descriptor. */
 static void
 list_add(struct ftk__park *park, bool hot)
 {
     bool too_many;
 
     ftk_mutex_lock(&list.mutex);
+    if (atomic_fetch_and(&park->users, ~PARKED) & PARKED)
+        chain_remove(&list.parked, park);
     park->hot = hot;
-    park->previous = list.last;
-    park->next = NULL;
-    *(list.last != NULL ? &list.last->next : &list.first) = park;
-    list.last = park;
-    too_many = atomic_fetch_add(&list.count, 1) >= kept;
+    park->refused = false;
+    chain_append(&list.open, park);
+    too_many = atomic_load(&list.count) > kept;
     ftk_mutex_unlock(&list.mutex);
     if (too_many)
         ftk_job_wake_at(&park->job, ftk_job_next_tick(IDLE_NS));
-}
-
-/* The list's mutex is held. */
-static void
-list_remove(struct ftk__park *park)
-{
-    *(park->previous != NULL ? &park->previous->next : &list.first) = park->next;
-    *(park->next != NULL ? &park->next->previous : &list.last) = park->previous;
-    atomic_fetch_sub(&list.count, 1);
 }
 
 /* ---- parking ---- */
@@ -127,6 +159,16 @@ anchor_drop(struct ftk__park *park)
     park->anchor = NULL;
 }
 
+/* The number goes first: a child that is forked meanwhile must not close it again. */
+static void
+number_close(struct ftk__park *park)
+{
+    const int fd = *park->fd;
+
+    *park->fd = -1;
+    (void)close(fd);
+}
+
 static bool
 descriptor_close(struct ftk__park *park)
 {
@@ -136,12 +178,11 @@ descriptor_close(struct ftk__park *park)
         return false;
     if (park->file != NULL)
         return ftk__lockable_park(park->file, &park->anchor);
-    (void)close(*park->fd);
-    *park->fd = -1;
+    number_close(park);
     return true;
 }
 
-/* Rule 1.  The list's mutex is held, and the file is in the list. */
+/* Rule 1.  The list's mutex is held, and the file has a descriptor. */
 static bool
 park_try(struct ftk__park *park)
 {
@@ -153,10 +194,12 @@ park_try(struct ftk__park *park)
     if (atomic_compare_exchange_strong(&park->users, &none, PARKED)) {
         parked = descriptor_close(park);
         park->parked_ns = ftk_clock_coarse_ns();
-        if (parked)
-            list_remove(park);
-        else
+        if (parked) {
+            chain_remove(&list.open, park);
+            chain_append(&list.parked, park);
+        } else {
             atomic_fetch_and(&park->users, ~PARKED);
+        }
     }
     ftk_mutex_unlock(&park->mutex);
     return parked;
@@ -169,19 +212,34 @@ oldest_park(bool spares_hot)
     struct ftk__park *park;
 
     ftk_mutex_lock(&list.mutex);
-    park = list.first;
+    park = list.open.first;
     while (park != NULL && ((spares_hot && park->hot) || !park_try(park)))
         park = park->next;
     ftk_mutex_unlock(&list.mutex);
     return park != NULL;
 }
 
-/* Rule 5, before another file enters the list. */
+/* Rule 5, before another file gets a descriptor. */
 static void
 burst_limit(void)
 {
     if (atomic_load(&list.count) >= kept + BURST)
         (void)oldest_park(true);
+}
+
+/* Rule 7.  If the count has not grown, this file was refused or has traded with another. */
+static void
+refill(struct ftk__park *park)
+{
+    const unsigned before = atomic_load(&list.count);
+    const ftk_status rc = ftk__park_enter(park);
+
+    if (rc == FTK_OK)
+        ftk__park_leave(park);
+    ftk_mutex_lock(&list.mutex);
+    park->refused = rc == FTK_IO;
+    refill_at(atomic_load(&list.count) > before ? ftk_clock_ns() : ftk_job_next_tick(IDLE_NS));
+    ftk_mutex_unlock(&list.mutex);
 }
 
 static uint64_t
@@ -190,6 +248,8 @@ job_run(void *context)
     struct ftk__park *park = context;
     bool again;
 
+    if (atomic_load(&list.count) < kept)
+        refill(park);
     ftk_mutex_lock(&list.mutex);
     again = atomic_load(&list.count) > kept && !(atomic_load(&park->users) & PARKED) &&
             (atomic_exchange(&park->used, false) || !park_try(park));
@@ -212,11 +272,11 @@ is_same(const struct ftk__park *park, const struct stat *about)
 }
 
 static bool
-has_name(const struct ftk__park *park, const char *name)
+has_name(const struct ftk__park *park, const char *name, int flags)
 {
     struct stat about;
 
-    return fstatat(parent_fd(park), name, &about, 0) == 0 && is_same(park, &about);
+    return fstatat(parent_fd(park), name, &about, flags) == 0 && is_same(park, &about);
 }
 
 static const char *
@@ -232,8 +292,7 @@ reopen_undo(struct ftk__park *park)
 {
     if (park->file != NULL)
         ftk__lockable_end(park->file);
-    (void)close(*park->fd);
-    *park->fd = -1;
+    number_close(park);
 }
 
 /* Rule 2.  This and the next two return 0 or an errno. */
@@ -271,7 +330,7 @@ renamed_open(struct ftk__park *park)
         return err;
     }
     while (err == ENOENT && (entry = readdir(stream)) != NULL)
-        if (has_name(park, entry->d_name))
+        if (has_name(park, entry->d_name, 0))
             err = name_open(park, entry->d_name);
     closedir(stream);
     return err;
@@ -319,7 +378,6 @@ unpark(struct ftk__park *park)
     }
     if (!park->locked) /* rules 3 and 4 */
         anchor_drop(park);
-    atomic_fetch_and(&park->users, ~PARKED);
     burst_limit();
     list_add(park, ftk_clock_coarse_ns() - park->parked_ns < IDLE_NS);
     return FTK_OK;
@@ -458,7 +516,7 @@ ftk_dir_allow_parking(struct ftk_dir *base, const struct ftk_dir *parent)
         return;
     model.fd = &dir->fd;
     model.identity = (struct ftk_identity){.device = about.st_dev, .inode = about.st_ino};
-    if (has_name(&model, first_name(&model)))
+    if (has_name(&model, first_name(&model), AT_SYMLINK_NOFOLLOW)) /* a link's target may move */
         dir->park = park_new(&model);
 }
 
@@ -466,12 +524,13 @@ void
 ftk__park_end(struct ftk__park *park)
 {
     if (park != NULL && park->forks == ftk_forks()) {
-        ftk_job_close(&park->job);
+        ftk_job_stop(&park->job);
         ftk_mutex_lock(&list.mutex);
         FTK_ASSERT((atomic_load(&park->users) & ~PARKED) == 0);
-        if (!(atomic_load(&park->users) & PARKED))
-            list_remove(park);
+        chain_remove(atomic_load(&park->users) & PARKED ? &list.parked : &list.open, park);
+        refill_at(ftk_job_next_tick(IDLE_NS));
         ftk_mutex_unlock(&list.mutex);
+        ftk_job_close(&park->job); /* not before: refill_at wakes any job in the list */
         anchor_drop(park);
         ftk_mutex_release(&park->mutex);
     }

@@ -4,7 +4,8 @@
  *
  * A file is *parked* while it is open but has no descriptor.  Its next use opens it again in its
  * directory.  Nothing else shows: it keeps its lock and its mark, and may be renamed within that
- * directory.  If it was removed, or moved elsewhere, its next use fails with FTK_IO.
+ * directory.  If it was removed or moved elsewhere, or the process may no longer open it, its uses
+ * fail with FTK_IO.
  *
  * Files are parked only while more than FTK_PARK_KEPT of those that allow it have a descriptor, so
  * never in a process with a dozen databases.  They must be on one of the common local file systems,
@@ -23,6 +24,14 @@ void ftk_file_allow_parking(struct ftk_file *file, const struct ftk_dir *dir);
 /* Let the files be parked that are opened in `dir` from now on.  So is `dir` itself, if it has a
  * name in `parent`.  That may be NULL, and must otherwise stay open as long. */
 void ftk_dir_allow_parking(struct ftk_dir *dir, const struct ftk_dir *parent);
+
+/*
+ * Give a parked file its descriptor now, so that the next use is unlikely to fail for lack of it.
+ * Nothing happens to another file, or to NULL.
+ *
+ * errors: FTK_NOMEM (no descriptor is free), FTK_IO.  The file stays parked.
+ */
+ftk_status ftk_file_unpark(struct ftk_file *file);
 
 /* Tests only, while no file allows parking: replace FTK_PARK_KEPT. */
 void ftk_park_kept_set(unsigned count);

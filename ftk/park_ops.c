@@ -138,6 +138,17 @@ parking_open(struct ftk_disk *disk, const struct ftk_dir *dir, const char *path,
     return rc;
 }
 
+ftk_status
+ftk_file_unpark(struct ftk_file *file)
+{
+    ftk_status rc;
+
+    if (file == NULL || file->disk != ftk_disk_native())
+        return FTK_OK;
+    rc = ftk__park_enter(of_file(file));
+    return rc != FTK_OK ? rc : left(of_file(file), rc);
+}
+
 static void
 parking_close(struct ftk_file *file)
 {

@@ -6,6 +6,7 @@
 #include "ftk/bytes.h"
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
+#include "ftk/park.h"
 #include "ftk/random.h"
 #include "ftk/spin.h"
 #include "rfl/rfl_cipher.h"
@@ -125,6 +126,8 @@ room_make(struct rfl_log *log, uint64_t size, bool reserved)
 
         if (FTK_UNLIKELY(log->failed))
             return rfl__failed(log);
+        if (FTK_UNLIKELY((rc = ftk_file_unpark(buffer->segment->file)) != FTK_OK))
+            return rc; /* rfl_unpark.h */
         if (FTK_LIKELY(!last && !full && buffer->used + need <= log->buffer_bytes))
             return FTK_OK;
         since_ns = ftk_clock_ns();

@@ -15,6 +15,8 @@
 #include "ftk/mem.h"
 #include "rfl/rfl_internal.h"
 
+#define SYNC_RETRY_NS 100000000u
+
 /* ---- flusher ---- */
 
 void
@@ -59,13 +61,20 @@ writeback(struct rfl_log *log)
     active->users--;
 }
 
-/* With the mutex, dropped meanwhile.  A failure is in log->error. */
-static void
+/* With the mutex, dropped meanwhile.  A failure is in log->error.  Returns 0, or when to try again
+ * if a parked file could not be opened. */
+static uint64_t
 sync_to(struct rfl_log *log, uint64_t lsn)
 {
+    ftk_status rc;
+
     ftk_mutex_unlock(&log->mutex);
-    (void)rfl__sync(log, lsn, false);
+    rc = rfl__sync(log, lsn, false);
     ftk_mutex_lock(&log->mutex);
+    if (rc == FTK_OK || log->failed)
+        return 0;
+    log->lazy_deadline_ns = ftk_clock_ns() + SYNC_RETRY_NS;
+    return log->lazy_deadline_ns;
 }
 
 /* A lazy commit's time is over: its promise comes before all that makes later syncs cheaper. */
@@ -144,10 +153,10 @@ flusher_run(void *context)
     uint64_t next_ns = 0;
 
     ftk_mutex_lock(&log->mutex);
-    while (!log->stop && !log->failed) {
+    while (!log->stop && !log->failed && next_ns == 0) {
         if (lazy_due(log)) {
             log->lazy_deadline_ns = 0; /* who commits from here on sets a new one */
-            sync_to(log, log->lsn_end);
+            next_ns = sync_to(log, log->lsn_end);
         } else if (log->watermark_deadline_ns != 0 &&
                    ftk_clock_ns() >= log->watermark_deadline_ns) {
             rfl__watermark_sync(log);
@@ -160,7 +169,7 @@ flusher_run(void *context)
         } else if (log->writeback_wanted) {
             writeback(log);
         } else if (full_unsynced(log) > log->lsn_durable) {
-            sync_to(log, full_unsynced(log));
+            next_ns = sync_to(log, full_unsynced(log));
         } else {
             next_ns = next_run_ns(log, log->lazy_deadline_ns);
             break;

@@ -22,6 +22,7 @@
 #include "ftk/clock.h"
 #include "ftk/spin.h"
 #include "rfl/rfl_internal.h"
+#include "rfl/rfl_unpark.h"
 
 /* The page cache keeps a long write in one piece, and each small commit pays for all of that. */
 #define PREWRITE_IO_BYTES (16u << 10)
@@ -554,8 +555,8 @@ sync_join(struct rfl_log *log, uint64_t lsn_end, bool asked, uint64_t anchor)
         ftk_mutex_unlock(&log->mutex);
         return FTK_OK;
     }
-    if (log->failed) {
-        rc = rfl__failed(log);
+    rc = log->failed ? rfl__failed(log) : log->syncing ? FTK_OK : rfl__unpark(log);
+    if (rc != FTK_OK) {
         ftk_mutex_unlock(&log->mutex);
         return rc;
     }

@@ -18,6 +18,7 @@
 #include "ftk/bytes.h"
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
+#include "ftk/park.h"
 #include "rfl/rfl_internal.h"
 
 /* The budget: a write of 2 us per millisecond costs 0.2 %, and short bursts are not limited. */
@@ -120,7 +121,8 @@ deadline_advance(struct rfl_log *log, uint64_t deadline_ns)
     rfl__flusher_wake(log);
 }
 
-/* With the mutex, dropped meanwhile.  A full disk must not fail commits that are durable. */
+/* With the mutex, dropped meanwhile.  A full disk must not fail commits that are durable, and
+ * neither must a parked file that cannot be opened. */
 static ftk_status
 due_write(struct rfl_log *log)
 {
@@ -128,6 +130,8 @@ due_write(struct rfl_log *log)
     ftk_status rc;
 
     FTK_ASSERT(!log->watermark_writing && lsn > log->lsn_watermark);
+    if (ftk_file_unpark(log->lock_file) != FTK_OK)
+        return FTK_OK;
     log->watermark_writing = true;
     ftk_mutex_unlock(&log->mutex);
     rc = watermark_write(log, lsn);
@@ -185,6 +189,10 @@ rfl__watermark_sync(struct rfl_log *log)
     if (log->lsn_watermark_due > log->lsn_watermark)
         rc = due_write(log);
     if (rc == FTK_OK && log->watermark_sync_ns != 0 && ftk_clock_ns() >= log->watermark_sync_ns) {
+        if (ftk_file_unpark(log->lock_file) != FTK_OK) {
+            log->watermark_deadline_ns = log->watermark_sync_ns = ftk_clock_ns() + SYNC_DELAY_NS;
+            return;
+        }
         log->watermark_sync_ns = 0;
         ftk_mutex_unlock(&log->mutex);
         rc = ftk_file_sync(log->lock_file);

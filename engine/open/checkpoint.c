@@ -25,6 +25,7 @@
 #include "engine/txn/events.h"
 #include "ftk/clock.h"
 #include "ftk/number.h"
+#include "rfl/rfl_unpark.h"
 
 /* The newest snapshot has some of the log that the open found, but not all. */
 static bool
@@ -114,6 +115,8 @@ begin(void *context, bool forced, uint64_t *limit_out, bool *due_out)
     rc = db_check_failed(db);
     if (rc == FTK_OK && db->sink != NULL)
         rc = db->sink->ops->checkpoint(db, false);
+    if (rc == FTK_OK && db->log != NULL) /* after an error here, the checkpoint is tried again */
+        rc = rfl_unpark(db->log);
     if (rc == FTK_OK)
         rc = space_marks_review(db->space);
     if (rc != FTK_OK)

@@ -208,6 +208,51 @@ a_use_at_the_limit_of_descriptors_parks_another_file(void)
     scene_end();
 }
 
+/* Otherwise the last files would have no descriptor to trade in a shortage. */
+static void
+files_get_their_descriptors_back_when_others_close(void)
+{
+    enum { KEPT = 8, COUNT = 60, LEFT = 4 };
+    struct ftk_file *files[COUNT];
+    char name[16];
+
+    if (!scene_begin(KEPT))
+        return;
+    for (unsigned i = 0; i < COUNT; i++) {
+        snprintf(name, sizeof(name), "%u", i);
+        files[i] = file_with(name, (char)i);
+    }
+    EVENTUALLY(process_descriptors() <= descriptors + KEPT);
+    REQUIRE(unlink(test_path("dir/0")) == 0); /* it does not hold up the others */
+    for (unsigned i = LEFT; i < COUNT; i++)
+        ftk_file_close(files[i]);
+    EVENTUALLY(process_descriptors() == descriptors + LEFT); /* with the directory */
+    for (unsigned i = 0; i < LEFT; i++)
+        ftk_file_close(files[i]);
+    scene_end();
+}
+
+/* The link's target has another path after a chroot, too. */
+static void
+a_directory_behind_a_link_may_move(void)
+{
+    struct ftk_file *file;
+
+    if (!scene_begin(0))
+        return;
+    ftk_dir_close(dir);
+    REQUIRE(mkdir(test_path("dir/log"), 0777) == 0 && symlink("dir/log", test_path("link")) == 0);
+    REQUIRE_OK(ftk_dir_open_in(top, "link", &dir));
+    ftk_dir_allow_parking(dir, top);
+    file = file_with("f", 'f');
+    EVENTUALLY(process_descriptors() <= descriptors + 1);
+    ftk_clock_sleep_ns(600000000); /* a directory would be parked by now */
+    REQUIRE(rename(test_path("dir"), test_path("moved")) == 0);
+    CHECK_EQ(byte_of(file), 'f');
+    ftk_file_close(file);
+    scene_end();
+}
+
 enum { RACE_FILES = 40 };
 static struct ftk_file *race_files[RACE_FILES];
 static _Atomic unsigned race_errors;
@@ -254,4 +299,5 @@ TEST_MAIN("ftk_park", TEST(locks_and_marks_last_until_the_close),
           TEST(a_file_is_found_after_a_rename_and_never_mistaken),
           TEST(a_forked_child_does_not_keep_the_lock),
           TEST(a_use_at_the_limit_of_descriptors_parks_another_file),
-          TEST(a_file_in_use_keeps_its_descriptor))
+          TEST(files_get_their_descriptors_back_when_others_close),
+          TEST(a_directory_behind_a_link_may_move), TEST(a_file_in_use_keeps_its_descriptor))

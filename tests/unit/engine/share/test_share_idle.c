@@ -3,6 +3,8 @@
  * tests/unit/engine/share/test_share_idle.c -- an idle database has no thread, no kernel AIO
  * context and four descriptors, and still does all that it did.
  */
+#include <sys/resource.h>
+
 #include "engine/share/hosting.h"
 #include "ftk/disk_internal.h"
 #include "ftk/job.h"
@@ -157,6 +159,88 @@ no_duty_is_lost_while_no_thread_can_start(void)
     MUST(kiln_close(owner));
 }
 
+/* Returns NULL if this file system parks nothing. */
+static kiln_db *
+parked_owner(kiln_durability durability)
+{
+    kiln_db *owner;
+
+    idle_begin();
+    owner = open_owner();
+    if (ftk__native_file(owner->host->ring.file)->park == NULL) {
+        MUST(kiln_close(owner));
+        return NULL;
+    }
+    MUST(store_try(owner, 1, 1, 8, durability));
+    idle_await(owner, 1);
+    return owner;
+}
+
+static void
+owner_has_survived(kiln_db *owner)
+{
+    CHECK_EQ(load(owner, 1), 1);
+    MUST(store_try(owner, 2, 2, 8, KILN_FULL));
+    MUST(kiln_close(owner));
+    owner = open_owner();
+    CHECK(load(owner, 1) == 1 && load(owner, 2) == 2);
+    MUST(kiln_close(owner));
+}
+
+static void
+a_commit_without_a_descriptor_for_the_log_fails_alone(void)
+{
+    kiln_db *owner = parked_owner(KILN_FULL);
+    struct rlimit before;
+    kiln_status status;
+
+    if (owner == NULL)
+        return;
+    INSIST(getrlimit(RLIMIT_NOFILE, &before) == 0);
+    INSIST(setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, before.rlim_max}) == 0);
+    status = store_try(owner, 1, 9, 8, KILN_FULL);
+    INSIST(setrlimit(RLIMIT_NOFILE, &before) == 0);
+    GIVES(status, KILN_NOMEM);
+    owner_has_survived(owner);
+}
+
+static void
+a_commit_that_cannot_reach_the_log_fails_alone(void)
+{
+    kiln_db *owner = parked_owner(KILN_FULL);
+
+    if (owner == NULL)
+        return;
+    INSIST(rename(file_path("rfl"), test_path("elsewhere")) == 0);
+    GIVES(store_try(owner, 1, 9, 8, KILN_FULL), KILN_IO);
+    ERROR_HAS("cannot be opened again");
+    INSIST(rename(test_path("elsewhere"), file_path("rfl")) == 0);
+    owner_has_survived(owner);
+}
+
+static void
+syncs_wait_until_the_log_can_be_reached(void)
+{
+    kiln_db *owner = parked_owner(KILN_OS);
+    uint64_t lsn;
+
+    if (owner == NULL)
+        return;
+    lsn = rfl_lsn_end(owner->log);
+    INSIST(atomic_load(&owner->log->lsn_durable) < lsn);
+    INSIST(rename(file_path("rfl"), test_path("elsewhere")) == 0);
+    GIVES(kiln_checkpoint(owner), KILN_IO);
+    REQUIRE_OK(rfl_commit(owner->log, lsn, RFL_LAZY));
+    ftk_clock_sleep_ns(2 * owner->log->lazy_ns);
+    CHECK(!rfl_has_failed(owner->log) && load(owner, 1) == 1);
+    INSIST(rename(test_path("elsewhere"), file_path("rfl")) == 0);
+    EVENTUALLY(atomic_load(&owner->log->lsn_durable) >= lsn);
+    owner_has_survived(owner);
+}
+
 TEST_MAIN("share_idle", TEST(many_databases_share_their_threads),
           TEST(other_processes_reach_an_idle_owner), TEST(a_guest_is_served_without_the_socket),
-          TEST(no_duty_is_lost_while_no_thread_can_start))
+          TEST(no_duty_is_lost_while_no_thread_can_start),
+          TEST(a_commit_without_a_descriptor_for_the_log_fails_alone),
+          TEST(a_commit_that_cannot_reach_the_log_fails_alone),
+          TEST(syncs_wait_until_the_log_can_be_reached))
