@@ -34,13 +34,18 @@ struct db_footprint {
     uint64_t commits; /* also those that only lengthen the log */
 
     _Atomic uint64_t loose; /* operations that may have left a leaf sparse, since the last fill */
+    /* Pages replaced or freed by commits that changed slabs, since the slab table was last read.
+     * One range delete can leave every slab sparse, so operations are no measure of that. */
+    _Atomic uint64_t slab_deaths;
+    _Atomic bool slabs_sparse; /* what the table showed, until the slabs are repacked */
 
     /* engine/maintain/idle.h */
     struct ftk_job job;
     struct ftk_mutex working; /* held during a look */
     _Atomic bool ending, yielding;
-    uint64_t commits_seen, visits_seen; /* at the last look; these three are guarded by `working` */
+    uint64_t commits_seen, visits_seen; /* at the last look; these four are guarded by `working` */
     uint64_t commits_done;              /* at the end of the last complete pass */
+    uint64_t probed_id;                 /* db->changed_id at the last probe */
 };
 
 #define FOOTPRINT_IDLE_NS UINT64_C(10000000000) /* without a commit: the database is idle */

@@ -517,6 +517,8 @@ slabs_repack(struct compaction *compaction)
         FTK_TRY(settle(compaction));
         rc = repack_run(compaction->db, &options, &more);
     } while (more && (rc == FTK_OK || rc == FTK_NOSPACE));
+    if (rc == FTK_OK)
+        atomic_store(&compaction->db->footprint->slabs_sparse, false);
 out:
     return rc == FTK_NOSPACE ? FTK_OK : rc;
 }

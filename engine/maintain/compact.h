@@ -38,6 +38,8 @@ void compact_reserve_shorten(kiln_db *db, bool wanted);
 
 /* ---- compact_close.c ---- */
 
+/* Repacking would free an eighth of the live pages.  It may read the slab table. */
+bool compact_slabs_are_sparse(kiln_db *db, uint64_t pages_live);
 /* Before the checkpoint of a close: fill the leaves, if a random load has left them sparse.
  * The result is the argument `filled` of compact_at_close. */
 bool compact_before_close(kiln_db *db);

@@ -22,7 +22,9 @@ enum {
     REWRITTEN_BYTES_MAX = 1 << 30, /* that are filled, or moved without a merge */
     MERGED_GAP_PART = 16,          /* of the live pages: the smallest gap that is worth closing */
     WRITTEN_GAP_PART = 4,
-    REPACK_CHANGES_PART = 16, /* slabs are examined after one operation for so many pages */
+    REPACK_CHANGES_PART = 16, /* slabs are examined after one operation for so many pages, */
+    REPACK_DEATHS_PART = 256, /* or after one death for so many, */
+    REPACK_DEATHS_MIN = 16,   /* and these */
     REPACK_FREED_PART = 8,
 };
 
@@ -86,17 +88,37 @@ moved_bytes_of(const kiln_db *db, uint64_t most)
     return portion > MOVED_BYTES_MIN / 2 ? 2 * portion : MOVED_BYTES_MIN;
 }
 
+static void
+slabs_examine(kiln_db *db, uint64_t pages_live)
+{
+    uint64_t freed_bytes = 0;
+
+    atomic_store(&db->footprint->slab_deaths, 0);
+    atomic_store(&db->footprint->slabs_sparse,
+                 repack_estimate(db, &freed_bytes) == FTK_OK && freed_bytes >= BYTES_MIN &&
+                     freed_bytes >= pages_live * db->page_bytes / REPACK_FREED_PART);
+}
+
+/* The slab table is smaller than the pages that must have died before it is read. */
+bool
+compact_slabs_are_sparse(kiln_db *db, uint64_t pages_live)
+{
+    if (atomic_load(&db->footprint->slab_deaths) >=
+        pages_live / REPACK_DEATHS_PART + REPACK_DEATHS_MIN)
+        slabs_examine(db, pages_live);
+    return atomic_load(&db->footprint->slabs_sparse);
+}
+
 /* Updates and deletes leave slabs sparse.  Repacking reads the leaves, as a fill does. */
 static bool
 repack_is_due(kiln_db *db, const struct space_stats *space)
 {
-    const uint64_t live_bytes = space->pages_live * db->page_bytes;
-    uint64_t freed_bytes = 0;
-
-    return atomic_load(&db->slabs.used) && live_bytes <= REWRITTEN_BYTES_MAX &&
-           atomic_load(&db->footprint->loose) >= space->pages_live / REPACK_CHANGES_PART &&
-           may_rewrite(db) && repack_estimate(db, &freed_bytes) == FTK_OK &&
-           freed_bytes >= BYTES_MIN && freed_bytes >= live_bytes / REPACK_FREED_PART;
+    if (!atomic_load(&db->slabs.used) || space->pages_live * db->page_bytes > REWRITTEN_BYTES_MAX ||
+        !may_rewrite(db))
+        return false;
+    if (atomic_load(&db->footprint->loose) >= space->pages_live / REPACK_CHANGES_PART)
+        slabs_examine(db, space->pages_live);
+    return compact_slabs_are_sparse(db, space->pages_live);
 }
 
 /* All zero: nothing is due.  Filling clean leaves extends the file, so a move must follow it. */

@@ -3,6 +3,7 @@
 #include "engine/maintain/idle.h"
 
 #include "engine/db/footprint.h"
+#include "engine/db/txn.h"
 #include "engine/maintain/compact.h"
 #include "engine/maintain/log_trim.h"
 #include "ftk/clock.h"
@@ -21,7 +22,7 @@ enum {
 
 /* What a pass would do. */
 struct chores {
-    bool trims, moves, fills;
+    bool trims, moves, fills, repacks;
 };
 
 static bool
@@ -47,10 +48,13 @@ chores_find(kiln_db *db)
 
     chores.fills = live >= FILLED_BYTES_MIN &&
                    atomic_load(&db->footprint->loose) >= space.pages_live / LOOSE_PART;
+    chores.repacks = !chores.fills && compact_slabs_are_sparse(db, space.pages_live);
+
+    const bool rewrites = chores.fills || chores.repacks;
+
     chores.trims =
-        chores.fills || file + log.bytes_on_disk > live + live / SURPLUS_PART + SURPLUS_BYTES;
-    chores.moves =
-        chores.fills || (chores.trims && file > needed + live / GAP_PART + GAP_BYTES_MIN);
+        rewrites || file + log.bytes_on_disk > live + live / SURPLUS_PART + SURPLUS_BYTES;
+    chores.moves = rewrites || (chores.trims && file > needed + live / GAP_PART + GAP_BYTES_MIN);
     return chores;
 }
 
@@ -85,22 +89,55 @@ pages_are_held(kiln_db *db)
            (durable > 1 && ftk_file_is_marked(db->data, 1, durable - 1));
 }
 
+/*
+ * Another process may mark the newest checkpoint.  A secondary or a guest follows to the next one,
+ * and a backup does not.  A *probe* tells them apart: it takes a checkpoint of a new snapshot with
+ * the same pages, and the next look sees whether the mark has stayed behind.
+ */
+static bool
+probe_is_due(kiln_db *db, uint64_t changed_id)
+{
+    return db->footprint->probed_id != changed_id &&
+           ftk_file_is_marked(db->data, 1, db_published_id(db));
+}
+
+static ftk_status
+probe(kiln_db *db, const struct compact_options *options)
+{
+    kiln_txn *txn;
+    ftk_status rc;
+
+    FTK_TRY(compact_writer_lock(db, options));
+    FTK_TRY(txn_begin_unlogged_locked(db, &txn));
+    db->upkeep = true;
+    txn->catalog.dirty = true; /* there is a new snapshot */
+    FTK_TRY(txn_commit(txn));
+    FTK_TRY(compact_checkpoint(db, options, false));
+    db->footprint->probed_id = options->changed_id;
+out:
+    return rc;
+}
+
 /* *complete_out: another pass would gain nothing. */
 static ftk_status
-pass_run(kiln_db *db, struct chores chores, bool *complete_out)
+pass_run(kiln_db *db, struct chores chores, uint64_t changed_id, bool *complete_out)
 {
-    struct db_footprint *footprint = db->footprint;
     const struct compact_options options = {.moved_bytes_max = UINT64_MAX,
                                             .seen_bytes_max = UINT64_MAX,
                                             .fills = chores.fills,
-                                            .yielding = &footprint->yielding,
-                                            .changed_id = atomic_load(&db->changed_id)};
+                                            .repacks = chores.repacks,
+                                            .yielding = &db->footprint->yielding,
+                                            .changed_id = changed_id};
     ftk_status rc;
 
     *complete_out = false;
     FTK_TRY(log_trim(db, &options));
     if (chores.moves && pages_are_held(db))
         goto out;
+    if (chores.moves && probe_is_due(db, changed_id)) {
+        rc = probe(db, &options);
+        goto out;
+    }
     if (chores.moves)
         FTK_TRY(compact_run_claimed(db, &options));
     *complete_out = !chores.moves || !pages_are_held(db);
@@ -114,6 +151,7 @@ look(kiln_db *db)
 {
     struct db_footprint *footprint = db->footprint;
     const uint64_t begun_ns = ftk_clock_ns();
+    const uint64_t changed_id = atomic_load(&db->changed_id);
     bool complete;
 
     if (was_busy(db) || atomic_load(&db->compacting))
@@ -123,7 +161,7 @@ look(kiln_db *db)
     if (!chores.trims || footprint->commits_seen == footprint->commits_done)
         return 0;
 
-    const ftk_status rc = pass_run(db, chores, &complete);
+    const ftk_status rc = pass_run(db, chores, changed_id, &complete);
     const uint64_t pause_ns = (ftk_clock_ns() - begun_ns) * PAUSE_TIMES;
 
     if (rc != FTK_OK && rc != FTK_CANCELED) /* the next commit leads to another attempt */
@@ -131,7 +169,9 @@ look(kiln_db *db)
                 ftk_error_last()->text);
     if (rc != FTK_CANCELED)
         (void)was_busy(db); /* the pass's own steps do not count */
-    if (complete || (rc != FTK_OK && rc != FTK_CANCELED))
+    /* The pass does not notice a commit of the program during its last step. */
+    if ((complete || (rc != FTK_OK && rc != FTK_CANCELED)) &&
+        atomic_load(&db->changed_id) == changed_id)
         footprint->commits_done = footprint->commits_seen;
     return pause_ns > FOOTPRINT_IDLE_NS ? pause_ns : FOOTPRINT_IDLE_NS;
 }
@@ -179,7 +219,7 @@ idle_begin(kiln_db *db)
 
     if (db->log != NULL && !db->read_only)
         log_follow(db);
-    footprint->commits_done = UINT64_MAX;
+    footprint->commits_done = footprint->probed_id = UINT64_MAX;
     if (!is_enabled(db) || db->manual ||
         ftk_job_open(&footprint->job, "kiln-idle", FTK_JOB_DELAYABLE, job_run, db) != FTK_OK)
         return; /* the close returns the space */

@@ -6,7 +6,8 @@
  * files too large, runs a *pass*: a checkpoint, a trim of the log and a compaction.
  *
  * Invariants
- * 1. A look does no I/O unless it runs a pass, and only a commit leads to a second complete pass.
+ * 1. Without a pass, a look reads at most the slab table.  Only a commit leads to a second complete
+ *    pass.
  * 2. A pass ends at its next step after a commit of the program, a compaction, an erasure or the
  *    close has begun.  None of them fails or times out because of it.
  * 3. Passes take at most a sixteenth of the time.

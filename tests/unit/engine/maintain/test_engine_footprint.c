@@ -2,7 +2,9 @@
 /* tests/unit/engine/maintain/test_engine_footprint.c -- files in proportion to the data. */
 #include <errno.h>
 
+#include "engine/db/footprint.h"
 #include "engine/maintain/idle.h"
+#include "engine/open/durable_pin.h"
 #include "ftk/clock.h"
 #include "tests/unit/engine/maintain/compact_testing.h"
 
@@ -359,6 +361,64 @@ pages_are_not_moved_while_a_reader_or_secondary_holds_them(void)
     }
 }
 
+/* A backup that begins in an idle period holds the newest checkpoint. */
+static void
+the_file_does_not_grow_while_the_newest_checkpoint_is_held(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = wasteful(disk, KEYS);
+    struct durable_pin pin;
+
+    OK(kiln_compact(db, NULL, NULL));
+    change(db, KEYS / 2, KEYS, BATCH, 0);
+    OK(kiln_checkpoint(db));
+    OK(durable_pin_take(db, &pin));
+
+    const uint64_t bytes = data_bytes(disk), commits = atomic_load(&db->commits);
+    idle_for_a_minute(db);
+    CHECK_EQ(data_bytes(disk), bytes);
+    CHECK(atomic_load(&db->commits) <= commits + 1);
+    durable_pin_release(&pin);
+    idle_for_a_minute(db);
+    CHECK_USED(disk, idle_bound(KEYS / 2));
+    CHECK(data_bytes(disk) < bytes / 2);
+    engine_end(disk, db);
+}
+
+/* Values share slabs in the order of their puts, so one operation can leave all of them sparse. */
+static void
+the_slabs_are_repacked_after_a_range_delete(void)
+{
+    enum { COUNT = 12000, BYTES = 1100 };
+    static const uint8_t from[] = {0x50};
+
+    for (unsigned closes = 0; closes < 2; closes++) {
+        struct simdisk *disk = simdisk_new(NULL);
+        kiln_db *db = open_plain(disk);
+        uint64_t left;
+
+        change(db, 0, COUNT, BATCH, BYTES);
+        OK(kiln_close(db));
+        db = open_plain(disk);
+
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        const kiln_coll coll = engine_coll(txn, "c");
+        OK(kiln_delete_range(txn, coll, &(kiln_slice){from, sizeof(from)}, NULL, NULL));
+        OK(kiln_coll_count(txn, coll, &left));
+        OK(kiln_txn_commit(txn));
+        REQUIRE(left > COUNT / 4 && left < COUNT / 2);
+        if (closes) {
+            OK(kiln_close(db));
+            db = open_plain(disk);
+        } else {
+            idle_for_a_minute(db);
+        }
+        CHECK_MSG(data_bytes(disk) < left * BYTES / 4 * 5 + 3 * MIB, "%llu bytes",
+                  (unsigned long long)data_bytes(disk));
+        engine_end(disk, db);
+    }
+}
+
 struct arrival {
     kiln_db *db;
     uint64_t steps_left, commits;
@@ -398,6 +458,56 @@ a_pass_yields_to_a_writer_and_continues_later(void)
         idle_for_a_minute(db);
         CHECK_USED(disk, idle_bound(FEW_KEYS));
         keys_check(db, FEW_KEYS + 10);
+        engine_end(disk, db);
+    }
+}
+
+/* The commit may have deleted everything, so a pass that it overlaps is never the last one. */
+static void
+a_commit_at_any_step_of_a_pass_leads_to_another(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = wasteful(disk, FEW_KEYS);
+
+    (void)idle_look(db);
+
+    const uint64_t before = simdisk_steps(disk);
+    (void)idle_look(db);
+
+    const uint64_t steps = simdisk_steps(disk) - before;
+    engine_end(disk, db);
+    disk = simdisk_new(NULL);
+
+    struct arrival arrival = {wasteful(disk, FEW_KEYS), steps, 0};
+    db = arrival.db;
+    (void)idle_look(db);
+    simdisk_hook(disk, writer_arrive, &arrival);
+    (void)idle_look(db);
+    simdisk_hook(disk, NULL, NULL);
+    REQUIRE(arrival.commits != 0);
+    CHECK(db->footprint->commits_done != db->footprint->commits);
+    engine_end(disk, db);
+}
+
+/* Another database may need the last free bytes of the disk at any moment. */
+static void
+writes_that_fit_before_a_pass_fit_after_any_part_of_it(void)
+{
+    bool arrived = true;
+
+    for (uint64_t steps = 1; arrived; steps += 3) {
+        struct simdisk *disk = simdisk_new(NULL);
+        struct arrival arrival = {wasteful(disk, FEW_KEYS), steps, 0};
+        kiln_db *db = arrival.db;
+
+        simdisk_capacity(disk, simdisk_used(disk));
+        (void)idle_look(db);
+        simdisk_hook(disk, writer_arrive, &arrival);
+        (void)idle_look(db);
+        simdisk_hook(disk, NULL, NULL);
+        arrived = arrival.commits != 0;
+        change(db, 0, FEW_KEYS, 100, VALUE_BYTES);
+        keys_check(db, FEW_KEYS);
         engine_end(disk, db);
     }
 }
@@ -552,7 +662,11 @@ TEST_MAIN("engine_footprint", TEST(an_open_database_of_a_few_rows_is_small),
           TEST(an_idle_database_returns_space_and_then_does_nothing),
           TEST(busy_readers_and_the_flag_postpone_it),
           TEST(pages_are_not_moved_while_a_reader_or_secondary_holds_them),
+          TEST(the_file_does_not_grow_while_the_newest_checkpoint_is_held),
+          TEST(the_slabs_are_repacked_after_a_range_delete),
           TEST(a_pass_yields_to_a_writer_and_continues_later),
+          TEST(a_commit_at_any_step_of_a_pass_leads_to_another),
+          TEST(writes_that_fit_before_a_pass_fit_after_any_part_of_it),
           TEST(writers_compactions_and_a_close_may_meet_a_pass),
           TEST(all_can_be_deleted_on_a_disk_that_fills_after_a_pass),
           TEST(all_can_be_deleted_on_a_disk_that_fills_after_a_close),
