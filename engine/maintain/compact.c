@@ -635,6 +635,13 @@ out:
 }
 
 ftk_status
+compact_log(kiln_db *db, const struct compact_options *options)
+{
+    FTK_ASSERT(atomic_load(&db->compacting));
+    return db->log != NULL && db->options.rfl_segment_bytes == 0 ? log_trim(db, options) : FTK_OK;
+}
+
+ftk_status
 compact_run(kiln_db *db, const struct compact_options *options)
 {
     ftk_status rc = compact_claim(db);
@@ -642,9 +649,8 @@ compact_run(kiln_db *db, const struct compact_options *options)
     if (rc != FTK_OK)
         return rc;
     rc = compact_run_claimed(db, options);
-    if (rc == FTK_OK && is_requested(options) && db->log != NULL &&
-        db->options.rfl_segment_bytes == 0)
-        rc = log_trim(db, options);
+    if (rc == FTK_OK && is_requested(options))
+        rc = compact_log(db, options);
     compact_unclaim(db);
     return rc;
 }

@@ -24,6 +24,7 @@ ftk_status compact_run(kiln_db *db, const struct compact_options *options);
 /* Its parts, for a caller that keeps other compactions out for longer.  errors: FTK_STATE. */
 ftk_status compact_claim(kiln_db *db);
 ftk_status compact_run_claimed(kiln_db *db, const struct compact_options *options);
+ftk_status compact_log(kiln_db *db, const struct compact_options *options);
 void compact_unclaim(kiln_db *db);
 /* Only fill the sparse leaves, without a checkpoint.  No other thread may use the database.
  * samples: a tree is skipped if its first few hundred leaves are full. */

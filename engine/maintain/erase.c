@@ -439,6 +439,7 @@ erasure_run(struct erasure *erasure)
         FTK_TRY(log_replace(db));
     FTK_TRY(compact_run_claimed(db, &options));
     FTK_TRY(free_pages_wipe(erasure));
+    FTK_TRY(compact_log(db, &options));
     if (erasure->progress != NULL)
         (void)erasure->progress(erasure->context, erasure->total, erasure->total);
 out:

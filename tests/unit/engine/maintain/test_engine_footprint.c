@@ -244,6 +244,24 @@ a_close_and_a_compaction_pack_a_small_database(void)
     }
 }
 
+static void
+an_erasure_leaves_as_little_as_a_compaction(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = wasteful(disk, FEW_KEYS);
+
+    OK(kiln_compact(db, NULL, NULL));
+
+    const uint64_t bytes = simdisk_used(disk);
+    OK(kiln_erase(db, NULL, NULL));
+    CHECK_USED(disk, bytes + MIB / 4);
+    simdisk_crash(disk, test_seed());
+    db_abandon(db);
+    db = open_plain(disk);
+    keys_check(db, FEW_KEYS);
+    engine_end(disk, db);
+}
+
 /* A new segment has its name, but the log does not know it. */
 static void
 a_log_that_has_failed_does_not_shrink(void)
@@ -657,6 +675,7 @@ TEST_MAIN("engine_footprint", TEST(an_open_database_of_a_few_rows_is_small),
           TEST(the_log_of_the_fastest_writer_is_bounded),
           TEST(a_load_starts_no_checkpoint_for_space), TEST(explicit_options_keep_their_meaning),
           TEST(a_close_and_a_compaction_pack_a_small_database),
+          TEST(an_erasure_leaves_as_little_as_a_compaction),
           TEST(a_log_that_has_failed_does_not_shrink),
           TEST(a_close_repacks_the_slabs_that_updates_have_left_sparse),
           TEST(an_idle_database_returns_space_and_then_does_nothing),
