@@ -27,8 +27,8 @@ struct db_slabs {
     struct ftk_mutex mutex; /* guards the tail and its content; no lock is taken inside */
     uint64_t tail;          /* a page id; 0: none */
     uint64_t tail_birth;
-    /* The last birth at which a slab was changed other than by moving a value, and the snapshot that
-     * the last erasure of this open has left without traces. */
+    /* The last birth at which a slab was changed other than by moving a value, and the snapshot
+     * that the last erasure of this open has left without traces. */
     _Atomic uint64_t changed, erased;
 };
 

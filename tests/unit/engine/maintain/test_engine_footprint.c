@@ -431,7 +431,7 @@ the_slabs_are_repacked_after_a_range_delete(void)
         } else {
             idle_for_a_minute(db);
         }
-        CHECK_MSG(data_bytes(disk) < left * BYTES / 4 * 5 + 3 * MIB, "%llu bytes",
+        CHECK_MSG(data_bytes(disk) < left * BYTES / 4 * 5 + UINT64_C(3) * MIB, "%llu bytes",
                   (unsigned long long)data_bytes(disk));
         engine_end(disk, db);
     }
