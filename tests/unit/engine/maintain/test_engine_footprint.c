@@ -35,7 +35,7 @@ open_with(struct simdisk *disk, kiln_options options)
 
     ftk_clock_use(&clock, NULL);
     options.flags |= options.flags & KILN_SECONDARY ? 0 : KILN_CREATE | KILN_REPLAY_FIRST;
-    options.cache_bytes = 256 * MIB;
+    options.cache_bytes = UINT64_C(256) * MIB;
     REQUIRE_OK(engine_try_open(disk, &options, &db));
     return db;
 }
@@ -234,11 +234,11 @@ a_close_and_a_compaction_pack_a_small_database(void)
 
         change(db, 0, keys, value_bytes == 100 ? BATCH : 1, value_bytes);
         OK(kiln_close(db));
-        CHECK_USED(disk, DATA_BYTES / 2 * 3);
+        CHECK_USED(disk, DATA_BYTES / 2 * UINT64_C(3));
         db = open_plain(disk);
         change(db, 0, keys, BATCH, value_bytes);
         OK(kiln_compact(db, NULL, NULL));
-        CHECK_USED(disk, DATA_BYTES / 4 * 5);
+        CHECK_USED(disk, DATA_BYTES / 4 * UINT64_C(5));
         keys_check(db, keys);
         engine_end(disk, db);
     }
@@ -298,7 +298,7 @@ a_close_repacks_the_slabs_that_updates_have_left_sparse(void)
         change(db, i, i + 1, 1, BYTES);
     }
     OK(kiln_close(db));
-    CHECK_USED(disk, COUNT * (KEY_BYTES + BYTES) / 2 * 3);
+    CHECK_USED(disk, COUNT * (KEY_BYTES + BYTES) / 2 * UINT64_C(3));
     db = open_plain(disk);
     keys_check(db, COUNT);
     engine_end(disk, db);
