@@ -409,14 +409,14 @@ run 0 list wide
 prints out.txt "60000	c"
 
 # ---- compact
-head -c 6000000 /dev/zero >ballast.bin
+head -c 900000 /dev/zero >ballast.bin # a close would return a megabyte by itself
 run 0 put hollow c gone --file ballast.bin --create
 run 0 put hollow c kept "$(printf '%30000s' x)"
 run 0 delete hollow c gone
 before=$(stat -c %s hollow/data.kdb)
 run 0 compact hollow --json
 says out.txt "\"file_bytes_before\": $before,"
-[ "$(stat -c %s hollow/data.kdb)" -lt $((before / 2)) ] || fault "compact has left the file long"
+[ "$(stat -c %s hollow/data.kdb)" -lt $((before - 600000)) ] || fault "compact has left the file long"
 run 0 check hollow
 run 1 compact no-such-database
 

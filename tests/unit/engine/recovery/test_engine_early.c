@@ -57,6 +57,7 @@ open_held(const char *at, uint32_t flags)
     kiln_options options = engine_options(KILN_CREATE | flags);
     unsigned turns = 0;
 
+    options.rfl_bytes_max = UINT64_C(1) << 30; /* no checkpoint just to keep the files small */
     options.durability = KILN_OS;
     options.log = on_message;
     options.log_level = KILN_LOG_INFO;

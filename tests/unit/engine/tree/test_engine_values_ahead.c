@@ -109,6 +109,8 @@ a_compaction_reads_values_together(void)
     uint64_t before;
 
     begin(ONE_PAGE);
+    OK(kiln_close(db));
+    db = engine_open(disk, KILN_NO_WARM | KILN_NO_COMPACT);
     values_put(ONE_PAGE); /* behind the first ones */
     OK(kiln_checkpoint(db));
     OK(kiln_close(db));
