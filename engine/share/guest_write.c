@@ -323,6 +323,7 @@ commit_append(kiln_txn *txn, uint64_t generation)
         commit.flags = RING_LARGE;
         commit.ops = (struct ftk_span){(uint8_t *)&view->spool.label, sizeof(view->spool.label)};
     }
+    FTK_TRY(ring_space_ensure(&guest->ring, commit.sequence, commit.ops.size));
     while (atomic_load(&guest->ring.shared->head) + 1 == commit.sequence &&
            !ring_has_room(&guest->ring, commit.sequence, commit.ops.size)) {
         if (atomic_load(&guest->ring.shared->written) >= commit.sequence)

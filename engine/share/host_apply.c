@@ -328,8 +328,7 @@ host_erase(kiln_db *db)
     FTK_ASSERT(db->unlocked == ring_release); /* no process can append */
     if (rc != FTK_OK)
         return rc;
-    memset(host->ring.shared->bytes, 0, RING_BYTES);
-    return ftk_file_sync(host->ring.file);
+    return ring_erase(&host->ring);
 }
 
 /* The commit enters the ring before the log, so the log has none that the guests lack. */
@@ -356,6 +355,7 @@ host_announce(kiln_txn *txn)
     }
     commit.flags |= (uint32_t)writer->durability | (writer->grows ? RING_GROWS : 0u) |
                     (db->upkeep ? RING_UPKEEP : 0u) | (writer->alters ? RING_ALTERS : 0u);
+    FTK_TRY(ring_space_ensure(&host->ring, commit.sequence, commit.ops.size));
     if (!ring_has_room(&host->ring, commit.sequence, commit.ops.size))
         FTK_TRY(newest_publish(host));
     ring_append(&host->ring, &commit);

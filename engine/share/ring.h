@@ -24,8 +24,12 @@ struct ring {
     const char *path;           /* of the database, for messages; borrowed */
     const struct db_keys *keys; /* of the database; with a data key, commits are encrypted */
     uint64_t token;
+    uint64_t allocated; /* a bit for each step of shared->bytes that is known to have disk space */
     bool writable;
 };
+
+/* The file is created with space for its first steps, and gets more as commits need it. */
+enum { RING_STEP_BYTES = RING_BYTES / 64, RING_FIRST_STEPS = 4 };
 
 /* ---- ring_file.c: each call needs db->dir and db->data ---- */
 
@@ -55,6 +59,11 @@ struct ring_commit {
     struct ftk_span ops;
 };
 
+/* By the lock's holder: overwrite the bytes of all commits, and sync the file. */
+ftk_status ring_erase(struct ring *ring);
+/* By the lock's holder, before ring_has_room: find disk space for the next commit.  On a full disk
+ * the commit goes to the start of the ring.  errors: FTK_NOSPACE, FTK_NOMEM, FTK_IO. */
+ftk_status ring_space_ensure(struct ring *ring, uint64_t sequence, size_t ops_bytes);
 /* By the holder of the lock, for the commit after `head`. */
 bool ring_has_room(const struct ring *ring, uint64_t sequence, size_t ops_bytes);
 void ring_append(struct ring *ring, const struct ring_commit *commit);

@@ -10,6 +10,7 @@
 
 #include "engine/share/ring.h"
 #include "ftk/checksum.h"
+#include "ftk/mem.h"
 #include "ftk/shared_map.h"
 
 #define LOAD(word) atomic_load_explicit(word, memory_order_relaxed)
@@ -31,12 +32,50 @@ entry_end(const struct ring *ring, uint64_t sequence)
     return LOAD(&entry->offset) + LOAD(&entry->size);
 }
 
+/* The steps that `size` bytes from this offset on touch, if they do not pass the ring's end. */
+static uint64_t
+steps_of(uint64_t offset, size_t size)
+{
+    const uint64_t first = offset % RING_BYTES / RING_STEP_BYTES;
+    const uint64_t last = (offset % RING_BYTES + size - 1) / RING_STEP_BYTES;
+
+    return size == 0 ? 0 : (UINT64_MAX << first) & (UINT64_MAX >> (63 - last));
+}
+
+static bool
+is_allocated(const struct ring *ring, uint64_t offset, size_t size)
+{
+    return (steps_of(offset, size) & ~ring->allocated) == 0;
+}
+
 static uint64_t
 offset_choose(const struct ring *ring, uint64_t sequence, size_t size)
 {
     const uint64_t offset = entry_end(ring, sequence - 1), left = RING_BYTES - offset % RING_BYTES;
 
-    return size <= left ? offset : offset + left;
+    return size <= left && is_allocated(ring, offset, size) ? offset : offset + left;
+}
+
+/* Another process may have used a step already, so its bytes are written back as they are.  That
+ * needs no fallocate, and only the caller changes them. */
+static ftk_status
+steps_allocate(struct ring *ring, uint64_t steps)
+{
+    void *bytes = NULL;
+    ftk_status rc;
+
+    FTK_TRY(ftk_alloc(RING_STEP_BYTES, &bytes));
+    for (steps &= ~ring->allocated; steps != 0; steps &= steps - 1) {
+        const uint64_t step = (uint64_t)__builtin_ctzll(steps);
+        const uint64_t at = offsetof(struct ring_shared, bytes) + step * RING_STEP_BYTES;
+
+        FTK_TRY(ftk_file_read(ring->file, bytes, RING_STEP_BYTES, at));
+        FTK_TRY(ftk_file_write(ring->file, bytes, RING_STEP_BYTES, at));
+        ring->allocated |= UINT64_C(1) << step;
+    }
+out:
+    ftk_free(bytes);
+    return rc;
 }
 
 static uint64_t
@@ -83,6 +122,41 @@ commit_verify(const struct ring *ring, struct ring_commit *commit, struct ftk_bu
     return true;
 }
 
+/* A step of zeros may have no disk space, so it is not touched through the mapping. */
+ftk_status
+ring_erase(struct ring *ring)
+{
+    uint8_t *bytes = NULL;
+    ftk_status rc;
+
+    FTK_TRY(ftk_alloc(RING_STEP_BYTES, (void **)&bytes));
+    for (size_t at = 0; at < RING_BYTES; at += RING_STEP_BYTES) {
+        FTK_TRY(ftk_file_read(ring->file, bytes, RING_STEP_BYTES,
+                              offsetof(struct ring_shared, bytes) + at));
+        if (bytes[0] != 0 || memcmp(bytes, bytes + 1, RING_STEP_BYTES - 1) != 0)
+            memset(ring->shared->bytes + at, 0, RING_STEP_BYTES);
+    }
+    rc = ftk_file_sync(ring->file);
+out:
+    ftk_free(bytes);
+    return rc;
+}
+
+ftk_status
+ring_space_ensure(struct ring *ring, uint64_t sequence, size_t ops_bytes)
+{
+    const size_t size = stored_bytes(ring, ops_bytes);
+    const uint64_t end = entry_end(ring, sequence - 1) % RING_BYTES;
+    const uint64_t offset = end + size <= RING_BYTES ? end : 0;
+
+    if (FTK_LIKELY(is_allocated(ring, offset, size)))
+        return FTK_OK;
+    const ftk_status rc = steps_allocate(ring, steps_of(offset, size));
+
+    /* At the start it must end before the last commit does, or ring_has_room would never hold. */
+    return size <= end && is_allocated(ring, 0, size) ? FTK_OK : rc;
+}
+
 bool
 ring_has_room(const struct ring *ring, uint64_t sequence, size_t ops_bytes)
 {
@@ -119,6 +193,7 @@ ring_append(struct ring *ring, const struct ring_commit *commit)
     struct commit_context context;
 
     FTK_ASSERT(ring->writable && commit->ops.size <= RING_COMMIT_BYTES_MAX);
+    FTK_ASSERT(is_allocated(ring, offset, size));
     ring_lsn_clear(ring, commit->sequence);
     if (cipher != NULL)
         ftk_cipher_encrypt(cipher, NULL, commit_context(commit, &context), commit->ops, to);

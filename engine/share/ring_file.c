@@ -62,6 +62,7 @@ file_open(struct ring *ring, const kiln_db *db)
     *ring = (struct ring){.path = db->path,
                           .keys = &db->keys,
                           .token = RING_TOKEN_MIN + (random >> 2),
+                          .allocated = (1U << RING_FIRST_STEPS) - 1,
                           .writable = !db->read_only};
     return ftk_file_open_in(db->dir, RING_FILE,
                             FTK_OPEN_LOCKABLE | (ring->writable ? 0 : FTK_OPEN_READ_ONLY),
@@ -103,7 +104,7 @@ locality_check(const kiln_db *db)
                     db->path, kind);
 }
 
-/* Its space is allocated, so that no store into the mapping meets a full disk. */
+/* No store into the mapping may meet a full disk.  ring_space_ensure allocates the later steps. */
 ftk_status
 ring_create(struct ring *ring, kiln_db *db, uint64_t sequence, uint64_t lsn)
 {
@@ -116,7 +117,9 @@ ring_create(struct ring *ring, kiln_db *db, uint64_t sequence, uint64_t lsn)
     FTK_TRY(ftk_file_open_in(db->dir, RING_FILE,
                              FTK_OPEN_CREATE | FTK_OPEN_EXCLUSIVE | FTK_OPEN_PRIVATE, &file));
     ftk_file_rights_take(file, db->data, FTK_RIGHTS_SAME);
-    FTK_TRY(ftk_file_allocate(file, 0, sizeof(*shared)));
+    FTK_TRY(ftk_file_allocate(
+        file, 0, offsetof(struct ring_shared, bytes) + (size_t)RING_FIRST_STEPS * RING_STEP_BYTES));
+    FTK_TRY(ftk_file_truncate(file, sizeof(*shared)));
     FTK_TRY(file_open(ring, db));
     FTK_TRY(file_map(ring, db));
     ftk_file_allow_parking(ring->file, db->dir);

@@ -21,7 +21,7 @@ def main() -> None:
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=80m", "none", "disk"], check=True)
     ok("add", new_node("--dir", "disk/node"), "--weight", 700)
     held = copies()
-    assert 0 < held[2] < PARTITIONS // 2 and held[1] + held[2] == PARTITIONS, held
+    assert 0 < held[2] <= PARTITIONS // 2 and held[1] + held[2] == PARTITIONS, held
     refused("node 2 would get", "drain", 1)
     expect(placement()["moves"], [])
     for key in range(VALUES):

@@ -2,6 +2,7 @@
 /* tests/unit/engine/share/test_share_faults.c -- malformed commits and a damaged ring. */
 #include <fcntl.h>
 #include <stddef.h>
+#include <sys/stat.h>
 
 #include "engine/txn/log_ops.h"
 #include "tests/unit/engine/share/share_testing.h"
@@ -18,6 +19,7 @@ commit_forge(kiln_db *guest, const void *ops, size_t size, uint32_t flags)
     MUST(ring_lock(ring, guest, PATIENCE_MS, NULL, NULL));
     commit.sequence = ring->shared->head + 1;
     commit.generation = ring->shared->generation;
+    MUST(ring_space_ensure(ring, commit.sequence, commit.ops.size));
     ring_append(ring, &commit);
     ring_unlock(ring);
     ring_call_owner(ring);
@@ -264,7 +266,76 @@ a_deleted_ring_causes_no_stale_read(void)
     files_check(1, 1);
 }
 
-TEST_MAIN("share_faults", TEST(a_malformed_commit_changes_nothing),
+/* ---- the ring's disk space ---- */
+
+static uint64_t
+ring_disk_bytes(void)
+{
+    struct stat about;
+
+    REQUIRE(stat(file_path(RING_FILE), &about) == 0);
+    return (uint64_t)about.st_blocks * 512;
+}
+
+static void
+the_ring_takes_disk_space_as_commits_fill_it(void)
+{
+    case_begin();
+    kiln_db *owner = open_owner(), *guest = open_guest(0);
+
+    both_write(owner, guest);
+    MUST(kiln_erase(owner, NULL, NULL));
+    CHECK(ring_disk_bytes() < 5 << 18);
+    for (uint64_t i = 0; i < 100; i++) {
+        MUST(store_try(i % 3 == 0 ? guest : owner, 1, i, 50000, KILN_OS));
+        CHECK_EQ(load(i % 3 == 0 ? owner : guest, 1), i);
+    }
+    CHECK(ring_disk_bytes() > RING_BYTES);
+    MUST(kiln_close(guest));
+    MUST(kiln_close(owner));
+    files_check(1, 99);
+}
+
+static ftk_status (*write_before)(struct ftk_file *, const void *, size_t, uint64_t);
+
+static ftk_status
+write_unless_ring(struct ftk_file *file, const void *memory, size_t size, uint64_t offset)
+{
+    if (strstr(file->path, RING_FILE) != NULL)
+        return FTK_FAIL(FTK_NOSPACE, "no space for %s", file->path);
+    return write_before(file, memory, size, offset);
+}
+
+static void
+commits_continue_in_a_ring_that_cannot_grow(void)
+{
+    static struct ftk_disk_ops ops;
+
+    case_begin();
+    kiln_db *owner = open_owner(), *guest = open_guest(0);
+    struct ftk_disk *disk = guest->guest->ring.file->disk;
+    const struct ftk_disk_ops *before = disk->ops;
+
+    ops = *before;
+    write_before = ops.write;
+    ops.write = write_unless_ring;
+    disk->ops = &ops;
+    for (uint64_t i = 0; i < 40; i++) {
+        MUST(store_try(guest, 1, i, 50000, KILN_OS));
+        CHECK_EQ(load(owner, 1), i);
+    }
+    CHECK_EQ(store_try(guest, 1, 77, 300000, KILN_OS), KILN_NOSPACE);
+    CHECK(ring_disk_bytes() < 5 << 18);
+    both_write(owner, guest);
+    MUST(kiln_close(guest));
+    MUST(kiln_close(owner));
+    disk->ops = before;
+    files_check(1, 39);
+}
+
+TEST_MAIN("share_faults", TEST(the_ring_takes_disk_space_as_commits_fill_it),
+          TEST(commits_continue_in_a_ring_that_cannot_grow),
+          TEST(a_malformed_commit_changes_nothing),
           TEST(random_operations_leave_all_processes_equal),
           TEST(a_rejection_fails_the_commits_built_on_it),
           TEST(a_new_owner_rejects_a_damaged_commit), TEST(a_damaged_spool_fails_its_commit),

@@ -69,7 +69,7 @@ model_begin(struct simdisk **disk_out, uint64_t seed)
 {
     kiln_db *db;
 
-    *disk_out = simdisk_new(&(struct simdisk_options){.seed = test_seed()});
+    *disk_out = simdisk_new(&(struct simdisk_options){.seed = test_seed(), .logs_apart = true});
     db = forced_open(*disk_out, seed, KILN_CREATE);
     model_define(db, seed);
     return db;
@@ -606,7 +606,7 @@ large_begin(struct simdisk **disk_out, uint32_t records)
     return db;
 }
 
-/* The checkpoints keep the log short, so it is the data file that cannot grow. */
+/* The log has a disk of its own, so it is the data file that cannot grow. */
 static void
 disk_fill(struct simdisk *disk, kiln_db *db)
 {
