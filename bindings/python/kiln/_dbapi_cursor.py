@@ -82,8 +82,10 @@ def _stand_in(description: Description | None) -> sqlite3.Cursor:
 class Row(sqlite3.Row, Sequence[Any]):
     """As sqlite3.Row: a row whose values also have the names of their columns, in any case."""
     __slots__ = ()
-    keys, __getitem__ = sqlite3.Row.keys, sqlite3.Row.__getitem__  # type: ignore[assignment]
-    __iter__, __len__ = sqlite3.Row.__iter__, sqlite3.Row.__len__
+    keys: Any = sqlite3.Row.keys
+    __getitem__: Any = sqlite3.Row.__getitem__
+    __iter__: Any = sqlite3.Row.__iter__
+    __len__: Any = sqlite3.Row.__len__
 
     def __new__(cls, cursor: Any, values: tuple[Any, ...], *others: object,
                 **keywords: object) -> Self:

@@ -262,7 +262,7 @@ pages_that_are_used_often_outlast_those_used_once(void)
     world_fill(900);
     txn = engine_begin(world.db, KILN_READ);
     for (unsigned i = 0; i < 12000; i++)
-        key_get(txn, i % 3 == 0 ? i / 3 % 100 * 200 : draw(world.keys));
+        key_get(txn, i % 3 == 0 ? (uint64_t)(i / 3 % 100) * 200 : draw(world.keys));
     for (unsigned i = 0; i < 4000; i++)
         key_get(txn, draw(world.keys));
     before = cost_now();
