@@ -4,8 +4,12 @@
 
 #include <errno.h>
 #include <sched.h>
+#include <semaphore.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <sys/resource.h>
 #include <time.h>
 
 #include "ftk/clock.h"
@@ -147,7 +151,7 @@ ftk__thread_expects_callbacks(void)
 }
 
 static int
-thread_create(pthread_t *thread, struct ftk__thread_start *start)
+thread_create(pthread_t *thread, void *(*run)(void *), struct ftk__thread_start *start)
 {
     pthread_attr_t attributes;
     size_t default_bytes = 0;
@@ -159,10 +163,61 @@ thread_create(pthread_t *thread, struct ftk__thread_start *start)
     if (!start->for_callbacks || default_bytes < FTK_STACK_BYTES)
         err = pthread_attr_setstacksize(&attributes, FTK_STACK_BYTES);
     if (err == 0)
-        err = pthread_create(thread, &attributes, thread_main, start);
+        err = pthread_create(thread, &attributes, run, start);
     pthread_attr_destroy(&attributes);
     /* EINVAL: the program's thread-local variables do not fit. */
-    return err == EINVAL ? pthread_create(thread, NULL, thread_main, start) : err;
+    return err == EINVAL ? pthread_create(thread, NULL, run, start) : err;
+}
+
+/*
+ * A thread's first allocation may create an arena, and jemalloc crashes if it cannot map one.  So
+ * under a limit of address space, a thread starts only if there is room for that, and allocates
+ * before its starter continues.
+ */
+struct limited_start {
+    struct ftk__thread_start start; /* a copy, for thread_create */
+    struct ftk__thread_start *own;
+    sem_t allocated;
+};
+
+static void *
+limited_main(void *argument)
+{
+    struct limited_start *limited = argument;
+    struct ftk__thread_start *own = limited->own;
+    void *volatile memory = malloc(1);
+
+    free(memory);
+    sem_post(&limited->allocated);
+    return thread_main(own);
+}
+
+static bool
+is_limited(int resource)
+{
+    struct rlimit limit;
+
+    return getrlimit(resource, &limit) == 0 && limit.rlim_cur != RLIM_INFINITY;
+}
+
+static int
+limited_create(pthread_t *thread, struct ftk__thread_start *start)
+{
+    enum { ARENA_BYTES = 8 << 20 };
+    struct limited_start limited = {.start = *start, .own = start};
+    void *room =
+        mmap(NULL, ARENA_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+
+    if (room == MAP_FAILED)
+        return ENOMEM;
+    munmap(room, ARENA_BYTES);
+    sem_init(&limited.allocated, 0, 0);
+    const int err = thread_create(thread, limited_main, &limited.start);
+
+    while (err == 0 && sem_wait(&limited.allocated) != 0)
+        continue;
+    sem_destroy(&limited.allocated);
+    return err;
 }
 
 ftk_status
@@ -176,7 +231,10 @@ ftk__thread_start(struct ftk_thread *thread, struct ftk__thread_start *start)
     for (size_t i = 0; i < sizeof(own) / sizeof(own[0]); i++)
         sigdelset(&all, own[i]);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    int err = ftk_fault_due(FTK_FAULT_THREAD) ? EAGAIN : thread_create(&thread->os, start);
+    int err = ftk_fault_due(FTK_FAULT_THREAD) ? EAGAIN
+              : is_limited(RLIMIT_AS) || is_limited(RLIMIT_DATA)
+                  ? limited_create(&thread->os, start)
+                  : thread_create(&thread->os, thread_main, start);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     thread->running = err == 0;
     if (err != 0)

@@ -499,6 +499,7 @@ progress_of_an_open_may_open_others(void)
     kiln_options options = engine_options(KILN_CREATE);
 
     options.durability = KILN_OS;
+    options.rfl_bytes_max = UINT64_C(1) << 30; /* no checkpoint just to keep the files small */
     OK(kiln_open(test_path("db"), &options, &db));
     for (unsigned i = 0; i < 30; i++) {
         txn = engine_begin(db, KILN_WRITE);
