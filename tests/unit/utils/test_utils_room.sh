@@ -14,8 +14,8 @@ if [ "${1:-}" != inside ]; then
 fi
 . "$KILN_SRC/tests/unit/utils/utils_testing.sh"
 mkdir disk
-# 16 MiB, and 4.7 MiB for data.kdb.ring
-if ! mount -t tmpfs -o size=21200k none disk 2>/dev/null; then
+# 16 MiB, and 1 MiB for data.kdb.ring
+if ! mount -t tmpfs -o size=17400k none disk 2>/dev/null; then
     echo "skipped: cannot mount a small file system"
     exit 77
 fi
@@ -74,7 +74,7 @@ prints out.txt 17000
 # ---- a disk without space for data.kdb.ring still allows the commands that free some
 rm -rf disk/db log
 run 0 put disk/db c key value --create
-fallocate -l $(($(df -k --output=avail disk | tail -1) - 3000))K disk/filler
+fallocate -l $(($(df -k --output=avail disk | tail -1) - 800))K disk/filler
 run 0 get disk/db c key
 run 0 delete disk/db c key
 run 0 compact disk/db
