@@ -273,11 +273,13 @@ is_inline(const struct ftk_io *io)
 static void
 libaio_push(struct libaio *aio, struct iocb **iocbs, unsigned count)
 {
+    /* Read before the release (rule 4), because the last completion lets the context end. */
+    io_context_t kernel = count > 0 ? aio->kernel : NULL;
     unsigned at = 0;
 
     atomic_fetch_add_explicit(&aio->published, 1, memory_order_release);
     while (at < count) {
-        int n = io_submit(aio->kernel, (long)(count - at), iocbs + at);
+        int n = io_submit(kernel, (long)(count - at), iocbs + at);
         if (n > 0) {
             at += (unsigned)n;
         } else if (n == -EAGAIN || n == 0) {
