@@ -343,7 +343,7 @@ essential_run(void)
         FTK_ASSERT(job != NULL && job->state == JOB_QUEUED);
         if (job->kind != FTK_JOB_ESSENTIAL && job->kind != FTK_JOB_PERIODIC)
             continue;
-        if (is_periodic(job)) /* no worker goes on to the next one */
+        if (is_periodic(job)) /* no worker continues with the next one */
             pool.periodic_ns = 0;
         state_set(job, JOB_RUNNING);
         if (job_run(job)) /* after the others, which would starve otherwise */

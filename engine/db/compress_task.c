@@ -84,7 +84,7 @@ pending_next(kiln_txn *txn, kiln_coll last, kiln_coll *coll_inout, struct tree *
     return rc;
 }
 
-/* A caller that waits for a task it has counted must not wait in vain, whoever caused that task. */
+/* The caller may wait for the tasks that this counts, so each must run, whatever created it. */
 ftk_status
 extension_compress_tasks(kiln_txn *txn, uint64_t *count_out)
 {

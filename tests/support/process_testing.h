@@ -14,7 +14,7 @@
 #define EVENTUALLY(condition)                                                                      \
     for (uint64_t end_ns_ = ftk_clock_ns() + UINT64_C(30000000000); !(condition);                  \
          ftk_clock_sleep_ns(1000000))                                                              \
-    REQUIRE_MSG(ftk_clock_ns() < end_ns_, "waited in vain for %s", #condition)
+    REQUIRE_MSG(ftk_clock_ns() < end_ns_, "timed out waiting for %s", #condition)
 
 static inline unsigned
 process_entries(const char *path)
