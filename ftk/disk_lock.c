@@ -28,6 +28,8 @@
 
 #include "ftk/disk_internal.h"
 #include "ftk/fork.h"
+#include "ftk/park_internal.h"
+#include "ftk/unlock.h"
 
 _Atomic unsigned ftk__forks;
 
@@ -165,6 +167,20 @@ ftk__native_lock(struct ftk_file *base, bool exclusive)
     if (holder != 0)
         return FTK_FAIL(FTK_INUSE, "lock of %s refused: in use by process %ld", base->path, holder);
     return FTK_FAIL(FTK_INUSE, "lock of %s refused: it is already in use", base->path);
+}
+
+void
+ftk_file_unlock(struct ftk_file *base)
+{
+    struct native_file *file = ftk__native_file(base);
+
+    if (base == NULL)
+        return;
+    FTK_ASSERT(base->disk == ftk_disk_native() && file->forks == ftk_forks());
+    ftk__park_unlock_begin(file->park);
+    if (file->fd >= 0)
+        (void)flock(file->fd, LOCK_UN);
+    ftk__park_unlock_end(file->park);
 }
 
 /* From byte `low` to `high`; 0, or an errno. */

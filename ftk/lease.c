@@ -35,7 +35,7 @@ struct ftk_lease {
     struct ftk_mutex mutex; /* guards the rest; held across the I/O of the records */
     struct lease_file file;
     struct lease_record own;
-    bool lost, ended, left_to_domain;
+    bool lost, ended, left_to_domain, suspended;
 };
 
 void
@@ -162,17 +162,22 @@ is_valid(const struct ftk_lease *lease)
 ftk_status
 ftk__lease_guard(struct ftk_lease *lease, const char *operation, const char *path)
 {
-    bool lost;
+    bool lost, suspended;
     int err = 0;
 
     if (lease == NULL || FTK_LIKELY(is_valid(lease)) || lease->forks != ftk_forks())
         return FTK_OK;
     ftk_mutex_lock(&lease->mutex);
+    suspended = lease->suspended;
     /* A renewal that was itself delayed is repeated. */
-    for (unsigned i = 0; i < READS_MAX && !lease->lost && !lease->ended && !is_valid(lease); i++)
+    for (unsigned i = suspended ? READS_MAX : 0;
+         i < READS_MAX && !lease->lost && !lease->ended && !is_valid(lease); i++)
         err = renew(lease);
     lost = lease->lost;
     ftk_mutex_unlock(&lease->mutex);
+    if (suspended)
+        return FTK_FAIL(FTK_IO, "%s of %.150s refused: this open has given up its lock", operation,
+                        path);
     if (lost)
         return FTK_FAIL(FTK_IO,
                         "%s of %.90s refused: a process in another mount or container took over "
@@ -208,7 +213,8 @@ release(struct ftk_lease *lease)
     const struct lease_record none = {0};
     struct lease_record released = lease->own;
 
-    if (lease->lost || renew(lease) != 0 || lease->lost || lease->left_to_domain)
+    if (lease->lost || lease->suspended || renew(lease) != 0 || lease->lost ||
+        lease->left_to_domain)
         return;
     released.kind = LEASE_RELEASED;
     if (lease->file.domain == LEASE_DOMAIN_LOCAL) {
@@ -271,6 +277,40 @@ ftk_lease_leave_to_domain(struct ftk_file *lock)
     ftk_mutex_lock(&lease->mutex);
     lease->left_to_domain = true;
     ftk_mutex_unlock(&lease->mutex);
+}
+
+void
+ftk_lease_suspend(struct ftk_file *lock)
+{
+    struct ftk_lease *lease = held_by(lock);
+
+    if (lease == NULL)
+        return;
+    ftk_job_stop(&lease->renewal);
+    ftk_mutex_lock(&lease->mutex);
+    lease->suspended = true;
+    atomic_store(&lease->renewed_ns, 0);
+    ftk_mutex_unlock(&lease->mutex);
+}
+
+bool
+ftk_lease_resume(struct ftk_file *lock)
+{
+    struct ftk_lease *lease = held_by(lock);
+    bool held;
+
+    if (lease == NULL)
+        return true;
+    ftk_mutex_lock(&lease->mutex);
+    FTK_ASSERT(lease->suspended && !lease->ended);
+    held = !lease->lost && renew(lease) == 0 && !lease->lost;
+    lease->suspended = !held;
+    ftk_mutex_unlock(&lease->mutex);
+    if (held) {
+        ftk_job_resume(&lease->renewal);
+        ftk_job_wake_at(&lease->renewal, ftk_job_next_tick(tick_ns));
+    }
+    return held;
 }
 
 /* ---- contenders ---- */

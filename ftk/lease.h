@@ -68,6 +68,14 @@ ftk_status ftk_lease_cover(const struct ftk_dir *dir, const char *path);
 void ftk_lease_leave_to_domain(struct ftk_file *lock);
 
 /*
+ * Before `lock` is unlocked: leave the lease with this domain, and refuse all that it guards.
+ * After it is locked again, and if no other process of the domain has written meanwhile: resume.
+ * That returns false if another domain has taken the lease.
+ */
+void ftk_lease_suspend(struct ftk_file *lock);
+bool ftk_lease_resume(struct ftk_file *lock);
+
+/*
  * Answer challenges for a process that uses the directory without the lock.  Call it at least once
  * a tick.  `*domain_inout` is 0 at first, and records that the lease was seen in this domain.
  * Returns false if another domain has taken it since.  The thread's last error is unchanged.

@@ -426,6 +426,25 @@ ftk__park_locked(struct ftk__park *park)
 }
 
 void
+ftk__park_unlock_begin(struct ftk__park *park)
+{
+    if (park != NULL)
+        ftk_mutex_lock(&park->mutex);
+}
+
+/* A parked file is left without an anchor, so it must have no mark and no unsynced write. */
+void
+ftk__park_unlock_end(struct ftk__park *park)
+{
+    if (park == NULL)
+        return;
+    FTK_ASSERT(!park->marked || park->stays);
+    park->locked = false;
+    anchor_drop(park);
+    ftk_mutex_unlock(&park->mutex);
+}
+
+void
 ftk__park_marked(struct ftk__park *park, uint64_t number, bool set)
 {
     if (park == NULL)

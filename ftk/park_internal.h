@@ -14,6 +14,10 @@ void ftk__park_leave(struct ftk__park *park);
 /* Between those two: the descriptor has got a lock, or its mark has changed. */
 void ftk__park_locked(struct ftk__park *park);
 void ftk__park_marked(struct ftk__park *park, uint64_t number, bool set);
+/* Between these two the file is neither parked nor opened again, and the caller unlocks its
+ * descriptor if it has one.  The second releases the lock of an earlier descriptor. */
+void ftk__park_unlock_begin(struct ftk__park *park);
+void ftk__park_unlock_end(struct ftk__park *park);
 /* Before the close.  It releases the lock and the mark of a file that has been parked. */
 void ftk__park_end(struct ftk__park *park);
 

@@ -211,6 +211,7 @@ struct rfl_log {
     /* Background work. */
     struct ftk_job flusher, keeper;
     bool stop;
+    bool suspended; /* rfl_suspend.h */
     uint64_t lazy_deadline_ns; /* 0: nothing lazy is waiting */
     uint64_t defer_ns;         /* until then: rfl_defer */
     /* or until then, while lsn_deferred is not durable: rfl_defer_hold */

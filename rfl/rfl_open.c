@@ -691,7 +691,7 @@ log_close(struct rfl_log *log, bool say_closed)
 
     if (log == NULL)
         return FTK_OK;
-    if (!log->read_only) {
+    if (!log->read_only && !log->suspended) {
         rfl__threads_stop(log);
         if (log->failed)
             rc = rfl__failed(log);

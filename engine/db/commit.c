@@ -447,9 +447,12 @@ txn_commit(kiln_txn *txn)
     if (rc != FTK_OK)
         return txn_answer(txn, rc); /* it is still there */
     bool timed = timing_take(txn, &timing);
+    _Atomic uint64_t *const ends = txn->ends;
     rc = db_answer(db, commit(txn)); /* before the database may be closed */
     if (FTK_UNLIKELY(timed))
         txn_timing_end(db, &timing, rc);
+    if (ends != NULL)
+        atomic_fetch_add(ends, 1);
     txn_gone(db);
     return rc;
 }

@@ -195,6 +195,7 @@ txn_start(kiln_txn *txn)
     txn->named = (struct txn_named){0};
     FTK_ASSERT(txn->writer.held_page == 0 && txn->reader.lent.newest == 0);
     txn->cursors = NULL;
+    txn->ends = NULL;
     FTK_ASSERT(txn->window == NULL);
     catalog_set(txn);
     atomic_fetch_add(&txn->db->open_txns, 1);
@@ -492,7 +493,8 @@ db_check_caller(const kiln_db *db)
 {
     ftk_status rc = db_check_process(db);
 
-    if (rc == FTK_OK && FTK_UNLIKELY(db->options.archive != NULL) && archives == db)
+    if (rc == FTK_OK && FTK_UNLIKELY(db->options.archive != NULL) && archives != NULL &&
+        archives->handle == db->handle)
         rc = FTK_FAIL(FTK_STATE, "%s: cannot use the database from its archive callback", db->path);
     return rc;
 }
@@ -730,8 +732,11 @@ txn_abort(kiln_txn *txn)
     if (db_check_process(db) != FTK_OK || txn_answer(txn, txn_check_idle(txn)) != FTK_OK)
         return;
     bool timed = timing_take(txn, &timing);
+    _Atomic uint64_t *const ends = txn->ends;
     txn_drop(txn);
     if (FTK_UNLIKELY(timed))
         txn_timing_end(db, &timing, FTK_CANCELED);
+    if (ends != NULL)
+        atomic_fetch_add(ends, 1);
     txn_gone(db);
 }

@@ -145,6 +145,14 @@ out:
     return rc;
 }
 
+bool
+idle_has_pass(kiln_db *db)
+{
+    FTK_ASSERT(atomic_load(&db->footprint->ending));
+    return is_enabled(db) && !was_busy(db) &&
+           db->footprint->commits_seen != db->footprint->commits_done && chores_find(db).trims;
+}
+
 /* Returns the pause until the next look, or 0. */
 static uint64_t
 look(kiln_db *db)
@@ -251,6 +259,21 @@ idle_resume(kiln_db *db)
 {
     atomic_store(&db->footprint->ending, false);
     ftk_job_wake_at(&db->footprint->job, ftk_clock_ns() + FOOTPRINT_IDLE_NS);
+}
+
+void
+idle_wake(kiln_db *db)
+{
+    (void)ftk_job_wake(&db->footprint->job);
+}
+
+bool
+idle_is_working(kiln_db *db)
+{
+    if (!ftk_mutex_try_lock(&db->footprint->working))
+        return true;
+    ftk_mutex_unlock(&db->footprint->working);
+    return false;
 }
 
 void

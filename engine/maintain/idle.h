@@ -25,6 +25,10 @@ void idle_resume(kiln_db *db);
 void idle_end(kiln_db *db); /* after idle_stop */
 /* The caller has set db->compacting.  Returns when no look runs. */
 void idle_exclude(kiln_db *db);
+/* For a stopped one: would a look run a pass now?  It reads only, and counts as a look. */
+bool idle_has_pass(kiln_db *db);
+void idle_wake(kiln_db *db); /* look now */
+bool idle_is_working(kiln_db *db);
 /* One look; a test calls it for a database without threads.  Returns the time of the next one, or
  * 0 if the next commit is to request it. */
 uint64_t idle_look(kiln_db *db);

@@ -195,24 +195,36 @@ count_out(struct monitor_jobs *jobs, uint32_t code)
     ftk_mutex_unlock(&jobs->mutex);
 }
 
+static ftk_status
+request_serve(struct monitor_job *job)
+{
+    kiln_db *db = job->jobs->db;
+    const uint32_t code = job->request.code;
+    ftk_status rc = db_host.request_begin(db);
+
+    if (rc != FTK_OK)
+        return rc;
+    if (code == CONTROL_GET)
+        rc = get_run(job);
+    else if (code == CONTROL_JOB)
+        rc = guest_job_run(job);
+    else if (code == CONTROL_SHARE)
+        rc = db_host.invite(db);
+    else
+        rc = code == CONTROL_COMPACT ? compaction_run(job) : checkpoint_run(db);
+    db_host.request_end(db);
+    return rc;
+}
+
 static void
 job_run(void *context)
 {
     struct monitor_job *job = context;
     struct monitor_jobs *jobs = job->jobs;
     uint32_t code = job->request.code;
-    ftk_status rc;
 
     monitor__answer_begin(&job->answer);
-    if (code == CONTROL_GET)
-        rc = get_run(job);
-    else if (code == CONTROL_JOB)
-        rc = guest_job_run(job);
-    else if (code == CONTROL_SHARE)
-        rc = db_host.invite(jobs->db);
-    else
-        rc = code == CONTROL_COMPACT ? compaction_run(job) : checkpoint_run(jobs->db);
-    monitor__answer_end(&job->answer, rc);
+    monitor__answer_end(&job->answer, request_serve(job));
     count_out(jobs, code);
     atomic_store(&job->done, true);
     if (jobs->server != NULL)

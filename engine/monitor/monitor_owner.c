@@ -18,11 +18,12 @@ warn(kiln_db *db, const char *what)
 
 /* ---- files ----------------------------------------------------------------------------------- */
 
-/* The database is locked, so what has the name is of an owner that has died. */
+/* The database is locked, so what has the name is of an owner that has died or is dormant.  The
+ * handle's directory is used, because the owner's refuses changes while that is dormant. */
 static ftk_status
 name_free(kiln_db *db, const char *name)
 {
-    ftk_status rc = ftk_dir_remove(db->dir, name);
+    ftk_status rc = ftk_dir_remove(db->handle->dir, name);
 
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
@@ -33,8 +34,8 @@ name_remove(kiln_db *db, const char *name, const struct ftk_identity *own)
 {
     struct ftk_identity named;
 
-    if (ftk_dir_identify(db->dir, name, &named) == FTK_OK && ftk_identity_same(&named, own))
-        (void)ftk_dir_remove(db->dir, name);
+    if (ftk_dir_identify(db->handle->dir, name, &named) == FTK_OK && ftk_identity_same(&named, own))
+        (void)ftk_dir_remove(db->handle->dir, name);
 }
 
 /* Rule 2: it is locked while it is empty, and readers try the lock only of one that is not. */
@@ -46,9 +47,9 @@ page_open(struct monitor *monitor)
     ftk_status rc;
 
     FTK_TRY(name_free(db, STATUS_FILE));
-    FTK_TRY(ftk_file_make_like(db->dir, STATUS_FILE, db->data));
-    FTK_TRY(ftk_file_open_in(db->dir, STATUS_FILE, FTK_OPEN_LOCKABLE, &file));
-    ftk_file_allow_parking(file, db->dir);
+    FTK_TRY(ftk_file_make_like(db->handle->dir, STATUS_FILE, db->data));
+    FTK_TRY(ftk_file_open_in(db->handle->dir, STATUS_FILE, FTK_OPEN_LOCKABLE, &file));
+    ftk_file_allow_parking(file, db->handle->dir);
     FTK_TRY(ftk_file_lock(file, true));
     monitor->page_file = file;
     file = NULL;
@@ -64,8 +65,8 @@ listener_open(struct monitor *monitor)
     ftk_status rc;
 
     FTK_TRY(name_free(db, CONTROL_FILE));
-    FTK_TRY(ftk_socket_listen(db->dir, CONTROL_FILE, db->data, &monitor->listener));
-    rc = ftk_dir_identify(db->dir, CONTROL_FILE, &monitor->listener_identity);
+    FTK_TRY(ftk_socket_listen(db->handle->dir, CONTROL_FILE, db->data, &monitor->listener));
+    rc = ftk_dir_identify(db->handle->dir, CONTROL_FILE, &monitor->listener_identity);
 out:
     return rc;
 }

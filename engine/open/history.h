@@ -31,7 +31,8 @@ enum history_relation {
 };
 
 /* Begin the history of this open, as a child of the header's.  No header is written.
- * A read-only open keeps the header's. */
+ * A read-only open keeps the header's.  So does one that follows a dormant owner, because the files
+ * have been open ever since. */
 void history_begin(kiln_db *db, const struct header *header);
 
 /*

@@ -30,9 +30,7 @@ root_mark_of(const struct db_snapshot *snapshot)
     return root_mark_base(snapshot->id) | page_ref_id(snapshot->catalog_root);
 }
 
-/* The highest mark from low to high, by bisection.  If marks are cleared meanwhile the result may
- * be one that is not set, but it is never below one that stays. */
-static bool
+bool
 mark_highest(struct ftk_file *file, uint64_t low, uint64_t high, uint64_t *mark_out)
 {
     if (!ftk_file_is_marked(file, low, high))

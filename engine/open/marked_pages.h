@@ -17,6 +17,10 @@
 
 uint64_t root_mark_of(const struct db_snapshot *snapshot);
 
+/* The highest mark from low to high, by bisection.  If marks are cleared meanwhile the result may
+ * be one that is not set, but it is never below one that stays. */
+bool mark_highest(struct ftk_file *file, uint64_t low, uint64_t high, uint64_t *mark_out);
+
 /*
  * Find the pages of all marked snapshots below the durable one.  Called by a writer's open, before
  * it allocates a page.

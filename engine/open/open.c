@@ -18,6 +18,7 @@
 #include "engine/maintain/worker.h"
 #include "engine/open/durable_pin.h"
 #include "engine/open/keys.h"
+#include "engine/open/marked_pages.h"
 #include "engine/open/monitor_door.h"
 #include "engine/open/open_internal.h"
 #include "engine/open/secondary.h"
@@ -33,6 +34,7 @@
 #include "ftk/fork.h"
 #include "ftk/lease.h"
 #include "ftk/mem.h"
+#include "ftk/process.h"
 #include "ftk/random.h"
 #include "ftk/rights.h"
 
@@ -182,6 +184,20 @@ options_check(const kiln_options *o)
     return FTK_OK;
 }
 
+static ftk_status
+claims_heed(kiln_db *db)
+{
+    const char *path = db->lock_file->path;
+    uint64_t mark;
+
+    if (!mark_highest(db->lock_file, CLAIM_MARK_MIN, CLAIM_MARK_MAX, &mark))
+        return FTK_OK;
+    if (mark - CLAIM_MARK_MIN == ftk_process_id())
+        return FTK_FAIL(FTK_INUSE, "lock of %s refused: already open in this process", path);
+    return FTK_FAIL(FTK_INUSE, "lock of %s refused: in use by process %llu", path,
+                    (unsigned long long)(mark - CLAIM_MARK_MIN));
+}
+
 /*
  * The file "lock" keeps others out.  It must still have its name once it is locked: who removed it
  * (or removes it while the database is open) would let another in beside us, so data.kdb is locked
@@ -215,6 +231,8 @@ db_lock(kiln_db *db)
             rc = FTK_OK;
         }
     }
+    if (rc == FTK_OK && db->handle == db)
+        rc = claims_heed(db);
     if (rc != FTK_OK)
         return rc;
     if (db->read_only)
@@ -445,7 +463,7 @@ open_data(kiln_db *db)
         db->options.flags &= ~(uint32_t)(KILN_LOG_MOVED | KILN_WITHOUT_LOG | KILN_ACCEPT_LOSS);
         rc = db_make(db);
     } else if (rc == FTK_OK) {
-        if (db->handle != db &&
+        if (db->handle != db && db->handle->data != NULL &&
             !ftk_identity_same(&db->data->identity, &db->handle->data->identity))
             return db_replaced(db);
         rc = db->options.flags & KILN_EXCLUSIVE
@@ -454,7 +472,7 @@ open_data(kiln_db *db)
         if (rc == FTK_OK && !db->read_only)
             rc = creation_forget(db);
     }
-    if (rc == FTK_OK && !db->read_only)
+    if (rc == FTK_OK && !db->read_only && (db->settled == NULL || atomic_load(db->settled) == 0))
         rc = db_names_sync(db);
     return rc;
 }
@@ -468,8 +486,9 @@ header_secure(kiln_db *db, const struct header *header, bool whole)
 
     if (db->read_only || db->made)
         return FTK_OK;
+    db->follows_owner = db->settled != NULL && atomic_load(db->settled) == header->checkpoint + 1;
     FTK_TRY(header_was_settled(db, &settled));
-    if (settled && whole)
+    if ((settled || db->follows_owner) && whole)
         goto out;
     FTK_TRY(close_note_weaken(db));
     rc = header_settle(db->data, &db->log_to, header);
@@ -500,7 +519,8 @@ db_open_end(kiln_db *db)
 {
     if (!db->manual && !db->read_only) /* a replay has the room of the first time, and no more */
         space_grow_ahead(db->space);
-    warm_begin(db);
+    if (!db->follows_owner) /* a process may own the files for a moment, again and again */
+        warm_begin(db);
     worker_begin(db);
     idle_begin(db);
 }
@@ -746,11 +766,13 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
         db->filling = environment->filling;
         db->early_bytes_min = environment->early_bytes_min;
         db->may_share = environment->shares;
+        db->tenure = environment->tenure;
+        db->settled = environment->settled;
     }
     if (db->early_bytes_min == 0)
         db->early_bytes_min = EARLY_BYTES_MIN;
     options_resolve(db, options);
-    if (db->handle != db)
+    if (db->handle != db && db->handle->data != NULL)
         db_keys_inherit(db, &db->handle->keys);
     else if (environment != NULL && environment->keys != NULL)
         db_keys_inherit(db, environment->keys);

@@ -111,6 +111,7 @@ overlay_open(const struct overlay_options *options, kiln_db **db_out)
     kiln_db *db = NULL;
     ftk_status rc;
 
+    settings.flags &= ~(uint32_t)(KILN_CREATE | KILN_EXCLUSIVE);
     settings.flags |= KILN_OPEN_READONLY | KILN_REPLAY_FIRST;
     settings.checkpoint_ms = UINT32_MAX;
     settings.archive = NULL;
@@ -122,6 +123,8 @@ overlay_open(const struct overlay_options *options, kiln_db **db_out)
     if (options->alone)
         FTK_TRY(db_lock(db));
     FTK_TRY(storage_open(db, options->births, &header));
+    if (options->alone) /* a dormant owner would resume without a new fencing token */
+        FTK_TRY(durable_guests_heed(db));
     if (options->alone)
         FTK_TRY(log_replay_all(db, &header));
     root_mark(db, &header.snapshot);

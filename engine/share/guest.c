@@ -1,208 +1,142 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/share/guest.c -- a guest's open and close, its job kiln-guest, and the takeover. */
+/*
+ * engine/share/guest.c -- the open and the close of a handle with KILN_SHARED.
+ *
+ * The open becomes the owner only if the files must change before they can be read: to create,
+ * convert or recover the database, or to store an option in its header.
+ */
 #include "engine/share/guest.h"
 
-#include "engine/db/extension.h"
+#include <errno.h>
+
 #include "engine/monitor/monitor_client.h"
 #include "engine/open/durable_pin.h"
 #include "engine/open/keys.h"
-#include "engine/open/monitor_door.h"
+#include "engine/open/log_place.h"
 #include "engine/open/open.h"
-#include "ftk/clock.h"
-#include "ftk/interrupt.h"
+#include "engine/share/guest_wait.h"
+#include "engine/share/ownership.h"
 #include "ftk/lease.h"
 #include "ftk/mem.h"
+#include "ftk/process.h"
 
 enum {
     LONG_LOG_BYTES = 16 << 10, /* an open that has replayed more asks for a checkpoint */
-    OLD_VIEWS_MAX = 8,         /* that long readers keep open; each has threads and files */
-    /* A new view refills its cache at about 1 ns a byte.  That may take a twentieth of the time. */
-    VIEW_NS_PER_BYTE = 20,
-    FAR_BYTES_MIN = 1 << 20, /* of log that a view has not applied */
-    REFILL_PART = 8,         /* a byte of log costs about as much as refilling so many of cache */
-    WAKE_MS = 50,            /* for the owner to confirm that it serves this guest */
+    WAKE_MS = 50,              /* for the owner to confirm that it serves this guest */
 };
-#define KEEPER_NS (250 * RING_MS)
-#define VIEW_AGE_NS_MAX (10000 * RING_MS)
 
-/* ---- the lease ---- */
+/* ---- the files ---- */
 
-/* Guests keep other lock domains out while there is no owner, because a writer there would not use
- * the ring. */
+static bool
+is_denied(void)
+{
+    const int err = ftk_error_last()->os_errno;
+
+    return err == EACCES || err == EPERM || err == EROFS;
+}
+
+/* A process without write permission reads, as it would with SQLite. */
 static void
-lease_defend(struct guest *guest)
+read_only_become(kiln_db *handle)
 {
-    uint64_t domain = atomic_load(&guest->domain);
-
-    if (!atomic_load(&guest->attached) || atomic_load(&guest->owner) != NULL)
-        return;
-    if (!ftk_lease_defend(guest->handle->dir, "lock", &domain))
-        atomic_store(&guest->displaced, true);
-    atomic_store(&guest->domain, domain);
+    handle->read_only = true;
+    handle->options.flags =
+        (handle->options.flags & ~(uint32_t)KILN_CREATE) | (uint32_t)KILN_OPEN_READONLY;
 }
 
-ftk_status
-guest_displacement_check(const struct guest *guest)
+static void
+files_close(kiln_db *handle)
 {
-    if (!atomic_load(&guest->displaced))
-        return FTK_OK;
-    return FTK_FAIL(FTK_FAILED,
-                    "%.100s was opened for writing through another mount or container: close it "
-                    "and open it again",
-                    guest->handle->path);
+    ftk_file_close(handle->data);
+    ftk_file_close(handle->lock_file);
+    handle->data = handle->lock_file = NULL;
 }
 
-/* ---- the takeover ---- */
-
-bool
-guest_has_owner(const struct guest *guest)
-{
-    return ring_is_alive(&guest->ring, atomic_load(&guest->ring.shared->owner));
-}
-
-/* The caller may be waiting for a commit's outcome, which an interrupt must not hide. */
+/* The mark comes first: from then on every new owner has a ring. */
 static ftk_status
-take_over(struct guest *guest)
+files_open(kiln_db *handle)
 {
-    const struct ftk_interrupt before = ftk_interrupt_set(NULL, NULL);
-    kiln_db *handle = guest->handle, *owner;
-    ftk_status rc;
+    const unsigned flags = FTK_OPEN_LOCKABLE | (handle->read_only ? FTK_OPEN_READ_ONLY : 0);
+    struct header header;
+    ftk_status rc = ftk_file_open_in(handle->dir, DATA_FILE, flags, &handle->data);
 
-    lease_defend(guest);
-    rc = guest_displacement_check(guest);
-    if (rc == FTK_OK)
-        rc = share_owner_open(handle->path, &handle->options, handle, &owner);
-    (void)ftk_interrupt_set(before.interrupted, before.context);
-    if (rc == FTK_OK) {
-        db_monitor.begin(owner);
-        atomic_store(&guest->owner, owner);
+    if (rc != FTK_OK && !handle->read_only && is_denied()) {
+        read_only_become(handle);
+        return files_open(handle);
     }
-    return rc == FTK_NOTFOUND ? db_replaced(handle) : rc;
+    FTK_TRY(rc);
+    FTK_TRY(ftk_file_mark(handle->data, SHARE_MARK, true));
+    FTK_TRY(durable_header_read(handle->data, &header));
+    if (handle->options.flags & KILN_EXCLUSIVE)
+        FTK_TRY(FTK_FAIL(FTK_EXISTS, "a database already exists in %s", handle->path));
+    FTK_TRY(db_keys_unlock(handle, &header));
+    rc = ftk_file_open_in(handle->dir, "lock", FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE,
+                          &handle->lock_file);
+    if (rc == FTK_NOTFOUND || (rc != FTK_OK && is_denied()))
+        rc = FTK_OK;
+out:
+    if (rc != FTK_OK)
+        files_close(handle);
+    return rc;
 }
 
-ftk_status
-guest_owner_ensure(struct guest *guest)
+/* A failure only admits an open without KILN_SHARED, which then serves this handle. */
+static void
+claim(struct guest *guest)
 {
-    char reason[FTK_ERROR_TEXT_MAX];
+    struct ftk_file *lock = guest->handle->lock_file;
+
+    if (!guest->claims && lock != NULL)
+        guest->claims = ftk_file_mark(lock, CLAIM_MARK_MIN + ftk_process_id(), true) == FTK_OK;
+}
+
+/* ---- the ring ---- */
+
+/* An owner without KILN_SHARED has no thread for guests until one arrives (host_thread.c).  One that
+ * does not reply now finds this guest's commits later. */
+static ftk_status
+owner_wake(struct guest *guest)
+{
+    const struct ring_shared *shared = guest->ring.shared;
     ftk_status rc = FTK_OK;
 
-    FTK_ASSERT(guest->ring.writable);
-    if (!guest_has_owner(guest) && ftk_mutex_try_lock(&guest->takeover)) {
-        if (atomic_load(&guest->owner) == NULL)
-            rc = ring_is_named(&guest->ring, guest->handle) ? take_over(guest)
-                                                            : ring_broken(&guest->ring);
-        ftk_mutex_unlock(&guest->takeover);
-    }
-    if (rc != FTK_OK)
-        return rc == FTK_INUSE ? FTK_OK : rc;
-    if (atomic_load(&guest->ring.shared->failed) == 0 || !guest_has_owner(guest))
-        return FTK_OK;
-    ring_reason(&guest->ring, reason);
-    return FTK_FAIL(FTK_FAILED, "the process that writes the files has failed: %.200s", reason);
+    if (guest->ring.writable && atomic_load(&shared->owner) != 0 &&
+        atomic_load(&shared->yields) == 0)
+        rc = monitor_call.ask(guest->handle->dir, CONTROL_SHARE, WAKE_MS);
+    return rc == FTK_NOMEM ? rc : FTK_OK;
 }
 
-/* ---- the keeper ---- */
-
-static bool
-is_worth_replacing(const struct view *view)
+ftk_status
+guest_attach(struct guest *guest)
 {
-    const uint64_t age_ns = ftk_clock_ns() - view->built_ns;
-    struct cache_stats cache;
+    bool is_new;
+    ftk_status rc = FTK_OK;
 
-    cache_stats(view->db->cache, &cache);
-    return age_ns >= VIEW_AGE_NS_MAX || age_ns >= cache.used_bytes * VIEW_NS_PER_BYTE;
-}
-
-/* A new view would cost no more than a few times what this one needs to catch up. */
-static bool
-is_far_behind(struct view *view)
-{
-    const struct ring *ring = &view->guest->ring;
-    const uint64_t start = atomic_load(&ring->shared->checkpoint_lsn);
-    struct cache_stats cache;
-    uint64_t reached, end;
-
-    ftk_mutex_lock(&view->mutex);
-    reached = view->noted.sequence != 0 ? view->noted.lsn : UINT64_MAX;
-    ftk_mutex_unlock(&view->mutex);
-    if (!ring_lsn(ring, atomic_load(&ring->shared->written), &end) || end < reached)
-        return false;
-    cache_stats(view->db->cache, &cache);
-    return end - reached >= FAR_BYTES_MIN + cache.used_bytes / REFILL_PART &&
-           end - reached + start >= reached;
-}
-
-/* The owner cannot reuse the pages of a view's checkpoint.  The mutex is held. */
-static void
-checkpoint_follow(struct guest *guest)
-{
-    const bool used = atomic_exchange(&guest->used, false);
-    struct view *view = atomic_load(&guest->current);
-    bool drops;
-
-    if (view == NULL)
-        return;
-    if (atomic_load(&guest->owner) != NULL || atomic_load(&guest->displaced))
-        drops = true;
-    else if (!atomic_load(&guest->attached))
-        drops = !used && guest_view_is_outdated(guest, view);
-    else if (atomic_load(&guest->ring.shared->checkpoint) <= view->db->events.checkpoint_id)
-        drops = !used && is_far_behind(view); /* before the next checkpoint finds its mark */
-    else
-        drops = !used || (is_worth_replacing(view) && guest_view_replace(guest, true) != FTK_OK);
-    if (drops)
-        atomic_store(&guest->current, NULL);
-}
-
-/* The mutex is held.  Without tasks a guest takes over only when it writes. */
-static bool
-tasks_lack_owner(struct guest *guest)
-{
-    uint64_t published, awaited;
-    kiln_txn *txn;
-    bool some;
-
-    if (guest->handle->read_only || (guest->handle->options.flags & KILN_MANUAL_TASKS) ||
-        guest_has_owner(guest))
-        return false;
-    published = atomic_load(&guest->ring.shared->published);
-    if (published == guest->taskless || published == RING_RETIRED ||
-        guest_advance(guest, published, false, &awaited) != FTK_OK ||
-        txn_begin_published(atomic_load(&guest->current)->db, &txn) != FTK_OK)
-        return false;
-    some = db_extension_records.may_have_tasks(txn);
-    txn_abort(txn);
-    if (!some)
-        guest->taskless = published;
-    return some;
-}
-
-static uint64_t
-keeper_run(void *context)
-{
-    struct guest *guest = context;
-    bool takes_over;
-
-    lease_defend(guest);
+    if (atomic_load(&guest->attached))
+        return rc;
     ftk_mutex_lock(&guest->mutex);
-    takes_over = tasks_lack_owner(guest);
-    if (guest_views_reap(guest) < OLD_VIEWS_MAX || atomic_load(&guest->owner) != NULL)
-        checkpoint_follow(guest);
-    (void)guest_views_reap(guest);
+    is_new = !atomic_load(&guest->attached);
+    if (is_new && (rc = ring_attach(&guest->ring, guest->handle)) == FTK_OK) {
+        atomic_store(&guest->current, NULL); /* its sequences are not those of the ring */
+        atomic_store(&guest->attached, true);
+    }
     ftk_mutex_unlock(&guest->mutex);
-    if (takes_over)
-        (void)guest_owner_ensure(guest);
-    return ftk_job_next_tick(KEEPER_NS);
+    return rc == FTK_OK && is_new ? owner_wake(guest) : rc;
 }
 
-static void
-keeper_start(struct guest *guest)
+void
+guest_owner_note(struct guest *guest, kiln_db *owner)
 {
-    ftk_job_resume(&guest->keeper);
-    ftk_job_wake_at(&guest->keeper, ftk_clock_ns() + KEEPER_NS);
-}
+    const struct ftk_error before = *ftk_error_last();
 
-/* ---- open and close ---- */
+    guest->has_owned = true;
+    if (guest->handle->data == NULL) /* it is being opened */
+        return;
+    claim(guest);
+    if (db_has_host(owner))
+        (void)guest_attach(guest);
+    ftk_error_set(&before);
+}
 
 void
 guest_detach(struct guest *guest)
@@ -210,8 +144,57 @@ guest_detach(struct guest *guest)
     guest_views_free(guest);
     if (guest->ring.shared != NULL)
         (void)ftk_file_mark(guest->handle->data, ATTACHED_MARK, false);
+    atomic_store(&guest->attached, false);
     ring_detach(&guest->ring);
 }
+
+/* ---- what needs an owner ---- */
+
+static bool
+header_must_change(const kiln_db *handle, const struct header *header)
+{
+    const kiln_options *options = &handle->options;
+
+    if (options->rfl_dir != NULL && !(header->flags & HEADER_LOG_PLACE))
+        return true;
+    return header->flags & HEADER_ARCHIVING ? (options->flags & KILN_NO_ARCHIVE) != 0
+                                            : options->archive != NULL;
+}
+
+/* An outdated header does not match the close note, so a doubt only leads to a recovery. */
+static bool
+is_closed(struct guest *guest, bool *must_change_out)
+{
+    kiln_db *handle = guest->handle;
+    struct header header;
+    bool closed = false;
+
+    *must_change_out = false;
+    ftk_mutex_lock(&guest->mutex);
+    if (handle->lock_file != NULL)
+        ftk_file_refresh(handle->lock_file);
+    if (durable_header_read(handle->data, &header) == FTK_OK) {
+        handle->checkpoint = header.checkpoint;
+        *must_change_out = header_must_change(handle, &header);
+        (void)log_was_closed(handle, &closed);
+    }
+    ftk_mutex_unlock(&guest->mutex);
+    return closed;
+}
+
+ftk_status
+guest_recover(struct guest *guest)
+{
+    bool must_change;
+    ftk_status rc;
+
+    if (guest->handle->read_only || is_closed(guest, &must_change))
+        return FTK_OK;
+    rc = ownership_acquire(guest);
+    return rc == FTK_INUSE || rc == FTK_CANCELED ? rc : FTK_OK;
+}
+
+/* ---- the open ---- */
 
 static void
 guest_free(kiln_db *handle)
@@ -221,6 +204,8 @@ guest_free(kiln_db *handle)
     if (guest != NULL) {
         const struct ftk_error before = *ftk_error_last();
 
+        ftk_job_stop(&guest->keeper);
+        ownership_free(guest);
         ftk_job_close(&guest->keeper);
         guest_detach(guest);
         ftk_mutex_release(&guest->mutex);
@@ -242,102 +227,147 @@ guest_new(kiln_db *handle)
     guest->handle = handle;
     ftk_mutex_init(&guest->takeover);
     ftk_mutex_init(&guest->mutex);
-    return ftk_job_open(&guest->keeper, "kiln-guest", FTK_JOB_POLLING, keeper_run, guest);
+    return guest_keeper_open(guest);
 }
 
-/* The mark comes first: from then on every new owner has a ring. */
+/* The owner's open creates or converts data.kdb, or says why it cannot be used. */
 static ftk_status
-guest_attach(kiln_db *handle)
+open_as_founder(struct guest *guest)
 {
-    const unsigned flags = FTK_OPEN_LOCKABLE | (handle->read_only ? FTK_OPEN_READ_ONLY : 0);
-    struct ftk_identity named;
+    kiln_db *handle = guest->handle, *owner;
     ftk_status rc;
 
-    FTK_TRY(ftk_dir_open(handle->disk, handle->path, &handle->dir));
-    if (!handle->read_only)
-        FTK_TRY(ftk_dir_identify(handle->dir, RING_FILE, &named));
-    FTK_TRY(ftk_file_open_in(handle->dir, DATA_FILE, flags, &handle->data));
-    FTK_TRY(ftk_file_mark(handle->data, SHARE_MARK, true));
-    FTK_TRY(guest_new(handle));
-    rc = ring_attach(&handle->guest->ring, handle);
-    atomic_store(&handle->guest->attached, rc == FTK_OK);
-    if (rc == FTK_NOTFOUND && handle->read_only)
-        rc = FTK_OK;
-    else if (rc == FTK_OK && (handle->options.flags & KILN_EXCLUSIVE))
-        rc = FTK_FAIL(FTK_EXISTS, "a database already exists in %s", handle->path);
+    FTK_TRY(ownership_acquire(guest));
+    owner = atomic_load(&guest->tenure)->db;
+    handle->options.flags &= ~(uint32_t)KILN_EXCLUSIVE;
+    ftk_cipher_close(handle->keys.data);
+    handle->keys.data = NULL;
+    db_keys_inherit(handle, &owner->keys);
+    FTK_TRY(files_open(handle));
+    guest_owner_note(guest, owner);
 out:
     return rc;
 }
 
-static ftk_status
-guest_unlock_keys(kiln_db *handle)
-{
-    struct header header;
-    ftk_status rc = durable_header_read(handle->data, &header);
-
-    return rc != FTK_OK ? rc : db_keys_unlock(handle, &header);
-}
-
-/* Later views and the takeover use the options again, when the program's pointers may be gone. */
 static ftk_status
 first_view_build(struct guest *guest)
 {
-    kiln_db *handle = guest->handle;
-    struct view *view;
-    ftk_status rc = FTK_OK;
+    const struct view *view;
+    ftk_status rc;
 
-    if (handle->options.cache_bytes != 0)
-        FTK_TRY(cache_limit_set(handle->options.cache_bytes));
-    handle->options.flags &= ~(uint32_t)(KILN_CREATE | KILN_EXCLUSIVE);
     ftk_mutex_lock(&guest->mutex);
     rc = guest_view_replace(guest, false);
-    ftk_mutex_unlock(&guest->mutex);
-    FTK_TRY(rc);
-    handle->options.cache_bytes = 0;
-    handle->options.rfl_dir = NULL;
-    handle->options.progress = NULL;
     view = atomic_load(&guest->current);
-    if (handle->rfl_path == NULL)
-        FTK_TRY(ftk_strdup(view->db->rfl_path, &handle->rfl_path));
-    if (guest->ring.writable && view->replayed_bytes > LONG_LOG_BYTES) {
+    ftk_mutex_unlock(&guest->mutex);
+    if (rc == FTK_OK && guest->ring.writable && atomic_load(&guest->attached) &&
+        view->replayed_bytes > LONG_LOG_BYTES) {
         atomic_store(&guest->ring.shared->checkpoint_wanted, 1);
         ring_call_owner(&guest->ring);
     }
+    return rc;
+}
+
+/* No process has a ring. */
+static ftk_status
+open_first(struct guest *guest)
+{
+    kiln_db *handle = guest->handle;
+    bool must_change;
+    ftk_status rc;
+
+    if (handle->read_only)
+        return first_view_build(guest);
+    if (is_closed(guest, &must_change) && !must_change) {
+        rc = first_view_build(guest);
+        if (rc == FTK_OK && !ftk_file_is_marked(handle->lock_file, CLAIM_MARK_MIN, CLAIM_MARK_MAX))
+            claim(guest);
+        if (rc == FTK_OK || rc == FTK_INUSE || rc == FTK_CANCELED)
+            return rc;
+    }
+    rc = ownership_acquire(guest);
+    if (rc == FTK_OK && handle->lock_file == NULL) {
+        FTK_TRY(ftk_file_open_in(handle->dir, "lock", FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE,
+                                 &handle->lock_file));
+        claim(guest);
+    }
+    if (rc != FTK_OK && is_denied())
+        read_only_become(handle);
+    if (rc != FTK_OK && (handle->read_only || (rc == FTK_NOSPACE && !must_change)))
+        rc = first_view_build(guest);
 out:
     return rc;
 }
 
-/* An owner without guests has no thread for them (host_thread.c).  One that does not reply now
- * finds this guest's commits later. */
 static ftk_status
-owner_wake(struct guest *guest)
+open_attached(struct guest *guest)
 {
-    ftk_status rc = FTK_OK;
+    bool must_change = false;
 
-    if (guest->ring.writable && atomic_load(&guest->attached))
-        rc = monitor_call.ask(guest->handle->dir, CONTROL_SHARE, WAKE_MS);
-    return rc == FTK_NOMEM ? rc : FTK_OK;
+    guest_lease_defend(guest);
+    if (guest->ring.writable && !guest_has_owner(guest)) {
+        (void)is_closed(guest, &must_change);
+        if (must_change || guest_has_legacy(guest))
+            (void)ownership_acquire(guest); /* the keeper, or the first write, tries again */
+    }
+    return ownership_is_held(guest) ? FTK_OK : first_view_build(guest);
+}
+
+/* errors: FTK_INUSE (the holder of the lock has no ring yet), and those of kiln_open. */
+static ftk_status
+open_once(struct guest *guest)
+{
+    kiln_db *handle = guest->handle;
+    ftk_status rc = handle->data != NULL ? FTK_OK : files_open(handle);
+
+    if (rc != FTK_OK)
+        return handle->read_only || rc == FTK_BAD_SECRET || rc == FTK_EXISTS || rc == FTK_NOMEM
+                   ? rc
+                   : open_as_founder(guest);
+    rc = guest_attach(guest);
+    return rc == FTK_OK ? open_attached(guest) : rc == FTK_NOTFOUND ? open_first(guest) : rc;
+}
+
+/* Later views and tenures use the options again, when the program's pointers may be gone. */
+static ftk_status
+options_keep(struct guest *guest)
+{
+    kiln_db *handle = guest->handle;
+    const struct tenure *tenure = atomic_load(&guest->tenure);
+    const kiln_db *db = tenure != NULL ? tenure->db : atomic_load(&guest->current)->db;
+
+    handle->options.flags &= ~(uint32_t)(KILN_CREATE | KILN_EXCLUSIVE);
+    handle->options.rfl_dir = NULL;
+    handle->options.progress = NULL;
+    return handle->rfl_path == NULL ? ftk_strdup(db->rfl_path, &handle->rfl_path) : FTK_OK;
 }
 
 ftk_status
 guest_open(const char *path, const kiln_options *options, kiln_db **handle_out)
 {
+    struct share_patience patience = {0};
     kiln_db *handle = NULL;
     ftk_status rc;
 
     FTK_TRY(db_new(path, options, NULL, &handle));
-    FTK_TRY(guest_attach(handle));
-    lease_defend(handle->guest);
-    FTK_TRY(guest_unlock_keys(handle));
-    FTK_TRY(owner_wake(handle->guest));
-    FTK_TRY(first_view_build(handle->guest));
-    keeper_start(handle->guest);
+    if (handle->options.cache_bytes != 0)
+        FTK_TRY(cache_limit_set(handle->options.cache_bytes));
+    handle->options.cache_bytes = 0;
+    FTK_TRY(guest_new(handle));
+    FTK_TRY(db_dir_open(handle));
+    while ((rc = open_once(handle->guest)) == FTK_INUSE && !ftk_lease_refused())
+        FTK_TRY(share_owner_await(handle->dir, options, &patience));
+    FTK_TRY(rc);
+    FTK_TRY(options_keep(handle->guest));
+    guest_keeper_start(handle->guest);
     *handle_out = handle;
     handle = NULL;
 out:
+    share_patience_end(&patience);
     guest_free(handle);
     return rc;
 }
+
+/* ---- the close ---- */
 
 static uint64_t
 views_in_use(struct guest *guest)
@@ -354,24 +384,55 @@ views_in_use(struct guest *guest)
     return count;
 }
 
+/* The lock keeps out an owner that has found the ring, and has not marked it yet. */
+static void
+ring_remove(struct guest *guest)
+{
+    kiln_db *handle = guest->handle;
+
+    if (handle->lock_file != NULL && ftk_file_lock(handle->lock_file, true) == FTK_OK &&
+        ring_is_named(&guest->ring, handle) && !ring_has_others(&guest->ring))
+        ring_retire(&guest->ring, handle);
+}
+
+/* The last process leaves the files as an owner's close does.  If it has only read, it writes them
+ * only to finish the work of an owner that has not closed them. */
+static void
+last_tidy(struct guest *guest)
+{
+    const struct ftk_error before = *ftk_error_last();
+    bool must_change;
+
+    if (!atomic_load(&guest->attached) || !guest->ring.writable ||
+        ring_is_attached_elsewhere(&guest->ring))
+        return;
+    if (guest->has_owned || guest->window.since_ns != 0 || guest_has_legacy(guest) ||
+        !is_closed(guest, &must_change))
+        (void)ownership_acquire(guest);
+    else
+        ring_remove(guest);
+    ftk_error_set(&before);
+}
+
 ftk_status
 guest_close(struct guest *guest)
 {
-    kiln_db *owner;
     ftk_status rc = FTK_OK;
 
     ftk_job_stop(&guest->keeper);
-    if (views_in_use(guest) + atomic_load(&guest->handle->open_txns) > 0) {
-        keeper_start(guest);
+    if (views_in_use(guest) + ownership_users(guest) + atomic_load(&guest->handle->open_txns) > 0) {
+        guest_keeper_start(guest);
         return FTK_FAIL(FTK_STATE, "transactions are still active");
     }
-    if (atomic_load(&guest->owner) == NULL)
+    ownership_settle(guest);
+    if (!ownership_is_held(guest))
         rc = guest_sync(guest);
-    owner = atomic_load(&guest->owner);
-    if (owner != NULL)
-        rc = share_owner_close(owner);
+    if (rc == FTK_OK && !ownership_is_held(guest))
+        last_tidy(guest);
+    if (ownership_is_held(guest))
+        rc = ownership_close(guest);
     if (rc == FTK_STATE)
-        keeper_start(guest);
+        guest_keeper_start(guest);
     else
         guest_free(guest->handle);
     return rc;

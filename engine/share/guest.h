@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/share/guest.h -- a guest and its views; db_guest_ops is their interface. */
+/* engine/share/guest.h -- a handle with KILN_SHARED, and its views; see db_guest_ops. */
 #ifndef ENGINE_GUEST_H
 #define ENGINE_GUEST_H
 
@@ -45,18 +45,32 @@ struct view {
     } noted; /* where it can continue in the log after the ring has overtaken it */
 };
 
+/* What a guest has committed lately, for ownership_volume_add. */
+struct guest_window {
+    uint64_t since_ns, own, all_before;
+};
+
 struct guest {
     kiln_db *handle;
     struct ring ring;
-    _Atomic bool attached;          /* only a read-only guest can be without a ring */
-    _Atomic(kiln_db *) owner;       /* this process has taken over; kept until the close */
-    _Atomic(struct view *) current; /* NULL: the next transaction builds one */
-    _Atomic bool used;              /* since the keeper last looked */
-    _Atomic uint64_t unsynced;      /* its last commit below KILN_FULL */
-    _Atomic bool blind;             /* its last writer was deferred to the end */
-    _Atomic uint64_t domain;        /* for ftk_lease_defend */
-    _Atomic bool displaced;         /* a process of another lock domain has taken the lease */
-    struct ftk_mutex takeover;
+    _Atomic bool attached;           /* it has no ring until some process has written */
+    _Atomic(struct tenure *) tenure; /* ownership.h; NULL: it has none but retired ones */
+    _Atomic(struct view *) current;  /* NULL: the next transaction builds one */
+    _Atomic bool used;               /* since the keeper last looked */
+    _Atomic uint64_t unsynced;       /* its last commit below KILN_FULL */
+    _Atomic bool blind;              /* its last writer was deferred to the end */
+    _Atomic uint64_t domain;         /* for ftk_lease_defend */
+    _Atomic bool displaced;          /* a process of another lock domain has taken the lease */
+    _Atomic uint32_t losses;         /* of the ownership, to an heir */
+
+    struct ftk_mutex takeover; /* guards the next three */
+    struct tenure *tenures;
+    bool has_owned;
+    bool claims; /* CLAIM_MARK_MIN */
+
+    /* Guarded by the ring's lock. */
+    uint32_t timeout_ms; /* of the open write transaction */
+    struct guest_window window;
 
     struct ftk_mutex mutex; /* held while `current` changes or catches up; guards the next three */
     struct view *views;
@@ -64,7 +78,9 @@ struct guest {
     uint32_t log_readers; /* views that are being built */
 
     struct ftk_job keeper;
-    uint64_t taskless; /* the last commit in which the keeper has found no task */
+    bool duty_seen;       /* by the keeper's last run */
+    uint64_t duty_ns;     /* it takes over for no duty before this time */
+    uint64_t searched_ns; /* `built_ns` of the last view in which it has looked for tasks */
 };
 
 static inline struct view *
@@ -75,39 +91,52 @@ view_of(const kiln_db *db)
 
 /* ---- share.c ---- */
 
-ftk_status share_owner_open(const char *path, const kiln_options *options, kiln_db *handle,
-                            kiln_db **db_out);
 ftk_status share_owner_close(kiln_db *db);
 
 struct share_patience {
     uint64_t since_ns; /* all zero at first */
     uint32_t refusals;
     bool asked;
+    struct ftk_file *lock; /* with ARRIVAL_MARK */
 };
 /* After FTK_INUSE: wait until the holder of the lock may have a ring or have gone.  Returns FTK_OK
  * if the caller should try again. */
 ftk_status share_owner_await(struct ftk_dir *dir, const kiln_options *options,
                              struct share_patience *patience);
+void share_patience_end(struct share_patience *patience);
 
 /* ---- guest.c ---- */
 
-/* errors: FTK_NOTFOUND (a writer finds no ring), FTK_INUSE (a reader finds an owner without one),
- * and those of kiln_open. */
+/* errors: those of kiln_open. */
 ftk_status guest_open(const char *path, const kiln_options *options, kiln_db **handle_out);
 ftk_status guest_close(struct guest *guest);
+/* Attach to the ring, unless it is attached.  errors: FTK_NOTFOUND (no ring is in use), FTK_VERSION,
+ * and those of an open. */
+ftk_status guest_attach(struct guest *guest);
 /* Give up the views and the ring.  Only the close may follow. */
 void guest_detach(struct guest *guest);
-bool guest_has_owner(const struct guest *guest);
+/* This process is the owner: claim the database, and attach to its ring if that is possible.
+ * guest->takeover is held. */
+void guest_owner_note(struct guest *guest, kiln_db *owner);
+/* Without a ring: recover the database if its last writer has not closed it.  A handle that cannot
+ * do that succeeds, and replays the log in its views.  errors: FTK_INUSE, and those of an open. */
+ftk_status guest_recover(struct guest *guest);
+
+/* ---- guest_keeper.c ---- */
+
+ftk_status guest_keeper_open(struct guest *guest);
+void guest_keeper_start(struct guest *guest);
+/* The last owner has died or failed, and has left commits that are not durable. */
+bool guest_has_legacy(const struct guest *guest);
+void guest_lease_defend(struct guest *guest);
 /* FTK_FAILED once a writer that does not see this guest's marks has opened the database. */
 ftk_status guest_displacement_check(const struct guest *guest);
-/* Become the owner if there is none, or return at once if another process is opening.
- * errors: FTK_FAILED (the owner refuses writes), and those of kiln_open. */
-ftk_status guest_owner_ensure(struct guest *guest);
 
-/* ---- guest_views.c: the caller holds guest->mutex, except for the first two ---- */
+/* ---- guest_views.c: the caller holds guest->mutex, except for the first three ---- */
 
 ftk_status guest_enter(kiln_db *handle, bool nowait, kiln_db **db_out);
 void guest_leave(kiln_db *db);
+void guest_view_drop(struct guest *guest); /* the next transaction builds another */
 /* Have a current view that has applied `target`; for a reader, also published it.
  * errors: FTK_WOULDBLOCK (try again when *awaited_out is published), and those of an open. */
 ftk_status guest_advance(struct guest *guest, uint64_t target, bool writes, uint64_t *awaited_out);
@@ -140,7 +169,5 @@ ftk_status guest_begin_write(kiln_db *handle, kiln_durability durability, uint32
 ftk_status guest_catch_up(kiln_txn *txn);
 ftk_status guest_commit_deferred(kiln_txn *txn);
 void guest_unlock(kiln_db *db);
-/* Wait until the device has all commits of this guest. */
-ftk_status guest_sync(struct guest *guest);
 
 #endif

@@ -3,19 +3,21 @@
  * engine/share/guest_calls.c -- a guest's calls other than transactions: db_guest_call_ops.
  *
  * Work on the files is a job of the owner.  A guest sends it over the monitor's socket, and does it
- * itself after a takeover.  Every job may be repeated, so it is sent again if the owner leaves.
+ * itself if there is no owner.  Every job may be repeated, so it is sent again if the owner leaves.
  */
 #include <stdio.h>
 
 #include "engine/monitor/monitor_client.h"
 #include "engine/open/durable_pin.h"
-#include "engine/share/guest.h"
+#include "engine/share/guest_wait.h"
+#include "engine/share/ownership.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 
 enum {
     REPORT_MS = 250,     /* then the status page is used, because the owner may be stopped */
     UNHEARD_MS = 120000, /* an owner has no socket while it opens or closes */
+    ARCHIVE_MS = 5000,   /* for the process with the archive callback to become the owner */
 };
 #define RETRY_NS (2 * RING_MS)
 
@@ -47,7 +49,16 @@ struct asking {
     const struct db_job *job;
     bool canceled; /* by the caller; the owner also cancels jobs, when it closes */
     uint64_t total;
+    struct guest_wait wait;
 };
+
+static struct asking
+asking_begin(kiln_db *handle, const struct db_job *job)
+{
+    return (struct asking){.handle = handle,
+                           .job = job,
+                           .wait = guest_wait_begin(handle->guest, handle->options.txn_timeout_ms)};
+}
 
 static ftk_status
 asking_poll(void *context, uint64_t done, uint64_t total)
@@ -59,6 +70,9 @@ asking_poll(void *context, uint64_t done, uint64_t total)
     asking->total = total;
     if (rc == FTK_OK && job->progress != NULL && job->progress(job->context, done, total) != 0)
         rc = FTK_FAIL(FTK_CANCELED, "the call was canceled by its progress callback");
+    if (rc == FTK_OK && guest_wait_left_ms(&asking->wait) == 0 &&
+        guest_wait_owner_is_silent(&asking->wait) && guest_has_owner(asking->wait.guest))
+        rc = guest_wait_expired(&asking->wait);
     asking->canceled = rc != FTK_OK;
     return rc;
 }
@@ -85,22 +99,74 @@ owner_ask(struct asking *asking, uint64_t deadline_ns)
     return rc;
 }
 
+static bool
+checkpoint_has(struct guest *guest, uint64_t sequence)
+{
+    uint64_t lsn;
+
+    return ring_lsn(&guest->ring, sequence, &lsn) &&
+           lsn <= atomic_load(&guest->ring.shared->checkpoint_lsn);
+}
+
+/* Only a process with the callback can archive.  That may be a dormant owner, which keeps its
+ * socket.  errors: FTK_NOTFOUND (the job is to be placed as any other). */
+static ftk_status
+archive_place(struct asking *asking)
+{
+    struct guest *guest = asking->handle->guest;
+    const uint64_t deadline_ns = ftk_clock_ns() + ARCHIVE_MS * RING_MS;
+    ftk_status rc = FTK_NOTFOUND;
+
+    if (!atomic_load(&guest->attached) || atomic_load(&guest->ring.shared->yields) == 0)
+        return rc;
+    if (asking->handle->options.archive == NULL) {
+        if (!guest_has_owner(guest) && atomic_load(&guest->tenure) == NULL)
+            rc = owner_ask(asking, deadline_ns);
+        return rc == FTK_OK || rc == FTK_IO || asking->canceled ? rc : FTK_NOTFOUND;
+    }
+    while (!ownership_is_held(guest) && ftk_clock_ns() < deadline_ns &&
+           guest_owner_ensure(guest) == FTK_OK && !ownership_is_held(guest)) {
+        ownership_ask(guest);
+        ftk_clock_sleep_ns(RETRY_NS);
+    }
+    return rc;
+}
+
+/* A checkpoint that would write nothing does not displace a dormant owner. */
+static bool
+is_needless(struct guest *guest, const struct db_job *job)
+{
+    return job->kind == DB_JOB_CHECKPOINT && atomic_load(&guest->attached) &&
+           atomic_load(&guest->ring.shared->owner) == 0 &&
+           checkpoint_has(guest, atomic_load(&guest->ring.shared->head));
+}
+
 static ftk_status
 job_place(kiln_db *handle, const struct db_job *job)
 {
     struct guest *guest = handle->guest;
-    struct asking asking = {.handle = handle, .job = job};
+    struct asking asking = asking_begin(handle, job);
     const uint64_t deadline_ns = job->deadline_ns != 0 ? job->deadline_ns : UINT64_MAX;
     uint64_t heard_ns = ftk_clock_ns();
+    struct tenure *tenure;
     ftk_status rc;
 
+    if (is_needless(guest, job))
+        return FTK_OK;
+    if (job->kind == DB_JOB_ARCHIVE && (rc = archive_place(&asking)) != FTK_NOTFOUND)
+        return rc;
     for (;;) {
-        if (atomic_load(&guest->ring.shared->published) == RING_RETIRED)
+        if (atomic_load(&guest->attached) &&
+            atomic_load(&guest->ring.shared->published) == RING_RETIRED)
             return ring_broken(&guest->ring);
-        if ((rc = guest_owner_ensure(guest)) != FTK_OK)
+        if ((rc = guest_owner_find(&asking.wait)) != FTK_OK ||
+            (atomic_load(&guest->attached) && (rc = guest_owner_ensure(guest)) != FTK_OK))
             return rc;
-        if (atomic_load(&guest->owner) != NULL)
-            return monitor_call.job_do(atomic_load(&guest->owner), job);
+        if ((tenure = ownership_write_begin(guest)) != NULL) {
+            rc = monitor_call.job_do(tenure->db, job);
+            atomic_fetch_add(&tenure->ended, 1);
+            return rc;
+        }
         rc = owner_ask(&asking, deadline_ns);
         if (asking.canceled || (rc != FTK_NOTFOUND && rc != FTK_WOULDBLOCK && rc != FTK_CANCELED))
             return rc;
@@ -109,7 +175,7 @@ job_place(kiln_db *handle, const struct db_job *job)
         if (ms_until(deadline_ns) == 0 || ftk_clock_ns() - heard_ns > UNHEARD_MS * RING_MS)
             return FTK_FAIL(FTK_TIMEOUT, "the process that writes %.150s does not accept requests",
                             handle->path);
-        if ((rc = db_check_interrupted(handle)) != FTK_OK)
+        if ((rc = asking_poll(&asking, 0, asking.total)) != FTK_OK)
             return rc;
         ftk_clock_sleep_ns(RETRY_NS);
     }
@@ -132,21 +198,12 @@ guest_job(kiln_db *handle, const struct db_job *job)
 
 /* ---- the checkpoint for a backup ---- */
 
-static bool
-checkpoint_has(struct guest *guest, uint64_t sequence)
-{
-    uint64_t lsn;
-
-    return ring_lsn(&guest->ring, sequence, &lsn) &&
-           lsn <= atomic_load(&guest->ring.shared->checkpoint_lsn);
-}
-
 /* A read-only guest cannot take over, but may ask an owner if its user may write. */
 static ftk_status
 checkpoint_as_reader(kiln_db *view, void *context)
 {
     struct guest *guest = view->handle->guest;
-    struct asking asking = {.handle = view->handle, .job = context};
+    struct asking asking = asking_begin(view->handle, context);
     const uint64_t sequence = db_published_sequence(view);
     const bool attached = atomic_load(&guest->attached);
     ftk_status rc;
@@ -167,13 +224,25 @@ checkpoint_as_reader(kiln_db *view, void *context)
                     cause.text);
 }
 
+/* A backup of a closed database needs no owner. */
+static ftk_status
+checkpoint_is_current(kiln_db *db, void *context)
+{
+    (void)context;
+    if (db->overlay && !atomic_load(&db->handle->guest->attached) && db->recovered_txns == 0)
+        return FTK_OK;
+    return FTK_ANSWER(FTK_NOTFOUND, "the log may have recent commits");
+}
+
 static ftk_status
 guest_checkpoint_ensure(kiln_db *handle)
 {
     struct db_job job = {.kind = DB_JOB_CHECKPOINT};
 
-    return handle->read_only ? guest_run(handle, checkpoint_as_reader, &job)
-                             : guest_job(handle, &job);
+    if (handle->read_only)
+        return guest_run(handle, checkpoint_as_reader, &job);
+    return guest_run(handle, checkpoint_is_current, NULL) == FTK_OK ? FTK_OK
+                                                                    : guest_job(handle, &job);
 }
 
 /* ---- reports ---- */
@@ -234,11 +303,14 @@ static ftk_status
 page_get(kiln_db *handle, struct monitor_page *page)
 {
     struct guest *guest = handle->guest;
+    kiln_db *owner = ownership_read_begin(guest);
 
-    if (!handle->read_only)
-        (void)guest_owner_ensure(guest);
-    if (atomic_load(&guest->owner) != NULL)
-        return monitor_call.report_get(atomic_load(&guest->owner), &page->report, &page->stat);
+    if (owner != NULL) {
+        const ftk_status rc = monitor_call.report_get(owner, &page->report, &page->stat);
+
+        guest_leave(owner);
+        return rc;
+    }
     if (monitor_call.page_ask(handle->dir, REPORT_MS, page) != FTK_OK)
         return guest_run(handle, report_from_files, page);
     own_figures_set(guest, &page->stat);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/share/guest_views.c -- finds the view for a transaction; replaces and closes views. */
 #include "engine/open/log_place.h"
-#include "engine/share/guest.h"
+#include "engine/share/ownership.h"
 #include "ftk/clock.h"
 #include "ftk/lease.h"
 #include "ftk/mem.h"
@@ -155,36 +155,13 @@ guest_fence_read(struct guest *guest, uint64_t *fence_out)
     ftk_status rc = FTK_OK;
 
     if (handle->lock_file == NULL)
-        rc = ftk_file_open_in(handle->dir, "lock", FTK_OPEN_READ_ONLY, &handle->lock_file);
+        rc = ftk_file_open_in(handle->dir, "lock", FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE,
+                              &handle->lock_file);
     if (rc == FTK_OK)
         ftk_file_refresh(handle->lock_file);
     if (rc == FTK_OK || rc == FTK_NOTFOUND)
         rc = log_fences_read(handle, fences);
     *fence_out = rc == FTK_OK ? fences[1] : 0;
-    return rc;
-}
-
-/* The mutex is held.  The guest had no ring, and somebody may have opened for writing since. */
-static ftk_status
-rejoin(struct guest *guest)
-{
-    const struct view *view = atomic_load(&guest->current);
-    kiln_db *handle = guest->handle;
-    struct share_patience patience = {0};
-    ftk_status rc;
-
-    if (view != NULL && !guest_view_is_outdated(guest, view))
-        return FTK_OK;
-    atomic_store(&guest->current, NULL);
-    (void)guest_views_reap(guest);
-    do {
-        rc = ring_attach(&guest->ring, handle);
-        atomic_store(&guest->attached, rc == FTK_OK);
-        if (rc != FTK_NOTFOUND)
-            return rc;
-        rc = guest_view_replace(guest, false);
-    } while (rc == FTK_INUSE && !ftk_lease_refused() &&
-             (rc = share_owner_await(handle->dir, &handle->options, &patience)) == FTK_OK);
     return rc;
 }
 
@@ -195,10 +172,6 @@ reader_catch_up(struct guest *guest)
     uint64_t target, awaited = 0, since_ns = 0;
     ftk_status rc;
 
-    if (!atomic_load(&guest->attached) && (rc = rejoin(guest)) != FTK_OK)
-        return rc;
-    if (!atomic_load(&guest->attached))
-        return FTK_OK;
     target = atomic_load(&guest->ring.shared->published);
     while ((rc = guest_advance(guest, target, false, &awaited)) == FTK_WOULDBLOCK) {
         since_ns = since_ns != 0 ? since_ns : ftk_clock_ns();
@@ -220,20 +193,95 @@ has_all_published(const struct view *view)
     return atomic_load(&view->guest->ring.shared->published) <= db_published_sequence(view->db);
 }
 
-/* The usual case takes no lock: the view has the commit that the ring calls published. */
+static ftk_status
+current_enter(struct guest *guest, kiln_db **db_out)
+{
+    struct view *view = atomic_load(&guest->current);
+
+    atomic_fetch_add(&view->users, 1);
+    *db_out = view->db;
+    return FTK_OK;
+}
+
+/* Without a ring.  errors: FTK_WOULDBLOCK (it has a ring now, or no valid view and may not build
+ * one), FTK_INUSE, and those of an open. */
+static ftk_status
+enter_alone(struct guest *guest, bool builds, kiln_db **db_out)
+{
+    const struct view *view;
+    ftk_status rc = FTK_WOULDBLOCK;
+
+    ftk_mutex_lock(&guest->mutex);
+    view = atomic_load(&guest->current);
+    if (atomic_load(&guest->attached))
+        goto out;
+    if (view == NULL || guest_view_is_outdated(guest, view)) {
+        atomic_store(&guest->current, NULL);
+        (void)guest_views_reap(guest);
+        FTK_TRY(builds ? guest_view_replace(guest, false) : FTK_WOULDBLOCK);
+    }
+    rc = current_enter(guest, db_out);
+out:
+    ftk_mutex_unlock(&guest->mutex);
+    return rc;
+}
+
+/* The guest had no ring, and a process may have opened for writing since.
+ * errors: FTK_WOULDBLOCK (try again), and those of an open. */
+static ftk_status
+rejoin(struct guest *guest, struct share_patience *patience, kiln_db **db_out)
+{
+    ftk_status rc = enter_alone(guest, false, db_out);
+
+    if (rc != FTK_WOULDBLOCK)
+        return rc;
+    rc = guest_attach(guest);
+    if (rc == FTK_NOTFOUND && (rc = guest_recover(guest)) == FTK_OK && !ownership_is_held(guest))
+        rc = enter_alone(guest, true, db_out);
+    else if (rc == FTK_OK)
+        rc = FTK_WOULDBLOCK;
+    if (rc == FTK_INUSE && !ftk_lease_refused() &&
+        (rc = share_owner_await(guest->handle->dir, &guest->handle->options, patience)) == FTK_OK)
+        rc = FTK_WOULDBLOCK;
+    return rc;
+}
+
+static ftk_status
+enter_slowly(struct guest *guest, kiln_db **db_out)
+{
+    struct share_patience patience = {0};
+    ftk_status rc = FTK_WOULDBLOCK;
+
+    while (rc == FTK_WOULDBLOCK) {
+        if ((*db_out = ownership_read_begin(guest)) != NULL) {
+            rc = FTK_OK;
+        } else if (!atomic_load(&guest->attached)) {
+            rc = rejoin(guest, &patience, db_out);
+        } else {
+            ftk_mutex_lock(&guest->mutex);
+            if ((rc = reader_catch_up(guest)) == FTK_OK)
+                rc = current_enter(guest, db_out);
+            ftk_mutex_unlock(&guest->mutex);
+        }
+    }
+    share_patience_end(&patience);
+    return rc;
+}
+
+/* The usual case takes no lock: a tenure or the view has the commit that the ring calls published. */
 ftk_status
 guest_enter(kiln_db *handle, bool nowait, kiln_db **db_out)
 {
     struct guest *guest = handle->guest;
-    struct view *view = atomic_load(&guest->current);
-    ftk_status rc;
+    struct view *view;
 
-    *db_out = atomic_load(&guest->owner);
+    *db_out = ownership_read_begin(guest);
     if (*db_out != NULL)
         return FTK_OK;
     if (FTK_UNLIKELY(!atomic_load_explicit(&guest->used, memory_order_relaxed)))
         atomic_store_explicit(&guest->used, true, memory_order_relaxed);
-    if (FTK_LIKELY(view != NULL && atomic_load(&guest->attached))) {
+    if (FTK_LIKELY(atomic_load(&guest->attached) &&
+                   (view = atomic_load(&guest->current)) != NULL)) {
         atomic_fetch_add(&view->users, 1);
         if (FTK_LIKELY(atomic_load(&guest->current) == view && has_all_published(view))) {
             *db_out = view->db;
@@ -241,22 +289,19 @@ guest_enter(kiln_db *handle, bool nowait, kiln_db **db_out)
         }
         atomic_fetch_sub(&view->users, 1);
     }
-    if (nowait)
-        return txn_would_block();
-    ftk_mutex_lock(&guest->mutex);
-    rc = reader_catch_up(guest);
-    if (rc == FTK_OK) {
-        view = atomic_load(&guest->current);
-        atomic_fetch_add(&view->users, 1);
-        *db_out = view->db;
-    }
-    ftk_mutex_unlock(&guest->mutex);
-    return rc;
+    return nowait ? txn_would_block() : enter_slowly(guest, db_out);
 }
 
 void
 guest_leave(kiln_db *db)
 {
-    if (db->overlay)
-        atomic_fetch_sub(&view_of(db)->users, 1);
+    atomic_fetch_sub(db->overlay ? &view_of(db)->users : &db->tenure->users, 1);
+}
+
+void
+guest_view_drop(struct guest *guest)
+{
+    ftk_mutex_lock(&guest->mutex);
+    atomic_store(&guest->current, NULL);
+    ftk_mutex_unlock(&guest->mutex);
 }

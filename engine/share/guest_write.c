@@ -6,7 +6,8 @@
  * appends its log operations to the ring, releases the lock, and waits for the owner's verdict.
  * Catching up is deferred until the transaction needs it: see engine/db/txn_deferred.c.
  */
-#include "engine/share/guest.h"
+#include "engine/share/guest_wait.h"
+#include "engine/share/ownership.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 
@@ -14,25 +15,9 @@
 struct guest_commit {
     struct view_commit *pending;
     uint64_t generation, sequence;
-    bool waits;
+    uint32_t timeout_ms;
+    bool waits, appended;
 };
-
-/* One round of a wait for the owner. */
-static ftk_status
-owner_await(struct guest *guest, uint64_t sequence)
-{
-    struct ring_shared *shared = guest->ring.shared;
-
-    ring_call_owner(&guest->ring);
-    if (atomic_load(&shared->owner) == 0) {
-        ftk_status rc = guest_owner_ensure(guest);
-
-        if (rc != FTK_OK)
-            return rc;
-    }
-    ring_await(&guest->ring, sequence, RING_POLL_NS);
-    return atomic_load(&shared->published) >= sequence ? FTK_OK : guest_owner_ensure(guest);
-}
 
 /* ---- begin ---- */
 
@@ -67,9 +52,14 @@ static ftk_status
 begin_on_view(struct guest *guest, kiln_durability durability, uint64_t *awaited_out,
               kiln_txn **txn_out)
 {
+    const struct ring_shared *shared = guest->ring.shared;
     struct view *view;
     ftk_status rc;
 
+    *awaited_out = atomic_load(&shared->withdrawn); /* a commit that builds on it would fail */
+    if (*awaited_out > atomic_load(&shared->published) &&
+        *awaited_out <= atomic_load(&shared->head))
+        return ring_pending();
     ftk_mutex_lock(&guest->mutex);
     view = atomic_load(&guest->current);
     if (can_defer(&guest->ring, view)) {
@@ -120,8 +110,7 @@ catch_up_in_queue(void *context)
     const uint64_t published = atomic_load(&guest->ring.shared->published);
     struct view *view = atomic_load(&guest->current);
 
-    if (view != NULL && atomic_load(&view->applied) < published &&
-        atomic_load(&guest->owner) == NULL)
+    if (view != NULL && atomic_load(&view->applied) < published && !ownership_is_held(guest))
         (void)catch_up_unlocked(guest, published);
 }
 
@@ -138,66 +127,66 @@ lock_take(struct guest *guest, uint32_t timeout_ms)
     return ring_lock(&guest->ring, guest->handle, timeout_ms, NULL, prepares ? &preparation : NULL);
 }
 
-static uint32_t
-ms_left(uint64_t since_ns, uint32_t timeout_ms)
-{
-    const uint64_t spent_ms = timeout_ms == UINT32_MAX ? 0 : (ftk_clock_ns() - since_ns) / RING_MS;
-
-    return spent_ms < timeout_ms ? (uint32_t)(timeout_ms - spent_ms) : 0;
-}
-
-/* A commit cannot give up its wait for an owner, so the begin waits for one if there is none. */
+/* errors: FTK_WOULDBLOCK (there is no owner, or this process has become it). */
 static ftk_status
-owner_find(struct guest *guest, uint64_t since_ns, uint32_t timeout_ms)
+begin_as_guest(struct guest_wait *wait, kiln_durability durability, kiln_txn **txn_out)
 {
-    struct ring_shared *shared = guest->ring.shared;
-    ftk_status rc = FTK_OK;
+    struct guest *guest = wait->guest;
+    uint64_t awaited = 0;
+    ftk_status rc;
 
-    while (rc == FTK_OK && atomic_load(&guest->owner) == NULL &&
-           (atomic_load(&shared->owner) == 0 || atomic_load(&shared->failed) != 0)) {
-        rc = guest_owner_ensure(guest);
-        if (rc != FTK_OK || guest_has_owner(guest))
-            break;
-        if (ms_left(since_ns, timeout_ms) == 0)
-            return FTK_FAIL(FTK_TIMEOUT,
-                            "timed out while another process was opening or closing %s",
-                            guest->handle->path);
-        ftk_clock_sleep_ns(RING_POLL_NS / 4);
-        rc = db_check_interrupted(guest->handle);
+    if (!atomic_load(&guest->attached)) /* its own tenure has just ended */
+        return ring_pending();
+    atomic_store_explicit(&guest->used, true, memory_order_relaxed);
+    FTK_TRY(catch_up_early(guest));
+    FTK_TRY(lock_take(guest, guest_wait_left_ms(wait)));
+    guest->timeout_ms = wait->timeout_ms;
+    rc = ring_pending();
+    while (rc == FTK_WOULDBLOCK && atomic_load(&guest->ring.shared->owner) != 0 &&
+           !ownership_is_held(guest)) {
+        rc = begin_on_view(guest, durability, &awaited, txn_out);
+        if (rc == FTK_WOULDBLOCK && (rc = guest_wait_round(wait, awaited)) == FTK_OK)
+            rc = ring_pending();
     }
+    if (rc != FTK_OK)
+        ring_unlock(&guest->ring);
+out:
     return rc;
 }
 
+static ftk_status
+begin_as_owner(struct tenure *tenure, kiln_durability durability, uint32_t timeout_ms,
+               kiln_txn **txn_out)
+{
+    const ftk_status rc = txn_begin(tenure->db, KILN_WRITE, durability, timeout_ms, txn_out);
+
+    if (rc == FTK_OK)
+        (*txn_out)->ends = &tenure->ended;
+    else
+        atomic_fetch_add(&tenure->ended, 1);
+    return rc;
+}
+
+/* A tenure that has failed is replaced once, as if the program had opened the database again. */
 ftk_status
 guest_begin_write(kiln_db *handle, kiln_durability durability, uint32_t timeout_ms,
                   kiln_txn **txn_out)
 {
-    struct guest *guest = handle->guest;
-    const uint64_t since_ns = ftk_clock_ns();
-    uint64_t awaited = 0;
-    ftk_status rc = FTK_OK;
+    struct tenure *tenure = ownership_write_begin(handle->guest);
+    struct guest_wait wait;
+    ftk_status rc;
 
-    atomic_store_explicit(&guest->used, true, memory_order_relaxed);
-    FTK_TRY(owner_find(guest, since_ns, timeout_ms));
-    while (atomic_load(&guest->owner) == NULL) {
-        FTK_TRY(catch_up_early(guest));
-        FTK_TRY(lock_take(guest, ms_left(since_ns, timeout_ms)));
-        while ((rc = begin_on_view(guest, durability, &awaited, txn_out)) == FTK_WOULDBLOCK &&
-               atomic_load(&guest->owner) == NULL) {
-            if (ms_left(since_ns, timeout_ms) == 0)
-                rc = FTK_FAIL(FTK_TIMEOUT, "timed out waiting for another process's commit");
-            else if ((rc = owner_await(guest, awaited)) == FTK_OK)
-                rc = db_check_canceled(handle);
-            if (rc != FTK_OK)
-                break;
-        }
-        if (rc != FTK_OK)
-            ring_unlock(&guest->ring);
-        if (rc != FTK_WOULDBLOCK)
-            goto out;
-    }
-    rc = txn_begin(atomic_load(&guest->owner), KILN_WRITE, durability,
-                   ms_left(since_ns, timeout_ms), txn_out);
+    if (tenure != NULL &&
+        (rc = begin_as_owner(tenure, durability, timeout_ms, txn_out)) != FTK_FAILED)
+        return rc;
+    wait = guest_wait_begin(handle->guest, timeout_ms);
+    do {
+        FTK_TRY(guest_owner_find(&wait));
+        tenure = ownership_write_begin(handle->guest);
+        if (tenure != NULL)
+            return begin_as_owner(tenure, durability, guest_wait_left_ms(&wait), txn_out);
+        rc = begin_as_guest(&wait, durability, txn_out);
+    } while (rc == FTK_WOULDBLOCK);
 out:
     return rc;
 }
@@ -256,11 +245,12 @@ static ftk_status
 spool_await(struct view *view)
 {
     struct ring_shared *shared = view->guest->ring.shared;
+    struct guest_wait wait = guest_wait_begin(view->guest, view->guest->timeout_ms);
     ftk_status rc = FTK_OK;
 
     while (rc == FTK_OK && atomic_load(&shared->published) < view->spooled &&
            view->spooled <= atomic_load(&shared->head))
-        rc = owner_await(view->guest, view->spooled);
+        rc = guest_wait_round(&wait, view->spooled);
     return rc;
 }
 
@@ -309,6 +299,30 @@ head_damaged(void)
 }
 
 static ftk_status
+room_await(struct guest *guest, const struct ring_commit *commit)
+{
+    struct ring_shared *shared = guest->ring.shared;
+    struct guest_wait wait = {0};
+    ftk_status rc = FTK_OK;
+
+    while (atomic_load(&shared->head) + 1 == commit->sequence &&
+           !ring_has_room(&guest->ring, commit->sequence, commit->ops.size)) {
+        if (atomic_load(&shared->written) >= commit->sequence)
+            return head_damaged();
+        if (wait.guest == NULL)
+            wait = guest_wait_begin(guest, guest->timeout_ms);
+        ring_call_owner(&guest->ring);
+        FTK_TRY(guest_owner_ensure(guest));
+        FTK_TRY(guest_wait_check(&wait));
+        ftk_clock_sleep_ns(RING_MS / 10);
+    }
+    if (atomic_load(&shared->head) + 1 != commit->sequence)
+        rc = head_damaged();
+out:
+    return rc;
+}
+
+static ftk_status
 commit_append(kiln_txn *txn, uint64_t generation)
 {
     struct view *view = view_of(txn->db);
@@ -321,21 +335,14 @@ commit_append(kiln_txn *txn, uint64_t generation)
     if (txn->writer.fragments > 0) {
         FTK_TRY(sink_fragment(txn));
         commit.flags = RING_LARGE;
+        commit.other_bytes = view->spool.label.bytes;
         commit.ops = (struct ftk_span){(uint8_t *)&view->spool.label, sizeof(view->spool.label)};
     }
     FTK_TRY(ring_space_ensure(&guest->ring, commit.sequence, commit.ops.size));
-    while (atomic_load(&guest->ring.shared->head) + 1 == commit.sequence &&
-           !ring_has_room(&guest->ring, commit.sequence, commit.ops.size)) {
-        if (atomic_load(&guest->ring.shared->written) >= commit.sequence)
-            FTK_TRY(head_damaged());
-        ring_call_owner(&guest->ring);
-        FTK_TRY(guest_owner_ensure(guest));
-        ftk_clock_sleep_ns(RING_MS / 10);
-    }
-    if (atomic_load(&guest->ring.shared->head) + 1 != commit.sequence)
-        FTK_TRY(head_damaged());
+    FTK_TRY(room_await(guest, &commit));
     commit.flags |= commit_flags(txn);
     ring_append(&guest->ring, &commit);
+    ownership_volume_add(guest, commit.ops.size + commit.other_bytes);
     spool_close(&view->spool);
     if (commit.flags & RING_LARGE)
         view->spooled = commit.sequence;
@@ -358,7 +365,10 @@ sink_prepare(kiln_txn *txn, bool logged, struct db_commit **commit_out)
     FTK_TRY(FTK_NEW(&commit->pending));
     commit->generation = atomic_load(&view_of(txn->db)->generation);
     commit->waits = txn->writer.logs;
-    if (txn->writer.logs && (txn->writer.ops_size > 0 || txn->writer.fragments > 0))
+    commit->appended = txn->writer.logs && (txn->writer.ops_size > 0 || txn->writer.fragments > 0);
+    if (commit->waits)
+        commit->timeout_ms = view_of(txn->db)->guest->timeout_ms;
+    if (commit->appended)
         FTK_TRY(commit_append(txn, commit->generation));
     commit->sequence = txn->snapshot.sequence;
     *commit_out = (struct db_commit *)commit;
@@ -388,27 +398,6 @@ sink_submit(kiln_db *db, struct db_commit *opaque, const struct space_extents *b
 }
 
 static ftk_status
-outcome_await(struct guest *guest, uint64_t generation, uint64_t sequence)
-{
-    ftk_status rc;
-
-    while ((rc = ring_outcome(&guest->ring, generation, sequence)) == FTK_WOULDBLOCK) {
-        struct ftk_error cause;
-
-        if (owner_await(guest, sequence) == FTK_OK)
-            continue;
-        cause = *ftk_error_last();
-        rc = ring_outcome(&guest->ring, generation, sequence);
-        if (rc != FTK_WOULDBLOCK)
-            return rc;
-        return FTK_FAIL_OS(FTK_FAILED, cause.os_errno,
-                           "the commit's outcome is unknown until the database is reopened: %.180s",
-                           cause.text);
-    }
-    return rc;
-}
-
-static ftk_status
 sink_wait(kiln_db *db, struct db_commit *opaque)
 {
     struct guest_commit *commit = (struct guest_commit *)opaque;
@@ -416,7 +405,9 @@ sink_wait(kiln_db *db, struct db_commit *opaque)
     ftk_status rc = FTK_OK;
 
     if (commit->waits) {
-        rc = outcome_await(view->guest, commit->generation, commit->sequence);
+        struct guest_wait wait = guest_wait_begin(view->guest, commit->timeout_ms);
+
+        rc = guest_outcome_await(&wait, commit->generation, commit->sequence, commit->appended);
         view_publish(view);
     }
     ftk_free(commit->pending);
@@ -432,6 +423,7 @@ guest_commit_deferred(kiln_txn *txn)
     const uint64_t generation = atomic_load(&guest->ring.shared->generation);
     const uint64_t head = atomic_load(&guest->ring.shared->head);
     const bool changes = txn->writer.ops_size > 0;
+    struct guest_wait wait = guest_wait_begin(guest, guest->timeout_ms);
     ftk_status rc = FTK_OK;
 
     txn->snapshot.sequence = head;
@@ -439,7 +431,7 @@ guest_commit_deferred(kiln_txn *txn)
         rc = commit_append(txn, generation);
     atomic_store(&guest->blind, changes);
     txn_drop(txn);
-    return rc == FTK_OK && changes ? outcome_await(guest, generation, head + 1) : rc;
+    return rc == FTK_OK && changes ? guest_outcome_await(&wait, generation, head + 1, true) : rc;
 }
 
 static ftk_status
@@ -466,30 +458,3 @@ const struct db_sink_ops view_sink_ops = {.admit = sink_admit,
                                           .checkpoint = sink_checkpoint,
                                           .failed = sink_ignore,
                                           .release = sink_ignore};
-
-/* ---- the close ---- */
-
-/* A commit that has failed may have a sequence that is not published yet. */
-ftk_status
-guest_sync(struct guest *guest)
-{
-    struct ring_shared *shared = guest->ring.shared;
-    uint64_t sequence = atomic_load(&guest->unsynced);
-    ftk_status rc = FTK_OK;
-
-    if (sequence == 0)
-        return FTK_OK;
-    if (sequence > atomic_load(&shared->published))
-        sequence = atomic_load(&shared->published);
-    while (rc == FTK_OK && atomic_load(&shared->durable) < sequence &&
-           atomic_load(&guest->owner) == NULL) {
-        if (atomic_load(&shared->published) == RING_RETIRED)
-            return ring_broken(&guest->ring);
-        if (atomic_load(&shared->durable_wanted) < sequence)
-            atomic_store(&shared->durable_wanted, sequence);
-        ring_call_owner(&guest->ring);
-        ftk_clock_sleep_ns(RING_MS / 4);
-        rc = guest_owner_ensure(guest);
-    }
-    return rc;
-}

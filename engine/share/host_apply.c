@@ -184,6 +184,8 @@ commit_examine(struct host *host, struct ring_commit *commit_out, bool *applies_
         return commit_skip(host, applied + 1);
     if (rc == FTK_OK && commit_out->generation > host->generation)
         rc = FTK_ANSWER(FTK_CORRUPT, RING_FILE " is damaged");
+    if (rc == FTK_OK && !ring_take(&host->ring, applied + 1))
+        rc = FTK_ANSWER(FTK_CONFLICT, "its process has withdrawn it");
     if (rc == FTK_OK && host->replay == NULL)
         rc = recovery_stream_open(host->db, &host->replay);
     *applies_out = rc == FTK_OK;
@@ -349,12 +351,14 @@ host_announce(kiln_txn *txn)
     }
     if (writer->fragments > 0) {
         commit.ops.size = 0;
+        commit.other_bytes = writer->fragments * RING_COMMIT_BYTES_MAX / 2;
         commit.flags = RING_LARGE;
         if (writer->durability == KILN_LAZY) /* others read it from the log */
             writer->durability = KILN_OS;
     }
     commit.flags |= (uint32_t)writer->durability | (writer->grows ? RING_GROWS : 0u) |
                     (db->upkeep ? RING_UPKEEP : 0u) | (writer->alters ? RING_ALTERS : 0u);
+    FTK_TRY(db_check_failed(db)); /* the next owner would commit it */
     FTK_TRY(ring_space_ensure(&host->ring, commit.sequence, commit.ops.size));
     if (!ring_has_room(&host->ring, commit.sequence, commit.ops.size))
         FTK_TRY(newest_publish(host));

@@ -2,12 +2,14 @@
 /*
  * engine/share/host_thread.c -- kiln-host: commits for the guests, in groups that share a sync.
  *
- * Guests wake it with a futex, so it keeps its thread while any process is attached to the ring.
+ * Guests wake it with a futex, so it needs a thread while they are attached to the ring.  An owner
+ * with KILN_SHARED has one until it becomes dormant.  Any other has it only while there are guests.
  * A guest that may write first marks the ring, and then sends CONTROL_SHARE, which wakes the job.
  * So either the job sees the mark before it ends, or it runs again.  The request can be lost, for
  * example if the owner has no socket.  The sentinel then finds the guest's work within a second.
  */
 #include "engine/share/hosting.h"
+#include "engine/share/ownership.h"
 #include "ftk/clock.h"
 #include "ftk/shared_map.h"
 
@@ -152,12 +154,13 @@ run(void *context)
     struct ring_shared *shared = host->ring.shared;
     struct pace pace = {0};
     uint64_t attached_ns = 0; /* when another process was last seen */
+    uint64_t heir = 0;
 
     while (!atomic_load(&host->ending) && atomic_load(&host->db->failed) == FTK_OK) {
         const uint32_t bell = atomic_load(&shared->work_bell);
         bool is_alone = false;
 
-        if (ftk_clock_coarse_ns() - attached_ns >= REST_NS / 2) {
+        if (host->db->tenure == NULL && ftk_clock_coarse_ns() - attached_ns >= REST_NS / 2) {
             is_alone = !ring_is_attached_elsewhere(&host->ring);
             attached_ns = ftk_clock_coarse_ns();
         }
@@ -174,6 +177,8 @@ run(void *context)
         commits_serve(host, &pace);
         (void)host_flush(host, sync_is_wanted(host) ? RFL_FULL : RFL_OS);
         checkpoint_serve(host);
+        if (atomic_load(&shared->heir) != heir && (heir = atomic_load(&shared->heir)) != 0)
+            ownership_review_soon(host->db);
         spool_sweep(host, &pace);
         if (is_alone)
             break;
@@ -182,13 +187,20 @@ run(void *context)
 }
 
 static uint64_t
+pulse_next_ns(const struct host *host)
+{
+    return ftk_job_next_tick(host->db->tenure != NULL ? RING_PULSE_NS : RING_PULSE_SLOW_NS);
+}
+
+static uint64_t
 sentinel_run(void *context)
 {
     struct host *host = context;
 
+    atomic_fetch_add(&host->ring.shared->pulse, 1);
     if (has_work(host) || atomic_load(&host->ring.shared->checkpoint_wanted) != 0)
         (void)ftk_job_wake(&host->job);
-    return ftk_job_next_tick(REST_NS);
+    return pulse_next_ns(host);
 }
 
 ftk_status
@@ -208,15 +220,15 @@ host_jobs_start(struct host *host)
     atomic_store(&host->ending, false);
     ftk_job_resume(&host->job);
     ftk_job_resume(&host->sentinel);
-    ftk_job_wake_at(&host->sentinel, ftk_job_next_tick(REST_NS));
+    ftk_job_wake_at(&host->sentinel, pulse_next_ns(host));
     (void)host_wake(host);
 }
 
 ftk_status
 host_wake(struct host *host)
 {
-    if (!ring_is_attached_elsewhere(&host->ring) || ftk_job_wake(&host->job) ||
-        atomic_load(&host->ending))
+    if ((host->db->tenure == NULL && !ring_is_attached_elsewhere(&host->ring)) ||
+        ftk_job_wake(&host->job) || atomic_load(&host->ending))
         return FTK_OK;
     return FTK_FAIL(FTK_NOMEM, "the owner of %s cannot start a thread for other processes",
                     host->db->path);

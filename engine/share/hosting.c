@@ -2,10 +2,14 @@
 /* engine/share/hosting.c -- an owner starts to share, takes over a ring, and leaves. */
 #include "engine/share/hosting.h"
 
+#include "engine/db/extension.h"
+#include "engine/maintain/worker.h"
 #include "engine/open/log_place.h"
 #include "engine/recovery/early.h"
 #include "engine/recovery/recovery.h"
 #include "engine/share/guest.h"
+#include "engine/share/ownership.h"
+#include "ftk/clock.h"
 #include "ftk/mem.h"
 
 enum {
@@ -20,6 +24,7 @@ host_new(kiln_db *db, struct host **host_out)
 
     if (rc == FTK_OK) {
         (*host_out)->db = db;
+        (*host_out)->checkpoint_found = db->checkpoint;
         ftk_mutex_init(&(*host_out)->mutex);
         rc = host_jobs_open(*host_out);
     }
@@ -57,6 +62,17 @@ checkpoint_announce(struct host *host)
     atomic_store(&shared->checkpoint, atomic_load(&host->db->events.checkpoint_id));
 }
 
+static void
+owner_announce(struct host *host)
+{
+    struct ring_shared *shared = host->ring.shared;
+
+    atomic_store(&shared->heir, 0);
+    atomic_store(&shared->yields, host->db->tenure != NULL);
+    atomic_store(&shared->owner_process, host->ring.process);
+    atomic_store(&shared->owner, host->ring.token);
+}
+
 /* ---- a new ring ---- */
 
 /* If the checkpoint has the newest commit, the log after it has nothing for a view to replay. */
@@ -84,7 +100,7 @@ host_create(kiln_db *db)
     host->inherited = host->woken = sequence;
     atomic_store(&host->applied, sequence);
     checkpoint_announce(host);
-    atomic_store(&host->ring.shared->owner, host->ring.token);
+    owner_announce(host);
     FTK_TRY(ring_admit(&host->ring));
     host->retires = false;
     txn_sequence_pass(db, sequence);
@@ -141,6 +157,8 @@ host_find(kiln_db *db)
             FTK_FAIL(FTK_INUSE, "%s is open in other processes: close it there first", db->path));
     db->options.flags |= KILN_REPLAY_FIRST;
     atomic_store(&host->ring.shared->owner, 0); /* the positions that guests have noted expire */
+    host->opens = atomic_fetch_add(&host->ring.shared->opens, 1) + 1;
+    atomic_store(&host->ring.shared->settled, 0);
     host->inherited = host->woken = atomic_load(&host->ring.shared->published);
     host->generation = atomic_load(&host->ring.shared->generation);
     db->host = host;
@@ -230,7 +248,7 @@ host_take_over(struct host *host)
     FTK_TRY(rc);
     FTK_TRY(host_settle(host));
     host_jobs_start(host);
-    atomic_store(&host->ring.shared->owner, host->ring.token);
+    owner_announce(host);
 out:
     return rc;
 }
@@ -284,7 +302,9 @@ host_published(kiln_db *db, const struct db_snapshot *snapshot)
 static void
 host_failed(kiln_db *db)
 {
-    ring_fail(&db->host->ring, &db->error);
+    if (atomic_load(&db->host->ring.shared->opens) == db->host->opens)
+        ring_fail(&db->host->ring, &db->error);
+    ownership_review_soon(db);
 }
 
 static bool
@@ -315,6 +335,75 @@ host_checkpointed(kiln_db *db)
     return host->log_holds == 0;
 }
 
+/* ---- a dormant owner ---- */
+
+static void
+tasks_bequeath(struct host *host)
+{
+    kiln_db *db = host->db;
+    bool some = worker_has_thread(db) && db->worker.wanted;
+    kiln_txn *txn;
+
+    if (!some && txn_begin_published(db, &txn) == FTK_OK) {
+        some = db_extension_records.may_have_tasks(txn);
+        txn_abort(txn);
+    }
+    atomic_store(&host->ring.shared->has_tasks, some);
+}
+
+/* The jobs and the tasks are stopped.  Commits that are still in the ring wait for the next owner. */
+static void
+commits_secure(struct host *host)
+{
+    if (db_check_failed(host->db) == FTK_OK && host_settle(host) == FTK_OK)
+        (void)host_flush(host, RFL_FULL);
+    tasks_bequeath(host);
+}
+
+void
+host_quiesce(struct host *host)
+{
+    host_jobs_stop(host);
+    commits_secure(host);
+}
+
+bool
+host_is_last(const struct host *host)
+{
+    const struct ring_shared *shared = host->ring.shared;
+
+    return atomic_load(&shared->opens) == host->opens &&
+           atomic_load(&shared->published) != RING_RETIRED;
+}
+
+void
+host_settled_announce(struct host *host)
+{
+    kiln_db *db = host->db;
+
+    if (atomic_load(&db->failed) == FTK_OK &&
+        (db->follows_owner || db->checkpoint != host->checkpoint_found))
+        atomic_store(&host->ring.shared->settled, db->checkpoint + 1);
+}
+
+void
+host_vacate(struct host *host)
+{
+    uint64_t token = host->ring.token;
+
+    atomic_store(&host->ring.shared->vacant_ns, ftk_clock_ns());
+    (void)atomic_compare_exchange_strong(&host->ring.shared->owner, &token, 0);
+    ring_wake_all(&host->ring);
+}
+
+void
+host_reoccupy(struct host *host)
+{
+    atomic_store(&host->ring.shared->settled, 0);
+    owner_announce(host);
+    host_jobs_start(host);
+}
+
 /* ---- the close ---- */
 
 static void
@@ -331,7 +420,6 @@ host_resume(kiln_db *db)
         host_jobs_start(db->host);
 }
 
-/* Commits that are still in the ring wait for the next owner. */
 static bool
 host_leave(kiln_db *db)
 {
@@ -342,8 +430,8 @@ host_leave(kiln_db *db)
     if (host == NULL)
         return false;
     host->retires = !ring_has_others(&host->ring);
-    if (!host->retires && db_check_failed(db) == FTK_OK && host_settle(host) == FTK_OK)
-        (void)host_flush(host, RFL_FULL);
+    if (!host->retires)
+        commits_secure(host);
     return !host->retires;
 }
 
@@ -366,6 +454,8 @@ const struct db_host_ops db_host = {.find = host_find,
                                     .failed = host_failed,
                                     .checkpointed = host_checkpointed,
                                     .erase = host_erase,
+                                    .request_begin = ownership_request_begin,
+                                    .request_end = ownership_request_end,
                                     .pause = host_pause,
                                     .resume = host_resume,
                                     .leave = host_leave,

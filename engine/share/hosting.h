@@ -10,9 +10,11 @@
 struct host {
     kiln_db *db;
     struct ring ring;
-    uint64_t inherited; /* an earlier owner has published this sequence */
-    uint64_t resume;    /* the log had this sequence at the open */
-    bool retires;       /* the close removes the ring */
+    uint64_t inherited;        /* an earlier owner has published this sequence */
+    uint64_t resume;           /* the log had this sequence at the open */
+    uint64_t opens;            /* ring_shared.opens, when it became the owner */
+    uint64_t checkpoint_found; /* the number of the header that it opened */
+    bool retires;              /* the close removes the ring */
 
     _Atomic uint64_t applied; /* db->newest.sequence */
     uint64_t woken;           /* guarded by publish_mutex */
@@ -34,6 +36,17 @@ struct host {
     _Atomic bool ending;
     uint64_t checkpoint_ns; /* when kiln-host last started one for a guest */
 };
+
+/* ---- hosting.c: the steps of a dormant owner ---- */
+
+/* Stop serving the guests, and sync all commits.  db_host.resume undoes it. */
+void host_quiesce(struct host *host);
+/* After its last checkpoint, and before the locks are released: see db_environment.settled. */
+void host_settled_announce(struct host *host);
+/* The database is suspended: let the guests take over. */
+void host_vacate(struct host *host);
+bool host_is_last(const struct host *host); /* no other has opened the files for writing */
+void host_reoccupy(struct host *host);      /* the database has resumed */
 
 /* ---- host_apply.c ---- */
 

@@ -15,6 +15,10 @@
 #define RING_MS UINT64_C(1000000)
 #define RING_POLL_NS (10 * RING_MS) /* a waiter checks this often that the other process lives */
 
+/* The period of ring_shared.pulse, with and without ring_shared.yields. */
+#define RING_PULSE_NS (100 * RING_MS)
+#define RING_PULSE_SLOW_NS (1000 * RING_MS)
+
 /* Marks on the file.  Each attached process has a random token from RING_TOKEN_MIN on. */
 enum { RING_MARK_READS_LOG = 1, RING_TOKEN_MIN = 2 };
 
@@ -25,6 +29,7 @@ struct ring {
     const struct db_keys *keys; /* of the database; with a data key, commits are encrypted */
     uint64_t token;
     uint64_t allocated; /* a bit for each step of shared->bytes that is known to have disk space */
+    uint32_t process;   /* its id */
     bool writable;
 };
 
@@ -57,6 +62,7 @@ struct ring_commit {
     uint64_t sequence, generation;
     uint32_t flags; /* enum ring_flags */
     struct ftk_span ops;
+    uint64_t other_bytes; /* of a large one: its operations elsewhere, about */
 };
 
 /* By the lock's holder: overwrite the bytes of all commits, and sync the file. */
@@ -74,6 +80,11 @@ bool ring_is_large(const struct ring *ring, uint64_t sequence); /* it must still
  * errors: FTK_NOTFOUND (it was overwritten, or is damaged), FTK_NOMEM. */
 ftk_status ring_read(const struct ring *ring, uint64_t sequence, struct ftk_buffer *buffer,
                      struct ring_commit *commit_out);
+
+/* By the owner, before it applies a commit.  False: its guest has withdrawn it. */
+bool ring_take(struct ring *ring, uint64_t sequence);
+/* By its guest.  False: an owner has taken it, so its outcome is that owner's to decide. */
+bool ring_withdraw(struct ring *ring, uint64_t sequence);
 
 void ring_lsn_set(struct ring *ring, uint64_t sequence, uint64_t lsn);
 void ring_lsn_clear(struct ring *ring, uint64_t sequence);

@@ -204,6 +204,9 @@ ring_append(struct ring *ring, const struct ring_commit *commit)
     STORE(&entry->size, (uint32_t)size);
     STORE(&entry->flags, commit->flags);
     STORE(&entry->checksum, cipher != NULL ? 0 : commit_checksum(commit));
+    STORE(&entry->claim, commit->sequence * RING_CLAIMS + RING_OFFERED);
+    STORE(&ring->shared->volume,
+          LOAD(&ring->shared->volume) + commit->ops.size + commit->other_bytes);
     if (commit->flags & (RING_LARGE | RING_ALTERS))
         atomic_store(&ring->shared->barrier, commit->sequence);
     atomic_store(&ring->shared->head, commit->sequence);
@@ -221,12 +224,45 @@ ring_read(const struct ring *ring, uint64_t sequence, struct ftk_buffer *buffer,
         ftk_buffer_add(buffer, ring->shared->bytes + offset, size);
         if (buffer->failed)
             return ftk_buffer_status(buffer);
-        *commit_out = (struct ring_commit){sequence, LOAD(&entry->generation), LOAD(&entry->flags),
-                                           ftk_buffer_span(buffer)};
+        *commit_out = (struct ring_commit){.sequence = sequence,
+                                           .generation = LOAD(&entry->generation),
+                                           .flags = LOAD(&entry->flags),
+                                           .ops = ftk_buffer_span(buffer)};
         if (commit_verify(ring, commit_out, buffer))
             return FTK_OK;
     }
     return FTK_ANSWER(FTK_NOTFOUND, "a commit in " RING_FILE " fails its checksum");
+}
+
+/* Returns what the claim is afterwards. */
+static uint64_t
+claim_decide(struct ring *ring, uint64_t sequence, enum ring_claim claim)
+{
+    uint64_t found = sequence * RING_CLAIMS + RING_OFFERED;
+
+    if (atomic_compare_exchange_strong(&entry_at(ring, sequence)->claim, &found,
+                                       sequence * RING_CLAIMS + claim))
+        return claim;
+    return found - sequence * RING_CLAIMS;
+}
+
+bool
+ring_take(struct ring *ring, uint64_t sequence)
+{
+    return claim_decide(ring, sequence, RING_TAKEN) != RING_WITHDRAWN;
+}
+
+bool
+ring_withdraw(struct ring *ring, uint64_t sequence)
+{
+    _Atomic uint64_t *last = &ring->shared->withdrawn;
+    uint64_t before = atomic_load(last);
+
+    if (claim_decide(ring, sequence, RING_WITHDRAWN) != RING_WITHDRAWN)
+        return false;
+    while (before < sequence && !atomic_compare_exchange_weak(last, &before, sequence))
+        continue;
+    return true;
 }
 
 /* ---- log positions ---- */

@@ -12,6 +12,7 @@
 #include "engine/share/ring.h"
 #include "ftk/clock.h"
 #include "ftk/park.h"
+#include "ftk/process.h"
 #include "ftk/random.h"
 #include "ftk/shared_map.h"
 
@@ -63,6 +64,7 @@ file_open(struct ring *ring, const kiln_db *db)
                           .keys = &db->keys,
                           .token = RING_TOKEN_MIN + (random >> 2),
                           .allocated = (1U << RING_FIRST_STEPS) - 1,
+                          .process = ftk_process_id(),
                           .writable = !db->read_only};
     return ftk_file_open_in(db->dir, RING_FILE,
                             FTK_OPEN_LOCKABLE | (ring->writable ? 0 : FTK_OPEN_READ_ONLY),

@@ -18,7 +18,7 @@
 #define RING_RETIRED UINT64_MAX /* in `published`: the file is no longer in use */
 
 enum {
-    RING_LAYOUT = 1,
+    RING_LAYOUT = 2,
     RING_ENTRIES = 8192,
     RING_BYTES = 4 << 20,
     RING_COMMIT_BYTES_MAX = 1 << 20,
@@ -41,6 +41,9 @@ enum ring_flags {
     RING_ALTERS = 64,    /* it creates, renames or drops a collection */
 };
 
+/* The low bits of ring_entry.claim.  One compare-and-swap decides between the last two. */
+enum ring_claim { RING_OFFERED = 1, RING_TAKEN = 2, RING_WITHDRAWN = 3, RING_CLAIMS = 4 };
+
 /* One commit, at its sequence modulo RING_ENTRIES. */
 struct ring_entry {
     _Alignas(64) _Atomic uint64_t checksum; /* of the sequence, generation, flags and bytes */
@@ -50,6 +53,7 @@ struct ring_entry {
     _Atomic uint32_t flags;
     _Atomic uint64_t lsn;       /* the end of its log record, set by the owner */
     _Atomic uint64_t lsn_check; /* ties `lsn` to the sequence; 0: it is not in the log */
+    _Atomic uint64_t claim;     /* the sequence times RING_CLAIMS, plus an enum ring_claim */
 };
 
 /* How a generation ended, at its number modulo RING_ENTRIES. */
@@ -63,7 +67,13 @@ struct ring_shared {
     struct ring_label label;
     _Atomic uint32_t admits;         /* 1: a process may attach */
     _Atomic uint32_t failed;         /* the owner refuses writes */
-    _Atomic uint64_t owner;          /* its token; 0: it has closed, or is still opening */
+    _Atomic uint64_t owner;          /* its token; 0: it is dormant, has closed, or is opening */
+    _Atomic uint32_t owner_process;  /* its process id, for messages */
+    _Atomic uint32_t yields;         /* it has KILN_SHARED: it waits for guests, and gives way */
+    _Atomic uint64_t opens;          /* grows with each open for writing */
+    _Atomic uint64_t settled;        /* db_environment.settled */
+    _Atomic uint64_t vacant_ns;      /* when the last owner gave way */
+    _Atomic uint32_t has_tasks;      /* it has left some */
     _Atomic uint64_t checkpoint;     /* the snapshot of the last one, */
     _Atomic uint64_t checkpoint_lsn; /* and its LSN */
 
@@ -81,12 +91,17 @@ struct ring_shared {
     _Atomic uint32_t checkpoint_wanted;
     _Atomic uint64_t wake_at; /* its thread sleeps until `head` is this; 0: it is awake */
     _Atomic uint64_t durable_wanted;
+    _Atomic uint64_t heir;  /* the token of a guest that asks for the ownership; 0: none */
+    _Atomic uint64_t pulse; /* the owner increments it regularly */
 
     /* The writer lock: ring_lock.c.  Its holder advances `head`. */
     _Alignas(64) _Atomic uint64_t holder;
     _Atomic uint64_t head;
-    _Atomic uint64_t barrier; /* the last commit that is RING_LARGE or RING_ALTERS */
-    _Atomic uint64_t tickets;
+    _Atomic uint64_t barrier;        /* the last commit that is RING_LARGE or RING_ALTERS */
+    _Atomic uint64_t withdrawn;      /* the last commit that its guest has withdrawn */
+    _Atomic uint64_t volume;         /* bytes of operations in all commits */
+    _Atomic uint32_t holder_process; /* for messages */
+    _Alignas(64) _Atomic uint64_t tickets;
     _Atomic uint32_t lock_bell;
     _Atomic uint32_t waiters_used; /* no later element of `waiters` has ever been used */
     _Atomic uint64_t offered_ns;   /* when the first waiter was last told that the lock is free */

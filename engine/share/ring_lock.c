@@ -124,6 +124,8 @@ lock_try(const struct waiter *waiter, uint64_t until_ns)
             return false;
         ftk_cpu_relax();
     }
+    atomic_store_explicit(&waiter->ring->shared->holder_process, waiter->ring->process,
+                          memory_order_relaxed);
     return true;
 }
 
@@ -160,12 +162,16 @@ stall_review(const struct waiter *waiter)
 static ftk_status
 give_up(const struct waiter *waiter, uint32_t timeout_ms)
 {
+    const uint32_t process = atomic_load(&waiter->ring->shared->holder_process);
+
     stall_review(waiter);
     if (front_find(waiter->ring->shared, waiter->ticket).ahead == 0 && lock_try(waiter, 0))
         return FTK_OK;
     if (timeout_ms == 0)
-        return FTK_FAIL(FTK_TIMEOUT, "another write transaction is active");
-    return FTK_FAIL(FTK_TIMEOUT, "timed out after %u ms waiting for the writer lock", timeout_ms);
+        return FTK_FAIL(FTK_TIMEOUT, "another write transaction is active, in process %u", process);
+    return FTK_FAIL(FTK_TIMEOUT,
+                    "timed out after %u ms waiting for the writer lock, which process %u holds",
+                    timeout_ms, process);
 }
 
 /* Sleep unless the bell has changed.  It may return early. */
@@ -225,6 +231,8 @@ queue_wait(struct waiter *waiter, kiln_db *db, uint32_t timeout_ms, const _Atomi
             rc = db_check_interrupted(db);
         else if (*ending)
             rc = FTK_ANSWER(FTK_CANCELED, "the database is being closed");
+        if (rc == FTK_OK) /* the holder may be waiting for a failed owner to leave */
+            rc = db_check_failed(db);
     }
     return rc;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/share/share.c -- decides whether an open becomes the owner or a guest. */
+/* engine/share/share.c -- the two kinds of open, and the wait for a holder without a ring. */
 #include "engine/share/share.h"
 
 #include <errno.h>
@@ -23,11 +23,11 @@ enum {
     REPAIR_FLAGS = KILN_WITHOUT_LOG | KILN_ACCEPT_LOSS | KILN_LOG_MOVED,
 };
 
-ftk_status
-share_owner_open(const char *path, const kiln_options *options, kiln_db *handle, kiln_db **db_out)
+static ftk_status
+exclusive_open(const char *path, const kiln_options *options, kiln_db **db_out)
 {
     const struct db_environment environment = {
-        .handle = handle, .shares = !(options->flags & (UNSHARED_FLAGS | KILN_OPEN_READONLY))};
+        .shares = !(options->flags & (UNSHARED_FLAGS | KILN_OPEN_READONLY))};
 
     return db_open(path, options, &environment, db_out);
 }
@@ -44,16 +44,27 @@ share_owner_close(kiln_db *db)
     return rc;
 }
 
-static bool
-holder_will_share(struct ftk_dir *dir)
+/* The mark tells a close to stop packing the file, and an owner without a ring to leave. */
+static void
+arrival_announce(struct ftk_dir *dir, struct share_patience *patience)
 {
-    struct ftk_file *file = NULL;
-    bool marked =
-        ftk_file_open_in(dir, "lock", FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE, &file) == FTK_OK &&
-        ftk_file_is_marked(file, SHARE_MARK, SHARE_MARK);
+    if (patience->lock == NULL &&
+        ftk_file_open_in(dir, "lock", FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE, &patience->lock) ==
+            FTK_OK)
+        (void)ftk_file_mark(patience->lock, ARRIVAL_MARK, true);
+}
 
-    ftk_file_close(file);
-    return marked;
+void
+share_patience_end(struct share_patience *patience)
+{
+    ftk_file_close(patience->lock);
+    patience->lock = NULL;
+}
+
+static bool
+holder_will_share(const struct share_patience *patience)
+{
+    return patience->lock != NULL && ftk_file_is_marked(patience->lock, SHARE_MARK, SHARE_MARK);
 }
 
 /* A long path loses its beginning, because the end of the message names the holder. */
@@ -72,13 +83,16 @@ share_owner_await(struct ftk_dir *dir, const kiln_options *options, struct share
     const struct ftk_error in_use = *ftk_error_last();
     const uint64_t asked_ms = options->wait_ms != 0 ? options->wait_ms : PATIENCE_MS;
     const uint64_t patience_ms = asked_ms > PATIENCE_MS_MIN ? asked_ms : PATIENCE_MS_MIN;
-    ftk_status rc = monitor_call.ask(dir, CONTROL_SHARE, ASK_MS);
-    const struct ftk_error answer = *ftk_error_last();
+    struct ftk_error answer;
+    ftk_status rc;
 
+    arrival_announce(dir, patience);
+    rc = monitor_call.ask(dir, CONTROL_SHARE, ASK_MS);
+    answer = *ftk_error_last();
     if (patience->since_ns == 0)
         patience->since_ns = ftk_clock_ns();
     if (rc != FTK_OK && rc != FTK_NOTFOUND && rc != FTK_TIMEOUT && answer.os_errno != EACCES &&
-        holder_will_share(dir)) {
+        holder_will_share(patience)) {
         ftk_error_set(&answer);
         return rc;
     }
@@ -87,7 +101,7 @@ share_owner_await(struct ftk_dir *dir, const kiln_options *options, struct share
     if (rc != FTK_OK && answer.os_errno == EACCES && ++patience->refusals > REFUSALS_MAX)
         return refusal(&in_use, "a user without write permission can read it only if that "
                                 "process has opened it with KILN_SHARED");
-    if (rc != FTK_OK && !holder_will_share(dir) && ++patience->refusals > REFUSALS_MAX)
+    if (rc != FTK_OK && !holder_will_share(patience) && ++patience->refusals > REFUSALS_MAX)
         return refusal(&in_use, "that open does not share it: it is read-only, a replica, has "
                                 "KILN_NO_MONITOR, or is of an earlier release");
     if (ftk_clock_ns() - patience->since_ns > patience_ms * RING_MS)
@@ -99,32 +113,6 @@ share_owner_await(struct ftk_dir *dir, const kiln_options *options, struct share
     return ftk_interrupt_check();
 }
 
-static ftk_status
-shared_open(const char *path, const kiln_options *options, kiln_db **db_out)
-{
-    struct share_patience patience = {0};
-    struct ftk_dir *dir = NULL;
-    ftk_status rc;
-
-    for (;;) {
-        struct ftk_error in_use;
-
-        rc = guest_open(path, options, db_out);
-        if (rc == FTK_NOTFOUND && !(options->flags & KILN_OPEN_READONLY))
-            rc = share_owner_open(path, options, NULL, db_out);
-        if (rc != FTK_INUSE || ftk_lease_refused())
-            break;
-        in_use = *ftk_error_last();
-        if (dir == NULL)
-            FTK_TRY(ftk_dir_open(ftk_disk_native(), path, &dir));
-        ftk_error_set(&in_use);
-        FTK_TRY(share_owner_await(dir, options, &patience));
-    }
-out:
-    ftk_dir_close(dir);
-    return rc;
-}
-
 ftk_status
 share_open(const char *path, const kiln_options *options, kiln_db **db_out)
 {
@@ -133,8 +121,8 @@ share_open(const char *path, const kiln_options *options, kiln_db **db_out)
     ftk_status rc;
 
     if (may_share && (options->flags & KILN_SHARED))
-        return shared_open(path, options, db_out);
-    rc = share_owner_open(path, options, NULL, db_out);
+        return guest_open(path, options, db_out);
+    rc = exclusive_open(path, options, db_out);
     if (rc != FTK_INUSE || !may_share || ftk_lease_refused())
         return rc;
     in_use = *ftk_error_last();

@@ -5,8 +5,8 @@
 
 #include "engine/txn/db_share.h"
 
-/* Open it as its owner; or, with KILN_SHARED, as a guest if others have it open.  It starts no
- * monitor.  errors: those of kiln_open. */
+/* Open it as its owner, and start no monitor; or, with KILN_SHARED, as a guest.
+ * errors: those of kiln_open. */
 ftk_status share_open(const char *path, const kiln_options *options, kiln_db **db_out);
 /* As kiln_close, of either kind. */
 ftk_status share_close(kiln_db *db);

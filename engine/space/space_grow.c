@@ -109,7 +109,9 @@ grower_run(void *context)
 void
 space_grow_ahead(struct space *space)
 {
+    ftk_job_resume(&space->grower.job);
     space->grower.enabled = true;
+    space->grower.tried = false;
 }
 
 void

@@ -2,8 +2,9 @@
 /*
  * engine/txn/db_share.h -- calls from the engine up to engine/share.
  *
- * An owner that shares its database has a *host* (db->host).  The handle of a *guest* (db->guest)
- * has no storage: its transactions belong to other databases, whose `handle` points to it.
+ * An owner that shares its database has a *host* (db->host).  A handle with KILN_SHARED (db->guest)
+ * has no storage: its transactions belong to other databases, whose `handle` points to it.  Those
+ * are its views and, while its process writes, an owner.
  */
 #ifndef ENGINE_DB_SHARE_H
 #define ENGINE_DB_SHARE_H
@@ -16,6 +17,13 @@
 /* Guests set this mark on data.kdb.  Earlier releases take it for a reader of a later checkpoint,
  * and so refuse to open for writing.  On the file "lock" it says that the holder will share. */
 #define SHARE_MARK ((uint64_t)INT64_MAX)
+
+/* Further marks on the file "lock".  As root marks they would name pages beyond any file. */
+#define ARRIVAL_MARK (SHARE_MARK - 1) /* a process waits for the holder of the lock */
+/* This plus its process id: the handle was the first to open for writing, or has been the owner.
+ * It keeps out opens without KILN_SHARED, as the lock would. */
+#define CLAIM_MARK_MIN (SHARE_MARK - (UINT64_C(1) << 23))
+#define CLAIM_MARK_MAX (CLAIM_MARK_MIN + (UINT64_C(1) << 22) - 1)
 
 struct db_host_ops {
     /* The steps of an open.  `find` looks for the guests of an earlier owner, `match` compares
@@ -40,6 +48,11 @@ struct db_host_ops {
     bool (*checkpointed)(kiln_db *db);
     /* In a write transaction without a window: overwrite the operations of all earlier commits. */
     ftk_status (*erase)(kiln_db *db);
+
+    /* Around a request of another process, which may write: have the ownership, and keep it.
+     * errors: FTK_WOULDBLOCK (it is changing), FTK_NOTFOUND (another process has it now). */
+    ftk_status (*request_begin)(kiln_db *db);
+    void (*request_end)(kiln_db *db);
 
     /* The steps of a close; each does nothing without a host.  Between `pause` and `resume` it has
      * no transaction open.  `leave` follows `pause`, and returns true if guests remain. */

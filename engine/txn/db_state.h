@@ -228,6 +228,9 @@ struct kiln_db {
     kiln_db *handle;             /* that the program has; itself, unless it works for a guest */
     struct guest *guest;         /* of a guest's handle */
     _Atomic(struct host *) host; /* set under the writer lock, and kept until the close */
+    struct tenure *tenure;       /* of an owner that works for a guest's handle; else NULL */
+    const _Atomic uint64_t *settled; /* db_environment.settled */
+    bool follows_owner;          /* the open has found the files as that owner left them */
     bool may_share;              /* it was opened by kiln_open, and may get a host */
     bool overlay;                /* engine/open/overlay.h; it is `read_only` too */
 

@@ -244,6 +244,7 @@ struct kiln_txn {
     struct compress_txn *compress; /* engine/db/compress.h; it outlives the transaction */
     struct ftk_error error;        /* of the last call that failed: for kiln_txn_error */
     struct txn_timing timing;
+    _Atomic uint64_t *ends; /* may be NULL; else incremented once this writer has ended */
 };
 
 /* What a call of the public interface returns: an error's words are kept for kiln_txn_error. */

@@ -1,0 +1,236 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/share/guest_wait.c -- see engine/share/guest_wait.h. */
+#include "engine/share/guest_wait.h"
+
+#include "engine/share/ownership.h"
+#include "ftk/clock.h"
+#include "ftk/lease.h"
+
+#define SILENCE_NS (1000 * RING_MS) /* beyond the period of the pulse */
+#define SLOW_NS (5000 * RING_MS)    /* a wait expires after this, even if the owner runs */
+#define BRIEF_NS (50 * RING_MS)     /* an interrupt does not end a shorter wait */
+
+struct guest_wait
+guest_wait_begin(struct guest *guest, uint32_t timeout_ms)
+{
+    const uint64_t now_ns = ftk_clock_ns();
+
+    return (struct guest_wait){
+        .guest = guest, .timeout_ms = timeout_ms, .since_ns = now_ns, .pulse_ns = now_ns};
+}
+
+uint32_t
+guest_wait_left_ms(const struct guest_wait *wait)
+{
+    const uint64_t spent_ms =
+        wait->timeout_ms == UINT32_MAX ? 0 : (ftk_clock_ns() - wait->since_ns) / RING_MS;
+
+    return spent_ms < wait->timeout_ms ? (uint32_t)(wait->timeout_ms - spent_ms) : 0;
+}
+
+bool
+guest_wait_owner_is_silent(struct guest_wait *wait)
+{
+    const struct guest *guest = wait->guest;
+    const uint64_t now_ns = ftk_clock_ns();
+    uint64_t limit_ns = SILENCE_NS;
+
+    if (atomic_load(&guest->attached)) {
+        const struct ring_shared *shared = guest->ring.shared;
+        const uint64_t pulse = atomic_load(&shared->pulse) + atomic_load(&shared->published);
+
+        if (pulse != wait->pulse)
+            wait->pulse_ns = now_ns;
+        wait->pulse = pulse;
+        limit_ns += atomic_load(&shared->yields) != 0 ? 0 : RING_PULSE_SLOW_NS;
+    }
+    return now_ns - wait->pulse_ns >= limit_ns;
+}
+
+ftk_status
+guest_wait_expired(const struct guest_wait *wait)
+{
+    const struct guest *guest = wait->guest;
+
+    if (!guest_has_owner(guest))
+        return FTK_FAIL(FTK_TIMEOUT, "timed out while another process was opening or closing %s",
+                        guest->handle->path);
+    return FTK_FAIL(FTK_TIMEOUT,
+                    "timed out waiting for process %u, which writes the files of %.120s and is "
+                    "stopped or busy",
+                    atomic_load(&guest->ring.shared->owner_process), guest->handle->path);
+}
+
+ftk_status
+guest_wait_check(struct guest_wait *wait)
+{
+    const uint64_t waited_ns = ftk_clock_ns() - wait->since_ns;
+    const bool silent = guest_wait_owner_is_silent(wait);
+
+    if (guest_wait_left_ms(wait) == 0 && (silent || waited_ns >= SLOW_NS))
+        return guest_wait_expired(wait);
+    return waited_ns < BRIEF_NS ? FTK_OK : db_check_interrupted(wait->guest->handle);
+}
+
+/* Whether the owner lives is asked only after a wait, because that is a system call. */
+static ftk_status
+published_await(struct guest *guest, uint64_t sequence)
+{
+    struct ring_shared *shared = guest->ring.shared;
+
+    ring_call_owner(&guest->ring);
+    if (atomic_load(&shared->owner) == 0) {
+        const ftk_status rc = guest_owner_ensure(guest);
+
+        if (rc != FTK_OK)
+            return rc;
+    }
+    ring_await(&guest->ring, sequence, RING_POLL_NS);
+    return atomic_load(&shared->published) >= sequence ? FTK_OK : guest_owner_ensure(guest);
+}
+
+ftk_status
+guest_wait_round(struct guest_wait *wait, uint64_t sequence)
+{
+    const ftk_status rc = published_await(wait->guest, sequence);
+
+    if (rc != FTK_OK || atomic_load(&wait->guest->ring.shared->published) >= sequence)
+        return rc;
+    return guest_wait_check(wait);
+}
+
+/* ---- the begin ---- */
+
+static bool
+has_foreign_owner(const struct guest *guest)
+{
+    return atomic_load(&guest->attached) && atomic_load(&guest->tenure) == NULL &&
+           atomic_load(&guest->ring.shared->owner) != 0 &&
+           atomic_load(&guest->ring.shared->failed) == 0;
+}
+
+/* The holder of the lock has no ring yet.  Its own message says what it is doing. */
+static ftk_status
+ring_await_ringless(struct guest_wait *wait, struct share_patience *patience)
+{
+    struct guest *guest = wait->guest;
+    ftk_status rc = share_owner_await(guest->handle->dir, &guest->handle->options, patience);
+
+    if (rc == FTK_OK)
+        rc = guest_attach(guest);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+ftk_status
+guest_owner_find(struct guest_wait *wait)
+{
+    struct guest *guest = wait->guest;
+    struct share_patience patience = {0};
+    ftk_status rc = FTK_OK;
+
+    if (FTK_UNLIKELY(!atomic_load(&guest->attached)) && (rc = guest_attach(guest)) == FTK_NOTFOUND)
+        rc = FTK_OK;
+    while (rc == FTK_OK && !has_foreign_owner(guest) &&
+           (rc = ownership_acquire(guest)) == FTK_INUSE && !ftk_lease_refused()) {
+        const struct ftk_error in_use = *ftk_error_last();
+
+        if (atomic_load(&guest->attached)) {
+            ftk_clock_sleep_ns(RING_POLL_NS / 4);
+            rc = FTK_OK;
+        } else {
+            rc = ring_await_ringless(wait, &patience);
+        }
+        if (rc == FTK_OK && (rc = guest_wait_check(wait)) == FTK_TIMEOUT)
+            rc = FTK_FAIL(rc, "timed out while another process was opening or closing it: %.180s",
+                          in_use.text);
+    }
+    share_patience_end(&patience);
+    return rc;
+}
+
+/* ---- the commit ---- */
+
+static ftk_status
+not_committed(const struct ftk_error *cause)
+{
+    return FTK_FAIL_OS(cause->status, cause->os_errno, "nothing was committed: %.220s",
+                       cause->text);
+}
+
+/* The wait has ended with `cause`, but an owner has taken the commit. */
+static ftk_status
+taken_await(struct guest_wait *wait, uint64_t generation, uint64_t sequence,
+            struct ftk_error *cause)
+{
+    struct guest *guest = wait->guest;
+    ftk_status rc;
+
+    while ((rc = ring_outcome(&guest->ring, generation, sequence)) == FTK_WOULDBLOCK) {
+        const bool gave_up = cause->status == FTK_TIMEOUT || cause->status == FTK_CANCELED;
+
+        if (!gave_up)
+            return FTK_FAIL_OS(
+                FTK_FAILED, cause->os_errno,
+                "the commit's outcome is unknown until the database is reopened: %.180s",
+                cause->text);
+        if (guest_wait_owner_is_silent(wait) && guest_has_owner(guest))
+            return FTK_FAIL(FTK_IN_DOUBT,
+                            "the commit's outcome is unknown: process %u has taken it, and is "
+                            "stopped",
+                            atomic_load(&guest->ring.shared->owner_process));
+        rc = published_await(guest, sequence);
+        if (rc != FTK_OK)
+            ftk_error_copy(cause, rc);
+    }
+    return rc;
+}
+
+ftk_status
+guest_outcome_await(struct guest_wait *wait, uint64_t generation, uint64_t sequence, bool is_own)
+{
+    struct guest *guest = wait->guest;
+    struct ftk_error cause;
+    ftk_status rc;
+
+    while ((rc = ring_outcome(&guest->ring, generation, sequence)) == FTK_WOULDBLOCK) {
+        rc = guest_wait_round(wait, sequence);
+        if (rc == FTK_OK)
+            continue;
+        ftk_error_copy(&cause, rc);
+        if (is_own && !ring_withdraw(&guest->ring, sequence))
+            return taken_await(wait, generation, sequence, &cause);
+        guest_view_drop(guest); /* it has applied the commit */
+        return not_committed(&cause);
+    }
+    return rc;
+}
+
+/* ---- the close ---- */
+
+/* A commit that has failed may have a sequence that is not published yet. */
+ftk_status
+guest_sync(struct guest *guest)
+{
+    struct ring_shared *shared = guest->ring.shared;
+    struct guest_wait wait = guest_wait_begin(guest, 0);
+    uint64_t sequence = atomic_load(&guest->unsynced);
+    ftk_status rc = FTK_OK;
+
+    if (sequence == 0)
+        return FTK_OK;
+    if (sequence > atomic_load(&shared->published))
+        sequence = atomic_load(&shared->published);
+    while (rc == FTK_OK && atomic_load(&shared->durable) < sequence && !ownership_is_held(guest)) {
+        if (atomic_load(&shared->published) == RING_RETIRED)
+            return ring_broken(&guest->ring);
+        if (atomic_load(&shared->durable_wanted) < sequence)
+            atomic_store(&shared->durable_wanted, sequence);
+        ring_call_owner(&guest->ring);
+        ftk_clock_sleep_ns(RING_MS / 4);
+        rc = guest_owner_ensure(guest);
+        if (rc == FTK_OK && guest_wait_owner_is_silent(&wait) && guest_has_owner(guest) &&
+            ftk_clock_ns() - wait.since_ns >= SLOW_NS)
+            rc = guest_wait_expired(&wait);
+    }
+    return rc;
+}
