@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/share/guest_views.c -- finds the view for a transaction; replaces and closes views. */
-#include "engine/open/log_place.h"
+#include "engine/share/guest_alone.h"
 #include "engine/share/ownership.h"
 #include "ftk/clock.h"
-#include "ftk/lease.h"
 #include "ftk/mem.h"
 
 enum { BUILDS_MAX = 32 }; /* each is overtaken by checkpoints or by a rejected commit */
@@ -137,34 +136,6 @@ out:
     return rc == FTK_CONFLICT ? ring_broken(&guest->ring) : rc;
 }
 
-/* Every open for writing stores a new fencing token before its first commit. */
-bool
-guest_view_is_outdated(struct guest *guest, const struct view *view)
-{
-    uint64_t fence;
-
-    return guest_fence_read(guest, &fence) != FTK_OK || fence != view->fence ||
-           ftk_lease_holder_may_run(view->db->dir, "lock");
-}
-
-ftk_status
-guest_fence_read(struct guest *guest, uint64_t *fence_out)
-{
-    kiln_db *handle = guest->handle;
-    uint64_t fences[2];
-    ftk_status rc = FTK_OK;
-
-    if (handle->lock_file == NULL)
-        rc = ftk_file_open_in(handle->dir, "lock", FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE,
-                              &handle->lock_file);
-    if (rc == FTK_OK)
-        ftk_file_refresh(handle->lock_file);
-    if (rc == FTK_OK || rc == FTK_NOTFOUND)
-        rc = log_fences_read(handle, fences);
-    *fence_out = rc == FTK_OK ? fences[1] : 0;
-    return rc;
-}
-
 /* The mutex is held.  Returns with a current view that a reader may use. */
 static ftk_status
 reader_catch_up(struct guest *guest)
@@ -203,49 +174,6 @@ current_enter(struct guest *guest, kiln_db **db_out)
     return FTK_OK;
 }
 
-/* Without a ring.  errors: FTK_WOULDBLOCK (it has a ring now, or no valid view and may not build
- * one), FTK_INUSE, and those of an open. */
-static ftk_status
-enter_alone(struct guest *guest, bool builds, kiln_db **db_out)
-{
-    const struct view *view;
-    ftk_status rc = FTK_WOULDBLOCK;
-
-    ftk_mutex_lock(&guest->mutex);
-    view = atomic_load(&guest->current);
-    if (atomic_load(&guest->attached))
-        goto out;
-    if (view == NULL || guest_view_is_outdated(guest, view)) {
-        atomic_store(&guest->current, NULL);
-        (void)guest_views_reap(guest);
-        FTK_TRY(builds ? guest_view_replace(guest, false) : FTK_WOULDBLOCK);
-    }
-    rc = current_enter(guest, db_out);
-out:
-    ftk_mutex_unlock(&guest->mutex);
-    return rc;
-}
-
-/* The guest had no ring, and a process may have opened for writing since.
- * errors: FTK_WOULDBLOCK (try again), and those of an open. */
-static ftk_status
-rejoin(struct guest *guest, struct share_patience *patience, kiln_db **db_out)
-{
-    ftk_status rc = enter_alone(guest, false, db_out);
-
-    if (rc != FTK_WOULDBLOCK)
-        return rc;
-    rc = guest_attach(guest);
-    if (rc == FTK_NOTFOUND && (rc = guest_recover(guest)) == FTK_OK && !ownership_is_held(guest))
-        rc = enter_alone(guest, true, db_out);
-    else if (rc == FTK_OK)
-        rc = FTK_WOULDBLOCK;
-    if (rc == FTK_INUSE && !ftk_lease_refused() &&
-        (rc = share_owner_await(guest->handle->dir, &guest->handle->options, patience)) == FTK_OK)
-        rc = FTK_WOULDBLOCK;
-    return rc;
-}
-
 static ftk_status
 enter_slowly(struct guest *guest, kiln_db **db_out)
 {
@@ -256,7 +184,7 @@ enter_slowly(struct guest *guest, kiln_db **db_out)
         if ((*db_out = ownership_read_begin(guest)) != NULL) {
             rc = FTK_OK;
         } else if (!atomic_load(&guest->attached)) {
-            rc = rejoin(guest, &patience, db_out);
+            rc = guest_alone_rejoin(guest, &patience, db_out);
         } else {
             ftk_mutex_lock(&guest->mutex);
             if ((rc = reader_catch_up(guest)) == FTK_OK)
@@ -288,6 +216,8 @@ guest_enter(kiln_db *handle, bool nowait, kiln_db **db_out)
             return FTK_OK;
         }
         atomic_fetch_sub(&view->users, 1);
+    } else if (guest_alone_enter(guest, db_out)) {
+        return FTK_OK;
     }
     return nowait ? txn_would_block() : enter_slowly(guest, db_out);
 }
