@@ -18,6 +18,7 @@
 #define HEIR_NS (100 * RING_MS)     /* then other guests leave the files to the heir for so long */
 #define ACTIVE_NS (100 * RING_MS)   /* between two reviews */
 #define DORMANT_NS (1000 * RING_MS) /* likewise */
+#define RESTLESS_NS (3 * RING_MS)   /* replaces IDLE_NS and ACTIVE_NS for OWNERSHIP_RESTLESS */
 
 enum {
     /* A guest asks for the ownership if it has written 3/4 of all bytes in a window, which lasts
@@ -25,7 +26,22 @@ enum {
     WINDOW_BYTES = 256 << 10,
     WINDOW_MS = 100,
     WINDOW_DOUBLINGS_MAX = 8,
+    RESTLESS_COMMITS = 16, /* with OWNERSHIP_RESTLESS, a guest asks at one of so many commits */
 };
+
+static _Atomic enum ownership_pace test_pace;
+
+void
+ownership_pace_set(enum ownership_pace pace)
+{
+    atomic_store(&test_pace, pace);
+}
+
+static bool
+has_pace(enum ownership_pace pace)
+{
+    return atomic_load_explicit(&test_pace, memory_order_relaxed) == pace;
+}
 
 /* ---- entering ---- */
 
@@ -410,7 +426,10 @@ ownership_volume_add(struct guest *guest, uint64_t bytes)
     if (window->since_ns == 0)
         *window = (struct guest_window){.since_ns = now_ns, .all_before = all - bytes};
     window->own += bytes;
-    if (window->own < WINDOW_BYTES ||
+    if (has_pace(OWNERSHIP_RESTLESS) &&
+        atomic_load(&guest->ring.shared->head) % RESTLESS_COMMITS == 0)
+        ownership_ask(guest);
+    if (window->own < WINDOW_BYTES || has_pace(OWNERSHIP_STEADY) ||
         now_ns - window->since_ns < (WINDOW_MS * RING_MS) << atomic_load(&guest->losses))
         return;
     if (window->own >= (all - window->all_before) / 4 * 3)
@@ -442,7 +461,8 @@ is_idle(struct tenure *tenure)
         tenure->written_ns = now_ns;
         tenure->head_seen = db_published_sequence(db);
     }
-    return now_ns - tenure->written_ns >= IDLE_NS &&
+    return !has_pace(OWNERSHIP_STEADY) &&
+           now_ns - tenure->written_ns >= (has_pace(OWNERSHIP_RESTLESS) ? RESTLESS_NS : IDLE_NS) &&
            (db_published_sequence(db) != tenure->head_seen || !db_has_upkeep(db));
 }
 
@@ -512,6 +532,8 @@ ownership_review(struct guest *guest)
     retired_reap(guest);
     tenure = atomic_load(&guest->tenure);
     ftk_mutex_unlock(&guest->takeover);
+    if (has_pace(OWNERSHIP_RESTLESS))
+        return RESTLESS_NS;
     return tenure == NULL ? 0 : is_in_state(tenure, TENURE_DORMANT) ? DORMANT_NS : ACTIVE_NS;
 }
 

@@ -78,6 +78,14 @@ void ownership_settle(struct guest *guest);
 ftk_status ownership_close(struct guest *guest);
 void ownership_free(struct guest *guest);
 
+enum ownership_pace {
+    OWNERSHIP_NORMAL,
+    OWNERSHIP_STEADY,   /* an owner leaves neither when it is idle nor for a guest that writes more */
+    OWNERSHIP_RESTLESS, /* it leaves after a few idle milliseconds, and guests ask for it often */
+};
+/* Tests only: how readily the ownership moves, for all handles of this process. */
+void ownership_pace_set(enum ownership_pace pace);
+
 /* db_host_ops.request_begin and request_end. */
 ftk_status ownership_request_begin(kiln_db *owner);
 void ownership_request_end(kiln_db *owner);

@@ -5,6 +5,9 @@
  * Two handles in one process behave like two processes.  A case forks only where a process must
  * die, stop, or differ from the others.  MUST, GIVES and INSIST also work in children and threads.
  * A case forks before it opens a handle, because TSan cannot follow a fork with several threads.
+ *
+ * case_begin sets OWNERSHIP_STEADY, so that the roles do not depend on the machine's speed.  A case
+ * that wants an idle owner to leave, or a guest to become the heir, calls ownership_pace_set.
  */
 #ifndef TESTS_SHARE_TESTING_H
 #define TESTS_SHARE_TESTING_H
@@ -21,7 +24,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "engine/share/guest.h"
+#include "engine/share/ownership.h"
 #include "ftk/bytes.h"
 #include "kiln.h"
 #include "tests/support/test.h"
@@ -71,6 +74,7 @@ case_begin(void)
         stage = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     INSIST(stage != MAP_FAILED);
     *stage = 0;
+    ownership_pace_set(OWNERSHIP_STEADY);
 }
 
 static inline kiln_options
@@ -102,22 +106,44 @@ open_with(uint32_t flags)
     return db;
 }
 
+static inline bool
+is_owner(kiln_db *db)
+{
+    return db->guest == NULL || ownership_is_held(db->guest);
+}
+
+/* The database that works for a handle which is the owner, or a dormant owner. */
+static inline kiln_db *
+owner_db(kiln_db *db)
+{
+    const struct tenure *tenure = db->guest != NULL ? atomic_load(&db->guest->tenure) : NULL;
+
+    INSIST(db->guest == NULL || tenure != NULL);
+    return tenure != NULL ? tenure->db : db;
+}
+
 static inline kiln_db *
 open_guest(uint32_t flags)
 {
     kiln_db *db = open_with(KILN_SHARED | flags);
 
-    INSIST(db->guest != NULL);
+    INSIST(!is_owner(db));
+    return db;
+}
+
+/* Make a handle with KILN_SHARED the owner, without a commit.  No other may be the owner. */
+static inline kiln_db *
+owner_become(kiln_db *db)
+{
+    MUST(ownership_acquire(db->guest));
+    INSIST(is_owner(db));
     return db;
 }
 
 static inline kiln_db *
 open_owner(void)
 {
-    kiln_db *db = open_with(KILN_SHARED | KILN_CREATE);
-
-    INSIST(db->guest == NULL);
-    return db;
+    return owner_become(open_with(KILN_SHARED | KILN_CREATE));
 }
 
 static inline struct ring_shared *
