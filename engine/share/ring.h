@@ -75,6 +75,8 @@ bool ring_has_room(const struct ring *ring, uint64_t sequence, size_t ops_bytes)
 void ring_append(struct ring *ring, const struct ring_commit *commit);
 /* Are the commits in (after, last] worth a transaction of their own?  It is only an estimate. */
 bool ring_is_much(const struct ring *ring, uint64_t after, uint64_t last);
+/* Are the commits after this one in the ring, and not about to be overwritten?  An estimate too. */
+bool ring_is_recent(const struct ring *ring, uint64_t sequence);
 bool ring_is_large(const struct ring *ring, uint64_t sequence); /* it must still be there */
 /* Copy a commit; its operations are borrowed from `buffer`.
  * errors: FTK_NOTFOUND (it was overwritten, or is damaged), FTK_NOMEM. */
