@@ -22,6 +22,7 @@
 #include "engine/open/monitor_door.h"
 #include "engine/open/open_internal.h"
 #include "engine/open/secondary.h"
+#include "engine/open/suspend.h"
 #include "engine/open/upgrade.h"
 #include "engine/page/node_scrub.h"
 #include "engine/page/page_checksum.h"
@@ -219,6 +220,8 @@ db_lock(kiln_db *db)
             return FTK_OK;
         if (rc == FTK_OK && db->may_share) /* others then wait for it, instead of giving up */
             (void)ftk_file_mark(db->lock_file, SHARE_MARK, true);
+        if (rc == FTK_OK && db->handle != db)
+            (void)ftk_file_mark(db->lock_file, PASSING_MARK, true);
         if (rc == FTK_OK)
             rc = ftk_file_lock(db->lock_file, !db->read_only);
         if (rc != FTK_OK)

@@ -107,6 +107,7 @@ locks_release(kiln_db *db)
 {
     ftk_file_unlock(db->data);
     ftk_file_unlock(db->lock_file);
+    (void)ftk_file_mark(db->lock_file, PASSING_MARK, false);
 }
 
 /* Rule 1. */
@@ -160,6 +161,7 @@ db_resume(kiln_db *db, struct suspension *suspension, bool (*is_unchanged)(kiln_
 
     if (atomic_load(&db->failed) != FTK_OK || rfl_has_failed(db->log))
         return displaced(db);
+    (void)ftk_file_mark(db->lock_file, PASSING_MARK, true);
     FTK_TRY(ftk_file_lock(db->lock_file, true));
     FTK_TRY(ftk_file_lock(db->data, true));
     if (!is_unchanged(db) || !ftk_lease_resume(db->lock_file))

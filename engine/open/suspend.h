@@ -16,7 +16,11 @@
 #ifndef ENGINE_SUSPEND_H
 #define ENGINE_SUSPEND_H
 
-#include "engine/txn/db_state.h"
+#include "engine/txn/db_share.h"
+
+/* On the file "lock": its holder works for a handle with KILN_SHARED.  Unless that handle claims the
+ * database, the holder only reads the log or does a duty, and an open without the flag awaits it. */
+#define PASSING_MARK (SHARE_MARK - 2)
 
 /* The marks on data.kdb; 0: none. */
 struct suspension {

@@ -2,7 +2,7 @@
 /*
  * engine/share/guest_watch.c -- see guest_watch.h.
  *
- * A guest waits on the ring, also after a takeover, and needs no view for that.  A read-only guest
+ * A guest waits on the ring, also while it is the owner, and needs no view for that.  A read-only guest
  * cannot ask to be woken, so it polls.  Without a ring it polls for the arrival of an owner.
  */
 #include "engine/share/guest_watch.h"
@@ -28,7 +28,10 @@ guest_published_get(kiln_db *handle, uint64_t *sequence_out)
     }
     rc = guest_enter(handle, false, &db);
     if (rc == FTK_OK) {
-        *sequence_out = db_published_sequence(db);
+        struct db_snapshot published;
+
+        db_published_get(db, &published);
+        *sequence_out = snapshot_number(&published);
         guest_leave(db);
     }
     return rc;
@@ -121,7 +124,7 @@ guest_watch_pause(kiln_db *handle)
     ftk_cond_broadcast(&watch->changed);
     ftk_mutex_unlock(&watch->mutex);
     while (atomic_load(&watch->serving)) {
-        if (!handle->read_only)
+        if (!handle->read_only && atomic_load(&guest->attached))
             ring_wake_all(&guest->ring);
         ftk_clock_sleep_ns(RING_MS / 4);
     }

@@ -11,6 +11,7 @@
 #include "ftk/clock.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
+#include "ftk/process.h"
 #include "rfl/rfl_suspend.h"
 
 #define IDLE_NS (500 * RING_MS)     /* without a write of its process, an owner leaves */
@@ -322,6 +323,10 @@ acquire(struct guest *guest)
     ftk_status rc;
 
     FTK_ASSERT(!guest->handle->read_only);
+    if (is_in_state(tenure, TENURE_DORMANT) && !is_last_owner(tenure->db)) {
+        retire(tenure);
+        tenure = NULL;
+    }
     if (is_in_state(tenure, TENURE_ACTIVE) || guest_has_owner(guest))
         return FTK_OK;
     if (atomic_load(&guest->attached) && heir_comes_first(guest))
@@ -448,6 +453,15 @@ has_heir(const struct guest *guest)
     return heir != 0 && heir != guest->ring.token && ring_is_alive(&guest->ring, heir);
 }
 
+static void
+claim(struct guest *guest)
+{
+    struct ftk_file *lock = guest->handle->lock_file;
+
+    if (!guest->claims && lock != NULL)
+        guest->claims = ftk_file_mark(lock, CLAIM_MARK_MIN + ftk_process_id(), true) == FTK_OK;
+}
+
 /* Tasks count as writes.  So do merges and compactions, unless another process writes. */
 static bool
 is_idle(struct tenure *tenure)
@@ -455,6 +469,8 @@ is_idle(struct tenure *tenure)
     kiln_db *db = tenure->db;
     const uint64_t now_ns = ftk_clock_ns(), begun = atomic_load(&tenure->begun);
 
+    if (begun != tenure->begun_seen)
+        claim(tenure->guest);
     if (begun != tenure->begun_seen || has_writers(tenure) ||
         db_has_task(db, tenure->task_errors)) {
         tenure->begun_seen = begun;
@@ -466,14 +482,18 @@ is_idle(struct tenure *tenure)
            (db_published_sequence(db) != tenure->head_seen || !db_has_upkeep(db));
 }
 
-/* On a full disk there may be no ring.  Processes then have the database in turn. */
+/* On a full disk there may be no ring, and processes then have the database in turn.  An owner that
+ * only does a duty gives way to an open without KILN_SHARED. */
 static bool
 keeps_others_out(struct tenure *tenure)
 {
     kiln_db *db = tenure->db;
+    const bool is_duty =
+        !tenure->guest->claims && atomic_load(&tenure->begun) == tenure->begun_seen;
 
-    if (!db_has_host(db) && ftk_file_is_marked(db->lock_file, ARRIVAL_MARK, ARRIVAL_MARK) &&
-        db_host.invite(db) != FTK_OK)
+    if ((is_duty || !db_has_host(db)) &&
+        ftk_file_is_marked(db->lock_file, ARRIVAL_MARK, ARRIVAL_MARK) &&
+        (is_duty || db_host.invite(db) != FTK_OK))
         return true;
     guest_owner_note(tenure->guest, db);
     return false;

@@ -8,6 +8,7 @@
 #include "engine/monitor/monitor_client.h"
 #include "engine/open/monitor_door.h"
 #include "engine/open/open.h"
+#include "engine/open/suspend.h"
 #include "engine/share/guest.h"
 #include "ftk/clock.h"
 #include "ftk/interrupt.h"
@@ -113,6 +114,37 @@ share_owner_await(struct ftk_dir *dir, const kiln_options *options, struct share
     return ftk_interrupt_check();
 }
 
+static bool
+holder_is_passing(const struct share_patience *patience)
+{
+    return patience->lock != NULL &&
+           !ftk_file_is_marked(patience->lock, CLAIM_MARK_MIN, CLAIM_MARK_MAX) &&
+           ftk_file_is_marked(patience->lock, PASSING_MARK, PASSING_MARK);
+}
+
+/* An application that restarts after a crash may find that a console is recovering its database.
+ * The last attempt is for a holder that has left just before its mark was looked for. */
+static ftk_status
+open_after_passing(const char *path, const kiln_options *options, kiln_db **db_out)
+{
+    const uint64_t deadline_ns = ftk_clock_ns() + PATIENCE_MS * RING_MS;
+    struct share_patience patience = {0};
+    struct ftk_dir *dir = NULL;
+    ftk_status rc;
+
+    FTK_TRY(ftk_dir_open(ftk_disk_native(), path, &dir));
+    FTK_TRY(ftk_file_open_in(dir, "lock", FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE, &patience.lock));
+    while (holder_is_passing(&patience) && ftk_clock_ns() < deadline_ns) {
+        (void)ftk_file_mark(patience.lock, ARRIVAL_MARK, true);
+        ftk_clock_sleep_ns(PAUSE_NS);
+        FTK_TRY(ftk_interrupt_check());
+    }
+out:
+    share_patience_end(&patience);
+    ftk_dir_close(dir);
+    return rc == FTK_CANCELED ? rc : exclusive_open(path, options, db_out);
+}
+
 ftk_status
 share_open(const char *path, const kiln_options *options, kiln_db **db_out)
 {
@@ -123,6 +155,8 @@ share_open(const char *path, const kiln_options *options, kiln_db **db_out)
     if (may_share && (options->flags & KILN_SHARED))
         return guest_open(path, options, db_out);
     rc = exclusive_open(path, options, db_out);
+    if (rc == FTK_INUSE && may_share && !ftk_lease_refused())
+        rc = open_after_passing(path, options, db_out);
     if (rc != FTK_INUSE || !may_share || ftk_lease_refused())
         return rc;
     in_use = *ftk_error_last();
