@@ -479,26 +479,56 @@ job_lock(const struct ftk_job *job)
     return true;
 }
 
+static void
+job_open(struct ftk_job *job, const char *name, enum ftk_job_kind kind,
+         uint64_t (*run)(void *context), void *context)
+{
+    FTK_ASSERT(job->state == JOB_CLOSED && run != NULL);
+    *job = (struct ftk_job){.name = name,
+                            .run = run,
+                            .context = context,
+                            .forks = ftk_forks(),
+                            .kind = (uint8_t)kind,
+                            .state = JOB_IDLE};
+}
+
 ftk_status
 ftk_job_open(struct ftk_job *job, const char *name, enum ftk_job_kind kind,
              uint64_t (*run)(void *context), void *context)
 {
     ftk_status rc = FTK_OK;
 
-    FTK_ASSERT(job->state == JOB_CLOSED && run != NULL);
     ftk_mutex_lock(&mutex);
     pool_enter();
     if (kind != FTK_JOB_OPTIONAL)
         rc = timer_ensure();
     if (rc == FTK_OK)
-        *job = (struct ftk_job){.name = name,
-                                .run = run,
-                                .context = context,
-                                .forks = ftk_forks(),
-                                .kind = (uint8_t)kind,
-                                .state = JOB_IDLE};
+        job_open(job, name, kind, run, context);
     else
         pool_leave();
+    ftk_mutex_unlock(&mutex);
+    return rc;
+}
+
+void
+ftk_job_open_stopped(struct ftk_job *job, const char *name, enum ftk_job_kind kind,
+                     uint64_t (*run)(void *context), void *context)
+{
+    ftk_mutex_lock(&mutex);
+    pool_enter();
+    job_open(job, name, kind, run, context);
+    job->stopped = true;
+    ftk_mutex_unlock(&mutex);
+}
+
+ftk_status
+ftk_job_timer_ensure(struct ftk_job *job)
+{
+    ftk_status rc;
+
+    if (!job_lock(job))
+        return FTK_OK;
+    rc = timer_ensure();
     ftk_mutex_unlock(&mutex);
     return rc;
 }

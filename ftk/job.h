@@ -61,6 +61,11 @@ struct ftk_job {
  */
 ftk_status ftk_job_open(struct ftk_job *job, const char *name, enum ftk_job_kind kind,
                         uint64_t (*run)(void *context), void *context);
+/* Open a stopped job without starting the timer thread.  ftk_job_timer_ensure must succeed before
+ * the job is resumed.  errors of that: FTK_NOMEM. */
+void ftk_job_open_stopped(struct ftk_job *job, const char *name, enum ftk_job_kind kind,
+                          uint64_t (*run)(void *context), void *context);
+ftk_status ftk_job_timer_ensure(struct ftk_job *job);
 /* Stop it, and forget it.  Nothing happens to a closed job. */
 void ftk_job_close(struct ftk_job *job);
 

@@ -13,7 +13,7 @@ kiln_secret_change(kiln_db *db, const kiln_secret *secret)
     if (rc == FTK_OK && secret == NULL)
         rc = FTK_FAIL(FTK_INVALID, "no new secret was given; kiln_copy can decrypt a database");
     if (rc == FTK_OK && db->read_only)
-        rc = FTK_FAIL(FTK_READONLY, "the database is open read-only");
+        rc = db_write_refusal(db);
     if (rc == FTK_OK && db->sink != NULL)
         rc = FTK_FAIL(FTK_STATE, "a replicated database has its node's key: change that instead");
     if (rc == FTK_OK)

@@ -505,7 +505,7 @@ txn_begin_here(kiln_db *db, kiln_durability durability, uint32_t timeout_ms, kil
     ftk_status rc;
 
     if (db->read_only)
-        return FTK_FAIL(FTK_READONLY, "the database is open read-only");
+        return db_write_refusal(db);
     rc = early_is_done(db) ? db_check_failed(db) : FTK_OK; /* else the replay's error is told */
     if (rc == FTK_OK)
         rc = check_leader(db);

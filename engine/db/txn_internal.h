@@ -19,7 +19,7 @@ ftk_status txn_follow_guest(kiln_txn *txn);
 static inline void
 txn_gone(kiln_db *db)
 {
-    uint64_t before = atomic_fetch_sub(&db->open_txns, 1);
+    const uint64_t before = db_use_end(db, &db->open_txns);
 
     FTK_ASSERT(before > 0);
 }

@@ -470,7 +470,7 @@ erasable_check(kiln_db *db)
                         "cannot erase deleted data of a replica, or of a database with an external "
                         "log, because that log keeps it; kiln_compact returns the free space");
     if (db->read_only)
-        return FTK_FAIL(FTK_READONLY, "the database is open read-only");
+        return db_write_refusal(db);
     if (db->archiving && db->options.archive == NULL)
         return FTK_FAIL(FTK_STATE, "cannot erase deleted data, because the log is kept for an "
                                    "archive; open the database with its archive callback");

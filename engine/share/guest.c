@@ -40,6 +40,7 @@ static void
 read_only_become(kiln_db *handle)
 {
     handle->read_only = true;
+    handle->denial = ftk_error_last()->os_errno;
     handle->options.flags =
         (handle->options.flags & ~(uint32_t)KILN_CREATE) | (uint32_t)KILN_OPEN_READONLY;
 }
@@ -358,6 +359,7 @@ guest_open(const char *path, const kiln_options *options, kiln_db **handle_out)
         FTK_TRY(share_owner_await(handle->dir, options, &patience));
     FTK_TRY(rc);
     FTK_TRY(options_keep(handle->guest));
+    FTK_TRY(ftk_job_timer_ensure(&handle->guest->keeper));
     guest_keeper_start(handle->guest);
     *handle_out = handle;
     handle = NULL;

@@ -46,6 +46,16 @@ struct db_promise {
     uint64_t lsn_os;   /* to be written */
 };
 
+/* What an overlay needs to stay valid (engine/open/overlay.h, engine/share/guest_alone.h). */
+struct db_hold {
+    uint64_t checkpoint_mark, root_mark;
+    bool released;  /* those marks are cleared */
+    uint64_t fence; /* without a ring: the token of the last open for writing */
+    const _Atomic uint64_t *_Atomic fence_mapped; /* that token in the file "lock"; may be NULL */
+    /* If set, it decrements `open_txns` or the view's users in place of the caller. */
+    uint64_t (*_Atomic use_end)(kiln_db *db, _Atomic uint64_t *count);
+};
+
 /* Keeps fields that different threads write out of one cache line. */
 struct db_gap {
     char bytes[64];
@@ -208,6 +218,7 @@ struct kiln_db {
     unsigned forks;        /* ftk_forks() at the open */
     uint8_t caller_layout; /* enum caller_layout, engine/db/extension.h */
     bool read_only;
+    int denial; /* the errno that has made it read-only; 0: none */
     bool archiving; /* log segments leave through an archive function alone: HEADER_ARCHIVING */
     bool archived_before;   /* the header said so at the open */
     bool manual;            /* no threads: simulation */
@@ -233,6 +244,9 @@ struct kiln_db {
     bool follows_owner;          /* the open has found the files as that owner left them */
     bool may_share;              /* it was opened by kiln_open, and may get a host */
     bool overlay;                /* engine/open/overlay.h; it is `read_only` too */
+
+    struct alone *alone; /* of a guest's handle: engine/share/guest_alone.h */
+    struct db_hold hold;
 
     struct db_events events;
     struct monitor *monitor; /* engine/open/monitor_door.h; NULL: it has none */
@@ -410,6 +424,17 @@ void db_answer_last(kiln_db *db, struct ftk_error *error_out);
 ftk_status db_check_failed(kiln_db *db);
 /* FTK_STATE in a child forked since the open: its threads and its lock are the parent's. */
 ftk_status db_check_process(const kiln_db *db);
+/* FTK_READONLY, with the reason why the handle cannot write. */
+ftk_status db_write_refusal(const kiln_db *db);
+
+/* Decrement a count of its users, and return the count before. */
+static inline uint64_t
+db_use_end(kiln_db *db, _Atomic uint64_t *count)
+{
+    uint64_t (*const end)(kiln_db *, _Atomic uint64_t *) = atomic_load(&db->hold.use_end);
+
+    return FTK_LIKELY(end == NULL) ? atomic_fetch_sub(count, 1) : end(db, count);
+}
 
 void db_publish(kiln_db *db, const struct db_snapshot *snapshot);
 void db_published_get(kiln_db *db, struct db_snapshot *snapshot_out);

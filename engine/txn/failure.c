@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/txn/failure.c -- the first final error, after which the database refuses writes. */
+#include <errno.h>
+
 #include "engine/txn/commit_watch.h"
 #include "engine/txn/db_share.h"
 #include "engine/txn/db_sink.h"
@@ -83,4 +85,18 @@ db_check_process(const kiln_db *db)
         return FTK_OK;
     return FTK_FAIL(FTK_STATE, "%s was opened before this process was forked: open it again here",
                     db->path);
+}
+
+ftk_status
+db_write_refusal(const kiln_db *db)
+{
+    const kiln_db *handle = db->handle;
+
+    if (handle->denial == 0)
+        return FTK_FAIL(FTK_READONLY, "the database is open read-only");
+    return FTK_FAIL_OS(FTK_READONLY, handle->denial,
+                       "attempt to write a readonly database: %s %.150s",
+                       handle->denial == EROFS ? "a read-only file system holds"
+                                               : "this process has no write permission for",
+                       handle->path);
 }
