@@ -377,7 +377,8 @@ host_logged(kiln_txn *txn, ftk_status status, uint64_t lsn_end)
 
     if (status == FTK_OK) {
         ring_lsn_set(&host->ring, sequence, lsn_end);
-        atomic_store(&host->applied, sequence);
+        /* A thread that reads an older value only looks for work, under the writer lock. */
+        atomic_store_explicit(&host->applied, sequence, memory_order_release);
     } else if (status != FTK_FAILED && txn->db->unlocked != NULL) {
         atomic_store(&host->ring.shared->head, sequence - 1);
     }

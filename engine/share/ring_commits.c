@@ -78,13 +78,21 @@ out:
     return rc;
 }
 
+/* A change of either word alone changes the result. */
+static uint64_t
+words_mix(uint64_t one, uint64_t other)
+{
+    const uint64_t mixed =
+        (one * UINT64_C(0x9e3779b97f4a7c15) ^ other) * UINT64_C(0xd6e8feb86659fd93);
+
+    return mixed ^ mixed >> 32;
+}
+
 static uint64_t
 commit_checksum(const struct ring_commit *commit)
 {
-    const uint64_t fields[] = {commit->sequence, commit->generation, commit->flags};
-
-    return ftk_checksum(commit->ops.bytes, commit->ops.size,
-                        ftk_checksum(fields, sizeof(fields), 0));
+    return words_mix(words_mix(words_mix(commit->sequence, commit->generation), commit->flags),
+                     ftk_checksum(commit->ops.bytes, commit->ops.size, 0));
 }
 
 static size_t
@@ -191,6 +199,17 @@ ring_is_large(const struct ring *ring, uint64_t sequence)
     return (LOAD(&entry_at(ring, sequence)->flags) & RING_LARGE) != 0;
 }
 
+/* The ring is larger than the processor's caches, and the store to `head` waits for every miss. */
+static void
+next_prefetch(const struct ring *ring, uint64_t sequence, uint64_t offset)
+{
+    enum { LINE_BYTES = 64, AHEAD_BYTES = 4 * LINE_BYTES };
+
+    __builtin_prefetch(entry_at(ring, sequence), 1);
+    for (uint64_t ahead = LINE_BYTES; ahead <= AHEAD_BYTES; ahead += LINE_BYTES)
+        __builtin_prefetch(ring->shared->bytes + (offset + ahead - 1) % RING_BYTES, 1);
+}
+
 void
 ring_append(struct ring *ring, const struct ring_commit *commit)
 {
@@ -219,6 +238,7 @@ ring_append(struct ring *ring, const struct ring_commit *commit)
     if (commit->flags & (RING_LARGE | RING_ALTERS))
         atomic_store(&ring->shared->barrier, commit->sequence);
     atomic_store(&ring->shared->head, commit->sequence);
+    next_prefetch(ring, commit->sequence + 1, offset + size);
 }
 
 ftk_status
@@ -279,9 +299,7 @@ ring_withdraw(struct ring *ring, uint64_t sequence)
 static uint64_t
 lsn_check(uint64_t sequence, uint64_t lsn)
 {
-    const uint64_t fields[] = {sequence, lsn};
-
-    return ftk_checksum(fields, sizeof(fields), 0) | 1;
+    return words_mix(sequence, lsn) | 1;
 }
 
 void
