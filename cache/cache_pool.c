@@ -57,6 +57,8 @@ static struct {
     struct cache *turn;
     _Atomic uint32_t count;         /* of caches */
     _Atomic uint64_t limit_bytes;   /* 0: not set, the default holds */
+    _Atomic uint64_t full_bytes;    /* the default, before any of it was ceded; 0: not known */
+    _Atomic bool limit_given;       /* by the program; set under the mutex */
     _Atomic uint64_t machine_bytes; /* 0: not asked for yet */
     _Atomic uint64_t meta_bytes;    /* states of pages, once touched: never given back */
     _Atomic uint64_t waste_bytes;   /* cache_zones.c, rule 4 */
@@ -136,10 +138,52 @@ cache_limit_set(uint64_t bytes)
     if (bytes < CACHE__LIMIT_BYTES_MIN)
         return FTK_FAIL(FTK_INVALID, "a cache of %llu bytes is too small: the minimum is %d",
                         (unsigned long long)bytes, CACHE__LIMIT_BYTES_MIN);
+    ftk_mutex_lock(&pool.mutex);
+    atomic_store(&pool.limit_given, true);
     atomic_store(&pool.limit_bytes, bytes);
+    ftk_mutex_unlock(&pool.mutex);
     cache__shrink();
     cache__frames_trim();
     return FTK_OK;
+}
+
+uint64_t
+cache_limit_default(void)
+{
+    const uint64_t limit = cache_limit(), full = atomic_load(&pool.full_bytes);
+
+    return atomic_load(&pool.limit_given) ? 0 : full != 0 ? full : limit;
+}
+
+/* Dirty pages then stay below the marks at which writers spill or are throttled. */
+void
+cache_limit_cede(uint64_t bytes)
+{
+    uint64_t full, before, least = 0;
+
+    FTK_ASSERT(bytes >= CACHE__LIMIT_BYTES_MIN);
+    ftk_mutex_lock(&pool.mutex);
+    full = cache_limit_default();
+    before = cache_limit();
+    for (struct cache *cache = pool.caches; cache != NULL; cache = cache->next)
+        least += 3 * cache_dirty_bytes(cache);
+    if (bytes < before && bytes < least)
+        bytes = least < before ? least : before;
+    if (full != 0) {
+        atomic_store(&pool.full_bytes, full);
+        atomic_store(&pool.limit_bytes, bytes < full ? bytes : full);
+    }
+    ftk_mutex_unlock(&pool.mutex);
+    if (cache_limit() < before) {
+        cache__shrink();
+        cache__frames_trim();
+    }
+}
+
+uint64_t
+cache_process_used_bytes(void)
+{
+    return atomic_load(&pool.used_bytes);
 }
 
 /* What pages may use: the limit without the states, which count up to a quarter of it, so that a
@@ -214,6 +258,8 @@ cache__charge_meta(struct cache *cache, uint64_t page_id)
 static void
 pool_begin_anew(void)
 {
+    if (!atomic_load(&pool.limit_given) && atomic_load(&pool.full_bytes) != 0)
+        atomic_store(&pool.limit_bytes, atomic_load(&pool.full_bytes));
     ftk_mutex_init(&pool.mutex); /* a thread that is not here may have it */
     pool.caches = pool.turn = NULL;
     atomic_store(&pool.count, 0);

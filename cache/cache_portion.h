@@ -17,6 +17,13 @@
  */
 uint64_t cache_portion(const struct cache *cache);
 
+/* The default limit in full; 0 if the program has set a limit. */
+uint64_t cache_limit_default(void);
+/* Use only `bytes` of the default limit.  The limit does not fall below three times the dirty pages,
+ * so repeat the call.  It has no effect once the program has set a limit. */
+void cache_limit_cede(uint64_t bytes);
+uint64_t cache_process_used_bytes(void); /* by the pages of all caches */
+
 /* Count more buffer memory against the limit, or less if `bytes` is negative.  At most 1/32 of the
  * limit is counted, and later evictions make the room.  The call takes no lock. */
 void cache_charge_buffers(int64_t bytes);

@@ -63,6 +63,12 @@ ftk_shared_wake(_Atomic uint32_t *word, uint32_t mask)
     (void)syscall(SYS_futex, word, FUTEX_WAKE_BITSET, INT_MAX, NULL, NULL, mask);
 }
 
+void
+ftk_shared_nudge(_Atomic uint32_t *word)
+{
+    (void)syscall(SYS_futex, word, FUTEX_WAKE, INT_MAX, NULL, NULL, 0);
+}
+
 const char *
 ftk_dir_network_kind(const struct ftk_dir *dir)
 {

@@ -20,6 +20,8 @@ void ftk_shared_unmap(void *memory, size_t bytes); /* NULL is fine */
 void ftk_shared_wait(_Atomic uint32_t *word, uint32_t seen, uint32_t mask, uint64_t wait_ns);
 /* Change the word, and wake those waiters in all processes. */
 void ftk_shared_wake(_Atomic uint32_t *word, uint32_t mask);
+/* Wake the present waiters without changing the word, so a read-only mapping is enough. */
+void ftk_shared_nudge(_Atomic uint32_t *word);
 
 /* The name of the directory's network file system, or NULL if it is local.  Other hosts do not see
  * this host's mappings. */

@@ -416,8 +416,15 @@ commit(kiln_txn *txn)
         return commit_replicated(txn);
     if (!changes_snapshot(txn) && txn->writer.ops_size == 0 && txn->writer.fragments == 0)
         return commit_nothing(txn);
+    const uint64_t lsn_before = db->newest.lsn;
+    const bool has_guests = db_has_host(db) && !db->upkeep;
+
     rc = commit_submit(txn, &receipt, &published);
-    return rc != FTK_OK ? rc : commit_wait(db, &receipt, published);
+    if (rc == FTK_OK)
+        rc = commit_wait(db, &receipt, published);
+    if (rc == FTK_OK && has_guests)
+        db_host.committed(db, receipt.snapshot.lsn - lsn_before);
+    return rc;
 }
 
 ftk_status

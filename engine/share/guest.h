@@ -4,6 +4,8 @@
 #define ENGINE_GUEST_H
 
 #include "engine/db/txn.h"
+#include "engine/share/backlog.h"
+#include "engine/share/memory_part.h"
 #include "engine/share/ring.h"
 #include "engine/share/spool.h"
 #include "engine/txn/db_sink.h"
@@ -12,6 +14,13 @@
 struct view_commit {
     struct view_commit *next;
     struct db_snapshot snapshot;
+};
+
+/* How much a view may do to catch up.  Beyond that it needs a newer checkpoint. */
+enum view_effort {
+    VIEW_BOUNDED,   /* it replays only a short log, and writes no page */
+    VIEW_IN_MEMORY, /* it writes no page */
+    VIEW_SPILLING,
 };
 
 /* An overlay (engine/open/overlay.h) that follows the ring.  The struct outlives its database and
@@ -25,12 +34,17 @@ struct view {
     bool ready;
     kiln_db *db; /* set before the view becomes current */
     uint64_t built_ns;
-    uint64_t replayed_bytes; /* of log, to build it */
+    uint64_t replayed_bytes; /* of log after its checkpoint, when it was built */
     uint64_t fence;          /* without a ring: the token of the last open for writing */
 
     _Atomic uint64_t generation; /* of the ring, in which its newest snapshot is valid */
     _Atomic uint64_t applied;    /* db->newest.sequence */
     _Atomic bool writing;        /* a transaction of the program is open */
+
+    uint64_t base, base_lsn; /* the last commit of its checkpoint; 0: not known */
+    enum view_effort effort; /* the greatest that it was allowed; guarded by guest->mutex */
+
+    struct backlog backlog; /* guarded by the ring's lock */
 
     /* Guarded by the writer lock of `db`. */
     struct replay *replay;
@@ -71,6 +85,8 @@ struct guest {
     /* Guarded by the ring's lock. */
     uint32_t timeout_ms; /* of the open write transaction */
     struct guest_window window;
+    _Atomic bool has_read;    /* the last deferred writer has read through a backlog, */
+    uint64_t read_generation; /* in this generation */
 
     struct ftk_mutex mutex; /* held while `current` changes or catches up; guards the next three */
     struct view *views;
@@ -78,6 +94,7 @@ struct guest {
     uint32_t log_readers; /* views that are being built */
 
     struct ftk_job keeper;
+    struct memory_part memory;
     bool duty_seen;       /* by the keeper's last run */
     uint64_t duty_ns;     /* it takes over for no duty before this time */
     uint64_t searched_ns; /* `built_ns` of the last view in which it has looked for tasks */
@@ -137,7 +154,8 @@ ftk_status guest_displacement_check(const struct guest *guest);
 ftk_status guest_enter(kiln_db *handle, bool nowait, kiln_db **db_out);
 void guest_leave(kiln_db *db);
 void guest_view_drop(struct guest *guest); /* the next transaction builds another */
-/* Have a current view that has applied `target`; for a reader, also published it.
+/* Have a current view that has applied `target`; for a reader, also published it.  It releases the
+ * mutex while it waits for a checkpoint.
  * errors: FTK_WOULDBLOCK (try again when *awaited_out is published), and those of an open. */
 ftk_status guest_advance(struct guest *guest, uint64_t target, bool writes, uint64_t *awaited_out);
 /* Build a view and make it current.  With `unlocks`, others use the old one meanwhile. */
@@ -151,10 +169,12 @@ void guest_views_free(struct guest *guest);
 
 /* ---- view.c ---- */
 
-/* Open view->db at the last commit that the log file has; the first view may be a little behind. */
+/* Open view->db at the last checkpoint.  If the ring does not know the checkpoint's last commit, it
+ * replays the log too.  errors: as for view_advance, and those of an open. */
 ftk_status view_open(struct view *view, uint64_t births);
 void view_close(struct view *view);
-/* As guest_advance.  errors: also FTK_CONFLICT (the view cannot follow, and must be replaced). */
+/* As guest_advance.  errors: also FTK_CONFLICT (the view cannot follow, and must be replaced), and
+ * FTK_TOOBIG (it would exceed view->effort; with sink.overflowed it must be replaced). */
 ftk_status view_advance(struct view *view, uint64_t target, bool writes, uint64_t *awaited_out);
 /* Apply the puts of a deferred writer to it. */
 ftk_status view_replay(struct view *view, kiln_txn *txn, struct ftk_span ops);

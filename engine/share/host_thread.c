@@ -10,13 +10,11 @@
  */
 #include "engine/share/hosting.h"
 #include "engine/share/ownership.h"
+#include "engine/share/ring_checkpoint.h"
 #include "ftk/clock.h"
 #include "ftk/shared_map.h"
 
-enum {
-    GATHER_FAILURES_MAX = 6, /* then 1 sync of 64 gathers */
-    CHECKPOINT_SHARE = 10,   /* checkpoints that guests ask for take a tenth of the time */
-};
+enum { GATHER_FAILURES_MAX = 6 }; /* then 1 sync of 64 gathers */
 #define REST_NS (1000 * RING_MS)
 
 struct pace {
@@ -94,25 +92,6 @@ commits_serve(struct host *host, struct pace *pace)
     pace->committers = group + (uint32_t)(unapplied(host) % RING_ENTRIES);
 }
 
-/* A guest's open replays the log since the last checkpoint, so a long log makes opens slow. */
-static void
-checkpoint_serve(struct host *host)
-{
-    struct checkpointer_stats stats;
-    uint64_t pause_ns;
-
-    if (atomic_load(&host->ring.shared->checkpoint_wanted) == 0)
-        return;
-    checkpointer_stats(host->db->checkpointer, &stats);
-    pause_ns = CHECKPOINT_SHARE * stats.last_total_ns;
-    if (host->checkpoint_ns != 0 &&
-        ftk_clock_ns() - host->checkpoint_ns < (pause_ns > REST_NS ? pause_ns : REST_NS))
-        return;
-    host->checkpoint_ns = ftk_clock_ns();
-    checkpointer_kick(host->db->checkpointer);
-    atomic_store(&host->ring.shared->checkpoint_wanted, 0);
-}
-
 /* A spool stays behind if its guest was killed, or its commit was skipped. */
 static void
 spool_sweep(struct host *host, struct pace *pace)
@@ -176,7 +155,7 @@ run(void *context)
             break;
         commits_serve(host, &pace);
         (void)host_flush(host, sync_is_wanted(host) ? RFL_FULL : RFL_OS);
-        checkpoint_serve(host);
+        host_checkpoint_serve(host);
         if (atomic_load(&shared->heir) != heir && (heir = atomic_load(&shared->heir)) != 0)
             ownership_review_soon(host->db);
         spool_sweep(host, &pace);
@@ -198,7 +177,8 @@ sentinel_run(void *context)
     struct host *host = context;
 
     atomic_fetch_add(&host->ring.shared->pulse, 1);
-    if (has_work(host) || atomic_load(&host->ring.shared->checkpoint_wanted) != 0)
+    if (has_work(host) || atomic_load(&host->ring.shared->checkpoint_wanted) != 0 ||
+        (host->db->tenure == NULL && ring_checkpoint_is_awaited(&host->ring)))
         (void)ftk_job_wake(&host->job);
     return pulse_next_ns(host);
 }

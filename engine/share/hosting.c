@@ -9,6 +9,7 @@
 #include "engine/recovery/recovery.h"
 #include "engine/share/guest.h"
 #include "engine/share/ownership.h"
+#include "engine/share/ring_checkpoint.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 
@@ -56,10 +57,11 @@ host_free(struct host *host)
 static void
 checkpoint_announce(struct host *host)
 {
-    struct ring_shared *shared = host->ring.shared;
+    kiln_db *db = host->db;
+    const uint64_t id = atomic_load(&db->events.checkpoint_id);
 
-    atomic_store(&shared->checkpoint_lsn, atomic_load(&host->db->durable_lsn));
-    atomic_store(&shared->checkpoint, atomic_load(&host->db->events.checkpoint_id));
+    ring_checkpoint_announce(&host->ring, id, atomic_load(&db->durable_lsn),
+                             id == db->newest.id ? atomic_load(&host->applied) : 0);
 }
 
 static void
@@ -324,11 +326,8 @@ static bool
 host_checkpointed(kiln_db *db)
 {
     struct host *host = db->host;
-    struct ring_shared *shared = host->ring.shared;
 
-    atomic_store(&shared->checkpoint_lsn, db->checkpoint_of.lsn);
-    atomic_store(&shared->checkpoint, db->checkpoint_of.id);
-    atomic_store(&shared->checkpoint_wanted, 0);
+    host_checkpoint_announce(host);
     if (!ftk_file_is_marked(host->ring.file, RING_MARK_READS_LOG, RING_MARK_READS_LOG) ||
         !log_has_room(db) || host->log_holds++ == LOG_HOLDS_MAX)
         host->log_holds = 0;
@@ -449,6 +448,7 @@ const struct db_host_ops db_host = {.find = host_find,
                                     .begin_write = host_begin_write,
                                     .announce = host_announce,
                                     .logged = host_logged,
+                                    .committed = host_committed,
                                     .publishing = host_publishing,
                                     .published = host_published,
                                     .failed = host_failed,

@@ -7,6 +7,16 @@
 #include "engine/share/ring.h"
 #include "ftk/job.h"
 
+/* The pace of the checkpoints for guests: host_checkpoints.c. */
+struct host_checkpoints {
+    _Atomic uint64_t last_ns;      /* when one of any kind last ended, or was asked to start */
+    uint64_t looked_ns, wanted_ns; /* when kiln-host last looked for marks; last served an open */
+
+    _Atomic bool busy;    /* a large commit has the next three */
+    uint64_t id, cost_ns; /* of the last checkpoint that such a commit has waited for */
+    uint64_t repaid_ns;   /* at this time those waits will be within their part of the time */
+};
+
 struct host {
     kiln_db *db;
     struct ring ring;
@@ -34,7 +44,7 @@ struct host {
     struct ftk_job job;      /* kiln-host; it runs while other processes are attached */
     struct ftk_job sentinel; /* wakes it for a guest whose request has not arrived */
     _Atomic bool ending;
-    uint64_t checkpoint_ns; /* when kiln-host last started one for a guest */
+    struct host_checkpoints checkpoints;
 };
 
 /* ---- hosting.c: the steps of a dormant owner ---- */
@@ -63,6 +73,12 @@ ftk_status host_begin_write(kiln_db *db, kiln_durability durability, uint32_t ti
 ftk_status host_erase(kiln_db *db);
 ftk_status host_announce(kiln_txn *txn);
 void host_logged(kiln_txn *txn, ftk_status status, uint64_t lsn_end);
+
+/* ---- host_checkpoints.c ---- */
+
+void host_checkpoint_serve(struct host *host);    /* by kiln-host: start one, if that is due */
+void host_checkpoint_announce(struct host *host); /* by the checkpointer: one is durable */
+void host_committed(kiln_db *db, uint64_t log_bytes);
 
 /* ---- host_thread.c ---- */
 

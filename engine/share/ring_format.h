@@ -76,6 +76,9 @@ struct ring_shared {
     _Atomic uint32_t has_tasks;      /* it has left some */
     _Atomic uint64_t checkpoint;     /* the snapshot of the last one, */
     _Atomic uint64_t checkpoint_lsn; /* and its LSN */
+    _Atomic uint64_t checkpoint_sequence; /* its last commit */
+    _Atomic uint64_t checkpoint_check;    /* ties that sequence to an LSN; 0: it is not known */
+    _Atomic uint32_t checkpoint_bell;
 
     /* Sequences that the owner advances: durable <= written <= published <= head. */
     _Alignas(64) _Atomic uint64_t published; /* readers see it */
@@ -89,7 +92,8 @@ struct ring_shared {
     /* Requests to the owner. */
     _Alignas(64) _Atomic uint32_t work_bell;
     _Atomic uint32_t checkpoint_wanted;
-    _Atomic uint64_t wake_at; /* its thread sleeps until `head` is this; 0: it is awake */
+    _Atomic uint32_t checkpoint_urgent; /* a writer waits for the next one */
+    _Atomic uint64_t wake_at;           /* its thread sleeps until `head` is this; 0: it is awake */
     _Atomic uint64_t durable_wanted;
     _Atomic uint64_t heir;  /* the token of a guest that asks for the ownership; 0: none */
     _Atomic uint64_t pulse; /* the owner increments it regularly */

@@ -4,18 +4,42 @@
 #include "engine/open/overlay.h"
 #include "engine/recovery/recovery.h"
 #include "engine/share/guest.h"
+#include "engine/share/ring_checkpoint.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 
 enum {
-    SKIP_BYTES = 8 << 20, /* of log that a newer checkpoint saves: then a new view is faster */
-    RECENT = 1024,        /* a guest's first view leaves so many commits to its first reader */
+    REPLAY_BYTES_MAX = 4 << 20, /* of log, for VIEW_BOUNDED; the ring holds no more either */
+    /* A new view is faster if its checkpoint saves so much log, and a part of the cached bytes. */
+    SKIP_BYTES_MIN = 128 << 10,
+    SKIP_BYTES_MAX = 1 << 20,
+    SKIP_CACHE_PART = 8,
 };
 
 static ftk_status
 stale(void)
 {
     return FTK_ANSWER(FTK_CONFLICT, "the database changes faster than this process can follow it");
+}
+
+static ftk_status
+too_much(void)
+{
+    return FTK_ANSWER(FTK_TOOBIG, "this process needs a newer checkpoint");
+}
+
+/* The writer lock is held.  errors: FTK_TOOBIG, and those of overlay_replay. */
+static ftk_status
+log_replay(struct view *view, uint64_t start, uint64_t end)
+{
+    ftk_status rc;
+
+    if (view->effort == VIEW_BOUNDED && end > start + REPLAY_BYTES_MAX)
+        return too_much();
+    view->sink.confined = view->effort != VIEW_SPILLING;
+    rc = overlay_replay(view->db, start, end);
+    view->sink.confined = false;
+    return view->sink.overflowed ? too_much() : rc;
 }
 
 /* The writer lock is held, and nothing is pending. */
@@ -49,41 +73,20 @@ out:
     return rc;
 }
 
-/* Go back from a commit and its LSN over recent commits, but not to before `start`. */
-static void
-recent_leave(const struct ring *ring, uint64_t start, uint64_t *sequence, uint64_t *lsn)
-{
-    uint64_t earlier;
-
-    for (unsigned i = 0; i < RECENT && ring_lsn(ring, *sequence - 1, &earlier) && earlier >= start;
-         i++) {
-        --*sequence;
-        *lsn = earlier;
-    }
-}
-
-/* The checkpoint may be ahead of `written`, because it does not update the ring. */
+/* For a checkpoint that the ring has not announced.  It may be ahead of `written`. */
 static ftk_status
-open_attached(struct view *view, const struct overlay_options *options, bool defers)
+open_by_replay(struct view *view, uint64_t checkpoint)
 {
     struct ring *ring = &view->guest->ring;
-    uint64_t checkpoint = atomic_load(&ring->shared->checkpoint);
-    uint64_t start, written, sequence, lsn, next;
-    ftk_status rc = overlay_open(options, &view->db);
+    const uint64_t start = view->db->newest.lsn, written = atomic_load(&ring->shared->written);
+    uint64_t sequence = written, lsn;
+    ftk_status rc;
 
-    if (rc != FTK_OK)
-        return rc;
-    start = view->db->newest.lsn;
-    atomic_store(&view->generation, atomic_load(&ring->shared->generation));
-    sequence = written = atomic_load(&ring->shared->written);
-    while (ring_lsn(ring, sequence + 1, &next) && next <= start)
+    while (ring_lsn(ring, sequence + 1, &lsn) && lsn <= start)
         sequence++;
     if (!ring_lsn(ring, written, &lsn))
         return stale();
-    view->replayed_bytes = lsn > start ? lsn - start : 0;
-    if (defers && lsn > start)
-        recent_leave(ring, start, &sequence, &lsn);
-    rc = overlay_replay(view->db, start, lsn);
+    rc = log_replay(view, start, lsn);
     if (rc != FTK_OK && atomic_load(&ring->shared->checkpoint) != checkpoint)
         return stale();
     if (rc == FTK_OK)
@@ -91,14 +94,39 @@ open_attached(struct view *view, const struct overlay_options *options, bool def
     return rc;
 }
 
+static ftk_status
+open_attached(struct view *view, const struct overlay_options *options)
+{
+    struct ring *ring = &view->guest->ring;
+    const uint64_t checkpoint = atomic_load(&ring->shared->checkpoint);
+    const ftk_status rc = overlay_open(options, &view->db);
+    uint64_t start, end, base;
+
+    if (rc != FTK_OK)
+        return rc;
+    start = view->db->newest.lsn;
+    atomic_store(&view->generation, atomic_load(&ring->shared->generation));
+    if (ring_lsn(ring, atomic_load(&ring->shared->written), &end) && end > start)
+        view->replayed_bytes = end - start;
+    if (!ring_checkpoint_sequence(ring, start, &base))
+        return open_by_replay(view, checkpoint);
+    view->base = base;
+    view->base_lsn = start;
+    sequence_set(view, base);
+    return FTK_OK;
+}
+
 ftk_status
 view_open(struct view *view, uint64_t births)
 {
     struct overlay_options options = {
         .handle = view->guest->handle, .sink = &view->sink, .births = births};
-    ftk_status rc = atomic_load(&view->guest->attached) ? open_attached(view, &options, births == 0)
-                                                        : open_alone(view, &options);
+    ftk_status rc;
 
+    view->base = view->replayed_bytes = 0;
+    view->sink.overflowed = false;
+    rc = atomic_load(&view->guest->attached) ? open_attached(view, &options)
+                                             : open_alone(view, &options);
     view->built_ns = ftk_clock_ns();
     view->noted.sequence = 0;
     if (rc != FTK_OK)
@@ -121,6 +149,7 @@ view_close(struct view *view)
     recovery_stream_close(view->replay);
     view->replay = NULL;
     ftk_buffer_release(&view->ops);
+    backlog_release(&view->backlog);
     db_free(view->db);
     view->db = NULL;
 }
@@ -268,6 +297,10 @@ position_find(struct view *view, uint64_t sequence, uint64_t *lsn_out)
     struct ring *ring = &view->guest->ring;
     bool noted;
 
+    if (sequence == view->base) {
+        *lsn_out = view->base_lsn;
+        return true;
+    }
     if (ring_lsn(ring, sequence, lsn_out))
         return true;
     ftk_mutex_lock(&view->mutex);
@@ -285,6 +318,7 @@ log_apply(struct view *view)
     struct ring *ring = &view->guest->ring;
     const uint64_t applied = view->db->newest.sequence;
     uint64_t written = atomic_load(&ring->shared->written), start, end;
+    ftk_status rc;
 
     /* A large commit is written before it is published, but `written` follows later. */
     if (written <= applied && atomic_load(&ring->shared->published) > applied &&
@@ -295,15 +329,37 @@ log_apply(struct view *view)
     view_publish(view);
     if (atomic_load(&ring->shared->generation) != atomic_load(&view->generation) ||
         !ring_lsn(ring, written, &end) || !position_find(view, applied, &start) ||
-        db_published_id(view->db) != view->db->newest.id ||
-        atomic_load(&ring->shared->checkpoint_lsn) > start + SKIP_BYTES ||
-        overlay_replay(view->db, start, end) != FTK_OK)
+        db_published_id(view->db) != view->db->newest.id)
         return stale();
+    if (start < view->db->newest.lsn) /* a checkpoint may lie after the records of an abort */
+        start = view->db->newest.lsn;
+    rc = log_replay(view, start, end);
+    if (rc != FTK_OK)
+        return rc == FTK_TOOBIG ? rc : stale();
     sequence_set(view, written);
     return FTK_OK;
 }
 
 /* ---- catching up ---- */
+
+static bool
+is_superseded(struct view *view)
+{
+    const struct ring_shared *shared = view->guest->ring.shared;
+    const uint64_t applied = atomic_load(&view->applied);
+    struct cache_stats cache;
+    uint64_t lsn, saved;
+
+    if (FTK_LIKELY(atomic_load(&shared->checkpoint_sequence) <= applied) ||
+        atomic_load(&shared->checkpoint) <= view->db->events.checkpoint_id)
+        return false;
+    if (!position_find(view, applied, &lsn))
+        return true;
+    saved = atomic_load(&shared->checkpoint_lsn);
+    saved = saved > lsn ? saved - lsn : 0;
+    cache_stats(view->db->cache, &cache);
+    return saved >= SKIP_BYTES_MAX || saved >= SKIP_BYTES_MIN + cache.used_bytes / SKIP_CACHE_PART;
+}
 
 static ftk_status
 step(struct view *view, uint64_t end, uint64_t published, uint64_t *awaited_out)
@@ -318,7 +374,11 @@ step(struct view *view, uint64_t end, uint64_t published, uint64_t *awaited_out)
     if (db->newest.sequence < end)
         rc = commit_read(view, db->newest.sequence + 1, &commit);
     if (rc == FTK_OK && db->newest.sequence < end) {
+        view->sink.confined = view->effort != VIEW_SPILLING;
         rc = ring_apply(view, commit, end, end <= published);
+        view->sink.confined = false; /* no other writer begins without guest->mutex */
+        if (view->sink.overflowed)
+            return too_much();
         if (rc != FTK_CORRUPT)
             return rc;
         *awaited_out = end; /* the owner rejects a malformed commit */
@@ -336,6 +396,7 @@ view_advance(struct view *view, uint64_t target, bool writes, uint64_t *awaited_
     struct ring_shared *shared = view->guest->ring.shared;
     ftk_status rc = FTK_OK;
 
+    FTK_ASSERT(!view->sink.overflowed && atomic_load(&view->applied) >= view->base);
     while (rc == FTK_OK) {
         const uint64_t published = atomic_load(&shared->published);
 
@@ -353,6 +414,8 @@ view_advance(struct view *view, uint64_t target, bool writes, uint64_t *awaited_
             rc = db_published_sequence(view->db) >= target ? FTK_OK : ring_pending();
             break;
         }
+        if (is_superseded(view))
+            return stale();
         /* A step that ends at a published commit can change leaves in place. */
         if (target > published && !ring_is_much(&view->guest->ring, *awaited_out, published))
             rc = step(view, target, published, awaited_out);

@@ -24,6 +24,9 @@
  * It keeps out opens without KILN_SHARED, as the lock would. */
 #define CLAIM_MARK_MIN (SHARE_MARK - (UINT64_C(1) << 23))
 #define CLAIM_MARK_MAX (CLAIM_MARK_MIN + (UINT64_C(1) << 22) - 1)
+/* Processes with a large cache count each other: engine/share/memory_part.h. */
+#define MEMORY_MARK_MIN (CLAIM_MARK_MAX + 1)
+#define MEMORY_MARKS (UINT64_C(1) << 16)
 
 struct db_host_ops {
     /* The steps of an open.  `find` looks for the guests of an earlier owner, `match` compares
@@ -40,6 +43,8 @@ struct db_host_ops {
     /* Before and after the commit record is appended to the log. */
     ftk_status (*announce)(kiln_txn *txn);
     void (*logged)(kiln_txn *txn, ftk_status status, uint64_t lsn_end);
+    /* A commit of the program has succeeded, and is about to return.  The caller holds no lock. */
+    void (*committed)(kiln_db *db, uint64_t log_bytes);
     /* While readers wait for the snapshot, and afterwards.  Both run under publish_mutex. */
     void (*publishing)(kiln_db *db, const struct db_snapshot *snapshot);
     void (*published)(kiln_db *db, const struct db_snapshot *snapshot);

@@ -49,9 +49,11 @@ struct db_sink {
     _Atomic bool members_current;                   /* likewise */
 
     /* Guarded by the writer lock. */
-    bool forwards; /* the open transaction commits on the leader, so its pages here are dropped */
-    bool has_task; /* that transaction has created a task, which the leader must start */
-    bool job_lost; /* commits of the worker's job may have been undone */
+    bool forwards;   /* the open transaction commits on the leader, so its pages here are dropped */
+    bool has_task;   /* that transaction has created a task, which the leader must start */
+    bool job_lost;   /* commits of the worker's job may have been undone */
+    bool confined;   /* of an overlay: a writer fails with FTK_NOMEM where it would spill pages, */
+    bool overflowed; /* and sets this */
 };
 
 #define DB_REPLICA_FILE "position" /* CHANGES_REPLICA_FILE */

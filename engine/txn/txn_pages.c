@@ -2,6 +2,7 @@
 /* engine/txn/txn_pages.c -- pages of a write transaction: made, copied, retired. */
 #include <string.h>
 
+#include "engine/txn/db_sink.h"
 #include "engine/txn/txn_state.h"
 #include "ftk/mem.h"
 
@@ -51,14 +52,43 @@ take_prepared(struct txn_writer *writer)
     atomic_store_explicit(&writer->prepared, prepared - 1, memory_order_relaxed);
 }
 
+static bool
+is_confined(const kiln_txn *txn)
+{
+    return FTK_UNLIKELY(txn->db->overlay) && txn->db->sink->confined;
+}
+
+static ftk_status
+overflow(kiln_txn *txn)
+{
+    txn->db->sink->overflowed = true;
+    return FTK_FAIL(FTK_NOMEM, "%s: the commits of other processes do not fit in the cache",
+                    txn->db->path);
+}
+
+/* The overlay's checkpointer starts to write its pages at half of the limit. */
+static ftk_status
+confinement_check(kiln_txn *txn)
+{
+    const uint64_t limit = cache_limit();
+
+    atomic_store_explicit(&txn->writer.spill_due,
+                          spill_pages(&txn->writer) + limit / 32 / txn->db->page_bytes,
+                          memory_order_relaxed);
+    return cache_dirty_bytes(txn->cache) < limit / 8 * 3 ? FTK_OK : overflow(txn);
+}
+
 /* Write out this transaction's pages so that they can be evicted.  Those that it changes again get
  * a new birth: a page is written once with a birth (engine/txn/README.md, rule 3). */
 static ftk_status
 spill(kiln_txn *txn)
 {
     struct cache_write_stats stats;
-    ftk_status rc = in_place_end(txn); /* what is written out has only what an abort can drop */
+    ftk_status rc;
 
+    if (is_confined(txn))
+        return overflow(txn);
+    rc = in_place_end(txn); /* what is written out has only what an abort can drop */
     if (rc != FTK_OK)
         return rc;
     atomic_store_explicit(&txn->writer.spill_pages, 0, memory_order_relaxed);
@@ -78,6 +108,8 @@ spill_if_large(kiln_txn *txn, uint32_t pages)
     uint64_t part = read_only ? cache_limit() / 16 : cache_share(txn->cache), due;
     ftk_status rc;
 
+    if (is_confined(txn))
+        return confinement_check(txn);
     due = part / txn->db->page_bytes;
     if (due < SPILL_PAGES_MIN)
         due = SPILL_PAGES_MIN;
