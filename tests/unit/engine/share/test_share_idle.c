@@ -32,7 +32,7 @@ idle_begin(void)
 static void
 idle_await(kiln_db *db, unsigned count)
 {
-    const bool parks = ftk__native_file(db->host->ring.file)->park != NULL;
+    const bool parks = ftk__native_file(owner_db(db)->host->ring.file)->park != NULL;
 
     EVENTUALLY(process_threads() <= SHARED_THREADS && process_aio_contexts() == 0 &&
                process_descriptors() <= descriptors + count * (parks ? 4 : 9));
@@ -94,7 +94,7 @@ other_processes_reach_an_idle_owner(void)
     MUST(kiln_owner_checkpoint(client));
     kiln_owner_close(client);
 
-    ftk_job_stop(&owner->host->sentinel); /* so only a guest's request can wake the host */
+    ftk_job_stop(&owner_db(owner)->host->sentinel); /* so only a guest's request can wake the host */
     for (unsigned round = 0; round < 2; round++) {
         idle_await(owner, 1);
         guest = open_guest(0);
@@ -133,14 +133,14 @@ no_duty_is_lost_while_no_thread_can_start(void)
     idle_await(owner, 1);
     threads_refuse();
     MUST(store_try(owner, 1, 1, 8, KILN_LAZY));
-    EVENTUALLY(atomic_load(&owner->log->lsn_durable) >= owner->newest.lsn);
+    EVENTUALLY(atomic_load(&owner_db(owner)->log->lsn_durable) >= owner_db(owner)->newest.lsn);
     for (uint64_t key = 2; key < 8; key++) /* several segments */
         MUST(store_try(owner, key, key, LARGE_BYTES, KILN_OS));
     MUST(kiln_checkpoint(owner));
     MUST(kiln_owner_open(path, PATIENCE_MS, &client));
     MUST(kiln_owner_report(client, &report, NULL));
     kiln_owner_close(client);
-    CHECK(report.checkpoint_txn_id >= owner->newest.id);
+    CHECK(report.checkpoint_txn_id >= owner_db(owner)->newest.id);
     if (open_try(KILN_SHARED, &guest) == KILN_OK) /* the owner's reply came too late */
         MUST(kiln_close(guest));
     else
@@ -167,7 +167,7 @@ parked_owner(kiln_durability durability)
 
     idle_begin();
     owner = open_owner();
-    if (ftk__native_file(owner->host->ring.file)->park == NULL) {
+    if (ftk__native_file(owner_db(owner)->host->ring.file)->park == NULL) {
         MUST(kiln_close(owner));
         return NULL;
     }
@@ -226,15 +226,15 @@ syncs_wait_until_the_log_can_be_reached(void)
 
     if (owner == NULL)
         return;
-    lsn = rfl_lsn_end(owner->log);
-    INSIST(atomic_load(&owner->log->lsn_durable) < lsn);
+    lsn = rfl_lsn_end(owner_db(owner)->log);
+    INSIST(atomic_load(&owner_db(owner)->log->lsn_durable) < lsn);
     INSIST(rename(file_path("rfl"), test_path("elsewhere")) == 0);
     GIVES(kiln_checkpoint(owner), KILN_IO);
-    REQUIRE_OK(rfl_commit(owner->log, lsn, RFL_LAZY));
-    ftk_clock_sleep_ns(2 * owner->log->lazy_ns);
-    CHECK(!rfl_has_failed(owner->log) && load(owner, 1) == 1);
+    REQUIRE_OK(rfl_commit(owner_db(owner)->log, lsn, RFL_LAZY));
+    ftk_clock_sleep_ns(2 * owner_db(owner)->log->lazy_ns);
+    CHECK(!rfl_has_failed(owner_db(owner)->log) && load(owner, 1) == 1);
     INSIST(rename(test_path("elsewhere"), file_path("rfl")) == 0);
-    EVENTUALLY(atomic_load(&owner->log->lsn_durable) >= lsn);
+    EVENTUALLY(atomic_load(&owner_db(owner)->log->lsn_durable) >= lsn);
     owner_has_survived(owner);
 }
 

@@ -85,8 +85,8 @@ a_cursor_outlives_a_takeover(void)
     churn(owner, 2);
     MUST(kiln_close(owner));
     fill(guests[0], 3);
-    REQUIRE(guests[0]->guest->owner != NULL);
-    churn(guests[0]->guest->owner, 4);
+    REQUIRE(is_owner(guests[0]));
+    churn(guests[0], 4);
     for (unsigned i = 0; i < 2; i++) {
         cursor_check(cursors[i], 11, 200, 1);
         MUST(kiln_txn_renew(txns[i]));
@@ -172,7 +172,7 @@ directory_bytes(const char *name)
 static bool
 checkpoints_are_marked(kiln_db *owner)
 {
-    return ftk_file_is_marked(owner->data, 0, owner->events.checkpoint_id);
+    return ftk_file_is_marked(owner_db(owner)->data, 0, owner_db(owner)->events.checkpoint_id);
 }
 
 static void
@@ -189,7 +189,7 @@ an_idle_guest_pins_neither_pages_nor_log(void)
     CHECK(checkpoints_are_marked(owner));
     churn(owner, 3);
     /* A guest that was just used moves to the newest checkpoint, and leaves it at the next one. */
-    AWAIT(!ftk_file_is_marked(owner->data, 0, owner->events.checkpoint_id - 1));
+    AWAIT(!ftk_file_is_marked(owner_db(owner)->data, 0, owner_db(owner)->events.checkpoint_id - 1));
     churn(owner, 3);
     AWAIT(!checkpoints_are_marked(owner));
     for (unsigned i = 0; i < 3; i++)
@@ -213,11 +213,11 @@ an_idle_guest_leaves_its_checkpoint_before_the_next_one(void)
     owner = open_owner();
     churn(owner, 1);
     guest = open_guest(0);
-    checkpoint = owner->events.checkpoint_id;
+    checkpoint = owner_db(owner)->events.checkpoint_id;
     for (unsigned i = 0; i < 5; i++) /* 1.5 MB of log */
         fill(owner, 2);
     AWAIT(!checkpoints_are_marked(owner));
-    CHECK_EQ(owner->events.checkpoint_id, checkpoint);
+    CHECK_EQ(owner_db(owner)->events.checkpoint_id, checkpoint);
     CHECK_EQ(load(guest, KEYS), 2);
     MUST(kiln_close(guest));
     MUST(kiln_close(owner));
