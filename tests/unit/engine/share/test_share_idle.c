@@ -24,6 +24,7 @@ static void
 idle_begin(void)
 {
     case_begin();
+    ownership_pace_set(OWNERSHIP_NORMAL);
     ftk_job_linger_set(20000000);
     ftk_park_kept_set(0);
     descriptors = process_descriptors() + SHARED_DESCRIPTORS;

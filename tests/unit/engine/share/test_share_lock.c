@@ -185,11 +185,11 @@ the_owner_times_out_behind_a_large_commit(void)
     case_begin();
     owner = open_owner();
     guest = open_guest(0);
-    MUST(db_writer_lock(owner, PATIENCE_MS));
+    MUST(db_writer_lock(owner_db(owner), PATIENCE_MS));
     job_start(&job, guest, 1, 1, LARGE_BYTES);
     AWAIT(ring_of(guest)->head > ring_of(guest)->published && ring_of(guest)->holder == 0);
     GIVES(write_try(owner, KILN_OS, 30, &txn), KILN_TIMEOUT);
-    db_writer_unlock(owner);
+    db_writer_unlock(owner_db(owner));
     MUST(job_join(&job));
     CHECK_EQ(load(owner, 1), 1);
     MUST(kiln_close(guest));

@@ -150,6 +150,7 @@ a_second_writer_is_refused(void)
     for (uint64_t i = 0; i < sizeof(pairs) / sizeof(pairs[0]); i++) {
         kiln_db *db = open_at(pairs[i][0], KILN_CREATE | (i % 2 ? KILN_NO_MONITOR : KILN_SHARED));
 
+        STORE(db, 1, 9); /* with KILN_SHARED it is not a writer before */
         refused_at(pairs[i][1], KILN_CREATE);
         refused_at(pairs[i][1], KILN_SHARED);
         refused_at(pairs[i][1], KILN_OPEN_READONLY);

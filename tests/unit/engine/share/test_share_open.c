@@ -229,8 +229,10 @@ stranger_body(void)
     path = "db";
     INSIST(setgroups(0, NULL) == 0 && setgid(NOBODY) == 0 && setuid(NOBODY) == 0);
     AWAIT(*stage == 1);
-    INSIST(open_try(KILN_SHARED, &db) != KILN_OK);
-    ERROR_HAS("ermission");
+    db = open_guest(0);
+    GIVES(store_try(db, 1, 9, 8, KILN_OS), KILN_READONLY);
+    INSIST(load(db, 1) == 1);
+    MUST(kiln_close(db));
     db = open_guest(KILN_OPEN_READONLY);
     for (unsigned i = 1; i <= 3; i++) {
         kiln_txn *txn = begin(db, KILN_READ);
