@@ -195,6 +195,7 @@ ring_attach(struct ring *ring, kiln_db *db)
     FTK_TRY(locality_check(db));
     FTK_TRY(label_check(ring, db));
     FTK_TRY(file_map(ring, db));
+    ftk_file_allow_parking(ring->file, db->dir);
     FTK_TRY(ftk_file_mark(ring->file, ring->token, true));
     if (atomic_load(&ring->shared->admits) != 1)
         FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "%s is being removed", ring->file->path));

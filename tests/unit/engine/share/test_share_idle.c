@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tests/unit/engine/share/test_share_idle.c -- an idle database has no thread, no kernel AIO
- * context and four descriptors, and still does all that it did.
+ * context and few descriptors, and still does all that it did.
  */
 #include <sys/resource.h>
 
@@ -16,6 +16,9 @@
 enum {
     SHARED_THREADS = 3,     /* the timer, kiln-poll, and the worker of a tick */
     SHARED_DESCRIPTORS = 2, /* of kiln-poll */
+    /* The handle's directory, data.kdb and lock; the same of its dormant owner, and the socket. */
+    IDLE_DESCRIPTORS = 7,
+    OPEN_DESCRIPTORS = 13,
 };
 
 static unsigned descriptors;
@@ -34,9 +37,11 @@ static void
 idle_await(kiln_db *db, unsigned count)
 {
     const bool parks = ftk__native_file(owner_db(db)->host->ring.file)->park != NULL;
+    const unsigned each = !parks ? OPEN_DESCRIPTORS : db->guest != NULL ? IDLE_DESCRIPTORS : 4;
 
+    EVENTUALLY(db->guest == NULL || !is_owner(db));
     EVENTUALLY(process_threads() <= SHARED_THREADS && process_aio_contexts() == 0 &&
-               process_descriptors() <= descriptors + count * (parks ? 4 : 9));
+               process_descriptors() <= descriptors + count * each);
 }
 
 /* Also the worker of the last tick has ended. */
@@ -95,7 +100,11 @@ other_processes_reach_an_idle_owner(void)
     MUST(kiln_owner_checkpoint(client));
     kiln_owner_close(client);
 
-    ftk_job_stop(&owner_db(owner)->host->sentinel); /* so only a guest's request can wake the host */
+    MUST(kiln_close(owner));
+
+    owner = open_with(0);
+    MUST(kiln_close(open_guest(0)));
+    ftk_job_stop(&owner->host->sentinel); /* so only a guest's request can wake the host */
     for (unsigned round = 0; round < 2; round++) {
         idle_await(owner, 1);
         guest = open_guest(0);
@@ -113,7 +122,8 @@ a_guest_is_served_without_the_socket(void)
     kiln_db *owner, *guest;
 
     idle_begin();
-    owner = open_owner();
+    owner = open_with(KILN_CREATE);
+    MUST(kiln_close(open_guest(0)));
     idle_await(owner, 1);
     INSIST(unlink(file_path("data.kdb.socket")) == 0);
     guest = open_guest(0);
@@ -160,14 +170,16 @@ no_duty_is_lost_while_no_thread_can_start(void)
     MUST(kiln_close(owner));
 }
 
-/* Returns NULL if this file system parks nothing. */
+/* An owner with KILN_SHARED syncs when it becomes dormant, so one with an unsynced commit is opened
+ * without the flag.  Returns NULL if this file system parks nothing. */
 static kiln_db *
 parked_owner(kiln_durability durability)
 {
     kiln_db *owner;
 
     idle_begin();
-    owner = open_owner();
+    owner = durability == KILN_FULL ? open_owner() : open_with(KILN_CREATE);
+    MUST(kiln_close(open_guest(0)));
     if (ftk__native_file(owner_db(owner)->host->ring.file)->park == NULL) {
         MUST(kiln_close(owner));
         return NULL;
