@@ -364,6 +364,19 @@ script_run(struct utils_shell *shell, struct ftk_buffer *sql)
     return result;
 }
 
+/* An open with KILN_SHARED succeeds without write permission, but then only reads. */
+static bool
+may_write(const char *dir)
+{
+    const int fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    const bool denied = fd >= 0 && faccessat(fd, "data.kdb", W_OK, AT_EACCESS) != 0 &&
+                        (errno == EACCES || errno == EROFS);
+
+    if (fd >= 0)
+        (void)close(fd);
+    return !denied;
+}
+
 /* Unlike a single command it lives long, so checkpoints and tasks go on as in any program. */
 static int
 database_open(struct utils_shell *shell)
@@ -380,11 +393,12 @@ database_open(struct utils_shell *shell)
 
     options.flags &= ~(uint32_t)KILN_MANUAL_TASKS;
     options.checkpoint_ms = 0;
-    if (!utils_given(call, UTILS_READ_ONLY))
+    forbidden = flags == KILN_SHARED && !may_write(shell->dir);
+    if (!utils_given(call, UTILS_READ_ONLY) && !forbidden)
         status = utils_open(call, shell->dir, &options, &shell->db);
     shell->writable = status == KILN_OK;
-    forbidden = status == KILN_IO && (options.flags & KILN_CREATE) == 0 &&
-                (kiln_error_last()->os_errno == EACCES || kiln_error_last()->os_errno == EROFS);
+    forbidden |= status == KILN_IO && (options.flags & KILN_CREATE) == 0 &&
+                 (kiln_error_last()->os_errno == EACCES || kiln_error_last()->os_errno == EROFS);
     if (status != KILN_INUSE && !forbidden)
         return shell->writable ? UTILS_OK : utils_fail(call, status, shell->dir);
     refusal = *ftk_error_last();
