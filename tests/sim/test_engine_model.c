@@ -4,6 +4,8 @@
  *
  * One thread, no crash: every result of every call is compared, all of the contents now and then,
  * and kiln_check finds nothing.  KILN_SEED replays, KILN_TEST_SCALE makes it longer.
+ *
+ * Two cases use the real disk and a second handle.  KILN_TEST_SHARING makes all of them do so.
  */
 #include <stdio.h>
 
@@ -21,8 +23,12 @@ life(const struct world_options *options, unsigned steps)
     char how[64];
 
     o.seed = ftk_random_next(&random);
+    o.sharing = test_sharing_choose(o.sharing);
+    o.real_disk = o.sharing != TEST_ALONE;
+    o.path = o.real_disk ? test_path("db") : NULL;
     world_init(&world, &o);
-    world.disk = simdisk_new(&(struct simdisk_options){.seed = o.seed});
+    if (!o.real_disk)
+        world.disk = simdisk_new(&(struct simdisk_options){.seed = o.seed});
     world_open(&world, KILN_CREATE);
     for (unsigned i = 0; i < steps; i++) {
         world_step(&world);
@@ -33,6 +39,8 @@ life(const struct world_options *options, unsigned steps)
         }
     }
     world_close(&world);
+    world_peer_close(&world);
+    world.options.sharing = TEST_ALONE;
     world_open(&world, 0);
     world_verify(&world, world.now, "at the end");
     world_check(&world, "at the end");
@@ -40,7 +48,10 @@ life(const struct world_options *options, unsigned steps)
     printf("    %llu commits, %llu aborts, %llu checkpoints, %llu reopened\n",
            (unsigned long long)world.commits, (unsigned long long)world.aborts,
            (unsigned long long)world.checkpoints, (unsigned long long)world.reopens);
-    simdisk_free(world.disk);
+    if (o.real_disk)
+        OK(kiln_remove(o.path, NULL));
+    else
+        simdisk_free(world.disk);
     world_release(&world);
 }
 
@@ -150,6 +161,32 @@ smallest_cache(void)
     OK(kiln_cache_limit(limit));
 }
 
+static void
+shared_run(enum test_sharing sharing)
+{
+    run(&(struct world_options){.keys = 1000,
+                                .shape = WORLD_KEYS_WORDS,
+                                .value_max = 300,
+                                .large_max = 400000,
+                                .large_one_in = 200,
+                                .ops_max = 15,
+                                .sharing = sharing},
+        (unsigned)test_rounds(900));
+}
+
+static void
+in_a_guest(void)
+{
+    shared_run(TEST_GUEST);
+}
+
+static void
+across_handovers(void)
+{
+    shared_run(TEST_HANDOVERS);
+}
+
 TEST_MAIN("engine_model", TEST(short_keys_and_small_values), TEST(texts_with_shared_prefixes),
           TEST(long_keys_in_small_pages), TEST(keys_of_zeros_and_ones), TEST(large_pages),
-          TEST(eight_kib_pages_and_long_keys), TEST(smallest_cache))
+          TEST(eight_kib_pages_and_long_keys), TEST(smallest_cache), TEST(in_a_guest),
+          TEST(across_handovers))

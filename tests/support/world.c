@@ -253,6 +253,11 @@ world_try_open(struct world *world, uint32_t flags)
     options.io_depth = 8;
     options.log = log_errors;
     options.log_level = KILN_LOG_DEBUG;
+    if (world->options.sharing != TEST_ALONE) {
+        options.flags |= KILN_MANUAL_TASKS;
+        return (ftk_status)test_sharing_open(world->options.sharing, world->options.path, options,
+                                             &world->peer, &world->db);
+    }
     if (!world->options.real_disk) {
         environment.disk = simdisk_disk(world->disk);
         environment.manual = true;
@@ -285,9 +290,16 @@ world_close(struct world *world)
 
     world_readers_end(world);
     world->db = NULL;
-    if (!world_ok(world, db_close(db), "close"))
+    if (!world_ok(world, world->peer != NULL ? (ftk_status)kiln_close(db) : db_close(db), "close"))
         return;
     world->floor_full = world->floor_os = world->now->commit;
+}
+
+void
+world_peer_close(struct world *world)
+{
+    (void)world_ok(world, (ftk_status)kiln_close(world->peer), "close of the other handle");
+    world->peer = NULL;
 }
 
 void
@@ -468,7 +480,8 @@ world_check(struct world *world, const char *how)
     rc = kiln_check(world->db, &options);
     REQUIRE_MSG(rc == KILN_OK, "%s: kiln_check: %s: %s", how, kiln_status_name(rc),
                 ftk_error_last()->text);
-    if (world->txn == NULL) { /* the accounts are whole between two transactions */
+    if (world->txn == NULL &&
+        world->peer == NULL) { /* the accounts are whole between transactions */
         const char *fault = space_check(world->db->space);
         REQUIRE_MSG(fault == NULL, "%s: space map: %s", how, fault);
     }

@@ -21,6 +21,7 @@
 #include "engine/db/txn.h"
 #include "engine/open/open.h"
 #include "kiln.h"
+#include "tests/support/forced_sharing.h"
 #include "tests/support/simdisk.h"
 #include "tests/support/test.h"
 
@@ -54,6 +55,8 @@ struct world_options {
     bool external_log; /* nothing is promised between checkpoints; applied: the commit's number */
     bool real_disk;    /* path on the operating system's disk, with threads */
     const char *path;  /* NULL: "/db" */
+
+    enum test_sharing sharing; /* it needs real_disk */
 };
 
 struct world_value {
@@ -82,6 +85,7 @@ struct world {
     struct ftk_random random;
     struct simdisk *disk;
     kiln_db *db;
+    kiln_db *peer;          /* with options.sharing: the other handle */
     struct world_key *keys; /* shared by copies of the world */
     bool keys_borrowed;
     struct world_state *now;  /* committed */
@@ -117,7 +121,8 @@ struct world_state *world_state_copy(const struct world *world, const struct wor
 ftk_status world_try_open(struct world *world, uint32_t flags);
 void world_open(struct world *world, uint32_t flags);
 void world_readers_end(struct world *world);
-void world_close(struct world *world);   /* readers first */
+void world_close(struct world *world); /* readers first */
+void world_peer_close(struct world *world);
 void world_abandon(struct world *world); /* as a crash would */
 
 /* The newest state of the database is `state`: all items, cursors both ways, counts; kiln_check. */

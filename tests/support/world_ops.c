@@ -5,6 +5,7 @@
 
 #include "engine/txn/txn_state.h"
 #include "ftk/bytes.h"
+#include "ftk/clock.h"
 #include "tests/support/forced_compression.h"
 #include "tests/support/world.h"
 
@@ -783,7 +784,7 @@ operation(struct world *world)
         else
             reader_step(world);
     }
-    window_check(world->db);
+    window_check(world->txn->db);
     txn_check(world->txn);
     if (dice >= 88)
         return dice < 94 ? op_savepoint(world) : op_savepoint_end(world, dice < 97);
@@ -958,12 +959,28 @@ world_compact(struct world *world)
     world_ok(world, (ftk_status)kiln_compact(world->db, compact_pause, world), "compact");
 }
 
+/* The readers stay with the handle that began them.  A pause lets the owner become dormant. */
+static void
+handles_alternate(struct world *world)
+{
+    kiln_db *db = world->db;
+
+    if (below(world, 6) == 0) {
+        world->db = world->peer;
+        world->peer = db;
+    }
+    if (below(world, 6) == 0)
+        ftk_clock_sleep_ns(below(world, 20000000));
+}
+
 void
 world_step(struct world *world)
 {
     uint32_t dice = below(world, 100);
     bool more;
 
+    if (world->options.sharing == TEST_HANDOVERS)
+        handles_alternate(world);
     if (test_compresses && below(world, 4) == 0) {
         (void)world_ok(world, kiln_tasks_step(world->db, 1 + below(world, 200), &more), "task");
     } else if (dice < 84) {
@@ -976,6 +993,8 @@ world_step(struct world *world)
         world_compact(world);
     } else {
         world_close(world);
+        if (world->peer != NULL && below(world, 2) == 0)
+            world_peer_close(world);
         if (!world->lenient)
             world_open(world, 0);
         world->reopens++;

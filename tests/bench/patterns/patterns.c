@@ -23,6 +23,7 @@ static const char USAGE[] =
     "  --work N       multiply the number of steps by N; default 1\n"
     "  --records N    the records of a load with a unique index, rounded up to thousands\n"
     "  --seconds N    shorten a pattern whose subject takes longer; default 20\n"
+    "  --beside NAME  idle, owner or handovers: compare a second process with one that is alone\n"
     "  --list         print the names of the patterns\n"
     "The databases are created in $TMPDIR, or /var/tmp.\n";
 
@@ -36,6 +37,7 @@ struct settings {
     size_t pattern_count;
     const struct size *size; /* NULL: all but the toy */
     uint64_t rounds, work, records, seconds;
+    enum company company;
     bool lists;
     char path[PATH_MAX];
 };
@@ -93,14 +95,15 @@ round_execute(const struct run *plan, struct run *shared, struct row *row)
         return "the subject failed";
     subject = *shared;
     *shared = *plan;
-    shared->baseline = true;
+    shared->baseline = plan->company == COMPANY_NONE;
+    shared->company = COMPANY_NONE;
     shared->steps = subject.steps_done;
     shared->limit_ns = UINT64_MAX;
     if (!run_execute(shared))
         return "the baseline failed";
     if (shared->checksum != subject.checksum)
         return "the results differ";
-    if (plan->pattern->kind != PATTERN_UNIQUE && shared->layers_max > 0)
+    if (shared->baseline && plan->pattern->kind != PATTERN_UNIQUE && shared->layers_max > 0)
         return "the baseline got layers";
     row_add(row, &subject, shared);
     return NULL;
@@ -109,21 +112,25 @@ round_execute(const struct run *plan, struct run *shared, struct row *row)
 /* ---- reporting ------------------------------------------------------------------------------- */
 
 static void
-head_print(bool unique)
+head_print(bool unique, bool shares)
 {
+    static const char sharing[] = "A second process against one that is alone";
+
     if (unique) {
-        printf("\nA unique index against a non-unique one (* marks a ratio below %.1f)\n",
-               1 / RATIO_MAX);
-        printf("%-13s %-5s %9s %10s %12s %6s  %6s\n", "pattern", "size", "records", "unique/s",
-               "non-unique/s", "ratio", "layers");
+        printf("\n%s (* marks a ratio below %.1f)\n",
+               shares ? sharing : "A unique index against a non-unique one", 1 / RATIO_MAX);
+        printf("%-13s %-5s %9s %10s %12s %6s  %6s\n", "pattern", "size", "records",
+               shares ? "second/s" : "unique/s", shares ? "alone/s" : "non-unique/s", "ratio",
+               "layers");
         return;
     }
-    printf("Layers against one tree (* marks a ratio above %.0f)\n", RATIO_MAX);
+    printf("%s (* marks a ratio above %.0f)\n", shares ? sharing : "Layers against one tree",
+           RATIO_MAX);
     printf("%19s %22s  %22s  %22s  %6s\n", "", "CPU seconds", "MiB written", "wall seconds",
            "most");
     printf("%-13s %-5s", "pattern", "size");
     for (int m = 0; m < MEASURES; m++)
-        printf(" %7s %7s %6s ", "layers", "tree", "ratio");
+        printf(" %7s %7s %6s ", shares ? "second" : "layers", shares ? "alone" : "tree", "ratio");
     printf(" %6s\n", "layers");
 }
 
@@ -197,6 +204,7 @@ table_measure(const struct settings *settings, bool unique, struct run *shared,
             const struct run plan = {.pattern = pattern,
                                      .size = size,
                                      .path = settings->path,
+                                     .company = settings->company,
                                      .steps = steps_of(settings, pattern, size),
                                      .limit_ns = settings->seconds * 1000000000};
 
@@ -204,7 +212,7 @@ table_measure(const struct settings *settings, bool unique, struct run *shared,
                 (settings->size != NULL ? size != settings->size : size->toy))
                 continue;
             if (totals->rows == rows_before)
-                head_print(unique);
+                head_print(unique, settings->company != COMPANY_NONE);
             row_measure(settings, &plan, shared, totals);
         }
     }
@@ -239,6 +247,18 @@ size_parse(const char *name)
     refuse("no such size", name);
 }
 
+static enum company
+company_parse(const char *name)
+{
+    static const char *const names[] = {
+        [COMPANY_IDLE] = "idle", [COMPANY_OWNER] = "owner", [COMPANY_HANDOVERS] = "handovers"};
+
+    for (enum company company = COMPANY_IDLE; company <= COMPANY_HANDOVERS; company++)
+        if (strcmp(names[company], name) == 0)
+            return company;
+    refuse("no such companion", name);
+}
+
 /* Select the pattern of this name, or all if it is NULL. */
 static void
 patterns_select(struct settings *settings, const char *name)
@@ -262,11 +282,15 @@ patterns_select(struct settings *settings, const char *name)
 static void
 arguments_parse(int argc, char **argv, struct settings *settings)
 {
-    static const struct option options[] = {
-        {"size", required_argument, NULL, 's'},    {"rounds", required_argument, NULL, 'r'},
-        {"work", required_argument, NULL, 'w'},    {"records", required_argument, NULL, 'n'},
-        {"seconds", required_argument, NULL, 't'}, {"list", no_argument, NULL, 'l'},
-        {"help", no_argument, NULL, 'h'},          {0}};
+    static const struct option options[] = {{"size", required_argument, NULL, 's'},
+                                            {"rounds", required_argument, NULL, 'r'},
+                                            {"work", required_argument, NULL, 'w'},
+                                            {"records", required_argument, NULL, 'n'},
+                                            {"seconds", required_argument, NULL, 't'},
+                                            {"list", no_argument, NULL, 'l'},
+                                            {"beside", required_argument, NULL, 'b'},
+                                            {"help", no_argument, NULL, 'h'},
+                                            {0}};
 
     for (int option; (option = getopt_long(argc, argv, "", options, NULL)) != -1;) {
         switch (option) {
@@ -275,6 +299,7 @@ arguments_parse(int argc, char **argv, struct settings *settings)
         case 'w': settings->work = number_parse(optarg); break;
         case 'n': settings->records = number_parse(optarg); break;
         case 't': settings->seconds = number_parse(optarg); break;
+        case 'b': settings->company = company_parse(optarg); break;
         case 'l': settings->lists = true; break;
         default: fputs(USAGE, option == 'h' ? stdout : stderr); exit(option == 'h' ? 0 : 2);
         }

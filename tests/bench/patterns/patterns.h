@@ -24,12 +24,22 @@ struct size {
     bool toy; /* for tests: layers are forced, and pauses are short */
 };
 
+/* What an earlier process does while the subject runs with KILN_SHARED. */
+enum company {
+    COMPANY_NONE,
+    COMPANY_IDLE,     /* it has written once */
+    COMPANY_OWNER,    /* it has opened without KILN_SHARED, so the subject stays a guest */
+    COMPANY_HANDOVERS /* it commits every few milliseconds, and the ownership moves as often */
+};
+
 /* It lies in shared memory, so that it passes from one process of the run to the next. */
 struct run {
     const struct pattern *pattern;
     const struct size *size;
     const char *path;
     bool baseline;
+    enum company company; /* with one, the other run differs only in that it is alone */
+    _Atomic enum { COMPANION_OPENING, COMPANION_OPEN, COMPANION_DISMISSED } companion;
     uint64_t steps, steps_done;
     uint64_t limit_ns; /* no step begins later than this after the open */
     struct ftk_random random;

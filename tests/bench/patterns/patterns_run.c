@@ -3,20 +3,24 @@
  * tests/bench/patterns/patterns_run.c -- executes and measures one run.
  *
  * The set-up, the steps and the final read each have a process.  The figures are the kernel's
- * totals for the second one, so they include every thread, the open and the close.
+ * totals for the second one, so they include every thread, the open and the close.  They also
+ * include its companion, if it has one.
  */
 #include <ftw.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "engine/share/ownership.h"
 #include "engine/tree/layers_testing.h"
 #include "ftk/clock.h"
 #include "tests/bench/patterns/patterns.h"
 
-enum { SAMPLE_NS = 20000000, SECTOR_BYTES = 512, SEED = 1 };
+enum { SAMPLE_NS = 20000000, SECTOR_BYTES = 512, SEED = 1, TICK_NS = 2000000 };
 
 void
 must(kiln_status status)
@@ -117,10 +121,66 @@ set_up(struct run *run)
     must(kiln_close(run->db));
 }
 
+static uint32_t
+sharing_flag(const struct run *run)
+{
+    return run->company != COMPANY_NONE ? KILN_SHARED : 0;
+}
+
+/* Its collection is not part of the checksum. */
+static void
+companion_tick(const struct run *own)
+{
+    kiln_txn *txn = begin(own, KILN_WRITE);
+    kiln_coll coll;
+
+    must(kiln_coll_open(txn, "companion", KILN_COLL_CREATE, &coll));
+    must(kiln_put(txn, coll, "tick", 4, "", 0, 0));
+    must(kiln_txn_commit(txn));
+}
+
+/* Returns once the companion has the database open. */
+static pid_t
+companion_start(struct run *run)
+{
+    struct run own = *run;
+    const pid_t child = fork();
+
+    if (child != 0) {
+        while (child > 0 && run->companion == COMPANION_OPENING) {
+            if (waitpid(child, NULL, WNOHANG) != 0)
+                return -1;
+            ftk_clock_sleep_ns(TICK_NS);
+        }
+        return child;
+    }
+    (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+    database_open(&own, KILN_NO_WARM | (run->company == COMPANY_OWNER ? 0 : KILN_SHARED));
+    companion_tick(&own);
+    run->companion = COMPANION_OPEN;
+    while (run->companion == COMPANION_OPEN) {
+        if (run->company == COMPANY_HANDOVERS)
+            companion_tick(&own);
+        ftk_clock_sleep_ns(run->company == COMPANY_HANDOVERS ? TICK_NS : SAMPLE_NS);
+    }
+    must(kiln_close(own.db));
+    _exit(0);
+}
+
+static void
+companion_dismiss(struct run *run, pid_t companion)
+{
+    int status;
+
+    run->companion = COMPANION_DISMISSED;
+    if (waitpid(companion, &status, 0) != companion || status != 0)
+        _exit(1);
+}
+
 static void
 step_with_open(struct run *run)
 {
-    database_open(run, KILN_NO_WARM);
+    database_open(run, KILN_NO_WARM | sharing_flag(run));
     run->pattern->step(run);
     layers_sample(run);
     must(kiln_close(run->db));
@@ -132,11 +192,16 @@ steps_execute(struct run *run)
     const bool stays_open = run->pattern->kind != PATTERN_PROCESSES;
     const uint64_t start_ns = ftk_clock_ns();
     uint64_t now_ns = start_ns, sampled_ns = start_ns;
+    pid_t companion = 0;
 
     layers_forbidden = run->baseline && run->pattern->kind != PATTERN_UNIQUE;
     layers_test_seed = run->size->toy && !layers_forbidden ? SEED : 0;
+    if (run->company == COMPANY_HANDOVERS)
+        ownership_pace_set(OWNERSHIP_RESTLESS);
+    if (sharing_flag(run) != 0 && (companion = companion_start(run)) < 0)
+        _exit(1);
     if (stays_open)
-        database_open(run, 0);
+        database_open(run, sharing_flag(run));
     for (; run->steps_done < run->steps && now_ns - start_ns < run->limit_ns; run->steps_done++) {
         if (stays_open)
             run->pattern->step(run);
@@ -152,6 +217,8 @@ steps_execute(struct run *run)
         layers_sample(run);
         must(kiln_close(run->db));
     }
+    if (companion != 0)
+        companion_dismiss(run, companion);
 }
 
 static void

@@ -4,7 +4,7 @@
 # benchmark leaves no files.  No figure is checked.
 set -u
 patterns=$KILN_BUILD/tests/bench/patterns/patterns
-faults=0
+faults=0 runs=()
 
 mkdir databases
 # Most of the time is spent waiting for syncs, so the patterns run concurrently.
@@ -17,5 +17,14 @@ for name in $("$patterns" --list); do
     grep -qE "^$name +toy +[0-9].* [0-9]+\$" table.txt || { echo "FAULT: no row for $name"; faults=1; }
 done
 grep -qE '^overwrites .* [1-9][0-9]*$' table.txt || { echo "FAULT: no layers were seen"; faults=1; }
+# A second process gets the same results as one that is alone.
+for companion in idle owner handovers; do
+    TMPDIR=databases "$patterns" --size toy --seconds 1000 --beside $companion \
+        queue-first expiry processes readers ordered-query >"$companion.txt" &
+    runs+=($!)
+done
+for run in "${runs[@]}"; do
+    wait "$run" || { cat idle.txt owner.txt handovers.txt; faults=1; }
+done
 [ -z "$(ls databases)" ] || { echo "FAULT: files are left"; faults=1; }
 exit $faults

@@ -6,72 +6,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/support/world.h"
-#include "tests/unit/engine/engine_testing.h"
-
-enum { VALUE = 900, PER_TXN = 50 };
+#include "tests/unit/engine/db/full_testing.h"
 
 static struct simdisk *disk;
 static kiln_db *db;
-
-/* Transactions of PER_TXN keys until one is refused; returns the number of keys committed. */
-static uint64_t
-load_until_full(uint64_t from, kiln_status *why)
-{
-    for (;; from += PER_TXN) {
-        kiln_txn *txn = NULL;
-        kiln_coll coll;
-        *why = kiln_txn_begin(db, KILN_WRITE, &txn);
-        if (*why != KILN_OK)
-            return from;
-        *why = kiln_coll_open(txn, "c", KILN_COLL_CREATE, &coll);
-        if (*why == KILN_OK)
-            *why = engine_series(txn, coll, from, from + PER_TXN, VALUE);
-        if (*why != KILN_OK) {
-            kiln_txn_abort(txn);
-            return from;
-        }
-        *why = kiln_txn_commit(txn);
-        if (*why != KILN_OK)
-            return from;
-    }
-}
-
-static void
-expect_keys(uint64_t from, uint64_t to)
-{
-    kiln_txn *txn = engine_begin(db, KILN_READ);
-    kiln_coll coll = 0;
-    uint64_t count = 0;
-    kiln_slice value;
-    uint8_t key[8];
-
-    OK(kiln_coll_open(txn, "c", 0, &coll));
-    OK(kiln_coll_count(txn, coll, &count));
-    CHECK_EQ(count, to - from);
-    for (uint64_t i = from; i < to; i++) {
-        engine_key(i, key);
-        OK(kiln_get(txn, coll, key, 8, &value));
-    }
-    kiln_txn_abort(txn);
-}
-
-/* Delete [from, to), a few in each transaction; each must work on the full disk. */
-static void
-delete_keys(uint64_t from, uint64_t to)
-{
-    while (from < to) {
-        kiln_txn *txn = engine_begin(db, KILN_WRITE);
-        kiln_coll coll = 0;
-        OK(kiln_coll_open(txn, "c", 0, &coll));
-        for (unsigned i = 0; i < 20 && from < to; i++, from++) {
-            uint8_t key[8];
-            engine_key(from, key);
-            OK(kiln_delete(txn, coll, key, 8));
-        }
-        OK(kiln_txn_commit(txn));
-    }
-}
 
 static void
 fill_empty_and_fill_again(uint64_t capacity)
@@ -81,28 +19,28 @@ fill_empty_and_fill_again(uint64_t capacity)
 
     disk = simdisk_new(&(struct simdisk_options){.seed = test_seed(), .capacity = capacity});
     db = engine_open(disk, KILN_CREATE);
-    full = load_until_full(0, &why);
+    full = load_until_full(db, 0, &why);
     CHECK_EQ(why, KILN_NOSPACE);
     REQUIRE(full > 200);
-    expect_keys(0, full);
-    CHECK_EQ(load_until_full(full, &why), full); /* still full, still alive */
+    expect_keys(db, 0, full);
+    CHECK_EQ(load_until_full(db, full, &why), full); /* still full, still alive */
     CHECK_EQ(why, KILN_NOSPACE);
-    delete_keys(0, full / 2);
-    expect_keys(full / 2, full);
-    again = load_until_full(full, &why);
+    delete_keys(db, 0, full / 2);
+    expect_keys(db, full / 2, full);
+    again = load_until_full(db, full, &why);
     CHECK_EQ(why, KILN_NOSPACE);
     /* Of what was freed the reserve of 512 pages is taken first. */
     CHECK_MSG(again >= full + full / 4 || full < 8000,
               "%llu keys, half deleted, then only %llu more", (unsigned long long)full,
               (unsigned long long)(again - full));
-    expect_keys(full / 2, again);
+    expect_keys(db, full / 2, again);
     db = engine_reopen(disk, db); /* a checkpoint fits, too */
-    expect_keys(full / 2, again);
+    expect_keys(db, full / 2, again);
     simdisk_capacity(disk, 0);
     kiln_txn *txn = engine_begin(db, KILN_WRITE);
     OK(engine_series(txn, engine_coll(txn, "c"), again, again + 20000, VALUE));
     OK(kiln_txn_commit(txn));
-    expect_keys(full / 2, again + 20000);
+    expect_keys(db, full / 2, again + 20000);
     engine_end(disk, db);
 }
 
@@ -116,7 +54,7 @@ a_range_goes_on_a_full_disk_and_makes_room(void)
 
     disk = simdisk_new(&(struct simdisk_options){.seed = test_seed(), .capacity = 24u << 20});
     db = engine_open(disk, KILN_CREATE);
-    full = load_until_full(0, &why);
+    full = load_until_full(db, 0, &why);
     CHECK_EQ(why, KILN_NOSPACE);
     engine_key(full / 2, high);
     txn = engine_begin(db, KILN_WRITE);
@@ -124,8 +62,8 @@ a_range_goes_on_a_full_disk_and_makes_room(void)
     OK(kiln_txn_commit(txn));
     db_abandon(db);
     db = engine_open(disk, 0);
-    expect_keys(full / 2, full);
-    CHECK(load_until_full(full, &why) >= full + full / 4);
+    expect_keys(db, full / 2, full);
+    CHECK(load_until_full(db, full, &why) >= full + full / 4);
     engine_end(disk, db);
 }
 
@@ -150,7 +88,7 @@ one_transaction_deletes_from_many_leaves_of_a_full_disk(void)
 
     disk = simdisk_new(&(struct simdisk_options){.seed = test_seed(), .capacity = 24u << 20});
     db = engine_open(disk, KILN_CREATE | KILN_EXTERNAL_LOG);
-    full = load_until_full(0, &why);
+    full = load_until_full(db, 0, &why);
     CHECK_EQ(why, KILN_NOSPACE);
     REQUIRE(full > LEAVES * KEYS_EACH);
     txn = engine_begin(db, KILN_WRITE);
@@ -178,7 +116,7 @@ puts_behind_a_delete_leave_the_reserve(void)
         disk = simdisk_new(&(struct simdisk_options){.seed = test_seed(),
                                                      .capacity = (uint64_t)page_bytes[i] * 1200});
         REQUIRE_OK(engine_try_open(disk, &options, &db));
-        next = full = load_until_full(0, &why);
+        next = full = load_until_full(db, 0, &why);
         OK(kiln_stat_get(db, &stat));
         free_pages = stat.file_pages_free;
         for (uint64_t round = 0; round < 20; round++) {
@@ -199,7 +137,7 @@ puts_behind_a_delete_leave_the_reserve(void)
                   "pages of %u bytes: %llu were free, then %llu; %llu keys more", page_bytes[i],
                   (unsigned long long)free_pages, (unsigned long long)stat.file_pages_free,
                   (unsigned long long)(next - full));
-        delete_keys(20, full / 2);
+        delete_keys(db, 20, full / 2);
         engine_end(disk, db);
     }
 }
@@ -209,7 +147,7 @@ static void
 fill_to_the_last_page(void)
 {
     kiln_status why;
-    uint64_t next = load_until_full(0, &why);
+    uint64_t next = load_until_full(db, 0, &why);
 
     for (unsigned refused = 0; refused < 7; refused += why != KILN_OK, next++) {
         kiln_txn *txn = engine_begin(db, KILN_WRITE);
@@ -323,14 +261,14 @@ crash_on_a_full_disk_loses_nothing(void)
         disk = simdisk_new(
             &(struct simdisk_options){.seed = ftk_random_next(&random), .capacity = capacity});
         db = engine_open(disk, KILN_CREATE);
-        full = load_until_full(0, &why);
+        full = load_until_full(db, 0, &why);
         CHECK_EQ(why, KILN_NOSPACE);
         simdisk_crash(disk, ftk_random_next(&random));
         db_abandon(db);
         db = engine_open(disk, 0); /* on the disk as full as it was */
-        expect_keys(0, full);
+        expect_keys(db, 0, full);
         engine_check(db);
-        delete_keys(0, full / 2);
+        delete_keys(db, 0, full / 2);
         engine_end(disk, db);
     }
 }
@@ -355,8 +293,8 @@ deletes_work_on_a_disk_that_was_full_before_the_open(void)
             OK(kiln_close(db));
             simdisk_capacity(disk, simdisk_used(disk));
             db = engine_open(disk, 0);
-            delete_keys(again * KEYS / 3, (again + 1) * KEYS / 3);
-            expect_keys((again + 1) * KEYS / 3, KEYS);
+            delete_keys(db, again * KEYS / 3, (again + 1) * KEYS / 3);
+            expect_keys(db, (again + 1) * KEYS / 3, KEYS);
         }
         engine_end(disk, db);
     }
@@ -408,10 +346,10 @@ readers_return_leaves_while_the_file_grows(void)
     disk = simdisk_new(&(struct simdisk_options){.seed = test_seed(), .capacity = guest.capacity});
     options.page_bytes = 65536; /* a little room is a few pages */
     REQUIRE_OK(engine_try_open(disk, &options, &db));
-    full = load_until_full(0, &why);
+    full = load_until_full(db, 0, &why);
     CHECK_EQ(why, KILN_NOSPACE);
     for (uint64_t part = 0; part < full / PART; part++)
-        delete_keys(part * PART, part * PART + PART / 3);
+        delete_keys(db, part * PART, part * PART + PART / 3);
     OK(kiln_checkpoint(db));
     for (unsigned again = 0; again < 2;
          again++) { /* what the first one makes, the second changes */
@@ -462,28 +400,7 @@ random_work_meets_the_end_of_the_disk(void)
         world_init(&world, &options);
         world.disk = simdisk_new(&(struct simdisk_options){
             .seed = options.seed, .capacity = (6u << 20) + ftk_random_below(&random, 24 << 20)});
-        world_open(&world, KILN_CREATE);
-        world.lenient = true;
-        for (unsigned step = 0; step < 120; step++) {
-            if (world.db == NULL) {
-                ftk_status rc = world_try_open(&world, 0);
-                REQUIRE_MSG(rc == FTK_OK, "open on a full disk: %s: %s", ftk_status_text(rc),
-                            ftk_error_last()->text);
-                REQUIRE_OK(world_adopt(&world, world.floor_os, "reopened"));
-            }
-            world_step(&world);
-            full += world.error == FTK_NOSPACE;
-            REQUIRE_MSG(world.error == FTK_OK || world.error == FTK_NOSPACE ||
-                            world.error == FTK_STATE,
-                        "status %s", ftk_status_text(world.error));
-            world.error = FTK_OK;
-        }
-        world.lenient = false;
-        if (world.db == NULL)
-            world_open(&world, 0);
-        world_verify(&world, world.now, "at the end");
-        world_check(&world, "at the end");
-        world_close(&world);
+        full += random_work(&world);
         simdisk_free(world.disk);
         world_release(&world);
     }
