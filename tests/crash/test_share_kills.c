@@ -6,7 +6,11 @@
  * a function of the count.  So a history is strictly serializable if every transaction reads the
  * balances of its count, no count is committed twice, and no transaction reads a lower count than
  * one that had ended before it began.  The processes record what they were told in shared memory.
+ *
+ * The supervisor also pauses writers, so that the ownership moves.  Some commits have a short
+ * timeout or an interrupt.  They are withdrawn while the owner is stopped, and must never appear.
  */
+#include <inttypes.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -17,10 +21,15 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "engine/share/ownership.h"
 #include "ftk/bytes.h"
 #include "ftk/clock.h"
+#include "ftk/interrupt.h"
 #include "kiln.h"
 #include "kiln_monitor.h"
+#include "tests/support/forced_compression.h"
+#include "tests/support/forced_encryption.h"
+#include "tests/support/forced_layers.h"
 #include "tests/support/test.h"
 
 enum {
@@ -31,21 +40,26 @@ enum {
     COUNTS_MAX = 1 << 22,
     LARGE_BYTES = 1300 << 10, /* more than one log record */
     PATIENCE_MS = 120000,
+    SILENCE_MS = 1300, /* then a commit whose timeout has passed gives up on a stopped owner */
+    IDLE_MS = 800,     /* then an idle owner has left, at the normal pace */
 };
 
 struct history {
     _Atomic uint64_t ended;   /* the highest count that a finished transaction has seen */
     _Atomic uint64_t authors; /* each attempt gets a number */
-    _Atomic uint64_t refused_count;
+    _Atomic uint64_t refused_count, withdrawn_count, doubt_count, handovers;
+    _Atomic pid_t owner;     /* the last process that has committed as the owner */
+    _Atomic uint32_t paused; /* a bit for each writer that only reads for now */
     _Atomic uint32_t opened; /* the first reader has */
     _Atomic bool stop;
     _Atomic uint64_t acknowledged[COUNTS_MAX]; /* by count: the author */
-    _Atomic uint64_t refused[COUNTS_MAX];      /* authors whose commit returned an error */
+    _Atomic bool refused[COUNTS_MAX];          /* by author: its commit has definitely failed */
 };
 
 struct process {
     kiln_db *db;
     kiln_coll bank;
+    unsigned number;
     struct ftk_random random;
     uint64_t count; /* up to which `balances` are computed */
     int64_t balances[ACCOUNTS];
@@ -104,7 +118,8 @@ number_put(const struct process *p, kiln_txn *txn, char kind, uint64_t index, ui
 {
     static uint8_t value[LARGE_BYTES];
     uint8_t key[9] = {(uint8_t)kind};
-    size_t size = kind == 'l' ? LARGE_BYTES : kind == 'm' ? 200 << 10 : 8;
+    const size_t small = kind == 'j' && test_compresses ? 100 : 8;
+    const size_t size = kind == 'l' ? LARGE_BYTES : kind == 'm' ? 200 << 10 : small;
 
     ftk_put_be64(key + 1, index);
     ftk_put_le64(value, number);
@@ -135,11 +150,45 @@ ended_raise(uint64_t count)
         continue;
 }
 
+static int
+interrupt_always(void *context)
+{
+    (void)context;
+    return 1;
+}
+
+/* KILN_CONFLICT: it was built on a withdrawn commit, or its spool went with a killed owner. */
+static void
+commit(struct process *p, kiln_txn *txn, uint64_t count, uint64_t author, bool is_impatient)
+{
+    const bool interrupts = is_impatient && ftk_random_below(&p->random, 2) == 0;
+    kiln_status status;
+
+    (void)ftk_interrupt_set(interrupts ? interrupt_always : NULL, NULL);
+    status = kiln_txn_commit(txn);
+    (void)ftk_interrupt_set(NULL, NULL);
+    if (status == KILN_IN_DOUBT && is_impatient) {
+        atomic_fetch_add(&history->doubt_count, 1);
+    } else if (status == KILN_CONFLICT || (status == KILN_TIMEOUT && is_impatient) ||
+               (status == KILN_CANCELED && interrupts)) {
+        atomic_store(&history->refused[author], true);
+        atomic_fetch_add(
+            status == KILN_CONFLICT ? &history->refused_count : &history->withdrawn_count, 1);
+    } else {
+        MUST(status);
+        INSIST(atomic_exchange(&history->acknowledged[count], author) == 0);
+        ended_raise(count);
+    }
+    if (ownership_is_held(p->db->guest) && atomic_exchange(&history->owner, getpid()) != getpid())
+        atomic_fetch_add(&history->handovers, 1);
+}
+
 static void
 transfer(struct process *p)
 {
     const uint64_t ended = atomic_load(&history->ended), draw = ftk_random_below(&p->random, 400);
     const uint64_t author = atomic_fetch_add(&history->authors, 1) + 1;
+    const bool is_impatient = ftk_random_below(&p->random, 2) == 0;
     kiln_txn_options options = KILN_TXN_OPTIONS_INIT;
     uint64_t count;
     kiln_status status;
@@ -147,7 +196,12 @@ transfer(struct process *p)
 
     options.kind = KILN_WRITE;
     options.durability = (kiln_durability)(1 + ftk_random_below(&p->random, 3));
-    MUST(kiln_txn_begin_with(p->db, &options, &txn));
+    options.timeout_ms = is_impatient ? (uint32_t)ftk_random_below(&p->random, 200) : UINT32_MAX;
+    INSIST(author < COUNTS_MAX);
+    status = kiln_txn_begin_with(p->db, &options, &txn);
+    if (status == KILN_TIMEOUT && is_impatient)
+        return;
+    MUST(status);
     count = state_check(p, txn, ended) + 1;
     if (draw % 8 == 0) {
         MUST(kiln_savepoint(txn));
@@ -164,25 +218,25 @@ transfer(struct process *p)
     number_put(p, txn, 'j', count, author);
     if (draw < 12)
         number_put(p, txn, draw < 4 ? 'l' : 'm', 0, count);
-    if (draw % 50 == 1) {
+    if (draw % 50 == 1)
         kiln_txn_abort(txn);
-        return;
-    }
-    status = kiln_txn_commit(txn);
-    if (status == KILN_CONFLICT) { /* the owner has died while it logged a large transaction */
-        atomic_store(&history->refused[atomic_fetch_add(&history->refused_count, 1)], author);
-        return;
-    }
-    MUST(status);
-    INSIST(atomic_exchange(&history->acknowledged[count], author) == 0);
-    ended_raise(count);
+    else
+        commit(p, txn, count, author, is_impatient);
 }
 
-/* A reader keeps its snapshot across other transactions, and is then renewed with its cursor. */
+static bool
+is_paused(const struct process *p)
+{
+    return (atomic_load(&history->paused) >> p->number & 1) != 0 && !atomic_load(&history->stop);
+}
+
+/* A reader keeps its snapshot across other transactions, or for a whole pause of its process.  It
+ * is then renewed with its cursor. */
 static void
 audit(struct process *p, bool writes)
 {
     uint64_t ended = atomic_load(&history->ended), count;
+    struct process before = *p; /* a transfer advances its model */
     kiln_cursor *cursor;
     kiln_txn *txn;
 
@@ -194,7 +248,10 @@ audit(struct process *p, bool writes)
     if (writes)
         transfer(p);
     usleep((useconds_t)ftk_random_below(&p->random, writes ? 500 : 20000));
-    INSIST(number_get(p, txn, 'c', 0) == count);
+    while (is_paused(p) && ftk_random_below(&p->random, 50) != 0)
+        usleep(5000);
+    INSIST(state_check(&before, txn, ended) == count);
+    INSIST(count == 0 || number_get(p, txn, 'j', 1 + ftk_random_below(&p->random, count)) != 0);
     ended = atomic_load(&history->ended);
     MUST(kiln_txn_renew(txn));
     MUST(kiln_cursor_next(cursor));
@@ -218,6 +275,8 @@ process_open(struct process *p, uint32_t flags)
     MUST(kiln_coll_open(txn, "bank", flags & KILN_CREATE ? KILN_COLL_CREATE : 0, &p->bank));
     for (unsigned i = 0; i < ACCOUNTS && (flags & KILN_CREATE); i++)
         number_put(p, txn, 'a', i, 0);
+    if ((flags & KILN_CREATE) && test_compresses)
+        MUST(kiln_coll_compress(txn, p->bank, KILN_COMPRESS_ON));
     MUST(kiln_txn_commit(txn));
 }
 
@@ -225,7 +284,7 @@ static pid_t
 process_start(unsigned number, uint64_t seed)
 {
     const bool writes = number < WRITERS;
-    struct process p = {0};
+    struct process p = {.number = number};
     pid_t child = fork();
 
     if (child != 0)
@@ -240,10 +299,12 @@ process_start(unsigned number, uint64_t seed)
             MUST(kiln_close(p.db));
             process_open(&p, writes ? 0 : KILN_OPEN_READONLY);
         }
-        if (writes && ftk_random_below(&p.random, 4) != 0)
+        if (!writes || is_paused(&p))
+            audit(&p, false);
+        else if (ftk_random_below(&p.random, 4) != 0)
             transfer(&p);
         else
-            audit(&p, writes);
+            audit(&p, true);
     }
     MUST(kiln_close(p.db));
     _exit(0);
@@ -305,71 +366,154 @@ history_check(void)
         const uint64_t author = number_get(&p, txn, 'j', i), told = history->acknowledged[i];
 
         REQUIRE(author != 0 && (told == 0 || told == author));
-        for (uint64_t k = 0; k < history->refused_count; k++)
-            REQUIRE(history->refused[k] != author);
+        REQUIRE(author < COUNTS_MAX && !history->refused[author]);
     }
     kiln_txn_abort(txn);
     CHECK_OK(kiln_check(p.db, NULL));
     CHECK_OK(kiln_close(p.db));
 }
 
-static void
-transfers_survive_kills_and_stops(void)
-{
-    const uint64_t rounds = test_rounds(100);
-    struct ftk_random random = test_random();
-    struct process first = {0};
+struct supervisor {
     pid_t children[PROCESSES];
-    uint64_t owners = 0;
-    bool healthy = true;
+    struct ftk_random random;
+    enum ownership_pace pace;
+    uint64_t owners; /* among the victims */
+};
+
+/* All write, or some, or one, which should then become the owner. */
+static void
+writers_choose(struct supervisor *s)
+{
+    const uint32_t all = (1u << WRITERS) - 1, one = 1u << ftk_random_below(&s->random, WRITERS);
+    const uint64_t draw = ftk_random_below(&s->random, 4);
+    const uint32_t others = draw == 0 ? all : draw == 1 ? (uint32_t)ftk_random_next(&s->random) : 0;
+
+    atomic_store(&history->paused, all & ~(one | others));
+}
+
+/* The victim is then a dormant owner, or one that is leaving. */
+static void
+all_pause(struct supervisor *s)
+{
+    const uint64_t ms = s->pace == OWNERSHIP_NORMAL ? IDLE_MS - ftk_random_below(&s->random, 300)
+                                                    : ftk_random_below(&s->random, 50);
+
+    atomic_store(&history->paused, (1u << WRITERS) - 1);
+    usleep((useconds_t)ms * 1000);
+}
+
+static void
+strike(struct supervisor *s)
+{
+    const unsigned victim = victim_choose(s->children, &s->random, &s->owners);
+    const bool stops = ftk_random_below(&s->random, 3) == 0;
+    int status;
+
+    if (stops) {
+        const bool is_long = ftk_random_below(&s->random, 8) == 0;
+
+        CHECK_EQ(kill(s->children[victim], SIGSTOP), 0);
+        atomic_store(&history->paused, 0);
+        usleep(is_long ? SILENCE_MS * 1000 : (useconds_t)ftk_random_below(&s->random, 250000));
+    }
+    if (stops && ftk_random_below(&s->random, 2) == 0) {
+        CHECK_EQ(kill(s->children[victim], SIGCONT), 0);
+        return;
+    }
+    CHECK_EQ(kill(s->children[victim], SIGKILL), 0);
+    CHECK(waitpid(s->children[victim], &status, 0) > 0 && WIFSIGNALED(status) &&
+          WTERMSIG(status) == SIGKILL);
+    s->children[victim] = process_start(victim, ftk_random_next(&s->random));
+}
+
+/* Returns false if a process has failed, or the transfers have stalled. */
+static bool
+round_run(struct supervisor *s)
+{
+    if (ftk_random_below(&s->random, s->pace == OWNERSHIP_NORMAL ? 10 : 4) == 0)
+        all_pause(s);
+    strike(s);
+    writers_choose(s);
+    if (ftk_random_below(&s->random, 4) != 0)
+        return progress_await(s->children, 1 + ftk_random_below(&s->random, 60));
+    usleep((useconds_t)ftk_random_below(&s->random, 30000)); /* the next blow may hit a takeover */
+    return true;
+}
+
+static void
+children_end(struct supervisor *s, bool healthy)
+{
+    atomic_store(&history->stop, true);
+    for (unsigned i = 0; i < PROCESSES; i++) {
+        int status = 1;
+
+        if (!healthy && waitpid(s->children[i], &status, WNOHANG) == 0)
+            (void)kill(s->children[i], SIGKILL);
+        CHECK((waitpid(s->children[i], &status, 0) > 0 && status == 0) || !healthy);
+    }
+}
+
+static void
+supervise(enum ownership_pace pace, uint64_t rounds)
+{
+    struct supervisor s = {.random = test_random(), .pace = pace};
+    struct process first = {0};
+    bool healthy;
 
     history =
         mmap(NULL, sizeof(*history), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     REQUIRE(history != MAP_FAILED);
     path = test_path("db");
+    ownership_pace_set(pace);
     process_open(&first, KILN_CREATE);
     REQUIRE_OK(kiln_close(first.db));
     (void)fflush(NULL);
     for (unsigned i = 0; i < PROCESSES; i++)
-        children[i] = process_start(i, ftk_random_next(&random));
-    healthy = progress_await(children, 300);
-    for (uint64_t round = 0; round < rounds && healthy; round++) {
-        const unsigned victim = victim_choose(children, &random, &owners);
-        const bool stops = ftk_random_below(&random, 3) == 0;
-
-        if (stops) {
-            CHECK_EQ(kill(children[victim], SIGSTOP), 0);
-            usleep((useconds_t)ftk_random_below(&random, 150000));
-        }
-        if (stops && ftk_random_below(&random, 2) == 0) {
-            CHECK_EQ(kill(children[victim], SIGCONT), 0);
-        } else {
-            int status;
-
-            CHECK_EQ(kill(children[victim], SIGKILL), 0);
-            CHECK(waitpid(children[victim], &status, 0) > 0 && WIFSIGNALED(status) &&
-                  WTERMSIG(status) == SIGKILL);
-            children[victim] = process_start(victim, ftk_random_next(&random));
-        }
-        if (ftk_random_below(&random, 4) == 0) /* the next blow may hit a takeover */
-            usleep((useconds_t)ftk_random_below(&random, 30000));
-        else
-            healthy = progress_await(children, 1 + ftk_random_below(&random, 60));
-    }
-    CHECK(healthy && progress_await(children, 10));
-    atomic_store(&history->stop, true);
-    for (unsigned i = 0; i < PROCESSES; i++) {
-        int status = 1;
-
-        if (!healthy && waitpid(children[i], &status, WNOHANG) == 0)
-            (void)kill(children[i], SIGKILL);
-        CHECK(waitpid(children[i], &status, 0) > 0 && status == 0);
-    }
-    printf("%llu kills and stops, %llu of the owner; %llu commits, %llu refused\n",
-           (unsigned long long)rounds, (unsigned long long)owners,
-           (unsigned long long)history->ended, (unsigned long long)history->refused_count);
+        s.children[i] = process_start(i, ftk_random_next(&s.random));
+    healthy = progress_await(s.children, 300);
+    for (uint64_t round = 0; round < rounds && healthy; round++)
+        healthy = round_run(&s);
+    healthy = healthy && progress_await(s.children, 10);
+    CHECK(healthy);
+    children_end(&s, healthy);
+    printf("%" PRIu64 " kills and stops, %" PRIu64 " of the owner; %" PRIu64 " handovers; %" PRIu64
+           " commits, %" PRIu64 " withdrawn, %" PRIu64 " refused, %" PRIu64 " in doubt\n",
+           rounds, s.owners, history->handovers, history->ended, history->withdrawn_count,
+           history->refused_count, history->doubt_count);
     history_check();
     CHECK_EQ(munmap(history, sizeof(*history)), 0);
 }
 
-TEST_MAIN("share_kills", TEST(transfers_survive_kills_and_stops))
+static void
+transfers_survive_kills_and_stops(void)
+{
+    supervise(OWNERSHIP_NORMAL, test_rounds(30));
+}
+
+static void
+transfers_survive_frequent_handovers(void)
+{
+    supervise(OWNERSHIP_RESTLESS, test_rounds(30));
+}
+
+static void
+handovers_with_layers(void)
+{
+    (void)test_layers_choose(1, test_seed());
+    supervise(OWNERSHIP_RESTLESS, test_rounds(20));
+    test_layers_reset();
+}
+
+static void
+handovers_with_compression_and_encryption(void)
+{
+    test_compression_set(true);
+    (void)test_encryption_set(true);
+    supervise(OWNERSHIP_RESTLESS, test_rounds(20));
+    test_encryption_reset();
+    test_compression_set(false);
+}
+
+TEST_MAIN("share_kills", TEST(transfers_survive_kills_and_stops),
+          TEST(transfers_survive_frequent_handovers), TEST(handovers_with_layers),
+          TEST(handovers_with_compression_and_encryption))

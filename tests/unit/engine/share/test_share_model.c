@@ -4,7 +4,8 @@
  *
  * Key 0 counts the commits.  A writer changes the database and a copy of the model together, and
  * stores the copy under the new count.  Every transaction must read the model of its count, and no
- * count below one that has been seen before it began.  Handles close, so the owner changes.
+ * count below one that has been seen before it began.  Handles close, so the owner changes.  In
+ * every second round it also leaves every few milliseconds, while readers stay open.
  */
 #include "tests/support/forced_compression.h"
 #include "tests/support/forced_encryption.h"
@@ -162,6 +163,8 @@ read_step(struct actor *actor)
 
     (void)seen_raise(snapshot_check(txn, lowest, &model));
     write_step(actor);
+    if (ftk_random_below(&actor->random, 8) == 0) /* the owner may become dormant */
+        usleep((useconds_t)ftk_random_below(&actor->random, 30000));
     contents_check(txn, &model);
     lowest = seen_raise(0);
     MUST(kiln_txn_renew(txn));
@@ -229,17 +232,20 @@ round_run(struct ftk_random *random)
     MUST(kiln_remove(path, NULL));
 }
 
-/* The second round has layers. */
+/* Each mix of layers, compression and encryption runs at two paces. */
 static void
 random_transactions_match_the_model(void)
 {
     struct ftk_random random = test_random();
 
     case_begin();
-    for (uint64_t round = 0; round < 1 + test_rounds(1); round++) {
-        (void)test_encryption_choose(round + 1);
-        test_compression_set(round % 2 == 0);
-        (void)test_layers_choose(round, test_seed());
+    for (uint64_t round = 0; round < 2 + 2 * test_rounds(1); round++) {
+        const uint64_t mix = round / 2;
+
+        ownership_pace_set(round % 2 == 0 ? OWNERSHIP_NORMAL : OWNERSHIP_RESTLESS);
+        (void)test_encryption_choose(mix + 1);
+        test_compression_set(mix % 2 == 0);
+        (void)test_layers_choose(mix, test_seed());
         round_run(&random);
     }
     test_encryption_reset();
