@@ -167,6 +167,8 @@ engine_check(kiln_db *db)
 
     options.finding = engine_finding;
     OK(kiln_check(db, &options));
+    if (db->guest != NULL) /* the handle has no space map of its own */
+        return;
     /* Keep merges out.  If this fails, the test itself holds the writer lock. */
     const bool locked = db_writer_lock(db, 0) == FTK_OK;
     const char *fault = space_check(db->space);

@@ -3,16 +3,18 @@
 #ifndef TESTS_GUEST_TESTING_H
 #define TESTS_GUEST_TESTING_H
 
-#include "engine/share/guest.h"
+#include "engine/share/ownership.h"
 #include "tests/support/record_testing.h"
 
 enum { PATIENCE_MS = 60000 };
 
+/* An owner stays one until it closes, so that the roles do not depend on the machine's speed. */
 static inline kiln_options
 shared_options(uint32_t flags)
 {
     kiln_options options = KILN_OPTIONS_INIT;
 
+    ownership_pace_set(OWNERSHIP_STEADY);
     options.flags = flags | KILN_NO_WARM | KILN_NO_DIRECT_IO;
     options.durability = KILN_OS;
     options.checkpoint_ms = UINT32_MAX;
@@ -35,7 +37,7 @@ guest_open_with(uint32_t flags)
 {
     kiln_db *db = db_open_with(test_path("db"), KILN_SHARED | flags);
 
-    REQUIRE(db->guest != NULL);
+    REQUIRE(!ownership_is_held(db->guest));
     return db;
 }
 

@@ -344,12 +344,12 @@ calls_with_an_owner(uint32_t owner_flags, uint32_t guest_flags)
     struct scene scene = {0};
     kiln_db *owner = owner_create(&scene, owner_flags);
 
-    scene.db = archiving_open(KILN_MANUAL_TASKS | guest_flags);
+    scene.db = guest_open_with(KILN_MANUAL_TASKS | guest_flags); /* so the owner archives */
     for (const struct call *call = calls; call < CALLS_END; call++) {
         work_leave(&scene, scene.db->read_only ? owner : scene.db);
         call_expect(call, &scene);
     }
-    CHECK(atomic_load(&scene.db->guest->owner) == NULL);
+    CHECK(!ownership_is_held(scene.db->guest));
     CHECK_EQ(kiln_db_error(owner)->status, KILN_OK);
     OK(kiln_close(scene.db));
     records_close(owner);
@@ -386,7 +386,7 @@ calls_work_without_an_owner_and_after_a_takeover(void)
         OK(kiln_close(owner));
         call_expect(call, &scene);
         work_leave(&scene, scene.db);
-        CHECK(atomic_load(&scene.db->guest->owner) != NULL);
+        CHECK(ownership_is_held(scene.db->guest));
         call_expect(call, &scene);
         owner = scene.db;
     }
@@ -504,8 +504,8 @@ stopped_owner_delays_no_report_and_its_death_ends_no_job(void)
     (void)fflush(NULL);
     child = fork();
     if (child == 0) {
-        (void)archiving_open(KILN_MANUAL_TASKS);
-        if (write(ready[1], "", 1) == 1)
+        if (ownership_acquire(archiving_open(KILN_MANUAL_TASKS)->guest) == FTK_OK &&
+            write(ready[1], "", 1) == 1)
             (void)sleep(PATIENCE_MS / 1000);
         _exit(1);
     }
@@ -576,9 +576,9 @@ idle_guest_runs_the_tasks_that_an_owner_has_left(void)
     scene.db = archiving_open(0);
     work_leave(&scene, owner);
     OK(kiln_close(owner));
-    for (unsigned ms = 0; ms < PATIENCE_MS && atomic_load(&scene.db->guest->owner) == NULL; ms++)
+    for (unsigned ms = 0; ms < PATIENCE_MS && !ownership_is_held(scene.db->guest); ms++)
         (void)usleep(1000);
-    REQUIRE(atomic_load(&scene.db->guest->owner) != NULL);
+    REQUIRE(ownership_is_held(scene.db->guest));
     CHECK_OK(call_index_wait(&scene));
     records_close(scene.db);
 }

@@ -287,10 +287,9 @@ native_open(uint32_t flags)
 static void
 a_guest_erases_the_ring_too_and_other_guests_continue(void)
 {
-    kiln_db *owner = native_open(KILN_CREATE | KILN_SHARED);
+    kiln_db *owner = native_open(KILN_CREATE);
     kiln_db *guest = native_open(KILN_SHARED), *idle = native_open(KILN_SHARED);
 
-    REQUIRE(guest->guest != NULL);
     plain_load(guest, GROUPS);
     plain_expect(idle, GROUPS);
     plain_delete(guest, GROUPS);
