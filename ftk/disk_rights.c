@@ -1,6 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* ftk/disk_rights.c -- see ftk/rights.h. */
+#include <errno.h>
 #include <fcntl.h>
+#include <grp.h>
+#include <limits.h>
+#include <pwd.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
@@ -24,6 +29,7 @@ enum {
     TAG_OTHER = 32
 };
 enum { MAY_READ = 4, MAY_READ_WRITE = 6, MAY_ALL = 7 };
+enum { ACL_BYTES_MAX = sizeof((struct ftk__rights){0}.acl) + 6 * ACL_ENTRY }; /* of acl_build */
 #define NO_ID UINT32_MAX
 
 static void
@@ -62,11 +68,11 @@ acl_entry(uint8_t *acl, size_t *size_inout, uint16_t tag, uint32_t id)
     return entry + ACL_PERMISSIONS;
 }
 
-/* Give the model's ACL, with entries for its owner and group if the file has others. */
-static void
-acl_give(int fd, const struct ftk__rights *model, const struct stat *now)
+/* The model's ACL, with entries for its owner and group if the file has others.  Returns its size,
+ * or 0 if the file needs none. */
+static size_t
+acl_build(const struct ftk__rights *model, const struct stat *now, uint8_t acl[ACL_BYTES_MAX])
 {
-    uint8_t acl[sizeof(model->acl) + (size_t)6 * ACL_ENTRY]; /* the entries that are added here */
     const unsigned others = model->mode & MAY_ALL, owner = model->mode >> 6 & MAY_ALL;
     unsigned mask = model->mode >> 3 & MAY_ALL, group = mask;
     const bool names_owner = now->st_uid != model->uid && model->uid != 0 && (owner & ~others) != 0;
@@ -74,7 +80,7 @@ acl_give(int fd, const struct ftk__rights *model, const struct stat *now)
     size_t size = model->acl_size != 0 ? model->acl_size : ACL_HEAD;
 
     if (model->acl_size == 0 && !names_owner && !names_group)
-        return;
+        return 0;
     memcpy(acl, model->acl, model->acl_size);
     ftk_put_le32(acl, ACL_VERSION);
     for (size_t at = ACL_HEAD; at < size; at += ACL_ENTRY) { /* the mask may grow */
@@ -93,7 +99,18 @@ acl_give(int fd, const struct ftk__rights *model, const struct stat *now)
     ftk_put_le16(acl_entry(acl, &size, TAG_OWN_GROUP, NO_ID), (uint16_t)group);
     ftk_put_le16(acl_entry(acl, &size, TAG_MASK, NO_ID), (uint16_t)mask);
     ftk_put_le16(acl_entry(acl, &size, TAG_OTHER, NO_ID), (uint16_t)others);
-    FTK_ASSERT(size <= sizeof(acl));
+    FTK_ASSERT(size <= ACL_BYTES_MAX);
+    return size;
+}
+
+static void
+acl_give(int fd, const struct ftk__rights *model, const struct stat *now)
+{
+    uint8_t acl[ACL_BYTES_MAX];
+    const size_t size = acl_build(model, now, acl);
+
+    if (size == 0)
+        return;
     for (size_t at = ACL_HEAD + ACL_PERMISSIONS; S_ISDIR(now->st_mode) && at < size;
          at += ACL_ENTRY)
         acl[at] |= (uint8_t)((acl[at] & MAY_READ) >> 2); /* a reader may also search it */
@@ -187,6 +204,76 @@ ftk__native_rights_take(struct ftk_file *file, struct ftk_file *model, enum ftk_
     mode = (shared_mode(&rights, fd, &now) | S_IRWXU) & now.st_mode;
     if (mode != (now.st_mode & (S_IRWXU | S_IRWXG | S_IRWXO)))
         (void)fchmod(fd, mode);
+}
+
+/* A socket cannot be opened, so the ACL is set by name. */
+void
+ftk_name_acl_give(const struct ftk_dir *dir, const char *name, struct ftk_file *model, bool always)
+{
+    const int dir_fd = ((const struct native_dir *)dir)->fd;
+    uint8_t acl[ACL_BYTES_MAX];
+    char path[PATH_MAX];
+    struct ftk__rights rights;
+    struct stat now;
+    size_t size;
+
+    FTK_ASSERT(dir->disk == ftk_disk_native());
+    rights_read(ftk__native_file(model)->fd, &rights);
+    if (!rights.known || fstatat(dir_fd, name, &now, AT_SYMLINK_NOFOLLOW) != 0 ||
+        (!always && now.st_uid == rights.uid && now.st_gid == rights.gid))
+        return;
+    size = acl_build(&rights, &now, acl);
+    for (size_t at = ACL_HEAD; at < size; at += ACL_ENTRY) {
+        const unsigned needed = S_ISSOCK(now.st_mode) ? MAY_READ_WRITE : MAY_READ;
+        uint8_t *permissions = acl + at + ACL_PERMISSIONS;
+
+        if (ftk_get_le16(acl + at) != TAG_OWNER)
+            *permissions = (uint8_t)((*permissions & needed) == needed ? needed : 0);
+    }
+    (void)snprintf(path, sizeof(path), "/proc/self/fd/%d/%s", dir_fd, name);
+    if (size == 0 || lsetxattr(path, ACL_NAME, acl, size, 0) == 0 || errno != ENOENT)
+        return;
+    if ((size_t)snprintf(path, sizeof(path), "%s/%s", dir->path, name) < sizeof(path))
+        (void)lsetxattr(path, ACL_NAME, acl, size, 0); /* /proc is not mounted */
+}
+
+static bool
+is_member(uid_t user, gid_t group)
+{
+    enum { GROUPS_MAX = 1024, TEXT_BYTES = 4096 };
+    struct passwd entry, *found = NULL;
+    gid_t groups[GROUPS_MAX];
+    char text[TEXT_BYTES];
+    int count = GROUPS_MAX;
+
+    if (getpwuid_r(user, &entry, text, sizeof(text), &found) != 0 || found == NULL)
+        return false;
+    (void)getgrouplist(entry.pw_name, entry.pw_gid, groups, &count);
+    for (int i = 0; i < count && i < GROUPS_MAX; i++)
+        if (groups[i] == group)
+            return true;
+    return false;
+}
+
+ftk_status
+ftk_rights_check(struct ftk_file *model)
+{
+    const uid_t user = geteuid();
+    struct ftk__rights rights;
+    int fd;
+
+    if (user == 0 || model->disk != ftk_disk_native())
+        return FTK_OK;
+    fd = ftk__native_file(model)->fd;
+    rights_read(fd, &rights);
+    if (!rights.known || rights.uid == user || rights.uid == 0 ||
+        (rights.mode & MAY_READ_WRITE) == MAY_READ_WRITE || fgetxattr(fd, ACL_NAME, NULL, 0) >= 0 ||
+        errno != EOPNOTSUPP || is_member(rights.uid, rights.gid))
+        return FTK_OK;
+    return FTK_FAIL_OS(FTK_IO, EACCES,
+                       "cannot write %.80s as user %u: its file system has no ACLs, so new files "
+                       "would lock out its owner; add user %u to group %u, or write as that user",
+                       model->path, (unsigned)user, rights.uid, rights.gid);
 }
 
 bool

@@ -28,4 +28,19 @@ ftk_status ftk_dir_make_like(struct ftk_disk *disk, const char *path, struct ftk
 void ftk_file_owner_take(struct ftk_file *file, const struct ftk_dir *dir, const char *name,
                          struct ftk_file *model);
 
+/*
+ * `name` is a socket or a file that this process has just created like `model` (ftk/socket.h).  Give
+ * it an ACL that admits the model's users: to a socket those who may read and write the model, and
+ * to a file its readers.  Without `always` nothing happens if it has the model's owner and group.
+ */
+void ftk_name_acl_give(const struct ftk_dir *dir, const char *name, struct ftk_file *model,
+                       bool always);
+
+/*
+ * Would the model's owner be able to write the files that this process creates?  Without ACLs that
+ * takes a group which the system's user database lists for the owner, or permissions for all.
+ * errors: FTK_IO, with EACCES.
+ */
+ftk_status ftk_rights_check(struct ftk_file *model);
+
 #endif

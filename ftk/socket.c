@@ -7,6 +7,7 @@
 #include <limits.h>
 #include <poll.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -221,6 +222,42 @@ ftk_socket_connect(const struct ftk_dir *dir, const char *name, struct ftk_socke
     ftk_socket_close(*socket_out);
     *socket_out = NULL;
     return name_failed("connecting to", dir, name, err);
+}
+
+static ftk_status
+abstract_open(const char *name, bool listens, struct ftk_socket **socket_out)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    const size_t name_size = strlen(name);
+    const socklen_t size = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + 1 + name_size);
+    ftk_status rc = ftk__socket_new(stream_make, NULL, socket_out);
+    int fd;
+
+    FTK_ASSERT(name_size < sizeof(address.sun_path));
+    if (rc != FTK_OK)
+        return rc;
+    fd = (*socket_out)->file.fd;
+    memcpy(address.sun_path + 1, name, name_size);
+    if (listens ? bind(fd, (struct sockaddr *)&address, size) == 0 && listen(fd, BACKLOG) == 0
+                : connect(fd, (struct sockaddr *)&address, size) == 0)
+        return FTK_OK;
+    rc = failed(listens ? "listening at an abstract socket" : "connecting to an abstract socket",
+                errno);
+    ftk_socket_close(*socket_out);
+    *socket_out = NULL;
+    return rc;
+}
+
+ftk_status
+ftk_socket_listen_abstract(const char *name, struct ftk_socket **socket_out)
+{
+    return abstract_open(name, true, socket_out);
+}
+
+ftk_status
+ftk_socket_connect_abstract(const char *name, struct ftk_socket **socket_out)
+{
+    return abstract_open(name, false, socket_out);
 }
 
 /* ---- bytes ----------------------------------------------------------------------------------- */

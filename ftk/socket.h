@@ -29,6 +29,10 @@ ftk_status ftk_socket_accept(struct ftk_socket *listener, struct ftk_socket **so
  * (with EACCES: this user may not). */
 ftk_status ftk_socket_connect(const struct ftk_dir *dir, const char *name,
                               struct ftk_socket **socket_out);
+/* The same for a name in the abstract namespace.  It has no file and no permissions, ends with its
+ * listener, and is visible only in one network namespace. */
+ftk_status ftk_socket_listen_abstract(const char *name, struct ftk_socket **socket_out);
+ftk_status ftk_socket_connect_abstract(const char *name, struct ftk_socket **socket_out);
 void ftk_socket_close(struct ftk_socket *socket); /* NULL is fine */
 
 /* As many of `size` > 0 bytes as can go or have come, which may be none.

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/monitor/monitor_client.c -- other processes read the page and ask the owner. */
+#include <errno.h>
 #include <string.h>
 
 #include "engine/monitor/monitor_client.h"
 #include "engine/monitor/monitor_internal.h"
 #include "engine/open/keys.h"
+#include "engine/open/open.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 
@@ -12,7 +14,11 @@ enum {
     PAGE_TRIES = 50,
     PAUSE_NS = 2000000,
     POLL_NS = 100000000,
+    DEMAND_POLL_NS = 10000000,
     CANCEL_NS = 2000000000, /* for a canceled job to end; the owner may be stopped */
+    DORMANT_NS = 2000000000,  /* for a dormant owner to create its socket; it checks each second */
+    RIGHTS_NS = 1000000000,   /* for a new socket to get its permissions */
+    HANDOVER_NS = 100000000,  /* for a new owner to replace the status page */
 };
 
 static ftk_status
@@ -99,6 +105,7 @@ struct kiln_owner {
     uint32_t timeout_ms;
     uint64_t deadline_ns;   /* of the call under way */
     struct ftk_buffer body; /* of the last answer */
+    bool of_guest;          /* the caller knows of handovers, and repeats its calls */
 
     monitor_poll poll; /* of monitor_job_ask; else NULL */
     void *poll_context;
@@ -131,9 +138,95 @@ job_poll(kiln_owner *owner, struct ftk_socket *socket)
     if (rc == FTK_OK)
         return;
     ftk_error_copy(&owner->poll_error, rc);
-    (void)ftk_socket_send(socket, "", 1, &count);
+    if (socket != NULL)
+        (void)ftk_socket_send(socket, "", 1, &count);
     if (owner->deadline_ns > ftk_clock_ns() + CANCEL_NS)
         owner->deadline_ns = ftk_clock_ns() + CANCEL_NS;
+}
+
+/* A new socket refuses other users until it has its permissions. */
+static bool
+is_denied_briefly(const kiln_owner *owner, uint64_t *since_ns_inout)
+{
+    const struct ftk_error denial = *ftk_error_last();
+    struct ftk_file *data = NULL;
+    bool writes;
+
+    if (denial.os_errno != EACCES)
+        return false;
+    if (*since_ns_inout != 0)
+        return ftk_clock_ns() - *since_ns_inout < RIGHTS_NS;
+    *since_ns_inout = ftk_clock_ns();
+    writes = ftk_file_open_in(owner->dir, DATA_FILE, 0, &data) == FTK_OK;
+    ftk_file_close(data);
+    ftk_error_set(&denial);
+    return writes;
+}
+
+/* errors: FTK_WOULDBLOCK (another owner may have a page), FTK_NOTFOUND, FTK_TIMEOUT, the poll's. */
+static ftk_status
+demand_check(kiln_owner *owner, struct ftk_file *page, uint64_t since_ns)
+{
+    struct ftk_identity named;
+    uint64_t left_ns;
+
+    if (!ftk_file_is_marked(page, STATUS_MARK_ON_DEMAND, STATUS_MARK_ON_DEMAND) ||
+        ftk_dir_identify(owner->dir, STATUS_FILE, &named) != FTK_OK ||
+        !ftk_identity_same(&named, &page->identity))
+        return FTK_ANSWER(FTK_WOULDBLOCK, "the owner is changing");
+    if (ftk_clock_ns() - since_ns >= DORMANT_NS &&
+        ftk_file_is_marked(page, STATUS_MARK_DORMANT, STATUS_MARK_DORMANT))
+        return FTK_FAIL(FTK_NOTFOUND, "no process writes %.150s; the last one is stopped",
+                        owner->dir->path);
+    job_poll(owner, NULL);
+    return owner->poll_error.status != FTK_OK ? owner->poll_error.status
+                                              : time_left(owner, &left_ns);
+}
+
+/* The client's side of monitor_listener.c.  Closing the page clears the mark. */
+static ftk_status
+connect_on_demand(kiln_owner *owner, struct ftk_file *page, struct ftk_socket **socket_out)
+{
+    struct ftk_socket_watch wakeup = {.wanted = FTK_SOCKET_READ};
+    const uint64_t since_ns = ftk_clock_ns();
+    uint64_t denied_ns = 0;
+    char name[WAKEUP_NAME_BYTES];
+    ftk_status rc;
+
+    monitor__wakeup_name(page, name);
+    FTK_TRY(ftk_file_mark(page, STATUS_MARK_WAITING, true));
+    for (;;) {
+        rc = ftk_socket_connect(owner->dir, CONTROL_FILE, socket_out);
+        if (rc == FTK_OK || (rc != FTK_NOTFOUND && !is_denied_briefly(owner, &denied_ns)))
+            break;
+        FTK_TRY(demand_check(owner, page, since_ns));
+        if (wakeup.ready != 0) { /* the owner has replied, but has no socket */
+            ftk_socket_close(wakeup.socket);
+            wakeup.socket = NULL;
+            ftk_clock_sleep_ns(PAUSE_NS);
+        }
+        if (wakeup.socket == NULL)
+            (void)ftk_socket_connect_abstract(name, &wakeup.socket);
+        ftk_socket_wait(&wakeup, 1, DEMAND_POLL_NS);
+    }
+out:
+    ftk_socket_close(wakeup.socket);
+    return rc;
+}
+
+static ftk_status
+owner_connect(kiln_owner *owner, struct ftk_socket **socket_out)
+{
+    struct ftk_file *page = NULL;
+    ftk_status rc =
+        ftk_file_open_in(owner->dir, STATUS_FILE, FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE, &page);
+
+    if (rc == FTK_OK && ftk_file_is_marked(page, STATUS_MARK_ON_DEMAND, STATUS_MARK_ON_DEMAND))
+        rc = connect_on_demand(owner, page, socket_out);
+    else if (rc != FTK_NOMEM)
+        rc = ftk_socket_connect(owner->dir, CONTROL_FILE, socket_out);
+    ftk_file_close(page);
+    return rc;
 }
 
 /* All of the bytes, in the direction of FTK_SOCKET_READ or FTK_SOCKET_WRITE. */
@@ -194,6 +287,27 @@ out:
     return rc;
 }
 
+/* Where processes share the database, its next owner may be about to publish its page. */
+static ftk_status
+connect_across_handover(kiln_owner *owner, struct ftk_socket **socket_out)
+{
+    const uint64_t end_ns = ftk_clock_ns() + HANDOVER_NS;
+    struct ftk_identity ring;
+    ftk_status rc;
+
+    while ((rc = owner_connect(owner, socket_out)) == FTK_NOTFOUND && !owner->of_guest &&
+           ftk_clock_ns() < end_ns && ftk_clock_ns() < owner->deadline_ns) {
+        const struct ftk_error absence = *ftk_error_last();
+
+        if (ftk_dir_identify(owner->dir, RING_FILE, &ring) != FTK_OK) {
+            ftk_error_set(&absence);
+            break;
+        }
+        ftk_clock_sleep_ns(PAUSE_NS);
+    }
+    return rc;
+}
+
 static ftk_status
 ask_once(kiln_owner *owner, uint8_t *request, size_t request_size)
 {
@@ -202,7 +316,7 @@ ask_once(kiln_owner *owner, uint8_t *request, size_t request_size)
     ftk_status rc;
 
     ftk_buffer_clear(&owner->body);
-    FTK_TRY(ftk_socket_connect(owner->dir, CONTROL_FILE, &socket));
+    FTK_TRY(connect_across_handover(owner, &socket));
     FTK_TRY(transfer(owner, socket, FTK_SOCKET_WRITE, request, request_size));
     FTK_TRY(message_receive(owner, socket, &code));
     while (owner->poll != NULL && code == CONTROL_PROGRESS && owner->body.size == PROGRESS_BYTES) {
@@ -244,7 +358,7 @@ ask(kiln_owner *owner, uint32_t code, uint8_t *request, size_t body_size)
 static ftk_status
 monitor_ask(struct ftk_dir *dir, uint32_t code, uint32_t timeout_ms)
 {
-    kiln_owner owner = {.dir = dir, .timeout_ms = timeout_ms};
+    kiln_owner owner = {.dir = dir, .timeout_ms = timeout_ms, .of_guest = true};
     uint8_t request[CONTROL_BODY];
     ftk_status rc = ask(&owner, code, request, 0);
 
@@ -255,7 +369,7 @@ monitor_ask(struct ftk_dir *dir, uint32_t code, uint32_t timeout_ms)
 static ftk_status
 monitor_page_ask(struct ftk_dir *dir, uint32_t timeout_ms, struct monitor_page *page_out)
 {
-    kiln_owner owner = {.dir = dir, .timeout_ms = timeout_ms};
+    kiln_owner owner = {.dir = dir, .timeout_ms = timeout_ms, .of_guest = true};
     struct monitor_page page;
     ftk_status rc = kiln_owner_report(&owner, &page_out->report, &page_out->stat);
 
@@ -274,8 +388,11 @@ static ftk_status
 monitor_job_ask(struct ftk_dir *dir, const struct db_job *job, uint32_t timeout_ms,
                 monitor_poll poll, void *context)
 {
-    kiln_owner owner = {
-        .dir = dir, .timeout_ms = timeout_ms, .poll = poll, .poll_context = context};
+    kiln_owner owner = {.dir = dir,
+                        .timeout_ms = timeout_ms,
+                        .of_guest = true,
+                        .poll = poll,
+                        .poll_context = context};
     const uint32_t size = JOB_BYTES + (job->kind == DB_JOB_SECRET ? KEYS_CHANGE_BYTES : 0);
     uint8_t request[CONTROL_BODY + JOB_BYTES + KEYS_CHANGE_BYTES];
     ftk_status rc;

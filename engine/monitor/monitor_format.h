@@ -43,6 +43,16 @@ enum {
 };
 static_assert(STATUS_STAT % 8 == 0 && STATUS_BYTES - STATUS_STAT > 0, "numbers fill the rest");
 
+/* Marks on the status page: shared byte-range locks, each of the byte at its number. */
+enum {
+    STATUS_MARK_ON_DEMAND = 1, /* by the owner: it creates its socket when a client waits */
+    STATUS_MARK_DORMANT = 2,   /* by the owner: it has released the database's locks */
+    STATUS_MARK_WAITING = 3,   /* by a client, until it has connected */
+};
+
+/* The abstract name of the wake-up socket, from the device and the inode of the status page. */
+#define WAKEUP_NAME "kiln-%llx-%llx"
+
 /* Offsets in a request and in an answer, which have the same head. */
 enum {
     CONTROL_MAGIC_AT = 0,

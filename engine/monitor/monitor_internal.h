@@ -110,6 +110,8 @@ struct monitor {
     kiln_db *db;
     struct ftk_job server; /* kiln-monitor */
     struct monitor_jobs jobs;
+    bool (*_Atomic is_unchanged)(kiln_db *db); /* NULL: it is not dormant */
+    _Atomic bool look_wanted;
 
     /* The server's own, until it is stopped. */
     struct monitor_watch watch;
@@ -119,6 +121,10 @@ struct monitor {
     uint8_t page_bytes[STATUS_BYTES];
     struct ftk_socket *listener; /* NULL: none */
     struct ftk_identity listener_identity;
+    bool listener_named;       /* it has not removed the name */
+    bool on_demand;            /* see monitor_listener.c */
+    bool refuses, refusal_told; /* it could not create the socket since the last look */
+    struct ftk_socket *wakeup; /* NULL: none */
     uint64_t accept_ns; /* not before: it has failed */
     struct monitor_client *clients[MONITOR_CLIENTS];
 };
@@ -128,6 +134,26 @@ struct monitor {
 uint64_t monitor__serve(struct monitor *monitor);
 /* No job runs.  Answers go out as far as they can without waiting; all clients are closed. */
 void monitor__serve_end(struct monitor *monitor);
+
+/* ---- monitor_listener.c: the name of the socket ---- */
+
+enum { WAKEUP_NAME_BYTES = 48 };
+void monitor__wakeup_name(const struct ftk_file *page, char name_out[WAKEUP_NAME_BYTES]);
+
+/* Remove a name of the database's directory, if it has one. */
+ftk_status monitor__name_free(kiln_db *db, const char *name);
+bool monitor__has_name(kiln_db *db, const char *name, const struct ftk_identity *identity);
+
+/* After the status page is opened.  A failure is logged. */
+void monitor__listener_begin(struct monitor *monitor);
+/* Create the socket if a client waits for it, and reply to the wake-ups.  Returns false after a
+ * shortage that leaves the wake-up socket readable. */
+bool monitor__listener_offer(struct monitor *monitor, bool woken);
+/* Remove the name of a socket on demand, unless a client waits for it. */
+void monitor__listener_withdraw(struct monitor *monitor);
+/* At each look: accept clients again after a failure. */
+void monitor__listener_retry(struct monitor *monitor);
+void monitor__listener_end(struct monitor *monitor);
 
 bool monitor__reports_to_program(const kiln_options *options); /* see db_monitor_ops */
 

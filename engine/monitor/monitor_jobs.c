@@ -200,13 +200,13 @@ request_serve(struct monitor_job *job)
 {
     kiln_db *db = job->jobs->db;
     const uint32_t code = job->request.code;
-    ftk_status rc = db_host.request_begin(db);
+    ftk_status rc;
 
-    if (rc != FTK_OK)
-        return rc;
-    if (code == CONTROL_GET)
-        rc = get_run(job);
-    else if (code == CONTROL_JOB)
+    if (code == CONTROL_GET) /* a dormant owner reads without its locks */
+        return get_run(job);
+    if (db_host.request_begin(db) != FTK_OK)
+        return FTK_ANSWER(FTK_WOULDBLOCK, "the owner is changing");
+    if (code == CONTROL_JOB)
         rc = guest_job_run(job);
     else if (code == CONTROL_SHARE)
         rc = db_host.invite(db);

@@ -8,6 +8,9 @@
 #include "ftk/mem.h"
 #include "ftk/park.h"
 #include "ftk/process.h"
+#include "ftk/rights.h"
+
+#define DEMAND_NS 100000000u /* between two checks for clients that cannot wake an active owner */
 
 static void
 warn(kiln_db *db, const char *what)
@@ -18,26 +21,6 @@ warn(kiln_db *db, const char *what)
 
 /* ---- files ----------------------------------------------------------------------------------- */
 
-/* The database is locked, so what has the name is of an owner that has died or is dormant.  The
- * handle's directory is used, because the owner's refuses changes while that is dormant. */
-static ftk_status
-name_free(kiln_db *db, const char *name)
-{
-    ftk_status rc = ftk_dir_remove(db->handle->dir, name);
-
-    return rc == FTK_NOTFOUND ? FTK_OK : rc;
-}
-
-/* Only if it still stands for what this open has made. */
-static void
-name_remove(kiln_db *db, const char *name, const struct ftk_identity *own)
-{
-    struct ftk_identity named;
-
-    if (ftk_dir_identify(db->handle->dir, name, &named) == FTK_OK && ftk_identity_same(&named, own))
-        (void)ftk_dir_remove(db->handle->dir, name);
-}
-
 /* Rule 2: it is locked while it is empty, and readers try the lock only of one that is not. */
 static ftk_status
 page_open(struct monitor *monitor)
@@ -46,8 +29,8 @@ page_open(struct monitor *monitor)
     struct ftk_file *file = NULL;
     ftk_status rc;
 
-    FTK_TRY(name_free(db, STATUS_FILE));
     FTK_TRY(ftk_file_make_like(db->handle->dir, STATUS_FILE, db->data));
+    ftk_name_acl_give(db->handle->dir, STATUS_FILE, db->data, db->tenure != NULL);
     FTK_TRY(ftk_file_open_in(db->handle->dir, STATUS_FILE, FTK_OPEN_LOCKABLE, &file));
     ftk_file_allow_parking(file, db->handle->dir);
     FTK_TRY(ftk_file_lock(file, true));
@@ -58,46 +41,28 @@ out:
     return rc;
 }
 
-static ftk_status
-listener_open(struct monitor *monitor)
-{
-    kiln_db *db = monitor->db;
-    ftk_status rc;
-
-    FTK_TRY(name_free(db, CONTROL_FILE));
-    FTK_TRY(ftk_socket_listen(db->handle->dir, CONTROL_FILE, db->data, &monitor->listener));
-    rc = ftk_dir_identify(db->handle->dir, CONTROL_FILE, &monitor->listener_identity);
-out:
-    return rc;
-}
-
 static void
 files_open(struct monitor *monitor)
 {
-    kiln_db *db = monitor->db;
-
     if (page_open(monitor) != FTK_OK) {
-        warn(db, "a status page");
-        (void)name_free(db, STATUS_FILE);
+        warn(monitor->db, "a status page");
+        (void)monitor__name_free(monitor->db, STATUS_FILE);
     }
-    if (listener_open(monitor) != FTK_OK) {
-        warn(db, "a socket");
-        ftk_socket_close(monitor->listener);
-        monitor->listener = NULL;
-        (void)name_free(db, CONTROL_FILE);
-    }
+    monitor__listener_begin(monitor);
 }
 
-/* The names go first: a page that can be found and is not locked says that its owner has died. */
+/* Rule 2: a page that can be found, is not empty and is not locked says that its owner has died. */
 static void
-files_close(struct monitor *monitor)
+files_close(struct monitor *monitor, bool has_locks)
 {
-    if (monitor->listener != NULL)
-        name_remove(monitor->db, CONTROL_FILE, &monitor->listener_identity);
-    if (monitor->page_file != NULL)
-        name_remove(monitor->db, STATUS_FILE, &monitor->page_file->identity);
-    ftk_socket_close(monitor->listener);
-    ftk_file_close(monitor->page_file);
+    struct ftk_file *page = monitor->page_file;
+
+    monitor__listener_end(monitor);
+    if (page != NULL && !has_locks)
+        (void)ftk_file_truncate(page, 0);
+    else if (page != NULL && monitor__has_name(monitor->db, STATUS_FILE, &page->identity))
+        (void)monitor__name_free(monitor->db, STATUS_FILE);
+    ftk_file_close(page);
 }
 
 /* Only when it says something new.  A write that fails is made again at the next look. */
@@ -130,6 +95,7 @@ look(struct monitor *monitor)
     monitor->look_ns = ftk_job_next_tick(monitor->watch.period_ns);
     monitor__page_make(db, &page, &since_ns);
     page_write(monitor, &page);
+    monitor__listener_retry(monitor);
     monitor__watch_look(&monitor->watch, db, &page, since_ns);
 }
 
@@ -139,9 +105,12 @@ server_run(void *context)
     struct monitor *monitor = context;
     uint64_t serve_ns;
 
-    if (ftk_clock_ns() >= monitor->look_ns)
+    if (atomic_exchange(&monitor->look_wanted, false) || ftk_clock_ns() >= monitor->look_ns)
         look(monitor);
     serve_ns = monitor__serve(monitor);
+    if (monitor->on_demand && atomic_load(&monitor->is_unchanged) == NULL &&
+        serve_ns > ftk_job_next_tick(DEMAND_NS))
+        serve_ns = ftk_job_next_tick(DEMAND_NS);
     return serve_ns < monitor->look_ns ? serve_ns : monitor->look_ns;
 }
 
@@ -161,8 +130,24 @@ monitor_resume(kiln_db *db)
         monitor__jobs_resume(&db->monitor->jobs);
 }
 
+/* The server only reads `page_file`, which is set before it starts. */
 static void
-monitor_end(kiln_db *db)
+monitor_dormancy_set(kiln_db *db, bool (*is_unchanged)(kiln_db *db))
+{
+    struct monitor *monitor = db->monitor;
+    const bool dormant = is_unchanged != NULL;
+
+    if (monitor == NULL)
+        return;
+    atomic_store(&monitor->is_unchanged, is_unchanged);
+    if (monitor->on_demand)
+        (void)ftk_file_mark(monitor->page_file, STATUS_MARK_DORMANT, dormant);
+    atomic_store(&monitor->look_wanted, dormant);
+    (void)ftk_job_wake(&monitor->server);
+}
+
+static void
+monitor_free(kiln_db *db, bool has_locks)
 {
     struct monitor *monitor = db->monitor;
 
@@ -172,7 +157,7 @@ monitor_end(kiln_db *db)
     monitor__jobs_pause(&monitor->jobs);
     ftk_job_stop(&monitor->server);
     monitor__watch_end(&monitor->watch, db);
-    files_close(monitor);
+    files_close(monitor, has_locks);
     monitor__serve_end(monitor);
     monitor__jobs_release(&monitor->jobs);
     ftk_job_close(&monitor->server);
@@ -180,6 +165,19 @@ monitor_end(kiln_db *db)
     db->monitor = NULL;
     ftk_free(monitor);
     ftk_error_set(&before);
+}
+
+static void
+monitor_end(kiln_db *db)
+{
+    FTK_ASSERT(db->monitor == NULL || atomic_load(&db->monitor->is_unchanged) == NULL);
+    monitor_free(db, true);
+}
+
+static void
+monitor_abandon(kiln_db *db)
+{
+    monitor_free(db, false);
 }
 
 static ftk_status
@@ -215,6 +213,10 @@ monitor_begin(kiln_db *db)
     uint64_t since_ns;
 
     FTK_ASSERT(db->monitor == NULL);
+    if (!db->read_only && db->disk == ftk_disk_native()) { /* of a dead or a displaced owner */
+        (void)monitor__name_free(db, CONTROL_FILE);
+        (void)monitor__name_free(db, STATUS_FILE);
+    }
     if (db->read_only || !(publishes || watches))
         return;
     if (monitor_new(db) != FTK_OK) {
@@ -234,4 +236,6 @@ const struct db_monitor_ops db_monitor = {.begin = monitor_begin,
                                           .pause = monitor_pause,
                                           .resume = monitor_resume,
                                           .end = monitor_end,
+                                          .abandon = monitor_abandon,
+                                          .dormancy_set = monitor_dormancy_set,
                                           .reports_to_program = monitor__reports_to_program};

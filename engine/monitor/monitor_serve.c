@@ -63,6 +63,14 @@ report_add(kiln_db *db, struct ftk_buffer *answer)
     answer->size += STATUS_BYTES;
 }
 
+static bool
+is_displaced(struct monitor *monitor)
+{
+    bool (*is_unchanged)(kiln_db *db) = atomic_load(&monitor->is_unchanged);
+
+    return is_unchanged != NULL && !is_unchanged(monitor->db);
+}
+
 /* This and the next ones: false when the connection is over. */
 static bool
 request_take(struct monitor *monitor, struct monitor_client *client)
@@ -78,6 +86,9 @@ request_take(struct monitor *monitor, struct monitor_client *client)
     rc = monitor__request_decode(client->request, client->received, &job->request);
     if (rc == FTK_OK && job->request.code == 0)
         return true;
+    monitor__listener_withdraw(monitor);
+    if (rc == FTK_OK && is_displaced(monitor))
+        rc = FTK_ANSWER(FTK_WOULDBLOCK, "the owner is changing");
     if (rc == FTK_OK && job->request.code == CONTROL_SHARE && db_has_host(monitor->db) &&
         atomic_load(&monitor->jobs.pauses) == 0)
         rc = db_host.invite(monitor->db); /* it does not wait then, and every guest asks */
@@ -217,7 +228,7 @@ clients_accept(struct monitor *monitor)
         monitor->accept_ns = ftk_clock_ns() + ACCEPT_PAUSE_NS;
 }
 
-enum { LISTENER = MONITOR_CLIENTS, WATCHES };
+enum { LISTENER = MONITOR_CLIENTS, WAKEUP, WATCHES };
 
 static void
 watches_fill(const struct monitor *monitor, struct ftk_socket_watch watches_out[WATCHES])
@@ -234,8 +245,10 @@ watches_fill(const struct monitor *monitor, struct ftk_socket_watch watches_out[
         if (client != NULL && may_cancel(client))
             watches_out[i].wanted = FTK_SOCKET_READ;
     }
-    if (monitor->accept_ns == 0)
-        watches_out[LISTENER] = (struct ftk_socket_watch){monitor->listener, FTK_SOCKET_READ, 0};
+    if (monitor->accept_ns != 0)
+        return;
+    watches_out[LISTENER] = (struct ftk_socket_watch){monitor->listener, FTK_SOCKET_READ, 0};
+    watches_out[WAKEUP] = (struct ftk_socket_watch){monitor->wakeup, FTK_SOCKET_READ, 0};
 }
 
 uint64_t
@@ -248,12 +261,19 @@ monitor__serve(struct monitor *monitor)
         monitor->accept_ns = 0;
     watches_fill(monitor, watches);
     ftk_socket_wait(watches, WATCHES, 0);
+    if (!monitor->listener_named && watches[LISTENER].socket != NULL &&
+        watches[LISTENER].ready == 0) { /* its last client has been accepted */
+        ftk_socket_close(monitor->listener);
+        monitor->listener = NULL;
+    }
     for (size_t i = 0; i < MONITOR_CLIENTS; i++)
         if (monitor->clients[i] != NULL &&
             !client_step(monitor, monitor->clients[i], watches[i].ready))
             client_free(&monitor->clients[i]);
     if (watches[LISTENER].ready != 0)
         clients_accept(monitor);
+    if (!monitor__listener_offer(monitor, watches[WAKEUP].ready != 0))
+        monitor->accept_ns = ftk_clock_ns() + ACCEPT_PAUSE_NS;
 
     next_ns = monitor->accept_ns != 0 ? monitor->accept_ns : UINT64_MAX;
     watches_fill(monitor, watches);

@@ -21,6 +21,13 @@ struct db_monitor_ops {
     void (*resume)(kiln_db *db);
     /* Its threads end, its files go, and db->monitor is NULL. */
     void (*end)(kiln_db *db);
+    /* The same for an owner that has released its locks.  Only the holder of those removes the
+     * status page, so it is left empty. */
+    void (*abandon)(kiln_db *db);
+    /* An owner with KILN_SHARED is about to release its locks.  From now on it answers a request
+     * only if `is_unchanged` says that no other process has opened the files for writing.  NULL: it
+     * has the locks again. */
+    void (*dormancy_set)(kiln_db *db, bool (*is_unchanged)(kiln_db *db));
     /* Is `log` or `event` set to a callback of the program?  Those of an inbox are kiln's own. */
     bool (*reports_to_program)(const kiln_options *options);
 };

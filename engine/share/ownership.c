@@ -12,6 +12,7 @@
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
 #include "ftk/process.h"
+#include "ftk/rights.h"
 #include "rfl/rfl_suspend.h"
 
 #define IDLE_NS (500 * RING_MS)     /* without a write of its process, an owner leaves */
@@ -140,7 +141,7 @@ retire(struct tenure *tenure)
     FTK_ASSERT(is_in_state(tenure, TENURE_DORMANT));
     atomic_store(&tenure->guest->tenure, NULL);
     atomic_store(&tenure->state, TENURE_RETIRED);
-    db_monitor.end(tenure->db);
+    db_monitor.abandon(tenure->db);
     warm_end(tenure->db);
     retired_reap(tenure->guest);
 }
@@ -165,6 +166,12 @@ quiet_await(const struct tenure *tenure, bool of_log)
     return true;
 }
 
+static bool
+is_last_owner(kiln_db *db)
+{
+    return db_has_host(db) && host_is_last(db->host);
+}
+
 static ftk_status
 suspend(struct tenure *tenure)
 {
@@ -177,11 +184,13 @@ suspend(struct tenure *tenure)
     rc = has_failed(tenure) ? FTK_OK : checkpointer_run(db->checkpointer, false);
     if (rc == FTK_OK && db_has_host(db))
         host_settled_announce(db->host);
+    db_monitor.dormancy_set(db, is_last_owner);
     rc = db_suspend(db, &tenure->suspension);
     if (rc == FTK_OK)
         return rc;
     ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: this process keeps its files for now: %s", db->path,
             ftk_error_last()->text);
+    db_monitor.dormancy_set(db, NULL);
     if (db_has_host(db))
         host_reoccupy(db->host);
     db_upkeep_resume(db);
@@ -223,12 +232,6 @@ activate(struct tenure *tenure)
     (void)ftk_job_wake(&tenure->guest->keeper); /* it closes the views */
 }
 
-static bool
-is_last_owner(kiln_db *db)
-{
-    return host_is_last(db->host);
-}
-
 /* errors: FTK_CONFLICT (it is retired now), FTK_INUSE, FTK_NOMEM. */
 static ftk_status
 resume(struct tenure *tenure)
@@ -241,6 +244,7 @@ resume(struct tenure *tenure)
         rc = db_resume(db, &tenure->suspension, is_last_owner);
     if (rc != FTK_OK)
         return rc;
+    db_monitor.dormancy_set(db, NULL);
     host_reoccupy(db->host);
     db_upkeep_resume(db);
     activate(tenure);
@@ -284,6 +288,8 @@ take_over(struct guest *guest)
         return ring_broken(&guest->ring);
     guest_lease_defend(guest);
     FTK_TRY(guest_displacement_check(guest));
+    if (handle->data != NULL)
+        FTK_TRY(ftk_rights_check(handle->data));
     FTK_TRY(tenure_take(guest, &environment.tenure));
     if (attached)
         before = ftk_interrupt_set(NULL, NULL);
