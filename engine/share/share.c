@@ -68,6 +68,15 @@ holder_will_share(const struct share_patience *patience)
     return patience->lock != NULL && ftk_file_is_marked(patience->lock, SHARE_MARK, SHARE_MARK);
 }
 
+/* A holder with KILN_SHARED that has no space for a ring gives up the files instead. */
+static bool
+holder_takes_turns(const struct share_patience *patience, ftk_status answer)
+{
+    return answer == FTK_NOSPACE && patience->lock != NULL &&
+           (ftk_file_is_marked(patience->lock, CLAIM_MARK_MIN, CLAIM_MARK_MAX) ||
+            ftk_file_is_marked(patience->lock, PASSING_MARK, PASSING_MARK));
+}
+
 /* A long path loses its beginning, because the end of the message names the holder. */
 static ftk_status
 refusal(const struct ftk_error *in_use, const char *remedy)
@@ -93,7 +102,7 @@ share_owner_await(struct ftk_dir *dir, const kiln_options *options, struct share
     if (patience->since_ns == 0)
         patience->since_ns = ftk_clock_ns();
     if (rc != FTK_OK && rc != FTK_NOTFOUND && rc != FTK_TIMEOUT && answer.os_errno != EACCES &&
-        holder_will_share(patience)) {
+        holder_will_share(patience) && !holder_takes_turns(patience, rc)) {
         ftk_error_set(&answer);
         return rc;
     }

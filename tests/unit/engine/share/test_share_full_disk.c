@@ -1,0 +1,327 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tests/unit/engine/share/test_share_full_disk.c -- all processes read and delete on a full disk. */
+#include <fcntl.h>
+
+#include "tests/unit/engine/share/share_namespaces.h"
+
+enum { KEYS = 200, VALUE_BYTES = 100000, PART_KEYS = 40 };
+
+static void (*scenario)(void);
+
+static void
+scenario_body(void)
+{
+    if (!namespaces_enter(0))
+        return;
+    INSIST(mount("tmpfs", test_dir(), "tmpfs", 0, "size=64m") == 0);
+    INSIST(setenv("TMPDIR", test_dir(), 1) == 0); /* there is no other place for a spill */
+    ownership_pace_set(OWNERSHIP_NORMAL);
+    scenario();
+}
+
+static void
+scenario_run(void (*run)(void))
+{
+    case_begin();
+    scenario = run;
+    child_join(child_start(scenario_body));
+}
+
+static void
+ballast_fill(void)
+{
+    static const char zeros[4096];
+    const int fd = open(test_path("ballast"), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+
+    INSIST(fd >= 0);
+    while (write(fd, zeros, sizeof(zeros)) > 0)
+        continue;
+    INSIST(close(fd) == 0);
+}
+
+static void
+keys_store(kiln_db *db)
+{
+    for (uint64_t key = 1; key <= KEYS; key++)
+        MUST(store_try(db, key, key, VALUE_BYTES, KILN_OS));
+}
+
+static void
+closed_database_make(void)
+{
+    kiln_db *db = open_with(KILN_CREATE | KILN_SHARED);
+
+    keys_store(db);
+    MUST(kiln_close(db));
+}
+
+/* The keys up to `deleted` are gone, and the others are there. */
+static void
+keys_check(kiln_db *db, uint64_t deleted)
+{
+    kiln_txn *txn = begin(db, KILN_READ);
+
+    for (uint64_t key = 1; key <= KEYS; key++)
+        INSIST(get(txn, key) == (key > deleted ? key : 0));
+    kiln_txn_abort(txn);
+}
+
+/* Returns the last key that is deleted now. */
+static uint64_t
+part_delete(kiln_db *db, uint64_t deleted)
+{
+    kiln_txn *txn;
+
+    MUST(write_try(db, KILN_FULL, PATIENCE_MS, &txn));
+    for (uint64_t key = deleted + 1; key <= deleted + PART_KEYS; key++) {
+        uint8_t name[8];
+
+        ftk_put_be64(name, key);
+        MUST(kiln_delete(txn, pairs(txn), name, sizeof(name)));
+    }
+    MUST(kiln_txn_commit(txn));
+    return deleted + PART_KEYS;
+}
+
+/* Returns the next unused key. */
+static uint64_t
+database_fill(kiln_db *db)
+{
+    uint64_t key = KEYS + 1;
+    kiln_status status;
+
+    ballast_fill();
+    while ((status = store_try(db, key, key, VALUE_BYTES, KILN_OS)) == KILN_OK)
+        key++;
+    GIVES(status, KILN_NOSPACE);
+    ballast_fill();
+    return key;
+}
+
+/* The attempts bound the time for which the views of idle handles may keep the pages. */
+static void
+space_await(kiln_db *db, uint64_t key)
+{
+    for (unsigned stored = 0, refusals = 0; stored < PART_KEYS / 2;) {
+        const kiln_status status = store_try(db, key + stored, 1, VALUE_BYTES, KILN_OS);
+
+        INSIST(status == KILN_OK || (status == KILN_NOSPACE && ++refusals < 100));
+        stored += status == KILN_OK;
+        if (status != KILN_OK)
+            usleep(50000);
+    }
+}
+
+/* Each handle deletes in turn, and all see it. */
+static void
+turns_take(kiln_db *const dbs[3], uint64_t unused_key)
+{
+    uint64_t deleted = 0;
+
+    for (unsigned turn = 0; turn < 4; turn++) {
+        deleted = part_delete(dbs[(turn + 1) % 2], deleted);
+        for (unsigned i = 0; i < 3; i++)
+            keys_check(dbs[i], deleted);
+    }
+    space_await(dbs[1], unused_key);
+    for (unsigned i = 0; i < 3; i++) {
+        keys_check(dbs[i], deleted);
+        MUST(kiln_close(dbs[i]));
+    }
+    files_check(KEYS, KEYS);
+}
+
+static void
+without_ring(void)
+{
+    kiln_db *dbs[3];
+
+    closed_database_make();
+    ballast_fill();
+    for (unsigned i = 0; i < 3; i++) {
+        dbs[i] = open_guest(i == 2 ? KILN_OPEN_READONLY : 0);
+        keys_check(dbs[i], 0);
+    }
+    turns_take(dbs, KEYS + 1);
+}
+
+static void
+processes_take_turns_without_space_for_a_ring(void)
+{
+    scenario_run(without_ring);
+}
+
+static void
+arrival_without_ring(void)
+{
+    kiln_db *dbs[3];
+    uint64_t key;
+
+    closed_database_make();
+    ballast_fill();
+    dbs[0] = open_guest(0);
+    key = database_fill(dbs[0]);
+    INSIST(!file_exists(RING_FILE));
+    for (unsigned i = 1; i < 3; i++) {
+        dbs[i] = open_with(KILN_SHARED | (i == 2 ? KILN_OPEN_READONLY : 0));
+        keys_check(dbs[i], 0);
+    }
+    turns_take(dbs, key);
+}
+
+static void
+an_owner_without_a_ring_yields_to_arrivals(void)
+{
+    scenario_run(arrival_without_ring);
+}
+
+static void
+rewriter_body(void)
+{
+    kiln_db *db;
+
+    AWAIT(*stage >= 1);
+    db = open_guest(0);
+    for (uint64_t number = 1; *stage < 3; number++) {
+        const kiln_status status = store_try(db, 0, number, 8, KILN_OS);
+
+        INSIST(status == KILN_OK || status == KILN_NOSPACE);
+        if (number == 1)
+            *stage = 2;
+        usleep(200);
+    }
+    MUST(kiln_close(db));
+}
+
+/* The open reader keeps the deleted pages, so there is never space for a ring. */
+static void
+busy_without_ring(void)
+{
+    const pid_t rewriter = child_start(rewriter_body);
+    uint64_t deleted = 0;
+    kiln_txn *old;
+    kiln_db *db;
+
+    closed_database_make();
+    ballast_fill();
+    db = open_guest(0);
+    old = begin(db, KILN_READ);
+    *stage = 1;
+    AWAIT(*stage >= 2);
+    for (unsigned turn = 0; turn < 3; turn++) {
+        keys_check(db, deleted);
+        deleted = part_delete(db, deleted);
+        ballast_fill();
+    }
+    INSIST(get(old, 1) == 1 && !file_exists(RING_FILE));
+    kiln_txn_abort(old);
+    *stage = 3;
+    child_join(rewriter);
+    MUST(kiln_close(db));
+    files_check(KEYS, KEYS);
+}
+
+static void
+a_busy_writer_without_a_ring_leaves_turns_to_others(void)
+{
+    scenario_run(busy_without_ring);
+}
+
+static void
+with_ring(void)
+{
+    kiln_db *dbs[3];
+    uint64_t key;
+
+    dbs[0] = open_owner();
+    keys_store(dbs[0]);
+    key = database_fill(dbs[0]);
+    INSIST(file_exists(RING_FILE));
+    for (unsigned i = 1; i < 3; i++) {
+        dbs[i] = open_guest(i == 2 ? KILN_OPEN_READONLY : 0);
+        keys_check(dbs[i], 0);
+    }
+    turns_take(dbs, key);
+}
+
+static void
+a_later_process_reads_and_deletes(void)
+{
+    scenario_run(with_ring);
+}
+
+static void
+after_dormancy(void)
+{
+    kiln_db *dbs[3];
+    uint64_t key;
+
+    dbs[0] = open_owner();
+    dbs[1] = open_guest(0);
+    dbs[2] = open_guest(KILN_OPEN_READONLY);
+    keys_store(dbs[0]);
+    keys_check(dbs[2], 0);
+    key = database_fill(dbs[0]);
+    AWAIT(!is_owner(dbs[0]));
+    ballast_fill();
+    turns_take(dbs, key);
+}
+
+static void
+a_guest_takes_over_to_delete(void)
+{
+    scenario_run(after_dormancy);
+}
+
+/* ---- a reader with a small cache, and a writer in another process ---- */
+
+static void
+poller_body(void)
+{
+    kiln_db *db;
+
+    AWAIT(*stage >= 1);
+    MUST(kiln_cache_limit(4 << 20));
+    db = open_guest(KILN_OPEN_READONLY);
+    *stage = 2;
+    while (*stage < 3) {
+        INSIST(load(db, KEYS) == KEYS);
+        usleep(5000);
+    }
+    keys_check(db, 2 * PART_KEYS);
+    MUST(kiln_close(db));
+}
+
+static void
+with_poller(void)
+{
+    const pid_t poller = child_start(poller_body);
+    kiln_db *db = open_owner();
+    uint64_t key;
+
+    keys_store(db);
+    *stage = 1;
+    AWAIT(*stage >= 2);
+    key = database_fill(db);
+    for (uint64_t deleted = 0; deleted < 2 * PART_KEYS; key += PART_KEYS) {
+        deleted = part_delete(db, deleted);
+        space_await(db, key);
+        ballast_fill();
+    }
+    *stage = 3;
+    child_join(poller);
+    MUST(kiln_close(db));
+    files_check(KEYS, KEYS);
+}
+
+static void
+a_busy_reader_neither_fails_nor_keeps_the_freed_space(void)
+{
+    scenario_run(with_poller);
+}
+
+TEST_MAIN("share_full_disk", TEST(processes_take_turns_without_space_for_a_ring),
+          TEST(an_owner_without_a_ring_yields_to_arrivals), TEST(a_later_process_reads_and_deletes),
+          TEST(a_busy_writer_without_a_ring_leaves_turns_to_others),
+          TEST(a_guest_takes_over_to_delete),
+          TEST(a_busy_reader_neither_fails_nor_keeps_the_freed_space))
