@@ -251,6 +251,26 @@ pages_in_use(void *context, uint64_t first)
     return db->space == NULL || first >= db->private_from ? 0 : space_live_bits(db->space, first);
 }
 
+/* Most of it stays zero, and in a region of its own that takes neither memory nor time. */
+struct coll_tables {
+    struct tree_walk walks[DB_WALKS];
+    struct coll_usage usage[USAGE_SLOTS];
+};
+
+static ftk_status
+coll_tables_open(kiln_db *db)
+{
+    struct coll_tables *tables;
+    const ftk_status rc = ftk_region_reserve(sizeof(*tables), (void **)&tables);
+
+    if (rc != FTK_OK)
+        return rc;
+    ftk_region_plain(tables, sizeof(*tables));
+    db->walks = tables->walks;
+    db->merger.usage = tables->usage;
+    return FTK_OK;
+}
+
 ftk_status
 db_cache_open(kiln_db *db)
 {
@@ -266,6 +286,8 @@ db_cache_open(kiln_db *db)
     uint64_t size = 0;
     ftk_status rc;
 
+    if (db->walks == NULL)
+        FTK_TRY(coll_tables_open(db));
     FTK_TRY(ftk_file_size(db->data, &size));
     if (!db->read_only) /* a copy may have holes where there were zeros: no write is to fill one */
         FTK_TRY(ftk_file_allocate(db->data, 0, size));
@@ -703,6 +725,8 @@ db_free(kiln_db *db)
     ftk_cond_release(&db->early.lookup_ended);
     ftk_mutex_release(&db->early.mutex);
     ftk_cond_release(&db->early.changed);
+    if (db->walks != NULL)
+        ftk_region_release(db->walks, sizeof(struct coll_tables));
     footprint_close(db);
     window_release(db);
     commit_watch_release(&db->watch);
@@ -742,7 +766,6 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
     if (path == NULL || *path == 0)
         return FTK_FAIL(FTK_INVALID, "no path");
     FTK_TRY(FTK_NEW(&db));
-    ftk_region_trim(db, sizeof(*db)); /* most of it stays zero, and then takes no memory */
     ftk_mutex_init(&db->queue_mutex);
     ftk_mutex_init(&db->publish_mutex);
     ftk_mutex_init(&db->error_mutex);

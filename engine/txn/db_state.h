@@ -121,7 +121,7 @@ struct db_merger {
     _Atomic int64_t layers;
     _Atomic bool uncounted; /* the last count of `layers` has failed */
     _Atomic uint64_t merges, merged_bytes;
-    struct coll_usage usage[USAGE_SLOTS];
+    struct coll_usage *usage; /* USAGE_SLOTS of them, in the region of kiln_db.walks */
 };
 
 /* What events and reports are made of: engine/txn/events.h. */
@@ -306,7 +306,7 @@ struct kiln_db {
     uint64_t halved;    /* leaves that were split in the middle since the open */
     bool appends_many;  /* the last transaction put many keys behind the last of a tree */
     uint64_t appended_bytes; /* of log, by such transactions in a row */
-    struct tree_walk walks[DB_WALKS];
+    struct tree_walk *walks; /* DB_WALKS of them; NULL until it has a cache */
 
     struct db_replay replay;
     struct ftk_mutex publish_mutex;
