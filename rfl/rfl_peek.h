@@ -15,4 +15,8 @@ ftk_status rfl_peek_open(struct ftk_dir *dir, const uint8_t identity[16], struct
                          uint64_t lsn_start, uint64_t lsn_end, struct rfl_log **log_out);
 void rfl_peek_close(struct rfl_log *log); /* NULL is fine */
 
+/* The log in `dir` has this fencing token (rfl_fence_set) and a segment.  No segment is read.  It
+ * returns false after any error. */
+bool rfl_peek_has_fence(struct ftk_dir *dir, uint64_t token);
+
 #endif

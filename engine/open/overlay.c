@@ -10,19 +10,43 @@
 #include "engine/open/marked_pages.h"
 #include "engine/open/open_internal.h"
 #include "engine/recovery/recovery.h"
+#include "engine/txn/db_share.h"
+#include "ftk/lease.h"
 #include "ftk/temp_file.h"
+#include "ftk/unlock.h"
 #include "rfl/rfl_peek.h"
 
 /* Caches are keyed by snapshot id, and a reader may move from one overlay to the next. */
 #define ID_GAP (UINT64_C(1) << 32)
-enum { IO_DEPTH = 16 }; /* twice the threads of its pool */
+enum {
+    IO_DEPTH = 16,            /* twice the threads of its pool */
+    SCARCE_BYTES = 256 << 20, /* of free space */
+};
+
+/* The temporary directory has more free space than a disk that is nearly full. */
+static bool
+spills_elsewhere(const kiln_db *db)
+{
+    uint64_t free_bytes, temp_bytes, total;
+    struct ftk_dir *temp = NULL;
+    const bool elsewhere =
+        ftk_dir_space(db->dir, &free_bytes, &total) == FTK_OK && free_bytes < SCARCE_BYTES &&
+        ftk_dir_open(db->disk, ftk_temp_dir(), &temp) == FTK_OK &&
+        ftk_dir_space(temp, &temp_bytes, &total) == FTK_OK && temp_bytes > free_bytes;
+
+    ftk_dir_close(temp);
+    return elsewhere;
+}
 
 static ftk_status
 spill_open(void *context, struct ftk_file **file_out)
 {
     const kiln_db *db = context;
-    ftk_status rc = ftk_temp_file_open(db->dir, ".", file_out);
+    ftk_status rc =
+        spills_elsewhere(db) ? ftk_temp_file_open(NULL, ftk_temp_dir(), file_out) : FTK_NOSPACE;
 
+    if (rc != FTK_OK)
+        rc = ftk_temp_file_open(db->dir, ".", file_out);
     if (rc != FTK_OK)
         rc = ftk_temp_file_open(NULL, ftk_temp_dir(), file_out);
     if (rc == FTK_OK)
@@ -47,21 +71,78 @@ out:
     return rc == FTK_NOTFOUND ? db_replaced(db) : rc;
 }
 
+/* ---- the marks ---- */
+
 /* Without this mark a new owner keeps all free pages, so a failure only costs space. */
 static void
-root_mark(kiln_db *db, const struct db_snapshot *snapshot)
+root_mark(kiln_db *db, bool set)
 {
-    if (ftk_file_open_in(db->dir, "lock", FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE, &db->lock_file) ==
-        FTK_OK)
-        (void)ftk_file_mark(db->lock_file, root_mark_of(snapshot), true);
+    if (db->lock_file != NULL)
+        (void)ftk_file_mark(db->lock_file, db->hold.root_mark, set);
+}
+
+void
+overlay_release(kiln_db *db)
+{
+    const struct ftk_error before = *ftk_error_last();
+
+    if (db->hold.released)
+        return;
+    db->hold.released = true;
+    (void)ftk_file_mark(db->data, db->hold.checkpoint_mark, false);
+    root_mark(db, false);
+    ftk_error_set(&before);
+}
+
+ftk_status
+overlay_hold(kiln_db *db)
+{
+    ftk_status rc;
+
+    if (!db->hold.released)
+        return FTK_OK;
+    rc = ftk_file_mark(db->data, db->hold.checkpoint_mark, true);
+    if (rc != FTK_OK)
+        return rc;
+    root_mark(db, true);
+    db->hold.released = false;
+    return FTK_OK;
+}
+
+/* ---- the open ---- */
+
+/* The shared lock keeps writers out, so the header cannot change before it is marked. */
+static bool
+closed_map_read(kiln_db *db, const struct header *header)
+{
+    const struct space_options options = {.file = db->data_cached,
+                                          .cache = db->cache,
+                                          .page_bytes = db->page_bytes,
+                                          .salt = db->salt,
+                                          .pages_end = header->pages_end,
+                                          .checkpoint = header->checkpoint,
+                                          .map_hash = header->map_hash,
+                                          .read_only = true};
+    bool closed;
+
+    db->checkpoint = header->checkpoint;
+    if (header_was_settled(db, &closed) != FTK_OK || !closed ||
+        space_open(&options, &db->space) != FTK_OK)
+        return false;
+    if (ftk_file_mark(db->data, header->snapshot.id, true) == FTK_OK)
+        return true;
+    space_close(db->space);
+    db->space = NULL;
+    return false;
 }
 
 static ftk_status
-storage_open(kiln_db *db, uint64_t births, struct header *header)
+storage_open(kiln_db *db, uint64_t births, struct header *header, bool *closed_out)
 {
     struct header own;
     ftk_status rc;
 
+    *closed_out = false;
     FTK_TRY(db_buffers_open(db));
     FTK_TRY(files_open(db));
     FTK_TRY(durable_header_read(db->data_cached, header));
@@ -69,7 +150,11 @@ storage_open(kiln_db *db, uint64_t births, struct header *header)
     FTK_TRY(db_keys_unlock(db, header));
     FTK_TRY(db_cache_check(db, db->page_bytes));
     FTK_TRY(db_cache_open(db));
-    FTK_TRY(durable_mark_with_map(db, db->data, UINT64_MAX, header, &db->space));
+    *closed_out = db->lock_file != NULL && closed_map_read(db, header);
+    if (!*closed_out)
+        FTK_TRY(durable_mark_with_map(db, db->data, UINT64_MAX, header, &db->space));
+    db->hold.checkpoint_mark = header->snapshot.id;
+    db->hold.root_mark = root_mark_of(&header->snapshot);
     FTK_TRY(space_detach(db->space, &db->private_from));
     cache_spill_from(db->cache, db->private_from, spill_open);
     own = *header;
@@ -84,7 +169,43 @@ out:
     return rc;
 }
 
-/* As a read-only open does, but it keeps neither the log nor the lock. */
+/* The token is read first, so a later open for writing cannot be missed. */
+static ftk_status
+lock_take(kiln_db *db)
+{
+    uint64_t fences[2];
+    ftk_status rc;
+
+    FTK_TRY(db_lock(db));
+    if (db->lock_file != NULL)
+        ftk_file_refresh(db->lock_file);
+    FTK_TRY(log_fences_read(db, fences));
+    db->hold.fence = fences[1];
+out:
+    return rc;
+}
+
+static void
+lock_give_up(kiln_db *db)
+{
+    ftk_file_unlock(db->lock_file);
+    if (db->lock_file != NULL)
+        (void)ftk_file_mark(db->lock_file, SHARE_MARK, false);
+}
+
+/* The log is in its place, and no copy of the database has opened it for writing. */
+static bool
+log_is_untouched(kiln_db *db)
+{
+    struct ftk_dir *dir = NULL;
+    const bool untouched = db->hold.fence != 0 && log_place_open(db, &dir) == FTK_OK &&
+                           rfl_peek_has_fence(dir, db->hold.fence);
+
+    ftk_dir_close(dir);
+    return untouched;
+}
+
+/* As a read-only open does, but it does not keep the log. */
 static ftk_status
 log_replay_all(kiln_db *db, const struct header *header)
 {
@@ -96,8 +217,6 @@ log_replay_all(kiln_db *db, const struct header *header)
         rc = recovery_run(db);
     (void)rfl_abandon(db->restored_log);
     db->restored_log = NULL;
-    ftk_file_close(db->lock_file);
-    db->lock_file = NULL;
     return rc;
 }
 
@@ -109,6 +228,7 @@ overlay_open(const struct overlay_options *options, kiln_db **db_out)
     kiln_options settings = options->handle->options;
     struct header header;
     kiln_db *db = NULL;
+    bool closed;
     ftk_status rc;
 
     settings.flags &= ~(uint32_t)(KILN_CREATE | KILN_EXCLUSIVE);
@@ -116,18 +236,24 @@ overlay_open(const struct overlay_options *options, kiln_db **db_out)
     settings.checkpoint_ms = UINT32_MAX;
     settings.archive = NULL;
     settings.io_depth = IO_DEPTH;
+    settings.dirty_bytes_max = cache_limit() / 2; /* not the program's, and not less for others */
     FTK_TRY(db_new(options->handle->path, &settings, &environment, &db));
     db->overlay = true;
     db->sink = options->sink;
     FTK_TRY(db_dir_open(db));
     if (options->alone)
-        FTK_TRY(db_lock(db));
-    FTK_TRY(storage_open(db, options->births, &header));
+        FTK_TRY(lock_take(db));
+    FTK_TRY(storage_open(db, options->births, &header, &closed));
     if (options->alone) /* a dormant owner would resume without a new fencing token */
         FTK_TRY(durable_guests_heed(db));
-    if (options->alone)
+    if (options->alone && !(closed && log_is_untouched(db)))
         FTK_TRY(log_replay_all(db, &header));
-    root_mark(db, &header.snapshot);
+    if (options->alone)
+        lock_give_up(db);
+    else
+        (void)ftk_file_open_in(db->dir, "lock", FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE,
+                               &db->lock_file);
+    root_mark(db, true);
     FTK_TRY(merger_recount(db));
     *db_out = db;
     db = NULL;

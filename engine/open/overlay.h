@@ -9,6 +9,7 @@
  * It reads through the kernel's page cache, so that the next overlay and other processes find the
  * pages there.  The kernel drops a cached page when the owner writes it, and a marked page is not
  * written.  Headers and map pages can be read during a write, so only direct reads of them count.
+ * The exception is a closed database: the close note names its header, which has the map's hash.
  */
 #ifndef ENGINE_OVERLAY_H
 #define ENGINE_OVERLAY_H
@@ -24,6 +25,10 @@ struct overlay_options {
 
 /* errors: those of kiln_open; FTK_FOREIGN (data.kdb is not the handle's any more). */
 ftk_status overlay_open(const struct overlay_options *options, kiln_db **db_out);
+/* Clear its marks, so that a writer may reuse its pages; and set them again.  The caller then has
+ * to check that no writer has come.  Either may be repeated.  errors: those of ftk_file_mark. */
+void overlay_release(kiln_db *db);
+ftk_status overlay_hold(kiln_db *db);
 /* Apply the log in [lsn_start, lsn_end).  The caller has the writer lock.  After an error some of
  * the commits may have been applied. */
 ftk_status overlay_replay(kiln_db *db, uint64_t lsn_start, uint64_t lsn_end);

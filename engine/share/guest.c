@@ -14,10 +14,12 @@
 #include "engine/open/keys.h"
 #include "engine/open/log_place.h"
 #include "engine/open/open.h"
+#include "engine/share/guest_alone.h"
 #include "engine/share/guest_wait.h"
 #include "engine/share/ownership.h"
 #include "ftk/lease.h"
 #include "ftk/mem.h"
+#include "ftk/park.h"
 #include "ftk/process.h"
 
 enum {
@@ -53,6 +55,17 @@ files_close(kiln_db *handle)
     handle->data = handle->lock_file = NULL;
 }
 
+static ftk_status
+lock_open(kiln_db *handle)
+{
+    const ftk_status rc = ftk_file_open_in(
+        handle->dir, "lock", FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE, &handle->lock_file);
+
+    if (rc == FTK_OK)
+        ftk_file_allow_parking(handle->lock_file, handle->dir);
+    return rc;
+}
+
 /* The mark comes first: from then on every new owner has a ring. */
 static ftk_status
 files_open(kiln_db *handle)
@@ -71,8 +84,7 @@ files_open(kiln_db *handle)
     if (handle->options.flags & KILN_EXCLUSIVE)
         FTK_TRY(FTK_FAIL(FTK_EXISTS, "a database already exists in %s", handle->path));
     FTK_TRY(db_keys_unlock(handle, &header));
-    rc = ftk_file_open_in(handle->dir, "lock", FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE,
-                          &handle->lock_file);
+    rc = lock_open(handle);
     if (rc == FTK_NOTFOUND || (rc != FTK_OK && is_denied()))
         rc = FTK_OK;
 out:
@@ -117,7 +129,8 @@ guest_attach(struct guest *guest)
         return rc;
     ftk_mutex_lock(&guest->mutex);
     is_new = !atomic_load(&guest->attached);
-    if (is_new && (rc = ring_attach(&guest->ring, guest->handle)) == FTK_OK) {
+    if (is_new && (rc = guest_brief_end(guest)) == FTK_OK &&
+        (rc = ring_attach(&guest->ring, guest->handle)) == FTK_OK) {
         atomic_store(&guest->current, NULL); /* its sequences are not those of the ring */
         atomic_store(&guest->attached, true);
     }
@@ -133,7 +146,6 @@ guest_owner_note(struct guest *guest, kiln_db *owner)
     guest->has_owned = true;
     if (guest->handle->data == NULL) /* it is being opened */
         return;
-    claim(guest);
     if (db_has_host(owner))
         (void)guest_attach(guest);
     ftk_error_set(&before);
@@ -209,6 +221,7 @@ guest_free(kiln_db *handle)
         ownership_free(guest);
         ftk_job_close(&guest->keeper);
         guest_detach(guest);
+        guest_alone_free(guest);
         ftk_mutex_release(&guest->mutex);
         ftk_mutex_release(&guest->takeover);
         ftk_free(guest);
@@ -246,6 +259,7 @@ open_as_founder(struct guest *guest)
     db_keys_inherit(handle, &owner->keys);
     FTK_TRY(files_open(handle));
     guest_owner_note(guest, owner);
+    claim(guest);
 out:
     return rc;
 }
@@ -286,11 +300,10 @@ open_first(struct guest *guest)
             return rc;
     }
     rc = ownership_acquire(guest);
-    if (rc == FTK_OK && handle->lock_file == NULL) {
-        FTK_TRY(ftk_file_open_in(handle->dir, "lock", FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE,
-                                 &handle->lock_file));
+    if (rc == FTK_OK && handle->lock_file == NULL)
+        FTK_TRY(lock_open(handle));
+    if (rc == FTK_OK)
         claim(guest);
-    }
     if (rc != FTK_OK && is_denied())
         read_only_become(handle);
     if (rc != FTK_OK && (handle->read_only || (rc == FTK_NOSPACE && !must_change)))
@@ -359,8 +372,7 @@ guest_open(const char *path, const kiln_options *options, kiln_db **handle_out)
         FTK_TRY(share_owner_await(handle->dir, options, &patience));
     FTK_TRY(rc);
     FTK_TRY(options_keep(handle->guest));
-    FTK_TRY(ftk_job_timer_ensure(&handle->guest->keeper));
-    guest_keeper_start(handle->guest);
+    FTK_TRY(guest_alone_begin(handle->guest));
     *handle_out = handle;
     handle = NULL;
 out:

@@ -35,7 +35,6 @@ struct view {
     kiln_db *db; /* set before the view becomes current */
     uint64_t built_ns;
     uint64_t replayed_bytes; /* of log after its checkpoint, when it was built */
-    uint64_t fence;          /* without a ring: the token of the last open for writing */
 
     _Atomic uint64_t generation; /* of the ring, in which its newest snapshot is valid */
     _Atomic uint64_t applied;    /* db->newest.sequence */
@@ -164,7 +163,6 @@ ftk_status guest_view_replace(struct guest *guest, bool unlocks);
 uint64_t guest_views_reap(struct guest *guest);
 /* For a guest without a ring: has the database been opened for writing since the view was built? */
 bool guest_view_is_outdated(struct guest *guest, const struct view *view);
-ftk_status guest_fence_read(struct guest *guest, uint64_t *fence_out);
 void guest_views_free(struct guest *guest);
 
 /* ---- view.c ---- */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/share/guest_keeper.c -- kiln-guest, the periodic job of a handle with KILN_SHARED. */
 #include "engine/db/extension.h"
+#include "engine/share/guest_alone.h"
 #include "engine/share/ownership.h"
 #include "ftk/clock.h"
 #include "ftk/lease.h"
@@ -52,6 +53,8 @@ is_worth_replacing(const struct view *view)
     struct cache_stats cache;
 
     cache_stats(view->db->cache, &cache);
+    if (atomic_load(&view->guest->blind)) /* its writers add no private pages, and have a backlog */
+        return age_ns >= VIEW_AGE_NS_MAX;
     return age_ns >= VIEW_AGE_NS_MAX || age_ns >= cache.used_bytes * VIEW_NS_PER_BYTE;
 }
 
@@ -87,7 +90,7 @@ checkpoint_follow(struct guest *guest)
     if (ownership_is_held(guest) || atomic_load(&guest->displaced))
         drops = true;
     else if (!atomic_load(&guest->attached))
-        drops = !used && guest_view_is_outdated(guest, view);
+        drops = guest_view_is_outdated(guest, view);
     else if (atomic_load(&guest->ring.shared->checkpoint) <= view->db->events.checkpoint_id)
         drops = !used && is_far_behind(view); /* before the next checkpoint finds its mark */
     else
@@ -109,15 +112,14 @@ guest_has_legacy(const struct guest *guest)
     return owner != 0 ? !ring_is_alive(&guest->ring, owner) : atomic_load(&shared->durable) < head;
 }
 
-/* The mutex is held. */
-static bool
-tasks_lack_owner(struct guest *guest)
+bool
+guest_tasks_lack_owner(struct guest *guest)
 {
     const struct view *view = atomic_load(&guest->current);
     kiln_txn *txn;
     bool some;
 
-    if (guest->handle->options.flags & KILN_MANUAL_TASKS)
+    if (guest->handle->read_only || (guest->handle->options.flags & KILN_MANUAL_TASKS))
         return false;
     if (atomic_load(&guest->attached))
         return atomic_load(&guest->ring.shared->has_tasks) != 0 &&
@@ -160,29 +162,29 @@ keeper_run(void *context)
 
     guest_lease_defend(guest);
     ftk_mutex_lock(&guest->mutex);
-    has_tasks = writes && tasks_lack_owner(guest);
+    has_tasks = guest_tasks_lack_owner(guest);
     if (guest_views_reap(guest) < OLD_VIEWS_MAX || ownership_is_held(guest))
         checkpoint_follow(guest);
     (void)guest_views_reap(guest);
     ftk_mutex_unlock(&guest->mutex);
     if (writes && !ownership_is_held(guest))
         duty_serve(guest, has_tasks);
+    memory_part_review(&guest->memory, guest->handle->lock_file, ownership_is_held(guest));
     return ftk_job_next_tick(review_ns != 0 ? review_ns : KEEPER_NS);
 }
 
 ftk_status
 guest_keeper_open(struct guest *guest)
 {
-    const ftk_status rc =
-        ftk_job_open(&guest->keeper, "kiln-guest", FTK_JOB_POLLING, keeper_run, guest);
-
-    ftk_job_stop(&guest->keeper);
-    return rc;
+    ftk_job_open_stopped(&guest->keeper, "kiln-guest", FTK_JOB_POLLING, keeper_run, guest);
+    return guest_alone_open(guest);
 }
 
 void
 guest_keeper_start(struct guest *guest)
 {
+    if (guest_is_brief(guest))
+        return;
     ftk_job_resume(&guest->keeper);
     ftk_job_wake_at(&guest->keeper, ftk_clock_ns() + KEEPER_NS);
 }

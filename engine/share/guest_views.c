@@ -380,7 +380,7 @@ guest_enter(kiln_db *handle, bool nowait, kiln_db **db_out)
 void
 guest_leave(kiln_db *db)
 {
-    atomic_fetch_sub(db->overlay ? &view_of(db)->users : &db->tenure->users, 1);
+    (void)db_use_end(db, db->overlay ? &view_of(db)->users : &db->tenure->users);
 }
 
 void

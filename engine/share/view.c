@@ -56,7 +56,6 @@ sequence_set(struct view *view, uint64_t sequence)
 
 /* ---- open and close ---- */
 
-/* The token is read first, so a later open for writing cannot be missed. */
 static ftk_status
 open_alone(struct view *view, struct overlay_options *options)
 {
@@ -64,7 +63,6 @@ open_alone(struct view *view, struct overlay_options *options)
     ftk_status rc;
 
     options->alone = true;
-    FTK_TRY(guest_fence_read(view->guest, &view->fence));
     FTK_TRY(overlay_open(options, &view->db));
     db = view->db;
     sequence_set(view,

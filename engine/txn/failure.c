@@ -95,8 +95,9 @@ db_write_refusal(const kiln_db *db)
     if (handle->denial == 0)
         return FTK_FAIL(FTK_READONLY, "the database is open read-only");
     return FTK_FAIL_OS(FTK_READONLY, handle->denial,
-                       "attempt to write a readonly database: %s %.150s",
-                       handle->denial == EROFS ? "a read-only file system holds"
-                                               : "this process has no write permission for",
-                       handle->path);
+                       "attempt to write a readonly database: no write permission for %.150s: %s",
+                       handle->path,
+                       handle->denial == EROFS   ? "Read-only file system"
+                       : handle->denial == EPERM ? "Operation not permitted"
+                                                 : "Permission denied");
 }

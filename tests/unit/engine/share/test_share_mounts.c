@@ -63,7 +63,7 @@ flock(int fd, int operation)
         return (int)syscall(SYS_flock, fd, operation);
     if (mount == LOCKLESS || !is_named(fd, "/db/lock"))
         return 0;
-    range.l_type = operation & LOCK_EX ? F_WRLCK : F_RDLCK;
+    range.l_type = operation & LOCK_UN ? F_UNLCK : operation & LOCK_EX ? F_WRLCK : F_RDLCK;
     return (int)syscall(SYS_fcntl, fd, F_OFD_SETLK, &range);
 }
 
