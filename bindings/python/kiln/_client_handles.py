@@ -47,6 +47,7 @@ class Handle:
         self._siblings.add(self)
         if database is not None:
             database.end_clients = _end_clients
+            database.before_write()
 
     def check(self) -> None:
         if self.ended:

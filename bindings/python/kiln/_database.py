@@ -42,6 +42,8 @@ class Durability(enum.IntEnum):
     LAZY = c.KILN_LAZY  # it is flushed in the background within `lazy_ms`
 
 
+_LOGGER = logging.getLogger("kiln")
+_NO_SECRET = contextlib.nullcontext()
 _TUNING = frozenset((
     "page_bytes", "cache_bytes", "lazy_ms", "rfl_segment_bytes", "rfl_bytes_max", "dirty_bytes_max",
     "checkpoint_ms", "io_depth", "recovery_ms", "memory_bytes_max", "slow_txn_ms", "reader_age_ms",
@@ -61,8 +63,13 @@ def _await_greenlet_close(place: tuple[int, bytes, bool], wait: float | None) ->
     if isinstance(time.sleep, BuiltinFunctionType):  # not patched: there are no greenlets
         return wait
     begun = time.monotonic()
-    excluding = {(*place[:2], False), (*place[:2], not place[2])}  # readers share a database
-    while (any(db.place in excluding for db in list(databases))
+    real = os.path.realpath(place[1])
+
+    def excludes(other: tuple[int, bytes, bool] | None) -> bool:  # readers share a database
+        return (other is not None and other[0] == place[0] and not (other[2] and place[2])
+                and os.path.realpath(other[1]) == real)
+
+    while (any(excludes(db.place) for db in list(databases))
            and (wait is None or time.monotonic() - begun < wait)):
         time.sleep(GREENLET_POLL)
     return None if wait is None else max(wait - (time.monotonic() - begun), 0)
@@ -103,18 +110,22 @@ def open(path: Path | None = None, *, create: bool = True, exclusive: bool = Fal
         options.archive = ct.cast(lib.kiln_archive_to_dir, c.kiln_options_archive)
         options.archive_context = address(handle.archive_dir)
 
-    options.wait_ms, place = milliseconds(wait), None
-    if path is not None and not secondary:
-        place = threading.get_native_id(), os.path.realpath(as_path(path) or b""), readonly
+    options.wait_ms, place, name = milliseconds(wait), None, as_path(path)
+    if name is not None and not secondary:
+        absolute = name if name.startswith(b"/") else os.path.join(os.getcwdb(), name)
+        place = threading.get_native_id(), absolute, readonly
         if not handle.shared:
             options.wait_ms = milliseconds(_await_greenlet_close(place, wait))
 
     watch_forked_child()
     interrupts.start()
-    database = Database(handle, path, Inbox(options, logger or logging.getLogger("kiln"), on_event))
+    inbox = Inbox(options, logger or _LOGGER, on_event,
+                  defers=handle.shared and logger is None and on_event is None)
+    database = Database(handle, path, inbox)
     try:
-        with native_secret(secret) as options.secret:
-            check(lib.kiln_open(as_path(path), ct.byref(options), ct.byref(handle.pointer)))
+        with (_NO_SECRET if secret is None else native_secret(secret)) as options.secret:
+            check(lib.kiln_open(name, ct.byref(options), ct.byref(handle.pointer)))
+        inbox.start_if_needed()
         handle.place = place
         if place is not None and not readonly:
             handle.join_writers(place[1])
@@ -146,7 +157,7 @@ class Database:
     def __init__(self, handle: DbHandle, path: Path | None, inbox: Inbox | None) -> None:
         self._handle, self.path, self._inbox = handle, path, inbox
         if inbox is not None:
-            handle.after_close = inbox.end
+            handle.before_write, handle.after_close = inbox.start, inbox.end
         databases.add(handle)
 
     def __repr__(self) -> str:

@@ -47,15 +47,16 @@ os.register_at_fork(after_in_child=_after_fork)
 
 
 def _shared(key: Callable[[], object], opener: Callable[[], Database]) -> Database:
-    with _open_lock, contextlib.suppress(OSError, KeyError):
-        if not (database := _open[key()]).closed:
-            return database
+    if _open:
+        with _open_lock, contextlib.suppress(OSError, KeyError):
+            if not (database := _open[key()]).closed:
+                return database
     database = opener()
     with _open_lock:
-        other = _open.get(key())
+        other = _open.get(name := key())
         if other is not None and not other.closed:
             return other
-        _open[key()] = database
+        _open[name] = database
     return database
 
 

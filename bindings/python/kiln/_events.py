@@ -46,44 +46,70 @@ class Event:
 
 
 class Inbox:
-    """A kiln_inbox and the thread that empties it.  It holds no reference to the database."""
+    """A kiln_inbox and the thread that empties it.  It holds no reference to the database.
+
+    With `defers`, the thread starts only with start() or start_if_needed().  If it never does,
+    end() delivers the messages.
+    """
 
     def __init__(self, options: c.kiln_options, logger: logging.Logger,
-                 on_event: Callable[[Event], object] | None) -> None:
+                 on_event: Callable[[Event], object] | None, defers: bool = False) -> None:
         self._pointer, self._process = ct.c_void_p(), os.getpid()
         self._logger, self._on_event = logger, on_event
         self._users = [True, False]  # the thread and the database; who leaves last frees it
+        self._unclaimed = {"delivery": True}  # start() or end() takes it, in one step
+        self._event, self._level = ct.POINTER(c.kiln_event)(), ct.c_int()  # taken, not delivered
+        self._thread: threading.Thread | None = None
+        self._ended: threading.Event | None = None
         check(lib.kiln_inbox_new(ct.byref(options), ct.byref(self._pointer)))
-        options.log_level = next((ours for ours, level in _LEVELS.items()
-                                  if logger.isEnabledFor(level)), c.KILN_LOG_ERROR)
-        self._opener, self._ended = threading.get_native_id(), threading.Event()
-        self._thread = threading.Thread(target=self._run, name="kiln-inbox", daemon=True)
+        for ours, level in _LEVELS.items():
+            if ours == c.KILN_LOG_ERROR or logger.isEnabledFor(level):
+                options.log_level = ours
+                break
+        if not defers:
+            self.start()
+
+    def start(self) -> None:
         # An interpreter that is ending may refuse a new thread, or never run it.
-        self._has_thread = not sys.is_finalizing()
+        if (not self._unclaimed or sys.is_finalizing() or self._process != os.getpid()
+                or not self._unclaimed.pop("delivery", False)):
+            return
+        self._ended = threading.Event()
+        thread = threading.Thread(target=self._run, args=[threading.get_native_id()],
+                                  name="kiln-inbox", daemon=True)
         try:
-            if self._has_thread:
-                self._thread.start()
+            thread.start()
+            self._thread = thread
         except RuntimeError:
+            self._unclaimed["delivery"] = True
             if threading.main_thread().is_alive():
                 raise
-            self._has_thread = False
 
-    def _run(self) -> None:
-        event, level = ct.POINTER(c.kiln_event)(), ct.c_int()
+    def start_if_needed(self) -> None:
+        """Before another thread has the database: start if a message is waiting."""
+        if self._unclaimed and self._take(0) == c.KILN_OK:
+            self.start()
+
+    def _take(self, timeout_ms: int) -> int:
+        return int(lib.kiln_inbox_take(self._pointer, timeout_ms, ct.byref(self._event),
+                                       ct.byref(self._level)))
+
+    def _run(self, starter: int = 0) -> None:
         # Under gevent this "thread" is a greenlet, which must not block in the library.
-        timeout_ms = 0 if threading.get_native_id() == self._opener else FOREVER
-        while self._process == os.getpid():  # a handler may fork
-            status = lib.kiln_inbox_take(self._pointer, timeout_ms, ct.byref(event),
-                                         ct.byref(level))
-            if status == c.KILN_TIMEOUT:
+        timeout_ms = 0 if threading.get_native_id() == starter else FOREVER
+        status = c.KILN_OK if self._event else self._take(timeout_ms)
+        while status in (c.KILN_OK, c.KILN_TIMEOUT):
+            if status == c.KILN_OK:
+                try:
+                    self._deliver(self._event.contents, _LEVELS[self._level.value])
+                except Exception:
+                    self._logger.exception("the on_event callback raised an exception")
+            elif self._ended is not None:
                 self._ended.wait(_GREENLET_POLL)
-                continue
-            if status != c.KILN_OK:
-                return self._leave()
-            try:
-                self._deliver(event.contents, _LEVELS[level.value])
-            except Exception:
-                self._logger.exception("the on_event callback raised an exception")
+            if self._process != os.getpid():  # a handler may fork
+                return
+            status = self._take(timeout_ms)
+        self._leave()
 
     def _deliver(self, event: c.kiln_event, level: int) -> None:
         if event.kind == 0:
@@ -101,11 +127,12 @@ class Inbox:
     def end(self) -> None:
         """Once, when the database is closed."""
         lib.kiln_inbox_end(self._pointer)
-        self._ended.set()
+        if self._ended is not None:
+            self._ended.set()
         self._leave()
-        if not self._has_thread:
+        if self._unclaimed.pop("delivery", False):
             self._run()
 
     def drain(self) -> None:
-        if self._has_thread and self._thread is not threading.current_thread():
+        if self._thread is not None and self._thread is not threading.current_thread():
             self._thread.join(_PATIENCE)

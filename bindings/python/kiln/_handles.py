@@ -192,9 +192,10 @@ class DbHandle:
         self.wakers: set[Callable[[], None]] = set()  # the close calls them (_commit_wait.py)
         self.sql = DatabaseState()
         self.end_clients: Callable[[DbHandle], bool] = lambda db: True  # _client_handles.py
-        self.place: tuple[int, bytes, bool] | None = None  # native thread, path, read-only
+        self.place: tuple[int, bytes, bool] | None = None  # native thread, absolute path, read-only
         self.archive_dir: bytes | None = None  # the library reads it until the close
         self.close_pointer = lib.kiln_close
+        self.before_write: Callable[[], None] = lambda: None  # it may be called many times
         self.after_close: Callable[[], None] = lambda: None
 
     def join_writers(self, directory: bytes) -> None:
@@ -217,6 +218,7 @@ class DbHandle:
 
         A close cannot end another process's transaction, so it cancels a wait for one.
         """
+        self.before_write()
         interrupts.start()
         if not self.shared or interrupts._thread == threading.get_native_id():
             return self.call(function, *arguments)
@@ -245,6 +247,7 @@ class DbHandle:
 
     def await_greenlets(self, timeout: float | None = None) -> float | None:
         """Wait, in order, until no other greenlet of this thread writes; return the time left."""
+        self.before_write()
         greenlets = self.writers.greenlets
         if not greenlets and not (self.writers.open and self._greenlet_writes()):
             return timeout

@@ -88,7 +88,7 @@ def _target(database: Any, uri: bool) -> _Target:
         if host not in ("", "localhost"):
             raise OperationalError(f"invalid uri authority: {host}")
         name = urllib.parse.unquote(path, errors="surrogateescape")
-    options = dict(urllib.parse.parse_qsl(query, keep_blank_values=True))
+    options = dict(urllib.parse.parse_qsl(query, keep_blank_values=True)) if query else {}
     mode, cache = options.pop("mode", "rwc"), options.pop("cache", "private")
     if options:
         raise NotSupportedError(f"the URI parameter {min(options)} is not supported; kiln has "
