@@ -41,7 +41,7 @@ struct view {
     _Atomic bool writing;        /* a transaction of the program is open */
 
     uint64_t base, base_lsn; /* the last commit of its checkpoint; 0: not known */
-    enum view_effort effort; /* the greatest that it was allowed; guarded by guest->mutex */
+    enum view_effort effort; /* of its open or its next advance; guarded by guest->mutex */
 
     struct backlog backlog; /* guarded by the ring's lock */
 

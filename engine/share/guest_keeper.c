@@ -12,6 +12,7 @@ enum {
     VIEW_NS_PER_BYTE = 20,
     FAR_BYTES_MIN = 1 << 20, /* of log that a view has not applied */
     REFILL_PART = 8,         /* a byte of log costs about as much as refilling so many of cache */
+    SCARCE_BYTES = 64 << 20, /* of free space; below it the owner needs the old pages at once */
 };
 #define KEEPER_NS (250 * RING_MS)
 #define VIEW_AGE_NS_MAX (10000 * RING_MS)
@@ -47,15 +48,25 @@ guest_displacement_check(const struct guest *guest)
 /* ---- views ---- */
 
 static bool
+disk_is_scarce(const kiln_db *db)
+{
+    uint64_t free_bytes, total_bytes;
+
+    return ftk_dir_space(db->dir, &free_bytes, &total_bytes) == FTK_OK && free_bytes < SCARCE_BYTES;
+}
+
+static bool
 is_worth_replacing(const struct view *view)
 {
     const uint64_t age_ns = ftk_clock_ns() - view->built_ns;
     struct cache_stats cache;
 
-    cache_stats(view->db->cache, &cache);
+    if (age_ns >= VIEW_AGE_NS_MAX || disk_is_scarce(view->db))
+        return true;
     if (atomic_load(&view->guest->blind)) /* its writers add no private pages, and have a backlog */
-        return age_ns >= VIEW_AGE_NS_MAX;
-    return age_ns >= VIEW_AGE_NS_MAX || age_ns >= cache.used_bytes * VIEW_NS_PER_BYTE;
+        return false;
+    cache_stats(view->db->cache, &cache);
+    return age_ns >= cache.used_bytes * VIEW_NS_PER_BYTE;
 }
 
 /* A new view would cost no more than a few times what this one needs to catch up. */

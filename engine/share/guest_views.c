@@ -101,8 +101,6 @@ view_build(struct guest *guest, enum view_effort effort, bool unlocks)
         view->taken = false;
         return FTK_OK;
     }
-    if (unlocks)
-        view->effort = VIEW_BOUNDED;
     guest->births = db_births(view->db);
     view->ready = true;
     atomic_store(&guest->current, view);
@@ -201,8 +199,7 @@ advance_try(struct advance *advance, uint64_t *awaited_out)
         view = atomic_load(&guest->current);
     }
     advance->checkpoint = view->db->events.checkpoint_id;
-    if (view->effort < advance->effort)
-        view->effort = advance->effort;
+    view->effort = advance->effort;
     rc = view_advance(view, advance->target, advance->writes, awaited_out);
     FTK_ASSERT(rc != FTK_TOOBIG || view->effort != VIEW_SPILLING);
     if (rc == FTK_CONFLICT || view->sink.overflowed)

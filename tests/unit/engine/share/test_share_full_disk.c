@@ -227,6 +227,35 @@ a_busy_writer_without_a_ring_leaves_turns_to_others(void)
     scenario_run(busy_without_ring);
 }
 
+/* A writer that never reads has no other reason to leave its checkpoint. */
+static void
+with_blind_writer(void)
+{
+    kiln_db *db;
+    uint64_t key;
+    pid_t rewriter;
+
+    ownership_pace_set(OWNERSHIP_STEADY);
+    rewriter = child_start(rewriter_body);
+    db = open_owner();
+    keys_store(db);
+    key = database_fill(db);
+    MUST(kiln_checkpoint(db));
+    *stage = 1;
+    AWAIT(*stage >= 2);
+    (void)part_delete(db, 0);
+    space_await(db, key);
+    *stage = 3;
+    child_join(rewriter);
+    MUST(kiln_close(db));
+}
+
+static void
+a_busy_writer_does_not_keep_the_freed_space(void)
+{
+    scenario_run(with_blind_writer);
+}
+
 static void
 with_ring(void)
 {
@@ -323,5 +352,5 @@ a_busy_reader_neither_fails_nor_keeps_the_freed_space(void)
 TEST_MAIN("share_full_disk", TEST(processes_take_turns_without_space_for_a_ring),
           TEST(an_owner_without_a_ring_yields_to_arrivals), TEST(a_later_process_reads_and_deletes),
           TEST(a_busy_writer_without_a_ring_leaves_turns_to_others),
-          TEST(a_guest_takes_over_to_delete),
+          TEST(a_guest_takes_over_to_delete), TEST(a_busy_writer_does_not_keep_the_freed_space),
           TEST(a_busy_reader_neither_fails_nor_keeps_the_freed_space))
