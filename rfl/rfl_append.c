@@ -94,6 +94,8 @@ segment_switch(struct rfl_log *log, bool reserved)
             return rfl__segments_prepare(log, 1);
     }
     FTK_ASSERT(segment->next != NULL && segment == log->buffers[log->active].segment);
+    if (room > 0) /* otherwise another thread may have ended it already */
+        rfl__pace_note(log, buffer->lsn_end - segment->lsn_begin);
     if (!log->epoch_begun && room >= EPOCH_BYTES + (log->archiving ? 0 : log->filler_bytes)) {
         epoch_put(log); /* so that the filler has the salt of this open: README.md, invariant 17 */
         room -= EPOCH_BYTES;

@@ -247,9 +247,10 @@ segment_leave(struct rfl_log *log, struct rfl__segment *s)
     return rc == FTK_OK;
 }
 
-/* The segments below lsn.  With the mutex, which is given up meanwhile. */
+/* The segments below lsn.  With the mutex, which is given up meanwhile.
+ * yields: stop early when a segment is to be prepared, because appenders may soon wait for it. */
 static void
-recycle_below(struct rfl_log *log, uint64_t lsn)
+recycle_below(struct rfl_log *log, uint64_t lsn, bool yields)
 {
     struct rfl__segment *s;
     bool gone = true;
@@ -269,6 +270,8 @@ recycle_below(struct rfl_log *log, uint64_t lsn)
         } else {
             s->leaving = false;
         }
+        if (yields && log->prepare_wanted && !log->stop)
+            break;
     }
     FTK_ASSERT(log->recycling);
     log->recycling = false;
@@ -276,17 +279,11 @@ recycle_below(struct rfl_log *log, uint64_t lsn)
     FTK_DEBUG_ASSERT(rfl__check(log));
 }
 
-static void
-recycle(struct rfl_log *log)
-{
-    recycle_below(log, UINT64_MAX);
-}
-
 void
 rfl__recycle(struct rfl_log *log)
 {
     ftk_mutex_lock(&log->mutex);
-    recycle(log);
+    recycle_below(log, UINT64_MAX, false);
     ftk_mutex_unlock(&log->mutex);
 }
 
@@ -296,7 +293,7 @@ rfl__recycle_wait(struct rfl_log *log, uint64_t lsn)
     for (bool used = true; used;) {
         while (log->recycling && log->oldest->lsn_end <= lsn)
             ftk_cond_wait(&log->recycled, &log->mutex);
-        recycle_below(log, log->background ? lsn : UINT64_MAX);
+        recycle_below(log, log->background ? lsn : UINT64_MAX, false);
         used = log->oldest->lsn_end <= lsn && log->oldest->users > 0;
         if (used) { /* by a write-back or a sync that is about to end */
             ftk_mutex_unlock(&log->mutex);
@@ -388,7 +385,8 @@ keeper_run(void *context)
             log->prepare_wanted = false;
             prepare_ahead(log);
         }
-        recycle(log);
+        recycle_below(log, UINT64_MAX, true);
+        FTK_ASSERT(log->keeper_wanted || !log->prepare_wanted); /* the next round continues */
     }
     ftk_mutex_unlock(&log->mutex);
     return 0;
@@ -464,7 +462,7 @@ rfl_release(struct rfl_log *log, uint64_t lsn)
     if (log->background)
         rfl__keeper_wake(log);
     else if (rc == FTK_OK)
-        recycle(log);
+        recycle_below(log, UINT64_MAX, false);
     ftk_mutex_unlock(&log->mutex);
     return rc;
 }

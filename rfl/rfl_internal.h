@@ -157,6 +157,8 @@ struct rfl_log {
     uint32_t segments_begun;   /* since the open */
     uint64_t file_number_next; /* for names of spares; above every number seen */
     uint64_t owner_bytes;      /* of rfl_owner_bytes_set */
+    uint64_t switch_ns;        /* when the last segment ended; 0: none has */
+    uint64_t pace_bytes;       /* a segment of this size lasts long enough to prepare the next */
     uint64_t kept_bytes;       /* of rfl_shrink; 0: the close keeps segments as they are */
     bool preparing;            /* slot: one thread makes segments and raw spares */
     bool recycling;            /* slot: one thread retires segments */
@@ -330,6 +332,8 @@ uint64_t rfl__bytes_first(const struct rfl_log *log);
 /* With the mutex: the size up to which segments double, and that of a segment created now. */
 uint64_t rfl__bytes_max(const struct rfl_log *log);
 uint64_t rfl__bytes_wanted(const struct rfl_log *log);
+/* With the mutex: the open segment ends, with so many bytes of records. */
+void rfl__pace_note(struct rfl_log *log, uint64_t bytes);
 
 /* ---- rfl_scan.c ---- */
 

@@ -11,6 +11,8 @@ enum {
     NEEDED_PART = 8,           /* or of the records that are not released, */
     BULK_PART = 2,             /* or this part of them in a bulk load */
     SURPLUS_TIMES = 3,         /* a log of up to so many small segments is not trimmed */
+    /* A segment should last so long: creating the next takes two syncs on a busy device. */
+    LASTING_NS = 100000000,
 };
 
 static bool
@@ -47,6 +49,26 @@ rfl__bytes_first(const struct rfl_log *log)
                                                         : RFL_SEGMENT_BYTES_FIRST;
 }
 
+void
+rfl__pace_note(struct rfl_log *log, uint64_t bytes)
+{
+    const uint64_t now_ns = ftk_clock_ns();
+
+    FTK_ASSERT(bytes <= active_of(log)->bytes);
+    log->pace_bytes = bytes * LASTING_NS / (now_ns - log->switch_ns + 1);
+    log->switch_ns = now_ns;
+}
+
+/* The pace is out of date once the open segment has lasted much longer than it should.  Without a
+ * keeper, appenders create each segment themselves, however long it lasts. */
+static uint64_t
+bytes_paced(const struct rfl_log *log)
+{
+    return log->background && ftk_clock_ns() - log->switch_ns < UINT64_C(10) * LASTING_NS
+               ? log->pace_bytes
+               : 0;
+}
+
 /* Doubling keeps the sizes few, so that released segments fit and are recycled. */
 uint64_t
 rfl__bytes_max(const struct rfl_log *log)
@@ -55,12 +77,13 @@ rfl__bytes_max(const struct rfl_log *log)
     const bool bulk = log->defer_ns != 0 && ftk_clock_ns() < log->defer_ns;
     const uint64_t needed = (log->lsn_end - from) / (bulk ? BULK_PART : NEEDED_PART);
     const uint64_t owned = log->owner_bytes / OWNER_PART;
+    const uint64_t paced = bytes_paced(log);
     uint64_t bytes = RFL_SEGMENT_BYTES_FIRST;
 
     FTK_ASSERT(from <= log->lsn_end);
     if (!log->proportional)
         return log->segment_bytes;
-    while (2 * bytes <= needed || 2 * bytes <= owned)
+    while (2 * bytes <= needed || 2 * bytes <= owned || 2 * bytes <= paced)
         bytes *= 2;
     return bytes < log->segment_bytes ? bytes : log->segment_bytes;
 }
