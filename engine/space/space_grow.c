@@ -21,10 +21,11 @@
 enum {
     GROW_BYTES_MIN = 256 << 10,  /* also on a nearly full disk; steps are multiples of it */
     AHEAD_BYTES_FROM = 16 << 20, /* a smaller file is not worth a thread */
-    FAST_BYTES_FROM = 256 << 20, /* a file from this length on */
+    FAST_BYTES_FROM = 128 << 20, /* a file with so much data */
     FAST_STEP_MAX = 512 << 20,   /* has its step doubled, up to this */
-    FAST_PART = 4,               /* and to this part of the file, */
+    FAST_PART = 2,               /* and to this part of the data, */
     FAST_NS = 500000000,         /* when it has used up the last one in this time */
+    VERSIONS = 3,                /* of a page: durable, in the running checkpoint, and newest */
 };
 
 /* So much is added to a file of so many bytes.  Up to two such steps are unused. */
@@ -42,17 +43,27 @@ grow_step(uint64_t bytes)
     return step - step % GROW_BYTES_MIN;
 }
 
+/* Updates stop growing the file at VERSIONS times the live pages.  A longer file has the pages of
+ * an open transaction or of old snapshots, which may continue to grow. */
+static uint64_t
+data_bytes(const struct space *space)
+{
+    const uint64_t least = space->pages_end / VERSIONS;
+
+    return (space->pages_live > least ? space->pages_live : least) << space->page_shift;
+}
+
 /* The thread's step has to last until its next one is made, behind a checkpoint's writes and sync.
  * The mutex is held. */
 static void
-step_choose(struct space_grower *grower, uint64_t bytes)
+step_choose(struct space_grower *grower, uint64_t bytes, uint64_t data)
 {
     uint64_t now_ns = ftk_clock_ns(), fast = 0;
 
-    if (bytes >= FAST_BYTES_FROM && now_ns - grower->asked_ns < FAST_NS)
+    if (data >= FAST_BYTES_FROM && now_ns - grower->asked_ns < FAST_NS)
         fast = 2 * grower->step < FAST_STEP_MAX ? 2 * grower->step : FAST_STEP_MAX;
-    if (fast > bytes / FAST_PART)
-        fast = bytes / FAST_PART - bytes / FAST_PART % GROW_BYTES_MIN;
+    if (fast > data / FAST_PART)
+        fast = data / FAST_PART - data / FAST_PART % GROW_BYTES_MIN;
     grower->bytes = bytes;
     grower->step = fast > grow_step(bytes) ? fast : grow_step(bytes);
     grower->asked_ns = now_ns;
@@ -129,7 +140,7 @@ space__grow_soon(struct space *space)
     ftk_mutex_lock(&grower->mutex);
     if (!grower->by_writer) {
         FTK_ASSERT(!grower->asked && grower->added == 0); /* rule 2: taken over since */
-        step_choose(grower, bytes);
+        step_choose(grower, bytes, data_bytes(space));
         grower->asked = ftk_job_wake(&grower->job);
         grower->tried = true;
     }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "engine/space/space_internal.h"
+#include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "tests/unit/engine/engine_testing.h"
 
@@ -663,6 +664,41 @@ the_file_grows_before_it_is_full(void)
     }
 }
 
+/* Take pages up to `end_bytes`, and return the largest step by which the thread grew the file. */
+static uint64_t
+largest_step(uint64_t end_bytes, bool live)
+{
+    struct space_grower *grower = &db->space->grower;
+    uint64_t most = 0, page;
+
+    while (db->space->pages_end * 4096 < end_bytes) {
+        REQUIRE_OK(page_take(&page));
+        db->space->pages_live += live;
+        ftk_mutex_lock(&grower->mutex);
+        most = grower->step > most ? grower->step : most;
+        grower->asked_ns = ftk_clock_ns(); /* the machine's speed must not matter */
+        ftk_mutex_unlock(&grower->mutex);
+    }
+    return most;
+}
+
+/* A load must not wait for its steps, and old versions of pages must not enlarge them. */
+static void
+steps_follow_the_data_and_not_the_file(void)
+{
+    for (unsigned live = 0; live < 2; live++) {
+        begin();
+        OK(kiln_txn_commit(txn));
+        space_grow_ahead(db->space);
+
+        const uint64_t step = largest_step(320 << 20, live);
+        CHECK(live ? step >= 64 << 20 && step <= 160 << 20 : step <= 16 << 20);
+        CHECK(live || largest_step(600 << 20, false) >= 64 << 20);
+        db_abandon(db);
+        simdisk_free(disk);
+    }
+}
+
 /* Who returns a leaf of a writer's takes pages while that writer makes the file longer: the thread
  * does not add the same bytes once more. */
 static void
@@ -756,7 +792,7 @@ large_transactions_do_not_outrun_the_reclaim(void)
 TEST_MAIN("engine_space", TEST(large_transactions_do_not_outrun_the_reclaim),
           TEST(a_long_transaction_reuses_what_a_reader_held),
           TEST(the_file_grows_before_it_is_full), TEST(pages_are_taken_while_the_file_grows),
-          TEST(trees_that_grow_side_by_side_lie_apart),
+          TEST(steps_follow_the_data_and_not_the_file), TEST(trees_that_grow_side_by_side_lie_apart),
           TEST(file_that_ends_near_a_group_can_be_opened_again),
           TEST(group_whose_map_is_not_in_the_file_is_not_begun),
           TEST(pages_that_were_promised_on_a_full_disk_are_there),
