@@ -17,8 +17,8 @@ enum {
     DIRTY_PERCENT = 75,
     DIRTY_PAUSE_TIMES = 8,
     /* At any rate, a log of so many times the live pages costs more than their checkpoint. */
-    LONG_LOG_TIMES = 4,
-    LONG_LOG_BYTES = 64 << 20,
+    LONG_LOG_TIMES = 2,
+    LONG_LOG_BYTES = 32 << 20,
 };
 
 ftk_status

@@ -9,7 +9,7 @@
  * - The program has set an option that says when checkpoints start.
  * - The database is being loaded.  It is about to need that space anyway.
  * - The overhead has grown so fast that checkpoints would keep the device busy, and the log is
- *   shorter than four times the live pages and 64 MiB.
+ *   shorter than twice the live pages and 32 MiB.
  *
  * After such a checkpoint the device has time to spare, so scattered free pages are reused too.
  * Writers never wait for the sake of space, and very fast ones have larger files.

@@ -178,10 +178,10 @@ the_log_of_the_fastest_writer_is_bounded(void)
     const uint64_t usual_ns = commit_ns;
 
     commit_ns = 0;
-    for (unsigned round = 0; round < 130; round++)
+    for (unsigned round = 0; round < 65; round++)
         change(db, 0, BATCH, BATCH, 900);
     commit_ns = usual_ns;
-    CHECK(db->newest.lsn - db->replay.lsn < UINT64_C(75) * MIB);
+    CHECK(db->newest.lsn - db->replay.lsn < UINT64_C(40) * MIB);
     engine_end(disk, db);
 }
 
