@@ -192,10 +192,18 @@ SECTIONS = {
             "unsynced commits of a single process, against no `KILN_SHARED`":
                 guest("alone", "{:lead}"),
             "pause after kill -9 of the owner": guest("pause", "{:.0f} ms"),
+            "most handovers among 2 or 4 equal writers in 4 s: steady; in bursts":
+                line("steady .* # target 0 ... bursts .* # target", "{0:.0f}; {1:.0f}"),
+            "a lone durable commit that takes over": guest("turns", "{:.1f} ms"),
             "CPU time to open, write once and close": guest("visit", "{:.1f} ms"),
             "a guest's peak memory with a cache of 64 MiB":
                 lambda output: [f"{max(output.every('peak resident MiB: #'))[0]:.0f} MiB"],
-            "size on disk with an idle guest, against none": guest("idle", "{:cost}")}}),
+            "size on disk with an idle guest, against none": guest("idle", "{:cost}"),
+            "a get after another process has inserted 300,000 records": guest("query", "{:.1f} ms"),
+            "CPU time of a load beside an idle reader, against alone": guest("load", "{:cost}"),
+            "the same beside a process that has just written": guest("handover", "{:cost}"),
+            "time of a load beside four polling readers, against alone":
+                guest("polled", "{:cost}")}}),
     "python": Section(
         ["tests/bench/python/driverbench.py", "tests/bench/python/tpcc.py"],
         {"µs of CPU time for each statement, row or key|kiln|`sqlite3`|lead": {

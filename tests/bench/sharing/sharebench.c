@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/bench/sharing/sharebench.c -- several processes on one database: see README.md. */
+#include <fcntl.h>
 #include <ftw.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -9,19 +10,22 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
+#include "engine/share/ring_format.h"
 #include "kiln_monitor.h"
 #include "tests/bench/sharing/sharebench.h"
+#include "tests/bench/sharing/sharebench_loads.h"
 
 enum { KEYS = 100000, PROCESSES_MAX = 16, PATH_BYTES = 4096, FIGURES = 3, OPENS = 50 };
 
 /* Shared by the processes of one measurement. */
 static struct board {
     _Atomic unsigned ready, stage;
-    _Atomic uint64_t count;
+    _Atomic uint64_t count, syncs;
     _Atomic double figures[FIGURES];
 } * board;
 
@@ -29,6 +33,7 @@ static struct {
     const struct engine *engine;
     bool durable;
     bool reads;     /* a get precedes each put of a random key */
+    bool bursts;    /* a writer alternates between commits and pauses */
     unsigned puts;  /* in a commit */
     unsigned pause; /* microseconds between the commits of a paced writer; 0: it makes none */
 } job;
@@ -150,12 +155,58 @@ database_make(const struct engine *engine, bool durable)
     finish(start(load));
 }
 
+/* The first process to do this is the owner, until it has not written for a moment. */
 static void
 open_ready(void)
 {
     job.engine->open(path, job.durable);
     commit_make(0, 0);
     board->ready++;
+}
+
+/* A process that only reads is never the owner. */
+static void
+reader_open_ready(void)
+{
+    kiln_txn *txn;
+
+    job.engine->open(path, job.durable);
+    MUST(kiln_txn_begin(bench_db, KILN_READ, &txn));
+    MUST(kiln_coll_open(txn, "t", 0, &bench_coll));
+    kiln_txn_abort(txn);
+    board->ready++;
+}
+
+static void
+ring_field_read(size_t offset, void *field, size_t size)
+{
+    char name[PATH_BYTES + 16];
+    int file;
+
+    (void)snprintf(name, sizeof(name), "%s/data.kdb.ring", path);
+    MUST((file = open(name, O_RDONLY)) < 0);
+    MUST(pread(file, field, size, (off_t)offset) != (ssize_t)size);
+    MUST(close(file));
+}
+
+/* The process that is the owner, or was the last one. */
+static pid_t
+owner_find(void)
+{
+    uint32_t process;
+
+    ring_field_read(offsetof(struct ring_shared, owner_process), &process, sizeof(process));
+    return (pid_t)process;
+}
+
+/* It grows by 1 whenever the ownership passes to another process. */
+static uint64_t
+handovers_count(void)
+{
+    uint64_t opens;
+
+    ring_field_read(offsetof(struct ring_shared, opens), &opens, sizeof(opens));
+    return opens;
 }
 
 /* ---- commits ---- */
@@ -295,13 +346,19 @@ gets_run(double duration)
 
 enum { SLICES = 10 };
 
-/* The owner and the guest take turns, so that both meet the same noise. */
+/* The owner and the guest take turns, so that both meet the same noise.  The owner opens without
+ * KILN_SHARED, or the writer would take its place. */
 static void
 reader_run(void)
 {
     const unsigned role = board->ready;
 
-    open_ready();
+    if (role == 0) {
+        bench_flags = 0;
+        open_ready();
+    } else {
+        reader_open_ready();
+    }
     for (unsigned slice = 0; slice <= SLICES; slice++) {
         double rate;
 
@@ -381,20 +438,151 @@ survivor_run(void)
 static double
 takeover_pause(void)
 {
-    pid_t children[4];
+    pid_t children[4], owner;
 
     database_make(&engine_kiln, true);
     for (unsigned i = 0; i < 4; i++)
         children[i] = start_ready(survivor_run);
     board->stage = 1;
     usleep(300000);
-    MUST(kill(children[0], SIGKILL));
+    owner = owner_find();
+    MUST(waitpid(owner, NULL, WNOHANG)); /* it is one of the children */
+    MUST(kill(owner, SIGKILL));
     usleep(1000000);
     board->stage = 2;
-    MUST(waitpid(children[0], NULL, 0) < 0);
-    for (unsigned i = 1; i < 4; i++)
-        finish(children[i]);
+    MUST(waitpid(owner, NULL, 0) < 0);
+    for (unsigned i = 0; i < 4; i++) {
+        if (children[i] != owner)
+            finish(children[i]);
+    }
     return board->figures[0] * 1e3;
+}
+
+/* ---- handovers ---- */
+
+static double
+burst_seconds(void)
+{
+    return (double)(20 + draw() % 281) / 1e3;
+}
+
+static void
+equal_run(void)
+{
+    open_ready();
+    word_await(&board->stage, 1);
+    while (board->stage < 2) {
+        for (const double end = now() + burst_seconds(); now() < end; board->count++)
+            commit_make(10, -1);
+        if (job.bursts)
+            usleep((useconds_t)(burst_seconds() * 1e6));
+    }
+    board->ready++;
+    word_await(&board->stage, 3);
+    job.engine->close();
+}
+
+static double
+handovers(unsigned processes)
+{
+    pid_t children[PROCESSES_MAX];
+    uint64_t before, count;
+
+    database_make(&engine_kiln, false);
+    for (unsigned i = 0; i < processes; i++)
+        children[i] = start_ready(equal_run);
+    before = handovers_count();
+    board->stage = 1;
+    usleep((useconds_t)(seconds * 2e6));
+    count = handovers_count() - before;
+    board->stage = 2;
+    word_await(&board->ready, 2 * processes);
+    board->stage = 3;
+    for (unsigned i = processes; i-- > 0;)
+        finish(children[i]);
+    printf("    %u writers: %llu handovers in %.0f s and %llu commits\n", processes,
+           (unsigned long long)count, 2 * seconds, (unsigned long long)board->count);
+    return (double)count;
+}
+
+static double
+handovers_steady(void)
+{
+    const double of_2 = handovers(2), of_4 = handovers(4);
+
+    return of_2 > of_4 ? of_2 : of_4;
+}
+
+static double
+handovers_bursts(void)
+{
+    double figure;
+
+    job.bursts = true;
+    figure = handovers_steady();
+    job.bursts = false;
+    return figure;
+}
+
+/* These two take the place of the C library's, also for libkiln. */
+__attribute__((visibility("default"))) int
+fsync(int fd)
+{
+    board->syncs++;
+    return (int)syscall(SYS_fsync, fd);
+}
+
+__attribute__((visibility("default"))) int
+fdatasync(int fildes)
+{
+    board->syncs++;
+    return (int)syscall(SYS_fdatasync, fildes);
+}
+
+enum { TURNS = 4, TURN_PAUSE_US = 1100000 };
+
+/* The first turn creates the ring, and does not count. */
+static void
+turn_run(void)
+{
+    const unsigned role = board->ready;
+
+    reader_open_ready();
+    for (unsigned turn = role; turn <= TURNS; turn += 2) {
+        uint64_t syncs;
+        double since;
+
+        word_await(&board->stage, 1 + turn);
+        syncs = board->syncs;
+        since = now();
+        commit_make(1, -1);
+        if (turn > 0) {
+            board->figures[0] = board->figures[0] + (now() - since) * 1e3 / TURNS;
+            board->figures[1] = board->figures[1] + (double)(board->syncs - syncs) / TURNS;
+        }
+        usleep(TURN_PAUSE_US);
+        if (turn > 0)
+            board->figures[2] = board->figures[2] + (double)(board->syncs - syncs) / TURNS;
+        board->stage++;
+    }
+    word_await(&board->stage, 2 + TURNS);
+    job.engine->close();
+}
+
+static double
+turn_latency(void)
+{
+    pid_t children[2];
+
+    database_make(&engine_kiln, true);
+    for (unsigned i = 0; i < 2; i++)
+        children[i] = start_ready(turn_run);
+    board->stage = 1;
+    for (unsigned i = 0; i < 2; i++)
+        finish(children[i]);
+    printf("    syncs: %.1f in the commit, %.1f until the next\n", board->figures[1],
+           board->figures[2]);
+    return board->figures[0];
 }
 
 /* ---- short-lived and idle processes ---- */
@@ -428,6 +616,7 @@ visitor_run(void)
     board->figures[0] = board->figures[0] + (cpu_ms() - since) / OPENS;
 }
 
+/* Empty transactions keep it the owner. */
 static void
 resident_run(void)
 {
@@ -439,7 +628,10 @@ resident_run(void)
     syncs = stat_get().rfl_syncs;
     since = cpu_ms();
     board->ready++;
-    word_await(&board->stage, 1);
+    while (board->stage < 1) {
+        usleep(20000);
+        commit_make(0, 0);
+    }
     board->figures[1] = (cpu_ms() - since) / OPENS;
     board->figures[2] = (double)(stat_get().rfl_syncs - syncs) / OPENS;
     job.engine->close();
@@ -455,6 +647,7 @@ visit_cost(void)
     word_await(&board->ready, 2);
     for (unsigned i = 0; i < OPENS; i++)
         finish(start(visitor_run));
+    MUST(owner_find() != resident);
     board->stage = 1;
     finish(resident);
     printf("    ms of CPU: the visitor %.2f, the owner %.2f; syncs %.2f\n", board->figures[0],
@@ -485,7 +678,7 @@ watcher_run(void)
 {
     struct rusage usage;
 
-    open_ready();
+    reader_open_ready();
     while (board->stage < 2) {
         if (job.pause == 0)
             (void)gets_run(0);
@@ -544,16 +737,24 @@ static const struct row {
     {"durable4", "durable commits, 4 processes, to the better peer", durable_4, true, ">= 2"},
     {"durable16", "durable commits, 16 processes, to the better peer", durable_16, true, ">= 4"},
     {"unsynced", "100 records without a sync, 4 processes, likewise", unsynced_4, true, "> 1"},
-    {"update4", "as durable4, with a get before each put", update_4, true, "none"},
-    {"update16", "as durable16, with a get before each put", update_16, true, "none"},
-    {"update100", "as unsynced, with a get before each put", update_100, true, "none"},
+    {"update4", "as durable4, with a get before each put", update_4, true, ">= 2"},
+    {"update16", "as durable16, with a get before each put", update_16, true, ">= 3"},
+    {"update100", "as unsynced, with a get before each put", update_100, true, ">= 1"},
     {"gets", "gets of a guest to the owner's, no writer", gets_quiet, true, ">= 0.9"},
     {"busy", "the same beside 1,000 commits a second", gets_busy, true, ">= 0.7"},
-    {"alone", "commits of one process with the flag, to without", alone, true, "none"},
+    {"alone", "commits of one process with the flag, to without", alone, true, ">= 0.95"},
     {"pause", "ms of pause after kill -9 of the owner", takeover_pause, false, "< 200"},
+    {"steady", "handovers among 2 or 4 equal writers", handovers_steady, false, "0"},
+    {"bursts", "the same if they write in bursts", handovers_bursts, false, "none"},
+    {"turns", "ms for a lone durable commit that takes over", turn_latency, false, "none"},
     {"visit", "ms of CPU to open, write and close", visit_cost, false, "< 2"},
     {"memory", "MiB of a guest beyond its cache limit", guest_memory, false, "<= 16"},
     {"idle", "size on disk with an idle guest, to without", idle_growth, false, "1"},
+    {"query", "ms for a get after a foreign insert of 300,000", query_after_insert, false, "<= 5"},
+    {"load", "CPU of a load beside an idle reader, to alone", load_beside_reader, false, "<= 1.3"},
+    {"handover", "the same beside a process that has just written", load_beside_writer, false,
+     "<= 1.3"},
+    {"polled", "time of that load with 4 polling readers, to alone", load_polled, false, "none"},
 };
 
 int
@@ -566,6 +767,7 @@ main(int argc, char **argv)
         return 2;
     }
     MUST(snprintf(path, sizeof(path), "%s/sharebench.db", argv[1]) >= (int)sizeof(path));
+    loads_path_set(path);
     board = mmap(NULL, sizeof(*board), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     MUST(board == MAP_FAILED);
     for (const struct row *row = rows; row < rows + sizeof(rows) / sizeof(rows[0]); row++) {
