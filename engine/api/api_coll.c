@@ -10,6 +10,7 @@
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"
 #include "engine/recovery/early.h"
+#include "engine/share/guest_get.h"
 #include "engine/tree/layers.h"
 #include "ftk/mem.h"
 
@@ -127,7 +128,8 @@ kiln_get(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size, kiln_s
     ftk_status rc;
 
     *value_out = (kiln_slice){NULL, 0};
-    if (txn_is_early(txn) && early_get(txn, coll, (kiln_slice){key, key_size}, value_out))
+    if (txn_is_early(txn) && (txn_is_deferred(txn) ? guest_get : early_get)(
+                                 txn, coll, (kiln_slice){key, key_size}, value_out))
         return early_answer(txn, value_out->data != NULL);
     rc = txn_tree(txn, coll, &tree);
     if (FTK_UNLIKELY(rc != FTK_OK))

@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/db/txn_deferred.c -- a guest's writer that has read nothing yet.
+ * engine/db/txn_deferred.c -- a guest's writer whose view lacks the commits of the others.
  *
  * It has the lock of all processes, but neither a snapshot nor its view's writer lock.  A put that
- * replaces does not depend on the data, so it is only logged.  Any other call makes the transaction
+ * replaces does not depend on the data, so it is only logged.  A get searches an index of the
+ * missing commits (engine/share/backlog.h), and then the view.  Any other call makes the transaction
  * catch up: the view applies the commits of the others, and the transaction applies its puts.  A
- * writer of nothing but such puts thus leaves all work on trees to the owner.
+ * writer of nothing but gets and such puts thus leaves all changes of trees to the owner.
  */
+#include "engine/db/txn_deferred.h"
+
 #include "engine/db/txn_internal.h"
 #include "engine/txn/db_share.h"
 
@@ -32,6 +35,26 @@ out:
     return rc;
 }
 
+static bool
+key_is_valid(kiln_slice key)
+{
+    return key.data != NULL && key.size > 0 && key.size <= KILN_KEY_MAX;
+}
+
+/* Returns NULL unless the collection takes any key, and stores values as they are. */
+static struct tree *
+plain_tree(kiln_txn *txn, kiln_coll coll)
+{
+    struct tree *tree;
+
+    FTK_ASSERT(txn_is_deferred(txn));
+    if (txn->early.catalog == NULL || txn_tree(txn->early.catalog, coll, &tree) != FTK_OK ||
+        tree->reserved ||
+        (tree->flags & (CATALOG_KEYS_ONLY | CATALOG_U64_KEYS | CATALOG_COMPRESSED)) != 0)
+        return NULL;
+    return tree;
+}
+
 /* Returns 0 if one of the puts could fail, or if they are too many. */
 static size_t
 puts_bytes(const kiln_txn *txn, const kiln_slice *keys, const kiln_slice *values, size_t count)
@@ -43,8 +66,8 @@ puts_bytes(const kiln_txn *txn, const kiln_slice *keys, const kiln_slice *values
     for (size_t i = 0; i < count; i++) {
         const kiln_slice key = keys[i], value = values[i];
 
-        if (key.data == NULL || key.size == 0 || key.size > KILN_KEY_MAX ||
-            (value.data == NULL && value.size > 0) || value_is_large(txn->db, key.size, value.size))
+        if (!key_is_valid(key) || (value.data == NULL && value.size > 0) ||
+            value_is_large(txn->db, key.size, value.size))
             return 0;
         bytes += log_op_bytes(OP_PUT, key.size, value.size);
         if (txn->writer.ops_size + bytes > DEFERRED_BYTES_MAX)
@@ -58,17 +81,49 @@ txn_deferred_put(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, const ki
                  size_t count)
 {
     const size_t bytes = puts_bytes(txn, keys, values, count);
-    struct tree *tree;
 
-    FTK_ASSERT(txn_is_deferred(txn));
-    if (bytes == 0 || txn->early.catalog == NULL ||
-        txn_tree(txn->early.catalog, coll, &tree) != FTK_OK || tree->reserved ||
-        (tree->flags & (CATALOG_KEYS_ONLY | CATALOG_U64_KEYS | CATALOG_COMPRESSED)) != 0 ||
-        txn_log_reserve(txn, bytes) != FTK_OK)
+    if (bytes == 0 || plain_tree(txn, coll) == NULL || txn_log_reserve(txn, bytes) != FTK_OK)
         return false;
     txn_log_puts(txn, coll, keys, values, count);
     FTK_ASSERT(txn->writer.fragments == 0);
     return true;
+}
+
+bool
+txn_deferred_can_get(kiln_txn *txn, kiln_coll coll, kiln_slice key)
+{
+    return key_is_valid(key) && plain_tree(txn, coll) != NULL;
+}
+
+bool
+txn_deferred_lend(kiln_txn *txn, kiln_slice value, kiln_slice *value_out)
+{
+    struct lent_copy *copy;
+
+    if (lent_copy_new(&txn->copies, value.size, &copy) != FTK_OK)
+        return false;
+    if (value.size > 0)
+        memcpy(copy->bytes, value.data, value.size);
+    lent_copies_push(&txn->copies, 1, copy);
+    *value_out = (kiln_slice){copy->bytes, value.size};
+    return true;
+}
+
+bool
+txn_deferred_get(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice *value_out)
+{
+    const struct tree *tree = plain_tree(txn, coll);
+    uint8_t ref[LARGE_REF_BYTES];
+    struct node_entry entry;
+    ftk_status rc;
+
+    FTK_ASSERT(tree != NULL);
+    *value_out = (kiln_slice){NULL, 0};
+    rc = tree_get(txn->early.catalog, tree, key.data, key.size, ref, &entry);
+    if (rc != FTK_OK)
+        return rc == FTK_NOTFOUND;
+    return !entry.large &&
+           txn_deferred_lend(txn, (kiln_slice){entry.value, entry.value_size}, value_out);
 }
 
 void

@@ -9,9 +9,10 @@ enum {
     SLOTS_MIN = 256,
     SLOTS_KEPT = 1024,     /* a larger table is freed instead of cleared */
     BYTES_KEPT = 64 << 10, /* likewise for the operations */
-    BYTES_MAX = 16 << 20,  /* one extension may add the size of the ring */
+    BYTES_MAX = 16 << 20,  /* it is full with this, or with a part of the cache's limit */
     CACHE_PART = 4,
-    GROUP = 32, /* operations whose cache misses overlap */
+    EXCESS_BYTES = 1 << 20, /* for the commits that arrive until its writer has the lock */
+    GROUP = 32,             /* operations whose cache misses overlap */
 };
 
 /* ---- the table ---- */
@@ -115,9 +116,7 @@ reset(struct backlog *backlog, uint64_t sequence)
     if (backlog->ops.capacity > BYTES_KEPT)
         ftk_buffer_release(&backlog->ops);
     ftk_buffer_clear(&backlog->ops);
-    backlog->first = sequence;
-    atomic_store(&backlog->last, sequence);
-    atomic_store(&backlog->is_full, false);
+    backlog->first = backlog->last = sequence;
 }
 
 /* An operation overwrites the last one on its key if it fits there. */
@@ -154,6 +153,7 @@ group_add(struct backlog *backlog, const struct entry *group, uint32_t count)
             continue;
         __builtin_prefetch(backlog->ops.bytes + slot_offset(slot));
         __builtin_prefetch(backlog->ops.bytes + slot_offset(slot) + 64);
+        __builtin_prefetch(backlog->ops.bytes + slot_offset(slot) + 128);
     }
     for (uint32_t i = 0; i < count; i++) {
         if (!entry_add(backlog, &group[i]))
@@ -196,52 +196,52 @@ commit_add(struct backlog *backlog, struct ftk_span ops)
     return group_add(backlog, group, count);
 }
 
-static bool
-commits_add(struct backlog *backlog, const struct ring *ring, uint64_t head)
+static size_t
+excess_bytes(const struct backlog *backlog)
 {
-    struct ring_commit commit;
+    const size_t bytes =
+        backlog->ops.size + backlog->table.capacity * sizeof(*backlog->table.slots);
+    const size_t part = cache_limit() / CACHE_PART, limit = part < BYTES_MAX ? part : BYTES_MAX;
 
-    for (uint64_t sequence = atomic_load(&backlog->last) + 1; sequence <= head; sequence++) {
-        if (ring_read(ring, sequence, &backlog->commit, &commit) != FTK_OK ||
-            commit.generation != backlog->generation || (commit.flags & RING_LARGE) ||
-            !commit_add(backlog, commit.ops))
-            return false;
-    }
-    return true;
+    return bytes > limit ? bytes - limit : 0;
 }
 
 bool
-backlog_extend(struct backlog *backlog, const struct ring *ring, uint64_t sequence)
+backlog_is_full(const struct backlog *backlog)
+{
+    return excess_bytes(backlog) > 0;
+}
+
+static bool
+next_add(struct backlog *backlog, const struct ring *ring)
+{
+    struct ring_commit commit;
+
+    return excess_bytes(backlog) <= EXCESS_BYTES &&
+           ring_read(ring, ++backlog->last, &backlog->commit, &commit) == FTK_OK &&
+           commit.generation == backlog->generation && !(commit.flags & RING_LARGE) &&
+           commit_add(backlog, commit.ops);
+}
+
+bool
+backlog_extend(struct backlog *backlog, const struct ring *ring, uint64_t sequence, uint64_t end)
 {
     const uint64_t generation = atomic_load(&ring->shared->generation);
-    const uint64_t head = atomic_load(&ring->shared->head), last = atomic_load(&backlog->last);
-    size_t bytes;
+    const uint64_t head = atomic_load(&ring->shared->head);
+    bool extends = sequence <= head && end <= head;
 
-    FTK_ASSERT(backlog->first <= sequence);
-    if (sequence >= last || last > head || generation != backlog->generation)
+    FTK_ASSERT(backlog->first <= sequence && backlog->first <= backlog->last);
+    if (sequence >= backlog->last || backlog->last > head || generation != backlog->generation)
         reset(backlog, sequence);
     backlog->generation = generation;
     backlog->seed = ring->token;
     table_clear(&backlog->own);
     backlog->own_size = 0;
-    if (sequence > head || atomic_load(&backlog->is_full) || !commits_add(backlog, ring, head)) {
+    while (extends && backlog->last < end)
+        extends = next_add(backlog, ring);
+    if (!extends)
         reset(backlog, sequence);
-        return false;
-    }
-    bytes = backlog->ops.size + backlog->table.capacity * sizeof(*backlog->table.slots);
-    atomic_store(&backlog->last, head);
-    atomic_store(&backlog->is_full, bytes > BYTES_MAX || bytes > cache_limit() / CACHE_PART);
-    return true;
-}
-
-bool
-backlog_can_extend(const struct backlog *backlog, const struct ring *ring, uint64_t sequence)
-{
-    const uint64_t last = atomic_load(&backlog->last);
-
-    if (sequence >= last)
-        return ring_is_recent(ring, sequence);
-    return !atomic_load(&backlog->is_full) && ring_is_recent(ring, last);
+    return extends;
 }
 
 /* ---- the transaction ---- */

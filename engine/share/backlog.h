@@ -12,7 +12,8 @@
  *    completes any snapshot from `first` to `last`, and the view may advance independently.
  * 2. All those commits belong to `generation`.  Some may be unpublished, so a writer that has read
  *    them commits in that generation, and is rejected with them.
- * 3. Only the holder of the ring's lock uses it.  Others may load the atomic fields, as hints.
+ * 3. It is extended under guest->mutex, and searched under the ring's lock.  So a thread that waits
+ *    for that lock extends it only while no other thread of the guest has the lock.
  */
 #ifndef ENGINE_BACKLOG_H
 #define ENGINE_BACKLOG_H
@@ -28,9 +29,7 @@ struct op_table {
 
 /* All zero is an empty one. */
 struct backlog {
-    uint64_t generation, first;
-    _Atomic uint64_t last;
-    _Atomic bool is_full;
+    uint64_t generation, first, last;
     uint64_t seed;
     struct ftk_buffer ops;
     struct op_table table;
@@ -41,15 +40,16 @@ struct backlog {
 };
 
 /*
- * Prepare for a transaction that reads the snapshot `sequence`: index all later commits.  Returns
- * false if the transaction has to catch up instead:
+ * Prepare for a transaction that reads the snapshot `sequence`: index the later commits up to `end`.
+ * Returns false if the view has to catch up instead:
  * - a commit has an operation other than a small put or a delete, or belongs to another generation;
  * - the ring no longer has a commit;
- * - the backlog is full, or memory is short.
+ * - memory is short, or the backlog is more than full.
  */
-bool backlog_extend(struct backlog *backlog, const struct ring *ring, uint64_t sequence);
-/* Would backlog_extend probably find space and its commits?  It needs no lock. */
-bool backlog_can_extend(const struct backlog *backlog, const struct ring *ring, uint64_t sequence);
+bool backlog_extend(struct backlog *backlog, const struct ring *ring, uint64_t sequence,
+                    uint64_t end);
+/* The view should catch up, before a writer has to do that under the ring's lock. */
+bool backlog_is_full(const struct backlog *backlog);
 /* Find the last operation on a key.  `own` has the transaction's puts, and only grows.  The result
  * is borrowed until the next call or put.  errors: FTK_NOTFOUND (the snapshot decides), FTK_NOMEM. */
 ftk_status backlog_find(struct backlog *backlog, struct ftk_span own, kiln_coll coll,

@@ -6,6 +6,8 @@
  * appends its log operations to the ring, releases the lock, and waits for the owner's verdict.
  * Catching up is deferred until the transaction needs it: see engine/db/txn_deferred.c.
  */
+#include "engine/db/txn_deferred.h"
+#include "engine/share/guest_get.h"
 #include "engine/share/guest_wait.h"
 #include "engine/share/ownership.h"
 #include "ftk/clock.h"
@@ -63,6 +65,7 @@ begin_on_view(struct guest *guest, kiln_durability durability, uint64_t *awaited
     ftk_mutex_lock(&guest->mutex);
     view = atomic_load(&guest->current);
     if (can_defer(&guest->ring, view)) {
+        atomic_store_explicit(&guest->has_read, false, memory_order_relaxed);
         rc = txn_begin_deferred(view->db, durability, txn_out);
         goto out;
     }
@@ -89,6 +92,33 @@ catch_up_unlocked(struct guest *guest, uint64_t published)
     return rc == FTK_WOULDBLOCK ? FTK_OK : rc;
 }
 
+/* Returns false if the view has to catch up instead. */
+static bool
+index_unlocked(struct guest *guest, uint64_t published)
+{
+    struct view *view;
+    bool indexed;
+
+    ftk_mutex_lock(&guest->mutex);
+    view = atomic_load(&guest->current);
+    indexed = view != NULL && ring_lock_is_own(&guest->ring); /* rule 3 of the backlog */
+    if (view != NULL && !indexed)
+        indexed = backlog_extend(&view->backlog, &guest->ring, db_published_sequence(view->db),
+                                 published) &&
+                  !backlog_is_full(&view->backlog);
+    ftk_mutex_unlock(&guest->mutex);
+    return indexed;
+}
+
+/* The guest's next writer probably resembles its last.  Returns true if that stayed deferred, and
+ * the next one can too. */
+static bool
+deferred_prepare(struct guest *guest, uint64_t published)
+{
+    return atomic_load(&guest->blind) &&
+           (!atomic_load(&guest->has_read) || index_unlocked(guest, published));
+}
+
 /* Other writers wait while the holder of the lock catches up. */
 static ftk_status
 catch_up_early(struct guest *guest)
@@ -96,7 +126,7 @@ catch_up_early(struct guest *guest)
     const uint64_t published = atomic_load(&guest->ring.shared->published);
     struct view *view = atomic_load(&guest->current);
 
-    if (view != NULL && (atomic_load(&guest->blind) ||
+    if (view != NULL && (deferred_prepare(guest, published) ||
                          !ring_is_much(&guest->ring, atomic_load(&view->applied), published)))
         return FTK_OK;
     return catch_up_unlocked(guest, published);
@@ -110,7 +140,8 @@ catch_up_in_queue(void *context)
     const uint64_t published = atomic_load(&guest->ring.shared->published);
     struct view *view = atomic_load(&guest->current);
 
-    if (view != NULL && atomic_load(&view->applied) < published && !ownership_is_held(guest))
+    if (view != NULL && atomic_load(&view->applied) < published && !ownership_is_held(guest) &&
+        !deferred_prepare(guest, published))
         (void)catch_up_unlocked(guest, published);
 }
 
@@ -121,7 +152,8 @@ lock_take(struct guest *guest, uint32_t timeout_ms)
     enum { RECENT_COMMITS = 4 };
     const struct ring_preparation preparation = {catch_up_in_queue, guest};
     const uint64_t head = atomic_load(&guest->ring.shared->head);
-    const bool prepares = !atomic_load(&guest->blind) && head >= RECENT_COMMITS &&
+    const bool prepares = (!atomic_load(&guest->blind) || atomic_load(&guest->has_read)) &&
+                          head >= RECENT_COMMITS &&
                           ring_is_much(&guest->ring, head - RECENT_COMMITS, head);
 
     return ring_lock(&guest->ring, guest->handle, timeout_ms, NULL, prepares ? &preparation : NULL);
@@ -191,6 +223,47 @@ out:
     return rc;
 }
 
+/* ---- a deferred writer ---- */
+
+static bool
+reading_begin(kiln_txn *txn)
+{
+    struct view *view = view_of(txn->db);
+    struct guest *guest = view->guest;
+    bool indexed;
+
+    if (db_check_process(txn->db) != FTK_OK)
+        return false;
+    ftk_mutex_lock(&guest->mutex);
+    indexed = backlog_extend(&view->backlog, &guest->ring, txn->early.catalog->snapshot.sequence,
+                             atomic_load(&guest->ring.shared->head));
+    guest->read_generation = view->backlog.generation;
+    ftk_mutex_unlock(&guest->mutex);
+    atomic_store_explicit(&guest->has_read, indexed, memory_order_relaxed);
+    return indexed;
+}
+
+bool
+guest_get(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice *value_out)
+{
+    const struct ftk_span own = {txn->writer.ops, txn->writer.ops_size};
+    struct view *view = view_of(txn->db);
+    struct guest *guest = view->guest;
+    struct log_operation op;
+    ftk_status rc;
+
+    if (!txn_deferred_can_get(txn, coll, key))
+        return false;
+    if (!atomic_load(&guest->has_read) && !reading_begin(txn))
+        return false;
+    rc = backlog_find(&view->backlog, own, coll, key, &op);
+    if (rc != FTK_OK)
+        return rc == FTK_NOTFOUND && txn_deferred_get(txn, coll, key, value_out);
+    *value_out = (kiln_slice){NULL, 0};
+    return log_op_deletes_key(op.op) ||
+           txn_deferred_lend(txn, (kiln_slice){op.value, (size_t)op.value_size}, value_out);
+}
+
 static ftk_status
 puts_apply(kiln_txn *txn, struct ftk_span ops)
 {
@@ -217,6 +290,9 @@ guest_catch_up(kiln_txn *txn)
                                     "this transaction, and run it again");
     FTK_TRY(rc);
     view = atomic_load(&guest->current);
+    if (atomic_load(&guest->has_read) && guest->read_generation != atomic_load(&view->generation))
+        FTK_TRY(FTK_FAIL(FTK_CONFLICT, "this transaction has read an earlier commit that has "
+                                       "failed: abort it, and run it again"));
     if (view->db != txn->db)
         FTK_TRY(txn_move(txn, view->db));
     FTK_TRY(db_writer_lock_inside(view->db));
@@ -415,12 +491,15 @@ sink_wait(kiln_db *db, struct db_commit *opaque)
     return rc;
 }
 
-/* Its puts depend on no commit that the owner may still reject, so any generation will do. */
+/* Unless it has read, it depends on no commit that the owner may still reject, so any generation
+ * will do.  If it has only read, it waits for those commits. */
 ftk_status
 guest_commit_deferred(kiln_txn *txn)
 {
     struct guest *guest = view_of(txn->db)->guest;
-    const uint64_t generation = atomic_load(&guest->ring.shared->generation);
+    const bool has_read = atomic_load(&guest->has_read);
+    const uint64_t generation =
+        has_read ? guest->read_generation : atomic_load(&guest->ring.shared->generation);
     const uint64_t head = atomic_load(&guest->ring.shared->head);
     const bool changes = txn->writer.ops_size > 0;
     struct guest_wait wait = guest_wait_begin(guest, guest->timeout_ms);
@@ -429,9 +508,11 @@ guest_commit_deferred(kiln_txn *txn)
     txn->snapshot.sequence = head;
     if (changes)
         rc = commit_append(txn, generation);
-    atomic_store(&guest->blind, changes);
+    atomic_store(&guest->blind, changes || has_read);
     txn_drop(txn);
-    return rc == FTK_OK && changes ? guest_outcome_await(&wait, generation, head + 1, true) : rc;
+    if (rc != FTK_OK || !(changes || has_read))
+        return rc;
+    return guest_outcome_await(&wait, generation, head + changes, changes);
 }
 
 static ftk_status

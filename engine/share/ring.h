@@ -75,8 +75,6 @@ bool ring_has_room(const struct ring *ring, uint64_t sequence, size_t ops_bytes)
 void ring_append(struct ring *ring, const struct ring_commit *commit);
 /* Are the commits in (after, last] worth a transaction of their own?  It is only an estimate. */
 bool ring_is_much(const struct ring *ring, uint64_t after, uint64_t last);
-/* Are the commits after this one in the ring, and not about to be overwritten?  An estimate too. */
-bool ring_is_recent(const struct ring *ring, uint64_t sequence);
 bool ring_is_large(const struct ring *ring, uint64_t sequence); /* it must still be there */
 /* Copy a commit; its operations are borrowed from `buffer`.
  * errors: FTK_NOTFOUND (it was overwritten, or is damaged), FTK_NOMEM. */
@@ -123,12 +121,13 @@ struct ring_preparation {
     void *context;
 };
 
-/* Take the writer lock of all processes, in order of arrival.  `ending` is NULL for a thread of the
- * program, which polls db for interrupts.  `preparation` may be NULL.
+/* Take the writer lock of all processes.  `ending` is NULL for a thread of the program, which polls
+ * db for interrupts.  `preparation` may be NULL.
  * errors: FTK_TIMEOUT, FTK_CANCELED. */
 ftk_status ring_lock(struct ring *ring, kiln_db *db, uint32_t timeout_ms,
                      const _Atomic bool *ending, const struct ring_preparation *preparation);
-bool ring_lock_try(struct ring *ring); /* out of turn, for a moment */
+bool ring_lock_try(struct ring *ring);          /* out of turn, for a moment */
+bool ring_lock_is_own(const struct ring *ring); /* a thread holds it through this attachment */
 void ring_unlock(struct ring *ring);
 
 #endif

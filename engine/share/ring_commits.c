@@ -185,15 +185,6 @@ ring_is_much(const struct ring *ring, uint64_t after, uint64_t last)
 }
 
 bool
-ring_is_recent(const struct ring *ring, uint64_t sequence)
-{
-    const uint64_t head = atomic_load(&ring->shared->head);
-
-    return head - sequence < RING_ENTRIES / 2 &&
-           entry_end(ring, head) - entry_end(ring, sequence) < RING_BYTES / 2;
-}
-
-bool
 ring_is_large(const struct ring *ring, uint64_t sequence)
 {
     return (LOAD(&entry_at(ring, sequence)->flags) & RING_LARGE) != 0;

@@ -268,6 +268,12 @@ ring_lock_try(struct ring *ring)
     return word_swap(&ring->shared->holder, 0, 2 * ring->token + 1);
 }
 
+bool
+ring_lock_is_own(const struct ring *ring)
+{
+    return atomic_load(&ring->shared->holder) / 2 == ring->token;
+}
+
 void
 ring_unlock(struct ring *ring)
 {

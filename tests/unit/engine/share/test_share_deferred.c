@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/share/test_share_deferred.c -- a guest's writer catches up when it reads. */
+/* tests/unit/engine/share/test_share_deferred.c -- a guest's writer catches up when it must. */
 #include "tests/unit/engine/share/share_testing.h"
 
 static kiln_db *owner, *guest;
@@ -53,6 +53,7 @@ a_read_sees_foreign_commits_and_earlier_puts(void)
     kiln_txn *txn = deferred_begin();
 
     MUST(put_try(txn, 2, 8, 8));
+    MUST(txn_catch_up(txn));
     CHECK(get(txn, 2) == 8 && get(txn, 1) == 2);
     MUST(put_try(txn, 3, 9, 8));
     MUST(kiln_txn_commit(txn));
@@ -140,6 +141,8 @@ it_moves_to_a_view_that_has_replaced_its_own(void)
 
     MUST(kiln_checkpoint(owner));
     AWAIT(guest->guest->current != view_of(before));
+    CHECK(get(txn, 1) == 2 && get(txn, 2) == 7);
+    MUST(txn_catch_up(txn));
     CHECK(get(txn, 1) == 2 && get(txn, 2) == 7);
     CHECK(txn->db != before);
     MUST(kiln_txn_commit(txn));
