@@ -105,6 +105,22 @@ ftk_dir_queue_is_first(struct ftk_dir_queue *queue)
     return queue->ticket == 0 || !is_taken(queue, 0, queue->ticket - 1);
 }
 
+bool
+ftk_dir_queue_has_waiters(const struct ftk_dir *dir)
+{
+    struct ftk_dir_queue probe = {.period = period_now()};
+    bool some;
+
+    if (dir->disk != ftk_disk_native())
+        return false;
+    probe.dir.fd = ftk__open_at(dir, ".", O_RDONLY | O_DIRECTORY);
+    if (probe.dir.fd < 0)
+        return false;
+    some = is_taken(&probe, 0, TICKET_MAX);
+    (void)close(probe.dir.fd);
+    return some;
+}
+
 void
 ftk_dir_queue_leave(struct ftk_dir_queue *queue)
 {

@@ -17,11 +17,14 @@
 
 #include <stdbool.h>
 
+struct ftk_dir;
 struct ftk_dir_queue;
 
 /* Join the queue.  NULL if the directory cannot be opened or marked, or memory is short. */
 struct ftk_dir_queue *ftk_dir_queue_join(const char *path);
 bool ftk_dir_queue_is_first(struct ftk_dir_queue *queue); /* true for NULL */
 void ftk_dir_queue_leave(struct ftk_dir_queue *queue);    /* NULL is fine */
+/* Does a process wait for this directory?  False if that cannot be found out. */
+bool ftk_dir_queue_has_waiters(const struct ftk_dir *dir);
 
 #endif

@@ -258,6 +258,8 @@ archive_now(kiln_db *db)
     if (rc != FTK_OK)
         goto out;
     FTK_TRY(db_checkpoint_interruptible(db, false));
+    if (db_has_host(db)) /* the checkpoint may have kept the log for a guest, which can start again */
+        FTK_TRY(rfl_release(db->log, lsn));
     rc = archive_wait(db, lsn);
 out:
     return rc;

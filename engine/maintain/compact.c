@@ -627,6 +627,8 @@ compact_run_claimed(kiln_db *db, const struct compact_options *options)
         FTK_TRY(options->filled(options->context));
     FTK_TRY(rounds_run(compaction));
     FTK_TRY(file_cut(compaction));
+    if (options->fills)
+        compact_owed_clear(db);
     (void)tell(compaction, 1, 1); /* the whole, exactly */
 out:
     space_pack_end(db->space);
@@ -656,9 +658,8 @@ compact_run(kiln_db *db, const struct compact_options *options)
 }
 
 ftk_status
-compact_fill(kiln_db *db, bool samples)
+compact_fill(kiln_db *db, bool samples, const struct compact_options *options)
 {
-    static const struct compact_options options = {0};
     struct compaction *compaction = NULL;
     void *memory = NULL;
     ftk_status rc;
@@ -667,7 +668,7 @@ compact_fill(kiln_db *db, bool samples)
     FTK_TRY(FTK_NEW(&compaction));
     FTK_TRY(ftk_alloc(node_pack_memory(db->page_bytes), &memory));
     compaction->db = db;
-    compaction->options = &options;
+    compaction->options = options;
     compaction->filling = true;
     compaction->samples = samples;
     compaction->move.pack_memory = memory;

@@ -27,8 +27,9 @@ ftk_status compact_run_claimed(kiln_db *db, const struct compact_options *option
 ftk_status compact_log(kiln_db *db, const struct compact_options *options);
 void compact_unclaim(kiln_db *db);
 /* Only fill the sparse leaves, without a checkpoint.  No other thread may use the database.
- * samples: a tree is skipped if its first few hundred leaves are full. */
-ftk_status compact_fill(kiln_db *db, bool samples);
+ * samples: a tree is skipped if its first few hundred leaves are full.  Of the options, only the
+ * progress callback is used. */
+ftk_status compact_fill(kiln_db *db, bool samples, const struct compact_options *options);
 /* Take the writer lock, or a checkpoint, with the wait that suits this kind of compaction. */
 ftk_status compact_writer_lock(kiln_db *db, const struct compact_options *options);
 ftk_status compact_checkpoint(kiln_db *db, const struct compact_options *options, bool forced);
@@ -41,11 +42,14 @@ void compact_reserve_shorten(kiln_db *db, bool wanted);
 
 /* Repacking would free an eighth of the live pages.  It may read the slab table. */
 bool compact_slabs_are_sparse(kiln_db *db, uint64_t pages_live);
-/* Before the checkpoint of a close: fill the leaves, if a random load has left them sparse.
- * The result is the argument `filled` of compact_at_close. */
-bool compact_before_close(kiln_db *db);
-/* Behind the checkpoint of a close: the file is compacted if that is due, and cut behind its last
- * page.  The checkpointer may be stopped then.  errors: of the cut; FTK_FAILED. */
-ftk_status compact_at_close(kiln_db *db, bool filled);
+/* Another process waits for the end of this close, or has attached to the database. */
+bool compact_close_is_awaited(kiln_db *db);
+/* A close has yielded, and no later compaction has filled the leaves. */
+bool compact_is_owed(kiln_db *db);
+void compact_owed_clear(kiln_db *db);
+/* The checkpoint of a close, with the packing that is due: leaves are filled before it, and then
+ * pages are moved and the file is truncated.  The checkpointer may be stopped afterwards.
+ * errors: those of the checkpoint and of the truncation; FTK_FAILED. */
+ftk_status compact_at_close(kiln_db *db);
 
 #endif

@@ -5,12 +5,20 @@
  * The *gap* is the free space inside the data file.  Any close moves a little of a file that is
  * half empty.  It does more only in proportion to what its open has written, so a short-lived
  * process never pays for the work of earlier ones.
+ *
+ * The packing yields to an *arrival*: a process that waits to open the database, or has attached to
+ * it.  The packing note (packing_format.h) then passes the work to one later close, and otherwise
+ * to an idle owner.
  */
 #include "cache/cache_portion.h"
 #include "engine/db/footprint.h"
 #include "engine/maintain/compact.h"
+#include "engine/maintain/packing_format.h"
 #include "engine/maintain/repack.h"
+#include "engine/txn/db_share.h"
 #include "engine/txn/txn_state.h"
+#include "ftk/clock.h"
+#include "ftk/dir_queue.h"
 
 enum {
     BYTES_MIN = 1 << 20, /* a smaller gap is not closed, and a smaller database not filled */
@@ -26,24 +34,123 @@ enum {
     REPACK_DEATHS_PART = 256, /* or after one death for so many, */
     REPACK_DEATHS_MIN = 16,   /* and these */
     REPACK_FREED_PART = 8,
+    ARRIVAL_CHECK_NS = 1000000,
 };
 
 static const uint64_t MERGED_MOVED_BYTES_MAX = UINT64_C(2) << 30;
 
-/* A replica closes to restart or to be deleted.  A secondary's mark would keep the old pages. */
+/* ---- arrivals ---- */
+
+bool
+compact_close_is_awaited(kiln_db *db)
+{
+    if (db->lock_file == NULL || db->disk != ftk_disk_native())
+        return false;
+    return ftk_file_is_marked(db->lock_file, ARRIVAL_MARK, ARRIVAL_MARK) ||
+           (db_has_host(db) && db_host.has_guests(db)) || ftk_dir_queue_has_waiters(db->dir);
+}
+
+struct packing {
+    kiln_db *db;
+    enum packing_note note; /* as the close found it */
+    bool owes;              /* it does the work of an earlier close */
+    bool skipped, canceled; /* for an arrival: work was not begun, or was not finished */
+    uint64_t checked_ns;
+};
+
+static int
+arrival_poll(void *context, uint64_t done, uint64_t total)
+{
+    struct packing *packing = context;
+    const uint64_t now_ns = ftk_clock_ns();
+
+    if (!packing->canceled && now_ns - packing->checked_ns >= ARRIVAL_CHECK_NS) {
+        packing->checked_ns = now_ns;
+        packing->canceled = compact_close_is_awaited(packing->db);
+    }
+    (void)done;
+    (void)total;
+    return packing->canceled;
+}
+
+static enum packing_note
+note_read(kiln_db *db)
+{
+    const struct ftk_error before = *ftk_error_last();
+    uint8_t note = PACKING_DONE;
+
+    if (db->lock_file != NULL && db->disk == ftk_disk_native() &&
+        ftk_file_read(db->lock_file, &note, 1, PACKING_NOTE_AT) != FTK_OK)
+        note = PACKING_DONE;
+    ftk_error_set(&before);
+    return note <= PACKING_BY_IDLE ? (enum packing_note)note : PACKING_DONE;
+}
+
+static void
+note_write(kiln_db *db, enum packing_note note)
+{
+    const struct ftk_error before = *ftk_error_last();
+    const uint8_t byte = (uint8_t)note;
+
+    (void)ftk_file_write(db->lock_file, &byte, 1, PACKING_NOTE_AT);
+    ftk_error_set(&before);
+}
+
+bool
+compact_is_owed(kiln_db *db)
+{
+    return note_read(db) != PACKING_DONE;
+}
+
+void
+compact_owed_clear(kiln_db *db)
+{
+    if (compact_is_owed(db))
+        note_write(db, PACKING_DONE);
+}
+
+static void
+note_update(const struct packing *packing, bool filled)
+{
+    enum packing_note note = packing->note;
+
+    if (packing->canceled || packing->skipped) {
+        if (note == PACKING_DONE)
+            note = PACKING_BY_CLOSE;
+        else if (packing->canceled)
+            note = PACKING_BY_IDLE;
+    } else if (packing->owes || filled) {
+        note = PACKING_DONE;
+    }
+    if (note != packing->note)
+        note_write(packing->db, note);
+}
+
+/* ---- what is due ---- */
+
+/* A replica closes to restart or to be deleted. */
+static bool
+may_pack(kiln_db *db)
+{
+    return !(db->options.flags & (KILN_NO_COMPACT | KILN_EXTERNAL_LOG)) &&
+           atomic_load(&db->merger.layers) == 0;
+}
+
+/* A secondary's mark would keep the old pages. */
 static bool
 may_rewrite(kiln_db *db)
 {
-    return !(db->options.flags & (KILN_NO_COMPACT | KILN_EXTERNAL_LOG)) &&
-           atomic_load(&db->merger.layers) == 0 &&
-           !ftk_file_is_marked(db->data, 1, db_published_id(db));
+    return may_pack(db) && !ftk_file_is_marked(db->data, 1, db_published_id(db));
 }
 
 /* Random inserts leave the leaves two thirds full, and deletes and shorter values any less.  Most
- * of them are still dirty then, so filling them first also shortens the checkpoint. */
-bool
-compact_before_close(kiln_db *db)
+ * of them are still dirty then, so filling them first also shortens the checkpoint.  Returns true if
+ * that has freed pages. */
+static bool
+leaves_fill(struct packing *packing)
 {
+    kiln_db *db = packing->db;
+    const struct compact_options options = {.progress = arrival_poll, .context = packing};
     const uint64_t portion = cache_portion(db->cache);
     struct space_stats before, after;
 
@@ -53,11 +160,14 @@ compact_before_close(kiln_db *db)
     const uint64_t changes =
         live_bytes <= SMALL_BYTES_MAX ? atomic_load(&db->footprint->loose) : db->halved;
 
-    if (changes < before.pages_live / 2 || live_bytes < BYTES_MIN ||
+    if ((changes < before.pages_live / 2 && !packing->owes) || live_bytes < BYTES_MIN ||
         live_bytes > REWRITTEN_BYTES_MAX ||
-        (live_bytes > portion && live_bytes > SMALL_BYTES_MAX) || !may_rewrite(db))
+        (live_bytes > portion && live_bytes > SMALL_BYTES_MAX) || !may_pack(db))
         return false;
-    if (compact_fill(db, live_bytes > portion) != FTK_OK)
+    packing->skipped = compact_close_is_awaited(db);
+    if (packing->skipped || !may_rewrite(db))
+        return false;
+    if (compact_fill(db, live_bytes > portion, &options) != FTK_OK && !packing->canceled)
         ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: leaves not filled: %s", db->path,
                 ftk_error_last()->text);
     space_stats(db->space, &after);
@@ -149,19 +259,47 @@ options_choose(kiln_db *db, bool filled)
     return (struct compact_options){0};
 }
 
-ftk_status
-compact_at_close(kiln_db *db, bool filled)
-{
-    const struct compact_options options = options_choose(db, filled);
+/* ---- the close ---- */
 
+static ftk_status
+pages_move(struct packing *packing, bool filled)
+{
+    kiln_db *db = packing->db;
+    struct compact_options options = options_choose(db, filled);
+    const bool due = !(db->options.flags & KILN_NO_COMPACT) && options.moved_bytes_max != 0;
+
+    if (compact_close_is_awaited(db)) {
+        packing->skipped = due && may_pack(db);
+        return FTK_OK;
+    }
+    options.progress = arrival_poll;
+    options.context = packing;
     compact_reserve_shorten(db, true);
-    if ((db->options.flags & KILN_NO_COMPACT) || options.moved_bytes_max == 0 ||
-        compact_run(db, &options) == FTK_OK)
+    if (!due || compact_run(db, &options) == FTK_OK)
         return space_trim(db->space);
-    ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: not compacted: %s", db->path,
-            ftk_error_last()->text);
+    if (!packing->canceled)
+        ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: not compacted: %s", db->path,
+                ftk_error_last()->text);
     /* Steps may be left that no header has.  So the file is not trimmed, and no checkpoint of them
      * may run concurrently with the rest of the close. */
     checkpointer_stop(db->checkpointer);
     return db_check_failed(db);
+}
+
+ftk_status
+compact_at_close(kiln_db *db)
+{
+    struct packing packing = {.db = db, .note = note_read(db)};
+    bool filled;
+    ftk_status rc;
+
+    packing.owes =
+        packing.note == PACKING_BY_CLOSE && may_rewrite(db) && !compact_close_is_awaited(db);
+    filled = leaves_fill(&packing);
+    FTK_TRY(checkpointer_run(db->checkpointer, false));
+    if (!packing.skipped && !packing.canceled)
+        FTK_TRY(pages_move(&packing, filled || packing.owes));
+    note_update(&packing, filled);
+out:
+    return rc;
 }

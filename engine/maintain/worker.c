@@ -9,6 +9,7 @@
 #include "engine/db/early_hooks.h"
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"
+#include "engine/maintain/compact.h"
 #include "engine/maintain/merger.h"
 #include "engine/tree/layers_unsorted.h"
 #include "engine/txn/db_share.h"
@@ -514,7 +515,8 @@ worker_catch_up(kiln_db *db)
         db_extension_records.job_end(worker->job);
     worker->job = NULL;
     for (uint32_t steps = 0;
-         rc == FTK_OK && more && (steps < CLOSE_STEPS_MIN || ftk_clock_ns() < deadline_ns);
+         rc == FTK_OK && more && (steps < CLOSE_STEPS_MIN || ftk_clock_ns() < deadline_ns) &&
+         !compact_close_is_awaited(db);
          steps++) {
         struct extension_step step = {
             .db = db, .closing = true, .timeout_ms = UINT32_MAX, .work = WORK_DEFAULT};

@@ -5,6 +5,7 @@
  * it, so a message may be posted with any lock of kiln held.  Who posts never waits for room.
  */
 #include <stdio.h>
+#include <string.h>
 
 #include "engine/monitor/monitor_internal.h"
 #include "ftk/mem.h"
@@ -77,7 +78,8 @@ kiln_inbox_new(kiln_options *options_inout, kiln_inbox **inbox_out)
     *inbox_out = NULL;
     if (options_inout->size < offsetof(kiln_options, event_context) + sizeof(void *))
         return FTK_FAIL(FTK_INVALID, "kiln_options: size is not set; call kiln_options_init");
-    FTK_TRY(ftk_zalloc(sizeof(*inbox), &memory));
+    FTK_TRY(ftk_alloc(sizeof(*inbox), &memory));
+    memset(memory, 0, offsetof(kiln_inbox, lent)); /* a letter is written before it is read */
     inbox = memory;
     ftk_mutex_init(&inbox->mutex);
     ftk_cond_init(&inbox->changed);

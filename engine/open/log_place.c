@@ -23,7 +23,6 @@
 #include "ftk/mem.h"
 #include "ftk/rights.h"
 
-#define LOG_DIR "rfl"
 #define LOG_GAP (UINT64_C(1) << 40)
 
 /* ---- the place ------------------------------------------------------------------------------- */

@@ -8,6 +8,8 @@
 
 #include "engine/txn/db_state.h"
 
+#define LOG_DIR "rfl" /* unless the header names another place */
+
 /* A database of which nothing is there yet: its log's place has no other log.  Nothing is changed.
  * errors: FTK_FOREIGN, those of open. */
 ftk_status log_place_is_free(kiln_db *db);

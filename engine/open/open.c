@@ -862,20 +862,16 @@ db_close(kiln_db *db)
         return FTK_FAIL(FTK_STATE, "%llu transactions or checkpoints are still active",
                         (unsigned long long)open_txns);
     }
-    const bool has_guests = db_host.leave(db); /* their writers wait for this close */
-    if (has_guests)
-        ftk_lease_leave_to_domain(db->lock_file);
-    else
+    bool has_guests = db_host.leave(db); /* their writers wait for this close */
+    if (!has_guests)
         worker_catch_up(db);
     db_monitor.end(db);
     warm_end(db);
     if (!db->read_only && db->memory_disk == NULL && atomic_load(&db->failed) == FTK_OK) {
-        const bool filled = !has_guests && compact_before_close(db);
-
-        rc = checkpointer_run(db->checkpointer, false);
-        if (rc == FTK_OK && !has_guests)
-            rc = compact_at_close(db, filled);
-        if (rc == FTK_OK && !has_guests)
+        db_host.admit(db); /* a reader that arrives does not wait for the checkpoint */
+        rc = compact_at_close(db);
+        has_guests = db_host.leave(db);
+        if (rc == FTK_OK && !has_guests && !compact_close_is_awaited(db))
             rc = log_shrink(db);
         if (rc == FTK_OK)
             warm_file_write(db);
@@ -888,6 +884,8 @@ db_close(kiln_db *db)
     } else if (!db->read_only && rc == FTK_OK) {
         rc = db_check_failed(db);
     }
+    if (has_guests)
+        ftk_lease_leave_to_domain(db->lock_file);
     db_free(db);
     return rc;
 }

@@ -15,6 +15,7 @@
 #include "engine/open/log_place.h"
 #include "engine/open/open.h"
 #include "engine/share/guest_alone.h"
+#include "engine/share/guest_archive.h"
 #include "engine/share/guest_wait.h"
 #include "engine/share/ownership.h"
 #include "ftk/lease.h"
@@ -372,6 +373,7 @@ guest_open(const char *path, const kiln_options *options, kiln_db **handle_out)
         FTK_TRY(share_owner_await(handle->dir, options, &patience));
     FTK_TRY(rc);
     FTK_TRY(options_keep(handle->guest));
+    FTK_TRY(guest_archive_begin(handle->guest));
     FTK_TRY(guest_alone_begin(handle->guest));
     *handle_out = handle;
     handle = NULL;

@@ -63,6 +63,14 @@ struct guest_window {
     uint64_t since_ns, own, all_before;
 };
 
+/* What the keeper knows of segments that wait for the archive: guest_archive.h. */
+struct guest_archive {
+    uint64_t check_ns; /* the time of the next check */
+    uint32_t checks;   /* in a row that have found some */
+    uint64_t until_ns; /* it asks for the ownership until then; 0: it does not ask */
+    char offered[32];  /* the newest segment when it last acted */
+};
+
 struct guest {
     kiln_db *handle;
     struct ring ring;
@@ -93,6 +101,7 @@ struct guest {
     uint32_t log_readers; /* views that are being built */
 
     struct ftk_job keeper;
+    struct guest_archive archive;
     struct memory_part memory;
     bool duty_seen;       /* by the keeper's last run */
     uint64_t duty_ns;     /* it takes over for no duty before this time */

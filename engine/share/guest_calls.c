@@ -9,6 +9,7 @@
 
 #include "engine/monitor/monitor_client.h"
 #include "engine/open/durable_pin.h"
+#include "engine/share/guest_archive.h"
 #include "engine/share/guest_wait.h"
 #include "engine/share/ownership.h"
 #include "ftk/clock.h"
@@ -17,7 +18,6 @@
 enum {
     REPORT_MS = 250,     /* then the status page is used, because the owner may be stopped */
     UNHEARD_MS = 120000, /* an owner has no socket while it opens or closes */
-    ARCHIVE_MS = 5000,   /* for the process with the archive callback to become the owner */
 };
 #define RETRY_NS (2 * RING_MS)
 
@@ -108,30 +108,6 @@ checkpoint_has(struct guest *guest, uint64_t sequence)
            lsn <= atomic_load(&guest->ring.shared->checkpoint_lsn);
 }
 
-/* Only a process with the callback can archive.  That may be a dormant owner, which keeps its
- * socket.  errors: FTK_NOTFOUND (the job is to be placed as any other). */
-static ftk_status
-archive_place(struct asking *asking)
-{
-    struct guest *guest = asking->handle->guest;
-    const uint64_t deadline_ns = ftk_clock_ns() + ARCHIVE_MS * RING_MS;
-    ftk_status rc = FTK_NOTFOUND;
-
-    if (!atomic_load(&guest->attached) || atomic_load(&guest->ring.shared->yields) == 0)
-        return rc;
-    if (asking->handle->options.archive == NULL) {
-        if (!guest_has_owner(guest) && atomic_load(&guest->tenure) == NULL)
-            rc = owner_ask(asking, deadline_ns);
-        return rc == FTK_OK || rc == FTK_IO || asking->canceled ? rc : FTK_NOTFOUND;
-    }
-    while (!ownership_is_held(guest) && ftk_clock_ns() < deadline_ns &&
-           guest_owner_ensure(guest) == FTK_OK && !ownership_is_held(guest)) {
-        ownership_ask(guest);
-        ftk_clock_sleep_ns(RETRY_NS);
-    }
-    return rc;
-}
-
 /* A checkpoint that would write nothing does not displace a dormant owner. */
 static bool
 is_needless(struct guest *guest, const struct db_job *job)
@@ -153,8 +129,6 @@ job_place(kiln_db *handle, const struct db_job *job)
 
     if (is_needless(guest, job))
         return FTK_OK;
-    if (job->kind == DB_JOB_ARCHIVE && (rc = archive_place(&asking)) != FTK_NOTFOUND)
-        return rc;
     for (;;) {
         if (atomic_load(&guest->attached) &&
             atomic_load(&guest->ring.shared->published) == RING_RETIRED)
@@ -181,17 +155,68 @@ job_place(kiln_db *handle, const struct db_job *job)
     }
 }
 
+/* errors: FTK_INUSE (no process with the callback is the owner yet), and those of the job. */
+static ftk_status
+archive_try(struct asking *asking)
+{
+    kiln_db *handle = asking->handle;
+    struct guest *guest = handle->guest;
+    ftk_status rc = FTK_INUSE;
+
+    if (handle->options.archive != NULL) {
+        rc = guest_archiver_install(guest);
+        if (rc == FTK_UNSUPPORTED) /* the owner refuses the job in its own words */
+            return job_place(handle, asking->job);
+        if (rc == FTK_OK)
+            rc = job_place(handle, asking->job);
+    } else if (!guest_archiver_summon(guest, true)) {
+        return job_place(handle, asking->job);
+    } else if (guest_owner_archives(guest)) {
+        rc = owner_ask(asking, UINT64_MAX);
+        if (!asking->canceled && (rc == FTK_NOTFOUND || rc == FTK_WOULDBLOCK || rc == FTK_CANCELED))
+            rc = FTK_INUSE;
+    }
+    if (rc == FTK_STATE && atomic_load(&guest->attached) && !guest_owner_archives(guest))
+        return FTK_INUSE; /* the ownership has moved on */
+    return rc;
+}
+
+static ftk_status
+archive_place(kiln_db *handle, const struct db_job *job)
+{
+    const uint64_t deadline_ns = ftk_clock_ns() + ARCHIVER_WAIT_NS;
+    struct asking asking = asking_begin(handle, job);
+    ftk_status rc;
+
+    while ((rc = archive_try(&asking)) == FTK_INUSE) {
+        if (ftk_clock_ns() >= deadline_ns)
+            FTK_TRY(FTK_FAIL(FTK_TIMEOUT,
+                             "cannot archive %.100s: the process with the archive callback has not "
+                             "become the owner; a process is stopped or in a long transaction",
+                             handle->path));
+        FTK_TRY(asking_poll(&asking, 0, 0));
+        ftk_clock_sleep_ns(RETRY_NS);
+    }
+out:
+    if (handle->options.archive == NULL)
+        (void)guest_archiver_summon(handle->guest, false);
+    return rc;
+}
+
 static ftk_status
 guest_job(kiln_db *handle, const struct db_job *job)
 {
     ftk_status rc = db_check_caller(handle);
 
     if (rc == FTK_OK && handle->read_only)
-        rc = FTK_FAIL(FTK_READONLY, "the database is open read-only");
+        rc = db_write_refusal(handle);
     if (rc != FTK_OK)
         return db_answer(handle, rc);
     atomic_fetch_add(&handle->open_txns, 1);
-    rc = db_answer(handle, job_place(handle, job));
+    if (job->kind == DB_JOB_ARCHIVE || job->kind == DB_JOB_ERASE) /* erasing archives the log */
+        rc = db_answer(handle, archive_place(handle, job));
+    else
+        rc = db_answer(handle, job_place(handle, job));
     atomic_fetch_sub(&handle->open_txns, 1);
     return rc;
 }

@@ -71,6 +71,7 @@ owner_announce(struct host *host)
 
     atomic_store(&shared->heir, 0);
     atomic_store(&shared->yields, host->db->tenure != NULL);
+    atomic_store(&shared->archives, host->db->options.archive != NULL);
     atomic_store(&shared->owner_process, host->ring.process);
     atomic_store(&shared->owner, host->ring.token);
 }
@@ -435,6 +436,19 @@ host_leave(kiln_db *db)
 }
 
 static void
+host_admit(kiln_db *db)
+{
+    if (db_has_host(db))
+        atomic_store(&db->host->ring.shared->admits, 1);
+}
+
+static bool
+host_has_guests(kiln_db *db)
+{
+    return ring_is_attached_elsewhere(&db->host->ring);
+}
+
+static void
 host_end(kiln_db *db)
 {
     host_free(db->host);
@@ -459,4 +473,6 @@ const struct db_host_ops db_host = {.find = host_find,
                                     .pause = host_pause,
                                     .resume = host_resume,
                                     .leave = host_leave,
+                                    .admit = host_admit,
+                                    .has_guests = host_has_guests,
                                     .end = host_end};

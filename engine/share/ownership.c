@@ -7,6 +7,7 @@
 #include "engine/maintain/warm.h"
 #include "engine/open/monitor_door.h"
 #include "engine/open/open.h"
+#include "engine/share/guest_archive.h"
 #include "engine/share/hosting.h"
 #include "ftk/clock.h"
 #include "ftk/interrupt.h"
@@ -546,6 +547,7 @@ dormant_review(struct tenure *tenure)
 uint64_t
 ownership_review(struct guest *guest)
 {
+    const bool is_heir = guest_archive_review(guest);
     struct tenure *tenure;
 
     if (!ftk_mutex_try_lock(&guest->takeover))
@@ -560,6 +562,8 @@ ownership_review(struct guest *guest)
     ftk_mutex_unlock(&guest->takeover);
     if (has_pace(OWNERSHIP_RESTLESS))
         return RESTLESS_NS;
+    if (is_heir)
+        return HEIR_NS / 4;
     return tenure == NULL ? 0 : is_in_state(tenure, TENURE_DORMANT) ? DORMANT_NS : ACTIVE_NS;
 }
 

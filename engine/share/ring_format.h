@@ -70,6 +70,7 @@ struct ring_shared {
     _Atomic uint64_t owner;          /* its token; 0: it is dormant, has closed, or is opening */
     _Atomic uint32_t owner_process;  /* its process id, for messages */
     _Atomic uint32_t yields;         /* it has KILN_SHARED: it waits for guests, and gives way */
+    _Atomic uint32_t archives;       /* it has an archive callback */
     _Atomic uint64_t opens;          /* grows with each open for writing */
     _Atomic uint64_t settled;        /* db_environment.settled */
     _Atomic uint64_t vacant_ns;      /* when the last owner gave way */

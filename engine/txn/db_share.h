@@ -20,6 +20,8 @@
 
 /* Further marks on the file "lock".  As root marks they would name pages beyond any file. */
 #define ARRIVAL_MARK (SHARE_MARK - 1) /* a process waits for the holder of the lock */
+#define ARCHIVER_MARK (SHARE_MARK - 3) /* a handle with KILN_SHARED has an archive callback */
+#define ARCHIVE_WANTED_MARK (SHARE_MARK - 4) /* a handle without one waits in kiln_archive_now */
 /* This plus its process id: the handle was the first to open for writing, or has been the owner.
  * It keeps out opens without KILN_SHARED, as the lock would. */
 #define CLAIM_MARK_MIN (SHARE_MARK - (UINT64_C(1) << 23))
@@ -60,10 +62,13 @@ struct db_host_ops {
     void (*request_end)(kiln_db *db);
 
     /* The steps of a close; each does nothing without a host.  Between `pause` and `resume` it has
-     * no transaction open.  `leave` follows `pause`, and returns true if guests remain. */
+     * no transaction open.  `leave` follows `pause`, and returns true if guests remain.  If
+     * none do, no process can attach until `admit`, which another `leave` must follow. */
     void (*pause)(kiln_db *db);
     void (*resume)(kiln_db *db);
     bool (*leave)(kiln_db *db);
+    void (*admit)(kiln_db *db);
+    bool (*has_guests)(kiln_db *db); /* after `leave`; it needs a host */
     void (*end)(kiln_db *db);
 };
 extern const struct db_host_ops db_host;

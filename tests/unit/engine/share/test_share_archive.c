@@ -1,0 +1,179 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tests/unit/engine/share/test_share_archive.c -- archiving while the ownership moves. */
+#include <glob.h>
+
+#include "ftk/clock.h"
+#include "tests/unit/engine/share/share_testing.h"
+
+static const char *archive;
+
+static void
+archive_case_begin(enum ownership_pace pace)
+{
+    case_begin();
+    ownership_pace_set(pace);
+    archive = test_path("archive");
+}
+
+static kiln_db *
+open_archiver(void)
+{
+    kiln_options options = options_with(KILN_SHARED | KILN_CREATE);
+    kiln_db *db;
+
+    options.archive = kiln_archive_to_dir;
+    options.archive_context = (void *)(uintptr_t)archive;
+    MUST(kiln_open(path, &options, &db));
+    return db;
+}
+
+static size_t
+segments_in(const char *dir)
+{
+    char pattern[1100];
+    glob_t found;
+    size_t count;
+
+    (void)snprintf(pattern, sizeof(pattern), "%.1000s/*.rfl", dir);
+    if (glob(pattern, 0, NULL, &found) != 0)
+        return 0;
+    count = found.gl_pathc;
+    globfree(&found);
+    return count;
+}
+
+static void
+backup_take(kiln_db *db)
+{
+    kiln_backup_options options = KILN_BACKUP_OPTIONS_INIT;
+
+    options.path = test_path("backup");
+    MUST(kiln_backup(db, &options, NULL));
+}
+
+/* The number of key 1 after a restore from the backup and the archive.  until_ns 0: to its end. */
+static uint64_t
+restored_number(const char *name, uint64_t until_ns)
+{
+    kiln_restore_options options = KILN_RESTORE_OPTIONS_INIT;
+    const char *backup = test_path("backup");
+    uint64_t number;
+    kiln_db *db;
+
+    options.paths = &backup;
+    options.count = 1;
+    options.archive_dir = archive;
+    options.target = until_ns != 0 ? KILN_RESTORE_TIME : options.target;
+    options.target_value = until_ns;
+    MUST(kiln_restore(test_path(name), &options, NULL));
+    MUST(kiln_open(test_path(name), NULL, &db));
+    number = load(db, 1);
+    MUST(kiln_check(db, NULL));
+    MUST(kiln_close(db));
+    return number;
+}
+
+static void
+archive_now_succeeds_while_a_guest_holds_the_log(void)
+{
+    kiln_db *db, *reader;
+
+    archive_case_begin(OWNERSHIP_STEADY);
+    db = open_archiver();
+    reader = open_guest(KILN_OPEN_READONLY);
+    MUST(ftk_file_mark(reader->guest->ring.file, RING_MARK_READS_LOG, true));
+    for (uint64_t i = 1; i <= 3; i++) {
+        STORE(db, 1, i);
+        MUST(kiln_archive_now(db));
+        CHECK_EQ(segments_in(archive), i);
+    }
+    CHECK_EQ(load(reader, 1), 3);
+    MUST(kiln_close(reader));
+    MUST(kiln_close(db));
+}
+
+static void
+an_archiver_that_arrives_later_loses_no_segment(void)
+{
+    kiln_db *db, *plain;
+
+    archive_case_begin(OWNERSHIP_STEADY);
+    plain = open_owner();
+    STORE(plain, 1, 1);
+    db = open_archiver();
+    backup_take(db);
+    for (uint64_t i = 2; i <= 6; i++) {
+        MUST(store_try(plain, 1, i, LARGE_BYTES, KILN_OS));
+        MUST(kiln_checkpoint(plain));
+    }
+    MUST(kiln_archive_now(db));
+    CHECK_EQ(restored_number("restored", 0), 6);
+    MUST(kiln_close(plain));
+    MUST(kiln_close(db));
+}
+
+static void
+an_idle_archiver_collects_what_a_visitor_has_left(void)
+{
+    kiln_db *db, *visitor;
+
+    archive_case_begin(OWNERSHIP_NORMAL);
+    MUST(kiln_close(open_archiver()));
+    db = open_archiver();
+    visitor = open_with(KILN_SHARED);
+    for (uint64_t i = 1; i <= 4; i++)
+        MUST(store_try(visitor, 1, i, LARGE_BYTES, KILN_OS));
+    MUST(kiln_close(visitor));
+    AWAIT(segments_in(archive) >= 2 && segments_in(file_path("rfl")) == 1);
+    MUST(kiln_close(db));
+}
+
+static void
+archive_now_works_from_a_process_without_the_callback(void)
+{
+    kiln_db *db, *plain;
+
+    archive_case_begin(OWNERSHIP_STEADY);
+    MUST(kiln_close(open_archiver()));
+    plain = open_owner();
+    backup_take(plain);
+    GIVES(kiln_archive_now(plain), KILN_STATE);
+    db = open_archiver();
+    STORE(plain, 1, 5);
+    CHECK(is_owner(plain));
+    MUST(kiln_archive_now(plain));
+    CHECK_EQ(restored_number("restored", 0), 5);
+    MUST(kiln_close(db));
+    MUST(kiln_close(plain));
+}
+
+static void
+a_point_in_time_is_restored_across_handovers(void)
+{
+    enum { ROUNDS = 12, MIDDLE = 7 };
+    uint64_t middle_ns = 0;
+    kiln_db *dbs[2];
+
+    archive_case_begin(OWNERSHIP_RESTLESS);
+    dbs[0] = open_archiver();
+    dbs[1] = open_with(KILN_SHARED);
+    backup_take(dbs[1]);
+    for (uint64_t i = 1; i <= ROUNDS; i++) {
+        AWAIT(!is_owner(dbs[0]) && !is_owner(dbs[1]));
+        MUST(store_try(dbs[i % 2], 1, i, LARGE_BYTES / 2, KILN_OS));
+        usleep(20000); /* commits have the time of a coarse clock */
+        middle_ns = i == MIDDLE ? ftk_clock_wall_ns() : middle_ns;
+        usleep(20000);
+    }
+    MUST(kiln_archive_now(dbs[0]));
+    CHECK_EQ(restored_number("middle", middle_ns), MIDDLE);
+    CHECK_EQ(restored_number("end", 0), ROUNDS);
+    MUST(kiln_close(dbs[0]));
+    MUST(kiln_close(dbs[1]));
+}
+
+TEST_MAIN("share_archive", TEST(archive_now_succeeds_while_a_guest_holds_the_log),
+          TEST(an_archiver_that_arrives_later_loses_no_segment),
+          TEST(an_idle_archiver_collects_what_a_visitor_has_left),
+          TEST(archive_now_works_from_a_process_without_the_callback),
+          TEST(a_point_in_time_is_restored_across_handovers))
