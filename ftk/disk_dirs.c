@@ -13,6 +13,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <linux/openat2.h>
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -85,6 +86,10 @@ dir_failed(const char *operation, const struct ftk_dir *dir, int err)
 void
 ftk__fill_standard(void)
 {
+    struct pollfd standard[] = {{.fd = 0}, {.fd = 1}, {.fd = 2}};
+
+    if (poll(standard, 3, 0) == 0) /* a closed one would report POLLNVAL */
+        return;
     for (int fd = 0; fd <= STDERR_FILENO; fd++)
         if (fcntl(fd, F_GETFD) < 0 && errno == EBADF) {
             int filler = open("/dev/null", O_RDONLY);

@@ -10,8 +10,8 @@
  * 1. `users` counts the operations in flight.  Only a file without users is parked.
  * 2. A file is opened again only if the name leads to the same inode.
  * 3. A lock cannot move to the new descriptor, so a locked file keeps its anchor until the close.
- * 4. A mark does move, because a file must not see its own mark as that of another open.  A file
- *    with several marks, or with a mark and a lock, is not parked.
+ * 4. Marks do move, because a file must not see its own mark as that of another open.  A file that
+ *    has had more than MARKS_MAX marks at once, or a mark and a lock, is not parked.
  * 5. Beyond the kept descriptors, a job parks each file that has been unused for a period.  A burst
  *    of opens does not wait for that, and parks the oldest file for each new descriptor.  It spares
  *    *hot* files, which were needed again within a period of being parked.
@@ -41,6 +41,7 @@
 enum {
     BURST = 32, /* descriptors beyond the kept ones, before rule 5 parks files at once */
     SHORTAGE_TRIES = 100,
+    MARKS_MAX = 4,
 };
 
 struct ftk__park {
@@ -56,8 +57,9 @@ struct ftk__park {
 
     struct ftk_mutex mutex; /* guards what follows, and changes of PARKED */
     void *anchor;           /* NULL: none */
-    bool lockable, locked, marked, stays;
-    uint64_t mark;
+    bool lockable, locked, stays;
+    uint32_t mark_count;
+    uint64_t marks[MARKS_MAX];
     uint64_t parked_ns;
 
     struct ftk__park *previous, *next; /* guarded by the list's mutex, as what follows */
@@ -119,6 +121,18 @@ chain_remove(struct chain *chain, struct ftk__park *park)
         atomic_fetch_sub(&list.count, 1);
 }
 
+/* A process with few files needs no timer thread.  Without one a file stays as it is. */
+static void
+job_wake_at(struct ftk__park *park, uint64_t deadline_ns)
+{
+    const struct ftk_error before = *ftk_error_last();
+
+    if (ftk_job_timer_ensure(&park->job) == FTK_OK)
+        ftk_job_wake_at(&park->job, deadline_ns);
+    else
+        ftk_error_set(&before);
+}
+
 /* Rule 7. */
 static void
 refill_at(uint64_t deadline_ns)
@@ -128,7 +142,7 @@ refill_at(uint64_t deadline_ns)
     while (park != NULL && park->refused)
         park = park->next;
     if (park != NULL)
-        ftk_job_wake_at(&park->job, deadline_ns);
+        job_wake_at(park, deadline_ns);
 }
 
 /* The file has got a descriptor. */
@@ -146,7 +160,7 @@ list_add(struct ftk__park *park, bool hot)
     too_many = atomic_load(&list.count) > kept;
     ftk_mutex_unlock(&list.mutex);
     if (too_many)
-        ftk_job_wake_at(&park->job, ftk_job_next_tick(IDLE_NS));
+        job_wake_at(park, ftk_job_next_tick(IDLE_NS));
 }
 
 /* ---- parking ---- */
@@ -372,7 +386,9 @@ unpark(struct ftk__park *park)
         return FTK_FAIL_OS(FTK_IO, err, "%s was closed while idle, and cannot be opened again: %s",
                            park->path,
                            err == ENOENT ? "it was removed or moved" : ftk__errno_text(err));
-    if (park->marked && (rc = ftk__native_mark(&park->file->base, park->mark, true)) != FTK_OK) {
+    for (uint32_t i = 0; i < park->mark_count && rc == FTK_OK; i++)
+        rc = ftk__native_mark(&park->file->base, park->marks[i], true);
+    if (rc != FTK_OK) {
         reopen_undo(park);
         return rc;
     }
@@ -421,7 +437,7 @@ ftk__park_locked(struct ftk__park *park)
         return;
     ftk_mutex_lock(&park->mutex);
     park->locked = true;
-    park->stays |= park->marked;
+    park->stays |= park->mark_count > 0;
     ftk_mutex_unlock(&park->mutex);
 }
 
@@ -438,7 +454,7 @@ ftk__park_unlock_end(struct ftk__park *park)
 {
     if (park == NULL)
         return;
-    FTK_ASSERT(!park->marked || park->stays);
+    FTK_ASSERT(park->mark_count == 0 || park->stays);
     park->locked = false;
     anchor_drop(park);
     ftk_mutex_unlock(&park->mutex);
@@ -447,12 +463,18 @@ ftk__park_unlock_end(struct ftk__park *park)
 void
 ftk__park_marked(struct ftk__park *park, uint64_t number, bool set)
 {
+    uint32_t i = 0;
+
     if (park == NULL)
         return;
     ftk_mutex_lock(&park->mutex);
-    park->stays |= park->locked || (park->marked && park->mark != number);
-    park->marked = set;
-    park->mark = number;
+    while (i < park->mark_count && park->marks[i] != number)
+        i++;
+    park->stays |= park->locked || (set && i == MARKS_MAX);
+    if (!set && i < park->mark_count)
+        park->marks[i] = park->marks[--park->mark_count];
+    else if (set && i == park->mark_count && i < MARKS_MAX)
+        park->marks[park->mark_count++] = number;
     ftk_mutex_unlock(&park->mutex);
 }
 
@@ -487,20 +509,19 @@ park_new(const struct ftk__park *model)
     const struct ftk_error before = *ftk_error_last();
     struct ftk__park *park = NULL;
 
-    if (FTK_NEW(&park) == FTK_OK) {
-        *park = *model;
-        if (ftk_job_open(&park->job, "kiln-park", FTK_JOB_PERIODIC, job_run, park) == FTK_OK) {
-            park->forks = ftk_forks();
-            atomic_init(&park->used, true);
-            ftk_mutex_init(&park->mutex);
-            burst_limit();
-            list_add(park, false);
-            return park;
-        }
+    if (FTK_NEW(&park) != FTK_OK) {
+        ftk_error_set(&before);
+        return NULL;
     }
-    ftk_free(park);
-    ftk_error_set(&before);
-    return NULL;
+    *park = *model;
+    ftk_job_open_stopped(&park->job, "kiln-park", FTK_JOB_PERIODIC, job_run, park);
+    ftk_job_resume(&park->job);
+    park->forks = ftk_forks();
+    atomic_init(&park->used, true);
+    ftk_mutex_init(&park->mutex);
+    burst_limit();
+    list_add(park, false);
+    return park;
 }
 
 void

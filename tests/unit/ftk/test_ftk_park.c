@@ -92,6 +92,7 @@ locks_and_marks_last_until_the_close(void)
     locked = file_with("locked", 'l');
     marked = file_with("marked", 'm');
     REQUIRE_OK(ftk_file_lock(locked, true));
+    REQUIRE_OK(ftk_file_mark(marked, 5, true));
     REQUIRE_OK(ftk_file_mark(marked, 7, true));
     for (unsigned round = 0; round < 2; round++) {
         all_park();
@@ -100,7 +101,9 @@ locks_and_marks_last_until_the_close(void)
         CHECK(!ftk_file_is_marked(marked, 0, INT64_MAX));
         CHECK(holds("dir/locked") == 1 && holds("dir/marked") == 2);
     }
+    CHECK_OK(ftk_file_mark(marked, 5, false));
     all_park();
+    CHECK_EQ(holds("dir/marked"), 2);
     CHECK_OK(ftk_file_mark(marked, 7, false));
     CHECK_EQ(holds("dir/marked"), 0);
     ftk_file_close(locked);
