@@ -593,8 +593,12 @@ begin_finish(kiln_sql_statement *statement)
     sql->savepoint[0] = '\0';
     if (statement->kind == BEGIN_IMMEDIATE) {
         SQL_TRY(sql_join(sql));
-        SQL_TRY(sql_writer_begin(sql));
-        rc = sql_sync(sql, NULL);
+        rc = sql_writer_begin(sql);
+        /* Without write permission it acts as BEGIN, as in SQLite.  Frameworks use it for reads. */
+        if (rc == KILN_READONLY && kiln_error_last()->os_errno != 0)
+            rc = sql->status = KILN_OK;
+        else if (rc == KILN_OK)
+            rc = sql_sync(sql, NULL);
     }
 out:
     if (rc != KILN_OK)
