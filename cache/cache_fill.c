@@ -45,6 +45,9 @@ cache__fill_around(struct cache *cache, uint64_t page_id)
 
     if (!cache_reads_around(cache) || atomic_load(&cache->fills) > 0)
         return;
+    /* A cache that spills may serve only one query, and finds most pages in the kernel's cache. */
+    if (cache->spill_open != NULL && atomic_load(&cache->misses) <= NEIGHBOURS)
+        return;
     bits = cache->in_use(cache->context, first) >> (from - first);
     for (uint64_t i = 0; i < NEIGHBOURS; i++)
         if ((bits >> i & 1) != 0 && from + i != page_id)

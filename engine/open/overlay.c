@@ -10,10 +10,8 @@
 #include "engine/open/marked_pages.h"
 #include "engine/open/open_internal.h"
 #include "engine/recovery/recovery.h"
-#include "engine/txn/db_share.h"
 #include "ftk/lease.h"
 #include "ftk/temp_file.h"
-#include "ftk/unlock.h"
 #include "rfl/rfl_peek.h"
 
 /* Caches are keyed by snapshot id, and a reader may move from one overlay to the next. */
@@ -136,6 +134,17 @@ closed_map_read(kiln_db *db, const struct header *header)
     return false;
 }
 
+/* Nothing changes the view of a closed database, so no job has to spill its pages. */
+static ftk_status
+idle_checkpointer_open(kiln_db *db)
+{
+    const struct checkpointer_options options = {
+        .cache = db->cache, .hooks = &db->hooks, .log = &db->log_to};
+
+    checkpoint_hooks_init(db);
+    return checkpointer_open(&options, &db->checkpointer);
+}
+
 static ftk_status
 storage_open(kiln_db *db, uint64_t births, struct header *header, bool *closed_out)
 {
@@ -164,7 +173,7 @@ storage_open(kiln_db *db, uint64_t births, struct header *header, bool *closed_o
     space_set_durable(db->space, own.snapshot.id);
     db->history = header->history;
     FTK_TRY(log_place_find(db, header));
-    rc = db_checkpointer_open(db);
+    rc = *closed_out ? idle_checkpointer_open(db) : db_checkpointer_open(db);
 out:
     return rc;
 }
@@ -185,12 +194,15 @@ out:
     return rc;
 }
 
+/* The close gives up the lock, and the marks that tell others to wait for it. */
 static void
-lock_give_up(kiln_db *db)
+lock_file_reopen(kiln_db *db)
 {
-    ftk_file_unlock(db->lock_file);
-    if (db->lock_file != NULL)
-        (void)ftk_file_mark(db->lock_file, SHARE_MARK, false);
+    ftk_file_close(db->lock_file);
+    db->lock_file = NULL;
+    if (ftk_file_open_in(db->dir, "lock", FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE, &db->lock_file) ==
+        FTK_OK)
+        ftk_file_refresh(db->lock_file);
 }
 
 /* The log is in its place, and no copy of the database has opened it for writing. */
@@ -248,11 +260,7 @@ overlay_open(const struct overlay_options *options, kiln_db **db_out)
         FTK_TRY(durable_guests_heed(db));
     if (options->alone && !(closed && log_is_untouched(db)))
         FTK_TRY(log_replay_all(db, &header));
-    if (options->alone)
-        lock_give_up(db);
-    else
-        (void)ftk_file_open_in(db->dir, "lock", FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE,
-                               &db->lock_file);
+    lock_file_reopen(db);
     root_mark(db, true);
     FTK_TRY(merger_recount(db));
     *db_out = db;
