@@ -6,8 +6,9 @@
 #include "tests/unit/rfl/rfl_testing.h"
 
 #define MS UINT64_C(1000000)
+#define MIB (UINT64_C(1) << 20)
 
-enum { MIB = 1 << 20, RECORD_BYTES = MIB / 4 };
+enum { RECORD_BYTES = 256 << 10 };
 
 static struct rfl_log *log_;
 static uint64_t appended;
