@@ -13,6 +13,7 @@
 
 #include "ftk/bytes.h"
 #include "ftk/disk_internal.h"
+#include "ftk/park.h"
 #include "ftk/rights.h"
 
 /* The kernel's form of an ACL: a version of 4 bytes, then entries in the order of their tags.  An
@@ -237,6 +238,16 @@ ftk_name_acl_give(const struct ftk_dir *dir, const char *name, struct ftk_file *
         (void)lsetxattr(path, ACL_NAME, acl, size, 0); /* /proc is not mounted */
 }
 
+bool
+ftk_rights_are_pending(const struct ftk_dir *dir, const char *name)
+{
+    struct stat about;
+
+    return dir->disk == ftk_disk_native() &&
+           fstatat(((const struct native_dir *)dir)->fd, name, &about, AT_SYMLINK_NOFOLLOW) == 0 &&
+           about.st_size == 0;
+}
+
 static bool
 is_member(uid_t user, gid_t group)
 {
@@ -260,10 +271,13 @@ ftk_rights_check(struct ftk_file *model)
 {
     const uid_t user = geteuid();
     struct ftk__rights rights;
+    ftk_status rc;
     int fd;
 
     if (user == 0 || model->disk != ftk_disk_native())
         return FTK_OK;
+    if ((rc = ftk_file_unpark(model)) != FTK_OK)
+        return rc;
     fd = ftk__native_file(model)->fd;
     rights_read(fd, &rights);
     if (!rights.known || rights.uid == user || rights.uid == 0 ||

@@ -36,10 +36,14 @@ void ftk_file_owner_take(struct ftk_file *file, const struct ftk_dir *dir, const
 void ftk_name_acl_give(const struct ftk_dir *dir, const char *name, struct ftk_file *model,
                        bool always);
 
+/* A new file has its name before its rights.  After a denied open, returns true if `name` is still
+ * empty: its creator may be about to give them, or was killed before. */
+bool ftk_rights_are_pending(const struct ftk_dir *dir, const char *name);
+
 /*
  * Would the model's owner be able to write the files that this process creates?  Without ACLs that
  * takes a group which the system's user database lists for the owner, or permissions for all.
- * errors: FTK_IO, with EACCES.
+ * errors: FTK_IO, with EACCES; those of ftk_file_unpark.
  */
 ftk_status ftk_rights_check(struct ftk_file *model);
 

@@ -6,6 +6,7 @@
  * it has seen another process's mark.  It then checks `admits`, while an owner that wants to remove
  * the file clears `admits` and then checks the marks.  One of the two sees the other.
  */
+#include <errno.h>
 #include <string.h>
 
 #include "engine/open/durable_pin.h"
@@ -14,6 +15,7 @@
 #include "ftk/park.h"
 #include "ftk/process.h"
 #include "ftk/random.h"
+#include "ftk/rights.h"
 #include "ftk/shared_map.h"
 
 static struct ring_label
@@ -54,10 +56,13 @@ out:
     return rc;
 }
 
+/* A denied open is repeated, because the file may have got its rights just before the check. */
 static ftk_status
 file_open(struct ring *ring, const kiln_db *db)
 {
+    const unsigned flags = FTK_OPEN_LOCKABLE | (db->read_only ? FTK_OPEN_READ_ONLY : 0);
     uint64_t random;
+    ftk_status rc;
 
     ftk_random_system(&random, sizeof(random));
     *ring = (struct ring){.path = db->path,
@@ -66,9 +71,12 @@ file_open(struct ring *ring, const kiln_db *db)
                           .allocated = (1U << RING_FIRST_STEPS) - 1,
                           .process = ftk_process_id(),
                           .writable = !db->read_only};
-    return ftk_file_open_in(db->dir, RING_FILE,
-                            FTK_OPEN_LOCKABLE | (ring->writable ? 0 : FTK_OPEN_READ_ONLY),
-                            &ring->file);
+    rc = ftk_file_open_in(db->dir, RING_FILE, flags, &ring->file);
+    if (rc == FTK_OK || ftk_error_last()->os_errno != EACCES)
+        return rc;
+    if (ftk_rights_are_pending(db->dir, RING_FILE))
+        return FTK_FAIL(FTK_NOTFOUND, "%s/" RING_FILE " is not in use", db->path);
+    return ftk_file_open_in(db->dir, RING_FILE, flags, &ring->file);
 }
 
 static ftk_status
