@@ -30,7 +30,7 @@ enum {
     TAG_OTHER = 32
 };
 enum { MAY_READ = 4, MAY_READ_WRITE = 6, MAY_ALL = 7 };
-enum { ACL_BYTES_MAX = sizeof((struct ftk__rights){0}.acl) + 6 * ACL_ENTRY }; /* of acl_build */
+enum { ACL_BYTES_MAX = sizeof((struct ftk__rights){0}.acl) + (size_t)6 * ACL_ENTRY };
 #define NO_ID UINT32_MAX
 
 static void

@@ -29,9 +29,9 @@ void ftk_file_owner_take(struct ftk_file *file, const struct ftk_dir *dir, const
                          struct ftk_file *model);
 
 /*
- * `name` is a socket or a file that this process has just created like `model` (ftk/socket.h).  Give
- * it an ACL that admits the model's users: to a socket those who may read and write the model, and
- * to a file its readers.  Without `always` nothing happens if it has the model's owner and group.
+ * `name` is a socket or a file that this process has just created like `model` (ftk/socket.h).
+ * Give it an ACL that admits the model's users: to a socket those who may read and write the model,
+ * and to a file its readers.  Without `always`, a name with the model's owner and group gets none.
  */
 void ftk_name_acl_give(const struct ftk_dir *dir, const char *name, struct ftk_file *model,
                        bool always);

@@ -258,7 +258,7 @@ archive_now(kiln_db *db)
     if (rc != FTK_OK)
         goto out;
     FTK_TRY(db_checkpoint_interruptible(db, false));
-    if (db_has_host(db)) /* the checkpoint may have kept the log for a guest, which can start again */
+    if (db_has_host(db)) /* the checkpoint may have kept the log for a guest; that retries */
         FTK_TRY(rfl_release(db->log, lsn));
     rc = archive_wait(db, lsn);
 out:

@@ -51,5 +51,7 @@ void compact_owed_clear(kiln_db *db);
  * pages are moved and the file is truncated.  The checkpointer may be stopped afterwards.
  * errors: those of the checkpoint and of the truncation; FTK_FAILED. */
 ftk_status compact_at_close(kiln_db *db);
+/* Tests only: its part after the checkpoint, which a shortage does not fail. */
+ftk_status compact_after_checkpoint(kiln_db *db);
 
 #endif

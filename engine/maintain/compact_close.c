@@ -144,8 +144,8 @@ may_rewrite(kiln_db *db)
 }
 
 /* Random inserts leave the leaves two thirds full, and deletes and shorter values any less.  Most
- * of them are still dirty then, so filling them first also shortens the checkpoint.  Returns true if
- * that has freed pages. */
+ * of them are still dirty then, so filling them first also shortens the checkpoint.  Returns true
+ * if that has freed pages. */
 static bool
 leaves_fill(struct packing *packing)
 {
@@ -284,6 +284,12 @@ pages_move(struct packing *packing, bool filled)
      * may run concurrently with the rest of the close. */
     checkpointer_stop(db->checkpointer);
     return db_check_failed(db);
+}
+
+ftk_status
+compact_after_checkpoint(kiln_db *db)
+{
+    return pages_move(&(struct packing){.db = db}, false);
 }
 
 ftk_status

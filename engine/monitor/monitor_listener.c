@@ -3,7 +3,7 @@
  * engine/monitor/monitor_listener.c -- when the owner's socket has a name.
  *
  * An owner without KILN_SHARED has its socket from the open to the close.  An owner with it is any
- * process that has written, and many of those end without a close.  Tools that copy a directory fail
+ * process that has written, and many end without a close.  Tools that copy a directory fail
  * on a socket, so such an owner has the name only *on demand*, while a client is connecting:
  *
  *     client                                    owner

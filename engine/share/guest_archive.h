@@ -4,7 +4,7 @@
  *
  * An *archiver* is a writable handle with the callback.  Only the owner can pass segments to it.
  *
- * 1. An archiver's open stores HEADER_ARCHIVING, so from then on every other owner keeps its segments.
+ * 1. An archiver's open stores HEADER_ARCHIVING, so every later owner keeps its segments.
  * 2. An archiver's keeper becomes the owner for a moment if full segments wait: within seconds if
  *    there is no owner, and after half a minute if the owner has no callback.
  * 3. A handle without the callback sets ARCHIVE_WANTED_MARK during kiln_archive_now and kiln_erase.
@@ -17,7 +17,7 @@
 
 #define ARCHIVER_WAIT_NS (10000 * RING_MS) /* for an archiver to become the owner */
 
-/* At the end of an open: rule 1.  An owner without KILN_SHARED cannot be replaced, and is left alone.
+/* At the end of an open: rule 1.  An owner without KILN_SHARED is left alone.
  * errors: FTK_TIMEOUT, FTK_CANCELED, and those of ownership_acquire. */
 ftk_status guest_archive_begin(struct guest *guest);
 /* By the keeper, without a lock: rules 2 and 3.  Returns true if it should run again very soon. */

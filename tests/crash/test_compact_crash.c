@@ -139,7 +139,8 @@ refuse(const struct world *closed, unsigned ops, uint64_t nth, bool by_close)
     ftk_fault_arm(FTK_FAULT_ALLOC, ops == 0 ? nth : UINT32_MAX, 1);
     if (ops != 0)
         simdisk_fail(world.disk, ops, nth, 1, EIO);
-    rc = by_close ? (kiln_status)compact_at_close(world.db) : kiln_compact(world.db, NULL, NULL);
+    rc = by_close ? (kiln_status)compact_after_checkpoint(world.db)
+                  : kiln_compact(world.db, NULL, NULL);
     met = ftk_fault_hits(FTK_FAULT_ALLOC) + simdisk_failed(world.disk) > 0;
     ftk_fault_disarm();
     simdisk_fail_clear(world.disk);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/share/test_share_socket.c -- an owner with KILN_SHARED has a socket on demand. */
+/* tests/unit/engine/share/test_share_socket.c -- a shared owner has a socket on demand. */
 #include "engine/monitor/monitor_internal.h"
 #include "engine/share/ownership.h"
 #include "tests/unit/engine/share/share_testing.h"
