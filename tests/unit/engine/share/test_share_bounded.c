@@ -44,14 +44,17 @@ key_of(uint64_t number)
 static void
 batch_commit(kiln_db *db, uint64_t keys)
 {
-    const uint64_t before = board->returned;
     kiln_txn *txn = begin(db, KILN_WRITE);
+    const uint64_t before = get(txn, COUNTER);
+    uint64_t returned = board->returned;
 
     for (uint64_t number = before + 1; number <= before + keys; number++)
         MUST(put_try(txn, key_of(number), number, VALUE_BYTES));
     MUST(put_try(txn, COUNTER, before + keys, 8));
     MUST(kiln_txn_commit(txn));
-    board->returned = before + keys;
+    while (returned < before + keys &&
+           !atomic_compare_exchange_weak(&board->returned, &returned, before + keys))
+        continue;
 }
 
 /* The reader sees every commit that has returned, and only whole commits. */
@@ -183,6 +186,65 @@ static void
 readers_write_nothing_if_the_loader_has_not_asked_to_share(void)
 {
     polled_load_run(true, (uint64_t)256 * MIB, 0, 100);
+}
+
+/* ---- several writers and threads ---- */
+
+static void *
+reader_thread_run(void *db)
+{
+    while (*stage < 2) {
+        snapshot_check(db);
+        usleep(2000);
+    }
+    return NULL;
+}
+
+static void
+member_body(void)
+{
+    static const unsigned sizes[] = {1, 50, BATCH_KEYS, 5, 3 * BATCH_KEYS, 300, LARGE_KEYS};
+    const unsigned member = board->ready++;
+    pthread_t readers[2];
+    kiln_db *db;
+
+    AWAIT(*stage >= 1);
+    MUST(kiln_cache_limit((uint64_t)(member == 0 ? 64 : 6) * MIB));
+    db = open_with(KILN_SHARED);
+    for (unsigned i = 0; i < 2; i++)
+        INSIST(pthread_create(&readers[i], NULL, reader_thread_run, db) == 0);
+    for (unsigned i = member; board->returned < 120000; i++)
+        batch_commit(db, sizes[i % (sizeof(sizes) / sizeof(sizes[0]))]);
+    *stage = 2;
+    for (unsigned i = 0; i < 2; i++)
+        INSIST(pthread_join(readers[i], NULL) == 0);
+    MUST(kiln_close(db));
+}
+
+static void
+views_stay_correct_while_the_ownership_moves(void)
+{
+    pid_t members[3];
+    kiln_db *db;
+    kiln_txn *txn;
+    uint64_t count;
+
+    board_begin();
+    scatters = true;
+    ownership_pace_set(OWNERSHIP_RESTLESS);
+    for (unsigned i = 0; i < 3; i++)
+        members[i] = child_start(member_body);
+    db = open_with(KILN_SHARED | KILN_CREATE);
+    batch_commit(db, 1);
+    *stage = 1;
+    for (unsigned i = 0; i < 3; i++)
+        child_join(members[i]);
+    txn = begin(db, KILN_READ);
+    MUST(kiln_coll_count(txn, pairs(txn), &count));
+    CHECK_EQ(count, board->returned + 1);
+    kiln_txn_abort(txn);
+    MUST(kiln_close(db));
+    files_check(COUNTER, board->returned);
 }
 
 /* ---- an owner in another process ---- */
@@ -379,6 +441,7 @@ TEST_MAIN("share_bounded", TEST(readers_write_nothing_during_an_ascending_load),
           TEST(readers_write_nothing_during_a_random_load_in_the_cache),
           TEST(readers_write_nothing_during_a_load_with_layers),
           TEST(readers_write_nothing_if_the_loader_has_not_asked_to_share),
+          TEST(views_stay_correct_while_the_ownership_moves),
           TEST(a_writer_moves_to_a_checkpoint_too),
           TEST(a_reader_spills_only_while_the_owner_is_stopped),
           TEST(a_scattered_commit_does_not_spill), TEST(a_reader_spills_if_the_owner_is_dead),
