@@ -317,7 +317,7 @@ poller_body(void)
         INSIST(load(db, KEYS) == KEYS);
         usleep(5000);
     }
-    keys_check(db, 2 * PART_KEYS);
+    keys_check(db, (uint64_t)2 * PART_KEYS);
     MUST(kiln_close(db));
 }
 
@@ -332,7 +332,7 @@ with_poller(void)
     *stage = 1;
     AWAIT(*stage >= 2);
     key = database_fill(db);
-    for (uint64_t deleted = 0; deleted < 2 * PART_KEYS; key += PART_KEYS) {
+    for (uint64_t deleted = 0; deleted < (uint64_t)2 * PART_KEYS; key += PART_KEYS) {
         deleted = part_delete(db, deleted);
         space_await(db, key);
         ballast_fill();

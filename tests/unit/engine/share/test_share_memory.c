@@ -156,7 +156,7 @@ dirty_body(void)
     for (uint64_t key = 0; key < 2000; key++)
         MUST(put_try(txn, key, key, VALUE_BYTES));
     cache_limit_cede(4 << 20);
-    INSIST(cache_limit() >= 3 * 2000 * VALUE_BYTES && cache_limit() < full);
+    INSIST(cache_limit() >= (uint64_t)3 * 2000 * VALUE_BYTES && cache_limit() < full);
     kiln_txn_abort(txn);
     cache_limit_cede(UINT64_MAX);
     INSIST(cache_limit() == full);
