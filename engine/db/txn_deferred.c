@@ -4,7 +4,7 @@
  *
  * It has the lock of all processes, but neither a snapshot nor its view's writer lock.  A put that
  * replaces does not depend on the data, so it is only logged.  A get searches an index of the
- * missing commits (engine/share/backlog.h), and then the view.  Any other call makes the transaction
+ * missing commits (engine/share/backlog.h), and then the view.  Any other call makes the writer
  * catch up: the view applies the commits of the others, and the transaction applies its puts.  A
  * writer of nothing but gets and such puts thus leaves all changes of trees to the owner.
  */

@@ -9,7 +9,7 @@
 
 /* The key is valid, and the log has the collection's values as the program gives them. */
 bool txn_deferred_can_get(kiln_txn *txn, kiln_coll coll, kiln_slice key);
-/* Get a small value from the view's snapshot, as txn_deferred_lend.  data is NULL if it is absent. */
+/* Get a small value from the view's snapshot, as a copy.  Its data is NULL if it is absent. */
 bool txn_deferred_get(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice *value_out);
 /* Return a copy, which stays valid while the writer's next call catches up. */
 bool txn_deferred_lend(kiln_txn *txn, kiln_slice value, kiln_slice *value_out);

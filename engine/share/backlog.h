@@ -40,7 +40,7 @@ struct backlog {
 };
 
 /*
- * Prepare for a transaction that reads the snapshot `sequence`: index the later commits up to `end`.
+ * Prepare for a transaction that reads the snapshot `sequence`: index later commits up to `end`.
  * Returns false if the view has to catch up instead:
  * - a commit has an operation other than a small put or a delete, or belongs to another generation;
  * - the ring no longer has a commit;
@@ -51,7 +51,7 @@ bool backlog_extend(struct backlog *backlog, const struct ring *ring, uint64_t s
 /* The view should catch up, before a writer has to do that under the ring's lock. */
 bool backlog_is_full(const struct backlog *backlog);
 /* Find the last operation on a key.  `own` has the transaction's puts, and only grows.  The result
- * is borrowed until the next call or put.  errors: FTK_NOTFOUND (the snapshot decides), FTK_NOMEM. */
+ * is borrowed until the next call or put.  errors: FTK_NOTFOUND (there is none), FTK_NOMEM. */
 ftk_status backlog_find(struct backlog *backlog, struct ftk_span own, kiln_coll coll,
                         kiln_slice key, struct log_operation *op_out);
 void backlog_release(struct backlog *backlog); /* it is empty afterwards */

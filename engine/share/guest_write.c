@@ -215,8 +215,10 @@ guest_begin_write(kiln_db *handle, kiln_durability durability, uint32_t timeout_
     do {
         FTK_TRY(guest_owner_find(&wait));
         tenure = ownership_write_begin(handle->guest);
-        if (tenure != NULL)
-            return begin_as_owner(tenure, durability, guest_wait_left_ms(&wait), txn_out);
+        if (tenure != NULL) {
+            rc = begin_as_owner(tenure, durability, guest_wait_left_ms(&wait), txn_out);
+            break;
+        }
         rc = begin_as_guest(&wait, durability, txn_out);
     } while (rc == FTK_WOULDBLOCK);
 out:

@@ -7,6 +7,10 @@
  * lock untaken.  The lock of a dead holder is released by a waiter.  Nothing needs repair then,
  * because a commit enters the ring with a single store.
  *
+ * Waking a process takes longer than a small transaction.  So a running writer that finds the lock
+ * free takes it ahead of the waiters (it overtakes them), unless one of them is due.  A waiter is
+ * due after WAIT_NS or a part of its timeout, and a task at once.  Waiters are served in order.
+ *
  * A program's waiter does not time out behind short steps of background tasks, whether they hold
  * the lock or wait for it.  The first places of `waiters` are for those, so every process can tell
  * them apart.  A wrong place only lengthens or shortens such a wait.
@@ -23,6 +27,10 @@ enum {
     SPIN_NS = 50000, /* a short transaction ends sooner than a sleeping waiter would wake */
     WATCHERS = 3,    /* so many waiters at the front look for dead processes often */
     TASK_PLACES = 4,
+    WAIT_NS = 1000000, /* kiln_txn_begin states it */
+    TIMEOUT_PART = 16,
+    TICK_NS = 1 << 16,
+    DUE_TICKS = 1 << 20, /* this leaves 44 bits of a ticket to its serial number */
 };
 #define REST_NS (100 * RING_MS)
 #define TASK_STEP_NS (1000 * RING_MS) /* a waiter does not time out behind a step this short */
@@ -237,6 +245,37 @@ queue_wait(struct waiter *waiter, kiln_db *db, uint32_t timeout_ms, const _Atomi
     return rc;
 }
 
+/* A ticket is a serial number, followed by the time at which its waiter is due.  The time wraps
+ * after 69 s, which lets writers overtake a waiter of that age for another WAIT_NS. */
+static uint64_t
+ticket_take(struct ring_shared *shared, uint64_t since_ns, uint32_t timeout_ms)
+{
+    const uint64_t part_ns = timeout_ms * RING_MS / TIMEOUT_PART;
+    const uint64_t due_ns = since_ns + (part_ns < WAIT_NS ? part_ns : WAIT_NS);
+
+    return (atomic_fetch_add(&shared->tickets, 1) + 1) * DUE_TICKS + due_ns / TICK_NS % DUE_TICKS;
+}
+
+static bool
+may_overtake(const struct ring_shared *shared, bool is_task)
+{
+    const uint32_t used = atomic_load(&shared->waiters_used);
+    uint64_t now_ns = 0;
+
+    for (uint32_t i = 0; i < used && i < RING_WAITERS; i++) {
+        const uint64_t ticket = atomic_load(&shared->waiters[i]);
+        uint64_t ticks_left;
+
+        if (ticket == 0)
+            continue;
+        now_ns = now_ns != 0 ? now_ns : ftk_clock_ns();
+        ticks_left = (ticket - now_ns / TICK_NS) % DUE_TICKS;
+        if (is_task || ticks_left == 0 || ticks_left > WAIT_NS / TICK_NS + 1)
+            return false;
+    }
+    return true;
+}
+
 ftk_status
 ring_lock(struct ring *ring, kiln_db *db, uint32_t timeout_ms, const _Atomic bool *ending,
           const struct ring_preparation *preparation)
@@ -247,10 +286,10 @@ ring_lock(struct ring *ring, kiln_db *db, uint32_t timeout_ms, const _Atomic boo
     ftk_status rc;
 
     FTK_ASSERT(ring->writable);
-    if (front_find(shared, 0).place == NOWHERE && lock_try(&waiter, 0))
+    if (may_overtake(shared, ending != NULL) && lock_try(&waiter, 0))
         return FTK_OK;
     since_ns = ftk_clock_ns();
-    waiter.ticket = atomic_fetch_add(&shared->tickets, 1) + 1;
+    waiter.ticket = ticket_take(shared, since_ns, ending != NULL ? 0 : timeout_ms);
     rc = queue_wait(&waiter, db, timeout_ms, ending);
     if (waiter.place != NOWHERE)
         (void)word_swap(&shared->waiters[waiter.place], waiter.ticket, 0);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/share/test_share_backlog.c -- a guest's writer gets keys without catching up. */
+/* tests/unit/engine/share/test_share_backlog.c -- a deferred writer gets keys. */
 #include "kiln_compression.h"
 #include "kiln_encryption.h"
 #include "tests/unit/engine/share/share_testing.h"

@@ -215,6 +215,7 @@ stopped_waiter_start(kiln_db **owner_out, kiln_db **guest_out, kiln_txn **txn_ou
     *stage = 1;
     AWAIT(waiters_count(*guest_out) == 1);
     child_stop(waiter);
+    usleep(2000); /* until it is due, writers overtake it and leave it its place */
     return waiter;
 }
 
