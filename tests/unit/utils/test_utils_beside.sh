@@ -49,7 +49,7 @@ exec 9<>pipe
 "$kiln" load db c --batch 1 <pipe 9<&- >/dev/null &
 owner=$!
 trap 'kill -9 $owner 2>/dev/null' EXIT
-soon test -S db/data.kdb.socket
+soon test -s db/data.kdb.status
 commit one 1
 
 run 0 stat db

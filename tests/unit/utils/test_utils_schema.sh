@@ -51,7 +51,7 @@ owner_begin() {
     "$kiln" "$@" <pipe >/dev/null &
     owner=$!
     exec 9>pipe
-    for _ in $(seq 1200); do [ -S watched/data.kdb.socket ] || sleep 0.05; done
+    for _ in $(seq 1200); do [ -s watched/data.kdb.status ] || sleep 0.05; done
 }
 owner_begin import watched
 run 0 index wait watched by_n
