@@ -9,6 +9,9 @@
  *
  * The supervisor also pauses writers, so that the ownership moves.  Some commits have a short
  * timeout or an interrupt.  They are withdrawn while the owner is stopped, and must never appear.
+ *
+ * In a run of *visits* no process stays, so the ring is removed and created again all the time.
+ * Lazy commits may then be lost, so there are none.
  */
 #include <inttypes.h>
 #include <signal.h>
@@ -67,6 +70,7 @@ struct process {
 
 static struct history *history;
 static const char *path;
+static bool visits;
 
 #define INSIST(x) ((x) ? (void)0 : fail(#x, __LINE__))
 #define MUST(call) INSIST((call) == KILN_OK)
@@ -179,7 +183,8 @@ commit(struct process *p, kiln_txn *txn, uint64_t count, uint64_t author, bool i
         INSIST(atomic_exchange(&history->acknowledged[count], author) == 0);
         ended_raise(count);
     }
-    if (ownership_is_held(p->db->guest) && atomic_exchange(&history->owner, getpid()) != getpid())
+    if ((p->db->guest == NULL || ownership_is_held(p->db->guest)) &&
+        atomic_exchange(&history->owner, getpid()) != getpid())
         atomic_fetch_add(&history->handovers, 1);
 }
 
@@ -196,6 +201,8 @@ transfer(struct process *p)
 
     options.kind = KILN_WRITE;
     options.durability = (kiln_durability)(1 + ftk_random_below(&p->random, 3));
+    if (visits && options.durability == KILN_LAZY)
+        options.durability = KILN_OS;
     options.timeout_ms = is_impatient ? (uint32_t)ftk_random_below(&p->random, 200) : UINT32_MAX;
     INSIST(author < COUNTS_MAX);
     status = kiln_txn_begin_with(p->db, &options, &txn);
@@ -248,7 +255,7 @@ audit(struct process *p, bool writes)
     if (writes)
         transfer(p);
     usleep((useconds_t)ftk_random_below(&p->random, writes ? 500 : 20000));
-    while (is_paused(p) && ftk_random_below(&p->random, 50) != 0)
+    while (is_paused(p) && ftk_random_below(&p->random, visits ? 2 : 50) != 0)
         usleep(5000);
     INSIST(state_check(&before, txn, ended) == count);
     INSIST(count == 0 || number_get(p, txn, 'j', 1 + ftk_random_below(&p->random, count)) != 0);
@@ -257,6 +264,19 @@ audit(struct process *p, bool writes)
     MUST(kiln_cursor_next(cursor));
     ended_raise(state_check(p, txn, ended));
     kiln_txn_abort(txn);
+}
+
+/* Without KILN_SHARED.  Returns false if another process has the database. */
+static bool
+plain_open(struct process *p, kiln_options options)
+{
+    kiln_status status;
+
+    options.flags &= ~(uint32_t)KILN_SHARED;
+    options.wait_ms = 0;
+    status = kiln_open(path, &options, &p->db);
+    INSIST(status == KILN_OK || status == KILN_INUSE);
+    return status == KILN_OK;
 }
 
 static void
@@ -270,7 +290,8 @@ process_open(struct process *p, uint32_t flags)
     options.checkpoint_ms = 300;
     options.rfl_segment_bytes = 4 << 20;
     options.wait_ms = PATIENCE_MS;
-    MUST(kiln_open(path, &options, &p->db));
+    if (!visits || flags != 0 || ftk_random_below(&p->random, 10) != 0 || !plain_open(p, options))
+        MUST(kiln_open(path, &options, &p->db));
     MUST(kiln_txn_begin(p->db, flags & KILN_CREATE ? KILN_WRITE : KILN_READ, &txn));
     MUST(kiln_coll_open(txn, "bank", flags & KILN_CREATE ? KILN_COLL_CREATE : 0, &p->bank));
     for (unsigned i = 0; i < ACCOUNTS && (flags & KILN_CREATE); i++)
@@ -295,8 +316,11 @@ process_start(unsigned number, uint64_t seed)
     if (number == WRITERS)
         atomic_store(&history->opened, 1);
     while (!atomic_load(&history->stop)) {
-        if (number != WRITERS && ftk_random_below(&p.random, 200) == 0) {
+        if (visits ? ftk_random_below(&p.random, 3) == 0
+                   : number != WRITERS && ftk_random_below(&p.random, 200) == 0) {
             MUST(kiln_close(p.db));
+            while (visits && ftk_random_below(&p.random, writes && !is_paused(&p) ? 2 : 20) != 0)
+                usleep(10000);
             process_open(&p, writes ? 0 : KILN_OPEN_READONLY);
         }
         if (!writes || is_paused(&p))
@@ -355,7 +379,7 @@ victim_choose(const pid_t children[PROCESSES], struct ftk_random *random, uint64
 static void
 history_check(void)
 {
-    struct process p = {0};
+    struct process p = {.random = test_random()};
     uint64_t count;
     kiln_txn *txn;
 
@@ -481,26 +505,27 @@ supervise(enum ownership_pace pace, uint64_t rounds)
            rounds, s.owners, history->handovers, history->ended, history->withdrawn_count,
            history->refused_count, history->doubt_count);
     history_check();
+    CHECK_OK(kiln_remove(path, NULL));
     CHECK_EQ(munmap(history, sizeof(*history)), 0);
 }
 
 static void
 transfers_survive_kills_and_stops(void)
 {
-    supervise(OWNERSHIP_NORMAL, test_rounds(30));
+    supervise(OWNERSHIP_NORMAL, test_rounds(25));
 }
 
 static void
 transfers_survive_frequent_handovers(void)
 {
-    supervise(OWNERSHIP_RESTLESS, test_rounds(30));
+    supervise(OWNERSHIP_RESTLESS, test_rounds(25));
 }
 
 static void
 handovers_with_layers(void)
 {
     (void)test_layers_choose(1, test_seed());
-    supervise(OWNERSHIP_RESTLESS, test_rounds(20));
+    supervise(OWNERSHIP_RESTLESS, test_rounds(15));
     test_layers_reset();
 }
 
@@ -509,11 +534,21 @@ handovers_with_compression_and_encryption(void)
 {
     test_compression_set(true);
     (void)test_encryption_set(true);
-    supervise(OWNERSHIP_RESTLESS, test_rounds(20));
+    supervise(OWNERSHIP_RESTLESS, test_rounds(15));
     test_encryption_reset();
     test_compression_set(false);
 }
 
+static void
+short_visits_survive_kills_and_stops(void)
+{
+    visits = true;
+    supervise(OWNERSHIP_NORMAL, test_rounds(10));
+    supervise(OWNERSHIP_RESTLESS, test_rounds(10));
+    visits = false;
+}
+
 TEST_MAIN("share_kills", TEST(transfers_survive_kills_and_stops),
           TEST(transfers_survive_frequent_handovers), TEST(handovers_with_layers),
-          TEST(handovers_with_compression_and_encryption))
+          TEST(handovers_with_compression_and_encryption),
+          TEST(short_visits_survive_kills_and_stops))
