@@ -80,7 +80,7 @@ void ownership_free(struct guest *guest);
 
 enum ownership_pace {
     OWNERSHIP_NORMAL,
-    OWNERSHIP_STEADY,   /* an owner leaves neither when it is idle nor for a guest that writes more */
+    OWNERSHIP_STEADY,   /* an owner stays when it is idle, and when a guest writes more */
     OWNERSHIP_RESTLESS, /* it leaves after a few idle milliseconds, and guests ask for it often */
 };
 /* Tests only: how readily the ownership moves, for all handles of this process. */

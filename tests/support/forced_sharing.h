@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/support/forced_sharing.h -- runs a test through a second handle, as another process does. */
+/* tests/support/forced_sharing.h -- runs a test through a second handle. */
 #ifndef TESTS_SUPPORT_FORCED_SHARING_H
 #define TESTS_SUPPORT_FORCED_SHARING_H
 

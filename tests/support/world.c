@@ -8,6 +8,7 @@
 
 #include "engine/db/txn.h"
 #include "ftk/bytes.h"
+#include "ftk/clock.h"
 #include "tests/support/forced_compression.h"
 
 static const char *const coll_names[WORLD_COLLS] = {"first", "second", "third"};
@@ -300,6 +301,20 @@ world_peer_close(struct world *world)
 {
     (void)world_ok(world, (ftk_status)kiln_close(world->peer), "close of the other handle");
     world->peer = NULL;
+}
+
+/* The readers stay with the handle that began them.  A pause lets the owner become dormant. */
+void
+world_alternate(struct world *world)
+{
+    kiln_db *db = world->db;
+
+    if (ftk_random_below(&world->random, 6) == 0) {
+        world->db = world->peer;
+        world->peer = db;
+    }
+    if (ftk_random_below(&world->random, 6) == 0)
+        ftk_clock_sleep_ns(ftk_random_below(&world->random, 20000000));
 }
 
 void

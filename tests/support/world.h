@@ -123,7 +123,8 @@ void world_open(struct world *world, uint32_t flags);
 void world_readers_end(struct world *world);
 void world_close(struct world *world); /* readers first */
 void world_peer_close(struct world *world);
-void world_abandon(struct world *world); /* as a crash would */
+void world_alternate(struct world *world); /* at random: change to the other handle, or pause */
+void world_abandon(struct world *world);   /* as a crash would */
 
 /* The newest state of the database is `state`: all items, cursors both ways, counts; kiln_check. */
 void world_verify(struct world *world, const struct world_state *state, const char *how);

@@ -5,7 +5,6 @@
 
 #include "engine/txn/txn_state.h"
 #include "ftk/bytes.h"
-#include "ftk/clock.h"
 #include "tests/support/forced_compression.h"
 #include "tests/support/world.h"
 
@@ -959,20 +958,6 @@ world_compact(struct world *world)
     world_ok(world, (ftk_status)kiln_compact(world->db, compact_pause, world), "compact");
 }
 
-/* The readers stay with the handle that began them.  A pause lets the owner become dormant. */
-static void
-handles_alternate(struct world *world)
-{
-    kiln_db *db = world->db;
-
-    if (below(world, 6) == 0) {
-        world->db = world->peer;
-        world->peer = db;
-    }
-    if (below(world, 6) == 0)
-        ftk_clock_sleep_ns(below(world, 20000000));
-}
-
 void
 world_step(struct world *world)
 {
@@ -980,7 +965,7 @@ world_step(struct world *world)
     bool more;
 
     if (world->options.sharing == TEST_HANDOVERS)
-        handles_alternate(world);
+        world_alternate(world);
     if (test_compresses && below(world, 4) == 0) {
         (void)world_ok(world, kiln_tasks_step(world->db, 1 + below(world, 200), &more), "task");
     } else if (dice < 84) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/share/test_share_full.c -- the work of test_engine_full, through a second handle.
+ * tests/unit/engine/share/test_share_full.c -- test_engine_full through a second handle.
  *
  * Processes cannot share a simulated disk, so each round mounts a small tmpfs.
  */
