@@ -22,6 +22,7 @@
 #include <unistd.h>
 
 #include "ftk/disk_cipher.h"
+#include "ftk/dir_alias.h"
 #include "ftk/disk_internal.h"
 #include "ftk/fork.h"
 #include "ftk/mem.h"
@@ -176,10 +177,32 @@ out:
     return rc;
 }
 
+ftk_status
+ftk_dir_alias_open(const struct ftk_dir *dir, struct ftk_dir **alias_out)
+{
+    struct native_dir *alias = NULL;
+    ftk_status rc;
+
+    *alias_out = NULL;
+    FTK_ASSERT(dir->disk == ftk_disk_native() && native_dir(dir)->park == NULL);
+    FTK_TRY(FTK_NEW(&alias));
+    FTK_TRY(ftk_strdup(dir->path, &alias->base.path));
+    alias->base.disk = dir->disk;
+    alias->forks = ftk_forks();
+    alias->fd = native_dir(dir)->fd;
+    alias->borrows_fd = true;
+    ftk__scope_find(dir, ".", &alias->scope);
+    *alias_out = &alias->base;
+    alias = NULL;
+out:
+    ftk_free(alias);
+    return rc;
+}
+
 void
 ftk__native_dir_close(struct ftk_dir *dir)
 {
-    if (native_dir(dir)->fd >= 0)
+    if (native_dir(dir)->fd >= 0 && !native_dir(dir)->borrows_fd)
         (void)close(native_dir(dir)->fd);
     ftk__lease_unuse(native_dir(dir)->scope.lease);
     ftk_free(dir->path);

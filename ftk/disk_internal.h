@@ -46,6 +46,7 @@ struct native_dir {
     uint64_t holder_answer;
     struct ftk__park *park; /* as in a file */
     bool parks_files;
+    bool borrows_fd; /* ftk/dir_alias.h */
 };
 
 static inline struct native_dir *

@@ -533,6 +533,7 @@ ftk_file_allow_parking(struct ftk_file *base, const struct ftk_dir *dir)
         !mapping_keeps_locks(file->fd))
         return;
     FTK_ASSERT(dir->disk == base->disk && !file->holds_lease);
+    file->is_local = true; /* so ftk_file_refresh needs no descriptor */
     file->park = park_new(&(struct ftk__park){.file = file,
                                               .fd = &file->fd,
                                               .parent = dir,

@@ -117,6 +117,7 @@ struct monitor {
     struct monitor_watch watch;
     uint64_t look_ns; /* the time of the next look */
     struct ftk_file *page_file; /* NULL: none */
+    struct ftk_file *page_lock; /* another open, which has the lock; NULL: `page_file` has it */
     bool page_written;          /* the file has `page_bytes` */
     uint8_t page_bytes[STATUS_BYTES];
     struct ftk_socket *listener; /* NULL: none */

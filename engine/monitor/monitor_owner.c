@@ -26,17 +26,23 @@ static ftk_status
 page_open(struct monitor *monitor)
 {
     kiln_db *db = monitor->db;
-    struct ftk_file *file = NULL;
+    struct ftk_file *file = NULL, *lock = NULL;
     ftk_status rc;
 
     FTK_TRY(ftk_file_make_like(db->handle->dir, STATUS_FILE, db->data));
     ftk_name_acl_give(db->handle->dir, STATUS_FILE, db->data, db->tenure != NULL);
     FTK_TRY(ftk_file_open_in(db->handle->dir, STATUS_FILE, FTK_OPEN_LOCKABLE, &file));
     ftk_file_allow_parking(file, db->handle->dir);
-    FTK_TRY(ftk_file_lock(file, true));
+    if (db->tenure != NULL) { /* an open with both a lock and marks cannot be parked */
+        FTK_TRY(ftk_file_open_in(db->handle->dir, STATUS_FILE, FTK_OPEN_LOCKABLE, &lock));
+        ftk_file_allow_parking(lock, db->handle->dir);
+    }
+    FTK_TRY(ftk_file_lock(lock != NULL ? lock : file, true));
     monitor->page_file = file;
-    file = NULL;
+    monitor->page_lock = lock;
+    file = lock = NULL;
 out:
+    ftk_file_close(lock);
     ftk_file_close(file);
     return rc;
 }
@@ -63,6 +69,7 @@ files_close(struct monitor *monitor, bool has_locks)
     else if (page != NULL && monitor__has_name(monitor->db, STATUS_FILE, &page->identity))
         (void)monitor__name_free(monitor->db, STATUS_FILE);
     ftk_file_close(page);
+    ftk_file_close(monitor->page_lock);
 }
 
 /* Only when it says something new.  A write that fails is made again at the next look. */

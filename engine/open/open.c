@@ -31,6 +31,7 @@
 #include "engine/txn/commit_watch.h"
 #include "engine/txn/db_share.h"
 #include "ftk/clock.h"
+#include "ftk/dir_alias.h"
 #include "ftk/disk_memory.h"
 #include "ftk/fork.h"
 #include "ftk/lease.h"
@@ -443,12 +444,8 @@ db_cache_check(const kiln_db *db, uint32_t page_bytes)
 ftk_status
 db_dir_open(kiln_db *db)
 {
-    if (db->handle != db) { /* the working directory may have changed since the guest's open */
-        ftk_status rc = ftk_dir_open_in(db->handle->dir, ".", &db->dir);
-        if (rc == FTK_OK) /* messages name it without the "/." */
-            db->dir->path[strlen(db->handle->dir->path)] = '\0';
-        return rc;
-    }
+    if (db->handle != db) /* the working directory may have changed since the guest's open */
+        return ftk_dir_alias_open(db->handle->dir, &db->dir);
     if (db->options.flags & KILN_CREATE) {
         ftk_status rc = db->disk->ops->mkdir(db->disk, NULL, db->path);
         if (rc != FTK_OK && rc != FTK_EXISTS)

@@ -80,6 +80,7 @@ files_open(kiln_db *handle)
         return files_open(handle);
     }
     FTK_TRY(rc);
+    ftk_file_allow_parking(handle->data, handle->dir);
     FTK_TRY(ftk_file_mark(handle->data, SHARE_MARK, true));
     FTK_TRY(durable_header_read(handle->data, &header));
     if (handle->options.flags & KILN_EXCLUSIVE)

@@ -16,8 +16,7 @@
 enum {
     SHARED_THREADS = 3,     /* the timer, kiln-poll, and the worker of a tick */
     SHARED_DESCRIPTORS = 2, /* of kiln-poll */
-    /* The handle's directory, data.kdb and lock; the same of its dormant owner, and the socket. */
-    IDLE_DESCRIPTORS = 7,
+    IDLE_DESCRIPTORS = 4,   /* the directory, the owner's data.kdb and lock, and the socket */
     OPEN_DESCRIPTORS = 13,
 };
 
@@ -37,7 +36,7 @@ static void
 idle_await(kiln_db *db, unsigned count)
 {
     const bool parks = ftk__native_file(owner_db(db)->host->ring.file)->park != NULL;
-    const unsigned each = !parks ? OPEN_DESCRIPTORS : db->guest != NULL ? IDLE_DESCRIPTORS : 4;
+    const unsigned each = parks ? IDLE_DESCRIPTORS : OPEN_DESCRIPTORS;
 
     EVENTUALLY(db->guest == NULL || !is_owner(db));
     EVENTUALLY(process_threads() <= SHARED_THREADS && process_aio_contexts() == 0 &&
