@@ -5,8 +5,9 @@
 
 #include "ftk/disk.h"
 
-/* Open `dir` of the native disk again, with the same path in messages.  A lease that the alias takes
- * is its own (ftk/lease.h).  `dir` must stay open as long, and is never parked.  errors: FTK_NOMEM. */
+/* Open `dir` of the native disk again, with the same path in messages.  A lease that the alias
+ * takes is its own (ftk/lease.h).  `dir` must stay open as long, and must not allow parking.
+ * errors: FTK_NOMEM. */
 ftk_status ftk_dir_alias_open(const struct ftk_dir *dir, struct ftk_dir **alias_out);
 
 #endif

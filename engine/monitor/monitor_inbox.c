@@ -104,7 +104,8 @@ kiln_inbox_take(kiln_inbox *inbox, uint32_t timeout_ms, const kiln_event **event
     while (inbox->taken == inbox->posted && !inbox->is_ended) {
         if (timeout_ms == UINT32_MAX)
             ftk_cond_wait(&inbox->changed, &inbox->mutex);
-        else if (timeout_ms == 0 || !ftk_cond_wait_until(&inbox->changed, &inbox->mutex, deadline_ns))
+        else if (timeout_ms == 0 ||
+                 !ftk_cond_wait_until(&inbox->changed, &inbox->mutex, deadline_ns))
             break;
     }
     if (inbox->taken < inbox->posted) {

@@ -81,27 +81,37 @@ guest_view_is_outdated(struct guest *guest, const struct view *view)
            ftk_lease_holder_may_run(db->dir, "lock");
 }
 
-/* Rule 4.  After a failure the readers go on with system calls. */
+static ftk_status
+mapping_add(struct alone *alone, const kiln_db *db)
+{
+    struct lock_mapping *mapping = NULL;
+    ftk_status rc;
+
+    FTK_TRY(FTK_NEW(&mapping));
+    FTK_TRY(ftk_shared_map(db->dir, "lock", db->lock_file, MAPPED_BYTES, false,
+                           (void **)&mapping->bytes));
+    mapping->identity = db->lock_file->identity;
+    mapping->next = alone->mappings;
+    alone->mappings = mapping;
+    mapping = NULL;
+out:
+    ftk_free(mapping);
+    return rc;
+}
+
+/* Rule 4.  After a failure the readers continue with system calls. */
 static void
 token_map(struct alone *alone, kiln_db *db)
 {
-    struct lock_mapping *mapping = alone->mappings;
+    bool has_mapping;
 
     /* With a token the file is long enough. */
     if (db->hold.fence == 0 || !ftk_file_is_local(db->dir, db->lock_file))
         return;
-    if (mapping == NULL || !ftk_identity_same(&mapping->identity, &db->lock_file->identity)) {
-        if (FTK_NEW(&mapping) != FTK_OK ||
-            ftk_shared_map(db->dir, "lock", db->lock_file, MAPPED_BYTES, false,
-                           (void **)&mapping->bytes) != FTK_OK) {
-            ftk_free(mapping);
-            return;
-        }
-        mapping->identity = db->lock_file->identity;
-        mapping->next = alone->mappings;
-        alone->mappings = mapping;
-    }
-    atomic_store(&db->hold.fence_mapped, (const void *)(mapping->bytes + TOKEN_AT));
+    has_mapping = alone->mappings != NULL &&
+                  ftk_identity_same(&alone->mappings->identity, &db->lock_file->identity);
+    if (has_mapping || mapping_add(alone, db) == FTK_OK)
+        atomic_store(&db->hold.fence_mapped, (const void *)(alone->mappings->bytes + TOKEN_AT));
 }
 
 static bool

@@ -5,8 +5,8 @@
  * Such a handle is *alone*.  Every open for writing stores a new fencing token in the file "lock"
  * before it changes a page or commits.  So a view is valid while that file has the view's token.
  *
- * A handle that is alone at its open is *brief* at first.  It has no keeper, and so no thread.  That
- * is not possible with unfinished tasks, an archive callback, or data that could fill much memory.
+ * A handle that is alone at its open is *brief* at first.  It has no keeper, and so no thread.
+ * Unfinished tasks, an archive callback, or data that could fill much memory prevent that.
  *
  * 1. Nothing would close the outdated view of a brief handle that is idle.  So that view has its
  *    marks only while it is in use, and keeps no page from a writer otherwise.
@@ -23,7 +23,7 @@
 
 #include "engine/share/guest.h"
 
-/* The marks and the check cost a reader about 1/30 of the CPU time of a thread's start and end. */
+/* Each costs seven system calls, so by then a thread is cheaper. */
 enum { BRIEF_READS = 32 };
 
 ftk_status guest_alone_open(struct guest *guest); /* errors: FTK_NOMEM */

@@ -123,7 +123,7 @@ def main() -> None:
     if unknown := set(options.rows) - {*ROWS, "idle"}:
         parser.error(f"no such row: {min(unknown)}")
     print(f"{versions()}; µs of CPU time for each request, in the worst round")
-    print(f"{'':12}{'kiln':>9}{'sqlite3':>9}{'worst':>7}{'median':>7}{'wal':>9}{'worst':>7}"
+    print(f"{'':20}{'kiln':>9}{'sqlite3':>9}{'worst':>7}{'median':>7}{'wal':>9}{'worst':>7}"
           f"{'written':>9}")
     for row in (row for row in ROWS if row in options.rows or not options.rows):
         rounds = [{engine: in_child(measure, engine, row, options.scale)
@@ -132,7 +132,7 @@ def main() -> None:
         ratios = [each["kiln"][0] / each["sqlite3"][0] for each in rounds]
         worst = rounds[ratios.index(max(ratios))]
         wal = max(rounds, key=lambda each: each["kiln"][0] / each["wal"][0])
-        print(f"{row:12}{worst['kiln'][0]:9.0f}{worst['sqlite3'][0]:9.0f}{max(ratios):7.2f}"
+        print(f"request-{row:12}{worst['kiln'][0]:9.0f}{worst['sqlite3'][0]:9.0f}{max(ratios):7.2f}"
               f"{statistics.median(ratios):7.2f}{wal['wal'][0]:9.0f}"
               f"{wal['kiln'][0] / wal['wal'][0]:7.2f}{worst['kiln'][1]:9}", flush=True)
     if "idle" in options.rows or not options.rows:
