@@ -19,8 +19,8 @@ uint64_t cache_portion(const struct cache *cache);
 
 /* The default limit in full; 0 if the program has set a limit. */
 uint64_t cache_limit_default(void);
-/* Use only `bytes` of the default limit.  The limit does not fall below three times the dirty pages,
- * so repeat the call.  It has no effect once the program has set a limit. */
+/* Use only `bytes` of the default limit.  The limit does not fall below three times the dirty
+ * pages, so repeat the call.  It has no effect once the program has set a limit. */
 void cache_limit_cede(uint64_t bytes);
 uint64_t cache_process_used_bytes(void); /* by the pages of all caches */
 

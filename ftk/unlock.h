@@ -5,7 +5,8 @@
 
 #include "ftk/disk.h"
 
-/* Undo ftk_file_lock, for a file of the native disk.  Its marks stay.  It may be NULL or unlocked. */
+/* Undo ftk_file_lock, for a file of the native disk.  Its marks stay.  It may be NULL or unlocked.
+ * A file system without flock is not supported, because its locks and marks exclude each other. */
 void ftk_file_unlock(struct ftk_file *file);
 
 #endif

@@ -101,7 +101,9 @@ segment_find(void *context, const char *name)
     uint64_t number;
 
     (void)context;
-    return rfl__name_parse(name, RFL_SEGMENT_SUFFIX, &number) ? FTK_EXISTS : FTK_OK;
+    if (!rfl__name_parse(name, RFL_SEGMENT_SUFFIX, &number))
+        return FTK_OK;
+    return FTK_ANSWER(FTK_EXISTS, "the directory has a segment");
 }
 
 bool

@@ -40,8 +40,8 @@ static ftk_status
 spill_open(void *context, struct ftk_file **file_out)
 {
     const kiln_db *db = context;
-    ftk_status rc =
-        spills_elsewhere(db) ? ftk_temp_file_open(NULL, ftk_temp_dir(), file_out) : FTK_NOSPACE;
+    ftk_status rc = spills_elsewhere(db) ? ftk_temp_file_open(NULL, ftk_temp_dir(), file_out)
+                                         : FTK_ANSWER(FTK_NOSPACE, "no temporary file yet");
 
     if (rc != FTK_OK)
         rc = ftk_temp_file_open(db->dir, ".", file_out);

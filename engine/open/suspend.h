@@ -6,8 +6,8 @@
  * writing.  It keeps its cache and its readers.  If no other process has opened them, it can resume
  * without any I/O.  Otherwise it can only be freed.
  *
- * 1. The last checkpoint has the newest snapshot, and no page is dirty.  So every page that a reader
- *    can reach is in data.kdb.
+ * 1. The last checkpoint has the newest snapshot, and no page is dirty.  So every page that a
+ *    reader can reach is in data.kdb.
  * 2. That checkpoint is marked, as a secondary's is (durable_pin.h).  A reader of an older snapshot
  *    has a mark without a root mark, which makes the next owner keep all free pages.
  * 3. A database that has failed can be suspended too, but cannot meet rule 1.  The next owner may
@@ -18,8 +18,8 @@
 
 #include "engine/txn/db_share.h"
 
-/* On the file "lock": its holder works for a handle with KILN_SHARED.  Unless that handle claims the
- * database, the holder only reads the log or does a duty, and an open without the flag awaits it. */
+/* On the file "lock": its holder works for a handle with KILN_SHARED.  Unless that handle claims
+ * the database, it only reads the log or does a duty, and an open without the flag awaits it. */
 #define PASSING_MARK (SHARE_MARK - 2)
 
 /* The marks on data.kdb; 0: none. */

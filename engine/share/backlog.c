@@ -281,7 +281,7 @@ backlog_find(struct backlog *backlog, struct ftk_span own, kiln_coll coll, kiln_
     if ((backlog->own.count == 0 || *table_find(&backlog->own, own, &wanted, &found) == 0) &&
         (backlog->table.count == 0 ||
          *table_find(&backlog->table, ftk_buffer_span(&backlog->ops), &wanted, &found) == 0))
-        return FTK_NOTFOUND;
+        return FTK_ANSWER(FTK_NOTFOUND, "the backlog does not have the key");
     *op_out = found.op;
     return FTK_OK;
 }

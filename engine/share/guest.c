@@ -107,8 +107,8 @@ claim(struct guest *guest)
 
 /* ---- the ring ---- */
 
-/* An owner without KILN_SHARED has no thread for guests until one arrives (host_thread.c).  One that
- * does not reply now finds this guest's commits later. */
+/* An owner without KILN_SHARED has no thread for guests until one arrives (host_thread.c).
+ * One that does not reply now finds this guest's commits later. */
 static ftk_status
 owner_wake(struct guest *guest)
 {

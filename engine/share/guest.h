@@ -135,8 +135,8 @@ void share_patience_end(struct share_patience *patience);
 /* errors: those of kiln_open. */
 ftk_status guest_open(const char *path, const kiln_options *options, kiln_db **handle_out);
 ftk_status guest_close(struct guest *guest);
-/* Attach to the ring, unless it is attached.  errors: FTK_NOTFOUND (no ring is in use), FTK_VERSION,
- * and those of an open. */
+/* Attach to the ring, unless it is attached.  errors: FTK_NOTFOUND (no ring is in use),
+ * FTK_VERSION, and those of an open. */
 ftk_status guest_attach(struct guest *guest);
 /* Give up the views and the ring.  Only the close may follow. */
 void guest_detach(struct guest *guest);

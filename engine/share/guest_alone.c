@@ -293,6 +293,12 @@ guest_alone_enter(struct guest *guest, kiln_db **db_out)
     return enter_if_prompt(guest, db_out);
 }
 
+static ftk_status
+again(void)
+{
+    return FTK_ANSWER(FTK_WOULDBLOCK, "another process has opened the database for writing");
+}
+
 /* errors: FTK_WOULDBLOCK (it has a ring now, or no valid view and may not build one), FTK_INUSE,
  * and those of an open. */
 static ftk_status
@@ -303,8 +309,7 @@ enter_alone(struct guest *guest, bool builds, kiln_db **db_out)
     ftk_mutex_lock(&guest->mutex);
     if (enter_checked(guest, db_out))
         goto out;
-    FTK_TRY(builds && !atomic_load(&guest->attached) ? guest_view_replace(guest, false)
-                                                     : FTK_WOULDBLOCK);
+    FTK_TRY(builds && !atomic_load(&guest->attached) ? guest_view_replace(guest, false) : again());
     FTK_ASSERT(!guest_is_brief(guest));
     atomic_fetch_add(&atomic_load(&guest->current)->users, 1);
     *db_out = atomic_load(&guest->current)->db;
@@ -324,9 +329,9 @@ guest_alone_rejoin(struct guest *guest, struct share_patience *patience, kiln_db
     if (rc == FTK_NOTFOUND && (rc = guest_recover(guest)) == FTK_OK && !ownership_is_held(guest))
         rc = enter_alone(guest, true, db_out);
     else if (rc == FTK_OK)
-        rc = FTK_WOULDBLOCK;
+        rc = again();
     if (rc == FTK_INUSE && !ftk_lease_refused() &&
         (rc = share_owner_await(guest->handle->dir, &guest->handle->options, patience)) == FTK_OK)
-        rc = FTK_WOULDBLOCK;
+        rc = again();
     return rc;
 }

@@ -155,13 +155,19 @@ job_place(kiln_db *handle, const struct db_job *job)
     }
 }
 
+static ftk_status
+archiver_is_awaited(void)
+{
+    return FTK_ANSWER(FTK_INUSE, "no process with the archive callback is the owner");
+}
+
 /* errors: FTK_INUSE (no process with the callback is the owner yet), and those of the job. */
 static ftk_status
 archive_try(struct asking *asking)
 {
     kiln_db *handle = asking->handle;
     struct guest *guest = handle->guest;
-    ftk_status rc = FTK_INUSE;
+    ftk_status rc = archiver_is_awaited();
 
     if (handle->options.archive != NULL) {
         rc = guest_archiver_install(guest);
@@ -174,10 +180,10 @@ archive_try(struct asking *asking)
     } else if (guest_owner_archives(guest)) {
         rc = owner_ask(asking, UINT64_MAX);
         if (!asking->canceled && (rc == FTK_NOTFOUND || rc == FTK_WOULDBLOCK || rc == FTK_CANCELED))
-            rc = FTK_INUSE;
+            rc = archiver_is_awaited();
     }
     if (rc == FTK_STATE && atomic_load(&guest->attached) && !guest_owner_archives(guest))
-        return FTK_INUSE; /* the ownership has moved on */
+        return archiver_is_awaited(); /* the ownership has moved on */
     return rc;
 }
 

@@ -68,7 +68,7 @@ view_prepare(struct view *view, uint64_t births, bool catches_up)
     return rc;
 }
 
-/* errors: FTK_TOOBIG, FTK_TIMEOUT, and those of an open. */
+/* It fails as view_open does, but it tries again where that reports a conflict. */
 static ftk_status
 view_build(struct guest *guest, enum view_effort effort, bool unlocks)
 {
@@ -157,9 +157,9 @@ guest_views_free(struct guest *guest)
 /* ---- catching up ---- */
 
 /*
- * One call of guest_advance.  A view that would have to apply too much is replaced by one at a newer
- * checkpoint, which the owner makes on request.  If the owner is stopped or gone, the guest raises
- * its effort instead.
+ * One call of guest_advance.  A view that would have to apply too much is replaced by one at a
+ * newer checkpoint, which the owner makes on request.  If the owner is stopped or gone, the guest
+ * raises its effort instead.
  */
 struct advance {
     struct guest *guest;
@@ -330,9 +330,9 @@ static ftk_status
 enter_slowly(struct guest *guest, kiln_db **db_out)
 {
     struct share_patience patience = {0};
-    ftk_status rc = FTK_WOULDBLOCK;
+    ftk_status rc;
 
-    while (rc == FTK_WOULDBLOCK) {
+    do {
         if ((*db_out = ownership_read_begin(guest)) != NULL) {
             rc = FTK_OK;
         } else if (!atomic_load(&guest->attached)) {
@@ -343,12 +343,12 @@ enter_slowly(struct guest *guest, kiln_db **db_out)
                 rc = current_enter(guest, db_out);
             ftk_mutex_unlock(&guest->mutex);
         }
-    }
+    } while (rc == FTK_WOULDBLOCK);
     share_patience_end(&patience);
     return rc;
 }
 
-/* The usual case takes no lock: a tenure or the view has the commit that the ring calls published. */
+/* The usual case takes no lock: a tenure or the view has the last published commit. */
 ftk_status
 guest_enter(kiln_db *handle, bool nowait, kiln_db **db_out)
 {

@@ -2,8 +2,8 @@
 /*
  * engine/share/guest_watch.c -- see guest_watch.h.
  *
- * A guest waits on the ring, also while it is the owner, and needs no view for that.  A read-only guest
- * cannot ask to be woken, so it polls.  Without a ring it polls for the arrival of an owner.
+ * A guest waits on the ring, also while it is the owner, and needs no view for that.  A read-only
+ * guest cannot ask to be woken, so it polls.  Without a ring it polls for the arrival of an owner.
  */
 #include "engine/share/guest_watch.h"
 

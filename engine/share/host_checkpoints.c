@@ -13,6 +13,7 @@
 #include "engine/share/hosting.h"
 #include "engine/share/ring_checkpoint.h"
 #include "ftk/clock.h"
+#include "rfl/rfl_suspend.h"
 
 enum {
     WANTED_PART = 10,
@@ -118,6 +119,16 @@ has_credit(struct host *host)
     return checkpoints->repaid_ns <= ftk_clock_ns() + COMMIT_CREDIT_NS;
 }
 
+/* The log's keeper now removes segments, and a guest's first reads would queue behind that. */
+static void
+log_quiet_await(kiln_db *db)
+{
+    const uint64_t deadline_ns = ftk_clock_ns() + COMMIT_WAIT_NS;
+
+    while (!rfl_is_quiet(db->log) && ftk_clock_ns() < deadline_ns)
+        ftk_clock_sleep_ns(RING_MS / 2);
+}
+
 /* The commit has succeeded, so an error of the checkpoint is left to later calls. */
 void
 host_committed(kiln_db *db, uint64_t log_bytes)
@@ -132,6 +143,7 @@ host_committed(kiln_db *db, uint64_t log_bytes)
         const uint64_t since_ns = ftk_clock_ns();
 
         (void)checkpointer_run(db->checkpointer, false);
+        log_quiet_await(db);
         ftk_error_set(&before);
         checkpoints->id = atomic_load(&db->events.checkpoint_id);
         checkpoints->cost_ns = ftk_clock_ns() - since_ns;

@@ -351,7 +351,7 @@ tasks_bequeath(struct host *host)
     atomic_store(&host->ring.shared->has_tasks, some);
 }
 
-/* The jobs and the tasks are stopped.  Commits that are still in the ring wait for the next owner. */
+/* The jobs and the tasks are stopped.  Commits that remain in the ring wait for the next owner. */
 static void
 commits_secure(struct host *host)
 {

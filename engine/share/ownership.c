@@ -153,7 +153,7 @@ has_failed(const struct tenure *tenure)
     return atomic_load(&tenure->db->failed) != FTK_OK;
 }
 
-/* A slow archive callback must not hold up the writers, so the log is awaited while it is active. */
+/* The log is awaited while the tenure is active, so a slow archive callback holds up no writer. */
 static bool
 quiet_await(const struct tenure *tenure, bool of_log)
 {
@@ -233,16 +233,17 @@ activate(struct tenure *tenure)
     (void)ftk_job_wake(&tenure->guest->keeper); /* it closes the views */
 }
 
-/* errors: FTK_CONFLICT (it is retired now), FTK_INUSE, FTK_NOMEM. */
+/* errors: FTK_CONFLICT (it can only be retired), FTK_INUSE, FTK_NOMEM. */
 static ftk_status
 resume(struct tenure *tenure)
 {
     kiln_db *db = tenure->db;
-    ftk_status rc = FTK_CONFLICT;
+    ftk_status rc;
 
     FTK_ASSERT(is_in_state(tenure, TENURE_DORMANT));
-    if (is_last_owner(db))
-        rc = db_resume(db, &tenure->suspension, is_last_owner);
+    if (!is_last_owner(db))
+        return FTK_ANSWER(FTK_CONFLICT, "another process has opened the database for writing");
+    rc = db_resume(db, &tenure->suspension, is_last_owner);
     if (rc != FTK_OK)
         return rc;
     db_monitor.dormancy_set(db, NULL);
@@ -322,7 +323,7 @@ heir_comes_first(const struct guest *guest)
            ftk_clock_ns() - atomic_load(&shared->vacant_ns) < HEIR_NS;
 }
 
-/* errors: FTK_INUSE, and those of kiln_open. */
+/* errors: those of kiln_open, including FTK_INUSE. */
 static ftk_status
 acquire(struct guest *guest)
 {
@@ -395,19 +396,21 @@ ftk_status
 ownership_request_begin(kiln_db *owner)
 {
     struct tenure *tenure = owner->tenure;
-    ftk_status rc = FTK_WOULDBLOCK;
+    bool admitted;
+    ftk_status rc;
 
     if (tenure == NULL || writer_admit(tenure))
         return FTK_OK;
-    if (ftk_mutex_try_lock(&tenure->guest->takeover)) {
-        rc = is_in_state(tenure, TENURE_DORMANT) ? resume(tenure) : FTK_OK;
-        if (rc == FTK_OK && !writer_admit(tenure))
-            rc = FTK_CONFLICT;
-        ftk_mutex_unlock(&tenure->guest->takeover);
-    }
-    if (rc == FTK_CONFLICT)
+    if (!ftk_mutex_try_lock(&tenure->guest->takeover))
+        return FTK_ANSWER(FTK_WOULDBLOCK, "the owner is changing");
+    rc = is_in_state(tenure, TENURE_DORMANT) ? resume(tenure) : FTK_OK;
+    admitted = rc == FTK_OK && writer_admit(tenure);
+    ftk_mutex_unlock(&tenure->guest->takeover);
+    if (admitted)
+        return FTK_OK;
+    if (rc == FTK_OK || rc == FTK_CONFLICT)
         return FTK_FAIL(FTK_NOTFOUND, "this process no longer writes %s", owner->path);
-    return rc == FTK_OK ? rc : FTK_ANSWER(FTK_WOULDBLOCK, "the owner is changing");
+    return FTK_ANSWER(FTK_WOULDBLOCK, "the owner is changing");
 }
 
 void

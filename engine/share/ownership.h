@@ -14,8 +14,8 @@
  *
  * 1. Only an active tenure admits a writer.  A writer counts itself in `begun` and then checks the
  *    state.  A tenure that leaves sets the state and then compares the counts.
- * 2. A dormant tenure is suspended (engine/open/suspend.h).  It serves the handle's readers while it
- *    has every published commit, so a process that is alone keeps its cache.
+ * 2. A dormant tenure is suspended (engine/open/suspend.h).  It serves the handle's readers while
+ *    it has every published commit, so a process that is alone keeps its cache.
  * 3. A retired tenure is freed when its last reader has ended.  Its struct is used again, so a
  *    thread may count itself in without a lock.
  * 4. States change only under guest->takeover.

@@ -28,7 +28,7 @@ too_much(void)
     return FTK_ANSWER(FTK_TOOBIG, "this process needs a newer checkpoint");
 }
 
-/* The writer lock is held.  errors: FTK_TOOBIG, and those of overlay_replay. */
+/* The writer lock is held.  As overlay_replay, within view->effort. */
 static ftk_status
 log_replay(struct view *view, uint64_t start, uint64_t end)
 {
@@ -413,7 +413,7 @@ view_advance(struct view *view, uint64_t target, bool writes, uint64_t *awaited_
             break;
         }
         if (is_superseded(view))
-            return stale();
+            FTK_TRY(stale());
         /* A step that ends at a published commit can change leaves in place. */
         if (target > published && !ring_is_much(&view->guest->ring, *awaited_out, published))
             rc = step(view, target, published, awaited_out);

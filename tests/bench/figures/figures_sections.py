@@ -205,10 +205,17 @@ SECTIONS = {
             "time of a load beside four polling readers, against alone":
                 guest("polled", "{:cost}")}}),
     "python": Section(
-        ["tests/bench/python/driverbench.py", "tests/bench/python/tpcc.py"],
+        ["tests/bench/python/driverbench.py", "tests/bench/python/tpcc.py",
+         "tests/bench/python/connectbench.py"],
         {"µs of CPU time for each statement, row or key|kiln|`sqlite3`|lead": {
             title: line(f"{name} # # # ", lambda own, peer, ratio: costs(own, peer))
             for name, title in PYTHON_ROWS.items()},
+         "µs of CPU time for connect, statement and close|kiln|`sqlite3`, not WAL|lead": {
+            title: line(f"request-{name} # # # ", lambda own, peer, ratio: costs(own, peer))
+            for name, title in (("select", "SELECT"), ("insert", "INSERT"),
+                                ("select-idle", "SELECT, with an idle process"),
+                                ("insert-idle", "INSERT, with an idle process"),
+                                ("select-held", "SELECT, with an idle connection"))},
          "TPC-C, transactions/s|kiln|`sqlite3`|lead": {
             title: line(f"processes {count}: transactions/s kiln # sqlite3 #", rates)
             for count, title in ((1, "one process"), (4, "four processes"))}}),

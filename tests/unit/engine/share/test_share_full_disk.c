@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/share/test_share_full_disk.c -- all processes read and delete on a full disk. */
+/* tests/unit/engine/share/test_share_full_disk.c -- reads and deletes on a full disk. */
 #include <fcntl.h>
 
 #include "tests/unit/engine/share/share_namespaces.h"
