@@ -333,8 +333,11 @@ static ftk_status
 open_once(struct guest *guest)
 {
     kiln_db *handle = guest->handle;
+    const kiln_secret *secret = handle->options.secret;
     ftk_status rc = handle->data != NULL ? FTK_OK : files_open(handle);
 
+    if (rc != FTK_OK && handle->options.secret != secret) /* the owner's open would lack it */
+        return rc;
     if (rc != FTK_OK)
         return handle->read_only || rc == FTK_BAD_SECRET || rc == FTK_EXISTS || rc == FTK_NOMEM
                    ? rc

@@ -19,8 +19,8 @@
 #define SHARE_MARK ((uint64_t)INT64_MAX)
 
 /* Further marks on the file "lock".  As root marks they would name pages beyond any file. */
-#define ARRIVAL_MARK (SHARE_MARK - 1) /* a process waits for the holder of the lock */
-#define ARCHIVER_MARK (SHARE_MARK - 3) /* a handle with KILN_SHARED has an archive callback */
+#define ARRIVAL_MARK (SHARE_MARK - 1)        /* a process waits for the holder of the lock */
+#define ARCHIVER_MARK (SHARE_MARK - 3)       /* a handle with KILN_SHARED has an archive callback */
 #define ARCHIVE_WANTED_MARK (SHARE_MARK - 4) /* a handle without one waits in kiln_archive_now */
 /* This plus its process id: the handle was the first to open for writing, or has been the owner.
  * It keeps out opens without KILN_SHARED, as the lock would. */
