@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * batch/batch_find.c -- FIND, REVFIND and FINDCOUNT: the searches of kiln index search
- * on a partition.  docs/wire.md describes them.
+ * on a partition.  docs/reference/wire.md describes them.
  */
 #include <jansson.h>
 #include <string.h>

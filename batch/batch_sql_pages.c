@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * batch/batch_sql_pages.c -- SQLTABLE and SQLPAGE: a partition's share of SQL over a
- * partitioned database.  The client's share is in client/sql, and docs/wire.md has the arguments.
+ * partitioned database.  The client's share is in client/sql, and docs/reference/wire.md has the
+ * arguments.
  *
  * A node keeps no cursor between pages.  A statement's first column is an integer key, by which it
  * is ordered, and a page continues in one of two ways:

@@ -4,8 +4,8 @@
  *
  * A page of a tree lies in a frame, which it has from when it leaves ABSENT until it is ABSENT
  * again.  The frame then goes to the next page as it is: the system neither takes the memory back
- * nor zeroes it, and huge pages stay whole (docs/design.md has the alternatives).  A page of a
- * large value has no frame: it lies in a zone (cache_zones.c).
+ * nor zeroes it, and huge pages stay whole (docs/internals/design.md has the alternatives).  A page
+ * of a large value has no frame: it lies in a zone (cache_zones.c).
  *
  *     untouched --a block of 2 MiB at a time--> idle <--> a page's
  *          \                                     | trim      ^

@@ -228,7 +228,7 @@ kiln_client_batch_delete(kiln_client_batch *batch, const char *container, uint64
     return by_id_add(batch, "DELETE", container, id, NULL);
 }
 
-/* ---- LOAD: docs/commands.md has its bytes ---- */
+/* ---- LOAD: docs/reference/commands.md has its bytes ---- */
 
 static ftk_status
 item_write(kiln_client_batch *batch, const kiln_item *item)

@@ -10,7 +10,8 @@
 ftk_status client_map_fetch(kiln_client *client, const kiln_client_call *options,
                             struct partition_map *map_out);
 
-/* Add the internal operation SQLSCHEMA (docs/wire.md).  Only client_schema_send runs that batch. */
+/* Add the internal operation SQLSCHEMA (docs/reference/wire.md).  Only client_schema_send runs that
+ * batch. */
 void client_batch_sql_schema(kiln_client_batch *batch, const char *action,
                              struct ftk_span container, struct ftk_span key, struct ftk_span value);
 /* Run a batch as one schema change.  Free *reply_out also after an error. */

@@ -288,7 +288,7 @@ static inline void kiln_options_init(kiln_options *options) { KILN_SIZED(options
  * every commit that has returned in another, and any of them may exit or be killed at any time.
  * Without the flag, the open returns KILN_INUSE if another process is writing the files.  Add
  * KILN_OPEN_READONLY for a process that only reads; it needs only read permission.  Open the
- * database after a fork, not before.  docs/sharing.md has the details.
+ * database after a fork, not before.  docs/reference/sharing.md has the details.
  *
  * A database of data format 1 is converted: permanently by an open for writing, which needs space
  * for a second copy, and in memory by KILN_OPEN_READONLY.  KILN_SECONDARY returns KILN_VERSION.
@@ -437,7 +437,7 @@ KILN_API kiln_status kiln_compact(kiln_db *db,
  *
  * After KILN_OK no file holds a key, value or name that was deleted, replaced or rolled back before
  * the call, and a crash does not bring one back.  Backups, archived log segments and blocks that
- * the file system or the device has released are out of reach (docs/erasing.md).
+ * the file system or the device has released are out of reach (docs/reference/erasing.md).
  * It finishes the tasks that free dropped data, and compresses values again with new dictionaries.
  * Others read and write meanwhile, so the caller must have no transaction open.  After an error or
  * a crash the contents are intact, but deleted data may remain: call it again.

@@ -2,7 +2,7 @@
 /*
  * kiln_backup.h -- backups of a database that is in use, the archive of its log, and the restore.
  * A part of kiln.h, which is the header to include and has the conventions.
- * Times are nanoseconds since 1970-01-01 UTC.  The guide is docs/backup.md.
+ * Times are nanoseconds since 1970-01-01 UTC.  The guide is docs/operating/backup.md.
  */
 #ifndef KILN_BACKUP_H
 #define KILN_BACKUP_H
@@ -30,7 +30,7 @@ typedef struct kiln_backup_info {
     uint32_t flags;
     uint32_t page_bytes;
     uint8_t identity[16];    /* of the database */
-    uint64_t file_number;    /* identifies the history that it was taken from (docs/backup.md); for
+    uint64_t file_number;    /* identifies its history (docs/reference/backup.md); for
                                 a checkpoint of data format 4, the inode number of data.kdb */
     uint64_t txn_id;         /* it holds what a transaction with this kiln_txn_id reads */
     uint64_t since_txn_id;   /* incremental: it holds the pages that were made after this one */

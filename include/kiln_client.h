@@ -4,7 +4,7 @@
  *
  * Link with -lkiln-client.  Add -lkiln or -lkiln-cluster if the program calls their functions; all
  * of them share one engine.  The conventions are those of kiln.h, except that the message of a
- * failure comes from kiln_client_error.  The guide is docs/client.md.
+ * failure comes from kiln_client_error.  The guide is docs/reference/client.md.
  *
  * On a cluster, the client sends each request to a node that can serve it, and retries until the
  * call's timeout.  A retry never applies a write twice.  A database in the process behaves as one
@@ -59,7 +59,7 @@ typedef enum kiln_reply_type {
     KILN_REPLY_BLOB = 8    /* `data`: a SQL value that is bytes; text is KILN_REPLY_BYTES */
 } kiln_reply_type;
 
-/* A tree in one allocation.  docs/commands.md describes the reply of each operation. */
+/* A tree in one allocation.  docs/reference/commands.md describes the reply of each operation. */
 typedef struct kiln_reply {
     kiln_reply_type type;
     kiln_status status; /* KILN_OK unless it is an error */
@@ -174,9 +174,10 @@ KILN_API kiln_status kiln_client_batch_get(kiln_client_batch *batch, const char 
 KILN_API kiln_status kiln_client_batch_delete(kiln_client_batch *batch, const char *container,
                                               uint64_t id);
 
-/* QUERY: filter, order, select and group, as docs/commands.md describes.  Its reply is a position
- * and up to `limit` rows.  Pass the position back for the next page; it is empty at the start and
- * at the end.  A page has fewer rows if they are large, so only an empty position marks the end. */
+/* QUERY: filter, order, select and group, as docs/reference/commands.md describes.  Its reply is a
+ * position and up to `limit` rows.  Pass the position back for the next page; it is empty at the
+ * start and at the end.  A page has fewer rows if they are large, so only an empty position marks
+ * the end. */
 KILN_API kiln_status kiln_client_batch_query(kiln_client_batch *batch, const char *container,
                                              const char *json, uint32_t limit, const void *position,
                                              size_t position_size);
@@ -240,10 +241,10 @@ KILN_API kiln_status kiln_client_split(kiln_client *client, const kiln_client_ba
                                        const kiln_client_call *call, kiln_reply **reply_out);
 
 /*
- * Run statements as one transaction, as KILN.SQL does.  docs/sql.md has the rules.  A parameter
- * has type KILN_TEXT, KILN_BYTES, KILN_INT, KILN_BOOL, KILN_DOUBLE or KILN_DATETIME, which is bound
- * as text; type 0 is NULL.  The reply has a map of `columns`, `rows`, `changes` and `last_id` for
- * each statement.
+ * Run statements as one transaction, as KILN.SQL does.  docs/reference/sql.md has the rules.  A
+ * parameter has type KILN_TEXT, KILN_BYTES, KILN_INT, KILN_BOOL, KILN_DOUBLE or KILN_DATETIME,
+ * which is bound as text; type 0 is NULL.  The reply has a map of `columns`, `rows`, `changes` and
+ * `last_id` for each statement.
  */
 KILN_API kiln_status kiln_client_sql(kiln_client *client, const char *text,
                                      const kiln_item *parameters, size_t count,
@@ -253,7 +254,7 @@ KILN_API kiln_status kiln_client_sql(kiln_client *client, const char *text,
  * Read the rows of one SQL statement in pages.  The result may have any size.  The arguments are
  * those of kiln_client_sql, and are copied.  The timeout applies to the open and to each page.  A
  * cursor is for one thread at a time.  It holds one snapshot of a database in this process, and
- * of a cluster only with KILN_CLIENT_SNAPSHOT.  docs/sql.md says what a long result sees.
+ * of a cluster only with KILN_CLIENT_SNAPSHOT.  docs/reference/sql.md says what a long result sees.
  *
  * The open reads the first page, so it returns most errors.  A text that writes, or a call with
  * KILN_CLIENT_PARTITION, is one request: it may return 8 MiB, and take 5 seconds on a node.

@@ -3,7 +3,7 @@
  * kiln_cluster.h -- replicated databases: a node of a cluster inside a program.
  *
  * Link with -lkiln-cluster, which also provides kiln.h; adding -lkiln does no harm.  The
- * conventions are those of kiln.h, and the guide is docs/cluster.md.
+ * conventions are those of kiln.h, and the guide is docs/reference/replication.md.
  *
  * A *node* is one directory and one network address.  Every node of a cluster holds a *replica* of
  * each database.  Each database has its own *leader*, which orders its write transactions.  A
@@ -255,7 +255,7 @@ KILN_API kiln_status kiln_txn_commit_token(kiln_txn *txn, kiln_token *token_out)
  *   KILN_OK        it took effect, and new readers of this replica see it
  *   KILN_NOTFOUND  it did not take effect, and never will
  *   KILN_TIMEOUT   this replica does not know yet; ask again
- *   KILN_IN_DOUBT  its log entry was lost, or it is too old (docs/limits.md)
+ *   KILN_IN_DOUBT  its log entry was lost, or it is too old (docs/reference/limits.md)
  *   KILN_INVALID   the database is not replicated, or the token is zero
  */
 KILN_API kiln_status kiln_token_wait(kiln_db *db, kiln_token token, uint32_t timeout_ms);

@@ -17,8 +17,8 @@ extern "C" {
 /*
  * A key is made by appending parts.  Keys with the same types of parts sort as tuples do: by the
  * first part, then by the second, and so on, and a key begins with the key of its leading parts.
- * The bytes are those of index keys (docs/format.md) and never change.  They do not tell their
- * types: a key is read with the types and flags that it was made with.
+ * The bytes are those of index keys (docs/reference/format.md) and never change.  They do not tell
+ * their types: a key is read with the types and flags that it was made with.
  *
  *      kiln_key key;
  *      kiln_key_clear(&key);

@@ -4,7 +4,7 @@
  *
  * Link with -lkiln-sql, followed by -lkiln or -lkiln-cluster.  kiln.h has the conventions, with one
  * difference: kiln_sql_error, not kiln_error_last, returns the message of a failed call.
- * docs/sql.md describes tables, types and transactions.
+ * docs/reference/sql.md describes tables, types and transactions.
  *
  *      kiln_sql_open(db, NULL, &sql);
  *      kiln_sql_prepare(sql, text, strlen(text), NULL, &statement);

@@ -5,7 +5,7 @@
  *
  * A transform maps a text to the keys that stand for it in an index.  Add one to the flags of an
  * index part of type KILN_TEXT.  A collation is a transform that gives exactly one key; it can also
- * be the `collation` of a kiln_path.  The guide is docs/text.md.
+ * be the `collation` of a kiln_path.  The guide is docs/reference/text.md.
  *
  * An index search applies the part's transform to values of type KILN_TEXT and to a prefix.  A
  * value of type KILN_BYTES is taken as a key.  Cursors return the keys, not the original texts;

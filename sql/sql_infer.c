@@ -202,7 +202,7 @@ out:
     return rc != KILN_OK;
 }
 
-/* ---- kept columns (docs/format.md, 2.8) ------------------------------------------------------ */
+/* ---- kept columns (docs/reference/format.md, 2.8) -------------------------------------------- */
 
 /* The key is the name with its terminating zero. */
 static kiln_status

@@ -532,7 +532,7 @@ export interface Found {
 /** Operations for a Client.  Each method adds one, and its comment names the result. */
 export class Batch {
     readonly length: number;
-    /** Any one operation of KILN.TXN (docs/commands.md): its reply, with Buffers and BigInts. */
+    /** Any one operation of docs/reference/commands.md: its reply, with Buffers and BigInts. */
     operation(name: string, ...words: (Bytes | Integer)[]): this;
     /** The new id. */
     add(container: string, record: Fields): this;
@@ -620,7 +620,7 @@ export interface Client {
     /** In index order.  `low` and `high` bound the fields after those of `equal`. */
     search(index: string, range?: {equal?: Fields; low?: Fields; high?: Fields},
         options?: CallOptions): AsyncGenerator<Found>;
-    /** As QUERY in docs/commands.md.  With `select`, each row is an array. */
+    /** As QUERY in docs/reference/commands.md.  With `select`, each row is an array. */
     query(container: string, query?: {where?: unknown[]; select?: string[]; order?: string[]; group?: string[]},
         options?: CallOptions): AsyncGenerator<Found | unknown[]>;
     /** As Database.sql. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/changes/changes_format.h -- the bytes of the commit stream.  Also in docs/wire.md.
+ * engine/changes/changes_format.h -- the bytes of the commit stream.  Also in
+ * docs/reference/wire.md.
  *
  * An entry is the version byte and one or more pieces.  A piece is:
  *

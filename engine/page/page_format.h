@@ -25,7 +25,7 @@
 enum {
     PAGE_BYTES_MIN = 4096,
     PAGE_BYTES_MAX = 65536,
-    PAGE_BYTES_DEFAULT = 4096, /* the reason is in docs/design.md */
+    PAGE_BYTES_DEFAULT = 4096, /* the reason is in docs/internals/design.md */
     HEADER_REGION_BYTES = 65536,
     HEADER_BLOCK_BYTES = 4096,
     HEADER_SLOTS = 2,

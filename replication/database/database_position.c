@@ -3,7 +3,8 @@
  * replication/database/database_position.c -- the file that ties a database to its group's log.
  *
  * It has two slots, which are written in turn; the valid one with the higher index counts.  A slot
- * is: checksum (8), size (4), and `size` bytes of position_encode.  Bytes: docs/format.md.
+ * is: checksum (8), size (4), and `size` bytes of position_encode.  Bytes:
+ * docs/reference/format.md.
  */
 #include "ftk/checksum.h"
 #include "ftk/mem.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * replication/machine/machine_format.h -- the bytes of entries, requests and snapshot chunks
- * (docs/wire.md) and of a shard's tables (docs/format.md), and the limits that decide replies.
+ * (docs/reference/wire.md) and of a shard's tables (docs/reference/format.md), and the limits that
+ * decide replies.
  *
  * All of it is frozen: replicas that differ in one of these numbers come to differ in their state.
  * Numbers are little-endian, but big-endian in the keys of tables, which sort by them.  A *string*

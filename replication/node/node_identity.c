@@ -8,7 +8,7 @@
  * log is durable, and greets them with the nonces and final positions of its last runs.  A peer
  * that remembers a run which is not among them, or a later position in one, refuses it.
  *
- * The record is the state of stream 0 (docs/format.md).
+ * The record is the state of stream 0 (docs/reference/format.md).
  */
 #include <inttypes.h>
 

@@ -6,7 +6,8 @@
  * its catalog and its free space.  It sends a changed report at most once per election time, and
  * any other every few election times.  Free space alone does not count as a change.  A new leader,
  * configuration, catalog or schema is reported at once.
- * Reports are not stored: a new leader of the cluster gets them all again.  Bytes: docs/wire.md.
+ * Reports are not stored: a new leader of the cluster gets them all again.  Bytes:
+ * docs/reference/wire.md.
  */
 #include "ftk/checksum.h"
 #include "replication/node/cluster_node_internal.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * replication/server/server_status.h -- the state of the cluster's nodes, partitions and moves as
- * JSON, for KILN.DB STATUS and the monitor.  Members: docs/monitoring.md.
+ * JSON, for KILN.DB STATUS and the monitor.  Members: docs/reference/metrics.md.
  */
 #ifndef REPLICATION_SERVER_STATUS_H
 #define REPLICATION_SERVER_STATUS_H

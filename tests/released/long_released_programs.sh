@@ -54,7 +54,8 @@ libraries() {
         old_binary sql.c -lkiln-sql "$library" -laio -lxxhash -lutf8proc -lz -lm
         must grep -x 'Rome 8' <(./binary)
     done
-    # The old static engine cannot serve today's shared SQL library (docs/compatibility.md).
+    # The old static engine cannot serve today's shared SQL library
+    # (docs/reference/compatibility.md).
     if [ "$release" = b76a61b9 ]; then
         old_binary sql.c -lkiln-sql -l:libkiln.a -laio -lxxhash -lutf8proc -lz -lm
         must grep 'link it again' <(./binary 2>&1)

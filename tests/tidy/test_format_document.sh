@@ -1,8 +1,9 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# docs/format.md says what the *_format.h headers say: each table row that begins with a number and
-# names a constant or a field in `backticks` becomes a static assertion; offsets and sizes of a table
-# leave no gap; each constant of the headers that is an offset or a value on disk is in the document.
+# docs/reference/format.md says what the *_format.h headers say: each table row that begins with a
+# number and names a constant or a field in `backticks` becomes a static assertion; offsets and
+# sizes of a table leave no gap; each constant of the headers that is an offset or a value on disk
+# is in the document.
 set -u
 faults=0
 headers="engine/page/page_format.h engine/records/codec/records_format.h rfl/rfl_format.h"
@@ -82,7 +83,7 @@ check() {
     return $bad
 }
 
-document=$KILN_SRC/docs/format.md
+document=$KILN_SRC/docs/reference/format.md
 [ "$(constants | wc -l)" -ge 80 ] || { echo "few constants found in the headers"; faults=1; }
 check "$document" || faults=1
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/cluster/kiln_link.c -- see kiln_link.h.  docs/commands.md describes KILN.SHELL. */
+/* utils/cluster/kiln_link.c -- see kiln_link.h.  docs/reference/commands.md describes
+ * KILN.SHELL. */
 #include "utils/cluster/kiln_link.h"
 
 #include <errno.h>

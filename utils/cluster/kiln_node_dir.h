@@ -19,6 +19,6 @@ int utils_cluster_extract(const struct utils_call *call);
 bool utils_changes_encryption(const struct utils_command *command);
 #define UTILS_CLUSTER_KEY_ADVICE                                                                   \
     "change the key with rolling restarts, or convert through a backup: see \"Encryption\" in "    \
-    "docs/cluster-operating.md"
+    "docs/reference/nodes.md"
 
 #endif

@@ -2,8 +2,8 @@
 /*
  * utils/commands/kiln_sql_merge.h -- adds the SQL schema of an export to that of a database.
  *
- * SQL keeps one pair for each object in the collections kiln.sql and kiln.schema (docs/format.md).
- * Their values are not interpreted here.
+ * SQL keeps one pair for each object in the collections kiln.sql and kiln.schema
+ * (docs/reference/format.md).  Their values are not interpreted here.
  */
 #ifndef UTILS_KILN_SQL_MERGE_H
 #define UTILS_KILN_SQL_MERGE_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * utils/formats/kiln_value.h -- the value of a field as text, without loss: for cells of CSV,
- * strings of JSON and arguments.  docs/transfer.md has the forms.
+ * strings of JSON and arguments.  docs/reference/transfer.md has the forms.
  */
 #ifndef UTILS_KILN_VALUE_H
 #define UTILS_KILN_VALUE_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/input/input_json.c -- JSON objects as records; docs/transfer.md has the mapping.
+ * utils/input/input_json.c -- JSON objects as records; docs/reference/transfer.md has the mapping.
  *
  * One parser serves the survey, which has no record, and the conversion.  It names fields by their
  * index, because a nested object can add a field and move the table.

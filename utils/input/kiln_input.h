@@ -7,7 +7,8 @@
  *     utils_input_next    converts the records, in the order of the input
  *
  * The survey reads all of a regular file, so a type holds for the last row too.  Of a pipe it reads
- * the start, and a later value that does not fit is an error.  docs/transfer.md has the rules.
+ * the start, and a later value that does not fit is an error.  docs/reference/transfer.md has the
+ * rules.
  */
 #ifndef UTILS_KILN_INPUT_H
 #define UTILS_KILN_INPUT_H

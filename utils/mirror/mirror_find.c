@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/mirror/mirror_find.c -- searches of an index, with the operation FIND (docs/wire.md). */
+/* utils/mirror/mirror_find.c -- searches of an index, with the operation FIND
+ * (docs/reference/wire.md). */
 #include "ftk/mem.h"
 #include "utils/formats/kiln_value.h"
 #include "utils/mirror/mirror_internal.h"

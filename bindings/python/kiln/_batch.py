@@ -55,7 +55,7 @@ class Batch:
         return self
 
     def operation(self, name: str, *arguments: Word) -> "Batch":
-        """Any one operation of KILN.TXN (docs/commands.md): its reply, with strings as bytes."""
+        """Any one operation of docs/reference/commands.md: its reply, with strings as bytes."""
         return self._add(_same, name, *arguments)
 
     def add(self, container: str, record: Values, id: int | None = None) -> "Batch":

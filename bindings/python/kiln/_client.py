@@ -297,7 +297,7 @@ class Client:
     def query(self, container: str, *, where: Sequence[Any] | None = None,
               select: Sequence[str] = (), order: Sequence[str] = (),
               group: Sequence[str] = ()) -> Iterator[Any]:
-        """Records, or with `select` lists of values.  docs/commands.md describes the arguments."""
+        """Records, or with `select` lists of values.  See QUERY in docs/reference/commands.md."""
         members = {"where": where, "select": select, "order": order, "group": group}
         return self._pages("QUERY", container,
                            to_json({name: value for name, value in members.items() if value}))

@@ -34,7 +34,7 @@ _open = weakref.WeakValueDictionary[object, Database]()
 _open_lock = threading.RLock()
 # The encrypted data keys that a database's header had when its passphrase was last accepted.
 _accepted = weakref.WeakKeyDictionary[Database, bytes]()
-_ENVELOPE_OFFSETS, _ENVELOPE_BYTES = range(3232, 65536, 16384), 96  # docs/format.md
+_ENVELOPE_OFFSETS, _ENVELOPE_BYTES = range(3232, 65536, 16384), 96  # docs/reference/format.md
 
 
 def _after_fork() -> None:

@@ -8,7 +8,7 @@
 [(42,)]
 
 The exception classes, adapters and converters are those of sqlite3 itself, so a library that uses
-them works unchanged.  docs/orms.md lists the differences.
+them works unchanged.  docs/reference/orms.md lists the differences.
 """
 import ctypes as ct
 import os

@@ -4,7 +4,7 @@
  *
  * They ended before their `reserved` member.  The functions that the first release had therefore
  * touch no byte from there on unless extension_layout says LAYOUT_CURRENT, and they step through
- * arrays by the caller's element size.  See docs/compatibility.md.
+ * arrays by the caller's element size.  See docs/reference/compatibility.md.
  */
 #ifndef ENGINE_FIRST_LAYOUTS_H
 #define ENGINE_FIRST_LAYOUTS_H

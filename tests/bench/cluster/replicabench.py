@@ -23,7 +23,7 @@ Options = argparse.Namespace
 WRITERS = (4, 16, 64)  # of the load
 COMMIT_RATIOS = (2.2, 3, 3)
 ROUND_TRIP_S = 0.1
-# What a node of one database may hold in addition to its cache: docs/cluster-operating.md.
+# What a node of one database may hold in addition to its cache: docs/reference/nodes.md.
 QUEUES_BYTES = 128 * MIB
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Write tables into docs/performance.md, and derive the README's table and the chart from it.
+"""Write tables into the performance page, and derive the README's table and the chart from it.
 
 A block is the text between <!-- NAME --> and <!-- /NAME -->.  The page is the only store of
 published figures, so rewriting one section needs no output of the others.
@@ -7,11 +7,11 @@ published figures, so rewriting one section needs no output of the others.
 import re
 from pathlib import Path
 
-from figures_chart import chart
+from figures_chart import Bars, chart
 from figures_rows import Cells, Output, from_short
-from figures_sections import HEADLINE, SECTIONS
+from figures_sections import HEADLINE, SECTIONS, Headline
 
-PAGE = "docs/performance.md"
+PAGE = "docs/reference/performance.md"
 ROCKSDB_MIN = (11, 8)
 STAMP = "<!-- build {} on {} -->"  # where a run was measured
 STAMP_PATTERN = STAMP.format("(.*?)", "(.*?)")
@@ -88,24 +88,46 @@ def builds(page: Path) -> list[str]:
          for machine, found in machines.items()])]
 
 
+def headline_find(block: str, headline: Headline) -> tuple[Cells, Cells]:
+    """The head of the table that has the headline's row, and that row."""
+    for text in reversed(block.split("\n\n")):
+        lines = [line[2:-2].split(" | ") for line in text.splitlines() if line.startswith("| ")]
+        for row in reversed(lines[1:]):
+            if row[0].startswith(headline.row):
+                return lines[0], row
+    raise ValueError(f"section {headline.section} has no row '{headline.row}': correct HEADLINE")
+
+
+def headline_cells(head: Cells, row: Cells) -> tuple[Cells, Bars]:
+    """kiln's figure, the best peer's and the lead; and the bars of the chart, if there are any."""
+    if "records/s" in head:  # gigatest runs alone
+        return [row[head.index("records/s")], "", ""], []
+    if "geometric mean" in head:
+        return [f"loses {row[2]} cells", "the fastest in each cell", row[1]], []
+    bars = [(engine, from_short(cell), cell) for engine, cell in zip(head[1:], row[1:-1])]
+    best = (min if is_amount(row[1]) else max)(value for _, value, _ in bars[1:])
+    peers = [bar for bar in bars[1:] if bar[1] == best]
+    return [row[1], f"{peers[0][2]} ({', '.join(peer[0] for peer in peers)})", row[-1]], bars
+
+
+def is_amount(cell: str) -> bool:
+    return cell.endswith(("B", "s"))
+
+
 def summaries_write(root: Path) -> None:
     panels, rows = [], []
-    for name, prefix, start in HEADLINE:
-        head, *body = [line[2:-2].split(" | ")
-                       for line in block_find(root / PAGE, name)[1].splitlines()
-                       if line.startswith("| ")]
-        matches = [row for row in body if row[0].startswith(start)]
-        if not matches:
-            raise ValueError(f"section {name} has no row '{start}': correct HEADLINE")
-        title, *cells, lead = matches[-1]
-        if not lead:  # not measured
+    for headline in HEADLINE:
+        block = block_find(root / PAGE, headline.section)[1]
+        head, row = headline_find(block, headline)
+        if row[1] == "not measured":
             continue
-        is_cost = title.startswith(("bytes", "seconds"))
-        bars = [(engine, from_short(cell), cell) for engine, cell in zip(head[1:], cells)]
-        figure = (min if is_cost else max)(cells[1:], key=from_short)
-        peer = ", ".join(engine for engine, _, cell in bars[1:] if cell == figure)
-        panels.append((prefix + title + " (less is better)" * is_cost, bars))
-        rows.append([prefix + title, cells[0], f"{figure} ({peer})", lead])
+        cells, bars = headline_cells(head, row)
+        rounds = re.search(r"--rounds (\d+)", block)
+        rows.append([headline.title, *cells,
+                     rounds[1] if rounds else str(SECTIONS[headline.section].rounds)])
+        if bars:
+            panels.append((headline.title + " (shorter is better)" * is_amount(row[1]), bars))
     block_write(root / PAGE, "builds", builds(root / PAGE))
-    block_write(root / "README.md", "figures", table(["", "kiln", "best peer", "lead"], rows))
-    (root / "docs/performance.svg").write_text(chart(panels))
+    block_write(root / "README.md", "figures",
+                table(["", "kiln", "best peer", "lead", "rounds"], rows))
+    (root / PAGE).with_suffix(".svg").write_text(chart(panels))

@@ -5,7 +5,7 @@ A reader takes the output and returns cells.  It raises LookupError if a figure 
 """
 import json
 import re
-from typing import Any, Callable, Iterable, Union
+from typing import Any, Callable, Iterable, Optional, Union
 
 ENGINES = {"kiln": "kiln", "lmdb": "LMDB", "rocksdb": "RocksDB", "leveldb": "LevelDB",
            "wiredtiger": "WiredTiger", "bdb": "Berkeley DB", "sqlite": "SQLite"}
@@ -24,22 +24,33 @@ def short(value: float) -> str:
 
 
 def from_short(cell: str) -> float:
+    """The number in a cell such as "1.5 k", "422 MB" or "0.4 s"."""
     number, _, unit = cell.partition(" ")
-    return float(number) * UNITS.get(unit, 1)
+    return float(number) * UNITS.get(unit.removesuffix("B"), 1)
+
+
+def amount(value: float, unit: str) -> str:
+    """A size or a duration.  Only these are better when lower, so only these cells have a unit."""
+    if unit == "B":
+        return short(value) + ("B" if value >= 999.5 else " B")
+    return f"{value:,.0f} {unit}" if value >= 100 else f"{value:.3g} {unit}"
 
 
 def lead(ratio: float) -> str:
-    """How many times better kiln is.  A loss is bold."""
+    """A comparison, in which more is better for kiln.  A loss is bold."""
     text = short(ratio) if ratio >= 10 else f"{ratio:.2f}" if ratio >= 0.01 else f"{ratio:.1g}"
     return f"**{text}**" if round(ratio, 2) < 1 else text
 
 
 class Figure(float):
-    """A number with the formats of a cell: {} is short, {:lead} a lead, {:cost} a cost ratio."""
+    """A number with the formats of a cell: {} is short, and {:lead} a comparison.
+
+    {:inverse} is the comparison for a ratio of costs.
+    """
 
     def __format__(self, form: str) -> str:
-        if form == "cost":
-            return f"**{self:.2f}**" if round(self, 2) > 1 else f"{self:.2f}"
+        if form == "inverse":
+            return lead(1 / self)
         return lead(float(self)) if form == "lead" else (
             format(float(self), form) if form else short(float(self)))
 
@@ -102,21 +113,45 @@ def rates(own: float, *peers: float) -> Cells:
     return [*map(short, (own, *peers)), lead(own / max(peers))]
 
 
-def costs(own: float, *peers: float) -> Cells:
-    return [*map(short, (own, *peers)), lead(min(peers) / own)]
+def per_second(*microseconds: float) -> Cells:
+    """The rates of operations that take these times; kiln's comes first."""
+    return rates(*(1e6 / time for time in microseconds))
 
 
-def versus(what: str, peer: str) -> Reader:
-    """A line of Table.add_rates in clusterbench.py."""
-    return line(f"{what} #/s {peer} #/s #", "{0}|{1}|{2:lead}")
+def amounts(unit: str, scale: float = 1) -> Callable[..., Cells]:
+    """The cells for sizes or durations, of which the smallest is best."""
+    return lambda own, *peers: [*(amount(value * scale, unit) for value in (own, *peers)),
+                                lead(min(peers) / own)]
+
+
+def reciprocals(*ratios: float) -> Cells:
+    return rates(*(1 / ratio for ratio in ratios))
+
+
+def compared(what: str, peers: Iterable[str] = (), variants: Iterable[str] = ()) -> Reader:
+    """A workload's one rate, its leads over other systems, and its ratios to variants of kiln.
+
+    Each line of Table.add_rates in clusterbench.py has the round with the worst ratio, so kiln's
+    rate can differ between them.  The row shows the lowest.
+    """
+    def read(output: Output) -> Cells:
+        found = {name: output.first(f"{what} #/s {name} #/s #") for name in (*peers, *variants)}
+        return [short(min(row[0] for row in found.values())),
+                *("; ".join(f"{found[name][2]:lead} ({name})" for name in names)
+                  for names in (peers, variants))]
+    return read
 
 
 def engines_head(output: Output) -> Cells:
     return ["", *output.engines().values(), "lead"]
 
 
-def metric(workload: str, name: str, cost: bool = False, peer_workload: str = "") -> Reader:
-    """One of peerbench's metrics, in the round with kiln's smallest lead."""
+def metric(workload: str, name: str, cost: Optional[Callable[..., Cells]] = None,
+           peer_workload: str = "") -> Reader:
+    """One of peerbench's metrics, in the round with kiln's smallest lead.
+
+    If less of it is better, `cost` formats its cells.
+    """
     def read(output: Output) -> Cells:
         rounds: dict[int, dict[str, float]] = {}
         for run in (run for report in output.reports for run in report["runs"]):
@@ -127,7 +162,7 @@ def metric(workload: str, name: str, cost: bool = False, peer_workload: str = ""
             raise LookupError(f"no JSON report has a complete run of {workload}")
         rows = [[values[engine] for engine in output.engines()] for values in rounds.values()]
         if cost:
-            return costs(*min(rows, key=lambda row: min(row[1:]) / row[0]))
+            return cost(*min(rows, key=lambda row: min(row[1:]) / row[0]))
         return rates(*min(rows, key=lambda row: row[0] / max(row[1:])))
     return read
 
@@ -156,7 +191,7 @@ def gigatest(random: bool = False, encrypt: bool = False) -> Reader:
                 raise LookupError("the load or its verification has failed")
             return [short(report["objects_loaded"]), f"{report['seconds']:.0f} s",
                     short(report["objects_per_second"]), f"{last_against_first(report):.2f}",
-                    f"{report['bytes_per_object']:.1f}",
+                    f"{report['bytes_per_object']:.1f} B",
                     f"{report['engine']['io_write_bytes'] / 2**30:.1f} GiB",
                     f"{report['peak_rss_bytes'] / 2**20:.0f} MiB"]
         raise LookupError("no JSON report has this load")
@@ -170,10 +205,7 @@ def shared_commits(row: str) -> Reader:
 
 
 def client_gets(kind: str) -> Reader:
-    def read(output: Output) -> Cells:
-        ratios = sorted(row[3] for row in output.every(f"# {kind} # # #$"))
-        return [f"{ratios[len(ratios) // 2]:cost}", f"{ratios[-1]:cost}"]
-    return read
+    return lambda output: [lead(1 / max(row[3] for row in output.every(f"# {kind} # # #$")))]
 
 
 def lost_queries(output: Output) -> Cells:
@@ -189,7 +221,18 @@ def pattern_costs(column: int) -> Reader:
             raise LookupError("a pattern has failed")
         rows = re.findall(r"^(\S+) (small|large)" + r" \S+ \S+ ([\d.]+)\*?" * 3, output.text, re.M)
         ratios = sorted((Figure(row[2 + column]), row[0], row[1]) for row in rows)
-        lost = [f"`{name}` {size} {ratio:cost}" for ratio, name, size in ratios[::-1] if ratio > 1]
-        return [f"{ratios[0][0]:cost}", f"{ratios[len(ratios) // 2][0]:cost}",
+        lost = [f"`{name}` {size} {ratio:inverse}" for ratio, name, size in ratios[::-1]
+                if ratio > 1]
+        return [f"{ratios[0][0]:inverse}", f"{ratios[len(ratios) // 2][0]:inverse}",
                 ", ".join(lost) or "none"]
+    return read
+
+
+def waiters(run: int) -> Reader:
+    """The commands come in pairs: one with the queue of buffers, and one with a single buffer."""
+    def read(output: Output) -> Cells:
+        runs = output.every(r"any # MB/s.*\noldest # MB/s.*\nany/oldest #")
+        (queue, oldest, _), (synchronous, _, _) = runs[2 * run], runs[2 * run + 1]
+        return [*(f"{rate:,.0f}" for rate in (queue, synchronous, oldest)),
+                lead(queue / synchronous), lead(queue / oldest)]
     return read

@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The sections of docs/performance.md: their commands, and the rows of their tables."""
+"""The sections of docs/reference/performance.md: their commands, and the rows of their tables."""
 from typing import NamedTuple, Union
 
-from figures_rows import (Reader, client_gets, costs, engines_head, gigatest, joined, lead, line,
-                          lost_queries, metric, pattern_costs, rates, shared_commits, versus)
+from figures_rows import (Reader, amounts, client_gets, compared, engines_head, gigatest, joined,
+                          lead, line, lost_queries, metric, pattern_costs, per_second, rates,
+                          reciprocals, shared_commits, short, waiters)
 from figures_suites import FOOTPRINT, FOOTPRINT_ENGINES, SWEEP, YCSB
 
 Rows = dict[str, Reader]  # by title
@@ -16,6 +17,8 @@ class Section(NamedTuple):
     tables: dict[Union[str, Reader], Rows]
     # Programs in build/tests/bench/cluster that the commands start.
     clients: str = ""
+    # The benchmark's own number of rounds, for the README.  A command's --rounds overrides it.
+    rounds: int = 1
 
 
 BENCH = "build/tests/bench/"
@@ -24,9 +27,10 @@ PEERBENCH = "build/bin/peerbench "
 OUTGROW = (PEERBENCH + "--engines kiln,rocksdb --workloads {} --big-n {} --big-cache {} "
            "--rounds 1 --seconds 3 --touch 0 --max-seconds 7200 --disk-max 100G")
 GIGATEST = "build/bin/gigatest {} --cache 1G --durability os"
-GIGATEST_HEAD = ("|records|time|records/s|last 5% against first|bytes per record|pages written|"
+GIGATEST_HEAD = ("|records|time|records/s|last 5% against first|size of a record|pages written|"
                  "peak memory")
-VERSUS = "; baseline|kiln|baseline|lead"
+COMPARED = "|kiln|lead|relative"
+BYTES, SECONDS = amounts("B"), amounts("s")
 PYTHON_ROWS = {
     "insert": "INSERT in a transaction", "update": "UPDATE by key in a transaction",
     "select": "SELECT by key in a transaction", "select-alone": "SELECT by key, no transaction",
@@ -48,10 +52,10 @@ def settled_load(workload: str) -> Rows:
         "settled random load, keys/s": metric(workload, "rate"),
         "settled random load, against RocksDB's bulk-load recipe":
             metric(workload, "rate", peer_workload="outgrow_bulk"),
-        "bytes written for each byte loaded": metric(workload, "load_write_amp", cost=True),
-        "bytes on disk for each byte loaded": metric(workload, "load_files", cost=True),
-        "p99.9 of transactions, µs": metric(workload, "txn_p999", cost=True),
-        "peak bytes of memory": metric(workload, "rss_max", cost=True)}
+        "bytes loaded for each byte written": metric(workload, "load_write_amp", reciprocals),
+        "bytes loaded for each byte on disk": metric(workload, "load_files", reciprocals),
+        "p99.9 of transactions": metric(workload, "txn_p999", amounts("ms", 1e-3)),
+        "peak memory": metric(workload, "rss_max", BYTES)}
 
 
 def guest(row: str, cell: str) -> Reader:
@@ -59,19 +63,24 @@ def guest(row: str, cell: str) -> Reader:
 
 
 def statement(name: str) -> Reader:
-    return line(rf"{name} # # # \(", "{1}|{0}|{2:lead}")
+    return line(rf"{name} # # # \(", lambda peer, own, ratio: [*per_second(own, peer)[:2],
+                                                               lead(ratio)])
 
 
 def query(name: str, also_direct: bool = True) -> Reader:
-    if also_direct:
-        return line(rf"{name} # # x \(.*\) # x", "{0}|{1:lead}|{2:lead}")
-    return line(f"{name} # # x", "{0}|{1:lead}|")
+    return line(rf"{name} # # x \(.*\) # x" if also_direct else f"{name} # # x",
+                lambda peer, sql, *direct: [short(1e6 / peer), lead(sql),
+                                            lead(*direct) if direct else ""])
 
 
 def storage(row: str) -> Reader:
-    cell = "{3:cost}" if row.startswith("size") else "{3:lead}"
+    cell = "{3:inverse}" if row.startswith("size") else "{3:lead}"
     return joined(line(rf"{name}: ... {row} \S+ # \S+ \S+ # \S+ # # ", cell)
                   for name in ("packages", "logs", "orders"))
+
+
+def leads_only(read: Reader) -> Reader:
+    return lambda output: read(output)[:2]
 
 
 def by_nodes(txn: int, rest: str, cell: str) -> Reader:
@@ -84,17 +93,15 @@ SECTIONS = {
         [PEERBENCH + "--engines kiln,lmdb,rocksdb,leveldb --n 3m --rounds 2 --seconds 2 "
          "--touch 1G --workloads seq_load,rand_load,rand_get,scan100,mixed"],
         {engines_head: {
-            "ascending load, keys/s to the last commit": metric("seq_load", "rate"),
-            "ascending load, keys/s with the close": metric("seq_load", "rate_closed"),
-            "random load, keys/s to the last commit": metric("rand_load", "rate"),
-            "random load, keys/s with the close": metric("rand_load", "rate_closed"),
-            "bytes on disk after the random load": metric("rand_load", "disk", cost=True),
+            "ascending load, keys/s": metric("seq_load", "rate_closed"),
+            "random load, keys/s": metric("rand_load", "rate_closed"),
+            "size after the random load": metric("rand_load", "disk", BYTES),
             "random gets/s, 1 thread": metric("rand_get", "rate"),
             "random gets/s, 2 threads": metric("rand_get_2t", "rate"),
             "scans of 100 keys/s": metric("scan100", "rate"),
             "one writer and one reader: puts/s": metric("mixed", "puts"),
             "one writer and one reader: gets/s": metric("mixed", "gets"),
-            "one writer and one reader: bytes on disk": metric("mixed", "disk", cost=True)}}),
+            "one writer and one reader: size": metric("mixed", "disk", BYTES)}}),
     "commits": Section(
         [PEERBENCH + "--n 100k --rounds 2 --seconds 2 --touch 0 --workloads commit_full"],
         {engines_head: {"durable commits/s, 1 thread": metric("commit_full_1t", "rate"),
@@ -103,8 +110,8 @@ SECTIONS = {
         [PEERBENCH + "--engines kiln,lmdb,rocksdb --recovery-n 2m --rounds 1 --max-seconds 30 "
          "--touch 0 --workloads killed"],
         {engines_head: {
-            "seconds to the first get after kill -9": metric("killed", "seconds", cost=True),
-            "seconds to the first put after kill -9": metric("killed", "first_put", cost=True)}}),
+            "time to the first get after kill -9": metric("killed", "seconds", SECONDS),
+            "time to the first put after kill -9": metric("killed", "first_put", SECONDS)}}),
     "loads": Section(
         [OUTGROW.format("outgrow_writes,outgrow_bulk", "20m", "256M")],
         {engines_head: {
@@ -115,8 +122,8 @@ SECTIONS = {
             "deletes and inserts/s, reporting whether the key existed":
                 metric("outgrow_writes", "deletes"),
             "blind deletes and inserts/s": metric("outgrow_writes", "blind_deletes"),
-            "peak bytes on disk for each live byte":
-                metric("outgrow_writes", "peak_files", cost=True)}}),
+            "live bytes for each byte on disk, at the peak":
+                metric("outgrow_writes", "peak_files", reciprocals)}}),
     "load-reads": Section(
         [OUTGROW.format("outgrow_reads", "20m", "256M")],
         {engines_head: {"gets/s during the load": metric("outgrow_reads", "gets"),
@@ -129,10 +136,10 @@ SECTIONS = {
                          FOOTPRINT),
     "patterns": Section(
         [BENCH + "patterns/patterns"],
-        {"layers / one tree|best|median|patterns and sizes where layers lose": {
+        {"relative: layers against one tree|best|median|patterns and sizes where layers lose": {
             "CPU time": pattern_costs(0), "bytes written": pattern_costs(1),
             "elapsed time": pattern_costs(2)},
-         "records/s with layers, large size|unique index|non-unique index|lead": {
+         "records/s with layers, large size|unique index|non-unique index|relative": {
             f"`{name}`": line(f"{name} large # # # #", "{1}|{2}|{3:lead}")
             for name in ("unique-bytes", "unique-email")}}),
     "gigatest": Section(
@@ -149,19 +156,23 @@ SECTIONS = {
             for title, form, columns, cells in (
                 ("CSV, rows/s", "CSV", r"(?:\S+ ){3}#", rates),
                 ("JSON lines, rows/s", "JSON lines", r"(?:\S+ ){3}#", rates),
-                ("CSV, peak MiB of memory", "CSV", r"(?:\S+ ){4}#", costs))}}),
+                ("CSV, peak memory", "CSV", r"(?:\S+ ){4}#", amounts("MiB")))}}),
     "sql": Section(
         [BENCH + "sql/sqlbench tests/bench/sql DIR"],
-        {"CPU time|kiln|SQLite|lead": {
-            "TPC-H's 22 queries, s":
-                line("total # # ", lambda peer, own: costs(own / 1000, peer / 1000)),
+        {"for each second of CPU time|kiln|SQLite|lead": {
+            "TPC-H, queries": line("total # # ", lambda peer, own: rates(22e3 / own, 22e3 / peer)),
             "the queries that kiln loses": lost_queries,
-            **{f"{name}, µs": statement(name) for name in (
+            **{name: statement(name) for name in (
                 "point query right after a large INSERT", "upsert",
-                "INSERT with a foreign key")}}}),
+                "INSERT with a foreign key")}}}, rounds=3),
+    "tpcc": Section(
+        ["tests/bench/python/tpcc.py"],
+        {"transactions/s|kiln|SQLite|lead": {
+            title: line(f"processes {count}: transactions/s kiln # sqlite3 #", rates)
+            for count, title in ((1, "one process"), (4, "four processes"))}}, rounds=3),
     "queries": Section(
         [BENCH + "usable/usable_sql"],
-        {"a million records|SQLite, µs|lead of SQL on kiln|lead of `kiln_query`": {
+        {"a million records|SQLite, statements/s|lead of SQL on kiln|lead of `kiln_query`": {
             **{name: query(name, False) for name in ("INSERT", "INSERT with a unique index")},
             **{name: query(name, "join" not in name) for name in (
                 "point query by index", "range, ORDER BY, LIMIT 20", "count of a range",
@@ -173,8 +184,8 @@ SECTIONS = {
             "search for two words, against FTS5": query("words: two, against FTS5")}}),
     "ranges": Section(
         [BENCH + "usable/usable_ranges"],
-        {"index searches in C, µs of CPU|kiln|SQLite|lead": {
-            f"{name} {kind}": line(f"{name} {kind} kiln # us SQLite # us", costs)
+        {"index searches in C, for each second of CPU time|kiln|SQLite|lead": {
+            f"{name} {kind}": line(f"{name} {kind} kiln # us SQLite # us", per_second)
             for name, kind in (("point", "with records"), ("range of 100", "entries"),
                                ("range of 100", "with records"), ("count of 10,000", "entries"))}}),
     "sharing": Section(
@@ -186,61 +197,66 @@ SECTIONS = {
             "durable, one get and put, 4 processes": shared_commits("update4"),
             "durable, one get and put, 16 processes": shared_commits("update16"),
             "without a sync, 100 gets and puts, 4 processes": shared_commits("update100")},
-         "the cost of sharing|": {
+         "the cost of sharing|relative": {
             "a guest's gets against the owner's: no writer; 1,000 commits/s":
                 line("gets .* # target ... busy .* # target", "{0:lead}; {1:lead}"),
             "unsynced commits of a single process, against no `KILN_SHARED`":
                 guest("alone", "{:lead}"),
+            "size on disk with an idle guest, against none": guest("idle", "{:inverse}"),
+            "CPU time of a load with an idle reader, against alone": guest("load", "{:inverse}"),
+            "the same with a process that has just written": guest("handover", "{:inverse}"),
+            "time of a load with four polling readers, against alone":
+                guest("polled", "{:inverse}")},
+         "|result": {
             "pause after kill -9 of the owner": guest("pause", "{:.0f} ms"),
-            "most handovers among 2 or 4 equal writers in 4 s: steady; in bursts":
-                line("steady .* # target 0 ... bursts .* # target", "{0:.0f}; {1:.0f}"),
+            "most changes of the owner among 2 or 4 equal writers in 4 s":
+                line("steady .* # target 0 ... bursts .* # target",
+                     "{0:.0f} changes if they write steadily, {1:.0f} in bursts"),
             "a lone durable commit that takes over": guest("turns", "{:.1f} ms"),
             "CPU time to open, write once and close": guest("visit", "{:.1f} ms"),
             "a guest's peak memory with a cache of 64 MiB":
                 lambda output: [f"{max(output.every('peak resident MiB: #'))[0]:.0f} MiB"],
-            "size on disk with an idle guest, against none": guest("idle", "{:cost}"),
-            "a get after another process has inserted 300,000 records": guest("query", "{:.1f} ms"),
-            "CPU time of a load beside an idle reader, against alone": guest("load", "{:cost}"),
-            "the same beside a process that has just written": guest("handover", "{:cost}"),
-            "time of a load beside four polling readers, against alone":
-                guest("polled", "{:cost}")}}),
+            "a get after another process has inserted 300,000 records":
+                guest("query", "{:.1f} ms")}}),
     "python": Section(
-        ["tests/bench/python/driverbench.py", "tests/bench/python/tpcc.py",
-         "tests/bench/python/connectbench.py"],
-        {"µs of CPU time for each statement, row or key|kiln|`sqlite3`|lead": {
-            title: line(f"{name} # # # ", lambda own, peer, ratio: costs(own, peer))
-            for name, title in PYTHON_ROWS.items()},
-         "µs of CPU time for connect, statement and close|kiln|`sqlite3`, not WAL|lead": {
-            title: line(f"request-{name} # # # ", lambda own, peer, ratio: costs(own, peer))
+        ["tests/bench/python/driverbench.py", "tests/bench/python/connectbench.py"],
+        {"statements, rows or keys for each second of CPU time|kiln|`sqlite3`|lead": {
+            title: line(f"{name} # # ", per_second) for name, title in PYTHON_ROWS.items()},
+         "connect, statement and close, for each second of CPU time|kiln|`sqlite3`, not WAL|lead": {
+            title: line(f"request-{name} # # ", per_second)
             for name, title in (("select", "SELECT"), ("insert", "INSERT"),
                                 ("select-idle", "SELECT, with an idle process"),
                                 ("insert-idle", "INSERT, with an idle process"),
-                                ("select-held", "SELECT, with an idle connection"))},
-         "TPC-C, transactions/s|kiln|`sqlite3`|lead": {
-            title: line(f"processes {count}: transactions/s kiln # sqlite3 #", rates)
-            for count, title in ((1, "one process"), (4, "four processes"))}}),
+                                ("select-held", "SELECT, with an idle connection"))}}),
     "node": Section(
         ["tests/bench/node/nodebench.sh"],
-        {**{f"{title}, µs of CPU time|kiln|better-sqlite3|lead: median round|worst round": {
+        {**{f"{title}, for each second of CPU time|kiln|better-sqlite3|lead": {
             name: line(f"{heading} ... {name} # # # #", lambda own, peer, median, worst: [
-                *costs(own, peer)[:2], lead(1 / median), lead(1 / worst)])
+                *per_second(own, peer)[:2], lead(1 / worst)])
             for name in ("prepared INSERT", "SELECT by key", "SELECT by key in a transaction",
                          "a row of a large SELECT", "a row of iterate")}
             for title, heading in (("`db.prepare`", "db.prepare /"),
                                    ("`kiln-db/better-sqlite3`", "kiln-db/better-sqlite3 /"))},
-         "`connect` on a directory|µs of CPU time|times the synchronous call: median round|"
-         "worst round": {
-             name: line(f"connect on ... {name} # # # #", "{0}|{2:.1f}|{3:.1f}")
+         "`connect` on a directory|for each second of CPU time|relative to the synchronous call": {
+             name: line(f"connect on ... {name} # # # #",
+                        lambda own, peer, median, worst: [short(1e6 / own), lead(1 / worst)])
              for name in ("get", "prepared SELECT by key")}}),
     "django": Section(
         ["tests/bench/schema/djangobench.py DJANGO_SOURCE"],
-        {"CPU time, s|kiln|`sqlite3`|lead": {
-            "Django's own tests of its database apps": lambda output: costs(
+        {"CPU time|kiln|`sqlite3`|lead": {
+            "Django's own tests of its database apps": lambda output: SECONDS(
                 output.first("kiln # s of CPU")[0], output.first("sqlite3 # s of CPU")[0])}}),
     "client": Section(
         [BENCH + "client/clientbench DIR"],
-        {"CPU time of the client / `kiln.h`|median round|worst round": {
+        {"the client on a directory, by CPU time|relative to `kiln.h`": {
             f"get of a {kind}": client_gets(kind) for kind in ("key", "record")}}),
+    "waiters": Section(
+        [BENCH + "waiters/waiters" + device + buffers
+         for device in (" --file waiters.dat", "") for buffers in ("", " --buffers 1")],
+        {"MB/s|the queue|synchronous writes|waiting for the oldest write|relative to synchronous|"
+         "relative to the oldest": {
+             "a file, with direct I/O": waiters(0),
+             "a simulated device with slow outliers": waiters(1)}}),
     "maintenance": Section(
         [BENCH + "usable/usable_" + command for command in (
             "backup 512 --full", "compact --size 1G --scattered", "background_index 1000000",
@@ -257,8 +273,8 @@ SECTIONS = {
                 "{0:.0f} MB/s; {2:.0f} MB/s|keeps {1}% during the backup"),
             "compaction": line(
                 "scattered: # MB to # MB in # s.* MB: # x .*\ncommits .* us: # x",
-                "{0:,.0f} MB to {1:,.0f} MB in {2} s, {3} times a fresh load|"
-                "has {4} times its p99.9 latency"),
+                "{0:,.0f} MB to {1:,.0f} MB in {2} s; relative to a fresh load {3:inverse}|"
+                "relative p99.9 latency {4:inverse}"),
             **{f"index build; the writer {verb} the indexed field": line(
                 f"a writer that {verb} .* takes # s ... it keeps # %",
                 "{0} s|keeps {1}% of its rate with the index") for verb in ("keeps", "changes")},
@@ -268,54 +284,53 @@ SECTIONS = {
                 "{0:.1f} ms in the cache, {1:.0f} ms from the device|")}}),
     "storage": Section(
         [BENCH + "storage/storagebench DIR"],
-        {"compressed kiln / the other|packages|log lines|orders": {
-            "size after a compaction / uncompressed kiln": storage("size-plain"),
-            "size after a compaction / RocksDB with zstd": storage("size"),
-            "size after a compaction / RocksDB with a zstd dictionary": storage("size-dictionary"),
-            "size after the load / RocksDB with zstd": storage("size-loaded"),
-            "load rate / RocksDB with zstd": storage("load"),
-            "gets in the cache / RocksDB with LZ4": storage("gets-cached"),
-            "gets if only compressed data fits the cache / uncompressed kiln":
-                storage("gets-fitting")},
-         "encrypted kiln / the other|packages|log lines|orders": {
-            "gets in the cache / plain kiln": storage("encrypted-gets"),
-            "durable commits / plain kiln": storage("encrypted-commits"),
-            "load rate / SQLCipher": storage("cipher-load"),
-            "gets in the cache / SQLCipher": storage("cipher-gets-cached"),
-            "gets beyond the cache / SQLCipher": storage("cipher-gets-beyond")}}),
+        {"compressed kiln: lead over RocksDB|packages|log lines|orders": {
+            "size after a compaction, against zstd": storage("size"),
+            "size after a compaction, against a zstd dictionary": storage("size-dictionary"),
+            "size after the load, against zstd": storage("size-loaded"),
+            "load rate, against zstd": storage("load"),
+            "gets in the cache, against LZ4": storage("gets-cached")},
+         "encrypted kiln: lead over SQLCipher|packages|log lines|orders": {
+            "load rate": storage("cipher-load"),
+            "gets in the cache": storage("cipher-gets-cached"),
+            "gets beyond the cache": storage("cipher-gets-beyond")},
+         "relative to plain kiln|packages|log lines|orders": {
+            "compressed: size after a compaction": storage("size-plain"),
+            "compressed: gets if only compressed data fits the cache": storage("gets-fitting"),
+            "encrypted: gets in the cache": storage("encrypted-gets"),
+            "encrypted: durable commits": storage("encrypted-commits")}}),
     "cluster": Section(
         [CLUSTER + "clusterbench.py --build build --rows writes,reads,gaps --seconds 1.5 "
          "--rounds 2 --kills 5"],
-        {"kiln against the peer (lead)|1 client|16 clients|256 clients": {
-            f"{what}/s; {peer}": joined(
-                line(f"{what}, depth {depth} #/s {peer} #/s #", "{0} against {1} ({2:lead})")
-                for depth in (1, 16, 256))
-            for what, peer in (("durable writes", "etcd"), ("durable writes", "Redis, WAIT 2"),
-                               ("linearizable reads", "etcd"))},
-         "pause of writes, ms|kiln|etcd|lead": {
+        {"|kiln|lead": {
+            f"{what}/s, {depth} client{'s' * (depth > 1)}":
+                leads_only(compared(f"{what}, depth {depth}", peers))
+            for what, peers in (("durable writes", ["etcd", "Redis, WAIT 2"]),
+                                ("linearizable reads", ["etcd"])) for depth in (1, 16, 256)},
+         "pause of writes|kiln|etcd|lead": {
             f"{signal} to the leader, {pick}":
-                line(rf"write gap after {signal}, {pick} of \d+ # ms etcd, \S+ ms # ms", costs)
+                line(rf"write gap after {signal}, {pick} of \d+ # ms etcd, \S+ ms # ms",
+                     amounts("ms"))
             for signal in ("kill -9", "SIGSTOP") for pick in ("median", "worst")}},
         "clusterbench_load"),
     "replicated": Section(
         [CLUSTER + "replicabench.py --build build --rows load,commits,follower,reads,failover,tls"],
-        {"workload" + VERSUS: {
-            **{f"indexed records/s, {writers} writers; {peer}":
-               versus(f"indexed records, {writers} writers", peer)
-               for peer, counts in (("one local database", (4, 16, 64)),
-                                    ("PostgreSQL", (4, 16, 64)), ("Berkeley DB HA", (4,)))
-               for writers in counts},
-            **{f"the same with asynchronous commits, 4 writers; {peer}":
-               versus("asynchronous commits, 4 writers", peer)
-               for peer in ("one local database", "a local one without syncs")},
-            "indexed records/s with TLS, 16 writers; without TLS":
-                versus("indexed records with TLS, 16 writers", "without TLS"),
-            **{f"commits/s, {writers}; etcd": versus(f"single-record commits, {writers}", "etcd")
+        {COMPARED: {
+            **{f"indexed records/s, {writers} writers": compared(
+                f"indexed records, {writers} writers",
+                ["PostgreSQL", *["Berkeley DB HA"] * (writers == 4)], ["one local database"])
+               for writers in (4, 16, 64)},
+            "indexed records/s with asynchronous commits, 4 writers": compared(
+                "asynchronous commits, 4 writers", [],
+                ["one local database", "a local one without syncs"]),
+            "indexed records/s with TLS, 16 writers":
+                compared("indexed records with TLS, 16 writers", [], ["without TLS"]),
+            **{f"commits/s, {writers}": compared(f"single-record commits, {writers}", ["etcd"])
                for writers in ("1 writer", "16 writers", "256 writers")},
-            "commits/s on a follower, 1 writer; on the leader":
-                versus("single-record commits on a follower, 1 writer", "on the leader"),
-            "random gets/s on a follower; an embedded database":
-                versus("random gets on a follower", "embedded database"),
+            "commits/s on a follower, 1 writer":
+                compared("single-record commits on a follower, 1 writer", [], ["on the leader"]),
+            "random gets/s on a follower":
+                compared("random gets on a follower", [], ["embedded database"]),
             "pause after kill -9 of the leader": line(
                 "pause .* median .* # ms < .*\npause .* worst .* # ms",
                 "{0:.0f} ms, at worst {1:.0f} ms||")}},
@@ -339,8 +354,8 @@ SECTIONS = {
             **{f"transactions of {txn:,}: records/s; CPU time of all nodes per record":
                by_nodes(txn, " ... CPU time of all nodes per record #", "{0}; {1:.2f} µs")
                for txn in (1000, 100)},
-            "the busiest node against the mean: stored; received; CPU time":
-                by_nodes(1000, "\nmost .* # <= .*" * 3, "{1:.2f}; {2:.2f}; {3:.2f}")},
+            "the mean node against the busiest: stored; received; CPU time":
+                by_nodes(1000, "\nmost .* # <= .*" * 3, "{1:inverse}; {2:inverse}; {3:inverse}")},
          "|result": {
             **{f"8 partitions on 3 nodes, transactions of {txn:,}": line(
                 f"3 nodes, 8 partitions, transactions of {txn} #/s .*/s #",
@@ -361,17 +376,17 @@ SECTIONS = {
         "partitionbench_probe"),
     "across": Section(
         [CLUSTER + "acrossbench.py --build build"],
-        {"commits/s" + VERSUS: {
-            **{f"{what}; {peer}": versus(what, peer) for what, peer in (
-                ("one partition", "PostgreSQL, one server"),
-                ("two partitions", "PostgreSQL, two servers"),
-                ("two partitions", "one partition"), ("100 hot records", "one partition"))},
+        {"commits/s" + COMPARED: {
+            "one partition": compared("one partition", ["PostgreSQL, one server"]),
+            "two partitions":
+                compared("two partitions", ["PostgreSQL, two servers"], ["one partition"]),
+            "100 hot records": compared("100 hot records", [], ["one partition"]),
             "hot records: the slowest thread against the mean, and the longest commit":
                 line("the slowest .* mean # ... the longest commit #", "{0:.2f}, {1:,.0f} ms||")}},
         "acrossbench acrossbench_postgres"),
     "split": Section(
         [CLUSTER + "splitbench.py --build build"],
-        {"|time|commits/s before|rate meanwhile|rate just after|longest commit": {
+        {"|time|commits/s before|relative: meanwhile|relative: just after|longest commit": {
             "a split under load": line(
                 "during the split #/s before #/s # ... just after it #/s .*/s # ... "
                 "the longest commit # ... the split takes #",
@@ -386,17 +401,28 @@ SECTIONS = {
 }
 ONLY_IF_NAMED = {"django", "largest", "billions", "billions-random"}
 
-# The README's rows and the chart's panels: a section, a prefix for the title, and the start of a
-# row's title.  The last row that starts so is taken.
+
+class Headline(NamedTuple):
+    """A row of the README's table.  If it has other engines, it is also a panel of the chart."""
+    title: str
+    section: str
+    row: str  # the start of its title there; the last row that starts so is taken
+
+
 HEADLINE = [
-    ("peers", "", "ascending load"),
-    ("peers", "", "random load"),
-    ("peers", "", "random gets/s, 1"),
-    ("peers", "", "bytes on disk"),
-    ("commits", "", "durable commits/s, 1"),
-    ("commits", "", "durable commits/s, 8"),
-    ("loads", "beyond the cache: ", "settled random load, keys/s"),
-    ("loads", "beyond the cache: ", "settled random load, against"),
-    ("loads", "beyond the cache: ", "deletes and inserts"),
-    ("recovery", "", "seconds to the first put"),
+    Headline("YCSB in the cache, geometric mean", "ycsb", "in the cache"),
+    Headline("YCSB at ten times the cache, geometric mean", "ycsb", "at ten times the cache"),
+    Headline("TPC-C from Python, transactions/s", "tpcc", "one process"),
+    Headline("TPC-H, queries for each second of CPU time", "sql", "TPC-H"),
+    Headline("two billion indexed records in random order, records/s", "billions-random", "random"),
+    Headline("ascending load, keys/s", "peers", "ascending load"),
+    Headline("random load, keys/s", "peers", "random load"),
+    Headline("random gets/s, 1 thread", "peers", "random gets/s, 1"),
+    Headline("size after the random load", "peers", "size after"),
+    Headline("durable commits/s, 1 thread", "commits", "durable commits/s, 1"),
+    Headline("durable commits/s, 8 threads", "commits", "durable commits/s, 8"),
+    Headline("beyond the cache: random load, keys/s, against RocksDB's bulk-load recipe", "loads",
+             "settled random load, against"),
+    Headline("beyond the cache: deletes and inserts/s", "loads", "deletes and inserts"),
+    Headline("time to the first put after kill -9", "recovery", "time to the first put"),
 ]

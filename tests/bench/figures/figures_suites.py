@@ -1,10 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """The tables of peerbench's suites: ycsb, sizes and footprint."""
 import re
-from statistics import geometric_mean
+from statistics import geometric_mean, median
 from typing import NamedTuple, Union
 
-from figures_rows import ENGINES, Cells, Output, Reader, costs, joined, lead, line, short
+from figures_rows import ENGINES, Cells, Output, Reader, amounts, joined, lead, line, short
 
 Tables = dict[Union[str, Reader], dict[str, Reader]]
 YCSB_SIZES = {100: "100 bytes", 1024: "1 KiB", 4096: "4 KiB"}
@@ -68,7 +68,7 @@ def summary(*places: str) -> Reader:
         worst, name = min(found)
         return [lead(geometric_mean(ratios)),
                 f"{sum(round(ratio, 2) < 1 for ratio in ratios)} of {len(ratios)}",
-                f"{lead(worst)} ({name})"]
+                f"{lead(worst)} ({name})", lead(median(ratios))]
     return read
 
 
@@ -76,27 +76,26 @@ YCSB: Tables = {
     **{"|".join([title, *YCSB_SIZES.values()]): {
         **{row: leads(place, workload) for workload, row in YCSB_WORKLOADS.items()},
         **{f"p99 of {workload}": latency_leads(place, workload) for workload in "AE"},
-        "A with 2; 8 threads, against one": scaling(place)} for place, title in PLACES.items()},
-    "lead in operations/s|geometric mean|cells lost|worst cell": {
+        "relative: A with 2; 8 threads, against one": scaling(place)} for place, title in PLACES.items()},
+    "lead in operations/s|geometric mean|cells lost|worst cell|median": {
         **{title: summary(place) for place, title in PLACES.items()}, "all": summary(*PLACES)}}
 
 
 def sweep_cells(load: float, gets: float, *space: float) -> Cells:
     return [lead(load), lead(gets),
-            *(f"{f'**{own:.2f}**' if own > peer else f'{own:.2f}'}; {peer:.2f}"
-              for own, peer in (space[:2], space[2:]))]
+            *(f"{1 / own:.2f}: {lead(peer / own)}" for own, peer in (space[:2], space[2:]))]
 
 
 SWEEP: Tables = {
-    "bytes in a value|lead of the load|lead of gets|space after the close: kiln; best peer|"
+    "bytes in a value|lead of the load|lead of gets|density after the close: lead|"
     "after a compaction": {
         f"{size:,}": line(f"size {size}: lead of the load #, of gets #; closed #, best peer #; "
                           "compacted #, best peer #", sweep_cells) for size in SWEEP_SIZES}}
 
 
 def under_updates(output: Output) -> Cells:
-    return costs(*(max(output.every(rf"updates 100 {engine}: data .* peak #"))[0]
-                   for engine in FOOTPRINT_ENGINES))
+    return amounts("MiB")(*(max(output.every(rf"updates 100 {engine}: data .* peak #"))[0]
+                            for engine in FOOTPRINT_ENGINES))
 
 
 def small_databases(output: Output) -> Cells:
@@ -108,7 +107,7 @@ def small_databases(output: Output) -> Cells:
 
 FOOTPRINT: Tables = {
     "|".join(["", *(ENGINES[engine] for engine in FOOTPRINT_ENGINES), "lead"]): {
-        "peak MiB of all files under updates": under_updates},
+        "peak size of all files under updates": under_updates},
     "kiln, idle|result": {
         "that database": line("idle 100 kiln: after # s # MiB, #",
                               "{1:.0f} MiB after {0} s, {2:.2f} times its keys and values"),

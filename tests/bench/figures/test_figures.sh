@@ -3,7 +3,7 @@
 # The generator turns sample output into the expected rows, and loses no run.  No benchmark runs.
 set -eu
 here=$KILN_SRC/tests/bench/figures
-page=tree/docs/performance.md
+page=tree/docs/reference/performance.md
 fault() { echo "FAULT: $*"; exit 1; }
 figures() { python3 -B "$here/figures.py" build --tree tree "$@"; }
 
@@ -15,12 +15,12 @@ refused() {
     cmp $page before.md
 }
 
-mkdir -p tree/docs build/tests/bench/client
+mkdir -p tree/docs/reference build/tests/bench/client
 cp "$KILN_SRC/README.md" tree
-cp "$KILN_SRC/docs/performance.md" tree/docs
+cp "$KILN_SRC/docs/reference/performance.md" tree/docs/reference
 echo sample-one >build/commit
 figures summary
-for file in README.md docs/performance.md docs/performance.svg; do
+for file in README.md docs/reference/performance.md docs/reference/performance.svg; do
     cmp "tree/$file" "$KILN_SRC/$file" || fault "$file is stale: run make figures FIGURES=summary"
 done
 
@@ -36,7 +36,7 @@ figures --partial "${sections[@]}"
 if grep -v -x -F -f $page expected.txt; then fault "the page lacks the rows above"; fi
 if grep -E 'MISSED|asked|target' $page; then fault "the page has targets"; fi
 grep -q '^All figures are from build sample-one' $page || fault "a section has no sample"
-grep -q -F '| 400 k | 100 k (RocksDB 11.8.1) | 4.00 |' tree/README.md || fault "the README is stale"
+grep -q -F '| 400 k | 200 k (RocksDB 11.8.1) | 2.00 | 1 |' tree/README.md || fault "the README is stale"
 grep -q '^\*ycsb\*.*(RocksDB 11.8.1)' $page || fault "the caption lacks the peer of a suite"
 
 sed 's/11\.8\.1/7.8.3/' storage.txt >old.txt

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 # SQLAlchemy's suite for dialects: kiln passes 98 % of the tests that SQLite passes, and
-# docs/orms.md names each of the others.  KILN_TEST_PYTHON selects another interpreter.
+# docs/reference/orms.md names each of the others.  KILN_TEST_PYTHON selects another interpreter.
 set -u
 package=$KILN_SRC/bindings/python
 export KILN_LIBRARY=$KILN_BUILD/lib/libkiln.so PYTHONPATH=$package:$PWD
@@ -33,7 +33,7 @@ for dialect in kiln kiln+aio; do
     echo "$dialect passes $((total - lacking)) of the $total tests that SQLite passes"
     [ $((lacking * 50)) -le "$total" ] || faults=1
     while read -r name; do
-        grep -q -F "\`$name\`" "$KILN_SRC/docs/orms.md" ||
+        grep -q -F "\`$name\`" "$KILN_SRC/docs/reference/orms.md" ||
             { echo "the manual does not list $name"; faults=1; }
     done < <(sed 's/\[.*//' missing | sort -u)
 done

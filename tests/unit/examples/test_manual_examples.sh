@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# The examples in the README and in both guides compile, run and print what their pages say.
+# The examples in the README and in the manual compile, run and print what their pages say.
 #
 # A page's "c" blocks form one program, and so do its "python" blocks.  Each program must print the
 # page's "text" blocks.  The "console" blocks then run in the same directory: a line that starts with
@@ -16,6 +16,7 @@ blocks() {
 
 # run LANGUAGE PAGE -- run the page's program in the current directory
 run() {
+    [ "$1" != console ] || return 0 # the page has only commands
     if [ "$1" = python ]; then
         blocks python "$2" >example.py && python3 example.py
         return
@@ -30,8 +31,8 @@ run() {
 check() (
     cd "$(mktemp -d -p .)" || exit 1
     blocks text "$2" >expected
-    [ -s expected ] || { echo "the page shows no output"; exit 1; }
     blocks console "$2" | sed '/^\$ /d' >>expected
+    [ -s expected ] || { echo "the page shows no output"; exit 1; }
     blocks console "$2" | sed -n 's/^\$ //p' >commands.sh
     { run "$1" "$2" && sh -e commands.sh; } >actual && diff -u expected actual
 )
@@ -46,21 +47,20 @@ expect() {
     fi
 }
 
-expect c README.md
-expect c docs/queries.md
-expect c docs/client.md
-expect c docs/compression.md
-expect c docs/encryption.md
-for page in docs/guide.md docs/records.md; do
-    expect c $page
-    # A sanitized library cannot be loaded by a plain interpreter.
-    [ -n "${KILN_SANITIZE:-}" ] || expect python $page
+for page in README.md docs/tasks/{keys,records,queries}.md \
+    docs/reference/{client,compression,encryption}.md; do
+    expect c "$page"
 done
+expect console docs/operating/encryption.md
 
-[ -n "${KILN_SANITIZE:-}" ] || expect python docs/text.md
-[ -n "${KILN_SANITIZE:-}" ] || expect python docs/choosing.md
-# Debian's Python has the ORMs.
-[ -n "${KILN_SANITIZE:-}" ] || PATH=$KILN_BUILD/bin:/usr/bin:$PATH expect python docs/orms.md
+# A sanitized library cannot be loaded by a plain interpreter.
+if [ -z "${KILN_SANITIZE:-}" ]; then
+    for page in docs/tasks/{keys,records,text,partitions}.md; do
+        expect python "$page"
+    done
+    # Debian's Python has the ORMs.
+    PATH=$KILN_BUILD/bin:/usr/bin:$PATH expect python docs/tasks/orms.md
+fi
 
 # The check can fail: a page that shows the wrong output is noticed.
 sed 's/^Oslo$/Bergen/' "$KILN_SRC/README.md" >wrong.md

@@ -1,14 +1,15 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# The examples of docs/sql.md run, with libkiln and with libkiln-cluster; and the loadable extension
-# works in sqlite3 and in Python.
+# The examples of docs/tasks/sql.md run, with libkiln and with libkiln-cluster; and the loadable
+# extension works in sqlite3 and in Python.
 set -u
-page=$KILN_SRC/docs/sql.md
+page=$KILN_SRC/docs/tasks/sql.md
 export PATH=$KILN_BUILD/bin:$PATH LD_LIBRARY_PATH=$KILN_BUILD/lib
 faults=0
 
 blocks() {
-    awk -v fence="\`\`\`$1" '$0 == fence { on = 1; next } /^```/ { on = 0 } on' "$page"
+    awk -v fence="\`\`\`$1" '$0 == fence { on = 1; next } /^```/ { on = 0 } on' \
+        "$page" "$KILN_SRC/docs/reference/sql.md"
 }
 
 # expect WHAT WANTED GOT

@@ -68,7 +68,7 @@ every_number_survives_the_page(void)
     OK(monitor__page_decode(bytes, sizeof(bytes), &back));
     CHECK_MEM(&back.stat, &page.stat, sizeof(page.stat));
     CHECK_MEM(&back.report, &page.report, sizeof(page.report));
-    CHECK_EQ(ftk_get_le64(bytes + STATUS_STAT), page.stat.page_bytes); /* as docs/format.md says */
+    CHECK_EQ(ftk_get_le64(bytes + STATUS_STAT), page.stat.page_bytes); /* as the manual says */
     CHECK_EQ(ftk_get_le64(bytes + STATUS_STAT + 8 * 53), page.stat.commits);
     for (size_t at = 0; at < sizeof(bytes); at++) {
         bytes[at] ^= 0x10;
