@@ -81,7 +81,7 @@ WITH_SQLITE   = $(if $(SQLITE_PREFIX),$(if $(wildcard $(SQLITE_PREFIX)/lib/libsq
                 LD_LIBRARY_PATH='$(abspath $(SQLITE_PREFIX))/lib', \
                 $(error SQLITE_PREFIX: there is no $(SQLITE_PREFIX)/lib/libsqlite3.so.0)))
 PYBENCH       = KILN_BUILD='$(abspath $(BUILD))' TMPDIR='$(abspath $(BUILD))/tmp' $(WITH_SQLITE) $(BENCH_PYTHON) -B
-.PHONY: bench-python bench-connect bench-tpcc bench-python-programs
+.PHONY: bench-python bench-connect bench-tpcc bench-servers bench-python-programs
 bench-python-programs:
 	@$(MAKE) --no-print-directory deps
 	@sh mk/deps.sh python3 python3-pandas
@@ -93,6 +93,14 @@ bench-connect: bench-python-programs
 	@$(PYBENCH) tests/bench/python/connectbench.py $(BENCH_ARGS)
 bench-tpcc: bench-python-programs
 	@$(PYBENCH) tests/bench/python/tpcc.py $(BENCH_ARGS)
+# DB-API programs on a cluster, against PostgreSQL: the same README.
+bench-servers:
+	@$(MAKE) --no-print-directory deps
+	@$(if $(NO_PEERS),,sh tests/bench/cluster/clusterbench_peers.sh)
+	@sh mk/deps.sh python3 $(if $(NO_PEERS),,python3-psycopg2)
+	@$(MAKE) --no-print-directory $(PAR) all
+	@mkdir -p '$(BUILD)/tmp'
+	@$(PYBENCH) tests/bench/python/serverbench.py $(BENCH_ARGS)
 
 # Several processes on one database, beside SQLite and LMDB: tests/bench/sharing/README.md.
 SHAREBENCH := $(BUILD)/tests/bench/sharing/sharebench
@@ -199,7 +207,7 @@ figures-programs:
 	$(if $(call figures_need,peerbench storagebench),$(if $(ROCKSDB_PREFIX),, \
 	    $(error these figures need RocksDB 11.8 or later: set ROCKSDB_PREFIX, see tests/bench/figures/README.md)))
 	@$(MAKE) --no-print-directory deps
-	@sh mk/deps.sh sqlite3 libsqlite3-dev liblmdb-dev python3-pandas $(if $(call figures_need,peerbench),$(DEPS_PEERS)) \
+	@sh mk/deps.sh sqlite3 libsqlite3-dev liblmdb-dev python3-pandas python3-psycopg2 $(if $(call figures_need,peerbench),$(DEPS_PEERS)) \
 	    $(if $(call figures_need,storagebench),libsqlcipher-dev)
 	@$(if $(call figures_need,clusterbench_load acrossbench_postgres),sh tests/bench/cluster/clusterbench_peers.sh)
 	@$(MAKE) --no-print-directory $(PAR) $(filter-out peerbench,$(FIGURES_TARGETS))

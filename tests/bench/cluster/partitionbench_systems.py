@@ -28,11 +28,15 @@ def call(node: Node, *words: object) -> Any:
             return reply_read(stream)
 
 
-def cpu_seconds(node: Node) -> float:
+def process_cpu_seconds(pid: int) -> float:
     clock = ctypes.c_int()
-    if LIBC.clock_getcpuclockid(node.process.pid, ctypes.byref(clock)) != 0:
-        raise Failure(f"node {node.number} has ended")
+    if LIBC.clock_getcpuclockid(pid, ctypes.byref(clock)) != 0:
+        raise Failure(f"the server process {pid} has ended")
     return time.clock_gettime(clock.value)
+
+
+def cpu_seconds(node: Node) -> float:
+    return process_cpu_seconds(node.process.pid)
 
 
 def info(node: Node, *names: str) -> int:

@@ -121,7 +121,7 @@ def _district(size: Size, r: Random, w: int, d: int) -> Iterator[tuple[str, list
     yield "new_order", [(o, d, w) for o in ids[size.delivered:]]
 
 
-def _population(size: Size) -> Iterator[tuple[str, list[Row]]]:
+def population(size: Size) -> Iterator[tuple[str, list[Row]]]:
     """Clause 4.3.3.1."""
     r, items = Random(1), range(1, size.items + 1)
     yield "item", [(i, r.randint(1, 10_000), r.text(14, 24), r.randint(100, 10_000), r.brand())
@@ -139,7 +139,7 @@ def load(connections: list[Any], size: Size) -> None:
     """Give each database the same rows, and statistics for its planner."""
     for db in connections:
         db.executescript(SCHEMA)
-    for table, rows in _population(size):
+    for table, rows in population(size):
         for db in connections:
             db.executemany(f"INSERT INTO {table} VALUES ({', '.join('?' * len(rows[0]))})", rows)
     for db in connections:
