@@ -249,9 +249,11 @@ space_grower_end(struct space *space)
     struct space_grower *grower = &space->grower;
 
     ftk_job_stop(&grower->job);
+    ftk_mutex_lock(&grower->mutex); /* space_stats may run during a suspension */
     grower->enabled = grower->asked = false;
     space->pages_file += grower->added >> space->page_shift; /* it is there, and is to be cut off */
     grower->added = 0;
+    ftk_mutex_unlock(&grower->mutex);
 }
 
 void

@@ -49,6 +49,7 @@ enum {
 struct writes {
     uint64_t count, bytes;
     uint64_t read, copied, reshaped; /* leaves */
+    uint64_t born, dead;             /* pages of the whole transaction */
 };
 
 static uint64_t
@@ -343,7 +344,7 @@ is_wasteful(const kiln_txn *txn, const struct tree *tree, const struct writes *w
         (!tree_is_index(tree) && writes->count >= writes->copied * SHARED_WRITES))
         return false;
     space_stats(txn->db->space, &space);
-    pages = space.pages_live + txn->writer.born.list.count - txn->writer.dead.count;
+    pages = space.pages_live + writes->born - writes->dead;
     return pages * txn->db->page_bytes > cache_portion(txn->cache) / 2 &&
            (misses_cache(txn, writes) || is_rarely_read(txn, tree, writes));
 }
@@ -459,8 +460,13 @@ layers_tick(kiln_txn *txn, struct tree *tree)
     FTK_ASSERT(txn->write && !tree->part);
     txn_window_hold(txn);
     walk = txn_walk(txn, tree);
-    writes = (struct writes){walk->puts > 0 ? walk->puts : 1, walk->put_bytes, walk->read,
-                             walk->copied, walk->reshaped};
+    writes = (struct writes){.count = walk->puts > 0 ? walk->puts : 1,
+                             .bytes = walk->put_bytes,
+                             .read = walk->read,
+                             .copied = walk->copied,
+                             .reshaped = walk->reshaped,
+                             .born = txn->writer.born.list.count,
+                             .dead = txn->writer.dead.count};
     walk->put_bytes = walk->puts = walk->read = walk->copied = walk->reshaped = 0;
     txn_window_let(txn);
     if (!layers_are_forced(txn) && writes.bytes >= txn->db->merger.tick_bytes)
