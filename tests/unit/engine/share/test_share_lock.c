@@ -10,7 +10,8 @@ waiters_count(kiln_db *guest)
 {
     unsigned count = 0;
 
-    for (unsigned i = 0; i < RING_WAITERS; i++)
+    /* Writers do not see a waiter before it has raised waiters_used. */
+    for (unsigned i = 0; i < ring_of(guest)->waiters_used; i++)
         count += ring_of(guest)->waiters[i] != 0;
     return count;
 }
