@@ -22,6 +22,7 @@
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "rfl/rfl_internal.h"
+#include "rfl/rfl_peek.h"
 
 /* After a record that says "closed" and blank bytes, no more than this is searched for claims. */
 #define CLAIMS_BYTES_CLOSED (256u << 10)
@@ -36,6 +37,7 @@ struct end {
     bool is_short;      /* the log ends before lsn_start */
     uint64_t lsn_sure;  /* all below was durable once: lsn_start, or what a record behind it says */
     uint64_t lsn_owned; /* end of the owner's last record past lsn_start; 0: there is none */
+    bool expects_close; /* in: see rfl_peek_is_empty */
 };
 
 static ftk_status
@@ -141,7 +143,7 @@ out:
 
 /* The chain ends at scan->lsn: say whether anything behind claims that more was durable. */
 static ftk_status
-claims_check(struct rfl__scan *scan)
+claims_check(struct rfl__scan *scan, bool trusts_close)
 {
     struct rfl__segment *tail = scan->segment;
     uint64_t lsn = scan->lsn;
@@ -151,7 +153,7 @@ claims_check(struct rfl__scan *scan)
 
     if (closed) {
         rc = rfl__scan_blank(scan, &closed);
-        if (rc != FTK_OK)
+        if (rc != FTK_OK || (closed && trusts_close))
             return rc;
     }
     rc = rfl__scan_claims(scan, lsn, closed ? CLAIMS_BYTES_CLOSED : UINT64_MAX, &found);
@@ -191,6 +193,8 @@ end_find(struct rfl_log *log, const struct rfl_options *options, uint64_t lsn_st
     if (rc != FTK_OK)
         return rc;
     scan.salt_ends = &log->salt_ends;
+    if (end->expects_close)
+        scan.read_bytes = RFL_BLOCK;
     FTK_TRY(rfl__scan_enter(&scan, segment, lsn_start));
     FTK_TRY(chain_follow(&scan, UINT64_MAX, options, &chain));
     end->tail = scan.segment;
@@ -207,7 +211,7 @@ end_find(struct rfl_log *log, const struct rfl_options *options, uint64_t lsn_st
             goto out;
     }
     FTK_TRY(missing_check(&scan));
-    rc = claims_check(&scan);
+    rc = claims_check(&scan, end->expects_close);
 out:
     rfl__scan_release(&scan);
     return rc;
@@ -636,6 +640,25 @@ rfl_make_room(const struct rfl_options *options)
 out:
     rfl__log_free(log);
     return rc;
+}
+
+bool
+rfl_peek_is_empty(const struct rfl_options *options, uint64_t lsn_start)
+{
+    struct rfl_log *log = NULL;
+    struct end end = {.expects_close = true};
+    ftk_status rc;
+
+    FTK_ASSERT(options->read_only && options->seen == NULL);
+    if (lsn_start % 8 != 0 || lsn_start > INT64_MAX)
+        return false;
+    FTK_TRY(rfl__log_new(options, &log));
+    FTK_TRY(log_find(log, options, false, lsn_start, &end));
+    log->salt = end.salt;
+    rc = rfl__salt_check(log, lsn_start, options->salt_start);
+out:
+    rfl__log_free(log);
+    return rc == FTK_OK && end.lsn_owned == 0;
 }
 
 ftk_status

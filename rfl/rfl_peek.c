@@ -4,8 +4,6 @@
 
 #include <inttypes.h>
 
-#include "ftk/bytes.h"
-#include "ftk/checksum.h"
 #include "ftk/mem.h"
 #include "rfl/rfl_branch.h"
 
@@ -93,30 +91,4 @@ void
 rfl_peek_close(struct rfl_log *log)
 {
     rfl__log_free(log);
-}
-
-static ftk_status
-segment_find(void *context, const char *name)
-{
-    uint64_t number;
-
-    (void)context;
-    if (!rfl__name_parse(name, RFL_SEGMENT_SUFFIX, &number))
-        return FTK_OK;
-    return FTK_ANSWER(FTK_EXISTS, "the directory has a segment");
-}
-
-bool
-rfl_peek_has_fence(struct ftk_dir *dir, uint64_t token)
-{
-    uint8_t fence[RFL_FENCE_BYTES];
-    struct ftk_file *file = NULL;
-    const bool same =
-        ftk_file_open_in(dir, RFL_LOCK_NAME, FTK_OPEN_READ_ONLY, &file) == FTK_OK &&
-        ftk_file_read(file, fence, sizeof(fence), 0) == FTK_OK &&
-        ftk_get_le64(fence + RFL_FENCE_CHECKSUM) == ftk_checksum(fence, RFL_FENCE_CHECKSUM, 0) &&
-        ftk_get_le64(fence + RFL_FENCE_TOKEN) == token;
-
-    ftk_file_close(file);
-    return same && ftk_dir_list(dir, segment_find, NULL) == FTK_EXISTS;
 }

@@ -15,8 +15,11 @@ ftk_status rfl_peek_open(struct ftk_dir *dir, const uint8_t identity[16], struct
                          uint64_t lsn_start, uint64_t lsn_end, struct rfl_log **log_out);
 void rfl_peek_close(struct rfl_log *log); /* NULL is fine */
 
-/* The log in `dir` has this fencing token (rfl_fence_set) and a segment.  No segment is read.  It
- * returns false after any error. */
-bool rfl_peek_has_fence(struct ftk_dir *dir, uint64_t token);
+/*
+ * For an owner that knows that it closed the log at lsn_start.  Returns true if a read-only rfl_open
+ * would succeed, and find no record of the owner from there on.  If a close record and blank bytes
+ * end the log, the rest of the segment is not read.  rfl_open.c defines it.
+ */
+bool rfl_peek_is_empty(const struct rfl_options *options, uint64_t lsn_start);
 
 #endif

@@ -22,6 +22,7 @@
 #include "engine/txn/events.h"
 #include "ftk/mem.h"
 #include "ftk/rights.h"
+#include "rfl/rfl_peek.h"
 
 #define LOG_GAP (UINT64_C(1) << 40)
 
@@ -269,6 +270,17 @@ log_try(kiln_db *db, bool create, uint64_t lsn_start, struct log_findings *found
     rc = rfl_open(&options, create, lsn_start, &db->log);
 out:
     return rc;
+}
+
+bool
+log_is_empty(kiln_db *db)
+{
+    struct rfl_options options = log_options(db);
+
+    options.salt_start = db->history.log_salt;
+    options.link_start = db->newest.lsn_link;
+    return log_fences_read(db, options.fences) == FTK_OK &&
+           rfl_peek_is_empty(&options, db->newest.lsn);
 }
 
 ftk_status

@@ -56,6 +56,8 @@ ftk_status log_make(kiln_db *db);
  * a new one (read-only: with none), if it was closed cleanly or KILN_ACCEPT_LOSS is given.
  */
 ftk_status log_open(kiln_db *db, const struct header *header);
+/* For a closed, read-only database: log_open would succeed, and leave nothing to replay. */
+bool log_is_empty(kiln_db *db);
 /* Behind the last checkpoint of a close: the log keeps files in proportion to the pages in use.
  * errors: those of a write or sync. */
 ftk_status log_shrink(kiln_db *db);

@@ -205,18 +205,6 @@ lock_file_reopen(kiln_db *db)
         ftk_file_refresh(db->lock_file);
 }
 
-/* The log is in its place, and no copy of the database has opened it for writing. */
-static bool
-log_is_untouched(kiln_db *db)
-{
-    struct ftk_dir *dir = NULL;
-    const bool untouched = db->hold.fence != 0 && log_place_open(db, &dir) == FTK_OK &&
-                           rfl_peek_has_fence(dir, db->hold.fence);
-
-    ftk_dir_close(dir);
-    return untouched;
-}
-
 /* As a read-only open does, but it does not keep the log. */
 static ftk_status
 log_replay_all(kiln_db *db, const struct header *header)
@@ -258,7 +246,7 @@ overlay_open(const struct overlay_options *options, kiln_db **db_out)
     FTK_TRY(storage_open(db, options->births, &header, &closed));
     if (options->alone) /* a dormant owner would resume without a new fencing token */
         FTK_TRY(durable_guests_heed(db));
-    if (options->alone && !(closed && log_is_untouched(db)))
+    if (options->alone && !(closed && log_is_empty(db)))
         FTK_TRY(log_replay_all(db, &header));
     lock_file_reopen(db);
     root_mark(db, true);

@@ -97,7 +97,7 @@ a_short_reader_writes_nothing_and_starts_no_thread(void)
         CHECK_EQ(load(db, 1), 1);
         CHECK(guest_is_brief(db->guest));
         MUST(kiln_close(db));
-        CHECK(ftk_fault_calls(FTK_FAULT_DESCRIPTOR) <= 12); /* it opens no log segment */
+        CHECK(ftk_fault_calls(FTK_FAULT_DESCRIPTOR) <= 15);
         CHECK_EQ(ftk_fault_calls(FTK_FAULT_THREAD), 0);
         nothing_was_changed();
     }
@@ -265,6 +265,81 @@ a_foreign_log_is_refused(void)
     CHECK(open_try(KILN_SHARED, &db) != KILN_OK);
 }
 
+static void
+shell_run(const char *line)
+{
+    char text[2048];
+
+    (void)snprintf(text, sizeof(text), "cd '%s' && last=$(ls rfl/*.rfl | tail -n 1) && %s", path,
+                   line);
+    INSIST(system(text) == 0); /* NOLINT(cert-env33-c) */
+}
+
+static kiln_status
+read_try(uint32_t flags, uint64_t *number_out)
+{
+    kiln_db *db;
+    const kiln_status status = open_try(flags, &db);
+
+    *number_out = status == KILN_OK ? load(db, 1) : 0;
+    if (status == KILN_OK)
+        MUST(kiln_close(db));
+    return status;
+}
+
+static void
+commit_and_close(void)
+{
+    kiln_db *db = open_owner();
+
+    STORE(db, 1, 1);
+    MUST(kiln_close(db));
+}
+
+static void
+commit_and_die(void)
+{
+    STORE(open_with(0), 1, 2);
+}
+
+/* "../old" is a copy from before the last commit, which "../new" has only in its log. */
+static void
+a_shared_open_checks_the_log_as_any_open_does(void)
+{
+    static const uint32_t flags[] = {KILN_OPEN_READONLY, KILN_SHARED | KILN_OPEN_READONLY,
+                                     KILN_SHARED};
+    static const struct {
+        const char *line;
+        kiln_status status;
+        uint64_t number;
+    } damages[] = {
+        {"true", KILN_OK, 1},
+        {"truncate -s 0 $last", KILN_CORRUPT, 0},
+        {"truncate -s 8192 $last", KILN_CORRUPT, 0},
+        {"printf damage | dd of=$last bs=1 seek=24 conv=notrunc status=none", KILN_CORRUPT, 0},
+        {"n=$(wc -c <$last) && truncate -s 4096 $last && truncate -s $n $last", KILN_CORRUPT, 0},
+        {"cp ../new/rfl/*.rfl rfl", KILN_OK, 2},
+        {"cp ../new/rfl/rfl.lock rfl", KILN_FOREIGN, 0},
+    };
+
+    case_begin();
+    child_join(child_start(commit_and_close));
+    shell_run("cp -a . ../old");
+    child_join(child_start(commit_and_die));
+    shell_run("cp -a . ../new");
+    for (size_t i = 0; i < sizeof(damages) / sizeof(damages[0]); i++) {
+        printf("after %s\n", damages[i].line);
+        shell_run("rm -r ./* && cp -a ../old/. .");
+        shell_run(damages[i].line);
+        for (size_t j = 0; j < sizeof(flags) / sizeof(flags[0]); j++) {
+            uint64_t number;
+
+            CHECK_EQ(read_try(flags[j], &number), damages[i].status);
+            CHECK_EQ(number, damages[i].number);
+        }
+    }
+}
+
 /* ---- without write permission ---- */
 
 static const char *denial;
@@ -381,5 +456,6 @@ TEST_MAIN("share_alone", TEST(a_short_reader_writes_nothing_and_starts_no_thread
           TEST(an_idle_reader_sees_the_writer_that_has_reused_its_pages),
           TEST(a_removed_lock_file_hides_no_writer), TEST(an_empty_lock_file_is_not_mapped),
           TEST(a_missing_log_is_refused), TEST(a_foreign_log_is_refused),
+          TEST(a_shared_open_checks_the_log_as_any_open_does),
           TEST(a_closed_database_is_read_without_write_permission),
           TEST(so_is_the_log_that_a_crash_has_left))
