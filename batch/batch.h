@@ -65,6 +65,9 @@ struct batch {
 
     kiln_txn *snapshot; /* a reading batch runs in this transaction, and leaves it; may be NULL */
 
+    struct batch_sql_pool *sql_pool; /* its SQL runs on a connection of this pool; may be NULL */
+    uint64_t user;                   /* as in struct batch_sql_client */
+
     /* For a caller that is not a server.  With a deadline, in ftk_clock_ns() / 1000000, the batch
      * times out, and its commit is durable whatever the database's default. */
     uint64_t deadline_ms;

@@ -10,17 +10,18 @@
 #include <string.h>
 
 #include "batch/batch_internal.h"
+#include "batch/batch_sql_connection.h"
 #include "ftk/mem.h"
 #include "protocol/partitions/partition_page.h"
 #include "sql/sql_classify.h"
 #include "sql/sql_partitions.h"
 
-enum { DOUBLE_TEXT_MAX = 40 };
+enum { DOUBLE_TEXT_MAX = 40, FEW_VALUES = 32 };
 
 struct script {
     const struct batch *batch;
     struct batch_step *step;
-    kiln_sql *sql;
+    struct batch_sql_connection *connection;
     size_t next; /* the argument with the type of the next parameter */
     struct ftk_buffer rows, values;
 };
@@ -67,40 +68,46 @@ batch__sql_status(struct batch_step *step, const kiln_sql *sql, kiln_status stat
 }
 
 ftk_status
-batch__sql_open(struct batch_step *step, bool writes, uint64_t result_bytes_max, kiln_sql **sql_out)
+batch__sql_open(struct batch_step *step, bool writes, uint64_t result_bytes_max,
+                struct batch_sql_connection **connection_out)
 {
+    /* A partition's tables also depend on its rules, which are not part of the schema. */
+    const struct batch_sql_client client = {step->rules.count == 0 ? step->batch->sql_pool : NULL,
+                                            step->db, step->batch->user, false};
     kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
-    kiln_status status = batch__time_check(step);
+    kiln_sql *sql;
+    ftk_status rc;
 
-    if (status != KILN_OK)
-        return status;
-    options.flags = KILN_SQL_UNTRUSTED | KILN_SQL_SQLITE_TYPES | (writes ? 0 : KILN_SQL_READONLY);
-    options.memory_bytes_max = BATCH_SQL_MEMORY_MAX;
+    *connection_out = NULL;
+    options.flags = writes ? 0 : KILN_SQL_READONLY;
     options.result_bytes_max = result_bytes_max;
     options.progress = is_late;
     options.progress_context = step;
-    status = kiln_sql_open(step->db, &options, sql_out);
-    if (status == KILN_OK && step->rules.count > 0)
-        sql_partition_use(*sql_out, BATCH_RULES);
-    if (status == KILN_OK)
-        status = kiln_sql_use(*sql_out, step->txn);
-    return batch__sql_status(step, *sql_out, status);
+    FTK_TRY(batch__time_check(step));
+    FTK_TRY(batch_sql_connect(&client, options, 0, connection_out));
+    sql = (*connection_out)->sql;
+    if (step->rules.count > 0)
+        sql_partition_use(sql, BATCH_RULES);
+    rc = batch__sql_status(step, sql, kiln_sql_use(sql, step->txn));
+out:
+    return rc;
 }
 
 static ftk_status
 sql_status(const struct script *script, kiln_status status)
 {
-    return batch__sql_status(script->step, script->sql, status);
+    return batch__sql_status(script->step, script->connection->sql, status);
 }
 
 ftk_status
 batch_sql_start(kiln_sql *sql, kiln_sql_statement *statement, struct ftk_reader *values)
 {
     uint32_t count = kiln_sql_parameter_count(statement);
-    kiln_datum *datums = NULL;
+    kiln_datum few[FEW_VALUES], *datums = few;
     ftk_status rc;
 
-    FTK_TRY(FTK_NEW_ARRAY(&datums, count + 1));
+    if (count > FEW_VALUES)
+        FTK_TRY(FTK_NEW_ARRAY(&datums, count));
     for (uint32_t i = 0; i < count; i++)
         datums[i] = partition_datum_get(values);
     if (values->failed)
@@ -108,7 +115,8 @@ batch_sql_start(kiln_sql *sql, kiln_sql_statement *statement, struct ftk_reader 
     else if ((rc = kiln_sql_start(statement, datums, count)) != KILN_OK)
         rc = FTK_FAIL(rc, "%s", kiln_sql_error(sql));
 out:
-    ftk_free(datums);
+    if (datums != few)
+        ftk_free(datums);
     return rc;
 }
 
@@ -191,8 +199,8 @@ batch_sql_value_write(struct resp_out out, const kiln_datum *value)
         resp_null(out);
 }
 
-static void
-row_write(struct resp_out out, const kiln_datum *row, uint32_t width)
+void
+batch_sql_row_write(struct resp_out out, const kiln_datum *row, uint32_t width)
 {
     resp_array(out, width);
     for (uint32_t i = 0; i < width; i++)
@@ -208,8 +216,8 @@ result_write(struct script *script, kiln_sql_statement *statement, struct resp_o
 
     ftk_buffer_clear(&script->rows);
     for (; (status = kiln_sql_step(statement, &row)) == KILN_OK; count++) {
-        row_write((struct resp_out){&script->rows, out.resp3}, row,
-                  kiln_sql_column_count(statement));
+        batch_sql_row_write((struct resp_out){&script->rows, out.resp3}, row,
+                            kiln_sql_column_count(statement));
         if (out.buffer->size + script->rows.size > BATCH_REPLY_MAX)
             return batch_sql_too_big();
     }
@@ -226,27 +234,34 @@ result_write(struct script *script, kiln_sql_statement *statement, struct resp_o
     resp_text(out, "changes");
     resp_integer(out, (int64_t)kiln_sql_changes(statement));
     resp_text(out, "last_id");
-    resp_integer(out, kiln_sql_last_id(script->sql));
+    resp_integer(out, kiln_sql_last_id(script->connection->sql));
     return out.buffer->size > BATCH_REPLY_MAX ? batch_sql_too_big()
                                               : ftk_buffer_status(&script->rows);
 }
 
 static ftk_status
-statement_run(void *context, struct ftk_span span, struct resp_out out)
+statement_run(void *context, struct ftk_span text, struct resp_out out)
 {
     struct script *script = context;
-    const char *text = (const char *)span.bytes;
-    kiln_sql_statement *statement = NULL;
+    struct batch_sql_statement *statement = NULL;
+    size_t first = script->next, kept_bytes = 0;
     ftk_status rc;
 
-    script->step->stop.adds = script->batch->writes && sql_statement_adds(text);
+    script->step->stop.adds = script->batch->writes && sql_statement_adds((const char *)text.bytes);
     FTK_TRY(batch__time_check(script->step));
     script->step->changed |= script->batch->writes;
-    FTK_TRY(sql_status(script, kiln_sql_prepare(script->sql, text, span.size, NULL, &statement)));
-    FTK_TRY(parameters_bind(script, statement));
-    rc = result_write(script, statement, out);
+    rc = batch_sql_prepare(script->connection, text, &statement);
+    FTK_TRY(statement != NULL ? sql_status(script, rc)
+                              : FTK_FAIL(rc, "out of memory for the statement"));
+    FTK_TRY(parameters_bind(script, statement->compiled));
+    FTK_TRY(sql_status(script, batch_sql_refresh(script->connection, statement)));
+    FTK_TRY(result_write(script, statement->compiled, out));
+    kept_bytes = kiln_sql_writes(statement->compiled) ? script->rows.size : 0;
+    rc = sql_status(script, batch_sql_settle(script->connection, statement));
 out:
-    kiln_sql_finalize(statement);
+    for (size_t n = first; n < script->next; n++)
+        kept_bytes += script->batch->arguments[n].size;
+    batch_sql_finish(script->connection, statement, rc, kept_bytes);
     return rc;
 }
 
@@ -290,14 +305,15 @@ batch__sql_run(const struct batch *batch, struct batch_step *step)
     ftk_status rc;
 
     /* A session counts 16 bytes for each value of a result. */
-    FTK_TRY(batch__sql_open(step, batch->writes, 4 * (uint64_t)BATCH_REPLY_MAX, &script.sql));
+    FTK_TRY(
+        batch__sql_open(step, batch->writes, 4 * (uint64_t)BATCH_REPLY_MAX, &script.connection));
     FTK_TRY(batch_sql_each(batch->arguments[0], statement_run, &script, step->out));
     if (script.next < batch->count)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "there are %zu parameters, but %zu values", script.next / 2,
                          batch->count / 2));
-    rc = sql_status(&script, kiln_sql_use(script.sql, NULL));
+    rc = sql_status(&script, kiln_sql_use(script.connection->sql, NULL));
 out:
-    kiln_sql_close(script.sql);
+    batch_sql_disconnect(script.connection);
     ftk_buffer_release(&script.rows);
     ftk_buffer_release(&script.values);
     return rc;

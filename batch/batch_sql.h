@@ -15,6 +15,7 @@ enum { BATCH_SQL_RANGE_AFTER = 'r' };
 /* Parse the two arguments of a parameter.  Its bytes are borrowed.  errors: FTK_INVALID. */
 ftk_status batch_sql_value_read(struct ftk_span type, struct ftk_span value, kiln_datum *datum);
 void batch_sql_value_write(struct resp_out out, const kiln_datum *value);
+void batch_sql_row_write(struct resp_out out, const kiln_datum *row, uint32_t width);
 ftk_status batch_sql_too_big(void); /* the error of a reply above BATCH_REPLY_MAX */
 
 /* Write the array of a text's results.  `run` writes that of one statement; its error ends the text
@@ -27,7 +28,7 @@ ftk_status batch_sql_each(struct ftk_span text,
  * partition_datum_put writes them. */
 ftk_status batch_sql_start(kiln_sql *sql, kiln_sql_statement *statement, struct ftk_reader *values);
 
-/* ---- settings: the pragmas that last for a session, as one bit each (docs/wire.md) ---- */
+/* ---- settings: the pragmas that last for a session, as one bit each (docs/reference/wire.md) ---- */
 
 /* The setting that a statement plainly turns on or off; 0 if it is any other statement. */
 uint32_t batch_sql_setting_of(const char *statement);
@@ -36,7 +37,7 @@ kiln_status batch_sql_settings_apply(kiln_sql *sql, uint32_t present, uint32_t w
 /* After a statement has run, update the settings that it names.  Errors are as above. */
 kiln_status batch_sql_settings_read(kiln_sql *sql, const char *statement, uint32_t *settings_inout);
 
-/* ---- SQL that writes to partitions (client/sql/README.md); docs/wire.md has the bytes ---- */
+/* ---- SQL that writes to partitions (client/sql/README.md); docs/reference/wire.md has the bytes ---- */
 
 struct sql_filter;
 void batch_sql_filter_write(const struct sql_filter *filter, struct ftk_buffer *bytes);

@@ -16,6 +16,7 @@
 
 #include "batch/batch_internal.h"
 #include "batch/batch_sql.h"
+#include "batch/batch_sql_connection.h"
 #include "protocol/partitions/partition_page.h"
 #include "sql/sql_partitions.h"
 
@@ -24,7 +25,8 @@ enum { SURVEYS, TABLE, BEFORE, CONDITION, AFTER, VALUES }; /* the arguments of S
 
 struct session {
     struct batch_step *step;
-    kiln_sql *sql;
+    struct batch_sql_connection *connection;
+    kiln_sql *sql; /* of that */
     char table[SQL_NAME_BYTES];
     kiln_container container;
     bool declared; /* see struct sql_survey */
@@ -39,9 +41,15 @@ checked(struct session *session, kiln_status status)
 static ftk_status
 session_open(struct session *session)
 {
+    ftk_status rc;
+
     if (session->step->writer)
         return FTK_FAIL(FTK_INVALID, "a batch that writes cannot run SQL");
-    return batch__sql_open(session->step, false, 0, &session->sql);
+    FTK_TRY(batch__sql_open(session->step, false, 0, &session->connection));
+    session->connection->is_spent = true; /* a survey replaces its tables */
+    session->sql = session->connection->sql;
+out:
+    return rc;
 }
 
 static ftk_status
@@ -166,7 +174,7 @@ batch__sql_table_run(struct batch_step *step)
     else
         rc = FTK_FAIL(FTK_INVALID, "the action is FEW, SAMPLE, ALL, COLUMNS or DECLARED");
 out:
-    kiln_sql_close(session.sql);
+    batch_sql_disconnect(session.connection);
     return rc;
 }
 
@@ -341,7 +349,7 @@ batch__sql_page_run(struct batch_step *step)
     }
     rc = batch__list_end(&list, rc);
 out:
-    kiln_sql_close(session.sql);
+    batch_sql_disconnect(session.connection);
     batch__list_close(&list);
     return rc;
 }

@@ -2,8 +2,8 @@
 /*
  * batch/batch_sql_settings.c -- the pragmas that last for a client's session.
  *
- * On a cluster, a session of libkiln-sql may last for only one transaction.  So the client's
- * session keeps its settings, and each new session of libkiln-sql gets them.
+ * On a cluster, each transaction of a client may run in another session of libkiln-sql.  So the
+ * client's session keeps its settings, and each of those gets them.
  */
 #include <stdio.h>
 #include <string.h>

@@ -11,6 +11,8 @@
 #include "kilnd/kilnd_system.h"
 #include "replication/host/kilnd_probe.h"
 
+enum { TRIM_MS = 250 }; /* a dropped database stays on the disk so long */
+
 /* ---- from the net ---------------------------------------------------------------------------- */
 
 static void *
@@ -154,6 +156,16 @@ info_memory(const kiln_stat *stat, struct ftk_buffer *text)
 }
 
 static void
+info_sql(const struct kilnd *kilnd, struct ftk_buffer *text)
+{
+    struct batch_sql_pool_stat stat = batch_sql_pool_stat(kilnd->sql_pool);
+
+    line(text, "sql_connections_idle", stat.idle);
+    line(text, "sql_connections_opened", stat.opened);
+    line(text, "sql_statements_compiled", stat.compiled);
+}
+
+static void
 info_persistence(const kiln_stat *stat, struct ftk_buffer *text)
 {
     line(text, "db_file_bytes", stat->file_bytes);
@@ -195,6 +207,8 @@ host_info(void *context, const char *section, struct ftk_buffer *text)
         info_memory(&stat, text);
     else if (strcmp(section, "persistence") == 0 && kiln_stat_get(kilnd->host.db, &stat) == KILN_OK)
         info_persistence(&stat, text);
+    if (strcmp(section, "memory") == 0)
+        info_sql(kilnd, text);
 }
 
 static bool
@@ -287,6 +301,63 @@ kilnd__reload_turn(struct kilnd *kilnd)
         ftk_log(&kilnd->log, FTK_LOG_ERROR, "cannot reload: %s", ftk_error_last()->text);
 }
 
+static bool
+database_hold(void *context, kiln_db *db)
+{
+    kiln_db *held = NULL;
+    uint32_t id;
+    void *unused;
+
+    if (database_identify(db, &id, &unused) == FTK_OK)
+        (void)host_database(context, id, &held);
+    if (held != db)
+        (void)kiln_close(held);
+    return held == db;
+}
+
+ftk_status
+kilnd__sql_pool_open(struct kilnd *kilnd)
+{
+    ftk_status rc = batch_sql_pool_open(database_hold, kilnd, &kilnd->sql_pool);
+
+    kilnd->shells.sql_pool = kilnd->sql_pool;
+    return rc;
+}
+
+static struct kilnd *
+kilnd_of_trim(struct node_job *job)
+{
+    return (struct kilnd *)(void *)((char *)job - offsetof(struct kilnd, trim));
+}
+
+static void
+trim_run(struct node_job *job)
+{
+    batch_sql_pool_trim(kilnd_of_trim(job)->sql_pool, ftk_clock_ns() / 1000000);
+}
+
+static void
+trim_done(struct node_job *job)
+{
+    kilnd_of_trim(job)->trimming = false;
+}
+
+/* A job does it, because the last connection of a dropped database removes its files. */
+uint64_t
+kilnd__sql_pool_turn(struct kilnd *kilnd)
+{
+    uint64_t now_ms;
+
+    if (kilnd->trimming || batch_sql_pool_stat(kilnd->sql_pool).idle == 0)
+        return UINT64_MAX;
+    if ((now_ms = host_now_ms(NULL)) >= kilnd->trim_ms) {
+        kilnd->trim = (struct node_job){.run = trim_run, .done = trim_done};
+        kilnd->trimming = host_submit(kilnd, &kilnd->trim) == FTK_OK;
+        kilnd->trim_ms = now_ms + TRIM_MS;
+    }
+    return kilnd->trim_ms;
+}
+
 struct server_host
 kilnd__server_host(struct kilnd *kilnd)
 {
@@ -313,5 +384,6 @@ kilnd__server_host(struct kilnd *kilnd)
                                 .await = host_await,
                                 .databases = kilnd->host.databases,
                                 .redis = kilnd->host.db,
-                                .shells = &kilnd_shell_ops};
+                                .shells = &kilnd_shell_ops,
+                                .sql_pool = kilnd->sql_pool};
 }

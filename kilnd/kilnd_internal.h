@@ -21,6 +21,10 @@ struct kilnd {
     bool stop_asked; /* by a client */
     bool reloading;  /* `reload` is in flight */
     struct node_job reload;
+    bool trimming; /* `trim` is in flight, which closes the expired connections of sql_pool */
+    struct node_job trim;
+    uint64_t trim_ms; /* when it is due */
+    struct batch_sql_pool *sql_pool;
 
     struct host host;
     struct kilnd_service clients, leaders;
@@ -34,6 +38,8 @@ struct kilnd {
 /* kilnd_host.c */
 void kilnd__services_init(struct kilnd *kilnd);
 void kilnd__reload_turn(struct kilnd *kilnd); /* after a SIGHUP, reload the certificates */
+ftk_status kilnd__sql_pool_open(struct kilnd *kilnd);
+uint64_t kilnd__sql_pool_turn(struct kilnd *kilnd); /* returns when it is due again */
 
 struct server_host kilnd__server_host(struct kilnd *kilnd);
 

@@ -84,7 +84,7 @@ static uint64_t
 turn(void *context)
 {
     struct kilnd *kilnd = context;
-    uint64_t due_ms, server_ms, shells_ms;
+    uint64_t due_ms, server_ms, shells_ms, pool_ms;
 
     kilnd_workers_finish(&kilnd->workers);
     due_ms = kilnd_gateway_turn(&kilnd->gateway);
@@ -94,9 +94,12 @@ turn(void *context)
 
         due_ms = monitor_ms < due_ms ? monitor_ms : due_ms;
     }
+    kilnd_shells_wake(&kilnd->shells);
     server_ms = server_turn(kilnd->server);
     shells_ms = kilnd_shells_turn(&kilnd->shells);
     due_ms = shells_ms < due_ms ? shells_ms : due_ms;
+    pool_ms = kilnd__sql_pool_turn(kilnd);
+    due_ms = pool_ms < due_ms ? pool_ms : due_ms;
     return due_ms < server_ms ? due_ms : server_ms;
 }
 
@@ -262,6 +265,7 @@ serve(struct kilnd *kilnd)
     no_member = rc == FTK_STATE || rc == FTK_BAD_SECRET;
     FTK_TRY(rc);
     FTK_TRY(kilnd_temp_init(text(kilnd, KILND_DIR)));
+    FTK_TRY(kilnd__sql_pool_open(kilnd));
     FTK_TRY(server_start(kilnd));
     exposure_warn(kilnd);
     ftk_log(&kilnd->log, FTK_LOG_INFO, "ready to accept connections on %s, and from peers on %s",
@@ -310,6 +314,7 @@ run(struct kilnd *kilnd)
     kilnd_workers_close(&kilnd->workers);
     server_close(kilnd->server);
     kilnd_shells_close(&kilnd->shells);
+    batch_sql_pool_close(kilnd->sql_pool);
     if (host_close(&kilnd->host, &stuck) != FTK_OK && code == EXIT_STOPPED)
         code = EXIT_FAILED;
     if (kilnd->host.phase == HOST_STOPPED)

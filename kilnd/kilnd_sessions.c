@@ -1,305 +1,251 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kilnd/kilnd_sessions.c -- see kilnd_sessions.h. */
+/*
+ * kilnd/kilnd_sessions.c -- carries the requests and replies of a SQL session on a shell's thread.
+ *
+ * A write transaction holds the writer lock across its round trips, so their latency limits the
+ * throughput of the whole database.  The thread therefore borrows the client's socket
+ * (kilnd_loan.h).  It sends each reply itself, and inside a transaction it receives the next request
+ * itself.  The server meanwhile waits for the end of the request that it has submitted.
+ *
+ *     client          loop                  thread
+ *     BEGIN  -------> rights, leader -----> runs it
+ *            <----------------------------- reply; it listens
+ *     UPDATE -----------------------------> runs it
+ *            <----------------------------- reply; it listens
+ *     COMMIT -----------------------------> waits for the quorum
+ *            <----------------------------- reply; the loop watches the socket again
+ *
+ * Everything else goes through the loop: any other command, a request that arrives in pieces or
+ * after a pause, and a reply that is large or takes over a second.
+ */
 #include "kilnd/kilnd_sessions.h"
 
 #include <errno.h>
-#include <sqlite3.h>
-#include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 
-#include "batch/batch_sql.h"
-#include "kilnd/kilnd_input.h"
-#include "protocol/resp/resp_parse.h"
-#include "sql/sql_classify.h"
+#include "ftk/interrupt.h"
+#include "kilnd/kilnd_shells_internal.h"
 
-enum { WORD_SQL, WORD_SETTINGS, WORD_LAST_ID, WORD_WAIT_MS, WORD_TEXT, WORD_VALUES, WORD_COUNT };
-enum { TIME_MS = 5 * 60 * 1000, RESULT_BYTES_MAX = 256 << 20, FLUSH_BYTES = 64 << 10 };
 enum { STREAM_ROWS = 1, STREAM_HEAD = 2 };
-
-struct run {
-    const struct utils_request *request;
-    kiln_sql *sql;
-    kiln_sql_statement *statement;
-    int64_t numbers[WORD_TEXT]; /* by word */
-    struct ftk_reader values;
-    void *input; /* mapped, if it has the values */
-    size_t input_bytes;
-    struct ftk_buffer rows, head;
-    uint64_t row_count, changes;
-    bool sql_failed; /* the session has the error */
+enum { OLD_SQL, OLD_SETTINGS, OLD_LAST_ID, OLD_WAIT_MS, OLD_TEXT, OLD_VALUES, OLD_WORDS };
+enum {
+    LISTEN_MS = 20,          /* for the next request; a closed shell keeps its lock so long */
+    KEPT_BYTES_MAX = 32 << 10 /* of a buffer between requests */
 };
 
+/* ---- the forms of a request ---- */
+
 bool
-kilnd_session_is_meant(const struct utils_request *request)
+kilnd_session_is_meant(const char *words, size_t count)
 {
-    return request->count > 0 && strcmp(request->words[WORD_SQL], "SQL") == 0;
+    return count > 0 && strcmp(words, "SQL") == 0;
 }
 
-/* Values that are too large for a word arrive as the request's input. */
-static ftk_status
-input_map(struct run *run)
+static bool
+hex_decode(char *text, struct ftk_span *bytes_out)
 {
-    int fd = fileno(run->request->input);
-    struct stat status;
-    void *bytes = NULL;
+    static const char digits[] = "0123456789abcdef";
+    size_t size = strspn(text, digits);
 
-    if (fstat(fd, &status) != 0 ||
-        (status.st_size > 0 &&
-         (bytes = mmap(NULL, (size_t)status.st_size, PROT_READ, MAP_PRIVATE, fd, 0)) == MAP_FAILED))
+    if (text[size] != 0 || size % 2 != 0)
+        return false;
+    for (size_t i = 0; i < size; i += 2)
+        text[i / 2] = (char)((strchr(digits, text[i]) - digits) << 4 |
+                             (strchr(digits, text[i + 1]) - digits));
+    *bytes_out = (struct ftk_span){(const uint8_t *)text, size / 2};
+    return true;
+}
+
+ftk_status
+kilnd_session_words_read(char *words, size_t count, bool writes,
+                         struct batch_sql_request *request_out)
+{
+    const char *mode = writes ? "WRITE" : "READ";
+    struct ftk_span spans[1 + OLD_WORDS] = {{0}}; /* the mode takes the place of the word SQL */
+
+    _Static_assert(1 + OLD_WORDS == BATCH_SQL_REQUEST_WORDS, "only the database is missing");
+    for (size_t n = 0; count == OLD_WORDS && n < OLD_VALUES; n++, words += strlen(words) + 1)
+        spans[1 + n] = (struct ftk_span){(const uint8_t *)words, strlen(words)};
+    spans[1 + OLD_SQL] = (struct ftk_span){(const uint8_t *)mode, strlen(mode)};
+    if (count != OLD_WORDS || !hex_decode(words, &spans[1 + OLD_VALUES]) ||
+        batch_sql_request_read(spans, request_out) != FTK_OK)
+        return FTK_FAIL(FTK_INVALID, "SQL takes three numbers, a text, and values in hexadecimal");
+    return FTK_OK;
+}
+
+bool
+kilnd_session_continues(const struct batch_sql_request *first, struct ftk_span bytes,
+                        struct resp_parser *parser, struct batch_sql_request *request_out)
+{
+    static const char name[] = "KILN.SESSION";
+    const struct resp_limits limits = {
+        .large_bytes = bytes.size, .piece_bytes = bytes.size, .command_bytes = 2 * bytes.size + 4096};
+    struct ftk_span words[BATCH_SQL_REQUEST_WORDS], command;
+
+    if (parser->state == RESP_AT_END)
+        resp_next(parser);
+    else
+        resp_release(parser);
+    if (resp_parse(parser, &limits, &bytes) != RESP_COMMAND || bytes.size > 0 ||
+        resp_count(parser) != 1 + BATCH_SQL_REQUEST_WORDS)
+        return false;
+    command = resp_bytes(parser, 0);
+    for (size_t n = 0; n < BATCH_SQL_REQUEST_WORDS; n++)
+        words[n] = resp_bytes(parser, 1 + n);
+    if (command.size != strlen(name) ||
+        strncasecmp((const char *)command.bytes, name, command.size) != 0 ||
+        batch_sql_request_read(words, request_out) != FTK_OK)
+        return false;
+    request_out->resp3 = first->resp3;
+    return request_out->writes == first->writes &&
+           request_out->database.size == first->database.size &&
+           memcmp(request_out->database.bytes, first->database.bytes, first->database.size) == 0;
+}
+
+/* ---- one request ---- */
+
+/* Values that are too large for a request arrive before it, as the shell's input. */
+static ftk_status
+input_map(struct server_shell *shell, struct ftk_span *values_out)
+{
+    struct stat status;
+    FILE *stream;
+    void *bytes = NULL;
+    ftk_status rc;
+
+    FTK_TRY(kilnd_input_read(&shell->input, &stream));
+    if (fstat(fileno(stream), &status) != 0 ||
+        (status.st_size > 0 && (bytes = mmap(NULL, (size_t)status.st_size, PROT_READ, MAP_PRIVATE,
+                                             fileno(stream), 0)) == MAP_FAILED))
         return FTK_FAIL(FTK_NOMEM, "the node cannot read the parameters: %s", strerror(errno));
     if (S_ISSOCK(status.st_mode))
         return FTK_FAIL(FTK_TOOBIG, "an encrypted node accepts up to %u MiB of parameters",
                         KILND_INPUT_MEMORY_MAX >> 20);
-    if (bytes != NULL) {
-        run->input = bytes;
-        run->input_bytes = (size_t)status.st_size;
-        run->values.left = (struct ftk_span){bytes, run->input_bytes};
-    }
-    return FTK_OK;
-}
-
-/* The values are decoded in place. */
-static ftk_status
-words_read(struct run *run)
-{
-    static const char digits[] = "0123456789abcdef";
-    char *const *words = run->request->words;
-    bool valid = run->request->count == WORD_COUNT;
-
-    for (int i = WORD_SETTINGS; valid && i < WORD_TEXT; i++)
-        valid =
-            resp_number((struct ftk_span){(uint8_t *)words[i], strlen(words[i])}, &run->numbers[i]);
-    char *hex = valid ? words[WORD_VALUES] : NULL;
-    size_t size = valid ? strspn(hex, digits) : 0;
-
-    if (!valid || hex[size] != 0 || size % 2 != 0 ||
-        (uint64_t)run->numbers[WORD_WAIT_MS] > UINT32_MAX)
-        return FTK_FAIL(FTK_INVALID, "SQL takes three numbers, a text, and values in hexadecimal");
-    for (size_t i = 0; i < size; i += 2)
-        hex[i / 2] =
-            (char)((strchr(digits, hex[i]) - digits) << 4 | (strchr(digits, hex[i + 1]) - digits));
-    run->values.left = (struct ftk_span){(uint8_t *)hex, size / 2};
-    return size > 0 ? FTK_OK : input_map(run);
-}
-
-/* ---- the session ---- */
-
-static ftk_status
-sql_status(struct run *run, kiln_status status)
-{
-    run->sql_failed = status != KILN_OK;
-    return status == KILN_OK ? FTK_OK : FTK_FAIL(status, "%s", kiln_sql_error(run->sql));
-}
-
-static int
-is_canceled(void *canceled, uint64_t done, uint64_t total)
-{
-    (void)done, (void)total;
-    return *(atomic_bool *)canceled;
-}
-
-/* The counters would start at 0 in each transaction. */
-static void
-counter_refuse(sqlite3_context *context, int count, sqlite3_value **values)
-{
-    (void)count, (void)values;
-    sqlite3_result_error(context,
-                         "changes() and total_changes() are not available on a node; each "
-                         "statement's result has its number of changes",
-                         -1);
-}
-
-static ftk_status
-session_open(struct run *run, kiln_db *db)
-{
-    static const char *const counters[] = {"changes", "total_changes"};
-    kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
-    ftk_status rc;
-
-    options.flags =
-        KILN_SQL_UNTRUSTED | KILN_SQL_SQLITE_TYPES | (run->request->writes ? 0 : KILN_SQL_READONLY);
-    options.wait_ms = (uint32_t)run->numbers[WORD_WAIT_MS];
-    options.time_ms_max = TIME_MS;
-    options.memory_bytes_max = BATCH_SQL_MEMORY_MAX;
-    options.result_bytes_max = RESULT_BYTES_MAX;
-    options.progress = is_canceled;
-    options.progress_context = run->request->canceled;
-    FTK_TRY(sql_status(run, kiln_sql_open(db, &options, &run->sql)));
-    FTK_TRY(sql_status(
-        run, batch_sql_settings_apply(run->sql, 0, (uint32_t)run->numbers[WORD_SETTINGS])));
-    for (int i = 0; i < 2; i++)
-        if (sqlite3_create_function(kiln_sql_sqlite(run->sql), counters[i], 0, SQLITE_UTF8, NULL,
-                                    counter_refuse, NULL, NULL) != SQLITE_OK)
-            FTK_TRY(FTK_FAIL(FTK_NOMEM, "out of memory for the SQL session"));
-    sqlite3_set_last_insert_rowid(kiln_sql_sqlite(run->sql), run->numbers[WORD_LAST_ID]);
+    *values_out = (struct ftk_span){bytes, (size_t)status.st_size};
 out:
     return rc;
 }
 
-static ftk_status
-settings_read(struct run *run)
+static void
+rows_emit(void *shell, struct ftk_span rows)
 {
-    uint32_t settings = (uint32_t)run->numbers[WORD_SETTINGS];
-    kiln_status status =
-        batch_sql_settings_read(run->sql, run->request->words[WORD_TEXT], &settings);
-
-    run->numbers[WORD_SETTINGS] = settings;
-    return sql_status(run, status);
+    kilnd__shell_emit(shell, STREAM_ROWS, rows);
 }
 
-/* ---- the statement ---- */
-
 static ftk_status
-rows_write(struct run *run)
+first_run(struct server_shell *shell, struct batch_sql_request request)
 {
-    struct resp_out out = {&run->rows, true};
-    const kiln_datum *row;
-    kiln_status status;
-
-    while ((status = kiln_sql_step(run->statement, &row)) == KILN_OK) {
-        uint32_t width = kiln_sql_column_count(run->statement);
-
-        run->row_count++;
-        resp_array(out, width);
-        for (uint32_t i = 0; i < width; i++)
-            batch_sql_value_write(out, &row[i]);
-        if (run->rows.size >= FLUSH_BYTES && !run->rows.failed) {
-            run->request->emit(run->request->context, STREAM_ROWS, ftk_buffer_span(&run->rows));
-            ftk_buffer_clear(&run->rows);
-        }
-    }
-    run->changes += kiln_sql_changes(run->statement);
-    return sql_status(run, status == KILN_NOTFOUND ? KILN_OK : status);
-}
-
-/* Inside a transaction, the statement is repeated while values remain. */
-static ftk_status
-statement_run(struct run *run)
-{
-    const char *text = run->request->words[WORD_TEXT];
+    struct batch_sql_session *session = &shell->sql;
+    struct ftk_span mapped = {0};
     ftk_status rc;
 
-    FTK_TRY(sql_status(run, kiln_sql_prepare(run->sql, text, strlen(text), NULL, &run->statement)));
-    if (run->statement == NULL)
-        goto out;
-    do {
-        FTK_TRY(batch_sql_start(run->sql, run->statement, &run->values));
-        if (run->values.left.size > 0 &&
-            (kiln_sql_parameter_count(run->statement) == 0 || !kiln_sql_in_transaction(run->sql)))
-            FTK_TRY(FTK_FAIL(FTK_INVALID, "the statement has more values than parameters"));
-        if (*run->request->canceled)
-            FTK_TRY(FTK_FAIL(FTK_CANCELED, "the statement was interrupted"));
-        FTK_TRY(rows_write(run));
-    } while (run->values.left.size > 0);
+    session->client =
+        (struct batch_sql_client){shell->shells->sql_pool, shell->state.db, shell->owner.user, true};
+    session->canceled = &shell->canceled;
+    session->full = &shell->full;
+    session->adding = &shell->adding;
+    session->emit = rows_emit;
+    session->context = shell;
+    if (shell->input.held && request.values.size == 0) {
+        FTK_TRY(input_map(shell, &mapped));
+        request.values = mapped;
+    }
+    rc = batch_sql_session_run(session, &request);
 out:
+    if (mapped.size > 0)
+        munmap((void *)(uintptr_t)mapped.bytes, mapped.size);
+    kilnd_input_end(&shell->input);
     return rc;
 }
 
-/* See `adding` and `full` in struct utils_request. */
-static ftk_status
-statement_guard(struct run *run)
-{
-    const struct utils_request *request = run->request;
-    bool adds = request->writes && sql_statement_adds(request->words[WORD_TEXT]);
-    ftk_status rc;
+/* ---- the borrowed socket ---- */
 
-    *request->adding = adds;
-    rc = adds && *request->full ? FTK_ANSWER(FTK_CANCELED, "the disks are full")
-                                : statement_run(run);
-    *request->adding = false;
-    if (rc != FTK_CANCELED || !adds || !*request->full)
-        return rc;
-    run->sql_failed = false;
-    return FTK_FAIL(FTK_NOSPACE, "cannot add data, because the disks are nearly full (OOM); "
-                                 "delete data or add disk space");
+static void
+answered_set(struct server_shell *shell, bool answered)
+{
+    ftk_mutex_lock(&shell->mutex);
+    shell->answered = answered;
+    ftk_mutex_unlock(&shell->mutex);
+}
+
+/* Send the reply, or leave it to the loop.  Returns true if the thread listens. */
+static bool
+reply_send(struct server_shell *shell)
+{
+    struct batch_sql_session *session = &shell->sql;
+    bool listens = session->connection != NULL;
+
+    answered_set(shell, true); /* from now on the loop sends no sign of life */
+    if (kilnd_loan_send(&shell->loan, ftk_buffer_span(&session->head), listens))
+        return listens;
+    ftk_mutex_lock(&shell->mutex);
+    FTK_ASSERT(shell->result.bytes == NULL && shell->output.size == 0);
+    shell->answered = false;
+    shell->result = session->head;
+    ftk_mutex_unlock(&shell->mutex);
+    session->head = (struct ftk_buffer){0};
+    return false;
+}
+
+struct arrival {
+    struct server_shell *shell;
+    struct batch_sql_request request;
+};
+
+/* The server has checked the rights of the first request, and cancels the shell if they are lost. */
+static bool
+request_accept(void *context, struct ftk_span bytes)
+{
+    struct arrival *arrival = context;
+    struct server_shell *shell = arrival->shell;
+
+    return !shell->canceled && !shell->deposed && !shell->full &&
+           kilnd_session_continues(&shell->request.sql, bytes, &shell->parser, &arrival->request);
 }
 
 static void
-number_write(struct resp_out out, const char *name, int64_t number)
+buffer_trim(struct ftk_buffer *buffer)
 {
-    resp_text(out, name);
-    resp_integer(out, number);
-}
-
-static void
-columns_write(struct resp_out out, const char *name, const kiln_sql_statement *statement,
-              const char *(*text_of)(const kiln_sql_statement *, uint32_t))
-{
-    uint32_t width = statement != NULL ? kiln_sql_column_count(statement) : 0;
-
-    resp_text(out, name);
-    resp_array(out, width);
-    for (uint32_t i = 0; i < width; i++)
-        resp_text(out, text_of(statement, i) != NULL ? text_of(statement, i) : "");
-}
-
-/* The head is the reply up to its first row. */
-static void
-head_write(struct run *run, ftk_status status)
-{
-    struct resp_out out = {&run->head, true};
-    const kiln_sql_statement *statement = status == FTK_OK ? run->statement : NULL;
-    bool has_error = run->sql_failed && run->sql != NULL;
-
-    resp_map(out, 10);
-    number_write(out, "status", status);
-    resp_text(out, "message");
-    resp_text(out, has_error          ? kiln_sql_error(run->sql)
-                   : status != FTK_OK ? ftk_error_last()->text
-                                      : "");
-    number_write(out, "error_code", has_error ? kiln_sql_error_code(run->sql) : 0);
-    number_write(out, "in_transaction", run->sql != NULL && kiln_sql_in_transaction(run->sql));
-    number_write(out, "settings", run->numbers[WORD_SETTINGS]);
-    number_write(out, "changes", (int64_t)run->changes);
-    number_write(out, "last_id", run->numbers[WORD_LAST_ID]);
-    columns_write(out, "columns", statement, kiln_sql_column_name);
-    columns_write(out, "types", statement, kiln_sql_column_type);
-    resp_text(out, "rows");
-    resp_array(out, status == FTK_OK ? run->row_count : 0);
+    if (buffer->capacity > KEPT_BYTES_MAX)
+        ftk_buffer_release(buffer);
 }
 
 ftk_status
-kilnd_session_serve(struct utils_shell *shell, const struct utils_request *request,
-                    int *exit_status_out)
+kilnd__session_serve(struct server_shell *shell, int *exit_status_out)
 {
-    struct run run = {.request = request, .sql = shell->sql};
+    struct batch_sql_session *session = &shell->sql;
+    struct arrival next = {shell, shell->request.sql};
+    char *words = (char *)shell->request.bytes.bytes;
     ftk_status rc;
 
-    if (shell->txn != NULL || (shell->sql != NULL && !kilnd_session_is_meant(request)))
+    if (shell->state.txn != NULL ||
+        (!shell->request.is_sql && !kilnd_session_is_meant(words, shell->request.count)))
         return FTK_FAIL(FTK_STATE, "a transaction takes either SQL or commands, not both");
-    if (shell->sql != NULL && shell->txn_writes && !request->writes)
-        return FTK_FAIL(FTK_STATE, "a write transaction takes only KILN.SHELL WRITE");
-    if ((rc = words_read(&run)) != FTK_OK)
-        return rc;
-    if (shell->sql == NULL) {
-        rc = session_open(&run, shell->db);
-        shell->sql = run.sql;
-        shell->txn_writes = request->writes;
+    if (!shell->request.is_sql)
+        FTK_TRY(kilnd_session_words_read(words, shell->request.count,
+                                         shell->request.kind == SHELL_WRITE, &next.request));
+    FTK_TRY(first_run(shell, next.request));
+    while (shell->request.is_sql && !session->has_emitted) {
+        ftk_buffer_add(&session->head, session->rows.bytes, session->rows.size);
+        if (session->head.failed)
+            FTK_TRY(FTK_FAIL(FTK_IN_DOUBT, "out of memory for the result"));
+        if (!reply_send(shell) ||
+            !kilnd_loan_receive(&shell->loan, LISTEN_MS, request_accept, &next))
+            goto out;
+        FTK_ASSERT(session->connection != NULL);
+        answered_set(shell, false);
+        ftk_interrupt_set(kilnd__shell_is_canceled, shell); /* SQL may have removed it */
+        FTK_TRY(batch_sql_session_run(session, &next.request));
     }
-    if (rc == FTK_OK) {
-        rc = statement_guard(&run);
-        run.numbers[WORD_LAST_ID] = kiln_sql_last_id(run.sql);
-    }
-    if (rc == FTK_OK && run.statement != NULL && !kiln_sql_writes(run.statement))
-        rc = settings_read(&run);
-    head_write(&run, rc);
-    *exit_status_out = rc != FTK_OK;
-    kiln_sql_finalize(run.statement);
-    if (run.input != NULL)
-        munmap(run.input, run.input_bytes);
-    if (run.sql != NULL && !kiln_sql_in_transaction(run.sql)) {
-        kiln_sql_close(run.sql);
-        shell->sql = NULL;
-    }
-    rc = run.rows.failed || run.head.failed ? FTK_FAIL(FTK_IN_DOUBT, "out of memory for the result")
-                                            : FTK_OK;
-    if (rc == FTK_OK) {
-        request->emit(request->context, STREAM_ROWS, ftk_buffer_span(&run.rows));
-        request->emit(request->context, STREAM_HEAD, ftk_buffer_span(&run.head));
-    }
-    ftk_buffer_release(&run.rows);
-    ftk_buffer_release(&run.head);
+    kilnd__shell_emit(shell, STREAM_ROWS, ftk_buffer_span(&session->rows));
+    kilnd__shell_emit(shell, STREAM_HEAD, ftk_buffer_span(&session->head));
+    *exit_status_out = session->has_failed;
+out:
+    resp_release(&shell->parser);
+    buffer_trim(&session->head);
+    buffer_trim(&session->rows);
     return rc;
 }

@@ -1,26 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * kilnd/kilnd_sessions.h -- the node's half of kiln_client_session_sql.
- *
- * A shell runs one untrusted SQL statement for each request.  It keeps its SQL session only while
- * that has a transaction.  The client keeps what outlasts a transaction, and sends it with each
- * request.  docs/commands.md describes the words and the output.
+ * kilnd/kilnd_sessions.h -- the two forms in which a SQL session's request reaches a shell's thread
+ * without the server's parsing.  batch/batch_sql_session.h runs the requests.
  */
 #ifndef KILND_SESSIONS_H
 #define KILND_SESSIONS_H
 
-#include "utils/kiln_serve.h"
-
-bool kilnd_session_is_meant(const struct utils_request *request);
+#include "batch/batch_sql_session.h"
+#include "protocol/resp/resp_parse.h"
 
 /*
- * As utils_serve.  The statement's own error is part of the output.  shell->sql is the session,
- * which the caller closes in the end.
- *
- * errors, after which the statement has not run: FTK_INVALID (malformed words), FTK_STATE (the
- * shell's transaction is of another kind), FTK_NOMEM.  FTK_IN_DOUBT: it ran, but has no output.
+ * Clients of release 0.2.0 send KILN.SHELL with the words SQL SETTINGS LAST_ID WAIT_MS TEXT VALUES.
+ * `words` has `count` of them, each with a terminating zero.
  */
-ftk_status kilnd_session_serve(struct utils_shell *shell, const struct utils_request *request,
-                               int *exit_status_out);
+bool kilnd_session_is_meant(const char *words, size_t count);
+/* The values are decoded from hexadecimal in place.  errors: FTK_INVALID. */
+ftk_status kilnd_session_words_read(char *words, size_t count, bool writes,
+                                    struct batch_sql_request *request_out);
+
+/* Are these bytes exactly one KILN.SESSION with the database and the right of `first`?  Then the
+ * request borrows from the parser, until the next call. */
+bool kilnd_session_continues(const struct batch_sql_request *first, struct ftk_span bytes,
+                             struct resp_parser *parser, struct batch_sql_request *request_out);
 
 #endif

@@ -11,68 +11,52 @@
 #include "ftk/clock.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
-#include "kiln_sql.h"
 #include "kilnd/kilnd_heap.h"
-#include "kilnd/kilnd_input.h"
 #include "kilnd/kilnd_internal.h"
 #include "kilnd/kilnd_sessions.h"
+#include "kilnd/kilnd_shells_internal.h"
 #include "kilnd/kilnd_temp.h"
-#include "utils/kiln_serve.h"
 
 enum {
     OUTPUT_BYTES = 512 << 10, /* with so much output waiting, the command waits too */
     PIECE_BYTES = 64 << 10,
-    IDLE_SECONDS = 60, /* that a writer or unused input may wait for the client */
+    IDLE_SECONDS = 60, /* that a writer, unused input or a SQL result may wait for the client */
+    PARKED_MS = 1000,  /* that a thread waits for another session */
+    PARKED_MAX = KILND_PLACES,
 };
 
 _Static_assert((int)UTILS_SERVE_MARK_BYTES_MAX <= (int)BATCH_KEPT_REPLY_MAX, "a mark is kept");
-
-struct server_shell {
-    struct kilnd_shells *shells;
-    struct server_shell *next;
-    uint32_t group;
-    struct server_owner owner;
-    struct ftk_thread thread;
-    atomic_bool canceled, deposed, exited;
-    atomic_bool writing;      /* it has a request of the kind SHELL_WRITE */
-    atomic_bool adding, full; /* as in struct utils_request */
-
-    /* The thread's own. */
-    struct utils_shell state;
-    struct kilnd_input input;
-    struct ftk_buffer mark;
-
-    struct ftk_mutex mutex; /* guards the rest */
-    struct ftk_cond wake;
-    struct shell_request request; /* the thread's while `submitted` */
-    bool submitted, closed;
-    struct ftk_buffer output; /* RESP: pairs of a stream and its bytes */
-    size_t pairs;
-    int exit_status, txn; /* of the last request, as in the reply */
-    enum shell_state outcome;
-    struct ftk_error failure; /* once it is set, the thread has ended or is about to */
-};
 
 /* ---- the thread ---- */
 
 /* As in the reply: 0 without a transaction, 1 for a reader and 2 for a writer. */
 static int
-txn_kind(const struct utils_shell *state)
+txn_kind(const struct server_shell *shell)
 {
-    return state->txn == NULL && state->sql == NULL ? 0 : 1 + state->txn_writes;
+    if (shell->sql.connection != NULL)
+        return 1 + shell->sql.writes;
+    return shell->state.txn == NULL ? 0 : 1 + shell->state.txn_writes;
+}
+
+static void
+loop_wake(struct server_shell *shell)
+{
+    shell->has_news = true;
+    eventfd_write(shell->shells->bell, 1);
 }
 
 /* Wait for the loop, with the mutex held.  Returns false if the shell must end. */
 static bool
 client_await(struct server_shell *shell, uint64_t since_ns)
 {
-    bool writes = txn_kind(&shell->state) == 2;
+    bool writes = txn_kind(shell) == 2;
+    bool has_result = !shell->ran_command && shell->output.size + shell->result.size > 0;
 
     if (shell->closed || shell->failure.status != FTK_OK)
         return false;
     if (writes && shell->deposed)
         ftk_error_copy(&shell->failure, FTK_FAIL(FTK_NOT_LEADER, "the leader has changed"));
-    else if (!writes && !shell->input.held)
+    else if (!writes && !shell->input.held && !has_result)
         ftk_cond_wait(&shell->wake, &shell->mutex);
     else if (!ftk_cond_wait_until(&shell->wake, &shell->mutex,
                                   since_ns + IDLE_SECONDS * UINT64_C(1000000000)))
@@ -82,8 +66,8 @@ client_await(struct server_shell *shell, uint64_t since_ns)
     return shell->failure.status == FTK_OK;
 }
 
-static void
-emit(void *context, int stream, struct ftk_span bytes)
+void
+kilnd__shell_emit(void *context, int stream, struct ftk_span bytes)
 {
     struct server_shell *shell = context;
     struct resp_out out = {&shell->output, false};
@@ -100,7 +84,7 @@ emit(void *context, int stream, struct ftk_span bytes)
             shell->pairs++;
             since_ns = ftk_clock_ns();
             if (shell->output.size >= OUTPUT_BYTES)
-                eventfd_write(shell->shells->bell, 1);
+                loop_wake(shell);
         } else if (!client_await(shell, since_ns)) {
             shell->canceled = true;
             break;
@@ -145,7 +129,7 @@ command_run(struct server_shell *shell, int *exit_status_out)
                                     .adding = &shell->adding,
                                     .full = &shell->full,
                                     .context = shell,
-                                    .emit = emit,
+                                    .emit = kilnd__shell_emit,
                                     .recall = identified ? recall : NULL,
                                     .remember = identified ? remember : NULL};
     char *word = (char *)shell->request.bytes.bytes;
@@ -155,20 +139,71 @@ command_run(struct server_shell *shell, int *exit_status_out)
     FTK_TRY(ftk_zalloc((shell->request.count + 1) * sizeof(char *), (void **)&request.words));
     for (int i = 0; i < request.count; i++, word += strlen(word) + 1)
         request.words[i] = word;
-    rc = kilnd_session_is_meant(&request) || shell->state.sql != NULL
-             ? kilnd_session_serve(&shell->state, &request, exit_status_out)
-             : utils_serve(&shell->state, &request, exit_status_out);
+    rc = utils_serve(&shell->state, &request, exit_status_out);
 out:
     kilnd_input_end(&shell->input);
     ftk_free(request.words);
     return rc;
 }
 
-/* It ends a wait for the writer lock, and the build of an index. */
-static int
-is_canceled(void *context)
+int
+kilnd__shell_is_canceled(void *shell)
 {
-    return ((const struct server_shell *)context)->canceled;
+    return ((const struct server_shell *)shell)->canceled;
+}
+
+static bool
+is_command(const struct server_shell *shell)
+{
+    const struct shell_request *request = &shell->request;
+
+    return request->kind != SHELL_INPUT && !request->is_sql && shell->sql.connection == NULL &&
+           !kilnd_session_is_meant((const char *)request->bytes.bytes, request->count);
+}
+
+static void
+database_release(struct server_shell *shell)
+{
+    (void)kiln_close(shell->state.db); /* it only releases the handle */
+    shell->state.db = NULL;
+}
+
+/* With the mutex held, which it releases meanwhile. */
+static void
+request_serve(struct server_shell *shell)
+{
+    bool runs_command = is_command(shell);
+    int exit_status = 0;
+    ftk_status rc;
+
+    shell->ran_command |= runs_command;
+    ftk_mutex_unlock(&shell->mutex);
+    ftk_interrupt_set(kilnd__shell_is_canceled, shell); /* SQL may have removed it */
+    kilnd_heap_charge(shell->owner.user);
+    kilnd_temp_charge((struct server_owner){.user = shell->owner.user, .writes = shell->writing});
+    if (shell->request.kind == SHELL_INPUT)
+        rc = kilnd_input_add(&shell->input, ftk_buffer_span(&shell->request.bytes));
+    else if (runs_command)
+        rc = command_run(shell, &exit_status);
+    else
+        rc = kilnd__session_serve(shell, &exit_status);
+    if (rc == FTK_OK && txn_kind(shell) == 0 && !shell->input.held)
+        database_release(shell);
+    ftk_mutex_lock(&shell->mutex);
+    if (rc != FTK_OK)
+        ftk_error_copy(&shell->failure, rc);
+    ftk_buffer_release(&shell->request.bytes);
+    shell->submitted = false;
+    shell->writing = false;
+    shell->exit_status = exit_status;
+    shell->txn = txn_kind(shell);
+    shell->outcome = shell->txn != 0     ? SHELL_IN_TXN
+                     : shell->input.held ? SHELL_HOLDING
+                                         : SHELL_ENDED;
+    /* After a reply that the client has, the loop's next turn is soon enough. */
+    shell->has_news = true;
+    if (!shell->answered || !kilnd_loan_is_calm(&shell->loan))
+        loop_wake(shell);
 }
 
 static void
@@ -179,44 +214,24 @@ shell_work(void *context)
 
     ftk_mutex_lock(&shell->mutex);
     while (shell->submitted || client_await(shell, since_ns)) {
-        int exit_status = 0;
-        ftk_status rc;
-
-        if (!shell->submitted)
-            continue;
-        ftk_mutex_unlock(&shell->mutex);
-        ftk_interrupt_set(is_canceled, shell); /* SQL may have removed it */
-        kilnd_heap_charge(shell->owner.user);
-        kilnd_temp_charge(
-            (struct server_owner){.user = shell->owner.user, .writes = shell->writing});
-        rc = shell->request.kind == SHELL_INPUT
-                 ? kilnd_input_add(&shell->input, ftk_buffer_span(&shell->request.bytes))
-                 : command_run(shell, &exit_status);
-        ftk_mutex_lock(&shell->mutex);
-        if (rc != FTK_OK)
-            ftk_error_copy(&shell->failure, rc);
-        ftk_buffer_release(&shell->request.bytes);
-        shell->submitted = false;
-        shell->writing = false;
-        shell->exit_status = exit_status;
-        shell->txn = txn_kind(&shell->state);
-        shell->outcome = shell->txn != 0     ? SHELL_IN_TXN
-                         : shell->input.held ? SHELL_HOLDING
-                                             : SHELL_ENDED;
-        since_ns = ftk_clock_ns();
-        eventfd_write(shell->shells->bell, 1);
+        if (shell->submitted) {
+            request_serve(shell);
+            since_ns = ftk_clock_ns();
+        }
     }
     ftk_buffer_release(&shell->request.bytes); /* it may have arrived as the wait timed out */
     shell->submitted = false;
     shell->writing = false;
+    ftk_buffer_release(&shell->output); /* the reply is the failure */
+    ftk_buffer_release(&shell->result);
     ftk_mutex_unlock(&shell->mutex);
     ftk_interrupt_set(NULL, NULL);
-    kiln_sql_close(shell->state.sql);
+    batch_sql_session_end(&shell->sql);
     kiln_txn_abort(shell->state.txn);
-    (void)kiln_close(shell->state.db); /* it only releases the handle */
+    database_release(shell);
     kilnd_input_end(&shell->input);
     shell->exited = true;
-    eventfd_write(shell->shells->bell, 1);
+    loop_wake(shell);
 }
 
 /* ---- the loop ---- */
@@ -226,7 +241,7 @@ shell_free(struct server_shell *shell)
 {
     ftk_thread_join(&shell->thread);
     ftk_buffer_release(&shell->mark);
-    ftk_buffer_release(&shell->output);
+    kilnd_loan_release(&shell->loan);
     ftk_cond_release(&shell->wake);
     ftk_mutex_release(&shell->mutex);
     ftk_free(shell);
@@ -238,6 +253,8 @@ place_check(const struct kilnd_shells *shells, struct server_owner owner)
     size_t by_all = 0, by_user = 0, by_share = 0;
 
     for (const struct server_shell *shell = shells->first; shell != NULL; shell = shell->next) {
+        if (shell->parked_ms != 0 || shell->exited)
+            continue;
         by_all++;
         by_user += shell->owner.user == owner.user;
         by_share += server_owner_equals(shell->owner, owner);
@@ -249,32 +266,66 @@ place_check(const struct kilnd_shells *shells, struct server_owner owner)
 }
 
 static ftk_status
-shell_open(void *context, uint32_t group, struct server_owner owner,
-           struct server_shell **shell_out)
+shell_start(struct kilnd_shells *shells, struct server_shell **shell_out)
 {
-    struct kilnd_shells *shells = &((struct kilnd *)context)->shells;
-    struct server_shell *shell = NULL;
-    ftk_status rc;
+    struct server_shell *shell;
+    ftk_status rc = FTK_NEW(&shell);
 
-    *shell_out = NULL;
-    FTK_TRY(place_check(shells, owner));
-    FTK_TRY(FTK_NEW(&shell));
+    if (rc != FTK_OK)
+        return rc;
     shell->shells = shells;
-    shell->group = group;
-    shell->owner = owner;
     shell->input =
         (struct kilnd_input){.dir = shells->dir, .encrypts = shells->host->secret != NULL};
     ftk_mutex_init(&shell->mutex);
     ftk_cond_init(&shell->wake);
-    FTK_TRY(databases_acquire(shells->host->databases, group, &shell->state.db));
-    FTK_TRY(ftk_thread_start(&shell->thread, "kilnd-shell", shell_work, shell));
+    kilnd_loan_init(&shell->loan);
+    if ((rc = ftk_thread_start(&shell->thread, "kilnd-shell", shell_work, shell)) != FTK_OK) {
+        shell_free(shell);
+        return rc;
+    }
     shell->next = shells->first;
     *shell_out = shells->first = shell;
+    return FTK_OK;
+}
+
+/* The one that was parked last, so that the others expire.  NULL: there is none. */
+static struct server_shell *
+parked_find(const struct kilnd_shells *shells)
+{
+    struct server_shell *found = NULL;
+
+    for (struct server_shell *shell = shells->first; shell != NULL; shell = shell->next)
+        if (shell->parked_ms > (found != NULL ? found->parked_ms : 0))
+            found = shell;
+    return found;
+}
+
+static ftk_status
+shell_open(void *context, struct session *session, uint32_t group, struct server_owner owner,
+           struct server_shell **shell_out)
+{
+    struct kilnd_shells *shells = &((struct kilnd *)context)->shells;
+    struct server_shell *shell = parked_find(shells);
+    kiln_db *db = NULL;
+    ftk_status rc;
+
+    *shell_out = NULL;
+    FTK_TRY(place_check(shells, owner));
+    FTK_TRY(databases_acquire(shells->host->databases, group, &db));
+    if (shell == NULL)
+        FTK_TRY(shell_start(shells, &shell));
+    FTK_ASSERT(shell->session == NULL && shell->state.db == NULL);
+    shells->parked -= shell->parked_ms != 0;
+    shell->parked_ms = 0;
+    shell->session = session;
+    shell->group = group;
+    shell->owner = owner;
+    shell->deposed = false;
+    shell->state.db = db;
+    *shell_out = shell;
 out:
-    if (rc != FTK_OK && shell != NULL) {
-        (void)kiln_close(shell->state.db);
-        shell_free(shell);
-    }
+    if (rc != FTK_OK)
+        (void)kiln_close(db);
     return rc;
 }
 
@@ -291,34 +342,37 @@ shell_submit(struct server_shell *shell, struct shell_request request)
 {
     shell->full = request.kind == SHELL_WRITE && is_full(shell);
     ftk_mutex_lock(&shell->mutex);
+    FTK_ASSERT(!shell->submitted && !shell->answered && shell->result.size == 0);
     shell->submitted = shell->failure.status == FTK_OK;
     shell->writing = shell->submitted && request.kind == SHELL_WRITE;
     if (shell->submitted)
         shell->request = request;
     else
         ftk_buffer_release(&request.bytes);
+    if (shell->submitted && request.socket != NULL)
+        kilnd_loan_begin(&shell->loan, request.socket);
     shell->canceled = false;
-    ftk_cond_signal(&shell->wake);
     ftk_mutex_unlock(&shell->mutex);
+    ftk_cond_signal(&shell->wake);
 }
 
-static enum shell_state
-shell_reply(struct server_shell *shell, bool due, struct resp_out out)
+/* With the mutex held. */
+static void
+reply_write(struct server_shell *shell, enum shell_state state, struct resp_out out)
 {
-    enum shell_state state;
+    ftk_status status = shell->failure.status;
 
-    ftk_mutex_lock(&shell->mutex);
-    if (!shell->submitted)
-        state = shell->failure.status != FTK_OK ? SHELL_ENDED : shell->outcome;
-    else
-        state = due || shell->output.size >= OUTPUT_BYTES ? SHELL_RUNNING : SHELL_SILENT;
-    if (state == SHELL_ENDED && shell->failure.status != FTK_OK) {
-        ftk_status status = shell->failure.status;
+    if (state == SHELL_ENDED && status != FTK_OK) {
         bool unknown = status == FTK_NOT_LEADER || status == FTK_IN_DOUBT;
 
         resp_error(out, "%s %s", unknown ? "UNKNOWN" : kiln_status_name(status),
                    shell->failure.text);
-    } else if (state != SHELL_SILENT) {
+        return;
+    }
+    if (state != SHELL_RUNNING && shell->result.size > 0) {
+        ftk_buffer_add(out.buffer, shell->result.bytes, shell->result.size);
+        ftk_buffer_release(&shell->result);
+    } else {
         resp_array(out, 2 + 2 * shell->pairs);
         resp_integer(out, state == SHELL_RUNNING ? -1 : shell->exit_status);
         resp_integer(out, shell->txn);
@@ -326,7 +380,28 @@ shell_reply(struct server_shell *shell, bool due, struct resp_out out)
         out.buffer->failed |= shell->output.failed;
         ftk_buffer_clear(&shell->output);
         shell->pairs = 0;
-        ftk_cond_signal(&shell->wake);
+    }
+    ftk_cond_signal(&shell->wake);
+}
+
+/* A failure that follows a reply of the thread's own is the answer to the next request. */
+static enum shell_state
+shell_reply(struct server_shell *shell, bool due, struct resp_out out)
+{
+    enum shell_state state;
+
+    ftk_mutex_lock(&shell->mutex);
+    if (!shell->submitted)
+        state = shell->failure.status != FTK_OK && !shell->answered ? SHELL_ENDED : shell->outcome;
+    else if (shell->answered)
+        state = SHELL_SILENT;
+    else
+        state = due || shell->output.size >= OUTPUT_BYTES ? SHELL_RUNNING : SHELL_SILENT;
+    if (state != SHELL_SILENT) {
+        kilnd_loan_end(&shell->loan);
+        if (!shell->answered)
+            reply_write(shell, state, out);
+        shell->answered = false;
     }
     ftk_mutex_unlock(&shell->mutex);
     return state;
@@ -339,8 +414,10 @@ shell_cancel(struct server_shell *shell)
 }
 
 static void
-shell_close(struct server_shell *shell)
+thread_stop(struct server_shell *shell)
 {
+    shell->shells->parked -= shell->parked_ms != 0;
+    shell->parked_ms = 0;
     ftk_mutex_lock(&shell->mutex);
     shell->closed = true;
     shell->canceled = true;
@@ -348,17 +425,78 @@ shell_close(struct server_shell *shell)
     ftk_mutex_unlock(&shell->mutex);
 }
 
+/* To start a thread costs more than a simple statement.  So one that has run only SQL, and holds
+ * nothing, is parked. */
+static void
+shell_close(struct server_shell *shell)
+{
+    bool parks;
+
+    shell->session = NULL;
+    ftk_mutex_lock(&shell->mutex);
+    kilnd_loan_end(&shell->loan);
+    parks = !shell->submitted && !shell->closed && !shell->ran_command &&
+            shell->outcome == SHELL_ENDED && shell->failure.status == FTK_OK &&
+            shell->state.db == NULL && shell->output.size + shell->result.size == 0 &&
+            shell->shells->parked < PARKED_MAX;
+    if (parks) {
+        shell->answered = false;
+        ftk_buffer_release(&shell->output);
+    }
+    ftk_mutex_unlock(&shell->mutex);
+    if (!parks) {
+        thread_stop(shell);
+        return;
+    }
+    shell->parked_ms = host_now_ms(NULL) + 1; /* never 0 */
+    shell->shells->parked++;
+}
+
 const struct server_shell_ops kilnd_shell_ops = {shell_open, shell_submit, shell_reply,
                                                  shell_cancel, shell_close};
+
+void
+kilnd_shells_wake(struct kilnd_shells *shells)
+{
+    for (struct server_shell *shell = shells->first; shell != NULL; shell = shell->next)
+        if (shell->has_news && atomic_exchange(&shell->has_news, false) && shell->session != NULL)
+            session_wake(shell->session);
+}
+
+/* Returns when it is due again. */
+static uint64_t
+shell_watch(struct server_shell *shell, uint64_t now_ms)
+{
+    struct node *node = shell->shells->host->node;
+    struct node_group_status status = {.role = NODE_FOLLOWER};
+
+    if (shell->parked_ms != 0 && now_ms >= shell->parked_ms + PARKED_MS)
+        thread_stop(shell);
+    if (shell->session == NULL)
+        return shell->parked_ms != 0 ? shell->parked_ms + PARKED_MS : UINT64_MAX;
+    if (node_has_group(node, shell->group))
+        node_group_status(node, shell->group, &status);
+    if (status.role != NODE_LEADER && !shell->deposed) {
+        ftk_mutex_lock(&shell->mutex);
+        shell->deposed = true;
+        ftk_cond_signal(&shell->wake);
+        ftk_mutex_unlock(&shell->mutex);
+    }
+    if (shell->writing && !shell->full && is_full(shell)) {
+        shell->full = true;
+        if (shell->adding) /* otherwise the thread sees `full` before it adds anything */
+            shell->canceled = true;
+    }
+    return shell->writing ? now_ms + SERVER_ROOM_MS : UINT64_MAX;
+}
 
 uint64_t
 kilnd_shells_turn(struct kilnd_shells *shells)
 {
-    struct node *node = shells->host->node;
-    uint64_t due_ms = UINT64_MAX;
+    uint64_t due_ms = UINT64_MAX, now_ms = shells->first != NULL ? host_now_ms(NULL) : 0;
 
     for (struct server_shell **link = &shells->first, *shell; (shell = *link) != NULL;) {
-        struct node_group_status status = {.role = NODE_FOLLOWER};
+        uint64_t own_ms;
 
         if (shell->closed && shell->exited) {
             *link = shell->next;
@@ -366,21 +504,8 @@ kilnd_shells_turn(struct kilnd_shells *shells)
             continue;
         }
         link = &shell->next;
-        if (node_has_group(node, shell->group))
-            node_group_status(node, shell->group, &status);
-        if (status.role != NODE_LEADER && !shell->deposed) {
-            ftk_mutex_lock(&shell->mutex);
-            shell->deposed = true;
-            ftk_cond_signal(&shell->wake);
-            ftk_mutex_unlock(&shell->mutex);
-        }
-        if (shell->writing)
-            due_ms = host_now_ms(NULL) + SERVER_ROOM_MS;
-        if (shell->writing && !shell->full && is_full(shell)) {
-            shell->full = true;
-            if (shell->adding) /* otherwise the thread sees `full` before it adds anything */
-                shell->canceled = true;
-        }
+        own_ms = shell_watch(shell, now_ms);
+        due_ms = own_ms < due_ms ? own_ms : due_ms;
     }
     return due_ms;
 }
@@ -389,7 +514,7 @@ void
 kilnd_shells_stop(struct kilnd_shells *shells)
 {
     for (struct server_shell *shell = shells->first; shell != NULL; shell = shell->next)
-        shell_close(shell);
+        thread_stop(shell);
 }
 
 void

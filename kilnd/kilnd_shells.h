@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * kilnd/kilnd_shells.h -- the threads that run commands of the kiln program.  Each
- * shell has its own, because a command waits for its client.  The loop makes all calls.
+ * kilnd/kilnd_shells.h -- the threads that run commands of the kiln program and SQL sessions.  Each
+ * shell has its own, because a transaction waits for its client.  The loop makes all calls.
  */
 #ifndef REPLICATION_KILND_SHELLS_H
 #define REPLICATION_KILND_SHELLS_H
@@ -13,12 +13,16 @@ struct kilnd_shells {
     struct host *host;
     const char *dir; /* for temporary files */
     int bell;
+    struct batch_sql_pool *sql_pool;
     struct server_shell *first; /* also those that are closed, until their threads have ended */
+    size_t parked;              /* of those, the ones whose threads wait for another session */
 };
 
 /* The context of its `open` is a struct kilnd. */
 extern const struct server_shell_ops kilnd_shell_ops;
 
+/* Call before each turn of the server.  It wakes the sessions whose shells have replied. */
+void kilnd_shells_wake(struct kilnd_shells *shells);
 /* Call after each turn of the server.  It frees closed shells, ends idle writers on a deposed
  * leader, and stops commands that fill the disk.  Returns when it is due again. */
 uint64_t kilnd_shells_turn(struct kilnd_shells *shells);

@@ -3,7 +3,7 @@
 #include "accelerator.h"
 
 /* Increase it, here and in kiln/_accelerate.py, when either side needs a change in the other. */
-#define INTERFACE_VERSION 2
+#define INTERFACE_VERSION 3
 
 #define NAME_TEXT(name) #name,
 #define FUNCTION_ENTRY(name) {#name, offsetof(struct library, name)},
@@ -195,6 +195,7 @@ accelerator_exec(PyObject *module)
     if (state->threading == NULL || PyModule_AddFunctions(module, key_functions) != 0 ||
         PyModule_AddFunctions(module, value_functions) != 0 ||
         PyModule_AddFunctions(module, client_functions) != 0 ||
+        PyModule_AddFunctions(module, remote_functions) != 0 ||
         PyModule_AddFunctions(module, session_functions) != 0 ||
         PyModule_AddFunctions(module, finalizer_functions) != 0 ||
         PyModule_AddFunctions(module, connection_functions) != 0)

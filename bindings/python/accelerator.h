@@ -40,7 +40,7 @@
 #define CLIENT_FUNCTIONS(X) \
     X(kiln_client_batch_new) X(kiln_client_batch_words) X(kiln_client_batch_free) \
     X(kiln_client_reply_free) X(kiln_client_sql_open) X(kiln_client_sql_next) \
-    X(kiln_client_sql_close)
+    X(kiln_client_sql_close) X(kiln_client_session_sql)
 #define SQL_FUNCTIONS(X) \
     X(kiln_sql_open) X(kiln_sql_close) X(kiln_sql_use) X(kiln_sql_error) X(kiln_sql_error_code) \
     X(kiln_sql_sqlite) X(kiln_sql_in_transaction) X(kiln_sql_last_id) X(kiln_sql_interrupt) \
@@ -62,7 +62,7 @@
     X(_current) X(_note) X(_autocommit) X(_execute_remote) X(_execute_many_remote) \
     X(_control_remote) X(_run_script) X(row_factory) X(text_factory) X(cursor) X(execute) X(executemany) \
     X(executescript) X(commit) X(rollback) X(step) X(inverse) X(value) X(finalize) X(__getitem__) \
-    X(BEGIN) X(COMMIT) X(ROLLBACK)
+    X(BEGIN) X(COMMIT) X(ROLLBACK) X(in_transaction) X(last_id) X(_is_lost)
 
 /* What kiln.dbapi supplies from Python: see kiln/_dbapi_cursor.py. */
 #define IMPORTS(X) \
@@ -142,6 +142,6 @@ void exception_raise(PyObject *exception);
 
 extern PyType_Spec txn_fields_spec, place_spec, session_spec, query_spec, cursor_spec;
 extern PyMethodDef key_functions[], value_functions[], session_functions[], connection_functions[];
-extern PyMethodDef client_functions[], finalizer_functions[];
+extern PyMethodDef client_functions[], remote_functions[], finalizer_functions[];
 
 #endif

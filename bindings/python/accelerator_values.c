@@ -330,29 +330,33 @@ row_of_data(const kiln_datum *values, uint32_t width, bool *has_bad_text_inout)
     return row;
 }
 
-/* Take the names of the parameters and one set of values, and return a list of kiln_type and value
- * pairs.  A text is in UTF-8. */
+/* Take the names of the parameters, one set of values, and a list.  Append the converted values to
+ * the list, and return at least their size in a request.  After an error the list is as before. */
 static PyObject *
 accelerator_parameters(PyObject *module, PyObject *args)
 {
+    enum { VALUE_BYTES = 11 }; /* a type, and a number or a size */
     struct parameters parameters;
-    PyObject *names, *given, *list = NULL;
+    PyObject *names, *given, *list;
+    size_t size = 0;
 
+    if (!PyArg_ParseTuple(args, "O!OO!", &PyTuple_Type, &names, &given, &PyList_Type, &list))
+        return NULL;
     parameters_init(&parameters);
-    if (PyArg_ParseTuple(args, "O!O", &PyTuple_Type, &names, &given) &&
-        parameters_add_dbapi(&parameters, PyModule_GetState(module), names, given))
-        list = PyList_New((Py_ssize_t)parameters.count);
-    for (size_t i = 0; list != NULL && i < parameters.count; i++) {
-        kiln_datum datum = parameters.values[i];
-        unsigned type = datum.type;
-        bool unused;
-        datum.type = type == KILN_TEXT ? KILN_BYTES : type == 0 ? KILN_INT : type;
-        PyObject *pair = Py_BuildValue("IN", type, object_of_datum(&datum, &unused));
-        if (pair == NULL || PyList_SetItem(list, (Py_ssize_t)i, pair) != 0)
-            reference_set(&list, NULL);
+    bool ok = parameters_add_dbapi(&parameters, PyModule_GetState(module), names, given), unused;
+    Py_ssize_t count_before = Py_SIZE(list);
+    for (size_t i = 0; ok && i < parameters.count; i++) {
+        PyObject *owner = parameters.owners[i];
+        PyObject *value =
+            owner != NULL ? Py_NewRef(owner) : object_of_datum(&parameters.values[i], &unused);
+        ok = value != NULL && PyList_Append(list, value) == 0;
+        size += VALUE_BYTES + parameters.values[i].size;
+        Py_XDECREF(value);
     }
+    if (!ok && Py_SIZE(list) > count_before)
+        (void)PyList_SetSlice(list, count_before, Py_SIZE(list), NULL);
     parameters_clear(&parameters);
-    return list;
+    return ok ? PyLong_FromSize_t(size) : NULL;
 }
 
 PyMethodDef value_functions[] = {

@@ -3,9 +3,11 @@
  * client/sql/client_sql_session.c -- SQL whose transactions span calls.  For a partitioned
  * database, it only passes the calls to client_sql_transaction.c.
  *
- * Otherwise a session has a channel to the leader, where a shell holds the transaction (KILN.SHELL with the
- * word SQL).  Requests have no id.  So a request is sent again only if it cannot have committed,
- * and never inside a transaction, which ends with its connection.
+ * Otherwise a session has a channel to the leader, which holds the transaction (KILN.SESSION).  A node
+ * of release 0.2.0 lacks that command, and gets the same request as words of KILN.SHELL.
+ *
+ * Requests have no id.  So a request is sent again only if it cannot have committed, and never
+ * inside a transaction, which ends with its connection.
  */
 #include <inttypes.h>
 #include <poll.h>
@@ -22,10 +24,11 @@
 enum {
     REPLY_MS = 10000, /* a node that works replies every second */
     VALUES_BYTES_MAX = 16 << 20,
-    WORDS_BYTES_MAX = 2000 << 10, /* of the text and the values; a node takes 2 MiB of words */
+    WORDS_BYTES_MAX = 2000 << 10, /* of the text and the values in hexadecimal; 2 MiB less the rest */
     PIECE_BYTES = 1 << 20,        /* of input */
     OUTPUT_BYTES_MAX = 1 << 30,
     NUMBER_BYTES = 24,
+    KEPT_BYTES_MAX = 16 << 10, /* of the values' buffer, between calls */
 };
 
 struct kiln_client_session {
@@ -33,15 +36,16 @@ struct kiln_client_session {
     struct client_sql_session *partitioned; /* if it is set, the channel has no connection */
     bool may_write, in_txn;
     bool by_savepoint; /* SAVEPOINT began the transaction, so RELEASE may commit it */
+    bool is_older;     /* the connection's node lacks KILN.SESSION */
     uint32_t wait_ms;
     int64_t settings, last_id;
 
     /* The current call. */
     const char *text;
-    struct ftk_buffer values; /* in hexadecimal */
-    struct ftk_buffer input;  /* the values instead, if they are too large for a word */
-    bool writes, commits;     /* it may */
-    bool needs_barrier;       /* it begins a transaction that reads without the writer lock */
+    struct ftk_buffer values;
+    bool uses_input;      /* the values are too large for a word, and are sent ahead */
+    bool writes, commits; /* it may */
+    bool needs_barrier;   /* it begins a transaction that reads without the writer lock */
     kiln_reply *reply;
 };
 
@@ -55,36 +59,47 @@ number_of(const kiln_reply *reply, const char *name)
 
 /* ---- one attempt ---- */
 
-/* Collect the two streams of a request's output.  The second is the beginning of the reply. */
+/*
+ * Send a request, and wait for its result.  That is usually one map.  A result that is large, or
+ * that is of KILN.SHELL, arrives as two streams, of which the second is its beginning.  While a
+ * statement runs, the node sends an empty part every second.  `reply_out` may be NULL.
+ */
 static ftk_status
-output_receive(struct client_channel *channel, struct client_words words,
-               struct ftk_buffer streams[2], bool *began_out)
+result_receive(struct client_channel *channel, struct client_words words, bool *began_out,
+               kiln_reply **reply_out)
 {
     static const char *const more[] = {"KILN.SHELL", "MORE", NULL};
     static const char *const cancel[] = {"KILN.SHELL", "CANCEL", NULL};
+    struct ftk_buffer streams[2] = {{0}};
     ftk_status rc;
 
-    for (;; *began_out = true) {
-        FTK_TRY(client_channel_call(channel, words, KILN_REPLY_ARRAY));
+    for (int64_t exit_status = -1; exit_status < 0;) {
+        FTK_TRY(client_channel_call(channel, words, KILN_REPLY_NULL));
         const kiln_reply *parts = channel->reply->elements;
         size_t count = channel->reply->count;
 
+        *began_out = true;
+        if (channel->reply->type == KILN_REPLY_MAP && reply_out != NULL) {
+            *reply_out = channel->reply;
+            channel->reply = NULL;
+            goto out;
+        }
         for (size_t i = 2; i + 1 < count; i += 2)
             ftk_buffer_add(&streams[parts[i].integer == 2], parts[i + 1].data, parts[i + 1].size);
-        if (count < 2 || streams[0].size + streams[1].size > OUTPUT_BYTES_MAX) {
-            *began_out = true;
+        if (count < 2 || streams[0].size + streams[1].size > OUTPUT_BYTES_MAX)
             FTK_TRY(FTK_FAIL(FTK_INVALID, "%s has sent a malformed result", channel->address));
-        }
-        if (parts[0].integer == 0)
+        if ((exit_status = parts[0].integer) == 0)
             ftk_buffer_add(&streams[1], streams[0].bytes, streams[0].size);
-        if (parts[0].integer >= 0)
-            break;
-        words = (struct client_words){.texts = ftk_interrupt_check() == FTK_OK ? more : cancel};
+        if (exit_status < 0)
+            words = (struct client_words){.texts = ftk_interrupt_check() == FTK_OK ? more : cancel};
     }
-    *began_out = true;
     FTK_TRY(ftk_buffer_status(&streams[0]));
-    rc = ftk_buffer_status(&streams[1]);
+    FTK_TRY(ftk_buffer_status(&streams[1]));
+    if (reply_out != NULL)
+        rc = client_reply_parse(ftk_buffer_span(&streams[1]), reply_out);
 out:
+    ftk_buffer_release(&streams[0]);
+    ftk_buffer_release(&streams[1]);
     return rc;
 }
 
@@ -93,57 +108,127 @@ input_send(struct client_channel *channel, struct ftk_span input)
 {
     struct client_words words = CLIENT_WORDS("KILN.SHELL", "INPUT", channel->client->database);
     ftk_status rc = FTK_OK;
+    bool began;
 
     for (size_t at = 0; at < input.size && rc == FTK_OK; at += words.tail.size) {
-        struct ftk_buffer streams[2] = {{0}};
         size_t left = input.size - at;
-        bool began;
 
         words.tail = (struct ftk_span){input.bytes + at, left < PIECE_BYTES ? left : PIECE_BYTES};
-        rc = output_receive(channel, words, streams, &began);
-        ftk_buffer_release(&streams[0]);
-        ftk_buffer_release(&streams[1]);
+        rc = result_receive(channel, words, &began, NULL);
     }
     return rc;
 }
 
-/* On success session->reply is set, also if the statement has failed. */
+/* The words that both forms of a request have. */
+struct request {
+    char settings[NUMBER_BYTES], last_id[NUMBER_BYTES], wait_ms[NUMBER_BYTES];
+    struct ftk_span values;
+};
+
+/* There the barrier is a request of its own: a linearizable read of nothing. */
 static ftk_status
-request_run(kiln_client_session *session, bool writes, const char *text, bool commits)
+older_send(kiln_client_session *session, const struct request *request, bool *began_out)
+{
+    static const char digits[] = "0123456789abcdef";
+    struct client_channel *channel = &session->channel;
+    const char *database = channel->client->database;
+    struct ftk_buffer hex = {0};
+    ftk_status rc;
+    bool began;
+
+    for (size_t i = 0; i < 2 * request->values.size; i++)
+        ftk_buffer_u8(&hex, (uint8_t)digits[request->values.bytes[i / 2] >> (i % 2 ? 0 : 4) & 15]);
+    ftk_buffer_u8(&hex, 0);
+    FTK_TRY(ftk_buffer_status(&hex));
+    if (session->needs_barrier)
+        FTK_TRY(result_receive(
+            channel, CLIENT_WORDS("KILN.SHELL", "READ", database, "SQL", "0", "0", "0", "", ""),
+            &began, NULL));
+    rc = result_receive(channel,
+                        CLIENT_WORDS("KILN.SHELL", session->writes ? "WRITE" : "READ", database,
+                                     "SQL", request->settings, request->last_id, request->wait_ms,
+                                     session->text, (const char *)hex.bytes),
+                        began_out, &session->reply);
+out:
+    ftk_buffer_release(&hex);
+    return rc;
+}
+
+static bool
+is_refused_with(const struct client_channel *channel, const char *code)
+{
+    return channel->reply != NULL && client__reply_is(channel->reply, code);
+}
+
+static ftk_status
+request_send(kiln_client_session *session, bool *began_out)
 {
     struct client_channel *channel = &session->channel;
-    struct ftk_buffer streams[2] = {{0}};
-    char numbers[3][NUMBER_BYTES];
+    const char *mode = session->needs_barrier ? "BEGIN" : session->writes ? "WRITE" : "READ";
+    struct request request;
+    struct client_words words =
+        CLIENT_WORDS("KILN.SESSION", channel->client->database, mode, request.settings,
+                     request.last_id, request.wait_ms, session->text);
+    ftk_status rc;
+
+    snprintf(request.settings, NUMBER_BYTES, "%" PRId64, session->settings);
+    snprintf(request.last_id, NUMBER_BYTES, "%" PRId64, session->last_id);
+    snprintf(request.wait_ms, NUMBER_BYTES, "%" PRIu32, session->wait_ms);
+    request.values = session->uses_input || session->values.size == 0
+                         ? client__text("")
+                         : ftk_buffer_span(&session->values);
+    words.tail = request.values;
+    if (!session->is_older) {
+        rc = result_receive(channel, words, began_out, &session->reply);
+        if (rc == FTK_OK || *began_out || !is_refused_with(channel, "ERR"))
+            return rc;
+        session->is_older = true;
+    }
+    return older_send(session, &request, began_out);
+}
+
+/* A node refuses a session on a partitioned database, and the name may have become one's. */
+static ftk_status
+refusal_explain(kiln_client_session *session, const struct ftk_error *cause)
+{
+    kiln_client *client = session->channel.client;
+    struct client_call call = {.client = client, .deadline_ms = client__now_ms() + REPLY_MS};
+    bool is_partitioned = client__map_take(&call, 0) == FTK_OK && call.map->partitioned;
+
+    client__map_release(&call);
+    if (is_partitioned)
+        return FTK_FAIL(FTK_STATE,
+                        "database %s was dropped and created again with partitions; connect again",
+                        client->database);
+    if (session->is_older)
+        return FTK_FAIL(FTK_UNSUPPORTED, "%s runs an earlier release, which has no SQL sessions",
+                        session->channel.address);
+    return FTK_FAIL(cause->status, "%s", cause->text);
+}
+
+/* On success session->reply is set, also if the statement has failed. */
+static ftk_status
+request_run(kiln_client_session *session)
+{
+    struct client_channel *channel = &session->channel;
     struct ftk_error cause;
-    bool sent = false, began = false;
+    bool sent, began = false;
     ftk_status rc;
 
     kiln_client_reply_free(session->reply);
     session->reply = NULL;
-    snprintf(numbers[0], NUMBER_BYTES, "%" PRId64, session->settings);
-    snprintf(numbers[1], NUMBER_BYTES, "%" PRId64, session->last_id);
-    snprintf(numbers[2], NUMBER_BYTES, "%" PRIu32, session->wait_ms);
-    FTK_TRY(input_send(channel, ftk_buffer_span(&session->input)));
-    sent = true;
-    FTK_TRY(output_receive(channel,
-                           CLIENT_WORDS("KILN.SHELL", writes ? "WRITE" : "READ",
-                                        channel->client->database, "SQL", numbers[0], numbers[1],
-                                        numbers[2], text, (const char *)session->values.bytes),
-                           streams, &began));
-    rc = client_reply_parse(ftk_buffer_span(&streams[1]), &session->reply);
-out:
-    ftk_buffer_release(&streams[0]);
-    ftk_buffer_release(&streams[1]);
-    if (rc == FTK_OK)
+    session->is_older &= channel->connection != NULL; /* the node may have been upgraded */
+    rc = session->uses_input ? input_send(channel, ftk_buffer_span(&session->values)) : FTK_OK;
+    sent = rc == FTK_OK;
+    if (sent && (rc = request_send(session, &began)) == FTK_OK)
         return rc;
     ftk_error_copy(&cause, rc);
-    if (commits && sent && (began || client_channel_is_in_doubt(channel))) {
+    if (session->commits && sent && (began || client_channel_is_in_doubt(channel))) {
         channel->outcome = ROUTE_ERROR;
         return FTK_FAIL(FTK_IN_DOUBT, "the commit may or may not take effect: %.200s", cause.text);
     }
-    if (channel->reply != NULL && client__reply_is(channel->reply, "INVALID"))
-        return FTK_FAIL(FTK_UNSUPPORTED, "%s runs an earlier release, which has no SQL sessions",
-                        channel->address);
+    if (is_refused_with(channel, "INVALID"))
+        return refusal_explain(session, &cause);
     if (session->in_txn)
         return FTK_FAIL(rc == FTK_IN_DOUBT ? FTK_NOT_LEADER : rc,
                         "the transaction is lost, and has no effect: %.200s", cause.text);
@@ -161,16 +246,14 @@ result_status(const kiln_reply *reply)
     return status == FTK_OK ? FTK_OK : FTK_FAIL((ftk_status)status, "%s", message->data);
 }
 
-/* Outside a transaction.  A linearizable read proves that the node's snapshots are current. */
+/* Outside a transaction. */
 static ftk_status
 attempt(void *context)
 {
     kiln_client_session *session = context;
     ftk_status rc;
 
-    if (session->needs_barrier)
-        FTK_TRY(request_run(session, false, "", false));
-    FTK_TRY(request_run(session, session->writes, session->text, session->commits));
+    FTK_TRY(request_run(session));
     if (number_of(session->reply, "status") == FTK_NOT_LEADER) {
         session->channel.outcome = ROUTE_TRYAGAIN;
         rc = result_status(session->reply);
@@ -191,8 +274,7 @@ continues(void *context)
 static ftk_status
 values_encode(kiln_client_session *session, const kiln_item *items, size_t count)
 {
-    static const char digits[] = "0123456789abcdef";
-    struct ftk_buffer *bytes = &session->input, *hex = &session->values;
+    struct ftk_buffer *bytes = &session->values;
     ftk_status rc;
 
     for (const kiln_item *item = items; item < items + count; item++) {
@@ -212,15 +294,8 @@ values_encode(kiln_client_session *session, const kiln_item *items, size_t count
             FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the parameters exceed 16 MiB"));
         partition_datum_put(bytes, &datum);
     }
-    FTK_TRY(ftk_buffer_status(bytes));
-    if (session->partitioned == NULL &&
-        strlen(session->text) + 2 * bytes->size <= WORDS_BYTES_MAX) {
-        for (size_t i = 0; i < 2 * bytes->size; i++)
-            ftk_buffer_u8(hex, (uint8_t)digits[bytes->bytes[i / 2] >> (i % 2 ? 0 : 4) & 15]);
-        ftk_buffer_clear(bytes);
-    }
-    ftk_buffer_u8(hex, 0);
-    rc = ftk_buffer_status(hex);
+    session->uses_input = strlen(session->text) + 2 * bytes->size > WORDS_BYTES_MAX;
+    rc = ftk_buffer_status(bytes);
 out:
     return rc;
 }
@@ -236,6 +311,7 @@ call_plan(kiln_client_session *session, const char *text)
         first = sql_token_after(first);
     session->text = text;
     if (session->in_txn) {
+        session->needs_barrier = false;
         session->commits =
             session->writes &&
             (kind == KILN_SQL_COMMIT || (session->by_savepoint && sql_token_is(first, "RELEASE")));
@@ -288,7 +364,7 @@ partitioned_run(kiln_client_session *session, kiln_reply **reply_out)
     options.timeout_ms = session->wait_ms > client->timeout_ms ? session->wait_ms : 0;
     FTK_TRY(client__call_begin(client, &options, &call, &pinned));
     rc = client_sql_session_run(session->partitioned, &call, session->text,
-                                ftk_buffer_span(&session->input), reply_out);
+                                ftk_buffer_span(&session->values), reply_out);
     client__map_release(&call);
 out:
     return rc;
@@ -314,8 +390,9 @@ kiln_client_session_sql(kiln_client_session *session, const char *text, const ki
         rc = partitioned_run(session, reply_out);
         goto out;
     }
-    FTK_TRY(connection_check(session));
-    FTK_TRY(session->in_txn ? request_run(session, session->writes, text, session->commits)
+    if (session->commits || !session->in_txn)
+        FTK_TRY(connection_check(session));
+    FTK_TRY(session->in_txn ? request_run(session)
                             : client_channel_run(channel, PARTITION_NONE,
                                                  channel->client->timeout_ms, attempt));
     session->settings = number_of(session->reply, "settings");
@@ -332,8 +409,9 @@ out:
     FTK_ASSERT(!session->in_txn || session->partitioned != NULL || channel->connection != NULL);
     kiln_client_reply_free(session->reply);
     session->reply = NULL;
-    ftk_buffer_release(&session->values);
-    ftk_buffer_release(&session->input);
+    ftk_buffer_clear(&session->values);
+    if (session->values.capacity > KEPT_BYTES_MAX)
+        ftk_buffer_release(&session->values);
     return client__leave(rc);
 }
 
@@ -383,6 +461,7 @@ kiln_client_session_close(kiln_client_session *session)
     connection_end(&session->channel);
     client_sql_session_close(session->partitioned);
     kiln_client_close(session->channel.client);
+    ftk_buffer_release(&session->values);
     ftk_free(session);
     (void)client__leave(FTK_OK);
 }

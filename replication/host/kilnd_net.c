@@ -263,7 +263,7 @@ kilnd_net_deadline_ms(const struct kilnd_net *net)
 {
     uint64_t deadline_ms = net->resume_ms != 0 ? net->resume_ms : UINT64_MAX;
 
-    if (net->failed.first != NULL)
+    if (net->failed.first != NULL || net->returned.first != NULL)
         return 0;
     if (net->shaking.first != NULL && net->shaking.first->until_ms < deadline_ms)
         deadline_ms = net->shaking.first->until_ms;

@@ -7,6 +7,7 @@
 #include <stdatomic.h>
 
 #include "replication/host/kilnd_address.h"
+#include "replication/host/kilnd_loan.h"
 #include "replication/host/kilnd_net.h"
 
 #define NET_READ_BYTES (256u << 10)  /* of one read */
@@ -53,6 +54,8 @@ struct kilnd_socket {
     struct net_block *output, *output_last;
     size_t queued;            /* bytes in them that the system has not taken */
     struct net_dial *dial;    /* DIALING */
+    struct kilnd_loan *loan;  /* NULL: only the loop uses it */
+    struct ftk_buffer unread; /* input that a loan has left; the socket is in net->returned */
     struct socket_list *list; /* that it is in, or NULL */
     struct kilnd_socket *previous, *next;
 };
@@ -105,6 +108,7 @@ struct kilnd_net {
     bool muted;
     struct socket_list failed;    /* whose owners are still to be told */
     struct socket_list lingering; /* by until_ms */
+    struct socket_list returned;  /* they have `unread` */
     struct socket_list gone;      /* they are to be freed */
     uint64_t held;                /* sockets, listeners and lookups that have not ended yet */
     uint64_t dials;
@@ -125,8 +129,7 @@ struct kilnd_net {
     struct socket_list shaking; /* in a handshake; by until_ms */
     uint32_t handshake_steps;   /* that the present poller may still make */
     struct net_complaint complaints[NET_COMPLAINTS];
-    struct ftk_span sealed_input;    /* the part of `input` that OpenSSL has not taken */
-    struct ftk_buffer sealed_output; /* empty between calls */
+    struct net_sealed sealed; /* its input is a part of `input` */
     uint8_t plain[NET_READ_BYTES + NET_RECORD_BYTES]; /* `input`, decrypted */
 };
 
@@ -159,10 +162,16 @@ struct ftk_span net__tls_receive(struct kilnd_socket *socket, struct ftk_span se
 void net__tls_send(struct kilnd_socket *socket, struct ftk_span bytes);
 void net__tls_send_ahead(struct kilnd_socket *socket);   /* see kilnd_probe.h */
 size_t net__tls_held(const struct kilnd_socket *socket); /* bytes that wait for the handshake */
+/* From now on its records pass through `sealed`.  NULL: it does not use TLS. */
+SSL *net__tls_lend(const struct kilnd_socket *socket, struct net_sealed *sealed);
 void net__tls_shut_down(struct kilnd_socket *socket);
 void net__tls_end(struct kilnd_socket *socket);
 void net__tls_round(struct kilnd_net *net, uint64_t now_ms); /* warns of an expiring certificate */
 void net__tls_close(struct kilnd_net *net);
+
+/* kilnd_loan.c.  Before the loop uses a socket, it ends the loan.  The socket may fail by that. */
+void net__loan_end(struct kilnd_socket *socket);
+void net__unread_deliver(struct kilnd_socket *socket);
 
 /* kilnd_dial.c */
 bool net__dial_connected(struct kilnd_socket *socket); /* its descriptor has an event */

@@ -150,7 +150,9 @@ block_drop(struct kilnd_socket *socket)
 static void
 connection_end(struct kilnd_socket *socket, enum socket_state state)
 {
+    FTK_ASSERT(socket->loan == NULL);
     socket->state = state;
+    ftk_buffer_release(&socket->unread);
     net__list_leave(socket);
     net__dial_end(socket);
     net__tls_end(socket);
@@ -231,6 +233,7 @@ void
 kilnd_socket_send(struct kilnd_socket *socket, struct ftk_span bytes)
 {
     FTK_ASSERT(socket->state < SOCKET_LINGERING);
+    net__loan_end(socket);
     if (socket->tls != NULL)
         net__tls_send(socket, bytes);
     else if (socket->state != SOCKET_FAILED)
@@ -386,6 +389,8 @@ may_read(struct kilnd_socket *socket)
 void
 net__socket_event(struct kilnd_socket *socket, uint32_t events)
 {
+    net__loan_end(socket);
+    net__unread_deliver(socket);
     if (socket->state == SOCKET_DIALING && !net__dial_connected(socket))
         return;
     if (events & EPOLLERR) {
@@ -416,6 +421,7 @@ void
 kilnd_socket_pause(struct kilnd_socket *socket, bool paused)
 {
     FTK_ASSERT(socket->state < SOCKET_LINGERING);
+    net__loan_end(socket);
     socket->paused = paused;
     net__socket_watch(socket);
 }
@@ -441,6 +447,8 @@ kilnd_socket_close(struct kilnd_socket *socket, bool flush)
     FTK_ASSERT(socket->state < SOCKET_LINGERING);
     if (socket == &net->nowhere)
         return;
+    net__loan_end(socket);
+    ftk_buffer_release(&socket->unread);
     if (!flush && socket->service->resets && socket->descriptor >= 0)
         setsockopt(socket->descriptor, SOL_SOCKET, SO_LINGER, &(struct linger){1, 0},
                    sizeof(struct linger));
@@ -473,6 +481,8 @@ net__sockets_round(struct kilnd_net *net, uint64_t now_ms)
     net__tls_round(net, now_ms);
     while ((socket = net->shaking.first) != NULL && socket->until_ms <= now_ms)
         net__tls_expire(socket);
+    while ((socket = net->returned.first) != NULL)
+        net__unread_deliver(socket);
     while ((socket = net->failed.first) != NULL) {
         net__list_leave(socket);
         socket->service->ended(socket->owner, true,

@@ -2,8 +2,8 @@
 /*
  * replication/host/kilnd_tls.c -- TLS on a socket (rule 9).
  *
- * OpenSSL never touches the descriptor.  It reads the bytes of one recv from net->sealed_input, and
- * writes records to net->sealed_output, which one send takes.  The socket's queue holds ciphertext.
+ * OpenSSL never touches the descriptor.  It reads the bytes of one recv from net->sealed.input, and
+ * writes records to net->sealed.output, which one send takes.  The socket's queue holds ciphertext.
  */
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -38,7 +38,7 @@ struct net_tls {
 static int
 bio_read(BIO *bio, char *bytes, size_t size, size_t *done_out)
 {
-    struct ftk_span *input = &((struct kilnd_net *)BIO_get_data(bio))->sealed_input;
+    struct ftk_span *input = &((struct net_sealed *)BIO_get_data(bio))->input;
 
     BIO_clear_retry_flags(bio);
     *done_out = size < input->size ? size : input->size;
@@ -54,7 +54,7 @@ bio_read(BIO *bio, char *bytes, size_t size, size_t *done_out)
 static int
 bio_write(BIO *bio, const char *bytes, size_t size, size_t *done_out)
 {
-    struct ftk_buffer *output = &((struct kilnd_net *)BIO_get_data(bio))->sealed_output;
+    struct ftk_buffer *output = &((struct net_sealed *)BIO_get_data(bio))->output;
 
     ftk_buffer_add(output, bytes, size);
     *done_out = size;
@@ -121,7 +121,7 @@ bio_new(struct kilnd_net *net)
     }
     bio = net->bio_method != NULL ? BIO_new(net->bio_method) : NULL;
     if (bio != NULL)
-        BIO_set_data(bio, net);
+        BIO_set_data(bio, &net->sealed);
     return bio;
 }
 
@@ -130,7 +130,7 @@ net__tls_close(struct kilnd_net *net)
 {
     SSL_CTX_free(kilnd_net_tls(net));
     BIO_meth_free(net->bio_method);
-    ftk_buffer_release(&net->sealed_output);
+    ftk_buffer_release(&net->sealed.output);
 }
 
 /* ---- refusals ---- */
@@ -182,7 +182,7 @@ refuse(struct kilnd_socket *socket, struct ftk_span farewell, const char *reason
     }
     if (socket->descriptor >= 0 && socket->queued == 0 && farewell.size > 0)
         send(socket->descriptor, farewell.bytes, farewell.size, MSG_NOSIGNAL);
-    ftk_buffer_clear(&socket->net->sealed_output);
+    ftk_buffer_clear(&socket->net->sealed.output);
     if (ftk_strdup(reason, &socket->reason) != FTK_OK)
         socket->reason = NULL;
     net__socket_fail(socket, UV_EPROTO);
@@ -194,7 +194,7 @@ refuse_as_openssl(struct kilnd_socket *socket)
     char reason[NET_TLS_REASON_MAX];
 
     net_tls_explain(socket->tls->ssl, reason);
-    refuse(socket, unsent(socket, ftk_buffer_span(&socket->net->sealed_output)), reason);
+    refuse(socket, unsent(socket, ftk_buffer_span(&socket->net->sealed.output)), reason);
 }
 
 bool
@@ -219,7 +219,7 @@ net__tls_first_bytes_fit(struct kilnd_socket *socket, struct ftk_span bytes)
 static bool
 sealed_send(struct kilnd_socket *socket)
 {
-    struct ftk_buffer *output = &socket->net->sealed_output;
+    struct ftk_buffer *output = &socket->net->sealed.output;
 
     net__socket_put(socket, unsent(socket, ftk_buffer_span(output)));
     ftk_buffer_clear(output);
@@ -266,7 +266,7 @@ net__tls_held(const struct kilnd_socket *socket)
 void
 net__tls_shut_down(struct kilnd_socket *socket)
 {
-    struct ftk_buffer *output = &socket->net->sealed_output;
+    struct ftk_buffer *output = &socket->net->sealed.output;
     struct ftk_span alert;
 
     if (!socket->tls->established)
@@ -311,7 +311,7 @@ handshake_step(struct kilnd_socket *socket)
     struct net_tls *tls = socket->tls;
     int result;
 
-    tls->handshake_bytes += socket->net->sealed_input.size;
+    tls->handshake_bytes += socket->net->sealed.input.size;
     result = SSL_do_handshake(tls->ssl);
     if (result != 1 && SSL_get_error(tls->ssl, result) != SSL_ERROR_WANT_READ)
         refuse_as_openssl(socket);
@@ -367,6 +367,16 @@ net__tls_end(struct kilnd_socket *socket)
     socket->tls = NULL;
 }
 
+SSL *
+net__tls_lend(const struct kilnd_socket *socket, struct net_sealed *sealed)
+{
+    if (socket->tls == NULL)
+        return NULL;
+    FTK_ASSERT(socket->tls->established && !socket->tls->ahead);
+    BIO_set_data(SSL_get_rbio(socket->tls->ssl), sealed);
+    return socket->tls->ssl;
+}
+
 /* ---- input ---- */
 
 /* After a reload, a connection continues only if the new CA accepts the other end. */
@@ -394,7 +404,7 @@ records_open(struct kilnd_socket *socket, bool *ended_out)
     while (SSL_read_ex(socket->tls->ssl, net->plain + size, sizeof(net->plain) - size, &done)) {
         size += done;
         FTK_ASSERT(size < sizeof(net->plain));
-        if (net->sealed_input.size == 0 && SSL_pending(socket->tls->ssl) == 0)
+        if (net->sealed.input.size == 0 && SSL_pending(socket->tls->ssl) == 0)
             return size;
     }
     error = SSL_get_error(socket->tls->ssl, 0);
@@ -413,7 +423,7 @@ net__tls_receive(struct kilnd_socket *socket, struct ftk_span sealed, bool *ende
     *ended_out = false;
     if (socket->output_ended) /* it lingers, and only discards its input */
         return (struct ftk_span){0};
-    net->sealed_input = sealed;
+    net->sealed.input = sealed;
     ERR_clear_error();
     if (!socket->tls->established)
         handshake_step(socket);
@@ -421,8 +431,8 @@ net__tls_receive(struct kilnd_socket *socket, struct ftk_span sealed, bool *ende
         trust_renew(socket);
     if (socket->tls != NULL && socket->tls->established && !socket->output_ended)
         size = records_open(socket, ended_out);
-    if (socket->tls != NULL && net->sealed_output.size > 0)
+    if (socket->tls != NULL && net->sealed.output.size > 0)
         sealed_send(socket);
-    net->sealed_input = (struct ftk_span){0};
+    net->sealed.input = (struct ftk_span){0};
     return (struct ftk_span){net->plain, socket->tls != NULL ? size : 0};
 }

@@ -253,6 +253,13 @@ session_drained(struct session *session)
 }
 
 void
+session_wake(struct session *session)
+{
+    FTK_ASSERT(session->shell.host != NULL);
+    server__ready(session);
+}
+
+void
 session_ended(struct session *session, bool failed)
 {
     FTK_ASSERT(session->state != SESSION_CLOSED);
@@ -371,7 +378,8 @@ static void
 schedule(struct session *session, bool more)
 {
     struct server *server = session->server;
-    bool waits_briefly = session->waiting && server->now_ms - session->wait_ms < SERVER_TICK_MS;
+    bool waits_briefly = session->waiting && !session->shell.running &&
+                         server->now_ms - session->wait_ms < SERVER_TICK_MS;
 
     if (more)
         server__ready(session);

@@ -13,6 +13,7 @@
 #include "ftk/buffer.h"
 #include "ftk/log.h"
 
+struct batch_sql_pool;
 struct databases;
 struct gateway_request;
 struct kiln_db;
@@ -79,7 +80,8 @@ struct server_host {
     ftk_status (*reload)(void *context);
     struct databases *databases; /* for KILN.BACKUP and KILN.RESTORE; NULL: they are refused */
     struct kiln_db *redis;       /* with `databases`: the store of the Redis data */
-    const struct server_shell_ops *shells; /* for KILN.SHELL; NULL: it is refused */
+    const struct server_shell_ops *shells; /* for KILN.SHELL and KILN.SESSION; NULL: refused */
+    struct batch_sql_pool *sql_pool;       /* for KILN.SQL; may be NULL */
 };
 
 /* A number that is 0 gets the default. */
@@ -107,6 +109,7 @@ void session_receive(struct session *session, struct ftk_span bytes); /* cut any
 void session_drained(struct session *session); /* what the host had queued is all taken */
 /* The client sends no more (`failed`: nor receives).  The server answers with the host's close. */
 void session_ended(struct session *session, bool failed);
+void session_wake(struct session *session); /* its shell has a reply, or has finished */
 void session_upstream_receive(struct session *session, struct ftk_span bytes);
 void session_upstream_ended(struct session *session);
 

@@ -799,6 +799,8 @@ hosted_begin(struct command *command, const struct target *target, struct hosted
     task->owner = server__owner(
         command->session, target->layout != NULL ? target->layout->id : target->group, writes);
     snprintf(task->database, sizeof(task->database), "%s", target->name.database);
+    hosted->batch.sql_pool = command->server->options.host.sql_pool;
+    hosted->batch.user = task->owner.user;
     hosted->batch.canceled = &task->canceled;
     hosted->batch.revoked = &task->revoked;
     return server__task_begin(command, task, bytes);

@@ -522,6 +522,7 @@ bool server__shell_database(const struct session *session, char name_out[CATALOG
 void server__shell_input(struct command *command);
 void server__shell_read(struct command *command);
 void server__shell_write(struct command *command);
+void server__shell_sql(struct command *command); /* KILN.SESSION */
 void server__shell_more(struct command *command);
 void server__shell_cancel(struct command *command);
 void server__shell_close(struct session *session);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/server/server_shell.c -- KILN.SHELL: commands of the kiln program.
+ * replication/server/server_shell.c -- KILN.SHELL and KILN.SESSION: work for a session's shell.
  *
  * A command hands its request to the session's shell, and then runs again until the shell has a
  * reply.  The shell exists only while it has a request, input or a transaction.
@@ -76,9 +76,9 @@ barrier_pass(struct command *command, uint32_t group)
     return false;
 }
 
-/* Returns false if the command waits or is answered. */
+/* Argument n names the database.  Returns false if the command waits or is answered. */
 static bool
-shell_prepare(struct command *command, enum shell_kind kind)
+shell_prepare(struct command *command, size_t n, enum shell_kind kind, bool needs_barrier)
 {
     const struct server_host *host = &command->server->options.host;
     struct session *session = command->session;
@@ -92,7 +92,7 @@ shell_prepare(struct command *command, enum shell_kind kind)
                                                 : "ERR this node runs no commands");
         return false;
     }
-    if ((group = server__database_group(command, 2)) == 0)
+    if ((group = server__database_group(command, n)) == 0)
         return false;
     if (shell->host != NULL && shell->group != group) {
         resp_error(command->out, "STATE the connection is using another database");
@@ -107,12 +107,12 @@ shell_prepare(struct command *command, enum shell_kind kind)
     if (shell->in_txn)
         return true;
     if (!server__database_serves(command, group, kind != SHELL_READ) ||
-        (kind == SHELL_READ && !session->read_only && !barrier_pass(command, group)))
+        (needs_barrier && !session->read_only && !barrier_pass(command, group)))
         return false;
     owner =
         server__owner(session, partitioned != NULL ? partitioned->id : group, kind != SHELL_READ);
     if (shell->host == NULL &&
-        host->shells->open(host->context, group, owner, &shell->host) != FTK_OK) {
+        host->shells->open(host->context, session, group, owner, &shell->host) != FTK_OK) {
         resp_error(command->out, "TRYAGAIN %s", ftk_error_last()->text);
         return false;
     }
@@ -154,7 +154,7 @@ request_run(struct command *command, enum shell_kind kind)
     struct shell_request request = {.kind = kind};
 
     if (!session->waiting) {
-        if (!shell_prepare(command, kind))
+        if (!shell_prepare(command, 2, kind, kind == SHELL_READ))
             return;
         if (!request_build(command, &request)) {
             ftk_buffer_release(&request.bytes);
@@ -165,6 +165,61 @@ request_run(struct command *command, enum shell_kind kind)
         command->server->options.host.shells->submit(session->shell.host, request);
     }
     reply_await(command);
+}
+
+/* Rule 23: nothing else is to be sent or parsed before this command's reply. */
+static bool
+may_lend_socket(const struct command *command)
+{
+    const struct session *session = command->session;
+
+    for (const struct call *call = session->first; call != NULL; call = call->next)
+        if (!call->silent || call->under_way)
+            return false;
+    return !command->silent && session->queued == 0 && !session->input_ended && !session->paused &&
+           session->input_offset == session->input.size;
+}
+
+/* Returns false if the command waits or is answered. */
+static bool
+sql_submit(struct command *command)
+{
+    struct session *session = command->session;
+    struct ftk_span words[BATCH_SQL_REQUEST_WORDS];
+    struct shell_request request = {.is_sql = true};
+    struct batch_sql_request *sql = &request.sql;
+
+    for (size_t n = 0; n < BATCH_SQL_REQUEST_WORDS; n++)
+        words[n] = command->arguments[1 + n].bytes;
+    if (batch_sql_request_read(words, sql) != FTK_OK) {
+        resp_error(command->out, "INVALID %s", ftk_error_last()->text);
+        return false;
+    }
+    request.kind = sql->writes ? SHELL_WRITE : SHELL_READ;
+    if ((sql->writes && !server__may(command, server__scope(sql->database), USERS_WRITE)) ||
+        !shell_prepare(command, 1, request.kind, sql->needs_barrier))
+        return false;
+    if (ftk_buffer_reserve(&request.bytes,
+                           sql->database.size + sql->text.size + sql->values.size) == NULL) {
+        resp_error(command->out, "NOMEM out of memory for the request");
+        server__shell_close(session);
+        return false;
+    }
+    sql->database = server__span_copy(&request.bytes, sql->database);
+    sql->text = server__span_copy(&request.bytes, sql->text);
+    sql->values = server__span_copy(&request.bytes, sql->values);
+    sql->resp3 = command->out.resp3;
+    request.socket = may_lend_socket(command) ? session->socket : NULL;
+    session->shell.writes |= sql->writes;
+    command->server->options.host.shells->submit(session->shell.host, request);
+    return true;
+}
+
+void
+server__shell_sql(struct command *command)
+{
+    if (command->session->waiting || sql_submit(command))
+        reply_await(command);
 }
 
 void

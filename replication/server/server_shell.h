@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/server/server_shell.h -- what the host provides for KILN.SHELL.
+ * replication/server/server_shell.h -- what the host provides for KILN.SHELL and KILN.SESSION.
  *
- * A *shell* runs commands of the kiln program on one database, on a thread of the host.  It takes
- * one request at a time.  The loop makes all calls, and none of them waits.
+ * A *shell* is a thread of the host that works for one session on one database.  It runs commands of
+ * the kiln program, or the statements of a SQL session.  It takes one request at a time.  The loop
+ * makes all calls, and none of them waits.
  */
 #ifndef REPLICATION_SERVER_SHELL_H
 #define REPLICATION_SERVER_SHELL_H
 
+#include "batch/batch_sql_session.h"
 #include "protocol/resp/resp_write.h"
 #include "replication/server/server.h"
 
@@ -22,6 +24,11 @@ struct shell_request {
     uint8_t client[64];      /* with `sequence`, the request id */
     size_t client_size;      /* 0: there is none */
     uint64_t sequence;
+    bool is_sql;                  /* it is KILN.SESSION, and has no words */
+    struct batch_sql_request sql; /* its spans point into `bytes` */
+    /* If it is not NULL, the shell may borrow the session's socket.  It then sends the reply itself,
+     * and serves the transaction's further requests of the same kind (rule 23). */
+    void *socket;
 };
 
 enum shell_state {
@@ -33,10 +40,12 @@ enum shell_state {
 };
 
 struct server_shell_ops {
-    ftk_status (*open)(void *context, uint32_t group, struct server_owner owner,
-                       struct server_shell **shell_out);
+    /* Until the close, the host calls session_wake whenever `reply` has something new. */
+    ftk_status (*open)(void *context, struct session *session, uint32_t group,
+                       struct server_owner owner, struct server_shell **shell_out);
     void (*submit)(struct server_shell *shell, struct shell_request request); /* moves its bytes */
-    /* Write the reply if the request has finished, much output waits, or the reply is `due`. */
+    /* Write the reply if the request has finished, much output waits, or the reply is `due`.
+     * Nothing is written if the shell has sent it.  Any state but SHELL_SILENT ends a loan. */
     enum shell_state (*reply)(struct server_shell *shell, bool due, struct resp_out out);
     void (*cancel)(struct server_shell *shell); /* interrupts the command */
     void (*close)(struct server_shell *shell);  /* at any time; it aborts the transaction */

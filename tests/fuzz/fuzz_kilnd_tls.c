@@ -73,6 +73,6 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     kilnd_socket_close(socket, false);
     kilnd_net_round(net, 0);
     close(pair[1]);
-    FTK_ASSERT(net->held == 0 && net->sealed_output.size == 0);
+    FTK_ASSERT(net->held == 0 && net->sealed.output.size == 0);
     return 0;
 }

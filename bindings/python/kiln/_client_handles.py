@@ -76,6 +76,20 @@ class Handle:
             if self.ended:
                 self._settle()
 
+    def call_canceled_by(self, event: threading.Event, function: Callable[..., Result],
+                         *arguments: object) -> Result:
+        """call() inside canceled_by(event), without the cost of a context manager."""
+        me = threading.get_ident()
+        outer = _cancellations.get(me)
+        try:
+            _cancellations[me] = event
+            return self.call(function, *arguments)
+        finally:
+            if outer is None:
+                _cancellations.pop(me, None)
+            else:
+                _cancellations[me] = outer
+
     def close(self) -> None:
         self.ended = self.ended or f"the {self.what} is closed"
         self._settle()

@@ -2,28 +2,35 @@
 """kiln.dbapi on a kiln:// address: a session of libkiln-client."""
 import contextlib
 import ctypes as ct
+import functools
+import itertools
 import re
 import sqlite3
 import threading
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 from . import _native as c
 from ._accelerate import accelerator
 from ._client import connect
-from ._client_calls import _failure, check, reply_value
-from ._client_handles import Handle, Owner, canceled_by
-from ._client_sql import _item
-from ._dbapi_session import Datum, Text, failure, translated
-from ._library import CanceledError, Error, NotFoundError, lib, milliseconds, sized
+from ._client_calls import _failure, check, load_client
+from ._client_handles import Handle, Owner
+from ._dbapi_session import InDoubtError, failure, parse, translated
+from ._library import CanceledError, Error, NotFoundError, interrupts, lib, milliseconds, sized
 from ._sql import TOKEN
+
+# The rows, the names and declared types of the columns, and the count of changes.
+Result = tuple[list[tuple[Any, ...]], tuple[str, ...], tuple[str, ...], int]
 
 _TOKEN = re.compile(TOKEN.pattern + r"|\?", TOKEN.flags)
 # A parameter in the style of other drivers, where % cannot be an operator.
 _FORMAT = re.compile(r"(?:[=<>(,]|\b(?:AND|BETWEEN|IN|IS|LIKE|LIMIT|OR|SELECT))\s*%s\b",
                      re.IGNORECASE)
 _REQUEST_BYTES = 400 << 10  # of the values that executemany() sends at once
+_COMMIT_SETS_MIN = 4  # for fewer, a transaction around them saves no time
 _VALUES_BYTES_MAX, _TEXT_BYTES_MAX = 16 << 20, 1 << 20  # of kiln_client_session_sql
+_DML = frozenset(("INSERT", "UPDATE", "DELETE", "REPLACE"))
+_LISTS = (type(iter([])), type(iter(())))  # iterators that cannot depend on the database
 _PARAMETERS_MAX = 250_000  # as in SQLite
 # What getlimit() reports: a node's own limits (sql/sql_guard.c), then SQLite's defaults.
 LIMITS = {sqlite3.SQLITE_LIMIT_LENGTH: _VALUES_BYTES_MAX, sqlite3.SQLITE_LIMIT_ATTACHED: 0,
@@ -59,9 +66,45 @@ def _check_format(text: str) -> None:
         raise failure(c.KILN_INVALID, 'near "%": syntax error')
 
 
-def _size(values: list[Datum]) -> int:
-    """At least their size in a request."""
-    return sum(11 + (len(each) if isinstance(each, bytes) else 0) for _, each in values)
+class RemoteStatement:
+    """What the client must know of one statement.  The node keeps it compiled, by its text."""
+
+    def __init__(self, sql: str) -> None:
+        self.encoded, verb, self.kind = parse(sql)
+        _check_format(source := self.encoded.decode())
+        self.names = tuple(_parameter_names(source))
+        self.is_dml = verb in _DML
+        self.may_last = verb in ("ATTACH", "CREATE", "PRAGMA")  # see Connection._note
+
+
+_cached = functools.lru_cache(maxsize=512)(RemoteStatement)
+
+
+def prepare(sql: str) -> RemoteStatement:
+    return _cached(sql) if type(sql) is str and len(sql) < 8192 else RemoteStatement(sql)
+
+
+def _batches(statement: RemoteStatement,
+             sets: Iterable[object]) -> Iterator[tuple[list[object], int]]:
+    """The values of several sets, and their size.  The sets before a bad one are still returned."""
+    waiting: list[object] = []
+    size = 0
+    try:
+        for parameters in sets:
+            before = len(waiting)
+            added = accelerator.parameters(statement.names, parameters, waiting)
+            if before and size + added > _REQUEST_BYTES:
+                yield waiting[:before], size
+                waiting, size = waiting[before:], 0
+            size += added
+    except GeneratorExit:
+        raise
+    except BaseException:
+        if waiting:
+            yield waiting, size
+        raise
+    if waiting:
+        yield waiting, size
 
 
 class RemoteSession:
@@ -73,6 +116,7 @@ class RemoteSession:
     def __init__(self, address: str, mode: str, timeout: float,
                  credentials: dict[str, Any]) -> None:
         self.in_transaction, self.last_id, self._is_lost = False, 0, False
+        load_client()
         self._lock, self._interrupted = threading.RLock(), threading.Event()
         call = sized(c.kiln_client_call, flags=0 if mode == "ro" else c.KILN_CLIENT_WRITE,
                      timeout_ms=max(1, milliseconds(timeout)))
@@ -98,95 +142,94 @@ class RemoteSession:
     def interrupt(self) -> None:
         self._interrupted.set()
 
-    def request(self, text: Text, values: list[Datum]) -> dict[str, Any]:
-        if len(text.encoded) > _TEXT_BYTES_MAX or _size(values) > _VALUES_BYTES_MAX:
+    def run(self, statement: RemoteStatement, parameters: object) -> Result:
+        values: list[object] = []
+        return self._request(statement, values,
+                             accelerator.parameters(statement.names, parameters, values))
+
+    def run_unbound(self, statement: RemoteStatement) -> Result:
+        return self._request(statement, [None] * len(statement.names), 0)
+
+    def run_many(self, statement: RemoteStatement, sets: Iterable[object]) -> int:
+        """Return the count of changes.  The sets before a bad one take effect, as on a directory."""
+        if self.in_transaction and statement.names:
+            return sum(self._request(statement, *batch)[3] for batch in _batches(statement, sets))
+        if statement.is_dml and statement.names and isinstance(sets, _LISTS):
+            first = list(itertools.islice(sets, _COMMIT_SETS_MIN))
+            sets = itertools.chain(first, sets)
+            if len(first) == _COMMIT_SETS_MIN and not self._may_defer():
+                return sum(self._commit_together(statement, *batch)
+                           for batch in _batches(statement, sets))
+        return sum(self.run(statement, parameters)[3] for parameters in sets)
+
+    def _may_defer(self) -> bool:
+        """One transaction would accept a deferred foreign key that a later set satisfies."""
+        return bool(self.run_unbound(prepare("PRAGMA foreign_keys"))[0] == [(1,)] and
+                    self.run_unbound(prepare("SELECT 1 FROM sqlite_master "
+                                             "WHERE sql LIKE '%deferred%' LIMIT 1"))[0])
+
+    def _commit_together(self, statement: RemoteStatement, values: list[object], size: int) -> int:
+        """Sets that are to commit one by one share a transaction, unless one of them fails."""
+        with self._lock:
+            self.run_unbound(prepare("BEGIN IMMEDIATE"))
+            try:
+                changes = self._request(statement, values, size)[3]
+                self.run_unbound(prepare("COMMIT"))
+                return changes
+            except sqlite3.Error as error:
+                if isinstance(error, InDoubtError) or self._interrupted.is_set():
+                    raise
+            finally:
+                if self.in_transaction:
+                    self.run_unbound(prepare("ROLLBACK"))
+            width = len(statement.names)
+            return sum(self._request(statement, values[at:at + width], size)[3]
+                       for at in range(0, len(values), width))
+
+    def _request(self, statement: RemoteStatement, values: list[object], size: int) -> Result:
+        if size > _VALUES_BYTES_MAX or len(statement.encoded) > _TEXT_BYTES_MAX:
             # The library's own refusal would end the transaction.
             raise failure(c.KILN_TOOBIG, "the statement is too large for a node, which takes 1 MiB "
                                          "of SQL and 16 MiB of parameters")
-        ends = text.kind in (c.KILN_SQL_COMMIT, c.KILN_SQL_ROLLBACK)
         with self._lock:
-            was_open = self.in_transaction
             try:
                 if self._is_lost:
-                    raise failure(c.KILN_STATE, "the transaction is lost, and has no effect"
-                                  + ("" if ends else "; roll it back"))
-                self._interrupted.clear()
-                with canceled_by(self._interrupted):
-                    return self._handle.call(self._send, text, values)
+                    status, result = c.KILN_STATE, None
+                else:
+                    if self._interrupted.is_set():
+                        self._interrupted.clear()
+                    status, result = self._handle.call_canceled_by(
+                        self._interrupted, accelerator.session_sql, self, statement.encoded, values)
+                if status != c.KILN_OK:
+                    return self._fail(statement, status, result)
+                try:
+                    interrupts.raise_pending()
+                except CanceledError:  # interrupt() came too late
+                    pass
+                return result  # type: ignore[no-any-return]
             except Error as error:
                 if isinstance(error, sqlite3.Error):
                     raise
                 raise translated(error) from None
-            except sqlite3.Error:
-                if not (was_open and self._is_lost and text.kind == c.KILN_SQL_ROLLBACK):
-                    raise
-                return {"columns": [], "types": [], "rows": [], "changes": 0}
             finally:
-                if ends and self._is_lost:
+                if self._is_lost and statement.kind in (c.KILN_SQL_COMMIT, c.KILN_SQL_ROLLBACK):
                     self.in_transaction = self._is_lost = False
 
-    def _send(self, session: ct.c_void_p, text: Text, values: list[Datum]) -> dict[str, Any]:
-        items = (c.kiln_item * len(values))(*[_item(kind, value) for kind, value in values])
-        out, status, error = ct.c_void_p(), None, None
-        reply: dict[str, Any] = {}
-        try:
-            status = lib.kiln_client_session_sql(session, text.encoded, items, len(items),
-                                                 ct.byref(out))
-        finally:  # also if a signal handler raises
-            self._is_lost = self.in_transaction
-            try:
-                with contextlib.suppress(CanceledError):  # interrupt(); the status is the outcome
-                    error = _failure(status or c.KILN_OK)
-            finally:
-                if out.value:
-                    try:
-                        reply = reply_value(out, True)
-                    finally:
-                        lib.kiln_client_reply_free(out)
-                    self.in_transaction, self._is_lost = reply["in_transaction"] == 1, False
-                    self.last_id = reply["last_id"]
-        if status != c.KILN_OK:
-            message = reply.get("message") or str(error or "interrupted")
-            if message.startswith("no such function"):
-                message += "; a node cannot run Python functions, not even those of an ORM"
-            raise failure(status, message, reply.get("error_code", 0))
-        return reply
+    def _fail(self, statement: RemoteStatement, status: int,
+              cause: tuple[str, int] | None) -> Result:
+        """Raise the error, unless a lost transaction is being rolled back.
 
-
-class RemoteStatement:
-    """The node compiles it for each request, and returns all its rows at once."""
-
-    def __init__(self, session: RemoteSession, text: Text) -> None:
-        self._session, self._text = session, text
-        _check_format(source := text.encoded.decode())
-        self._names = tuple(_parameter_names(source))
-
-    def run(self, parameters: object) -> dict[str, Any]:
-        return self._session.request(self._text, accelerator.parameters(self._names, parameters))
-
-    def run_unbound(self) -> None:
-        self._session.request(self._text, [(0, 0)] * len(self._names))
-
-    def run_many(self, sets: Iterable[object]) -> int:
-        """Return the count of changes.  In a transaction, one request has many sets of values."""
-        waiting: list[Datum] = []
-        total = size = 0
-
-        def send() -> None:
-            nonlocal waiting, total, size
-            sent, waiting, size = waiting, [], 0
-            total += self._session.request(self._text, sent)["changes"]
-
-        try:
-            for parameters in sets:
-                values = accelerator.parameters(self._names, parameters)
-                if size + (added := _size(values)) > _REQUEST_BYTES and waiting:
-                    send()
-                waiting += values
-                size += added
-                if not values or not self._session.in_transaction:
-                    send()
-        finally:  # the sets before a bad one take effect, as they do on a directory
-            if waiting:
-                send()
-        return total
+        cause: the node's message and code; None if no request was sent.
+        """
+        error = None
+        if cause is not None:
+            with contextlib.suppress(CanceledError):  # interrupt(); the status is the outcome
+                error = _failure(status)
+        if self._is_lost and statement.kind == c.KILN_SQL_ROLLBACK:
+            return [], (), (), 0
+        message, code = cause or ("the transaction is lost, and has no effect" + (
+            "" if statement.kind == c.KILN_SQL_COMMIT else "; roll it back"), 0)
+        message = message or str(error or "interrupted")
+        if message.startswith("no such function"):
+            message += "; a node cannot run Python functions"
+        raise failure(status, message, code)

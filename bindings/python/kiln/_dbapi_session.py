@@ -10,8 +10,6 @@ from typing import NamedTuple
 from . import _library
 from . import _native as c
 
-Datum = tuple[int, int | float | bytes]  # a kiln_type (0 for NULL) and a value
-
 _FIRST_WORD = re.compile(r"(?:\s|--[^\n]*|/\*.*?\*/)*+(\w*)", re.DOTALL)
 
 # SQLite's primary result codes, from 1.

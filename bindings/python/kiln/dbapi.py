@@ -30,8 +30,8 @@ from ._accelerate import accelerator
 from ._database import Database, cache_limit
 from ._dbapi_cursor import Cursor, Row, describe
 from ._dbapi_local import LocalSession, open_directory, open_memory
-from ._dbapi_remote import LIMITS, RemoteSession, RemoteStatement
-from ._dbapi_session import BadSecretError, InDoubtError, Text, failure, parse, split, translated
+from ._dbapi_remote import LIMITS, RemoteSession, RemoteStatement, prepare
+from ._dbapi_session import BadSecretError, InDoubtError, failure, parse, split, translated
 from ._secret import Secret, checked_secret
 from ._session import Session, load_sql
 
@@ -54,7 +54,6 @@ globals().update({name: value for name, value in vars(sqlite3).items()
                   if name.startswith("SQLITE_")})
 
 _CREDENTIALS = frozenset(("user", "password", "tls_ca", "tls_cert", "tls_key"))
-_DML = frozenset(("INSERT", "UPDATE", "DELETE", "REPLACE"))
 _SETTING = re.compile(rb"PRAGMA\s+([\w.]+)\s*(?:=|\(\s*(?:on|off|true|false|\d+)\s*\))", re.I)
 # A quick test of whether _note() needs to parse a statement.
 _LASTING = re.compile(r"temp|attach|=|\(\s*(?:on|off|true|false|\d+)\s*\)", re.I)
@@ -321,35 +320,39 @@ class Connection(sqlite3.Connection):
         for text in split(script.encode()):
             self._control(text.encoded.decode())
 
-    def _remote(self, text: Text, begins: bool) -> tuple[RemoteSession, RemoteStatement]:
-        session = self._current()
-        assert isinstance(session, RemoteSession)
-        statement = RemoteStatement(session, text)
-        if begins and text.verb in _DML and (begin := self._begin_text()):
+    def _remote(self, statement: RemoteStatement) -> RemoteSession:
+        """The session, in the transaction that the statement needs.  A cursor has checked it."""
+        session = self._session
+        if not isinstance(session, RemoteSession):
+            raise ProgrammingError("Cannot operate on a closed database.")
+        if statement.is_dml and not session.in_transaction and (begin := self._begin_text()):
             self._control(begin, False)
-        return session, statement
+        return session
 
     def _control_remote(self, sql: str, in_transaction: bool | None) -> None:
-        if in_transaction in (None, self.in_transaction):
-            self._remote(parse(sql), False)[1].run_unbound()
-            self._note(sql)
+        session = self._current()
+        assert isinstance(session, RemoteSession)
+        if in_transaction in (None, session.in_transaction):
+            session.run_unbound(statement := prepare(sql))
+            if statement.may_last:
+                self._note(sql)
 
     def _execute_remote(self, sql: str, parameters: object) -> tuple[Any, ...] | None:
-        if (text := parse(sql)).kind == c.KILN_SQL_EMPTY:
-            accelerator.parameters((), parameters)
+        if (statement := prepare(sql)).kind == c.KILN_SQL_EMPTY:
+            accelerator.parameters((), parameters, [])
             return None
-        session, statement = self._remote(text, True)
-        reply = statement.run(parameters)
-        self._note(sql)
-        return (list(map(tuple, reply["rows"])),
-                describe(tuple(reply["columns"]), tuple(reply["types"]), self._detect_types),
-                reply["changes"] if text.verb in _DML else -1, session.last_id)
+        session = self._remote(statement)
+        rows, names, types, changes = session.run(statement, parameters)
+        if statement.may_last:
+            self._note(sql)
+        return (rows, describe(names, types, self._detect_types),
+                changes if statement.is_dml else -1, session.last_id)
 
     def _execute_many_remote(self, sql: str, sets: Iterable[object]) -> int:
-        if (text := parse(sql)).kind != c.KILN_SQL_WRITES:
+        if (statement := prepare(sql)).kind != c.KILN_SQL_WRITES:
             raise ProgrammingError("executemany() can only execute DML statements.")
-        changes = self._remote(text, True)[1].run_many(sets)
-        return changes if text.verb in _DML else -1
+        changes = self._remote(statement).run_many(statement, sets)
+        return changes if statement.is_dml else -1
 
     # Other calls
 

@@ -127,6 +127,22 @@ class Cases:
         yield db.in_transaction, db.rollback(), step(db, "SELECT * FROM t")
 
     @side_by_side(isolation_level=None)
+    def test_executemany_without_a_transaction(self, db):
+        names = [[f"n{i}"] for i in range(9)]
+        for verb, sets in (("INSERT", names), ("INSERT", [["p"], ["q"], ["r"], ["a"], ["s"]]),
+                           ("INSERT OR ROLLBACK", [["t"], ["u"], ["v"], ["a"], ["w"]]),
+                           ("INSERT OR IGNORE", [*names, ["x"], ["y"], [[]], ["z"]])):
+            cursor = db.cursor()
+            yield outcome(
+                lambda: cursor.executemany(f"{verb} INTO t(name) VALUES (?)", sets).rowcount)
+            yield step(db, "SELECT name FROM t ORDER BY id")
+        db.executescript("""PRAGMA foreign_keys = ON; CREATE TABLE d(
+            id INTEGER PRIMARY KEY, next INTEGER REFERENCES d DEFERRABLE INITIALLY DEFERRED)""")
+        yield outcome(lambda: db.executemany("INSERT INTO d VALUES (?, ?)",
+                                             [(1, 1), (2, 1), (3, 4), (4, 1), (5, 1)]).rowcount)
+        yield step(db, "SELECT * FROM d")
+
+    @side_by_side(isolation_level=None)
     def test_isolation_level_and_with(self, db):
         yield step(db, "DELETE FROM t WHERE id = 1"), db.isolation_level
         for level in ("immediate", "often", 3):

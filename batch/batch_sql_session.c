@@ -1,0 +1,267 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* batch/batch_sql_session.c -- see batch_sql_session.h. */
+#include "batch/batch_sql_session.h"
+
+#include <sqlite3.h>
+
+#include "batch/batch_internal.h"
+#include "batch/batch_sql.h"
+#include "protocol/resp/resp_parse.h"
+
+enum { DATABASE, MODE, SETTINGS, LAST_ID, WAIT_MS, TEXT, VALUES };
+enum { TIME_MS = 5 * 60 * 1000, RESULT_BYTES_MAX = 256 << 20 };
+
+_Static_assert(VALUES + 1 == BATCH_SQL_REQUEST_WORDS, "the words of a request");
+
+struct run {
+    struct batch_sql_session *session;
+    const struct batch_sql_request *request;
+    struct batch_sql_statement *statement; /* may be NULL */
+    uint64_t row_count, changes;
+    size_t result_bytes;
+    bool sql_failed; /* the connection has the error */
+};
+
+/* ---- requests ---- */
+
+static bool
+number_read(struct ftk_span word, int64_t *number_out)
+{
+    return word.size > 0 && resp_number(word, number_out);
+}
+
+ftk_status
+batch_sql_request_read(const struct ftk_span words[BATCH_SQL_REQUEST_WORDS],
+                       struct batch_sql_request *request_out)
+{
+    bool reads = batch__is_word(words[MODE], "READ"), writes = batch__is_word(words[MODE], "WRITE");
+    int64_t settings, last_id, wait_ms;
+
+    *request_out = (struct batch_sql_request){0};
+    if (!reads && !writes && !batch__is_word(words[MODE], "BEGIN"))
+        return FTK_FAIL(FTK_INVALID, "the mode of a SQL session must be READ, WRITE or BEGIN");
+    if (!number_read(words[SETTINGS], &settings) || !number_read(words[LAST_ID], &last_id) ||
+        !number_read(words[WAIT_MS], &wait_ms) || (uint64_t)settings > UINT32_MAX ||
+        (uint64_t)wait_ms > UINT32_MAX)
+        return FTK_FAIL(FTK_INVALID, "the last id of a SQL session must be an integer, and its "
+                                     "settings and wait must be from 0 to 4294967295");
+    *request_out = (struct batch_sql_request){.database = words[DATABASE],
+                                              .writes = !reads,
+                                              .needs_barrier = !writes,
+                                              .resp3 = true,
+                                              .settings = (uint32_t)settings,
+                                              .wait_ms = (uint32_t)wait_ms,
+                                              .last_id = last_id,
+                                              .text = words[TEXT],
+                                              .values = words[VALUES]};
+    return FTK_OK;
+}
+
+/* ---- the statement ---- */
+
+static ftk_status
+sql_status(struct run *run, kiln_status status)
+{
+    if (status == KILN_OK)
+        return FTK_OK;
+    if (run->statement == NULL)
+        return FTK_FAIL(status, "out of memory for the statement");
+    run->sql_failed = true;
+    return FTK_FAIL(status, "%s", kiln_sql_error(run->session->connection->sql));
+}
+
+static int
+is_canceled(void *context, uint64_t done, uint64_t total)
+{
+    const struct batch_sql_session *session = context;
+
+    (void)done, (void)total;
+    return *session->canceled;
+}
+
+static ftk_status
+session_connect(struct batch_sql_session *session, const struct batch_sql_request *request)
+{
+    kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
+    ftk_status rc;
+
+    options.flags = request->writes ? 0 : KILN_SQL_READONLY;
+    options.wait_ms = request->wait_ms;
+    options.time_ms_max = TIME_MS;
+    options.result_bytes_max = RESULT_BYTES_MAX;
+    options.progress = is_canceled;
+    options.progress_context = session;
+    session->writes = request->writes;
+    FTK_TRY(batch_sql_connect(&session->client, options, request->settings, &session->connection));
+    sqlite3_set_last_insert_rowid(kiln_sql_sqlite(session->connection->sql), request->last_id);
+out:
+    return rc;
+}
+
+static ftk_status
+rows_write(struct run *run)
+{
+    struct batch_sql_session *session = run->session;
+    kiln_sql_statement *compiled = run->statement->compiled;
+    struct resp_out out = {&session->rows, run->request->resp3};
+    const kiln_datum *row;
+    kiln_status status;
+
+    while ((status = kiln_sql_step(compiled, &row)) == KILN_OK) {
+        size_t size = session->rows.size;
+
+        run->row_count++;
+        batch_sql_row_write(out, row, kiln_sql_column_count(compiled));
+        run->result_bytes += session->rows.size - size;
+        if (session->rows.size >= BATCH_SQL_PART_BYTES && !session->rows.failed) {
+            session->emit(session->context, ftk_buffer_span(&session->rows));
+            session->has_emitted = true;
+            ftk_buffer_clear(&session->rows);
+        }
+    }
+    run->changes += kiln_sql_changes(compiled);
+    return sql_status(run, status == KILN_NOTFOUND ? KILN_OK : status);
+}
+
+/* Inside a transaction, the statement is repeated while values remain. */
+static ftk_status
+sets_run(struct run *run)
+{
+    struct batch_sql_connection *connection = run->session->connection;
+    kiln_sql_statement *compiled = run->statement->compiled;
+    struct ftk_reader values = {.left = run->request->values};
+    ftk_status rc;
+
+    for (bool is_first = true; is_first || values.left.size > 0; is_first = false) {
+        FTK_TRY(batch_sql_start(connection->sql, compiled, &values));
+        if (values.left.size > 0 &&
+            (kiln_sql_parameter_count(compiled) == 0 || !kiln_sql_in_transaction(connection->sql)))
+            FTK_TRY(FTK_FAIL(FTK_INVALID, "the statement has more values than parameters"));
+        if (*run->session->canceled)
+            FTK_TRY(FTK_FAIL(FTK_CANCELED, "the statement was interrupted"));
+        if (is_first)
+            FTK_TRY(sql_status(run, batch_sql_refresh(connection, run->statement)));
+        FTK_TRY(rows_write(run));
+    }
+    rc = sql_status(run, batch_sql_settle(connection, run->statement));
+out:
+    return rc;
+}
+
+static ftk_status
+statement_run(struct run *run)
+{
+    struct batch_sql_session *session = run->session;
+    ftk_status rc = batch_sql_prepare(session->connection, run->request->text, &run->statement);
+    bool adds;
+
+    if (rc != FTK_OK || run->statement->compiled == NULL)
+        return sql_status(run, rc);
+    *session->adding = adds = session->writes && run->statement->adds;
+    rc = adds && *session->full ? FTK_ANSWER(FTK_CANCELED, "the disks are full") : sets_run(run);
+    *session->adding = false;
+    if (rc != FTK_CANCELED || !adds || !*session->full)
+        return rc;
+    run->sql_failed = false;
+    return FTK_FAIL(FTK_NOSPACE, "cannot add data, because the disks are nearly full (OOM); "
+                                 "delete data or add disk space");
+}
+
+/* ---- the reply ---- */
+
+static void
+number_write(struct resp_out out, const char *name, int64_t number)
+{
+    resp_text(out, name);
+    resp_integer(out, number);
+}
+
+static void
+columns_write(struct resp_out out, const char *name, const kiln_sql_statement *compiled,
+              const char *(*text_of)(const kiln_sql_statement *, uint32_t))
+{
+    uint32_t width = compiled != NULL ? kiln_sql_column_count(compiled) : 0;
+
+    resp_text(out, name);
+    resp_array(out, width);
+    for (uint32_t i = 0; i < width; i++) {
+        const char *text = text_of(compiled, i);
+
+        resp_text(out, text != NULL ? text : "");
+    }
+}
+
+/* The head is the reply up to its first row. */
+static void
+head_write(const struct run *run, ftk_status status)
+{
+    const struct batch_sql_connection *connection = run->session->connection;
+    const kiln_sql *sql = connection != NULL ? connection->sql : NULL;
+    const kiln_sql_statement *compiled = status == FTK_OK ? run->statement->compiled : NULL;
+    struct resp_out out = {&run->session->head, run->request->resp3};
+
+    resp_map(out, 10);
+    number_write(out, "status", status);
+    resp_text(out, "message");
+    resp_text(out, run->sql_failed    ? kiln_sql_error(sql)
+                   : status != FTK_OK ? ftk_error_last()->text
+                                      : "");
+    number_write(out, "error_code", run->sql_failed ? kiln_sql_error_code(sql) : 0);
+    number_write(out, "in_transaction", sql != NULL && kiln_sql_in_transaction(sql));
+    number_write(out, "settings", sql != NULL ? connection->settings : run->request->settings);
+    number_write(out, "changes", (int64_t)run->changes);
+    number_write(out, "last_id", sql != NULL ? kiln_sql_last_id(sql) : run->request->last_id);
+    columns_write(out, "columns", compiled, kiln_sql_column_name);
+    columns_write(out, "types", compiled, kiln_sql_column_type);
+    resp_text(out, "rows");
+    resp_array(out, status == FTK_OK ? run->row_count : 0);
+}
+
+/* A write keeps the rows that it has returned until its next run. */
+static size_t
+kept_bytes(const struct run *run)
+{
+    const kiln_sql_statement *compiled = run->statement != NULL ? run->statement->compiled : NULL;
+
+    return run->request->values.size +
+           (compiled != NULL && kiln_sql_writes(compiled) ? run->result_bytes : 0);
+}
+
+ftk_status
+batch_sql_session_run(struct batch_sql_session *session, const struct batch_sql_request *request)
+{
+    struct run run = {.session = session, .request = request};
+    ftk_status rc = FTK_OK;
+
+    FTK_ASSERT(session->connection == NULL || kiln_sql_in_transaction(session->connection->sql));
+    if (session->connection != NULL && session->writes && !request->writes)
+        return FTK_FAIL(FTK_STATE, "a write transaction takes only requests that may write");
+    ftk_buffer_clear(&session->head);
+    ftk_buffer_clear(&session->rows);
+    session->has_emitted = false;
+    if (session->connection == NULL)
+        rc = session_connect(session, request);
+    if (rc == FTK_OK)
+        rc = statement_run(&run);
+    head_write(&run, rc);
+    session->has_failed = rc != FTK_OK;
+    if (session->has_failed)
+        ftk_buffer_clear(&session->rows);
+    batch_sql_finish(session->connection, run.statement, rc, kept_bytes(&run));
+    if (session->connection != NULL && !kiln_sql_in_transaction(session->connection->sql)) {
+        batch_sql_disconnect(session->connection);
+        session->connection = NULL;
+    }
+    if (session->rows.failed || session->head.failed)
+        return FTK_FAIL(FTK_IN_DOUBT, "out of memory for the result");
+    return FTK_OK;
+}
+
+void
+batch_sql_session_end(struct batch_sql_session *session)
+{
+    batch_sql_disconnect(session->connection);
+    session->connection = NULL;
+    ftk_buffer_release(&session->head);
+    ftk_buffer_release(&session->rows);
+}

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/sql_reuse.h -- lets a server pass one session, with its statements, from client to client. */
+#ifndef KILN_SQL_REUSE_H
+#define KILN_SQL_REUSE_H
+
+#include "kiln_sql.h"
+
+/* Is all that the session knows of its tables in the schema?  The columns of a container without a
+ * declaration come from its records, so a new session might find others. */
+bool sql_is_reusable(const kiln_sql *sql);
+
+/* It has no transaction: not its own, not the program's, and not the reader of a statement. */
+bool sql_is_idle(const kiln_sql *sql);
+
+/* Give an idle session other options, and set its counters to 0.  KILN_SQL_UNTRUSTED,
+ * KILN_SQL_SQLITE_TYPES and memory_bytes_max must stay as they are. */
+void sql_reuse(kiln_sql *sql, const kiln_sql_options *options);
+
+/* Call it just before the first step of a statement that was compiled earlier.  The statement then
+ * sees a change of the schema even if it reads no table, as with LIMIT 0. */
+kiln_status sql_reuse_refresh(kiln_sql *sql);
+
+#endif
