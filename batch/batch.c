@@ -267,6 +267,7 @@ operations_run(const struct batch *batch, struct batch_step *step)
 static ftk_status
 changes_make(const struct batch *batch, struct batch_step *step)
 {
+    const size_t writes_size = step->writes.size;
     struct kept kept = {0};
     ftk_status rc;
 
@@ -287,6 +288,8 @@ changes_make(const struct batch *batch, struct batch_step *step)
     if (step->locks.notes.size > 0) /* last, because a batch that fails must leave none */
         ftk_buffer_add(&step->notes, step->locks.notes.bytes, step->locks.notes.size);
 out:
+    if (rc != FTK_OK || batch->prepares) /* its writes are rolled back */
+        step->writes.size = writes_size;
     return rc;
 }
 
@@ -377,6 +380,7 @@ step_close(struct batch_step *step, struct batch_scratch *kept)
         batch_scratch_release(&scratch);
     ftk_buffer_release(&step->items);
     ftk_buffer_release(&step->notes);
+    ftk_buffer_release(&step->writes);
     ftk_buffer_release(&step->rules.containers);
     batch__locks_release(&step->locks);
     batch__claims_release(&step->claims);
@@ -415,6 +419,7 @@ writers_try(struct batch *first, kiln_db *db, bool savepoints, struct batch_step
         each->failed = false;
     }
     ftk_buffer_release(&step->notes);
+    ftk_buffer_release(&step->writes);
     options.kind = KILN_WRITE;
     if (first->deadline_ms != 0) {
         options.durability = KILN_FULL;
@@ -467,6 +472,22 @@ writers_run(struct batch *first, kiln_db *db, struct batch_step *step, struct ba
     return writers_try(first, db, true, step, rest_out);
 }
 
+/* The next writer may begin before the commit returns, so the journal gets the writes first. */
+static ftk_status
+writers_commit(struct batch_step *step)
+{
+    uint64_t sequence;
+    ftk_status rc;
+
+    if (step->journal != NULL && kiln_txn_applied(step->txn, &sequence) == KILN_OK)
+        batch_journal_add(step->journal, sequence, &step->writes);
+    rc = kiln_txn_commit(step->txn);
+    step->txn = NULL;
+    if (step->journal != NULL && rc != FTK_OK)
+        batch_journal_clear(step->journal);
+    return rc;
+}
+
 /*
  * A commit that returns FTK_CONFLICT was rejected because of another process, and has changed
  * nothing.  The batches then run again, so that FTK_CONFLICT only ever reports a failed condition.
@@ -477,7 +498,8 @@ writers_run(struct batch *first, kiln_db *db, struct batch_step *step, struct ba
 struct batch *
 batch_run_together(struct batch *first, kiln_db *db)
 {
-    struct batch_step step = {.db = db, .stop.full = first->full, .writer = true};
+    struct batch_step step = {
+        .db = db, .journal = first->journal, .stop.full = first->full, .writer = true};
     struct batch *rest = NULL;
     bool deposed;
     ftk_status rc;
@@ -490,8 +512,7 @@ batch_run_together(struct batch *first, kiln_db *db)
         rc = writers_run(first, db, &step, &rest);
         if (rc != FTK_OK || rest == first)
             goto out;
-        rc = kiln_txn_commit(step.txn);
-        step.txn = NULL;
+        rc = writers_commit(&step);
     }
     if (rc == FTK_FAILED && first->unreplicated && !first->failed)
         rc = FTK_FAIL(FTK_IN_DOUBT, "the write may or may not have taken effect: %.200s",
@@ -543,7 +564,7 @@ out:
 void
 batch_run(const struct batch *batch, kiln_db *db, struct resp_out out)
 {
-    struct batch_step step = {.db = db, .out = out};
+    struct batch_step step = {.db = db, .journal = batch->journal, .out = out};
     ftk_status rc;
 
     if (batch->writes) {

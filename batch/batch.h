@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * batch/batch.h -- a batch: operations on the records of one database that run as one
- * transaction.  The operations are listed in docs/commands.md.  A batch runs on any thread and on
+ * transaction.  The operations are listed in docs/reference/commands.md.  A batch runs on any thread and on
  * any database.
  */
 #ifndef REPLICATION_BATCH_H
@@ -9,6 +9,7 @@
 
 #include <stdatomic.h>
 
+#include "batch/batch_journal.h"
 #include "ftk/interrupt.h"
 #include "kiln.h"
 #include "protocol/operations.h"
@@ -62,6 +63,9 @@ struct batch {
     uint64_t wall_us; /* the least serial of a part that it prepares */
     /* As in struct server_host.  With it a read waits for a lock, instead of failing at once. */
     void (*await)(kiln_db *db, uint64_t sequence, uint32_t timeout_ms);
+
+    struct batch_journal *journal; /* may be NULL; the first batch's holds for a run */
+    bool has_older_member;         /* a node that may become the leader lacks HOLDER */
 
     kiln_txn *snapshot; /* a reading batch runs in this transaction, and leaves it; may be NULL */
 
@@ -123,6 +127,8 @@ struct batch_pending {
 
 /* Is this checked batch a `FINISH ... SOON`, which may be acknowledged before it has run? */
 bool batch_may_finish_later(const struct batch *batch, struct batch_pending *part_out);
+/* Is this checked batch a RENEW?  It needs no transaction.  `votes_out` borrows its argument. */
+bool batch_renews(const struct batch *batch, struct ftk_span *votes_out);
 /* As batch_run_together, but first commit `parts`, an array of struct batch_pending, in the
  * partition of `place`.  A part that fails stays prepared.  `first` may be NULL. */
 struct batch *batch_run_after(struct ftk_span parts, const struct batch *place, struct batch *first,
@@ -132,6 +138,13 @@ struct batch *batch_run_after(struct ftk_span parts, const struct batch *place, 
 enum batch_part_step { BATCH_PART_COMMIT, BATCH_PART_ABORT, BATCH_PART_RESOLVE };
 void batch_part_run(enum batch_part_step step, struct batch_pending part, const struct batch *place,
                     kiln_db *db, struct ftk_buffer *reply);
+
+/* Set the key of the claim on one value for each part of a global index.  `collations` are those of
+ * the parts.  errors: FTK_INVALID, FTK_UNSUPPORTED (a collation), FTK_NOMEM. */
+struct partition_claim;
+ftk_status batch_claim_key_set(kiln_index index, const kiln_datum *values,
+                               const uint32_t *collations, uint32_t count,
+                               struct partition_claim *claim);
 
 /* Those of a partition, as an array by ascending serial. */
 ftk_status batch_pending_list(kiln_txn *txn, struct ftk_buffer *parts_out);
@@ -234,6 +247,9 @@ struct batch_step {
     struct batch_claims claims;
     struct batch_sql_key sql_key;
     struct ftk_buffer notes; /* for a split, of the batches that have succeeded in `txn` */
+    /* For the journal: the records that those batches and the running one have written. */
+    struct batch_journal *journal;
+    struct ftk_buffer writes;
     const struct partition_schema *schema; /* if set, fields are looked up here, not in `txn` */
     const char *code;                      /* of the error reply; NULL: the name of the status */
     struct batch_page page;

@@ -16,7 +16,8 @@
 #include "protocol/partitions/partition_claim.h"
 
 enum {
-    CHANGES_MAX = 250000,    /* of a batch; 29 bytes each fit its reply */
+    CHANGES_MAX = 250000,    /* of a prepared part; 29 bytes each fit its reply */
+    GATHERED_MAX = 1 << 22,  /* changes in memory, until those that cancel are removed */
     OWNER_SPACE = INT32_MAX, /* of the owner's locks; no container has this number */
 };
 
@@ -107,59 +108,20 @@ batch__claims_release(struct batch_claims *claims)
     *claims = (struct batch_claims){0};
 }
 
+ftk_status
+batch_claim_key_set(kiln_index index, const kiln_datum *values, const uint32_t *collations,
+                    uint32_t count, struct partition_claim *claim)
+{
+    ftk_put_be32(claim->index, index);
+    return index_digest_of(values, collations, count, claim->digest);
+}
+
 /* ---- the batch's own changes ---- */
 
 static int
 digest_compare(const void *a, const void *b)
 {
     return memcmp(a, b, INDEX_DIGEST_BYTES);
-}
-
-/* A value that the record repeats is one claim. */
-ftk_status
-batch__claims_gather(struct batch_step *step, kiln_index index, uint64_t id, bool takes)
-{
-    struct ftk_buffer *digests = &step->claims.digests, *own = &step->claims.own;
-    struct partition_claim claim = {.takes = takes};
-    ftk_status rc;
-
-    ftk_buffer_clear(digests);
-    rc = index_digests_add(step->txn, index, id, digests);
-    if (rc != FTK_OK || digests->size == 0)
-        return rc == FTK_NOTFOUND ? FTK_OK : rc;
-    if ((own->size / sizeof(claim)) + (digests->size / INDEX_DIGEST_BYTES) > CHANGES_MAX)
-        return FTK_FAIL(FTK_TOOBIG,
-                        "a batch writes at most %d values of unique indexes that lack the "
-                        "partition key",
-                        CHANGES_MAX);
-    qsort(digests->bytes, digests->size / INDEX_DIGEST_BYTES, INDEX_DIGEST_BYTES, digest_compare);
-    ftk_put_be32(claim.index, index);
-    ftk_put_be64(claim.id, id);
-    for (size_t at = 0; at < digests->size; at += INDEX_DIGEST_BYTES) {
-        if (at > 0 && digest_compare(claim.digest, digests->bytes + at) == 0)
-            continue;
-        memcpy(claim.digest, digests->bytes + at, INDEX_DIGEST_BYTES);
-        ftk_buffer_add(own, &claim, sizeof(claim));
-    }
-    return ftk_buffer_status(own);
-}
-
-/* The owners of a prepared part's claims have parts of their own, so a replay gathers nothing. */
-ftk_status
-batch__claims_note(struct batch_step *step, uint64_t id, bool takes)
-{
-    const struct global *globals;
-    ftk_status rc = FTK_OK;
-
-    if (!step->rules.has_global || step->locks.mode == BATCH_REPLAYS)
-        return rc;
-    FTK_TRY(globals_load(step));
-    globals = (const void *)step->claims.globals.bytes;
-    for (size_t i = 0; i < step->claims.globals.size / sizeof(*globals); i++)
-        if (globals[i].container == step->container && !globals[i].is_pending)
-            FTK_TRY(batch__claims_gather(step, globals[i].index, id, takes));
-out:
-    return rc;
 }
 
 static int
@@ -188,6 +150,62 @@ own_cancel(struct ftk_buffer *own)
         }
     }
     own->size = kept * sizeof(*claims);
+}
+
+static ftk_status
+changes_refuse(void)
+{
+    return FTK_FAIL(FTK_TOOBIG,
+                    "a transaction changes at most %d values of unique indexes that lack the "
+                    "partition key, in each partition",
+                    CHANGES_MAX);
+}
+
+/* A value that the record repeats is one claim. */
+ftk_status
+batch__claims_gather(struct batch_step *step, kiln_index index, uint64_t id, bool takes)
+{
+    struct ftk_buffer *digests = &step->claims.digests, *own = &step->claims.own;
+    struct partition_claim claim = {.takes = takes};
+    ftk_status rc;
+
+    ftk_buffer_clear(digests);
+    rc = index_digests_add(step->txn, index, id, digests);
+    if (rc != FTK_OK || digests->size == 0)
+        return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    if (own->size / sizeof(claim) > GATHERED_MAX) {
+        own_cancel(own);
+        if (own->size / sizeof(claim) > GATHERED_MAX / 2)
+            return changes_refuse();
+    }
+    qsort(digests->bytes, digests->size / INDEX_DIGEST_BYTES, INDEX_DIGEST_BYTES, digest_compare);
+    ftk_put_be32(claim.index, index);
+    ftk_put_be64(claim.id, id);
+    for (size_t at = 0; at < digests->size; at += INDEX_DIGEST_BYTES) {
+        if (at > 0 && digest_compare(claim.digest, digests->bytes + at) == 0)
+            continue;
+        memcpy(claim.digest, digests->bytes + at, INDEX_DIGEST_BYTES);
+        ftk_buffer_add(own, &claim, sizeof(claim));
+    }
+    return ftk_buffer_status(own);
+}
+
+/* The owners of a prepared part's claims have parts of their own, so a replay gathers nothing. */
+ftk_status
+batch__claims_note(struct batch_step *step, uint64_t id, bool takes)
+{
+    const struct global *globals;
+    ftk_status rc = FTK_OK;
+
+    if (!step->rules.has_global || step->locks.mode == BATCH_REPLAYS)
+        return rc;
+    FTK_TRY(globals_load(step));
+    globals = (const void *)step->claims.globals.bytes;
+    for (size_t i = 0; i < step->claims.globals.size / sizeof(*globals); i++)
+        if (globals[i].container == step->container && !globals[i].is_pending)
+            FTK_TRY(batch__claims_gather(step, globals[i].index, id, takes));
+out:
+    return rc;
 }
 
 static ftk_status
@@ -234,24 +252,34 @@ duplicate_refuse(struct batch_step *step, kiln_index index, uint64_t a, uint64_t
                     info.name, a < b ? a : b, a < b ? b : a);
 }
 
+/* *id_out is 0 if no record has the claim. */
+static ftk_status
+holder_read(struct batch_step *step, kiln_coll coll, const struct partition_claim *claim,
+            uint64_t *id_out)
+{
+    kiln_slice value;
+    ftk_status rc = kiln_get(step->txn, coll, claim, PARTITION_CLAIM_KEY_BYTES, &value);
+
+    *id_out = 0;
+    if (rc == FTK_OK && value.size != sizeof(claim->id))
+        rc = FTK_FAIL(FTK_CORRUPT, "the collection " BATCH_CLAIMS " has an invalid entry");
+    if (rc == FTK_OK)
+        *id_out = ftk_get_be64(value.data);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
 /* Repeating a change has no effect.  Neither has a change of an index that was dropped. */
 static ftk_status
 change_apply(struct batch_step *step, kiln_coll coll, const struct partition_claim *claim)
 {
     kiln_index index = ftk_get_be32(claim->index);
     uint64_t id = ftk_get_be64(claim->id), holder = 0;
-    kiln_slice value;
     ftk_status rc;
 
     if (global_find(&step->claims, index) == NULL)
         return FTK_OK;
     FTK_TRY(claim_lock(step, OWNER_SPACE, claim));
-    rc = kiln_get(step->txn, coll, claim, PARTITION_CLAIM_KEY_BYTES, &value);
-    if (rc == FTK_OK && value.size != sizeof(claim->id))
-        rc = FTK_FAIL(FTK_CORRUPT, "the collection " BATCH_CLAIMS " has an invalid entry");
-    if (rc == FTK_OK)
-        holder = ftk_get_be64(value.data);
-    FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
+    FTK_TRY(holder_read(step, coll, claim, &holder));
     batch__note(step, (struct batch_note){
                           .kind = BATCH_NOTE_KEY,
                           .collection = {(const uint8_t *)BATCH_CLAIMS, strlen(BATCH_CLAIMS)},
@@ -347,6 +375,8 @@ batch__claims_run(struct batch_step *step)
         return FTK_FAIL(FTK_INVALID, "a batch that changes a unique index without the partition "
                                      "key spans partitions, so it cannot have TOKEN");
     FTK_TRY(step->rules.lacks_fields ? FTK_OK : own_check(step));
+    if (own->size / sizeof(struct partition_claim) > CHANGES_MAX)
+        FTK_TRY(changes_refuse());
     resp_bulk(step->out, own->bytes, own->size);
     ftk_buffer_clear(own);
 out:
@@ -390,6 +420,42 @@ batch__claim_run(struct batch_step *step)
         FTK_TRY(claim_receive(step, &claims[i]));
     }
     resp_status(step->out, "CLAIMED");
+out:
+    return rc;
+}
+
+/* HOLDER ""|NONE key.  The claims of an index are exact only while it is committed. */
+ftk_status
+batch__holder_run(struct batch_step *step)
+{
+    const bool checks = batch__is_word(step->arguments[0], "none");
+    const struct ftk_span key = step->arguments[1];
+    struct partition_claim claim = {0};
+    const struct global *global;
+    uint64_t id = 0;
+    kiln_coll coll;
+    bool knows;
+    ftk_status rc;
+
+    if (step->rules.count == 0 || key.size != PARTITION_CLAIM_KEY_BYTES ||
+        (!checks && step->arguments[0].size > 0))
+        return FTK_FAIL(FTK_INVALID, "it is a step of the client's protocol between partitions");
+    memcpy(&claim, key.bytes, key.size);
+    FTK_TRY(globals_load(step));
+    global = global_find(&step->claims, ftk_get_be32(claim.index));
+    knows = global != NULL && !global->is_pending;
+    FTK_TRY(batch__lock(step, (struct batch_lock){OWNER_SPACE, ftk_get_le32(claim.digest), 0}));
+    if ((rc = kiln_coll_open(step->txn, BATCH_CLAIMS, 0, &coll)) != FTK_NOTFOUND)
+        FTK_TRY(rc != FTK_OK ? rc : holder_read(step, coll, &claim, &id));
+    if (checks && (!knows || id != 0))
+        return FTK_FAIL(FTK_CONFLICT, "a record has taken the unique value");
+    if (checks)
+        resp_status(step->out, "OK");
+    else if (knows && !step->batch->has_older_member)
+        resp_integer(step->out, (int64_t)id);
+    else
+        resp_null(step->out);
+    rc = FTK_OK;
 out:
     return rc;
 }

@@ -36,6 +36,15 @@ batch_may_finish_later(const struct batch *batch, struct batch_pending *part_out
     return home >= 0 && home < batch->partition_count && serial > 0;
 }
 
+bool
+batch_renews(const struct batch *batch, struct ftk_span *votes_out)
+{
+    const bool renews = batch->finishes && batch__is_word(batch->arguments[0], "renew");
+
+    *votes_out = renews ? batch->arguments[1] : (struct ftk_span){0};
+    return renews;
+}
+
 static void
 finish_build(struct finish *finish, enum batch_part_step step, struct batch_pending part,
              const struct batch *place)
@@ -56,6 +65,7 @@ finish_build(struct finish *finish, enum batch_part_step step, struct batch_pend
                                    .finishes = true,
                                    .full = place->full,
                                    .turn = place->turn,
+                                   .journal = place->journal,
                                    .out = {&finish->reply, false}};
 }
 

@@ -148,7 +148,7 @@ struct batch_note {
     struct ftk_span collection, key, end;
 };
 
-/* Every change of a partition's records or keys needs a note, or a split may lose it. */
+/* Every change of a partition's records or keys needs a note, for splits and the journal. */
 void batch__note(struct batch_step *step, struct batch_note note);
 ftk_status batch__notes_store(struct batch_step *step); /* step->notes, before the commit */
 
@@ -167,6 +167,7 @@ ftk_status batch__claims_drop(kiln_txn *txn, kiln_index index);
 void batch__claims_release(struct batch_claims *claims);
 ftk_status batch__claims_run(struct batch_step *step);
 ftk_status batch__claim_run(struct batch_step *step);
+ftk_status batch__holder_run(struct batch_step *step);
 
 /* With each new schema state: note the indexes that wait for a backfill. */
 ftk_status batch__backfill_begin(kiln_txn *txn, const struct partition_schema *current,
@@ -221,8 +222,8 @@ void batch__list_close(struct batch_list *list);
 
 /* ---- batch_query.c, batch_sql_pages.c ---- */
 
-/* The queries of a batch share a time limit, which the first call starts.  errors: FTK_TIMEOUT,
- * and those of batch__stop_check. */
+/* The statements of a batch, and the queries of a writer, share a time limit, which the first call
+ * starts.  errors: FTK_TIMEOUT, and those of batch__stop_check. */
 ftk_status batch__time_check(struct batch_step *step);
 ftk_status batch__query_run(struct batch_step *step);
 ftk_status batch__sql_table_run(struct batch_step *step);

@@ -19,7 +19,7 @@ enum {
     PART_BYTES = 16, /* its serial, its home, and the number of its locks */
     LOCK_BYTES = 9,
     PART_ITEMS_MAX = 4096, /* locks of a part, until each further one covers its whole space */
-    PART_LOCKS_MAX = PART_ITEMS_MAX + 256,
+    PART_LOCKS_MAX = 4 * PART_ITEMS_MAX, /* the others are for 6,144 containers and collections */
     ROW_BYTES_MAX = 256 << 10,
 };
 
@@ -66,6 +66,21 @@ batch__locks_load(kiln_txn *txn, kiln_coll coll, struct batch_locks *locks)
     return ftk_buffer_status(&locks->parts);
 }
 
+/* No serial is given twice, so they ascend up to the last one. */
+static inline bool
+parts_are_ordered(const struct batch_locks *locks)
+{
+    struct ftk_reader reader = {.left = ftk_buffer_span(&locks->parts)};
+    struct batch_pending part;
+    struct ftk_span held;
+    uint64_t previous = 0;
+
+    for (; batch__pending_next(&reader, &part, &held); previous = part.serial)
+        if (part.serial <= previous)
+            return false;
+    return !reader.failed && previous <= locks->serial;
+}
+
 ftk_status
 batch__locks_store(kiln_txn *txn, kiln_coll coll, const struct batch_locks *locks)
 {
@@ -80,6 +95,8 @@ batch__locks_store(kiln_txn *txn, kiln_coll coll, const struct batch_locks *lock
     FTK_TRY(ftk_buffer_status(&locks->parts));
     FTK_TRY(ftk_buffer_status(&row));
     FTK_ASSERT(row.size == HEAD_BYTES || row.size >= HEAD_BYTES + PART_BYTES);
+    FTK_ASSERT(locks->split != BATCH_SEALED || locks->parts.size == 0);
+    FTK_DEBUG_ASSERT(parts_are_ordered(locks));
     rc = kiln_put(txn, coll, LOCKS_KEY, strlen(LOCKS_KEY), row.bytes, row.size, 0);
 out:
     ftk_buffer_release(&row);
@@ -102,6 +119,8 @@ batch__locks_grant(struct batch_locks *locks, struct batch_pending part)
     FTK_ASSERT(locks->mode == BATCH_PREPARES && part.serial > locks->serial);
     if (locks->parts.size + locks->wanted.size > ROW_BYTES_MAX)
         return FTK_ANSWER(FTK_NOT_LEADER, "the partition has too many locks");
+    FTK_ASSERT(!locks->drains && locks->split < BATCH_SEALING && !locks->blocked);
+    FTK_ASSERT(locks->wanted.failed || locks->wanted.size % LOCK_BYTES == 0);
     locks->serial = part.serial;
     ftk_buffer_u64(&locks->parts, part.serial);
     ftk_buffer_u32(&locks->parts, part.home);
@@ -293,6 +312,8 @@ batch__operation_lock(const struct batch_operation *operation, struct batch_step
     const struct ftk_span *arguments = step->arguments;
     struct batch_lock lock = {.flags = operation->writes ? BATCH_LOCK_WRITES : 0};
 
+    if (operation->id == BATCH_OP_HOLDER) /* it takes the lock of its claim */
+        return FTK_OK;
     if (operation->scope == BATCH_BY_ID)
         return batch__record_lock(step, step->id, operation->writes);
     if (operation->scope != BATCH_BY_KEY && operation->scope != BATCH_BY_RANGE &&

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * batch/batch_prepare.c -- a partition's side of two-phase commit.  README.md has the protocol,
- * and docs/format.md the rows.
+ * and docs/reference/format.md the rows.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -160,6 +160,9 @@ run_prepare(struct batch_step *step)
     FTK_TRY(kiln_coll_open(step->txn, BATCH_RULES, KILN_COLL_CREATE, &coll));
     FTK_TRY(part_store(step, coll, part.serial));
     FTK_TRY(batch__locks_store(step->txn, coll, locks));
+    /* The rehearsal has left nothing for a split or for the owners of claims. */
+    FTK_ASSERT(locks->notes.size == 0 && step->claims.own.size + step->claims.received.size == 0);
+    FTK_ASSERT(locks->serial == part.serial && oldest_of(locks, part.home) <= part.serial);
     resp_array(step->out, 2);
     resp_integer(step->out, (int64_t)part.serial);
     resp_integer(step->out, (int64_t)oldest_of(locks, part.home));
@@ -199,6 +202,7 @@ part_replay(struct batch_step *step, kiln_coll coll, const uint8_t key[KEY_BYTES
     kiln_slice value;
     ftk_status rc;
 
+    FTK_ASSERT(!step->locks.rehearses && step->locks.split != BATCH_SEALED);
     FTK_TRY(kiln_get(step->txn, coll, key, KEY_BYTES, &value));
     ftk_buffer_add(&row, value.data, value.size);
     FTK_TRY(ftk_buffer_status(&row));
@@ -212,6 +216,7 @@ part_replay(struct batch_step *step, kiln_coll coll, const uint8_t key[KEY_BYTES
     if (reader.failed || !ftk_reader_ended(&step->locks.replayed))
         rc = row_invalid();
 out:
+    FTK_ASSERT(!step->locks.blocked); /* a committed part waits for no lock */
     step->locks.replayed = (struct ftk_reader){0};
     step->arguments = arguments;
     step->out = out;
@@ -296,6 +301,7 @@ decisions_store(struct batch_step *step, const struct decisions *known, uint64_t
 
     if (rc != FTK_OK)
         return rc;
+    FTK_ASSERT(step->text.size % sizeof(uint64_t) == 0 && step->locks.mode == BATCH_OBEYS);
     ftk_put_le64(step->text.bytes, floor > known->floor ? floor : known->floor);
     return kiln_put(step->txn, known->coll, known->key, KEY_BYTES, step->text.bytes,
                     step->text.size, 0);
@@ -347,14 +353,16 @@ out:
     return rc;
 }
 
+/* A server takes RENEW before it gets here (commit_driver.h). */
 static ftk_status
-run_across(struct batch_step *step)
+run_nothing(struct batch_step *step)
 {
     return batch__ok_reply(step, FTK_OK);
 }
 
 const batch_runner batch__commit_runners[BATCH_OPS] = {
-    [BATCH_OP_ACROSS] = run_across,   [BATCH_OP_PREPARE] = run_prepare,
-    [BATCH_OP_DECIDE] = run_decide,   [BATCH_OP_FINISH] = run_finish,
-    [BATCH_OP_RESOLVE] = run_resolve,
+    [BATCH_OP_ACROSS] = run_nothing,       [BATCH_OP_PREPARE] = run_prepare,
+    [BATCH_OP_DECIDE] = run_decide,        [BATCH_OP_FINISH] = run_finish,
+    [BATCH_OP_RESOLVE] = run_resolve,      [BATCH_OP_RENEW] = run_nothing,
+    [BATCH_OP_HOLDER] = batch__holder_run,
 };

@@ -342,11 +342,18 @@ batch__time_check(struct batch_step *step)
     return batch__stop_check(step);
 }
 
+/* A query always ends, so a reader's runs until its client leaves.  A writer's delays others. */
+static ftk_status
+query_time_check(struct batch_step *step)
+{
+    return step->writer ? batch__time_check(step) : batch__stop_check(step);
+}
+
 static int
 is_late(void *step, const kiln_query_stat *stat)
 {
     (void)stat;
-    return batch__time_check(step) != FTK_OK;
+    return query_time_check(step) != FTK_OK;
 }
 
 static void
@@ -514,7 +521,7 @@ batch__query_run(struct batch_step *step)
 
     FTK_TRY(batch__number(step->arguments[2], "a limit", BATCH_LIMIT_MAX, &limit));
     batch__list_open(step, limit, &list);
-    FTK_TRY(batch__time_check(step));
+    FTK_TRY(query_time_check(step));
     FTK_TRY(spec_read(&spec, step->arguments[1]));
     FTK_TRY(query_compile(&spec, &list, &query));
     FTK_TRY(query_start(&spec, &list, query));
@@ -526,7 +533,7 @@ batch__query_run(struct batch_step *step)
     rc = batch__list_end(&list, rc);
 out:
     if (rc == FTK_CANCELED && is_late(step, NULL))
-        rc = batch__time_check(step);
+        rc = query_time_check(step);
     kiln_query_free(query);
     batch__list_close(&list);
     spec_release(&spec);

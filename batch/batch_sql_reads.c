@@ -4,7 +4,12 @@
  *
  * The client fetches the records that a filter selects.  Its commit has the same operation with the
  * digest of those records, which fails if any has been added, changed or deleted since.
+ *
+ * A read that examines many records is *large*, and gets a bookmark (batch_journal.h).  Its check
+ * then examines only the records that were written after the bookmark.  None of them may be among
+ * those that the read has returned, and none may match the filter now.
  */
+#include <stdlib.h>
 #include <string.h>
 
 #include "batch/batch_internal.h"
@@ -15,8 +20,13 @@
 #include "protocol/partitions/partition_page.h"
 #include "sql/sql_partitions.h"
 
-enum { FILTER = 2, DIGEST = 3 }; /* arguments of SQLREAD */
-enum { PATH_FIELDS_MAX = KILN_RECORD_DEPTH_MAX + 1, POINT_LOCKS_MAX = 256, ROWS_AT_ONCE = 256 };
+enum { PLACE = 1, FILTER = 2, DIGEST = 3 }; /* arguments of SQLREAD */
+enum {
+    PATH_FIELDS_MAX = KILN_RECORD_DEPTH_MAX + 1,
+    ROWS_AT_ONCE = 256,
+    LARGE_READS = 256,      /* records and index entries that a large read examines */
+    REPLY_MARGIN = 4 << 10, /* for the rest of a reply */
+};
 
 /* ---- records ---- */
 
@@ -167,8 +177,8 @@ batch_sql_filter_write(const struct sql_filter *filter, struct ftk_buffer *bytes
 /* A decoded filter, as the arguments of a query. */
 struct selection {
     uint32_t count, term_count;
-    kiln_term terms[2 * SQL_MATCHES_MAX + 1];
-    kiln_datum values[SQL_MATCHES_MAX];
+    kiln_term terms[2 * SQL_MATCHES_MAX + 3]; /* with room for selection_narrow */
+    kiln_datum values[SQL_MATCHES_MAX + 1];
     kiln_datum *lists[SQL_MATCHES_MAX]; /* owned */
     kiln_field paths[SQL_MATCHES_MAX][PATH_FIELDS_MAX];
 };
@@ -230,9 +240,20 @@ out:
     return rc;
 }
 
+/* Add the condition that the id is in a list.  The caller sets that value. */
+static kiln_datum *
+selection_narrow(struct selection *selection)
+{
+    selection->terms[selection->term_count++] =
+        (kiln_term){.op = KILN_OP_IN, .parameter = selection->count};
+    if (selection->count > 0)
+        selection->terms[selection->term_count++] = (kiln_term){.op = KILN_OP_AND, .operands = 2};
+    return &selection->values[selection->count++];
+}
+
 /* ---- SQLREAD ---- */
 
-/* A filter that names a few ids or values of the partition key locks those, and any other the
+/* A filter that names ids or values of the partition key locks those, and any other the
  * container.  A write locks both the id and that value, so no matching record can appear. */
 static ftk_status
 selection_lock(struct batch_step *step, const struct selection *selection)
@@ -242,7 +263,7 @@ selection_lock(struct batch_step *step, const struct selection *selection)
         const kiln_datum *list = selection->lists[term->parameter];
         uint32_t size = term->op == KILN_OP_IN ? selection->values[term->parameter].size : 1;
         bool by_id = term->path.count == 0;
-        bool fits = (term->op == KILN_OP_EQ || term->op == KILN_OP_IN) && size <= POINT_LOCKS_MAX &&
+        bool fits = (term->op == KILN_OP_EQ || term->op == KILN_OP_IN) &&
                     (by_id || (term->path.count == 1 && term->path.collation == 0 &&
                                term->path.fields[0] == step->rules.key));
         ftk_status rc = FTK_OK;
@@ -266,89 +287,217 @@ selection_lock(struct batch_step *step, const struct selection *selection)
     return batch__lock(step, (struct batch_lock){step->container, 0, BATCH_LOCK_RANGE});
 }
 
+/* One run of SQLREAD. */
+struct scan {
+    struct batch_step *step;
+    struct selection selection;
+    bool checks;
+    size_t page_bytes; /* the records that follow so many go to `rest`; 0: none do */
+
+    uint64_t digest, matches;
+    uint64_t examined;              /* records and index entries */
+    struct ftk_buffer found, rest;  /* as in the reply */
+    uint64_t rest_id;               /* the last one in `rest` */
+    struct batch_bookmark bookmark; /* all zero: the read is not large */
+};
+
+/* A scan has no time limit, because it always ends.  It stops if its client leaves. */
 static int
-is_late(void *step, const kiln_query_stat *stat)
+scan_progress(void *context, const kiln_query_stat *stat)
 {
-    (void)stat;
-    return batch__time_check(step) != FTK_OK;
+    struct scan *scan = context;
+    struct batch_step *step = scan->step;
+    uint64_t sequence;
+
+    if (scan->page_bytes > 0 && step->journal != NULL && !step->writer &&
+        stat->records_read + stat->entries_read >= LARGE_READS &&
+        kiln_txn_applied(step->txn, &sequence) == KILN_OK)
+        scan->bookmark = batch_journal_keep(step->journal, sequence);
+    return batch__stop_check(step) != FTK_OK;
 }
 
-/* Add a record to the digest, and to `found` unless that is NULL. */
 static ftk_status
-record_take(struct batch_step *step, uint64_t id, uint64_t *digest_inout, struct ftk_buffer *found)
+record_take(struct scan *scan, uint64_t id)
 {
-    ftk_status rc;
+    struct batch_step *step = scan->step;
+    ftk_status rc = FTK_OK;
 
-    ftk_buffer_clear(&step->text);
-    FTK_TRY(kiln_record_get(step->txn, step->container, id, step->records[0]));
-    FTK_TRY(batch_sql_record_write(step->records[0], &step->items, &step->text));
-    *digest_inout += batch_sql_digest(id, ftk_buffer_span(&step->text));
-    if (found == NULL)
-        goto out;
-    if (found->size + step->text.size > BATCH_REPLY_MAX / 2)
-        FTK_TRY(FTK_FAIL(
-            FTK_TOOBIG,
-            "a transaction may read %d MiB of a table in one partition, whatever its LIMIT or "
-            "aggregates; narrow the WHERE clause, or read outside the transaction",
-            BATCH_REPLY_MAX >> 21));
-    ftk_buffer_varint(found, id);
-    partition_span_put(found, ftk_buffer_span(&step->text));
+    scan->matches++;
+    if (scan->page_bytes == 0 || scan->found.size < scan->page_bytes) {
+        ftk_buffer_clear(&step->text);
+        FTK_TRY(kiln_record_get(step->txn, step->container, id, step->records[0]));
+        FTK_TRY(batch_sql_record_write(step->records[0], &step->items, &step->text));
+        scan->digest += batch_sql_digest(id, ftk_buffer_span(&step->text));
+        if (scan->checks)
+            goto out;
+        ftk_buffer_varint(&scan->found, id);
+        partition_span_put(&scan->found, ftk_buffer_span(&step->text));
+    } else {
+        partition_id_step_put(&scan->rest, scan->rest_id, id);
+        scan->rest_id = id;
+    }
+    if (scan->found.size + scan->rest.size > BATCH_REPLY_MAX - REPLY_MARGIN)
+        rc = FTK_FAIL(FTK_TOOBIG,
+                      "a transaction reads too many rows of a table in one partition, whatever its "
+                      "LIMIT or aggregates; narrow the WHERE clause, or read outside the "
+                      "transaction");
 out:
     return rc;
 }
 
 static ftk_status
-records_take(struct batch_step *step, const struct selection *selection, uint64_t *digest_out,
-             struct ftk_buffer *found)
+records_take(struct scan *scan)
 {
+    struct batch_step *step = scan->step;
+    const struct selection *selection = &scan->selection;
     kiln_query_options options = {.size = sizeof(options),
                                   .container = step->container,
                                   .where = selection->terms,
                                   .where_count = selection->term_count,
-                                  .progress = is_late,
-                                  .progress_context = step};
+                                  .progress = scan_progress,
+                                  .progress_context = scan};
     kiln_query_args args = {
         .size = sizeof(args), .values = selection->values, .value_count = selection->count};
+    kiln_query_stat stat = {.size = sizeof(stat)};
     kiln_query *query = NULL;
     kiln_rows rows;
     ftk_status rc;
 
-    *digest_out = 0;
     FTK_TRY(kiln_query_new(step->txn, &options, &query));
     FTK_TRY(kiln_query_start(query, step->txn, &args));
-    while ((rc = kiln_query_next(query, step->txn, ROWS_AT_ONCE, &rows)) == FTK_OK) {
-        FTK_TRY(batch__time_check(step));
+    while ((rc = kiln_query_next(query, step->txn, ROWS_AT_ONCE, &rows)) == FTK_OK)
         for (uint32_t i = 0; i < rows.count; i++)
-            FTK_TRY(record_take(step, rows.ids[i], digest_out, found));
-    }
-    if (rc == FTK_NOTFOUND || rc == FTK_CANCELED)
-        rc = rc == FTK_CANCELED && batch__time_check(step) == FTK_OK ? rc : batch__time_check(step);
+            FTK_TRY(record_take(scan, rows.ids[i]));
+    FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
+    FTK_TRY(kiln_query_stat_get(query, &stat));
+    scan->examined += stat.records_read + stat.entries_read;
+    if (scan_progress(scan, &stat) != 0)
+        rc = batch__stop_check(step);
 out:
     kiln_query_free(query);
+    return rc;
+}
+
+static ftk_status
+changed(void)
+{
+    return FTK_FAIL(FTK_CONFLICT, "the records have changed");
+}
+
+static int
+id_compare(const void *a, const void *b)
+{
+    const uint64_t left = *(const uint64_t *)a, right = *(const uint64_t *)b;
+
+    return (left > right) - (left < right);
+}
+
+/* List the records of the container that were written after a bookmark, also by the running
+ * transaction.  Returns false if they are unknown. */
+static bool
+writes_list(struct batch_step *step, struct batch_bookmark bookmark, struct ftk_buffer *ids)
+{
+    const struct batch_write *own = (const void *)step->writes.bytes;
+    uint64_t sequence;
+
+    if (step->journal == NULL || !step->writer || step->writes.failed ||
+        kiln_txn_applied(step->txn, &sequence) != KILN_OK ||
+        !batch_journal_list(step->journal, bookmark, sequence, step->container, ids))
+        return false;
+    for (size_t i = 0; i < step->writes.size / sizeof(*own); i++)
+        if (own[i].container == step->container)
+            ftk_buffer_add(ids, &own[i].id, sizeof(own[i].id));
+    return !ids->failed;
+}
+
+/* `returned` has the ids that the read has returned. */
+static ftk_status
+writes_check(struct scan *scan, struct ftk_reader *returned, uint64_t *ids, size_t count)
+{
+    kiln_datum *list = selection_narrow(&scan->selection), chunk[ROWS_AT_ONCE];
+    ftk_status rc = FTK_OK;
+
+    if (count == 0)
+        return rc;
+    qsort(ids, count, sizeof(*ids), id_compare);
+    for (uint64_t id = 0; returned->left.size > 0 && !returned->failed;) {
+        id = partition_id_step_get(returned, id);
+        if (bsearch(&id, ids, count, sizeof(*ids), id_compare) != NULL)
+            return changed();
+    }
+    if (returned->failed)
+        return FTK_FAIL(FTK_INVALID, "the ids of the read are malformed");
+    for (size_t next = 0; next < count && scan->matches == 0;) {
+        *list = (kiln_datum){KILN_DATUM_LIST, 0, .list = chunk};
+        for (; next < count && list->size < ROWS_AT_ONCE; next++)
+            if (next == 0 || ids[next] != ids[next - 1])
+                chunk[list->size++] = (kiln_datum){KILN_DATUM_ID, .integer = (int64_t)ids[next]};
+        FTK_TRY(list->size > 0 ? records_take(scan) : FTK_OK);
+    }
+    if (scan->matches > 0)
+        rc = changed();
+out:
+    return rc;
+}
+
+static ftk_status
+read_check(struct scan *scan)
+{
+    struct ftk_reader expected = {.left = scan->step->arguments[DIGEST]};
+    const uint64_t digest = ftk_reader_u64(&expected);
+    struct batch_bookmark bookmark = {.journal = ftk_reader_u64(&expected)};
+    struct ftk_buffer ids = {0};
+    ftk_status rc;
+
+    bookmark.sequence = ftk_reader_u64(&expected);
+    if (!expected.failed && writes_list(scan->step, bookmark, &ids))
+        rc = writes_check(scan, &expected, (void *)ids.bytes, ids.size / sizeof(uint64_t));
+    else if ((rc = records_take(scan)) == FTK_OK && scan->digest != digest)
+        rc = changed();
+    ftk_buffer_release(&ids);
+    return batch__number_reply(scan->step, rc, &scan->examined);
+}
+
+/* A client of an earlier release asks for no page, and expects only the records. */
+static ftk_status
+read_reply(struct scan *scan)
+{
+    const struct ftk_span place = scan->step->arguments[PLACE];
+    const struct resp_out out = scan->step->out;
+    uint8_t bookmark[2 * sizeof(uint64_t)];
+    ftk_status rc;
+
+    scan->page_bytes = place.size == sizeof(uint32_t) ? ftk_get_le32(place.bytes) : 0;
+    FTK_TRY(records_take(scan));
+    FTK_TRY(ftk_buffer_status(&scan->found));
+    FTK_TRY(ftk_buffer_status(&scan->rest));
+    if (scan->page_bytes > 0)
+        resp_array(out, 3);
+    resp_bulk(out, scan->found.bytes, scan->found.size);
+    if (scan->page_bytes == 0)
+        goto out;
+    ftk_put_le64(bookmark, scan->bookmark.journal);
+    ftk_put_le64(bookmark + sizeof(uint64_t), scan->bookmark.sequence);
+    resp_bulk(out, scan->rest.bytes, scan->rest.size);
+    resp_bulk(out, bookmark, scan->bookmark.journal != 0 ? sizeof(bookmark) : 0);
+out:
     return rc;
 }
 
 ftk_status
 batch_sql_read_run(struct batch_step *step)
 {
-    struct ftk_reader expected = {.left = step->arguments[DIGEST]};
-    bool checks = expected.left.size > 0;
-    struct selection selection = {0};
-    struct ftk_buffer found = {0};
-    uint64_t digest;
+    struct scan scan = {.step = step, .checks = step->arguments[DIGEST].size > 0};
     ftk_status rc;
 
-    FTK_TRY(selection_read(step->arguments[FILTER], &selection));
-    FTK_TRY(selection_lock(step, &selection));
-    FTK_TRY(records_take(step, &selection, &digest, checks ? NULL : &found));
-    FTK_TRY(ftk_buffer_status(&found));
-    if (checks && ftk_reader_u64(&expected) != digest)
-        FTK_TRY(FTK_FAIL(FTK_CONFLICT, "the records have changed"));
-    resp_bulk(step->out, found.bytes, found.size);
+    FTK_TRY(selection_read(step->arguments[FILTER], &scan.selection));
+    FTK_TRY(selection_lock(step, &scan.selection));
+    rc = scan.checks ? read_check(&scan) : read_reply(&scan);
 out:
     for (uint32_t i = 0; i < SQL_MATCHES_MAX; i++)
-        ftk_free(selection.lists[i]);
-    ftk_buffer_release(&found);
+        ftk_free(scan.selection.lists[i]);
+    ftk_buffer_release(&scan.found);
+    ftk_buffer_release(&scan.rest);
     return rc;
 }
 

@@ -33,6 +33,9 @@ batch__note(struct batch_step *step, struct batch_note note)
 {
     struct ftk_buffer *row = &step->locks.notes;
 
+    if (step->journal != NULL && note.kind == BATCH_NOTE_RECORD)
+        ftk_buffer_add(&step->writes, &(struct batch_write){note.id, note.container, 0},
+                       sizeof(struct batch_write));
     if (step->locks.split == BATCH_UNSPLIT || step->locks.rehearses)
         return;
     FTK_ASSERT(step->locks.split != BATCH_SEALED);

@@ -15,21 +15,23 @@
 #include "ftk/mem.h"
 #include "protocol/partitions/partition_claim.h"
 
-/* A round must end within the ten seconds after which the partitions undo the change. */
-enum { FETCH_MS = 2000, SEND_MS = 7000, LOOK_MS = 20 };
+/* A round should end within the ten seconds after which the partitions undo the change, also if one
+ * is down.  But it may just be slow, so each timeout gives the steps of the next round more time. */
+enum { FETCH_MS = 2000, SEND_MS = 7000, MORE_MS = 1000, LOOK_MS = 20 };
 
 struct backfill {
     struct client_call call;
     uint32_t index;
     uint64_t *from;                     /* by partition: the id of its next record; 0: it is done */
     char duplicate[FTK_ERROR_TEXT_MAX]; /* an owner's error; or empty */
+    uint64_t timeouts;                  /* of its rounds */
     bool ended;
 };
 
 static uint64_t
 step_deadline(const struct backfill *backfill, uint64_t step_ms)
 {
-    uint64_t ms = client__now_ms() + step_ms;
+    uint64_t ms = client__now_ms() + step_ms + backfill->timeouts * MORE_MS;
 
     return ms < backfill->call.deadline_ms ? ms : backfill->call.deadline_ms;
 }
@@ -131,6 +133,7 @@ index_fill(struct backfill *backfill, struct client_exchange *exchange,
         backfill->from[p] = 1;
     while (!backfill->ended && !change->done && rc == FTK_OK) {
         rc = round_run(backfill);
+        backfill->timeouts += rc == FTK_TIMEOUT;
         rc = rc == FTK_EXISTS || rc == FTK_TIMEOUT ? FTK_OK : rc;
         client__exchange_turn(exchange, false);
     }

@@ -14,6 +14,7 @@ client__claims_open(struct client_claims *claims, const struct partition_map *ma
 
     *claims = (struct client_claims){.map = map};
     FTK_TRY(FTK_NEW_ARRAY(&claims->changes, map->partition_count));
+    FTK_TRY(FTK_NEW_ARRAY(&claims->unheld, map->partition_count));
     rc = FTK_NEW_ARRAY(&claims->jobs, map->partition_count);
 out:
     return rc;
@@ -37,17 +38,55 @@ client__claims_add(struct client_claims *claims, const kiln_reply *changes)
     return rc;
 }
 
+ftk_status
+client__claims_expect(struct client_claims *claims, struct ftk_span keys)
+{
+    ftk_status rc = FTK_OK;
+
+    FTK_ASSERT(keys.size % PARTITION_CLAIM_KEY_BYTES == 0);
+    for (size_t at = 0; rc == FTK_OK && at < keys.size; at += PARTITION_CLAIM_KEY_BYTES) {
+        const struct ftk_span key = {keys.bytes + at, PARTITION_CLAIM_KEY_BYTES};
+        struct ftk_buffer *owned = &claims->unheld[partition_map_of_key(claims->map, key)];
+
+        ftk_buffer_add(owned, key.bytes, key.size);
+        rc = ftk_buffer_status(owned);
+    }
+    return rc;
+}
+
+/* A HOLDER counts less than four times its key.  The last word of a batch has the votes. */
+ftk_status
+client__claims_check(const struct client_claims *claims)
+{
+    for (uint32_t p = 0; p < claims->map->partition_count; p++)
+        if (claims->changes[p].size + 4 * claims->unheld[p].size >
+            PARTITION_CLAIM_BATCH_BYTES_MAX - CLIENT_BATCH_BYTES_MAX)
+            return FTK_FAIL(FTK_TOOBIG,
+                            "a transaction uses too many values of unique indexes that lack the "
+                            "partition key; the limit is %d MiB of claims for each partition",
+                            (PARTITION_CLAIM_BATCH_BYTES_MAX - CLIENT_BATCH_BYTES_MAX) >> 20);
+    return FTK_OK;
+}
+
 struct client_job *
 client__claims_job(struct client_claims *claims, uint32_t owner, uint64_t deadline_ms)
 {
     const struct ftk_span words[] = {client__text("CLAIM"),
                                      ftk_buffer_span(&claims->changes[owner])};
+    const struct ftk_buffer *unheld = &claims->unheld[owner];
     struct client_job *job = &claims->jobs[owner];
 
     FTK_ASSERT(owner < claims->map->partition_count && job->part.words == 0);
-    *job = (struct client_job){.partition = owner, .deadline_ms = deadline_ms};
+    *job =
+        (struct client_job){.partition = owner, .part.is_claims = true, .deadline_ms = deadline_ms};
     client__part_words(&job->part, words, 2);
-    job->part.operations = 1;
+    job->part.operations = 1 + unheld->size / PARTITION_CLAIM_KEY_BYTES;
+    for (size_t at = 0; at < unheld->size; at += PARTITION_CLAIM_KEY_BYTES)
+        client__part_words(&job->part,
+                           (struct ftk_span[]){client__text("HOLDER"),
+                                               client__text("NONE"),
+                                               {unheld->bytes + at, PARTITION_CLAIM_KEY_BYTES}},
+                           3);
     return job;
 }
 
@@ -56,9 +95,11 @@ client__claims_close(struct client_claims *claims)
 {
     for (uint32_t p = 0; claims->jobs != NULL && p < claims->map->partition_count; p++) {
         ftk_buffer_release(&claims->changes[p]);
+        ftk_buffer_release(&claims->unheld[p]);
         client__job_release(&claims->jobs[p]);
     }
     ftk_free(claims->changes);
+    ftk_free(claims->unheld);
     ftk_free(claims->jobs);
     *claims = (struct client_claims){0};
 }

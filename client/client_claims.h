@@ -9,13 +9,18 @@
 struct client_claims {
     const struct partition_map *map;
     struct ftk_buffer *changes; /* by owner */
+    struct ftk_buffer *unheld;  /* likewise: the keys of claims that must have no holder */
     struct client_job *jobs;    /* likewise */
 };
 
 ftk_status client__claims_open(struct client_claims *claims, const struct partition_map *map);
 /* Take the changes that a partition has reported.  errors: FTK_CORRUPT, FTK_NOMEM. */
 ftk_status client__claims_add(struct client_claims *claims, const kiln_reply *changes);
-/* Build the owner's job, whose one operation is CLAIM.  Call it once for an owner. */
+/* Take the keys of claims that must have no holder.  errors: FTK_NOMEM. */
+ftk_status client__claims_expect(struct client_claims *claims, struct ftk_span keys);
+/* Can every owner take its job?  errors: FTK_TOOBIG. */
+ftk_status client__claims_check(const struct client_claims *claims);
+/* Build the owner's job: CLAIM, and a HOLDER for each of those keys.  Call it once for an owner. */
 struct client_job *client__claims_job(struct client_claims *claims, uint32_t owner,
                                       uint64_t deadline_ms);
 void client__claims_close(struct client_claims *claims);

@@ -9,6 +9,11 @@
  * In a commit *with claims*, the home's operations are prepared too, because each part must report
  * its claims before the decision.  The owners of those are prepared next, and the home decides with
  * the claims that it owns.
+ *
+ * The prepares and the decision may take the whole time of the call.  Meanwhile the client *renews*
+ * the prepared parts at the home, which would otherwise take it for dead and abort them.  It stops
+ * once a job is *stalled*: no leader has worked on it for a while.  Locks in healthy partitions
+ * thus do not wait for one that is down, or for a schema change that waits for them.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -17,8 +22,14 @@
 #include "ftk/mem.h"
 
 enum {
-    PHASE_MS = 2000, /* for the prepares, and for the finishes */
-    GRACE_MS = 100,  /* that the finishes may take beyond the call's deadline */
+    RENEW_MS = 400,    /* between renewals; a fifth of the time for which one holds */
+    STALL_MS = 2000,   /* from a job's first refusal until it can count as stalled */
+    FINISH_MS = 2000,  /* then the finishes are left to the partitions' leaders */
+    GRACE_MS = 100,    /* that the finishes may take beyond the call's deadline */
+    COSTLY_MS = 100,   /* an attempt that has taken so long is worth waiting for a lock */
+    COSTLY_PARTS = 16, /* and so is one with so many parts */
+    STEP_BYTES = CLIENT_HEAD_BYTES + 128, /* that the head and a step add to a part */
+    VOTE_BYTES = 20,
 };
 
 struct attempt {
@@ -31,6 +42,14 @@ struct attempt {
     struct partition_vote *votes; /* serial 0: it is not prepared */
     struct client_job *decider;   /* the home's job, which ends with DECIDE */
     struct client_claims claims;
+
+    uint64_t start_ms;
+    uint64_t patience_ms; /* until when it waits for locks; 0: it has met none */
+    unsigned waits;
+
+    struct client_exchange renewing;
+    struct client_job renewal;
+    uint64_t renew_ms; /* when the next renewal is due; UINT64_MAX: a job is stalled */
 };
 
 static void
@@ -70,9 +89,116 @@ reply_replace(struct client_job *job, kiln_reply *reply)
     job->reply = reply;
 }
 
+static void
+vote_take(struct attempt *attempt, uint32_t i)
+{
+    const struct client_job *job = attempt->parts[i];
+    const kiln_reply *pair = job->done ? pair_of(job, job->part.operations, KILN_REPLY_INT) : NULL;
+
+    if (pair != NULL && attempt->votes[i].serial == 0)
+        attempt->votes[i] = (struct partition_vote){job->partition, (uint64_t)pair[0].integer,
+                                                    (uint64_t)pair[1].integer};
+}
+
+/* ---- waiting ---- */
+
+/* The reply does not matter.  A node of an earlier release refuses the operation. */
+static void
+parts_renew(struct attempt *attempt)
+{
+    struct client_job *job = &attempt->renewal;
+    struct ftk_buffer votes = {0};
+
+    if (attempt->renewing.pending > 0)
+        client__exchange_turn(&attempt->renewing, false);
+    if (attempt->renewing.pending > 0 || client__now_ms() < attempt->renew_ms)
+        return;
+    for (uint32_t i = 0; i < attempt->count; i++) {
+        vote_take(attempt, i);
+        if (attempt->votes[i].serial != 0)
+            partition_vote_write(attempt->votes[i], &votes);
+    }
+    if (votes.size > 0 && !votes.failed) {
+        attempt->renew_ms = client__now_ms() + RENEW_MS;
+        client__job_release(job);
+        *job = (struct client_job){.partition = attempt->commit->home,
+                                   .deadline_ms = client__now_ms() + STALL_MS};
+        name_add(&job->part, "RENEW");
+        client__part_words(&job->part, (struct ftk_span[]){ftk_buffer_span(&votes)}, 1);
+        client__exchange_add(&attempt->renewing, job);
+        client__exchange_turn(&attempt->renewing, false);
+    }
+    ftk_buffer_release(&votes);
+}
+
+/* Does the job wait for its fields, or for a node that takes it? */
+static bool
+is_refused(const struct client_job *job)
+{
+    for (uint32_t i = 0; i < job->route.count; i++)
+        if (!job->route.attempts[i].is_probe)
+            return false;
+    return job->defining || job->route.failures > 0;
+}
+
+/* Run an exchange of prepares, or of the decision.  A stalled prepare ends the attempt, but a
+ * decision must go on, because it may have been made. */
+static void
+jobs_await(struct attempt *attempt, struct client_exchange *exchange)
+{
+    while (exchange->pending > 0 && attempt->call->snapshot == NULL) {
+        client__exchange_turn(exchange, true);
+        for (struct client_job *job = exchange->first; job != NULL; job = job->next) {
+            if (job == exchange->fetch || job == exchange->define || !is_refused(job))
+                continue;
+            if (job->refused_ms == 0)
+                job->refused_ms = client__now_ms();
+            if (client__now_ms() >= job->refused_ms + STALL_MS)
+                attempt->renew_ms = UINT64_MAX;
+        }
+        for (struct client_job *job = exchange->first;
+             attempt->renew_ms == UINT64_MAX && attempt->decider == NULL && job != NULL;
+             job = job->next)
+            job->deadline_ms = 0;
+        if (exchange->pending > 0)
+            parts_renew(attempt);
+        exchange->canceled |= attempt->renewing.canceled;
+    }
+    client__exchange_finish(exchange);
+}
+
+static bool
+is_locked_out(const struct client_job *job)
+{
+    return client__reply_is(job->reply, "LOCKED") && !job->route.in_doubt &&
+           job->original.words == 0;
+}
+
+/*
+ * A job has met a lock.  Returns true after a pause, if it is to be sent again.
+ *
+ * A large attempt would rarely find all its partitions free at once.  So it keeps its parts, for as
+ * long again as it has taken so far.  Of two such attempts that want the same partitions, only the
+ * one that has the first part waits.
+ */
+static bool
+lock_await(struct attempt *attempt)
+{
+    const uint64_t now_ms = client__now_ms(), spent_ms = now_ms - attempt->start_ms;
+
+    if (attempt->patience_ms == 0)
+        attempt->patience_ms =
+            now_ms + (spent_ms >= COSTLY_MS || attempt->count >= COSTLY_PARTS ? spent_ms : 0);
+    if (attempt->votes[0].serial == 0 || now_ms >= attempt->patience_ms ||
+        attempt->renew_ms == UINT64_MAX || !client__back_off(attempt->call, attempt->waits++))
+        return false;
+    parts_renew(attempt);
+    return true;
+}
+
 /* ---- the other partitions ---- */
 
-/* A prepare's short deadline may have ended it, or the definition of its fields. */
+/* A stall may have ended the prepare, or the definition of its fields. */
 static bool
 may_succeed_later(const kiln_reply *error)
 {
@@ -80,14 +206,40 @@ may_succeed_later(const kiln_reply *error)
            (error != NULL && (error->status == KILN_TIMEOUT || error->status == KILN_IN_DOUBT));
 }
 
+/* Send the parts from `first` on that have no vote.  Returns true if some have met a lock, and the
+ * others are prepared. */
+static bool
+parts_send(struct attempt *attempt, uint32_t first)
+{
+    struct client_exchange exchange = {.call = attempt->call};
+    uint32_t missing = 0, locked = 0;
+
+    for (uint32_t i = first; i < attempt->count; i++) {
+        struct client_job *job = attempt->parts[i];
+
+        if (attempt->votes[i].serial != 0)
+            continue;
+        if (job->done)
+            client__job_rewind(job);
+        client__exchange_add(&exchange, job);
+    }
+    jobs_await(attempt, &exchange);
+    for (uint32_t i = first; i < attempt->count; i++) {
+        vote_take(attempt, i);
+        missing += attempt->votes[i].serial == 0;
+        locked += is_locked_out(attempt->parts[i]);
+    }
+    FTK_ASSERT(locked <= missing);
+    return locked > 0 && locked == missing;
+}
+
 /* A prepare needs no request id: one that runs twice leaves a part that the home never commits. */
 static void
 parts_prepare(struct attempt *attempt, uint32_t first)
 {
-    struct client_exchange exchange = {.call = attempt->call};
     struct client_commit *commit = attempt->commit;
-    uint64_t deadline_ms = client__now_ms() + PHASE_MS;
 
+    FTK_ASSERT(commit->failed == NULL && attempt->decider == NULL);
     for (uint32_t i = first; i < attempt->count; i++) {
         struct client_job *job = attempt->parts[i];
 
@@ -96,19 +248,14 @@ parts_prepare(struct attempt *attempt, uint32_t first)
         name_add(&job->part, "PREPARE");
         number_add(&job->part, commit->home);
         job->part.writes = false;
-        job->deadline_ms = deadline_ms < job->deadline_ms ? deadline_ms : job->deadline_ms;
-        client__exchange_add(&exchange, job);
     }
-    client__exchange_finish(&exchange);
+    while (parts_send(attempt, first) && lock_await(attempt))
+        continue;
     for (uint32_t i = first; i < attempt->count; i++) {
         struct client_job *job = attempt->parts[i];
-        const kiln_reply *pair = pair_of(job, job->part.operations, KILN_REPLY_INT);
 
-        if (pair != NULL) {
-            attempt->votes[i] = (struct partition_vote){job->partition, (uint64_t)pair[0].integer,
-                                                        (uint64_t)pair[1].integer};
+        if (attempt->votes[i].serial != 0)
             continue;
-        }
         if (job->reply != NULL && job->reply->status == KILN_OK)
             reply_replace(job, client__reply_error("CORRUPT the reply does not fit the batch"));
         if (commit->failed == NULL || (commit->again && !may_succeed_later(job->reply))) {
@@ -132,6 +279,8 @@ owners_prepare(struct attempt *attempt)
         ftk_status rc = client__claims_add(claims, changes);
 
         changes->size = 0;
+        if (rc == FTK_OK && i + 1 == attempt->given)
+            rc = client__claims_check(claims);
         if (rc != FTK_OK) {
             reply_replace(
                 job, client__reply_error("%s %s", ftk_status_name(rc), ftk_error_last()->text));
@@ -140,7 +289,7 @@ owners_prepare(struct attempt *attempt)
         }
     }
     for (uint32_t p = 0; p < claims->map->partition_count; p++)
-        if (claims->changes[p].size > 0 && p != attempt->commit->home)
+        if (claims->changes[p].size + claims->unheld[p].size > 0 && p != attempt->commit->home)
             attempt->parts[attempt->count++] =
                 client__claims_job(claims, p, attempt->call->deadline_ms);
     parts_prepare(attempt, attempt->given);
@@ -151,9 +300,13 @@ static void
 parts_finish(struct attempt *attempt, const char *outcome)
 {
     struct client_exchange exchange = {.call = attempt->call};
-    uint64_t deadline_ms = client__now_ms() + PHASE_MS;
+    uint64_t deadline_ms = client__now_ms() + FINISH_MS;
     struct client_job *jobs;
 
+    /* Parts commit only with the home, and are aborted only if it cannot commit them any more. */
+    FTK_ASSERT(attempt->decider->done || strcmp(outcome, "ABORT") == 0);
+    FTK_ASSERT(attempt->commit->failed == NULL ||
+               (strcmp(outcome, "ABORT") == 0 && !attempt->decider->route.in_doubt));
     if (deadline_ms > attempt->call->deadline_ms + GRACE_MS)
         deadline_ms = attempt->call->deadline_ms + GRACE_MS;
     if (FTK_NEW_ARRAY(&jobs, attempt->count) != FTK_OK)
@@ -224,7 +377,14 @@ decide_send(struct attempt *attempt, struct client_job *job, const struct ftk_sp
     client__part_words(&job->part, arguments, 2);
     job->part.writes = attempt->commit->writes;
     attempt->call->id_client = attempt->id_client;
-    (void)client__job_run(attempt->call, job);
+    do {
+        struct client_exchange exchange = {.call = attempt->call};
+
+        if (job->done)
+            client__job_rewind(job);
+        client__exchange_add(&exchange, job);
+        jobs_await(attempt, &exchange);
+    } while (arguments[0].size > 0 && is_locked_out(job) && lock_await(attempt));
     attempt->call->id_client = (struct ftk_span){0};
     if (!attempt->commit->claims && client__claims_wanted(job->reply))
         reply_replace(job, client__reply_error("UNCLAIMED the transaction changes claims"));
@@ -247,8 +407,13 @@ home_decide(struct attempt *attempt)
     struct ftk_buffer votes = {0}, replies = {0};
     const kiln_reply *echo;
 
-    for (uint32_t i = 0; i < attempt->count; i++)
+    for (uint32_t i = 0; i < attempt->count; i++) {
+        /* The home decides only once every other part holds its locks. */
+        FTK_ASSERT(attempt->votes[i].serial != 0);
+        FTK_ASSERT(attempt->votes[i].partition == attempt->parts[i]->partition);
+        FTK_ASSERT(attempt->votes[i].partition != commit->home || commit->claims);
         partition_vote_write(attempt->votes[i], &votes);
+    }
     replies_pack(attempt, &replies);
     home->part.bytes.failed |= votes.failed || replies.failed;
     echo = decide_send(attempt, home,
@@ -277,6 +442,7 @@ home_recall(struct attempt *attempt)
     struct client_job *home = attempt->decider;
     size_t operations = home->part.operations + 1;
 
+    attempt->renew_ms = UINT64_MAX; /* the parts are aborted */
     client__part_release(&home->part);
     if (decide_send(attempt, home, (struct ftk_span[2]){{0}}, operations) != NULL) {
         commit->failed = NULL;
@@ -318,32 +484,33 @@ part_insert(struct attempt *attempt, struct client_job *job)
     attempt->parts[at] = job;
 }
 
+/* A part that is too large is refused here, before any other takes a lock. */
 static ftk_status
 parts_list(struct attempt *attempt)
 {
     const struct client_commit *commit = attempt->commit;
     const struct partition_map *map = attempt->call->map;
-    size_t cost = 0, capacity = (size_t)(commit->claims ? 2 : 1) * map->partition_count;
-    uint32_t touched = 0;
+    const size_t capacity = (size_t)(commit->claims ? 2 : 1) * map->partition_count;
     ftk_status rc;
 
     FTK_TRY(ftk_zalloc_array(sizeof(void *), capacity, (void **)&attempt->parts));
     FTK_TRY(FTK_NEW_ARRAY(&attempt->votes, capacity));
-    if (commit->claims)
+    FTK_ASSERT(commit->claims || commit->unheld.size == 0);
+    if (commit->claims) {
         FTK_TRY(client__claims_open(&attempt->claims, map));
+        FTK_TRY(client__claims_expect(&attempt->claims, commit->unheld));
+        FTK_TRY(client__claims_check(&attempt->claims));
+    }
     for (uint32_t p = 0; p < map->partition_count; p++) {
         if (commit->jobs[p] == NULL)
             continue;
-        cost += commit->jobs[p]->part.cost;
-        if (++touched > CLIENT_ACROSS_PARTITIONS_MAX)
-            FTK_TRY(FTK_FAIL(FTK_TOOBIG, "a transaction may touch %d partitions",
-                             CLIENT_ACROSS_PARTITIONS_MAX));
+        FTK_TRY(client__cost_check(commit->jobs[p]->part.cost + STEP_BYTES +
+                                   (p == commit->home ? capacity * VOTE_BYTES : 0)));
         if (p != commit->home || commit->claims)
             part_insert(attempt, commit->jobs[p]);
     }
     attempt->given = attempt->count;
     FTK_ASSERT(attempt->count > 0 && commit->jobs[commit->home] != NULL);
-    rc = client__cost_check(cost);
 out:
     return rc;
 }
@@ -370,7 +537,12 @@ failure_pass(struct attempt *attempt)
 ftk_status
 client__commit(struct client_call *call, struct client_commit *commit)
 {
-    struct attempt attempt = {.call = call, .commit = commit};
+    const uint64_t now_ms = client__now_ms();
+    struct attempt attempt = {.call = call,
+                              .commit = commit,
+                              .start_ms = now_ms,
+                              .renewing.call = call,
+                              .renew_ms = now_ms + RENEW_MS};
     const struct client_call given = *call;
     ftk_status rc;
 
@@ -394,7 +566,14 @@ client__commit(struct client_call *call, struct client_commit *commit)
             home_recall(&attempt);
     }
     failure_pass(&attempt);
+    /* Only an attempt that has surely not committed is repeated. */
+    FTK_ASSERT(!commit->again || commit->failed != NULL);
+    FTK_ASSERT(!commit->again || attempt.decider->reply == NULL ||
+               (attempt.decider->reply->status != KILN_OK &&
+                attempt.decider->reply->status != KILN_IN_DOUBT));
 out:
+    client__exchange_release(&attempt.renewing);
+    client__job_release(&attempt.renewal);
     client__claims_close(&attempt.claims);
     ftk_free((void *)attempt.parts);
     ftk_free(attempt.votes);

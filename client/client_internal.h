@@ -24,10 +24,8 @@ enum {
     CLIENT_ID_BYTES = 16, /* random */
     CLIENT_CLUSTER_BYTES = 33,
     CLIENT_TABLES_MAX = 64,
-    CLIENT_SCHEMA_AGE_MS = 1000,       /* of the map with which a read of a range is planned */
-    CLIENT_ACROSS_PARTITIONS_MAX = 64, /* of one transaction */
-    CLIENT_ACROSS_PIECES_MAX = 1000,   /* its operations and binary records */
-    CLIENT_SPREAD_RUN = 16,            /* consecutive new records that go to one partition */
+    CLIENT_SCHEMA_AGE_MS = 1000, /* of the map with which a read of a range is planned */
+    CLIENT_SPREAD_RUN = 16,      /* consecutive new records that go to one partition */
 };
 
 /* ---- the client: client_open.c, client_map.c ---- */
@@ -237,7 +235,8 @@ uint32_t client__spread(struct client_divider *divider, kiln_client *client);
 struct client_part {
     struct ftk_buffer bytes; /* CLIENT_HEAD_BYTES for the head, and then the words */
     size_t words, operations;
-    size_t cost; /* as a node counts it */
+    size_t cost;    /* as a node counts it */
+    bool is_claims; /* it begins with CLAIM, so it may exceed CLIENT_BATCH_BYTES_MAX */
     bool writes;
     struct ftk_buffer load; /* the container and the records of a LOAD that can still grow */
     size_t load_name_size, load_tag;
@@ -284,13 +283,14 @@ struct client_job {
     uint64_t sequence;
     kiln_reply *fenced; /* the error that the fence in `part` is to confirm */
     bool met_split;
-    struct client_part original;    /* the request, once a fence has replaced it */
-    bool is_trial;                  /* of a silent partition */
-    bool defining;                  /* it waits for the exchange's `define` */
-    uint64_t defining_ms;           /* but not beyond this time */
-    uint32_t definitions;           /* attempts that defined no missing field */
-    uint64_t missing;               /* a hash of its last NOFIELD */
-    uint32_t rejections;            /* by nodes that refuse the certificate or password */
+    struct client_part original; /* the request, once a fence has replaced it */
+    bool is_trial;               /* of a silent partition */
+    bool defining;               /* it waits for the exchange's `define` */
+    uint64_t defining_ms;        /* but not beyond this time */
+    uint64_t refused_ms;         /* for client_commit.c: when it first waited for that or a node */
+    uint32_t definitions;        /* attempts that defined no missing field */
+    uint64_t missing;            /* a hash of its last NOFIELD */
+    uint32_t rejections;         /* by nodes that refuse the certificate or password */
     char cause[FTK_ERROR_TEXT_MAX]; /* why the last attempt failed */
 };
 
@@ -316,6 +316,8 @@ void client__exchange_turn(struct client_exchange *exchange, bool waits);
 void client__exchange_finish(struct client_exchange *exchange);
 /* Abandon the jobs that are not done. */
 void client__exchange_release(struct client_exchange *exchange);
+/* Prepare a job that is done, and has had no effect, to be added to an exchange again. */
+void client__job_rewind(struct client_job *job);
 /* Run one reading job.  Returns the status of its reply. */
 ftk_status client__job_run(struct client_call *call, struct client_job *job);
 void client__job_release(struct client_job *job);
@@ -439,12 +441,13 @@ ftk_status client__job_redo(const struct client_call *call, struct client_job *j
 ftk_status client__across(struct client_call *call, const struct ftk_span *words, size_t count,
                           bool lenient, uint32_t home, kiln_reply **reply_out);
 
-/* client_commit.c: one attempt at that transaction.  The caller sets the first four members. */
+/* client_commit.c: one attempt at that transaction.  The caller sets the first five members. */
 struct client_commit {
     struct client_job **jobs; /* by partition, not sent yet; NULL: it has no part */
     uint32_t home;
     bool writes;
-    bool claims; /* it commits with claims; an attempt sets this if the next one must */
+    bool claims;            /* it commits with claims; an attempt sets this if the next one must */
+    struct ftk_span unheld; /* with claims: the keys of those that must have no holder */
 
     struct client_job *failed; /* its reply is the error; NULL: committed, and all have replies */
     bool again;                /* that error has had no effect, and may not recur */

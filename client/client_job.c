@@ -206,6 +206,18 @@ client__job_release(struct client_job *job)
     job->reply = job->fenced = NULL;
 }
 
+void
+client__job_rewind(struct client_job *job)
+{
+    FTK_ASSERT(job->done && job->slot == 0 && !job->route.in_doubt && job->original.words == 0);
+    kiln_client_reply_free(job->reply);
+    *job = (struct client_job){.command = job->command,
+                               .partition = job->partition,
+                               .generation = job->generation,
+                               .part = job->part,
+                               .deadline_ms = job->deadline_ms};
+}
+
 /* ---- errors that are not the outcome yet ---- */
 
 /* Define the fields that a NOFIELD lists.  Other jobs wait for the same definition. */

@@ -148,13 +148,14 @@ cost_add(struct client_part *part, const struct ftk_span *words, size_t count)
         part->cost += CLIENT_WORD_BYTES + words[i].size;
 }
 
-/* A part that is too large only counts its words, so its memory is bounded. */
+/* A part that is too large only counts its words, so its memory is bounded.  The caller checks the
+ * size of claims. */
 void
 client__part_words(struct client_part *part, const struct ftk_span *words, size_t count)
 {
     load_end(part);
     cost_add(part, words, count);
-    if (part->cost <= CLIENT_BATCH_BYTES_MAX)
+    if (part->cost <= CLIENT_BATCH_BYTES_MAX || part->is_claims)
         words_write(part, words, count);
 }
 
@@ -200,7 +201,7 @@ client__cost_check(size_t cost)
 ftk_status
 client__part_end(struct client_part *part)
 {
-    ftk_status rc = client__cost_check(part->cost);
+    ftk_status rc = part->is_claims ? FTK_OK : client__cost_check(part->cost);
 
     load_end(part);
     words_write(part, NULL, 0);

@@ -35,7 +35,7 @@ struct run {
     size_t guards;                      /* that follow the operations in `words` */
     size_t acrosses;                    /* operations that allow several partitions */
     bool writes;
-    size_t pieces;      /* of the transaction so far */
+    bool has_holder;    /* an operation is HOLDER */
     uint32_t partition; /* of its first write, or else of its first operation */
     bool is_written;    /* that partition is a write's */
     bool spans;         /* it has operations of several */
@@ -85,6 +85,7 @@ operations_check(struct run *run)
         run->operations++;
         run->scopes[operation->scope]++;
         run->acrosses += operation->id == BATCH_OP_ACROSS;
+        run->has_holder |= operation->id == BATCH_OP_HOLDER;
         run->writes |= operation->writes;
     }
 out:
@@ -159,7 +160,6 @@ partition_join(struct client_divider *divider, uint32_t partition,
         partition != CLIENT_ANY && run->partition != CLIENT_ANY && partition != run->partition;
 
     (void)words;
-    run->pieces++;
     run->spans |= differs;
     if (partition == CLIENT_ALL || (differs && run->acrosses == 0)) {
         run->refused = true;
@@ -235,9 +235,6 @@ across_run(struct run *run, kiln_reply **reply_out)
     if (run->scopes[BATCH_BY_OTHERS] > run->acrosses)
         return FTK_FAIL(FTK_INVALID, "CROSSPARTITION each partition has its own tokens, so TOKEN "
                                      "and AFTER need a transaction in one partition");
-    if (run->pieces - run->acrosses > CLIENT_ACROSS_PIECES_MAX)
-        return FTK_FAIL(FTK_TOOBIG, "a transaction across partitions may have %d operations",
-                        CLIENT_ACROSS_PIECES_MAX);
     rc = client__across(run->call, run->words, run->count, run->divider.lenient, run->partition,
                         reply_out);
     run->doubts_map = false;
@@ -251,7 +248,6 @@ transaction_run(struct run *run, kiln_reply **reply_out)
     const struct batch_operation *operation;
 
     run->partition = CLIENT_ANY;
-    run->pieces = 0;
     run->spans = run->refused = run->is_written = false;
     for (size_t n = 0, index = 0; n < run->count; n += 1 + operation->arity, index++) {
         ftk_status rc;
@@ -264,7 +260,7 @@ transaction_run(struct run *run, kiln_reply **reply_out)
         if (rc != FTK_OK)
             return client__operation_failed(rc, index, operation);
     }
-    if (run->spans)
+    if (run->spans || (run->has_holder && run->writes)) /* the second commits with claims */
         return across_run(run, reply_out);
     if (run->scopes[BATCH_BY_OTHERS] == run->operations && run->acrosses < run->operations)
         return FTK_FAIL(FTK_INVALID, "CROSSPARTITION each partition has its own tokens, so TOKEN "

@@ -12,6 +12,7 @@
 #include "client/client_snapshot.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
+#include "protocol/partitions/partition_claim.h"
 
 enum { BACKOFF_US_MIN = 1000, BACKOFF_DOUBLINGS = 6 }; /* between attempts at a transaction */
 
@@ -31,6 +32,8 @@ struct split {
     uint32_t home;                 /* of a transaction; otherwise PARTITION_NONE */
     struct partition_share within; /* of the partitions that a write of all concerns */
     bool writes, reads, gathers;
+    bool diverts;             /* it is a transaction that writes, so its HOLDER are no pieces */
+    struct ftk_buffer unheld; /* their keys */
 };
 
 static ftk_status
@@ -70,6 +73,15 @@ guard_add(struct split *split, uint32_t partition, const struct ftk_span *words)
     part->operations++;
 }
 
+/* The lock of such a check would block the transaction's own claim, unless both are in one part. */
+static bool
+is_diverted(const struct split *split, const struct batch_operation *operation,
+            const struct ftk_span *words)
+{
+    return split->diverts && operation->id == BATCH_OP_HOLDER && words[1].size > 0 &&
+           words[2].size == PARTITION_CLAIM_KEY_BYTES;
+}
+
 static ftk_status
 piece_take(struct client_divider *divider, uint32_t partition,
            const struct batch_operation *operation, const struct ftk_span *words)
@@ -77,6 +89,10 @@ piece_take(struct client_divider *divider, uint32_t partition,
     struct split *split = (struct split *)(void *)divider;
     ftk_status rc = FTK_OK;
 
+    if (is_diverted(split, operation, words)) {
+        ftk_buffer_add(&split->unheld, words[2].bytes, words[2].size);
+        return ftk_buffer_status(&split->unheld);
+    }
     split->writes |= operation->writes;
     split->reads |= !operation->writes;
     split->gathers |= partition == CLIENT_ALL && !operation->writes;
@@ -246,6 +262,8 @@ replies_write(struct split *split, const struct ftk_span *words, size_t count, s
             next = pieces_combine(split, at, operation, out);
             left -= (size_t)(next - at);
             at = next;
+        } else if (is_diverted(split, operation, words + n)) {
+            resp_status(out, "OK");
         } else if ((rc = client_query_operation(split->call, words + n, 1 + operation->arity,
                                                 out)) != FTK_OK) {
             out.buffer->size = size;
@@ -279,6 +297,7 @@ split_release(struct split *split)
     }
     ftk_free((void *)split->jobs);
     ftk_buffer_release(&split->pieces);
+    ftk_buffer_release(&split->unheld);
     ftk_buffer_release(&split->divider.scratch);
 }
 
@@ -385,6 +404,17 @@ out:
 
 /* ---- a transaction across partitions ---- */
 
+static bool
+has_write(const struct ftk_span *words, size_t count)
+{
+    const struct batch_operation *operation;
+
+    for (size_t n = 0; n < count; n += 1 + operation->arity)
+        if ((operation = batch_operation_find(words[n]))->writes)
+            return true;
+    return false;
+}
+
 static ftk_status
 across_try(struct split *split, const struct ftk_span *words, size_t count, kiln_reply **reply_out,
            bool *claims_inout, bool *again_out)
@@ -393,7 +423,10 @@ across_try(struct split *split, const struct ftk_span *words, size_t count, kiln
     const kiln_reply *error = NULL;
     ftk_status rc;
 
+    split->diverts = has_write(words, count);
     FTK_TRY(parts_build(split, words, count));
+    commit.unheld = ftk_buffer_span(&split->unheld);
+    commit.claims |= commit.unheld.size > 0;
     commit.jobs = split->jobs;
     commit.writes = split->writes;
     FTK_TRY(client__commit(split->call, &commit));

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* protocol/operations.h -- the operations of a batch, for clients and nodes.  docs/commands.md
+/* protocol/operations.h -- the operations of a batch, for clients and nodes.  docs/reference/commands.md
  * describes them. */
 #ifndef PROTOCOL_OPERATIONS_H
 #define PROTOCOL_OPERATIONS_H
@@ -52,6 +52,8 @@ enum { BATCH_ARITY_MAX = 6 };
     X(DECIDE, 2, CLIENT, BATCH_REMOVES | BATCH_LAST)                                               \
     X(FINISH, 3, CLIENT, BATCH_REMOVES | BATCH_LAST)                                               \
     X(RESOLVE, 2, CLIENT, BATCH_REMOVES | BATCH_LAST)                                              \
+    X(RENEW, 1, CLIENT, BATCH_REMOVES | BATCH_LAST)                                                \
+    X(HOLDER, 2, KEY, 0)                                                                           \
     X(SQLREAD, 4, PLACE, BATCH_CONTAINER)                                                          \
     X(SQLGUARD, 2, PLACE, 0)                                                                       \
     X(CLAIMS, 0, CLIENT, 0)                                                                        \

@@ -315,7 +315,7 @@ client_sql_reads_check(struct client_workspace *workspace)
 
     if (workspace->reads.size == 0)
         return client_workspace_schema_check(workspace, false);
-    if (workspace->reads.size == sizeof(struct workspace_read) || workspace->only_queries)
+    if (client_sql_is_one_read(workspace) || workspace->only_queries)
         return FTK_OK;
     return batch_send(workspace, checks_build, &is_empty);
 }

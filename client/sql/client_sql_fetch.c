@@ -1,15 +1,32 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_fetch.c -- brings records into a workspace, and notes what was read. */
+#include "client/client_holders.h"
 #include "client/sql/client_sql_write_internal.h"
 #include "ftk/mem.h"
+#include "protocol/partitions/partition_page.h"
 
 enum {
-    READS_MAX = 20000,
-    FETCHED_BYTES_MAX = 64 << 20, /* with the filters, and RECORD_BYTES for each record */
+    FETCHED_BYTES_MAX = 256 << 20, /* with the filters, and RECORD_BYTES for each record and read */
     RECORD_BYTES = 64,
+    ROUND_BYTES = 32 << 20, /* of one page from each partition */
+    PAGE_BYTES_MAX = 2 << 20,
+    PAGE_IDS_MAX = 8192, /* that a request for a further page names */
     MARKED_FILTER_BYTES_MAX = 400,
     MARK_HEAD_BYTES = 5,
-    REQUEST_WORDS = 8,
+    GUARD_WORDS = 3,
+    REQUEST_WORDS = GUARD_WORDS + 5,
+};
+
+/* One partition's answer to a filter.  Its first page lists the ids of the other records. */
+struct source {
+    uint32_t partition;
+    struct ftk_buffer records; /* of all pages so far */
+    struct ftk_buffer rest;    /* the ids that are yet to be fetched, 8 bytes each */
+    struct ftk_buffer filter;  /* of the next page */
+    uint8_t bookmark[WORKSPACE_BOOKMARK_BYTES];
+    bool has_bookmark, is_paged;
+    uint32_t count; /* of the records, once they are noted */
+    struct ftk_span words[REQUEST_WORDS];
 };
 
 struct fetch {
@@ -18,8 +35,15 @@ struct fetch {
     struct sql_filter filter;
     struct ftk_buffer ids;  /* the list of a filter by id */
     struct ftk_buffer mark; /* the key MARK_FILTER, which ends with the encoded filter */
-    struct client_request requests[CLIENT_ACROSS_PARTITIONS_MAX];
-    uint32_t request_count;
+
+    /* The present round.  It begins again if a partition is split. */
+    struct words guard_words;
+    const struct ftk_span *guard;
+    struct client_holders holders; /* if it is used, `sent` names those records */
+    struct ftk_buffer sent;        /* the filter that the sources get */
+    struct source *sources;
+    uint32_t source_count;
+    uint64_t bytes;          /* of their records */
     uint64_t found, last_id; /* of the records */
 };
 
@@ -48,6 +72,12 @@ client_sql_guard_add(const struct client_workspace *workspace, uint32_t partitio
     place_add(partition, workspace->reading.call->map->partition_count, words);
 }
 
+static struct ftk_span
+filter_of(const struct client_workspace *workspace, const struct workspace_read *read)
+{
+    return (struct ftk_span){workspace->filters.bytes + read->filter_offset, read->filter_size};
+}
+
 /* Check the part of a read that is in this partition of the call's map. */
 static void
 check_add(const struct client_workspace *workspace, const struct workspace_read *read,
@@ -56,19 +86,29 @@ check_add(const struct client_workspace *workspace, const struct workspace_read 
     const struct partition_map *map = workspace->reading.call->map;
     const struct workspace_row *rows = (const void *)workspace->rows.bytes;
     bool was_split = partition_map_share(map, partition).modulus != read->share.modulus;
-    uint8_t digest[8];
-    uint64_t sum = 0;
+    struct ftk_buffer expected = {0};
+    uint64_t sum = 0, previous = 0;
 
     for (uint32_t i = read->row_first; i < read->row_first + read->row_count; i++)
         if (!was_split || partition_map_of_id(map, rows[i].id) == partition)
             sum += rows[i].digest;
-    ftk_put_le64(digest, sum);
+    ftk_buffer_u64(&expected, sum);
+    if (read->has_bookmark && !was_split) {
+        ftk_buffer_add(&expected, read->bookmark, sizeof(read->bookmark));
+        for (uint32_t i = read->row_first; i < read->row_first + read->row_count; i++) {
+            partition_id_step_put(&expected, previous, rows[i].id);
+            previous = rows[i].id;
+        }
+    }
+    if (expected.size > CLIENT_BATCH_BYTES_MAX / 2) /* the partition scans again instead */
+        expected.size = sizeof(sum);
     client_words_texts(words, "SQLREAD",
                        partition_container_of(&workspace->schema, read->container)->name);
     place_add(partition, map->partition_count, words);
-    client_words_add(words, (struct ftk_span){workspace->filters.bytes + read->filter_offset,
-                                              read->filter_size});
-    client_words_add(words, (struct ftk_span){digest, sizeof(digest)});
+    client_words_add(words, filter_of(workspace, read));
+    client_words_add(words, ftk_buffer_span(&expected));
+    words->bytes.failed |= expected.failed;
+    ftk_buffer_release(&expected);
 }
 
 void
@@ -83,6 +123,11 @@ client_sql_checks_add(const struct client_workspace *workspace, bool all, struct
         FTK_ASSERT(read->partition < map->partition_count);
         if (read->is_implied && !all)
             continue;
+        if (read->is_claim) {
+            client_words_texts(words, "HOLDER", "NONE");
+            client_words_add(words, filter_of(workspace, read));
+            continue;
+        }
         check_add(workspace, read, read->partition, words);
         if (partition_map_share(map, read->partition).modulus == read->share.modulus)
             continue;
@@ -90,6 +135,14 @@ client_sql_checks_add(const struct client_workspace *workspace, bool all, struct
             if (partition_share_covers(read->share, partition_map_share(map, p)))
                 check_add(workspace, read, p, words);
     }
+}
+
+bool
+client_sql_is_one_read(const struct client_workspace *workspace)
+{
+    const struct workspace_read *read = (const void *)workspace->reads.bytes;
+
+    return workspace->reads.size == sizeof(*read) && !read->is_paged;
 }
 
 /* ---- the filter ---- */
@@ -260,57 +313,278 @@ selects_one(const struct fetch *fetch)
 
 /* ---- asking ---- */
 
-static void
-replies_free(struct fetch *fetch)
+static ftk_status
+too_much(void)
 {
-    while (fetch->request_count > 0)
-        kiln_client_reply_free(fetch->requests[--fetch->request_count].reply);
+    return FTK_FAIL(FTK_TOOBIG,
+                    "a transaction over partitions may read %d MiB, whatever its LIMIT or "
+                    "aggregates; narrow the WHERE clause, or read outside the transaction",
+                    FETCHED_BYTES_MAX >> 20);
 }
 
-static ftk_status
-round_send(struct fetch *fetch, enum sql_need need)
+static void
+sources_release(struct fetch *fetch)
 {
-    struct client_call *call = fetch->workspace->reading.call;
-    struct client_partitions set = {0};
-    bool routed = partitions_choose(fetch, &set);
-    const struct ftk_span *spans;
-    struct words words = {0};
-    size_t count;
-    ftk_status rc = FTK_OK;
-
-    for (uint32_t p = 0; p < call->map->partition_count; p++) {
-        if (routed && !client_partitions_have(&set, p))
-            continue;
-        if (fetch->request_count == CLIENT_ACROSS_PARTITIONS_MAX) {
-            fetch->request_count = 0;
-            if (need == SQL_NEED_ROWS)
-                rc = FTK_FAIL(FTK_TOOBIG,
-                              "a transaction may touch %d partitions; compare the "
-                              "partition key",
-                              CLIENT_ACROSS_PARTITIONS_MAX);
-            goto out;
-        }
-        fetch->requests[fetch->request_count++] =
-            (struct client_request){CLIENT_TXN, p, .count = REQUEST_WORDS};
+    for (uint32_t i = 0; i < fetch->source_count; i++) {
+        ftk_buffer_release(&fetch->sources[i].records);
+        ftk_buffer_release(&fetch->sources[i].rest);
+        ftk_buffer_release(&fetch->sources[i].filter);
     }
-    client_sql_guard_add(fetch->workspace, 0, &words); /* a node ignores the place */
-    client_words_texts(&words, "SQLREAD", fetch->container->name);
-    client_words_texts(&words, "", NULL);
-    client_words_add(&words, filter_bytes(fetch));
-    client_words_texts(&words, "", NULL);
-    FTK_TRY(client_words_end(&words, &spans, &count));
-    FTK_ASSERT(count == REQUEST_WORDS);
-    for (uint32_t i = 0; i < fetch->request_count; i++)
-        fetch->requests[i].arguments = spans;
-    if (fetch->request_count > 0)
-        rc = client_send(call, fetch->requests, fetch->request_count);
+    ftk_free(fetch->sources);
+    fetch->sources = NULL;
+    fetch->source_count = 0;
+    fetch->bytes = 0;
+}
+
+static void
+round_release(struct fetch *fetch)
+{
+    sources_release(fetch);
+    client_words_release(&fetch->guard_words);
+    ftk_buffer_release(&fetch->holders.claims);
+    ftk_buffer_release(&fetch->sent);
+    fetch->holders = (struct client_holders){0};
+}
+
+/* Append the filter that has `matches`, and also needs one of these ids. */
+static void
+ids_filter_write(struct sql_filter matches, const uint64_t *ids, size_t count,
+                 struct ftk_buffer *bytes)
+{
+    kiln_datum *list;
+
+    FTK_ASSERT(matches.count < SQL_MATCHES_MAX && count > 0);
+    if ((bytes->failed |= FTK_NEW_ARRAY(&list, count) != FTK_OK))
+        return;
+    for (size_t i = 0; i < count; i++)
+        list[i] = (kiln_datum){KILN_INT, .integer = (int64_t)ids[i]};
+    matches.matches[matches.count++] = (struct sql_match){
+        .op = KILN_OP_IN, .value = {KILN_DATUM_LIST, (uint32_t)count, .list = list}};
+    batch_sql_filter_write(&matches, bytes);
+    ftk_free(list);
+}
+
+/* A node of an earlier release returns all records at once, as a string. */
+static ftk_status
+page_take(struct fetch *fetch, struct source *source, const kiln_reply *reply)
+{
+    const kiln_reply *page = reply->count == 2 ? &reply->elements[1] : NULL;
+    const bool has_rest = page != NULL && page->type == KILN_REPLY_ARRAY;
+    struct ftk_reader rest = {0};
+    struct ftk_span records;
+
+    if (page == NULL || (has_rest && page->count != 3))
+        return client_answer_malformed();
+    records = client_reply_span(has_rest ? &page->elements[0] : page);
+    ftk_buffer_add(&source->records, records.bytes, records.size);
+    if (has_rest)
+        rest.left = client_reply_span(&page->elements[1]);
+    for (uint64_t id = 0; rest.left.size > 0 && !rest.failed;) {
+        id = partition_id_step_get(&rest, id);
+        ftk_buffer_add(&source->rest, &id, sizeof(id));
+    }
+    if (rest.failed || (has_rest && page->elements[1].size > 0 && records.size == 0))
+        return client_answer_malformed();
+    if (has_rest && !source->is_paged && page->elements[2].size == sizeof(source->bookmark)) {
+        memcpy(source->bookmark, page->elements[2].data, sizeof(source->bookmark));
+        source->has_bookmark = true;
+    }
+    source->is_paged |= source->rest.size > 0;
+    if (fetch->workspace->txn.fetched_bytes + (fetch->bytes += records.size) > FETCHED_BYTES_MAX)
+        return too_much();
+    source->records.failed |= source->rest.failed;
+    return ftk_buffer_status(&source->records);
+}
+
+/* The first page is for fetch->sent.  A further one is for the last ids of the rest. */
+static ftk_status
+request_build(struct fetch *fetch, struct source *source, struct ftk_span page_bytes,
+              struct client_request *request)
+{
+    const size_t left = source->rest.size / sizeof(uint64_t);
+    const size_t count = left < PAGE_IDS_MAX ? left : PAGE_IDS_MAX;
+    struct ftk_span *words = source->words + GUARD_WORDS;
+
+    ftk_buffer_clear(&source->filter);
+    source->rest.size -= count * sizeof(uint64_t);
+    if (count > 0)
+        ids_filter_write((struct sql_filter){0},
+                         (const void *)(source->rest.bytes + source->rest.size), count,
+                         &source->filter);
+    memcpy(source->words, fetch->guard, GUARD_WORDS * sizeof(*words));
+    words[0] = client__text("SQLREAD");
+    words[1] = client__text(fetch->container->name);
+    words[2] = page_bytes;
+    words[3] = ftk_buffer_span(count > 0 ? &source->filter : &fetch->sent);
+    words[4] = client__text("");
+    *request = (struct client_request){CLIENT_TXN, source->partition, .arguments = source->words,
+                                       .count = REQUEST_WORDS};
+    return ftk_buffer_status(&source->filter);
+}
+
+/* Ask for a page of each source that is `first`, or has a rest.  *more_out: some still have one. */
+static ftk_status
+pages_fetch(struct fetch *fetch, bool first, bool *more_out)
+{
+    const uint32_t share = ROUND_BYTES / fetch->source_count;
+    struct client_request *requests = NULL;
+    uint8_t page_bytes[sizeof(uint32_t)];
+    uint32_t count = 0;
+    ftk_status rc;
+
+    *more_out = false;
+    ftk_put_le32(page_bytes, share < PAGE_BYTES_MAX ? share : PAGE_BYTES_MAX);
+    FTK_TRY(FTK_NEW_ARRAY(&requests, fetch->source_count));
+    for (uint32_t i = 0; i < fetch->source_count; i++)
+        if (first || fetch->sources[i].rest.size > 0)
+            FTK_TRY(request_build(fetch, &fetch->sources[i],
+                                  (struct ftk_span){page_bytes, sizeof(page_bytes)},
+                                  &requests[count++]));
+    FTK_TRY(client_send(fetch->workspace->reading.call, requests, count));
+    for (uint32_t i = 0, n = 0; n < count; i++) {
+        struct source *source = &fetch->sources[i];
+
+        if (source->partition != requests[n].partition)
+            continue;
+        FTK_TRY(page_take(fetch, source, requests[n++].reply));
+        *more_out |= source->rest.size > 0;
+    }
 out:
-    client_words_release(&words);
+    for (uint32_t n = 0; n < count; n++)
+        kiln_client_reply_free(requests[n].reply);
+    ftk_free(requests);
+    return rc;
+}
+
+/* Fetch the records of fetch->sent.  `set` is NULL for all partitions. */
+static ftk_status
+sources_fetch(struct fetch *fetch, const struct client_partitions *set)
+{
+    const uint32_t partition_count = fetch->workspace->reading.call->map->partition_count;
+    uint32_t count = 0;
+    bool more;
+    ftk_status rc;
+
+    sources_release(fetch);
+    FTK_TRY(ftk_buffer_status(&fetch->sent));
+    for (uint32_t p = 0; p < partition_count; p++)
+        count += client_partitions_have(set, p);
+    if (count == 0)
+        goto out;
+    FTK_TRY(FTK_NEW_ARRAY(&fetch->sources, count));
+    for (uint32_t p = 0; p < partition_count; p++)
+        if (client_partitions_have(set, p))
+            fetch->sources[fetch->source_count++].partition = p;
+    FTK_TRY(pages_fetch(fetch, true, &more));
+    while (more)
+        FTK_TRY(pages_fetch(fetch, false, &more));
+out:
+    return rc;
+}
+
+static size_t
+records_count(const struct fetch *fetch)
+{
+    size_t count = 0;
+
+    for (uint32_t i = 0; i < fetch->source_count; i++) {
+        struct ftk_reader records = {.left = ftk_buffer_span(&fetch->sources[i].records)};
+
+        for (; records.left.size > 0 && !records.failed; count++) {
+            (void)ftk_reader_varint(&records);
+            (void)partition_span_get(&records);
+        }
+    }
+    return count;
+}
+
+/* Ask the owners of the filter's unique values.  `used` gets the matches that name those. */
+static ftk_status
+holders_find(struct fetch *fetch, struct sql_filter *used)
+{
+    struct client_equality equalities[SQL_MATCHES_MAX] = {0};
+    ftk_status rc;
+
+    for (uint32_t m = 0; m < fetch->filter.count; m++) {
+        const struct sql_match *match = &fetch->filter.matches[m];
+        const bool is_list = match->value.type == KILN_DATUM_LIST;
+
+        if ((match->op == KILN_OP_EQ || match->op == KILN_OP_IN) && match->path.count == 1)
+            equalities[m] = (struct client_equality){match->path.fields[0], match->path.collation,
+                                                     is_list ? match->value.list : &match->value,
+                                                     is_list ? match->value.size : 1};
+    }
+    fetch->holders = (struct client_holders){.call = fetch->workspace->reading.call,
+                                             .schema = &fetch->workspace->schema,
+                                             .container = fetch->container->id,
+                                             .guard = fetch->guard,
+                                             .guard_count = GUARD_WORDS};
+    rc = client_holders_find(&fetch->holders, equalities, fetch->filter.count);
+    for (uint32_t m = 0; m < fetch->filter.count; m++)
+        if ((fetch->holders.used >> m & 1) != 0)
+            used->matches[used->count++] = fetch->filter.matches[m];
+    if (used->count == SQL_MATCHES_MAX)
+        fetch->holders.used = 0;
+    return rc;
+}
+
+/*
+ * Fetch the holders of the filter's unique values, or else set holders.used to 0.
+ *
+ * While a record has a unique value, no other can.  So if as many records have the values as there
+ * are holders, the commit must check only those records, and the claims that have no holder.
+ * Otherwise a value has just moved.
+ */
+static ftk_status
+holders_fetch(struct fetch *fetch)
+{
+    const struct partition_map *map = fetch->workspace->reading.call->map;
+    const struct partition_claim *claims;
+    struct client_partitions set = {0};
+    uint64_t ids[PARTITIONS_MAX / 2];
+    struct sql_filter used = {0};
+    size_t count = 0;
+    ftk_status rc = holders_find(fetch, &used);
+
+    if (rc != FTK_OK || fetch->holders.used == 0)
+        return rc;
+    claims = (const void *)fetch->holders.claims.bytes;
+    FTK_ASSERT(fetch->holders.claims.size / sizeof(*claims) <= PARTITIONS_MAX / 2);
+    for (size_t i = 0; i < fetch->holders.claims.size / sizeof(*claims); i++)
+        if ((ids[count] = ftk_get_be64(claims[i].id)) != 0)
+            client_partitions_add(&set, partition_map_of_id(map, ids[count++]));
+    if (count > 0)
+        ids_filter_write(used, ids, count, &fetch->sent);
+    rc = sources_fetch(fetch, &set);
+    if (records_count(fetch) != count)
+        fetch->holders.used = 0;
     return rc;
 }
 
 static ftk_status
-requests_send(struct fetch *fetch, enum sql_need need)
+round_send(struct fetch *fetch)
+{
+    struct client_partitions set = {0};
+    const bool routed = partitions_choose(fetch, &set);
+    size_t count;
+    ftk_status rc;
+
+    client_sql_guard_add(fetch->workspace, 0, &fetch->guard_words); /* a node ignores the place */
+    FTK_TRY(client_words_end(&fetch->guard_words, &fetch->guard, &count));
+    FTK_ASSERT(count == GUARD_WORDS);
+    if (!routed)
+        FTK_TRY(holders_fetch(fetch));
+    if (fetch->holders.used != 0)
+        goto out;
+    ftk_buffer_clear(&fetch->sent);
+    ftk_buffer_add(&fetch->sent, filter_bytes(fetch).bytes, filter_bytes(fetch).size);
+    rc = sources_fetch(fetch, routed ? &set : NULL);
+out:
+    return rc;
+}
+
+static ftk_status
+requests_send(struct fetch *fetch)
 {
     struct client_workspace *workspace = fetch->workspace;
     uint32_t round = 0;
@@ -318,8 +592,8 @@ requests_send(struct fetch *fetch, enum sql_need need)
 
     FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
     do {
-        replies_free(fetch);
-        rc = round_send(fetch, need);
+        round_release(fetch);
+        rc = round_send(fetch);
     } while (client_workspace_follow(workspace, round++, &rc));
     if (rc != FTK_OK)
         rc = client_workspace_failure_check(workspace, client_error_unnumber(rc, "operation "));
@@ -376,12 +650,63 @@ out:
     return rc;
 }
 
-static struct ftk_reader
-records_of(const struct client_request *request)
+static ftk_status
+rows_note(struct fetch *fetch, struct source *source)
 {
-    return request->reply != NULL && request->reply->count == 2
-               ? (struct ftk_reader){.left = client_reply_span(&request->reply->elements[1])}
-               : (struct ftk_reader){.failed = true};
+    struct ftk_reader records = {.left = ftk_buffer_span(&source->records)};
+
+    for (; records.left.size > 0 && !records.failed; source->count++) {
+        struct workspace_row row = {.id = ftk_reader_varint(&records)};
+
+        row.digest = batch_sql_digest(row.id, partition_span_get(&records));
+        ftk_buffer_add(&fetch->workspace->rows, &row, sizeof(row));
+        fetch->last_id = row.id;
+    }
+    fetch->found += source->count;
+    return records.failed ? client_answer_malformed() : ftk_buffer_status(&fetch->workspace->rows);
+}
+
+/* Returns a read that has this filter. */
+static struct workspace_read
+filter_note(struct fetch *fetch, struct ftk_span filter)
+{
+    struct client_workspace *workspace = fetch->workspace;
+    const struct workspace_read read = {.container = fetch->container->id,
+                                        .filter_offset = (uint32_t)workspace->filters.size,
+                                        .filter_size = (uint32_t)filter.size};
+
+    ftk_buffer_add(&workspace->filters, filter.bytes, filter.size);
+    workspace->txn.fetched_bytes += filter.size;
+    return read;
+}
+
+/* A read is noted only with its filter. */
+static void
+read_note(struct client_workspace *workspace, struct workspace_read read)
+{
+    read.share = partition_map_share(workspace->reading.call->map, read.partition);
+    workspace->txn.fetched_bytes += RECORD_BYTES;
+    if (!workspace->filters.failed)
+        ftk_buffer_add(&workspace->reads, &read, sizeof(read));
+}
+
+static void
+claims_note(struct fetch *fetch, enum sql_need need)
+{
+    const struct partition_claim *claims = (const void *)fetch->holders.claims.bytes;
+
+    for (size_t i = 0; i < fetch->holders.claims.size / sizeof(*claims); i++) {
+        const struct ftk_span key = partition_claim_key(&claims[i]);
+        struct workspace_read read;
+
+        if (ftk_get_be64(claims[i].id) != 0)
+            continue;
+        read = filter_note(fetch, key);
+        read.partition = partition_map_of_key(fetch->workspace->reading.call->map, key);
+        read.is_claim = true;
+        read.is_implied = need == SQL_NEED_UNIQUE;
+        read_note(fetch->workspace, read);
+    }
 }
 
 /* The reads are noted before any record is added, so that an error leaves no record unchecked. */
@@ -389,56 +714,40 @@ static ftk_status
 reads_note(struct fetch *fetch, enum sql_need need)
 {
     struct client_workspace *workspace = fetch->workspace;
-    const struct partition_map *map = workspace->reading.call->map;
-    uint32_t counts[CLIENT_ACROSS_PARTITIONS_MAX] = {0};
-    struct workspace_read read = {
-        .container = fetch->container->id,
-        .row_first = (uint32_t)(workspace->rows.size / sizeof(struct workspace_row))};
-    uint32_t only = PARTITION_NONE;
+    const uint32_t row_first = (uint32_t)(workspace->rows.size / sizeof(struct workspace_row));
+    struct workspace_read read;
+    bool is_single;
     ftk_status rc = FTK_OK;
 
-    for (uint32_t i = 0; i < fetch->request_count; i++) {
-        struct ftk_reader records = records_of(&fetch->requests[i]);
-
-        workspace->txn.fetched_bytes += records.left.size + 1;
-        for (; records.left.size > 0 && !records.failed; fetch->found++) {
-            struct workspace_row row = {.id = ftk_reader_varint(&records)};
-
-            row.digest = batch_sql_digest(row.id, partition_span_get(&records));
-            ftk_buffer_add(&workspace->rows, &row, sizeof(row));
-            fetch->last_id = row.id;
-            counts[i]++;
-            only = i;
-        }
-        if (records.failed)
-            return client_answer_malformed();
-    }
+    for (uint32_t i = 0; i < fetch->source_count; i++)
+        FTK_TRY(rows_note(fetch, &fetch->sources[i]));
+    workspace->txn.fetched_bytes += fetch->bytes + fetch->found * RECORD_BYTES;
+    if (workspace->txn.fetched_bytes > FETCHED_BYTES_MAX)
+        return too_much();
     /* While that record stays as it is, no other can have its unique key. */
-    if (fetch->found == 1 && fetch->request_count > 1 && selects_one(fetch)) {
-        fetch->filter = (struct sql_filter){
-            1, {{.op = KILN_OP_EQ, .value = {KILN_INT, .integer = (int64_t)fetch->last_id}}}};
-    } else {
-        only = PARTITION_NONE;
+    if ((is_single = fetch->found == 1 && fetch->source_count > 1 && selects_one(fetch))) {
+        ftk_buffer_clear(&fetch->sent);
+        ids_filter_write((struct sql_filter){0}, &fetch->last_id, 1, &fetch->sent);
+        FTK_TRY(ftk_buffer_status(&fetch->sent));
     }
-    read.filter_offset = (uint32_t)workspace->filters.size;
-    batch_sql_filter_write(&fetch->filter, &workspace->filters);
-    read.filter_size = (uint32_t)workspace->filters.size - read.filter_offset;
+    if (fetch->holders.used != 0)
+        claims_note(fetch, need);
+    read = filter_note(fetch, ftk_buffer_span(&fetch->sent));
+    read.row_first = row_first;
     read.is_implied = need == SQL_NEED_UNIQUE && fetch->found == 0;
-    workspace->txn.fetched_bytes += read.filter_size + fetch->found * RECORD_BYTES;
-    if (workspace->txn.fetched_bytes > FETCHED_BYTES_MAX ||
-        workspace->reads.size >= READS_MAX * sizeof(read))
-        return FTK_FAIL(FTK_TOOBIG, "a transaction over partitions may read %d MiB in %d requests",
-                        FETCHED_BYTES_MAX >> 20, READS_MAX);
-    FTK_TRY(ftk_buffer_status(&workspace->filters));
-    FTK_TRY(ftk_buffer_status(&workspace->rows));
-    for (uint32_t i = 0; i < fetch->request_count; i++) {
-        read.partition = fetch->requests[i].partition;
-        read.share = partition_map_share(map, read.partition);
+    for (uint32_t i = 0; i < fetch->source_count; i++) {
+        const struct source *source = &fetch->sources[i];
+
+        read.partition = source->partition;
         read.row_first += read.row_count;
-        read.row_count = counts[i];
-        if (only == PARTITION_NONE || only == i)
-            ftk_buffer_add(&workspace->reads, &read, sizeof(read));
+        read.row_count = source->count;
+        read.is_paged = source->is_paged;
+        read.has_bookmark = source->has_bookmark && !is_single;
+        memcpy(read.bookmark, source->bookmark, sizeof(read.bookmark));
+        if (!is_single || source->count > 0)
+            read_note(workspace, read);
     }
+    FTK_TRY(ftk_buffer_status(&workspace->filters));
     rc = ftk_buffer_status(&workspace->reads);
 out:
     return rc;
@@ -449,8 +758,8 @@ records_take(struct fetch *fetch)
 {
     ftk_status rc = FTK_OK;
 
-    for (uint32_t i = 0; i < fetch->request_count; i++) {
-        struct ftk_reader records = records_of(&fetch->requests[i]);
+    for (uint32_t i = 0; i < fetch->source_count; i++) {
+        struct ftk_reader records = {.left = ftk_buffer_span(&fetch->sources[i].records)};
 
         while (records.left.size > 0) {
             uint64_t id = ftk_reader_varint(&records);
@@ -458,6 +767,7 @@ records_take(struct fetch *fetch)
 
             FTK_TRY(record_take(fetch, id, bytes, batch_sql_digest(id, bytes)));
         }
+        ftk_buffer_release(&fetch->sources[i].records);
     }
 out:
     return rc;
@@ -485,14 +795,14 @@ client_sql_fetch(void *context, kiln_container container, const struct sql_filte
         goto out;
     }
     FTK_TRY(rc);
-    FTK_TRY(requests_send(&fetch, need));
+    FTK_TRY(requests_send(&fetch));
     FTK_TRY(reads_note(&fetch, need));
     FTK_TRY(records_take(&fetch));
     if (need == SQL_NEED_ROWS && fetch.mark.size <= MARKED_FILTER_BYTES_MAX)
         rc = kiln_put(workspace->txn.handle, workspace->marks, fetch.mark.bytes, fetch.mark.size,
                       "", 0, 0);
 out:
-    replies_free(&fetch);
+    round_release(&fetch);
     ftk_buffer_release(&fetch.ids);
     ftk_buffer_release(&fetch.mark);
     return rc;

@@ -11,7 +11,7 @@
  */
 #include <inttypes.h>
 
-#include "client/sql/client_sql_internal.h"
+#include "client/sql/client_sql_unique.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 
@@ -590,20 +590,37 @@ operand_route(const struct cursor *cursor, uint32_t n, struct client_partitions 
 }
 
 /* Add the partitions that can have rows which satisfy these conditions. */
-static void
+static ftk_status
 route_find(const struct cursor *cursor, uint32_t mask, struct client_partitions *set)
 {
     const struct scan *scan = cursor->scan;
+    bool routed = false;
+    ftk_status rc = FTK_OK;
 
     if (scan->table->kind == REMOTE_SCHEMA) {
         client_partitions_add(set, 0);
-        return;
+        return rc;
     }
     for (uint32_t n = 0; n < scan->count; n++)
         if ((mask >> n & 1) != 0 && names_partition(scan, &scan->conditions[n]) &&
             operand_route(cursor, n, set))
-            return;
-    memset(set, UINT8_MAX, sizeof(*set));
+            return rc;
+    if (scan->table->kind == REMOTE_RECORDS) {
+        struct client_sql_equality equalities[CONDITIONS_MAX];
+        uint32_t count = 0;
+
+        for (uint32_t n = 0; n < scan->count; n++) {
+            const struct condition *at = &scan->conditions[n];
+
+            if ((mask >> n & 1) != 0 && at->op == SQLITE_INDEX_CONSTRAINT_EQ && at->column != ROWID)
+                equalities[count++] = (struct client_sql_equality){
+                    (uint32_t)at->column, at->collation, operand_reader(cursor, n).left};
+        }
+        rc = client_sql_unique_route(scan->table, equalities, count, set, &routed);
+    }
+    if (!routed)
+        memset(set, UINT8_MAX, sizeof(*set));
+    return rc;
 }
 
 /* ---- rows ---- */
@@ -640,7 +657,7 @@ stream_open(struct cursor *cursor, uint32_t mask, uint64_t rows_expected)
     if (split->kind != SPLIT_NONE)
         client_sql_append(&cursor->values, &cursor->sql->values);
     else
-        route_find(cursor, mask, &partitions);
+        FTK_TRY(route_find(cursor, mask, &partitions));
     for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++) {
         FTK_TRY(ftk_buffer_status(buffers[i]));
         words[i == 0 ? 1 : i + 2] = ftk_buffer_span(buffers[i]);
@@ -872,7 +889,7 @@ scan_filter(sqlite3_vtab_cursor *base, int number, const char *text, int argc, s
     cursor->row.ended = true;
     FTK_TRY(operands_read(cursor, argv));
     if (sql->probe != NULL) {
-        route_find(cursor, cursor->usable, sql->probe);
+        rc = route_find(cursor, cursor->usable, sql->probe);
         goto out;
     }
     if (run_is_cached(cursor)) {

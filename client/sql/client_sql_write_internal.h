@@ -15,6 +15,8 @@ struct words {
     struct ftk_buffer bytes, spans;
 };
 
+enum { WORKSPACE_BOOKMARK_BYTES = 16 };
+
 /* What one partition has returned for one filter. */
 struct workspace_read {
     kiln_container container;
@@ -23,6 +25,10 @@ struct workspace_read {
     uint32_t filter_offset, filter_size; /* in workspace.filters */
     uint32_t row_first, row_count;       /* in workspace.rows */
     bool is_implied; /* it found no duplicate of a unique key, which storing the row checks too */
+    bool is_claim;   /* its filter is the key of a claim that has no holder */
+    bool is_paged;   /* its records are from several instants */
+    bool has_bookmark;
+    uint8_t bookmark[WORKSPACE_BOOKMARK_BYTES]; /* of a large read (batch/batch_sql_reads.c) */
 };
 
 /* One record of a read.  After a split, its id says which successor must still have it. */
@@ -137,6 +143,8 @@ void client_sql_guard_add(const struct client_workspace *workspace, uint32_t par
                           struct words *words);
 /* Add the operations that check the reads in the call's map; with `all`, also the implied ones. */
 void client_sql_checks_add(const struct client_workspace *workspace, bool all, struct words *words);
+/* Has the transaction read only one partition, at one instant? */
+bool client_sql_is_one_read(const struct client_workspace *workspace);
 /* Has the schema all the fields of the items in workspace->items? */
 bool client_sql_items_are_known(const struct client_workspace *workspace);
 

@@ -46,4 +46,21 @@ ftk_status partition_datum_json(struct ftk_buffer *text, const kiln_datum *datum
 struct ftk_span partition_id_key(uint64_t id, uint8_t key_out[8]);
 uint64_t partition_key_id(struct ftk_span key); /* 0 if it has another size */
 
+/* A list of ids has the difference of each to the previous one, or to 0, as a zigzag varint. */
+static inline void
+partition_id_step_put(struct ftk_buffer *list, uint64_t previous, uint64_t id)
+{
+    const uint64_t step = id - previous;
+
+    ftk_buffer_varint(list, step << 1 ^ (0 - (step >> 63)));
+}
+
+static inline uint64_t
+partition_id_step_get(struct ftk_reader *list, uint64_t previous)
+{
+    const uint64_t bits = ftk_reader_varint(list);
+
+    return previous + (bits >> 1 ^ (0 - (bits & 1)));
+}
+
 #endif

@@ -15,6 +15,8 @@ enum {
     LOOKS = 4,     /* that a part may outlast before its home is asked */
     DEFER_MS = 20, /* that a committed part may wait for a run of batches */
     INHERITED_MS = 100, /* until the home is asked about the parts of an earlier term */
+    RENEWAL_MS = 2000,  /* that a home leaves a renewed part undecided */
+    RENEWALS_MAX = 1 << 16,
     DEFERRED_MAX = 256,
     NOTES_MAX = 64,
     JOBS_MAX = 4,
@@ -24,6 +26,11 @@ struct notes {
     uint32_t count;
     struct node_note at[NOTES_MAX];
     uint32_t senders[NOTES_MAX]; /* their partitions */
+};
+
+struct renewal {
+    struct partition_vote vote;
+    uint64_t until_ms;
 };
 
 /* A partition that this node leads. */
@@ -40,8 +47,10 @@ struct commit_task {
     uint64_t newest[LOOKS]; /* the highest serial at each of the last looks, the oldest first */
     size_t asked;           /* parts take turns, because some homes may never answer */
     struct notes received;
-    struct ftk_buffer deferred; /* of struct batch_pending */
-    uint64_t deferred_ms;       /* when they get a job of their own */
+    struct ftk_buffer deferred;    /* of struct batch_pending */
+    uint64_t deferred_ms;          /* when they get a job of their own */
+    struct ftk_buffer renewals;    /* of struct renewal, the oldest first */
+    struct batch_journal *journal; /* of this term; may be NULL */
 
     bool busy; /* a job has the fields below */
     bool looks;
@@ -159,6 +168,8 @@ job_done(struct node_job *job)
     FTK_ASSERT(task->busy && driver->jobs > 0);
     task->busy = false;
     ftk_buffer_release(&task->finishing);
+    batch_journal_release(task->place.journal);
+    task->place.journal = NULL;
     driver->jobs--;
     driver->scan_ms = 0;
     for (uint32_t i = 0; i < task->served.count; i++)
@@ -189,6 +200,7 @@ job_start(struct commit_task *task, bool looks)
     task->db = NULL;
     if (looks)
         task->look_ms = task->driver->now_ms + LOOK_MS;
+    task->place.journal = batch_journal_hold(task->journal);
     FTK_TRY(host->database(host->context, task->group, &task->db));
     FTK_TRY(host->submit(host->context, &task->job));
     task->watches &= !looks;
@@ -199,6 +211,8 @@ out:
         return;
     (void)kiln_close(task->db);
     ftk_buffer_release(&task->finishing);
+    batch_journal_release(task->place.journal);
+    task->place.journal = NULL;
 }
 
 static void
@@ -224,8 +238,12 @@ partition_advance(struct commit_driver *driver, const struct layout_database *da
     task->needed = true;
     task->watches |= task->term != status.term;
     task->inherits |= task->term != status.term;
+    if (task->term != status.term) {
+        batch_journal_release(task->journal);
+        task->journal = batch_journal_new((uint64_t)task->group << 32 ^ status.term);
+    }
     task->term = status.term;
-    if (task->busy || driver->jobs == JOBS_MAX)
+    if (task->busy || driver->jobs == JOBS_MAX || database->partition_count == 1)
         return;
     server__batch_place(&task->place, database, partition);
     looks = task->watches && driver->now_ms >= task->look_ms;
@@ -250,13 +268,45 @@ tasks_sweep(struct commit_driver *driver, bool all)
             ftk_buffer_release(&task->parts);
             ftk_buffer_release(&task->deferred);
             ftk_buffer_release(&task->finishing);
+            ftk_buffer_release(&task->renewals);
+            batch_journal_release(task->place.journal);
+            batch_journal_release(task->journal);
             ftk_free(task);
         }
     }
 }
 
 static void
-notes_take(struct commit_driver *driver)
+renewals_expire(struct commit_task *task, uint64_t now_ms)
+{
+    struct renewal *renewals = (void *)task->renewals.bytes;
+    size_t count = task->renewals.size / sizeof(*renewals), expired = 0;
+
+    while (expired < count && renewals[expired].until_ms <= now_ms)
+        expired++;
+    if (expired == count) {
+        ftk_buffer_release(&task->renewals);
+        return;
+    }
+    task->renewals.size -= expired * sizeof(*renewals);
+    memmove(renewals, renewals + expired, task->renewals.size);
+}
+
+static bool
+is_renewed(struct commit_task *task, uint32_t partition, uint64_t serial, uint64_t now_ms)
+{
+    const struct renewal *renewals;
+
+    renewals_expire(task, now_ms);
+    renewals = (const void *)task->renewals.bytes;
+    for (size_t i = 0; i < task->renewals.size / sizeof(*renewals); i++)
+        if (renewals[i].vote.partition == partition && renewals[i].vote.serial == serial)
+            return true;
+    return false;
+}
+
+static void
+notes_take(struct commit_driver *driver, uint64_t now_ms)
 {
     struct node_note note;
 
@@ -268,6 +318,8 @@ notes_take(struct commit_driver *driver)
         bool is_new = task != NULL && task->received.count < NOTES_MAX && database != NULL &&
                       sender < database->partition_count;
 
+        if (is_new && note.kind == NODE_NOTE_ASK)
+            is_new = !is_renewed(task, sender, note.serial, now_ms);
         for (uint32_t i = 0; is_new && i < task->received.count; i++)
             is_new = task->received.at[i].kind != note.kind ||
                      task->received.at[i].from != note.from ||
@@ -286,7 +338,7 @@ commit_driver_turn(struct commit_driver *driver, uint32_t self, uint64_t now_ms)
     struct node *node = driver->options->node;
     const struct layout *layout = node_layout(node);
 
-    notes_take(driver);
+    notes_take(driver, now_ms);
     if (driver->options->host.database == NULL || self == 0 ||
         (layout->database_count == 0 && driver->tasks == NULL))
         return UINT64_MAX;
@@ -298,7 +350,7 @@ commit_driver_turn(struct commit_driver *driver, uint32_t self, uint64_t now_ms)
     for (uint32_t i = 0; i < layout->database_count; i++) {
         const struct layout_database *database = &layout->databases[i];
 
-        for (uint32_t n = 0; database->partition_count > 1 && n < database->partition_count; n++)
+        for (uint32_t n = 0; n < database->partition_count; n++)
             if (layout_hosts(database, &database->partitions[n], self, NULL) &&
                 node_has_group(node, layout_group(database, n)) &&
                 node_leader(node, layout_group(database, n)) == self)
@@ -319,13 +371,42 @@ commit_driver_watch(struct commit_driver *driver, uint32_t group)
         task->watches = true;
 }
 
+/* A renewal that is lost only lets the home abort the transaction, which its client repeats. */
+void
+commit_driver_renew(struct commit_driver *driver, uint32_t group, struct ftk_span votes,
+                    uint64_t now_ms)
+{
+    struct commit_task *task = task_find(driver, group);
+    struct ftk_reader reader = {.left = votes};
+
+    if (task == NULL)
+        return;
+    renewals_expire(task, now_ms);
+    while (reader.left.size > 0 && task->renewals.size < RENEWALS_MAX * sizeof(struct renewal)) {
+        const struct renewal renewal = {partition_vote_read(&reader), now_ms + RENEWAL_MS};
+
+        if (reader.failed)
+            break;
+        ftk_buffer_add(&task->renewals, &renewal, sizeof(renewal));
+    }
+}
+
+struct batch_journal *
+commit_driver_journal(const struct commit_driver *driver, uint32_t group)
+{
+    const struct commit_task *task = task_find(driver, group);
+
+    return task != NULL ? batch_journal_hold(task->journal) : NULL;
+}
+
 bool
 commit_driver_defer(struct commit_driver *driver, uint32_t group, struct batch_pending part,
                     uint64_t now_ms)
 {
     struct commit_task *task = task_find(driver, group);
 
-    if (task == NULL || task->deferred.size >= DEFERRED_MAX * sizeof(part))
+    if (task == NULL || task->place.partition_count <= 1 ||
+        task->deferred.size >= DEFERRED_MAX * sizeof(part))
         return false;
     if (task->deferred.size == 0)
         task->deferred_ms = now_ms + DEFER_MS;

@@ -5,7 +5,8 @@
  *
  * A partition's leader looks at its parts at the start of its term, and while clients prepare any.
  * It asks the home about each that is older than two seconds, until that part is gone.
- * It also keeps the parts that clients have reported as committed, until a run of batches takes
+ * The home ignores such a question for two seconds after the part's client has *renewed* it.
+ * A leader also keeps the parts that clients have reported as committed, until a run of batches takes
  * them along, a reader arrives, or 20 ms have passed.  A change of leader loses those reports, so
  * the new leader asks about the parts that it finds after only 100 ms.
  * All calls are made on the node's loop.
@@ -33,6 +34,11 @@ struct commit_driver {
 uint64_t commit_driver_turn(struct commit_driver *driver, uint32_t self, uint64_t now_ms);
 /* A batch that may have prepared a part has ended. */
 void commit_driver_watch(struct commit_driver *driver, uint32_t group);
+/* A client still works on the transaction that has these votes, and whose home is `group`. */
+void commit_driver_renew(struct commit_driver *driver, uint32_t group, struct ftk_span votes,
+                         uint64_t now_ms);
+/* The journal of a partition that this node leads, or NULL.  The caller releases it. */
+struct batch_journal *commit_driver_journal(const struct commit_driver *driver, uint32_t group);
 /* Keep a committed part for later.  Returns false if the caller must finish it now. */
 bool commit_driver_defer(struct commit_driver *driver, uint32_t group, struct batch_pending part,
                          uint64_t now_ms);

@@ -352,6 +352,7 @@ hosted_run(struct node_job *job)
     else
         batch_run(&hosted->batch, hosted->db, hosted->batch.out);
     ftk_buffer_release(&hosted->deferred);
+    batch_journal_release(hosted->batch.journal);
     (void)kiln_close(hosted->db); /* it only releases the handle */
     hosted->db = NULL;
 }
@@ -484,6 +485,9 @@ hosted_start(struct call *call)
     struct hosted *hosted = (struct hosted *)(void *)call->bytes.bytes;
     ftk_status rc = host->database(host->context, call->request.group, &hosted->db);
 
+    if (hosted->batch.partition_count > 0)
+        hosted->batch.journal =
+            commit_driver_journal(&call->session->server->commits, call->request.group);
     if (rc == FTK_OK)
         rc = host->submit_for != NULL
                  ? host->submit_for(host->context, &hosted->job, hosted->task.owner)
@@ -496,6 +500,7 @@ hosted_start(struct call *call)
     if (hosted->db != NULL)
         (void)kiln_close(hosted->db);
     ftk_buffer_release(&hosted->deferred);
+    batch_journal_release(hosted->batch.journal);
     hosted_done(&hosted->job);
 }
 
@@ -715,6 +720,8 @@ hosted_build(const struct command *command, const struct target *target, struct 
                                    .sequence = command->head.sequence};
     if (target->layout != NULL) {
         server__batch_place(&hosted->batch, target->layout, target->name.partition);
+        hosted->batch.has_older_member =
+            node_member_without_slabs(command->server->options.node) != 0;
         hosted->batch.stale = command->session->read_only;
         hosted->batch.await = command->server->options.host.await;
     }
@@ -759,17 +766,20 @@ commit_admit(struct command *command, struct batch *batch)
     return older == 0;
 }
 
-/* Returns true after acknowledging a FINISH that is to share a later commit. */
+/* Returns true after acknowledging a RENEW, or a FINISH that is to share a later commit. */
 static bool
 finish_defer(struct command *command, uint32_t group, const struct batch *batch)
 {
     struct server *server = command->server;
     struct batch_pending part;
+    struct ftk_span votes;
 
     if (!batch->writes && batch->partition_count > 0)
         commit_driver_hurry(&server->commits, group);
-    if (!batch_may_finish_later(batch, &part) || server__is_held(server, group) ||
-        !commit_driver_defer(&server->commits, group, part, server->now_ms))
+    if (batch_renews(batch, &votes))
+        commit_driver_renew(&server->commits, group, votes, server->now_ms);
+    else if (!batch_may_finish_later(batch, &part) || server__is_held(server, group) ||
+             !commit_driver_defer(&server->commits, group, part, server->now_ms))
         return false;
     resp_array(command->out, 1);
     resp_status(command->out, "OK");

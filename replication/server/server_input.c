@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "protocol/partitions/partition_claim.h"
 #include "replication/server/server_internal.h"
 
 enum {
@@ -313,6 +314,16 @@ run_of_shard(struct command *command, const struct request_command *found)
 
 /* ---- commands of the server ---- */
 
+/* An owner gets the claims of a whole transaction in one batch, so that they share their locks. */
+static size_t
+local_bytes_max(const struct command *command, const struct local_command *found)
+{
+    if (found->run == server__batch && command->arguments[2].bytes.bytes != NULL &&
+        server__is(command->arguments[2].bytes, "claim"))
+        return PARTITION_CLAIM_BATCH_BYTES_MAX;
+    return found->flags & LOCAL_LARGE ? LOCAL_LARGE_BYTES_MAX : LOCAL_BYTES_MAX;
+}
+
 static void
 run_local(struct command *command, const struct local_command *found)
 {
@@ -322,7 +333,7 @@ run_local(struct command *command, const struct local_command *found)
 
     if (!admit(command, found->name, found->arity, found->needs))
         return;
-    if (bytes > (found->flags & LOCAL_LARGE ? LOCAL_LARGE_BYTES_MAX : LOCAL_BYTES_MAX)) {
+    if (bytes > local_bytes_max(command, found)) {
         reject(command, "ERR", "request is too large");
         return;
     }

@@ -96,36 +96,42 @@ mirror__records_fetch(struct mirror *mirror, kiln_txn *txn)
     const struct utils_session session = {.txn = txn, .mirror = &mirror->base};
     const char *name = mirror->call->arguments[1];
     kiln_container container = 0;
+    uint64_t rows = MIRROR_PAGE_ROWS, id;
     kiln_record *record = NULL;
-    uint64_t id;
     ftk_status rc;
 
     FTK_TRY(kiln_record_new(&record));
     if (kiln_container_find(txn, name, &container) != KILN_OK)
         container = 0;
     FTK_TRY(ids_take(mirror, txn, record));
-    if (container == 0 || id_count(mirror) == 0)
-        goto out;
-    for (size_t i = 0; i < id_count(mirror); i++)
-        (void)kiln_client_batch_get(mirror->batch, name, id_at(mirror, i));
-    FTK_TRY(mirror__split(mirror, &mirror->fetched));
-    FTK_TRY(mirror__array_check(mirror->fetched, id_count(mirror)));
-    for (size_t i = 0; i < id_count(mirror); i++)
-        if (mirror->fetched->elements[i].type != KILN_REPLY_NULL)
-            FTK_TRY(mirror__record_read(&session, container,
-                                        mirror__slice(&mirror->fetched->elements[i]), true, record,
-                                        &id));
+    for (size_t first = 0; container != 0 && first < id_count(mirror);) {
+        rows = id_count(mirror) - first < rows ? id_count(mirror) - first : rows;
+        for (size_t i = 0; i < rows; i++)
+            (void)kiln_client_batch_get(mirror->batch, name, id_at(mirror, first + i));
+        rc = mirror__split(mirror, &mirror->fetched);
+        if (mirror__page_shrinks(rc, &rows))
+            continue;
+        FTK_TRY(rc);
+        FTK_TRY(mirror__array_check(mirror->fetched, rows));
+        for (size_t i = 0; i < rows; i++)
+            if (mirror->fetched->elements[i].type != KILN_REPLY_NULL)
+                FTK_TRY(mirror__record_read(&session, container,
+                                            mirror__slice(&mirror->fetched->elements[i]), true,
+                                            record, &id));
+        first += rows;
+    }
 out:
     kiln_record_free(record);
     return rc;
 }
 
-/* The change applies only if the record is still as it was fetched. */
+/* The change applies only if the record is still as it was fetched.  Only a deletion names several
+ * records, so mirror->fetched has any other. */
 static ftk_status
 change_add(struct mirror *mirror, kiln_txn *txn, kiln_container container, size_t place,
            kiln_record *record)
 {
-    const kiln_reply *before = mirror->fetched != NULL ? &mirror->fetched->elements[place] : NULL;
+    const kiln_reply *before = mirror->fetched != NULL ? mirror->fetched->elements : NULL;
     struct ftk_span name = mirror__text(mirror->call->arguments[1]), condition;
     char number[MIRROR_NUMBER_BYTES];
     struct ftk_span id = mirror__number(number, id_at(mirror, place));

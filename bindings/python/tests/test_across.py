@@ -90,8 +90,8 @@ class Across(Nodes):
                                          .increment("accounts", 2, "visits", 5)), [1, None, 5])
         large = Batch().across()
         for id in range(100, 1101):
-            large.put("accounts", id, {})
-        self.assertRaisesRegex(kiln.TooBigError, "1000 operations", client.transact, large)
+            large.delete("accounts", id)
+        client.transact(large)
 
         # A repetition returns the first reply, whether or not its prepare would succeed again.
         for sequence, condition in enumerate(["KEYEXPECT c {2}k ABSENT", "KEYGET c {2}other"], 1):

@@ -552,7 +552,6 @@ class PartitionSql(Case):
             ("DELETE FROM users; CREATE TABLE x(a)", "and rows; use two transactions$"),
             ("INSERT INTO stock(rowid, sku) VALUES (1, 'a')", "omit the rowid"),
             ("INSERT INTO users(id) VALUES (1 << 62)", "between -2"),
-            (many.format(1001) + "INSERT INTO users(id) SELECT n FROM c", "1000 operations"),
             (many.format(-1) + "INSERT INTO users(id) SELECT n FROM c LIMIT 200000",
              "100000 times"),
         ]:

@@ -17,32 +17,65 @@ sums_add(uint64_t sums[2], const void *bytes, size_t size)
 /* A value counts as its key in a field of type any.  A text counts as the key of an empty one, and
  * then all its bytes. */
 static void
+value_add(uint64_t sums[2], kiln_datum value)
+{
+    const uint32_t size = value.size;
+    uint8_t key[KILN_KEY_MAX];
+    bool truncated = false;
+
+    value.size = 0;
+    sums_add(sums, key,
+             (size_t)(keycode_any_put(key, &value, KEYCODE_TEXT_LIMIT_MIN, &truncated) - key));
+    FTK_ASSERT(!truncated);
+    if (value.type == KILN_TEXT || value.type == KILN_BYTES)
+        sums_add(sums, value.data, size);
+}
+
+static void
 digest_add(const struct kiln_record *record, const struct index_combination *combination,
            uint32_t part_count, struct ftk_buffer *digests)
 {
     uint64_t sums[2] = {1, 2};
 
     for (uint32_t p = 0; p < part_count; p++) {
-        uint8_t key[KILN_KEY_MAX];
-        bool truncated = false, is_sized;
-        kiln_datum datum;
         kiln_item value;
 
         if (combination->items[p] == INDEX_NO_ITEM ||
             record->items[combination->items[p]].type == KILN_GROUP)
             return;
         record_item_value(record, &record->items[combination->items[p]], &value);
-        is_sized = value.type == KILN_TEXT || value.type == KILN_BYTES;
-        datum = keycode_datum_of(&value);
-        datum.size = 0;
-        sums_add(sums, key,
-                 (size_t)(keycode_any_put(key, &datum, KEYCODE_TEXT_LIMIT_MIN, &truncated) - key));
-        FTK_ASSERT(!truncated);
-        if (is_sized)
-            sums_add(sums, value.data.data, value.data.size);
+        value_add(sums, keycode_datum_of(&value));
     }
     ftk_buffer_u64(digests, sums[0]);
     ftk_buffer_u64(digests, sums[1]);
+}
+
+ftk_status
+index_digest_of(const kiln_datum *values, const uint32_t *collations, uint32_t count,
+                uint8_t digest_out[INDEX_DIGEST_BYTES])
+{
+    uint64_t sums[2] = {1, 2};
+    struct ftk_buffer key = {0};
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t p = 0; p < count; p++) {
+        const struct text_transform *collation;
+        kiln_datum value = values[p];
+
+        FTK_TRY(text_collation_of(collations[p], &collation));
+        if (collation != NULL && value.type == KILN_TEXT) {
+            ftk_buffer_clear(&key);
+            text_key_append(collation, (struct ftk_span){value.data, value.size}, &key);
+            FTK_TRY(ftk_buffer_status(&key));
+            value = (kiln_datum){KILN_TEXT, (uint32_t)key.size, .data = key.bytes};
+        }
+        value_add(sums, value);
+    }
+    ftk_put_le64(digest_out, sums[0]);
+    ftk_put_le64(digest_out + sizeof(sums[0]), sums[1]);
+out:
+    ftk_buffer_release(&key);
+    return rc;
 }
 
 static ftk_status

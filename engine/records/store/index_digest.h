@@ -17,5 +17,9 @@ enum { INDEX_DIGEST_BYTES = 16 };
  */
 ftk_status index_digests_add(kiln_txn *txn, kiln_index index, uint64_t id,
                              struct ftk_buffer *digests);
+/* The digest of one value for each part of an index, whose parts have these collations.
+ * errors: FTK_INVALID, FTK_UNSUPPORTED (a collation), FTK_NOMEM. */
+ftk_status index_digest_of(const kiln_datum *values, const uint32_t *collations, uint32_t count,
+                           uint8_t digest_out[INDEX_DIGEST_BYTES]);
 
 #endif
