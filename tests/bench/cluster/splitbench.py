@@ -48,7 +48,7 @@ def load_while(options: Options, url: str, goes_on: Callable[[], bool]) -> Resul
 
 
 def measure(options: Options, table: Table) -> None:
-    def usual(seconds: float) -> Result:
+    def usual(url: str, seconds: float) -> Result:
         end = time.monotonic() + seconds
         return load_while(options, url, lambda: time.monotonic() < end)
 
@@ -59,20 +59,26 @@ def measure(options: Options, table: Table) -> None:
         run([options.build + PROGRAMS + KILN, url, "fill"])
         fill(options, url)
         expected = run(checksum)
-        usual(options.seconds)  # while the checkpoints of the fill end
-        before = usual(BASELINE_TIMES * options.seconds)
+        usual(url, options.seconds)  # while the checkpoints of the fill end
+        before = usual(url, BASELINE_TIMES * options.seconds)
         began = time.monotonic()
         split = spawn(cluster.command("split", "bench"), stdout=subprocess.DEVNULL)
         during = load_while(options, url, lambda: split.poll() is None)
         seconds = time.monotonic() - began
-        after = usual(options.seconds)
+        after = usual(url, options.seconds)
         if split.returncode != 0 or run(checksum) != expected:
             raise Failure("the split has failed, or has changed the records")
+        run(cluster.command("create", "new", "--partitions", 2, "--copies", COPIES))
+        url = url.removesuffix("bench") + "new"
+        run([options.build + PROGRAMS + KILN, url, "fill"])
+        usual(url, options.seconds)  # while the removal of the split's source ends
+        unsplit = usual(url, options.seconds)
     table.add_rates("during the split", [during.rate], "before", [before.rate], 0.7)
-    table.add_rates("just after it", [after.rate], "before", [before.rate], None)
+    table.add_rates("just after it", [after.rate], "before", [before.rate], 0.9)
     table.add("  the longest commit", f"{during.longest_ms:.0f} ms",
               ("before and after", f"{max(before.longest_ms, after.longest_ms):.0f} ms"))
     table.add("  the split takes", f"{seconds:.0f} s")
+    table.add_rates("just after it", [after.rate], "two new partitions", [unsplit.rate], None)
 
 
 def main() -> int:

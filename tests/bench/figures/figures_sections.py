@@ -335,6 +335,17 @@ SECTIONS = {
                 "pause .* median .* # ms < .*\npause .* worst .* # ms",
                 "{0:.0f} ms, at worst {1:.0f} ms||")}},
         "clusterbench_load replicabench_node replicabench_peer"),
+    "servers": Section(
+        ["tests/bench/python/serverbench.py"],
+        {"three servers|kiln|PostgreSQL|lead": {
+            **{f"{what}: CPU time of the client and all servers":
+               line(f"{what}, CPU time # us PostgreSQL #", amounts("µs"))
+               for what in ("SELECT by key", "SELECT by key in a transaction")},
+            "TPC-C with 8 clients, transactions/s":
+                line("TPC-C, 8 clients #/s PostgreSQL #", rates)},
+         "an upsert by e-mail|128 partitions|8 partitions|relative": {
+            what: line(f"upsert by e-mail on 128 partitions, {what} # us on 8 partitions #",
+                       amounts("µs")) for what in ("elapsed time", "CPU time")}}, rounds=3),
     "join": Section(
         [CLUSTER + "replicabench.py --build build --rows join,delay,memory --no-peers"],
         {"with a cache of 256 MiB|": {
@@ -386,11 +397,13 @@ SECTIONS = {
         "acrossbench acrossbench_postgres"),
     "split": Section(
         [CLUSTER + "splitbench.py --build build"],
-        {"|time|commits/s before|relative: meanwhile|relative: just after|longest commit": {
+        {"|time|commits/s before|relative: meanwhile|relative: just after|longest commit|"
+         "relative: just after, against two partitions that were never split": {
             "a split under load": line(
                 "during the split #/s before #/s # ... just after it #/s .*/s # ... "
-                "the longest commit # ... the split takes #",
-                "{6:.0f} s|{1}|{2:lead}|{4:lead}|{5:,.0f} ms")}},
+                "the longest commit # ... the split takes # ... "
+                "just after it #/s two new partitions #/s #",
+                "{6:.0f} s|{1}|{2:lead}|{4:lead}|{5:,.0f} ms|{9:lead}")}},
         "acrossbench"),
     "snapshots": Section(
         ["tests/cluster/support/partition_snapshots.py build/bin pause"],
