@@ -12,7 +12,7 @@
 enum { VALUE_BYTES = 512 << 10, KEYS = 4, PARTITIONS = 4, TAGS = 8 };
 
 static char value[VALUE_BYTES];
-static int disk_count;
+static int disk_count, awake_count; /* the other nodes are frozen */
 static bool partitioned;
 static kiln_node *node;
 static kiln_db *db;
@@ -42,6 +42,7 @@ disks_begin(int count, const char *size)
     for (disk_count = 0; mounted && disk_count < count; disk_count++)
         mounted = mkdir(rig_node(disk_count)->dir, 0700) == 0 &&
                   mount("tmpfs", rig_node(disk_count)->dir, "tmpfs", 0, size) == 0;
+    awake_count = disk_count;
     if (mounted)
         rig_at_close(false, disks_unmount);
     else
@@ -77,7 +78,7 @@ round_write(unsigned round)
         snprintf(name, sizeof(name), "shop.%u",
                  partition_of_key((struct ftk_span){(uint8_t *)tag, strlen(tag)}, PARTITIONS));
     }
-    for (int place = 0; place < disk_count && !done; place++) {
+    for (int place = 0; place < awake_count && !done; place++) {
         redisReply *reply;
 
         RIG_REQUIRE_OK(redis_ask(wait_ms, rig_node(place)->address, &reply,
@@ -102,15 +103,34 @@ shop_create(void)
     RIG_SHELL(0, "$KILN put kiln://%s/shop c round 0 --create", rig_node(0)->address);
 }
 
+static bool
+is_healthy(void)
+{
+    return rig_shell("$KILN cluster status %s", rig_node(0)->address) == 0;
+}
+
+/* A leader with a full log releases even the entries that a slow member lacks.  That member then
+ * needs a snapshot, and the limit leaves it no files for one. */
+static bool
+some_member_needs_files(void)
+{
+    for (int place = 0; place < disk_count; place++) {
+        if (rig_has_said(place, ".new failed: No space left on device"))
+            return true;
+    }
+    return false;
+}
+
 static void
 shop_verify_after_kills(unsigned round)
 {
-    RIG_UNTIL(rig_shell("$KILN cluster status %s", rig_node(0)->address) == 0);
-    for (int place = 0; place < disk_count; place++) {
-        rig_kill(place);
+    RIG_UNTIL(is_healthy() || some_member_needs_files());
+    for (int place = 0; place < disk_count; place++)
         RIG_REQUIRE(mount(NULL, rig_node(place)->dir, NULL, MS_REMOUNT, "nr_inodes=999") == 0,
                     "no remount");
-    }
+    RIG_UNTIL(is_healthy());
+    for (int place = 0; place < disk_count; place++)
+        rig_kill(place);
     for (int place = 0; place < disk_count; place++)
         rig_start(place);
     for (unsigned n = 0; n < (partitioned ? TAGS : 1); n++, round--) {
@@ -141,7 +161,7 @@ log_of_a_small_disk_never_fills_it(void)
 static bool
 all_have_recovered(void)
 {
-    for (int place = 0; place < disk_count; place++) {
+    for (int place = 0; place < awake_count; place++) {
         if (!rig_has_said(place, "the log is writable again"))
             return false;
     }
@@ -150,7 +170,7 @@ all_have_recovered(void)
 
 /* A commit waits for the log, the log for a checkpoint, and the checkpoint for that commit. */
 static void
-full_logs_are_compacted(int count, bool partitions)
+full_logs_are_compacted(int count, bool partitions, bool last_is_slow)
 {
     unsigned round = 0;
 
@@ -162,32 +182,45 @@ full_logs_are_compacted(int count, bool partitions)
         RIG_UNTIL(round_write(round));
     for (int place = 0; place < count; place++)
         RIG_UNTIL(rig_info(place, "log_disk_bytes") >= 20 << 20 && files_limit(place));
+    if (last_is_slow)
+        rig_freeze(--awake_count);
     for (; !all_have_recovered(); round++) {
         RIG_REQUIRE(round < 1000, "the logs do not fill up");
         RIG_UNTIL(round_write(round));
     }
     RIG_UNTIL(round_write(round));
     CHECK(count > 1 || rig_has_said(0, "database shop has undone its unconfirmed commits"));
+    if (last_is_slow) {
+        rig_thaw(awake_count++);
+        RIG_UNTIL(some_member_needs_files());
+        CHECK(!is_healthy());
+    }
     shop_verify_after_kills(round);
 }
 
 static void
 sole_node_compacts_its_full_log(void)
 {
-    full_logs_are_compacted(1, false);
+    full_logs_are_compacted(1, false, false);
 }
 
 static void
 all_members_compact_their_full_logs(void)
 {
-    full_logs_are_compacted(3, false);
+    full_logs_are_compacted(3, false, false);
 }
 
 /* The partitions share the log, so each must release its entries before any can continue. */
 static void
 partitions_compact_their_full_logs(void)
 {
-    full_logs_are_compacted(3, true);
+    full_logs_are_compacted(3, true, false);
+}
+
+static void
+member_that_missed_a_compaction_waits_for_files(void)
+{
+    full_logs_are_compacted(3, false, true);
 }
 
 /* ---- an embedded node ---- */
@@ -303,4 +336,6 @@ embedded_node_outlives_too_much_data(void)
 /* The embedded case is the last, because a new mount namespace needs a process with one thread. */
 TEST_MAIN("cluster_full_log", TEST(log_of_a_small_disk_never_fills_it),
           TEST(sole_node_compacts_its_full_log), TEST(all_members_compact_their_full_logs),
-          TEST(partitions_compact_their_full_logs), TEST(embedded_node_outlives_too_much_data))
+          TEST(partitions_compact_their_full_logs),
+          TEST(member_that_missed_a_compaction_waits_for_files),
+          TEST(embedded_node_outlives_too_much_data))
