@@ -148,7 +148,8 @@ const struct utils_command utils_commands[] = {
     {"copy",
      "DIR NEW_DIR [--compact] [--page-size SIZE] [--new-key-file FILE | --decrypt] [--progress]",
      "Copy a database to a directory, in key order and with full pages, or to a cluster.", 2, 2,
-     LOCAL "compact page-size progress | decrypt " NEW_SECRET, utils_copy, UTILS_NOT_IN_TXN},
+     LOCAL "compact page-size progress | decrypt " NEW_SECRET, utils_copy,
+     UTILS_NOT_IN_TXN | UTILS_MAY_CONNECT},
 
     {.name = "Backups"},
     {"backup",
@@ -156,7 +157,7 @@ const struct utils_command utils_commands[] = {
      "[--progress] [--json]",
      "Back up a database, even while it is in use, to a new file (-: standard output).", 2, 2,
      LOCAL "since compress level threads rate urgent progress json", utils_backup,
-     UTILS_NOT_IN_TXN | UTILS_TAKES_ADDRESS},
+     UTILS_NOT_IN_TXN | UTILS_TAKES_ADDRESS | UTILS_MAY_CONNECT},
     {"backup info", "FILE [--json]", "Print the manifest of a backup.", 1, 1, "json",
      utils_backup_info, 0},
     {"backup prune", "FILE --archive DIR [--dry-run] [--json]",

@@ -76,6 +76,21 @@ utils_command_takes(const struct utils_command *command, int option, bool in_she
     return option == UTILS_HELP || option_group(command, option) >= 0;
 }
 
+static bool
+takes_address(const struct utils_command *command)
+{
+    return (command->flags & (UTILS_SERVED_READ | UTILS_SERVED_WRITE | UTILS_TAKES_ADDRESS |
+                              UTILS_MAY_CONNECT)) != 0;
+}
+
+/* True if the command takes the option only together with an address. */
+static bool
+needs_address(const struct utils_command *command, int option, bool in_shell)
+{
+    return !in_shell && is_of_connecting(option) && takes_address(command) &&
+           !utils_command_takes(command, option, false);
+}
+
 /* The options of a connection are accepted if there is an address among the arguments. */
 static bool
 call_connects(const struct utils_call *call, int argc, char **argv)
@@ -149,21 +164,28 @@ utils_synopsis_write(FILE *out, const struct utils_command *command, bool in_she
                 : "");
 }
 
-void
-utils_options_write(FILE *out, const struct utils_command *command, bool in_shell)
+static void
+option_write(FILE *out, const struct utils_option_row *row)
 {
     char left[40];
 
-    fputc('\n', out);
-    for (int i = 0; i < UTILS_OPTION_COUNT; i++) {
-        const char *argument = utils_options[i].argument;
+    snprintf(left, sizeof(left), "--%s %s", row->name, row->argument != NULL ? row->argument : "");
+    fprintf(out, "  %-20s %s\n", left, row->about);
+}
 
-        if (command != NULL && !utils_command_takes(command, i, in_shell))
-            continue;
-        snprintf(left, sizeof(left), "--%s %s", utils_options[i].name,
-                 argument != NULL ? argument : "");
-        fprintf(out, "  %-20s %s\n", left, utils_options[i].about);
-    }
+void
+utils_options_write(FILE *out, const struct utils_command *command, bool in_shell)
+{
+    fputc('\n', out);
+    for (int i = 0; i < UTILS_OPTION_COUNT; i++)
+        if (command == NULL || utils_command_takes(command, i, in_shell))
+            option_write(out, &utils_options[i]);
+    if (command == NULL || !needs_address(command, UTILS_USER, in_shell))
+        return;
+    fputs("\nWith an address, kiln://HOST:PORT/DATABASE, in place of a directory:\n", out);
+    for (int i = 0; i < UTILS_OPTION_COUNT; i++)
+        if (needs_address(command, i, in_shell))
+            option_write(out, &utils_options[i]);
 }
 
 void
@@ -358,8 +380,21 @@ secrets_check(const struct utils_call *call)
 
 /* Report the word that getopt_long has refused; it could mean `count` options. */
 static int
-option_refuse(const struct utils_call *call, const struct option *options, int count)
+option_refuse(const struct utils_call *call, const char *word, const struct option *options,
+              int count)
 {
+    const char *given = strncmp(word, "--", 2) == 0 ? word + 2 : "";
+    size_t size = strcspn(given, "=");
+
+    for (int i = 0; i < UTILS_OPTION_COUNT; i++) {
+        const char *name = utils_options[i].name;
+
+        if (strlen(name) == size && memcmp(name, given, size) == 0 &&
+            needs_address(call->command, i, call->shell != NULL)) {
+            utils_complain(call, "--%s needs an address, such as kiln://HOST:PORT/DATABASE", name);
+            return UTILS_USAGE;
+        }
+    }
     if (count > 1) {
         complaint_begin(call);
         fputs("an abbreviated option is ambiguous; write one of:", stderr);
@@ -405,7 +440,7 @@ utils_call_parse(struct utils_call *call, int argc, char **argv)
             return UTILS_USAGE;
         }
         if (option == '?')
-            return option_refuse(call, long_options, count);
+            return option_refuse(call, argv[at], long_options, count);
         option = option == 'h' ? UTILS_HELP : option - GETOPT_FIRST;
         if ((option == UTILS_TYPE || option == UTILS_NULL) && call->values[option] != NULL)
             return utils_usage_fault(call, "--type and --null each take one comma-separated list");

@@ -59,6 +59,7 @@ enum { /* utils_command.flags */
        UTILS_SERVED_READ = 1 << 16,   /* kilnd runs it; it must open no file (kiln_serve.h) */
        UTILS_SERVED_WRITE = 1 << 17,  /* the same, on the leader and with a request id */
        UTILS_TAKES_ADDRESS = 1 << 18, /* it runs in this process, and handles the address */
+       UTILS_MAY_CONNECT = 1 << 19,   /* another function runs it, or the address is its target */
 };
 
 struct utils_command {

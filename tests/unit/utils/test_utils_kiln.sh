@@ -38,6 +38,16 @@ for command in check stat list get put delete scan count dump load compact recov
         grep -q 'no such option' err.txt && fault "kiln $command --help names $option, and does not take it"
     done
 done
+for command in 'record put' get sql shell backup restore copy import; do
+    run 0 help $command
+    for option in user password-file tls-ca tls-cert tls-key; do
+        says out.txt "--$option "
+    done
+done
+run 0 help compact
+grep -q -e --user out.txt && fault "compact takes no address, but its help names --user"
+run 2 get db c k --user=ada
+says err.txt '--user needs an address'
 run 0 -h
 says out.txt "top, check"
 run 2 help bake
