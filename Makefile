@@ -51,6 +51,7 @@ include mk/python.mk
 include mk/node.mk
 include mk/deps.mk
 include mk/packages.mk
+include mk/docs.mk
 
 .PHONY: clean
 clean:
@@ -63,11 +64,12 @@ help:
 	@echo '  deps                install the Debian packages that the build needs'
 	@echo '  install, uninstall  set PREFIX ($(PREFIX)), DESTDIR, PYTHONDIR'
 	@echo '  wheel, npm, deb     packages, in $(PACKAGES)'
+	@echo '  docs                the manual as a site with search, in $(BUILD)/docs/site'
 	@echo '  dist, clean         write a source archive; remove $(BUILD)'
 	@echo 'Try:'
 	@echo '  demo                load and verify DEMO_COUNT ($(DEMO_COUNT)) records; DEMO_ARGS'
 	@echo '  demo-cluster        load clusters, kill and add nodes, verify every record'
-	@echo 'Test (docs/testing.md):'
+	@echo 'Test (docs/internals/testing.md):'
 	@echo '  test                all suites, with the slow tests shortened'
 	@echo '  test-long           all suites at full size, with a new seed'
 	@echo '  NAME.run            one test, such as tests/unit/ftk/test_ftk_base.run'
@@ -87,7 +89,7 @@ help:
 	@echo '  lint-new            the linters and type checkers that CI runs; LINT_FILES selects files'
 	@echo '  lint, format        on the same files: lint-new and cppcheck; reformat'
 	@echo '  compile_commands    write $(BUILD)/compile_commands.json for editors'
-	@echo 'Measure (docs/performance.md):'
+	@echo 'Measure (docs/reference/performance.md):'
 	@echo '  bench               microbenchmarks; BENCH_ARGS'
 	@echo '  bench-peers         compare with LMDB, RocksDB, LevelDB, WiredTiger, Berkeley DB, SQLite'
 	@echo '  bench-ycsb          YCSB against LMDB, RocksDB, LevelDB and WiredTiger; BENCH_ARGS=--help'

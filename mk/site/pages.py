@@ -31,7 +31,8 @@ GENERATED: dict[Path, Navigation] = {
 
 def place(file: Path) -> Path:
     """Where a file of the tree is, among the pages."""
-    path = file.relative_to(DOCS) if file.is_relative_to(DOCS) else "source" / file.relative_to(ROOT)
+    is_inside = file.is_relative_to(DOCS)
+    path = file.relative_to(DOCS) if is_inside else "source" / file.relative_to(ROOT)
     return path if file.suffix in (".md", ".svg") else path.with_name(path.name + ".md")
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The reference for Python.  It parses the package instead of importing it, so it needs no build."""
+"""The reference for Python.  It parses the package, so it needs no build."""
 import ast
 import html
 import re
@@ -12,7 +12,7 @@ PACKAGE = Path(__file__).resolve().parents[2] / "bindings/python/kiln"
 MODULES = {"kiln": "__init__", "kiln.aio": "aio", "kiln.dbapi": "dbapi"}
 # Programs call the constructors of these classes.  They get other objects from functions.
 CONSTRUCTED = {"Batch", "Connection", "KeyFormat", "Patch", "Secret"}
-Function = ast.FunctionDef | ast.AsyncFunctionDef
+FUNCTION = (ast.FunctionDef, ast.AsyncFunctionDef)
 Found = tuple[str, ast.stmt]  # a definition and its module
 
 
@@ -35,7 +35,7 @@ def name_of(node: ast.stmt) -> str:
         return ast.unparse(node.target)
     if isinstance(node, ast.Assign):
         return ast.unparse(node.targets[0])
-    return node.name if isinstance(node, (ast.ClassDef, Function)) else ""
+    return node.name if isinstance(node, (ast.ClassDef, FUNCTION)) else ""
 
 
 def find(module: str, name: str) -> Optional[Found]:
@@ -76,11 +76,11 @@ def members(module: str, node: ast.ClassDef, public: list[str]) -> dict[str, lis
 
 
 def decorators(node: ast.stmt) -> list[str]:
-    return [ast.unparse(item) for item in node.decorator_list] if isinstance(node, Function) else []
+    return [ast.unparse(item) for item in node.decorator_list] if isinstance(node, FUNCTION) else []
 
 
 def signature(node: ast.stmt, name: str) -> str:
-    if not isinstance(node, Function):
+    if not isinstance(node, FUNCTION):
         return ast.unparse(node)
     result = ast.unparse(node.returns).strip("'") if node.returns else ""
     if "property" in decorators(node):
@@ -96,7 +96,7 @@ def code(lines: list[str]) -> Iterator[str]:
 
 
 def docstring(node: ast.AST) -> Iterator[str]:
-    if not isinstance(node, (ast.Module, ast.ClassDef, Function)):
+    if not isinstance(node, (ast.Module, ast.ClassDef, FUNCTION)):
         return
     for paragraph in filter(None, (ast.get_docstring(node) or "").split("\n\n")):
         if re.search(r"^(>>> |  )", paragraph, re.M):  # an example or a table
@@ -114,13 +114,13 @@ def class_parts(module: str, node: ast.ClassDef, public: list[str]) -> Iterator[
     shown = {name: nodes for name, nodes in found.items() if name[:1].isalpha()}
     yield from code([f"class {node.name}" + (f"({', '.join(bases)})" if bases else ""),
                      *("    " + signature(nodes[0], name) for name, nodes in shown.items()
-                       if not isinstance(nodes[0], Function))])
+                       if not isinstance(nodes[0], FUNCTION))])
     yield from docstring(node)
     for constructor in found.get("__init__", []) if node.name in CONSTRUCTED else []:
         yield from code([signature(constructor, node.name)])
         yield from docstring(constructor)
     for name, nodes in shown.items():
-        if isinstance(nodes[0], Function):
+        if isinstance(nodes[0], FUNCTION):
             yield f"#### {node.name}.{name}"
             overloads = [item for item in nodes if "overload" in decorators(item)]
             yield from code([signature(item, name) for item in overloads or nodes[:1]])
@@ -134,7 +134,7 @@ def module_parts(title: str, module: str) -> Iterator[str]:
     others = []
     for name in public:
         found = find(module, name)
-        if not found or not isinstance(found[1], (ast.ClassDef, Function)):
+        if not found or not isinstance(found[1], (ast.ClassDef, FUNCTION)):
             others.append(f"`{name}`")
             continue
         yield f"### {title}.{name}"

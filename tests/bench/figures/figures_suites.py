@@ -76,7 +76,8 @@ YCSB: Tables = {
     **{"|".join([title, *YCSB_SIZES.values()]): {
         **{row: leads(place, workload) for workload, row in YCSB_WORKLOADS.items()},
         **{f"p99 of {workload}": latency_leads(place, workload) for workload in "AE"},
-        "relative: A with 2; 8 threads, against one": scaling(place)} for place, title in PLACES.items()},
+        "relative: A with 2; 8 threads, against one": scaling(place)}
+       for place, title in PLACES.items()},
     "lead in operations/s|geometric mean|cells lost|worst cell|median": {
         **{title: summary(place) for place, title in PLACES.items()}, "all": summary(*PLACES)}}
 
