@@ -28,7 +28,7 @@ ftk_status batch_sql_each(struct ftk_span text,
  * partition_datum_put writes them. */
 ftk_status batch_sql_start(kiln_sql *sql, kiln_sql_statement *statement, struct ftk_reader *values);
 
-/* ---- settings: the pragmas that last for a session, as one bit each (docs/reference/wire.md) ---- */
+/* ---- settings: the pragmas that last for a session, as one bit each ---- */
 
 /* The setting that a statement plainly turns on or off; 0 if it is any other statement. */
 uint32_t batch_sql_setting_of(const char *statement);
@@ -37,7 +37,7 @@ kiln_status batch_sql_settings_apply(kiln_sql *sql, uint32_t present, uint32_t w
 /* After a statement has run, update the settings that it names.  Errors are as above. */
 kiln_status batch_sql_settings_read(kiln_sql *sql, const char *statement, uint32_t *settings_inout);
 
-/* ---- SQL that writes to partitions (client/sql/README.md); docs/reference/wire.md has the bytes ---- */
+/* ---- SQL that writes to partitions (client/sql/README.md) ---- */
 
 struct sql_filter;
 void batch_sql_filter_write(const struct sql_filter *filter, struct ftk_buffer *bytes);

@@ -77,8 +77,8 @@ batch_sql_disconnect(struct batch_sql_connection *connection)
 {
     if (connection == NULL)
         return;
-    if (connection->client.pool != NULL && !connection->is_spent &&
-        sql_is_idle(connection->sql) && sql_is_reusable(connection->sql))
+    if (connection->client.pool != NULL && !connection->is_spent && sql_is_idle(connection->sql) &&
+        sql_is_reusable(connection->sql))
         batch__sql_pool_add(connection);
     else
         batch__sql_connection_close(connection);

@@ -4,7 +4,8 @@
  *
  * A *connection* is an untrusted session of libkiln-sql with a cache of compiled statements.  A
  * batch or a client's session takes one from a *pool*, and returns it when its transaction ends.
- * So a client that has no transaction holds nothing, and a new client finds its statements compiled.
+ * So a client that has no transaction holds nothing, and a new client finds its statements
+ * compiled.
  *
  * 1. A client cannot tell a reused connection from a new one.  Its settings and counters are set
  *    when it is taken.  One that may have any other state is *spent*, and is closed instead.
@@ -18,12 +19,13 @@
 #include "kiln_sql.h"
 
 enum {
-    BATCH_SQL_CACHED_MAX = 128,       /* statements of a connection */
-    BATCH_SQL_CACHE_BYTES = 2 << 20,  /* of those together */
-    BATCH_SQL_SMALL_BYTES = 16 << 10, /* of the text or the values of a statement that stays cached */
-    BATCH_SQL_IDLE_MAX = 64,          /* connections of a pool */
-    BATCH_SQL_IDLE_MS = 5000,         /* after which an idle one is closed */
-    BATCH_SQL_AGE_MS = 60000,         /* likewise any, so that plans follow the tables' sizes */
+    BATCH_SQL_CACHED_MAX = 128,      /* statements of a connection */
+    BATCH_SQL_CACHE_BYTES = 2 << 20, /* of those together */
+    BATCH_SQL_SMALL_BYTES =
+        16 << 10,             /* of the text or the values of a statement that stays cached */
+    BATCH_SQL_IDLE_MAX = 64,  /* connections of a pool */
+    BATCH_SQL_IDLE_MS = 5000, /* after which an idle one is closed */
+    BATCH_SQL_AGE_MS = 60000, /* likewise any, so that plans follow the tables' sizes */
 };
 
 struct batch_sql_pool; /* opaque; any thread may use it */

@@ -59,7 +59,8 @@ unlink_at(struct batch_sql_pool *pool, struct batch_sql_connection **link)
     return connection;
 }
 
-/* A change of the settings makes SQLite compile all statements again, so equal ones are preferred. */
+/* A change of the settings makes SQLite compile all statements again, so equal ones are
+ * preferred. */
 struct batch_sql_connection *
 batch__sql_pool_take(const struct batch_sql_client *client, uint32_t settings)
 {

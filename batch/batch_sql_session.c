@@ -92,6 +92,7 @@ session_connect(struct batch_sql_session *session, const struct batch_sql_reques
     options.progress = is_canceled;
     options.progress_context = session;
     session->writes = request->writes;
+    session->has_lock = false;
     FTK_TRY(batch_sql_connect(&session->client, options, request->settings, &session->connection));
     sqlite3_set_last_insert_rowid(kiln_sql_sqlite(session->connection->sql), request->last_id);
 out:
@@ -160,6 +161,7 @@ statement_run(struct run *run)
     *session->adding = adds = session->writes && run->statement->adds;
     rc = adds && *session->full ? FTK_ANSWER(FTK_CANCELED, "the disks are full") : sets_run(run);
     *session->adding = false;
+    session->has_lock |= rc == FTK_OK && kiln_sql_writes(run->statement->compiled);
     if (rc != FTK_CANCELED || !adds || !*session->full)
         return rc;
     run->sql_failed = false;

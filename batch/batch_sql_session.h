@@ -47,6 +47,7 @@ struct batch_sql_session {
 
     struct batch_sql_connection *connection; /* between requests: NULL, or it has a transaction */
     bool writes;                             /* that transaction may write */
+    bool has_lock;                           /* it has begun to, so other writers wait for it */
 
     /* The last reply is `head`, the emitted parts and `rows`.  If it has failed, it is `head`. */
     struct ftk_buffer head, rows;

@@ -144,7 +144,7 @@ drive(struct client_channel *channel, bool receives)
             continue;
         }
         event.events = connection->stream.events;
-        if (poll(&event, 1, POLL_MS) > 0)
+        if (ftk_spin_poll(channel->spin, &event, POLL_MS) > 0)
             continue;
         if (channel->call != NULL)
             FTK_TRY(client_call_check(channel->call));

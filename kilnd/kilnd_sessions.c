@@ -4,8 +4,9 @@
  *
  * A write transaction holds the writer lock across its round trips, so their latency limits the
  * throughput of the whole database.  The thread therefore borrows the client's socket
- * (kilnd_loan.h).  It sends each reply itself, and inside a transaction it receives the next request
- * itself.  The server meanwhile waits for the end of the request that it has submitted.
+ * (kilnd_loan.h).  It sends each reply itself, and inside a transaction it receives the next
+ * request itself.  While it holds the lock, it spins briefly for that request, as the client does
+ * for the reply.  The server meanwhile waits for the end of the request that it has submitted.
  *
  *     client          loop                  thread
  *     BEGIN  -------> rights, leader -----> runs it
@@ -32,7 +33,7 @@
 enum { STREAM_ROWS = 1, STREAM_HEAD = 2 };
 enum { OLD_SQL, OLD_SETTINGS, OLD_LAST_ID, OLD_WAIT_MS, OLD_TEXT, OLD_VALUES, OLD_WORDS };
 enum {
-    LISTEN_MS = 20,          /* for the next request; a closed shell keeps its lock so long */
+    LISTEN_MS = 20,           /* for the next request; a closed shell keeps its lock so long */
     KEPT_BYTES_MAX = 32 << 10 /* of a buffer between requests */
 };
 
@@ -81,8 +82,9 @@ kilnd_session_continues(const struct batch_sql_request *first, struct ftk_span b
                         struct resp_parser *parser, struct batch_sql_request *request_out)
 {
     static const char name[] = "KILN.SESSION";
-    const struct resp_limits limits = {
-        .large_bytes = bytes.size, .piece_bytes = bytes.size, .command_bytes = 2 * bytes.size + 4096};
+    const struct resp_limits limits = {.large_bytes = bytes.size,
+                                       .piece_bytes = bytes.size,
+                                       .command_bytes = 2 * bytes.size + 4096};
     struct ftk_span words[BATCH_SQL_REQUEST_WORDS], command;
 
     if (parser->state == RESP_AT_END)
@@ -142,8 +144,8 @@ first_run(struct server_shell *shell, struct batch_sql_request request)
     struct ftk_span mapped = {0};
     ftk_status rc;
 
-    session->client =
-        (struct batch_sql_client){shell->shells->sql_pool, shell->state.db, shell->owner.user, true};
+    session->client = (struct batch_sql_client){shell->shells->sql_pool, shell->state.db,
+                                                shell->owner.user, true};
     session->canceled = &shell->canceled;
     session->full = &shell->full;
     session->adding = &shell->adding;
@@ -195,7 +197,8 @@ struct arrival {
     struct batch_sql_request request;
 };
 
-/* The server has checked the rights of the first request, and cancels the shell if they are lost. */
+/* The server has checked the rights of the first request, and cancels the shell if they are
+ * lost. */
 static bool
 request_accept(void *context, struct ftk_span bytes)
 {
@@ -233,7 +236,8 @@ kilnd__session_serve(struct server_shell *shell, int *exit_status_out)
         if (session->head.failed)
             FTK_TRY(FTK_FAIL(FTK_IN_DOUBT, "out of memory for the result"));
         if (!reply_send(shell) ||
-            !kilnd_loan_receive(&shell->loan, LISTEN_MS, request_accept, &next))
+            !kilnd_loan_receive(&shell->loan, LISTEN_MS, session->has_lock ? &shell->spin : NULL,
+                                request_accept, &next))
             goto out;
         FTK_ASSERT(session->connection != NULL);
         answered_set(shell, false);

@@ -31,6 +31,7 @@ struct server_shell {
     struct kilnd_input input;
     struct ftk_buffer mark;
     struct resp_parser parser; /* of the requests that it receives itself */
+    struct ftk_spin_poll spin; /* for those, while it holds the writer lock */
 
     struct ftk_mutex mutex; /* guards the rest; taken before the loan's */
     struct ftk_cond wake;
@@ -46,8 +47,8 @@ struct server_shell {
     struct ftk_error failure; /* once it is set, the thread has ended or is about to */
 };
 
-/* kilnd_shells.c.  The thread's interrupt callback ends a wait for the writer lock, and the build of
- * an index. */
+/* kilnd_shells.c.  The thread's interrupt callback ends a wait for the writer lock, and the build
+ * of an index. */
 int kilnd__shell_is_canceled(void *shell);
 /* Deliver output to the client, which may make the thread wait. */
 void kilnd__shell_emit(void *shell, int stream, struct ftk_span bytes);

@@ -136,7 +136,8 @@ items_fill(PyObject *values, kiln_item *items)
 /*
  * Take the kiln_client_session, the RemoteSession, the text as bytes, and the list of values that
  * parameters() has filled.  Return the status and a tuple: the rows, the columns' names and types,
- * and the count of changes.  After an error it is the message, which may be empty, and SQLite's code.
+ * and the count of changes.  After an error it is the message, which may be empty, and SQLite's
+ * code.
  */
 static PyObject *
 accelerator_session_sql(PyObject *module, PyObject *const *args, Py_ssize_t count)
@@ -164,7 +165,16 @@ accelerator_session_sql(PyObject *module, PyObject *const *args, Py_ssize_t coun
     return result;
 }
 
+/* Unlike threading.get_native_id(), it makes no system call. */
+static PyObject *
+accelerator_thread_serial(PyObject *module, PyObject *unused)
+{
+    (void)module, (void)unused;
+    return PyLong_FromUnsignedLongLong(thread_serial());
+}
+
 PyMethodDef remote_functions[] = {
+    {"thread_serial", accelerator_thread_serial, METH_NOARGS, NULL},
     {"session_sql", METHOD(accelerator_session_sql), METH_FASTCALL, NULL},
     {NULL, NULL, 0, NULL},
 };

@@ -3,8 +3,8 @@
  * client/sql/client_sql_session.c -- SQL whose transactions span calls.  For a partitioned
  * database, it only passes the calls to client_sql_transaction.c.
  *
- * Otherwise a session has a channel to the leader, which holds the transaction (KILN.SESSION).  A node
- * of release 0.2.0 lacks that command, and gets the same request as words of KILN.SHELL.
+ * Otherwise a session has a channel to the leader, which holds the transaction (KILN.SESSION).  A
+ * node of release 0.2.0 lacks that command, and gets the same request as words of KILN.SHELL.
  *
  * Requests have no id.  So a request is sent again only if it cannot have committed, and never
  * inside a transaction, which ends with its connection.
@@ -24,8 +24,9 @@
 enum {
     REPLY_MS = 10000, /* a node that works replies every second */
     VALUES_BYTES_MAX = 16 << 20,
-    WORDS_BYTES_MAX = 2000 << 10, /* of the text and the values in hexadecimal; 2 MiB less the rest */
-    PIECE_BYTES = 1 << 20,        /* of input */
+    WORDS_BYTES_MAX =
+        2000 << 10,        /* of the text and the values in hexadecimal; 2 MiB less the rest */
+    PIECE_BYTES = 1 << 20, /* of input */
     OUTPUT_BYTES_MAX = 1 << 30,
     NUMBER_BYTES = 24,
     KEPT_BYTES_MAX = 16 << 10, /* of the values' buffer, between calls */
@@ -36,7 +37,9 @@ struct kiln_client_session {
     struct client_sql_session *partitioned; /* if it is set, the channel has no connection */
     bool may_write, in_txn;
     bool by_savepoint; /* SAVEPOINT began the transaction, so RELEASE may commit it */
-    bool is_older;     /* the connection's node lacks KILN.SESSION */
+    bool has_lock;     /* the transaction writes, so other writers wait for its round trips */
+    struct ftk_spin_poll spin;
+    bool is_older; /* the connection's node lacks KILN.SESSION */
     uint32_t wait_ms;
     int64_t settings, last_id;
 
@@ -312,6 +315,7 @@ call_plan(kiln_client_session *session, const char *text)
     session->text = text;
     if (session->in_txn) {
         session->needs_barrier = false;
+        session->has_lock |= session->writes && kind == KILN_SQL_WRITES;
         session->commits =
             session->writes &&
             (kind == KILN_SQL_COMMIT || (session->by_savepoint && sql_token_is(first, "RELEASE")));
@@ -324,6 +328,7 @@ call_plan(kiln_client_session *session, const char *text)
     session->commits = session->writes && !begins;
     session->needs_barrier =
         session->writes && begins && (session->by_savepoint || !sql_has_keyword(text, "IMMEDIATE"));
+    session->has_lock = session->writes && begins && !session->needs_barrier;
 }
 
 /* A request on a connection that the node has closed would be in doubt for no reason. */
@@ -392,6 +397,8 @@ kiln_client_session_sql(kiln_client_session *session, const char *text, const ki
     }
     if (session->commits || !session->in_txn)
         FTK_TRY(connection_check(session));
+    channel->spin =
+        session->in_txn && session->has_lock && !session->commits ? &session->spin : NULL;
     FTK_TRY(session->in_txn ? request_run(session)
                             : client_channel_run(channel, PARTITION_NONE,
                                                  channel->client->timeout_ms, attempt));

@@ -2,29 +2,26 @@
 /* protocol/resp/resp_scan.c -- see resp_scan.h. */
 #include "protocol/resp/resp_scan.h"
 
-#include <string.h>
-
-#define STRINGS "$=!"
-#define AGGREGATES "*~>%"
-#define SIMPLE "+-:_,#("
 #define NUMBER_MAX (UINT64_C(1) << 40) /* of a length, and of the values that are to come */
 
-static bool
-is_one_of(uint8_t type, const char *types)
-{
-    return type != 0 && strchr(types, type) != NULL;
-}
+enum { STRING = 1, AGGREGATE, SIMPLE };
+
+/* By the first byte of a value; 0: no value begins with it. */
+static const uint8_t kinds[256] = {
+    ['$'] = STRING,    ['='] = STRING,    ['!'] = STRING, ['*'] = AGGREGATE, ['~'] = AGGREGATE,
+    ['>'] = AGGREGATE, ['%'] = AGGREGATE, ['+'] = SIMPLE, ['-'] = SIMPLE,    [':'] = SIMPLE,
+    ['_'] = SIMPLE,    [','] = SIMPLE,    ['#'] = SIMPLE, ['('] = SIMPLE};
 
 static void
 line_end(struct resp_scanner *scanner)
 {
     bool sized = !scanner->negative;
 
-    if (sized && is_one_of(scanner->type, STRINGS))
+    if (sized && kinds[scanner->type] == STRING)
         scanner->skip = scanner->number + 2;
     else
         scanner->values--;
-    if (sized && is_one_of(scanner->type, AGGREGATES))
+    if (sized && kinds[scanner->type] == AGGREGATE)
         scanner->values += scanner->type == '%' ? 2 * scanner->number : scanner->number;
     scanner->type = 0;
     scanner->number = 0;
@@ -38,11 +35,11 @@ byte_take(struct resp_scanner *scanner, uint8_t byte)
     if (scanner->type == 0) {
         scanner->type = byte;
         scanner->values += scanner->values == 0;
-        return is_one_of(byte, STRINGS AGGREGATES SIMPLE);
+        return kinds[byte] != 0;
     }
     if (byte == '\n')
         line_end(scanner);
-    else if (byte == '\r' || is_one_of(scanner->type, SIMPLE))
+    else if (byte == '\r' || kinds[scanner->type] == SIMPLE)
         return true;
     else if (byte == '-')
         scanner->negative = true;

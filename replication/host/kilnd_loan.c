@@ -5,7 +5,6 @@
 #include <errno.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
-#include <poll.h>
 #include <sys/epoll.h>
 
 #include "replication/host/kilnd_net_internal.h"
@@ -206,7 +205,7 @@ input_offer(struct kilnd_loan *loan, bool (*accept)(void *context, struct ftk_sp
 }
 
 bool
-kilnd_loan_receive(struct kilnd_loan *loan, uint32_t wait_ms,
+kilnd_loan_receive(struct kilnd_loan *loan, uint32_t wait_ms, struct ftk_spin_poll *spin,
                    bool (*accept)(void *context, struct ftk_span bytes), void *context)
 {
     struct pollfd event = {.events = POLLIN};
@@ -216,7 +215,7 @@ kilnd_loan_receive(struct kilnd_loan *loan, uint32_t wait_ms,
     if (loan->socket != NULL && loan->listens && !needs_loop(loan)) {
         event.fd = loan->descriptor;
         ftk_mutex_unlock(&loan->mutex);
-        (void)poll(&event, 1, (int)wait_ms); /* harmless if the loop has closed it meanwhile */
+        (void)ftk_spin_poll(spin, &event, (int)wait_ms); /* harmless if it is closed meanwhile */
         ftk_mutex_lock(&loan->mutex);
     }
     if (loan->socket != NULL && event.revents != 0)

@@ -188,6 +188,7 @@ sql_submit(struct command *command)
     struct ftk_span words[BATCH_SQL_REQUEST_WORDS];
     struct shell_request request = {.is_sql = true};
     struct batch_sql_request *sql = &request.sql;
+    size_t size;
 
     for (size_t n = 0; n < BATCH_SQL_REQUEST_WORDS; n++)
         words[n] = command->arguments[1 + n].bytes;
@@ -199,8 +200,8 @@ sql_submit(struct command *command)
     if ((sql->writes && !server__may(command, server__scope(sql->database), USERS_WRITE)) ||
         !shell_prepare(command, 1, request.kind, sql->needs_barrier))
         return false;
-    if (ftk_buffer_reserve(&request.bytes,
-                           sql->database.size + sql->text.size + sql->values.size) == NULL) {
+    size = sql->database.size + sql->text.size + sql->values.size;
+    if (ftk_buffer_reserve(&request.bytes, size) == NULL) {
         resp_error(command->out, "NOMEM out of memory for the request");
         server__shell_close(session);
         return false;

@@ -2,9 +2,9 @@
 /*
  * replication/server/server_shell.h -- what the host provides for KILN.SHELL and KILN.SESSION.
  *
- * A *shell* is a thread of the host that works for one session on one database.  It runs commands of
- * the kiln program, or the statements of a SQL session.  It takes one request at a time.  The loop
- * makes all calls, and none of them waits.
+ * A *shell* is a thread of the host that works for one session on one database.  It runs commands
+ * of the kiln program, or the statements of a SQL session.  It takes one request at a time.  The
+ * loop makes all calls, and none of them waits.
  */
 #ifndef REPLICATION_SERVER_SHELL_H
 #define REPLICATION_SERVER_SHELL_H
@@ -26,8 +26,8 @@ struct shell_request {
     uint64_t sequence;
     bool is_sql;                  /* it is KILN.SESSION, and has no words */
     struct batch_sql_request sql; /* its spans point into `bytes` */
-    /* If it is not NULL, the shell may borrow the session's socket.  It then sends the reply itself,
-     * and serves the transaction's further requests of the same kind (rule 23). */
+    /* If it is not NULL, the shell may borrow the session's socket.  It then sends the reply
+     * itself, and serves the transaction's further requests of the same kind (rule 23). */
     void *socket;
 };
 

@@ -56,14 +56,13 @@ class Handle:
     def call(self, function: Callable[..., Result], *arguments: object) -> Result:
         """function(pointer, *arguments), during which the handle is not freed."""
         token, me = object(), threading.get_ident()
-        interrupts.start()
         # The main thread always has a callback.  A daemon thread that waits for a node gets none,
         # because it could still be called after the interpreter has shut down.
-        polls = ((self.in_process or me in _cancellations)
-                 and interrupts._thread != threading.get_native_id())
+        polls = not interrupts.start() and (self.in_process or me in _cancellations)
         try:
             self._calls[token] = me
-            self.check()
+            if self.ended:
+                raise StateError(self.ended)
             if polls:
                 lib.kiln_interrupt_set(_POLL, None)
             if self.database is None:

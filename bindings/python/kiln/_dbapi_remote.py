@@ -151,7 +151,7 @@ class RemoteSession:
         return self._request(statement, [None] * len(statement.names), 0)
 
     def run_many(self, statement: RemoteStatement, sets: Iterable[object]) -> int:
-        """Return the count of changes.  The sets before a bad one take effect, as on a directory."""
+        """Return the count of changes.  The sets before a bad one take effect."""
         if self.in_transaction and statement.names:
             return sum(self._request(statement, *batch)[3] for batch in _batches(statement, sets))
         if statement.is_dml and statement.names and isinstance(sets, _LISTS):

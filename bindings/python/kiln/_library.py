@@ -388,13 +388,14 @@ class Interrupts:
         self.poll: Callable[[], None] = lambda: None  # may raise, to cancel the call
         self.set_callback: Callable[[Any], None]  # from _accelerate.py
 
-    def start(self) -> None:
-        """Called before a long call; it does nothing on other threads than the main one."""
+    def start(self) -> bool:
+        """Called before a long call.  On other threads than the main one it only returns False."""
         thread = threading.get_native_id()
         if thread != self._thread and (thread == os.getpid()
                                        or threading.current_thread() is threading.main_thread()):
             self._install()
             self._thread = thread
+        return thread == self._thread
 
     def _install(self) -> None:
         callbacks = Callbacks()

@@ -14,7 +14,6 @@ import ctypes as ct
 import os
 import re
 import sqlite3
-import threading
 import urllib.parse
 from collections.abc import Callable, Iterable
 from sqlite3 import (PARSE_COLNAMES, PARSE_DECLTYPES, Binary, DatabaseError, DataError, Date,
@@ -185,7 +184,7 @@ class Connection(sqlite3.Connection):
                           sqlite3.SQLITE_CANTOPEN) from None
         except _library.Error as error:
             raise translated(error) from None
-        self._forks, self._thread = _forks, threading.get_native_id()
+        self._forks, self._thread = _forks, accelerator.thread_serial()
 
     def _current(self) -> LocalSession | RemoteSession:
         if self._session is None:
@@ -196,7 +195,7 @@ class Connection(sqlite3.Connection):
         return self._session
 
     def _check_thread(self) -> None:
-        if self._checks_thread and self._thread != threading.get_native_id():
+        if self._checks_thread and self._thread != accelerator.thread_serial():
             raise ProgrammingError("a connection can only be used in the thread that created it, "
                                    "unless it has check_same_thread=False")
 
