@@ -60,7 +60,9 @@ struct batch {
 
     /* For a partition, whose prepared parts hold locks. */
     bool stale;       /* it only reads, and ignores the locks */
-    uint64_t wall_us; /* the least serial of a part that it prepares */
+    uint64_t wall_us; /* when it arrived; also the least serial of a part that it prepares */
+    uint32_t group;   /* it tells the partition from the node's others */
+    struct batch_reservations *reservations; /* the node's; NULL: RESERVE never waits */
     /* As in struct server_host.  With it a read waits for a lock, instead of failing at once. */
     void (*await)(kiln_db *db, uint64_t sequence, uint32_t timeout_ms);
 

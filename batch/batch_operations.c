@@ -5,6 +5,8 @@
 #include <strings.h>
 
 #include "batch/batch_internal.h"
+#include "batch/batch_reserve.h"
+#include "batch/batch_stage.h"
 #include "engine/query/query_merging.h"
 #include "kiln_frontend.h"
 #include "protocol/partitions/partition_page.h"
@@ -730,6 +732,10 @@ static const batch_runner record_runners[BATCH_OPS] = {
     [BATCH_OP_SQLREAD] = batch_sql_read_run,
     [BATCH_OP_SQLGUARD] = batch_sql_guard_run,
     [BATCH_OP_SQLSCHEMA] = batch_sql_schema_refuse,
+    [BATCH_OP_RESERVE] = batch__reserve_run,
+    [BATCH_OP_STAGE] = batch__stage_run,
+    [BATCH_OP_STAGED] = batch__staged_run,
+    [BATCH_OP_UNSTAGE] = batch__unstage_run,
     [BATCH_OP_CLAIMS] = batch__claims_run,
     [BATCH_OP_CLAIM] = batch__claim_run,
     [BATCH_OP_BACKFILL] = batch__backfill_run,

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "batch/batch_internal.h"
+#include "batch/batch_stage.h"
 #include "protocol/partitions/partition.h"
 #include "protocol/resp/resp_parse.h"
 
@@ -113,6 +114,10 @@ part_store(struct batch_step *step, kiln_coll coll, uint64_t serial)
     ftk_buffer_add(row, chosen->bytes, chosen->size);
     for (; (operation = batch_operation_find(*words))->id != BATCH_OP_PREPARE;
          words += 1 + operation->arity) {
+        if (operation->id == BATCH_OP_STAGED) {
+            FTK_TRY(batch__staged_writes_copy(step, words + 1, row));
+            continue;
+        }
         for (size_t i = 0; operation->writes && i <= operation->arity; i++) {
             ftk_buffer_u32(row, (uint32_t)words[i].size);
             ftk_buffer_add(row, words[i].bytes, words[i].size);
@@ -180,7 +185,7 @@ operation_replay(struct batch_step *step, struct ftk_reader *reader)
 
     words[0] = ftk_reader_span(reader, ftk_reader_u32(reader));
     operation = reader->failed ? NULL : batch_operation_find(words[0]);
-    if (operation == NULL ||
+    if (operation == NULL || operation->id == BATCH_OP_STAGED ||
         (operation->scope >= BATCH_BY_SCHEMA && operation->id != BATCH_OP_CLAIM))
         return row_invalid();
     for (size_t i = 1; i <= operation->arity; i++)

@@ -36,7 +36,7 @@ $(BUILD)/tests/cluster/test_partition_mirror: TEST_LDFLAGS := -Wl,--wrap=kiln_cl
 
 # The real client on the simulator's network and clock: tests/sim/cluster/sim_processes.h.
 SIM_WRAPS := poll ftk_clock_sleep_ns net_resolve $(addprefix net_stream_,open close abort write read is_connected is_quiet)
-$(BUILD)/tests/sim/test_cluster_bank_seeds $(BUILD)/tests/sim/test_cluster_stored_seeds: \
+$(foreach name,bank stored sql,$(BUILD)/tests/sim/test_cluster_$(name)_seeds): \
     TEST_LDFLAGS := $(SIM_WRAPS:%=-Wl,--wrap=%)
 
 # Tests of replication are known by their names; the others do not need libraft.

@@ -56,6 +56,10 @@ enum { BATCH_ARITY_MAX = 6 };
     X(HOLDER, 2, KEY, 0)                                                                           \
     X(SQLREAD, 4, PLACE, BATCH_CONTAINER)                                                          \
     X(SQLGUARD, 2, PLACE, 0)                                                                       \
+    X(RESERVE, 4, CLIENT, BATCH_RECORD)                                                            \
+    X(STAGE, 3, CLIENT, BATCH_WRITES)                                                              \
+    X(STAGED, 3, PLACE, BATCH_WRITES)                                                              \
+    X(UNSTAGE, 1, CLIENT, BATCH_REMOVES)                                                           \
     X(CLAIMS, 0, CLIENT, 0)                                                                        \
     X(CLAIM, 1, CLIENT, BATCH_REMOVES)                                                             \
     X(BACKFILL, 3, CLIENT, BATCH_REMOVES)                                                          \

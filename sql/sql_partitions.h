@@ -207,7 +207,8 @@ struct sql_remote {
     /* The running change of the schema would have to rewrite the container's records. */
     kiln_status (*rewrite)(void *context, kiln_container container);
     /* An unused value for the INTEGER PRIMARY KEY. */
-    kiln_status (*key_next)(void *context, kiln_container container, int64_t *key_out);
+    kiln_status (*key_next)(void *context, kiln_container container, kiln_field key,
+                            int64_t *key_out);
     /* Set placing->id.  `key` is the INTEGER PRIMARY KEY, or 0. */
     kiln_status (*place)(void *context, struct sql_placing *placing, kiln_field key);
     /* The merged survey of a table, borrowed until the next call. */

@@ -175,7 +175,7 @@ sql_remote_key_choose(struct sql_row *row)
 
     if (key == 0)
         return rc;
-    SQL_KILN(row->sql, remote->key_next(remote->context, row->table->container, &row->key));
+    SQL_KILN(row->sql, remote->key_next(remote->context, row->table->container, key, &row->key));
     row->lacks_key = false;
     row->key_is_new = true;
     SQL_KILN(row->sql, kiln_record_int(row->record, key, row->key));

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_commit.c -- turns the changes of a workspace into one batch. */
+#include "client/client_stage.h"
 #include "client/sql/client_sql_write_internal.h"
 #include "kiln_frontend.h"
 
-enum { CHANGES_MAX = 100000 }; /* that a transaction may make before its commit counts the bytes */
+enum { CHANGES_MAX = 250000 }; /* so that a commit holds its locks for seconds at most */
 
 struct commit {
     struct client_workspace *workspace;
@@ -44,13 +45,15 @@ client_sql_change(void *context, kiln_container container, uint64_t id)
     if (workspace->txn.defines || workspace->txn.has_defined)
         return client_sql_mixture_refuse(workspace);
     if (++workspace->txn.changes > CHANGES_MAX)
-        return FTK_FAIL(FTK_TOOBIG, "a transaction over partitions may write rows %d times",
+        return FTK_FAIL(FTK_TOOBIG, "a transaction on a partitioned database may write rows %d times; commit more often, or narrow the WHERE clause",
                         CHANGES_MAX);
     FTK_TRY(
         client_mark_find(workspace, client_mark(MARK_CHANGED, container, id, key), &found, NULL));
     workspace->txn.has_undone |= found;
-    if (!found)
-        rc = kiln_put(workspace->txn.handle, workspace->marks, key, MARK_BYTES, "", 0, 0);
+    if (found)
+        goto out;
+    client_sql_reservation_want(workspace, container, id);
+    rc = kiln_put(workspace->txn.handle, workspace->marks, key, MARK_BYTES, "", 0, 0);
 out:
     return rc;
 }
@@ -185,6 +188,7 @@ change_add(struct commit *commit, kiln_container container, uint64_t id)
     commit->id = existed || commit->container->key == 0 || id < WORKSPACE_PROVISIONAL_ID ? id : 0;
     rc = kiln_record_get(workspace->txn.handle, container, id, workspace->records[0]);
     if (rc == FTK_NOTFOUND && existed) {
+        client_sql_reservation_note_write(workspace, container, id);
         delete_add(commit, &commit->removals);
         client_partitions_add(&commit->written, partition_map_of_id(map, id));
     }
@@ -196,12 +200,13 @@ change_add(struct commit *commit, kiln_container container, uint64_t id)
     FTK_TRY(batch_sql_record_write(workspace->records[0], &workspace->items, &workspace->bytes));
     if (existed && batch_sql_digest(id, record_bytes(commit)) == digest)
         goto out;
+    client_sql_reservation_note_write(workspace, container, id);
     if (commit->id == 0)
         FTK_TRY(kiln_record_find(workspace->records[0], commit->container->key, 0, &key));
     client_partitions_add(&commit->written, commit->id != 0 ? partition_map_of_id(map, id)
                                                             : client_sql_partition_of(map, &key));
     FTK_TRY(record_add(commit, existed));
-    rc = client__cost_check(commit->writes.bytes.size);
+    rc = client_stage_size_check(commit->writes.bytes.size);
 out:
     return rc;
 }
@@ -259,6 +264,30 @@ checks_build(struct client_workspace *workspace, struct words *batch)
     return FTK_OK;
 }
 
+/* The client refuses a batch that is too large before it sends anything. */
+static ftk_status
+words_send(struct client_workspace *workspace, struct words *batch)
+{
+    struct client_call *call = workspace->reading.call;
+    const struct ftk_span *spans;
+    kiln_reply *reply = NULL;
+    size_t count;
+    ftk_status rc;
+
+    FTK_TRY(client_words_end(batch, &spans, &count));
+    rc = client_run(call, CLIENT_RUN_TRANSACT, PARTITION_NONE, spans, count, &reply);
+    if (rc == FTK_TOOBIG) {
+        FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
+        rc = client_stage_run(call, spans, count);
+    } else if (rc != FTK_OK) {
+        rc = client_error_unnumber(rc, "operation ");
+    }
+out:
+    kiln_client_reply_free(reply);
+    client_words_release(batch);
+    return rc;
+}
+
 /* A batch names partitions, so it is refused without effect after a split, and is built again.
  * *is_empty_out: `build` has added nothing. */
 static ftk_status
@@ -278,7 +307,7 @@ rounds_send(struct client_workspace *workspace,
         FTK_TRY(build(workspace, &batch));
         if ((*is_empty_out = batch.bytes.size == 0 && !batch.bytes.failed))
             break;
-        if ((rc = client_workspace_send(workspace, &batch, NULL)) == FTK_CONFLICT) {
+        if ((rc = words_send(workspace, &batch)) == FTK_CONFLICT) {
             FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
             call->outdated = call->map->partition_count != partition_count;
             rc = FTK_CONFLICT;
@@ -333,7 +362,7 @@ duplicate_explain(struct client_workspace *workspace)
         return client_workspace_conflict("a unique key");
     if (workspace->reads.size > 0)
         FTK_TRY(batch_send(workspace, checks_build, &is_empty));
-    if (workspace->txn.has_new_keys && workspace->collisions++ < WORKSPACE_COLLISIONS_MAX) {
+    if (workspace->txn.has_new_keys && workspace->kept.collisions++ < WORKSPACE_COLLISIONS_MAX) {
         client_sql_keys_discard(workspace);
         return client_workspace_conflict("a row that it has inserted");
     }
@@ -361,7 +390,7 @@ client_sql_commit(struct client_workspace *workspace)
     if (rc == FTK_EXISTS)
         rc = duplicate_explain(workspace);
     if (rc != FTK_CONFLICT)
-        workspace->collisions = 0;
+        workspace->kept.collisions = 0;
 out:
     return rc;
 }

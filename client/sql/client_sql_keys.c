@@ -5,6 +5,10 @@
  * The highest key of a table is in no one partition.  So each table has a counter in the collection
  * SEQUENCES, from which a workspace reserves a *block* of numbers.  Its first block lies above all
  * keys that exist.  The counter only avoids collisions: the commit fails if a new key is in use.
+ *
+ * A program may also give a key from another workspace's block.  A statement outside a transaction
+ * is then repeated.  Inside one the program sees the key before the commit, so the key is looked up
+ * first.  After a few keys, the block moves above the highest instead.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -17,6 +21,7 @@
 enum {
     BLOCK_MAX = 1024,     /* a block is twice the previous one, so a few rows leave a small gap */
     COLLISION_GAP = 4096, /* another program is adding records just above the highest */
+    LOOKUPS_MAX = 32,     /* of a table's new keys in one transaction */
 };
 
 struct sequence {
@@ -24,12 +29,22 @@ struct sequence {
     int64_t next, end; /* of the block; `next` is above every key that this workspace has given */
     int64_t size;      /* of the last block; 0: the next one must be above all keys */
     int64_t gap;
+    uint32_t lookups; /* in this transaction */
+    bool is_fresh;    /* this transaction has found no key from `next` on */
+};
+
+/* An element of kept.keys. */
+struct given {
+    kiln_container container;
+    int64_t number; /* with the stride */
 };
 
 /* A table's numbers are multiplied by `stride`, to give keys or ids. */
 struct numbering {
     const struct partition_container *container;
     int64_t stride;
+    uint32_t slot;    /* it is then added */
+    kiln_field field; /* that gets the result; 0: the id does */
 };
 
 uint32_t
@@ -41,13 +56,31 @@ client_sql_partition_of(const struct partition_map *map, const kiln_item *key)
 }
 
 void
+client_sql_keys_begin(struct client_workspace *workspace)
+{
+    struct workspace_kept *kept = &workspace->kept;
+    struct sequence *sequences = (void *)kept->sequences.bytes;
+
+    if (kept->cluster != workspace->cluster || kept->generation != workspace->generation)
+        ftk_buffer_clear(&kept->sequences);
+    kept->cluster = workspace->cluster;
+    kept->generation = workspace->generation;
+    for (size_t i = 0; i < kept->sequences.size / sizeof(*sequences); i++) {
+        sequences[i].lookups = 0;
+        sequences[i].is_fresh = false;
+    }
+}
+
+void
 client_sql_keys_discard(struct client_workspace *workspace)
 {
-    struct sequence *sequences = (void *)workspace->sequences.bytes;
+    struct workspace_kept *kept = &workspace->kept;
+    struct sequence *sequences = (void *)kept->sequences.bytes;
 
-    for (size_t i = 0; i < workspace->sequences.size / sizeof(*sequences); i++) {
+    ftk_buffer_release(&kept->keys);
+    for (size_t i = 0; i < kept->sequences.size / sizeof(*sequences); i++) {
         sequences[i].end = sequences[i].size = 0;
-        sequences[i].gap = workspace->collisions > 1 ? COLLISION_GAP : 0;
+        sequences[i].gap = kept->collisions > 1 ? COLLISION_GAP : 0;
     }
 }
 
@@ -55,7 +88,7 @@ static ftk_status
 sequence_find(struct client_workspace *workspace, kiln_container container,
               struct sequence **sequence_out)
 {
-    struct ftk_buffer *list = &workspace->sequences;
+    struct ftk_buffer *list = &workspace->kept.sequences;
     size_t at = 0;
 
     while (at < list->size &&
@@ -135,24 +168,27 @@ block_try(struct client_workspace *workspace, struct sequence *sequence, int64_t
     client_words_number(&words, (uint64_t)(first + size));
     rc = client_workspace_send(workspace, &words, NULL);
     FTK_TRY(rc == FTK_IN_DOUBT ? FTK_CONFLICT : rc);
-    *sequence = (struct sequence){sequence->container, first, first + size, size, 0};
+    sequence->next = first;
+    sequence->end = first + size;
+    sequence->size = size;
+    sequence->gap = 0;
 out:
     kiln_client_reply_free(reply);
     return rc;
 }
 
 static ftk_status
-number_next(struct client_workspace *workspace, struct numbering numbering, int64_t *number_out)
+number_take(struct client_workspace *workspace, struct numbering numbering,
+            struct sequence *sequence, int64_t *number_out)
 {
-    struct sequence *sequence;
     int64_t highest;
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
-    FTK_TRY(sequence_find(workspace, numbering.container->id, &sequence));
-    if (sequence->size == 0) {
+    if (sequence->size == 0 || (!sequence->is_fresh && sequence->lookups == LOOKUPS_MAX)) {
         FTK_TRY(highest_read(workspace, numbering.container, &highest));
         highest = highest / numbering.stride + sequence->gap;
         sequence->next = highest >= sequence->next ? highest + 1 : sequence->next;
+        sequence->is_fresh = true;
     }
     while (sequence->next >= sequence->end) {
         FTK_TRY(client_call_check(workspace->reading.call));
@@ -165,20 +201,98 @@ number_next(struct client_workspace *workspace, struct numbering numbering, int6
     if (sequence->next >= PARTITION_KEYS_END / numbering.stride)
         return FTK_FAIL(FTK_TOOBIG, "table %.64s has no next key", numbering.container->name);
     *number_out = sequence->next++ * numbering.stride;
-    workspace->txn.has_new_keys = true;
+out:
+    return rc;
+}
+
+static ftk_status
+number_look_up(struct client_workspace *workspace, struct numbering numbering, int64_t number,
+               bool *is_used_out)
+{
+    const struct sql_filter filter = {1,
+                                      {{KILN_OP_EQ,
+                                        {&numbering.field, numbering.field != 0, 0},
+                                        {KILN_INT, .integer = number + numbering.slot}}}};
+    const kiln_term term = {.op = KILN_OP_EQ, .path = filter.matches[0].path};
+    const kiln_query_options options = {.size = sizeof(options),
+                                        .container = numbering.container->id,
+                                        .where = &term,
+                                        .where_count = 1};
+    const kiln_query_args args = {
+        .size = sizeof(args), .values = &filter.matches[0].value, .value_count = 1};
+    kiln_txn *txn = workspace->txn.handle;
+    kiln_query *query = NULL;
+    kiln_rows rows;
+    ftk_status rc;
+
+    *is_used_out = false;
+    FTK_TRY(client_sql_fetch(workspace, numbering.container->id, &filter, SQL_NEED_UNIQUE));
+    FTK_TRY(kiln_query_new(txn, &options, &query));
+    FTK_TRY(kiln_query_start(query, txn, &args));
+    rc = kiln_query_next(query, txn, 1, &rows);
+    *is_used_out = rc == FTK_OK;
+    rc = rc == FTK_NOTFOUND ? FTK_OK : rc;
+out:
+    kiln_query_free(query);
+    return rc;
+}
+
+/* The key that an earlier run of the transaction got next, if that was one of this table. */
+static const struct given *
+given_next(const struct client_workspace *workspace, kiln_container container)
+{
+    const struct ftk_buffer *keys = &workspace->kept.keys;
+    const struct given *given;
+
+    if (workspace->txn.keys_used >= keys->size)
+        return NULL;
+    given = (const void *)(keys->bytes + workspace->txn.keys_used);
+    return given->container == container ? given : NULL;
+}
+
+static ftk_status
+number_next(struct client_workspace *workspace, struct numbering numbering, int64_t *number_out)
+{
+    const struct given *given = given_next(workspace, numbering.container->id);
+    struct ftk_buffer *keys = &workspace->kept.keys;
+    struct workspace_txn *txn = &workspace->txn;
+    struct sequence *sequence;
+    ftk_status rc;
+
+    txn->has_new_keys = true;
+    if (given != NULL && given->number % numbering.stride == 0) {
+        *number_out = given->number;
+        txn->keys_used += sizeof(*given);
+        return FTK_OK;
+    }
+    FTK_TRY(sequence_find(workspace, numbering.container->id, &sequence));
+    for (bool is_used = true; is_used;) {
+        FTK_TRY(number_take(workspace, numbering, sequence, number_out));
+        if (txn->is_blind || sequence->is_fresh)
+            break;
+        FTK_TRY(number_look_up(workspace, numbering, *number_out, &is_used));
+        sequence->lookups = is_used ? LOOKUPS_MAX : sequence->lookups + 1;
+    }
+    keys->size = txn->keys_used < keys->size ? txn->keys_used : keys->size;
+    ftk_buffer_add(keys, &(struct given){numbering.container->id, *number_out}, sizeof(*given));
+    txn->keys_used = keys->size;
+    rc = ftk_buffer_status(keys);
 out:
     return rc;
 }
 
 /* As in SQLite, the next key follows one that a statement has given. */
 static ftk_status
-number_note(struct client_workspace *workspace, struct numbering numbering, int64_t given)
+number_note(struct client_workspace *workspace, struct numbering numbering, int64_t number)
 {
+    const struct given *given = given_next(workspace, numbering.container->id);
     struct sequence *sequence;
     ftk_status rc = sequence_find(workspace, numbering.container->id, &sequence);
 
-    if (rc == FTK_OK && given < PARTITION_KEYS_END && given / numbering.stride >= sequence->next)
-        sequence->next = given / numbering.stride + 1;
+    if (given != NULL && given->number == number)
+        workspace->kept.keys.size = workspace->txn.keys_used;
+    if (rc == FTK_OK && number < PARTITION_KEYS_END && number / numbering.stride >= sequence->next)
+        sequence->next = number / numbering.stride + 1;
     return rc;
 }
 
@@ -188,7 +302,7 @@ static ftk_status
 numbering_find(struct client_workspace *workspace, kiln_container container,
                struct numbering *numbering_out)
 {
-    *numbering_out = (struct numbering){partition_container_of(&workspace->schema, container), 1};
+    *numbering_out = (struct numbering){partition_container_of(&workspace->schema, container), .stride = 1};
     if (workspace->txn.defines || workspace->txn.has_defined)
         return client_sql_mixture_refuse(workspace);
     FTK_ASSERT(numbering_out->container != NULL);
@@ -196,11 +310,12 @@ numbering_find(struct client_workspace *workspace, kiln_container container,
 }
 
 kiln_status
-client_sql_key_next(void *context, kiln_container container, int64_t *key_out)
+client_sql_key_next(void *context, kiln_container container, kiln_field field, int64_t *key_out)
 {
     struct numbering numbering;
     ftk_status rc = numbering_find(context, container, &numbering);
 
+    numbering.field = field;
     return rc != FTK_OK ? rc : number_next(context, numbering, key_out);
 }
 
@@ -250,6 +365,7 @@ keyed_place(struct client_workspace *workspace, struct numbering numbering,
                                 : partition_of_key((struct ftk_span){key.data.data, key.data.size},
                                                    (uint32_t)numbering.stride);
     if (!placing->claims_id) {
+        numbering.slot = slot;
         FTK_TRY(number_next(workspace, numbering, &number));
         placing->id = (uint64_t)number + slot;
     } else if (placing->id % (uint64_t)numbering.stride == slot &&

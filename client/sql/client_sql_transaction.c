@@ -6,10 +6,11 @@
 #include "client/sql/client_sql_write_internal.h"
 #include "ftk/mem.h"
 
-enum { RESULT_BYTES_MAX = 256 << 20 };
+enum { RESULT_BYTES_MAX = WORKSPACE_RESULT_BYTES_MAX };
 
 struct client_sql_session {
-    struct client_workspace *workspace;
+    struct client_workspace *workspace; /* a replay replaces it */
+    struct client_sql_history history;
     bool in_txn;
     bool by_savepoint;            /* SAVEPOINT began it, so RELEASE may commit it */
     struct ftk_buffer savepoints; /* their names, each in SQL_NAME_BYTES */
@@ -37,7 +38,10 @@ static void
 transaction_end(struct client_sql_session *session)
 {
     client_workspace_end(session->workspace);
+    session->workspace->kept.reservations.count = 0; /* any that remain will expire */
+    session->workspace->kept.reservations.transaction++;
     session->in_txn = session->by_savepoint = false;
+    ftk_buffer_release(&session->history.statements);
     ftk_buffer_release(&session->savepoints);
 }
 
@@ -48,6 +52,7 @@ client_sql_session_close(struct client_sql_session *session)
         return;
     if (session->workspace != NULL)
         transaction_end(session);
+    client_sql_history_release(&session->history);
     client_workspaces_free(session->workspace);
     ftk_free(session);
 }
@@ -79,23 +84,8 @@ sets_foreign_keys(struct sql_token verb)
 static ftk_status
 statement_execute(struct client_sql_session *session)
 {
-    struct client_workspace *workspace = session->workspace;
-    struct ftk_reader values = {.left = session->values};
-    struct sql_token *names = NULL;
-    size_t count = 0;
-    ftk_status rc;
-
-    FTK_TRY(client_sql_parameters_find(session->text, &names, &count));
-    for (size_t i = 0; i < count; i++)
-        (void)partition_datum_get(&values);
-    if (values.left.size > 0 && (count == 0 || !session->in_txn))
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "the statement has more values than parameters"));
-    values = (struct ftk_reader){.left = session->values};
-    rc =
-        client_sql_execute(workspace, client__text(session->text), &values, true, &session->result);
-out:
-    sqlite3_free(names);
-    return rc;
+    return client_sql_statement_run(session->workspace, session->text, session->values,
+                                    session->in_txn, &session->result);
 }
 
 /* SQLite has ended its transaction, as for OR ROLLBACK or an interrupt. */
@@ -213,6 +203,15 @@ out:
 
 /* ---- transactions ---- */
 
+static ftk_status
+commit_replay(void *context)
+{
+    struct client_sql_session *session = context;
+    ftk_status rc = client_sql_settle(session->workspace, &session->result);
+
+    return rc == FTK_OK ? client_sql_commit(session->workspace) : rc;
+}
+
 /* As in SQLite, a violated deferred foreign key leaves the transaction open. */
 static ftk_status
 commit_run(struct client_sql_session *session)
@@ -224,8 +223,45 @@ commit_run(struct client_sql_session *session)
             return rc;
         if (rc == FTK_OK)
             rc = client_sql_commit(session->workspace);
+        if (rc == FTK_CONFLICT &&
+            client_sql_replay(&session->history, &session->workspace, commit_replay, session, &rc) &&
+            rc == FTK_CONSTRAINT)
+            rc = client_workspace_conflict("a row that a foreign key needs");
     }
+    client_sql_reservations_release(session->workspace, rc == FTK_OK);
     transaction_end(session);
+    return rc;
+}
+
+/* The program has not seen this statement's result yet.  So after a conflict, or after waiting for
+ * a row, it gets the result that the statement has at the end of a replay. */
+static ftk_status
+statement_add(struct client_sql_session *session)
+{
+    struct workspace_result first;
+    ftk_status rc;
+
+    if (session->workspace->txn.handle != NULL) {
+        rc = inside_run(session);
+    } else {
+        client_sql_history_begin(&session->history, session->workspace);
+        ftk_buffer_release(&session->workspace->kept.keys);
+        rc = client_sql_attempts(session->workspace, false, inside_run, session);
+    }
+    if (session->workspace->txn.handle == NULL || is_rolled_back(session))
+        return rc;
+    if (rc == FTK_CONFLICT || (rc == FTK_OK && client_sql_reserve(session->workspace))) {
+        first = session->result;
+        session->result = (struct workspace_result){.bytes_max = first.bytes_max};
+        if (client_sql_replay(&session->history, &session->workspace, inside_run, session, &rc)) {
+            client_sql_result_clear(&first);
+        } else {
+            client_sql_result_clear(&session->result);
+            session->result = first;
+        }
+    }
+    client_sql_history_add(&session->history, session->workspace, session->text, session->values,
+                           rc, &session->result);
     return rc;
 }
 
@@ -248,7 +284,6 @@ savepoint_find(const struct client_sql_session *session, char name[SQL_NAME_BYTE
 static ftk_status
 transaction_step(struct client_sql_session *session)
 {
-    struct client_workspace *workspace = session->workspace;
     bool saves = sql_token_is(session->verb, "SAVEPOINT");
     bool releases = sql_token_is(session->verb, "RELEASE");
     bool names =
@@ -261,16 +296,17 @@ transaction_step(struct client_sql_session *session)
         return commit_run(session);
     if (saves && ftk_buffer_reserve(&session->savepoints, SQL_NAME_BYTES) == NULL)
         return ftk_buffer_status(&session->savepoints);
-    rc = workspace->txn.handle != NULL ? inside_run(session)
-                                       : client_sql_attempts(workspace, false, inside_run, session);
-    state_keep(workspace);
+    rc = statement_add(session);
+    state_keep(session->workspace);
     if (rc == FTK_OK && names && saves)
         ftk_buffer_add(&session->savepoints, name, SQL_NAME_BYTES);
     else if (rc == FTK_OK && number > 0)
         session->savepoints.size = (number - releases) * SQL_NAME_BYTES;
     if (rc != FTK_OK && ((session->by_savepoint && session->savepoints.size == 0) ||
-                         (workspace->txn.handle != NULL && is_rolled_back(session))))
+                         (session->workspace->txn.handle != NULL && is_rolled_back(session)))) {
+        client_sql_reservations_release(session->workspace, false);
         transaction_end(session);
+    }
     return rc;
 }
 
@@ -298,6 +334,7 @@ control_run(struct client_sql_session *session, kiln_sql_kind kind)
                         kind == KILN_SQL_COMMIT ? "commit" : "rollback");
     if (kind == KILN_SQL_COMMIT)
         return commit_run(session);
+    client_sql_reservations_release(session->workspace, false);
     transaction_end(session);
     session->in_txn = kind == KILN_SQL_BEGIN;
     return FTK_OK;

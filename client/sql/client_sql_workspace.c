@@ -10,7 +10,7 @@
 
 #define MARKS "kiln.marks"
 
-enum { MEMORY_BYTES_MAX = 512 << 20, RESULT_BYTES_MAX = 256 << 20, SURVEY_AGE_MS = 5000 };
+enum { MEMORY_BYTES_MAX = 512 << 20, SURVEY_AGE_MS = 5000 };
 enum { ROUNDS_MAX = 32, ROUND_PAUSE_NS = 20 * 1000 * 1000 }; /* each round has a newer map */
 
 /* ---- words ---- */
@@ -164,6 +164,7 @@ client_workspace_schema_check(struct client_workspace *workspace, bool fields)
     view = client__view(workspace->reading.call);
     FTK_TRY(partition_schema_state_decode(ftk_buffer_span(&view->map.schema), &state));
     FTK_TRY(partition_schema_stamp(&view->schema, &stamp));
+    workspace->txn.has_old_schema |= stamp != workspace->stamp;
     if (stamp != workspace->stamp || (fields && state.version != workspace->version))
         rc = client_workspace_conflict("the schema");
 out:
@@ -177,6 +178,7 @@ client_workspace_failure_check(struct client_workspace *workspace, ftk_status st
     ftk_status rc;
 
     /* SQLGUARD has failed.  No map can confirm that, because its node may lag behind. */
+    workspace->txn.has_old_schema |= status == FTK_STATE;
     if (status == FTK_STATE) {
         client__map_expire(workspace->reading.call->client);
         return client_workspace_conflict("the schema");
@@ -286,12 +288,12 @@ session_open(struct client_workspace *workspace)
 
     options.flags =
         KILN_SQL_UNTRUSTED | KILN_SQL_SQLITE_TYPES | (workspace->may_write ? 0 : KILN_SQL_READONLY);
-    options.result_bytes_max = RESULT_BYTES_MAX;
+    options.result_bytes_max = WORKSPACE_RESULT_BYTES_MAX;
     rc = kiln_sql_open(workspace->db, &options, &workspace->sql);
     if (rc != FTK_OK)
         return FTK_FAIL(rc, "%s", kiln_sql_error(NULL));
     workspace->remote = (struct sql_remote){.context = workspace,
-                                            .fetch = client_sql_fetch,
+                                            .fetch = client_sql_lookup,
                                             .change = client_sql_change,
                                             .rewrite = rewrite_note,
                                             .key_next = client_sql_key_next,
@@ -318,8 +320,6 @@ database_open(struct client_workspace *workspace, uint64_t version)
     kiln_txn *txn = NULL;
     ftk_status rc;
 
-    if (!is_same_database(workspace))
-        ftk_buffer_clear(&workspace->sequences);
     workspace->cluster = map->cluster;
     workspace->generation = map->generation;
     workspace->version = version;
@@ -373,7 +373,7 @@ client_workspaces_free(struct client_workspace *first)
     while (first != NULL) {
         struct client_workspace *workspace = first;
         struct ftk_buffer *buffers[] = {
-            &workspace->sequences, &workspace->state,   &workspace->reads,
+            &workspace->kept.sequences, &workspace->kept.keys, &workspace->state,   &workspace->reads,
             &workspace->filters,   &workspace->emptied, &workspace->items,
             &workspace->bytes,     &workspace->nodes,   &workspace->rows};
 
@@ -422,6 +422,7 @@ client_workspace_begin(struct client_workspace *workspace, uint64_t age_ms)
     FTK_TRY(settings_apply(workspace));
     sql_counters_set(workspace->sql, workspace->counters);
     workspace->txn = (struct workspace_txn){.begin_ms = client__now_ms()};
+    client_sql_keys_begin(workspace);
     FTK_TRY(kiln_txn_begin(workspace->db, KILN_WRITE, &workspace->txn.handle));
     rc = client_sql_status(&workspace->reading, workspace->sql,
                            kiln_sql_use(workspace->sql, workspace->txn.handle));

@@ -79,17 +79,32 @@ columns_take(const kiln_sql_statement *statement, struct workspace_result *resul
     }
 }
 
+struct runs {
+    struct client_workspace *workspace;
+    kiln_sql_statement *statement;
+    struct ftk_reader first, *values;
+    bool repeats;
+    struct workspace_result *result;
+};
+
+/* A trial continues after a violation, which a row that it lacks may have caused. */
 static ftk_status
-runs_take(struct client_workspace *workspace, kiln_sql_statement *statement,
-          struct ftk_reader *values, bool repeats, struct workspace_result *result)
+runs_take(void *context)
 {
+    const struct runs *runs = context;
+    struct client_workspace *workspace = runs->workspace;
     ftk_status rc;
 
+    client_sql_result_clear(runs->result);
+    *runs->values = runs->first;
     do {
-        FTK_TRY(batch_sql_start(workspace->sql, statement, values));
-        FTK_TRY(rows_take(workspace, statement, result));
-    } while (repeats && values->left.size > 0 && kiln_sql_parameter_count(statement) > 0);
-    columns_take(statement, result);
+        FTK_TRY(batch_sql_start(workspace->sql, runs->statement, runs->values));
+        rc = rows_take(workspace, runs->statement, runs->result);
+        if (workspace->trial.noted.size == 0 || (rc != FTK_CONSTRAINT && rc != FTK_EXISTS))
+            FTK_TRY(rc);
+    } while (runs->repeats && runs->values->left.size > 0 &&
+             kiln_sql_parameter_count(runs->statement) > 0);
+    columns_take(runs->statement, runs->result);
 out:
     return rc;
 }
@@ -98,6 +113,7 @@ ftk_status
 client_sql_execute(struct client_workspace *workspace, struct ftk_span text,
                    struct ftk_reader *values, bool repeats, struct workspace_result *result)
 {
+    static const char *const changing[] = {"INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", NULL};
     struct sql_token first = sql_token_at((const char *)text.bytes);
     struct workspace_txn *txn = &workspace->txn;
     kiln_sql_statement *statement = NULL;
@@ -109,6 +125,7 @@ client_sql_execute(struct client_workspace *workspace, struct ftk_span text,
     bool is_pragma = sql_token_is(first, "PRAGMA");
 
     client_sql_result_clear(result);
+    txn->wanted_count = 0;
     FTK_TRY(checked(
         workspace, result,
         kiln_sql_prepare(workspace->sql, (const char *)text.bytes, text.size, NULL, &statement)));
@@ -120,7 +137,11 @@ client_sql_execute(struct client_workspace *workspace, struct ftk_span text,
         FTK_TRY(client_sql_may_define(workspace));
         FTK_TRY(kiln_dictionary_stamp(txn->handle, &before));
     }
-    FTK_TRY(runs_take(workspace, statement, values, repeats, result));
+    struct runs runs = {workspace, statement, *values, values, repeats, result};
+
+    FTK_TRY(sql_token_among(first, changing) && kiln_sql_writes(statement)
+                ? client_sql_prefetching(workspace, text, result, runs_take, &runs)
+                : runs_take(&runs));
     if (txn->defines)
         txn->has_defined |=
             is_pragma || kiln_dictionary_stamp(txn->handle, &after) != KILN_OK || after != before;
@@ -133,6 +154,28 @@ out:
     kiln_sql_finalize(statement);
     txn->defines = false;
     txn->has_undone |= rc != FTK_OK || sql_token_is(first, "ROLLBACK");
+    return rc;
+}
+
+ftk_status
+client_sql_statement_run(struct client_workspace *workspace, const char *text,
+                         struct ftk_span given, bool in_txn, struct workspace_result *result)
+{
+    struct ftk_reader values = {.left = given};
+    struct sql_token *names = NULL;
+    size_t count = 0;
+    ftk_status rc;
+
+    client_sql_result_clear(result);
+    FTK_TRY(client_sql_parameters_find(text, &names, &count));
+    for (size_t i = 0; i < count; i++)
+        (void)partition_datum_get(&values);
+    if (values.left.size > 0 && (count == 0 || !in_txn))
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "the statement has more values than parameters"));
+    values = (struct ftk_reader){.left = given};
+    rc = client_sql_execute(workspace, client__text(text), &values, true, result);
+out:
+    sqlite3_free(names);
     return rc;
 }
 
@@ -198,6 +241,8 @@ client_sql_attempts(struct client_workspace *workspace, bool commits,
     ftk_status rc;
 
     for (uint32_t attempts = 0;; attempts++) {
+        if (commits)
+            ftk_buffer_release(&workspace->kept.keys);
         /* Even this can meet a conflict, because it surveys the tables of some views. */
         rc = client_workspace_begin(workspace, commits ? UINT64_MAX : CLIENT_SCHEMA_AGE_MS);
         if (rc == FTK_OK) {

@@ -40,6 +40,8 @@ struct workspace_row {
 enum {
     MARK_CHANGED = 'c', /* then an id: a statement has written this record */
     MARK_FILTER = 'f',  /* then a filter: all its records have been fetched */
+    MARK_ROWS = 'r',    /* then a lookup that has been prefetched (client_sql_prefetch.c) */
+    MARK_UNIQUE = 'u',  /* likewise, but only for SQL_NEED_UNIQUE */
     MARK_SEEN = 's',    /* then an id; the value is the digest of the fetched record */
     MARK_BYTES = 13,    /* with an id */
 };
@@ -47,7 +49,46 @@ enum {
 /* From here on, an id in a container with a partition key stands for one that the commit chooses. */
 #define WORKSPACE_PROVISIONAL_ID (UINT64_C(3) << 61)
 
-enum { WORKSPACE_COLLISIONS_MAX = 4 };
+enum {
+    WORKSPACE_COLLISIONS_MAX = 4,
+    WORKSPACE_RESULT_BYTES_MAX = 256 << 20,
+    WORKSPACE_WANTED_MAX = 16,   /* rows of a statement; one that writes more reserves none */
+    WORKSPACE_RESERVED_MAX = 32, /* rows of a transaction */
+};
+
+struct workspace_reserved {
+    kiln_container container;
+    bool is_written; /* the commit changes it, which ends its reservation */
+    uint64_t id;
+};
+
+struct workspace_reservations {
+    uint64_t session, transaction; /* a random number, or 0 at first; a counter */
+    uint64_t refused_ms;           /* none is requested until then */
+    uint32_t count;
+    struct workspace_reserved rows[WORKSPACE_RESERVED_MAX];
+};
+
+/* What a replay takes along to its workspace. */
+struct workspace_kept {
+    uint64_t cluster; /* with `generation`, the database of the sequences */
+    uint32_t generation;
+    uint32_t collisions; /* consecutive commits that may have failed because of a new key */
+    struct ftk_buffer sequences;
+    struct ftk_buffer keys; /* that the transaction has generated; it gets them again */
+    struct workspace_reservations reservations;
+};
+
+struct workspace_result;
+
+/* The running statement (client_sql_prefetch.c). */
+struct workspace_trial {
+    struct ftk_span text;
+    bool is_allowed;
+    uint32_t trips;          /* lookups that have needed a request */
+    struct ftk_buffer noted; /* the lookups after those; if there are any, the run is a trial */
+    struct ftk_buffer lookup;
+};
 
 struct workspace_txn {
     kiln_txn *handle; /* NULL: there is no transaction */
@@ -63,6 +104,11 @@ struct workspace_txn {
     bool defines;     /* the running statement may change the schema */
     bool drops;       /* it is a DROP */
     bool has_defined; /* one has changed the schema */
+    bool has_prefetched;
+    bool has_old_schema; /* that has caused a conflict, so no replay is tried */
+    size_t keys_used;    /* bytes of kept.keys */
+    uint32_t wanted_count;
+    struct workspace_reserved wanted[WORKSPACE_WANTED_MAX]; /* the last statement's new changes */
 };
 
 /* A private database in memory, with the schema of a partitioned one and the records that one
@@ -73,9 +119,8 @@ struct client_workspace {
     bool may_write;
     bool only_queries; /* it stands in for a cursor, whose reads need no check at the end */
     uint32_t settings, applied; /* as in batch_sql.h: those wanted, and those of `sql` */
-    uint32_t collisions;        /* consecutive commits that may have failed because of a new key */
     struct sql_counters counters; /* with which the next transaction begins */
-    struct ftk_buffer sequences;  /* client_sql_keys.c */
+    struct workspace_kept kept;
 
     /* These are replaced when the schema changes. */
     kiln_db *db;
@@ -90,6 +135,7 @@ struct client_workspace {
     bool is_stale;
 
     struct workspace_txn txn;
+    struct workspace_trial trial;
     struct ftk_buffer reads, filters, rows; /* a rollback to a savepoint keeps them */
     struct ftk_buffer emptied; /* the containers that its definitions need to be empty */
 
@@ -148,9 +194,33 @@ bool client_sql_is_one_read(const struct client_workspace *workspace);
 /* Has the schema all the fields of the items in workspace->items? */
 bool client_sql_items_are_known(const struct client_workspace *workspace);
 
+/* ---- client_sql_prefetch.c ---- */
+
+/* As client_sql_fetch, unless the lookup has been prefetched, or a trial notes it. */
+kiln_status client_sql_lookup(void *context, kiln_container container,
+                              const struct sql_filter *filter, enum sql_need need);
+/* Call `run`, which runs a writing statement.  It is rolled back and called again after a trial. */
+ftk_status client_sql_prefetching(struct client_workspace *workspace, struct ftk_span text,
+                                  struct workspace_result *result, ftk_status (*run)(void *context), void *context);
+
+/* ---- client_sql_reserve.c ---- */
+
+/* The running statement changes this record, and no earlier one has. */
+void client_sql_reservation_want(struct client_workspace *workspace, kiln_container container,
+                                 uint64_t id);
+/* Wait for the last statement's rows.  Returns true if one has changed since it was fetched. */
+bool client_sql_reserve(struct client_workspace *workspace);
+void client_sql_reservation_note_write(struct client_workspace *workspace, kiln_container container,
+                                       uint64_t id);
+/* Call it at the end of a transaction, within a call.  It keeps the thread's last error. */
+void client_sql_reservations_release(struct client_workspace *workspace, bool has_committed);
+
 /* ---- client_sql_keys.c ---- */
 
-kiln_status client_sql_key_next(void *context, kiln_container container, int64_t *key_out);
+/* Call it when a transaction or a replay begins. */
+void client_sql_keys_begin(struct client_workspace *workspace);
+kiln_status client_sql_key_next(void *context, kiln_container container, kiln_field field,
+                                int64_t *key_out);
 kiln_status client_sql_place(void *context, struct sql_placing *placing, kiln_field key);
 /* A new key was in use.  The next ones will be above all that the partitions have. */
 void client_sql_keys_discard(struct client_workspace *workspace);
@@ -186,6 +256,10 @@ struct workspace_result {
 ftk_status client_sql_execute(struct client_workspace *workspace, struct ftk_span text,
                               struct ftk_reader *values, bool repeats,
                               struct workspace_result *result);
+/* Run a statement of a session.  Only one `in_txn` may have several sets of values. */
+ftk_status client_sql_statement_run(struct client_workspace *workspace, const char *text,
+                                    struct ftk_span values, bool in_txn,
+                                    struct workspace_result *result);
 void client_sql_result_clear(struct workspace_result *result);
 /* Write the entry `name` of a map: an array of `count` elements. */
 void client_sql_list_write(struct resp_out out, const char *name, uint64_t count,
@@ -199,5 +273,34 @@ ftk_status client_sql_failure_check(struct client_workspace *workspace, ftk_stat
  * outcome, the caller ends the transaction. */
 ftk_status client_sql_attempts(struct client_workspace *workspace, bool commits,
                                ftk_status (*run)(void *context), void *context);
+
+/* ---- client_sql_replay.c ---- */
+
+/* The statements of a session's transaction, and a digest of each one's outcome. */
+struct client_sql_history {
+    struct ftk_buffer statements;
+    struct sql_counters counters; /* at the beginning */
+    uint32_t settings;            /* likewise */
+    bool is_broken;               /* it cannot be replayed */
+    struct client_workspace *spare;
+};
+
+/* Call it before the workspace begins the transaction. */
+void client_sql_history_begin(struct client_sql_history *history,
+                              const struct client_workspace *workspace);
+void client_sql_history_add(struct client_sql_history *history, struct client_workspace *workspace,
+                            const char *text, struct ftk_span values, ftk_status status,
+                            const struct workspace_result *result);
+void client_sql_history_release(struct client_sql_history *history);
+/*
+ * Replay the history on current rows, and then call `run`.  Both are repeated after each conflict.
+ * *workspace_inout is the workspace of the replay meanwhile.
+ *
+ * Returns true if the replay has replaced the transaction, and *status_out is the result of `run`.
+ * Otherwise the workspace, *status_out and the thread's last error are as before.
+ */
+bool client_sql_replay(struct client_sql_history *history,
+                       struct client_workspace **workspace_inout, ftk_status (*run)(void *context),
+                       void *context, ftk_status *status_out);
 
 #endif

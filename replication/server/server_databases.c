@@ -702,6 +702,7 @@ server__batch_place(struct batch *batch, const struct layout_database *database,
 static struct hosted *
 hosted_build(const struct command *command, const struct target *target, struct ftk_buffer *bytes)
 {
+    const struct server_host *host = &command->server->options.host;
     size_t count = command->count - 2;
     size_t head = sizeof(struct hosted) + count * sizeof(struct ftk_span);
     size_t size = head + command->head.client.size;
@@ -723,7 +724,11 @@ hosted_build(const struct command *command, const struct target *target, struct 
         hosted->batch.has_older_member =
             node_member_without_slabs(command->server->options.node) != 0;
         hosted->batch.stale = command->session->read_only;
-        hosted->batch.await = command->server->options.host.await;
+        hosted->batch.await = host->await;
+        hosted->batch.wall_us = host->wall_us(host->context);
+        hosted->batch.group = target->group;
+        if (server__right_on(command->session, users_span(target->name.database)) >= USERS_WRITE)
+            hosted->batch.reservations = &command->server->reservations;
     }
     for (size_t n = 0; n < count; n++)
         hosted->arguments[n] = server__span_copy(bytes, command->arguments[2 + n].bytes);
@@ -751,7 +756,7 @@ server__database_serves(struct command *command, uint32_t group, bool writes)
 
 /* A leader of an earlier release would ignore the locks.  Returns false after writing the error. */
 static bool
-commit_admit(struct command *command, struct batch *batch)
+commit_admit(struct command *command, const struct batch *batch)
 {
     const struct server_options *options = &command->server->options;
     uint32_t older = batch->prepares || batch->decides ? node_older_member(options->node) : 0;
@@ -761,8 +766,6 @@ commit_admit(struct command *command, struct batch *batch)
                    "VERSION node %" PRIu32 " runs an earlier release, which has no transactions "
                    "across partitions",
                    older);
-    else if (batch->prepares)
-        batch->wall_us = options->host.wall_us(options->host.context);
     return older == 0;
 }
 

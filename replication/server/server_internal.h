@@ -6,6 +6,7 @@
 #ifndef REPLICATION_SERVER_INTERNAL_H
 #define REPLICATION_SERVER_INTERNAL_H
 
+#include "batch/batch_reserve.h"
 #include "ftk/random.h"
 #include "protocol/resp/resp_parse.h"
 #include "protocol/resp/resp_write.h"
@@ -254,6 +255,7 @@ struct server {
     struct pin_set *pin_sets;
     struct schema_driver schemas;
     struct commit_driver commits;
+    struct batch_reservations reservations;
     struct split_driver splits;
     struct server_counts counts;
     struct latency latency;

@@ -39,12 +39,17 @@ class InDoubtError(sqlite3.OperationalError, _library.InDoubtError):
     __module__ = "kiln.dbapi"
 
 
+class RetryError(sqlite3.OperationalError):
+    """The transaction cannot commit, and has no effect.  Roll it back, and run it again."""
+    __module__ = "kiln.dbapi"
+
+
 class BadSecretError(sqlite3.DatabaseError, _library.BadSecretError):
     """The key or passphrase is wrong or missing.  As in SQLCipher, its code is SQLITE_NOTADB."""
     __module__ = "kiln.dbapi"
 
 
-def failure(status: int, message: str, code: int = 0) -> Exception:
+def failure(status: int, message: str, code: int = 0, *, retry: bool = False) -> Exception:
     """The exception that the module sqlite3 raises for this extended result code."""
     if code == 0 and status == c.KILN_TOOBIG:
         code = sqlite3.SQLITE_TOOBIG
@@ -58,6 +63,8 @@ def failure(status: int, message: str, code: int = 0) -> Exception:
     kind = _CLASSES.get(primary, sqlite3.OperationalError)
     if status == c.KILN_IN_DOUBT:
         kind = InDoubtError
+    elif retry or status in (c.KILN_CONFLICT, c.KILN_NOT_LEADER):
+        kind = RetryError
     elif status == c.KILN_BAD_SECRET:
         kind = BadSecretError
     elif status == c.KILN_UNSUPPORTED and kind is sqlite3.OperationalError:

@@ -30,7 +30,8 @@ from ._database import Database, cache_limit
 from ._dbapi_cursor import Cursor, Row, describe
 from ._dbapi_local import LocalSession, open_directory, open_memory
 from ._dbapi_remote import LIMITS, RemoteSession, RemoteStatement, prepare
-from ._dbapi_session import BadSecretError, InDoubtError, failure, parse, split, translated
+from ._dbapi_session import (BadSecretError, InDoubtError, RetryError, failure, parse, split,
+                             translated)
 from ._secret import Secret, checked_secret
 from ._session import Session, load_sql
 
@@ -38,8 +39,8 @@ __all__ = [
     "BadSecretError", "Binary", "Connection", "Cursor", "DataError", "DatabaseError", "Date",
     "DateFromTicks", "Error", "InDoubtError", "IntegrityError", "InterfaceError", "InternalError",
     "LEGACY_TRANSACTION_CONTROL", "NotSupportedError", "OperationalError", "PARSE_COLNAMES",
-    "PARSE_DECLTYPES", "PrepareProtocol", "ProgrammingError", "Row", "Time", "TimeFromTicks",
-    "Timestamp", "TimestampFromTicks", "Warning", "adapt", "adapters", "apilevel",
+    "PARSE_DECLTYPES", "PrepareProtocol", "ProgrammingError", "RetryError", "Row", "Time",
+    "TimeFromTicks", "Timestamp", "TimestampFromTicks", "Warning", "adapt", "adapters", "apilevel",
     "complete_statement", "connect", "converters", "paramstyle", "register_adapter",
     "register_converter", "sqlite_version", "sqlite_version_info", "threadsafety",
 ]

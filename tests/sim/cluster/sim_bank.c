@@ -131,6 +131,19 @@ play_repeats(struct sim *sim)
 }
 
 static void
+play_hot_rows(struct sim *sim)
+{
+    sim->bank = sim_new(sizeof(*sim->bank));
+    sim_partitioned_begin(sim);
+    sim->calm = true;
+    teller_run(sim, sim_teller_open_accounts);
+    for (uint32_t i = 0; i < SIM_PROCESSES_MAX; i++)
+        teller_start(sim, i, SIM_OUTSIDE, sim_teller_hot);
+    sim_partitioned_await(sim, tellers_are_idle, "a transaction does not end");
+    teller_run(sim, sim_teller_audit);
+}
+
+static void
 release(struct sim *sim)
 {
     sim_processes_release();
@@ -201,5 +214,27 @@ sim_plan_repeats(void)
     plan.owner = &owner;
     plan.partitioned.is_drawn = plan.bank.unique = false;
     plan.partitioned.partitions = 3;
+    return plan;
+}
+
+struct sim_plan
+sim_plan_clerks(uint64_t seed)
+{
+    struct sim_plan plan = sim_plan_bank(seed);
+
+    plan.bank.clerks = true;
+    return plan;
+}
+
+struct sim_plan
+sim_plan_hot_rows(void)
+{
+    static struct sim_owner owner;
+    struct sim_plan plan = sim_plan_repeats();
+
+    owner = *plan.owner;
+    owner.play = play_hot_rows;
+    plan.owner = &owner;
+    plan.net_delay = plan.disk_delay = SIM_MS;
     return plan;
 }

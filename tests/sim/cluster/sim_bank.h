@@ -21,6 +21,7 @@ enum {
     SIM_OBJECTS_MAX = SIM_ACCOUNTS_MAX + SIM_LISTS_MAX, /* the accounts first */
     SIM_BANK_UNIT = 10000,
     SIM_OPENING_BALANCE = 50,
+    SIM_HOT_TRANSFERS = 5, /* of each sim_teller_hot */
     SIM_REPEATED = 60, /* requests of sim_teller_repeat */
 };
 
@@ -97,9 +98,17 @@ void sim_book_check(struct sim_census *last);
 void sim_teller_open_accounts(struct sim_process *process);
 void sim_teller_work(struct sim_process *process);
 void sim_teller_repeat(struct sim_process *process);
+void sim_teller_hot(struct sim_process *process);
+/* Record the outcome of a call.  Returns whether it has succeeded. */
+bool sim_teller_end(struct sim_teller *teller, uint32_t number, kiln_status status);
 void sim_teller_audit(struct sim_process *process);
 uint64_t sim_teller_sending(struct sim_process *process, struct sim_host *to,
                             struct ftk_span bytes);
+
+/* ---- sim_clerks.c: transfers between two accounts ---- */
+
+bool sim_clerk_sql(struct sim_teller *teller, uint32_t from, uint32_t to, int64_t amount);
+void sim_clerk_staged(struct sim_teller *teller, uint32_t from, uint32_t to, int64_t amount);
 
 /* ---- sim_splits.c ---- */
 
@@ -111,5 +120,8 @@ void sim_splits_start(struct sim *sim); /* they are requested until the faults a
 struct sim_plan sim_plan_bank(uint64_t seed);
 /* Without faults: requests with ids, a split, and the same requests again. */
 struct sim_plan sim_plan_repeats(void);
+struct sim_plan sim_plan_clerks(uint64_t seed);
+/* Without faults: all tellers use SQL on the same two accounts, and none may fail. */
+struct sim_plan sim_plan_hot_rows(void);
 
 #endif

@@ -60,6 +60,7 @@ sim_teller_sending(struct sim_process *process, struct sim_host *to, struct ftk_
     }
     if (sim->calm ||
         !(prepares || has_word(bytes, "DECIDE") || has_word(bytes, "FINISH") ||
+          has_word(bytes, "STAGE") || has_word(bytes, "RESERVE") ||
           has_word(bytes, "KILN.SNAPSHOT")) ||
         !sim_chance(sim, sim->plan.bank.aim))
         return 0;
@@ -165,9 +166,8 @@ batch_repeat(struct sim_teller *teller, uint32_t number, const char *text, kiln_
     return rc;
 }
 
-/* Record the outcome of a call.  Returns whether it has succeeded. */
-static bool
-txn_end(struct sim_teller *teller, uint32_t number, kiln_status status)
+bool
+sim_teller_end(struct sim_teller *teller, uint32_t number, kiln_status status)
 {
     struct sim *sim = teller->process.sim;
     struct sim_txn *txn = sim_book_at(sim, number);
@@ -199,7 +199,7 @@ txn_send(struct sim_teller *teller, uint32_t number, const char *text, enum mann
                  ftk_error_last()->text);
     if (manner == ONCE && (rc == KILN_OK || rc == KILN_IN_DOUBT))
         rc = batch_repeat(teller, number, text, rc, reply_out);
-    return txn_end(teller, number, rc);
+    return sim_teller_end(teller, number, rc);
 }
 
 /* ---- transactions ---- */
@@ -435,6 +435,34 @@ step_run(struct sim_teller *teller)
     }
 }
 
+/* Most transfers involve the first account. */
+static void
+clerk_step_run(struct sim_teller *teller)
+{
+    struct sim *sim = teller->process.sim;
+    const uint32_t count = sim->plan.bank.accounts;
+    const uint32_t from = sim_chance(sim, 4) ? sim_below(sim, count) : 0;
+    const uint32_t to = (from + 1 + sim_below(sim, count - 1)) % count;
+    const int64_t amount = (int64_t)sim_below(sim, 41) - 20;
+
+    if (sim_chance(sim, 3))
+        sim_clerk_staged(teller, from, to, amount);
+    else
+        (void)sim_clerk_sql(teller, from, to, amount);
+}
+
+void
+sim_teller_hot(struct sim_process *process)
+{
+    struct sim_teller *teller = (struct sim_teller *)process;
+
+    teller_connect(teller, PATIENCE_MS);
+    for (int i = 0; i < SIM_HOT_TRANSFERS; i++)
+        if (!sim_clerk_sql(teller, 0, 1, 1))
+            sim_fail(process->sim, "a transfer on hot rows fails: %s", ftk_error_last()->text);
+    teller_disconnect(teller);
+}
+
 void
 sim_teller_work(struct sim_process *process)
 {
@@ -444,7 +472,10 @@ sim_teller_work(struct sim_process *process)
     while (sim->bank->is_open) {
         if (teller->client == NULL)
             teller_connect(teller, (uint32_t)sim_spread(&sim->random, 400, 6400));
-        step_run(teller);
+        if (sim->plan.bank.clerks && !sim_chance(sim, 3))
+            clerk_step_run(teller);
+        else
+            step_run(teller);
         /* Splits are short, so the tellers hurry to meet them. */
         sim_process_sleep(process,
                           sim_below(sim, 2 * sim->plan.think) / (sim->bank->split.id != 0 ? 4 : 1));

@@ -159,7 +159,9 @@ enum {
     X(BANK_SPLITS, "splits completed")                                                             \
     X(BANK_CANCELS, "splits cancelled while they copied")                                          \
     X(BANK_UNSEALS, "splits cancelled in their last step")                                         \
-    X(BANK_MOVES, "moves under transactions")
+    X(BANK_MOVES, "moves under transactions")                                                      \
+    X(BANK_SQL_COMMITS, "transactions of SQL sessions")                                            \
+    X(BANK_STAGED, "transactions that were uploaded in stages")
 
 #define SIM_COUNTER_ENUM(name, text) SIM_##name,
 enum sim_counter {
@@ -268,6 +270,7 @@ struct sim_plan {
         uint32_t aim;       /* chance of a fault when a client sends a step of a protocol */
         bool unique;        /* the receipts in `note` have a global unique index */
         uint64_t split_gap; /* the mean time between requests for a split; 0: none */
+        bool clerks;        /* the tellers also use SQL and stages */
     } bank;
 };
 
@@ -635,6 +638,7 @@ bool sim_database_campaign(uint64_t first, uint64_t last);
 bool sim_shared_campaign(uint64_t first, uint64_t last);
 bool sim_partitioned_campaign(struct sim_plan (*draw)(uint64_t seed), uint64_t first,
                               uint64_t last);
+bool sim_clerks_campaign(struct sim_plan (*draw)(uint64_t seed), uint64_t first, uint64_t last);
 bool sim_bank_campaign(struct sim_plan (*draw)(uint64_t seed), uint64_t first, uint64_t last);
 double sim_thread_seconds(void);
 

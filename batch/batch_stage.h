@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* batch/batch_stage.h -- the operations STAGE, STAGED and UNSTAGE (README.md). */
+#ifndef BATCH_STAGE_H
+#define BATCH_STAGE_H
+
+#include "batch/batch.h"
+
+enum {
+    BATCH_STAGE_NAME_BYTES = 16,       /* the client draws them at random */
+    BATCH_STAGE_BYTES_MAX = 128 << 20, /* of one stage, and of all those of a transaction */
+};
+
+ftk_status batch__stage_run(struct batch_step *step);
+ftk_status batch__staged_run(struct batch_step *step);
+ftk_status batch__unstage_run(struct batch_step *step);
+/* Append the writing operations of a stage to the row of a prepared part, which then no longer
+ * depends on the stage.  `arguments` are those of STAGED. */
+ftk_status batch__staged_writes_copy(struct batch_step *step, const struct ftk_span *arguments,
+                                     struct ftk_buffer *row);
+
+#endif

@@ -1,0 +1,265 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Hot rows, generated keys and large transactions on a partitioned database."""
+import contextlib
+import os
+import socket
+import sqlite3
+import subprocess
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+
+import kiln
+import kiln.dbapi
+from support import Case
+from test_across import PROGRAMS
+from test_cluster import free_addresses
+
+ROWS = 100_000 if os.environ.get("KILN_TEST_LONG") else 12_000
+SHOP = """
+CREATE TABLE items(id INTEGER PRIMARY KEY, price INTEGER, n INTEGER CHECK (n >= 0));
+CREATE TABLE orders(id INTEGER PRIMARY KEY, who INTEGER CONSTRAINT partition_key NOT NULL,
+                    item INTEGER REFERENCES items, seen INTEGER);
+"""
+TAKE = "UPDATE items SET n = n - 1 WHERE id = 1 AND n > 0"
+COUNTING = "WITH c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c LIMIT {})"
+
+
+class PartitionWrites(Case):
+    @classmethod
+    def setUpClass(cls):
+        cls.address, peer = free_addresses(2)
+        node = cls.enterClassContext(subprocess.Popen(
+            [os.environ.get("KILN_TEST_KILND", PROGRAMS + "kilnd"),
+             "--dir", cls.enterClassContext(tempfile.TemporaryDirectory()),
+             "--listen", cls.address, "--peer-listen", peer, "--cache", "128m", "--new"],
+            stderr=subprocess.DEVNULL))
+        cls.addClassCleanup(node.kill)
+
+    def create(self, schema, partitions=4, name="shop"):
+        self.url = f"kiln://{self.address}/{name}"
+        self.client = self.enterContext(kiln.connect(self.url, timeout=120))
+        self.client.create(partitions=partitions, copies=1)
+        self.addCleanup(self.client.drop)
+        self.client.sql(schema)
+        return self.connect()
+
+    def connect(self):
+        db = kiln.dbapi.connect(self.url, timeout=120, check_same_thread=False)
+        self.addCleanup(db.close)
+        db.execute("PRAGMA foreign_keys = ON")
+        return db
+
+    def rows(self, text):
+        return [tuple(row) for row in self.client.sql(text)]
+
+    def stock(self, n):
+        self.client.sql(f"DELETE FROM orders; REPLACE INTO items VALUES (1, 5, {n})")
+
+    def commands(self):
+        host, port = self.address.split(":")
+        with socket.create_connection((host, int(port))) as node:
+            node.sendall(b"INFO stats\r\n")
+            for line in node.makefile("rb"):
+                if line.startswith(b"total_commands_processed:"):
+                    return int(line.split(b":")[1])
+        self.fail("the node does not count its commands")
+
+    @contextlib.contextmanager
+    def few_requests(self, rows):
+        before = self.commands()
+        yield
+        self.assertLess(self.commands() - before, 200 + rows // 20)
+
+    # ---- hot rows ----
+
+    def test_sixteen_clients_buy_one_item_until_it_is_sold_out(self):
+        self.create(SHOP)
+
+        def counting(db, who):
+            if taken := db.execute(TAKE).rowcount:
+                db.execute("INSERT INTO orders(who, item) VALUES (?, 1)", [who])
+            return taken
+
+        def returning(db, who):
+            order = db.execute("INSERT INTO orders(who, item) SELECT ?, id FROM items "
+                               "WHERE id = 1 AND price = 5", [who]).lastrowid
+            if left := db.execute(TAKE + " RETURNING n").fetchall():
+                self.assertEqual(db.execute("SELECT n FROM items WHERE id = 1").fetchall(), left)
+                db.execute("UPDATE orders SET seen = ? WHERE id = ?", [left[0][0], order])
+            else:
+                db.rollback()
+            return len(left)
+
+        def buy(order, who, db):
+            bought = 0
+            for _ in range(5):
+                with db:
+                    bought += order(db, who)
+            return bought
+
+        clients = [self.connect() for _ in range(16)]
+        for order in counting, returning:
+            with self.subTest(order.__name__), ThreadPoolExecutor(16) as pool:
+                self.stock(60)
+                self.assertEqual(sum(pool.map(buy, [order] * 16, range(16), clients)), 60)
+                self.assertEqual(self.rows("SELECT n, (SELECT count(*) FROM orders) FROM items"),
+                                 [(0, 60)])
+        self.assertEqual(self.rows("SELECT seen FROM orders ORDER BY 1"), [(n,) for n in range(60)])
+
+    def test_open_transactions_take_from_one_row(self):
+        self.create(SHOP + "CREATE TRIGGER noted AFTER UPDATE ON items BEGIN "
+                           "INSERT INTO orders(who, seen) VALUES (0, new.n); END")
+        self.stock(3)
+        clients = [self.connect() for _ in range(4)]
+        for each in clients:
+            self.assertEqual(each.execute(TAKE).rowcount, 1)
+        for each in clients[:3]:
+            each.commit()
+        self.assertRaises(kiln.dbapi.RetryError, clients[3].commit)
+        self.assertEqual(self.rows("SELECT seen FROM orders ORDER BY 1"), [(0,), (1,), (2,)])
+        self.assertEqual(clients[3].execute(TAKE).rowcount, 0)
+
+    def test_a_transaction_commits_only_if_all_that_it_returned_still_holds(self):
+        db = self.create(SHOP)
+        for texts, stock, commits in [
+            ([TAKE], 2, True),
+            ([TAKE], 1, False),
+            ([TAKE + " RETURNING n"], 9, False),
+            ([TAKE + " RETURNING price", "SELECT n > 3 FROM items WHERE id = 1"], 9, True),
+            ([TAKE, "SELECT n > 3 FROM items WHERE id = 1"], 5, False),
+            (["UPDATE items SET n = n - 2 WHERE id = 1"], 2, False),
+            (["UPDATE items SET n = n - 10 WHERE id = 1", TAKE], 9, True),
+            (["UPDATE items SET n = 8 - n WHERE id = 1", TAKE], 9, False),
+            (["SAVEPOINT s", TAKE, TAKE, "ROLLBACK TO s", TAKE, "RELEASE s"], 9, True),
+        ]:
+            with self.subTest(texts=texts, stock=stock):
+                self.stock(stock)
+                order = db.execute("INSERT INTO orders(who, item) VALUES (7, 1)").lastrowid
+                for text in texts:
+                    with contextlib.suppress(sqlite3.IntegrityError):
+                        db.execute(text).fetchall()
+                self.client.sql(TAKE)
+                if commits:
+                    db.commit()
+                else:
+                    with self.assertRaises(kiln.dbapi.RetryError) as caught:
+                        db.commit()
+                    self.assertEqual(caught.exception.sqlite_errorcode & 0xFF, sqlite3.SQLITE_BUSY)
+                self.assertFalse(db.in_transaction)
+                self.assertEqual(self.rows("SELECT n FROM items"), [(stock - 1 - commits,)])
+                self.assertEqual(self.rows("SELECT id FROM orders"), [(order,)] * commits)
+
+    def test_a_deleted_parent_is_a_conflict(self):
+        db = self.create("CREATE TABLE p(id INTEGER PRIMARY KEY);"
+                         "CREATE TABLE c(p REFERENCES p DEFERRABLE INITIALLY DEFERRED)")
+        self.client.sql("INSERT INTO p VALUES (1)")
+        db.execute("INSERT INTO c VALUES (1)")
+        self.client.sql("DELETE FROM p")
+        self.assertRaises(kiln.dbapi.RetryError, db.commit)
+        self.assertEqual(self.rows("SELECT * FROM c"), [])
+
+    def test_a_generated_key_avoids_one_that_another_connection_has_given(self):
+        tables = {"a": "id INTEGER PRIMARY KEY, n INTEGER", "b": "n INTEGER",
+                  "c": "id INTEGER PRIMARY KEY, n INTEGER CONSTRAINT partition_key NOT NULL"}
+        ours = self.create("".join(f"CREATE TABLE {t}({columns});" for t, columns in tables.items()))
+        theirs = self.connect()
+        for table in tables:
+            key = "rowid" if table == "b" else "id"
+            for count, distance in [(1, 1)] * 5 + [(50, 40), (50, 1), (1, 1)]:
+                with ours:
+                    ours.executemany(f"INSERT INTO {table}(n) VALUES (?)", [[1]] * (count - 1))
+                    last = ours.execute(f"INSERT INTO {table}(n) VALUES (1)").lastrowid
+                with theirs:
+                    theirs.execute(f"INSERT INTO {table}({key}, n) VALUES (?, 2)", [last + distance])
+            self.assertEqual(self.rows(f"SELECT count(*) FROM {table}"), [(114,)])
+
+    # ---- large transactions ----
+
+    def test_a_transaction_changes_many_rows(self):
+        for partitions in 1, 3:
+            db = self.create("CREATE TABLE t(id INTEGER PRIMARY KEY, email TEXT UNIQUE, n INTEGER, "
+                             "pad TEXT)", partitions, f"large{partitions}")
+            pad = "x" * (8_000_000 // ROWS)
+            with self.few_requests(ROWS), db:
+                db.executemany("INSERT INTO t VALUES (?, ?, 0, ?)",
+                               ((n, f"{n}@x", pad) for n in range(1, ROWS + 1)))
+            with self.few_requests(ROWS), db:
+                self.assertEqual(db.executemany("UPDATE t SET n = ?1 WHERE id = ?1",
+                                                ([n] for n in range(1, ROWS + 9))).rowcount, ROWS)
+            with self.few_requests(ROWS):
+                self.client.sql("UPDATE t SET n = n * 2, email = email || 'y'")
+            self.assertEqual(self.rows("SELECT sum(n), count(*) FROM t WHERE email LIKE '%xy'"),
+                             [(ROWS * (ROWS + 1), ROWS)])
+            with self.few_requests(ROWS), db:
+                self.assertEqual(db.execute("DELETE FROM t WHERE n > 2").rowcount, ROWS - 1)
+            self.assertEqual(self.rows("SELECT email FROM t"), [("1@xy",)])
+
+    def test_lookups_in_bulk_give_the_results_of_sqlite(self):
+        schema = """
+            CREATE TABLE users(id INTEGER PRIMARY KEY, email TEXT UNIQUE COLLATE NOCASE, n INTEGER);
+            CREATE TABLE likes(who INTEGER NOT NULL REFERENCES users ON DELETE CASCADE, what INTEGER,
+                               PRIMARY KEY (who, what));
+            CREATE TABLE log(id INTEGER PRIMARY KEY, what);
+            CREATE TRIGGER logged AFTER DELETE ON likes BEGIN
+                INSERT INTO log(what) VALUES (old.who); END"""
+        ours = self.create(schema)
+        theirs = self.enterContext(contextlib.closing(sqlite3.connect(":memory:")))
+        theirs.executescript(schema + "; PRAGMA foreign_keys = ON")
+        many = range(1, 1500)
+        for text, sets in [
+            ("INSERT INTO users VALUES (?, ?, 0)", [(2 * n, f"u{2 * n}") for n in many]),
+            ("INSERT INTO users VALUES (?, ?, 0) ON CONFLICT(email) DO UPDATE SET n = n + 1",
+             [(n + 5000, f"U{n}") for n in many]),
+            ("INSERT OR IGNORE INTO users VALUES (?, ?, 0)", [(n, f"v{n % 900}") for n in many]),
+            ("INSERT INTO users VALUES (?, ?, 0)",
+             [(n + 9000, f"w{n}" if n != 1200 else "U2") for n in many]),
+            ("INSERT INTO likes VALUES (?, ?)", [(2 * (n % 700 + 1), n % 13) for n in many]),
+            ("INSERT INTO likes VALUES (?, 20)", [[2 * n if n != 1300 else 8000] for n in many]),
+            (COUNTING.format(1400) + "INSERT INTO likes SELECT 2 * i, 21 FROM c", [()]),
+            (COUNTING.format(1600) + "INSERT INTO likes SELECT 2 * i, 22 FROM c", [()]),
+            ("UPDATE users SET n = n + (SELECT count(*) FROM likes WHERE who = id) WHERE id < 2500",
+             [()]),
+            ("DELETE FROM users WHERE id BETWEEN 100 AND 2200", [()]),
+        ]:
+            outcomes = []
+            with self.subTest(text), self.few_requests(6000):
+                for db in ours, theirs:
+                    try:
+                        db.execute("BEGIN")
+                        cursor = db.executemany(text, sets) if sets[0] else db.execute(text)
+                        outcomes.append(cursor.rowcount if text[0] != "W" else None)
+                    except sqlite3.IntegrityError as error:
+                        outcomes.append(str(error).split()[0])
+                    db.commit()
+                self.assertEqual(*outcomes)
+            for query in ("SELECT * FROM users ORDER BY 1", "SELECT * FROM likes ORDER BY 1, 2",
+                          "SELECT what FROM log ORDER BY 1"):
+                self.assertEqual(self.rows(query), theirs.execute(query).fetchall(), text)
+
+    def test_a_trial_cannot_roll_the_transaction_back(self):
+        db = self.create("""CREATE TABLE p(id INTEGER PRIMARY KEY); CREATE TABLE c(p INTEGER);
+            CREATE TRIGGER checked BEFORE INSERT ON c WHEN NOT EXISTS
+                (SELECT 1 FROM p WHERE id = new.p) BEGIN SELECT RAISE(ROLLBACK, 'orphan'); END""")
+        self.client.sql(COUNTING.format(99) + "INSERT INTO p SELECT i FROM c")
+        with db:
+            db.executemany("INSERT INTO c VALUES (?)", [[n] for n in range(1, 100)])
+        self.assertEqual(self.rows("SELECT count(*) FROM main.c"), [(99,)])
+
+    def test_a_large_transaction_is_atomic(self):
+        db = self.create("CREATE TABLE t(id INTEGER PRIMARY KEY, email TEXT UNIQUE, pad TEXT)", 2)
+        db.executemany("INSERT INTO t VALUES (?, ?, ?)",
+                       [(n, str(n), "x" * 9000) for n in range(1, 600)])
+        self.client.sql("INSERT INTO t VALUES (700, '555', '')")
+        self.assertRaises(kiln.dbapi.RetryError, db.commit)
+        self.assertEqual(self.rows("SELECT id FROM t"), [(700,)])
+
+    def test_a_transaction_above_the_limits_is_refused_before_it_sends_anything(self):
+        db = self.create("CREATE TABLE t(id INTEGER PRIMARY KEY, pad)")
+        for count, size, limit in (250_001, 0, "250000 times"), (140, 1 << 20, "128 MiB"):
+            with self.subTest(limit), self.assertRaisesRegex(sqlite3.DataError, limit), db:
+                db.execute("BEGIN")
+                db.execute(COUNTING.format(count) + f"INSERT INTO t SELECT i, zeroblob({size}) "
+                                                    "FROM c")
+                before = self.commands()
+            self.assertEqual(self.rows("SELECT count(*) FROM t"), [(0,)])
+        self.assertLess(self.commands() - before, 30)

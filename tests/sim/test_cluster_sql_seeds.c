@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tests/sim/test_cluster_sql_seeds.c -- the bank with SQL sessions and staged transactions. */
+#include <stdlib.h>
+
+#include "tests/sim/cluster/sim_bank.h"
+#include "tests/support/test.h"
+
+static void
+replayed_and_staged_transactions_are_strictly_serializable(void)
+{
+    CHECK(sim_clerks_campaign(sim_plan_clerks, 1, getenv("KILN_TEST_LONG") != NULL ? 1000 : 20));
+}
+
+/* Half of their statements return the balance, which a replay alone cannot repeat. */
+static void
+transactions_on_the_same_rows_all_commit(void)
+{
+    struct sim_plan plan = sim_plan_hot_rows();
+    struct sim_totals totals = {0};
+
+    REQUIRE(sim_run(&plan, &totals));
+    CHECK_EQ(totals.counters[SIM_BANK_SQL_COMMITS], SIM_PROCESSES_MAX * SIM_HOT_TRANSFERS);
+}
+
+TEST_MAIN("cluster_sql_seeds", TEST(replayed_and_staged_transactions_are_strictly_serializable),
+          TEST(transactions_on_the_same_rows_all_commit))
