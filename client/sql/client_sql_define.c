@@ -5,8 +5,7 @@
  * The workspace began with the numbers of the schema.  So a definition is new if the schema lacks
  * its number, and dropped if the workspace lacks it.
  */
-#include <stdlib.h>
-
+#include "client/client_mirror.h"
 #include "client/sql/client_sql_write_internal.h"
 #include "ftk/checksum.h"
 
@@ -15,7 +14,7 @@ struct change {
     const struct partition_schema *schema;
     kiln_txn *txn;
     struct words words;
-    struct ftk_buffer numbers; /* of the new definitions of one kind */
+    struct ftk_buffer numbers; /* of the new containers */
 };
 
 static void
@@ -53,55 +52,22 @@ out:
 
 /* ---- containers, fields and indexes ---- */
 
+static void
+operation_add(void *context, const struct ftk_span *words, size_t count, kiln_field field)
+{
+    (void)field;
+    for (size_t i = 0; i < count; i++)
+        client_words_add(&((struct change *)context)->words, words[i]);
+}
+
 static int
 container_note(void *context, const kiln_container_info *info)
 {
     struct change *change = context;
 
-    if (partition_container_of(change->schema, info->container) == NULL) {
-        client_words_texts(&change->words, "CONTAINER", info->name);
+    if (partition_container_of(change->schema, info->container) == NULL)
         ftk_buffer_u32(&change->numbers, info->container);
-    }
     return 0;
-}
-
-static int
-field_note(void *context, const kiln_field_info *info)
-{
-    struct change *change = context;
-
-    if (partition_field_of(change->schema, info->field) == NULL)
-        ftk_buffer_u32(&change->numbers, info->field);
-    return 0;
-}
-
-static int
-index_note(void *context, const kiln_index_info *info)
-{
-    struct change *change = context;
-    const struct partition_index *old = partition_index_of(change->schema, info->index);
-
-    if (old == NULL || strcmp(old->name, info->name) != 0)
-        ftk_buffer_u32(&change->numbers, info->index);
-    return 0;
-}
-
-static ftk_status
-field_add(struct change *change, uint32_t field)
-{
-    kiln_field_info info = {.size = sizeof(info)};
-    char container[KILN_NAME_MAX + 1];
-    ftk_status rc;
-
-    FTK_TRY(kiln_field_describe(change->txn, field, &info));
-    if (info.container != 0)
-        FTK_TRY(kiln_container_name(change->txn, info.container, container, sizeof(container)));
-    client_words_texts(&change->words, info.container != 0 ? "LOCALFIELD" : "FIELD",
-                       info.container != 0 ? container : NULL);
-    client_words_texts(&change->words, info.name,
-                       partition_type_name((enum partition_type)info.type));
-out:
-    return rc;
 }
 
 static ftk_status
@@ -128,55 +94,6 @@ out:
     return rc;
 }
 
-/* The last argument of INDEX. */
-static ftk_status
-parts_write(struct change *change, const kiln_index_info *info, struct ftk_buffer *text)
-{
-    char name[KILN_NAME_MAX + 1];
-    ftk_status rc = FTK_OK;
-
-    for (uint32_t p = 0; p < info->part_count; p++) {
-        const kiln_index_part *part = &info->parts[p];
-        uint32_t transform = part->flags & KILN_TRANSFORM_MASK;
-
-        ftk_buffer_printf(text, "%s%s", p > 0 ? "," : "", part->flags & KILN_DESCENDING ? "-" : "");
-        for (uint32_t n = 0; n <= part->path_count; n++) {
-            FTK_TRY(kiln_field_name(change->txn, n < part->path_count ? part->path[n] : part->field,
-                                    name, sizeof(name)));
-            if (name[0] == '-' || strchr(name, ',') != NULL)
-                FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED,
-                                 "a partitioned database cannot index column %.64s, whose name "
-                                 "has a comma or begins with a minus",
-                                 name));
-            ftk_buffer_printf(text, "%s%s", n > 0 ? "." : "", name);
-        }
-        if (transform != 0)
-            ftk_buffer_printf(text, ":%s", kiln_transform_name(transform));
-    }
-    rc = ftk_buffer_status(text);
-out:
-    return rc;
-}
-
-static ftk_status
-index_add(struct change *change, uint32_t index)
-{
-    struct ftk_buffer *parts = &change->workspace->bytes;
-    kiln_index_info info = {.size = sizeof(info)};
-    char container[KILN_NAME_MAX + 1];
-    ftk_status rc;
-
-    ftk_buffer_clear(parts);
-    FTK_TRY(kiln_index_describe(change->txn, index, &info));
-    FTK_TRY(kiln_container_name(change->txn, info.container, container, sizeof(container)));
-    FTK_TRY(parts_write(change, &info, parts));
-    client_words_texts(&change->words, info.flags & KILN_UNIQUE ? "UNIQUE" : "INDEX", container);
-    client_words_texts(&change->words, info.name, NULL);
-    client_words_add(&change->words, ftk_buffer_span(parts));
-out:
-    return rc;
-}
-
 static ftk_status
 empty_add(struct change *change, uint32_t container)
 {
@@ -189,50 +106,13 @@ empty_add(struct change *change, uint32_t container)
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
-static int
-compression_note(void *context, const kiln_container_info *info)
-{
-    struct change *change = context;
-
-    ftk_buffer_u32(&change->numbers, info->container);
-    return 0;
-}
-
-static ftk_status
-compression_add(struct change *change, uint32_t container)
-{
-    const struct partition_container *old = partition_container_of(change->schema, container);
-    kiln_compression_info info = KILN_COMPRESSION_INFO_INIT;
-    char name[KILN_NAME_MAX + 1];
-    ftk_status rc;
-
-    FTK_TRY(kiln_container_compression(change->txn, container, KILN_MEASURE_NONE, &info));
-    if ((info.enabled != 0) == (old != NULL && old->compression != 0))
-        goto out;
-    FTK_TRY(kiln_container_name(change->txn, container, name, sizeof(name)));
-    client_words_texts(&change->words, "COMPRESS", name);
-    client_words_texts(&change->words, info.enabled ? "ON" : "OFF", NULL);
-out:
-    return rc;
-}
-
-static int
-number_compare(const void *left, const void *right)
-{
-    uint32_t a = ftk_get_le32(left), b = ftk_get_le32(right);
-
-    return (a > b) - (a < b);
-}
-
-/* Call `add` for each number in ascending order, and then release the numbers. */
+/* Call `add` for each number, and then release the numbers. */
 static ftk_status
 numbers_add(struct change *change, struct ftk_buffer *numbers,
             ftk_status (*add)(struct change *change, uint32_t number))
 {
     ftk_status rc = ftk_buffer_status(numbers);
 
-    if (numbers->size > 0)
-        qsort(numbers->bytes, numbers->size / 4, 4, number_compare);
     for (size_t at = 0; at < numbers->size && rc == FTK_OK; at += 4)
         rc = add(change, ftk_get_le32(numbers->bytes + at));
     ftk_buffer_release(numbers);
@@ -242,22 +122,15 @@ numbers_add(struct change *change, struct ftk_buffer *numbers,
 static ftk_status
 definitions_add(struct change *change)
 {
-    struct ftk_buffer containers;
-    ftk_status rc = kiln_container_each(change->txn, container_note, change);
+    const struct client_mirror mirror = {change->schema, change, .add = operation_add};
+    ftk_status rc;
 
-    containers = change->numbers;
-    change->numbers = (struct ftk_buffer){0};
-    FTK_TRY(rc);
-    FTK_TRY(kiln_field_each(change->txn, field_note, change));
-    FTK_TRY(numbers_add(change, &change->numbers, field_add));
-    FTK_TRY(numbers_add(change, &containers, placement_add));
-    FTK_TRY(kiln_index_each(change->txn, index_note, change));
-    FTK_TRY(numbers_add(change, &change->numbers, index_add));
-    FTK_TRY(kiln_container_each(change->txn, compression_note, change));
-    FTK_TRY(numbers_add(change, &change->numbers, compression_add));
+    FTK_TRY(client_mirror_fields_add(&mirror, change->txn));
+    FTK_TRY(kiln_container_each(change->txn, container_note, change));
+    FTK_TRY(numbers_add(change, &change->numbers, placement_add));
+    FTK_TRY(client_mirror_indexes_add(&mirror, change->txn, NULL));
     rc = numbers_add(change, &change->workspace->emptied, empty_add);
 out:
-    ftk_buffer_release(&containers);
     return rc;
 }
 

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "client/client_mirror.h"
 #include "client/sql/client_sql_write_internal.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
@@ -193,25 +194,6 @@ out:
     return rc;
 }
 
-static ftk_status
-texts_store(const struct partition_schema *schema, kiln_txn *txn)
-{
-    ftk_status rc = FTK_OK;
-
-    for (uint32_t i = 0; i < schema->text_count; i++) {
-        const struct partition_text *text = &schema->texts[i];
-        bool declares = text->key.bytes[0] == SQL_TEXT_DECLARATION[0];
-        kiln_coll coll;
-
-        FTK_TRY(kiln_coll_open(txn, declares ? SQL_DECLARATIONS : SQL_OBJECTS, KILN_COLL_CREATE,
-                               &coll));
-        FTK_TRY(kiln_put(txn, coll, text->key.bytes + 1, text->key.size - 1, text->value.bytes,
-                         text->value.size, 0));
-    }
-out:
-    return rc;
-}
-
 /* ---- the callbacks that concern the schema ---- */
 
 /* Records may have gained a field since the map was fetched. */
@@ -303,20 +285,10 @@ session_open(struct client_workspace *workspace)
     return rc;
 }
 
-static kiln_status
-key_draw(void *unused, uint8_t *key_out)
-{
-    (void)unused;
-    ftk_random_system(key_out, KILN_SECRET_KEY_BYTES);
-    return KILN_OK;
-}
-
 static ftk_status
 database_open(struct client_workspace *workspace, uint64_t version)
 {
     const struct partition_map *map = workspace->reading.call->map;
-    const kiln_secret secret = {.size = sizeof(secret), .callback = key_draw};
-    kiln_options options = KILN_OPTIONS_INIT;
     kiln_txn *txn = NULL;
     ftk_status rc;
 
@@ -328,17 +300,11 @@ database_open(struct client_workspace *workspace, uint64_t version)
     FTK_TRY(ftk_buffer_status(&workspace->state));
     FTK_TRY(partition_schema_decode(ftk_buffer_span(&workspace->state), &workspace->schema));
     FTK_TRY(partition_schema_stamp(&workspace->schema, &workspace->stamp));
-    options.flags = KILN_CREATE | KILN_MANUAL_TASKS | KILN_MEMORY;
-    options.memory_bytes_max = MEMORY_BYTES_MAX;
-    options.secret = &secret; /* for temporary files, because the cluster may be encrypted */
-    FTK_TRY(kiln_open("the client's workspace", &options, &workspace->db));
+    /* Its temporary files are encrypted, because the cluster may be. */
+    FTK_TRY(client_mirror_open(NULL, true, MEMORY_BYTES_MAX, &workspace->db));
     FTK_TRY(kiln_txn_begin(workspace->db, KILN_WRITE, &txn));
-    FTK_TRY(batch_sql_schema_define(txn, &workspace->schema));
-    for (uint32_t i = 0; i < workspace->schema.container_count; i++)
-        if (workspace->schema.containers[i].compression != 0)
-            FTK_TRY(
-                kiln_container_compress(txn, workspace->schema.containers[i].id, KILN_COMPRESS_ON));
-    FTK_TRY(texts_store(&workspace->schema, txn));
+    FTK_TRY(client_mirror_fill(&(struct client_mirror){.schema = &workspace->schema}, txn,
+                               CLIENT_MIRROR_FIELDS | CLIENT_MIRROR_INDEXES | CLIENT_MIRROR_TEXTS));
     FTK_TRY(kiln_coll_open(txn, MARKS, KILN_COLL_CREATE, &workspace->marks));
     rc = kiln_txn_commit(txn);
     txn = NULL;

@@ -236,7 +236,7 @@ prints 100 count "$db" part
 # ---- what is refused ----
 
 says 'both the schema and rows' sql "$db" 'DELETE FROM p; CREATE TABLE x(y)'
-says 'no transaction spans partitions' shell "$db" <<<begin
+says 'cannot keep a transaction open' shell "$db" <<<begin
 says 'delete them one by one' record delete "$db" p 1 2
 says 'cannot rename' field rename "$db" age years
 says 'has no defaults' container define "$db" p --defaults '{"age":1}'

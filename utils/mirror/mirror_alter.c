@@ -7,66 +7,38 @@
 struct alter {
     struct mirror *mirror;
     kiln_txn *txn;
-    struct ftk_buffer fields; /* kiln_field: for each operation, the field that it defines or 0 */
-    bool has_sql;             /* the batch has internal operations */
+    bool has_sql; /* the batch has internal operations */
 };
 
-uint32_t
-mirror__field_number(const struct mirror *mirror, kiln_field field)
+void
+mirror__definition_add(void *context, const struct ftk_span *words, size_t count, kiln_field field)
 {
-    const uint32_t *numbers = (const void *)mirror->numbers.bytes;
+    struct mirror *mirror = context;
 
-    return field < mirror->numbers.size / sizeof(*numbers) ? numbers[field] : 0;
-}
-
-ftk_status
-mirror__field_note(struct mirror *mirror, kiln_field field, uint32_t number)
-{
-    while (!mirror->numbers.failed && mirror->numbers.size / sizeof(number) <= field)
-        ftk_buffer_u32(&mirror->numbers, 0);
-    if (!mirror->numbers.failed)
-        memcpy(mirror->numbers.bytes + field * sizeof(number), &number, sizeof(number));
-    return ftk_buffer_status(&mirror->numbers);
+    mirror__add(mirror, words, count);
+    ftk_buffer_add(&mirror->defined, &field, sizeof(field));
 }
 
 static void
-operation_note(struct alter *alter, kiln_field field)
+operation_add(struct alter *alter, const char *name, const char *first, const char *second)
 {
-    ftk_buffer_add(&alter->fields, &field, sizeof(field));
+    const struct ftk_span words[] = {mirror__text(name), mirror__text(first), mirror__text(second)};
+
+    mirror__definition_add(alter->mirror, words, 3, 0);
 }
 
 static ftk_status
-container_add(struct alter *alter, kiln_container container)
+defaults_refuse(struct alter *alter, kiln_container container)
 {
     kiln_container_info info = {.size = sizeof(info)};
-    kiln_compression_info compression = KILN_COMPRESSION_INFO_INIT;
-    const struct partition_container *known;
-    ftk_status rc;
+    ftk_status rc = kiln_container_describe(alter->txn, container, &info);
 
-    FTK_TRY(kiln_container_describe(alter->txn, container, &info));
-    FTK_TRY(kiln_container_compression(alter->txn, container, KILN_MEASURE_NONE, &compression));
-    if (info.flags & KILN_CONTAINER_DEFAULTS)
-        FTK_TRY(
-            FTK_FAIL(FTK_INVALID,
-                     "container '%.64s' has defaults, which a partitioned database cannot have; "
-                     "remove them with kiln container define --defaults {}",
-                     info.name));
-    known = partition_container_find(&alter->mirror->schema, mirror__text(info.name));
-    if (known == NULL) {
-        MIRROR_ADD(alter->mirror, mirror__text("CONTAINER"), mirror__text(info.name));
-        operation_note(alter, 0);
-    }
-    if ((info.flags & KILN_CONTAINER_VERSIONS) && (known == NULL || !known->versions)) {
-        MIRROR_ADD(alter->mirror, mirror__text("VERSIONS"), mirror__text(info.name));
-        operation_note(alter, 0);
-    }
-    if (compression.enabled && (known == NULL || known->compression == 0)) {
-        MIRROR_ADD(alter->mirror, mirror__text("COMPRESS"), mirror__text(info.name),
-                   mirror__text("ON"));
-        operation_note(alter, 0);
-    }
-out:
-    return rc;
+    if (rc != FTK_OK || !(info.flags & KILN_CONTAINER_DEFAULTS))
+        return rc;
+    return FTK_FAIL(FTK_INVALID,
+                    "container '%.64s' has defaults, which a partitioned database cannot have; "
+                    "remove them with kiln container define --defaults {}",
+                    info.name);
 }
 
 /* The compressed collections of an import. */
@@ -80,37 +52,11 @@ collections_add(struct alter *alter)
 
     while ((rc = kiln_coll_next(alter->txn, coll, name, sizeof(name), &coll)) == FTK_OK) {
         FTK_TRY(kiln_coll_compression(alter->txn, coll, KILN_MEASURE_NONE, &compression));
-        if (!compression.enabled)
-            continue;
-        MIRROR_ADD(alter->mirror, mirror__text("KEYCOMPRESS"), mirror__text(name),
-                   mirror__text("ON"));
-        operation_note(alter, 0);
+        if (compression.enabled)
+            operation_add(alter, "KEYCOMPRESS", name, "ON");
     }
 out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
-}
-
-static ftk_status
-field_add(struct alter *alter, kiln_field field)
-{
-    kiln_field_info info = {.size = sizeof(info)};
-    char container[KILN_NAME_MAX + 1];
-    ftk_status rc;
-
-    if (mirror__field_number(alter->mirror, field) != 0)
-        return FTK_OK;
-    FTK_TRY(kiln_field_describe(alter->txn, field, &info));
-    if (info.container != 0) {
-        FTK_TRY(kiln_container_name(alter->txn, info.container, container, sizeof(container)));
-        MIRROR_ADD(alter->mirror, mirror__text("LOCALFIELD"), mirror__text(container),
-                   mirror__text(info.name), mirror__text(utils_type_name(info.type)));
-    } else {
-        MIRROR_ADD(alter->mirror, mirror__text("FIELD"), mirror__text(info.name),
-                   mirror__text(utils_type_name(info.type)));
-    }
-    operation_note(alter, field);
-out:
-    return rc;
 }
 
 /* The partition key that an import gives a new container. */
@@ -123,95 +69,10 @@ imported_key_add(struct alter *alter, kiln_container container)
 
     FTK_TRY(kiln_container_name(alter->txn, container, name, sizeof(name)));
     FTK_TRY(mirror__key_name(mirror, alter->txn, name, key));
-    if (key[0] != 0 && utils_mirror_key_name(&mirror->base, name) == NULL) {
-        MIRROR_ADD(mirror, mirror__text("PARTITIONKEY"), mirror__text(name), mirror__text(key));
-        operation_note(alter, 0);
-    }
+    if (key[0] != 0 && utils_mirror_key_name(&mirror->base, name) == NULL)
+        operation_add(alter, "PARTITIONKEY", name, key);
 out:
     return rc;
-}
-
-/* The operation INDEX has no escapes, so a name must not look like its punctuation. */
-static ftk_status
-part_write(struct alter *alter, const kiln_index_info *info, const kiln_index_part *part)
-{
-    struct ftk_buffer *text = &alter->mirror->text;
-    uint32_t transform = part->flags & KILN_TRANSFORM_MASK;
-    char name[KILN_NAME_MAX + 1];
-    bool ambiguous = false;
-    size_t start;
-    ftk_status rc = FTK_OK;
-
-    if (part->flags & KILN_REQUIRED)
-        return FTK_FAIL(FTK_INVALID, "a partitioned database has no :required parts; omit it");
-    ftk_buffer_printf(text, "%s%s", text->size > 0 ? "," : "",
-                      part->flags & KILN_DESCENDING ? "-" : "");
-    start = text->size;
-    for (uint32_t i = 0; i <= part->path_count; i++) {
-        FTK_TRY(kiln_field_name(alter->txn, i < part->path_count ? part->path[i] : part->field,
-                                name, sizeof(name)));
-        ambiguous |= strpbrk(name, part->path_count > 0 ? ",." : ",") != NULL;
-        ambiguous |= i == 0 && name[0] == '-' && !(part->flags & KILN_DESCENDING);
-        ftk_buffer_printf(text, "%s%s", i > 0 ? "." : "", name);
-    }
-    if (transform != 0)
-        ftk_buffer_printf(text, ":%s", kiln_transform_name(transform));
-    FTK_TRY(ftk_buffer_status(text));
-    snprintf(name, sizeof(name), "%.*s", (int)(text->size - start), text->bytes + start);
-    ambiguous |=
-        (part->path_count > 0 || transform != 0) &&
-        kiln_container_field_find(alter->txn, info->container, name, NULL, NULL) == KILN_OK;
-    if (ambiguous)
-        rc = FTK_FAIL(FTK_INVALID,
-                      "a partitioned database cannot index '%.64s', because its name is ambiguous; "
-                      "use names without commas, dots or a leading hyphen",
-                      name);
-out:
-    return rc;
-}
-
-/* An index that the database has is sent again if this command has defined it too.  The partitions
- * then compare the definitions, and report a build that is unfinished or has failed. */
-static bool
-index_needs_sending(const struct mirror *mirror, const char *name)
-{
-    const struct partition_index *known = partition_index_find(&mirror->schema, mirror__text(name));
-    const struct partition_container *container;
-
-    if (known == NULL)
-        return true;
-    if (mirror->call->command->run == utils_index_define)
-        return strcmp(name, mirror->call->arguments[1]) == 0;
-    container = partition_container_of(&mirror->schema, known->container);
-    return container != NULL && mirror__awaits_import(mirror, container->name);
-}
-
-static ftk_status
-index_add(struct alter *alter, kiln_index index)
-{
-    static const char *const operations[2][2] = {{"INDEX", "UNIQUE"},
-                                                 {"BUILDINDEX", "BUILDUNIQUE"}};
-    struct mirror *mirror = alter->mirror;
-    kiln_index_info info = {.size = sizeof(info)};
-    char container[KILN_NAME_MAX + 1];
-    ftk_status rc;
-
-    FTK_TRY(kiln_index_describe(alter->txn, index, &info));
-    if (!index_needs_sending(mirror, info.name))
-        goto out;
-    if (info.container == 0)
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "an index of a partitioned database needs one container"));
-    FTK_TRY(kiln_container_name(alter->txn, info.container, container, sizeof(container)));
-    ftk_buffer_clear(&mirror->text);
-    for (uint32_t i = 0; i < info.part_count; i++)
-        FTK_TRY(part_write(alter, &info, &info.parts[i]));
-    MIRROR_ADD(mirror,
-               mirror__text(operations[utils_given(mirror->call, UTILS_BACKGROUND)]
-                                      [(info.flags & KILN_UNIQUE) != 0]),
-               mirror__text(container), mirror__text(info.name), ftk_buffer_span(&mirror->text));
-    operation_note(alter, 0);
-out:
-    return utils_error_at(rc, "index '%.64s'", info.name);
 }
 
 static ftk_status
@@ -222,7 +83,7 @@ tables_add(struct alter *alter)
 
     alter->has_sql = count > 0;
     while (count-- > 0)
-        operation_note(alter, 0);
+        ftk_buffer_u32(&alter->mirror->defined, 0);
     return rc;
 }
 
@@ -260,49 +121,66 @@ out:
     return utils_error_at(rc, "--partition-key");
 }
 
-ftk_status
-mirror__schema_send(struct mirror *mirror, kiln_txn *txn)
+/* An index that the database has is sent again if this command has defined it too.  The partitions
+ * then compare the definitions, and report a build that is unfinished or has failed. */
+static ftk_status
+operations_add(struct alter *alter)
 {
-    const char *key = mirror->call->values[UTILS_PARTITION_KEY];
-    struct alter alter = {.mirror = mirror, .txn = txn};
+    struct mirror *mirror = alter->mirror;
+    const struct utils_call *call = mirror->call;
+    const char *key = call->values[UTILS_PARTITION_KEY];
     struct utils_numbers numbers = {{0}, {0}, {0}};
     char name[KILN_NAME_MAX + 2];
-    const kiln_field *fields;
-    kiln_reply *reply = NULL;
     ftk_status rc;
 
     if (key != NULL)
-        FTK_TRY(key_take(&alter, key, name));
-    FTK_TRY(utils_numbers_take(txn, &numbers));
-    FTK_TRY(each_add(&alter, &numbers.containers, container_add));
-    FTK_TRY(each_add(&alter, &numbers.fields, field_add));
-    if (key != NULL) {
-        MIRROR_ADD(mirror, mirror__text("PARTITIONKEY"), mirror__text(mirror->call->arguments[1]),
-                   mirror__text(name));
-        operation_note(&alter, 0);
+        FTK_TRY(key_take(alter, key, name));
+    FTK_TRY(utils_numbers_take(alter->txn, &numbers));
+    FTK_TRY(each_add(alter, &numbers.containers, defaults_refuse));
+    FTK_TRY(client_mirror_fields_add(&mirror->copy, alter->txn));
+    if (key != NULL)
+        operation_add(alter, "PARTITIONKEY", call->arguments[1], name);
+    FTK_TRY(each_add(alter, &numbers.containers, imported_key_add));
+    if (call->command->run == utils_import) {
+        FTK_TRY(collections_add(alter));
+        FTK_TRY(tables_add(alter));
     }
-    FTK_TRY(each_add(&alter, &numbers.containers, imported_key_add));
-    if (mirror->call->command->run == utils_import) {
-        FTK_TRY(collections_add(&alter));
-        FTK_TRY(tables_add(&alter));
-    }
-    FTK_TRY(each_add(&alter, &numbers.indexes, index_add));
-    FTK_TRY(ftk_buffer_status(&alter.fields));
-    if (alter.fields.size == 0)
+    rc = client_mirror_indexes_add(&mirror->copy, alter->txn,
+                                   call->command->run == utils_index_define ? call->arguments[1]
+                                                                            : NULL);
+    if (rc == FTK_UNSUPPORTED) /* the command reports every refusal as INVALID */
+        rc = FTK_FAIL(FTK_INVALID, "%s", ftk_error_last()->text);
+out:
+    utils_numbers_release(&numbers);
+    return rc;
+}
+
+ftk_status
+mirror__schema_send(struct mirror *mirror, kiln_txn *txn)
+{
+    struct alter alter = {.mirror = mirror, .txn = txn};
+    const kiln_field *fields;
+    kiln_reply *reply = NULL;
+    size_t count;
+    ftk_status rc;
+
+    FTK_TRY(operations_add(&alter));
+    FTK_TRY(ftk_buffer_status(&mirror->defined));
+    fields = (const void *)mirror->defined.bytes;
+    if ((count = mirror->defined.size / sizeof(*fields)) == 0)
         goto out;
-    fields = (const void *)alter.fields.bytes;
     FTK_TRY(alter.has_sql ? mirror__plain(client_schema_send(mirror->client, mirror->batch,
                                                              &mirror->options, &reply))
                           : mirror__transact(mirror, &reply));
-    FTK_TRY(mirror__array_check(reply, alter.fields.size / sizeof(*fields)));
-    for (size_t i = 0; i < alter.fields.size / sizeof(*fields); i++)
+    FTK_TRY(mirror__array_check(reply, count));
+    for (size_t i = 0; i < count; i++)
         if (fields[i] != 0)
-            FTK_TRY(mirror__field_note(mirror, fields[i], (uint32_t)reply->elements[i].integer));
+            FTK_TRY(client_mirror_field_note(&mirror->copy, fields[i],
+                                             (uint32_t)reply->elements[i].integer));
 out:
     kiln_client_batch_clear(mirror->batch);
     kiln_client_reply_free(reply);
-    utils_numbers_release(&numbers);
-    ftk_buffer_release(&alter.fields);
+    ftk_buffer_clear(&mirror->defined);
     return rc;
 }
 

@@ -8,6 +8,7 @@
  */
 #include "ftk/mem.h"
 #include "utils/base/kiln_names.h"
+#include "utils/base/kiln_streams.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/mirror/mirror_internal.h"
 
@@ -165,6 +166,7 @@ schema_take(struct mirror *mirror)
 static ftk_status
 contents_fetch(struct fetch *fetch)
 {
+    const struct client_mirror *copy = &fetch->mirror->copy;
     struct utils_session *session = &fetch->session;
     struct utils_numbers numbers = {{0}, {0}, {0}};
     char name[KILN_NAME_MAX + 1];
@@ -175,8 +177,7 @@ contents_fetch(struct fetch *fetch)
     while ((rc = kiln_coll_next(txn, session->coll, name, sizeof(name), &session->coll)) == FTK_OK)
         FTK_TRY(collection_fetch(fetch, name));
     FTK_TRY(rc == FTK_NOTFOUND ? schema_take(fetch->mirror) : rc);
-    FTK_TRY(mirror__texts_copy(fetch->mirror, txn));
-    FTK_TRY(mirror__fields_copy(fetch->mirror, txn));
+    FTK_TRY(client_mirror_fill(copy, txn, CLIENT_MIRROR_FIELDS | CLIENT_MIRROR_TEXTS));
     FTK_TRY(utils_numbers_take(txn, &numbers));
     containers = (const void *)numbers.containers.bytes;
     for (size_t i = 0; i < numbers.containers.size / sizeof(*containers); i++) {
@@ -185,7 +186,7 @@ contents_fetch(struct fetch *fetch)
         FTK_TRY(container_fetch(fetch, name));
     }
     FTK_TRY(mirror__key_names_store(fetch->mirror, txn));
-    rc = mirror__indexes_copy(fetch->mirror, txn);
+    rc = client_mirror_fill(copy, txn, CLIENT_MIRROR_INDEXES);
 out:
     utils_numbers_release(&numbers);
     return rc;

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "client/client_command.h"
+#include "client/client_mirror.h"
 #include "client/client_snapshot.h"
 #include "protocol/partitions/partition_schema.h"
 #include "utils/mirror/kiln_mirror.h"
@@ -39,7 +40,8 @@ struct mirror {
 
     struct partition_map map;
     struct partition_schema schema;
-    struct ftk_buffer numbers; /* uint32_t: by a field's number here, that in the partitions or 0 */
+    struct client_mirror copy; /* of that schema */
+    struct ftk_buffer defined; /* kiln_field: what each operation of a schema change defines, or 0 */
     kiln_reply *listing;       /* the reply to SCHEMA, if the command needs it */
 
     kiln_reply *fetched; /* one element for each key or id that the command names */
@@ -116,12 +118,11 @@ const kiln_reply *mirror__list(const struct mirror *mirror, const char *list);
 const kiln_reply *mirror__row(const struct mirror *mirror, const char *list, const char *name);
 const kiln_reply *mirror__listing_row(const kiln_reply *listing, const char *list,
                                       const char *name);
-/* Define in the mirror what it lacks: containers and fields; indexes; empty collections. */
+/* Define in the mirror what it lacks: containers and fields; empty collections. */
 ftk_status mirror__fields_copy(struct mirror *mirror, kiln_txn *txn);
-ftk_status mirror__indexes_copy(struct mirror *mirror, kiln_txn *txn);
 ftk_status mirror__collections_copy(struct mirror *mirror, kiln_txn *txn);
 /* An import may fill a container that has a partition key, no records and no CREATE TABLE. */
-bool mirror__awaits_import(const struct mirror *mirror, const char *container);
+bool mirror__awaits_import(void *mirror, const char *container);
 /* The partition key that a container has or, in an import, is to get.  Empty: none. */
 ftk_status mirror__key_name(const struct mirror *mirror, kiln_txn *txn, const char *container,
                             char name_out[KILN_NAME_MAX + 1]);
@@ -132,8 +133,6 @@ ftk_status mirror__indexes_wait(struct mirror *mirror, kiln_txn *txn);
 
 /* ---- mirror_tables.c ---- */
 
-/* Store the database's SQL definitions in the mirror, as a directory has them. */
-ftk_status mirror__texts_copy(struct mirror *mirror, kiln_txn *txn);
 /* True if the database has a CREATE TABLE for the container. */
 bool mirror__is_declared(const struct mirror *mirror, const char *container);
 /* Check the imported tables among these containers (uint64_t), and choose their partition keys.
@@ -152,9 +151,9 @@ ftk_status mirror__schema_send(struct mirror *mirror, kiln_txn *txn);
 ftk_status mirror__drop_send(struct mirror *mirror, kiln_txn *txn);
 /* Give the collection or container of the second argument the mode that the options name. */
 ftk_status mirror__compress_send(struct mirror *mirror, kiln_txn *txn);
-/* 0: the database lacks the field, as far as is known. */
-uint32_t mirror__field_number(const struct mirror *mirror, kiln_field field);
-ftk_status mirror__field_note(struct mirror *mirror, kiln_field field, uint32_t number);
+/* Add an operation of a schema change to mirror->batch.  It is client_mirror.add. */
+void mirror__definition_add(void *mirror, const struct ftk_span *words, size_t count,
+                            kiln_field field);
 
 /* ---- mirror_keys.c, mirror_records.c ---- */
 

@@ -269,7 +269,7 @@ utils_mirror_record_load(const struct utils_session *session, kiln_container con
     count = mirror->items.size / sizeof(*items);
     for (size_t i = 0; i < count; i++) {
         marked |= items[i].type == KILN_MARK;
-        if (items[i].field != 0 && mirror__field_number(mirror, items[i].field) == 0)
+        if (items[i].field != 0 && client_mirror_field_number(&mirror->copy, items[i].field) == 0)
             FTK_TRY(mirror__schema_send(mirror, session->txn));
     }
     if (id != 0 && !insert) {
@@ -282,7 +282,7 @@ utils_mirror_record_load(const struct utils_session *session, kiln_container con
                    ftk_buffer_span(&mirror->text));
     } else {
         for (size_t i = 0; i < count; i++)
-            items[i].field = mirror__field_number(mirror, items[i].field);
+            items[i].field = client_mirror_field_number(&mirror->copy, items[i].field);
         (void)kiln_client_batch_load(mirror->batch, mirror->loading_name, id, items, count);
     }
     rc = item_queue(mirror);

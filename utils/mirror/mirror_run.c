@@ -9,17 +9,17 @@
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "ftk/random.h"
-#include "utils/base/kiln_secret.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/mirror/mirror_internal.h"
 
 enum { ATTEMPTS_MAX = 100, PAUSE_NS_MAX = 1000 * 1000, OPEN_FILES_MAX = 8 };
 
 enum {
-    FIELDS = 1,  /* the mirror has the containers and fields */
-    INDEXES = 2, /* it has the indexes, all as if they were built */
-    LISTING = 4, /* it has all collections, which takes a request to every partition */
-    ON_DISK = 8, /* it holds a whole database */
+    FIELDS = CLIENT_MIRROR_FIELDS,
+    INDEXES = CLIENT_MIRROR_INDEXES, /* all as if they were built */
+    TEXTS = CLIENT_MIRROR_TEXTS,
+    LISTING = 8,  /* it has all collections, which takes a request to every partition */
+    ON_DISK = 16, /* it holds a whole database */
     SCHEMA = FIELDS | INDEXES,
     ALL = SCHEMA | LISTING,
 };
@@ -59,7 +59,7 @@ static const struct plan {
     {"dump", LISTING, NULL, NULL},
     {"load", LISTING, NULL, mirror__load_send},
     {"export", LISTING | ON_DISK, mirror__all_fetch, NULL},
-    {"import", ALL | ON_DISK, mirror__texts_copy, mirror__all_send},
+    {"import", ALL | TEXTS | ON_DISK, NULL, mirror__all_send},
 };
 
 /* ---- refusals ---- */
@@ -75,8 +75,8 @@ static const struct {
      "each partition has its own statistics; name one by adding .0, .1, ... to the address, or "
      "see kiln cluster status"},
     {"begin", UTILS_HELP,
-     "no transaction spans partitions, so each command commits by itself; for several writes to "
-     "one partition, use KILN.TXN or the client library"},
+     "the shell cannot keep a transaction open on a partitioned database, so each command commits "
+     "by itself; give several statements to one sql command, or use a batch with ACROSS"},
     {"collection rename", UTILS_HELP, NO_RENAME "copy the keys with dump and load"},
     {"container rename", UTILS_HELP, NO_RENAME "copy the records with record dump and record load"},
     {"field rename", UTILS_HELP, NO_RENAME "export it, and rename the field in a directory"},
@@ -121,16 +121,14 @@ changes_send(struct utils_mirror *base, kiln_txn *txn)
 static ftk_status
 mirror_fill(struct mirror *mirror, const struct plan *plan, const char *dir)
 {
-    kiln_options options = KILN_OPTIONS_INIT;
     kiln_txn *txn = NULL;
     ftk_status rc;
 
-    options.flags = KILN_CREATE | KILN_MANUAL_TASKS | (dir == NULL ? KILN_MEMORY : 0);
-    options.durability = KILN_LAZY;
-    if (mirror->call->conceals)
-        FTK_TRY(utils_secret_random(&options.secret));
+    mirror->copy = (struct client_mirror){&mirror->schema, mirror, mirror__awaits_import,
+                                          mirror__definition_add,
+                                          .builds_in_background = utils_given(mirror->call, UTILS_BACKGROUND)};
     FTK_TRY(kiln_client_batch_new(&mirror->batch));
-    FTK_TRY(kiln_open(dir != NULL ? dir : "mirror", &options, &mirror->base.db));
+    FTK_TRY(client_mirror_open(dir, mirror->call->conceals, 0, &mirror->base.db));
     FTK_TRY(kiln_txn_begin(mirror->base.db, KILN_WRITE, &txn));
     if (utils_given(mirror->call, UTILS_SNAPSHOT))
         FTK_TRY(mirror__snapshot_take(mirror, CLIENT_SNAPSHOT_QUERY));
@@ -140,10 +138,8 @@ mirror_fill(struct mirror *mirror, const struct plan *plan, const char *dir)
     }
     if (plan->flags & FIELDS) {
         FTK_TRY(mirror__schema_fetch(mirror));
-        FTK_TRY(mirror__fields_copy(mirror, txn));
+        FTK_TRY(client_mirror_fill(&mirror->copy, txn, plan->flags & (SCHEMA | TEXTS)));
     }
-    if (plan->flags & INDEXES)
-        FTK_TRY(mirror__indexes_copy(mirror, txn));
     if (plan->fetch != NULL)
         FTK_TRY(plan->fetch(mirror, txn));
     rc = kiln_txn_commit(txn);
@@ -156,7 +152,7 @@ out:
 static void
 mirror_release(struct mirror *mirror)
 {
-    struct ftk_buffer *buffers[] = {&mirror->numbers, &mirror->key,  &mirror->ids,
+    struct ftk_buffer *buffers[] = {&mirror->defined, &mirror->key,  &mirror->ids,
                                     &mirror->items,   &mirror->text, &mirror->tables};
 
     client_snapshot_release(&mirror->snapshot);
@@ -165,6 +161,7 @@ mirror_release(struct mirror *mirror)
     kiln_client_batch_free(mirror->batch);
     kiln_client_reply_free(mirror->listing);
     kiln_client_reply_free(mirror->fetched);
+    client_mirror_release(&mirror->copy);
     partition_schema_release(&mirror->schema);
     partition_map_release(&mirror->map);
     for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++)
@@ -222,8 +219,7 @@ attempts(const struct utils_call *call, const struct plan *plan, kiln_client *cl
          const char *database, const char *dir)
 {
     bool reads = plan->send == NULL;
-    bool depends = (plan->fetch != NULL && call->command->run != utils_import) ||
-                   call->command->run == utils_sql; /* on what it reads */
+    bool depends = plan->fetch != NULL || call->command->run == utils_sql; /* on what it reads */
 
     for (uint64_t count = 1;; count++) {
         struct mirror mirror = {.base.commit = changes_send,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/mirror/mirror_schema.c -- copies the database's schema into the mirror. */
+/* utils/mirror/mirror_schema.c -- the database's schema, collections and partition keys. */
 #include "ftk/clock.h"
 #include "utils/base/kiln_names.h"
 #include "utils/formats/kiln_export_format.h"
@@ -248,113 +248,17 @@ mirror__collections_copy(struct mirror *mirror, kiln_txn *txn)
 }
 
 bool
-mirror__awaits_import(const struct mirror *mirror, const char *container)
+mirror__awaits_import(void *context, const char *container)
 {
+    const struct mirror *mirror = context;
+
     return mirror->call->command->run == utils_import && !mirror__is_declared(mirror, container) &&
            utils_mirror_key_name(&mirror->base, container) != NULL &&
            utils_mirror_count(&mirror->base, container, true) == 0;
 }
 
-/* The mirror's container for an id of the schema; 0 if the mirror omits it. */
-static kiln_container
-container_here(const struct mirror *mirror, kiln_txn *txn, uint32_t id)
-{
-    const struct partition_container *container = partition_container_of(&mirror->schema, id);
-    kiln_container found;
-
-    if (container == NULL || kiln_container_find(txn, container->name, &found) != KILN_OK)
-        return 0;
-    return found;
-}
-
 ftk_status
 mirror__fields_copy(struct mirror *mirror, kiln_txn *txn)
 {
-    const struct partition_schema *schema = &mirror->schema;
-    kiln_container container;
-    ftk_status rc = FTK_OK;
-
-    for (uint32_t i = 0; i < schema->container_count; i++) {
-        if (mirror__awaits_import(mirror, schema->containers[i].name))
-            continue;
-        FTK_TRY(kiln_container_define(txn, schema->containers[i].name, &container));
-        if (schema->containers[i].versions)
-            FTK_TRY(kiln_container_keep_versions(txn, container, 0));
-        if (schema->containers[i].compression != 0)
-            FTK_TRY(kiln_container_compress(txn, container, KILN_COMPRESS_ON));
-    }
-    for (uint32_t i = 0; i < schema->field_count; i++) {
-        const struct partition_field *field = &schema->fields[i];
-        kiln_field here;
-
-        container = container_here(mirror, txn, field->container);
-        if (field->container != 0 && container == 0)
-            continue;
-        FTK_TRY(kiln_container_field_define(txn, container, field->name, (kiln_type)field->type,
-                                            container != 0 ? KILN_FIELD_LOCAL : 0, &here));
-        FTK_TRY(mirror__field_note(mirror, here, field->number));
-    }
-out:
-    return rc;
-}
-
-static ftk_status
-field_here(const struct mirror *mirror, kiln_txn *txn, kiln_container container, uint32_t number,
-           kiln_field *field_out)
-{
-    const struct partition_field *field = partition_field_of(&mirror->schema, number);
-
-    if (field == NULL)
-        return FTK_FAIL(FTK_CORRUPT, "an index of the schema has an unknown field");
-    return kiln_container_field_find(txn, container, field->name, field_out, NULL);
-}
-
-static ftk_status
-index_copy(struct mirror *mirror, kiln_txn *txn, const struct partition_index *index)
-{
-    kiln_field paths[KILN_INDEX_PARTS_MAX][KILN_RECORD_DEPTH_MAX];
-    kiln_index_part parts[KILN_INDEX_PARTS_MAX];
-    kiln_index_options options = {.size = sizeof(options),
-                                  .name = index->name,
-                                  .container = container_here(mirror, txn, index->container),
-                                  .parts = parts,
-                                  .part_count = index->part_count,
-                                  .flags = index->unique ? KILN_UNIQUE : 0};
-    kiln_index defined;
-    ftk_status rc = FTK_OK;
-
-    if (options.container == 0)
-        return rc;
-    if (mirror->call->command->run == utils_export &&
-        state_of(mirror__row(mirror, "indexes", index->name)) != KILN_INDEX_READY)
-        options.flags |= KILN_BACKGROUND;
-    for (uint32_t i = 0; i < index->part_count; i++) {
-        const struct partition_index_part *part = &index->parts[i];
-
-        parts[i] = (kiln_index_part){.path = paths[i], .path_count = part->path_count};
-        if (part->transform[0] != 0) {
-            char stored[sizeof("stored:") + PARTITION_SCHEMA_NAME_MAX]; /* it may be misspelled */
-
-            (void)snprintf(stored, sizeof(stored), "stored:%s", part->transform);
-            FTK_TRY(kiln_transform_find(stored, &parts[i].flags));
-        }
-        parts[i].flags |= part->descending ? KILN_DESCENDING : 0;
-        for (uint32_t depth = 0; depth < part->path_count; depth++)
-            FTK_TRY(
-                field_here(mirror, txn, options.container, part->path[depth], &paths[i][depth]));
-        FTK_TRY(field_here(mirror, txn, options.container, part->field, &parts[i].field));
-    }
-    rc = kiln_index_define(txn, &options, &defined);
-out:
-    return rc;
-}
-
-ftk_status
-mirror__indexes_copy(struct mirror *mirror, kiln_txn *txn)
-{
-    ftk_status rc = FTK_OK;
-
-    for (uint32_t i = 0; i < mirror->schema.index_count && rc == FTK_OK; i++)
-        rc = index_copy(mirror, txn, &mirror->schema.indexes[i]);
-    return rc;
+    return client_mirror_fill(&mirror->copy, txn, CLIENT_MIRROR_FIELDS);
 }

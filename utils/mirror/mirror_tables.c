@@ -10,7 +10,7 @@
 #include "utils/formats/kiln_value.h"
 #include "utils/mirror/mirror_internal.h"
 
-enum { OBJECT_ORDER, OBJECT_NAME, OBJECT_OWNER, OBJECT_STATEMENT }; /* docs/format.md, 2.8 */
+enum { OBJECT_ORDER, OBJECT_NAME, OBJECT_OWNER, OBJECT_STATEMENT }; /* docs/reference/format.md, 2.8 */
 
 struct planning {
     struct mirror *mirror;
@@ -23,25 +23,6 @@ struct planning {
 };
 
 /* ---- texts ---- */
-
-ftk_status
-mirror__texts_copy(struct mirror *mirror, kiln_txn *txn)
-{
-    ftk_status rc = FTK_OK;
-
-    for (uint32_t i = 0; i < mirror->schema.text_count; i++) {
-        const struct partition_text *text = &mirror->schema.texts[i];
-        const bool declares = text->key.bytes[0] == SQL_TEXT_DECLARATION[0];
-        kiln_coll coll;
-
-        FTK_TRY(kiln_coll_open(txn, declares ? SQL_DECLARATIONS : SQL_OBJECTS, KILN_COLL_CREATE,
-                               &coll));
-        FTK_TRY(kiln_put(txn, coll, text->key.bytes + 1, text->key.size - 1, text->value.bytes,
-                         text->value.size, 0));
-    }
-out:
-    return rc;
-}
 
 static bool
 has_text(const struct mirror *mirror, const char *letter, struct ftk_span key)
