@@ -53,7 +53,8 @@ container_of(const struct client_mirror *mirror, uint32_t id)
 static bool
 is_copied(const struct client_mirror *mirror, const struct partition_field *field)
 {
-    return field != NULL && (field->container == 0 || container_of(mirror, field->container) != NULL);
+    return field != NULL &&
+           (field->container == 0 || container_of(mirror, field->container) != NULL);
 }
 
 /* ---- in ---- */
@@ -176,7 +177,8 @@ container_add(const struct difference *difference, uint32_t container)
     ftk_status rc;
 
     FTK_TRY(kiln_container_describe(difference->txn, container, &info));
-    FTK_TRY(kiln_container_compression(difference->txn, container, KILN_MEASURE_NONE, &compression));
+    FTK_TRY(
+        kiln_container_compression(difference->txn, container, KILN_MEASURE_NONE, &compression));
     if (old == NULL)
         OPERATION_ADD(difference, 0, "CONTAINER", info.name);
     if ((info.flags & KILN_CONTAINER_VERSIONS) && (old == NULL || !old->versions))

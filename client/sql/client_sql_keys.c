@@ -302,7 +302,8 @@ static ftk_status
 numbering_find(struct client_workspace *workspace, kiln_container container,
                struct numbering *numbering_out)
 {
-    *numbering_out = (struct numbering){partition_container_of(&workspace->schema, container), .stride = 1};
+    *numbering_out =
+        (struct numbering){partition_container_of(&workspace->schema, container), .stride = 1};
     if (workspace->txn.defines || workspace->txn.has_defined)
         return client_sql_mixture_refuse(workspace);
     FTK_ASSERT(numbering_out->container != NULL);

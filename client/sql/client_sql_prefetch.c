@@ -24,12 +24,12 @@
 enum {
     TRIPS_MAX = 32,
     LATER_TRIPS_MAX = 2, /* once the transaction has had a trial */
-    TRIALS_MAX = 8, /* each level of a cascade needs one */
+    TRIALS_MAX = 8,      /* each level of a cascade needs one */
     LOOKUP_BYTES_MAX = 400,
     NOTED_BYTES_MAX = 64 << 20,
     LIST_MAX = 1000,
     CROSSED_LIST_MAX = 128, /* if several equalities vary, a partition tries their combinations */
-    HINT_BYTES = 4, /* the partition */
+    HINT_BYTES = 4,         /* the partition */
 };
 
 #define SAVEPOINT " \"kiln.trial\""
@@ -45,8 +45,7 @@ has_value(uint32_t op)
 static bool
 names_id(const struct partition_container *container, const struct sql_match *match)
 {
-    return match->op == KILN_OP_EQ && match->value.type == KILN_INT &&
-           match->path.collation == 0 &&
+    return match->op == KILN_OP_EQ && match->value.type == KILN_INT && match->path.collation == 0 &&
            (match->path.count == 0 ||
             (match->path.count == 1 && match->path.fields[0] == container->id_field));
 }
@@ -63,9 +62,11 @@ partition_of(const struct client_workspace *workspace, const struct partition_co
     if (map == NULL)
         return PARTITION_NONE;
     if (names_id(container, match))
-        return partition_map_of_id(map, match->path.count == 0 ? (uint64_t)value->integer
-                                                               : partition_id_of_key(value->integer));
-    if (match->op != KILN_OP_EQ || match->path.count != 1 || match->path.fields[0] != container->key)
+        return partition_map_of_id(map, match->path.count == 0
+                                            ? (uint64_t)value->integer
+                                            : partition_id_of_key(value->integer));
+    if (match->op != KILN_OP_EQ || match->path.count != 1 ||
+        match->path.fields[0] != container->key)
         return PARTITION_NONE;
     if (key.type == KILN_TEXT || key.type == KILN_BYTES)
         key.data = (kiln_slice){value->data, value->size};
@@ -208,7 +209,8 @@ group_begin(struct group *group, struct ftk_span lookup)
 
         *match = (struct sql_match){.op = ftk_reader_u8(&reader)};
         group->fields[i] = ftk_reader_u32(&reader);
-        match->path = (kiln_path){&group->fields[i], group->fields[i] != 0, ftk_reader_u32(&reader)};
+        match->path =
+            (kiln_path){&group->fields[i], group->fields[i] != 0, ftk_reader_u32(&reader)};
         if (match->op == KILN_OP_EQ)
             (void)ftk_reader_u8(&reader);
         else if (has_value(match->op))
@@ -271,8 +273,8 @@ group_fetch(struct client_workspace *workspace, struct group *group)
         if (count == 1)
             match->value = values[0];
         if (count > 1)
-            *match = (struct sql_match){KILN_OP_IN, match->path,
-                                        {KILN_DATUM_LIST, count, .list = values}};
+            *match = (struct sql_match){
+                KILN_OP_IN, match->path, {KILN_DATUM_LIST, count, .list = values}};
     }
     return client_sql_fetch(workspace, group->container, &group->filter, group->need);
 }
@@ -338,7 +340,8 @@ has_ended(const struct client_workspace *workspace)
 
 ftk_status
 client_sql_prefetching(struct client_workspace *workspace, struct ftk_span text,
-                       struct workspace_result *result, ftk_status (*run)(void *context), void *context)
+                       struct workspace_result *result, ftk_status (*run)(void *context),
+                       void *context)
 {
     const struct sql_counters counters = sql_counters_get(workspace->sql);
     struct workspace_trial *trial = &workspace->trial;

@@ -41,7 +41,8 @@ request_build(const struct client_workspace *workspace, const struct partition_m
     ftk_put_le64(message->digest, digest != NULL ? *digest : 0);
     snprintf(message->id, sizeof(message->id), "%" PRIu64, row.id);
     message->words[0] = client__text("RESERVE");
-    message->words[1] = client__text(partition_container_of(&workspace->schema, row.container)->name);
+    message->words[1] =
+        client__text(partition_container_of(&workspace->schema, row.container)->name);
     message->words[2] = client__text(message->id);
     message->words[3] = (struct ftk_span){message->owner, sizeof(message->owner)};
     message->words[4] = (struct ftk_span){message->digest, digest != NULL ? sizeof(*digest) : 0};

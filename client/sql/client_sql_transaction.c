@@ -224,7 +224,8 @@ commit_run(struct client_sql_session *session)
         if (rc == FTK_OK)
             rc = client_sql_commit(session->workspace);
         if (rc == FTK_CONFLICT &&
-            client_sql_replay(&session->history, &session->workspace, commit_replay, session, &rc) &&
+            client_sql_replay(&session->history, &session->workspace, commit_replay, session,
+                              &rc) &&
             rc == FTK_CONSTRAINT)
             rc = client_workspace_conflict("a row that a foreign key needs");
     }

@@ -339,9 +339,9 @@ client_workspaces_free(struct client_workspace *first)
     while (first != NULL) {
         struct client_workspace *workspace = first;
         struct ftk_buffer *buffers[] = {
-            &workspace->kept.sequences, &workspace->kept.keys, &workspace->state,   &workspace->reads,
-            &workspace->filters,   &workspace->emptied, &workspace->items,
-            &workspace->bytes,     &workspace->nodes,   &workspace->rows};
+            &workspace->kept.sequences, &workspace->kept.keys, &workspace->state, &workspace->reads,
+            &workspace->filters,        &workspace->emptied,   &workspace->items, &workspace->bytes,
+            &workspace->nodes,          &workspace->rows};
 
         first = workspace->next;
         database_close(workspace);

@@ -118,7 +118,7 @@ struct client_workspace {
     struct client_reading reading; /* it has the current call */
     bool may_write;
     bool only_queries; /* it stands in for a cursor, whose reads need no check at the end */
-    uint32_t settings, applied; /* as in batch_sql.h: those wanted, and those of `sql` */
+    uint32_t settings, applied;   /* as in batch_sql.h: those wanted, and those of `sql` */
     struct sql_counters counters; /* with which the next transaction begins */
     struct workspace_kept kept;
 
@@ -201,7 +201,8 @@ kiln_status client_sql_lookup(void *context, kiln_container container,
                               const struct sql_filter *filter, enum sql_need need);
 /* Call `run`, which runs a writing statement.  It is rolled back and called again after a trial. */
 ftk_status client_sql_prefetching(struct client_workspace *workspace, struct ftk_span text,
-                                  struct workspace_result *result, ftk_status (*run)(void *context), void *context);
+                                  struct workspace_result *result, ftk_status (*run)(void *context),
+                                  void *context);
 
 /* ---- client_sql_reserve.c ---- */
 

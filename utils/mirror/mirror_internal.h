@@ -41,8 +41,9 @@ struct mirror {
     struct partition_map map;
     struct partition_schema schema;
     struct client_mirror copy; /* of that schema */
-    struct ftk_buffer defined; /* kiln_field: what each operation of a schema change defines, or 0 */
-    kiln_reply *listing;       /* the reply to SCHEMA, if the command needs it */
+    struct ftk_buffer
+        defined;         /* kiln_field: what each operation of a schema change defines, or 0 */
+    kiln_reply *listing; /* the reply to SCHEMA, if the command needs it */
 
     kiln_reply *fetched; /* one element for each key or id that the command names */
     struct ftk_buffer key, ids;

@@ -124,9 +124,9 @@ mirror_fill(struct mirror *mirror, const struct plan *plan, const char *dir)
     kiln_txn *txn = NULL;
     ftk_status rc;
 
-    mirror->copy = (struct client_mirror){&mirror->schema, mirror, mirror__awaits_import,
-                                          mirror__definition_add,
-                                          .builds_in_background = utils_given(mirror->call, UTILS_BACKGROUND)};
+    mirror->copy = (struct client_mirror){
+        &mirror->schema, mirror, mirror__awaits_import, mirror__definition_add,
+        .builds_in_background = utils_given(mirror->call, UTILS_BACKGROUND)};
     FTK_TRY(kiln_client_batch_new(&mirror->batch));
     FTK_TRY(client_mirror_open(dir, mirror->call->conceals, 0, &mirror->base.db));
     FTK_TRY(kiln_txn_begin(mirror->base.db, KILN_WRITE, &txn));

@@ -10,7 +10,8 @@
 #include "utils/formats/kiln_value.h"
 #include "utils/mirror/mirror_internal.h"
 
-enum { OBJECT_ORDER, OBJECT_NAME, OBJECT_OWNER, OBJECT_STATEMENT }; /* docs/reference/format.md, 2.8 */
+/* docs/reference/format.md, 2.8 */
+enum { OBJECT_ORDER, OBJECT_NAME, OBJECT_OWNER, OBJECT_STATEMENT };
 
 struct planning {
     struct mirror *mirror;

@@ -547,13 +547,14 @@ class PartitionSql(Case):
             ("ALTER TABLE log ADD x TEXT CONSTRAINT partition_key", "partition key"),
             ("CREATE TABLE x AS SELECT * FROM users", "and rows; create the table, and then fill"),
             ("PRAGMA foreign_keys = ON; DROP TABLE users", "and rows; first delete the rows"),
-            ("INSERT INTO log VALUES ('', zeroblob(3e6))", "^the transaction is too large.* 2 MiB"),
+            (many.format(130) + "INSERT INTO log SELECT '', zeroblob(1 << 20) FROM c",
+             "^the transaction is too large.* 128 MiB"),
             ("CREATE TABLE x(a); DELETE FROM users", "both the schema and rows"),
             ("DELETE FROM users; CREATE TABLE x(a)", "and rows; use two transactions$"),
             ("INSERT INTO stock(rowid, sku) VALUES (1, 'a')", "omit the rowid"),
             ("INSERT INTO users(id) VALUES (1 << 62)", "between -2"),
-            (many.format(-1) + "INSERT INTO users(id) SELECT n FROM c LIMIT 200000",
-             "100000 times"),
+            (many.format(-1) + "INSERT INTO users(id) SELECT n FROM c LIMIT 300000",
+             "250000 times"),
         ]:
             with self.subTest(text), self.assertRaisesRegex(kiln.Error, message):
                 self.client.sql(text)

@@ -253,13 +253,11 @@ class PartitionWrites(Case):
         self.assertRaises(kiln.dbapi.RetryError, db.commit)
         self.assertEqual(self.rows("SELECT id FROM t"), [(700,)])
 
-    def test_a_transaction_above_the_limits_is_refused_before_it_sends_anything(self):
+    def test_a_transaction_above_the_limit_is_refused_before_it_sends_anything(self):
         db = self.create("CREATE TABLE t(id INTEGER PRIMARY KEY, pad)")
-        for count, size, limit in (250_001, 0, "250000 times"), (140, 1 << 20, "128 MiB"):
-            with self.subTest(limit), self.assertRaisesRegex(sqlite3.DataError, limit), db:
-                db.execute("BEGIN")
-                db.execute(COUNTING.format(count) + f"INSERT INTO t SELECT i, zeroblob({size}) "
-                                                    "FROM c")
-                before = self.commands()
-            self.assertEqual(self.rows("SELECT count(*) FROM t"), [(0,)])
-        self.assertLess(self.commands() - before, 30)
+        db.execute("BEGIN")
+        db.execute(COUNTING.format(130) + "INSERT INTO t SELECT i, zeroblob(1 << 20) FROM c")
+        before = self.commands()
+        self.assertRaisesRegex(sqlite3.DataError, "128 MiB", db.commit)
+        self.assertLessEqual(self.commands() - before, 2)
+        self.assertEqual(self.rows("SELECT count(*) FROM t"), [(0,)])

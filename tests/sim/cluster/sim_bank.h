@@ -22,7 +22,7 @@ enum {
     SIM_BANK_UNIT = 10000,
     SIM_OPENING_BALANCE = 50,
     SIM_HOT_TRANSFERS = 5, /* of each sim_teller_hot */
-    SIM_REPEATED = 60, /* requests of sim_teller_repeat */
+    SIM_REPEATED = 60,     /* requests of sim_teller_repeat */
 };
 
 /* What a transaction has read from an object, or has left in it. */

@@ -91,7 +91,8 @@ account_update(struct transfer *transfer, int side, bool returns)
         return FTK_FAIL(FTK_CONFLICT, "the balance is too low");
     if (!returns)
         return FTK_OK;
-    seen = sim_account_access(client_reply_find(transfer->reply, "rows")->elements->elements->integer);
+    seen =
+        sim_account_access(client_reply_find(transfer->reply, "rows")->elements->elements->integer);
     access = &sim_book_at(sim, transfer->number)->at[account];
     *access = (struct sim_access){true, true, seen.version, seen.value, access->amount};
 out:

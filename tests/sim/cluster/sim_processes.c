@@ -9,8 +9,8 @@
 
 #include "ftk/interrupt.h"
 #include "net/net_stream.h"
-#include "sql/sql_common.h"
 #include "replication/server/server.h"
+#include "sql/sql_common.h"
 
 #define RETRY (100 * SIM_MS)          /* at most so long until a lost packet is sent again */
 #define UNREACHABLE (15 * SIM_SECOND) /* after which the kernel breaks a connection */
