@@ -3,8 +3,8 @@
  * batch/batch_reserve.h -- queues of the SQL transactions that are changing the same record.
  *
  * The first transaction of a queue *holds* the record's reservation, and the others poll until it
- * is theirs.  A reservation is advice: no batch obeys it, and every commit checks its reads.  So the
- * queues are only in the memory of a leader, and losing them costs at most a conflict.
+ * is theirs.  A reservation is advice: no batch obeys it, and every commit checks its reads.  So
+ * the queues are only in the memory of a leader, and losing them costs at most a conflict.
  */
 #ifndef BATCH_RESERVE_H
 #define BATCH_RESERVE_H

@@ -98,7 +98,7 @@ batch__stage_run(struct batch_step *step)
     FTK_TRY(rules_open(step, name, &coll));
     FTK_TRY(batch__number(step->arguments[1], "the end of a piece", BATCH_STAGE_BYTES_MAX, &end));
     if (piece.size == 0 || piece.size > end)
-        return FTK_FAIL(FTK_INVALID, "a piece has 1 to %" PRIu64 " bytes", end);
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "a piece has 1 to %" PRIu64 " bytes", end));
     FTK_TRY(abandoned_remove(step, coll));
     ftk_put_le64(now, step->batch->wall_us);
     FTK_TRY(kiln_put(step->txn, coll, key_of(TIME_PREFIX, name.bytes, 0, key), HEAD_BYTES, now,
@@ -140,10 +140,10 @@ stage_load(struct batch_step *step, const struct ftk_span *arguments, struct ftk
     while (bytes->size < size) {
         key_of(PIECE_PREFIX, arguments[0].bytes, (uint32_t)bytes->size, key);
         if ((rc = kiln_get(step->txn, coll, key, KEY_BYTES, &piece)) == FTK_NOTFOUND)
-            return FTK_FAIL(FTK_CONFLICT, "the partition no longer has the uploaded operations");
+            rc = FTK_FAIL(FTK_CONFLICT, "the partition no longer has the uploaded operations");
         FTK_TRY(rc);
         if (piece.size == 0 || piece.size > size - bytes->size)
-            return FTK_FAIL(FTK_INVALID, "the stage does not have %" PRIu64 " bytes", size);
+            FTK_TRY(FTK_FAIL(FTK_INVALID, "the stage does not have %" PRIu64 " bytes", size));
         ftk_buffer_add(bytes, piece.data, piece.size);
         FTK_TRY(ftk_buffer_status(bytes));
     }

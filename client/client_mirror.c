@@ -260,9 +260,9 @@ index_add(const struct difference *difference, uint32_t index)
 
     FTK_TRY(kiln_index_describe(difference->txn, index, &info));
     if (info.container == 0)
-        return FTK_FAIL(FTK_UNSUPPORTED,
-                        "index '%.64s': an index of a partitioned database needs one container",
-                        info.name);
+        FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED,
+                         "index '%.64s': an index of a partitioned database needs one container",
+                         info.name));
     FTK_TRY(kiln_container_name(difference->txn, info.container, container, sizeof(container)));
     for (uint32_t i = 0; i < info.part_count; i++)
         FTK_TRY(part_write(difference->txn, &info, &info.parts[i], &parts));

@@ -2,9 +2,9 @@
 /*
  * client/client_mirror.h -- a *mirror*: a private database with the schema of a partitioned one.
  *
- * SQL that writes and the kiln command both run on a mirror, so their checks and errors are those of
- * any database.  This copies the schema in, and the new definitions out.  A copied definition has
- * the same number as in the partitions.  So a definition is new if the schema lacks its number.
+ * SQL that writes and the kiln command both run on a mirror, so their checks and errors are those
+ * of any database.  This copies the schema in, and the new definitions out.  A copied definition
+ * has the same number as in the partitions.  So a definition is new if the schema lacks its number.
  */
 #ifndef CLIENT_MIRROR_H
 #define CLIENT_MIRROR_H

@@ -45,10 +45,10 @@ client_sql_change(void *context, kiln_container container, uint64_t id)
     if (workspace->txn.defines || workspace->txn.has_defined)
         return client_sql_mixture_refuse(workspace);
     if (++workspace->txn.changes > CHANGES_MAX)
-        return FTK_FAIL(
-            FTK_TOOBIG,
-            "a transaction on a partitioned database may write rows %d times; commit more often, or narrow the WHERE clause",
-            CHANGES_MAX);
+        return FTK_FAIL(FTK_TOOBIG,
+                        "a transaction on a partitioned database may write rows %d times; commit "
+                        "more often, or narrow the WHERE clause",
+                        CHANGES_MAX);
     FTK_TRY(
         client_mark_find(workspace, client_mark(MARK_CHANGED, container, id, key), &found, NULL));
     workspace->txn.has_undone |= found;

@@ -207,8 +207,10 @@ static ftk_status
 commit_replay(void *context)
 {
     struct client_sql_session *session = context;
-    ftk_status rc = client_sql_settle(session->workspace, &session->result);
+    ftk_status rc;
 
+    client_sql_result_clear(&session->result);
+    rc = client_sql_settle(session->workspace, &session->result);
     return rc == FTK_OK ? client_sql_commit(session->workspace) : rc;
 }
 
@@ -219,7 +221,9 @@ commit_run(struct client_sql_session *session)
     ftk_status rc = FTK_OK;
 
     if (session->workspace->txn.handle != NULL) {
-        if ((rc = client_sql_settle(session->workspace, &session->result)) == FTK_CONSTRAINT)
+        rc = client_sql_settle(session->workspace, &session->result);
+        if (rc == FTK_CONSTRAINT &&
+            (rc = client_sql_failure_check(session->workspace, rc)) == FTK_CONSTRAINT)
             return rc;
         if (rc == FTK_OK)
             rc = client_sql_commit(session->workspace);

@@ -206,7 +206,9 @@ client_sql_failure_check(struct client_workspace *workspace, ftk_status status)
     }
     if (status == FTK_INVALID)
         rc = client_workspace_schema_check(workspace, workspace->txn.is_repeatable);
-    if (rc == FTK_OK && workspace->txn.is_repeatable &&
+    /* Rows that were fetched at different times can violate a constraint that no one state does. */
+    if (rc == FTK_OK &&
+        (workspace->txn.is_repeatable || status == FTK_EXISTS || status == FTK_CONSTRAINT) &&
         (status != FTK_INVALID || workspace->reads.size > 0))
         rc = client_sql_reads_check(workspace);
     if (rc == FTK_CONFLICT)

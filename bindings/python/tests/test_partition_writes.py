@@ -158,10 +158,24 @@ class PartitionWrites(Case):
         self.assertRaises(kiln.dbapi.RetryError, db.commit)
         self.assertEqual(self.rows("SELECT * FROM c"), [])
 
+    def test_a_violation_that_only_an_outdated_read_has_caused_is_none(self):
+        db = self.create("CREATE TABLE p(id INTEGER PRIMARY KEY, n INTEGER);"
+                         "CREATE TABLE c(id INTEGER PRIMARY KEY, "
+                         "p REFERENCES p DEFERRABLE INITIALLY DEFERRED)")
+        db.execute("INSERT INTO c VALUES (1, 1)")
+        self.client.sql("INSERT INTO p VALUES (1, 2)")
+        db.commit()
+        db.execute("BEGIN")
+        number, = db.execute("SELECT n FROM p WHERE id = 1").fetchone()
+        self.client.sql("INSERT INTO c VALUES (2, 1); UPDATE p SET n = 3")
+        with self.assertRaises(kiln.dbapi.RetryError):
+            db.execute("INSERT INTO c VALUES (?, 1)", [number])
+        db.rollback()
+
     def test_a_generated_key_avoids_one_that_another_connection_has_given(self):
         tables = {"a": "id INTEGER PRIMARY KEY, n INTEGER", "b": "n INTEGER",
                   "c": "id INTEGER PRIMARY KEY, n INTEGER CONSTRAINT partition_key NOT NULL"}
-        ours = self.create("".join(f"CREATE TABLE {t}({columns});" for t, columns in tables.items()))
+        ours = self.create("".join(f"CREATE TABLE {t}({body});" for t, body in tables.items()))
         theirs = self.connect()
         for table in tables:
             key = "rowid" if table == "b" else "id"
@@ -170,7 +184,7 @@ class PartitionWrites(Case):
                     ours.executemany(f"INSERT INTO {table}(n) VALUES (?)", [[1]] * (count - 1))
                     last = ours.execute(f"INSERT INTO {table}(n) VALUES (1)").lastrowid
                 with theirs:
-                    theirs.execute(f"INSERT INTO {table}({key}, n) VALUES (?, 2)", [last + distance])
+                    theirs.execute(f"INSERT INTO {table}({key}, n) VALUES ({last + distance}, 2)")
             self.assertEqual(self.rows(f"SELECT count(*) FROM {table}"), [(114,)])
 
     # ---- large transactions ----
@@ -197,8 +211,8 @@ class PartitionWrites(Case):
     def test_lookups_in_bulk_give_the_results_of_sqlite(self):
         schema = """
             CREATE TABLE users(id INTEGER PRIMARY KEY, email TEXT UNIQUE COLLATE NOCASE, n INTEGER);
-            CREATE TABLE likes(who INTEGER NOT NULL REFERENCES users ON DELETE CASCADE, what INTEGER,
-                               PRIMARY KEY (who, what));
+            CREATE TABLE likes(who INTEGER NOT NULL REFERENCES users ON DELETE CASCADE,
+                               what INTEGER, PRIMARY KEY (who, what));
             CREATE TABLE log(id INTEGER PRIMARY KEY, what);
             CREATE TRIGGER logged AFTER DELETE ON likes BEGIN
                 INSERT INTO log(what) VALUES (old.who); END"""
