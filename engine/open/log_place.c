@@ -242,6 +242,17 @@ log_options(kiln_db *db)
     return options;
 }
 
+/* With what the log must have at the checkpoint. */
+static struct rfl_options
+start_options(kiln_db *db)
+{
+    struct rfl_options options = log_options(db);
+
+    options.salt_start = db->history.log_salt;
+    options.link_start = db->newest.lsn_link;
+    return options;
+}
+
 /* What an open has found, also when it fails: see struct rfl_options. */
 struct log_findings {
     bool begun, tail_lost, is_short;
@@ -250,15 +261,13 @@ struct log_findings {
 static ftk_status
 log_try(kiln_db *db, bool create, uint64_t lsn_start, struct log_findings *found_out)
 {
-    struct rfl_options options = log_options(db);
+    struct rfl_options options = start_options(db);
     ftk_status rc;
 
     *found_out = (struct log_findings){0};
     options.begun = &found_out->begun;
     options.tail_lost = &found_out->tail_lost;
     options.is_short = &found_out->is_short;
-    options.salt_start = db->history.log_salt;
-    options.link_start = db->newest.lsn_link;
     options.accept_loss =
         (db->options.flags & (KILN_ACCEPT_LOSS | KILN_WITHOUT_LOG)) == KILN_ACCEPT_LOSS;
     options.seen = create ? NULL : early_record_seen;
@@ -275,10 +284,8 @@ out:
 bool
 log_is_empty(kiln_db *db)
 {
-    struct rfl_options options = log_options(db);
+    struct rfl_options options = start_options(db);
 
-    options.salt_start = db->history.log_salt;
-    options.link_start = db->newest.lsn_link;
     return log_fences_read(db, options.fences) == FTK_OK &&
            rfl_peek_is_empty(&options, db->newest.lsn);
 }
