@@ -90,6 +90,8 @@ export function openMemory(options?: OpenOptions): Database;
 
 export interface WriteOptions {
     durability?: Durability;
+    /** The longest wait for other processes and threads; then KILN_TIMEOUT.  Default: no limit. */
+    timeoutMs?: number;
 }
 
 export interface BackupOptions {
@@ -123,7 +125,7 @@ export interface SqlResult<R = SqlRow> extends Array<R> {
 }
 
 export interface SqlOptions extends IntegerOptions {
-    /** For each statement; then KILN_TIMEOUT. */
+    /** For the wait for the writer lock, and for each statement; then KILN_TIMEOUT. */
     timeoutMs?: number;
 }
 

@@ -302,6 +302,19 @@ function openNative(memory, path, options) {
     return db.read('ptr');
 }
 
+const READER = {durability: 0, timeoutMs: FOREVER};
+
+function writerOf(options) {
+    const {durability, timeoutMs} = known(options, ['durability', 'timeoutMs']);
+    return {
+        durability: durabilityOf(durability),
+        timeoutMs: Math.min(Number(integer(timeoutMs ?? FOREVER, 'timeoutMs')), FOREVER),
+    };
+}
+
+// The options of the writer for SQL, whose `timeoutMs` of 0 is no limit.
+const sqlWriterOf = (options) => Number(options?.timeoutMs) > 0 ? {timeoutMs: options.timeoutMs} : {};
+
 class Database {
     #connection;
 
@@ -328,7 +341,7 @@ class Database {
         return new Transaction(access);
     }
 
-    #begin(kind, durability, scoped) {
+    #begin(kind, scoped, {durability, timeoutMs} = READER) {
         const {writer} = this.#connection, writes = kind === K.WRITE;
         const address = scope((memory) => {
             const db = this.#connection.handle(), txn = memory.word();
@@ -339,7 +352,7 @@ class Database {
             if (writes && writer.free === 0)
                 throw new KilnError(K.STATE, 'another write transaction is open; use writeAsync');
             const options =
-                memory.sized('kiln_txn_options', {kind, durability, timeout_ms: FOREVER});
+                memory.sized('kiln_txn_options', {kind, durability, timeout_ms: timeoutMs});
             check(c.txn_begin_with(db, options.address, txn.address));
             return txn.read('ptr');
         });
@@ -349,12 +362,13 @@ class Database {
     }
 
     // Rule 3.
-    async #beginWriteAsync(durability) {
+    async #beginWriteAsync({durability, timeoutMs}) {
+        const deadline = timeoutMs === FOREVER ? Infinity : performance.now() + timeoutMs;
         const connection = this.#connection, memory = new Memory(64), txn = memory.word();
         const options = memory.sized('kiln_txn_options', {kind: K.WRITE, durability});
         await connection.writer.take();
         try {
-            const waiting = connection.beginWrite(memory, options, txn);
+            const waiting = connection.beginWrite(memory, options, txn, deadline);
             if (waiting)
                 await waiting;
         } catch (error) {
@@ -364,24 +378,20 @@ class Database {
         return this.#adopt(txn.read('ptr'), true, true);
     }
 
-    static #durability(options) {
-        return durabilityOf(known(options, ['durability']).durability);
-    }
-
     #scope(txn, queued = false) {
         return {connection: this.#connection, txn, queued};
     }
 
     beginRead() {
-        return this.#begin(K.READ, 0, false);
+        return this.#begin(K.READ, false);
     }
 
     beginWrite(options = {}) {
-        return this.#begin(K.WRITE, Database.#durability(options), false);
+        return this.#begin(K.WRITE, false, writerOf(options));
     }
 
     read(work) {
-        const txn = this.#begin(K.READ, 0, true);
+        const txn = this.#begin(K.READ, true);
         try {
             return synchronous(runScope(this.#scope(txn), work), 'use readAsync');
         } finally {
@@ -393,7 +403,7 @@ class Database {
         const {linearizable, after} = known(options, ['linearizable', 'after', 'timeoutMs']);
         const txn = linearizable || after !== undefined
             ? await this.#replica().beginRead(options, (address) => this.#adopt(address, false, true))
-            : this.#begin(K.READ, 0, true);
+            : this.#begin(K.READ, true);
         try {
             return await runAsyncScope(this.#scope(txn), work);
         } finally {
@@ -402,7 +412,7 @@ class Database {
     }
 
     write(work, options = {}) {
-        const txn = this.#begin(K.WRITE, Database.#durability(options), true);
+        const txn = this.#begin(K.WRITE, true, writerOf(options));
         try {
             const result = synchronous(runScope(this.#scope(txn), work), 'use writeAsync');
             if (txn.isOpen)
@@ -417,7 +427,7 @@ class Database {
 
     writeAsync(work, options = {}) {
         const run = async (verify) => {
-            const txn = await this.#beginWriteAsync(Database.#durability(options));
+            const txn = await this.#beginWriteAsync(writerOf(options));
             try {
                 verify();
                 const result = await runAsyncScope(this.#scope(txn, true), work);
@@ -433,7 +443,7 @@ class Database {
 
     sql(text, parameters = [], options = {}) {
         if (isVacuum(text)) {
-            this.write(() => {}); // it throws if this thread has the writer lock
+            this.write(() => {}, sqlWriterOf(options)); // it throws if this thread has the writer lock
             check(c.erase(this.#connection.handle(), 0, 0));
             return this.sql(AFTER_VACUUM, parameters, options);
         }
@@ -447,7 +457,7 @@ class Database {
             if (error.code !== 'KILN_READONLY')
                 throw error;
         }
-        return this.write(run);
+        return this.write(run, sqlWriterOf(options));
     }
 
     async sqlAsync(text, parameters = [], options = {}) {
@@ -480,15 +490,15 @@ class Database {
         return this.writeAsync((txn) => {
             signal?.throwIfAborted();
             return sqlWriteAsync(accessOf(txn), ...request);
-        });
+        }, sqlWriterOf(options));
     }
 
     prepare(text, options = {}) {
-        const connection = this.#connection;
+        const connection = this.#connection, writer = sqlWriterOf(options);
         connection.hasStatements = true;
         return new Statement({
             current: () => accessOf(enclosingTransaction(connection)),
-            transact: (writes, work) => this[writes ? 'write' : 'read']((txn) => work(accessOf(txn))),
+            transact: (writes, work) => this[writes ? 'write' : 'read']((txn) => work(accessOf(txn)), writer),
             beginRead: () => accessOf(this.beginRead()),
         }, connection, text, options);
     }

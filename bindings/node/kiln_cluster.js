@@ -12,7 +12,7 @@ const {
 const {structs} = require('./kiln_abi.js');
 const {bindThread} = require('./kiln_exit.js');
 const {nativeSecret} = require('./kiln_secret.js');
-const {Connection} = require('./kiln_connection.js');
+const {msUntil, Connection} = require('./kiln_connection.js');
 const {integersOf} = require('./kiln_values.js');
 
 const TEXTS = {
@@ -65,19 +65,19 @@ class ReplicaConnection extends Connection {
     }
 
     // On a shared node even a free lock costs a round trip to the leader, and there may be none.
-    beginWrite(memory, options, txn) {
-        return this.node.shared ? this.#borrowLock(memory, options, txn)
-            : super.beginWrite(memory, options, txn);
+    beginWrite(memory, options, txn, deadline) {
+        return this.node.shared ? this.#borrowLock(memory, options, txn, deadline)
+            : super.beginWrite(memory, options, txn, deadline);
     }
 
-    async #borrowLock(memory, options, txn) {
-        options.set({timeout_ms: LOCK_WAIT_MS});
+    async #borrowLock(memory, options, txn, deadline) {
         for (;;) {
+            options.set({timeout_ms: msUntil(deadline, LOCK_WAIT_MS)});
             try {
                 return await this.offload(memory, c.txn_begin_with, this.handle(), options.address,
                     txn.address);
             } catch (error) {
-                if (error.status !== K.TIMEOUT || this.closers !== 0)
+                if (error.status !== K.TIMEOUT || this.closers !== 0 || performance.now() >= deadline)
                     throw error;
             }
         }

@@ -92,8 +92,9 @@ class Connection {
 
     // Takes the writer lock, and puts the kiln_txn in the word `txn`.  Returns nothing if the lock
     // was free, which spares most writers the way through the pool.  Otherwise returns a promise.
-    beginWrite(memory, options, txn) {
-        return this.#tryLock(options, txn) ? undefined : this.#awaitLock(memory, options, txn);
+    // `deadline` is a time of performance.now(), or Infinity.
+    beginWrite(memory, options, txn, deadline) {
+        return this.#tryLock(options, txn) ? undefined : this.#awaitLock(memory, options, txn, deadline);
     }
 
     #tryLock(options, txn) {
@@ -101,17 +102,19 @@ class Connection {
     }
 
     // Rule 4.  Only the main thread uses libuv's pool for this call.
-    async #awaitLock(memory, options, txn) {
+    async #awaitLock(memory, options, txn, deadline) {
         const turn = this.#isShared && isMainThread ? lockWaits : undefined;
         while (turn?.free === 0) {
             await pause(1);
+            if (performance.now() >= deadline)
+                return check(c.txn_begin_with(this.handle(), options.address, txn.address));
             if (turn.free === 0 && this.#tryLock(options, txn))
                 return;
         }
         turn?.take();
         this.#beginning = txn;
         try {
-            options.set({timeout_ms: FOREVER});
+            options.set({timeout_ms: msUntil(deadline, FOREVER)});
             await this.offload(memory, c.txn_begin_with, this.handle(), options.address,
                 txn.address);
         } finally {
@@ -304,4 +307,6 @@ onThreadExit(() => {
 // Rule 4: every thread of a small pool may be waiting for this commit.
 const commitMustBlock = () => longWork.taken + lockWaits.taken >= POOL_THREADS;
 
-module.exports = {Connection, commitMustBlock, FOREVER};
+const msUntil = (deadline, most) => Math.min(Math.max(Math.ceil(deadline - performance.now()), 0), most);
+
+module.exports = {Connection, commitMustBlock, msUntil, FOREVER};

@@ -168,6 +168,25 @@ function primary() {
         assert.equal(await other.run('increment'), 1);
     });
 
+    inBothRoles('timeoutMs ends the wait for a writer of another process', async (db, other) => {
+        const short = {timeoutMs: 20}, insert = 'INSERT INTO t VALUES (1)';
+        const timedOut = {code: 'KILN_TIMEOUT', message: /process \d+/};
+        db.sql('CREATE TABLE t(x)');
+        const statement = db.prepare(insert, short);
+        await other.run('hold');
+        assert.throws(() => db.sql(insert, [], short), timedOut);
+        assert.throws(() => db.sql('VACUUM', [], short), timedOut);
+        assert.throws(() => statement.run(), timedOut);
+        assert.throws(() => db.write(increment, short), timedOut);
+        assert.throws(() => db.beginWrite({timeoutMs: 0}), timedOut);
+        await Promise.all([db.sqlAsync(insert, [], short), db.writeAsync(increment, short)].map(
+            (promise) => assert.rejects(promise, timedOut)));
+        const patient = db.sqlAsync(insert, [], {timeoutMs: 0}); // in SQL, 0 is no limit
+        await other.kill();
+        await patient;
+        assert.equal(db.sql('SELECT x FROM t').length, 1);
+    });
+
     inBothRoles('waits for a commit need no thread and one descriptor', async (db, other) => {
         const seen = newest(db), abort = new AbortController();
         const descriptors = () => readdirSync('/proc/self/fd').length, before = descriptors();
