@@ -298,8 +298,8 @@ KILN_API kiln_status kiln_owner_report(kiln_owner *owner, kiln_report *report_in
 /* kiln_checkpoint: data.kdb then has all that was committed before the call. */
 KILN_API kiln_status kiln_owner_checkpoint(kiln_owner *owner);
 /* kiln_compact.  It stops when the caller gives up or dies, and when the owner calls kiln_close
- * (KILN_CANCELED), even if that is refused.  No writer of the owner times out because of it: one
- * that has nothing else before it waits for the end of a step, also with a timeout of 0. */
+ * (KILN_CANCELED; with KILN_SHARED the next owner is asked), even if that is refused.  No writer of
+ * the owner times out because of it: the next one waits for a step, also with a timeout of 0. */
 KILN_API kiln_status kiln_owner_compact(kiln_owner *owner);
 
 #define KILN_OWNER_VALUE_MAX 4194304 /* bytes */

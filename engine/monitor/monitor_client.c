@@ -114,15 +114,26 @@ struct kiln_owner {
 };
 
 static ftk_status
+timed_out(const kiln_owner *owner)
+{
+    struct monitor_page page;
+
+    if (page_load(owner->dir, &page) == FTK_OK && page.report.alive)
+        return FTK_FAIL(FTK_TIMEOUT,
+                        "the owner of %.150s did not answer within %u ms: process %u is stopped or "
+                        "busy",
+                        owner->dir->path, owner->timeout_ms, page.report.pid);
+    return FTK_FAIL(FTK_TIMEOUT, "the owner of %s did not answer within %u ms", owner->dir->path,
+                    owner->timeout_ms);
+}
+
+static ftk_status
 time_left(const kiln_owner *owner, uint64_t *left_ns_out)
 {
     uint64_t now_ns = ftk_clock_ns();
 
     *left_ns_out = now_ns < owner->deadline_ns ? owner->deadline_ns - now_ns : 0;
-    if (*left_ns_out > 0)
-        return FTK_OK;
-    return FTK_FAIL(FTK_TIMEOUT, "the owner of %s did not answer within %u ms", owner->dir->path,
-                    owner->timeout_ms);
+    return *left_ns_out > 0 ? FTK_OK : timed_out(owner);
 }
 
 /* The answer to a canceled job is still awaited, so that the caller can start the next at once. */

@@ -213,6 +213,9 @@ request_serve(struct monitor_job *job)
     else
         rc = code == CONTROL_COMPACT ? compaction_run(job) : checkpoint_run(db);
     db_host.request_end(db);
+    /* The owner of a shared database may close at any time, so the client is to ask the next. */
+    if (rc == FTK_CANCELED && db->tenure != NULL && atomic_load(&job->jobs->pauses) > 0)
+        return FTK_ANSWER(FTK_WOULDBLOCK, "the owner is changing");
     return rc;
 }
 
