@@ -51,6 +51,12 @@ owner_ask(const struct utils_call *call, uint32_t timeout_ms, kiln_status (*ask)
 }
 
 static kiln_status
+owner_ping(kiln_owner *owner)
+{
+    return kiln_owner_report(owner, NULL, NULL);
+}
+
+static kiln_status
 owner_sample(const struct utils_call *call, struct utils_sample *sample)
 {
     kiln_owner *owner;
@@ -78,6 +84,17 @@ utils_sample_take(const struct utils_call *call, struct utils_sample *sample)
 
 /* ---- opens ----------------------------------------------------------------------------------- */
 
+/* How long a reading command waits for a checkpoint from an owner that is stopped. */
+static uint32_t
+stopped_owner_ms(const struct utils_call *call)
+{
+    const uint64_t asked_ms = utils_given(call, UTILS_TIMEOUT) ? call->timeout_ms
+                              : utils_given(call, UTILS_WAIT)  ? call->wait_ms
+                                                               : CHECKPOINT_MS;
+
+    return asked_ms > BRIEFLY_MS ? (uint32_t)asked_ms : BRIEFLY_MS;
+}
+
 kiln_options
 utils_open_options(const struct utils_call *call, uint32_t flags)
 {
@@ -91,6 +108,8 @@ utils_open_options(const struct utils_call *call, uint32_t flags)
     options.wait_ms = (uint32_t)call->wait_ms;
     if ((flags & KILN_SHARED) && utils_given(call, UTILS_WAIT) && call->wait_ms == 0)
         options.wait_ms = BRIEFLY_MS;
+    if ((flags & KILN_SHARED) && (flags & KILN_OPEN_READONLY))
+        options.txn_timeout_ms = stopped_owner_ms(call);
     return options;
 }
 
@@ -254,10 +273,11 @@ utils_writer_begin(const struct utils_call *call, kiln_db *db, kiln_txn **txn_ou
         options.timeout_ms = (uint32_t)call->wait_ms;
     status = kiln_txn_begin_with(db, &options, txn_out);
     (void)ftk_interrupt_set(outer.interrupted, outer.context);
-    if (status == KILN_TIMEOUT)
-        return FTK_FAIL(FTK_TIMEOUT,
-                        "another writer has held the writer lock for %u ms; raise or omit --wait",
-                        options.timeout_ms);
+    if (status == KILN_TIMEOUT) {
+        const struct ftk_error cause = *ftk_error_last(); /* it names the process */
+
+        return FTK_FAIL(FTK_TIMEOUT, "%.220s; raise or omit --wait", cause.text);
+    }
     return status;
 }
 
@@ -288,11 +308,22 @@ utils_compact_by_owner(const struct utils_call *call, kiln_stat *before_out, kil
     return status;
 }
 
+/* A checkpoint may take long, so --wait limits only the wait for a sign of life. */
+static kiln_status
+checkpoint_by_owner(const struct utils_call *call)
+{
+    const uint32_t wait_ms = call->wait_ms > SETTLE_MS ? (uint32_t)call->wait_ms : SETTLE_MS;
+    const kiln_status status =
+        utils_given(call, UTILS_WAIT) ? owner_ask(call, wait_ms, owner_ping) : KILN_OK;
+
+    return status != KILN_OK ? status : owner_ask(call, UINT32_MAX, kiln_owner_checkpoint);
+}
+
 int
 utils_checkpoint(const struct utils_call *call)
 {
-    kiln_status status = is_at_hand(call) ? kiln_checkpoint(call->shell->db)
-                                          : owner_ask(call, UINT32_MAX, kiln_owner_checkpoint);
+    kiln_status status =
+        is_at_hand(call) ? kiln_checkpoint(call->shell->db) : checkpoint_by_owner(call);
     struct utils_session session;
     int result;
 

@@ -247,9 +247,9 @@ screen_wait(struct top *top, uint64_t until_ns)
 
 /* ---- the command ----------------------------------------------------------------------------- */
 
-/* With --wait an owner may still come. */
+/* With --wait an owner may still come, or follow the last one. */
 static void
-first_sample(struct top *top)
+sample_await(struct top *top)
 {
     enum { PAUSE_NS = 50000000 };
     uint64_t deadline_ns = ftk_clock_ns() + top->call->wait_ms * 1000000;
@@ -275,7 +275,7 @@ screen_run(struct top *top, uint64_t samples, uint64_t interval_ns)
 static int
 lines_run(struct top *top, uint64_t samples, uint64_t interval_ns)
 {
-    for (; top->status == KILN_OK; sample_next(top)) {
+    for (; top->status == KILN_OK; sample_await(top)) {
         if (!utils_given(top->call, UTILS_JSON))
             line_write(top);
         else if (utils_sample_write_json(top->call, &top->now) != UTILS_OK)
@@ -298,7 +298,7 @@ utils_top(const struct utils_call *call)
     if (!utils_number(call, UTILS_INTERVAL, interval, &interval_ms) ||
         !utils_number(call, UTILS_SAMPLES, count, &samples))
         return UTILS_USAGE;
-    first_sample(&top);
+    sample_await(&top);
     if (top.status == KILN_OK && !utils_given(call, UTILS_JSON))
         screen_open(&top);
     if (top.screen == NULL)

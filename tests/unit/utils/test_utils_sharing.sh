@@ -166,6 +166,39 @@ says err.txt "did not answer"
 kill -CONT "$application"
 app_stop
 
+# ---- a shared application that is stopped in a write is named, and no command waits for ever
+app_start shared
+app begin uncommitted commit begin open
+kill -STOP "$application"
+for _ in $(seq 1000); do
+    grep -q '^State:.T' "/proc/$application/status" && break
+    sleep 0.05
+done
+for words in "put db c key value --wait 20ms" "backup db stopped.backup --wait 20ms" \
+    "backup db stopped.backup --timeout 20ms" "compact db --timeout 20ms" \
+    "checkpoint db --timeout 20ms" "checkpoint db --wait 20ms"; do
+    # shellcheck disable=SC2086
+    run 1 $words
+    says err.txt "process $application"
+done
+kill -CONT "$application"
+app commit
+
+# ---- with --wait, top continues with the next owner
+mkfifo samples
+"$kiln" top db --json --interval 10ms --wait 100s >samples 3>&- 4<&- &
+top=$!
+exec 7<samples
+read -r _ <&7
+app_stop
+app_start shared
+app begin uncommitted commit
+grep -qE "\"pid\": ?$application\b" <&7 || fault "top has not found the next owner"
+kill $top
+wait $top
+exec 7<&-
+app_stop
+
 # ---- an application that does not share
 app_start alone
 run 0 get db c app
