@@ -161,6 +161,7 @@ statement_classify(struct batch_sql_statement *statement)
     struct sql_token first = sql_token_at(statement->text);
 
     statement->adds = sql_statement_adds(statement->text);
+    statement->commits = sql_token_is(first, "COMMIT") || sql_token_is(first, "END");
     if (sql_token_among(first, rows))
         statement->kind = BATCH_SQL_ROWS;
     else if (first.kind == SQL_END || sql_token_among(first, controls))
@@ -214,8 +215,9 @@ batch_sql_prepare(struct batch_sql_connection *connection, struct ftk_span text,
 
     *statement_out = NULL;
     if (statement == NULL) {
-        if (ftk_zalloc(sizeof(*statement) + text.size + 1, (void **)&statement) != FTK_OK)
-            return KILN_NOMEM;
+        status = ftk_zalloc(sizeof(*statement) + text.size + 1, (void **)&statement);
+        if (status != KILN_OK)
+            return status;
         memcpy(statement->text, text.bytes, statement->size = text.size);
         status = statement_compile(connection, statement, hash);
     }

@@ -41,6 +41,7 @@ struct batch_sql_client {
 struct batch_sql_statement {
     kiln_sql_statement *compiled; /* NULL: the text has no statement */
     bool adds;                    /* sql_statement_adds */
+    bool commits;                 /* it is COMMIT */
     enum { BATCH_SQL_ROWS, BATCH_SQL_CONTROL, BATCH_SQL_OTHER } kind;
     bool is_cached;
     uint64_t used;      /* the connection's `uses` at its last use */

@@ -92,7 +92,6 @@ session_connect(struct batch_sql_session *session, const struct batch_sql_reques
     options.progress = is_canceled;
     options.progress_context = session;
     session->writes = request->writes;
-    session->has_lock = false;
     FTK_TRY(batch_sql_connect(&session->client, options, request->settings, &session->connection));
     sqlite3_set_last_insert_rowid(kiln_sql_sqlite(session->connection->sql), request->last_id);
 out:
@@ -149,19 +148,39 @@ out:
     return rc;
 }
 
+static void
+locks_set(struct batch_sql_session *session, bool locks)
+{
+    if (session->locks != locks && session->locks_note != NULL)
+        session->locks_note(session->context, locks);
+    session->locks = locks;
+}
+
+/* A write outside a transaction commits at once, so it does not count. */
+static bool
+will_lock(const struct batch_sql_session *session, const struct batch_sql_statement *statement)
+{
+    if (statement->commits || !session->writes || !kiln_sql_writes(statement->compiled))
+        return session->locks && !statement->commits;
+    return statement->kind == BATCH_SQL_CONTROL ||
+           kiln_sql_in_transaction(session->connection->sql);
+}
+
 static ftk_status
 statement_run(struct run *run)
 {
     struct batch_sql_session *session = run->session;
     ftk_status rc = batch_sql_prepare(session->connection, run->request->text, &run->statement);
-    bool adds;
+    bool adds, locked = session->locks;
 
     if (rc != FTK_OK || run->statement->compiled == NULL)
         return sql_status(run, rc);
+    locks_set(session, will_lock(session, run->statement));
     *session->adding = adds = session->writes && run->statement->adds;
     rc = adds && *session->full ? FTK_ANSWER(FTK_CANCELED, "the disks are full") : sets_run(run);
     *session->adding = false;
-    session->has_lock |= rc == FTK_OK && kiln_sql_writes(run->statement->compiled);
+    if (rc != FTK_OK || !kiln_sql_in_transaction(session->connection->sql))
+        locks_set(session, locked && kiln_sql_in_transaction(session->connection->sql));
     if (rc != FTK_CANCELED || !adds || !*session->full)
         return rc;
     run->sql_failed = false;
@@ -262,6 +281,7 @@ batch_sql_session_run(struct batch_sql_session *session, const struct batch_sql_
 void
 batch_sql_session_end(struct batch_sql_session *session)
 {
+    locks_set(session, false);
     batch_sql_disconnect(session->connection);
     session->connection = NULL;
     ftk_buffer_release(&session->head);

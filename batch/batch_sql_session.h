@@ -43,11 +43,13 @@ struct batch_sql_session {
     atomic_bool *adding;
     /* Deliver the next part of the rows of a large result.  It may wait for the client. */
     void (*emit)(void *context, struct ftk_span rows);
+    /* Called when `locks` changes.  May be NULL. */
+    void (*locks_note)(void *context, bool locks);
     void *context;
 
     struct batch_sql_connection *connection; /* between requests: NULL, or it has a transaction */
     bool writes;                             /* that transaction may write */
-    bool has_lock;                           /* it has begun to, so other writers wait for it */
+    bool locks; /* it has the writer lock or waits for it, and has not begun to commit */
 
     /* The last reply is `head`, the emitted parts and `rows`.  If it has failed, it is `head`. */
     struct ftk_buffer head, rows;

@@ -24,6 +24,7 @@
 #include <errno.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/eventfd.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 
@@ -137,6 +138,17 @@ rows_emit(void *shell, struct ftk_span rows)
     kilnd__shell_emit(shell, STREAM_ROWS, rows);
 }
 
+/* The loop may be holding commits back for this transaction's. */
+static void
+locks_note(void *context, bool locks)
+{
+    struct server_shell *shell = context;
+
+    shell->locks = locks;
+    if (!locks && shell->is_expected)
+        eventfd_write(shell->shells->bell, 1);
+}
+
 static ftk_status
 first_run(struct server_shell *shell, struct batch_sql_request request)
 {
@@ -150,6 +162,7 @@ first_run(struct server_shell *shell, struct batch_sql_request request)
     session->full = &shell->full;
     session->adding = &shell->adding;
     session->emit = rows_emit;
+    session->locks_note = locks_note;
     session->context = shell;
     if (shell->input.held && request.values.size == 0) {
         FTK_TRY(input_map(shell, &mapped));
@@ -236,7 +249,7 @@ kilnd__session_serve(struct server_shell *shell, int *exit_status_out)
         if (session->head.failed)
             FTK_TRY(FTK_FAIL(FTK_IN_DOUBT, "out of memory for the result"));
         if (!reply_send(shell) ||
-            !kilnd_loan_receive(&shell->loan, LISTEN_MS, session->has_lock ? &shell->spin : NULL,
+            !kilnd_loan_receive(&shell->loan, LISTEN_MS, session->locks ? &shell->spin : NULL,
                                 request_accept, &next))
             goto out;
         FTK_ASSERT(session->connection != NULL);

@@ -23,6 +23,9 @@ enum {
     IDLE_SECONDS = 60, /* that a writer, unused input or a SQL result may wait for the client */
     PARKED_MS = 1000,  /* that a thread waits for another session */
     PARKED_MAX = KILND_PLACES,
+    /* With so many transactions at a writer lock, commits wait for theirs.  The last ones keep the
+     * lock in use while the others are replicated. */
+    EXPECTED_MIN = 3,
 };
 
 _Static_assert((int)UTILS_SERVE_MARK_BYTES_MAX <= (int)BATCH_KEPT_REPLY_MAX, "a mark is kept");
@@ -455,12 +458,31 @@ shell_close(struct server_shell *shell)
 const struct server_shell_ops kilnd_shell_ops = {shell_open, shell_submit, shell_reply,
                                                  shell_cancel, shell_close};
 
+/* Group commit between sessions.  A hint that is late or wrong only changes when a commit is
+ * sent. */
+static void
+commits_expect(struct server_shell *shell)
+{
+    struct node *node = shell->shells->host->node;
+    size_t count = 0;
+
+    for (const struct server_shell *other = shell->shells->first;
+         other != NULL && count < EXPECTED_MIN; other = other->next)
+        count += other->group == shell->group && other->locks;
+    shell->is_expected = count == EXPECTED_MIN && shell->locks;
+    if (node_has_group(node, shell->group))
+        node_commits_expect(node, shell->group, count == EXPECTED_MIN);
+}
+
 void
 kilnd_shells_wake(struct kilnd_shells *shells)
 {
-    for (struct server_shell *shell = shells->first; shell != NULL; shell = shell->next)
+    for (struct server_shell *shell = shells->first; shell != NULL; shell = shell->next) {
         if (shell->has_news && atomic_exchange(&shell->has_news, false) && shell->session != NULL)
             session_wake(shell->session);
+        if (shell->locks || shell->is_expected)
+            commits_expect(shell);
+    }
 }
 
 /* Returns when it is due again. */

@@ -21,7 +21,8 @@ struct kilnd_shells {
 /* The context of its `open` is a struct kilnd. */
 extern const struct server_shell_ops kilnd_shell_ops;
 
-/* Call before each turn of the server.  It wakes the sessions whose shells have replied. */
+/* Call before each turn of the server.  It wakes the sessions whose shells have replied, and tells
+ * the node which databases will soon have further commits. */
 void kilnd_shells_wake(struct kilnd_shells *shells);
 /* Call after each turn of the server.  It frees closed shells, ends idle writers on a deposed
  * leader, and stops commands that fill the disk.  Returns when it is due again. */

@@ -23,6 +23,8 @@ struct server_shell {
     atomic_bool has_news;     /* its session is to be woken */
     atomic_bool writing;      /* it has a request of the kind SHELL_WRITE */
     atomic_bool adding, full; /* as in struct utils_request */
+    atomic_bool locks;        /* as in struct batch_sql_session */
+    atomic_bool is_expected;  /* the node was told to expect its commit */
     struct kilnd_loan loan;
 
     /* The thread's own. */

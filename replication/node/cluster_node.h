@@ -209,6 +209,10 @@ bool node_submit(struct node *node, struct node_request *request);
  * submitted then: once the disks are quite full, not even that can be applied. */
 bool node_is_full(const struct node *node, uint32_t group);
 
+/* Whether several transactions are queued for the writer lock of this database.  While they are,
+ * its commits wait a few milliseconds to share one entry.  `true` expires as soon. */
+void node_commits_expect(struct node *node, uint32_t group, bool expects);
+
 /* The groups have equal ranges of the hash slots, in their order. */
 uint32_t node_group_of_slot(const struct node *node, uint32_t slot);
 

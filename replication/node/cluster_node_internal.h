@@ -233,6 +233,8 @@ struct group_database {
     uint64_t spent_term; /* it has undone commits of this term, and accepts no more writers in it */
     bool dropped;
     uint64_t commit_told, entry_ms; /* of the last empty frames; of the last proposal */
+    uint64_t expects_ms;            /* until then more commits are expected (node_commits_expect) */
+    uint64_t gather_ms;             /* the queued ones wait for them until then; 0: none waits */
     uint64_t retry_ms, moved_ms, checkpoint_ms, save_retry_ms, apply_ms;
     uint64_t health_ms;       /* of the next check; 0 once the engine has woken the node */
     uint64_t saved_at;        /* node.appended when a checkpoint last had all that is applied */

@@ -15,6 +15,7 @@
 enum {
     ENTRY_AIM = 256u << 10,
     LOOP_ENTRIES_MAX = 64,
+    GATHER_MS = 10,          /* that a commit waits for those that are expected */
     APPLY_MS = 4,            /* between the apply jobs of a follower, unless they are large */
     PARTITION_APPLY_MS = 20, /* ... of a partition, which gets only a part of the writes */
     TELL_MS = 2, /* without a further entry, after which followers are sent the commit index */
@@ -79,6 +80,28 @@ database_role_turn(struct group *group)
     group->machine.ops->lead(group->machine.state, &now);
 }
 
+void
+node_commits_expect(struct node *node, uint32_t id, bool expects)
+{
+    struct group *group = group_find(node, id);
+
+    FTK_ASSERT(group != NULL && group_is_database(group));
+    group->database.expects_ms = expects ? node->now_ms + 2 * GATHER_MS : 0;
+}
+
+/* Transactions that span requests commit one by one, and too far apart to meet at the log. */
+static bool
+commits_gather(struct group *group)
+{
+    struct group_database *database = &group->database;
+
+    if (group->node->now_ms >= database->expects_ms)
+        return false;
+    if (database->gather_ms == 0)
+        database->gather_ms = group->node->now_ms + GATHER_MS;
+    return !node__due(group->node, database->gather_ms);
+}
+
 /* What writers produce while the log is being written goes into one entry, for the next write. */
 static void
 propose_turn(struct group *group)
@@ -89,7 +112,8 @@ propose_turn(struct group *group)
 
     while (group->database.writer_term != 0 && writes_may_propose(group) && !node->log_full &&
            (queued = machine->ops->queued(machine->state)) > 0 &&
-           (!node->log_busy || queued >= ENTRY_AIM)) {
+           (queued >= ENTRY_AIM || (!node->log_busy && !commits_gather(group)))) {
+        group->database.gather_ms = 0;
         ftk_buffer_clear(&node->scratch);
         if (!machine->ops->take(machine->state, &node->scratch))
             break;

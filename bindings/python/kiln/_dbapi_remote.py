@@ -31,6 +31,8 @@ _COMMIT_SETS_MIN = 4  # for fewer, a transaction around them saves no time
 _VALUES_BYTES_MAX, _TEXT_BYTES_MAX = 16 << 20, 1 << 20  # of kiln_client_session_sql
 _DML = frozenset(("INSERT", "UPDATE", "DELETE", "REPLACE"))
 _LISTS = (type(iter([])), type(iter(())))  # iterators that cannot depend on the database
+# A transaction that is lost with one of these would fail again.
+_NOT_PASSING = (c.KILN_CANCELED, c.KILN_INVALID, c.KILN_NOMEM, c.KILN_NOSPACE, c.KILN_TOOBIG)
 _PARAMETERS_MAX = 250_000  # as in SQLite
 # What getlimit() reports: a node's own limits (sql/sql_guard.c), then SQLite's defaults.
 LIMITS = {sqlite3.SQLITE_LIMIT_LENGTH: _VALUES_BYTES_MAX, sqlite3.SQLITE_LIMIT_ATTACHED: 0,
@@ -232,4 +234,5 @@ class RemoteSession:
         message = message or str(error or "interrupted")
         if message.startswith("no such function"):
             message += "; a node cannot run Python functions"
-        raise failure(status, message, code)
+        raise failure(status, message, code,
+                      retry=self._is_lost and status not in _NOT_PASSING)

@@ -464,7 +464,7 @@ class Failover(unittest.TestCase):
         node.wait()
         node = start()
         for _ in range(2):
-            self.assertRaisesRegex(dbapi.OperationalError, "lost", db.execute, "UPDATE t SET n = 0")
+            self.assertRaisesRegex(dbapi.RetryError, "lost", db.execute, "UPDATE t SET n = 0")
         self.assertRaisesRegex(dbapi.OperationalError, "has no effect", db.commit)
         idle.executescript("DELETE FROM t WHERE id = 1")
         self.assertEqual(db.execute("SELECT n FROM t").fetchall(), [(2,), (3,)])

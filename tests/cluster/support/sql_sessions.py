@@ -220,6 +220,23 @@ def concurrent_sessions_lose_no_update():
     assert session(name).execute("SELECT x FROM t").fetchall() == [(200,)]
 
 
+def a_commit_does_not_wait_long_for_those_that_are_expected():
+    name = database()
+    first, queued = begun(node, name), [Client(node) for _ in range(4)]
+    for client in queued:
+        client.send(*words(name, "BEGIN IMMEDIATE"))
+    soon(lambda: info("blocked_clients") >= 4)
+    first.send(*words(name, "COMMIT"))
+    for _ in range(10):  # the node replies every second; the next writer stays idle
+        if (reply := first.read())[0] != -1:
+            break
+        first.send("KILN.SHELL", "MORE")
+    assert reply[:2] == [b"status", 0]
+    expect(root.ask("KILN.SQL", name, "SELECT x FROM t"), "[[b'open']]")
+    for client in queued:
+        client.close()
+
+
 def idle_sessions_take_no_place():
     name = database()
     sessions = [session(name) for _ in range(150)]
@@ -355,7 +372,8 @@ run([statements_stay_compiled_for_all_clients, a_reused_connection_has_no_state_
      cached_statements_follow_the_schema, the_cache_keeps_a_busy_statement_among_many,
      transactions_bypass_the_loop, requests_and_replies_of_any_size_keep_their_order,
      other_input_returns_to_the_loop, a_reply_that_the_kernel_does_not_take_arrives_whole,
-     the_same_holds_with_tls, concurrent_sessions_lose_no_update, idle_sessions_take_no_place,
+     the_same_holds_with_tls, concurrent_sessions_lose_no_update,
+     a_commit_does_not_wait_long_for_those_that_are_expected, idle_sessions_take_no_place,
      an_abandoned_session_leaves_nothing, a_dropped_database_is_removed_and_named,
      executemany_sends_batches, both_ends_speak_the_form_of_release_0_2,
      rights_hold_inside_a_transaction])
