@@ -415,6 +415,16 @@ ring_remove(struct guest *guest)
         ring_retire(&guest->ring, handle);
 }
 
+/* The processes that stay may be unable to write, or may be closing too. */
+static bool
+has_commits_at_risk(const struct guest *guest)
+{
+    const struct ring_shared *shared = guest->ring.shared;
+
+    return guest_has_legacy(guest) &&
+           atomic_load(&shared->durable) < atomic_load(&shared->published);
+}
+
 /* The last process leaves the files as an owner's close does.  If it has only read, it writes them
  * only to finish the work of an owner that has not closed them. */
 static void
@@ -424,7 +434,7 @@ last_tidy(struct guest *guest)
     bool must_change;
 
     if (!atomic_load(&guest->attached) || !guest->ring.writable ||
-        ring_is_attached_elsewhere(&guest->ring))
+        (ring_is_attached_elsewhere(&guest->ring) && !has_commits_at_risk(guest)))
         return;
     if (guest->has_owned || guest->window.since_ns != 0 || guest_has_legacy(guest) ||
         !is_closed(guest, &must_change))

@@ -82,6 +82,7 @@ struct guest {
     _Atomic bool blind;              /* its last writer was deferred to the end */
     _Atomic uint64_t domain;         /* for ftk_lease_defend */
     _Atomic bool displaced;          /* a process of another lock domain has taken the lease */
+    _Atomic uint64_t doubt_ns;       /* guest_doubt_resolve pauses until then */
     _Atomic uint32_t losses;         /* of the ownership, to an heir */
 
     struct ftk_mutex takeover; /* guards the next three */

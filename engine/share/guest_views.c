@@ -348,6 +348,12 @@ enter_slowly(struct guest *guest, kiln_db **db_out)
     return rc;
 }
 
+static bool
+has_doubt(const struct guest *guest)
+{
+    return atomic_load(&guest->attached) && atomic_load(&guest->ring.shared->doubted) != 0;
+}
+
 /* The usual case takes no lock: a tenure or the view has the last published commit. */
 ftk_status
 guest_enter(kiln_db *handle, bool nowait, kiln_db **db_out)
@@ -355,6 +361,9 @@ guest_enter(kiln_db *handle, bool nowait, kiln_db **db_out)
     struct guest *guest = handle->guest;
     struct view *view;
 
+    *db_out = NULL;
+    if (FTK_UNLIKELY(has_doubt(guest)) && !nowait && guest_doubt_resolve(guest) != FTK_OK)
+        return FTK_CANCELED;
     *db_out = ownership_read_begin(guest);
     if (*db_out != NULL)
         return FTK_OK;

@@ -2,6 +2,8 @@
 /* engine/share/guest_wait.c -- see engine/share/guest_wait.h. */
 #include "engine/share/guest_wait.h"
 
+#include <string.h>
+
 #include "engine/share/ownership.h"
 #include "ftk/clock.h"
 #include "ftk/lease.h"
@@ -47,14 +49,36 @@ guest_wait_owner_is_silent(struct guest_wait *wait)
     return now_ns - wait->pulse_ns >= limit_ns;
 }
 
+/* A process without the ring has no pulse, so it gets more time than an owner. */
+static bool
+is_stuck(struct guest_wait *wait)
+{
+    return guest_wait_owner_is_silent(wait) &&
+           (guest_has_owner(wait->guest) || ftk_clock_ns() - wait->pulse_ns >= SLOW_NS);
+}
+
+/* The last error may be the refusal of the lock, whose end names the holder. */
+static ftk_status
+opener_blame(const struct guest *guest, ftk_status status, const char *what)
+{
+    enum { REFUSAL_BYTES = 150 };
+    const struct ftk_error refusal = *ftk_error_last();
+    const size_t size = strlen(refusal.text);
+
+    if (refusal.status != FTK_INUSE)
+        return FTK_FAIL(status, "%s while another process was opening or closing %.150s", what,
+                        guest->handle->path);
+    return FTK_FAIL(status, "%s while another process was opening or closing it: %s", what,
+                    refusal.text + (size > REFUSAL_BYTES ? size - REFUSAL_BYTES : 0));
+}
+
 ftk_status
 guest_wait_expired(const struct guest_wait *wait)
 {
     const struct guest *guest = wait->guest;
 
     if (!guest_has_owner(guest))
-        return FTK_FAIL(FTK_TIMEOUT, "timed out while another process was opening or closing %s",
-                        guest->handle->path);
+        return opener_blame(guest, FTK_TIMEOUT, "timed out");
     return FTK_FAIL(FTK_TIMEOUT,
                     "timed out waiting for process %u, which writes the files of %.120s and is "
                     "stopped or busy",
@@ -140,9 +164,10 @@ guest_owner_find(struct guest_wait *wait)
         } else {
             rc = ring_await_ringless(wait, &patience);
         }
-        if (rc == FTK_OK && (rc = guest_wait_check(wait)) == FTK_TIMEOUT)
-            rc = FTK_FAIL(rc, "timed out while another process was opening or closing it: %.180s",
-                          in_use.text);
+        if (rc == FTK_OK) {
+            ftk_error_set(&in_use);
+            rc = guest_wait_check(wait);
+        }
     }
     share_patience_end(&patience);
     return rc;
@@ -157,6 +182,16 @@ not_committed(const struct ftk_error *cause)
                        cause->text);
 }
 
+static ftk_status
+in_doubt(const struct guest *guest)
+{
+    if (!guest_has_owner(guest))
+        return opener_blame(guest, FTK_IN_DOUBT, "the commit's outcome is unknown: timed out");
+    return FTK_FAIL(FTK_IN_DOUBT,
+                    "the commit's outcome is unknown: process %u has taken it, and is stopped",
+                    atomic_load(&guest->ring.shared->owner_process));
+}
+
 /* The wait has ended with `cause`, but an owner has taken the commit. */
 static ftk_status
 taken_await(struct guest_wait *wait, uint64_t generation, uint64_t sequence,
@@ -166,21 +201,20 @@ taken_await(struct guest_wait *wait, uint64_t generation, uint64_t sequence,
     ftk_status rc;
 
     while ((rc = ring_outcome(&guest->ring, generation, sequence)) == FTK_WOULDBLOCK) {
-        const bool gave_up = cause->status == FTK_TIMEOUT || cause->status == FTK_CANCELED;
-
-        if (!gave_up)
+        if (cause->status != FTK_TIMEOUT && cause->status != FTK_CANCELED) {
+            ring_doubt(&guest->ring, sequence);
             return FTK_FAIL_OS(
                 FTK_FAILED, cause->os_errno,
                 "the commit's outcome is unknown until the database is reopened: %.180s",
                 cause->text);
-        if (guest_wait_owner_is_silent(wait) && guest_has_owner(guest))
-            return FTK_FAIL(FTK_IN_DOUBT,
-                            "the commit's outcome is unknown: process %u has taken it, and is "
-                            "stopped",
-                            atomic_load(&guest->ring.shared->owner_process));
+        }
         rc = published_await(guest, sequence);
-        if (rc != FTK_OK)
+        if (rc != FTK_OK) {
             ftk_error_copy(cause, rc);
+        } else if (is_stuck(wait) && atomic_load(&guest->ring.shared->published) < sequence) {
+            ring_doubt(&guest->ring, sequence);
+            return in_doubt(guest);
+        }
     }
     return rc;
 }
@@ -205,7 +239,46 @@ guest_outcome_await(struct guest_wait *wait, uint64_t generation, uint64_t seque
     return rc;
 }
 
+/* ---- a read after a commit in doubt ---- */
+
+static bool
+is_undecided(const struct ring_shared *shared, uint64_t sequence)
+{
+    return atomic_load(&shared->published) < sequence && sequence <= atomic_load(&shared->head);
+}
+
+ftk_status
+guest_doubt_resolve(struct guest *guest)
+{
+    enum { TIME_PART = 10 }; /* attempts that fail take at most this part of the time */
+    struct ring_shared *shared = guest->ring.shared;
+    struct guest_wait wait = guest_wait_begin(guest, 0);
+    uint64_t doubted = atomic_load(&shared->doubted);
+    ftk_status rc = FTK_OK;
+
+    if (!guest->ring.writable || wait.since_ns < atomic_load(&guest->doubt_ns))
+        return rc;
+    while (rc == FTK_OK && is_undecided(shared, doubted) &&
+           (atomic_load(&shared->failed) != 0 || !guest_has_owner(guest)))
+        rc = guest_wait_round(&wait, doubted);
+    if (!is_undecided(shared, doubted))
+        (void)atomic_compare_exchange_strong(&shared->doubted, &doubted, 0);
+    else if (rc != FTK_OK && rc != FTK_CANCELED)
+        atomic_store(&guest->doubt_ns,
+                     wait.since_ns + TIME_PART * (ftk_clock_ns() - wait.since_ns));
+    return rc == FTK_CANCELED ? rc : FTK_OK;
+}
+
 /* ---- the close ---- */
+
+void
+guest_unsynced_raise(struct guest *guest, uint64_t sequence)
+{
+    uint64_t before = atomic_load(&guest->unsynced);
+
+    while (before < sequence && !atomic_compare_exchange_weak(&guest->unsynced, &before, sequence))
+        continue;
+}
 
 /* A commit that has failed may have a sequence that is not published yet. */
 ftk_status
@@ -228,8 +301,7 @@ guest_sync(struct guest *guest)
         ring_call_owner(&guest->ring);
         ftk_clock_sleep_ns(RING_MS / 4);
         rc = guest_owner_ensure(guest);
-        if (rc == FTK_OK && guest_wait_owner_is_silent(&wait) && guest_has_owner(guest) &&
-            ftk_clock_ns() - wait.since_ns >= SLOW_NS)
+        if (rc == FTK_OK && is_stuck(&wait) && ftk_clock_ns() - wait.since_ns >= SLOW_NS)
             rc = guest_wait_expired(&wait);
     }
     return rc;

@@ -37,13 +37,22 @@ ftk_status guest_owner_find(struct guest_wait *wait);
  *
  * Returns:
  *   FTK_OK          it is published
- *   FTK_IN_DOUBT    an owner has taken it, and is stopped
+ *   FTK_IN_DOUBT    an owner has taken it, and that or its successor is stopped
  *   FTK_FAILED      an owner has taken it and has failed, or no successor can open the files
  *   any other       it will never appear
  */
 ftk_status guest_outcome_await(struct guest_wait *wait, uint64_t generation, uint64_t sequence,
                                bool is_own);
-/* Wait until the device has all commits of this guest. */
+/*
+ * Before a read: have the commit ring_shared.doubted decided, by a takeover if necessary.  Its
+ * program may be looking for it, and would repeat a commit that appears only at the next write.
+ * The read goes ahead if the owner is stopped, or the files still cannot be written.
+ * errors: FTK_CANCELED.
+ */
+ftk_status guest_doubt_resolve(struct guest *guest);
+/* The handle has acknowledged this commit, or is about to, before the device has it. */
+void guest_unsynced_raise(struct guest *guest, uint64_t sequence);
+/* Wait until the device has those commits.  errors: FTK_TIMEOUT, those of guest_owner_ensure. */
 ftk_status guest_sync(struct guest *guest);
 
 #endif

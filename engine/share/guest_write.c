@@ -192,10 +192,14 @@ begin_as_owner(struct tenure *tenure, kiln_durability durability, uint32_t timeo
 {
     const ftk_status rc = txn_begin(tenure->db, KILN_WRITE, durability, timeout_ms, txn_out);
 
-    if (rc == FTK_OK)
-        (*txn_out)->ends = &tenure->ended;
-    else
+    if (rc != FTK_OK) {
         atomic_fetch_add(&tenure->ended, 1);
+        return rc;
+    }
+    (*txn_out)->ends = &tenure->ended;
+    /* Only a ring could pass a lazy commit on to the next tenure, if this one fails. */
+    if (!atomic_load(&tenure->guest->attached) && (*txn_out)->writer.durability == KILN_LAZY)
+        (*txn_out)->writer.durability = KILN_OS;
     return rc;
 }
 
@@ -426,7 +430,7 @@ commit_append(kiln_txn *txn, uint64_t generation)
         view->spooled = commit.sequence;
     txn->snapshot.sequence = commit.sequence;
     if (txn->writer.durability != KILN_FULL)
-        atomic_store(&guest->unsynced, commit.sequence);
+        guest_unsynced_raise(guest, commit.sequence);
 out:
     return rc;
 }

@@ -368,7 +368,8 @@ out:
     return rc;
 }
 
-/* Nobody has read a commit that the holder of the lock withdraws. */
+/* The owner takes back its own commit if the log has refused it, which leaves `lsn_end` 0.  Nobody
+ * has read it, because the owner holds the lock. */
 void
 host_logged(kiln_txn *txn, ftk_status status, uint64_t lsn_end)
 {
@@ -379,7 +380,7 @@ host_logged(kiln_txn *txn, ftk_status status, uint64_t lsn_end)
         ring_lsn_set(&host->ring, sequence, lsn_end);
         /* A thread that reads an older value only looks for work, under the writer lock. */
         atomic_store_explicit(&host->applied, sequence, memory_order_release);
-    } else if (status != FTK_FAILED && txn->db->unlocked != NULL) {
+    } else if ((status != FTK_FAILED || lsn_end == 0) && txn->db->unlocked != NULL) {
         atomic_store(&host->ring.shared->head, sequence - 1);
     }
 }

@@ -165,10 +165,13 @@ run(void *context)
     return 0;
 }
 
+/* During an open the guests still expect the pulse of the last owner. */
 static uint64_t
 pulse_next_ns(const struct host *host)
 {
-    return ftk_job_next_tick(host->db->tenure != NULL ? RING_PULSE_NS : RING_PULSE_SLOW_NS);
+    const bool yields = atomic_load(&host->ring.shared->yields) != 0;
+
+    return ftk_job_next_tick(yields ? RING_PULSE_NS : RING_PULSE_SLOW_NS);
 }
 
 static uint64_t
@@ -176,7 +179,8 @@ sentinel_run(void *context)
 {
     struct host *host = context;
 
-    atomic_fetch_add(&host->ring.shared->pulse, 1);
+    if (atomic_load(&host->db->failed) == FTK_OK)
+        atomic_fetch_add(&host->ring.shared->pulse, 1);
     if (has_work(host) || atomic_load(&host->ring.shared->checkpoint_wanted) != 0 ||
         (host->db->tenure == NULL && ring_checkpoint_is_awaited(&host->ring)))
         (void)ftk_job_wake(&host->job);
@@ -195,12 +199,24 @@ host_jobs_open(struct host *host)
 }
 
 void
+host_pulse_start(struct host *host)
+{
+    ftk_job_resume(&host->sentinel);
+    ftk_job_wake_at(&host->sentinel, pulse_next_ns(host));
+}
+
+void
+host_pulse_stop(struct host *host)
+{
+    ftk_job_stop(&host->sentinel);
+}
+
+void
 host_jobs_start(struct host *host)
 {
     atomic_store(&host->ending, false);
     ftk_job_resume(&host->job);
-    ftk_job_resume(&host->sentinel);
-    ftk_job_wake_at(&host->sentinel, pulse_next_ns(host));
+    host_pulse_start(host);
     (void)host_wake(host);
 }
 
@@ -220,7 +236,6 @@ host_jobs_stop(struct host *host)
     atomic_store(&host->ending, true);
     ftk_shared_wake(&host->ring.shared->work_bell, UINT32_MAX);
     db_writer_wake_worker(host->db);
-    ftk_job_stop(&host->sentinel);
     ftk_job_stop(&host->job);
 }
 

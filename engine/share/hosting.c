@@ -164,6 +164,7 @@ host_find(kiln_db *db)
     atomic_store(&host->ring.shared->settled, 0);
     host->inherited = host->woken = atomic_load(&host->ring.shared->published);
     host->generation = atomic_load(&host->ring.shared->generation);
+    host_pulse_start(host);
     db->host = host;
     host = NULL;
 out:
@@ -250,8 +251,9 @@ host_take_over(struct host *host)
     ftk_mutex_unlock(&host->mutex);
     FTK_TRY(rc);
     FTK_TRY(host_settle(host));
-    host_jobs_start(host);
+    atomic_store(&host->ring.shared->doubted, 0);
     owner_announce(host);
+    host_jobs_start(host);
 out:
     return rc;
 }
@@ -305,8 +307,12 @@ host_published(kiln_db *db, const struct db_snapshot *snapshot)
 static void
 host_failed(kiln_db *db)
 {
-    if (atomic_load(&db->host->ring.shared->opens) == db->host->opens)
-        ring_fail(&db->host->ring, &db->error);
+    struct ring *ring = &db->host->ring;
+
+    if (atomic_load(&ring->shared->opens) == db->host->opens) {
+        ring_doubt(ring, atomic_load(&ring->shared->head));
+        ring_fail(ring, &db->error);
+    }
     ownership_review_soon(db);
 }
 
@@ -391,6 +397,7 @@ host_vacate(struct host *host)
 {
     uint64_t token = host->ring.token;
 
+    host_pulse_stop(host);
     atomic_store(&host->ring.shared->vacant_ns, ftk_clock_ns());
     (void)atomic_compare_exchange_strong(&host->ring.shared->owner, &token, 0);
     ring_wake_all(&host->ring);

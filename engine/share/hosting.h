@@ -42,7 +42,7 @@ struct host {
     bool syncs;                 /* one of them is KILN_FULL */
 
     struct ftk_job job;      /* kiln-host; it runs while other processes are attached */
-    struct ftk_job sentinel; /* wakes it for a guest whose request has not arrived */
+    struct ftk_job sentinel; /* the pulse; wakes it for a guest whose request is lost */
     _Atomic bool ending;
     struct host_checkpoints checkpoints;
 };
@@ -85,8 +85,12 @@ void host_committed(kiln_db *db, uint64_t log_bytes);
 /* The jobs are opened stopped.  errors: FTK_NOMEM. */
 ftk_status host_jobs_open(struct host *host);
 void host_jobs_start(struct host *host);
-void host_jobs_stop(struct host *host);
+void host_jobs_stop(struct host *host); /* the pulse continues */
 void host_jobs_close(struct host *host);
+/* The pulse lasts as long as guests may have to wait for this process: also during its open, and
+ * while it leaves or closes. */
+void host_pulse_start(struct host *host);
+void host_pulse_stop(struct host *host);
 /* A guest has attached, or is about to.  errors: FTK_NOMEM (no thread can serve it). */
 ftk_status host_wake(struct host *host);
 

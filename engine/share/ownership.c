@@ -8,6 +8,7 @@
 #include "engine/open/monitor_door.h"
 #include "engine/open/open.h"
 #include "engine/share/guest_archive.h"
+#include "engine/share/guest_wait.h"
 #include "engine/share/hosting.h"
 #include "ftk/clock.h"
 #include "ftk/interrupt.h"
@@ -173,29 +174,44 @@ is_last_owner(kiln_db *db)
     return db_has_host(db) && host_is_last(db->host);
 }
 
-static ftk_status
+/* Returns false if it has undone its steps.  The checkpoint may release a segment to a slow archive
+ * callback, for which db_suspend would wait while no process can commit. */
+static bool
 suspend(struct tenure *tenure)
 {
     kiln_db *db = tenure->db;
-    ftk_status rc;
 
     db_upkeep_stop(db);
     if (db_has_host(db))
         host_quiesce(db->host);
-    rc = has_failed(tenure) ? FTK_OK : checkpointer_run(db->checkpointer, false);
-    if (rc == FTK_OK && db_has_host(db))
+    if (!has_failed(tenure) && checkpointer_run(db->checkpointer, false) == FTK_OK &&
+        db_has_host(db))
         host_settled_announce(db->host);
-    db_monitor.dormancy_set(db, is_last_owner);
-    rc = db_suspend(db, &tenure->suspension);
-    if (rc == FTK_OK)
-        return rc;
-    ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: this process keeps its files for now: %s", db->path,
-            ftk_error_last()->text);
-    db_monitor.dormancy_set(db, NULL);
+    if (has_failed(tenure) || db->options.archive == NULL || quiet_await(tenure, true)) {
+        db_monitor.dormancy_set(db, is_last_owner);
+        if (db_suspend(db, &tenure->suspension) == FTK_OK)
+            return true;
+        ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: this process keeps its files for now: %s",
+                db->path, ftk_error_last()->text);
+        db_monitor.dormancy_set(db, NULL);
+    }
     if (db_has_host(db))
         host_reoccupy(db->host);
     db_upkeep_resume(db);
-    return rc;
+    return false;
+}
+
+/* The ring keeps what a failed tenure has not synced, and the handle's close must see to it. */
+static void
+unsynced_note(struct tenure *tenure)
+{
+    struct db_snapshot published;
+    struct rfl_stats log;
+
+    db_published_get(tenure->db, &published);
+    rfl_stats(tenure->db->log, &log);
+    if (log.lsn_durable < published.lsn && atomic_load(&tenure->guest->attached))
+        guest_unsynced_raise(tenure->guest, published.sequence);
 }
 
 /* Returns false if it stays active. */
@@ -206,12 +222,14 @@ leave(struct tenure *tenure)
 
     FTK_ASSERT(is_in_state(tenure, TENURE_ACTIVE) && tenure == atomic_load(&guest->tenure));
     atomic_store(&tenure->state, TENURE_LEAVING);
-    if (!quiet_await(tenure, false) || suspend(tenure) != FTK_OK) {
+    if (!quiet_await(tenure, false) || !suspend(tenure)) {
         atomic_store(&tenure->state, TENURE_ACTIVE);
         return false;
     }
     atomic_store(&tenure->state, TENURE_DORMANT);
     tenure->written_ns = ftk_clock_ns();
+    if (has_failed(tenure))
+        unsynced_note(tenure);
     if (db_has_host(tenure->db))
         host_vacate(tenure->db->host);
     if (has_failed(tenure) || !atomic_load(&guest->attached) || !db_has_host(tenure->db))
@@ -589,7 +607,9 @@ ownership_users(struct guest *guest)
     for (struct tenure *tenure = guest->tenures; tenure != NULL; tenure = tenure->next) {
         if (tenure->db != NULL && !is_in_state(tenure, TENURE_ACTIVE)) {
             warm_end(tenure->db);
+            db_monitor.pause(tenure->db); /* a dormant one answers gets */
             count += is_in_use(tenure);
+            db_monitor.resume(tenure->db);
         }
     }
     ftk_mutex_unlock(&guest->takeover);

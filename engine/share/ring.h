@@ -85,6 +85,8 @@ ftk_status ring_read(const struct ring *ring, uint64_t sequence, struct ftk_buff
 bool ring_take(struct ring *ring, uint64_t sequence);
 /* By its guest.  False: an owner has taken it, so its outcome is that owner's to decide. */
 bool ring_withdraw(struct ring *ring, uint64_t sequence);
+/* A program is about to be told that the outcome of this commit is unknown. */
+void ring_doubt(struct ring *ring, uint64_t sequence);
 
 void ring_lsn_set(struct ring *ring, uint64_t sequence, uint64_t lsn);
 void ring_lsn_clear(struct ring *ring, uint64_t sequence);

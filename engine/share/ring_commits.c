@@ -272,17 +272,28 @@ ring_take(struct ring *ring, uint64_t sequence)
     return claim_decide(ring, sequence, RING_TAKEN) != RING_WITHDRAWN;
 }
 
+static void
+word_raise(_Atomic uint64_t *word, uint64_t value)
+{
+    uint64_t before = atomic_load(word);
+
+    while (before < value && !atomic_compare_exchange_weak(word, &before, value))
+        continue;
+}
+
 bool
 ring_withdraw(struct ring *ring, uint64_t sequence)
 {
-    _Atomic uint64_t *last = &ring->shared->withdrawn;
-    uint64_t before = atomic_load(last);
-
     if (claim_decide(ring, sequence, RING_WITHDRAWN) != RING_WITHDRAWN)
         return false;
-    while (before < sequence && !atomic_compare_exchange_weak(last, &before, sequence))
-        continue;
+    word_raise(&ring->shared->withdrawn, sequence);
     return true;
+}
+
+void
+ring_doubt(struct ring *ring, uint64_t sequence)
+{
+    word_raise(&ring->shared->doubted, sequence);
 }
 
 /* ---- log positions ---- */

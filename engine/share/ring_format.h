@@ -74,6 +74,7 @@ struct ring_shared {
     _Atomic uint64_t opens;          /* grows with each open for writing */
     _Atomic uint64_t settled;        /* db_environment.settled */
     _Atomic uint64_t vacant_ns;      /* when the last owner gave way */
+    _Atomic uint64_t doubted;        /* the last commit that was reported as unknown; 0: none */
     _Atomic uint32_t has_tasks;      /* it has left some */
     _Atomic uint64_t checkpoint;     /* the snapshot of the last one, */
     _Atomic uint64_t checkpoint_lsn; /* and its LSN */

@@ -152,6 +152,37 @@ processes_take_turns_without_space_for_a_ring(void)
 }
 
 static void
+lazy_without_ring(void)
+{
+    kiln_options options = options_with(KILN_SHARED);
+    struct rfl_stats log;
+    uint8_t name[8];
+    kiln_txn *txn;
+    kiln_db *db;
+
+    closed_database_make();
+    ballast_fill();
+    options.lazy_ms = 10 * PATIENCE_MS;
+    MUST(kiln_open(path, &options, &db));
+    ownership_pace_set(OWNERSHIP_STEADY);
+    MUST(write_try(db, KILN_LAZY, PATIENCE_MS, &txn));
+    ftk_put_be64(name, 1);
+    MUST(kiln_delete(txn, pairs(txn), name, sizeof(name)));
+    MUST(kiln_txn_commit(txn));
+    INSIST(!file_exists(RING_FILE));
+    rfl_stats(owner_db(db)->log, &log);
+    INSIST(log.lsn_written == log.lsn_end);
+    MUST(kiln_close(db));
+}
+
+/* The handle goes on after a failed write, and would have lost that commit. */
+static void
+no_commit_stays_in_memory_without_a_ring(void)
+{
+    scenario_run(lazy_without_ring);
+}
+
+static void
 arrival_without_ring(void)
 {
     kiln_db *dbs[3];
@@ -351,6 +382,7 @@ a_busy_reader_neither_fails_nor_keeps_the_freed_space(void)
 
 TEST_MAIN("share_full_disk", TEST(processes_take_turns_without_space_for_a_ring),
           TEST(an_owner_without_a_ring_yields_to_arrivals), TEST(a_later_process_reads_and_deletes),
+          TEST(no_commit_stays_in_memory_without_a_ring),
           TEST(a_busy_writer_without_a_ring_leaves_turns_to_others),
           TEST(a_guest_takes_over_to_delete), TEST(a_busy_writer_does_not_keep_the_freed_space),
           TEST(a_busy_reader_neither_fails_nor_keeps_the_freed_space))
