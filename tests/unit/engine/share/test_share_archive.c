@@ -2,6 +2,7 @@
 /* tests/unit/engine/share/test_share_archive.c -- archiving while the ownership moves. */
 #include <glob.h>
 
+#include "engine/share/guest_archive.h"
 #include "ftk/clock.h"
 #include "tests/unit/engine/share/share_testing.h"
 
@@ -147,6 +148,106 @@ archive_now_works_from_a_process_without_the_callback(void)
     MUST(kiln_close(plain));
 }
 
+/* Its callback is the only one, so the segments in the archive show who has erased. */
+static void
+an_erase_goes_to_the_process_with_the_callback(void)
+{
+    kiln_db *db, *plain;
+
+    archive_case_begin(OWNERSHIP_STEADY);
+    MUST(kiln_close(open_archiver()));
+    plain = open_owner();
+    backup_take(plain);
+    STORE(plain, 1, 5);
+    GIVES(kiln_erase(plain, NULL, NULL), KILN_STATE);
+    ERROR_HAS("archive callback");
+    db = open_archiver();
+    for (uint64_t number = 6; number < 8; number++) {
+        const size_t before = segments_in(archive);
+
+        if (number == 7)
+            ownership_ask(plain->guest);
+        AWAIT(!is_owner(db));
+        STORE(owner_become(plain), 1, number);
+        MUST(kiln_erase(number == 6 ? plain : db, NULL, NULL));
+        CHECK(is_owner(db) && segments_in(archive) > before);
+        CHECK_EQ(restored_number(number == 6 ? "first" : "second", 0), number);
+    }
+    MUST(kiln_close(db));
+    MUST(kiln_close(plain));
+}
+
+/* The keeper's checks are a second apart, so the test runs them itself. */
+static void
+an_archiver_displaces_an_owner_that_keeps_its_segments(void)
+{
+    kiln_db *db, *plain;
+
+    archive_case_begin(OWNERSHIP_STEADY);
+    MUST(kiln_close(open_archiver()));
+    plain = open_owner();
+    db = open_archiver();
+    ftk_job_stop(&db->guest->keeper);
+    for (uint64_t i = 1; i <= 4; i++)
+        MUST(store_try(plain, 1, i, LARGE_BYTES, KILN_OS));
+    for (unsigned checks = 0; db->guest->archive.until_ns == 0; checks++) {
+        INSIST(checks < 100 && is_owner(plain) && segments_in(archive) == 0);
+        db->guest->archive.check_ns = 0;
+        (void)guest_archive_review(db->guest);
+        if (is_owner(db))
+            break;
+    }
+    guest_keeper_start(db->guest);
+    AWAIT(segments_in(archive) >= 2 && segments_in(file_path("rfl")) == 1);
+    both_write(plain, db);
+    MUST(kiln_close(db));
+    MUST(kiln_close(plain));
+}
+
+static kiln_status
+archive_never(void *context, const char *segment)
+{
+    (void)context;
+    (void)segment;
+    stay(2);
+    return KILN_IO;
+}
+
+static void
+dying_archiver_body(void)
+{
+    kiln_options options = options_with(KILN_SHARED);
+    kiln_db *db;
+
+    AWAIT(*stage == 1);
+    options.archive = archive_never;
+    MUST(kiln_open(path, &options, &db));
+    for (uint64_t i = 1; i <= 4; i++)
+        MUST(store_try(db, 1, i, LARGE_BYTES, KILN_OS));
+    (void)kiln_archive_now(db);
+}
+
+static void
+the_segments_of_a_killed_archiver_go_to_the_next(void)
+{
+    kiln_db *db;
+    pid_t child;
+
+    archive_case_begin(OWNERSHIP_STEADY);
+    child = child_start(dying_archiver_body);
+    db = open_archiver();
+    backup_take(db);
+    MUST(kiln_close(db));
+    db = open_archiver();
+    *stage = 1;
+    AWAIT(*stage == 2 && load(db, 1) == 4);
+    child_kill(child);
+    AWAIT(segments_in(archive) >= 2 && segments_in(file_path("rfl")) == 1);
+    MUST(kiln_archive_now(db));
+    CHECK_EQ(restored_number("restored", 0), 4);
+    MUST(kiln_close(db));
+}
+
 static void
 a_point_in_time_is_restored_across_handovers(void)
 {
@@ -176,4 +277,7 @@ TEST_MAIN("share_archive", TEST(archive_now_succeeds_while_a_guest_holds_the_log
           TEST(an_archiver_that_arrives_later_loses_no_segment),
           TEST(an_idle_archiver_collects_what_a_visitor_has_left),
           TEST(archive_now_works_from_a_process_without_the_callback),
+          TEST(an_erase_goes_to_the_process_with_the_callback),
+          TEST(an_archiver_displaces_an_owner_that_keeps_its_segments),
+          TEST(the_segments_of_a_killed_archiver_go_to_the_next),
           TEST(a_point_in_time_is_restored_across_handovers))
