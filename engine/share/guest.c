@@ -96,8 +96,8 @@ out:
 }
 
 /* A failure only admits an open without KILN_SHARED, which then serves this handle. */
-static void
-claim(struct guest *guest)
+void
+guest_claim(struct guest *guest)
 {
     struct ftk_file *lock = guest->handle->lock_file;
 
@@ -261,7 +261,7 @@ open_as_founder(struct guest *guest)
     db_keys_inherit(handle, &owner->keys);
     FTK_TRY(files_open(handle));
     guest_owner_note(guest, owner);
-    claim(guest);
+    guest_claim(guest);
 out:
     return rc;
 }
@@ -297,7 +297,7 @@ open_first(struct guest *guest)
     if (is_closed(guest, &must_change) && !must_change) {
         rc = first_view_build(guest);
         if (rc == FTK_OK && !ftk_file_is_marked(handle->lock_file, CLAIM_MARK_MIN, CLAIM_MARK_MAX))
-            claim(guest);
+            guest_claim(guest);
         if (rc == FTK_OK || rc == FTK_INUSE || rc == FTK_CANCELED)
             return rc;
     }
@@ -305,7 +305,7 @@ open_first(struct guest *guest)
     if (rc == FTK_OK && handle->lock_file == NULL)
         FTK_TRY(lock_open(handle));
     if (rc == FTK_OK)
-        claim(guest);
+        guest_claim(guest);
     if (rc != FTK_OK && is_denied())
         read_only_become(handle);
     if (rc != FTK_OK && (handle->read_only || (rc == FTK_NOSPACE && !must_change)))

@@ -141,8 +141,9 @@ ftk_status guest_close(struct guest *guest);
 ftk_status guest_attach(struct guest *guest);
 /* Give up the views and the ring.  Only the close may follow. */
 void guest_detach(struct guest *guest);
-/* This process is the owner: claim the database, and attach to its ring if that is possible.
- * guest->takeover is held. */
+/* Keep out opens without KILN_SHARED.  guest->takeover is held, unless the handle is opening. */
+void guest_claim(struct guest *guest);
+/* This process is the owner: attach to its ring if that is possible.  guest->takeover is held. */
 void guest_owner_note(struct guest *guest, kiln_db *owner);
 /* Without a ring: recover the database if its last writer has not closed it.  A handle that cannot
  * do that succeeds, and replays the log in its views.  errors: FTK_INUSE, and those of an open. */

@@ -2,48 +2,13 @@
 /*
  * engine/share/ownership.h -- a handle with KILN_SHARED becomes the owner, and stops being it.
  *
- * A *tenure* is one open for writing that works for the handle.
- *
- *              a write, a job or a duty                 idle, or another guest is the heir
- *     (none) ---------------------------> ACTIVE --> LEAVING --------------------------> DORMANT
- *                                           ^           | it has failed, or has no ring    | |
- *                                           |           v                                  | |
- *                                           |        RETIRED <-- another process has ------+ |
- *                                           |                    opened the files            |
- *                                           +-------------------- a write, a job or a duty --+
- *
- * 1. Only an active tenure admits a writer.  A writer counts itself in `begun` and then checks the
- *    state.  A tenure that leaves sets the state and then compares the counts.
- * 2. A dormant tenure is suspended (engine/open/suspend.h).  It serves the handle's readers while
- *    it has every published commit, so a process that is alone keeps its cache.
- * 3. A retired tenure is freed when its last reader has ended.  Its struct is used again, so a
- *    thread may count itself in without a lock.
- * 4. States change only under guest->takeover.
+ * tenure.h has the states.  ownership.c changes them for the handle's calls, ownership_review.c for
+ * its keeper, and heir.c decides when a guest asks for the ownership.
  */
 #ifndef ENGINE_OWNERSHIP_H
 #define ENGINE_OWNERSHIP_H
 
-#include "engine/open/suspend.h"
-#include "engine/share/guest.h"
-
-enum tenure_state { TENURE_RETIRED, TENURE_ACTIVE, TENURE_LEAVING, TENURE_DORMANT };
-
-struct tenure {
-    struct tenure *next;
-    struct guest *guest;
-    kiln_db *db; /* NULL: the struct is free */
-    _Atomic enum tenure_state state;
-    struct suspension suspension;
-
-    /* What the last review has seen. */
-    uint64_t begun_seen, head_seen, task_errors;
-    uint64_t written_ns; /* when it last found a write of this process; if dormant, its last look */
-
-    struct db_gap gap_writers;
-    _Atomic uint64_t begun, ended; /* write transactions and jobs */
-    struct db_gap gap_readers;
-    _Atomic uint64_t users; /* readers that are about to begin, and calls that only read */
-};
+#include "engine/share/tenure.h"
 
 /* The database of a tenure that has every published commit, or NULL.  guest_leave ends the use. */
 kiln_db *ownership_read_begin(struct guest *guest);
@@ -61,6 +26,11 @@ ftk_status guest_owner_ensure(struct guest *guest);
 /* The same for a caller that holds no lock: it waits for the other threads of the handle, and
  * replaces a tenure that has failed.  errors: also FTK_INUSE. */
 ftk_status ownership_acquire(struct guest *guest);
+
+#define HEIR_NS (100 * RING_MS) /* other guests leave vacant files to the heir for so long */
+bool heir_is_waiting(const struct guest *guest);  /* another guest has asked, and lives */
+bool heir_comes_first(const struct guest *guest); /* an owner has just left for another guest */
+void heir_loss_count(struct guest *guest);        /* this handle has left for an heir */
 /* Ask the owner to give way to this guest. */
 void ownership_ask(struct guest *guest);
 /* By the holder of the ring's lock, after an append: ask if this guest writes most. */
@@ -85,6 +55,7 @@ enum ownership_pace {
 };
 /* Tests only: how readily the ownership moves, for all handles of this process. */
 void ownership_pace_set(enum ownership_pace pace);
+bool ownership_has_pace(enum ownership_pace pace);
 
 /* db_host_ops.request_begin and request_end. */
 ftk_status ownership_request_begin(kiln_db *owner);
