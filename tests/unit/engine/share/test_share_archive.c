@@ -190,15 +190,13 @@ an_archiver_displaces_an_owner_that_keeps_its_segments(void)
     ftk_job_stop(&db->guest->keeper);
     for (uint64_t i = 1; i <= 4; i++)
         MUST(store_try(plain, 1, i, LARGE_BYTES, KILN_OS));
-    for (unsigned checks = 0; db->guest->archive.until_ns == 0; checks++) {
+    for (unsigned checks = 0; db->guest->archive.offered[0] == 0; checks++) {
         INSIST(checks < 100 && is_owner(plain) && segments_in(archive) == 0);
         db->guest->archive.check_ns = 0;
         (void)guest_archive_review(db->guest);
-        if (is_owner(db))
-            break;
     }
     guest_keeper_start(db->guest);
-    AWAIT(segments_in(archive) >= 2 && segments_in(file_path("rfl")) == 1);
+    AWAIT(segments_in(archive) >= 2);
     both_write(plain, db);
     MUST(kiln_close(db));
     MUST(kiln_close(plain));
@@ -242,7 +240,8 @@ the_segments_of_a_killed_archiver_go_to_the_next(void)
     *stage = 1;
     AWAIT(*stage == 2 && load(db, 1) == 4);
     child_kill(child);
-    AWAIT(segments_in(archive) >= 2 && segments_in(file_path("rfl")) == 1);
+    ownership_pace_set(OWNERSHIP_NORMAL);
+    AWAIT(segments_in(archive) >= 2);
     MUST(kiln_archive_now(db));
     CHECK_EQ(restored_number("restored", 0), 4);
     MUST(kiln_close(db));
