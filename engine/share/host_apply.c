@@ -351,7 +351,7 @@ host_announce(kiln_txn *txn)
     }
     if (writer->fragments > 0) {
         commit.ops.size = 0;
-        commit.other_bytes = writer->fragments * RING_COMMIT_BYTES_MAX / 2;
+        commit.other_bytes = rfl_lsn_end(db->log) - db->newest.lsn + writer->ops_size;
         commit.flags = RING_LARGE;
         if (writer->durability == KILN_LAZY) /* others read it from the log */
             writer->durability = KILN_OS;

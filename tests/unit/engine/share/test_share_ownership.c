@@ -216,6 +216,26 @@ equal_writers_ask_for_nothing(void)
     MUST(kiln_close(owner));
 }
 
+static void
+a_large_commit_counts_alike_for_the_owner_and_a_guest(void)
+{
+    uint64_t volumes[3];
+    kiln_db *dbs[2];
+
+    case_begin();
+    dbs[0] = open_owner();
+    dbs[1] = open_guest(0);
+    volumes[0] = atomic_load(&ring_of(dbs[1])->volume);
+    for (unsigned i = 0; i < 2; i++) {
+        keys_store(dbs[i], 1);
+        volumes[i + 1] = atomic_load(&ring_of(dbs[1])->volume);
+        INSIST(volumes[i + 1] - volumes[i] >= (uint64_t)KEYS * VALUE_BYTES);
+        INSIST(volumes[i + 1] - volumes[i] <= (uint64_t)KEYS * VALUE_BYTES / 10 * 11);
+    }
+    MUST(kiln_close(dbs[1]));
+    MUST(kiln_close(dbs[0]));
+}
+
 /* ---- opens without KILN_SHARED ---- */
 
 static void
@@ -474,6 +494,7 @@ TEST_MAIN("share_ownership", TEST(the_first_write_takes_the_ownership),
           TEST(readers_of_a_former_owner_keep_their_snapshots),
           TEST(an_open_writer_keeps_the_ownership),
           TEST(a_guest_that_writes_most_becomes_the_owner), TEST(equal_writers_ask_for_nothing),
+          TEST(a_large_commit_counts_alike_for_the_owner_and_a_guest),
           TEST(the_first_handle_keeps_other_opens_out),
           TEST(a_dead_owners_lazy_commit_is_made_durable),
           TEST(a_stopped_idle_process_blocks_nobody), TEST(a_commit_that_times_out_never_appears),
