@@ -6,7 +6,7 @@ SQL_SRC       := $(filter-out %/sql_extension.c,$(SQL_ALL_SRC))
 SQL_OBJ       := $(call obj,$(SQL_SRC))
 # The extension calls the SQLite that loads it through a table of functions, so it is compiled apart.
 SQL_EXTENSION_OBJ := $(patsubst %.c,$(BUILD)/obj/extension/%.o, \
-                     $(filter-out %/sql_classify.c %/sql_direct.c %/sql_guard.c %/sql_partitions.c %/sql_session.c %/sql_statement.c %/sql_temp.c,$(SQL_ALL_SRC)))
+                     $(filter-out %/sql_classify.c %/sql_direct.c $(wildcard sql/sql_django*.c) %/sql_guard.c %/sql_partitions.c %/sql_reuse.c %/sql_session.c %/sql_statement.c %/sql_temp.c,$(SQL_ALL_SRC)))
 SQL_LIBS      := -lsqlite3 -lm
 LIBS_AS_NEEDED += $(SQL_LIBS)
 SQL_STATIC    := $(BUILD)/lib/libkiln-sql.a
@@ -49,6 +49,10 @@ $(SQL_OLD_NAMES): $(BUILD)/lib/libkiln-sql.so
 $(SQL_EXTENSION): $(SQL_EXTENSION_OBJ) $(ENGINE).link.so
 	$(call say,LD,$@)
 	$(Q)$(LINK_SHARED) -Wl,-z,nodelete -Wl,-soname,$(@F) $(SQL_EXTENSION_OBJ) $(USE_ENGINE) -lm
+
+# SQL through the real client, in the simulator: see SIM_WRAPS in test.mk.
+$(BUILD)/tests/sim/test_cluster_column_seeds: TEST_LDFLAGS = \
+    $(SIM_WRAPS:%=-Wl,--wrap=%) -Wl,--wrap=sql_clock_enter,--wrap=sql_clock_leave
 
 # Short writes against native SQLite tables: tests/bench/sql/README.md.
 WRITEBENCH := $(BUILD)/tests/bench/sql/writebench

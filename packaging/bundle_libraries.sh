@@ -11,10 +11,11 @@ raft=$(realpath -m "$2")
 cd "$1"
 export LC_ALL=C
 unset LD_LIBRARY_PATH LD_PRELOAD
-# ftk/openssl.c and ftk/zstd_block.c load these at their first use, and try kiln-SONAME first.
+# ftk/openssl.c, ftk/zstd_block.c and sql/sql_django.c load these at their first use, and try
+# kiln-SONAME first.
 # shellcheck disable=SC2086 # CC may be several words
 openssl=$(echo OPENSSL_SHLIB_VERSION | ${CC:-gcc} -E -P -imacros openssl/opensslv.h - | tr -d '[:space:]')
-loaded_later=("libcrypto.so.$openssl" libzstd.so.1)
+loaded_later=("libcrypto.so.$openssl" libzstd.so.1 libpcre2-8.so.0)
 # Every manylinux system has glibc and GCC's runtime libraries (PEP 600).  Copies of the latter,
 # which jemalloc uses, would need a newer glibc than kiln does.
 system='^(ld-linux.*|ld64|lib(c|m|dl|rt|pthread|resolv|gcc_s|stdc\+\+))\.so'

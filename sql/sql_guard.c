@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/sql_guard.c -- limits and permissions of a session's own SQLite connection. */
+#include "sql/sql_django.h"
 #include "sql/sql_internal.h"
 #include "sql/sql_pooled.h"
 
@@ -73,7 +74,7 @@ authorize(void *session, int action, const char *first, const char *second, cons
     return SQLITE_DENY;
 }
 
-static void
+static kiln_status
 untrusted_set(kiln_sql *sql)
 {
     static const char *modules[] = {"kiln_schema", "kiln_each", "json_each", "json_tree", NULL};
@@ -87,6 +88,7 @@ untrusted_set(kiln_sql *sql)
     sqlite3_limit(sqlite, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, UNTRUSTED_PATTERN_BYTES_MAX);
     sqlite3_db_config(sqlite, SQLITE_DBCONFIG_ENABLE_FTS3_TOKENIZER, 0, NULL);
     sqlite3_set_authorizer(sqlite, authorize, sql);
+    return sql_django_register(sql, sqlite) ? KILN_OK : sql_no_memory(sql);
 }
 
 /* SQLite's own counts include rows that an upsert or a trigger has skipped. */
@@ -143,8 +145,8 @@ sql_guard(kiln_sql *sql)
         sqlite3_busy_timeout(sqlite, sql->options.wait_ms < INT32_MAX ? (int)sql->options.wait_ms
                                                                       : INT32_MAX);
     sqlite3_progress_handler(sqlite, PROGRESS_STEPS, progress, sql);
-    if ((sql->options.flags & KILN_SQL_UNTRUSTED) != 0)
-        untrusted_set(sql);
+    if ((sql->options.flags & KILN_SQL_UNTRUSTED) != 0 && untrusted_set(sql) != KILN_OK)
+        rc = KILN_NOMEM;
     if (value_bytes != 0)
         sqlite3_limit(sqlite, SQLITE_LIMIT_LENGTH,
                       value_bytes < INT32_MAX ? (int)value_bytes : INT32_MAX);

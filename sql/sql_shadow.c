@@ -5,6 +5,7 @@
  * A *shadow* is an in-memory database with empty native copies of some tables.  DDL runs there
  * first, and pragmas then reveal what it meant.
  */
+#include "sql/sql_django.h"
 #include "sql/sql_internal.h"
 #include "sql/sql_rank.h"
 
@@ -104,6 +105,10 @@ stubs_add(kiln_sql *sql, sqlite3 *shadow, const char *text)
 {
     sqlite3_stmt *rows = NULL;
 
+#ifndef KILN_SQL_EXTENSION
+    if ((sql->options.flags & KILN_SQL_UNTRUSTED) != 0)
+        (void)sql_django_register(sql, shadow);
+#endif
     if ((sql->options.flags & KILN_SQL_UNTRUSTED) == 0)
         (void)sqlite3_prepare_v2(sql->sqlite,
                                  "SELECT name, narg, flags FROM pragma_function_list "

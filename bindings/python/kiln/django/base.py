@@ -13,12 +13,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Self
 
 from django.db.backends.base.client import BaseDatabaseClient
-from django.db.backends.sqlite3 import base, features, operations, schema
+from django.db.backends.sqlite3 import base, operations, schema
+from django.utils.functional import cached_property
 
 from .. import dbapi
 from .._dbapi_local import LocalSession
 from .creation import DatabaseCreation, is_address, kept_open
-from .node_functions import expand
+from .features import DatabaseFeatures
+from .node_functions import expand, has_call
 
 _PLACEHOLDER = re.compile(r"(?<!%)%s")
 # Before version 5, Django's introspection writes this text in double quotes, which kiln refuses.
@@ -28,6 +30,15 @@ _NAME_AS_TEXT = re.compile(
 
 class _Connection(dbapi.Connection):
     _skips_functions = True  # until Django has registered its own
+    _found_functions = False
+
+    def _has_functions(self) -> bool:
+        """Has the node Django's functions?  One without them is asked again, for an upgrade."""
+        if not self._found_functions:
+            with contextlib.suppress(dbapi.OperationalError):
+                self.execute("SELECT django_time_diff(NULL, NULL)").fetchall()
+                self._found_functions = True
+        return self._found_functions
 
 
 class _Cursor(dbapi.Cursor):
@@ -43,7 +54,9 @@ class _Cursor(dbapi.Cursor):
         if params is None and (found := _NAME_AS_TEXT.fullmatch(query)):
             query, params = found[1] + "%s", [found[2].replace('""', '"')]
         query, params = (query, ()) if params is None else (self._convert(query, params), params)
-        if self.connection._target.kind == "address" and not isinstance(params, Mapping):
+        if (self.connection._target.kind == "address" and not isinstance(params, Mapping)
+                and not self.connection._found_functions and has_call(query)
+                and not self.connection._has_functions()):
             query, params = expand(query, params)
         return super().execute(query, params)
 
@@ -55,16 +68,10 @@ class _Cursor(dbapi.Cursor):
         return super().executemany(self._convert(query, sets[0]), sets)
 
 
-class DatabaseFeatures(features.DatabaseFeatures):
-    max_query_params = 999  # a node cannot be asked for its limit
-
-    @property
-    def test_db_allows_multiple_connections(self) -> bool:
-        """Django never closes its connection to a database in memory, which such tests do."""
-        return not self.connection.is_in_memory_db()
-
-
 class DatabaseOperations(operations.DatabaseOperations):
+    def force_group_by(self) -> list[str]:
+        return ["GROUP BY TRUE"] if self.connection.sqlite_version_info < (3, 39) else []
+
     def _quote_params_for_last_executed_query(self, params: Sequence[Any]) -> Any:
         """With DEBUG, Django has the database quote each statement's parameters for its log.
 
@@ -77,7 +84,7 @@ class DatabaseOperations(operations.DatabaseOperations):
 
     def sql_flush(self, style: Any, tables: list[str], *, reset_sequences: bool = False,
                   allow_cascade: bool = False) -> Any:
-        """Django's search for the referring tables needs REGEXP, which a node lacks."""
+        """Django's search for the referring tables needs REGEXP, which release 0.2.0 lacks."""
         if tables and allow_cascade:
             with self.connection.cursor() as cursor:
                 tables = [name for name, in cursor.execute("""
@@ -144,6 +151,21 @@ class DatabaseWrapper(base.DatabaseWrapper):
         if isinstance(session := connection._current(), LocalSession):
             kept_open[self.alias] = session.database
         return connection
+
+    @cached_property
+    def sqlite_version_info(self) -> tuple[int, ...]:
+        """Of the SQLite that runs the statements.  Django asks also where it forbids a connection,
+        as in an event loop, so a node may get one of its own."""
+        if not is_address(self.settings_dict["NAME"]):
+            return dbapi.sqlite_version_info
+        with self.wrap_database_errors, contextlib.ExitStack() as stack:
+            connection = self.connection or stack.enter_context(
+                contextlib.closing(sqlite3.connect(**self.get_connection_params())))
+            version = connection.execute("SELECT sqlite_version()").fetchall()[0][0]
+        return tuple(map(int, version.split(".")))
+
+    def get_database_version(self) -> Any:
+        return self.sqlite_version_info
 
     def create_cursor(self, name: str | None = None) -> Any:
         return self.connection.cursor(factory=_Cursor)

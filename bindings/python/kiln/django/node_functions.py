@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Plain SQL for the Python functions that Django registers on SQLite, which a node cannot run.
+"""Plain SQL for the Python functions that Django registers on SQLite, for release 0.2.0.
 
-expand() replaces each call in a finished statement.  A replacement may repeat an argument, and only
-the finished statement has the parameters of all arguments, in every version of Django.
+A later node has the functions itself.  For that release, expand() replaces each call in a finished
+statement.  A replacement may repeat an argument, and only the finished statement has the parameters
+of all arguments, in every version of Django.
 
 Django stores a date as `YYYY-MM-DD`, a time as `HH:MM:SS[.ffffff]`, a timestamp as both with a
 space, and a duration as microseconds.  SQLite's date functions round to milliseconds, so they get
@@ -74,8 +75,8 @@ def _local(value: str, *zones: _Argument) -> str:
     if wanted is None or (wanted == stored and wanted is not ...) or {wanted, stored} <= _UTC:
         return value
     raise NotSupportedError(
-        f"a node cannot convert times from {stored} to {wanted}; pass the database's time zone as "
-        "tzinfo, activate it, or compare the column with a range")
+        f"a node of an earlier release cannot convert times from {stored} to {wanted}; upgrade it, "
+        "use the database's time zone, or compare the column with a range")
 
 
 def _extract(kind: _Argument, value: str, *zones: _Argument) -> str:
@@ -182,9 +183,13 @@ def _expansion(name: str, arguments: list[_Argument]) -> str:
     return sql
 
 
+def has_call(sql: str) -> bool:
+    return _ANY_CALL.search(sql) is not None
+
+
 def expand(sql: str, parameters: Sequence[object]) -> tuple[str, Sequence[object]]:
     """The statement, whose parameters are `?`, without the calls; and the values that it needs."""
-    if not _ANY_CALL.search(sql):
+    if not has_call(sql):
         return sql, parameters
     tokens, count = [token[0] for token in _TOKEN.finditer(sql)], 0
     for index, token in enumerate(tokens):

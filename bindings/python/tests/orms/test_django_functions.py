@@ -5,15 +5,18 @@ import random
 import tempfile
 import unittest
 import zoneinfo
+from unittest import mock
 
 import django
 from django.conf import settings
 from django.core.management.color import no_style
 from django.db import DatabaseError, NotSupportedError, connections, models
-from django.db.models import Count, ExpressionWrapper, F, Max, Value, Window
+from django.db.models import Count, ExpressionWrapper, F, Max, StdDev, Value, Variance, Window
 from django.db.models.functions import Extract, Random, Trunc, TruncDate, TruncTime
 from django.utils import timezone
 
+from kiln.django import features
+from kiln.django.base import _Connection
 from test_cluster import free_addresses
 from test_dbapi import TIMEOUT, start_kilnd
 
@@ -116,13 +119,46 @@ class Functions(unittest.TestCase):
         draws = set(Event.objects.using("node").values_list(Random(), flat=True))
         self.assertTrue(len(draws) > 100 and all(0 <= draw < 1 for draw in draws))
 
-    def test_refusals(self):
+    def test_time_zones(self):
+        for zone in (zoneinfo.ZoneInfo("Europe/Oslo"), zoneinfo.ZoneInfo("Asia/Kathmandu"),
+                     dt.timezone(-dt.timedelta(hours=3, minutes=30))):
+            with timezone.override(zone):  # Django 3.2 has pytz, which lacks the other years
+                self.same(lambda rows: rows.filter(day__year__range=(1970, 2030)).values_list(
+                    "at__hour", "at__minute", "at__week", TruncDate("at"), TruncTime("at")))
+
+    def test_regular_expressions_and_aggregates(self):
+        self.same(lambda rows: rows.filter(day__regex=r"^\d+-01-0[12]\Z").values_list("id"))
+        self.same(lambda rows: [rows.aggregate(StdDev("id"), Variance("id", sample=True))])
+        with connections["node"].cursor() as cursor:
+            cursor.execute("CREATE TABLE checked(id CHECK (id REGEXP '^[1-8]'))")
+            cursor.execute("INSERT INTO checked VALUES (18)")
+            self.assertRaisesRegex(DatabaseError, "CHECK", cursor.execute,
+                                   "INSERT INTO checked VALUES (9)")
+
+    def test_features_are_those_of_the_nodes_sqlite(self):
+        for version, has_feature in ((3, 24), False), ((3, 99), True):
+            node = connections.create_connection("node")
+            with mock.patch.object(_Connection, "execute") as execute:
+                execute().fetchall.return_value = [(".".join(map(str, version)),)]
+                self.assertEqual(node.sqlite_version_info, version)
+            name = ("supports_over_clause" if django.VERSION < (4,)
+                    else "can_return_columns_from_insert" if django.VERSION < (6,)
+                    else "supports_aggregate_order_by_clause")
+            self.assertIs(getattr(node.features, name), has_feature)
+            self.assertIsNone(node.connection)
+        self.assertFalse(features._depends_on_version("supports_transactions"))
+
+    def test_a_node_of_an_earlier_release_gets_plain_sql(self):
+        connections["node"].close()
+        self.enterContext(mock.patch.object(_Connection, "_has_functions", return_value=False))
+        self.test_parts()
+        self.test_arithmetic()
+        self.test_in_clauses()
         rows = Event.objects.using("node")
         with timezone.override(zoneinfo.ZoneInfo("Europe/Oslo")):
             self.assertRaisesRegex(NotSupportedError, "from UTC to Europe/Oslo",
                                    rows.filter(at__month=1).count)
             self.same(lambda rows: rows.filter(at__year=2020, day__month=1).values_list("id"))
-        self.assertRaisesRegex(DatabaseError, "REGEXP.*Python", rows.filter(day__regex="1").count)
         self.assertRaisesRegex(DatabaseError, "invalid operand or result",
                                rows.filter(at__lt=F("at") + dt.timedelta(10**6)).count)
         nested = F("at")
