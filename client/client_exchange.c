@@ -169,6 +169,9 @@ attempt_report(struct client_exchange *exchange, struct client_job *job,
 
     if (reply == NULL)
         snprintf(job->cause, sizeof(job->cause), "%s", ftk_error_last()->text);
+    else if (kind == ROUTE_NOTLEADER && address.size > 0)
+        snprintf(job->cause, sizeof(job->cause), "%s does not lead, and names %.*s as the leader",
+                 connection->address, (int)(address.size < 80 ? address.size : 80), address.bytes);
     else if (kind != ROUTE_RESULT)
         snprintf(job->cause, sizeof(job->cause), "%s: %.120s", connection->address, reply->data);
     exchange->reply_bytes += reply != NULL ? connection->reply_bytes : 0;
@@ -260,20 +263,44 @@ fetch_begin(struct client_exchange *exchange, const struct client_job *job)
     exchange->fetch->route.hint = ROUTE_NO_NODE; /* any node, because the leader may be cut off */
 }
 
+/* The connection on which the job's own request waits for its reply; NULL: none. */
+static const struct client_connection *
+awaited_find(const struct client_job *job)
+{
+    for (size_t i = 0; i < ROUTE_ATTEMPTS_MAX; i++)
+        if (job->connections[i] != NULL && !job->connections[i]->is_probe &&
+            job->connections[i]->message.size == 0)
+            return job->connections[i];
+    return NULL;
+}
+
+/* job->cause is that of an attempt which has ended, and may only have led to the current one. */
 static void
 job_expire(struct client_exchange *exchange, struct client_job *job)
 {
     const struct client_call *call = exchange->call;
+    const struct client_connection *awaited = awaited_find(job);
     char name[PARTITION_NAME_BYTES + 16];
+    kiln_reply *error;
 
     if (job->command <= CLIENT_SQL && call->map->partitioned)
         snprintf(name, sizeof(name), "partition %s.%" PRIu32, call->client->database,
                  job->partition);
     else
         snprintf(name, sizeof(name), "database %s", call->client->database);
-    client__job_fail(exchange, job,
-                     client__reply_error("TIMEOUT no node served %s in time%s%s", name,
-                                         job->cause[0] != 0 ? ": " : "", job->cause));
+    if (awaited == NULL)
+        error = client__reply_error("TIMEOUT no node served %s in time%s%s", name,
+                                    job->cause[0] != 0 ? ": " : "", job->cause);
+    else if (job->command == CLIENT_ALTER)
+        error = client__reply_error(
+            "TIMEOUT %s has not finished the schema change of %s in time; it needs every "
+            "partition, and may still end, so check the schema or use a longer timeout",
+            awaited->address, name);
+    else
+        error = client__reply_error("TIMEOUT no node served %s in time: %s has not replied%s%s",
+                                    name, awaited->address,
+                                    job->cause[0] != 0 ? "; before that, " : "", job->cause);
+    client__job_fail(exchange, job, error);
 }
 
 /* A node forwards no request for a partition, and serves a stale read itself. */

@@ -30,6 +30,7 @@ struct transfer {
     uint64_t total_bytes;
     bool is_plain; /* the manifest has passed, and says so */
     struct partition_map map;
+    struct ftk_error map_error; /* why no member has given the map; all zero: one has */
     uint8_t manifest[KILN_BACKUP_MANIFEST_BYTES];
     struct ftk_span since; /* in `manifest` */
 };
@@ -104,10 +105,17 @@ outcome_report(struct transfer *transfer, ftk_status status)
 static ftk_status
 since_read(struct transfer *transfer, const char *path)
 {
-    FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
     kiln_backup_info info = {.size = sizeof(info)};
+    FILE *file;
 
-    if (file == NULL)
+    if (utils_is_set(path) && transfer->map_error.status != FTK_OK)
+        return FTK_FAIL(transfer->map_error.status, "%s", transfer->map_error.text);
+    if (utils_is_set(path))
+        return FTK_FAIL(FTK_FOREIGN,
+                        "%.150s is a backup of a partitioned database, and this one has no "
+                        "partitions; take a full backup",
+                        path);
+    if ((file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re")) == NULL)
         return utils_file_fail(path);
     transfer->since.bytes = transfer->manifest;
     transfer->since.size = fread(transfer->manifest, 1, sizeof(transfer->manifest), file);
@@ -149,9 +157,11 @@ static bool
 is_partitioned(struct transfer *transfer)
 {
     struct utils_view leader;
+    ftk_status rc = transfer->remote.name.database[0] != 0 ? listed_ask(transfer, map_ask) : FTK_OK;
 
-    if (transfer->remote.name.database[0] != 0 && listed_ask(transfer, map_ask) == FTK_OK &&
-        transfer->map.partitioned && utils_leader_view(&transfer->remote, &leader) == FTK_OK)
+    if (rc != FTK_OK)
+        ftk_error_copy(&transfer->map_error, rc);
+    else if (transfer->map.partitioned && utils_leader_view(&transfer->remote, &leader) == FTK_OK)
         (void)map_ask(transfer, leader.address);
     return transfer->map.partitioned;
 }
