@@ -7,6 +7,7 @@
 #include "batch/batch_internal.h"
 #include "batch/batch_reserve.h"
 #include "batch/batch_stage.h"
+#include "batch/schema_fill.h"
 #include "engine/query/query_merging.h"
 #include "kiln_frontend.h"
 #include "protocol/partitions/partition_page.h"
@@ -117,8 +118,10 @@ batch__record_reply(struct batch_step *step, uint64_t id, struct resp_out out)
 {
     size_t used = out.buffer->size + (out.buffer != step->out.buffer ? step->out.buffer->size : 0);
     size_t size = TEXT_BYTES_FIRST;
-    ftk_status rc;
+    ftk_status rc = batch_fill_conceal(step);
 
+    if (rc != FTK_OK)
+        return rc;
     do {
         char *text;
 
@@ -214,6 +217,7 @@ run_put(struct batch_step *step)
     if (step->rules.count > 0)
         FTK_TRY(record_place(step, true, &step->id));
     FTK_TRY(batch_sql_key_fill(step, step->id));
+    FTK_TRY(batch_fill_keep(step));
     FTK_TRY(kiln_record_upsert(step->txn, step->container, step->id, step->records[0], &added));
     resp_integer(step->out, added);
 out:
@@ -431,8 +435,10 @@ contents_expect(struct batch_step *step, struct ftk_span json)
 {
     size_t size = 0;
     char *text;
-    ftk_status rc;
+    ftk_status rc = batch_fill_conceal(step);
 
+    if (rc != FTK_OK)
+        return rc;
     ftk_buffer_clear(&step->text);
     if ((text = (char *)ftk_buffer_reserve(&step->text, json.size + 1)) == NULL)
         return FTK_FAIL(FTK_NOMEM, "out of memory for a record");

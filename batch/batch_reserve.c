@@ -10,6 +10,7 @@
 #include "batch/batch_reserve.h"
 
 #include "batch/batch_internal.h"
+#include "batch/schema_fill.h"
 
 enum { PLACES_MAX = 4096, FORGET_MS = 10000 };
 enum { OWNER = 2, DIGEST = 3 }; /* arguments of RESERVE */
@@ -126,6 +127,7 @@ digest_read(struct batch_step *step, uint64_t *digest_out)
     ftk_buffer_clear(&step->text);
     FTK_TRY(batch__record_lock(step, step->id, false));
     FTK_TRY(kiln_record_get(step->txn, step->container, step->id, step->records[0]));
+    FTK_TRY(batch_fill_conceal(step));
     FTK_TRY(batch_sql_record_write(step->records[0], &step->items, &step->text));
     *digest_out = batch_sql_digest(step->id, ftk_buffer_span(&step->text));
 out:

@@ -17,6 +17,8 @@
 #include "batch/batch_internal.h"
 #include "batch/batch_sql.h"
 #include "batch/batch_sql_connection.h"
+#include "batch/schema_columns.h"
+#include "batch/schema_fill.h"
 #include "protocol/partitions/partition_page.h"
 #include "sql/sql_partitions.h"
 
@@ -101,6 +103,7 @@ survey_reply(struct session *session, enum sql_survey_extent extent)
     ftk_status rc;
 
     FTK_TRY(checked(session, sql_table_survey(session->sql, session->table, extent, &survey)));
+    batch_fill_survey_conceal(step, &survey);
     FTK_TRY(kiln_container_count(step->txn, session->container, &records));
     ftk_buffer_clear(&step->text);
     for (uint32_t i = 0; i < survey.count; i++) {
@@ -331,6 +334,7 @@ batch__sql_page_run(struct batch_step *step)
     batch__list_open(step, 0, &list);
     if (!list.paged)
         return FTK_FAIL(FTK_INVALID, "PAGE must precede this operation");
+    FTK_TRY(schema_columns_guard(step, step->arguments[AFTER]));
     FTK_TRY(session_open(&session));
     sql_clock_pin(session.sql, now_of(step->arguments[BEFORE]));
     session.declared = surveys.left.size > 0 && surveys.left.bytes[0] == 0;

@@ -14,6 +14,7 @@
 
 #include "batch/batch_internal.h"
 #include "batch/schema_change.h"
+#include "batch/schema_fill.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 #include "kiln_frontend.h"
@@ -326,6 +327,7 @@ record_take(struct scan *scan, uint64_t id)
     if (scan->page_bytes == 0 || scan->found.size < scan->page_bytes) {
         ftk_buffer_clear(&step->text);
         FTK_TRY(kiln_record_get(step->txn, step->container, id, step->records[0]));
+        FTK_TRY(batch_fill_conceal(step));
         FTK_TRY(batch_sql_record_write(step->records[0], &step->items, &step->text));
         scan->digest += batch_sql_digest(id, ftk_buffer_span(&step->text));
         if (scan->checks)

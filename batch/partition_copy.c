@@ -7,6 +7,7 @@
 
 #include "batch/batch_internal.h"
 #include "batch/schema_change.h"
+#include "batch/schema_fill.h"
 #include "engine/records/schema/index_failure.h"
 
 enum { STEP_BYTES = 4 << 20, ITEM_BYTES = 16 }; /* the second is added for each value */
@@ -38,6 +39,8 @@ field_differs(void *context, const kiln_field_info *info)
     const struct partition_schema *schema = context;
     const struct partition_field *known = partition_field_of(schema, info->field);
 
+    if (strncmp(info->name, SCHEMA_TEMPORARY_NAME, strlen(SCHEMA_TEMPORARY_NAME)) == 0)
+        return 0; /* it is concealed, and is not copied */
     if (known == NULL)
         return info->container == 0 || partition_container_of(schema, info->container) != NULL;
     return strcmp(known->name, info->name) != 0 || (int)known->type != (int)info->type;
@@ -107,8 +110,8 @@ build_restart(kiln_txn *to, const kiln_index_info *origin)
 
 /* ---- records ---- */
 
-static size_t
-record_bytes(const kiln_record *record)
+size_t
+partition_record_bytes(const kiln_record *record)
 {
     size_t bytes = ITEM_BYTES;
     kiln_walk walk;
@@ -162,7 +165,9 @@ partition_copy_record(struct partition_copier *copier, const struct partition_co
     FTK_ASSERT(partition_share_has_id(copier->share, id));
     if (copier->filters && container->key != 0)
         FTK_TRY(key_check(copier, container, id));
-    copier->bytes += record_bytes(copier->record);
+    copier->bytes += partition_record_bytes(copier->record);
+    FTK_TRY(
+        schema_fill_copy(copier->from, copier->to, container->id, copier->record, copier->scratch));
     rc = kiln_record_restore(copier->to, container->id, id, copier->record,
                              kiln_record_version(copier->record));
     if (rc != FTK_EXISTS)
@@ -192,7 +197,7 @@ records_copy(struct partition_copier *copier, const struct partition_container *
         if (takes)
             FTK_TRY(partition_copy_record(copier, container, *id));
         else
-            copier->bytes += record_bytes(copier->record);
+            copier->bytes += partition_record_bytes(copier->record);
         ++*id;
     }
     if (rc == FTK_NOTFOUND && (rc = partition_copy_counters(copier, container->id)) == FTK_OK)
@@ -274,6 +279,7 @@ partition_copy_step(struct partition_copy *copy, struct ftk_span state)
     FTK_ASSERT(copy->share.remainder < copy->share.modulus && copy->from != copy->to);
     FTK_TRY(partition_schema_decode(state, &copier.schema));
     FTK_TRY(kiln_record_new(&copier.record));
+    FTK_TRY(kiln_record_new(&copier.scratch));
     FTK_TRY(kiln_txn_begin(copy->from, KILN_READ, &copier.from));
     if (copy->at.container == 0 && copy->at.coll == 0) {
         FTK_TRY(schema_check(&copier));
@@ -292,6 +298,7 @@ out:
     kiln_txn_abort(copier.to);
     kiln_txn_abort(copier.from);
     kiln_record_free(copier.record);
+    kiln_record_free(copier.scratch);
     partition_schema_release(&copier.schema);
     return rc;
 }

@@ -40,8 +40,9 @@ struct partition_copier {
     kiln_txn *from, *to;
     struct partition_schema schema;
     struct partition_share share;
-    bool filters;            /* data of another share is skipped, and is no error */
-    kiln_record *record;     /* scratch */
+    bool filters;        /* data of another share is skipped, and is no error */
+    kiln_record *record; /* that is being copied */
+    kiln_record *scratch;
     size_t bytes, bytes_max; /* that it has read; that end a call */
 };
 
@@ -56,6 +57,7 @@ ftk_status partition_copy_keys(struct partition_copier *copier, const char *coll
  * errors: FTK_CONSTRAINT (its partition key belongs to another share). */
 ftk_status partition_copy_record(struct partition_copier *copier,
                                  const struct partition_container *container, uint64_t id);
+size_t partition_record_bytes(const kiln_record *record); /* an estimate */
 /* Keep the ids and versions of the container's deleted records from being used again. */
 ftk_status partition_copy_counters(struct partition_copier *copier, kiln_container container);
 

@@ -3,15 +3,20 @@
  * batch/schema_apply.c -- brings one partition to a schema state (schema_change.h).
  *
  * The partition's dictionary is the current schema of its stored state, plus the indexes that it
- * has built for that state's pending change.
+ * has built and the fields that it conceals for that state's pending change.
  */
 #include <stdio.h>
 #include <string.h>
 
 #include "batch/batch_internal.h"
 #include "batch/schema_change.h"
+#include "batch/schema_columns.h"
+#include "batch/schema_fill.h"
 #include "engine/records/schema/dict_numbers.h"
 #include "protocol/partitions/partition_claim.h"
+
+enum { FILL_STEPS_MAX = 32 }; /* of one call, after which the caller sees if the state is current */
+enum { TEMPORARY_BYTES = sizeof(SCHEMA_TEMPORARY_NAME) + 10 };
 
 /* How a new index is built. */
 enum build {
@@ -55,6 +60,13 @@ number_check(const char *name, uint32_t given, uint32_t wanted)
                     name, given, wanted);
 }
 
+static const char *
+temporary_name(uint32_t number, char name[TEMPORARY_BYTES])
+{
+    snprintf(name, TEMPORARY_BYTES, SCHEMA_TEMPORARY_NAME "%u", number);
+    return name;
+}
+
 static ftk_status
 container_define(kiln_txn *txn, const struct partition_container *container)
 {
@@ -69,13 +81,13 @@ out:
 }
 
 static ftk_status
-field_define(kiln_txn *txn, const struct partition_field *field)
+field_define(kiln_txn *txn, const struct partition_field *field, const char *name)
 {
     kiln_field number;
     ftk_status rc;
 
     FTK_TRY(dict_number_next_set(txn, DICT_NUMBERED_FIELD, field->number));
-    FTK_TRY(kiln_container_field_define(txn, field->container, field->name, (kiln_type)field->type,
+    FTK_TRY(kiln_container_field_define(txn, field->container, name, (kiln_type)field->type,
                                         field->container != 0 ? KILN_FIELD_LOCAL : 0, &number));
     rc = number_check(field->name, number, field->number);
 out:
@@ -122,6 +134,14 @@ is_prepared(const struct decoded *stored, const struct partition_index *index)
            schema_change_builds(&stored->current, index);
 }
 
+static bool
+is_concealed(const struct decoded *stored, uint32_t number)
+{
+    const struct partition_field *field = partition_field_of(&stored->pending, number);
+
+    return field != NULL && schema_fill_is_new(&stored->current, &stored->pending, field);
+}
+
 static ftk_status
 claims_drop(kiln_txn *txn, const struct partition_schema *from, const struct partition_schema *to)
 {
@@ -156,6 +176,89 @@ out:
     return rc;
 }
 
+/* The fields of a dropped container have gone with it. */
+static ftk_status
+fields_drop(kiln_txn *txn, const struct decoded *from, const struct partition_schema *to)
+{
+    const struct partition_schema *schemas[] = {&from->current, &from->pending};
+    ftk_status rc = FTK_OK;
+
+    for (size_t s = 0; s < 2; s++) {
+        for (uint32_t i = 0; i < schemas[s]->field_count; i++) {
+            const struct partition_field *field = &schemas[s]->fields[i];
+
+            if (partition_field_of(to, field->number) == NULL &&
+                partition_container_of(to, field->container) != NULL &&
+                (s == 0 || is_concealed(from, field->number)))
+                FTK_TRY(kiln_field_drop(txn, field->number));
+        }
+    }
+out:
+    return rc;
+}
+
+/* Names may be exchanged, so a first pass frees them all. */
+static ftk_status
+renames_apply(kiln_txn *txn, const struct decoded *from, const struct partition_schema *to,
+              bool is_first)
+{
+    char name[TEMPORARY_BYTES];
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < to->container_count; i++) {
+        const struct partition_container *next = &to->containers[i];
+        const struct partition_container *old = partition_container_of(&from->current, next->id);
+
+        if (old != NULL && strcmp(old->name, next->name) != 0)
+            FTK_TRY(kiln_container_rename(txn, next->id,
+                                          is_first ? temporary_name(next->id, name) : next->name));
+    }
+    for (uint32_t i = 0; i < to->field_count; i++) {
+        const struct partition_field *next = &to->fields[i];
+        const struct partition_field *old = partition_field_of(&from->current, next->number);
+
+        if (old != NULL ? strcmp(old->name, next->name) != 0 : is_concealed(from, next->number))
+            FTK_TRY(kiln_field_rename(txn, next->number,
+                                      is_first ? temporary_name(next->number, name) : next->name));
+    }
+out:
+    return rc;
+}
+
+/* A copy that has missed the pending state of a fill, as a revived one may, does all of it now. */
+static ftk_status
+fields_define(kiln_txn *txn, const struct decoded *from, const struct partition_schema *to,
+              enum build build)
+{
+    bool fills = false;
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < to->field_count; i++) {
+        const struct partition_field *field = &to->fields[i];
+
+        if (field->number <= from->current.field_last || is_concealed(from, field->number))
+            continue;
+        FTK_TRY(field_define(txn, field, field->name));
+        if (build != BUILD_NEVER && schema_fill_is_new(&from->current, to, field)) {
+            FTK_TRY(schema_fill_begin(txn, to, field));
+            fills = true;
+        }
+    }
+    if (fills)
+        rc = schema_fill_end(txn, true);
+out:
+    return rc;
+}
+
+static bool
+keeps_concealed_field(const struct decoded *from, const struct partition_schema *to)
+{
+    for (uint32_t i = 0; i < to->field_count; i++)
+        if (is_concealed(from, to->fields[i].number))
+            return true;
+    return false;
+}
+
 /* A committed change cannot be refused.  If the records do not allow one of its indexes, a
  * background build fails for the same reason, and SCHEMA reports it. */
 static ftk_status
@@ -177,7 +280,12 @@ difference_apply(kiln_txn *txn, const struct decoded *from, const struct partiti
 
     /* A trial starts from the current schema, without prepared indexes. */
     FTK_ASSERT(build != BUILD_NEVER || from->pending.index_count == 0);
+    if (schema_fill_last(&from->current, &from->pending) != 0)
+        FTK_TRY(schema_fill_end(txn, keeps_concealed_field(from, to)));
     FTK_TRY(drops_apply(txn, from, to));
+    FTK_TRY(fields_drop(txn, from, to));
+    FTK_TRY(renames_apply(txn, from, to, true));
+    FTK_TRY(renames_apply(txn, from, to, false));
     for (uint32_t i = 0; i < to->container_count; i++) {
         const struct partition_container *container = &to->containers[i];
         const struct partition_container *old =
@@ -188,9 +296,7 @@ difference_apply(kiln_txn *txn, const struct decoded *from, const struct partiti
         if (container->versions && (old == NULL || !old->versions))
             FTK_TRY(kiln_container_keep_versions(txn, container->id, 0));
     }
-    for (uint32_t i = 0; i < to->field_count; i++)
-        if (to->fields[i].number > from->current.field_last)
-            FTK_TRY(field_define(txn, &to->fields[i]));
+    FTK_TRY(fields_define(txn, from, to, build));
     for (uint32_t i = 0; i < to->index_count; i++) {
         const struct partition_index *index = &to->indexes[i];
 
@@ -225,8 +331,8 @@ keys_check(kiln_txn *txn, const struct decoded *wanted)
             FTK_TRY(kiln_container_count(txn, old->id, &count));
         if (count > 0 && next->key == old->key)
             FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED,
-                             "table '%.60s' has rows, so a column that is added over partitions "
-                             "cannot have DEFAULT, NOT NULL or CHECK",
+                             "table '%.60s' has rows, which cannot get this DEFAULT, NOT NULL or "
+                             "CHECK over partitions",
                              old->name));
         if (count > 0)
             FTK_TRY(FTK_FAIL(FTK_STATE, "container '%.80s' must be empty to set its partition key",
@@ -243,10 +349,10 @@ index_prepare(kiln_txn *txn, const struct partition_schema *current,
 {
     const struct partition_index *other = partition_index_find(
         current, (struct ftk_span){(const uint8_t *)index->name, strlen(index->name)});
-    char temporary[32];
+    char temporary[TEMPORARY_BYTES];
 
     FTK_ASSERT(!index->background && partition_container_of(current, index->container) != NULL);
-    snprintf(temporary, sizeof(temporary), "kiln.pending.%u", index->id);
+    (void)temporary_name(index->id, temporary);
     return index_define(txn, index,
                         other != NULL && other->id != index->id ? temporary : index->name, false);
 }
@@ -256,6 +362,7 @@ static ftk_status
 prepare(kiln_txn *txn, const struct decoded *wanted)
 {
     const struct decoded from = {.current = wanted->current};
+    char name[TEMPORARY_BYTES];
     ftk_status rc;
 
     FTK_ASSERT(wanted->state.pending.size > 0);
@@ -267,6 +374,14 @@ prepare(kiln_txn *txn, const struct decoded *wanted)
     for (uint32_t i = 0; i < wanted->pending.index_count; i++)
         if (schema_change_builds(&wanted->current, &wanted->pending.indexes[i]))
             FTK_TRY(index_prepare(txn, &wanted->current, &wanted->pending.indexes[i]));
+    for (uint32_t i = 0; i < wanted->pending.field_count; i++) {
+        const struct partition_field *field = &wanted->pending.fields[i];
+
+        if (!is_concealed(wanted, field->number))
+            continue;
+        FTK_TRY(field_define(txn, field, temporary_name(field->number, name)));
+        FTK_TRY(schema_fill_begin(txn, &wanted->pending, field));
+    }
 out:
     return rc;
 }
@@ -292,10 +407,13 @@ rule_flags(const struct decoded *wanted, const struct partition_container *conta
 static ftk_status
 rules_store(kiln_txn *txn, kiln_coll coll, const struct decoded *wanted)
 {
+    const uint32_t concealed_last = schema_fill_last(&wanted->current, &wanted->pending);
     struct ftk_buffer row = {0};
     ftk_status rc;
 
     batch__rules_head_add(&row, wanted->state.version, wanted->current.field_last);
+    if (concealed_last != 0)
+        batch__rule_add(&row, BATCH_FILL_RULE, concealed_last, 0);
     for (uint32_t i = 0; i < wanted->current.container_count; i++) {
         const struct partition_container *container = &wanted->current.containers[i];
         uint8_t flags = rule_flags(wanted, container);
@@ -314,12 +432,15 @@ out:
 
 /* Could the change make a prepared part fail at its commit?  Drops and new partition keys are
  * pending first, and from then on the container is frozen.  But a revived copy may have missed the
- * pending state, and still have parts from before it. */
+ * pending state, and still have parts from before it.  A part also has the names of its columns,
+ * and would lose a concealed field if it replaced a record after the fill has ended. */
 static bool
 disturbs_parts(const struct decoded *stored, const struct decoded *wanted)
 {
     bool disturbs = wanted->state.prepared > stored->state.revision;
 
+    disturbs |= schema_columns_differ(&stored->current, &wanted->current);
+    disturbs |= keeps_concealed_field(stored, &wanted->current);
     for (uint32_t i = 0; i < wanted->current.index_count; i++) {
         uint32_t id = wanted->current.indexes[i].id;
 
@@ -366,27 +487,38 @@ out:
     return rc;
 }
 
-/* It commits even without a change, which confirms the stored state that it has read. */
-ftk_status
-schema_apply(kiln_db *db, struct ftk_span state)
+/* It commits even without a change, which confirms the stored state that it has read.  With `state`
+ * NULL it only continues a fill. */
+static ftk_status
+step_commit(kiln_db *db, const struct ftk_span *state, bool *waits_inout, bool *fills_out)
 {
     struct ftk_error cause;
-    bool waits = false;
     kiln_txn *txn;
     ftk_status rc = kiln_txn_begin(db, KILN_WRITE, &txn);
 
     if (rc != FTK_OK)
         return rc;
-    if ((rc = state_advance(txn, state, &waits)) == FTK_OK && !waits)
-        rc = batch__backfill_check(txn, &waits);
-    if (rc == FTK_OK) {
-        rc = kiln_txn_commit(txn);
-        return rc == FTK_OK && waits
-                   ? FTK_ANSWER(FTK_INUSE, "it waits for prepared transactions, or for a backfill")
-                   : rc;
-    }
+    if (state != NULL && (rc = state_advance(txn, *state, waits_inout)) == FTK_OK && *waits_inout)
+        return kiln_txn_commit(txn);
+    if (state != NULL && rc == FTK_OK)
+        rc = batch__backfill_check(txn, waits_inout);
+    if (rc == FTK_OK && (rc = schema_fill_step(txn, fills_out)) == FTK_OK)
+        return kiln_txn_commit(txn);
     ftk_error_copy(&cause, rc);
     kiln_txn_abort(txn);
     ftk_error_set(&cause);
+    return rc;
+}
+
+ftk_status
+schema_apply(kiln_db *db, struct ftk_span state)
+{
+    bool waits = false, fills = false;
+    ftk_status rc = step_commit(db, &state, &waits, &fills);
+
+    for (unsigned steps = 1; rc == FTK_OK && fills && steps < FILL_STEPS_MAX; steps++)
+        rc = step_commit(db, NULL, &waits, &fills);
+    if (rc == FTK_OK && (waits || fills))
+        rc = FTK_ANSWER(FTK_INUSE, "it waits for prepared transactions, a backfill or a fill");
     return rc;
 }

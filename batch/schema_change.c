@@ -12,6 +12,8 @@
 #include <string.h>
 
 #include "batch/batch_internal.h"
+#include "batch/schema_columns.h"
+#include "batch/schema_fill.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 #include "ftk/text.h"
@@ -30,6 +32,8 @@ struct edit {
     const struct ftk_span *arguments;      /* of the operation, without its name */
     struct partition_container *container; /* that the first argument names */
     struct ftk_span current;               /* the schema before the change */
+    const struct partition_schema *before; /* the same, decoded */
+    uint64_t revision;                     /* of the next state */
     struct ftk_buffer names;               /* of new definitions; it never grows */
 };
 
@@ -39,13 +43,13 @@ span_of(const char *text)
     return (struct ftk_span){(const uint8_t *)text, strlen(text)};
 }
 
-static ftk_status
-name_take(struct edit *edit, struct ftk_span text, const char **name_out)
+ftk_status
+schema_name_take(struct ftk_buffer *names, struct ftk_span text, const char **name_out)
 {
-    char *name = (char *)edit->names.bytes + edit->names.size;
+    char *name = (char *)names->bytes + names->size;
     ftk_status rc;
 
-    FTK_ASSERT(edit->names.capacity - edit->names.size > KILN_NAME_MAX);
+    FTK_ASSERT(names->capacity - names->size > KILN_NAME_MAX);
     rc = batch__name(text, name);
     *name_out = name;
     for (size_t at = 0, size; rc == FTK_OK && at < text.size; at += size) {
@@ -53,7 +57,7 @@ name_take(struct edit *edit, struct ftk_span text, const char **name_out)
         if (size == 0 || text.bytes[at] < 0x20 || text.bytes[at] == 0x7f)
             rc = FTK_FAIL(FTK_INVALID, "a name must be UTF-8 without control characters");
     }
-    edit->names.size += rc == FTK_OK ? text.size + 1 : 0;
+    names->size += rc == FTK_OK ? text.size + 1 : 0;
     return rc;
 }
 
@@ -77,7 +81,7 @@ edit_container(struct edit *edit)
 
     if (partition_container_find(schema, edit->arguments[0]) != NULL)
         return rc;
-    FTK_TRY(name_take(edit, edit->arguments[0], &container.name));
+    FTK_TRY(schema_name_take(&edit->names, edit->arguments[0], &container.name));
     FTK_TRY(id_take(edit, &container.id));
     FTK_TRY(ftk_realloc((void **)&schema->containers,
                         (schema->container_count + 1) * sizeof(container)));
@@ -103,7 +107,7 @@ static ftk_status
 edit_key_compress(struct edit *edit)
 {
     const char *name;
-    ftk_status rc = name_take(edit, edit->arguments[0], &name);
+    ftk_status rc = schema_name_take(&edit->names, edit->arguments[0], &name);
 
     return rc != FTK_OK ? rc : schema_collection_compress(&edit->schema, name, edit->arguments[1]);
 }
@@ -175,6 +179,15 @@ index_fields_scan(const struct partition_index *index, uint32_t field, bool *use
     return highest;
 }
 
+bool
+schema_index_uses(const struct partition_index *index, uint32_t field)
+{
+    bool uses = false;
+
+    (void)index_fields_scan(index, field, &uses);
+    return uses;
+}
+
 /* The partitions check that no record uses the field. */
 static ftk_status
 hiding_check(const struct edit *edit, const struct partition_field *shared)
@@ -214,7 +227,7 @@ field_define(struct edit *edit, uint32_t container, const struct ftk_span *argum
         return FTK_FAIL(FTK_NOSPACE, "all %d field numbers are used", PARTITION_SCHEMA_FIELD_MAX);
     if (seen != NULL)
         FTK_TRY(hiding_check(edit, seen));
-    FTK_TRY(name_take(edit, arguments[0], &field.name));
+    FTK_TRY(schema_name_take(&edit->names, arguments[0], &field.name));
     FTK_TRY(ftk_realloc((void **)&schema->fields, (schema->field_count + 1) * sizeof(field)));
     FTK_ASSERT(schema->field_last < PARTITION_SCHEMA_FIELD_MAX);
     field.number = ++schema->field_last;
@@ -286,7 +299,7 @@ index_define(struct edit *edit, bool unique, bool background)
     const struct partition_index *old = partition_index_find(schema, edit->arguments[1]);
     ftk_status rc;
 
-    FTK_TRY(name_take(edit, edit->arguments[1], &index.name));
+    FTK_TRY(schema_name_take(&edit->names, edit->arguments[1], &index.name));
     FTK_TRY(parts_take(edit, &index));
     if (old == NULL) {
         FTK_TRY(ftk_realloc((void **)&schema->indexes, (schema->index_count + 1) * sizeof(index)));
@@ -416,6 +429,11 @@ uniqueness_check(const struct partition_schema *schema)
 static ftk_status
 edit_sql(struct edit *edit)
 {
+    const struct schema_columns_edit columns = {&edit->schema, edit->before, edit->revision,
+                                                &edit->names};
+
+    if (schema_columns_is_action(edit->arguments[0]))
+        return schema_columns_run(&columns, edit->arguments);
     return schema_change_sql(edit->current, edit->arguments, &edit->schema);
 }
 
@@ -469,7 +487,8 @@ operations_run(struct edit *edit, const struct batch *batch)
 {
     size_t names = batch->count < OPERATIONS_MAX ? batch->count : OPERATIONS_MAX;
 
-    if (ftk_buffer_reserve(&edit->names, (names + 1) * (KILN_NAME_MAX + 1)) == NULL)
+    if (ftk_buffer_reserve(&edit->names,
+                           (names + 1) * (KILN_NAME_MAX + 1 + SCHEMA_COLUMNS_BYTES_MAX)) == NULL)
         return ftk_buffer_status(&edit->names);
     for (size_t n = 0, number = 1; n < batch->count; number++) {
         const struct batch_operation *operation = batch_operation_find(batch->arguments[n]);
@@ -491,8 +510,8 @@ operations_run(struct edit *edit, const struct batch *batch)
 }
 
 /*
- * A drop freezes its container too.  Otherwise a partition that has missed the drop could accept a
- * record for a new container of the same name, and then drop it with the old one.
+ * A drop or rename freezes its container too.  Otherwise a partition that has missed it could take
+ * a record for a new container of the same name, and put it into the old one.
  */
 bool
 schema_change_freezes(const struct partition_schema *current,
@@ -501,18 +520,20 @@ schema_change_freezes(const struct partition_schema *current,
 {
     const struct partition_container *next = partition_container_of(pending, container->id);
 
-    if (next == NULL || next->key != container->key || next->rewrites != container->rewrites)
+    if (next == NULL || next->key != container->key || next->rewrites != container->rewrites ||
+        strcmp(next->name, container->name) != 0)
         return true;
     for (uint32_t i = 0; i < pending->index_count; i++)
         if (pending->indexes[i].container == container->id &&
             schema_change_backfills(current, pending, &pending->indexes[i]))
             return true;
-    for (uint32_t i = pending->field_count; i-- > 0;) {
-        const struct partition_field *field = &pending->fields[i];
+    for (uint32_t i = 0; i < pending->field_count; i++) {
+        const struct partition_field *field = &pending->fields[i], *old;
 
-        if (field->number <= current->field_last)
-            break;
-        if (field->container == container->id &&
+        if (field->container != container->id)
+            continue;
+        old = partition_field_of(current, field->number);
+        if ((old == NULL || strcmp(old->name, field->name) != 0) &&
             partition_field_find(current, 0, span_of(field->name)) != NULL)
             return true;
     }
@@ -531,7 +552,8 @@ needs_preparing(const struct partition_schema *current, const struct partition_s
     for (uint32_t i = 0; i < current->container_count; i++)
         if (schema_change_freezes(current, pending, &current->containers[i]))
             return true;
-    return schema_compression_begins(current, pending);
+    return schema_compression_begins(current, pending) || schema_columns_differ(current, pending) ||
+           schema_fill_last(current, pending) != 0;
 }
 
 /* Write the state after `state`, in which the change `request` has ended. */
@@ -559,7 +581,8 @@ schema_change_begin(const struct partition_schema_state *state, const struct bat
     struct partition_schema_state following = *state;
     struct partition_schema current = {0};
     struct ftk_buffer bytes = {0};
-    struct edit edit = {.current = state->current};
+    struct edit edit = {
+        .current = state->current, .before = &current, .revision = state->revision + 1};
     ftk_status rc;
 
     FTK_TRY(partition_schema_read(state->current, &current));
@@ -570,6 +593,7 @@ schema_change_begin(const struct partition_schema_state *state, const struct bat
     FTK_ASSERT(edit.schema.id_last >= current.id_last);
     FTK_ASSERT(edit.schema.field_last >= current.field_last);
     FTK_TRY(uniqueness_check(&edit.schema));
+    FTK_TRY(schema_columns_check(&current, &edit.schema));
     partition_schema_write(&edit.schema, &bytes);
     FTK_TRY(ftk_buffer_status(&bytes));
     if (bytes.size > PARTITION_SCHEMA_BYTES_MAX)
@@ -626,7 +650,28 @@ schema_change_needs_upgrade(const struct partition_schema_state *state, struct f
             has_new_feature(following.current, true) || has_new_feature(following.pending, true));
 }
 
-/* An undone change keeps its ids, because partitions may have built its indexes. */
+static bool
+has_columns(struct ftk_span bytes)
+{
+    struct partition_schema schema;
+    bool found = partition_schema_read(bytes, &schema) != FTK_OK || partition_columns_any(&schema);
+
+    partition_schema_release(&schema);
+    return found;
+}
+
+bool
+schema_change_needs_columns(const struct partition_schema_state *state, struct ftk_span next)
+{
+    struct partition_schema_state following;
+
+    return !has_columns(state->current) &&
+           (partition_schema_state_decode(next, &following) != FTK_OK ||
+            has_columns(following.pending));
+}
+
+/* An undone change keeps its ids, because partitions may have built its indexes.  It likewise keeps
+ * the numbers of its concealed fields. */
 ftk_status
 schema_change_end(const struct partition_schema_state *state, ftk_status status,
                   const char *message, struct ftk_buffer *next)
@@ -642,6 +687,8 @@ schema_change_end(const struct partition_schema_state *state, ftk_status status,
     FTK_TRY(partition_schema_read(state->current, &current));
     FTK_TRY(partition_schema_read(state->pending, &pending));
     current.id_last = pending.id_last;
+    if (schema_fill_last(&current, &pending) != 0)
+        current.field_last = pending.field_last;
     partition_schema_write(&current, &bytes);
     FTK_TRY(ftk_buffer_status(&bytes));
     rc = outcome_write(*state, ftk_buffer_span(&bytes), outcome, next);
@@ -676,6 +723,7 @@ schema_change_losses(const struct partition_schema_state *state)
         ftk_put_le64(bytes, (uint64_t)schema.containers[i].id << 32 | schema.containers[i].key);
         if (schema.containers[i].key != 0)
             checksum = ftk_checksum(bytes, sizeof(bytes), checksum);
+        checksum += partition_revision_of(&schema, schema.containers[i].id);
     }
     partition_schema_release(&schema);
     return checksum << 1 | 1;

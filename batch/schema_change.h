@@ -40,12 +40,14 @@ ftk_status schema_change_end(const struct partition_schema_state *state, ftk_sta
 /* NULL: the change is pending, or not among the last PARTITION_SCHEMA_OUTCOMES_MAX. */
 const struct partition_outcome *schema_change_outcome(const struct partition_schema_state *state,
                                                       uint64_t request);
-/* A checksum that changes when a container or index is dropped or undone, or a partition key is
- * set.  Other definitions leave it as it is.  0: it cannot be computed. */
+/* A checksum that changes when a container or index is dropped or undone, a partition key is set,
+ * or a table gets a revision.  Other definitions leave it as it is.  0: it cannot be computed. */
 uint64_t schema_change_losses(const struct partition_schema_state *state);
 /* Does the encoded state `next` bring what an earlier release lacks?  That is the database's first
  * field of type any, its first global index, or its first use of compression. */
 bool schema_change_needs_upgrade(const struct partition_schema_state *state, struct ftk_span next);
+/* Does it bring the database's first fill or revision of a table (partition_columns.h)? */
+bool schema_change_needs_columns(const struct partition_schema_state *state, struct ftk_span next);
 /* Write the reply of a committed change, as KILN.TXN would. */
 ftk_status schema_change_reply(const struct partition_schema_state *state,
                                const struct batch *batch, struct resp_out out);
@@ -58,7 +60,14 @@ bool schema_change_freezes(const struct partition_schema *current,
 bool schema_change_builds(const struct partition_schema *current,
                           const struct partition_index *index);
 
+/* Check a name, and copy it to `names`, which has room.  errors: FTK_INVALID. */
+ftk_status schema_name_take(struct ftk_buffer *names, struct ftk_span text, const char **name_out);
+bool schema_index_uses(const struct partition_index *index, uint32_t field);
+
 /* ---- schema_sql.c ---- */
+
+/* The schema then borrows the text's key and value.  An empty value deletes the text. */
+ftk_status schema_text_set(struct partition_schema *schema, struct partition_text text);
 
 /* Apply the four arguments of SQLSCHEMA to `schema`, which then borrows from them.  `current` is
  * the encoded schema before the change.  errors: FTK_CONFLICT (the client expects another). */
@@ -89,7 +98,8 @@ ftk_status schema_compression_apply(kiln_txn *txn, const struct partition_schema
 /* ---- schema_apply.c ---- */
 
 /* Bring a partition to an encoded state, and prepare its pending change, in one transaction.  It
- * waits for the commit.  A partition that has this state or a later one stays as it is. */
+ * waits for the commit.  A partition that has this state or a later one stays as it is.  A fill
+ * takes further transactions.  errors: FTK_INUSE (it has not finished; call it again). */
 ftk_status schema_apply(kiln_db *db, struct ftk_span state);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* batch/schema_sql.c -- SQL's part of a partitioned database's schema: the operation SQLSCHEMA, and
- * the texts that each partition stores.  docs/wire.md has the arguments.  In any database, it also
- * keeps a table's INTEGER PRIMARY KEY equal to the record's id. */
+ * the texts that each partition stores.  docs/reference/wire.md has the arguments.  In any
+ * database, it also keeps a table's INTEGER PRIMARY KEY equal to the record's id. */
 #include <string.h>
 
 #include "batch/batch_internal.h"
@@ -9,6 +9,7 @@
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 #include "kiln_frontend.h"
+#include "protocol/partitions/partition_columns.h"
 #include "sql/sql_partitions.h"
 
 enum { ACTION, CONTAINER, KEY, VALUE }; /* the arguments */
@@ -131,9 +132,8 @@ out:
 
 /* ---- the schema ---- */
 
-/* An empty value deletes the text. */
-static ftk_status
-text_set(struct partition_schema *schema, struct partition_text text)
+ftk_status
+schema_text_set(struct partition_schema *schema, struct partition_text text)
 {
     uint32_t at = 0;
     ftk_status rc = FTK_OK;
@@ -192,13 +192,18 @@ schema_change_sql(struct ftk_span current, const struct ftk_span *arguments,
             return FTK_OK;
         return FTK_FAIL(FTK_CONFLICT, "the schema has changed");
     }
+    /* Such a text is only returned by a client, or comes from an export with other numbers. */
+    if (batch__is_word(arguments[ACTION], "TEXT") && partition_columns_is_key(arguments[KEY]))
+        return FTK_OK;
     if (batch__is_word(arguments[ACTION], "TEXT"))
-        return text_set(schema, (struct partition_text){container != NULL ? container->id : 0,
-                                                        arguments[KEY], arguments[VALUE]});
+        return schema_text_set(schema,
+                               (struct partition_text){container != NULL ? container->id : 0,
+                                                       arguments[KEY], arguments[VALUE]});
     if (container != NULL && batch__is_word(arguments[ACTION], "ID"))
         return id_field_set(current, schema, container, arguments[KEY]);
     if (container == NULL || !batch__is_word(arguments[ACTION], "EMPTY"))
-        return FTK_FAIL(FTK_INVALID, "the action is EXPECT, TEXT, or ID or EMPTY with a container");
+        return FTK_FAIL(FTK_INVALID, "the action is EXPECT, TEXT, TABLE, FIELD or COLUMNS; or ID, "
+                                     "EMPTY or FILL with a container");
     container->rewrites++;
     return FTK_OK;
 }

@@ -18,6 +18,7 @@
 
 #include "batch/partition_copy.h"
 #include "batch/schema_change.h"
+#include "batch/schema_fill.h"
 #include "batch/split_internal.h"
 #include "ftk/mem.h"
 
@@ -318,6 +319,8 @@ schema_compare(struct step *step)
     FTK_TRY(row_load(step->copier.to, step->rules, BATCH_STATE_KEY, &step->row));
     step->lacks_schema = ftk_bytes_compare(step->state.bytes, step->state.size, step->row.bytes,
                                            step->row.size) != 0;
+    FTK_TRY(row_load(step->copier.to, step->rules, BATCH_FILL_KEY, &step->row));
+    step->lacks_schema |= step->row.size > 0; /* it first fills the records that it has */
     rc = partition_schema_decode(ftk_buffer_span(&step->state), &step->copier.schema);
 out:
     return rc;
@@ -409,6 +412,7 @@ split_fill_step(struct split_fill *fill)
     fill->source_changed = false;
     FTK_TRY(FTK_NEW_ARRAY(&step.seen, SEEN_COUNT));
     FTK_TRY(kiln_record_new(&step.copier.record));
+    FTK_TRY(kiln_record_new(&step.copier.scratch));
     FTK_TRY(kiln_txn_begin(fill->to, KILN_WRITE, &step.copier.to));
     FTK_TRY(kiln_txn_begin(fill->from, KILN_READ, &step.copier.from));
     FTK_TRY(step_run(&step, &commits));
@@ -422,6 +426,7 @@ out:
     kiln_txn_abort(step.copier.to);
     kiln_txn_abort(step.copier.from);
     kiln_record_free(step.copier.record);
+    kiln_record_free(step.copier.scratch);
     partition_schema_release(&step.copier.schema);
     ftk_buffer_release(&step.state);
     ftk_buffer_release(&step.row);

@@ -7,6 +7,7 @@
  * field, and groups may contain any field, so in those cases the records are rewritten instead.
  */
 #include "sql/sql_indexes.h"
+#include "sql/sql_remote_alter.h"
 #include "sql/sql_schema_internal.h"
 
 enum { POLL_RECORDS = 1024 };
@@ -181,7 +182,11 @@ column_change(struct sql_table *table, const struct sql_column *column,
             return sql_fail(sql, KILN_INVALID, "an index uses \"%s\"; drop the index first",
                             table->columns[i].name);
     SQL_KILN(sql, kiln_field_describe(sql->txn, move.from, &field));
-    if (field.container == 0 || (table->inferred && column->expression == NULL)) {
+    if (sql->remote != NULL) {
+        if (renamed == NULL)
+            SQL_TRY(indexes_collect(&move));
+        rc = sql_remote_column_change(table, column, renamed != NULL ? renamed->name : NULL);
+    } else if (field.container == 0 || (table->inferred && column->expression == NULL)) {
         if (renamed != NULL)
             SQL_TRY(field_define(table,
                                  &(struct sql_column){.name = renamed->name, .type = column->type},
@@ -212,7 +217,7 @@ rows_conform(struct sql_table *table, const struct sql_table *after, int added)
         sql_check_count(after->declaration) <= sql_check_count(table->declaration))
         return KILN_OK;
     if (sql->remote != NULL)
-        return sql_remote_require_empty(table);
+        return sql_remote_rows_conform(table, after, added);
     sql->stamp_known = false;
     SQL_TRY(sql_sync(sql, NULL));
     rc = sql_records_rewrite(sql_table_of_container(sql, table->container), added, true);
@@ -431,9 +436,6 @@ sql_alter(struct sql_table *current, const char *text, struct sql_token action)
     sqlite3 *shadow = NULL;
     kiln_status rc;
 
-    if (sql->remote != NULL && !adds)
-        return sql_remote_refuse(sql, "ALTER TABLE without ADD COLUMN",
-                                 "create a new table, and copy the rows");
     if (sql->remote != NULL && sql_names_partition_key(action))
         return sql_remote_refuse(sql, "adding a partition key", "name it in CREATE TABLE");
     SQL_TRY(sql_table_load(current)); /* for the nearest name */

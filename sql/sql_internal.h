@@ -695,7 +695,6 @@ kiln_status sql_compression_show(const struct sql_table *table, char **text_inou
 
 kiln_status sql_remote_fetch_all(const struct sql_table *table);
 /* With a remote: makes the running change of the schema fail unless the table is empty. */
-kiln_status sql_remote_require_empty(const struct sql_table *table);
 /* Refuses a definition that cannot work across partitions. */
 kiln_status sql_remote_table_check(const struct sql_table *table);
 kiln_status sql_remote_change(const struct sql_table *table, uint64_t id);

@@ -204,7 +204,8 @@ struct sql_remote {
                          enum sql_need need);
     /* The record is about to be added, changed or deleted. */
     kiln_status (*change)(void *context, kiln_container container, uint64_t id);
-    /* The running change of the schema would have to rewrite the container's records. */
+    /* The running change of the schema needs the container to be empty, also at its commit.
+     * errors: KILN_EXISTS (it has records). */
     kiln_status (*rewrite)(void *context, kiln_container container);
     /* An unused value for the INTEGER PRIMARY KEY. */
     kiln_status (*key_next)(void *context, kiln_container container, kiln_field key,
@@ -215,6 +216,9 @@ struct sql_remote {
     kiln_status (*survey)(void *context, kiln_container container, const char *table, bool thorough,
                           struct sql_survey *survey_out);
 };
+
+/* With its number, the name that such a session gives the field of a column that it drops. */
+#define SQL_DROPPED_FIELD "kiln$dropped$"
 
 /* Before kiln_sql_use.  The remote is borrowed until the session is closed. */
 void sql_remote_use(kiln_sql *sql, const struct sql_remote *remote);

@@ -204,14 +204,6 @@ sql_remote_place(struct sql_row *row)
 
 /* ---- definitions ----------------------------------------------------------------------------- */
 
-kiln_status
-sql_remote_require_empty(const struct sql_table *table)
-{
-    const struct sql_remote *remote = table->sql->remote;
-
-    return sql_kiln(table->sql, remote->rewrite(remote->context, table->container));
-}
-
 static bool
 is_key_constraint(struct sql_token at)
 {

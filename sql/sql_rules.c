@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/sql_rules.c -- collects the rules of a table, and applies those about one row alone. */
+#include "sql/sql_remote_alter.h"
 #include "sql/sql_write_internal.h"
 
 /* ---- the session's state --------------------------------------------------------------------- */
@@ -255,9 +256,21 @@ select_finish(struct sql_rules *rules, sqlite3_str *text, sqlite3_stmt **stateme
     return rc;
 }
 
-/* The statement gives the number of the first CHECK that fails. */
+bool
+sql_check_names(const struct sql_check *check, const char *name)
+{
+    for (struct sql_token at = sql_token_at(check->expression.text);
+         at.text < check->expression.end; at = sql_token_after(at))
+        if (at.text[0] != '\'' && sql_token_names(at, name) &&
+            !sql_token_is(sql_token_after(at), "("))
+            return true;
+    return false;
+}
+
+/* The statement gives the number of the first CHECK that fails.  `only` is NULL, or the column that
+ * a CHECK must name to count. */
 static kiln_status
-check_load(struct sql_rules *rules)
+check_load(struct sql_rules *rules, const struct sql_column *only, sqlite3_stmt **statement_out)
 {
     struct sql_table *table = rules->table;
     struct sql_check check = {0};
@@ -265,8 +278,10 @@ check_load(struct sql_rules *rules)
     if (sql_check_count(table->declaration) == 0)
         return KILN_OK;
     sqlite3_str *text = sqlite3_str_new(NULL);
-    sqlite3_str_appendall(text, "SELECT CASE");
+    sqlite3_str_appendall(text, only != NULL ? "SELECT CASE WHEN 0 THEN 0" : "SELECT CASE");
     for (uint32_t i = 0; sql_check_next(table->declaration, &check); i++) {
+        if (only != NULL && !sql_check_names(&check, only->name))
+            continue;
         sqlite3_str_appendall(text, " WHEN NOT ");
         expression_append(table, check.expression, text);
         sqlite3_str_appendf(text, " THEN %u", i);
@@ -277,7 +292,7 @@ check_load(struct sql_rules *rules)
         sqlite3_free(sqlite3_str_finish(text));
         return table->sql->status;
     }
-    return select_finish(rules, text, &rules->check);
+    return select_finish(rules, text, statement_out);
 }
 
 static bool
@@ -379,7 +394,7 @@ sql_rules_load(struct sql_table *table)
     rc = sql_indexes_visit(sql, table, unique_add, rules);
     if (table->declaration != NULL)
         actions_load(rules);
-    rc = rc == KILN_OK ? check_load(rules) : rc;
+    rc = rc == KILN_OK ? check_load(rules, NULL, &rules->check) : rc;
     rc = rc == KILN_OK ? computed_load(rules) : rc;
     rc = rc == KILN_OK ? triggers_load(rules) : rc;
     sql->cursor_count--;
@@ -536,10 +551,9 @@ out:
 }
 
 static kiln_status
-check_apply(struct sql_row *row)
+check_apply(struct sql_row *row, sqlite3_stmt *check)
 {
     kiln_sql *sql = row->sql;
-    sqlite3_stmt *check = row->rules->check;
     kiln_status rc = sql_one_row_step(sql, check, row->record, row->id, row);
     bool holds = rc != KILN_OK || sqlite3_column_type(check, 0) == SQLITE_NULL;
     uint32_t number = holds ? 0 : (uint32_t)sqlite3_column_int(check, 0);
@@ -562,6 +576,18 @@ check_apply(struct sql_row *row)
 }
 
 kiln_status
+sql_row_column_check(struct sql_row *row, const struct sql_column *column)
+{
+    sqlite3_stmt *check = NULL;
+    kiln_status rc = check_load(row->rules, column, &check);
+
+    if (rc == KILN_OK && check != NULL)
+        rc = check_apply(row, check);
+    sqlite3_finalize(check);
+    return rc;
+}
+
+kiln_status
 sql_row_validate(struct sql_row *row)
 {
     kiln_status rc = nulls_check(row, false);
@@ -571,7 +597,7 @@ sql_row_validate(struct sql_row *row)
         SQL_TRY(nulls_check(row, true));
     }
     if (rc == KILN_OK && !row->skipped && row->rules->check != NULL)
-        rc = check_apply(row);
+        rc = check_apply(row, row->rules->check);
 out:
     return rc;
 }

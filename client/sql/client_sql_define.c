@@ -6,7 +6,7 @@
  * its number, and dropped if the workspace lacks it.
  */
 #include "client/client_mirror.h"
-#include "client/sql/client_sql_write_internal.h"
+#include "client/sql/client_sql_columns.h"
 #include "ftk/checksum.h"
 
 struct change {
@@ -129,7 +129,9 @@ definitions_add(struct change *change)
     FTK_TRY(kiln_container_each(change->txn, container_note, change));
     FTK_TRY(numbers_add(change, &change->numbers, placement_add));
     FTK_TRY(client_mirror_indexes_add(&mirror, change->txn, NULL));
-    rc = numbers_add(change, &change->workspace->emptied, empty_add);
+    ftk_buffer_add(&change->numbers, change->workspace->emptied.bytes,
+                   change->workspace->emptied.size);
+    rc = numbers_add(change, &change->numbers, empty_add);
 out:
     return rc;
 }
@@ -234,9 +236,10 @@ out:
     return rc;
 }
 
-ftk_status
-client_sql_define(struct client_workspace *workspace)
+static ftk_status
+change_try(struct client_columns *columns)
 {
+    struct client_workspace *workspace = columns->workspace;
     struct change change = {
         .workspace = workspace, .schema = &workspace->schema, .txn = workspace->txn.handle};
     struct partition_schema_state state;
@@ -247,12 +250,28 @@ client_sql_define(struct client_workspace *workspace)
     ftk_put_le64(expected, ftk_checksum(state.current.bytes, state.current.size, 0));
     sql_add(&change, "EXPECT", "", client__text(""), (struct ftk_span){expected, sizeof(expected)});
     FTK_TRY(drops_add(&change));
+    columns->words = &change.words;
+    FTK_TRY(client_sql_columns_add(columns));
     FTK_TRY(definitions_add(&change));
     FTK_TRY(texts_add(&change, SQL_DECLARATIONS, SQL_TEXT_DECLARATION));
     FTK_TRY(texts_add(&change, SQL_OBJECTS, SQL_TEXT_OBJECT));
     rc = change_send(&change);
 out:
+    columns->words = NULL;
     client_words_release(&change.words);
     ftk_buffer_release(&change.numbers);
     return rc;
+}
+
+/* A node of an earlier release can still add a column with a default to an empty table. */
+ftk_status
+client_sql_define(struct client_workspace *workspace)
+{
+    struct client_columns columns = {.workspace = workspace};
+    ftk_status rc = change_try(&columns);
+
+    if (!client_sql_columns_met_older_node(&columns, rc))
+        return rc;
+    columns.has_older_node = true;
+    return change_try(&columns);
 }

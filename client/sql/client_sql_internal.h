@@ -231,6 +231,8 @@ ftk_status client_sql_table_register(struct remote_table *table);
 /* The surveys for SQLPAGE: that of `only`, or of all tables if it is NULL. */
 void client_sql_surveys_write(const struct client_sql *sql, const struct remote_table *only,
                               struct ftk_buffer *bytes);
+/* End a statement of SQLPAGE so that it fails once the names of a partitioned table have changed. */
+void client_sql_revision_write(const struct remote_table *table, struct ftk_buffer *text);
 /* Ask all partitions, and append the merged survey as an array of struct sql_survey_node. */
 ftk_status client_sql_survey_fetch(struct client_reading *reading, const char *table, bool thorough,
                                    struct ftk_buffer *nodes);

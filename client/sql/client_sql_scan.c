@@ -654,6 +654,7 @@ stream_open(struct cursor *cursor, uint32_t mask, uint64_t rows_expected)
     client_sql_surveys_write(cursor->sql, table->kind == REMOTE_SCHEMA ? NULL : table,
                              &cursor->surveys);
     request_write(cursor->scan, cursor, mask, &request);
+    client_sql_revision_write(table, request.after);
     if (split->kind != SPLIT_NONE)
         client_sql_append(&cursor->values, &cursor->sql->values);
     else

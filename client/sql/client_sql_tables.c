@@ -6,12 +6,14 @@
  * the records would make.  A client keeps the merged surveys of recent tables, so that a statement
  * for one partition need not ask the others.
  */
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "client/client_internal.h"
 #include "client/sql/client_sql_internal.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
+#include "protocol/partitions/partition_columns.h"
 
 enum { UNKNOWN_RECORDS = 20000 };
 
@@ -386,6 +388,26 @@ flexible_check(const struct remote_table *table, const struct client_partitions 
                     table->name);
 }
 
+/* The columns are cached for the map's schema, so a partition that lags must not give them. */
+static ftk_status
+schema_await(const struct remote_table *table, const struct client_partitions *partitions)
+{
+    struct client_reading *reading = table->sql->reading;
+    static const uint8_t place[8]; /* a node ignores it */
+    const struct ftk_span words[] = {client__text("SQLGUARD"),
+                                     {reading->schema, sizeof(reading->schema)},
+                                     {place, sizeof(place)}};
+    struct client_answers answers;
+    ftk_status rc;
+
+    if (!table->declared || reading->call->shares_snapshot || reading->call->stale)
+        return FTK_OK;
+    rc = client_ask(reading, partitions, words, 3, NULL, &answers);
+    client_answers_release(&answers);
+    reading->call->outdated |= rc == FTK_STATE;
+    return rc;
+}
+
 static ftk_status
 columns_ask(struct remote_table *table)
 {
@@ -400,6 +422,8 @@ columns_ask(struct remote_table *table)
     ftk_status rc;
 
     if (table->is_flexible && (rc = flexible_check(table, &first)) != FTK_OK)
+        return rc;
+    if (partitioned && (rc = schema_await(table, &first)) != FTK_OK)
         return rc;
     rc = client_ask(table->sql->reading, &first, words, 4, NULL, &answers);
     if (rc == FTK_INVALID && !partitioned)
@@ -716,6 +740,16 @@ client_sql_surveys_write(const struct client_sql *sql, const struct remote_table
         partition_span_put(bytes, client__text(table->name));
         partition_span_put(bytes, ftk_buffer_span(&table->survey));
     }
+}
+
+void
+client_sql_revision_write(const struct remote_table *table, struct ftk_buffer *text)
+{
+    uint32_t container = (uint32_t)strtoul(table->guard.numbers[1], NULL, 10);
+
+    if (table->sql->reading->call->map->partitioned && table->kind == REMOTE_RECORDS)
+        ftk_buffer_printf(text, " " PARTITION_REVISION_COMMENT "%" PRIu32 " %" PRIu64 "*/",
+                          container, partition_revision_of(&table->sql->schema, container));
 }
 
 void

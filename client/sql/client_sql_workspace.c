@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "client/client_mirror.h"
-#include "client/sql/client_sql_write_internal.h"
+#include "client/sql/client_sql_columns.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "kiln_frontend.h"
@@ -237,15 +237,6 @@ out:
     return rc;
 }
 
-static kiln_status
-rewrite_note(void *context, kiln_container container)
-{
-    struct client_workspace *workspace = context;
-
-    ftk_buffer_u32(&workspace->emptied, container);
-    return ftk_buffer_status(&workspace->emptied);
-}
-
 /* ---- opening ---- */
 
 static void
@@ -277,7 +268,7 @@ session_open(struct client_workspace *workspace)
     workspace->remote = (struct sql_remote){.context = workspace,
                                             .fetch = client_sql_lookup,
                                             .change = client_sql_change,
-                                            .rewrite = rewrite_note,
+                                            .rewrite = client_sql_require_empty,
                                             .key_next = client_sql_key_next,
                                             .place = client_sql_place,
                                             .survey = survey_take};

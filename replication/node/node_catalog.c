@@ -541,7 +541,8 @@ catalog_support_check(struct node *node, uint32_t version)
 {
     const struct members *members = group_members(node->groups);
     const char *what =
-        version == FRAME_VERSION_ANY
+        version == FRAME_VERSION_COLUMNS ? "renamed, dropped and filled columns in partitions"
+        : version == FRAME_VERSION_ANY
             ? "splits, and global unique indexes, compression and fields of type any in partitions,"
         : version == CATALOG_VERSION_PARTITIONS ? "partitions and zones"
         : version == CATALOG_VERSION_USERS      ? "users"
@@ -570,6 +571,12 @@ ftk_status
 node_any_fields_check(struct node *node)
 {
     return catalog_support_check(node, FRAME_VERSION_ANY);
+}
+
+ftk_status
+node_columns_check(struct node *node)
+{
+    return catalog_support_check(node, FRAME_VERSION_COLUMNS);
 }
 
 bool

@@ -32,6 +32,7 @@ ftk_status node_schema_swap(struct node *node, uint32_t id, uint64_t version,
 /* May a schema have a field of type any?  errors: FTK_VERSION (a member is too old), FTK_INUSE (one
  * has not responded). */
 ftk_status node_any_fields_check(struct node *node);
+ftk_status node_columns_check(struct node *node); /* likewise for partition_columns.h */
 
 /* A member that this node knows to run an earlier release; 0: none. */
 uint32_t node_older_member(const struct node *node);

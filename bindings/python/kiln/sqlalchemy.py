@@ -19,6 +19,7 @@ from ._secret import Secret
 
 # SQLAlchemy ignores unknown parameters, so those of SQLCipher would leave a database in plain.
 _SECRET_NAME = re.compile(r"(hex|text)?(re)?key|pass(phrase|word)|secret|.*kdf_iter|cipher.*", re.I)
+_ALEMBIC_STEP = re.compile(r"UPDATE (\S+) SET version_num=('[^']*') (WHERE \S+ = '[^']*')")
 
 
 class KilnDialect(SQLiteDialect_pysqlite):
@@ -85,6 +86,27 @@ class KilnDialect(SQLiteDialect_pysqlite):
             connection._skips_functions = False
 
         return connect
+
+    def do_execute(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
+        """Alembic updates the key of its version table, which partitions refuse because the row
+        would get another rowid.  Alembic does not use that, so the row is replaced instead."""
+        try:
+            cursor.execute(statement, parameters)
+        except _dbapi.NotSupportedError:
+            if context is None or (step := _ALEMBIC_STEP.fullmatch(statement)) is None:
+                raise
+            table, version, where = step.groups()
+            other = context.root_connection.connection.cursor()
+            other.execute("SAVEPOINT kiln_step")
+            try:
+                other.execute(f"INSERT INTO {table} SELECT {version} FROM {table} {where}")
+                cursor.execute(f"DELETE FROM {table} {where}")
+            except _dbapi.Error:
+                other.execute("ROLLBACK TO kiln_step")
+                raise
+            finally:
+                other.execute("RELEASE kiln_step")
+                other.close()
 
     def set_isolation_level(self, connection: Any, level: str) -> None:
         """READ UNCOMMITTED is accepted and runs as SERIALIZABLE, as it does on a SQLite file."""

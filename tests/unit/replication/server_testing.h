@@ -85,6 +85,13 @@ node_any_fields_check(struct node *node)
 }
 
 ftk_status
+node_columns_check(struct node *node)
+{
+    (void)node;
+    return FTK_OK;
+}
+
+ftk_status
 node_change(struct node *node, const struct node_change *change, uint32_t *id_out)
 {
     node->change = *change;

@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* protocol/partitions/partition_columns.c -- see partition_columns.h. */
+#include "protocol/partitions/partition_columns.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#define PREFIX "ocolumn/"
+
+struct ftk_span
+partition_columns_key(enum partition_columns_kind kind, uint32_t number,
+                      char key[PARTITION_COLUMNS_KEY_BYTES])
+{
+    int size = snprintf(key, PARTITION_COLUMNS_KEY_BYTES, PREFIX "%s/%" PRIu32,
+                        kind == PARTITION_FILL ? "fill" : "table", number);
+
+    FTK_ASSERT(size > 0 && size < PARTITION_COLUMNS_KEY_BYTES);
+    return (struct ftk_span){(const uint8_t *)key, (size_t)size};
+}
+
+bool
+partition_columns_is_key(struct ftk_span key)
+{
+    return key.size >= strlen(PREFIX) && memcmp(key.bytes, PREFIX, strlen(PREFIX)) == 0;
+}
+
+bool
+partition_columns_any(const struct partition_schema *schema)
+{
+    for (uint32_t i = 0; i < schema->text_count; i++)
+        if (partition_columns_is_key(schema->texts[i].key))
+            return true;
+    return false;
+}
+
+static struct ftk_span
+value_of(const struct partition_schema *schema, enum partition_columns_kind kind, uint32_t number)
+{
+    char bytes[PARTITION_COLUMNS_KEY_BYTES];
+    const struct ftk_span key = partition_columns_key(kind, number, bytes);
+
+    for (uint32_t i = 0; i < schema->text_count; i++) {
+        const struct partition_text *text = &schema->texts[i];
+
+        if (text->key.size == key.size && memcmp(text->key.bytes, key.bytes, key.size) == 0)
+            return text->value;
+    }
+    return (struct ftk_span){0};
+}
+
+struct ftk_span
+partition_fill_of(const struct partition_schema *schema, uint32_t field)
+{
+    return value_of(schema, PARTITION_FILL, field);
+}
+
+uint64_t
+partition_revision_of(const struct partition_schema *schema, uint32_t container)
+{
+    const struct ftk_span value = value_of(schema, PARTITION_REVISION, container);
+
+    return value.size == sizeof(uint64_t) ? ftk_get_le64(value.bytes) : 0;
+}

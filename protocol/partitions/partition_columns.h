@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * protocol/partitions/partition_columns.h -- what a partitioned database's schema remembers of
+ * ALTER TABLE.  Bytes: docs/reference/wire.md.
+ *
+ * - A column's *fill* is the value that it got in the rows which existed when it was added.
+ * - A table's *revision* is that of the last schema change which renamed the table, or renamed or
+ *   dropped one of its columns.
+ *
+ * Both are texts of the schema, of a kind that SQL ignores.  So a client that does not know them
+ * still reads the schema, and sees from its stamp that it has changed.
+ */
+#ifndef PROTOCOL_PARTITION_COLUMNS_H
+#define PROTOCOL_PARTITION_COLUMNS_H
+
+#include "protocol/partitions/partition_schema.h"
+
+enum { PARTITION_COLUMNS_KEY_BYTES = 32 };
+enum partition_columns_kind { PARTITION_FILL, PARTITION_REVISION };
+
+/* It ends a statement of SQLPAGE, with a container's id and the revision that the client knows. */
+#define PARTITION_REVISION_COMMENT "/*table "
+
+/* The key of a fill, by the field's number; or of a revision, by the container's id. */
+struct ftk_span partition_columns_key(enum partition_columns_kind kind, uint32_t number,
+                                      char key[PARTITION_COLUMNS_KEY_BYTES]);
+bool partition_columns_is_key(struct ftk_span key);
+/* Has the schema any fill or revision?  Only nodes of this release can apply it then. */
+bool partition_columns_any(const struct partition_schema *schema);
+
+/* A record, as SQLREAD returns one.  It is empty if the field has no fill. */
+struct ftk_span partition_fill_of(const struct partition_schema *schema, uint32_t field);
+/* 0: the table has none. */
+uint64_t partition_revision_of(const struct partition_schema *schema, uint32_t container);
+
+#endif
