@@ -123,10 +123,10 @@ input_map(struct server_shell *shell, struct ftk_span *values_out)
     if (fstat(fileno(stream), &status) != 0 ||
         (status.st_size > 0 && (bytes = mmap(NULL, (size_t)status.st_size, PROT_READ, MAP_PRIVATE,
                                              fileno(stream), 0)) == MAP_FAILED))
-        return FTK_FAIL(FTK_NOMEM, "the node cannot read the parameters: %s", strerror(errno));
+        FTK_TRY(FTK_FAIL(FTK_NOMEM, "the node cannot read the parameters: %s", strerror(errno)));
     if (S_ISSOCK(status.st_mode))
-        return FTK_FAIL(FTK_TOOBIG, "an encrypted node accepts up to %u MiB of parameters",
-                        KILND_INPUT_MEMORY_MAX >> 20);
+        FTK_TRY(FTK_FAIL(FTK_TOOBIG, "an encrypted node accepts up to %u MiB of parameters",
+                         KILND_INPUT_MEMORY_MAX >> 20));
     *values_out = (struct ftk_span){bytes, (size_t)status.st_size};
 out:
     return rc;

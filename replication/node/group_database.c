@@ -86,7 +86,7 @@ node_commits_expect(struct node *node, uint32_t id, bool expects)
     struct group *group = group_find(node, id);
 
     FTK_ASSERT(group != NULL && group_is_database(group));
-    group->database.expects_ms = expects ? node->now_ms + 2 * GATHER_MS : 0;
+    group->database.expects_ms = expects ? node->now_ms + UINT64_C(2) * GATHER_MS : 0;
 }
 
 /* Transactions that span requests commit one by one, and too far apart to meet at the log. */

@@ -30,7 +30,7 @@ _REQUEST_BYTES = 400 << 10  # of the values that executemany() sends at once
 _COMMIT_SETS_MIN = 4  # for fewer, a transaction around them saves no time
 _VALUES_BYTES_MAX, _TEXT_BYTES_MAX = 16 << 20, 1 << 20  # of kiln_client_session_sql
 _DML = frozenset(("INSERT", "UPDATE", "DELETE", "REPLACE"))
-_LISTS = (type(iter([])), type(iter(())))  # iterators that cannot depend on the database
+_LISTS: tuple[type, ...] = (type(iter([])), type(iter(())))  # they cannot read the database
 # A transaction that is lost with one of these would fail again.
 _NOT_PASSING = (c.KILN_CANCELED, c.KILN_INVALID, c.KILN_NOMEM, c.KILN_NOSPACE, c.KILN_TOOBIG)
 _PARAMETERS_MAX = 250_000  # as in SQLite
@@ -193,6 +193,7 @@ class RemoteSession:
             # The library's own refusal would end the transaction.
             raise failure(c.KILN_TOOBIG, "the statement is too large for a node, which takes 1 MiB "
                                          "of SQL and 16 MiB of parameters")
+        result: Any
         with self._lock:
             try:
                 if self._is_lost:

@@ -169,8 +169,8 @@ def other_input_returns_to_the_loop(server=None):
         client.socket.sendall(count[cut:])
         assert result(client)[b"rows"] == [[1]]
     client.socket.sendall(count + b"PING\r\n" + count)
-    assert [result(client)[b"rows"], client.read(), result(client)[b"rows"]] == [[[1]], "PONG",
-                                                                                [[1]]]
+    replies = result(client)[b"rows"], client.read(), result(client)[b"rows"]
+    assert replies == ([[1]], "PONG", [[1]])
     for command, reply in (((*words(name, "")[:3], "x", 0, 0, "", ""), "-INVALID"),
                            (words(other, "DELETE FROM t"), "another database"),
                            (("ECHO", "x"), "x"), (("KILN.SHELL", "MORE"), "no command")):
