@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "engine/open/passing.h"
 #include "ftk/datetime.h"
 #include "ftk/descriptor.h"
 #include "ftk/interrupt.h"
@@ -258,6 +259,7 @@ backup_options(const struct utils_call *call, kiln_backup_options *options, kiln
 static bool
 archive_sample(const struct utils_call *call, kiln_db *db, struct utils_sample *sample)
 {
+    struct ftk_file *notice;
     kiln_db *reader = NULL;
     kiln_status status;
 
@@ -267,12 +269,14 @@ archive_sample(const struct utils_call *call, kiln_db *db, struct utils_sample *
         return false;
     if (sample->stat.rfl_disk_bytes != 0) /* `db` has the log */
         return true;
+    notice = passing_announce(call->arguments[0]);
     status = utils_open_at_once(call, KILN_OPEN_READONLY, &reader);
-    if (status == KILN_INUSE)
-        return utils_sample_take(call, sample) == KILN_OK && sample->report.alive;
     if (status == KILN_OK)
         status = kiln_report_get(reader, &sample->report, &sample->stat);
     (void)kiln_close(reader); /* it has written nothing */
+    ftk_file_close(notice);
+    if (status == KILN_INUSE)
+        return utils_sample_take(call, sample) == KILN_OK && sample->report.alive;
     return status == KILN_OK;
 }
 

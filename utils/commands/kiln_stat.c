@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "engine/open/passing.h"
 #include "ftk/status.h"
 #include "ftk/text.h"
 #include "utils/base/kiln_beside.h"
@@ -294,6 +295,17 @@ sample_by_open(const struct utils_call *call, uint32_t flags, struct utils_sampl
     return status;
 }
 
+/* Only an open without KILN_SHARED has the figures of the log. */
+static kiln_status
+sample_alone(const struct utils_call *call, struct utils_sample *sample)
+{
+    struct ftk_file *notice = passing_announce(call->arguments[0]);
+    const kiln_status status = sample_by_open(call, KILN_OPEN_READONLY, sample);
+
+    ftk_file_close(notice);
+    return status;
+}
+
 /* The database is in use: by guests whose owner has gone, or by an owner without a monitor. */
 static kiln_status
 sample_without_page(const struct utils_call *call, struct utils_sample *sample)
@@ -339,7 +351,7 @@ stat_database(const struct utils_call *call)
     struct sheet sheet;
     kiln_status status = call->shell != NULL && call->shell->writable
                              ? sample_of_shell(call, &sample)
-                             : sample_by_open(call, KILN_OPEN_READONLY, &sample);
+                             : sample_alone(call, &sample);
     bool of_owner = false;
 
     if (status == KILN_INUSE) {

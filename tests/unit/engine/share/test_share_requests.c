@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/share/test_share_requests.c -- a request meets an owner's close or stop. */
+/* tests/unit/engine/share/test_share_requests.c -- commands meet processes that come and go. */
+#include "engine/open/passing.h"
 #include "kiln_monitor.h"
 #include "tests/unit/engine/share/share_testing.h"
 
@@ -65,5 +66,27 @@ a_timeout_names_the_stopped_owner(void)
     child_kill(child);
 }
 
+/* The open of kiln stat.  An open that is refused gives up within 20 ms. */
+static void
+a_writer_waits_for_a_passing_reader(void)
+{
+    struct ftk_file *notice;
+    kiln_db *db, *reader;
+    struct job job;
+
+    case_begin();
+    MUST(kiln_close(open_owner()));
+    notice = passing_announce(path);
+    reader = open_with(KILN_OPEN_READONLY);
+    db = open_guest(0);
+    job_start(&job, db, 1, 1, 8);
+    usleep(200000);
+    MUST(kiln_close(reader));
+    ftk_file_close(notice);
+    CHECK_EQ(job_join(&job), KILN_OK);
+    MUST(kiln_close(db));
+    files_check(1, 1);
+}
+
 TEST_MAIN("share_requests", TEST(a_compaction_outlasts_the_close_of_a_shared_owner),
-          TEST(a_timeout_names_the_stopped_owner))
+          TEST(a_timeout_names_the_stopped_owner), TEST(a_writer_waits_for_a_passing_reader))
