@@ -16,9 +16,9 @@ ftk_status rfl_peek_open(struct ftk_dir *dir, const uint8_t identity[16], struct
 void rfl_peek_close(struct rfl_log *log); /* NULL is fine */
 
 /*
- * For an owner that knows that it closed the log at lsn_start.  Returns true if a read-only rfl_open
- * would succeed, and find no record of the owner from there on.  If a close record and blank bytes
- * end the log, the rest of the segment is not read.  rfl_open.c defines it.
+ * For an owner that closed the log at lsn_start.  Returns true if a read-only rfl_open would
+ * succeed, and find no record of the owner from there on.  If a close record and blank bytes end
+ * the log, the rest of the segment is not read.  rfl_open.c defines it.
  */
 bool rfl_peek_is_empty(const struct rfl_options *options, uint64_t lsn_start);
 
