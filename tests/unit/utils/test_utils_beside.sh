@@ -50,6 +50,7 @@ exec 9<>pipe
 owner=$!
 trap 'kill -9 $owner 2>/dev/null' EXIT
 soon test -s db/data.kdb.status
+before_ms=$(date +%s%3N)
 commit one 1
 
 run 0 stat db
@@ -67,7 +68,8 @@ run 0 dump db c
 says out.txt one
 lacks err.txt .
 run 0 dump db c --stale # none of those has needed a checkpoint
-lacks out.txt one
+# An owner that has been idle for half a second writes one by itself.
+[ $(($(date +%s%3N) - before_ms)) -ge 450 ] || lacks out.txt one
 commit two 2
 run 0 list db
 says out.txt '^3'
