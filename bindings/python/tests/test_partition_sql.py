@@ -301,6 +301,35 @@ class PartitionSql(Case):
                 self.assertFalse(ours.in_transaction)
                 self.assertEqual(self.rows("SELECT count(*) FROM log"), [(int(not conflicts),)])
 
+    def test_outdated_reads_give_a_conflict_and_no_false_violation(self):
+        """The statements violate nothing in the state that the transaction has begun to read."""
+        self.client.sql(SCHEMA)
+        ours = self.connect()
+        ours.execute("PRAGMA foreign_keys = ON")
+        for change, statements in [
+            ("INSERT INTO users(id) VALUES (6)",
+             ["SELECT * FROM users WHERE id = 6", "INSERT INTO users(id) VALUES (6)"]),
+            ("DELETE FROM users WHERE id = 5", ["INSERT INTO orders(who) VALUES (5)"]),
+            ("UPDATE stock SET n = 0 WHERE sku = 'tea'",
+             ["UPDATE stock SET n = n - 5 WHERE sku = 'tea'"]),
+            ("DELETE FROM stock WHERE sku = 'tea'",
+             ["INSERT INTO orders(who, sku) VALUES (1, 'tea')", "COMMIT"]),
+        ]:
+            with self.subTest(change=change):
+                self.client.sql("DELETE FROM users; DELETE FROM stock;"
+                                "INSERT INTO users(id, age) VALUES (1, 5), (5, 0);"
+                                "INSERT INTO stock(sku, n) VALUES ('tea', 5)")
+                ours.execute("BEGIN")
+                self.assertEqual(ours.execute("SELECT age FROM users WHERE id = 1").fetchall(),
+                                 [(5,)])
+                self.client.sql(f"UPDATE users SET age = 6 WHERE id = 1; {change}")
+                try:
+                    with self.assertRaisesRegex(sqlite3.OperationalError, "conflicts with another"):
+                        for text in statements:
+                            ours.execute(text)
+                finally:
+                    ours.rollback()
+
     def test_concurrent_transfers_keep_the_total(self):
         self.client.sql("CREATE TABLE accounts(id INTEGER PRIMARY KEY, n INTEGER CHECK (n >= 0));"
                         "CREATE TABLE moves(a INTEGER CONSTRAINT partition_key NOT NULL, "
