@@ -362,8 +362,12 @@ guest_enter(kiln_db *handle, bool nowait, kiln_db **db_out)
     struct view *view;
 
     *db_out = NULL;
-    if (FTK_UNLIKELY(has_doubt(guest)) && !nowait && guest_doubt_resolve(guest) != FTK_OK)
-        return FTK_CANCELED;
+    if (FTK_UNLIKELY(has_doubt(guest)) && !nowait) {
+        const ftk_status rc = guest_doubt_resolve(guest);
+
+        if (rc != FTK_OK)
+            return rc;
+    }
     *db_out = ownership_read_begin(guest);
     if (*db_out != NULL)
         return FTK_OK;
