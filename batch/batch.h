@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * batch/batch.h -- a batch: operations on the records of one database that run as one
- * transaction.  The operations are listed in docs/reference/commands.md.  A batch runs on any thread and on
- * any database.
+ * transaction.  The operations are listed in docs/reference/commands.md.  A batch runs on any
+ * thread and on any database.
  */
 #ifndef REPLICATION_BATCH_H
 #define REPLICATION_BATCH_H

@@ -448,7 +448,7 @@ batch__holder_run(struct batch_step *step)
     if ((rc = kiln_coll_open(step->txn, BATCH_CLAIMS, 0, &coll)) != FTK_NOTFOUND)
         FTK_TRY(rc != FTK_OK ? rc : holder_read(step, coll, &claim, &id));
     if (checks && (!knows || id != 0))
-        return FTK_FAIL(FTK_CONFLICT, "a record has taken the unique value");
+        FTK_TRY(FTK_FAIL(FTK_CONFLICT, "a record has taken the unique value"));
     if (checks)
         resp_status(step->out, "OK");
     else if (knows && !step->batch->has_older_member)

@@ -6,9 +6,9 @@
  * give the same result.  With a *journal*, it examines only the records that were written since.
  *
  * A journal is in the memory of a partition's leader, and lasts for one term.  It *covers* the
- * commits after one sequence number, without a gap.  A commit that it has not seen, such as a schema
- * change, empties it.  A read that it does not cover is checked by a second scan, so the loss of a
- * journal costs only time.
+ * commits after one sequence number, without a gap.  A commit that it has not seen, such as a
+ * schema change, empties it.  A read that it does not cover is checked by a second scan, so the
+ * loss of a journal costs only time.
  *
  * Any thread may call these functions.
  */

@@ -5,6 +5,7 @@
  * In a page, a query with groups returns *partial groups*.  They are in the order of the group
  * keys, and have the selected columns and the keys of the order as binary values.
  */
+#include <inttypes.h>
 #include <jansson.h>
 #include <string.h>
 
@@ -330,15 +331,32 @@ out:
     return rc;
 }
 
+static uint64_t
+time_limit_ms(const struct batch *batch)
+{
+    const size_t prefix_size = strlen(BATCH_SQL_WITHIN);
+    struct ftk_span text;
+    uint64_t ms = 0;
+
+    if (batch == NULL || !batch->is_sql || (text = batch->arguments[0]).size < prefix_size ||
+        memcmp(text.bytes, BATCH_SQL_WITHIN, prefix_size) != 0)
+        return TIME_MS_MAX;
+    for (size_t at = prefix_size;
+         at < text.size && text.bytes[at] >= '0' && text.bytes[at] <= '9' && ms <= UINT32_MAX; at++)
+        ms = 10 * ms + (text.bytes[at] - '0');
+    return ms;
+}
+
 ftk_status
 batch__time_check(struct batch_step *step)
 {
     if (step->stop.deadline_ms != 0) /* the caller's timeout replaces a node's limit */
         return batch__stop_check(step);
     if (step->deadline_ns == 0)
-        step->deadline_ns = ftk_clock_ns() + TIME_MS_MAX * UINT64_C(1000000);
+        step->deadline_ns = ftk_clock_ns() + time_limit_ms(step->batch) * UINT64_C(1000000);
     if (ftk_clock_ns() >= step->deadline_ns)
-        return FTK_FAIL(FTK_TIMEOUT, "the request exceeds the time limit of %d ms", TIME_MS_MAX);
+        return FTK_FAIL(FTK_TIMEOUT, "the request exceeds the time limit of %" PRIu64 " ms",
+                        time_limit_ms(step->batch));
     return batch__stop_check(step);
 }
 

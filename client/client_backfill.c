@@ -16,7 +16,7 @@
 #include "protocol/partitions/partition_claim.h"
 
 /* A round should end within the ten seconds after which the partitions undo the change, also if one
- * is down.  But it may just be slow, so each timeout gives the steps of the next round more time. */
+ * is down.  But it may just be slow, so each timeout gives the next round more time. */
 enum { FETCH_MS = 2000, SEND_MS = 7000, MORE_MS = 1000, LOOK_MS = 20 };
 
 struct backfill {

@@ -137,6 +137,37 @@ whole_send(struct run *run, enum client_command command, uint32_t partition, kil
     return rc;
 }
 
+/*
+ * Send SQL as one request.  If that exceeds the node's own time limit, it has had no effect, and is
+ * sent again with the call's.  So short statements reach older nodes unchanged.  A read of a whole
+ * database is left to its cursor, which then takes pages.
+ */
+static ftk_status
+sql_send(struct run *run, uint32_t partition, kiln_reply **reply_out)
+{
+    const struct ftk_span *given = run->words;
+    ftk_status rc = whole_send(run, CLIENT_SQL, partition, reply_out);
+    const uint64_t now_ms = client__now_ms();
+    struct ftk_buffer text = {0};
+    struct ftk_span *words = NULL;
+
+    if ((!run->writes && !run->call->map->partitioned) || client__is_local(run->call->client) ||
+        !client_request_expired(run->call, rc) || run->call->client->interrupted)
+        return rc;
+    ftk_buffer_printf(&text, BATCH_SQL_WITHIN "%" PRIu64 "*/", run->call->deadline_ms - now_ms);
+    ftk_buffer_add(&text, given[0].bytes, given[0].size);
+    FTK_TRY(ftk_buffer_status(&text));
+    FTK_TRY(FTK_NEW_ARRAY(&words, run->count));
+    run->words = memcpy(words, given, run->count * sizeof(*words));
+    words[0] = ftk_buffer_span(&text);
+    rc = whole_send(run, CLIENT_SQL, partition, reply_out);
+out:
+    run->words = given;
+    ftk_free(words);
+    ftk_buffer_release(&text);
+    return rc;
+}
+
 static ftk_status
 schema_change(struct run *run, kiln_reply **reply_out)
 {
@@ -314,7 +345,7 @@ static ftk_status
 round_run(struct run *run, kiln_reply **reply_out)
 {
     const struct partition_map *map = run->call->map;
-    enum client_command command = run->mode == CLIENT_RUN_SQL ? CLIENT_SQL : CLIENT_TXN;
+    const uint32_t only = map->partitioned ? run->pinned : 0;
     ftk_status rc;
 
     run->divider.view = client__view(run->call);
@@ -322,14 +353,15 @@ round_run(struct run *run, kiln_reply **reply_out)
     run->doubts_map = true; /* until a node has answered */
     if (run->pinned != PARTITION_NONE && run->pinned >= map->partition_count)
         return FTK_FAIL(FTK_INVALID, "there is no partition %" PRIu32, run->pinned);
-    if (!map->partitioned || run->pinned != PARTITION_NONE)
-        return whole_send(run, command, map->partitioned ? run->pinned : 0, reply_out);
+    if (only != PARTITION_NONE)
+        return run->mode == CLIENT_RUN_SQL ? sql_send(run, only, reply_out)
+                                           : whole_send(run, CLIENT_TXN, only, reply_out);
     if (run->mode == CLIENT_RUN_SQL)
         return sql_route(run, reply_out);
     if (run->scopes[BATCH_BY_SCHEMA] > 0)
         return schema_change(run, reply_out);
     if (map->partition_count == 1)
-        return whole_send(run, command, 0, reply_out);
+        return whole_send(run, CLIENT_TXN, 0, reply_out);
     if (run->mode == CLIENT_RUN_TRANSACT || run->scopes[BATCH_BY_OTHERS] > 0)
         return transaction_run(run, reply_out);
     rc = client__split(run->call, run->words, run->count, run->divider.lenient, reply_out,

@@ -257,7 +257,7 @@ KILN_API kiln_status kiln_client_sql(kiln_client *client, const char *text,
  * of a cluster only with KILN_CLIENT_SNAPSHOT.  docs/reference/sql.md says what a long result sees.
  *
  * The open reads the first page, so it returns most errors.  A text that writes, or a call with
- * KILN_CLIENT_PARTITION, is one request: it may return 8 MiB, and take 5 seconds on a node.
+ * KILN_CLIENT_PARTITION, is one request: it may return 8 MiB, and take the call's timeout.
  *
  * With KILN_CLIENT_WRITE the statement may write, and has committed when the call returns.  A text
  * without parameters may then have several statements.  They are one transaction, and the rows are

@@ -48,3 +48,6 @@ uninstall: uninstall-client
 uninstall-client:
 	rm -f $(foreach file,libkiln-client.a libkiln-client.so $(CLIENT_SONAME) \
 	    $(notdir $(CLIENT_SHARED)) pkgconfig/kiln-client.pc,'$(DESTDIR)$(LIBDIR)/$(file)')
+
+# This simulation also runs the real client (SIM_WRAPS in test.mk).
+$(BUILD)/tests/sim/test_cluster_growth_seeds: TEST_LDFLAGS := $(SIM_WRAPS:%=-Wl,--wrap=%)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* protocol/operations.h -- the operations of a batch, for clients and nodes.  docs/reference/commands.md
- * describes them. */
+/* protocol/operations.h -- the operations of a batch, for clients and nodes.
+ * docs/reference/commands.md describes them. */
 #ifndef PROTOCOL_OPERATIONS_H
 #define PROTOCOL_OPERATIONS_H
 
@@ -28,6 +28,9 @@ enum { /* batch_operation.flags */
        BATCH_REMOVES = BATCH_WRITES | BATCH_FREES,
        BATCH_RECORD = BATCH_CONTAINER | BATCH_ID,
 };
+
+/* The text of KILN.SQL may begin with this comment, which has its time limit in milliseconds. */
+#define BATCH_SQL_WITHIN "/*within "
 
 enum { BATCH_ARITY_MAX = 6 };
 

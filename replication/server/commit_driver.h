@@ -6,9 +6,9 @@
  * A partition's leader looks at its parts at the start of its term, and while clients prepare any.
  * It asks the home about each that is older than two seconds, until that part is gone.
  * The home ignores such a question for two seconds after the part's client has *renewed* it.
- * A leader also keeps the parts that clients have reported as committed, until a run of batches takes
- * them along, a reader arrives, or 20 ms have passed.  A change of leader loses those reports, so
- * the new leader asks about the parts that it finds after only 100 ms.
+ * A leader also keeps the parts that clients have reported as committed, until a run of batches
+ * takes them along, a reader arrives, or 20 ms have passed.  A change of leader loses those
+ * reports, so the new leader asks about the parts that it finds after only 100 ms.
  * All calls are made on the node's loop.
  */
 #ifndef REPLICATION_COMMIT_DRIVER_H

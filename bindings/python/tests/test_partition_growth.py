@@ -104,7 +104,8 @@ class Growth(Case):
                                  ("email = '3@X' COLLATE NOCASE", 1), ("a = 3.0 AND b = x'01'", 1),
                                  ("a = '3' AND b = x'01'", 1), ("email IN ('1@x', '2@x', '')", 2),
                                  ("email = '1@x' OR login = '2@x'", 2), ("email = NULL", 0),
-                                 ("login = '3@X' COLLATE BINARY", 0), ("email = '1@x' AND n = 0", 0)]:
+                                 ("login = '3@X' COLLATE BINARY", 0),
+                                 ("email = '1@x' AND n = 0", 0)]:
             with self.subTest(condition):
                 self.assertEqual(self.rows(f"SELECT count(*) FROM people WHERE {condition}"),
                                  [(count,)])
@@ -205,6 +206,12 @@ class Growth(Case):
                                *map(str, range(1, 25))], capture_output=True, timeout=120)
         self.assertEqual((done.stderr, len(done.stdout.splitlines())), (b"", 24))
         self.assertEqual(self.client.sql("DELETE FROM t WHERE late = 0").changes, 24)
+
+    def test_a_statement_may_bring_its_own_time_limit(self):
+        self.create(1)
+        self.assertIn("time limit of 30 ms", self.ask(
+            "KILN.SQL", "shop.0", "/*within 30*/" + NUMBERS + "SELECT count(*) FROM c",
+            "INT", 1, "INT", -1))
 
     def test_an_owner_takes_more_claims_than_a_batch_has_bytes(self):
         self.create(2)

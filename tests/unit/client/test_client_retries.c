@@ -355,6 +355,22 @@ large_reply_is_requested_without_an_id(void)
     end();
 }
 
+static void
+slow_statement_gets_the_time_of_its_call(void)
+{
+    const kiln_client_call call = {.size = sizeof(call), .flags = KILN_CLIENT_PARTITION};
+
+    begin();
+    mock.probes[0] = ONE;
+    SCRIPT(0, "-TIMEOUT the request exceeds the time limit\r\n", "*0\r\n");
+    ftk_mutex_unlock(&mock.mutex);
+    CHECK_OK(kiln_client_sql(client, "DELETE FROM person", NULL, 0, &call, NULL));
+    ftk_mutex_lock(&mock.mutex);
+    CHECK(mock.count == 2 && strstr(mock.log[0], "within") == NULL);
+    CHECK_HAS(mock.log[1], " /*within ");
+    end();
+}
+
 /* Older nodes do not shorten a page themselves. */
 static void
 large_page_is_requested_with_fewer_rows(void)
@@ -796,7 +812,8 @@ TEST_MAIN("client_retries", TEST(redirect_is_followed_and_remembered),
           TEST(lost_write_is_repeated_with_its_id),
           TEST(error_after_a_loss_is_confirmed_by_a_fence),
           TEST(timeout_says_whether_a_write_may_have_run),
-          TEST(large_reply_is_requested_without_an_id), TEST(only_newer_maps_are_taken),
+          TEST(large_reply_is_requested_without_an_id),
+          TEST(slow_statement_gets_the_time_of_its_call), TEST(only_newer_maps_are_taken),
           TEST(large_page_is_requested_with_fewer_rows), TEST(map_of_a_rebuilt_cluster_is_taken),
           TEST(stale_read_passes_silent_and_closed_copies), TEST(split_batch_reports_each_part),
           TEST(missing_fields_are_defined), TEST(only_a_write_without_effect_is_deferred),
