@@ -210,7 +210,7 @@ bool node_submit(struct node *node, struct node_request *request);
 bool node_is_full(const struct node *node, uint32_t group);
 
 /* Whether several transactions are queued for the writer lock of this database.  While they are,
- * its commits wait a few milliseconds to share one entry.  `true` expires as soon. */
+ * its commits wait a few milliseconds to share one entry.  `true` lasts a second. */
 void node_commits_expect(struct node *node, uint32_t group, bool expects);
 
 /* The groups have equal ranges of the hash slots, in their order. */

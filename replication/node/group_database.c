@@ -16,6 +16,7 @@ enum {
     ENTRY_AIM = 256u << 10,
     LOOP_ENTRIES_MAX = 64,
     GATHER_MS = 10,          /* that a commit waits for those that are expected */
+    EXPECT_MS = 1000,        /* that they stay expected, unless the host says so again */
     APPLY_MS = 4,            /* between the apply jobs of a follower, unless they are large */
     PARTITION_APPLY_MS = 20, /* ... of a partition, which gets only a part of the writes */
     TELL_MS = 2, /* without a further entry, after which followers are sent the commit index */
@@ -86,7 +87,7 @@ node_commits_expect(struct node *node, uint32_t id, bool expects)
     struct group *group = group_find(node, id);
 
     FTK_ASSERT(group != NULL && group_is_database(group));
-    group->database.expects_ms = expects ? node->now_ms + UINT64_C(2) * GATHER_MS : 0;
+    group->database.expects_ms = expects ? node->now_ms + EXPECT_MS : 0;
 }
 
 /* Transactions that span requests commit one by one, and too far apart to meet at the log. */
