@@ -162,7 +162,7 @@ client_sql_lookup(void *context, kiln_container id, const struct sql_filter *fil
     const uint32_t trips_max = workspace->txn.has_prefetched ? LATER_TRIPS_MAX : TRIPS_MAX;
     const bool notes =
         trial->is_allowed && trial->trips >= trips_max && trial->noted.size < NOTED_BYTES_MAX;
-    const size_t reads = workspace->reads.size;
+    const size_t reads = workspace->reads.size, rows = workspace->rows.size;
     ftk_status rc;
 
     if ((notes || workspace->txn.has_prefetched) && container != NULL &&
@@ -178,6 +178,11 @@ client_sql_lookup(void *context, kiln_container id, const struct sql_filter *fil
         }
     }
     rc = client_sql_fetch(workspace, id, filter, need);
+    if (workspace->txn.queries && workspace->kept.reservations.covers_reads &&
+        workspace->rows.size == rows + sizeof(struct workspace_row))
+        client_sql_reservation_want(
+            workspace, id,
+            ((const struct workspace_row *)(void *)(workspace->rows.bytes + rows))->id);
     if (trial->is_allowed && workspace->reads.size > reads && ++trial->trips == trips_max)
         trial->is_allowed = !may_end_transaction(workspace);
     return rc;

@@ -40,6 +40,7 @@ transaction_end(struct client_sql_session *session)
     client_workspace_end(session->workspace);
     session->workspace->kept.reservations.count = 0; /* any that remain will expire */
     session->workspace->kept.reservations.transaction++;
+    session->workspace->kept.reservations.covers_reads = false;
     session->in_txn = session->by_savepoint = false;
     ftk_buffer_release(&session->history.statements);
     ftk_buffer_release(&session->savepoints);
@@ -342,6 +343,7 @@ control_run(struct client_sql_session *session, kiln_sql_kind kind)
     client_sql_reservations_release(session->workspace, false);
     transaction_end(session);
     session->in_txn = kind == KILN_SQL_BEGIN;
+    session->workspace->kept.reservations.covers_reads = session->in_txn && locks;
     return FTK_OK;
 }
 

@@ -132,6 +132,7 @@ client_sql_execute(struct client_workspace *workspace, struct ftk_span text,
     if (statement == NULL)
         goto out;
     txn->defines = (is_pragma || sql_token_defines(first)) && kiln_sql_writes(statement);
+    txn->queries = !kiln_sql_writes(statement);
     txn->drops = sql_token_is(first, "DROP");
     if (txn->defines) {
         FTK_TRY(client_sql_may_define(workspace));

@@ -65,6 +65,7 @@ struct workspace_reserved {
 struct workspace_reservations {
     uint64_t session, transaction; /* a random number, or 0 at first; a counter */
     uint64_t refused_ms;           /* none is requested until then */
+    bool covers_reads;             /* BEGIN IMMEDIATE: a query reserves single rows too */
     uint32_t count;
     struct workspace_reserved rows[WORKSPACE_RESERVED_MAX];
 };
@@ -104,11 +105,12 @@ struct workspace_txn {
     bool defines;     /* the running statement may change the schema */
     bool drops;       /* it is a DROP */
     bool has_defined; /* one has changed the schema */
+    bool queries;     /* the running statement only reads */
     bool has_prefetched;
     bool has_old_schema; /* that has caused a conflict, so no replay is tried */
     size_t keys_used;    /* bytes of kept.keys */
     uint32_t wanted_count;
-    struct workspace_reserved wanted[WORKSPACE_WANTED_MAX]; /* the last statement's new changes */
+    struct workspace_reserved wanted[WORKSPACE_WANTED_MAX]; /* by the last statement */
 };
 
 /* A private database in memory, with the schema of a partitioned one and the records that one
@@ -206,7 +208,7 @@ ftk_status client_sql_prefetching(struct client_workspace *workspace, struct ftk
 
 /* ---- client_sql_reserve.c ---- */
 
-/* The running statement changes this record, and no earlier one has. */
+/* The running statement is the first to change this record, or has fetched it to do so later. */
 void client_sql_reservation_want(struct client_workspace *workspace, kiln_container container,
                                  uint64_t id);
 /* Wait for the last statement's rows.  Returns true if one has changed since it was fetched. */

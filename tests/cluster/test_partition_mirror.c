@@ -148,7 +148,7 @@ scan_reads_a_field_that_is_newer_than_its_schema(void)
     rig_close();
 }
 
-/* The mirror does not have the dropped field, so its later fields have other numbers. */
+/* The mirror does not have the dropped field, so it gives that number to a new one. */
 static void
 load_uses_the_field_numbers_of_the_partitions(void)
 {
@@ -156,7 +156,7 @@ load_uses_the_field_numbers_of_the_partitions(void)
     RIG_SHELL(0, "$KILN field define $DB a:int b:int c:int --create");
     RIG_SHELL(0,
               "$KILN container define $DB gone && $KILN field define $DB x:int --container gone");
-    RIG_SHELL(0, "$KILN container drop $DB gone && $KILN field define $DB d:int e:int");
+    RIG_SHELL(0, "$KILN container drop $DB gone");
     RIG_SHELL(0, "echo '{\"$id\":1,\"e\":5}' | $KILN record load $DB r --create --insert");
     PRINTS("{\"$id\":1,\"e\":5}\n", "$KILN record get $DB r 1");
     rig_close();

@@ -90,6 +90,14 @@ class PartitionWrites(Case):
                 db.rollback()
             return len(left)
 
+        def reading(db, who):
+            db.execute("BEGIN IMMEDIATE")
+            left, = db.execute("SELECT n FROM items WHERE id = 1").fetchone()
+            if left:
+                db.execute("UPDATE items SET n = ? WHERE id = 1", [left - 1])
+                db.execute("INSERT INTO orders(who, item) VALUES (?, 1)", [who])
+            return left > 0
+
         def buy(order, who, db):
             bought = 0
             for _ in range(5):
@@ -98,7 +106,7 @@ class PartitionWrites(Case):
             return bought
 
         clients = [self.connect() for _ in range(16)]
-        for order in counting, returning:
+        for order in counting, reading, returning:
             with self.subTest(order.__name__), ThreadPoolExecutor(16) as pool:
                 self.stock(60)
                 self.assertEqual(sum(pool.map(buy, [order] * 16, range(16), clients)), 60)
@@ -249,6 +257,14 @@ class PartitionWrites(Case):
             for query in ("SELECT * FROM users ORDER BY 1", "SELECT * FROM likes ORDER BY 1, 2",
                           "SELECT what FROM log ORDER BY 1"):
                 self.assertEqual(self.rows(query), theirs.execute(query).fetchall(), text)
+
+    def test_a_transaction_checks_many_unused_unique_values(self):
+        db = self.create("CREATE TABLE t(id INTEGER PRIMARY KEY, email TEXT UNIQUE)", 2)
+        with db:
+            for first in range(0, 80_000, 400):
+                db.executemany("INSERT OR IGNORE INTO t VALUES (?1, ?1)",
+                               [[n] for n in range(first + 1, first + 401)])
+        self.assertEqual(self.rows("SELECT count(*) FROM t"), [(80_000,)])
 
     def test_a_trial_cannot_roll_the_transaction_back(self):
         db = self.create("""CREATE TABLE p(id INTEGER PRIMARY KEY); CREATE TABLE c(p INTEGER);
