@@ -155,6 +155,7 @@ class Growth(Case):
                 self.client.sql("DELETE FROM t WHERE late > 0;"
                                 "REPLACE INTO t VALUES (1, 1, 0), (2, 1, 0), (7, 0, 0), (8, 0, 0)")
                 ours.execute("BEGIN")
+                ours.execute("SELECT random()")  # so that no replay can hide a conflict
                 ours.execute("INSERT INTO log SELECT count(*) FROM t WHERE late > 0")
                 self.client.sql(change)
                 with (self.assertRaisesRegex(sqlite3.OperationalError, "conflicts") if conflicts
