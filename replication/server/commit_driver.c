@@ -215,26 +215,30 @@ out:
     task->place.journal = NULL;
 }
 
+/* The tasks are in the order of the scan, so this one is usually at *place_inout. */
 static void
 partition_advance(struct commit_driver *driver, const struct layout_database *database,
-                  uint32_t partition)
+                  uint32_t partition, struct commit_task ***place_inout)
 {
-    struct commit_task *task = task_find(driver, layout_group(database, partition));
+    const uint32_t group = layout_group(database, partition);
+    struct commit_task **place = *place_inout;
+    struct commit_task *task =
+        *place != NULL && (*place)->group == group ? *place : task_find(driver, group);
     struct node_group_status status;
     bool looks;
 
-    node_group_status(driver->options->node, layout_group(database, partition), &status);
+    node_group_status(driver->options->node, group, &status);
     if (!status.writable)
         return;
     if (task == NULL && FTK_NEW(&task) == FTK_OK) {
-        *task = (struct commit_task){
-            .next = driver->tasks, .driver = driver, .group = layout_group(database, partition)};
-        driver->tasks = task;
+        *task = (struct commit_task){.next = *place, .driver = driver, .group = group};
+        *place = task;
     }
     if (task == NULL) {
         due_at(driver, driver->now_ms + LOOK_MS);
         return;
     }
+    *place_inout = &task->next;
     task->needed = true;
     task->watches |= task->term != status.term;
     task->inherits |= task->term != status.term;
@@ -337,6 +341,7 @@ commit_driver_turn(struct commit_driver *driver, uint32_t self, uint64_t now_ms)
 {
     struct node *node = driver->options->node;
     const struct layout *layout = node_layout(node);
+    struct commit_task **place = &driver->tasks;
 
     notes_take(driver, now_ms);
     if (driver->options->host.database == NULL || self == 0 ||
@@ -354,7 +359,7 @@ commit_driver_turn(struct commit_driver *driver, uint32_t self, uint64_t now_ms)
             if (layout_hosts(database, &database->partitions[n], self, NULL) &&
                 node_has_group(node, layout_group(database, n)) &&
                 node_leader(node, layout_group(database, n)) == self)
-                partition_advance(driver, database, n);
+                partition_advance(driver, database, n, &place);
     }
     tasks_sweep(driver, false);
     return driver->due_ms;
