@@ -107,7 +107,7 @@ malformed_requests_are_refused(void)
         "UNSTAGE short",   "STAGED " NAME " - 0",   "RESERVE t 1 short 12345678",
         "RESERVE t 0 x x", "RESERVE t 1 " NAME " 1"};
     static const char *const stages[] = {"PUT t 1",     "NOTHING", "PREPARE 0",
-                                         "CONTAINER u", "COUNT t", "STAGED " NAME " - 9"};
+                                         "CONTAINER u", "COUNT t", "STAGED x - 9"};
 
     shop_open(SCHEMA);
     for (size_t i = 0; i < sizeof(batches) / sizeof(batches[0]); i++)
