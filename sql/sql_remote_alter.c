@@ -62,16 +62,23 @@ out:
 
 /* ---- adding ---------------------------------------------------------------------------------- */
 
+bool
+sql_token_calls_random(struct sql_token token)
+{
+    static const char *const names[] = {"random", "randomblob", "rand", "uuidv4", "uuidv7", NULL};
+
+    for (const char *const *name = names; *name != NULL; name++)
+        if (sql_token_names(token, *name))
+            return sql_token_is(sql_token_after(token), "(");
+    return false;
+}
+
 static bool
 is_random(const char *text)
 {
-    static const char *const functions[] = {"random", "randomblob", "rand",
-                                            "uuidv4", "uuidv7",     NULL};
-
     for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
-        for (const char *const *name = functions; *name != NULL; name++)
-            if (sql_token_names(at, *name) && sql_token_is(sql_token_after(at), "("))
-                return true;
+        if (sql_token_calls_random(at))
+            return true;
     return false;
 }
 

@@ -174,7 +174,7 @@ features_find(struct select *select, uint32_t first)
             (is(select, at, "IN") && !is(select, at + 1, "(")))
             return false;
         select->has_window |= is(select, at, "OVER");
-        select->is_random |= is_named(select, at, "random") || is_named(select, at, "randomblob");
+        select->is_random |= sql_token_calls_random(select->tokens[at].text);
         select->split->uses_rowid |= is_rowid(select, at);
     }
     return true;

@@ -222,6 +222,16 @@ class PartitionSql(Case):
             self.client.add("orders", {"who": 17})
         self.client.add("orders", {"id": 5, "who": 17})
 
+    def test_a_random_limit_gives_the_first_rows(self):
+        db = self.connect()
+        db.execute("CREATE TABLE t(n INTEGER)")
+        db.executemany("INSERT INTO t VALUES (?)", [(n,) for n in range(100)])
+        for is_many in ("random() > 0", "rand() < 0.5", "uuidv4() < '8'",
+                        "substr(uuidv7(), 32) < '8'"):
+            for _ in range(30):
+                rows = db.execute(f"SELECT n FROM t ORDER BY n LIMIT 1 + 49 * ({is_many})")
+                self.assertIn([n for n, in rows], ([0], list(range(50))), is_many)
+
     def test_forked_workers_get_different_random_values(self):
         def draw(target, text):
             if target == "extension":
