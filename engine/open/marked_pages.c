@@ -8,6 +8,7 @@
 #include "ftk/mem.h"
 
 enum { SNAPSHOTS_MAX = 1024, IO_ALIGN = 4096 };
+enum { RESERVED_MARKS = 64 }; /* SHARE_MARK and those just below it */
 enum tree_kind { TREE_CATALOG, TREE_SMALL_VALUES, TREE_ANY_VALUES };
 
 struct search {
@@ -28,6 +29,12 @@ uint64_t
 root_mark_of(const struct db_snapshot *snapshot)
 {
     return root_mark_base(snapshot->id) | page_ref_id(snapshot->catalog_root);
+}
+
+uint64_t
+root_mark_unknown(uint64_t snapshot)
+{
+    return root_mark_base(snapshot) | (PAGE_ID_MAX - RESERVED_MARKS);
 }
 
 bool

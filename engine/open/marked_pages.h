@@ -16,6 +16,8 @@
 #include "engine/txn/db_state.h"
 
 uint64_t root_mark_of(const struct db_snapshot *snapshot);
+/* A root mark that names no page and outranks the true one, so the writer keeps all free pages. */
+uint64_t root_mark_unknown(uint64_t snapshot);
 
 /* The highest mark from low to high, by bisection.  If marks are cleared meanwhile the result may
  * be one that is not set, but it is never below one that stays. */

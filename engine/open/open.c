@@ -535,16 +535,28 @@ header_update(kiln_db *db, struct header *header)
     return rc != FTK_OK ? rc : header_write(db->data, header);
 }
 
-/* After the replay: start the threads that work ahead of the program. */
 static void
-db_open_end(kiln_db *db)
+grower_begin(kiln_db *db)
 {
     if (!db->manual && !db->read_only) /* a replay has the room of the first time, and no more */
         space_grow_ahead(db->space);
+}
+
+static void
+upkeep_begin(kiln_db *db)
+{
     if (!db->follows_owner) /* a process may own the files for a moment, again and again */
         warm_begin(db);
     worker_begin(db);
     idle_begin(db);
+}
+
+/* After the replay: start the threads that work ahead of the program. */
+static void
+db_open_end(kiln_db *db)
+{
+    grower_begin(db);
+    upkeep_begin(db);
 }
 
 /* The log, and what it has beyond the header.  From here on the log may grow. */
@@ -569,9 +581,10 @@ open_log(kiln_db *db, struct header *header)
         goto out;
     if (db->log != NULL)
         FTK_TRY(recovery_run(db));
+    grower_begin(db); /* before the host, whose thread writes at once */
     if (db->may_share)
         FTK_TRY(db_host.begin(db));
-    db_open_end(db);
+    upkeep_begin(db);
 out:
     return rc;
 }

@@ -64,12 +64,22 @@ mark_clear(struct ftk_file *file, uint64_t *mark_inout)
 }
 
 static void
+reader_marks_clear(kiln_db *db, struct suspension *suspension)
+{
+    const uint64_t reader = suspension->reader;
+
+    mark_clear(db->data, &suspension->reader);
+    if (reader != 0)
+        (void)ftk_file_mark(db->lock_file, root_mark_unknown(reader), false);
+}
+
+static void
 marks_clear(kiln_db *db, struct suspension *suspension)
 {
     if (suspension->checkpoint != 0)
         (void)ftk_file_mark(db->lock_file, root_mark_of(&db->newest), false);
     mark_clear(db->data, &suspension->checkpoint);
-    mark_clear(db->data, &suspension->reader);
+    reader_marks_clear(db, suspension);
 }
 
 /* Rule 2.  A reader that begins later pins the published snapshot. */
@@ -86,8 +96,10 @@ marks_set(kiln_db *db, bool failed, struct suspension *suspension)
         FTK_TRY(ftk_file_mark(db->data, suspension->checkpoint, true));
     if (suspension->checkpoint != 0 && !failed)
         FTK_TRY(ftk_file_mark(db->lock_file, root_mark_of(&db->newest), true));
-    if (suspension->reader != 0)
-        rc = ftk_file_mark(db->data, suspension->reader, true);
+    if (suspension->reader != 0) {
+        FTK_TRY(ftk_file_mark(db->data, suspension->reader, true));
+        rc = ftk_file_mark(db->lock_file, root_mark_unknown(suspension->reader), true);
+    }
 out:
     return rc;
 }
@@ -97,7 +109,7 @@ db_suspension_review(kiln_db *db, struct suspension *suspension)
 {
     if (suspension->reader != 0 && atomic_load(&db->failed) == FTK_OK &&
         !compact_is_read_before(db, suspension->checkpoint))
-        mark_clear(db->data, &suspension->reader);
+        reader_marks_clear(db, suspension);
 }
 
 /* ---- locks ---- */

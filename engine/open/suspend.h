@@ -9,7 +9,8 @@
  * 1. The last checkpoint has the newest snapshot, and no page is dirty.  So every page that a
  *    reader can reach is in data.kdb.
  * 2. That checkpoint is marked, as a secondary's is (durable_pin.h).  A reader of an older snapshot
- *    has a mark without a root mark, which makes the next owner keep all free pages.
+ *    marks the snapshot before it with root_mark_unknown, which makes the next owner keep all free
+ *    pages, even if a secondary has given that snapshot its true root mark.
  * 3. A database that has failed can be suspended too, but cannot meet rule 1.  The next owner may
  *    then overwrite a page beyond the checkpoint's end, and a reader of it gets FTK_CORRUPT.
  */

@@ -376,7 +376,9 @@ txn_prepare_slow(kiln_txn *txn, uint32_t pages, bool reserve)
 
     reserve = reserve || txn->writer.reserve;
     FTK_TRY(spill_if_large(txn, pages));
+    txn_window_hold(txn); /* whoever returns a leaf may move the end of the file */
     many = pages_at_a_time(txn);
+    txn_window_let(txn);
     want = pages < many ? many : pages;
     if (spill_pages(&txn->writer) > 0 && db_writes_pages(txn->db))
         FTK_TRY(checkpointer_throttle(txn->db->checkpointer));

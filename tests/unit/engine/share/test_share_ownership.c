@@ -154,6 +154,41 @@ readers_of_a_former_owner_keep_their_snapshots(void)
     MUST(kiln_cache_limit(256 << 20));
 }
 
+/* The secondary marks the very snapshot that stands for the former owner's older readers. */
+static void
+a_secondary_does_not_hide_the_readers_of_a_former_owner(void)
+{
+    kiln_options options = options_with(KILN_SHARED | KILN_CREATE);
+    kiln_db *first, *second, *secondary;
+    kiln_txn *older, *marked;
+
+    case_begin();
+    options.cache_bytes = 4 << 20;
+    MUST(kiln_open(path, &options, &first));
+    second = open_guest(0);
+    keys_store(first, 1);
+    older = begin(first, KILN_READ);
+    keys_store(first, 2);
+    MUST(kiln_checkpoint(first));
+    secondary = open_with(KILN_SECONDARY);
+    marked = begin(secondary, KILN_READ);
+    STORE(first, 0, 3);
+    dormancy_await(first);
+    for (uint64_t number = 4; number < 12; number++) {
+        keys_store(second, number);
+        MUST(kiln_checkpoint(second));
+    }
+    keys_check(older, 1);
+    keys_check(marked, 2);
+    kiln_txn_abort(older);
+    kiln_txn_abort(marked);
+    MUST(kiln_close(secondary));
+    MUST(kiln_close(first));
+    MUST(kiln_close(second));
+    files_check(1, 11);
+    MUST(kiln_cache_limit(256 << 20));
+}
+
 static void
 an_open_writer_keeps_the_ownership(void)
 {
@@ -492,6 +527,7 @@ TEST_MAIN("share_ownership", TEST(the_first_write_takes_the_ownership),
           TEST(a_dormant_owner_keeps_its_cache_and_resumes),
           TEST(a_displaced_owner_does_not_resume),
           TEST(readers_of_a_former_owner_keep_their_snapshots),
+          TEST(a_secondary_does_not_hide_the_readers_of_a_former_owner),
           TEST(an_open_writer_keeps_the_ownership),
           TEST(a_guest_that_writes_most_becomes_the_owner), TEST(equal_writers_ask_for_nothing),
           TEST(a_large_commit_counts_alike_for_the_owner_and_a_guest),
