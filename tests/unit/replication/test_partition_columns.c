@@ -104,6 +104,36 @@ batches_run_during_a_fill_and_do_not_see_it(void)
     shop_close();
 }
 
+/* The caller releases the reply to SQLREAD without conditions. */
+static struct ftk_buffer
+records_read(void)
+{
+    struct batch batch = batch_of("SQLREAD t  filter  TOKEN");
+    struct ftk_buffer reply = {0};
+
+    batch.count--;
+    shop.arguments[3] = (struct ftk_span){(const uint8_t *)"", 1};
+    CHECK(has(batch_reply(0, batch), "*1\r\n$"));
+    ftk_buffer_add(&reply, shop.reply.bytes, shop.reply.size);
+    return reply;
+}
+
+static void
+a_fill_changes_nothing_that_a_transaction_has_read(void)
+{
+    table_open(5);
+    struct ftk_buffer before = records_read();
+
+    fill_begin();
+    REQUIRE_OK(apply(ALL));
+    struct ftk_buffer during = records_read();
+
+    CHECK_EQ(ftk_bytes_compare(before.bytes, before.size, during.bytes, during.size), 0);
+    ftk_buffer_release(&before);
+    ftk_buffer_release(&during);
+    shop_close();
+}
+
 static void
 an_undone_fill_leaves_nothing(void)
 {
@@ -255,6 +285,7 @@ the_schema_keeps_its_format(void)
 }
 
 TEST_MAIN("partition_columns", TEST(batches_run_during_a_fill_and_do_not_see_it),
+          TEST(a_fill_changes_nothing_that_a_transaction_has_read),
           TEST(an_undone_fill_leaves_nothing),
           TEST(a_copy_that_missed_the_pending_state_fills_at_the_commit),
           TEST(a_commit_waits_for_prepared_parts),

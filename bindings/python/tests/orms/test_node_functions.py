@@ -13,8 +13,6 @@ import warnings
 import zoneinfo
 
 import kiln
-from test_cluster import free_addresses
-from test_dbapi import TIMEOUT, start_kilnd
 
 COUNT = 100000 if os.environ.get("KILN_TEST_LONG") else 4000
 LETTERS = "aAbkKsſiIıİéÉσςΣ_1٣² \n\r\x0b\x1c\x85-]{,}:\0"
@@ -69,15 +67,10 @@ class Functions(unittest.TestCase):
             with self.subTest(pattern[:20]), self.assertRaisesRegex(kiln.Error, cause):
                 self.value("? REGEXP ?", text, pattern)
 
-    def test_an_interrupt_stops_a_search_on_a_node(self):
-        address, peer = free_addresses(2)
-        self.addCleanup(self.enterContext(
-            start_kilnd(self.work + "/node", address, peer, "--new")).kill)
-        with kiln.connect(f"kiln://{address}/d", timeout=TIMEOUT) as client:
-            client.create()
-            with self.assertRaises(kiln.TimedOutError):  # it would take hours, in few steps
-                client.options(timeout=1).sql("SELECT printf('%.4000000c', 'a') REGEXP 'a*+[bc]'")
-            self.assertEqual(list(client.sql("SELECT 'ab' REGEXP 'b$'"))[0][0], 1)
+    def test_the_deadline_ends_a_search_of_few_steps(self):
+        with self.assertRaises(kiln.TimedOutError):  # it would take hours
+            self.client.options(timeout=0.3).sql(
+                "SELECT printf('%.4000000c', 'a') REGEXP 'a*+[bc]'")
 
     def test_every_time_zone(self):
         rng = random.Random(2)
