@@ -5,7 +5,6 @@
  * Django stores a date as "YYYY-MM-DD", a time as "HH:MM:SS[.ffffff]", a timestamp as both with a
  * space, and a duration as microseconds.  Most of its functions take any other value for NULL.
  */
-#include <stdarg.h>
 #include <stdlib.h>
 
 #include "sql/sql_django.h"
@@ -286,12 +285,13 @@ date_part(const char *part, int64_t days)
 static void
 part_return(sqlite3_context *context, const char *part, struct moment moment)
 {
+    const int64_t unit = unit_of(part);
     int64_t value = -1;
 
     if (moment.kind == NOTHING)
         return;
-    if (moment.kind != DATE && unit_of(part) != 0)
-        value = time_of(moment) / unit_of(part) % 60;
+    if (moment.kind != DATE && unit != 0)
+        value = time_of(moment) / unit % 60;
     else if (moment.kind != DATE && strcmp(part, "microsecond") == 0)
         value = time_of(moment) % SECOND;
     else if (moment.kind != TIME)
@@ -345,6 +345,7 @@ static void
 truncation_return(sqlite3_context *context, int argc, sqlite3_value **argv, enum kind kind)
 {
     const char *part = text_of(argv[0]);
+    const int64_t unit = unit_of(part);
     struct moment moment;
 
     if (!local_read(context, argc, argv, 1, &moment))
@@ -353,8 +354,8 @@ truncation_return(sqlite3_context *context, int argc, sqlite3_value **argv, enum
         moment = time_parse(argv[1]);
     if (moment.kind == NOTHING)
         return;
-    if (kind != DATE && moment.kind != DATE && unit_of(part) != 0) {
-        moment.us -= time_of(moment) % unit_of(part);
+    if (kind != DATE && moment.kind != DATE && unit != 0) {
+        moment.us -= time_of(moment) % unit;
     } else if (kind == TIME || !date_truncate(part, &moment)) {
         part_refuse(context, part);
         return;

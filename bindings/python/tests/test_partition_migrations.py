@@ -34,6 +34,7 @@ INSERT INTO orders SELECT id, id, 'tea' FROM users;
 """
 STEPS = """
 ALTER TABLE users ADD level INTEGER NOT NULL DEFAULT 3 CHECK (level < 9)
+ALTER TABLE users ADD CONSTRAINT compressed
 ALTER TABLE users ADD city TEXT DEFAULT 'Oslo' COLLATE NOCASE
 ALTER TABLE users ADD absent DEFAULT NULL CHECK (absent > 0)
 ALTER TABLE users ADD share REAL DEFAULT (1 + 2)

@@ -43,6 +43,7 @@ class _Connection(dbapi.Connection):
 
 class _Cursor(dbapi.Cursor):
     """Django writes parameters as %s or %(name)s."""
+    connection: _Connection
 
     @staticmethod
     def _convert(sql: str, parameters: Any) -> str:

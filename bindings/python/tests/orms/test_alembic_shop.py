@@ -102,8 +102,9 @@ class Shop(unittest.TestCase):
             file.write(ENVIRONMENT)
         for number, text in enumerate(REVISIONS):
             with open(f"{work}/versions/r{number}.py", "w") as file:
-                file.write(f"import sqlalchemy as sa\nfrom alembic import op\nrevision = 'r{number}'"
-                           f"\ndown_revision = {f'r{number - 1}' if number else None!r}\n{text}")
+                file.write("import sqlalchemy as sa\nfrom alembic import op\n"
+                           f"revision = 'r{number}'\n"
+                           f"down_revision = {f'r{number - 1}' if number else None!r}\n{text}")
         expected = list(self.history(f"kiln:///{work}/directory", work))
         self.assertIn("full_name", expected[1][0])
         for count in PARTITIONS:
