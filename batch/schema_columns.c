@@ -54,7 +54,7 @@ table_rename(const struct schema_columns_edit *edit, const struct ftk_span *argu
 
     FTK_TRY(batch__number(arguments[KEY], "a container's number", INT32_MAX, &id));
     if ((found = partition_container_of(schema, (uint32_t)id)) == NULL)
-        return FTK_FAIL(FTK_NOTFOUND, "there is no container with this number");
+        FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "there is no container with this number"));
     FTK_TRY(schema_name_take(edit->storage, arguments[VALUE],
                              &schema->containers[found - schema->containers].name));
     rc = revision_raise(edit, found->id);
@@ -95,7 +95,7 @@ field_rename(const struct schema_columns_edit *edit, const struct ftk_span *argu
     FTK_TRY(batch__number(arguments[KEY], "a field's number", PARTITION_SCHEMA_FIELD_MAX, &number));
     field = partition_field_of(schema, (uint32_t)number);
     if (field == NULL || field->container == 0 || number > edit->current->field_last)
-        return FTK_FAIL(FTK_NOTFOUND, "there is no local field with this number");
+        FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "there is no local field with this number"));
     FTK_TRY(revision_raise(edit, field->container));
     rc = arguments[VALUE].size == 0
              ? field_drop(schema, field)
@@ -260,9 +260,9 @@ schema_columns_guard(struct batch_step *step, struct ftk_span text)
     expected = strtoull(at, NULL, 10);
     FTK_TRY(revision_read(step->txn, (uint32_t)container, &revision));
     if (revision == expected)
-        return FTK_OK;
+        goto out;
     if (step->rules.version < expected)
-        return FTK_ANSWER(FTK_NOT_LEADER, "the partition is changing its schema");
+        FTK_TRY(FTK_ANSWER(FTK_NOT_LEADER, "the partition is changing its schema"));
     step->code = "WRONGPARTITION";
     rc = FTK_FAIL(FTK_INVALID, "the table or one of its columns was renamed or dropped after the "
                                "read began; repeat the statement");

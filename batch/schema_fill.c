@@ -287,7 +287,7 @@ records_fill(struct pass *pass)
 
     FTK_TRY(kiln_container_defaults(pass->txn, pass->container, pass->defaults));
     if (item_count(pass->defaults) == 0)
-        return FTK_ANSWER(FTK_NOTFOUND, "the container has nothing to fill");
+        FTK_TRY(FTK_ANSWER(FTK_NOTFOUND, "the container has nothing to fill"));
     kiln_walk_begin(&walk, pass->defaults);
     bool has_value = kiln_walk_next(&walk, &first) == KILN_OK;
 
