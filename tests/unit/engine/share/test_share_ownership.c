@@ -108,6 +108,7 @@ a_displaced_owner_does_not_resume(void)
     dormancy_await(first);
     ftk_job_stop(&first->guest->keeper);
     STORE(second, 1, 2);
+    INSIST(tenure_is_displaced(atomic_load(&first->guest->tenure)));
     INSIST(is_owner(second) && load(first, 1) == 2);
     MUST(kiln_close(second));
     STORE(first, 2, 3);
@@ -198,9 +199,10 @@ an_open_writer_keeps_the_ownership(void)
     case_begin();
     db = open_owner();
     txn = begin(db, KILN_WRITE);
-    MUST(put_try(txn, 1, 1, 8));
     ownership_pace_set(OWNERSHIP_RESTLESS);
     for (unsigned i = 0; i < 20; i++) {
+        if (i == 10) /* a dirty page alone would keep the files */
+            MUST(put_try(txn, 1, 1, 8));
         (void)ownership_review(db->guest);
         usleep(2000);
         INSIST(!is_dormant(db));
