@@ -2,7 +2,7 @@
 /*
  * kiln_backup.h -- backups of a database that is in use, the archive of its log, and the restore.
  * A part of kiln.h, which is the header to include and has the conventions.
- * Times are nanoseconds since 1970-01-01 UTC.  The guide is docs/operating/backup.md.
+ * Times are nanoseconds since 1970-01-01 UTC.  The guide is docs/operating/backing-up.md.
  */
 #ifndef KILN_BACKUP_H
 #define KILN_BACKUP_H

@@ -2,7 +2,7 @@
 /*
  * kiln_compression.h -- compression of the values of a collection or the records of a container.
  * A part of kiln.h, which is the header to include and has the conventions.
- * The guide is docs/operating/compression.md.
+ * The guide is docs/operating/compressing.md.
  *
  * Each value is compressed with zstd and a dictionary, which kiln trains on the collection's own
  * values, and replaces when they change their nature.  Keys and indexes are not compressed.

@@ -2,7 +2,7 @@
 /*
  * kiln_encryption.h -- encryption at rest.
  * A part of kiln.h, which is the header to include and has the conventions.
- * The guide is docs/operating/encryption.md.  docs/reference/security.md has the threats.
+ * The guide is docs/operating/encrypting.md.  docs/reference/security.md has the threats.
  *
  * A database that is created with a *secret* is encrypted with a random *data key*.  Its header
  * holds the data key, encrypted with the secret.  Every later open needs that secret.

@@ -142,7 +142,7 @@ foreach(library sql sql_static)
 endforeach()
 END
     # shellcheck disable=SC2016 # the backquotes are Markdown's
-    sed -n '/^```c$/,/^```$/{/^```/!p}' "$repo/docs/tasks/sql.md" >"$1/sql.c"
+    sed -n '/^```c$/,/^```$/{/^```/!p}' "$repo/docs/tasks/using-sql.md" >"$1/sql.c"
     cmake -S "$1" -B "$1/made" -DCMAKE_INSTALL_PREFIX="$PWD/$1/installed"
     cmake --build "$1/made" -j "$JOBS"
     first_runs "$1/made/with_kiln"

@@ -17,8 +17,8 @@ from browser import WAIT_S, Browser
 
 SITE = Path(sys.argv[1]).resolve()
 # What a reader types, and a page that must be among the results.
-SEARCHES = {"point in time": "operating/backup.html",
-            "settling": "concepts/layers.html",
+SEARCHES = {"point in time": "operating/backing-up.html",
+            "settling": "concepts/about-layers.html",
             "kiln_delete_blind": "man/kiln.3.html",
             "define_container": "reference/python-api.html",
             "defineContainer": "reference/node-api.html"}

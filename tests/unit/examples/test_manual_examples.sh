@@ -47,19 +47,19 @@ expect() {
     fi
 }
 
-for page in README.md docs/tasks/{keys,records,queries}.md \
+for page in README.md docs/tasks/{keys,using-records,queries}.md \
     docs/reference/{client,compression,encryption}.md; do
     expect c "$page"
 done
-expect console docs/operating/encryption.md
+expect console docs/operating/encrypting.md
 
 # A sanitized library cannot be loaded by a plain interpreter.
 if [ -z "${KILN_SANITIZE:-}" ]; then
-    for page in docs/tasks/{keys,records,text,partitions}.md; do
+    for page in docs/tasks/{keys,using-records,searching-text,using-partitions}.md; do
         expect python "$page"
     done
     # Debian's Python has the ORMs.
-    PATH=$KILN_BUILD/bin:/usr/bin:$PATH expect python docs/tasks/orms.md
+    PATH=$KILN_BUILD/bin:/usr/bin:$PATH expect python docs/tasks/using-orms.md
 fi
 
 # The check can fail: a page that shows the wrong output is noticed.

@@ -1,9 +1,9 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# The examples of docs/tasks/sql.md run, with libkiln and with libkiln-cluster; and the loadable
-# extension works in sqlite3 and in Python.
+# The examples of docs/tasks/using-sql.md run, with libkiln and with libkiln-cluster; and the
+# loadable extension works in sqlite3 and in Python.
 set -u
-page=$KILN_SRC/docs/tasks/sql.md
+page=$KILN_SRC/docs/tasks/using-sql.md
 export PATH=$KILN_BUILD/bin:$PATH LD_LIBRARY_PATH=$KILN_BUILD/lib
 faults=0
 
