@@ -96,7 +96,7 @@ measure(const struct bench *bench, bool wait_oldest, double *mb_per_s_out)
     struct ftk_iobufs_stats stats;
     struct slowdisk *disk = NULL;
     struct ftk_iobufs *bufs = NULL;
-    struct ftk_file *file = NULL;
+    struct ftk_file *file = NULL, simulated = {0};
     ftk_status rc = FTK_OK;
 
     slow.seed = bench->seed;
@@ -119,7 +119,7 @@ measure(const struct bench *bench, bool wait_oldest, double *mb_per_s_out)
     }
 
     uint64_t begin_ns = ftk_clock_ns();
-    FTK_TRY(run_writers(bench, bufs, file));
+    FTK_TRY(run_writers(bench, bufs, file != NULL ? file : &simulated));
     double seconds = (double)(ftk_clock_ns() - begin_ns) / 1e9;
     ftk_iobufs_stats(bufs, &stats);
     *mb_per_s_out = (double)stats.write_bytes / 1e6 / seconds;
