@@ -2,7 +2,7 @@
 /*
  * sql/sql_django_regexp.c -- REGEXP as Python's re.search, on PCRE2, which is loaded at first use.
  *
- * PCRE2's own limit counts anew at each start in the text, so it does not bound a search.  The
+ * PCRE2's own limit restarts at each position in the text, so it does not bound a search.  The
  * translated pattern therefore has callouts.  They count the steps of the whole search, and poll
  * the session for its deadline and for an interrupt.
  */

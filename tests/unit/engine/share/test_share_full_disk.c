@@ -175,7 +175,7 @@ lazy_without_ring(void)
     MUST(kiln_close(db));
 }
 
-/* The handle goes on after a failed write, and would have lost that commit. */
+/* The handle stays usable after a failed write, and would lose a commit that is only in memory. */
 static void
 no_commit_stays_in_memory_without_a_ring(void)
 {
