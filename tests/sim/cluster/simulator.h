@@ -395,7 +395,8 @@ struct sim_event {
 struct sim {
     struct sim_plan plan;
     struct ftk_random random;
-    uint64_t now, order, hash;
+    _Atomic uint64_t now; /* the background threads of a client's mirror read the clock too */
+    uint64_t order, hash;
     struct ftk_buffer events; /* a heap */
     uint64_t counters[SIM_COUNTERS];
     uint64_t dictionaries; /* writes that have found one of compression */
