@@ -12,6 +12,7 @@
 #include "protocol/resp/resp_parse.h"
 
 enum { KEY_BYTES = 12, CHOSEN_BYTES = 12 };
+enum { OLDER_PART_BYTES_MAX = 2 << 20 }; /* an earlier release cannot finish a much larger part */
 
 static ftk_status
 row_invalid(void)
@@ -103,6 +104,7 @@ part_store(struct batch_step *step, kiln_coll coll, uint64_t serial)
     const struct batch_operation *operation;
     struct ftk_buffer *row = &step->text;
     uint8_t key[KEY_BYTES];
+    bool is_staged = false;
     ftk_status rc;
 
     FTK_TRY(ftk_buffer_status(chosen));
@@ -116,6 +118,7 @@ part_store(struct batch_step *step, kiln_coll coll, uint64_t serial)
          words += 1 + operation->arity) {
         if (operation->id == BATCH_OP_STAGED) {
             FTK_TRY(batch__staged_writes_copy(step, words + 1, row));
+            is_staged = true;
             continue;
         }
         for (size_t i = 0; operation->writes && i <= operation->arity; i++) {
@@ -124,6 +127,10 @@ part_store(struct batch_step *step, kiln_coll coll, uint64_t serial)
         }
     }
     FTK_TRY(ftk_buffer_status(row));
+    if (is_staged && row->size > OLDER_PART_BYTES_MAX && step->batch->has_older_member)
+        FTK_TRY(FTK_FAIL(FTK_VERSION, "the transaction writes over 2 MiB in a partition, but a "
+                                      "node runs an earlier release; upgrade it, or change fewer "
+                                      "rows"));
     rc =
         kiln_put(step->txn, coll, key_of("part", serial, key), KEY_BYTES, row->bytes, row->size, 0);
 out:
@@ -197,6 +204,22 @@ operation_replay(struct batch_step *step, struct ftk_reader *reader)
     return batch_operation_run(operation, step);
 }
 
+/* A part that came from a stage may be too large for kiln_get. */
+static ftk_status
+part_load(kiln_txn *txn, kiln_coll coll, const uint8_t key[KEY_BYTES], struct ftk_buffer *row)
+{
+    uint64_t size;
+    ftk_status rc;
+
+    FTK_TRY(kiln_value_size(txn, coll, key, KEY_BYTES, &size));
+    (void)ftk_buffer_reserve(row, (size_t)size);
+    FTK_TRY(ftk_buffer_status(row));
+    FTK_TRY(kiln_value_read(txn, coll, key, KEY_BYTES, 0, row->bytes, (size_t)size, &row->size));
+    FTK_ASSERT(row->size == size);
+out:
+    return rc;
+}
+
 static ftk_status
 part_replay(struct batch_step *step, kiln_coll coll, const uint8_t key[KEY_BYTES])
 {
@@ -204,13 +227,10 @@ part_replay(struct batch_step *step, kiln_coll coll, const uint8_t key[KEY_BYTES
     struct ftk_buffer row = {0}, replies = {0};
     const struct resp_out out = step->out;
     struct ftk_reader reader;
-    kiln_slice value;
     ftk_status rc;
 
     FTK_ASSERT(!step->locks.rehearses && step->locks.split != BATCH_SEALED);
-    FTK_TRY(kiln_get(step->txn, coll, key, KEY_BYTES, &value));
-    ftk_buffer_add(&row, value.data, value.size);
-    FTK_TRY(ftk_buffer_status(&row));
+    FTK_TRY(part_load(step->txn, coll, key, &row));
     reader = (struct ftk_reader){.left = ftk_buffer_span(&row)};
     step->locks.replayed = (struct ftk_reader){
         .left = ftk_reader_span(&reader, (uint64_t)ftk_reader_u32(&reader) * CHOSEN_BYTES)};

@@ -11,6 +11,7 @@
 #define OK "*1\r\n+OK\r\n"
 
 static uint64_t now_ms;
+static bool has_older_member;
 static struct batch_reservations reservations;
 
 /* The word `@` stands for `bytes`. */
@@ -24,6 +25,7 @@ run_with(const char *text, struct ftk_span bytes)
             shop.arguments[i] = bytes;
     batch.wall_us = now_ms * 1000;
     batch.reservations = &reservations;
+    batch.has_older_member = has_older_member;
     return batch_reply(1, batch);
 }
 
@@ -80,6 +82,53 @@ a_prepared_part_outlasts_its_stage(void)
     CHECK_STR(run(1, "UNSTAGE " NAME), OK);
     CHECK_STR(run(1, "FINISH 0 %" PRIu64 " COMMIT", serial), OK);
     CHECK_STR(run(1, "COUNT t"), "*1\r\n:2\r\n");
+    shop_close();
+}
+
+/* Upload `count` operations of 1 MiB that each add a record, and prepare them. */
+static const char *
+large_part_prepare(size_t count)
+{
+    struct ftk_buffer piece = {0};
+    char text[128];
+
+    ftk_buffer_add(&piece, "\3\0\0\0ADD\1\0\0\0t", 12);
+    ftk_buffer_u32(&piece, (1 << 20) - 16);
+    ftk_buffer_printf(&piece, "{%*s}", (1 << 20) - 18, "");
+    for (size_t i = 1; i <= count; i++) {
+        snprintf(text, sizeof(text), "STAGE " NAME " %zu @", i * piece.size);
+        CHECK_STR(run_with(text, ftk_buffer_span(&piece)), OK);
+    }
+    snprintf(text, sizeof(text), "STAGED " NAME " - %zu PREPARE 0", count * piece.size);
+    ftk_buffer_release(&piece);
+    return run_with(text, (struct ftk_span){0});
+}
+
+static void
+a_part_that_is_too_large_to_borrow_is_finished(void)
+{
+    const char *reply;
+
+    shop_open(SCHEMA);
+    reply = large_part_prepare((KILN_LENT_VALUE_MAX >> 20) + 2);
+    REQUIRE(reply[0] == '*');
+    CHECK_STR(run(1, "FINISH 0 %llu COMMIT", strtoull(strchr(reply, ':') + 1, NULL, 10)), OK);
+    CHECK_STR(run(1, "COUNT t"), "*1\r\n:17\r\n");
+    shop_close();
+}
+
+static void
+a_part_that_an_older_leader_could_not_finish_is_refused(void)
+{
+    const char *reply;
+
+    shop_open(SCHEMA);
+    has_older_member = true;
+    reply = large_part_prepare(3);
+    CHECK(has(reply, "-VERSION") && has(reply, "upgrade"));
+    CHECK_STR(run(1, "COUNT t"), "*1\r\n:0\r\n");
+    CHECK(large_part_prepare(1)[0] == '*');
+    has_older_member = false;
     shop_close();
 }
 
@@ -188,5 +237,7 @@ silent_transactions_delay_others_only_briefly(void)
 
 TEST_MAIN("partition_stages", TEST(a_stage_has_no_effect_until_it_runs_as_a_whole),
           TEST(a_prepared_part_outlasts_its_stage), TEST(an_abandoned_stage_is_removed),
+          TEST(a_part_that_is_too_large_to_borrow_is_finished),
+          TEST(a_part_that_an_older_leader_could_not_finish_is_refused),
           TEST(malformed_requests_are_refused), TEST(a_reservation_passes_on_in_order),
           TEST(silent_transactions_delay_others_only_briefly))
