@@ -34,10 +34,11 @@ endforeach()
 project(kiln VERSION ${kiln_VERSION} LANGUAGES C)
 
 # Configure again when the Makefile changes, or a folder of the library gains or loses a file.
-list(TRANSFORM kiln_LIB_SRC REPLACE "/[^/]*$" "" OUTPUT_VARIABLE kiln_folders)
+set(kiln_folders ${kiln_LIB_SRC} ${kiln_SQL_SRC})
+list(TRANSFORM kiln_folders REPLACE "/[^/]*$" "")
 list(REMOVE_DUPLICATES kiln_folders)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS
-    mk/flags.mk mk/sources.mk sql ${kiln_folders})
+    mk/flags.mk mk/sources.mk ${kiln_folders})
 
 include(CheckLibraryExists)
 foreach(flag IN LISTS kiln_LIBS)

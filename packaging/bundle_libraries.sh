@@ -11,7 +11,7 @@ raft=$(realpath -m "$2")
 cd "$1"
 export LC_ALL=C
 unset LD_LIBRARY_PATH LD_PRELOAD
-# ftk/openssl.c, ftk/zstd_block.c and sql/sql_django.c load these at their first use, and try
+# ftk/openssl.c, ftk/zstd_block.c and sql/django/sql_django.c load these at their first use, and try
 # kiln-SONAME first.
 # shellcheck disable=SC2086 # CC may be several words
 openssl=$(echo OPENSSL_SHLIB_VERSION | ${CC:-gcc} -E -P -imacros openssl/opensslv.h - | tr -d '[:space:]')

@@ -3,7 +3,7 @@
 #ifndef BINDINGS_SQL_SCHEMA_INTERNAL_H
 #define BINDINGS_SQL_SCHEMA_INTERNAL_H
 
-#include "sql/sql_rows.h"
+#include "sql/schema/sql_rows.h"
 
 /* FNV-1a.  Names that differ only in case have the same hash. */
 static inline uint64_t

@@ -8,7 +8,7 @@
 #ifndef BINDINGS_SQL_WRITE_INTERNAL_H
 #define BINDINGS_SQL_WRITE_INTERNAL_H
 
-#include "sql/sql_rows.h"
+#include "sql/schema/sql_rows.h"
 
 enum {
     SQL_DEPTH_MAX = 200

@@ -12,7 +12,7 @@
 
 enum {
     POLL_MS = 50,      /* between two looks for signals, each of which takes the GIL */
-    POLL_STEPS = 8192, /* of SQLite's virtual machine between two callbacks (sql/sql_guard.c) */
+    POLL_STEPS = 8192, /* of SQLite's virtual machine between two callbacks (sql/api/sql_guard.c) */
     MISUSE = -1        /* for the method _error, in place of SQLite's result code */
 };
 

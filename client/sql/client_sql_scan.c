@@ -351,7 +351,7 @@ condition_add(struct scan *scan, sqlite3_index_info *info, int number)
     return ftk_strdup(collation, &condition->collation);
 }
 
-/* As sql/sql_each.c does.  Returns a code of SQLite. */
+/* As sql/read/sql_each.c does.  Returns a code of SQLite. */
 static int
 each_arguments_take(struct scan *scan, sqlite3_index_info *info)
 {
@@ -506,7 +506,7 @@ operand_add(struct cursor *cursor, uint32_t n, sqlite3_value *value)
                                 : datum.type == KILN_TEXT;
     if (type == KILN_DATETIME && (datum.type == KILN_INT || datum.type == KILN_DOUBLE) &&
         !condition->literal && !condition->list && !sqlite3_value_frombind(value) &&
-        cursor->sql->cursor_count > 1) /* as sql/sql_conditions.c does */
+        cursor->sql->cursor_count > 1) /* as sql/read/sql_conditions.c does */
         return FTK_FAIL(FTK_UNSUPPORTED,
                         "cannot compare date-time column %.64s.%.64s with a number that may come "
                         "from a column; use CAST(... AS TEXT)",

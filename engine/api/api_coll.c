@@ -3,10 +3,10 @@
 #include <string.h>
 
 #include "engine/api/api_internal.h"
+#include "engine/compress/compress.h"
 #include "engine/db/api_lent.h"
 #include "engine/db/coll.h"
 #include "engine/db/coll_write.h"
-#include "engine/db/compress.h"
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"
 #include "engine/recovery/early.h"

@@ -3,9 +3,9 @@
 #include <string.h>
 
 #include "engine/api/api_internal.h"
+#include "engine/compress/compress.h"
 #include "engine/db/api_lent.h"
 #include "engine/db/coll.h"
-#include "engine/db/compress.h"
 #include "engine/tree/cursor_handle.h"
 #include "engine/tree/cursor_step.h"
 #include "ftk/mem.h"

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "engine/changes/changes_internal.h"
-#include "engine/db/compress.h"
+#include "engine/compress/compress.h"
 #include "engine/maintain/worker.h"
 #include "engine/open/monitor_door.h"
 #include "engine/open/open.h"

@@ -3,7 +3,7 @@
 #include "engine/db/coll_write.h"
 
 #include "engine/db/api_lent.h"
-#include "engine/db/compress.h"
+#include "engine/db/compress_hooks.h"
 #include "engine/db/extension.h"
 #include "engine/tree/layers_unsorted.h"
 
@@ -14,7 +14,7 @@ drop(kiln_txn *txn, kiln_coll coll, enum writer writer)
     ftk_status rc = write_begin(txn, coll, writer, &tree);
 
     if (rc == FTK_OK)
-        rc = tree_is_compressed(tree) ? compress_drop(txn, coll) : coll_drop(txn, coll);
+        rc = tree_is_compressed(tree) ? compress_hooks.drop(txn, coll) : coll_drop(txn, coll);
     return write_answer(txn, rc);
 }
 
@@ -51,7 +51,7 @@ put(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice value, uint32_t fl
 
     if (FTK_UNLIKELY(tree != NULL) && goes_with_gathered(txn, coll, key, value, flags))
         return write_answer(txn, tree_is_compressed(tree)
-                                     ? compress_put(txn, tree, key, value, flags)
+                                     ? compress_hooks.put(txn, tree, key, value, flags)
                                      : tree_gather_put(txn, tree, key, value));
     if (txn_is_deferred(txn) && flags == KILN_PUT_REPLACE &&
         txn_deferred_put(txn, coll, (kiln_slice[]){key}, (kiln_slice[]){value}, 1))
@@ -65,7 +65,7 @@ put(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice value, uint32_t fl
         return write_answer(
             txn, FTK_FAIL(FTK_INVALID, "put: invalid flags %#x, or the value is NULL", flags));
     if (tree_is_compressed(tree))
-        return write_answer(txn, compress_put(txn, tree, key, value, flags));
+        return write_answer(txn, compress_hooks.put(txn, tree, key, value, flags));
     return write_answer(txn, logged_put(txn, tree, key, value, flags));
 }
 
@@ -168,7 +168,8 @@ put_many(kiln_txn *txn, kiln_coll coll, struct logged_batch *batch, enum writer 
     FTK_DEBUG_ASSERT(check_batch(batch) == FTK_OK && !api_any_lent(txn, &lent, batch->count));
     batch->keys = lent.keys;
     batch->values = lent.values;
-    rc = (tree_is_compressed(tree) ? compress_put_many : logged_put_many)(txn, tree, batch, &done);
+    rc = tree_is_compressed(tree) ? compress_hooks.put_many(txn, tree, batch, &done)
+                                  : logged_put_many(txn, tree, batch, &done);
     FTK_ASSERT(rc == FTK_OK ? done == batch->count : done <= batch->count);
     if (done_out != NULL)
         *done_out = done;

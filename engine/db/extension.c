@@ -2,8 +2,9 @@
 /* engine/db/extension.c -- where an extension keeps its state. */
 #include "engine/db/extension.h"
 #include "engine/db/api_lent.h"
-#include "engine/db/compress.h"
+#include "engine/db/compress_hooks.h"
 #include "engine/db/txn.h"
+#include "engine/page/compress_format.h"
 #include "engine/tree/cursor_handle.h"
 #include "engine/tree/cursor_step.h"
 #include "engine/tree/layers_scan.h"
@@ -216,7 +217,7 @@ extension_peek(kiln_txn *txn, kiln_coll coll, kiln_slice key, struct extension_p
     FTK_ASSERT(key.size > 0 && key.size <= KILN_KEY_MAX);
     if (tree_is_compressed(tree)) {
         peek->page = 0;
-        return compress_peek(txn, tree, key, &peek->value);
+        return compress_hooks.peek(txn, tree, key, &peek->value);
     }
     return tree_peek(txn, tree, key, &peek->value, &peek->page);
 }
@@ -258,4 +259,11 @@ extension_count_estimate(kiln_txn *txn, kiln_coll coll, uint64_t *count_out, boo
     *count_out = tree->layers != NULL ? tree->layers->keys : tree->keys;
     *exact_out = tree->layers == NULL || tree->layers->exact;
     return FTK_OK;
+}
+
+bool
+extension_name_is_engines(const void *name, size_t name_size)
+{
+    return name_size == sizeof(COMPRESS_STORE_NAME) && /* the digit takes the place of the NUL */
+           memcmp(name, COMPRESS_STORE_NAME, name_size - 1) == 0;
 }

@@ -2,7 +2,7 @@
 /* engine/db/extension_run.c -- for an extension: the next items of a cursor, without a copy. */
 #include "engine/db/extension_run.h"
 
-#include "engine/db/compress.h"
+#include "engine/db/compress_hooks.h"
 #include "engine/db/txn.h"
 #include "engine/page/node_run.h"
 #include "engine/tree/cursor_handle.h"
@@ -78,7 +78,7 @@ extension_get_many(kiln_txn *txn, kiln_coll coll, const struct extension_gets *g
 
     if (rc != FTK_OK)
         return rc;
-    return tree_is_compressed(tree) ? compress_get_many(txn, tree, wanted)
+    return tree_is_compressed(tree) ? compress_hooks.get_many(txn, tree, wanted)
                                     : tree_get_many_with(txn, tree, &wanted);
 }
 

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/db/compress.h"
+#include "engine/db/compress_hooks.h"
 #include "engine/db/early_hooks.h"
 #include "engine/db/trees.h"
 #include "engine/db/txn_internal.h"
@@ -54,7 +54,7 @@ txn_free(kiln_txn *txn)
     writer_release(&txn->writer);
     lent_free(&txn->reader.lent);
     lent_copies_free(&txn->copies);
-    compress_txn_free(txn);
+    compress_hooks.txn_free(txn);
     if (txn->slot != NULL)
         cache_slot_give(txn->slot);
     ftk_free(txn);

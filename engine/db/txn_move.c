@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/db/txn_move.c -- a guest's transaction moves to the view with the newest commit. */
-#include "engine/db/compress.h"
+#include "engine/db/compress_hooks.h"
 #include "engine/db/trees.h"
 #include "engine/db/txn_internal.h"
 #include "engine/tree/layers_unsorted.h"
@@ -22,7 +22,7 @@ txn_move(kiln_txn *txn, kiln_db *db)
     usage_flush(txn);
     sorted_txn_end(txn);
     layers_forget(txn);
-    compress_txn_free(txn);
+    compress_hooks.txn_free(txn);
     for (size_t i = 0; i < txn->tree_capacity && txn->trees[i] != NULL; i++)
         txn->trees[i]->committed = 0;
     holder_begin(db, slot);

@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/db/compress.h"
+#include "engine/compress/compress.h"
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"
 #include "engine/tree/layers.h"

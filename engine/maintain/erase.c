@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/maintain/erase.c -- kiln_erase: engine/maintain/README.md, "Erasing". */
-#include "engine/db/compress.h"
+#include "engine/compress/compress.h"
 #include "engine/db/early_hooks.h"
 #include "engine/db/txn.h"
 #include "engine/maintain/compact.h"

@@ -5,7 +5,7 @@
  */
 #include "engine/maintain/worker.h"
 
-#include "engine/db/compress.h"
+#include "engine/compress/compress.h"
 #include "engine/db/early_hooks.h"
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"

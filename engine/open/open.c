@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/db/compress.h"
+#include "engine/compress/compress.h"
 #include "engine/db/extension.h"
 #include "engine/db/footprint.h"
 #include "engine/db/recovery_time.h"

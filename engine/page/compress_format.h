@@ -58,7 +58,7 @@ enum { COMPRESS_STORES = 2, ROW_KEY_BYTES = 5, ROW_STATE = 0 };
  *      1    1 method        for new values: METHOD_ZSTD, or a dictionary
  *      2    6 sequence      grows with each write, so that a rescue finds the newest copy
  *      8    3 generation    grows with each change of the mode and each training, and wraps
- *     11    5 drift         when to train again (engine/db/compress_drift.c), a byte each:
+ *     11    5 drift         when to train again (engine/compress/compress_drift.c), a byte each:
  *                           share, mean, ticks, loss, flags.  All values are valid; zero: unknown.
  *                           The flags are haste (2 bits), idle (3) and mature (1), lowest first.
  *     16    8 train_keys    a training is due at so many keys; 0: requested; all ones: at none

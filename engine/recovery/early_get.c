@@ -7,7 +7,7 @@
  * Values are copies that stay to the transaction's end, which is more than kiln_get promises.  So
  * it pins nothing, and nothing that it has lent is lost when it catches up.
  */
-#include "engine/db/compress.h"
+#include "engine/compress/compress.h"
 #include "engine/db/txn.h"
 #include "engine/recovery/early.h"
 #include "engine/recovery/log_index.h"

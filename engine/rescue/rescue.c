@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/db/compress.h"
+#include "engine/compress/compress.h"
 #include "engine/db/layer_rows.h"
 #include "engine/rescue/rescue_older.h"
 #include "engine/txn/db_sink.h"

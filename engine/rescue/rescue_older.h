@@ -7,7 +7,7 @@
  * because the layer did not have their keys.  The others are *stale*, and nothing says which ones.
  * A stale value is harmless by itself, but not if
  *
- *   - a conversion has changed the form of its key since (engine/db/compress_form.h),
+ *   - a conversion has changed the form of its key since (engine/compress/compress_form.h),
  *   - the log appends to it or overwrites a piece of it, or
  *   - it is a part of a record whose other parts are newer.
  *
@@ -32,7 +32,7 @@
 #ifndef ENGINE_RESCUE_OLDER_H
 #define ENGINE_RESCUE_OLDER_H
 
-#include "engine/db/compress_form.h"
+#include "engine/compress/compress_form.h"
 #include "engine/rescue/rescue_internal.h"
 
 #define OLDER_UNKNOWN UINT32_MAX /* as a number of lost entries */

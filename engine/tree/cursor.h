@@ -56,7 +56,7 @@ struct kiln_cursor {
     uint64_t held_count;
     const void *held_data;
     struct lent_copy *held_copy; /* in place of the run's pins; may be NULL */
-    /* The last compressed value that it has unpacked, and then its key: engine/db/compress.h. */
+    /* The last compressed value that it has unpacked, and then its key: engine/compress. */
     struct lent_copy *unpacked;
     size_t unpacked_key_size;
     uint64_t unpacked_changes; /* of the tree at that time */

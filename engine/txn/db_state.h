@@ -195,7 +195,7 @@ struct db_keys {
     uint8_t envelope[ENVELOPE_BYTES]; /* for the next header; guarded by error_mutex */
 };
 
-/* Compression: engine/db/compress.h. */
+/* Compression: engine/compress/compress.h. */
 struct db_compression {
     _Atomic bool used;      /* headers get HEADER_COMPRESSED */
     bool stored;            /* the header on disk has it; guarded by the writer lock */

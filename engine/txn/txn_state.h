@@ -241,7 +241,7 @@ struct kiln_txn {
     uint64_t misses;               /* pages and values fetched alone, in all lives of the object */
     bool values_missed;            /* large ones, lately; a hint */
     void *extension;               /* state of engine/db/extension.h */
-    struct compress_txn *compress; /* engine/db/compress.h; it outlives the transaction */
+    struct compress_txn *compress; /* engine/compress/compress.h; it outlives the transaction */
     struct ftk_error error;        /* of the last call that failed: for kiln_txn_error */
     struct txn_timing timing;
     _Atomic uint64_t *ends; /* may be NULL; else incremented once this writer has ended */

@@ -5,7 +5,7 @@
  */
 #include <stdlib.h>
 
-#include "engine/db/compress_internal.h"
+#include "engine/compress/compress_internal.h"
 #include "ftk/mem.h"
 #include "tests/support/compress_testing.h"
 

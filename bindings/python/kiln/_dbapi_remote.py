@@ -34,7 +34,7 @@ _LISTS: tuple[type, ...] = (type(iter([])), type(iter(())))  # they cannot read 
 # A transaction that is lost with one of these would fail again.
 _NOT_PASSING = (c.KILN_CANCELED, c.KILN_INVALID, c.KILN_NOMEM, c.KILN_NOSPACE, c.KILN_TOOBIG)
 _PARAMETERS_MAX = 250_000  # as in SQLite
-# What getlimit() reports: a node's own limits (sql/sql_guard.c), then SQLite's defaults.
+# What getlimit() reports: a node's own limits (sql/api/sql_guard.c), then SQLite's defaults.
 LIMITS = {sqlite3.SQLITE_LIMIT_LENGTH: _VALUES_BYTES_MAX, sqlite3.SQLITE_LIMIT_ATTACHED: 0,
           sqlite3.SQLITE_LIMIT_SQL_LENGTH: _TEXT_BYTES_MAX, sqlite3.SQLITE_LIMIT_VDBE_OP: 250_000,
           sqlite3.SQLITE_LIMIT_LIKE_PATTERN_LENGTH: 256,

@@ -5,7 +5,7 @@
  */
 #include "engine/changes/changes.h"
 #include "engine/changes/changes_format.h"
-#include "engine/db/compress_internal.h"
+#include "engine/compress/compress_internal.h"
 #include "engine/db/txn.h"
 #include "engine/txn/db_sink.h"
 #include "ftk/clock.h"

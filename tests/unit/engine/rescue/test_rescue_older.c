@@ -4,7 +4,7 @@
  * them turns into a value that was never written, few current ones are given up for that, and the
  * tasks do not trust their progress.
  */
-#include "engine/db/compress_internal.h"
+#include "engine/compress/compress_internal.h"
 #include "engine/records/store/task.h"
 #include "engine/tree/layers_testing.h"
 #include "tests/unit/engine/rescue/rescue_testing.h"

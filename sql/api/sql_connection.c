@@ -1,0 +1,315 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/api/sql_connection.c -- joins a kiln database to a SQLite connection. */
+#include <dlfcn.h>
+#include <stdio.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "sql/read/sql_rank.h"
+#include "sql/sql_pooled.h"
+#include "sql/sql_schema_internal.h"
+
+enum { SQLITE_VERSION_MIN = 3038000, MEMORY_BYTES_MIN = 1 << 20, UNTRUSTED_QUERIES_MAX = 2000 };
+
+static _Thread_local char open_message[SQL_MESSAGE_BYTES];
+
+kiln_status
+sql_open_fail(kiln_status status, const char *message)
+{
+    (void)snprintf(open_message, sizeof(open_message), "%s", message);
+    return status;
+}
+
+const char *
+sql_open_message(void)
+{
+    return open_message;
+}
+
+void
+sql_release(void *session)
+{
+    kiln_sql *sql = session;
+
+    SQL_ASSERT(sql->references > 0);
+    if (--sql->references > 0)
+        return;
+    if (!sql->external)
+        kiln_txn_abort(sql->txn);
+    if (sql->db_release != NULL)
+        sql->db_release(sql->db);
+    sql_writing_free(sql);
+    sql_objects_free(sql);
+    sql_views_free(sql);
+    kiln_record_free(sql->record);
+    kiln_record_free(sql->part);
+    kiln_record_free(sql->row);
+    sqlite3_free(sql->found.items);
+    sqlite3_free(sql->marks);
+    sqlite3_free(sql->spare_cursor);
+    sqlite3_free((void *)sql->tables);
+    sqlite3_free((void *)sql->tables_by_container);
+    kiln_dictionary_release(sql->dictionary);
+    sqlite3_close(sql->checker);
+    sqlite3_free(sql);
+}
+
+uint64_t
+sql_now_ns(void)
+{
+    struct timespec now;
+
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
+}
+
+kiln_status
+sql_poll(kiln_sql *sql, uint64_t done, uint64_t total)
+{
+    const kiln_sql_options *options = &sql->options;
+
+    if (!sql->running)
+        return KILN_OK;
+    if (atomic_load_explicit(&sql->interrupted, memory_order_relaxed) ||
+        (options->progress != NULL && options->progress(options->progress_context, done, total)))
+        return sql_fail(sql, KILN_CANCELED, "the statement was interrupted");
+    if (sql->deadline_ns != 0 && sql_now_ns() > sql->deadline_ns)
+        return sql_fail(sql, KILN_TIMEOUT, "the statement exceeded the time limit of %u ms",
+                        options->time_ms_max);
+    return KILN_OK;
+}
+
+static uint64_t
+queries_count(const char *text)
+{
+    uint64_t count = 0;
+
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
+        count += sql_token_is(at, "SELECT");
+    return count;
+}
+
+/* SQLite recurses for each view or WITH table that another reads, and has no limit for that. */
+kiln_status
+sql_queries_check(kiln_sql *sql, const char *text, bool is_view)
+{
+    if ((sql->options.flags & KILN_SQL_UNTRUSTED) == 0 || (!is_view && !sql_contains(text, "WITH")))
+        return KILN_OK;
+    uint64_t count = queries_count(text);
+    for (uint32_t i = 0; is_view && i < sql->object_count; i++)
+        count += sql->objects[i]->type == SQL_VIEW ? queries_count(sql->objects[i]->text) : 0;
+    if (count <= UNTRUSTED_QUERIES_MAX)
+        return KILN_OK;
+    return sql_fail(sql, KILN_TOOBIG, "in untrusted SQL, %s can have at most %d SELECTs",
+                    is_view ? "all views together" : "a statement with WITH",
+                    UNTRUSTED_QUERIES_MAX);
+}
+
+/* ---- SQL functions --------------------------------------------------------------------------- */
+
+void
+sql_function_end(sqlite3_context *context, kiln_sql *sql, kiln_status rc)
+{
+    if (rc != KILN_OK) {
+        sql->reported = true;
+        sqlite3_result_error(context, sql->message, -1);
+        sqlite3_result_error_code(context, sql->code != 0 ? sql->code : sql_code(rc));
+    }
+}
+
+static void
+ddl_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    kiln_sql *sql = sqlite3_user_data(context);
+    char *text = sqlite3_mprintf("%s", sqlite3_value_text(argv[0]));
+    kiln_status rc = text != NULL ? KILN_OK : sql_no_memory(sql);
+
+    (void)argc;
+    sql->status = rc;
+    for (char *at = text; rc == KILN_OK && at != NULL;) {
+        char *end = at + (sql_statement_end(at) - at), *next = *end == ';' ? end + 1 : NULL;
+        *end = '\0';
+        if (sql_pragma_is_flexible(at))
+            rc = sql_pragma_set(sql, at);
+        else if (sql_token_at(at).kind != SQL_END)
+            rc = sql_ddl(sql, at, NULL, 0);
+        at = next;
+    }
+    sqlite3_free(text);
+    sql_function_end(context, sql, rc);
+}
+
+static void
+refresh_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    kiln_sql *sql = sqlite3_user_data(context);
+    kiln_status rc;
+
+    (void)argc;
+    (void)argv;
+    if (sql->depth > 0 || sql_is_writing(sql))
+        SQL_TRY(sql_fail(sql, KILN_INVALID, "kiln_refresh() cannot be called during a write"));
+    SQL_KILN(sql, kiln_refresh(sql->db));
+    SQL_TRY(sql_refresh(sql));
+    for (size_t i = 0; i < sql->table_count; i++) {
+        sql->tables[i]->thorough = true;
+        sql_table_outdate(sql->tables[i]);
+    }
+    sql->stamp_known = false;
+    SQL_TRY(sql_refresh(sql));
+    sqlite3_result_int64(context, (int64_t)sql->table_count);
+out:
+    sql_idle(sql);
+    sql_function_end(context, sql, rc);
+}
+
+/* ---- attaching ------------------------------------------------------------------------------- */
+
+static kiln_status
+options_read(const kiln_sql_options *given, kiln_sql_options *options_out)
+{
+    *options_out = (kiln_sql_options)KILN_SQL_OPTIONS_INIT;
+    if (given == NULL)
+        return KILN_OK;
+    if (given->size < sizeof(*given) || given->size > 4096)
+        return sql_open_fail(KILN_INVALID, "kiln_sql_options.size is not set");
+    for (size_t i = sizeof(*given); i < given->size; i++)
+        if (((const char *)given)[i] != 0)
+            return sql_open_fail(KILN_INVALID, "kiln_sql_options has members of a later version");
+    if ((given->flags & ~(uint32_t)(KILN_SQL_READONLY | KILN_SQL_UNTRUSTED | KILN_SQL_SQLITE_TYPES |
+                                    SQL_POOLED | SQL_SOLE_WRITER)) != 0 ||
+        (unsigned)given->durability > KILN_LAZY)
+        return sql_open_fail(KILN_INVALID, "kiln_sql_options has an unknown flag or durability");
+    if (given->memory_bytes_max != 0 && given->memory_bytes_max < MEMORY_BYTES_MIN)
+        return sql_open_fail(KILN_INVALID, "memory_bytes_max must be 0, or at least 1 MiB");
+    *options_out = *given;
+    return KILN_OK;
+}
+
+/* SQLite also releases the reference when the call fails. */
+kiln_status
+sql_module_register(kiln_sql *sql, const char *name, const sqlite3_module *module)
+{
+    sql->references++;
+    return sql_sqlite(sql, sql->sqlite,
+                      sqlite3_create_module_v2(sql->sqlite, name, module, sql, sql_release));
+}
+
+kiln_status
+sql_function_register(kiln_sql *sql, const char *name, int argc, int flags,
+                      void (*function)(sqlite3_context *, int, sqlite3_value **))
+{
+    sql->references++;
+    return sql_sqlite(sql, sql->sqlite,
+                      sqlite3_create_function_v2(sql->sqlite, name, argc, SQLITE_UTF8 | flags, sql,
+                                                 function, NULL, NULL, sql_release));
+}
+
+static int
+commit_note(void *session)
+{
+    ((kiln_sql *)session)->views_uncommitted = false;
+    return 0;
+}
+
+static kiln_status
+register_all(kiln_sql *sql)
+{
+    static const char *harmless[] = {"json_each", "json_tree", NULL};
+    kiln_status rc;
+
+    if (sql->owns_sqlite && (sql->options.flags & KILN_SQL_UNTRUSTED) != 0)
+        sqlite3_drop_modules(sql->sqlite, harmless);
+    if (sql->owns_sqlite)
+        sqlite3_commit_hook(sql->sqlite, commit_note, sql);
+    SQL_KILN(sql, kiln_record_new(&sql->record));
+    SQL_KILN(sql, kiln_record_new(&sql->part));
+    SQL_KILN(sql, kiln_record_new(&sql->row));
+    SQL_TRY(sql_sqlite(sql, sql->sqlite,
+                       sqlite3_create_collation(sql->sqlite, SQL_TIME_COLLATION, SQLITE_UTF8, NULL,
+                                                sql_time_collate)));
+    sql_collations_offer(sql->sqlite, SQL_COLLATIONS_SESSION);
+    SQL_TRY(sql_listings_register(sql));
+    SQL_TRY(sql_writing_register(sql));
+    SQL_TRY(sql_module_register(sql, "kiln_each", &sql_each_module));
+    SQL_TRY(sql_module_register(sql, SQL_SEARCH_NAME, &sql_search_module));
+    SQL_TRY(sql_function_register(sql, "kiln_refresh", 0, SQLITE_DIRECTONLY, refresh_function));
+    SQL_TRY(
+        sql_function_register(sql, SQL_STORED_FUNCTION, 4, SQL_STORED_FLAGS, sql_stored_function));
+    if (!sql->owns_sqlite)
+        SQL_TRY(sql_function_register(sql, "kiln_ddl", 1, SQLITE_DIRECTONLY, ddl_function));
+out:
+    return rc;
+}
+
+/* A program that contains the static libkiln of b76a61b9 supplies the calls that existed then.  The
+ * newer ones would come from libkiln.so, and get handles of another layout. */
+static bool
+engines_are_mixed(void)
+{
+    static atomic_bool checked; /* dladdr is slow, and its result never changes */
+    Dl_info older, newer;
+
+    if (atomic_load_explicit(&checked, memory_order_relaxed))
+        return false;
+    bool mixed = dladdr((const void *)kiln_savepoint_rollback, &older) != 0 &&
+                 dladdr((const void *)kiln_temp_must_encrypt, &newer) != 0 &&
+                 older.dli_fbase != newer.dli_fbase;
+    atomic_store_explicit(&checked, !mixed, memory_order_relaxed);
+    return mixed;
+}
+
+/* SQLite notices a fork only when it opens a file, and these connections open none. */
+void
+sql_random_reseed(void)
+{
+    static _Atomic pid_t seeded;
+    pid_t process = getpid();
+
+    if (atomic_load(&seeded) == process)
+        return;
+    sqlite3_randomness(0, NULL);
+    atomic_store(&seeded, process);
+}
+
+kiln_status
+sql_connect(sqlite3 *sqlite, bool owned, kiln_db *db, const kiln_sql_options *options,
+            kiln_sql **sql_out)
+{
+    kiln_sql *sql;
+    kiln_status rc;
+
+    *sql_out = NULL;
+    if (sqlite3_libversion_number() < SQLITE_VERSION_MIN)
+        return sql_open_fail(KILN_UNSUPPORTED, "kiln needs SQLite 3.38 or later");
+    if (engines_are_mixed())
+        return sql_open_fail(KILN_VERSION, "this program contains an earlier libkiln, which the "
+                                           "shared libkiln-sql cannot use: link it again");
+    if (!sql_clock_install(sqlite))
+        return sql_open_fail(KILN_UNSUPPORTED, "cannot attach: the process uses too many SQLite "
+                                               "VFSs that have a clock of their own");
+    sql_random_reseed();
+    sql = sql_alloc(sizeof(*sql));
+    if (sql == NULL)
+        return sql_open_fail(KILN_NOMEM, "out of memory");
+    sql->sqlite = sqlite;
+    sql->owns_sqlite = owned;
+    sql->db = db;
+    sql->references = 1;
+    sql->epoch = 1;
+    rc = options_read(options, &sql->options);
+    if (rc == KILN_OK) {
+        if (!owned && kiln_db_is_encrypted(db))
+            rc = sql_temp_store_set(sql);
+        if (rc == KILN_OK)
+            rc = register_all(sql);
+        *sql_out = sql->references > 1 ? sql : NULL;
+        if (rc == KILN_OK && !owned)
+            rc = sql_refresh(sql);
+        sql_idle(sql);
+        if (rc != KILN_OK)
+            (void)sql_open_fail(rc, sql->message);
+    }
+    sql_release(sql);
+    return rc;
+}

@@ -1,0 +1,226 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/api/sql_names.c -- improves errors about unknown names and duplicate values. */
+#include <stdlib.h>
+
+#include "sql/sql_internal.h"
+
+enum { NAME_BYTES_MAX = 128 }; /* longer names get no suggestion */
+enum { PATHS_BYTES_MAX = 4096 };
+
+struct nearest {
+    const char *unknown;
+    char name[NAME_BYTES_MAX + 1]; /* empty: none is near enough */
+    size_t distance;
+};
+
+static size_t
+smaller(size_t a, size_t b)
+{
+    return a < b ? a : b;
+}
+
+/* The Levenshtein distance, ignoring the case of ASCII letters. */
+static size_t
+distance(const char *a, const char *b)
+{
+    size_t row[NAME_BYTES_MAX + 1], b_size = strlen(b);
+
+    for (size_t j = 0; j <= b_size; j++)
+        row[j] = j;
+    for (; *a != '\0'; a++) {
+        size_t diagonal = row[0]++;
+        for (size_t j = 1; j <= b_size; j++) {
+            size_t replaced = diagonal + (sqlite3_strnicmp(a, b + j - 1, 1) != 0);
+            diagonal = row[j];
+            row[j] = smaller(replaced, smaller(row[j], row[j - 1]) + 1);
+        }
+    }
+    return row[b_size];
+}
+
+static void
+consider(struct nearest *nearest, const char *name)
+{
+    size_t size = strlen(name);
+
+    if (size > NAME_BYTES_MAX || strlen(nearest->unknown) > NAME_BYTES_MAX)
+        return;
+    size_t found = distance(nearest->unknown, name);
+    if (found < nearest->distance) {
+        nearest->distance = found;
+        memcpy(nearest->name, name, size + 1);
+    }
+}
+
+static int
+index_consider(void *nearest, const kiln_index_info *info)
+{
+    consider(nearest, info->name);
+    return 0;
+}
+
+static const char *
+text_after(const char *message, const char *marker)
+{
+    const char *found = strstr(message, marker);
+
+    return found != NULL ? found + strlen(marker) : NULL;
+}
+
+/* The name in a message about an unknown column, which may be qualified; else NULL. */
+static const char *
+unknown_column(const char *message)
+{
+    const char *name = text_after(message, "no such column: ");
+
+    return name != NULL ? name : text_after(message, " has no column named ");
+}
+
+static const char *
+last_component(const char *name)
+{
+    const char *dot = strrchr(name, '.');
+
+    return dot != NULL ? dot + 1 : name;
+}
+
+static void
+columns_consider(kiln_sql *sql, const char *text, const char *unknown, struct nearest *nearest)
+{
+    const struct sql_table *previous = NULL;
+
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
+        const struct sql_table *table = sql_table_of_token(sql, at);
+        if (table == NULL || table == previous)
+            continue;
+        previous = table;
+        for (uint32_t i = 0; i < table->column_count; i++) {
+            nearest->unknown = table->columns[i].hidden ? unknown : last_component(unknown);
+            consider(nearest, table->columns[i].name);
+        }
+    }
+}
+
+static bool
+is_double_quoted(const char *text, const char *name)
+{
+    char unquoted[SQL_NAME_BYTES];
+
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
+        if (at.text[0] == '"' && sql_token_name(at, unquoted) && strcmp(unquoted, name) == 0)
+            return true;
+    return false;
+}
+
+void
+sql_suggest(kiln_sql *sql, const char *text)
+{
+    const char *table = text_after(sql->message, "no such table: ");
+    const char *index = text_after(sql->message, "no such index: ");
+    const char *column = unknown_column(sql->message);
+    struct nearest nearest = {.distance = SIZE_MAX};
+
+    if (strstr(sql->message, "; the nearest name is ") != NULL)
+        return;
+    if (table != NULL) {
+        nearest.unknown = strncmp(table, "main.", 5) == 0 ? table + 5 : table;
+        for (size_t i = 0; i < sql->table_count; i++)
+            consider(&nearest, sql->tables[i]->name);
+    } else if (column != NULL) {
+        columns_consider(sql, text, column, &nearest);
+        if (nearest.distance > strlen(column) / 2 && is_double_quoted(text, column)) {
+            sql_message(sql, "%s; if it is a text, write it in single quotes", sql->message);
+            return;
+        }
+    } else if (index != NULL && sql->txn != NULL) {
+        nearest.unknown = index;
+        (void)kiln_index_each(sql->txn, index_consider, &nearest);
+    }
+    if (nearest.name[0] != '\0' && strcmp(nearest.name, nearest.unknown) != 0)
+        sql_message(sql, "%s; the nearest name is \"%s\"", sql->message, nearest.name);
+    else if (nearest.name[0] != '\0' && column != NULL && strchr(nearest.name, '.') != NULL)
+        sql_message(sql, "%s; a nested field needs quotes: \"%s\"", sql->message, nearest.name);
+}
+
+static int
+field_match(void *name, const kiln_field_info *info)
+{
+    return sqlite3_stricmp(*(const char **)name, info->name) == 0;
+}
+
+static bool
+may_be_missed(void *context, const char *column, const char *field)
+{
+    const struct sql_table *table = context;
+
+    return (table->inferred || table->imposed) && sql_column_find(table, column) < 0 &&
+           kiln_field_each(table->sql->txn, field_match, (void *)&field) == KILN_CANCELED;
+}
+
+/* Has the table's next version get all paths in JSON columns that a text names. */
+static bool
+paths_note(struct sql_table *table, const char *text)
+{
+    char name[SQL_NAME_BYTES];
+    bool found = false;
+
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
+        if (at.text[0] == '\'' || !sql_token_name(at, name) || sql_path_owner(table, name) < 0 ||
+            sql_column_find(table, name) >= 0)
+            continue;
+        if (table->paths != NULL && strlen(table->paths) > PATHS_BYTES_MAX && !found)
+            table->paths[0] = '\0';
+        table->paths = sqlite3_mprintf("%z%s\n", table->paths, name);
+        found = true;
+    }
+    return found;
+}
+
+bool
+sql_look_harder(kiln_sql *sql, const char *text, int offset)
+{
+    const struct sql_table *previous = NULL;
+    bool again = false;
+
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END && sql->txn != NULL;
+         at = sql_token_after(at)) {
+        struct sql_table *table = sql_table_of_token(sql, at);
+        if (table == NULL || !table->loaded || table == previous)
+            continue;
+        previous = table;
+        if (sql_blamed_each(text, offset, may_be_missed, table)) {
+            again = table->thorough = true;
+            sql_table_outdate(table);
+        }
+        if (paths_note(table, text))
+            again = table->outdated = true;
+    }
+    sql->stamp_known &= !again;
+    return again;
+}
+
+/* kiln's message names two records with equal values, and the first of them has the values. */
+void
+sql_duplicate_explain(const struct sql_table *table, const kiln_index_options *index)
+{
+    kiln_sql *sql = table->sql;
+    const char *records = text_after(sql->message, "unique: records ");
+    kiln_field fields[SQL_PATH_MAX];
+
+    if (records == NULL || kiln_record_get(sql->txn, table->container, strtoull(records, NULL, 10),
+                                           sql->record) != KILN_OK)
+        return;
+    for (uint32_t p = 0; p < index->part_count; p++) {
+        const kiln_index_part *part = &index->parts[p];
+        kiln_path path = {.fields = fields, .count = part->path_count + 1};
+        char *json = NULL;
+        memcpy(fields, part->path, part->path_count * sizeof(*fields));
+        fields[part->path_count] = part->field;
+        if (sql_occurrences(sql, sql->record, path, &sql->found) == KILN_OK &&
+            sql_json_write(sql, sql->found.items, sql->found.count, false, &json) == KILN_OK)
+            sql_message(sql, "%s%s %s", sql->message, p == 0 ? ":" : ",",
+                        json != NULL ? json : "null");
+        sqlite3_free(json);
+    }
+    sql->status = KILN_EXISTS;
+}

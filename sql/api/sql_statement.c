@@ -1,0 +1,854 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/api/sql_statement.c -- the public calls on a statement. */
+#include "sql/parse/sql_index_use.h"
+#include "sql/sql_pooled.h"
+#include "sql/sql_write_internal.h"
+
+enum kind {
+    PLAIN,
+    DDL,     /* sql_ddl runs it; SQLite has not compiled it */
+    SETTING, /* likewise, sql_pragma_set */
+    BEGIN,
+    BEGIN_IMMEDIATE, /* or EXCLUSIVE */
+    END              /* COMMIT, or ROLLBACK without TO */
+};
+enum state { READY, RUNNING, RUNNING_DIRECT, RETURNING, FINISHED };
+enum {
+    BATCH_ROWS_DEFAULT = 1024,
+    BATCH_BYTES_MAX = 1 << 20,
+    WINDOW_BYTES_MIN = 4096,
+    COMPILES_MAX = 50
+};
+
+struct kiln_sql_statement {
+    kiln_sql *sql;
+    kiln_sql_statement *next, **link;
+    sqlite3_stmt *compiled;
+    sqlite3_stmt *original;    /* it has the names of the columns if `compiled` has another text */
+    struct sql_write *write;   /* of an INSERT, UPDATE or DELETE; it owns `compiled` */
+    uint32_t returned;         /* the values of write->rows up to the end of the current row */
+    char **names;              /* of the parameters, if `write` has several parts */
+    struct sql_direct *direct; /* NULL: SQLite does every run */
+    char *text;
+    enum kind kind;
+    enum state state;
+    bool is_query, changes_rows, bound;
+    bool may_convert;     /* a parameter is compared with a BOOLEAN, and is not converted ... */
+    bool converts;        /* ... until a run has given it 'true' or 'false' */
+    bool names_savepoint; /* it is SAVEPOINT or RELEASE */
+    uint32_t parameter_count;
+    uint64_t generation; /* of the schema that a query was compiled for */
+    uint64_t deadline_ns, result_bytes, changes;
+    struct sql_arena parameters, batch;
+    kiln_datum *arguments; /* in `parameters` */
+    kiln_datum *values;    /* the current row or batch */
+    uint32_t value_capacity;
+};
+
+/* ---- preparing ------------------------------------------------------------------------------- */
+
+/* Copies the first statement.  The text is read in growing windows, so that a long script costs
+ * time in proportion to its length. */
+static kiln_status
+statement_copy(kiln_sql *sql, const char *text, size_t size, size_t *used_out, char **copy_out)
+{
+    size_t size_max = (sql->options.flags & KILN_SQL_UNTRUSTED) != 0 ? KILN_SQL_UNTRUSTED_TEXT_MAX
+                                                                     : KILN_SQL_TEXT_MAX;
+
+    for (size_t window = WINDOW_BYTES_MIN;; window *= 4) {
+        window = window < size ? window : size;
+        window = window <= size_max ? window : size_max + 1;
+        sqlite3_free(*copy_out);
+        char *copy = *copy_out = sqlite3_malloc64(window + 1);
+        if (copy == NULL)
+            return sql_no_memory(sql);
+        if (window > 0)
+            memcpy(copy, text, window);
+        copy[window] = '\0';
+        size_t end = (size_t)(sql_statement_end(copy) - copy);
+        if (end > size_max)
+            return sql_fail(sql, KILN_TOOBIG, "the statement exceeds the limit of %zu bytes",
+                            size_max);
+        if (copy[end] == '\0' && end < window)
+            return sql_fail(sql, KILN_INVALID, "the statement contains a zero byte");
+        if (copy[end] == ';' || window == size) {
+            *used_out = end + (copy[end] == ';');
+            copy[end] = '\0';
+            return KILN_OK;
+        }
+    }
+}
+
+/* Skips empty statements.  *copy_out has no tokens if there is no other. */
+static kiln_status
+statement_find(kiln_sql *sql, const char *text, size_t size, size_t *used_out, char **copy_out)
+{
+    size_t used = 0;
+    kiln_status rc;
+
+    *used_out = 0;
+    do {
+        rc = statement_copy(sql, text + *used_out, size - *used_out, &used, copy_out);
+        *used_out += used;
+    } while (rc == KILN_OK && *used_out < size && sql_token_at(*copy_out).kind == SQL_END);
+    return rc;
+}
+
+static enum kind
+kind_of(const char *text)
+{
+    struct sql_token first = sql_token_at(text);
+
+    if (sql_token_defines(first) || sql_is_reindex_or_analyze(text))
+        return DDL;
+    if (sql_token_is(first, "BEGIN"))
+        return sql_has_keyword(text, "IMMEDIATE") || sql_has_keyword(text, "EXCLUSIVE")
+                   ? BEGIN_IMMEDIATE
+                   : BEGIN;
+    if (sql_token_is(first, "COMMIT") || sql_token_is(first, "END") ||
+        (sql_token_is(first, "ROLLBACK") && !sql_has_keyword(text, "TO")))
+        return END;
+    return PLAIN;
+}
+
+static kiln_status
+text_compile(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+    struct sql_write *write = NULL;
+    struct sql_head head;
+    kiln_status rc;
+
+    if (!sql_head_read(statement->text, &head)) {
+        SQL_TRY(sql_prepare_unnamed(sql, statement->text, &statement->compiled));
+        statement->parameter_count = (uint32_t)sqlite3_bind_parameter_count(statement->compiled);
+        const char *compiled = sqlite3_sql(statement->compiled);
+        if (compiled != NULL && strcmp(compiled, statement->text) != 0)
+            (void)sqlite3_prepare_v2(sql->sqlite, statement->text, -1, &statement->original, NULL);
+        goto out;
+    }
+    SQL_TRY(sql_write_compile(sql, statement->text, &write));
+    sql_write_free(statement->write);
+    statement->write = write;
+    statement->compiled = write->main;
+    statement->parameter_count = write->parameter_count;
+out:
+    return rc;
+}
+
+/* For a statement of several parts or with hints, or one that SQLite has not compiled yet. */
+static kiln_status
+names_keep(kiln_sql_statement *statement)
+{
+    struct sql_token *names = NULL;
+    size_t count = 0;
+    kiln_status rc = sql_parameters_find(statement->text, &names, &count);
+
+    statement->names = sql_alloc(count * (sizeof(char *) + 1) + strlen(statement->text));
+    if (rc != KILN_OK || statement->names == NULL)
+        SQL_TRY(sql_no_memory(statement->sql));
+    if (statement->kind == DDL)
+        statement->parameter_count = (uint32_t)count;
+    char *at = (char *)(statement->names + count);
+    for (size_t i = 0; i < count; at += names[i++].size + 1)
+        statement->names[i] = names[i].size > 0 ? memcpy(at, names[i].text, names[i].size) : NULL;
+out:
+    sqlite3_free(names);
+    return rc;
+}
+
+/* The offset of the unknown name in an error; -1 if it is not known. */
+static int
+blamed(const kiln_sql_statement *statement)
+{
+    int offset = sqlite3_error_offset(statement->sql->sqlite);
+
+    return offset < (int)strlen(statement->text) ? offset : -1;
+}
+
+/* The reader is held like a cursor's, so that the whole statement is planned on one snapshot. */
+static kiln_status
+statement_compile(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+    kiln_status rc = KILN_OK;
+
+    sql->cursor_count++;
+    for (bool again = true, is_first = true; again; is_first = false) {
+        if (statement->kind == PLAIN)
+            SQL_TRY(sql_refresh_for(sql, statement->text));
+        uint64_t unconverted = sql->unconverted_parameters;
+        sql->has_plain_parameters = !statement->converts;
+        rc = text_compile(statement);
+        sql->has_plain_parameters = false;
+        statement->may_convert = sql->unconverted_parameters != unconverted;
+        again = is_first && rc == KILN_INVALID &&
+                sql_look_harder(sql, statement->text, blamed(statement));
+    }
+    if (rc == KILN_INVALID)
+        sql_suggest(sql, statement->text);
+    SQL_TRY(rc);
+    if (statement->names == NULL && ((statement->write != NULL && statement->write->is_split) ||
+                                     sql_has_hints(statement->compiled)))
+        SQL_TRY(names_keep(statement));
+    statement->changes_rows = statement->kind == PLAIN &&
+                              !sqlite3_stmt_readonly(statement->compiled) &&
+                              !sqlite3_stmt_isexplain(statement->compiled);
+    struct sql_token first = sql_token_at(statement->text);
+    statement->is_query = statement->write == NULL && !sql_token_is(first, "PRAGMA") &&
+                          sqlite3_column_count(statement->compiled) > 0;
+    statement->generation = sql->generation;
+    /* The rules were compiled without the attached names, or under the previous setting. */
+    if (sql_token_is(first, "ATTACH") ||
+        (sql_token_is(first, "PRAGMA") && sql_mentions(statement->text, "trusted_schema")))
+        sql->stamp_known = false;
+    sql->has_query_only |=
+        sql_token_is(first, "PRAGMA") && sql_mentions(statement->text, "query_only");
+    sql->has_attached |= sql_token_is(first, "ATTACH");
+    sql->has_native_names |= sql->has_attached;
+    sql->has_native_names |= sql_token_is(first, "ANALYZE");
+    statement->direct = sql_direct_new(sql, statement->text, kiln_sql_column_count(statement));
+out:
+    sql_cursor_end(sql);
+    return rc;
+}
+
+static kiln_status
+only_statement_check(kiln_sql *sql, const char *rest, size_t size)
+{
+    char *copy = NULL;
+    size_t used;
+    kiln_status rc = size > 0 ? statement_find(sql, rest, size, &used, &copy) : KILN_OK;
+
+    if (rc == KILN_OK && copy != NULL && sql_token_at(copy).kind != SQL_END)
+        rc = sql_fail(sql, KILN_INVALID, "the text has more than one statement");
+    sqlite3_free(copy);
+    return rc;
+}
+
+/* The internal functions would let a query write.  A client sends those of sql_compare.c. */
+static kiln_status
+names_check(kiln_sql *sql, const char *text)
+{
+    if (!sql_contains(text, "kiln$"))
+        return KILN_OK;
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
+        if (at.text[0] != '\'' && !sql_token_is(at, SQL_STORED_FUNCTION) &&
+            !sql_token_is(at, "kiln$in") &&
+            sqlite3_strnicmp(at.text + (at.kind == SQL_QUOTED), "kiln$", 5) == 0 &&
+            sql_table_of_token(sql, at) == NULL && sql_token_after(at).text[0] == '(')
+            return sql_fail(sql, KILN_INVALID, "names that begin with kiln$ are reserved");
+    return KILN_OK;
+}
+
+kiln_status
+kiln_sql_prepare(kiln_sql *sql, const char *text, size_t text_size, size_t *used_out,
+                 kiln_sql_statement **statement_out)
+{
+    kiln_sql_statement *statement = sql_alloc(sizeof(*statement));
+    size_t used = 0;
+    kiln_status rc;
+
+    *statement_out = NULL;
+    sql->status = KILN_OK;
+    if (statement == NULL)
+        return sql_no_memory(sql);
+    statement->sql = sql;
+    statement->link = &sql->statements;
+    statement->next = sql->statements;
+    if (statement->next != NULL)
+        statement->next->link = &statement->next;
+    sql->statements = statement;
+    SQL_TRY(statement_find(sql, text, text_size, &used, &statement->text));
+    if (used_out == NULL)
+        SQL_TRY(only_statement_check(sql, text + used, text_size - used));
+    if (sql_token_at(statement->text).kind == SQL_END)
+        goto out;
+    bool sets;
+    SQL_TRY(names_check(sql, statement->text));
+    SQL_TRY(sql_queries_check(sql, statement->text, false));
+    SQL_TRY(sql_pragma_route(sql, &statement->text, &sets));
+    statement->kind = sets ? SETTING : kind_of(statement->text);
+    statement->names_savepoint = sql_token_is(sql_token_at(statement->text), "SAVEPOINT") ||
+                                 sql_token_is(sql_token_at(statement->text), "RELEASE");
+    if (statement->kind != DDL && !sets)
+        SQL_TRY(statement_compile(statement));
+    if (statement->kind == DDL)
+        SQL_TRY(names_keep(statement));
+    statement->bound = statement->parameter_count == 0;
+    *statement_out = statement;
+    statement = NULL;
+out:
+    if (used_out != NULL)
+        *used_out = used;
+    kiln_sql_finalize(statement);
+    return rc;
+}
+
+void
+kiln_sql_finalize(kiln_sql_statement *statement)
+{
+    if (statement == NULL)
+        return;
+    *statement->link = statement->next;
+    if (statement->next != NULL)
+        statement->next->link = statement->link;
+    if (statement->state == RUNNING_DIRECT)
+        sql_direct_end(statement->direct);
+    sql_direct_free(statement->direct);
+    if (statement->write == NULL)
+        sqlite3_finalize(statement->compiled);
+    sqlite3_finalize(statement->original);
+    sql_write_free(statement->write);
+    sqlite3_free((void *)statement->names);
+    sql_arena_free(&statement->parameters);
+    sql_arena_free(&statement->batch);
+    sqlite3_free(statement->values);
+    sqlite3_free(statement->text);
+    sqlite3_free(statement);
+}
+
+bool
+kiln_sql_writes(const kiln_sql_statement *statement)
+{
+    return statement->changes_rows || statement->kind == DDL ||
+           statement->kind == BEGIN_IMMEDIATE ||
+           (statement->kind == SETTING && sql_pragma_writes(statement->text));
+}
+
+uint32_t
+kiln_sql_parameter_count(const kiln_sql_statement *statement)
+{
+    return statement->parameter_count;
+}
+
+const char *
+kiln_sql_parameter_name(const kiln_sql_statement *statement, uint32_t index)
+{
+    if (index >= statement->parameter_count)
+        return NULL;
+    if (statement->names != NULL)
+        return statement->names[index];
+    return sqlite3_bind_parameter_name(statement->compiled, (int)index + 1);
+}
+
+static sqlite3_stmt *
+result_of(const kiln_sql_statement *statement)
+{
+    const struct sql_write *write = statement->write;
+
+    return write != NULL && write->returning != NULL ? write->returning : statement->compiled;
+}
+
+uint32_t
+kiln_sql_column_count(const kiln_sql_statement *statement)
+{
+    return (uint32_t)sqlite3_column_count(result_of(statement));
+}
+
+const char *
+kiln_sql_column_name(const kiln_sql_statement *statement, uint32_t index)
+{
+    if (index >= kiln_sql_column_count(statement))
+        return NULL;
+    const char *name = sqlite3_column_name(result_of(statement), (int)index);
+    bool corrected =
+        statement->original != NULL && name != NULL && strpbrk(name, " (=<>") != NULL &&
+        sqlite3_column_count(statement->original) == (int)kiln_sql_column_count(statement);
+    return corrected ? sqlite3_column_name(statement->original, (int)index) : name;
+}
+
+const char *
+kiln_sql_column_type(const kiln_sql_statement *statement, uint32_t index)
+{
+    if (index >= kiln_sql_column_count(statement))
+        return NULL;
+    return sqlite3_column_decltype(result_of(statement), (int)index);
+}
+
+uint64_t
+kiln_sql_changes(const kiln_sql_statement *statement)
+{
+    return statement->changes;
+}
+
+/* ---- running --------------------------------------------------------------------------------- */
+
+kiln_status
+kiln_sql_reset(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+    bool running = statement->state == RUNNING;
+
+    if (statement->state == RUNNING_DIRECT)
+        sql_direct_end(statement->direct);
+    statement->state = READY;
+    sql->status = KILN_OK;
+    return running ? sql_sqlite(sql, sql->sqlite, sqlite3_reset(statement->compiled)) : KILN_OK;
+}
+
+/* After a failure the statement is as it was. */
+static kiln_status
+statement_recompile(kiln_sql_statement *statement)
+{
+    kiln_sql_statement before = *statement;
+
+    statement->original = NULL;
+    statement->direct = NULL;
+    kiln_status rc = statement_compile(statement);
+    if (rc != KILN_OK && statement->write == before.write) {
+        if (before.write == NULL && statement->compiled != before.compiled)
+            sqlite3_finalize(statement->compiled);
+        sqlite3_finalize(statement->original);
+        *statement = before;
+        return rc;
+    }
+    if (before.write == NULL)
+        sqlite3_finalize(before.compiled);
+    sqlite3_finalize(before.original);
+    sql_direct_free(before.direct);
+    return rc;
+}
+
+/* Most programs bind numbers for booleans, and do not pay for their conversion. */
+static kiln_status
+conversions_compile(kiln_sql_statement *statement, const kiln_datum *values)
+{
+    int64_t number;
+
+    for (uint32_t i = 0; i < statement->parameter_count; i++)
+        statement->converts |= values[i].type == KILN_TEXT &&
+                               sql_boolean_parse(values[i].data, values[i].size, &number);
+    return statement->converts ? statement_recompile(statement) : KILN_OK;
+}
+
+kiln_status
+kiln_sql_start(kiln_sql_statement *statement, const kiln_datum *values, uint32_t value_count)
+{
+    kiln_sql *sql = statement->sql;
+    struct sql_arena *arena = &statement->parameters;
+    kiln_status rc = KILN_OK;
+
+    if (value_count != statement->parameter_count)
+        return sql_fail(sql, KILN_INVALID, "the statement has %u parameters, but %u were given",
+                        statement->parameter_count, value_count);
+    SQL_TRY(kiln_sql_reset(statement));
+    statement->bound = false;
+    if (statement->may_convert)
+        SQL_TRY(conversions_compile(statement, values));
+    sql_arena_reset(arena);
+    if (value_count > 0 &&
+        (statement->arguments = sql_arena_take(arena, value_count * sizeof(*values))) == NULL)
+        SQL_TRY(sql_no_memory(sql));
+    for (uint32_t i = 0; i < value_count; i++) {
+        kiln_datum value = values[i];
+        if (value.type > KILN_DATETIME)
+            SQL_TRY(sql_fail(sql, KILN_INVALID, "parameter %u has the invalid type %u", i + 1,
+                             value.type));
+        if (!sql_arena_keep(arena, &value))
+            SQL_TRY(sql_no_memory(sql));
+        statement->arguments[i] = value;
+        if (statement->write != NULL || statement->kind == DDL ||
+            (statement->direct != NULL && sql_size_is_allowed(sql, value.size)))
+            continue;
+        int code = sql_bind(statement->compiled, (int)i + 1, &value, SQLITE_STATIC);
+        if (code != SQLITE_OK)
+            SQL_TRY(sql_sqlite(sql, sql->sqlite, code));
+    }
+    statement->bound = true;
+out:
+    return rc;
+}
+
+/* Is it the RELEASE of a savepoint that has begun the transaction?  False if the name is used
+ * twice. */
+static bool
+savepoint_commits(const kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+    struct sql_token verb = sql_token_at(statement->text), name = sql_token_after(verb);
+
+    if (sql_token_after(name).kind != SQL_END)
+        name = sql_token_after(name);
+    bool is_first = sql->savepoint[0] != '\0' && sql_token_names(name, sql->savepoint);
+    if (sql_token_is(verb, "RELEASE"))
+        return is_first;
+    if (sqlite3_get_autocommit(sql->sqlite))
+        (void)sql_token_name(name, sql->savepoint);
+    else if (is_first)
+        sql->savepoint[0] = '\0';
+    return false;
+}
+
+/* For a run that was expected to be direct, or whose statement is new. */
+static kiln_status
+arguments_bind(const kiln_sql_statement *statement)
+{
+    int code = SQLITE_OK;
+
+    for (uint32_t i = 0; i < statement->parameter_count && code == SQLITE_OK; i++)
+        code = sql_bind(statement->compiled, (int)i + 1, &statement->arguments[i], SQLITE_STATIC);
+    return sql_sqlite(statement->sql, statement->sql->sqlite, code);
+}
+
+/* SQLite would compile the corrected text again, but the corrections depend on the schema too. */
+static kiln_status
+query_renew(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+    kiln_status rc;
+
+    SQL_TRY(sql_refresh(sql));
+    sql->cursor_count++; /* the run reads the snapshot that it is compiled on */
+    rc = statement_recompile(statement);
+    if (rc == KILN_OK && statement->may_convert)
+        rc = conversions_compile(statement, statement->arguments);
+    sql->cursor_count--;
+    kiln_status bound = arguments_bind(statement);
+    rc = rc == KILN_OK ? bound : rc;
+out:
+    return rc;
+}
+
+static kiln_status
+run_begin(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+    uint64_t time_ns = (uint64_t)sql->options.time_ms_max * 1000000;
+    kiln_status rc = KILN_OK;
+
+    if (!statement->bound)
+        return sql_fail(sql, KILN_INVALID, "the statement has %u parameters, but none were given",
+                        statement->parameter_count);
+    if (sql->external && statement->kind > SETTING)
+        return sql_fail(sql, KILN_STATE,
+                        "the program's own transaction is in use; BEGIN, COMMIT "
+                        "and ROLLBACK are not available, but SAVEPOINT is");
+    if ((sql->options.flags & KILN_SQL_READONLY) != 0 && statement->kind == BEGIN_IMMEDIATE)
+        return sql_writer_begin(sql);
+    if (sql->doomed && !sqlite3_get_autocommit(sql->sqlite))
+        SQL_TRY(sql_run(sql, sql->sqlite, "ROLLBACK"));
+    sql->doomed = false;
+    atomic_store_explicit(&sql->interrupted, false, memory_order_relaxed);
+    statement->deadline_ns = time_ns != 0 ? sql_now_ns() + time_ns : 0;
+    statement->result_bytes = statement->changes = 0;
+    if (sql->external) { /* the program may have changed anything */
+        sql->savepoint[0] = '\0';
+        sql->epoch += (sql->options.flags & SQL_SOLE_WRITER) == 0;
+        SQL_TRY(sql_external_begin(sql));
+    }
+    /* These must be checked against the schema before any method of a table is called: a rolled back
+     * definition, a view, a corrected text, and a name that a temporary table may now hide. */
+    if (statement->kind == PLAIN &&
+        (sql->external || sql->defined || sql->has_views || statement->original != NULL ||
+         (sql->has_temp_names && !sql->stamp_known))) {
+        SQL_TRY(sql_read(sql));
+        SQL_TRY(sql_sync(sql, NULL));
+        SQL_TRY(sql_views_install(sql));
+    }
+    if (statement->is_query && statement->generation != sql->generation)
+        SQL_TRY(query_renew(statement));
+    if (statement->names_savepoint
+            ? savepoint_commits(statement)
+            : statement->kind == END && !sql_token_is(sql_token_at(statement->text), "ROLLBACK"))
+        rc = sql_deferred_check(sql); /* as in SQLite, a failure leaves the transaction open */
+out:
+    return rc;
+}
+
+static int
+ddl_interrupted(void *sql)
+{
+    return sql_poll(sql, 0, 0) != KILN_OK;
+}
+
+/* Building an index polls the thread's interrupt callback, which a trusted caller may own. */
+static kiln_status
+ddl_step(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+    bool untrusted = (sql->options.flags & KILN_SQL_UNTRUSTED) != 0 && sql->remote == NULL;
+
+    if (untrusted)
+        kiln_interrupt_set(ddl_interrupted, sql);
+    kiln_status rc =
+        sql_is_reindex_or_analyze(statement->text)
+            ? sql_reindex_or_analyze(sql, statement->text)
+            : sql_ddl(sql, statement->text, statement->arguments, statement->parameter_count);
+    if (untrusted)
+        kiln_interrupt_set(NULL, NULL);
+    if (rc == KILN_CANCELED && sql_poll(sql, 0, 0) == KILN_TIMEOUT)
+        rc = KILN_TIMEOUT;
+    return rc;
+}
+
+/* SQLite has run the BEGIN. */
+static kiln_status
+begin_finish(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+    kiln_status rc = KILN_OK;
+
+    sql->no_base = true;
+    sql->savepoint[0] = '\0';
+    if (statement->kind == BEGIN_IMMEDIATE) {
+        SQL_TRY(sql_join(sql));
+        rc = sql_writer_begin(sql);
+        /* Without write permission it acts as BEGIN, as in SQLite.  Frameworks use it for reads. */
+        if (rc == KILN_READONLY && kiln_error_last()->os_errno != 0)
+            rc = sql->status = KILN_OK;
+        else if (rc == KILN_OK)
+            rc = sql_sync(sql, NULL);
+    }
+out:
+    if (rc != KILN_OK)
+        (void)sqlite3_exec(sql->sqlite, "ROLLBACK", NULL, NULL, NULL);
+    return rc;
+}
+
+static kiln_status
+run_end(kiln_sql_statement *statement, int code, bool was_joined)
+{
+    kiln_sql *sql = statement->sql;
+    kiln_status rc = code == SQLITE_DONE ? KILN_OK : sql_sqlite(sql, sql->sqlite, code);
+
+    sqlite3_reset(statement->compiled);
+    /* After a RELEASE whose commit has failed, SQLite stays inside an empty transaction. */
+    if (rc != KILN_OK && statement->names_savepoint && was_joined && !sql->joined)
+        (void)sqlite3_exec(sql->sqlite, "ROLLBACK", NULL, NULL, NULL);
+    if (rc == KILN_OK && (statement->kind == BEGIN || statement->kind == BEGIN_IMMEDIATE))
+        rc = begin_finish(statement);
+    if (rc == KILN_INVALID) /* it may have been compiled again */
+        sql_suggest(sql, statement->text);
+    return rc;
+}
+
+static kiln_status
+write_run(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+    kiln_status rc = KILN_OK;
+
+    sql->recompiles = true;
+    for (int i = 0; i < COMPILES_MAX && sql->recompiles; i++) {
+        sql->recompiles = false;
+        if (statement->write->generation != sql->generation) {
+            sql->stepped = NULL;
+            SQL_TRY(statement_compile(statement));
+        }
+        statement->write->arguments = statement->arguments;
+        rc = sql_write_execute(statement->write);
+    }
+    statement->changes = rc == KILN_OK ? statement->write->changes : 0;
+    statement->returned = 0;
+    if (rc == KILN_INVALID)
+        sql_suggest(sql, statement->text);
+out:
+    return rc;
+}
+
+static bool
+returned_next(kiln_sql_statement *statement)
+{
+    SQL_ASSERT(statement->write != NULL);
+    statement->state = RETURNING;
+    statement->returned += kiln_sql_column_count(statement);
+    return statement->returned > 0 && statement->returned <= statement->write->rows.count;
+}
+
+/* The first step may find that the views have changed. */
+static int
+compiled_step(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+
+    for (int i = 1;; i++) {
+        sql->recompiles = false;
+        int code = sqlite3_step(statement->compiled);
+        if (!sql->recompiles || i == COMPILES_MAX || sql_refresh(sql) != KILN_OK)
+            return code;
+        sqlite3_reset(statement->compiled);
+        sql->reported = false;
+    }
+}
+
+static kiln_status
+direct_step(kiln_sql_statement *statement)
+{
+    kiln_status rc = sql_direct_next(statement->direct);
+
+    statement->sql->running = false;
+    if (rc != KILN_OK) {
+        sql_direct_end(statement->direct);
+        statement->state = FINISHED;
+    }
+    return rc;
+}
+
+/* SQLite's first step has compiled the statement again if its table was replaced. */
+static void
+direct_renew(kiln_sql_statement *statement)
+{
+    if (statement->direct == NULL || !sql_direct_is_stale(statement->direct))
+        return;
+    sql_direct_free(statement->direct);
+    statement->direct =
+        sql_direct_new(statement->sql, statement->text, kiln_sql_column_count(statement));
+}
+
+static kiln_status
+row_step(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+    bool first = statement->state == READY, joined = sql->joined;
+    int code = SQLITE_DONE;
+    kiln_status rc = KILN_OK;
+
+    if (statement->state == RETURNING && returned_next(statement))
+        return KILN_OK;
+    sql->status = KILN_OK;
+    if (statement->state == RETURNING)
+        goto out;
+    if (first) {
+        SQL_TRY(run_begin(statement));
+        bool direct =
+            statement->direct != NULL && sql_direct_begin(statement->direct, statement->arguments);
+        if (!direct && statement->direct != NULL)
+            SQL_TRY(arguments_bind(statement));
+        statement->state = direct ? RUNNING_DIRECT : RUNNING;
+        sql->status = KILN_OK;
+    }
+    sql->deadline_ns = statement->deadline_ns;
+    sql->running = true;
+    sql->stepped = statement->compiled;
+    if (statement->state == RUNNING_DIRECT)
+        return direct_step(statement);
+    if (statement->kind == DDL) {
+        rc = ddl_step(statement);
+    } else if (statement->kind == SETTING) {
+        rc = sql_pragma_set(sql, statement->text);
+    } else if (statement->write != NULL) {
+        rc = write_run(statement);
+        code = rc == KILN_OK && returned_next(statement) ? SQLITE_ROW : SQLITE_DONE;
+    } else if ((code = compiled_step(statement)) != SQLITE_ROW) {
+        rc = run_end(statement, code, joined);
+    }
+    sql->running = false;
+    if (first)
+        sql_idle(sql);
+    if (first && rc == KILN_OK)
+        direct_renew(statement);
+    if (code == SQLITE_ROW)
+        return KILN_OK;
+out:
+    statement->state = FINISHED;
+    if (rc != KILN_OK)
+        sql_idle(sql);
+    sql->no_base &= !sqlite3_get_autocommit(sql->sqlite);
+    if (rc == KILN_NOTFOUND) /* something that the statement needs has been dropped */
+        return KILN_INVALID;
+    return rc == KILN_OK ? KILN_NOTFOUND : rc;
+}
+
+/* KILN_OK: there is a row.  Only a write has nested statements, which need its clock. */
+static kiln_status
+row_next(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+
+    if (statement->state == FINISHED)
+        return KILN_NOTFOUND;
+    if (statement->write == NULL && statement->kind == PLAIN && sql->pinned_time == 0)
+        return row_step(statement);
+    struct sql_clock clock = {.time = sql->pinned_time};
+    sql_clock_enter(&clock);
+    kiln_status rc = row_step(statement);
+    sql_clock_leave(&clock);
+    return rc;
+}
+
+static void
+run_abort(kiln_sql_statement *statement)
+{
+    if (statement->state == RUNNING_DIRECT)
+        sql_direct_end(statement->direct);
+    sqlite3_reset(statement->compiled);
+    statement->state = FINISHED;
+}
+
+/* Appends the current row to statement->values, after `count` values. */
+static kiln_status
+row_read(kiln_sql_statement *statement, uint32_t count, uint32_t width, bool keep)
+{
+    kiln_sql *sql = statement->sql;
+    uint64_t bytes_max = sql->options.result_bytes_max;
+    bool direct = statement->state == RUNNING_DIRECT;
+    kiln_status rc;
+
+    SQL_TRY(sql_grow(sql, (void *)&statement->values, sizeof(kiln_datum), count + width,
+                     &statement->value_capacity));
+    if (statement->state == RETURNING) { /* the write has checked the limit */
+        memcpy(statement->values + count,
+               statement->write->rows.values + statement->returned - width,
+               width * sizeof(kiln_datum));
+        return KILN_OK;
+    }
+    if (direct)
+        SQL_TRY(sql_direct_read(statement->direct, keep ? &statement->batch : NULL,
+                                statement->values + count));
+    for (uint32_t i = 0; i < width; i++) {
+        kiln_datum *value = &statement->values[count + i];
+        if (!direct &&
+            (!sql_datum_of_value(sqlite3_column_value(statement->compiled, (int)i), value) ||
+             (keep && !sql_arena_keep(&statement->batch, value))))
+            SQL_TRY(sql_no_memory(sql));
+        statement->result_bytes += sizeof(*value) + value->size;
+    }
+    if (bytes_max != 0 && statement->result_bytes > bytes_max)
+        rc = sql_fail(sql, KILN_TOOBIG, "the result exceeds the limit of %llu bytes; use LIMIT",
+                      (unsigned long long)bytes_max);
+out:
+    if (rc != KILN_OK)
+        run_abort(statement);
+    return rc;
+}
+
+kiln_status
+kiln_sql_step(kiln_sql_statement *statement, const kiln_datum **row_out)
+{
+    kiln_status rc = row_next(statement);
+
+    if (row_out == NULL)
+        return rc;
+    if (rc == KILN_OK)
+        rc = row_read(statement, 0, kiln_sql_column_count(statement), false);
+    *row_out = rc == KILN_OK ? statement->values : NULL;
+    return rc;
+}
+
+kiln_status
+kiln_sql_next(kiln_sql_statement *statement, uint32_t row_max, kiln_rows *rows_out)
+{
+    uint32_t count = 0, width = 0;
+    uint64_t bytes_first = 0;
+    kiln_status rc;
+
+    *rows_out = (kiln_rows){0};
+    row_max = row_max != 0 ? row_max : BATCH_ROWS_DEFAULT;
+    sql_arena_reset(&statement->batch);
+    do {
+        rc = row_next(statement);
+        if (rc == KILN_NOTFOUND && count > 0)
+            break;
+        SQL_TRY(rc);
+        if (count == 0) {
+            width = kiln_sql_column_count(statement);
+            bytes_first = statement->result_bytes;
+        }
+        SQL_TRY(row_read(statement, count * width, width, true));
+    } while (++count < row_max && statement->result_bytes - bytes_first <= BATCH_BYTES_MAX);
+    *rows_out = (kiln_rows){.values = statement->values, .count = count, .last = rc != KILN_OK};
+    rc = KILN_OK;
+out:
+    return rc;
+}

@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/api/sql_vacuum.c -- VACUUM returns the free space and erases deleted data, as in SQLite. */
+#include "sql/api/sql_vacuum.h"
+
+#include "sql/sql_assert.h"
+
+enum { RETRY_MS = 10 };
+
+/* The token after VACUUM and an optional "main". */
+static struct sql_token
+rest_of(struct sql_token verb)
+{
+    const struct sql_token next = sql_token_after(verb);
+
+    return sql_token_names(next, "main") ? sql_token_after(next) : next;
+}
+
+bool
+sql_vacuum_is(const char *text)
+{
+    const struct sql_token verb = sql_token_at(text);
+
+    return sql_token_is(verb, "VACUUM") && rest_of(verb).kind == SQL_END;
+}
+
+kiln_status
+sql_vacuum_check(kiln_sql *sql, const char *text)
+{
+    const struct sql_token verb = sql_token_at(text);
+
+    SQL_ASSERT(sql_token_is(verb, "VACUUM"));
+    if (sql_token_is(rest_of(verb), "INTO")) /* it would copy SQLite's own, empty database */
+        return sql_fail(sql, KILN_INVALID, "VACUUM INTO is not allowed; use kiln backup or copy");
+    if ((sql->options.flags & KILN_SQL_UNTRUSTED) != 0 || sql->remote != NULL ||
+        sql->partition != NULL)
+        return sql_fail(sql, KILN_INVALID,
+                        "VACUUM is not allowed in untrusted SQL, which includes that of clients; "
+                        "for a directory use kiln compact --erase; a cluster reuses free space, "
+                        "but cannot erase deleted data");
+    return KILN_OK;
+}
+
+static int
+progress(void *sql, uint64_t done, uint64_t total)
+{
+    return done < total && sql_poll(sql, done, total) != KILN_OK;
+}
+
+/*
+ * SQLite's VACUUM succeeds while a reader or a log still needs the deleted data, which then stays
+ * in the files.  So where kiln_erase refuses, this only compacts.
+ *
+ * Returns KILN_STATE if another compaction is running.
+ */
+static kiln_status
+erase_or_compact(kiln_sql *sql)
+{
+    const kiln_status rc = kiln_erase(sql->db, progress, sql);
+
+    return rc == KILN_STATE || rc == KILN_UNSUPPORTED ? kiln_compact(sql->db, progress, sql) : rc;
+}
+
+/* Another compaction counts as a writer, so the busy timeout applies. */
+static kiln_status
+space_return(kiln_sql *sql)
+{
+    const uint64_t begun_ns = sql_now_ns();
+    const uint32_t wait_ms = sql->options.wait_ms;
+    kiln_status rc;
+
+    while ((rc = erase_or_compact(sql)) == KILN_STATE) {
+        if (wait_ms != UINT32_MAX && (sql_now_ns() - begun_ns) / 1000000 >= wait_ms)
+            return sql_fail(sql, KILN_TIMEOUT, "database is locked: %s", kiln_error_last()->text);
+        if ((rc = sql_poll(sql, 0, 0)) != KILN_OK)
+            return rc;
+        sqlite3_sleep(RETRY_MS);
+    }
+    if (rc == KILN_CANCELED && sql->status != KILN_OK) /* sql_poll has the cause */
+        return sql->status;
+    return sql_kiln(sql, rc);
+}
+
+kiln_status
+sql_vacuum(kiln_sql *sql)
+{
+    kiln_status rc;
+
+    SQL_ASSERT(sql->remote == NULL && (sql->options.flags & KILN_SQL_UNTRUSTED) == 0);
+    if (sql->external || !sqlite3_get_autocommit(sql->sqlite))
+        return sql_fail(sql, KILN_INVALID, "cannot VACUUM from within a transaction%s",
+                        sql->external ? "; run it alone, outside of one" : "");
+    sql_idle(sql);
+    if (sql->txn != NULL)
+        return sql_fail(sql, KILN_INVALID, "cannot VACUUM - SQL statements in progress");
+    if (sql_ask(sql, "PRAGMA query_only") > 0)
+        return sql_fail(sql, KILN_READONLY, "cannot VACUUM: PRAGMA query_only is on");
+    /* As any write, it is refused in a read-only session, and obeys the busy timeout. */
+    SQL_TRY(sql_writer_begin(sql));
+    sql_idle(sql);
+    SQL_ASSERT(sql->txn == NULL); /* kiln_erase would wait for it */
+    rc = space_return(sql);
+out:
+    return rc;
+}

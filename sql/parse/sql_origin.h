@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/parse/sql_origin.h -- finds the column of a kiln table whose values an expression passes on.
+ *
+ * That column is the expression's *origin*.  It is followed through parentheses, COLLATE, a unary
+ * plus, subqueries, WITH, views, result names, CASE, and the functions that return one of their
+ * arguments, such as max, coalesce and lag.
+ */
+#ifndef BINDINGS_SQL_ORIGIN_H
+#define BINDINGS_SQL_ORIGIN_H
+
+#include "sql/parse/sql_expression.h"
+#include "sql/sql_read_internal.h"
+
+struct sql_origin {
+    const char *name; /* of a result column; NULL: it has none */
+    const struct sql_table *table;
+    const struct sql_column *column; /* NULL: there is no origin */
+    bool direct;                     /* it is the column itself, with its collation */
+    bool collated;                   /* it has a COLLATE */
+    bool mixed;                      /* it may also have values that the column has not stored */
+    bool no_text;                    /* it is a number, a blob or null */
+    bool settled;                    /* no conversion changes it */
+};
+
+/* The columns of a table or a query. */
+struct sql_origins {
+    struct sql_origin *items;
+    uint32_t count;
+};
+
+/* The state for one text.  Results stay valid until sql_tracer_end. */
+struct sql_tracer {
+    struct sql_sources sources;
+    struct sql_trace *trace; /* shared with the tracers of views */
+};
+
+/* Call sql_tracer_end after an error too.  A session with a database must have a transaction. */
+kiln_status sql_tracer_begin(kiln_sql *sql, const char *text, struct sql_tracer *tracer);
+void sql_tracer_end(struct sql_tracer *tracer);
+
+/* errors of these: KILN_TOOBIG (queries or views are nested too deeply); those of loading a table. */
+kiln_status sql_origin_find(struct sql_tracer *tracer, struct sql_span expression,
+                            struct sql_origin *origin_out);
+/* `open` is the "(" of a subquery. */
+kiln_status sql_origins_of_query(struct sql_tracer *tracer, struct sql_token open,
+                                 struct sql_origins *origins_out);
+kiln_status sql_origins_of_source(struct sql_tracer *tracer, const struct sql_source *source,
+                                  struct sql_origins *origins_out);
+/* NULL: no column has this name. */
+const struct sql_origin *sql_origins_named(struct sql_origins origins, const char *name);
+
+#endif

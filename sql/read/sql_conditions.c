@@ -1,0 +1,381 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/read/sql_conditions.c -- translates SQLite's comparisons into kiln's.
+ *
+ * A value reaches xFilter unconverted, and may have any type.  SQLite's rules are applied here:
+ * - A numeric column makes a text that looks like a number into that number.
+ * - Otherwise numbers are less than texts, and texts are less than blobs.
+ * - For a text column and a number, the result depends on the affinity of the other operand, which
+ *   xFilter cannot see.  Such a condition is left to SQLite.
+ * - An operand with numeric affinity also converts the texts of a text or untyped column that look
+ *   like numbers.  They all sort below DIGITS_END, so such a condition is widened to those texts,
+ *   and SQLite checks it again.  A bound parameter has no affinity, unless it is in a CAST.
+ */
+#include "sql/sql_read_internal.h"
+
+#define DIGITS_END ":"
+
+enum side {
+    SAME,        /* the operand is comparable with the column's values */
+    BELOW,       /* it is less than all of them */
+    ABOVE,       /* it is greater */
+    BETWEEN,     /* it lies just below the converted operand, and equals no value */
+    UNKNOWN,     /* only SQLite can compare */
+    UNCONVERTED, /* 'true' or 'false', in a comparison that sql_compare.c could not correct */
+    IS_NULL,
+    NO_MEMORY
+};
+
+bool
+sql_may_be_number(const kiln_datum *text)
+{
+    const char *bytes = text->data;
+
+    return text->size > 0 && (uint8_t)bytes[0] < DIGITS_END[0] &&
+           !(text->size > 4 && bytes[4] == '-' && bytes[3] >= '0' && bytes[3] <= '9');
+}
+
+/* May it be what SQL shows for a boolean, a date-time or a group? */
+static bool
+is_ambiguous(const kiln_datum *value)
+{
+    const char *text = value->data;
+    int64_t time;
+
+    if (value->type == KILN_TEXT)
+        return value->size > 0 && (text[0] == '{' || text[0] == '[' ||
+                                   (value->size > 10 && sql_time_parse(text, value->size, &time)));
+    if (value->type == KILN_DOUBLE)
+        return value->real == 0 || value->real == 1;
+    return value->type == KILN_INT && (value->integer == 0 || value->integer == 1);
+}
+
+static enum side
+operand_convert(kiln_type type, sqlite3_value *value, kiln_datum *datum)
+{
+    bool numeric = type == KILN_INT || type == KILN_DOUBLE || type == KILN_BOOL;
+    char text[32];
+
+    if (!sql_datum_of_value(value, datum) ||
+        (datum->type == KILN_TEXT && (numeric || type == SQL_NUMERIC) && sql_may_be_number(datum) &&
+         !sql_number_of_value(value, datum)))
+        return NO_MEMORY;
+    bool number = datum->type == KILN_INT || datum->type == KILN_DOUBLE;
+    if (datum->type == KILN_DATUM_NULL)
+        return IS_NULL;
+    if (type == SQL_INFERRED ? is_ambiguous(datum) : type == SQL_TEXTUAL && number)
+        return UNKNOWN;
+    if (type >= SQL_NUMERIC)
+        return SAME;
+    if (type == KILN_BOOL && datum->type == KILN_TEXT &&
+        sql_boolean_parse(datum->data, datum->size, &(int64_t){0}))
+        return UNCONVERTED;
+    if (numeric)
+        return number ? SAME : ABOVE;
+    if (type == KILN_BYTES)
+        return datum->type == KILN_BYTES ? SAME : BELOW;
+    if (datum->type == KILN_BYTES)
+        return ABOVE;
+    if (type == KILN_TEXT)
+        return number ? UNKNOWN : SAME;
+    if (number) { /* such as a year */
+        if (datum->type == KILN_INT)
+            sqlite3_snprintf(sizeof(text), text, "%lld", datum->integer);
+        else
+            sqlite3_snprintf(sizeof(text), text, "%!.15g", datum->real);
+        *datum = (kiln_datum){.size = (uint32_t)strlen(text), .data = text};
+    }
+    int64_t time = 0;
+    bool valid = sql_time_parse(datum->data, datum->size, &time);
+    if (!valid)
+        time = sql_time_after(datum->data, datum->size);
+    *datum = (kiln_datum){.type = KILN_DATETIME, .integer = time};
+    return valid ? SAME : BETWEEN;
+}
+
+static bool
+order_satisfies(uint8_t op, int order)
+{
+    switch (op) {
+    case KILN_OP_EQ: return order == 0;
+    case KILN_OP_NE: return order != 0;
+    case KILN_OP_LT: return order < 0;
+    case KILN_OP_LE: return order <= 0;
+    case KILN_OP_GT: return order > 0;
+    default: return order >= 0;
+    }
+}
+
+bool
+sql_condition_holds(uint8_t op, const kiln_datum *value, const kiln_datum *operand)
+{
+    if (op == SQL_ALWAYS || op == SQL_NEVER)
+        return op == SQL_ALWAYS;
+    if (op == SQL_MISSING || value->type == KILN_DATUM_NULL)
+        return op == SQL_MISSING && value->type == KILN_DATUM_NULL;
+    return op == KILN_OP_EXISTS || order_satisfies(op, sql_value_order(value, operand));
+}
+
+/* A boolean has two values, so any comparison with a number selects both, one or none. */
+static uint8_t
+bool_convert(uint8_t op, kiln_datum *datum)
+{
+    bool no = sql_condition_holds(op, &(kiln_datum){.type = KILN_INT, .integer = 0}, datum);
+    bool yes = sql_condition_holds(op, &(kiln_datum){.type = KILN_INT, .integer = 1}, datum);
+
+    *datum = (kiln_datum){.type = KILN_BOOL, .integer = yes};
+    if (no != yes)
+        return KILN_OP_EQ;
+    return yes ? KILN_OP_EXISTS : SQL_NEVER;
+}
+
+uint8_t
+sql_op_of(int relation)
+{
+    switch (relation) {
+    case SQL_IN: return KILN_OP_IN;
+    case SQLITE_INDEX_CONSTRAINT_MATCH: return KILN_OP_MATCH;
+    case SQLITE_INDEX_CONSTRAINT_LIKE:
+    case SQLITE_INDEX_CONSTRAINT_GLOB: return KILN_OP_CONTAINS;
+    case SQLITE_INDEX_CONSTRAINT_NE: return KILN_OP_NE;
+    case SQLITE_INDEX_CONSTRAINT_LT: return KILN_OP_LT;
+    case SQLITE_INDEX_CONSTRAINT_LE: return KILN_OP_LE;
+    case SQLITE_INDEX_CONSTRAINT_GT: return KILN_OP_GT;
+    case SQLITE_INDEX_CONSTRAINT_GE: return KILN_OP_GE;
+    default: return KILN_OP_EQ;
+    }
+}
+
+static kiln_status
+comparison_bind(kiln_sql *sql, kiln_type type, int relation, sqlite3_value *value, uint8_t *op_out,
+                kiln_datum *datum_out)
+{
+    uint8_t op = sql_op_of(relation);
+    enum side side = operand_convert(type, value, datum_out);
+
+    switch (side) {
+    case SAME: *op_out = type == KILN_BOOL ? bool_convert(op, datum_out) : op; break;
+    case BETWEEN:
+        if (op == KILN_OP_EQ || op == KILN_OP_NE)
+            *op_out = op == KILN_OP_NE ? KILN_OP_EXISTS : SQL_NEVER;
+        else
+            *op_out = order_satisfies(op, -1) ? KILN_OP_LT : KILN_OP_GE;
+        break;
+    case UNKNOWN: *op_out = SQL_ALWAYS; break;
+    case UNCONVERTED:
+        return sql_fail(sql, KILN_UNSUPPORTED,
+                        "cannot compare a BOOLEAN column with '%s' here; compare it with 0 or 1",
+                        (const char *)datum_out->data);
+    case IS_NULL: *op_out = relation == SQLITE_INDEX_CONSTRAINT_IS ? SQL_MISSING : SQL_NEVER; break;
+    case NO_MEMORY: return sql_no_memory(sql);
+    default: *op_out = order_satisfies(op, side == BELOW ? 1 : -1) ? KILN_OP_EXISTS : SQL_NEVER;
+    }
+    return KILN_OK;
+}
+
+static kiln_status
+list_bind(const struct sql_binding *binding, kiln_type type, sqlite3_value *list, uint8_t *op_out,
+          kiln_datum *datum_out)
+{
+    kiln_sql *sql = binding->sql;
+    kiln_datum *values = NULL;
+    uint32_t count = 0, capacity = 0;
+    sqlite3_value *value;
+    int code = sqlite3_vtab_in_first(list, &value);
+
+    *op_out = SQL_ALWAYS;
+    for (uint32_t seen = 0; code == SQLITE_OK; code = sqlite3_vtab_in_next(list, &value)) {
+        kiln_datum datum;
+        uint8_t op = SQL_ALWAYS;
+        kiln_status rc = comparison_bind(sql, type, SQLITE_INDEX_CONSTRAINT_EQ, value, &op, &datum);
+        if (rc != KILN_OK || op == SQL_ALWAYS || seen++ == binding->list_max)
+            return rc;
+        if (op == SQL_NEVER)
+            continue;
+        if (count == capacity) {
+            capacity = 2 * capacity + 8;
+            kiln_datum *more = sql_arena_take(binding->arena, capacity * sizeof(*more));
+            if (more == NULL)
+                return sql_no_memory(sql);
+            values = count > 0 ? memcpy(more, values, count * sizeof(*more)) : more;
+        }
+        if (!sql_arena_keep(binding->arena, &datum))
+            return sql_no_memory(sql);
+        values[count++] = datum;
+    }
+    *op_out = count > 0 ? KILN_OP_IN : SQL_NEVER;
+    *datum_out = (kiln_datum){.type = KILN_DATUM_LIST, .size = count, .list = values};
+    return code == SQLITE_DONE ? KILN_OK : sql_no_memory(sql);
+}
+
+kiln_status
+sql_condition_bind(const struct sql_binding *binding, kiln_type type, int relation,
+                   sqlite3_value *value, uint8_t *op_out, kiln_datum *datum_out)
+{
+    *datum_out = (kiln_datum){0};
+    if (relation >= SQLITE_INDEX_CONSTRAINT_MATCH && relation <= SQLITE_INDEX_CONSTRAINT_GLOB)
+        return sql_search_bind(binding->sql, relation, value, op_out, datum_out);
+    if (relation == SQL_IN)
+        return list_bind(binding, type, value, op_out, datum_out);
+    if (relation != SQLITE_INDEX_CONSTRAINT_ISNULL && relation != SQLITE_INDEX_CONSTRAINT_ISNOTNULL)
+        return comparison_bind(binding->sql, type, relation, value, op_out, datum_out);
+    *op_out = relation == SQLITE_INDEX_CONSTRAINT_ISNULL ? SQL_MISSING : KILN_OP_EXISTS;
+    return KILN_OK;
+}
+
+/* ---- operands whose affinity is unknown ------------------------------------------------------ */
+
+static bool
+is_number(const kiln_datum *datum)
+{
+    return datum->type == KILN_INT || datum->type == KILN_DOUBLE;
+}
+
+bool
+sql_has_row_in(const char *text, const char *column)
+{
+    uint64_t lists = 0, named = 0; /* a bit for each open parenthesis; the innermost is bit 0 */
+
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
+        if (sql_token_is(at, "(")) {
+            lists <<= 1;
+            named <<= 1;
+        } else if (sql_token_is(at, ")")) {
+            struct sql_token next = sql_token_after(at), inside = sql_token_after(next);
+            if ((lists & named & 1) != 0 && sql_token_is(next, "IN") &&
+                !sql_token_is(sql_token_after(inside), "VALUES") &&
+                !sql_token_is(sql_token_after(inside), "("))
+                return true;
+            uint64_t outward = sql_token_is(next, ")") || (lists & 1) == 0;
+            lists = lists >> 1 | (lists & outward);
+            named = named >> 1 | (named & outward);
+        } else {
+            lists |= sql_token_is(at, ",");
+            named |= column == NULL || sql_token_names(at, column);
+        }
+    }
+    return false;
+}
+
+bool
+sql_names_view(kiln_sql *sql, const char *text)
+{
+    for (uint32_t i = 0; i < sql->object_count; i++)
+        if (sql->objects[i]->type == SQL_VIEW && sql_mentions(text, sql->objects[i]->name))
+            return true;
+    return sql->has_native_names;
+}
+
+/* A view, a WITH clause or a subquery in FROM can give a column another name. */
+bool
+sql_may_be_in_row(kiln_sql *sql, const char *text, const char *column)
+{
+    if (strchr(text, '(') == NULL || !sql_has_row_in(text, NULL))
+        return sql->has_row_in_views && sql_names_view(sql, text);
+    struct sql_token previous = sql_token_at(text);
+    for (struct sql_token at = previous; at.kind != SQL_END;
+         previous = at, at = sql_token_after(at))
+        if (at.text[0] == '(' && sql_token_is(sql_token_after(at), "SELECT") &&
+            !sql_token_is(previous, "IN") && !sql_token_is(previous, "EXISTS"))
+            return true;
+    return sql_has_row_in(text, column) || sql_names_view(sql, text);
+}
+
+const char *
+sql_text_compiled(const kiln_sql *sql)
+{
+    if (sql->compiling == NULL && sql->running && sql->stepped != NULL)
+        return sqlite3_sql(sql->stepped);
+    return sql->compiling;
+}
+
+/* SQLite checks a part of a row value with the column's affinity alone, and so loses rows.  Where
+ * xBestIndex sees the statement, it leaves such a part to SQLite. */
+kiln_status
+sql_row_in_check(kiln_sql *sql, const char *column)
+{
+    sqlite3_stmt *statement = NULL;
+
+    while (!sql->owns_sqlite && (statement = sqlite3_next_stmt(sql->sqlite, statement)) != NULL)
+        if (sqlite3_stmt_busy(statement) && sqlite3_sql(statement) != NULL &&
+            sql_may_be_in_row(sql, sqlite3_sql(statement), column))
+            return sql_fail(sql, KILN_UNSUPPORTED,
+                            "cannot compare column %s with a number in a row value before IN; "
+                            "use EXISTS",
+                            column);
+    return KILN_OK;
+}
+
+void
+sql_digits_bind(kiln_datum *values)
+{
+    values[SQL_CONDITIONS_MAX] = (kiln_datum){.type = KILN_TEXT, .data = ""};
+    values[SQL_CONDITIONS_MAX + 1] = (kiln_datum){.type = KILN_TEXT, .size = 1, .data = DIGITS_END};
+}
+
+kiln_status
+sql_operand_bind(const struct sql_binding *binding, const struct sql_table *table,
+                 const struct sql_condition *condition, sqlite3_value *value, uint8_t *op_out,
+                 kiln_datum *datum_out)
+{
+    kiln_type type = sql_type_of(table, condition->column);
+    kiln_sql *sql = binding->sql;
+    kiln_status rc =
+        sql_condition_bind(binding, type, condition->relation, value, op_out, datum_out);
+    bool below = *op_out == KILN_OP_LT || *op_out == KILN_OP_LE;
+
+    if (rc != KILN_OK || (condition->exact && type != KILN_DATETIME))
+        return rc;
+    if (condition->relation == SQL_IN) {
+        for (uint32_t i = 0; type >= SQL_UNTYPED && *op_out == KILN_OP_IN && i < datum_out->size;
+             i++)
+            *op_out |= is_number(&datum_out->list[i]) ? SQL_OR_DIGITS : 0;
+        return rc;
+    }
+    if (type == KILN_DATETIME && condition->casts && value != NULL &&
+        sqlite3_value_type(value) <= SQLITE_FLOAT) { /* in a CAST, a number is no year */
+        *op_out = SQL_ALWAYS;
+        return rc;
+    }
+    if (value == NULL ||
+        (sqlite3_value_frombind(value) && (!condition->casts || type == KILN_DATETIME)))
+        return rc;
+    if (type == KILN_DATETIME && !condition->literal && sqlite3_value_type(value) <= SQLITE_FLOAT &&
+        (sql->cursor_count > 1 || sql->has_native_names || !sql->owns_sqlite))
+        return sql_fail(sql, KILN_UNSUPPORTED,
+                        "cannot compare date-time column %s.%s with a number that may come from "
+                        "a column; use CAST(... AS TEXT)",
+                        table->name, table->columns[condition->column].name);
+    if (type >= SQL_UNTYPED && is_number(datum_out) && (below || *op_out == KILN_OP_EQ))
+        *op_out |= SQL_OR_DIGITS;
+    if (below && condition->guarded && datum_out->type == KILN_TEXT) {
+        const kiln_datum end = {.type = KILN_TEXT, .size = 1, .data = DIGITS_END};
+        if (condition->collation != 0)
+            *op_out = SQL_ALWAYS;
+        else if (sql_value_order(datum_out, &end) < 0)
+            *datum_out = end;
+    }
+    return rc;
+}
+
+uint32_t
+sql_condition_terms(uint8_t op, kiln_path path, uint32_t parameter, kiln_term *terms)
+{
+    if (op == SQL_ALWAYS || op == SQL_NEVER)
+        return 0;
+    if (op >= SQL_OR_DIGITS) {
+        terms[0] = (kiln_term){.op = op - SQL_OR_DIGITS, .parameter = parameter, .path = path};
+        terms[1] = (kiln_term){.op = KILN_OP_GE, .parameter = SQL_CONDITIONS_MAX, .path = path};
+        terms[2] = (kiln_term){.op = KILN_OP_LT, .parameter = SQL_CONDITIONS_MAX + 1, .path = path};
+        terms[3] = (kiln_term){.op = KILN_OP_AND, .operands = 2};
+        terms[4] = (kiln_term){.op = KILN_OP_OR, .operands = 2};
+        return 5;
+    }
+    if (op != SQL_MISSING && op != KILN_OP_EXISTS) {
+        terms[0] = (kiln_term){.op = op, .parameter = parameter, .path = path};
+        return 1;
+    }
+    terms[0] = (kiln_term){.op = KILN_OP_EXISTS, .path = path};
+    terms[1] = (kiln_term){.op = KILN_OP_NOT};
+    return op == SQL_MISSING ? 2 : 1;
+}

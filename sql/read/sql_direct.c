@@ -1,0 +1,483 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/read/sql_direct.c -- runs the simplest SELECTs without SQLite's virtual machine.
+ *
+ * A statement that SQLite has compiled is *direct* if its tokens match this pattern:
+ *
+ *     SELECT {* | count(*) | min(column) | column, ...} FROM table
+ *     [WHERE column {= | < | <= | > | >=} operand [AND ...]]
+ *     [[ORDER BY column [ASC | DESC], ...] LIMIT operand [OFFSET operand]]
+ *
+ * A column may be qualified, results and the table may have aliases, and conditions may be in
+ * parentheses.  SQLite offers a virtual table no order for min(), so only a direct run takes it
+ * from an index.
+ *
+ * An operand is a parameter, an integer or a short text.  Such a statement is one kiln_query.
+ * SQLite still does any run in which an operand needs a conversion, or the table has changed.
+ */
+#include <math.h>
+#include <stdlib.h>
+
+#include "sql/sql_read_internal.h"
+
+enum { DIGITS_MAX = 18, FIRST_BATCH_ROWS_MAX = 1024, SHORT_RUN_ROWS = 64 };
+enum { PROBE_ROWS = 2 }; /* a driver that wants one row may read one ahead */
+
+struct operand {
+    int parameter;        /* -1: a literal */
+    struct sql_span name; /* of a parameter, while the statement is matched */
+    kiln_type type;
+    kiln_datum literal;
+};
+
+struct sql_direct {
+    struct sql_vtab vtab; /* it holds a reference to the table */
+    struct sql_arena arena;
+    kiln_query_options options;
+    kiln_term terms[SQL_CONDITIONS_MAX + 2];
+    kiln_column order[SQL_ORDER_MAX];
+    struct operand operands[SQL_CONDITIONS_MAX + 2]; /* of conditions, LIMIT and OFFSET */
+    uint32_t operand_count, condition_count, value_bytes_max;
+    bool minimum;      /* the query has the values in order, and the result is the first or null */
+    kiln_query *query; /* compiled by the first run */
+
+    /* The run. */
+    kiln_rows rows;         /* from the current one on */
+    struct sql_arena times; /* the date-times of the current row, as texts */
+    uint32_t row_max;
+    uint64_t delivered;
+    bool was_short; /* the last run had few rows, and they were all read */
+};
+
+/* ---- matching -------------------------------------------------------------------------------- */
+
+struct match {
+    struct sql_direct *direct;
+    const struct sql_table *table;
+    struct sql_token at;
+    int parameter_count;
+    bool renames; /* a result has an alias, which a name in ORDER BY would mean first */
+};
+
+static bool
+take(struct match *match, const char *word)
+{
+    bool found = sql_token_is(match->at, word);
+
+    if (found)
+        match->at = sql_token_after(match->at);
+    return found;
+}
+
+/* SQLite has compiled the statement, so another keyword is a name where the pattern has one. */
+static bool
+is_identifier(struct sql_token token)
+{
+    static const char *const others[] = {
+        "NULL",     "CURRENT_DATE", "CURRENT_TIME", "CURRENT_TIMESTAMP",
+        "DISTINCT", "ALL",          "NOT",          NULL};
+
+    if (token.kind == SQL_QUOTED)
+        return token.text[0] != '\'';
+    return token.kind == SQL_WORD && strchr("0123456789$", token.text[0]) == NULL &&
+           !sql_token_among(token, others);
+}
+
+static bool
+alias_take(struct match *match)
+{
+    bool found = take(match, "AS");
+
+    if (found)
+        match->at = sql_token_after(match->at);
+    return found;
+}
+
+static bool
+is_scalar(const struct sql_table *table, int column)
+{
+    return table->columns[column].path_count > 0 && !sql_column_is_json(&table->columns[column]) &&
+           sql_type_of(table, column) != SQL_INFERRED;
+}
+
+/* Returns the number of a scalar column, or -1. */
+static int
+column_take(struct match *match, bool compared)
+{
+    char name[SQL_NAME_BYTES];
+
+    if (is_identifier(match->at) && sql_token_is(sql_token_after(match->at), "."))
+        match->at = sql_token_after(sql_token_after(match->at));
+    int column = is_identifier(match->at) && sql_token_name(match->at, name)
+                     ? sql_column_find(match->table, name)
+                     : -1;
+
+    if (column < 0 || !is_scalar(match->table, column) ||
+        (compared && match->table->columns[column].collation != NULL))
+        return -1;
+    match->at = sql_token_after(match->at);
+    return column;
+}
+
+/* Numbers a parameter as SQLite does.  `token` is its first. */
+static void
+parameter_take(struct match *match, struct sql_token token, struct operand *operand)
+{
+    const char *end = token.text + token.size;
+
+    operand->parameter = match->parameter_count;
+    if (token.text[0] == '?' && strspn(end, "0123456789") > 0) {
+        operand->parameter = (int)strtol(end, NULL, 10) - 1;
+        match->at = sql_token_at(end + strspn(end, "0123456789"));
+    } else if (token.text[0] != '?') {
+        for (const struct operand *other = match->direct->operands; other < operand; other++)
+            if (other->name.text != NULL &&
+                other->name.end - other->name.text == end - token.text &&
+                memcmp(other->name.text, token.text, token.size) == 0)
+                operand->parameter = other->parameter;
+        operand->name = (struct sql_span){token.text, end};
+    }
+    if (operand->parameter >= match->parameter_count)
+        match->parameter_count = operand->parameter + 1;
+}
+
+static bool
+operand_take(struct match *match, kiln_type type)
+{
+    struct operand *operand = &match->direct->operands[match->direct->operand_count++];
+    struct sql_token token = match->at;
+    char text[SQL_NAME_BYTES];
+
+    *operand = (struct operand){.parameter = -1, .type = type};
+    match->at = sql_token_after(token);
+    if (token.kind != SQL_END && strchr("?:@$", token.text[0]) != NULL) {
+        parameter_take(match, token, operand);
+        return true;
+    }
+    if (token.kind == SQL_WORD) {
+        operand->literal = (kiln_datum){.type = KILN_INT, .integer = strtoll(token.text, NULL, 10)};
+        return token.size <= DIGITS_MAX && strspn(token.text, "0123456789") == token.size;
+    }
+    if (token.text[0] != '\'' || !sql_token_name(token, text))
+        return false;
+    operand->literal =
+        (kiln_datum){.type = KILN_TEXT, .size = (uint32_t)strlen(text), .data = text};
+    return sql_arena_keep(&match->direct->arena, &operand->literal);
+}
+
+static bool
+aggregate_end(struct match *match)
+{
+    bool closed = take(match, ")");
+
+    (void)alias_take(match);
+    return closed;
+}
+
+static bool
+minimum_take(struct match *match, kiln_column *selected)
+{
+    struct sql_direct *direct = match->direct;
+    int column = take(match, "min") && take(match, "(") ? column_take(match, true) : -1;
+
+    if (column < 0)
+        return false;
+    *selected = direct->order[0] = (kiln_column){.path = sql_path_of(match->table, column)};
+    direct->terms[0] = (kiln_term){.op = KILN_OP_EXISTS, .path = selected->path};
+    direct->options.where_count = direct->options.order_count = 1;
+    direct->minimum = true;
+    return aggregate_end(match);
+}
+
+static bool
+columns_take(struct match *match, kiln_column *columns, uint32_t width)
+{
+    const struct sql_table *table = match->table;
+    uint32_t count = 0;
+
+    if (sql_token_is(match->at, "count") && sql_token_is(sql_token_after(match->at), "(")) {
+        columns[0] = (kiln_column){.select = KILN_SELECT_COUNT};
+        return take(match, "count") && take(match, "(") && take(match, "*") && aggregate_end(match);
+    }
+    if (sql_token_is(match->at, "min") && sql_token_is(sql_token_after(match->at), "("))
+        return minimum_take(match, columns);
+    if (take(match, "*")) {
+        for (uint32_t i = 0; i < table->column_count; i++) {
+            if (table->columns[i].hidden)
+                continue;
+            if (!is_scalar(table, (int)i) || count == width)
+                return false;
+            columns[count++] = (kiln_column){.path = sql_path_of(table, (int)i)};
+        }
+        return count == width;
+    }
+    do {
+        int column = column_take(match, false);
+        if (column < 0 || count == width)
+            return false;
+        columns[count++] = (kiln_column){.path = sql_path_of(table, column)};
+        match->renames |= alias_take(match);
+    } while (take(match, ","));
+    return count == width;
+}
+
+static bool
+conditions_take(struct match *match)
+{
+    struct sql_direct *direct = match->direct;
+    uint32_t count = direct->options.where_count, depth = 0;
+
+    do {
+        while (take(match, "("))
+            depth++;
+        int column = column_take(match, true);
+        if (column < 0 || direct->operand_count == SQL_CONDITIONS_MAX)
+            return false;
+        kiln_term *term = &direct->terms[count++];
+        *term = (kiln_term){.path = sql_path_of(match->table, column),
+                            .parameter = direct->operand_count};
+        if (take(match, "<"))
+            term->op = take(match, "=") ? KILN_OP_LE : KILN_OP_LT;
+        else if (take(match, ">"))
+            term->op = take(match, "=") ? KILN_OP_GE : KILN_OP_GT;
+        else if (take(match, "="))
+            term->op = KILN_OP_EQ;
+        if (term->op == 0 || !operand_take(match, sql_type_of(match->table, column)))
+            return false;
+        while (depth > 0 && take(match, ")"))
+            depth--;
+    } while (take(match, "AND"));
+    direct->condition_count = direct->operand_count;
+    direct->terms[count] = (kiln_term){.op = KILN_OP_AND, .operands = count};
+    direct->options.where_count = count + (count > 1);
+    return depth == 0;
+}
+
+static bool
+order_take(struct match *match)
+{
+    struct sql_direct *direct = match->direct;
+
+    do {
+        if (match->renames && !sql_token_is(sql_token_after(match->at), "."))
+            return false;
+        int column = column_take(match, true);
+        if (column < 0 || direct->options.order_count == SQL_ORDER_MAX)
+            return false;
+        bool descending = !take(match, "ASC") && take(match, "DESC");
+        direct->order[direct->options.order_count++] = (kiln_column){
+            .flags = descending ? KILN_DESCENDING : 0, .path = sql_path_of(match->table, column)};
+    } while (take(match, ","));
+    return true;
+}
+
+static bool
+select_take(struct match *match, uint32_t width)
+{
+    struct sql_direct *direct = match->direct;
+    kiln_column *columns = sql_arena_take(&direct->arena, width * sizeof(*columns));
+
+    direct->options.flags = KILN_QUERY_FIRST;
+    direct->options.where = direct->terms;
+    direct->options.order = direct->order;
+    direct->options.columns = columns;
+    direct->options.column_count = width;
+    if (columns == NULL || !columns_take(match, columns, width) || !take(match, "FROM"))
+        return false;
+    match->at = sql_token_after(match->at);
+    if (!alias_take(match) && is_identifier(match->at) &&
+        !sqlite3_keyword_check(match->at.text, (int)match->at.size))
+        match->at = sql_token_after(match->at);
+    if (take(match, "WHERE") && !conditions_take(match))
+        return false;
+    if (direct->minimum)
+        return match->at.kind == SQL_END;
+    if (take(match, "ORDER") && (columns[0].select == KILN_SELECT_COUNT || !take(match, "BY") ||
+                                 !order_take(match) || !sql_token_is(match->at, "LIMIT")))
+        return false;
+    if (take(match, "LIMIT") && (!operand_take(match, KILN_INT) ||
+                                 (take(match, "OFFSET") && !operand_take(match, KILN_INT))))
+        return false;
+    return match->at.kind == SQL_END;
+}
+
+struct sql_direct *
+sql_direct_new(kiln_sql *sql, const char *text, uint32_t width)
+{
+    struct match match = {.at = sql_token_at(text)};
+
+    if (!sql->owns_sqlite || sql->remote != NULL || !take(&match, "SELECT"))
+        return NULL;
+    struct sql_token from = match.at;
+    while (from.kind != SQL_END && !sql_token_is(from, "FROM"))
+        from = sql_token_after(from);
+    struct sql_table *table = sql_table_of_token(sql, sql_token_after(from));
+    if (table == NULL || !table->loaded)
+        return NULL;
+    struct sql_direct *direct = sql_alloc(sizeof(*direct));
+    if (direct == NULL)
+        return NULL;
+    direct->vtab = (struct sql_vtab){.sql = sql, .table = table};
+    table->references++;
+    direct->options = sql_query_options(sql, table->container);
+    direct->value_bytes_max = (uint32_t)sqlite3_limit(sql->sqlite, SQLITE_LIMIT_LENGTH, -1);
+    match.direct = direct;
+    match.table = table;
+    if (select_take(&match, width))
+        return direct;
+    sql_direct_free(direct);
+    return NULL;
+}
+
+void
+sql_direct_free(struct sql_direct *direct)
+{
+    if (direct == NULL)
+        return;
+    kiln_query_free(direct->query);
+    sql_arena_free(&direct->arena);
+    sql_arena_free(&direct->times);
+    sqlite3_free(direct->vtab.base.zErrMsg);
+    sql_table_release(direct->vtab.table);
+    sqlite3_free(direct);
+}
+
+/* ---- running --------------------------------------------------------------------------------- */
+
+bool
+sql_direct_is_stale(const struct sql_direct *direct)
+{
+    return sql_table_find(direct->vtab.sql, direct->vtab.table->name) != direct->vtab.table;
+}
+
+/* Do kiln and SQLite compare the value with those of a column in the same way? */
+static bool
+is_comparable(kiln_type type, const kiln_datum *value)
+{
+    if (value->type == KILN_TEXT && type == SQL_NUMERIC)
+        return !sql_may_be_number(value);
+    if (value->type == KILN_TEXT || value->type == KILN_BYTES)
+        return value->type == type || type == SQL_NUMERIC || type == SQL_UNTYPED ||
+               type == SQL_TEXTUAL;
+    if (type == KILN_INT || type == KILN_DOUBLE || type == SQL_NUMERIC || type == SQL_UNTYPED)
+        return value->type == KILN_INT || (value->type == KILN_DOUBLE && !isnan(value->real));
+    return false;
+}
+
+bool
+sql_direct_begin(struct sql_direct *direct, const kiln_datum *parameters)
+{
+    kiln_sql *sql = direct->vtab.sql;
+    kiln_datum values[SQL_CONDITIONS_MAX + 1];
+    kiln_query_args args = {.size = sizeof(args), .values = values, .limit = direct->minimum};
+
+    for (uint32_t i = 0; i < direct->operand_count; i++) {
+        const struct operand *operand = &direct->operands[i];
+        const kiln_datum *value =
+            operand->parameter < 0 ? &operand->literal : &parameters[operand->parameter];
+        if (i < direct->condition_count) {
+            if (!is_comparable(operand->type, value))
+                return false;
+            values[args.value_count++] = *value;
+        } else if (value->type == KILN_INT && value->integer >= (i == direct->condition_count)) {
+            *(i == direct->condition_count ? &args.limit : &args.offset) = (uint64_t)value->integer;
+        } else {
+            return false;
+        }
+    }
+    if (sql->has_temp_names || sql_cursor_begin(&direct->vtab.base) != SQLITE_OK)
+        return false;
+    bool ready = !sql_direct_is_stale(direct) &&
+                 (direct->query != NULL ||
+                  kiln_query_new(sql->txn, &direct->options, &direct->query) == KILN_OK);
+    if (ready)
+        kiln_query_expect(direct->query, args.limit + args.offset);
+    if (!ready || kiln_query_start(direct->query, sql->txn, &args) != KILN_OK) {
+        sql_cursor_end(sql);
+        return false;
+    }
+    direct->rows = (kiln_rows){0};
+    direct->row_max = args.limit <= FIRST_BATCH_ROWS_MAX ? (uint32_t)args.limit : 0;
+    if (direct->row_max == 0 && !direct->was_short)
+        direct->row_max = PROBE_ROWS;
+    direct->delivered = 0;
+    return true;
+}
+
+kiln_status
+sql_direct_next(struct sql_direct *direct)
+{
+    kiln_sql *sql = direct->vtab.sql;
+
+    if (direct->rows.count > 1) {
+        direct->rows.count--;
+        direct->rows.values += direct->options.column_count;
+        return KILN_OK;
+    }
+    kiln_status rc = direct->rows.last != 0 ? KILN_NOTFOUND : sql_read(sql);
+    if (rc != KILN_OK)
+        return rc;
+    rc = kiln_query_next(direct->query, sql->txn, direct->row_max, &direct->rows);
+    if (direct->row_max == PROBE_ROWS)
+        direct->row_max = 0;
+    if (rc == KILN_NOTFOUND && direct->minimum && direct->delivered == 0) {
+        static const kiln_datum null;
+        direct->rows = (kiln_rows){.values = &null, .count = 1, .last = 1};
+        rc = KILN_OK;
+    }
+    direct->rows.last |= rc == KILN_NOTFOUND;
+    direct->delivered += direct->rows.count;
+    return rc == KILN_NOTFOUND ? rc : sql_query_status(sql, rc);
+}
+
+/* The values are those that SQLite would return: a text is followed by a zero, and NaN is null. */
+kiln_status
+sql_direct_read(struct sql_direct *direct, struct sql_arena *arena, kiln_datum *row_out)
+{
+    const kiln_datum *from = direct->rows.values, *end = from + direct->options.column_count;
+    char time[SQL_TIME_BYTES];
+
+    if (direct->times.block != NULL)
+        sql_arena_reset(&direct->times);
+    for (; from < end; from++) {
+        struct sql_arena *home = arena;
+        kiln_datum value = *from;
+        if (value.type == KILN_DATETIME) {
+            value.size = (uint32_t)sql_time_format(value.integer, time);
+            value.type = KILN_TEXT;
+            value.data = time;
+            home = arena != NULL ? arena : &direct->times;
+        }
+        if (value.type == KILN_TEXT || value.type == KILN_BYTES) {
+            if (value.size > direct->value_bytes_max)
+                return sql_fail(direct->vtab.sql, KILN_TOOBIG, "%s", sqlite3_errstr(SQLITE_TOOBIG));
+            if (home != NULL) {
+                char *copy = sql_arena_take(home, (size_t)value.size + 1);
+                if (copy == NULL)
+                    return sql_no_memory(direct->vtab.sql);
+                value.data = memcpy(copy, value.data, value.size);
+                copy[value.size] = '\0';
+            }
+            SQL_ASSERT(((const char *)value.data)[value.size] == '\0');
+        } else if (value.type == KILN_BOOL) {
+            value.type = KILN_INT;
+        } else if (value.type == KILN_DOUBLE && isnan(value.real)) {
+            value = (kiln_datum){0};
+        }
+        *row_out++ = value;
+    }
+    return KILN_OK;
+}
+
+void
+sql_direct_end(struct sql_direct *direct)
+{
+    kiln_sql *sql = direct->vtab.sql;
+
+    SQL_ASSERT(sql->cursor_count > 0 && direct->query != NULL);
+    /* Inside BEGIN, a short run is likely to be repeated on the same snapshot. */
+    direct->was_short = direct->rows.last != 0 && direct->delivered < SHORT_RUN_ROWS;
+    if (!sql->pinned || sql->writes || !direct->was_short)
+        kiln_query_stop(direct->query);
+    sql_cursor_end(sql);
+}

@@ -1,0 +1,234 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/read/sql_json.c -- groups and repeated fields as JSON text. */
+#include "sql/sql_internal.h"
+
+enum { JSON_BYTES_FIRST = 512 };
+
+kiln_status
+sql_items_get(kiln_sql *sql, const kiln_record *record, struct sql_items *list)
+{
+    size_t count = 0;
+    kiln_status rc = kiln_record_items_marked(record, list->items, list->capacity, &count);
+
+    list->count = 0;
+    if (rc == KILN_TRUNCATED) {
+        kiln_item *items = sqlite3_realloc64(list->items, (count + 16) * sizeof(*items));
+        if (items == NULL)
+            return sql_no_memory(sql);
+        list->items = items;
+        list->capacity = count + 16;
+        rc = kiln_record_items_marked(record, list->items, list->capacity, &count);
+    }
+    list->count = rc == KILN_OK ? count : 0;
+    return sql_kiln(sql, rc);
+}
+
+/* With `marks`, the result also has those of the field itself, except for its keys. */
+static kiln_status
+path_items(kiln_sql *sql, const kiln_record *record, kiln_path path, bool marks,
+           struct sql_items *found)
+{
+    bool after_key = false;
+    uint32_t matched = 0; /* so many fields of the path lead to the current item */
+    kiln_status rc = sql_items_get(sql, record, found);
+    size_t count = found->count;
+
+    found->count = 0;
+    for (size_t i = 0; i < count; i++) {
+        kiln_item item = found->items[i];
+        if (matched > item.depth)
+            matched = item.depth;
+        if (matched == item.depth && matched < path.count && path.fields[matched] == item.field)
+            matched++;
+        bool own_mark = item.type == KILN_MARK && item.depth == path.count - 1;
+        bool is_key = own_mark && (item.integer == KILN_MARK_KEY ||
+                                   (after_key && item.integer == KILN_MARK_LITERAL));
+        after_key = is_key;
+        if (matched == path.count && (!own_mark || (marks && !is_key))) {
+            item.depth -= path.count - 1;
+            found->items[found->count++] = item;
+        }
+    }
+    return rc;
+}
+
+kiln_status
+sql_occurrences(kiln_sql *sql, const kiln_record *record, kiln_path path, struct sql_items *found)
+{
+    return path_items(sql, record, path, false, found);
+}
+
+/* Is there an occurrence or an array?  Nulls alone are SQL's NULL. */
+static bool
+has_value(const struct sql_items *list)
+{
+    for (size_t i = 0; i < list->count; i++)
+        if (list->items[i].type != KILN_MARK || list->items[i].integer == KILN_MARK_OPEN)
+            return true;
+    return false;
+}
+
+/* The items are written as a record, {"name":VALUE}, from which the value is then cut. */
+kiln_status
+sql_json_write(kiln_sql *sql, const kiln_item *items, size_t count, bool as_array, char **json_out)
+{
+    size_t size = JSON_BYTES_FIRST, start = 2;
+    char *json = NULL;
+    kiln_status rc = KILN_OK;
+
+    *json_out = NULL;
+    if (count == 0)
+        return KILN_OK;
+    kiln_record_clear(sql->part);
+    SQL_KILN(sql, kiln_record_append(sql->part, items, count));
+    do {
+        sqlite3_free(json);
+        json = sqlite3_malloc64(size + 1);
+        if (json == NULL)
+            SQL_TRY(sql_no_memory(sql));
+        rc = kiln_record_to_json(sql->txn, sql->part, 0, json, size + 1, &size);
+    } while (rc == KILN_TRUNCATED);
+    SQL_KILN(sql, rc);
+    while (json[start] != '"')
+        start += json[start] == '\\' ? 2 : 1;
+    start += 2;
+    size--;
+    if (as_array && json[start] != '[') {
+        json[--start] = '[';
+        json[size++] = ']';
+    }
+    memmove(json, json + start, size - start);
+    json[size - start] = '\0';
+    *json_out = json;
+    json = NULL;
+out:
+    sqlite3_free(json);
+    return rc;
+}
+
+/* The column for the fields that exceed the limit has field 0 (sql_infer.c). */
+static kiln_status
+overflow_check(kiln_sql *sql, const struct sql_column *column)
+{
+    if (column->path_count == 0 || column->path[0] != 0)
+        return KILN_OK;
+    return sql_fail(sql, KILN_TOOBIG,
+                    "the container has more fields than SQL's limit of %d columns; name the "
+                    "columns, or use kiln record dump",
+                    SQL_COLUMNS_MAX);
+}
+
+kiln_status
+sql_json_of_column(kiln_sql *sql, const struct sql_column *column, const kiln_record *record,
+                   char **json_out)
+{
+    kiln_path path = {.fields = column->path, .count = column->path_count};
+    kiln_status rc = path_items(sql, record, path, true, &sql->found);
+
+    *json_out = NULL;
+    if (rc == KILN_OK)
+        rc = overflow_check(sql, column);
+    if (rc != KILN_OK || !has_value(&sql->found))
+        return rc;
+    return sql_json_write(sql, sql->found.items, sql->found.count, column->repeated, json_out);
+}
+
+/*
+ * Check that sql->part has only the field: a text such as `1, "other": 2` would otherwise write
+ * another one.  A declared array needs no brackets, and cannot hold a null or an array.
+ */
+static kiln_status
+part_settle(const struct sql_table *table, kiln_field field, bool declared, bool renamed)
+{
+    kiln_sql *sql = table->sql;
+    struct sql_items *list = &sql->found;
+    uint32_t arrays = 0;
+    size_t kept = 0;
+    kiln_status rc;
+
+    SQL_TRY(sql_items_get(sql, sql->part, list));
+    for (size_t i = 0; i < list->count; i++) {
+        const kiln_item *item = &list->items[i];
+        bool own_mark = item->depth == 0 && item->type == KILN_MARK;
+
+        if (item->depth == 0 && item->field != field)
+            SQL_TRY(sql_fail(sql, KILN_INVALID, "it is not one JSON value"));
+        if (own_mark && declared && arrays > 0 && item->integer == KILN_MARK_NULL)
+            SQL_TRY(sql_fail(sql, KILN_INVALID, "an array cannot hold null"));
+        if (own_mark && item->integer == KILN_MARK_OPEN && arrays++ > 0 && declared)
+            SQL_TRY(sql_fail(sql, KILN_INVALID, "an array cannot hold an array"));
+        if (!own_mark || (!declared && arrays > 0))
+            list->items[kept++] = *item;
+    }
+    if (kept < list->count || renamed) {
+        kiln_record *settled = NULL;
+
+        list->count = kept;
+        if (renamed)
+            SQL_TRY(sql_members_mark(table, list));
+        rc = kiln_record_new(&settled);
+        rc = rc != KILN_OK ? rc : kiln_record_append(settled, list->items, list->count);
+        rc = sql_kiln(sql, rc != KILN_OK ? rc : kiln_record_copy(sql->part, settled));
+        kiln_record_free(settled);
+    }
+out:
+    return rc;
+}
+
+/* Parses a text into sql->part.  `renamed`: it is from sql_members_rename. */
+static kiln_status
+part_parse(const struct sql_table *table, const struct sql_column *column, const char *text,
+           uint32_t flags, bool renamed)
+{
+    kiln_sql *sql = table->sql;
+    kiln_json_reading reading = {
+        .size = sizeof(reading), .container = table->container, .flags = flags};
+    kiln_field field = column->path[column->path_count - 1];
+    char name[KILN_NAME_MAX + 1], key[6 * KILN_NAME_MAX + 3];
+    char *json = NULL;
+    size_t size;
+    kiln_status rc;
+
+    SQL_KILN(sql, kiln_field_name(sql->txn, field, name, sizeof(name)));
+    SQL_KILN(sql, kiln_item_to_json(&(kiln_item){.type = KILN_TEXT, .data = {name, strlen(name)}},
+                                    key, sizeof(key), &size));
+    json = sqlite3_mprintf("{%s:%s}", key, text);
+    if (json == NULL)
+        SQL_TRY(sql_no_memory(sql));
+    kiln_record_clear(sql->part);
+    SQL_KILN(sql, kiln_record_from_json(sql->txn, json, strlen(json), &reading, sql->part));
+    if (reading.id != 0)
+        SQL_TRY(sql_fail(sql, KILN_INVALID, "it is not one JSON value"));
+    rc = part_settle(table, field, table->declaration != NULL && !column->hidden, renamed);
+out:
+    sqlite3_free(json);
+    return rc;
+}
+
+kiln_status
+sql_json_read(const struct sql_table *table, const struct sql_column *column, sqlite3_value *value,
+              uint32_t flags)
+{
+    kiln_sql *sql = table->sql;
+    const char *text = (const char *)sqlite3_value_text(value);
+    bool is_whole = text != NULL && strlen(text) == (size_t)sqlite3_value_bytes(value);
+    char *renamed = NULL;
+    kiln_status rc;
+
+    SQL_TRY(overflow_check(sql, column));
+    rc = is_whole ? part_parse(table, column, text, flags, false)
+                  : sql_fail(sql, KILN_INVALID, "it is not one JSON value");
+    if (is_whole && table->declaration != NULL &&
+        (rc == KILN_OK ? sql_members_may_differ(table, &sql->found) : rc == KILN_INVALID)) {
+        kiln_status renaming = sql_members_rename(table, text, flags != 0, &renamed);
+        if (renaming != KILN_OK || renamed != NULL)
+            rc = renaming == KILN_OK ? part_parse(table, column, renamed, flags, true) : renaming;
+    }
+    if (rc == KILN_INVALID || rc == KILN_EXISTS)
+        rc = sql_fail(sql, KILN_CONSTRAINT, "cannot store this JSON in %s%s column %s.%s: %s",
+                      sql_type_name(column->type), column->repeated ? " ARRAY" : "", table->name,
+                      column->name, sql->message);
+out:
+    sqlite3_free(renamed);
+    return rc;
+}

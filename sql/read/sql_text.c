@@ -1,0 +1,186 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/read/sql_text.c -- kiln's text transforms in SQL: collations, MATCH, LIKE and GLOB.
+ *
+ * A transform is a collation of the same name.  "words" and "trigrams" exist only in the shadow
+ * that interprets CREATE INDEX, because they cannot compare.
+ */
+#include "sql/sql_read_internal.h"
+
+enum { LITERAL_BYTES_MIN = 3 };
+
+/* ---- collations ------------------------------------------------------------------------------ */
+
+/* SQLite cannot be told of an error here, so a shortage of memory compares the bytes. */
+static int
+texts_collate(void *collation, int a_size, const void *a, int b_size, const void *b)
+{
+    kiln_slice left = {a, (size_t)a_size}, right = {b, (size_t)b_size};
+    int order = 0;
+
+    if (kiln_text_compare((uint32_t)(uintptr_t)collation, left, right, &order) != KILN_OK)
+        (void)kiln_text_compare(0, left, right, &order);
+    return order;
+}
+
+/* A shadow also accepts a collation whose plug-in is missing, so that sql_transform_find can give
+ * the reason. */
+static void
+collation_provide(void *use, sqlite3 *sqlite, int encoding, const char *name)
+{
+    char stored[2 * KILN_TRANSFORM_NAME_MAX];
+    const char *sought = (uintptr_t)use == SQL_COLLATIONS_STORED
+                             ? sqlite3_snprintf(sizeof(stored), stored, "stored:%s", name)
+                             : name;
+    uint32_t transform = 0;
+    kiln_status rc = kiln_transform_find(sought, &transform);
+    bool many = transform == KILN_WORDS || transform == KILN_TRIGRAMS;
+
+    (void)encoding;
+    if (rc == KILN_OK ? !many || (uintptr_t)use == SQL_COLLATIONS_INDEX
+                      : rc == KILN_UNSUPPORTED && (uintptr_t)use != SQL_COLLATIONS_SESSION)
+        sqlite3_create_collation(sqlite, name, SQLITE_UTF8,
+                                 (void *)(uintptr_t)transform, /* NOLINT(*-int-to-ptr) */
+                                 texts_collate);
+}
+
+void
+sql_collations_offer(sqlite3 *sqlite, enum sql_collations use)
+{
+    sqlite3_collation_needed(sqlite, (void *)(uintptr_t)use, /* NOLINT(*-int-to-ptr) */
+                             collation_provide);
+}
+
+kiln_status
+sql_transform_find(kiln_sql *sql, const char *collation, uint32_t *transform_out)
+{
+    kiln_status rc = kiln_transform_find(collation, transform_out);
+
+    return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
+}
+
+/* ---- MATCH ----------------------------------------------------------------------------------- */
+
+/* False if memory is short. */
+static bool
+text_of_value(sqlite3_value *value, kiln_slice *text_out)
+{
+    text_out->data = sqlite3_value_text(value);
+    text_out->size = (size_t)sqlite3_value_bytes(value);
+    return text_out->data != NULL || text_out->size == 0;
+}
+
+/* `text MATCH pattern`, where it is not pushed down. */
+static void
+match_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    kiln_slice pattern, text;
+    bool matches;
+
+    (void)argc;
+    if (sqlite3_value_type(argv[0]) == SQLITE_NULL || sqlite3_value_type(argv[1]) == SQLITE_NULL)
+        return;
+    if (!text_of_value(argv[0], &pattern) || !text_of_value(argv[1], &text))
+        sqlite3_result_error_nomem(context);
+    else if (kiln_text_match(pattern, text, &matches) != KILN_OK)
+        sqlite3_result_error(context, kiln_error_last()->text, -1);
+    else
+        sqlite3_result_int(context, matches);
+}
+
+int
+sql_vtab_find_function(sqlite3_vtab *vtab, int argc, const char *name,
+                       void (**function_out)(sqlite3_context *, int, sqlite3_value **),
+                       void **context_out)
+{
+    (void)vtab;
+    if (argc != 2 || sqlite3_stricmp(name, "match") != 0)
+        return 0;
+    *function_out = match_function;
+    *context_out = NULL;
+    return 1;
+}
+
+/* ---- conditions ------------------------------------------------------------------------------ */
+
+static bool
+column_is_indexed(const struct sql_column *column, uint32_t transform)
+{
+    for (size_t i = 0; i < SQL_TRANSFORMS_MAX && transform != 0; i++)
+        if (column->indexed[i] == transform)
+            return true;
+    return false;
+}
+
+bool
+sql_text_constraint(const struct sql_table *table, sqlite3_index_info *info, int number,
+                    uint32_t *collation_out)
+{
+    const struct sqlite3_index_constraint *constraint = &info->aConstraint[number];
+    const struct sql_column *column =
+        constraint->iColumn >= 0 ? &table->columns[constraint->iColumn] : NULL;
+    uint32_t found = 0;
+
+    *collation_out = 0;
+    if (!constraint->usable || column == NULL || column->type != KILN_TEXT || column->repeated)
+        return false;
+    switch (constraint->op) {
+    case SQLITE_INDEX_CONSTRAINT_MATCH: found = KILN_FOLD; break;
+    case SQLITE_INDEX_CONSTRAINT_LIKE:
+    case SQLITE_INDEX_CONSTRAINT_GLOB:
+        found = column_is_indexed(column, KILN_TRIGRAMS) ? KILN_FOLD : 0;
+        break;
+    case SQLITE_INDEX_CONSTRAINT_EQ:
+    case SQLITE_INDEX_CONSTRAINT_IS:
+    case SQLITE_INDEX_CONSTRAINT_LT:
+    case SQLITE_INDEX_CONSTRAINT_LE:
+    case SQLITE_INDEX_CONSTRAINT_GT:
+    case SQLITE_INDEX_CONSTRAINT_GE:
+        if (column->indexed[0] == 0 ||
+            kiln_transform_find(sqlite3_vtab_collation(info, number), &found) != KILN_OK ||
+            !column_is_indexed(column, found))
+            found = 0;
+        break;
+    default: break;
+    }
+    *collation_out = found;
+    return found != 0;
+}
+
+/* The longest run without wildcards.  A character class of GLOB ends the search. */
+static kiln_slice
+longest_literal(const char *pattern, bool globs)
+{
+    kiln_slice best = {pattern, 0};
+
+    for (const char *at = pattern;; at++) {
+        size_t size = strcspn(at, globs ? "*?[" : "%_");
+
+        if (size > best.size)
+            best = (kiln_slice){at, size};
+        at += size;
+        if (*at == '\0' || *at == '[')
+            return best;
+    }
+}
+
+kiln_status
+sql_search_bind(kiln_sql *sql, int relation, sqlite3_value *value, uint8_t *op_out,
+                kiln_datum *datum_out)
+{
+    kiln_slice text;
+
+    *op_out = SQL_NEVER;
+    if (sqlite3_value_type(value) == SQLITE_NULL)
+        return KILN_OK;
+    if (!text_of_value(value, &text))
+        return sql_no_memory(sql);
+    text.data = text.data != NULL ? text.data : "";
+    *op_out = sql_op_of(relation);
+    if (relation != SQLITE_INDEX_CONSTRAINT_MATCH) {
+        text = longest_literal(text.data, relation == SQLITE_INDEX_CONSTRAINT_GLOB);
+        *op_out = text.size >= LITERAL_BYTES_MIN ? *op_out : SQL_ALWAYS;
+    }
+    *datum_out = (kiln_datum){.type = KILN_TEXT, .size = (uint32_t)text.size, .data = text.data};
+    return KILN_OK;
+}

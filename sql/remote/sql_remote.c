@@ -1,0 +1,296 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/remote/sql_remote.c -- a session whose records are in the partitions of a database.
+ *
+ * Every read of records first asks the remote (sql_partitions.h) for a superset of those that it
+ * may see.  The rest of this folder then runs as on any database.
+ */
+#include "sql/sql_write_internal.h"
+
+#define KEY_CONSTRAINT "partition_key"
+
+_Static_assert((int)SQL_MATCHES_MAX >= (int)SQL_CONDITIONS_MAX &&
+                   SQL_MATCHES_MAX >= KILN_INDEX_PARTS_MAX,
+               "a filter holds the conditions of a plan, or the parts of an index");
+
+void
+sql_remote_use(kiln_sql *sql, const struct sql_remote *remote)
+{
+    sql->remote = remote;
+}
+
+struct sql_counters
+sql_counters_get(const kiln_sql *sql)
+{
+    return (struct sql_counters){sql->changes, sql->total_changes,
+                                 sqlite3_last_insert_rowid(sql->sqlite)};
+}
+
+void
+sql_counters_set(kiln_sql *sql, struct sql_counters counters)
+{
+    sql->changes = counters.changes;
+    sql->total_changes = counters.total_changes;
+    sqlite3_set_last_insert_rowid(sql->sqlite, counters.last_id);
+}
+
+kiln_status
+sql_remote_refuse(kiln_sql *sql, const char *what, const char *remedy)
+{
+    return sql_fail(sql, KILN_UNSUPPORTED, "%s is not supported on a partitioned database; %s",
+                    what, remedy);
+}
+
+/* ---- reading --------------------------------------------------------------------------------- */
+
+static kiln_status
+fetch(const struct sql_table *table, const struct sql_filter *filter, enum sql_need need)
+{
+    const struct sql_remote *remote = table->sql->remote;
+
+    return sql_kiln(table->sql, remote->fetch(remote->context, table->container, filter, need));
+}
+
+kiln_status
+sql_remote_fetch_all(const struct sql_table *table)
+{
+    return table->sql->remote != NULL ? fetch(table, &(struct sql_filter){0}, SQL_NEED_ROWS)
+                                      : KILN_OK;
+}
+
+kiln_status
+sql_remote_fetch_run(const struct sql_plan *plan)
+{
+    struct sql_filter filter = {0};
+
+    for (uint32_t i = 0; i < plan->choice.condition_count; i++) {
+        const struct sql_condition *condition = &plan->choice.conditions[i];
+        struct sql_match *match = &filter.matches[filter.count];
+
+        if (plan->ops[i] == SQL_ALWAYS || plan->ops[i] >= SQL_OR_DIGITS)
+            continue;
+        match->op = plan->ops[i] == SQL_MISSING ? SQL_MATCH_MISSING : plan->ops[i];
+        match->path = sql_path_of(plan->table, condition->column);
+        if (match->op != SQL_MATCH_MISSING && match->op != KILN_OP_EXISTS) {
+            match->path.collation = condition->collation;
+            match->value = plan->values[i];
+        }
+        filter.count++;
+    }
+    return fetch(plan->table, &filter, SQL_NEED_ROWS);
+}
+
+double
+sql_remote_rows(const struct sql_table *table, const struct sql_choice *choice)
+{
+    double rows = 1e6;
+
+    for (uint32_t i = 0; i < choice->condition_count; i++) {
+        const struct sql_condition *condition = &choice->conditions[i];
+        bool equals = condition->relation == SQLITE_INDEX_CONSTRAINT_EQ ||
+                      condition->relation == SQLITE_INDEX_CONSTRAINT_IS ||
+                      condition->relation == SQL_IN;
+
+        if (condition->folded)
+            continue;
+        if (equals && (condition->column == SQL_ROWID || table->columns[condition->column].unique))
+            rows *= 1e-6;
+        else
+            rows *= equals ? 1e-4 : 0.3;
+    }
+    return 1 + rows;
+}
+
+/* False if no other row can have the row's key.  A nested key is left to the commit. */
+static bool
+unique_filter(const struct sql_row *row, const struct sql_unique *unique, struct sql_filter *filter)
+{
+    bool is_old = row->old != NULL;
+
+    for (filter->count = 0; filter->count < unique->count; filter->count++) {
+        int column = unique->columns[filter->count];
+        struct sql_match *match = &filter->matches[filter->count];
+        kiln_item item;
+
+        *match = (struct sql_match){.op = KILN_OP_EQ, .path = sql_path_of(row->table, column)};
+        if ((column == row->table->key_column && row->key_is_new) || match->path.count != 1 ||
+            kiln_record_find(row->record, match->path.fields[0], 0, &item) != KILN_OK ||
+            item.type == KILN_GROUP)
+            return false;
+        match->path.collation = unique->transforms[filter->count];
+        match->value = sql_datum_of_item(&item);
+        is_old = is_old && sql_values_equal(row->record, row->old, match->path.fields[0],
+                                            match->path.collation);
+    }
+    return !is_old;
+}
+
+kiln_status
+sql_remote_fetch_conflicts(struct sql_row *row)
+{
+    bool resolves = (row->mode != 0 && row->mode != SQLITE_ABORT) || row->rules->has_actions ||
+                    (row->write != NULL && row->write->upsert_count > 0);
+    enum sql_need need = resolves ? SQL_NEED_ROWS : SQL_NEED_UNIQUE;
+    struct sql_filter filter = {
+        1, {{.op = KILN_OP_EQ, .value = {KILN_INT, .integer = (int64_t)row->id}}}};
+    kiln_status rc = row->claims_id ? fetch(row->table, &filter, need) : KILN_OK;
+
+    for (uint32_t i = 0; i < row->rules->unique_count && rc == KILN_OK; i++)
+        if (unique_filter(row, &row->rules->uniques[i], &filter))
+            rc = fetch(row->table, &filter, need);
+    return rc;
+}
+
+/* ---- writing --------------------------------------------------------------------------------- */
+
+static kiln_field
+key_field(const struct sql_table *table)
+{
+    return table->key_column >= 0 ? table->columns[table->key_column].path[0] : 0;
+}
+
+static bool
+shows_id(const struct sql_table *table)
+{
+    return !table->exact_rowid || (table->key_column < 0 && !table->without_rowid);
+}
+
+kiln_status
+sql_remote_change(const struct sql_table *table, uint64_t id)
+{
+    const struct sql_remote *remote = table->sql->remote;
+
+    return remote != NULL
+               ? sql_kiln(table->sql, remote->change(remote->context, table->container, id))
+               : KILN_OK;
+}
+
+/* A rowid is chosen later, because it may depend on the partition key. */
+kiln_status
+sql_remote_key_choose(struct sql_row *row)
+{
+    const struct sql_remote *remote = row->sql->remote;
+    kiln_field key = key_field(row->table);
+    kiln_status rc = KILN_OK;
+
+    if (key == 0)
+        return rc;
+    SQL_KILN(row->sql, remote->key_next(remote->context, row->table->container, key, &row->key));
+    row->lacks_key = false;
+    row->key_is_new = true;
+    SQL_KILN(row->sql, kiln_record_int(row->record, key, row->key));
+out:
+    return rc;
+}
+
+kiln_status
+sql_remote_place(struct sql_row *row)
+{
+    const struct sql_table *table = row->table;
+    const struct sql_remote *remote = row->sql->remote;
+    struct sql_placing placing = {.container = table->container,
+                                  .record = row->record,
+                                  .old = row->old,
+                                  .id = row->id,
+                                  .shows_id = shows_id(table),
+                                  .claims_id = row->claims_id};
+    kiln_status rc = remote->place(remote->context, &placing, key_field(table));
+
+    row->id = placing.id;
+    if (rc == KILN_CONSTRAINT)
+        return sql_violation(row->sql, SQLITE_CONSTRAINT_NOTNULL, 0, "%s", kiln_error_last()->text);
+    return sql_kiln(row->sql, rc);
+}
+
+/* ---- definitions ----------------------------------------------------------------------------- */
+
+static bool
+is_key_constraint(struct sql_token at)
+{
+    return sql_token_is(at, "CONSTRAINT") && sql_token_names(sql_token_after(at), KEY_CONSTRAINT);
+}
+
+bool
+sql_names_partition_key(struct sql_token at)
+{
+    while (at.kind != SQL_END && !is_key_constraint(at))
+        at = sql_token_after(at);
+    return at.kind != SQL_END;
+}
+
+static bool
+can_be_key(const struct sql_column *column)
+{
+    return !column->repeated && column->collation == NULL &&
+           (column->type == KILN_TEXT || column->type == KILN_INT || column->type == KILN_BYTES);
+}
+
+/* The column that has the constraint KEY_CONSTRAINT; -1: none. */
+static kiln_status
+named_key_find(const struct sql_table *table, int *column_out)
+{
+    struct sql_token list = sql_token_at(table->declaration);
+    struct sql_span item;
+
+    *column_out = -1;
+    while (list.kind != SQL_END && !sql_token_is(list, "("))
+        list = sql_token_after(list);
+    for (uint32_t number = 0; sql_list_next(&list, &item); number++) {
+        struct sql_token first = sql_token_at(item.text);
+
+        for (struct sql_token at = first; at.text < item.end; at = sql_token_skip(at)) {
+            if (!is_key_constraint(at))
+                continue;
+            if (*column_out >= 0 || at.text == first.text || number >= table->column_count ||
+                !can_be_key(&table->columns[number]))
+                return sql_fail(table->sql, KILN_UNSUPPORTED,
+                                "table %s: CONSTRAINT " KEY_CONSTRAINT " belongs to one column of "
+                                "type INTEGER, TEXT or BLOB, without a collation",
+                                table->name);
+            *column_out = (int)number;
+        }
+    }
+    return KILN_OK;
+}
+
+kiln_status
+sql_remote_table_check(const struct sql_table *table)
+{
+    kiln_sql *sql = table->sql;
+    int key;
+
+    if (sql->remote == NULL)
+        return KILN_OK;
+    if (table->autoincrement)
+        return sql_remote_refuse(sql, "AUTOINCREMENT",
+                                 "omit it: keys are then unique, but need not ascend");
+    for (uint32_t i = 0; i < table->column_count; i++)
+        if (table->columns[i].expression != NULL)
+            return sql_remote_refuse(sql, "a generated column", "use a view or a trigger");
+    return named_key_find(table, &key);
+}
+
+kiln_status
+sql_table_placement(kiln_sql *sql, kiln_container container, struct sql_placement *placement_out)
+{
+    struct sql_table *table = sql_table_of_container(sql, container);
+    int key = -1;
+    kiln_status rc = table != NULL ? sql_table_load(table) : KILN_OK;
+
+    *placement_out = (struct sql_placement){.shows_id = true};
+    if (rc != KILN_OK || table == NULL || table->declaration == NULL)
+        return rc;
+    SQL_TRY(named_key_find(table, &key));
+    placement_out->is_named = key >= 0;
+    placement_out->shows_id = shows_id(table);
+    if (key < 0 && table->key_column >= 0) {
+        placement_out->id_field = key_field(table);
+        goto out;
+    }
+    for (uint32_t i = 0; i < table->column_count && key < 0; i++)
+        if (table->columns[i].primary == 1 && can_be_key(&table->columns[i]))
+            key = (int)i;
+    placement_out->key = key >= 0 ? table->columns[key].path[0] : 0;
+out:
+    return rc;
+}

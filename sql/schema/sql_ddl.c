@@ -1,0 +1,610 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/schema/sql_ddl.c -- CREATE and DROP.
+ *
+ * The first words of a statement decide whether it concerns kiln or SQLite's own temporary and
+ * attached tables.  A statement for kiln is interpreted (sql_definition.c) or runs on a shadow
+ * (sql_shadow.c), and its effect is then repeated in the dictionary.
+ */
+#include "sql/api/sql_allowed.h"
+#include "sql/sql_schema_internal.h"
+
+enum action {
+    CREATE_TABLE,
+    CREATE_INDEX,
+    DROP_TABLE,
+    DROP_INDEX,
+    ALTER_TABLE,
+    CREATE_OBJECT,
+    DROP_OBJECT,
+    OTHER
+};
+
+struct ddl {
+    kiln_sql *sql;
+    const char *text;
+    const kiln_datum *arguments;
+    uint32_t argument_count;
+    enum action action;
+    enum sql_object_type type;   /* of an object: a view or a trigger */
+    bool conditional;            /* IF EXISTS or IF NOT EXISTS */
+    bool foreign;                /* it names TEMP, or a schema other than main */
+    struct sql_token kind, rest; /* TABLE, VIEW and so on; what follows the name */
+    char schema[SQL_NAME_BYTES], name[SQL_NAME_BYTES], table[SQL_NAME_BYTES];
+};
+
+static void
+head_read(struct ddl *ddl)
+{
+    struct sql_token verb = sql_token_at(ddl->text), at = sql_token_after(verb);
+    bool creates = sql_token_is(verb, "CREATE"), drops = sql_token_is(verb, "DROP");
+
+    ddl->foreign = sql_token_is(at, "TEMP") || sql_token_is(at, "TEMPORARY");
+    if (ddl->foreign || sql_token_is(at, "UNIQUE"))
+        at = sql_token_after(at);
+    ddl->kind = at;
+    ddl->action = OTHER;
+    if (sql_token_is(at, "TABLE"))
+        ddl->action = creates ? CREATE_TABLE : drops ? DROP_TABLE : ALTER_TABLE;
+    else if (sql_token_is(at, "INDEX") && (creates || drops))
+        ddl->action = creates ? CREATE_INDEX : DROP_INDEX;
+    else if ((sql_token_is(at, "VIEW") || sql_token_is(at, "TRIGGER")) && (creates || drops))
+        ddl->action = creates ? CREATE_OBJECT : DROP_OBJECT;
+    ddl->type = sql_token_is(at, "TRIGGER") ? SQL_TRIGGER : SQL_VIEW;
+    at = sql_token_after(sql_token_is(at, "VIRTUAL") ? sql_token_after(at) : at);
+    ddl->conditional = sql_token_is(at, "IF");
+    if (ddl->conditional)
+        at = sql_token_after(sql_token_after(creates ? sql_token_after(at) : at));
+    (void)sql_token_name(at, ddl->name);
+    if (sql_token_is(sql_token_after(at), ".")) {
+        (void)sql_token_name(at, ddl->schema);
+        ddl->foreign |= sqlite3_stricmp(ddl->name, "main") != 0;
+        at = sql_token_after(sql_token_after(at));
+        (void)sql_token_name(at, ddl->name);
+    }
+    ddl->rest = sql_token_after(at);
+    if (ddl->action == CREATE_INDEX || (ddl->action == CREATE_OBJECT && ddl->type == SQL_TRIGGER)) {
+        while (at.kind != SQL_END && !sql_token_is(at, "ON"))
+            at = sql_token_after(at);
+        at = sql_token_after(at);
+        if (sql_token_is(sql_token_after(at), "."))
+            at = sql_token_after(sql_token_after(at));
+    }
+    (void)sql_token_name(at, ddl->table);
+}
+
+kiln_status
+sql_name_check(kiln_sql *sql, const char *name)
+{
+    kiln_index_info index;
+    kiln_status rc;
+
+    if (sql_table_find(sql, name) != NULL || sql_name_is_reserved(name))
+        return sql_fail(sql, KILN_INVALID, "table %s already exists", name);
+    if (sql_object_find(sql, SQL_VIEW, name) != NULL)
+        return sql_fail(sql, KILN_INVALID, "view %s already exists", name);
+    SQL_TRY(sql_index_find(sql, name, &index));
+    if (index.index != 0 && sql_object_find(sql, SQL_INDEX, name) != NULL)
+        rc = sql_fail(sql, KILN_INVALID, "there is already an index named %s", name);
+out:
+    return rc;
+}
+
+/* ---- indexes, views and triggers ------------------------------------------------------------- */
+
+static kiln_status
+index_create(const struct ddl *ddl, struct sql_table *table)
+{
+    kiln_sql *sql = ddl->sql;
+    kiln_index_info other;
+    kiln_status rc;
+
+    SQL_TRY(sql_index_name_free(sql, ddl->name));
+    SQL_TRY(sql_index_find(sql, ddl->name, &other));
+    if (other.index == 0)
+        rc = sql_index_create(table, ddl->name, ddl->text);
+    else if (!ddl->conditional)
+        rc = sql_fail(sql, KILN_INVALID, "index %s already exists", ddl->name);
+out:
+    return rc;
+}
+
+static kiln_status
+index_drop(const struct ddl *ddl)
+{
+    kiln_index_info index;
+    kiln_status rc = sql_index_find(ddl->sql, ddl->name, &index);
+
+    if (rc != KILN_OK || (index.index == 0 && ddl->conditional))
+        return rc;
+    if (index.index == 0)
+        return sql_fail(ddl->sql, KILN_INVALID, "no such index: %s", ddl->name);
+    return sql_index_drop(ddl->sql, &index);
+}
+
+static kiln_status
+object_create(const struct ddl *ddl)
+{
+    kiln_sql *sql = ddl->sql;
+    bool is_view = ddl->type == SQL_VIEW;
+    sqlite3_stmt *row = NULL;
+    sqlite3 *shadow = NULL;
+    kiln_status rc;
+
+    bool exists = sql_object_find(sql, ddl->type, ddl->name) != NULL ||
+                  (is_view && sql_table_find(sql, ddl->name) != NULL);
+    if (exists && ddl->conditional)
+        return KILN_OK;
+    if (exists && !is_view)
+        return sql_fail(sql, KILN_INVALID, "trigger %s already exists", ddl->name);
+    if (is_view) {
+        SQL_TRY(sql_queries_check(sql, ddl->text, true));
+        SQL_TRY(sql_name_check(sql, ddl->name));
+        SQL_TRY(sql_objects_purge(sql, ddl->name));
+    }
+    SQL_TRY(sql_shadow_open(sql, &shadow));
+    SQL_TRY(sql_shadow_add(sql, shadow, ddl->table));
+    SQL_TRY(sql_shadow_run(sql, shadow, ddl->text));
+    SQL_TRY(sql_shadow_ask(sql, shadow, "SELECT sql FROM sqlite_master ORDER BY rowid DESC", NULL,
+                           &row));
+    SQL_TRY(sql_sqlite(sql, shadow, sqlite3_step(row)));
+    const char *text = (const char *)sqlite3_column_text(row, 0);
+    if (text == NULL || strlen(ddl->name) > KILN_NAME_MAX)
+        SQL_TRY(sql_fail(sql, KILN_TOOBIG, "a name can have at most %d bytes", KILN_NAME_MAX));
+    if (!is_view) /* an earlier release would write without firing it */
+        SQL_KILN(sql, kiln_dictionary_raise(sql->txn));
+    rc = sql_object_put(sql, (struct sql_object){ddl->type, 0, ddl->name, ddl->table, text});
+out:
+    sqlite3_finalize(row);
+    sqlite3_close(shadow);
+    return rc;
+}
+
+static kiln_status
+object_drop(const struct ddl *ddl)
+{
+    kiln_sql *sql = ddl->sql;
+    bool is_view = ddl->type == SQL_VIEW;
+
+    if (is_view && sql_table_find(sql, ddl->name) != NULL)
+        return sql_fail(sql, KILN_INVALID, "use DROP TABLE to delete table %s", ddl->name);
+    if (sql_object_find(sql, ddl->type, ddl->name) != NULL)
+        return is_view ? sql_objects_purge(sql, ddl->name)
+                       : sql_object_delete(sql, SQL_TRIGGER, ddl->name);
+    if (ddl->conditional)
+        return KILN_OK;
+    return sql_fail(sql, KILN_INVALID, "no such %s: %s", is_view ? "view" : "trigger", ddl->name);
+}
+
+/* ---- tables ---------------------------------------------------------------------------------- */
+
+/* Earlier releases create foreign keys too, so a cluster with such a member still accepts them. */
+kiln_status
+sql_format_require(const struct sql_table *table, uint32_t first, const char *before)
+{
+    kiln_sql *sql = table->sql;
+    uint32_t format_max;
+    kiln_status rc;
+
+    SQL_KILN(sql, kiln_dictionary_format(sql->txn, NULL, &format_max));
+    bool raises = format_max > 1 && sql_has_keyword(table->declaration, "REFERENCES") &&
+                  !sql_has_keyword(before, "REFERENCES");
+    for (uint32_t i = first; i < table->column_count; i++) {
+        const struct sql_column *column = &table->columns[i];
+        raises |= column->type != sql_type_fixed(column->declared) ||
+                  sqlite3_strlike("INSTANT%", column->declared, 0) == 0 ||
+                  sqlite3_strlike("DOCUMENT%", column->declared, 0) == 0;
+    }
+    if (raises)
+        rc = sql_kiln(sql, kiln_dictionary_raise(sql->txn));
+out:
+    return rc;
+}
+
+static kiln_status
+table_define(struct sql_table *table)
+{
+    kiln_sql *sql = table->sql;
+    kiln_status rc;
+
+    SQL_TRY(sql_remote_table_check(table));
+    SQL_KILN(sql, kiln_container_define(sql->txn, table->name, &table->container));
+    for (uint32_t i = 0; i < table->column_count; i++) {
+        struct sql_column *column = &table->columns[i];
+        uint32_t flags = KILN_FIELD_LOCAL | (column->expression != NULL ? KILN_FIELD_COMPUTED : 0);
+        sql_type_settle(table, column);
+        column->path_count = 1;
+        SQL_KILN(sql, kiln_container_field_define(sql->txn, table->container, column->name,
+                                                  column->type, flags, column->path));
+    }
+    SQL_TRY(sql_format_require(table, 0, ""));
+    SQL_TRY(sql_constraints_define(table));
+    SQL_TRY(sql_objects_purge(sql, table->name));
+    SQL_TRY(sql_object_put(sql, (struct sql_object){SQL_TABLE, 0, table->name, table->name, ""}));
+    rc = sql_declaration_put(sql, table->name, table->declaration, table->flexible);
+out:
+    return rc;
+}
+
+static kiln_status
+table_create(kiln_sql *sql, const char *text)
+{
+    struct sql_table table = {.sql = sql};
+    struct sql_definition *definition;
+    char *shortened = NULL;
+    kiln_status rc;
+
+    SQL_TRY(sql_compression_take(sql, text, &shortened));
+    SQL_TRY(sql_definition_read(sql, shortened != NULL ? shortened : text, false, &definition));
+    SQL_TRY(sql_table_describe(&table, definition));
+    SQL_TRY(table_define(&table));
+    if (shortened != NULL)
+        rc = sql_compression_set(&table, true);
+out:
+    sqlite3_free(shortened);
+    sql_table_unload(&table);
+    sqlite3_free(table.name);
+    return rc;
+}
+
+/* Only SQLite knows the affinity of an expression, so it creates an empty table of its own.
+ * *types_out stays NULL if the query needs more than a shadow has. */
+static kiln_status
+affinities_ask(kiln_sql *sql, sqlite3 *shadow, const char *query, sqlite3_stmt **types_out)
+{
+    char *text = sqlite3_mprintf("CREATE TABLE kiln$as AS %s LIMIT 0", query);
+    kiln_status rc = text != NULL ? sql_shadow_add_named(sql, shadow, query) : sql_no_memory(sql);
+
+    if (rc == KILN_OK && sqlite3_exec(shadow, text, NULL, NULL, NULL) == SQLITE_OK)
+        rc = sql_shadow_ask(sql, shadow, "SELECT * FROM kiln$as", NULL, types_out);
+    sqlite3_free(text);
+    return rc == KILN_INVALID ? KILN_OK : rc;
+}
+
+/* A column keeps the type of its source, which may be one of kiln's own. */
+static kiln_status
+type_copy(kiln_sql *sql, const char *declared, const char *affinity, struct sql_column *column)
+{
+    declared = declared != NULL ? declared : affinity != NULL ? affinity : "";
+    return sql_copy(sql, strcmp(declared, "DATETIME TEXT") == 0 ? "INSTANT" : declared,
+                    &column->declared);
+}
+
+static kiln_status
+arguments_bind(const struct ddl *ddl, sqlite3_stmt *statement)
+{
+    int count = sqlite3_bind_parameter_count(statement), code = SQLITE_OK;
+
+    if ((uint32_t)count != ddl->argument_count)
+        return sql_fail(ddl->sql, KILN_INVALID, "kiln_ddl cannot run a text with parameters");
+    for (int i = 0; i < count && code == SQLITE_OK; i++)
+        code = sql_bind(statement, i + 1, &ddl->arguments[i], SQLITE_STATIC);
+    return sql_sqlite(ddl->sql, ddl->sql->sqlite, code);
+}
+
+/* The rows of CREATE TABLE AS do not change last_insert_rowid(), so such a query runs first. */
+static char *
+copy_text(const char *table, const char *query)
+{
+    return sqlite3_mprintf(sql_mentions(query, "last_insert_rowid")
+                               ? "INSERT INTO main.\"%w\" WITH kiln$rows AS MATERIALIZED (%s) "
+                                 "SELECT * FROM kiln$rows"
+                               : "INSERT INTO main.\"%w\" %s",
+                           table, query);
+}
+
+static kiln_status
+table_create_as(const struct ddl *ddl)
+{
+    kiln_sql *sql = ddl->sql;
+    struct sql_table table = {.sql = sql};
+    sqlite3_stmt *select = NULL, *types = NULL;
+    sqlite3 *shadow = NULL;
+    char *query = NULL, *text = NULL;
+    kiln_status rc;
+
+    SQL_TRY(sql_copy(sql, ddl->name, &table.name));
+    query = sqlite3_mprintf("SELECT * FROM (%s\n)", ddl->rest.text + ddl->rest.size);
+    if (query == NULL)
+        SQL_TRY(sql_no_memory(sql));
+    uint64_t flexible_plans = sql->flexible_plans;
+    SQL_TRY(sql_prepare(sql, query, &select));
+    SQL_TRY(arguments_bind(ddl, select));
+    SQL_TRY(sql_shadow_open(sql, &shadow));
+    SQL_TRY(affinities_ask(sql, shadow, query, &types));
+    for (int i = 0; i < sqlite3_column_count(select); i++) {
+        struct sql_column *column;
+        SQL_TRY(sql_column_add(&table, &column));
+        SQL_TRY(sql_copy(sql, sqlite3_column_name(select, i), &column->name));
+        SQL_TRY(type_copy(sql, sqlite3_column_decltype(select, i),
+                          types != NULL ? sqlite3_column_decltype(types, i) : NULL, column));
+        column->type = KILN_ANY;
+    }
+    text = sql_table_text(&table, SQL_FORM_VISIBLE);
+    bool flexible = sql->flexible_types;
+    sql->flexible_types |= sql->flexible_plans != flexible_plans; /* it must take their values */
+    rc = text != NULL ? table_create(sql, text) : sql_no_memory(sql);
+    sql->flexible_types = flexible;
+    SQL_TRY(rc);
+    SQL_TRY(sql_sync(sql, NULL));
+    int64_t last_id = sqlite3_last_insert_rowid(sql->sqlite);
+    sqlite3_finalize(select);
+    select = NULL;
+    SQL_TRY(sql_prepare_owned(sql, copy_text(ddl->name, query), &select));
+    SQL_TRY(arguments_bind(ddl, select));
+    rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(select));
+    sqlite3_set_last_insert_rowid(sql->sqlite, last_id);
+out:
+    sqlite3_free(query);
+    sqlite3_finalize(select);
+    sqlite3_finalize(types);
+    sqlite3_close(shadow);
+    sql_table_unload(&table);
+    sqlite3_free(table.name);
+    sqlite3_free(text);
+    return rc;
+}
+
+static kiln_status
+table_drop(struct sql_table *table)
+{
+    kiln_sql *sql = table->sql;
+    kiln_status rc;
+
+    SQL_TRY(sql_references_release(table));
+    SQL_TRY(sql_sequence_save(sql));
+    SQL_TRY(sql_declaration_put(sql, table->name, NULL, false));
+    SQL_TRY(sql_columns_keep(sql, table->name, NULL));
+    SQL_TRY(sql_objects_purge(sql, table->name));
+    rc = sql_kiln(sql, kiln_container_drop(sql->txn, table->container));
+out:
+    return rc;
+}
+
+/* ---- routing --------------------------------------------------------------------------------- */
+
+/* DROP has no options, so a shadow would only check that nothing follows the name. */
+static kiln_status
+dictionary_change(const struct ddl *ddl)
+{
+    kiln_sql *sql = ddl->sql;
+    struct sql_table *table = sql_table_find(sql, ddl->table);
+    bool is_view = sql_object_find(sql, SQL_VIEW, ddl->table) != NULL;
+    bool drops = sql_token_is(sql_token_at(ddl->text), "DROP");
+
+    if (drops && (ddl->rest.kind != SQL_END || ddl->name[0] == '\0'))
+        return sql_fail(sql, KILN_INVALID, "near \"%.20s\": syntax error", ddl->rest.text);
+    if (ddl->action == DROP_INDEX)
+        return index_drop(ddl);
+    if (ddl->action == CREATE_OBJECT || ddl->action == DROP_OBJECT)
+        return drops ? object_drop(ddl) : object_create(ddl);
+    if (ddl->action == CREATE_TABLE) {
+        if (ddl->conditional &&
+            (table != NULL || is_view || sqlite3_stricmp(ddl->name, "sqlite_sequence") == 0))
+            return KILN_OK;
+        kiln_status rc = sql_name_check(sql, ddl->name);
+        if (rc != KILN_OK)
+            return rc;
+        return sql_token_is(ddl->rest, "AS") ? table_create_as(ddl) : table_create(sql, ddl->text);
+    }
+    if (is_view)
+        return sql_fail(sql, KILN_INVALID, "%s is a view, not a table", ddl->table);
+    if (table == NULL && drops && ddl->conditional)
+        return KILN_OK;
+    if (table == NULL)
+        return sql_fail(sql, KILN_INVALID, "no such table: %s", ddl->table);
+    if (ddl->action == CREATE_INDEX)
+        return index_create(ddl, table);
+    if (ddl->action == ALTER_TABLE) {
+        bool done;
+        kiln_status rc = sql_compression_alter(table, ddl->rest, &done);
+        return rc != KILN_OK || done ? rc : sql_alter(table, ddl->text, ddl->rest);
+    }
+    return table_drop(table);
+}
+
+/* Other sessions reload their tables only when the dictionary changes, which a view or a
+ * declaration is not part of.  So a container is defined and dropped. */
+static kiln_status
+dictionary_touch(kiln_sql *sql, uint64_t stamp_before)
+{
+    kiln_container container;
+    uint64_t stamp;
+    kiln_status rc;
+
+    SQL_KILN(sql, kiln_dictionary_stamp(sql->txn, &stamp));
+    if (stamp != stamp_before || !sql->redefined)
+        goto out;
+    if (kiln_container_find(sql->txn, "kiln$touch", &container) == KILN_OK)
+        SQL_TRY(sql_fail(sql, KILN_INVALID, "the container name kiln$touch is reserved"));
+    SQL_KILN(sql, kiln_container_define(sql->txn, "kiln$touch", &container));
+    SQL_KILN(sql, kiln_container_drop(sql->txn, container));
+out:
+    return rc;
+}
+
+static kiln_status
+ddl_run(void *context)
+{
+    const struct ddl *ddl = context;
+    kiln_sql *sql = ddl->sql;
+    kiln_status rc;
+
+    SQL_TRY(sql_refresh_for(sql, ddl->text));
+    uint64_t stamp = sql->stamp;
+    sql->defined = sql->defines = true;
+    sql->redefined = ddl->action == ALTER_TABLE;
+    rc = dictionary_change(ddl);
+    if (rc == KILN_INVALID && (ddl->action == CREATE_INDEX || ddl->action == ALTER_TABLE) &&
+        sql->stamp == stamp && sql_look_harder(sql, ddl->text, -1) &&
+        sql_sync(sql, NULL) == KILN_OK)
+        rc = dictionary_change(ddl);
+    if (rc == KILN_INVALID)
+        sql_suggest(sql, ddl->text);
+    SQL_TRY(rc);
+    SQL_TRY(dictionary_touch(sql, stamp));
+    sql->stamp_known = false; /* a declaration may have changed after the last sync */
+    rc = sql_refresh(sql);
+out:
+    sql->defines = false;
+    return rc;
+}
+
+/* Does IF EXISTS or IF NOT EXISTS leave the statement nothing to do?  As in SQLite, it then needs no
+ * writer lock.  Otherwise the condition is checked again under that lock. */
+static kiln_status
+done_check(const struct ddl *ddl, bool *done_out)
+{
+    kiln_sql *sql = ddl->sql;
+    bool drops = sql_token_is(sql_token_at(ddl->text), "DROP"), exists;
+    kiln_status rc;
+
+    *done_out = false;
+    SQL_TRY(sql_refresh(sql));
+    if (ddl->action == CREATE_INDEX || ddl->action == DROP_INDEX) {
+        kiln_index_info index = {.size = sizeof(index)};
+        SQL_TRY(sql_index_find(sql, ddl->name, &index));
+        struct sql_table *table =
+            index.index != 0 ? sql_table_of_container(sql, index.container) : NULL;
+        if (table != NULL && !drops)
+            SQL_TRY(sql_table_load(table));
+        /* The index of a constraint makes way for a new one of its name. */
+        exists = index.index != 0 &&
+                 (drops || (sql_table_find(sql, ddl->table) != NULL &&
+                            (table == NULL || sql_index_constraint(table, &index) == 0)));
+    } else if (ddl->type == SQL_TRIGGER) {
+        exists = sql_object_find(sql, SQL_TRIGGER, ddl->name) != NULL;
+    } else {
+        exists = sql_table_find(sql, ddl->name) != NULL ||
+                 sql_object_find(sql, SQL_VIEW, ddl->name) != NULL;
+    }
+    *done_out = drops ? !exists && ddl->rest.kind == SQL_END && ddl->name[0] != '\0'
+                      : exists && ddl->action != ALTER_TABLE;
+out:
+    return rc;
+}
+
+/* A SQLite savepoint makes the statement atomic.  Outside BEGIN, its release is the commit. */
+kiln_status
+sql_atomically(kiln_sql *sql, kiln_status (*change)(void *context), void *context)
+{
+    bool outermost = sqlite3_get_autocommit(sql->sqlite);
+    kiln_status rc = sql_run(sql, sql->sqlite, "SAVEPOINT kiln_ddl");
+
+    if (rc != KILN_OK)
+        return rc;
+    sql->no_base |= outermost && !sql->external;
+    SQL_TRY(sql_join(sql));
+    SQL_TRY(sql_writer_begin(sql));
+    SQL_TRY(sql_before_write(sql));
+    rc = change(context);
+    if (sqlite3_get_autocommit(sql->sqlite) &&
+        (rc == KILN_OK || rc == KILN_INVALID || rc == KILN_STATE || rc == KILN_READONLY))
+        rc = sql_no_memory(sql); /* a query whose errors are ignored has ended the transaction */
+    SQL_TRY(rc);
+    rc = sql_run(sql, sql->sqlite, "RELEASE kiln_ddl");
+out:
+    if (rc != KILN_OK) {
+        bool running = sql->running;
+        sql->running = false; /* nothing may interrupt this */
+        int code = sqlite3_exec(sql->sqlite,
+                                outermost ? "ROLLBACK" : "ROLLBACK TO kiln_ddl; RELEASE kiln_ddl",
+                                NULL, NULL, NULL);
+        sql->running = running;
+        sql->doomed = code != SQLITE_OK && !sqlite3_get_autocommit(sql->sqlite);
+        sql->no_base &= !outermost;
+        sql->stamp_known = false;
+    }
+    return rc;
+}
+
+/* Does the statement name a table or index that SQLite itself stores? */
+static bool
+is_native(const struct ddl *ddl)
+{
+    sqlite3 *sqlite = ddl->sql->sqlite;
+    sqlite3_stmt *statement = NULL;
+
+    if (ddl->foreign || ddl->action == CREATE_TABLE)
+        return ddl->foreign;
+    if (ddl->action == OTHER)
+        return !sql_token_is(ddl->kind, "VIRTUAL");
+    if (ddl->action == CREATE_OBJECT && ddl->type == SQL_VIEW)
+        return false;
+    if (ddl->sql->owns_sqlite && ddl->schema[0] != '\0')
+        return false;
+    if (ddl->action != DROP_INDEX && ddl->action != DROP_OBJECT)
+        return sql_name_is_native(ddl->sql, ddl->table);
+    if (ddl->sql->owns_sqlite
+            ? !ddl->sql->has_native_names
+            : ddl->action == DROP_OBJECT && sql_object_find(ddl->sql, ddl->type, ddl->name) != NULL)
+        return false;
+    kiln_index_info own;
+    if (ddl->sql->has_attached && ddl->action == DROP_INDEX &&
+        sql_index_find(ddl->sql, ddl->name, &own) == KILN_OK && own.index != 0)
+        return false;
+    char *text = sqlite3_mprintf("DROP %.*s %s\"%w\"", (int)ddl->kind.size, ddl->kind.text,
+                                 ddl->action == DROP_OBJECT && ddl->sql->owns_sqlite ? "temp." : "",
+                                 ddl->name);
+    bool found =
+        text != NULL && sqlite3_prepare_v2(sqlite, text, -1, &statement, NULL) == SQLITE_OK;
+    sqlite3_finalize(statement);
+    sqlite3_free(text);
+    return found;
+}
+
+/* SQLite would find a kiln table in any schema, and refuse to drop it. */
+static kiln_status
+native_run(const struct ddl *ddl)
+{
+    kiln_sql *sql = ddl->sql;
+    sqlite3_stmt *statement = NULL;
+    kiln_status rc;
+
+    sql->has_native_names = sql->has_temp_names = true;
+    /* A compiled write must find its table again if that gets hidden, or appears again. */
+    if (ddl->action == ALTER_TABLE || sql_table_find(sql, ddl->name) != NULL)
+        sql->stamp_known = false;
+    sql->has_row_in_views |= ddl->action == CREATE_OBJECT && sql_has_row_in(ddl->text, NULL);
+    sql->view_hazards |=
+        ddl->action == CREATE_OBJECT ? sql_text_hazards(ddl->text, SQL_HAZARDS) : 0;
+    if (ddl->action == DROP_TABLE && ddl->conditional && ddl->schema[0] != '\0' &&
+        !sql_schema_has(sql, ddl->schema, ddl->name))
+        return KILN_OK;
+    if (sql->owns_sqlite && sql_token_is(ddl->kind, "VIRTUAL"))
+        SQL_TRY(sql_allowed_module(sql, ddl->rest));
+    if (ddl->action != CREATE_TABLE && (ddl->action != CREATE_OBJECT || !sql->owns_sqlite))
+        return sql_run(sql, sql->sqlite, ddl->text);
+    SQL_TRY(sql_prepare(sql, ddl->text, &statement));
+    SQL_TRY(arguments_bind(ddl, statement));
+    rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(statement));
+out:
+    sqlite3_finalize(statement);
+    return rc;
+}
+
+kiln_status
+sql_ddl(kiln_sql *sql, const char *text, const kiln_datum *arguments, uint32_t count)
+{
+    struct ddl ddl = {.sql = sql, .text = text, .arguments = arguments, .argument_count = count};
+    bool is_done = false;
+
+    if (!sql_token_defines(sql_token_at(text)))
+        return sql_fail(sql, KILN_INVALID, "kiln_ddl runs only CREATE, DROP and ALTER");
+    if (sql->depth > 0)
+        return sql_fail(sql, KILN_INVALID, "the schema cannot be changed during a write");
+    head_read(&ddl);
+    if (sql->has_attached &&
+        sql_refresh(sql) != KILN_OK) /* kiln's names come before attached ones */
+        return sql->status;
+    if (is_native(&ddl))
+        return native_run(&ddl);
+    if (ddl.action == OTHER)
+        return sql_fail(sql, KILN_INVALID,
+                        "kiln stores no virtual tables; create it in the schema temp, "
+                        "where it lasts until the session ends");
+    kiln_status rc = ddl.conditional ? done_check(&ddl, &is_done) : KILN_OK;
+    if (!sql->owns_sqlite)
+        sql_idle(sql);
+    return rc != KILN_OK || is_done ? rc : sql_atomically(sql, ddl_run, &ddl);
+}

@@ -1,0 +1,151 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/schema/sql_reindex.c -- ANALYZE and REINDEX, whose names SQLite cannot find among kiln's.
+ *
+ * kiln keeps no statistics, so ANALYZE only checks its name.  An index can differ from its rows
+ * only if its key calls a function of the program that has changed.  So REINDEX computes the keys
+ * of expression indexes again.  It also gives an index the rows that CREATE INDEX would give it now
+ * (sql_partial_read).  One from an import or an earlier release has others.
+ */
+#include "sql/schema/sql_partial.h"
+
+struct request {
+    kiln_sql *sql;
+    kiln_container container; /* 0: all */
+    bool writes;              /* false: only set has_work */
+    bool has_work;
+};
+
+bool
+sql_is_reindex_or_analyze(const char *text)
+{
+    struct sql_token verb = sql_token_at(text);
+
+    return sql_token_is(verb, "REINDEX") ||
+           (sql_token_is(verb, "ANALYZE") && sql_token_after(verb).kind != SQL_END);
+}
+
+static bool
+has_computed_key(const struct sql_table *table)
+{
+    for (uint32_t i = 0; i < table->column_count; i++)
+        if (table->columns[i].hidden && table->columns[i].expression != NULL)
+            return true;
+    return false;
+}
+
+static kiln_status
+index_restrict(void *context, const kiln_index_info *index)
+{
+    struct request *request = context;
+    kiln_sql *sql = request->sql;
+    const struct sql_table *table = sql_table_of_container(sql, index->container);
+    const kiln_index_options options = {
+        .parts = index->parts, .part_count = index->part_count, .flags = index->flags};
+    struct sql_partial partial;
+    kiln_status rc;
+
+    if (table->declaration == NULL && sql_index_stored(table, index->name) == NULL)
+        return KILN_OK; /* a program has defined it */
+    SQL_TRY(sql_partial_read(table, sql_index_stored(table, index->name), &options, &partial));
+    request->has_work |= partial.total;
+    if (request->writes && partial.total)
+        SQL_KILN(sql, kiln_index_restrict(sql->txn, index->index, partial.tests, partial.count));
+out:
+    return rc;
+}
+
+static kiln_status
+keys_compute(void *context)
+{
+    struct request *request = context;
+    kiln_sql *sql = request->sql;
+    kiln_status rc;
+
+    SQL_TRY(sql_refresh(sql));
+    for (size_t i = 0; i < sql->table_count; i++) {
+        struct sql_table *table = sql->tables[i];
+        if (request->container != 0 && table->container != request->container)
+            continue;
+        SQL_TRY(sql_table_load(table));
+        request->has_work |= has_computed_key(table);
+        if (request->writes && has_computed_key(table))
+            SQL_TRY(sql_records_rewrite(table, -1, false));
+    }
+    for (size_t i = 0; i < sql->table_count; i++) /* this makes the tables stale, so it is last */
+        if (request->container == 0 || sql->tables[i]->container == request->container)
+            SQL_TRY(sql_indexes_visit(sql, sql->tables[i], index_restrict, request));
+out:
+    return rc;
+}
+
+/* The table of a name such as sqlite_autoindex_films_1; NULL: there is no such index. */
+static kiln_status
+autoindex_find(kiln_sql *sql, char *name, struct sql_table **table_out)
+{
+    static const char prefix[] = "sqlite_autoindex_";
+    char *last = strrchr(name, '_');
+
+    *table_out = NULL;
+    if (sqlite3_strnicmp(name, prefix, (int)strlen(prefix)) != 0 || last < name + strlen(prefix))
+        return KILN_OK;
+    *last = '\0';
+    struct sql_table *table = sql_table_find(sql, name + strlen(prefix));
+    *last = '_';
+    kiln_status rc = table != NULL ? sql_table_load(table) : KILN_OK;
+    unsigned long number = strtoul(last + 1, NULL, 10);
+    if (rc == KILN_OK && table != NULL && number < 64 && (table->autoindexes >> number & 1) != 0)
+        *table_out = table;
+    return rc;
+}
+
+/* The table of kiln that has this name, or an index of this name; NULL: none has. */
+static kiln_status
+table_find(kiln_sql *sql, char *name, struct sql_table **table_out)
+{
+    kiln_index_info index = {.size = sizeof(index)};
+
+    *table_out = sql_table_find(sql, name);
+    if (*table_out != NULL)
+        return KILN_OK;
+    kiln_status rc = sql_index_find(sql, name, &index);
+    if (rc != KILN_OK || index.index == 0)
+        return rc == KILN_OK ? autoindex_find(sql, name, table_out) : rc;
+    *table_out = sql_table_of_container(sql, index.container);
+    return KILN_OK;
+}
+
+kiln_status
+sql_reindex_or_analyze(kiln_sql *sql, const char *text)
+{
+    struct sql_token verb = sql_token_at(text), at = sql_token_after(verb);
+    bool reindexes = sql_token_is(verb, "REINDEX"), all = at.kind == SQL_END;
+    bool in_main = sql_token_names(at, "main") && sql_token_is(sql_token_after(at), ".");
+    struct request request = {.sql = sql};
+    struct sql_table *table = NULL;
+    char name[SQL_NAME_BYTES];
+    uint32_t transform = 0;
+    kiln_status rc;
+
+    SQL_TRY(sql_refresh(sql));
+    at = in_main ? sql_token_after(sql_token_after(at)) : at;
+    if (sql_token_name(at, name) && sql_token_after(at).kind == SQL_END &&
+        (in_main || !sql_name_is_native(sql, name))) {
+        SQL_TRY(table_find(sql, name, &table));
+        if (table == NULL && reindexes)
+            SQL_TRY(sql_transform_find(sql, name, &transform));
+    }
+    if (table == NULL && (sql->has_native_names || (!all && transform == 0))) {
+        sql->has_native_names |= !reindexes; /* SQLite creates its table of statistics */
+        SQL_TRY(sql_run(sql, sql->sqlite, text));
+    }
+    if (!reindexes || (table == NULL && !all) || sql->remote != NULL)
+        goto out;
+    request.container = table != NULL ? table->container : 0;
+    SQL_TRY(keys_compute(&request));
+    request.writes = true;
+    if (request.has_work)
+        rc = sql_atomically(sql, keys_compute, &request);
+out:
+    return rc;
+}

@@ -1,0 +1,433 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/schema/sql_views.c -- copies the stored views into a connection's own schema.
+ *
+ * They go into main, or in a program's own connection into temp.  A rollback may remove them or
+ * bring old ones back.  So a further view, the *marker*, says which are there and how to drop them.
+ * While the marker is the one that the session has made last, only changed views are replaced.
+ */
+#include "sql/parse/sql_index_use.h"
+#include "sql/sql_schema_internal.h"
+#include "sql/sql_write_internal.h"
+
+enum { RESERVED_NAMES_MAX = 1000 };
+
+static const char *
+schema_of(const kiln_sql *sql)
+{
+    return sql->owns_sqlite ? "main" : "temp";
+}
+
+/* Takes over a text from sqlite3_mprintf, and ignores errors. */
+static void
+attempt(kiln_sql *sql, char *text)
+{
+    sqlite3_stmt *statement = NULL;
+
+    if (text != NULL && sqlite3_prepare_v2(sql->sqlite, text, -1, &statement, NULL) == SQLITE_OK)
+        (void)sqlite3_step(statement);
+    sqlite3_finalize(statement);
+    sqlite3_free(text);
+}
+
+/* ---- what a stored text may name ------------------------------------------------------------- */
+
+bool
+sql_trusts_schema(const kiln_sql *sql)
+{
+    int trusts = 1;
+
+    sqlite3_db_config(sql->sqlite, SQLITE_DBCONFIG_TRUSTED_SCHEMA, -1, &trusts);
+    return trusts != 0;
+}
+
+static bool
+is_call(struct sql_token at)
+{
+    return at.text[0] != '\'' && at.kind != SQL_OTHER && sql_token_after(at).text[0] == '(' &&
+           !(at.kind == SQL_WORD && sqlite3_keyword_check(at.text, (int)at.size));
+}
+
+/* Untrusted SQL has no functions of the program, and its authorizer refuses SQLite's unsafe ones. */
+kiln_status
+sql_stored_calls_check(kiln_sql *sql, const char *text)
+{
+    char name[SQL_NAME_BYTES];
+
+    if (sql->owns_sqlite && (sql->options.flags & KILN_SQL_UNTRUSTED) != 0)
+        return KILN_OK;
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
+        if (!is_call(at) || !sql_token_name(at, name) || sql_table_find(sql, name) != NULL ||
+            sql_object_find(sql, SQL_VIEW, name) != NULL)
+            continue;
+        char *query =
+            sqlite3_mprintf("SELECT 1 FROM pragma_function_list WHERE name = %Q COLLATE NOCASE AND "
+                            "(flags & %d OR (%d AND NOT builtin AND NOT flags & %d))",
+                            name, SQLITE_DIRECTONLY, !sql_trusts_schema(sql), SQLITE_INNOCUOUS);
+        int found = sql_ask(sql, query);
+        sqlite3_free(query);
+        if (found != 0)
+            return sql_fail(sql, KILN_INVALID,
+                            "unsafe use of %s(): a stored view, trigger or expression names it, "
+                            "and in this connection it is not a safe function",
+                            name);
+    }
+    return KILN_OK;
+}
+
+static bool
+is_foreign(kiln_sql *sql, const char *name, bool is_function)
+{
+    bool own = sql_table_find(sql, name) != NULL || sql_object_find(sql, SQL_VIEW, name) != NULL;
+
+    if (!is_function && (own || !sql->owns_sqlite) && sql_name_is_native(sql, name))
+        return true;
+    if (own || sql->owns_sqlite || sql_name_is_reserved(name) ||
+        sqlite3_strnicmp(name, "json", 4) == 0)
+        return false;
+    char *text =
+        sqlite3_mprintf("SELECT 1 FROM pragma_module_list WHERE name = %Q COLLATE NOCASE", name);
+    bool found = sql_ask(sql, text) != 0;
+    sqlite3_free(text);
+    return found;
+}
+
+/* SQLite keeps a stored text from the program's other tables and from functions such as writefile.
+ * It cannot do so here, where that text is a statement or a temporary view. */
+kiln_status
+sql_stored_text_check(kiln_sql *sql, const char *text)
+{
+    struct sql_token at = sql_token_at(text), previous = at;
+    char name[SQL_NAME_BYTES];
+
+    for (; at.kind != SQL_END; previous = at, at = sql_token_after(at))
+        if (sql_token_name(at, name) &&
+            is_foreign(sql, name, is_call(at) && !sql_token_is(previous, "INTO")) &&
+            !(at.kind == SQL_WORD && sqlite3_keyword_check(at.text, (int)at.size)))
+            return sql_fail(sql, KILN_INVALID,
+                            "a stored view, trigger or expression names %s, which in this "
+                            "connection is not a table of kiln or a safe function",
+                            name);
+    return sql->owns_sqlite && sql_trusts_schema(sql) ? KILN_OK : sql_stored_calls_check(sql, text);
+}
+
+/* ---- views ----------------------------------------------------------------------------------- */
+
+static bool
+is_installed(const kiln_sql *sql, const struct sql_object *object)
+{
+    return object->type >= SQL_TRIGGER && sql_object_find(sql, SQL_VIEW, object->table) != NULL;
+}
+
+static int64_t
+signature_of(const kiln_sql *sql)
+{
+    uint64_t hash = sql->views != NULL ? sql->views->corrections : 0;
+
+    for (uint32_t i = 0; i < sql->object_count; i++)
+        if (sql->objects[i]->type == SQL_VIEW || is_installed(sql, sql->objects[i]))
+            hash = sql_hash_add(hash + (sql_table_find(sql, sql->objects[i]->table) != NULL),
+                                sql->objects[i]->text);
+    return (int64_t)(hash >> 1 | 1);
+}
+
+/* The signature of the views that the connection has; -1 if it has none. */
+static int64_t
+marker_ask(kiln_sql *sql)
+{
+    sqlite3_stmt *marker = NULL;
+    bool internal = sql->internal;
+    int64_t signature = -1;
+    char text[64];
+
+    sql->internal = true;
+    sqlite3_snprintf(sizeof(text), text, "SELECT signature FROM %s.kiln$views", schema_of(sql));
+    if (sqlite3_prepare_v2(sql->sqlite, text, -1, &marker, NULL) == SQLITE_OK)
+        signature = sqlite3_step(marker) == SQLITE_ROW ? sqlite3_column_int64(marker, 0) : 0;
+    sqlite3_finalize(marker);
+    sql->internal = internal;
+    return signature;
+}
+
+bool
+sql_views_differ(kiln_sql *sql)
+{
+    if (!sql->has_views || sql->views_known)
+        return false;
+    int64_t found = marker_ask(sql), wanted = signature_of(sql);
+    sql->views_known = found == wanted && sqlite3_get_autocommit(sql->sqlite);
+    return found >= 0 && found != wanted;
+}
+
+static kiln_status
+views_drop(kiln_sql *sql)
+{
+    sqlite3_stmt *marker = NULL;
+    char *script = NULL;
+    kiln_status rc;
+
+    SQL_TRY(sql_prepare_owned(
+        sql, sqlite3_mprintf("SELECT script FROM %s.kiln$views", schema_of(sql)), &marker));
+    SQL_TRY(sql_sqlite(sql, sql->sqlite, sqlite3_step(marker)));
+    SQL_TRY(sql_copy(sql, (const char *)sqlite3_column_text(marker, 0), &script));
+    sqlite3_reset(marker);
+    rc = sql_run(sql, sql->sqlite, script);
+out:
+    sqlite3_finalize(marker);
+    sqlite3_free(script);
+    return rc;
+}
+
+/* A view that this connection cannot have is left out, so a statement that needs it fails. */
+static kiln_status
+view_create(kiln_sql *sql, const struct sql_object *view)
+{
+    static const char start[] = "CREATE VIEW ";
+
+    if (strncmp(view->text, start, strlen(start)) != 0 ||
+        (!sql->owns_sqlite && sql_stored_text_check(sql, view->text) != KILN_OK))
+        return KILN_INVALID;
+    sqlite3_stmt *statement = NULL;
+    char *keyed = NULL;
+    kiln_status rc = sql_index_view_correct(sql, view->text, &keyed);
+    if (rc == KILN_OK)
+        rc =
+            sql_prepare_owned(sql,
+                              sqlite3_mprintf("CREATE %sVIEW %s", sql->owns_sqlite ? "" : "TEMP ",
+                                              (keyed != NULL ? keyed : view->text) + strlen(start)),
+                              &statement);
+    sqlite3_free(keyed);
+    if (rc == KILN_OK)
+        rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(statement));
+    sqlite3_finalize(statement);
+    return rc;
+}
+
+static kiln_status
+triggers_create(kiln_sql *sql, const char *view)
+{
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t i = 0; i < sql->object_count && rc == KILN_OK; i++) {
+        char *text = NULL;
+        if (sql->objects[i]->type != SQL_TRIGGER ||
+            sqlite3_stricmp(sql->objects[i]->table, view) != 0)
+            continue;
+        rc = sql_trigger_stub(sql, sql->objects[i], &text);
+        if (rc == KILN_OK)
+            rc = sql_run(sql, sql->sqlite, text);
+        sqlite3_free(text);
+    }
+    return rc;
+}
+
+/* A view that has been left out is tried again. */
+static kiln_status
+copy_renew(kiln_sql *sql, struct sql_view *view)
+{
+    kiln_status rc = KILN_OK;
+
+    if (view->made != 0)
+        SQL_TRY(sql_run_owned(
+            sql, sql->sqlite,
+            sqlite3_mprintf("DROP VIEW IF EXISTS %s.\"%w\"", schema_of(sql), view->name)));
+    view->made = 0;
+    if (view->object == NULL)
+        goto out;
+    rc = view_create(sql, view->object);
+    view->made = rc == KILN_OK ? view->wanted : 0;
+    if (rc == KILN_OK)
+        rc = triggers_create(sql, view->name);
+    else if (sql_view_is_left_out(rc))
+        rc = sql->status = KILN_OK;
+out:
+    return rc;
+}
+
+/* `found` is the marker's signature.  A failure leaves it 0, so the next attempt starts again. */
+static kiln_status
+copies_renew(kiln_sql *sql, int64_t found, int64_t wanted)
+{
+    struct sql_views *views = sql->views;
+    const char *schema = schema_of(sql);
+    bool is_listed = found > 0 && found == views->made;
+    kiln_status rc = KILN_OK;
+
+    views->made = 0;
+    sql->views_uncommitted = true;
+    if (found >= 0)
+        rc = is_listed ? sql_run_owned(sql, sql->sqlite,
+                                       sqlite3_mprintf("DROP VIEW %s.kiln$views", schema))
+                       : views_drop(sql);
+    if (rc != KILN_OK)
+        return rc;
+    sqlite3_str *drops = sqlite3_str_new(NULL);
+    for (struct sql_view *view = views->items; view < views->items + views->count; view++) {
+        view->made = is_listed ? view->made : 0;
+        if (view->made != view->wanted && rc == KILN_OK)
+            rc = copy_renew(sql, view);
+        if (view->made != 0)
+            sqlite3_str_appendf(drops, "DROP VIEW IF EXISTS %s.\"%w\";", schema, view->name);
+    }
+    sqlite3_str_appendf(drops, "DROP VIEW %s.kiln$views", schema);
+    char *script = sqlite3_str_finish(drops);
+    views->made = rc == KILN_OK ? wanted : 0;
+    attempt(sql, sqlite3_mprintf("CREATE VIEW %s.kiln$views(signature, script) AS SELECT %lld, %Q",
+                                 schema, (long long)views->made, script));
+    sqlite3_free(script);
+    return rc;
+}
+
+/* In a database in memory, a plain CREATE TABLE would hide kiln's table and lose the rows.  An
+ * index of the same name makes it fail. */
+static void
+names_reserve(kiln_sql *sql)
+{
+    const char *file = sqlite3_db_filename(sql->sqlite, "main");
+    struct sql_rows names = {0};
+    sqlite3_stmt *query = NULL;
+
+    if ((file != NULL && file[0] != '\0') || sql->table_count == 0)
+        return;
+    attempt(sql, sqlite3_mprintf("CREATE TABLE IF NOT EXISTS main.kiln$names(x)"));
+    if (sql_prepare(sql,
+                    "SELECT name FROM main.sqlite_master WHERE tbl_name = 'kiln$names' AND "
+                    "type = 'index' ORDER BY name COLLATE NOCASE",
+                    &query) == KILN_OK)
+        (void)sql_rows_collect(sql, &names, query);
+    sqlite3_finalize(query);
+    size_t count = sql->table_count < RESERVED_NAMES_MAX ? sql->table_count : RESERVED_NAMES_MAX;
+    for (size_t i = 0, t = 0; i < names.count || t < count;) { /* both lists are sorted */
+        char name[SQL_NAME_BYTES];
+        if (i < names.count)
+            sqlite3_snprintf(sizeof(name), name, "%.*s", (int)names.values[i].size,
+                             (const char *)names.values[i].data);
+        int order = i == names.count ? 1
+                    : t == count     ? -1
+                                     : sqlite3_stricmp(name, sql->tables[t]->name);
+        if (order < 0 && sql_table_find(sql, name) == NULL)
+            attempt(sql, sqlite3_mprintf("DROP INDEX main.\"%w\"", name));
+        if (order > 0)
+            attempt(sql, sqlite3_mprintf("CREATE INDEX IF NOT EXISTS main.\"%w\" ON kiln$names(x)",
+                                         sql->tables[t]->name));
+        i += order <= 0;
+        t += order >= 0;
+    }
+    sql_rows_free(&names);
+}
+
+/* SQLite keeps the columns of the views of a schema until it compiles a DROP for one of them. */
+static void
+columns_forget(kiln_sql *sql)
+{
+    sqlite3_stmt *names = NULL;
+
+    (void)sqlite3_prepare_v2(
+        sql->sqlite,
+        "SELECT 'DROP VIEW main.kiln$views' UNION ALL SELECT printf('DROP VIEW "
+        "temp.\"%w\"', min(name)) FROM sqlite_temp_master WHERE type = 'view'",
+        -1, &names, NULL);
+    while (names != NULL && sqlite3_step(names) == SQLITE_ROW) {
+        const char *text = (const char *)sqlite3_column_text(names, 0);
+        sqlite3_stmt *drop = NULL;
+        if (text != NULL)
+            (void)sqlite3_prepare_v2(sql->sqlite, text, -1, &drop, NULL);
+        sqlite3_finalize(drop);
+    }
+    sqlite3_finalize(names);
+}
+
+kiln_status
+sql_views_install(kiln_sql *sql)
+{
+    sqlite3_stmt *stepped = sql->stepped;
+    kiln_status rc = KILN_OK;
+
+    if (sql->views_known || sql->depth > 0)
+        return KILN_OK;
+    if (!sql->owns_sqlite)
+        names_reserve(sql);
+    if (sql->has_views && sql->views_generation != sql->generation &&
+        (rc = sql_views_list(sql)) != KILN_OK)
+        return rc;
+    int64_t wanted = signature_of(sql), found = sql->has_views ? marker_ask(sql) : wanted;
+    sql->internal = true;
+    sql->stepped = NULL;
+    if (sql->views_generation != sql->generation && (sql->has_views || sql->has_native_names))
+        columns_forget(sql);
+    sql->views_generation = sql->generation;
+    if (found != wanted)
+        rc = copies_renew(sql, found, wanted);
+    sql->internal = false;
+    sql->stepped = stepped;
+    sql->views_known = rc == KILN_OK && (!sql->has_views || sqlite3_get_autocommit(sql->sqlite) ||
+                                         (sql->owns_sqlite && !sql->views_uncommitted));
+    return rc;
+}
+
+/* ---- the collation of a view's column -------------------------------------------------------- */
+
+/* SQLite reveals a collation only to a virtual table whose column is compared.  So a query with
+ * this table is compiled, and never run. */
+static int
+probe_connect(sqlite3 *sqlite, void *sql, int argc, const char *const *argv,
+              sqlite3_vtab **vtab_out, char **error_out)
+{
+    (void)sqlite, (void)argc, (void)argv, (void)error_out;
+    return sql_vtab_new(sql, NULL, "CREATE TABLE x(other)", vtab_out);
+}
+
+static int
+probe_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
+{
+    struct sql_writing *writing = ((struct sql_vtab *)vtab)->sql->writing;
+
+    if (writing != NULL && info->nConstraint > 0)
+        sqlite3_snprintf(sizeof(writing->probed), writing->probed, "%s",
+                         sqlite3_vtab_collation(info, 0));
+    return SQLITE_OK;
+}
+
+static int
+probe_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **cursor_out)
+{
+    (void)vtab, (void)cursor_out;
+    return SQLITE_ERROR;
+}
+
+kiln_status
+sql_collation_probe_register(kiln_sql *sql)
+{
+    static const sqlite3_module module = {.xConnect = probe_connect,
+                                          .xBestIndex = probe_best_index,
+                                          .xDisconnect = sql_vtab_free,
+                                          .xOpen = probe_open};
+
+    return sql_module_register(sql, "kiln$probe", &module);
+}
+
+kiln_status
+sql_view_collation(kiln_sql *sql, const char *view, struct sql_token column, char **collation_out)
+{
+    char *probed = sql->writing->probed;
+    sqlite3_stmt *statement = NULL;
+    char *text = sqlite3_mprintf("SELECT 1 FROM (SELECT v.%.*s AS own FROM %s.\"%w\" v LIMIT 1) "
+                                 "CROSS JOIN kiln$probe WHERE own < other",
+                                 (int)column.size, column.text, schema_of(sql), view);
+    kiln_status rc = text != NULL ? KILN_OK : sql_no_memory(sql);
+
+    *collation_out = NULL;
+    probed[0] = '\0';
+    SQL_TRY(rc);
+    SQL_TRY(
+        sql_sqlite(sql, sql->sqlite, sqlite3_prepare_v2(sql->sqlite, text, -1, &statement, NULL)));
+    if (probed[0] == '\0')
+        rc = sql_fail(sql, KILN_INVALID, "cannot find the collation of %s.%.*s", view,
+                      (int)column.size, column.text);
+    else if (sqlite3_stricmp(probed, "BINARY") != 0)
+        rc = sql_copy(sql, probed, collation_out);
+out:
+    sqlite3_finalize(statement);
+    sqlite3_free(text);
+    return rc;
+}

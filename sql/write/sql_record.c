@@ -1,0 +1,494 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/write/sql_record.c -- builds the record of a row from a statement's values, keys and
+ * defaults.
+ */
+#include "sql/sql_write_internal.h"
+
+/* Reading the highest key costs about as much as so many checks of a given one. */
+enum { KEYS_CHECKED_MAX = 8 };
+
+unsigned
+sql_row_subtype(const struct sql_row *row, int column)
+{
+    if (row->is_json != NULL && row->is_json[column])
+        return SQL_JSON_SUBTYPE;
+    if (row->values == NULL || (row->given != NULL && !row->given[column]))
+        return 0;
+    unsigned subtype = sqlite3_value_subtype(row->values[column]);
+    if (row->verb == SQL_UPDATE)
+        return subtype == 0 && row->is_foreign && sql_foreign_assigns_json(row, column)
+                   ? SQL_JSON_SUBTYPE
+                   : subtype;
+    /* For a native table, such rows pass through a temporary table, which drops subtypes. */
+    if (subtype != 0 &&
+        (row->write != NULL ? row->write->copies_rows : sql_foreign_copies_rows(row)))
+        return 0;
+    return subtype;
+}
+
+/* ---- keys ------------------------------------------------------------------------------------ */
+
+/* Reads the highest INTEGER PRIMARY KEY, which is 0 in an empty table. */
+static kiln_status
+key_max_read(struct sql_table *table, bool *any_out)
+{
+    kiln_query **query = &table->rules->key_query;
+    kiln_sql *sql = table->sql;
+    kiln_path path = {.fields = table->columns[table->key_column].path, .count = 1};
+    kiln_term exists = {.op = KILN_OP_EXISTS, .path = path};
+    kiln_column key = {.path = path}, order = {.flags = KILN_DESCENDING, .path = path};
+    kiln_query_options options = {.size = sizeof(options),
+                                  .container = table->container,
+                                  .where = &exists,
+                                  .where_count = 1,
+                                  .columns = &key,
+                                  .column_count = 1,
+                                  .order = &order,
+                                  .order_count = 1};
+    kiln_query_args args = {.size = sizeof(args), .limit = 1};
+    kiln_rows rows;
+    kiln_status rc;
+
+    if (*query == NULL)
+        SQL_KILN(sql, kiln_query_new(sql->txn, &options, query));
+    SQL_KILN(sql, kiln_query_start(*query, sql->txn, &args));
+    rc = kiln_query_next(*query, sql->txn, 1, &rows);
+    *any_out = rc == KILN_OK;
+    table->key_max = rc == KILN_OK ? rows.values[0].integer : 0;
+    rc = rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
+    kiln_query_stop(*query);
+out:
+    return rc;
+}
+
+/* Keys usually ascend, and one above all others needs no search. */
+kiln_status
+sql_key_may_exist(const struct sql_row *row, bool *may_out)
+{
+    struct sql_rules *rules = row->rules;
+    bool any;
+
+    *may_out = true;
+    if (rules->bound_epoch != row->sql->epoch)
+        rules->keys_checked = 0;
+    rules->bound_epoch = row->sql->epoch;
+    if (rules->keys_checked < KEYS_CHECKED_MAX) {
+        if (++rules->keys_checked < KEYS_CHECKED_MAX)
+            return KILN_OK;
+        kiln_status rc = key_max_read(row->table, &any);
+        rules->key_bound = rc == KILN_OK ? row->table->key_max : INT64_MAX;
+        if (rc != KILN_OK)
+            return rc;
+    }
+    *may_out = row->key <= rules->key_bound;
+    return KILN_OK;
+}
+
+/* Reads the highest record id, which is 0 in an empty table. */
+static kiln_status
+id_max_read(struct sql_table *table)
+{
+    kiln_sql *sql = table->sql;
+    kiln_record_cursor *cursor = NULL;
+    uint64_t id, count;
+    kiln_status rc;
+
+    SQL_KILN(sql, kiln_container_id_last(sql->txn, table->container, &id));
+    SQL_KILN(sql, kiln_container_count(sql->txn, table->container, &count));
+    if (count == 0) {
+        id = 0;
+    } else if (count != id) {
+        SQL_KILN(sql, kiln_record_cursor_open(sql->txn, table->container, 0, &cursor));
+        SQL_KILN(sql, kiln_record_cursor_last(cursor, &id, sql->record));
+    }
+    table->key_max = id < INT64_MAX ? (int64_t)id : INT64_MAX;
+out:
+    kiln_record_cursor_close(cursor);
+    return rc;
+}
+
+kiln_status
+sql_key_choose(struct sql_row *row)
+{
+    struct sql_table *table = row->table;
+    kiln_sql *sql = row->sql;
+    int64_t key, sequence = INT64_MIN;
+    kiln_status rc = KILN_OK;
+
+    if (sql->remote != NULL)
+        return sql_remote_key_choose(row);
+    if (table->key_epoch != sql->epoch) {
+        bool any = true;
+        SQL_TRY(table->key_column >= 0 ? key_max_read(table, &any) : id_max_read(table));
+        table->key_epoch = any ? sql->epoch : 0;
+    }
+    if (table->autoincrement)
+        SQL_TRY(sql_sequence_get(table, &sequence));
+    key = sequence > table->key_max ? sequence : table->key_max;
+    if (table->key_column < 0) {
+        row->id = key < INT64_MAX ? (uint64_t)key + 1 : 0;
+        goto out;
+    }
+    if (key == INT64_MAX)
+        SQL_TRY(sql_fail(sql, KILN_TOOBIG, "table %s: the INTEGER PRIMARY KEY has no next value",
+                         table->name));
+    row->key = key + 1;
+    row->lacks_key = false;
+    SQL_TRY(sql_foreign_returning_check(row, table->columns[table->key_column].name));
+    SQL_KILN(sql,
+             kiln_record_int(row->record, table->columns[table->key_column].path[0], row->key));
+out:
+    return rc;
+}
+
+/* ---- setting a column ------------------------------------------------------------------------ */
+
+kiln_status
+sql_item_append(kiln_record *record, const kiln_item *item)
+{
+    switch (item->type) {
+    case KILN_INT: return kiln_record_int(record, item->field, item->integer);
+    case KILN_DOUBLE: return kiln_record_double(record, item->field, item->real);
+    case KILN_TEXT: return kiln_record_text(record, item->field, item->data.data, item->data.size);
+    default: return kiln_record_append(record, item, 1);
+    }
+}
+
+bool
+sql_items_are_identical(const kiln_item *a, const kiln_item *b)
+{
+    if (a->type != b->type)
+        return false;
+    if (a->type != KILN_TEXT && a->type != KILN_BYTES)
+        return a->type == KILN_DOUBLE ? a->real == b->real : a->integer == b->integer;
+    return a->data.size == b->data.size &&
+           (a->data.size == 0 || memcmp(a->data.data, b->data.data, a->data.size) == 0);
+}
+
+/* Replaces all occurrences of the column with an item or with the fields of `values`.  With
+ * neither, it removes them. */
+static kiln_status
+column_replace(struct sql_row *row, const struct sql_column *column, const kiln_item *item,
+               const kiln_record *values)
+{
+    kiln_step steps[SQL_PATH_MAX];
+    kiln_edit edit = {.kind = item != NULL || values != NULL ? KILN_EDIT_SET : KILN_EDIT_REMOVE,
+                      .path = steps,
+                      .path_count = column->path_count,
+                      .items = item,
+                      .item_count = item != NULL,
+                      .record = values};
+
+    for (uint32_t i = 0; i < column->path_count; i++)
+        steps[i] = (kiln_step){column->path[i], i + 1 == column->path_count ? KILN_EVERY : 0};
+    kiln_status rc = kiln_record_edit(row->record, &edit, 1);
+    return rc == KILN_NOTFOUND && edit.kind == KILN_EDIT_REMOVE ? KILN_OK : sql_kiln(row->sql, rc);
+}
+
+static kiln_status
+json_set(struct sql_row *row, const struct sql_column *column, sqlite3_value *value)
+{
+    size_t count = 0;
+    kiln_item first;
+    kiln_status rc = sql_json_read(row->table, column, value, 0);
+
+    if (rc == KILN_NOTFOUND) {
+        SQL_TRY(sql_row_guard(row));
+        rc = sql_json_read(row->table, column, value, KILN_JSON_DEFINE);
+    }
+    SQL_TRY(rc);
+    SQL_TRY(sql_foreign_returning_check(row, column->name));
+    rc = kiln_record_find(row->sql->part, column->path[column->path_count - 1], 0, &first);
+    row->has_null |= rc != KILN_OK;
+    (void)kiln_record_items_marked(row->sql->part, NULL, 0, &count); /* [] has only marks */
+    rc = column_replace(row, column, NULL, count > 0 ? row->sql->part : NULL);
+out:
+    return rc;
+}
+
+/* Would SQL read the item as another value than the one of this SQLite type that gave it? */
+static bool
+is_converted(int type, const kiln_item *item)
+{
+    switch (item->type) {
+    case KILN_BOOL:
+    case KILN_INT: return type != SQLITE_INTEGER;
+    case KILN_DOUBLE: return type != SQLITE_FLOAT;
+    case KILN_TEXT: return type != SQLITE_TEXT;
+    case KILN_BYTES: return type != SQLITE_BLOB;
+    default: return true;
+    }
+}
+
+/* An UPDATE that stores a key again cannot make it conflict.  Programs often set all columns. */
+static bool
+keeps_value(const struct sql_row *row, const struct sql_column *column, const kiln_item *item)
+{
+    kiln_item old;
+
+    return row->old != NULL && item != NULL && column->path_count == 1 &&
+           kiln_record_find(row->record, column->path[0], 0, &old) == KILN_OK &&
+           sql_items_are_identical(&old, item);
+}
+
+/* `item` NULL is null.  `appends`: the record does not have the column yet. */
+static kiln_status
+item_set(struct sql_row *row, const struct sql_column *column, const kiln_item *item, bool appends)
+{
+    struct sql_table *table = row->table;
+    bool is_key = column - table->columns == table->key_column;
+
+    if (is_key && row->verb == SQL_INSERT && row->sql->remote == NULL)
+        row->checks_key = true;
+    else if (column->in_unique && (item != NULL || !appends) && !keeps_value(row, column, item))
+        row->checks_unique = true;
+    if (item == NULL && is_key)
+        return sql_violation(row->sql, SQLITE_MISMATCH, 0, "NOT NULL constraint failed: %s.%s",
+                             table->name, column->name);
+    if (item == NULL) {
+        row->has_null |= column->not_null;
+        return appends ? KILN_OK : column_replace(row, column, NULL, NULL);
+    }
+    if (is_key)
+        row->key = item->integer;
+    return appends ? sql_kiln(row->sql, sql_item_append(row->record, item))
+                   : column_replace(row, column, item, NULL);
+}
+
+static kiln_status
+value_set(struct sql_row *row, const struct sql_column *column, sqlite3_value *value, bool appends)
+{
+    struct sql_table *table = row->table;
+    int type = sqlite3_value_type(value); /* the conversion may change it */
+    kiln_item item;
+
+    if (column->path_count == 0 || (column->hidden && column->repeated))
+        return sql_fail(row->sql, KILN_INVALID, "column %s.%s is read-only", table->name,
+                        column->name);
+    if (type == SQLITE_NULL)
+        return item_set(row, column, NULL, appends);
+    if (sql_column_is_json(column)) {
+        row->checks_unique |= column->in_unique;
+        return json_set(row, column, value);
+    }
+    kiln_status rc = sql_item_of_value(table, column, value, &item);
+    if (rc != KILN_OK)
+        return rc;
+    if (row->is_foreign && is_converted(type, &item) &&
+        (rc = sql_foreign_returning_check(row, column->name)) != KILN_OK)
+        return rc;
+    return item_set(row, column, &item, appends);
+}
+
+kiln_status
+sql_column_set(struct sql_row *row, const struct sql_column *column, sqlite3_value *value)
+{
+    return value_set(row, column, value, false);
+}
+
+kiln_status
+sql_column_supply(struct sql_row *row, const struct sql_column *column, sqlite3_value *value)
+{
+    size_t number = (size_t)(column - row->table->columns);
+
+    SQL_ASSERT(number < row->table->column_count);
+    bool is_json = sqlite3_value_subtype(value) == SQL_JSON_SUBTYPE;
+    if (is_json && row->is_json == NULL &&
+        (row->is_json = sql_alloc(row->table->column_count * sizeof(bool))) == NULL)
+        return sql_no_memory(row->sql);
+    if (row->is_json != NULL)
+        row->is_json[number] = is_json;
+    return value_set(row, column, value, row->appends);
+}
+
+static kiln_status
+path_set(struct sql_row *row, int column, sqlite3_value *value)
+{
+    struct sql_table *table = row->table;
+    sqlite3_value *document = NULL;
+    kiln_status rc = sql_path_assign(table, column, row->record, value, &document);
+
+    if (document != NULL)
+        rc = sql_column_set(row, &table->columns[table->columns[column].json_of - 1], document);
+    sqlite3_value_free(document);
+    return rc;
+}
+
+/* ---- building the record --------------------------------------------------------------------- */
+
+/* row->values is NULL only for a column whose item is null. */
+static kiln_status
+column_insert(struct sql_row *row, int number)
+{
+    struct sql_table *table = row->table;
+    struct sql_column *column = &table->columns[number];
+    sqlite3_value *value = row->values != NULL ? row->values[number] : NULL;
+    kiln_status rc;
+
+    bool is_null = value == NULL || sqlite3_value_type(value) == SQLITE_NULL;
+    if (column->alias || (is_null && (column->hidden || column->path_count == 0)))
+        return KILN_OK;
+    if (column->json_of != 0)
+        return path_set(row, number, value);
+    if (column->expression != NULL && is_null && !sql_row_names(row, number))
+        return sql_foreign_returning_check(row, column->name);
+    if (column->expression != NULL)
+        return sql_fail(row->sql, KILN_INVALID, "cannot INSERT into generated column \"%s\"",
+                        column->name);
+    if (number == table->key_column) {
+        for (uint32_t i = table->column_count - 1;
+             is_null && value != NULL && table->columns[i].alias; i--)
+            is_null = sqlite3_value_type(value = row->values[i]) == SQLITE_NULL;
+        row->lacks_key = is_null;
+        if (is_null) /* a BEFORE trigger may add rows first */
+            return sql_triggers_exist(row, SQL_BEFORE) ? KILN_OK : sql_key_choose(row);
+    }
+    bool omitted = is_null && column->default_text != NULL;
+    if (omitted)
+        SQL_TRY(sql_row_omits(row, number, &omitted));
+    if (!omitted)
+        return is_null ? item_set(row, column, NULL, true)
+                       : value_set(row, column, value, !column->hidden);
+    rc = sql_default_set(row, column);
+out:
+    return rc;
+}
+
+/* UPDATE ... FROM passes the old values instead of marking columns as unchanged.  Writing them back
+ * would drop further occurrences of a field, and let a nested column undo a change of its group. */
+static kiln_status
+value_is_old(struct sql_row *row, const struct sql_column *column, sqlite3_value *value,
+             bool *old_out)
+{
+    kiln_sql *sql = row->sql;
+    kiln_path path = {.fields = column->path, .count = column->path_count};
+    kiln_datum old = {0}, now;
+    char *json = NULL;
+    kiln_status rc = KILN_OK;
+
+    *old_out = column->path_count == 0;
+    if (*old_out)
+        return KILN_OK;
+    if (!sql_datum_of_value(value, &now))
+        return sql_no_memory(sql);
+    if (sql_column_is_json(column)) {
+        SQL_TRY(sql_json_of_column(sql, column, row->old, &json));
+        if (json != NULL)
+            old = (kiln_datum){.type = KILN_TEXT, .size = (uint32_t)strlen(json), .data = json};
+    } else {
+        SQL_TRY(sql_occurrences(sql, row->old, path, &sql->found));
+        if (sql->found.count > 0)
+            old = sql_datum_of_item(&sql->found.items[0]);
+    }
+    if (old.type == KILN_BOOL)
+        old.type = KILN_INT;
+    if (old.type == KILN_DATETIME && now.type == KILN_TEXT &&
+        sql_time_parse(now.data, now.size, &now.integer))
+        now.type = KILN_DATETIME;
+    *old_out = old.type == now.type && sql_datum_compare(&old, &now) == 0 &&
+               (now.type != KILN_DATUM_NULL || !column->not_null);
+out:
+    sqlite3_free(json);
+    return rc;
+}
+
+static kiln_status
+column_update(struct sql_row *row, int number)
+{
+    struct sql_table *table = row->table;
+    const struct sql_column *column = &table->columns[number];
+    sqlite3_value *value = row->values[number];
+    bool old = row->given != NULL ? !row->given[number] : sqlite3_value_nochange(value);
+    kiln_status rc = KILN_OK;
+
+    if (!old && row->given == NULL && (column->hidden || column->expression != NULL))
+        old = !sql_row_names(row, number);
+    if (!old && table->inferred && column->json_of == 0)
+        rc = value_is_old(row, column, value, &old);
+    if (old || rc != KILN_OK)
+        return rc;
+    if (column->json_of != 0)
+        return path_set(row, number, value);
+    if (column->expression != NULL)
+        return sql_fail(row->sql, KILN_INVALID, "cannot UPDATE generated column \"%s\"",
+                        column->name);
+    return sql_column_set(row, column->alias ? &table->columns[table->key_column] : column, value);
+}
+
+static kiln_status
+items_apply(struct sql_row *row)
+{
+    const struct sql_table *table = row->table;
+    const bool appends = row->appends;
+    kiln_status rc = KILN_OK;
+
+    for (int i = 0; i < (int)table->column_count && rc == KILN_OK; i++) {
+        const struct sql_column *column = &table->columns[i];
+        const kiln_item *item = row->items[i].type != 0 ? &row->items[i] : NULL;
+
+        if (appends && item != NULL && !column->in_unique && i != table->key_column)
+            rc = sql_kiln(row->sql, sql_item_append(row->record, item));
+        else if (appends ? item != NULL : row->given[i])
+            rc = item_set(row, column, item, appends);
+        else if (appends && !column->hidden)
+            rc = column_insert(row, i);
+    }
+    return rc;
+}
+
+kiln_status
+sql_record_build(struct sql_row *row)
+{
+    struct sql_table *table = row->table;
+    kiln_item key;
+    kiln_status rc = KILN_OK;
+
+    SQL_ASSERT((row->values != NULL) != (row->items != NULL));
+    row->checks_unique = table->inferred;
+    row->appends = row->verb == SQL_INSERT;
+    if (row->appends) {
+        kiln_record_clear(row->record);
+    } else if (table->key_column >= 0 &&
+               kiln_record_find(row->record, table->columns[table->key_column].path[0], 0, &key) ==
+                   KILN_OK) {
+        row->key = row->old_key = key.integer;
+    }
+    if (row->items != NULL)
+        rc = items_apply(row);
+    for (int i = 0; row->items == NULL && i < (int)table->column_count && rc == KILN_OK; i++)
+        rc = row->appends ? column_insert(row, i) : column_update(row, i);
+    row->appends = false;
+    return rc;
+}
+
+kiln_status
+sql_record_value(const struct sql_table *table, const kiln_record *record, int number,
+                 struct sql_arena *arena, kiln_datum *value_out)
+{
+    const struct sql_column *column = &table->columns[number];
+    kiln_sql *sql = table->sql;
+    char *json = NULL;
+    kiln_item item;
+    kiln_status rc = KILN_OK;
+
+    *value_out = (kiln_datum){0};
+    if (column->path_count == 0 || kiln_record_find(record, column->path[0], 0, &item) != KILN_OK)
+        return KILN_OK;
+    if (column->path_count > 1 && !sql_column_is_json(column)) {
+        rc = sql_occurrences(sql, record, sql_path_of(table, number), &sql->found);
+        if (rc != KILN_OK || sql->found.count == 0)
+            return rc;
+        item = sql->found.items[0];
+    }
+    if (!sql_column_is_json(column) && item.type != KILN_GROUP) {
+        *value_out = sql_datum_of_item(&item);
+        return KILN_OK;
+    }
+    rc = sql_json_of_column(sql, column, record, &json);
+    *value_out = sql_text_datum(json);
+    if (!sql_arena_keep(arena, value_out))
+        rc = sql_no_memory(sql);
+    sqlite3_free(json);
+    return rc;
+}

@@ -1,0 +1,603 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/write/sql_rules.c -- collects the rules of a table, and applies those about one row alone. */
+#include "sql/remote/sql_remote_alter.h"
+#include "sql/sql_write_internal.h"
+
+/* ---- the session's state --------------------------------------------------------------------- */
+
+kiln_status
+sql_writing_begin(kiln_sql *sql)
+{
+    if (sql->writing != NULL)
+        return KILN_OK;
+    if (sql_ask(sql, "SELECT 1 FROM kiln$anchor WHERE 0") == 0) /* see listing_disconnect */
+        sql->writing = sql_alloc(sizeof(*sql->writing));
+    return sql->writing != NULL ? KILN_OK : sql_no_memory(sql);
+}
+
+kiln_status
+sql_record_take(kiln_sql *sql, kiln_record **record_out)
+{
+    struct sql_writing *writing = sql->writing;
+    kiln_status rc = KILN_OK;
+
+    if (writing->records_used == writing->record_count) {
+        SQL_TRY(sql_grow(sql, (void *)&writing->records, sizeof(void *), writing->record_count,
+                         &writing->record_capacity));
+        SQL_KILN(sql, kiln_record_new(&writing->records[writing->record_count]));
+        writing->record_count++;
+    }
+    *record_out = writing->records[writing->records_used++];
+out:
+    return rc;
+}
+
+static void
+rules_free(struct sql_rules *rules)
+{
+    sql_references_free(rules);
+    sql_routines_free(rules->triggers);
+    sqlite3_finalize(rules->check);
+    kiln_query_free(rules->key_query);
+    for (uint32_t i = 0; rules->defaults != NULL && i < rules->table->column_count; i++) {
+        sqlite3_finalize(rules->defaults[i].statement);
+        sqlite3_value_free(rules->defaults[i].constant);
+    }
+    sqlite3_free(rules->defaults);
+    while (rules->computed_count > 0)
+        sqlite3_finalize(rules->computed[--rules->computed_count].statement);
+    sqlite3_free(rules->computed);
+    sqlite3_free(rules->uniques);
+    rules->table->rules = NULL;
+    sql_table_release(rules->table);
+    sqlite3_free(rules);
+}
+
+void
+sql_rules_drop(kiln_sql *sql)
+{
+    struct sql_writing *writing = sql->writing;
+
+    SQL_ASSERT(sql->depth == 0); /* a row uses the rules of its table */
+    sql->generation++;
+    if (writing == NULL)
+        return;
+    while (writing->rules != NULL) {
+        struct sql_rules *rules = writing->rules;
+        writing->rules = rules->next;
+        rules_free(rules);
+    }
+    sql_routines_free(writing->view_triggers);
+    writing->view_triggers = NULL;
+    sqlite3_finalize(writing->join);
+    writing->join = NULL;
+}
+
+void
+sql_writing_free(kiln_sql *sql)
+{
+    struct sql_writing *writing = sql->writing;
+
+    if (writing == NULL)
+        return;
+    while (writing->record_count > 0)
+        kiln_record_free(writing->records[--writing->record_count]);
+    for (size_t i = 0; i < 2; i++) {
+        sql_rows_free(&writing->doubts[i].keys);
+        sql_rows_free(&writing->doubts[i].whole);
+    }
+    sqlite3_free((void *)writing->records);
+    sqlite3_free(writing);
+}
+
+/* ---- loading --------------------------------------------------------------------------------- */
+
+int
+sql_column_of_part(const struct sql_table *table, const kiln_index_part *part)
+{
+    for (uint32_t i = 0; i < table->column_count && part->path_count == 0; i++) {
+        const struct sql_column *column = &table->columns[i];
+        if (column->path_count == 1 && column->path[0] == part->field && !column->repeated)
+            return (int)i;
+    }
+    return -1;
+}
+
+/* SQLite checks the INTEGER PRIMARY KEY, and then the newest index first. */
+static kiln_status
+unique_add(void *context, const kiln_index_info *index)
+{
+    struct sql_rules *rules = context;
+    const struct sql_table *table = rules->table;
+    struct sql_unique unique = {.index = index->index,
+                                .text = sql_index_stored(table, index->name),
+                                .primary = sql_index_constraint(table, index) == 'p',
+                                .count = index->part_count};
+
+    if ((index->flags & KILN_UNIQUE) == 0 || index->state != KILN_INDEX_READY)
+        return KILN_OK;
+    for (uint32_t p = 0; p < index->part_count; p++) {
+        unique.columns[p] = sql_column_of_part(table, &index->parts[p]);
+        unique.transforms[p] = index->parts[p].flags & KILN_TRANSFORM_MASK;
+        if (unique.columns[p] < 0)
+            return KILN_OK;
+    }
+    memcpy(unique.name, index->name, sizeof(unique.name));
+    kiln_status rc = sql_grow(table->sql, (void *)&rules->uniques, sizeof(unique),
+                              rules->unique_count, &rules->unique_capacity);
+    if (rc != KILN_OK)
+        return rc;
+    uint32_t at = rules->unique_count > 0 && rules->uniques[0].primary && table->key_column >= 0;
+    memmove(rules->uniques + at + 1, rules->uniques + at,
+            (rules->unique_count++ - at) * sizeof(unique));
+    rules->uniques[at] = unique;
+    return KILN_OK;
+}
+
+static bool
+key_matches(const struct sql_table *table, const struct sql_unique *unique, uint32_t part,
+            struct sql_span key)
+{
+    const struct sql_column *column = &table->columns[unique->columns[part]];
+    struct sql_token collation = sql_key_trim(&key);
+    uint32_t transform = unique->transforms[part];
+    struct sql_span own;
+
+    if (collation.size > 0 &&
+        !sql_token_names(collation, transform != 0 ? kiln_transform_name(transform) : "BINARY"))
+        return false;
+    if (unique->text != NULL)
+        return sql_index_part(unique->text, (int)part, &own) && sql_spans_equal(own, key);
+    struct sql_token name = sql_token_at(key.text);
+    if (sql_token_after(name).text[0] == '.')
+        name = sql_token_after(sql_token_after(name));
+    return sql_token_after(name).text >= key.end && sql_token_names(name, column->name);
+}
+
+bool
+sql_unique_matches(const struct sql_table *table, const struct sql_unique *unique,
+                   struct sql_token at, const char *end)
+{
+    struct sql_token where = sql_token_skip(at);
+    struct sql_span key, condition;
+    bool partial = unique->text != NULL && sql_index_part(unique->text, -1, &condition);
+    uint32_t count = unique->count - partial, matched = 0, listed = 0;
+
+    for (; sql_list_next(&at, &key); listed++)
+        for (uint32_t part = 0; part < count; part++)
+            matched |= (uint32_t)key_matches(table, unique, part, key) << part;
+    if (listed != count || matched != (UINT32_C(1) << count) - 1)
+        return false;
+    return !partial ||
+           (sql_token_is(where, "WHERE") &&
+            sql_spans_equal(condition, (struct sql_span){where.text + where.size, end}));
+}
+
+static bool
+constraint_is(const struct sql_table *table, const struct sql_unique *unique,
+              const struct sql_on_conflict *clause)
+{
+    if (sql_token_is(clause->kind, "PRIMARY") || unique->text != NULL)
+        return unique->primary;
+    if (clause->keys.text[0] == '(')
+        return sql_unique_matches(table, unique, clause->keys, NULL);
+    return unique->count == 1 && unique->columns[0] == (int)clause->item;
+}
+
+/* Sets the ON CONFLICT of the constraints.  SQLite ignores that of a CHECK. */
+static void
+actions_load(struct sql_rules *rules)
+{
+    struct sql_table *table = rules->table;
+    struct sql_on_conflict clause = {0};
+
+    while (sql_on_conflict_next(table->declaration, &clause)) {
+        int action = sql_conflict_of(clause.action);
+        if (sql_token_is(clause.kind, "NULL") && clause.item < table->column_count)
+            table->columns[clause.item].null_action = action;
+        if (!sql_token_is(clause.kind, "PRIMARY") && !sql_token_is(clause.kind, "UNIQUE"))
+            continue;
+        rules->has_actions = true;
+        for (uint32_t i = 0; i < rules->unique_count; i++)
+            if (constraint_is(table, &rules->uniques[i], &clause))
+                rules->uniques[i].action = action;
+    }
+}
+
+/* In a definition, a name in double quotes that is no column is a text.  In a query it is an
+ * error. */
+static void
+expression_append(const struct sql_table *table, struct sql_span expression, sqlite3_str *text)
+{
+    struct sql_token previous = {SQL_END, "", 0};
+    char name[SQL_NAME_BYTES];
+
+    sqlite3_str_appendall(text, "(");
+    for (struct sql_token at = sql_token_at(expression.text); at.text < expression.end;
+         previous = at, at = sql_token_after(at)) {
+        if (at.text[0] != '"' || !sql_token_name(at, name) || sql_column_find(table, name) >= 0 ||
+            sql_token_is(sql_token_after(at), ".") || sql_token_is(sql_token_after(at), "(") ||
+            sql_token_is(previous, "COLLATE") || sql_token_is(previous, "AS"))
+            continue;
+        sqlite3_str_appendf(text, "%.*s%Q", (int)(at.text - expression.text), expression.text,
+                            name);
+        expression.text = at.text + at.size;
+    }
+    sqlite3_str_appendf(text, "%.*s\n)", SQL_SPAN(expression));
+}
+
+/* Does it call a function that treats a JSON argument unlike a text? */
+static bool
+passes_json(const char *text)
+{
+    static const char *const functions[] = {"json_array", "json_insert", "json_object",
+                                            "json_quote", "json_set",    "json_replace",
+                                            "subtype",    NULL};
+
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
+        if (sql_token_among(at, functions) || sqlite3_strnicmp(at.text, "jsonb_", 6) == 0)
+            return true;
+    return false;
+}
+
+static kiln_status
+select_finish(struct sql_rules *rules, sqlite3_str *text, sqlite3_stmt **statement_out)
+{
+    struct sql_table *table = rules->table;
+    char row[SQL_ROW_NAME_BYTES];
+    kiln_status rc = sql_one_row_register(table);
+
+    sqlite3_str_appendf(text, " FROM %s AS \"%w\"", sql_row_name(table, row), table->name);
+    char *query = sqlite3_str_finish(text);
+    rules->has_json |= query != NULL && passes_json(query);
+    if (rc == KILN_OK)
+        return sql_prepare_owned(table->sql, query, statement_out);
+    sqlite3_free(query);
+    return rc;
+}
+
+bool
+sql_check_names(const struct sql_check *check, const char *name)
+{
+    for (struct sql_token at = sql_token_at(check->expression.text);
+         at.text < check->expression.end; at = sql_token_after(at))
+        if (at.text[0] != '\'' && sql_token_names(at, name) &&
+            !sql_token_is(sql_token_after(at), "("))
+            return true;
+    return false;
+}
+
+/* The statement gives the number of the first CHECK that fails.  `only` is NULL, or the column that
+ * a CHECK must name to count. */
+static kiln_status
+check_load(struct sql_rules *rules, const struct sql_column *only, sqlite3_stmt **statement_out)
+{
+    struct sql_table *table = rules->table;
+    struct sql_check check = {0};
+
+    if (sql_check_count(table->declaration) == 0)
+        return KILN_OK;
+    sqlite3_str *text = sqlite3_str_new(NULL);
+    sqlite3_str_appendall(text, only != NULL ? "SELECT CASE WHEN 0 THEN 0" : "SELECT CASE");
+    for (uint32_t i = 0; sql_check_next(table->declaration, &check); i++) {
+        if (only != NULL && !sql_check_names(&check, only->name))
+            continue;
+        sqlite3_str_appendall(text, " WHEN NOT ");
+        expression_append(table, check.expression, text);
+        sqlite3_str_appendf(text, " THEN %u", i);
+    }
+    sqlite3_str_appendall(text, " END");
+    if (!sql_trusts_schema(table->sql) && sqlite3_str_errcode(text) == SQLITE_OK &&
+        sql_stored_calls_check(table->sql, sqlite3_str_value(text)) != KILN_OK) {
+        sqlite3_free(sqlite3_str_finish(text));
+        return table->sql->status;
+    }
+    return select_finish(rules, text, statement_out);
+}
+
+static bool
+is_pending(const struct sql_rules *rules, uint32_t column)
+{
+    for (uint32_t i = 0; i < rules->computed_count; i++)
+        if (rules->computed[i].column == (int)column)
+            return false;
+    return rules->table->columns[column].expression != NULL;
+}
+
+static bool
+uses_pending(const struct sql_rules *rules, const char *expression)
+{
+    char name[SQL_NAME_BYTES];
+
+    for (struct sql_token at = sql_token_at(expression); at.kind != SQL_END;
+         at = sql_token_after(at)) {
+        int column =
+            at.text[0] != '\'' && sql_token_after(at).text[0] != '(' && sql_token_name(at, name)
+                ? sql_column_find(rules->table, name)
+                : -1;
+        if (column >= 0 && is_pending(rules, (uint32_t)column))
+            return true;
+    }
+    return false;
+}
+
+static kiln_status
+computed_load(struct sql_rules *rules)
+{
+    struct sql_table *table = rules->table;
+    uint32_t total = 0;
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t i = 0; i < table->column_count; i++)
+        total += table->columns[i].expression != NULL;
+    if (total > 0 && (rules->computed = sql_alloc(total * sizeof(*rules->computed))) == NULL)
+        return sql_no_memory(table->sql);
+    while (rules->computed_count < total) {
+        uint32_t before = rules->computed_count;
+        for (uint32_t i = 0; i < table->column_count; i++) {
+            const char *expression = table->columns[i].expression;
+            if (!is_pending(rules, i) || uses_pending(rules, expression))
+                continue;
+            SQL_TRY(sql_stored_text_check(table->sql, expression));
+            struct sql_computed *computed = &rules->computed[rules->computed_count++];
+            sqlite3_str *text = sqlite3_str_new(NULL);
+            computed->column = (int)i;
+            sqlite3_str_appendall(text, "SELECT ");
+            expression_append(table, (struct sql_span){expression, strchr(expression, 0)}, text);
+            SQL_TRY(select_finish(rules, text, &computed->statement));
+        }
+        if (rules->computed_count == before)
+            return sql_fail(table->sql, KILN_INVALID, "generated column loop in %s", table->name);
+    }
+out:
+    return rc;
+}
+
+static kiln_status
+triggers_load(struct sql_rules *rules)
+{
+    kiln_sql *sql = rules->table->sql;
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t i = 0; i < sql->object_count; i++) {
+        const struct sql_object *object = sql->objects[i];
+        struct sql_routine *trigger;
+        if (object->type != SQL_TRIGGER || sqlite3_stricmp(object->table, rules->table->name) != 0)
+            continue;
+        SQL_TRY(sql_routine_new(sql, object->name, object->text, &trigger));
+        rules->has_insert_trigger |= trigger->verb == SQL_INSERT;
+        rules->has_json |= trigger->has_json;
+        trigger->next = rules->triggers;
+        rules->triggers = trigger;
+    }
+out:
+    return rc;
+}
+
+kiln_status
+sql_rules_load(struct sql_table *table)
+{
+    kiln_sql *sql = table->sql;
+    struct sql_rules *rules = NULL;
+    kiln_status rc;
+
+    if (table->rules != NULL)
+        return KILN_OK;
+    SQL_TRY(sql_writing_begin(sql));
+    SQL_TRY(sql_table_load(table));
+    rules = sql_alloc(sizeof(*rules));
+    if (rules == NULL)
+        return sql_no_memory(sql);
+    rules->table = table;
+    table->references++;
+    sql->cursor_count++; /* a compilation must not end the transaction */
+    rc = sql_indexes_visit(sql, table, unique_add, rules);
+    if (table->declaration != NULL)
+        actions_load(rules);
+    rc = rc == KILN_OK ? check_load(rules, NULL, &rules->check) : rc;
+    rc = rc == KILN_OK ? computed_load(rules) : rc;
+    rc = rc == KILN_OK ? triggers_load(rules) : rc;
+    sql->cursor_count--;
+    SQL_TRY(rc);
+    rules->next = sql->writing->rules;
+    sql->writing->rules = table->rules = rules;
+    rules = NULL;
+out:
+    if (rules != NULL)
+        rules_free(rules);
+    return rc;
+}
+
+/* ---- applying -------------------------------------------------------------------------------- */
+
+kiln_status
+sql_row_violates(struct sql_row *row, int action)
+{
+    kiln_sql *sql = row->sql;
+
+    if (action == SQLITE_FAIL || action == SQLITE_ROLLBACK)
+        sql->action = action;
+    if (action == SQLITE_IGNORE) {
+        row->skipped = true;
+        sql->status = KILN_OK;
+    }
+    return sql->status;
+}
+
+/* As in SQLite, a name alone is a text. */
+void
+sql_default_append(const struct sql_column *column, sqlite3_str *text)
+{
+    static const char *const values[] = {
+        "NULL", "TRUE", "FALSE", "CURRENT_TIME", "CURRENT_DATE", "CURRENT_TIMESTAMP", NULL};
+    const char *given = column->default_text != NULL ? column->default_text : "NULL";
+    struct sql_token first = sql_token_at(given);
+
+    if (sql_token_after(first).kind == SQL_END && first.kind != SQL_OTHER &&
+        strchr("'0123456789", first.text[0]) == NULL && !sql_token_among(first, values))
+        sql_literal_append(text, first);
+    else
+        sqlite3_str_appendf(text, "(%s\n)", given);
+}
+
+static kiln_status
+default_load(struct sql_rules *rules, const struct sql_column *column)
+{
+    struct sql_table *table = rules->table;
+    kiln_status rc = sql_stored_calls_check(table->sql, column->default_text);
+
+    if (rc != KILN_OK)
+        return rc;
+    if (rules->defaults == NULL)
+        rules->defaults = sql_alloc(table->column_count * sizeof(*rules->defaults));
+    if (rules->defaults == NULL)
+        return sql_no_memory(table->sql);
+    sqlite3_str *text = sqlite3_str_new(NULL);
+    sqlite3_str_appendall(text, "SELECT ");
+    sql_default_append(column, text);
+    struct sql_default *own = &rules->defaults[column - table->columns];
+    struct sql_token first = sql_token_at(column->default_text);
+    own->is_constant =
+        sql_token_after(first).kind == SQL_END && sqlite3_strnicmp(first.text, "CURRENT_", 8) != 0;
+    return sql_prepare_owned(table->sql, sqlite3_str_finish(text), &own->statement);
+}
+
+/* It runs on the session's connection, whose functions, counters and pragmas it may use. */
+kiln_status
+sql_default_set(struct sql_row *row, const struct sql_column *column)
+{
+    struct sql_rules *rules = row->rules;
+    ptrdiff_t number = column - row->table->columns;
+    kiln_sql *sql = row->sql;
+
+    SQL_ASSERT(column->default_text != NULL && rules->table == row->table);
+    kiln_status rc = sql_foreign_returning_check(row, column->name);
+    if (rc == KILN_OK && (rules->defaults == NULL || rules->defaults[number].statement == NULL))
+        rc = default_load(rules, column);
+    if (rc != KILN_OK)
+        return rc;
+    struct sql_default *own = &rules->defaults[number];
+    sqlite3_stmt *statement = own->statement;
+    if (own->constant != NULL)
+        return sql_column_supply(row, column, own->constant);
+    if (sqlite3_stmt_busy(statement))
+        return sql_fail(sql, KILN_INVALID, "the DEFAULT of %s.%s writes to its own table",
+                        row->table->name, column->name);
+    rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(statement));
+    if (rc == KILN_OK && own->is_constant) /* without memory, the next row evaluates it again */
+        own->constant = sqlite3_value_dup(sqlite3_column_value(statement, 0));
+    if (rc == KILN_OK)
+        rc = sql_column_supply(row, column, sqlite3_column_value(statement, 0));
+    sqlite3_reset(statement);
+    return rc;
+}
+
+/* A stored value that depends on the time would soon differ from its expression. */
+kiln_status
+sql_row_compute(struct sql_row *row)
+{
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t i = 0; i < row->rules->computed_count && rc == KILN_OK; i++) {
+        const struct sql_computed *computed = &row->rules->computed[i];
+        const struct sql_column *column = &row->table->columns[computed->column];
+        uint64_t readings = sql_clock_readings();
+        /* A virtual column or a key must be what a query would compute from the stored row. */
+        rc = sql_one_row_step(row->sql, computed->statement, row->record, row->id,
+                              column->is_stored ? row : NULL);
+        if (rc == KILN_OK && sql_clock_readings() != readings)
+            rc =
+                sql_fail(row->sql, KILN_INVALID, "non-deterministic use of 'now' in %s of table %s",
+                         column->hidden ? "an index" : "a generated column", row->table->name);
+        if (rc == KILN_OK)
+            rc = sql_column_supply(row, column, sqlite3_column_value(computed->statement, 0));
+        sqlite3_reset(computed->statement);
+    }
+    return rc;
+}
+
+static bool
+is_null(const struct sql_row *row, const struct sql_column *column)
+{
+    kiln_item item;
+
+    return kiln_record_find(row->record, column->path[0], 0, &item) != KILN_OK;
+}
+
+static kiln_status
+nulls_check(struct sql_row *row, bool computed)
+{
+    struct sql_table *table = row->table;
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t i = 0; i < table->column_count && row->has_null; i++) {
+        struct sql_column *column = &table->columns[i];
+        if (!column->not_null || (column->expression != NULL) != computed ||
+            !is_null(row, column) ||
+            (row->verb == SQL_UPDATE && (row->values != NULL || row->items != NULL) && !computed &&
+             !sql_row_names(row, (int)i)))
+            continue;
+        int action = row->mode != 0 ? row->mode : column->null_action;
+        if (action == SQLITE_REPLACE && column->default_text != NULL)
+            SQL_TRY(sql_default_set(row, column));
+        if (!is_null(row, column))
+            continue;
+        (void)sql_violation(row->sql, SQLITE_CONSTRAINT_NOTNULL, 0,
+                            "NOT NULL constraint failed: %s.%s", table->name, column->name);
+        return sql_row_violates(row, action);
+    }
+out:
+    return rc;
+}
+
+static kiln_status
+check_apply(struct sql_row *row, sqlite3_stmt *check)
+{
+    kiln_sql *sql = row->sql;
+    kiln_status rc = sql_one_row_step(sql, check, row->record, row->id, row);
+    bool holds = rc != KILN_OK || sqlite3_column_type(check, 0) == SQLITE_NULL;
+    uint32_t number = holds ? 0 : (uint32_t)sqlite3_column_int(check, 0);
+    char name[SQL_NAME_BYTES];
+    struct sql_check failed = {0};
+
+    sqlite3_reset(check);
+    if (holds || sql_ask(sql, "PRAGMA ignore_check_constraints") > 0)
+        return rc;
+    for (uint32_t i = 0; i <= number; i++)
+        (void)sql_check_next(row->table->declaration, &failed);
+    struct sql_span expression = failed.expression;
+    if (failed.name.size > 0 && sql_token_name(failed.name, name))
+        expression = (struct sql_span){name, strchr(name, 0)};
+    while (expression.end > expression.text && strchr(" \t\r\n", expression.end[-1]) != NULL)
+        expression.end--;
+    (void)sql_violation(sql, SQLITE_CONSTRAINT_CHECK, 0, "CHECK constraint failed: %.*s",
+                        SQL_SPAN(expression));
+    return sql_row_violates(row, row->mode);
+}
+
+kiln_status
+sql_row_column_check(struct sql_row *row, const struct sql_column *column)
+{
+    sqlite3_stmt *check = NULL;
+    kiln_status rc = check_load(row->rules, column, &check);
+
+    if (rc == KILN_OK && check != NULL)
+        rc = check_apply(row, check);
+    sqlite3_finalize(check);
+    return rc;
+}
+
+kiln_status
+sql_row_validate(struct sql_row *row)
+{
+    kiln_status rc = nulls_check(row, false);
+
+    if (rc == KILN_OK && !row->skipped && row->rules->computed_count > 0) {
+        SQL_TRY(sql_row_compute(row));
+        SQL_TRY(nulls_check(row, true));
+    }
+    if (rc == KILN_OK && !row->skipped && row->rules->check != NULL)
+        rc = check_apply(row, row->rules->check);
+out:
+    return rc;
+}
