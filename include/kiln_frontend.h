@@ -245,6 +245,10 @@ KILN_API bool kiln_db_is_encrypted(const kiln_db *db);
 /* Has this process opened an encrypted database?  Any temporary file may then hold its data. */
 KILN_API bool kiln_temp_must_encrypt(void);
 
+/* Internal.  A hash that every change of a database's secret alters.  It reads the header without a
+ * lock or a key.  It is 0 if the database is not encrypted, or its header cannot be read. */
+KILN_API uint64_t kiln_secret_stamp(const char *path);
+
 /* A callback for kiln_secret, whose context is the key itself. */
 KILN_API kiln_status kiln_secret_key_copy(void *key, uint8_t *key_out);
 

@@ -21,7 +21,7 @@ from ._database import Database
 from ._dbapi_session import failure, translated
 from ._finalizer import finalized
 from ._handles import DbHandle
-from ._library import Error, as_name, lib, milliseconds
+from ._library import Error, as_name, as_path, lib, milliseconds
 from ._secret import Secret
 from ._session import MISUSE, Session
 
@@ -32,9 +32,8 @@ _OWN_FUNCTIONS, _OWN_COLLATIONS = {"like", "glob", "match", "count"}, {"binary",
 # Connections share it only if they have the same secret, so that a wrong one is always refused.
 _open = weakref.WeakValueDictionary[object, Database]()
 _open_lock = threading.RLock()
-# The encrypted data keys that a database's header had when its passphrase was last accepted.
-_accepted = weakref.WeakKeyDictionary[Database, bytes]()
-_ENVELOPE_OFFSETS, _ENVELOPE_BYTES = range(3232, 65536, 16384), 96  # docs/reference/format.md
+# The stamp that a database's secret had when its passphrase was last accepted.
+_accepted = weakref.WeakKeyDictionary[Database, int]()
 
 
 def _after_fork() -> None:
@@ -60,16 +59,6 @@ def _shared(key: Callable[[], object], opener: Callable[[], Database]) -> Databa
     return database
 
 
-def _envelopes(path: str) -> bytes | None:
-    """The encrypted data key in each copy of the header.  Any change of the secret alters them."""
-    try:
-        with open(os.path.join(path, "data.kdb"), "rb", buffering=0) as file:
-            return b"".join(os.pread(file.fileno(), _ENVELOPE_BYTES, offset)
-                            for offset in _ENVELOPE_OFFSETS)
-    except OSError:
-        return None
-
-
 def open_directory(path: str, mode: str, timeout: float, secret: Secret | None) -> Database:
     """The secret must be the current one, even if another connection has the database open."""
     opened = None
@@ -86,13 +75,12 @@ def open_directory(path: str, mode: str, timeout: float, secret: Secret | None) 
 
     # Only a passphrase is slow to check.  A key file or a function may give another key each time.
     is_slow = secret is not None and secret._kind == "passphrase" and secret._fallback is None
-    envelopes = _envelopes(path) if is_slow else None
+    stamp = lib.kiln_secret_stamp(as_path(path)) if is_slow else 0
     database = _shared(key, opener)
-    if secret is not None and opened is None and (envelopes is None
-                                                  or envelopes != _accepted.get(database)):
+    if secret is not None and opened is None and stamp != _accepted.get(database):
         _database.open(path, secondary=True, secret=secret).close()  # it reads the current header
-    if envelopes is not None:
-        _accepted[database] = envelopes
+    if stamp != 0:
+        _accepted[database] = stamp
     return database
 
 

@@ -173,6 +173,19 @@ class Encryption(Case):
                 dbapi.connect(name, secret=WRONG).close()
                 first.executescript("CREATE TABLE t (v)")
 
+    def test_only_a_change_of_the_secret_alters_its_stamp(self):
+        stamp = kiln._library.lib.kiln_secret_stamp
+        kiln.open("plain").close()
+        self.assertEqual([stamp(path) for path in (b"plain", b"missing", None)], [0] * 3)
+        with kiln.open("stamped", secret=RIGHT) as db:
+            first = stamp(b"stamped")
+            with db.write() as txn:
+                txn.collection("c", create=True)
+            db.checkpoint()
+            self.assertEqual(stamp(b"stamped"), first)
+            db.change_secret(WRONG)
+            self.assertEqual(len({0, first, stamp(b"stamped")}), 3)
+
     def test_node(self):
         self.create().backup("backup")
         address, = free_addresses(1)
