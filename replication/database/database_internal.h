@@ -29,11 +29,15 @@ struct history {
     } at[DATABASE_TERMS_MAX];
 };
 
+enum { DATABASE_HINTS = 1024 };
+
 struct databases {
     struct databases_options options;
     char *dir;
     struct ftk_mutex mutex; /* guards the list, and `handles` and `dropped` of each database */
     struct database *first;
+    /* By the remainder of the id: the one that was acquired last, while it is in the list. */
+    struct database *hints[DATABASE_HINTS];
     struct ftk_mutex seed_mutex; /* held while a seed becomes a database, or is removed */
     struct remover remover;
 

@@ -350,6 +350,8 @@ database_close(struct database *database, bool checkpoint)
         place = &(*place)->next;
     if (*place != NULL)
         *place = database->next;
+    if (set->hints[database->id % DATABASE_HINTS] == database)
+        set->hints[database->id % DATABASE_HINTS] = NULL;
     ftk_mutex_unlock(&set->mutex);
     database_free(database);
     return rc;
@@ -625,16 +627,26 @@ databases_close(struct databases *set, bool checkpoint)
     return rc;
 }
 
+static bool
+is_replica(const struct database *database, uint32_t id)
+{
+    return database->id == id && !database->dropped && database->changes != NULL;
+}
+
 ftk_status
 databases_acquire(struct databases *set, uint32_t id, kiln_db **db_out)
 {
+    struct database **hint = &set->hints[id % DATABASE_HINTS], *database;
+
     *db_out = NULL;
     ftk_mutex_lock(&set->mutex);
-    for (struct database *database = set->first; database != NULL; database = database->next) {
-        if (database->id == id && !database->dropped && database->changes != NULL) {
-            database->handles++;
-            *db_out = changes_db(database->changes);
-        }
+    database = *hint != NULL && is_replica(*hint, id) ? *hint : set->first;
+    while (database != NULL && !is_replica(database, id))
+        database = database->next;
+    if (database != NULL) {
+        database->handles++;
+        *db_out = changes_db(database->changes);
+        *hint = database;
     }
     ftk_mutex_unlock(&set->mutex);
     if (*db_out == NULL)

@@ -255,6 +255,7 @@ struct group_quiet {
     struct group *next;   /* in the list of active groups */
     bool listed;          /* it is in that list */
     uint32_t leader;      /* 0: the group is not quiet */
+    uint64_t pause_ms;    /* until then it skips its turns between heartbeats */
     uint64_t term, index; /* the current term and the last index */
     uint64_t since_ms;    /* when they last changed, or the group last woke */
 };

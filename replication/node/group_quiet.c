@@ -16,6 +16,10 @@
  * A quiet group with nothing in flight also *rests*: it leaves the node's list of active groups.
  * A frame, request, job or writer *stirs* it back onto the list.  A sweep stirs all groups at long
  * intervals, for their checkpoints and log compaction.
+ *
+ * Writes that are spread over many partitions keep all of them from becoming quiet, although few
+ * have work at any moment.  So a partition with nothing in flight *pauses*: it stays on the list,
+ * but its next turn waits for a stir, for its own earliest timer, or for the next heartbeat.
  */
 #include "ftk/checksum.h"
 #include "replication/node/cluster_node_internal.h"
@@ -27,6 +31,7 @@ enum { QUIET_VERSION = 4, SWEEP_ELECTIONS = 4 };
 static void
 list_add(struct group *group)
 {
+    group->quiet.pause_ms = 0;
     if (group->quiet.listed || group->database.dropped)
         return;
     group->quiet.listed = true;
@@ -52,15 +57,35 @@ has_requests(const struct group *group)
 }
 
 static bool
-may_rest(const struct group *group)
+is_idle(const struct group *group)
 {
     const struct node_machine *machine = &group->machine;
 
-    return group->quiet.leader != 0 && group->applied.index == group->log.last &&
-           group->jobs == 0 && group->fetch.state == FETCH_NONE && !has_requests(group) &&
+    return group->jobs == 0 && group->fetch.state == FETCH_NONE && !has_requests(group) &&
            group_may_send(group) && !group->database.full &&
            group->database.full_ms <= group->node->now_ms &&
            (group->lead_term == 0 || machine->ops->queued(machine->state) == 0);
+}
+
+static bool
+may_rest(const struct group *group)
+{
+    return group->quiet.leader != 0 && group->applied.index == group->log.last && is_idle(group);
+}
+
+/* The end of a job or of a log write, and a link that drains, stir no group.  So a group that may
+ * be waiting for one of those does not pause. */
+static bool
+may_pause(const struct group *group)
+{
+    if (!group_is_partition(group) || group->consensus == NULL || group->transfer.to != 0 ||
+        group->durable != group->log.last || partition_has_work(group))
+        return false;
+    for (const struct feed *feed = group->feeds; feed < group->feeds + group->feed_count; feed++) {
+        if (feed->sent != group->log.last)
+            return false;
+    }
+    return is_idle(group);
 }
 
 /* ---- crediting pulses ---- */
@@ -405,18 +430,34 @@ groups_stir(struct node *node, bool beat)
     }
 }
 
+/* The node's next wake-up is set aside meanwhile, to learn that of this group alone. */
+static void
+turn_take(struct group *group)
+{
+    struct node *node = group->node;
+    uint64_t others_ms = node->wake_ms;
+
+    node->wake_ms = group->quiet.pause_ms = NEVER;
+    quiet_credit(group);
+    if (!node->stopped)
+        group_turn(group);
+    if (group->quiet.pause_ms != 0) /* its own turn has not stirred it */
+        group->quiet.pause_ms = !node->stopped && may_pause(group) ? node->wake_ms : 0;
+    FTK_ASSERT(group->quiet.pause_ms == 0 || group->jobs == 0);
+    node->wake_ms = min_u64(node->wake_ms, others_ms);
+}
+
 void
 groups_turn(struct node *node)
 {
-    bool beat = beat_advance(node);
+    bool beat = beat_advance(node), visits_all = beat || node_is_restless(node);
 
     groups_stir(node, beat);
     if (beat)
         pulses_check(node);
     EACH_ACTIVE (node, group) {
-        quiet_credit(group);
-        if (!node->stopped)
-            group_turn(group);
+        if (visits_all || node__due(node, group->quiet.pause_ms))
+            turn_take(group);
     }
     if (node->stopped)
         return;

@@ -248,6 +248,57 @@ copy_that_returns_to_a_founder_waits_for_a_snapshot(void)
     run(returned_founder_script);
 }
 
+static uint32_t turns; /* of the partition on the host 0, whose every turn makes this call */
+
+static void
+turn_count(void *state, uint32_t id, uint32_t format_2_id, bool all_current)
+{
+    (void)state, (void)id, (void)format_2_id, (void)all_current;
+    turns++;
+}
+
+/* The node takes a turn every millisecond, for two heartbeats. */
+static uint32_t
+turns_of_partition(struct sim *sim, struct group *group, bool stirs)
+{
+    const struct node_machine_ops *own = group->machine.ops;
+    struct node_machine_ops counting = *own;
+
+    counting.older_member = turn_count;
+    group->machine.ops = &counting;
+    turns = 0;
+    for (uint64_t ms = 0; ms < 2 * group->node->options.heartbeat_ms; ms++) {
+        if (stirs)
+            group_stir(group);
+        sim_host_wake(H(0));
+        sim_run_for(sim, SIM_MS);
+    }
+    group->machine.ops = own;
+    return turns;
+}
+
+static void
+pause_script(struct sim *sim)
+{
+    struct group *group = group_find(H(0)->node, layout_find(node_layout(H(0)->node), "shop")->id);
+    uint64_t heartbeat_ms = H(0)->node->options.heartbeat_ms;
+    uint32_t unstirred;
+
+    FTK_ASSERT(group != NULL);
+    group_wake(group);
+    unstirred = turns_of_partition(sim, group, false);
+    CHECK(unstirred >= 2 && unstirred < heartbeat_ms / 2);
+    group_wake(group);
+    CHECK(turns_of_partition(sim, group, true) >= heartbeat_ms);
+    CHECK_EQ(group->quiet.leader, 0);
+}
+
+static void
+partition_without_work_takes_turns_only_when_it_is_stirred(void)
+{
+    run(pause_script);
+}
+
 static void
 dead_target_script(struct sim *sim)
 {
@@ -498,6 +549,7 @@ stream_is_not_reused_while_its_old_group_has_a_job(void)
 
 TEST_MAIN("cluster_move_scripts", TEST(no_copy_returns_to_a_node_that_still_runs_its_old_one),
           TEST(copy_that_returns_to_a_founder_waits_for_a_snapshot),
+          TEST(partition_without_work_takes_turns_only_when_it_is_stirred),
           TEST(full_configuration_gets_no_further_copy),
           TEST(move_to_a_dead_target_is_cancelled_and_repeated),
           TEST(node_without_a_server_loses_its_copies),
