@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A test case with a cluster of three kilnd, and a client of its database `bank`."""
+"""Test cases that run kilnd."""
 import os
 import subprocess
+import tempfile
 import time
 
 import kiln
@@ -9,9 +10,33 @@ from support import Case
 from test_cluster import free_addresses
 
 PROGRAMS = os.path.dirname(os.environ["KILN_LIBRARY"]) + "/../bin/"
+KILND = os.environ.get("KILN_TEST_KILND", PROGRAMS + "kilnd")
+
+
+class OneNode(Case):
+    """All tests of the class share one node at `address`."""
+    options = "--cache", "64m"
+
+    @classmethod
+    def setUpClass(cls):
+        cls.address, peer = free_addresses(2)
+        node = cls.enterClassContext(subprocess.Popen(
+            [KILND, "--dir", cls.enterClassContext(tempfile.TemporaryDirectory()), "--new",
+             "--listen", cls.address, "--peer-listen", peer, *cls.options],
+            stderr=subprocess.DEVNULL))
+        cls.addClassCleanup(node.kill)
+
+    def database(self, url, partitions):
+        """Create it for this test.  Returns its client."""
+        client = self.enterContext(kiln.connect(url, timeout=120))
+        client.create(partitions=partitions, copies=1)
+        self.addCleanup(client.drop)
+        return client
 
 
 class Nodes(Case):
+    """A cluster of three nodes for each test, and a client of its database `bank`."""
+
     def setUp(self):
         super().setUp()
         self.addresses, self.nodes = free_addresses(6), {}
@@ -26,7 +51,7 @@ class Nodes(Case):
 
     def start(self, number, *options):
         self.nodes[number] = self.enterContext(subprocess.Popen(
-            [os.environ.get("KILN_TEST_KILND", PROGRAMS + "kilnd"), "--dir", f"node{number}",
+            [KILND, "--dir", f"node{number}",
              "--listen", self.addresses[number], "--peer-listen", self.addresses[3 + number],
              "--cache", "32m", *options],
             stderr=None if "KILN_TEST_KILND" in os.environ else subprocess.DEVNULL))

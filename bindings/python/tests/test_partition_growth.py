@@ -1,19 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """Statements and commands that keep working as partitions, tables and transactions grow."""
 import contextlib
-import os
 import socket
 import sqlite3
 import struct
 import subprocess
-import tempfile
 
 import kiln
 import kiln.dbapi
 from kiln import Batch
-from support import Case
+from nodes import OneNode
 from test_across import PROGRAMS
-from test_cluster import free_addresses
 
 GREATER = 5  # KILN_OP_GT
 NUMBERS = "WITH c(n) AS (SELECT ? UNION ALL SELECT n + 1 FROM c LIMIT ?) "
@@ -31,22 +28,12 @@ def reply_read(replies):
     return int(line[1:]) if line[:1] == b":" else line.decode()
 
 
-class Growth(Case):
-    @classmethod
-    def setUpClass(cls):
-        cls.address, peer = free_addresses(2)
-        node = cls.enterClassContext(subprocess.Popen(
-            [os.environ.get("KILN_TEST_KILND", PROGRAMS + "kilnd"),
-             "--dir", cls.enterClassContext(tempfile.TemporaryDirectory()), "--election", "2s",
-             "--listen", cls.address, "--peer-listen", peer, "--cache", "64m", "--new"],
-            stderr=subprocess.DEVNULL))
-        cls.addClassCleanup(node.kill)
-        cls.url = f"kiln://{cls.address}/shop"
+class Growth(OneNode):
+    options = "--cache", "64m", "--election", "2s"
 
     def create(self, partitions):
-        self.client = self.enterContext(kiln.connect(self.url, timeout=120))
-        self.client.create(partitions=partitions, copies=1)
-        self.addCleanup(self.client.drop)
+        self.url = f"kiln://{self.address}/shop"
+        self.client = self.database(self.url, partitions)
 
     def connect(self):
         return self.enterContext(contextlib.closing(

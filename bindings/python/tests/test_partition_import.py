@@ -3,13 +3,11 @@
 import contextlib
 import sqlite3
 import subprocess
-import tempfile
 
 import kiln
 import kiln.dbapi
-from support import Case
+from nodes import OneNode
 from test_across import PROGRAMS
-from test_cluster import free_addresses
 from test_partition_sql import SCHEMA, TABLES, outcome
 
 ROWS = """
@@ -38,23 +36,12 @@ CHANGES = ["INSERT INTO users(email) VALUES ('e') RETURNING id > 100, age",
            "SELECT who, sku FROM orders", "SELECT * FROM stock"]
 
 
-class PartitionImport(Case):
+class PartitionImport(OneNode):
     maxDiff = None
-
-    @classmethod
-    def setUpClass(cls):
-        cls.address, peer = free_addresses(2)
-        node = cls.enterClassContext(subprocess.Popen(
-            [PROGRAMS + "kilnd", "--dir", cls.enterClassContext(tempfile.TemporaryDirectory()),
-             "--listen", cls.address, "--peer-listen", peer, "--cache", "64m", "--new"],
-            stderr=subprocess.DEVNULL))
-        cls.addClassCleanup(node.kill)
 
     def partitions(self, name, count):
         url = f"kiln://{self.address}/{name}"
-        client = self.enterContext(kiln.connect(url, timeout=120))
-        client.create(partitions=count, copies=1)
-        self.addCleanup(client.drop)
+        self.database(url, count)
         return url
 
     def kiln(self, *words, data=None, status=0):

@@ -7,16 +7,12 @@ import os
 import random
 import sqlite3
 import subprocess
-import tempfile
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import kiln
 import kiln.dbapi
-from nodes import PROGRAMS, Nodes
-from support import Case
-from test_cluster import free_addresses
-from test_dbapi import start_kilnd
+from nodes import PROGRAMS, Nodes, OneNode
 
 SCHEMA = """
 CREATE TABLE users(id INTEGER PRIMARY KEY, email TEXT UNIQUE, age INTEGER, note,
@@ -114,20 +110,11 @@ def run(*words):
     return done.stdout
 
 
-class Statements(Case):
-    @classmethod
-    def setUpClass(cls):
-        cls.address, peer = free_addresses(2)
-        work = cls.enterClassContext(tempfile.TemporaryDirectory())
-        cls.addClassCleanup(cls.enterClassContext(
-            start_kilnd(work, cls.address, peer, "--new", "--cache", "64m")).kill)
-
+class Statements(OneNode):
     def setUp(self):
         super().setUp()
         self.url = f"kiln://{self.address}/shop"
-        self.client = self.enterContext(kiln.connect(self.url, timeout=120))
-        self.client.create(partitions=3, copies=1)
-        self.addCleanup(self.client.drop)
+        self.client = self.database(self.url, 3)
         self.ours = connect(self, self.url)
         self.ours.executescript(SCHEMA)
 
@@ -144,9 +131,7 @@ class Statements(Case):
         self.addCleanup(self.enterContext(kiln.connect(self.url + "2")).drop)
         with open("exported", "wb") as file:
             file.write(run("export", self.url))
-        imported = self.enterContext(kiln.connect(self.url + "3", timeout=120))
-        imported.create(partitions=2, copies=1)
-        self.addCleanup(imported.drop)
+        self.database(self.url + "3", 2)
         run("import", self.url + "3", "exported")
         for each in other, connect(self, self.url + "2"), connect(self, self.url + "3"):
             for check in checks + ["SELECT type, name, sql FROM sqlite_master"]:
