@@ -5,6 +5,7 @@
  * Django stores a date as "YYYY-MM-DD", a time as "HH:MM:SS[.ffffff]", a timestamp as both with a
  * space, and a duration as microseconds.  Most of its functions take any other value for NULL.
  */
+#include <math.h>
 #include <stdlib.h>
 
 #include "sql/django/sql_django.h"
@@ -91,9 +92,12 @@ time_read(const char *at, int64_t *us_out)
     if (*at != '.')
         return at;
     at++;
-    for (int64_t unit = SECOND / 10; *at >= '0' && *at <= '9'; unit /= 10)
+    for (int64_t unit = SECOND / 10; unit > 0; unit /= 10) {
+        if (*at < '0' || *at > '9')
+            return at;
         *us_out += (*at++ - '0') * unit;
-    return at;
+    }
+    return at + strcspn(at, " +-.:"); /* Django reads only six characters, so a "Z" may follow */
 }
 
 static struct moment
@@ -111,7 +115,7 @@ stamp_parse(sqlite3_value *value)
 {
     int parts[3];
     int64_t us = 0;
-    const char *at = numbers_read(text_of(value), '-', parts);
+    const char *text = text_of(value), *at = numbers_read(text + strspn(text, " "), '-', parts);
 
     if (at == NULL || parts[0] < 1 || parts[0] > 9999 || parts[1] < 1 || parts[1] > 12 ||
         parts[2] < 1)
@@ -121,11 +125,24 @@ stamp_parse(sqlite3_value *value)
     if (days >= sql_days_of((struct sql_date){parts[0], parts[1] + 1, 1}))
         return (struct moment){0};
     if (*at == 0)
-        return (struct moment){DATE, days * DAY};
+        return (struct moment){*text != ' ' ? DATE : NOTHING, days * DAY};
     if (*at != ' ' || (at = time_read(at + strspn(at, " "), &us)) == NULL ||
         (*at != '+' && *at != '-' && at[strspn(at, " ")] != 0))
         return (struct moment){0};
     return (struct moment){TIMESTAMP, days * DAY + us};
+}
+
+/* Django raises an error for such a value, and does not take it for NULL.  This sets that error. */
+static bool
+lacks_seconds(sqlite3_context *context, sqlite3_value *value)
+{
+    int parts[3];
+    const char *at = numbers_read(text_of(value), '-', parts);
+    const bool lacks = at != NULL && *at == ' ' && strchr(at, ':') == strrchr(at, ':');
+
+    if (lacks)
+        sql_django_fail(context, "the timestamp '%.40s' has no seconds", text_of(value));
+    return lacks;
 }
 
 /* ---- time zones ------------------------------------------------------------------------------ */
@@ -183,7 +200,9 @@ local_read(sqlite3_context *context, int argc, sqlite3_value **argv, int first,
     char name[128];
 
     *moment_out = stamp_parse(argv[first]);
-    if (moment_out->kind == NOTHING || (*wanted == 0 && *stored == 0))
+    if (moment_out->kind == NOTHING)
+        return !lacks_seconds(context, argv[first]);
+    if (*wanted == 0 && *stored == 0)
         return true;
     if (moment_out->kind != TIMESTAMP || *stored == 0) {
         sql_django_fail(context, "a conversion needs a date with a time, and two time zones");
@@ -452,8 +471,10 @@ sum_return(sqlite3_context *context, bool adds, sqlite3_value **operands)
     const struct moment left = operand_parse(operands[swaps]);
     struct moment right = operand_parse(operands[!swaps]), sum = {left.kind, 0};
 
-    if (left.kind == NOTHING || right.kind == NOTHING)
+    if (left.kind == NOTHING || right.kind == NOTHING) {
+        (void)lacks_seconds(context, operands[left.kind == NOTHING ? swaps : !swaps]);
         return true;
+    }
     if (right.kind != DURATION && (adds || left.kind != right.kind))
         return false;
     if (right.kind != DURATION)
@@ -489,7 +510,7 @@ product_return(sqlite3_context *context, bool multiplies, sqlite3_value **operan
         sqlite3_result_double(context, left * right);
     } else if (right == 0) {
         return false;
-    } else if (are_integers && (left > 0x1p53 || left < -0x1p53)) {
+    } else if (are_integers && (fabs(left) >= 0x1p53 || fabs(right) >= 0x1p53)) {
         sqlite3_result_double(context, (double)((long double)whole[0] / (long double)whole[1]));
     } else {
         sqlite3_result_double(context, left / right);

@@ -94,6 +94,22 @@ class Functions(unittest.TestCase):
             with self.subTest(name), self.assertRaisesRegex(kiln.Error, "no time zone"):
                 self.value("django_datetime_cast_date('2020-01-01 00:00:00', ?, 'UTC')", name)
 
+    def test_timestamps_that_django_has_not_written(self):
+        """Its own functions read the first ones, and raise an error for one without seconds."""
+        calls = ["django_datetime_cast_time(?, 'Asia/Tokyo', 'UTC')",
+                 "django_format_dtdelta('+', ?, 1)", "django_date_extract('day', ?)"]
+        for text in " 2020-03-01 01:02:03.000004", "2020-03-01 01:02:03.000004Z":
+            self.assertEqual([self.value(call, text) for call in calls],
+                             ["10:02:03.000004", "2020-03-01 01:02:03.000005", 1])
+        for call in calls:
+            self.assertIsNone(self.value(call, "2020-03-01 01:02:03Z"))
+            self.assertRaisesRegex(kiln.Error, "seconds", self.value, call, "2020-03-01 01:02")
+
+    def test_a_quotient_of_long_durations_is_that_of_python(self):
+        for left, right in (-1, -5123641227456029200), (-86400000000, -2384540080712371126):
+            self.assertEqual(self.value("django_format_dtdelta('/', ?, ?)", left, right),
+                             left / right)
+
     def test_texts(self):
         for text in "", "ab", "é\0😀x":
             self.assertEqual(self.value("reverse(?)", text), text[::-1])
