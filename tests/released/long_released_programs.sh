@@ -5,7 +5,7 @@
 # leader is upgraded.  A partitioned database serves both releases' clients during a rolling upgrade.
 #
 # The release is built from the git history, unless KILN_RELEASE_TREE names a built checkout of it.
-# KILN_RELEASE names a later release, to which only the first three parts apply.
+# KILN_RELEASE names a later release, to which only the first three parts apply, and sql_upgrade.
 # Arguments select some of the parts: libraries, old_clients, new_clients, half_upgraded,
 # rolling_upgrade, older_nodes.
 # shellcheck disable=SC2317,SC2034 # parts are called by name, and nodes.sh reads $kilnd
@@ -204,6 +204,12 @@ rolling_upgrade() {
     # shellcheck source=/dev/null
     . "$KILN_SRC/tests/cluster/support/namespace.sh"
     KILN_RELEASE_TREE=$old namespace_run bank_upgrade.py || [ $? -eq 77 ] # the other parts still count
+}
+
+sql_upgrade() {
+    KILN_RELEASE_TREE=$old KILN_LIBRARY=$KILN_BUILD/lib/libkiln-cluster.so \
+        PYTHONPATH=$KILN_SRC/bindings/python \
+        python3 -B "$KILN_SRC/tests/cluster/support/sql_upgrade.py" "$KILN_BUILD/bin"
 }
 
 older_nodes() {
