@@ -7,7 +7,7 @@ import itertools
 import re
 import sqlite3
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from . import _native as c
@@ -86,27 +86,24 @@ def prepare(sql: str) -> RemoteStatement:
     return _cached(sql) if type(sql) is str and len(sql) < 8192 else RemoteStatement(sql)
 
 
-def _batches(statement: RemoteStatement,
-             sets: Iterable[object]) -> Iterator[tuple[list[object], int]]:
-    """The values of several sets, and their size.  The sets before a bad one are still returned."""
-    waiting: list[object] = []
-    size = 0
-    try:
-        for parameters in sets:
-            before = len(waiting)
-            added = accelerator.parameters(statement.names, parameters, waiting)
-            if before and size + added > _REQUEST_BYTES:
-                yield waiting[:before], size
-                waiting, size = waiting[before:], 0
-            size += added
-    except GeneratorExit:
-        raise
-    except BaseException:
-        if waiting:
-            yield waiting, size
-        raise
-    if waiting:
-        yield waiting, size
+class _Batch:
+    """The sets of one executemany() that wait for a request."""
+
+    def __init__(self, send: Callable[[list[object], int], int]) -> None:
+        self.values: list[object] = []
+        self.size = self.changes = 0
+        self.error: BaseException | None = None  # it ends the call, even if an iterator catches it
+        self._send = send
+
+    def flush(self) -> None:
+        values, size, self.values, self.size = self.values, self.size, [], 0
+        if values:
+            try:
+                self.changes += self._send(values, size)
+            except BaseException as error:
+                self.error = error
+        if self.error is not None:
+            raise self.error
 
 
 class RemoteSession:
@@ -120,6 +117,7 @@ class RemoteSession:
         self.in_transaction, self.last_id, self._is_lost = False, 0, False
         load_client()
         self._lock, self._interrupted = threading.RLock(), threading.Event()
+        self._waiting: _Batch | None = None  # any other request must follow its sets
         call = sized(c.kiln_client_call, flags=0 if mode == "ro" else c.KILN_CLIENT_WRITE,
                      timeout_ms=max(1, milliseconds(timeout)))
         with connect(address, **credentials) as client:
@@ -155,14 +153,45 @@ class RemoteSession:
     def run_many(self, statement: RemoteStatement, sets: Iterable[object]) -> int:
         """Return the count of changes.  The sets before a bad one take effect."""
         if self.in_transaction and statement.names:
-            return sum(self._request(statement, *batch)[3] for batch in _batches(statement, sets))
+            return self._run_batches(statement, sets, self._send_sets)
         if statement.is_dml and statement.names and isinstance(sets, _LISTS):
             first = list(itertools.islice(sets, _COMMIT_SETS_MIN))
             sets = itertools.chain(first, sets)
             if len(first) == _COMMIT_SETS_MIN and not self._may_defer():
-                return sum(self._commit_together(statement, *batch)
-                           for batch in _batches(statement, sets))
+                return self._run_batches(statement, sets, self._commit_together)
         return sum(self.run(statement, parameters)[3] for parameters in sets)
+
+    def _run_batches(self, statement: RemoteStatement, sets: Iterable[object],
+                     send: Callable[[RemoteStatement, list[object], int], int]) -> int:
+        """The iterator, or an adapter, may use the connection.  It then sees the earlier sets."""
+        batch = _Batch(functools.partial(send, statement))
+        try:
+            for parameters in sets:
+                values: list[object] = []
+                size = accelerator.parameters(statement.names, parameters, values)
+                with self._lock:
+                    if self._waiting is not batch or batch.size + size > _REQUEST_BYTES:
+                        self._flush()
+                        batch.flush()
+                        self._waiting = batch
+                    batch.values += values
+                    batch.size += size
+        finally:
+            with self._lock:
+                self._flush()
+                batch.flush()
+        return batch.changes
+
+    def _flush(self) -> None:
+        if (batch := self._waiting) is not None:
+            self._waiting = None
+            batch.flush()
+
+    def _send_sets(self, statement: RemoteStatement, values: list[object], size: int) -> int:
+        """Outside a transaction, a request takes one set."""
+        width = len(values) if self.in_transaction else len(statement.names)
+        return sum(self._request(statement, values[at:at + width], size)[3]
+                   for at in range(0, len(values), width))
 
     def _may_defer(self) -> bool:
         """One transaction would accept a deferred foreign key that a later set satisfies."""
@@ -184,9 +213,7 @@ class RemoteSession:
             finally:
                 if self.in_transaction:
                     self.run_unbound(prepare("ROLLBACK"))
-            width = len(statement.names)
-            return sum(self._request(statement, values[at:at + width], size)[3]
-                       for at in range(0, len(values), width))
+            return self._send_sets(statement, values, size)
 
     def _request(self, statement: RemoteStatement, values: list[object], size: int) -> Result:
         if size > _VALUES_BYTES_MAX or len(statement.encoded) > _TEXT_BYTES_MAX:
@@ -195,6 +222,8 @@ class RemoteSession:
                                          "of SQL and 16 MiB of parameters")
         result: Any
         with self._lock:
+            if self._waiting is not None:
+                self._flush()
             try:
                 if self._is_lost:
                     status, result = c.KILN_STATE, None

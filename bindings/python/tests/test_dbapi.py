@@ -126,6 +126,37 @@ class Cases:
             "DELETE FROM t WHERE id > 3; SELECT ';'; BEGIN; DELETE FROM t; oops; COMMIT") is None)
         yield db.in_transaction, db.rollback(), step(db, "SELECT * FROM t")
 
+    @side_by_side()
+    def test_the_iterator_of_executemany_uses_the_connection(self, db):
+        insert = "INSERT INTO t(name) VALUES (?)"
+
+        def count():
+            return db.execute("SELECT count(*) FROM t").fetchone()[0]
+
+        def names(prefix, between):
+            for i in range(7):
+                yield [f"{prefix}{i}"]
+                if i == 2:
+                    between()
+
+        def catches():
+            yield from (["p"], ["a"])
+            with contextlib.suppress(sqlite3.IntegrityError):
+                count()
+            yield ["q"]
+
+        class Counts:
+            def __conform__(self, protocol):
+                return f"adapted {count()}"
+
+        for sets in (([f"read {count()}"] for _ in range(5)), ([Counts()] for _ in range(5)),
+                     catches(), names("commit", db.commit), names("rollback", db.rollback),
+                     names("delete", lambda: db.execute("DELETE FROM t WHERE id > 3")),
+                     names("nested", lambda: db.executemany(insert, [[f"{count()}"], [None]]))):
+            yield outcome(lambda: db.executemany(insert, sets).rowcount)
+            db.commit()
+            yield db.execute("SELECT name FROM t ORDER BY id").fetchall()
+
     @side_by_side(isolation_level=None)
     def test_executemany_without_a_transaction(self, db):
         names = [[f"n{i}"] for i in range(9)]
