@@ -120,7 +120,7 @@ attempt_run(void *context)
         return FTK_STATE;
     if ((rc = statements_replay(replay)) == FTK_OK) {
         rc = replay->run(replay->context);
-        replay->has_run = rc != FTK_CONFLICT;
+        replay->has_run = rc != FTK_CONFLICT && rc != FTK_TIMEOUT; /* neither has an effect */
     }
     return rc == FTK_CONFLICT && workspace->txn.has_old_schema ? FTK_STATE : rc;
 }

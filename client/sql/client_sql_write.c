@@ -8,7 +8,7 @@
 #include "ftk/clock.h"
 #include "kiln_frontend.h"
 
-enum { BACKOFF_US_MIN = 500, BACKOFF_DOUBLINGS = 7, IDLE_MAX = 16 };
+enum { BACKOFF_US_MIN = 500, BACKOFF_DOUBLINGS = 7, STARVED_ATTEMPTS_MIN = 3, IDLE_MAX = 16 };
 
 /* ---- one statement ---- */
 
@@ -218,11 +218,23 @@ client_sql_failure_check(struct client_workspace *workspace, ftk_status status)
     return status;
 }
 
-/* The first repetition is immediate, because it may only lack the reads that were omitted. */
 static ftk_status
-back_off(struct client_workspace *workspace, uint32_t attempts)
+starved(void)
+{
+    return FTK_FAIL(FTK_TIMEOUT, "the statement did not commit in time, because other "
+                                 "transactions kept changing what it had read");
+}
+
+/*
+ * The first repetition is immediate, because it may only lack the reads that were omitted.
+ * The attempts end while there is still time for two, because a commit that meets the deadline is
+ * in doubt.
+ */
+static ftk_status
+back_off(struct client_workspace *workspace, uint32_t attempts, uint64_t spent_ms)
 {
     kiln_client *client = workspace->reading.call->client;
+    const uint64_t needed_ms = attempts >= STARVED_ATTEMPTS_MIN ? 2 * spent_ms / (attempts + 1) : 0;
     uint64_t us = (uint64_t)BACKOFF_US_MIN
                   << (attempts < BACKOFF_DOUBLINGS ? attempts : BACKOFF_DOUBLINGS);
     ftk_status rc;
@@ -231,16 +243,18 @@ back_off(struct client_workspace *workspace, uint32_t attempts)
     us = attempts > 0 ? ftk_random_below(&client->random, us) : 0;
     ftk_mutex_unlock(&client->mutex);
     ftk_clock_sleep_ns(us * 1000);
-    if ((rc = client_call_check(workspace->reading.call)) != FTK_TIMEOUT)
-        return rc;
-    return FTK_FAIL(FTK_TIMEOUT, "the statement did not commit in time, because other "
-                                 "transactions kept changing what it had read");
+    rc = client_call_check(workspace->reading.call);
+    if (rc == FTK_TIMEOUT || client__now_ms() + needed_ms > workspace->reading.call->deadline_ms)
+        return starved();
+    return rc;
 }
 
 ftk_status
 client_sql_attempts(struct client_workspace *workspace, bool commits,
                     ftk_status (*run)(void *context), void *context)
 {
+    const uint64_t start_ms = client__now_ms();
+    uint64_t spent_ms = 0; /* on attempts that have had a conflict */
     ftk_status rc;
 
     for (uint32_t attempts = 0;; attempts++) {
@@ -257,8 +271,12 @@ client_sql_attempts(struct client_workspace *workspace, bool commits,
         if (rc != FTK_CONFLICT)
             break;
         client_workspace_end(workspace);
-        FTK_TRY(back_off(workspace, attempts));
+        spent_ms = client__now_ms() - start_ms;
+        FTK_TRY(back_off(workspace, attempts, spent_ms));
     }
+    /* If conflicts have used most of the time, they are the cause, and not the last request. */
+    if (rc == FTK_TIMEOUT && 2 * spent_ms > client__now_ms() - start_ms)
+        rc = starved();
 out:
     return rc;
 }
