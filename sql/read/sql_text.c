@@ -127,8 +127,9 @@ sql_text_constraint(const struct sql_table *table, sqlite3_index_info *info, int
     switch (constraint->op) {
     case SQLITE_INDEX_CONSTRAINT_MATCH: found = KILN_FOLD; break;
     case SQLITE_INDEX_CONSTRAINT_LIKE:
-    case SQLITE_INDEX_CONSTRAINT_GLOB:
-        found = column_is_indexed(column, KILN_TRIGRAMS) ? KILN_FOLD : 0;
+    case SQLITE_INDEX_CONSTRAINT_GLOB: /* partitions then send fewer rows, so fewer can conflict */
+        if (table->sql->remote != NULL || column_is_indexed(column, KILN_TRIGRAMS))
+            found = KILN_FOLD;
         break;
     case SQLITE_INDEX_CONSTRAINT_EQ:
     case SQLITE_INDEX_CONSTRAINT_IS:

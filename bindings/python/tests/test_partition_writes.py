@@ -2,10 +2,12 @@
 """Hot rows, generated keys and large transactions on a partitioned database."""
 import contextlib
 import os
+import random
 import socket
 import sqlite3
 import subprocess
 import tempfile
+import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import kiln
@@ -156,6 +158,62 @@ class PartitionWrites(Case):
                 self.assertFalse(db.in_transaction)
                 self.assertEqual(self.rows("SELECT n FROM items"), [(stock - 1 - commits,)])
                 self.assertEqual(self.rows("SELECT id FROM orders"), [(order,)] * commits)
+
+    def test_a_pattern_does_not_conflict_with_rows_that_lack_its_text(self):
+        db = self.create("CREATE TABLE t(id INTEGER PRIMARY KEY, name TEXT)")
+        for number, where in enumerate(["LIKE 'TRIAL%'", "LIKE '%ria_ 1'", "GLOB '*rial*'"], 2):
+            self.client.sql("REPLACE INTO t VALUES (1, 'trial 1')")
+            # A replay would give another number, so the commit must have no conflict.
+            db.execute("BEGIN")
+            db.execute("SELECT random()")
+            self.assertEqual(db.execute(f"DELETE FROM t WHERE name {where}").rowcount, 1)
+            self.client.sql("INSERT INTO t VALUES (?, 'order')", [number])
+            db.commit()
+        db.execute("DELETE FROM t WHERE name LIKE 'trial%'")
+        self.client.sql("INSERT INTO t VALUES (9, 'Trial 9')")
+        self.assertRaises(kiln.dbapi.RetryError, db.commit)
+
+    def test_patterns_in_a_transaction_select_what_sqlite_does(self):
+        schema = "CREATE TABLE t(id INTEGER PRIMARY KEY, name TEXT)"
+        db, model = self.create(schema), sqlite3.connect(":memory:")
+        self.addCleanup(model.close)
+        model.execute(schema)
+        letters = [*"aAbe1 ßéÉİıΣςﬁ한ᄒ😀", "\u0301", "\u0345", "\u0323", "\u1161", "\u11ab", "\u00ad"]
+        choose = random.Random(1)
+        names = ["".join(choose.choices(letters, k=6)) for _ in range(300)]
+        for each in db, model:
+            each.executemany("INSERT INTO t VALUES (?, ?)", enumerate([*names, None, "", 1111]))
+            each.commit()
+        for name in [*names, "1111"]:
+            part = name[choose.randrange(3):][:choose.randint(1, 4)]
+            for operator, pattern in ("LIKE", f"%{part.replace('a', 'A')}%"), ("GLOB", f"*{part}*"):
+                text = f"SELECT id FROM t WHERE name {operator} ? ORDER BY id"
+                db.execute("BEGIN")
+                self.assertEqual(db.execute(text, [pattern]).fetchall(),
+                                 model.execute(text, [pattern]).fetchall(), ascii(pattern))
+                db.rollback()
+
+    def test_a_statement_that_always_conflicts_names_that_cause(self):
+        other = self.create(SHOP)
+        self.stock(1)
+        self.client.sql(COUNTING.format(300) + " INSERT INTO orders(who) SELECT i FROM c")
+        done = threading.Event()
+
+        def disturb():
+            while not done.is_set():
+                with other:
+                    other.execute("UPDATE items SET n = n + 1")
+
+        slow = f"({COUNTING.format(100000)} SELECT max(i) + n FROM c)"
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit(disturb)
+            try:
+                with self.assertRaisesRegex(kiln.Error, "kept changing what it had read"):
+                    for _ in range(100):  # an attempt can be lucky
+                        self.client.options(timeout=3).sql(
+                            f"UPDATE orders SET seen = (SELECT {slow} FROM items)")
+            finally:
+                done.set()
 
     def test_a_deleted_parent_is_a_conflict(self):
         db = self.create("CREATE TABLE p(id INTEGER PRIMARY KEY);"
