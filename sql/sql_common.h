@@ -131,6 +131,18 @@ enum {
 /* Those of the hazards `sought` that the text may have. */
 uint32_t sql_text_hazards(const char *text, uint32_t sought);
 
+/* ---- sql_random.c ---------------------------------------------------------------------------- */
+
+/* Does the token begin a call that gives another value each time?  sql_django.c has some. */
+bool sql_token_calls_random(struct sql_token token);
+bool sql_text_calls_random(const char *text);
+/* Does a condition compare this column, or with NULL any column, with a random operand?  With
+ * `is_list`, only a condition counts that SQLite may present as an IN. */
+bool sql_text_draws_for(const char *text, const char *column, bool is_list);
+#define SQL_DRAW_REFUSAL                                                                           \
+    "cannot search the index on column %.64s with a random value; draw the value once, with a "    \
+    "parameter or a (SELECT ...) that uses no outer column"
+
 /* ---- sql_parameters.c ------------------------------------------------------------------------ */
 
 enum { SQL_PARAMETERS_MAX = 65536 };

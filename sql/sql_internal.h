@@ -68,6 +68,7 @@ struct sql_column {
     int null_action; /* its ON CONFLICT; 0: none */
     bool unique;     /* it is the only part of a unique index */
     bool in_unique;  /* it is any part of one */
+    bool in_index;   /* it is a part of any index */
 };
 
 /* One version of a container as a table.  A change that concerns it replaces it. */
@@ -191,6 +192,7 @@ struct kiln_sql {
     bool has_native_names;      /* a temporary or attached object may hide a table */
     bool has_attached;          /* a database has been attached */
     bool has_row_in_views;      /* a view has had a row value before IN */
+    bool has_random_views;      /* a view has called a random function */
     uint32_t view_hazards;      /* those that any view has had */
     uint64_t join_keys;         /* grows with each equality that a plan may use for a join */
     uint64_t converting_plans;  /* grows with each plan that reads a column that converts */

@@ -244,7 +244,4 @@ struct sql_placement {
 kiln_status sql_table_placement(kiln_sql *sql, kiln_container container,
                                 struct sql_placement *placement_out);
 
-/* Does the token begin a call that gives another value each time?  sql_django.c has some. */
-bool sql_token_calls_random(struct sql_token token);
-
 #endif

@@ -155,6 +155,8 @@ uint32_t sql_condition_terms(uint8_t op, kiln_path path, uint32_t parameter, kil
 
 /* The hazards under which a condition on a column of this type must be left to SQLite. */
 uint32_t sql_condition_hazards(kiln_type type, const struct sql_condition *condition);
+/* sql_text_draws_for for a statement with its views. */
+bool sql_statement_draws_for(kiln_sql *sql, const char *text, const char *column, bool is_list);
 /* sql_text_hazards for a statement with its views.  With NULL, for all that are running. */
 uint32_t sql_statement_hazards(kiln_sql *sql, const char *text, uint32_t sought);
 

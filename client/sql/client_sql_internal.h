@@ -112,6 +112,7 @@ struct client_sql {
     struct ftk_buffer views;  /* their CREATE statements, each with a zero byte */
     struct ftk_buffer texts;  /* likewise `text`, and the views that it may use */
     bool has_collate, has_or, has_in_query, has_row_in; /* in those texts */
+    bool has_random;                                    /* likewise */
     bool needs_catalog; /* they name an index or a schema, which this connection lacks */
     uint32_t hazards;   /* of sql_text_hazards */
     uint32_t cursor_count;
@@ -266,6 +267,8 @@ bool client_sql_mentions(const struct client_sql *sql, const char *name);
 /* Is xBestIndex told all about this constraint?  `has_texts`: its column can hold one. */
 bool client_sql_constraint_is_plain(const struct client_sql *sql, sqlite3_index_info *info,
                                     int number, bool has_texts);
+/* sql_text_draws_for for the statement and its views. */
+bool client_sql_draws_for(const struct client_sql *sql, const char *column, bool is_list);
 /* Do the calls in this part of sql->split give the same values in a partition as here?  It adds to
  * has_dates and has_now. */
 bool client_sql_calls_can_move(struct client_sql *sql, const struct ftk_buffer *part);

@@ -124,6 +124,7 @@ client_sql_texts_examine(struct client_sql *sql)
     for (const char *text = NULL; (text = text_next(&sql->texts, text)) != NULL;) {
         facts_note(sql, text);
         sql->hazards |= sql_text_hazards(text, SQL_HAZARD_COLLATION | SQL_HAZARD_OUTER_JOIN);
+        sql->has_random |= sql_text_calls_random(text);
         sql->has_row_in |= sql->has_in_query && has_row_in(text);
     }
     return ftk_buffer_status(&sql->texts);
@@ -178,6 +179,16 @@ client_sql_constraint_is_plain(const struct client_sql *sql, sqlite3_index_info 
     case SQLITE_INDEX_CONSTRAINT_ISNULL: return true;
     default: return (sql->hazards & SQL_HAZARD_OUTER_JOIN) == 0;
     }
+}
+
+bool
+client_sql_draws_for(const struct client_sql *sql, const char *column, bool is_list)
+{
+    const char *text = sql->has_random ? text_next(&sql->texts, NULL) : NULL;
+
+    while (text != NULL && !sql_text_draws_for(text, column, is_list))
+        text = text_next(&sql->texts, text);
+    return text != NULL;
 }
 
 /* ---- calls ---- */

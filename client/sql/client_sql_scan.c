@@ -4,7 +4,8 @@
  *
  * A *scan* is one use of a table in SQLite's plan, and a *run* is one xFilter of it.  A run sends a
  * SELECT to the partitions and merges their rows by record id.  SQLite checks every condition
- * again, so a run may omit any of them.
+ * again, so a run may omit any of them.  The exception is an *exact* one, whose operand may be
+ * random (sql_random.c).
  *
  * An inner loop would cost a round trip for each run.  So once its runs have cost as much as
  * reading the table, the scan copies the table into a temporary database, and indexes it there.
@@ -33,6 +34,7 @@ struct condition {
     int op;          /* SQLITE_INDEX_CONSTRAINT_* */
     bool list;       /* IN */
     bool literal;    /* its operand is a literal, and so has no affinity */
+    bool exact;      /* SQLite does not check it again */
     char *collation; /* NULL: the column's own */
 };
 
@@ -382,6 +384,34 @@ each_arguments_take(struct scan *scan, sqlite3_index_info *info)
                                         "kiln_each('films', 'cast.name')"));
 }
 
+/* Take a condition of a statement that calls a random function, by the rules of sql_random.c. */
+static ftk_status
+random_condition_add(struct scan *scan, sqlite3_index_info *info, int number)
+{
+    const struct remote_table *table = scan->table;
+    const int op = info->aConstraint[number].op;
+    const int column = info->aConstraint[number].iColumn;
+    const char *name = column < 0 ? table->rowid : table->columns[column].name;
+    const uint32_t type = type_of(scan, column < 0 ? ROWID : column);
+    const bool is_key = column < 0 || column == table->id_column;
+    const bool knows_indexes = table->sql->reading->call->map->partitioned;
+    const bool is_list = sqlite3_vtab_in(info, number, -1);
+    const bool is_exact = (type == KILN_INT || type == KILN_DOUBLE) && !is_search(op) && !is_list &&
+                          (is_key || knows_indexes);
+    sqlite3_value *value;
+
+    if (!has_operand(op) || sqlite3_vtab_rhs_value(info, number, &value) == SQLITE_OK)
+        return condition_add(scan, info, number);
+    if (client_sql_draws_for(table->sql, name, is_list)) {
+        if (!is_key && knows_indexes && !client_sql_has_index(table, (uint32_t)column))
+            return FTK_OK;
+        if (!is_exact)
+            return FTK_FAIL(FTK_UNSUPPORTED, SQL_DRAW_REFUSAL, name);
+    }
+    info->aConstraintUsage[number].omit = scan->conditions[scan->count].exact = is_exact;
+    return condition_add(scan, info, number);
+}
+
 static ftk_status
 conditions_choose(struct scan *scan, sqlite3_index_info *info)
 {
@@ -394,7 +424,8 @@ conditions_choose(struct scan *scan, sqlite3_index_info *info)
         if (offered->usable && operator_text(offered->op) != NULL && type != KILN_GROUP &&
             (scan->table->kind != REMOTE_EACH || offered->iColumn < EACH_ARGUMENTS) &&
             client_sql_constraint_is_plain(scan->table->sql, info, i, has_texts(type)))
-            rc = condition_add(scan, info, i);
+            rc = scan->table->sql->has_random ? random_condition_add(scan, info, i)
+                                              : condition_add(scan, info, i);
     }
     return rc;
 }
@@ -512,8 +543,12 @@ operand_add(struct cursor *cursor, uint32_t n, sqlite3_value *value)
                         "from a column; use CAST(... AS TEXT)",
                         cursor->scan->table->name,
                         cursor->scan->table->columns[condition->column].name);
-    if (fits && datum.type == KILN_TEXT && type != KILN_DATETIME)
+    if (condition->exact && !fits && datum.type != KILN_DATUM_NULL) {
+        datum = (kiln_datum){KILN_TEXT, 1, .data = "x"}; /* each text and blob exceeds a number */
+        fits = true;
+    } else if (fits && datum.type == KILN_TEXT && type != KILN_DATETIME) {
         fits = !may_miss_numbers(cursor, condition, value, &datum);
+    }
     if ((!fits && datum.type != KILN_DATUM_NULL) ||
         (is_search(condition->op) && type != KILN_TEXT) ||
         ++cursor->at[n].count > LIST_VALUES_MAX ||
@@ -545,6 +580,7 @@ operands_read(struct cursor *cursor, sqlite3_value **argv)
         if (code != SQLITE_OK && code != SQLITE_DONE)
             FTK_TRY(FTK_FAIL(FTK_NOMEM, "out of memory for the values of IN"));
         cursor->at[n].size = cursor->operands.size - cursor->at[n].offset;
+        FTK_ASSERT(!condition->exact || (cursor->usable >> n & 1) != 0);
     }
     if (scan->table->kind == REMOTE_EACH && (cursor->usable & 3) != 3)
         rc = FTK_FAIL(FTK_INVALID, "the arguments of kiln_each must be texts");

@@ -695,6 +695,8 @@ client_sql_split(struct client_sql *sql, bool fully)
     if (sql->tables == NULL || sql->tables->next != NULL || sql->tables->kind != REMOTE_RECORDS ||
         sql->tables->hides_id)
         return FTK_OK;
+    if (client_sql_draws_for(sql, NULL, false)) /* each partition would seek another value */
+        return FTK_OK;
     FTK_TRY(tokens_read(&select, &tokens));
     if (!clauses_find(&select) || !source_write(&select) ||
         !client_sql_calls_can_move(sql, &sql->split.source))

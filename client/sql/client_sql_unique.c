@@ -90,3 +90,22 @@ out:
     ftk_buffer_release(&values);
     return rc;
 }
+
+bool
+client_sql_has_index(const struct remote_table *table, uint32_t column)
+{
+    const struct partition_schema *schema = &table->sql->schema;
+    const struct partition_container *container;
+
+    if (table->described == NULL || table->kind != REMOTE_RECORDS)
+        return false;
+    container = partition_container_find(schema, client_reply_span(&table->described->elements[0]));
+    for (uint32_t i = 0; container != NULL && i < schema->index_count; i++) {
+        const struct partition_index *index = &schema->indexes[i];
+
+        for (uint32_t p = 0; index->container == container->id && p < index->part_count; p++)
+            if (index->parts[p].field == field_of(table, column))
+                return true;
+    }
+    return false;
+}

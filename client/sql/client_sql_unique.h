@@ -17,5 +17,7 @@ struct client_sql_equality {
 ftk_status client_sql_unique_route(const struct remote_table *table,
                                    const struct client_sql_equality *equalities, uint32_t count,
                                    struct client_partitions *set, bool *routed_out);
+/* Is the column a part of any index?  Only a partitioned database tells. */
+bool client_sql_has_index(const struct remote_table *table, uint32_t column);
 
 #endif

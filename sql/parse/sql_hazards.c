@@ -197,3 +197,13 @@ sql_statement_hazards(kiln_sql *sql, const char *text, uint32_t sought)
     return sql_text_hazards(text, sought) |
            (of_views != 0 && sql_names_view(sql, text) ? of_views : 0);
 }
+
+bool
+sql_statement_draws_for(kiln_sql *sql, const char *text, const char *column, bool is_list)
+{
+    for (uint32_t i = 0; i < sql->object_count && sql->has_random_views; i++)
+        if (sql->objects[i]->type == SQL_VIEW &&
+            sql_text_draws_for(sql->objects[i]->text, column, is_list) && sql_names_view(sql, text))
+            return true;
+    return sql_text_draws_for(text, column, is_list);
+}

@@ -450,6 +450,43 @@ pattern_note(struct offer *offer, const struct sql_condition *condition, sqlite3
     return true;
 }
 
+static const char *
+name_of(const struct sql_table *table, int column)
+{
+    return column == SQL_ROWID ? "rowid" : table->columns[column].name;
+}
+
+/* Does the condition have a random operand?  sql_random.c has the rules for those. */
+static bool
+is_drawn(const struct offer *offer, const struct sql_condition *condition)
+{
+    const struct sql_table *table = offer->table;
+    const char *text = sql_text_compiled(table->sql);
+
+    return text != NULL && !condition->literal && relation_has_value(condition->relation) &&
+           sql_statement_draws_for(table->sql, text, name_of(table, condition->column),
+                                   condition->relation == SQL_IN);
+}
+
+static bool
+has_index(const struct sql_table *table, int column)
+{
+    return column == SQL_ROWID || column == table->key_column || table->columns[column].alias ||
+           table->columns[column].in_index;
+}
+
+static kiln_status
+draws_check(const struct offer *offer)
+{
+    for (uint32_t i = 0; i < offer->choice.condition_count; i++) {
+        const struct sql_condition *condition = &offer->choice.conditions[i];
+        if (!condition->exact && is_drawn(offer, condition))
+            return sql_fail(offer->table->sql, KILN_UNSUPPORTED, SQL_DRAW_REFUSAL,
+                            name_of(offer->table, condition->column));
+    }
+    return KILN_OK;
+}
+
 static void
 conditions_choose(struct offer *offer)
 {
@@ -470,7 +507,8 @@ conditions_choose(struct offer *offer)
             sqlite3_vtab_rhs_value(info, i, literal) != SQLITE_OK)
             *literal = NULL;
         condition->literal = *literal != NULL;
-        if (!constraint_fits(offer, i, condition)) {
+        if (!constraint_fits(offer, i, condition) ||
+            (!has_index(offer->table, condition->column) && is_drawn(offer, condition))) {
             if (constraint->usable && !pattern_note(offer, condition, *literal))
                 offer->share *= constraint_share(constraint->op);
             continue;
@@ -783,6 +821,7 @@ best_index(sqlite3_vtab *vtab, sqlite3_index_info *info, uint64_t used)
         (conversions & (1 << SQL_CONVERTS_BOOLEANS | 1 << SQL_CONVERTS_JSON)) != 0)
         offer.choice.flags |= SQL_PLAN_CONVERTS;
     conditions_choose(&offer);
+    SQL_TRY(draws_check(&offer));
     for (uint32_t i = 0; i < offer.choice.condition_count; i++)
         table->sql->join_keys += sql_condition_is_key(&offer.choice.conditions[i]);
     limit_choose(&offer);

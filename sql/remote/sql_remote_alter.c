@@ -62,26 +62,6 @@ out:
 
 /* ---- adding ---------------------------------------------------------------------------------- */
 
-bool
-sql_token_calls_random(struct sql_token token)
-{
-    static const char *const names[] = {"random", "randomblob", "rand", "uuidv4", "uuidv7", NULL};
-
-    for (const char *const *name = names; *name != NULL; name++)
-        if (sql_token_names(token, *name))
-            return sql_token_is(sql_token_after(token), "(");
-    return false;
-}
-
-static bool
-is_random(const char *text)
-{
-    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
-        if (sql_token_calls_random(at))
-            return true;
-    return false;
-}
-
 static bool
 names_another_column(const struct sql_table *table, const struct sql_check *check, int added)
 {
@@ -102,7 +82,7 @@ obstacle_find(const struct sql_table *before, const struct sql_table *table, int
 
     if (column->default_text != NULL && !is_local(table, column->path[0]))
         return "adding a default to a table that SQL has not defined";
-    if (column->default_text != NULL && is_random(column->default_text))
+    if (column->default_text != NULL && sql_text_calls_random(column->default_text))
         return "adding a column with a random default";
     while (sql_check_next(table->declaration, &check)) {
         if (!sql_check_names(&check, column->name))

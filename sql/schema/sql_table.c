@@ -378,17 +378,20 @@ out:
 }
 
 static void
-transform_note(struct sql_table *table, const kiln_index_part *part)
+part_note(struct sql_table *table, const kiln_index_part *part)
 {
     uint32_t transform = part->flags & KILN_TRANSFORM_MASK;
 
-    for (uint32_t i = 0; i < table->column_count && transform != 0; i++) {
+    for (uint32_t i = 0; i < table->column_count; i++) {
         struct sql_column *column = &table->columns[i];
         size_t at = 0;
 
         if (column->path_count != part->path_count + 1 ||
             column->path[part->path_count] != part->field ||
             memcmp(column->path, part->path, part->path_count * sizeof(*part->path)) != 0)
+            continue;
+        column->in_index = true;
+        if (transform == 0)
             continue;
         while (at + 1 < SQL_TRANSFORMS_MAX && column->indexed[at] != 0 &&
                column->indexed[at] != transform)
@@ -407,7 +410,7 @@ index_note(void *context, const kiln_index_info *index)
         index->state != KILN_INDEX_READY)
         return 0;
     for (uint32_t p = 0; p < index->part_count; p++)
-        transform_note(table, &index->parts[p]);
+        part_note(table, &index->parts[p]);
     if ((index->flags & KILN_UNIQUE) == 0)
         return 0;
     table->has_unique = true;

@@ -404,10 +404,11 @@ leaks(const struct sql_operands *list, uint32_t at)
 static void
 enclose(struct sql_operands *list, struct range range)
 {
-    static const char *const words[] = {"count", "OVER", "random", "randomblob", NULL};
+    static const char *const words[] = {"count", "OVER", NULL};
 
     for (uint32_t at = range.first; at <= range.last; at++) {
-        list->is_refused |= is_among(list, at, words) && sign_of(list, at + 1) == '(';
+        list->is_refused |= (is_among(list, at, words) && sign_of(list, at + 1) == '(') ||
+                            sql_token_calls_random(list->items[at].token);
         at = is_query(list, at) ? list->items[at].partner : at;
     }
     if (list->items[range.first].enclosed_to == range.last)

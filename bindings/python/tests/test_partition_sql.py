@@ -232,6 +232,56 @@ class PartitionSql(Case):
                 rows = db.execute(f"SELECT n FROM t ORDER BY n LIMIT 1 + 49 * ({is_many})")
                 self.assertIn([n for n, in rows], ([0], list(range(50))), is_many)
 
+    def test_a_random_operand_is_drawn_as_often_as_in_sqlite(self):
+        draw = "1 + abs(random() % 20)"
+        with kiln.connect("directory") as directory:
+            directory.create()
+            for client in self.client, directory:
+                client.sql("CREATE TABLE t(id INTEGER PRIMARY KEY, u INTEGER UNIQUE, k INTEGER, "
+                           "sku TEXT UNIQUE, n INTEGER, word TEXT); CREATE INDEX by_k ON t(k);"
+                           f"CREATE VIEW one AS SELECT * FROM t WHERE k = {draw}")
+                client.sql("INSERT INTO t VALUES " + ", ".join(
+                    f"({n}, {n}, {n}, 's{n}', 0, '0')" for n in range(1, 21)))
+
+                def counts(text):
+                    return {len(list(client.sql(text))) for _ in range(12)}
+
+                for text in [f"SELECT * FROM t WHERE {where}" for where in (
+                        f"id = {draw}", f"{draw} = t.id", f"rowid = {draw}", f"u = {draw}",
+                        f"k = {draw} AND n = 0", "id = CASE WHEN random() > 0 THEN 1 ELSE 2 END",
+                        f"sku = (SELECT 's' || ({draw}))",
+                        '"t"."sku" IN (SELECT U0."sku" FROM "t" U0 ORDER BY random() LIMIT 1)',
+                        f"sku = 's' || 1 AND {draw} > 0", "sku = upper('s') OR id = 1 "
+                        "ORDER BY sku = random()", f"id IN (SELECT id FROM t WHERE id = {draw})")
+                ] + ["SELECT * FROM one", f"UPDATE t SET n = 0 WHERE id = {draw} RETURNING id",
+                     f"SELECT * FROM (SELECT {draw} AS r FROM t WHERE id = 1) JOIN t ON id = r",
+                     "SELECT * FROM t a CROSS JOIN t b ON b.id = (SELECT id FROM t WHERE n = a.n "
+                     "ORDER BY random() LIMIT 1) WHERE a.id = 1"]:
+                    self.assertEqual(counts(text), {1}, text)
+                for where in "n = random() & 1", "word = '' || (random() & 1)":
+                    self.assertTrue(counts(f"SELECT * FROM t WHERE {where}") - {0, 20}, where)
+                    self.assertGreater(max(counts(f"SELECT * FROM t WHERE {where}")), 7, where)
+                self.assertEqual(counts("SELECT * FROM t WHERE k < 'a' || random()"), {20})
+                for where in (f"sku = 's' || ({draw})", f"id IN ({draw}, {draw})",
+                              "sku BETWEEN 's' AND 's' || random()"):
+                    for verb in "SELECT *", "DELETE":
+                        with self.assertRaisesRegex(kiln.Error, "with a random value.*SELECT"):
+                            list(client.sql(f"{verb} FROM t WHERE {where}"))
+        db = self.connect()
+        for _ in range(12):
+            self.assertEqual(len(db.execute("SELECT * FROM t WHERE id = 1 + "
+                                            "CAST(rand() * 20 AS INTEGER)").fetchall()), 1)
+
+    def test_a_trigger_does_not_draw_once_for_all_rows(self):
+        db = self.connect()
+        db.executescript("CREATE TABLE t(a TEXT COLLATE NOCASE); CREATE TABLE log(n INTEGER)")
+        for call in "random", "rand", "uuidv4", "uuidv7", '"random"':
+            with self.assertRaisesRegex(sqlite3.Error, "add COLLATE after it"):
+                db.executescript("DROP TRIGGER IF EXISTS drawn; CREATE TRIGGER drawn AFTER INSERT "
+                                 f"ON t BEGIN UPDATE log SET n = abs(new.a = {call}()); END")
+                db.execute("INSERT INTO t VALUES ('a')")
+            db.rollback()
+
     def test_forked_workers_get_different_random_values(self):
         def draw(target, text):
             if target == "extension":
