@@ -57,31 +57,45 @@ out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
-/* A wrong clock can remove a stage early.  Its transaction then fails with CONFLICT. */
-static ftk_status
-abandoned_remove(struct batch_step *step, kiln_coll coll)
-{
+struct survey {
+    bool has_stage;
+    size_t count; /* of the abandoned ones */
     uint8_t names[SWEPT_MAX][BATCH_STAGE_NAME_BYTES];
+};
+
+static ftk_status
+stages_survey(kiln_txn *txn, kiln_coll coll, uint64_t wall_us, struct survey *survey)
+{
     kiln_cursor *cursor = NULL;
     kiln_slice key, value;
-    size_t count = 0;
     ftk_status rc;
 
-    FTK_TRY(kiln_cursor_open(step->txn, coll, 0, &cursor));
+    FTK_TRY(kiln_cursor_open(txn, coll, 0, &cursor));
     FTK_TRY(kiln_cursor_prefix(cursor, TIME_PREFIX, PREFIX_BYTES));
-    for (rc = kiln_cursor_first(cursor); rc == FTK_OK && count < SWEPT_MAX;
+    for (rc = kiln_cursor_first(cursor); rc == FTK_OK && survey->count < SWEPT_MAX;
          rc = kiln_cursor_next(cursor)) {
         FTK_TRY(kiln_cursor_item(cursor, &key, &value));
         if (key.size != HEAD_BYTES || value.size != sizeof(uint64_t))
             FTK_TRY(FTK_FAIL(FTK_CORRUPT, "the collection " BATCH_RULES " has an invalid stage"));
-        if (ftk_get_le64(value.data) + ABANDONED_US < step->batch->wall_us)
-            memcpy(names[count++], (const uint8_t *)key.data + PREFIX_BYTES, sizeof(names[0]));
+        survey->has_stage = true;
+        if (ftk_get_le64(value.data) + ABANDONED_US < wall_us)
+            memcpy(survey->names[survey->count++], (const uint8_t *)key.data + PREFIX_BYTES,
+                   BATCH_STAGE_NAME_BYTES);
     }
-    rc = rc == FTK_NOTFOUND ? FTK_OK : rc;
-    while (rc == FTK_OK && count > 0)
-        rc = stage_remove(step->txn, coll, names[--count]);
 out:
     kiln_cursor_close(cursor);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* A wrong clock can remove a stage early.  Its transaction then fails with CONFLICT. */
+static ftk_status
+abandoned_remove(struct batch_step *step, kiln_coll coll)
+{
+    struct survey survey = {0};
+    ftk_status rc = stages_survey(step->txn, coll, step->batch->wall_us, &survey);
+
+    while (rc == FTK_OK && survey.count > 0)
+        rc = stage_remove(step->txn, coll, survey.names[--survey.count]);
     return rc;
 }
 
@@ -121,6 +135,39 @@ batch__unstage_run(struct batch_step *step)
     rc = stage_remove(step->txn, coll, step->arguments[0].bytes);
 out:
     return batch__ok_reply(step, rc);
+}
+
+bool
+batch_uploads(const struct batch *batch)
+{
+    return !batch->is_sql && batch->count > 0 && batch__is_word(batch->arguments[0], "stage");
+}
+
+bool
+batch_stages_sweep(const struct batch *place, kiln_db *db)
+{
+    struct survey survey = {0};
+    const struct ftk_span words[] = {{(const uint8_t *)"UNSTAGE", strlen("UNSTAGE")},
+                                     {survey.names[0], BATCH_STAGE_NAME_BYTES}};
+    struct batch batch = *place;
+    struct ftk_buffer reply = {0};
+    kiln_txn *txn = NULL;
+    kiln_coll coll;
+    ftk_status rc;
+
+    FTK_ASSERT(place->partition_count > 0);
+    FTK_TRY(kiln_txn_begin(db, KILN_READ, &txn));
+    FTK_TRY(kiln_coll_open(txn, BATCH_RULES, 0, &coll));
+    rc = stages_survey(txn, coll, place->wall_us, &survey);
+out:
+    kiln_txn_abort(txn);
+    batch.arguments = words;
+    batch.count = sizeof(words) / sizeof(words[0]);
+    batch.writes = true;
+    if (survey.count > 0)
+        batch_run(&batch, db, (struct resp_out){&reply, false});
+    ftk_buffer_release(&reply);
+    return survey.has_stage || (rc != FTK_OK && rc != FTK_NOTFOUND);
 }
 
 /* ---- running ---- */

@@ -18,4 +18,9 @@ ftk_status batch__unstage_run(struct batch_step *step);
 ftk_status batch__staged_writes_copy(struct batch_step *step, const struct ftk_span *arguments,
                                      struct ftk_buffer *row);
 
+bool batch_uploads(const struct batch *batch); /* Does it begin with STAGE? */
+/* Remove the stages that are abandoned at place->wall_us from the partition of `place`.  Returns
+ * true if it may still have a stage, so that the caller must call again later. */
+bool batch_stages_sweep(const struct batch *place, kiln_db *db);
+
 #endif

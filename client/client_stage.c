@@ -125,6 +125,10 @@ requests_send(struct staging *staging, uint32_t count)
     }
     if (rc == FTK_IN_DOUBT) /* the transaction itself has not begun */
         return FTK_FAIL(FTK_TIMEOUT, "the transaction could not be uploaded, and has no effect");
+    if (rc == FTK_NOSPACE) /* also if it only deletes, because the upload would use the reserve */
+        return FTK_FAIL(rc, "cannot upload a transaction of over 2 MiB in a partition, because the "
+                            "disks are nearly full; delete at most 1,000 rows in each "
+                            "transaction, or add disk space");
     return rc == FTK_OK ? rc : client_error_unnumber(rc, "operation ");
 }
 

@@ -20,7 +20,7 @@
 enum {
     OUTPUT_BYTES = 512 << 10, /* with so much output waiting, the command waits too */
     PIECE_BYTES = 64 << 10,
-    IDLE_SECONDS = 60, /* that a writer, unused input or a SQL result may wait for the client */
+    IDLE_SECONDS = 60, /* that a writer, unused input, or a SQL transaction or result may wait */
     PARKED_MS = 1000,  /* that a thread waits for another session */
     PARKED_MAX = KILND_PLACES,
     /* With so many transactions at a writer lock, commits wait for theirs.  The last ones keep the
@@ -59,7 +59,7 @@ client_await(struct server_shell *shell, uint64_t since_ns)
         return false;
     if (writes && shell->deposed)
         ftk_error_copy(&shell->failure, FTK_FAIL(FTK_NOT_LEADER, "the leader has changed"));
-    else if (!writes && !shell->input.held && !has_result)
+    else if (!writes && shell->sql.connection == NULL && !shell->input.held && !has_result)
         ftk_cond_wait(&shell->wake, &shell->mutex);
     else if (!ftk_cond_wait_until(&shell->wake, &shell->mutex,
                                   since_ns + IDLE_SECONDS * UINT64_C(1000000000)))

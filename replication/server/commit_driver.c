@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "batch/batch.h"
+#include "batch/batch_stage.h"
 #include "ftk/mem.h"
 #include "replication/server/server_partitions.h"
 
@@ -41,7 +41,7 @@ struct commit_task {
     uint32_t group;
     uint64_t term;
     bool needed;            /* the current scan has used it */
-    bool watches;           /* the partition may have parts */
+    bool watches;           /* the partition may have parts or stages */
     bool inherits;          /* no look has ended in this term */
     uint64_t look_ms;       /* of the next look */
     uint64_t newest[LOOKS]; /* the highest serial at each of the last looks, the oldest first */
@@ -53,9 +53,9 @@ struct commit_task {
     struct batch_journal *journal; /* of this term; may be NULL */
 
     bool busy; /* a job has the fields below */
-    bool looks;
+    bool looks, has_stage;
     kiln_db *db;
-    struct batch place;  /* it has only the partition */
+    struct batch place;  /* it has only the partition and the time */
     struct notes served; /* the job replaces them with its answers */
     struct ftk_buffer finishing, parts;
     ftk_status status;                /* of the look */
@@ -120,6 +120,7 @@ job_run(struct node_job *job)
     if (task->looks && (task->status = kiln_txn_begin(task->db, KILN_READ, &txn)) == FTK_OK)
         task->status = batch_pending_list(txn, &task->parts);
     kiln_txn_abort(txn);
+    task->has_stage = task->looks && batch_stages_sweep(&task->place, task->db);
     (void)kiln_close(task->db); /* it only releases the handle */
 }
 
@@ -177,6 +178,7 @@ job_done(struct node_job *job)
     driver->acted |= task->served.count > 0;
     if (task->looks)
         old_parts_ask(task, database);
+    task->watches |= task->has_stage;
     if (task->problem[0] != 0 && database != NULL)
         ftk_log(driver->options->log, FTK_LOG_WARNING,
                 "partition %s.%" PRIu32 " cannot finish a committed transaction, and retries: %s",
@@ -200,6 +202,7 @@ job_start(struct commit_task *task, bool looks)
     task->db = NULL;
     if (looks)
         task->look_ms = task->driver->now_ms + LOOK_MS;
+    task->place.wall_us = host->wall_us(host->context);
     task->place.journal = batch_journal_hold(task->journal);
     FTK_TRY(host->database(host->context, task->group, &task->db));
     FTK_TRY(host->submit(host->context, &task->job));
@@ -247,7 +250,7 @@ partition_advance(struct commit_driver *driver, const struct layout_database *da
         task->journal = batch_journal_new((uint64_t)task->group << 32 ^ status.term);
     }
     task->term = status.term;
-    if (task->busy || driver->jobs == JOBS_MAX || database->partition_count == 1)
+    if (task->busy || driver->jobs == JOBS_MAX)
         return;
     server__batch_place(&task->place, database, partition);
     looks = task->watches && driver->now_ms >= task->look_ms;

@@ -9,6 +9,7 @@
  * A leader also keeps the parts that clients have reported as committed, until a run of batches
  * takes them along, a reader arrives, or 20 ms have passed.  A change of leader loses those
  * reports, so the new leader asks about the parts that it finds after only 100 ms.
+ * Each look also removes abandoned stages, and the looks continue while the partition has a stage.
  * All calls are made on the node's loop.
  */
 #ifndef REPLICATION_COMMIT_DRIVER_H
@@ -32,7 +33,7 @@ struct commit_driver {
 
 /* Call it after the node's turn.  `self` is the node's id.  Returns when it is next due. */
 uint64_t commit_driver_turn(struct commit_driver *driver, uint32_t self, uint64_t now_ms);
-/* A batch that may have prepared a part has ended. */
+/* A batch that may have prepared a part, or uploaded a piece of a stage, has ended. */
 void commit_driver_watch(struct commit_driver *driver, uint32_t group);
 /* A client still works on the transaction that has these votes, and whose home is `group`. */
 void commit_driver_renew(struct commit_driver *driver, uint32_t group, struct ftk_span votes,

@@ -13,7 +13,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "batch/batch.h"
+#include "batch/batch_stage.h"
 #include "replication/server/server_snapshot.h"
 
 enum {
@@ -396,7 +396,7 @@ hosted_end(struct call *call)
                     server__is_refusal(ftk_buffer_span(&call->request.reply.bytes)) &&
                     command_rebuild(call, batch, &command);
 
-    if (batch->prepares)
+    if (batch->prepares || batch_uploads(batch))
         commit_driver_watch(&session->server->commits, call->request.group);
     call->repeatable = !batch->writes;
     server__task_end(call);

@@ -93,6 +93,23 @@ def additions_are_refused_and_deletes_work():
     soon(lambda: client.ask("KILN.TXN", "shop", *PUT) == ["OK"])
 
 
+def a_large_delete_on_partitions_says_how_to_proceed():
+    client.change("KILN.DB", "CREATE", "bulk", "PARTITIONS", 1, "COPIES", 1)
+    bulk, t = f"kiln://{node.address}/bulk", "t" * 60  # each deletion has the table's name
+    for text in (f"CREATE TABLE {t}(id INTEGER PRIMARY KEY, email TEXT UNIQUE)",
+                 f"{ENDLESS} INSERT INTO {t} SELECT i, i FROM n LIMIT 30000"):
+        assert kiln("sql", bulk, text)[0] == 0, text
+    leave_free(100)
+    soon(lambda: "OOM" in client.ask("KILN.TXN", "bulk", *PUT)[:4])
+    expect(kiln("sql", bulk, f"DELETE FROM {t}")[1], "delete at most 1,000 rows in each")
+    for where in "id <= 1000", f"id IN (SELECT id FROM {t} LIMIT 1000)":
+        status, output = kiln("sql", bulk, f"DELETE FROM {t} WHERE {where}")
+        assert status == 0, output
+    expect(kiln("sql", bulk, f"SELECT count(*) FROM {t}")[1], "28000")
+    client.change("KILN.DB", "DROP", "bulk")
+    unfill()
+
+
 def a_statement_stops_at_the_reserve():
     """The limit on a transaction's log, or on a slow machine the time limit, may come first."""
     insert = f"CREATE TABLE t(b BLOB); {ENDLESS} INSERT INTO t SELECT zeroblob(4000) FROM n"
@@ -170,6 +187,6 @@ expect(client.shell("WRITE", "shop", "sql", f"""
     CREATE TABLE wide(text TEXT);
     {ENDLESS} INSERT INTO wide SELECT i || hex(zeroblob(25000)) FROM n LIMIT 800"""), "[0, 0")
 run([temporary_files_leave_the_reserve, additions_are_refused_and_deletes_work,
-     a_statement_stops_at_the_reserve, a_running_statement_learns_of_a_full_disk,
-     a_background_build_waits_for_space])
+     a_large_delete_on_partitions_says_how_to_proceed, a_statement_stops_at_the_reserve,
+     a_running_statement_learns_of_a_full_disk, a_background_build_waits_for_space])
 node.stop()
