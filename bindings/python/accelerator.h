@@ -62,13 +62,15 @@
     X(_current) X(_note) X(_autocommit) X(_execute_remote) X(_execute_many_remote) \
     X(_control_remote) X(_run_script) X(row_factory) X(text_factory) X(cursor) X(execute) X(executemany) \
     X(executescript) X(commit) X(rollback) X(step) X(inverse) X(value) X(finalize) X(__getitem__) \
-    X(BEGIN) X(COMMIT) X(ROLLBACK) X(in_transaction) X(last_id) X(_is_lost)
+    X(BEGIN) X(COMMIT) X(ROLLBACK) X(in_transaction) X(last_id) X(_is_lost) \
+    X(_session) X(_detect_types) X(_direct) X(_direct_prepare) X(_waiting) X(_lock) X(_request) \
+    X(_conclude) X(_callbacks) X(error) X(plan) X(ended) X(close) X(acquire) X(release)
 
 /* What kiln.dbapi supplies from Python: see kiln/_dbapi_cursor.py. */
 #define IMPORTS(X) \
     X(ProgrammingError) X(OperationalError) X(PrepareProtocol) X(Mapping) X(Row) \
     X(SqliteRow) X(adapt) X(adapters) X(converters) X(describe) X(float_text) X(stand_in) \
-    X(getsignal) X(default_int_handler)
+    X(RemoteSession) X(prepare_cached) X(getsignal) X(default_int_handler)
 
 #define FUNCTION_MEMBER(name) __typeof__(name) *(name);
 #define NAME_INDEX(name) NAME_##name,

@@ -39,7 +39,7 @@ connection_check(const struct state *state, PyObject *connection, struct session
     if (is_usable(*session_inout))
         return true;
     struct session *session = session_get(connection), *old;
-    if (session != NULL && !is_usable(session)) {
+    if (session != NULL && !is_usable(session) && !remote_is_checked(state, connection)) {
         Py_DECREF(&session->base);
         session = succeeded(CALL_METHOD(state, connection, _current, NULL))
                       ? session_get(connection)

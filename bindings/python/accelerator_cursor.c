@@ -43,12 +43,10 @@ number_set(PyObject **member, long long number)
 
 /* ---- execute --------------------------------------------------------------------------------- */
 
-/* The method returns None for an empty text, or (rows, described, rowcount, lastrowid). */
 static bool
 execute_remote(struct cursor *cursor, PyObject *text, PyObject *given)
 {
-    PyObject *reply =
-        CALL_METHOD(cursor->state, cursor->connection, _execute_remote, text, given, NULL);
+    PyObject *reply = remote_execute(cursor->state, cursor->connection, text, given);
     PyObject *rows, *described;
     long long rowcount, last_id;
     bool ok = reply == Py_None;

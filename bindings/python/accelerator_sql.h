@@ -138,6 +138,10 @@ bool parameters_add_dbapi(struct parameters *parameters, const struct state *sta
 bool parameters_add_plain(struct parameters *parameters, struct session *session, PyObject *names,
                           PyObject *given);
 
+/* Append one set of converted values to a list, for a node.  Their size is that in a request. */
+bool values_append(const struct state *state, PyObject *names, PyObject *given, PyObject *list,
+                   size_t *size_out);
+
 /* Convert None, a number, a str or a buffer.  *owner_out is owned, and may be NULL.  For any other
  * type it returns false without an exception. */
 bool datum_of_object(PyObject *object, kiln_datum *datum_out, PyObject **owner_out);
@@ -286,6 +290,16 @@ bool write_prepare(struct session *session, const struct statement *statement);
 bool run_prepare(struct call *call, const struct statement *statement, bool begins);
 bool run_note(PyObject *connection, const struct session *session,
               const struct statement *statement);
+
+/* ---- accelerator_remote.c -------------------------------------------------------------------- */
+
+/* Whether the connection is to a kiln:// address, and is still as this thread has last checked it.
+ * It sets no exception. */
+bool remote_is_checked(const struct state *state, PyObject *connection);
+
+/* Returns None for an empty text, or (rows, described, rowcount, lastrowid). */
+PyObject *remote_execute(const struct state *state, PyObject *connection, PyObject *text,
+                         PyObject *given);
 
 /* ---- accelerator_rows.c ---------------------------------------------------------------------- */
 

@@ -330,33 +330,43 @@ row_of_data(const kiln_datum *values, uint32_t width, bool *has_bad_text_inout)
     return row;
 }
 
-/* Take the names of the parameters, one set of values, and a list.  Append the converted values to
- * the list, and return at least their size in a request.  After an error the list is as before. */
-static PyObject *
-accelerator_parameters(PyObject *module, PyObject *args)
+bool
+values_append(const struct state *state, PyObject *names, PyObject *given, PyObject *list,
+              size_t *size_out)
 {
     enum { VALUE_BYTES = 11 }; /* a type, and a number or a size */
     struct parameters parameters;
-    PyObject *names, *given, *list;
-    size_t size = 0;
 
-    if (!PyArg_ParseTuple(args, "O!OO!", &PyTuple_Type, &names, &given, &PyList_Type, &list))
-        return NULL;
+    *size_out = 0;
     parameters_init(&parameters);
-    bool ok = parameters_add_dbapi(&parameters, PyModule_GetState(module), names, given), unused;
+    bool ok = parameters_add_dbapi(&parameters, state, names, given), unused;
     Py_ssize_t count_before = Py_SIZE(list);
     for (size_t i = 0; ok && i < parameters.count; i++) {
         PyObject *owner = parameters.owners[i];
         PyObject *value =
             owner != NULL ? Py_NewRef(owner) : object_of_datum(&parameters.values[i], &unused);
         ok = value != NULL && PyList_Append(list, value) == 0;
-        size += VALUE_BYTES + parameters.values[i].size;
+        *size_out += VALUE_BYTES + parameters.values[i].size;
         Py_XDECREF(value);
     }
     if (!ok && Py_SIZE(list) > count_before)
         (void)PyList_SetSlice(list, count_before, Py_SIZE(list), NULL);
     parameters_clear(&parameters);
-    return ok ? PyLong_FromSize_t(size) : NULL;
+    return ok;
+}
+
+/* Take the names of the parameters, one set of values, and a list.  Append the converted values to
+ * the list, and return at least their size in a request.  After an error the list is as before. */
+static PyObject *
+accelerator_parameters(PyObject *module, PyObject *args)
+{
+    PyObject *names, *given, *list;
+    size_t size;
+
+    if (!PyArg_ParseTuple(args, "O!OO!", &PyTuple_Type, &names, &given, &PyList_Type, &list) ||
+        !values_append(PyModule_GetState(module), names, given, list, &size))
+        return NULL;
+    return PyLong_FromSize_t(size);
 }
 
 PyMethodDef value_functions[] = {

@@ -89,6 +89,12 @@ class Handle:
             else:
                 _cancellations[me] = outer
 
+    def direct(self) -> tuple[object, ...]:
+        """What accelerator_remote.c needs to do the work of call_canceled_by() on this thread."""
+        assert self.database is None
+        return (self, self.pointer, self._calls, _cancellations, threading.get_ident(),
+                None if interrupts.start() else _POLL)
+
     def close(self) -> None:
         self.ended = self.ended or f"the {self.what} is closed"
         self._settle()

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Self
 
 from ._accelerate import accelerated, accelerator
+from ._dbapi_remote import RemoteSession, prepare_cached
 from ._finalizer import finalized
 
 if TYPE_CHECKING:
@@ -136,5 +137,6 @@ accelerator.bind_dbapi({
     "adapters": sqlite3.adapters, "converters": sqlite3.converters, "Mapping": Mapping, "Row": Row,
     "SqliteRow": sqlite3.Row, "describe": describe, "float_text": _float_text,
     "stand_in": _stand_in, "default_int_handler": signal.default_int_handler,
+    "RemoteSession": RemoteSession, "prepare_cached": prepare_cached,
     # signal.getsignal is written in Python, so calling it would run the pending handlers.
     "getsignal": sys.modules["_signal"].getsignal})

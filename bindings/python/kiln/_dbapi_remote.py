@@ -68,6 +68,10 @@ def _check_format(text: str) -> None:
         raise failure(c.KILN_INVALID, 'near "%": syntax error')
 
 
+def _as_dbapi(error: Error) -> Exception:
+    return error if isinstance(error, sqlite3.Error) else translated(error)
+
+
 class RemoteStatement:
     """What the client must know of one statement.  The node keeps it compiled, by its text."""
 
@@ -77,13 +81,15 @@ class RemoteStatement:
         self.names = tuple(_parameter_names(source))
         self.is_dml = verb in _DML
         self.may_last = verb in ("ATTACH", "CREATE", "PRAGMA")  # see Connection._note
+        is_ordinary = not self.may_last and self.kind in (c.KILN_SQL_READS, c.KILN_SQL_WRITES)
+        self.plan = self.encoded, self.names, self.is_dml, is_ordinary  # for accelerator_remote.c
 
 
-_cached = functools.lru_cache(maxsize=512)(RemoteStatement)
+prepare_cached = functools.lru_cache(maxsize=512)(RemoteStatement)
 
 
 def prepare(sql: str) -> RemoteStatement:
-    return _cached(sql) if type(sql) is str and len(sql) < 8192 else RemoteStatement(sql)
+    return prepare_cached(sql) if type(sql) is str and len(sql) < 8192 else RemoteStatement(sql)
 
 
 class _Batch:
@@ -118,6 +124,7 @@ class RemoteSession:
         load_client()
         self._lock, self._interrupted = threading.RLock(), threading.Event()
         self._waiting: _Batch | None = None  # any other request must follow its sets
+        self._direct: tuple[object, ...] | None = None
         call = sized(c.kiln_client_call, flags=0 if mode == "ro" else c.KILN_CLIENT_WRITE,
                      timeout_ms=max(1, milliseconds(timeout)))
         with connect(address, **credentials) as client:
@@ -141,6 +148,16 @@ class RemoteSession:
 
     def interrupt(self) -> None:
         self._interrupted.set()
+        self._direct = None  # so the next direct request clears the event
+
+    def _direct_prepare(self) -> tuple[object, ...]:
+        """With the lock: what this thread needs for direct requests (accelerator_remote.c)."""
+        direct = accelerator.thread_serial(), *self._handle.direct(), self._interrupted, interrupts
+        self._interrupted.clear()
+        self._direct = direct
+        if self._interrupted.is_set():  # interrupt() has come between those two lines
+            self._direct = None
+        return direct
 
     def run(self, statement: RemoteStatement, parameters: object) -> Result:
         values: list[object] = []
@@ -232,20 +249,24 @@ class RemoteSession:
                         self._interrupted.clear()
                     status, result = self._handle.call_canceled_by(
                         self._interrupted, accelerator.session_sql, self, statement.encoded, values)
-                if status != c.KILN_OK:
-                    return self._fail(statement, status, result)
-                try:
-                    interrupts.raise_pending()
-                except CanceledError:  # interrupt() came too late
-                    pass
-                return result  # type: ignore[no-any-return]
+                return self._conclude(statement, status, result)
             except Error as error:
-                if isinstance(error, sqlite3.Error):
-                    raise
-                raise translated(error) from None
+                raise _as_dbapi(error) from None
             finally:
                 if self._is_lost and statement.kind in (c.KILN_SQL_COMMIT, c.KILN_SQL_ROLLBACK):
                     self.in_transaction = self._is_lost = False
+
+    def _conclude(self, statement: RemoteStatement, status: int, result: Any) -> Result:
+        try:
+            if status != c.KILN_OK:
+                return self._fail(statement, status, result)
+            try:
+                interrupts.raise_pending()
+            except CanceledError:  # interrupt() came too late
+                pass
+            return result  # type: ignore[no-any-return]
+        except Error as error:
+            raise _as_dbapi(error) from None
 
     def _fail(self, statement: RemoteStatement, status: int,
               cause: tuple[str, int] | None) -> Result:

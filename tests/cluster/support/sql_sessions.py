@@ -4,12 +4,14 @@ import contextlib
 import glob
 import itertools
 import select
+import signal
 import socket
 import ssl
 import struct
+import sys
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from unittest import mock
 
 from kiln import connect, dbapi
@@ -298,6 +300,50 @@ def executemany_sends_batches():
         assert db.execute("SELECT x FROM t").fetchall() == [(i,) for i in range(5000)]
 
 
+def ordinary_statements_are_sent_without_python_code():
+    db, frames = session(database()), []
+
+    def work():
+        db.execute("UPDATE t SET x = ?", [1])
+        return db.execute("SELECT ?", [7]).fetchone()
+
+    db.execute("BEGIN")
+    work()
+    db.interrupt()  # between two statements it has no effect
+    work()
+    assert not db._session._interrupted.is_set()
+    sys.setprofile(lambda frame, event, _: event == "call" and frames.append(frame.f_code.co_name))
+    row = work()
+    sys.setprofile(None)
+    assert row == (7,) and frames == ["work"], frames
+    with ThreadPoolExecutor(1) as pool:
+        expect(pool.submit(failure, db.execute, "SELECT 1").result(), "thread")
+    cursor = db.cursor()
+    db.close()
+    expect(failure(cursor.execute, "SELECT 1"), "closed")
+
+
+def such_statements_can_be_interrupted_and_closed():
+    db, endless = session(database(), check_same_thread=False), ENDLESS + "SELECT max(i) FROM n"
+    with ThreadPoolExecutor(1) as pool:
+        running = pool.submit(failure, db.execute, endless)
+        while not wait([running], 0.05).done:
+            db.interrupt()
+    expect(running.result(), "interrupted")
+    assert db.execute("SELECT 1").fetchone() == (1,)
+
+    def close_and_raise(*_):
+        db.close()
+        raise dbapi.DataError("from the handler")
+
+    handle = db._session._handle
+    previous = signal.signal(signal.SIGUSR1, close_and_raise)
+    threading.Timer(0.2, signal.raise_signal, [signal.SIGUSR1]).start()
+    expect(failure(db.execute, endless), "from the handler")
+    signal.signal(signal.SIGUSR1, previous)
+    assert handle._free is None, "the call has not freed the session"
+
+
 def relay(listener, server, seen):
     """Forward to the node, but rename KILN.SESSION, as if the node were of release 0.2.0."""
     others = {}
@@ -375,6 +421,7 @@ run([statements_stay_compiled_for_all_clients, a_reused_connection_has_no_state_
      the_same_holds_with_tls, concurrent_sessions_lose_no_update,
      a_commit_does_not_wait_long_for_those_that_are_expected, idle_sessions_take_no_place,
      an_abandoned_session_leaves_nothing, a_dropped_database_is_removed_and_named,
-     executemany_sends_batches, both_ends_speak_the_form_of_release_0_2,
+     executemany_sends_batches, ordinary_statements_are_sent_without_python_code,
+     such_statements_can_be_interrupted_and_closed, both_ends_speak_the_form_of_release_0_2,
      rights_hold_inside_a_transaction])
 node.stop()
