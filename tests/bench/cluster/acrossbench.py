@@ -10,10 +10,10 @@ import sys
 import tempfile
 from typing import NamedTuple
 
+from cluster_harness import COPIES, PROGRAMS, Partitioned, cpu_seconds
+from cluster_peers import Postgres
 from clusterbench import Table, number_of
 from clusterbench_systems import run
-from partitionbench_systems import COPIES, Partitioned, cpu_seconds
-from replicabench_systems import PROGRAMS, Postgres
 
 Options = argparse.Namespace
 

@@ -16,11 +16,10 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Callable, Sequence
 
+from cluster_harness import (COPIES, Partitioned, call, cpu_seconds, received_bytes, running,
+                             stored_bytes)
 from clusterbench import MIB, Table, number_of
 from clusterbench_systems import Failure, Node, run, until
-from partitionbench_systems import (COPIES, Partitioned, call, cpu_seconds, received_bytes,
-                                    stored_bytes)
-from replicabench_systems import running
 
 Options = argparse.Namespace
 
@@ -129,8 +128,7 @@ def row_grow(options: Options, table: Table) -> None:
             rate_during(system, lambda: time.sleep(5 * options.seconds))
             before, _ = rate_during(system, lambda: time.sleep(3 * options.seconds))
             copies = system.copies()
-            new = Node(system.dir, size + 1)
-            system.nodes.append(new)
+            new = system.add_node()
             system.start(new)
             deadline = time.monotonic() + options.patience
             during, seconds = rate_during(system, add)

@@ -13,10 +13,10 @@ import tempfile
 import time
 from typing import Callable
 
+from cluster_harness import PROGRAMS, Distant, Encrypted, Replicated, gigatest_rate, info, running
+from cluster_peers import Berkeley, Postgres
 from clusterbench import DEPTHS, MIB, Table, gaps, in_turns, note, number_of
 from clusterbench_systems import Etcd, Failure, Node, run, until
-from replicabench_systems import (PROGRAMS, Berkeley, Distant, Encrypted, Postgres, Replicated,
-                                  gigatest_rate, running)
 
 Options = argparse.Namespace
 
@@ -148,7 +148,7 @@ def row_join(options: Options, table: Table) -> None:
             time.sleep(options.seconds)
             before, _ = rate(lambda: time.sleep(5 * options.seconds))
             during, seconds = rate(lambda: system.join(new))
-        if system.info(new, "raft_snapshots_installed") == 0:
+        if info(new, "raft_snapshots_installed") == 0:
             raise Failure("the new member has received no snapshot")
         table.add(f"a fourth member joins {size_text(size)} under load", f"{seconds:.1f} s")
         table.add_rates("  the load meanwhile", [during], "the load before", [before], 0.75)
@@ -163,11 +163,11 @@ def row_delay(options: Options, table: Table) -> None:
         system.checkpoint()
         with running(system.command("join", new.address, "--timeout", f"{options.patience}s"),
                      stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL):
-            until("the first chunk", lambda: system.info(source, "raft_snapshot_bytes") > 65536)
+            until("the first chunk", lambda: info(source, "raft_snapshot_bytes") > 65536)
             begin = time.monotonic()
             until("the snapshot", lambda: system.batch(new, "COUNT", "ballast")[0],
                   options.patience)
-            rate = system.info(source, "raft_snapshot_bytes") / (time.monotonic() - begin) / MIB
+            rate = info(source, "raft_snapshot_bytes") / (time.monotonic() - begin) / MIB
     table.add(f"snapshot with a round trip of {1000 * ROUND_TRIP_S:.0f} ms", f"{rate:.0f} MiB/s",
               asked=">= 50 MiB/s", met=rate >= 50)
 

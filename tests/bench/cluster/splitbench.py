@@ -14,10 +14,9 @@ import time
 from typing import Callable
 
 from acrossbench import KILN, Options, Result
+from cluster_harness import COPIES, PROGRAMS, Partitioned
 from clusterbench import Table, number_of
 from clusterbench_systems import Failure, run, spawn
-from partitionbench_systems import COPIES, Partitioned
-from replicabench_systems import PROGRAMS
 
 RECORD_BYTES = 800  # they fit into leaves
 BASELINE_TIMES = 12  # a split takes minutes, and the rate of a few seconds varies by a third

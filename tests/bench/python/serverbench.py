@@ -16,10 +16,10 @@ from typing import Any, NamedTuple
 
 from engines import BUILD, in_child, versions
 from servers import Repeating, Server  # it adds the folder of the next four modules to the path
+from cluster_harness import COPIES, Partitioned, Replicated
+from cluster_peers import Postgres
 from clusterbench import Table, note
 from clusterbench_systems import Failure, run
-from partitionbench_systems import COPIES, Partitioned
-from replicabench_systems import Postgres, Replicated
 from tpcc_clients import Clients, check
 from tpcc_data import Size
 from tpcc_transactions import Terminal
@@ -86,7 +86,7 @@ def replicated(options: Options) -> Iterator[list[Server]]:
     """kiln, and PostgreSQL if it is wanted.  Each is idle while the other is measured."""
     with contextlib.ExitStack() as stack:
         kiln = stack.enter_context(Replicated(options))
-        servers = [Server.of(kiln, f"kiln://{','.join(node.address for node in kiln.nodes)}/sql")]
+        servers = [Server.of(kiln, kiln.url("sql"))]
         if options.peers:
             postgres = Postgres(options)
             postgres.settings.append("deadlock_timeout=20ms")  # orders lock their stock unsorted

@@ -14,7 +14,7 @@ from tpcc_data import SCHEMA, Row, Size, population
 from tpcc_transactions import Request
 
 sys.path.insert(0, str(ROOT / "tests" / "bench" / "cluster"))
-from partitionbench_systems import process_cpu_seconds  # noqa: E402
+from cluster_harness import process_cpu_seconds  # noqa: E402
 
 ATTEMPTS_MAX = 10_000  # of one transaction
 # The reads whose rows a transaction then replaces or deletes.  PostgreSQL must lock them.

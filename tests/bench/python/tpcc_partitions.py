@@ -8,8 +8,8 @@ from typing import Any
 
 from engines import BUILD, in_child
 from servers import Repeating, Server  # it adds the folder of the next two modules to the path
+from cluster_harness import COPIES, Partitioned
 from clusterbench_systems import Node, run, until
-from partitionbench_systems import COPIES, Partitioned
 from tpcc_clients import Clients, check
 from tpcc_data import SCHEMA, Size
 from tpcc_transactions import MIX, Terminal

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/bench/sharing/sharebench_engines.c -- kiln, SQLite and LMDB, with the settings of peers. */
 #include <lmdb.h>
-#include <sqlite3.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "tests/bench/harness/bench_sqlite.h"
 #include "tests/bench/sharing/sharebench.h"
 
 void
@@ -75,68 +75,49 @@ const struct engine engine_kiln = {"kiln",   open_kiln,   begin_kiln, get_kiln,
 
 /* ---- SQLite ---- */
 
-static sqlite3 *sqlite;
-static sqlite3_stmt *sql_begin, *sql_get, *sql_put, *sql_commit;
-
-static void
-statement_run(sqlite3_stmt *statement)
-{
-    MUST(sqlite3_step(statement) != SQLITE_DONE);
-    MUST(sqlite3_reset(statement));
-}
+static struct lite_store store;
+static sqlite3_stmt *sql_begin, *sql_commit;
 
 static void
 open_sqlite(const char *path, bool durable)
 {
-    MUST(sqlite3_open(path, &sqlite));
-    MUST(sqlite3_busy_timeout(sqlite, 60000));
-    MUST(sqlite3_exec(sqlite,
-                      "PRAGMA journal_mode=WAL; PRAGMA cache_size=-65536;"
-                      "PRAGMA mmap_size=2147483648;"
-                      "CREATE TABLE IF NOT EXISTS t(k BLOB PRIMARY KEY, v BLOB) WITHOUT ROWID",
-                      NULL, NULL, NULL));
-    MUST(sqlite3_exec(sqlite, durable ? "PRAGMA synchronous=FULL" : "PRAGMA synchronous=OFF", NULL,
-                      NULL, NULL));
-    MUST(sqlite3_prepare_v2(sqlite, "BEGIN IMMEDIATE", -1, &sql_begin, NULL));
-    MUST(sqlite3_prepare_v2(sqlite, "INSERT OR REPLACE INTO t VALUES (?, ?)", -1, &sql_put, NULL));
-    MUST(sqlite3_prepare_v2(sqlite, "SELECT v FROM t WHERE k = ?", -1, &sql_get, NULL));
-    MUST(sqlite3_prepare_v2(sqlite, "COMMIT", -1, &sql_commit, NULL));
+#define SETTINGS                                                                                   \
+    "PRAGMA busy_timeout=60000; PRAGMA journal_mode=WAL; PRAGMA cache_size=-65536;"                \
+    "PRAGMA mmap_size=2147483648;" LITE_STORE_SCHEMA "PRAGMA synchronous="
+    store = lite_store_open(path, 0, durable ? SETTINGS "FULL" : SETTINGS "OFF");
+    sql_begin = lite_prepare(store.connection, "BEGIN IMMEDIATE");
+    sql_commit = lite_prepare(store.connection, "COMMIT");
 }
 
 static void
 begin_sqlite(void)
 {
-    statement_run(sql_begin);
+    lite_run(sql_begin);
 }
 
 static void
 get_sqlite(const uint8_t *key)
 {
-    MUST(sqlite3_bind_blob(sql_get, 1, key, KEY_BYTES, SQLITE_STATIC));
-    MUST(sqlite3_step(sql_get) != SQLITE_ROW);
-    MUST(sqlite3_reset(sql_get));
+    MUST(sqlite3_reset(lite_store_get(&store, key, KEY_BYTES)));
 }
 
 static void
 put_sqlite(const uint8_t *key, const uint8_t *value)
 {
-    MUST(sqlite3_bind_blob(sql_put, 1, key, KEY_BYTES, SQLITE_STATIC));
-    MUST(sqlite3_bind_blob(sql_put, 2, value, VALUE_BYTES, SQLITE_STATIC));
-    statement_run(sql_put);
+    lite_store_put(&store, key, KEY_BYTES, value, VALUE_BYTES);
 }
 
 static void
 commit_sqlite(void)
 {
-    statement_run(sql_commit);
+    lite_run(sql_commit);
 }
 
 static void
 close_sqlite(void)
 {
-    MUST(sqlite3_finalize(sql_begin) | sqlite3_finalize(sql_put) | sqlite3_finalize(sql_commit));
-    MUST(sqlite3_finalize(sql_get));
-    MUST(sqlite3_close(sqlite));
+    MUST(sqlite3_finalize(sql_begin) | sqlite3_finalize(sql_commit));
+    lite_store_close(&store);
 }
 
 const struct engine engine_sqlite = {"SQLite",   open_sqlite,   begin_sqlite, get_sqlite,

@@ -1,45 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/bench/sql/sqlbench.c -- SQL on kiln against native SQLite tables; see README.md. */
 #include <math.h>
-#include <sqlite3.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <time.h>
-#include <unistd.h>
 
-#include "kiln_sql.h"
+#include "tests/bench/harness/bench_sides.h"
 
-enum side { NATIVE, KILN, SIDES };
 enum { ROUNDS_MAX = 100 };
-enum { WIDTH_MAX = 16, SECTIONS_MAX = 32, FILE_BYTES_MAX = 1 << 16, PATH_BYTES = 1024 };
+enum { WIDTH_MAX = 16, SECTIONS_MAX = 32, FILE_BYTES_MAX = 1 << 16 };
 
 static double scale = 0.1;
 static long index_sets = 1, rounds = 3;
 static bool explains, kiln_only;
 static const char *source, *directory, *only;
-static sqlite3 *native;
-static kiln_db *db;
-static kiln_sql *sql;
-
-static void
-require(bool held, const char *what)
-{
-    if (held)
-        return;
-    (void)fprintf(stderr, "sqlbench: %s (%s; %s; %s)\n", what, kiln_error_last()->text,
-                  kiln_sql_error(sql), native != NULL ? sqlite3_errmsg(native) : "");
-    exit(1);
-}
-#define OK(call) require((call) == 0, #call)
-
-static double
-cpu_seconds(void)
-{
-    struct timespec time;
-
-    clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &time);
-    return (double)time.tv_sec + (double)time.tv_nsec * 1e-9;
-}
 
 static bool
 is_wanted(const char *name)
@@ -72,85 +43,35 @@ sections_read(const char *name)
     return sections;
 }
 
-/* ---- one interface to both sides ------------------------------------------------------------- */
+/* ---- rows of either side --------------------------------------------------------------------- */
 
-struct statement {
-    sqlite3_stmt *native;
-    kiln_sql_statement *kiln;
+struct cursor {
+    struct statement statement;
     uint32_t width;
     kiln_datum row[WIDTH_MAX];
 };
 
-static void
-execute(enum side side, const char *text)
+static struct cursor
+cursor_open(enum side side, const char *text)
 {
-    if (side == NATIVE)
-        OK(sqlite3_exec(native, text, NULL, NULL, NULL));
-    else
-        OK(kiln_sql_exec(sql, text));
-}
+    struct cursor cursor = {.statement = prepare(side, text)};
 
-static void
-both_execute(const char *text)
-{
-    execute(NATIVE, text);
-    execute(KILN, text);
-}
-
-static struct statement
-prepare(enum side side, const char *text)
-{
-    struct statement statement = {0};
-
-    if (side == NATIVE)
-        OK(sqlite3_prepare_v2(native, text, -1, &statement.native, NULL));
-    else
-        OK(kiln_sql_prepare(sql, text, strlen(text), NULL, &statement.kiln));
-    statement.width = side == NATIVE ? (uint32_t)sqlite3_column_count(statement.native)
-                                     : kiln_sql_column_count(statement.kiln);
-    require(statement.width <= WIDTH_MAX, "too many columns");
-    return statement;
-}
-
-static void
-finalize(struct statement *statement)
-{
-    sqlite3_finalize(statement->native);
-    kiln_sql_finalize(statement->kiln);
-}
-
-static void
-start(struct statement *statement, const kiln_datum *values, uint32_t count)
-{
-    if (statement->kiln != NULL) {
-        OK(kiln_sql_start(statement->kiln, values, count));
-        return;
-    }
-    sqlite3_reset(statement->native);
-    for (int i = 0; i < (int)count; i++) {
-        if (values[i].type == KILN_TEXT)
-            sqlite3_bind_text(statement->native, i + 1, values[i].data, (int)values[i].size, NULL);
-        else
-            sqlite3_bind_int64(statement->native, i + 1, values[i].integer);
-    }
+    cursor.width = width_of(cursor.statement);
+    require(cursor.width <= WIDTH_MAX, "too many columns");
+    return cursor;
 }
 
 /* NULL after the last row. */
 static const kiln_datum *
-step(struct statement *statement)
+step(struct cursor *cursor)
 {
-    const kiln_datum *row = statement->row;
+    const kiln_datum *row = cursor->row;
 
-    if (statement->kiln != NULL) {
-        kiln_status rc = kiln_sql_step(statement->kiln, &row);
-        require(rc == KILN_OK || rc == KILN_NOTFOUND, "kiln_sql_step");
-        return rc == KILN_OK ? row : NULL;
-    }
-    int code = sqlite3_step(statement->native);
-    require(code == SQLITE_ROW || code == SQLITE_DONE, "sqlite3_step");
-    for (int i = 0; i < (int)statement->width && code == SQLITE_ROW; i++) {
-        sqlite3_value *value = sqlite3_column_value(statement->native, i);
-        kiln_datum *to = &statement->row[i];
+    if (!advance(cursor->statement, &row))
+        return NULL;
+    for (int i = 0; i < (int)cursor->width && cursor->statement.native != NULL; i++) {
+        sqlite3_value *value = sqlite3_column_value(cursor->statement.native, i);
+        kiln_datum *to = &cursor->row[i];
         int type = sqlite3_value_type(value);
         *to = (kiln_datum){0};
         if (type == SQLITE_INTEGER)
@@ -162,7 +83,7 @@ step(struct statement *statement)
             to->size = (uint32_t)sqlite3_value_bytes(value);
         }
     }
-    return code == SQLITE_ROW ? row : NULL;
+    return row;
 }
 
 /* Sums of reals depend on the order of the rows, so they are kept apart from the exact values. */
@@ -172,10 +93,10 @@ struct digest {
 };
 
 static void
-rows_digest(struct statement *statement, struct digest *digest)
+rows_digest(struct cursor *cursor, struct digest *digest)
 {
-    for (const kiln_datum *row; (row = step(statement)) != NULL; digest->rows++) {
-        for (uint32_t i = 0; i < statement->width; i++) {
+    for (const kiln_datum *row; (row = step(cursor)) != NULL; digest->rows++) {
+        for (uint32_t i = 0; i < cursor->width; i++) {
             digest->exact = digest->exact * 31 + row[i].type;
             if (row[i].type == KILN_DOUBLE)
                 digest->reals[i] += row[i].real * (double)(digest->rows % 7 + 1);
@@ -214,21 +135,10 @@ both_open(const char *name)
     OK(kiln_warm(db, 0, NULL, NULL));
     OK(kiln_sql_open(db, &session, &sql));
     (void)snprintf(path, sizeof(path), "%s/%s.sqlite", directory, name);
-    OK(sqlite3_open_v2(path, &native,
-                       SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX, NULL));
-    execute(NATIVE, "PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL;"
-                    "PRAGMA cache_size = -1048576");
+    native = lite_open(path, SQLITE_OPEN_NOMUTEX,
+                       "PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL;"
+                       "PRAGMA cache_size = -1048576");
     return fresh;
-}
-
-static void
-both_close(void)
-{
-    kiln_sql_close(sql);
-    sql = NULL;
-    OK(kiln_close(db));
-    OK(sqlite3_close(native));
-    native = NULL;
 }
 
 /* ---- data ------------------------------------------------------------------------------------ */
@@ -287,13 +197,13 @@ excerpt_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 
     (void)argc;
     if (prose == NULL) {
-        struct statement statement = prepare(NATIVE, "SELECT text FROM prose");
-        const kiln_datum *row = step(&statement);
+        struct cursor cursor = cursor_open(NATIVE, "SELECT text FROM prose");
+        const kiln_datum *row = step(&cursor);
         require(row != NULL, "the table prose is empty");
         size = row->size;
         prose = strndup(row->data, size);
         require(prose != NULL, "out of memory");
-        finalize(&statement);
+        finalize(cursor.statement);
     }
     uint64_t x = draw(argument(argv, 0), argument(argv, 1)), min = argument(argv, 2);
     uint64_t length = min + (x >> 32) % (argument(argv, 3) - min + 1);
@@ -306,16 +216,16 @@ table_copy(const char *table)
     char text[128];
 
     (void)snprintf(text, sizeof(text), "SELECT * FROM %s", table);
-    struct statement from = prepare(NATIVE, text);
+    struct cursor from = cursor_open(NATIVE, text);
     (void)snprintf(text, sizeof(text), "INSERT INTO %s VALUES (%.*s)", table,
                    2 * (int)from.width - 1, "?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?");
-    struct statement to = prepare(KILN, text);
+    struct cursor to = cursor_open(KILN, text);
     for (const kiln_datum *row; (row = step(&from)) != NULL;) {
-        start(&to, row, from.width);
+        start(to.statement, row, from.width, false);
         (void)step(&to);
     }
-    finalize(&from);
-    finalize(&to);
+    finalize(from.statement);
+    finalize(to.statement);
 }
 
 static void
@@ -348,12 +258,12 @@ static void
 plan_print(enum side side, const char *query)
 {
     char *text = sqlite3_mprintf("EXPLAIN QUERY PLAN %s", query);
-    struct statement statement = prepare(side, text);
+    struct cursor cursor = cursor_open(side, text);
 
-    for (const kiln_datum *row; (row = step(&statement)) != NULL;)
+    for (const kiln_datum *row; (row = step(&cursor)) != NULL;)
         printf("    %s %.*s\n", side == NATIVE ? "SQLite" : "kiln  ", (int)row[3].size,
                (const char *)row[3].data);
-    finalize(&statement);
+    finalize(cursor.statement);
     sqlite3_free(text);
 }
 
@@ -375,10 +285,10 @@ query_measure(const char *query, struct totals *totals)
         double seconds[SIDES] = {INFINITY, INFINITY};
         for (enum side side = kiln_only ? KILN : NATIVE; side < SIDES; side++) {
             double begin = cpu_seconds();
-            struct statement statement = prepare(side, query);
+            struct cursor cursor = cursor_open(side, query);
             digests[side] = (struct digest){0};
-            rows_digest(&statement, &digests[side]);
-            finalize(&statement);
+            rows_digest(&cursor, &digests[side]);
+            finalize(cursor.statement);
             seconds[side] = cpu_seconds() - begin;
             least[side] = fmin(least[side], seconds[side]);
             totals->rounds[round][side] += seconds[side];
@@ -414,7 +324,7 @@ queries_measure(void)
     for (long round = 0; round < rounds && !kiln_only; round++)
         worst = fmax(worst, totals.rounds[round][KILN] / totals.rounds[round][NATIVE]);
     printf("in the worst round: %.2f for all queries, and %.2f for one\n", worst, totals.worst);
-    both_close();
+    sides_close();
 }
 
 /* ---- short statements ------------------------------------------------------------------------ */
@@ -425,7 +335,7 @@ queries_measure(void)
 static double
 repeat(enum side side, const char *text, uint64_t times, uint64_t key_count, struct digest *digest)
 {
-    struct statement statement = prepare(side, text);
+    struct cursor cursor = cursor_open(side, text);
     char address[] = "............@example.org";
     bool by_address = strstr(text, "email =") != NULL;
     double begin = cpu_seconds();
@@ -437,14 +347,14 @@ repeat(enum side side, const char *text, uint64_t times, uint64_t key_count, str
         kiln_datum values[] = {{.type = KILN_INT, .integer = (int64_t)key + 1},
                                {.type = KILN_TEXT, .size = sizeof(address) - 1, .data = address},
                                {.type = KILN_INT, .integer = (int64_t)(draw(i, 3) >> 34)}};
-        if (statement.width > 0)
-            start(&statement, values + by_address, 1);
+        if (cursor.width > 0)
+            start(cursor.statement, values + by_address, 1, false);
         else
-            start(&statement, values, 3);
-        rows_digest(&statement, digest);
+            start(cursor.statement, values, 3, false);
+        rows_digest(&cursor, digest);
     }
     double seconds = cpu_seconds() - begin;
-    finalize(&statement);
+    finalize(cursor.statement);
     return seconds;
 }
 
@@ -490,16 +400,16 @@ points_measure(uint64_t count)
 static double
 fetch(enum side side, const char *text, uint64_t times, uint64_t row_max)
 {
-    struct statement statement = prepare(side, text);
+    struct cursor cursor = cursor_open(side, text);
     double begin = cpu_seconds();
 
     for (uint64_t i = 0; i < times; i++) {
-        start(&statement, NULL, 0);
-        for (uint64_t row = 0; row < row_max && step(&statement) != NULL;)
+        start(cursor.statement, NULL, 0, false);
+        for (uint64_t row = 0; row < row_max && step(&cursor) != NULL;)
             row++;
     }
     double seconds = cpu_seconds() - begin;
-    finalize(&statement);
+    finalize(cursor.statement);
     return seconds;
 }
 
@@ -557,9 +467,9 @@ table_compare(const char *query)
     struct digest digests[SIDES] = {{0}};
 
     for (enum side side = NATIVE; side < SIDES; side++) {
-        struct statement statement = prepare(side, query);
-        rows_digest(&statement, &digests[side]);
-        finalize(&statement);
+        struct cursor cursor = cursor_open(side, query);
+        rows_digest(&cursor, &digests[side]);
+        finalize(cursor.statement);
     }
     digests_compare(digests, query);
 }
@@ -597,7 +507,7 @@ statements_measure(void)
                      1);
         table_compare("SELECT * FROM posts ORDER BY id");
     }
-    both_close();
+    sides_close();
 }
 
 int
@@ -631,8 +541,7 @@ main(int argc, char **argv)
     }
     source = argv[1];
     directory = argv[2];
-    (void)setvbuf(stdout, NULL, _IOLBF, 0);
-    sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);
+    sides_init();
     printf("scale %g, indexes %ld, SQLite %s\n", scale, index_sets, sqlite3_libversion());
     if (only == NULL || strpbrk(only, "0123456789") != NULL)
         queries_measure();

@@ -6,15 +6,9 @@
  * commit.  A time is the CPU time of all threads, and includes BEGIN and COMMIT.  The tables of
  * both sides must be equal afterwards.
  */
-#include <sqlite3.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <time.h>
+#include "tests/bench/harness/bench_sides.h"
 
-#include "kiln_sql.h"
-
-enum side { NATIVE, KILN, SIDES };
-enum { STATEMENTS_MAX = 3, PARAMETERS_MAX = 8, PATH_BYTES = 1024 };
+enum { STATEMENTS_MAX = 3, PARAMETERS_MAX = 8 };
 
 /* Each letter of `parameters` is a value: k the number of the run, r a random key of the loaded
  * rows, n a random number, t a text that is made from k, and s one that is made from r. */
@@ -84,29 +78,6 @@ static const struct workload workloads[] = {
 /* clang-format on */
 
 static uint64_t run_count = 200000;
-static sqlite3 *native;
-static kiln_db *db;
-static kiln_sql *sql;
-
-static void
-require(bool held, const char *what)
-{
-    if (held)
-        return;
-    (void)fprintf(stderr, "writebench: %s (%s; %s; %s)\n", what, kiln_error_last()->text,
-                  kiln_sql_error(sql), native != NULL ? sqlite3_errmsg(native) : "");
-    exit(1);
-}
-#define OK(call) require((call) == 0, #call)
-
-static double
-cpu_seconds(void)
-{
-    struct timespec time;
-
-    clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &time);
-    return (double)time.tv_sec + (double)time.tv_nsec * 1e-9;
-}
 
 static uint64_t
 draw(uint64_t number, uint64_t salt)
@@ -115,15 +86,6 @@ draw(uint64_t number, uint64_t salt)
 
     x = (x ^ x >> 30) * 0xbf58476d1ce4e5b9u;
     return x ^ x >> 31;
-}
-
-static void
-execute(enum side side, const char *text)
-{
-    if (side == NATIVE)
-        OK(sqlite3_exec(native, text, NULL, NULL, NULL));
-    else
-        OK(kiln_sql_exec(sql, text));
 }
 
 /* Returns their count.  A text is valid until the next call. */
@@ -151,46 +113,23 @@ values_draw(const char *letters, uint64_t run, kiln_datum *values_out)
     return count;
 }
 
-/* These return the sum of the first values of the rows.  Both copy the parameters. */
+/* Returns the sum of the first values of the rows.  Both sides copy the parameters. */
 static int64_t
-native_run(sqlite3_stmt *statement, const kiln_datum *values, uint32_t count)
+statement_run(struct statement statement, const kiln_datum *values, uint32_t count)
 {
+    const kiln_datum *row = NULL;
     int64_t sum = 0;
-    int code;
 
-    for (int i = 0; i < (int)count; i++) {
-        if (values[i].type == KILN_TEXT)
-            sqlite3_bind_text(statement, i + 1, values[i].data, (int)values[i].size,
-                              SQLITE_TRANSIENT);
-        else
-            sqlite3_bind_int64(statement, i + 1, values[i].integer);
-    }
-    while ((code = sqlite3_step(statement)) == SQLITE_ROW)
-        sum += sqlite3_column_int64(statement, 0);
-    require(code == SQLITE_DONE, "sqlite3_step");
-    sqlite3_reset(statement);
-    return sum;
-}
-
-static int64_t
-kiln_run(kiln_sql_statement *statement, const kiln_datum *values, uint32_t count)
-{
-    const kiln_datum *row;
-    int64_t sum = 0;
-    kiln_status rc;
-
-    OK(kiln_sql_start(statement, values, count));
-    while ((rc = kiln_sql_step(statement, &row)) == KILN_OK)
-        sum += row[0].integer;
-    require(rc == KILN_NOTFOUND, "kiln_sql_step");
+    start(statement, values, count, true);
+    while (advance(statement, &row))
+        sum += row != NULL ? row[0].integer : sqlite3_column_int64(statement.native, 0);
     return sum;
 }
 
 static int64_t
 steps_repeat(enum side side, const struct workload *workload, uint64_t count)
 {
-    sqlite3_stmt *natives[STATEMENTS_MAX] = {0};
-    kiln_sql_statement *statements[STATEMENTS_MAX] = {0};
+    struct statement statements[STATEMENTS_MAX] = {{0}};
     kiln_datum values[PARAMETERS_MAX];
     int64_t sum = 0;
 
@@ -200,16 +139,11 @@ steps_repeat(enum side side, const struct workload *workload, uint64_t count)
         for (size_t i = 0; i < STATEMENTS_MAX && workload->steps[i].text != NULL; i++) {
             const char *text = workload->steps[i].text;
             uint32_t width = values_draw(workload->steps[i].parameters, run, values);
-            if ((run == 0 || workload->compiles) && side == NATIVE)
-                OK(sqlite3_prepare_v2(native, text, -1, &natives[i], NULL));
-            else if (run == 0 || workload->compiles)
-                OK(kiln_sql_prepare(sql, text, strlen(text), NULL, &statements[i]));
-            sum += side == NATIVE ? native_run(natives[i], values, width)
-                                  : kiln_run(statements[i], values, width);
-            if (run + 1 < count && !workload->compiles)
-                continue;
-            sqlite3_finalize(natives[i]);
-            kiln_sql_finalize(statements[i]);
+            if (run == 0 || workload->compiles)
+                statements[i] = prepare(side, text);
+            sum += statement_run(statements[i], values, width);
+            if (run + 1 == count || workload->compiles)
+                finalize(statements[i]);
         }
     }
     if (!workload->commits)
@@ -230,10 +164,9 @@ side_open(enum side side, const char *path)
         OK(kiln_sql_open(db, &session, &sql));
         return;
     }
-    OK(sqlite3_open_v2(path, &native,
-                       SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX, NULL));
-    execute(NATIVE, "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;"
-                    "PRAGMA cache_size = -262144");
+    native = lite_open(path, SQLITE_OPEN_NOMUTEX,
+                       "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;"
+                       "PRAGMA cache_size = -262144");
 }
 
 /* Returns the time of one run, in microseconds. */
@@ -257,11 +190,8 @@ side_measure(enum side side, const struct workload *workload, const char *path, 
     *sum_out = steps_repeat(side, workload, count);
     double seconds = cpu_seconds() - begin;
     *sum_out += steps_repeat(side, &digest, 1);
-    kiln_sql_close(sql);
-    OK(side == KILN ? (int)kiln_close(db) : sqlite3_close(native));
+    sides_close();
     OK(side == KILN ? (int)kiln_remove(path, NULL) : remove(path));
-    sql = NULL;
-    native = NULL;
     return seconds * 1e6 / (double)count;
 }
 
@@ -308,8 +238,7 @@ main(int argc, char **argv)
                     stderr);
         return 2;
     }
-    (void)setvbuf(stdout, NULL, _IOLBF, 0);
-    sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);
+    sides_init();
     printf("SQLite %s; the round with the worst ratio\n%-24s %9s %9s %6s\n", sqlite3_libversion(),
            "CPU time of a run, us", "SQLite", "kiln", "ratio");
     for (size_t i = 0; i < sizeof(workloads) / sizeof(*workloads); i++)

@@ -24,19 +24,14 @@
  */
 #include <fcntl.h>
 #include <math.h>
-#include <sqlite3.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <sys/stat.h>
-#include <time.h>
-#include <unistd.h>
 
-#include "kiln_sql.h"
+#include "tests/bench/harness/bench_sides.h"
 
-enum { ROUNDS = 3, TIME_MAX = 1000000000, REGIONS = 100, CITIES = 1000, PATH_BYTES = 1024 };
+enum { ROUNDS = 3, TIME_MAX = 1000000000, REGIONS = 100, CITIES = 1000 };
 enum { CUSTOMER, AT, EMAIL, CITY, AMOUNT, QUANTITY, STATUS, NOTE, FIELDS };
 enum workload { POINT, RANGE, COUNT, SCAN, GROUP, JOIN, WORD, WORDS, WORKLOADS };
-enum side { NATIVE, SQL, QUERY, SIDES };
+enum { QUERY = SIDES, WAYS }; /* to run a query: SQL on either side, or kiln_query */
 
 static const struct {
     const char *name, *text;
@@ -78,29 +73,6 @@ static uint64_t records = 1000000;
 static clockid_t clock_id = CLOCK_MONOTONIC;
 static const char *only = "";
 static char kiln_path_name[PATH_BYTES], native_path_name[PATH_BYTES];
-static sqlite3 *native;
-static kiln_db *db;
-static kiln_sql *sql;
-
-static void
-require(bool held, const char *what)
-{
-    if (held)
-        return;
-    (void)fprintf(stderr, "usable_sql: %s (%s; %s; %s)\n", what, kiln_error_last()->text,
-                  kiln_sql_error(sql), native != NULL ? sqlite3_errmsg(native) : "");
-    exit(1);
-}
-#define OK(call) require((call) == 0, #call)
-
-static double
-now(void)
-{
-    struct timespec time;
-
-    clock_gettime(clock_id, &time);
-    return (double)time.tv_sec + (double)time.tv_nsec * 1e-9;
-}
 
 /* ---- data ------------------------------------------------------------------------------------ */
 
@@ -215,50 +187,34 @@ values_sum(const kiln_datum *values, size_t count)
 }
 
 static double
-native_run(sqlite3_stmt *statement, const kiln_datum *values, uint32_t count)
+native_sum(sqlite3_stmt *statement, int width)
 {
-    int width = sqlite3_column_count(statement), code;
     double sum = 0;
 
-    for (int i = 0; i < (int)count; i++) {
-        if (values[i].type == KILN_TEXT)
-            sqlite3_bind_text(statement, i + 1, values[i].data, (int)values[i].size, SQLITE_STATIC);
-        else if (values[i].type == KILN_DOUBLE)
-            sqlite3_bind_double(statement, i + 1, values[i].real);
-        else
-            sqlite3_bind_int64(statement, i + 1, values[i].integer);
+    for (int i = 0; i < width; i++) {
+        sqlite3_value *value = sqlite3_column_value(statement, i);
+        sum += sqlite3_value_type(value) == SQLITE_TEXT
+                   ? *sqlite3_value_text(value) + sqlite3_value_bytes(value)
+                   : sqlite3_value_double(value);
     }
-    while ((code = sqlite3_step(statement)) == SQLITE_ROW) {
-        for (int i = 0; i < width; i++) {
-            sqlite3_value *value = sqlite3_column_value(statement, i);
-            sum += sqlite3_value_type(value) == SQLITE_TEXT
-                       ? *sqlite3_value_text(value) + sqlite3_value_bytes(value)
-                       : sqlite3_value_double(value);
-        }
-    }
-    require(code == SQLITE_DONE, "sqlite3_step");
-    sqlite3_reset(statement);
     return sum;
 }
 
 static double
-sql_run(kiln_sql_statement *statement, const kiln_datum *values, uint32_t count)
+statement_run(struct statement statement, const kiln_datum *values, uint32_t count)
 {
-    uint32_t width = kiln_sql_column_count(statement);
-    const kiln_datum *row;
+    uint32_t width = width_of(statement);
+    const kiln_datum *row = NULL;
     double sum = 0;
-    kiln_status rc;
 
-    OK(kiln_sql_start(statement, values, count));
-    while ((rc = kiln_sql_step(statement, &row)) == KILN_OK)
-        sum += values_sum(row, width);
-    require(rc == KILN_NOTFOUND, "kiln_sql_step");
+    start(statement, values, count, false);
+    while (advance(statement, &row))
+        sum += row != NULL ? values_sum(row, width) : native_sum(statement.native, (int)width);
     return sum;
 }
 
 struct prepared {
-    sqlite3_stmt *native;
-    kiln_sql_statement *sql;
+    struct statement statements[SIDES];
     kiln_txn *txn;
     kiln_query *query;
     uint32_t width;
@@ -370,17 +326,16 @@ file_read(const char *path)
 }
 
 static double
-side_run(enum side side, enum workload workload, const struct prepared *prepared, uint64_t first,
-         uint64_t times)
+way_run(int way, enum workload workload, const struct prepared *prepared, uint64_t first,
+        uint64_t times)
 {
     kiln_datum values[2];
     double sum = 0;
 
     for (uint64_t number = first; number < first + times; number++) {
         uint32_t count = parameters_make(workload, number, values);
-        sum += side == NATIVE ? native_run(prepared->native, values, count)
-               : side == SQL  ? sql_run(prepared->sql, values, count)
-                              : query_run(prepared, values, workload == RANGE ? 20 : 0);
+        sum += way == QUERY ? query_run(prepared, values, workload == RANGE ? 20 : 0)
+                            : statement_run(prepared->statements[way], values, count);
     }
     return sum;
 }
@@ -392,7 +347,7 @@ workload_measure(enum workload workload, const char *place)
     const char *text = workloads[workload].text;
     bool device = place != NULL && strcmp(place, "device") == 0;
     uint64_t times = (workloads[workload].times - 1) / (device ? 16 : place != NULL ? 4 : 1) + 1;
-    double worst[SIDES] = {0}, native_seconds = 0;
+    double worst[WAYS] = {0}, native_seconds = 0;
     struct prepared prepared = {0};
     char name[64];
 
@@ -400,46 +355,38 @@ workload_measure(enum workload workload, const char *place)
                    place != NULL ? ": " : "", workloads[workload].name);
     if (strncmp(name, only, strlen(only)) != 0)
         return;
-    OK(sqlite3_prepare_v2(native, workload >= WORD ? "SELECT rowid FROM texts(?)" : text, -1,
-                          &prepared.native, NULL));
-    OK(kiln_sql_prepare(sql, text, strlen(text), NULL, &prepared.sql));
+    prepared.statements[NATIVE] =
+        prepare(NATIVE, workload >= WORD ? "SELECT rowid FROM texts(?)" : text);
+    prepared.statements[KILN] = prepare(KILN, text);
     OK(kiln_txn_begin(db, KILN_READ, &prepared.txn));
     if (workload >= WORD)
         search_prepare(&prepared);
     else if (workload != JOIN)
         query_prepare(workload, &prepared);
     for (uint64_t round = 0; round <= ROUNDS; round++) {
-        double seconds[SIDES], sums[SIDES];
+        double seconds[WAYS], sums[WAYS];
         if (device)
             native_evict();
-        for (enum side side = NATIVE; side < (workload == JOIN ? QUERY : SIDES); side++) {
+        for (int way = NATIVE; way < (workload == JOIN ? QUERY : WAYS); way++) {
             /* With a small cache, kiln_query must not find what SQL has just read. */
-            bool apart = place != NULL && side == QUERY;
-            double start = now();
-            sums[side] =
-                side_run(side, workload, &prepared, round * times + apart * records, times);
-            seconds[side] = now() - start;
-            require(apart || sums[side] == sums[NATIVE], "the results differ");
-            if (round == 1 || seconds[NATIVE] / seconds[side] < worst[side])
-                worst[side] = seconds[NATIVE] / seconds[side];
+            bool apart = place != NULL && way == QUERY;
+            double begin = clock_seconds(clock_id);
+            sums[way] = way_run(way, workload, &prepared, round * times + apart * records, times);
+            seconds[way] = clock_seconds(clock_id) - begin;
+            require(apart || sums[way] == sums[NATIVE], "the results differ");
+            if (round == 1 || seconds[NATIVE] / seconds[way] < worst[way])
+                worst[way] = seconds[NATIVE] / seconds[way];
         }
         native_seconds += round > 0 ? seconds[NATIVE] : 0;
     }
     printf("%-34s %10.2f", name, native_seconds * 1e6 / (double)(ROUNDS * times));
-    for (enum side side = SQL; side < SIDES; side++)
-        ratio_print(worst[side], place != NULL ? 1 : workloads[workload].targets[side - SQL]);
+    for (int way = KILN; way < WAYS; way++)
+        ratio_print(worst[way], place != NULL ? 1 : workloads[workload].targets[way - KILN]);
     printf("\n");
     kiln_query_free(prepared.query);
     kiln_txn_abort(prepared.txn);
-    kiln_sql_finalize(prepared.sql);
-    sqlite3_finalize(prepared.native);
-}
-
-static void
-both_exec(const char *text)
-{
-    OK(sqlite3_exec(native, text, NULL, NULL, NULL));
-    OK(kiln_sql_exec(sql, text));
+    finalize(prepared.statements[KILN]);
+    finalize(prepared.statements[NATIVE]);
 }
 
 static void
@@ -452,24 +399,12 @@ both_open(uint32_t flags, uint64_t cache_bytes, bool mapped)
 
     OK(kiln_open(kiln_path_name, &options, &db));
     OK(kiln_sql_open(db, NULL, &sql));
-    OK(sqlite3_open_v2(native_path_name, &native,
-                       SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX, NULL));
     /* With mmap SQLite needs no cache, and its sorter is faster with the default size. */
     (void)snprintf(text, sizeof(text),
                    "PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL; "
                    "PRAGMA mmap_size = %d; PRAGMA cache_size = -%llu",
                    mapped ? INT32_MAX : 0, (unsigned long long)(mapped ? 2000 : cache_bytes >> 10));
-    OK(sqlite3_exec(native, text, NULL, NULL, NULL));
-}
-
-static void
-both_close(void)
-{
-    kiln_sql_close(sql);
-    sql = NULL;
-    OK(kiln_close(db));
-    OK(sqlite3_close(native));
-    native = NULL;
+    native = lite_open(native_path_name, SQLITE_OPEN_NOMUTEX, text);
 }
 
 static void
@@ -482,29 +417,20 @@ both_remove(void)
 static double
 orders_insert(enum side side)
 {
-    static const char text[] = "INSERT INTO orders VALUES (?, ?, ?, ?, ?, ?, ?, ?)";
-    struct prepared prepared = {0};
+    struct statement insert = prepare(side, "INSERT INTO orders VALUES (?, ?, ?, ?, ?, ?, ?, ?)");
     kiln_datum values[FIELDS];
+    double begin = clock_seconds(clock_id);
 
-    OK(sqlite3_prepare_v2(native, text, -1, &prepared.native, NULL));
-    OK(kiln_sql_prepare(sql, text, strlen(text), NULL, &prepared.sql));
-    double start = now();
-    OK(side == NATIVE ? sqlite3_exec(native, "BEGIN", NULL, NULL, NULL)
-                      : (int)kiln_sql_exec(sql, "BEGIN"));
+    execute(side, "BEGIN");
     for (uint64_t number = 0; number < records; number++) {
         order_make(number, values);
-        (void)(side == NATIVE ? native_run(prepared.native, values, FIELDS)
-                              : sql_run(prepared.sql, values, FIELDS));
+        (void)statement_run(insert, values, FIELDS);
     }
-    if (side == NATIVE) {
-        OK(sqlite3_exec(native, "COMMIT; PRAGMA wal_checkpoint", NULL, NULL, NULL));
-    } else {
-        OK(kiln_sql_exec(sql, "COMMIT"));
+    execute(side, side == NATIVE ? "COMMIT; PRAGMA wal_checkpoint" : "COMMIT");
+    if (side == KILN)
         OK(kiln_checkpoint(db));
-    }
-    double seconds = now() - start;
-    kiln_sql_finalize(prepared.sql);
-    sqlite3_finalize(prepared.native);
+    double seconds = clock_seconds(clock_id) - begin;
+    finalize(insert);
     return seconds;
 }
 
@@ -515,15 +441,15 @@ load(bool unique)
 
     both_remove();
     both_open(0, (uint64_t)1 << 30, false);
-    both_exec(
+    both_execute(
         "CREATE TABLE orders(customer INTEGER, at INTEGER, email TEXT, city TEXT, amount REAL,"
         " quantity INTEGER, status INTEGER, note TEXT);"
         "CREATE TABLE customers(name TEXT, region INTEGER);"
         "CREATE INDEX by_at ON orders(at); CREATE INDEX by_customer ON orders(customer, at);"
         "CREATE INDEX by_region ON customers(region)");
-    both_exec(unique ? "CREATE UNIQUE INDEX by_email ON orders(email)"
-                     : "CREATE INDEX by_email ON orders(email)");
-    double native_seconds = orders_insert(NATIVE), seconds = orders_insert(SQL);
+    both_execute(unique ? "CREATE UNIQUE INDEX by_email ON orders(email)"
+                        : "CREATE INDEX by_email ON orders(email)");
+    double native_seconds = orders_insert(NATIVE), seconds = orders_insert(KILN);
     printf("%-34s %10.2f", unique ? "INSERT with a unique index" : "INSERT",
            native_seconds * 1e6 / (double)records);
     ratio_print(native_seconds / seconds, unique ? 3 : 5);
@@ -532,9 +458,9 @@ load(bool unique)
                    "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %llu) "
                    "INSERT INTO customers SELECT 'customer ' || i, i * 7919 %% %d FROM n",
                    (unsigned long long)records / 10, REGIONS);
-    both_exec(text);
-    OK(sqlite3_exec(native, "ANALYZE", NULL, NULL, NULL));
-    both_close();
+    both_execute(text);
+    execute(NATIVE, "ANALYZE");
+    sides_close();
 }
 
 static void
@@ -543,12 +469,12 @@ queries_measure(const char *place, uint32_t flags, uint64_t cache_bytes)
     both_open(flags, cache_bytes, place == NULL);
     if (place == NULL)
         OK(kiln_warm(db, 0, NULL, NULL));
-    both_exec("BEGIN");
+    both_execute("BEGIN");
     for (enum workload workload = POINT; workload < WORD; workload++)
         if (place == NULL || workload == RANGE || workload == SCAN || workload == JOIN)
             workload_measure(workload, place);
-    both_exec("COMMIT");
-    both_close();
+    both_execute("COMMIT");
+    sides_close();
 }
 
 static void
@@ -574,7 +500,7 @@ orders_measure(void)
     printf("in the cache again, after kiln_settle:\n");
     both_open(0, (uint64_t)1 << 30, true);
     OK(kiln_settle(db, NULL, NULL));
-    both_close();
+    sides_close();
     queries_measure(NULL, 0, (uint64_t)1 << 30);
 }
 
@@ -583,39 +509,34 @@ static void
 words_measure(bool loads)
 {
     static const char text[] = "INSERT INTO texts VALUES (?)";
-    struct prepared prepared = {0};
 
     if (loads)
         both_remove();
     both_open(0, (uint64_t)1 << 30, true);
     if (loads) {
-        OK(sqlite3_exec(native, "CREATE VIRTUAL TABLE texts USING fts5(body, detail = none)", NULL,
-                        NULL, NULL));
-        OK(kiln_sql_exec(sql, "CREATE TABLE texts(body TEXT)"));
-        OK(sqlite3_prepare_v2(native, text, -1, &prepared.native, NULL));
-        OK(kiln_sql_prepare(sql, text, strlen(text), NULL, &prepared.sql));
-        both_exec("BEGIN");
+        execute(NATIVE, "CREATE VIRTUAL TABLE texts USING fts5(body, detail = none)");
+        execute(KILN, "CREATE TABLE texts(body TEXT)");
+        struct statement inserts[SIDES] = {prepare(NATIVE, text), prepare(KILN, text)};
+        both_execute("BEGIN");
         for (uint64_t number = 0; number < records; number++) {
             kiln_datum body = body_of(number);
-            (void)native_run(prepared.native, &body, 1);
-            (void)sql_run(prepared.sql, &body, 1);
+            (void)statement_run(inserts[NATIVE], &body, 1);
+            (void)statement_run(inserts[KILN], &body, 1);
         }
-        both_exec("COMMIT");
-        kiln_sql_finalize(prepared.sql);
-        sqlite3_finalize(prepared.native);
-        OK(kiln_sql_exec(sql, "CREATE INDEX by_word ON texts(body COLLATE words)"));
+        both_execute("COMMIT");
+        finalize(inserts[KILN]);
+        finalize(inserts[NATIVE]);
+        execute(KILN, "CREATE INDEX by_word ON texts(body COLLATE words)");
         OK(kiln_settle(db, NULL, NULL));
         OK(kiln_checkpoint(db));
-        OK(sqlite3_exec(native,
-                        "INSERT INTO texts(texts) VALUES ('optimize'); PRAGMA wal_checkpoint", NULL,
-                        NULL, NULL));
+        execute(NATIVE, "INSERT INTO texts(texts) VALUES ('optimize'); PRAGMA wal_checkpoint");
     }
     OK(kiln_warm(db, 0, NULL, NULL));
-    both_exec("BEGIN");
+    both_execute("BEGIN");
     workload_measure(WORD, NULL);
     workload_measure(WORDS, NULL);
-    both_exec("COMMIT");
-    both_close();
+    both_execute("COMMIT");
+    sides_close();
 }
 
 int
@@ -634,8 +555,7 @@ main(int argc, char **argv)
         else
             only = argv[i];
     }
-    (void)setvbuf(stdout, NULL, _IOLBF, 0);
-    sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);
+    sides_init();
     (void)snprintf(directory, sizeof(directory), "%s/usable_sql.XXXXXX",
                    temporary != NULL ? temporary : "/tmp");
     require(keep != NULL || mkdtemp(directory) != NULL, "mkdtemp");

@@ -1,15 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A kiln cluster with a named database, its peers, and a slow link.  See README.md."""
+"""kiln clusters with replicated or partitioned databases, and their clients.  See README.md."""
 
 import argparse
 import contextlib
-import glob
+import ctypes
 import json
 import os
-import pwd
 import queue
-import shutil
-import signal
 import socket
 import subprocess
 import threading
@@ -17,9 +14,10 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, BinaryIO, Iterator
 
-from clusterbench_systems import (LIBC, PR_SET_PDEATHSIG, VALUE_BYTES, Failure, Kiln, Node, System,
-                                  resp_request, run, spawn, until)
+from clusterbench_systems import (LIBC, VALUE_BYTES, Failure, Kiln, Node, resp_request, run, spawn,
+                                  until)
 
+COPIES = 3
 PROGRAMS = "/tests/bench/cluster/"
 BALLAST_BYTES = 1000  # of a record that only makes the database large
 
@@ -40,14 +38,92 @@ def reply_read(stream: BinaryIO) -> Any:
     return number if line[0] == ":" else None if number < 0 else stream.read(number + 2)[:-2]
 
 
+def call(node: Node, *words: object, replica: bool = False) -> Any:
+    """Run a command.  With `replica`, reads use the node's own replica.
+
+    An error is an OSError, which `until` waits out."""
+    parts = [word if isinstance(word, bytes) else str(word).encode() for word in words]
+    with socket.create_connection(("127.0.0.1", node.port), 60) as link:
+        link.sendall(resp_request("READONLY") * replica + b"*%d\r\n" % len(parts) +
+                     b"".join(b"$%d\r\n%b\r\n" % (len(part), part) for part in parts))
+        with link.makefile("rb") as stream:
+            if replica:
+                reply_read(stream)
+            return reply_read(stream)
+
+
+def process_cpu_seconds(pid: int) -> float:
+    clock = ctypes.c_int()
+    if LIBC.clock_getcpuclockid(pid, ctypes.byref(clock)) != 0:
+        raise Failure(f"the server process {pid} has ended")
+    return time.clock_gettime(clock.value)
+
+
+def cpu_seconds(node: Node) -> float:
+    return process_cpu_seconds(node.process.pid)
+
+
+def info(node: Node, *names: str) -> int:
+    """The sum of these fields of INFO."""
+    text = node.ask("INFO", "all")
+    return sum(int(text.split(f"\n{name}:")[1].split()[0]) for name in names)
+
+
+def received_bytes(node: Node) -> int:
+    return info(node, "total_net_input_bytes", "raft_received_bytes")
+
+
+def stored_bytes(node: Node) -> int:
+    """The disk space of its databases, with what they have preallocated."""
+    return sum(512 * os.stat(f"{folder}/{name}").st_blocks
+               for folder, _, names in os.walk(node.dir + "/databases") for name in names)
+
+
+@contextlib.contextmanager
+def running(arguments: list[object], **options: Any) -> Iterator["subprocess.Popen[str]"]:
+    process = spawn(arguments, text=True, **options)
+    try:
+        yield process
+    finally:
+        process.kill()
+        process.communicate()
+
+
+def gigatest_command(options: argparse.Namespace, count: object, writers: int,
+                     *more: object) -> list[object]:
+    return [options.build + "/bin/gigatest", count, "--threads", writers, "--quiet", *more]
+
+
 def gigatest_rate(options: argparse.Namespace, count: int, writers: int, *more: object) -> float:
     """Records per second.  Creating and closing a local database do not count."""
-    report = json.loads(run([options.build + "/bin/gigatest", count, "--threads", writers,
-                             "--quiet", "--json", "-", *more]))
+    report = json.loads(run(gigatest_command(options, count, writers, "--json", "-", *more)))
     return count / float(report.get("load_seconds", report["seconds"]))
 
 
-class Replicated(Kiln):
+class Cluster(Kiln):
+    """`count` kilnd that live for the time of a `with`."""
+
+    def __init__(self, options: argparse.Namespace, count: int = 3) -> None:
+        super().__init__(options)
+        while len(self.nodes) < count:
+            self.add_node()
+
+    def add_node(self) -> Node:
+        """The caller starts it."""
+        self.nodes.append(Node(self.dir, len(self.nodes) + 1))
+        return self.nodes[-1]
+
+    def addresses(self) -> str:
+        return ",".join(node.address for node in self.nodes)
+
+    def url(self, database: str = "bench") -> str:
+        return f"kiln://{self.addresses()}/{database}"
+
+    def load_options(self) -> list[object]:
+        return ["--cluster", self.addresses()]
+
+
+class Replicated(Cluster):
     """Three kilnd with the database "bench", whose leader is this system's leader."""
     WRITE = "record"
     PROBE = resp_request("KILN.TXN", "bench", "PUT", "item", 1,
@@ -79,15 +155,7 @@ class Replicated(Kiln):
               self.options.patience)
 
     def batch(self, node: Node, *words: object) -> Any:
-        """Reads use the node's own replica.  An error is an OSError, which `until` waits out."""
-        parts = [word if isinstance(word, bytes) else str(word).encode()
-                 for word in ("KILN.TXN", "bench", *words)]
-        with socket.create_connection(("127.0.0.1", node.port), 60) as link:
-            link.sendall(resp_request("READONLY") + b"*%d\r\n" % len(parts) +
-                         b"".join(b"$%d\r\n%b\r\n" % (len(part), part) for part in parts))
-            with link.makefile("rb") as stream:
-                reply_read(stream)
-                return reply_read(stream)
+        return call(node, "KILN.TXN", "bench", *words, replica=True)
 
     def leads(self, node: Node) -> bool:
         try:
@@ -102,13 +170,6 @@ class Replicated(Kiln):
             until("a replica", lambda: self.batch(node, "GET", "item", mark)[0])
         return True
 
-    def info(self, node: Node, name: str) -> int:
-        return int(node.ask("INFO", "all").split(f"\n{name}:")[1].split()[0])
-
-    def add_node(self) -> Node:
-        self.nodes.append(Node(self.dir, len(self.nodes) + 1))
-        return self.nodes[-1]
-
     def ballast(self, size: int) -> None:
         """Add records of random bytes to the database "bench", 1 MB in each batch."""
         leader = self.leader()
@@ -119,9 +180,6 @@ class Replicated(Kiln):
             list(pool.map(lambda _: until("a batch", lambda: self.batch(leader, "LOAD", "ballast",
                                                                         records)),
                           range(size // (1000 * BALLAST_BYTES) + 1)))
-
-    def load_options(self) -> list[object]:
-        return ["--cluster", ",".join(node.address for node in self.nodes)]
 
     def load_rate(self, count: int, writers: int) -> float:
         return gigatest_rate(self.options, count, writers, *self.load_options(), "--remove")
@@ -213,118 +271,79 @@ class Distant(Replicated):
             target.shutdown(socket.SHUT_WR)
 
 
-class Postgres(System):
-    """A primary and two standbys.  A commit is synced on the primary and on either standby."""
-    SETTINGS = ("listen_addresses=127.0.0.1", "unix_socket_directories=", "shared_buffers=256MB",
-                "wal_buffers=16MB", "max_wal_size=8GB", "checkpoint_timeout=30min",
-                "autovacuum=off", "synchronous_commit=on", "synchronous_standby_names=ANY 1 (*)")
+class Partitioned(Cluster):
+    """A cluster in which node n has the id n.  With zones, the nodes take them in turn."""
 
-    def __init__(self, options: argparse.Namespace) -> None:
-        super().__init__(options)
-        self.settings = list(self.SETTINGS)
-
-    @staticmethod
-    def program(name: str) -> str:
-        found = sorted(glob.glob("/usr/lib/postgresql/*/bin/" + name))
-        if not found:
-            raise Failure("PostgreSQL is not installed")
-        return found[-1]
-
-    def spawn(self, name: str, *arguments: object) -> "subprocess.Popen[bytes]":
-        """PostgreSQL refuses to run as root.  A change of user clears the parent-death signal, so
-        that is set afterwards."""
-        user = pwd.getpwnam("nobody") if os.getuid() == 0 else None
-        if user:
-            os.chown(self.dir, user.pw_uid, user.pw_gid)
-        with open(self.dir + "/output.txt", "ab") as output:
-            return subprocess.Popen(
-                [self.program(name), *map(str, arguments)], cwd=self.dir, stdout=output,
-                stderr=output, stdin=subprocess.DEVNULL, start_new_session=True,
-                user=user and user.pw_uid, group=user and user.pw_gid,
-                preexec_fn=lambda: LIBC.prctl(PR_SET_PDEATHSIG, signal.SIGQUIT))
-
-    def run(self, name: str, *arguments: object) -> None:
-        if self.spawn(name, *arguments).wait() != 0:
-            with open(self.dir + "/output.txt") as output:
-                raise Failure(f"{name}: {output.read().strip()[-300:]}")
-
-    def sql(self, text: str) -> str:
-        try:
-            return str(run([self.program("psql"), "-XAtq", "-d", self.target, "-c", text])).strip()
-        except Failure as failure:
-            raise OSError(str(failure)) from failure
+    def __init__(self, options: argparse.Namespace, count: int, zones: int = 0) -> None:
+        super().__init__(options, count)
+        self.zones = zones
 
     def form(self) -> None:
-        self.target = f"host=127.0.0.1 port={self.nodes[0].port} user=bench dbname=postgres"
-        self.run("initdb", "-D", self.nodes[0].dir, "-U", "bench", "-A", "trust", "--no-locale",
-                 "--no-sync")
-        for node in self.nodes:
-            if node is not self.nodes[0]:
-                self.run("pg_basebackup", "-d", self.target, "-D", node.dir, "-R", "-c", "fast",
-                         "--no-sync")
-            node.process = self.spawn("postgres", "-D", node.dir, "-p", node.port,
-                                      *(f"--{setting}" for setting in self.settings))
-            until("PostgreSQL answers", lambda: self.sql("SELECT 1"))
+        self.start(self.nodes[0], "--new")
+        for node in self.nodes[1:]:
+            self.start(node)
+            run(self.command("join", node.address))
+        for node in self.nodes if self.zones else ():
+            self.plan("NODE", node.number, "ZONE", f"zone{node.number % self.zones}")
+
+    def plan(self, *words: object) -> None:
+        until("a change of the plan", lambda: call(self.leader(), "KILN.CLUSTER", "PLAN", *words))
+
+    def create(self, partitions: int) -> None:
+        run(self.command("create", "bench", "--partitions", partitions, "--copies", COPIES))
         self.settle()
-        os.sync()
+
+    def database(self) -> Any:
+        return json.loads(call(self.leader(), "KILN.DB", "STATUS", "bench"))["databases"][0]
+
+    def is_settled(self) -> bool:
+        """No copy moves, all are alive, and each partition has its preferred leader."""
+        database = self.database()
+        return database["moves_left"] == 0 and all(
+            partition["leader"] == partition["preferred"] and
+            all(copy["alive"] for copy in partition["copies"])
+            for partition in database["partitions"])
 
     def settle(self) -> None:
-        until("two standbys", lambda: self.sql(
-            "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum' "
-            "AND replay_lsn >= pg_current_wal_flush_lsn()") == "2")
+        until("a settled database", self.is_settled, self.options.patience)
 
-    def __exit__(self, *details: object) -> None:
-        for node in self.nodes:
-            if node.process:
-                node.process.send_signal(signal.SIGQUIT)  # it ends the children too
-                node.process.wait()
-        super().__exit__(*details)
+    def copies(self) -> set[tuple[int, int]]:
+        """The partition and the node of each copy."""
+        return {(partition["number"], copy["node"]) for partition in self.database()["partitions"]
+                for copy in partition["copies"]}
 
-    def rate(self, method: str, writers: int, seconds: float) -> float:
-        self.sql("CREATE TABLE person (id int8 PRIMARY KEY, first text, last text, age int4);"
-                 "CREATE INDEX name ON person (last, first)")
-        rate = float(run([self.options.build + PROGRAMS + "replicabench_peer", method, writers,
-                          seconds, self.target]))
-        self.sql("DROP TABLE person")
-        self.settle()
-        return rate
+    def records(self) -> int:
+        """Of gigatest's load, as the leaders count them."""
+        def count(partition: Any) -> int:
+            node = self.nodes[(partition["leader"] or 1) - 1]
+            return int(call(node, "KILN.TXN", f"bench.{partition['number']}", "COUNT", "person")[0])
+        with ThreadPoolExecutor(32) as pool:
+            return sum(pool.map(count, self.database()["partitions"]))
 
-    def load_rate(self, writers: int, seconds: float) -> float:
-        return max(self.rate(method, writers, seconds) for method in ("insert", "copy"))
+    def layout(self, partitions: int, txn: int) -> list[object]:
+        """gigatest creates the database.  With 0 partitions it is an unpartitioned one."""
+        return [*self.load_options(), "--db", "bench", "--txn", txn,
+                *(("--partitions", partitions, "--copies", COPIES) if partitions else ())]
 
+    def load_command(self, count: object, partitions: int, txn: int) -> list[object]:
+        return gigatest_command(self.options, count, self.options.writers,
+                                *self.layout(partitions, txn))
 
-class Berkeley(System):
-    """Each load has a new group.  Its writers are threads of the master."""
+    def load(self, count: int, partitions: int, txn: int, *more: object) -> float:
+        return gigatest_rate(self.options, count, self.options.writers,
+                             *self.layout(partitions, txn), *more)
 
-    def form(self) -> None:
-        pass
-
-    def rate(self, writers: int, seconds: float) -> float:
-        program = self.options.build + PROGRAMS + "replicabench_peer"
-        master, *clients = self.nodes
-        for node in self.nodes:
-            os.mkdir(node.dir)
-        try:
-            for site, node in enumerate(clients, 1):
-                node.process = spawn([program, "bdb-client", site, node.port, master.port],
-                                     cwd=node.dir)
-            return float(run(["env", "-C", master.dir, program, "bdb", writers, seconds,
-                              master.port]))
-        finally:
-            for node in self.nodes:
-                node.kill()
-                shutil.rmtree(node.dir)
-
-    def load_rate(self, writers: int, seconds: float) -> float:
-        """Writers lock whole pages until they commit, so one can be faster than several."""
-        return max(self.rate(count, seconds) for count in {1, writers})
-
-
-@contextlib.contextmanager
-def running(arguments: list[object], **options: Any) -> Iterator["subprocess.Popen[str]"]:
-    process = spawn(arguments, text=True, **options)
-    try:
-        yield process
-    finally:
-        process.kill()
-        process.communicate()
+    @contextlib.contextmanager
+    def probed(self, container: str) -> Iterator[dict[str, float]]:
+        """partitionbench_probe at work.  The dictionary has its results after the `with`."""
+        results: dict[str, float] = {}
+        with running([self.options.build + PROGRAMS + "partitionbench_probe", self.url(),
+                      container], stdout=subprocess.PIPE) as probe:
+            if not probe.stdout.readline():
+                raise Failure("the probe cannot write")
+            yield results
+            probe.terminate()
+            output = probe.stdout.read()
+            if probe.wait() != 0:
+                raise Failure("the probe cannot read its records back")
+            results.update(json.loads(output))
