@@ -5,6 +5,7 @@
  * A transform is a collation of the same name.  "words" and "trigrams" exist only in the shadow
  * that interprets CREATE INDEX, because they cannot compare.
  */
+#include "ftk/text.h"
 #include "sql/sql_read_internal.h"
 
 enum { LITERAL_BYTES_MIN = 3 };
@@ -165,6 +166,17 @@ longest_literal(const char *pattern, bool globs)
     }
 }
 
+/* SQLite reads invalid UTF-8, U+FFFE and U+FFFF as U+FFFD, so that they match other bytes too. */
+static bool
+matches_only_itself(kiln_slice text)
+{
+    for (const char *at = text.data, *end = at + text.size; at < end; at += ftk_utf8_bytes(at)) {
+        if (ftk_utf8_bytes(at) == 0 || strncmp(at, "\xef\xbf", 2) == 0)
+            return false;
+    }
+    return true;
+}
+
 kiln_status
 sql_search_bind(kiln_sql *sql, int relation, sqlite3_value *value, uint8_t *op_out,
                 kiln_datum *datum_out)
@@ -180,7 +192,8 @@ sql_search_bind(kiln_sql *sql, int relation, sqlite3_value *value, uint8_t *op_o
     *op_out = sql_op_of(relation);
     if (relation != SQLITE_INDEX_CONSTRAINT_MATCH) {
         text = longest_literal(text.data, relation == SQLITE_INDEX_CONSTRAINT_GLOB);
-        *op_out = text.size >= LITERAL_BYTES_MIN ? *op_out : SQL_ALWAYS;
+        if (text.size < LITERAL_BYTES_MIN || !matches_only_itself(text))
+            *op_out = SQL_ALWAYS;
     }
     *datum_out = (kiln_datum){.type = KILN_TEXT, .size = (uint32_t)text.size, .data = text.data};
     return KILN_OK;

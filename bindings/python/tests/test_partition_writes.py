@@ -193,6 +193,19 @@ class PartitionWrites(Case):
                                  model.execute(text, [pattern]).fetchall(), ascii(pattern))
                 db.rollback()
 
+    def test_a_pattern_with_a_replaced_character_selects_what_sqlite_does(self):
+        schema = "CREATE TABLE t(id INTEGER PRIMARY KEY, name TEXT)"
+        db, model = self.create(schema), sqlite3.connect(":memory:")
+        self.addCleanup(model.close)
+        model.execute(schema)
+        for each in db, model:
+            each.execute("INSERT INTO t VALUES (1, ?), (2, ?)", ["abc\ufffd", "abc\uffff"])
+            each.commit()
+            each.execute("BEGIN")
+        for ending in "c080", "efbfbd", "efbfbe":
+            text = f"SELECT id FROM t WHERE name LIKE 'abc' || x'{ending}' ORDER BY id"
+            self.assertEqual(db.execute(text).fetchall(), model.execute(text).fetchall(), ending)
+
     def test_a_statement_that_always_conflicts_names_that_cause(self):
         other = self.create(SHOP)
         self.stock(1)
