@@ -8,16 +8,14 @@ import socket
 import socketserver
 import sqlite3
 import subprocess
-import tempfile
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import kiln
 import kiln.dbapi
 from kiln import Batch
-from support import Case
+from nodes import OneNode
 from test_across import PROGRAMS, command
-from test_cluster import free_addresses
 
 SEEDS = range(40 if os.environ.get("KILN_TEST_LONG") else 2)
 SCHEMA = """
@@ -99,23 +97,11 @@ class Relay(socketserver.BaseRequestHandler):
                     node.sendall(data)
 
 
-class PartitionSql(Case):
-    @classmethod
-    def setUpClass(cls):
-        cls.address, peer = free_addresses(2)
-        node = cls.enterClassContext(subprocess.Popen(
-            [os.environ.get("KILN_TEST_KILND", PROGRAMS + "kilnd"),
-             "--dir", cls.enterClassContext(tempfile.TemporaryDirectory()),
-             "--listen", cls.address, "--peer-listen", peer, "--cache", "64m", "--new"],
-            stderr=subprocess.DEVNULL))
-        cls.addClassCleanup(node.kill)
-
+class PartitionSql(OneNode):
     def setUp(self):
         super().setUp()
         self.url = f"kiln://{self.address}/shop"
-        self.client = self.enterContext(kiln.connect(self.url, timeout=120))
-        self.client.create(partitions=4, copies=1)
-        self.addCleanup(self.client.drop)
+        self.client = self.database(self.url, 4)
 
     def connect(self, url=None):
         return self.enterContext(contextlib.closing(

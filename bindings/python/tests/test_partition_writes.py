@@ -5,16 +5,12 @@ import os
 import random
 import socket
 import sqlite3
-import subprocess
-import tempfile
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import kiln
 import kiln.dbapi
-from support import Case
-from test_across import PROGRAMS
-from test_cluster import free_addresses
+from nodes import OneNode
 
 ROWS = 100_000 if os.environ.get("KILN_TEST_LONG") else 12_000
 SHOP = """
@@ -26,22 +22,12 @@ TAKE = "UPDATE items SET n = n - 1 WHERE id = 1 AND n > 0"
 COUNTING = "WITH c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c LIMIT {})"
 
 
-class PartitionWrites(Case):
-    @classmethod
-    def setUpClass(cls):
-        cls.address, peer = free_addresses(2)
-        node = cls.enterClassContext(subprocess.Popen(
-            [os.environ.get("KILN_TEST_KILND", PROGRAMS + "kilnd"),
-             "--dir", cls.enterClassContext(tempfile.TemporaryDirectory()),
-             "--listen", cls.address, "--peer-listen", peer, "--cache", "128m", "--new"],
-            stderr=subprocess.DEVNULL))
-        cls.addClassCleanup(node.kill)
+class PartitionWrites(OneNode):
+    options = "--cache", "128m"
 
     def create(self, schema, partitions=4, name="shop"):
         self.url = f"kiln://{self.address}/{name}"
-        self.client = self.enterContext(kiln.connect(self.url, timeout=120))
-        self.client.create(partitions=partitions, copies=1)
-        self.addCleanup(self.client.drop)
+        self.client = self.database(self.url, partitions)
         self.client.sql(schema)
         return self.connect()
 
