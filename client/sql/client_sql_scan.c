@@ -10,119 +10,18 @@
  * An inner loop would cost a round trip for each run.  So once its runs have cost as much as
  * reading the table, the scan copies the table into a temporary database, and indexes it there.
  */
-#include <inttypes.h>
-
+#include "client/sql/client_sql_scan_internal.h"
 #include "client/sql/client_sql_unique.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 
 enum {
-    CONDITIONS_MAX = 16,
     LIST_VALUES_MAX = 2000,
     OPERAND_BYTES_MAX = 64 << 10,
-    REQUEST_ROWS = 200, /* the cost of a request, in rows */
-    FIRST_ROWS = 1024,  /* of a run that may stop early */
-    LAST_USED_BIT = 63,
-    EACH_ARGUMENTS = 3, /* the first hidden column of kiln_each; its conditions 0 and 1 */
-    ROWID = -1,
+    FIRST_ROWS = 1024, /* of a run that may stop early */
 };
 #define SCRATCH_SETUP                                                                              \
     "PRAGMA journal_mode = OFF; PRAGMA page_size = 4096; PRAGMA max_page_count = 262144; BEGIN"
-
-struct condition {
-    int column;
-    int op;          /* SQLITE_INDEX_CONSTRAINT_* */
-    bool list;       /* IN */
-    bool literal;    /* its operand is a literal, and so has no affinity */
-    bool exact;      /* SQLite does not check it again */
-    char *collation; /* NULL: the column's own */
-};
-
-struct scan {
-    struct remote_table *table;
-    uint64_t used; /* sqlite3_index_info.colUsed */
-    uint32_t count;
-    struct condition conditions[CONDITIONS_MAX];
-
-    /* Masks have a bit for each condition. */
-    uint64_t runs, cost;
-    uint64_t first[CONDITIONS_MAX]; /* a checksum of the operand in the first run */
-    uint32_t varying;               /* a later run had another operand */
-    uint32_t cache;                 /* the number of its temporary table; 0: none */
-    sqlite3_stmt *lookup;           /* in that table, by the conditions of lookup_mask */
-    uint32_t lookup_mask;
-};
-
-struct operand {
-    size_t offset, size; /* in cursor.operands */
-    uint32_t count;      /* of values */
-};
-
-struct vtab {
-    sqlite3_vtab base;
-    struct remote_table *table;
-};
-
-struct cursor {
-    sqlite3_vtab_cursor base;
-    struct client_sql *sql;
-    struct scan *scan;
-    struct ftk_buffer operands;
-    struct operand at[CONDITIONS_MAX];
-    uint32_t usable; /* the conditions whose operands compare in the partitions as they do here */
-    struct ftk_buffer surveys, before, condition, after, values;
-    struct client_stream *stream; /* NULL: the rows come from scan->lookup */
-    struct client_row row;
-    int64_t key;
-    kiln_datum columns[]; /* then the partial aggregates */
-};
-
-static int
-report(struct client_sql *sql, ftk_status status)
-{
-    if (status != FTK_OK && sql->failure.status == FTK_OK)
-        ftk_error_copy(&sql->failure, status);
-    return status == FTK_OK ? SQLITE_OK : SQLITE_ERROR;
-}
-
-static bool
-is_used(const struct scan *scan, uint32_t column)
-{
-    return scan->table->kind == REMOTE_EACH ||
-           (scan->used >> (column < LAST_USED_BIT ? column : LAST_USED_BIT) & 1) != 0;
-}
-
-static uint32_t
-type_of(const struct scan *scan, int column)
-{
-    return column == ROWID ? KILN_INT : scan->table->columns[column].type;
-}
-
-static bool
-has_texts(uint32_t type)
-{
-    return type == 0 || type == KILN_TEXT || type == KILN_DATETIME;
-}
-
-static bool
-converts(const struct scan *scan, int column)
-{
-    return column != ROWID && scan->table->columns[column].converts;
-}
-
-static bool
-names_partition(const struct scan *scan, const struct condition *condition)
-{
-    const struct remote_table *table = scan->table;
-
-    return condition->op == SQLITE_INDEX_CONSTRAINT_EQ && condition->collation == NULL &&
-           (table->kind == REMOTE_RECORDS
-                ? condition->column == ROWID || condition->column == table->key_column ||
-                      condition->column == table->id_column
-                : table->kind == REMOTE_EACH && condition->column == 0);
-}
-
-/* ---- the partitions' statement ---- */
 
 void
 client_sql_name_write(struct ftk_buffer *text, const char *name)
@@ -131,361 +30,6 @@ client_sql_name_write(struct ftk_buffer *text, const char *name)
     for (; *name != '\0'; name++)
         ftk_buffer_add(text, *name == '"' ? "\"\"" : name, *name == '"' ? 2 : 1);
     ftk_buffer_u8(text, '"');
-}
-
-/* NULL: the operation is not sent. */
-static const char *
-operator_text(int op)
-{
-    switch (op) {
-    case SQLITE_INDEX_CONSTRAINT_EQ: return "=";
-    case SQLITE_INDEX_CONSTRAINT_IS: return "IS";
-    case SQLITE_INDEX_CONSTRAINT_LT: return "<";
-    case SQLITE_INDEX_CONSTRAINT_LE: return "<=";
-    case SQLITE_INDEX_CONSTRAINT_GT: return ">";
-    case SQLITE_INDEX_CONSTRAINT_GE: return ">=";
-    case SQLITE_INDEX_CONSTRAINT_ISNULL: return "IS NULL";
-    case SQLITE_INDEX_CONSTRAINT_ISNOTNULL: return "IS NOT NULL";
-    case SQLITE_INDEX_CONSTRAINT_LIKE: return "LIKE";
-    case SQLITE_INDEX_CONSTRAINT_GLOB: return "GLOB";
-    case SQLITE_INDEX_CONSTRAINT_MATCH: return "MATCH";
-    default: return NULL;
-    }
-}
-
-static bool
-has_operand(int op)
-{
-    return op != SQLITE_INDEX_CONSTRAINT_ISNULL && op != SQLITE_INDEX_CONSTRAINT_ISNOTNULL;
-}
-
-static bool
-is_search(int op)
-{
-    return op == SQLITE_INDEX_CONSTRAINT_LIKE || op == SQLITE_INDEX_CONSTRAINT_GLOB ||
-           op == SQLITE_INDEX_CONSTRAINT_MATCH;
-}
-
-/* A temporary table names the column of condition n "vn", and it has no collations. */
-static void
-subject_write(const struct scan *scan, uint32_t n, bool cached, struct ftk_buffer *text)
-{
-    const struct condition *condition = &scan->conditions[n];
-    const char *collation = condition->collation;
-
-    if (cached)
-        ftk_buffer_printf(text, "v%u", n);
-    else if (condition->column == ROWID)
-        ftk_buffer_printf(text, "%s", scan->table->rowid);
-    else
-        client_sql_name_write(text, scan->table->columns[condition->column].name);
-    if (cached && collation == NULL && type_of(scan, condition->column) == KILN_DATETIME)
-        collation = SQL_TIME_COLLATION;
-    if (collation != NULL) {
-        ftk_buffer_printf(text, " COLLATE ");
-        client_sql_name_write(text, collation);
-    }
-}
-
-/* Without a cursor, it writes one parameter for each operand. */
-static void
-where_write(const struct scan *scan, struct cursor *cursor, uint32_t mask, bool cached,
-            struct ftk_buffer *text)
-{
-    for (uint32_t n = 0; n < scan->count; n++) {
-        const struct condition *condition = &scan->conditions[n];
-        uint32_t count = cursor != NULL ? cursor->at[n].count : has_operand(condition->op);
-
-        if ((mask >> n & 1) == 0)
-            continue;
-        ftk_buffer_printf(text, (mask & ((1U << n) - 1)) == 0 ? " WHERE " : " AND ");
-        subject_write(scan, n, cached, text);
-        ftk_buffer_printf(text, " %s", condition->list ? "IN (" : operator_text(condition->op));
-        for (uint32_t i = 0; i < count; i++)
-            ftk_buffer_printf(text, i > 0 ? ", ?" : condition->list ? "?" : " ?");
-        if (condition->list)
-            ftk_buffer_u8(text, ')');
-        if (cursor != NULL && cursor->at[n].size > 0)
-            ftk_buffer_add(&cursor->values, cursor->operands.bytes + cursor->at[n].offset,
-                           cursor->at[n].size);
-    }
-}
-
-/* Each column follows a comma, except that the first follows `start`. */
-static void
-columns_write(const struct scan *scan, const char *start, struct ftk_buffer *text)
-{
-    for (uint32_t i = 0; i < scan->table->column_count; i++) {
-        if (!is_used(scan, i))
-            continue;
-        ftk_buffer_printf(text, "%s", start);
-        client_sql_name_write(text, scan->table->columns[i].name);
-        start = ", ";
-    }
-}
-
-static bool
-uses_columns(const struct scan *scan)
-{
-    uint32_t count = scan->table->column_count;
-
-    return (count > LAST_USED_BIT ? scan->used : scan->used & ((UINT64_C(1) << count) - 1)) != 0;
-}
-
-/* The texts for SQLPAGE, which puts `condition` and a range of ids between the other two. */
-struct request {
-    struct ftk_buffer *before, *condition, *after;
-    bool aggregates; /* so a page covers a range of ids */
-};
-
-/* A partition may sort a stored NaN above infinity, but sends it as NULL.  So the rows of an ORDER
- * BY with LIMIT get a further value for each key that may be one: 1 if it is.  kiln's own
- * filter IS NULL does not select a NaN. */
-static void
-nan_tests_write(const struct scan *scan, struct ftk_buffer *text)
-{
-    const struct remote_table *table = scan->table;
-
-    for (uint32_t i = 0; i < table->column_count; i++) {
-        if (!is_used(scan, i) || !table->columns[i].may_sort_nan)
-            continue;
-        ftk_buffer_printf(text, ", CASE WHEN ");
-        client_sql_name_write(text, table->columns[i].name);
-        ftk_buffer_printf(text, " IS NULL THEN NOT EXISTS (SELECT 1 FROM ");
-        client_sql_name_write(text, table->name);
-        ftk_buffer_printf(text, " WHERE %s = \"kiln:id\" AND ", table->rowid);
-        client_sql_name_write(text, table->columns[i].name);
-        ftk_buffer_printf(text, " IS NULL) END");
-    }
-}
-
-/*
- * The row of a group has the id and the columns of one of its records.  So the client can evaluate
- * GROUP BY, and any expression outside of an aggregate, as the statement has them.
- */
-static void
-split_write(const struct scan *scan, bool is_sent, struct request *request)
-{
-    const struct split *split = &scan->table->sql->split;
-    const char *rowid = scan->table->rowid;
-    bool has_record = split->kind != SPLIT_GROUPS || split->uses_rowid || uses_columns(scan);
-    bool checks_version = is_sent && split->versioned;
-
-    if (is_sent && split->has_dates)
-        ftk_buffer_printf(request->before, BATCH_SQL_NOW "%" PRId64 "*/", scan->table->sql->now_ms);
-    if (split->kind == SPLIT_TOP) {
-        ftk_buffer_printf(request->before, "SELECT *");
-        if (is_sent)
-            nan_tests_write(scan, request->before);
-        ftk_buffer_printf(request->before, " FROM (SELECT %s AS \"kiln:id\"", rowid);
-    } else {
-        ftk_buffer_printf(request->before, "SELECT %s", has_record ? rowid : "0");
-    }
-    columns_write(scan, ", ", request->before);
-    client_sql_append(request->before, &split->partials);
-    if (is_sent && scan->table->is_flexible)
-        ftk_buffer_printf(request->before, ", " CLIENT_SQL_FLEXIBLE_CHECK);
-    client_sql_append(request->before, &split->source);
-    if (checks_version) {
-        ftk_buffer_printf(request->before, split->has_where ? " AND " : " WHERE ");
-        client_sql_version_check_write(scan->table->sql, request->before);
-    }
-    client_sql_append(split->kind == SPLIT_TOP ? request->before : request->after, &split->tail);
-    if (split->kind == SPLIT_TOP) {
-        ftk_buffer_u8(request->before, ')');
-        ftk_buffer_printf(request->condition, " WHERE \"kiln:id\"");
-    } else {
-        ftk_buffer_printf(request->condition, " %s %s",
-                          split->has_where || checks_version ? "AND" : "WHERE", rowid);
-    }
-    request->aggregates =
-        split->kind == SPLIT_GROUPS || (split->kind == SPLIT_DISTINCT && uses_columns(scan));
-    if (split->kind == SPLIT_DISTINCT)
-        columns_write(scan, " GROUP BY ", request->after);
-    ftk_buffer_printf(request->after, " ORDER BY 1");
-}
-
-static void
-request_write(const struct scan *scan, struct cursor *cursor, uint32_t mask,
-              struct request *request)
-{
-    const struct remote_table *table = scan->table;
-
-    if (table->sql->split.kind != SPLIT_NONE) {
-        split_write(scan, cursor != NULL, request);
-        return;
-    }
-    ftk_buffer_printf(request->before, "SELECT %s", table->rowid);
-    columns_write(scan, ", ", request->before);
-    if (cursor != NULL && table->is_flexible)
-        ftk_buffer_printf(request->before, ", " CLIENT_SQL_FLEXIBLE_CHECK);
-    ftk_buffer_printf(request->before, " FROM ");
-    client_sql_name_write(request->before, table->name);
-    where_write(scan, cursor, mask, false, request->before);
-    ftk_buffer_printf(request->condition, " %s %s", mask != 0 ? "AND" : "WHERE", table->rowid);
-    request->aggregates = table->kind == REMOTE_EACH; /* a record has several rows */
-    ftk_buffer_printf(request->after, request->aggregates ? " ORDER BY 1, 3" : " ORDER BY 1");
-}
-
-/* ---- planning ---- */
-
-static ftk_status
-condition_add(struct scan *scan, sqlite3_index_info *info, int number)
-{
-    const struct sqlite3_index_constraint *offered = &info->aConstraint[number];
-    struct condition *condition = &scan->conditions[scan->count++];
-    const char *collation = sqlite3_vtab_collation(info, number);
-    sqlite3_value *value;
-    uint32_t type;
-
-    condition->literal = sqlite3_vtab_rhs_value(info, number, &value) == SQLITE_OK;
-    condition->column = offered->iColumn < 0 ? ROWID : offered->iColumn;
-    condition->op = offered->op;
-    condition->list = offered->op == SQLITE_INDEX_CONSTRAINT_EQ &&
-                      (scan->table->kind != REMOTE_EACH || offered->iColumn < EACH_ARGUMENTS) &&
-                      sqlite3_vtab_in(info, number, 1);
-    info->aConstraintUsage[number].argvIndex = (int)scan->count;
-    type = type_of(scan, condition->column);
-    if (!has_texts(type) || !has_operand(offered->op) || is_search(offered->op) ||
-        (!scan->table->collated &&
-         sqlite3_stricmp(collation, type == KILN_DATETIME ? SQL_TIME_COLLATION : "BINARY") == 0))
-        return FTK_OK;
-    return ftk_strdup(collation, &condition->collation);
-}
-
-/* As sql/read/sql_each.c does.  Returns a code of SQLite. */
-static int
-each_arguments_take(struct scan *scan, sqlite3_index_info *info)
-{
-    unsigned mentioned = 0;
-
-    for (uint32_t n = 0; n < 2; n++) {
-        for (int i = 0; i < info->nConstraint; i++) {
-            const struct sqlite3_index_constraint *offered = &info->aConstraint[i];
-
-            if (offered->iColumn != EACH_ARGUMENTS + (int)n ||
-                offered->op != SQLITE_INDEX_CONSTRAINT_EQ)
-                continue;
-            mentioned |= 1U << n;
-            if (offered->usable && scan->count == n) {
-                info->aConstraintUsage[i].omit = 1;
-                info->aConstraintUsage[i].argvIndex = (int)n + 1;
-                scan->conditions[scan->count++] =
-                    (struct condition){.column = offered->iColumn, .op = offered->op};
-            }
-        }
-    }
-    if (scan->count == 2)
-        return SQLITE_OK;
-    if (mentioned == 3 || (mentioned == 0 && info->nConstraint > 0))
-        return SQLITE_CONSTRAINT;
-    return report(scan->table->sql,
-                  FTK_FAIL(FTK_INVALID, "kiln_each needs a table and a path, as in "
-                                        "kiln_each('films', 'cast.name')"));
-}
-
-/* Take a condition of a statement that calls a random function, by the rules of sql_random.c. */
-static ftk_status
-random_condition_add(struct scan *scan, sqlite3_index_info *info, int number)
-{
-    const struct remote_table *table = scan->table;
-    const int op = info->aConstraint[number].op;
-    const int column = info->aConstraint[number].iColumn;
-    const char *name = column < 0 ? table->rowid : table->columns[column].name;
-    const uint32_t type = type_of(scan, column < 0 ? ROWID : column);
-    const bool is_key = column < 0 || column == table->id_column;
-    const bool knows_indexes = table->sql->reading->call->map->partitioned;
-    const bool is_list = sqlite3_vtab_in(info, number, -1);
-    const bool is_exact = (type == KILN_INT || type == KILN_DOUBLE) && !is_search(op) && !is_list &&
-                          (is_key || knows_indexes);
-    sqlite3_value *value;
-
-    if (!has_operand(op) || sqlite3_vtab_rhs_value(info, number, &value) == SQLITE_OK)
-        return condition_add(scan, info, number);
-    if (client_sql_draws_for(table->sql, name, is_list)) {
-        if (!is_key && knows_indexes && !client_sql_has_index(table, (uint32_t)column))
-            return FTK_OK;
-        if (!is_exact)
-            return FTK_FAIL(FTK_UNSUPPORTED, SQL_DRAW_REFUSAL, name);
-    }
-    info->aConstraintUsage[number].omit = scan->conditions[scan->count].exact = is_exact;
-    return condition_add(scan, info, number);
-}
-
-static ftk_status
-conditions_choose(struct scan *scan, sqlite3_index_info *info)
-{
-    ftk_status rc = FTK_OK;
-
-    for (int i = 0; i < info->nConstraint && scan->count < CONDITIONS_MAX && rc == FTK_OK; i++) {
-        const struct sqlite3_index_constraint *offered = &info->aConstraint[i];
-        uint32_t type = type_of(scan, offered->iColumn < 0 ? ROWID : offered->iColumn);
-
-        if (offered->usable && operator_text(offered->op) != NULL && type != KILN_GROUP &&
-            (scan->table->kind != REMOTE_EACH || offered->iColumn < EACH_ARGUMENTS) &&
-            client_sql_constraint_is_plain(scan->table->sql, info, i, has_texts(type)))
-            rc = scan->table->sql->has_random ? random_condition_add(scan, info, i)
-                                              : condition_add(scan, info, i);
-    }
-    return rc;
-}
-
-/* Set the estimates, and the text that EXPLAIN QUERY PLAN shows. */
-static void
-plan_describe(const struct scan *scan, sqlite3_index_info *info)
-{
-    const struct client_sql *sql = scan->table->sql;
-    uint32_t all = sql->reading->call->map->partition_count, asked = all;
-    struct ftk_buffer text = {0}, condition = {0}, after = {0};
-    struct request request = {&text, &condition, &after, false};
-    double rows = (double)scan->table->records + 1;
-
-    for (uint32_t n = 0; n < scan->count; n++) {
-        const struct condition *at = &scan->conditions[n];
-
-        asked = names_partition(scan, at) ? 1 : asked;
-        rows /= at->op != SQLITE_INDEX_CONSTRAINT_EQ ? 2 : at->column == ROWID ? 1e6 : 20;
-    }
-    info->estimatedRows = (int64_t)rows + 1;
-    info->estimatedCost = sql->probe != NULL && asked == 1 ? 1 : REQUEST_ROWS * asked + rows;
-    for (uint32_t i = 0; i < all && sql->split.kind != SPLIT_NONE; i++)
-        asked -= !client_partitions_have(&sql->split.partitions, i);
-    ftk_buffer_printf(&text, "in %u of %u partitions: ", asked, all);
-    request_write(scan, NULL, (1U << scan->count) - 1, &request);
-    client_sql_append(&text, &after);
-    if (!text.failed)
-        info->idxStr = sqlite3_mprintf("%.*s", (int)text.size, text.bytes);
-    info->needToFreeIdxStr = 1;
-    ftk_buffer_release(&text);
-    ftk_buffer_release(&condition);
-    ftk_buffer_release(&after);
-}
-
-static int
-scan_plan(sqlite3_vtab *vtab, sqlite3_index_info *info)
-{
-    struct remote_table *table = ((struct vtab *)vtab)->table;
-    struct client_sql *sql = table->sql;
-    struct scan *scan;
-    int code = SQLITE_OK;
-    ftk_status rc;
-
-    (void)ftk_buffer_reserve(&sql->scans, sizeof(void *));
-    FTK_TRY(ftk_buffer_status(&sql->scans));
-    FTK_TRY(FTK_NEW(&scan));
-    info->idxNum = (int)(sql->scans.size / sizeof(void *));
-    ftk_buffer_add(&sql->scans, (const void *)&scan, sizeof(void *));
-    scan->table = table;
-    scan->used = info->colUsed;
-    if (table->kind == REMOTE_EACH && (code = each_arguments_take(scan, info)) != SQLITE_OK)
-        goto out;
-    if (sql->split.kind == SPLIT_NONE && table->kind != REMOTE_SCHEMA)
-        FTK_TRY(conditions_choose(scan, info));
-    info->orderByConsumed = table->kind == REMOTE_RECORDS && info->nOrderBy == 1 &&
-                            info->aOrderBy[0].iColumn < 0 && !info->aOrderBy[0].desc;
-    plan_describe(scan, info);
-out:
-    return rc != FTK_OK ? report(sql, rc) : code;
 }
 
 /* ---- operands ---- */
@@ -689,7 +233,7 @@ stream_open(struct cursor *cursor, uint32_t mask, uint64_t rows_expected)
         ftk_buffer_clear(buffers[i]);
     client_sql_surveys_write(cursor->sql, table->kind == REMOTE_SCHEMA ? NULL : table,
                              &cursor->surveys);
-    request_write(cursor->scan, cursor, mask, &request);
+    client_scan_request_write(cursor->scan, cursor, mask, &request);
     client_sql_revision_write(table, request.after);
     if (split->kind != SPLIT_NONE)
         client_sql_append(&cursor->values, &cursor->sql->values);
@@ -753,7 +297,7 @@ row_next(struct cursor *cursor)
             cursor->columns[i] = partition_datum_get(&row);
     while (cursor->sql->split.kind == SPLIT_TOP && !cursor->row.ended && row.left.size > 0 &&
            !row.failed)
-        if (partition_datum_get(&row).integer != 0) /* see nan_tests_write */
+        if (partition_datum_get(&row).integer != 0) /* see client_sql_request.c */
             return client_sql_decline(cursor->sql, "a stored NaN among its sort keys");
     if (row.failed)
         rc = client_answer_malformed();
@@ -844,7 +388,7 @@ cache_fill(struct cursor *cursor)
         if ((scan->varying >> n & 1) == 0 || is_search(scan->conditions[n].op))
             continue;
         ftk_buffer_printf(&text, "CREATE INDEX i%u_%u ON t%u(", number, n, number);
-        subject_write(scan, n, true, &text);
+        client_scan_subject_write(scan, n, true, &text);
         ftk_buffer_u8(&text, ')');
         FTK_TRY(scratch_run(sql, &text, NULL));
     }
@@ -871,7 +415,7 @@ cache_open(struct cursor *cursor)
     }
     ftk_buffer_clear(&cursor->values);
     ftk_buffer_printf(&text, "SELECT id, bytes FROM t%u", scan->cache);
-    where_write(scan, cursor, mask, true, &text);
+    client_scan_where_write(scan, cursor, mask, true, &text);
     ftk_buffer_printf(&text, " ORDER BY rowid");
     FTK_TRY(ftk_buffer_status(&cursor->values));
     if (lists || mask != scan->lookup_mask) {
@@ -1042,7 +586,7 @@ scan_disconnect(sqlite3_vtab *vtab)
 
 const sqlite3_module client_sql_module = {
     .xConnect = scan_connect,
-    .xBestIndex = scan_plan,
+    .xBestIndex = client_scan_plan,
     .xDisconnect = scan_disconnect,
     .xOpen = scan_open,
     .xClose = scan_close,
