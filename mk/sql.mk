@@ -3,11 +3,9 @@
 
 SQL_ALL_SRC   := $(wildcard sql/*/*.c)
 SQL_SRC       := $(filter-out %/sql_extension.c,$(SQL_ALL_SRC))
-# libkiln does not export ftk, so SQL links its own copy of what it uses.
-SQL_FTK_OBJ   := $(call obj,ftk/text.c)
-SQL_OBJ       := $(call obj,$(SQL_SRC)) $(SQL_FTK_OBJ)
+SQL_OBJ       := $(call obj,$(SQL_SRC))
 # The extension calls the SQLite that loads it through a table of functions, so it is compiled apart.
-SQL_EXTENSION_OBJ := $(SQL_FTK_OBJ) $(patsubst %.c,$(BUILD)/obj/extension/%.o, \
+SQL_EXTENSION_OBJ := $(patsubst %.c,$(BUILD)/obj/extension/%.o, \
                      $(filter-out %/sql_classify.c %/sql_direct.c sql/django/% %/sql_guard.c %/sql_partitions.c %/sql_reuse.c %/sql_session.c %/sql_statement.c %/sql_temp.c,$(SQL_ALL_SRC)))
 SQL_LIBS      := -lsqlite3 -lm
 LIBS_AS_NEEDED += $(SQL_LIBS)

@@ -5,7 +5,6 @@
  * A transform is a collation of the same name.  "words" and "trigrams" exist only in the shadow
  * that interprets CREATE INDEX, because they cannot compare.
  */
-#include "ftk/text.h"
 #include "sql/sql_read_internal.h"
 
 enum { LITERAL_BYTES_MIN = 3 };
@@ -170,11 +169,11 @@ longest_literal(const char *pattern, bool globs)
 static bool
 matches_only_itself(kiln_slice text)
 {
-    for (const char *at = text.data, *end = at + text.size; at < end; at += ftk_utf8_bytes(at)) {
-        if (ftk_utf8_bytes(at) == 0 || strncmp(at, "\xef\xbf", 2) == 0)
-            return false;
-    }
-    return true;
+    kiln_key key; /* takes only valid UTF-8 */
+
+    kiln_key_clear(&key);
+    return kiln_key_text(&key, text.data, text.size, 0) == KILN_OK &&
+           memmem(text.data, text.size, "\xef\xbf", 2) == NULL;
 }
 
 kiln_status
