@@ -15,12 +15,6 @@ struct finish {
     struct ftk_buffer reply;
 };
 
-static struct ftk_span
-span_of(const char *text)
-{
-    return (struct ftk_span){(const uint8_t *)text, strlen(text)};
-}
-
 bool
 batch_may_finish_later(const struct batch *batch, struct batch_pending *part_out)
 {
@@ -51,10 +45,10 @@ finish_build(struct finish *finish, enum batch_part_step step, struct batch_pend
 {
     snprintf(finish->home, sizeof(finish->home), "%" PRIu32, part.home);
     snprintf(finish->serial, sizeof(finish->serial), "%" PRIu64, part.serial);
-    finish->words[0] = span_of(step == BATCH_PART_RESOLVE ? "RESOLVE" : "FINISH");
-    finish->words[1] = span_of(finish->home);
-    finish->words[2] = span_of(finish->serial);
-    finish->words[3] = span_of(step == BATCH_PART_COMMIT ? "COMMIT" : "ABORT");
+    finish->words[0] = batch__text(step == BATCH_PART_RESOLVE ? "RESOLVE" : "FINISH");
+    finish->words[1] = batch__text(finish->home);
+    finish->words[2] = batch__text(finish->serial);
+    finish->words[3] = batch__text(step == BATCH_PART_COMMIT ? "COMMIT" : "ABORT");
     finish->batch = (struct batch){.arguments = finish->words,
                                    .count = step == BATCH_PART_RESOLVE ? 3 : 4,
                                    .partition = place->partition,

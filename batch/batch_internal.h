@@ -4,6 +4,7 @@
 #define REPLICATION_BATCH_INTERNAL_H
 
 #include "batch/batch_sql.h"
+#include "protocol/resp/resp_parse.h"
 
 #define BATCH_REQUESTS "kiln.requests" /* the collection of request ids */
 #define BATCH_RULES "kiln.partition"   /* the collection with a partition's schema and rules */
@@ -228,5 +229,17 @@ ftk_status batch__time_check(struct batch_step *step);
 ftk_status batch__query_run(struct batch_step *step);
 ftk_status batch__sql_table_run(struct batch_step *step);
 ftk_status batch__sql_page_run(struct batch_step *step);
+
+static inline struct ftk_span
+batch__text(const char *text)
+{
+    return (struct ftk_span){(const uint8_t *)text, strlen(text)};
+}
+
+static inline bool
+batch__integer(struct ftk_span word, int64_t *number_out)
+{
+    return word.size > 0 && resp_number(word, number_out);
+}
 
 #endif

@@ -297,12 +297,6 @@ run_unset(struct batch_step *step)
     return rc != FTK_OK ? rc : patch(step, &edit, 1);
 }
 
-static bool
-integer_take(struct ftk_span text, int64_t *number_out)
-{
-    return text.size > 0 && resp_number(text, number_out);
-}
-
 /* As record_take does, it defines a missing field. */
 static ftk_status
 counter_take(struct batch_step *step, struct ftk_span text, kiln_field *field_out)
@@ -335,8 +329,8 @@ run_increment(struct batch_step *step)
     uint64_t version = 0;
     ftk_status rc;
 
-    if (!integer_take(step->arguments[3], &amount.integer) ||
-        (step->arguments[4].size > 0 && !integer_take(step->arguments[4], &minimum)))
+    if (!batch__integer(step->arguments[3], &amount.integer) ||
+        (step->arguments[4].size > 0 && !batch__integer(step->arguments[4], &minimum)))
         return FTK_FAIL(FTK_INVALID, "the amount and the minimum are 64-bit integers");
     FTK_TRY(counter_take(step, step->arguments[2], &path.field));
     if (path.field == step->rules.key)

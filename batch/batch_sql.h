@@ -72,4 +72,11 @@ ftk_status batch_sql_read_run(struct batch_step *step);
 ftk_status batch_sql_guard_run(struct batch_step *step);
 ftk_status batch_sql_schema_refuse(struct batch_step *step);
 
+static inline void
+batch_sql_number(struct resp_out out, const char *name, int64_t number)
+{
+    resp_text(out, name);
+    resp_integer(out, number);
+}
+
 #endif

@@ -24,12 +24,6 @@ struct run {
 
 /* ---- requests ---- */
 
-static bool
-number_read(struct ftk_span word, int64_t *number_out)
-{
-    return word.size > 0 && resp_number(word, number_out);
-}
-
 ftk_status
 batch_sql_request_read(const struct ftk_span words[BATCH_SQL_REQUEST_WORDS],
                        struct batch_sql_request *request_out)
@@ -40,8 +34,8 @@ batch_sql_request_read(const struct ftk_span words[BATCH_SQL_REQUEST_WORDS],
     *request_out = (struct batch_sql_request){0};
     if (!reads && !writes && !batch__is_word(words[MODE], "BEGIN"))
         return FTK_FAIL(FTK_INVALID, "the mode of a SQL session must be READ, WRITE or BEGIN");
-    if (!number_read(words[SETTINGS], &settings) || !number_read(words[LAST_ID], &last_id) ||
-        !number_read(words[WAIT_MS], &wait_ms) || (uint64_t)settings > UINT32_MAX ||
+    if (!batch__integer(words[SETTINGS], &settings) || !batch__integer(words[LAST_ID], &last_id) ||
+        !batch__integer(words[WAIT_MS], &wait_ms) || (uint64_t)settings > UINT32_MAX ||
         (uint64_t)wait_ms > UINT32_MAX)
         return FTK_FAIL(FTK_INVALID, "the last id of a SQL session must be an integer, and its "
                                      "settings and wait must be from 0 to 4294967295");
@@ -191,13 +185,6 @@ statement_run(struct run *run)
 /* ---- the reply ---- */
 
 static void
-number_write(struct resp_out out, const char *name, int64_t number)
-{
-    resp_text(out, name);
-    resp_integer(out, number);
-}
-
-static void
 columns_write(struct resp_out out, const char *name, const kiln_sql_statement *compiled,
               const char *(*text_of)(const kiln_sql_statement *, uint32_t))
 {
@@ -222,16 +209,16 @@ head_write(const struct run *run, ftk_status status)
     struct resp_out out = {&run->session->head, run->request->resp3};
 
     resp_map(out, 10);
-    number_write(out, "status", status);
+    batch_sql_number(out, "status", status);
     resp_text(out, "message");
     resp_text(out, run->sql_failed    ? kiln_sql_error(sql)
                    : status != FTK_OK ? ftk_error_last()->text
                                       : "");
-    number_write(out, "error_code", run->sql_failed ? kiln_sql_error_code(sql) : 0);
-    number_write(out, "in_transaction", sql != NULL && kiln_sql_in_transaction(sql));
-    number_write(out, "settings", sql != NULL ? connection->settings : run->request->settings);
-    number_write(out, "changes", (int64_t)run->changes);
-    number_write(out, "last_id", sql != NULL ? kiln_sql_last_id(sql) : run->request->last_id);
+    batch_sql_number(out, "error_code", run->sql_failed ? kiln_sql_error_code(sql) : 0);
+    batch_sql_number(out, "in_transaction", sql != NULL && kiln_sql_in_transaction(sql));
+    batch_sql_number(out, "settings", sql != NULL ? connection->settings : run->request->settings);
+    batch_sql_number(out, "changes", (int64_t)run->changes);
+    batch_sql_number(out, "last_id", sql != NULL ? kiln_sql_last_id(sql) : run->request->last_id);
     columns_write(out, "columns", compiled, kiln_sql_column_name);
     columns_write(out, "types", compiled, kiln_sql_column_type);
     resp_text(out, "rows");

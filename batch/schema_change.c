@@ -37,12 +37,6 @@ struct edit {
     struct ftk_buffer names;               /* of new definitions; it never grows */
 };
 
-static struct ftk_span
-span_of(const char *text)
-{
-    return (struct ftk_span){(const uint8_t *)text, strlen(text)};
-}
-
 ftk_status
 schema_name_take(struct ftk_buffer *names, struct ftk_span text, const char **name_out)
 {
@@ -534,7 +528,7 @@ schema_change_freezes(const struct partition_schema *current,
             continue;
         old = partition_field_of(current, field->number);
         if ((old == NULL || strcmp(old->name, field->name) != 0) &&
-            partition_field_find(current, 0, span_of(field->name)) != NULL)
+            partition_field_find(current, 0, batch__text(field->name)) != NULL)
             return true;
     }
     return false;

@@ -13,12 +13,6 @@
 enum { ACTION, CONTAINER, KEY, VALUE }; /* the arguments */
 
 static struct ftk_span
-span_of(const char *text)
-{
-    return (struct ftk_span){(const uint8_t *)text, strlen(text)};
-}
-
-static struct ftk_span
 stored(const struct schema_columns_edit *edit, struct ftk_span bytes)
 {
     const uint8_t *start = edit->storage->bytes + edit->storage->size;
@@ -166,7 +160,7 @@ names_check(const struct partition_schema *schema, const struct partition_contai
         const struct partition_field *field = &schema->fields[i];
 
         if (field->container == container->id &&
-            partition_field_find(schema, container->id, span_of(field->name)) != field)
+            partition_field_find(schema, container->id, batch__text(field->name)) != field)
             return FTK_FAIL(FTK_EXISTS, "two fields would be named '%.80s'", field->name);
     }
     return FTK_OK;

@@ -65,13 +65,6 @@ whole_rows(const kiln_client_cursor *cursor, struct resp_out out)
     return ftk_buffer_status(out.buffer);
 }
 
-static void
-entry_write(struct resp_out out, const char *name, int64_t value)
-{
-    resp_text(out, name);
-    resp_integer(out, value);
-}
-
 static ftk_status
 page_read(kiln_client_cursor *cursor, kiln_reply **page_out)
 {
@@ -85,11 +78,11 @@ page_read(kiln_client_cursor *cursor, kiln_reply **page_out)
     FTK_TRY(cursor->sql != NULL     ? client_sql_rows(cursor->sql, PAGE_BYTES, out, &more)
             : cursor->local != NULL ? client_sql_local_rows(cursor->local, PAGE_BYTES, out, &more)
                                     : whole_rows(cursor, out));
-    entry_write(out, "more", more);
-    entry_write(out, "requests", (int64_t)cursor->reading.requests);
-    entry_write(out, "rows_received", (int64_t)cursor->reading.rows);
-    entry_write(out, "changes", cursor->changes);
-    entry_write(out, "last_id", cursor->changes != 0 ? cursor->last_id : 0);
+    batch_sql_number(out, "more", more);
+    batch_sql_number(out, "requests", (int64_t)cursor->reading.requests);
+    batch_sql_number(out, "rows_received", (int64_t)cursor->reading.rows);
+    batch_sql_number(out, "changes", cursor->changes);
+    batch_sql_number(out, "last_id", cursor->changes != 0 ? cursor->last_id : 0);
     FTK_TRY(ftk_buffer_status(&bytes));
     FTK_TRY(client_reply_parse(ftk_buffer_span(&bytes), page_out));
     cursor->ended = !more;

@@ -380,13 +380,6 @@ statement_route(struct client_sql_session *session)
 /* ---- a call ---- */
 
 static void
-number_write(struct resp_out out, const char *name, int64_t number)
-{
-    resp_text(out, name);
-    resp_integer(out, number);
-}
-
-static void
 reply_write(struct client_sql_session *session, ftk_status status, struct resp_out out)
 {
     struct workspace_result *result = &session->result;
@@ -394,15 +387,15 @@ reply_write(struct client_sql_session *session, ftk_status status, struct resp_o
     uint64_t changes = result->changes;
 
     resp_map(out, 9);
-    number_write(out, "status", status);
+    batch_sql_number(out, "status", status);
     resp_text(out, "message");
     resp_text(out, code != 0 ? result->message : status != FTK_OK ? ftk_error_last()->text : "");
     if (status != FTK_OK)
         client_sql_result_clear(result);
-    number_write(out, "error_code", code);
-    number_write(out, "in_transaction", session->in_txn);
-    number_write(out, "changes", (int64_t)changes);
-    number_write(out, "last_id", session->workspace->counters.last_id);
+    batch_sql_number(out, "error_code", code);
+    batch_sql_number(out, "in_transaction", session->in_txn);
+    batch_sql_number(out, "changes", (int64_t)changes);
+    batch_sql_number(out, "last_id", session->workspace->counters.last_id);
     client_sql_list_write(out, "columns", result->width, &result->columns);
     client_sql_list_write(out, "types", result->width, &result->types);
     client_sql_list_write(out, "rows", result->row_count, &result->rows);

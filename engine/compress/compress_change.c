@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * engine/compress/compress_change.c -- a new value that is made of the old one, when it is
- * compressed.
- */
+/* engine/compress/compress_change.c -- a compressed value that is made from the old one. */
 #include <string.h>
 
 #include "engine/compress/compress_internal.h"

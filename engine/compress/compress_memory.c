@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * engine/compress/compress_memory.c -- loaded dictionaries, and the memory of a transaction object.
- */
+/* engine/compress/compress_memory.c -- loaded dictionaries, and a transaction's memory. */
 #include "engine/compress/compress_internal.h"
 #include "ftk/mem.h"
 

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/compress/compress_mend.c -- compressed collections after a rescue has copied their stored
- * bytes.
+ * engine/compress/compress_mend.c -- compressed collections after a rescue has copied them.
  *
  * The newest copy of a state wins.  If the catalog was damaged, values and the stores'
  * rows may lie in *unplaced* collections, whose names are lost.  A collection without a state then

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/compress/compress_open.c -- a collection's state and dictionaries, as a transaction sees
- * them.
+ * engine/compress/compress_open.c -- a transaction's view of a collection's state and dictionaries.
  *
  * They stay with the transaction object.  The next reader of the same snapshot reads no row, and
  * any other transaction reads only the state row, unless it names a new dictionary.

@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * engine/compress/compress_sample.c -- values from all over a collection, to train or to measure.
- */
+/* engine/compress/compress_sample.c -- samples of a collection, to train or to measure. */
 #include "engine/compress/compress_internal.h"
 #include "engine/tree/tree_points.h"
 #include "ftk/mem.h"

@@ -21,14 +21,6 @@ static const char *const passed_pragmas[] = {
     "wal_autocheckpoint", "writable_schema", NULL};
 /* clang-format on */
 
-static bool
-is_among(const char *name, const char *const *names)
-{
-    while (*names != NULL && sqlite3_stricmp(name, *names) != 0)
-        names++;
-    return *names != NULL;
-}
-
 /* SQLite ignores a pragma that it does not know, and programs rely on that. */
 static bool
 sqlite_knows(kiln_sql *sql, const char *pragma)
@@ -50,9 +42,9 @@ remedy_of(const char *pragma)
     static const char *const checks[] = {"integrity_check", "quick_check", NULL};
     static const char *const sizes[] = {"page_count", "freelist_count", "dbstat", NULL};
 
-    if (is_among(pragma, checks))
+    if (sql_is_among(pragma, checks))
         return "; use kiln check or kiln_check()";
-    if (is_among(pragma, sizes))
+    if (sql_is_among(pragma, sizes))
         return "; use kiln stat";
     return sqlite3_stricmp(pragma, "secure_delete") == 0 ? "; VACUUM erases deleted data" : "";
 }
@@ -63,7 +55,8 @@ sql_allowed_pragma(kiln_sql *sql, const char *name)
     char listing[SQL_NAME_BYTES + sizeof(PRAGMA_PREFIX)];
 
     sqlite3_snprintf(sizeof(listing), listing, PRAGMA_PREFIX "%s", name);
-    if (is_among(name, passed_pragmas) || sql_name_is_listing(listing) || !sqlite_knows(sql, name))
+    if (sql_is_among(name, passed_pragmas) || sql_name_is_listing(listing) ||
+        !sqlite_knows(sql, name))
         return KILN_OK;
     return sql_fail(sql, KILN_INVALID, "PRAGMA %s does not apply to kiln's tables%s", name,
                     remedy_of(name));
@@ -97,8 +90,9 @@ sql_allowed_source(kiln_sql *sql, const struct sql_source *source)
     if (source->table != NULL || source->query.text != NULL || !sql_token_name(source->name, name))
         return KILN_OK;
     bool is_pragma = sqlite3_strnicmp(name, PRAGMA_PREFIX, strlen(PRAGMA_PREFIX)) == 0;
-    if ((!is_pragma && !is_among(name, files)) || sql_object_find(sql, SQL_VIEW, name) != NULL ||
-        sql_name_is_native(sql, name) || names_other_schema(sql, source))
+    if ((!is_pragma && !sql_is_among(name, files)) ||
+        sql_object_find(sql, SQL_VIEW, name) != NULL || sql_name_is_native(sql, name) ||
+        names_other_schema(sql, source))
         return KILN_OK;
     if (is_pragma)
         return sql_allowed_pragma(sql, name + strlen(PRAGMA_PREFIX));

@@ -19,4 +19,12 @@ kiln_status sql_allowed_module(kiln_sql *sql, struct sql_token using);
 /* False if the text certainly names no table that sql_allowed_source refuses. */
 bool sql_allowed_needs_check(const char *text);
 
+static inline bool
+sql_is_among(const char *name, const char *const *names)
+{
+    while (*names != NULL && sqlite3_stricmp(name, *names) != 0)
+        names++;
+    return *names != NULL;
+}
+
 #endif

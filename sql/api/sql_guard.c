@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/api/sql_guard.c -- limits and permissions of a session's own SQLite connection. */
+#include "sql/api/sql_allowed.h"
 #include "sql/django/sql_django.h"
 #include "sql/sql_internal.h"
 #include "sql/sql_pooled.h"
@@ -23,14 +24,6 @@ progress(void *session)
     return sql_poll(sql, 0, 0) != KILN_OK;
 }
 
-static bool
-is_among(const char *name, const char *const *names)
-{
-    while (*names != NULL && sqlite3_stricmp(name, *names) != 0)
-        names++;
-    return *names != NULL;
-}
-
 static const char *
 refusal(int action, const char *first, const char *second, const char *schema)
 {
@@ -51,8 +44,8 @@ refusal(int action, const char *first, const char *second, const char *schema)
     case SQLITE_UPDATE:
     case SQLITE_DELETE:
         return schema != NULL && strcmp(schema, "main") == 0 ? NULL : "a temporary object";
-    case SQLITE_FUNCTION: return is_among(second, functions) ? second : NULL;
-    case SQLITE_PRAGMA: return is_among(first, pragmas) ? NULL : "this PRAGMA";
+    case SQLITE_FUNCTION: return sql_is_among(second, functions) ? second : NULL;
+    case SQLITE_PRAGMA: return sql_is_among(first, pragmas) ? NULL : "this PRAGMA";
     case SQLITE_ATTACH:
     case SQLITE_DETACH: return "ATTACH or VACUUM";
     default: return "this statement";

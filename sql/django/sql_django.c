@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * sql/django/sql_django.c -- the list of Django's functions; those on texts and numbers;
- * aggregates.
- */
+/* sql/django/sql_django.c -- lists Django's functions; those on texts, numbers and groups. */
 #include "sql/django/sql_django.h"
 
 #include <dlfcn.h>

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sql/django/sql_django_regexp.c -- REGEXP as Python's re.search, on PCRE2, which is loaded at
- * first use.
+ * sql/django/sql_django_regexp.c -- REGEXP as Python's re.search.  PCRE2 is loaded at first use.
  *
  * PCRE2's own limit restarts at each position in the text, so it does not bound a search.  The
  * translated pattern therefore has callouts.  They count the steps of the whole search, and poll

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sql/parse/sql_expression.c -- see sql/parse/sql_expression.h.  From the loosest operators to the
- * tightest:
+ * sql/parse/sql_expression.c -- see sql_expression.h.  From the loosest operators to the tightest:
  *
  *     expression   OR  AND
  *     equality     NOT  =  <>  IS  IN  BETWEEN  LIKE  ISNULL
@@ -80,20 +79,14 @@ sql_opens_query(struct sql_token at)
 }
 
 static bool
-is_digit(char byte)
-{
-    return byte >= '0' && byte <= '9';
-}
-
-static bool
 begins_expression(struct sql_token at)
 {
     static const char *const words[] = {"NULL", "NOT", "CASE", "EXISTS", NULL};
 
     if (at.kind == SQL_OTHER)
         return strchr("(?:@#+-~", at.text[0]) != NULL ||
-               (at.text[0] == '.' && is_digit(at.text[1]));
-    return at.kind != SQL_END && (sql_token_is_name(at) || is_digit(at.text[0]) ||
+               (at.text[0] == '.' && sql_is_digit(at.text[1]));
+    return at.kind != SQL_END && (sql_token_is_name(at) || sql_is_digit(at.text[0]) ||
                                   at.text[0] == '$' || sql_token_among(at, words));
 }
 
@@ -172,14 +165,14 @@ primary_read(struct parser *parser)
         case_read(parser);
     } else if (first.text[0] == '(') {
         group_read(parser);
-    } else if (is_digit(first.text[0]) || first.text[0] == '.' || first.text[0] == '?' ||
+    } else if (sql_is_digit(first.text[0]) || first.text[0] == '.' || first.text[0] == '?' ||
                (sql_token_is(first, "x") && first.text[1] == '\'')) {
         do
             advance(parser);
         while (parser->at.text == parser->end &&
-               (is_digit(*parser->end) || *parser->end == '.' ||
+               (sql_is_digit(*parser->end) || *parser->end == '.' ||
                 (*parser->end == '\'' && parser->end == first.text + 1 && first.kind == SQL_WORD &&
-                 !is_digit(first.text[0])) ||
+                 !sql_is_digit(first.text[0])) ||
                 (parser->end[-1] == '.' && parser->at.kind == SQL_WORD)));
     } else {
         advance(parser);

@@ -43,4 +43,10 @@ struct sql_span sql_expression_bare(struct sql_span span);
 /* Is it the "(" of a subquery? */
 bool sql_opens_query(struct sql_token at);
 
+static inline bool
+sql_is_digit(char byte)
+{
+    return byte >= '0' && byte <= '9';
+}
+
 #endif

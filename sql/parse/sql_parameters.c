@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sql/parse/sql_parameters.c -- numbers the parameters of a text as SQLite does, without a
- * database.
+ * sql/parse/sql_parameters.c -- numbers a text's parameters as SQLite does, without a database.
  *
  * "?" and a new name take the number after the highest so far.  "?NNN" takes that number, and a
  * repeated name takes the number that it has.  A number keeps its first name.

@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * sql/parse/sql_sources.h -- the tables that a statement names, found by its keywords and
- * parentheses.
- */
+/* sql/parse/sql_sources.h -- the tables that a statement names, found without parsing it. */
 #ifndef BINDINGS_SQL_SOURCES_H
 #define BINDINGS_SQL_SOURCES_H
 

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sql/read/sql_rank.c -- kiln_search(table, columns, pattern): the matching records, the best
- * first.
+ * sql/read/sql_rank.c -- kiln_search(table, columns, pattern): the matches, the best first.
  *
  * A *pass* scores all matches and keeps the best ones that fit in its memory.  If the statement
  * reads past them, another pass finds the next ones.  With a condition `record = ...`, as in the

@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * sql/schema/sql_describe.c -- the rows of the pragmas that describe a table, from its definition.
- */
+/* sql/schema/sql_describe.c -- the pragmas that describe a table, from its definition. */
 #include "sql/sql_schema_internal.h"
 
 #define WIDTH_OF(row) (uint32_t)(sizeof(row) / sizeof(*(row)))

@@ -114,12 +114,6 @@ word_take(struct sql_token *at_inout, const char *word)
     return found;
 }
 
-static bool
-is_digit(char byte)
-{
-    return byte >= '0' && byte <= '9';
-}
-
 /* A literal with an optional sign, or a parameter. */
 static bool
 constant_take(struct sql_token *at_inout, struct sql_span *constant_out)
@@ -128,12 +122,12 @@ constant_take(struct sql_token *at_inout, struct sql_span *constant_out)
 
     if (at.text[0] == '-' || at.text[0] == '+')
         at = sql_token_after(at);
-    if (at.kind == SQL_END || (strchr("'?:@$", at.text[0]) == NULL && !is_digit(at.text[0]) &&
+    if (at.kind == SQL_END || (strchr("'?:@$", at.text[0]) == NULL && !sql_is_digit(at.text[0]) &&
                                !sql_token_is(at, "TRUE") && !sql_token_is(at, "FALSE")))
         return false;
     *constant_out = (struct sql_span){at_inout->text, at.text + at.size};
-    constant_out->end += is_digit(at.text[0]) && *constant_out->end == '.';
-    while (at.kind != SQL_QUOTED && is_digit(*constant_out->end))
+    constant_out->end += sql_is_digit(at.text[0]) && *constant_out->end == '.';
+    while (at.kind != SQL_QUOTED && sql_is_digit(*constant_out->end))
         constant_out->end++;
     *at_inout = sql_token_at(constant_out->end);
     return true;

@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * sql/schema/sql_partial.h -- the WHERE of a partial index, as a condition that the engine
- * maintains.
- */
+/* sql/schema/sql_partial.h -- a partial index's WHERE, as a condition for the engine. */
 #ifndef BINDINGS_SQL_PARTIAL_H
 #define BINDINGS_SQL_PARTIAL_H
 

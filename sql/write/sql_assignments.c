@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sql/write/sql_assignments.c -- evaluates the SET of a DO UPDATE or an UPDATE for one row at a
- * time.
+ * sql/write/sql_assignments.c -- evaluates the SET of a DO UPDATE or an UPDATE, row by row.
  *
  * The SET becomes a query on the table of one row (sql_one_row.c).  That query is not reset until
  * its statement ends: each step gives it the next row.  So SQLite evaluates a subquery once, or for

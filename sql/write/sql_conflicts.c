@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * sql/write/sql_conflicts.c -- a row whose unique key another has: OR IGNORE, OR REPLACE and
- * upserts.
- */
+/* sql/write/sql_conflicts.c -- duplicate unique keys: OR IGNORE, OR REPLACE and upserts. */
 #include "sql/sql_write_internal.h"
 
 struct conflict {

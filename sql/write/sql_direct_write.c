@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sql/write/sql_direct_write.c -- runs the simplest writes of one row without SQLite's virtual
- * machine.
+ * sql/write/sql_direct_write.c -- runs the simplest one-row writes without SQLite's VM.
  *
  * A write that SQLite has compiled is *direct* if its tokens match one of these patterns, whose
  * scalars are those of sql_scalars.c:

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sql/write/sql_one_row.c -- a table with the columns of another, and only the row that is being
- * written.
+ * sql/write/sql_one_row.c -- a table with another's columns, and only the row being written.
  *
  * SQLite evaluates CHECK, generated columns, index keys, RETURNING and DO UPDATE on it, with the
  * columns' affinities and collations.  A query that is stepped again gets the next such row.

@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * sql/write/sql_record.c -- builds the record of a row from a statement's values, keys and
- * defaults.
- */
+/* sql/write/sql_record.c -- builds a row's record from a statement's values, keys and defaults. */
 #include "sql/sql_write_internal.h"
 
 /* Reading the highest key costs about as much as so many checks of a given one. */
