@@ -47,6 +47,7 @@ include mk/cluster.mk
 include mk/sql.mk
 include mk/client.mk
 include mk/icu.mk
+include mk/parquet.mk
 include mk/python.mk
 include mk/node.mk
 include mk/deps.mk
