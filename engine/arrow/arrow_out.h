@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/arrow/arrow_out.h -- build an Arrow stream from records, SQL rows or JSON.
+ *
+ * A stream announces its schema first, but a column's type is known only after its last value.  So
+ * the caller first adds all rows to a *result*, and finishes it.  From then on the result does not
+ * change, and needs no database.  Any number of streams can read it, on any threads.
+ *
+ *      arrow_out_new(&options, &result);
+ *      arrow_out_columns(result, ...);         for SQL rows, or to select fields
+ *      arrow_out_remember(result, types);      optional
+ *      arrow_out_rows(result, ...);            or _record, _container, _json; repeatedly
+ *      arrow_out_finish(result);
+ *      arrow_out_stream(result, &stream);
+ *      arrow_out_release(result);              the stream and its arrays keep what they need
+ *
+ * docs/reference/arrow.md has the types.  The calls that add rows, and arrow_out_finish, return:
+ *
+ *   FTK_CONSTRAINT  a column has no Arrow type; the message names the column and the row
+ *   FTK_TOOBIG      there are too many columns, or they are nested too deeply
+ *   FTK_NOMEM, and the errors of writing the temporary file
+ *
+ * After an error the result can only be released.
+ */
+#ifndef ENGINE_ARROW_OUT_H
+#define ENGINE_ARROW_OUT_H
+
+#include "ftk/status.h"
+#include "kiln.h"
+#include "kiln_query.h"
+
+struct ArrowArrayStream;
+struct ArrowSchema;
+struct arrow_out;
+
+#define ARROW_OUT_ID "$id" /* the column of record ids */
+/* The collection that maps the name of a container to its remembered types. */
+#define ARROW_TYPES_COLLECTION "kiln.arrow"
+
+struct arrow_out_options {
+    size_t memory_bytes; /* batches beyond it go to a temporary file; 0: none does */
+    uint32_t batch_rows; /* at most so many in a batch; 0: 65,536.  A batch also ends at 16 MiB */
+    bool has_ids;        /* records begin with the column ARROW_OUT_ID */
+};
+
+ftk_status arrow_out_new(const struct arrow_out_options *options, struct arrow_out **result_out);
+void arrow_out_release(struct arrow_out *result); /* NULL is fine */
+
+/*
+ * Fix the columns, before any row.  A record's other fields are then left out.  `declared` has the
+ * types of kiln_sql_column_type, and is NULL for records.  Everything is copied.
+ */
+ftk_status arrow_out_columns(struct arrow_out *result, const char *const *names,
+                             const char *const *declared, size_t count);
+
+/*
+ * Prefer the types of a text from arrow_types_write.  Call it after arrow_out_columns and before any
+ * row, once for each container that the rows come from.  A column gets its remembered type only if
+ * all its values convert exactly.  Lines that cannot be read are ignored.
+ */
+ftk_status arrow_out_remember(struct arrow_out *result, kiln_slice types);
+
+/* Add rows of SQL values, as kiln_rows.values has them.  A value may be of any scalar kiln_type. */
+ftk_status arrow_out_rows(struct arrow_out *result, const kiln_datum *values, size_t row_count);
+
+/* Add a record.  The transaction supplies the names of its fields. */
+ftk_status arrow_out_record(struct arrow_out *result, kiln_txn *txn, const kiln_record *record,
+                            uint64_t id);
+
+/* Add up to count_max records of a container, from the id *id_inout on.  That becomes the id to
+ * continue with, or 0 after the last record. */
+ftk_status arrow_out_container(struct arrow_out *result, kiln_txn *txn, kiln_container container,
+                               uint64_t count_max, uint64_t *id_inout);
+
+/* Add a record in the form of kiln_json(3), or an array with a value for each fixed column.
+ * Returns FTK_INVALID for other text. */
+ftk_status arrow_out_json(struct arrow_out *result, kiln_slice text);
+
+ftk_status arrow_out_finish(struct arrow_out *result);
+
+/* Begin a stream at the first row of a finished result.  The caller must release the stream. */
+ftk_status arrow_out_stream(struct arrow_out *result, struct ArrowArrayStream *stream_out);
+
+/*
+ * Describe the types of a schema that is being loaded, for ARROW_TYPES_COLLECTION.  `earlier` is the
+ * container's stored text, whose other columns are kept; it may be empty.  *text_out ends with a
+ * zero, and is owned: free it with ftk_free.  errors: FTK_NOMEM.
+ */
+ftk_status arrow_types_write(const struct ArrowSchema *schema, kiln_slice earlier, char **text_out);
+
+/* The functions above, for a binding: libkiln exports only kiln_arrow_out_calls.  The message of a
+ * failure is in kiln_error_last. */
+/* clang-format off */
+#define ARROW_OUT_FUNCTIONS(X) \
+    X(new) X(release) X(columns) X(remember) X(rows) X(container) X(json) X(finish) X(stream)
+#define ARROW_OUT_MEMBER(name) __typeof__(arrow_out_##name) *name;
+struct arrow_out_calls {
+    ARROW_OUT_FUNCTIONS(ARROW_OUT_MEMBER)
+};
+/* clang-format on */
+
+#endif
