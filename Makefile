@@ -39,6 +39,7 @@ include mk/engine.mk
 include mk/test.mk
 include mk/campaigns.mk
 include mk/bench.mk
+include mk/bench_load.mk
 include mk/bench_schema.mk
 include mk/bench_ycsb.mk
 include mk/lint.mk
@@ -103,6 +104,7 @@ help:
 	@echo '  bench-python        everyday calls from Python, against sqlite3; SQLITE_PREFIX, BENCH_ARGS=--help'
 	@echo '  bench-tpcc          TPC-C from Python with one and four processes, against sqlite3'
 	@echo '  bench-servers       DB-API programs on a cluster, against PostgreSQL; BENCH_ARGS=--help'
+	@echo '  bench-load          files into a container, against DuckDB; ARROW_PREFIX, EARLIER_BUILD'
 	@echo '  bench-schema        DDL and introspection among 300 and 5,000 tables, against sqlite3'
 	@echo '  bench-django        the tests of Django, against sqlite3; DJANGO_SOURCE=DIR, BENCH_ARGS=--short'
 	@echo '  bench-sharing       several processes on one database, beside SQLite and LMDB'

@@ -1,0 +1,15 @@
+# SPDX-License-Identifier: Apache-2.0
+# mk/bench_load.mk -- kiln record load against DuckDB and an earlier build: tests/bench/load/README.md.
+
+LOADBENCH_DATA := $(BUILD)/tests/bench/load/loadbench_data
+$(LOADBENCH_DATA): $(call obj,tests/bench/load/loadbench_rows.c)
+build-tests tests/bench/load/test_loadbench.sh.run: $(LOADBENCH_DATA)
+
+.PHONY: bench-load bench-load-programs
+bench-load-programs:
+	@$(MAKE) --no-print-directory deps
+	@sh mk/deps.sh python3 zstd
+	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/bin/kiln $(LOADBENCH_DATA) $(if $(ARROW_PREFIX),parquet)
+	@mkdir -p '$(BUILD)/tmp'
+bench-load: bench-load-programs
+	@$(PYBENCH) tests/bench/load/loadbench.py $(BENCH_ARGS)
