@@ -5,6 +5,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "ftk/bytes.h"
+
 enum { DAY_SECONDS = 86400, MICROSECONDS = 1000000, CYCLE_YEARS = 400, CYCLE_DAYS = 146097 };
 
 /* ---- calendar -------------------------------------------------------------------------------- */
@@ -240,12 +242,10 @@ time_take(struct scan *scan, struct tm *civil, int64_t *microseconds_out)
 }
 
 static bool
-zone_take(struct scan *scan, int *offset_minutes_out)
+offset_take(struct scan *scan, int *offset_minutes_out)
 {
-    static const char *const utc[] = {"z", "utc", "gmt", NULL};
     int hours, minutes = 0, sign;
 
-    word_take(scan, utc);
     if (!mark_take(scan, "+-"))
         return true;
     sign = scan->at[-1] == '-' ? -1 : 1;
@@ -254,6 +254,15 @@ zone_take(struct scan *scan, int *offset_minutes_out)
         return false;
     *offset_minutes_out = sign * (hours * 60 + minutes);
     return hours < 24 && minutes < 60;
+}
+
+static bool
+zone_take(struct scan *scan, int *offset_minutes_out)
+{
+    static const char *const utc[] = {"z", "utc", "gmt", NULL};
+
+    word_take(scan, utc);
+    return offset_take(scan, offset_minutes_out);
 }
 
 static bool
@@ -280,6 +289,57 @@ datetime_take(struct scan *scan, enum ftk_date_order order, int64_t *microsecond
     return true;
 }
 
+/* The three numbers of eight bytes such as "13:05:00".  Returns whether they have this form. */
+static inline bool
+triple_read(const char *text, char mark, int *first, int *second, int *third)
+{
+    const uint64_t ones = UINT64_C(0x0101010101010101), marks = UINT64_C(0x0000010000010000);
+    const uint64_t word =
+        ftk_get_le64((const uint8_t *)text) ^ ((ones - marks) * '0' + marks * (uint8_t)mark);
+    const uint64_t pairs = word * 10 + (word >> 8);
+
+    *first = (int)(pairs & 0xff);
+    *second = (int)(pairs >> 24 & 0xff);
+    *third = (int)(pairs >> 48 & 0xff);
+    return (((word + (ones - marks) * (0x80 - 10) + marks * 0x7f) | word) & ones * 0x80) == 0;
+}
+
+/* A shortcut for the forms that programs write, from 2024-02-29 to 2024-02-29T13:05:00.25+01:00.
+ * If it returns false, the text may have another form. */
+static inline bool
+iso_read(const char *text, size_t size, int64_t *microseconds_out)
+{
+    enum { DAY_BYTES = 10, SECOND_BYTES = 19 };
+    struct tm civil;
+    int64_t fraction = 0;
+    int offset_minutes = 0;
+
+    if (size < DAY_BYTES || (uint8_t)(text[0] - '0') > 9 || (uint8_t)(text[1] - '0') > 9 ||
+        !triple_read(text + 2, '-', &civil.tm_year, &civil.tm_mon, &civil.tm_mday))
+        return false;
+    civil.tm_year += (text[0] - '0') * 1000 + (text[1] - '0') * 100 - 1900;
+    civil.tm_mon--;
+    civil.tm_hour = civil.tm_min = civil.tm_sec = 0;
+    if (size > DAY_BYTES &&
+        (size < SECOND_BYTES || (text[DAY_BYTES] != ' ' && text[DAY_BYTES] != 'T') ||
+         !triple_read(text + DAY_BYTES + 1, ':', &civil.tm_hour, &civil.tm_min, &civil.tm_sec) ||
+         civil.tm_hour >= 24 || civil.tm_min >= 60 || civil.tm_sec >= 60))
+        return false;
+    if (size > SECOND_BYTES) {
+        struct scan scan = {text + SECOND_BYTES, text + size, NULL};
+
+        if ((mark_take(&scan, ".") && !fraction_take(&scan, &fraction)) ||
+            (scan.at < scan.end && !mark_take(&scan, "Z") && !offset_take(&scan, &offset_minutes)) ||
+            scan.at != scan.end)
+            return false;
+    }
+    if (!ftk_date_exists(&civil))
+        return false;
+    *microseconds_out =
+        (ftk_utc_seconds(&civil) - (int64_t)offset_minutes * 60) * MICROSECONDS + fraction;
+    return true;
+}
+
 bool
 ftk_datetime_parse(const char *text, size_t size, enum ftk_date_order order,
                    int64_t *microseconds_out)
@@ -287,7 +347,8 @@ ftk_datetime_parse(const char *text, size_t size, enum ftk_date_order order,
     struct scan scan = {text, text + size, NULL};
     bool zoned;
 
-    return datetime_take(&scan, order, microseconds_out, &zoned);
+    return iso_read(text, size, microseconds_out) ||
+           datetime_take(&scan, order, microseconds_out, &zoned);
 }
 
 bool

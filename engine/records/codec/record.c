@@ -304,16 +304,22 @@ append_word(struct kiln_record *record, kiln_field field, kiln_type type, uint64
     return append(record, field, type, data, data_bytes);
 }
 
+/* The payload is the word in little-endian order, without the zero bytes at its end. */
+static inline ftk_status
+append_number(struct kiln_record *record, kiln_field field, kiln_type type, uint64_t word)
+{
+    const size_t data_bytes = (71u - (unsigned)__builtin_clzll(word | 1)) / 8 - (word == 0);
+
+    if (!takes_short(record, field))
+        return append_word(record, field, type, word, data_bytes);
+    ftk_put_le64(append_short(record, field, type, data_bytes), word);
+    return FTK_OK;
+}
+
 static inline ftk_status
 append_int(struct kiln_record *record, kiln_field field, kiln_type type, int64_t value)
 {
-    const uint64_t zigzag = (uint64_t)value << 1 ^ (value < 0 ? UINT64_MAX : 0);
-    const size_t data_bytes = zigzag == 0 ? 0 : (71u - (unsigned)__builtin_clzll(zigzag)) / 8;
-
-    if (!takes_short(record, field))
-        return append_word(record, field, type, zigzag, data_bytes);
-    ftk_put_le64(append_short(record, field, type, data_bytes), zigzag);
-    return FTK_OK;
+    return append_number(record, field, type, (uint64_t)value << 1 ^ (value < 0 ? UINT64_MAX : 0));
 }
 
 kiln_status
@@ -332,20 +338,15 @@ kiln_status
 kiln_record_double(kiln_record *record, kiln_field field, double value)
 {
     uint64_t bits;
-    uint8_t data[8];
 
     memcpy(&bits, &value, sizeof(bits));
-    ftk_put_be64(data, bits);
-    return append(record, field, KILN_DOUBLE, data,
-                  bits == 0 ? 0 : 8 - (unsigned)__builtin_ctzll(bits) / 8);
+    return append_number(record, field, KILN_DOUBLE, __builtin_bswap64(bits));
 }
 
 kiln_status
 kiln_record_bool(kiln_record *record, kiln_field field, bool value)
 {
-    static const uint8_t one = 1;
-
-    return append(record, field, KILN_BOOL, &one, value ? 1 : 0);
+    return append_number(record, field, KILN_BOOL, value);
 }
 
 kiln_status
