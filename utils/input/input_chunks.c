@@ -3,9 +3,9 @@
  * utils/input/input_chunks.c -- cut the input into chunks, parse them on threads, and return their
  * results in order.
  *
- * The caller's thread reads and cuts.  It starts a thread for each chunk and joins it before it
- * uses the result, so a chunk belongs to one thread at a time and there is no lock.  A chunk whose
- * thread cannot start is parsed by the caller.
+ * The chunks are the slots of a ring (input_ring.h).  Its first stage reads, unpacks and cuts, and
+ * its second one surveys or converts.  The caller's thread prepares each chunk, so the result does
+ * not depend on which thread runs a stage, or when.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -16,8 +16,9 @@
 #include "utils/input/input_internal.h"
 
 enum {
-    CHUNK_BYTES = 512 << 10, /* about a millisecond of parsing, against 50 us for a thread */
+    CHUNK_BYTES = 512 << 10, /* about a millisecond of parsing */
     CHUNK_BYTES_MIN = 16 << 10,
+    AHEAD_BYTES_MAX = 8 << 20,  /* of text; only very long records reach it */
     ROWS_MAX = 8192,            /* records in memory for each chunk */
     KEPT_BYTES_MAX = 4 << 20,   /* a larger buffer is released after its chunk */
     KEPT_RECORD_MAX = 2 << 10,  /* and so is the record of a longer text */
@@ -30,10 +31,22 @@ enum {
 struct input_place
 input__advance(struct input_place place, struct ftk_text text, char line_end)
 {
-    const char *at = text.bytes, *end = at + text.size, *next;
+    enum { COUNTED_BYTES = 240 }; /* their count fits a byte, so the loop uses vector instructions */
+    const char *at = text.bytes, *end = at + text.size;
+    const char *last = text.size > 0 ? memrchr(at, line_end, text.size) : NULL;
 
-    for (; (next = memchr(at, line_end, (size_t)(end - at))) != NULL; at = next + 1)
-        place = (struct input_place){place.line + 1, 1};
+    if (last != NULL) {
+        for (; last - at >= COUNTED_BYTES; at += COUNTED_BYTES) {
+            uint8_t count = 0;
+
+            for (size_t i = 0; i < COUNTED_BYTES; i++)
+                count = (uint8_t)(count + (at[i] == line_end));
+            place.line += count;
+        }
+        for (; at <= last; at++)
+            place.line += *at == line_end;
+        place.column = 1;
+    }
     for (; at < end; at++)
         place.column += (*at & 0xc0) != 0x80;
     return place;
@@ -154,9 +167,9 @@ input__skip(struct utils_input *input, size_t size)
 /* Read at least one whole record.  *size_out is the size of the whole records, also after an
  * error, which comes after them. */
 static ftk_status
-records_read(struct utils_input *input, size_t *size_out, bool *last_out)
+records_read(struct utils_input *input, size_t window, size_t *size_out, bool *last_out)
 {
-    size_t limit = (size_t)input->options.record_bytes_max, window = input->chunk_bytes;
+    size_t limit = (size_t)input->options.record_bytes_max;
     bool prompt = input->options.batch != 0;
     ftk_status rc = prompt ? FTK_OK : input__fill(input, window, false);
 
@@ -259,11 +272,13 @@ out:
 }
 
 static void
-chunk_run(void *context)
+chunk_parse(void *context, size_t slot)
 {
-    struct input_chunk *chunk = context;
+    struct input_chunk *chunk = &((struct utils_input *)context)->chunks[slot];
     const struct ftk_text text = {chunk->at, chunk->text.size};
 
+    if (chunk->end == NULL)
+        return;
     chunk->valid_size = ftk_utf8_prefix(text.bytes, text.size);
     chunk->span = input__advance((struct input_place){1, 1}, text, chunk->input->dialect.line_end);
     records_parse(chunk, chunk->surveys);
@@ -301,40 +316,77 @@ chunk_reset(struct input_chunk *chunk)
     chunk->error.status = chunk->failure.status = FTK_OK;
 }
 
-/* Give a chunk the next records, and start to parse them.  At the end chunk->end stays NULL. */
-static void
-chunk_feed(struct utils_input *input, struct input_chunk *chunk, bool surveys)
+/* Give a chunk the next records.  After the last ones chunk->end stays NULL. */
+static bool
+chunk_read(void *context, size_t slot, size_t *size_out)
 {
-    size_t size = 0;
+    struct utils_input *input = context;
+    struct input_chunk *chunk = &input->chunks[slot];
     ftk_status rc;
 
-    chunk_reset(chunk);
     if (input->fed_all)
-        return;
-    chunk->input = input;
-    chunk->surveys = surveys;
+        chunk->failure.status = FTK_OK;
+    input->fed_all |= chunk->failure.status != FTK_OK;
+    chunk->bytes_read = input->decoder.bytes_read;
+    if (input->fed_all)
+        return false;
     chunk->first = !input->fed_any;
     chunk->after_array = input->array_closed;
-    rc = records_read(input, &size, &chunk->last);
+    rc = records_read(input, chunk->window, size_out, &chunk->last);
     if (rc != FTK_OK)
         ftk_error_copy(&chunk->failure, rc);
+    chunk->bytes_read = input->decoder.bytes_read;
     input->fed_any = true;
     input->fed_all = chunk->last || rc != FTK_OK;
-    if (ftk_buffer_reserve(&chunk->text, size + INPUT_PADDING) == NULL ||
-        input__fields_copy(&chunk->fields, &input->fields) != FTK_OK) {
+    if (ftk_buffer_reserve(&chunk->text, *size_out + INPUT_PADDING) == NULL) {
+        ftk_error_copy(&chunk->failure, input__too_long(input, FTK_NOMEM));
+        input->fed_all = true;
+        return false;
+    }
+    ftk_buffer_add(&chunk->text, input__pending(input).bytes, *size_out);
+    memset(chunk->text.bytes + *size_out, 0, INPUT_PADDING);
+    input->taken += *size_out;
+    chunk->at = (const char *)chunk->text.bytes;
+    chunk->end = chunk->at + *size_out;
+    return !input->fed_all;
+}
+
+static void
+chunk_submit(struct utils_input *input, struct input_chunk *chunk, bool surveys)
+{
+    chunk_reset(chunk);
+    chunk->input = input;
+    chunk->surveys = surveys;
+    chunk->window = input->chunk_bytes;
+    if (input__fields_copy(&chunk->fields, &input->fields) != FTK_OK) {
         ftk_error_copy(&chunk->failure, input__too_long(input, FTK_NOMEM));
         input__fields_release(&chunk->fields);
-        input->fed_all = true;
-        return;
     }
-    ftk_buffer_add(&chunk->text, input__pending(input).bytes, size);
-    memset(chunk->text.bytes + size, 0, INPUT_PADDING);
-    input->taken += size;
-    chunk->at = (const char *)chunk->text.bytes;
-    chunk->end = chunk->at + size;
-    if (input->chunk_count == 1 || (chunk->first && chunk->last) ||
-        ftk_thread_start(&chunk->thread, "kiln-parse", chunk_run, chunk) != FTK_OK)
-        chunk_run(chunk);
+    input__ring_submit(&input->ring);
+}
+
+/* The caller reads a pipe itself, and also a sample, which it ends.  A pipe that is loaded in
+ * batches is not read ahead. */
+static void
+chunks_start(struct utils_input *input, bool surveys)
+{
+    const size_t threads = input->options.batch == 0 ? input->options.threads : 1;
+    struct input_ring_options options = {.slot_count = threads < 2 ? 1 : 2 * threads,
+                                         .ahead_bytes_max = AHEAD_BYTES_MAX,
+                                         .caller_reads = input->source.fd_start < 0 || input->keeps,
+                                         .read = chunk_read,
+                                         .parse = chunk_parse,
+                                         .context = input};
+
+    if (options.slot_count > INPUT_RING_SLOTS_MAX)
+        options.slot_count = INPUT_RING_SLOTS_MAX;
+    if (options.slot_count > 1)
+        options.thread_count = (threads < options.slot_count ? threads : options.slot_count) - 1;
+    input->chunk_bytes =
+        input->options.chunk_bytes != 0 ? input->options.chunk_bytes : 4 * (size_t)CHUNK_BYTES_MIN;
+    input__ring_start(&input->ring, &options);
+    for (size_t i = 0; i < options.slot_count; i++)
+        chunk_submit(input, &input->chunks[i], surveys);
 }
 
 static ftk_status
@@ -342,7 +394,7 @@ progress_report(const struct utils_input *input)
 {
     if (input->options.progress == NULL)
         return FTK_OK;
-    return input->options.progress(input->options.context, input->decoder.bytes_read,
+    return input->options.progress(input->options.context, input->chunks[input->current].bytes_read,
                                    input->source.fd_bytes);
 }
 
@@ -352,12 +404,8 @@ chunk_next(struct utils_input *input, bool surveys)
 {
     struct input_chunk *chunk = &input->chunks[input->current];
 
-    if (!input->running) {
-        input->chunk_bytes = input->options.chunk_bytes != 0 ? input->options.chunk_bytes
-                                                             : 4 * (size_t)CHUNK_BYTES_MIN;
-        for (size_t i = 0; i < input->chunk_count; i++)
-            chunk_feed(input, &input->chunks[i], surveys);
-        input->running = true;
+    if (!input->ring.running) {
+        chunks_start(input, surveys);
     } else {
         if (chunk->span.line > 1)
             input->place.column = 1;
@@ -369,13 +417,11 @@ chunk_next(struct utils_input *input, bool surveys)
             bytes = bytes > CHUNK_BYTES_MIN ? bytes : CHUNK_BYTES_MIN;
             input->chunk_bytes = bytes < CHUNK_BYTES ? (size_t)bytes : CHUNK_BYTES;
         }
-        chunk_feed(input, chunk, surveys);
-        input->current = (input->current + 1) % input->chunk_count;
+        chunk_submit(input, chunk, surveys);
     }
     input->cursor_offset = 0;
-    chunk = &input->chunks[input->current];
-    ftk_thread_join(&chunk->thread);
-    return chunk;
+    input->current = input__ring_wait(&input->ring);
+    return &input->chunks[input->current];
 }
 
 /* The error that follows the records of the current chunk, with its place. */
@@ -405,18 +451,11 @@ chunk_status(struct utils_input *input, const struct input_chunk *chunk)
     return input__fail_at(rc, input__locate(input, offset));
 }
 
-static void
-threads_join(struct utils_input *input)
-{
-    for (size_t i = 0; i < INPUT_CHUNKS_MAX; i++)
-        ftk_thread_join(&input->chunks[i].thread);
-}
-
 void
 input__chunks_release(struct utils_input *input)
 {
-    threads_join(input);
-    for (struct input_chunk *chunk = input->chunks; chunk < input->chunks + INPUT_CHUNKS_MAX;
+    input__ring_stop(&input->ring);
+    for (struct input_chunk *chunk = input->chunks; chunk < input->chunks + INPUT_RING_SLOTS_MAX;
          chunk++) {
         struct ftk_buffer *buffers[] = {&chunk->text,  &chunk->scratch, &chunk->unescaped,
                                         &chunk->group, &chunk->cells,   &chunk->shadowed,
@@ -446,7 +485,11 @@ input__survey(struct utils_input *input)
     input->surveyed = 0;
     do {
         chunk = chunk_next(input, true);
-        FTK_TRY(input__evidence_merge(input, chunk));
+        rc = input__evidence_merge(input, chunk);
+        if (rc != FTK_OK) {
+            input__ring_stop(&input->ring);
+            return rc;
+        }
         input->surveyed += chunk->records;
         rc = chunk_status(input, chunk);
         if (options->infer && rc == FTK_OK)
@@ -458,12 +501,11 @@ input__survey(struct utils_input *input)
             (input->taken > sample || (options->batch != 0 && input->surveyed >= options->batch)))
             input->fed_all = true;
     } while (rc == FTK_OK && chunk->end != NULL && !chunk->last);
-    threads_join(input);
+    input__ring_stop(&input->ring);
     input->sampled = input->source.fd_start < 0 && !(chunk->end != NULL && chunk->last);
     /* The conversion meets the same error again, after it has returned the records before it. */
     if (!options->infer && (rc == FTK_INVALID || rc == FTK_TOOBIG) && chunk->error.status != FTK_OK)
         rc = FTK_OK;
-out:
     return rc;
 }
 
@@ -496,8 +538,8 @@ input__rewind(struct utils_input *input)
 {
     ftk_status rc = FTK_OK;
 
-    threads_join(input);
-    input->running = input->consuming = false;
+    input__ring_stop(&input->ring);
+    input->consuming = false;
     input->fed_any = input->fed_all = input->array_closed = false;
     input->current = 0;
     input->place = input->body_place;
@@ -590,8 +632,10 @@ utils_input_next(struct utils_input *input, kiln_txn *txn, const kiln_record **r
     *record_out = NULL;
     *id_out = 0;
     while (!input->consuming || chunk->rows_given == chunk->row_count) {
-        if (input->consuming && chunk->end == NULL && chunk->failure.status == FTK_OK)
+        if (input->consuming && chunk->end == NULL && chunk->failure.status == FTK_OK) {
+            input__ring_stop(&input->ring);
             goto out;
+        }
         FTK_TRY(rows_advance(input, txn));
         chunk = &input->chunks[input->current];
     }

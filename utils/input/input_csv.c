@@ -33,6 +33,34 @@ quote_close(char quote, const char *at, const char *end, bool *escaped_out)
     return at;
 }
 
+/* The end of the last row in the blocks before the first quote that is an ordinary character.  In
+ * them, a byte is inside a quoted cell if an odd number of quotes precedes it. */
+static const char *
+blocks_cut(const struct input_dialect *dialect, const char *at, const char *end)
+{
+    const char quote = dialect->quote, line_end = dialect->line_end, *cut = at;
+    uint64_t inside = 0, may_open = 1;
+
+    for (; end - at >= INPUT_BLOCK_BYTES; at += INPUT_BLOCK_BYTES) {
+        const uint64_t quotes = input__block_find(at, quote, quote, quote);
+        const uint64_t line_ends = input__block_find(at, line_end, line_end, line_end);
+        const uint64_t marks = quotes | line_ends |
+                               input__block_find(at, dialect->separator, dialect->separator,
+                                                 dialect->separator);
+        uint64_t row_ends;
+
+        inside = quotes ^ inside >> 63;
+        for (int shift = 1; shift < 64; shift *= 2)
+            inside ^= inside << shift;
+        if ((quotes & inside & ~(marks << 1 | may_open)) != 0)
+            break;
+        may_open = marks >> 63;
+        row_ends = line_ends & ~inside;
+        cut = row_ends != 0 ? at + 64 - __builtin_clzll(row_ends | 1) : cut;
+    }
+    return cut;
+}
+
 size_t
 input__csv_cut(const struct input_dialect *dialect, struct ftk_text text)
 {
@@ -41,6 +69,8 @@ input__csv_cut(const struct input_dialect *dialect, struct ftk_text text)
 
     if (input__is_irregular(dialect))
         return input__irregular_cut(dialect, text);
+    if (dialect->quote != UTILS_INPUT_NO_QUOTE && memchr(at, dialect->quote, text.size) != NULL)
+        at = cut = blocks_cut(dialect, at, end);
     while (at < end) {
         const char *quote = dialect->quote == UTILS_INPUT_NO_QUOTE
                                 ? NULL
@@ -59,32 +89,29 @@ input__csv_cut(const struct input_dialect *dialect, struct ftk_text text)
 
 /* ---- splitting ------------------------------------------------------------------------------- */
 
-/* The end of an unquoted cell.  Eight bytes at a time are searched for the separator and for the
- * bytes up to CR, which include LF and the padding. */
-static inline const char *
-plain_end(char separator, const char *at, const char *end)
+/* The stops of a block are the bytes at which an unquoted cell can end. */
+static uint64_t
+last_stops_find(char separator, const char *at, const char *end)
 {
-    const uint64_t ones = UINT64_C(0x0101010101010101);
+    char block[INPUT_BLOCK_BYTES];
 
-    for (;;) {
-        uint64_t word = ftk_get_le64((const uint8_t *)at);
-        uint64_t stops = ((word ^ ones * (uint8_t)separator) - ones) | (word - ones * ('\r' + 1));
-
-        stops &= ~word & ones * 0x80;
-        if (stops == 0) {
-            at += 8;
-            continue;
-        }
-        at += __builtin_ctzll(stops) / 8;
-        if (*at == separator || *at == '\n' || *at == '\r' || at == end)
-            return at;
-        at++;
-    }
+    FTK_ASSERT(at <= end && end - at < INPUT_BLOCK_BYTES);
+    memset(block, '\n', sizeof(block));
+    memcpy(block, at, (size_t)(end - at));
+    return input__block_find(block, separator, '\n', '\r');
 }
 
-/* Returns the end of the cell, or NULL if its quote is never closed. */
+FTK_INLINE uint64_t
+stops_find(char separator, const char *at, const char *end)
+{
+    return FTK_LIKELY(end - at >= INPUT_BLOCK_BYTES) ? input__block_find(at, separator, '\n', '\r')
+                                                     : last_stops_find(separator, at, end);
+}
+
+/* Read a cell that may have quotes or blanks around it.  `stop` is the first stop from `at` on.
+ * Returns the end of the cell, or NULL if its quote is never closed. */
 static inline const char *
-cell_take(const struct input_dialect *dialect, const char *at, const char *end,
+cell_take(const struct input_dialect *dialect, const char *at, const char *stop, const char *end,
           struct input_cell *cell)
 {
     const char *first, *last;
@@ -102,7 +129,7 @@ cell_take(const struct input_dialect *dialect, const char *at, const char *end,
         for (at = last + 1; is_blank(dialect, *at);)
             at++;
     } else {
-        at = plain_end(dialect->separator, at, end);
+        at = stop;
         for (last = at; last > first && is_blank(dialect, last[-1]) && dialect->trim;)
             last--;
     }
@@ -139,28 +166,48 @@ split_refuse(struct input_split *split, enum input_cause cause)
 ftk_status
 input__csv_split(const struct input_dialect *dialect, const char *end, struct input_split *split)
 {
-    const char *at = split->at, *start;
+    const char separator = dialect->separator, quote = dialect->quote;
+    const char *at = split->at, *block = at, *start;
+    struct input_cell *const cells = split->cells, ignored;
+    const size_t capacity = split->capacity;
     size_t count = 0, filled = 0;
-    struct input_cell ignored;
+    uint64_t stops; /* of the block, from `at` on */
 
     if (FTK_UNLIKELY(input__is_irregular(dialect)))
         return input__irregular_split(dialect, end, split) ? FTK_OK
                                                            : split_refuse(split, split->cause);
     split->surplus = split->comment = false;
-    for (;; at++) {
-        struct input_cell *cell = split->surplus            ? &ignored
-                                  : count < split->capacity ? &split->cells[count]
-                                                            : &split->cells[split->capacity];
+    for (stops = stops_find(separator, block, end);; at++) {
+        struct input_cell *cell = FTK_LIKELY(count < capacity) ? &cells[count]
+                                  : split->surplus             ? &ignored
+                                                               : &cells[capacity];
+        size_t size;
 
-        split->at = start = at;
-        at = cell_take(dialect, start, end, cell);
-        if (at == NULL)
-            return split_refuse(split, INPUT_CAUSE_UNCLOSED);
-        filled += cell->text.size > 0;
-        split->surplus |= count++ >= split->capacity && cell->text.size > 0;
-        if (*at != dialect->separator)
+        while (stops == 0)
+            stops = stops_find(separator, block += INPUT_BLOCK_BYTES, end);
+        start = at;
+        at = block + __builtin_ctzll(stops);
+        stops &= stops - 1;
+        size = (size_t)(at - start);
+        *cell = (struct input_cell){.text = {start, size}, .start = start};
+        if (FTK_UNLIKELY(*start == quote ||
+                         (size > 0 && ((uint8_t)*start <= ' ' || (uint8_t)at[-1] <= ' ')))) {
+            split->at = start;
+            at = cell_take(dialect, start, at, end, cell);
+            if (at == NULL)
+                return split_refuse(split, INPUT_CAUSE_UNCLOSED);
+            size = cell->text.size;
+            if (at - block >= INPUT_BLOCK_BYTES)
+                stops = stops_find(separator, block = at, end);
+            stops &= ~UINT64_C(1) << (at - block);
+        }
+        filled += size > 0;
+        if (FTK_UNLIKELY(count++ >= capacity))
+            split->surplus |= size > 0;
+        if (*at != separator)
             break;
     }
+    split->at = start;
     if (at != end && *at != '\n' && *at != '\r')
         return split_refuse(split, INPUT_CAUSE_AFTER_QUOTE);
     at = line_end_take(dialect, at, end);
@@ -279,10 +326,35 @@ cell_observe(struct input_chunk *chunk, struct input_field *field, const struct 
         input->options.decimal == 0 && input->options.date_format == NULL) {
         allowed = input__dump_readings(cell->text, field->evidence.readings, &chunk->scratch);
         value = cell->text;
-    } else if (value.size == 0) {
+    } else if (value.size == 0 || (input__is_numeric(&field->evidence, allowed) && !cell->escaped &&
+                                   input__numeral_observe(&field->evidence, value))) {
         return;
     }
     input__observe(chunk, field, value, allowed);
+}
+
+/* As input__append for an int or a double, with a shortcut for a numeral in padded text. */
+FTK_INLINE ftk_status
+number_append(struct input_chunk *chunk, struct input_field *field, struct ftk_text value)
+{
+    struct input_numeral numeral;
+    double real;
+
+    if (FTK_UNLIKELY(
+            !input__numeral_scan(value, field->style == FTK_DECIMAL_COMMA ? ',' : '.', &numeral)))
+        return input__append(chunk, field, value);
+    if (field->type == KILN_INT && numeral.places == 0 && numeral.digits <= INT64_MAX)
+        return kiln_record_int(chunk->record, field->field,
+                               (int64_t)numeral.digits * (1 - 2 * numeral.negative));
+    if (field->type == KILN_INT || (numeral.places == 0 && numeral.digits > INPUT_EXACT_MAX))
+        return input__append(chunk, field, value);
+    if (FTK_UNLIKELY(chunk->input->sampled)) { /* the survey may not have seen this cell */
+        field->evidence.saw |= INPUT_SAW_TEXT;
+        field->evidence.spellings[field->style == FTK_DECIMAL_COMMA] |=
+            input__numeral_spelling(&numeral, value);
+    }
+    real = input__quotient(numeral.digits, numeral.places);
+    return kiln_record_double(chunk->record, field->field, real * (1 - 2 * numeral.negative));
 }
 
 FTK_INLINE ftk_status
@@ -317,6 +389,9 @@ cell_read(struct input_chunk *chunk, uint32_t index, const struct input_cell *ce
         return kiln_record_text(chunk->record, field->field, value.bytes, value.size);
     if (value.size == 0 && field->type != KILN_TEXT && field->type != KILN_BYTES)
         return FTK_OK;
+    if ((field->type == KILN_INT || field->type == KILN_DOUBLE) && field->field != 0 &&
+        !cell->escaped)
+        return number_append(chunk, field, value);
     return input__append(chunk, field, value);
 }
 

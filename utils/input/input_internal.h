@@ -9,12 +9,12 @@
 #include "ftk/decimal.h"
 #include "ftk/json_shape.h"
 #include "ftk/text_decode.h"
-#include "ftk/thread.h"
+#include "utils/input/input_ring.h"
+#include "utils/input/input_scan.h"
 #include "utils/input/kiln_input.h"
 
 enum {
     INPUT_FIELDS_MAX = 32768,         /* columns of CSV, and distinct keys of JSON */
-    INPUT_CHUNKS_MAX = 4,             /* with three threads that parse, the writer is the slowest */
     INPUT_PADDING = FTK_JSON_PADDING, /* zero bytes after all text that is parsed */
     INPUT_EXAMPLE_MAX = 64,
     INPUT_SHOWN_MAX = 4 * 32 + 4,
@@ -151,6 +151,8 @@ struct input_dates {
     bool serial;         /* a number counts a spreadsheet's days */
 };
 
+/* The double nearest to digits / 10^places, for up to INPUT_PLACES_MAX places. */
+double input__quotient(uint64_t digits, size_t places);
 ftk_status input__dates_choose(const char *format, struct input_dates *dates_out);
 /* Whether the value is one of the words that commas separate in `list`, which may be NULL. */
 bool input__is_listed(const char *list, struct ftk_text value);
@@ -175,9 +177,18 @@ const char *input__show(char shown[INPUT_SHOWN_MAX], struct ftk_text value);
 /* Record how a value with these readings is written. */
 void input__spelling_observe(struct input_evidence *evidence, struct ftk_text value,
                              uint32_t readings);
-/* The survey's shortcut for a short number such as 12 or 1.25, in a field whose readings it cannot
- * change.  Returns whether the value was one, and has been counted. */
+/* Whether all values so far are numbers and nothing else, in ways that `allowed` permits. */
+static inline bool
+input__is_numeric(const struct input_evidence *evidence, uint32_t allowed)
+{
+    return evidence->readings != 0 && (evidence->readings & ~(allowed & INPUT_AS_ANY_NUMBER)) == 0;
+}
+/* The survey's shortcut for a numeral in a numeric field whose readings it cannot change.  Returns
+ * whether the value was one, and has been counted.  The first form needs padded text. */
+bool input__numeral_observe(struct input_evidence *evidence, struct ftk_text value);
 bool input__plain_number_observe(struct input_evidence *evidence, struct ftk_text value);
+/* What a numeral adds to evidence.spellings. */
+uint32_t input__numeral_spelling(const struct input_numeral *numeral, struct ftk_text value);
 void input__spelling_merge(struct input_evidence *to, const struct input_evidence *from);
 /* Whether two different cells of a bound field may have become the same value. */
 bool input__spellings_collide(const struct input_field *field);
@@ -234,6 +245,8 @@ struct input_chunk {
     struct input_fields fields; /* a private copy */
     struct ftk_buffer text;
     bool first, last, after_array;
+    size_t window;            /* the text's size, unless one record is longer */
+    uint64_t bytes_read;      /* of the input, when the text was complete */
     struct ftk_error failure; /* that ended the reading after this text */
 
     const char *at, *end; /* the text that is left to parse */
@@ -253,7 +266,6 @@ struct input_chunk {
     size_t row_count, rows_given;
     struct ftk_error error;
     struct input_place span; /* of the end, if the text started at line 1, column 1 */
-    struct ftk_thread thread;
 };
 
 static inline void
@@ -559,6 +571,7 @@ struct utils_input {
     bool shape_is_whole;      /* the sample had all of that value */
     uint64_t surveyed;        /* records */
 
+    /* While the ring runs, these belong to its reading stage. */
     struct ftk_decoder decoder;
     struct input_reshape reshape;
     struct ftk_buffer pending; /* decoded text; no chunk has the part from `taken` on */
@@ -567,13 +580,14 @@ struct utils_input {
     bool keeps;       /* drop nothing, because the input is not read twice */
     uint64_t body_offset;
     struct input_place body_place;
-
     bool fed_any, fed_all, array_closed;
-    size_t chunk_bytes, chunk_count, current;
-    bool running, consuming;
+
+    struct input_ring ring;
+    size_t chunk_bytes, current;
+    bool consuming;
     struct input_place place, cursor; /* of the current chunk, and of cursor_offset in it */
     size_t cursor_offset;
-    struct input_chunk chunks[INPUT_CHUNKS_MAX];
+    struct input_chunk chunks[INPUT_RING_SLOTS_MAX];
 };
 
 #endif

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "ftk/bytes_short.h"
 #include "utils/input/input_internal.h"
 
 enum {
@@ -50,7 +51,7 @@ fraction_spelling(const char *point, const char *end)
 {
     size_t places = (size_t)(end - point) - 1;
 
-    return 1u << places % 16 | (end[-1] != '0' ? 0 : places == 1 ? ONE_ZERO : TRAILING_ZERO);
+    return 1u << places % 16 | (end[-1] == '0') * (places == 1 ? ONE_ZERO : TRAILING_ZERO);
 }
 
 static uint32_t
@@ -137,33 +138,63 @@ input__spelling_observe(struct input_evidence *evidence, struct ftk_text value, 
     }
 }
 
-bool
-input__plain_number_observe(struct input_evidence *evidence, struct ftk_text value)
+FTK_INLINE uint32_t
+numeral_spelling(const struct input_numeral *numeral, struct ftk_text value)
 {
-    enum { EXACT_DIGITS = 15 };
-    const uint32_t doubles =
-        INPUT_AS_DOUBLE(FTK_DECIMAL_PLAIN) | INPUT_AS_DOUBLE(FTK_DECIMAL_POINT);
-    const char *end = value.bytes + value.size, *point;
+    const char *first = value.bytes + numeral->negative, *point = first + numeral->whole;
+    uint32_t spelling = (numeral->whole > 3) * UNGROUPED;
+
+    if (numeral->places == 0)
+        return spelling | WHOLE | (numeral->negative & (numeral->digits == 0)) * UNUSUAL;
+    spelling |= fraction_spelling(point, value.bytes + value.size) | (*first == '0') * ZERO_MARK;
+    if (numeral->places > 4)
+        spelling |= (numeral->digits < input__power_of_ten(numeral->places - 4)) * TINY_PLAIN;
+    return spelling;
+}
+
+uint32_t
+input__numeral_spelling(const struct input_numeral *numeral, struct ftk_text value)
+{
+    return numeral_spelling(numeral, value);
+}
+
+bool
+input__numeral_observe(struct input_evidence *evidence, struct ftk_text value)
+{
+    const uint32_t readings = evidence->readings;
+    const uint32_t points = INPUT_AS_DOUBLE(FTK_DECIMAL_PLAIN) | INPUT_AS_DOUBLE(FTK_DECIMAL_POINT);
+    const bool comma = readings == INPUT_AS_DOUBLE(FTK_DECIMAL_COMMA);
+    struct input_numeral numeral;
     uint32_t spelling;
 
-    FTK_DEBUG_ASSERT(evidence->readings != 0 && (evidence->readings & ~INPUT_AS_ANY_NUMBER) == 0);
-    if (value.size > EXACT_DIGITS || (point = digits_skip(value.bytes, end)) == value.bytes ||
-        (*value.bytes == '0' && value.size > 1) || (evidence->saw & INPUT_SAW_DIGITS) == 0)
+    FTK_DEBUG_ASSERT(input__is_numeric(evidence, INPUT_AS_ANYTHING));
+    if (!input__numeral_scan(value, comma ? ',' : '.', &numeral) ||
+        (evidence->saw & INPUT_SAW_DIGITS) == 0)
         return false;
-    spelling = point - value.bytes > 3 ? UNGROUPED : 0;
-    if (point == end) {
-        spelling |= WHOLE;
-        evidence->spellings[1] |= spelling;
-    } else if (*point == '.' && point + 1 < end && digits_skip(point + 1, end) == end &&
-               (evidence->readings & ~doubles) == 0 && (evidence->saw & INPUT_SAW_FRACTION) != 0) {
-        spelling |= fraction_spelling(point, end);
-    } else {
+    spelling = numeral_spelling(&numeral, value);
+    if (numeral.places == 0) {
+        if (numeral.digits > ((readings & INPUT_AS_ANY_DOUBLE) != 0 ? INPUT_EXACT_MAX : INT64_MAX))
+            return false;
+        evidence->spellings[!comma] |= spelling;
+    } else if ((!comma && (readings & ~points) != 0) || numeral.digits >= INPUT_DIGITS_18 ||
+               ((evidence->saw & INPUT_SAW_FRACTION) == 0 && (spelling & ONE_ZERO) == 0)) {
         return false;
     }
-    evidence->spellings[0] |= spelling;
+    evidence->spellings[comma] |= spelling;
     evidence->judged++;
     evidence->typed++;
     return true;
+}
+
+bool
+input__plain_number_observe(struct input_evidence *evidence, struct ftk_text value)
+{
+    uint8_t padded[INPUT_NUMERAL_DIGITS_MAX + 2 + INPUT_PADDING] = {0};
+
+    if (value.size + INPUT_PADDING > sizeof(padded))
+        return false;
+    ftk_short_copy(padded, value.bytes, value.size);
+    return input__numeral_observe(evidence, (struct ftk_text){(const char *)padded, value.size});
 }
 
 void

@@ -11,9 +11,7 @@
 #include "utils/formats/kiln_value.h"
 #include "utils/input/input_internal.h"
 
-enum { EXACT_POWER_MAX = 22, MICROSECONDS = 1000000 };
-#define EXACT_MAX (UINT64_C(1) << 53)
-#define DIGITS_18 UINT64_C(100000000000000000) /* 17 digits identify any double */
+enum { MICROSECONDS = 1000000 };
 #define DAY_MICROSECONDS (INT64_C(86400) * MICROSECONDS)
 #define YEAR_0 (INT64_C(-62167219200) * MICROSECONDS)
 #define YEAR_10000 (INT64_C(253402300800) * MICROSECONDS)
@@ -26,21 +24,66 @@ is_digit(char c)
     return c >= '0' && c <= '9';
 }
 
-/* The nearest double.  One operation on two exact doubles rounds correctly (Clinger, 1990). */
+static const double powers[INPUT_PLACES_MAX + 1] = {
+    1e0,  1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,  1e8,  1e9,  1e10, 1e11,
+    1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18, 1e19, 1e20, 1e21, 1e22};
+
+/* One operation on two exact doubles rounds correctly (Clinger, 1990). */
+static inline bool
+is_exact(uint64_t digits)
+{
+    return sizeof(double_t) == sizeof(double) && digits <= INPUT_EXACT_MAX;
+}
+
+#ifdef __SIZEOF_INT128__
+/* 10^places is 5^places * 2^places.  Dividing by the first gives 62 or 63 bits.  The lowest is set
+ * if there is a remainder, so the conversion to a double rounds like the exact quotient. */
+FTK_NOINLINE double
+long_quotient(uint64_t digits, size_t places)
+{
+    const uint64_t divisor = (uint64_t)(powers[places] / (double)(UINT64_C(1) << places));
+    const int shift = 62 + __builtin_clzll(digits | 1) - __builtin_clzll(divisor);
+    const __uint128_t dividend = (__uint128_t)digits << shift;
+    const uint64_t quotient = (uint64_t)(dividend / divisor);
+    const uint64_t scale_bits = (uint64_t)(1023 - shift - (int)places) << 52;
+    double scale;
+
+    memcpy(&scale, &scale_bits, sizeof(scale));
+    return (double)(int64_t)(quotient | ((__uint128_t)quotient * divisor != dividend)) * scale;
+}
+#else
+FTK_NOINLINE double
+long_quotient(uint64_t digits, size_t places)
+{
+    char text[32];
+
+    snprintf(text, sizeof(text), "%llue-%zu", (unsigned long long)digits, places);
+    return strtod(text, NULL);
+}
+#endif
+
+double
+input__quotient(uint64_t digits, size_t places)
+{
+    FTK_DEBUG_ASSERT(places <= INPUT_PLACES_MAX);
+    if (FTK_LIKELY(is_exact(digits)))
+        return (double)(int64_t)digits / powers[places];
+    return places > 0 ? long_quotient(digits, places) : (double)digits;
+}
+
+/* The nearest double. */
 static double
 number_to_double(const struct ftk_decimal *number, struct ftk_text value,
                  enum ftk_decimal_style style)
 {
-    static const double powers[EXACT_POWER_MAX + 1] = {
-        1e0,  1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,  1e8,  1e9,  1e10, 1e11,
-        1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18, 1e19, 1e20, 1e21, 1e22};
     char plain[FTK_DECIMAL_BYTES_MAX + 1];
     size_t size = 0;
 
-    if (sizeof(double_t) == sizeof(double) && number->digits <= EXACT_MAX &&
-        abs(number->exponent) <= EXACT_POWER_MAX) {
-        double real = number->exponent < 0 ? (double)number->digits / powers[-number->exponent]
-                                           : (double)number->digits * powers[number->exponent];
+    if (abs(number->exponent) <= INPUT_PLACES_MAX && !number->truncated &&
+        (number->exponent <= 0 || is_exact(number->digits))) {
+        double real = number->exponent <= 0
+                          ? input__quotient(number->digits, (size_t)-number->exponent)
+                          : (double)number->digits * powers[number->exponent];
         return number->negative ? -real : real;
     }
     for (size_t i = 0; i < value.size; i++) {
@@ -59,7 +102,7 @@ number_to_double(const struct ftk_decimal *number, struct ftk_text value,
 static bool
 double_would_round(const struct ftk_decimal *number)
 {
-    return number->whole && number->digits > EXACT_MAX &&
+    return number->whole && number->digits > INPUT_EXACT_MAX &&
            (number->exponent != 0 || (uint64_t)(double)number->digits != number->digits);
 }
 
@@ -89,7 +132,12 @@ is_word(struct ftk_text value, const char *word)
 static inline bool
 is_bool(struct ftk_text value)
 {
-    return is_word(value, value.size == 4 ? "true" : "false");
+    static const char words[2][5] = {"true", "fals"}; /* which of them it is causes no branch */
+    const uint8_t *bytes = (const uint8_t *)value.bytes;
+
+    return value.size - 4 <= 1 && (bytes[value.size - 1] | 0x20) == 'e' &&
+           (ftk_get_le32(bytes) | 0x20202020) ==
+               ftk_get_le32((const uint8_t *)words[value.size - 4]);
 }
 
 static bool
@@ -126,8 +174,8 @@ number_readings(struct ftk_text value, bool json, uint32_t wanted, uint32_t *saw
         if ((wanted & INPUT_AS_ANY_DOUBLE) != 0 && double_holds(&number, value, style, json))
             found |= INPUT_AS_DOUBLE(FTK_DECIMAL_PLAIN);
         *saw |= INPUT_SAW_DIGITS | (fits ? 0 : INPUT_SAW_FRACTION);
-        if (number.digits >= DIGITS_18 && !number.whole &&
-            (number.truncated || number.digits % (number.digits >= 10 * DIGITS_18 ? 100 : 10) != 0))
+        if (number.digits >= INPUT_DIGITS_18 && !number.whole &&
+            (number.truncated || number.digits % (number.digits >= 10 * INPUT_DIGITS_18 ? 100 : 10) != 0))
             *saw |= INPUT_SAW_LONG_DECIMAL;
         *saw |= found == 0 ? INPUT_SAW_CODE : 0;
         readings |= found << 2 * style;

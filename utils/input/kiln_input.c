@@ -180,9 +180,6 @@ state_init(struct utils_input *input, const struct input_attempt *attempt)
     input->unfit_line = attempt->unfit_line;
     input->options = options;
     input->body_place = (struct input_place){1, 1};
-    input->chunk_count = options.threads < 2 || options.batch != 0 ? 1
-                         : options.threads < INPUT_CHUNKS_MAX      ? options.threads + 1
-                                                                   : INPUT_CHUNKS_MAX;
     input->readings = INPUT_AS_ANYTHING;
     if (options.decimal != 0)
         input->readings =

@@ -1,0 +1,277 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/input: each shortcut gives what the general code gives, and the ring keeps its order. */
+#include <inttypes.h>
+
+#include "ftk/random.h"
+#include "tests/support/input_testing.h"
+#include "tests/support/test.h"
+#include "utils/input/input_internal.h"
+
+enum { TEXT_MAX = 64 };
+
+static struct ftk_random randomness;
+
+static size_t
+below(size_t limit)
+{
+    return (size_t)ftk_random_below(&randomness, limit);
+}
+
+static char
+one_of(const char *characters)
+{
+    return characters[below(strlen(characters))];
+}
+
+/* A number with up to 21 digits, often with many zeros, and sometimes damaged.  Zeros follow it. */
+static struct ftk_text
+number_make(char text[TEXT_MAX], char mark)
+{
+    const char *digits = below(2) == 0 ? "0123456789" : "0000000019";
+    const size_t count = 1 + below(below(2) == 0 ? 21 : 6), whole = 1 + below(2 * count);
+    size_t size = 0;
+
+    memset(text, 0, TEXT_MAX);
+    if (below(3) == 0)
+        text[size++] = '-';
+    for (size_t i = 0; i < count; i++) {
+        if (i == whole)
+            text[size++] = mark;
+        text[size++] = one_of(digits);
+    }
+    if (below(8) == 0)
+        text[below(size)] = one_of("+-.,e/: \xb0\xba");
+    return (struct ftk_text){text, size};
+}
+
+static void
+numerals_are_the_numbers_of_strtod(void)
+{
+    size_t found = 0;
+
+    ftk_random_seed(&randomness, test_seed());
+    for (int i = 0; i < 200000; i++) {
+        char text[TEXT_MAX];
+        const struct ftk_text value = number_make(text, '.');
+        struct input_numeral numeral;
+        struct ftk_decimal number;
+
+        if (!input__numeral_scan(value, '.', &numeral))
+            continue;
+        found++;
+        REQUIRE_MSG(ftk_decimal_scan(value, FTK_DECIMAL_PLAIN, &number) && !number.padded &&
+                        number.digits == numeral.digits && number.negative == numeral.negative &&
+                        number.exponent == -(int)numeral.places,
+                    "%s", text);
+        REQUIRE_MSG(input__quotient(numeral.digits, numeral.places) ==
+                        strtod(text + numeral.negative, NULL),
+                    "%s", text);
+    }
+    CHECK(found > 50000);
+}
+
+/* Each number lies at the middle between two doubles, or one unit of its last place from it. */
+static void
+long_numerals_round_to_even(void)
+{
+    ftk_random_seed(&randomness, test_seed());
+    for (int i = 0; i < 100000; i++) {
+        const size_t places = i % 2 == 0 ? 1 + below(4) : below(INPUT_PLACES_MAX + 1);
+        uint64_t digits = ftk_random_next(&randomness);
+        char text[TEXT_MAX];
+
+        if (i % 2 == 0)
+            digits = (digits >> 11 | INPUT_EXACT_MAX | 1) * (input__power_of_ten(places) >> places) +
+                     below(3) - 1;
+        snprintf(text, sizeof(text), "%" PRIu64 "e-%zu", digits, places);
+        REQUIRE_MSG(input__quotient(digits, places) == strtod(text, NULL), "%s", text);
+    }
+}
+
+static void
+general_observe(struct input_evidence *evidence, struct ftk_text value)
+{
+    static const struct utils_input input = {.format = INPUT_CSV};
+    const uint32_t readings = input__readings(&input, value, evidence->readings, &evidence->saw);
+
+    evidence->readings &= readings;
+    if (readings != 0)
+        input__spelling_observe(evidence, value, readings);
+}
+
+static void
+a_numeral_leaves_the_evidence_of_any_number(void)
+{
+    size_t found = 0;
+
+    ftk_random_seed(&randomness, test_seed());
+    for (int i = 0; i < 200000; i++) {
+        struct input_evidence general = {.readings = INPUT_AS_ANYTHING}, shortcut;
+        char first[TEXT_MAX], text[TEXT_MAX];
+        const struct ftk_text value = number_make(text, one_of("..,"));
+
+        general_observe(&general, number_make(first, one_of("..,")));
+        shortcut = general;
+        if (!input__is_numeric(&general, INPUT_AS_ANYTHING) ||
+            !input__numeral_observe(&shortcut, value))
+            continue;
+        found++;
+        general_observe(&general, value);
+        REQUIRE_MSG(shortcut.readings == general.readings && shortcut.saw == general.saw, "%s %s",
+                    first, text);
+        for (int comma = 0; comma < 2; comma++) {
+            const uint32_t styles = INPUT_AS_NUMBER(FTK_DECIMAL_COMMA);
+
+            if ((general.readings & (comma ? styles : ~styles)) != 0)
+                REQUIRE_MSG(shortcut.spellings[comma] == general.spellings[comma], "%s %s", first,
+                            text);
+        }
+    }
+    CHECK(found > 20000);
+}
+
+/* The shortcut does not read a date with slashes. */
+static void
+iso_dates_are_read_like_others(void)
+{
+    static const char *const ends[] = {"", "Z", ".5", ".123456Z", ".1234567", "+01:30", "-08", "."};
+    size_t found = 0;
+
+    ftk_random_seed(&randomness, test_seed());
+    for (int i = 0; i < 100000; i++) {
+        char text[TEXT_MAX];
+        size_t size = (size_t)snprintf(text, sizeof(text), "%04zu-%02zu-%02zu%c%02zu:%02zu:%02zu%s",
+                                       below(10000), below(14), below(33), one_of("T "), below(25),
+                                       below(61), below(61), ends[below(8)]);
+        int64_t iso = 0, other = 0;
+        bool good;
+
+        size = below(4) == 0 ? 8 + below(size - 8) : size;
+        if (below(4) == 0)
+            text[8 + below(size - 7)] = one_of("09:;-/ Z\xb0");
+        good = ftk_datetime_parse(text, size, FTK_DATE_UNAMBIGUOUS, &iso);
+        text[4] = text[7] = '/';
+        REQUIRE_MSG(good == ftk_datetime_parse(text, size, FTK_DATE_UNAMBIGUOUS, &other) &&
+                        iso == other,
+                    "%.*s", (int)size, text);
+        found += good;
+    }
+    CHECK(found > 20000);
+}
+
+/* Cells of any length, so that each kind of byte meets the border of a block. */
+static void
+row_add(struct ftk_buffer *text)
+{
+    for (int column = 0; column < 3; column++) {
+        const size_t form = below(8), size = below(below(4) == 0 ? 140 : 12);
+
+        ftk_buffer_printf(text, "%s", form < 2 ? "\"" : form == 2 ? "  \"" : form == 3 ? " x" : "");
+        for (size_t i = 0; i < size; i++) {
+            const char c = one_of(form < 3 ? "abc ,\n\"" : form == 3 && i == 5 ? "\"" : "abcd ");
+
+            ftk_buffer_u8(text, (uint8_t)c);
+            if (c == '"' && form < 3)
+                ftk_buffer_u8(text, '"');
+        }
+        ftk_buffer_printf(text, "%s%s", form < 2 ? "\"" : form == 2 ? "\" " : "",
+                          column < 2 ? "," : below(2) == 0 ? "\n" : "\r\n");
+    }
+}
+
+/* With a comment prefix, input_irregular.c cuts and splits the text byte by byte. */
+static void
+blocks_give_the_cells_of_single_bytes(void)
+{
+    struct ftk_buffer text = {0};
+
+    ftk_random_seed(&randomness, test_seed());
+    for (size_t round = 0; round < 60; round++) {
+        struct utils_input_options options = {.csv = true,
+                                              .infer = true,
+                                              .create = true,
+                                              .separator = ',',
+                                              .skip_given = true,
+                                              .threads = 1 + round % 5,
+                                              .chunk_bytes = 100 + below(1000)};
+        struct input_result results[2];
+
+        ftk_buffer_clear(&text);
+        ftk_buffer_printf(&text, "a,b,c\n");
+        for (int row = 0; row < 200; row++)
+            row_add(&text);
+        text.size -= round % 2;
+        for (size_t i = 0; i < 2; i++) {
+            kiln_txn *txn = transfer_fuzz_begin();
+
+            options.comment = i == 0 ? NULL : "#";
+            results[i] = input_read_all(txn, text.bytes, text.size, &options);
+            kiln_txn_abort(txn);
+            REQUIRE_MSG(results[i].status == FTK_OK, "round %zu: %s", round, results[i].error);
+        }
+        CHECK(results[0].count > 190);
+        CHECK_EQ(results[0].sum, results[1].sum);
+    }
+    ftk_buffer_release(&text);
+}
+
+struct stages {
+    pthread_t caller;
+    uint64_t next, numbers[INPUT_RING_SLOTS_MAX], squares[INPUT_RING_SLOTS_MAX];
+    atomic_uint_fast64_t reads, reads_elsewhere;
+};
+
+static bool
+number_read(void *context, size_t slot, size_t *bytes_out)
+{
+    struct stages *stages = context;
+
+    stages->numbers[slot] = stages->next++;
+    stages->reads_elsewhere += !pthread_equal(pthread_self(), stages->caller);
+    stages->reads++;
+    *bytes_out = 10;
+    return true;
+}
+
+static void
+number_square(void *context, size_t slot)
+{
+    struct stages *stages = context;
+
+    ftk_thread_yield();
+    stages->squares[slot] = stages->numbers[slot] * stages->numbers[slot];
+}
+
+static void
+the_ring_keeps_order_and_its_limit(void)
+{
+    for (size_t round = 0; round < 16; round++) {
+        struct stages stages = {.caller = pthread_self()};
+        const struct input_ring_options options = {.slot_count = 5,
+                                                   .thread_count = round % 4,
+                                                   .ahead_bytes_max = round / 4 % 2 ? 20 : 1000,
+                                                   .caller_reads = round >= 8,
+                                                   .read = number_read,
+                                                   .parse = number_square,
+                                                   .context = &stages};
+        struct input_ring ring = {0};
+
+        input__ring_start(&ring, &options);
+        for (size_t i = 0; i < options.slot_count; i++)
+            input__ring_submit(&ring);
+        for (uint64_t i = 0; i < 40; i++) {
+            CHECK_EQ(stages.squares[input__ring_wait(&ring)], i * i);
+            CHECK(stages.reads <= i + 1 + options.ahead_bytes_max / 10);
+            input__ring_submit(&ring);
+        }
+        while (!options.caller_reads && options.thread_count > 0 && stages.reads < 42)
+            ftk_thread_yield(); /* the threads read while the caller is busy */
+        input__ring_stop(&ring);
+        CHECK(!options.caller_reads || stages.reads_elsewhere == 0);
+    }
+}
+
+TEST_MAIN("utils_input_shortcuts", TEST(numerals_are_the_numbers_of_strtod),
+          TEST(long_numerals_round_to_even), TEST(a_numeral_leaves_the_evidence_of_any_number),
+          TEST(iso_dates_are_read_like_others), TEST(blocks_give_the_cells_of_single_bytes),
+          TEST(the_ring_keeps_order_and_its_limit))
