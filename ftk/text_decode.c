@@ -5,20 +5,16 @@
 #include <errno.h>
 #include <string.h>
 #include <strings.h>
-#include <unistd.h>
-#include <zlib.h>
 
-#include "ftk/mem.h"
 #include "ftk/number.h"
 #include "ftk/text.h"
 
 enum {
     BLOCK_BYTES = 64 << 10,
     MARK_BYTES_MAX = 4,
-    GZIP_WINDOW = 16 + MAX_WBITS, /* zlib's way to ask for a gzip header */
 };
 
-/* ---- descriptor, gunzip and untar ------------------------------------------------------------ */
+/* ---- unpacked bytes -------------------------------------------------------------------------- */
 
 static void
 replay_add(struct ftk_decoder_replay *replay, const uint8_t *bytes, size_t size)
@@ -31,111 +27,27 @@ replay_add(struct ftk_decoder_replay *replay, const uint8_t *bytes, size_t size)
         ftk_buffer_release(&replay->bytes);
 }
 
-static ftk_status
-fd_read(struct ftk_decoder *decoder, struct ftk_buffer *out, size_t size)
-{
-    uint8_t *to = ftk_buffer_reserve(out, size);
-    struct ftk_decoder_replay *replay = decoder->replay;
-    ssize_t count;
-
-    if (to == NULL)
-        return ftk_buffer_status(out);
-    if (replay != NULL && decoder->bytes_read < replay->bytes.size) {
-        size_t left = replay->bytes.size - (size_t)decoder->bytes_read;
-
-        count = (ssize_t)(size < left ? size : left);
-        memcpy(to, replay->bytes.bytes + decoder->bytes_read, (size_t)count);
-    } else {
-        bool ended = decoder->fd_ended || (replay != NULL && replay->ended);
-
-        count = ended ? 0 : read(decoder->fd, to, size);
-        if (replay != NULL)
-            replay->ended = count == 0;
-        if (replay != NULL && count > 0)
-            replay_add(replay, to, (size_t)count);
-    }
-    if (count < 0)
-        return FTK_FAIL_OS(errno == EINTR ? FTK_CANCELED : FTK_IO, errno,
-                           "the input cannot be read: %s", strerror(errno));
-    out->size += (size_t)count;
-    decoder->bytes_read += (uint64_t)count;
-    decoder->fd_ended = count == 0;
-    return FTK_OK;
-}
-
-/* One call of inflate.  A file may hold several gzip members, one after the other. */
-static ftk_status
-inflate_step(struct ftk_decoder *decoder, struct ftk_buffer *out, size_t size)
-{
-    z_stream *stream = decoder->inflater;
-    int result;
-
-    stream->next_out = ftk_buffer_reserve(out, size);
-    if (stream->next_out == NULL)
-        return ftk_buffer_status(out);
-    stream->avail_out = (uInt)size;
-    result = inflate(stream, Z_NO_FLUSH);
-    out->size += size - stream->avail_out;
-    decoder->in_member = result != Z_STREAM_END;
-    if (result == Z_STREAM_END)
-        result = inflateReset(stream);
-    if (result == Z_MEM_ERROR)
-        return FTK_FAIL(FTK_NOMEM, "out of memory for gzip");
-    if (result == Z_BUF_ERROR && decoder->fd_ended)
-        return FTK_FAIL(FTK_INVALID, "the gzip data is truncated");
-    if (result != Z_OK && result != Z_BUF_ERROR)
-        return FTK_FAIL(FTK_INVALID, "the gzip data is damaged: %s",
-                        stream->msg != NULL ? stream->msg : "unknown cause");
-    return FTK_OK;
-}
-
-/* Append up to `size` uncompressed bytes: at least one, unless plain_ended is set. */
-static ftk_status
-unpacked_read(struct ftk_decoder *decoder, struct ftk_buffer *out, size_t size)
-{
-    z_stream *stream = decoder->inflater;
-    size_t before = out->size;
-    ftk_status rc = FTK_OK;
-
-    if (stream == NULL) {
-        rc = fd_read(decoder, out, size);
-        decoder->plain_ended = decoder->fd_ended;
-        return rc;
-    }
-    while (out->size == before && !decoder->plain_ended) {
-        if (stream->avail_in == 0) {
-            ftk_buffer_clear(&decoder->packed);
-            FTK_TRY(fd_read(decoder, &decoder->packed, BLOCK_BYTES));
-            stream->next_in = decoder->packed.bytes;
-            stream->avail_in = (uInt)decoder->packed.size;
-        }
-        /* Tapes and block copies put zero bytes after a member. */
-        for (; !decoder->in_member && stream->avail_in > 0 && *stream->next_in == 0;
-             stream->avail_in--)
-            stream->next_in++;
-        if (stream->avail_in > 0 || decoder->in_member)
-            FTK_TRY(inflate_step(decoder, out, size < (1u << 30) ? size : 1u << 30));
-        else
-            decoder->plain_ended = decoder->fd_ended;
-    }
-out:
-    return rc;
-}
-
-/* The same, but of a tar archive only the bytes of its data file. */
+/* Append up to `size` unpacked bytes: at least one, unless plain_ended is set. */
 static ftk_status
 plain_read(struct ftk_decoder *decoder, struct ftk_buffer *out, size_t size)
 {
+    struct ftk_decoder_replay *replay = decoder->replay;
     size_t before = out->size;
     ftk_status rc;
 
-    do {
-        FTK_TRY(unpacked_read(decoder, out, size));
-        if (decoder->archived)
-            FTK_TRY(ftk_tar_filter(&decoder->tar, out, before));
-        if (decoder->archived && decoder->plain_ended)
-            FTK_TRY(ftk_tar_filter_end(&decoder->tar));
-    } while (out->size == before && !decoder->plain_ended);
+    if (replay != NULL && decoder->plain_bytes < replay->bytes.size) {
+        size_t left = replay->bytes.size - (size_t)decoder->plain_bytes;
+
+        ftk_buffer_add(out, replay->bytes.bytes + decoder->plain_bytes, size < left ? size : left);
+        FTK_TRY(ftk_buffer_status(out));
+    } else {
+        FTK_TRY(ftk_unpack_read(decoder->unpacker, out, size));
+        if (replay != NULL && out->size > before)
+            replay_add(replay, out->bytes + before, out->size - before);
+    }
+    decoder->plain_bytes += out->size - before;
+    decoder->plain_ended = out->size == before;
+    decoder->bytes_read = decoder->unpacker->bytes_read;
 out:
     return rc;
 }
@@ -158,45 +70,6 @@ head_read(struct ftk_decoder *decoder)
     while (rc == FTK_OK && head->size < MARK_BYTES_MAX && !decoder->plain_ended &&
            (head->size == 0 || head->bytes[head->size - 1] != '\n'))
         rc = plain_read(decoder, head, BLOCK_BYTES);
-    return rc;
-}
-
-static ftk_status
-gzip_begin(struct ftk_decoder *decoder)
-{
-    ftk_status rc;
-
-    FTK_TRY(FTK_NEW(&decoder->inflater));
-    if (inflateInit2(decoder->inflater, GZIP_WINDOW) != Z_OK)
-        FTK_TRY(FTK_FAIL(FTK_NOMEM, "out of memory for gzip"));
-    decoder->gzip = true;
-    decoder->packed = decoder->plain;
-    decoder->plain = (struct ftk_buffer){0};
-    decoder->plain_ended = false;
-    decoder->inflater->next_in = decoder->packed.bytes;
-    decoder->inflater->avail_in = (uInt)decoder->packed.size;
-    rc = head_read(decoder);
-out:
-    return rc;
-}
-
-/* A tar header starts with a name and zero bytes, so text does not wait for a whole header. */
-static ftk_status
-tar_detect(struct ftk_decoder *decoder)
-{
-    struct ftk_buffer *head = &decoder->plain;
-    ftk_status rc = FTK_OK;
-
-    while (head->size > 0 && head->size < FTK_TAR_BLOCK_BYTES && !decoder->plain_ended &&
-           memchr(head->bytes, 0, head->size) != NULL &&
-           memchr(head->bytes, '\n', head->size) == NULL)
-        FTK_TRY(plain_read(decoder, head, BLOCK_BYTES));
-    decoder->archived = ftk_tar_is_header(ftk_buffer_span(head));
-    if (!decoder->archived)
-        goto out;
-    FTK_TRY(ftk_tar_filter(&decoder->tar, head, 0));
-    rc = head_read(decoder);
-out:
     return rc;
 }
 
@@ -232,21 +105,36 @@ encoding_detect(struct ftk_decoder *decoder, const char *given)
 ftk_status
 ftk_decoder_open(struct ftk_decoder *decoder, int fd, const char *encoding)
 {
-    return ftk_decoder_open_replay(decoder, fd, encoding, NULL);
+    return ftk_decoder_open_packed(decoder, fd, NULL, encoding);
 }
 
 ftk_status
-ftk_decoder_open_replay(struct ftk_decoder *decoder, int fd, const char *encoding,
-                        struct ftk_decoder_replay *replay)
+ftk_decoder_open_packed(struct ftk_decoder *decoder, int fd,
+                        const struct ftk_unpack_format *const *formats, const char *encoding)
+{
+    const struct ftk_unpack_options options = {.fd = fd, .offset = -1, .formats = formats};
+    struct ftk_unpacker *unpacker;
+    ftk_status rc;
+
+    *decoder = (struct ftk_decoder){.encoding = "UTF-8"};
+    FTK_TRY(ftk_unpack_open(&options, &unpacker));
+    FTK_TRY(ftk_unpack_next(unpacker));
+    rc = ftk_decoder_open_member(decoder, unpacker, encoding, NULL);
+out:
+    decoder->owned = unpacker;
+    return rc;
+}
+
+ftk_status
+ftk_decoder_open_member(struct ftk_decoder *decoder, struct ftk_unpacker *unpacker,
+                        const char *encoding, struct ftk_decoder_replay *replay)
 {
     ftk_status rc;
 
     FTK_ASSERT(replay == NULL || !replay->lost);
-    *decoder = (struct ftk_decoder){.fd = fd, .encoding = "UTF-8", .replay = replay};
+    *decoder = (struct ftk_decoder){
+        .encoding = "UTF-8", .member = unpacker->member, .unpacker = unpacker, .replay = replay};
     FTK_TRY(head_read(decoder));
-    if (starts_with(&decoder->plain, "\x1f\x8b\x08", 3))
-        FTK_TRY(gzip_begin(decoder));
-    FTK_TRY(tar_detect(decoder));
     decoder->mixed = encoding != NULL && strcasecmp(encoding, FTK_ENCODING_MIXED) == 0;
     decoder->encoding = encoding_detect(decoder, encoding);
     decoder->western = decoder->mixed || strcasecmp(decoder->encoding, "Windows-1252") == 0 ||
@@ -266,15 +154,12 @@ out:
 void
 ftk_decoder_release(struct ftk_decoder *decoder)
 {
-    if (decoder->gzip)
-        inflateEnd(decoder->inflater);
     if (decoder->converts)
         iconv_close(decoder->converter);
-    ftk_free(decoder->inflater);
-    ftk_buffer_release(&decoder->packed);
+    ftk_unpack_close(decoder->owned);
     ftk_buffer_release(&decoder->plain);
     ftk_buffer_release(&decoder->lines);
-    *decoder = (struct ftk_decoder){.fd = -1};
+    *decoder = (struct ftk_decoder){0};
 }
 
 /* ---- bytes ----------------------------------------------------------------------------------- */

@@ -2,7 +2,7 @@
 /*
  * ftk/text_decode.h -- read a text file as a stream of UTF-8, however it was saved.
  *
- *     descriptor -> gunzip -> untar -> iconv (unless it is UTF-8) -> bytes or lines
+ *     descriptor -> ftk/unpack.h -> iconv (unless it is UTF-8) -> bytes or lines
  *
  * The first bytes select the stages.  A byte order mark selects UTF-8, UTF-16 or UTF-32 and is
  * removed.  Without one the caller's encoding applies.  Without either, alternating zero bytes
@@ -18,18 +18,15 @@
 #include <iconv.h>
 
 #include "ftk/buffer.h"
-#include "ftk/tar_filter.h"
-
-struct z_stream_s;
+#include "ftk/unpack.h"
 
 /* The encoding of UTF-8 with stray bytes, each of which is read as Windows-1252. */
 #define FTK_ENCODING_MIXED "UTF-8+Windows-1252"
 
-/* The bytes that decoders have read from a pipe, so that a later decoder can read them again. */
+/* The bytes that decoders have unpacked from a pipe, so that a later one can read them again. */
 struct ftk_decoder_replay {
     struct ftk_buffer bytes;
     size_t size_max; /* the caller sets it, and lowers it to 0 when no decoder will follow */
-    bool ended;
     bool lost; /* more was read than size_max, or memory was refused; `bytes` is empty */
 };
 
@@ -37,18 +34,17 @@ struct ftk_decoder_replay {
 struct ftk_decoder {
     const char *encoding; /* such as "UTF-16LE"; static, or borrowed from the caller */
     bool marked;          /* the text began with a byte order mark */
-    bool gzip, archived;
-    struct ftk_tar_filter tar;
+    struct ftk_unpack_member member;
     bool ended;          /* ftk_decoder_read has returned all of the text */
     uint64_t bytes_read; /* from the descriptor */
 
-    int fd;
+    struct ftk_unpacker *unpacker, *owned;
+    uint64_t plain_bytes;
     struct ftk_decoder_replay *replay;
     bool western, mixed; /* the encoding is Windows-1252, or FTK_ENCODING_MIXED */
-    bool fd_ended, plain_ended, in_member, converts;
-    struct z_stream_s *inflater;
+    bool plain_ended, converts;
     iconv_t converter;
-    struct ftk_buffer packed, plain; /* the input of gunzip, and of iconv */
+    struct ftk_buffer plain; /* the input of iconv */
     struct ftk_buffer lines;
     size_t line_start;
     char line_end; /* '\n' or '\r'; 0 before the first line */
@@ -59,13 +55,18 @@ struct ftk_decoder {
  * The caller keeps the descriptor, and releases the decoder also after an error.
  *
  * Returns:
- *   FTK_INVALID  the encoding is unknown, or the gzip or tar data is damaged
+ *   FTK_INVALID  the encoding is unknown, or the packed data is damaged
  *   FTK_IO, FTK_NOMEM
  */
 ftk_status ftk_decoder_open(struct ftk_decoder *decoder, int fd, const char *encoding);
-/* The same, but start with the bytes of `replay`, and add to them.  It is borrowed, or NULL. */
-ftk_status ftk_decoder_open_replay(struct ftk_decoder *decoder, int fd, const char *encoding,
-                                   struct ftk_decoder_replay *replay);
+/* The same, for input that may also be packed in one of these formats. */
+ftk_status ftk_decoder_open_packed(struct ftk_decoder *decoder, int fd,
+                                   const struct ftk_unpack_format *const *formats,
+                                   const char *encoding);
+/* The same, for the current member of a borrowed unpacker.  Start with the bytes of `replay`, and
+ * add to them.  It is borrowed, or NULL. */
+ftk_status ftk_decoder_open_member(struct ftk_decoder *decoder, struct ftk_unpacker *unpacker,
+                                   const char *encoding, struct ftk_decoder_replay *replay);
 void ftk_decoder_release(struct ftk_decoder *decoder); /* an all-zero decoder is fine */
 
 /*
@@ -73,8 +74,7 @@ void ftk_decoder_release(struct ftk_decoder *decoder); /* an all-zero decoder is
  * ends are left as they are.
  *
  * Returns:
- *   FTK_INVALID   the input is not in its encoding, the gzip or tar data is damaged or
- *                 truncated, or a tar archive does not have exactly one data file
+ *   FTK_INVALID   the input is not in its encoding, or ftk_unpack_read refuses it
  *   FTK_CANCELED  a signal interrupted the read
  *   FTK_IO, FTK_NOMEM
  */

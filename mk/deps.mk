@@ -4,7 +4,7 @@
 DEPS_BUILD := gcc g++ make binutils libc6-dev pkg-config libaio-dev libjemalloc-dev libxxhash-dev \
               zlib1g-dev libncurses-dev libcunit1-dev libbenchmark-dev libuv1-dev \
               libjansson-dev libutf8proc-dev libicu-dev libedit-dev libssl-dev libsqlite3-dev \
-              libmicrohttpd-dev libzstd-dev libpcre2-dev libpython3-dev
+              libmicrohttpd-dev libzstd-dev libpcre2-dev libpython3-dev libarchive-dev
 # Debian packages npm separately.  Other builds of nodejs include it, and conflict with that package.
 DEPS_NODE  := nodejs $(if $(wildcard $(addsuffix /npm,$(subst :, ,$(PATH)))),,npm)
 DEPS_DOCS  := mkdocs mkdocs-material python3-pymdownx mandoc $(DEPS_NODE)
@@ -12,7 +12,7 @@ DEPS_DOCS  := mkdocs mkdocs-material python3-pymdownx mandoc $(DEPS_NODE)
 DEPS_TEST  := wamerican unicode-data iso-codes tzdata python3 $(DEPS_NODE) iproute2 redis-tools python3-redis \
               zsh mypy cmake man-db python3-gevent sqlite3 chromium python3-prometheus-client openssl \
               libhiredis-dev gunicorn curl liblmdb-dev python3-django python3-sqlalchemy python3-pandas python3-pytest \
-              tmux patchelf python3-greenlet python3-alembic $(DEPS_DOCS)
+              zstd xz-utils bzip2 zip lmdb-utils rocksdb-tools tmux patchelf python3-greenlet python3-alembic $(DEPS_DOCS)
 DEPS_LINT  := clang clang-tidy clang-format shellcheck flake8 mypy libsqlite3-dev libpq-dev libdb5.3-dev \
               librocksdb-dev libsqlcipher-dev
 DEPS_PEERS := liblmdb-dev librocksdb-dev libleveldb-dev libwiredtiger-dev wiredtiger libdb5.3-dev \

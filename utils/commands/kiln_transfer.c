@@ -26,6 +26,7 @@
 #include "utils/base/kiln_room.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/base/kiln_text.h"
+#include "utils/formats/kiln_archive.h"
 #include "utils/mirror/kiln_mirror.h"
 
 #define MARK_BEGIN "#kiln dump "
@@ -432,7 +433,8 @@ load_all(struct load *load)
 
     if (ftello(stdin) >= 0) /* load_room_check may have read ahead: reposition the descriptor */
         fflush(stdin);
-    status = ftk_decoder_open(&decoder, fileno(stdin), load->call->values[UTILS_ENCODING]);
+    status = ftk_decoder_open_packed(&decoder, fileno(stdin), utils_archive_formats,
+                                     load->call->values[UTILS_ENCODING]);
     while (result == UTILS_OK && status == FTK_OK) {
         status = ftk_decoder_line(&decoder, (size_t)load->line_bytes_max, &line);
         if (status == FTK_OK && line.text == NULL)

@@ -515,10 +515,7 @@ file_reread(struct utils_input *input, uint64_t offset)
 {
     ftk_status rc;
 
-    ftk_decoder_release(&input->decoder);
-    if (lseek(input->source.fd, input->source.fd_start, SEEK_SET) < 0)
-        return FTK_FAIL(FTK_IO, "the input cannot be read again");
-    FTK_TRY(ftk_decoder_open(&input->decoder, input->source.fd, input->options.encoding));
+    FTK_TRY(input__decoder_open(input));
     ftk_buffer_clear(&input->pending);
     input->dropped = input->taken = 0;
     while (input->dropped + input->pending.size < offset) {

@@ -9,6 +9,7 @@
 #include "ftk/decimal.h"
 #include "ftk/json_shape.h"
 #include "ftk/text_decode.h"
+#include "utils/input/input_members.h"
 #include "utils/input/input_ring.h"
 #include "utils/input/input_scan.h"
 #include "utils/input/kiln_input.h"
@@ -485,7 +486,7 @@ ftk_status input__fields_bind(struct utils_input *input, kiln_txn *txn);
 
 /* ---- the reader ------------------------------------------------------------------------------ */
 
-/* Whether the name of the file ends so, apart from ".gz". */
+/* Whether the name of the file ends so, apart from an ending such as ".gz". */
 bool input__has_extension(const struct utils_input *input, const char *extension);
 
 /* Whether places count records, because the text has been rewritten with one on each line. */
@@ -514,6 +515,8 @@ struct input_failure {
     bool encoding_is_clear;
 };
 
+/* Start the decoder again at the first byte. */
+ftk_status input__decoder_open(struct utils_input *input);
 /* Start again from the first byte, and run the survey (kiln_input.c). */
 ftk_status input__attempt(struct utils_input *input, const struct input_attempt *attempt);
 /* Run attempts until one reads the input, or no guess is left (input_guess.c). */
@@ -532,6 +535,7 @@ struct input_source {
     int fd;
     off_t fd_start; /* -1: not a regular file */
     uint64_t fd_bytes;
+    struct input_members *members, own_members;
     struct ftk_decoder_replay replay; /* of a pipe */
 };
 

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* utils/input/input_report.c -- what the reader has found: the format and the types. */
+#include <string.h>
+
 #include "ftk/json.h"
 #include "utils/formats/kiln_value.h"
 #include "utils/input/input_internal.h"
@@ -42,8 +44,7 @@ utils_input_report(const struct utils_input *input, FILE *out)
     const struct input_fields *fields = &input->fields;
     char separator = input->dialect.separator;
 
-    fprintf(out, "format     %s%s%s\n", format_name(input), input->decoder.archived ? ", tar" : "",
-            input->decoder.gzip ? ", gzip" : "");
+    fprintf(out, "format     %s%s\n", format_name(input), input->decoder.member.formats);
     fprintf(out, "encoding   %s%s\n", input->decoder.encoding,
             input->decoder.marked ? " with a byte order mark" : "");
     if (input->dialect.gap != 0)
@@ -72,8 +73,9 @@ utils_input_report_json(const struct utils_input *input)
         if (input__field(fields, i)->field != 0)
             ftk_json_set(&types, input__field_name(fields, input__field(fields, i)),
                          json_string(utils_type_name(input__field(fields, i)->type)));
-    report = json_pack("{sssbss}", "format", format_name(input), "gzip", input->decoder.gzip,
-                       "encoding", input->decoder.encoding);
+    report = json_pack("{sssbss}", "format", format_name(input), "gzip",
+                       strstr(input->decoder.member.formats, "gzip") != NULL, "encoding",
+                       input->decoder.encoding);
     if (input->format == INPUT_CSV)
         ftk_json_set(&report, "separator", json_stringn(&input->dialect.separator, 1));
     ftk_json_set(&report, "fields", types);

@@ -2,8 +2,6 @@
 /* utils/input/kiln_input.c -- open the reader: detect the format, and run the survey. */
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "utils/input/input_internal.h"
 
@@ -22,12 +20,8 @@ foreign_refuse(struct ftk_text text)
     static const struct {
         const char *start, *what;
     } kinds[] = {
-        {"PK\x03\x04", "a ZIP archive or a spreadsheet; unpack it, or save it as CSV"},
         {"\xd0\xcf\x11\xe0", "an Excel workbook; save it as CSV"},
-        {"\x28\xb5\x2f\xfd", "compressed with zstd; unpack it first"},
-        {"\xfd\x37zXZ", "compressed with xz; unpack it first"},
-        {"BZh91AY", "compressed with bzip2; unpack it first"},
-        {"\x1f\x8b\x08", "compressed with gzip inside gzip or tar; unpack it first"},
+        {"\x04\x22\x4d\x18", "compressed with LZ4; unpack it first"},
         {"7z\xbc\xaf", "a 7-Zip archive; unpack it first"},
         {"%PDF-", "a PDF document, not CSV or JSON"},
         {"version https://git-lfs", "a Git LFS pointer; fetch the file with git lfs pull"},
@@ -38,6 +32,7 @@ foreign_refuse(struct ftk_text text)
         {"<!doctype", "HTML, not CSV or JSON"},
         {"```", "Markdown; remove the lines with backticks"},
         {"#kiln dump ", "a dump of keys and values; use kiln load"},
+        {"VERSION=3\nformat=", "the output of mdb_dump; use kiln load"},
     };
 
     for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++)
@@ -49,13 +44,16 @@ foreign_refuse(struct ftk_text text)
 bool
 input__has_extension(const struct utils_input *input, const char *extension)
 {
-    const char *name = input->decoder.archived       ? input->decoder.tar.name
-                       : input->options.name != NULL ? input->options.name
-                                                     : "";
+    static const char *const packed[] = {".gz", ".zst", ".xz", ".bz2"};
+    const char *name = input->decoder.member.archive != NULL ? input->decoder.member.name
+                       : input->options.name != NULL         ? input->options.name
+                                                             : "";
+    const char *ending = strrchr(name, '.');
     size_t size = strlen(name), wanted = strlen(extension);
 
-    if (size > 3 && strcmp(name + size - 3, ".gz") == 0)
-        size -= 3;
+    for (size_t i = 0; ending != NULL && i < sizeof(packed) / sizeof(packed[0]); i++)
+        if (strcmp(ending, packed[i]) == 0)
+            size -= strlen(ending);
     return size >= wanted && strncasecmp(name + size - wanted, extension, wanted) == 0;
 }
 
@@ -188,18 +186,31 @@ state_init(struct utils_input *input, const struct input_attempt *attempt)
 }
 
 ftk_status
-input__attempt(struct utils_input *input, const struct input_attempt *attempt)
+input__decoder_open(struct utils_input *input)
 {
     struct input_source *source = &input->source;
+    struct ftk_unpacker *unpacker;
+    ftk_status rc;
+
+    ftk_decoder_release(&input->decoder);
+    rc = input_members_seek(source->members, source->given.member_index, &unpacker);
+    if (rc == FTK_NOTFOUND)
+        return FTK_FAIL(FTK_IO, "the input has changed while it was read");
+    if (rc == FTK_OK)
+        rc = ftk_decoder_open_member(&input->decoder, unpacker, input->options.encoding,
+                                     source->replay.size_max > 0 ? &source->replay : NULL);
+    return rc;
+}
+
+ftk_status
+input__attempt(struct utils_input *input, const struct input_attempt *attempt)
+{
     ftk_status rc;
 
     state_release(input);
     state_init(input, attempt);
-    if (source->fd_start >= 0 && lseek(source->fd, source->fd_start, SEEK_SET) < 0)
-        return FTK_FAIL(FTK_IO, "the input cannot be read again");
     FTK_TRY(input__dates_choose(input->options.date_format, &input->dates));
-    FTK_TRY(ftk_decoder_open_replay(&input->decoder, source->fd, input->options.encoding,
-                                    source->replay.size_max > 0 ? &source->replay : NULL));
+    FTK_TRY(input__decoder_open(input));
     FTK_TRY(head_read(input));
     if (input->options.infer || input->options.fields == NULL) /* a script's rows start anyhow */
         FTK_TRY(foreign_refuse(input__pending(input)));
@@ -218,23 +229,25 @@ ftk_status
 utils_input_open(int fd, const struct utils_input_options *options, struct utils_input **input_out)
 {
     struct utils_input *input = aligned_alloc(_Alignof(struct utils_input), sizeof(*input));
-    struct input_source source = {.given = *options, .fd = fd, .fd_start = -1};
-    off_t start = lseek(fd, 0, SEEK_CUR);
-    struct stat info;
+    struct input_source *source;
     ftk_status rc;
 
     *input_out = input;
     if (input == NULL)
         return FTK_FAIL(FTK_NOMEM, "out of memory for the reader");
-    if (start >= 0 && fstat(fd, &info) == 0 && S_ISREG(info.st_mode)) {
-        source.fd_start = start;
-        source.fd_bytes = info.st_size > start ? (uint64_t)(info.st_size - start) : 0;
-        source.given.batch = 0;
-    } else if (options->infer) {
-        source.replay.size_max = REPLAY_BYTES_MAX;
-    }
     memset(input, 0, sizeof(*input));
-    input->source = source;
+    source = &input->source;
+    *source = (struct input_source){.given = *options, .fd = fd, .members = options->members};
+    if (source->members == NULL) {
+        source->members = &source->own_members;
+        input_members_init(source->members, fd, false);
+    }
+    source->fd_start = source->members->options.offset;
+    source->fd_bytes = source->members->bytes;
+    if (source->fd_start >= 0)
+        source->given.batch = 0;
+    else if (options->infer)
+        source->replay.size_max = REPLAY_BYTES_MAX;
     rc = input__guess(input);
     input->source.replay.size_max = 0;
     return rc;
@@ -247,5 +260,6 @@ utils_input_close(struct utils_input *input)
         return;
     state_release(input);
     ftk_buffer_release(&input->source.replay.bytes);
+    input_members_release(&input->source.own_members);
     free(input);
 }

@@ -27,6 +27,8 @@ enum utils_input_escape {
     UTILS_INPUT_ESCAPE_DOUBLE,
     UTILS_INPUT_ESCAPE_BACKSLASH,
     UTILS_INPUT_ESCAPE_NONE,
+    UTILS_INPUT_ESCAPE_POSTGRES, /* no quotes: the text format of COPY */
+    UTILS_INPUT_ESCAPE_MYSQL,    /* that of INTO OUTFILE */
 };
 
 /* How JSON holds a table.  The names are those of pandas. */
@@ -46,6 +48,9 @@ struct utils_input_options {
     bool csv;
     bool create;      /* define the fields that the dictionary lacks */
     const char *name; /* of the file, whose extension is a hint; may be NULL */
+    /* If not NULL, read this member of the input.  Otherwise a second member is an error. */
+    struct input_members *members;
+    uint64_t member_index;
     const char *encoding;
     const char *types;       /* NAME:TYPE,... */
     const char *nulls;       /* words that mean no value, separated by commas */

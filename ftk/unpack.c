@@ -1,0 +1,448 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* ftk/unpack.c -- see unpack.h. */
+#include "ftk/unpack.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+#include <unistd.h>
+#include <zlib.h>
+
+#include "ftk/mem.h"
+#include "ftk/text.h"
+
+enum {
+    BLOCK_BYTES = 64 << 10,
+    READ_BYTES_MAX = 1 << 30,
+    SIGNATURE_BYTES_MAX = 10,     /* of all formats but tar */
+    GZIP_WINDOW = 16 + MAX_WBITS, /* zlib's way to ask for a gzip header */
+};
+
+/* ---- reading a layer ------------------------------------------------------------------------- */
+
+static ftk_status
+descriptor_read(struct ftk_unpacker *unpacker, uint8_t *to, size_t size, size_t *count_out)
+{
+    const struct ftk_unpack_options *options = &unpacker->options;
+    off_t offset = options->offset + (off_t)unpacker->bytes_read;
+    ssize_t count =
+        options->offset < 0 ? read(options->fd, to, size) : pread(options->fd, to, size, offset);
+
+    if (count < 0)
+        return FTK_FAIL_OS(errno == EINTR ? FTK_CANCELED : FTK_IO, errno,
+                           "the input cannot be read: %s", strerror(errno));
+    if (count == 0 && options->offset >= 0) /* a later reader of the descriptor finds it consumed */
+        (void)lseek(options->fd, offset, SEEK_SET);
+    unpacker->bytes_read += (uint64_t)count;
+    *count_out = (size_t)count;
+    return FTK_OK;
+}
+
+/* Append new bytes of the layer, without regard to its head. */
+static ftk_status
+layer_produce(struct ftk_unpack_layer *layer, struct ftk_buffer *out, size_t size)
+{
+    struct ftk_unpacker *unpacker = layer->unpacker;
+    size_t count = 0;
+    uint8_t *to;
+    ftk_status rc;
+
+    FTK_ASSERT(size > 0);
+    if (layer->ended)
+        return FTK_OK;
+    size = size < READ_BYTES_MAX ? size : READ_BYTES_MAX;
+    if ((to = ftk_buffer_reserve(out, size)) == NULL)
+        return ftk_buffer_status(out);
+    FTK_TRY(layer->format != NULL ? layer->format->read(layer, to, size, &count)
+                                  : descriptor_read(unpacker, to, size, &count));
+    FTK_ASSERT(count <= size);
+    out->size += count;
+    layer->ended = count == 0;
+    layer->produced += count;
+    if (layer->produced > FTK_UNPACK_ALLOWANCE_BYTES + FTK_UNPACK_RATIO_MAX * unpacker->bytes_read)
+        rc = FTK_FAIL(FTK_INVALID,
+                      "the input unpacks to more than the limit of 256 MiB plus %d times its size; "
+                      "if that is intended, unpack it into a pipe",
+                      FTK_UNPACK_RATIO_MAX);
+out:
+    return rc;
+}
+
+static ftk_status
+layer_read(struct ftk_unpack_layer *layer, struct ftk_buffer *out, size_t size)
+{
+    if (layer->head.size == 0)
+        return layer_produce(layer, out, size);
+    size = size < layer->head.size ? size : layer->head.size;
+    ftk_buffer_add(out, layer->head.bytes, size);
+    ftk_buffer_consume(&layer->head, size);
+    return ftk_buffer_status(out);
+}
+
+ftk_status
+ftk_unpack_below(struct ftk_unpack_layer *layer, struct ftk_buffer *out, size_t size)
+{
+    FTK_ASSERT(layer > layer->unpacker->layers);
+    return layer_read(layer - 1, out, size);
+}
+
+/* ---- gzip ------------------------------------------------------------------------------------ */
+
+/* zlib is used directly, because libarchive does not verify the checksum of gzip. */
+struct gzip {
+    z_stream stream;
+    struct ftk_buffer packed;
+    bool in_member;
+};
+
+static bool
+gzip_detect(struct ftk_span head)
+{
+    return head.size >= 3 && memcmp(head.bytes, "\x1f\x8b\x08", 3) == 0;
+}
+
+static ftk_status
+gzip_open(struct ftk_unpack_layer *layer)
+{
+    struct gzip *gzip;
+    ftk_status rc;
+
+    FTK_TRY(FTK_NEW(&gzip));
+    layer->state = gzip;
+    if (inflateInit2(&gzip->stream, GZIP_WINDOW) != Z_OK)
+        rc = FTK_FAIL(FTK_NOMEM, "out of memory for gzip");
+out:
+    return rc;
+}
+
+/* One call of inflate.  A file may hold several gzip members, one after the other. */
+static ftk_status
+gzip_step(struct gzip *gzip, bool input_ended)
+{
+    int result = inflate(&gzip->stream, Z_NO_FLUSH);
+
+    gzip->in_member = result != Z_STREAM_END;
+    if (result == Z_STREAM_END)
+        result = inflateReset(&gzip->stream);
+    if (result == Z_MEM_ERROR)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for gzip");
+    if (result == Z_BUF_ERROR && input_ended)
+        return FTK_FAIL(FTK_INVALID, "the gzip data is truncated");
+    if (result != Z_OK && result != Z_BUF_ERROR)
+        return FTK_FAIL(FTK_INVALID, "the gzip data is damaged: %s",
+                        gzip->stream.msg != NULL ? gzip->stream.msg : "unknown cause");
+    return FTK_OK;
+}
+
+static ftk_status
+gzip_read(struct ftk_unpack_layer *layer, uint8_t *to, size_t size, size_t *count_out)
+{
+    struct gzip *gzip = layer->state;
+    z_stream *stream = &gzip->stream;
+    bool input_ended = false;
+    ftk_status rc = FTK_OK;
+
+    stream->next_out = to;
+    stream->avail_out = (uInt)size;
+    while (stream->avail_out == size && (gzip->in_member || !input_ended)) {
+        if (stream->avail_in == 0) {
+            ftk_buffer_clear(&gzip->packed);
+            FTK_TRY(ftk_unpack_below(layer, &gzip->packed, BLOCK_BYTES));
+            stream->next_in = gzip->packed.bytes;
+            stream->avail_in = (uInt)gzip->packed.size;
+            input_ended = gzip->packed.size == 0;
+        }
+        /* Tapes and block copies put zero bytes after a member. */
+        for (; !gzip->in_member && stream->avail_in > 0 && *stream->next_in == 0;
+             stream->avail_in--)
+            stream->next_in++;
+        if (stream->avail_in > 0 || gzip->in_member)
+            FTK_TRY(gzip_step(gzip, input_ended));
+    }
+    *count_out = size - stream->avail_out;
+out:
+    return rc;
+}
+
+static void
+gzip_close(struct ftk_unpack_layer *layer)
+{
+    struct gzip *gzip = layer->state;
+
+    if (gzip == NULL)
+        return;
+    inflateEnd(&gzip->stream);
+    ftk_buffer_release(&gzip->packed);
+    ftk_free(gzip);
+}
+
+static const struct ftk_unpack_format gzip_format = {
+    .name = "gzip", .detect = gzip_detect, .open = gzip_open, .read = gzip_read, .close = gzip_close};
+
+/* ---- the stack of layers --------------------------------------------------------------------- */
+
+/* No signature has a line feed, and a tar header has zero bytes early.  So a line of text is
+ * enough, and a slow pipe does not delay it. */
+static bool
+head_is_enough(const struct ftk_buffer *head)
+{
+    if (head->size == 0)
+        return false;
+    return head->size >= FTK_UNPACK_HEAD_BYTES || memchr(head->bytes, '\n', head->size) != NULL ||
+           (head->size >= SIGNATURE_BYTES_MAX && memchr(head->bytes, 0, head->size) == NULL);
+}
+
+/* The format of the top layer's bytes, or NULL if they are plain. */
+static ftk_status
+format_detect(struct ftk_unpacker *unpacker, const struct ftk_unpack_format **format_out)
+{
+    struct ftk_unpack_layer *top = &unpacker->layers[unpacker->depth];
+    const struct ftk_unpack_format *const *format = unpacker->options.formats;
+    ftk_status rc = FTK_OK;
+
+    *format_out = NULL;
+    while (!top->ended && !head_is_enough(&top->head))
+        FTK_TRY(layer_produce(top, &top->head, BLOCK_BYTES));
+    if (gzip_detect(ftk_buffer_span(&top->head)))
+        *format_out = &gzip_format;
+    for (; *format_out == NULL && format != NULL && *format != NULL; format++)
+        if ((*format)->detect(ftk_buffer_span(&top->head)))
+            *format_out = *format;
+out:
+    return rc;
+}
+
+static ftk_status
+layer_push(struct ftk_unpacker *unpacker, const struct ftk_unpack_format *format)
+{
+    struct ftk_unpack_layer *layer;
+
+    if (unpacker->depth == FTK_UNPACK_DEPTH_MAX)
+        return FTK_FAIL(FTK_INVALID, "the input is packed more than the limit of %d times",
+                        FTK_UNPACK_DEPTH_MAX);
+    layer = &unpacker->layers[++unpacker->depth];
+    *layer = (struct ftk_unpack_layer){format, .unpacker = unpacker, .produced = layer->produced};
+    return format->open(layer);
+}
+
+static void
+layer_pop(struct ftk_unpacker *unpacker)
+{
+    struct ftk_unpack_layer *layer = &unpacker->layers[unpacker->depth];
+
+    FTK_ASSERT(unpacker->depth > 0);
+    layer->format->close(layer);
+    ftk_buffer_release(&layer->head);
+    unpacker->depth--;
+}
+
+/* ---- members --------------------------------------------------------------------------------- */
+
+static bool
+is_listed(const char *word, size_t size, const char *const *list)
+{
+    for (; *list != NULL; list++)
+        if (strlen(*list) == size && strncasecmp(word, *list, size) == 0)
+            return true;
+    return false;
+}
+
+static bool
+is_data_name(const char *path)
+{
+    static const char *const stems[] = {"readme", "license",   "licence",  "copying",
+                                        "notice", "changelog", "citation", NULL};
+    static const char *const endings[] = {".md", ".rst", ".pdf", ".html", ".md5", ".sha256", NULL};
+    const char *slash = strrchr(path, '/'), *name = slash != NULL ? slash + 1 : path;
+    const char *ending = strrchr(name, '.');
+
+    return name[0] != '.' && !is_listed(name, strcspn(name, "."), stems) &&
+           (ending == NULL || !is_listed(ending, strlen(ending), endings));
+}
+
+/* Keep the end of a name, without what a terminal would act on. */
+static void
+name_keep(char kept[FTK_UNPACK_NAME_MAX + 1], const char *name)
+{
+    size_t size = strlen(name), count;
+
+    name += size > FTK_UNPACK_NAME_MAX ? size - FTK_UNPACK_NAME_MAX : 0;
+    for (; *name != 0; name += count, kept += count) {
+        uint8_t first = (uint8_t)name[0];
+        bool control = first < ' ' || first == 0x7f || (first == 0xc2 && (uint8_t)name[1] < 0xa0);
+
+        count = first < 0x80 ? 1 : ftk_utf8_bytes(name);
+        if (control || count == 0) {
+            count = 1;
+            *kept = '?';
+        } else {
+            memcpy(kept, name, count);
+        }
+    }
+    *kept = 0;
+}
+
+/* Read an archive's current file to its end.  That verifies it, and counts it against the limit. */
+static ftk_status
+file_drain(struct ftk_unpack_layer *layer)
+{
+    ftk_status rc = FTK_OK;
+
+    do {
+        ftk_buffer_clear(&layer->head);
+        rc = layer_produce(layer, &layer->head, BLOCK_BYTES);
+    } while (rc == FTK_OK && !layer->ended);
+    return rc;
+}
+
+/* Move to the next data file of the innermost archive that has one, or set `exhausted`. */
+static ftk_status
+file_next(struct ftk_unpacker *unpacker, bool in_file)
+{
+    ftk_status rc = FTK_OK;
+
+    for (; unpacker->depth > 0; in_file = true) {
+        struct ftk_unpack_layer *top = &unpacker->layers[unpacker->depth];
+        const char *name = NULL;
+
+        if (top->format->next != NULL) {
+            FTK_TRY(in_file ? file_drain(top) : FTK_OK);
+            FTK_TRY(top->format->next(top, &name));
+        }
+        if (name == NULL) {
+            layer_pop(unpacker);
+            continue;
+        }
+        top->ended = false;
+        if (!is_data_name(name))
+            continue;
+        name_keep(unpacker->member.name, name);
+        FTK_TRY(layer_produce(top, &top->head, BLOCK_BYTES));
+        if (!top->ended)
+            goto out;
+    }
+    unpacker->exhausted = unpacker->begun = true;
+out:
+    return rc;
+}
+
+static void
+member_describe(struct ftk_unpacker *unpacker)
+{
+    struct ftk_unpack_member *member = &unpacker->member;
+    size_t used = 0;
+
+    member->archive = NULL;
+    for (size_t depth = unpacker->depth; depth > 0; depth--) {
+        const struct ftk_unpack_format *format = unpacker->layers[depth].format;
+
+        used += (size_t)snprintf(member->formats + used, sizeof(member->formats) - used, ", %s",
+                                 format->name);
+        FTK_ASSERT(used < sizeof(member->formats));
+        if (member->archive == NULL && format->next != NULL)
+            member->archive = format->name;
+    }
+}
+
+/* Returns FTK_OK also if it sets `exhausted`. */
+static ftk_status
+member_next(struct ftk_unpacker *unpacker)
+{
+    const struct ftk_unpack_format *format = NULL;
+    ftk_status rc = unpacker->member_count > 0 ? file_next(unpacker, true) : FTK_OK;
+
+    while (rc == FTK_OK && !unpacker->exhausted) {
+        FTK_TRY(format_detect(unpacker, &format));
+        if (format == NULL) {
+            member_describe(unpacker);
+            unpacker->member_count++;
+            unpacker->begun = false;
+            break;
+        }
+        FTK_TRY(layer_push(unpacker, format));
+        if (format->next != NULL)
+            FTK_TRY(file_next(unpacker, false));
+    }
+    if (rc == FTK_OK && unpacker->member_count == 0)
+        rc = FTK_FAIL(FTK_INVALID, "the archive has no data file");
+out:
+    return rc;
+}
+
+/* The one member that is allowed has ended: read the rest of the input. */
+static ftk_status
+rest_check(struct ftk_unpacker *unpacker)
+{
+    const struct ftk_unpack_member first = unpacker->member;
+    ftk_status rc = member_next(unpacker);
+
+    if (rc == FTK_OK && !unpacker->exhausted)
+        rc = FTK_FAIL(FTK_INVALID,
+                      "the %s archive has several files, such as %.50s and %.50s; unpack it, and "
+                      "load each file",
+                      first.archive, first.name, unpacker->member.name);
+    unpacker->member = first;
+    return rc;
+}
+
+/* ---- the interface --------------------------------------------------------------------------- */
+
+/* Remember the first error, and return it for all later calls. */
+static ftk_status
+status_keep(struct ftk_unpacker *unpacker, ftk_status status)
+{
+    if (unpacker->error.status != FTK_OK)
+        ftk_error_set(&unpacker->error);
+    else if (status != FTK_OK)
+        ftk_error_copy(&unpacker->error, status);
+    return unpacker->error.status;
+}
+
+ftk_status
+ftk_unpack_open(const struct ftk_unpack_options *options, struct ftk_unpacker **unpacker_out)
+{
+    ftk_status rc = FTK_NEW(unpacker_out);
+
+    if (rc != FTK_OK)
+        return rc;
+    (*unpacker_out)->options = *options;
+    (*unpacker_out)->layers[0].unpacker = *unpacker_out;
+    return FTK_OK;
+}
+
+void
+ftk_unpack_close(struct ftk_unpacker *unpacker)
+{
+    if (unpacker == NULL)
+        return;
+    while (unpacker->depth > 0)
+        layer_pop(unpacker);
+    ftk_buffer_release(&unpacker->layers[0].head);
+    ftk_free(unpacker);
+}
+
+ftk_status
+ftk_unpack_next(struct ftk_unpacker *unpacker)
+{
+    bool usable = unpacker->error.status == FTK_OK && !unpacker->exhausted;
+    ftk_status rc = status_keep(unpacker, usable ? member_next(unpacker) : FTK_OK);
+
+    return rc == FTK_OK && unpacker->exhausted ? FTK_ANSWER(FTK_NOTFOUND, "no more members") : rc;
+}
+
+ftk_status
+ftk_unpack_read(struct ftk_unpacker *unpacker, struct ftk_buffer *out, size_t size)
+{
+    size_t before = out->size;
+    ftk_status rc = FTK_OK;
+
+    unpacker->begun = true;
+    if (unpacker->error.status == FTK_OK && !unpacker->exhausted) {
+        FTK_ASSERT(unpacker->member_count > 0);
+        rc = layer_read(&unpacker->layers[unpacker->depth], out, size);
+        if (rc == FTK_OK && out->size == before && !unpacker->options.several)
+            rc = rest_check(unpacker);
+    }
+    return status_keep(unpacker, rc);
+}

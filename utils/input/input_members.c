@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/input/input_members.c -- see input_members.h. */
+#include "utils/input/input_members.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "utils/formats/kiln_archive.h"
+
+void
+input_members_init(struct input_members *members, int fd, bool several)
+{
+    off_t start = lseek(fd, 0, SEEK_CUR);
+    struct stat info;
+
+    *members = (struct input_members){
+        .options = {.fd = fd, .offset = -1, .formats = utils_archive_formats, .several = several}};
+    if (start >= 0 && fstat(fd, &info) == 0 && S_ISREG(info.st_mode)) {
+        members->options.offset = start;
+        members->bytes = info.st_size > start ? (uint64_t)(info.st_size - start) : 0;
+    }
+}
+
+void
+input_members_release(struct input_members *members)
+{
+    for (size_t i = 0; i < INPUT_UNPACKERS_MAX; i++) {
+        ftk_unpack_close(members->unpackers[i]);
+        members->unpackers[i] = NULL;
+    }
+}
+
+/* The index of the first member that the unpacker can still read from its start. */
+static uint64_t
+index_ahead(const struct ftk_unpacker *unpacker)
+{
+    return unpacker->member_count - (unpacker->member_count > 0 && !unpacker->begun);
+}
+
+/* The unpacker that is nearest before the member, or else a slot for a new one. */
+static struct ftk_unpacker **
+slot_choose(struct input_members *members, uint64_t index)
+{
+    struct ftk_unpacker **slots = members->unpackers, **best = NULL, **spare = &slots[0];
+
+    for (struct ftk_unpacker **slot = slots; slot < slots + INPUT_UNPACKERS_MAX; slot++) {
+        if (*slot != NULL && index == 0 && index_ahead(*slot) > 0) { /* a new pass begins */
+            ftk_unpack_close(*slot);
+            *slot = NULL;
+        }
+        if (*slot == NULL)
+            spare = slot;
+        else if (index_ahead(*slot) <= index &&
+                 (best == NULL || index_ahead(*slot) > index_ahead(*best)))
+            best = slot;
+    }
+    if (best != NULL)
+        return best;
+    ftk_unpack_close(*spare);
+    *spare = NULL;
+    return spare;
+}
+
+ftk_status
+input_members_seek(struct input_members *members, uint64_t index,
+                   struct ftk_unpacker **unpacker_out)
+{
+    struct ftk_unpacker **slot =
+        members->options.offset < 0 ? &members->unpackers[0] : slot_choose(members, index);
+    ftk_status rc = *slot == NULL ? ftk_unpack_open(&members->options, slot) : FTK_OK;
+
+    *unpacker_out = NULL;
+    while (rc == FTK_OK && (*slot)->member_count <= index)
+        rc = ftk_unpack_next(*slot);
+    if (rc != FTK_OK)
+        return rc;
+    FTK_ASSERT((*slot)->member_count == index + 1);
+    *unpacker_out = *slot;
+    return FTK_OK;
+}
