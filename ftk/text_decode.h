@@ -27,7 +27,7 @@
 struct ftk_decoder_replay {
     struct ftk_buffer bytes;
     size_t size_max; /* the caller sets it, and lowers it to 0 when no decoder will follow */
-    bool lost; /* more was read than size_max, or memory was refused; `bytes` is empty */
+    bool lost;       /* more was read than size_max, or memory was refused; `bytes` is empty */
 };
 
 /* Callers read the members before the empty line; the others are private. */

@@ -177,8 +177,11 @@ gzip_close(struct ftk_unpack_layer *layer)
     ftk_free(gzip);
 }
 
-static const struct ftk_unpack_format gzip_format = {
-    .name = "gzip", .detect = gzip_detect, .open = gzip_open, .read = gzip_read, .close = gzip_close};
+static const struct ftk_unpack_format gzip_format = {.name = "gzip",
+                                                     .detect = gzip_detect,
+                                                     .open = gzip_open,
+                                                     .read = gzip_read,
+                                                     .close = gzip_close};
 
 /* ---- the stack of layers --------------------------------------------------------------------- */
 

@@ -66,7 +66,8 @@ struct ftk_unpack_member {
 struct ftk_unpack_options {
     int fd;       /* the caller keeps it */
     off_t offset; /* of the input in a regular file; -1: read from the descriptor's position */
-    const struct ftk_unpack_format *const *formats; /* besides gzip; it ends with NULL, or is NULL */
+    const struct ftk_unpack_format *const
+        *formats; /* besides gzip; it ends with NULL, or is NULL */
     bool several; /* otherwise a second member is an error at the end of the first */
 };
 

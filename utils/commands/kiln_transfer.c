@@ -11,7 +11,7 @@
  *     #end COUNT SUM              so many lines, and a sum over their keys and values
  *
  * so that load knows a dump that was cut or changed on its way, before it commits.  Lines from
- * elsewhere need neither.
+ * elsewhere need neither.  load also reads the dumps of kiln_foreign.h.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -27,6 +27,7 @@
 #include "utils/base/kiln_terminal.h"
 #include "utils/base/kiln_text.h"
 #include "utils/formats/kiln_archive.h"
+#include "utils/formats/kiln_foreign.h"
 #include "utils/mirror/kiln_mirror.h"
 
 #define MARK_BEGIN "#kiln dump "
@@ -184,6 +185,11 @@ struct load {
     bool hex;
     bool marked; /* it is a dump: it has an end */
     bool ended;
+    struct utils_foreign foreign;
+    const char *collection;        /* the one in hand */
+    bool opened;                   /* session->coll is that collection */
+    char named[2 * KILN_NAME_MAX]; /* the collection for a database of mdb_dump */
+    struct ftk_buffer databases;   /* the names of those so far, each with a zero byte */
     struct contents contents;
     uint64_t committed;
     uint64_t in_doubt; /* lines behind them, whose commit failed and may be there nevertheless */
@@ -234,6 +240,15 @@ is(const char *line, size_t size, const char *words)
     return size == strlen(words) && begins_with(line, size, words);
 }
 
+/* The input is a dump: it is one transaction, and its lines may be as long as a pair needs. */
+static void
+load_mark(struct load *load)
+{
+    load->marked = true;
+    if (!utils_given(load->call, UTILS_MAX_RECORD))
+        load->line_bytes_max = UTILS_ESCAPED_MAX * ((uint64_t)KILN_KEY_MAX + KILN_VALUE_MAX) + 1;
+}
+
 /* The first line of a dump. */
 static int
 load_begin_mark(struct load *load, const char *line, size_t size)
@@ -244,9 +259,7 @@ load_begin_mark(struct load *load, const char *line, size_t size)
         return load_fail(load, "this version does not support the dump's format");
     else if (load->hex)
         return load_fail(load, "the dump is escaped, not hexadecimal: omit --hex");
-    load->marked = true;
-    if (!utils_given(load->call, UTILS_MAX_RECORD)) /* every dump can be loaded */
-        load->line_bytes_max = UTILS_ESCAPED_MAX * ((uint64_t)KILN_KEY_MAX + KILN_VALUE_MAX) + 1;
+    load_mark(load);
     return UTILS_OK;
 }
 
@@ -278,24 +291,41 @@ load_begin(struct load *load)
 {
     struct utils_session *session = load->session;
     uint32_t flags = utils_given(load->call, UTILS_CREATE) ? KILN_COLL_CREATE : 0;
+    kiln_status status = session->txn == NULL ? utils_txn_begin(session) : KILN_OK;
+
+    if (status != KILN_OK || load->opened)
+        return status;
+    status = kiln_coll_open(session->txn, load->collection, flags, &session->coll);
+    load->opened = status == KILN_OK;
+    return status == KILN_OK ? load_compress(load) : status;
+}
+
+static int
+load_pair(struct load *load, kiln_slice key, kiln_slice value)
+{
+    uint32_t flags = utils_given(load->call, UTILS_INSERT) ? KILN_PUT_INSERT : KILN_PUT_REPLACE;
     kiln_status status;
 
-    if (session->txn != NULL)
-        return KILN_OK;
-    status = utils_txn_begin(session);
-    if (status == KILN_OK && load->committed == 0)
-        status = kiln_coll_open(session->txn, load->call->arguments[1], flags, &session->coll);
-    return status == KILN_OK && load->committed == 0 ? load_compress(load) : status;
+    if (++load->contents.count <= utils_batch_resumed(load->session)) {
+        load->committed = load->contents.count;
+        return UTILS_OK;
+    }
+    if ((status = load_begin(load)) != KILN_OK)
+        return load_status(load, status);
+    if (load->session->mirror != NULL)
+        status = utils_mirror_key_load(load->session->mirror, load->collection, key, value);
+    else
+        status = kiln_put(load->session->txn, load->session->coll, key.data, key.size, value.data,
+                          value.size, flags);
+    return status == KILN_OK ? UTILS_OK : load_status(load, status);
 }
 
 /* KEY tab VALUE, decoded in place. */
 static int
 load_item(struct load *load, char *line, size_t size, char *tab)
 {
-    uint32_t flags = utils_given(load->call, UTILS_INSERT) ? KILN_PUT_INSERT : KILN_PUT_REPLACE;
     bool (*decode)(char *, size_t, size_t *) = load->hex ? utils_read_hex : utils_read_escaped;
     size_t key_size, value_size;
-    kiln_status status;
 
     if (!load->marked && load->table_line == 0 &&
         (strchr(tab + 1, '\t') != NULL || (line[0] == '"' && tab[-1] == '"')))
@@ -307,28 +337,65 @@ load_item(struct load *load, char *line, size_t size, char *tab)
                                            "t, n, r or xHH");
     contents_add(&load->contents, line, key_size);
     contents_add(&load->contents, tab + 1, value_size);
-    if (++load->contents.count <= utils_batch_resumed(load->session)) {
-        load->committed = load->contents.count;
-        return UTILS_OK;
-    }
-    if ((status = load_begin(load)) != KILN_OK)
-        return load_status(load, status);
-    if (load->session->mirror != NULL)
-        status =
-            utils_mirror_key_load(load->session->mirror, load->call->arguments[1],
-                                  (kiln_slice){line, key_size}, (kiln_slice){tab + 1, value_size});
-    else
-        status = kiln_put(load->session->txn, load->session->coll, line, key_size, tab + 1,
-                          value_size, flags);
-    return status == KILN_OK ? UTILS_OK : load_status(load, status);
+    return load_pair(load, (kiln_slice){line, key_size}, (kiln_slice){tab + 1, value_size});
 }
 
-/* One line without its line end.  whole: it had one. */
-static int
-load_line(struct load *load, char *line, size_t size, bool whole)
+/* A database of mdb_dump begins.  Its name replaces a * in the argument, and no two databases go
+ * into one collection. */
+static ftk_status
+load_database(struct load *load)
 {
-    char *tab;
+    const char *pattern = load->call->arguments[1], *star = strchr(pattern, '*');
+    const char *database = load->foreign.database, *names = (const char *)load->databases.bytes;
 
+    if (star == NULL && load->databases.size > 0)
+        return FTK_FAIL(FTK_INVALID,
+                        "the dump has several databases, such as \"%.40s\" and \"%.40s\"; give '*' "
+                        "as the collection to load each under its name",
+                        names, database);
+    for (size_t at = 0; at < load->databases.size; at += strlen(names + at) + 1)
+        if (strcmp(names + at, database) == 0)
+            return FTK_FAIL(FTK_INVALID, "the dump has the database \"%.40s\" twice", database);
+    ftk_buffer_add(&load->databases, database, strlen(database) + 1);
+    if (star == NULL || load->databases.failed)
+        return ftk_buffer_status(&load->databases);
+    if (load->session->mirror != NULL || database[0] == 0)
+        return FTK_FAIL(FTK_INVALID, "%s; name the collection without a *",
+                        database[0] == 0
+                            ? "the database of the dump has no name"
+                            : "a partitioned database loads one mdb_dump -s at a time");
+    snprintf(load->named, sizeof(load->named), "%.*s%s%s", (int)(star - pattern), pattern, database,
+             star + 1);
+    load->collection = load->named;
+    load->opened = false;
+    return load_begin(load); /* an empty database is created too */
+}
+
+static int
+load_foreign(struct load *load, struct ftk_line line)
+{
+    struct utils_foreign_item item;
+    ftk_status status = utils_foreign_line(&load->foreign, line, &item);
+
+    if (status == FTK_OK && item.database)
+        status = load_database(load);
+    if (status != FTK_OK)
+        return load_status(load, status);
+    return item.key.data != NULL ? load_pair(load, item.key, item.value) : UTILS_OK;
+}
+
+static int
+load_line(struct load *load, struct ftk_line read)
+{
+    char *line = read.text, *tab;
+    size_t size = read.size;
+    bool whole = read.whole;
+
+    if (!load->marked && load->contents.count == 0 &&
+        (load->foreign.state = utils_foreign_detect(read)) != UTILS_FOREIGN_NONE)
+        load_mark(load);
+    if (load->foreign.state != UTILS_FOREIGN_NONE)
+        return load_foreign(load, read);
     if (strspn(line, " ") == size || strspn(line, "\t") == size)
         return UTILS_OK;
     if (load->ended)
@@ -342,7 +409,10 @@ load_line(struct load *load, char *line, size_t size, bool whole)
         return load_begin_mark(load, line, size);
     if (load->marked && begins_with(line, size, MARK_END))
         return load_end_mark(load, line, size, whole);
-    return load_fail(load, "there is no tab between key and value");
+    return load_fail(load, strstr(line, " : ") != NULL
+                               ? "there is no tab between key and value; the output of ldb is "
+                                 "ambiguous without --hex"
+                               : "there is no tab between key and value");
 }
 
 static int
@@ -441,19 +511,23 @@ load_all(struct load *load)
             break;
         load->line++;
         if (status == FTK_OK)
-            result = utils_interrupted() ? load_fail(load, "interrupted")
-                                         : load_line(load, line.text, line.size, line.whole);
+            result = utils_interrupted() ? load_fail(load, "interrupted") : load_line(load, line);
         utils_progress_of_input(&progress, load->line, false);
         if (result == UTILS_OK && batch_is_full(load))
             result = load_commit(load);
     }
     ftk_decoder_release(&decoder);
+    utils_foreign_release(&load->foreign);
+    ftk_buffer_release(&load->databases);
+    if (result == UTILS_OK && status == FTK_OK)
+        status = utils_foreign_end(&load->foreign);
     if (status != FTK_OK)
         result = load_read_fail(load, status);
     if (result == UTILS_OK)
         utils_progress_of_input(&progress, load->line, true);
     utils_progress_end(&progress);
-    if (result == UTILS_OK && load->marked && !load->ended)
+    if (result == UTILS_OK && load->marked && !load->ended &&
+        load->foreign.state == UTILS_FOREIGN_NONE)
         result = load_fail(load, "the dump is truncated: its end marker is missing");
     return result;
 }
@@ -475,6 +549,7 @@ load_close(struct load *load)
                 "note: line %" PRIu64 " has a second tab or a quoted key, which is stored "
                 "as it is; kiln record load reads tables\n",
                 load->table_line);
+    utils_foreign_notes(&load->foreign, stderr);
     return utils_change_answer(load->call, "count", load->committed);
 }
 
@@ -485,8 +560,9 @@ utils_load(const struct utils_call *call)
     struct utils_session session;
     struct load load = {.call = call, .session = &session, .line_bytes_max = LINE_BYTES_DEFAULT};
     const bool creates = utils_given(call, UTILS_CREATE);
+    const bool pattern = strchr(call->arguments[1], '*') != NULL;
     kiln_status status;
-    bool deferred; /* load_begin opens the collection again, and creates it */
+    bool deferred; /* the transaction ends until there is a line */
     int result;
 
     if (!utils_number(call, UTILS_MAX_RECORD, line_rule, &load.line_bytes_max))
@@ -495,11 +571,10 @@ utils_load(const struct utils_call *call)
     if (result != UTILS_OK)
         return result;
     deferred = session.lent == NULL && session.mirror == NULL;
-    status = kiln_coll_open(session.txn, call->arguments[1],
-                            creates && !deferred ? KILN_COLL_CREATE : 0, &session.coll);
-    if (status == KILN_OK && !deferred)
-        status = load_compress(&load);
-    if (status != KILN_OK && !(status == KILN_NOTFOUND && creates && deferred))
+    load.collection = call->arguments[1];
+    status = deferred || pattern ? kiln_coll_open(session.txn, load.collection, 0, &session.coll)
+                                 : load_begin(&load);
+    if (status != KILN_OK && !(status == KILN_NOTFOUND && (pattern || (creates && deferred))))
         return utils_end_with(call, &session, status);
     load.hex = utils_given(call, UTILS_HEX);
     result = load_room_check(&load);

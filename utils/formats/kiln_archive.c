@@ -398,15 +398,18 @@ zip_next(struct ftk_unpack_layer *layer, const char **name_out)
 {
     static const char *const office[] = {"[Content_Types].xml", "_rels/.rels", "docProps/app.xml",
                                          "xl/workbook.xml", "mimetype"};
-    ftk_status rc = reader_next(layer->state, name_out);
+    struct reader *reader = layer->state;
+    ftk_status rc = reader_next(reader, name_out);
 
+    if (rc == FTK_INVALID && reader->file_count == 0)
+        return FTK_FAIL(rc, "%s; if it is a spreadsheet, save it as CSV", ftk_error_last()->text);
     if (rc != FTK_OK)
         return rc;
     for (size_t i = 0; *name_out != NULL && i < sizeof(office) / sizeof(office[0]); i++)
         if (strcmp(*name_out, office[i]) == 0)
             return FTK_FAIL(FTK_INVALID, "the input is a spreadsheet or another office document; "
                                          "save it as CSV");
-    return *name_out != NULL ? FTK_OK : zip_end_check(layer->state);
+    return *name_out != NULL ? FTK_OK : zip_end_check(reader);
 }
 
 /* ---- the formats ----------------------------------------------------------------------------- */

@@ -1,0 +1,133 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# kiln record load: compressed files and archives, their damage, and the limits on unpacking.
+set -u
+# shellcheck source=tests/unit/utils/utils_testing.sh
+. "$KILN_SRC/tests/unit/utils/utils_testing.sh"
+
+# loads FILE RECORDS [OPTION...] -- by name and from a pipe; the messages are in err.txt
+loads() {
+    local got source
+    for source in - "$1"; do
+        rm -rf db
+        "$kiln" record load db c "$source" --durability lazy "${@:3}" < <(cat "$1") >out.txt 2>err.txt
+        got=$("$kiln" record dump db c | sed -E 's/^\{"\$id":[0-9]+,?/{/' | tr -d '\n')
+        [ "$got" = "$2" ] || fault "$1 as $source: $got, not $2: $(cat err.txt)"
+    done
+}
+
+# refused FILE WORDS
+refused() {
+    run 1 record load none c "$1" --dry-run
+    says err.txt "$2"
+    "$kiln" record load none c - --dry-run < <(cat "$1") >out.txt 2>err.txt && fault "$1 loads from a pipe"
+    says err.txt "$2"
+}
+
+# never_shorter FILE COUNT FIRST STEP [WHOLE] -- each truncation and each changed byte, from offset
+# FIRST on, is refused or leaves all COUNT records.  Only a cut at offset WHOLE is a complete input.
+never_shorter() {
+    python3 - "$@" <<'END' >commands.txt
+import sys
+data = open(sys.argv[1], "rb").read()
+for at in range(int(sys.argv[3]), len(data), int(sys.argv[4])):
+    changed = data[:at] + bytes([data[at] ^ 0x10]) + data[at + 1:]
+    for name, variant in (f"cut{at}", data[:at]), (f"changed{at}", changed):
+        if name != "cut" + "".join(sys.argv[5:]):
+            open(name, "wb").write(variant)
+            print(f"record load c {name} --dry-run")
+END
+    "$kiln" shell --memory --keep-going <commands.txt >out.txt 2>err.txt
+    grep '^records' out.txt | grep -v " $2\$" && fault "a damaged $1 loads in part"
+    [ $(($(grep -c '^records' out.txt) + $(grep -c 'records are committed' err.txt))) -eq \
+        "$(wc -l <commands.txt)" ] || fault "a damaged $1 has no result: $(tail -n 3 err.txt)"
+    rm -f cut[0-9]* changed[0-9]*
+}
+
+printf 'item,n\ntea,1\n' >a.csv
+printf 'rice,2\n' >rest.txt
+one='{"item":"tea","n":1}'
+two=$one'{"item":"rice","n":2}'
+
+# ---- compressed streams
+for tool in zstd xz bzip2 gzip; do
+    $tool <a.csv >first
+    loads first "$one"
+    says err.txt "CSV, $tool"
+    { cat first; $tool </dev/null; $tool <rest.txt; } >f
+    loads f "$two"
+    { cat first; $tool <rest.txt; } >f
+    never_shorter f 2 10 1 "$(wc -c <first)"
+    cat first rest.txt >f
+    refused f "the $tool data is"
+    tar -cf - a.csv | $tool >f
+    loads f "$one"
+    says err.txt "CSV, tar, $tool"
+    printf 'k\tv\n' | $tool >in.txt
+    run 0 load keys.db "$tool" --create
+    prints out.txt 1
+done
+: >in.txt
+pzstd -q <a.csv >f
+loads f "$one"
+printf 'a\nx,y\n' | zstd >one.tsv.zst
+run 0 record load none c one.tsv.zst --dry-run
+says out.txt 'TSV, zstd'
+
+# ---- archives with one data file
+mkdir -p pack/__MACOSX
+cp a.csv pack/données.csv
+echo about | tee pack/README.txt >pack/__MACOSX/._données.csv
+: >pack/empty.csv
+for option in -0 -9 -fz '-Z bzip2' -fd; do
+    rm -f f.zip
+    # shellcheck disable=SC2086
+    zip -qr $option f.zip pack
+    loads f.zip "$one"
+    says err.txt 'zip archive, and its one data file is loaded: pack/données.csv'
+done
+zip -q - - <a.csv | cat >f
+loads f "$one"
+rm f.zip
+zip -qP secret f.zip a.csv
+refused f.zip 'Passphrase required'
+echo '<Types/>' >'[Content_Types].xml'
+zip -q -nw sheet.xlsx '[Content_Types].xml' a.csv
+refused sheet.xlsx 'a spreadsheet'
+zip -q about.zip pack/README.txt
+refused about.zip 'has no data file'
+zip -q a.zip a.csv
+cat a.zip a.zip >f
+refused f 'its directory'
+
+# ---- a name is never a path
+python3 - <<'END'
+import io, os, tarfile
+with tarfile.open("paths.tar", "w") as tar:
+    link = tarfile.TarInfo("link.csv")
+    link.type, link.linkname = tarfile.SYMTYPE, os.path.abspath("rest.txt")
+    tar.addfile(link)
+    member = tarfile.TarInfo(os.path.abspath("made\033[2J.csv"))
+    member.size = 13
+    tar.addfile(member, io.BytesIO(b"item,n\ntea,1\n"))
+END
+loads paths.tar "$one"
+says err.txt 'made?[2J.csv'
+compgen -G 'made*' && fault "a member was written"
+
+# ---- limits
+cp a.csv f
+for layer in gzip zstd zstd xz bzip2 gzip; do
+    $layer <f >g && mv g f
+done
+loads f "$one"
+gzip <f >g
+refused g 'packed more than the limit of 6 times'
+head -c 64M /dev/zero | zstd >zeros.zst
+truncate -s 1T pack/README.txt
+{ tar -cf - pack/README.txt | head -c 512 | zstd; for _ in {1..99}; do cat zeros.zst; done; } >f
+refused f 'unpacks to more than the limit'
+rm pack/README.txt
+refused zeros.zst 'limit'
+
+[ "$faults" -eq 0 ]
