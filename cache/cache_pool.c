@@ -132,6 +132,14 @@ cache_portion(const struct cache *cache)
     return portion > CACHE__LIMIT_BYTES_MIN ? portion : CACHE__LIMIT_BYTES_MIN;
 }
 
+size_t
+cache_buffer_bytes(size_t wanted)
+{
+    const uint64_t limit = cache_limit();
+
+    return ftk_machine_buffer_bytes(wanted < limit / 4 ? wanted : (size_t)(limit / 4), limit);
+}
+
 ftk_status
 cache_limit_set(uint64_t bytes)
 {

@@ -24,6 +24,10 @@ uint64_t cache_limit_default(void);
 void cache_limit_cede(uint64_t bytes);
 uint64_t cache_process_used_bytes(void); /* by the pages of all caches */
 
+/* The size for a buffer outside the cache: as ftk_machine_buffer_bytes, and at most a quarter of
+ * the limit.  The call takes no lock. */
+size_t cache_buffer_bytes(size_t wanted);
+
 /* Count more buffer memory against the limit, or less if `bytes` is negative.  At most 1/32 of the
  * limit is counted, and later evictions make the room.  The call takes no lock. */
 void cache_charge_buffers(int64_t bytes);

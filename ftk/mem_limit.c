@@ -10,6 +10,7 @@
 #include "ftk/mem_limit.h"
 
 #include <limits.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,6 +19,12 @@
 #include "ftk/mem.h"
 
 enum { MOUNT_ROOT = 3, MOUNT_POINT = 4 }; /* fields of a line of mountinfo */
+enum {
+    BUFFER_PART = 12,
+    SPARE_BYTES = 64 << 20, /* a cache stops growing when so little address space is left */
+};
+
+static _Atomic uint64_t usable_known; /* 0: not yet */
 
 struct search {
     const char *root;
@@ -188,5 +195,22 @@ ftk_machine_usable_bytes(void)
 
     if (physical != 0 && physical < bytes)
         bytes = physical;
-    return mappable < bytes ? mappable : bytes;
+    if (mappable < bytes)
+        bytes = mappable;
+    atomic_store_explicit(&usable_known, bytes, memory_order_relaxed);
+    return bytes;
+}
+
+size_t
+ftk_machine_buffer_bytes(size_t wanted, uint64_t cache_bytes)
+{
+    uint64_t usable = atomic_load_explicit(&usable_known, memory_order_relaxed), left, bytes;
+
+    if (usable == 0)
+        usable = ftk_machine_usable_bytes();
+    left = cache_bytes < usable ? usable - cache_bytes : 0;
+    if (left < SPARE_BYTES)
+        left = usable / 2 < SPARE_BYTES ? usable / 2 : SPARE_BYTES;
+    bytes = left / BUFFER_PART > FTK_BUFFER_BYTES_MIN ? left / BUFFER_PART : FTK_BUFFER_BYTES_MIN;
+    return wanted < bytes ? wanted : (size_t)bytes;
 }

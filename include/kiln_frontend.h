@@ -23,6 +23,13 @@ extern "C" {
 KILN_API kiln_status kiln_txn_continues(kiln_txn *txn, uint64_t reader_id);
 
 /*
+ * Internal.  The bytes that a buffer outside the cache may take: `wanted`, or less if memory is
+ * short.  The limits are a quarter of the cache, and 1/12 of what the cache leaves of the machine's
+ * memory, the cgroup limit, RLIMIT_AS and RLIMIT_DATA.  Neither is below 1 MiB.
+ */
+KILN_API size_t kiln_buffer_limit(size_t wanted);
+
+/*
  * A number that identifies the dictionary that the transaction sees.  Within one process, equal
  * stamps of one database mean equal dictionaries, also across rollbacks and aborts.  Equal
  * dictionaries may have different stamps.

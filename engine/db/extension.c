@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/db/extension.c -- where an extension keeps its state. */
 #include "engine/db/extension.h"
+#include "cache/cache_portion.h"
 #include "engine/db/api_lent.h"
 #include "engine/db/compress_hooks.h"
 #include "engine/db/txn.h"
@@ -10,6 +11,7 @@
 #include "engine/tree/layers_scan.h"
 #include "engine/txn/db_sink.h"
 #include "engine/txn/txn_state.h"
+#include "kiln_frontend.h"
 
 struct extension_txn
 extension_txn(kiln_txn *txn)
@@ -42,6 +44,12 @@ size_t
 extension_fetch_max(const kiln_txn *txn)
 {
     return tree_fetch_max(txn);
+}
+
+size_t
+kiln_buffer_limit(size_t wanted)
+{
+    return cache_buffer_bytes(wanted);
 }
 
 size_t

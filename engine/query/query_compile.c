@@ -3,6 +3,7 @@
 #include "engine/query/query_internal.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
+#include "ftk/mem_limit.h"
 
 enum { MEMORY_BYTES_DEFAULT = 64 << 20 };
 
@@ -562,7 +563,7 @@ query_compile(struct kiln_query *query, const kiln_query_options *options)
     query->options.columns = query->options.order = NULL;
     query->options.group = NULL;
     if (options->memory_bytes == 0)
-        query->options.memory_bytes = MEMORY_BYTES_DEFAULT;
+        query->options.memory_bytes = ftk_machine_buffer_bytes(MEMORY_BYTES_DEFAULT, 0);
     FTK_TRY(options_check(query, options));
     if (temp_dir != NULL)
         FTK_TRY(query_arena_copy(&query->compiled, strlen(temp_dir) + 1, &temp_dir));

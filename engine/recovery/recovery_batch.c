@@ -23,6 +23,7 @@
 #include "engine/tree/layers.h"
 #include "engine/tree/tree.h"
 #include "ftk/mem.h"
+#include "ftk/mem_limit.h"
 #include "ftk/thread.h"
 
 enum {
@@ -324,6 +325,7 @@ recovery_batch_open(kiln_db *db, uint64_t log_bytes, struct recovery_batch **bat
         bytes = SET_BYTES_MIN;
     if (bytes > SET_BYTES_MAX)
         bytes = SET_BYTES_MAX;
+    bytes = ftk_machine_buffer_bytes((size_t)bytes, cache_limit());
     if (db->overlay)
         bytes = SET_BYTES_OVERLAY;
     if (bytes > log_bytes)

@@ -10,6 +10,7 @@
 #include "engine/tree/layers_unsorted.h"
 #include "engine/tree/layers_usage.h"
 #include "ftk/mem.h"
+#include "ftk/mem_limit.h"
 
 enum { CACHED_BYTES_MAX = 24 << 20, CACHED_PART = 4 };
 
@@ -263,7 +264,7 @@ cached_bytes_max(const kiln_db *db)
 
     return portion < cache_limit() && portion / CACHED_PART < CACHED_BYTES_MAX
                ? portion / CACHED_PART
-               : CACHED_BYTES_MAX;
+               : ftk_machine_buffer_bytes(CACHED_BYTES_MAX, cache_limit());
 }
 
 static ftk_status

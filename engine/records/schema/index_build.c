@@ -2,8 +2,8 @@
 /*
  * engine/records/schema/index_build.c -- entries of records that are there already.
  *
- * Memory is bounded: changes are gathered up to BUILD_BYTES, sorted and put, so a large index is
- * built from few long ascending runs.
+ * Memory is bounded: changes are gathered up to kiln_buffer_limit, sorted and put, so a large index
+ * is built from few long ascending runs.
  */
 #include <string.h>
 
@@ -46,6 +46,7 @@ struct build {
     const struct dict_container *container;
     const struct index_plan_use *use;
     struct index_batch batch;
+    size_t batch_bytes_max;
     uint32_t flags; /* of the changes */
     uint32_t seen;  /* records, to poll for an interrupt now and then */
 };
@@ -65,7 +66,7 @@ build_each(void *context, uint64_t id, const struct kiln_record *record)
                                    build->container->number, id, build->flags));
     FTK_TRY(index_traits_add(state, build->use->index->number, &build->batch.traits,
                              &build->batch.traits_stored));
-    if (index_batch_bytes(&build->batch) >= BUILD_BYTES)
+    if (index_batch_bytes(&build->batch) >= build->batch_bytes_max)
         rc = index_flush_tallied(state, build->use->index, &build->batch);
 out:
     return rc;
@@ -78,6 +79,7 @@ build_container(struct build *build, const struct dict_container *container,
 {
     build->container = container;
     build->use = use;
+    build->batch_bytes_max = kiln_buffer_limit(BUILD_BYTES);
     return records_each(build->state, container, build_each, build);
 }
 

@@ -215,10 +215,10 @@ gather_begin(struct records_txn *state, const struct dict_container *container)
         records_use(state, container);
     state->changes++;
     if (FTK_UNLIKELY(state->gathers[container->position].bodies_bytes >= GATHER_BYTES_MAX) &&
-        state->pending_bytes < RECORDS_PENDING_BYTES_MAX)
+        state->pending_bytes < state->pending_bytes_max)
         return sorted_flush(state, container);
-    return FTK_UNLIKELY(state->pending_bytes >= RECORDS_PENDING_BYTES_MAX) ? records_flush(state)
-                                                                           : FTK_OK;
+    return FTK_UNLIKELY(state->pending_bytes >= state->pending_bytes_max) ? records_flush(state)
+                                                                          : FTK_OK;
 }
 
 /* Count what was added since the mark. */

@@ -93,7 +93,7 @@ records_flush(struct records_txn *state)
     FTK_ASSERT(state->dict == dict); /* applying defines nothing */
     state->pending_bytes = 0;
     /* Each container and index keeps its buffers for the next time; together they are bounded. */
-    if (records_memory(state) > (size_t)2 * RECORDS_PENDING_BYTES_MAX)
+    if (records_memory(state) > 2 * state->pending_bytes_max)
         records_memory_release(state);
     FTK_DEBUG_ASSERT((records_state_check(state), true));
 out:

@@ -99,7 +99,8 @@ build_take(struct job *job, struct records_txn *state, const struct dict_contain
                 ? upgrade_take(&job->keys, &state->scan, use, container->number, id)
                 : index_keys_push(&job->keys, &state->scan, use, container->number, id, 0));
     *full_out = job->keys.count >= job->run_keys ||
-                job->keys.keys_bytes + (size_t)job->keys.count * RUN_KEY_BYTES >= RUN_BYTES;
+                job->keys.keys_bytes + (size_t)job->keys.count * RUN_KEY_BYTES >=
+                    kiln_buffer_limit(RUN_BYTES);
 out:
     return rc;
 }
