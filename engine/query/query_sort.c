@@ -2,148 +2,65 @@
 /*
  * engine/query/query_sort.c -- the part of the external sort that works in memory.
  *
- * It is a most-significant-digit radix sort of small entries, each with 8 bytes of its key.  The
- * pairs themselves are touched again only where those 8 bytes are equal.
+ * The `index` of a pair's entry is the pair's offset.
  */
 #include "engine/query/query_sort.h"
-
-#include <stdlib.h>
 
 #include "engine/query/query_internal.h"
 #include "ftk/mem.h"
 
 enum {
-    INSERTION_MAX = 24,    /* entries */
-    RADIX_BYTES_MAX = 32,  /* of a key; this bounds the recursion */
     PRUNE_COUNT_MIN = 64,  /* pairs beyond `keep` before the surplus is dropped */
     KEPT_BYTES = 64 << 10, /* of a buffer, from run to run */
     PREFETCH_AHEAD = 8,
     /* A pair needs its entry, and a second one while it is sorted. */
-    ENTRY_BYTES = 2 * sizeof(struct query_sort_entry),
+    ENTRY_BYTES = 2 * sizeof(struct ftk_sort_item),
 };
 
-static struct query_sort_entry *
+static struct ftk_sort_item *
 entries_of(const struct query_sorter *sorter)
 {
-    return (struct query_sort_entry *)(void *)sorter->entries.bytes;
+    return (struct ftk_sort_item *)(void *)sorter->entries.bytes;
 }
 
 /* Returns the whole encoded pair. */
 static inline struct ftk_span
-pair_of(const struct query_sorter *sorter, const struct query_sort_entry *entry,
+pair_of(const struct query_sorter *sorter, const struct ftk_sort_item *entry,
         struct ftk_span *key_out, struct ftk_span *row_out)
 {
-    const uint8_t *at = sorter->pairs.bytes + entry->offset;
+    const uint8_t *at = sorter->pairs.bytes + entry->index;
     const uint8_t *end =
         query_pair_read(at, sorter->pairs.bytes + sorter->pairs.size, key_out, row_out);
 
     return (struct ftk_span){at, (size_t)(end - at)};
 }
 
-static inline uint64_t
-head_of(struct ftk_span key, size_t depth)
-{
-    uint64_t head = 0;
-
-    if (key.size >= depth + 8)
-        return ftk_get_be64(key.bytes + depth);
-    for (size_t i = depth; i < key.size; i++)
-        head |= (uint64_t)key.bytes[i] << (56 - 8 * (i - depth));
-    return head;
-}
-
-static int
-entry_order(const void *a, const void *b, void *context)
-{
-    const struct query_sort_entry *x = a, *y = b;
-    struct ftk_span x_key, y_key, row;
-
-    if (x->head != y->head)
-        return x->head < y->head ? -1 : 1;
-    pair_of(context, x, &x_key, &row);
-    pair_of(context, y, &y_key, &row);
-    return ftk_bytes_compare(x_key.bytes, x_key.size, y_key.bytes, y_key.size);
-}
-
 static void
-insertion_sort(struct query_sorter *sorter, struct query_sort_entry *entries, size_t count)
+heads_load(const void *context, struct ftk_sort_item *entries, size_t count, size_t skip)
 {
-    for (size_t i = 1; i < count; i++) {
-        struct query_sort_entry entry = entries[i];
-        size_t at = i;
-        for (; at > 0 && entry_order(&entry, &entries[at - 1], sorter) < 0; at--)
-            entries[at] = entries[at - 1];
-        entries[at] = entry;
-    }
-}
+    const struct query_sorter *sorter = context;
 
-/* All heads are equal: load the 8 bytes from `depth` on.  False: the keys end before that. */
-static bool
-heads_advance(struct query_sorter *sorter, struct query_sort_entry *entries, size_t count,
-              size_t depth)
-{
     for (size_t i = 0; i < count; i++) {
         struct ftk_span key, row;
+
         if (i + PREFETCH_AHEAD < count)
-            FTK_PREFETCH(sorter->pairs.bytes + entries[i + PREFETCH_AHEAD].offset);
+            FTK_PREFETCH(sorter->pairs.bytes + entries[i + PREFETCH_AHEAD].index);
         pair_of(sorter, &entries[i], &key, &row);
-        if (key.size <= depth) /* no key is a prefix of another, so all are equal */
-            return false;
-        entries[i].head = head_of(key, depth);
+        entries[i].head = ftk_sort_head(key.bytes, key.size, skip);
     }
-    return true;
-}
-
-/* The keys agree in their first `depth` bytes, and the heads hold the next 8. */
-static void
-radix_sort(struct query_sorter *sorter, struct query_sort_entry *entries,
-           struct query_sort_entry *spare, size_t count, size_t depth)
-{
-    uint32_t ends[256] = {0};
-    uint64_t differing = 0;
-    unsigned shift;
-
-    if (count <= INSERTION_MAX) {
-        insertion_sort(sorter, entries, count);
-        return;
-    }
-    for (size_t i = 1; i < count; i++)
-        differing |= entries[i].head ^ entries[0].head;
-    if (differing == 0) {
-        if (!heads_advance(sorter, entries, count, depth + 8))
-            return;
-        if (depth + 8 < RADIX_BYTES_MAX)
-            radix_sort(sorter, entries, spare, count, depth + 8);
-        else
-            qsort_r(entries, count, sizeof(*entries), entry_order, sorter);
-        return;
-    }
-    shift = differing < 256 ? 0 : 56 - (unsigned)__builtin_clzll(differing);
-    for (size_t i = 0; i < count; i++)
-        ends[entries[i].head >> shift & 255]++;
-    for (uint32_t digit = 0, start = 0; digit < 256; digit++) {
-        start += ends[digit];
-        ends[digit] = start - ends[digit];
-    }
-    for (size_t i = 0; i < count; i++)
-        spare[ends[entries[i].head >> shift & 255]++] = entries[i];
-    memcpy(entries, spare, count * sizeof(*entries));
-    for (uint32_t digit = 0, start = 0; digit < 256; start = ends[digit++])
-        if (ends[digit] - start > 1)
-            radix_sort(sorter, entries + start, spare, ends[digit] - start, depth);
 }
 
 /* Sort the pairs in memory, and forget those beyond `keep`. */
 static ftk_status
 memory_sort(struct query_sorter *sorter)
 {
-    struct query_sort_entry *spare = NULL;
+    struct ftk_sort_item *spare = NULL;
     struct ftk_span key, row;
     ftk_status rc = FTK_OK;
 
-    if (sorter->count > INSERTION_MAX)
+    if (sorter->count > FTK_SORT_INSERTED_MAX)
         FTK_TRY(ftk_alloc(sorter->count * sizeof(*spare), (void **)&spare));
-    radix_sort(sorter, entries_of(sorter), spare, sorter->count, 0);
+    ftk_key_sort(entries_of(sorter), spare, sorter->count, heads_load, sorter);
     ftk_free(spare);
     if (sorter->count >= sorter->keep) {
         sorter->count = (size_t)sorter->keep;
@@ -166,14 +83,14 @@ memory_prune(struct query_sorter *sorter)
 
     FTK_TRY(memory_sort(sorter));
     for (size_t i = 0; i < sorter->count; i++) {
-        struct query_sort_entry *entry = &entries_of(sorter)[i];
+        struct ftk_sort_item *entry = &entries_of(sorter)[i];
         struct ftk_span key, row, pair = pair_of(sorter, entry, &key, &row);
-        *entry = (struct query_sort_entry){head_of(key, 0), kept.size};
+        entry->index = kept.size;
         ftk_buffer_add(&kept, pair.bytes, pair.size);
     }
     ftk_buffer_release(&sorter->pairs);
     sorter->pairs = kept;
-    sorter->entries.size = sorter->count * sizeof(struct query_sort_entry);
+    sorter->entries.size = sorter->count * sizeof(struct ftk_sort_item);
     rc = ftk_buffer_status(&kept);
 out:
     return rc;
@@ -182,10 +99,10 @@ out:
 static inline struct ftk_span
 memory_next(struct query_sorter *sorter, struct ftk_span *key_out, struct ftk_span *row_out)
 {
-    const struct query_sort_entry *entry = &entries_of(sorter)[sorter->next++];
+    const struct ftk_sort_item *entry = &entries_of(sorter)[sorter->next++];
 
     if (sorter->next + PREFETCH_AHEAD < sorter->count)
-        FTK_PREFETCH(sorter->pairs.bytes + entry[PREFETCH_AHEAD].offset);
+        FTK_PREFETCH(sorter->pairs.bytes + entry[PREFETCH_AHEAD].index);
     return pair_of(sorter, entry, key_out, row_out);
 }
 
@@ -242,7 +159,7 @@ query_sorter_reset(struct query_sorter *sorter)
 ftk_status
 query_sorter_add(struct query_sorter *sorter, struct ftk_span key, struct ftk_span row)
 {
-    struct query_sort_entry entry = {head_of(key, 0), sorter->pairs.size};
+    struct ftk_sort_item entry = {.index = sorter->pairs.size};
     uint8_t *to =
         ftk_buffer_reserve(&sorter->pairs, key.size + row.size + (size_t)2 * FTK_VARINT_MAX);
 

@@ -10,14 +10,10 @@
 #define ENGINE_QUERY_SORT_H
 
 #include "ftk/buffer.h"
+#include "ftk/key_sort.h"
 
 struct kiln_query;
 struct query_spill;
-
-struct query_sort_entry {
-    uint64_t head;   /* 8 bytes of the key, big-endian, padded with zeros */
-    uint64_t offset; /* of the pair */
-};
 
 /* All zero is a released sorter. */
 struct query_sorter {
@@ -25,7 +21,7 @@ struct query_sorter {
     size_t budget;
     uint64_t keep;             /* only this many first pairs will be read */
     struct ftk_buffer pairs;   /* each: key size and row size as varints, key, row */
-    struct ftk_buffer entries; /* of struct query_sort_entry */
+    struct ftk_buffer entries; /* of struct ftk_sort_item */
     size_t count, next;
     struct ftk_buffer cutoff; /* `keep` pairs have keys up to this one */
     bool has_cutoff;

@@ -4,6 +4,7 @@
 #define ENGINE_TREE_H
 
 #include "engine/txn/txn_state.h"
+#include "ftk/key_sort.h"
 
 /* ---- engine/tree/tree.c ---- */
 
@@ -268,11 +269,7 @@ ftk_status tree_points(kiln_txn *txn, const struct tree *tree, kiln_slice low, k
 /* ---- engine/tree/batch_sort.c ---- */
 /* Indices of keys in ascending order, equal keys in order of index.  order: count elements;
  * scratch: as many. */
-struct batch_item {
-    uint64_t head; /* 8 key bytes behind the batch's common prefix */
-    uint32_t index;
-    uint32_t reserved;
-};
+#define batch_item ftk_sort_item
 /* Returns true if the keys already ascend strictly.  Each head is then the index. */
 bool batch_sort(const kiln_slice *keys, size_t count, struct batch_item *items,
                 struct batch_item *scratch);

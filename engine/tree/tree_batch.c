@@ -166,7 +166,7 @@ bytes_ahead(const struct batch *batch, size_t from, size_t to)
     if (batch->count <= CHUNK)
         return;
     for (size_t i = from + GROUP; i < to + GROUP && i + GROUP < batch->count; i++) {
-        uint32_t near = batch->order[i].index, far = batch->order[i + GROUP].index;
+        size_t near = batch->order[i].index, far = batch->order[i + GROUP].index;
         FTK_PREFETCH(&batch->keys[far]);
         FTK_PREFETCH(&batch->values[far]);
         FTK_PREFETCH(batch->keys[near].data);
@@ -498,7 +498,7 @@ put_sorted(struct batch *batch, size_t from, size_t *done)
 static ftk_status
 put_single(struct batch *batch, size_t i, size_t *done)
 {
-    uint32_t index = batch->order[i].index;
+    size_t index = batch->order[i].index;
     const kiln_slice *key = &batch->keys[index];
     struct node_value value = {.data = batch->values[index].data,
                                .size = (uint32_t)batch->values[index].size};

@@ -36,7 +36,7 @@ struct check {
     size_t gathered_max;
     uint64_t *expected;          /* by index position: entries that must be there */
     const struct dict_index *index;
-    const struct index_sort_entry *order;
+    const struct ftk_sort_item *order;
     struct task task; /* of the index that is being built */
 };
 
@@ -70,7 +70,7 @@ key_each(void *context, size_t number, kiln_slice value)
 {
     struct check *check = context;
     const struct index_batch *batch = &check->batches[check->index->position];
-    const struct index_change *change = &batch->changes[check->order[number].change];
+    const struct index_change *change = &batch->changes[check->order[number].index];
     const uint8_t *key = batch->keys + change->offset;
     kiln_container container = 0;
     uint64_t id = 0;
@@ -102,7 +102,7 @@ batch_check(struct check *check, const struct dict_index *index)
     FTK_TRY(index_sort(&state->sorter, batch, &check->order, &count));
     FTK_TRY(records_slices(state, count, &keys, &values));
     for (uint32_t i = 0; i < count; i++) {
-        const struct index_change *change = &batch->changes[check->order[i].change];
+        const struct index_change *change = &batch->changes[check->order[i].index];
         keys[i] = (kiln_slice){batch->keys + change->offset, change->key_bytes};
     }
     check->expected[index->position] += count;

@@ -107,7 +107,7 @@ keys_add(struct summer *summer, const struct index_plan_use *use, kiln_container
 {
     struct index_batch *batch = &summer->batch;
     struct sum *sum = &summer->wanted[use->index->position];
-    const struct index_sort_entry *order;
+    const struct ftk_sort_item *order;
     uint32_t count;
     ftk_status rc;
 
@@ -121,7 +121,7 @@ keys_add(struct summer *summer, const struct index_plan_use *use, kiln_container
     }
     FTK_TRY(index_sort(&summer->state->sorter, batch, &order, &count));
     for (uint32_t i = 0; i < count; i++) {
-        const struct index_change *change = &batch->changes[order[i].change];
+        const struct index_change *change = &batch->changes[order[i].index];
         key_add(summer, sum, batch->keys + change->offset, change->key_bytes);
     }
 out:

@@ -32,14 +32,14 @@ index_suffix_get(const struct dict_index *index, const uint8_t *suffix, const ui
 
 /* The keys of the deletes (flags INDEX_CHANGE_DELETE) or of the puts (0). */
 static size_t
-keys_collect(const struct index_batch *batch, const struct index_sort_entry *order, uint32_t count,
+keys_collect(const struct index_batch *batch, const struct ftk_sort_item *order, uint32_t count,
              uint32_t flags, kiln_slice *keys)
 {
     const struct index_change *change;
     size_t collected = 0;
 
     for (uint32_t i = 0; i < count; i++) {
-        change = &batch->changes[order[i].change];
+        change = &batch->changes[order[i].index];
         if ((change->flags & INDEX_CHANGE_DELETE) == flags)
             keys[collected++] = (kiln_slice){batch->keys + change->offset, change->key_bytes};
     }
@@ -83,7 +83,7 @@ seems_sorted(const struct index_batch *batch)
 /* Apply the changes in `order`. */
 static ftk_status
 sorted_apply(struct records_txn *state, const struct dict_index *index,
-             const struct index_batch *batch, const struct index_sort_entry *order, uint32_t count)
+             const struct index_batch *batch, const struct ftk_sort_item *order, uint32_t count)
 {
     struct extension_batch puts = {.flags = KILN_PUT_REPLACE};
     kiln_slice *keys, *values;
@@ -122,7 +122,7 @@ values_size(const void *context, kiln_slice key)
 /* Announce the values of the puts, and mark those that need no search for a duplicate. */
 static ftk_status
 fresh_mark(struct records_txn *state, const struct dict_index *index, struct index_batch *batch,
-           const struct index_sort_entry *order, uint32_t count)
+           const struct ftk_sort_item *order, uint32_t count)
 {
     struct index_change *changes[EXTENSION_PREFIXES_MAX];
     kiln_slice values[EXTENSION_PREFIXES_MAX];
@@ -133,7 +133,7 @@ fresh_mark(struct records_txn *state, const struct dict_index *index, struct ind
         size_t taken = 0;
 
         for (; at < count && taken < EXTENSION_PREFIXES_MAX; at++) {
-            struct index_change *change = &batch->changes[order[at].change];
+            struct index_change *change = &batch->changes[order[at].index];
 
             change->flags &= ~(uint32_t)INDEX_CHANGE_FRESH; /* of a flush that failed */
             changes[taken] = change;
@@ -151,7 +151,7 @@ out:
 /* Mark the puts whose values follow all keys of the index, as those of an ascending key do. */
 static ftk_status
 appended_mark(struct records_txn *state, const struct dict_index *index, struct index_batch *batch,
-              const struct index_sort_entry *order, uint32_t count)
+              const struct ftk_sort_item *order, uint32_t count)
 {
     kiln_cursor *cursor = NULL;
     kiln_slice last = {"", 0};
@@ -163,8 +163,8 @@ appended_mark(struct records_txn *state, const struct dict_index *index, struct 
         rc = kiln_cursor_item(cursor, &last, NULL);
     FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
     for (uint32_t at = count; at-- > 0;) {
-        struct index_change *change = &batch->changes[order[at].change];
-        const struct index_change *before = &batch->changes[order[at > 0 ? at - 1 : 0].change];
+        struct index_change *change = &batch->changes[order[at].index];
+        const struct index_change *before = &batch->changes[order[at > 0 ? at - 1 : 0].index];
         const uint8_t *values = batch->keys + change->offset;
 
         if (ftk_bytes_compare(values, change->values_bytes, last.data, last.size) <= 0)
@@ -180,7 +180,7 @@ out:
 
 static ftk_status
 unique_apply(struct records_txn *state, const struct dict_index *index, struct index_batch *batch,
-             const struct index_sort_entry *order, uint32_t count)
+             const struct ftk_sort_item *order, uint32_t count)
 {
     const struct extension_unique unique = {index->coll, count, values_size, index};
     ftk_status rc;
@@ -199,7 +199,7 @@ out:
 ftk_status
 index_flush(struct records_txn *state, const struct dict_index *index, struct index_batch *batch)
 {
-    const struct index_sort_entry *order;
+    const struct ftk_sort_item *order;
     kiln_slice *keys, *values;
     uint32_t count;
     ftk_status rc = FTK_OK;

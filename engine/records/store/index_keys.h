@@ -15,6 +15,7 @@
 
 #include "engine/records/dict/dict.h"
 #include "engine/records/store/index_traits.h"
+#include "ftk/key_sort.h"
 
 /* The values of one slot of a plan: items of the record. */
 struct index_slot {
@@ -162,20 +163,15 @@ ftk_status index_batch_values(struct index_batch *batch, const struct index_batc
  * Sort: *order_out = the changes, ascending by key, of equal keys only the last made; *count_out of
  * them.  owner: *order_out is borrowed from sorter until its next use.
  */
-struct index_sort_entry {
-    uint64_t head; /* the first bytes of the key that differ from others, BE */
-    uint32_t change;
-    uint32_t reserved;
-};
 struct index_sorter {
-    struct index_sort_entry *entries; /* 2 * room */
+    struct ftk_sort_item *entries; /* 2 * room */
     uint32_t capacity;
 };
 /* What a change takes beside its key until it is applied: its order, and a key and a value for the
  * call.  Arrays grow by doubling, so what is allocated is up to twice what is used. */
 enum {
     INDEX_CHANGE_BYTES =
-        sizeof(struct index_change) + 2 * sizeof(struct index_sort_entry) + 2 * sizeof(kiln_slice)
+        sizeof(struct index_change) + 2 * sizeof(struct ftk_sort_item) + 2 * sizeof(kiln_slice)
 };
 static inline size_t
 index_batch_bytes(const struct index_batch *batch)
@@ -184,6 +180,6 @@ index_batch_bytes(const struct index_batch *batch)
 }
 void index_sorter_release(struct index_sorter *sorter);
 ftk_status index_sort(struct index_sorter *sorter, const struct index_batch *batch,
-                      const struct index_sort_entry **order_out, uint32_t *count_out);
+                      const struct ftk_sort_item **order_out, uint32_t *count_out);
 
 #endif

@@ -233,7 +233,7 @@ static ftk_status
 values_judge(struct records_txn *state, const struct dict_index *index,
              const struct index_batch *values, struct index_batch *left)
 {
-    const struct index_sort_entry *order;
+    const struct ftk_sort_item *order;
     kiln_cursor *cursor = NULL;
     uint64_t ids[2];
     uint32_t count;
@@ -243,7 +243,7 @@ values_judge(struct records_txn *state, const struct dict_index *index,
     FTK_TRY(index_sort(&state->sorter, values, &order, &count));
     FTK_TRY(kiln_cursor_open(state->txn, index->coll, 0, &cursor));
     for (uint32_t i = 0; i < count; i++) {
-        const struct index_change *change = &values->changes[order[i].change];
+        const struct index_change *change = &values->changes[order[i].index];
         kiln_slice of = {values->keys + change->offset, change->values_bytes};
         FTK_TRY(index_unique_judge(state, index, cursor, of,
                                    (change->flags & INDEX_CHANGE_TRUNCATED) != 0, ids, &conflict));
@@ -284,7 +284,7 @@ out:
 
 ftk_status
 index_unique_note(struct records_txn *state, const struct dict_index *index,
-                  const struct index_batch *batch, const struct index_sort_entry *order,
+                  const struct index_batch *batch, const struct ftk_sort_item *order,
                   uint32_t count)
 {
     struct index_suspects *suspects = suspects_find(state, index->number);
@@ -300,7 +300,7 @@ index_unique_note(struct records_txn *state, const struct dict_index *index,
     if (scope != NULL && scope->all)
         goto out;
     for (uint32_t i = 0; i < count; i++) {
-        const struct index_change *change = &batch->changes[order[i].change];
+        const struct index_change *change = &batch->changes[order[i].index];
         kiln_slice values = {batch->keys + change->offset, change->values_bytes};
         if ((change->flags & (INDEX_CHANGE_DELETE | INDEX_CHANGE_MISSING)) != 0)
             continue;

@@ -255,11 +255,11 @@ batches_push(struct records_txn *state, const struct index_scan *scan,
 }
 
 static int
-change_compare(const struct index_batch *a, const struct index_sort_entry *a_entry,
-               const struct index_batch *b, const struct index_sort_entry *b_entry)
+change_compare(const struct index_batch *a, const struct ftk_sort_item *a_entry,
+               const struct index_batch *b, const struct ftk_sort_item *b_entry)
 {
-    const struct index_change *left = &a->changes[a_entry->change];
-    const struct index_change *right = &b->changes[b_entry->change];
+    const struct index_change *left = &a->changes[a_entry->index];
+    const struct index_change *right = &b->changes[b_entry->index];
 
     return ftk_bytes_compare(a->keys + left->offset, left->key_bytes, b->keys + right->offset,
                              right->key_bytes);
@@ -281,7 +281,7 @@ difference_push(struct records_txn *state, struct index_batch *batch)
 {
     const struct index_batch *old = &state->keys_old, *now = &state->keys_new;
     struct index_sorter sorter_old = {NULL, 0};
-    const struct index_sort_entry *olds, *news;
+    const struct ftk_sort_item *olds, *news;
     uint32_t old_count, new_count, o = 0, n = 0;
     int order;
     ftk_status rc;
@@ -299,9 +299,9 @@ difference_push(struct records_txn *state, struct index_batch *batch)
             order = change_compare(old, &olds[o], now, &news[n]);
         if (order < 0)
             FTK_TRY(
-                index_batch_copy(batch, old, &old->changes[olds[o].change], INDEX_CHANGE_DELETE));
-        else if (order > 0 || (now->changes[news[n].change].flags & INDEX_CHANGE_TRUNCATED) != 0)
-            FTK_TRY(index_batch_copy(batch, now, &now->changes[news[n].change],
+                index_batch_copy(batch, old, &old->changes[olds[o].index], INDEX_CHANGE_DELETE));
+        else if (order > 0 || (now->changes[news[n].index].flags & INDEX_CHANGE_TRUNCATED) != 0)
+            FTK_TRY(index_batch_copy(batch, now, &now->changes[news[n].index],
                                      order == 0 ? INDEX_CHANGE_PRESENT : 0));
         o += order <= 0;
         n += order >= 0;

@@ -409,7 +409,7 @@ ftk_status index_conflict_fail(const struct dict_index *index, const uint64_t id
 /* index_suspects.c */
 /* The puts of a batch have been applied: remember the values that another entry has too. */
 ftk_status index_unique_note(struct records_txn *state, const struct dict_index *index,
-                             const struct index_batch *batch, const struct index_sort_entry *order,
+                             const struct index_batch *batch, const struct ftk_sort_item *order,
                              uint32_t count);
 /* What was put since the last judgement is unique now, in this index or in all.  errors: FTK_EXISTS
  * (and the transaction may go on and mend it). */

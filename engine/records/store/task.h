@@ -108,7 +108,7 @@ struct job {
 
     struct index_batch keys; /* of a build: task_build.c */
     struct index_sorter sorter;
-    const struct index_sort_entry *order;
+    const struct ftk_sort_item *order;
     struct index_batch slice;
     struct index_whole whole;
     /* Of the holder of the writer's turn, whoever that is: a bit for each key that writers have

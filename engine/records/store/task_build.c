@@ -19,7 +19,7 @@
 enum {
     /* Keys of a run, with 48 bytes each for their order.  Arrays double, so 100 MiB at most. */
     RUN_BYTES = 64 << 20,
-    RUN_KEY_BYTES = sizeof(struct index_change) + 2 * sizeof(struct index_sort_entry),
+    RUN_KEY_BYTES = sizeof(struct index_change) + 2 * sizeof(struct ftk_sort_item),
     /* As many deletes as the run has records make one key in 16 a suspect by chance. */
     BITS_A_RECORD = 16,
 };
@@ -136,13 +136,13 @@ build_apply(struct job *job, struct records_txn *state, uint32_t first, uint32_t
     FTK_ASSERT(first + count <= job->count && job->slice.count == 0);
     job->whole.id = 0; /* it was read in another transaction */
     for (uint32_t i = first; i < first + count; i++) {
-        const struct index_change *change = &job->keys.changes[job->order[i].change];
+        const struct index_change *change = &job->keys.changes[job->order[i].index];
         uint32_t bit;
         bool deletes = (change->flags & INDEX_CHANGE_DELETE) != 0, holds = true;
 
         if (i + 16 < job->count) { /* in their order, keys lie all over the run's memory */
-            __builtin_prefetch(&job->keys.changes[job->order[i + 16].change]);
-            __builtin_prefetch(job->keys.keys + job->keys.changes[job->order[i + 8].change].offset);
+            __builtin_prefetch(&job->keys.changes[job->order[i + 16].index]);
+            __builtin_prefetch(job->keys.keys + job->keys.changes[job->order[i + 8].index].offset);
         }
         bit = bit_of(job, job->keys.keys + change->offset, change->key_bytes);
         if (deletes || job->missed || (job->deleted[bit / 64] >> bit % 64 & 1) != 0)
