@@ -76,8 +76,8 @@ typedef struct kiln_arrow_input {
     struct ArrowArrayStream *stream; /* NULL: the input is the next two, a single batch */
     struct ArrowSchema *schema;
     struct ArrowArray *array;
-    uint64_t skip;    /* rows to leave out at the start */
-    uint32_t threads; /* including the caller's; 0: the default */
+    uint64_t first_row; /* the number of rows before the input, for a caller that resumes */
+    uint32_t threads;   /* including the caller's; 0: the default */
     uint32_t flags;
 } kiln_arrow_input;
 
@@ -87,6 +87,7 @@ typedef struct kiln_arrow_field {
     const char *arrow_type; /* for messages, such as "timestamp[ns]" */
     kiln_type natural;      /* the type of its values; 0: it has only nulls */
     bool is_column, is_repeated;
+    bool is_wide;           /* a number may be too long for `natural`, and is then a text */
     /* Set by kiln_arrow_bind, unless the caller has set `field` and `type` before. */
     bool is_declared;       /* values are converted to `type` or refused; it is never widened */
     kiln_field field;
@@ -95,7 +96,7 @@ typedef struct kiln_arrow_field {
 
 /* Consecutive rows.  All is borrowed until the next call on the reader. */
 typedef struct kiln_arrow_rows {
-    uint64_t first; /* rows of the stream before these, including the skipped ones */
+    uint64_t first; /* rows before these, including kiln_arrow_input.first_row */
     size_t count;   /* 0: the stream has ended */
     const kiln_record *const *records;
     uint64_t *ids;  /* from the column "$id", or 0; the caller may overwrite them */
@@ -114,7 +115,8 @@ typedef struct kiln_arrow_rows {
 KILN_API kiln_status kiln_arrow_open(const kiln_arrow_input *input, kiln_arrow_reader **reader_out);
 KILN_API void kiln_arrow_close(kiln_arrow_reader *reader); /* NULL is fine */
 
-/* The distinct names of the schema except "$id", the columns first.  The reader owns the array. */
+/* The columns except "$id", and then the distinct names of members.  A column and a member may have
+ * the same name.  The reader owns the array. */
 KILN_API kiln_arrow_field *kiln_arrow_fields(kiln_arrow_reader *reader, size_t *count_out);
 
 /* Find or define the container's fields, and remember the Arrow types of its columns. */
@@ -132,6 +134,20 @@ KILN_API kiln_status kiln_arrow_bind(kiln_arrow_reader *reader, kiln_txn *txn,
  */
 KILN_API kiln_status kiln_arrow_next(kiln_arrow_reader *reader, kiln_txn *txn,
                                      kiln_arrow_rows *rows_out);
+
+/* Add all remaining rows to the bound container.  After an error, *count_out of them stay. */
+KILN_API kiln_status kiln_arrow_store(kiln_arrow_reader *reader, kiln_txn *txn,
+                                      uint64_t *count_out);
+
+/*
+ * The rows of the last kiln_arrow_next as parameters of SQL: one item for each column of each row.
+ * A null has type 0, and a list or struct is its JSON.  Every column must have a field.  The items
+ * are borrowed until the next call on the reader.
+ *
+ * Returns KILN_CONSTRAINT for a NaN, which SQL takes for NULL, and KILN_INVALID for a column "$id".
+ */
+KILN_API kiln_status kiln_arrow_values(kiln_arrow_reader *reader, kiln_txn *txn,
+                                       const kiln_arrow_rows *rows, const kiln_item **values_out);
 
 #ifdef __cplusplus
 }

@@ -342,6 +342,33 @@ KILN_API kiln_status kiln_client_loader_flush(kiln_client_loader *loader);
 /* Free the loader without flushing it.  NULL is fine. */
 KILN_API void kiln_client_loader_close(kiln_client_loader *loader);
 
+/* ---- internal: for the bindings' loads of Arrow data ----------------------------------------- */
+
+/* Internal.  Borrow the database of a client in this process until kiln_client_db_release.  For a
+ * cluster *db_out is NULL.  A timeout of 0 is replaced with the client's. */
+KILN_API kiln_status kiln_client_db_use(kiln_client *client, uint32_t *timeout_ms_inout,
+                                        kiln_db **db_out, void **use_out);
+KILN_API void kiln_client_db_release(void *use); /* NULL is fine */
+
+/* Internal.  Has CREATE TABLE made this container of a partitioned database? */
+KILN_API kiln_status kiln_client_is_table(kiln_client *client, const char *container,
+                                          bool *is_table_out);
+
+struct kiln_arrow_rows;
+typedef struct kiln_client_records {
+    const char *container;
+    kiln_txn *txn;                      /* whose dictionary has the fields of the records */
+    const struct kiln_arrow_rows *rows; /* kiln_arrow.h */
+    const kiln_item *fields; /* by a field of `txn`: its number and type in the client's database */
+    size_t field_count;
+    size_t taken; /* rows that are in a batch; the call raises it */
+    bool defines; /* the call sets it if a record may define or widen a field */
+} kiln_client_records;
+/* Internal.  Add the remaining rows, until the batch has about 1 MiB.  A record joins a LOAD if it
+ * can, and is otherwise an ADD. */
+KILN_API kiln_status kiln_client_batch_records(kiln_client_batch *batch,
+                                               kiln_client_records *records);
+
 #ifdef __cplusplus
 }
 #endif

@@ -9,6 +9,8 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from . import _native as c
+from ._arrow_load import ArrowData, opened
+from ._arrow_send import send
 from ._batch import Batch, Word, as_word
 from ._client_calls import ask, check, native_batch, transact
 from ._client_handles import Handle, Owner
@@ -188,6 +190,15 @@ class Client:
     def loader(self) -> Loader:
         """Begin a bulk load."""
         return Loader(self._owner, self._call)
+
+    def load(self, container: str, data: ArrowData) -> int:
+        """As Container.load().  A missing container is created.
+
+        In a directory it is one transaction.  A cluster commits the rows in parts, and an error
+        says how many are committed.
+        """
+        with opened(data) as reader:
+            return self._handle.call(send, self, container, reader)
 
     def add(self, container: str, record: Values, id: int | None = None) -> int:
         """Add a record, and return its id."""

@@ -147,6 +147,40 @@ KILN_VERSION_MAJOR = 0
 KILN_WRITE = 1
 
 
+class kiln_arrow_field(ct.Structure):
+    _fields_ = [
+        ("name", ct.c_char_p),
+        ("arrow_type", ct.c_char_p),
+        ("natural", ct.c_int),
+        ("is_column", ct.c_bool),
+        ("is_repeated", ct.c_bool),
+        ("is_wide", ct.c_bool),
+        ("is_declared", ct.c_bool),
+        ("field", ct.c_uint32),
+        ("type", ct.c_int),
+    ]
+
+
+class kiln_arrow_input(ct.Structure):
+    _fields_ = [
+        ("stream", ct.c_void_p),
+        ("schema", ct.c_void_p),
+        ("array", ct.c_void_p),
+        ("first_row", ct.c_uint64),
+        ("threads", ct.c_uint32),
+        ("flags", ct.c_uint32),
+    ]
+
+
+class kiln_arrow_rows(ct.Structure):
+    _fields_ = [
+        ("first", ct.c_uint64),
+        ("count", ct.c_size_t),
+        ("records", ct.c_void_p),
+        ("ids", ct.c_void_p),
+    ]
+
+
 class kiln_backup_info(ct.Structure):
     _fields_ = [
         ("size", ct.c_size_t),
@@ -232,6 +266,18 @@ class kiln_client_options(ct.Structure):
         ("tls_cert", ct.c_char_p),
         ("tls_key", ct.c_char_p),
         ("secret", ct.c_void_p),
+    ]
+
+
+class kiln_client_records(ct.Structure):
+    _fields_ = [
+        ("container", ct.c_char_p),
+        ("txn", ct.c_void_p),
+        ("rows", ct.c_void_p),
+        ("fields", ct.c_void_p),
+        ("field_count", ct.c_size_t),
+        ("taken", ct.c_size_t),
+        ("defines", ct.c_bool),
     ]
 
 
@@ -812,6 +858,13 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_archive_now": (ct.c_int, [ct.c_void_p]),
     "kiln_archive_prune": (ct.c_int, [ct.c_char_p, ct.c_void_p, ct.c_void_p]),
     "kiln_archive_to_dir": (ct.c_int, [ct.c_void_p, ct.c_char_p]),
+    "kiln_arrow_bind": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_uint32]),
+    "kiln_arrow_close": (None, [ct.c_void_p]),
+    "kiln_arrow_fields": (ct.c_void_p, [ct.c_void_p, ct.c_void_p]),
+    "kiln_arrow_next": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_arrow_open": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
+    "kiln_arrow_store": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_arrow_values": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p, ct.c_void_p]),
     "kiln_backup": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
     "kiln_backup_info_read": (ct.c_int, [ct.c_char_p, ct.c_void_p]),
     "kiln_backup_verify": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
@@ -819,13 +872,18 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_check": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_checkpoint": (ct.c_int, [ct.c_void_p]),
     "kiln_client_attach": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_client_batch_clear": (None, [ct.c_void_p]),
     "kiln_client_batch_free": (None, [ct.c_void_p]),
     "kiln_client_batch_new": (ct.c_int, [ct.c_void_p]),
+    "kiln_client_batch_records": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_client_batch_words": (ct.c_int, [ct.c_void_p, ct.c_size_t, ct.c_void_p, ct.c_void_p]),
     "kiln_client_close": (None, [ct.c_void_p]),
     "kiln_client_create": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32]),
+    "kiln_client_db_release": (None, [ct.c_void_p]),
+    "kiln_client_db_use": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p, ct.c_void_p]),
     "kiln_client_drop": (ct.c_int, [ct.c_void_p]),
     "kiln_client_error": (ct.c_void_p, []),
+    "kiln_client_is_table": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p]),
     "kiln_client_loader_add": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_client_loader_close": (None, [ct.c_void_p]),
     "kiln_client_loader_flush": (ct.c_int, [ct.c_void_p]),
@@ -835,6 +893,8 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_client_reply_free": (None, [ct.c_void_p]),
     "kiln_client_session_close": (None, [ct.c_void_p]),
     "kiln_client_session_open": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_client_session_sql": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p, ct.c_size_t,
+        ct.c_void_p]),
     "kiln_client_split": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p, ct.c_void_p]),
     "kiln_client_sql_close": (None, [ct.c_void_p]),
     "kiln_client_sql_next": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
@@ -1041,16 +1101,17 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
 }
 
 # Only libkiln-client, libkiln-cluster or libkiln-sql has these.
-OPTIONAL = {"kiln_client_attach", "kiln_client_batch_free", "kiln_client_batch_new",
-    "kiln_client_batch_words", "kiln_client_close", "kiln_client_create", "kiln_client_drop",
-    "kiln_client_error", "kiln_client_loader_add", "kiln_client_loader_close",
-    "kiln_client_loader_flush", "kiln_client_loader_open", "kiln_client_open",
-    "kiln_client_partitions", "kiln_client_reply_free", "kiln_client_session_close",
-    "kiln_client_session_open", "kiln_client_split", "kiln_client_sql_close",
-    "kiln_client_sql_next", "kiln_client_transact", "kiln_client_where", "kiln_node_add",
-    "kiln_node_add_read_replica", "kiln_node_close", "kiln_node_db", "kiln_node_db_drop",
-    "kiln_node_db_import", "kiln_node_db_next", "kiln_node_db_restore", "kiln_node_demote",
-    "kiln_node_info", "kiln_node_lead", "kiln_node_members", "kiln_node_open", "kiln_node_promote",
-    "kiln_node_reload", "kiln_node_remove", "kiln_sql_classify", "kiln_sql_text_writes",
-    "kiln_token_wait", "kiln_txn_begin_after", "kiln_txn_begin_linearizable",
-    "kiln_txn_commit_token"}
+OPTIONAL = {"kiln_client_attach", "kiln_client_batch_clear", "kiln_client_batch_free",
+    "kiln_client_batch_new", "kiln_client_batch_records", "kiln_client_batch_words",
+    "kiln_client_close", "kiln_client_create", "kiln_client_db_release", "kiln_client_db_use",
+    "kiln_client_drop", "kiln_client_error", "kiln_client_is_table", "kiln_client_loader_add",
+    "kiln_client_loader_close", "kiln_client_loader_flush", "kiln_client_loader_open",
+    "kiln_client_open", "kiln_client_partitions", "kiln_client_reply_free",
+    "kiln_client_session_close", "kiln_client_session_open", "kiln_client_session_sql",
+    "kiln_client_split", "kiln_client_sql_close", "kiln_client_sql_next", "kiln_client_transact",
+    "kiln_client_where", "kiln_node_add", "kiln_node_add_read_replica", "kiln_node_close",
+    "kiln_node_db", "kiln_node_db_drop", "kiln_node_db_import", "kiln_node_db_next",
+    "kiln_node_db_restore", "kiln_node_demote", "kiln_node_info", "kiln_node_lead",
+    "kiln_node_members", "kiln_node_open", "kiln_node_promote", "kiln_node_reload",
+    "kiln_node_remove", "kiln_sql_classify", "kiln_sql_text_writes", "kiln_token_wait",
+    "kiln_txn_begin_after", "kiln_txn_begin_linearizable", "kiln_txn_commit_token"}

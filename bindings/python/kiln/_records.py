@@ -7,6 +7,7 @@ from collections.abc import (ItemsView, Iterable, Iterator, Mapping, MutableMapp
 from typing import TYPE_CHECKING, Any, Self, TypeVar, overload
 
 from . import _native as c
+from ._arrow_load import ArrowData, load, opened
 from ._collections import batches
 from ._compression import Compression, compression_mode, measure
 from ._dictionary import Items, Record, Values, fitting, has_value
@@ -180,6 +181,15 @@ class Container(MutableMapping[int, Record]):
             else:
                 ids.append(self.add(values))
         return ids + [self._add_items(items) for items in kept]
+
+    def load(self, data: ArrowData) -> int:
+        """Add the rows of a pandas, Polars, DuckDB or pyarrow table, and return their number.
+
+        It takes any object with __arrow_c_stream__ or __arrow_c_array__, and releases the GIL.
+        After an error nothing has changed.  docs/reference/arrow.md has the types.
+        """
+        with opened(data) as reader:
+            return load(self, reader)
 
     @writing
     def _flatten(self, values: Values) -> Items:

@@ -17,6 +17,7 @@ PACKAGE = Path(__file__).resolve().parents[1]
 
 # It is C++ because templates can take a prototype apart.  Each type is printed as shape() does it.
 PROGRAM = r"""
+#include <kiln_arrow.h>
 #include <kiln_client.h>
 #include <kiln_cluster.h>
 #include <kiln_frontend.h>

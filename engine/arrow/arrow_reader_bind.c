@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/arrow/arrow_reader_bind.c -- gives the names of a schema their fields in the dictionary.
+ *
+ * A field that the container already uses keeps its type until a value needs a wider one.  So a
+ * column of nulls widens nothing.
+ */
+#include "engine/arrow/arrow_reader_internal.h"
+
+/* A column and a member may have the same name, and then have the same field. */
+static void
+namesakes_set(struct arrow_layout *layout, const char *name, const kiln_field_info *info,
+              bool is_declared)
+{
+    for (size_t i = 0; i < layout->field_count; i++) {
+        kiln_arrow_field *field = &layout->fields[i];
+
+        if (strcmp(field->name, name) == 0) {
+            field->field = info->field;
+            field->type = info->type;
+            field->is_declared = is_declared;
+        }
+    }
+}
+
+static kiln_type
+namesakes_type(const struct arrow_layout *layout, const char *name)
+{
+    kiln_type type = 0;
+
+    for (size_t i = 0; i < layout->field_count; i++) {
+        const kiln_type natural = layout->fields[i].natural;
+
+        if (natural != 0 && strcmp(layout->fields[i].name, name) == 0)
+            type = type == 0 || type == natural ? natural : KILN_ANY;
+    }
+    return type;
+}
+
+static ftk_status
+name_bind(struct arrow_layout *layout, kiln_txn *txn, kiln_container container, const char *name,
+          bool defines)
+{
+    const kiln_type wanted = namesakes_type(layout, name);
+    kiln_field_info info = {.size = sizeof(info)};
+    kiln_field found, defined;
+    kiln_type type;
+    ftk_status rc = kiln_container_field_find(txn, container, name, &found, &type);
+
+    if (rc == FTK_NOTFOUND && wanted == 0)
+        return FTK_OK;
+    if (rc != FTK_OK && (rc != FTK_NOTFOUND || !defines))
+        return rc;
+    if (defines && wanted != 0 && type != wanted && type != KILN_ANY) {
+        rc = kiln_container_field_define(txn, container, name, wanted, KILN_FIELD_INFERRED, &defined);
+        found = rc == FTK_OK ? defined : found;
+        FTK_TRY(rc == FTK_EXISTS ? FTK_OK : rc);
+    }
+    FTK_TRY(kiln_field_describe(txn, found, &info));
+    namesakes_set(layout, name, &info, !defines || (info.flags & KILN_FIELD_INFERRED) == 0);
+out:
+    return rc;
+}
+
+ftk_status
+arrow__bind(struct arrow_layout *layout, kiln_txn *txn, kiln_container container, bool defines)
+{
+    char name[KILN_NAME_MAX + 1];
+    ftk_status rc;
+
+    FTK_TRY(kiln_container_name(txn, container, name, sizeof(name)));
+    for (size_t i = 0; i < layout->field_count; i++) {
+        const kiln_arrow_field *field = &layout->fields[i];
+
+        if (field->field == 0)
+            FTK_TRY(name_bind(layout, txn, container, field->name, defines));
+        else if (field->type < KILN_TEXT || field->type > KILN_ANY)
+            FTK_TRY(FTK_FAIL(FTK_INVALID, "field '%.64s' has a number, but no type", field->name));
+        FTK_ASSERT(field->field != 0 || field->natural == 0);
+    }
+out:
+    return rc;
+}
+
+ftk_status
+arrow__widen(struct arrow_layout *layout, kiln_txn *txn, kiln_container container,
+             const kiln_arrow_field *field)
+{
+    kiln_field_info info = {.field = field->field, .type = field->type};
+    kiln_field wider;
+    ftk_status rc = kiln_container_field_define(txn, container, field->name, KILN_ANY,
+                                                KILN_FIELD_INFERRED | KILN_FIELD_WIDEN, &wider);
+
+    FTK_ASSERT(!field->is_declared && field->type != KILN_ANY);
+    if (rc != FTK_OK && rc != FTK_EXISTS)
+        return rc;
+    if (rc == FTK_OK)
+        info = (kiln_field_info){.field = wider, .type = KILN_ANY};
+    namesakes_set(layout, field->name, &info, true);
+    return FTK_OK;
+}

@@ -1,0 +1,328 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/arrow/arrow_reader_record.c -- one row of a batch as a record.
+ *
+ * arrow__array_check validates the counts and pointers of a batch once.  Offsets and indexes are
+ * validated where they are read.  A list gets the marks that the same JSON array would get.
+ */
+#include <inttypes.h>
+
+#include "engine/arrow/arrow_reader_internal.h"
+
+/* Far above any real array, and low enough that no product with a width overflows. */
+#define POSITION_MAX (INT64_C(1) << 56)
+
+/* ---- checking a batch ------------------------------------------------------------------------ */
+
+static bool
+buffers_are_sound(const struct arrow_node *node, const struct ArrowArray *array)
+{
+    const enum arrow_kind kind = node->kind;
+    const bool has_three =
+        kind == ARROW_IN_STRING || kind == ARROW_IN_VIEW || kind == ARROW_IN_LIST_VIEW;
+    const int64_t count = kind == ARROW_IN_STRUCT || kind == ARROW_IN_FIXED_LIST ? 1 : 2 + has_three;
+
+    if (kind == ARROW_IN_NULL || kind == ARROW_IN_RUNS)
+        return true;
+    if (array->buffers == NULL ||
+        (kind == ARROW_IN_VIEW ? array->n_buffers < count : array->n_buffers != count))
+        return false;
+    return array->length == 0 ||
+           ((array->null_count <= 0 || array->buffers[0] != NULL) &&
+            (count == 1 || kind == ARROW_IN_FIXED || array->buffers[1] != NULL) &&
+            (kind != ARROW_IN_LIST_VIEW || array->buffers[2] != NULL));
+}
+
+ftk_status
+arrow__array_check(const struct arrow_node *node, const struct ArrowArray *array)
+{
+    const bool is_dictionary = node->kind == ARROW_IN_DICTIONARY;
+    const size_t children = is_dictionary ? 0 : node->child_count;
+    int64_t needed = 0; /* values of each child */
+    ftk_status rc = FTK_OK;
+
+    if (array == NULL || array->length < 0 || array->offset < 0 || array->offset > POSITION_MAX ||
+        array->length > POSITION_MAX / (node->width > 0 ? node->width : 1) - array->offset ||
+        array->n_children != (int64_t)children || (children > 0 && array->children == NULL) ||
+        !buffers_are_sound(node, array))
+        return arrow__refuse(node, FTK_INVALID, "the array does not match its type");
+    if (array->length > 0 && (node->kind == ARROW_IN_STRUCT || node->kind == ARROW_IN_FIXED_LIST))
+        needed = (array->offset + array->length) * (node->kind == ARROW_IN_STRUCT ? 1 : node->width);
+    for (size_t i = 0; i < node->child_count; i++) {
+        const struct ArrowArray *child = is_dictionary ? array->dictionary : array->children[i];
+
+        FTK_TRY(arrow__array_check(&node->children[i], child));
+        if (child->length < needed)
+            FTK_TRY(arrow__refuse(&node->children[i], FTK_INVALID, "the array is too short"));
+    }
+out:
+    return rc;
+}
+
+/* ---- cells ----------------------------------------------------------------------------------- */
+
+static inline struct arrow_cell
+child_cell(const struct arrow_cell *parent, size_t child, int64_t index)
+{
+    const struct ArrowArray *array = parent->array->children[child];
+
+    return (struct arrow_cell){&parent->node->children[child], array, array->offset + index};
+}
+
+static inline bool
+is_null(const struct arrow_cell *cell)
+{
+    const struct ArrowArray *array = cell->array;
+
+    if (cell->node->kind == ARROW_IN_NULL)
+        return true;
+    return array->null_count != 0 && cell->node->kind != ARROW_IN_RUNS &&
+           array->buffers[0] != NULL && !arrow__bit(array->buffers[0], cell->at);
+}
+
+/* The first run that ends after the cell. */
+static int64_t
+run_find(const struct arrow_cell *cell)
+{
+    const struct arrow_cell ends = child_cell(cell, 0, 0);
+    int64_t low = 0, high = ends.array->length;
+
+    while (low < high) {
+        const int64_t middle = low + (high - low) / 2;
+
+        if (arrow__integer(ends.array->buffers[1], ends.at + middle, ends.node->width, false) >
+            cell->at)
+            high = middle;
+        else
+            low = middle + 1;
+    }
+    return low < ends.array->length ? low : -1;
+}
+
+/* Follow dictionaries and runs to the cell that has the value. */
+static ftk_status
+cell_decode(struct arrow_cell *cell)
+{
+    while (cell->node->kind >= ARROW_IN_DICTIONARY && !is_null(cell)) {
+        const struct arrow_node *node = cell->node;
+        const bool is_runs = node->kind == ARROW_IN_RUNS;
+        const struct ArrowArray *values = is_runs ? cell->array->children[1] : cell->array->dictionary;
+        const int64_t index = is_runs ? run_find(cell)
+                                      : arrow__integer(cell->array->buffers[1], cell->at,
+                                                       node->width, node->is_unsigned);
+
+        if (index < 0 || index >= values->length)
+            return arrow__refuse(node, FTK_INVALID, "an index lies outside its values");
+        *cell = (struct arrow_cell){&node->children[is_runs], values, values->offset + index};
+    }
+    return FTK_OK;
+}
+
+/* ---- values ---------------------------------------------------------------------------------- */
+
+static ftk_status value_append(const struct arrow_cell *cell, struct arrow_target *target);
+
+FTK_NOINLINE ftk_status
+misfit_refuse(const struct arrow_node *node, kiln_datum value, struct arrow_target *target)
+{
+    static const char *const names[] = {"none",  "text",     "int",   "double", "bool",
+                                        "bytes", "datetime", "group", "any"};
+    const kiln_item item = {.type = value.type, .integer = value.integer, .real = value.real};
+    char shown[48] = "such a value";
+    size_t size;
+
+    if (!node->field->is_declared)
+        target->narrow = node->field;
+    if (value.type == KILN_INT || value.type == KILN_DOUBLE)
+        (void)kiln_item_to_text(&item, shown, sizeof(shown), &size); /* a number fits */
+    return arrow__refuse(node, FTK_CONSTRAINT,
+                         "the field is declared as %s, and cannot hold %s unchanged; cast or rename "
+                         "the column",
+                         names[node->field->type],
+                         value.type == KILN_TEXT && node->type != KILN_TEXT ? "so many digits"
+                                                                            : shown);
+}
+
+/* After an error of a record, whose own message has only the field's number. */
+static inline ftk_status
+appended(const struct arrow_node *node, ftk_status status)
+{
+    if (FTK_LIKELY(status == FTK_OK))
+        return FTK_OK;
+    return arrow__refuse(node, status, "%s",
+                         status == FTK_INVALID  ? "the text is not valid UTF-8"
+                         : status == FTK_TOOBIG ? "the row is too large for a record"
+                                                : ftk_status_text(status));
+}
+
+static inline ftk_status
+scalar_append(const struct arrow_cell *cell, struct arrow_target *target)
+{
+    const kiln_arrow_field *field = cell->node->field;
+    kiln_record *record = target->record;
+    char text[ARROW_TEXT_BYTES];
+    kiln_datum value;
+    ftk_status rc = arrow__scalar(cell, text, &value);
+
+    if (rc != FTK_OK)
+        return rc;
+    if (FTK_UNLIKELY(value.type != field->type) && field->type != KILN_ANY)
+        return misfit_refuse(cell->node, value, target);
+    switch (value.type) {
+    case KILN_INT: rc = kiln_record_int(record, field->field, value.integer); break;
+    case KILN_DOUBLE: rc = kiln_record_double(record, field->field, value.real); break;
+    case KILN_BOOL: rc = kiln_record_bool(record, field->field, value.integer != 0); break;
+    case KILN_DATETIME: rc = kiln_record_datetime(record, field->field, value.integer); break;
+    case KILN_TEXT: rc = kiln_record_text(record, field->field, value.data, value.size); break;
+    default: rc = kiln_record_bytes(record, field->field, value.data, value.size);
+    }
+    return appended(cell->node, rc);
+}
+
+static ftk_status
+mark_append(const struct arrow_node *node, int kind, struct arrow_target *target)
+{
+    const char *key = kind == KILN_MARK_KEY ? node->field->name : "";
+
+    return appended(node, record_mark_append(target->record, kind, node->field->field,
+                                             (kiln_slice){key, strlen(key)}));
+}
+
+static ftk_status
+id_take(const struct arrow_cell *cell, struct arrow_target *target)
+{
+    const struct arrow_node *node = cell->node;
+    const int64_t id = arrow__integer(cell->array->buffers[1], cell->at, node->width,
+                                      node->is_unsigned);
+
+    if (id == 0 || (id < 0 && !node->is_unsigned))
+        return arrow__refuse(node, FTK_INVALID, "a record id is at least 1, and not %" PRId64, id);
+    target->id = (uint64_t)id;
+    return FTK_OK;
+}
+
+static ftk_status
+members_append(const struct arrow_cell *parent, struct arrow_target *target)
+{
+    ftk_status rc = FTK_OK;
+
+    for (size_t i = 0; i < parent->node->child_count; i++) {
+        struct arrow_cell cell = child_cell(parent, i, parent->at);
+
+        if (cell.node->kind >= ARROW_IN_DICTIONARY)
+            FTK_TRY(cell_decode(&cell));
+        if (is_null(&cell))
+            continue;
+        if (FTK_UNLIKELY(cell.node->field == NULL)) {
+            FTK_TRY(id_take(&cell, target));
+        } else if (cell.node->kind < ARROW_IN_STRUCT) {
+            FTK_TRY(scalar_append(&cell, target));
+        } else {
+            if (cell.node->field->field == 0) /* a list of nulls needs no field */
+                FTK_TRY(mark_append(cell.node, KILN_MARK_KEY, target));
+            FTK_TRY(value_append(&cell, target));
+        }
+    }
+out:
+    return rc;
+}
+
+static ftk_status
+struct_append(const struct arrow_cell *cell, struct arrow_target *target)
+{
+    const kiln_arrow_field *field = cell->node->field;
+    ftk_status rc;
+
+    if (field->type != KILN_GROUP && field->type != KILN_ANY)
+        return misfit_refuse(cell->node, (kiln_datum){.type = KILN_GROUP}, target);
+    FTK_TRY(appended(cell->node, kiln_record_group_begin(target->record, field->field)));
+    FTK_TRY(members_append(cell, target));
+    rc = appended(cell->node, kiln_record_group_end(target->record));
+out:
+    return rc;
+}
+
+static ftk_status
+list_range(const struct arrow_cell *cell, int64_t *start_out, int64_t *end_out)
+{
+    const void **buffers = cell->array->buffers;
+    const int32_t width = cell->node->width;
+    const bool is_fixed = cell->node->kind == ARROW_IN_FIXED_LIST;
+    const int64_t start = is_fixed ? cell->at * width
+                                   : arrow__integer(buffers[1], cell->at, width, false);
+    int64_t end = -1;
+
+    if (is_fixed)
+        end = start + width;
+    else if (cell->node->kind == ARROW_IN_LIST)
+        end = arrow__integer(buffers[1], cell->at + 1, width, false);
+    else if (__builtin_add_overflow(start, arrow__integer(buffers[2], cell->at, width, false), &end))
+        end = -1;
+    *start_out = start;
+    *end_out = end;
+    if (start < 0 || end < start || end > cell->array->children[0]->length)
+        return arrow__refuse(cell->node, FTK_INVALID, "the offsets lie outside the elements");
+    return appended(cell->node, end - start > RECORD_ITEMS_MAX ? FTK_TOOBIG : FTK_OK);
+}
+
+/* Two or more elements, none of them a null or a list, need no marks. */
+static ftk_status
+list_append(const struct arrow_cell *list, bool is_element, struct arrow_target *target)
+{
+    int64_t start, end;
+    bool is_plain;
+    ftk_status rc;
+
+    FTK_TRY(list_range(list, &start, &end));
+    is_plain = !is_element && end - start > 1;
+    for (int64_t i = start; is_plain && i < end; i++) {
+        struct arrow_cell cell = child_cell(list, 0, i);
+
+        FTK_TRY(cell_decode(&cell));
+        is_plain = !is_null(&cell) && cell.node->kind <= ARROW_IN_STRUCT;
+    }
+    if (!is_plain)
+        FTK_TRY(mark_append(list->node, KILN_MARK_OPEN, target));
+    for (int64_t i = start; i < end; i++) {
+        struct arrow_cell cell = child_cell(list, 0, i);
+
+        FTK_TRY(cell_decode(&cell));
+        if (is_null(&cell))
+            FTK_TRY(mark_append(list->node, KILN_MARK_NULL, target));
+        else if (cell.node->kind > ARROW_IN_STRUCT)
+            FTK_TRY(list_append(&cell, true, target));
+        else
+            FTK_TRY(value_append(&cell, target));
+    }
+    if (!is_plain)
+        rc = mark_append(list->node, KILN_MARK_CLOSE, target);
+out:
+    return rc;
+}
+
+/* The cell is decoded, and not null. */
+static ftk_status
+value_append(const struct arrow_cell *cell, struct arrow_target *target)
+{
+    FTK_ASSERT(cell->node->kind != ARROW_IN_NULL && cell->node->kind < ARROW_IN_DICTIONARY);
+    if (cell->node->kind < ARROW_IN_STRUCT)
+        return scalar_append(cell, target);
+    if (cell->node->kind == ARROW_IN_STRUCT)
+        return struct_append(cell, target);
+    return list_append(cell, false, target);
+}
+
+ftk_status
+arrow__row(const struct arrow_layout *layout, const struct ArrowArray *batch, int64_t row,
+           struct arrow_target *target)
+{
+    const struct arrow_cell cell = {&layout->root, batch, batch->offset + row};
+
+    FTK_ASSERT(row >= 0 && row < batch->length);
+    kiln_record_clear(target->record);
+    target->id = 0;
+    target->narrow = NULL;
+    if (is_null(&cell))
+        return FTK_FAIL(FTK_INVALID, "the row itself is null, which no record can be");
+    return members_append(&cell, target);
+}
